@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
@@ -38,6 +40,8 @@ type Options struct {
 	BootID string
 	// Writable replaces the look at how full the disk is, for simulations.
 	Writable func() error
+	// Clock replaces the machine's wall clock, for simulations.
+	Clock func() time.Time
 	// UI replaces the files of the web UI in this program, while that is developed and tested.
 	UI fs.FS
 	// Ready is called once the API serves; nil for nobody.
@@ -63,6 +67,7 @@ type Agent struct {
 
 	newcomer *trust.Member // what this node asks for keys by while it has none; touched by keepKeys alone
 	vouchers vouchers
+	clockOff atomic.Int64 // nanoseconds by which this machine's clock was ahead of the leader's when it last got keys
 
 	peer    *peerPort
 	http    net.Listener
@@ -110,6 +115,9 @@ func prepare(cfg config.Config, opts Options) (*Agent, error) {
 	}
 	if opts.Exit == nil {
 		opts.Exit = os.Exit
+	}
+	if opts.Clock == nil {
+		opts.Clock = time.Now
 	}
 	if opts.Network == nil {
 		opts.Network = hostNetwork{}
@@ -176,7 +184,7 @@ func (a *Agent) serverConfig() server.Config {
 	return server.Config{
 		Trust:  a.guard.keys(),
 		Config: a.cfg, NodeID: a.self.id.NodeID, PeerAddr: a.addrs.peer, Version: a.opts.Version,
-		Transport: a.peer.raftLayer, Dial: a.network.Dial, Exit: a.opts.Exit,
+		Transport: a.peer.raftLayer, Dial: a.network.Dial, Exit: a.opts.Exit, Clock: a.opts.Clock,
 		Agent: a.self, Members: a.members, Peers: a.peers, Metrics: a.metrics, Logger: a.log,
 	}
 }
@@ -186,7 +194,7 @@ func (a *Agent) nodeConfig() node.Config {
 	return node.Config{
 		Config: a.cfg, NodeID: id.NodeID, BootID: id.BootID, Version: a.opts.Version,
 		PeerAddr: a.addrs.peer, HTTPAddr: a.addrs.http, HostIP: a.addrs.hostIP,
-		Dial: a.network.Dial, Secured: a.Secured(),
+		Dial: a.network.Dial, Secured: a.Secured,
 		Index: id.Index, Generation: id.Generation, Epoch: id.Epoch, Simulated: a.opts.Drivers,
 		Servers: a.serverAddrs, PollServers: a.pollAddrs, Members: a.Members, Agent: a.self, Peers: a.peers,
 		Metrics: a.metrics, Logger: a.log,

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -162,6 +163,9 @@ func (a *Agent) Health() api.AgentHealth {
 		} else if problem := a.client.IngressProblem(); problem != "" {
 			h.Client.Message = "ok, but not all requests from outside are answered here: " + problem
 		}
+	}
+	if role, problem := cmp.Or(h.Client, h.Server), a.keysProblem(); problem != "" && role.Message == "ok" {
+		role.Message = "ok, but " + problem
 	}
 	return h
 }

@@ -24,14 +24,18 @@ const (
 
 // keepKeys has this agent hold the keys that the cluster wants it to hold, and hang up on members that were removed.
 func (a *Agent) keepKeys(ctx context.Context) error {
-	looked := time.Time{}
+	looked, warned := time.Time{}, ""
 	for told, seen := uint64(0), uint64(0); ; {
 		if time.Since(looked) >= webEvery {
 			if looked = time.Now(); a.webDue(a.guard.keys()) {
 				told = 0
 			}
+			if problem := a.keysProblem(); problem != warned && problem != "" {
+				a.log.Warn(problem)
+				warned = problem
+			}
 		}
-		if want := a.keyring(); want != told {
+		if want := a.keyring(); want != told && want > 0 {
 			if err := a.renewKeys(ctx, want); err == nil {
 				told = want
 			} else if ctx.Err() == nil {
@@ -51,7 +55,21 @@ func (a *Agent) keepKeys(ctx context.Context) error {
 // webDue reports whether this node needs another certificate to answer users.
 func (a *Agent) webDue(m *trust.Member) bool {
 	host, _, err := net.SplitHostPort(a.addrs.http)
-	return err == nil && m != nil && m.WebDue(host, time.Now())
+	return err == nil && m != nil && (m.WebDue(host, a.opts.Clock()) || a.keysProblem() != "")
+}
+
+// keysProblem says why users may not believe this agent; "" while they can. The cluster's work does not depend on it.
+func (a *Agent) keysProblem() string {
+	if off := time.Duration(a.clockOff.Load()).Abs(); off > time.Hour {
+		return fmt.Sprintf("this node's clock differs from the leader's by %s: set it", off.Round(time.Hour))
+	}
+	if m := a.guard.keys(); m != nil && a.Config().TLS.CertFile == "" {
+		if end, late := m.WebOverdue(a.opts.Clock()); late {
+			return "no server has renewed this agent's certificate for users, which ends on " +
+				end.Format(time.DateOnly)
+		}
+	}
+	return ""
 }
 
 // keyring is the newest of the cluster's keyrings that this agent has heard of; 0 for none.
@@ -83,7 +101,7 @@ func (a *Agent) renewKeys(ctx context.Context, want uint64) error {
 		}
 		a.newcomer = m // an answer that is lost is asked for again by the same key
 	}
-	if m.Keys < want || a.webDue(m) {
+	if m.Keys != want || a.webDue(m) { // a backup may have brought older keys
 		var err error
 		if m, err = a.takeKeys(ctx, m); err != nil {
 			return err
@@ -107,7 +125,7 @@ func (a *Agent) askKeys(ctx context.Context, m *trust.Member) (*api.MemberKeys, 
 		var err error
 		got, err = peer.MemberKeys(ctx, &api.KeysRequest{
 			NodeID: m.NodeID, Name: a.cfg.Name, PublicKey: public, Server: a.server != nil, Has: m.Keys,
-			WebKey: web,
+			WebKey: web, PeerAddr: a.addrs.peer,
 		})
 		return err
 	})
@@ -122,10 +140,14 @@ func (a *Agent) takeKeys(ctx context.Context, old *trust.Member) (*trust.Member,
 	}
 	m := *old
 	receive(&m, got)
+	a.clockOff.Store(int64(a.opts.Clock().Sub(time.Unix(0, got.Date))))
 	if err := a.writeKeys(&m); err != nil {
 		return nil, err
 	}
-	a.guard.take(&m)
+	wasOpen := !a.Secured()
+	if a.guard.take(&m); wasOpen && a.Secured() && a.client != nil {
+		a.client.Encrypt()
+	}
 	if err := a.members.gossip.SetKeys(a.gossipKeys(&m)); err != nil {
 		return nil, fmt.Errorf("change the keys of gossip: %w", err)
 	}
@@ -140,6 +162,7 @@ func receive(m *trust.Member, got *api.MemberKeys) {
 	m.Server, m.Certificate, m.Authorities, m.Links = got.Server, got.Certificate, got.Authorities, got.Links
 	m.GossipKeys, m.Servers, m.Peers = got.GossipKeys, got.Servers, got.Peers
 	m.Keys, m.Clear, m.WebCertificate = got.Keys, trust.Clear(got.Clear), got.WebCertificate
+	m.Pool, m.RecoveryCode = got.Pool, got.RecoveryCode
 }
 
 func (a *Agent) writeKeys(m *trust.Member) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -17,6 +18,9 @@ type Membership struct {
 	Token   string   // of an invitation; "" founds a cluster
 	Servers []string // where to join: addresses of servers, with or without their peer port
 	Role    string   // that it asks for: state.RoleAny, RoleServer or RoleWorker
+	// Restore is a backup file from which a cluster that has lost all its servers begins again, with this one.
+	Restore      string
+	RecoveryCode string // that opens it; "" for the one that this agent has kept as a server
 }
 
 // openTrust reads the agent's keys, or gets some. Its roles follow from what it was let in as.
@@ -38,6 +42,9 @@ func (a *Agent) openTrust(ctx context.Context) error {
 			a.self.dir.Path(trust.File), m.NodeID, a.self.id.NodeID)
 	}
 	a.guard = newGuard(m)
+	if a.askedPool() == "" && m.Pool != "" && !m.Server {
+		a.cfg.Client.NodePool = m.Pool
+	}
 	if how == nil {
 		if a.cfg.Server.Enabled && !m.Server {
 			return errors.New("this node joined its cluster only to run work: set server { enabled = false }")
@@ -51,10 +58,20 @@ func (a *Agent) openTrust(ctx context.Context) error {
 	return nil
 }
 
+// askedPool is the node pool in the configuration; "" where that leaves it to the invitation.
+func (a *Agent) askedPool() string {
+	if a.cfg.Client.NodePool == state.NodePoolDefault {
+		return ""
+	}
+	return a.cfg.Client.NodePool
+}
+
 // admitted makes this agent a member, unless m says that it is one, and keeps its keys.
 func (a *Agent) admitted(ctx context.Context, m *trust.Member, how *Membership) (*trust.Member, error) {
 	var err error
 	switch {
+	case how.Restore != "":
+		return a.refound(ctx, m, how)
 	case m == nil:
 		if m, err = a.become(ctx, how); err != nil {
 			return nil, err
@@ -137,7 +154,7 @@ func (a *Agent) enrol(ctx context.Context, m *trust.Member, i trust.Invitation, 
 	defer c.Close()
 	got, err := c.Enrol(ctx, &api.EnrolRequest{
 		Invitation: i.ID, Secret: i.Secret, NodeID: m.NodeID, Name: a.cfg.Name, PublicKey: public, Role: role,
-		ClusterID: a.self.ClusterID(),
+		ClusterID: a.self.ClusterID(), Pool: a.askedPool(),
 	})
 	if err != nil {
 		return err

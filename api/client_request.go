@@ -32,6 +32,7 @@ type exchange struct {
 	length    int64
 	wait      time.Duration // of a blocking read
 	from      int64         // byte to begin at, of a stream that takes ranges
+	recovery  string        // code, of a snapshot
 	again     bool          // safe to send twice, whatever the table says
 }
 
@@ -198,6 +199,9 @@ func (c *Client) queryOf(x exchange) url.Values {
 
 func (c *Client) header(h http.Header, x exchange) {
 	h.Set(HeaderClient, "go")
+	if x.recovery != "" {
+		h.Set(HeaderRecovery, x.recovery)
+	}
 	if x.body != nil {
 		h.Set("Content-Type", "application/json")
 	}

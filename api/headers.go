@@ -16,12 +16,13 @@ const (
 	HeaderAgent       = "X-Drover-Agent" // node ID of the agent that answered
 	HeaderError       = "X-Drover-Error" // the code of an error
 	HeaderNodeID      = "X-Drover-Node-Id"
-	HeaderSpeaker     = "X-Drover-Speaker"   // the node that speaks itself, or whose root does
-	HeaderAllowed     = "X-Drover-Allowed"   // a server has found that the caller may ask this of the agent
-	HeaderForwarded   = "X-Drover-Forwarded" // node ID of the agent that forwarded; there is no second hop
-	HeaderClient      = "X-Drover-Client"    // sent by Client: who understands package api gets its answers
-	HeaderWantDigest  = "Want-Digest"        // asks for the header Digest, of a snapshot
-	HeaderTry         = "X-Drover-Try"       // peer address to try instead, in answers to forwarded requests
+	HeaderSpeaker     = "X-Drover-Speaker"       // the node that speaks itself, or whose root does
+	HeaderAllowed     = "X-Drover-Allowed"       // a server has found that the caller may ask this of the agent
+	HeaderForwarded   = "X-Drover-Forwarded"     // node ID of the agent that forwarded; there is no second hop
+	HeaderClient      = "X-Drover-Client"        // sent by Client: who understands package api gets its answers
+	HeaderWantDigest  = "Want-Digest"            // asks for the header Digest, of a snapshot
+	HeaderRecovery    = "X-Drover-Recovery-Code" // opens the keys in a snapshot that is restored
+	HeaderTry         = "X-Drover-Try"           // peer address to try instead, in answers to forwarded requests
 )
 
 const (

@@ -129,6 +129,7 @@ type ProgressResponse struct {
 	LastIndex    uint64        // newest entry in its log
 	LastLogTerm  uint64        // that entry's term
 	Readings     []HashReading `json:",omitempty"` // hashes of the state at recent indexes, oldest first
+	Date         int64         `json:",omitempty"` // by its clock, nanoseconds since the Unix epoch
 }
 
 // HashReading has the hashes of all tables after the entry at Index.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/url"
 	"reflect"
+	"strings"
 	"time"
 )
 
@@ -30,6 +31,15 @@ type SnapshotFile struct {
 	Bytes     int64
 }
 
+// RestoreResponse is what came of restoring a snapshot.
+type RestoreResponse struct {
+	WriteResponse
+	Locked []VariableMetadata `json:",omitempty"` // variables that no key of this cluster opens
+}
+
+// RecoveryCode opens the keys, members and rights that the cluster's snapshots have.
+type RecoveryCode struct{ Code string }
+
 func snapshotRoutes() []Route {
 	return []Route{
 		{
@@ -45,8 +55,18 @@ func snapshotRoutes() []Route {
 		{
 			Name: "operator.snapshot.restore", Method: put, Path: "/v1/operator/snapshot",
 			Capability: CapOperatorWrite, Where: AtLeader, Stream: true, Concurrency: 1, MaxBody: MaxSnapshot,
-			Media: []string{"application/json"}, Response: reflect.TypeFor[WriteResponse](),
-			Doc: "restore the cluster's state from a snapshot",
+			Media: []string{"application/json"}, Response: reflect.TypeFor[RestoreResponse](),
+			Doc: "restore the cluster's state from a snapshot; with the header X-Drover-Recovery-Code also its keys",
+		},
+		{
+			Name: "operator.recovery-code", Method: get, Path: "/v1/operator/recovery-code",
+			Capability: CapACLWrite, Where: AtLeader, Stale: true, Response: reflect.TypeFor[RecoveryCode](),
+			Doc: "read the code that opens the keys in the cluster's snapshots",
+		},
+		{
+			Name: "operator.recovery-code.rotate", Method: put, Path: "/v1/operator/recovery-code",
+			Capability: CapACLWrite, Where: AtLeader, Write: true, Retry: true,
+			Response: reflect.TypeFor[WriteResponse](), Doc: "have another code open the snapshots saved from now on",
 		},
 	}
 }
@@ -73,4 +93,22 @@ func (c *Client) SaveSnapshot(ctx context.Context, stale bool) (io.ReadCloser, Q
 // RestoreSnapshot restores the cluster's state from a snapshot of size bytes.
 func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader, size int64) (*WriteResponse, error) {
 	return callInto[WriteResponse](ctx, c, exchange{route: "operator.snapshot.restore", stream: r, length: size})
+}
+
+// RestoreSnapshotWith is RestoreSnapshot with the recovery code of the snapshot's cluster, or "" for none.
+func (c *Client) RestoreSnapshotWith(
+	ctx context.Context, r io.Reader, size int64, code string,
+) (*RestoreResponse, error) {
+	return callInto[RestoreResponse](ctx, c,
+		exchange{route: "operator.snapshot.restore", stream: r, length: size, recovery: strings.TrimSpace(code)})
+}
+
+// RecoveryCode reads the code that opens the keys in the cluster's snapshots.
+func (c *Client) RecoveryCode(ctx context.Context, q QueryOptions) (*RecoveryCode, QueryMeta, error) {
+	return readInto[*RecoveryCode](ctx, c, "operator.recovery-code", "", q, nil)
+}
+
+// RotateRecoveryCode has another code open the snapshots that are saved from now on.
+func (c *Client) RotateRecoveryCode(ctx context.Context, w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "operator.recovery-code.rotate", "", w, nil, nil)
 }

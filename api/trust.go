@@ -15,6 +15,7 @@ type EnrolRequest struct {
 	PublicKey  []byte // DER
 	Role       string // that it asks for: state.RoleAny, RoleServer or RoleWorker
 	ClusterID  string // that it belonged to before, "" for none
+	Pool       string `json:",omitempty"` // node pool that it asks for; "" for that of the invitation
 }
 
 // KeysRequest asks for a member's part of the cluster's present keys.
@@ -25,6 +26,7 @@ type KeysRequest struct {
 	Server    bool   // the agent is a server: counts for nodes of a cluster that is being secured
 	Has       uint64 // MemberKeys.Keys of what it has; 0 for nothing
 	WebKey    []byte // public, DER: by which it answers users
+	PeerAddr  string `json:",omitempty"` // where other agents reach it
 }
 
 // MemberKeys are a member's part of the cluster's keys.
@@ -40,6 +42,9 @@ type MemberKeys struct {
 	Peers       []string // peer addresses of the same
 	// WebCertificate is for the WebKey of the request, DER. It has ordinary dates.
 	WebCertificate []byte
+	Pool           string `json:",omitempty"` // node pool that it has joined
+	Date           int64  // by the leader's clock, nanoseconds since the Unix epoch
+	RecoveryCode   string `json:",omitempty"` // for servers, which keep it for the day when they lose their log
 }
 
 // BelongsRequest asks whether somebody still is a member.
@@ -79,6 +84,8 @@ type InvitationRequest struct {
 
 	User     string   `json:",omitempty"` // with RoleUser: a name for the person's token
 	Policies []string `json:",omitempty"` // with RoleUser: what the person may do
+	// Pool is the node pool of the workers that come by it: "" for the default one, "all" for any that they choose.
+	Pool string `json:",omitempty"`
 }
 
 // InvitationView is an invitation, without its secret.
@@ -90,6 +97,16 @@ type InvitationView struct {
 
 	User     string   `json:",omitempty"`
 	Policies []string `json:",omitempty"`
+	Pool     string   `json:",omitempty"`
+}
+
+// NodeRemoval is what came of removing a node.
+type NodeRemoval struct {
+	WriteResponse
+	// Variables are those that it could read, as far as the caller may list them; Hidden counts the rest.
+	Variables []VariableMetadata
+	Hidden    int
+	Server    bool // it had all keys of the cluster
 }
 
 // NewInvitation is an invitation that was just made. Nobody can read its token again.
@@ -130,7 +147,7 @@ func trustRoutes() []Route {
 		{
 			Name: "node.remove", Method: del, Path: "/v1/node/{id}",
 			Capability: CapNodeWrite, Where: AtLeader, Write: true, Retry: true,
-			Response: reflect.TypeFor[WriteResponse](),
+			Response: reflect.TypeFor[NodeRemoval](),
 			Doc:      "take a node out of the cluster for good: its keys open nothing, its allocations are replaced",
 		},
 		{
@@ -193,8 +210,8 @@ func (c *Client) RevokeInvitation(ctx context.Context, id string, w WriteOptions
 }
 
 // RemoveNode takes a node out of the cluster for good.
-func (c *Client) RemoveNode(ctx context.Context, id string, w WriteOptions) (*WriteResponse, error) {
-	return writeInto[WriteResponse](ctx, c, "node.remove", id, w, nil, nil)
+func (c *Client) RemoveNode(ctx context.Context, id string, w WriteOptions) (*NodeRemoval, error) {
+	return writeInto[NodeRemoval](ctx, c, "node.remove", id, w, nil, nil)
 }
 
 // Enrol joins the cluster by an invitation.

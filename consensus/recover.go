@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"strconv"
 
 	"github.com/hashicorp/raft"
@@ -117,4 +119,26 @@ func (c *Consensus) recover(fresh FSM) error {
 	}
 	c.nudge()
 	return nil
+}
+
+// Seed gives a server without a log a state to begin with, as the only member of its cluster: what save writes, whose
+// entries have indexes up to index. It is there whole or not at all.
+func Seed(dir string, self Server, index uint64, save func(io.Writer) error) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("create raft directory: %w", err)
+	}
+	files, err := raft.NewFileSnapshotStore(dir, 1, io.Discard)
+	if err != nil {
+		return fmt.Errorf("open raft snapshots in %s: %w", dir, err)
+	}
+	addr, encoder := raft.NewInmemTransport(raft.ServerAddress(self.Addr))
+	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(self.ID), Address: addr}}}
+	sink, err := files.Create(raft.SnapshotVersionMax, index, 1, alone, 1, encoder)
+	if err != nil {
+		return fmt.Errorf("write a snapshot to %s: %w", dir, err)
+	}
+	if err := save(sink); err != nil {
+		return fmt.Errorf("write a snapshot to %s: %w", dir, errors.Join(err, sink.Cancel()))
+	}
+	return sink.Close()
 }

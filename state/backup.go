@@ -8,12 +8,14 @@ import (
 	"slices"
 )
 
-// Backup writes the state as an operator keeps it: everything that the cluster knows but its keys and its members, and
+// Backup writes the state as an operator keeps it: everything that the cluster knows, its keys and rights sealed, and
 // nothing of how its log came there. Term, restore generation and epoch are left out, index and cluster time are those
 // of the newest row. So the file of a cluster that was restored from a file is the same, byte for byte.
 func (s *Snapshot) Backup(w io.Writer) error {
 	c := s.clone()
-	c.takeTrust(newSnapshot())
+	if err := c.sealTrust(); err != nil {
+		return err
+	}
 	c.meta.LeadTerm, c.meta.LeadIndex, c.meta.LeadNode = 0, 0, ""
 	c.meta.Generation, c.meta.Epoch = 0, ""
 	c.index, c.meta.LatestTime = s.newest()
@@ -67,7 +69,7 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 	if backup.meta.ClusterID != s.meta.ClusterID {
 		next.takeOver(s, backup.meta.ClusterID)
 	}
-	next.takeTrust(s)
+	next.takeTrust(s) // no file brings back a member that was removed, or a right that was taken
 	// The level is the file's: raising it anew does what belongs to it.
 	next.meta.ClusterID, next.meta.Epoch, next.meta.Generation = s.meta.ClusterID, s.meta.Epoch, generation
 	// Nobody has led this state: the leader begins its term anew.

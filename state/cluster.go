@@ -25,7 +25,7 @@ type metaRow struct {
 func (m *metaRow) about() about {
 	return about{name: "meta", topic: TopicCluster, commands: []commandKind{
 		command[InitCluster](), command[Lead](), command[RaiseLevel](), command[AllowEvictions](),
-		command[SetSchedulerConfig](), command[SetDates](),
+		command[SetSchedulerConfig](), command[SetDates](), command[NoteTime](),
 	}}
 }
 

@@ -19,6 +19,7 @@ type Invitation struct {
 	ModifyIndex uint64
 	User        string   `json:",omitempty"` // for whom it is, with RoleUser, and the policies that this person gets
 	Policies    []string `json:",omitempty"`
+	Pool        string   `json:",omitempty"` // the node pool of who comes by it; NodePoolAll or "" leaves the choice to them
 }
 
 // Until is the cluster time at which it expires.
@@ -41,6 +42,14 @@ func invitationTable() kind[Invitation] {
 
 // Invitations yields the invitations that were not revoked, in order of their IDs. Some may have expired.
 func (s *Snapshot) Invitations() iter.Seq[*Invitation] { return tableOf[Invitation](s).all() }
+
+// Invited is the invitation whose secret somebody knows. It may have expired, or be used up.
+func (s *Snapshot) Invited(id, secretHash string) (*Invitation, error) {
+	if i := tableOf[Invitation](s).get(id); i != nil && i.SecretHash == secretHash {
+		return i, nil
+	}
+	return nil, notInvited("the cluster knows no such invitation; make one with `drover invite`")
+}
 
 // Invite stores an invitation, and forgets those that have expired.
 type Invite struct {
@@ -110,9 +119,9 @@ func (c Login) apply(t *tx) (any, error) {
 	if old := t.next.ACLToken(c.TokenHash); old != nil {
 		return old, nil
 	}
-	inv := tableOf[Invitation](t.next).get(c.Invitation)
-	if inv == nil || inv.SecretHash != c.SecretHash {
-		return nil, notInvited("the cluster knows no such invitation; ask for another")
+	inv, err := t.next.Invited(c.Invitation, c.SecretHash)
+	if err != nil {
+		return nil, err
 	}
 	if inv.Role != RoleUser {
 		return nil, notInvited("the invitation is for machines: use it with `drover join`")

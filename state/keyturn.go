@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -46,6 +47,7 @@ const (
 func (t *tx) putKeyring(ring Keyring) {
 	tableOf[Keyring](t.next).put(t, &ring)
 	t.changes.keys = true
+	t.wantRecovery(ring.Key)
 }
 
 // SecureCluster gives an open cluster its first keys. One that has some stays as it is.
@@ -147,12 +149,13 @@ func bounded(list [][]byte, newest []byte) [][]byte {
 
 // NoteKeys notes that a node has its part of a keyring. While a cluster is being secured its nodes become members so.
 type NoteKeys struct {
-	NodeID string
-	Name   string
-	Key    string // fingerprint of its public key
-	Server bool
-	Keys   uint64 // ModifyIndex of the Keyring; 0 for a node that has none yet
-	Time   int64
+	NodeID   string
+	Name     string
+	Key      string // fingerprint of its public key
+	Server   bool
+	Keys     uint64 // ModifyIndex of the Keyring; 0 for a node that has none yet
+	Time     int64
+	PeerAddr string `json:",omitempty"`
 }
 
 func (c NoteKeys) stamp() stamp { return stamp{kind: "NoteKeys", level: 3, at: c.Time} }
@@ -163,7 +166,8 @@ func (c NoteKeys) apply(t *tx) (any, error) {
 	}
 	ring, old := t.next.Keyring(), t.next.TrustedNode(c.NodeID)
 	first := ring != nil && ring.Turn != nil && ring.Turn.First
-	node := TrustedNode{NodeID: c.NodeID, Name: c.Name, Key: c.Key, Server: c.Server, Time: t.now}
+	node := TrustedNode{NodeID: c.NodeID, Name: c.Name, Key: c.Key, Server: c.Server, Time: t.now,
+		Pool: t.next.poolOf(c.NodeID)}
 	switch {
 	case old != nil && old.Key == c.Key:
 		node = *old
@@ -172,7 +176,7 @@ func (c NoteKeys) apply(t *tx) (any, error) {
 	case old != nil: // it lost the answer, and the key with it
 		node.CreateIndex = old.CreateIndex
 	}
-	node.Keys = max(node.Keys, c.Keys)
+	node.Keys, node.PeerAddr = max(node.Keys, c.Keys), cmp.Or(truncate(c.PeerAddr, maxNameBytes), node.PeerAddr)
 	if old == nil || node != *old {
 		tableOf[TrustedNode](t.next).put(t, &node)
 	}

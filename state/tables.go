@@ -40,6 +40,7 @@ func tables() []rows {
 		newTable(namespaceTable()),
 		newTable(variableTable()),
 		newTable(dataKeyTable()),
+		newTable(recoveryTable()),
 	}
 }
 

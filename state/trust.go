@@ -1,10 +1,8 @@
 package state
 
 import (
-	"errors"
 	"fmt"
 	"iter"
-	"time"
 )
 
 // Keyring is the keys of a cluster whose agents know each other: one row, none in clusters that are open. Nothing but
@@ -36,6 +34,9 @@ type TrustedNode struct {
 	CreateIndex uint64
 	ModifyIndex uint64
 	Keys        uint64 `json:",omitempty"` // ModifyIndex of the newest Keyring of which it has its part
+	// Pool is the node pool that it joined. A worker that could change it would attract the secrets of other pools.
+	Pool     string `json:",omitempty"`
+	PeerAddr string `json:",omitempty"` // when it last took keys: a server that runs no work has no Node
 }
 
 // keyringKey is the key of the one Keyring.
@@ -126,97 +127,6 @@ func (c FoundTrust) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// Roles that an invitation is for, and that a newcomer may ask for.
-const (
-	RoleAny    = ""       // a server while there are fewer than wantServers, then a worker
-	RoleServer = "server" // also runs work
-	RoleWorker = "worker"
-	RoleUser   = "user" // of an invitation: not for a machine
-)
-
-// wantServers is how many of the first machines become servers by themselves: three survive the loss of one.
-const wantServers = 3
-
-// Enrol takes an invited node in. The same node with the same key may ask again: an answer may have been lost.
-type Enrol struct {
-	Invitation string // its ID
-	SecretHash string
-	NodeID     string
-	Name       string
-	Key        string // fingerprint of its public key
-	Role       string // that it asks for
-	Time       int64
-}
-
-func (c Enrol) stamp() stamp { return stamp{kind: "Enrol", level: 3, at: c.Time} }
-
-// ErrNotInvited: the invitation is unknown, used up or expired, or does not go as far.
-var ErrNotInvited = errors.New("not invited")
-
-func (c Enrol) apply(t *tx) (any, error) {
-	if checkName(c.NodeID) != nil || c.Key == "" || max(len(c.Key), len(c.Name)) > maxNameBytes {
-		return nil, fmt.Errorf("join the cluster: bad node ID, name or key: %w", ErrInvalid)
-	}
-	inv := tableOf[Invitation](t.next).get(c.Invitation)
-	if inv == nil || inv.SecretHash != c.SecretHash {
-		return nil, notInvited("the cluster knows no such invitation; make one with `drover invite`")
-	}
-	old := t.next.TrustedNode(c.NodeID)
-	if old != nil && old.Key == c.Key && (c.Role == RoleAny || old.Invitation == inv.ID) {
-		return old, nil
-	}
-	if err := inv.admits(c.Role, t.now); err != nil {
-		return nil, err
-	}
-	node := &TrustedNode{NodeID: c.NodeID, Name: c.Name, Key: c.Key, Invitation: inv.ID, Time: t.now}
-	switch role := joinRoles(inv.Role, c.Role); role {
-	case RoleAny:
-		node.Server = t.trustedServers() < wantServers
-	default:
-		node.Server = role == RoleServer
-	}
-	tableOf[TrustedNode](t.next).put(t, node)
-	t.useUp(inv)
-	return node, nil
-}
-
-// useUp notes that somebody came by an invitation.
-func (t *tx) useUp(inv *Invitation) {
-	if inv.Uses > 0 {
-		used := *inv
-		used.Uses--
-		tableOf[Invitation](t.next).put(t, &used)
-	}
-}
-
-// admits says why an invitation does not let a newcomer in now; nil when it does.
-func (i *Invitation) admits(role string, now int64) error {
-	switch {
-	case i.Until() <= now:
-		return notInvited("the invitation expired %s ago; make another with `drover invite`",
-			time.Duration(now-i.Until()).Round(time.Second))
-	case i.Uses == 0:
-		return notInvited("the invitation is used up; make another with `drover invite`")
-	case i.Role == RoleUser && role != RoleUser:
-		return notInvited("the invitation is for a person: use it with `drover login`")
-	case i.Role == RoleWorker && role == RoleServer:
-		return notInvited("the invitation is for workers; make one with `drover invite --server`")
-	}
-	return nil
-}
-
-func notInvited(format string, args ...any) error {
-	return fmt.Errorf("join the cluster: %s: %w", fmt.Sprintf(format, args...), ErrNotInvited)
-}
-
-// joinRoles is what an invitation and a newcomer agree on.
-func joinRoles(invited, asked string) string {
-	if asked != RoleAny {
-		return asked
-	}
-	return invited
-}
-
 func (t *tx) trustedServers() (n int) {
 	for m := range t.next.TrustedNodes() {
 		if m.Server {
@@ -250,17 +160,4 @@ func (c Expel) apply(t *tx) (any, error) {
 	ring.Expelled = t.index
 	t.putKeyring(ring)
 	return Done{Index: t.index}, nil
-}
-
-// takeTrust replaces the keys, and all that says who may do what, by those of another state: no file may bring back a
-// member that was removed, or a right that was taken.
-func (s *Snapshot) takeTrust(from *Snapshot) {
-	for i, t := range from.tables {
-		switch t.(type) {
-		case *table[Keyring], *table[TrustedNode], *table[Invitation],
-			*table[ACLPolicy], *table[ACLRole], *table[ACLToken], *table[DataKey]:
-			s.tables[i] = t.clone()
-			t.newest(func(index uint64, _ ...int64) { s.index = max(s.index, index) })
-		}
-	}
 }

@@ -298,5 +298,6 @@ func (c TurnDataKey) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("turn the data key: there are %d: %w", maxDataKeys, ErrLimit)
 	}
 	all.put(t, &DataKey{ID: c.ID, Key: c.Key, Time: t.now})
+	t.wantRecovery(c.Key)
 	return Done{Index: t.index}, nil
 }

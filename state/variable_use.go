@@ -17,13 +17,37 @@ const JobVariables = "nomad/jobs"
 // ReadsVariable reports whether a task may read a variable of its namespace: nomad/jobs, those that are called after
 // its job, its group and itself below that, and what its templates name.
 func (j *Job) ReadsVariable(g *TaskGroup, t *Task, name string) bool {
-	own := JobVariables
+	return slices.ContainsFunc(j.readable(g, t), func(n variableName) bool { return n.means(name) })
+}
+
+func (j *Job) readable(g *TaskGroup, t *Task) []variableName {
+	names, own := j.variables(g, t), JobVariables
 	for _, part := range []string{"", j.ID, g.Name, t.Name} {
-		if own = strings.TrimSuffix(own+"/"+part, "/"); own == name {
-			return true
+		own = strings.TrimSuffix(own+"/"+part, "/")
+		names = append(names, variableName{path: own, exact: true})
+	}
+	return names
+}
+
+// VariablesOn are the variables that a node could read, in order: those of the allocations that it is known to have
+// had, and all for a server.
+func (s *Snapshot) VariablesOn(nodeID string) []*Variable {
+	all := slices.Collect(s.Variables("*", ""))
+	if m := s.TrustedNode(nodeID); m != nil && m.Server {
+		return all
+	}
+	read := map[*Variable]bool{}
+	for a := range s.AllocsByNode(nodeID) {
+		j := s.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+		if j == nil || j.Group(a.TaskGroup) == nil {
+			continue
+		}
+		g := j.Group(a.TaskGroup)
+		for i := range g.Tasks {
+			s.eachVariable(j.Namespace, j.readable(g, &g.Tasks[i]), func(v *Variable) { read[v] = true })
 		}
 	}
-	return slices.ContainsFunc(j.variables(g, t), func(n variableName) bool { return n.means(name) })
+	return slices.DeleteFunc(all, func(v *Variable) bool { return !read[v] })
 }
 
 // variableName is how a task names variables.
@@ -70,17 +94,22 @@ func (j *Job) variables(g *TaskGroup, t *Task) (names []variableName) {
 // VariablesAt is the Raft index at which a variable was last written that a group's templates read; 0 for none.
 func (s *Snapshot) VariablesAt(j *Job, g *TaskGroup) (at uint64) {
 	for i := range g.Tasks {
-		for _, n := range j.variables(g, &g.Tasks[i]) {
-			if v := s.Variable(j.Namespace, n.path); v != nil {
-				at = max(at, v.ModifyIndex)
-			}
-			if n.exact {
-				continue
-			}
-			for v := range s.Variables(j.Namespace, n.path+"/") {
-				at = max(at, v.ModifyIndex)
-			}
-		}
+		s.eachVariable(j.Namespace, j.variables(g, &g.Tasks[i]), func(v *Variable) { at = max(at, v.ModifyIndex) })
 	}
 	return at
+}
+
+// eachVariable calls see with the newest version of what the names mean.
+func (s *Snapshot) eachVariable(namespace string, names []variableName, see func(*Variable)) {
+	for _, n := range names {
+		if v := s.Variable(namespace, n.path); v != nil {
+			see(v)
+		}
+		if n.exact {
+			continue
+		}
+		for v := range s.Variables(namespace, n.path+"/") {
+			see(v)
+		}
+	}
 }

@@ -31,6 +31,9 @@ type Member struct {
 	// by which it answers users, and what the authority signed for it
 	WebKey         []byte `json:",omitempty"` // PKCS #8
 	WebCertificate []byte `json:",omitempty"` // DER
+	Pool           string `json:",omitempty"` // node pool that it has joined
+	// RecoveryCode opens the keys in the cluster's backups. Servers have it.
+	RecoveryCode string `json:",omitempty"`
 
 	// Authority founds the cluster. Servers keep it for when all have lost their log.
 	Authority *Authority `json:",omitempty"`

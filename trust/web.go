@@ -70,6 +70,15 @@ func (m *Member) WebDue(host string, now time.Time) bool {
 		cert.VerifyHostname(host) != nil
 }
 
+// WebOverdue reports whether that certificate should have been renewed a day ago, and when it ends.
+func (m *Member) WebOverdue(now time.Time) (end time.Time, late bool) {
+	cert, err := x509.ParseCertificate(m.WebCertificate)
+	if err != nil {
+		return end, false
+	}
+	return cert.NotAfter, now.After(cert.NotBefore.Add(webRenew + 24*time.Hour))
+}
+
 // Web is the certificate by which the member answers users. With it come the authority's and what leads there from the
 // authorities before.
 func (m *Member) Web() (*tls.Certificate, error) {

@@ -43,7 +43,7 @@ type Config struct {
 	Dial               checks.Dial               // how checks reach them
 	Index, Generation  uint64                    // of the newest state that this node obeyed in its last life
 	Epoch              string                    // of that state
-	Secured            bool                      // the cluster's agents know each other
+	Secured            func() bool               // the cluster's agents know each other
 	Simulated          map[string]runtime.Driver // instead of the machine's, for simulations
 	Servers            func() []string           // peer addresses, the best to ask first
 	PollServers        func() []string           // the same in the order in which this node polls them
@@ -185,6 +185,17 @@ func (c *Client) fingerprintLoop(ctx context.Context) error {
 func (c *Client) LookAgain() {
 	select {
 	case c.look <- struct{}{}:
+	default:
+	}
+}
+
+// Encrypt has what allocations send to other nodes encrypted from now on: the cluster has become a secure one.
+func (c *Client) Encrypt() {
+	if c.pods == nil {
+		return
+	}
+	select {
+	case c.pods.reopen <- struct{}{}:
 	default:
 	}
 }

@@ -36,13 +36,15 @@ const (
 
 // pods are the addresses of this node's allocations: from when the cluster has said which are this node's.
 type pods struct {
-	cfg    network.Config
-	file   string // what the cluster said last
-	log    hclog.Logger
-	runner *runtime.Runner
-	look   func() // has the machine described again
-	given  chan api.PodNetwork
-	never  bool // this machine cannot have the network
+	cfg     network.Config
+	file    string // what the cluster said last
+	log     hclog.Logger
+	runner  *runtime.Runner
+	look    func() // has the machine described again
+	given   chan api.PodNetwork
+	reopen  chan struct{} // has something in it when the cluster has become a secure one
+	secured func() bool
+	never   bool // this machine cannot have the network
 
 	mu      sync.Mutex
 	part    api.PodNetwork
@@ -58,13 +60,11 @@ func (c *Client) openPods() *pods {
 	p := &pods{
 		file: filepath.Join(c.cfg.DataDir, "client", "network.json"), log: c.log.Named("network"), runner: c.runner,
 		look: c.LookAgain, given: make(chan api.PodNetwork, 1),
+		reopen: make(chan struct{}, 1), secured: c.cfg.Secured,
 		trouble: "the cluster has not given this node any addresses yet", table: c.table.Now(),
 	}
 	p.cfg = network.Config{Routed: c.cfg.Network.Transport == config.TransportRouted,
 		Dir: filepath.Join(podsDir, c.cfg.NodeID), Log: p.log, Event: p.tell}
-	if c.cfg.Secured {
-		p.cfg.KeyFile = filepath.Join(c.cfg.DataDir, "client", "network.key")
-	}
 	c.closers = append(c.closers, p.close)
 	p.sweep()
 	if err := p.lookAround(c.cfg.HostIP); err != nil {
@@ -145,6 +145,9 @@ func (p *pods) open(part api.PodNetwork) {
 	defer p.mu.Unlock()
 	cfg := p.cfg
 	cfg.Range, cfg.Number, cfg.Table = part.Range, part.Node, p.table
+	if p.secured() {
+		cfg.KeyFile = filepath.Join(filepath.Dir(p.file), "network.key")
+	}
 	for _, a := range p.runner.Assigned() {
 		if a.Slot > 0 {
 			cfg.Pods = append(cfg.Pods, podOf(a.Alloc, a.Group))
@@ -240,6 +243,10 @@ func (p *pods) next(ctx context.Context) (part api.PodNetwork, ok bool) {
 			return now, false
 		case <-again:
 			return now, true
+		case <-p.reopen:
+			if !closed {
+				return now, true
+			}
 		case part = <-p.given:
 			if part != now {
 				return part, true

@@ -77,6 +77,7 @@ func (l *Link) obey(req *api.PollRequest, resp *api.PollResponse) (registered bo
 		l.hold = time.Now().Add(overduePeriods * max(resp.LeasePeriod, minLeasePeriod))
 		l.runner.ReportAll()
 		l.roster.Reset()
+		l.keyring = 0
 		l.log.Warn("the cluster was restored from a backup; nothing is stopped here for now", "until", l.hold)
 	}
 	l.leader, l.level = leaderHint{id: resp.LeaderID, addr: resp.LeaderAddr}, resp.Level

@@ -49,6 +49,9 @@ func (s *Server) bootstrap(ctx context.Context) error {
 
 // founders is the first configuration when this server is the one to write it, or why not now.
 func (s *Server) founders(ctx context.Context, expect int) ([]consensus.Server, string) {
+	if expect < 1 && s.cfg.Trust != nil {
+		return nil, "waiting for the other servers; if all have lost their logs, see `drover up --restore`"
+	}
 	if expect < 1 {
 		return nil, "bootstrap_expect is not set: waiting to join a cluster"
 	}

@@ -29,6 +29,7 @@ func (s *Server) MemberKeys(ctx context.Context, req *api.KeysRequest) (*api.Mem
 	if node == nil || node.Key != key || node.Keys < has {
 		value, _, err := s.Propose(ctx, state.NoteKeys{
 			NodeID: req.NodeID, Name: req.Name, Key: key, Server: req.Server, Keys: has, Time: s.Now(),
+			PeerAddr: req.PeerAddr,
 		})
 		if err != nil {
 			return nil, err
@@ -65,7 +66,7 @@ func (s *Server) webCertificate(node *state.TrustedNode, key []byte) ([]byte, er
 	}
 	ring := snap.Keyring()
 	authority := trust.Authority{Certificate: ring.Certificate, Key: ring.Key}
-	cert, err := authority.SignWeb(key, hosts, time.Now())
+	cert, err := authority.SignWeb(key, hosts, s.cfg.Clock())
 	if err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "%s", err)
 	}
@@ -78,7 +79,10 @@ func (s *Server) keysOf(node *state.TrustedNode, public []byte) (*api.MemberKeys
 	authority := trust.Authority{Certificate: ring.Certificate, Key: ring.Key}
 	out := &api.MemberKeys{
 		Keys: ring.ModifyIndex, Server: node.Server, Authorities: [][]byte{ring.Certificate},
-		GossipKeys: [][]byte{ring.GossipKey}, Links: ring.Links,
+		GossipKeys: [][]byte{ring.GossipKey}, Links: ring.Links, Pool: node.Pool, Date: s.cfg.Clock().UnixNano(),
+	}
+	if node.Server {
+		out.RecoveryCode = s.store.Snapshot().RecoveryCode()
 	}
 	var err error
 	if out.Certificate, err = authority.Sign(public, node.NodeID, node.Server); err != nil {

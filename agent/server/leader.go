@@ -31,12 +31,16 @@ type term struct {
 	leaving sync.Mutex    // held while leadership is handed over for want of space
 	said    sync.Map      // remarks made in this term
 	ended   chan struct{} // closed when the term's work has ended
+	expiry  struct {      // of the next token or invitation, as of an index; see noteTime
+		index uint64
+		at    int64
+	}
 }
 
 // leadTerm leads for one term: first the Lead entry, then every loop of a leader until ctx ends with the term.
 func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	snap := s.store.Snapshot()
-	clock := newClusterClock(snap)
+	clock := newClusterClock(snap, s.cfg.Clock())
 	t := &term{
 		number: number, s: s, log: s.log.Named("leader").With("term", number),
 		clock: clock, leases: newLeases(time.Now()), reports: make(chan reportCall, 1024), levels: newLevels(),

@@ -49,7 +49,7 @@ func (s *Server) Register(
 			nodeID(req.Node))
 	}
 	if err := errors.Join(s.belongs(req.Node.ID, 0), s.sameCluster(req.ClusterID, "node "+req.Node.Name),
-		s.sameHistory(req.History, "node "+req.Node.Name)); err != nil {
+		s.sameHistory(req.History, "node "+req.Node.Name), s.store.Snapshot().CheckPool(req.Node)); err != nil {
 		return nil, err
 	}
 	// An agent says all it knows: the leader keeps from a cluster of a lower level what its servers cannot store, see
@@ -277,6 +277,6 @@ func (s *Server) Progress(context.Context) (*api.ProgressResponse, error) {
 	return &api.ProgressResponse{
 		HasLog: !wiped, LastIndex: at.LastIndex, LastLogTerm: at.LastTerm,
 		NodeID: s.cfg.NodeID, ClusterID: snap.ClusterID(), AppliedIndex: snap.Index(), LastTerm: s.raft.Term(),
-		Level: state.MaxLevel, Version: s.cfg.Version, Readings: s.fsm.Readings(),
+		Level: state.MaxLevel, Version: s.cfg.Version, Readings: s.fsm.Readings(), Date: s.cfg.Clock().UnixNano(),
 	}, nil
 }

@@ -96,8 +96,10 @@ func (s *Server) unwritten() string {
 
 // grows reports whether a user's command stores something new.
 func grows(cmd state.Command) bool {
-	switch cmd.(type) {
-	case state.RegisterJob, state.UpsertNodePool:
+	switch c := cmd.(type) {
+	case state.By:
+		return grows(c.Command)
+	case state.RegisterJob, state.UpsertNodePool, state.PutVariable:
 		return true
 	}
 	return false

@@ -65,8 +65,9 @@ type Config struct {
 	Version   string // of the agent
 	Transport func(admitted <-chan struct{}) raft.StreamLayer
 	Dial      func(ctx context.Context, addr string) (net.Conn, error)
-	Exit      func(code int) // ends the process when going on would do harm
-	Trust     *trust.Member  // the agent's keys; nil in clusters that are open
+	Exit      func(code int)   // ends the process when going on would do harm
+	Clock     func() time.Time // the machine's wall clock
+	Trust     *trust.Member    // the agent's keys; nil in clusters that are open
 	Agent     Agent
 	Members   Members
 	Peers     *peers.Peers

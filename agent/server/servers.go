@@ -79,7 +79,7 @@ func (t *term) manageServers(ctx context.Context) error {
 		if err := t.settleDates(ctx); err != nil {
 			return err
 		}
-		if err := errors.Join(t.foundTrust(ctx), t.turnKeys(ctx)); err != nil {
+		if err := errors.Join(t.foundTrust(ctx), t.turnKeys(ctx), t.noteTime(ctx)); err != nil {
 			return err
 		}
 		t.keepRoom(ctx)

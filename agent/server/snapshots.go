@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -17,8 +19,8 @@ const levelPatience = 5 * time.Second
 
 // RestoreSnapshot replaces the cluster's state with a saved one, as a new restore generation: nodes then know that
 // their allocations may be newer than what the state says, and stop nothing for a while. The cluster stays who it is,
-// see state.Snapshot.Adopt.
-func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64) error {
+// see state.Snapshot.Adopt. A recovery code opens the keys that the file has.
+func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64, code string) error {
 	t, err := s.leading()
 	if err != nil {
 		return err
@@ -33,11 +35,19 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64) e
 	if err != nil {
 		return fmt.Errorf("%w: %w", state.ErrInvalid, err)
 	}
+	if code != "" {
+		if backup, err = backup.Unsealed(code); err != nil {
+			return err
+		}
+	}
 	s.awaitLevel(ctx, backup.Level())
 	now := s.store.Snapshot()
 	next, err := now.Adopt(backup, nextGeneration(now, backup))
 	if err != nil {
 		return err
+	}
+	if code != "" {
+		next.Inherit(backup)
 	}
 	if err := s.explain(s.raft.RestoreSnapshot(ctx, next.Index(), next.Save)); err != nil {
 		return err
@@ -50,6 +60,17 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64) e
 	t.clock.advance(next.LatestTime())
 	_, _, err = s.commit(ctx, state.Lead{NodeID: s.cfg.NodeID, Time: t.clock.Now()})
 	return err
+}
+
+// Refound writes the log of a server that begins its cluster again, alone, from an unsealed backup.
+func Refound(dataDir string, backup *state.Snapshot, self state.TrustedNode, peerAddr string) error {
+	epoch, err := newEpoch()
+	if err != nil {
+		return err
+	}
+	next := backup.Refounded(self, epoch, nextGeneration(backup), time.Now().UnixNano())
+	return consensus.Seed(filepath.Join(dataDir, "raft"), consensus.Server{ID: self.NodeID, Addr: peerAddr},
+		next.Index(), next.Save)
 }
 
 // nextGeneration is the restore generation behind that of every state given. It is not below the wall clock in seconds:

@@ -137,7 +137,7 @@ func (s *Server) Invite(ctx context.Context, req *api.InvitationRequest) (id, to
 	}
 	_, _, err = s.Propose(ctx, state.Invite{Time: s.Now(), Invitation: state.Invitation{
 		ID: i.ID, SecretHash: trust.SecretHash(i.Secret), Role: req.Role, Uses: req.Uses, TTL: req.TTL,
-		User: req.User, Policies: req.Policies,
+		User: req.User, Policies: req.Policies, Pool: req.Pool,
 	}})
 	return i.ID, i.Token(), err
 }
@@ -150,9 +150,12 @@ func (s *Server) Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberK
 	if err := s.sameCluster(req.ClusterID, "node "+req.Name); err != nil {
 		return nil, err
 	}
+	if err := s.vacant(ctx, req); err != nil {
+		return nil, err
+	}
 	value, _, err := s.Propose(ctx, state.Enrol{
 		Invitation: req.Invitation, SecretHash: trust.SecretHash(req.Secret), NodeID: req.NodeID, Name: req.Name,
-		Key: trust.Fingerprint(req.PublicKey), Role: req.Role, Time: s.Now(),
+		Key: trust.Fingerprint(req.PublicKey), Role: req.Role, Pool: req.Pool, Time: s.Now(),
 	})
 	if err != nil {
 		return nil, err
@@ -163,6 +166,27 @@ func (s *Server) Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberK
 	}
 	s.log.Info("a node joined the cluster", "name", req.Name, "id", node.NodeID, "server", node.Server)
 	return s.keysOf(node, req.PublicKey)
+}
+
+// vacant refuses a newcomer that wants the place of a member which still answers. Strangers without an invitation are
+// refused here, too: they must not fill the log.
+func (s *Server) vacant(ctx context.Context, req *api.EnrolRequest) error {
+	snap := s.store.Snapshot()
+	if _, err := snap.Invited(req.Invitation, trust.SecretHash(req.Secret)); err != nil {
+		return err
+	}
+	old := snap.TrustedNode(req.NodeID)
+	addr, known := s.members.PeerAddr(req.NodeID)
+	if old == nil || old.Key == trust.Fingerprint(req.PublicKey) || !known {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, whoTimeout)
+	defer cancel()
+	if who, err := s.peers.To(addr).Ping(ctx); err == nil && who.NodeID == req.NodeID {
+		return api.NewError(api.CodeForbidden, "join with an empty data directory",
+			"node %s at %s has this node's ID, and answers", old.Name, addr)
+	}
+	return nil
 }
 
 // TrustIndex rises when a member comes or goes.

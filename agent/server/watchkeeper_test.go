@@ -96,7 +96,7 @@ func TestClusterClock(t *testing.T) {
 			stamp := wall + int64(off)
 			s := state.NewStore()
 			s.ApplyCommand(1, 1, state.InitCluster{ClusterID: "c", Time: stamp})
-			c := newClusterClock(s.Snapshot())
+			c := newClusterClock(s.Snapshot(), time.Now())
 			first := c.Now()
 			if first < stamp || first > stamp+int64(time.Millisecond) {
 				t.Errorf("the last stamp is %s off the wall clock: cluster time begins %s after it", off,
@@ -119,7 +119,7 @@ func TestClusterClock(t *testing.T) {
 				t.Errorf("a stamp a minute later moved cluster time by %s only", time.Duration(now-before))
 			}
 		}
-		if first := newClusterClock(state.NewStore().Snapshot()).Now(); first < wall {
+		if first := newClusterClock(state.NewStore().Snapshot(), time.Now()).Now(); first < wall {
 			t.Error("the clock of a new cluster is behind the wall's")
 		}
 	})
@@ -246,7 +246,7 @@ func TestSightings(t *testing.T) {
 	w := newWorld(t)
 	w.register(nodeA, 1)
 	s := &Server{store: w.store}
-	wk := newWatchkeeper(&term{s: s, clock: newClusterClock(w.store.Snapshot())})
+	wk := newWatchkeeper(&term{s: s, clock: newClusterClock(w.store.Snapshot(), time.Now())})
 	note := func(e sched.Evidence, weight int) { wk.note(finding{w.store.Snapshot().Node(nodeA), e, weight}) }
 	check := func(what string, want sched.Evidence) {
 		t.Helper()

@@ -100,7 +100,10 @@ func putPolicy(c *call, p *state.ACLPolicy) (*api.WriteResponse, error) {
 	if err := p.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "policy %q: %s", p.Name, err)
 	}
-	if err := cmp.Or(changeable(p.Name), acl.Check(p)); err != nil {
+	if err := changeable(p.Name); err != nil {
+		return nil, err
+	}
+	if err := acl.Check(p); err != nil {
 		return nil, err
 	}
 	return c.written(state.PutACLPolicy{RequestID: c.requestID, Policy: p, Time: c.s.b.Now()})

@@ -151,7 +151,7 @@ type Operator interface {
 	// TransferLeadership transfers leadership to a server, or to the best one when id is "".
 	TransferLeadership(ctx context.Context, id string) error
 	// RestoreSnapshot restores the cluster's state from a snapshot of size bytes.
-	RestoreSnapshot(ctx context.Context, r io.Reader, size int64) error
+	RestoreSnapshot(ctx context.Context, r io.Reader, size int64, recoveryCode string) error
 }
 
 // Owner is the agent's access to its own allocations.

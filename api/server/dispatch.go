@@ -36,8 +36,8 @@ func (s *Server) dispatch(c *call) error {
 	sent := false
 	for try := 0; ; try++ {
 		t, err := s.authorize(c, s.target(c, last, try), last, try)
-		if err = cmp.Or(err, t.err); err != nil {
-			return err
+		if err != nil || t.err != nil {
+			return cmp.Or(err, t.err)
 		}
 		if c.forwarded() && !t.local && !s.relays(c, t) {
 			return s.elsewhere(c, t)

@@ -447,7 +447,7 @@ func (h *herd) loseNextTransfer(id string) (lost func() bool) {
 	}
 }
 
-func (a *agent) RestoreSnapshot(_ context.Context, r io.Reader, size int64) error {
+func (a *agent) RestoreSnapshot(_ context.Context, r io.Reader, size int64, _ string) error {
 	data, err := io.ReadAll(r)
 	if err != nil {
 		return err

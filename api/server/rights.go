@@ -269,7 +269,8 @@ const patience = 10 * time.Second
 // alone refuses what must not be decided by old rights: a server that lost the others does not hear of revoked tokens.
 func (s *Server) alone(c *call) error {
 	need := c.rt.Capability
-	if need != api.CapAllocExec && need != api.CapVariables || c.caller.Speaker != "" || c.grant.open {
+	secret := need == api.CapAllocExec || need == api.CapVariables || c.rt.Name == "operator.recovery-code"
+	if !secret || c.caller.Speaker != "" || c.grant.open {
 		return nil
 	}
 	if _, _, known := s.b.Cluster.Leader(); known || s.b.Cluster.LastContact() < patience {

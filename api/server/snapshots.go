@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
@@ -16,6 +17,9 @@ func snapshotHandlers() handlers {
 		"operator.snapshot.list":    answer(listSnapshots),
 		"operator.snapshot.save":    saveSnapshot,
 		"operator.snapshot.restore": restoreSnapshot,
+
+		"operator.recovery-code":        read(readRecoveryCode, nil),
+		"operator.recovery-code.rotate": answer(rotateRecoveryCode),
 	}
 }
 
@@ -59,8 +63,12 @@ func restoreSnapshot(c *call) error {
 	if size == 0 {
 		return api.NewError(api.CodeInvalid, "", "the body is empty")
 	}
+	code := c.r.Header.Get(api.HeaderRecovery)
+	if code != "" && !c.grant.Allows(api.CapACLWrite, "") { // it brings tokens
+		return c.refusal(api.CapACLWrite, "")
+	}
 	body := &bodyReader{r: c.in}
-	if err := c.s.b.Operator.RestoreSnapshot(c.ctx, body, size); err != nil {
+	if err := c.s.b.Operator.RestoreSnapshot(c.ctx, body, size, code); err != nil {
 		if body.err != nil {
 			return c.bodyError(body.err)
 		}
@@ -70,8 +78,31 @@ func restoreSnapshot(c *call) error {
 		}
 		return err
 	}
-	c.index = c.s.b.State.Snapshot().Index()
-	return c.reply(&api.WriteResponse{Index: c.index})
+	c.note("the cluster", nil)
+	snap := c.s.b.State.Snapshot()
+	c.index = snap.Index()
+	out := &api.RestoreResponse{WriteResponse: api.WriteResponse{Index: c.index}}
+	for v := range snap.Variables(api.AllNamespaces, "") { // the caller has the file, which names them
+		if snap.DataKey(v.DataKey) == nil {
+			out.Locked = append(out.Locked, variableView(snap, v))
+		}
+	}
+	return c.reply(out)
+}
+
+func readRecoveryCode(c *call, snap *state.Snapshot) (*api.RecoveryCode, error) {
+	if snap.RecoveryCode() == "" {
+		return nil, api.NewError(api.CodeConflict, "ask again once it is secure or has variables",
+			"this cluster has no keys, so its snapshots need no recovery code")
+	}
+	c.note("the recovery code", nil)
+	return &api.RecoveryCode{Code: snap.RecoveryCode()}, nil
+}
+
+func rotateRecoveryCode(c *call) (*api.WriteResponse, error) {
+	secret := make([]byte, state.RecoverySecretSize)
+	_, _ = rand.Read(secret) // never fails, says crypto/rand
+	return c.written(state.TurnRecoveryCode{RequestID: c.requestID, Secret: secret, Time: c.s.b.Now()})
 }
 
 // bodyReader remembers why reading failed: a broken upload is not a corrupt snapshot.

@@ -3,8 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"net"
 	"net/http"
 	"slices"
@@ -72,7 +70,7 @@ func trustHandlers() handlers {
 
 func invitationView(snap *state.Snapshot, i *state.Invitation) api.InvitationView {
 	return api.InvitationView{ID: i.ID, Role: i.Role, Uses: i.Uses, Expires: snap.Date(i.Time) + int64(i.TTL),
-		User: i.User, Policies: i.Policies}
+		User: i.User, Policies: i.Policies, Pool: i.Pool}
 }
 
 func listInvitations(c *call, snap *state.Snapshot) ([]api.InvitationView, error) {
@@ -95,6 +93,13 @@ func createInvitation(c *call, req *api.InvitationRequest) (*api.NewInvitation, 
 	if err := checkInvited(c.s.b.State.Snapshot(), req); err != nil {
 		return nil, err
 	}
+	// A person gets the policies that the invitation names, and root of a server may do everything.
+	if req.Role != state.RoleWorker && !c.grant.Allows(api.CapACLWrite, "") {
+		err := api.NewError(api.CodeForbidden, "invite workers with `drover invite --worker`, or use sudo on a server",
+			"inviting people and servers needs %s", api.CapACLWrite)
+		c.note(c.r.URL.Path, err)
+		return nil, err
+	}
 	id, token, err := c.s.b.Trust.Invite(c.ctx, req)
 	if err != nil {
 		return nil, err
@@ -112,7 +117,16 @@ func createInvitation(c *call, req *api.InvitationRequest) (*api.NewInvitation, 
 
 // checkInvited refuses invitations of people who could do nothing, and completes those of others.
 func checkInvited(snap *state.Snapshot, req *api.InvitationRequest) error {
-	if req.Role != state.RoleUser {
+	switch {
+	case req.Role == state.RoleWorker, req.Role == state.RoleAny && req.Pool != "":
+		req.Role, req.Pool = state.RoleWorker, cmp.Or(req.Pool, state.NodePoolDefault)
+		if err := (&state.NodePool{Name: req.Pool}).Validate(); err != nil {
+			return api.NewError(api.CodeInvalid, "", "node pool %.100q: %s", req.Pool, err)
+		}
+		return nil
+	case req.Pool != "":
+		return api.NewError(api.CodeInvalid, "leave it out", "only invitations of workers name a node pool")
+	case req.Role != state.RoleUser:
 		return nil
 	}
 	if len(req.Policies) == 0 {
@@ -136,9 +150,13 @@ func login(c *call, req *api.LoginRequest) (*api.ACLTokenView, error) {
 	if len(req.AccessorID) != uuidBytes || len(req.SecretID) != uuidBytes {
 		return nil, api.NewError(api.CodeInvalid, "make both anew", "AccessorID and SecretID must be random UUIDs")
 	}
-	secret := sha256.Sum256(req.Secret)
+	secret := HashSecret(string(req.Secret))
+	if _, err := c.s.b.State.Snapshot().Invited(req.Invitation, secret); err != nil { // strangers must not fill the log
+		c.note(c.r.URL.Path, err)
+		return nil, err
+	}
 	t, err := propose[*state.ACLToken](c, state.Login{
-		Invitation: req.Invitation, SecretHash: hex.EncodeToString(secret[:]), AccessorID: req.AccessorID,
+		Invitation: req.Invitation, SecretHash: secret, AccessorID: req.AccessorID,
 		TokenHash: HashSecret(req.SecretID), Time: c.s.b.Now(),
 	})
 	if err != nil {
@@ -153,7 +171,7 @@ func revokeInvitation(c *call) (*api.WriteResponse, error) {
 }
 
 // removeNode shuts a node out, and has its allocations replaced at once: it can no longer say what runs there.
-func removeNode(c *call) (*api.WriteResponse, error) {
+func removeNode(c *call) (*api.NodeRemoval, error) {
 	snap := c.s.b.State.Snapshot()
 	if snap.TrustedNode(c.id()) == nil {
 		if !snap.Secured() && snap.Node(c.id()) != nil {
@@ -171,14 +189,23 @@ func removeNode(c *call) (*api.WriteResponse, error) {
 	if err == nil {
 		err = c.takeVote()
 	}
-	if err != nil || snap.Node(c.id()) == nil {
-		return done, err
+	if err == nil && snap.Node(c.id()) != nil {
+		lost := state.DeclareNodeLost{RequestID: c.requestID + "-lost", NodeID: c.id(), Time: c.s.b.Now()}
+		_, err = propose[any](c, lost)
 	}
-	lost := state.DeclareNodeLost{RequestID: c.requestID + "-lost", NodeID: c.id(), Time: c.s.b.Now()}
-	if _, err := propose[any](c, lost); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	return done, nil
+	out := &api.NodeRemoval{WriteResponse: *done, Variables: []api.VariableMetadata{},
+		Server: snap.TrustedNode(c.id()).Server}
+	for _, v := range snap.VariablesOn(c.id()) {
+		if c.grant.Variable(v.Namespace, v.Path, state.VariableList) {
+			out.Variables = append(out.Variables, variableView(snap, v))
+		} else {
+			out.Hidden++
+		}
+	}
+	return out, nil
 }
 
 // takeVote removes the node from the Raft configuration, if it is there.

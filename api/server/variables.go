@@ -32,8 +32,10 @@ func (c *call) allowVariable(what string) error {
 		return err
 	}
 	if !c.grant.Variable(c.opts.namespace, c.id(), what) {
-		return api.NewError(api.CodeForbidden, "ask for a policy with variables { path }",
+		err := api.NewError(api.CodeForbidden, "ask for a policy with variables { path }",
 			"you may not %s the variable %s of namespace %s", what, c.id(), c.opts.namespace)
+		c.note("variable "+c.opts.namespace+"/"+c.id(), err)
+		return err
 	}
 	return nil
 }
@@ -87,6 +89,7 @@ func readVariable(c *call, snap *state.Snapshot) (*api.Variable, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.note("variable "+v.Namespace+"/"+v.Path, nil)
 	return c.s.openVariable(snap, v)
 }
 
@@ -163,7 +166,11 @@ func revertVariable(c *call) (*api.Variable, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.writeVariable(old.Items, &newest.ModifyIndex)
+	out, err := c.writeVariable(old.Items, &newest.ModifyIndex)
+	if err == nil && !c.grant.Variable(v.Namespace, v.Path, state.VariableRead) {
+		out.Items = map[string]string{}
+	}
+	return out, err
 }
 
 // checkItems refuses what a variable cannot say.
@@ -240,8 +247,8 @@ func sealName(v *state.Variable) string {
 func (s *Server) openVariable(snap *state.Snapshot, v *state.Variable) (*api.Variable, error) {
 	key := snap.DataKey(v.DataKey)
 	if key == nil {
-		return nil, api.NewError(api.CodeConflict, "put it anew", "variable %s came with a backup of another cluster, "+
-			"without the key that opens it", v.Path)
+		return nil, api.NewError(api.CodeConflict, "put it anew, or restore the snapshot with --recovery-code",
+			"variable %s came with a backup of another cluster, without the key that opens it", v.Path)
 	}
 	text, err := s.b.Unseal(key.Key, sealName(v), v.Sealed)
 	if err != nil {

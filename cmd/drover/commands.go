@@ -170,6 +170,7 @@ func newOperator(a *app) *cobra.Command {
 		newOperatorMetrics(a),
 		newOperatorDebug(a),
 		newRecover(a),
+		newRecoveryCode(a),
 	)
 }
 

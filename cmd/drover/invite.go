@@ -70,6 +70,7 @@ that are still to found one.`,
 	cmd.Flags().IntVar(&req.Uses, "uses", 0, "number of machines that may join by it (default unlimited)")
 	cmd.Flags().BoolVar(&worker, "worker", false, "for machines that only run work")
 	cmd.Flags().BoolVar(&server, "server", false, "for servers, however many there are")
+	cmd.Flags().StringVar(&req.Pool, "pool", "", "for workers of this node `pool`; \"all\" lets them choose")
 	cmd.Flags().BoolVar(&before, "offline", false, "print tokens to found a cluster with")
 	cmd.Flags().StringVar(&req.User, "user", "", "for a person: their `name`, with --policy")
 	cmd.Flags().StringArrayVar(&req.Policies, "policy", nil, "`policy` that the person gets (repeatable)")
@@ -139,6 +140,9 @@ func invitedRole(i api.InvitationView) string {
 	case state.RoleServer:
 		return "servers"
 	case state.RoleWorker:
+		if i.Pool != state.NodePoolDefault && i.Pool != "" {
+			return "workers of " + i.Pool
+		}
 		return "workers"
 	case state.RoleUser:
 		return i.User

@@ -23,7 +23,9 @@ func newSnapshotSave(a *app) *cobra.Command {
 		Short: "Save a snapshot of the cluster state",
 		Long: `Save a snapshot of the cluster state to a file, or to standard output (-). An
 existing file is replaced once the new one is complete. Two snapshots of the same
-state are identical byte by byte.`,
+state are identical byte by byte.
+
+Keys and tokens are sealed in it: keep "drover operator recovery-code", too.`,
 		Example: `  drover operator snapshot save backup.snap
   drover operator snapshot save - | gzip > backup.snap.gz
   drover operator snapshot save --stale backup.snap   # without a leader`,
@@ -102,6 +104,7 @@ func saveTo(path string, r io.Reader) (n int64, err error) {
 
 func newSnapshotRestore(a *app) *cobra.Command {
 	var yes bool
+	var code func() string
 	cmd := &cobra.Command{
 		Use:   "restore <file>",
 		Short: "Restore a snapshot of the cluster state",
@@ -112,7 +115,8 @@ if the cluster has jobs.
 
 The snapshot may come from another cluster. This cluster keeps its identity and
 runs the jobs on its own nodes; the nodes of the other cluster are listed as down,
-and their allocations keep running.`,
+and their allocations keep running. Its variables, policies and tokens come along with
+that cluster's recovery code.`,
 		Example: `  drover operator snapshot restore backup.snap
   zcat backup.snap.gz > backup.snap && drover operator snapshot restore backup.snap`,
 		Args: arguments(1, 1),
@@ -128,10 +132,11 @@ and their allocations keep running.`,
 					return err
 				}
 			}
-			return restoreFrom(ctx, a, c, args[0], v)
+			return restoreFrom(ctx, a, c, args[0], code(), v)
 		}),
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	code = a.recoveryCodeFlag(cmd)
 	return cmd
 }
 
@@ -141,14 +146,14 @@ func hasJobs(ctx context.Context, c *api.Client) bool {
 	return err != nil || len(jobs) > 0
 }
 
-func restoreFrom(ctx context.Context, a *app, c *api.Client, path string, v snapshotView) error {
+func restoreFrom(ctx context.Context, a *app, c *api.Client, path, code string, v snapshotView) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = f.Close() }() // only read
 	p := a.transfer(f, v.Bytes)
-	_, err = c.RestoreSnapshot(ctx, p, v.Bytes)
+	done, err := c.RestoreSnapshotWith(ctx, p, v.Bytes, code)
 	p.end()
 	if err != nil {
 		return err
@@ -156,6 +161,7 @@ func restoreFrom(ctx context.Context, a *app, c *api.Client, path string, v snap
 	fmt.Fprintf(a.out, "Restored the state at index %d from %s: %s, %s.\n"+
 		"Nodes stop no allocation until they have reported what they run.\n",
 		v.Index, path, plural(v.Jobs, "job"), plural(v.Allocs, "allocation"))
+	writeLocked(a.out, done.Locked)
 	if self, err := c.AgentSelf(ctx); err == nil && self.ClusterID != v.ClusterID {
 		_, err = fmt.Fprintf(a.out, "The snapshot is from cluster %s; cluster %s runs its jobs on its own nodes.\n",
 			v.ClusterID, self.ClusterID)

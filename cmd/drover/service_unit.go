@@ -174,10 +174,10 @@ func (m machine) configure(flags []config.Flag) (wrote []string, err error) {
 // enrol makes the machine a member unless it is one, and says whether it begins a cluster.
 func (m machine) enrol(ctx context.Context, how *agent.Membership) (begins bool, err error) {
 	cfg, err := m.config("")
-	if err != nil || how.Token == "" && trust.Has(cfg.DataDir) {
+	if err != nil || how.Token+how.Restore == "" && trust.Has(cfg.DataDir) {
 		return false, err
 	}
-	return how.Token == "", agent.Enrol(ctx, cfg, agent.Options{Membership: how})
+	return how.Token+how.Restore == "", agent.Enrol(ctx, cfg, agent.Options{Membership: how})
 }
 
 // config is that of the machine's service.

@@ -28,6 +28,8 @@ func settled() []string {
 
 func newUp(a *app) *cobra.Command {
 	var files []string
+	var restore string
+	var code func() string
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Start a cluster, or this node's agent again",
@@ -39,15 +41,24 @@ On a machine that is a member already, "up" starts its agent again.
 The agent runs in the foreground, or with --service as a service of systemd that
 starts with the machine. Its data is in ` + usualDataDir + `. Root needs no token
 here. Others use the cluster from their machines by "drover login", once
-"drover invite --user" has invited them.`,
-		Example:     "  drover up\n  drover up --service\n  drover up --data-dir /srv/drover --node-class ssd",
+"drover invite --user" has invited them.
+
+A cluster that has lost all its servers begins again here with --restore and its
+recovery code. Its nodes return by themselves, with what they run.`,
+		Example: "  drover up\n  drover up --service\n  drover up --data-dir /srv/drover --node-class ssd\n" +
+			"  drover up --restore backup.snap --recovery-code dr1-…",
 		Annotations: map[string]string{offline: "true"},
 		Args:        arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.runMember(cmd, files, &agent.Membership{})
+			if restore == "" && cmd.Flags().Changed("recovery-code") {
+				return errors.New("--recovery-code needs a snapshot: name it with --restore")
+			}
+			return a.runMember(cmd, files, &agent.Membership{Restore: restore, RecoveryCode: code()})
 		},
 	}
 	addMemberFlags(cmd, &files)
+	cmd.Flags().StringVar(&restore, "restore", "", "begin a lost cluster again from this snapshot `file`")
+	code = a.recoveryCodeFlag(cmd)
 	return cmd
 }
 
@@ -134,6 +145,7 @@ func (a *app) invites(ctx context.Context, url string) error {
 		i, err := c.Invite(ctx, &api.InvitationRequest{})
 		if err == nil {
 			fmt.Fprintf(a.out, "On other machines, within 24 hours:\n  %s\n\n", joinLine(i))
+			fmt.Fprint(a.out, "Backups need a code; keep it somewhere else:\n  drover operator recovery-code\n\n")
 			return nil
 		}
 		if pause.For(ctx, 200*time.Millisecond) != nil {
