@@ -71,6 +71,7 @@ package: build ## write Debian packages for amd64 and arm64 into bin
 drills: deps build $(BIN)/hello ## break a cluster in every way, ten times each, and count what is lost (DRILL=upgrade)
 	@$(GO) build -o $(BIN)/drills ./e2e/drills
 	@$(BIN)/drills --drover $(BIN)/drover --hello $(BIN)/hello $(DRILL)
+	$(if $(DRILL),,$(GO) test -count=1 ./agent/agenttest -run TestOneAuthority -foundings 50)
 
 bench-binary: build
 	@$(GO) build -o $(BIN)/bench ./e2e/bench

@@ -18,7 +18,8 @@ func onPeerPort(t *testing.T, f func(t *testing.T, p *peerPort, dial func() net.
 	synctest.Test(t, func(t *testing.T) {
 		n := simnet.New(simnet.Options{})
 		defer n.Close()
-		p, err := openPeerPort(t.Context(), &Agent{network: n.Host("10.0.0.1")}, "10.0.0.1:4647", hclog.NewNullLogger())
+		p, err := openPeerPort(t.Context(), &Agent{network: n.Host("10.0.0.1"), guard: newGuard(nil)}, "10.0.0.1:4647",
+			hclog.NewNullLogger())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -42,6 +42,11 @@ func (a *Agent) openTrust(ctx context.Context) error {
 			a.self.dir.Path(trust.File), m.NodeID, a.self.id.NodeID)
 	}
 	a.guard = newGuard(m)
+	return a.takeRoles(m, how)
+}
+
+// takeRoles completes the configuration by what a member was let in as.
+func (a *Agent) takeRoles(m *trust.Member, how *Membership) error {
 	if a.askedPool() == "" && m.Pool != "" && !m.Server {
 		a.cfg.Client.NodePool = m.Pool
 	}

@@ -100,7 +100,8 @@ type PollResponse struct {
 	Over  []string     `json:",omitempty"` // ended, as the node itself reported: nothing to do
 	Rush  []string     `json:",omitempty"` // of Stop: without their shutdown_delay
 
-	Keyring uint64 `json:",omitempty"` // which keys the cluster has: those of a higher number are newer
+	Keyring      uint64 `json:",omitempty"` // which keys the cluster has: those of a higher number are newer
+	Certificates uint64 `json:",omitempty"` // Raft index at which those that the cluster orders last changed
 }
 
 // RunOrder is one allocation to start, or several whose rows differ only in ID, index and name.

@@ -167,6 +167,7 @@ func Routes() []Route {
 		logRoutes(),
 		serviceRoutes(),
 		ingressRoutes(),
+		certificateRoutes(),
 		nodeRoutes(),
 		nodePoolRoutes(),
 		imageRoutes(),

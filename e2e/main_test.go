@@ -221,7 +221,7 @@ func (w work) file(t *testing.T) string {
 		config = fmt.Sprintf("command = %q", env.hello)
 	}
 	if w.node != "" {
-		w.group += fmt.Sprintf("constraint {\n      attribute = \"${node.unique.name}\"\n      value     = %q\n    }\n",
+		w.group += fmt.Sprintf("\nconstraint {\n  attribute = \"${node.unique.name}\"\n  value = %q\n}\n",
 			w.node)
 	}
 	vars := ""

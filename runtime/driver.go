@@ -164,6 +164,7 @@ type TaskSpec struct {
 	Volumes    []VolumeMount
 	KillSignal syscall.Signal
 	Files      []TaskFile // rendered for the task; drivers pass them to Give
+	Secret     bool       // Env and Config have what templates say: no disk may keep them
 }
 
 // TaskDirs are the directories of a task on the host.

@@ -83,7 +83,7 @@ func (in envInput) fill() (TaskSpec, error) {
 		}
 	}
 	maps.DeleteFunc(env, func(name, _ string) bool { return strings.HasPrefix(name, state.SecretPrefix) })
-	spec.Env = env
+	spec.Env, spec.Secret = env, len(in.rendered) > 0
 	return spec, nil
 }
 

@@ -40,8 +40,9 @@ func Overview(
 	o.servers()
 	o.nodes()
 	o.jobs()
+	o.certificates()
 	order := []string{state.ProblemNoLeader, state.ProblemHeld, state.ProblemUnplaced, state.ProblemFailing,
-		state.ProblemRollout, state.ProblemPromote, state.ProblemServer, state.ProblemNode}
+		state.ProblemRollout, state.ProblemPromote, state.ProblemCertificate, state.ProblemServer, state.ProblemNode}
 	slices.SortStableFunc(o.out.Problems, func(a, b state.Problem) int {
 		return cmp.Or(cmp.Compare(slices.Index(order, a.Kind), slices.Index(order, b.Kind)),
 			cmp.Compare(b.Since, a.Since))

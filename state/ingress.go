@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -14,7 +15,7 @@ import (
 type Ingress struct {
 	Hosts    []string      `json:",omitempty"` // that clients ask for, also *.example.com; none: any
 	Path     string        `json:",omitempty"` // with all below it; of several that fit, the longest; "" is /
-	TLS      string        `json:",omitempty"` // TLSOff, or "" for both http and https
+	TLS      string        `json:",omitempty"` // TLSOff, TLSAuto, or "" for both http and https
 	Redirect bool          `json:",omitempty"` // from http to https
 	Timeout  time.Duration `json:",omitempty"` // until an answer begins; 0: none
 	Sticky   string        `json:",omitempty"` // StickyCookie or StickyIP
@@ -22,8 +23,12 @@ type Ingress struct {
 	Port     int           `json:",omitempty"` // TCP instead of HTTP, at this port of every node
 }
 
-// TLSOff has a service answer at http only.
-const TLSOff = "off"
+// What a service wants of TLS.
+const (
+	TLSOff      = "off"      // it answers at http only
+	TLSAuto     = "auto"     // the cluster orders its certificates
+	TLSResolver = "resolver" // of Traefik's tags: the same, if the servers' configuration has ingress.acme
+)
 
 const (
 	maxHosts = 100
@@ -57,15 +62,27 @@ func (v validation) ingress(at string, in *Ingress) {
 func (v validation) ingressTLS(at string, in *Ingress) {
 	switch in.TLS {
 	case "", TLSOff:
-	case "auto":
-		v.refuse(at+".tls", `"auto" is not supported yet: the cluster cannot hold keys; leave it out, and name `+
-			`certificates in the configuration of the agents`)
+	case TLSAuto:
+		if len(in.Hosts) == 0 {
+			v.refuse(at+".tls", `"auto" orders a certificate for each of hosts: name some`)
+		}
+		if i := slices.IndexFunc(in.Hosts, func(host string) bool { return !Certifiable(host) }); i >= 0 {
+			v.refuse(at+".tls", `"auto" cannot order a certificate for %q: name each host, or a certificate in the `+
+				`configuration of the agents`, truncate(in.Hosts[i], maxNameBytes))
+		}
 	default:
-		v.refuse(at+".tls", `may not be %q; leave it out, or write "off"`, truncate(in.TLS, maxNameBytes))
+		v.refuse(at+".tls", `may not be %q; leave it out, or write "auto" or "off"`, truncate(in.TLS, maxNameBytes))
 	}
 	if in.Redirect && in.TLS == TLSOff {
 		v.refuse(at+".redirect", "leads to https, which tls = %q turns off", in.TLS)
 	}
+}
+
+// Certifiable reports whether answering at a host proves who has it: not so for *.example.com, and for addresses.
+func Certifiable(host string) bool {
+	const longest = 253
+	_, err := netip.ParseAddr(strings.Trim(host, "[]"))
+	return err != nil && !strings.Contains(host, "*") && len(host) <= longest
 }
 
 func (v validation) ingressPort(at string, in *Ingress) {
@@ -164,8 +181,11 @@ func (in *Ingress) routes(since uint64) (out []Route) {
 	path := strings.TrimRight(in.Path, "/")
 	below := fmt.Sprintf("(Path(`%s`) || PathPrefix(`%s/`))", path, path)
 	r := Route{Timeout: in.Timeout, Sticky: in.Sticky, Canary: in.Canary, Since: since}
-	if in.TLS == TLSOff {
+	switch in.TLS {
+	case TLSOff:
 		r.Entry = EntryHTTP
+	case TLSAuto:
+		r.Certificate = TLSAuto
 	}
 	add := func(text string, priority int) {
 		r.Rule = text

@@ -80,14 +80,15 @@ type JobRef struct {
 
 // Kinds of problems, the worst first.
 const (
-	ProblemNoLeader = "no-leader" // no decision is possible
-	ProblemServer   = "server"    // a server does not answer, or its disk is nearly full
-	ProblemHeld     = "held"      // much of a pool is silent, and nothing moves until it returns or somebody decides
-	ProblemUnplaced = "unplaced"  // allocations have no place
-	ProblemFailing  = "failing"   // allocations fail, or are unhealthy
-	ProblemRollout  = "rollout"   // a roll-out failed
-	ProblemPromote  = "promote"   // canaries wait for a person's word
-	ProblemNode     = "node"      // a node is down or does not answer
+	ProblemNoLeader    = "no-leader"   // no decision is possible
+	ProblemServer      = "server"      // a server does not answer, or its disk is nearly full
+	ProblemHeld        = "held"        // much of a pool is silent: nothing moves until it returns or somebody decides
+	ProblemUnplaced    = "unplaced"    // allocations have no place
+	ProblemFailing     = "failing"     // allocations fail, or are unhealthy
+	ProblemRollout     = "rollout"     // a roll-out failed
+	ProblemPromote     = "promote"     // canaries wait for a person's word
+	ProblemCertificate = "certificate" // an order failed
+	ProblemNode        = "node"        // a node is down or does not answer
 )
 
 // Problem is something that is not well.
@@ -105,7 +106,7 @@ type Problem struct {
 
 // Subject is what a problem is about.
 type Subject struct {
-	Type      string // "job", "node", "server" or "cluster"
+	Type      string // "job", "node", "server", "certificate" or "cluster"
 	ID        string
 	Name      string
 	Namespace string `json:",omitempty"`

@@ -23,6 +23,7 @@ type Route struct {
 	Timeout     time.Duration `json:",omitempty"` // until an answer begins; 0: none
 	Middlewares []Middleware  `json:",omitempty"` // in their order
 	Since       uint64        // of routes that are alike, the oldest gets the requests: see Compare
+	Certificate string        `json:",omitempty"` // TLSAuto or TLSResolver: its hosts want one by ACME
 }
 
 // Compare puts the route first that gets a request which several mean. Every node is to choose the same.

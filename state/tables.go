@@ -41,6 +41,8 @@ func tables() []rows {
 		newTable(variableTable()),
 		newTable(dataKeyTable()),
 		newTable(recoveryTable()),
+		newTable(certificateTable()),
+		newTable(acmeAccountTable()),
 	}
 }
 

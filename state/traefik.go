@@ -180,6 +180,9 @@ func (t *traefik) router(g *tagged) []Route {
 		return nil
 	}
 	r.Middlewares = t.chain(g.list("middlewares"), 0)
+	if g.get("tls.certresolver") != "" {
+		r.Certificate = TLSResolver
+	}
 	if r.Entry = entry; entry != EntryHTTPS {
 		return []Route{r}
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -179,5 +180,34 @@ func TestKeysTurn(t *testing.T) {
 	at(true, "", "c3", "g3")
 	if got := h.snap().Keyring(); len(got.Links)+len(got.Former) > 0 {
 		t.Errorf("a distrusted authority still counts: %+v", got)
+	}
+}
+
+// TestNobodyTakesAnothersPlace: an invitation of workers reaches neither servers nor other pools.
+func TestNobodyTakesAnothersPlace(t *testing.T) {
+	h := invitingHerd(t, Invitation{Role: RoleWorker, Pool: "dmz", Uses: -1, TTL: time.Hour})
+	h.must(Invite{Invitation: Invitation{ID: "any", SecretHash: "h", Uses: -1, TTL: time.Hour}})
+	for _, id := range []string{"b", "c", "d"} {
+		h.must(Enrol{Invitation: "any", SecretHash: "h", NodeID: id, Key: id})
+	}
+	h.refuse(Enrol{Invitation: "i", SecretHash: "h", NodeID: "a", Key: "x"}, ErrNotInvited)
+	h.refuse(Enrol{Invitation: "i", SecretHash: "h", NodeID: "d", Key: "x"}, ErrNotInvited)
+	h.refuse(Enrol{Invitation: "i", SecretHash: "h", NodeID: "e", Key: "x", Pool: "db"}, ErrNotInvited)
+	if h.must(Enrol{Invitation: "any", SecretHash: "h", NodeID: "c", Key: "new"}); !h.snap().MayServe("c") {
+		t.Error("a reinstalled server has become a worker")
+	}
+}
+
+// TestRemovedLeaveNothing: there is no list of those who must stay out.
+func TestRemovedLeaveNothing(t *testing.T) {
+	h := invitingHerd(t, Invitation{Role: RoleWorker, Uses: -1, TTL: time.Hour})
+	before := len(backedUp(t, h.snap()))
+	for i := range 10_000 {
+		id := fmt.Sprint("n", i)
+		h.must(Enrol{Invitation: "i", SecretHash: "h", NodeID: id, Key: id})
+		h.must(Expel{NodeID: id})
+	}
+	if after := len(backedUp(t, h.snap())); after > before+100 { // indexes have more digits
+		t.Errorf("the state has %d bytes, had %d", after, before)
 	}
 }

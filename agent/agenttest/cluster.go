@@ -2,6 +2,7 @@ package agenttest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,8 +60,10 @@ type Node struct {
 	Machine *fake.Machine
 	Dir     string // data directory
 	API     *api.Client
-	BootID  string      // of the machine's kernel
-	Full    atomic.Bool // its disk is nearly full
+	BootID  string       // of the machine's kernel
+	Full    atomic.Bool  // its disk is nearly full
+	Skew    atomic.Int64 // nanoseconds by which its wall clock is ahead
+	Pool    string       // node pool in its configuration; "" for none
 
 	c      *Cluster
 	index  int
@@ -163,7 +166,7 @@ func (c *Cluster) Close() {
 func (n *Node) config() config.Config {
 	cfg := config.Default()
 	cfg.Name, cfg.DataDir, cfg.BindAddr, cfg.Insecure = n.Name, n.Dir, n.Host.IP(), true
-	cfg.Client.Enabled = true
+	cfg.Client.Enabled, cfg.Client.NodePool = true, cmp.Or(n.Pool, cfg.Client.NodePool)
 	if n.c.opts.Membership != nil { // it says what the agent is
 		cfg.Addresses.HTTP = n.Host.IP()
 		return cfg
@@ -206,6 +209,7 @@ func (n *Node) TryStart() error {
 	a, err := agent.Open(ctx, n.config(), agent.Options{
 		Version: "test", Logger: log, Membership: how, Network: n.Host, BootID: n.BootID,
 		Drivers: drivers, Writable: n.writable,
+		Clock: func() time.Time { return time.Now().Add(time.Duration(n.Skew.Load())) },
 		Exit: func(code int) {
 			select {
 			case exited <- code:

@@ -2,9 +2,13 @@ package agenttest
 
 import (
 	"errors"
+	"flag"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
@@ -75,4 +79,55 @@ func TestFoundTogether(t *testing.T) {
 			t.Errorf("%d nodes, %v", len(members), err)
 		}
 	})
+}
+
+var foundings = flag.Int("foundings", 3, "how often three servers start at once")
+
+// TestOneAuthority: servers that start at once end with one authority, also when their first leader dies before or
+// after it has made one.
+func TestOneAuthority(t *testing.T) {
+	t.Parallel()
+	for run := range *foundings {
+		founding, err := trust.NewFounding()
+		if err != nil {
+			t.Fatal(err)
+		}
+		o := Options{Servers: 3, Idle: true, Seed: uint64(run),
+			Config: func(_ int, c *config.Config) { c.JoinToken = founding.Token() }}
+		t.Run(fmt.Sprint(run), func(t *testing.T) {
+			inBubble(t, o, func(t *testing.T, c *Cluster) { foundAtOnce(t, c, run) })
+		})
+	}
+}
+
+func foundAtOnce(t *testing.T, c *Cluster, run int) {
+	var all errgroup.Group
+	for _, n := range c.Nodes {
+		all.Go(n.TryStart)
+	}
+	if err := all.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	for end := time.Now().Add(time.Minute); c.Leader() == nil && time.Now().Before(end); {
+		time.Sleep(time.Millisecond)
+	}
+	if first := c.Leader(); first != nil && run%3 != 2 {
+		time.Sleep(time.Duration(run) * 50 * time.Millisecond)
+		first.Crash()
+		time.Sleep(5 * time.Second)
+		first.Restart()
+	}
+	c.allowAll()
+	c.Eventually(2*time.Minute, func() error { return errors.Join(c.secured(c.Nodes[0], ""), c.voters(3)) })
+	authorities := map[string]bool{}
+	for _, n := range c.Nodes {
+		m, err := trust.Load(n.Dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		authorities[string(m.Authorities[0])] = true
+	}
+	if len(authorities) != 1 {
+		t.Errorf("there are %d authorities", len(authorities))
+	}
 }

@@ -3,7 +3,12 @@ package agenttest
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,27 +16,58 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/trust"
 )
 
 // invited is a cluster whose agents know each other: the first founds it, the others come by an invitation.
 type invited struct {
 	*Cluster
-	token string
-	role  string
+	token   string
+	role    string
+	instead *agent.Membership // for the next agent, whichever it is
 }
 
-func newInvited(t *testing.T) *invited {
+func newInvited(t *testing.T, prepare ...func(founder *Node)) *invited {
 	c := &invited{}
 	c.Cluster = New(t, t.TempDir(), Options{Clients: 4, Idle: true, Membership: func(i int) *agent.Membership {
+		if how := c.instead; how != nil {
+			c.instead = nil
+			return how
+		}
 		if i == 0 {
 			return &agent.Membership{}
 		}
 		return &agent.Membership{Token: c.token, Servers: []string{"10.0.0.1"}, Role: c.role}
 	}})
+	for _, f := range prepare {
+		f(c.Nodes[0])
+	}
 	c.Nodes[0].Start()
 	c.allowAll()
 	c.Eventually(20*time.Second, func() error { return c.invite(api.InvitationRequest{}) })
 	return c
+}
+
+// inSecureBubble runs a test with the founder of a secure cluster, and three machines that are invited.
+func inSecureBubble(t *testing.T, f func(t *testing.T, c *invited), prepare ...func(founder *Node)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newInvited(t, prepare...)
+		defer c.Close()
+		f(t, c)
+	})
+}
+
+// joinAll has those three join: two servers and a worker.
+func (c *invited) joinAll() {
+	c.t.Helper()
+	for _, n := range c.Nodes[1:] {
+		n.Start()
+	}
+	c.WaitReady(30 * time.Second)
+	c.Eventually(30*time.Second, func() error { return c.voters(3) })
+	c.token = ""
 }
 
 // allowAll has the first server's root let everybody do everything.
@@ -47,7 +83,7 @@ func (c *Cluster) allowAll() {
 func (c *invited) invite(req api.InvitationRequest) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	i, err := c.Nodes[0].API.Invite(ctx, &req)
+	i, err := c.Nodes[0].Root().Invite(ctx, &req)
 	if err == nil {
 		c.token = i.Token
 	}
@@ -134,4 +170,82 @@ func TestInvited(t *testing.T) {
 		c.Eventually(time.Minute, func() error { return c.voters(2) })
 		c.Always(time.Minute, func() error { return c.voters(2) })
 	})
+}
+
+// TestOneInvitationOneNode: of twenty who come at once by an invitation for one, one joins.
+func TestOneInvitationOneNode(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *invited) {
+		if err := c.invite(api.InvitationRequest{Role: state.RoleWorker, Uses: 1}); err != nil {
+			t.Fatal(err)
+		}
+		for len(c.Nodes) <= 20 {
+			c.Add(false)
+		}
+		var all sync.WaitGroup
+		var refused atomic.Int32
+		for _, n := range c.Nodes[1:] {
+			all.Go(func() {
+				if err := n.TryStart(); err != nil && strings.Contains(err.Error(), "used up") {
+					refused.Add(1)
+				}
+			})
+		}
+		all.Wait()
+		if view, err := c.Nodes[0].API.Keys(t.Context()); err != nil || view.Members != 2 || refused.Load() != 19 {
+			t.Errorf("%d are refused: %+v, %v", refused.Load(), view, err)
+		}
+	})
+}
+
+// TestWorkersPlace: a worker has the pool of its invitation and cannot leave it. Removing it names what it could read,
+// and a reinstalled machine joins under its old name.
+func TestWorkersPlace(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *invited) {
+		ctx, via, worker := t.Context(), c.Nodes[0], c.Nodes[1]
+		if err := c.invite(api.InvitationRequest{Pool: "dmz"}); err != nil {
+			t.Fatal(err)
+		}
+		worker.Start()
+		putPassword(t, via, "p")
+		_, err := via.API.PutVariable(ctx, "bank", map[string]string{"pin": "1"}, nil, api.WriteOptions{})
+		job := readsPassword(1)
+		job.NodePool = "dmz"
+		c.WaitReady(time.Minute)
+		if err := errors.Join(err, c.Run(via, job)); err != nil {
+			t.Fatal(err)
+		}
+		c.WaitSettled(via, 1, time.Minute)
+
+		twin := c.Nodes[2]
+		if err := errors.Join(os.CopyFS(twin.Dir, os.DirFS(worker.Dir)), os.Chmod(twin.Dir, 0o700),
+			os.Remove(filepath.Join(twin.Dir, trust.File))); err != nil {
+			t.Fatal(err)
+		}
+		if err := twin.TryStart(); err == nil || !strings.Contains(err.Error(), "has this node's ID") {
+			t.Errorf("a machine with the ID of a live one: %v", err)
+		}
+
+		worker.Stop()
+		worker.Pool = "db"
+		worker.Start()
+		c.Eventually(time.Minute, func() error { return worker.says("cannot move itself") })
+
+		gone, err := via.API.RemoveNode(ctx, worker.ID(), api.WriteOptions{})
+		if err != nil || len(gone.Variables) != 1 || gone.Variables[0].Path != "app/db" {
+			t.Errorf("%+v, %v", gone, err)
+		}
+		worker.Die()
+		worker.Wipe()
+		worker.Pool = ""
+		worker.Restart()
+		c.WaitSettled(via, 1, 2*time.Minute)
+	})
+}
+
+// says is nil when an agent's word on its health has a text.
+func (n *Node) says(text string) error {
+	if said := n.agent.Health().Client.Message; !strings.Contains(said, text) {
+		return fmt.Errorf("%s says %q, want %q", n.Name, said, text)
+	}
+	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -176,5 +177,40 @@ func TestBrokenVariable(t *testing.T) {
 		}
 		c.Eventually(10*time.Second, spared)
 		c.Always(10*time.Minute, spared)
+	})
+}
+
+// TestDataKeyTurns: every variable that was acknowledged opens, although the key turned and the leader died meanwhile.
+func TestDataKeyTurns(t *testing.T) {
+	inBubble(t, Options{Servers: 3, Clients: 1}, func(t *testing.T, c *Cluster) {
+		ctx, via := t.Context(), c.Nodes[3].API
+		var written []string
+		var writing sync.WaitGroup
+		writing.Go(func() {
+			for i := range 60 {
+				path := fmt.Sprint("v", i)
+				if _, err := via.PutVariable(ctx, path, map[string]string{"is": path}, nil,
+					api.WriteOptions{}); err == nil {
+					written = append(written, path)
+				}
+				time.Sleep(50 * time.Millisecond)
+			}
+		})
+		for i := range 6 {
+			time.Sleep(400 * time.Millisecond)
+			if _, err := via.RotateKeyring(ctx, api.WriteOptions{}); err != nil {
+				t.Error(err)
+			} else if i == 3 {
+				c.Leader().Crash()
+			}
+		}
+		if writing.Wait(); len(written) < 30 {
+			t.Errorf("only %d were written", len(written))
+		}
+		for _, path := range written {
+			if v, _, err := via.Variable(ctx, path, nil, api.QueryOptions{}); err != nil || v.Items["is"] != path {
+				t.Errorf("%s: %+v, %v", path, v, err)
+			}
+		}
 	})
 }

@@ -71,7 +71,8 @@ agent does not detect.
 ## Certificates
 
 Each ` + "`ingress { certificate \"NAME\" { cert_file = \"…\" key_file = \"…\" } }`" + ` names two files in PEM, for
-requests from outside. A client gets the first that is for the name that it asks for, or else the first of all. Files
+requests from outside. A client gets the first that is for the name that it asks for, else one that the cluster has
+ordered for it, else the first of all. Files
 that change are read again within seconds. Without any, a certificate that nobody trusts encrypts.
 
 ## Reloading

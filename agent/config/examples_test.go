@@ -39,7 +39,7 @@ func TestExamples(t *testing.T) {
 			t.Errorf("%s is no server alone", path)
 		case name == "client.hcl" && (c.Server.Enabled || !c.Client.Enabled || len(c.Server.RetryJoin) != 3):
 			t.Errorf("%s is no client alone", path)
-		case name == "production-server.hcl" && (c.Server.Snapshots.Interval == 0 || c.EncryptKey() == nil ||
+		case name == "production-server.hcl" && (c.Server.Snapshots.Interval == 0 || c.JoinTokenFile == "" ||
 			!c.LogJSON):
 			t.Errorf("%s lacks what production wants", path)
 		}

@@ -30,8 +30,8 @@ func refusedKeys() []foreignKey {
 		{path: "vault", why: "Vault is not supported; remove the block"},
 		{path: "consul", why: "agents find each other by gossip and need no Consul; remove the block"},
 		{path: "plugin_dir", why: "drivers are built in; remove it"},
-		{path: "audit", why: "there is no audit log yet; remove the block"},
-		{path: "keyring", labels: one, why: "there are no encrypted variables yet; remove the block"},
+		{path: "audit", why: "servers always keep an audit log, see `drover audit`; remove the block"},
+		{path: "keyring", labels: one, why: "the cluster keeps the keys of its variables itself; remove the block"},
 		{path: "sentinel", why: "policies are not supported; remove the block"},
 		{path: "vault_retry", why: "Vault is not supported; remove it"},
 		{path: "enable_syslog", why: "logs go to standard error, for systemd to keep; remove it"},
@@ -56,7 +56,7 @@ func refusedKeys() []foreignKey {
 		{path: "client.disk_total_mb",
 			why: "the node's capacity is detected; to withhold a part of it from tasks use reserved { disk = … }"},
 		{path: "client.drain_on_shutdown", why: "tasks keep running when the agent stops; remove the block"},
-		{path: "client.template", why: "there are no templates yet; remove the block"},
+		{path: "client.template", why: "templates have no settings; remove the block"},
 		{path: "client.artifact", why: "the limits of artifacts are fixed; remove the block"},
 	}
 }

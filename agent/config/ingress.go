@@ -2,8 +2,10 @@ package config
 
 import (
 	"net/netip"
+	"net/url"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 )
@@ -14,6 +16,29 @@ type Ingress struct {
 	Address      string        // IPv4, which one of the nodes that name it answers at; "" means none
 	// TrustedProxies are addresses and networks of load balancers in front of the nodes: they say who a client is.
 	TrustedProxies []string
+	ACME           ACME
+}
+
+// ACME is the acme block: where a server orders certificates while it leads.
+type ACME struct {
+	Email     string
+	Directory string // URL; "" means Let's Encrypt
+	CAFile    string
+}
+
+// acme says what is wrong with the acme block.
+func (k *checker) acme() {
+	c := k.c.Ingress.ACME
+	if u, err := url.Parse(c.Directory); c.Directory != "" && (err != nil || u.Scheme != "https" || u.Host == "") {
+		k.fail("ingress.acme.directory", "want a URL such as https://ca.example.com/acme/directory, not %q",
+			c.Directory)
+	}
+	if c.Email != "" && (strings.Count(c.Email, "@") != 1 || strings.ContainsAny(c.Email, " ,<:")) {
+		k.fail("ingress.acme.email", "want one address such as ops@example.com, not %q", c.Email)
+	}
+	if c.CAFile != "" && !filepath.IsAbs(c.CAFile) {
+		k.fail("ingress.acme.ca_file", "want the absolute path of a file in PEM, not %q", c.CAFile)
+	}
 }
 
 // Certificate is a certificate block: two files in PEM, which are read again when they change.

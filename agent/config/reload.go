@@ -13,6 +13,7 @@ func liveKeys() []string {
 		"server.retry_join", "server.retry_interval", "server.snapshots.interval", "server.snapshots.retain",
 		"server.snapshots.directory",
 		"client.meta", "ingress.trusted_proxies",
+		"ingress.acme.email", "ingress.acme.directory", "ingress.acme.ca_file",
 		"server.webhook", "ui.label", "ui.color", "tls.cert_file", "tls.key_file",
 	}
 }

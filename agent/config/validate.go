@@ -85,6 +85,7 @@ func (c Config) Validate() error {
 	}
 	k.ui()
 	k.webhook()
+	k.acme()
 	if (k.c.TLS.CertFile == "") != (k.c.TLS.KeyFile == "") {
 		k.fail("tls", "cert_file and key_file belong together")
 	}

@@ -110,8 +110,12 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		given = c.pods.give
 		c.names = c.openNames()
 	}
+	var certificates func(uint64)
+	if c.names != nil {
+		certificates = c.names.ordered.hear
+	}
 	c.Link = NewLink(cfg.Agent, c.runner, LinkConfig{
-		Given:  given,
+		Given: given, Certificates: certificates,
 		NodeID: cfg.NodeID, Node: c.current, Index: cfg.Index, Generation: cfg.Generation, Epoch: cfg.Epoch,
 		Servers: cfg.Servers, PollServers: cfg.PollServers, Peers: cfg.Peers, Logger: c.log,
 	})

@@ -36,11 +36,12 @@ const (
 // names are what this node's containers find services by: a process that answers from what the pods know.
 type names struct {
 	*edge.Process
-	pods  *pods
-	log   hclog.Logger
-	certs *certificates
-	trust func() []netip.Prefix // load balancers, as configured now
-	heard func() time.Time      // when a server last said which services there are
+	pods    *pods
+	log     hclog.Logger
+	certs   *certificates
+	ordered *ordered
+	trust   func() []netip.Prefix // load balancers, as configured now
+	heard   func() time.Time      // when a server last said which services there are
 
 	mu    sync.Mutex
 	freed map[string]bool // allocations that need their ports no more
@@ -66,6 +67,7 @@ func (c *Client) openNames() *names {
 		certs: &certificates{log: log, files: files}, heard: c.table.Heard,
 		trust: func() []netip.Prefix { return c.agent.Config().Ingress.Trusted() }}
 	n.certs.look()
+	n.ordered = openOrdered(filepath.Join(c.cfg.DataDir, "client", "certificates.json"), c.peers, log)
 	c.pods.follow(n.tell)
 	return n
 }
@@ -74,6 +76,7 @@ func (c *Client) openNames() *names {
 func (n *names) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return n.Run(ctx) })
+	g.Go(func() error { return n.ordered.run(ctx, n.refresh) })
 	g.Go(func() error {
 		for was := n.trust(); ; {
 			if err := pause.For(ctx, certsEvery); err != nil {
@@ -92,6 +95,7 @@ func (n *names) run(ctx context.Context) error {
 // tell adds to what the pods know what else the edge has to.
 func (n *names) tell(v edge.View) {
 	v.Certs, v.Trust, v.Old = n.certs.pairs(), n.trust(), n.heard().IsZero()
+	v.Ordered = n.ordered.now.Load()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	freed := map[string]bool{}

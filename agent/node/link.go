@@ -59,6 +59,8 @@ type Runner interface {
 
 // LinkConfig is what a Link is made with.
 type LinkConfig struct {
+	Certificates func(index uint64) // is told when the cluster's last changed, and must not wait; may be nil
+
 	NodeID            string
 	Node              func() *state.Node // what the machine is, as last looked at
 	Index, Generation uint64             // of the newest state that this node obeyed in its last life

@@ -82,6 +82,9 @@ func (l *Link) obey(req *api.PollRequest, resp *api.PollResponse) (registered bo
 	}
 	l.leader, l.level = leaderHint{id: resp.LeaderID, addr: resp.LeaderAddr}, resp.Level
 	l.keyring = max(l.keyring, resp.Keyring)
+	if l.cfg.Certificates != nil {
+		l.cfg.Certificates(resp.Certificates)
+	}
 	l.orders.index, l.orders.restore, l.orders.first = resp.Index, resp.RestoreGeneration, false
 	if resp.Epoch != "" {
 		l.orders.epoch = resp.Epoch

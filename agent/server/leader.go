@@ -73,6 +73,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	g.Go(func() error { return t.gatherReports(ctx) })
 	g.Go(func() error { return t.manageServers(ctx) })
 	g.Go(func() error { return t.tendVolumes(ctx) })
+	g.Go(func() error { return t.tendCertificates(ctx) })
 	err := g.Wait()
 	t.log.Info("no longer leading", "reason", err)
 	return err

@@ -61,6 +61,13 @@ func (n *netTable) reset(index, restore uint64) {
 	n.lent = netLent{tags: map[state.JobKey][]string{}}
 }
 
+// now is the table, and what is closed when it changes.
+func (n *netTable) now() (*state.NetTable, <-chan struct{}) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.table, n.changed
+}
+
 // followState keeps the table as the state wants it until ctx ends.
 func (s *Server) followState(ctx context.Context) error {
 	for {

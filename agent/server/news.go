@@ -93,7 +93,8 @@ func news(snap *state.Snapshot, req *api.PollRequest) (some, urgent bool) {
 	if node := snap.Node(req.NodeID); node == nil || node.ModifyIndex > req.Index {
 		return true, true
 	}
-	if ring := snap.Keyring(); ring != nil && ring.ModifyIndex > req.Index {
+	if ring := snap.Keyring(); ring != nil && ring.ModifyIndex > req.Index ||
+		snap.CertificatesIndex() > req.Index {
 		return true, false
 	}
 	return snap.OrdersOf(req.NodeID).At > req.Since, false

@@ -146,6 +146,7 @@ func (s *Server) pollAnswer(snap *state.Snapshot, req *api.PollRequest) (*api.Po
 	resp := orders(snap, req)
 	resp.LeaderID, resp.LeaderAddr = s.raft.Leader()
 	resp.Level, resp.LeasePeriod = snap.Level(), leasePeriod(snap.NodeCount())
+	resp.Certificates = snap.CertificatesIndex()
 	if ring := snap.Keyring(); ring != nil {
 		resp.Keyring = ring.ModifyIndex
 	}

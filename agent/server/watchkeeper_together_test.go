@@ -20,7 +20,8 @@ func TestSilenceIsNotedTogether(t *testing.T) {
 		w.register(id, 1)
 		leases.Renew(id, 1, began.Add(time.Second+time.Duration(i)*300*time.Millisecond))
 	}
-	wk := newWatchkeeper(&term{s: &Server{store: w.store}, leases: leases, clock: newClusterClock(w.store.Snapshot(), time.Now())})
+	wk := newWatchkeeper(&term{s: &Server{store: w.store}, leases: leases,
+		clock: newClusterClock(w.store.Snapshot(), time.Now())})
 	snap := w.store.Snapshot()
 
 	found, ask, late := wk.sort(snap, nil, began.Add(2*time.Second), time.Second)

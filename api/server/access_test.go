@@ -158,6 +158,9 @@ func TestFreshTokenAtFollower(t *testing.T) {
 		if _, _, err := c.Jobs(t.Context(), api.QueryOptions{Stale: true}); err != nil {
 			t.Error(err)
 		}
+		if _, _, err := c.ACLSelf(t.Context(), api.QueryOptions{Stale: true}); err != nil {
+			t.Error(err)
+		}
 		if self, err := c.AgentSelf(t.Context()); err != nil || self.NodeID != "s2" {
 			t.Errorf("%+v, %v", self, err)
 		}

@@ -229,9 +229,6 @@ func revokeToken(c *call) (*api.WriteResponse, error) {
 // aclSelf says what the caller may do in the namespace of the request, and where else.
 func aclSelf(c *call, snap *state.Snapshot) (*api.ACLSelf, error) {
 	g := &c.grant
-	if g.bad {
-		return nil, c.refusal(c.rt.Capability, "")
-	}
 	out := &api.ACLSelf{Management: g.All(), Open: g.open, Capabilities: []string{}, Namespaces: []string{}}
 	if g.token != nil {
 		out.ACLTokenView = tokenView(snap, g.token)

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,9 +34,9 @@ func (s *Server) dispatch(c *call) error {
 	var last attempt
 	sent := false
 	for try := 0; ; try++ {
-		t, err := s.authorize(c, s.target(c, last, try), last, try)
-		if err != nil || t.err != nil {
-			return cmp.Or(err, t.err)
+		t, err := s.allowedTarget(c, last, try)
+		if err != nil {
+			return err
 		}
 		if c.forwarded() && !t.local && !s.relays(c, t) {
 			return s.elsewhere(c, t)
@@ -61,6 +60,15 @@ func (s *Server) dispatch(c *call) error {
 			return s.giveUp(c, sent, last.err)
 		}
 	}
+}
+
+// allowedTarget is who answers. A refusal goes before the word that nobody can.
+func (s *Server) allowedTarget(c *call, last attempt, try int) (target, error) {
+	t, err := s.authorize(c, s.target(c, last, try), last, try)
+	if err != nil {
+		return t, err
+	}
+	return t, t.err
 }
 
 // relays reports whether this agent sends on what another one sent here: where users need rights, agents take requests

@@ -35,6 +35,7 @@ func routes() ([]route, error) {
 		logHandlers(),
 		serviceHandlers(),
 		ingressHandlers(),
+		certificateHandlers(),
 		nodeHandlers(),
 		nodePoolHandlers(),
 		deploymentHandlers(),

@@ -39,7 +39,8 @@ func setTwice(h http.Header, name, value string) {
 // forwardHeaders are the headers that a request keeps when it is forwarded.
 func (c *call) forwardHeaders(t target) http.Header {
 	h := http.Header{}
-	for _, key := range []string{"Content-Type", "Accept", "Accept-Encoding", "If-None-Match", api.HeaderWantDigest} {
+	for _, key := range []string{"Content-Type", "Accept", "Accept-Encoding", "If-None-Match", api.HeaderWantDigest,
+		api.HeaderRecovery} {
 		if v := c.r.Header.Get(key); v != "" {
 			h.Set(key, v)
 		}

@@ -114,7 +114,7 @@ func (s *Server) decide(c *call, t target, last attempt, try int) (target, error
 // mayAsk refuses a request that the caller has no right to.
 func (c *call) mayAsk(snap *state.Snapshot) error {
 	g, need := &c.grant, c.rt.Capability
-	if g.All() || need == api.CapStatus || g.node != "" && c.ownAffair(snap) {
+	if g.All() || c.free() || g.node != "" && c.ownAffair(snap) {
 		return nil
 	}
 	namespace := c.opts.namespace
@@ -129,12 +129,17 @@ func (c *call) mayAsk(snap *state.Snapshot) error {
 	case api.ScopeObject:
 		return c.mayTouch(snap)
 	default:
-		may = g.Allows(need, "")
+		may = !g.bad && g.Allows(need, "")
 	}
 	if !may {
 		return c.refusal(need, namespace)
 	}
 	return nil
+}
+
+// free reports whether anybody may ask. Whether a token counts is for the leader to say: it may be brand new.
+func (c *call) free() bool {
+	return c.rt.Capability == api.CapStatus && (!c.grant.bad || c.rt.Name != "acl.self")
 }
 
 // mayTouch refuses what the path names, where the caller must not. What is not there and what must not be seen is
@@ -180,7 +185,9 @@ func (c *call) namespaceOf(snap *state.Snapshot) (namespace string, unknown erro
 // permit refuses what a body asks for in a namespace where the caller must not.
 func (c *call) permit(namespace string) error {
 	if !c.grant.Allows(c.rt.Capability, namespace) {
-		return c.refusal(c.rt.Capability, namespace)
+		err := c.refusal(c.rt.Capability, namespace)
+		c.note(c.r.URL.Path, err)
+		return err
 	}
 	return nil
 }

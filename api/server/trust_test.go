@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -68,6 +69,10 @@ func (nouns) Trust() map[string]fixture {
 				Policies: []string{"developer"}}})
 			return api.LoginRequest{Invitation: "u", Secret: []byte("s"), AccessorID: newUUID(), SecretID: newUUID()}
 		}},
+		"operator.recovery-code": {id: func(m *matrix) string {
+			m.found()
+			return ""
+		}},
 		"operator.keys.rotate": {body: func(m *matrix) any {
 			m.found()
 			return api.RotateRequest{}
@@ -113,4 +118,25 @@ func TestProvenCallers(t *testing.T) {
 			t.Errorf("%s: %+v", c.name, got)
 		}
 	}
+}
+
+// TestInvitingGivesNoRights: an operator invites workers, and nobody who could do more than an operator.
+func TestInvitingGivesNoRights(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *herd) {
+		h.token("operator")
+		c := h.as("s1", "operator")
+		for _, req := range []api.InvitationRequest{
+			{}, {Role: state.RoleServer}, {Role: state.RoleUser, User: "me", Policies: []string{"management"}},
+		} {
+			_, err := c.Invite(t.Context(), &req)
+			wantCode(t, err, api.CodeForbidden)
+		}
+		for _, req := range []api.InvitationRequest{{Role: state.RoleWorker}, {Pool: "gpu"}, {Pool: "all"}} {
+			if _, err := c.Invite(t.Context(), &req); err != nil {
+				t.Errorf("%+v: %v", req, err)
+			}
+		}
+		_, err := c.RestoreSnapshotWith(t.Context(), strings.NewReader("x"), 1, "dr1-x")
+		wantCode(t, err, api.CodeForbidden)
+	})
 }

@@ -36,7 +36,7 @@ func reversed(text []byte) []byte {
 func (nouns) Variables() map[string]fixture {
 	db := func(m *matrix) string {
 		m.h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
-		c := m.h.client("s1")
+		c := m.h.as("s1", "management") // an open cluster does not look at it
 		for _, password := range []string{"one", "two"} {
 			if _, err := c.PutVariable(m.h.t.Context(), "app/db", map[string]string{"password": password}, nil,
 				api.WriteOptions{}); err != nil {
@@ -161,5 +161,25 @@ func TestVariablesOfTasks(t *testing.T) {
 			Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientComplete}}}}})
 		_, err = ask("c1", "nomad/jobs/web", false)
 		wantCode(t, err, api.CodeForbidden)
+	})
+}
+
+// TestWritersDoNotRead: who may only write a variable does not learn what it said by reverting it, and who reads one is
+// noted.
+func TestWritersDoNotRead(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *herd) {
+		ctx, path := t.Context(), nouns{}.Variables()["variable.read"].id(&matrix{h: h})
+		got, err := h.as("s1", "developer").RevertVariable(ctx, path, nil, api.WriteOptions{})
+		if err != nil || got.Version != 3 || len(got.Items) > 0 {
+			t.Errorf("%+v, %v", got, err)
+		}
+		if got, _, err = h.asRoot("s1").Variable(ctx, path, nil, api.QueryOptions{}); err != nil ||
+			got.Items["password"] != "one" {
+			t.Errorf("%+v, %v", got, err)
+		}
+		log, err := h.asRoot("s1").Audit(ctx, api.AuditRequest{})
+		if err != nil || len(log.Lines) != 1 || log.Lines[0].Object != "variable default/app/db" {
+			t.Errorf("%+v, %v", log, err)
+		}
 	})
 }

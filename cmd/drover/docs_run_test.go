@@ -29,6 +29,7 @@ var needsMore = map[string]string{
 	"drover node remove":          "the same",
 	"drover operator secure":      "secure.txt tells it",
 	"drover operator ca":          "the same",
+	"drover ingress renew":        "needs an authority; TestSecureCluster of e2e has one",
 	"drover job init":             "writes to the working directory; jobs.txt names a file",
 	"drover node pool init":       "the same; machines.txt names a file",
 	"drover job run -var image=":  "needs a registry; e2e runs images",

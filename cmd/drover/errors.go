@@ -44,7 +44,7 @@ func exclusive(text string) string {
 func advice(a *app, e *api.Error) string {
 	switch {
 	case strings.Contains(e.Message, "HTTP response to HTTPS client"):
-		return "there is no TLS yet: write http:// instead of https://"
+		return "this agent has no TLS: write http:// instead of https://"
 	case e.Code == api.CodeUnreachable && a.asks.url != "" && strings.Contains(e.Message, a.asks.url):
 		return a.asks.next
 	case e.Code == api.CodeUnknownOutcome:

@@ -14,7 +14,6 @@ func foreignWords() map[string]string {
 		rollout = "`drover deployment status <job>` shows how far an update is, " +
 			"`drover job revert <job> <version>` takes it back"
 		file    = "change the job file, look at `drover job plan <file>`, and run it: `drover job run <file>`"
-		access  = "`drover acl token create` makes a token; its owner passes it as DROVER_TOKEN"
 		network = "a job's network block gives its allocations ports and addresses, see `drover explain network`"
 		meta    = "a node's class, pool and meta are in its agent's configuration, see `drover node status -v <node>`"
 	)
@@ -40,10 +39,10 @@ func foreignWords() map[string]string {
 		"push":   "`docker save <image> | drover image import -` brings an image to all nodes",
 		"build":  "`docker save <image> | drover image import -` brings an image to all nodes",
 
-		"login": access, "whoami": "`drover acl token self` says who you are and what you may do",
-		"tls":  "there is no TLS yet: use a network that you trust",
-		"eval": "`drover job why <job>` explains what is not placed",
-		"info": "`drover agent-info` describes an agent, `drover node status` lists the nodes",
+		"whoami": "`drover acl token self` says who you are and what you may do",
+		"tls":    "the cluster makes its own certificates, see `drover operator ca status`",
+		"eval":   "`drover job why <job>` explains what is not placed",
+		"info":   "`drover agent-info` describes an agent, `drover node status` lists the nodes",
 	}
 }
 

@@ -19,6 +19,8 @@ func newIngress(a *app) *cobra.Command {
 	return suggestFor(noun("ingress", "See which requests from outside lead where",
 		"  drover ingress list\n  drover ingress test https://shop.example.com/cart",
 		newIngressList(a),
+		newIngressCertificates(a),
+		newIngressRenew(a),
 		newIngressLogs(a),
 		newIngressTest(a),
 	), "ingresses", "routes", "ing")

@@ -2,7 +2,9 @@
 name      = "m1"
 data_dir  = "/var/lib/drover"
 bind_addr = "10.0.1.1"
-insecure  = true # no TLS yet: a network that you trust
+
+# `drover invite --offline` prints two tokens; this file holds that of workers.
+join_token_file = "/etc/drover.d/token"
 
 client {
   enabled    = true

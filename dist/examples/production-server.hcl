@@ -1,17 +1,18 @@
-# A server for production: encrypted gossip, a log in JSON, scheduled snapshots on another disk, metrics for Prometheus. It runs
+# A server for production: a log in JSON, scheduled snapshots on another disk, metrics for Prometheus. It runs
 # no work, so that no task can keep it from its disk.
 name      = "s1"
 data_dir  = "/var/lib/drover"
 bind_addr = "10.0.0.1"
-insecure  = true # no TLS yet: close ports 4646 and 4647 to everybody but agents and operators
 log_level = "info"
 log_json  = true
+
+# `drover invite --offline` prints two tokens; this file holds that of servers.
+join_token_file = "/etc/drover.d/token"
 
 server {
   enabled          = true
   bootstrap_expect = 3
   retry_join       = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
-  encrypt          = "ZXhhbXBsZS1rZXktbWFrZS15b3VyLW93bi1vbmUtISE=" # an example: make your own with `openssl rand -base64 32`
 
   snapshots {
     interval  = "1h"

@@ -2,7 +2,9 @@
 name      = "s1"
 data_dir  = "/var/lib/drover"
 bind_addr = "10.0.0.1"
-insecure  = true # no TLS yet: a network that you trust
+
+# `drover invite --offline` prints two tokens; this file holds that of servers.
+join_token_file = "/etc/drover.d/token"
 
 server {
   enabled          = true

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -83,9 +85,32 @@ func (r *rig) everyLeader(ctx context.Context, run int) error {
 	return nil
 }
 
+// secure makes the upgraded cluster a secure one, while jobs are registered through all agents.
+func secure(ctx context.Context, r *rig) error {
+	before, err := r.look(ctx, r.herd.Nodes...)
+	if err != nil {
+		return err
+	}
+	writing, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { r.write(writing, len(r.herd.Nodes), 0) })
+	out, err := r.herd.Nodes[0].Drover(ctx, "operator", "secure")
+	stop()
+	wg.Wait()
+	if err != nil || !strings.Contains(out, fmt.Sprintf("secure and has %d members", len(r.herd.Nodes))) {
+		return errors.Join(err, errors.New(out))
+	}
+	r.progress("secured under %d writes", r.writes.count()-r.tally.acked)
+	r.tally.acked = r.writes.count()
+	return r.judgeCrowd(ctx, before)
+}
+
 // upgraded checks that today's agents know all that the released ones did: every write, the same rows on each server,
 // and how a task ends that was started before them.
 func upgraded(ctx context.Context, r *rig) error {
+	if err := secure(ctx, r); err != nil {
+		return fmt.Errorf("operator secure: %w", err)
+	}
 	servers := r.herd.Nodes[:r.drill.servers]
 	for _, n := range servers {
 		if err := r.missing(ctx, n, true); err != nil {

@@ -49,6 +49,8 @@ type Options struct {
 	Invited bool
 	// Config is further configuration for every agent, in HCL.
 	Config string
+	// ConfigFor makes that from this program's own address on the bridge, for what the agents are to find there.
+	ConfigFor func(host net.IP) string
 	// Prepare, when set, is called for each machine after its first boot and before its agent is started.
 	Prepare func(*Node) error
 }
@@ -169,6 +171,10 @@ func (n *Node) config() string {
 		role += fmt.Sprintf("ports {\n  http = %d\n  rpc  = %d\n  serf = %d\n}\n", n.base, n.base+1, n.base+2)
 		ports = fmt.Sprintf("  min_dynamic_port = %d\n  max_dynamic_port = %d\n", low, low+999)
 	}
+	more := n.herd.Config
+	if n.herd.ConfigFor != nil {
+		more = n.herd.ConfigFor(n.herd.Wire.HostIP())
+	}
 	driver := ""
 	if n.herd.HostContainerd != "" {
 		driver = fmt.Sprintf("drivers {\n  containerd {\n    address = %q\n  }\n}\n", n.herd.HostContainerd)
@@ -186,7 +192,7 @@ log_level = "debug"
   }
 }
 %s%s
-`, n.Name, filepath.Join(n.Dir, "data"), n.IP.String(), role, n.works(), ports, strings.Join(join, ", "), driver, n.herd.Config)
+`, n.Name, filepath.Join(n.Dir, "data"), n.IP.String(), role, n.works(), ports, strings.Join(join, ", "), driver, more)
 }
 
 // works reports whether the machine runs work.
@@ -255,21 +261,31 @@ func (n *Node) member() ([]string, error) {
 	if _, err := os.Stat(filepath.Join(n.Dir, "data", "trust.json")); err == nil || n == first {
 		return []string{"up"}, nil
 	}
+	root, err := first.root()
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
 	var i *api.NewInvitation
 	invite := func(ctx context.Context) (err error) {
-		i, err = first.API.Invite(ctx, &api.InvitationRequest{})
+		i, err = root.Invite(ctx, &api.InvitationRequest{})
 		return err
 	}
-	_, err := waitfor.True(context.Background(), 30*time.Second, 50*time.Millisecond, invite)
+	_, err = waitfor.True(context.Background(), 30*time.Second, 50*time.Millisecond, invite)
 	if err != nil {
 		return nil, fmt.Errorf("invite machine %s: %w", n.Name, err)
 	}
 	return []string{"join", i.Server, "--token", i.Token}, nil
 }
 
+// root asks the agent as the machine's root does.
+func (n *Node) root() (*api.Client, error) {
+	return api.New(api.Config{Addr: "unix://" + filepath.Join(n.Dir, "data", "api.sock")})
+}
+
 // admitAll lets users of a new cluster do everything without a token, in the name of the machine's root.
 func (n *Node) admitAll() error {
-	root, err := api.New(api.Config{Addr: "unix://" + filepath.Join(n.Dir, "data", "api.sock")})
+	root, err := n.root()
 	if err != nil {
 		return err
 	}

@@ -42,11 +42,12 @@ var arrows = map[string][]string{
 	"runtime/containerd/exitnote":  {},
 	"runtime/containerd/companion": {},
 
-	"trust":   {},
-	"volumes": {},
-	"usage":   {},
-	"ui":      {},
-	"dist":    {},
+	"trust":      {},
+	"trust/acme": {},
+	"volumes":    {},
+	"usage":      {},
+	"ui":         {},
+	"dist":       {},
 
 	"network":       {"network/nft", "state"},
 	"network/nft":   {},
@@ -62,7 +63,7 @@ var arrows = map[string][]string{
 
 	"agent/server": {
 		"agent/audit", "agent/config", "agent/metrics", "agent/peers", "state", "gossip", "sched", "consensus", "api",
-		"api/server", "trust",
+		"api/server", "trust", "trust/acme",
 	},
 	"agent/node": {
 		"agent/config", "agent/metrics", "agent/peers", "state", "runtime", "runtime/containerd", "runtime/exec",

@@ -223,6 +223,7 @@ func (p *inside) know(v View) {
 	v.Table = p.table
 	p.server.known.Store(v.known())
 	p.proxy.Trust(v.Trust)
+	p.proxy.SetOrdered(v.Ordered)
 	if !reflect.DeepEqual(p.certs, v.Certs) {
 		p.certs = v.Certs
 		errs = append(errs, p.proxy.SetCerts(v.Certs))

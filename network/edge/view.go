@@ -12,13 +12,14 @@ import (
 
 // View is what an edge answers from.
 type View struct {
-	Table  *state.NetTable       // nil before the node has heard of one
-	Pods   map[netip.Addr]string // the namespaces of the node's pods
-	Direct bool                  // the node's kernel leads no connections to services and pods
-	Taken  []int                 // ports that the node's allocations have
-	Certs  []proxy.Pair          // for requests from outside
-	Trust  []netip.Prefix        // load balancers that say who asks
-	Old    bool                  // Table is from before this agent: an edge that runs knows a newer one
+	Table   *state.NetTable       // nil before the node has heard of one
+	Pods    map[netip.Addr]string // the namespaces of the node's pods
+	Direct  bool                  // the node's kernel leads no connections to services and pods
+	Taken   []int                 // ports that the node's allocations have
+	Certs   []proxy.Pair          // for requests from outside
+	Ordered *proxy.Ordered        // by the cluster; replaced, never changed
+	Trust   []netip.Prefix        // load balancers that say who asks
+	Old     bool                  // Table is from before this agent: an edge that runs knows a newer one
 }
 
 // routed reports whether a request from outside leads anywhere.
@@ -37,6 +38,7 @@ type change struct {
 	Direct    bool                  `json:",omitempty"`
 	NewCerts  bool                  `json:",omitempty"`
 	Certs     []proxy.Pair          `json:",omitempty"`
+	Ordered   *proxy.Ordered        `json:",omitempty"` // nil: as before
 	Trust     []netip.Prefix        `json:",omitempty"`
 	Doors     []string              `json:",omitempty"` // sockets that the edge is to have; new ones come with this
 	Count     bool                  `json:",omitempty"` // say how many requests there were
@@ -51,6 +53,9 @@ func diff(was, is View) change {
 	c := change{Pods: is.Pods, Direct: is.Direct, Trust: is.Trust, NewCerts: !reflect.DeepEqual(was.Certs, is.Certs)}
 	if c.NewCerts {
 		c.Certs = is.Certs
+	}
+	if was.Ordered != is.Ordered {
+		c.Ordered = is.Ordered
 	}
 	if is.Table == nil {
 		return c
@@ -90,7 +95,7 @@ func same(a, b state.NetService) bool {
 
 // after is the View that follows v.
 func (v View) after(c change) View {
-	next := View{Pods: c.Pods, Direct: c.Direct, Certs: c.Certs, Trust: c.Trust}
+	next := View{Pods: c.Pods, Direct: c.Direct, Certs: c.Certs, Trust: c.Trust, Ordered: cmp.Or(c.Ordered, v.Ordered)}
 	if !c.NewCerts {
 		next.Certs = v.Certs
 	}

@@ -9,6 +9,7 @@ import (
 	"crypto/x509/pkix"
 	"errors"
 	"math/big"
+	"strings"
 	"time"
 )
 
@@ -19,7 +20,7 @@ type Pair struct{ Cert, Key []byte }
 func (p Pair) Parse() (tls.Certificate, error) { return tls.X509KeyPair(p.Cert, p.Key) }
 
 // SetCerts has the proxy answer with other certificates: with the first that a client takes for the name that it asks
-// for, else with the first of all, else with one that only encrypts.
+// for, else with an ordered one, else with the first of all, else with one that only encrypts.
 func (p *Proxy) SetCerts(pairs []Pair) error {
 	var all []tls.Certificate
 	var errs []error
@@ -48,6 +49,10 @@ func (p *Proxy) tlsConfig() *tls.Config {
 			if h.SupportsCertificate(&all[i]) == nil {
 				return &all[i], nil
 			}
+		}
+		if read := p.ordered.Load().certs[strings.ToLower(h.ServerName)]; read != nil {
+			c, err := read()
+			return &c, err
 		}
 		return &all[0], nil
 	}

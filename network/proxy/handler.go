@@ -23,6 +23,7 @@ const statusGone = 499
 type Proxy struct {
 	table    atomic.Pointer[table]
 	certs    atomic.Pointer[[]tls.Certificate]
+	ordered  atomic.Pointer[ordered]
 	trusted  atomic.Pointer[trusted]
 	roads    *roads
 	counting counting
@@ -35,6 +36,7 @@ func New(access *os.File) (*Proxy, error) {
 	p := &Proxy{roads: newRoads(), journal: &journal{file: access}, quiet: log.New(io.Discard, "", 0)}
 	p.table.Store(&table{})
 	p.Trust(nil)
+	p.SetOrdered(&Ordered{})
 	return p, p.SetCerts(nil)
 }
 
@@ -67,7 +69,9 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 		explain(w, http.StatusMethodNotAllowed, "this is no proxy for clients")
 		return
 	}
-	clean(q.URL)
+	if clean(q.URL); l.proxy.ordered.Load().answer(w, q) {
+		return
+	}
 	entry, behind := l.proxy.trusted.Load().believe(q, l.entry)
 	r, found := l.proxy.table.Load().find(entry, q)
 	if !found {

@@ -135,6 +135,9 @@ func (d *Driver) runCommand(ctx context.Context, task client.Task, c *command) (
 // processSpec is the container's own process with another program.
 func (c *command) processSpec(ctx context.Context, task client.Task) (*specs.Process, error) {
 	spec, err := task.Spec(ctx)
+	if err == nil {
+		err = restoreWithheld(spec)
+	}
 	if err != nil {
 		return nil, explain(err, "read the specification of container %s", c.name)
 	}

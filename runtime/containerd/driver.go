@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -86,6 +87,7 @@ func Open(cfg Config) (*Driver, error) {
 	d, err := prepare(cfg)
 	if err == nil {
 		d.sweepCommands()
+		d.relinkRunc()
 	}
 	return d, err
 }
@@ -246,7 +248,7 @@ func (d *Driver) removeRest(ctx context.Context, s *session, id string) error {
 	if err := s.SnapshotService(s.snapshotter).Remove(ctx, id); err != nil && !errdefs.IsNotFound(err) {
 		return explain(err, "delete snapshot of container %s", id)
 	}
-	if err := d.removeFiles(s, id); err != nil {
+	if err := errors.Join(d.removeFiles(s, id), os.RemoveAll(d.secretsDir(id))); err != nil {
 		return err
 	}
 	if !s.embedded {

@@ -224,6 +224,22 @@ func ownName() string {
 	return name
 }
 
+// softLimit is what the kernel makes of one: newer ones ignore those of cgroup v1.
+func softLimit(bytes string) string {
+	group, err := os.MkdirTemp("/sys/fs/cgroup/memory", "soft-limit-")
+	if err != nil {
+		return bytes
+	}
+	defer os.Remove(group)
+	file := filepath.Join(group, "memory.soft_limit_in_bytes")
+	err = os.WriteFile(file, []byte(bytes), 0)
+	kept, bad := os.ReadFile(file)
+	if err != nil || bad != nil {
+		return bytes
+	}
+	return strings.TrimSpace(string(kept))
+}
+
 func limitKeys() map[string]keyCase {
 	memory, quota := []string{"/sys/fs/cgroup/memory/memory.limit_in_bytes",
 		"/sys/fs/cgroup/memory/memory.soft_limit_in_bytes"}, "/sys/fs/cgroup/cpu/cpu.cfs_quota_us"
@@ -232,7 +248,7 @@ func limitKeys() map[string]keyCase {
 	}
 	return map[string]keyCase{
 		"memory_hard_limit": {config: `"memory_hard_limit": 96`, args: append([]string{"cat"}, memory...),
-			want: []string{`^100663296$`, `^67108864$`}},
+			want: []string{`^100663296$`, "^" + softLimit("67108864") + "$"}},
 		"cpu_hard_limit": {config: `"cpu_hard_limit": true, "cpu_cfs_period": 50000`, args: []string{"cat", quota},
 			want:  []string{`^25000\b`},
 			setup: func(_ *testing.T, spec *runtime.TaskSpec) { spec.Limits.CPUShares = 512 }},

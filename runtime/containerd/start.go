@@ -21,6 +21,7 @@ import (
 
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd/companion"
 )
 
 const (
@@ -116,6 +117,9 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	}
 	runcOptions := &runcopts.Options{BinaryName: d.cfg.RuncPath}
 	so = append(so, d.withVolumes(o), d.withImageVolumes(s, ic.Volumes, o.ReadOnly))
+	if spec.Secret {
+		so, runcOptions.BinaryName = append(so, d.withhold(id)), filepath.Join(d.secretsDir(id), companion.RuncName)
+	}
 	cc, err := s.NewContainer(ctx, id,
 		client.WithSnapshotter(s.snapshotter), client.WithImage(img), client.WithNewSnapshot(id, img),
 		client.WithRuntime(runtimeName, runcOptions), client.WithContainerLabels(d.labels(spec, o, ic)),

@@ -118,11 +118,19 @@ func TestLimitsAreWritten(t *testing.T) {
 	for file, want := range map[string]string{"memory/memory.limit_in_bytes": "33554432",
 		"memory/memory.soft_limit_in_bytes": "16777216", "cpu/cpu.shares": "512", "pids/pids.max": "31"} {
 		controller, name := filepath.Split(file)
-		data, err := os.ReadFile(filepath.Join(b.driver.groups.roots[filepath.Clean(controller)], b.cgroup, name))
-		if got := strings.TrimSpace(string(data)); err != nil || got != want {
+		path := filepath.Join(b.driver.groups.roots[filepath.Clean(controller)], b.cgroup, name)
+		data, err := os.ReadFile(path)
+		if got := strings.TrimSpace(string(data)); err != nil || got != want && !ignored(path, want) {
 			t.Errorf("%s: got %s, want %s (%v)", file, got, want, err)
 		}
 	}
+}
+
+// ignored reports whether the kernel takes a value and forgets it, as newer ones do with soft limits of cgroup v1.
+func ignored(path, value string) bool {
+	err := os.WriteFile(path, []byte(value), 0)
+	data, bad := os.ReadFile(path)
+	return err == nil && bad == nil && strings.TrimSpace(string(data)) != value
 }
 
 // TestCoresAreKept: a task sees no cores but its own, and those that it is moved to while it runs.

@@ -1,7 +1,7 @@
-// Package companion holds the two small programs that our binary becomes next to a container: Init, process 1 inside
-// where a job asks for one, and the copier of a terminal's output to the task's log file, which containerd starts
-// beside the shim.
+// Package companion holds the small programs that our binary becomes next to a container: Init, process 1 inside where
+// a job asks for one; the copier of a terminal's output to the task's log file, which containerd starts beside the
+// shim; and what stands before runc for a container with secrets in its environment.
 //
-// Both are stateless, outlive the agent, and read nothing but their arguments. Main looks at the arguments and runs one
-// of them; it must come before anything else a program does.
+// All are stateless and outlive the agent. Main looks at the arguments and runs one of them; it must come before
+// anything else a program does.
 package companion

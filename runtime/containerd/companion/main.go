@@ -19,7 +19,7 @@ const RootInitPath = "/drover-init"
 // CopyArg is the first argument of the copier; the second is the file.
 const CopyArg = "drover-log-copy"
 
-// Main runs the init or the copier when the arguments (os.Args) ask for one, and says with which code to exit. handled
+// Main runs one of the programs when the arguments (os.Args) ask for one, and says with which code to exit. handled
 // is false for every other command line.
 func Main(args []string) (handled bool, code int) {
 	switch {
@@ -27,6 +27,8 @@ func Main(args []string) (handled bool, code int) {
 		return false, 0
 	case args[0] == InitPath, args[0] == RootInitPath:
 		return true, runInit(args[1:])
+	case filepath.Base(args[0]) == RuncName:
+		return true, runRunc(args)
 	case len(args) == 3 && filepath.Base(args[0]) != CopyArg && args[1] == CopyArg:
 		return true, copyLogs(args[2])
 	}

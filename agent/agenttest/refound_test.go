@@ -1,0 +1,110 @@
+package agenttest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/api"
+)
+
+// TestRefound: a secure cluster begins again from a backup, first on a server that lost its log as all did, then on a
+// new machine. Its worker returns by itself with what it runs, and variables open.
+func TestRefound(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *invited) {
+		worker, job := c.Nodes[3], readsPassword(2)
+		worker.Pool, job.NodePool = "work", "work"
+		c.joinAll()
+		putPassword(t, worker, "p")
+		if err := c.Run(worker, job); err != nil {
+			t.Fatal(err)
+		}
+		c.WaitSettled(worker, 2, time.Minute)
+		time.Sleep(5 * time.Second)
+		file, starts := filepath.Join(t.TempDir(), "backup.snap"), c.Starts()
+		code, _, err := c.Nodes[0].Root().RecoveryCode(t.Context(), api.QueryOptions{})
+		if err := errors.Join(err, os.WriteFile(file, c.backup(worker), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		back := func() {
+			t.Helper()
+			c.Eventually(time.Minute, func() error { return worker.hasPassword("p") })
+			c.WaitReady(time.Minute)
+			c.Always(30*time.Second, func() error { return c.Settled(worker, 2) })
+			if h := worker.agent.Health().Client; !h.OK || c.Starts() != starts {
+				t.Errorf("%d tasks were started again; the worker says %q", c.Starts()-starts, h.Message)
+			}
+		}
+		fresh := c.Add(false)
+		for given, want := range map[string]string{
+			"": "--recovery-code is missing", "dr1-" + strings.Repeat("a", 32): "not that of", code.Code: "answers at",
+		} {
+			c.instead = &agent.Membership{Restore: file, RecoveryCode: given}
+			if err := fresh.TryStart(); err == nil || !strings.Contains(err.Error(), want) {
+				t.Fatalf("%v, want %q", err, want)
+			}
+		}
+
+		for _, n := range c.Nodes[:3] {
+			n.Crash()
+			if err := os.RemoveAll(filepath.Join(n.Dir, "raft")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.instead = &agent.Membership{Restore: file} // a server has kept the code
+		for _, i := range []int{1, 0, 2} {
+			c.Nodes[i].Restart()
+		}
+		c.Eventually(time.Minute, func() error { return c.voters(3) })
+		back()
+
+		for _, n := range c.Nodes[:3] {
+			n.Die()
+		}
+		c.instead = &agent.Membership{Restore: file, RecoveryCode: code.Code}
+		fresh.Start()
+		back()
+	})
+}
+
+// hasPassword is nil when an agent answers what putPassword has put.
+func (n *Node) hasPassword(want string) error {
+	v, _, err := n.API.Variable(n.c.t.Context(), "app/db", nil, api.QueryOptions{})
+	if err == nil && v.Items["password"] != want {
+		err = fmt.Errorf("the password is %q, want %q", v.Items["password"], want)
+	}
+	return err
+}
+
+// TestVariablesInAnotherCluster: without the recovery code jobs are restored and variables named; with it they open.
+func TestVariablesInAnotherCluster(t *testing.T) {
+	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
+		putPassword(t, c.Nodes[0], "p")
+		code, _, err := c.Nodes[0].API.RecoveryCode(t.Context(), api.QueryOptions{})
+		if err := errors.Join(err, c.Run(c.Nodes[0], readsPassword(1))); err != nil {
+			t.Fatal(err)
+		}
+		data := c.backup(c.Nodes[0])
+		other := New(t, t.TempDir(), Options{Servers: 1, Clients: 1, Subnet: "10.0.1"})
+		defer other.Close()
+		other.WaitReady(time.Minute)
+		via := other.Nodes[1]
+		got, err := via.API.RestoreSnapshotWith(t.Context(), bytes.NewReader(data), int64(len(data)), "")
+		if err != nil || len(got.Locked) != 1 || got.Locked[0].Path != "app/db" || via.hasPassword("p") == nil {
+			t.Fatalf("%+v, %v", got, err)
+		}
+		got, err = via.API.RestoreSnapshotWith(t.Context(), bytes.NewReader(data), int64(len(data)), code.Code)
+		if err != nil || len(got.Locked) > 0 {
+			t.Fatalf("%+v, %v", got, err)
+		}
+		if other.WaitSettled(via, 1, 2*time.Minute); other.passwords()["p"] != 1 {
+			t.Errorf("the task has %v", other.passwords())
+		}
+	})
+}

@@ -1,0 +1,79 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+func certificateHandlers() handlers {
+	return handlers{
+		"certificate.list":           read(listCertificates, nil),
+		"certificate.renew":          answer(renewCertificate),
+		"node-protocol.certificates": takePeer(protoCertificates),
+	}
+}
+
+func listCertificates(c *call, snap *state.Snapshot) ([]api.Certificate, error) {
+	rows := filtered(snap.Certificates(), func(r *state.Certificate) bool {
+		return (c.opts.namespace == api.AllNamespaces || c.opts.namespace == r.Namespace) && c.sees(r.Namespace) &&
+			strings.HasPrefix(r.Host, c.opts.prefix)
+	})
+	return page(c, rows, func(r *state.Certificate) string { return r.Host },
+		func(r *state.Certificate) api.Certificate { return certificateView(snap, r) })
+}
+
+func certificateView(snap *state.Snapshot, r *state.Certificate) api.Certificate {
+	v := api.Certificate{Host: r.Host, Namespace: r.Namespace, Service: r.Service, Status: api.CertificateValid,
+		NextOrder: snap.NextOrder(r), Problem: r.Problem}
+	if is := snap.Usable(r); is != nil {
+		v.Issuer, v.Serial, v.NotAfter = is.Issuer, is.Serial, is.NotAfter
+	}
+	switch {
+	case r.Service == "":
+		v.Status, v.NextOrder = api.CertificateUnused, 0
+	case v.NextOrder == 0:
+		v.Status = api.CertificateOrdering
+	case r.Failures > 0:
+		v.Status = api.CertificateFailed
+	}
+	return v
+}
+
+func renewCertificate(c *call) (*api.WriteResponse, error) {
+	r := c.s.b.State.Snapshot().Certificate(c.id())
+	if r == nil || r.Namespace != c.opts.namespace || r.Service == "" {
+		return nil, api.NewError(api.CodeNotFound, "list them with `drover ingress certificates`",
+			"no service in namespace %s wants a certificate for %s", c.opts.namespace, c.id())
+	}
+	return c.written(state.RenewCertificate{RequestID: c.requestID, Host: r.Host, Time: c.s.b.Now()})
+}
+
+// protoCertificates gives every node every key: each answers for every host.
+func protoCertificates(c *call, req *api.CertificatesRequest) (*api.NodeCertificates, error) {
+	snap := c.s.b.State.Snapshot()
+	if snap.Index() < req.Index {
+		return nil, api.NewError(api.CodeBehind, "ask another server", "this server is at index %d, behind %d",
+			snap.Index(), req.Index)
+	}
+	out := &api.NodeCertificates{Hosts: map[string]api.NodeCertificate{}}
+	if a := snap.ACMEAccount(); a != nil {
+		out.Thumbprint = a.Thumbprint
+	}
+	for r := range snap.Certificates() {
+		one := api.NodeCertificate{Wanted: r.Service != ""}
+		if is := snap.Usable(r); is != nil {
+			if one.Serial = is.Serial; req.Has[r.Host] != is.Serial {
+				key, err := c.s.b.Unseal(snap.DataKey(is.Key.DataKey).Key, r.Host, is.Key.Sealed)
+				if err != nil {
+					return nil, fmt.Errorf("read the key of certificate %s: %w", r.Host, err)
+				}
+				one.Chain, one.Key = is.Chain, key
+			}
+		}
+		out.Hosts[r.Host] = one
+	}
+	return out, nil
+}

@@ -1,0 +1,19 @@
+package server
+
+import (
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// Certificates are the fixtures of the routes of ordered certificates.
+func (nouns) Certificates() map[string]fixture {
+	return map[string]fixture{
+		"certificate.renew": {unknown: api.CodeNotFound, id: func(m *matrix) string {
+			m.h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+			m.h.must(state.WantCertificates{Term: testTerm,
+				Wishes: []state.CertificateWish{{Host: "shop.test", Namespace: "default", Service: "web"}}})
+			return "shop.test"
+		}},
+		"node-protocol.certificates": {body: func(*matrix) any { return api.CertificatesRequest{} }},
+	}
+}

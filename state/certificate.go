@@ -1,0 +1,209 @@
+package state
+
+import (
+	"fmt"
+	"iter"
+	"time"
+)
+
+// Certificate is a host name for which the cluster orders certificates by ACME. Its times are dates, as those in
+// certificates are: nanoseconds since the Unix epoch.
+type Certificate struct {
+	CertificateWish
+	Issued      *IssuedCertificate `json:",omitempty"` // the newest; nil before the first
+	Problem     string             `json:",omitempty"` // why the last order failed
+	Failures    int                `json:",omitempty"` // orders in a row
+	Tried       int64              `json:",omitempty"` // when the last one ended
+	Renew       bool               `json:",omitempty"` // somebody wants another one now
+	CreateIndex uint64
+	ModifyIndex uint64
+}
+
+// CertificateWish is who wants a certificate.
+type CertificateWish struct {
+	Host      string
+	Namespace string
+	Service   string // "" for nobody any more: it is kept until it ends, since authorities issue few for one name
+}
+
+// IssuedCertificate is what an authority has signed.
+type IssuedCertificate struct {
+	Chain               []byte // PEM
+	Key                 SealedKey
+	Serial, Issuer      string
+	Directory           string // URL of the authority
+	NotBefore, NotAfter int64
+}
+
+// SealedKey is a private key, sealed as variables are.
+type SealedKey struct {
+	Sealed  []byte
+	DataKey string // ID of the DataKey that opens it
+}
+
+// ACMEAccount is who the cluster is to authorities: one row, from the first order on.
+type ACMEAccount struct {
+	Key         SealedKey
+	Thumbprint  string // of the public key: all that a node needs to answer an authority's challenge
+	CreateIndex uint64
+	ModifyIndex uint64
+}
+
+// MaxCertificates bounds the host names that certificates are ordered for.
+const MaxCertificates = 5000
+
+func certificateTable() kind[Certificate] {
+	return kind[Certificate]{
+		name: "certificates", key: func(c *Certificate) string { return c.Host },
+		indexes:  func(c *Certificate) (*uint64, *uint64) { return &c.CreateIndex, &c.ModifyIndex },
+		commands: []commandKind{command[WantCertificates](), command[NoteOrder](), command[RenewCertificate]()},
+	}
+}
+
+func acmeAccountTable() kind[ACMEAccount] {
+	return kind[ACMEAccount]{
+		name: "acme-account", key: func(*ACMEAccount) string { return "" },
+		indexes:  func(a *ACMEAccount) (*uint64, *uint64) { return &a.CreateIndex, &a.ModifyIndex },
+		commands: []commandKind{command[PutACMEAccount]()},
+	}
+}
+
+// Certificate is that of a host, nil for none.
+func (s *Snapshot) Certificate(host string) *Certificate { return tableOf[Certificate](s).get(host) }
+
+// Certificates yields all in order of their hosts.
+func (s *Snapshot) Certificates() iter.Seq[*Certificate] { return tableOf[Certificate](s).all() }
+
+// ACMEAccount is the cluster's; nil for none, and for one that came with a backup without its key.
+func (s *Snapshot) ACMEAccount() *ACMEAccount {
+	if a := tableOf[ACMEAccount](s).get(""); a != nil && s.DataKey(a.Key.DataKey) != nil {
+		return a
+	}
+	return nil
+}
+
+// CertificatesIndex is the Raft index at which certificates last changed, or a later one; 0 before the first order.
+func (s *Snapshot) CertificatesIndex() uint64 {
+	if tableOf[ACMEAccount](s).count() == 0 {
+		return 0
+	}
+	return max(changedAt[Certificate](s), changedAt[ACMEAccount](s))
+}
+
+// Usable is what was issued for a host, unless it came with a backup without its key.
+func (s *Snapshot) Usable(c *Certificate) *IssuedCertificate {
+	if c.Issued == nil || s.DataKey(c.Issued.Key.DataKey) == nil {
+		return nil
+	}
+	return c.Issued
+}
+
+// The pause after a failed order grows fourfold: Let's Encrypt allows five failures an hour.
+const firstOrderPause, lastOrderPause = 15 * time.Second, 6 * time.Hour
+
+// NextOrder is the date from which on another certificate is to be ordered: after two thirds of its life.
+func (s *Snapshot) NextOrder(c *Certificate) int64 {
+	switch is := s.Usable(c); {
+	case c.Renew:
+	case c.Failures > 0:
+		return c.Tried + int64(min(firstOrderPause<<(2*min(c.Failures-1, 8)), lastOrderPause))
+	case is != nil: // not at once again, however wrong a clock is
+		return max(is.NotBefore+(is.NotAfter-is.NotBefore)/3*2, c.Tried+int64(time.Minute))
+	}
+	return 0
+}
+
+// WantCertificates notes what has changed in who wants certificates.
+type WantCertificates struct {
+	Term   uint64
+	Wishes []CertificateWish
+	Forget []string // hosts
+	Time   int64
+}
+
+func (c WantCertificates) stamp() stamp {
+	return stamp{kind: "WantCertificates", level: 3, at: c.Time, leader: true, term: c.Term}
+}
+
+func (c WantCertificates) apply(t *tx) (any, error) {
+	all := tableOf[Certificate](t.next)
+	for _, host := range c.Forget {
+		all.remove(t, host)
+	}
+	for _, w := range c.Wishes {
+		row := Certificate{}
+		if old := all.get(w.Host); old != nil {
+			row = *old
+		}
+		row.CertificateWish = w
+		all.put(t, &row)
+	}
+	t.changes.keys = true
+	return Done{Index: t.index}, nil
+}
+
+// NoteOrder notes how an order has ended. One that failed leaves the certificate that there is.
+type NoteOrder struct {
+	Term    uint64
+	Host    string
+	Issued  *IssuedCertificate `json:",omitempty"`
+	Problem string             `json:",omitempty"`
+	Date    int64
+	Time    int64
+}
+
+func (c NoteOrder) stamp() stamp {
+	return stamp{kind: "NoteOrder", level: 3, at: c.Time, leader: true, term: c.Term}
+}
+
+func (c NoteOrder) apply(t *tx) (any, error) {
+	return t.changeCertificate(c.Host, func(row *Certificate) {
+		row.Problem, row.Tried, row.Renew = truncate(c.Problem, maxTextBytes), c.Date, false
+		if row.Failures++; c.Issued != nil {
+			row.Issued, row.Failures = c.Issued, 0
+		}
+	})
+}
+
+// RenewCertificate has another certificate ordered now.
+type RenewCertificate struct {
+	RequestID string
+	Host      string
+	Time      int64
+}
+
+func (c RenewCertificate) stamp() stamp {
+	return stamp{kind: "RenewCertificate", level: 3, at: c.Time, request: c.RequestID, object: "certificate " + c.Host}
+}
+
+func (c RenewCertificate) apply(t *tx) (any, error) {
+	return t.changeCertificate(c.Host, func(row *Certificate) { row.Renew = true })
+}
+
+func (t *tx) changeCertificate(host string, change func(*Certificate)) (any, error) {
+	old := t.next.Certificate(host)
+	if old == nil {
+		return nil, fmt.Errorf("certificate %q: %w", truncate(host, maxNameBytes), ErrNotFound)
+	}
+	row := *old
+	change(&row)
+	tableOf[Certificate](t.next).put(t, &row)
+	t.changes.keys = true
+	return Done{Index: t.index}, nil
+}
+
+// PutACMEAccount stores the cluster's account.
+type PutACMEAccount struct {
+	Term    uint64
+	Account ACMEAccount
+	Time    int64
+}
+
+func (c PutACMEAccount) stamp() stamp {
+	return stamp{kind: "PutACMEAccount", level: 3, at: c.Time, leader: true, term: c.Term}
+}
+
+func (c PutACMEAccount) apply(t *tx) (any, error) {
+	t.changes.keys = true
+	return upsert(t, &c.Account)
+}

@@ -1,0 +1,62 @@
+package state
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestSealedKeys: a backup gives its keys to its recovery code alone, and its rights only to a cluster that has begun
+// anew.
+func TestSealedKeys(t *testing.T) {
+	h := invitingHerd(t, Invitation{Uses: -1, TTL: time.Hour})
+	key := bytes.Repeat([]byte("7"), 32)
+	h.must(TurnDataKey{ID: "old", Key: key})
+	h.must(PutACLPolicy{Policy: AllowAll(PolicyAnonymous)})
+	h.must(PutACLToken{Token: &ACLToken{AccessorID: "t", SecretHash: "hash", Type: TokenManagement}})
+	data, code := backedUp(t, h.snap()), h.snap().RecoveryCode()
+	if !bytes.Equal(data, backedUp(t, h.snap())) {
+		t.Error("two backups of one state differ")
+	}
+	backup := readBackup(t, data)
+	if backup.RecoveryCode() != "" || backup.DataKey("old") != nil || backup.ACLToken("hash") != nil {
+		t.Fatal("the backup is not sealed")
+	}
+	h.must(TurnRecoveryCode{Secret: key[:RecoverySecretSize]})
+	for wrong, want := range map[string]error{h.snap().RecoveryCode(): ErrRecoveryCode, code[:20]: ErrInvalid} {
+		if _, err := backup.Unsealed(wrong); !errors.Is(err, want) {
+			t.Errorf("%q: %v", wrong, err)
+		}
+	}
+	open, err := backup.Unsealed(" " + strings.ToUpper(code) + "\r\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	restore := func(h *herd) *Snapshot {
+		next, err := h.snap().Adopt(open, 9)
+		if err != nil {
+			t.Fatal(err)
+		}
+		next.Inherit(open)
+		return next
+	}
+	if h.must(DeleteACLToken{AccessorID: "t"}); restore(h).ACLToken("hash") != nil {
+		t.Error("a revoked token is back")
+	}
+	other := newHerd(t).raise()
+	other.must(SecureCluster{Keyring: Keyring{Certificate: []byte("c2"), Key: []byte("k2")}})
+	other.must(TurnDataKey{ID: "own", Key: key})
+	got := restore(other)
+	if got.DataKey("old") == nil || got.ACLToken("hash") == nil {
+		t.Error("another cluster lacks the keys of the variables, or the tokens")
+	}
+	if got.NewestDataKey().ID != "own" || string(got.Keyring().Key) != "k2" || got.TrustedNode("a") != nil ||
+		got.ACLPolicy(PolicyAnonymous) != nil || got.RecoveryCode() != other.snap().RecoveryCode() {
+		t.Error("another cluster is not its own any more")
+	}
+	if !restore(newHerd(t).raise()).Secured() {
+		t.Error("servers that lost only their logs do not know their members again")
+	}
+}
