@@ -106,7 +106,7 @@ func Open(ctx context.Context, cfg config.Config, opts Options) (*Agent, error) 
 
 // prepare checks the configuration and makes an agent that has opened nothing.
 func prepare(cfg config.Config, opts Options) (*Agent, error) {
-	cfg.Secure = cfg.Secure || opts.Membership != nil || trust.Has(cfg.DataDir) || cfg.JoinToken+cfg.JoinTokenFile != ""
+	cfg.Secure = cfg.Secure || opts.Membership != nil || WillHaveKeys(cfg)
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}

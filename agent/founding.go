@@ -9,8 +9,10 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -24,6 +26,11 @@ const (
 	maxToken             = 4096
 )
 
+// WillHaveKeys reports whether the agent of a configuration is a member of a secure cluster, or becomes one.
+func WillHaveKeys(cfg config.Config) bool {
+	return trust.Has(cfg.DataDir) || cfg.JoinToken+cfg.JoinTokenFile != "" || cfg.FoundsSecurely()
+}
+
 // joinToken is the token in the configuration; "" for none.
 func (a *Agent) joinToken() (string, error) {
 	path := a.cfg.JoinTokenFile
@@ -36,14 +43,17 @@ func (a *Agent) joinToken() (string, error) {
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxToken))
+	if err == nil && strings.TrimSpace(string(text)) == "" {
+		err = fmt.Errorf("join_token_file: %s is empty; `drover invite` prints a token", path)
+	}
 	return string(text), err
 }
 
 // configured makes a member by the configuration's join_token: of the cluster that there is, or with a token of servers
-// and bootstrap_expect one of those that found it. Nil without a token.
+// and bootstrap_expect one of those that found it.
 func (a *Agent) configured(ctx context.Context) (*trust.Member, error) {
 	token, err := a.joinToken()
-	if err != nil || token == "" {
+	if err != nil {
 		return nil, err
 	}
 	how, founding, err := a.byToken(token)

@@ -31,8 +31,11 @@ func (a *Agent) openTrust(ctx context.Context) error {
 	case err != nil:
 	case how != nil:
 		m, err = a.admitted(ctx, m, how)
-	case m == nil:
+	case m != nil:
+	case a.cfg.JoinToken+a.cfg.JoinTokenFile != "":
 		m, err = a.configured(ctx)
+	case a.cfg.FoundsSecurely():
+		m, err = a.admitted(ctx, nil, &Membership{})
 	}
 	if err != nil || m == nil {
 		return err
@@ -100,8 +103,8 @@ func (a *Agent) alone() bool {
 func (a *Agent) become(ctx context.Context, how *Membership) (*trust.Member, error) {
 	if how.Token == "" {
 		if a.self.ClusterID() != "" || a.self.dir.hasLog() {
-			return nil, fmt.Errorf("%s belongs to an open cluster: start its agent with `drover agent`; `drover "+
-				"operator secure` makes the cluster a secure one", a.cfg.DataDir)
+			return nil, fmt.Errorf("%s belongs to an open cluster: start its agent with `drover agent --insecure`; "+
+				"`drover operator secure` makes the cluster a secure one", a.cfg.DataDir)
 		}
 		return trust.Founder(a.self.id.NodeID)
 	}

@@ -10,9 +10,12 @@ cd "$(dirname "$0")/.."
 export CGO_ENABLED=0
 raced="./consensus ./gossip ./runtime ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes
   ./usage ./agent/peers ./agent/alerts"
+# These repeat one fault many times, which would be most of the race detector's work.
+repeating='^Test(DeadProcessIsReplacedAtOnce|SlowVotesAreNotSplit|KilledAnywhere)$'
 long="./e2e/... ./runtime/containerd ./agent/agenttest"
 others=$(go list ./... | grep -vxF "$(go list $long $raced ./internal/arch)")
 go run ./internal/testreport \
   <(go test -vet=off -timeout 15m -p 3 -json "$@" $long $others) \
-  <(CGO_ENABLED=1 go test -race -vet=off -timeout 15m -p 2 -json "$@" $raced) \
+  <(CGO_ENABLED=1 go test -race -vet=off -timeout 15m -p 2 -json -skip "$repeating" "$@" $raced) \
+  <(go test -vet=off -timeout 15m -p 1 -json -run "$repeating" "$@" ./consensus ./runtime) \
   <(cd e2e/nomadclient && go test -vet=off -timeout 5m -json "$@" ./...)

@@ -46,6 +46,7 @@ func TestServersAreLost(t *testing.T) {
 		{"a majority is away", s.majorityAway},
 		{"two lose their data", s.recover},
 		{"all get keys", s.secure},
+		{"the new servers go on alone", s.withoutSurvivor},
 	})
 }
 
@@ -220,7 +221,7 @@ func (s *apart) majorityAway(t *testing.T) {
 
 // recover: two of three servers lose their data. `operator recover` on the third brings the cluster back.
 func (s *apart) recover(t *testing.T) {
-	h, workers, survivor := s.h, s.workers, s.servers[0]
+	h, survivor := s.h, s.servers[0]
 	says(t, command(t, survivor, 1, "operator", "recover", "--yes"), "has a leader")
 	written(t, "standing.json", func(text string) bool { return strings.Contains(text, "Commit") }, survivor)
 	for _, n := range h.Nodes[1:3] {
@@ -271,11 +272,15 @@ func (s *apart) recover(t *testing.T) {
 	})
 	t.Log("three servers vote after", took)
 	s.whole(t)
-	if err := survivor.KillAgent(t.Context()); err != nil {
+}
+
+// withoutSurvivor: the servers that came after the recovery are a majority by themselves.
+func (s *apart) withoutSurvivor(t *testing.T) {
+	if err := s.servers[0].KillAgent(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, 30*time.Second, "the other two go on", func(ctx context.Context) error {
-		_, err := workers[1].API.StopJob(ctx, "web", true, api.WriteOptions{})
+		_, err := s.workers[1].API.StopJob(ctx, "web", true, api.WriteOptions{})
 		return err
 	})
 }

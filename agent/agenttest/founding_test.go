@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -130,4 +131,14 @@ func foundAtOnce(t *testing.T, c *Cluster, run int) {
 	if len(authorities) != 1 {
 		t.Errorf("there are %d authorities", len(authorities))
 	}
+}
+
+// TestEmptyTokenFile: an agent whose token is missing does not start an open cluster instead.
+func TestEmptyTokenFile(t *testing.T) {
+	o := Options{Servers: 1, Idle: true, Config: func(_ int, c *config.Config) { c.JoinTokenFile = os.DevNull }}
+	inBubble(t, o, func(t *testing.T, c *Cluster) {
+		if err := c.Nodes[0].TryStart(); err == nil || !strings.Contains(err.Error(), "is empty") {
+			t.Error(err)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 )
@@ -134,4 +135,31 @@ func (c *Cluster) registerUntil(t *testing.T, via *Node, done func() error, begi
 	time.Sleep(time.Second)
 	cancel()
 	return <-all
+}
+
+// TestSecureNeedsAllServers: also one that died so lately that gossip does not know.
+func TestSecureNeedsAllServers(t *testing.T) {
+	inBubble(t, Options{Servers: 3}, func(t *testing.T, c *Cluster) {
+		time.Sleep(2 * time.Second)
+		c.Follower().Crash()
+		if _, err := c.Leader().API.Secure(t.Context(), api.WriteOptions{}); err == nil ||
+			!strings.Contains(err.Error(), "does not answer") {
+			t.Error(err)
+		}
+	})
+}
+
+// TestSecureByDefault: the only server of a new cluster needs no flag to be a secure one where others can reach it.
+func TestSecureByDefault(t *testing.T) {
+	o := Options{Servers: 1, Idle: true, Config: func(_ int, c *config.Config) { c.Insecure = false }}
+	inBubble(t, o, func(t *testing.T, c *Cluster) {
+		for range 2 {
+			c.Nodes[0].Start()
+			c.Eventually(time.Minute, func() error {
+				_, err := c.Nodes[0].Root().Invite(t.Context(), &api.InvitationRequest{})
+				return err
+			})
+			c.Nodes[0].Stop()
+		}
+	})
 }

@@ -16,9 +16,7 @@ func TestExamples(t *testing.T) {
 	}
 	for _, path := range append(files, "../../dist/drover.hcl") {
 		c, warnings, err := Load(Sources{Files: []string{path}, Host: func() (string, error) { return "host", nil }})
-		if path == "../../dist/drover.hcl" { // which cluster it belongs to follows from how the agent is started
-			c.Secure = true
-		}
+		c.Secure = c.JoinTokenFile != "" || path == "../../dist/drover.hcl" // which is for `drover up`
 		if err == nil {
 			err = c.Validate()
 		}

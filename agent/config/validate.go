@@ -243,6 +243,15 @@ func (k *checker) addresses() bool {
 	return len(k.errs) == before
 }
 
+// FoundsSecurely reports whether an agent without keys is to begin a secure cluster: it is the only server, others can
+// reach it, and nobody has asked for an open one.
+func (c Config) FoundsSecurely() bool {
+	c.Secure = false
+	k := &checker{c: c}
+	k.exposure()
+	return len(k.errs) > 0 && c.Server.Enabled && c.Server.BootstrapExpect == 1 && !c.Dev
+}
+
 // exposure refuses traffic in the clear where others can reach it, unless told to accept it. Members of a secure
 // cluster speak encrypted, and answer others so.
 func (k *checker) exposure() {

@@ -176,17 +176,23 @@ func (s *Server) vacant(ctx context.Context, req *api.EnrolRequest) error {
 		return err
 	}
 	old := snap.TrustedNode(req.NodeID)
-	addr, known := s.members.PeerAddr(req.NodeID)
-	if old == nil || old.Key == trust.Fingerprint(req.PublicKey) || !known {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, whoTimeout)
-	defer cancel()
-	if who, err := s.peers.To(addr).Ping(ctx); err == nil && who.NodeID == req.NodeID {
+	if old != nil && old.Key != trust.Fingerprint(req.PublicKey) && s.answers(ctx, req.NodeID) {
 		return api.NewError(api.CodeForbidden, "join with an empty data directory",
-			"node %s at %s has this node's ID, and answers", old.Name, addr)
+			"node %s has this node's ID, and answers", old.Name)
 	}
 	return nil
+}
+
+// answers reports whether an agent answers now.
+func (s *Server) answers(ctx context.Context, nodeID string) bool {
+	addr, known := s.members.PeerAddr(nodeID)
+	if !known {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, lateAfter)
+	defer cancel()
+	who, err := s.peers.To(addr).Ping(ctx)
+	return err == nil && who.NodeID == nodeID
 }
 
 // TrustIndex rises when a member comes or goes.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/trust"
 )
 
 // agentFlags are the flags of `drover agent` beside those of the configuration.
@@ -92,7 +91,7 @@ func givenKeys(fs *pflag.FlagSet) []config.Flag {
 // loadConfig reads and checks a configuration, and prints its warnings.
 func loadConfig(a *app, src config.Sources, member bool) (config.Config, error) {
 	cfg, warnings, err := config.Load(src)
-	cfg.Secure = member || trust.Has(cfg.DataDir) || cfg.JoinToken+cfg.JoinTokenFile != ""
+	cfg.Secure = member || agent.WillHaveKeys(cfg)
 	for _, w := range warnings {
 		fmt.Fprintln(a.err, "Warning:", w)
 	}
