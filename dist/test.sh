@@ -16,6 +16,6 @@ long="./e2e/... ./runtime/containerd ./agent/agenttest"
 others=$(go list ./... | grep -vxF "$(go list $long $raced ./internal/arch)")
 go run ./internal/testreport \
   <(go test -vet=off -timeout 15m -p 3 -json "$@" $long $others) \
-  <(CGO_ENABLED=1 go test -race -vet=off -timeout 15m -p 2 -json -skip "$repeating" "$@" $raced) \
-  <(go test -vet=off -timeout 15m -p 1 -json -run "$repeating" "$@" ./consensus ./runtime) \
+  <(CGO_ENABLED=1 go test -race -vet=off -timeout 15m -p 2 -json -skip "$repeating" "$@" $raced
+    go test -vet=off -timeout 15m -p 1 -json -run "$repeating" "$@" ./consensus ./runtime) \
   <(cd e2e/nomadclient && go test -vet=off -timeout 5m -json "$@" ./...)
