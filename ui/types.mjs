@@ -8,7 +8,7 @@ const wanted = [
   "NodeExplanation", "FuzzySearchAnswer", "SearchAnswer", "JobVersionsAnswer", "LogLine", "AllocExplanation", "CheckStatus",
   "AllocStats", "HostStats", "FileInfo", "JobPlanAnswer", "JobParseAnswer", "JobRegisterAnswer", "JobSubmission",
   "DeploymentView", "DispatchAnswer", "Topology", "Room", "DrainAnswer", "AgentSelf", "RecoveryView",
-  "ServicesOfNamespace", "ServiceRegistration", "IngressRoute", "NameMeaning", "EventItem", "Activity", "UIConfig", "ACLSelf", "NewACLToken",
+  "ServicesOfNamespace", "ServiceRegistration", "IngressRoute", "NameMeaning", "EventItem", "Activity", "UIConfig", "ACLSelf", "VariableMetadata", "NewACLToken",
 ];
 
 /** The text of src/types.ts for a description. */

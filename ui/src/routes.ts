@@ -14,6 +14,7 @@ import { later } from "./parts/later";
 import { ServicePage } from "./pages/service";
 import { ServicesPage } from "./pages/services";
 import { SettingsPage } from "./pages/settings";
+import { VariablesPage } from "./pages/variables";
 import type { IconName } from "./parts/marks";
 
 export interface Route {
@@ -33,6 +34,7 @@ export const routes: Route[] = [
   { path: "clients", title: "Nodes", page: NodesPage, icon: "nodes", key: "n" },
   { path: "servers", title: "Servers", page: ServersPage, icon: "servers", key: "s", wide: true, foot: true },
   { path: "services", title: "Services", page: ServicesPage, icon: "services", key: "v", wide: true },
+  { path: "variables", title: "Variables", page: VariablesPage, icon: "variables", key: "a", wide: true },
   { path: "events", title: "Events", page: EventsPage, icon: "events", key: "e" },
   { path: "settings", title: "Settings", page: SettingsPage, icon: "settings", key: ",", foot: true },
   { path: "services", of: true, title: "Service", page: ServicePage },

@@ -1,6 +1,7 @@
 // Who may do what. A policy for everybody without a token makes the cluster ask for one.
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { look } from "./every.mjs";
 import { browser, herd } from "./frame.mjs";
 import { sizes } from "./look.mjs";
 import { until } from "./herd.mjs";
@@ -55,6 +56,12 @@ describe("a cluster that asks for tokens", () => {
 
     await second.getByRole("button", { name: "Log out" }).click();
     for (const tab of [page, second]) await tab.getByLabel("Token").waitFor();
+    await context.close();
+  });
+
+  test("the login can be used by everybody, on every screen", async () => {
+    const { context, page } = await visitor();
+    assert.deepEqual(await look(page, "login", ""), []);
     await context.close();
   });
 

@@ -40,7 +40,7 @@ const colours = { runOnly: ["color-contrast"] };
 const layout = { rules: { "color-contrast": { enabled: false } } };
 
 /** What is wrong with a page, in both themes and widths. Only colours differ between the themes, and they do not between the widths. */
-async function look(tab, name, path) {
+export async function look(tab, name, path) {
   const wrong = [];
   await tab.goto(`${herd.url}/ui/${path}`);
   await tab.locator(readyWhen[name] ?? ".panel").first().waitFor();

@@ -9,10 +9,12 @@ import { setScene } from "./scene.mjs";
 export const pictures = fileURLToPath(new URL("../../bin/ui/", import.meta.url));
 export const sizes = { 1440: { width: 1440, height: 960 }, 390: { width: 390, height: 844 } };
 
-export const launch = () => chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-sandbox", "--disable-gpu"] });
+export const launch = () => chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--disable-gpu"] });
 
 /** What is on a page once it is complete, where that is more than a panel. */
-export const readyWhen = { nodes: ".card", alloc: ".logs li", job: ".logs li", events: "tbody tr", services: "tbody tr" };
+export const readyWhen = {
+  nodes: ".card", alloc: ".logs li", job: ".logs li", events: "tbody tr", services: "tbody tr", variables: "tbody tr",
+};
 
 /** The pages of a scene, by the name of their picture. */
 export async function pagesOf(url) {
@@ -25,7 +27,7 @@ export async function pagesOf(url) {
     file: `allocations/${web[0].ID}/fs/alloc/logs/server.stdout`, nodes: "clients",
     "nodes-room": "clients?need=512&job=web", "nodes-table": "clients?view=table", servers: "servers",
     services: "services", service: "services/invoices@default", events: "events", settings: "settings",
-    node: `clients/${web[0].NodeID}`,
+    node: `clients/${web[0].NodeID}`, variables: "variables",
     "job-new": "jobs/run", "job-edit": "jobs/run?job=web@default",
   };
 }

@@ -16,7 +16,7 @@ test("room for an ask is what a job that asks for it is told", async () => {
 });
 
 // Of the page's own processor time, as others use the machine: so little is less than a half second where they do not.
-test("5,000 nodes with 100,000 allocations are drawn within 500 ms, and can be walked by keyboard", async () => {
+test("5,000 nodes with 100,000 allocations are drawn within 500 ms, and can be walked by keyboard", async (t) => {
   const tab = await newPage();
   try {
     const answer = JSON.stringify(large(5_000, 20));
@@ -28,6 +28,7 @@ test("5,000 nodes with 100,000 allocations are drawn within 500 ms, and can be w
     await tab.goto(`${herd.url}/ui/clients`);
     await until("it is drawn", () => tab.evaluate(() => performance.getEntriesByName("nodes drawn").length >= 3));
     const took = await spent() - before;
+    t.diagnostic(`drawn in ${took} s`);
     assert.ok(took < 0.5, `${took} s`);
     await tab.locator("canvas").first().focus();
     const name = () => tab.locator(".side h2").innerText();

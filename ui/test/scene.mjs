@@ -55,6 +55,9 @@ job "web" {
 
 export async function setScene(url) {
   await submit(url, web);
+  for (const path of ["shop/db", "nomad/jobs/search"]) {
+    await call(url, "PUT", `/v1/var/${path}`, { Items: { password: "not-for-pages" } });
+  }
   await run(url, "search", { count: 4, memory: 512, script: { stdout: "index loaded in 4.1 s" }, service: { Name: "search" } });
   await run(url, "cache", { count: 2, memory: 1024 });
   await run(url, "mail", { count: 2, namespace: "office" });

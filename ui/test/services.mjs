@@ -1,4 +1,4 @@
-// Services and events.
+// Services, variables and events.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { herd, open, page, see } from "./frame.mjs";
@@ -29,4 +29,13 @@ test("events come by themselves, can be narrowed, and have addresses", async () 
   await see(/Only entry #\d+/);
   await page.reload();
   await see(/^late-job version 0/);
+});
+
+test("variables are listed by name, without their values", async () => {
+  await open("variables");
+  await see("nomad/jobs/search");
+  await page.getByLabel("Search variables by path").fill("shop");
+  await see(/^1 variable\./);
+  await see("shop/db");
+  assert.ok(!(await page.content()).includes("not-for-pages"));
 });

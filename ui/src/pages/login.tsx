@@ -23,20 +23,19 @@ export function Login({ why }: { why: string }) {
     }
   };
   return (
-    <main class="main">
-      <div class="title"><h1>Log in</h1></div>
+    <main class="login">
+      <div class="title"><h1>Log in to Drover</h1></div>
       <section class="panel" aria-label="Log in">
-        <form class="empty" onSubmit={enter}>
-          <b>This cluster wants to know who you are</b>
-          <label class="given">
+        <form onSubmit={enter}>
+          <label>
             <span>Token</span>
             <input class="field mono" type="password" autocomplete="off" spellcheck={false} value={secret}
               onInput={(e) => setSecret(e.currentTarget.value.trim())} />
           </label>
           {error && <p role="alert" class="failed">{error[0]!.toUpperCase() + error.slice(1)}</p>}
-          <div class="do"><button class="btn ink" disabled={busy || !secret}>Log in</button></div>
-          <p>Whoever runs the cluster makes one: <code class="mono">drover acl token create</code>. Root on a server needs
-            none: <code class="mono">sudo drover ui</code></p>
+          <button class="btn ink" disabled={busy || !secret}>Log in</button>
+          <p class="dim">Whoever runs the cluster makes you a token: <code class="mono">drover acl token create</code></p>
+          <p class="dim">Root on a server gets a link instead: <code class="mono">sudo drover ui</code></p>
         </form>
       </section>
     </main>
