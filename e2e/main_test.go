@@ -79,6 +79,12 @@ func form(t *testing.T, o herd.Options) *herd.Herd {
 		t.Fatal(errors.Join(err, herd.RemoveTraces(dir), os.RemoveAll(dir)))
 	}
 	t.Cleanup(func() {
+		for _, n := range h.Nodes { // agents survive them, so nothing else would tell
+			text, _ := os.ReadFile(filepath.Join(n.Dir, "agent.log"))
+			if _, rest, found := strings.Cut(string(text), "panic in a handler"); found {
+				t.Errorf("%s: panic in a handler%.2000s", n.Name, rest)
+			}
+		}
 		if t.Failed() {
 			showLogs(t, dir)
 		}

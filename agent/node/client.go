@@ -158,8 +158,9 @@ func (c *Client) Run(ctx context.Context) error {
 
 // fingerprintLoop looks at the machine now and then, and registers again when it has changed.
 func (c *Client) fingerprintLoop(ctx context.Context) error {
-	for {
-		again := time.NewTimer(refingerprintEvery)
+	for wait := refingerprintEvery; ; {
+		again := time.NewTimer(wait)
+		wait = refingerprintEvery
 		select {
 		case <-ctx.Done():
 			again.Stop()
@@ -181,6 +182,9 @@ func (c *Client) fingerprintLoop(ctx context.Context) error {
 		}
 		if err := c.register(ctx); err != nil {
 			c.log.Warn("cannot report the node's changed resources", "error", err)
+			if c.Health() == nil { // the servers are there, and hear of it in no other way
+				wait = retryMax
+			}
 		}
 	}
 }

@@ -75,6 +75,8 @@ type LinkConfig struct {
 // Link is a node's side of the protocol with the servers: it registers, polls for orders, reports, and so renews its
 // lease.
 type Link struct {
+	registering chan struct{} // full while a registration is under way
+
 	cfg    LinkConfig
 	agent  Identity
 	runner Runner
@@ -117,7 +119,7 @@ type leaderHint struct{ id, addr string }
 // NewLink makes the link of an agent to what runs its allocations. Run does the talking.
 func NewLink(agent Identity, runner Runner, cfg LinkConfig) *Link {
 	l := &Link{
-		cfg: cfg, agent: agent, runner: runner, peers: cfg.Peers, log: cfg.Logger,
+		cfg: cfg, agent: agent, runner: runner, peers: cfg.Peers, log: cfg.Logger, registering: make(chan struct{}, 1),
 		assigned: map[string]runtime.Assigned{}, healthy: errors.New("not registered with a server yet"),
 	}
 	l.quiet, l.hush = context.WithCancel(context.Background())
@@ -207,6 +209,12 @@ func (l *Link) register(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
+	select { // one at a time, or what it was a moment ago could have the last word
+	case l.registering <- struct{}{}:
+		defer func() { <-l.registering }()
+	case <-ctx.Done():
+		return fmt.Errorf("register node: %w", ctx.Err())
+	}
 	l.mu.Lock()
 	history := api.History{Epoch: l.orders.epoch, Generation: l.orders.restore}
 	l.mu.Unlock()

@@ -58,6 +58,7 @@ func (n *netTable) reset(index, restore uint64) {
 	n.table, n.restore, n.floor = &state.NetTable{}, restore, index
 	n.services, n.nodes = map[state.ServiceKey]uint64{}, map[int]uint64{}
 	n.jobs, n.numbers, n.callers = nil, map[string]int{}, newNetCallers()
+	n.answers = map[uint64]func() ([]byte, error){}
 	n.lent = netLent{tags: map[state.JobKey][]string{}}
 }
 

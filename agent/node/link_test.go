@@ -1,0 +1,50 @@
+package node
+
+import (
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/drover-io/drover/agent/peers"
+	"github.com/drover-io/drover/state"
+)
+
+type anyCluster struct{ Identity }
+
+func (anyCluster) ClusterID() string { return "" }
+func (anyCluster) Boot() uint64      { return 1 }
+
+// TestRegistrationsTakeTurns: none overtakes one that waits for a server, which would then undo it.
+func TestRegistrationsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var described atomic.Int32
+		answer := make(chan struct{})
+		dial := func(context.Context, string) (net.Conn, error) {
+			<-answer
+			return nil, net.ErrClosed
+		}
+		to, err := peers.New(dial, dial, "n", func() []string { return []string{"server:4647"} })
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer to.Close()
+		l := NewLink(anyCluster{}, nil, LinkConfig{Peers: to, Node: func() *state.Node {
+			described.Add(1)
+			return &state.Node{}
+		}})
+		var all sync.WaitGroup
+		for range 2 {
+			all.Go(func() { _ = l.register(t.Context()) })
+		}
+		if synctest.Wait(); described.Load() != 1 {
+			t.Errorf("%d are under way", described.Load())
+		}
+		close(answer)
+		if all.Wait(); described.Load() != 2 {
+			t.Error("the second did not follow")
+		}
+	})
+}
