@@ -23,6 +23,7 @@ func CheckJob(job *state.Job) (problems, warnings []*state.FieldError) {
 		warnings = append(warnings, checkNetwork(g)...)
 		for j := range g.Tasks {
 			f := findings{group: g, task: &g.Tasks[j]}
+			f.checkSecrets()
 			switch runtime.CanonicalDriver(f.task.Driver) {
 			case "containerd":
 				f.checkContainer()
@@ -84,6 +85,20 @@ func (f *findings) checkContainer() {
 	}
 	if text := unmapped(f.group, t); text != "" {
 		f.warn("config.ports", "%s", text)
+	}
+}
+
+// readsSecret finds the functions by which templates read what is meant to be secret.
+var readsSecret = regexp.MustCompile(`\{\{[^}]*\b(nomadVar|secret)\s+["($]`)
+
+// checkSecrets warns of templates that write secrets to the node's disk.
+func (f *findings) checkSecrets() {
+	for i, t := range f.task.Templates {
+		dir, rest, err := state.TaskPath(t.DestPath)
+		if err == nil && dir != "secrets" && readsSecret.MatchString(t.EmbeddedTmpl) {
+			f.warn(fmt.Sprintf("template[%d].destination", i),
+				"the variable's values are written to the node's disk; secrets/%s would be in memory", rest)
+		}
 	}
 }
 

@@ -133,3 +133,16 @@ func TestNetworksAreChecked(t *testing.T) {
 		}
 	}
 }
+
+// TestSecretsOnDisk: whoever has a template write a secret outside of secrets/ is told.
+func TestSecretsOnDisk(t *testing.T) {
+	f := findings{group: &state.TaskGroup{}, task: &state.Task{Templates: []state.Template{
+		{DestPath: "secrets/a", EmbeddedTmpl: `{{ with nomadVar "a" }}{{ .b }}{{ end }}`},
+		{DestPath: "${NOMAD_SECRETS_DIR}/a", EmbeddedTmpl: `{{ with nomadVar "a" }}{{ .b }}{{ end }}`},
+		{DestPath: "local/b", EmbeddedTmpl: `secret "x" {{ env "A" }}`},
+		{DestPath: "local/c", EmbeddedTmpl: `{{ with secret "kv/a" }}{{ .Data }}{{ end }}`},
+	}}}
+	if f.checkSecrets(); len(f.warnings) != 1 || f.warnings[0].Field != "template[3].destination" {
+		t.Errorf("%v", f.warnings)
+	}
+}

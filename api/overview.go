@@ -14,7 +14,7 @@ func overviewRoutes() []Route {
 			Capability: CapReadJob, Scope: ScopeFilter,
 			Where: AtLeader, Stale: true, Response: reflect.TypeFor[state.Overview](),
 			Doc: "say whether the cluster is well: what is wrong, since when, why and what would help; counts; " +
-				"with ?stale up to 2 s old",
+				"with ?stale some seconds old",
 		},
 	}
 }

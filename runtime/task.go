@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/state"
 )
 
@@ -221,11 +223,15 @@ func (t *task) start(ctx context.Context) {
 		t.answer()
 	case t.work.Err() != nil: // killed: the next turn sees it; or the agent ends
 	case errors.Is(err, ErrUnavailable):
-		t.a.note(t.change(nil, event(kind, "%v; retrying", err)))
+		e := event(kind, "%v; retrying", err)
+		if errors.Is(err, templates.ErrMissing) {
+			e = event(state.TaskEventMissing, "%s", strings.TrimSuffix(err.Error(), ": "+ErrUnavailable.Error()))
+		}
+		t.a.note(t.change(nil, e))
 		_ = pause.For(t.work, backoff(t.tries))
 		t.tries++
 	default:
-		t.failed(ctx, kind, err)
+		t.failed(ctx, kind, t.a.redact(err))
 	}
 }
 

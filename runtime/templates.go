@@ -286,7 +286,7 @@ func (r *renderer) render(ctx context.Context, i int) (templates.Rendered, error
 		err = fmt.Errorf("%w: %w", err, ErrUnavailable)
 	}
 	if err != nil {
-		err = fmt.Errorf("template %s: %w", t.DestPath, err)
+		err = fmt.Errorf("template %s: %w", t.DestPath, r.a.redact(err))
 		if !errors.Is(err, ErrNotRetryable) && !errors.Is(err, ErrUnavailable) {
 			err = fmt.Errorf("%w: %w", err, ErrNotRetryable)
 		}

@@ -151,7 +151,7 @@ func (s *headcount) with(a *state.Alloc, status string, now int64) *int {
 	case a.TaskStates.Restarts() > 0 &&
 		(a.Health != state.HealthUnsaid || now-a.ClientModifyTime < int64(troubleLasts)):
 		return &s.crashes
-	case a.Health == state.HealthUnhealthy:
+	case a.Health == state.HealthUnhealthy, status == state.ClientPending && a.WaitsForVariable():
 		return &s.sick
 	case status == state.ClientRunning:
 		return &s.running

@@ -113,7 +113,9 @@ type Login struct {
 	Time       int64
 }
 
-func (c Login) stamp() stamp { return stamp{kind: "Login", level: 3, at: c.Time} }
+func (c Login) stamp() stamp {
+	return stamp{kind: "Login", level: 3, at: c.Time, object: "invitation " + c.Invitation}
+}
 
 func (c Login) apply(t *tx) (any, error) {
 	if old := t.next.ACLToken(c.TokenHash); old != nil {

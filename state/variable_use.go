@@ -113,3 +113,16 @@ func (s *Snapshot) eachVariable(namespace string, names []variableName, see func
 		}
 	}
 }
+
+// TaskEventMissing is the type of the event of a task that waits for a variable.
+const TaskEventMissing = "Missing Variable"
+
+// WaitsForVariable reports whether a task cannot start before somebody writes a variable.
+func (a *Alloc) WaitsForVariable() bool {
+	for _, t := range a.TaskStates.Map() {
+		if n := len(t.Events); n > 0 && t.Events[n-1].Type == TaskEventMissing {
+			return true
+		}
+	}
+	return false
+}

@@ -70,6 +70,10 @@ func TestVariablesReachTasks(t *testing.T) {
 		if n := c.Tasks(); n != 0 {
 			t.Fatalf("%d tasks run without their variable", n)
 		}
+		o, err := via.API.Overview(t.Context())
+		if err != nil || len(o.Problems) != 1 || !strings.HasSuffix(o.Problems[0].Why, "`drover var put app/db`.") {
+			t.Errorf("%+v, %v", o, err)
+		}
 		putPassword(t, via, first)
 		c.ended(via, "web", 2*time.Minute)
 		if got := c.passwords(); got[first] != 3 {
@@ -212,5 +216,23 @@ func TestDataKeyTurns(t *testing.T) {
 				t.Errorf("%s: %+v, %v", path, v, err)
 			}
 		}
+	})
+}
+
+// TestErrorsKeepSecrets: a template that fails on a value does not quote it.
+func TestErrorsKeepSecrets(t *testing.T) {
+	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
+		via, job := c.Nodes[0], readsPassword(1)
+		putPassword(t, via, "canary-3jd8s2kq")
+		job.TaskGroups[0].Tasks[0].Templates[0].EmbeddedTmpl = `{{ key "app/db/password" | parseInt }}`
+		if err := c.Run(via, job); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		o, err := via.API.Overview(t.Context())
+		if err != nil || !strings.Contains(fmt.Sprint(o.Problems), "[redacted]") {
+			t.Errorf("%+v, %v", o, err)
+		}
+		c.onlyInSecrets(t, "canary-3jd8s2kq")
 	})
 }

@@ -12,6 +12,9 @@ import (
 // reads much of the state.
 const overviewLasts = 2 * time.Second
 
+// One that takes long to make lasts so many times as long, up to a bound: pages must not slow a cluster in trouble.
+const overviewShare, overviewLongest = 50, 10 * time.Second
+
 func overviewHandlers() handlers {
 	return handlers{
 		"overview": answer(readOverview),
@@ -44,7 +47,7 @@ func readOverview(c *call) (any, error) {
 	return out, nil
 }
 
-// Overview says whether the cluster is well, as this server saw it 2 s ago at most.
+// Overview says whether the cluster is well, as this server saw it some seconds ago.
 func (s *Server) Overview() *state.Overview { return s.readOverview(true) }
 
 func (s *Server) readOverview(stale bool) *state.Overview {
@@ -74,8 +77,10 @@ func (s *Server) sentOverview() (*encoded, error) {
 func (s *Server) makeOverview(stale bool) *state.Overview {
 	o := &s.overview
 	if !stale || time.Now().After(o.until) {
+		began := time.Now()
 		o.out = s.overviewOf(func(string) bool { return true })
-		o.until, o.sent = time.Now().Add(overviewLasts), nil
+		lasts := min(max(overviewLasts, overviewShare*time.Since(began)), overviewLongest)
+		o.until, o.sent = time.Now().Add(lasts), nil
 	}
 	return o.out
 }

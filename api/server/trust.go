@@ -104,6 +104,7 @@ func createInvitation(c *call, req *api.InvitationRequest) (*api.NewInvitation, 
 	if err != nil {
 		return nil, err
 	}
+	c.note("invitation "+id+" for "+cmp.Or(req.User, req.Role, "any node"), nil)
 	out := &api.NewInvitation{Token: token, Server: c.s.self().PeerAddr, Web: c.s.self().HTTPAddr}
 	snap := c.s.b.State.Snapshot()
 	for i := range snap.Invitations() {

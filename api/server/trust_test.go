@@ -136,7 +136,11 @@ func TestInvitingGivesNoRights(t *testing.T) {
 				t.Errorf("%+v: %v", req, err)
 			}
 		}
-		_, err := c.RestoreSnapshotWith(t.Context(), strings.NewReader("x"), 1, "dr1-x")
+		log, err := h.asRoot("s1").Audit(t.Context(), api.AuditRequest{})
+		if err != nil || len(log.Lines) != 6 || log.Lines[5].Object != "invitation 5f3a81c2 for worker" {
+			t.Errorf("%+v, %v", log, err)
+		}
+		_, err = c.RestoreSnapshotWith(t.Context(), strings.NewReader("x"), 1, "dr1-x")
 		wantCode(t, err, api.CodeForbidden)
 	})
 }

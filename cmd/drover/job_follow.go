@@ -302,7 +302,7 @@ func notable(e state.TaskEvent) bool {
 	switch e.Type {
 	case "Terminated":
 		return e.ExitCode != 0 || e.Signal != 0 || e.OOM || e.Unknown
-	case "Downloading Image", "Setup Failure", "Driver Failure", "Restarting", "Rebooted":
+	case "Downloading Image", "Setup Failure", "Driver Failure", "Restarting", "Rebooted", state.TaskEventMissing:
 		return true
 	}
 	return false
