@@ -181,6 +181,9 @@ func lastFault(a *state.Alloc) (why string, tail []string) {
 			}
 		}
 		if n := len(t.Events); why == "" && n > 0 && t.State != state.TaskRunning {
+			if n > 1 && t.Events[n-1].Type == "Not Restarting" {
+				n-- // the one before says why
+			}
 			why = fmt.Sprintf("Task %q on %s: %s", name, a.NodeName, sentenceOf(t.Events[n-1].Message))
 		}
 	}

@@ -58,7 +58,7 @@ func (n *netTable) reset(index, restore uint64) {
 	n.table, n.restore, n.floor = &state.NetTable{}, restore, index
 	n.services, n.nodes = map[state.ServiceKey]uint64{}, map[int]uint64{}
 	n.jobs, n.numbers, n.callers = nil, map[string]int{}, newNetCallers()
-	n.answers = map[uint64]func() ([]byte, error){}
+	n.answers, n.holders = map[uint64]func() ([]byte, error){}, nil
 	n.lent = netLent{tags: map[state.JobKey][]string{}}
 }
 
@@ -121,12 +121,14 @@ func (n *netTable) follow(snap *state.Snapshot) (changed bool) {
 // dirtyNodes are those that may have changed since the table was made. One that dies may change another: see
 // state.Snapshot.Holders.
 func (n *netTable) dirtyNodes(snap *state.Snapshot) map[string]bool {
-	dirty := map[string]bool{}
+	dirty, shares := map[string]bool{}, false
 	for id := range snap.NodesDirtySince(n.table.Index) {
+		row := snap.Node(id)
 		dirty[id] = true
+		shares = shares || n.holders[id].IsValid() || row != nil && row.Attributes[state.AttrShared] != ""
 	}
-	if len(dirty) == 0 {
-		return nil
+	if !shares { // finding the holders reads every node
+		return dirty
 	}
 	was := n.holders
 	n.holders = snap.Holders()
