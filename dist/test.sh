@@ -12,7 +12,7 @@ raced="./consensus ./gossip ./runtime ./runtime/artifacts ./runtime/fake ./netwo
   ./usage ./agent/peers ./agent/alerts"
 # These repeat one fault many times, which would be most of the race detector's work.
 repeating='^Test(DeadProcessIsReplacedAtOnce|SlowVotesAreNotSplit|KilledAnywhere)$'
-long="./e2e/... ./runtime/containerd ./agent/agenttest"
+long="./e2e/... ./runtime/containerd ./agent/agenttest ./cmd/drover ./api/server"
 others=$(go list ./... | grep -vxF "$(go list $long $raced ./internal/arch)")
 go run ./internal/testreport \
   <(go test -vet=off -timeout 15m -p 3 -json "$@" $long $others) \

@@ -50,7 +50,10 @@ func (f *Field) frequency(v any) (any, error) {
 		return thousandths(s)
 	}
 	n, err := f.bounded(values.Frequency().Read(v))
-	if part, isPart := partOfCores(v); err != nil && isPart {
+	if err == nil {
+		return n, nil
+	}
+	if part, isPart := partOfCores(v); isPart {
 		err = fmt.Errorf("%w; for %v cores write \"%dm\"", err, part, int(part*1000))
 	}
 	return n, err
