@@ -41,7 +41,7 @@ describe("a cluster that asks for tokens", () => {
     await page.getByText("unknown, revoked or expired").waitFor();
     await page.getByLabel("Token").fill(reader);
     await page.getByRole("button", { name: "Log in" }).click();
-    await page.getByText("You are rita").waitFor();
+    await page.getByRole("navigation", { name: "Main" }).getByText("You are rita").waitFor();
     const stop = page.getByRole("button", { name: "Stop… needs submit-job in namespace default" });
     await stop.waitFor();
     assert.ok(await stop.isDisabled());
@@ -49,7 +49,7 @@ describe("a cluster that asks for tokens", () => {
 
     const second = await context.newPage(); // a new tab asks the others who the reader is
     await second.goto(`${herd.url}/ui/`);
-    await second.getByText("You are rita").waitFor();
+    await second.getByRole("navigation", { name: "Main" }).getByText("You are rita").waitFor();
     assert.deepEqual(addresses.filter((url) => url.includes(reader)), []);
     assert.deepEqual(await context.cookies(), []);
     assert.ok(!(await page.evaluate(() => JSON.stringify(localStorage))).includes(reader));
