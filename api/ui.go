@@ -10,6 +10,7 @@ type UIConfig struct {
 	Name  string // of the cluster's region
 	Label string `json:",omitempty"` // such as "production"
 	Color string `json:",omitempty"` // of the label, in a word such as "red"
+	HTTPS bool   `json:",omitempty"` // the cluster is a secure one: its agents are reached by https
 }
 
 func uiRoutes() []Route {

@@ -16,7 +16,7 @@ func uiHandlers() handlers {
 }
 
 func readUIConfig(c *call) (api.UIConfig, error) {
-	out := api.UIConfig{Name: c.s.self().Region}
+	out := api.UIConfig{Name: c.s.self().Region, HTTPS: c.s.b.Secure()}
 	if c.s.b.UILabel != nil {
 		out.Label, out.Color = c.s.b.UILabel()
 	}

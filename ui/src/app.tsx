@@ -82,7 +82,9 @@ function Live() {
 
 /** Why the data is old, and where to go. */
 function Stale({ data }: { data?: Overview }) {
+  const { data: config } = useView<UIConfig>("v1/ui/config", 60_000);
   if (age() <= old) return null;
+  const scheme = config?.HTTPS ? "https:" : "http:";
   const here = location.pathname.slice(home.pathname.length) + location.search;
   // Which of them live now is unknown: one that was silent in the last answer may be back since.
   const others = (data?.Cluster.Servers ?? []).filter((s) => s.HTTPAddr !== location.host);
@@ -97,7 +99,8 @@ function Stale({ data }: { data?: Overview }) {
       </p>
       {!answers &&
         others.map((s) => (
-          <a key={s.ID} class="btn" href={`http://${s.HTTPAddr}/ui/${here}`} title={s.Alive ? "" : "It was silent, too"}>
+          <a key={s.ID} class="btn" href={`${scheme}//${s.HTTPAddr}/ui/${here}`}
+            title={s.Alive ? "" : "It was silent, too"}>
             Go to {s.Name}
           </a>
         ))}
