@@ -158,13 +158,23 @@ func (d *DataDir) Writable() error {
 	return d.full
 }
 
+// measure also looks at the directories of a server that operators give a disk of their own.
 func (d *DataDir) measure() error {
-	var s syscall.Statfs_t
-	if err := syscall.Statfs(d.path, &s); err != nil {
-		return fmt.Errorf("ask for the free space of %s: %w", d.path, err)
+	for _, path := range []string{d.path, d.Path("raft"), d.Path("audit")} {
+		var s syscall.Statfs_t
+		err := syscall.Statfs(path, &s)
+		if errors.Is(err, os.ErrNotExist) && path != d.path {
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("ask for the free space of %s: %w", path, err)
+		}
+		size := uint64(s.Bsize)
+		if err := checkSpace(path, s.Bavail*size, s.Blocks*size, s.Ffree, s.Files); err != nil {
+			return err
+		}
 	}
-	size := uint64(s.Bsize)
-	return checkSpace(d.path, s.Bavail*size, s.Blocks*size, s.Ffree, s.Files)
+	return nil
 }
 
 func checkSpace(path string, free, total, freeFiles, files uint64) error {

@@ -178,11 +178,18 @@ func TestDataDirectories(t *testing.T) {
 	})
 }
 
-// TestDiskFull fills the disk of a server's data directory, a small one.
+// TestDiskFull fills a small disk: that of a server's data directory, or one that its audit log has to itself.
 func TestDiskFull(t *testing.T) {
 	t.Parallel()
+	for _, dir := range []string{"data", "data/audit"} {
+		t.Run(filepath.Base(dir), func(t *testing.T) { fillDisk(t, dir) })
+	}
+}
+
+func fillDisk(t *testing.T, dir string) {
+	t.Parallel()
 	h := form(t, herd.Options{Servers: 1, Driver: herd.DriverExec, Prepare: func(n *herd.Node) error {
-		data := filepath.Join(n.Dir, "data")
+		data := filepath.Join(n.Dir, dir)
 		if err := os.MkdirAll(data, 0o700); err != nil {
 			return err
 		}
@@ -194,7 +201,7 @@ func TestDiskFull(t *testing.T) {
 	small := "ephemeral_disk {\n      size = 5\n    }\n"
 	logs := "logs {\n        max_files = 1\n        max_file_size = 1\n      }\n"
 	command(t, n, 0, "job", "run", work{id: "before", copies: 1, group: small, task: logs}.file(t))
-	ballast := n.Path(filepath.Join(n.Dir, "data", "ballast"))
+	ballast := n.Path(filepath.Join(n.Dir, dir, "ballast"))
 	f, err := os.Create(ballast)
 	if err != nil {
 		t.Fatal(err)
@@ -214,7 +221,8 @@ func TestDiskFull(t *testing.T) {
 		}
 		return nil
 	})
-	says(t, out, "disk", "full")
+	says(t, out, "disk", "full", dir)
+	says(t, command(t, n, 0, "audit"), "before")
 	says(t, command(t, n, 0, "job", "status", "before"), "running")
 	if err := os.Remove(ballast); err != nil {
 		t.Fatal(err)

@@ -5,8 +5,8 @@
 // have their bounds apart, so that nobody can wash a change away with a flood of refused requests.
 //
 // It refuses: deciding what is worth a line, and stopping anything. A line that cannot be written is counted, and the
-// next one that can says how many are missing; what changes something is then in the other servers' journals, and on a
-// full disk the agent takes no changes anyway.
+// next one that can says how many are missing; what changes something is then in the other servers' journals. Before
+// this directory's disk is full the server stores nothing new, see agent.DataDir.Writable.
 //
 // A Log may be used from any goroutine.
 package audit

@@ -94,12 +94,15 @@ func (s *Server) unwritten() string {
 	return strings.Join(out, "; ")
 }
 
-// grows reports whether a user's command stores something new.
+// grows reports whether a user's command stores something new. Tokens do not count: who makes room must log in.
 func grows(cmd state.Command) bool {
 	switch c := cmd.(type) {
 	case state.By:
 		return grows(c.Command)
-	case state.RegisterJob, state.UpsertNodePool, state.PutVariable:
+	case state.ApplyJobs:
+		return len(c.Jobs) > 0
+	case state.RegisterJob, state.DispatchJob, state.UpsertNodePool, state.PutVariable, state.PutNamespace,
+		state.PutACLPolicy, state.PutACLRole, state.CreateVolume:
 		return true
 	}
 	return false
