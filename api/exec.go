@@ -24,7 +24,7 @@ type ExecIO struct {
 	Stdin  io.Reader // nil means empty. The client closes it at the end if it is an io.Closer
 	Stdout io.Writer
 	Stderr io.Writer
-	Resize <-chan TTYSize // sizes of the terminal; nil without one
+	Resize <-chan TTYSize // sizes of the terminal, nil without one; the command starts with one that waits here
 }
 
 // TTYSize is the size of a terminal in characters.

@@ -35,6 +35,7 @@ func (e *execClient) run(ctx context.Context) (int, error) {
 		defer func() { _ = stdin.Close() }() // what is typed from now on is not for this command
 	}
 	defer cancel()
+	e.greet(ctx)
 	wg.Go(func() { e.feed(ctx) })
 	wg.Go(func() { e.tend(ctx) })
 	code, err := e.listen(ctx)
@@ -42,6 +43,19 @@ func (e *execClient) run(ctx context.Context) (int, error) {
 		_ = e.conn.Close(websocket.StatusNormalClosure, "") // the agent may have closed it already
 	}
 	return code, err
+}
+
+// greet sends the terminal's size, if one is known, ahead of all input. The agent starts the command with it.
+func (e *execClient) greet(ctx context.Context) {
+	var in ExecInput
+	select {
+	case size, open := <-e.x.Resize:
+		if open {
+			in.TTYSize = &size
+		}
+	default:
+	}
+	_ = e.send(ctx, in) // the reader of the other direction says why
 }
 
 // listen hands out what the command writes until it has ended.

@@ -50,7 +50,8 @@ type Command struct {
 	Stdin  io.ReadCloser // nil is an empty one. Exec closes it and waits for a Read that is under way
 	Stdout io.Writer
 	Stderr io.Writer
-	Resize <-chan TTYSize // sizes of the terminal
+	Size   TTYSize        // of the terminal when the command starts; zero if unknown
+	Resize <-chan TTYSize // its later sizes
 }
 
 // TTYSize is the size of a terminal in characters.

@@ -30,6 +30,11 @@ func (c *Client) Exec(_ context.Context, req api.ExecRequest) (apiserver.ExecFun
 		over := make(chan struct{})
 		defer close(over)
 		if x.Resize != nil {
+			select {
+			case s := <-x.Resize:
+				cmd.Size = runtime.TTYSize{Rows: s.Height, Columns: s.Width}
+			default:
+			}
 			sizes := make(chan runtime.TTYSize)
 			cmd.Resize = sizes
 			wg.Go(func() { passSizes(x.Resize, sizes, over) })

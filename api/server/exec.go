@@ -65,8 +65,8 @@ func execAlloc(c *call) error {
 	if err != nil {
 		return err
 	}
-	x := execServer{c: c, conn: conn}
+	x := execServer{c: c, conn: conn, spoke: make(chan struct{})}
 	x.heard.note()
-	x.serve(ctx, run, c.query.Get("ws_handshake") != "")
+	x.serve(ctx, run, req.TTY, c.query.Get("ws_handshake") != "")
 	return nil
 }

@@ -98,13 +98,14 @@ func FuzzExecFrames(f *testing.F) {
 			t.Fatal(err)
 		}
 		ws.SetReadLimit(api.MaxExecFrame)
-		x := execServer{c: &call{s: &Server{log: hclog.NewNullLogger()}, r: r}, conn: ws}
+		x := execServer{c: &call{s: &Server{log: hclog.NewNullLogger()}, r: r}, conn: ws,
+			spoke: make(chan struct{})}
 		x.heard.note()
 		var wg sync.WaitGroup
 		served := make(chan struct{})
 		wg.Go(func() {
 			defer close(served)
-			x.serve(t.Context(), commandOf(kind), kind&4 != 0)
+			x.serve(t.Context(), commandOf(kind), kind&8 != 0, kind&4 != 0)
 		})
 		wg.Go(func() { _, _ = io.Copy(io.Discard, there) })
 		_ = there.SetWriteDeadline(time.Now().Add(10 * time.Second))

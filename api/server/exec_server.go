@@ -22,6 +22,8 @@ const (
 	execPiece = 32 << 10
 	// beatPatience is how long a client may be silent.
 	beatPatience = 2 * time.Minute
+	// sizePatience is how long a command with a terminal waits for the client's first message, which has its size.
+	sizePatience = 2 * time.Second
 	// lastWords bounds sending the end of an exchange.
 	lastWords = 5 * time.Second
 )
@@ -41,11 +43,12 @@ type execServer struct {
 	c     *call
 	conn  *websocket.Conn
 	heard hearing
-	busy  atomic.Bool // the command does not read its input, so nothing more can be heard
+	spoke chan struct{} // closed at the client's first message
+	busy  atomic.Bool   // the command does not read its input, so nothing more can be heard
 }
 
 // serve runs the command until it has ended, the client has gone or ctx has ended, and tells the client.
-func (x *execServer) serve(ctx context.Context, run ExecFunc, handshake bool) {
+func (x *execServer) serve(ctx context.Context, run ExecFunc, tty, handshake bool) {
 	defer func() { _ = x.conn.CloseNow() }() // conclude closes it properly
 	ctx, cancel := context.WithCancelCause(ctx)
 	stdin, feed := io.Pipe()
@@ -60,6 +63,9 @@ func (x *execServer) serve(ctx context.Context, run ExecFunc, handshake bool) {
 		cancel(err)
 	})
 	wg.Go(func() { x.beat(ctx, cancel) })
+	if tty {
+		x.awaitSize(ctx)
+	}
 	code, err := run(ctx, api.ExecIO{
 		Stdin: stdin, Resize: resize,
 		Stdout: x.writer(ctx, func(d *api.ExecData) api.ExecOutput { return api.ExecOutput{Stdout: d} }),
@@ -68,8 +74,20 @@ func (x *execServer) serve(ctx context.Context, run ExecFunc, handshake bool) {
 	x.conclude(ctx, code, err)
 }
 
+// awaitSize holds the command back until its terminal's size is known: many programs ask only when they start.
+func (x *execServer) awaitSize(ctx context.Context) {
+	patience := time.NewTimer(sizePatience)
+	defer patience.Stop()
+	select {
+	case <-x.spoke:
+	case <-patience.C:
+	case <-ctx.Done():
+	}
+}
+
 // listen passes on what the client sends until it has gone, and returns why it stopped.
 func (x *execServer) listen(ctx context.Context, feed *io.PipeWriter, resize chan api.TTYSize, handshake bool) error {
+	spoke := sync.OnceFunc(func() { close(x.spoke) })
 	for first := true; ; first = false {
 		_, data, err := x.conn.Read(ctx)
 		if err != nil {
@@ -86,6 +104,7 @@ func (x *execServer) listen(ctx context.Context, feed *io.PipeWriter, resize cha
 		if in.TTYSize != nil {
 			newest(resize, *in.TTYSize)
 		}
+		spoke()
 		if in.Stdin == nil {
 			continue
 		}

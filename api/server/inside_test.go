@@ -61,7 +61,11 @@ func (f *insideFake) Exec(_ context.Context, req api.ExecRequest) (ExecFunc, err
 			f.mu.Unlock()
 			return -1, context.Cause(ctx)
 		case "size":
-			s := <-x.Resize
+			var s api.TTYSize
+			select {
+			case s = <-x.Resize: // it is there when the command starts
+			default:
+			}
 			_, err := fmt.Fprintf(x.Stderr, "%dx%d", s.Width, s.Height)
 			return 0, err
 		case "flood":

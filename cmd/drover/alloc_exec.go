@@ -137,8 +137,21 @@ func rawTerminal(ctx context.Context, tty *os.File) (sizes <-chan api.TTYSize, r
 		return nil, nil, fmt.Errorf("prepare the terminal: %w", err)
 	}
 	ch, over := make(chan api.TTYSize, 1), make(chan struct{})
+	changed := make(chan os.Signal, 1)
+	signal.Notify(changed, syscall.SIGWINCH)
+	reportSize(tty, ch, over) // now, so that the command starts with it
 	var wg sync.WaitGroup
-	wg.Go(func() { watchSize(tty, ch, over) })
+	wg.Go(func() {
+		defer signal.Stop(changed)
+		for {
+			select {
+			case <-changed:
+				reportSize(tty, ch, over)
+			case <-over:
+				return
+			}
+		}
+	})
 	back := sync.OnceFunc(func() { _ = term.Restore(int(tty.Fd()), before) }) // nothing more can be done
 	// a second signal ends the process at once
 	stop := context.AfterFunc(ctx, back)
@@ -168,23 +181,12 @@ func (a *app) plainOut() io.Writer {
 	return a.out
 }
 
-// watchSize reports the size of the terminal, now and whenever it changes.
-func watchSize(tty *os.File, sizes chan<- api.TTYSize, over <-chan struct{}) {
-	changed := make(chan os.Signal, 1)
-	signal.Notify(changed, syscall.SIGWINCH)
-	defer signal.Stop(changed)
-	for {
-		if width, height, err := term.GetSize(int(tty.Fd())); err == nil {
-			select {
-			case sizes <- api.TTYSize{Width: width, Height: height}:
-			case <-over:
-				return
-			}
-		}
+// reportSize sends the size of the terminal, unless over is closed first.
+func reportSize(tty *os.File, sizes chan<- api.TTYSize, over <-chan struct{}) {
+	if width, height, err := term.GetSize(int(tty.Fd())); err == nil {
 		select {
-		case <-changed:
+		case sizes <- api.TTYSize{Width: width, Height: height}:
 		case <-over:
-			return
 		}
 	}
 }

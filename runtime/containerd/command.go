@@ -144,6 +144,9 @@ func (c *command) processSpec(ctx context.Context, task client.Task) (*specs.Pro
 	p := *spec.Process
 	p.Args, p.Terminal, p.CommandLine = c.Args, c.TTY, ""
 	p.Env = append(slices.Clone(p.Env), c.mark)
+	if c.TTY {
+		p.ConsoleSize = &specs.Box{Height: uint(c.Size.Rows), Width: uint(c.Size.Columns)}
+	}
 	if c.TTY && !slices.ContainsFunc(p.Env, func(e string) bool { return strings.HasPrefix(e, "TERM=") }) {
 		p.Env = append(p.Env, "TERM=xterm")
 	}

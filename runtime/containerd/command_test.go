@@ -67,11 +67,10 @@ func testTerminal(t *testing.T, h *host) {
 	r, w := io.Pipe()
 	var out safeBuffer
 	sizes := make(chan runtime.TTYSize, 1)
-	sizes <- runtime.TTYSize{Rows: 33, Columns: 77}
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		code, err := d.Exec(t.Context(), spec, runtime.Command{Args: []string{"/bin/probe", "sizes"}, TTY: true,
-			Stdin: r, Stdout: &out, Stderr: &out, Resize: sizes})
+			Stdin: r, Stdout: &out, Stderr: &out, Size: runtime.TTYSize{Rows: 33, Columns: 77}, Resize: sizes})
 		if code != 4 || err != nil {
 			t.Errorf("exit code %d, %v", code, err)
 		}

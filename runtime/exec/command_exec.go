@@ -119,6 +119,7 @@ func openStreams(cmd runtime.Command, owned bool, user *credential) (s *streams,
 		if err != nil {
 			return s, nil, err
 		}
+		resize(master, cmd.Size)
 		s.tty, s.in, theirs = master, master, []*os.File{slave}
 		s.out, s.to = []*os.File{master}, []io.Writer{cmd.Stdout}
 		if owned && user != nil {

@@ -78,11 +78,10 @@ func TestExecTerminal(t *testing.T) {
 		r, w := io.Pipe()
 		var out lockedBuffer
 		sizes := make(chan runtime.TTYSize, 1)
-		sizes <- runtime.TTYSize{Rows: 33, Columns: 77}
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			code, err := b.driver.Exec(b.ctx(), spec, runtime.Command{Args: []string{"sh"}, TTY: true, Stdin: r,
-				Stdout: &out, Resize: sizes})
+				Stdout: &out, Size: runtime.TTYSize{Rows: 33, Columns: 77}, Resize: sizes})
 			if code != 5 || err != nil {
 				b.Errorf("exit code %d, %v, %q", code, err, out.String())
 			}
@@ -94,7 +93,7 @@ func TestExecTerminal(t *testing.T) {
 			}
 			eventually(b.T, "the terminal shows "+want, func() bool { return strings.Contains(out.String(), want) })
 		}
-		typed("until stty size | grep 33; do sleep 0.01; done", "33 77\r\n")
+		typed("stty size", "33 77\r\n")
 		sizes <- runtime.TTYSize{Rows: 11, Columns: 22}
 		typed("until stty size | grep 11; do sleep 0.01; done", "11 22\r\n")
 		typed("tty; echo $TERM", "/dev/pts/")

@@ -48,14 +48,18 @@ func resizes(tty *os.File, sizes <-chan runtime.TTYSize, over <-chan struct{}) {
 			if !open {
 				return
 			}
-			conn, err := tty.SyscallConn()
-			if err != nil {
-				return // closed
-			}
-			_ = conn.Control(func(fd uintptr) { // a size that does not fit changes nothing
-				_ = unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Row: uint16(size.Rows),
-					Col: uint16(size.Columns)})
-			})
+			resize(tty, size)
 		}
 	}
+}
+
+func resize(tty *os.File, size runtime.TTYSize) {
+	conn, err := tty.SyscallConn()
+	if err != nil {
+		return // closed
+	}
+	_ = conn.Control(func(fd uintptr) { // a size that does not fit changes nothing
+		_ = unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Row: uint16(size.Rows),
+			Col: uint16(size.Columns)})
+	})
 }

@@ -97,7 +97,7 @@ func pretend(ctx context.Context, spec runtime.TaskSpec, cmd runtime.Command) (i
 	case "size":
 		return tellSizes(ctx, cmd)
 	case "sh":
-		return (&shell{spec: spec, cmd: cmd}).run(ctx)
+		return (&shell{spec: spec, cmd: cmd, size: cmd.Size}).run(ctx)
 	}
 	return 127, fmt.Errorf("command %q not found: %w", cmd.Args[0], runtime.ErrNoCommand)
 }
@@ -127,16 +127,18 @@ func tellSizes(ctx context.Context, cmd runtime.Command) (int, error) {
 			close(ended)
 		})
 	}
-	for {
+	for s := cmd.Size; ; {
+		if s != (runtime.TTYSize{}) {
+			if _, err := fmt.Fprintf(cmd.Stdout, "%d rows, %d columns\n", s.Rows, s.Columns); err != nil {
+				return -1, err
+			}
+		}
 		select {
 		case <-ctx.Done():
 			return -1, context.Cause(ctx)
 		case <-ended:
 			return 0, nil
-		case s := <-cmd.Resize:
-			if _, err := fmt.Fprintf(cmd.Stdout, "%d rows, %d columns\n", s.Rows, s.Columns); err != nil {
-				return -1, err
-			}
+		case s = <-cmd.Resize:
 		}
 	}
 }
