@@ -85,7 +85,7 @@ type PollResponse struct {
 	LeaderAddr        string        // its peer address
 	LeasePeriod       time.Duration // poll at least this often
 	Gather            time.Duration `json:",omitempty"` // how long to collect reports; set by older servers
-	Later             bool          `json:",omitempty"` // orders follow in a later answer; set by older servers
+	Later             bool          `json:",omitempty"` // orders follow in a later answer
 	Register          bool          // the node is unknown or down: register again
 	NodeStatus        string        // a state.NodeStatus constant
 	NodeName          string        // as registered

@@ -93,7 +93,7 @@ func (l *Link) obey(req *api.PollRequest, resp *api.PollResponse) (registered bo
 		l.orders.period = resp.LeasePeriod
 	}
 	l.orders.gather = min(resp.Gather, maxGather)
-	if resp.Later { // a server of an earlier version has something to tell and no time yet
+	if resp.Later { // the server has something to tell and no time yet
 		l.ordered = time.Now()
 		return !l.knowsMore(resp.Level), nil
 	}

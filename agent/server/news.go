@@ -37,8 +37,8 @@ func (l *limiter) turn(now time.Time) time.Duration {
 }
 
 // awaitNews waits until there is something to tell the node and it is its turn, at most for as long as it said. While
-// this server is behind what the node has seen, it has nothing to tell.
-func (s *Server) awaitNews(ctx context.Context, req *api.PollRequest, wait time.Duration) error {
+// this server is behind what the node has seen, it has nothing to tell. With later, its turn did not come.
+func (s *Server) awaitNews(ctx context.Context, req *api.PollRequest, wait time.Duration) (later bool, err error) {
 	until := time.Now().Add(wait)
 	for {
 		w := s.store.Watch(state.KeyNode(req.NodeID), state.KeyNodeOrders(req.NodeID), state.KeyKeyring())
@@ -52,18 +52,28 @@ func (s *Server) awaitNews(ctx context.Context, req *api.PollRequest, wait time.
 		if some {
 			w.Stop()
 			if urgent {
-				return nil
+				return false, nil
 			}
-			now := time.Now()
-			_, err := waitFor(ctx, req.Closing, nil, min(s.limiter.turn(now), until.Sub(now)))
-			return err
+			return s.awaitTurn(ctx, req, until)
 		}
 		changed, err := waitFor(ctx, req.Closing, w.C(), time.Until(until))
 		w.Stop()
 		if !changed {
-			return err
+			return false, err
 		}
 	}
+}
+
+// awaitTurn waits until the node may be told its news. What is to stop is never left for a later poll.
+func (s *Server) awaitTurn(ctx context.Context, req *api.PollRequest, until time.Time) (later bool, err error) {
+	now := time.Now()
+	if _, err := waitFor(ctx, req.Closing, nil, min(s.limiter.turn(now), until.Sub(now))); err != nil {
+		return false, err
+	}
+	if s.window.enter(ctx, req.Closing, req.NodeID, time.Until(until)) {
+		return false, nil
+	}
+	return s.store.Snapshot().OrdersOf(req.NodeID).Stopped <= req.Since, ctx.Err()
 }
 
 // waitFor waits for a change. It is false when the time is over, this server closes or the context ends before.

@@ -103,13 +103,22 @@ func (s *Server) Poll(ctx context.Context, caller apiserver.Caller, req *api.Pol
 		return nil, err
 	}
 	s.renew(req)
+	s.window.leave(req.NodeID)
 	wait := min(max(0, req.Wait), api.MaxPollWait)
 	if req.Since == 0 {
 		wait = 0 // it asks about everything
 	}
 	if wait > 0 {
-		if err := s.awaitNews(ctx, req, wait); err != nil {
+		later, err := s.awaitNews(ctx, req, wait)
+		if err != nil {
 			return nil, err
+		}
+		if later {
+			snap := s.store.Snapshot()
+			return s.withCluster(snap, &api.PollResponse{
+				ClusterID: snap.ClusterID(), Index: req.Index, RestoreGeneration: req.RestoreGeneration,
+				Epoch: req.Epoch, Later: true,
+			}), nil
 		}
 	}
 	s.answering <- struct{}{} // a few at a time: what servers say to each other must not wait behind thousands of nodes
@@ -143,14 +152,18 @@ func (s *Server) pollAnswer(snap *state.Snapshot, req *api.PollRequest) (*api.Po
 		return nil, api.NewError(api.CodeBehind, "ask another server", "this server is at index %d, behind %d",
 			snap.Index(), req.Index)
 	}
-	resp := orders(snap, req)
+	return s.withCluster(snap, orders(snap, req)), nil
+}
+
+// withCluster adds what every answer says of the cluster.
+func (s *Server) withCluster(snap *state.Snapshot, resp *api.PollResponse) *api.PollResponse {
 	resp.LeaderID, resp.LeaderAddr = s.raft.Leader()
 	resp.Level, resp.LeasePeriod = snap.Level(), leasePeriod(snap.NodeCount())
 	resp.Certificates = snap.CertificatesIndex()
 	if ring := snap.Keyring(); ring != nil {
 		resp.Keyring = ring.ModifyIndex
 	}
-	return resp, nil
+	return resp
 }
 
 // Report stores what a node says of its allocations.

@@ -90,6 +90,7 @@ type Server struct {
 	raft      *consensus.Consensus
 	relay     *relay
 	limiter   limiter
+	window    *window
 	answering chan struct{} // polls that are being answered
 	net       *netTable
 	term      atomic.Pointer[term] // nil while this server does not lead
@@ -110,6 +111,7 @@ func Open(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg: cfg, agent: cfg.Agent, members: cfg.Members, peers: cfg.Peers, counters: newCounters(cfg.Metrics),
 		log: cfg.Logger.Named("server"), store: state.NewStore(), relay: newRelay(), net: newNetTable(),
+		window:   newWindow(),
 		admitted: make(chan struct{}), answering: make(chan struct{}, max(2, goruntime.GOMAXPROCS(0))),
 	}
 	s.prober = &prober{
