@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -120,13 +122,11 @@ func (r *rig) occupied(ctx context.Context, n *herd.Node) error {
 		if err != nil {
 			return err
 		}
-		for id := range p.live {
-			if _, err := r.herd.Nodes[0].API.StopAllocation(ctx, id, api.WriteOptions{}); err != nil {
-				return err
-			}
+		if len(p.live) == 0 {
 			break
 		}
-		if _, err := waitfor.True(ctx, 30*time.Second, 50*time.Millisecond, r.whole(r.herd.Nodes...)); err != nil {
+		r.progress("moving an allocation, so that %s has one", n.Name)
+		if err := r.move(ctx, slices.Min(slices.Collect(maps.Keys(p.live)))); err != nil {
 			return fmt.Errorf("move an allocation to %s: %w", n.Name, err)
 		}
 		if len(hellos(n)) > 0 {
@@ -134,6 +134,25 @@ func (r *rig) occupied(ctx context.Context, n *herd.Node) error {
 		}
 	}
 	return fmt.Errorf("no allocation comes to %s", n.Name)
+}
+
+// move stops an allocation and waits until it has ended. It runs on beside the next one until that is healthy, which
+// would count as doubled.
+func (r *rig) move(ctx context.Context, id string) error {
+	if _, err := r.herd.Nodes[0].API.StopAllocation(ctx, id, api.WriteOptions{}); err != nil {
+		return err
+	}
+	_, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
+		p, err := r.look(ctx, r.herd.Nodes...)
+		if err != nil {
+			return err
+		}
+		if _, runs := p.live[id]; runs {
+			return fmt.Errorf("allocation %s still runs", id)
+		}
+		return r.whole(r.herd.Nodes...)(ctx)
+	})
+	return err
 }
 
 // settled waits until every slot has one allocation and nothing else runs, and still does a while later. What is wrong
@@ -154,5 +173,8 @@ func (r *rig) settled(ctx context.Context, while time.Duration) error {
 	}
 	r.tally.extra[countOrphans] += p.orphans
 	r.tally.extra[countDoubled] += p.doubled
+	for _, x := range p.live {
+		r.progress("%s runs as %s on %s, placed at index %d", x.Name, x.ID, x.NodeName, x.CreateIndex)
+	}
 	return fmt.Errorf("settle: %w", err)
 }
