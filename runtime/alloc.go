@@ -52,6 +52,8 @@ type alloc struct {
 	changed uint64    // stamp of the outbox
 	touched time.Time // when it was stamped
 
+	secrets secretValues
+
 	saving  sync.Mutex // one change of the record at a time; before mu
 	mu      sync.Mutex
 	rec     *record          // nil while there is none

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/drover-io/drover/state"
 )
@@ -90,6 +91,10 @@ func (r *Runner) NoteChecks(allocID, task string, checks []state.CheckState, kin
 	a, err := r.alloc(allocID)
 	if err != nil || a.record() == nil {
 		return // it has ended meanwhile
+	}
+	checks, message = slices.Clone(checks), a.secrets.hide(message)
+	for i := range checks {
+		checks[i].Output = state.PlainText(a.secrets.hide(checks[i].Output), state.MaxCheckOutput)
 	}
 	a.note(func(rec *record) {
 		if _, ok := rec.Tasks[task]; !ok {

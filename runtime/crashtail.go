@@ -44,6 +44,9 @@ func (t *task) crash(ctx context.Context, x Exit) *state.CrashTail {
 		if err != nil {
 			t.a.log.Warn("cannot read what a task wrote last", "task", t.name, "stream", kind, "error", err)
 		}
+		for n, line := range lines {
+			lines[n] = t.a.secrets.hide(line)
+		}
 		if kind == Stdout {
 			tail.Stdout = lines
 		} else {

@@ -255,7 +255,7 @@ func (t *task) script(ctx context.Context, tpl *state.Template) error {
 	}
 	if err != nil {
 		err = fmt.Errorf("%s changed, but its change_script %s failed: %w%s", tpl.DestPath, s.Command, err,
-			output.said())
+			t.a.secrets.hide(output.said()))
 		t.a.note(t.change(nil, event(EventTemplate, "%v", err)))
 		return err
 	}

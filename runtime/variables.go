@@ -2,12 +2,7 @@ package runtime
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/state"
@@ -43,6 +38,7 @@ func (a *alloc) variables(ctx context.Context, row *state.Alloc, task, path stri
 			return nil, fmt.Errorf("read variable %s: %w", path, err)
 		}
 		if len(known) > 0 { // what is not there may come
+			a.secrets.add(known)
 			a.keepVariables(q, row.ReadsAt(), known)
 		}
 	}
@@ -82,42 +78,4 @@ func (a *alloc) rereadVariables() {
 func (r *record) rereads(t *state.Task) bool {
 	tr, at := r.Tasks[t.Name], r.Alloc.VariablesIndex
 	return at > 0 && len(t.Templates) > 0 && (tr.ReadAt < at || len(tr.Changed) > 0)
-}
-
-// leastSecret is the length from which on a value is hidden in errors: shorter ones are ports and flags.
-const leastSecret = 6
-
-// redacted is an error that says less than what it wraps.
-type redacted struct {
-	error
-	text string
-}
-
-// Error is the text without secrets.
-func (r redacted) Error() string { return r.text }
-
-// Unwrap tells what kind of error it is.
-func (r redacted) Unwrap() error { return r.error }
-
-// redact takes the values of variables out of an error: functions quote what they cannot use, and errors become events.
-func (a *alloc) redact(err error) error {
-	if err == nil || errors.Is(err, templates.ErrMissing) {
-		return err
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	var values []string
-	for _, all := range a.read.answers {
-		for _, v := range all {
-			values = slices.AppendSeq(values, maps.Values(v.Items))
-		}
-	}
-	slices.SortFunc(values, func(a, b string) int { return len(b) - len(a) }) // one may be a part of another
-	text := err.Error()
-	for _, value := range values {
-		if quoted := strconv.Quote(value); len(value) >= leastSecret {
-			text = strings.NewReplacer(value, "[redacted]", quoted[1:len(quoted)-1], "[redacted]").Replace(text)
-		}
-	}
-	return redacted{err, text}
 }

@@ -3,6 +3,7 @@ package agenttest
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -234,5 +235,43 @@ func TestErrorsKeepSecrets(t *testing.T) {
 			t.Errorf("%+v, %v", o, err)
 		}
 		c.onlyInSecrets(t, "canary-3jd8s2kq")
+	})
+}
+
+// TestCrashKeepsSecrets: what a task prints before it crashes reaches the cluster without the values that it was given,
+// also those that were replaced since.
+func TestCrashKeepsSecrets(t *testing.T) {
+	const first, second, third = "canary-6tq1z8vb", "canary-2hn7c4ys", "canary-8wd5r3kf"
+	inBubble(t, Options{Servers: 1}, func(t *testing.T, c *Cluster) {
+		via, job := c.Nodes[0], readsPassword(1)
+		putPassword(t, via, first)
+		job.TaskGroups[0].Tasks[0].Templates[0].ChangeMode = state.ChangeNoop
+		if err := c.Run(via, job); err != nil {
+			t.Fatal(err)
+		}
+		c.ended(via, "web", time.Minute)
+		putPassword(t, via, second+"\n"+third)
+		time.Sleep(time.Minute)
+		id := runtime.TaskID{AllocID: via.Machine.Running()[0].AllocID, Task: "t"}
+		spec, _ := via.Machine.Spec(id)
+		said := fmt.Appendf(nil, "cannot log in as bob:%s@db\n%s\n%s\n", first, second, third)
+		err := errors.Join(os.WriteFile(spec.Stderr, said, 0o600), via.Machine.Exit(id, runtime.Exit{Code: 1}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		a, _, err := via.API.Allocation(t.Context(), id.AllocID, api.QueryOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		shown, _ := json.Marshal(a)
+		if want := `["cannot log in as bob:[redacted]@db","[redacted]","[redacted]"]`; !bytes.Contains(shown,
+			[]byte(want)) {
+			t.Errorf("the allocation is %s, want %s in it", shown, want)
+		}
+		if err := os.Truncate(spec.Stderr, 0); err != nil {
+			t.Fatal(err)
+		}
+		c.onlyInSecrets(t, first, second, third)
 	})
 }
