@@ -15,6 +15,9 @@ type NamespaceView struct {
 	Jobs        int // that have not ended
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	Capabilities          *state.NamespaceCapabilities `json:",omitempty"`
+	NodePoolConfiguration *state.NamespaceNodePools    `json:",omitempty"`
 }
 
 func namespaceRoutes() []Route {

@@ -18,6 +18,10 @@ type Namespace struct {
 	Meta        map[string]string `json:",omitempty"`
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	// What jobs may use that are registered from now on; nil means everything.
+	Capabilities          *NamespaceCapabilities `json:",omitempty"`
+	NodePoolConfiguration *NamespaceNodePools    `json:",omitempty"`
 }
 
 func namespaceTable() kind[Namespace] {
@@ -55,6 +59,7 @@ func (n *Namespace) Validate() error {
 		v.refuse("description", "must be at most %d bytes, is %d", maxTextBytes, len(n.Description))
 	}
 	v.pairs("meta", n.Meta, maxMetaBytes)
+	v.namespaceLimits(n)
 	return errors.Join(errs...)
 }
 

@@ -155,6 +155,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 		return nil, nil, api.NewError(api.CodeInvalid, "register it with an agent of that region",
 			"this is region %q, the job is for %q", own, job.Region)
 	}
+	job.NodePool = c.s.b.State.Snapshot().PoolFor(job)
 	return job, warnings, nil
 }
 
@@ -184,6 +185,9 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	}
 	snap := c.s.b.State.Snapshot()
 	c.index = snap.Index()
+	if err := snap.CheckNamespace(job); err != nil {
+		return nil, err
+	}
 	pins, err := pin(snap, job, req.Pin)
 	if err != nil {
 		return nil, err

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
 )
 
 func newNamespace(a *app) *cobra.Command {
@@ -29,7 +31,18 @@ func newNamespaceApply(a *app) *cobra.Command {
 		Short: "Create or update a namespace",
 		Long: `Create or update a namespace, by its name or from an HCL or JSON file, or from
 standard input (-). A job file may name one that does not exist yet: running the job
-creates it.`,
+creates it.
+
+A file can limit what jobs may use from now on:
+
+  name = "shop"
+  capabilities {
+    enabled_task_drivers = ["docker"]  # or disabled_task_drivers
+  }
+  node_pool_config {
+    default = "shop"                   # takes the place of the pool default
+    allowed = ["gpu-*"]                # or denied
+  }`,
 		Example:    "  drover namespace apply --description=\"the web shop\" shop\n  drover namespace apply shop.hcl",
 		SuggestFor: []string{"create", "add", "update", "new"},
 		Args:       arguments(1, 1),
@@ -129,7 +142,8 @@ func (a *app) readsNamespace(cmd *cobra.Command, show func(n *api.NamespaceView)
 }
 
 func writeNamespace(w io.Writer, n *api.NamespaceView) error {
-	err := facts(w, "Name", n.Name, "Description", orDash(n.Description), "Jobs", strconv.Itoa(n.Jobs))
+	err := facts(w, append([]string{"Name", n.Name, "Description", orDash(n.Description), "Jobs", strconv.Itoa(n.Jobs)},
+		namespaceLimits(n)...)...)
 	if err != nil || len(n.Meta) == 0 {
 		return err
 	}
@@ -138,6 +152,25 @@ func writeNamespace(w io.Writer, n *api.NamespaceView) error {
 		fmt.Fprintf(w, "%s = %s\n", name, oneLine(n.Meta[name]))
 	}
 	return nil
+}
+
+// namespaceLimits are labels and values of what a namespace's jobs may use.
+func namespaceLimits(n *api.NamespaceView) (pairs []string) {
+	list := func(label string, names []string) {
+		if names != nil {
+			pairs = append(pairs, label, orElse(strings.Join(names, ", "), "no others"))
+		}
+	}
+	if c := n.Capabilities; c != nil {
+		list("Enabled drivers", c.EnabledTaskDrivers)
+		list("Disabled drivers", c.DisabledTaskDrivers)
+	}
+	if p := n.NodePoolConfiguration; p != nil {
+		pairs = append(pairs, "Default pool", state.PoolOf(p.Default))
+		list("Allowed pools", p.Allowed)
+		list("Denied pools", p.Denied)
+	}
+	return pairs
 }
 
 func newNamespaceDelete(a *app) *cobra.Command {

@@ -29,10 +29,19 @@ type namespaceFile struct {
 	Meta        *struct {
 		Rest hcl.Body `hcl:",remain"`
 	} `hcl:"meta,block"`
-	Capabilities *anyBody `hcl:"capabilities,block"`
-	NodePools    *anyBody `hcl:"node_pool_config,block"`
-	Vault        *anyBody `hcl:"vault,block"`
-	Consul       *anyBody `hcl:"consul,block"`
+	Capabilities *struct {
+		Enabled       []string `hcl:"enabled_task_drivers,optional"`
+		Disabled      []string `hcl:"disabled_task_drivers,optional"`
+		EnabledModes  []string `hcl:"enabled_network_modes,optional"`
+		DisabledModes []string `hcl:"disabled_network_modes,optional"`
+	} `hcl:"capabilities,block"`
+	NodePools *struct {
+		Default string   `hcl:"default,optional"`
+		Allowed []string `hcl:"allowed,optional"`
+		Denied  []string `hcl:"denied,optional"`
+	} `hcl:"node_pool_config,block"`
+	Vault  *anyBody `hcl:"vault,block"`
+	Consul *anyBody `hcl:"consul,block"`
 }
 
 // anyBody is a block whose content does not count.
@@ -53,7 +62,8 @@ func (a *app) describeNamespace(ctx context.Context, c *api.Client, arg string) 
 		} else if err != nil {
 			return nil, nil, err
 		}
-		return &state.Namespace{Name: arg, Description: n.Description, Meta: n.Meta}, nil, nil
+		return &state.Namespace{Name: arg, Description: n.Description, Meta: n.Meta,
+			Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration}, nil, nil
 	}
 	data, err := a.readInput(arg, maxNamespaceFile)
 	if err != nil {
@@ -95,7 +105,7 @@ func parseNamespace(name string, data []byte) (*state.Namespace, []string, error
 			}
 		}
 	}
-	n := &state.Namespace{Name: file.Name, Description: file.Description, Meta: file.MetaMap}
+	n := file.namespace()
 	if file.Meta != nil && !diags.HasErrors() {
 		n.Meta, diags = textsOf(file.Meta.Rest)
 	}
@@ -103,6 +113,18 @@ func parseNamespace(name string, data []byte) (*state.Namespace, []string, error
 		return nil, nil, fileProblems(diags)
 	}
 	return n, file.ignored(), nil
+}
+
+// namespace is what the file says, but for a meta block.
+func (f *namespaceFile) namespace() *state.Namespace {
+	n := &state.Namespace{Name: f.Name, Description: f.Description, Meta: f.MetaMap}
+	if c := f.Capabilities; c != nil {
+		n.Capabilities = &state.NamespaceCapabilities{EnabledTaskDrivers: c.Enabled, DisabledTaskDrivers: c.Disabled}
+	}
+	if p := f.NodePools; p != nil {
+		n.NodePoolConfiguration = &state.NamespaceNodePools{Default: p.Default, Allowed: p.Allowed, Denied: p.Denied}
+	}
+	return n
 }
 
 // textsOf are the attributes of a block that holds names and texts.
@@ -120,13 +142,14 @@ func textsOf(body hcl.Body) (map[string]string, hcl.Diagnostics) {
 // ignored says what the file asks for that there is not.
 func (f *namespaceFile) ignored() []string {
 	var notes []string
+	c := f.Capabilities
 	for _, x := range []struct {
 		given     bool
 		name, why string
 	}{
 		{f.Quota != "", "quota", "there are no quotas"},
-		{f.Capabilities != nil, "capabilities", "jobs of every namespace may use every driver"},
-		{f.NodePools != nil, "node_pool_config", "jobs of every namespace may use every node pool"},
+		{c != nil && len(c.EnabledModes) > 0, "enabled_network_modes", "jobs may use every network mode"},
+		{c != nil && len(c.DisabledModes) > 0, "disabled_network_modes", "jobs may use every network mode"},
 		{f.Vault != nil, "vault", "jobs do not use Vault"}, {f.Consul != nil, "consul", "jobs do not use Consul"},
 	} {
 		if x.given {
