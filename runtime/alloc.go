@@ -29,7 +29,7 @@ const (
 // set-up.
 const saveTries = 6
 
-// alloc is one allocation on this machine.
+// alloc is one allocation on this node.
 type alloc struct {
 	r   *Runner
 	id  string
@@ -42,7 +42,7 @@ type alloc struct {
 	moved     chan struct{} // capacity 1: its record has changed
 	ensuring  chan struct{} // capacity 1: held while the allocation's own steps are ensured
 	hurry     chan struct{} // closed when nobody is to wait for a shutdown_delay
-	restored  bool          // it was on the machine when the Runner was opened
+	restored  bool          // it was on the node when the Runner was opened
 
 	// Guarded by Runner.mu.
 	busy    bool // has a goroutine

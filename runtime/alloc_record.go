@@ -37,14 +37,14 @@ type record struct {
 	Format  int
 	Alloc   *state.Alloc // as assigned, without what this node says of it
 	Job     *state.Job   // with the allocation's group only
-	BootID  string       // of the machine, when tasks were last known to run
+	BootID  string       // of the node, when tasks were last known to run
 	Tasks   map[string]taskRecord
 	BegunAt int64  `json:",omitempty"` // when it came to the node; the node's wall clock, nanoseconds
 	Late    string `json:",omitempty"` // that its max_run_duration is over; "" while it is not
 	Stop    string `json:",omitempty"` // why it is being stopped; "" while it is not
 	Final   string `json:",omitempty"` // ClientComplete or ClientFailed once decided; absorbs
 	Reason  string `json:",omitempty"` // of Final, one sentence
-	Ended   bool   `json:",omitempty"` // nothing is left on the machine but the directory
+	Ended   bool   `json:",omitempty"` // nothing is left on the node but the directory
 	EndedAt int64  `json:",omitempty"` // the node's wall clock, nanoseconds
 	Fault   fault  `json:",omitzero"`  // why the node itself ends it: it has failed
 }
@@ -178,7 +178,7 @@ func (r *record) setTask(name string, change func(*taskRecord)) {
 	r.Tasks[name] = t
 }
 
-// status is the allocation's client status and a sentence about it. Terminal only when nothing is left on the machine:
+// status is the allocation's client status and a sentence about it. Terminal only when nothing is left on the node:
 // until then the leader must not give its resources and ports to others.
 func (r *record) status() (status, description string) {
 	if r.Ended {

@@ -64,7 +64,7 @@ func (a *alloc) noteStop() {
 	a.note(func(rec *record) { rec.Stop = "stopped by the cluster" })
 }
 
-// noticeReboot has tasks that ran when the machine went down started again. That is nobody's failure.
+// noticeReboot has tasks that ran when the node went down started again. That is nobody's failure.
 func (a *alloc) noticeReboot(ctx context.Context) bool {
 	boot := a.r.cfg.BootID
 	if rec := a.record(); boot == "" || rec.BootID == boot {

@@ -173,7 +173,7 @@ func (f *Files) Unpack(ctx context.Context, path string, r io.Reader) error {
 }
 
 // explainEntry tells what is wrong with an archive, or with what is where it is to go, from what is wrong with the
-// machine.
+// node.
 func explainEntry(err error) error {
 	switch {
 	case errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP):

@@ -25,13 +25,13 @@ var (
 	ErrNoCommand = errors.New("no such program")
 	// ErrBadCommand says that the program exists and cannot be executed.
 	ErrBadCommand = errors.New("the program cannot be executed")
-	// ErrBusy says that so much is done on this machine already that no more is begun.
+	// ErrBusy says that so much is done on this node already that no more is begun.
 	ErrBusy = errors.New("too many are running already")
 	// ErrNotRunning says that the task does not run.
 	ErrNotRunning = errors.New("the task is not running")
 )
 
-// MaxCommands bounds the commands that run inside the tasks of a machine at a time.
+// MaxCommands bounds the commands that run inside the tasks of a node at a time.
 const MaxCommands = 16
 
 // Execer is what a driver implements that can run a further command inside a running task.
@@ -62,7 +62,7 @@ type TTYSize struct{ Rows, Columns int }
 const CommandMark = "DROVER_COMMAND="
 
 // Exec checks that a command can be run inside a task; task may be "" when the allocation has only one. The function
-// that is returned runs it. At most MaxCommands run on the machine at a time: ErrBusy.
+// that is returned runs it. At most MaxCommands run on the node at a time: ErrBusy.
 func (r *Runner) Exec(allocID, task string, cmd Command) (func(context.Context, Command) (int, error), error) {
 	a, t, err := r.running(allocID, task)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 
 // pins remembers which task was last kept on which cores.
 type pins struct {
-	mu   sync.Mutex // held while they are set: one look at the machine at a time
+	mu   sync.Mutex // held while they are set: one look at the node at a time
 	last map[TaskID]string
 }
 

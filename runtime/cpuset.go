@@ -17,7 +17,7 @@ type Cpusets struct {
 }
 
 // OpenCpusets finds the cpuset controller below a mount of the cgroup file systems, "/sys/fs/cgroup", and tries it. An
-// error says why cores cannot be kept apart on this machine.
+// error says why cores cannot be kept apart on this node.
 func OpenCpusets(mount string) (*Cpusets, error) {
 	c := &Cpusets{root: filepath.Join(mount, "cpuset")}
 	file := "cpuset.cpus"
@@ -49,7 +49,7 @@ func (c *Cpusets) try() error {
 	return errors.Join(writeControl(filepath.Join(dir, "cpuset.cpus"), FormatCores(c.cores[:1])), os.Remove(dir))
 }
 
-// Cores are those that this machine lets its processes have, ascending.
+// Cores are those that this node lets its processes have, ascending.
 func (c *Cpusets) Cores() []int { return c.cores }
 
 // Pin keeps a group at path ("/drover/<node>/<alloc>/<task>") on cores. The error is fs.ErrNotExist when there is no

@@ -30,7 +30,7 @@ type OutputCopier interface {
 }
 
 // crash is how a run that failed is remembered: how it ended, and the end of what it wrote. The log files are on the
-// machine, so that it does not matter whether this agent has seen the run.
+// node, so that it does not matter whether this agent has seen the run.
 func (t *task) crash(ctx context.Context, x Exit) *state.CrashTail {
 	if c, ok := t.driver.driver.(OutputCopier); ok {
 		t.awaitOutput(ctx, c.OutputLag())

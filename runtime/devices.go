@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// HostDevice is a kind of device of this machine, and what a task needs to use it.
+// HostDevice is a kind of device of this node, and what a task needs to use it.
 type HostDevice struct {
 	state.NodeDevice
 	Paths     []string            // device nodes that every task with one of the instances gets: /dev/nvidiactl

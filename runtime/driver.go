@@ -45,7 +45,7 @@ type Driver interface {
 // ImagePuller is what a driver implements that fetches images: the Runner calls it before Start, so that a long
 // download shows as an event of its own. Start fetches what is missing, so calling it is never necessary.
 type ImagePuller interface {
-	// EnsureImage makes the image that spec.Config names present on the machine and returns the name it has there.
+	// EnsureImage makes the image that spec.Config names present on the node and returns the name it has there.
 	// Concurrent calls for one image share the download. Errors wrap ErrNotRetryable and ErrUnavailable as Start's do.
 	EnsureImage(ctx context.Context, spec TaskSpec) (ref string, err error)
 }
@@ -127,7 +127,7 @@ func (e Exit) OutOfMemory() bool {
 	return e.OOM && (e.Unknown || e.Signal == int(syscall.SIGKILL) || e.Code == 128+int(syscall.SIGKILL))
 }
 
-// Found is a task that a driver found on the machine.
+// Found is a task that a driver found on the node.
 type Found struct {
 	ID      TaskID
 	Running bool

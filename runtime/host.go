@@ -21,7 +21,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// defaultMHz is what a core counts for where the machine does not say how fast it is.
+// defaultMHz is what a core counts for where the node does not say how fast it is.
 const defaultMHz = 1000
 
 // maxWalk bounds the files that are counted to find what allocations occupy.
@@ -56,7 +56,7 @@ func DefaultHostConfig() HostConfig {
 	return HostConfig{Root: "/", Version: "0.0.0", NomadVersion: "1.10.0", MinDynamicPort: 20000, MaxDynamicPort: 32000}
 }
 
-// FingerprintHost says what this machine is and what it has to give. Facts that cannot be found are left out; an error
+// FingerprintHost says what this node is and what it has to give. Facts that cannot be found are left out; an error
 // means that memory or disk could not be, without which nothing can be placed here.
 func FingerprintHost(cfg HostConfig) (map[string]string, state.NodeResources, error) {
 	if cfg.Root == "" {

@@ -13,13 +13,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// HostRoot is where the machine's files are.
+// HostRoot is where the node's files are.
 const HostRoot = "/"
 
 // cpuSample is how long the use of the cores is measured.
 const cpuSample = 100 * time.Millisecond
 
-// HostUse is how a machine is used at a moment.
+// HostUse is how a node is used at a moment.
 type HostUse struct {
 	Uptime     time.Duration
 	CPUPercent float64 // of all cores together, 0..100, over cpuSample
@@ -32,7 +32,7 @@ type HostUse struct {
 	RSS        uint64 // bytes of the process
 }
 
-// MeasureHost measures the machine whose /proc is below root, the file system that dir is on, and a process. It takes
+// MeasureHost measures the node whose /proc is below root, the file system that dir is on, and a process. It takes
 // cpuSample.
 func MeasureHost(ctx context.Context, root, dir string, pid int) (HostUse, error) {
 	u := HostUse{Cores: runtime.NumCPU()}

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// blobIdle is how long a holder may pause within a blob: of a machine that is gone nothing ever comes.
+	// blobIdle is how long a holder may pause within a blob: of a node that is gone nothing ever comes.
 	blobIdle = 10 * time.Second
 	// fetchFirst and fetchMax bound the pause after a round in which no holder gave anything.
 	fetchFirst = 500 * time.Millisecond
@@ -38,7 +38,7 @@ type BlobSink interface {
 	Commit(ctx context.Context) error
 }
 
-// sinkError is a failure of this machine, not of a holder.
+// sinkError is a failure of this node, not of a holder.
 type sinkError struct{ error }
 
 // Unwrap is the failure.
@@ -111,7 +111,7 @@ func (f *ImageFetch) begin() {
 	}
 }
 
-// order is whom to ask: machines that are up before those that the cluster calls down, those that just failed last, and
+// order is whom to ask: nodes that are up before those that the cluster calls down, those that just failed last, and
 // among equals by chance, so that the load is spread.
 func (f *ImageFetch) order(digest string) []ImageHolder {
 	f.mu.Lock()
@@ -239,7 +239,7 @@ func (f *ImageFetch) read(ctx context.Context, h ImageHolder, digest string, off
 		idle.Reset(blobIdle)
 		n, err := body.Read(buf[:min(int64(len(buf)), size-offset)])
 		if n > 0 {
-			idle.Stop() // writing is this machine's own business
+			idle.Stop() // writing is this node's own business
 			if _, err := to.Write(buf[:n]); err != nil {
 				return sinkError{err}
 			}

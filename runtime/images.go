@@ -8,18 +8,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Errors of images that travel between machines. They are wrapped with the image's name; test with errors.Is.
+// Errors of images that travel between nodes. They are wrapped with the image's name; test with errors.Is.
 var (
 	// ErrBadImage says that an archive is no image, is cut off or damaged, or holds what cannot be taken in.
 	ErrBadImage = errors.New("not a usable image")
-	// ErrNoContent says that a machine does not have, or does not give away, the content asked for.
+	// ErrNoContent says that a node does not have, or does not give away, the content asked for.
 	ErrNoContent = errors.New("content not there")
 	// ErrHolderBusy says that a holder serves as many as it may already. Another one, or a moment later, may do.
 	ErrHolderBusy = errors.New("holder busy")
 )
 
 // ImageStore is what a driver implements that keeps images which were imported into the cluster, and gives them to
-// other machines. Its methods may be called from any goroutine.
+// other nodes. Its methods may be called from any goroutine.
 type ImageStore interface {
 	// UseImages hands in the way to the rest of the cluster: from then on an image that the cluster knows is fetched
 	// from its holders. It is called once, before any task starts.
@@ -31,14 +31,14 @@ type ImageStore interface {
 	// NoteImage keeps with an image what the cluster says of it, so that it is known again when the cluster has
 	// forgotten it.
 	NoteImage(ctx context.Context, img state.Image) error
-	// HeldImages lists the images that are whole on this machine, as they were last noted.
+	// HeldImages lists the images that are whole on this node, as they were last noted.
 	HeldImages(ctx context.Context) ([]state.Image, error)
-	// FetchImage makes an image whole on this machine, from its holders. Who asks for the same image meanwhile shares
+	// FetchImage makes an image whole on this node, from its holders. Who asks for the same image meanwhile shares
 	// the work.
 	FetchImage(ctx context.Context, img *ClusterImage) error
 	// DropImage removes an image; what runs from it runs on. No error when it is not there.
 	DropImage(ctx context.Context, digest string) error
-	// OpenBlob opens a part of an image that is whole on this machine. ErrNoContent for anything else.
+	// OpenBlob opens a part of an image that is whole on this node. ErrNoContent for anything else.
 	OpenBlob(ctx context.Context, digest string) (Blob, error)
 }
 
@@ -61,7 +61,7 @@ type ClusterImage struct {
 	From []ImageHolder
 }
 
-// ImageHolder is a machine that has all of an image.
+// ImageHolder is a node that has all of an image.
 type ImageHolder struct {
 	NodeID string
 	Name   string
@@ -77,7 +77,7 @@ type ImageSource interface {
 	// ReadBlob opens content on a holder from an offset to its end. It ends with ctx. ErrNoContent, ErrHolderBusy, or
 	// any other error when the holder cannot be reached.
 	ReadBlob(ctx context.Context, from ImageHolder, digest string, offset int64) (io.ReadCloser, error)
-	// Stored says that an image has become whole on this machine. It does not block.
+	// Stored says that an image has become whole on this node. It does not block.
 	Stored(digest string)
 }
 

@@ -109,7 +109,7 @@ func (r *Runner) reportAgain(a *alloc) {
 	}
 }
 
-// Found lists every allocation on the machine, in directories and in drivers, also those that nobody here knows. The
+// Found lists every allocation on the node, in directories and in drivers, also those that nobody here knows. The
 // leader says what is to become of each.
 func (r *Runner) Found() []string {
 	r.mu.Lock()

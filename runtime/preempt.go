@@ -55,7 +55,7 @@ func (a *alloc) setWaiting(waits bool) {
 	a.waits = waits
 }
 
-// notEnded counts those of some allocations of which something may be left on the machine.
+// notEnded counts those of some allocations of which something may be left on the node.
 func (r *Runner) notEnded(ids []string) (left int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -44,7 +44,7 @@ type Config struct {
 	Weigh func(cgroup string, shares int64) error
 	// Volume is where the node has a volume that an operator made, "" where there is none; nil means that none is.
 	Volume func(name string) string
-	// Devices are those of this machine that tasks may get; nil means none.
+	// Devices are those of this node that tasks may get; nil means none.
 	Devices func() []HostDevice
 
 	// Download fetches an artifact into an empty directory, as Fetched below it. It ends with ctx, and its errors hold
@@ -202,7 +202,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		case <-r.kicked:
 		case <-list.C:
 			wg.Go(func() { r.listAll(ctx, r.cfg.ListEvery/2) })
-			r.pinTasks() // the machine may have other cores now, and the kernel may have refused some
+			r.pinTasks() // the node may have other cores now, and the kernel may have refused some
 		}
 	}
 	return nil
@@ -266,7 +266,7 @@ func (r *Runner) RestartAlloc(ctx context.Context, allocID, task string) error {
 	return nil
 }
 
-// Tasks gives the states of an allocation's tasks. ErrNotFound: the allocation is not on this machine.
+// Tasks gives the states of an allocation's tasks. ErrNotFound: the allocation is not on this node.
 func (r *Runner) Tasks(allocID string) (map[string]state.TaskState, error) {
 	a, err := r.alloc(allocID)
 	if err != nil {
@@ -275,7 +275,7 @@ func (r *Runner) Tasks(allocID string) (map[string]state.TaskState, error) {
 	return a.report().Tasks, nil
 }
 
-// AllocDir is the directory of an allocation. ErrNotFound: the allocation is not on this machine.
+// AllocDir is the directory of an allocation. ErrNotFound: the allocation is not on this node.
 func (r *Runner) AllocDir(allocID string) (string, error) {
 	a, err := r.alloc(allocID)
 	if err != nil {
@@ -284,7 +284,7 @@ func (r *Runner) AllocDir(allocID string) (string, error) {
 	return a.dir, nil
 }
 
-// Ports are the ports given to an allocation. ErrNotFound: the allocation is not on this machine.
+// Ports are the ports given to an allocation. ErrNotFound: the allocation is not on this node.
 func (r *Runner) Ports(allocID string) ([]state.AllocPort, error) {
 	a, err := r.alloc(allocID)
 	if err != nil {

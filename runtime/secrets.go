@@ -19,7 +19,7 @@ import (
 const maxSecrets = 10_000
 
 // GiveSecrets gives a task's secrets directory, and what the agent has put there, to the user that the task runs as.
-// Drivers call it before every start: only they know what a user's name means, on the machine or in an image. Nobody
+// Drivers call it before every start: only they know what a user's name means, on the node or in an image. Nobody
 // else may look into it. What belongs to another user than root already is left alone. An agent that is not root runs
 // tasks as its own user, who has the directory already.
 func GiveSecrets(dir string, uid, gid int) error {

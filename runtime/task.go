@@ -99,7 +99,7 @@ func (t *task) answer() {
 	t.wishes = nil
 }
 
-// reattach adjusts the recorded phase to what is on the machine, once per life of the agent.
+// reattach adjusts the recorded phase to what is on the node, once per life of the agent.
 func (t *task) reattach(ctx context.Context) {
 	tr := t.record()
 	if tr.Phase == phaseDead || t.driver == nil {
@@ -119,7 +119,7 @@ func (t *task) reattach(ctx context.Context) {
 	if !ok {
 		return // killed, or the agent ends
 	}
-	// what cleans up is for this machine, whatever became of the allocation
+	// what cleans up is for this node, whatever became of the allocation
 	t.gated = t.a.restored && !f.Running && t.a.record().task(t.name).Hook() != state.HookPoststop
 	switch {
 	case tr.Phase == phaseStarting && !there:

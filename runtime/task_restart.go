@@ -51,8 +51,8 @@ func judgeRestart(p state.RestartPolicy, w restartWindow, now time.Time, id Task
 		reason: fmt.Sprintf(`all %d restarts within %s are used up and mode is "fail"`, p.Attempts, short(p.Interval))}
 }
 
-// jitter is up to a quarter of d, the same for the same run of the same task, so that copies that fail together do not
-// start together.
+// jitter is up to a quarter of d, the same for the same run of the same task, so that allocations that fail together do
+// not start together.
 func jitter(d time.Duration, id TaskID, run int) time.Duration {
 	if d < 4 {
 		return 0

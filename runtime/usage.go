@@ -71,7 +71,7 @@ func (m *meter[K]) rate(k K) float64 {
 }
 
 // Usage reads what the running tasks of some allocations use. Tasks whose driver cannot tell are left out, and so are
-// allocations that are not on this machine.
+// allocations that are not on this node.
 func (r *Runner) Usage(ctx context.Context, allocIDs []string) (map[TaskID]TaskUsage, error) {
 	used, counts, err := r.readUsage(ctx, allocIDs)
 	if err != nil {

@@ -20,7 +20,7 @@ type VolumeMount struct {
 }
 
 // FindVolumes tells the volumes of a configuration that are there from those that are not, and says which of them are
-// on file systems that other machines see as well. Those are not touched: their server may be silent.
+// on file systems that other nodes see as well. Those are not touched: their server may be silent.
 func FindVolumes(asked map[string]state.HostVolume) (there map[string]state.HostVolume, missing []string) {
 	for name, v := range asked {
 		v.Shared = isShared(v.Path)

@@ -14,7 +14,7 @@ func (a *Affinity) Constraint() Constraint {
 	return Constraint{LTarget: a.LTarget, RTarget: a.RTarget, Operand: a.Operand}
 }
 
-// Spread asks for a group's copies to be spread over the values that nodes have for an attribute: by the targets'
+// Spread asks for a group's allocations to be spread over the values that nodes have for an attribute: by the targets'
 // percentages, or evenly where there are none.
 type Spread struct {
 	Attribute string // such as ${node.datacenter}
@@ -23,8 +23,8 @@ type Spread struct {
 	SpreadTarget []SpreadTarget `json:",omitempty"`
 }
 
-// SpreadTarget is the part of the copies that nodes with one value are to have. What the targets leave of 100 % belongs
-// to the values that no target names.
+// SpreadTarget is the part of the allocations that nodes with one value are to have. What the targets leave of 100 %
+// belongs to the values that no target names.
 type SpreadTarget struct {
 	Value   string
 	Percent int // 0..100, together at most 100

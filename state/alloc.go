@@ -18,10 +18,10 @@ const (
 	ClientUnknown  = "unknown" // derived: a live allocation on a node that is disconnected
 )
 
-// Alloc is one promise: copy Index of a task group on one node. There may be a million: what many have in common they
-// share, and neither part may be changed through one of them. Every row has both parts.
+// Alloc is one promise: allocation Index of a task group on one node. There may be a million: what many have in common
+// they share, and neither part may be changed through one of them. Every row has both parts.
 type Alloc struct {
-	ID string // UUIDv8 derived from the plan's seed and the copy's ordinal, see AllocID
+	ID string // UUIDv8 derived from the plan's seed and the allocation's ordinal, see AllocID
 	*AllocGroup
 	*AllocNode
 	Index int    // 0 ≤ Index < Count
@@ -31,7 +31,7 @@ type Alloc struct {
 
 	DesiredStatus      string
 	DesiredDescription string `json:",omitempty"`
-	Migrate            bool   `json:",omitempty"` // a user asked for this copy to be stopped and placed again
+	Migrate            bool   `json:",omitempty"` // a user asked for this allocation to be stopped and placed again
 	Health             Health `json:",omitempty"` // its node's word, or a user's; here it costs a million rows nothing
 	// a user wants its end to wait for no shutdown_delay; from level 3 on
 	NoShutdownDelay bool `json:",omitempty"`
@@ -66,7 +66,7 @@ type AllocGroup struct {
 	TaskGroup  string
 	Priority   int
 	Resources  AllocResources
-	// a copy of a new version beside the old ones, until that is promoted; from level 3 on
+	// an allocation of a new version beside the old ones, until that is promoted; from level 3 on
 	Canary bool `json:",omitempty"`
 	// Raft index at which it took over JobVersion while it ran; 0 where it was placed with it. From level 3 on.
 	InPlace uint64 `json:",omitempty"`
@@ -99,7 +99,7 @@ type AllocPort struct {
 	To int
 }
 
-// RescheduleEvent remembers one replacement of a failed copy.
+// RescheduleEvent remembers one replacement of a failed allocation.
 type RescheduleEvent struct {
 	Time        int64 // cluster time, nanoseconds since the Unix epoch
 	PrevAllocID string

@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 )
 
-// AllocID is the ID of the copy that stands at position n among all copies of the plan with this seed, those that are
-// only stopped included, in the layout of a UUID version 8 (RFC 9562 §5.8): everybody who knows the plan knows its IDs
-// before it is applied. The first eight digits count, the others are the same for all copies of a plan.
+// AllocID is the ID of the allocation that stands at position n among all allocations of the plan with this seed, those
+// that are only stopped included, in the layout of a UUID version 8 (RFC 9562 §5.8): everybody who knows the plan knows
+// its IDs before it is applied. The first eight digits count, the others are the same for all allocations of a plan.
 func AllocID(seed [16]byte, n int) string { return firstID(seed).plus(n).String() }
 
 func firstID(seed [16]byte) idKey {

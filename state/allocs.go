@@ -9,8 +9,8 @@ import (
 )
 
 // allocTable is the table of allocations, the one table that may have a million rows. A row stands under a serial
-// number that nobody outside sees, given in the order of creation, so that the copies of one plan stand together; the
-// indexes hold serials and not rows, so that a row that changes touches one tree. Serials are in no file: rows are
+// number that nobody outside sees, given in the order of creation, so that the allocations of one plan stand together;
+// the indexes hold serials and not rows, so that a row that changes touches one tree. Serials are in no file: rows are
 // saved in their order.
 type allocTable struct {
 	rows   *btree.Map[uint64, entry[Alloc]]

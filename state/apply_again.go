@@ -41,7 +41,7 @@ func (c RunAgain) apply(t *tx) (any, error) {
 	return registered(&j, false), nil
 }
 
-// forgetEnded has copies that have ended count no more: others follow them at once.
+// forgetEnded has allocations that have ended count no more: others follow them at once.
 func (t *tx) forgetEnded(j *Job) {
 	for _, ended := range slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)) {
 		if ended.TerminalClient() && !ended.TerminalDesired() {

@@ -86,8 +86,8 @@ func (t *tx) collectAllocs(ids []string) int {
 	return removed
 }
 
-// allocNeeded reports whether the row must stay: the copy runs or may run again, or it is the last word on a slot that
-// the job still wants. Without that word a batch copy that is complete would be run a second time.
+// allocNeeded reports whether the row must stay: the allocation runs or may run again, or it is the last word on a slot
+// that the job still wants. Without that word a batch allocation that is complete would be run a second time.
 func (t *tx) allocNeeded(a *Alloc, last map[slot]*Alloc) bool {
 	if !a.TerminalClient() && (a.DesiredStatus == DesiredRun || t.next.nodeLives(a.NodeID)) {
 		return true

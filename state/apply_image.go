@@ -176,7 +176,7 @@ func (t *tx) pruneImages() {
 	}
 }
 
-// retireImage marks an image as removed. The row goes with its last holder: a machine that is away must be told when it
+// retireImage marks an image as removed. The row goes with its last holder: a node that is away must be told when it
 // returns.
 func (t *tx) retireImage(old *Image) {
 	img := *old

@@ -37,7 +37,7 @@ type RegisterJobResult struct {
 	Changed        bool // false when the same specification was registered again
 }
 
-// StopJob stops all copies of a job; with Purge the row goes too once nothing of it is alive.
+// StopJob stops all allocations of a job; with Purge the row goes too once nothing of it is alive.
 type StopJob struct {
 	RequestID string
 	Namespace string
@@ -55,7 +55,7 @@ func (c StopJob) stamp() stamp {
 	}
 }
 
-// StopAlloc asks for one copy to be stopped and placed again.
+// StopAlloc asks for one allocation to be stopped and placed again.
 type StopAlloc struct {
 	RequestID string
 	AllocID   string

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// ApplyPlan is what one scheduling pass changes. The referee judges each copy (each whole record when Atomic) from
-// stored facts; what it refuses is dropped with its reason and makes the job dirty. The result is a PlanResult.
+// ApplyPlan is what one scheduling pass changes. The referee judges each allocation (each whole record when Atomic)
+// from stored facts; what it refuses is dropped with its reason and makes the job dirty. The result is a PlanResult.
 type ApplyPlan struct {
 	Term    uint64
 	Seed    [16]byte     // alloc IDs derive from it, see AllocID
@@ -33,26 +33,28 @@ type NodeRef struct {
 	Generation uint64
 }
 
-// PlanRecord is a run of changes of one task group, in columns: entry i of every non-empty column belongs to copy i.
+// PlanRecord is a run of changes of one task group, in columns: entry i of every non-empty column belongs to allocation
+// i.
 type PlanRecord struct {
 	Namespace      string
 	JobID          string
 	JobModifyIndex uint64
 	TaskGroup      string
 	Atomic         bool              // applied whole or dropped whole
-	Index          []int             // the slot of the copy placed; -1 where a copy is only stopped
-	Node           []int             // position in ApplyPlan.Nodes; -1 where a copy is only stopped
+	Index          []int             // the slot of the allocation placed; -1 where an allocation is only stopped
+	Node           []int             // position in ApplyPlan.Nodes; -1 where an allocation is only stopped
 	Ports          []int             `json:",omitempty"` // dynamic host ports, as many for each as the group has
 	Cores          []int             `json:",omitempty"` // reserved cores, as many for each as the group has
 	Devices        []string          `json:",omitempty"` // instances, as many for each as DeviceRequests asks for
 	Stop           []StopRef         `json:",omitempty"` // what is stopped together with it; the zero value is nothing
 	Reschedule     []RescheduleEvent `json:",omitempty"` // for those that replace a failed one; the zero value is none
 	// From level 3 on.
-	JobVersion *uint64  `json:",omitempty"` // of the copies placed; nil means the current one, else a stable one
-	Canary     bool     `json:",omitempty"` // they are canaries
-	Beside     []string `json:",omitempty"` // the live copies of their slots that they may stand beside; "" is none
-	// Copies that preempt, each with the allocations that end for it, if any. They start once all that is ending on
-	// their nodes has ended, and have its room.
+	JobVersion *uint64 `json:",omitempty"` // of the allocations placed; nil means the current one, else a stable one
+	Canary     bool    `json:",omitempty"` // they are canaries
+	// the live allocations of their slots that they may stand beside; "" is none
+	Beside []string `json:",omitempty"`
+	// Allocations that preempt, each with the allocations that end for it, if any. They start once all that is ending
+	// on their nodes has ended, and have its room.
 	Evict [][]StopRef `json:",omitempty"`
 }
 
@@ -79,7 +81,7 @@ type PlanResult struct {
 	Dropped []PlanDrop
 }
 
-// PlanDrop is one copy that the referee refused.
+// PlanDrop is one allocation that the referee refused.
 type PlanDrop struct {
 	Record int // position in ApplyPlan.Records
 	Copy   int // position in its columns; -1 for an Atomic record
@@ -104,7 +106,7 @@ func (c ApplyPlan) apply(t *tx) (any, error) {
 	return r.result, nil
 }
 
-// setBlocked writes why copies of a job cannot be placed, unless the job has changed since or says so already.
+// setBlocked writes why allocations of a job cannot be placed, unless the job has changed since or says so already.
 func (t *tx) setBlocked(c *BlockedChange) {
 	old := t.next.Job(c.Namespace, c.JobID)
 	if old == nil || old.JobModifyIndex != c.JobModifyIndex || sameJSON(old.Blocked, c.Blocked) {
@@ -120,7 +122,7 @@ func (t *tx) setBlocked(c *BlockedChange) {
 	t.putJob(&j)
 }
 
-// judgeRecord applies the copies of a record that pass, each for itself, or all of an Atomic one.
+// judgeRecord applies the allocations of a record that pass, each for itself, or all of an Atomic one.
 func (r *referee) judgeRecord(i int) {
 	rec := &r.plan.Records[i]
 	if reason := r.openRecord(i); reason != "" {
@@ -138,7 +140,7 @@ func (r *referee) judgeRecord(i int) {
 	}
 }
 
-// judgeAtomic tries all copies on a copy of the state, and goes back to it at the first that does not pass.
+// judgeAtomic tries all of them on a copy of the state, and goes back to it at the first that does not pass.
 func (r *referee) judgeAtomic(i int) {
 	rec := &r.plan.Records[i]
 	before, result, changed := r.tx.next.clone(), r.result, len(r.tx.changes.allocs)
@@ -156,7 +158,7 @@ func (r *referee) judgeAtomic(i int) {
 }
 
 // drop notes a refusal and makes the job dirty, so that it is planned again. A record that is refused whole although it
-// is not Atomic is noted copy by copy, as its reader expects.
+// is not Atomic is noted allocation by allocation, as its reader expects.
 func (r *referee) drop(rec *PlanRecord, d PlanDrop, copies int) {
 	if d.Copy < 0 && !rec.Atomic {
 		for c := range copies {

@@ -59,7 +59,7 @@ type ReportResult struct {
 }
 
 // Bounds of what nodes report; what is longer is cut, because a report must never be refused for its length: the node's
-// word that a copy has ended frees its resources.
+// word that an allocation has ended frees its resources.
 const (
 	maxTextBytes     = 1024
 	maxReportedTasks = maxTasks

@@ -36,7 +36,8 @@ func (v validation) maxParallel(j *Job, g *TaskGroup) {
 	}
 }
 
-// Progress is how far a group of a batch job is. Each copy that is wanted counts once, however often it was replaced.
+// Progress is how far a group of a batch job is. Each allocation that is wanted counts once, however often it was
+// replaced.
 type Progress struct {
 	Complete int
 	Running  int // or starting, or on a node that does not answer

@@ -8,14 +8,14 @@ import (
 )
 
 // recordCopies follows the record of an allocation: allocations that are like it, in columns. A million rows written
-// whole take a minute to read; what tells copies of one group apart is an ID, a node, an index and some times.
+// whole take a minute to read; what tells allocations of one group apart is an ID, a node, an index and some times.
 const recordCopies = "copies"
 
 // maxCopies bounds the rows of one such record.
 const maxCopies = 1023
 
-// copies are allocations that were created behind one another. Numbers are differences to the row before, the first
-// one's to the row that was written whole; a column that is all zero is left out.
+// copies are allocations that were created behind one another. Numbers are differences to the row before, the
+// first one's to the row that was written whole; a column that is all zero is left out.
 type copies struct {
 	Count int
 	IDs   string // one behind the other, without anything in between
@@ -55,7 +55,7 @@ func (a *Alloc) setNumbers(n [numbersOfCopy]int64) {
 	a.CreateTime, a.CreateIndex, a.ModifyIndex, a.Slot = n[4], uint64(n[5]), uint64(n[6]), uint16(n[7])
 }
 
-// ordinary reports whether a row has nothing that a copy in columns cannot have.
+// ordinary reports whether a row has nothing that an allocation in columns cannot have.
 func ordinary(a *Alloc) bool {
 	rest, ok := strings.CutPrefix(a.Name, a.JobID)
 	if ok {
@@ -117,7 +117,7 @@ func (w *copiesWriter) write(a *Alloc) bool {
 	return true
 }
 
-// number is a machine's number, and whether it is a new one.
+// number is a node's number, and whether it is a new one.
 func (w *copiesWriter) number(n AllocNode) (number int, fresh bool) {
 	number, known := w.nodes[n]
 	if !known {

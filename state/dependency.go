@@ -8,9 +8,9 @@ import (
 
 // Conditions of a Dependency.
 const (
-	DependsStarted   = "started"   // all copies have started, though they may not serve yet
-	DependsHealthy   = "healthy"   // all copies serve
-	DependsCompleted = "completed" // all copies have ended well
+	DependsStarted   = "started"   // all allocations have started, though they may not serve yet
+	DependsHealthy   = "healthy"   // all allocations serve
+	DependsCompleted = "completed" // all allocations have ended well
 )
 
 // Dependency is work that must be there before a group starts: a job, or one group. From level 3 on.

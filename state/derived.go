@@ -47,7 +47,7 @@ func (s *Snapshot) CountByStatus() map[string]int {
 // is down, also when stop is desired.
 func (s *Snapshot) Holds(a *Alloc) bool { return !a.TerminalClient() && s.nodeLives(a.NodeID) }
 
-// Live reports whether the allocation counts as a copy of its slot (job, group, index).
+// Live reports whether the allocation counts for its slot (job, group, index).
 func (s *Snapshot) Live(a *Alloc) bool { return a.DesiredStatus == DesiredRun && s.Holds(a) }
 
 // jobAlive reports whether an allocation of the job may still run, or would run again if its node came back.
@@ -60,7 +60,7 @@ func (s *Snapshot) jobAlive(j *Job) bool {
 	return false
 }
 
-// slot names one copy of a job.
+// slot names one allocation of a job.
 type slot struct {
 	group string
 	index int
@@ -78,8 +78,9 @@ func (s *Snapshot) lastWords(namespace, id string) map[slot]*Alloc {
 	return last
 }
 
-// JobStatus is the job's status as shown: running while a copy is live; dead when it is stopped, wants no copies, or
-// every copy has ended for good; pending otherwise. One that starts runs is running until it is stopped.
+// JobStatus is the job's status as shown: running while an allocation is live; dead when it is stopped, wants no
+// allocations, or every allocation has ended for good; pending otherwise. One that starts runs is running until it is
+// stopped.
 func (s *Snapshot) JobStatus(j *Job) string {
 	if j.StartsRuns() && !j.Stop {
 		return JobStatusRunning
@@ -109,10 +110,10 @@ func (s *Snapshot) jobEnded(j *Job) bool {
 	return true
 }
 
-// overIn returns what tells whether the last copy of a slot, nil for none, will not be followed by another one while
-// the job stays as it is.
+// overIn returns what tells whether the last allocation of a slot, nil for none, will not be followed by another one
+// while the job stays as it is.
 func (s *Snapshot) overIn(j *Job, g *TaskGroup) func(a *Alloc) bool {
-	same := map[uint64]bool{j.Version: true} // versions whose copies stand for the current one
+	same := map[uint64]bool{j.Version: true} // versions whose allocations stand for the current one
 	return func(a *Alloc) bool {
 		if a == nil || !endedForGood(j, g, a) {
 			return false
@@ -125,8 +126,9 @@ func (s *Snapshot) overIn(j *Job, g *TaskGroup) func(a *Alloc) bool {
 	}
 }
 
-// JobFinished is when the last copy of a job ended for good, in cluster time: of a batch job that is complete, or any
-// whose failed copies are not followed by others. 0 is for jobs that run, will run, were stopped or want no copies.
+// JobFinished is when the last allocation of a job ended for good, in cluster time: of a batch job that is complete, or
+// any whose failed allocations are not followed by others. 0 is for jobs that run, will run, were stopped or want no
+// allocations.
 func (s *Snapshot) JobFinished(j *Job) int64 {
 	if j.Stop || s.JobStatus(j) != JobStatusDead {
 		return 0
@@ -140,8 +142,8 @@ func (s *Snapshot) JobFinished(j *Job) int64 {
 	return at
 }
 
-// endedForGood reports whether the last copy of a slot will not be followed by another one while the job stays as it
-// is.
+// endedForGood reports whether the last allocation of a slot will not be followed by another one while the job stays as
+// it is.
 func endedForGood(j *Job, g *TaskGroup, a *Alloc) bool {
 	switch {
 	case a.DesiredStatus != DesiredRun || !a.TerminalClient():

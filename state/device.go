@@ -69,8 +69,8 @@ func (r *NodeResources) Device(instance string) (*NodeDevice, *DeviceInstance) {
 	return nil, nil
 }
 
-// DeviceRequests are the devices that one copy of the group asks for, in the order of its tasks. PlanRecord.Devices and
-// AllocResources.Devices keep that order.
+// DeviceRequests are the devices that one allocation of the group asks for, in the order of its tasks.
+// PlanRecord.Devices and AllocResources.Devices keep that order.
 func (g *TaskGroup) DeviceRequests() []RequestedDevice {
 	var out []RequestedDevice
 	for i := range g.Tasks {
@@ -79,7 +79,7 @@ func (g *TaskGroup) DeviceRequests() []RequestedDevice {
 	return out
 }
 
-// DeviceCount is how many device instances one copy of the group asks for.
+// DeviceCount is how many device instances one allocation of the group asks for.
 func (g *TaskGroup) DeviceCount() int {
 	n := 0
 	for i := range g.Tasks {

@@ -2,8 +2,8 @@ package state
 
 import "slices"
 
-// Explanation answers why copies of a group can or cannot be placed: what each filter excludes, the nearest miss, and
-// what would help. It is computed on demand by package sched and never stored.
+// Explanation answers why allocations of a group can or cannot be placed: what each filter excludes, the nearest miss,
+// and what would help. It is computed on demand by package sched and never stored.
 type Explanation struct {
 	Namespace string
 	JobID     string
@@ -14,30 +14,30 @@ type Explanation struct {
 // GroupExplanation explains one task group.
 type GroupExplanation struct {
 	TaskGroup      string
-	Wanted         int // copies the job asks for
-	Placed         int // live copies
-	Unplaced       int // copies that cannot be placed now
+	Wanted         int // allocations the job asks for
+	Placed         int // live allocations
+	Unplaced       int // allocations that cannot be placed now
 	NodesEvaluated int
-	NodesFeasible  int          // nodes that could take one more copy now
+	NodesFeasible  int          // nodes that could take one more allocation now
 	Reasons        []Reason     // most nodes first
 	NearestMiss    *Miss        `json:",omitempty"`
 	Suggestions    []Suggestion `json:",omitempty"` // most nodes first
 	// the group's affinities and spreads, and how far they are fulfilled
 	Wishes []Wish `json:",omitempty"`
 
-	// Why wanted copies are not there although nodes could take them.
+	// Why wanted allocations are not there although nodes could take them.
 	Delayed  int   `json:",omitempty"` // failed, and are placed again after the delay of the reschedule policy
 	RetryAt  int64 `json:",omitempty"` // when the first of these is, nanoseconds since the Unix epoch
 	GivenUp  int   `json:",omitempty"` // failed, and the reschedule policy allows no more attempts
-	Awaiting int   `json:",omitempty"` // wait for the place of a copy that is ending
+	Awaiting int   `json:",omitempty"` // wait for the place of an allocation that is ending
 
-	// of a job that runs on every node: copies that stay on nodes that get no new ones; Wanted does not count them
+	// of a job that runs on every node: allocations that stay on nodes that get no new ones; Wanted does not count them
 	Left []string `json:",omitempty"`
-	// what holds copies back: "waits for job db to be healthy: 0 of 1"
+	// what holds allocations back: "waits for job db to be healthy: 0 of 1"
 	Waits []string `json:",omitempty"`
 	// wait for others of the group to end: only so many run at once
 	Queued int `json:",omitempty"`
-	// Copies that ended for others and are not back: "web.web[0] was preempted by db.db[0], which has priority 80"
+	// Allocations that ended for others and are not back: "web.web[0] was preempted by db.db[0], which has priority 80"
 	Preempted []string `json:",omitempty"`
 }
 
@@ -72,12 +72,12 @@ type PlanView struct {
 	Stops          []PlannedCopy
 	Explanation    *Explanation `json:",omitempty"` // set when something could not be placed
 
-	Later []PlannedCopy `json:",omitempty"` // copies that the next steps of the roll-out replace
+	Later []PlannedCopy `json:",omitempty"` // allocations that the next steps of the roll-out replace
 
-	Preemptions []PreemptedCopy `json:",omitempty"` // copies of other jobs that make room for those placed
+	Preemptions []PreemptedCopy `json:",omitempty"` // allocations of other jobs that make room for those placed
 }
 
-// PreemptedCopy is a copy of a job of lower priority that would end to make room.
+// PreemptedCopy is an allocation of a job of lower priority that would end to make room.
 type PreemptedCopy struct {
 	Namespace string
 	JobID     string
@@ -89,10 +89,10 @@ type PreemptedCopy struct {
 	NodeName  string
 	Priority  int            // of its job
 	Resources AllocResources // that it frees
-	For       string         // the name of the copy that is placed there
+	For       string         // the name of the allocation that is placed there
 }
 
-// Changes reports whether copies would be placed or stopped, now or in later steps, or would be if they fitted.
+// Changes reports whether allocations would be placed or stopped, now or in later steps, or would be if they fitted.
 func (v *PlanView) Changes() bool {
 	return slices.ContainsFunc(v.Groups, func(g GroupPlan) bool {
 		return g.Place+g.Stop+g.Replace+g.Unplaced+g.Held > 0
@@ -109,17 +109,17 @@ type GroupPlan struct {
 	Unplaced  int
 	Rollout   string `json:",omitempty"` // how those to replace are replaced, in words
 	InPlace   int    `json:",omitempty"` // take over the new version without a restart
-	// copies that are placed later, and what they wait for: what the group depends on, or others of it to end
+	// allocations that are placed later, and what they wait for: what the group depends on, or others of it to end
 	Held  int      `json:",omitempty"`
 	Waits []string `json:",omitempty"`
 
-	Preempt int `json:",omitempty"` // copies of other jobs that end for it
+	Preempt int `json:",omitempty"` // allocations of other jobs that end for it
 }
 
-// PlannedCopy is one copy that would be placed or stopped.
+// PlannedCopy is one allocation that would be placed or stopped.
 type PlannedCopy struct {
 	Name     string
-	AllocID  string `json:",omitempty"` // the copy stopped or replaced
+	AllocID  string `json:",omitempty"` // the allocation stopped or replaced
 	NodeID   string
 	NodeName string
 	Reason   string
@@ -144,17 +144,17 @@ type Wish struct {
 	Text   string        // "${meta.disk} = ssd", or the spread's attribute
 	Weight int           // as the job has it
 	Nodes  int           // of an affinity: nodes that fulfil it, of those that may run the group
-	Copies int           // of an affinity: live copies on such nodes
-	Values []SpreadValue `json:",omitempty"` // of a spread: those with the most copies wanted first
+	Copies int           // of an affinity: live allocations on such nodes
+	Values []SpreadValue `json:",omitempty"` // of a spread: those with the most allocations wanted first
 	More   int           `json:",omitempty"` // values that are not listed
 }
 
-// SpreadValue is how the copies of a group are spread on nodes with one value.
+// SpreadValue is how the allocations of a group are spread on nodes with one value.
 type SpreadValue struct {
 	Value  string  // "" for nodes that do not have the attribute
 	Nodes  int     // that may run the group
-	Wanted float64 // copies that should be there
-	Copies int     // live copies that are
+	Wanted float64 // allocations that should be there
+	Copies int     // live allocations that are
 }
 
 // Score is what one of the placement's scorers says of a node.
@@ -166,7 +166,7 @@ type Score struct {
 	Detail string  // a few words: "2 of 5 allocations are there"
 }
 
-// NodeScore is how good a node is for one more copy of a group.
+// NodeScore is how good a node is for one more allocation of a group.
 type NodeScore struct {
 	NodeID   string
 	NodeName string
@@ -176,7 +176,8 @@ type NodeScore struct {
 	Failed   []string `json:",omitempty"` // why it does not fit, in sentences
 }
 
-// AllocExplanation answers why a copy is on its node: how the nodes score for it now, as if it were to be placed.
+// AllocExplanation answers why an allocation is on its node: how the nodes score for it now, as if it were to be
+// placed.
 type AllocExplanation struct {
 	AllocID    string
 	Namespace  string
@@ -206,7 +207,7 @@ type NodeExplanation struct {
 	Problems              []string `json:",omitempty"` // why it takes no new work at all, in sentences
 	Total                 NodeRoom
 	Free                  NodeRoom
-	// groups with copies that cannot be placed, most important first
+	// groups with allocations that cannot be placed, most important first
 	Blocked []NodeFit `json:",omitempty"`
 	Groups  []NodeFit `json:",omitempty"` // all other groups
 	// groups that were not looked at: the work of one answer is bounded
@@ -226,7 +227,7 @@ type NodeRoom struct {
 // DeviceRoom is a number of instances of one kind of device.
 type DeviceRoom struct {
 	ID        string // "vendor/type/name"
-	Instances int    // healthy ones; of shared devices any number of copies may have one
+	Instances int    // healthy ones; of shared devices any number of allocations may have one
 	Shared    bool   `json:",omitempty"`
 }
 
@@ -235,9 +236,9 @@ type NodeFit struct {
 	Namespace string
 	JobID     string
 	TaskGroup string
-	Unplaced  int      `json:",omitempty"` // copies that cannot be placed anywhere
-	Here      int      // live copies on the node
-	More      int      // copies that would fit beside what is there, whatever the group's count
+	Unplaced  int      `json:",omitempty"` // allocations that cannot be placed anywhere
+	Here      int      // live allocations on the node
+	More      int      // allocations that would fit beside what is there, whatever the group's count
 	LimitedBy string   `json:",omitempty"` // the filter that ends it: "memory"
 	Failed    []string `json:",omitempty"` // why not one more fits, in sentences
 }

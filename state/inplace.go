@@ -1,7 +1,7 @@
 package state
 
-// updateInPlace has running copies take over a new version of their job where it asks for the same work: their nodes
-// learn of changed checks and times without a restart. What only the leader reads they need not know.
+// updateInPlace has running allocations take over a new version of their job where it asks for the same work: their
+// nodes learn of changed checks and times without a restart. What only the leader reads they need not know.
 func (t *tx) updateInPlace(j *Job) {
 	if t.next.meta.Level < 3 {
 		return
@@ -32,7 +32,8 @@ type groupVersion struct {
 	version uint64
 }
 
-// changeInPlace changes what copies share, and has their nodes told. Those that shared it before share it afterwards.
+// changeInPlace changes what allocations share, and has their nodes told. Those that shared it before share it
+// afterwards.
 func (t *tx) changeInPlace(copies []*Alloc, change func(*AllocGroup)) {
 	shared := map[*AllocGroup]*AllocGroup{}
 	for _, old := range copies {

@@ -26,7 +26,7 @@ type Job struct {
 	Datacenters []string // globs; ["*"] means any
 	NodePool    string
 	Priority    int               // 1..100, higher first
-	AllAtOnce   bool              // place all copies of a group or none
+	AllAtOnce   bool              // place all allocations of a group or none
 	Constraints []Constraint      `json:",omitempty"`
 	Affinities  []Affinity        `json:",omitempty"`
 	Spreads     []Spread          `json:",omitempty"`
@@ -41,7 +41,7 @@ type Job struct {
 	ModifyIndex    uint64 // Raft index of the last change of this row
 	JobModifyIndex uint64 // Raft index of the last change by a user; what --check-index compares
 
-	Blocked *Blocked `json:",omitempty"` // set by the leader while copies cannot be placed
+	Blocked *Blocked `json:",omitempty"` // set by the leader while allocations cannot be placed
 
 	// From level 3 on.
 	Rollout *Rollout `json:",omitempty"` // how the replacement of older versions stands, or ended
@@ -71,11 +71,11 @@ type Job struct {
 	SubmittedBy string `json:",omitempty"`
 }
 
-// Blocked says since when copies of a job cannot be placed and the first reason. It is written when it changes, not per
-// pass.
+// Blocked says since when allocations of a job cannot be placed and the first reason. It is written when it changes,
+// not per pass.
 type Blocked struct {
 	Since  int64          // cluster time, nanoseconds since the Unix epoch
-	Groups map[string]int // task group → copies that could not be placed
+	Groups map[string]int // task group → allocations that could not be placed
 	Reason string         // the first reason in one sentence; the whole explanation is computed on demand
 }
 
@@ -99,10 +99,10 @@ type TaskGroup struct {
 	// between the end of its services and the first signal to its tasks; from level 3 on
 	ShutdownDelay time.Duration `json:",omitempty"`
 	DependsOn     []Dependency  `json:",omitempty"` // what it waits for before it starts; from level 3 on
-	// after which its node ends a copy that still runs, which then has failed; 0 for never; from level 3 on
+	// after which its node ends an allocation that still runs, which then has failed; 0 for never; from level 3 on
 	MaxRunDuration time.Duration `json:",omitempty"`
 	Disconnect     *Disconnect   `json:",omitempty"` // from level 3 on
-	// copies of a batch job that run at once; 0 for all; from level 3 on
+	// allocations of a batch job that run at once; 0 for all; from level 3 on
 	MaxParallel int `json:",omitempty"`
 }
 
@@ -228,25 +228,28 @@ const (
 	HealthManual     = "manual"      // a user says so
 )
 
-// UpdateStrategy says how a changed job replaces its copies.
+// UpdateStrategy says how a changed job replaces its allocations.
 type UpdateStrategy struct {
-	MaxParallel int // copies replaced at a time; 0 means all at once, without a roll-out
+	MaxParallel int // allocations replaced at a time; 0 means all at once, without a roll-out
 
 	// From level 3 on. Where HealthCheck is "" the job was registered before, or is a batch job: what runs counts as
 	// healthy, and nothing has a deadline.
-	HealthCheck      string        `json:",omitempty"` // HealthChecks, HealthTaskStates or HealthManual
-	MinHealthyTime   time.Duration `json:",omitempty"` // for which a copy must be healthy to count
-	HealthyDeadline  time.Duration `json:",omitempty"` // within which a copy must be healthy, or it is unhealthy
-	ProgressDeadline time.Duration `json:",omitempty"` // within which one more copy must be healthy; 0: none may fail
-	Canary           int           `json:",omitempty"` // copies of the new version beside the old ones, before any goes
-	AutoPromote      bool          `json:",omitempty"` // go on when all canaries are healthy
-	AutoRevert       bool          `json:",omitempty"` // register the last stable version again when the roll-out fails
-	Stagger          time.Duration `json:",omitempty"` // of system jobs: at least so long between nodes
-	// copies beyond the count that may start before old ones stop, a promise; nil: as many as there is room for
+	HealthCheck     string        `json:",omitempty"` // HealthChecks, HealthTaskStates or HealthManual
+	MinHealthyTime  time.Duration `json:",omitempty"` // for which an allocation must be healthy to count
+	HealthyDeadline time.Duration `json:",omitempty"` // within which an allocation must be healthy, or it is unhealthy
+	// within which one more allocation must be healthy; 0: none may fail
+	ProgressDeadline time.Duration `json:",omitempty"`
+	// allocations of the new version beside the old ones, before any goes
+	Canary      int           `json:",omitempty"`
+	AutoPromote bool          `json:",omitempty"` // go on when all canaries are healthy
+	AutoRevert  bool          `json:",omitempty"` // register the last stable version again when the roll-out fails
+	Stagger     time.Duration `json:",omitempty"` // of system jobs: at least so long between nodes
+	// allocations beyond the count that may start before old ones stop, a promise; nil: as many as there is room for
 	MaxSurge *int `json:",omitempty"`
 }
 
-// MigrateStrategy says how copies are moved that have to leave their nodes. Without HealthCheck it is MaxParallel 1.
+// MigrateStrategy says how allocations are moved that have to leave their nodes. Without HealthCheck it is MaxParallel
+// 1.
 type MigrateStrategy struct {
 	MaxParallel     int
 	HealthCheck     string        `json:",omitempty"` // HealthChecks or HealthTaskStates

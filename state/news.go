@@ -16,8 +16,8 @@ type AppliedPlan struct {
 	Placed int  // copies
 }
 
-// news is what has changed that whoever knows all plans could not foresee: less than what is dirty. A copy that a plan
-// placed is no news, nor is that it runs. Bookkeeping like the dirty indexes.
+// news is what has changed that whoever knows all plans could not foresee: less than what is dirty. An allocation that
+// a plan placed is no news, nor is that it runs. Bookkeeping like the dirty indexes.
 type news struct {
 	jobs, nodes dirtyIndex
 	plans       []AppliedPlan // the latest, oldest first; never changed once it is here
@@ -58,8 +58,8 @@ func (s *Snapshot) PlansSince(index uint64) (plans []AppliedPlan, all bool) {
 	return known[i:], i > 0 || len(known) < maxPlans
 }
 
-// JobsNewsSince yields those of JobsDirtySince of which more has changed than that plans placed copies of them and that
-// their copies run.
+// JobsNewsSince yields those of JobsDirtySince of which more has changed than that plans placed allocations of them and
+// that their allocations run.
 func (s *Snapshot) JobsNewsSince(index uint64) iter.Seq[JobKey] {
 	return func(yield func(JobKey) bool) {
 		for key := range s.news.jobs.since(index) {
@@ -70,6 +70,6 @@ func (s *Snapshot) JobsNewsSince(index uint64) iter.Seq[JobKey] {
 	}
 }
 
-// NodesNewsSince yields those of NodesDirtySince of which more has changed than that plans placed copies there and that
-// their copies run.
+// NodesNewsSince yields those of NodesDirtySince of which more has changed than that plans placed allocations there and
+// that their allocations run.
 func (s *Snapshot) NodesNewsSince(index uint64) iter.Seq[string] { return s.news.nodes.since(index) }

@@ -34,7 +34,7 @@ type Node struct {
 	Level      int                   // highest cluster level this agent can apply
 
 	Boot       uint64 // the agent's boot counter: raised at each start of the agent, persisted on the node
-	BootID     string // the kernel's boot ID: changes when the machine was rebooted
+	BootID     string // the kernel's boot ID: changes when the node was rebooted
 	Generation uint64 // raised by apply whenever the node comes back from down or is registered anew; plans name it
 
 	Status            string  // a NodeStatus constant

@@ -70,7 +70,7 @@ func (o Orders) order(index uint64, old, row *Alloc) Orders {
 	return o
 }
 
-// CopyName is the name of copy index of a job's group.
+// CopyName is the name of allocation index of a job's group.
 func CopyName(jobID, group string, index int) string {
 	return jobID + "." + group + "[" + strconv.Itoa(index) + "]"
 }

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// assignPorts gives a copy the group's static ports and the planned dynamic ones. addr is its own address, if any.
+// assignPorts gives an allocation the group's static ports and the planned dynamic ones. addr is its own address, if
+// any.
 func assignPorts(g *TaskGroup, n *Node, dynamic []int, addr string) []AllocPort {
 	static, wanted := staticPorts(g), dynamicPorts(g)
 	if len(static)+len(wanted) == 0 {
@@ -32,8 +33,8 @@ func assignPorts(g *TaskGroup, n *Node, dynamic []int, addr string) []AllocPort 
 	return out
 }
 
-// previous returns the allocation that a new copy follows: the one that it stops, when that is of its slot, or the one
-// whose failure it answers. The latter may have been collected since.
+// previous returns the allocation that a new one follows: the one that it stops, when that is of its slot, or
+// the one whose failure it answers. The latter may have been collected since.
 func (r *referee) previous(k slot, victim *Alloc, event RescheduleEvent) (prev *Alloc, reason string) {
 	sameSlot := func(a *Alloc) bool {
 		return a != nil && a.Namespace == r.job.Namespace && a.JobID == r.job.ID && a.TaskGroup == k.group &&
@@ -64,7 +65,7 @@ func rescheduleEvents(prev *Alloc, event RescheduleEvent, a *Alloc) []Reschedule
 	return lastOf(out, maxRescheduleEvents)
 }
 
-// promise makes the row of a new copy.
+// promise makes the row of a new allocation.
 func (r *referee) promise(id idKey, k slot, at *planNode, holds AllocResources, ports []AllocPort, addr int) *Alloc {
 	return &Alloc{
 		ID:            id.String(),
@@ -81,8 +82,8 @@ func (r *referee) promise(id idKey, k slot, at *planNode, holds AllocResources, 
 	}
 }
 
-// firstHealth is what is known of a copy before its node says anything. An older agent will never say it: there what
-// runs counts as healthy.
+// firstHealth is what is known of an allocation before its node says anything. An older agent will never say it: there
+// what runs counts as healthy.
 func firstHealth(g *TaskGroup, n *Node) Health {
 	if g.Update.HealthCheck == "" || n.Level < 3 && g.Update.HealthCheck != HealthManual {
 		return HealthUnsaid
@@ -90,7 +91,7 @@ func firstHealth(g *TaskGroup, n *Node) Health {
 	return HealthStarting
 }
 
-// groupOf is what a copy has in common with the one placed before it, or a part of its own.
+// groupOf is what an allocation has in common with the one placed before it, or a part of its own.
 func (r *referee) groupOf(holds AllocResources) *AllocGroup {
 	if g := r.shared; g != nil && len(holds.Cores)+len(holds.Devices) == 0 && g.Resources.Same(&holds) {
 		return g
@@ -103,7 +104,7 @@ func (r *referee) groupOf(holds AllocResources) *AllocGroup {
 	return g
 }
 
-// commit writes a copy that has passed: what it stops, what it follows, and itself.
+// commit writes an allocation that has passed: what it stops, what it follows, and itself.
 func (r *referee) commit(id idKey, a *Alloc, at *planNode, rec *PlanRecord, c int, victim, prev *Alloc,
 	superseded []*Alloc) {
 	for _, s := range superseded {

@@ -147,7 +147,7 @@ func (s *Snapshot) nextSlot(at *owner[nodeSide]) int {
 	return 0
 }
 
-// connect picks the address that a copy of the group gets on a node, if it needs one, and gives it its ports.
+// connect picks the address that an allocation of the group gets on a node, if it needs one, and gives it its ports.
 func (r *referee) connect(at *planNode, dynamic []int) (slot int, ports []AllocPort, reason string) {
 	for _, name := range r.group.HostNetworks() {
 		if at.row.AddressIn(name) == "" {

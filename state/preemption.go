@@ -81,9 +81,9 @@ func (s *Snapshot) PriorityOf(k JobKey) int {
 // IsEnding reports whether an allocation is to end and still holds its room.
 func (s *Snapshot) IsEnding(a *Alloc) bool { return a.TerminalDesired() && s.Holds(a) }
 
-// clearing is what ends on a node before a copy starts there that preempts.
+// clearing is what ends on a node before an allocation starts there that preempts.
 type clearing struct {
-	victims []*Alloc // for this copy
+	victims []*Alloc // for this allocation
 	others  []*Alloc // in any case
 }
 
@@ -94,8 +94,8 @@ func (c *clearing) ends() []*Alloc {
 	return slices.Concat(c.victims, c.others)
 }
 
-// clear finds what makes way for a copy, nil for one that finds its room free. What ends may do so for this type of
-// job, this priority and on this node only.
+// clear finds what makes way for an allocation, nil for one that finds its room free. What ends may do so for this type
+// of job, this priority and on this node only.
 func (r *referee) clear(rec *PlanRecord, c int, n *Node) (*clearing, string) {
 	if len(rec.Evict) == 0 {
 		return nil, ""
@@ -132,7 +132,7 @@ func (r *referee) clear(rec *PlanRecord, c int, n *Node) (*clearing, string) {
 	return out, ""
 }
 
-// checkNeed refuses a copy for which more would end than has to.
+// checkNeed refuses an allocation for which more would end than has to.
 func (r *referee) checkNeed(at *planNode, index int, ask *AllocResources, given []AllocPort, dynamic []int,
 	way *clearing) string {
 	if way == nil {
@@ -147,7 +147,7 @@ func (r *referee) checkNeed(at *planNode, index int, ask *AllocResources, given 
 	return ""
 }
 
-// preempt ends what makes way for a copy, and notes on both sides what for.
+// preempt ends what makes way for an allocation, and notes on both sides what for.
 func (r *referee) preempt(a *Alloc, c *clearing) {
 	if c == nil || len(c.victims)+len(c.others) == 0 {
 		return

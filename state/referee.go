@@ -9,30 +9,30 @@ import (
 // maxRescheduleEvents bounds Alloc.RescheduleEvents.
 const maxRescheduleEvents = 8
 
-// referee judges the copies of a plan by stored facts only. It is small and frozen: constraints and scores are the
+// referee judges the allocations of a plan by stored facts only. It is small and frozen: constraints and scores are the
 // planner's.
 type referee struct {
 	tx     *tx
 	plan   *ApplyPlan
 	result PlanResult
 
-	ids    idKey               // of the plan's first copy
+	ids    idKey               // of the plan's first allocation
 	used   bool                // IDs of the plan are there already
 	groups map[groupKey]wanted // that this plan has looked at
 	nodes  []planNode          // of plan.Nodes, once they were looked up
 
 	// of the record being judged
-	first   int // position of its first copy among those of the plan
+	first   int // position of its first allocation among those of the plan
 	job     *Job
 	spec    *Job            // the version of it that is placed
 	group   *TaskGroup      // of spec
 	canary  bool            // they are canaries
 	volumes []VolumeRequest // of the group
-	slots   int             // copies that the group may have, of the record's kind
+	slots   int             // allocations that the group may have, of the record's kind
 	owner   *owner[jobSide] // the job
 	wanted  wanted          // of the group
-	judged  int             // copies placed so far, of those that passed and those that did not
-	shared  *AllocGroup     // of the copy placed last
+	judged  int             // allocations placed so far, of those that passed and those that did not
+	shared  *AllocGroup     // of the allocation placed last
 }
 
 func newReferee(t *tx, plan *ApplyPlan) *referee {
@@ -48,7 +48,7 @@ func newReferee(t *tx, plan *ApplyPlan) *referee {
 	return r
 }
 
-// openRecord checks what concerns all copies of a record, and returns why it is refused.
+// openRecord checks what concerns all allocations of a record, and returns why it is refused.
 func (r *referee) openRecord(i int) string {
 	rec := &r.plan.Records[i]
 	n := len(rec.Index)
@@ -131,7 +131,7 @@ func staticPorts(g *TaskGroup) []Port {
 	return g.Networks[0].ReservedPorts
 }
 
-// judgeCopy checks one copy and, when nothing speaks against it, applies it. It returns the reason otherwise.
+// judgeCopy checks one allocation and, when nothing speaks against it, applies it. It returns the reason otherwise.
 func (r *referee) judgeCopy(i, c int) string {
 	rec := &r.plan.Records[i]
 	place := rec.Node[c] >= 0
@@ -158,7 +158,7 @@ func (r *referee) judgeCopy(i, c int) string {
 	return r.judgePlacement(i, c, victim, given)
 }
 
-// checkStop returns the allocation that a copy stops, if any, provided that it is as the plan saw it.
+// checkStop returns the allocation that a new one stops, if any, provided that it is as the plan saw it.
 func (r *referee) checkStop(ref StopRef) (victim *Alloc, reason string) {
 	if ref.AllocID == "" {
 		return nil, ""
@@ -226,14 +226,14 @@ func (r *referee) judgePlacement(i, c int, victim *Alloc, g granted) string {
 	return ""
 }
 
-// fitted is what a copy gets on its node.
+// fitted is what an allocation gets on its node.
 type fitted struct {
 	holds AllocResources
 	slot  int
 	ports []AllocPort
 }
 
-// fit is what a copy gets on a node once others have made way, or why it does not fit.
+// fit is what an allocation gets on a node once others have made way, or why it does not fit.
 func (r *referee) fit(at *planNode, index int, g granted, way *clearing) (got fitted, reason string) {
 	ends := way.ends()
 	if reason = r.checkVolumes(at.row, index, ends); reason != "" {
@@ -251,9 +251,9 @@ func (r *referee) fit(at *planNode, index int, g granted, way *clearing) (got fi
 	return got, r.checkNeed(at, index, &got.holds, got.ports, g.ports, way)
 }
 
-// checkSlot refuses a second copy in a slot, but beside the one that it is to follow; a canary has a place of its own.
-// Copies that are lost do not count, but they would run again if their node came back: they are returned, to be stopped
-// together with their replacement. old is the one that the new copy follows, if any.
+// checkSlot refuses a second allocation in a slot, but beside the one that it is to follow; a canary has a place of its
+// own. Allocations that are lost do not count, but they would run again if their node came back: they are returned, to
+// be stopped together with their replacement. old is the one that the new allocation follows, if any.
 func (r *referee) checkSlot(k slot, victim *Alloc, rec *PlanRecord, c int) (superseded []*Alloc, old *Alloc,
 	reason string) {
 	beside := ""

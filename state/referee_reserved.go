@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// granted is what a plan gives one copy by name.
+// granted is what a plan gives one allocation by name.
 type granted struct {
 	ports   []int
 	cores   []int
 	devices []string
 }
 
-// columns says how much of each column one copy of a record takes.
+// columns says how much of each column one allocation of a record takes.
 type columns struct{ ports, cores, devices int }
 
 func columnsOf(g *TaskGroup) columns {
@@ -32,7 +32,7 @@ func (w columns) check(rec *PlanRecord, placed int) string {
 	return ""
 }
 
-// next returns what the next placed copy of a record is given.
+// next returns what the next placed allocation of a record is given.
 func (r *referee) next(rec *PlanRecord) granted {
 	w, n := columnsOf(r.group), r.judged
 	r.judged++
@@ -43,7 +43,7 @@ func (r *referee) next(rec *PlanRecord) granted {
 	}
 }
 
-// askOf is what a copy of the group being judged will hold on a node.
+// askOf is what an allocation of the group being judged will hold on a node.
 func (r *referee) askOf(n *Node, g granted) (ask AllocResources, reason string) {
 	if n.Resources.MHzPerCore <= 0 && r.group.CountsCores() {
 		return ask, "cpu: asks for cores, the node does not say how fast its cores are"
@@ -93,7 +93,7 @@ func chosen(has *NodeResources, rq RequestedDevice, ids []string) (*NodeDevice, 
 	return kind, ""
 }
 
-// checkReserved asks whether the cores and devices of a copy are the node's and free.
+// checkReserved asks whether the cores and devices of an allocation are the node's and free.
 func (r *referee) checkReserved(n *Node, ask *AllocResources, ends []*Alloc) string {
 	if len(ask.Cores)+len(ask.Devices) == 0 {
 		return ""

@@ -56,7 +56,7 @@ func (r *Resources) CPUOn(n *NodeResources) int {
 	return r.CPU
 }
 
-// CountsCores reports whether what a copy of the group holds depends on how fast its node's cores are.
+// CountsCores reports whether what an allocation of the group holds depends on how fast its node's cores are.
 func (g *TaskGroup) CountsCores() bool {
 	for i := range g.Tasks {
 		if g.Tasks[i].Resources.Cores > 0 || g.Tasks[i].Resources.MilliCores > 0 {
@@ -66,7 +66,7 @@ func (g *TaskGroup) CountsCores() bool {
 	return false
 }
 
-// CoreCount is how many reserved cores one copy of the group asks for.
+// CoreCount is how many reserved cores one allocation of the group asks for.
 func (g *TaskGroup) CoreCount() int {
 	n := 0
 	for i := range g.Tasks {
@@ -75,8 +75,8 @@ func (g *TaskGroup) CoreCount() int {
 	return n
 }
 
-// ResourcesOn is what one copy of the group holds on a node, but for the cores and devices, which the plan chooses.
-// MemoryMaxMB is set as the job asks for it; whether it is granted is the scheduler configuration's.
+// ResourcesOn is what one allocation of the group holds on a node, but for the cores and devices, which the plan
+// chooses. MemoryMaxMB is set as the job asks for it; whether it is granted is the scheduler configuration's.
 func (g *TaskGroup) ResourcesOn(n *NodeResources) AllocResources {
 	r := AllocResources{DiskMB: g.EphemeralDisk.SizeMB}
 	for i := range g.Tasks {
@@ -91,7 +91,7 @@ func (g *TaskGroup) ResourcesOn(n *NodeResources) AllocResources {
 	return r
 }
 
-// Resources is what one copy of the group holds on any node, or would hold on one with cores of no speed where it
+// Resources is what one allocation of the group holds on any node, or would hold on one with cores of no speed where it
 // counts in cores.
 func (g *TaskGroup) Resources() AllocResources { return g.ResourcesOn(&NodeResources{}) }
 

@@ -188,8 +188,8 @@ func (s *Snapshot) NewestByNode(id string) iter.Seq[*Alloc] {
 }
 
 // JobsDirtySince yields the jobs whose row, allocations or allocations' nodes changed after index, or that a dropped
-// copy of a plan touched. Jobs that are gone come last; a job may come twice. It is complete for an index not below
-// DirtyFloor.
+// allocation of a plan touched. Jobs that are gone come last; a job may come twice. It is complete for an index not
+// below DirtyFloor.
 func (s *Snapshot) JobsDirtySince(index uint64) iter.Seq[JobKey] {
 	return func(yield func(JobKey) bool) {
 		for key := range s.jobsDirty.since(index) {

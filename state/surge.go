@@ -2,9 +2,9 @@ package state
 
 import "strings"
 
-// Surge is how many copies beyond its count a group may start before old ones stop, and whether that is promised: an
-// old copy then never stops first. Without a word in the job it is as many as are replaced at a time, where there is
-// room for them, and none where two copies would share data.
+// Surge is how many allocations beyond its count a group may start before old ones stop, and whether that is promised:
+// an old allocation then never stops first. Without a word in the job it is as many as are replaced at a time, where
+// there is room for them, and none where two allocations would share data.
 func (g *TaskGroup) Surge() (most int, promised bool) {
 	switch u := &g.Update; {
 	case u.MaxSurge != nil:
@@ -16,7 +16,7 @@ func (g *TaskGroup) Surge() (most int, promised bool) {
 	}
 }
 
-// Alone reports whether a copy of the group starts only once the one before it in its slot has ended.
+// Alone reports whether an allocation of the group starts only once the one before it in its slot has ended.
 func (g *TaskGroup) Alone() bool {
 	if most := g.Update.MaxSurge; most != nil {
 		return *most == 0
@@ -24,7 +24,7 @@ func (g *TaskGroup) Alone() bool {
 	return g.KeepsData() || g.MaxParallel > 0
 }
 
-// KeepsData reports whether a copy writes to its node what outlives it.
+// KeepsData reports whether an allocation writes to its node what outlives it.
 func (g *TaskGroup) KeepsData() bool {
 	if g.EphemeralDisk.Sticky {
 		return true

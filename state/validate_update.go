@@ -2,7 +2,7 @@ package state
 
 import "time"
 
-// updates checks how a group's copies are replaced and moved.
+// updates checks how a group's allocations are replaced and moved.
 func (v validation) updates(jobType string, g *TaskGroup) {
 	u, m := &g.Update, &g.Migrate
 	v.between("update.max_parallel", u.MaxParallel, 0, maxCount, "")

@@ -79,7 +79,7 @@ func (s *Snapshot) volumeAway(v *Volume) *VolumeTrouble {
 	return &VolumeTrouble{text, remedy + ", or move it: drover volume move " + v.Name + " --to NODE"}
 }
 
-// checkVolumes asks the same of every volume of a copy that is to be placed.
+// checkVolumes asks the same of every volume of an allocation that is to be placed.
 func (r *referee) checkVolumes(n *Node, index int, ends []*Alloc) string {
 	k := JobKey{r.job.Namespace, r.job.ID}
 	for i := range r.volumes {

@@ -30,7 +30,7 @@ func keyOf(topic, key string) Key { return Key{kind: keyRow, topic: topic, name:
 // KeyIndex changes with every entry, also with those that change nothing.
 func KeyIndex() Key { return Key{kind: keyIndex} }
 
-// KeyAll changes with every row, and when a copy of a plan is dropped.
+// KeyAll changes with every row, and when an allocation of a plan is dropped.
 func KeyAll() Key { return Key{kind: keyAll} }
 
 // KeyMeta changes with everything that the cluster knows of itself but its time: leader, level, generation, evictions,
@@ -125,7 +125,7 @@ func (ws *watchers) fire(k Key) {
 
 // changes is what one transaction changed.
 type changes struct {
-	dirty  bool // a dropped copy made a job dirty
+	dirty  bool // a dropped allocation made a job dirty
 	keys   bool // the keyring
 	rows   []rowName
 	allocs []*Alloc

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// SameWork reports whether a node would do the same for a group of either version of a job: whether a copy placed with
-// the one can stand for the other. What only the leader reads does not count (counts, priorities, constraints,
-// reschedule and update policies), nor what a node takes over while tasks run (services with their checks, and how long
-// they may run); everything else that it acts upon or that a task can see does. What is left out here is part of the
-// state machine, see beginRollout.
+// SameWork reports whether a node would do the same for a group of either version of a job: whether an allocation
+// placed with the one can stand for the other. What only the leader reads does not count (counts, priorities,
+// constraints, reschedule and update policies), nor what a node takes over while tasks run (services with their checks,
+// and how long they may run); everything else that it acts upon or that a task can see does. What is left out here is
+// part of the state machine, see beginRollout.
 func SameWork(a, b *Job, group string) bool {
 	if a == b {
 		return true
@@ -29,8 +29,8 @@ type work struct {
 }
 
 // SameWatch reports whether a node watches a group of either version of a job alike: its services with their checks,
-// the times that make a copy healthy, and how long it may run. Where it does not, running copies take over the new
-// version in place.
+// the times that make an allocation healthy, and how long it may run. Where it does not, running allocations take over
+// the new version in place.
 func SameWatch(a, b *Job, group string) bool {
 	ga, gb := a.Group(group), b.Group(group)
 	return ga != nil && gb != nil && sameJSON(watchOf(ga), watchOf(gb))

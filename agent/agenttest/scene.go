@@ -60,8 +60,8 @@ func (c *Cluster) WaitStatus(via *Node, status string, limit time.Duration, node
 	})
 }
 
-// Settled says what is not as it should be when count copies of all jobs together are wanted: every one runs by the
-// cluster's word and on the machine that it names, no slot has two, and nothing else runs on any machine.
+// Settled says what is not as it should be when count allocations of all jobs together are wanted: every one runs by
+// the cluster's word and on the machine that it names, no slot has two, and nothing else runs on any machine.
 func (c *Cluster) Settled(via *Node, count int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()

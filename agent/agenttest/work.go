@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Job is a service of the fake driver whose copies run until they are stopped.
+// Job is a service of the fake driver whose allocations run until they are stopped.
 func Job(id string, count int) *state.Job {
 	return &state.Job{
 		Namespace: "default", ID: id, Name: id, Type: state.JobTypeService, Region: "global",
@@ -50,7 +50,7 @@ func (c *Cluster) Allocs(via *Node, job string) ([]api.AllocListItem, error) {
 	return allocs, err
 }
 
-// WaitRunning waits until count copies of the job run, by the cluster's word, and returns them.
+// WaitRunning waits until count allocations of the job run, by the cluster's word, and returns them.
 func (c *Cluster) WaitRunning(via *Node, job string, count int, limit time.Duration) []api.AllocListItem {
 	c.t.Helper()
 	var running []api.AllocListItem

@@ -16,7 +16,7 @@ import (
 
 var _ apiserver.Owner = (*Client)(nil)
 
-// Owns reports whether the allocation is on this machine.
+// Owns reports whether the allocation is on this node.
 func (c *Client) Owns(allocID string) bool { return slices.Contains(c.runner.Found(), allocID) }
 
 // Restart restarts one task of an allocation, all of them when task is "".

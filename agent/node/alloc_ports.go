@@ -17,7 +17,7 @@ import (
 // dialPortTimeout bounds how long connecting to a task may take.
 const dialPortTimeout = 5 * time.Second
 
-// DialPort connects to a port of an allocation. Only its own ports can be reached: the machine's others are nobody's
+// DialPort connects to a port of an allocation. Only its own ports can be reached: the node's others are nobody's
 // business.
 func (c *Client) DialPort(ctx context.Context, allocID, name string) (net.Conn, error) {
 	ports, err := c.runner.Ports(allocID)
@@ -64,7 +64,7 @@ func choosePort(ports []state.AllocPort, name string) (state.AllocPort, error) {
 		"the allocation has no port %q, it has %s", name, strings.Join(has, ", "))
 }
 
-// portAddrs are where a port may be listened on: in the allocation's own network, or else at the machine's address or
+// portAddrs are where a port may be listened on: in the allocation's own network, or else at the node's address or
 // its loopback.
 func portAddrs(p state.AllocPort) []string {
 	host := strconv.Itoa(p.HostPort)

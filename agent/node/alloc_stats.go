@@ -24,7 +24,7 @@ func (c *Client) Stats(ctx context.Context, allocID string) (*api.AllocStats, er
 
 // allocStats sums readings up by allocation.
 func (c *Client) allocStats(used map[runtime.TaskID]runtime.TaskUsage) map[string]api.AllocStats {
-	// absent where the machine does not say: 0
+	// absent where the node does not say: 0
 	mhz, _ := strconv.ParseFloat(c.current().Attributes["cpu.frequency"], 64)
 	out := map[string]api.AllocStats{}
 	for id, u := range used {

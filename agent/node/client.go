@@ -22,7 +22,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// refingerprintEvery is how often the machine is looked at again for what changed.
+// refingerprintEvery is how often the node is looked at again for what changed.
 const refingerprintEvery = 30 * time.Second
 
 // Agent is what the client's part needs of the agent that it belongs to.
@@ -44,7 +44,7 @@ type Config struct {
 	Index, Generation  uint64                    // of the newest state that this node obeyed in its last life
 	Epoch              string                    // of that state
 	Secured            func() bool               // the cluster's agents know each other
-	Simulated          map[string]runtime.Driver // instead of the machine's, for simulations
+	Simulated          map[string]runtime.Driver // instead of the node's, for simulations
 	Servers            func() []string           // peer addresses, the best to ask first
 	PollServers        func() []string           // the same in the order in which this node polls them
 	Members            func() []api.Member       // as gossip knows them
@@ -65,7 +65,7 @@ type Client struct {
 	cpusets *runtime.Cpusets // nil where tasks cannot have cores for themselves
 	images  *images          // nil without a driver that keeps images
 	volumes *nodeVolumes
-	pods    *pods  // nil on simulated machines, which have no kernel
+	pods    *pods  // nil on simulated nodes, which have no kernel
 	names   *names // nil where no container asks for any
 	table   *Table
 	closers []func() error
@@ -73,7 +73,7 @@ type Client struct {
 	checkers *checkers
 	runner   *runtime.Runner
 	history  history
-	look     chan struct{} // has something in it when the machine is to be looked at again
+	look     chan struct{} // has something in it when the node is to be looked at again
 
 	missing string // volumes that were not there at the last look
 
@@ -81,7 +81,7 @@ type Client struct {
 	node *state.Node // as last fingerprinted
 }
 
-// Open opens the drivers, looks at the machine and opens the runner. Nothing is started or stopped.
+// Open opens the drivers, looks at the node and opens the runner. Nothing is started or stopped.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c := &Client{
 		cfg: cfg, agent: cfg.Agent, peers: cfg.Peers, log: cfg.Logger.Named("client"), look: make(chan struct{}, 1),
@@ -156,7 +156,7 @@ func (c *Client) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// fingerprintLoop looks at the machine now and then, and registers again when it has changed.
+// fingerprintLoop looks at the node now and then, and registers again when it has changed.
 func (c *Client) fingerprintLoop(ctx context.Context) error {
 	for wait := refingerprintEvery; ; {
 		again := time.NewTimer(wait)
@@ -189,7 +189,7 @@ func (c *Client) fingerprintLoop(ctx context.Context) error {
 	}
 }
 
-// LookAgain has the machine fingerprinted soon: what it says of itself may have changed.
+// LookAgain has the node fingerprinted soon: what it says of itself may have changed.
 func (c *Client) LookAgain() {
 	select {
 	case c.look <- struct{}{}:
@@ -208,7 +208,7 @@ func (c *Client) Encrypt() {
 	}
 }
 
-// offered is what this machine has to give.
+// offered is what this node has to give.
 func (c *Client) offered() state.NodeResources {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -250,7 +250,7 @@ func (c *Client) Vacate(ctx context.Context) (vacant bool, err error) {
 	return true, nil
 }
 
-// Drivers are what runs tasks on this machine, by name.
+// Drivers are what runs tasks on this node, by name.
 func (c *Client) Drivers() map[string]runtime.Driver { return c.drivers }
 
 // Volumes are what operators had this node make.

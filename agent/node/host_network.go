@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/agent/config"
 )
 
-// hostNetworks are this machine's addresses in the networks that its configuration names.
+// hostNetworks are this node's addresses in the networks that its configuration names.
 func (c *Client) hostNetworks() map[string]string {
 	if len(c.cfg.Client.HostNetworks) == 0 {
 		return nil

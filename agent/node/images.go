@@ -230,7 +230,7 @@ func (k *images) fetch(ctx context.Context, order api.ImageOrder) {
 	err := k.store.FetchImage(ctx, clusterImage(order.Image, order.Holders))
 	rest := time.Duration(0)
 	if err != nil && ctx.Err() == nil {
-		if !k.has(ctx, order.Image.Digest) { // one that is made for other machines is kept for them
+		if !k.has(ctx, order.Image.Digest) { // one that is made for other nodes is kept for them
 			k.log.Warn("cannot fetch an image that too few nodes hold", "digest", order.Image.Digest, "error", err)
 			rest = imageRest
 		}
@@ -306,7 +306,7 @@ func (k *images) ready(ctx context.Context) error {
 	}
 }
 
-// OpenBlob opens a part of an image that this machine holds.
+// OpenBlob opens a part of an image that this node holds.
 func (k *images) OpenBlob(ctx context.Context, digest string) (apiserver.ImageBlob, error) {
 	blob, err := k.store.OpenBlob(ctx, digest)
 	if errors.Is(err, runtime.ErrNoContent) {
@@ -348,7 +348,7 @@ func clusterImage(img *state.Image, holders []api.ImageHolder) *runtime.ClusterI
 	return out
 }
 
-// ReadBlob opens a part of an image on another machine.
+// ReadBlob opens a part of an image on another node.
 func (k *images) ReadBlob(
 	ctx context.Context, from runtime.ImageHolder, digest string, offset int64,
 ) (io.ReadCloser, error) {

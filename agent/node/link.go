@@ -46,7 +46,7 @@ type Identity interface {
 
 // Runner runs a node's allocations: *runtime.Runner, or what stands for it in simulations.
 type Runner interface {
-	// Found are the IDs of the allocations on the machine, in order.
+	// Found are the IDs of the allocations on the node, in order.
 	Found() []string
 	Obey(runtime.Orders)
 	// Reports has something in it when there is news. TakeReport answers it all, with a number for AckReport; 0 for
@@ -96,7 +96,7 @@ type Link struct {
 	level     int             // the cluster's, as a server last said
 	keyring   uint64          // the newest of which a server said that the cluster has it
 	ordered   time.Time       // when orders were last taken
-	quiet     context.Context // ends when this machine is to poll no more; not a request's, so that it may stand here
+	quiet     context.Context // ends when this node is to poll no more; not a request's, so that it may stand here
 	hush      context.CancelFunc
 	healthy   error // why the node cannot work, nil when it can
 }
@@ -202,10 +202,10 @@ func (l *Link) note(err error) {
 	l.healthy = err
 }
 
-// register tells the leader what this machine is.
+// register tells the leader what this node is.
 func (l *Link) register(ctx context.Context) error {
 	if err := l.quiet.Err(); err != nil {
-		return err // this machine has said that it goes
+		return err // this node has said that it goes
 	}
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
@@ -277,14 +277,14 @@ func (l *Link) lastOrders() time.Time {
 	return l.ordered
 }
 
-// knows reports whether the servers know the machine as it is.
+// knows reports whether the servers know the node as it is.
 func (l *Link) knows(node *state.Node) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.told != nil && sameMachine(l.told, node)
 }
 
-// asked is what some of the allocations ask of the machine.
+// asked is what some of the allocations ask of the node.
 func (l *Link) asked(ids []string) (sum state.AllocResources) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

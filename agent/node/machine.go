@@ -19,7 +19,7 @@ import (
 	"github.com/drover-io/drover/volumes"
 )
 
-// fingerprintTimeout bounds one look at the machine's drivers: starting the embedded containerd is part of the first.
+// fingerprintTimeout bounds one look at the node's drivers: starting the embedded containerd is part of the first.
 const fingerprintTimeout = 10 * time.Second
 
 // cgroupMount is where the cgroup file systems are mounted.
@@ -38,7 +38,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.ClusterID, cfg.Boot, cfg.BootID = c.agent.ClusterID, c.agent.Boot(), c.cfg.BootID
 	cfg.Logger, cfg.MaxKillTimeout = c.log, c.cfg.Client.MaxKillTimeout
 	cfg.MaxEnded, cfg.TidyEvery = c.cfg.Client.GCMaxAllocs, c.cfg.Client.GCInterval
-	if c.cfg.Simulated == nil { // simulated machines have no processes
+	if c.cfg.Simulated == nil { // simulated nodes have no processes
 		cfg.Download = artifacts.Get
 	}
 	if os.Geteuid() == 0 {
@@ -75,7 +75,7 @@ func (c *Client) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 
 // openCpusets finds out whether tasks can have cores for themselves here.
 func (c *Client) openCpusets() {
-	if os.Geteuid() != 0 || c.cfg.Simulated != nil { // simulated machines have no cgroups
+	if os.Geteuid() != 0 || c.cfg.Simulated != nil { // simulated nodes have no cgroups
 		return
 	}
 	sets, err := runtime.OpenCpusets(cgroupMount)
@@ -99,7 +99,7 @@ func (c *Client) devices() []runtime.HostDevice {
 	return runtime.CheckDevices("/", all)
 }
 
-// openDrivers opens what runs tasks on this machine.
+// openDrivers opens what runs tasks on this node.
 func (c *Client) openDrivers() error {
 	if c.cfg.Simulated != nil {
 		c.drivers = c.cfg.Simulated
@@ -151,7 +151,7 @@ func (c *Client) wants(driver string) bool {
 		func(name string) bool { return runtime.CanonicalDriver(name) == driver })
 }
 
-// fingerprint says what this machine is and what it has to give.
+// fingerprint says what this node is and what it has to give.
 func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	ctx, cancel := context.WithTimeout(ctx, fingerprintTimeout)
 	defer cancel()

@@ -240,7 +240,7 @@ func (t *Table) mourn(ctx context.Context) {
 	}
 }
 
-// silent reports whether nothing comes back from a machine. One that refuses connections lost its agent, and its tasks
+// silent reports whether nothing comes back from a node. One that refuses connections lost its agent, and its tasks
 // live.
 func (t *Table) silent(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, mournEvery)

@@ -40,11 +40,11 @@ type pods struct {
 	file    string // what the cluster said last
 	log     hclog.Logger
 	runner  *runtime.Runner
-	look    func() // has the machine described again
+	look    func() // has the node described again
 	given   chan api.PodNetwork
 	reopen  chan struct{} // has something in it when the cluster has become a secure one
 	secured func() bool
-	never   bool // this machine cannot have the network
+	never   bool // this node cannot have the network
 
 	mu      sync.Mutex
 	part    api.PodNetwork
@@ -55,7 +55,7 @@ type pods struct {
 	tellNames func(edge.View) // what they mean now; nil: nobody asks
 }
 
-// openPods takes over the network that is on this machine, if the cluster has given it addresses before.
+// openPods takes over the network that is on this node, if the cluster has given it addresses before.
 func (c *Client) openPods() *pods {
 	p := &pods{
 		file: filepath.Join(c.cfg.DataDir, "client", "network.json"), log: c.log.Named("network"), runner: c.runner,
@@ -106,7 +106,7 @@ func (p *pods) sweep() {
 	}
 }
 
-// lookAround finds out where this machine stands and whether it can have the network at all.
+// lookAround finds out where this node stands and whether it can have the network at all.
 func (p *pods) lookAround(hostIP string) error {
 	ip, err := netip.ParseAddr(hostIP)
 	if ip = ip.Unmap(); err != nil || !ip.Is4() {
@@ -176,7 +176,7 @@ func podOf(a *state.Alloc, g *state.TaskGroup) network.Pod {
 	return p
 }
 
-// close leaves the network on the machine.
+// close leaves the network on the node.
 func (p *pods) close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -200,7 +200,7 @@ func (p *pods) give(part api.PodNetwork) {
 	p.given <- part
 }
 
-// run keeps the network as it should be until ctx ends. It stays on the machine.
+// run keeps the network as it should be until ctx ends. It stays on the node.
 func (p *pods) run(ctx context.Context) error {
 	for {
 		p.mu.Lock()

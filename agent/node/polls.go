@@ -36,7 +36,7 @@ func (l *Link) poll(ctx context.Context) (registered bool, err error) {
 	return l.obey(req, resp)
 }
 
-// question asks what has changed for what is on the machine, or, when that is due, names everything found there. Limit
+// question asks what has changed for what is on the node, or, when that is due, names everything found there. Limit
 // is how long a server may take to answer.
 func (l *Link) question() (req *api.PollRequest, limit time.Duration, first bool) {
 	found := l.runner.Found()
@@ -155,7 +155,7 @@ func (l *Link) believe(resp *api.PollResponse) (registered bool, err error) {
 // podsLevel is the cluster's level from which on nodes have addresses to give.
 const podsLevel = 3
 
-// knowsMore reports whether a cluster whose level was raised can store what it could not when this machine registered,
+// knowsMore reports whether a cluster whose level was raised can store what it could not when this node registered,
 // or has something to give.
 func (l *Link) knowsMore(level int) bool {
 	learns := l.cfg.Given != nil && l.orders.level < podsLevel && level >= podsLevel

@@ -134,7 +134,7 @@ func (c *Client) members() []api.Member {
 	return c.cfg.Members()
 }
 
-// answer is how many machines something comes back from.
+// answer is how many nodes something comes back from.
 func (c *Client) answer(ctx context.Context, addrs []string) int {
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
@@ -151,7 +151,7 @@ func (c *Client) answer(ctx context.Context, addrs []string) int {
 	return int(live.Load())
 }
 
-// describeShared says which address this machine may hold, and whether it does.
+// describeShared says which address this node may hold, and whether it does.
 func (c *Client) describeShared(n *state.Node) {
 	if addr := c.shared(); addr.IsValid() && n.MTU > 0 {
 		n.Attributes[state.AttrShared] = addr.String()

@@ -29,7 +29,7 @@ import (
 type Trace struct {
 	Kind, Name string
 	Runs       bool                        // a task that runs
-	Remove     func(context.Context) error // takes it off the machine; no agent may be at work
+	Remove     func(context.Context) error // takes it off the node; no agent may be at work
 }
 
 // Traces lists what the node of this data directory has on its machine, in the order in which it is to be removed. It

@@ -108,7 +108,7 @@ type runOrders struct {
 	at   map[likeAlloc]int // position in resp.Run of those that differ in ID, index and name only
 }
 
-// likeAlloc tells which rows are alike: copies of one group that one entry placed.
+// likeAlloc tells which rows are alike: allocations of one group that one entry placed.
 type likeAlloc struct {
 	group   *state.AllocGroup
 	created uint64

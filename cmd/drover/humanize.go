@@ -50,7 +50,7 @@ func when(ns int64) string {
 	return time.Unix(0, ns).Format("2006-01-02T15:04:05Z07:00")
 }
 
-// plural formats a number with its noun: "1 copy", "3 copies".
+// plural formats a number with its noun: "1 node", "3 nodes".
 func plural(n int, noun string) string {
 	switch {
 	case n == 1:

@@ -92,7 +92,7 @@ func fetchFile(s sources.Source, d runtime.Download) (string, error) {
 	return tree, nil
 }
 
-// fetch gets the bytes of a file, or, on this machine, of a directory.
+// fetch gets the bytes of a file, or, on this node, of a directory.
 func fetch(s sources.Source, d runtime.Download, to string) (isDir bool, err error) {
 	if s.Kind == sources.HTTP {
 		return false, download(s.URL, d, to)

@@ -99,7 +99,7 @@ func (h *head) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// environment is what downloads need to know of the machine.
+// environment is what downloads need to know of the node.
 func environment() []string {
 	var env []string
 	for _, name := range []string{"PATH", "LANG", "TZ", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "http_proxy",

@@ -32,7 +32,7 @@ const (
 type DaemonConfig struct {
 	Exe    string // our binary
 	Dir    string // where images, snapshots, the log and the pid file live
-	NoSync bool   // faster, and loses what was done last when the machine dies: for tests
+	NoSync bool   // faster, and loses what was done last when the node dies: for tests
 	Logger hclog.Logger
 }
 

@@ -14,7 +14,7 @@ import (
 
 // Labels of our own beside the runtime's.
 const (
-	// the kernel's boot ID at creation: a container of an earlier boot did not fail, its machine went
+	// the kernel's boot ID at creation: a container of an earlier boot did not fail, its node went
 	labelBoot = "drover.boot"
 	labelSpec = "drover.spec" // hash of what was asked for, for people who compare
 )

@@ -51,7 +51,7 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 	return img.Name(), nil
 }
 
-// image finds the image on the machine, or fetches it: from the cluster's machines when it was imported into the
+// image finds the image on the node, or fetches it: from the cluster's nodes when it was imported into the
 // cluster, from its registry otherwise. A floating tag ("latest", or none) and force_pull ask the registry again when
 // refresh is set.
 func (d *Driver) image(ctx context.Context, s *session, o options, refresh bool) (client.Image, error) {

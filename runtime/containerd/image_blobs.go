@@ -43,7 +43,7 @@ const (
 
 func importedName(dgst string) string { return importedImages + strings.TrimPrefix(dgst, "sha256:") }
 
-// imageShelf is what is known of the imported images on this machine.
+// imageShelf is what is known of the imported images on this node.
 type imageShelf struct {
 	mu     sync.Mutex
 	source runtime.ImageSource
@@ -70,7 +70,7 @@ func (d *Driver) imageSource() runtime.ImageSource {
 	return d.shelf.source
 }
 
-// imageLabels are how an image is known again on this machine.
+// imageLabels are how an image is known again on this node.
 func (d *Driver) imageLabels(img state.Image) (map[string]string, error) {
 	img.Holders = nil
 	text, err := json.Marshal(img)

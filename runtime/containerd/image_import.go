@@ -269,7 +269,7 @@ func (d *Driver) keepNew(ctx context.Context, s *session, img state.Image, root 
 	return err != nil, d.keep(ctx, s, img, root)
 }
 
-// keep makes an image of content that is whole here, and unpacks it when it is made for this machine.
+// keep makes an image of content that is whole here, and unpacks it when it is made for this node.
 func (d *Driver) keep(ctx context.Context, s *session, img state.Image, root ocispec.Descriptor) error {
 	if err := newTree(s.ContentStore(), img.Missing).label(ctx, root); err != nil {
 		return explain(err, "mark the parts of image %s", img.Digest)
@@ -289,7 +289,7 @@ func (d *Driver) keep(ctx context.Context, s *session, img state.Image, root oci
 	return d.unpack(ctx, s, img)
 }
 
-// unpack makes an image ready to run, when it is made for this machine.
+// unpack makes an image ready to run, when it is made for this node.
 func (d *Driver) unpack(ctx context.Context, s *session, img state.Image) error {
 	if !runsHere(img.Platforms) {
 		return nil
@@ -307,7 +307,7 @@ func (d *Driver) unpack(ctx context.Context, s *session, img state.Image) error 
 	return nil
 }
 
-// runsHere reports whether one of the platforms is this machine's.
+// runsHere reports whether one of the platforms is this node's.
 func runsHere(names []string) bool {
 	here := platforms.Default()
 	for _, name := range names {

@@ -82,7 +82,7 @@ func (d *Driver) hasPulled(ctx context.Context, s *session, name string, ref sta
 	return err == nil
 }
 
-// FetchImage makes an image whole on this machine.
+// FetchImage makes an image whole on this node.
 func (d *Driver) FetchImage(ctx context.Context, img *runtime.ClusterImage) error {
 	_, err := d.fetchShared(ctx, img, defaultPullTimeout)
 	return err

@@ -130,7 +130,7 @@ func explainPull(err error, ref string, attempts int) error {
 	return fmt.Errorf("pull image %s: tried %d times: %w", ref, attempts, err)
 }
 
-// noRegistry is for those whose image is on their own machine only.
+// noRegistry is for those whose image is on their own node only.
 const noRegistry = "; `drover image import` brings images that are in no registry"
 
 // permanent names the cause of an error that another attempt would meet again, or "".

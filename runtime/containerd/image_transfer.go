@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// transfer is an image on its way to this machine, from a registry or from other machines.
+// transfer is an image on its way to this node, from a registry or from other nodes.
 type transfer struct {
 	lease string // of a download from a registry, in containerd
 
@@ -127,7 +127,7 @@ func (d *Driver) PullProgress(ctx context.Context, spec runtime.TaskSpec) (done,
 	}
 	if ref, err := state.ParseImage(name); err == nil && t == nil {
 		if t = d.pulls.find(ref.Digest); t == nil && ref.Digest == "" {
-			t = d.pulls.find(ref.Name) // from other machines
+			t = d.pulls.find(ref.Name) // from other nodes
 		}
 	}
 	if t == nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Look opens the driver for who takes Drover off the machine: it lists containers beside an agent that may be at work,
+// Look opens the driver for who takes Drover off the node: it lists containers beside an agent that may be at work,
 // and removes them when there is none. It is nil where no daemon runs that has any: none is started to find nothing.
 func Look(cfg Config) (*Driver, error) {
 	c := connection{cfg: cfg}

@@ -45,7 +45,7 @@ var (
 	hostName   = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9_.-]{0,61}[a-zA-Z0-9])?$`)
 	permission = regexp.MustCompile(`^[rwm]{1,3}$`)
 	ulimitName = regexp.MustCompile(`^(core|cpu|data|fsize|locks|memlock|msgqueue|nice|nofile|nproc|rss|rtprio|rttime|sigpending|stack|as)$`)
-	// ownSysctl are the settings that belong to a namespace and not to the machine.
+	// ownSysctl are the settings that belong to a namespace and not to the node.
 	ownSysctl = regexp.MustCompile(`^(kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)|fs\.mqueue\.[a-z_]+|net\.[a-zA-Z0-9_.-]+)$`)
 )
 

@@ -34,12 +34,12 @@ const (
 	groupAnnotation = "io.containerd.runc.v2.group"
 )
 
-// place is what a container's specification needs to know of the machine.
+// place is what a container's specification needs to know of the node.
 type place struct {
 	netNS   string // path; "" means the daemon's own
 	seccomp bool   // whether runc can filter system calls
 	swap    bool   // whether the kernel can bound memory and swap together
-	cgroup2 bool   // whether the machine has cgroup v2
+	cgroup2 bool   // whether the node has cgroup v2
 	files   uint64 // how many files a process of the daemon may open at most
 	pids    int64  // the node's default; 0 means ours
 	policy  Policy

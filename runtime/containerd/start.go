@@ -175,7 +175,7 @@ func (d *Driver) options(spec runtime.TaskSpec) (options, error) {
 	return o, d.cfg.Policy.refuse(o)
 }
 
-// place finds out what the machine and the daemon allow, and makes what the container needs beside its image.
+// place finds out what the node and the daemon allow, and makes what the container needs beside its image.
 func (d *Driver) place(ctx context.Context, s *session, id string, spec runtime.TaskSpec, o options) (place, error) {
 	at := place{seccomp: d.runc(ctx).seccomp, policy: d.cfg.Policy, pids: d.cfg.Pids,
 		swap: boundsSwap(cgroupRoot), cgroup2: cgroups.Mode() == cgroups.Unified}

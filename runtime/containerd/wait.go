@@ -88,7 +88,7 @@ func (d *Driver) waitOnce(ctx context.Context, id runtime.TaskID) (runtime.Exit,
 	}
 }
 
-// lost says what became of a container without a task: its machine was rebooted, or it ended while the daemon was away,
+// lost says what became of a container without a task: its node was rebooted, or it ended while the daemon was away,
 // which for containerd 2.x means that the code is gone, unless our own shim noted it.
 func (d *Driver) lost(ctx context.Context, s *session, cc client.Container) (runtime.Exit, error) {
 	labels, err := cc.Labels(ctx)

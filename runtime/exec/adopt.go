@@ -10,7 +10,7 @@ import (
 )
 
 // What an init process carries in its environment beside initMarker, so that it can be found when its directory is
-// lost: the machine knows what runs on it, also after somebody has wiped the agent's data.
+// lost: the node knows what runs on it, also after somebody has wiped the agent's data.
 const (
 	adoptDir    = "DROVER_EXEC_DIR="
 	adoptRecord = "DROVER_EXEC_RECORD="

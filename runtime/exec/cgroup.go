@@ -32,7 +32,7 @@ const (
 	maxShares = 262144
 )
 
-// cgroups are the control groups of this machine, as files.
+// cgroups are the control groups of this node, as files.
 type cgroups struct {
 	version string
 	// roots are the mount points to make a task's directory in: by controller ("memory", "cpu", "cpuacct", "pids",
@@ -64,7 +64,7 @@ func probeCgroups(log hclog.Logger) cgroups {
 	return g
 }
 
-// mountedCgroups reads /proc/self/mountinfo. A machine with both versions has the controllers in v1.
+// mountedCgroups reads /proc/self/mountinfo. A node with both versions has the controllers in v1.
 func mountedCgroups(lines *bufio.Scanner) cgroups {
 	v1, v2 := map[string]string{}, ""
 	for lines.Scan() {

@@ -37,7 +37,7 @@ func laterConfig() []string {
 		"no_cgroups", "no_pivot_root", "oom_score_adj", "pid_mode", "task_user", "work_dir"}
 }
 
-// CheckConfig says what is wrong with a task's config block, without looking at the machine.
+// CheckConfig says what is wrong with a task's config block, without looking at the node.
 func CheckConfig(block map[string]any) []runtime.ConfigProblem {
 	_, problems := readConfig(block)
 	return problems

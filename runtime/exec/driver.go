@@ -69,7 +69,7 @@ type Driver struct {
 
 var _ runtime.Driver = (*Driver)(nil)
 
-// Open finds out what works on this machine (namespaces, cgroups) and clears away what an agent that died in the middle
+// Open finds out what works on this node (namespaces, cgroups) and clears away what an agent that died in the middle
 // of a Start, or a boot of the machine, left behind in cfg.Dir. Running tasks are not touched.
 func Open(cfg Config) (*Driver, error) {
 	if os.Getenv(initMarker) != "" {

@@ -127,7 +127,7 @@ func (in *initMain) run(o order) int {
 	data, _ := json.Marshal(started{PID: in.command})
 	_ = writeFileAt(dirFD, startedFile, startedFile+".tmp", data, passing)
 	in.say(report{PID: in.command})
-	// When memory is short the kernel shall take the command, not its witness. Only the machine's root may ask for
+	// When memory is short the kernel shall take the command, not its witness. Only the node's root may ask for
 	// that.
 	_ = write("/proc/self/oom_score_adj", "-1000")
 	in.listen()

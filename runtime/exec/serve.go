@@ -14,7 +14,7 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// maxConns bounds the connections that init serves at a time; the Runner bounds the commands of the whole machine below
+// maxConns bounds the connections that init serves at a time; the Runner bounds the commands of the whole node below
 // that.
 const maxConns = 64
 

@@ -22,7 +22,7 @@ func (in *initMain) setUp(o order) error {
 		}
 	}
 	if !o.Namespaces {
-		// Orphans of the command become children of this process instead of the machine's first.
+		// Orphans of the command become children of this process instead of the node's first.
 		if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 			return fmt.Errorf("become the reaper: %w", err)
 		}

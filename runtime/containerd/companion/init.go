@@ -28,7 +28,7 @@ func runInit(args []string) int {
 	died := make(chan os.Signal, 1) // of length one: no death can be missed for want of room
 	signal.Notify(signals)
 	signal.Notify(died, syscall.SIGCHLD)
-	if os.Getpid() != 1 { // in the machine's PID namespace; orphans come to us all the same
+	if os.Getpid() != 1 { // in the node's PID namespace; orphans come to us all the same
 		_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 	}
 	pid, code, err := startCommand(args)

@@ -1,4 +1,4 @@
-// Package embedded is the containerd daemon and its shim inside our own binary, so that a bare machine needs only runc.
+// Package embedded is the containerd daemon and its shim inside our own binary, so that a bare node needs only runc.
 //
 // The binary re-executes itself: as "drover containerd …" it is the daemon, and under the name containerd-shim-runc-v2
 // it is the shim that holds the containers of one alloc. Both are processes of their own that outlive the agent. The
