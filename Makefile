@@ -10,7 +10,7 @@ export GOFLAGS := -buildvcs=false -trimpath
 export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := build
-.PHONY: help build deps deps-test demo test test-ui race test-cli properties check man package fuzz drills bench-binary bench bench-network bench-ingress bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build deps deps-test demo test test-ui race race-core test-cli properties check man package fuzz drills bench-binary bench bench-network bench-ingress bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -43,6 +43,13 @@ test-ui: ## try the web UI in Chromium, with real agents behind it; pictures of 
 
 race: ## run everything but e2e with the race detector
 	CGO_ENABLED=1 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -v /e2e)
+
+# The tests that are left out repeat one fault many times, which would be most of the race detector's work.
+race-core: deps-test ## the same for the packages with most goroutines of their own
+	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m \
+	  -skip '^Test(DeadProcessIsReplacedAtOnce|SlowVotesAreNotSplit|KilledAnywhere)$$' \
+	  ./consensus ./gossip ./runtime ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./usage \
+	  ./agent/peers ./agent/alerts
 
 properties: ## check the planner's laws on CASES (default 10000) random histories each, and kill leaders 50 times
 	$(GO) test -timeout 60m ./sched -run 'TestTheLaw|TestBestIsBest|TestTheAgendaForgetsNobody|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)
