@@ -181,9 +181,13 @@ func (a *Agent) open(ctx context.Context) error {
 }
 
 func (a *Agent) serverConfig() server.Config {
+	cfg := a.cfg
+	if cfg.Network.Range == "" && a.opts.Drivers == nil { // simulated nodes have no routes
+		cfg.Network.Range = node.FreePodRange(cfg.Network)
+	}
 	return server.Config{
 		Trust:  a.guard.keys(),
-		Config: a.cfg, NodeID: a.self.id.NodeID, PeerAddr: a.addrs.peer, Version: a.opts.Version,
+		Config: cfg, NodeID: a.self.id.NodeID, PeerAddr: a.addrs.peer, Version: a.opts.Version,
 		Transport: a.peer.raftLayer, Dial: a.network.Dial, Exit: a.opts.Exit, Clock: a.opts.Clock,
 		Agent: a.self, Members: a.members, Peers: a.peers, Metrics: a.metrics, Logger: a.log,
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/state"
 )
 
 // claim makes this the only pod network of the machine: two agents would undo each other's work. The name is one that
@@ -18,6 +20,17 @@ func claim() (net.Listener, error) {
 		return nil, errors.New("another agent on this machine has its pod network: one machine can have one")
 	}
 	return l, err
+}
+
+// FreeRange is a range for a new cluster of which this machine reaches no part elsewhere: the usual one if it can be,
+// and also when none is free, so that the nodes say why.
+func FreeRange(routed bool) string {
+	for _, pods := range []string{state.DefaultPodRange, "10.192.0.0/10", "172.20.0.0/14", "198.18.0.0/15"} {
+		if checkRange(&netlink.Handle{}, netip.MustParsePrefix(pods), routed) == nil {
+			return pods
+		}
+	}
+	return state.DefaultPodRange
 }
 
 // checkRange refuses a range of which the machine reaches a part elsewhere already. Where the network between the nodes

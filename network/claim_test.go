@@ -39,6 +39,8 @@ func TestRangeInUse(t *testing.T) {
 	if _, err := Open(cfg); err == nil || err.Error() != want {
 		t.Errorf("got the error %v, want %s", err, want)
 	}
-	cfg.Range = netip.MustParsePrefix("10.128.0.0/10")
+	if cfg.Range = netip.MustParsePrefix(FreeRange(false)); cfg.Range.String() != "10.192.0.0/10" {
+		t.Errorf("a new cluster takes %s, want 10.192.0.0/10", cfg.Range)
+	}
 	open(t, cfg)
 }

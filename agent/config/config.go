@@ -143,7 +143,7 @@ const (
 
 // Network is the network block: the addresses that allocations and services have.
 type Network struct {
-	Range     string // of a cluster that has none yet; "" means state.DefaultPodRange
+	Range     string // of a cluster that has none yet; "" means one that this node does not use otherwise
 	Transport string // TransportOverlay, or TransportRouted where the network knows the way to pods by itself
 }
 
@@ -183,7 +183,7 @@ func Default() Config {
 		},
 		Drivers:   Drivers{Containers: defaultContainers()},
 		Telemetry: Telemetry{PrometheusMetrics: true},
-		Network:   Network{Range: state.DefaultPodRange, Transport: TransportOverlay},
+		Network:   Network{Transport: TransportOverlay},
 		origin:    map[string]string{},
 	}
 }

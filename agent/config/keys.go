@@ -112,7 +112,7 @@ func networkKeys() []Key {
 		{"ingress.acme.ca_file", "", "", "PEM by which a private authority's own HTTPS is believed; for all servers",
 			func(c *Config) any { return &c.Ingress.ACME.CAFile }},
 		{"network.range", "", "",
-			"addresses of allocations and services, for a new cluster; an IPv4 network from /8 to /15",
+			"addresses of allocations and services, for a new cluster; IPv4, /8 to /15 (default: a free one)",
 			func(c *Config) any { return &c.Network.Range }},
 		{"network.transport", "", "",
 			"overlay, or routed if the network between the nodes routes the addresses of allocations by itself",

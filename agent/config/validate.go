@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -121,7 +122,7 @@ func (c Config) Warnings() []string {
 }
 
 func (k *checker) network() {
-	pods, err := netip.ParsePrefix(k.c.Network.Range)
+	pods, err := netip.ParsePrefix(cmp.Or(k.c.Network.Range, state.DefaultPodRange))
 	if err == nil {
 		err = state.CheckPodRange(pods)
 	}

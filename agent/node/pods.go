@@ -273,6 +273,11 @@ func (p *pods) setTable(t *state.NetTable) {
 	p.renamed()
 }
 
+// FreePodRange is the range that a cluster takes which is founded on this node.
+func FreePodRange(cfg config.Network) string {
+	return network.FreeRange(cfg.Transport == config.TransportRouted)
+}
+
 // describe says whether allocations can have addresses here.
 func (p *pods) describe(n *state.Node) {
 	p.mu.Lock()

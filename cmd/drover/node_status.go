@@ -206,6 +206,9 @@ func writeNode(w io.Writer, n *api.NodeView, o nodeStatusOptions) error {
 	); err != nil || o.short {
 		return err
 	}
+	if why := n.Attributes[state.AttrNoPods]; why != "" {
+		fmt.Fprintf(w, "\nAllocations get no addresses of their own on this node: %s.\n", why)
+	}
 	if why := n.Attributes[state.AttrNoNames]; why != "" {
 		fmt.Fprintf(w, "\nNot all names resolve for containers on this node: %s.\n", why)
 	}

@@ -108,7 +108,7 @@ func (u *uninstalling) list(a *app, all []traceView) error {
 		columns: []column[traceView]{
 			{head: "Kind", cell: func(t traceView) string { return t.Kind }},
 			{head: "Name", cell: func(t traceView) string { return t.Name }},
-			{head: "Runs", cell: func(t traceView) string { return yesNo(t.Runs) }},
+			{head: "Running Task", cell: func(t traceView) string { return yesNo(t.Runs) }},
 		},
 	})
 }
