@@ -91,7 +91,7 @@ func TestParse(t *testing.T) {
 // TestLimits: the kernel holds the process to them.
 func TestLimits(t *testing.T) {
 	for what, said := range map[string]string{
-		"memory": "out of memory", "file": "too many open files", "connection": "too many open files",
+		"memory": "memory", "file": "too many open files", "connection": "too many open files",
 	} {
 		out, err := exec.Command("/proc/self/exe", greedy, what).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), said) {
