@@ -45,7 +45,8 @@ type peers struct {
 	nodes      int         // that the group may use
 	allocs     int         // of the group, on these nodes
 	score      float64     // that all of them have in common
-	candidates []candidate // a heap, the best first
+	candidates []candidate // the best first
+	heap       bool        // they are a heap; most searches need the best alone, and none is made for that
 }
 
 // candidate is a node that can take an allocation, with its own part of the score.
@@ -107,7 +108,7 @@ func (s *search) look() {
 		}
 	}
 	for _, p := range s.peers {
-		p.nodes, p.allocs, p.candidates = 0, 0, p.candidates[:0]
+		p.nodes, p.allocs, p.candidates, p.heap = 0, 0, p.candidates[:0], false
 	}
 	for pos := range s.free {
 		if !s.free[pos].open {
@@ -126,7 +127,7 @@ func (s *search) look() {
 			if p.candidates == nil {
 				p.candidates = s.buffer()
 			}
-			p.candidates = append(p.candidates, candidate{pos, s.score(pos)})
+			p.add(candidate{pos, s.score(pos)})
 		}
 	}
 	for pos, n := range s.presence.nodes[s.ask.group.Name] {
@@ -135,17 +136,26 @@ func (s *search) look() {
 		}
 	}
 	s.countUnnamed()
-	s.heapify()
-}
-
-// heapify makes a heap of the candidates of each kind of peers: the best is on top.
-func (s *search) heapify() {
 	for _, p := range s.peers {
 		p.score = s.shared(p)
-		for i := len(p.candidates)/2 - 1; i >= 0; i-- {
-			p.sink(i)
-		}
 	}
+}
+
+// add adds a candidate, and keeps the best first.
+func (p *peers) add(c candidate) {
+	if len(p.candidates) > 0 && c.better(p.candidates[0]) {
+		c, p.candidates[0] = p.candidates[0], c
+	}
+	p.candidates = append(p.candidates, c)
+}
+
+// reorder puts the best first again, after the first has changed.
+func (p *peers) reorder() {
+	for i := len(p.candidates)/2 - 1; !p.heap && i > 0; i-- {
+		p.sink(i)
+	}
+	p.heap = true
+	p.sink(0)
 }
 
 // peersOf finds the peers of a node.
@@ -209,7 +219,7 @@ func (p *peers) drop() {
 	last := len(p.candidates) - 1
 	p.candidates[0] = p.candidates[last]
 	p.candidates = p.candidates[:last]
-	p.sink(0)
+	p.reorder()
 }
 
 // best is the node that scores highest, -1 when there is none. The node filters are asked only when its turn has come:
@@ -276,7 +286,7 @@ func (s *search) take(pos int, salt uint64) *names {
 	mine := s.peersOf(pos)
 	mine.allocs++
 	mine.candidates[0].score = s.score(pos)
-	mine.sink(0)
+	mine.reorder()
 	for _, p := range s.peers {
 		if p.shares(mine) {
 			p.score = s.shared(p)
@@ -302,6 +312,7 @@ func (s *search) place(reqs []request, salt uint64) (placed []placement, left []
 	placed = make([]placement, 0, len(reqs))
 	for i := range reqs {
 		if pos := s.find(&reqs[i]); pos >= 0 {
+			s.looked = s.looked && i < len(reqs)-1 // behind the last, candidates need no update
 			placed = append(placed, placement{request: &reqs[i], pos: pos, names: s.take(pos, salt)})
 		} else {
 			left = append(left, reqs[i])

@@ -31,6 +31,7 @@ type tabs struct {
 }
 
 func uiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
+	b.repeated(f)
 	t := &tabs{}
 	nodes := f.Int("nodes", 5000, "simulated nodes")
 	f.IntVar(&t.jobs, "jobs", 100, "jobs")
@@ -77,16 +78,20 @@ func (t *tabs) measure(ctx context.Context, b *bench) error {
 			size.add(float64(n) / 1e3)
 		}
 	}
-	alone, err := t.watch(ctx, leader, 0)
-	if err != nil {
-		return err
+	idle := b.figure("agent-without-tabs", "% of a core")
+	cost := b.bound(fmt.Sprintf("cost-of-%d-tabs", t.tabs), "% of a core", atMost, maxTabs)
+	for range b.runs { // one collection of the heap costs as much as the tabs
+		alone, err := t.watch(ctx, leader, 0)
+		if err != nil {
+			return err
+		}
+		with, err := t.watch(ctx, leader, t.tabs)
+		if err != nil {
+			return err
+		}
+		idle.add(alone)
+		cost.add(with - alone)
 	}
-	with, err := t.watch(ctx, leader, t.tabs)
-	if err != nil {
-		return err
-	}
-	b.figure("agent-without-tabs", "% of a core").add(alone)
-	b.bound(fmt.Sprintf("cost-of-%d-tabs", t.tabs), "% of a core", atMost, maxTabs).add(with - alone)
 	return nil
 }
 
