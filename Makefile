@@ -79,6 +79,7 @@ drills: deps build $(BIN)/hello ## break a cluster in every way, ten times each,
 	@$(GO) build -o $(BIN)/drills ./e2e/drills
 	@$(BIN)/drills --drover $(BIN)/drover --hello $(BIN)/hello $(DRILL)
 	$(if $(DRILL),,$(GO) test -count=1 ./agent/agenttest -run TestOneAuthority -foundings 50)
+	$(if $(DRILL),,GOARCH=arm64 $(GO) build -o /dev/null ./cmd/drover) # make package needs it; too slow for make check
 
 bench-binary: build
 	@$(GO) build -o $(BIN)/bench ./e2e/bench

@@ -120,7 +120,7 @@ func trimFile(dir, rel string, bound logBound, punch func(f *os.File, from, to i
 	if err != nil || st.Size-first <= bound.keep {
 		return st.Size, err
 	}
-	block := max(st.Blksize, 4096)
+	block := max(int64(st.Blksize), 4096)
 	to := (st.Size - bound.keep + bound.cut) / block * block
 	if to <= first {
 		return st.Size, nil
