@@ -56,9 +56,10 @@ func (p *Process) openDoors() {
 		if p.kept[d] != nil || now.Before(p.shut[d].again) {
 			continue
 		}
+		letting := p.lets(d) // asked first: the edge may let go, and say so, while the attempt fails
 		if f, err := d.open(); err != nil {
 			p.shut[d] = shut{err: err}
-			if !p.lets(d) { // else the edge is about to, and says so
+			if !letting { // else the edge is about to, and says so
 				p.shut[d] = shut{err, now.Add(openAgain)}
 			}
 		} else {

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -210,6 +211,15 @@ func TestRouteComesWhileTheEdgeIsBusy(t *testing.T) {
 	if err := syscall.Kill(busy, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
+	n.until("the edge stands still", func() error { // the signal reaches one thread after the other
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", busy))
+		for _, path := range threads {
+			if text, err := os.ReadFile(path); err == nil && !strings.Contains(string(text), "(stopped)") {
+				return fmt.Errorf("%s: it runs", path)
+			}
+		}
+		return nil
+	})
 	none := *table
 	none.Services = nil
 	open := func(want bool) func() error {
