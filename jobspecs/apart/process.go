@@ -88,7 +88,9 @@ func exceeded(err error, complained string) bool {
 			return true
 		}
 	}
-	return strings.Contains(complained, "out of memory") || strings.Contains(complained, "cannot allocate memory")
+	// Go's collector does not check whether it got the memory that it asked for. A bug of ours would begin with "panic".
+	return strings.HasPrefix(complained, "SIGSEGV") ||
+		strings.Contains(complained, "out of memory") || strings.Contains(complained, "cannot allocate memory")
 }
 
 // head keeps the beginning of what is written.

@@ -91,14 +91,28 @@ func TestParse(t *testing.T) {
 // TestLimits: the kernel holds the process to them.
 func TestLimits(t *testing.T) {
 	for what, said := range map[string]string{
-		"memory": "memory", "file": "too many open files", "connection": "too many open files",
+		"memory": "", "file": "too many open files", "connection": "too many open files",
 	} {
 		out, err := exec.Command("/proc/self/exe", greedy, what).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), said) {
 			t.Errorf("%s: %v, %.300s", what, err, out)
 		}
 		if what == "memory" && !exceeded(err, string(out)) {
-			t.Errorf("%v is not taken for a limit", err)
+			t.Errorf("%v is not taken for a limit: %.300s", err, out)
+		}
+	}
+}
+
+// TestExceeded: Go has several ways to die without memory, and a panic is none of them.
+func TestExceeded(t *testing.T) {
+	for said, want := range map[string]bool{
+		"fatal error: runtime: out of memory":                           true,
+		"fatal error: runtime: cannot allocate memory":                  true,
+		"SIGSEGV: segmentation violation\nPC=0x43771d m=2 sigcode=1":    true,
+		"panic: runtime error: invalid memory address\n[signal SIGSEGV": false,
+	} {
+		if got := exceeded(errors.New("exit status 2"), said); got != want {
+			t.Errorf("%q: %t, want %t", said, got, want)
 		}
 	}
 }
