@@ -3,7 +3,6 @@ package jobspecs
 import (
 	_ "embed" // the table and the example are files
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -180,6 +179,7 @@ type schema struct {
 	attrs   map[string]*Field     // by HCL name, JSON-only ones too
 	blocks  map[string]*schema    // by HCL name
 	members map[string]jsonMember // by JSON name
+	names   []string              // that HCL may use in it, sorted
 }
 
 // jsonMember is what a name in JSON means: a block or an attribute.
@@ -235,16 +235,7 @@ func (s *schema) add(f Field, block *schema) {
 	for _, j := range f.JSON {
 		s.members[j] = is
 	}
-}
-
-// names returns every name that HCL may use in the block, sorted.
-func (s *schema) names() []string {
-	names := slices.Collect(maps.Keys(s.blocks))
-	for name, f := range s.attrs {
-		if !f.JSONOnly() {
-			names = append(names, name)
-		}
+	if i, known := slices.BinarySearch(s.names, name); !known && (block != nil || !f.JSONOnly()) {
+		s.names = slices.Insert(s.names, i, name)
 	}
-	slices.Sort(names)
-	return names
 }

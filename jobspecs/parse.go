@@ -210,7 +210,7 @@ func (c *collector) file(body *hclsyntax.Body, source hcltext.File) fileParts {
 			f.job = b
 		default:
 			unknown = true // it may have been the job
-			c.errorf(b.TypeRange, "unknown block %q at the top of the file%s", b.Type, didYouMean(b.Type, root.names()))
+			c.errorf(b.TypeRange, "unknown block %q at the top of the file%s", b.Type, didYouMean(b.Type, root.names))
 		}
 	}
 	if f.job == nil && !unknown {

@@ -70,6 +70,7 @@ func (r *jsonReader) node(s *schema, v *jsonValue, path string) *node {
 		case !ok:
 			r.errorf(m.nameAt, "unknown name %s%s%s", path, m.name, didYouMean(m.name,
 				slices.Sorted(maps.Keys(s.members))))
+		case m.value.null():
 		case is.block != nil:
 			r.blocks(n, is.block, m, path+m.name)
 		default:
@@ -81,9 +82,9 @@ func (r *jsonReader) node(s *schema, v *jsonValue, path string) *node {
 	return n
 }
 
-// ignored reports whether a member is left out: it has no value, says nothing, or is not supported.
+// ignored reports whether a member is left out: it says nothing, or is not supported.
 func (r *jsonReader) ignored(f *Field, m member, saysNothing func() bool) bool {
-	return m.value.null() || f.Status != Works && (saysNothing() || r.unsupported(f, m.nameAt))
+	return f.Status != Works && (saysNothing() || r.unsupported(f, m.nameAt))
 }
 
 // attribute reads a member of an object.

@@ -133,7 +133,7 @@ func (c *collector) counts(job *node, groups []*node) {
 }
 
 func (c *collector) required(n *node) {
-	for _, name := range n.names() {
+	for _, name := range n.names {
 		if f := n.schema.attrs[name]; f != nil && f.Required && !n.has(name) {
 			hint := ""
 			if f.Words != nil {
@@ -212,7 +212,7 @@ func adjustMigrate(g *node) {
 // complete gives n and everything below it the defaults, and makes the blocks that are there whether written or not.
 func complete(n *node, batch bool) {
 	defaults(n, batch)
-	for _, name := range n.names() {
+	for _, name := range n.names {
 		s := n.blocks[name]
 		if s != nil && s.Type == TypeBlock && !s.List && s.Status == Works && s.Default != "none" &&
 			n.kid(name) == nil {

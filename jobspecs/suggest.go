@@ -26,10 +26,10 @@ func (s *schema) hint(given string) string {
 	if ours := kubernetes[given]; ours != "" {
 		given = ours
 	}
-	if near := didYouMean(given, s.names()); near != "" {
+	if near := didYouMean(given, s.names); near != "" {
 		return near
 	}
-	for _, name := range s.names() {
+	for _, name := range s.names {
 		if strings.HasPrefix(given, name+"_") { // size_mb
 			return fmt.Sprintf("; did you mean %q?", name)
 		}
@@ -39,7 +39,7 @@ func (s *schema) hint(given string) string {
 	group := job.blocks["group"]
 	task := group.blocks["task"]
 	for _, home := range []*schema{task, group, job, task.blocks["resources"], group.blocks["network"]} {
-		switch n := nearest.Name(given, home.names()); {
+		switch n := nearest.Name(given, home.names); {
 		case n == given:
 			return fmt.Sprintf("; it belongs in %s", home.Name())
 		case n != "":

@@ -49,7 +49,7 @@ func (c *collector) declaration(b *hclsyntax.Block) (declaration, bool) {
 			d.sensitive = c.trueOrFalse(a)
 		case "description":
 		default:
-			c.errorf(a.NameRange, "unknown name %q in variable %q%s", a.Name, d.name, didYouMean(a.Name, s.names()))
+			c.errorf(a.NameRange, "unknown name %q in variable %q%s", a.Name, d.name, didYouMean(a.Name, s.names))
 		}
 	}
 	for _, inner := range b.Body.Blocks {
