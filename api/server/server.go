@@ -75,10 +75,10 @@ func New(b Backend) (*Server, error) {
 	// A web page must not control the agent on its reader's machine. Requests without a browser pass.
 	origins := http.NewCrossOriginProtection()
 	origins.SetDenyHandler(http.HandlerFunc(denyOrigin))
-	s.user = origins.Handler(s.mux(routes, userCaller(userCapabilities())))
+	s.user = origins.Handler(s.lazyMux(routes, userCaller(userCapabilities())))
 	s.front = s.withUI(s.user)
-	s.peer = s.mux(routes, peerCaller(peerCapabilities()))
-	s.local = s.mux(routes, localCaller(userCapabilities(), func() string { return s.self().NodeID }))
+	s.peer = s.lazyMux(routes, peerCaller(peerCapabilities()))
+	s.local = s.lazyMux(routes, localCaller(userCapabilities(), func() string { return s.self().NodeID }))
 	return s, nil
 }
 
@@ -160,6 +160,12 @@ func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler, conn
 		return fmt.Errorf("stop serving HTTP on %s: %w", l.Addr(), err)
 	}
 	return nil
+}
+
+// lazyMux makes the mux with its first request: most agents are never asked at one listener or another.
+func (s *Server) lazyMux(routes []route, who func(*http.Request) Caller) http.Handler {
+	mux := sync.OnceValue(func() http.Handler { return s.mux(routes, who) })
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { mux().ServeHTTP(w, r) })
 }
 
 // mux makes the handler of one listener, with limits of its own: users must not be able to keep nodes out.
