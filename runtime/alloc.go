@@ -77,6 +77,9 @@ func newAlloc(r *Runner, id string) *alloc {
 // restore takes over what an earlier life of the agent left; rec is nil when it cannot be read.
 func (a *alloc) restore(rec *record) {
 	a.restored, a.rec = true, rec
+	if err := a.secrets.load(a.dir); err != nil {
+		a.log.Warn("crash reports may show values of variables that were read before the restart", "error", err)
+	}
 	if rec != nil && rec.Stop != "" {
 		a.end(wantStop)
 	}

@@ -23,6 +23,7 @@ const (
 	secretsName = "secrets"
 	tmpName     = "tmp"
 	marksName   = ".marks" // no task is called so
+	redactName  = ".redact"
 )
 
 // makeDir makes the allocation's own directory. Others may pass through it, to what is opened to them, but not look
@@ -80,7 +81,7 @@ func makeLogs(dir string, spec TaskSpec) error {
 
 // removeSecrets removes what must not outlive the tasks.
 func removeSecrets(dir string, tasks []state.Task) error {
-	paths := []string{filepath.Join(dir, "alloc/tmp")}
+	paths := []string{filepath.Join(dir, "alloc/tmp"), filepath.Join(dir, redactName)}
 	for _, t := range tasks {
 		paths = append(paths, filepath.Join(dir, t.Name, secretsName), filepath.Join(dir, t.Name, tmpName))
 	}

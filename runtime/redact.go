@@ -1,7 +1,11 @@
 package runtime
 
 import (
+	"encoding/json"
 	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +19,8 @@ const (
 	leastSecret = 6
 	// maxSecretBytes bounds what is remembered for an allocation; the oldest values go.
 	maxSecretBytes = 4 << 20
+	// redactFile has the values for the next life of the agent, in memory like a task's secrets.
+	redactFile = redactName + "/" + secretsName + "/values"
 )
 
 // secretValues are the values of the variables that an allocation has read, also earlier ones: a task may still have
@@ -26,10 +32,22 @@ type secretValues struct {
 	size  int
 }
 
-// add remembers values line by line, as output is read, and also as errors quote them.
-func (s *secretValues) add(variables []templates.Variable) {
+// learnSecrets has the values of variables redacted from now on. Where secrets cannot be held in memory, that ends with
+// the agent.
+func (a *alloc) learnSecrets(variables []templates.Variable) {
+	if !a.secrets.add(variables) || !a.r.cfg.HoldSecrets {
+		return
+	}
+	if err := a.secrets.save(a.dir); err != nil {
+		a.log.Warn("after a restart of the agent, crash reports may show values of variables", "error", err)
+	}
+}
+
+// add remembers values line by line, as output is read, and also as errors quote them. It reports whether any is new.
+func (s *secretValues) add(variables []templates.Variable) (grown bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	before := s.size
 	for _, v := range variables {
 		for _, value := range v.Items {
 			s.addText(value)
@@ -38,26 +56,70 @@ func (s *secretValues) add(variables []templates.Variable) {
 			}
 		}
 	}
+	grown = s.size > before
 	for s.size > maxSecretBytes {
 		delete(s.known, s.texts[0])
 		s.size -= len(s.texts[0])
 		s.texts = s.texts[1:]
 	}
+	return grown
 }
 
 func (s *secretValues) addText(text string) {
 	if len(text) < leastSecret {
 		return
 	}
+	quoted := strconv.Quote(text)
+	s.keep(text, quoted[1:len(quoted)-1])
+}
+
+func (s *secretValues) keep(texts ...string) {
 	if s.known == nil {
 		s.known = map[string]bool{}
 	}
-	quoted := strconv.Quote(text)
-	for _, form := range []string{text, quoted[1 : len(quoted)-1]} {
-		if !s.known[form] {
-			s.known[form], s.texts, s.size = true, append(s.texts, form), s.size+len(form)
+	for _, text := range texts {
+		if !s.known[text] {
+			s.known[text], s.texts, s.size = true, append(s.texts, text), s.size+len(text)
 		}
 	}
+}
+
+// save puts the values where load finds them, below the directory of their allocation.
+func (s *secretValues) save(dir string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	path := filepath.Join(dir, redactFile)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	if err := holdSecrets(dir, redactName); err != nil {
+		return err
+	}
+	data, err := json.Marshal(s.texts)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(path+".new", path)
+}
+
+// load takes over what an earlier life of the agent has saved, if anything.
+func (s *secretValues) load(dir string) error {
+	data, err := os.ReadFile(filepath.Join(dir, redactFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	var texts []string
+	err = json.Unmarshal(data, &texts)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keep(texts...)
+	return err
 }
 
 // hide replaces the values in a text.

@@ -38,7 +38,7 @@ func (a *alloc) variables(ctx context.Context, row *state.Alloc, task, path stri
 			return nil, fmt.Errorf("read variable %s: %w", path, err)
 		}
 		if len(known) > 0 { // what is not there may come
-			a.secrets.add(known)
+			a.learnSecrets(known)
 			a.keepVariables(q, row.ReadsAt(), known)
 		}
 	}
