@@ -17,8 +17,8 @@ const (
 	newsBurst = 250
 )
 
-// limiter spreads in time what a server tells its nodes. Whoever waits is told of more at once. The zero value is
-// ready.
+// limiter spreads in time what a server tells its nodes. Whoever waits is told of more at once, so that there are
+// fewer answers to make; the window only bounds how many are under way. The zero value is ready.
 type limiter struct {
 	mu   sync.Mutex
 	next time.Time // the first turn that nobody has

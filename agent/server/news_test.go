@@ -1,8 +1,12 @@
 package server
 
 import (
+	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/drover-io/drover/api"
 )
 
 // TestLimiter: a few nodes are told at once, many one after the other, and after a pause a few at once again.
@@ -17,4 +21,32 @@ func TestLimiter(t *testing.T) {
 		}
 		now = now.Add(time.Minute)
 	}
+}
+
+// TestLater: while other nodes fill the window, what is to start is left for a later poll, and what is to stop is not.
+func TestLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.register(nodeA, 1)
+		s := &Server{store: w.store, window: newWindow()}
+		poll := func(what string, since uint64, want bool) {
+			t.Helper()
+			req := &api.PollRequest{NodeID: nodeA, Index: since, Since: since}
+			if later, err := s.awaitNews(t.Context(), req, windowPatience/4); err != nil || later != want {
+				t.Errorf("%s: later is %t, want %t; %v", what, later, want, err)
+			}
+		}
+		for i := range windowSize {
+			s.window.enter(t.Context(), nil, fmt.Sprint("node", i), 0)
+		}
+		registered := w.index
+		ids := w.place("web", nodeA, 1)
+		poll("a start", registered, true)
+		w.stop(ids[0])
+		poll("a stop", registered, false)
+		s.window.leave("node0")
+		stopped := w.index
+		w.place("db", nodeA, 1)
+		poll("a start, with room in the window", stopped, false)
+	})
 }
