@@ -45,7 +45,7 @@ type TableConfig struct {
 	Members   func() []api.Member // as gossip knows them; nil: nobody is mourned
 	Dial      checks.Dial
 	File      string                // keeps the table for the next agent; "": nothing does
-	Set       func(*state.NetTable) // is told of every change, one at a time
+	Set       func(*state.NetTable) // is told of every change, one at a time; never of nil
 	Logger    hclog.Logger
 }
 
@@ -162,7 +162,7 @@ func (t *Table) ask(ctx context.Context) error {
 	}
 	t.take(u)
 	t.mu.Lock()
-	first := t.heard.IsZero()
+	first := t.heard.IsZero() && t.told != nil // a server that has just started may have said nothing
 	t.heard = asked
 	t.mu.Unlock()
 	if first { // also when nothing has changed: what counts is not old any more
