@@ -66,7 +66,7 @@ func (c *Cluster) WaitRunning(via *Node, job string, count int, limit time.Durat
 			}
 		}
 		if len(running) != count {
-			return fmt.Errorf("%d of %d copies of %s run", len(running), count, job)
+			return fmt.Errorf("%d of %d allocations of %s run", len(running), count, job)
 		}
 		return nil
 	})

@@ -45,7 +45,7 @@ func writeHealth(w io.Writer, o *state.Overview) error {
 	if n := len(o.Problems) + o.More; n > 0 {
 		verdict = plural(n, "problem")
 	}
-	fmt.Fprintf(w, "%s: %d of %s run on %s.\n", verdict, o.Allocs.Running, plural(o.Allocs.Wanted, "allocation"),
+	fmt.Fprintf(w, "%s: %d of %s running on %s.\n", verdict, o.Allocs.Running, plural(o.Allocs.Wanted, "allocation"),
 		plural(o.Nodes.Ready, "node"))
 	for i := range o.Problems {
 		p := &o.Problems[i]

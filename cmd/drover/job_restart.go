@@ -116,22 +116,22 @@ func (r *restart) say(format string, args ...any) {
 }
 
 func (r *restart) run(ctx context.Context) error {
-	copies, err := r.copies(ctx)
+	allocs, err := r.chosen(ctx)
 	if err != nil {
 		return err
 	}
-	if len(copies) == 0 {
+	if len(allocs) == 0 {
 		return fmt.Errorf("no running allocation of job %q matches; `drover job allocs %s` lists them",
 			r.job.ID, r.job.ID)
 	}
-	size, err := r.size(len(copies))
+	size, err := r.size(len(allocs))
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(r.a.out, "Restarting %s of job %q, %d at a time.\n", plural(len(copies), "allocation"), r.job.ID,
-		min(size, len(copies)))
+	fmt.Fprintf(r.a.out, "Restarting %s of job %q, %d at a time.\n", plural(len(allocs), "allocation"), r.job.ID,
+		min(size, len(allocs)))
 	failed, done := 0, 0
-	for batch := range slices.Chunk(copies, size) {
+	for batch := range slices.Chunk(allocs, size) {
 		if done > 0 {
 			if err := r.between(ctx); err != nil {
 				return err
@@ -153,17 +153,17 @@ func (r *restart) run(ctx context.Context) error {
 			time.Since(r.started).Seconds(), plural(failed, "batch"))
 		return exitCode(exitError)
 	}
-	if len(copies) == 1 {
+	if len(allocs) == 1 {
 		_, err = fmt.Fprintf(r.a.out, "The allocation restarted after %.1f s.\n", time.Since(r.started).Seconds())
 		return err
 	}
-	_, err = fmt.Fprintf(r.a.out, "All %s restarted after %.1f s.\n", plural(len(copies), "allocation"),
+	_, err = fmt.Fprintf(r.a.out, "All %s restarted after %.1f s.\n", plural(len(allocs), "allocation"),
 		time.Since(r.started).Seconds())
 	return err
 }
 
-// copies are the running allocations to restart, sorted by name.
-func (r *restart) copies(ctx context.Context) ([]api.AllocListItem, error) {
+// chosen are the running allocations to restart, sorted by name.
+func (r *restart) chosen(ctx context.Context) ([]api.AllocListItem, error) {
 	all, err := r.allocs(ctx)
 	if err != nil {
 		return nil, err
@@ -191,20 +191,20 @@ func (r *restart) allocs(ctx context.Context) ([]api.AllocListItem, error) {
 }
 
 // batch restarts some allocations at once and waits until they are running again.
-func (r *restart) batch(ctx context.Context, copies []api.AllocListItem) error {
+func (r *restart) batch(ctx context.Context, allocs []api.AllocListItem) error {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	errs := make([]error, len(copies))
+	errs := make([]error, len(allocs))
 	var g errgroup.Group
 	g.SetLimit(16)
-	for i, x := range copies {
+	for i, x := range allocs {
 		g.Go(func() error {
 			errs[i] = r.one(ctx, x)
 			return nil
 		})
 	}
 	_ = g.Wait() // each has its own error
-	for i, x := range copies {
+	for i, x := range allocs {
 		if errs[i] != nil {
 			r.say("%s  %s  %s", shortID(x.ID, r.verbose), x.Name, brief(errs[i]))
 			errs[i] = fmt.Errorf("restart %s (%s): %w", x.Name, shortID(x.ID, false), errs[i])

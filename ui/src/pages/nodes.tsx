@@ -31,7 +31,7 @@ export function NodesPage() {
       <Tools t={t} by={by} table={table} />
       {ask && found.room && <Advice ask={ask} room={found.room} />}
       {t.Nodes.ID.length === 0 ? (
-        <div class="panel empty"><b>There are no nodes</b>Start an agent with drover agent run on a machine that is to run jobs.</div>
+        <div class="panel empty"><b>There are no nodes</b>drover invite prints the line that joins one.</div>
       ) : table ? <NodeTable room={found.room ?? null} /> : <NodeMap topology={t} by={by} job={job} room={found.room ?? null} />}
     </>
   );
