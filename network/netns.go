@@ -97,4 +97,29 @@ func (n *namespace) leave() {
 }
 
 // Remove removes a namespace that nobody needs any more, with what is in it.
-func Remove(path string) error { return unpin(path) }
+func Remove(path string) error {
+	if pinned(path) {
+		if err := unplug(path); err != nil {
+			return err
+		}
+	}
+	return unpin(path)
+}
+
+// unplug removes a pod's link. A closed connection whose peer is dead keeps the namespace for minutes, and with it
+// the link and the pod's address.
+func unplug(path string) error {
+	inside, err := enter(path)
+	if err != nil {
+		return err
+	}
+	defer inside.leave()
+	link, err := inside.LinkByName("eth0")
+	if errors.As(err, new(netlink.LinkNotFoundError)) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return inside.LinkDel(link)
+}

@@ -179,15 +179,23 @@ func (n *Network) AddPod(ctx context.Context, p Pod) error {
 
 // RemovePod removes what AddPod made. Without such a pod it does nothing.
 func (n *Network) RemovePod(_ context.Context, allocID string) error {
+	if err := n.forgetPod(allocID); err != nil {
+		return err
+	}
+	if err := Remove(n.Netns(allocID)); err != nil { // takes the kernel a while, in which other pods may come
+		return fmt.Errorf("remove the network of allocation %s: %w", allocID, err)
+	}
+	return nil
+}
+
+// forgetPod has nothing lead to a pod any more.
+func (n *Network) forgetPod(allocID string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	pod, found := n.pods[allocID]
 	delete(n.pods, allocID)
-	if err := n.settle(); err != nil { // nothing leads there any more when it goes
+	if err := n.settle(); err != nil {
 		return err
-	}
-	if err := unpin(n.Netns(allocID)); err != nil {
-		return fmt.Errorf("remove the network of allocation %s: %w", allocID, err)
 	}
 	if found { // its callers hear that it has gone, and who has the address next is not mistaken for it
 		return n.kernel.conn.ForgetHost(n.cfg.podAddr(pod.Slot))

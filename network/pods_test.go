@@ -225,3 +225,22 @@ func TestWaitingForALinkEnds(t *testing.T) {
 		t.Errorf("after %s: %v", time.Since(began), err)
 	}
 }
+
+// TestLinkGoesWithItsPod: also while something keeps the namespace, as a closed connection to a dead node does.
+func TestLinkGoesWithItsPod(t *testing.T) {
+	n := open(t, testConfig(t))
+	if err := n.AddPod(t.Context(), Pod{AllocID: "web", Slot: 1}); err != nil {
+		t.Fatal(err)
+	}
+	held, err := netns.GetFromPath(n.Netns("web"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer held.Close()
+	if err := n.RemovePod(t.Context(), "web"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := netlink.LinkByName("dr3-1"); !errors.As(err, new(netlink.LinkNotFoundError)) {
+		t.Errorf("its link is still there: %v", err)
+	}
+}
