@@ -11,6 +11,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// restoreWithin is how long the leader is given to restore an older version; there may be none that differs.
+const restoreWithin = 5 * time.Second
+
 // rollsOut reports whether a roll-out replaces an older version.
 func (l *rollout) rollsOut() bool { return l.job.Rollout != nil && !l.job.Rollout.Fresh }
 
@@ -65,13 +68,14 @@ func awaitsUser(r *state.Rollout) bool {
 
 // mayBeRestored reports whether the leader is about to register an older version for a failed one.
 func (l *rollout) mayBeRestored() bool {
-	if !l.rollsOut() || l.restoring {
+	reverts := func(g state.TaskGroup) bool { return g.Update.AutoRevert }
+	if !l.rollsOut() || l.failed != "" || !slices.ContainsFunc(l.job.TaskGroups, reverts) {
 		return false
 	}
-	for i := range l.job.TaskGroups {
-		l.restoring = l.restoring || l.job.TaskGroups[i].Update.AutoRevert
+	if l.restoreBy.IsZero() {
+		l.restoreBy = time.Now().Add(restoreWithin)
 	}
-	return l.restoring
+	return time.Now().Before(l.restoreBy)
 }
 
 // restored reports whether the version failed and the leader has registered an older one again, which is followed from

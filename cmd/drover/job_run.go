@@ -152,7 +152,7 @@ type rollout struct {
 	work      map[uint64]*state.Job // older versions that allocations belong to
 	finished  bool                  // before this change, and it does not run again
 	patient   bool                  // the roll-out's own deadline is enough
-	restoring bool                  // the leader was given time to restore an older version
+	restoreBy time.Time             // until then the leader may restore an older version
 	paused    bool                  // and the user was told
 	failed    string                // why an earlier version failed that this one was registered for
 	awaited   string                // what was said of others that have to be there before
