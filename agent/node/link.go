@@ -196,7 +196,7 @@ func (l *Link) note(err error) {
 	case errors.Is(err, api.ErrConflict) && (was == nil || was.Error() != err.Error()):
 		// Another machine has this ID. It may be this one under its old address, which is given up after a while.
 		l.log.Error("the servers reject this node", "error", err)
-	case err != nil && was == nil:
+	case err != nil && was == nil && !errors.Is(err, context.Canceled): // an agent that ends has lost nothing
 		l.log.Warn("lost contact with the servers; allocations keep running", "error", err)
 	}
 	l.healthy = err

@@ -2,11 +2,16 @@ package node
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/state"
@@ -47,4 +52,17 @@ func TestRegistrationsTakeTurns(t *testing.T) {
 			t.Error("the second did not follow")
 		}
 	})
+}
+
+// TestEndingIsNoLossOfContact: only a server that fails is worth a warning.
+func TestEndingIsNoLossOfContact(t *testing.T) {
+	for cause, want := range map[error]bool{context.Canceled: false, errors.New("connection refused"): true} {
+		var said strings.Builder
+		l := NewLink(anyCluster{}, nil, LinkConfig{Logger: hclog.New(&hclog.LoggerOptions{Output: &said})})
+		l.note(nil)
+		l.note(fmt.Errorf("ask for orders: %w", cause))
+		if got := strings.Contains(said.String(), "lost contact"); got != want {
+			t.Errorf("after %v the log says %q", cause, &said)
+		}
+	}
 }
