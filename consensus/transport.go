@@ -27,6 +27,7 @@ type transport struct {
 	streams *streams
 	raft    atomic.Pointer[raft.Raft] // nil while raft is starting
 	keep    atomic.Bool               // raft is started again on this transport: its end does not close it
+	beating chan struct{}             // full while a heartbeat is handled
 
 	mu    sync.Mutex
 	peers map[raft.ServerID]progress
@@ -49,6 +50,7 @@ var (
 
 func newTransport(cfg Config) *transport {
 	t := &transport{cfg: cfg, streams: newStreams(cfg), peers: map[raft.ServerID]progress{}}
+	t.beating = make(chan struct{}, 1)
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider: t,
 		Logger:                cfg.Logger.Named("net"),
@@ -59,8 +61,20 @@ func newTransport(cfg Config) *transport {
 	return t
 }
 
-// Close is called by raft when it has ended.
+// SetHeartbeatHandler has heartbeats handled where they arrive, beside raft's own goroutines.
+func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		t.beating <- struct{}{}
+		defer func() { <-t.beating }()
+		handle(rpc)
+	})
+}
+
+// Close is called by raft when it has ended. Raft ignores heartbeats from then on, but does not wait for one under way,
+// which may still write a term to the store.
 func (t *transport) Close() error {
+	t.beating <- struct{}{}
+	<-t.beating
 	if t.keep.Load() {
 		return nil
 	}
