@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	goruntime "runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -135,6 +136,7 @@ func Main(args []string) int {
 
 // enter leaves this process the directory of the download and no rights, and begins anew.
 func enter() error {
+	goruntime.LockOSThread() // new privileges are given up by thread: the same one must begin anew
 	// An agent that the kernel must not kill when memory is short hands that down.
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("0"), 0); err != nil {
 		return fmt.Errorf("give up protection: %w", err)
