@@ -88,7 +88,7 @@ func exceeded(err error, complained string) bool {
 			return true
 		}
 	}
-	// Go's collector does not check whether it got the memory that it asked for. A bug of ours would begin with "panic".
+	// Go's collector faults when it does not get the memory that it asks for. A bug of ours would begin with "panic".
 	return strings.HasPrefix(complained, "SIGSEGV") ||
 		strings.Contains(complained, "out of memory") || strings.Contains(complained, "cannot allocate memory")
 }
