@@ -7,11 +7,12 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/miekg/dns"
+	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/herd"
@@ -182,26 +183,39 @@ func leaveAlone(ctx context.Context, r *rig, _ int) (time.Duration, error) {
 }
 
 // killEdge kills what answers names on a node. Questions wait until another does: none is lost. Measured is until one
-// that was asked at once is answered.
+// that was asked at once is answered. Nobody asks during the kill: what the edge has read dies with it, and a
+// program's resolver asks that again.
 func killEdge(ctx context.Context, r *rig, run int) (took time.Duration, err error) {
 	n := r.herd.Nodes[run%len(r.herd.Nodes)]
+	edges := slices.DeleteFunc(n.Processes(), func(p herd.Process) bool { return p.Comm != "drover-edge" })
+	if len(edges) != 1 {
+		return 0, fmt.Errorf("%d processes answer names on %s, want 1", len(edges), n.Name)
+	}
+	killed := time.Now()
+	if err := killAndWait(edges[0].PID); err != nil {
+		return 0, fmt.Errorf("kill the edge of %s: %w", n.Name, err)
+	}
 	err = r.whileAsking(ctx, r.herd.Nodes, func(ctx context.Context) error {
-		edge := 0
-		for _, p := range n.Processes() {
-			if p.Comm == "drover-edge" {
-				edge = p.PID
-			}
-		}
-		if edge == 0 {
-			return fmt.Errorf("nothing answers names on %s", n.Name)
-		}
-		if err := syscall.Kill(edge, syscall.SIGKILL); err != nil {
-			return err
-		}
-		killed := time.Now()
 		err := askService(ctx, n, patience)
 		took = time.Since(killed)
 		return errors.Join(err, pause.For(ctx, 2*time.Second))
 	})
 	return took, err
+}
+
+// killAndWait kills another's child, and returns when all its threads have ended.
+func killAndWait(pid int) error {
+	fd, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil {
+		return err
+	}
+	for {
+		if _, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, -1); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
 }
