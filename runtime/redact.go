@@ -99,10 +99,7 @@ func (s *secretValues) save(dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return writeFile(path, data, false)
 }
 
 // load takes over what an earlier life of the agent has saved, if anything.
