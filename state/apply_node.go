@@ -101,7 +101,7 @@ func nodeTable() kind[Node] {
 		name: "nodes", key: func(n *Node) string { return n.ID },
 		indexes: func(n *Node) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
 		times: func(n *Node) []int64 { // without a drain's deadline, which is to come
-			at := append([]int64{n.StatusUpdatedAt, n.Yielded}, n.Returns...)
+			at := append([]int64{n.StatusUpdatedAt}, n.Returns...)
 			if n.Drain != nil {
 				at = append(at, n.Drain.StartedAt)
 			}
@@ -179,7 +179,8 @@ func (t *tx) admitNode(n *Node) {
 	n.Generation = t.index
 	n.Status, n.StatusDescription, n.StatusUpdatedAt = NodeStatusReady, "", t.now
 	n.Eligibility = NodeEligible
-	n.Returns, n.Drain, n.Yielded = nil, nil, 0
+	n.Returns, n.Drain = nil, nil
+	t.lineUp(n)
 	t.numberNode(n)
 	n.CreateIndex, n.ModifyIndex = t.index, t.index
 	t.putNode(n)
@@ -194,7 +195,10 @@ func (t *tx) takeBack(old, n *Node) {
 	}
 	n.Status, n.StatusDescription, n.StatusUpdatedAt = old.Status, old.StatusDescription, old.StatusUpdatedAt
 	n.Eligibility, n.Returns, n.Generation = old.Eligibility, old.Returns, old.Generation
-	n.Drain, n.Number, n.Yielded = old.Drain, old.Number, old.Yielded
+	n.Drain, n.Number, n.SharedIndex = old.Drain, old.Number, old.SharedIndex
+	if n.Attributes[AttrShared] != old.Attributes[AttrShared] {
+		t.lineUp(n)
+	}
 	t.numberNode(n)
 	n.CreateIndex, n.ModifyIndex = old.CreateIndex, old.ModifyIndex
 	if n.Boot != old.Boot {
@@ -211,6 +215,7 @@ func (t *tx) judge(n *Node, status, description string) bool {
 	if n.Status == NodeStatusDown && status == NodeStatusReady {
 		n.Generation = t.index
 		n.Returns = lastOf(append(n.Returns[:len(n.Returns):len(n.Returns)], t.now), maxReturns)
+		t.lineUp(n)
 	}
 	n.Status, n.StatusDescription, n.StatusUpdatedAt = status, truncate(description, maxTextBytes), t.now
 	return true

@@ -149,7 +149,6 @@ func (s *Snapshot) DatedNode(n *Node) *Node {
 	for i := range d.Returns {
 		d.Returns[i] = s.Date(d.Returns[i])
 	}
-	d.Yielded = s.Date(n.Yielded)
 	if n.Drain != nil {
 		drain := *n.Drain
 		drain.Deadline, drain.StartedAt = s.Date(drain.Deadline), s.Date(drain.StartedAt)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
-	"strings"
 )
 
 // Nodes may share an address from outside, of which one node at a time is the holder.
@@ -31,20 +30,27 @@ func (c YieldAddress) apply(t *tx) (any, error) {
 	for _, id := range c.NodeIDs {
 		if old := t.next.Node(id); old != nil {
 			n := *old
-			n.Yielded = t.now
+			t.lineUp(&n)
 			t.putNode(&n)
 		}
 	}
 	return Done{Index: t.index}, nil
 }
 
-// Holders are the nodes that hold shared addresses, by their IDs. Of those that live, the one holds it that has lived
-// longest: no other takes it over while that is so. An agent that has died leaves the address on its machine, which
-// goes on without it.
+// lineUp puts a private copy of a node behind all others that share its address: when it begins to share it, comes back
+// from the dead, or was silent. So a holder that lives never loses the address, and no two nodes answer at it.
+func (t *tx) lineUp(n *Node) {
+	if n.SharedIndex = 0; n.Attributes[AttrShared] != "" && t.next.meta.Level >= 3 {
+		n.SharedIndex = t.index
+	}
+}
+
+// Holders are the nodes that hold shared addresses, by their IDs: of those that live, the first in line. An agent that
+// has died leaves the address on its machine, which goes on without it.
 func (s *Snapshot) Holders() map[string]netip.Addr {
 	first := map[netip.Addr]*Node{}
 	for n := range s.Nodes() {
-		if a := n.shares(); a.IsValid() && (first[a] == nil || n.longer(first[a]) < 0) {
+		if a := n.shares(); a.IsValid() && (first[a] == nil || n.turn(first[a]) < 0) {
 			first[a] = n
 		}
 	}
@@ -62,7 +68,7 @@ func (s *Snapshot) Heirs(a netip.Addr) (all []*Node) {
 			all = append(all, n)
 		}
 	}
-	slices.SortFunc(all, (*Node).longer)
+	slices.SortFunc(all, (*Node).turn)
 	return all
 }
 
@@ -76,16 +82,8 @@ func (n *Node) shares() netip.Addr {
 	return a
 }
 
-// longer compares since when nodes have lived without giving their address away: the longest comes first. Of two that
-// are alike, the one that has it keeps it: the other may have been configured for it later.
-func (n *Node) longer(o *Node) int {
-	since := func(n *Node) int64 {
-		if len(n.Returns) == 0 {
-			return n.Yielded
-		}
-		return max(n.Yielded, n.Returns[len(n.Returns)-1])
-	}
-	return cmp.Or(cmp.Compare(since(n), since(o)),
-		strings.Compare(o.Attributes[AttrHolder], n.Attributes[AttrHolder]),
-		cmp.Compare(n.CreateIndex, o.CreateIndex), cmp.Compare(n.ID, o.ID))
+// turn orders the nodes that share an address by when they lined up for it.
+func (n *Node) turn(o *Node) int {
+	return cmp.Or(cmp.Compare(n.SharedIndex, o.SharedIndex), cmp.Compare(n.CreateIndex, o.CreateIndex),
+		cmp.Compare(n.ID, o.ID))
 }

@@ -52,17 +52,18 @@ func TestSharedHolder(t *testing.T) {
 	want("n1")
 }
 
-// An older node that is configured for the address later leaves it where it is.
+// Nodes begin to share an address when their pod network is up, in any order. An older one that comes later leaves it
+// where it is, even before the holder has said that it answers there: else both would answer for a moment.
 func TestHolderKeepsItsAddress(t *testing.T) {
 	h := newHerd(t).raise()
 	h.must(RegisterNode{Node: podNode("old")})
-	for id, attributes := range map[string]map[string]string{
-		"new": {AttrShared: "192.0.2.10", AttrHolder: "true"}, "old": {AttrShared: "192.0.2.10"}} {
+	h.must(RegisterNode{Node: podNode("new")})
+	for _, id := range []string{"new", "old", "new"} {
 		n := podNode(id)
-		n.Attributes = attributes
+		n.Attributes = map[string]string{AttrShared: "192.0.2.10"}
 		h.must(RegisterNode{Node: n})
-	}
-	if got := h.snap().Holders(); len(got) != 1 || !got["new"].IsValid() {
-		t.Errorf("holders are %v, want new", got)
+		if got := h.snap().Holders(); len(got) != 1 || !got["new"].IsValid() {
+			t.Errorf("after %s registered, holders are %v, want new", id, got)
+		}
 	}
 }

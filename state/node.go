@@ -55,8 +55,8 @@ type Node struct {
 	MTU int `json:",omitempty"`
 	// its addresses in networks that ports may be opened on, by the networks' names; from level 3 on
 	HostNetworks map[string]string `json:",omitempty"`
-	// cluster time at which the address that it shares was last given to another node; from level 3 on
-	Yielded int64 `json:",omitempty"`
+	// at which it last lined up for the address that it shares, see Snapshot.Holders; from level 3 on
+	SharedIndex uint64 `json:",omitempty"`
 	// by which others encrypt what they send to its allocations (WireGuard); from level 3 on
 	NetKey string `json:",omitempty"`
 }
