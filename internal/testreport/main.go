@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"slices"
 	"sort"
 	"strings"
@@ -15,6 +16,12 @@ import (
 
 // longestTests is how many of the slowest tests are named at the end.
 const longestTests = 10
+
+// recapLines is how many lines of a failed test are repeated at the end.
+const recapLines = 10
+
+// message matches the first line of what a test says, and of a panic.
+var message = regexp.MustCompile(`^( {4}\S+\.go:\d+: |panic: |fatal error: )`)
 
 // event is one line of `go test -json`, see `go doc test2json`.
 type event struct {
@@ -33,7 +40,7 @@ type report struct {
 	out                     io.Writer
 	output                  map[string][]string // "package test" → lines
 	begun                   map[string][]string // package → its tests that have not ended
-	skipped                 []string
+	skipped, recap          []string
 	passed, failed, ignored int
 	build                   []string
 	slow                    []event // tests of their own, not parts of one, that passed
@@ -118,7 +125,7 @@ func (r *report) end(e event, word string) {
 		r.died(e.Package)
 		fmt.Fprintf(r.out, "%s  %-60s %6.1fs\n", word, e.Package, e.Elapsed)
 	case word == "FAIL":
-		r.failed++
+		r.fail(e.Package, e.Test)
 		fmt.Fprintf(r.out, "FAIL  %s %s\n", e.Package, e.Test)
 	default:
 		r.passed++
@@ -132,11 +139,20 @@ func (r *report) end(e event, word string) {
 	}
 }
 
+// fail counts a failed test and keeps its first messages for the end: a CI shows only the tail of a long log.
+func (r *report) fail(pkg, test string) {
+	r.failed++
+	said := slices.Clone(r.output[pkg+" "+test])
+	said = slices.DeleteFunc(said, func(line string) bool { return !message.MatchString(line) })
+	said = said[:min(recapLines, len(said))]
+	r.recap = append(r.recap, fmt.Sprintf("FAIL  %s %s\n%s", pkg, test, strings.Join(said, "")))
+}
+
 // died names the tests that a package took with it when it ended, and prints what they said: a panic is among it, and
 // test2json gives them no end of their own.
 func (r *report) died(pkg string) {
 	for _, test := range r.begun[pkg] {
-		r.failed++
+		r.fail(pkg, test)
 		fmt.Fprintf(r.out, "FAIL  %s %s: did not end\n%s", pkg, test, strings.Join(r.output[pkg+" "+test], ""))
 	}
 	delete(r.begun, pkg)
@@ -175,6 +191,7 @@ func (r *report) close() bool {
 		fmt.Fprint(r.out, strings.Join(r.output[pkg+" "], ""))
 	}
 	r.longest()
+	fmt.Fprint(r.out, strings.Join(r.recap, ""))
 	fmt.Fprintf(r.out, "%d passed, %d failed, %d skipped\n", r.passed, r.failed, r.ignored)
 	return r.failed == 0 && len(r.build) == 0 && r.passed > 0
 }

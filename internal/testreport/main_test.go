@@ -58,3 +58,19 @@ func TestTheSlowestAreNamed(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", out.String(), want)
 	}
 }
+
+// TestFailuresAreRepeated: the last lines say why a test failed, without the logs that it quoted.
+func TestFailuresAreRepeated(t *testing.T) {
+	var out strings.Builder
+	r := newReport(&out)
+	for _, line := range []string{"=== RUN   TestWrong\n", "    a_test.go:7: 1, want 2\n", "        a line of a log\n"} {
+		r.add(event{Action: "output", Package: "p", Test: "TestWrong", Output: line})
+	}
+	r.add(event{Action: "fail", Package: "p", Test: "TestWrong"})
+	r.add(event{Action: "pass", Package: "p", Test: "TestFine", Elapsed: 1})
+	r.close()
+	want := "TestFine: 1.0s\nFAIL  p TestWrong\n    a_test.go:7: 1, want 2\n1 passed, 1 failed, 0 skipped\n"
+	if !strings.HasSuffix(out.String(), want) {
+		t.Errorf("got\n%swant at its end\n%s", out.String(), want)
+	}
+}
