@@ -2,6 +2,7 @@ package exec
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -248,6 +249,9 @@ func (g cgroups) pin(dir string, cores []int) error {
 	return nil
 }
 
+// rootOf is where a controller is mounted; "" if it is not.
+func (g cgroups) rootOf(controller string) string { return cmp.Or(g.roots[controller], g.roots[""]) }
+
 // mounts are the places in which a group has a directory, each once: controllers may be mounted together.
 func (g cgroups) mounts() []string { return slices.Compact(slices.Sorted(maps.Values(g.roots))) }
 
@@ -355,11 +359,7 @@ func (g cgroups) destroy(ctx context.Context, path string) error {
 		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		// No more forks, so that killing comes to an end. With v1 that is another controller's directory, of the same
-		// path.
-		for _, r := range g.roots {
-			_ = write(filepath.Join(r, path, "pids.max"), "0")
-		}
+		g.halt(path)
 		if err := until(ctx, func() error { return emptyGroup(dir) }); err != nil {
 			return fmt.Errorf("remove cgroup %s: %w", dir, err)
 		}
@@ -373,9 +373,30 @@ func (g cgroups) destroy(ctx context.Context, path string) error {
 	return nil
 }
 
+// halt forbids the group to fork, so that killing comes to an end, and kills what is in it now.
+func (g cgroups) halt(path string) {
+	if root := g.rootOf("pids"); root != "" && path != "" {
+		_ = write(filepath.Join(root, path, "pids.max"), "0")
+		killGroup(filepath.Join(root, path))
+	}
+}
+
+// killGroup kills the processes in a group, and returns them.
+func killGroup(dir string) []int {
+	_ = write(filepath.Join(dir, "cgroup.kill"), "1") // v2, Linux 5.14
+	data, _ := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
+	pids := atois(strings.Fields(string(data)))
+	for _, pid := range pids {
+		if pid > 0 { // 0: a process of a PID namespace that is not ours
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
+	return pids
+}
+
 // emptyGroup kills the processes in the group and in those below it, and removes its directory.
 func emptyGroup(dir string) error {
-	_ = write(filepath.Join(dir, "cgroup.kill"), "1") // v2, Linux 5.14
+	pids := killGroup(dir)
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -383,13 +404,6 @@ func emptyGroup(dir string) error {
 	for _, e := range entries {
 		if e.IsDir() { // a task that may write cgroups, systemd for one, has made its own
 			_ = emptyGroup(filepath.Join(dir, e.Name()))
-		}
-	}
-	data, _ := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
-	pids := atois(strings.Fields(string(data)))
-	for _, pid := range pids {
-		if pid > 0 { // 0: a process of a PID namespace that is not ours
-			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
 	if err := syscall.Rmdir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -99,6 +99,22 @@ func TestForkBomb(t *testing.T) {
 	})
 }
 
+// Remove halts the group before it walks /proc, which a fork bomb outruns: nothing in it forks or lives on.
+func TestHalt(t *testing.T) {
+	b := limited(t)
+	spec := b.spec(`exec sleep 1000`)
+	b.start(spec)
+	g := b.driver.groups
+	g.halt(b.cgroup)
+	most, err := os.ReadFile(filepath.Join(g.rootOf("pids"), b.cgroup, "pids.max"))
+	if string(most) != "0\n" {
+		t.Errorf("the group may have %q processes, want 0 (%v)", most, err)
+	}
+	if x, err := b.driver.Wait(b.ctx(), spec.ID); err != nil || x.Code != 128+int(syscall.SIGKILL) {
+		t.Errorf("the task ended with %+v, %v; want it killed", x, err)
+	}
+}
+
 func TestLimitsAreWritten(t *testing.T) {
 	b := limited(t)
 	if b.driver.groups.version != CgroupsV1 {

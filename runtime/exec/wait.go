@@ -64,6 +64,9 @@ func (d *Driver) destroy(ctx context.Context, name string) error {
 	case err != nil:
 		return err
 	}
+	if !t.rec.Namespaces { // kill walks /proc then, which takes many seconds under a fork bomb
+		d.groups.halt(t.rec.Cgroup)
+	}
 	if err := t.kill(ctx, name); err != nil {
 		return err
 	}
