@@ -63,7 +63,7 @@ func TestTheSlowestAreNamed(t *testing.T) {
 func TestFailuresAreRepeated(t *testing.T) {
 	var out strings.Builder
 	r := newReport(&out)
-	for _, line := range []string{"=== RUN   TestWrong\n", "    a_test.go:7: 1, want 2\n", "        a line of a log\n"} {
+	for _, line := range []string{"=== RUN   TestWrong\n", "    a_test.go:7: 1, want 2\n", "        a log\n"} {
 		r.add(event{Action: "output", Package: "p", Test: "TestWrong", Output: line})
 	}
 	r.add(event{Action: "fail", Package: "p", Test: "TestWrong"})
