@@ -335,11 +335,11 @@ func (g cgroups) oomKills(path string) int {
 	if path == "" {
 		return 0
 	}
-	file := filepath.Join(g.roots["memory"], path, "memory.oom_control")
+	file := "memory.oom_control"
 	if g.version == CgroupsV2 {
-		file = filepath.Join(g.roots[""], path, "memory.events")
+		file = "memory.events"
 	}
-	data, _ := os.ReadFile(file)
+	data, _ := os.ReadFile(filepath.Join(g.rootOf("memory"), path, file))
 	for line := range strings.Lines(string(data)) {
 		if f := strings.Fields(line); len(f) == 2 && f[0] == "oom_kill" {
 			n, _ := strconv.Atoi(f[1])
