@@ -214,7 +214,11 @@ func killAndWait(pid int) error {
 		return err
 	}
 	for {
-		if _, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, -1); !errors.Is(err, unix.EINTR) {
+		ended, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(patience.Milliseconds()))
+		if err == nil && ended == 0 {
+			return fmt.Errorf("process %d still runs %s after SIGKILL", pid, patience)
+		}
+		if !errors.Is(err, unix.EINTR) {
 			return err
 		}
 	}
