@@ -55,7 +55,7 @@ properties: ## check the planner's laws on CASES (default 10000) random historie
 	$(GO) test -timeout 60m ./sched -run 'TestTheLaw|TestBestIsBest|TestTheAgendaForgetsNobody|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)
 	$(GO) test -timeout 60m ./agent/agenttest -run 'TestLeaderKilled|TestLeadersDie' -kills 50
 
-check: ## format, vet, staticcheck, lint limits, import star, documented names, tidy
+check: ## format, vet, staticcheck, lint limits, import star, documented names, API compatibility, tidy
 	@bash dist/check.sh
 
 fuzz: ## run every fuzz target for FUZZTIME (default 10s) each

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Format, vet, staticcheck, lint limits, import star, documented names, tidy. Prints one line per check; non-zero on the
-# first breach.
+# Format, vet, staticcheck, lint limits, import star, documented names, API compatibility, tidy. Prints one line
+# per check, and exits non-zero if any fails.
 set -u
 cd "$(dirname "$0")/.."
 fail=0
@@ -18,6 +18,7 @@ step format formatted
 step vet go vet ./...
 step staticcheck go tool staticcheck ./...
 step "lint, import star, documented names" go test -count=1 ./internal/arch
+step "API compatibility" bash dist/apidiff.sh
 step tidy go mod tidy -diff
 nomadclient() { # a module of its own, for its dependency
   local staticcheck
