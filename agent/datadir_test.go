@@ -11,10 +11,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 func openDir(t *testing.T, path string) *DataDir {
@@ -314,7 +315,7 @@ func TestSpaceFloor(t *testing.T) {
 
 // What was found of the disk's space holds for a moment, and no longer.
 func TestWritableAsksNowAndThen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		full := errors.New("nearly full")
 		d := &DataDir{path: t.TempDir(), askedAt: time.Now(), full: full}
 		time.Sleep(spaceEvery - 1)

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // syncBuffer may be read while it is written.
@@ -33,7 +34,7 @@ func (b *syncBuffer) String() string {
 }
 
 func TestMonitorShowsRecentLinesAndThoseThatCome(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var own bytes.Buffer
 		log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "drover", Level: hclog.Warn, Output: &own})
 		a := &Agent{}

@@ -11,11 +11,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // onPeerPort runs f in a bubble with a peer port and a machine that dials it.
 func onPeerPort(t *testing.T, f func(t *testing.T, p *peerPort, dial func() net.Conn)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := simnet.New(simnet.Options{})
 		defer n.Close()
 		p, err := openPeerPort(t.Context(), &Agent{network: n.Host("10.0.0.1"), guard: newGuard(nil)}, "10.0.0.1:4647",

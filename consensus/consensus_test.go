@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // leader waits for the one server that a majority follows.
@@ -34,7 +34,7 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 		for name, manner := range map[string]simnet.Manner{"process died": simnet.Refuse,
 			"machine gone": simnet.Silent} {
 			t.Run(fmt.Sprintf("%d servers, %s", n, name), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				simtime.Test(t, func(t *testing.T) {
 					cl := bootstrapped(t, n, nil)
 					ld := cl.load(4, 20*time.Millisecond)
 					time.Sleep(time.Second)
@@ -71,7 +71,7 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 }
 
 func TestPartitionAndHeal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 5, nil)
 		ld := cl.load(3, 100*time.Millisecond)
 		time.Sleep(time.Second)
@@ -105,7 +105,7 @@ func TestPartitionAndHeal(t *testing.T) {
 }
 
 func TestErrorsSayWhatBecameOfAWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l, f := cl.leader(), cl.follower()
 		if _, err := f.Propose(t.Context(), []byte("x")); !errors.Is(err, ErrNotLeader) ||
@@ -145,7 +145,7 @@ func TestErrorsSayWhatBecameOfAWrite(t *testing.T) {
 
 // A caller that gives up early gets ErrTimeout, and the limit holds however slow the others are.
 func TestProposeIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, func(c *Config) {
 			c.LeaderLease, c.HeartbeatTimeout, c.ElectionTimeout = time.Minute, time.Minute, time.Minute
 		})
@@ -167,7 +167,7 @@ func TestProposeIsBounded(t *testing.T) {
 }
 
 func TestBootstrapOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := newCluster(t, nil)
 		s := cl.open("n1", "10.0.0.1")
 		if has, err := s.HasState(); has || err != nil {
@@ -198,7 +198,7 @@ func TestBootstrapOnce(t *testing.T) {
 }
 
 func TestOpenRefusesALockedLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 1, nil)
 		cfg, _ := cl.config("n1", "10.0.0.2")
 		start := time.Now()
@@ -231,7 +231,7 @@ func TestValidate(t *testing.T) {
 }
 
 func TestClosedSaysSo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 1, func(c *Config) {
 			d := DevConfig()
 			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLease = d.HeartbeatTimeout, d.ElectionTimeout, d.LeaderLease
@@ -261,7 +261,7 @@ func TestClosedSaysSo(t *testing.T) {
 }
 
 func TestWaitApplied(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l, f := cl.leader(), cl.follower()
 		index := cl.propose(l, "a")
@@ -292,7 +292,7 @@ func TestWaitApplied(t *testing.T) {
 }
 
 func TestCommandsKeepTheirTerm(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l := cl.leader()
 		cl.propose(l, "a")
@@ -310,7 +310,7 @@ func TestCommandsKeepTheirTerm(t *testing.T) {
 }
 
 func TestCompactLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 1, func(c *Config) {
 			c.TrailingLogs, c.SnapshotBytes, c.compactFrom = 10, 1<<40, 1<<20
 		})

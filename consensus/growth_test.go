@@ -3,10 +3,11 @@ package consensus
 import (
 	"bytes"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // TestGrowthIsOfBytes: few large entries make a snapshot due as many small ones do, and a large state makes it due
@@ -109,7 +110,7 @@ func TestLargeEntriesTravel(t *testing.T) {
 	if n := fitting([]*raft.Log{{Data: make([]byte, maxAppendBytes+1)}, {}}); n != 1 {
 		t.Errorf("%d entries in the first message, want the large one alone", n)
 	}
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l := cl.leader()
 		f := cl.follower()

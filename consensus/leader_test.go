@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // A leadership that is lost and regained while nobody looks shows as another term, never as nothing.
 func TestTermsServesLostAndRegained(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var term atomic.Uint64
 		wake := make(chan struct{}, 1)
 		set := func(v uint64) {
@@ -76,7 +78,7 @@ func TestTermsServesLostAndRegained(t *testing.T) {
 }
 
 func TestTermsRetriesWorkThatFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		calls := 0
@@ -103,7 +105,7 @@ type watchTerms struct {
 }
 
 func (w *watchTerms) run(t *testing.T, s *server, letGo time.Duration) {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(t.Context())
 	w.cancel = cancel
 	w.wg.Go(func() {
 		err := s.WhileLeader(ctx, func(ctx context.Context, term uint64) error {
@@ -135,7 +137,7 @@ func (w *watchTerms) run(t *testing.T, s *server, letGo time.Duration) {
 func TestWhileLeaderSeesEveryTermItCanServe(t *testing.T) {
 	for _, letGo := range []time.Duration{0, 3 * time.Second} {
 		t.Run("letting go takes "+letGo.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				cl := bootstrapped(t, 3, nil)
 				s := cl.leader()
 				first := s.Term()
@@ -187,7 +189,7 @@ func TestWhileLeaderSeesEveryTermItCanServe(t *testing.T) {
 // All servers run leader work while the network is torn again and again: never two of one term, and no leader without
 // work.
 func TestWhileLeaderThroughPartitions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		watches := map[string]*watchTerms{}
 		for _, s := range cl.all() {
@@ -233,7 +235,7 @@ func TestWhileLeaderThroughPartitions(t *testing.T) {
 }
 
 func TestLeaderChanges(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l, f := cl.leader(), cl.follower()
 		time.Sleep(time.Second)

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 func TestJoinPromoteRemove(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l := cl.leader()
 		for i := range 200 {
@@ -75,7 +75,7 @@ func TestJoinPromoteRemove(t *testing.T) {
 }
 
 func TestLeaderRemovesItself(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l := cl.leader()
 		if err := l.Remove(t.Context(), l.id); err != nil {
@@ -106,7 +106,7 @@ func otherOf(s *server) string {
 }
 
 func TestServerKeepsItsIdentityAtANewAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		f := cl.follower()
 		cl.propose(cl.leader(), "before")
@@ -142,7 +142,7 @@ func TestServerKeepsItsIdentityAtANewAddress(t *testing.T) {
 }
 
 func TestTransfer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		ld := cl.load(2, 20*time.Millisecond)
 		for range 10 {

@@ -2,10 +2,11 @@ package consensus
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // countingPipeline counts what goes out.
@@ -22,7 +23,7 @@ func (c *countingPipeline) AppendEntries(
 }
 
 func TestQuietPipeline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		out := &countingPipeline{}
 		q := &quietPipeline{AppendPipeline: out}
 		send := func(want int, what string, args raft.AppendEntriesRequest) {

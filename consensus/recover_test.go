@@ -6,10 +6,10 @@ import (
 	"os"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // marked is a journal whose snapshot says that it was recovered.
@@ -41,7 +41,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 // TestRecover: two of three servers lose their disks. The third one goes on alone with all that is in its log, and
 // takes the others in anew.
 func TestRecover(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l := cl.leader()
 		cl.propose(l, "a")
@@ -106,7 +106,7 @@ func TestRecover(t *testing.T) {
 
 // TestRecoverAfterRestart: the survivor was started again, and knows nothing of what is committed.
 func TestRecoverAfterRestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		f := cl.follower()
 		cl.propose(cl.leader(), "a")

@@ -13,10 +13,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 func size(t *testing.T, s *server) int64 {
@@ -92,7 +93,7 @@ func newBadDisks() *badDisks {
 }
 
 func TestHungDiskOfTheLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		bad := newBadDisks()
 		cl := bootstrapped(t, 3, bad.tune)
 		old := cl.leader()
@@ -132,7 +133,7 @@ func TestHungDiskOfTheLeader(t *testing.T) {
 }
 
 func TestSlowDiskIsNotHung(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		bad := newBadDisks()
 		cl := bootstrapped(t, 1, bad.tune)
 		s := cl.leader()
@@ -153,7 +154,7 @@ func TestSlowDiskIsNotHung(t *testing.T) {
 }
 
 func TestFullDiskOfTheLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		bad := newBadDisks()
 		cl := bootstrapped(t, 3, bad.tune)
 		old := cl.leader()
@@ -188,7 +189,7 @@ func TestUnsavedVoteBarks(t *testing.T) {
 }
 
 func TestSnapshotRestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, func(c *Config) {
 			c.SnapshotInterval, c.SnapshotBytes, c.TrailingLogs = 100*time.Millisecond, 20*entryWeight, 5
 		})
@@ -224,7 +225,7 @@ func TestSnapshotRestart(t *testing.T) {
 }
 
 func TestOperatorSavesAndRestores(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l := cl.leader()
 		if _, err := l.Propose(t.Context(), []byte("a")); err != nil {
@@ -287,7 +288,7 @@ func written(text string) func(io.Writer) error {
 
 // A transport that is no ContextDialer works too, and closing forgets nothing.
 func TestStreamsCloseEverything(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := newCluster(t, nil)
 		cfg, s := cl.config("n1", "10.0.0.1")
 		cfg.Transport = struct{ raft.StreamLayer }{cfg.Transport}

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // TestDeadProcessIsReplacedAtOnce: a leader that was killed is replaced long before its silence would tell, under load
 // and again and again, and nothing acknowledged is lost.
 func TestDeadProcessIsReplacedAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		ld := cl.load(4, 5*time.Millisecond)
 		for range 6 {
@@ -44,7 +45,7 @@ func TestDeadProcessIsReplacedAtOnce(t *testing.T) {
 func TestSlowVotesAreNotSplit(t *testing.T) {
 	late := 0
 	for _, flush := range []time.Duration{20, 40, 60, 80, 120} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			bad := newBadDisks()
 			cl := bootstrapped(t, 3, bad.tune)
 			ld := cl.load(4, 5*time.Millisecond)
@@ -74,7 +75,7 @@ func TestSlowVotesAreNotSplit(t *testing.T) {
 
 // TestHangingUpIsNoDeath: connections that end are looked into, and a leader that answers is left alone.
 func TestHangingUpIsNoDeath(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l, term := cl.leader(), cl.leader().Term()
 		for range 20 {
@@ -100,7 +101,7 @@ func TestHangingUpIsNoDeath(t *testing.T) {
 // waiting, one that is alone leads at once whenever it is opened, and one that comes back to a leader leaves it alone.
 // Several that are opened again wait: their cluster may have gone on without them.
 func TestNewClusterNeedsNoPatience(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		start := time.Now()
 		cl := bootstrapped(t, 3, nil)
 		if took := time.Since(start); took > time.Second {
@@ -135,7 +136,7 @@ func TestNewClusterNeedsNoPatience(t *testing.T) {
 }
 
 func TestLoneServerNeedsNoPatience(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 1, nil)
 		s := cl.leader()
 		cl.stop(s)

@@ -3,16 +3,17 @@ package consensus
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // TestCloseWaitsForAHeartbeat: the store is closed after the transport, and raft panics when a heartbeat of a new term
 // cannot write to it.
 func TestCloseWaitsForAHeartbeat(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		cl := newCluster(t, nil)
 		open := func(id, ip string) *transport {
 			cfg, _ := cl.config(id, ip)

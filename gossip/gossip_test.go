@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/memberlist"
 )
@@ -127,7 +128,7 @@ func status(g *Gossip, id string) Status {
 func TestDeathIsNoticed(t *testing.T) {
 	for name, manner := range map[string]simnet.Manner{"process died": simnet.Refuse, "machine gone": simnet.Silent} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				h := joined(t, 5)
 				h.net.Kill(h.net.Host("10.0.0.5"), manner)
 				died := time.Now()
@@ -155,7 +156,7 @@ func TestDeathIsNoticed(t *testing.T) {
 }
 
 func TestDeadAreForgottenInTheEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := newHerd(t)
 		cfg := h.config("m1", "10.0.0.1")
 		cfg.RememberDead = time.Minute
@@ -175,7 +176,7 @@ func TestDeadAreForgottenInTheEnd(t *testing.T) {
 }
 
 func TestLeaveIsNotDeath(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := joined(t, 5)
 		m5 := h.all[4]
 		if err := m5.Leave(5 * time.Second); err != nil {
@@ -214,7 +215,7 @@ func TestLeaveIsNotDeath(t *testing.T) {
 }
 
 func TestTagsTravel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := joined(t, 5)
 		want := Tags{ID: "m3", Name: "x", Datacenter: "dc1", Region: "eu", ClusterID: "c1", Server: true, Client: true,
 			Version:  "0.1.0",
@@ -232,7 +233,7 @@ func TestTagsTravel(t *testing.T) {
 }
 
 func TestTagsTooLong(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := newHerd(t)
 		cfg := h.config("m1", "10.0.0.1")
 		cfg.Tags.Datacenter = strings.Repeat("d", 500)
@@ -269,7 +270,7 @@ func TestTagsTooLong(t *testing.T) {
 }
 
 func TestTwoMachinesWithOneID(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := joined(t, 3)
 		second := h.open(h.config("m3", "10.0.0.33"))
 		err := h.join(second, "10.0.0.1:7946")
@@ -308,7 +309,7 @@ func TestTwoMachinesWithOneID(t *testing.T) {
 }
 
 func TestDeadMachineIsReplaced(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := joined(t, 3)
 		h.net.Kill(h.net.Host("10.0.0.3"), simnet.Silent)
 		until(t, h.all[0], 30*time.Second, "death", func() bool { return status(h.all[0], "m3") == Dead })
@@ -327,7 +328,7 @@ func TestDeadMachineIsReplaced(t *testing.T) {
 }
 
 func TestOtherClusterIsRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := newHerd(t)
 		open := func(name, ip, cluster string) *Gossip {
 			cfg := h.config(name, ip)
@@ -362,7 +363,7 @@ func TestOtherClusterIsRefused(t *testing.T) {
 }
 
 func TestEncryptKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := newHerd(t)
 		open := func(name, ip string, key []byte) *Gossip {
 			cfg := h.config(name, ip)
@@ -396,7 +397,7 @@ func TestEncryptKeys(t *testing.T) {
 
 // memberlist alone would never find together again after this.
 func TestLongPartitionHeals(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := joined(t, 5)
 		var minority []*simnet.Host
 		for _, ip := range []string{"10.0.0.1", "10.0.0.2"} {
@@ -421,7 +422,7 @@ func TestLongPartitionHeals(t *testing.T) {
 
 // Blocked UDP alone kills nobody: memberlist falls back to streams.
 func TestBlockedPacketsAreNotDeath(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := joined(t, 3)
 		h.net.Isolate(h.net.Host("10.0.0.3"), simnet.GossipPackets)
 		time.Sleep(2 * time.Minute)
@@ -438,7 +439,7 @@ func TestBlockedPacketsAreNotDeath(t *testing.T) {
 }
 
 func TestPing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := joined(t, 2)
 		a := h.all[0]
 		if !a.Ping("m2") || a.Ping("m9") {
@@ -453,7 +454,7 @@ func TestPing(t *testing.T) {
 }
 
 func TestJoinNobody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := newHerd(t)
 		g := h.open(h.config("m1", "10.0.0.1"))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -473,7 +474,7 @@ func TestJoinNobody(t *testing.T) {
 }
 
 func TestOnlyTheDeadAreForgotten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := newHerd(t)
 		a, b := h.open(h.config("a", "10.0.0.1")), h.open(h.config("b", "10.0.0.2"))
 		if _, err := b.Join(t.Context(), []string{"10.0.0.1:7946"}); err != nil {

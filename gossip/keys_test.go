@@ -3,14 +3,15 @@ package gossip
 import (
 	"bytes"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // TestKeysTurn: members in the clear get a key and later another one, one member after the other. Nobody is taken for
 // dead at any time, and who slept meanwhile is kept out.
 func TestKeysTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := joined(t, 5)
 		began := time.Now()
 		a, b := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)

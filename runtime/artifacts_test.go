@@ -11,9 +11,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -58,7 +58,7 @@ func (n *internet) count() int {
 
 func online(t *testing.T, test func(t *testing.T, g *harness, n *internet)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := &internet{fails: map[string]error{}}
 		g := newHarness(t)
 		g.change = func(c *runtime.Config) { c.Download = n.get }

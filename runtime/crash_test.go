@@ -7,11 +7,11 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -129,7 +129,7 @@ func TestKilledAnywhere(t *testing.T) {
 			points := 0
 			for n := 1; ; n++ {
 				fired := false
-				synctest.Test(t, func(t *testing.T) { fired = playKilled(t, s, []int{n}) })
+				simtime.Test(t, func(t *testing.T) { fired = playKilled(t, s, []int{n}) })
 				if t.Failed() {
 					t.Fatalf("killed at operation %d", n)
 				}
@@ -152,7 +152,7 @@ func TestKilledAgainAndAgain(t *testing.T) {
 		s := stories[rapid.IntRange(0, len(stories)-1).Draw(rt, "story")]
 		kills := rapid.SliceOfN(rapid.IntRange(1, 14), 1, 5).Draw(rt, "kills")
 		ok := t.Run(fmt.Sprintf("%s %v", s.name, kills), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { playKilled(t, s, kills) })
+			simtime.Test(t, func(t *testing.T) { playKilled(t, s, kills) })
 		})
 		if !ok {
 			rt.Fatalf("story %q killed at %v", s.name, kills)

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -125,7 +126,7 @@ func (lagging) OutputLag() time.Duration { return time.Second }
 
 // TestCrashTailWaitsForTheCopier: what copies a task's output may write on after its end.
 func TestCrashTailWaitsForTheCopier(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g := newHarness(t)
 		g.change = func(c *runtime.Config) { c.Drivers = map[string]runtime.Driver{"fake": lagging{g.d}} }
 		g.open()

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -67,7 +67,7 @@ func wantExits(t *testing.T, g *harness, a state.AllocReport) {
 // task is ordered to stop while the driver cannot say yet what runs: it gets its chance to end well, and its end is
 // told.
 func TestStoppedBeforeItIsKnown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g := newHarness(t)
 		g.m.Hook(func(op string, _ runtime.TaskID) error {
 			if op != "after "+fake.OpStart {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -171,7 +172,7 @@ func describe(a state.AllocReport) string {
 // bubble runs a test in virtual time with a machine and an open runner.
 func bubble(t *testing.T, test func(t *testing.T, g *harness)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g := newHarness(t)
 		g.open()
 		defer func() { g.end() }()

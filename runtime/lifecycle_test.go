@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -145,7 +146,7 @@ func TestNothingToCleanUp(t *testing.T) {
 
 // TestMainWaitsForHealthySidecar: running is not enough where it has checks.
 func TestMainWaitsForHealthySidecar(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g := newHarness(t)
 		c := &checks{why: `check "ready" is pending`, changed: make(chan struct{}, 1)}
 		g.change = func(cfg *runtime.Config) { cfg.Checks = func(runtime.StepInput) runtime.Checker { return c } }

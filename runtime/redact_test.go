@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
@@ -21,7 +22,7 @@ func TestRedactionOutlivesTheAgent(t *testing.T) {
 		t.Skip("mounting needs root")
 	}
 	const secret = "canary-4rw8k2nd"
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g := newHarness(t)
 		g.change = func(c *runtime.Config) {
 			c.HoldSecrets = true

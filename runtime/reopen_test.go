@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -340,7 +341,7 @@ func TestReportsAreBounded(t *testing.T) {
 }
 
 func TestFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g := newHarness(t)
 		var full atomic.Bool
 		full.Store(true)
@@ -381,7 +382,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 func TestDiskFillsBeforeARestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g := newHarness(t)
 		var full atomic.Bool
 		g.change = func(c *runtime.Config) {

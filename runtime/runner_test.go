@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -522,7 +522,7 @@ func TestRestartAlloc(t *testing.T) {
 }
 
 func TestStepsInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g := newHarness(t)
 		var log []string
 		failures := 2
@@ -566,7 +566,7 @@ func TestStepsInOrder(t *testing.T) {
 }
 
 func TestEndedAllocationsAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g := newHarness(t)
 		g.change = func(c *runtime.Config) { c.MaxEnded = 3 }
 		g.open()

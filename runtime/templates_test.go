@@ -10,9 +10,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -52,7 +52,7 @@ func (v *fakeValues) set(name, value string) {
 // templated is a machine whose templates read values that the test changes.
 func templated(t *testing.T, test func(t *testing.T, g *harness, v *fakeValues)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		v := &fakeValues{all: map[string]string{"a": "1"}, changed: make(chan struct{})}
 		g := newHarness(t)
 		g.change = func(c *runtime.Config) { c.Values = v }
@@ -356,7 +356,7 @@ func TestTemplateLinks(t *testing.T) {
 
 // TestNodeChanged: what a node says of itself may change while its tasks run.
 func TestNodeChanged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		g := newHarness(t)
 		rack := "r1"
 		g.change = func(c *runtime.Config) {

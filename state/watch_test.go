@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 func fired(w *Watch) bool {
@@ -114,7 +116,7 @@ func TestRestoreWakesAll(t *testing.T) {
 }
 
 func TestWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := newHerd(t)
 		var wg sync.WaitGroup
 		for index := uint64(1); index <= 20; index++ {

@@ -90,6 +90,12 @@ func New(t testing.TB, dir string, o Options) *Cluster {
 		c.Net = simnet.New(simnet.Options{Seed: o.Seed})
 	}
 	c.admin = c.Net.Host("10.0.9.9")
+	t.Cleanup(func() {
+		if t.Failed() {
+			c.Close() // the test may have failed before it could defer this
+			c.dumpLogs()
+		}
+	})
 	for i := range o.Servers + o.Clients {
 		c.Add(i < o.Servers)
 	}
@@ -98,11 +104,6 @@ func New(t testing.TB, dir string, o Options) *Cluster {
 			n.Start()
 		}
 	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			c.dumpLogs()
-		}
-	})
 	return c
 }
 

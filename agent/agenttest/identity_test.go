@@ -6,11 +6,11 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -183,7 +183,7 @@ func (n *Node) endedWith(words string) error {
 func TestAgentOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		network := simnet.New(simnet.Options{})
 		lost, byGossip := false, true
 		ours := New(t, dir, Options{Servers: 3, Net: network})

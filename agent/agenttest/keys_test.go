@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -18,7 +18,7 @@ import (
 // step each time. The worker comes back by itself with what ran there; after the authority was distrusted it must be
 // invited.
 func TestKeysRotate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c := newInvited(t)
 		defer c.Close()
 		c.Add(false)

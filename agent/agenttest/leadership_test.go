@@ -16,7 +16,7 @@ import (
 // load registers jobs, one after the other, until stop is called, which returns those that were acknowledged and how
 // often a write failed. Reads of what was acknowledged go along.
 func (c *Cluster) load(name string, via ...*Node) (stop func() (acked []string, failed []error)) {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(c.t.Context())
 	var wg sync.WaitGroup
 	var acked []string
 	var failed []error

@@ -13,12 +13,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -152,7 +152,7 @@ func TestRestoreRevivesStopped(t *testing.T) {
 func TestRestoreIntoAnotherCluster(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		network := simnet.New(simnet.Options{})
 		old := New(t, dir, Options{Servers: 1, Clients: 1, Net: network})
 		defer old.Close()

@@ -117,8 +117,8 @@ func (c *Cluster) voters(want int) error {
 // were acknowledged.
 func (c *Cluster) registerUntil(t *testing.T, via *Node, done func() error, begin func()) (acknowledged []string) {
 	t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	all := make(chan []string)
+	ctx, cancel := context.WithCancel(t.Context())
+	all := make(chan []string, 1)
 	go func() {
 		var ids []string
 		for i := 0; ctx.Err() == nil; i++ {

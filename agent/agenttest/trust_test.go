@@ -10,11 +10,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -52,7 +52,7 @@ func newInvited(t *testing.T, prepare ...func(founder *Node)) *invited {
 func inSecureBubble(t *testing.T, f func(t *testing.T, c *invited), prepare ...func(founder *Node)) {
 	t.Helper()
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c := newInvited(t, prepare...)
 		defer c.Close()
 		f(t, c)
@@ -93,7 +93,7 @@ func (c *invited) invite(req api.InvitationRequest) error {
 // TestInvited: one agent founds a cluster, three join by one token. The first two become servers, so that the cluster
 // survives its founder; who is not invited, or was removed, gets nowhere.
 func TestInvited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c := newInvited(t)
 		defer c.Close()
 		for _, n := range c.Nodes[1:] {

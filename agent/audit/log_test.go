@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -90,7 +90,7 @@ func TestEachDeedOnce(t *testing.T) {
 }
 
 func TestNotes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		l := open(t, dir)
 		l.Note(api.AuditLine{Actor: "alice", Action: "alloc.exec"})

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/agent/peers"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -24,7 +25,7 @@ func (anyCluster) Boot() uint64      { return 1 }
 
 // TestRegistrationsTakeTurns: none overtakes one that waits for a server, which would then undo it.
 func TestRegistrationsTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var described atomic.Int32
 		answer := make(chan struct{})
 		dial := func(context.Context, string) (net.Conn, error) {

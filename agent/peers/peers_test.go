@@ -4,16 +4,16 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // A server that swallows questions costs its own share of the time once, not the whole of it again and again: the
 // others are asked, and asked first from then on.
 func TestPeersPassASilentServerBy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p, err := New(nil, nil, "me", func() []string { return []string{"dead:1", "alive:1"} })
 		if err != nil {
 			t.Fatal(err)

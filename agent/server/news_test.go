@@ -3,10 +3,10 @@ package server
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // TestLimiter: a few nodes are told at once, many one after the other, and after a pause a few at once again.
@@ -25,7 +25,7 @@ func TestLimiter(t *testing.T) {
 
 // TestLater: while other nodes fill the window, what is to start is left for a later poll, and what is to stop is not.
 func TestLater(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.register(nodeA, 1)
 		s := &Server{store: w.store, window: newWindow()}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -26,7 +27,7 @@ func bigReport(n, bytes int) state.NodeReport {
 
 // TestReportsFitIntoEntries: whatever the nodes have to say, no entry is too large for the log, and everything is said.
 func TestReportsFitIntoEntries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		tm := &term{reports: make(chan reportCall, 100), ended: make(chan struct{})}
 		reports := []state.NodeReport{bigReport(100, 100), bigReport(100, 20_000), bigReport(3, 400_000),
 			bigReport(1, 10)}
@@ -75,7 +76,7 @@ func TestReportsFitIntoEntries(t *testing.T) {
 
 // TestReportWhenTheTermEnds: who waits for a leader that leads no more is told at once.
 func TestReportWhenTheTermEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		tm := &term{reports: make(chan reportCall, 1), ended: make(chan struct{})}
 		var wg sync.WaitGroup
 		errs := make(chan error, 2)
@@ -106,7 +107,7 @@ func TestReportWhenTheTermEnds(t *testing.T) {
 // TestReportsAreBounded: a leader that has enough to store says so at once, and takes one report that is larger than
 // that.
 func TestReportsAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		tm := &term{reports: make(chan reportCall, 10), ended: make(chan struct{})}
 		said := func(n int) chan error {
 			done := make(chan error, 1)

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 )
@@ -36,7 +36,7 @@ func TestLeasePeriod(t *testing.T) {
 }
 
 func TestLeases(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		l := newLeases(time.Now())
 		time.Sleep(2 * time.Second)
 		check := func(what string, want time.Duration) {
@@ -60,7 +60,7 @@ func TestLeases(t *testing.T) {
 }
 
 func TestRelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		r := newRelay()
 		ctx, cancel := context.WithCancel(t.Context())
 		got := make(chan []api.LeaseRenewal, 10)
@@ -90,7 +90,7 @@ func TestRelay(t *testing.T) {
 
 // TestClusterClock: neither a wall clock that is an hour off nor one that is set back moves cluster time.
 func TestClusterClock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		wall := time.Now().UnixNano()
 		for _, off := range []time.Duration{-time.Hour, time.Hour, 10 * 365 * 24 * time.Hour} {
 			stamp := wall + int64(off)
@@ -194,7 +194,7 @@ func TestProber(t *testing.T) {
 		{"only TCP is cut", silence, nil, true, api.ProbeAccepts},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				p := &prober{dial: tc.dial, ping: tc.ping, gossip: func(string) bool { return tc.gossip }}
 				start := time.Now()
 				got := p.knock(t.Context(), []api.ProbeTarget{{NodeID: "a"}}, 0)
@@ -212,7 +212,7 @@ func TestProber(t *testing.T) {
 // TestProbeOfAHerd: knocking at a thousand silent machines takes no longer than at one, and the leader waits for as
 // long as the other voters may take.
 func TestProbeOfAHerd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var most, now atomic.Int32
 		p := &prober{gossip: func(string) bool {
 			time.Sleep(gossipPing)

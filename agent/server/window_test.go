@@ -5,11 +5,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // TestWindow: a node gets its orders when another is back, or has been away too long; who cannot wait gets none.
 func TestWindow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w, began := newWindow(), time.Now()
 		enter := func(node string, wait time.Duration, want bool, at time.Duration) {
 			t.Helper()

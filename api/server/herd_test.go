@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -82,15 +83,15 @@ func runHerd(t *testing.T, f func(t *testing.T, h *herd)) {
 
 func runHerdOf(t *testing.T, secure bool, f func(t *testing.T, h *herd)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := &herd{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true, cluster: "herd",
 			lagging: map[string]bool{}, secure: secure}
+		defer h.close()
 		for _, id := range []string{"s1", "s2", "s3", "c1"} {
 			h.start(id, id[0] == 's', nil)
 		}
 		h.apply(state.InitCluster{ClusterID: "herd", Time: 1})
 		h.apply(state.Lead{NodeID: "s1", Time: 2})
-		defer h.close()
 		f(t, h)
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/state"
 )
 
@@ -122,7 +123,7 @@ func TestNestingAtItsLimit(t *testing.T) {
 }
 
 func TestWatchersAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := &herd{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
 			lagging: map[string]bool{}}
 		h.start("s1", true, func(b *Backend) { b.Limits.MaxWatchers = 3 })
@@ -151,7 +152,7 @@ func TestWatchersAreBounded(t *testing.T) {
 }
 
 func TestConnectionsAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := &herd{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
 			lagging: map[string]bool{}}
 		h.start("s1", true, func(b *Backend) { b.Limits.MaxConns = 2 })

@@ -2,16 +2,16 @@ package main
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/state"
 )
 
 // TestRestoreIsAwaited: other changes of the job may come between the failure of a version and the one that restores
 // an older one. Following goes on through them, but not for ever.
 func TestRestoreIsAwaited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		l := &rollout{follower: &follower{job: &state.Job{
 			Rollout:    &state.Rollout{Status: state.RolloutFailed},
 			TaskGroups: []state.TaskGroup{{Update: state.UpdateStrategy{AutoRevert: true}}},

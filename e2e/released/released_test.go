@@ -16,12 +16,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/agent/agenttest"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -167,7 +167,7 @@ func TestDataDirectoriesOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c := agenttest.New(t, dir, agenttest.Options{
 			Servers: 1, Clients: 1, Idle: true, Subnet: "10.99.0", Drivers: []string{"exec", "containerd"},
 			Config: func(i int, cfg *config.Config) { cfg.Client.Enabled = i == 1 },

@@ -90,6 +90,7 @@ var arrows = map[string][]string{
 	},
 
 	"internal/simnet":     {},
+	"internal/simtime":    {},
 	"internal/arch":       {},
 	"internal/cron":       {},
 	"internal/hcltext":    {},
@@ -116,7 +117,7 @@ var leaves = []string{
 
 // testArrows are what tests of a room may import beside it.
 var testArrows = []string{"internal/simnet", "internal/story", "internal/image", "internal/waitfor", "internal/ownnet",
-	"runtime/fake",
+	"internal/simtime", "runtime/fake",
 	"runtime/containerd/embedded", "state", "agent/agenttest"}
 
 type pkg struct {

@@ -194,7 +194,7 @@ func TestForbiddenCalls(t *testing.T) {
 	pure := []string{"state", "sched"}
 	bubbles := map[string]bool{} // packages whose tests run in bubbles: their helpers sleep in virtual time
 	for _, s := range all {
-		bubbles[s.dir] = bubbles[s.dir] || s.test && strings.Contains(s.text, `"testing/synctest"`)
+		bubbles[s.dir] = bubbles[s.dir] || s.test && strings.Contains(s.text, "simtime")
 	}
 	for _, s := range all {
 		bubble := bubbles[s.dir]
@@ -207,6 +207,10 @@ func TestForbiddenCalls(t *testing.T) {
 				}
 			case *ast.SelectorExpr:
 				id, ok := x.X.(*ast.Ident)
+				if ok && id.Name == "synctest" && x.Sel.Name == "Test" && s.dir != "internal/simtime" {
+					t.Errorf("%s: use Test of internal/simtime: with synctest.Test, one failure can abort all tests",
+						fset.Position(x.Pos()))
+				}
 				if !ok || id.Name != "time" {
 					return true
 				}

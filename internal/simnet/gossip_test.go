@@ -2,10 +2,11 @@ package simnet
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 func transports(t *testing.T, n *Net) (a, b memberlist.Transport) {
@@ -44,7 +45,7 @@ func arrive(t *testing.T, a, b memberlist.Transport, count int) int {
 }
 
 func TestPackets(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := New(Options{Seed: 3})
 		defer n.Close()
 		a, b := transports(t, n)

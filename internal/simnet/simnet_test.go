@@ -15,6 +15,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // world is two hosts; b listens on port 80.
@@ -94,7 +96,7 @@ func wantTimeout(t *testing.T, c net.Conn) {
 }
 
 func TestBytesArriveInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{Seed: 7})
 		defer w.net.Close()
 		a, b := w.pipe()
@@ -128,7 +130,7 @@ func TestBytesArriveInOrder(t *testing.T) {
 }
 
 func TestDeadlines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{})
 		defer w.net.Close()
 		a, b := w.pipe()
@@ -160,7 +162,7 @@ func TestDeadlines(t *testing.T) {
 }
 
 func TestCutHoldsAndHealDelivers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{})
 		defer w.net.Close()
 		a, b := w.pipe()
@@ -188,7 +190,7 @@ func TestCutHoldsAndHealDelivers(t *testing.T) {
 }
 
 func TestKillRefuse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{})
 		defer w.net.Close()
 		a, b := w.pipe()
@@ -225,7 +227,7 @@ func TestKillRefuse(t *testing.T) {
 }
 
 func TestKillSilent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{})
 		defer w.net.Close()
 		a, b := w.pipe()
@@ -250,7 +252,7 @@ func TestKillSilent(t *testing.T) {
 }
 
 func TestFreeze(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{})
 		defer w.net.Close()
 		a, b := w.pipe()
@@ -282,7 +284,7 @@ func TestFreeze(t *testing.T) {
 }
 
 func TestListenerCloseKeepsAccepted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{})
 		defer w.net.Close()
 		a, b := w.pipe()
@@ -314,7 +316,7 @@ func TestListenerCloseKeepsAccepted(t *testing.T) {
 }
 
 func TestPartition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := New(Options{})
 		defer n.Close()
 		var hosts []*Host
@@ -353,7 +355,7 @@ func TestPartition(t *testing.T) {
 }
 
 func TestHTTPRunsOverIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{})
 		defer w.net.Close()
 		srv := &http.Server{Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {

@@ -3,10 +3,11 @@ package edge
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 func question(name string) *dns.Msg { return new(dns.Msg).SetQuestion(name, dns.TypeA) }
@@ -43,7 +44,7 @@ func TestCacheKeepsAsLongAsAnswersSay(t *testing.T) {
 		{"no such name, and nothing to say how long", "", "", dns.RcodeNameError, 0},
 		{"a failure", "", soa, dns.RcodeServerFailure, 0},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			cache, r := newCache(8), question("Example.com.")
 			cache.put(r, answered(t, r, c.rcode, c.answer, c.authority), time.Now())
 			again := question("example.COM.")

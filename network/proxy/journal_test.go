@@ -7,13 +7,14 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/drover-io/drover/internal/simtime"
 )
 
 // TestAccessLogIsRead: the newest wanted lines, and then those that come, each once and whole.
 func TestAccessLogIsRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		file, err := os.CreateTemp(t.TempDir(), "")
 		if err != nil {
 			t.Fatal(err)

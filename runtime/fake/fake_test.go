@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
 	"github.com/drover-io/drover/state"
@@ -49,7 +50,7 @@ func TestScripts(t *testing.T) {
 		{"SIGHUP", map[string]any{"run_for": "5s"}, syscall.SIGHUP, runtime.Exit{}, 5 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				d := fake.New(fake.NewMachine())
 				begin := time.Now()
 				if _, err := d.Start(ctx, spec(c.config)); err != nil {
@@ -84,7 +85,7 @@ func TestScripts(t *testing.T) {
 }
 
 func TestStartErrors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		d := fake.New(fake.NewMachine())
 		for range 2 {
 			if _, err := d.Start(ctx,
@@ -145,7 +146,7 @@ func TestFail(t *testing.T) {
 }
 
 func TestMachineOutlivesItsDrivers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		m := fake.NewMachine()
 		one := fake.New(m)
 		first, err := one.Start(ctx, spec(map[string]any{"run_for": "10s", "exit_code": 7}))
@@ -204,7 +205,7 @@ func TestOutput(t *testing.T) {
 // TestManyNodes: runners of many nodes live in one bubble.
 func TestManyNodes(t *testing.T) {
 	const nodes, copies = 100, 3
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
 		running := 0
