@@ -206,6 +206,7 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 	g.mu.Unlock()
 	// memberlist's own farewell looks like a death to its callbacks, so the tags say it first.
 	g.table.setTags(func(t *Tags) { t.Left = true })
+	g.sendLeaveNotice()
 	start := time.Now()
 	if err := g.memberlist().UpdateNode(timeout / 2); err != nil {
 		g.log.Warn("leave: the others may take this for a death", "error", err)

@@ -2,6 +2,8 @@ package gossip
 
 import (
 	"cmp"
+	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -47,6 +49,8 @@ type Member struct {
 	Addr   string // host:port of its gossip
 	Status Status
 	Since  time.Time // of the status, on this machine's clock
+
+	instance string // see wireTags
 }
 
 // Conflict is two live machines that claim one node ID.
@@ -61,6 +65,7 @@ type Conflict struct {
 // table is the members as memberlist's callbacks told. Its methods never block and never call into memberlist.
 type table struct {
 	self     string
+	instance string // see wireTags
 	remember time.Duration
 	changed  chan struct{}
 
@@ -82,7 +87,7 @@ var (
 func newTable(cfg Config) *table {
 	return &table{
 		self: cfg.Name, remember: cfg.RememberDead, tags: cfg.Tags, changed: make(chan struct{}, 1),
-		members: map[string]Member{}, conflicts: map[string]Conflict{},
+		members: map[string]Member{}, conflicts: map[string]Conflict{}, instance: rand.Text()[:instanceLen],
 	}
 }
 
@@ -99,16 +104,17 @@ func (t *table) put(n *memberlist.Node, gone bool) {
 		return // NotifyAlive let nobody in with such tags
 	}
 	tags.ID = n.Name
-	m := Member{Tags: tags, Addr: n.Address(), Status: Alive, Since: time.Now()}
+	m := Member{Tags: tags.Tags, Addr: n.Address(), Status: Alive, Since: time.Now(), instance: tags.Instance}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	old := t.members[n.Name]
 	switch {
-	case tags.Left:
-		m.Status = Left
+	case m.Left, old.Left && old.instance != "" && old.instance == m.instance: // an instance never rejoins
+		m.Left, m.Status = true, Left
 	case gone:
 		m.Status = Dead
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if old, ok := t.members[n.Name]; ok && old.Status == m.Status {
+	if old.Status == m.Status {
 		m.Since = old.Since
 	}
 	t.members[n.Name] = m
@@ -135,7 +141,7 @@ func (t *table) NotifyAlive(n *memberlist.Node) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.sameCluster(n, tags)
+	return t.sameCluster(n, tags.Tags)
 }
 
 // NotifyMerge refuses a whole exchange with members of another cluster, or with members among whom a live machine at
@@ -165,7 +171,7 @@ func (t *table) refuse(peers []*memberlist.Node) error {
 		if err != nil {
 			return fmt.Errorf("member %s at %s: %w", n.Name, n.Address(), err)
 		}
-		if err := t.sameCluster(n, tags); err != nil {
+		if err := t.sameCluster(n, tags.Tags); err != nil {
 			return err
 		}
 	}
@@ -210,24 +216,18 @@ func (t *table) conflict(name, first, second string) {
 func (t *table) NodeMeta(int) []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	b, err := t.tags.encode()
+	b, err := json.Marshal(wireTags{Tags: t.tags, Instance: t.instance})
+	if err != nil || len(b) > MaxTagBytes { // the tags may use all of the space
+		b, err = t.tags.encode()
+	}
 	if err != nil {
 		return nil
 	}
 	return b
 }
 
-// NotifyMsg ignores messages: tags are all that is gossiped.
-func (t *table) NotifyMsg([]byte) {}
-
 // GetBroadcasts has nothing to send.
 func (t *table) GetBroadcasts(int, int) [][]byte { return nil }
-
-// LocalState has nothing to add to a full exchange.
-func (t *table) LocalState(bool) []byte { return nil }
-
-// MergeRemoteState ignores what others add to a full exchange.
-func (t *table) MergeRemoteState([]byte, bool) {}
 
 func (t *table) setTags(change func(*Tags)) {
 	t.mu.Lock()

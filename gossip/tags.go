@@ -62,10 +62,20 @@ func (t Tags) longest() (name string, size int) {
 	return name, size
 }
 
-func decodeTags(meta []byte) (Tags, error) {
-	var t Tags
+// wireTags is the metadata that memberlist carries for a member.
+type wireTags struct {
+	Tags
+	// Instance is chosen at random by Open. It distinguishes a member that has left from the same member after a
+	// restart. It is empty for members of earlier versions.
+	Instance string `json:"u,omitempty"`
+}
+
+const instanceLen = 12
+
+func decodeTags(meta []byte) (wireTags, error) {
+	var t wireTags
 	if err := json.Unmarshal(meta, &t); err != nil {
-		return Tags{}, fmt.Errorf("decode tags: %w", err)
+		return wireTags{}, fmt.Errorf("decode tags: %w", err)
 	}
 	return t, nil
 }
