@@ -70,7 +70,8 @@ type AllocGroup struct {
 	Canary bool `json:",omitempty"`
 	// Raft index at which it took over JobVersion while it ran; 0 where it was placed with it. From level 3 on.
 	InPlace uint64 `json:",omitempty"`
-	// Raft index as of which it reads variables; 0 where that is its CreateIndex. From level 3 on.
+	// Raft index as of which it reads variables; 0 where that is its CreateIndex. From level 3 on. From level 4 on,
+	// raising it is also the leader's grant for the restarts that are pending, see RenewVariables.
 	VariablesIndex uint64 `json:",omitempty"`
 }
 
@@ -127,6 +128,17 @@ type TaskState struct {
 	// how the checks of its services stand, from level 3 on; those of a group's service that names no task are the
 	// first task's
 	Checks []CheckState `json:",omitempty"`
+
+	// The remaining fields exist from level 4 on.
+
+	// Variables lists what the task's templates have read.
+	Variables []VariableDependency `json:",omitempty"`
+	// AppliedIndex is the allocation's VariablesIndex that the task has finished applying.
+	AppliedIndex uint64 `json:",omitempty"`
+	// RestartPending is the reason for a restart that is waiting for the group's disruption budget.
+	RestartPending string `json:",omitempty"`
+	// Restarting is set from the moment that a voluntary restart deregisters the task until it runs again.
+	Restarting bool `json:",omitempty"`
 }
 
 // MaxTaskEvents bounds TaskState.Events.

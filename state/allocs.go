@@ -27,6 +27,7 @@ type jobSide struct {
 	over      int // allocations that ended or are to end: all that may be garbage
 	serving   int // allocations that serve, see Alloc.Serves
 	restarted int // of these, those with a task that was started again
+	pending   int // allocations with a restart that is waiting for the disruption budget
 }
 
 // nodeSide is what is kept beside the rows of a node's allocations.

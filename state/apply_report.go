@@ -16,7 +16,8 @@ type Report struct {
 
 func (c Report) stamp() stamp {
 	level := levelIf(len(c.Runs) > 0 || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel2),
-		slices.ContainsFunc(c.Runs, ReportRun.needsLevel3) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel3))
+		slices.ContainsFunc(c.Runs, ReportRun.needsLevel3) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel3),
+		slices.ContainsFunc(c.Runs, ReportRun.needsLevel4) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel4))
 	return stamp{kind: "Report", level: level, at: c.Time}
 }
 
@@ -45,7 +46,7 @@ func (r *AllocReport) Calm() bool {
 		return false
 	}
 	for _, t := range r.Tasks {
-		if t.Failed || t.State != TaskPending && t.State != TaskRunning {
+		if t.Failed || t.Restarting || t.State != TaskPending && t.State != TaskRunning {
 			return false
 		}
 	}
@@ -234,6 +235,7 @@ func boundTasks(in map[string]TaskState) map[string]TaskState {
 		ts := in[name]
 		ts.State = truncate(ts.State, maxNameBytes)
 		ts.Events, ts.Checks = slices.Clone(lastOf(ts.Events, MaxTaskEvents)), boundChecks(ts.Checks)
+		ts.Variables, ts.RestartPending = BoundDependencies(ts.Variables), truncate(ts.RestartPending, maxTextBytes)
 		for i := range ts.Events {
 			ts.Events[i].Type = truncate(ts.Events[i].Type, maxNameBytes)
 			ts.Events[i].Message = truncate(ts.Events[i].Message, maxTextBytes)

@@ -199,6 +199,9 @@ func WithoutCrashTails(tasks map[string]TaskState) map[string]TaskState {
 
 // AtLevel is the report without what a cluster of a level cannot store yet.
 func (r NodeReport) AtLevel(level int) NodeReport {
+	if level < 4 && r.needsLevel4() {
+		r = r.withoutLevel4()
+	}
 	if level < 3 && r.needsLevel3() {
 		if slices.ContainsFunc(r.Runs, func(run ReportRun) bool { return haveChecks(run.Tasks) }) {
 			r = r.Unpacked() // their times are in the columns

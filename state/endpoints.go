@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"fmt"
 	"iter"
 	"slices"
 	"strconv"
@@ -14,11 +13,10 @@ type Offer struct {
 	*Alloc
 	Group   *TaskGroup // in the version that it runs
 	Service *Service   // of the group, or of one of its tasks
-	Why     string     // it does not serve; "" when it does
+	Why     string     // the reason why it is not ready for this service; "" when it is
 }
 
-// Endpoints are the allocations that serve: they run, their checks pass, and they are not about to stop. It follows
-// from the rows alone, so that every server and every reader says the same.
+// Endpoints returns the allocations that are ready for a service, see Snapshot.Ready.
 func (s *Snapshot) Endpoints(namespace, name string) []Endpoint {
 	var out []Endpoint
 	for _, o := range s.Offers(namespace, name) {
@@ -69,6 +67,7 @@ func (s *Snapshot) OffersOf(a *Alloc) iter.Seq[Offer] {
 type offered struct {
 	group    *TaskGroup
 	services []Service
+	checks   []GroupCheck
 }
 
 func (s *Snapshot) offeredBy(a *Alloc) (of offered) {
@@ -76,7 +75,7 @@ func (s *Snapshot) offeredBy(a *Alloc) (of offered) {
 		of.group = j.Group(a.TaskGroup)
 	}
 	if of.group != nil {
-		of.services = of.group.AllServices()
+		of.services, of.checks = of.group.AllServices(), of.group.Checks()
 	}
 	return of
 }
@@ -87,7 +86,9 @@ func (s *Snapshot) offers(a *Alloc, of offered) (out []Offer) {
 	}
 	for i := range of.services {
 		o := Offer{Alloc: a, Group: of.group, Service: &of.services[i]}
-		o.Why = s.whyNot(&o)
+		if o.Why = s.notRunning(a); o.Why == "" {
+			o.Why = serviceNotReady(a, of.group, o.Service, of.checks)
+		}
 		out = append(out, o)
 	}
 	return out
@@ -105,36 +106,6 @@ func (s *Snapshot) wanted(row *ServiceName) bool {
 		j := s.Job(row.Namespace, id)
 		return j != nil && !j.Stop && slices.Contains(j.serviceNames(), row.Name)
 	})
-}
-
-// whyNot says why an allocation does not serve; "" when it does. One whose node is cut off may serve on: being wrong
-// harms nobody who does not call it.
-func (s *Snapshot) whyNot(o *Offer) string {
-	n := s.Node(o.NodeID)
-	switch {
-	case n == nil || n.Status == NodeStatusDown:
-		return "its node " + o.NodeName + " is down"
-	case o.TerminalDesired():
-		return "it is about to stop"
-	case o.ClientStatus != ClientRunning:
-		return "it has not started yet"
-	}
-	if task := o.Group.behind(o.Service, nil); task != "" {
-		if t := o.TaskStates.timeless(task); t != nil && t.State != TaskRunning {
-			return fmt.Sprintf("its task %q is not running", task)
-		}
-	}
-	for i := range o.Service.Checks {
-		c := &o.Service.Checks[i]
-		switch status, output := o.check(c); status {
-		case CheckPassing, CheckWarning:
-		case CheckPending:
-			return fmt.Sprintf("its check %q has no result yet", c.Name)
-		default:
-			return strings.TrimSuffix(fmt.Sprintf("its check %q is %s: %s", c.Name, status, output), ": ")
-		}
-	}
-	return ""
 }
 
 // behind is the task that a service, or one of its checks, is about; "" when that is the group as a whole.
@@ -157,32 +128,6 @@ func (g *TaskGroup) CheckHome(s *Service, c *ServiceCheck) (about, home string) 
 	return about, cmp.Or(about, g.Tasks[0].Name)
 }
 
-// check is how a check stands. Nodes report those of a task in the order of the job file, and nothing before the first
-// change.
-func (o *Offer) check(c *ServiceCheck) (status, output string) {
-	_, home := o.Group.CheckHome(o.Service, c)
-	unchanged := cmp.Or(c.InitialStatus, CheckPending)
-	t, at := o.TaskStates.timeless(home), 0
-	if t == nil || len(t.Checks) == 0 {
-		return unchanged, ""
-	}
-	for _, s := range o.Group.AllServices() {
-		for i := range s.Checks {
-			if _, other := o.Group.CheckHome(&s, &s.Checks[i]); other != home {
-				continue
-			}
-			if &s.Checks[i] == c {
-				if at < len(t.Checks) {
-					return t.Checks[at].Status, t.Checks[at].Output
-				}
-				return unchanged, ""
-			}
-			at++
-		}
-	}
-	return unchanged, ""
-}
-
 // endpoint is where an allocation serves: at its own address, or else at that of its node.
 func (o *Offer) endpoint(n *Node) Endpoint {
 	e := Endpoint{AllocID: o.ID, Index: o.Index, Node: n.Number, Listen: o.Listen(), Weight: o.weight()}
@@ -203,8 +148,8 @@ func (o *Offer) weight() int {
 	if w == nil {
 		return 0
 	}
-	for i := range o.Service.Checks {
-		if status, _ := o.check(&o.Service.Checks[i]); status == CheckWarning {
+	for _, c := range o.Group.Checks() {
+		if status, _ := c.statusIn(o.Alloc); status == CheckWarning && c.of(o.Service) {
 			return w.Warning
 		}
 	}

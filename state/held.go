@@ -53,6 +53,9 @@ func sideOf(a *Alloc) (n jobSide) {
 	if !a.IsToRun() {
 		n.over = 1
 	}
+	if a.IsToRun() && a.RestartPending() != "" {
+		n.pending = 1
+	}
 	if a.Serves() {
 		n.serving, n.restarted = 1, min(1, a.TaskStates.Restarts())
 	}
@@ -63,6 +66,7 @@ func sideOf(a *Alloc) (n jobSide) {
 func (n *jobSide) change(was, is jobSide) {
 	n.over += is.over - was.over
 	n.serving += is.serving - was.serving
+	n.pending += is.pending - was.pending
 	n.restarted += is.restarted - was.restarted
 }
 

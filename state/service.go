@@ -110,6 +110,8 @@ type CheckState struct {
 	Status string // CheckPending, CheckPassing, CheckWarning or CheckCritical
 	Output string `json:",omitempty"` // of the result that led to it, unless it is passing
 	Since  int64  `json:",omitempty"` // the node's wall clock, nanoseconds; shown, never compared
+	// ID is GroupCheck.ID, from level 4 on. Without it, a check is identified by its position.
+	ID string `json:",omitempty"`
 }
 
 // MaxCheckOutput bounds CheckState.Output in bytes.
@@ -121,7 +123,7 @@ func boundChecks(in []CheckState) []CheckState {
 	for i := range out {
 		c := &out[i]
 		c.Name, c.Status = truncate(c.Name, maxNameBytes), truncate(c.Status, maxNameBytes)
-		c.Output = PlainText(c.Output, MaxCheckOutput)
+		c.Output, c.ID = PlainText(c.Output, MaxCheckOutput), truncate(c.ID, maxNameBytes)
 	}
 	return out
 }

@@ -13,7 +13,10 @@ import "slices"
 //
 // Level 3 adds names of jobs, groups and tasks in any language, and what an update that cannot take a service down
 // needs: see the fields that say so.
-const MaxLevel = 3
+//
+// Level 4 adds the identity of checks, what templates have read, restarts within the disruption budget, and check
+// updates that roll out in place: see the fields that say so.
+const MaxLevel = 4
 
 // tables are all tables, empty, in the order of hashes and snapshot files. A new one goes to the end, without a name
 // below.

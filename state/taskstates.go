@@ -55,6 +55,16 @@ func (t TaskStates) timeless(name string) *TaskState {
 	return nil
 }
 
+// any reports whether the state of any task satisfies f. It unpacks nothing, so f must not read times.
+func (t TaskStates) any(f func(*TaskState) bool) bool {
+	for i := range t.Names() {
+		if f(&t.shape.tasks[i]) {
+			return true
+		}
+	}
+	return false
+}
+
 // Names are the names of the tasks, ascending. They are not the caller's.
 func (t TaskStates) Names() []string {
 	if t.shape == nil {
@@ -128,6 +138,7 @@ func (ts *TaskState) eachTime(visit func(*int64)) {
 func (ts *TaskState) clone() TaskState {
 	c := *ts
 	c.Events, c.Checks = slices.Clone(ts.Events), slices.Clone(ts.Checks)
+	c.Variables = slices.Clone(ts.Variables)
 	if ts.Crash != nil {
 		crash := *ts.Crash
 		c.Crash = &crash

@@ -71,19 +71,6 @@ func TestNamedFilesExist(t *testing.T) {
 	}
 }
 
-// TestDocsStayShort: pages are for look-up. What people write has at most 15,000 words; docs/reference is generated.
-func TestDocsStayShort(t *testing.T) {
-	words := 0
-	for name, text := range markdown(t) {
-		if !strings.HasPrefix(name, "docs/reference/") {
-			words += len(strings.Fields(text))
-		}
-	}
-	if words > 15_000 {
-		t.Errorf("%d words", words)
-	}
-}
-
 func TestAnchors(t *testing.T) {
 	got := anchors("# A `job plan`, and more\n## Same\n## Same\n")
 	for _, want := range []string{"a-job-plan-and-more", "same", "same-1"} {

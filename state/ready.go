@@ -1,0 +1,101 @@
+package state
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Ready reports whether an allocation can take traffic: its main tasks and the tasks behind its services are running,
+// none is being restarted, and each check passes in its task's current run. An allocation on a disconnected node keeps
+// its last reported state, because it may still be reachable.
+func (s *Snapshot) Ready(a *Alloc) bool { return s.NotReady(a) == "" }
+
+// NotReady returns the reason why an allocation is not ready, or "" if it is.
+func (s *Snapshot) NotReady(a *Alloc) string {
+	if why := s.notRunning(a); why != "" {
+		return why
+	}
+	of := s.offeredBy(a)
+	if of.group == nil {
+		return ""
+	}
+	if why := tasksNotReady(a, of.group, ""); why != "" {
+		return why
+	}
+	for i := range of.services {
+		if why := serviceNotReady(a, of.group, &of.services[i], of.checks); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// Healthy reports whether an allocation has been ready without interruption for its group's min_healthy_time. Its node
+// measures that time, and leaves out the checks that update.health_check and on_update exclude. Where health is not
+// measured, a ready allocation is healthy.
+func (s *Snapshot) Healthy(a *Alloc) bool {
+	if !a.Serves() || !s.nodeLives(a.NodeID) || s.Updating(a) {
+		return false
+	}
+	return a.Health == HealthHealthy || s.Ready(a)
+}
+
+// notRunning returns the reason why an allocation as a whole cannot take traffic, or "".
+func (s *Snapshot) notRunning(a *Alloc) string {
+	switch n := s.Node(a.NodeID); {
+	case n == nil || n.Status == NodeStatusDown:
+		return "its node " + a.NodeName + " is down"
+	case a.TerminalClient():
+		return "it has stopped"
+	case a.TerminalDesired():
+		return "it is about to stop"
+	case a.ClientStatus != ClientRunning && a.TaskStates.Restarts() > 0:
+		return "it is restarting"
+	case a.ClientStatus != ClientRunning:
+		return "it has not started yet"
+	}
+	return ""
+}
+
+// serviceNotReady returns the reason why a running allocation is not ready for one of its services, or "".
+func serviceNotReady(a *Alloc, g *TaskGroup, service *Service, checks []GroupCheck) string {
+	if why := tasksNotReady(a, g, g.behind(service, nil)); why != "" {
+		return why
+	}
+	for i := range checks {
+		c := &checks[i]
+		if !c.of(service) {
+			continue
+		}
+		switch status, output := c.statusIn(a); status {
+		case CheckPassing, CheckWarning:
+		case CheckPending:
+			return fmt.Sprintf("its check %q has no result yet", c.Name)
+		default:
+			return strings.TrimSuffix(fmt.Sprintf("its check %q is %s: %s", c.Name, status, output), ": ")
+		}
+	}
+	return ""
+}
+
+// tasksNotReady returns the reason why the named task cannot take traffic, or "". An empty name means the group: its
+// main tasks must be running or have completed. A sidecar that crashes does not take the group out of service, but one
+// that is restarted voluntarily does, because it may be a proxy for the main tasks.
+func tasksNotReady(a *Alloc, g *TaskGroup, name string) string {
+	for i := range g.Tasks {
+		task := &g.Tasks[i]
+		if name != "" && task.Name != name || name == "" && task.OneShot() {
+			continue
+		}
+		switch t := a.TaskStates.timeless(task.Name); {
+		case t == nil:
+		case t.Restarting:
+			return fmt.Sprintf("its task %q is restarting", task.Name)
+		case t.State == TaskRunning:
+		case name == "" && (task.Sidecar() || t.State == TaskDead && !t.Failed):
+		default:
+			return fmt.Sprintf("its task %q is not running", task.Name)
+		}
+	}
+	return ""
+}
