@@ -10,7 +10,7 @@ export GOFLAGS := -buildvcs=false -trimpath
 export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := build
-.PHONY: help build deps deps-test demo test test-ui race race-core test-cli properties check man package fuzz drills bench-binary bench bench-network bench-ingress bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build deps deps-test demo test test-ui race race-core test-cli properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -51,9 +51,10 @@ race-core: deps-test ## the same for the packages with most goroutines of their 
 	  ./consensus ./gossip ./runtime ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./usage \
 	  ./agent/peers ./agent/alerts
 
-properties: ## check the planner's laws on CASES (default 10000) random histories each, and kill leaders 50 times
+properties: ## check the planner's laws on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200) in virtual time
 	$(GO) test -timeout 60m ./sched -run 'TestTheLaw|TestBestIsBest|TestTheAgendaForgetsNobody|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)
 	$(GO) test -timeout 60m ./agent/agenttest -run 'TestLeaderKilled|TestLeadersDie' -kills 50
+	$(GO) test -timeout 120m ./agent/agenttest -run 'TestSoak$$' -soak.seeds $(or $(SEEDS),200)
 
 check: ## format, vet, staticcheck, lint limits, import star, documented names, API compatibility, tidy
 	@bash dist/check.sh
@@ -80,6 +81,10 @@ drills: deps build $(BIN)/hello ## break a cluster in every way, ten times each,
 	@$(BIN)/drills --drover $(BIN)/drover --hello $(BIN)/hello $(DRILL)
 	$(if $(DRILL),,$(GO) test -count=1 ./agent/agenttest -run TestOneAuthority -foundings 50)
 	$(if $(DRILL),,GOARCH=arm64 $(GO) build -o /dev/null ./cmd/drover) # make package needs it; too slow for make check
+
+soak: deps build ## run random operations and faults on four real nodes, and check invariants (SEED=1 ROUNDS=15)
+	@$(GO) build -o $(BIN)/ ./e2e/soak ./e2e/soak/workload
+	@$(BIN)/soak --drover $(BIN)/drover --workload $(BIN)/workload --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),15)
 
 bench-binary: build
 	@$(GO) build -o $(BIN)/bench ./e2e/bench

@@ -80,7 +80,7 @@ var arrows = map[string][]string{
 	"agent/agenttest": {
 		"agent", "agent/config", "agent/metrics", "state", "gossip", "jobspecs", "sched", "runtime", "runtime/fake",
 		"consensus", "api",
-		"api/server", "internal/simnet", "trust",
+		"api/server", "internal/simnet", "trust", "internal/soak", "internal/soak/workload",
 	},
 	"cmd/drover": {
 		"agent", "agent/config", "api", "jobspecs", "jobspecs/compose", "jobspecs/apart",
@@ -88,6 +88,9 @@ var arrows = map[string][]string{
 		"runtime/containerd/embedded",
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
 	},
+
+	"internal/soak":          {"api", "state", "jobspecs", "internal/soak/workload"},
+	"internal/soak/workload": {},
 
 	"internal/simnet":     {},
 	"internal/simtime":    {},

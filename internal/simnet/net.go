@@ -119,6 +119,14 @@ func (n *Net) Cut(a, b *Host, protos ...Proto) {
 	})
 }
 
+// Mend undoes Cut between two hosts and leaves other faults as they are.
+func (n *Net) Mend(a, b *Host) {
+	n.change(func() {
+		delete(n.cuts, [2]*Host{a, b})
+		delete(n.cuts, [2]*Host{b, a})
+	})
+}
+
 // Isolate blocks everything between a host and all others.
 func (n *Net) Isolate(h *Host, protos ...Proto) {
 	n.change(func() { n.isolated[h] |= union(protos) })

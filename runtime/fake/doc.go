@@ -3,7 +3,8 @@
 // a herd on a machine with nothing installed.
 //
 // It owns: Machine, what runs on one imaginary machine, and Driver, the agent's view of it. A Machine survives its
-// drivers, as a real machine survives its agent; Machine.Reboot ends what runs on it.
+// drivers, as a real machine survives its agent; Machine.Reboot ends what runs on it. With Machine.Launch a test runs
+// its own code as the tasks.
 //
 // It refuses: processes, files (but for appending a script's output to the task's log files), goroutines and timers of
 // its own. A task's end is computed from its script when somebody looks, so that a task costs nothing while it runs,

@@ -217,6 +217,9 @@ func (d *Driver) Signal(ctx context.Context, id runtime.TaskID, sig syscall.Sign
 	case syscall.SIGKILL:
 		t.endIn(0, x)
 	case syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2:
+		if t.program != nil {
+			t.program.Signal(sig)
+		}
 	default:
 		if !t.script.ignoreTerm {
 			t.endIn(t.script.killAfter, x)

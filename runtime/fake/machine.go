@@ -23,6 +23,7 @@ type Machine struct {
 	pid      int
 	commands int // that run inside tasks
 	hook     func(op string, id runtime.TaskID) error
+	launcher Launcher
 }
 
 // task is one run on the machine.
@@ -35,6 +36,7 @@ type task struct {
 	endsAt  time.Time     // zero: not by itself
 	exit    runtime.Exit  // how it ends at endsAt
 	changed chan struct{} // closed, and replaced, when endsAt changes or the task goes
+	program Program       // nil without a Launcher, and once it is closed
 	gone    bool          // removed, or lost by a reboot
 }
 
@@ -155,6 +157,7 @@ func (m *Machine) Put(spec runtime.TaskSpec) error {
 func (m *Machine) lose(id runtime.TaskID) {
 	if t, ok := m.tasks[id]; ok {
 		t.gone = true
+		t.closeProgram()
 		t.wake()
 		delete(m.tasks, id)
 	}
@@ -177,6 +180,9 @@ func (m *Machine) start(spec runtime.TaskSpec, s script) *task {
 	case s.runFor > 0:
 		t.endIn(s.runFor, x)
 	}
+	if m.launcher != nil {
+		t.launch(m.launcher)
+	}
 	m.tasks[spec.ID] = t
 	return t
 }
@@ -185,6 +191,7 @@ func (t *task) running(now time.Time) bool { return t.endsAt.IsZero() || now.Bef
 
 // endIn sets when and how the task ends, unless it ends before.
 func (t *task) endIn(d time.Duration, x runtime.Exit) {
+	t.closeProgram()
 	at := time.Now().Add(d)
 	if !t.endsAt.IsZero() && t.endsAt.Before(at) {
 		return

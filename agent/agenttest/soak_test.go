@@ -1,0 +1,191 @@
+package agenttest
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/soak"
+	"github.com/drover-io/drover/state"
+)
+
+var (
+	soakFirst  = flag.Uint64("soak.seed", 1, "first seed of TestSoak")
+	soakSeeds  = flag.Uint64("soak.seeds", 0, "number of seeds of TestSoak")
+	soakRounds = flag.Int("soak.rounds", 5, "rounds for each seed of TestSoak")
+)
+
+// TestSoak runs the model of package soak in virtual time, on a secure cluster of four nodes. Only the network and the
+// driver are simulated: checks probe the workload over HTTP, and it reads the files that templates render.
+func TestSoak(t *testing.T) {
+	t.Parallel()
+	for i := range *soakSeeds {
+		seed := *soakFirst + i
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			inSecureBubble(t, func(t *testing.T, c *invited) {
+				c.joinAll()
+				s := newSoakCluster(c.Cluster)
+				defer s.close()
+				o := soak.Options{Seed: seed, Rounds: *soakRounds, Settle: 4 * time.Minute, LongFaults: true}
+				if testing.Verbose() {
+					o.Progress = func(line string) { t.Log(line) }
+				}
+				if err := soak.Run(t.Context(), s, o); err != nil {
+					t.Errorf("%v\nrepeat: go test ./agent/agenttest -run TestSoak -soak.seeds 1 -soak.seed %d "+
+						"-soak.rounds %d", err, seed, o.Rounds)
+				}
+			})
+		})
+	}
+}
+
+// soakCluster implements soak.Cluster.
+type soakCluster struct {
+	c        *Cluster
+	programs []*programs // of each node
+}
+
+func newSoakCluster(c *Cluster) *soakCluster {
+	s := &soakCluster{c: c}
+	for _, n := range c.Nodes {
+		s.programs = append(s.programs, runPrograms(n))
+	}
+	return s
+}
+
+func (s *soakCluster) close() {
+	for i, n := range s.c.Nodes {
+		n.Die()
+		s.programs[i].servers.Wait()
+	}
+}
+
+func (s *soakCluster) Nodes() (names []string) {
+	for _, n := range s.c.Nodes {
+		names = append(names, n.Name)
+	}
+	return names
+}
+
+func (s *soakCluster) API(node int) *api.Client { return s.c.Nodes[node].API }
+
+func (s *soakCluster) Driver(bool) string { return `driver = "fake"` }
+
+func (s *soakCluster) RestartJob(ctx context.Context, node int, namespace, id string) error {
+	c := s.API(node)
+	allocs, _, err := c.JobAllocations(ctx, id, api.QueryOptions{Namespace: namespace})
+	for _, a := range allocs {
+		if err == nil && a.DesiredStatus == state.DesiredRun && a.ClientStatus == state.ClientRunning {
+			_, err = c.RestartAllocation(ctx, a.ID, "", api.WriteOptions{Namespace: namespace})
+		}
+	}
+	return err
+}
+
+func (s *soakCluster) Health(ctx context.Context, node int) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	o, err := s.API(node).Overview(ctx)
+	if err != nil {
+		return "", err
+	}
+	var b strings.Builder
+	for _, p := range o.Problems {
+		fmt.Fprintf(&b, "%s: %s: %s\n", p.Subject.Name, p.What, p.Why)
+	}
+	return b.String(), nil
+}
+
+func (s *soakCluster) Processes() (all []soak.Process) {
+	for _, p := range s.programs {
+		all = append(all, p.list()...)
+	}
+	return all
+}
+
+// Backends reads the table from which a real node configures its DNS server, load balancer and ingress.
+func (s *soakCluster) Backends(_ context.Context, node int, of soak.Service, _ int) (map[string][]string, error) {
+	var ids []string
+	if table := s.c.Nodes[node].agent.NetTable(); table != nil {
+		if service := table.Service(state.ServiceKey{Namespace: of.Namespace, Name: of.Name}); service != nil {
+			for _, e := range service.Endpoints {
+				ids = append(ids, e.AllocID)
+			}
+			if len(ids) > 0 && of.Host != "" && len(service.Routes) == 0 {
+				return nil, fmt.Errorf("there is no route for %s", of.Host)
+			}
+		}
+	}
+	return map[string][]string{"service table": ids}, nil
+}
+
+// Resources returns tasks and directories. A leaked goroutine fails the test when its bubble ends.
+func (s *soakCluster) Resources(node int) (all []soak.Resource, err error) {
+	n := s.c.Nodes[node]
+	for _, id := range n.Machine.Tasks() {
+		all = append(all, soak.Resource{Name: fmt.Sprintf("task %v", id), AllocID: id.AllocID})
+	}
+	dirs, err := os.ReadDir(filepath.Join(n.Dir, "client", "allocs"))
+	for _, d := range dirs {
+		all = append(all, soak.Resource{Name: "directory " + d.Name(), AllocID: d.Name(), Kept: true})
+	}
+	return all, err
+}
+
+func (s *soakCluster) Exited(node int) error {
+	n := s.c.Nodes[node]
+	if err, ended := n.Ended(); ended {
+		return fmt.Errorf("the agent of %s has ended: %w", n.Name, err)
+	}
+	select {
+	case code := <-n.exited:
+		return fmt.Errorf("the agent of %s has exited with code %d", n.Name, code)
+	default:
+		return nil
+	}
+}
+
+func (s *soakCluster) KillAgent(_ context.Context, node int) error {
+	s.c.Nodes[node].Crash()
+	return nil
+}
+
+func (s *soakCluster) StartAgent(node int) error {
+	n := s.c.Nodes[node]
+	s.c.Net.Restart(n.Host)
+	if err := s.programs[node].listenAgain(); err != nil {
+		return err
+	}
+	return n.TryStart()
+}
+
+func (s *soakCluster) Freeze(node int, frozen bool) error {
+	if host := s.c.Nodes[node].Host; frozen {
+		s.c.Net.Freeze(host)
+	} else {
+		s.c.Net.Thaw(host)
+	}
+	return nil
+}
+
+func (s *soakCluster) PowerOff(node int) error {
+	s.c.Nodes[node].Die()
+	return s.Freeze(node, false)
+}
+
+func (s *soakCluster) PowerOn(node int) error { return s.StartAgent(node) }
+
+func (s *soakCluster) Cut(a, b int, cut bool) error {
+	if x, y := s.c.Nodes[a].Host, s.c.Nodes[b].Host; cut {
+		s.c.Net.Cut(x, y)
+	} else {
+		s.c.Net.Mend(x, y)
+	}
+	return nil
+}

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/internal/soak"
+	"github.com/drover-io/drover/network/nft"
+)
+
+// cluster is a herd as the model sees it.
+type cluster struct {
+	herd            *herd.Herd
+	workload, image string // paths of the program and of its image archive
+}
+
+var (
+	_ soak.Cluster = (*cluster)(nil)
+	_ soak.Kernel  = (*cluster)(nil)
+)
+
+func (c *cluster) Nodes() (names []string) {
+	for _, n := range c.herd.Nodes {
+		names = append(names, n.Name)
+	}
+	return names
+}
+
+func (c *cluster) API(node int) *api.Client { return c.herd.Nodes[node].API }
+
+func (c *cluster) Driver(container bool) string {
+	if container {
+		return fmt.Sprintf("driver = \"docker\"\nconfig { image = %q }", "file://"+c.image)
+	}
+	return fmt.Sprintf("driver = \"exec\"\nconfig { command = %q }", c.workload)
+}
+
+func (c *cluster) RestartJob(ctx context.Context, node int, namespace, id string) error {
+	out, err := c.herd.Nodes[node].Drover(ctx, "job", "restart", "--yes", "--on-error", "fail", "--timeout", "1m",
+		"--namespace", namespace, id)
+	if err != nil {
+		lines := strings.Split(strings.TrimSpace(out), "\n")
+		return fmt.Errorf("%w: %s", err, lines[len(lines)-1])
+	}
+	return nil
+}
+
+func (c *cluster) Health(ctx context.Context, node int) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	out, err := c.herd.Nodes[node].Drover(ctx, "health")
+	var exit *exec.ExitError
+	switch {
+	case err == nil:
+		return "", nil
+	case errors.As(err, &exit) && exit.ExitCode() == 1 && !strings.HasPrefix(out, "Error:"):
+		return out, nil
+	}
+	return "", fmt.Errorf("drover health: %w: %s", err, out)
+}
+
+func (c *cluster) Exited(node int) error {
+	if n := c.herd.Nodes[node]; !n.AgentAlive() {
+		return fmt.Errorf("the agent of %s has exited: see %s", n.Name, filepath.Join(n.Dir, "agent.log"))
+	}
+	return nil
+}
+
+func (c *cluster) KillAgent(ctx context.Context, node int) error {
+	n := c.herd.Nodes[node]
+	if err := n.SignalAgent(syscall.SIGKILL); err != nil {
+		return err
+	}
+	_, err := n.AgentEnd(ctx, time.Minute)
+	return err
+}
+
+func (c *cluster) StartAgent(node int) error { return c.herd.Nodes[node].StartAgent() }
+
+func (c *cluster) Freeze(node int, frozen bool) error {
+	if frozen {
+		return c.herd.Nodes[node].SignalAgent(syscall.SIGSTOP)
+	}
+	return c.herd.Nodes[node].SignalAgent(syscall.SIGCONT)
+}
+
+func (c *cluster) PowerOff(node int) error { return c.herd.Nodes[node].Die() }
+
+func (c *cluster) PowerOn(node int) error {
+	if err := c.herd.Nodes[node].Boot(); err != nil {
+		return err
+	}
+	return c.StartAgent(node)
+}
+
+func (c *cluster) Cut(a, b int, cut bool) error {
+	x, y := c.herd.Nodes[a], c.herd.Nodes[b]
+	return errors.Join(dropTo(x, y.IP, cut), dropTo(y, x.IP, cut))
+}
+
+// dropTo gives a machine a wrong hardware address for another, or removes it. Packets are then lost without an error,
+// as in a real partition, and the test still reaches both.
+func dropTo(from *herd.Node, to net.IP, drop bool) error {
+	return herd.Within(from.Network(), func() error {
+		link, err := netlink.LinkByName("eth0")
+		if err != nil {
+			return err
+		}
+		wrong := &netlink.Neigh{LinkIndex: link.Attrs().Index, IP: to, State: netlink.NUD_PERMANENT,
+			HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}
+		if drop {
+			return netlink.NeighSet(wrong)
+		}
+		all, err := netlink.NeighList(wrong.LinkIndex, netlink.FAMILY_V4)
+		if !slices.ContainsFunc(all, func(n netlink.Neigh) bool { return n.IP.Equal(to) && n.State == wrong.State }) {
+			return err
+		}
+		return netlink.NeighDel(wrong)
+	})
+}
+
+// KillDaemon does nothing if the daemon is not running, as it may not be right after another fault.
+func (c *cluster) KillDaemon(node int, name string) error {
+	for _, p := range c.herd.Nodes[node].Processes() {
+		if strings.TrimPrefix(filepath.Base(p.Args[0]), "drover-") != name && p.Comm != "drover-"+name {
+			continue
+		}
+		if err := syscall.Kill(p.PID, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
+			return err
+		}
+	}
+	return nil
+}
+
+// FlushFirewall deletes all tables, as `nft flush ruleset` does.
+func (c *cluster) FlushFirewall(node int) error {
+	return herd.Within(c.herd.Nodes[node].Network(), func() error {
+		conn, err := nft.Open()
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		chains, err := conn.Chains()
+		if err != nil || len(chains) == 0 {
+			return err
+		}
+		var changes []nft.Change
+		for _, chain := range chains { // adding first makes the deletion succeed for a table that is already gone
+			changes = append(changes, chain.Table.Add(), chain.Table.Delete())
+		}
+		return conn.Commit(changes...)
+	})
+}

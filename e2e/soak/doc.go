@@ -1,0 +1,8 @@
+// Command soak runs the model of package internal/soak against four real agents, each on a machine made of namespaces.
+// The first starts a secure cluster with `drover up`, the others run `drover join`. It needs root.
+//
+//	make soak SEED=7 ROUNDS=30
+//
+// It prints the history as it happens. After a failure it prints the history, the allocations and the violated
+// invariants, and keeps the machines' disks with the agents' logs. Several seeds can run at the same time.
+package main

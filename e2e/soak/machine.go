@@ -1,0 +1,152 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/internal/soak"
+)
+
+// process is an entry of a machine's /proc.
+type process struct {
+	dir  string
+	args []string
+}
+
+// processesOn lists a machine's own /proc, which is much shorter than the host's and includes containers.
+func processesOn(n *herd.Node) (all []process) {
+	if n.InitPID() == 0 {
+		return nil
+	}
+	proc := n.Path("/proc")
+	own, _ := os.Readlink(filepath.Join(proc, "1/ns/pid"))
+	if init, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", n.InitPID())); err != nil || init != own {
+		return nil // it is booting and still sees the host's
+	}
+	entries, _ := os.ReadDir(proc) // fails if the machine is powered off meanwhile
+	for _, e := range entries {
+		if _, err := strconv.Atoi(e.Name()); err != nil {
+			continue
+		}
+		dir := filepath.Join(proc, e.Name())
+		if args := fields(dir, "cmdline"); len(args) > 0 {
+			all = append(all, process{dir, args})
+		}
+	}
+	return all
+}
+
+// fields reads a list of strings from /proc. That of a process that has exited is empty.
+func fields(dir, name string) []string {
+	data, _ := os.ReadFile(filepath.Join(dir, name))
+	return strings.FieldsFunc(string(data), func(r rune) bool { return r == 0 })
+}
+
+func (c *cluster) Processes() (all []soak.Process) {
+	for i, n := range c.herd.Nodes {
+		for _, p := range processesOn(n) {
+			if filepath.Base(p.args[0]) != filepath.Base(c.workload) {
+				continue
+			}
+			env := map[string]string{}
+			for _, pair := range fields(p.dir, "environ") {
+				name, value, _ := strings.Cut(pair, "=")
+				env[name] = value
+			}
+			if len(env) > 0 {
+				all = append(all, soak.Process{Node: i, ID: p.dir, Env: env, Transport: transportIn(
+					filepath.Join(p.dir, "ns/net"), net.JoinHostPort("127.0.0.1", env["NOMAD_PORT_http"]))})
+			}
+		}
+	}
+	return all
+}
+
+var uuidPattern = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+
+// Resources returns the directories, mounts, cgroups, helper processes and links of allocations.
+func (c *cluster) Resources(node int) (all []soak.Resource, err error) {
+	n := c.herd.Nodes[node]
+	nodeID, err := os.ReadFile(filepath.Join(n.Dir, "data", "node-id"))
+	if err != nil {
+		return nil, err
+	}
+	nodeID = bytes.TrimSpace(nodeID)
+	add := func(kind string, kept bool, names ...string) {
+		for _, name := range names {
+			if id := uuidPattern.FindString(strings.ReplaceAll(name, string(nodeID), "")); id != "" {
+				all = append(all, soak.Resource{Name: kind + " " + name, AllocID: id, Kept: kept})
+			}
+		}
+	}
+	glob := func(pattern ...string) []string {
+		found, _ := filepath.Glob(filepath.Join(pattern...)) // the patterns are valid
+		return found
+	}
+	add("directory", true, glob(n.Dir, "data/client/allocs/*")...)
+	add("cgroup", false, glob("/sys/fs/cgroup/*/drover", string(nodeID), "*")...)
+	add("cgroup", false, glob("/sys/fs/cgroup/drover", string(nodeID), "*")...)
+	mounts, err := os.ReadFile(n.Path("/proc/1/mounts"))
+	for line := range strings.Lines(string(mounts)) {
+		add("mount", false, strings.Fields(line)[1])
+	}
+	for _, p := range processesOn(n) {
+		add("process", false, strings.Join(p.args, " "))
+	}
+	links, linkErr := surplusLinks(n, len(glob(n.PodNetwork(string(nodeID), "*"))))
+	return append(all, links...), errors.Join(err, linkErr)
+}
+
+// surplusLinks reports a machine that has more links to allocations than it has network namespaces for them. Those are
+// mounts, and are judged as such.
+func surplusLinks(n *herd.Node, namespaces int) (surplus []soak.Resource, err error) {
+	err = herd.Within(n.Network(), func() error {
+		links, err := netlink.LinkList()
+		var names []string
+		for _, l := range links {
+			if l.Type() == "veth" && l.Attrs().Name != "eth0" {
+				names = append(names, l.Attrs().Name)
+			}
+		}
+		if len(names) > namespaces {
+			surplus = []soak.Resource{{Name: fmt.Sprintf("links %v for %d allocations", names, namespaces)}}
+		}
+		return err
+	})
+	return surplus, err
+}
+
+// Usage returns the agent's goroutines and file descriptors.
+func (c *cluster) Usage(ctx context.Context, node int) (map[string]int, error) {
+	n := c.herd.Nodes[node]
+	body, err := n.API.PrometheusMetrics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	text, err := io.ReadAll(body)
+	if err != nil {
+		return nil, err
+	}
+	usage := map[string]int{}
+	for what, metric := range map[string]string{"goroutines": "go_goroutines", "file descriptors": "process_open_fds"} {
+		_, rest, _ := strings.Cut(string(text), "\n"+metric+" ")
+		value, _, _ := strings.Cut(rest, "\n")
+		if usage[what], err = strconv.Atoi(value); err != nil {
+			return nil, fmt.Errorf("read the metric %s of %s: %w", metric, n.Name, err)
+		}
+	}
+	return usage, nil
+}

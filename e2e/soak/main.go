@@ -1,0 +1,86 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/internal/soak"
+)
+
+// options are the command line.
+type options struct {
+	soak.Options
+	drover, workload string
+}
+
+func main() {
+	if err := start(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func start() error {
+	if err := herd.Main(false); err != nil { // a machine's init does not return
+		return err
+	}
+	var o options
+	flag.StringVar(&o.drover, "drover", "bin/drover", "the binary to test")
+	flag.StringVar(&o.workload, "workload", "bin/workload", "the program that its tasks run")
+	flag.Uint64Var(&o.Seed, "seed", 1, "selects the operations and faults (SEED)")
+	flag.IntVar(&o.Rounds, "rounds", 15, "number of rounds (ROUNDS)")
+	flag.DurationVar(&o.Settle, "settle", 4*time.Minute, "how long the cluster may take to settle after a round")
+	flag.Parse()
+	if o.Rounds < 1 || flag.NArg() > 0 {
+		return errors.New("usage: soak [--seed N] [--rounds N], with at least one round")
+	}
+	if os.Geteuid() != 0 {
+		return errors.New("the soak test runs containers: run it as root")
+	}
+	if err := errors.Join(herd.Main(true), herd.Absolute(&o.drover, &o.workload)); err != nil {
+		return err
+	}
+	ctx, cancel := herd.Interruptible()
+	defer cancel()
+	dir, err := os.MkdirTemp("/var/tmp", "soak-")
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	o.Progress = func(line string) { fmt.Println(line) }
+	fmt.Printf("seed %d, %d rounds, in %s\n", o.Seed, o.Rounds, dir)
+	if err := run(ctx, dir, o); err != nil {
+		return fmt.Errorf("\n%w\n\nThe agents' logs are in %s. To repeat: make soak SEED=%d ROUNDS=%d", err, dir,
+			o.Seed, o.Rounds)
+	}
+	fmt.Printf("seed %d passed %d rounds in %s\n", o.Seed, o.Rounds, time.Since(began).Round(time.Second))
+	return os.RemoveAll(dir)
+}
+
+func run(ctx context.Context, dir string, o options) (err error) {
+	c := &cluster{workload: o.workload, image: filepath.Join(dir, "workload.tar")}
+	img, err := image.Build(o.workload, image.Config{})
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(os.Chmod(dir, 0o755), image.WriteTar(img, c.image, "example.test/workload:1")); err != nil {
+		return err
+	}
+	c.herd, err = herd.New(herd.Options{Dir: dir, Drover: o.drover, Servers: 3, Clients: 1,
+		Driver: herd.DriverContainerd, Invited: true})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, c.herd.Destroy()) }()
+	if _, err := c.herd.WaitReady(ctx, o.Settle); err != nil {
+		return fmt.Errorf("form the cluster: %w", err)
+	}
+	return soak.Run(ctx, c, o.Options)
+}

@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/internal/soak"
+	"github.com/drover-io/drover/internal/soak/workload"
+	"github.com/drover-io/drover/state"
+)
+
+// transportIn returns a transport that connects to one address from a network namespace.
+func transportIn(namespace, addr string) *http.Transport {
+	return &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
+			err = herd.Within(namespace, func() error {
+				conn, err = (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp4", addr)
+				return err
+			})
+			return conn, err
+		}}
+}
+
+// Backends sends requests from a node to the addresses that its DNS server returns, and to its ingress from outside.
+func (c *cluster) Backends(ctx context.Context, node int, s soak.Service, expected int) (map[string][]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	n, name := c.herd.Nodes[node], fmt.Sprintf("%s.%s.drover.internal.", s.Name, s.Namespace)
+	paths := map[string][]string{"DNS": nil, "load balancer": nil}
+	for path, name := range map[string]string{"DNS": "pods." + name, "load balancer": name} {
+		addrs, err := resolve(ctx, n, name)
+		if err != nil {
+			return nil, err
+		}
+		for _, addr := range addrs {
+			t := transportIn(n.Network(), net.JoinHostPort(addr, strconv.Itoa(soak.ServicePort)))
+			var ids []string
+			if path == "DNS" {
+				ids = make([]string, 1)
+				ids[0], err = responder(ctx, t, s.Name)
+			} else {
+				ids, err = responders(ctx, t, s.Name, expected)
+			}
+			if err != nil {
+				return nil, fmt.Errorf("%s: %s: %w", path, addr, err)
+			}
+			paths[path] = append(paths[path], ids...)
+		}
+	}
+	if s.Host == "" {
+		return paths, nil
+	}
+	var err error
+	outside := transportIn("/proc/self/ns/net", net.JoinHostPort(n.IP.String(), "80"))
+	if paths["ingress"], err = responders(ctx, outside, s.Host, expected); err != nil {
+		return nil, fmt.Errorf("ingress: %w", err)
+	}
+	return paths, nil
+}
+
+// resolve asks a node's DNS server for A records.
+func resolve(ctx context.Context, n *herd.Node, name string) (addrs []string, err error) {
+	err = herd.Within(n.Network(), func() error {
+		resp, _, err := new(dns.Client).ExchangeContext(ctx, new(dns.Msg).SetQuestion(name, dns.TypeA),
+			net.JoinHostPort(state.ResolverAddr, "53"))
+		if err != nil {
+			return fmt.Errorf("resolve %s: %w", name, err)
+		}
+		for _, record := range resp.Answer {
+			if a, ok := record.(*dns.A); ok {
+				addrs = append(addrs, a.A.String())
+			}
+		}
+		return nil
+	})
+	return addrs, err
+}
+
+// errNoBackend is how a proxy or a load balancer responds for a service without ready allocations.
+var errNoBackend = errors.New("no backend")
+
+// responders returns the allocations that respond behind one address. It sends some requests more than it takes to
+// find the expected number, and gives up after so many that chance cannot explain a missing one.
+func responders(ctx context.Context, t http.RoundTripper, host string, expected int) (ids []string, err error) {
+	for sent := 0; sent <= 4*expected || len(ids) < expected && sent < 30*expected; sent++ {
+		id, err := responder(ctx, t, host)
+		if expected == 0 && (errors.Is(err, errNoBackend) || errors.Is(err, syscall.ECONNREFUSED)) {
+			return nil, nil
+		} else if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
+}
+
+// responder sends one request and returns the allocation that responds.
+func responder(ctx context.Context, t http.RoundTripper, host string) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+host+"/", nil)
+	if err != nil {
+		return "", err
+	}
+	resp, err := t.RoundTrip(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusServiceUnavailable {
+		return "", fmt.Errorf("%w: %s", errNoBackend, resp.Status)
+	} else if resp.StatusCode != http.StatusOK {
+		return "", errors.New(resp.Status)
+	}
+	var s workload.Status
+	err = json.NewDecoder(resp.Body).Decode(&s)
+	return s.AllocID, err
+}

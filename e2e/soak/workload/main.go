@@ -1,0 +1,43 @@
+package main
+
+import (
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/drover-io/drover/internal/soak/workload"
+)
+
+func main() {
+	signals := make(chan os.Signal, 4)
+	signal.Notify(signals, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
+	env := map[string]string{}
+	for _, pair := range os.Environ() {
+		name, value, _ := strings.Cut(pair, "=")
+		env[name] = value
+	}
+	p, err := workload.Start(env, func(path string) string { return path })
+	if err != nil {
+		log.Fatal(err)
+	}
+	if p == nil {
+		return
+	}
+	if p.Port() != "" {
+		ln, err := net.Listen("tcp4", ":"+p.Port())
+		if err != nil {
+			log.Fatal(err)
+		}
+		var serving sync.WaitGroup // ends with the process
+		serving.Go(func() { log.Fatal((&http.Server{Handler: p, ReadHeaderTimeout: time.Minute}).Serve(ln)) })
+	}
+	for <-signals == syscall.SIGHUP {
+		p.Reload()
+	}
+}

@@ -1,0 +1,118 @@
+package soak
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/drover-io/drover/api"
+)
+
+// mainTask is the task of each job whose responses the invariants judge.
+const mainTask = "main"
+
+// kind says what the model expects of a job.
+type kind int
+
+const (
+	service  kind = iota // count ready allocations behind a service with the job's name
+	system               // one ready allocation on each node
+	periodic             // keeps completing runs
+	batch                // completes once; no operation touches it
+)
+
+// job is a job of the mix and what the model expects of it.
+type job struct {
+	namespace, id string // the namespace may be "" for the default
+	kind          kind
+	counts        []int    // to which a service may be scaled; it starts with the first
+	sidecars      []string // tasks that run beside the main task
+	host          string   // of its ingress route
+	file          string   // the body of the job block, a text/template with [[ and ]]
+	// sees returns what the main task must report in workload.Status.Sees, as words in any order.
+	sees func(*model, *view) map[string]string
+
+	spec  spec // the last good version that was submitted
+	count int  // the last count that was submitted
+	// specs and sizes are the good versions and the counts that the job has had since the cluster last settled.
+	specs []spec
+	sizes []int
+	// rollback says that the last version will fail. The job may then end at any of specs and sizes, depending on which
+	// had become stable.
+	rollback  bool
+	stable    bool // the job has settled since it was last stopped, so there is a version to roll back to
+	stopped   bool
+	purged    bool
+	restarted atomic.Int64 // when the last successful `job restart` began, in Unix nanoseconds
+
+	budget budget
+}
+
+func (j *job) service() Service { return Service{Namespace: j.namespace, Name: j.id, Host: j.host} }
+
+func (j *job) query() api.QueryOptions { return api.QueryOptions{Namespace: j.namespace} }
+
+// runs reports whether a process is the job's main task.
+func (j *job) runs(p Process) bool {
+	return p.Env["NOMAD_NAMESPACE"] == j.namespace && p.Env["NOMAD_JOB_ID"] == j.id && p.task() == mainTask
+}
+
+// expect records a version that the cluster has accepted.
+func (j *job) expect(s spec, count int) {
+	j.stopped, j.purged, j.rollback = false, false, s.Broken != ""
+	j.count, j.sizes = count, append(j.sizes, count)
+	if !j.rollback {
+		j.spec, j.specs = s, append(j.specs, s)
+	}
+}
+
+// allows reports whether the job may settle at a version.
+func (j *job) allows(s spec, count int) bool {
+	if j.rollback {
+		return slices.Contains(j.specs, s) && slices.Contains(j.sizes, count)
+	}
+	return s == j.spec && (j.kind != service || count == j.count)
+}
+
+// settle records the version at which the job has settled.
+func (j *job) settle(s spec, count int) {
+	j.specs, j.sizes, j.stable = nil, nil, true
+	j.expect(s, count)
+}
+
+// submit registers a version of a job.
+func (m *model) submit(ctx context.Context, j *job, s spec) error {
+	file, err := m.render(j, s, j.count)
+	if err != nil {
+		return err
+	}
+	err = m.write(ctx, j.namespace, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
+		return errOf(c.RegisterJob(ctx, &api.JobRegisterRequest{Job: file}, w))
+	})
+	if err == nil {
+		j.expect(s, j.count)
+	}
+	return err
+}
+
+// stop stops or purges a job.
+func (m *model) stop(ctx context.Context, j *job, purge bool) error {
+	j.budget.lower(0)
+	j.stopped, j.purged, j.stable = true, purge, false
+	return m.write(ctx, j.namespace, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
+		return errOf(c.StopJob(ctx, j.id, purge, w))
+	})
+}
+
+// start starts a stopped job: with `job start` if its last version is known to be good, and otherwise from its file.
+func (m *model) start(ctx context.Context, j *job) error {
+	if j.purged || j.rollback {
+		m.log("job run %s %+v", j.id, j.spec)
+		return m.submit(ctx, j, j.spec)
+	}
+	m.log("job start %s", j.id)
+	j.stopped = false
+	return m.write(ctx, j.namespace, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
+		return errOf(c.StartJob(ctx, j.id, w))
+	})
+}

@@ -1,0 +1,130 @@
+package soak
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// monitorEvery is the time between two calls of a monitor.
+const monitorEvery = 400 * time.Millisecond
+
+// A monitor is called repeatedly throughout a round, concurrently with operations and faults. An error fails the test
+// immediately.
+type monitor func(ctx context.Context, m *model) error
+
+func monitors() []monitor { return []monitor{withinBudget, oneWriter} }
+
+// budget says how many allocations of a service must be available during a round.
+type budget struct {
+	mu       sync.Mutex
+	count    int             // the job's lowest count in this round
+	exempted map[string]bool // indexes of allocations that a fault or `alloc restart` may have taken out of service
+}
+
+func (b *budget) reset(count int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.count, b.exempted = count, map[string]bool{}
+}
+
+func (b *budget) lower(count int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.count = min(b.count, count)
+}
+
+func (b *budget) exempt(p Process) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.exempted[p.Env["NOMAD_ALLOC_INDEX"]] = true
+}
+
+func (b *budget) floor() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.count - maxParallel - len(b.exempted)
+}
+
+// exemptDisrupted exempts the allocations on disrupted nodes from their budgets.
+func (m *model) exemptDisrupted() {
+	for _, p := range m.cluster.Processes() {
+		m.mu.Lock()
+		disrupted := m.nodes[p.Node].disrupted
+		m.mu.Unlock()
+		for _, j := range m.jobs {
+			if disrupted && j.runs(p) {
+				j.budget.exempt(p)
+			}
+		}
+	}
+}
+
+// withinBudget is I8. A sample is not atomic, so an allocation counts as unavailable only if it is in two samples.
+func withinBudget(ctx context.Context, m *model) error {
+	m.exemptDisrupted()
+	for _, j := range m.jobs {
+		if !isService(j) || j.budget.floor() <= 0 {
+			continue
+		}
+		available, others := map[string]bool{}, map[string]string{}
+		for sample := 0; sample < 2 && len(available) < j.budget.floor(); sample++ {
+			m.sampleAvailable(ctx, j, available, others)
+		}
+		if floor := j.budget.floor(); len(available) < floor && ctx.Err() == nil {
+			return fmt.Errorf("I8: job %s has %d available allocations %v, its budget requires %d; unavailable: %v",
+				j.id, len(available), slices.Sorted(maps.Keys(available)), floor, others)
+		}
+	}
+	return nil
+}
+
+// sampleAvailable adds the allocations whose process is ready and that are registered in their service, and says why
+// the others are not available. While the API is unavailable the process alone decides.
+func (m *model) sampleAvailable(ctx context.Context, j *job, available map[string]bool, others map[string]string) {
+	apiCtx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	registrations, apiErr := m.registrations(apiCtx, j)
+	why := map[string]string{}
+	for _, r := range registrations {
+		why[r.AllocID] = r.Why
+	}
+	for _, p := range m.processesOf(j) {
+		if reason, listed := why[p.allocID()]; apiErr == nil && (!listed || reason != "") {
+			others[m.describe(p)] = "not registered: " + reason
+		} else if _, err := p.request(ctx, http.MethodGet, "/health"); err != nil {
+			others[m.describe(p)] = err.Error()
+		} else {
+			available[m.describe(p)] = true
+		}
+	}
+}
+
+// oneWriter is the part of I9 that holds at all times. It also stores a record through every writer that it finds.
+func oneWriter(ctx context.Context, m *model) error {
+	db := m.job("db")
+	writers := m.processesOf(db)
+	if len(writers) > 1 { // a sample is not atomic: both must still be there
+		again := m.processesOf(db)
+		both := slices.DeleteFunc(slices.Clone(writers), func(p Process) bool {
+			return !slices.ContainsFunc(again, func(o Process) bool { return o.ID == p.ID })
+		})
+		if len(both) > 1 {
+			return fmt.Errorf("I9: the volume has two writers: %s and %s", m.describe(both[0]), m.describe(both[1]))
+		}
+	}
+	for _, p := range writers {
+		record := strconv.FormatInt(time.Since(m.began).Milliseconds(), 10) + "ms"
+		if _, err := p.request(ctx, http.MethodPut, "/records/"+record); err == nil {
+			m.mu.Lock()
+			m.records = append(m.records, record)
+			m.mu.Unlock()
+		}
+	}
+	return nil
+}

@@ -1,0 +1,96 @@
+package soak
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+const (
+	operationsPerRound = 5
+	operationGap       = 4 * time.Second  // longest pause before an operation
+	faultWindow        = 10 * time.Second // in which the faults of a round begin
+	faultLength        = 12 * time.Second // longest, unless Options.LongFaults is set
+	longFaultLength    = 6 * time.Minute  // more than it takes to replace the allocations of a disconnected node
+)
+
+// plan is what happens in a round. It depends only on the seed. Each step has a generator of its own, so what one step
+// draws does not change the next.
+type plan struct {
+	operations []plannedOperation
+	faults     []plannedFault
+	outage     *rand.Rand // nil unless the round ends with detectOutage
+}
+
+type plannedOperation struct {
+	after time.Duration // the previous operation
+	run   operation
+	rand  *rand.Rand
+}
+
+type plannedFault struct {
+	from, to time.Duration // since the round began
+	inject   fault
+	rand     *rand.Rand
+}
+
+// planner plans rounds.
+type planner struct {
+	rand       *rand.Rand
+	longFaults bool
+	operations deck[operation]
+	faults     deck[fault]
+	counts     deck[int] // of faults in a round; without any, the budget applies to all allocations
+	outages    deck[bool]
+}
+
+func newPlanner(o Options) *planner {
+	return &planner{rand: rand.New(rand.NewPCG(o.Seed, 0)), longFaults: o.LongFaults,
+		operations: deck[operation]{all: operations()}, faults: deck[fault]{all: faults()},
+		counts:  deck[int]{all: []int{0, 1, 2, 3, 4}},
+		outages: deck[bool]{all: []bool{true, false, false, false, false}}}
+}
+
+func (p *planner) next() plan {
+	var out plan
+	r := p.rand
+	fork := func() *rand.Rand { return rand.New(rand.NewPCG(r.Uint64(), 0)) }
+	for range operationsPerRound {
+		out.operations = append(out.operations, plannedOperation{upTo(r, operationGap), p.operations.draw(r), fork()})
+	}
+	for range p.counts.draw(r) {
+		from, length, long := upTo(r, faultWindow), upTo(r, faultLength), upTo(r, longFaultLength)
+		if r.IntN(10) == 0 && p.longFaults {
+			length = long
+		}
+		out.faults = append(out.faults, plannedFault{from, from + length, p.faults.draw(r), fork()})
+	}
+	if p.outages.draw(r) {
+		out.outage = fork()
+	}
+	return out
+}
+
+// deck draws without replacement and starts over when it is empty, so that a short run already includes every item.
+type deck[T any] struct{ all, left []T }
+
+func (d *deck[T]) draw(r *rand.Rand) T {
+	if len(d.left) == 0 {
+		d.left = slices.Clone(d.all)
+	}
+	i := r.IntN(len(d.left))
+	item := d.left[i]
+	d.left = slices.Delete(d.left, i, i+1)
+	return item
+}
+
+func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
+
+// upTo returns a random duration below a limit. Short ones are more likely: they make steps collide.
+func upTo(r *rand.Rand, limit time.Duration) time.Duration {
+	d := time.Duration(r.Int64N(int64(limit)))
+	if r.IntN(4) == 0 {
+		d /= 10
+	}
+	return d
+}

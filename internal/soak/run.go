@@ -1,0 +1,269 @@
+package soak
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
+)
+
+const timeLayout = "15:04:05.000"
+
+// Options configure a run.
+type Options struct {
+	Seed       uint64
+	Rounds     int
+	Settle     time.Duration     // how long the cluster may take to settle after the faults are healed
+	LongFaults bool              // some faults last minutes; for virtual time
+	Progress   func(line string) // receives each line of the history; may be nil
+}
+
+// model is the state of a run. Operations own what the model expects, and faults own the nodes.
+type model struct {
+	Options
+	cluster Cluster
+	kernel  Kernel // nil in virtual time
+	began   time.Time
+
+	jobs        []*job
+	variables   map[string]map[string]string // by namespace and path
+	volumeNodes []*node                      // where the volume was when the round began, and each destination since
+	draining    *node
+	counter     int
+	baseline    map[string]int // see usageIsBounded
+
+	round      int // 0 while the jobs are first started
+	roundBegan time.Time
+	faulty     bool            // the round has faults
+	roundCtx   context.Context // ends with the round; for commands
+	background sync.WaitGroup  // see command
+	commands   atomic.Int32    // that are running
+
+	mu      sync.Mutex
+	nodes   []*node
+	turn    int      // see entry
+	records []string // that db has acknowledged
+	history []string
+}
+
+// Run tests a new cluster of at least three ready nodes. An error holds the seed, the history and the allocations.
+func Run(ctx context.Context, c Cluster, o Options) error {
+	m := &model{Options: o, cluster: c, began: time.Now(), roundBegan: time.Now(), jobs: jobs(),
+		variables: map[string]map[string]string{}, baseline: map[string]int{}}
+	m.kernel, _ = c.(Kernel)
+	for i, name := range c.Nodes() {
+		m.nodes = append(m.nodes, &node{index: i, name: name, cuts: map[int]int{}})
+	}
+	err := m.setUp(ctx)
+	for planner := newPlanner(o); err == nil && m.round < o.Rounds; {
+		m.round++
+		err = m.runRound(ctx, planner.next())
+	}
+	if err != nil {
+		return fmt.Errorf("history:\n%s\n\nallocations:\n%s\nseed %d failed in round %d: %w",
+			strings.Join(m.history, "\n"), m.dump(ctx), o.Seed, m.round, err)
+	}
+	return nil
+}
+
+// log adds a line to the history.
+func (m *model) log(format string, args ...any) {
+	line := fmt.Sprintf("%s  %s", time.Now().UTC().Format(timeLayout), fmt.Sprintf(format, args...))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.history = append(m.history, line)
+	if m.Progress != nil {
+		m.Progress(line)
+	}
+}
+
+// next returns a number that no release, tag or value has had.
+func (m *model) next() int {
+	m.counter++
+	return m.counter
+}
+
+// command runs a command in the background, as a user would in another terminal. The round waits for it to finish.
+func (m *model) command(f func(context.Context)) {
+	m.commands.Add(1)
+	m.background.Go(func() {
+		defer m.commands.Add(-1)
+		f(m.roundCtx)
+	})
+}
+
+// setUp creates the namespaces, the secrets, the volume and the jobs.
+func (m *model) setUp(parent context.Context) error {
+	ctx, cancel := context.WithTimeout(parent, m.Settle)
+	defer cancel()
+	if err := m.createVolumeAndNamespace(ctx); err != nil {
+		return err
+	}
+	for _, namespace := range namespaces() {
+		m.variables[namespace] = map[string]string{}
+		if err := m.putVariable(ctx, namespace, secretPath); err != nil {
+			return err
+		}
+	}
+	for _, j := range m.jobs {
+		j.namespace = cmp.Or(j.namespace, api.DefaultNamespace)
+		j.budget.reset(0)
+		if isService(j) {
+			j.count = j.counts[0]
+		}
+		if err := m.submit(ctx, j, spec{}); err != nil {
+			return fmt.Errorf("run job %s: %w", j.id, err)
+		}
+	}
+	return m.settle(parent)
+}
+
+func (m *model) createVolumeAndNamespace(ctx context.Context) error {
+	m.volumeNodes = []*node{m.nodes[m.Seed%uint64(len(m.nodes))]}
+	// The cluster refuses these writes until it has raised its level.
+	return m.eventually(ctx, func() error {
+		return m.try(ctx, func(ctx context.Context, c *api.Client) error {
+			for _, n := range m.nodes {
+				found, err := c.FindNode(ctx, n.name, api.QueryOptions{})
+				if err != nil {
+					return err
+				}
+				n.id = found.ID
+			}
+			if _, err := c.PutNamespace(ctx, &state.Namespace{Name: secondNamespace}, api.WriteOptions{}); err != nil {
+				return err
+			}
+			return errOf(c.CreateVolume(ctx, api.VolumeCreateRequest{Name: volumeName, NodeID: m.volumeNodes[0].id},
+				api.WriteOptions{RequestID: "create-volume"}))
+		})
+	})
+}
+
+// runRound runs a plan while the monitors watch, and waits for the cluster to settle.
+func (m *model) runRound(ctx context.Context, p plan) error {
+	m.log("ROUND %d", m.round)
+	m.roundBegan, m.faulty = time.Now(), len(p.faults) > 0
+	for _, n := range m.nodes {
+		n.disrupted = false
+	}
+	for _, j := range m.jobs {
+		if j.budget.reset(j.count); j.stopped {
+			j.budget.lower(0)
+		}
+	}
+	if err := m.monitored(ctx, func(ctx context.Context) error {
+		if err := m.disturb(ctx, p); err != nil {
+			return err
+		}
+		return m.settle(ctx)
+	}); err != nil || p.outage == nil {
+		return err
+	}
+	return m.detectOutage(ctx, p.outage)
+}
+
+// monitored calls f while the monitors run, and returns the first error of any.
+func (m *model) monitored(ctx context.Context, f func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	g, ctx := errgroup.WithContext(ctx)
+	m.roundCtx = ctx
+	for _, check := range monitors() {
+		g.Go(func() error {
+			for pause.For(ctx, monitorEvery) == nil {
+				if err := check(ctx, m); err != nil {
+					m.log("VIOLATION %v", err)
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	g.Go(func() error {
+		err := f(ctx)
+		if err == nil {
+			cancel()
+		}
+		return err
+	})
+	err := g.Wait()
+	m.background.Wait()
+	return err
+}
+
+// disturb runs the operations and the faults of a plan concurrently. It returns when all faults are healed.
+func (m *model) disturb(ctx context.Context, p plan) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return m.injectFaults(ctx, p.faults) })
+	g.Go(func() error {
+		if err := m.operate(ctx, p); err != nil {
+			return fmt.Errorf("an operation failed: %w", err)
+		}
+		return nil
+	})
+	return g.Wait()
+}
+
+// operate starts the jobs that the last round left stopped, and runs the operations.
+func (m *model) operate(ctx context.Context, p plan) error {
+	ctx, cancel := context.WithTimeout(ctx, longFaultLength+m.Settle)
+	defer cancel()
+	for _, j := range m.jobs {
+		if !j.stopped {
+			continue
+		}
+		if err := m.start(ctx, j); err != nil {
+			return err
+		}
+	}
+	for _, op := range p.operations {
+		if err := pause.For(ctx, op.after); err != nil {
+			return err
+		}
+		if err := op.run(ctx, m, op.rand); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// injectFaults injects and heals faults when they are due.
+func (m *model) injectFaults(ctx context.Context, planned []plannedFault) error {
+	type event struct {
+		at time.Duration
+		do func() error
+	}
+	var events []event
+	for _, f := range planned {
+		var heal func() error
+		events = append(events, event{f.from, func() (err error) {
+			heal, err = f.inject(ctx, m, m.victim(ctx, f.rand), f.rand)
+			return err
+		}}, event{f.to, func() error {
+			if heal == nil {
+				return nil
+			}
+			return heal()
+		}})
+	}
+	slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.at, b.at) })
+	for _, e := range events {
+		if err := pause.For(ctx, time.Until(m.roundBegan.Add(e.at))); err != nil {
+			return err
+		}
+		if err := e.do(); err != nil {
+			return fmt.Errorf("inject or heal a fault: %w", err)
+		}
+	}
+	return nil
+}

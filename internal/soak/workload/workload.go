@@ -1,0 +1,153 @@
+package workload
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Status is the response to GET /.
+type Status struct {
+	AllocID string
+	Release string
+	Started time.Time
+	Ready   bool // whether GET /health succeeds
+	// Sees holds SECRET and the files in the task's local directory, by name. Files named *.conf are read at start and
+	// on Reload, files named *.live for each request.
+	Sees map[string]string
+}
+
+// Program is one run of a task.
+type Program struct {
+	*http.ServeMux
+	env     map[string]string
+	path    func(string) string
+	started time.Time
+	warmUp  time.Duration
+
+	mu      sync.Mutex
+	loaded  map[string]string
+	failing bool
+}
+
+// Start starts a run. path translates the task's paths into those of this process. A run that ends immediately has no
+// Program; the error then says whether it failed.
+func Start(env map[string]string, path func(string) string) (*Program, error) {
+	prepared := filepath.Join(path(env["NOMAD_ALLOC_DIR"]), "data", "prepared")
+	if env["ROLE"] == "once" {
+		return nil, os.WriteFile(prepared, nil, 0o644)
+	}
+	if env["BROKEN"] == "crash" {
+		return nil, errors.New("this release crashes at start")
+	}
+	if _, err := os.Stat(prepared); err != nil && env["PREPARED"] != "" {
+		return nil, fmt.Errorf("started before the prestart task: %w", err)
+	}
+	warmUp, err := time.ParseDuration(cmp.Or(env["WARM_UP"], "0s"))
+	if err != nil {
+		return nil, fmt.Errorf("parse WARM_UP: %w", err)
+	}
+	p := &Program{ServeMux: http.NewServeMux(), env: env, path: path, started: time.Now(), warmUp: warmUp}
+	p.HandleFunc("GET /{$}", p.status)
+	p.HandleFunc("GET /health", p.health)
+	p.HandleFunc("PUT /failing/{value}", p.setFailing)
+	p.HandleFunc("GET /records", p.records)
+	p.HandleFunc("PUT /records/{record}", p.store)
+	p.Reload()
+	return p, nil
+}
+
+// Port is the port on which the run must listen, or "" if it is not a server.
+func (p *Program) Port() string {
+	if p.env["ROLE"] != "server" {
+		return ""
+	}
+	return p.env["NOMAD_PORT_http"]
+}
+
+// Reload reads the configuration files again. It is the reaction to SIGHUP.
+func (p *Program) Reload() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.loaded = p.read(".conf")
+}
+
+// read returns the files with an extension. The error takes the place of a file that cannot be read.
+func (p *Program) read(ext string) map[string]string {
+	dir, files := p.path(p.env["NOMAD_TASK_DIR"]), map[string]string{}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		files[dir] = err.Error()
+	}
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) != ext {
+			continue
+		}
+		data, err := os.ReadFile(filepath.Join(dir, e.Name()))
+		if err != nil {
+			data = []byte(err.Error())
+		}
+		files[e.Name()] = strings.TrimSpace(string(data))
+	}
+	return files
+}
+
+func (p *Program) ready() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.failing && p.env["BROKEN"] == "" && time.Since(p.started) >= p.warmUp
+}
+
+func (p *Program) status(w http.ResponseWriter, _ *http.Request) {
+	s := Status{AllocID: p.env["NOMAD_ALLOC_ID"], Release: p.env["RELEASE"], Started: p.started, Ready: p.ready(),
+		Sees: p.read(".live")}
+	s.Sees["SECRET"] = p.env["SECRET"]
+	p.mu.Lock()
+	maps.Copy(s.Sees, p.loaded)
+	p.mu.Unlock()
+	_ = json.NewEncoder(w).Encode(s) // the client reports a truncated response
+}
+
+func (p *Program) health(w http.ResponseWriter, _ *http.Request) {
+	if !p.ready() {
+		http.Error(w, "not ready", http.StatusServiceUnavailable)
+	}
+}
+
+func (p *Program) setFailing(_ http.ResponseWriter, r *http.Request) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.failing = r.PathValue("value") == "true"
+}
+
+func (p *Program) recordFile() string { return filepath.Join(p.path(p.env["DATA"]), "records") }
+
+func (p *Program) records(w http.ResponseWriter, _ *http.Request) {
+	data, err := os.ReadFile(p.recordFile())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	_, _ = w.Write(data) // the client reports a truncated response
+}
+
+// store appends a record. It does not sync: a simulated reboot keeps the host's page cache.
+func (p *Program) store(w http.ResponseWriter, r *http.Request) {
+	f, err := os.OpenFile(p.recordFile(), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	if err == nil {
+		_, err = f.WriteString(r.PathValue("record") + "\n")
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	}
+}

@@ -1,0 +1,46 @@
+package fake
+
+import (
+	"syscall"
+
+	"github.com/drover-io/drover/runtime"
+)
+
+// Program is code of a test that runs as a task, for example to answer its checks. Its methods are called with the
+// machine locked, so they must neither block nor call the machine.
+type Program interface {
+	// Signal delivers a signal that does not end the task.
+	Signal(syscall.Signal)
+	// Close is called once: when the task is signaled to end, is removed, or is lost in a reboot.
+	Close()
+}
+
+// Launcher starts the program of a task, with the machine locked. Without a Program the task ends immediately: with
+// exit code 1 if there is an error, and otherwise with 0.
+type Launcher func(runtime.TaskSpec) (Program, error)
+
+// Launch makes every task that starts from now on run a program.
+func (m *Machine) Launch(l Launcher) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.launcher = l
+}
+
+func (t *task) launch(l Launcher) {
+	program, err := l(t.spec)
+	switch {
+	case err != nil:
+		t.endIn(0, runtime.Exit{Code: 1})
+	case program == nil:
+		t.endIn(0, runtime.Exit{})
+	default:
+		t.program = program
+	}
+}
+
+func (t *task) closeProgram() {
+	if t.program != nil {
+		t.program.Close()
+		t.program = nil
+	}
+}
