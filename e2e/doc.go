@@ -3,6 +3,8 @@
 // subtests that build on each other. They need the right to make namespaces, and those with containers need root;
 // what cannot run is skipped by name.
 //
+// Clusters are secure, except that of TestOpenCluster.
+//
 // Most clusters wait more than they work: their tests are parallel. Those in which no request may fail are not: they
 // have the machine to themselves, as far as the rest of the suite lets them.
 //

@@ -31,7 +31,7 @@ func TestDataDirectories(t *testing.T) {
 	command(t, server, 0, "job", "run", work{id: "hello", copies: 6}.file(t))
 
 	t.Run("a second agent on one data directory is refused", func(t *testing.T) {
-		out, err := first.Run(t.Context(), env.drover, "agent", "--config", filepath.Join(first.Dir, "agent.hcl"))
+		out, err := first.Run(t.Context(), env.drover, "up", "--config", filepath.Join(first.Dir, "agent.hcl"))
 		if err == nil {
 			t.Fatal("it ran")
 		}
@@ -84,7 +84,7 @@ func TestDataDirectories(t *testing.T) {
 		if err := os.Mkdir(mine, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		for _, name := range []string{"version", "node-id", "node.json"} {
+		for _, name := range []string{"version", "node-id", "node.json", "trust.json"} {
 			text, err := os.ReadFile(filepath.Join(first.Dir, "data", name))
 			if err != nil {
 				t.Fatal(err)
@@ -123,58 +123,6 @@ func TestDataDirectories(t *testing.T) {
 		}
 		eventually(t, 20*time.Second, "with its own directory it returns", well(second))
 		eventually(t, 20*time.Second, "every allocation answers", answers("hello", 6, server, nil))
-	})
-	t.Run("an agent of another cluster is refused by name", func(t *testing.T) {
-		if err := second.KillAgent(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		// It founds a cluster of its own, is stopped, and is then pointed at this one.
-		other := filepath.Join(second.Dir, "other.hcl")
-		text := fmt.Sprintf("data_dir = %q\nname = \"stranger\"\nbind_addr = %q\ninsecure = true\nserver {\n  "+
-			"enabled = true\n  bootstrap_expect = 1\n}\nclient {\n  enabled = true\n}\n",
-			filepath.Join(second.Dir, "stranger"), second.IP)
-		if err := os.WriteFile(other, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		// Cut off meanwhile: members look for their dead one at this address, and would take a server without a log in.
-		if err := second.CutLink(); err != nil {
-			t.Fatal(err)
-		}
-		pid, err := second.Start("stranger.log", nil, env.drover, "agent", "--config", other)
-		if err != nil {
-			t.Fatal(err)
-		}
-		journal := filepath.Join(second.Dir, "stranger.log")
-		eventually(t, 20*time.Second, "another cluster", func(context.Context) error {
-			text, err := os.ReadFile(journal)
-			if err == nil && !strings.Contains(string(text), "node registered") {
-				err = fmt.Errorf("it has not formed:\n%s", text)
-			}
-			return err
-		})
-		if err := errors.Join(second.Signal(pid, 9), second.HealLink()); err != nil {
-			t.Fatal(err)
-		}
-		joining := strings.Replace(text, "bootstrap_expect = 1",
-			fmt.Sprintf("bootstrap_expect = 1\n  server_join {\n    retry_join = [\"%s:4648\"]\n  }", server.IP), 1)
-		if err := os.WriteFile(other, []byte(joining), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := second.Start("stranger.log", nil, env.drover, "agent", "--config", other); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, 20*time.Second, "it says so", func(context.Context) error {
-			log, err := os.ReadFile(journal)
-			if err == nil && !strings.Contains(string(log), "another cluster") && !strings.Contains(string(log),
-				"belongs to cluster") {
-				err = fmt.Errorf("it says nothing of another cluster:\n%s", log)
-			}
-			return err
-		})
-		if out := command(t, server, 0, "server", "members"); strings.Contains(out, "stranger") &&
-			!strings.Contains(out, "refused") {
-			t.Errorf("the stranger is a member:\n%s", out)
-		}
 	})
 }
 

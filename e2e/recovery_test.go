@@ -26,26 +26,32 @@ type apart struct {
 	ran              map[string]bool // its processes
 }
 
-// TestServersAreLost: whatever befalls the servers, no container is touched.
-func TestServersAreLost(t *testing.T) {
-	t.Parallel()
+// newApart creates a cluster of three servers and two workers, and runs the job.
+func newApart(t *testing.T, open bool) *apart {
+	t.Helper()
 	s := &apart{web: work{id: "web", copies: 4}}
 	driver := herd.DriverExec
 	if herd.Inside() && herd.OuterUID() == 0 {
 		s.web.image, driver = helloImage(t), herd.DriverContainerd
 	}
-	s.h = form(t, herd.Options{Servers: 3, Clients: 2, Driver: driver, ServersOnly: true})
+	s.h = form(t, herd.Options{Servers: 3, Clients: 2, Driver: driver, ServersOnly: true, Open: open})
 	s.servers, s.workers = s.h.Nodes[:3], s.h.Nodes[3:]
 	command(t, s.workers[0], 0, "job", "run", s.web.file(t))
 	settled(t, s.workers[0], "web", 4)
 	if s.ran = started(s.workers); len(s.ran) != 4 {
 		t.Fatalf("processes: %v, want 4", s.ran)
 	}
+	return s
+}
+
+// TestServersAreLost: whatever befalls the servers, no container is touched.
+func TestServersAreLost(t *testing.T) {
+	t.Parallel()
+	s := newApart(t, false)
 	inTurn(t, []chapter{
 		{"all move", s.move},
 		{"a majority is away", s.majorityAway},
 		{"two lose their data", s.recover},
-		{"all get keys", s.secure},
 		{"the new servers go on alone", s.withoutSurvivor},
 	})
 }
@@ -85,19 +91,6 @@ func sameProcesses(t *testing.T, nodes []*herd.Node, before map[string]bool) {
 			t.Errorf("process %s was started", p)
 		}
 	}
-}
-
-// secure: the open cluster becomes a secure one. No container is touched, and agents are let in as they are.
-func (s *apart) secure(t *testing.T) {
-	says(t, command(t, s.workers[0], 0, "operator", "secure"), "the cluster is secure and has 5 members")
-	s.whole(t)
-	for _, n := range []*herd.Node{s.servers[1], s.workers[1]} {
-		endAgent(t, n, syscall.SIGTERM)
-		if err := n.StartAgent(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s.whole(t)
 }
 
 // written waits until servers have written a file of their data directory.

@@ -39,7 +39,7 @@ type secure struct {
 func TestSecureCluster(t *testing.T) {
 	t.Parallel()
 	s := &secure{ca: &pebble{dir: t.TempDir()}}
-	s.h = form(t, herd.Options{Servers: 3, Driver: herd.DriverContainerd, Invited: true,
+	s.h = form(t, herd.Options{Servers: 3, Driver: herd.DriverContainerd,
 		ConfigFor: func(host net.IP) string {
 			return fmt.Sprintf(`ingress {
   acme {

@@ -35,7 +35,7 @@ func networkFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	size := f.Int("mb", 1000, "megabytes sent between two allocations in a run")
 	return func(ctx context.Context) (err error) {
 		h, err := herd.New(herd.Options{Dir: b.dir, Drover: b.drover, Servers: 1, Clients: *nodes - 1,
-			Driver: herd.DriverExec})
+			Driver: herd.DriverExec, Open: true})
 		if err != nil {
 			return err
 		}

@@ -18,6 +18,9 @@
 //	get URL                    prints the response of a web server
 //	serve ADDRESS DIR &        is a web server with the files of a directory
 //
+// The cluster is secure, and the shell has its CA certificate and a management token (DROVER_TOKEN). A story whose
+// first line says "Open cluster." gets an open one instead.
+//
 // A story whose first line ends in "Needs root." is skipped without root. After each story, all jobs and imported
 // images are removed.
 package main

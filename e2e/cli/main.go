@@ -57,38 +57,31 @@ func main() {
 	}
 }
 
-// run starts a cluster, tells the stories to it, and checks that every command has one.
-func run(ctx context.Context, o options, namespaces error) (err error) {
+// run tells the stories, each to its kind of cluster, and checks that every command has one.
+func run(ctx context.Context, o options, namespaces error) error {
 	paths, err := storyFiles(o)
 	if err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "drover-cli-") // short: a socket's path has 107 bytes
-	if err != nil {
-		return err
-	}
-	began := time.Now()
-	h, err := herd.New(herd.Options{
-		Dir: dir, Drover: o.drover, Servers: 3, Clients: 2, Driver: herd.DriverExec, Loopback: namespaces != nil,
-	})
-	if err != nil {
-		return errors.Join(err, herd.RemoveTraces(dir), os.RemoveAll(dir))
-	}
-	defer func() {
-		destroyed := h.Destroy()
-		if err != nil && o.keepLogs {
-			fmt.Println("the data of the nodes:", dir)
-			return
+	byKind := map[bool][]string{}
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return err
 		}
-		err = errors.Join(err, destroyed, os.RemoveAll(dir))
-	}()
-	if _, err := h.WaitReady(ctx, time.Minute); err != nil {
-		return err
+		open := strings.Contains(heading(text), "Open cluster.")
+		byKind[open] = append(byKind[open], path)
 	}
-	fmt.Printf("3 servers and 2 clients are ready after %.1f s.\n", time.Since(began).Seconds())
-	failed, err := tellAll(ctx, o, h, paths)
-	if err != nil {
-		return err
+	began, failed := time.Now(), 0
+	for _, open := range []bool{false, true} {
+		if len(byKind[open]) == 0 {
+			continue
+		}
+		n, err := onCluster(ctx, o, herd.Options{Open: open, Loopback: namespaces != nil}, byKind[open])
+		if err != nil {
+			return err
+		}
+		failed += n
 	}
 	if o.only == "" && !o.rewrite {
 		err = checkProven(ctx, o)
@@ -98,6 +91,43 @@ func run(ctx context.Context, o options, namespaces error) (err error) {
 		err = errors.Join(err, fmt.Errorf("%d stories failed", failed))
 	}
 	return err
+}
+
+// heading is the first line of a story.
+func heading(story []byte) string {
+	line, _, _ := strings.Cut(string(story), "\n")
+	return line
+}
+
+// onCluster starts a cluster of a kind, tells stories to it, and counts those that failed.
+func onCluster(ctx context.Context, o options, kind herd.Options, paths []string) (failed int, err error) {
+	dir, err := os.MkdirTemp("", "drover-cli-") // short: a socket's path has 107 bytes
+	if err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	kind.Dir, kind.Drover, kind.Servers, kind.Clients, kind.Driver = dir, o.drover, 3, 2, herd.DriverExec
+	h, err := herd.New(kind)
+	if err != nil {
+		return 0, errors.Join(err, herd.RemoveTraces(dir), os.RemoveAll(dir))
+	}
+	defer func() {
+		err = errors.Join(err, h.Destroy())
+		if (err != nil || failed > 0) && o.keepLogs {
+			fmt.Println("the data of the nodes:", dir)
+			return
+		}
+		err = errors.Join(err, os.RemoveAll(dir))
+	}()
+	if _, err := h.WaitReady(ctx, time.Minute); err != nil {
+		return 0, err
+	}
+	what := "A secure"
+	if kind.Open {
+		what = "An open"
+	}
+	fmt.Printf("%s cluster of 3 servers and 2 clients is ready after %.1f s.\n", what, time.Since(began).Seconds())
+	return tellAll(ctx, o, h, paths)
 }
 
 // tellAll tells the stories one after another, and counts those that failed.
@@ -135,8 +165,7 @@ func tellOne(ctx context.Context, o options, h *herd.Herd, path string) error {
 	if err != nil {
 		return err
 	}
-	if head, _, _ := strings.Cut(string(text), "\n"); strings.HasSuffix(head, "Needs root.") && (h.Loopback ||
-		herd.OuterUID() != 0) {
+	if strings.HasSuffix(heading(text), "Needs root.") && (h.Loopback || herd.OuterUID() != 0) {
 		fmt.Printf("skip  %s: containers need root\n", name(path))
 		return nil
 	}

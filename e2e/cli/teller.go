@@ -74,9 +74,10 @@ func (t *teller) setEnv() error {
 	t.env = []string{
 		"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + t.tmp, "TMP=" + t.tmp, "HELLO=" + t.o.hello, "TERM=xterm",
 		"TZ=UTC", "LC_ALL=C.UTF-8",
-		"CLI_STORIES=" + self, "DROVER_ADDR=" + t.h.Nodes[0].Addr(),
+		"CLI_STORIES=" + self,
 		"HOSTIP=" + t.h.Wire.HostIP().String(), "M1IP=" + t.h.Nodes[0].IP.String(),
 	}
+	t.env = append(t.env, t.h.Nodes[0].Env()...)
 	nodes, _, err := t.h.Nodes[0].API.Nodes(t.ctx, api.QueryOptions{})
 	if err != nil {
 		return err
@@ -146,8 +147,7 @@ func (t *teller) normal(text string) string {
 	text = strings.ReplaceAll(strings.ReplaceAll(text, t.tmp, "$TMP"), t.o.hello, "$HELLO")
 	text = strings.ReplaceAll(text, t.h.Wire.HostIP().String(), "HOSTIP")
 	for i, n := range t.h.Nodes {
-		host := strings.TrimPrefix(n.Addr(), "http://")
-		text = strings.ReplaceAll(text, host, fmt.Sprintf("M%d", i+1))
+		text = strings.ReplaceAll(text, n.HostPort(), fmt.Sprintf("M%d", i+1))
 		if !t.h.Loopback {
 			text = strings.ReplaceAll(text, n.IP.String(), fmt.Sprintf("IP%d", i+1))
 		}

@@ -7,6 +7,8 @@
 // drill has a cluster of its own, used for all its runs: what died is booted again, and the cluster must be whole
 // before the next run.
 //
+// Clusters are secure, except that of the drill "upgrade", whose release knows open clusters only.
+//
 // Drills run in a few lanes at a time: most of them wait for the cluster to notice something. Those that measure the
 // time to a write or to work running elsewhere share one lane, so that they do not measure each other.
 package main

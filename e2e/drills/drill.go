@@ -24,7 +24,8 @@ type drill struct {
 	counts           []string      // the counters beside lost and restarted that apply
 	minAcked         int           // per ten runs, or of the one
 	once             bool          // one run is long enough
-	released         bool          // it begins with agents of the released version, and replaces one with each run
+	openCluster      bool          // the cluster is open instead of secure
+	released         string        // commit of the release that the agents start with; each run upgrades one
 
 	prepare func(context.Context, *rig) error                       // once, after the cluster has formed
 	run     func(context.Context, *rig, int) (time.Duration, error) // one fault: what is measured
@@ -48,7 +49,7 @@ func drills() []drill {
 // runs is how often the fault is made.
 func (d drill) runs(o options) int {
 	switch {
-	case d.released:
+	case d.released != "":
 		return d.servers + d.clients
 	case d.once:
 		return 1
@@ -109,10 +110,11 @@ func (d drill) open(o options) (*rig, error) {
 		return nil, err
 	}
 	r := &rig{drill: d, hello: o.hello, dir: dir, tally: tally{extra: map[string]int{}}}
-	opts := herd.Options{Dir: dir, Drover: o.drover, Servers: d.servers, Clients: d.clients, Driver: d.driver}
-	if d.released {
+	opts := herd.Options{Dir: dir, Drover: o.drover, Servers: d.servers, Clients: d.clients, Driver: d.driver,
+		Open: d.openCluster}
+	if d.released != "" {
 		opts.Prepare = func(n *herd.Node) error {
-			n.Binary = o.released
+			n.Binary = o.released[d.released]
 			return nil
 		}
 	}

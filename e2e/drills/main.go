@@ -20,7 +20,7 @@ import (
 // options are the command line.
 type options struct {
 	drover, hello string
-	released      string // binary of the released version, when a drill needs it
+	released      map[string]string // binaries of the releases that the drills need, by commit
 	runs          int
 	only          []string // drills to run, in this order; none means all
 	alone         bool     // one lane: this process runs the drills itself
@@ -64,7 +64,7 @@ func start(o options) error {
 	}
 	ctx, cancel := herd.Interruptible()
 	defer cancel()
-	if o.released, err = releasedBinary(ctx, chosen); err != nil {
+	if o.released, err = releasedBinaries(ctx, chosen); err != nil {
 		return err
 	}
 	if !o.alone {

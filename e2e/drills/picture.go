@@ -80,14 +80,17 @@ func (r *rig) compose(allocs []api.AllocListItem) *picture {
 func hellos(n *herd.Node) []herd.Process { return herd.Named(n.Processes(), "hello") }
 
 // allocOf is the allocation that a process says it is, "" when it is on its way out.
-func allocOf(pid int) string {
+func allocOf(pid int) string { return envOf(pid, "DROVER_ALLOC_ID") }
+
+// envOf is an environment variable of a process.
+func envOf(pid int, name string) string {
 	environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 	if err != nil {
 		return ""
 	}
 	for kv := range strings.SplitSeq(string(environ), "\x00") {
-		if id, ok := strings.CutPrefix(kv, "DROVER_ALLOC_ID="); ok {
-			return id
+		if value, ok := strings.CutPrefix(kv, name+"="); ok {
+			return value
 		}
 	}
 	return ""

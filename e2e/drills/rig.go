@@ -56,6 +56,8 @@ type work struct {
 	copies int
 	node   string // where all allocations must be; "" for anywhere
 	tick   string // how often an allocation prints a numbered line
+	group  string // further text of the group
+	task   string // further text of the task
 }
 
 // start runs the job and waits for its allocations.
@@ -117,7 +119,9 @@ func (r *rig) jobFile(id string, w work) (string, error) {
     network {
       port "http" {}
     }
+    %s
     task "hello" {
+      %s
       driver = %q
       config {
         %s
@@ -134,7 +138,7 @@ func (r *rig) jobFile(id string, w work) (string, error) {
     }
   }
 }
-`, id, w.copies, constraint, driver, config, tick), nil
+`, id, w.copies, constraint, w.group, w.task, driver, config, tick), nil
 }
 
 // allocations of a job, asked of one node.

@@ -71,13 +71,18 @@ func serve(ctx context.Context, r *rig) error {
 }`, r.hello)); err != nil {
 		return err
 	}
+	return r.waitServing(ctx, len(r.herd.Nodes))
+}
+
+// waitServing waits until the service has so many ready allocations, and all nodes reach it by its name.
+func (r *rig) waitServing(ctx context.Context, want int) error {
 	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
 		s, err := r.herd.Nodes[0].API.FindService(ctx, "web", api.QueryOptions{})
-		if err == nil && s.Serving != len(r.herd.Nodes) {
-			err = fmt.Errorf("%d of %d allocations serve", s.Serving, len(r.herd.Nodes))
+		if err == nil && s.Serving != want {
+			err = fmt.Errorf("%d of %d allocations serve", s.Serving, want)
 		}
 		for _, n := range r.herd.Nodes {
-			for range 5 * len(r.herd.Nodes) { // each allocation answers some
+			for range 5 * want { // each allocation answers some
 				if err == nil {
 					err = askService(ctx, n, patience)
 				}
@@ -130,14 +135,15 @@ func (r *rig) whileAsking(ctx context.Context, nodes []*herd.Node, do func(conte
 	asking, stop := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	var mu sync.Mutex
+	acked, lost := 0, 0 // do may count, too
 	for _, n := range nodes {
 		all.Go(func() {
 			for asking.Err() == nil {
 				err := askService(ctx, n, patience)
 				mu.Lock()
 				if err == nil {
-					r.tally.acked++
-				} else if r.tally.lost++; r.tally.lost <= 3 {
+					acked++
+				} else if lost++; lost <= 3 {
 					r.progress("on %s: %v", n.Name, err)
 				}
 				mu.Unlock()
@@ -148,6 +154,7 @@ func (r *rig) whileAsking(ctx context.Context, nodes []*herd.Node, do func(conte
 	err := do(asking)
 	stop()
 	all.Wait()
+	r.tally.acked, r.tally.lost = r.tally.acked+acked, r.tally.lost+lost
 	return err
 }
 

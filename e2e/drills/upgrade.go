@@ -16,19 +16,30 @@ import (
 	"github.com/drover-io/drover/internal/waitfor"
 )
 
-// upgradeDrills replace the agents of the released version one after another: each run is one agent.
+// upgradeDrills replace the agents of a released version one after another: each run is one agent.
 func upgradeDrills() []drill {
-	return []drill{{
-		name: "upgrade", driver: herd.DriverContainerd, servers: 3, clients: 2, lane: 2, each: 2 * time.Second,
-		released: true, counts: []string{countMoved, countDoubled, countOrphans, countLogLines},
-		prepare: func(ctx context.Context, r *rig) error {
-			if err := prepareWrites(ctx, r); err != nil {
-				return err
-			}
-			return r.start(ctx, work{copies: 2 * len(r.herd.Nodes), tick: "50ms"})
-		},
-		run: upgrade, finish: upgraded,
-	}}
+	base := drill{
+		driver: herd.DriverContainerd, servers: 3, clients: 2, lane: 2, each: 2 * time.Second,
+		counts: []string{countMoved, countDoubled, countOrphans, countLogLines},
+	}
+	open, serving := base, base
+	open.name, open.released, open.openCluster = "upgrade", released.Level2, true
+	open.prepare = func(ctx context.Context, r *rig) error {
+		if err := prepareWrites(ctx, r); err != nil {
+			return err
+		}
+		return r.start(ctx, work{copies: 2 * len(r.herd.Nodes), tick: "50ms"})
+	}
+	open.run = upgrade
+	open.finish = func(ctx context.Context, r *rig) error {
+		if err := secure(ctx, r); err != nil {
+			return fmt.Errorf("operator secure: %w", err)
+		}
+		return upgraded(ctx, r)
+	}
+	serving.name, serving.released, serving.each = "upgrade-secure", released.Level3, 10*time.Second
+	serving.prepare, serving.run, serving.finish = prepareServing, upgradeServing, upgradedServing
+	return []drill{open, serving}
 }
 
 // upgrade replaces one agent by today's: a client that then asks released servers first, the other client last.
@@ -108,9 +119,6 @@ func secure(ctx context.Context, r *rig) error {
 // upgraded checks that today's agents know all that the released ones did: every write, the same rows on each server,
 // and how a task ends that was started before them.
 func upgraded(ctx context.Context, r *rig) error {
-	if err := secure(ctx, r); err != nil {
-		return fmt.Errorf("operator secure: %w", err)
-	}
 	servers := r.herd.Nodes[:r.drill.servers]
 	for _, n := range servers {
 		if err := r.missing(ctx, n, true); err != nil {
@@ -156,12 +164,18 @@ func upgraded(ctx context.Context, r *rig) error {
 	return err
 }
 
-// releasedBinary is built once, outside the cluster's network.
-func releasedBinary(ctx context.Context, chosen []drill) (string, error) {
+// releasedBinaries are built once, outside the cluster's network.
+func releasedBinaries(ctx context.Context, chosen []drill) (map[string]string, error) {
+	paths := map[string]string{}
 	for _, d := range chosen {
-		if d.released {
-			return released.Binary(ctx, "bin")
+		if d.released == "" {
+			continue
 		}
+		path, err := released.Binary(ctx, "bin", d.released)
+		if err != nil {
+			return nil, err
+		}
+		paths[d.released] = path
 	}
-	return "", nil
+	return paths, nil
 }

@@ -10,13 +10,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/waitfor"
-	"github.com/drover-io/drover/state"
 )
 
 // Drivers of a herd.
@@ -44,8 +42,10 @@ type Options struct {
 	// Loopback makes no machines: the agents share this one's loopback interface, each with ports of its own. For
 	// where the kernel gives no namespaces; a machine's death can then only be declared.
 	Loopback bool
-	// Invited begins the cluster with `drover up`, and has the other machines join it. All become servers, up to three.
-	// Users need no token: only this program reaches the machines.
+	// Open makes an open cluster: no TLS, no tokens. The default is a secure cluster, created by `drover up` and
+	// `drover join`, which the herd's clients use over HTTPS with a management token.
+	Open bool
+	// Invited lets users of a secure cluster in over plain HTTP and without a token, for a browser.
 	Invited bool
 	// Config is further configuration for every agent, in HCL.
 	Config string
@@ -73,13 +73,13 @@ type Node struct {
 	Binary string // of its agent; "" means the herd's
 
 	herd       *Herd
-	cluster    int // 0 is the first
+	cluster    *cluster
 	base       int // port of the API; peers and gossip have the next two
 	agent      int // PID of the agent on the machine; 0 when none was started
 	containerd int
 }
 
-// New boots the machines and starts their agents. It does not wait for a leader: see WaitReady.
+// New boots the machines and starts their agents. It does not wait until nodes are ready: see WaitReady.
 func New(o Options) (*Herd, error) {
 	h := &Herd{Options: o, Wire: &Wire{}}
 	if !o.Loopback {
@@ -89,42 +89,57 @@ func New(o Options) (*Herd, error) {
 		}
 		h.Wire = w
 	}
-	for i := range o.Servers + o.Clients {
-		if err := h.addNode(fmt.Sprintf("m%d", i+1), i < o.Servers); err != nil {
-			return nil, errors.Join(err, h.Close())
-		}
-	}
-	for _, n := range h.Nodes {
-		var err error
-		if o.Prepare != nil {
-			err = o.Prepare(n)
-		}
-		err = errors.Join(err, n.StartAgent())
-		if err == nil && o.Invited && n == h.Nodes[0] {
-			err = n.admitAll()
-		}
-		if err != nil {
-			return nil, errors.Join(err, h.Close())
-		}
+	if _, err := h.AddCluster(o.Servers, o.Clients); err != nil {
+		return nil, errors.Join(err, h.Close())
 	}
 	return h, nil
 }
 
-func (h *Herd) addNode(name string, server bool) error {
+// AddCluster boots the machines of another cluster on the same wire and starts their agents.
+func (h *Herd) AddCluster(servers, clients int) ([]*Node, error) {
+	c := &cluster{}
+	for i := range servers + clients {
+		if err := h.addNode(c, i < servers); err != nil {
+			return nil, err
+		}
+	}
+	for i, n := range c.nodes {
+		if h.Prepare != nil {
+			if err := h.Prepare(n); err != nil {
+				return nil, err
+			}
+		}
+		if err := n.StartAgent(); err != nil {
+			return nil, err
+		}
+		if i == 0 && !h.Open {
+			if err := c.createCredentials(); err != nil {
+				return nil, n.withLog(err)
+			}
+		}
+	}
+	if h.Open {
+		return c.nodes, nil
+	}
+	return c.nodes, c.waitJoined()
+}
+
+func (h *Herd) addNode(c *cluster, server bool) error {
+	name := fmt.Sprintf("m%d", len(h.Nodes)+1)
 	m, err := h.Wire.NewMachine(name, filepath.Join(h.Dir, name), h.HostContainerd != "")
 	if err != nil {
 		return err
 	}
-	n := &Node{Machine: m, Server: server, herd: h, base: firstPort}
+	n := &Node{Machine: m, Server: server, herd: h, cluster: c, base: firstPort}
 	if h.Loopback {
 		n.base += 10 * (len(h.Nodes) + 1)
 		m.IP, m.local = net.IPv4(127, 0, 0, 1), newLocalMachine()
 		h.Wire.machines = append(h.Wire.machines, m)
 	}
-	if n.API, err = api.New(api.Config{Addr: n.Addr()}); err != nil {
+	if err := n.connect(); err != nil {
 		return err
 	}
-	h.Nodes = append(h.Nodes, n)
+	h.Nodes, c.nodes = append(h.Nodes, n), append(c.nodes, n)
 	return n.Boot()
 }
 
@@ -143,57 +158,15 @@ func (h *Herd) Keep() error {
 }
 
 // Addr is where the node's agent answers.
-func (n *Node) Addr() string { return "http://" + n.HostPort() }
+func (n *Node) Addr() string {
+	if n.herd.Open || n.herd.Invited {
+		return "http://" + n.HostPort()
+	}
+	return "https://" + n.HostPort()
+}
 
 // HostPort is the same without the scheme.
 func (n *Node) HostPort() string { return fmt.Sprintf("%s:%d", n.IP, n.base) }
-
-// config is the agent's configuration file.
-func (n *Node) config() string {
-	var join []string
-	expect := 0
-	for _, o := range n.herd.Nodes {
-		if o.Server && o.cluster == n.cluster {
-			expect++
-			join = append(join, fmt.Sprintf("\"%s:%d\"", o.IP, o.base+2))
-		}
-	}
-	role := ""
-	switch {
-	case n.herd.Invited: // others than this machine's users are let in: those of the bridge
-		role, join = fmt.Sprintf("addresses {\n  http = %q\n}\n", n.IP), nil
-	case n.Server:
-		role = fmt.Sprintf("server {\n  enabled          = true\n  bootstrap_expect = %d\n}\n", expect)
-	}
-	ports := ""
-	if n.herd.Loopback {
-		low := 20000 + 1000*(n.base-firstPort)/10
-		role += fmt.Sprintf("ports {\n  http = %d\n  rpc  = %d\n  serf = %d\n}\n", n.base, n.base+1, n.base+2)
-		ports = fmt.Sprintf("  min_dynamic_port = %d\n  max_dynamic_port = %d\n", low, low+999)
-	}
-	more := n.herd.Config
-	if n.herd.ConfigFor != nil {
-		more = n.herd.ConfigFor(n.herd.Wire.HostIP())
-	}
-	driver := ""
-	if n.herd.HostContainerd != "" {
-		driver = fmt.Sprintf("drivers {\n  containerd {\n    address = %q\n  }\n}\n", n.herd.HostContainerd)
-	}
-	return fmt.Sprintf(`name      = %q
-data_dir  = %q
-bind_addr = %q
-insecure  = true # the bridge is this machine's own
-log_level = "debug"
-
-%sclient {
-  enabled = %v
-%s  server_join {
-    retry_join = [%s]
-  }
-}
-%s%s
-`, n.Name, filepath.Join(n.Dir, "data"), n.IP.String(), role, n.works(), ports, strings.Join(join, ", "), driver, more)
-}
 
 // works reports whether the machine runs work.
 func (n *Node) works() bool { return !n.Server || !n.herd.ServersOnly }
@@ -203,27 +176,7 @@ func (n *Node) Move() error {
 	if err := n.Readdress(); err != nil {
 		return err
 	}
-	n.API.Close()
-	var err error
-	n.API, err = api.New(api.Config{Addr: n.Addr()})
-	return err
-}
-
-// AddCluster boots the machines of another cluster on the same wire and starts their agents.
-func (h *Herd) AddCluster(servers, clients int) ([]*Node, error) {
-	first := len(h.Nodes)
-	for i := range servers + clients {
-		if err := h.addNode(fmt.Sprintf("m%d", first+i+1), i < servers); err != nil {
-			return nil, err
-		}
-		h.Nodes[first+i].cluster = first
-	}
-	for _, n := range h.Nodes[first:] {
-		if err := n.StartAgent(); err != nil {
-			return nil, err
-		}
-	}
-	return h.Nodes[first:], nil
+	return n.connect()
 }
 
 // StartAgent starts the machine's agent, and its containerd before when it has one of its own.
@@ -239,64 +192,12 @@ func (n *Node) StartAgent() error {
 			}
 		}
 	}
-	command := []string{"agent"}
-	if n.herd.Invited {
-		var err error
-		if command, err = n.member(); err != nil {
-			return err
-		}
-	}
-	args := append([]string{cmp.Or(n.Binary, n.herd.Drover)}, append(command, "--config", file)...)
+	args := slices.Concat([]string{cmp.Or(n.Binary, n.herd.Drover)}, n.command(), []string{"--config", file})
 	pid, err := n.Start("agent.log", nil, args...)
 	if err != nil {
 		return err
 	}
 	n.agent = pid
-	return nil
-}
-
-// member is the command that makes the machine a member, or starts the agent of one.
-func (n *Node) member() ([]string, error) {
-	first := n.herd.Nodes[0]
-	if _, err := os.Stat(filepath.Join(n.Dir, "data", "trust.json")); err == nil || n == first {
-		return []string{"up"}, nil
-	}
-	root, err := first.root()
-	if err != nil {
-		return nil, err
-	}
-	defer root.Close()
-	var i *api.NewInvitation
-	invite := func(ctx context.Context) (err error) {
-		i, err = root.Invite(ctx, &api.InvitationRequest{})
-		return err
-	}
-	_, err = waitfor.True(context.Background(), 30*time.Second, 50*time.Millisecond, invite)
-	if err != nil {
-		return nil, fmt.Errorf("invite machine %s: %w", n.Name, err)
-	}
-	return []string{"join", i.Server, "--token", i.Token}, nil
-}
-
-// root asks the agent as the machine's root does.
-func (n *Node) root() (*api.Client, error) {
-	return api.New(api.Config{Addr: "unix://" + filepath.Join(n.Dir, "data", "api.sock")})
-}
-
-// admitAll lets users of a new cluster do everything without a token, in the name of the machine's root.
-func (n *Node) admitAll() error {
-	root, err := n.root()
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	_, err = waitfor.True(context.Background(), 30*time.Second, 50*time.Millisecond, func(ctx context.Context) error {
-		_, err := root.PutACLPolicy(ctx, state.AllowAll(state.PolicyAnonymous), api.WriteOptions{})
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("let users in at machine %s: %w", n.Name, err)
-	}
 	return nil
 }
 
@@ -352,7 +253,7 @@ func (n *Node) KillAgent(ctx context.Context) error {
 // Drover runs the command line on the wire, asking this node's agent, and returns its output.
 func (n *Node) Drover(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, n.herd.Drover, args...)
-	cmd.Env = append(os.Environ(), "DROVER_ADDR="+n.Addr())
+	cmd.Env = append(os.Environ(), n.Env()...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

@@ -8,13 +8,16 @@ import (
 	"path/filepath"
 )
 
-// Commit is the release that today's code must get on with.
-const Commit = "dc63e9f"
+// The commits that are released.
+const (
+	Level2 = "dc63e9f"  // cluster level 2; knows open clusters only
+	Level3 = "3c37025c" // cluster level 3
+)
 
-// Binary is the path of the released binary, dir/drover-<Commit>, built from git when it is not there. The working
+// Binary is the path of a released binary, dir/drover-<commit>, built from git when it is not there. The working
 // directory must be in the repository.
-func Binary(ctx context.Context, dir string) (string, error) {
-	path, err := filepath.Abs(filepath.Join(dir, "drover-"+Commit))
+func Binary(ctx context.Context, dir, commit string) (string, error) {
+	path, err := filepath.Abs(filepath.Join(dir, "drover-"+commit))
 	if err != nil {
 		return "", err
 	}
@@ -29,12 +32,12 @@ mkdir -p "$(dirname "$2")"
 cd "$src"
 CGO_ENABLED=0 go build -buildvcs=false -trimpath -ldflags "-s -w -X main.version=$1" -o "$2.tmp" ./cmd/drover
 mv "$2.tmp" "$2"`
-	if err := exec.CommandContext(ctx, "git", "cat-file", "-e", Commit+"^{commit}").Run(); err != nil {
+	if err := exec.CommandContext(ctx, "git", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
 		return "", fmt.Errorf("the released commit %s is not in this repository: get it with `git fetch --unshallow`, "+
-			"or put its binary at %s", Commit, path)
+			"or put its binary at %s", commit, path)
 	}
-	if out, err := exec.CommandContext(ctx, "bash", "-c", script, "bash", Commit, path).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the released commit %s: %w\n%s", Commit, err, out)
+	if out, err := exec.CommandContext(ctx, "bash", "-c", script, "bash", commit, path).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build the released commit %s: %w\n%s", commit, err, out)
 	}
 	return path, nil
 }

@@ -30,7 +30,7 @@ import (
 func unpack(t *testing.T) (dir string, answers map[string]json.RawMessage) {
 	t.Helper()
 	dir = t.TempDir()
-	f, err := os.Open(filepath.Join("testdata", Commit+".tar.gz"))
+	f, err := os.Open(filepath.Join("testdata", Level2+".tar.gz"))
 	if err != nil {
 		t.Fatal(err)
 	}

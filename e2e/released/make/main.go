@@ -35,7 +35,7 @@ func start() error {
 	}
 	ctx, cancel := herd.Interruptible()
 	defer cancel()
-	binary, err := released.Binary(ctx, "bin")
+	binary, err := released.Binary(ctx, "bin", released.Level2)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func run(ctx context.Context, binary string) error {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	h, err := herd.New(herd.Options{
-		Dir: dir, Drover: binary, Servers: 1, Clients: 1, ServersOnly: true, Driver: herd.DriverContainerd,
+		Dir: dir, Drover: binary, Servers: 1, Clients: 1, ServersOnly: true, Driver: herd.DriverContainerd, Open: true,
 	})
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func (m *maker) make() error {
 			return err
 		}
 	}
-	return pack(kept, filepath.Join(testdata, released.Commit+".tar.gz"))
+	return pack(kept, filepath.Join(testdata, released.Level2+".tar.gz"))
 }
 
 // drover runs a command line of the released binary; it may end with one of the codes.

@@ -1,0 +1,145 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/state"
+)
+
+// checkedService makes the watched job a service with a health check.
+const checkedService = `update {
+      max_parallel     = 3
+      min_healthy_time = "1s"
+    }
+    shutdown_delay = "1s"
+    service {
+      name = "web"
+      port = "http"
+      check {
+        type     = "http"
+        path     = "/"
+        interval = "1s"
+        timeout  = "5s"
+      }
+    }`
+
+// versionTemplate gives the task its version from a variable, and restarts it when that changes.
+const versionTemplate = `template {
+        destination = "secrets/app.env"
+        env         = true
+        data        = "{{ with nomadVar \"app/web\" }}HELLO_VERSION={{ .version }}{{ end }}"
+      }`
+
+// afterUpgrade is how long the service is watched after each agent's upgrade: a few check intervals.
+const afterUpgrade = 3 * time.Second
+
+// prepareServing runs a service with a check and a variable on released agents.
+func prepareServing(ctx context.Context, r *rig) error {
+	if err := errors.Join(prepareWrites(ctx, r), r.putVersion(ctx, "before")); err != nil {
+		return err
+	}
+	w := work{copies: 2 * len(r.herd.Nodes), tick: "50ms", group: checkedService, task: versionTemplate}
+	if err := r.start(ctx, w); err != nil {
+		return err
+	}
+	if out, err := r.herd.Nodes[0].Drover(ctx, "job", "wait", "--for", "healthy", jobID); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return errors.Join(r.waitServing(ctx, r.copies), r.atLevel(ctx, 3))
+}
+
+func (r *rig) putVersion(ctx context.Context, version string) error {
+	if out, err := r.herd.Nodes[0].Drover(ctx, "var", "put", "--force", "app/web", "version="+version); err != nil {
+		return fmt.Errorf("put the variable: %w: %s", err, out)
+	}
+	return nil
+}
+
+// atLevel is a condition: the cluster has that level.
+func (r *rig) atLevel(ctx context.Context, want int) error {
+	leader, err := r.herd.Leader(ctx)
+	if err != nil {
+		return err
+	}
+	self, err := leader.API.AgentSelf(ctx)
+	if err == nil && self.Stats["state"]["level"] != strconv.Itoa(want) {
+		err = fmt.Errorf("the cluster is at level %q, want %d", self.Stats["state"]["level"], want)
+	}
+	return err
+}
+
+// upgradeServing is upgrade while every node sends requests to the service. No request may fail, and no allocation may
+// leave the service.
+func upgradeServing(ctx context.Context, r *rig, run int) (took time.Duration, err error) {
+	watching, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	fewest := r.copies
+	wg.Go(func() {
+		for i := 0; pause.For(watching, 50*time.Millisecond) == nil; i++ {
+			n := r.herd.Nodes[i%len(r.herd.Nodes)]
+			if s, err := n.API.FindService(watching, "web", api.QueryOptions{}); err == nil { // its agent may be down
+				fewest = min(fewest, s.Serving)
+			}
+		}
+	})
+	err = r.whileAsking(ctx, r.herd.Nodes, func(ctx context.Context) (err error) {
+		if took, err = upgrade(ctx, r, run); err != nil {
+			return err
+		}
+		before, err := r.look(ctx, r.herd.Nodes...)
+		if err != nil {
+			return err
+		}
+		return errors.Join(pause.For(ctx, afterUpgrade), r.judgeCrowd(ctx, before))
+	})
+	stop()
+	wg.Wait()
+	if err == nil && fewest < r.copies {
+		err = fmt.Errorf("at one moment only %d of %d allocations were ready", fewest, r.copies)
+	}
+	return took, err
+}
+
+// upgradedServing checks that the level has risen, and that allocations which the release started get a new value of
+// their variable without a failed request.
+func upgradedServing(ctx context.Context, r *rig) error {
+	if err := r.atLevel(ctx, state.MaxLevel); err != nil {
+		return err
+	}
+	if err := upgraded(ctx, r); err != nil { // which kills a task
+		return err
+	}
+	if err := r.waitServing(ctx, r.copies); err != nil {
+		return err
+	}
+	return r.whileAsking(ctx, r.herd.Nodes, func(ctx context.Context) error {
+		if err := r.putVersion(ctx, "after"); err != nil {
+			return err
+		}
+		if _, err := waitfor.True(ctx, 2*time.Minute, 100*time.Millisecond, func(context.Context) error {
+			updated := 0
+			for _, n := range r.herd.Nodes {
+				for _, p := range hellos(n) {
+					if envOf(p.PID, "HELLO_VERSION") == "after" {
+						updated++
+					}
+				}
+			}
+			if updated != r.copies {
+				return fmt.Errorf("%d of %d tasks have the new value of the variable", updated, r.copies)
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
+		return r.waitServing(ctx, r.copies)
+	})
+}
