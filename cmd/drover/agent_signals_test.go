@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
 )
 
 // agentProcess is `drover agent` with a service manager that listens, and whose signals the test sends.
@@ -158,12 +159,12 @@ func TestAgentReloads(t *testing.T) {
 func TestLeaveOnTerminate(t *testing.T) {
 	t.Parallel()
 	h := newHerd(t).ready()
-	self, err := h.api.AgentSelf(t.Context())
+	invited, err := h.api.Invite(t.Context(), &api.InvitationRequest{Role: state.RoleWorker})
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := freePorts(t)
-	x := h.agentProcess("agent", "--client", "--bind", "127.0.0.1", "--retry-join", self.GossipAddr, "--node", "n2",
+	x := h.agentProcess("join", invited.Server, "--token", invited.Token, "--bind", "127.0.0.1", "--node", "n2",
 		"--data-dir", filepath.Join(h.tmp, "n2"),
 		"--http-port", fmt.Sprint(p.HTTP), "--rpc-port", fmt.Sprint(p.RPC), "--serf-port", fmt.Sprint(p.Serf),
 		"--config", h.file("leave.hcl", "leave_on_terminate = true"))
@@ -212,12 +213,12 @@ func TestLeaveOnTerminate(t *testing.T) {
 func TestDrainAndLeave(t *testing.T) {
 	t.Parallel()
 	h := newHerd(t).ready()
-	self, err := h.api.AgentSelf(t.Context())
+	invited, err := h.api.Invite(t.Context(), &api.InvitationRequest{Role: state.RoleWorker})
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := freePorts(t)
-	x := h.agentProcess("agent", "--client", "--bind", "127.0.0.1", "--retry-join", self.GossipAddr, "--node", "n2",
+	x := h.agentProcess("join", invited.Server, "--token", invited.Token, "--bind", "127.0.0.1", "--node", "n2",
 		"--data-dir", filepath.Join(h.tmp, "n2"),
 		"--http-port", fmt.Sprint(p.HTTP), "--rpc-port", fmt.Sprint(p.RPC), "--serf-port", fmt.Sprint(p.Serf))
 	h.wait("node n2", func(ctx context.Context) error {

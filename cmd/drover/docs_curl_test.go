@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestDocsCurl sends what the curl lines of the pages would send, to a living agent. Each succeeds, or answers the
+// TestDocsCurl sends what the curl lines of the pages would send, to a secure cluster. Each succeeds, or answers the
 // status that stands behind it as a comment.
 func TestDocsCurl(t *testing.T) {
 	t.Parallel()
@@ -21,7 +21,7 @@ func TestDocsCurl(t *testing.T) {
 				continue
 			}
 			sent++
-			req, want := curl(t, line, h.addr)
+			req, want := curl(t, strings.ReplaceAll(line, "$DROVER_TOKEN", h.token), h.addr)
 			res, err := http.DefaultClient.Do(req)
 			if err != nil {
 				t.Fatalf("%s: %v", line, err)
@@ -46,17 +46,21 @@ func curl(t *testing.T, line, addr string) (req *http.Request, status int) {
 		status = http.StatusOK
 	}
 	method, body, target, query := "", "", "", url.Values{}
-	words := regexp.MustCompile(`'([^']*)'|(\S+)`).FindAllStringSubmatch(line, -1)
+	header := http.Header{}
+	words := regexp.MustCompile(`'([^']*)'|"([^"]*)"|(\S+)`).FindAllStringSubmatch(line, -1)
 	for i := 1; i < len(words); i++ {
 		next := func() string {
 			i++
-			return words[i][1] + words[i][2]
+			return strings.Join(words[i][1:], "")
 		}
-		switch word := words[i][1] + words[i][2]; word {
+		switch word := strings.Join(words[i][1:], ""); word {
 		case "-X":
 			method = next()
 		case "-d":
 			body = next()
+		case "-H":
+			name, value, _ := strings.Cut(next(), ": ")
+			header.Set(name, value)
 		case "-G":
 		case "--data-urlencode":
 			name, value, _ := strings.Cut(next(), "=")
@@ -73,5 +77,6 @@ func curl(t *testing.T, line, addr string) (req *http.Request, status int) {
 	if err != nil {
 		t.Fatalf("%s: %v", line, err)
 	}
+	req.Header = header
 	return req, status
 }

@@ -25,10 +25,7 @@ var needsMore = map[string]string{
 	"drover agent --":             "TestAgentCommand runs one",
 	"drover up":                   "members.txt of make test-cli begins a cluster",
 	"drover join":                 "the same",
-	"drover invite":               "the same; the test's cluster is open",
 	"drover node remove":          "the same",
-	"drover operator secure":      "secure.txt tells it",
-	"drover operator ca":          "the same",
 	"drover ingress renew":        "needs an authority; TestSecureCluster of e2e has one",
 	"drover job init":             "writes to the working directory; jobs.txt names a file",
 	"drover node pool init":       "the same; machines.txt names a file",
@@ -49,8 +46,8 @@ var needsMore = map[string]string{
 	"drover alloc signal":         "would end the program; inside.txt tells it",
 }
 
-// TestDocsRun types the commands of every page at an agent that runs programs: those of its shell blocks, then those of
-// its tables in which the reader fills something in.
+// TestDocsRun types the commands of every page at a secure cluster that runs programs: those of its shell blocks, then
+// those of its tables in which the reader fills something in.
 func TestDocsRun(t *testing.T) {
 	t.Parallel()
 	h := newHerd(t, func(c *config.Config) {

@@ -23,6 +23,7 @@ import (
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/exec"
 	"github.com/drover-io/drover/runtime/fake"
+	"github.com/drover-io/drover/state"
 )
 
 func TestMain(m *testing.M) {
@@ -38,19 +39,32 @@ func TestMain(m *testing.M) {
 
 // herd is one agent on loopback ports, whose machine only pretends to run tasks, and somebody who types commands.
 type herd struct {
-	t    *testing.T
-	addr string
-	dir  string // of the agent's data
-	tmp  string // for what commands write
-	api  *api.Client
-	stop func() // ends the agent
+	t     *testing.T
+	addr  string
+	dir   string // of the agent's data
+	tmp   string // for what commands write
+	api   *api.Client
+	token string // of management; "" in an open cluster
+	stop  func() // ends the agent
 
 	free    sync.Once
 	nowhere string // see nobody
 }
 
-// newHerd starts an agent; edit changes its configuration.
+// newHerd starts the agent of a secure cluster, as `drover up` does; edit changes its configuration. Commands and the
+// API client have a management token.
 func newHerd(t *testing.T, edit ...func(*config.Config)) *herd {
+	t.Helper()
+	return startHerd(t, &agent.Membership{}, edit)
+}
+
+// newOpenHerd starts the agent of an open cluster, as `drover agent --dev` does.
+func newOpenHerd(t *testing.T, edit ...func(*config.Config)) *herd {
+	t.Helper()
+	return startHerd(t, nil, edit)
+}
+
+func startHerd(t *testing.T, how *agent.Membership, edit []func(*config.Config)) *herd {
 	t.Helper()
 	h := &herd{t: t, dir: filepath.Join(t.TempDir(), "data"), tmp: t.TempDir()}
 	for try := 0; ; try++ { // another program may take a port between the choice and the agent's start
@@ -59,7 +73,7 @@ func newHerd(t *testing.T, edit ...func(*config.Config)) *herd {
 		for _, f := range edit {
 			f(&cfg)
 		}
-		err := h.start(cfg)
+		err := h.start(cfg, how)
 		if err == nil {
 			break
 		}
@@ -67,16 +81,36 @@ func newHerd(t *testing.T, edit ...func(*config.Config)) *herd {
 			t.Fatal(err)
 		}
 	}
+	if how != nil {
+		h.createToken()
+	}
 	var err error
-	if h.api, err = api.New(api.Config{Addr: h.addr}); err != nil {
+	if h.api, err = api.New(api.Config{Addr: h.addr, Token: h.token}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(h.api.Close)
 	return h
 }
 
+// createToken creates the management token as root of the agent's machine.
+func (h *herd) createToken() {
+	h.t.Helper()
+	root, err := api.New(api.Config{Addr: "unix://" + filepath.Join(h.dir, "api.sock")})
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	defer root.Close()
+	h.wait("a management token", func(ctx context.Context) error {
+		t, err := root.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "admin", Type: state.TokenManagement})
+		if err == nil {
+			h.token = t.SecretID
+		}
+		return err
+	})
+}
+
 // start starts the herd's agent.
-func (h *herd) start(cfg config.Config) error {
+func (h *herd) start(cfg config.Config, how *agent.Membership) error {
 	driver := fake.New(fake.NewMachine())
 	drivers := map[string]runtime.Driver{"fake": driver}
 	if len(cfg.Drivers.Enabled) > 0 { // a test that wants real ones
@@ -84,7 +118,7 @@ func (h *herd) start(cfg config.Config) error {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	a, err := agent.Open(ctx, cfg, agent.Options{
-		Version: "test", Drivers: drivers,
+		Version: "test", Drivers: drivers, Membership: how,
 		Exit: func(code int) { h.t.Errorf("the agent wants to exit with code %d", code) },
 	})
 	if err != nil {
@@ -232,7 +266,9 @@ func (h *herd) nobody() string {
 func (h *herd) app(in io.Reader, out, errOut io.Writer) *app {
 	a := newApp(in, out, errOut)
 	a.getenv = func(name string) string {
-		return map[string]string{"DROVER_ADDR": "http://" + h.addr, "XDG_CONFIG_HOME": h.tmp}[name]
+		return map[string]string{
+			"DROVER_ADDR": "http://" + h.addr, "DROVER_TOKEN": h.token, "XDG_CONFIG_HOME": h.tmp,
+		}[name]
 	}
 	a.drivers = map[string]runtime.Driver{"fake": fake.New(fake.NewMachine())}
 	a.machine = machine{root: filepath.Join(h.tmp, "machine"), traces: noTraces}

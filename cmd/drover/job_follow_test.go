@@ -264,7 +264,7 @@ func TestManyCopiesGetNoLineEach(t *testing.T) {
 // with a reason.
 func TestWithoutALeader(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t, func(c *config.Config) { c.Server.BootstrapExpect = 3 })
+	h := newOpenHerd(t, func(c *config.Config) { c.Server.BootstrapExpect = 3 })
 	for _, args := range [][]string{{"job", "status", "--stale"}, {"node", "status"}, {"status", "--stale"},
 		{"operator", "raft", "list-peers", "--stale"}} {
 		if x := h.run(args...); x.code != 0 || !strings.Contains(x.err, "Warning: the cluster has no leader.") {
@@ -360,7 +360,7 @@ func TestLeadershipMoves(t *testing.T) {
 	ports := []config.Ports{freePorts(t), freePorts(t), freePorts(t)}
 	var herds []*herd
 	for i := range ports {
-		herds = append(herds, newHerd(t, func(c *config.Config) {
+		herds = append(herds, newOpenHerd(t, func(c *config.Config) {
 			c.Name, c.Ports, c.Server.BootstrapExpect = fmt.Sprintf("n%d", i+1), ports[i], 3
 			for _, p := range ports {
 				c.Server.RetryJoin = append(c.Server.RetryJoin, fmt.Sprintf("127.0.0.1:%d", p.Serf))

@@ -41,7 +41,7 @@ func TestAClientMadeOfTheDescriptionListsJobs(t *testing.T) {
 	}
 	command("go", "tool", "oapi-codegen", "-config", "config.yaml", "openapi.json")
 	command("go", "build", "-o", "client", ".")
-	if got, want := command("./client", "http://"+h.addr), "web service 50\n"; got != want {
+	if got, want := command("./client", "http://"+h.addr, h.token), "web service 50\n"; got != want {
 		t.Errorf("the generated client prints %q, want %q", got, want)
 	}
 }

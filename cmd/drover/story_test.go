@@ -27,7 +27,7 @@ var rewrite = flag.Bool("rewrite", false, "accept what commands print now as wha
 //	# …              tells the reader something
 //
 // @name in a command line is the ID of the newest allocation of that name, or of a token, @n1 that of the node, $TMP a
-// directory.
+// directory. The cluster is secure unless the first line ends in "Open cluster."
 func TestStories(t *testing.T) {
 	for _, path := range storyFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
@@ -36,7 +36,11 @@ func TestStories(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := newHerd(t).ready().tell(string(text))
+			start := newHerd
+			if heading, _, _ := strings.Cut(string(text), "\n"); strings.HasSuffix(heading, "Open cluster.") {
+				start = newOpenHerd
+			}
+			got := start(t).ready().tell(string(text))
 			if *rewrite {
 				if err := os.WriteFile(path, []byte(got), 0o600); err != nil {
 					t.Fatal(err)

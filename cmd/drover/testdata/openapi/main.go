@@ -5,20 +5,25 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 
 	"openapi-client/drover"
 )
 
 func main() {
-	if err := run(os.Args[1]); err != nil {
+	if err := run(os.Args[1], os.Args[2]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func run(addr string) error {
-	c, err := drover.NewClientWithResponses(addr)
+func run(addr, token string) error {
+	authorize := func(_ context.Context, req *http.Request) error {
+		req.Header.Set("Authorization", "Bearer "+token)
+		return nil
+	}
+	c, err := drover.NewClientWithResponses(addr, drover.WithRequestEditorFn(authorize))
 	if err != nil {
 		return err
 	}
