@@ -25,6 +25,9 @@ import (
 // refingerprintEvery is how often the node is looked at again for what changed.
 const refingerprintEvery = 30 * time.Second
 
+// unhealthyDriverEvery replaces refingerprintEvery while a driver is unhealthy, so that its recovery is reported soon.
+const unhealthyDriverEvery = 5 * time.Second
+
 // Agent is what the client's part needs of the agent that it belongs to.
 type Agent interface {
 	Identity
@@ -159,6 +162,11 @@ func (c *Client) Run(ctx context.Context) error {
 // fingerprintLoop looks at the node now and then, and registers again when it has changed.
 func (c *Client) fingerprintLoop(ctx context.Context) error {
 	for wait := refingerprintEvery; ; {
+		for _, driver := range c.current().Drivers {
+			if driver.Detected && !driver.Healthy {
+				wait = min(wait, unhealthyDriverEvery)
+			}
+		}
 		again := time.NewTimer(wait)
 		wait = refingerprintEvery
 		select {

@@ -76,6 +76,13 @@ func (d *Driver) session(ctx context.Context) (*session, context.Context, error)
 	return s, namespaces.WithNamespace(ctx, d.cfg.Namespace), err
 }
 
+// current returns the session without connecting or starting a daemon. It is nil before the first connection.
+func (c *connection) current() *session {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cur
+}
+
 func (c *connection) get(ctx context.Context) (*session, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -214,14 +221,17 @@ func connect(ctx context.Context, address string) (*session, error) {
 }
 
 // newClient makes a client that looks for a daemon that went away often enough not to be noticed.
-func newClient(address string) (*client.Client, error) {
-	cl, err := client.New(address, client.WithTimeout(dialTimeout), client.WithDialOpts([]grpc.DialOption{
+func newClient(address string) (*client.Client, error) { return dialClient(address, dialTimeout) }
+
+// dialClient is newClient with a timeout for each connection attempt.
+func dialClient(address string, timeout time.Duration) (*client.Client, error) {
+	cl, err := client.New(address, client.WithTimeout(timeout), client.WithDialOpts([]grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(dialer.ContextDialer),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.5, Jitter: 0.2,
 				MaxDelay: time.Second},
-			MinConnectTimeout: dialTimeout,
+			MinConnectTimeout: timeout,
 		}),
 	}))
 	if err != nil {

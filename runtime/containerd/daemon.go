@@ -37,7 +37,7 @@ type DaemonConfig struct {
 }
 
 // Daemon is a containerd of our own: our binary, started again in a session of its own. It outlives the agent and is
-// found again by its socket and pid file. Nothing watches it; whoever uses it calls Ensure first.
+// found again by its socket and pid file. Callers run Ensure before they use it.
 type Daemon struct {
 	cfg   DaemonConfig
 	state string // on a file system that a reboot empties
@@ -255,6 +255,9 @@ func isAgentsOwn(key string) bool {
 func (d *Daemon) config() string {
 	text := "version = 3\n\n[plugins.'io.containerd.shim.v1.manager']\nsocket_dir = '" + filepath.Join(d.state, "s") +
 		"'\n"
+	// A starting daemon kills the containers of a shim that does not respond in time. The default of 5 s is too short
+	// for a machine under load.
+	text += "\n[timeouts]\n'io.containerd.timeout.shim.load' = '1m'\n"
 	if d.cfg.NoSync {
 		text += "\n[plugins.'io.containerd.metadata.v1.bolt']\nno_sync = true\n"
 	}
@@ -296,21 +299,6 @@ func (d *Daemon) Purge() error {
 		return fmt.Errorf("remove state of containerd: process %d runs", pid)
 	}
 	return os.RemoveAll(d.state)
-}
-
-// processStart reads when a process started, in clock ticks since boot, and its state letter.
-func processStart(pid int) (start uint64, state byte, err error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, 0, err
-	}
-	// The command's name is in parentheses and may hold any character: count from the last one.
-	f := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
-	if len(f) < 20 {
-		return 0, 0, fmt.Errorf("read /proc/%d/stat: %d fields", pid, len(f))
-	}
-	start, err = strconv.ParseUint(f[19], 10, 64)
-	return start, f[0][0], err
 }
 
 func replaceLink(target, path string) error {

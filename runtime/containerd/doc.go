@@ -8,6 +8,9 @@
 // from alloc and task, so that nothing is kept here that a restart could lose. Output goes to plain files that the shim
 // appends to. The truth about an exit comes from waiting on the task, never from events: containerd 2.x drops some.
 //
+// Two loops run while a driver is open. The sweep removes shims, sockets and files that belong to no container. The
+// watchdog restarts the built-in daemon when it hangs; it never touches the host's.
+//
 // The package owns everything it names: containers, snapshots, shims, the cgroups of its tasks and the pinned network
 // namespace of the agent. It refuses configuration that it would have to ignore. All methods may be called from any
 // goroutine; work on one task is serialised inside.

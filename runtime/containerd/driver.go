@@ -14,6 +14,7 @@ import (
 	tasktypes "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/hashicorp/go-hclog"
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sync/singleflight"
@@ -58,17 +59,21 @@ type Driver struct {
 
 	conn  connection
 	tasks keyedLock // one operation at a time per container
-	// held for writing while empty cgroup parents are removed, for reading while one is made below
-	cgroups sync.RWMutex
-	fetches singleflight.Group // images being fetched
-	pulls   transferBoard      // how far they are
-	volumes keyedLock          // named volumes being made
-	init    initBinary
+	// Held for reading while a task is created, and for writing while something is removed that a new task could
+	// reuse: an empty parent cgroup, a shim or its socket.
+	creating sync.RWMutex
+	fetches  singleflight.Group // images being fetched
+	pulls    transferBoard      // how far they are
+	volumes  keyedLock          // named volumes being made
+	init     initBinary
 	// of the network namespace: tasks start together, and one must not take away what the other mounts
 	pinning sync.Mutex
 	hashes  hashCache  // of image files
 	shelf   imageShelf // imported images
 	runcs   runcCache
+
+	removed    removedAllocs
+	background sync.WaitGroup // the watchdog and the sweep; they exit when ctx is canceled
 }
 
 var (
@@ -85,11 +90,16 @@ var (
 // it is away.
 func Open(cfg Config) (*Driver, error) {
 	d, err := prepare(cfg)
-	if err == nil {
-		d.sweepCommands()
-		d.relinkRunc()
+	if err != nil {
+		return nil, err
 	}
-	return d, err
+	d.sweepCommands()
+	d.relinkRunc()
+	d.background.Go(func() { d.sweepLoop(d.ctx) })
+	if cfg.Address == "" && cfg.SelfExe != "" && cfg.DataDir != "" {
+		d.background.Go(func() { d.watchdog(time.Second).run(d.ctx) })
+	}
+	return d, nil
 }
 
 func prepare(cfg Config) (*Driver, error) {
@@ -128,6 +138,7 @@ func (d *Driver) OutputLag() time.Duration { return time.Second }
 // Close ends running image pulls and the connection. Containers, and a daemon of our own, run on.
 func (d *Driver) Close() error {
 	d.cancel()
+	d.background.Wait()
 	return d.conn.close()
 }
 
@@ -229,13 +240,17 @@ func (d *Driver) remove(ctx context.Context, s *session, id string) error {
 	if err != nil {
 		return explain(err, "look for container %s", id)
 	}
-	if err := removeTask(ctx, cc); err != nil {
+	defer d.removed.add(allocOf(id))
+	if err := removeTask(ctx, s, cc); err != nil {
 		return explain(err, "delete task of container %s", id)
 	}
 	if spec, err := cc.Spec(ctx); err == nil && spec.Linux != nil {
-		if err := removeCgroup(ctx, cgroupRoot, spec.Linux.CgroupsPath, &d.cgroups); err != nil {
+		if err := removeCgroup(ctx, cgroupRoot, spec.Linux.CgroupsPath, &d.creating); err != nil {
 			return fmt.Errorf("delete cgroup of container %s: %w", id, err)
 		}
+	}
+	if err := errors.Join(d.removeFiles(s, id), os.RemoveAll(d.secretsDir(id))); err != nil {
+		return err
 	}
 	if err := cc.Delete(ctx, client.WithSnapshotCleanup); err != nil && !errdefs.IsNotFound(err) {
 		return explain(err, "delete container %s", id)
@@ -258,13 +273,19 @@ func (d *Driver) removeRest(ctx context.Context, s *session, id string) error {
 }
 
 // removeTask kills and deletes. The shim may be just starting, or have gone away; a few attempts tell.
-func removeTask(ctx context.Context, cc client.Container) error {
+func removeTask(ctx context.Context, s *session, cc client.Container) error {
 	wait := 20 * time.Millisecond
 	var err error
 	for range deleteTries {
 		var task client.Task
 		if task, err = cc.Task(ctx, nil); err == nil {
 			_, err = task.Delete(ctx, client.WithProcessKill)
+		}
+		if errdefs.IsNotFound(err) {
+			// After an interrupted delete the task is gone, but the daemon keeps its shim and bundle until the request
+			// is repeated. The client does not send it for a task that it cannot find.
+			_, err = s.TaskService().Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: cc.ID()})
+			err = errgrpc.ToNative(err)
 		}
 		if err == nil || errdefs.IsNotFound(err) {
 			return nil

@@ -12,11 +12,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
 
-const fingerprintTimeout = 10 * time.Second
+const (
+	fingerprintTimeout = 10 * time.Second
+	versionTries       = 3
+	versionRetryDelay  = 200 * time.Millisecond
+)
 
 // NeedsRoot is why an agent that is not root runs no containers.
 const NeedsRoot = "start the agent as root to run containers"
@@ -35,11 +40,7 @@ func (d *Driver) Fingerprint(ctx context.Context) runtime.Fingerprint {
 		Attributes: map[string]string{"driver.containerd.runtime": rc.version,
 			"driver.containerd.seccomp": strconv.FormatBool(rc.seccomp)},
 	}
-	s, ctx, err := d.session(ctx)
-	version := ""
-	if err == nil {
-		version, err = askVersion(ctx, s)
-	}
+	s, version, err := d.askVersion(ctx)
 	if err != nil {
 		fp.Info.HealthDescription = err.Error()
 		return fp
@@ -66,12 +67,22 @@ func (d *Driver) Fingerprint(ctx context.Context) runtime.Fingerprint {
 	return fp
 }
 
-// askVersion asks every time: the daemon may have been upgraded.
-func askVersion(ctx context.Context, s *session) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, fingerprintTimeout)
-	defer cancel()
-	v, err := s.Version(ctx)
-	return cleanVersion(v.Version), explain(err, "ask containerd at %s for its version", s.address)
+// askVersion asks every time: the daemon may have been upgraded. If the built-in daemon exits during the request, for
+// example because the watchdog restarts it, the request is repeated with its replacement.
+func (d *Driver) askVersion(ctx context.Context) (*session, string, error) {
+	for try := 1; ; try++ {
+		s, ctx, err := d.session(ctx)
+		if err != nil {
+			return nil, "", err
+		}
+		ctx, cancel := context.WithTimeout(ctx, fingerprintTimeout)
+		v, err := s.Version(ctx)
+		retry := err != nil && s.embedded && try < versionTries && pause.For(ctx, versionRetryDelay) == nil
+		cancel()
+		if !retry {
+			return s, cleanVersion(v.Version), explain(err, "ask containerd at %s for its version", s.address)
+		}
+	}
 }
 
 // cleanVersion turns "v2.4.2+unknown" and Debian's "1.6.20~ds1" into what version constraints can compare.

@@ -104,6 +104,21 @@ type keyedEntry struct {
 // lock waits for the name and returns what releases it.
 func (k *keyedLock) lock(name string) (unlock func()) {
 	k.mu.Lock()
+	return k.acquire(name)
+}
+
+// tryLock is like lock, but returns nil if the name is in use.
+func (k *keyedLock) tryLock(name string) (unlock func()) {
+	k.mu.Lock()
+	if k.held[name] != nil {
+		k.mu.Unlock()
+		return nil
+	}
+	return k.acquire(name)
+}
+
+// acquire is called with k.mu held, and releases it.
+func (k *keyedLock) acquire(name string) (unlock func()) {
 	if k.held == nil {
 		k.held = map[string]*keyedEntry{}
 	}
@@ -113,8 +128,11 @@ func (k *keyedLock) lock(name string) (unlock func()) {
 		k.held[name] = e
 	}
 	e.users++
+	locked := e.TryLock()
 	k.mu.Unlock()
-	e.Lock()
+	if !locked {
+		e.Lock()
+	}
 	return func() {
 		e.Unlock()
 		k.mu.Lock()

@@ -127,8 +127,8 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	if err != nil {
 		return runtime.Started{}, explain(err, "create container %s", id)
 	}
-	d.cgroups.RLock() // nobody takes away the parent of the cgroup that is being made
-	defer d.cgroups.RUnlock()
+	d.creating.RLock()
+	defer d.creating.RUnlock()
 	streams, err := d.streams(id, spec, o)
 	if err != nil {
 		return runtime.Started{}, err

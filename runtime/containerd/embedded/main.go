@@ -16,6 +16,7 @@ import (
 	"github.com/containerd/containerd/v2/plugins"
 	"github.com/containerd/plugin"
 	"github.com/containerd/plugin/registry"
+	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/runtime/containerd/companion"
 )
@@ -91,5 +92,18 @@ func newTaskService(ic *plugin.InitContext) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	removeSocketOnShutdown(down.(shutdown.Service))
 	return task.NewTaskService(ic.Context, notingExits(pub.(shim.Publisher)), down.(shutdown.Service))
+}
+
+// listenerFD is the socket that a shim inherits.
+const listenerFD = 3
+
+// removeSocketOnShutdown makes the shim remove its socket. containerd names the socket after the group of containers
+// that share the shim, but on exit removes the one named after the first container, which does not exist.
+func removeSocketOnShutdown(down shutdown.Service) {
+	name, _ := unix.Getsockname(listenerFD) // without a socket, the shim fails when it starts to serve
+	if addr, ok := name.(*unix.SockaddrUnix); ok {
+		down.RegisterCallback(func(context.Context) error { return os.RemoveAll(addr.Name) })
+	}
 }
