@@ -1,8 +1,12 @@
 package state
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -10,153 +14,186 @@ import (
 )
 
 // DiffJobs lists the fields in which two specifications differ, by their paths in a job file. A nil job has no fields.
+// Blocks of a list that have the same label are numbered from the second on: "service.web", "service.web[2]".
 func DiffJobs(before, after *Job) []DiffLine {
 	old, new := flatten(before), flatten(after)
-	both := map[string]bool{}
-	for path := range old {
-		both[path] = true
-	}
-	for path := range new {
-		both[path] = true
-	}
+	both := maps.Clone(old)
+	maps.Copy(both, new)
 	var out []DiffLine
 	for _, path := range sortedKeys(both) {
-		if o, n := old[path], new[path]; o != n && !(unset(o) && unset(n)) {
-			out = append(out, DiffLine{Path: path, Old: old[path], New: new[path]})
+		o, n := old[path], new[path]
+		switch {
+		case o == n || !o.set && !n.set:
+		case o.text == n.text: // 1 and "1"
+			out = append(out, DiffLine{Path: path, Old: o.json, New: n.json})
+		case both[path].optional && (old.setBelow(path) || new.setBelow(path)): // its fields show the change
+		default:
+			out = append(out, DiffLine{Path: path, Old: o.text, New: n.text})
 		}
 	}
 	return out
 }
 
-// unset reports whether a field that is absent on the other side says nothing by being there.
-func unset(value string) bool {
-	switch value {
-	case "", "0", "0s", "false", "null":
-		return true
-	}
-	return false
+// flatJob is the fields of a job by path.
+type flatJob map[string]flatField
+
+// flatField is one field of a job. The zero value is a field that is absent.
+type flatField struct {
+	text     string // as shown
+	json     string // of a value whose type the user chose
+	set      bool   // it means something other than its absence
+	optional bool   // it stands for a block without a label that a job may leave out
 }
 
-// flatten returns every field of a job's JSON by path.
-func flatten(j *Job) map[string]string {
-	out := map[string]string{}
+func flatten(j *Job) flatJob {
+	out := flatJob{}
 	if j == nil {
 		return out
 	}
 	var tree map[string]any
-	if err := json.Unmarshal(marshal(j.spec()), &tree); err != nil {
-		return out
+	d := json.NewDecoder(bytes.NewReader(marshal(j.spec())))
+	d.UseNumber()
+	if d.Decode(&tree) == nil {
+		out.object("", reflect.TypeFor[Job](), tree)
 	}
-	flattenObject(out, "", tree)
 	return out
 }
 
-func flattenObject(out map[string]string, path string, object map[string]any) {
+// add stores a field and returns its path, which is numbered if it was taken.
+func (f flatJob) add(path string, field flatField) string {
+	free := path
+	for n := 2; ; n++ {
+		if _, taken := f[free]; !taken {
+			f[free] = field
+			return free
+		}
+		free = fmt.Sprintf("%s[%d]", path, n)
+	}
+}
+
+// setBelow reports whether a field inside a block is set.
+func (f flatJob) setBelow(block string) bool {
+	block += "."
+	for path, field := range f {
+		if field.set && strings.HasPrefix(path, block) {
+			return true
+		}
+	}
+	return false
+}
+
+// object adds the JSON of a struct of type t.
+func (f flatJob) object(path string, t reflect.Type, object map[string]any) {
 	if object["MilliCores"] != nil || object["Cores"] != nil { // they stand for the MHz
 		delete(object, "CPU")
 	}
-	for key, value := range object {
-		switch key {
-		case "Env", "Meta", "Config", "CanaryMeta", "Header", "GetterOptions", "GetterHeaders":
-			// the keys are the user's
-			flattenFree(out, join(path, blockName(key)), value)
-		case "Constraints":
-			flattenConditions(out, join(path, "constraint"), value)
-		case "Affinities":
-			flattenConditions(out, join(path, "affinity"), value)
-		default:
-			flattenValue(out, path, key, value)
+	for _, field := range reflect.VisibleFields(t) {
+		tag, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		key := cmp.Or(tag, field.Name)
+		if value := object[key]; value != nil {
+			f.value(join(path, blockName(key)), key, field.Type, value)
 		}
 	}
 }
 
-func flattenValue(out map[string]string, path, key string, value any) {
-	name := blockName(key)
-	switch v := value.(type) {
-	case map[string]any:
-		if key == "Volumes" {
-			for label, volume := range v {
-				flattenElement(out, join(path, name), key, 0, volume.(map[string]any))
-				delete(v, label)
-			}
-		}
-		flattenObject(out, join(path, name), v)
-	case []any:
-		for i, e := range v {
-			object, ok := e.(map[string]any)
-			if !ok {
-				out[join(path, name)] = compact(v)
-				return
-			}
-			flattenElement(out, join(path, name), key, i, object)
-		}
-	case float64:
-		out[join(path, name)] = number(key, v)
-	default:
-		out[join(path, name)] = compact(v)
+// value adds the JSON of a struct's field of type t.
+func (f flatJob) value(path, key string, t reflect.Type, value any) {
+	optional := t.Kind() == reflect.Pointer
+	if optional {
+		t = t.Elem()
 	}
-}
-
-// flattenElement names the elements of a list of blocks by their label, so that one that moved is no change.
-func flattenElement(out map[string]string, path, key string, i int, object map[string]any) {
-	switch key {
-	case "Networks":
-		if i > 0 {
-			path = join(path, strconv.Itoa(i))
-		}
-	case "ReservedPorts", "DynamicPorts":
-		label := fmt.Sprint(object["Label"])
-		out[join(path, label)] = map[string]string{"ReservedPorts": "static", "DynamicPorts": "dynamic"}[key]
-		path = join(path, label)
-		delete(object, "Label")
-	case "DependsOn":
-		name := strings.Trim(fmt.Sprintf("%s.%s", or(object["Job"]), or(object["Group"])), ".")
-		path = join(path, name)
-		out[path] = "present"
-		delete(object, "Job")
-		delete(object, "Group")
-	case "Spreads", "SpreadTarget", "Devices", "Templates", "VolumeMounts", "Artifacts":
-		// what labels them is no name
-		by := map[string]string{"Spreads": "Attribute", "SpreadTarget": "Value", "Devices": "Name",
-			"Templates": "DestPath", "VolumeMounts": "Destination", "Artifacts": "GetterSource"}[key]
-		path = join(path, strconv.Quote(fmt.Sprint(object[by])))
-		out[path] = "present"
-		delete(object, by)
-	default:
-		path = join(path, fmt.Sprint(object["Name"]))
-		out[path] = "present"
-		delete(object, "Name")
-	}
-	flattenObject(out, path, object)
-}
-
-// or is a text that may be left out.
-func or(v any) string {
-	s, _ := v.(string)
-	return s
-}
-
-func flattenFree(out map[string]string, path string, value any) {
-	if m, ok := value.(map[string]any); ok {
-		for k, v := range m {
-			flattenFree(out, join(path, k), v)
-		}
-		return
-	}
-	out[path] = compact(value)
-}
-
-// flattenConditions treats constraints and affinities as sets: each is its own path.
-func flattenConditions(out map[string]string, path string, value any) {
+	object, _ := value.(map[string]any)
 	list, _ := value.([]any)
-	for _, e := range list {
-		c, _ := e.(map[string]any)
-		text := strings.TrimSpace(fmt.Sprintf("%v %v %v", c["LTarget"], c["Operand"], c["RTarget"]))
-		says := "present"
-		if w, ok := c["Weight"].(float64); ok {
-			says = "weight " + strconv.FormatFloat(w, 'f', -1, 64)
+	switch {
+	case t.Kind() == reflect.Struct:
+		if optional {
+			f.add(path, flatField{text: "present", set: true, optional: true})
 		}
-		out[join(path, strconv.Quote(text))] = says
+		f.object(path, t, object)
+	case t.Kind() == reflect.Map && t.Elem().Kind() == reflect.Struct:
+		for _, label := range sortedKeys(object) {
+			f.element(path, key, t.Elem(), object[label])
+		}
+	case t.Kind() == reflect.Map:
+		f.free(path, object)
+	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct:
+		for _, e := range list {
+			f.element(path, key, t.Elem(), e)
+		}
+	default:
+		f.scalar(path, key, t, value, optional)
+	}
+}
+
+// scalar adds a single value, or a list of them. The zero value of an optional one is not the same as its absence.
+func (f flatJob) scalar(path, key string, t reflect.Type, value any, optional bool) {
+	field := flatField{text: compact(value), set: true}
+	switch string(marshal(value)) {
+	case `""`, "0", "false", "[]":
+		field.set = optional
+	}
+	if n, ok := value.(json.Number); ok && t == reflect.TypeFor[time.Duration]() {
+		ns, _ := n.Int64() // it was encoded from one
+		field.text = time.Duration(ns).String()
+	}
+	if key == "MilliCores" {
+		field.text += "m"
+	}
+	f.add(path, field)
+}
+
+// element adds a block of a list under its label, so that one that moved is no change.
+func (f flatJob) element(path, key string, t reflect.Type, value any) {
+	object, _ := value.(map[string]any)
+	take := func(name string) string {
+		v, there := object[name]
+		if delete(object, name); !there {
+			return ""
+		}
+		return compact(v)
+	}
+	label, says := "", "present"
+	switch key {
+	case "Networks": // at most one
+		f.object(path, t, object)
+		return
+	case "ReservedPorts":
+		label, says = take("Label"), "static"
+	case "DynamicPorts":
+		label, says = take("Label"), "dynamic"
+	case "DependsOn":
+		label = take("Job")
+		if group := take("Group"); group != "" && label == "" {
+			label = "group." + group
+		} else if group != "" {
+			label += "." + group
+		}
+	case "Constraints", "Affinities":
+		label = strconv.Quote(strings.TrimSpace(take("LTarget") + " " + take("Operand") + " " + take("RTarget")))
+		if weight := take("Weight"); weight != "" {
+			says = "weight " + weight
+		}
+	case "Upstreams":
+		label = take("DestinationName")
+	case "Spreads", "SpreadTarget", "Devices", "Templates", "VolumeMounts", "Artifacts": // their labels are no names
+		label = strconv.Quote(take(map[string]string{"Spreads": "Attribute", "SpreadTarget": "Value", "Devices": "Name",
+			"Templates": "DestPath", "VolumeMounts": "Destination", "Artifacts": "GetterSource"}[key]))
+	default:
+		label = take("Name")
+	}
+	f.object(f.add(join(path, label), flatField{text: says, set: true}), t, object)
+}
+
+// free adds a map whose keys and values are the user's. Each of them counts, also "" and 0.
+func (f flatJob) free(path string, values map[string]any) {
+	for _, key := range sortedKeys(values) {
+		value := values[key]
+		if inner, _ := value.(map[string]any); len(inner) > 0 {
+			f.free(join(path, key), inner)
+			continue
+		}
+		encoded := string(marshal(value))
+		f.add(join(path, key), flatField{text: cmp.Or(compact(value), encoded), json: encoded, set: true})
 	}
 }
 
@@ -165,18 +202,6 @@ func join(path, name string) string {
 		return name
 	}
 	return path + "." + name
-}
-
-// number writes durations as people do.
-func number(key string, v float64) string {
-	switch key {
-	case "Interval", "Delay", "MaxDelay", "KillTimeout", "Splay", "Timeout", "Min", "Max", "MinHealthyTime",
-		"HealthyDeadline", "ProgressDeadline", "Stagger", "Grace":
-		return time.Duration(v).String()
-	case "MilliCores":
-		return strconv.FormatFloat(v, 'f', -1, 64) + "m"
-	}
-	return strconv.FormatFloat(v, 'f', -1, 64)
 }
 
 func compact(v any) string {
@@ -190,6 +215,8 @@ func compact(v any) string {
 func blockName(key string) string {
 	if name := map[string]string{
 		"TaskGroups":       "group",
+		"Constraints":      "constraint",
+		"Affinities":       "affinity",
 		"Tasks":            "task",
 		"Networks":         "network",
 		"ReservedPorts":    "port",
