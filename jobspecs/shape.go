@@ -34,8 +34,8 @@ func (c *collector) shape(job *node) {
 		defaultNetworks(g)
 		c.oldDisconnect(g)
 		c.scaling(g)
-		c.moveDisk(g)
 		inherit(g, job)
+		c.migrateDisk(g)
 		c.placement(g)
 		for _, t := range g.all("task") {
 			inherit(t, g)
@@ -97,17 +97,22 @@ func (c *collector) scaling(g *node) {
 	g.drop("scaling")
 }
 
-// moveDisk drops ephemeral_disk.migrate from a disk whose data no replacement gets.
-func (c *collector) moveDisk(g *node) {
+// migrateDisk makes ephemeral_disk.migrate imply sticky. A group that starts new allocations beside the old ones cannot
+// hand its data over. Such a job is accepted without migrate, with a warning.
+func (c *collector) migrateDisk(g *node) {
 	d := g.kid("ephemeral_disk")
 	if d == nil || d.attrs["migrate"].value != true || d.attrs["sticky"].value == true || d.attrs["sticky"].bad {
 		return
 	}
-	if c.byHand {
-		c.warnf(d.attrs["migrate"].at, "ephemeral_disk.migrate has no effect without sticky = true: replacements "+
-			"start with an empty disk")
+	for _, name := range []string{"canary", "max_surge"} {
+		if u := g.kid("update"); u != nil && u.has(name) && fmt.Sprint(u.attrs[name].value) != "0" {
+			c.warnf(d.attrs["migrate"].at, "ephemeral_disk.migrate has no effect with update.%s: the data is still in "+
+				"use when a new allocation starts; remove %[1]s to keep the data", name)
+			delete(d.attrs, "migrate")
+			return
+		}
 	}
-	delete(d.attrs, "migrate")
+	d.attrs["sticky"] = d.attrs["migrate"]
 }
 
 // counts refuses what is missing or too much, before a large job is built.
