@@ -229,16 +229,10 @@ func (a agenda) eachWaitingFor(on state.JobKey, yield func(state.JobKey)) {
 	})
 }
 
-// wake is when to look again although nothing changes, given when the next node's hold ends; 0 for never.
-func (a agenda) wake(released int64) int64 {
-	at := int64(0)
-	if first, some := a.due.Min(); some {
-		at = first.at
-	}
-	if a.wants.Len()+a.every.Len() > 0 {
-		at = earlier(at, released)
-	}
-	return at
+// wake is when to look again although nothing changes; 0 for never.
+func (a agenda) wake() int64 {
+	first, _ := a.due.Min()
+	return first.at
 }
 
 // ready calls yield with the jobs to look at now beside those that are pending: those that are due, those that may fit
@@ -264,7 +258,7 @@ func (a agenda) ready(gained []vacancy, others bool, now int64, yield func(state
 			yield(h.key)
 			return true
 		})
-		if n.takesWork(now) {
+		if n.ready() {
 			open = append(open, &site{vacancy: n, now: now})
 		}
 	}

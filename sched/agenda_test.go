@@ -20,7 +20,7 @@ func (a agenda) slowReady(gained []vacancy, others bool, now int64) map[state.Jo
 		}
 		for _, w := range m.unplaced {
 			for _, n := range gained {
-				fits := !m.every && n.takesWork(now) && len(w.ask.rejections(&site{vacancy: n, now: now})) == 0
+				fits := !m.every && n.ready() && len(w.ask.rejections(&site{vacancy: n, now: now})) == 0
 				if fits || slices.Contains(w.homes, n.node.ID) {
 					out[m.key] = true
 				}

@@ -1,10 +1,6 @@
 package sched
 
-import (
-	"strings"
-
-	"github.com/drover-io/drover/state"
-)
+import "strings"
 
 // search finds nodes for the allocations of one group. One look at the fleet gives the candidates: the nodes that can
 // take an allocation, with their scores. Each allocation takes the best, and only that node is scored again.
@@ -91,8 +87,7 @@ func (s *search) askClass(pos int) *classView {
 
 // open reports whether the group may use a node, if that has room.
 func (s *search) open(pos int) bool {
-	return (s.free[pos].open || state.OnEveryNode(s.ask.job.Type) && s.fleet.nodes[pos].ready()) &&
-		s.class(pos).suits &&
+	return s.free[pos].open && s.class(pos).suits &&
 		(len(s.ask.uniques) == 0 || failedChecks(s.ask.uniques, s.fleet.nodes[pos].node) == nil)
 }
 

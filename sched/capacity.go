@@ -38,19 +38,7 @@ func (c *capacity) promised(pos int) (out names) {
 }
 
 func newCapacity(f *fleet, now int64) *capacity {
-	c := &capacity{fleet: f, free: slices.Clone(f.free), now: now}
-	for _, pos := range f.flapping {
-		c.free[pos].open = f.nodes[pos].takesWork(now)
-	}
-	return c
-}
-
-// after is what will be free when the plan has been applied.
-func (c *capacity) after() []free {
-	for _, pos := range c.fleet.flapping {
-		c.free[pos].open = c.fleet.nodes[pos].ready()
-	}
-	return c.free
+	return &capacity{fleet: f, free: slices.Clone(f.free), now: now}
 }
 
 // site is a node as it is now. It is valid until the next call.

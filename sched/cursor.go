@@ -58,8 +58,8 @@ func (c Cursor) met(snap *state.Snapshot) bool {
 	return len(plans) == 1 && plans[0].Whole && plans[0].Seed == c.plan.seed
 }
 
-// advance returns the cursor of snap, the jobs to look at, and when a node's hold ends.
-func (c Cursor) advance(snap *state.Snapshot, now int64) (next Cursor, jobs []*state.Job, released int64) {
+// advance returns the cursor of snap and the jobs to look at.
+func (c Cursor) advance(snap *state.Snapshot, now int64) (next Cursor, jobs []*state.Job) {
 	next = Cursor{
 		opts: c.opts, cluster: snap.ClusterID(), generation: snap.Generation(), term: snap.LeadTerm(),
 		index: snap.Index(), passes: c.passes + 1, now: now, preemption: snap.Preemption(),
@@ -73,12 +73,10 @@ func (c Cursor) advance(snap *state.Snapshot, now int64) (next Cursor, jobs []*s
 		for a := range snap.Allocs() { // jobs whose rows are gone
 			dirty[state.JobKey{Namespace: a.Namespace, ID: a.JobID}] = true
 		}
-		_, released = next.fleet.released(now, now)
-		return next, inOrder(snap, dirty), released
+		return next, inOrder(snap, dirty)
 	}
 	met := c.met(snap)
 	fleet, gained := c.advanceFleet(snap, met)
-	free, released := fleet.released(c.now, now)
 	next.fleet, next.agenda = fleet, c.agenda.clone()
 	c.agenda.pending.Scan(func(k state.JobKey) bool { dirty[k] = true; return true })
 	c.eachDirtyJob(snap, met, func(k state.JobKey) { dirty[k] = true })
@@ -90,16 +88,13 @@ func (c Cursor) advance(snap *state.Snapshot, now int64) (next Cursor, jobs []*s
 	for _, n := range gained { // what had to leave may stay now
 		c.fleet.eachShed(snap, n.node.ID, func(k state.JobKey) { dirty[k] = true })
 	}
-	others := len(free) > 0 || next.agenda.every.Len() > 0 && !fleet.sameNodes(c.fleet)
-	next.agenda.ready(append(gained, free...), others, now, func(k state.JobKey) { dirty[k] = true })
+	others := next.agenda.every.Len() > 0 && !fleet.sameNodes(c.fleet)
+	next.agenda.ready(gained, others, now, func(k state.JobKey) { dirty[k] = true })
 	if next.agenda.hunters.Len() > 0 {
 		touched := c.touched(snap, met, fleet)
-		for _, n := range free {
-			touched[fleet.position(n.node.ID)] = true
-		}
 		next.agenda.eachHunter(newHunt(snap, fleet, &draft{}), touched, now, func(k state.JobKey) { dirty[k] = true })
 	}
-	return next, inOrder(snap, dirty), released
+	return next, inOrder(snap, dirty)
 }
 
 // advanceFleet moves the fleet forward by what has changed, or by what is new beside the plan.

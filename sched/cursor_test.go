@@ -189,7 +189,7 @@ func TestTheMostImportantIsFirst(t *testing.T) {
 		slices.SortFunc(want, func(a, b *state.Job) int {
 			return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.CreateIndex, b.CreateIndex))
 		})
-		if _, got, _ := w.cur.advance(w.snap(), w.now); !slices.Equal(got, want) {
+		if _, got := w.cur.advance(w.snap(), w.now); !slices.Equal(got, want) {
 			t.Fatalf("%d jobs came, or in another order than the %d that there are", len(got), len(want))
 		}
 	})
@@ -240,7 +240,7 @@ func TestRunningIsNoNews(t *testing.T) {
 			}))
 		}
 		w.must(state.Report{Time: w.now, Nodes: nodes})
-		_, dirty, _ := w.cur.advance(w.snap(), w.now)
+		_, dirty := w.cur.advance(w.snap(), w.now)
 		var names []string
 		for _, j := range dirty {
 			names = append(names, j.ID)

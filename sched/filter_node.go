@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"path"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/state"
 )
@@ -45,31 +44,6 @@ func (ineligible) filter() string   { return filterEligibility }
 func (ineligible) text(*ask) string { return "node is not eligible for scheduling" }
 func (ineligible) remedy(_ *ask, nodes []*site) (string, int) {
 	return "enable scheduling on nodes: drover node eligibility --enable ID", len(nodes)
-}
-
-type flappingFilter struct{}
-
-func (flappingFilter) terms(*ask) []string { return nil }
-
-func (flappingFilter) rejects(a *ask, n *site) []reason {
-	if n.heldUntil <= n.now || state.OnEveryNode(a.job.Type) {
-		return nil
-	}
-	return []reason{flaps{}}
-}
-
-type flaps struct{}
-
-func (flaps) filter() string { return filterFlapping }
-func (flaps) text(*ask) string {
-	return fmt.Sprintf("node returned more than %d times in %s", flapReturns, flapWindow)
-}
-func (r flaps) here(a *ask, n *site) string {
-	left := time.Duration(n.heldUntil - n.now).Round(time.Second)
-	return fmt.Sprintf("flapping: %s; eligible again in %s", r.text(a), left)
-}
-func (flaps) remedy(_ *ask, nodes []*site) (string, int) {
-	return "wait for nodes to stop flapping", len(nodes)
 }
 
 type poolFilter struct{}

@@ -8,7 +8,7 @@ import (
 
 // classFilters ask what a node is. Nodes of one class get the same answer, so only one of them is asked.
 var classFilters = []classFilter{
-	statusFilter{}, eligibilityFilter{}, flappingFilter{}, poolFilter{}, datacenterFilter{}, driverFilter{},
+	statusFilter{}, eligibilityFilter{}, poolFilter{}, datacenterFilter{}, driverFilter{},
 	constraintFilter{},
 }
 
@@ -22,7 +22,6 @@ var nodeFilters = []filter{
 const (
 	filterStatus      = "status"
 	filterEligibility = "eligibility"
-	filterFlapping    = "flapping"
 	filterPool        = "node pool"
 	filterDatacenter  = "datacenter"
 	filterDriver      = "driver"

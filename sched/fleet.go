@@ -7,16 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/state"
-)
-
-// A node that came back too often gets no new work for a while.
-const (
-	flapReturns = 3 // more returns than this …
-	flapWindow  = 10 * time.Minute
-	flapHold    = 5 * time.Minute // … mean no new work for so long after the last one
 )
 
 // fleet is every node with what is free on it, in ID order. It is built once per term and moved forward by what
@@ -28,7 +20,7 @@ type fleet struct {
 	longestID int            // bytes of the longest ID of a node
 	classes   map[string]int // numbers of the classes of nodes, by classKey
 	drained   []int          // nodes that are to be emptied
-	flapping  []int          // nodes that came back too often, whether or not their time is over
+	flapping  []int          // nodes that came back too often, whether or not their hold is over
 	shrunk    []int          // nodes with allocations that do not fit any more
 }
 
@@ -38,7 +30,7 @@ type fleetNode struct {
 	ref       state.NodeRef
 	node      *state.Node
 	class     int
-	heldUntil int64    // no new work before this time: the node flaps
+	heldUntil int64    // the node is a last resort before this time, see flappingScorer
 	shed      []string // allocations that do not fit any more since the node shrank
 }
 
@@ -83,7 +75,7 @@ func (f *fleet) arrange(all []vacancy) *fleet {
 	return next
 }
 
-// findOdd lists the nodes that flap or shrank, so that no pass looks for them among all.
+// findOdd lists the nodes that flap, shrank or are drained, so that no pass looks for them among all.
 func (f *fleet) findOdd() {
 	f.flapping, f.shrunk, f.drained = nil, nil, nil
 	for pos, n := range f.nodes {
@@ -285,16 +277,12 @@ func (f *fleet) classOf(n *state.Node) int {
 	return id
 }
 
-// ready reports whether the node takes new work, unless it flaps.
+// ready reports whether the node takes new work.
 func (n *fleetNode) ready() bool {
 	return n.node.TakesWork()
 }
 
-// takesWork reports whether the node takes new work at all.
-func (n *fleetNode) takesWork(now int64) bool { return n.ready() && n.heldUntil <= now }
-
-// gains reports whether a node may take, or keep, something that it could not as old. Time is left out: see
-// fleet.released.
+// gains reports whether a node may take, or keep, something that it could not as old.
 func (v vacancy) gains(old vacancy) bool {
 	if !slices.Equal(v.shed, old.shed) {
 		return true
@@ -304,32 +292,6 @@ func (v vacancy) gains(old vacancy) bool {
 	}
 	return v.node != old.node || !within(v.room, old.room) || v.addrs > old.addrs ||
 		!v.ports.Covers(old.ports) || !v.claims.covers(old.claims)
-}
-
-// released returns the nodes whose hold for flapping ended after since and not after now, and when the next one ends.
-func (f *fleet) released(since, now int64) (nodes []vacancy, next int64) {
-	for _, pos := range f.flapping {
-		n := f.nodes[pos]
-		switch {
-		case n.heldUntil > now:
-			next = earlier(next, n.heldUntil)
-		case n.heldUntil > since:
-			nodes = append(nodes, f.vacancy(pos))
-		}
-	}
-	return nodes, next
-}
-
-// flapsUntil is the time before which a node that came back too often gets no new work, 0 for one that did not.
-func flapsUntil(n *state.Node) int64 {
-	if len(n.Returns) <= flapReturns {
-		return 0
-	}
-	last, first := n.Returns[len(n.Returns)-1], n.Returns[len(n.Returns)-1-flapReturns]
-	if last-first > int64(flapWindow) {
-		return 0
-	}
-	return last + int64(flapHold)
 }
 
 // classKey is equal for two nodes exactly when they are of one size and constraints cannot tell them apart, unless they

@@ -33,6 +33,7 @@ func Garbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64)
 			c.job(j)
 		}
 	}
+	c.expiredJobs()
 	for n := range snap.Nodes() {
 		c.node(n)
 	}
@@ -70,6 +71,8 @@ type collector struct {
 	now  int64
 	out  state.CollectGarbage
 	wake int64
+
+	expired []state.JobKey // jobs that are over and were kept for long enough
 }
 
 func (c *collector) full() bool {
@@ -109,10 +112,7 @@ func (c *collector) job(j *state.Job) {
 	}
 	keeps := j.Stays() || len(data) > 0 && !state.RunsToEnd(j.Type)
 	if !alive && !keeps && c.snap.JobStatus(j) == state.JobStatusDead && c.old(latest, j.Kept()) {
-		if !c.full() {
-			c.out.Jobs = append(c.out.Jobs, state.JobKey{Namespace: j.Namespace, ID: j.ID})
-		}
-		c.allocs(j)
+		c.expired = append(c.expired, keyOf(j))
 		return
 	}
 	slices.SortFunc(superseded, func(a, b *state.Alloc) int { return -cmp.Compare(a.CreateIndex, b.CreateIndex) })
@@ -122,6 +122,31 @@ func (c *collector) job(j *state.Job) {
 			c.alloc(a)
 		}
 	}
+}
+
+// expiredJobs collects the expired jobs that no remaining job depends on.
+func (c *collector) expiredJobs() {
+	jobs := c.snap.Dispensable(c.expired)
+	// If not all fit into one command, dependents go first.
+	slices.SortStableFunc(jobs, func(a, b state.JobKey) int {
+		return sign(c.dependsOnOthers(a) && !c.dependsOnOthers(b), c.dependsOnOthers(b) && !c.dependsOnOthers(a))
+	})
+	n := 0
+	for rows := len(c.out.Allocs); n < len(jobs) && rows < garbageBatch; n++ {
+		rows++
+		for range c.snap.AllocsByJob(jobs[n].Namespace, jobs[n].ID) {
+			rows++
+		}
+	}
+	c.out.Jobs = c.snap.Dispensable(jobs[:n])
+	for _, k := range c.out.Jobs {
+		c.allocs(c.snap.Job(k.Namespace, k.ID))
+	}
+}
+
+func (c *collector) dependsOnOthers(k state.JobKey) bool {
+	j := c.snap.Job(k.Namespace, k.ID)
+	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool { return len(j.Dependencies(&g)) > 0 })
 }
 
 // superseded lists the allocations of a job that have ended and that nobody needs, and says whether others are alive

@@ -54,7 +54,7 @@ func (a agenda) eachHunter(h *hunt, places map[int]bool, now int64, yield func(s
 // wouldFit reports whether a node could take an allocation if all that may make way for it did.
 func (h *hunt) wouldFit(a *ask, pos int, now int64) bool {
 	n := site{vacancy: h.fleet.vacancy(pos), pos: pos, now: now}
-	if !n.takesWork(now) || n.node.Level < 3 {
+	if !n.ready() || n.node.Level < 3 {
 		return false
 	}
 	t := h.on(pos)

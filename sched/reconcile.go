@@ -15,9 +15,9 @@ import (
 // next is valid whether or not the commands are applied. wake is the cluster time at which to look again although
 // nothing changed, 0 for never.
 func Reconcile(snap *state.Snapshot, cur Cursor, now int64) (cmds []state.Command, next Cursor, wake int64) {
-	next, jobs, released := cur.advance(snap, now)
+	next, jobs := cur.advance(snap, now)
 	if len(jobs) == 0 {
-		return nil, next, next.agenda.wake(released)
+		return nil, next, next.agenda.wake()
 	}
 	opts := next.opts.orDefault()
 	seed := next.seed()
@@ -26,7 +26,7 @@ func Reconcile(snap *state.Snapshot, cur Cursor, now int64) (cmds []state.Comman
 		capacity: newCapacity(next.fleet, now), draft: &draft{maxAllocs: opts.PlanCopies},
 	}
 	cut := p.run(jobs, next.agenda)
-	wake = next.agenda.wake(released)
+	wake = next.agenda.wake()
 	if p.draft.empty() {
 		return nil, next, wake
 	}
@@ -35,7 +35,7 @@ func Reconcile(snap *state.Snapshot, cur Cursor, now int64) (cmds []state.Comman
 	}
 	plan := p.draft.plan
 	plan.Term, plan.Seed, plan.Time = snap.LeadTerm(), seed, now
-	next.plan = &expected{seed: seed, free: p.capacity.after(), settled: p.settled}
+	next.plan = &expected{seed: seed, free: p.capacity.free, settled: p.settled}
 	return []state.Command{plan}, next, wake
 }
 

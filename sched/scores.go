@@ -12,7 +12,7 @@ import (
 // scorers rank the nodes that can take an allocation. A node's score is the mean of what those say that matter for the
 // group, each from -1 (as bad as can be) to 1. All nodes are scored by the same ones, so that the sum orders them too.
 var scorers = []scorer{fitScorer{}, besideScorer{}, affinityScorer{}, spreadScorer{}, deviceScorer{}, penaltyScorer{},
-	stickyScorer{}}
+	stickyScorer{}, flappingScorer{}}
 
 // scorer says how good a node is for one more allocation.
 type scorer interface {

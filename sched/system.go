@@ -54,7 +54,7 @@ func (d *jobDiff) suiting(a *ask) func(pos int) bool {
 	classes := map[int]bool{}
 	return func(pos int) bool {
 		n := d.siteAt(pos)
-		if !n.ready() { // one that flaps is no reason to wait: there is no other node to go to
+		if !n.ready() {
 			return false
 		}
 		suits, known := classes[n.fleetNode.class]

@@ -51,10 +51,13 @@ func ExplainNode(snap *state.Snapshot, id string, now int64) *state.NodeExplanat
 		Total: roomView(roomOf(&n.Resources), &n.Resources, nil, nil),
 		Free:  roomView(w.node.room, &n.Resources, w.node.claims, w.node.ports),
 	}
-	for _, f := range []filter{statusFilter{}, eligibilityFilter{}, flappingFilter{}} {
+	for _, f := range []filter{statusFilter{}, eligibilityFilter{}} {
 		for _, r := range f.rejects(nil, &w.node) {
 			e.Problems = append(e.Problems, sentence(r, nil, &w.node))
 		}
+	}
+	if w.node.held(now) {
+		e.Problems = append(e.Problems, "flapping: "+w.node.whyHeld(now))
 	}
 	w.groups(e)
 	return e

@@ -1,5 +1,7 @@
 package state
 
+import "slices"
+
 // CollectGarbage removes rows that nothing refers to any more. Rows that are alive again are kept.
 type CollectGarbage struct {
 	Term   uint64
@@ -25,13 +27,18 @@ type CollectGarbageResult struct {
 // stays while an allocation names it.
 func (c CollectGarbage) apply(t *tx) (any, error) {
 	var result CollectGarbageResult
-	for _, k := range c.Jobs {
+	jobs := slices.DeleteFunc(slices.Clone(c.Jobs), func(k JobKey) bool {
 		j := t.next.Job(k.Namespace, k.ID)
-		if j == nil || !t.next.jobCollectable(j) || !c.Any && j.keptAt(c.Time) {
-			continue
+		return j == nil || !t.next.jobCollectable(j) || !c.Any && j.keptAt(c.Time)
+	})
+	if t.next.meta.Level >= 4 { // a dependent may have been registered since the leader looked
+		jobs = t.next.Dispensable(jobs)
+	}
+	for _, k := range jobs {
+		if j := t.next.Job(k.Namespace, k.ID); j != nil {
+			t.removeJob(j)
+			result.Jobs++
 		}
-		t.removeJob(j)
-		result.Jobs++
 	}
 	result.Allocs = t.collectAllocs(c.Allocs)
 	for _, id := range c.Nodes {

@@ -60,7 +60,8 @@ func (c DeclareNodeLost) stamp() stamp {
 	return stamp{kind: "DeclareNodeLost", level: 1, at: c.Time, request: c.RequestID, object: "node " + c.NodeID}
 }
 
-// SetEligibility lets a node take new work or not.
+// SetEligibility lets a node take new work or not. From level 4 on, NodeEligible also lifts the hold on a flapping
+// node.
 type SetEligibility struct {
 	RequestID   string
 	NodeID      string
@@ -270,9 +271,12 @@ func (c SetEligibility) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("make node %s eligible: it is drained; end that first "+
 			"(`drover node drain --disable`): %w", old.Name, ErrConflict)
 	}
-	if old.Eligibility != c.Eligibility {
+	liftsHold := c.Eligibility == NodeEligible && len(old.Returns) > 0 && t.next.meta.Level >= 4
+	if old.Eligibility != c.Eligibility || liftsHold {
 		n := *old
-		n.Eligibility = c.Eligibility
+		if n.Eligibility = c.Eligibility; liftsHold {
+			n.Returns = nil
+		}
 		t.putNode(&n)
 	}
 	return Done{Index: t.index}, nil

@@ -168,3 +168,34 @@ func (t *tx) mayDepend(j *Job) error {
 	return fmt.Errorf("register job %q: depends_on: nothing of %s could ever start, because each waits for the next; "+
 		"remove one of these dependencies: %w", j.ID, cycle, ErrConflict)
 }
+
+// Dispensable returns those of some jobs that can be removed together: no job that remains depends on them. A stopped
+// job counts as a dependent, because it waits for its dependencies again when it is started. A dependency that is
+// stopped itself satisfies no condition, and is dispensable.
+func (s *Snapshot) Dispensable(jobs []JobKey) []JobKey {
+	if len(jobs) == 0 {
+		return nil
+	}
+	going := make(map[JobKey]bool, len(jobs))
+	for _, k := range jobs {
+		going[k] = true
+	}
+	var keepFor func(j *Job)
+	keepFor = func(j *Job) {
+		for i := range j.TaskGroups {
+			for _, d := range j.Dependencies(&j.TaskGroups[i]) {
+				k := JobKey{j.Namespace, d.On(j)}
+				if on := s.Job(k.Namespace, k.ID); going[k] && on != nil && !on.Stop {
+					delete(going, k)
+					keepFor(on)
+				}
+			}
+		}
+	}
+	for j := range s.Jobs() {
+		if !going[JobKey{j.Namespace, j.ID}] && !j.Purge {
+			keepFor(j)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(jobs), func(k JobKey) bool { return !going[k] })
+}

@@ -38,7 +38,7 @@ func newNodeEligibility(a *app) *cobra.Command {
 		},
 		ValidArgsFunction: a.completeNodes,
 	}
-	cmd.Flags().BoolVar(&enable, "enable", false, "allow new allocations on the node")
+	cmd.Flags().BoolVar(&enable, "enable", false, "allow new allocations on the node, also if it is flapping")
 	cmd.Flags().BoolVar(&disable, "disable", false, "allow no new allocations; running ones stay")
 	cmd.Flags().BoolVar(&self, "self", false, "the node of the agent you are connected to")
 	return cmd
