@@ -1,6 +1,9 @@
 package runtime
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // CutOff ends the allocations that are not to run for so long without contact to the servers.
 func (r *Runner) CutOff(silent time.Duration) {
@@ -14,4 +17,12 @@ func (r *Runner) CutOff(silent time.Duration) {
 				short(rule.StopOnClientAfter)}
 		})
 	}
+}
+
+// NeedsContact reports whether an allocation on this node has stop_on_client_after.
+func (r *Runner) NeedsContact() bool {
+	return slices.ContainsFunc(r.lasting(), func(a *alloc) bool {
+		rule := a.record().group().Disconnect
+		return rule != nil && rule.StopOnClientAfter > 0
+	})
 }

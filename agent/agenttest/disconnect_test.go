@@ -41,3 +41,53 @@ func TestNodeEndsWhatIsCutOff(t *testing.T) {
 		})
 	})
 }
+
+// TestStopOnClientAfterAcrossRestarts: the time counts from the last contact, however often the agent is restarted,
+// and includes the time without an agent. After a reboot the task does not start without the servers.
+func TestStopOnClientAfterAcrossRestarts(t *testing.T) {
+	restart := func(n *Node, after time.Duration) {
+		n.Crash()
+		time.Sleep(after)
+		n.Restart()
+	}
+	for name, fault := range map[string]func(n *Node){ // each takes 50 s
+		"restarted often": func(n *Node) {
+			for range 25 {
+				time.Sleep(2 * time.Second)
+				restart(n, 0)
+			}
+		},
+		"long without an agent": func(n *Node) { restart(n, 50*time.Second) },
+		"rebooted": func(n *Node) {
+			time.Sleep(50 * time.Second)
+			n.Die()
+			n.Restart()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			noWork := func(i int, cfg *config.Config) { cfg.Client.Enabled = i > 0 }
+			inBubble(t, Options{Servers: 1, Clients: 1, Config: noWork}, func(t *testing.T, c *Cluster) {
+				via, victim := c.Nodes[0], c.Nodes[1]
+				job := Job("web", 1)
+				job.TaskGroups[0].Disconnect = &state.Disconnect{StopOnClientAfter: time.Minute, Replace: true,
+					Reconcile: state.ReconcileBestScore}
+				c.Eventually(time.Minute, func() error { return c.Run(via, job) })
+				c.WaitRunning(via, "web", 1, time.Minute)
+				time.Sleep(2 * time.Minute)
+				restart(victim, time.Second) // with contact, this stops nothing
+				time.Sleep(10 * time.Second)
+				c.Split([]*Node{victim}, c.Others(victim))
+				cut := time.Now()
+				fault(victim)
+				time.Sleep(time.Until(cut.Add(55 * time.Second)))
+				if runs := c.Tasks() == 1; runs == (name == "rebooted") || c.Starts() > 1 {
+					t.Fatalf("after %s, %d tasks run of %d started", time.Since(cut), c.Tasks(), c.Starts())
+				}
+				time.Sleep(8 * time.Second)
+				if c.Tasks() != 0 {
+					t.Errorf("the task still runs %s after the last contact", time.Since(cut))
+				}
+			})
+		})
+	}
+}
