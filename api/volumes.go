@@ -34,6 +34,8 @@ type VolumeUser struct {
 	Name      string
 	Namespace string
 	JobID     string
+	// ClientStatus is the allocation's status. A lost or unknown one may still be running, and keeps the volume.
+	ClientStatus string `json:",omitempty"`
 }
 
 // VolumeCreateRequest describes a volume. Without a node, the leader chooses one of the pool that passes the

@@ -3,18 +3,23 @@ package runtime
 import (
 	"context"
 	"fmt"
+	"slices"
 )
 
-// awaitRoom waits until what has to end for the allocation has ended, or until it is to end itself. It returns false
-// when ctx ended.
+// awaitRoom waits until the allocations that it preempts and the earlier writers of its volumes have ended, or until it
+// is to end itself. It returns false when ctx ended.
 func (a *alloc) awaitRoom(ctx context.Context) bool {
-	others := a.record().Alloc.After()
-	if len(others) == 0 {
+	rec := a.record()
+	if len(rec.Alloc.After()) == 0 && !rec.mayWaitForWriters() {
 		return true
 	}
 	a.setWaiting(true) // before the first look: of who ends after it, it is told
 	defer a.setWaiting(false)
 	for told := 0; ; {
+		others := rec.Alloc.After()
+		if rec.mayWaitForWriters() {
+			others = slices.Compact(slices.Sorted(slices.Values(append(a.r.earlierWriters(rec), others...))))
+		}
 		left := a.r.notEnded(others)
 		if left == 0 {
 			return ctx.Err() == nil
@@ -25,6 +30,9 @@ func (a *alloc) awaitRoom(ctx context.Context) bool {
 		}
 		select {
 		case <-a.moved:
+			if a.record().over() != nil {
+				return ctx.Err() == nil
+			}
 		case <-a.stop:
 			a.noteStop()
 			return ctx.Err() == nil

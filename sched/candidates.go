@@ -1,6 +1,10 @@
 package sched
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/drover-io/drover/state"
+)
 
 // search finds nodes for the allocations of one group. One look at the fleet gives the candidates: the nodes that can
 // take an allocation, with their scores. Each allocation takes the best, and only that node is scored again.
@@ -21,6 +25,7 @@ type search struct {
 	unnamed []int             // for each spread: the number of values that nodes have and no target names
 	at      site              // that filters are being asked about
 	slot    int               // see site.slot
+	ends    []*state.Alloc    // see site.ends
 }
 
 // classView is what all nodes of a class are to the group. Large fleets have few classes, so that constraints are asked

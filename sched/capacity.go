@@ -44,7 +44,7 @@ func newCapacity(f *fleet, now int64) *capacity {
 // site is a node as it is now. It is valid until the next call.
 func (s *search) site(pos int) *site {
 	s.at = site{vacancy: vacancy{s.fleet.nodes[pos], s.free[pos]}, pos: pos, now: s.now, presence: s.presence,
-		slot: s.slot}
+		slot: s.slot, ends: s.ends}
 	return &s.at
 }
 
@@ -118,7 +118,7 @@ func (n *site) without(gone *state.Alloc) *site {
 	after.ports = n.ports.Without(portsOf(gone)...)
 	after.claims = n.claims.without(piecesOf(&gone.Resources))
 	after.addrs += addressesOf(gone)
-	after.slot = gone.Index + 1
+	after.slot, after.ends = gone.Index+1, append(slices.Clip(n.ends), gone)
 	return &after
 }
 

@@ -216,24 +216,25 @@ func (c *collector) withData(j *state.Job) map[*state.Alloc]bool {
 	return out
 }
 
-// orphans collects the ended allocations of a job that is gone.
+// orphans collects the ended allocations of a job that is gone. From level 4 on they do not wait: they outlived their
+// job only because they claimed a volume, or did not fit into its command.
 func (c *collector) orphans(k state.JobKey) {
 	for a := range c.snap.AllocsByJob(k.Namespace, k.ID) {
-		if at, over := c.ended(a); over && c.old(at, garbageAllocAfter) {
+		if at, over := c.ended(a); over && (c.snap.Level() >= 4 || c.old(at, garbageAllocAfter)) {
 			c.alloc(a)
 		}
 	}
 }
 
 func (c *collector) alloc(a *state.Alloc) {
-	if !c.full() {
+	if !c.full() && !c.snap.ClaimsVolume(a) {
 		c.out.Allocs = append(c.out.Allocs, a.ID)
 	}
 }
 
 // node collects a node that has been down for long and is named by nothing.
 func (c *collector) node(n *state.Node) {
-	if n.Status != state.NodeStatusDown || c.full() {
+	if n.Status != state.NodeStatusDown || c.full() || c.snap.HasVolume(n.ID) {
 		return
 	}
 	for range c.snap.AllocsByNode(n.ID) {

@@ -16,10 +16,11 @@ func plainGarbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake i
 		if snap.Job(a.Namespace, a.JobID) != nil {
 			continue
 		}
-		if at, over := c.ended(a); over && c.old(at, garbageAllocAfter) {
+		if at, over := c.ended(a); over && (snap.Level() >= 4 || c.old(at, garbageAllocAfter)) {
 			c.alloc(a)
 		}
 	}
+	c.expiredJobs()
 	for n := range snap.Nodes() {
 		c.node(n)
 	}

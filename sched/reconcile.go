@@ -98,6 +98,9 @@ func (o *outcome) mark(changed bool) mark {
 		due: o.diff.due, unplaced: o.waiting(), awaited: o.awaited(),
 		every: !o.diff.job.Stop && state.OnEveryNode(o.diff.job.Type),
 	}
+	if len(m.unplaced) > 0 {
+		m.awaited = append(m.awaited, o.presence.writerJobs()...)
+	}
 	m.rolling, m.serving = o.rolls()
 	// A job on every node has arrived, too, when others take the room that it waits for.
 	m.pending = !o.whole || o.waits() || o.diff.lingers || changed || m.every && m.rolling

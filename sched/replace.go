@@ -1,5 +1,7 @@
 package sched
 
+import "github.com/drover-io/drover/state"
+
 // replace begins to replace allocations that are outdated or have to leave, as far as the group's budget goes. It
 // reports whether the plan had room for that.
 func (p *pass) replace(out *outcome, g *groupOutcome) (whole bool) {
@@ -112,7 +114,9 @@ func (p *pass) makesWay(g *groupOutcome, m *mover, anywhere bool) bool {
 		return true
 	}
 	if anywhere {
+		s.ends = []*state.Alloc{m.old}
 		placed, _ := s.place([]request{{index: m.index, ask: m.to}}, p.salt)
+		s.ends = nil
 		for _, there := range placed {
 			g.giveBack(there)
 		}

@@ -34,6 +34,9 @@ func lacksVolume(a *ask, v *state.VolumeRequest, n *site) reason {
 		if no := p.snap.VolumeTrouble(n.node, k, a.group.Name, max(0, n.slot-1), v, n.ends...); no != nil {
 			return volumeTrouble{*no}
 		}
+		if no := p.sharedTrouble(v, n); no != nil {
+			return volumeTrouble{*no}
+		}
 	}
 	name := v.SourceOf(max(0, n.slot-1))
 	there, has := n.node.HostVolumes[name]
@@ -49,6 +52,35 @@ func lacksVolume(a *ask, v *state.VolumeRequest, n *site) reason {
 		return readOnlyVolume{name, v.Name}
 	}
 	return nil
+}
+
+// sharedTrouble says which writer on any node keeps an allocation from writing to a shared volume.
+func (p *presence) sharedTrouble(v *state.VolumeRequest, n *site) *state.VolumeTrouble {
+	name := v.SourceOf(max(0, n.slot-1))
+	if v.ReadOnly || !n.node.HostVolumes[name].Shared {
+		return nil
+	}
+	writers, known := p.writers[name]
+	if !known {
+		if p.writers == nil {
+			p.writers = map[string][]state.VolumeWriter{}
+		}
+		writers = p.snap.SharedWriters(name)
+		p.writers[name] = writers
+	}
+	return p.snap.WriterTrouble(name, v.SingleWriter(), writers, n.ends...)
+}
+
+// writerJobs are the jobs that write to the shared volumes that placement has asked for. Their end may free a volume
+// without a change on any node that the waiting job can use.
+func (p *presence) writerJobs() (jobs []state.JobKey) {
+	for _, writers := range p.writers {
+		for _, w := range writers {
+			jobs = append(jobs, jobOf(w.Alloc))
+		}
+	}
+	slices.SortFunc(jobs, compareKeys)
+	return slices.Compact(jobs)
 }
 
 // anyOf finds a volume of a node that some allocation of a group with per_alloc mounts.

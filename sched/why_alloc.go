@@ -69,7 +69,7 @@ func (p *pass) searchWithout(job *state.Job, a *state.Alloc) *search {
 		s.free[pos].ports = s.free[pos].ports.Without(portsOf(a)...)
 		s.free[pos].claims = s.free[pos].claims.without(piecesOf(&a.Resources))
 	}
-	s.slot = a.Index + 1
+	s.slot, s.ends = a.Index+1, []*state.Alloc{a}
 	for _, e := range a.RescheduleEvents {
 		s.avoid = append(s.avoid, e.PrevNodeID)
 	}

@@ -93,10 +93,12 @@ func (t *tx) collectAllocs(ids []string) int {
 	return removed
 }
 
-// allocNeeded reports whether the row must stay: the allocation runs or may run again, or it is the last word on a slot
-// that the job still wants. Without that word a batch allocation that is complete would be run a second time.
+// allocNeeded reports whether the row must stay: the allocation runs, may run again or claims a volume, or it is the
+// last word on a slot that the job still wants. Without that word a batch allocation that is complete would be run a
+// second time.
 func (t *tx) allocNeeded(a *Alloc, last map[slot]*Alloc) bool {
-	if !a.TerminalClient() && (a.DesiredStatus == DesiredRun || t.next.nodeLives(a.NodeID)) {
+	if !a.TerminalClient() && (a.DesiredStatus == DesiredRun || t.next.nodeLives(a.NodeID)) ||
+		t.next.ClaimsVolume(a) {
 		return true
 	}
 	if a.DesiredStatus != DesiredRun || last[slot{a.TaskGroup, a.Index}] != a {

@@ -49,7 +49,8 @@ type SetNodeStatusResult struct {
 	Dropped int // unknown nodes, and nodes that have started anew since they were judged
 }
 
-// DeclareNodeLost is an operator's word that a machine is gone.
+// DeclareNodeLost is an operator's word that a machine is gone. From level 4 on it also releases the volumes that
+// allocations on the node claim, whether or not the node was down already.
 type DeclareNodeLost struct {
 	RequestID string
 	NodeID    string
@@ -134,7 +135,8 @@ func nodeTable() kind[Node] {
 // maxReturns bounds Node.Returns.
 const maxReturns = 4
 
-// lostByOperator is the description of a node whose machine an operator has declared gone.
+// lostByOperator is the description of a node whose machine an operator has declared gone. It is stored and
+// compared, so its text must not change.
 const lostByOperator = "declared lost by an operator"
 
 func (c RegisterNode) apply(t *tx) (any, error) {
@@ -252,7 +254,8 @@ func (c DeclareNodeLost) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("declare node %q lost: %w", c.NodeID, ErrNotFound)
 	}
 	n := *old
-	if t.judge(&n, NodeStatusDown, lostByOperator) {
+	if t.judge(&n, NodeStatusDown, lostByOperator) || t.next.meta.Level >= claimsLevel && !n.declaredLost() {
+		n.StatusDescription = lostByOperator
 		t.putNode(&n)
 	}
 	return Done{Index: t.index}, nil

@@ -145,10 +145,19 @@ func (t *tx) idleVolume(name string) (*Volume, error) {
 	if old == nil || old.Deleted {
 		return nil, ErrNotFound
 	}
-	if users := t.next.VolumeUsers(old); len(users) > 0 {
-		a := users[0]
-		return nil, fmt.Errorf("allocation %s (%.8s) uses it; stop it first, `drover job stop %s`: %w",
-			a.Name, a.ID, a.JobID, ErrConflict)
+	for _, a := range t.next.VolumeUsers(old) {
+		switch n := t.next.Node(a.NodeID); {
+		case n.Status == NodeStatusDown: // a move is refused for that, and a deletion unless it is forced
+		case !a.TerminalDesired():
+			return nil, fmt.Errorf("allocation %s (%.8s) uses it; stop it first, `drover job stop %s`: %w",
+				a.Name, a.ID, a.JobID, ErrConflict)
+		case n.Status == NodeStatusReady:
+			return nil, fmt.Errorf("allocation %s (%.8s) is still stopping; try again when it has stopped: %w",
+				a.Name, a.ID, ErrConflict)
+		default:
+			return nil, fmt.Errorf("allocation %s (%.8s) may still be running on node %s, which is %s; %s: %w",
+				a.Name, a.ID, n.Name, n.Status, releaseAdvice(n), ErrConflict)
+		}
 	}
 	v := *old
 	return &v, nil

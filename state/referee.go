@@ -33,6 +33,8 @@ type referee struct {
 	wanted  wanted          // of the group
 	judged  int             // allocations placed so far, of those that passed and those that did not
 	shared  *AllocGroup     // of the allocation placed last
+
+	writers map[string][]VolumeWriter // of the shared volumes that the record has asked for
 }
 
 func newReferee(t *tx, plan *ApplyPlan) *referee {
@@ -90,7 +92,7 @@ func (r *referee) openPlacement(rec *PlanRecord, placed int) string {
 		return reason
 	}
 	r.wanted = r.wanting(JobKey{rec.Namespace, rec.JobID}, rec.TaskGroup)
-	r.volumes = r.group.VolumeRequests()
+	r.volumes, r.writers = r.group.VolumeRequests(), nil
 	return columnsOf(r.group).check(rec, placed)
 }
 

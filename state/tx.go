@@ -189,12 +189,13 @@ func (t *tx) settlePurged() {
 const purgedAtOnce = 2000
 
 // removeEnded removes the allocations of a purged job, of which nothing is alive: with them go the versions that they
-// refer to, and a job that is registered under this name later begins anew. It is false while there are too many.
+// refer to, and a job that is registered under this name later begins anew. Those that claim a volume stay. It is
+// false while there are too many.
 func (t *tx) removeEnded(j *Job) bool {
 	if t.next.meta.Level < 3 {
 		return true
 	}
-	rows := slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID))
+	rows := slices.DeleteFunc(slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)), t.next.ClaimsVolume)
 	if len(rows) > purgedAtOnce {
 		return false
 	}

@@ -33,17 +33,28 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 			"set access_mode to " + strings.Join(v.AccessModes, " or ")}
 	case strings.HasSuffix(mode, "-reader-only") && !r.ReadOnly:
 		return &VolumeTrouble{fmt.Sprintf("volume %q is for reading only", name), "set read_only = true"}
-	case mode != exclusiveWriter || r.ReadOnly:
+	case r.ReadOnly:
 		return nil
 	}
-	if a := s.writer(n.ID, name, k, slot{group, index}, ends); a != nil {
-		return &VolumeTrouble{fmt.Sprintf("volume %q is written to by %s, and takes one writer", name, a.Name),
-			"stop that, or lower the count"}
+	return s.otherWriter(n, name, mode == exclusiveWriter, k, slot{group, index}, ends)
+}
+
+// otherWriter says which allocation on a node excludes one more writer of a volume.
+func (s *Snapshot) otherWriter(n *Node, name string, exclusive bool, k JobKey, own slot, ends []*Alloc) *VolumeTrouble {
+	_, offered := n.HostVolumes[name] // otherwise containers create it, and they cannot ask for an access mode
+	switch {
+	case s.meta.Level >= claimsLevel && offered:
+		return s.WriterTrouble(name, exclusive, s.localWriters(n.ID, name), ends...)
+	case s.meta.Level < claimsLevel && exclusive:
+		if a := s.writer(n.ID, name, k, own, ends); a != nil {
+			return s.writtenBy(name, a)
+		}
 	}
 	return nil
 }
 
-// writer is an allocation that may write to a volume of a node, other than one in a job's slot and those that end.
+// writer is an allocation that may write to a volume of a node, other than one in a job's slot and those that end. It
+// is the rule below claimsLevel.
 func (s *Snapshot) writer(nodeID, volume string, k JobKey, own slot, ends []*Alloc) *Alloc {
 	for a := range s.AllocsByNode(nodeID) {
 		if !s.Holds(a) || k == (JobKey{a.Namespace, a.JobID}) && own == (slot{a.TaskGroup, a.Index}) ||
@@ -86,6 +97,27 @@ func (r *referee) checkVolumes(n *Node, index int, ends []*Alloc) string {
 		if no := r.tx.next.VolumeTrouble(n, k, r.group.Name, index, &r.volumes[i], ends...); no != nil {
 			return no.Text
 		}
+		if no := r.checkShared(n, index, &r.volumes[i], ends); no != nil {
+			return no.Text
+		}
 	}
 	return ""
+}
+
+// checkShared looks for writers of a shared volume on other nodes.
+func (r *referee) checkShared(n *Node, index int, v *VolumeRequest, ends []*Alloc) *VolumeTrouble {
+	name, s := v.SourceOf(index), r.tx.next
+	if v.ReadOnly || !n.HostVolumes[name].Shared {
+		return nil
+	}
+	// Only an exclusive writer is excluded by the allocations that its own record has placed.
+	writers, known := r.writers[name]
+	if !known || v.SingleWriter() {
+		writers = s.SharedWriters(name)
+		if r.writers == nil {
+			r.writers = map[string][]VolumeWriter{}
+		}
+		r.writers[name] = writers
+	}
+	return s.WriterTrouble(name, v.SingleWriter(), writers, ends...)
 }

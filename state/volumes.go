@@ -63,10 +63,11 @@ func (s *Snapshot) Volumes() iter.Seq[*Volume] { return tableOf[Volume](s).all()
 // VolumesIndex is the Raft index at which one last changed, or a later one.
 func (s *Snapshot) VolumesIndex() uint64 { return changedAt[Volume](s) }
 
-// VolumeUsers are the allocations that hold a volume: until their node says that they have ended, or is down.
+// VolumeUsers are the allocations that hold a volume: until their node confirms that they have stopped, or an
+// operator declares it lost.
 func (s *Snapshot) VolumeUsers(v *Volume) (users []*Alloc) {
 	for a := range s.AllocsByNode(v.NodeID) {
-		if _, uses := s.use(a, v.Name); uses && s.Holds(a) {
+		if _, uses := s.use(a, v.Name); uses && s.mayRun(a) {
 			users = append(users, a)
 		}
 	}
@@ -75,11 +76,7 @@ func (s *Snapshot) VolumeUsers(v *Volume) (users []*Alloc) {
 
 // use finds how an allocation uses a volume of its node.
 func (s *Snapshot) use(a *Alloc, volume string) (r VolumeRequest, uses bool) {
-	j := s.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-	if j == nil || j.Group(a.TaskGroup) == nil {
-		return r, false
-	}
-	for _, r := range j.Group(a.TaskGroup).VolumeRequests() {
+	for _, r := range s.volumeRequests(a) {
 		if r.SourceOf(a.Index) == volume {
 			return r, true
 		}

@@ -85,3 +85,40 @@ func TestVolumeHasOneHome(t *testing.T) {
 		t.Errorf("nothing is left of the volume, but %+v", v)
 	}
 }
+
+// TestClaimSurvivesGarbageCollection: the state machine keeps a claim whatever the leader proposes. Below level 4 it
+// applies the same commands as older servers do.
+func TestClaimSurvivesGarbageCollection(t *testing.T) {
+	for level, kept := range map[int]bool{3: false, 4: true} {
+		h := newHerd(t)
+		h.must(RaiseLevel{Term: testTerm, Level: level})
+		h.must(RegisterNode{Node: testNode("n1")})
+		h.made("pg", "n1")
+		j := testJob("db", 1)
+		group(j).Volumes = map[string]VolumeRequest{"v": {Name: "v", Type: VolumeTypeHost, Source: "pg"}}
+		task(j).VolumeMounts = []VolumeMount{{Volume: "v", Destination: "/v"}}
+		h.must(RegisterJob{Job: j})
+		plan := func(rec PlanRecord) {
+			rec.Namespace, rec.JobID, rec.TaskGroup = j.Namespace, j.ID, group(j).Name
+			rec.JobModifyIndex = h.snap().Job(j.Namespace, j.ID).JobModifyIndex
+			nodes := []NodeRef{{ID: "n1", Generation: h.snap().Node("n1").Generation}}
+			h.must(ApplyPlan{Term: testTerm, Nodes: nodes, Records: []PlanRecord{rec}})
+		}
+		plan(PlanRecord{Index: []int{0}, Node: []int{0}})
+		a := h.snap().VolumeUsers(h.snap().Volume("pg"))[0]
+		down := NodeStatusChange{NodeID: "n1", Boot: h.snap().Node("n1").Boot, Status: NodeStatusDown}
+		h.must(SetNodeStatus{Term: testTerm, Changes: []NodeStatusChange{down}})
+		h.must(StopJob{Namespace: j.Namespace, JobID: j.ID, Purge: true})
+		stop := StopRef{AllocID: a.ID, ModifyIndex: a.ModifyIndex, Desired: DesiredStop}
+		plan(PlanRecord{Index: []int{-1}, Node: []int{-1}, Stop: []StopRef{stop}})
+		collect := CollectGarbage{Term: testTerm, Allocs: []string{a.ID}}
+		h.must(collect)
+		if s := h.snap(); s.Job(j.Namespace, j.ID) != nil || (s.Alloc(a.ID) != nil) != kept {
+			t.Errorf("level %d: the job is %v, its allocation %v", level, s.Job(j.Namespace, j.ID), s.Alloc(a.ID))
+		}
+		h.must(DeclareNodeLost{NodeID: "n1"})
+		if h.must(collect); h.snap().Alloc(a.ID) != nil {
+			t.Errorf("level %d: the claim outlives the loss of its node", level)
+		}
+	}
+}

@@ -103,7 +103,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if err := c.openHistory(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	c.volumes.allocDir = c.runner.AllocDir
+	c.volumes.allocDir, c.volumes.written = c.runner.AllocDir, c.runner.WrittenVolumes
 	c.openTable()
 	var given func(api.PodNetwork)
 	if cfg.Simulated == nil {

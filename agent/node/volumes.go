@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/volumes"
 )
 
@@ -35,8 +38,10 @@ type nodeVolumes struct {
 	adopted func(name string) string
 	// allocDir is the directory of an allocation on this node
 	allocDir func(id string) (string, error)
-	life     context.Context
-	end      context.CancelFunc
+	// written lists the volumes that allocations on this node may be writing to
+	written func() []string
+	life    context.Context
+	end     context.CancelFunc
 
 	mu    sync.Mutex
 	works map[string]*volumeWork // by the directory
@@ -70,8 +75,15 @@ func (v *nodeVolumes) run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// SendVolume writes a directory as an archive.
+// SendVolume writes a directory as an archive. It waits while a writer is running, such as one that the servers
+// forgot when this node was declared lost: the copy would miss its last writes.
 func (v *nodeVolumes) SendVolume(ctx context.Context, dir string, w io.Writer) error {
+	isHere := func(name string) bool { return filepath.Base(v.store.Path(name)) == dir }
+	for slices.ContainsFunc(v.written(), isHere) {
+		if err := pause.For(ctx, tendMoment); err != nil {
+			return fmt.Errorf("wait for the volume's writer to stop: %w", err)
+		}
+	}
 	err := v.store.Send(ctx, dir, w)
 	if errors.Is(err, fs.ErrNotExist) {
 		return api.NewError(api.CodeNotFound, "", "the volume's directory is not on this node: %s", err)

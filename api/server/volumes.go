@@ -77,8 +77,9 @@ func (c *call) volumeView(snap *state.Snapshot, v *state.Volume) api.VolumeView 
 		if !c.seesAlloc(a) {
 			continue
 		}
-		view.Allocations = append(view.Allocations,
-			api.VolumeUser{ID: a.ID, Name: a.Name, Namespace: a.Namespace, JobID: a.JobID})
+		view.Allocations = append(view.Allocations, api.VolumeUser{
+			ID: a.ID, Name: a.Name, Namespace: a.Namespace, JobID: a.JobID, ClientStatus: snap.ClientStatus(a),
+		})
 	}
 	return view
 }

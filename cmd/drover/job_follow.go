@@ -215,6 +215,8 @@ func (f *follower) allocLine(x api.AllocListItem, text string) {
 func allocWords(x api.AllocListItem) string {
 	if x.DesiredStatus != state.DesiredRun {
 		switch {
+		case unconfirmed(x.ClientStatus):
+			return "may still be running: " + x.NodeName + " is unreachable"
 		case ended(x):
 			return "stopped on " + x.NodeName
 		case x.DesiredDescription != "":

@@ -2,8 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,7 +23,11 @@ func newJobStop(a *app) *cobra.Command {
 		Short: "Stop a job",
 		Long: `Stop all allocations of a job and wait until they have ended. If you interrupt the
 command, the job keeps stopping. A periodic or parameterized job starts no more runs;
-those that are active go on.`,
+those that are active go on.
+
+An allocation on an unreachable node may still be running. The command lists such
+nodes and does not wait for them. The allocation keeps its volumes, also after --purge,
+until its node confirms the stop or you run "drover node lost".`,
 		Example: `  drover job stop hello
   drover job stop --purge hello   # and delete it`,
 		SuggestFor: []string{"rm", "remove", "delete", "kill"},
@@ -29,6 +36,12 @@ those that are active go on.`,
 			job, err := a.jobToChange(ctx, c, args[0])
 			if err != nil {
 				return err
+			}
+			f := newFollower(a, c, job.Namespace, job.ID)
+			if purge && !detach { // afterwards the allocations may be gone
+				if err := f.read(ctx); err != nil && !errors.Is(err, api.ErrForbidden) {
+					return err
+				}
 			}
 			w := api.WriteOptions{Namespace: job.Namespace, NoShutdownDelay: rush}
 			resp, err := c.StopJob(ctx, job.ID, purge, w)
@@ -46,7 +59,7 @@ those that are active go on.`,
 			if detach {
 				return nil
 			}
-			f := newFollower(a, c, job.Namespace, job.ID)
+			f.started, f.seen = time.Now(), 0
 			f.since, f.deadline, f.verbose = resp.Index, f.started.Add(timeout), verbose
 			return f.followStop(ctx)
 		}),
@@ -62,36 +75,88 @@ those that are active go on.`,
 	return cmd
 }
 
-// followStop waits until all allocations of a job have ended.
+// followStop waits until all allocations of a job on reachable nodes have stopped.
 func (f *follower) followStop(ctx context.Context) error {
 	for {
 		allocs, err := f.look(ctx, 0)
-		if isNotFound(err) { // purged, and forgotten already
-			return f.say("The job stopped after %.1f s and was deleted.\n", f.took())
+		if isNotFound(err) {
+			return f.sayPurged(ctx)
 		}
 		if err != nil {
 			return f.leave(ctx, err, "The job keeps stopping.")
 		}
-		left, silent := 0, 0
+		left := 0
+		var unreachable []api.AllocListItem
 		for _, x := range allocs {
-			switch x.ClientStatus {
-			case state.ClientPending, state.ClientRunning:
+			if stoppable(x) {
 				left++
-			case state.ClientUnknown:
-				silent++
+			} else if unconfirmed(x.ClientStatus) {
+				unreachable = append(unreachable, x)
 			}
 		}
 		f.printAllocs(allocs)
-		if left > 0 || f.seen < f.since {
+		switch {
+		case left > 0 || f.seen < f.since:
 			f.progress(fmt.Sprintf("%s still running", plural(left, "allocation")))
+		case len(unreachable) > 0:
+			return f.sayUnconfirmed(unreachable)
+		default:
+			return f.say("All allocations stopped after %.1f s.\n", f.took())
+		}
+	}
+}
+
+// unconfirmed reports whether an allocation of this status may be running on a node that cannot be reached.
+func unconfirmed(status string) bool {
+	return status == state.ClientLost || status == state.ClientUnknown
+}
+
+// sayPurged reports a job that was deleted. That happens when its allocations have stopped or their nodes are down,
+// so the nodes of those that were last seen active tell which it was.
+func (f *follower) sayPurged(ctx context.Context) error {
+	var unreachable []api.AllocListItem
+	ready := map[string]bool{}
+	for _, x := range f.allocs {
+		if !stoppable(x) && !unconfirmed(x.ClientStatus) {
 			continue
 		}
-		if silent > 0 {
-			return f.say("All reachable allocations stopped after %.1f s; %s will stop when their nodes reconnect.\n",
-				f.took(), plural(silent, "allocation"))
+		if _, known := ready[x.NodeID]; !known && stoppable(x) {
+			n, _, err := f.c.Node(ctx, x.NodeID, api.QueryOptions{})
+			if err != nil && !isNotFound(err) {
+				return f.say("The job was deleted after %.1f s. Cannot check whether node %s confirmed the stop: %s\n",
+					f.took(), x.NodeName, brief(err))
+			}
+			ready[x.NodeID] = err == nil && n.Status != state.NodeStatusDown
 		}
-		return f.say("All allocations stopped after %.1f s.\n", f.took())
+		if !ready[x.NodeID] {
+			unreachable = append(unreachable, x)
+		}
 	}
+	if len(unreachable) == 0 {
+		return f.say("The job stopped after %.1f s and was deleted.\n", f.took())
+	}
+	return errors.Join(f.say("The job was deleted after %.1f s.\n", f.took()), f.sayUnconfirmed(unreachable))
+}
+
+// sayUnconfirmed reports allocations whose nodes have not confirmed the stop.
+func (f *follower) sayUnconfirmed(allocs []api.AllocListItem) error {
+	var nodes []string
+	for _, x := range allocs {
+		nodes = append(nodes, x.NodeName)
+	}
+	slices.Sort(nodes)
+	nodes = slices.Compact(nodes)
+	which, name := "node", nodes[0]
+	if len(nodes) > 1 {
+		which, name = "nodes", "NODE"
+	}
+	text := fmt.Sprintf("%s may still be running on unreachable %s %s, and will stop on reconnection.\n",
+		plural(len(allocs), "allocation"), which, strings.Join(nodes, ", "))
+	if slices.ContainsFunc(f.job.TaskGroups, func(g state.TaskGroup) bool { return g.MountsVolumes() }) {
+		text += "  Volumes stay claimed until then. If the node is powered off, release them: drover node lost " +
+			name + "\n"
+	}
+	return f.say("%s", text)
 }
 
 // say prints a line in place of the progress.

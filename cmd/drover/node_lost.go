@@ -16,7 +16,11 @@ func newNodeLost(a *app) *cobra.Command {
 		Long: `Declare a node lost: its allocations are placed on other nodes at once, even if
 the cluster cannot tell whether they still run. If the node returns, it stops the
 allocations that were replaced. On a terminal, the command asks if the node still
-answers.`,
+answers.
+
+The command also releases the volumes that the node's allocations claim, which a node
+that is merely down keeps. Power the node off first: otherwise a single-writer volume
+on a network file system can get a second writer.`,
 		Example: "  drover node lost m2",
 		Args:    arguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -17,7 +17,7 @@ func newNodeRemove(a *app) *cobra.Command {
 		Long: `Take a node out of the cluster for good, for example because it was stolen: its keys
 open nothing any more, and its allocations are replaced at once. What runs on it goes
 on until somebody stops it there. To come back it needs a new invitation. The variables
-that it could read are listed.
+that it could read are listed. Its volume claims are released, as by "drover node lost".
 
 Drain a node first that you can still reach: drover node drain.`,
 		Example:    "  drover node remove m7",

@@ -60,6 +60,9 @@ func listVolumes(ctx context.Context, a *app, c *api.Client, s output, r *query)
 
 func usersOf(v *api.VolumeView) (names []string) {
 	for _, u := range v.Allocations {
+		if unconfirmed(u.ClientStatus) {
+			u.Name += " (" + u.ClientStatus + ")"
+		}
 		names = append(names, u.Name)
 	}
 	return names

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/state"
+)
+
+// TestJobStopOnUnreachableNode: the command does not call an allocation stopped that its node has not confirmed.
+func TestJobStopOnUnreachableNode(t *testing.T) {
+	t.Parallel()
+	var peer string
+	h := newHerd(t, func(c *config.Config) { peer = fmt.Sprintf("127.0.0.1:%d", c.Ports.RPC) }).ready()
+	second := newHerd(t, func(c *config.Config) {
+		c.Name, c.Server.Enabled, c.Server.BootstrapExpect, c.Client.Servers = "n2", false, 0, []string{peer}
+		c.Client.HostVolumes = map[string]state.HostVolume{"pg": {Path: t.TempDir()}}
+	})
+	h.must("job", "run", "--detach", h.file("db.hcl", `job "db" {
+  group "g" {
+    volume "data" {
+      type   = "host"
+      source = "pg"
+    }
+    task "t" {
+      driver = "fake"
+      volume_mount {
+        volume      = "data"
+        destination = "/data"
+      }
+    }
+  }
+}`))
+	h.waitCopies("db", 1, state.ClientRunning)
+	second.stop()
+	h.waitCopies("db", 1, state.ClientUnknown)
+	stop := func(args ...string) string {
+		t.Helper()
+		out := h.must(append([]string{"job", "stop"}, args...)...)
+		if strings.Contains(out, "stopped") || !strings.Contains(out, "may still be running on unreachable node n2") {
+			t.Errorf("job stop %s printed:\n%s", args, out)
+		}
+		return out
+	}
+	if out := stop("db"); !strings.Contains(out, "drover node lost n2") {
+		t.Errorf("the output does not say how to release the volume:\n%s", out)
+	}
+	h.must("node", "lost", "n2")
+	stop("db")
+	if out := stop("--purge", "db"); !strings.Contains(out, "The job was deleted") {
+		t.Errorf("the output does not report the deletion:\n%s", out)
+	}
+}
