@@ -13,13 +13,28 @@ import (
 // StatePath answers with the rows and the hash of every table.
 const StatePath = "/v1/operator/state"
 
-// Paths are what the released server was asked about its data.
-func Paths() []string {
+// CredentialsFile is the file with the Credentials in the archive of a secure cluster.
+const CredentialsFile = "credentials.json"
+
+// Credentials give access to the archived cluster, which existed only to write the archive.
+type Credentials struct {
+	Token        string // of management
+	RecoveryCode string
+}
+
+// Paths are what the server of a release was asked about its data.
+func Paths(commit string) []string {
 	paths := []string{
 		StatePath, "/v1/operator/scheduler/configuration", "/v1/operator/raft/configuration",
 		"/v1/jobs", "/v1/nodes", "/v1/node/pools", "/v1/images", "/v1/allocations",
 	}
-	for _, id := range []string{"web", "box", "sum", "train", "halted", "late"} {
+	jobs := []string{"web", "box", "sum", "train", "halted", "late"}
+	if commit == Level3 {
+		jobs = []string{"shop", "proxy"}
+		paths = append(paths, "/v1/vars", "/v1/var/shop/db", "/v1/var/mail/smtp", "/v1/var/mail/smtp?version=1",
+			"/v1/services", "/v1/service/shop", "/v1/service/proxy", "/v1/deployments", "/v1/acl/tokens")
+	}
+	for _, id := range jobs {
 		paths = append(paths, "/v1/job/"+id, "/v1/job/"+id+"/versions", "/v1/job/"+id+"/allocations")
 	}
 	return paths

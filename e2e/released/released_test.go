@@ -27,10 +27,10 @@ import (
 )
 
 // unpack gives a test its own copy of what the released version wrote.
-func unpack(t *testing.T) (dir string, answers map[string]json.RawMessage) {
+func unpack(t *testing.T, commit string) (dir string, answers map[string]json.RawMessage) {
 	t.Helper()
 	dir = t.TempDir()
-	f, err := os.Open(filepath.Join("testdata", Level2+".tar.gz"))
+	f, err := os.Open(filepath.Join("testdata", commit+".tar.gz"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,8 @@ func unpack(t *testing.T) (dir string, answers map[string]json.RawMessage) {
 		if h.FileInfo().IsDir() {
 			err = os.MkdirAll(path, 0o755)
 		} else {
-			err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o600))
+			err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755),
+				os.WriteFile(path, data, h.FileInfo().Mode().Perm()))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -99,7 +100,13 @@ func compareTables(t *testing.T, have, want map[string]string) {
 
 // TestBackupOpens: a backup of the released version holds the same rows today, and is saved again as the same bytes.
 func TestBackupOpens(t *testing.T) {
-	dir, answers := unpack(t)
+	for _, commit := range []string{Level2, Level3} {
+		t.Run(commit, func(t *testing.T) { openBackup(t, commit) })
+	}
+}
+
+func openBackup(t *testing.T, commit string) {
+	dir, answers := unpack(t, commit)
 	backup, err := os.ReadFile(filepath.Join(dir, "backup.snap"))
 	if err != nil {
 		t.Fatal(err)
@@ -108,8 +115,14 @@ func TestBackupOpens(t *testing.T) {
 	if err := store.Restore(bytes.NewReader(backup)); err != nil {
 		t.Fatal(err)
 	}
+	snap := store.Snapshot()
+	if commit == Level3 {
+		if snap, err = snap.Unsealed(credentials(t, dir).RecoveryCode); err != nil {
+			t.Fatal(err)
+		}
+	}
 	have := map[string]string{}
-	for _, x := range store.Snapshot().Tables() {
+	for _, x := range snap.Tables() {
 		have[x.Table.String()] = fmt.Sprintf("%d rows, hash %016x", x.Rows, x.Hash)
 	}
 	compareTables(t, have, tables(t, answers[StatePath]))
@@ -125,7 +138,7 @@ func TestBackupOpens(t *testing.T) {
 // TestLevelRises: when the cluster of a released version learns of the pod network, its nodes get their parts of it,
 // and nothing else changes.
 func TestLevelRises(t *testing.T) {
-	dir, _ := unpack(t)
+	dir, _ := unpack(t, Level2)
 	backup, err := os.ReadFile(filepath.Join(dir, "backup.snap"))
 	if err != nil {
 		t.Fatal(err)
@@ -161,7 +174,7 @@ func TestLevelRises(t *testing.T) {
 // TestDataDirectoriesOpen: today's agents go on with the data directories of released ones. The server knows all that
 // the released one knew, also what only raft.wal has; the node finds its allocations again and starts none anew.
 func TestDataDirectoriesOpen(t *testing.T) {
-	dir, answers := unpack(t)
+	dir, answers := unpack(t, Level2)
 	for part, name := range map[string]string{"server": "10.99.0-n1", "client": "10.99.0-n2"} {
 		if err := os.Rename(filepath.Join(dir, part), filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)

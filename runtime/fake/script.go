@@ -28,6 +28,7 @@ type script struct {
 	stdout     string        // stdout: appended to the task's log at each start, with a newline
 	stderr     string        // stderr: the same
 	image      string        // image: one that was imported into the cluster; it is fetched, and does nothing
+	command    string        // command: is not run; jobs that were written for the exec driver have it
 }
 
 // setters read one key each.
@@ -46,6 +47,7 @@ var setters = map[string]func(s *script, v any) error{
 	"stdout":          func(s *script, v any) error { return setString(&s.stdout, v) },
 	"stderr":          func(s *script, v any) error { return setString(&s.stderr, v) },
 	"image":           func(s *script, v any) error { return setString(&s.image, v) },
+	"command":         func(s *script, v any) error { return setString(&s.command, v) },
 }
 
 func readScript(config map[string]any) (script, error) {

@@ -1,2 +1,2 @@
-// Command make has the released binary write the data of package released. It needs root.
+// Command make has the binary of a release, named by its commit, write the data of package released. It needs root.
 package main

@@ -33,31 +33,37 @@ func start() error {
 	if err := herd.Main(false); err != nil {
 		return err
 	}
+	if len(os.Args) != 2 || os.Args[1] != released.Level2 && os.Args[1] != released.Level3 {
+		return fmt.Errorf("name the release: %s or %s", released.Level2, released.Level3)
+	}
+	commit := os.Args[1]
 	ctx, cancel := herd.Interruptible()
 	defer cancel()
-	binary, err := released.Binary(ctx, "bin", released.Level2)
+	binary, err := released.Binary(ctx, "bin", commit)
 	if err != nil {
 		return err
 	}
 	if err := herd.Main(true); err != nil {
 		return err
 	}
-	return run(ctx, binary)
+	return run(ctx, commit, binary)
 }
 
-func run(ctx context.Context, binary string) error {
+func run(ctx context.Context, commit, binary string) error {
 	dir, err := os.MkdirTemp("", "released-")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	h, err := herd.New(herd.Options{
-		Dir: dir, Drover: binary, Servers: 1, Clients: 1, ServersOnly: true, Driver: herd.DriverContainerd, Open: true,
+		Dir: dir, Drover: binary, Servers: 1, Clients: 1, ServersOnly: true, Driver: herd.DriverContainerd,
+		Open: commit == released.Level2,
 	})
 	if err != nil {
 		return err
 	}
-	m := maker{ctx: ctx, dir: dir, server: h.Nodes[0], client: h.Nodes[1]}
+	m := maker{ctx: ctx, commit: commit, dir: dir, kept: filepath.Join(dir, "kept"),
+		server: h.Nodes[0], client: h.Nodes[1]}
 	_, err = h.WaitReady(ctx, time.Minute)
 	if err == nil {
 		err = m.make()
@@ -68,18 +74,25 @@ func run(ctx context.Context, binary string) error {
 // maker is a small cluster of released agents.
 type maker struct {
 	ctx            context.Context
-	dir            string
+	commit         string
+	dir, kept      string // kept becomes the archive
 	server, client *herd.Node
 }
 
 func (m *maker) make() error {
-	kept := filepath.Join(m.dir, "kept")
+	kept, fill := m.kept, m.fillSecure
+	if m.commit == released.Level2 {
+		fill = m.fill
+	}
+	// As the machine sees it, with the tasks' secrets directories, which are mounts.
+	data := func(n *herd.Node) string { return n.Path(filepath.Join(n.Dir, "data")) }
 	for _, step := range []func() error{
-		m.fill,
+		func() error { return os.Mkdir(kept, 0o755) },
+		fill,
 		func() error { return m.server.KillAgent(m.ctx) }, // within a moment of the last write: it is in raft.wal only
 		func() error { return m.client.KillAgent(m.ctx) },
-		func() error { return keep(filepath.Join(m.server.Dir, "data"), filepath.Join(kept, "server")) },
-		func() error { return keep(filepath.Join(m.client.Dir, "data"), filepath.Join(kept, "client")) },
+		func() error { return keep(data(m.server), filepath.Join(kept, "server")) },
+		func() error { return keep(data(m.client), filepath.Join(kept, "client")) },
 		m.server.StartAgent,
 		func() error { return m.record(kept) },
 	} {
@@ -87,7 +100,7 @@ func (m *maker) make() error {
 			return err
 		}
 	}
-	return pack(kept, filepath.Join(testdata, released.Level2+".tar.gz"))
+	return pack(kept, filepath.Join(testdata, m.commit+".tar.gz"))
 }
 
 // drover runs a command line of the released binary; it may end with one of the codes.
@@ -186,7 +199,7 @@ func (m *maker) record(kept string) error {
 		answers[path], err = released.Ask(m.ctx, m.server.API, path)
 		return err
 	}
-	for _, path := range released.Paths() {
+	for _, path := range released.Paths(m.commit) {
 		_, err := waitfor.True(m.ctx, time.Minute, time.Millisecond, func(context.Context) error { return ask(path) })
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
@@ -227,11 +240,15 @@ func keep(from, to string) error {
 		case !e.Type().IsRegular():
 			return nil
 		}
+		info, err := e.Info()
+		if err != nil {
+			return err
+		}
 		data, err := os.ReadFile(path)
 		if err != nil {
 			return err
 		}
-		return os.WriteFile(filepath.Join(to, rel), data, 0o600)
+		return os.WriteFile(filepath.Join(to, rel), data, info.Mode().Perm())
 	})
 }
 

@@ -1,0 +1,54 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/released"
+	"github.com/drover-io/drover/state"
+)
+
+// fillSecure runs services with checks, templates and variables, and keeps the credentials of their cluster.
+func (m *maker) fillSecure() error {
+	program, err := os.ReadFile("bin/hello")
+	if err != nil {
+		return err
+	}
+	hello := filepath.Join(m.dir, "hello") // the archive keeps this path
+	if err := os.WriteFile(hello, program, 0o755); err != nil {
+		return err
+	}
+	for _, line := range []string{
+		"var put shop/db password=first-password",
+		"job run -var hello=" + hello + " JOBS/shop.hcl",
+		"job wait --for healthy shop",
+		"job run -var hello=" + hello + " JOBS/proxy.hcl",
+		"job wait --for healthy proxy",
+		// A restored backup is a snapshot in the data directory.
+		"operator snapshot save " + filepath.Join(m.dir, "early.snap"),
+		"operator snapshot restore " + filepath.Join(m.dir, "early.snap"),
+		"var put mail/smtp password=old-password",
+		"operator keyring rotate",
+		"var put --force mail/smtp password=new-password",
+		"job wait --for healthy shop",
+	} {
+		if err := m.drover(line); err != nil {
+			return err
+		}
+	}
+	code, _, err := m.server.API.RecoveryCode(m.ctx, api.QueryOptions{})
+	if err != nil {
+		return err
+	}
+	token, err := m.server.API.CreateACLToken(m.ctx, &api.ACLTokenRequest{Name: "test", Type: state.TokenManagement})
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(released.Credentials{Token: token.SecretID, RecoveryCode: code.Code})
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(m.kept, released.CredentialsFile), text, 0o600)
+}
