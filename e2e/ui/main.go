@@ -21,6 +21,7 @@ import (
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/fake"
+	"github.com/drover-io/drover/state"
 )
 
 func main() {
@@ -29,20 +30,21 @@ func main() {
 	}
 	files := flag.String("files", "", "directory to serve the UI from; without it the UI is that of this build")
 	names := flag.String("agents", "n1,n2,n3", "names of the agents, all of them servers")
+	open := flag.Bool("open", false, "make an open cluster instead of a secure one")
 	flag.Parse()
-	if err := run(*files, strings.Split(*names, ",")); err != nil {
+	if err := run(*files, *open, strings.Split(*names, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "ui:", err)
 		os.Exit(1)
 	}
 }
 
-func run(files string, names []string) error {
+func run(files string, open bool, names []string) error {
 	dir, err := os.MkdirTemp("", "drover-ui-")
 	if err != nil {
 		return err
 	}
-	c := &cluster{files: files, dir: dir}
-	err = c.open(names)
+	c := &cluster{files: files, dir: dir, open: open}
+	err = c.create(names)
 	if err == nil {
 		err = c.obey()
 	}
@@ -53,7 +55,8 @@ func run(files string, names []string) error {
 type cluster struct {
 	files  string
 	dir    string
-	join   []string // gossip addresses
+	open   bool
+	token  string // of management; "" in an open cluster
 	agents []*one
 }
 
@@ -62,41 +65,74 @@ type one struct {
 	name    string
 	cfg     config.Config
 	machine *fake.Machine
-	stop    func() error // nil while it does not run
+	how     *agent.Membership // nil in an open cluster
+	stop    func() error      // nil while it does not run
 }
 
-func (c *cluster) open(names []string) error {
+func (c *cluster) create(names []string) error {
 	ports, err := freePorts(3 * len(names))
 	if err != nil {
 		return err
 	}
+	var how *agent.Membership
+	if !c.open {
+		how = &agent.Membership{} // as `drover up`
+	}
 	for i, name := range names {
-		cfg := config.Dev()
-		cfg.Name, cfg.DataDir, cfg.LogLevel = name, filepath.Join(c.dir, name), "error"
+		cfg := config.Default()
+		cfg.Name, cfg.DataDir, cfg.LogLevel, cfg.BindAddr = name, filepath.Join(c.dir, name), "error", "127.0.0.1"
 		cfg.Ports = config.Ports{HTTP: ports[3*i], RPC: ports[3*i+1], Serf: ports[3*i+2]}
-		cfg.Server.BootstrapExpect = len(names)
+		cfg.Client.Enabled = true
 		cfg.Server.RetryInterval = time.Second
 		cfg.Server.RaftTimeout = time.Second // browsers and tests share the processors
-		c.join = append(c.join, fmt.Sprintf("127.0.0.1:%d", cfg.Ports.Serf))
-		c.agents = append(c.agents, &one{name: name, cfg: cfg, machine: fake.NewMachine()})
-	}
-	for _, a := range c.agents {
-		a.cfg.Server.RetryJoin = c.join
+		if c.open {
+			cfg.Server.Enabled, cfg.Server.BootstrapExpect = true, len(names)
+			cfg.Server.RetryJoin = []string{fmt.Sprintf("127.0.0.1:%d", ports[2])}
+		}
+		a := &one{name: name, cfg: cfg, machine: fake.NewMachine(), how: how}
+		c.agents = append(c.agents, a)
 		if err := a.start(c.files); err != nil {
 			return err
 		}
 		fmt.Printf("%s http://127.0.0.1:%d\n", a.name, a.cfg.Ports.HTTP)
+		if i == 0 && !c.open {
+			if how, err = c.createCredentials(a); err != nil {
+				return err
+			}
+		}
 	}
 	if err := c.ready(); err != nil {
 		return err
 	}
-	fmt.Println("ready")
+	fmt.Println(strings.TrimSpace("ready " + c.token))
 	return nil
 }
 
-// ready waits until every node takes work.
+// createCredentials creates the management token as root of the first server, and returns how the others join.
+func (c *cluster) createCredentials(first *one) (how *agent.Membership, err error) {
+	root, err := api.New(api.Config{Addr: "unix://" + filepath.Join(first.cfg.DataDir, "api.sock")})
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	_, err = waitfor.True(context.Background(), 30*time.Second, 20*time.Millisecond, func(ctx context.Context) error {
+		i, err := root.Invite(ctx, &api.InvitationRequest{Role: state.RoleServer})
+		if err != nil {
+			return err
+		}
+		t, err := root.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "admin", Type: state.TokenManagement})
+		if err != nil {
+			return err
+		}
+		c.token, how = t.SecretID, &agent.Membership{Token: i.Token, Servers: []string{i.Server}}
+		return nil
+	})
+	return how, err
+}
+
+// ready waits until every node takes work and every server votes.
 func (c *cluster) ready() error {
-	cl, err := api.New(api.Config{Addr: fmt.Sprintf("http://127.0.0.1:%d", c.agents[0].cfg.Ports.HTTP)})
+	cl, err := api.New(api.Config{Addr: fmt.Sprintf("http://127.0.0.1:%d", c.agents[0].cfg.Ports.HTTP), Token: c.token})
 	if err != nil {
 		return err
 	}
@@ -115,6 +151,19 @@ func (c *cluster) ready() error {
 		if ready < len(c.agents) {
 			return fmt.Errorf("%d of %d nodes are ready", ready, len(c.agents))
 		}
+		conf, _, err := cl.RaftConfiguration(ctx, api.QueryOptions{})
+		if err != nil {
+			return err
+		}
+		voters := 0
+		for _, s := range conf.Servers {
+			if s.Voter {
+				voters++
+			}
+		}
+		if voters < len(c.agents) {
+			return fmt.Errorf("%d of %d servers vote", voters, len(c.agents))
+		}
 		return nil
 	})
 	return err
@@ -122,7 +171,7 @@ func (c *cluster) ready() error {
 
 func (a *one) start(files string) error {
 	driver := fake.New(a.machine)
-	opts := agent.Options{Version: "test", Drivers: map[string]runtime.Driver{"fake": driver}}
+	opts := agent.Options{Version: "test", Membership: a.how, Drivers: map[string]runtime.Driver{"fake": driver}}
 	if files != "" {
 		opts.UI = os.DirFS(files)
 	}
@@ -131,6 +180,9 @@ func (a *one) start(files string) error {
 	if err != nil {
 		cancel()
 		return fmt.Errorf("start agent %s: %w", a.name, err)
+	}
+	if a.how != nil {
+		a.how = &agent.Membership{} // a member restarts with `drover up`
 	}
 	var g errgroup.Group
 	g.Go(func() error { return ag.Run(ctx) })

@@ -1,28 +1,18 @@
-// Who may do what. A policy for everybody without a token makes the cluster ask for one.
+// Who may do what.
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { before, describe, test } from "node:test";
 import { look } from "./every.mjs";
 import { browser, herd } from "./frame.mjs";
 import { sizes } from "./look.mjs";
-import { until } from "./herd.mjs";
+import { call } from "./herd.mjs";
 
-let boss, reader;
-const as = async (token, method, path, body) => {
-  const res = await fetch(herd.url + path, { method, body: body && JSON.stringify(body), headers: token ? { "X-Drover-Token": token } : {} });
-  if (!res.ok) throw new Error(`${method} ${path}: ${await res.text()}`);
-  return res.json();
-};
+let reader;
 
 describe("a cluster that asks for tokens", () => {
   before(async () => {
-    boss = (await as("", "PUT", "/v1/acl/token", { Name: "boss", Type: "management" })).SecretID;
-    await as("", "PUT", "/v1/acl/policy/readers", { Namespaces: [{ Name: "*", Access: "read" }], Node: "read" });
-    reader = (await as("", "PUT", "/v1/acl/token", { Name: "rita", Policies: ["readers"] })).SecretID;
-    await as("", "PUT", "/v1/acl/policy/anonymous", { Node: "deny" });
-    await until("the agents ask for tokens", async () => !(await as("", "GET", "/v1/acl/token/self")).Open);
+    await call(herd.url, "PUT", "/v1/acl/policy/readers", { Namespaces: [{ Name: "*", Access: "read" }], Node: "read" });
+    reader = (await call(herd.url, "PUT", "/v1/acl/token", { Name: "rita", Policies: ["readers"] })).SecretID;
   });
-
-  after(() => as(boss, "DELETE", "/v1/acl/policy/anonymous"));
 
   /** A browser of its own, with what it sends and keeps. */
   async function visitor() {
@@ -66,7 +56,7 @@ describe("a cluster that asks for tokens", () => {
   });
 
   test("the link of drover ui logs in once", async () => {
-    const once = (await as(boss, "PUT", "/v1/acl/token", { Name: "root@ams-01", Type: "one-time", ExpirationTTL: 60e9 })).SecretID;
+    const once = (await call(herd.url, "PUT", "/v1/acl/token", { Name: "root@ams-01", Type: "one-time", ExpirationTTL: 60e9 })).SecretID;
     for (const [first, text] of [[true, "You are root@ams-01"], [false, "This link was used"]]) {
       const { context, addresses, page } = await visitor();
       await page.goto(`${herd.url}/ui/jobs#login=${once}`);

@@ -1,8 +1,8 @@
-// One cluster of real agents and one browser for all tests, which go by the order of ui.test.mjs. Faults are what the
-// browser complained about: errors, breaches of the policy, foreign requests.
+// One secure cluster of real agents and one browser for all tests, which go by the order of ui.test.mjs. Faults are what
+// the browser complained about: errors, breaches of the policy, foreign requests.
 import { mkdirSync } from "node:fs";
 import { after, before } from "node:test";
-import { startHerd } from "./herd.mjs";
+import { logIn, startHerd } from "./herd.mjs";
 import { launch, pictures, sizes } from "./look.mjs";
 import { setScene } from "./scene.mjs";
 
@@ -22,10 +22,11 @@ after(async () => {
   await herd?.close();
 });
 
-/** Opens one more tab, in a browser profile of its own. */
+/** Opens one more tab, in a browser profile of its own that is logged in. */
 export async function newPage() {
   const context = await browser.newContext({ viewport: sizes[1440] });
   context.setDefaultTimeout(patience);
+  await logIn(context, herd.url);
   const page = await context.newPage();
   // An agent that cannot reach another one for a moment says so by 5xx, and the page asks again: what a page must show is
   // waited for. Everything else that the browser complains about is a fault of the page.

@@ -6,17 +6,24 @@ import { fileURLToPath } from "node:url";
 const program = fileURLToPath(new URL("../../bin/ui-herd", import.meta.url));
 const dist = fileURLToPath(new URL("../dist", import.meta.url));
 
-/** Starts agents. The UI is served from dist, as it was built last. */
-export async function startHerd(names = ["ams-01", "ams-02", "fra-01"]) {
-  const child = spawn(program, ["--files", dist, "--agents", names.join(",")], { stdio: ["pipe", "pipe", "inherit"] });
+/** Management tokens, by the URL of an agent. */
+export const tokens = new Map();
+
+/** Starts agents of a secure cluster, or of an open one. The UI is served from dist, as it was built last. */
+export async function startHerd({ names = ["ams-01", "ams-02", "fra-01"], open = false } = {}) {
+  const args = ["--files", dist, "--agents", names.join(","), `--open=${open}`];
+  const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const urls = {};
   for (;;) {
     const { value, done } = await lines.next();
     if (done) throw new Error("the agents did not start");
-    if (value === "ready") break;
-    const [name, url] = value.split(" ");
-    urls[name] = url;
+    const [name, rest] = value.split(" ");
+    if (name === "ready") {
+      for (const url of Object.values(urls)) tokens.set(url, rest);
+      break;
+    }
+    urls[name] = rest;
   }
   return {
     urls,
@@ -34,9 +41,20 @@ export async function startHerd(names = ["ams-01", "ams-02", "fra-01"]) {
   };
 }
 
-/** Sends a request to an agent, and returns the answer's JSON. */
+/** Logs every tab of a browser context in with the management token of an agent's cluster. */
+export async function logIn(context, url) {
+  const token = tokens.get(url);
+  if (!token) return;
+  await context.addInitScript((secret) => {
+    const [prefix, page] = location.pathname.split("/ui/");
+    if (page !== undefined) sessionStorage.setItem(`drover.token ${prefix}/`, secret);
+  }, token);
+}
+
+/** Sends a request to an agent with its management token, and returns the answer's JSON. */
 export async function call(url, method, path, body) {
-  const res = await fetch(url + path, { method, body: body === undefined ? undefined : JSON.stringify(body) });
+  const headers = tokens.get(url) ? { "X-Drover-Token": tokens.get(url) } : {};
+  const res = await fetch(url + path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
   const answer = await res.json();
   if (!res.ok) throw new Error(`${method} ${path}: ${answer.Message}`);
   return answer;

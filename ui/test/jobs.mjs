@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { browser, herd, open, page, see } from "./frame.mjs";
-import { call, run, until } from "./herd.mjs";
+import { call, logIn, run, until } from "./herd.mjs";
 
 const rows = () => page.locator("tbody tr:not(.gap)");
 
@@ -43,6 +43,7 @@ test("jobs can be stopped together, and the consequence is said before", async (
 
 test("seven tabs work at once, with one open stream, and none when they are hidden", async () => {
   const context = await browser.newContext();
+  await logIn(context, herd.url);
   let streams = 0;
   const isStream = (r) => r.url().includes("/event/stream");
   context.on("request", (r) => isStream(r) && streams++);

@@ -3,7 +3,7 @@
 import { mkdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { chromium } from "playwright-core";
-import { call, startHerd, until } from "./herd.mjs";
+import { call, logIn, startHerd, tokens, until } from "./herd.mjs";
 import { setScene } from "./scene.mjs";
 
 export const pictures = fileURLToPath(new URL("../../bin/ui/", import.meta.url));
@@ -39,6 +39,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   mkdirSync(pictures, { recursive: true });
   const given = process.env.UI_URL;
   const herd = given ? { url: given, close() {} } : await startHerd();
+  if (given) tokens.set(given, process.env.DROVER_TOKEN);
   const browser = await launch();
   try {
     if (!given) await setScene(herd.url);
@@ -48,6 +49,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
         for (const [width, viewport] of Object.entries(sizes)) {
           if (only && only !== `${theme}-${width}`) continue;
           const page = await browser.newPage({ viewport, colorScheme: theme });
+          await logIn(page.context(), herd.url);
           page.on("console", (m) => m.type() === "error" && console.log(name, m.text()));
           page.on("pageerror", (e) => console.log(name, String(e)));
           await page.goto(`${herd.url}/ui/${path}`);

@@ -3,14 +3,15 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { test } from "node:test";
 import { browser, herd, open, page, see } from "./frame.mjs";
-import { call, run, until } from "./herd.mjs";
+import { call, logIn, run, until } from "./herd.mjs";
 
 test("it works below any prefix of a proxy", async () => {
   const pass = async (req, res) => {
     const gone = new AbortController(); // or streams would outlive their readers
     res.on("close", () => gone.abort());
     const answer = await fetch(herd.url + req.url.replace("/tools/drover", ""), {
-      headers: { accept: req.headers.accept ?? "*/*" }, signal: gone.signal,
+      headers: { accept: req.headers.accept ?? "*/*", "x-drover-token": req.headers["x-drover-token"] ?? "" },
+      signal: gone.signal,
     });
     const headers = Object.fromEntries([...answer.headers].filter(([name]) => !/encoding|length/.test(name)));
     res.writeHead(answer.status, headers);
@@ -21,6 +22,7 @@ test("it works below any prefix of a proxy", async () => {
   await new Promise((done) => proxy.listen(0, "127.0.0.1", done));
   const other = await browser.newPage();
   try {
+    await logIn(other.context(), herd.url);
     await other.goto(`http://127.0.0.1:${proxy.address().port}/tools/drover/ui/jobs/web@default`);
     await other.getByRole("heading", { name: "web" }).waitFor();
   } finally {
