@@ -16,8 +16,9 @@ import (
 	"github.com/hashicorp/nomad/api"
 )
 
-// agent starts `drover agent --dev` with a listener for Nomad's clients, and makes one. Its log is shown if the test
-// fails.
+// agent starts `drover agent --dev` with a listener for Nomad's clients, secures its cluster, and makes a client with
+// a management token. Unlike `drover up`, such an agent stops its edge process when it exits. Its
+// log is shown if the test fails.
 func agent(t *testing.T, drover string) *api.Client {
 	t.Helper()
 	dir := t.TempDir()
@@ -48,11 +49,31 @@ func agent(t *testing.T, drover string) *api.Client {
 	})
 	t.Setenv("DROVER_ADDR", "")
 	t.Setenv("NOMAD_ADDR", addressIn(t, out))
+	t.Setenv("NOMAD_TOKEN", secure(t, drover, filepath.Join(dir, "data")))
 	client, err := api.NewClient(api.DefaultConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
 	return client
+}
+
+// secure makes the cluster a secure one that requires tokens, and returns a management token.
+func secure(t *testing.T, drover, dataDir string) string {
+	t.Helper()
+	asRoot := func(args ...string) string {
+		t.Helper()
+		cmd := exec.Command(drover, append(args, "--address", "unix://"+filepath.Join(dataDir, "api.sock"))...)
+		var stderr strings.Builder
+		cmd.Stderr = &stderr
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("drover %s: %v\n%s", strings.Join(args, " "), err, &stderr)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	asRoot("operator", "secure")
+	asRoot("acl", "policy", "delete", "anonymous")
+	return asRoot("acl", "token", "create", "--name", "admin", "--type", "management", "-t", "{{.SecretID}}")
 }
 
 // addressIn reads what the agent prints when it listens.
