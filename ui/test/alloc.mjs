@@ -1,39 +1,12 @@
-// An allocation: its terminal, files and usage.
+// An allocation: its files and usage.
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import { herd, open, page, see } from "./frame.mjs";
-import { call, until } from "./herd.mjs";
+import { call } from "./herd.mjs";
 
-const allocOf = async (job, index = 0) =>
-  (await call(herd.url, "GET", `/v1/job/${job}/allocations`)).find((a) => a.Index === index && a.DesiredStatus === "run");
-
-test("a terminal opens in the chosen allocation, echoes, follows its window's size and says the exit code", async () => {
-  const alloc = await allocOf("search", 2);
-  await open(`allocations/${alloc.ID}`);
-  await page.getByRole("link", { name: "Terminal" }).click();
-  const screen = page.frameLocator("iframe").locator(".xterm-rows");
-  const shows = (text) => until(`the terminal shows ${text}`, async () => text.test(await screen.innerText()));
-  await shows(/\$/);
-  const type = (text) => page.keyboard.type(text + "\n");
-  await type("echo hello there");
-  await shows(/echo hello there\s+hello there/);
-  await type("env");
-  await shows(/search\.search\[2\]/);
-  const size = async () => {
-    await type("stty size");
-    await until("a size", async () => /stty size\s+\d+ \d+\s+\$\s*$/.test(await screen.innerText()));
-    return (await screen.innerText()).match(/\d+ \d+(?=\s+\$\s*$)/)[0];
-  };
-  const before = await size();
-  await page.setViewportSize({ width: 1000, height: 700 });
-  await until("another size", async () => (await size()) !== before);
-  await type("exit 3");
-  await see("Ended with exit code 3.");
-  await page.getByRole("button", { name: "Connect again" }).click();
-  await shows(/^\s*\$/);
-  await page.setViewportSize({ width: 1440, height: 960 });
-});
+const allocOf = async (job) =>
+  (await call(herd.url, "GET", `/v1/job/${job}/allocations`)).find((a) => a.Index === 0 && a.DesiredStatus === "run");
 
 test("files can be looked at and downloaded", async () => {
   const alloc = await allocOf("search");

@@ -40,9 +40,9 @@ const colours = { runOnly: ["color-contrast"] };
 const layout = { rules: { "color-contrast": { enabled: false } } };
 
 /** What is wrong with a page, in both themes and widths. Only colours differ between the themes, and they do not between the widths. */
-export async function look(tab, name, path) {
+export async function look(tab, name, path, url = herd.url) {
   const wrong = [];
-  await tab.goto(`${herd.url}/ui/${path}`);
+  await tab.goto(`${url}/ui/${path}`);
   await tab.locator(readyWhen[name] ?? ".panel").first().waitFor();
   await tab.evaluate(axe);
   for (const [width, size] of Object.entries(sizes)) {
@@ -60,7 +60,7 @@ export async function look(tab, name, path) {
 }
 
 test("every page can be used by everybody, on every screen", async () => {
-  const pages = Object.entries(await pagesOf(herd.url));
+  const pages = Object.entries(await pagesOf(herd.url)).filter(([name]) => name !== "terminal"); // see open.mjs
   // Two at a time: a page waits more than it works.
   const found = await Promise.all([1, 2].map(async () => {
     const tab = await newPage();

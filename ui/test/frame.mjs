@@ -23,16 +23,16 @@ after(async () => {
 });
 
 /** Opens one more tab, in a browser profile of its own that is logged in. */
-export async function newPage() {
+export async function newPage(url = herd.url) {
   const context = await browser.newContext({ viewport: sizes[1440] });
   context.setDefaultTimeout(patience);
-  await logIn(context, herd.url);
+  await logIn(context, url);
   const page = await context.newPage();
   // An agent that cannot reach another one for a moment says so by 5xx, and the page asks again: what a page must show is
   // waited for. Everything else that the browser complains about is a fault of the page.
   page.on("console", (m) => m.type() === "error" && !/status of 50\d/.test(m.text()) && faults.push(m.text()));
   page.on("pageerror", (e) => faults.push(String(e)));
-  page.on("request", (r) => r.url().startsWith(herd.url) || /^(data|blob):/.test(r.url()) || faults.push(`asks ${r.url()}`));
+  page.on("request", (r) => r.url().startsWith(url) || /^(data|blob):/.test(r.url()) || faults.push(`asks ${r.url()}`));
   return page;
 }
 

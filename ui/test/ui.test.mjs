@@ -1,4 +1,4 @@
-// The UI in a browser, with real agents behind it. The files share one cluster and run in this order.
+// The UI in a browser, with real agents behind it. The files share one cluster (open.mjs has its own) and run in this order.
 import "./every.mjs";
 import "./overview.mjs";
 import "./services.mjs";
@@ -9,4 +9,5 @@ import "./alloc.mjs";
 import "./nodes.mjs";
 import "./jobs.mjs";
 import "./access.mjs";
+import "./open.mjs";
 import "./outage.mjs";
