@@ -126,11 +126,10 @@ func (d drill) open(o options) (*rig, error) {
 
 // repeat forms the cluster and runs the fault. It ends at the first run that could not be made or judged.
 func (d drill) repeat(ctx context.Context, r *rig, want int) (runs int, err error) {
-	took, err := r.herd.WaitReady(ctx, time.Minute)
-	if err != nil {
+	if _, err := r.herd.WaitReady(ctx, time.Minute); err != nil {
 		return 0, fmt.Errorf("form the cluster: %w", err)
 	}
-	r.progress("herd of %d formed in %.1f s", len(r.herd.Nodes), took.Seconds())
+	r.progress("%d nodes are ready", len(r.herd.Nodes))
 	if err := d.prepare(ctx, r); err != nil {
 		return 0, fmt.Errorf("prepare: %w", err)
 	}
