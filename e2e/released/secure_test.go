@@ -13,13 +13,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/agenttest"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/simtime"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -68,7 +68,7 @@ func onSecureArchive(t *testing.T, restore bool, test func(*testing.T, *secureCl
 	if err != nil {
 		t.Fatal(err)
 	}
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c := &secureCluster{Cluster: agenttest.New(t, dir, opts), t: t, answers: answers,
 			allocs: map[string][]api.AllocListItem{}, listeners: map[string]*http.Server{}}
 		defer c.Close()
