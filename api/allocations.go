@@ -19,7 +19,13 @@ type SignalRequest struct {
 // RestartRequest restarts one task of an allocation, or all of them when TaskName is "".
 type RestartRequest struct {
 	TaskName string `json:",omitempty"`
+	// Queue, if positive, makes the restart wait for the group's disruption budget for at most this long. The response
+	// is then sent as soon as the restart is queued; the task's RestartPending and Restarting show its progress.
+	Queue time.Duration `json:",omitempty"`
 }
+
+// MaxRestartQueue bounds RestartRequest.Queue.
+const MaxRestartQueue = 24 * time.Hour
 
 // LogsRequest names the log to read.
 type LogsRequest struct {
@@ -124,6 +130,7 @@ func allocRoutes() []Route {
 		{
 			Name: "alloc.restart", Method: put, Path: "/v1/client/allocation/{id}/restart",
 			Capability: CapAllocLifecycle, Scope: ScopeObject, Where: AtOwner, Write: true, Timeout: restartTimeout,
+			Query:   []string{"no_shutdown_delay"},
 			Request: reflect.TypeFor[RestartRequest](), Response: reflect.TypeFor[WriteResponse](),
 			Doc: "restart the tasks of an allocation in place",
 		},
@@ -198,4 +205,11 @@ func (c *Client) ExplainAllocation(
 	ctx context.Context, id string, q QueryOptions,
 ) (*state.AllocExplanation, QueryMeta, error) {
 	return readInto[*state.AllocExplanation](ctx, c, "alloc.why", id, q, nil)
+}
+
+// QueueRestart requests a restart of one task of an allocation, or of all when task is "", within its group's
+// disruption budget. It returns once the restart is queued. The request is dropped if it is not granted within limit.
+func (c *Client) QueueRestart(ctx context.Context, id, task string, limit time.Duration,
+	w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "alloc.restart", id, w, nil, RestartRequest{TaskName: task, Queue: limit})
 }

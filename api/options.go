@@ -64,7 +64,7 @@ type WriteOptions struct {
 	Namespace string // "" means the client's
 	RequestID string // "" means a new one; to retry a write, give its own
 
-	NoShutdownDelay bool // of a stop: tasks get their kill signal at once
+	NoShutdownDelay bool // of a stop or a restart: tasks get their kill signal at once
 }
 
 func (w WriteOptions) stopQuery() url.Values {

@@ -12,6 +12,8 @@ type VariablesRequest struct {
 	Task    string
 	Path    string // of the variable
 	Below   bool   // rather all whose paths begin so, as far as the task may read them
+	// Index is the Raft index as of which to read, if it is later than the allocation's own.
+	Index uint64 `json:",omitempty"`
 }
 
 // VariablesResponse has the variables as of the index as of which the allocation reads them; none for what there is

@@ -39,6 +39,27 @@ type Check struct {
 // Dial connects to host:port.
 type Dial func(ctx context.Context, addr string) (net.Conn, error)
 
+// Result is the outcome of one probe.
+type Result struct {
+	Status string // state.CheckPassing, CheckWarning or CheckCritical
+	Output string
+}
+
+// Probe runs a check once, within its timeout, as soon as Enter allows. It needs only Dial, Exec and Enter. It returns
+// false if ctx ended first.
+func (h *Host) Probe(ctx context.Context, c *Check) (r Result, ok bool) {
+	leave, err := h.Enter(ctx, c)
+	if err != nil {
+		return r, false
+	}
+	defer leave()
+	limited, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	r = h.probe(limited, c)
+	r.Output = state.PlainText(r.Output, MaxOutput)
+	return r, ctx.Err() == nil
+}
+
 // probe looks once. It ends with ctx.
 func (h *Host) probe(ctx context.Context, c *Check) Result {
 	switch {

@@ -1,7 +1,6 @@
 package checks
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -9,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/checkstatus"
 	"github.com/drover-io/drover/state"
 )
 
@@ -36,7 +36,7 @@ type Status struct {
 	At     time.Time // of the newest result; zero while there is none
 }
 
-// Watch is the checks of one allocation under way.
+// Watch runs a list of checks on its own, for programs that have no runtime.Runner to do so. The agent does not use it.
 type Watch struct {
 	host    *Host
 	changed chan struct{}
@@ -45,7 +45,7 @@ type Watch struct {
 
 	mu    sync.Mutex
 	all   []Status
-	stand []standing
+	stand []*checkstatus.Tracker
 }
 
 // notRunning is how long a check waits before it looks again whether its task runs.
@@ -57,11 +57,12 @@ func Start(h *Host, list []Check) *Watch {
 	w := &Watch{host: h, changed: make(chan struct{}, 1), cancel: cancel}
 	for i := range list {
 		c := &list[i]
-		s := begin(&c.ServiceCheck)
-		s.status = cmp.Or(c.Was, s.status)
-		s.found = s.status
+		s := checkstatus.New(&c.ServiceCheck)
+		if c.Was != "" {
+			s.Restore(c.Was, "")
+		}
 		w.stand = append(w.stand, s)
-		w.all = append(w.all, Status{Check: c, Status: s.status, Since: time.Now()})
+		w.all = append(w.all, Status{Check: c, Status: s.Status(), Since: time.Now()})
 	}
 	for i := range list {
 		w.done.Go(func() { w.run(ctx, i) })
@@ -83,9 +84,10 @@ func (w *Watch) Passing(task string) (ok bool, why string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i := range w.stand {
-		if s := &w.stand[i]; (task == "" || w.all[i].Check.Task == task) && !s.serves() {
-			return false, strings.TrimSuffix(fmt.Sprintf("check %q is %s: %s", s.check.Name, s.status,
-				firstLine(s.output)), ": ")
+		s, c := w.stand[i], w.all[i].Check
+		if (task == "" || c.Task == task) && !checkstatus.Acceptable(&c.ServiceCheck, s.Status()) {
+			return false, strings.TrimSuffix(fmt.Sprintf("check %q is %s: %s", c.Name, s.Status(),
+				firstLine(s.Output())), ": ")
 		}
 	}
 	return true, ""
@@ -124,11 +126,11 @@ func (w *Watch) run(ctx context.Context, i int) {
 		}
 		if now != run {
 			if run != 0 || c.Was == "" {
-				w.note(i, func(s *standing) { *s = begin(s.check) }, false)
+				w.note(i, func(s *checkstatus.Tracker) { *s = *checkstatus.New(&c.ServiceCheck) }, false)
 			}
 			run, started = now, time.Now()
 		}
-		r, ok := w.look(ctx, c)
+		r, ok := w.host.Probe(ctx, c)
 		if !ok {
 			return
 		}
@@ -136,30 +138,15 @@ func (w *Watch) run(ctx context.Context, i int) {
 			continue // it was another run that was asked
 		}
 		age, restart, next := time.Since(started), false, time.Duration(0)
-		w.note(i, func(s *standing) { restart, next = s.take(r, age), s.next(age) }, true)
+		w.note(i, func(s *checkstatus.Tracker) { restart, next = s.Observe(r.Status, r.Output, age), s.Next() }, true)
 		if restart {
 			w.host.Restart(c.Task, fmt.Sprintf("check %q failed %d times in a row: %s", c.Name, c.CheckRestart.Limit,
 				firstLine(r.Output)))
-			w.note(i, func(s *standing) { s.unwell = 0 }, false)
 		}
 		if !sleep(ctx, next) {
 			return
 		}
 	}
-}
-
-// look looks once, when it is its turn. It is false when ctx has ended.
-func (w *Watch) look(ctx context.Context, c *Check) (r Result, ok bool) {
-	leave, err := w.host.Enter(ctx, c)
-	if err != nil {
-		return r, false
-	}
-	defer leave()
-	soon, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	r = w.host.probe(soon, c)
-	r.Output = state.PlainText(r.Output, MaxOutput)
-	return r, ctx.Err() == nil
 }
 
 func firstLine(s string) string {
@@ -168,19 +155,19 @@ func firstLine(s string) string {
 }
 
 // note changes how a check stands, and tells it when its status has changed, or is held from now on.
-func (w *Watch) note(i int, change func(*standing), result bool) {
+func (w *Watch) note(i int, change func(*checkstatus.Tracker), result bool) {
 	w.mu.Lock()
-	s, known := &w.stand[i], &w.all[i]
-	was, held := s.status, s.held
+	s, known := w.stand[i], &w.all[i]
+	was, held := s.Status(), s.Held()
 	change(s)
-	known.Output = s.output
+	known.Output = s.Output()
 	if result {
 		known.At = time.Now()
 	}
-	if s.status != was {
-		known.Status, known.Since = s.status, time.Now()
+	if s.Status() != was {
+		known.Status, known.Since = s.Status(), time.Now()
 	}
-	same := s.status == was && (held || !s.held)
+	same := s.Status() == was && (held || !s.Held())
 	all := append([]Status(nil), w.all...)
 	w.mu.Unlock()
 	if same {

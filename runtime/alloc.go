@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -52,16 +51,16 @@ type alloc struct {
 	changed uint64    // stamp of the outbox
 	touched time.Time // when it was stamped
 
-	secrets secretValues
+	secrets  secretValues
+	recorded broadcast // its record has changed
 
 	saving  sync.Mutex // one change of the record at a time; before mu
 	mu      sync.Mutex
-	rec     *record          // nil while there is none
-	health  state.Health     // as the leader is told; unsaid while it is not known
-	unwell  string           // why it is unhealthy, for humans
-	trouble string           // what keeps it from moving on, for humans
-	tasks   map[string]*task // while they have goroutines
-	read    readVariables
+	rec     *record // nil while there is none
+	health  measuredHealth
+	trouble string                 // what keeps it from moving on, for humans
+	tasks   map[string]*task       // while they have goroutines
+	probed  map[string]probeOutput // by check ID
 	marks   map[string]*logMarks
 }
 
@@ -69,13 +68,15 @@ func newAlloc(r *Runner, id string) *alloc {
 	return &alloc{
 		r: r, id: id, dir: filepath.Join(r.allocsDir(), id), log: r.log.With("alloc", id),
 		stop: make(chan struct{}), confirmed: make(chan struct{}), hurry: make(chan struct{}),
-		read: readVariables{changed: make(chan struct{})},
 		wake: make(chan struct{}, 1), moved: make(chan struct{}, 1), ensuring: make(chan struct{}, 1),
 	}
 }
 
 // restore takes over what an earlier life of the agent left; rec is nil when it cannot be read.
 func (a *alloc) restore(rec *record) {
+	if rec != nil && a.r.cfg.Probe != nil {
+		rec = rec.withAdoptedChecks()
+	}
 	a.restored, a.rec = true, rec
 	if err := a.secrets.load(a.dir); err != nil {
 		a.log.Warn("crash reports may show values of variables that were read before the restart", "error", err)
@@ -157,32 +158,6 @@ func (a *alloc) record() *record {
 	return a.rec
 }
 
-// report is the allocation as the leader is told of it.
-func (a *alloc) report() state.AllocReport {
-	a.mu.Lock()
-	rec, trouble, health, unwell := a.rec, a.trouble, a.health, a.unwell
-	a.mu.Unlock()
-	rep := state.AllocReport{ID: a.id, Status: state.ClientPending, Description: trouble, Health: health}
-	if rec == nil {
-		return rep
-	}
-	rep.Status, rep.Description = rec.status()
-	switch {
-	case rec.Ended:
-	case trouble != "":
-		rep.Description = trouble
-	case unwell != "" && rec.Stop == "":
-		rep.Description = unwell
-	}
-	rep.Tasks = make(map[string]state.TaskState, len(rec.Tasks))
-	for name, t := range rec.Tasks {
-		t.State.Events = slices.Clone(t.State.Events)
-		rep.Tasks[name] = t.State
-	}
-	state.BoundCrashTails(rep.Tasks)
-	return bounded(rep)
-}
-
 // live is the life of an allocation, from wherever it stands. It returns when there is nothing to do until the next
 // order, or when ctx ends.
 func (a *alloc) live(ctx context.Context) {
@@ -246,27 +221,27 @@ func (a *alloc) admit(ctx context.Context) {
 	_ = a.put(rec, true) // known to fail; it holds in memory
 }
 
-// refresh takes over changed rows, and has health watch what they ask for.
+// refresh applies changed rows. A new VariablesIndex is the leader's grant for the restarts that are pending.
 func (a *alloc) refresh(ctx context.Context, h *health) {
 	next, rec := a.takeNext(), a.record()
 	if next == nil || rec.sameRows(*next) {
 		return
 	}
-	rereads := next.Alloc.ReadsAt() != rec.Alloc.ReadsAt()
-	if rereads {
-		h.begin() // before the record is written, of which the leader hears: it must not take the old word for the new
+	granted := next.Alloc.VariablesIndex != rec.Alloc.VariablesIndex
+	if granted {
+		h.reset() // first, so that no report combines the new index with the old health
 	}
-	if err := a.save(ctx, func(rec *record) { rec.assign(*next) }); err != nil {
-		if ctx.Err() == nil {
-			a.log.Warn("cannot record changed rows", "error", err)
+	change := func(rec *record) {
+		rec.assign(*next)
+		if granted {
+			rec.grantRestarts()
 		}
+	}
+	if !a.settleRecord(ctx, change) {
 		return
 	}
-	if rereads {
-		a.rereadVariables()
-	}
 	if rec.Job != nil && !state.SameWatch(rec.Job, next.Job, next.Alloc.TaskGroup) {
-		h.renew()
+		h.replaceChecker()
 	}
 }
 
@@ -382,6 +357,7 @@ func (a *alloc) touch() {
 	a.r.outbox.touch(a)
 	a.r.mu.Unlock()
 	a.r.notify()
+	a.recorded.notify()
 	a.nudge()
 }
 

@@ -47,6 +47,8 @@ type record struct {
 	Ended   bool   `json:",omitempty"` // nothing is left on the node but the directory
 	EndedAt int64  `json:",omitempty"` // the node's wall clock, nanoseconds
 	Fault   fault  `json:",omitzero"`  // why the node itself ends it: it has failed
+
+	Checks map[string]checkResult `json:",omitempty"` // by state.GroupCheck.ID
 }
 
 // fault is why a node ends an allocation that nobody stops.
@@ -66,6 +68,15 @@ type taskRecord struct {
 	Changed  []int    `json:",omitempty"` // templates that changed, of which the task has not been told yet
 	Fetched  int      `json:",omitempty"` // artifacts that are where they belong, in their order
 	ReadAt   uint64   `json:",omitempty"` // Alloc.VariablesIndex as of which its templates were rendered
+
+	Reads [][]state.VariableDependency `json:",omitempty"` // the variables that each template has read
+
+	// Voluntary restarts, see restart.go.
+	TemplateRestart   string         `json:",omitempty"` // why a template is waiting for a grant
+	Requested         restartRequest `json:",omitzero"`  // a user's restart that is waiting for a grant
+	Restart           string         `json:",omitempty"` // the reason for the restart in progress
+	NoShutdownDelay   bool           `json:",omitempty"` // of the restart in progress
+	VoluntaryRestarts int            `json:",omitempty"`
 }
 
 // sealed is the file's content: a flipped bit must not pass for a record.
@@ -160,7 +171,11 @@ func (r *record) clone() *record {
 // setTask changes one task of a cloned record.
 func (r *record) setTask(name string, change func(*taskRecord)) {
 	t := r.Tasks[name]
+	was := t.Phase
 	change(&t)
+	if t.Phase == phaseDead || was == phaseStarting && t.Phase != phaseStarting {
+		t.Restart, t.NoShutdownDelay = "", false
+	}
 	switch t.Phase {
 	case phasePending, phaseStarting:
 		t.State.State = state.TaskPending

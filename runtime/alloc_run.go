@@ -22,7 +22,8 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 	}
 	tasks := a.makeTasks(ctx)
 	defer a.dropTasks()
-	h, l := a.watchHealth(), &timeLimit{a: a, tasks: tasks}
+	h, l := newHealth(a), &timeLimit{a: a, tasks: tasks}
+	h.update()
 	a.direct(tasks, h.passes)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -36,6 +37,7 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 		})
 	}
 	l.look()
+	a.nudge()
 	stop := a.stop
 	for left := len(tasks); left > 0; {
 		select {
@@ -49,13 +51,18 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 		case <-a.wake:
 			a.refresh(ctx, h)
 		case <-a.moved:
-		case <-h.changed():
-		case <-h.due():
+		case result := <-h.checks.results:
+			h.checks.observe(result)
+		case <-h.checks.timer.C:
+		case <-h.external.changed():
+		case <-h.timer.C:
 		case <-l.due():
 		}
 		l.look()
+		h.checks.sync()
 		a.direct(tasks, h.passes)
-		h.look()
+		h.update()
+		h.checks.startProbes(ctx)
 	}
 	return ctx.Err() == nil && a.conclude(ctx)
 }
@@ -267,34 +274,4 @@ func (a *alloc) living(name string) ([]*task, error) {
 		return nil, fmt.Errorf("task %q does not run: it %s", name, tasks[0].gate.closed())
 	}
 	return tasks, nil
-}
-
-// restart asks tasks to start over, see Runner.RestartAlloc.
-func (a *alloc) restart(ctx context.Context, name string) error {
-	tasks, err := a.living(name)
-	if err != nil {
-		return err
-	}
-	asked := make([]chan struct{}, len(tasks))
-	for i, t := range tasks {
-		asked[i] = make(chan struct{})
-		select {
-		case t.restarts <- asked[i]:
-		case <-t.ended:
-			if name != "" {
-				return fmt.Errorf("task %q has ended", t.name)
-			}
-			close(asked[i])
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	for _, done := range asked {
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return nil
 }

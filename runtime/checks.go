@@ -4,35 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/drover-io/drover/state"
 )
-
-// Runs is how often a task was started, 0 while it does not run. "" means all tasks of the allocation but those that
-// run once, before or after the others: the sum, 0 while one does not run.
-func (r *Runner) Runs(allocID, task string) int {
-	a, err := r.alloc(allocID)
-	if err != nil {
-		return 0
-	}
-	rec := a.record()
-	if rec == nil {
-		return 0
-	}
-	runs := 0
-	for _, spec := range rec.group().Tasks {
-		if task != "" && spec.Name != task || task == "" && spec.OneShot() {
-			continue
-		}
-		t := rec.Tasks[spec.Name]
-		if t.Phase != phaseRunning {
-			return 0
-		}
-		runs += t.Runs
-	}
-	return runs
-}
 
 // ExecCheck runs the command of a check in a task, until it or ctx has ended. Both outputs go to out.
 func (r *Runner) ExecCheck(ctx context.Context, allocID, task string, command []string, out io.Writer) (int, error) {
@@ -55,10 +29,12 @@ func (r *Runner) ExecCheck(ctx context.Context, allocID, task string, command []
 // RestartUnwell has a task stopped that does not work, and started again by its restart policy; "" means all tasks of
 // the allocation. It does not wait.
 func (r *Runner) RestartUnwell(allocID, task, why string) {
-	a, err := r.alloc(allocID)
-	if err != nil {
-		return // it has ended meanwhile
+	if a, err := r.alloc(allocID); err == nil {
+		a.restartUnhealthy(task, why)
 	}
+}
+
+func (a *alloc) restartUnhealthy(task, why string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for name, t := range a.tasks {
@@ -73,38 +49,41 @@ func (r *Runner) RestartUnwell(allocID, task, why string) {
 }
 
 // heed passes on that a running task does not work.
-func (t *task) heed(ctx context.Context, wishes chan<- wish) {
+func (t *task) heed(ctx context.Context, requests chan<- stopRequest) {
 	select {
 	case <-t.unwell: // that was the run before
 	default:
 	}
 	select {
 	case why := <-t.unwell:
-		wishes <- wish{why: why, unwell: true}
+		requests <- stopRequest{why: why}
 	case <-ctx.Done():
 	}
 }
 
-// NoteChecks has the leader told how the checks of a task stand. An event says what has changed, unless kind is "". The
-// next life of the agent begins with it: whoever serves goes on serving.
-func (r *Runner) NoteChecks(allocID, task string, checks []state.CheckState, kind, message string) {
-	a, err := r.alloc(allocID)
-	if err != nil || a.record() == nil {
-		return // it has ended meanwhile
+// stopRequest stops a running task because of its checks or its templates.
+type stopRequest struct {
+	why    string
+	failed bool // the task has failed permanently; otherwise its restart policy decides
+}
+
+// stopFor carries out a stopRequest.
+func (t *task) stopFor(ctx context.Context, result <-chan waited, req stopRequest) {
+	var events []state.TaskEvent
+	if !req.failed {
+		events = append(events, event(EventRestartSignaled, "%s", req.why))
 	}
-	checks, message = slices.Clone(checks), a.secrets.hide(message)
-	for i := range checks {
-		checks[i].Output = state.PlainText(a.secrets.hide(checks[i].Output), state.MaxCheckOutput)
+	x, ok := t.terminate(ctx, result, req.why, events...)
+	ended := exitEvent(x)
+	switch {
+	case !ok:
+	case req.failed:
+		t.set(ctx, func(tr *taskRecord) {
+			tr.Phase, tr.State.FinishedAt, tr.State.Failed, tr.Why = phaseDead, ended.Time, true, req.why
+		}, ended, event(EventNotRestarting, "fail_on_error is set for its change_script"))
+	case t.killed() != nil:
+		t.exited(ctx, x, t.killed(), req.why)
+	default:
+		t.again(ctx, req.why, func(tr *taskRecord) { tr.State.FinishedAt = ended.Time }, ended)
 	}
-	a.note(func(rec *record) {
-		if _, ok := rec.Tasks[task]; !ok {
-			return
-		}
-		rec.setTask(task, func(t *taskRecord) {
-			t.State.Checks = checks
-			if kind != "" {
-				t.State.Events = addEvents(t.State.Events, event(kind, "%s", message))
-			}
-		})
-	})
 }

@@ -1,28 +1,17 @@
 package runtime
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
 	"github.com/drover-io/drover/state"
 )
 
-// Checker watches the checks of one allocation while its tasks run.
-type Checker interface {
-	// Passing reports whether all checks of a task pass now, and otherwise what does not; "" means all tasks.
-	Passing(task string) (ok bool, why string)
-	// Known reports whether every check has had a result since its task was started.
-	Known() bool
-	// Changed tells that Passing may answer otherwise. Many changes may come as one.
-	Changed() <-chan struct{}
-	// Stop ends the checks.
-	Stop()
-}
-
-// healthTimes are the times of an allocation's group: where moves ask for longer ones than updates, those apply.
+// healthTimes are the times of an allocation's group: the longer of those in its update and migrate blocks.
 type healthTimes struct{ steady, deadline time.Duration }
 
-// healthTimesOf are the times by which an allocation's health is measured; ok is false when nobody asks for it.
+// healthTimesOf returns the times by which an allocation's health is measured; ok is false when it is not measured.
 func healthTimesOf(job *state.Job) (t healthTimes, ok bool) {
 	if job == nil || len(job.TaskGroups) == 0 {
 		return t, false
@@ -32,156 +21,134 @@ func healthTimesOf(job *state.Job) (t healthTimes, ok bool) {
 	return t, u.HealthCheck == state.HealthChecks || u.HealthCheck == state.HealthTaskStates
 }
 
-// health measures whether an allocation serves: its tasks run and its checks pass, uninterrupted for long enough. It
-// belongs to the allocation's goroutine and reads nothing but the monotonic clock.
+// health measures for how long an allocation has been ready without interruption. It belongs to the allocation's
+// goroutine and uses only the monotonic clock.
 type health struct {
-	a      *alloc
-	times  healthTimes
-	checks Checker     // nil without checks
-	judged bool        // whether the checks count
-	timer  *time.Timer // when to look again although nothing changes; nil when health is not measured
+	a        *alloc
+	checks   *checkMonitor
+	external externalChecks
+	timer    *time.Timer
 
-	runs  int       // starts of its tasks: one more is an interruption
-	well  time.Time // since when all is well; zero while it is not
-	begun time.Time // when it began to try: the deadline counts from there
-
-	// The word of an earlier life, or of earlier checks, stands until there is a new result.
-	stands bool
+	runs       int       // total starts of its tasks: any further one is an interruption
+	readySince time.Time // zero while it is not ready
+	began      time.Time // healthy_deadline counts from here
+	// keep is set after an agent restart: the health that was last reported stays valid until there is a new result.
+	keep bool
 }
 
-// watchHealth begins to measure. After a restart of the agent nothing is said until that has come to a result, so that
-// the last word stands.
-func (a *alloc) watchHealth() *health {
-	h := a.newHealth()
-	if h.stands = a.restored; h.timer != nil && !h.stands {
-		a.sayHealth(state.HealthStarting, "")
-	}
+func newHealth(a *alloc) *health {
+	h := &health{a: a, checks: newCheckMonitor(a), timer: time.NewTimer(time.Hour), began: time.Now(), keep: a.restored}
+	_, h.runs = a.record().tasksNotWell()
+	h.external.start(a)
+	h.checks.sync()
 	return h
 }
 
-// renew takes over changed checks and times while the tasks run.
-func (h *health) renew() {
-	h.stop()
-	h.a.remember(func(rec *record) {
-		for name := range rec.Tasks {
-			rec.setTask(name, func(t *taskRecord) { t.State.Checks = nil })
-		}
-	})
-	next := h.a.newHealth()
-	next.runs, next.well, next.stands = h.runs, h.well, true
-	*h = *next
-}
-
-func (a *alloc) newHealth() *health {
-	rec := a.record()
-	h := &health{a: a, begun: time.Now(), judged: rec.group().Update.HealthCheck == state.HealthChecks}
-	if a.r.cfg.Checks != nil && rec.Job != nil { // also where nobody asks for health: they restart tasks
-		h.checks = a.r.cfg.Checks(a.stepInput(rec))
-	}
-	times, ok := healthTimesOf(rec.Job)
-	if !ok {
-		return h
-	}
-	h.times, h.timer = times, time.NewTimer(0)
-	return h
-}
-
-// begin has the allocation prove itself anew: it takes over changed variables.
-func (h *health) begin() {
-	if h.timer != nil {
-		h.well, h.begun, h.stands = time.Time{}, time.Now(), false
-		h.a.sayHealth(state.HealthStarting, "")
+// reset has the allocation prove its health again, because the leader has granted it a change.
+func (h *health) reset() {
+	if _, measured := healthTimesOf(h.a.record().Job); measured {
+		h.readySince, h.began, h.keep = time.Time{}, time.Now(), false
+		h.a.setHealth(state.HealthStarting, "", h.runs)
 	}
 }
 
 func (h *health) stop() {
-	if h.timer != nil {
-		h.timer.Stop()
-	}
-	if h.checks != nil {
-		h.checks.Stop()
-	}
-}
-
-// due tells when to look again; never when health is not measured.
-func (h *health) due() <-chan time.Time {
-	if h.timer == nil {
-		return nil
-	}
-	return h.timer.C
-}
-
-// changed tells that checks have changed.
-func (h *health) changed() <-chan struct{} {
-	if h.checks == nil {
-		return nil
-	}
-	return h.checks.Changed()
+	h.timer.Stop()
+	h.checks.stop()
+	h.external.stop()
 }
 
 // passes reports whether the checks of a task pass.
 func (h *health) passes(task string) bool {
-	if h.checks == nil {
-		return true
-	}
-	ok, _ := h.checks.Passing(task)
-	return ok
+	return h.a.failingCheck(h.a.record(), task) == "" && h.external.failing(task) == ""
 }
 
-// look judges the allocation now.
-func (h *health) look() {
-	if h.timer == nil {
+// update derives the allocation's health from its record.
+func (h *health) update() {
+	rec := h.a.record()
+	times, measured := healthTimesOf(rec.Job)
+	if !measured {
 		return
 	}
-	ok, why := h.isWell()
-	now, next := time.Now(), time.Hour
-	left := h.times.deadline - now.Sub(h.begun)
-	steady := h.times.steady - now.Sub(h.well)
-	switch {
-	case ok && steady <= 0:
-		h.a.sayHealth(state.HealthHealthy, "")
-		h.stands = false
-	case left <= 0:
-		h.a.sayHealth(state.HealthUnhealthy, fmt.Sprintf("not healthy within %s: %s", h.times.deadline, why))
-	default:
-		next = left
-		if h.stands = h.stands && (ok || h.waits()); !h.stands {
-			h.a.sayHealth(state.HealthStarting, "")
-		}
+	why, runs := h.observe(rec)
+	next := time.Hour
+	if healthyAt := h.readySince.Add(times.steady); why == "" && time.Now().Before(healthyAt) {
+		next = time.Until(healthyAt)
+	} else if why == "" && h.confirmed(rec, healthyAt) {
+		h.keep = false
+		h.a.setHealth(state.HealthHealthy, "", runs)
+		return
 	}
-	if ok && steady > 0 {
-		next = min(next, steady)
+	switch left := time.Until(h.began.Add(times.deadline)); {
+	case left <= 0:
+		why = cmp.Or(why, "it did not run for long enough without interruption")
+		h.a.setHealth(state.HealthUnhealthy, fmt.Sprintf("not healthy within %s: %s", times.deadline, why), runs)
+	case h.keep:
+		next = min(next, left)
+	default:
+		next = min(next, left)
+		h.a.setHealth(state.HealthStarting, "", runs)
 	}
 	h.timer.Reset(next)
 }
 
-// waits reports whether the tasks run, and checks have not had their first results.
-func (h *health) waits() bool {
-	runs, _, _ := h.a.record().runsWell()
-	return runs && h.judged && h.checks != nil && !h.checks.Known()
+// observe is notWell including an external Checker, and tracks the result.
+func (h *health) observe(rec *record) (why string, runs int) {
+	why, runs = h.a.notWell(rec)
+	h.keep = h.keep && why == "" && runs == h.runs
+	if why == "" && rec.group().Update.HealthCheck == state.HealthChecks {
+		why = h.external.failing("")
+		h.keep = h.keep && (why == "" || h.external.pending())
+	}
+	h.track(why == "", runs)
+	return why, runs
 }
 
-// isWell reports whether all is well now, and remembers since when. An interruption begins everything anew.
-func (h *health) isWell() (ok bool, why string) {
-	ok, why, runs := h.a.record().runsWell()
-	if ok && h.judged && h.checks != nil {
-		ok, why = h.checks.Passing("")
-	}
-	if !ok || runs != h.runs {
-		if h.well, h.runs = (time.Time{}), runs; h.a.saidHealth() == state.HealthHealthy {
-			h.begun = time.Now()
+// confirmed reports whether the checks still passed at the end of min_healthy_time, which may be shorter than their
+// interval.
+func (h *health) confirmed(rec *record, healthyAt time.Time) bool {
+	return h.a.currentHealth() == state.HealthHealthy || rec.group().Update.HealthCheck != state.HealthChecks ||
+		h.checks.confirmedSince(healthyAt)
+}
+
+// track notes since when the allocation is ready. An interruption of a healthy allocation starts a new deadline.
+func (h *health) track(ready bool, runs int) {
+	if !ready || runs != h.runs {
+		h.readySince, h.runs = time.Time{}, runs
+		if h.a.currentHealth() == state.HealthHealthy {
+			h.began = time.Now()
+			if !h.keep {
+				h.a.setHealth(state.HealthStarting, "", runs)
+			}
 		}
 	}
-	if ok && h.well.IsZero() {
-		h.well = time.Now()
+	if ready && h.readySince.IsZero() {
+		h.readySince = time.Now()
 	}
-	return ok, why
 }
 
-// runsWell reports whether the tasks do what they should: those of a service run, and what runs once before has ended
-// well. why says what does not; runs counts the starts.
-func (r *record) runsWell() (ok bool, why string, runs int) {
-	ok, why = r.over() == nil, "it did not run for long enough without interruption"
+// notWell returns what interrupts an allocation's min_healthy_time now, or "", and the total starts of its tasks.
+func (a *alloc) notWell(rec *record) (why string, runs int) {
+	why, runs = rec.tasksNotWell()
+	if why == "" && rec.group().Update.HealthCheck == state.HealthChecks {
+		why = a.failingCheck(rec, "")
+	}
+	return why, runs
+}
+
+func (a *alloc) failingCheck(rec *record, task string) string {
+	if a.r.cfg.Probe == nil {
+		return ""
+	}
+	return rec.failingCheck(a.r.cfg.BootID, task)
+}
+
+// tasksNotWell is notWell without checks: long-running tasks must be running, and prestart and poststart tasks must
+// have succeeded.
+func (r *record) tasksNotWell() (why string, runs int) {
+	if r.over() != nil {
+		why = "it did not run for long enough without interruption"
+	}
 	for _, t := range r.group().Tasks {
 		if t.Hook() == state.HookPoststop {
 			continue
@@ -191,40 +158,42 @@ func (r *record) runsWell() (ok bool, why string, runs int) {
 		switch {
 		case t.OneShot() && r.did(&t):
 		case t.OneShot():
-			ok, why = false, fmt.Sprintf("%s task %q has not ended well", t.Hook(), t.Name)
+			why = fmt.Sprintf("%s task %q has not ended well", t.Hook(), t.Name)
 		case tr.Phase != phaseRunning:
-			ok, why = false, fmt.Sprintf("task %q is %s", t.Name, tr.State.State)
-		case r.rereads(&t):
-			ok, why = false, fmt.Sprintf("task %q has not taken over its changed variables", t.Name)
+			why = fmt.Sprintf("task %q is %s", t.Name, tr.State.State)
+		case tr.Restart != "":
+			why = fmt.Sprintf("task %q is restarting", t.Name)
+		case r.appliedIndex(&t) != r.Alloc.VariablesIndex:
+			why = fmt.Sprintf("task %q has not applied its changed variables", t.Name)
 		}
 	}
-	return ok, why, runs
+	return why, runs
 }
 
-func (a *alloc) saidHealth() state.Health {
+// measuredHealth is the latest result of health.update.
+type measuredHealth struct {
+	health state.Health // unsaid while it is not known
+	why    string       // the reason for unhealthy
+	runs   int          // the total starts of the tasks when it was measured
+}
+
+func (a *alloc) currentHealth() state.Health {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.health
+	return a.health.health
 }
 
-// sayHealth has the leader told of the allocation's health when it has changed.
-func (a *alloc) sayHealth(is state.Health, why string) {
+// setHealth stores the allocation's health and has a change reported.
+func (a *alloc) setHealth(is state.Health, why string, runs int) {
 	a.mu.Lock()
-	was := a.health
-	a.health, a.unwell = is, why
+	was := a.health.health
+	a.health = measuredHealth{health: is, why: why, runs: runs}
 	a.mu.Unlock()
-	if was == is {
-		return
-	}
-	if is != state.HealthUnhealthy {
+	switch is {
+	case was:
+	case state.HealthUnhealthy:
+		a.tell("", EventUnhealthy, why)
+	default:
 		a.touch()
-		return
 	}
-	a.note(func(rec *record) {
-		for name := range rec.Tasks {
-			rec.setTask(name, func(t *taskRecord) {
-				t.State.Events = addEvents(t.State.Events, event(EventUnhealthy, "%s", why))
-			})
-		}
-	})
 }

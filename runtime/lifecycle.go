@@ -220,8 +220,6 @@ func (t *task) await() {
 		t.a.note(t.change(nil, event(EventWaiting, "%s", waits)))
 		select {
 		case <-t.gate.moved:
-		case w := <-t.restarts:
-			close(w) // it does not run, and will start in any case
 		case <-t.work.Done():
 		}
 	}

@@ -126,6 +126,11 @@ func bounded(r state.AllocReport) state.AllocReport {
 		},
 		func(t *state.TaskState) { t.Crash = nil },
 		func(t *state.TaskState) { t.Events = t.Events[max(0, len(t.Events)-3):] },
+		func(t *state.TaskState) {
+			if len(t.Variables) > 1 {
+				t.Variables = state.UnlistedDependencies()
+			}
+		},
 	} {
 		if sizeOf(r) <= maxReportBytes {
 			return r
@@ -150,6 +155,7 @@ func (r *Runner) AckReport(seq uint64) {
 	r.outbox.ack(seq)
 	more := len(r.outbox.owed) > 0
 	r.mu.Unlock()
+	r.acked.notify()
 	if more {
 		r.notify()
 		return
@@ -175,4 +181,54 @@ func (r *Runner) notify() {
 	case r.reports <- struct{}{}:
 	default:
 	}
+}
+
+// report derives what the leader is told of the allocation from its current state.
+func (a *alloc) report() state.AllocReport {
+	a.mu.Lock()
+	rec, trouble, measured := a.rec, a.trouble, a.health
+	a.mu.Unlock()
+	rep := state.AllocReport{ID: a.id, Status: state.ClientPending, Description: trouble, Health: measured.health}
+	if rec == nil {
+		return rep
+	}
+	if rep.Health == state.HealthHealthy { // the record may have changed since
+		if why, runs := a.notWell(rec); why != "" || runs != measured.runs {
+			rep.Health = state.HealthStarting
+		}
+	}
+	rep.Status, rep.Description = rec.status()
+	switch {
+	case rec.Ended:
+	case trouble != "":
+		rep.Description = trouble
+	case measured.why != "" && rec.Stop == "":
+		rep.Description = measured.why
+	}
+	rep.Tasks = a.taskStates(rec)
+	state.BoundCrashTails(rep.Tasks)
+	return bounded(rep)
+}
+
+func (a *alloc) taskStates(rec *record) map[string]state.TaskState {
+	var checks map[string][]state.CheckState
+	if a.r.cfg.Probe != nil && rec.Final == "" {
+		checks = rec.checkStates(a.r.cfg.BootID)
+	}
+	out := make(map[string]state.TaskState, len(rec.Tasks))
+	for name, tr := range rec.Tasks {
+		s := tr.State
+		s.Events = slices.Clone(s.Events)
+		if checks != nil {
+			s.Checks = checks[name]
+		}
+		s.Variables = tr.dependencies()
+		s.RestartPending = tr.pendingRestart()
+		s.Restarting = tr.Restart != ""
+		if spec := rec.task(name); spec != nil {
+			s.AppliedIndex = rec.appliedIndex(spec)
+		}
+		out[name] = s
+	}
+	return out
 }

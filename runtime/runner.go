@@ -31,7 +31,10 @@ type Config struct {
 	// Steps gives what an allocation needs before its tasks start besides its directories; nil means nothing. It is
 	// called often and must be cheap; the work is in the steps.
 	Steps func(StepInput) []Step
-	// Checks begins to check an allocation whose tasks are started; nil, or a nil answer, means no checks.
+	// Probe returns the function that probes one check during the current run of its task; nil means that checks are
+	// not run.
+	Probe func(StepInput, state.GroupCheck) Probe
+	// Checks is an alternative to Probe for programs that schedule checks themselves. It may return nil.
 	Checks func(StepInput) Checker
 	// Complete changes a task's specification before it starts: what steps made, such as NetNS. nil means nothing.
 	Complete func(StepInput, *TaskSpec)
@@ -59,6 +62,9 @@ type Config struct {
 	// Variables reads a variable of the cluster for a task, as of the index that its allocation's row says, or with
 	// below all whose paths begin so. ErrUnavailable: try again. nil means that there are none.
 	Variables func(ctx context.Context, a *state.Alloc, task, path string, below bool) ([]templates.Variable, error)
+	// Budgeted reports whether the leader grants restarts within a disruption budget; nil means that it does not, and
+	// that tasks restart without waiting.
+	Budgeted func() bool
 	// Linger is how long others may still call an allocation that has left its services, until all nodes know it. Its
 	// tasks get their kill signal after that. nil means not at all.
 	Linger func() time.Duration
@@ -124,8 +130,10 @@ type Runner struct {
 	allocs map[string]*alloc
 	outbox outbox
 
-	values Values
-	node   *nodeValues
+	values          Values
+	node            *nodeValues
+	servicesChanged broadcast
+	acked           broadcast // the leader has confirmed a report
 
 	pins      pins
 	commands  counter // that run inside tasks by a user's wish
@@ -151,7 +159,8 @@ func Open(cfg Config) (*Runner, error) {
 		drivers: map[string]*inventory{}, allocs: map[string]*alloc{},
 		kicked: make(chan struct{}, 1), reports: make(chan struct{}, 1),
 	}
-	if r.node, r.values = newNodeValues(cfg.Node, cfg.Services), cfg.Values; r.values == nil {
+	r.node, r.values = &nodeValues{node: cfg.Node}, cfg.Values
+	if r.values == nil {
 		r.values = r.node
 	}
 	if err := os.MkdirAll(r.allocsDir(), 0o711); err != nil {
@@ -256,14 +265,7 @@ func (r *Runner) collectEnded() {
 // RestartAlloc stops one task of a running allocation, or all of them when task is "", and starts it again without
 // counting it as a restart of its policy. It returns when the new runs have started or failed to, or ctx has ended.
 func (r *Runner) RestartAlloc(ctx context.Context, allocID, task string) error {
-	a, err := r.alloc(allocID)
-	if err != nil {
-		return fmt.Errorf("restart allocation %s: %w", allocID, err)
-	}
-	if err := a.restart(ctx, task); err != nil {
-		return fmt.Errorf("restart allocation %s: %w", allocID, err)
-	}
-	return nil
+	return r.Restart(ctx, allocID, task, RestartOptions{})
 }
 
 // Tasks gives the states of an allocation's tasks. ErrNotFound: the allocation is not on this node.

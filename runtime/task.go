@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/state"
 )
@@ -17,7 +16,7 @@ import (
 // from a daemon.
 const maxStartLag = 10 * time.Second
 
-// task is one task of a living allocation. All but kill, ended and restarts belongs to its goroutine.
+// task is one task of a living allocation. All but cancel, ended, unwell and gate belongs to its goroutine.
 type task struct {
 	a      *alloc
 	name   string
@@ -27,21 +26,23 @@ type task struct {
 	// ends when the task is killed, with a *killReason as its cause, or the Runner's context ends
 	work     context.Context
 	cancel   context.CancelCauseFunc
-	ended    chan struct{}      // closed when the goroutine returns
-	restarts chan chan struct{} // wishes to start over; what is sent is closed when that is done
-	wishes   []chan struct{}
-	unwell   chan string // capacity 1: why it is to be restarted although it runs
-	gate     gate        // its turn among the tasks of the allocation
-	gated    bool        // must not start before the leader has confirmed the allocation
-	tries    int         // failures in a row that are not counted
-	known    atomic.Bool // how it stands after an earlier life of the agent
+	ended    chan struct{} // closed when the goroutine returns
+	unwell   chan string   // capacity 1: why it is to be restarted although it runs
+	gate     gate          // its turn among the tasks of the allocation
+	gated    bool          // must not start before the leader has confirmed the allocation
+	tries    int           // failures in a row that are not counted
+	firstTry time.Time     // of those failures
+	known    atomic.Bool   // how it stands after an earlier life of the agent
+
+	variables variableReader
+	services  serviceReader
 }
 
 func newTask(ctx context.Context, a *alloc, name string, driver *inventory) *task {
 	t := &task{
 		a: a, name: name, id: TaskID{AllocID: a.id, Task: name}, driver: driver,
-		ended: make(chan struct{}), restarts: make(chan chan struct{}),
-		unwell: make(chan string, 1), gate: gate{moved: make(chan struct{}, 1)},
+		ended: make(chan struct{}), unwell: make(chan string, 1), gate: gate{moved: make(chan struct{}, 1)},
+		variables: variableReader{a: a, task: name}, services: serviceReader{table: a.r.cfg.Services},
 	}
 	t.work, t.cancel = context.WithCancelCause(ctx)
 	return t
@@ -51,7 +52,6 @@ func newTask(ctx context.Context, a *alloc, name string, driver *inventory) *tas
 // phase says and records the next one.
 func (t *task) run(ctx context.Context) {
 	defer close(t.ended)
-	defer t.answer()
 	defer t.cancel(nil)
 	t.reattach(ctx)
 	for ctx.Err() == nil {
@@ -89,14 +89,6 @@ func (t *task) set(ctx context.Context, f func(*taskRecord), events ...state.Tas
 	if err := t.a.save(t.work, change); err != nil && ctx.Err() == nil {
 		t.a.note(change)
 	}
-}
-
-// answer tells those who wished for a restart that it is done.
-func (t *task) answer() {
-	for _, w := range t.wishes {
-		close(w)
-	}
-	t.wishes = nil
 }
 
 // reattach adjusts the recorded phase to what is on the node, once per life of the agent.
@@ -161,9 +153,9 @@ func (t *task) prepare(ctx context.Context) {
 	}
 	err := t.a.save(t.work, t.change(func(tr *taskRecord) {
 		tr.Phase, tr.DueAt, tr.Runs = phaseStarting, 0, tr.Runs+1
-		tr.State.Checks = nil // those of the run before
-	},
-		events...))
+		tr.LeftAt, tr.Requested, tr.TemplateRestart = 0, restartRequest{}, ""
+		tr.State.Checks = nil // those that a Checker noted for the run before
+	}, events...))
 	if err != nil && t.work.Err() == nil {
 		t.failed(ctx, EventSetupFailure, err)
 	}
@@ -176,15 +168,8 @@ func (t *task) hold(ctx context.Context) bool {
 	if p := t.policy(); wait > p.Interval+2*p.Delay {
 		wait = p.Delay // somebody set the clock back
 	}
-	if wait > 0 && t.work.Err() == nil {
-		due := time.NewTimer(wait)
-		defer due.Stop()
-		select {
-		case <-due.C:
-		case w := <-t.restarts:
-			t.wishes = append(t.wishes, w)
-		case <-t.work.Done():
-		}
+	if wait > 0 {
+		t.delay(wait)
 	}
 	t.await()
 	if t.gated && !t.a.isConfirmed() && t.work.Err() == nil {
@@ -198,12 +183,32 @@ func (t *task) hold(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
+// delay waits for the restart policy's delay, unless the task is killed or a user restarts it.
+func (t *task) delay(wait time.Duration) {
+	due := time.NewTimer(wait)
+	defer due.Stop()
+	for {
+		changed := t.a.recorded.wait()
+		if t.record().DueAt == 0 {
+			return
+		}
+		select {
+		case <-changed:
+		case <-due.C:
+			return
+		case <-t.work.Done():
+			return
+		}
+	}
+}
+
 // start starts the task.
 func (t *task) start(ctx context.Context) {
 	if why := t.killed(); why != nil {
 		t.die(ctx, why)
 		return
 	}
+	index := t.a.record().Alloc.VariablesIndex
 	started, kind, err := t.launch(t.work)
 	switch {
 	case err == nil && ctx.Err() == nil:
@@ -220,19 +225,33 @@ func (t *task) start(ctx context.Context) {
 		t.set(ctx, func(tr *taskRecord) { tr.Phase, tr.State.StartedAt = phaseRunning, at.UnixNano() }, e)
 		t.a.r.pinTasks() // others may have taken or given back cores since its specification was made
 		t.a.weigh()      // its driver has made the group, perhaps anew
-		t.answer()
 	case t.work.Err() != nil: // killed: the next turn sees it; or the agent ends
 	case errors.Is(err, ErrUnavailable):
-		e := event(kind, "%v; retrying", err)
-		if errors.Is(err, templates.ErrMissing) {
-			e = event(state.TaskEventMissing, "%s", strings.TrimSuffix(err.Error(), ": "+ErrUnavailable.Error()))
-		}
-		t.a.note(t.change(nil, e))
-		_ = pause.For(t.work, backoff(t.tries))
-		t.tries++
+		t.retryStart(ctx, kind, err, index)
 	default:
 		t.failed(ctx, kind, t.a.redact(err))
 	}
+}
+
+// retryStart records a start that failed for a temporary reason and waits for the next attempt. A task that is missing
+// a variable is retried as soon as the leader raises the allocation's VariablesIndex above index.
+func (t *task) retryStart(ctx context.Context, kind string, err error, index uint64) {
+	e := event(kind, "%v; retrying", err)
+	missing := errors.Is(err, templates.ErrMissing)
+	if missing {
+		e = event(state.TaskEventMissing, "%s", strings.TrimSuffix(err.Error(), ": "+ErrUnavailable.Error()))
+	}
+	delay, retry := t.startRetryDelay()
+	if !retry {
+		t.skip(ctx, e)
+		return
+	}
+	t.a.note(t.change(func(tr *taskRecord) {
+		if missing {
+			tr.Restart = "" // the leader grants nothing to a task that is restarting
+		}
+	}, e))
+	t.awaitGrant(index, delay)
 }
 
 // launch does what has to be done for the task to run. On an error it says which kind of event that is.
@@ -281,7 +300,6 @@ func (t *task) policy() state.RestartPolicy {
 
 // failed deals with a start that did not work.
 func (t *task) failed(ctx context.Context, kind string, err error) {
-	t.answer()
 	happened := event(kind, "%v", err)
 	if errors.Is(err, ErrNotRetryable) {
 		t.set(ctx, func(tr *taskRecord) { tr.Phase, tr.State.Failed, tr.Why = phaseDead, true, err.Error() },
@@ -299,6 +317,9 @@ func (t *task) again(ctx context.Context, why string, finish func(*taskRecord), 
 		tr.Window.Since = tr.State.StartedAt // the first interval begins when the task first starts
 	}
 	v := judgeRestart(t.policy(), tr.Window, time.Now(), t.id, tr.Runs)
+	if t.isPoststop() {
+		v = limitPoststop(v, t.policy(), tr.Runs)
+	}
 	if !v.restart {
 		t.set(ctx, func(tr *taskRecord) {
 			finish(tr)

@@ -60,7 +60,7 @@ func (t *task) watch(ctx context.Context) {
 	}
 	wctx, cancel := context.WithCancel(ctx)
 	tending, rest := context.WithCancel(wctx)
-	result, wishes := make(chan waited, 1), make(chan wish, 2)
+	result, requests := make(chan waited, 1), make(chan stopRequest, 2)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
@@ -68,33 +68,42 @@ func (t *task) watch(ctx context.Context) {
 		x, err := t.driver.driver.Wait(wctx, t.id)
 		result <- waited{exit: x, err: err}
 	})
-	wg.Go(func() { t.tend(tending, wishes) })
-	wg.Go(func() { t.heed(tending, wishes) })
+	wg.Go(func() { t.watchTemplates(tending, requests) })
+	wg.Go(func() { t.heed(tending, requests) })
 	defer rest()
-	select {
-	case w := <-result:
-		if w.err != nil && !errors.Is(w.err, ErrNotFound) {
-			if ctx.Err() == nil {
-				t.a.log.Warn("cannot wait for task, trying again", "task", t.name, "error", w.err)
-				_ = pause.For(ctx, backoff(0))
-			}
+	for {
+		changed := t.a.recorded.wait()
+		if t.record().Restart != "" && t.work.Err() == nil {
+			rest()
+			t.restart(ctx, result)
 			return
 		}
-		t.exited(ctx, w.known(), nil, "")
-	case <-t.work.Done():
-		rest()
-		if why := t.killed(); why != nil {
-			t.end(ctx, result, why)
+		select {
+		case <-changed:
+			continue
+		case w := <-result:
+			t.finished(ctx, w)
+		case <-t.work.Done():
+			rest()
+			if why := t.killed(); why != nil {
+				t.end(ctx, result, why)
+			}
+		case req := <-requests:
+			rest()
+			t.stopFor(ctx, result, req)
 		}
-	case w := <-t.restarts:
-		rest()
-		t.wishes = append(t.wishes, w)
-		if x, ok := t.terminate(ctx, result, "restart requested", event(EventRestartSignaled,
-			"user requested a restart")); ok {
-			t.exited(ctx, x, t.killed(), "restart requested by a user")
-		}
-	case w := <-wishes:
-		t.grant(ctx, result, w)
+		return
+	}
+}
+
+// finished records a task that has exited on its own. If the driver could not tell, it records nothing, and the caller
+// watches the task again.
+func (t *task) finished(ctx context.Context, w waited) {
+	if w.err == nil || errors.Is(w.err, ErrNotFound) {
+		t.exited(ctx, w.known(), nil, t.record().Restart)
+	} else if ctx.Err() == nil {
+		t.a.log.Warn("cannot wait for task, trying again", "task", t.name, "error", w.err)
+		_ = pause.For(ctx, backoff(0))
 	}
 }
 

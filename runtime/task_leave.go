@@ -9,23 +9,28 @@ import (
 
 // end ends a running task that is killed, and records how it did.
 func (t *task) end(ctx context.Context, result <-chan waited, why *killReason) {
+	if x, ok := t.shutDown(ctx, result, why, false); ok {
+		t.exited(ctx, x, why, "")
+	}
+}
+
+// shutDown waits for the shutdown_delay of a task that is deregistered, and then terminates it. Stops and voluntary
+// restarts share it. It returns false when ctx ended first.
+func (t *task) shutDown(ctx context.Context, result <-chan waited, why *killReason, noDelay bool) (Exit, bool) {
 	var events []state.TaskEvent
 	if why.kind != "" {
 		events = append(events, event(why.kind, "%s", why.message))
 	}
-	if group, own := t.shutdownDelay(why); group+own > 0 && !isClosed(t.a.hurry) {
+	if group, own := t.shutdownDelay(why); group+own > 0 && !noDelay && !isClosed(t.a.hurry) {
 		if w, ok := t.leave(ctx, result, why, group, own, events); ok {
-			t.exited(ctx, w.known(), why, "")
-			return
+			return w.known(), ctx.Err() == nil
 		}
 		events = nil
 	}
 	if ctx.Err() != nil {
-		return
+		return Exit{}, false
 	}
-	if x, ok := t.terminate(ctx, result, why.message, events...); ok {
-		t.exited(ctx, x, why, "")
-	}
+	return t.terminate(ctx, result, why.message, events...)
 }
 
 // shutdownDelay is how long the task runs on without its services: as long as its group wants it, then as itself does.

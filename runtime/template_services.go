@@ -28,19 +28,32 @@ type ServiceEntry struct {
 	Tags []string
 }
 
-// services answer what templates read of services, and remember what that was: only a change of it is news.
-type services struct {
+// serviceReader reads services for the templates of one task, and remembers which ones it has read.
+type serviceReader struct {
 	table func() *state.NetTable
-	asked map[state.ServiceKey]uint64 // what each was like when it was last read
+	seen  map[state.ServiceKey]uint64            // the digest of each when it was read; the zero key is the whole list
+	own   map[state.ServiceKey][]ServiceInstance // each service when it last included the allocation itself
 }
 
-func (s *services) read(a *state.Alloc, function string, args []string) (any, error) {
-	if s.table == nil || s.table() == nil {
+func isServiceFunction(function string) bool {
+	return strings.HasSuffix(strings.ToLower(strings.TrimSuffix(function, "s")), "service")
+}
+
+func (s *serviceReader) current() *state.NetTable {
+	if s.table == nil {
+		return nil
+	}
+	return s.table()
+}
+
+func (s *serviceReader) read(a *state.Alloc, function string, args []string) (any, error) {
+	table := s.current()
+	if table == nil {
 		return nil, fmt.Errorf("this node knows nothing of services yet: %w", ErrUnavailable)
 	}
 	if function == "services" || function == "nomadServices" {
-		s.asked[state.ServiceKey{}] = s.table().Digest
-		return entries(s.table(), a.Namespace), nil
+		s.note(table, state.ServiceKey{})
+		return entries(table, a.Namespace), nil
 	}
 	count, key := 0, ""
 	if len(args) == 3 {
@@ -60,8 +73,8 @@ func (s *services) read(a *state.Alloc, function string, args []string) (any, er
 		tag, name, tagged = name[:i], name[i+1:], true
 	}
 	k := state.ServiceKey{Namespace: a.Namespace, Name: name}
-	s.asked[k] = s.like(k)
-	all := instances(s.table(), k)
+	s.note(table, k)
+	all := s.withOwn(a.ID, k, instances(table, k))
 	if tagged {
 		all = slices.DeleteFunc(all, func(i ServiceInstance) bool { return !slices.Contains(i.Tags, tag) })
 	}
@@ -73,9 +86,42 @@ func (s *services) read(a *state.Alloc, function string, args []string) (any, er
 	return all, nil
 }
 
-// like is the digest of a service; 0 for one that there is not.
-func (s *services) like(k state.ServiceKey) uint64 {
-	t := s.table()
+// note records that a service was read. The first digest stays, so that a change between two reads is not missed.
+func (s *serviceReader) note(t *state.NetTable, k state.ServiceKey) {
+	if s.seen == nil {
+		s.seen = map[state.ServiceKey]uint64{}
+	}
+	if _, ok := s.seen[k]; !ok {
+		s.seen[k] = serviceDigest(t, k)
+	}
+}
+
+// withOwn keeps an allocation in its own view of a service once it has been listed there. Otherwise a template that
+// lists its own service would change with every restart, and cause the next one.
+func (s *serviceReader) withOwn(allocID string, k state.ServiceKey, all []ServiceInstance) []ServiceInstance {
+	isOwn := func(i ServiceInstance) bool { return i.AllocID == allocID }
+	if slices.ContainsFunc(all, isOwn) {
+		if s.own == nil {
+			s.own = map[state.ServiceKey][]ServiceInstance{}
+		}
+		s.own[k] = slices.Clone(all)
+		return all
+	}
+	// Each own instance goes back behind the instances that preceded it, so that the order does not change either.
+	at := 0
+	for _, before := range s.own[k] {
+		if isOwn(before) {
+			all = slices.Insert(all, at, before)
+			at++
+		} else if i := slices.IndexFunc(all, func(i ServiceInstance) bool { return i.ID == before.ID }); i >= 0 {
+			at = i + 1
+		}
+	}
+	return all
+}
+
+// serviceDigest is the digest of a service, or 0 if it does not exist.
+func serviceDigest(t *state.NetTable, k state.ServiceKey) uint64 {
 	if k == (state.ServiceKey{}) {
 		return t.Digest
 	}
@@ -85,12 +131,18 @@ func (s *services) like(k state.ServiceKey) uint64 {
 	return 0
 }
 
-// changed reports whether a template would read something else now.
-func (s *services) changed() (yes bool) {
-	for k, was := range s.asked {
-		yes = yes || s.like(k) != was
+// changed reports whether a service has changed since it was read.
+func (s *serviceReader) changed() bool {
+	if len(s.seen) == 0 {
+		return false
 	}
-	return yes
+	table := s.current()
+	for k, was := range s.seen {
+		if table != nil && serviceDigest(table, k) != was {
+			return true
+		}
+	}
+	return false
 }
 
 func instances(t *state.NetTable, k state.ServiceKey) []ServiceInstance {
@@ -140,12 +192,5 @@ func entries(t *state.NetTable, namespace string) []ServiceEntry {
 	return all
 }
 
-// ServicesChanged has templates looked at again that read of a service that has changed.
-func (r *Runner) ServicesChanged() {
-	r.node.mu.Lock()
-	changed := r.node.services.changed()
-	r.node.mu.Unlock()
-	if changed {
-		r.node.notice()
-	}
-}
+// ServicesChanged has every task check whether a service that its templates read has changed.
+func (r *Runner) ServicesChanged() { r.servicesChanged.notify() }

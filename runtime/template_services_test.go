@@ -19,9 +19,9 @@ func TestTemplatesFindServices(t *testing.T) {
 		Nodes:    []state.NetNode{{Number: 1, Name: "m1", HostIP: netip.MustParseAddr("10.0.0.1")}},
 		Services: []state.NetService{web}}
 	var table *state.NetTable
-	v := newNodeValues(nil, func() *state.NetTable { return table })
+	v := &serviceReader{table: func() *state.NetTable { return table }}
 	alloc := &state.Alloc{AllocGroup: &state.AllocGroup{Namespace: "default"}}
-	if _, err := v.Read(t.Context(), alloc, "service", "web"); !errors.Is(err, ErrUnavailable) {
+	if _, err := v.read(alloc, "service", []string{"web"}); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("before the servers said anything: %v", err)
 	}
 	table, _ = table.With(update)
@@ -33,7 +33,7 @@ func TestTemplatesFindServices(t *testing.T) {
 		"nomadService 1 key none": "",
 	} {
 		words := strings.Fields(question)
-		got, err := v.Read(t.Context(), alloc, words[0], words[1:]...)
+		got, err := v.read(alloc, words[0], words[1:])
 		found, _ := got.([]ServiceInstance)
 		var places []string
 		for _, i := range found {
@@ -47,16 +47,16 @@ func TestTemplatesFindServices(t *testing.T) {
 			t.Errorf("%s: %v, %v, want %s", question, places, err, want)
 		}
 	}
-	if v.services.changed() {
+	if v.changed() {
 		t.Error("nothing has changed")
 	}
 	table, _ = table.With(&state.NetUpdate{Services: []state.NetService{{Namespace: "default", Name: "other"}}})
-	if v.services.changed() {
+	if v.changed() {
 		t.Error("nobody asked for what has changed")
 	}
 	web.Endpoints = web.Endpoints[:1]
 	table, _ = table.With(&state.NetUpdate{Services: []state.NetService{web}})
-	if !v.services.changed() {
+	if !v.changed() {
 		t.Error("an allocation has left, and templates are not told")
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"sync"
 
 	sockaddr "github.com/hashicorp/go-sockaddr/template"
 
@@ -23,20 +22,12 @@ type Values interface {
 
 // nodeValues are what the node says of itself.
 type nodeValues struct {
-	node func() *state.Node
-
-	mu       sync.Mutex
-	changed  chan struct{}
-	services services
+	node    func() *state.Node
+	changed broadcast
 }
 
-func newNodeValues(node func() *state.Node, table func() *state.NetTable) *nodeValues {
-	return &nodeValues{node: node, changed: make(chan struct{}),
-		services: services{table: table, asked: map[state.ServiceKey]uint64{}}}
-}
-
-// Read answers env, sockaddr and what is asked of services.
-func (v *nodeValues) Read(_ context.Context, a *state.Alloc, function string, args ...string) (any, error) {
+// Read implements env and sockaddr.
+func (v *nodeValues) Read(_ context.Context, _ *state.Alloc, function string, args ...string) (any, error) {
 	switch function {
 	case "env":
 		if s, ok := newScope(v.node(), nil)[args[0]]; ok {
@@ -46,27 +37,11 @@ func (v *nodeValues) Read(_ context.Context, a *state.Alloc, function string, ar
 	case "sockaddr":
 		return sockaddr.Parse("{{ " + strings.Join(args, " ") + " }}")
 	}
-	if strings.HasSuffix(strings.ToLower(strings.TrimSuffix(function, "s")), "service") {
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		return v.services.read(a, function, args)
-	}
 	return nil, fmt.Errorf("nothing on this node answers %s: %w", function, ErrNotRetryable)
 }
 
-// Changed is closed by the next notice.
-func (v *nodeValues) Changed() <-chan struct{} {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.changed
-}
-
-func (v *nodeValues) notice() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	close(v.changed)
-	v.changed = make(chan struct{})
-}
+// Changed is closed by the next call of NodeChanged.
+func (v *nodeValues) Changed() <-chan struct{} { return v.changed.wait() }
 
 // NodeChanged has templates looked at again that read what the node says of itself.
-func (r *Runner) NodeChanged() { r.node.notice() }
+func (r *Runner) NodeChanged() { r.node.changed.notify() }

@@ -2,7 +2,6 @@ package runtime
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,18 +11,12 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/hashicorp/go-envparse"
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/state"
-)
-
-const (
-	renderTimeout = 30 * time.Second
-	maxReadable   = 1 << 20 // bytes of a file that a template reads
 )
 
 // TaskFile is a file that was rendered for a task.
@@ -136,6 +129,12 @@ func (f TaskFile) read() ([]byte, error) {
 	return text, err
 }
 
+// holds reports whether the file has exactly this content.
+func (f TaskFile) holds(text []byte) bool {
+	old, err := f.read()
+	return err == nil && bytes.Equal(old, text)
+}
+
 // write replaces the file at once: who reads it sees the old text or the new one. Links that a task has put there are
 // not followed. A file without an owner of its own keeps the one that it has: the task's user.
 func (f TaskFile) write(text []byte, mode uint32) error {
@@ -236,167 +235,4 @@ func (f TaskFile) give(uid, gid int) error {
 		return err
 	}
 	return errors.Join(file.Chown(uid, gid), file.Chmod(info.Mode())) // giving it away drops some bits
-}
-
-// renderer renders the templates of one task as they are now.
-type renderer struct {
-	a     *alloc
-	rec   *record
-	task  *state.Task
-	in    envInput
-	env   map[string]string
-	scope scope
-	files []TaskFile
-}
-
-func (t *task) renderer() (*renderer, error) {
-	rec := t.a.record()
-	in, err := t.a.input(rec, t.name)
-	if err != nil {
-		return nil, err
-	}
-	r := &renderer{a: t.a, rec: rec, task: in.task, in: in}
-	if r.env, err = in.environment(); err != nil {
-		return nil, err
-	}
-	r.scope = newScope(in.node, r.env)
-	r.files, err = in.files(t.a.dir, r.scope)
-	return r, err
-}
-
-// render renders one template.
-func (r *renderer) render(ctx context.Context, i int) (templates.Rendered, error) {
-	t := &r.task.Templates[i]
-	ctx, cancel := context.WithTimeout(ctx, renderTimeout)
-	defer cancel()
-	text := t.EmbeddedTmpl
-	if t.SourcePath != "" {
-		source, err := r.readFile(t.SourcePath)
-		if err != nil {
-			return templates.Rendered{}, fmt.Errorf("template %s: source: %w", t.DestPath, err)
-		}
-		text = source
-	}
-	out, err := templates.Template{Text: text, Left: t.LeftDelim, Right: t.RightDelim, Strict: t.ErrMissingKey}.
-		Render(ctx, func(function string, args ...string) (any, error) { return r.read(ctx, function, args) })
-	if err == nil && t.Envvars {
-		_, err = readEnv(out.Text, t.DestPath)
-	}
-	if errors.Is(err, templates.ErrMissing) {
-		err = fmt.Errorf("%w: %w", err, ErrUnavailable)
-	}
-	if err != nil {
-		err = fmt.Errorf("template %s: %w", t.DestPath, r.a.redact(err))
-		if !errors.Is(err, ErrNotRetryable) && !errors.Is(err, ErrUnavailable) {
-			err = fmt.Errorf("%w: %w", err, ErrNotRetryable)
-		}
-	}
-	return out, err
-}
-
-// read answers what a template asks for: of the task what is the task's, anything else of Values.
-func (r *renderer) read(ctx context.Context, function string, args []string) (any, error) {
-	switch function {
-	case "env":
-		if v, ok := r.env[args[0]]; ok {
-			return v, nil
-		}
-		if ours(args[0]) {
-			if v, ok := r.scope.lookup(args[0]); ok {
-				return v, nil
-			}
-			return nil, nil
-		}
-	case "file":
-		return r.readFile(args[0])
-	case "variable", "variables":
-		return r.a.variables(ctx, r.rec.Alloc, r.task.Name, args[0], function == "variables")
-	}
-	return r.a.r.values.Read(ctx, r.rec.Alloc, function, args...)
-}
-
-func (r *renderer) readFile(written string) (string, error) {
-	rel, err := r.in.place(r.scope, written, state.TaskPath)
-	if err != nil {
-		return "", err
-	}
-	text, err := TaskFile{Root: r.a.dir, Path: rel}.read()
-	if err == nil && len(text) > maxReadable {
-		err = fmt.Errorf("%s has more than %d MiB", written, maxReadable>>20)
-	}
-	return string(text), err
-}
-
-// fresh renders a template whose file is not as it should be; nil when it is. had is the digest of the file.
-func (r *renderer) fresh(ctx context.Context, i int, had string, again bool) (*templates.Rendered, error) {
-	text, missing := r.files[i].read()
-	if missing == nil && r.task.Templates[i].Envvars { // the task may have written anything there
-		_, missing = readEnv(text, r.files[i].Path)
-	}
-	if missing == nil && had != "" && r.task.Templates[i].Once {
-		return nil, nil
-	}
-	out, err := r.render(ctx, i)
-	if errors.Is(err, ErrUnavailable) && missing == nil && had != "" {
-		return nil, nil // nobody answers: it starts with what it had
-	}
-	if err != nil || missing == nil && out.Digest == had && !again {
-		return nil, err
-	}
-	return &out, nil
-}
-
-// write writes a rendered template.
-func (r *renderer) write(i int, text []byte) error {
-	mode, err := r.task.Templates[i].Mode()
-	if err != nil {
-		return err
-	}
-	return r.files[i].write(text, mode)
-}
-
-// digests are those of a task's templates, "" for what has not been rendered.
-func (tr taskRecord) digests(n int) []string {
-	all := make([]string, n)
-	copy(all, tr.Rendered)
-	return all
-}
-
-// prepareFiles renders what a task that is about to start needs: what it has not got, what has changed since, and with
-// render_templates everything.
-func (t *task) prepareFiles(ctx context.Context) error {
-	r, err := t.renderer()
-	if err != nil || len(r.task.Templates) == 0 {
-		return err
-	}
-	tr, at := t.record(), r.rec.Alloc.VariablesIndex
-	again := r.task.RestartPolicy.RenderTemplates && tr.Runs > 1
-	digests := tr.digests(len(r.files))
-	var written []string
-	for i := range r.files {
-		out, err := r.fresh(ctx, i, digests[i], again)
-		if err == nil && out != nil {
-			digests[i], written = out.Digest, append(written, r.task.Templates[i].DestPath)
-			err = r.write(i, out.Text)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	var scripts []int // for after the first start
-	for i := range r.task.Templates {
-		if s := r.task.Templates[i].ChangeScript; s != nil && s.RunOnFirstRender && tr.State.StartedAt == 0 {
-			scripts = append(scripts, i)
-		}
-	}
-	if len(written)+len(tr.Changed) == 0 && tr.ReadAt == at {
-		return nil
-	}
-	var events []state.TaskEvent
-	if len(written) > 0 {
-		events = append(events, event(EventTemplate, "rendered %s", strings.Join(written, ", ")))
-	}
-	return t.a.save(ctx, t.change(func(tr *taskRecord) {
-		tr.Rendered, tr.Changed, tr.ReadAt = digests, scripts, at
-	}, events...))
 }

@@ -2,80 +2,170 @@ package runtime
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
+	"slices"
+	"time"
 
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/state"
 )
 
-// readVariables are the variables that an allocation has read, as of an index. They are kept in memory only, so that
-// what else changes has no server asked again.
-type readVariables struct {
-	at      uint64
-	answers map[variableQuestion][]templates.Variable
-	changed chan struct{} // closed when the allocation is to read them as of another index
+const (
+	// latestIndex reads variables as they are now.
+	latestIndex = math.MaxUint64
+	// fallbackAfter is how long a starting task waits for current values when it has earlier ones.
+	fallbackAfter = 2 * time.Second
+)
+
+// variableReader reads the variables of one task. It keeps the results, in memory only, until the leader grants a
+// change or the task starts again: a running task's values change only within its group's disruption budget.
+type variableReader struct {
+	a    *alloc
+	task string
+
+	index    uint64 // the allocation's VariablesIndex that results belong to
+	asOf     uint64 // the Raft index as of which further variables are read
+	results  map[variableQuery][]templates.Variable
+	fallback map[variableQuery][]templates.Variable // for a start while no server responds
 }
 
-type variableQuestion struct {
-	task, path string
-	below      bool
+type variableQuery struct {
+	path   string
+	prefix bool
 }
 
-// variables answers what a template reads of the cluster's variables: the items of one, nil for none, or all below a
-// path.
-func (a *alloc) variables(ctx context.Context, row *state.Alloc, task, path string, below bool) (any, error) {
-	q := variableQuestion{task, path, below}
-	a.mu.Lock()
-	known, asked := a.read.answers[q]
-	asked = asked && a.read.at == row.ReadsAt()
-	a.mu.Unlock()
-	if !asked {
-		if a.r.cfg.Variables == nil {
-			return nil, fmt.Errorf("this node has no variables: %w", ErrNotRetryable)
-		}
-		var err error
-		if known, err = a.r.cfg.Variables(ctx, row, task, path, below); err != nil {
-			return nil, fmt.Errorf("read variable %s: %w", path, err)
-		}
-		if len(known) > 0 { // what is not there may come
-			a.learnSecrets(known)
-			a.keepVariables(q, row.ReadsAt(), known)
+// useLatest makes further reads return the current values, for a task that is about to start.
+func (v *variableReader) useLatest(rec *record) {
+	if len(v.results) > 0 {
+		v.fallback = v.results
+	}
+	v.index, v.asOf, v.results = rec.Alloc.VariablesIndex, latestIndex, nil
+}
+
+// useGranted makes further reads return the values that the leader has granted to a running task. It never goes back
+// behind values that the task got when it started.
+func (v *variableReader) useGranted(rec *record) {
+	if v.index != rec.Alloc.VariablesIndex {
+		v.index, v.results = rec.Alloc.VariablesIndex, nil
+	}
+	v.asOf, v.fallback = rec.Alloc.ReadsAt(), nil
+	for _, d := range slices.Concat(rec.Tasks[v.task].Reads...) {
+		v.asOf = max(v.asOf, d.Index)
+	}
+}
+
+// read returns one variable, or none, or all with a prefix.
+func (v *variableReader) read(ctx context.Context, row *state.Alloc, q variableQuery) ([]templates.Variable, error) {
+	if found, ok := v.results[q]; ok {
+		return found, nil
+	}
+	if v.a.r.cfg.Variables == nil {
+		return nil, fmt.Errorf("this node has no variables: %w", ErrNotRetryable)
+	}
+	earlier, hasEarlier := v.fallback[q]
+	if hasEarlier {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, fallbackAfter)
+		defer cancel()
+	}
+	found, err := v.a.r.cfg.Variables(ctx, withVariablesIndex(row, v.asOf), v.task, q.path, q.prefix)
+	if hasEarlier && errors.Is(err, ErrUnavailable) {
+		found, err = earlier, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read variable %s: %w", q.path, err)
+	}
+	v.a.learnSecrets(found)
+	if v.results == nil {
+		v.results = map[variableQuery][]templates.Variable{}
+	}
+	v.results[q] = found
+	return found, nil
+}
+
+func withVariablesIndex(a *state.Alloc, index uint64) *state.Alloc {
+	row, group := *a, *a.AllocGroup
+	group.VariablesIndex, row.AllocGroup = index, &group
+	return &row
+}
+
+// dependency describes the result of a query for the leader.
+func (q variableQuery) dependency(found []templates.Variable) state.VariableDependency {
+	d := state.VariableDependency{Path: q.path, Prefix: q.prefix, Count: len(found)}
+	for _, v := range found {
+		d.Index = max(d.Index, v.Index)
+	}
+	return d
+}
+
+// addDependency adds d to a list, unless a listed prefix makes it redundant.
+func addDependency(list []state.VariableDependency, d state.VariableDependency) []state.VariableDependency {
+	for _, known := range list {
+		if known == d || known.Prefix && !d.Prefix && !d.Failed && known.Covers(d) {
+			return list
 		}
 	}
-	switch {
-	case below:
-		return known, nil
-	case len(known) == 0:
-		return nil, nil
+	return append(list, d)
+}
+
+// markFailed returns the reads of a rendering that failed, marking those that the template's file does not reflect.
+func markFailed(reads, before []state.VariableDependency) []state.VariableDependency {
+	out := slices.Clone(reads)
+	for i := range out {
+		out[i].Failed = !slices.Contains(before, out[i])
 	}
-	return known[0].Items, nil
+	return out
 }
 
-func (a *alloc) keepVariables(q variableQuestion, at uint64, known []templates.Variable) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.read.at != at || a.read.answers == nil {
-		a.read.at, a.read.answers = at, map[variableQuestion][]templates.Variable{}
+// readsOf returns a copy of the task's reads with one entry for each of n templates.
+func (tr taskRecord) readsOf(n int) [][]state.VariableDependency {
+	all := make([][]state.VariableDependency, n)
+	copy(all, tr.Reads)
+	return all
+}
+
+func sameReads(a, b [][]state.VariableDependency) bool { return slices.EqualFunc(a, b, slices.Equal) }
+
+// dependencies returns the variables that a task depends on now. One that is not running depends on none, because it
+// gets the current values when it starts.
+func (tr taskRecord) dependencies() (all []state.VariableDependency) {
+	if tr.Phase != phaseRunning && tr.Phase != phaseStarting {
+		return nil
 	}
-	a.read.answers[q] = known
+	for _, d := range slices.Concat(tr.Reads...) {
+		if !slices.Contains(all, d) {
+			all = append(all, d)
+		}
+	}
+	return state.BoundDependencies(all)
 }
 
-func (a *alloc) variablesChanged() <-chan struct{} {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.read.changed
+// appliedIndex returns the allocation's VariablesIndex that a task has finished applying.
+func (r *record) appliedIndex(t *state.Task) uint64 {
+	tr := r.Tasks[t.Name]
+	if len(t.Templates) > 0 && (tr.Phase == phaseRunning || len(tr.dependencies()) > 0) {
+		return tr.ReadAt
+	}
+	return r.Alloc.VariablesIndex
 }
 
-// rereadVariables has the templates of running tasks read variables again.
-func (a *alloc) rereadVariables() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	close(a.read.changed)
-	a.read = readVariables{changed: make(chan struct{})}
-}
-
-// rereads reports whether a task that runs has still to take over variables that have changed.
-func (r *record) rereads(t *state.Task) bool {
-	tr, at := r.Tasks[t.Name], r.Alloc.VariablesIndex
-	return at > 0 && len(t.Templates) > 0 && (tr.ReadAt < at || len(tr.Changed) > 0)
+// awaitGrant waits until the allocation's VariablesIndex differs from index, for at most the given time.
+func (t *task) awaitGrant(index uint64, limit time.Duration) {
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	for {
+		changed := t.a.recorded.wait()
+		if t.a.record().Alloc.VariablesIndex != index {
+			return
+		}
+		select {
+		case <-changed:
+		case <-timer.C:
+			return
+		case <-t.work.Done():
+			return
+		}
+	}
 }

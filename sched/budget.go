@@ -11,24 +11,40 @@ import (
 type budget struct {
 	empty   int  // slots without an allocation
 	missing int  // slots without an allocation that counts
+	unready int  // slots without a ready allocation; counted only where allocations have to be replaced
 	extra   int  // allocations beyond one per slot, canaries apart
 	flying  int  // slots in which the wanted version has not proven itself yet
 	ending  bool // an allocation of the group stops, and still holds its room
 }
 
-// counts reports whether users rely on an allocation: it serves, or it is the first of its slot and works so far. Those
-// that follow another one have to prove themselves.
+// counts reports whether an allocation makes its slot available: it is healthy, or it is the first of its slot and has
+// been ready since it started. One that follows another, or has changed, has to become healthy.
 func (s *slot) counts(d *jobDiff, a *state.Alloc) bool {
+	if d.serves(a) {
+		return true
+	}
 	first := !s.past && s.ended == nil && !slices.ContainsFunc(s.live, func(b *state.Alloc) bool { return newer(a, b) })
-	return d.serves(a) || first && a.Works(d.groupOf(a)) && !d.away[a]
+	untouched := a.Health == state.HealthStarting && a.VariablesIndex == 0 && a.TaskStates.Restarts() == 0
+	return first && untouched && d.available(a)
 }
 
-// groupOf is the group of an allocation in the version that it runs.
-func (d *jobDiff) groupOf(a *state.Alloc) *state.TaskGroup {
-	if j := d.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil {
-		return j.Group(a.TaskGroup)
+// available reports whether an allocation is ready and expected to stay so.
+func (d *jobDiff) available(a *state.Alloc) bool {
+	return !d.away[a] && d.snap.Ready(a) && !d.snap.Updating(a)
+}
+
+// needsBudget reports whether stopping an allocation takes traffic away from it.
+func (s *slot) needsBudget(d *jobDiff, a *state.Alloc) bool {
+	return s.counts(d, a) || !d.away[a] && d.snap.Ready(a)
+}
+
+// countUnready fills in budget.unready.
+func (g *groupDiff) countUnready(d *jobDiff) {
+	for i := range g.slots {
+		if s := &g.slots[i]; !s.covered(d, nil) && !slices.ContainsFunc(s.live, d.available) {
+			g.unready++
+		}
 	}
-	return nil
 }
 
 // covered reports whether users can rely on the slot, without one of its allocations if that is given.
@@ -36,10 +52,29 @@ func (s *slot) covered(d *jobDiff, without *state.Alloc) bool {
 	return slices.ContainsFunc(s.live, func(a *state.Alloc) bool { return a != without && s.counts(d, a) })
 }
 
-// mayStop reports whether an allocation may be stopped by choice, while as many as limit slots may be without one that
-// serves: every voluntary stop asks here. What serves nobody may go, and so may what another one serves beside.
+// mayStop reports whether an allocation may be disrupted voluntarily while at most limit slots may be unavailable. One
+// that is not ready needs no budget, nor does one whose slot has another. One that is ready but not healthy waits only
+// for other slots to be ready, because they too may never become healthy.
 func (g *groupDiff) mayStop(d *jobDiff, s *slot, a *state.Alloc, limit int) bool {
-	return a.Canary || !s.counts(d, a) || s.covered(d, a) || g.missing < limit
+	switch {
+	case a.Canary || !s.needsBudget(d, a) || s.covered(d, a):
+		return true
+	case s.counts(d, a):
+		return g.missing < limit
+	case !d.available(a): // it has a grant, and its slot is counted already
+		return g.unready <= limit
+	}
+	return g.unready < limit
+}
+
+// disrupt takes an allocation out of the budget.
+func (g *groupDiff) disrupt(d *jobDiff, s *slot, a *state.Alloc) {
+	if s.counts(d, a) {
+		g.missing++
+	}
+	if s.counts(d, a) || d.available(a) {
+		g.unready++
+	}
 }
 
 // limits are how many allocations may stand beside those that they replace, whether these never stop before, and how

@@ -20,6 +20,7 @@ type jobDiff struct {
 	live    []*state.Alloc        // allocations that stay, or run until they are replaced
 	due     int64                 // when to look again although nothing changes; 0 for never
 	same    map[workKey]bool      // whether two versions ask the same of a node
+	tasks   map[workKey]bool      // whether they do so apart from checks
 	away    map[*state.Alloc]bool // allocations on nodes that do not answer: they may be running
 	rollout *state.RolloutChange  // nil where the roll-out stands as it stood
 	waits   bool                  // the rest is decided once that is written
@@ -104,6 +105,7 @@ type mover struct {
 	why      string
 	outdated bool // its work has changed
 	leaves   bool // it has to leave its node
+	inPlace  bool // only its checks have changed, so it is updated and not replaced
 	takes    bool // the roll-out takes another slot with it
 	request  request
 }
@@ -256,10 +258,10 @@ func newer(a, b *state.Alloc) bool {
 	return a.ID > b.ID
 }
 
-// serves reports whether an allocation serves, as far as its node says.
-func (d *jobDiff) serves(a *state.Alloc) bool { return a.Serves() && !d.away[a] }
+// serves reports whether an allocation is healthy, on a node that responds.
+func (d *jobDiff) serves(a *state.Alloc) bool { return !d.away[a] && d.snap.Healthy(a) }
 
-// sameWork reports whether two versions ask the same of a node.
+// sameWork reports whether two versions have the same tasks and checks.
 func (d *jobDiff) sameWork(a, b *state.Job, group string) bool {
 	if a.Version == b.Version {
 		return true
@@ -267,7 +269,7 @@ func (d *jobDiff) sameWork(a, b *state.Job, group string) bool {
 	k := workKey{a.Version, b.Version, group}
 	same, known := d.same[k]
 	if !known {
-		same = state.SameWork(a, b, group)
+		same = d.snap.Equivalent(a, b, group)
 		d.same[k] = same
 	}
 	return same
@@ -283,8 +285,23 @@ func (d *jobDiff) is(a *state.Alloc, v *state.Job) bool {
 		return same
 	}
 	then := d.snap.JobVersion(d.job.Namespace, d.job.ID, a.JobVersion)
-	d.same[k] = then != nil && state.SameWork(then, v, a.TaskGroup)
+	d.same[k] = then != nil && d.snap.Equivalent(then, v, a.TaskGroup)
 	return d.same[k]
+}
+
+// sameTasks reports whether an allocation can change to a version without restarting its tasks.
+func (d *jobDiff) sameTasks(a *state.Alloc, v *state.Job) bool {
+	k := workKey{a.JobVersion, v.Version, a.TaskGroup}
+	same, known := d.tasks[k]
+	if !known {
+		then := d.snap.JobVersion(d.job.Namespace, d.job.ID, a.JobVersion)
+		same = then != nil && state.SameWork(then, v, a.TaskGroup)
+		if d.tasks == nil {
+			d.tasks = map[workKey]bool{}
+		}
+		d.tasks[k] = same
+	}
+	return same
 }
 
 // changes reports whether the wanted version is another one than that which has proven itself.

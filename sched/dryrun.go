@@ -2,6 +2,7 @@ package sched
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -86,9 +87,11 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 // planGroup counts what happens to one group and adds its allocations to the view.
 func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) state.GroupPlan {
 	gp := state.GroupPlan{
-		TaskGroup: g.ask.group.Name, Replace: len(g.later) + len(g.first),
-		Ignore: g.keep + g.ended + g.waiting + len(g.waits), Unplaced: len(g.unplaced),
+		TaskGroup: g.ask.group.Name,
+		Ignore:    g.keep + g.ended + g.waiting + len(g.waits), Unplaced: len(g.unplaced),
 	}
+	inPlace, later := g.inPlaceAndLater()
+	gp.Replace, gp.InPlace = len(later)+len(g.first), inPlace
 	for _, s := range out.diff.stops {
 		if s.alloc.TaskGroup == gp.TaskGroup {
 			gp.Stop++
@@ -129,11 +132,25 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 	}
 	if gp.Replace > 0 || g.ro.Canarying() {
 		gp.Rollout = g.how()
+	} else if inPlace > 0 {
+		gp.Rollout = fmt.Sprintf("changed checks apply to %d at a time; no task is restarted",
+			g.ask.group.Update.MaxParallel)
 	}
-	for _, r := range g.later {
+	for _, r := range later {
 		view.Later = append(view.Later, p.stopped(r.beside, r.description))
 	}
 	return gp
+}
+
+// inPlaceAndLater returns how many allocations are updated in place, now or later, and the replacements that wait.
+func (g *groupOutcome) inPlaceAndLater() (inPlace int, later []request) {
+	updated := map[*state.Alloc]bool{}
+	for _, m := range g.movers {
+		if m.inPlace {
+			updated[m.old] = true
+		}
+	}
+	return len(updated), slices.DeleteFunc(slices.Clone(g.later), func(r request) bool { return updated[r.beside] })
 }
 
 func (p *pass) preempted(a *state.Alloc, by string) state.PreemptedCopy {

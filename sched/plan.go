@@ -44,7 +44,7 @@ type draft struct {
 }
 
 func (d *draft) empty() bool {
-	return len(d.plan.Records)+len(d.plan.Blocked)+len(d.plan.Rollouts) == 0
+	return len(d.plan.Records)+len(d.plan.Blocked)+len(d.plan.Rollouts)+len(d.plan.Updates) == 0
 }
 
 // young reports whether the plan changes no allocation yet, and says little else.
@@ -271,6 +271,14 @@ func (d *draft) evict(rec *state.PlanRecord, some []*state.Alloc) {
 	}
 	rec.Evict = append(rec.Evict, refs)
 	d.allocs += len(some)
+}
+
+// update changes an allocation to another version of its job in place.
+func (d *draft) update(a *state.Alloc, to *state.Job) {
+	change := state.AllocUpdate{AllocID: a.ID, ModifyIndex: a.ModifyIndex, JobVersion: to.Version}
+	d.plan.Updates = append(d.plan.Updates, change)
+	d.allocs++
+	d.bytes += stopCost(a, "")
 }
 
 // steer adds how a roll-out stands.

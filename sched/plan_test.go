@@ -115,9 +115,15 @@ func TestAWholeGroupIsOneRecord(t *testing.T) {
 }
 
 func TestTheBestOfSeveralLiveCopiesIsKept(t *testing.T) {
+	w := newWorld(t, Options{})
+	w.node("n1")
+	var node state.AllocNode
+	for n := range w.snap().Nodes() {
+		node.NodeID = n.ID
+	}
 	alloc := func(id, client string, health state.Health, created uint64) *state.Alloc {
 		return &state.Alloc{ID: id, ClientStatus: client, Health: health, CreateIndex: created,
-			DesiredStatus: state.DesiredRun}
+			DesiredStatus: state.DesiredRun, AllocGroup: &state.AllocGroup{}, AllocNode: &node}
 	}
 	far := alloc("2", "running", state.HealthHealthy, 5)
 	for _, c := range []struct {
@@ -131,7 +137,7 @@ func TestTheBestOfSeveralLiveCopiesIsKept(t *testing.T) {
 		{"the older one", alloc("1", "running", 0, 5), alloc("2", "running", 0, 9)},
 		{"the first of equals", alloc("1", "running", 0, 5), alloc("2", "running", 0, 5)},
 	} {
-		d := &jobDiff{away: map[*state.Alloc]bool{far: true}}
+		d := &jobDiff{snap: w.snap(), away: map[*state.Alloc]bool{far: true}}
 		if d.better(c.a, c.b) != c.a || d.better(c.b, c.a) != c.a {
 			t.Errorf("%s is not kept", c.name)
 		}

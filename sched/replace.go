@@ -8,12 +8,13 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (whole bool) {
 	for _, r := range g.unplaced {
 		if r.first { // a slot for which there never was room holds up nobody
 			g.missing--
+			g.unready--
 		}
 	}
 	full := map[*ask]bool{} // no node can take another one
 	for i := range g.movers {
 		m := &g.movers[i]
-		if m.takes && !g.mayTake(m.counts(out.diff, m.old)) {
+		if m.takes && !g.mayTake(m.needsBudget(out.diff, m.old)) {
 			g.later = append(g.later, m.request)
 			continue
 		}
@@ -21,6 +22,10 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (whole bool) {
 			return false
 		}
 		beside, promised, down := g.limits(m)
+		if m.inPlace {
+			p.updateInPlace(out, g, m, down)
+			continue
+		}
 		if g.extra < beside && !full[m.to] {
 			if p.placeBeside(out, g, m) {
 				continue
@@ -40,6 +45,19 @@ func (g *groupOutcome) took(m *mover) {
 	if m.takes {
 		g.flying++
 	}
+}
+
+// updateInPlace gives an allocation the checks of another version, if the budget allows: a new check takes it out of
+// service until the check passes.
+func (p *pass) updateInPlace(out *outcome, g *groupOutcome, m *mover, limit int) {
+	if !g.mayStop(out.diff, m.slot, m.old, limit) {
+		g.later = append(g.later, m.request)
+		return
+	}
+	g.disrupt(out.diff, m.slot, m.old)
+	g.took(m)
+	g.updated++
+	p.draft.update(m.old, m.to.job)
 }
 
 // placeBeside places the next allocation of a slot beside the old one, which makes way for it once it serves.
@@ -82,7 +100,7 @@ type stopTerms struct {
 
 // stopFirst stops an allocation that makes way for the next one of its slot, if the budget allows and that helps.
 func (p *pass) stopFirst(out *outcome, g *groupOutcome, m *mover, t stopTerms) {
-	serves := m.counts(out.diff, m.old)
+	serves := m.needsBudget(out.diff, m.old)
 	switch {
 	case serves && t.beside > 0 && g.ending: // there may be room in a moment
 		g.later = append(g.later, m.request)
@@ -95,9 +113,7 @@ func (p *pass) stopFirst(out *outcome, g *groupOutcome, m *mover, t stopTerms) {
 			g.later = append(g.later, m.request)
 		}
 	default:
-		if serves {
-			g.missing++
-		}
+		g.disrupt(out.diff, m.slot, m.old)
 		g.took(m)
 		g.first = append(g.first, m.request)
 		p.draft.stop(out.diff.job, []stop{{m.old, m.why}})

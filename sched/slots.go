@@ -35,13 +35,24 @@ func (g *groupDiff) decide(d *jobDiff) {
 			if m.leaves = m.why != ""; !m.leaves {
 				m.why = replacedBy(to.job)
 			}
+			m.inPlace = m.outdated && !m.leaves && d.sameTasks(other, to.job)
 			m.takes = g.rollsIn(s) && m.outdated && !g.isFlying(d, s)
 			m.request = request{index: s.index, ask: to, kind: follower, beside: other, description: m.why}
-			if !d.failed(s, to.job) || g.retry(d, &m.request, s.ended) {
+			if m.inPlace || !d.failed(s, to.job) || g.retry(d, &m.request, s.ended) {
 				g.movers = append(g.movers, m)
 			}
 		}
 	}
+	g.orderMovers(d)
+	g.atOnce(d)
+}
+
+// orderMovers puts the most urgent movers first, and completes the budget for them.
+func (g *groupDiff) orderMovers(d *jobDiff) {
+	if len(g.movers) == 0 {
+		return
+	}
+	g.countUnready(d)
 	urgency := func(m *mover) int {
 		switch {
 		case !m.counts(d, m.old):
@@ -52,13 +63,15 @@ func (g *groupDiff) decide(d *jobDiff) {
 		return 2
 	}
 	slices.SortStableFunc(g.movers, func(a, b mover) int { return cmp.Compare(urgency(&a), urgency(&b)) })
-	g.atOnce(d)
 }
 
 // atOnce turns movers into requests that stop the old allocation in the same step: of batch jobs, and where a group is
 // replaced all at once.
 func (g *groupDiff) atOnce(d *jobDiff) {
 	g.movers = slices.DeleteFunc(g.movers, func(m mover) bool {
+		if m.inPlace {
+			return false
+		}
 		once := state.RunsToEnd(d.job.Type) || m.outdated && g.ask.group.Update.MaxParallel == 0 && !m.to.alone
 		if once {
 			g.requests = append(g.requests, request{

@@ -2,107 +2,146 @@ package sched
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/drover-io/drover/state"
 )
 
-// VariableCursor is what the renewal of variables remembers from one look to the next. From the zero value it looks at
-// everything and comes to the same end.
+// VariableCursor is what RenewVariables remembers between calls. It is a cache: from the zero value, RenewVariables
+// looks at every job and comes to the same result.
 type VariableCursor struct {
-	variables uint64 // index of the newest change that was looked at
-	index     uint64 // of the last look
-	open      []state.JobKey
+	variables uint64 // index of the latest change of a variable
+	nodes     uint64 // index of the latest change of a node
+	index     uint64 // of the snapshot
+	level     int
+	open      []state.JobKey // jobs with allocations that were waiting for a grant
 }
 
-// RenewVariables has running allocations take over variables that were written since they read them: of each group as
-// many at a time as its update says, and no further ones while one of those does not serve.
+// maxGrants bounds the allocations in one command.
+const maxGrants = 10_000
+
+// RenewVariables grants running allocations the changes that they are waiting for: variables that were written or
+// purged since their templates read them, and restarts that a template or a user has requested. An allocation that is
+// not ready gets its grant immediately. The others get it within their group's disruption budget.
 func RenewVariables(snap *state.Snapshot, c VariableCursor) ([]state.Command, VariableCursor) {
-	next := VariableCursor{variables: snap.VariablesIndex(), index: snap.Index()}
-	if next.variables == 0 {
-		return nil, next
+	next := VariableCursor{
+		variables: snap.VariablesIndex(), nodes: snap.NodesIndex(), index: snap.Index(), level: snap.Level(),
 	}
 	cmd := state.RenewVariables{Term: snap.LeadTerm(), Time: snap.LatestTime()}
-	look := func(j *state.Job) {
-		allocs, open := renewalsOf(snap, j)
-		if cmd.Allocs = append(cmd.Allocs, allocs...); open {
+	jobs, unchanged := c.jobsToGrant(snap, next)
+	next.open = unchanged
+	for _, j := range jobs {
+		var granted []string
+		waiting := true
+		if len(cmd.Allocs) < maxGrants {
+			granted, waiting = grantsOf(snap, j)
+		}
+		cmd.Allocs = append(cmd.Allocs, granted[:min(len(granted), maxGrants)]...)
+		if waiting || len(granted) > 0 {
 			next.open = append(next.open, keyOf(j))
-		}
-	}
-	if next.variables != c.variables || snap.DirtyFloor() > c.index {
-		for j := range snap.Jobs() {
-			look(j)
-		}
-	} else {
-		for _, k := range c.open {
-			if !snap.JobChangedSince(k.Namespace, k.ID, c.index) {
-				next.open = append(next.open, k)
-			} else if j := snap.Job(k.Namespace, k.ID); j != nil {
-				look(j)
-			}
 		}
 	}
 	if len(cmd.Allocs) == 0 {
 		return nil, next
 	}
+	next.nodes = 0 // look at the open jobs again, whether or not the command is applied
 	return []state.Command{cmd}, next
 }
 
-// renewalsOf are the allocations of a job that take over changed variables now. open says that others still have to.
-func renewalsOf(snap *state.Snapshot, j *state.Job) (allocs []string, open bool) {
-	if j.Stop {
-		return nil, false
+// jobsToGrant returns the jobs that may need a grant now, and the open ones for which nothing has changed.
+func (c VariableCursor) jobsToGrant(snap *state.Snapshot, next VariableCursor) (jobs []*state.Job,
+	unchanged []state.JobKey) {
+	seen := map[state.JobKey]bool{}
+	add := func(j *state.Job) {
+		if j == nil || j.Stop || seen[keyOf(j)] {
+			return
+		}
+		if snap.RestartsPending(keyOf(j)) > 0 || next.variables > 0 && mayReadVariables(j) {
+			seen[keyOf(j)] = true
+			jobs = append(jobs, j)
+		}
 	}
-	rolls := j.Rollout != nil && j.Rollout.Status == state.RolloutRunning // which replaces them anyway
-	for i := range j.TaskGroups {
-		g := &j.TaskGroups[i]
-		at := snap.VariablesAt(j, g)
-		if at == 0 {
-			continue
+	if !c.continues(snap) {
+		for j := range snap.Jobs() {
+			add(j)
 		}
-		old, room := lateReaders(snap, j, g, at)
-		if rolls {
-			room = 0
-		}
-		for _, a := range old[:room] {
-			allocs = append(allocs, a.ID)
-		}
-		open = open || room < len(old)
+		return jobs, nil
 	}
-	return allocs, open
+	for k := range snap.JobsDirtySince(c.index) {
+		add(snap.Job(k.Namespace, k.ID))
+	}
+	for _, k := range c.open {
+		if next.nodes != c.nodes {
+			add(snap.Job(k.Namespace, k.ID))
+		} else if !snap.JobChangedSince(k.Namespace, k.ID, c.index) {
+			unchanged = append(unchanged, k)
+		}
+	}
+	return jobs, unchanged
 }
 
-// lateReaders are the allocations of a group that read variables as of an earlier index, those that do not serve first,
-// and how many of them may take over the changed ones.
-func lateReaders(snap *state.Snapshot, j *state.Job, g *state.TaskGroup, at uint64) (old []*state.Alloc, room int) {
-	const broken, serving, away = 0, 1, 2
-	stands := func(a *state.Alloc) int {
-		switch status := snap.ClientStatus(a); {
-		case status == state.ClientLost || status == state.ClientUnknown: // it is told when its node is back
-			return away
-		case a.Serves():
-			return serving
-		}
-		return broken
+// continues reports whether it is enough to look at the jobs that have changed since the cursor's snapshot.
+func (c VariableCursor) continues(snap *state.Snapshot) bool {
+	return c.variables == snap.VariablesIndex() && c.level == snap.Level() &&
+		snap.DirtyFloor() <= c.index && c.index <= snap.Index()
+}
+
+// mayReadVariables reports whether allocations of a job may have templates. Until a deployment has succeeded, they may
+// run an older version.
+func mayReadVariables(j *state.Job) bool {
+	if r := j.Rollout; r != nil && !r.Fresh && r.Status != state.RolloutSuccessful {
+		return true
 	}
-	fresh := map[int]int{} // how the slots stand that have taken them over
+	return slices.ContainsFunc(j.TaskGroups, func(g state.TaskGroup) bool {
+		return slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return len(t.Templates) > 0 })
+	})
+}
+
+// need is what an allocation is waiting for.
+type need int
+
+const (
+	needsNothing need = iota
+	needsRestart      // a user's restart, which changes nothing else
+	needsChange       // new template input, which may break it
+)
+
+func needOf(snap *state.Snapshot, a *state.Alloc) need {
+	switch reason := a.RestartPending(); {
+	case !a.IsToRun() || snap.Updating(a):
+		return needsNothing
+	case reason != "" && reason != state.RestartByUser, snap.VariablesChanged(a):
+		return needsChange
+	case reason != "":
+		return needsRestart
+	}
+	return needsNothing
+}
+
+// grantsOf returns the allocations of a job that get a grant now, and reports whether others have to wait.
+func grantsOf(snap *state.Snapshot, j *state.Job) (granted []string, waiting bool) {
+	needs := map[*state.Alloc]need{}
+	var candidates []*state.Alloc
 	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
-		switch {
-		case a.TaskGroup != g.Name || a.TerminalDesired() || a.ClientStatus == state.ClientComplete:
-		case a.ReadsAt() >= at:
-			fresh[a.Index] = max(fresh[a.Index], stands(a))
-		case a.IsToRun():
-			old = append(old, a)
+		if n := needOf(snap, a); n != needsNothing && j.Group(a.TaskGroup) != nil {
+			needs[a] = n
+			candidates = append(candidates, a)
 		}
 	}
-	slices.SortStableFunc(old, func(a, b *state.Alloc) int { return cmp.Compare(stands(a), stands(b)) })
-	for room < len(old) && stands(old[room]) != away {
-		room++
+	slices.SortStableFunc(candidates, func(a, b *state.Alloc) int { return cmp.Compare(a.Index, b.Index) })
+	budgets := map[budgetKey]*restartBudget{}
+	for _, a := range candidates {
+		key := budgetKey{a.TaskGroup, a.Canary}
+		if budgets[key] == nil {
+			budgets[key] = newRestartBudget(snap, j, key, needs)
+		}
+		status := snap.ClientStatus(a)
+		reachable := status != state.ClientLost && status != state.ClientUnknown
+		if reachable && budgets[key].take(a, needs[a]) {
+			granted = append(granted, a.ID)
+		} else {
+			waiting = true
+		}
 	}
-	if most := g.Update.MaxParallel; most > 0 {
-		maps.DeleteFunc(fresh, func(_, how int) bool { return how != broken })
-		room = max(0, min(room, most-len(fresh)))
-	}
-	return old, room
+	return granted, waiting
 }

@@ -179,16 +179,41 @@ func (w *world) say(a *state.Alloc, status string, health state.Health) {
 	w.seqs++
 	var tasks map[string]state.TaskState
 	if status == state.ClientRunning || a.ClientStatus == state.ClientRunning {
-		main := state.TaskState{State: state.TaskRunning, StartedAt: w.now}
+		main := state.TaskState{State: state.TaskRunning, StartedAt: w.now, AppliedIndex: a.VariablesIndex}
 		if status != state.ClientRunning {
 			main.State = state.TaskDead
 		}
+		w.followJob(a, &main, health)
 		tasks = map[string]state.TaskState{"main": main}
 	}
 	w.must(state.Report{Time: w.now, Nodes: []state.NodeReport{{
 		NodeID: a.NodeID, Boot: w.snap().Node(a.NodeID).Boot, Seq: w.seqs,
 		Allocs: []state.AllocReport{{ID: a.ID, Status: status, Tasks: tasks, Health: health}},
 	}}})
+}
+
+// followJob reports what a node would for the job of an allocation: a task with templates has read app/db as of the
+// allocation's index, and the checks pass unless it is unhealthy.
+func (w *world) followJob(a *state.Alloc, main *state.TaskState, health state.Health) {
+	j := w.snap().JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	if j == nil {
+		return
+	}
+	g := j.Group(a.TaskGroup)
+	if len(g.Tasks[0].Templates) > 0 {
+		read := state.VariableDependency{Path: "app/db"}
+		if v := w.snap().VariableAt(a.Namespace, read.Path, a.ReadsAt()); v != nil {
+			read.Index, read.Count = v.ModifyIndex, 1
+		}
+		main.Variables = []state.VariableDependency{read}
+	}
+	for _, c := range g.Checks() {
+		status := state.CheckPassing
+		if health == state.HealthUnhealthy {
+			status = state.CheckCritical
+		}
+		main.Checks = append(main.Checks, state.CheckState{ID: c.ID, Name: c.Name, Status: status})
+	}
 }
 
 // obey lets every reachable node do what is wanted of it: start what is pending, end what is to stop.

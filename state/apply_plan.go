@@ -17,13 +17,15 @@ type ApplyPlan struct {
 	Time    int64
 	// Rollouts are how roll-outs stand, written before the records are judged. From level 3 on.
 	Rollouts []RolloutChange `json:",omitempty"`
+	// Updates are the steps of deployments that change only checks. From level 4 on.
+	Updates []AllocUpdate `json:",omitempty"`
 }
 
 func (c ApplyPlan) stamp() stamp {
 	names := func(r PlanRecord) bool { return len(r.Cores)+len(r.Devices) > 0 }
 	steps := func(r PlanRecord) bool { return r.JobVersion != nil || r.Canary || len(r.Beside)+len(r.Evict) > 0 }
 	level := levelIf(c.Columns != nil || slices.ContainsFunc(c.Records, names),
-		len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, steps))
+		len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, steps), len(c.Updates) > 0)
 	return stamp{kind: "ApplyPlan", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
@@ -98,6 +100,9 @@ func (c ApplyPlan) apply(t *tx) (any, error) {
 	for i := range c.Records {
 		r.judgeRecord(i)
 		r.first += len(c.Records[i].Index)
+	}
+	for _, u := range c.Updates {
+		t.updateAlloc(u)
 	}
 	for i := range c.Blocked {
 		t.setBlocked(&c.Blocked[i])

@@ -101,8 +101,13 @@ func addsChecks(from, to *Job, group string) bool {
 // Equivalent reports whether a deployment has nothing to do for a group between two versions of a job: they have the
 // same tasks (see SameWork) and, from level 4 on, the same checks.
 func (s *Snapshot) Equivalent(a, b *Job, group string) bool {
-	if !SameWork(a, b, group) {
-		return false
+	return SameWork(a, b, group) && (s.Level() < 4 || SameChecks(a, b, group))
+}
+
+// SameChecks reports whether a group has the same checks in two versions of a job, apart from their timings.
+func SameChecks(a, b *Job, group string) bool {
+	if a == b {
+		return true
 	}
-	return a == b || s.Level() < 4 || !addsChecks(a, b, group) && !addsChecks(b, a, group)
+	return a.Group(group) != nil && b.Group(group) != nil && !addsChecks(a, b, group) && !addsChecks(b, a, group)
 }

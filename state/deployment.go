@@ -78,7 +78,7 @@ func (s *Snapshot) belongs(d *Deployment, a *Alloc, same map[uint64]bool) bool {
 	mine, known := same[a.JobVersion]
 	if !known {
 		then := s.JobVersion(d.Job.Namespace, d.Job.ID, a.JobVersion)
-		mine = then != nil && SameWork(then, d.Job, a.TaskGroup)
+		mine = then != nil && s.Equivalent(then, d.Job, a.TaskGroup)
 		same[a.JobVersion] = mine
 	}
 	return mine

@@ -16,7 +16,8 @@ func (t *tx) updateInPlace(j *Job) {
 		takes, known := takesOver[k]
 		if !known {
 			then := t.next.JobVersion(j.Namespace, j.ID, a.JobVersion)
-			takes = then != nil && SameWork(then, j, a.TaskGroup) && !SameWatch(then, j, a.TaskGroup)
+			takes = then != nil && SameWork(then, j, a.TaskGroup) && !SameWatch(then, j, a.TaskGroup) &&
+				!t.rollsOutChecks(then, j, a.TaskGroup)
 			takesOver[k] = takes
 		}
 		if takes {
@@ -24,6 +25,49 @@ func (t *tx) updateInPlace(j *Job) {
 		}
 	}
 	t.changeInPlace(moves, func(g *AllocGroup) { g.JobVersion = j.Version })
+}
+
+// rollsOutChecks reports whether a deployment, and not the registration, updates the allocations of a group: a new or
+// changed check can take them out of service.
+func (t *tx) rollsOutChecks(from, to *Job, group string) bool {
+	return t.next.meta.Level >= 4 && !RunsToEnd(to.Type) && to.Group(group).RollsOut() && addsChecks(from, to, group)
+}
+
+// AllocUpdate changes a running allocation to a version of its job that has the same tasks.
+type AllocUpdate struct {
+	AllocID     string
+	ModifyIndex uint64 // of the allocation as the plan saw it
+	JobVersion  uint64
+}
+
+// updateAlloc applies an AllocUpdate, unless the allocation has changed since it was planned. Like a restart, the
+// update is a grant: the allocation has to become healthy again.
+func (t *tx) updateAlloc(u AllocUpdate) {
+	a := t.next.Alloc(u.AllocID)
+	if a == nil {
+		return
+	}
+	from := t.next.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	to := t.next.JobVersion(a.Namespace, a.JobID, u.JobVersion)
+	if a.ModifyIndex != u.ModifyIndex || !a.IsToRun() || from == nil || to == nil || !SameWork(from, to, a.TaskGroup) {
+		t.markJob(rowKey(a.Namespace, a.JobID)) // it is planned again
+		return
+	}
+	t.changeInPlace([]*Alloc{t.withHealthReset(a)}, func(g *AllocGroup) {
+		g.JobVersion, g.VariablesIndex = u.JobVersion, t.index
+	})
+}
+
+// withHealthReset returns a copy of an allocation whose node has to measure its health again.
+func (t *tx) withHealthReset(old *Alloc) *Alloc {
+	a := *old
+	if g := t.next.offeredBy(old).group; t.next.meta.Level >= 4 && g != nil && g.Update.HealthCheck == HealthManual {
+		return &a // only a user could declare it healthy again
+	}
+	if a.Health != HealthUnsaid {
+		a.Health = HealthStarting
+	}
+	return &a
 }
 
 // groupVersion is a group of one version of a job.

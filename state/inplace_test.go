@@ -5,24 +5,51 @@ import (
 	"time"
 )
 
-// TestInPlace: a version that asks for the same work is taken over by what runs, and its node is told. Its roll-out has
+func checkedJob(path string, tags ...string) *Job {
+	j := rolledJob("1", 2)
+	group(j).Services = []Service{{Name: "web", Provider: "nomad", OnUpdate: OnUpdateHealthy, Tags: tags,
+		PortLabel: "80", AddressMode: "auto", Checks: []ServiceCheck{{Name: "c", Type: CheckHTTP, Path: path,
+			Method: "GET", Protocol: "http",
+			OnUpdate: OnUpdateHealthy, Interval: 10 * time.Second, Timeout: time.Second}}}}
+	return j
+}
+
+// TestChangedCheckWaitsForDeployment: registering a changed check updates no allocation; a plan does, unless the
+// allocation has changed since it was made.
+func TestChangedCheckWaitsForDeployment(t *testing.T) {
+	h := newHerd(t).raise()
+	h.node("n1")
+	h.must(RegisterJob{Job: checkedJob("/a")})
+	h.plan(record(h.rolled(), []int{0, 1}, []int{0, 0}), "n1")
+	ids := allocIDs(h.snap())
+	h.stable()
+	h.must(RegisterJob{Job: checkedJob("/b")})
+	first, second := h.snap().Alloc(ids[0]), h.snap().Alloc(ids[1])
+	if status := h.rolled().Rollout.Status; status != RolloutRunning || first.JobVersion != 0 {
+		t.Fatalf("the deployment is %s and the allocation has version %d", status, first.JobVersion)
+	}
+	h.must(ApplyPlan{Term: h.snap().LeadTerm(), Updates: []AllocUpdate{
+		{AllocID: first.ID, ModifyIndex: first.ModifyIndex, JobVersion: 1},
+		{AllocID: second.ID, ModifyIndex: second.ModifyIndex - 1, JobVersion: 1},
+	}})
+	if a := h.snap().Alloc(ids[0]); a.JobVersion != 1 || h.snap().Healthy(a) || a.Told() != h.snap().Index() {
+		t.Errorf("the updated allocation has version %d and health %q", a.JobVersion, a.Health)
+	}
+	if got := h.snap().Alloc(ids[1]).JobVersion; got != 0 {
+		t.Errorf("an outdated plan changed the allocation to version %d", got)
+	}
+}
+
+// TestInPlace: a version that only adds a tag is taken over by what runs, and its node is told. Its roll-out has
 // succeeded at once. Only another count is nobody's business.
 func TestInPlace(t *testing.T) {
 	h := newHerd(t).raise()
 	h.node("n1")
-	h.must(RegisterJob{Job: rolledJob("1", 2)})
+	h.must(RegisterJob{Job: checkedJob("/a")})
 	h.plan(record(h.rolled(), []int{0, 1}, []int{0, 0}), "n1")
 	ids := allocIDs(h.snap())
 	h.stable()
-	check := func(path string) *Job {
-		j := rolledJob("1", 2)
-		group(j).Services = []Service{{Name: "web", Provider: "nomad", OnUpdate: OnUpdateHealthy,
-			PortLabel: "80", AddressMode: "auto", Checks: []ServiceCheck{{Name: "c", Type: CheckHTTP, Path: path,
-				Method: "GET", Protocol: "http",
-				OnUpdate: OnUpdateHealthy, Interval: 10 * time.Second, Timeout: time.Second}}}}
-		return j
-	}
-	h.must(RegisterJob{Job: check("/a")})
+	h.must(RegisterJob{Job: checkedJob("/a", "tag")})
 	j := h.rolled()
 	if j.Version != 1 || j.Rollout.Status != RolloutSuccessful {
 		t.Fatalf("version %d, %+v", j.Version, j.Rollout)
@@ -39,7 +66,7 @@ func TestInPlace(t *testing.T) {
 		t.Errorf("the node is not told: %+v", o)
 	}
 
-	scaled := check("/a")
+	scaled := checkedJob("/a", "tag")
 	group(scaled).Count = 3
 	h.must(RegisterJob{Job: scaled})
 	other := rolledJob("2", 3)

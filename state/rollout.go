@@ -171,7 +171,7 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 func (t *tx) nextRollout(old, j *Job, g *TaskGroup, scales bool) (next GroupRollout, goesOn bool) {
 	was := old.Group(g.Name)
 	next = old.Rollout.Groups[g.Name]
-	goesOn = SameWork(old, j, g.Name) &&
+	goesOn = t.next.Equivalent(old, j, g.Name) &&
 		(scales && old.Rollout.Status == RolloutFailed || old.Rollout.takesOver(next))
 	if !goesOn {
 		next = GroupRollout{Since: t.now, Count: old.CountInForce(was)}

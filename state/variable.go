@@ -209,7 +209,8 @@ func (c DeleteVariable) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// RenewVariables has running allocations read their variables as they are now: those of one job, a few at a time.
+// RenewVariables is the leader's grant to running allocations: they read their variables as they are now and, from
+// level 4 on, carry out their pending restarts.
 type RenewVariables struct {
 	Term   uint64
 	Allocs []string
@@ -224,11 +225,7 @@ func (c RenewVariables) apply(t *tx) (any, error) {
 	var told []*Alloc
 	for _, id := range c.Allocs {
 		if old := t.next.Alloc(id); old != nil && old.IsToRun() {
-			a := *old
-			if a.Health != HealthUnsaid { // its node says anew whether it serves
-				a.Health = HealthStarting
-			}
-			told = append(told, &a)
+			told = append(told, t.withHealthReset(old))
 		}
 	}
 	t.changeInPlace(told, func(g *AllocGroup) { g.VariablesIndex = t.index })

@@ -14,7 +14,10 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-var _ apiserver.Owner = (*Client)(nil)
+var (
+	_ apiserver.Owner     = (*Client)(nil)
+	_ apiserver.Restarter = (*Client)(nil)
+)
 
 // Owns reports whether the allocation is on this node.
 func (c *Client) Owns(allocID string) bool { return slices.Contains(c.runner.Found(), allocID) }
@@ -22,6 +25,12 @@ func (c *Client) Owns(allocID string) bool { return slices.Contains(c.runner.Fou
 // Restart restarts one task of an allocation, all of them when task is "".
 func (c *Client) Restart(ctx context.Context, allocID, task string) error {
 	return ownerError(c.runner.RestartAlloc(ctx, allocID, task))
+}
+
+// RestartWith is Restart with the options of the request.
+func (c *Client) RestartWith(ctx context.Context, allocID string, req api.RestartRequest, noShutdownDelay bool) error {
+	o := runtime.RestartOptions{Queue: req.Queue, NoShutdownDelay: noShutdownDelay}
+	return ownerError(c.runner.Restart(ctx, allocID, req.TaskName, o))
 }
 
 // Logs hands out a task's output, piece by piece.

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/checks"
@@ -23,69 +22,46 @@ const (
 	maxLooks   = 64
 )
 
-// checkers are the checks of this node's allocations.
+// checkers probe the checks of this node's allocations.
 type checkers struct {
 	c              *Client
 	scripts, looks chan struct{}
-
-	mu      sync.Mutex
-	byAlloc map[string]*watched
-}
-
-// watched are the checks of one allocation.
-type watched struct {
-	*checks.Watch
-	stop func()
-}
-
-// Stop ends the checks.
-func (w *watched) Stop() {
-	w.Watch.Stop()
-	w.stop()
 }
 
 func newCheckers(c *Client) *checkers {
-	return &checkers{c: c, scripts: make(chan struct{}, maxScripts), looks: make(chan struct{}, maxLooks),
-		byAlloc: map[string]*watched{}}
+	return &checkers{c: c, scripts: make(chan struct{}, maxScripts), looks: make(chan struct{}, maxLooks)}
 }
 
-// start begins to check an allocation; nil when it has no checks.
-func (k *checkers) start(in runtime.StepInput) runtime.Checker {
+// probe returns the function that probes a check. The check is resolved at its first probe, and again after an error.
+func (k *checkers) probe(in runtime.StepInput, def state.GroupCheck) runtime.Probe {
+	host := &checks.Host{
+		Dial:  k.c.cfg.Dial,
+		Enter: k.enter,
+		Exec: func(ctx context.Context, task string, command []string, out io.Writer) (int, error) {
+			return k.c.runner.ExecCheck(ctx, in.Alloc.ID, task, command, out)
+		},
+	}
+	var check *checks.Check
+	return func(ctx context.Context) (status, output string) {
+		if check == nil || check.Problem != "" {
+			check = k.resolve(in, def)
+		}
+		result, _ := host.Probe(ctx, check)
+		return result.Status, result.Output
+	}
+}
+
+// resolve completes a check with what only its node knows.
+func (k *checkers) resolve(in runtime.StepInput, def state.GroupCheck) *checks.Check {
 	hostIP := k.c.cfg.HostIP
 	if in.Alloc.Slot > 0 && k.c.pods != nil {
 		hostIP = k.c.pods.addr(in.Alloc)
 	}
-	list := checksOf(in, hostIP)
-	if len(list) == 0 {
-		return nil
+	c := &checks.Check{ServiceCheck: *def.ServiceCheck, Service: def.Service, Task: def.Task}
+	if err := expandCheck(in, c, def, hostIP); err != nil {
+		c.Problem = strings.TrimSuffix(err.Error(), ": "+runtime.ErrNotRetryable.Error())
 	}
-	id, r := in.Alloc.ID, k.c.runner
-	w := &watched{}
-	w.stop = func() {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		if k.byAlloc[id] == w {
-			delete(k.byAlloc, id)
-		}
-	}
-	w.Watch = checks.Start(&checks.Host{
-		Dial: k.c.cfg.Dial,
-		Exec: func(ctx context.Context, task string, command []string, out io.Writer) (int, error) {
-			return r.ExecCheck(ctx, id, task, command, out)
-		},
-		Runs:    func(task string) int { return r.Runs(id, task) },
-		Restart: func(task, why string) { r.RestartUnwell(id, task, why) },
-		Tell: func(now []checks.Status, changed int, was string) {
-			home := homeOf(in.Group, now[changed].Check)
-			kind, message := changeOf(now[changed], was)
-			r.NoteChecks(id, home, statesOf(in.Group, now, home), kind, message)
-		},
-		Enter: k.enter,
-	}, list)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.byAlloc[id] = w
-	return w
+	return c
 }
 
 // enter waits for one of the places.
@@ -102,72 +78,12 @@ func (k *checkers) enter(ctx context.Context, c *checks.Check) (leave func(), er
 	}
 }
 
-// homeOf is the task whose state has a check: that which it is about, or the group's first.
-func homeOf(g *state.TaskGroup, c *checks.Check) string {
-	if c.Task != "" {
-		return c.Task
-	}
-	return g.Tasks[0].Name
-}
-
-// statesOf are the checks of one task as the cluster is told of them.
-func statesOf(g *state.TaskGroup, all []checks.Status, task string) []state.CheckState {
-	var out []state.CheckState
-	for _, s := range all {
-		if homeOf(g, s.Check) != task {
-			continue
-		}
-		one := state.CheckState{Name: s.Check.Name, Status: s.Status, Since: s.Since.UnixNano()}
-		if s.Status != state.CheckPassing {
-			one.Output = state.PlainText(s.Output, state.MaxCheckOutput)
-		}
-		out = append(out, one)
-	}
-	return out
-}
-
-// changeOf is the event of a changed status. That a check passes for the first time is none.
-func changeOf(s checks.Status, was string) (kind, message string) {
-	switch {
-	case s.Status == state.CheckPending, s.Status == state.CheckPassing && was == state.CheckPending:
-		return "", ""
-	case s.Status == state.CheckPassing:
-		return runtime.EventCheckPassing, fmt.Sprintf("check %q passes again", s.Check.Name)
-	}
-	return runtime.EventCheckFailing, strings.TrimSuffix(fmt.Sprintf("check %q is %s: %s", s.Check.Name, s.Status,
-		state.PlainText(s.Output, state.MaxCheckOutput)), ": ")
-}
-
-// checksOf are the checks of an allocation with everything that only its node knows.
-func checksOf(in runtime.StepInput, hostIP string) []checks.Check {
-	var out []checks.Check
-	seen := map[string]int{} // checks of each task, which are reported in this order
-	for _, s := range in.Group.AllServices() {
-		for i := range s.Checks {
-			about, home := in.Group.CheckHome(&s, &s.Checks[i])
-			c := checks.Check{ServiceCheck: s.Checks[i], Service: s.Name, Task: about}
-			if before := in.Checks(home); seen[home] < len(before) {
-				c.Was = before[seen[home]].Status
-			}
-			seen[home]++
-			if err := expandCheck(in, &c, s.PortLabel, hostIP); err != nil {
-				c.Problem = strings.TrimSuffix(err.Error(), ": "+runtime.ErrNotRetryable.Error())
-			}
-			out = append(out, c)
-		}
-	}
-	return out
-}
-
 // expandCheck replaces the expressions in a check and finds its address.
-func expandCheck(in runtime.StepInput, c *checks.Check, port, hostIP string) error {
-	if c.PortLabel != "" {
-		port = c.PortLabel
-	}
+func expandCheck(in runtime.StepInput, c *checks.Check, def state.GroupCheck, hostIP string) error {
 	written := struct {
 		Check         state.ServiceCheck
 		Port, Service string
-	}{c.ServiceCheck, port, c.Service}
+	}{c.ServiceCheck, def.Port, c.Service}
 	text, err := json.Marshal(written)
 	if err != nil {
 		return err
@@ -176,7 +92,7 @@ func expandCheck(in runtime.StepInput, c *checks.Check, port, hostIP string) err
 	if err := json.Unmarshal(text, &plain); err != nil {
 		return err
 	}
-	if plain, err = in.Expand(homeOf(in.Group, c), plain); err != nil {
+	if plain, err = in.Expand(def.Home, plain); err != nil {
 		return err
 	}
 	if text, err = json.Marshal(plain); err != nil {
@@ -210,23 +126,17 @@ func checkAddr(ports []state.AllocPort, port, hostIP string) (string, error) {
 
 // Checks is how the checks of an allocation stand, with the newest output of each.
 func (c *Client) Checks(allocID string) (api.AllocChecks, error) {
-	if _, err := c.runner.Ports(allocID); err != nil {
+	list, err := c.runner.Checks(allocID)
+	if err != nil {
 		return nil, insideError(err)
 	}
-	c.checkers.mu.Lock()
-	w := c.checkers.byAlloc[allocID]
-	c.checkers.mu.Unlock()
 	out := api.AllocChecks{}
-	if w == nil {
-		return out, nil
-	}
-	for i, s := range w.List() {
-		one := api.CheckStatus{ID: strconv.Itoa(i + 1), Check: s.Check.Name, Service: s.Check.Service,
-			Task: s.Check.Task, Status: s.Status, Output: s.Output, Since: s.Since.UnixNano()}
-		if !s.At.IsZero() {
-			one.Timestamp = s.At.UnixNano()
+	for i, s := range list {
+		id := strconv.Itoa(i + 1)
+		out[id] = api.CheckStatus{
+			ID: id, Check: s.Check.Name, Service: s.Check.Service, Task: s.Check.Task,
+			Status: s.Status, Output: s.Output, Since: s.Since, Timestamp: s.At,
 		}
-		out[one.ID] = one
 	}
 	return out, nil
 }

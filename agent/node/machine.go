@@ -27,10 +27,10 @@ const cgroupMount = "/sys/fs/cgroup"
 
 func (c *Client) runnerConfig() runtime.Config {
 	cfg := runtime.DefaultConfig()
-	cfg.Node, cfg.Devices, cfg.Checks = c.current, c.devices, c.checkers.start
+	cfg.Node, cfg.Devices, cfg.Probe = c.current, c.devices, c.checkers.probe
 	cfg.Volume, cfg.Steps, cfg.Complete = c.volumes.store.Path, c.steps, c.complete
 	cfg.Services, cfg.Linger, cfg.Called = c.NetTable, c.linger, c.called
-	cfg.Variables = c.readVariables
+	cfg.Variables, cfg.Budgeted = c.readVariables, c.budgeted
 	if c.cpusets != nil {
 		cfg.Pin = c.cpusets.Pin
 	}

@@ -80,7 +80,8 @@ func (l *Link) obey(req *api.PollRequest, resp *api.PollResponse) (registered bo
 		l.keyring = 0
 		l.log.Warn("the cluster was restored from a backup; nothing is stopped here for now", "until", l.hold)
 	}
-	l.leader, l.level = leaderHint{id: resp.LeaderID, addr: resp.LeaderAddr}, resp.Level
+	l.leader = leaderHint{id: resp.LeaderID, addr: resp.LeaderAddr}
+	l.setLevel(resp.Level)
 	l.keyring = max(l.keyring, resp.Keyring)
 	if l.cfg.Certificates != nil {
 		l.cfg.Certificates(resp.Certificates)
@@ -119,6 +120,15 @@ func (l *Link) obey(req *api.PollRequest, resp *api.PollResponse) (registered bo
 	}
 	l.remember(resp.Index, resp.RestoreGeneration)
 	return !resp.Register && !l.knowsMore(resp.Level), nil
+}
+
+// setLevel notes the cluster's level. When it has risen, every allocation is reported again, because the leader has
+// dropped the fields that the old level could not store. l.mu is held.
+func (l *Link) setLevel(level int) {
+	if level > max(l.level, l.orders.level) {
+		l.runner.ReportAll()
+	}
+	l.level = level
 }
 
 // remember notes what was obeyed. A disk that refuses it, because it is full, is no reason to stop talking to the

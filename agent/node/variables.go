@@ -11,6 +11,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// budgetLevel is the cluster level from which the leader grants restarts.
+const budgetLevel = 4
+
+// budgeted reports whether restarts wait for the leader's grant. They do until the node has learned otherwise.
+func (c *Client) budgeted() bool {
+	level := c.clusterLevel()
+	return level == 0 || level >= budgetLevel
+}
+
 // readVariables asks the servers for variables that a task reads.
 func (c *Client) readVariables(
 	ctx context.Context, a *state.Alloc, task, path string, below bool,
@@ -18,7 +27,7 @@ func (c *Client) readVariables(
 	var resp *api.VariablesResponse
 	err := c.peers.Each(ctx, func(ctx context.Context, peer *api.Client) (err error) {
 		resp, err = peer.NodeVariables(ctx, &api.VariablesRequest{
-			NodeID: c.cfg.NodeID, AllocID: a.ID, Task: task, Path: path, Below: below,
+			NodeID: c.cfg.NodeID, AllocID: a.ID, Task: task, Path: path, Below: below, Index: a.ReadsAt(),
 		})
 		return err
 	})
@@ -30,7 +39,7 @@ func (c *Client) readVariables(
 	}
 	all := make([]templates.Variable, len(resp.Variables))
 	for i, v := range resp.Variables {
-		all[i] = templates.Variable{Path: v.Path, Namespace: v.Namespace, Items: v.Items}
+		all[i] = templates.Variable{Path: v.Path, Namespace: v.Namespace, Items: v.Items, Index: v.ModifyIndex}
 	}
 	return all, nil
 }

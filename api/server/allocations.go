@@ -63,7 +63,22 @@ func stopAlloc(c *call) (*api.WriteResponse, error) {
 func (c *call) knowsShutdownDelay() bool { return c.s.b.State.Snapshot().Level() >= 3 }
 
 func restartAlloc(c *call, req *api.RestartRequest) (*api.WriteResponse, error) {
-	if err := c.s.b.Owner.Restart(c.ctx, c.id(), req.TaskName); err != nil {
+	p := parser{values: c.query}
+	noDelay := p.flag("no_shutdown_delay")
+	if p.err != nil {
+		return nil, p.err
+	}
+	if req.Queue < 0 || req.Queue > api.MaxRestartQueue {
+		return nil, api.NewError(api.CodeInvalid, "give a duration in nanoseconds, or leave it out to restart now",
+			"Queue must be 0 to %s, is %s", api.MaxRestartQueue, req.Queue)
+	}
+	var err error
+	if r, ok := c.s.b.Owner.(Restarter); ok {
+		err = r.RestartWith(c.ctx, c.id(), *req, noDelay)
+	} else {
+		err = c.s.b.Owner.Restart(c.ctx, c.id(), req.TaskName)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return &api.WriteResponse{RequestID: c.requestID}, nil

@@ -154,6 +154,12 @@ type Operator interface {
 	RestoreSnapshot(ctx context.Context, r io.Reader, size int64, recoveryCode string) error
 }
 
+// Restarter is implemented by an Owner that has a disruption budget and shutdown delays.
+type Restarter interface {
+	// RestartWith is Owner.Restart with the options of the request.
+	RestartWith(ctx context.Context, allocID string, req api.RestartRequest, noShutdownDelay bool) error
+}
+
 // Owner is the agent's access to its own allocations.
 type Owner interface {
 	// Owns reports whether the allocation is on this node. It must not block.

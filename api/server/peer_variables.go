@@ -30,7 +30,7 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 		if !req.Below && v.Path != req.Path || !may(v.Path) {
 			continue
 		}
-		v = snap.VariableAt(a.Namespace, v.Path, a.ReadsAt())
+		v = snap.VariableAt(a.Namespace, v.Path, max(a.ReadsAt(), req.Index))
 		if size += len(v.Sealed); size > maxVariablesAnswer {
 			return nil, api.NewError(api.CodeInvalid, "read fewer at once",
 				"the variables below %q have more than %d MiB", req.Path, maxVariablesAnswer>>20)

@@ -10,10 +10,13 @@ import (
 
 func newAllocRestart(a *app) *cobra.Command {
 	var task string
-	var verbose, detach bool
+	var verbose, detach, noDelay bool
 	cmd := &cobra.Command{
 		Use:   "restart <allocation|job> [task]",
 		Short: "Restart the tasks of an allocation in place",
+		Long: `Restart the tasks of an allocation in place, without waiting for the group's
+disruption budget. Each task is removed from its services, gets its kill signal
+after its shutdown_delay, and starts with the current values of its variables.`,
 		Example: `  drover alloc restart 8f3c
   drover alloc restart 8f3c web`,
 		Args: arguments(1, 2),
@@ -25,7 +28,8 @@ func newAllocRestart(a *app) *cobra.Command {
 			if len(args) == 2 {
 				task = args[1]
 			}
-			if _, err := c.RestartAllocation(ctx, x.ID, task, api.WriteOptions{Namespace: x.Namespace}); err != nil {
+			w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: noDelay}
+			if _, err := c.RestartAllocation(ctx, x.ID, task, w); err != nil {
 				return err
 			}
 			fmt.Fprintf(a.out, "Restarted allocation %s (%s).\n", shortID(x.ID, verbose), x.Name)
@@ -36,6 +40,7 @@ func newAllocRestart(a *app) *cobra.Command {
 	cmd.Flags().StringVar(&task, "task", "", "restart only this `task`")
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show the full ID")
 	cmd.Flags().BoolVar(&detach, "detach", false, "accepted for compatibility; the command never waits")
-	ignore(cmd.Flags(), "all-tasks", "no-shutdown-delay")
+	cmd.Flags().BoolVar(&noDelay, "no-shutdown-delay", false, "send the kill signals immediately")
+	ignore(cmd.Flags(), "all-tasks")
 	return cmd
 }

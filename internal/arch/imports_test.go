@@ -21,8 +21,8 @@ var arrows = map[string][]string{
 	"gossip":    {},
 	"jobspecs":  {"state"},
 	"sched":     {"state"},
-	"runtime":   {"state"},
-	"checks":    {"state"},
+	"runtime":   {"state", "internal/checkstatus"},
+	"checks":    {"state", "internal/checkstatus"},
 	"consensus": {"state"},
 	"api":       {"state"},
 
@@ -91,6 +91,7 @@ var arrows = map[string][]string{
 
 	"internal/soak":          {"api", "state", "jobspecs", "internal/soak/workload"},
 	"internal/soak/workload": {},
+	"internal/checkstatus":   {"state"},
 
 	"internal/simnet":     {},
 	"internal/simtime":    {},

@@ -14,6 +14,7 @@ type Variable struct {
 	Path      string
 	Namespace string
 	Items     map[string]string
+	Index     uint64 `json:"-"` // its ModifyIndex; not part of a rendering's digest
 }
 
 // String is the path: {{ range nomadVarList }}{{ . }}{{ end }}.

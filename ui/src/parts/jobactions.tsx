@@ -36,7 +36,7 @@ export function JobActions({ job, allocs }: { job: JobView; allocs: AllocListIte
       {running.length > 0 && (
         <Action label="Restart" needs="alloc-lifecycle" of={job.Namespace} title={`Restart ${job.Name}?`} command={`drover job restart${flag} ${job.ID}`}
           run={() => restart(running)}>
-          This restarts the tasks of {counted(running.length, "allocation")} where they are, one allocation after the other.
+          This restarts the tasks of {counted(running.length, "allocation")} in place, within each group's disruption budget.
         </Action>
       )}
       {job.Stop ? (
@@ -54,9 +54,13 @@ export function JobActions({ job, allocs }: { job: JobView; allocs: AllocListIte
   );
 }
 
+/** How long a restart may wait for the disruption budget, in nanoseconds: one hour. */
+const restartQueue = 3600e9;
+
+/** Queues the restarts; the leader grants them within each group's disruption budget. */
 async function restart(allocs: AllocListItem[]) {
   for (const a of allocs) {
-    await write(query(`v1/client/allocation/${a.ID}/restart`, { namespace: a.Namespace }), {});
+    await write(query(`v1/client/allocation/${a.ID}/restart`, { namespace: a.Namespace }), { Queue: restartQueue });
   }
 }
 

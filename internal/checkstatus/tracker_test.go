@@ -1,4 +1,4 @@
-package checks
+package checkstatus
 
 import (
 	"strings"
@@ -8,9 +8,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestStanding plays results, one an interval of 10 s, p(assing) w(arning) c(ritical), and compares the statuses, with
+// TestStatus plays results, one an interval of 10 s, p(assing) w(arning) c(ritical), and compares the statuses, with
 // R where the task is restarted. The first result comes 5 s after the start of the task.
-func TestStanding(t *testing.T) {
+func TestStatus(t *testing.T) {
 	for name, test := range map[string]struct {
 		check         state.ServiceCheck
 		results, want string
@@ -22,6 +22,8 @@ func TestStanding(t *testing.T) {
 			"ppccpccc", "-ppppppc"},
 		"a warning on the way": {state.ServiceCheck{FailuresBeforeCritical: 3, FailuresBeforeWarning: 2},
 			"pccccp", "ppwccp"},
+		"no warning before the first pass": {state.ServiceCheck{FailuresBeforeCritical: 3, FailuresBeforeWarning: 2},
+			"ccccp", "---cp"},
 		"three failures in a row restart it": {withRestart(3, 0, false), "pccpccc", "pccpccR"},
 		"warnings count, too":                {withRestart(2, 0, false), "pww", "pwR"},
 		"unless they are ignored":            {withRestart(2, 0, true), "pwwwcc", "pwwwcR"},
@@ -31,10 +33,10 @@ func TestStanding(t *testing.T) {
 	} {
 		c := test.check
 		c.Interval = 10 * time.Second
-		s, got, age := begin(&c), "", 5*time.Second
+		s, got, age := New(&c), "", 5*time.Second
 		for _, r := range test.results {
 			status := map[rune]string{'p': state.CheckPassing, 'w': state.CheckWarning, 'c': state.CheckCritical}[r]
-			restart := s.take(Result{Status: status}, age)
+			restart := s.Observe(status, "", age)
 			letter := s.status[:1]
 			switch {
 			case restart:
@@ -70,11 +72,11 @@ func TestHold(t *testing.T) {
 		"warnings are better than failures":     {"pwpwpwpw", "pwpw", 4},
 	} {
 		c := state.ServiceCheck{Interval: time.Second}
-		s, got, said, age := begin(&c), "", 0, 5*time.Second
+		s, got, said, age := New(&c), "", 0, 5*time.Second
 		for _, r := range strings.ReplaceAll(test.results, "+", strings.Repeat("p", 10)) {
 			was, held := s.status, s.held
-			s.take(Result{Status: map[rune]string{'p': state.CheckPassing, 'w': state.CheckWarning,
-				'c': state.CheckCritical}[r]}, age)
+			s.Observe(map[rune]string{'p': state.CheckPassing, 'w': state.CheckWarning,
+				'c': state.CheckCritical}[r], "", age)
 			if s.status != was {
 				got += s.status[:1]
 			}
@@ -93,31 +95,43 @@ func withRestart(limit int, grace time.Duration, ignore bool) state.ServiceCheck
 	return state.ServiceCheck{CheckRestart: &state.CheckRestart{Limit: limit, Grace: grace, IgnoreWarnings: ignore}}
 }
 
-// TestFirstLooks: a service that starts is looked at more often, until it answers or its time is over.
-func TestFirstLooks(t *testing.T) {
-	c := &state.ServiceCheck{Interval: 30 * time.Second}
-	s := begin(c)
-	s.take(Result{Status: state.CheckCritical}, time.Second)
-	if got := s.next(time.Second); got != time.Second {
-		t.Errorf("the next look at a service that starts is after %s", got)
+// TestStartup: a new run is probed every second until the check passes, and those probes do not bring check_restart's
+// limit closer than probes at the check's interval would.
+func TestStartup(t *testing.T) {
+	c := withRestart(3, 0, false)
+	c.Interval = 30 * time.Second
+	s, age := New(&c), time.Duration(0)
+	for !s.Observe(state.CheckCritical, "", age) {
+		if got := s.Next(); got != time.Second {
+			t.Fatalf("at %s the next probe is after %s, want 1s", age, got)
+		}
+		age += time.Second
 	}
-	if got := s.next(time.Minute); got != c.Interval {
-		t.Errorf("the next look at a service that should have started is after %s", got)
+	if want := 90 * time.Second; age != want {
+		t.Errorf("restarted after %s, want %s", age, want)
 	}
-	s.take(Result{Status: state.CheckPassing}, 2*time.Second)
-	if got := s.next(2 * time.Second); got != c.Interval {
-		t.Errorf("the next look at a service that answered is after %s", got)
+	s.Observe(state.CheckPassing, "", age)
+	if got := s.Next(); got != c.Interval {
+		t.Errorf("after passing, the next probe is after %s, want %s", got, c.Interval)
 	}
 }
 
-func TestServes(t *testing.T) {
+// TestRestore: a restored status has no grace period.
+func TestRestore(t *testing.T) {
+	s := New(&state.ServiceCheck{Interval: time.Minute})
+	s.Restore(state.CheckPassing, "")
+	if s.Observe(state.CheckCritical, "refused", 0); s.Status() != state.CheckCritical {
+		t.Errorf("status %s, want critical", s.Status())
+	}
+}
+
+func TestAcceptable(t *testing.T) {
 	for _, test := range []struct {
 		update, passes string
 	}{{"", "p"}, {state.OnUpdateHealthy, "p"}, {state.OnUpdateIgnoreWarnings, "pw"}, {state.OnUpdateIgnore, "-pwc"}} {
 		got := ""
 		for _, status := range []string{"-", state.CheckPassing, state.CheckWarning, state.CheckCritical} {
-			s := standing{check: &state.ServiceCheck{OnUpdate: test.update}, status: status}
-			if s.serves() {
+			if Acceptable(&state.ServiceCheck{OnUpdate: test.update}, status) {
 				got += status[:1]
 			}
 		}

@@ -1,0 +1,146 @@
+package checkstatus
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+// startupInterval is the time between probes until a check passes for the first time.
+const startupInterval = time.Second
+
+// Tracker is the state of one check during one run of its task. Times are measured from the start of that run.
+type Tracker struct {
+	check *state.ServiceCheck
+
+	status string // after flap damping
+	found  string // before flap damping
+	output string // of the latest result
+
+	successes int // consecutive results
+	failures  int
+	unhealthy int // consecutive results that count towards check_restart
+
+	decided     bool          // the status comes from results, not from initial_status
+	responded   bool          // a probe has succeeded in this run
+	passed      bool          // the check has passed in this run
+	lastFailure time.Duration // of the latest failure that was counted
+
+	flapping
+}
+
+// New returns the state of a check whose task has just started.
+func New(c *state.ServiceCheck) *Tracker {
+	status := cmp.Or(c.InitialStatus, state.CheckPending)
+	return &Tracker{check: c, status: status, found: status}
+}
+
+// Restore resumes from a status that was recorded earlier in the same run.
+func (t *Tracker) Restore(status, output string) {
+	t.status, t.found, t.output = status, status, output
+	t.decided = status != state.CheckPending
+	t.responded = t.decided
+	t.passed = status == state.CheckPassing || status == state.CheckWarning
+}
+
+// Configure applies new timings and thresholds, and keeps the status.
+func (t *Tracker) Configure(c *state.ServiceCheck) { t.check = c }
+
+// Status returns the check's status.
+func (t *Tracker) Status() string { return t.status }
+
+// Output returns the output of the latest probe.
+func (t *Tracker) Output() string { return t.output }
+
+// Decided reports whether the status is based on probe results.
+func (t *Tracker) Decided() bool { return t.decided }
+
+// Held reports whether flap damping is in effect.
+func (t *Tracker) Held() bool { return t.held }
+
+// Observe records a probe result and reports whether check_restart calls for a restart of the task.
+func (t *Tracker) Observe(status, output string, age time.Duration) (restart bool) {
+	t.output = output
+	was, startup := t.found, !t.passed
+	if status != state.CheckCritical {
+		t.succeed(status)
+		t.damp(was, age)
+		return (!startup || t.passed) && t.needsRestart(age)
+	}
+	t.successes = 0
+	// Probes are more frequent at start-up, which must not shorten the time that the thresholds give a task.
+	if t.inGracePeriod(age) || startup && t.failures > 0 && age-t.lastFailure < t.check.Interval {
+		return false
+	}
+	t.fail(age)
+	t.damp(was, age)
+	return t.needsRestart(age)
+}
+
+func (t *Tracker) succeed(status string) {
+	t.successes++
+	t.failures = 0
+	t.responded = true
+	if t.successes >= t.check.SuccessBeforePassing {
+		t.found = status
+		t.decided, t.passed = true, true
+	}
+}
+
+func (t *Tracker) fail(age time.Duration) {
+	t.failures++
+	t.lastFailure = age
+	switch {
+	case t.failures >= t.check.FailuresBeforeCritical:
+		t.found, t.decided = state.CheckCritical, true
+	case t.passed && t.check.FailuresBeforeWarning > 0 && t.failures >= t.check.FailuresBeforeWarning:
+		t.found = state.CheckWarning // a warning counts as ready, so only a check that has passed gets one
+	}
+}
+
+// inGracePeriod reports whether failures are ignored because the task may still be starting.
+func (t *Tracker) inGracePeriod(age time.Duration) bool {
+	grace := t.check.Interval
+	if r := t.check.CheckRestart; r != nil {
+		grace = max(grace, r.Grace)
+	}
+	return !t.responded && age < grace
+}
+
+// needsRestart counts a result towards check_restart and reports whether its limit is reached.
+func (t *Tracker) needsRestart(age time.Duration) bool {
+	r := t.check.CheckRestart
+	if r == nil || r.Limit == 0 || age < r.Grace {
+		return false
+	}
+	if t.found == state.CheckCritical || t.found == state.CheckWarning && !r.IgnoreWarnings {
+		t.unhealthy++
+	} else {
+		t.unhealthy = 0
+	}
+	if t.unhealthy < r.Limit {
+		return false
+	}
+	t.unhealthy = 0
+	return true
+}
+
+// Next returns the time until the next probe.
+func (t *Tracker) Next() time.Duration {
+	if !t.passed {
+		return min(startupInterval, t.check.Interval)
+	}
+	return t.check.Interval
+}
+
+// Acceptable reports whether a status lets an allocation become healthy, according to the check's on_update.
+func Acceptable(c *state.ServiceCheck, status string) bool {
+	switch c.OnUpdate {
+	case state.OnUpdateIgnore:
+		return true
+	case state.OnUpdateIgnoreWarnings:
+		return status == state.CheckPassing || status == state.CheckWarning
+	}
+	return status == state.CheckPassing
+}

@@ -1,0 +1,258 @@
+package runtime
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/drover-io/drover/internal/checkstatus"
+	"github.com/drover-io/drover/state"
+)
+
+// Probe runs one check once and returns state.CheckPassing, CheckWarning or CheckCritical with its output. It returns
+// when ctx ends.
+type Probe func(ctx context.Context) (status, output string)
+
+// CheckStatus is the current status of one check, with the output of its latest probe.
+type CheckStatus struct {
+	Check  state.GroupCheck
+	Status string
+	Output string
+	Since  int64 // when the status last changed; the node's wall clock, nanoseconds
+	At     int64 // of the latest probe; 0 if there has been none in this run
+}
+
+// checkMonitor schedules the probes of an allocation and records their results. It belongs to the allocation's
+// goroutine: probes only send it results.
+type checkMonitor struct {
+	a       *alloc
+	job     *state.Job // the version that checks is taken from
+	checks  []state.GroupCheck
+	active  map[string]*activeCheck // by ID, for checks whose tasks are running
+	results chan probeResult
+	timer   *time.Timer
+	probes  sync.WaitGroup
+}
+
+// activeCheck is one check during one run.
+type activeCheck struct {
+	state.GroupCheck
+	run     runID
+	began   time.Time
+	tracker *checkstatus.Tracker
+	probe   Probe
+	next    time.Time          // when the next probe is due
+	cancel  context.CancelFunc // of the probe in flight; nil if there is none
+	last    probeResult
+}
+
+type probeResult struct {
+	check          *activeCheck
+	started        time.Time
+	status, output string
+}
+
+func newCheckMonitor(a *alloc) *checkMonitor {
+	timer := time.NewTimer(time.Hour)
+	timer.Stop()
+	return &checkMonitor{a: a, active: map[string]*activeCheck{}, results: make(chan probeResult), timer: timer}
+}
+
+// stop cancels all probes and waits for them.
+func (m *checkMonitor) stop() {
+	m.timer.Stop()
+	for id := range m.active {
+		m.deactivate(id)
+	}
+	m.probes.Wait()
+}
+
+// sync makes the active checks match the record.
+func (m *checkMonitor) sync() {
+	rec := m.a.record()
+	if m.a.r.cfg.Probe == nil {
+		return
+	}
+	if rec.Job != m.job {
+		m.reconfigure(rec)
+	}
+	for _, def := range m.checks {
+		run, running := rec.currentRun(m.a.r.cfg.BootID, def.Task)
+		if c := m.active[def.ID]; c != nil && (!running || c.run != run) {
+			m.deactivate(def.ID)
+		}
+		if running && m.active[def.ID] == nil {
+			m.activate(rec, def, run)
+		}
+	}
+}
+
+// reconfigure applies another version of the job. Checks whose definition is unchanged keep their state.
+func (m *checkMonitor) reconfigure(rec *record) {
+	m.job, m.checks = rec.Job, rec.group().Checks()
+	for id, c := range m.active {
+		i := slices.IndexFunc(m.checks, func(def state.GroupCheck) bool { return def.ID == id })
+		if i < 0 {
+			m.deactivate(id)
+			continue
+		}
+		c.GroupCheck = m.checks[i]
+		c.tracker.Configure(c.ServiceCheck)
+		c.probe = m.a.r.cfg.Probe(m.a.stepInput(rec), c.GroupCheck)
+		if latest := time.Now().Add(c.tracker.Next()); c.next.After(latest) {
+			c.next = latest
+		}
+	}
+}
+
+func (m *checkMonitor) activate(rec *record, def state.GroupCheck, run runID) {
+	c := &activeCheck{GroupCheck: def, run: run, began: time.Now(), tracker: checkstatus.New(def.ServiceCheck)}
+	c.probe = m.a.r.cfg.Probe(m.a.stepInput(rec), def)
+	if result, ok := rec.resultOf(m.a.r.cfg.BootID, &def); ok { // the agent has restarted, the task has not
+		c.tracker.Restore(result.Status, result.Output)
+	}
+	m.active[def.ID] = c
+}
+
+func (m *checkMonitor) deactivate(id string) {
+	if cancel := m.active[id].cancel; cancel != nil {
+		cancel()
+	}
+	delete(m.active, id)
+}
+
+// startProbes starts the probes that are due and sets the timer for the next one.
+func (m *checkMonitor) startProbes(ctx context.Context) {
+	m.timer.Stop()
+	var next time.Time
+	for _, c := range m.active {
+		switch {
+		case c.cancel != nil:
+		case !c.next.After(time.Now()):
+			m.start(ctx, c)
+		case next.IsZero() || c.next.Before(next):
+			next = c.next
+		}
+	}
+	if !next.IsZero() {
+		m.timer.Reset(time.Until(next))
+	}
+}
+
+func (m *checkMonitor) start(ctx context.Context, c *activeCheck) {
+	ctx, c.cancel = context.WithCancel(ctx)
+	probe, result := c.probe, probeResult{check: c, started: time.Now()}
+	m.probes.Go(func() {
+		if result.status, result.output = probe(ctx); ctx.Err() != nil {
+			return
+		}
+		select {
+		case m.results <- result:
+		case <-ctx.Done():
+		}
+	})
+}
+
+// observe applies the result of a probe, unless its run has ended meanwhile.
+func (m *checkMonitor) observe(r probeResult) {
+	m.sync()
+	c := r.check
+	if m.active[c.ID] != c {
+		return
+	}
+	c.cancel()
+	c.cancel = nil
+	r.output = m.a.secrets.hide(r.output)
+	held := c.tracker.Held()
+	restart := c.tracker.Observe(r.status, r.output, time.Since(c.began))
+	c.last, c.next = r, time.Now().Add(c.tracker.Next())
+	r.output = c.tracker.Output()
+	m.a.noteProbe(c.ID, c.run, r.output)
+
+	before, known := m.a.record().resultOf(m.a.r.cfg.BootID, &c.GroupCheck)
+	if c.tracker.Decided() && (!known || before.Status != c.tracker.Status() || c.tracker.Held() && !held) {
+		m.record(c, before.Status, known)
+	}
+	if restart {
+		m.a.restartUnhealthy(c.Task, fmt.Sprintf("check %q failed %d times in a row: %s", c.Name,
+			c.CheckRestart.Limit, firstLine(r.output)))
+	}
+}
+
+// record writes a check's new status, with an event unless it passes at the first attempt.
+func (m *checkMonitor) record(c *activeCheck, was string, known bool) {
+	result := checkResult{Run: c.run, Status: c.tracker.Status(), Since: time.Now().UnixNano()}
+	var events []state.TaskEvent
+	switch {
+	case result.Status != state.CheckPassing:
+		result.Output = state.PlainText(c.tracker.Output(), state.MaxCheckOutput)
+		events = append(events, event(EventCheckFailing, "%s", describeCheck(c.Name, result.Status, result.Output)))
+	case known && was != state.CheckPassing:
+		events = append(events, event(EventCheckPassing, "check %q passes again", c.Name))
+	}
+	m.a.note(func(rec *record) {
+		rec.setResult(c.ID, result)
+		rec.setTask(c.Home, func(t *taskRecord) { t.State.Events = addEvents(t.State.Events, events...) })
+	})
+}
+
+// confirmedSince reports whether every check that counts for health has succeeded in a probe that started at or after
+// the given time. Checks that have not been probed since then are made due.
+func (m *checkMonitor) confirmedSince(since time.Time) bool {
+	confirmed := true
+	for _, c := range m.active {
+		switch {
+		case c.OnUpdate == state.OnUpdateIgnore:
+		case c.last.started.Before(since):
+			c.next, confirmed = time.Time{}, false
+		case !checkstatus.Acceptable(c.ServiceCheck, c.last.status):
+			confirmed = false
+		}
+	}
+	return confirmed
+}
+
+// probeOutput is the output of a check's latest probe. It is kept in memory, so a steady check causes no writes.
+type probeOutput struct {
+	run  runID
+	text string
+	at   int64
+}
+
+func (a *alloc) noteProbe(id string, run runID, output string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.probed == nil {
+		a.probed = map[string]probeOutput{}
+	}
+	a.probed[id] = probeOutput{run: run, text: output, at: time.Now().UnixNano()}
+}
+
+// Checks returns the status of an allocation's checks, in the order of the job file. An allocation that has stopped has
+// none. It returns ErrNotFound if the allocation is not on this node.
+func (r *Runner) Checks(allocID string) ([]CheckStatus, error) {
+	a, err := r.alloc(allocID)
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.rec == nil || a.rec.Final != "" {
+		return nil, nil
+	}
+	var out []CheckStatus
+	for _, c := range a.rec.group().Checks() {
+		result, _ := a.rec.resultOf(r.cfg.BootID, &c)
+		s := CheckStatus{Check: c, Status: result.Status, Output: result.Output, Since: result.Since}
+		if run, running := a.rec.currentRun(r.cfg.BootID, c.Task); running && a.probed[c.ID].run == run {
+			s.Output, s.At = a.probed[c.ID].text, a.probed[c.ID].at
+		}
+		if s.Since == 0 {
+			s.Since = a.rec.Tasks[c.Home].State.StartedAt
+		}
+		out = append(out, s)
+	}
+	return out, nil
+}

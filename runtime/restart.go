@@ -1,0 +1,181 @@
+package runtime
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+// Every voluntary restart follows one procedure:
+//
+//	grant -> deregister -> shutdown_delay -> kill signal -> start
+//
+// A task that needs a restart reports it (TaskState.RestartPending). The leader grants it within the group's disruption
+// budget by raising the allocation's VariablesIndex. The task then records taskRecord.Restart, which deregisters it and
+// stays set until its next run has started. Each step is recorded, so a restarted agent continues the procedure.
+
+// RestartOptions modify a restart that a user requests.
+type RestartOptions struct {
+	// Queue, if positive, makes the restart wait for the group's disruption budget for at most this long.
+	Queue time.Duration
+	// NoShutdownDelay skips the shutdown_delay.
+	NoShutdownDelay bool
+}
+
+// restartRequest is a user's restart that is waiting for the leader's grant.
+type restartRequest struct {
+	Until           int64 // when it expires; the node's wall clock, nanoseconds
+	NoShutdownDelay bool  `json:",omitempty"`
+}
+
+func (q restartRequest) valid() bool { return time.Now().UnixNano() < q.Until }
+
+// maxDeregisterWait bounds the wait for the leader to learn that a task is restarting.
+const maxDeregisterWait = 3 * time.Second
+
+// Restart restarts one task of an allocation in place, or all of them if task is "". It returns once they have started
+// again or, if the restart has to wait for the disruption budget, as soon as it is queued.
+func (r *Runner) Restart(ctx context.Context, allocID, task string, o RestartOptions) error {
+	a, err := r.alloc(allocID)
+	if err == nil {
+		err = a.restart(ctx, task, o)
+	}
+	if err != nil {
+		return fmt.Errorf("restart allocation %s: %w", allocID, err)
+	}
+	return nil
+}
+
+// budgeted reports whether restarts must wait for the leader's grant.
+func (r *Runner) budgeted() bool { return r.cfg.Budgeted != nil && r.cfg.Budgeted() }
+
+func (a *alloc) restart(ctx context.Context, name string, o RestartOptions) error {
+	tasks, err := a.living(name)
+	if err != nil {
+		return err
+	}
+	if name != "" && tasks[0].record().Phase == phaseDead {
+		return fmt.Errorf("task %q has ended", name)
+	}
+	queue := o.Queue > 0 && a.r.budgeted()
+	a.note(func(rec *record) {
+		for _, t := range tasks {
+			rec.setTask(t.name, func(tr *taskRecord) {
+				if queue && tr.Phase == phaseRunning && tr.Restart == "" {
+					tr.Requested = restartRequest{time.Now().Add(o.Queue).UnixNano(), o.NoShutdownDelay}
+				} else {
+					tr.beginRestart(state.RestartByUser, o.NoShutdownDelay)
+				}
+			})
+		}
+	})
+	if queue {
+		return nil
+	}
+	for _, t := range tasks {
+		if err := t.awaitRestart(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitRestart waits until a voluntary restart of the task is over.
+func (t *task) awaitRestart(ctx context.Context) error {
+	for {
+		changed := t.a.recorded.wait()
+		if t.record().Restart == "" {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-t.ended:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// beginRestart starts the procedure for a running task, and ends the delay of one that is waiting to be restarted. Any
+// other task is about to start anyway, or has ended.
+func (tr *taskRecord) beginRestart(reason string, noDelay bool) {
+	if tr.Phase != phaseRunning && (tr.Phase != phasePending || tr.DueAt == 0) {
+		return
+	}
+	if tr.Restart == "" {
+		tr.Restart = reason
+		tr.VoluntaryRestarts++
+	}
+	tr.NoShutdownDelay = tr.NoShutdownDelay || noDelay
+	tr.DueAt = 0
+	tr.Requested, tr.TemplateRestart = restartRequest{}, ""
+}
+
+// grantRestarts starts the restarts that users have queued. Templates use the grant in templateWatcher.update.
+func (r *record) grantRestarts() {
+	for name, t := range r.Tasks {
+		r.setTask(name, func(tr *taskRecord) {
+			if t.Requested.valid() {
+				tr.beginRestart(state.RestartByUser, t.Requested.NoShutdownDelay)
+			}
+			tr.Requested = restartRequest{}
+		})
+	}
+}
+
+// pendingRestart returns the reason why the task is waiting for a grant, or "".
+func (tr *taskRecord) pendingRestart() string {
+	switch {
+	case tr.Phase != phaseRunning || tr.Restart != "":
+		return ""
+	case tr.TemplateRestart != "":
+		return tr.TemplateRestart
+	case tr.Requested.valid():
+		return state.RestartByUser
+	}
+	return ""
+}
+
+// restart stops a running task whose voluntary restart has begun.
+func (t *task) restart(ctx context.Context, result <-chan waited) {
+	tr := t.record()
+	why := &killReason{kind: EventRestartSignaled, message: tr.Restart}
+	if !tr.NoShutdownDelay && tr.LeftAt == 0 {
+		t.awaitDeregistration()
+	}
+	if x, ok := t.shutDown(ctx, result, why, tr.NoShutdownDelay); ok {
+		t.exited(ctx, x, t.killed(), tr.Restart)
+	}
+}
+
+// awaitDeregistration waits until the leader knows that the task is restarting, so that Config.Linger counts from the
+// moment at which other nodes can learn of it. An unreachable leader delays the restart by maxDeregisterWait.
+func (t *task) awaitDeregistration() {
+	if t.a.r.cfg.Linger == nil || len(t.a.record().group().AllServices()) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(t.work, maxDeregisterWait)
+	defer cancel()
+	t.a.touch() // the change may be recorded and not yet marked for reporting
+	for {
+		acked := t.a.r.acked.wait()
+		if t.a.r.reported(t.a) {
+			return
+		}
+		select {
+		case <-acked:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// reported reports whether the leader has confirmed the allocation's latest change.
+func (r *Runner) reported(a *alloc) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.outbox.owes(a)
+}

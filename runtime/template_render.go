@@ -1,0 +1,259 @@
+package runtime
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	renderTimeout = 30 * time.Second
+	maxReadable   = 1 << 20 // bytes of a file that a template reads
+)
+
+// rendering is the result of rendering one template, and what was read for it. A rendering that failed has the reads up
+// to the failure.
+type rendering struct {
+	templates.Rendered
+	reads         []state.VariableDependency
+	readsServices bool
+}
+
+// isTemporary reports whether a rendering failed for a reason that passes without any change to what it reads.
+func isTemporary(err error) bool {
+	return errors.Is(err, ErrUnavailable) && !errors.Is(err, templates.ErrMissing)
+}
+
+// renderer renders the templates of one task as they are now.
+type renderer struct {
+	a     *alloc
+	t     *task
+	rec   *record
+	task  *state.Task
+	in    envInput
+	env   map[string]string
+	scope scope
+	files []TaskFile
+}
+
+func (t *task) renderer() (*renderer, error) {
+	rec := t.a.record()
+	in, err := t.a.input(rec, t.name)
+	if err != nil {
+		return nil, err
+	}
+	r := &renderer{a: t.a, t: t, rec: rec, task: in.task, in: in}
+	if r.env, err = in.environment(); err != nil {
+		return nil, err
+	}
+	r.scope = newScope(in.node, r.env)
+	r.files, err = in.files(t.a.dir, r.scope)
+	return r, err
+}
+
+// render renders one template.
+func (r *renderer) render(ctx context.Context, i int) (out rendering, err error) {
+	t := &r.task.Templates[i]
+	ctx, cancel := context.WithTimeout(ctx, renderTimeout)
+	defer cancel()
+	text := t.EmbeddedTmpl
+	if t.SourcePath != "" {
+		source, err := r.readFile(t.SourcePath)
+		if err != nil {
+			return out, fmt.Errorf("template %s: source: %w", t.DestPath, err)
+		}
+		text = source
+	}
+	tpl := templates.Template{Text: text, Left: t.LeftDelim, Right: t.RightDelim, Strict: t.ErrMissingKey}
+	out.Rendered, err = tpl.Render(ctx, func(function string, args ...string) (any, error) {
+		return r.read(ctx, &out, function, args)
+	})
+	if err == nil && t.Envvars {
+		_, err = readEnv(out.Text, t.DestPath)
+	}
+	if errors.Is(err, templates.ErrMissing) {
+		err = fmt.Errorf("%w: %w", err, ErrUnavailable)
+	}
+	if err != nil {
+		err = fmt.Errorf("template %s: %w", t.DestPath, r.a.redact(err))
+		if !errors.Is(err, ErrNotRetryable) && !errors.Is(err, ErrUnavailable) {
+			err = fmt.Errorf("%w: %w", err, ErrNotRetryable)
+		}
+	}
+	return out, err
+}
+
+// read answers what a template asks for: of the task what is the task's, anything else of Values. It notes in out
+// what was read.
+func (r *renderer) read(ctx context.Context, out *rendering, function string, args []string) (any, error) {
+	switch function {
+	case "env":
+		if v, ok := r.env[args[0]]; ok {
+			return v, nil
+		}
+		if ours(args[0]) {
+			if v, ok := r.scope.lookup(args[0]); ok {
+				return v, nil
+			}
+			return nil, nil
+		}
+	case "file":
+		return r.readFile(args[0])
+	case "variable", "variables":
+		return r.readVariables(ctx, out, variableQuery{path: args[0], prefix: function == "variables"})
+	}
+	if isServiceFunction(function) {
+		out.readsServices = true
+		if r.a.r.cfg.Values == nil {
+			return r.t.services.read(r.rec.Alloc, function, args)
+		}
+	}
+	return r.a.r.values.Read(ctx, r.rec.Alloc, function, args...)
+}
+
+// readVariables returns all variables with a prefix, or the items of one variable, or nil if it does not exist.
+func (r *renderer) readVariables(ctx context.Context, out *rendering, q variableQuery) (any, error) {
+	found, err := r.t.variables.read(ctx, r.rec.Alloc, q)
+	if err != nil {
+		return nil, err
+	}
+	out.reads = addDependency(out.reads, q.dependency(found))
+	switch {
+	case q.prefix:
+		return found, nil
+	case len(found) == 0:
+		return nil, nil
+	}
+	return found[0].Items, nil
+}
+
+func (r *renderer) readFile(written string) (string, error) {
+	rel, err := r.in.place(r.scope, written, state.TaskPath)
+	if err != nil {
+		return "", err
+	}
+	text, err := TaskFile{Root: r.a.dir, Path: rel}.read()
+	if err == nil && len(text) > maxReadable {
+		err = fmt.Errorf("%s has more than %d MiB", written, maxReadable>>20)
+	}
+	return string(text), err
+}
+
+// write writes a rendered template.
+func (r *renderer) write(i int, text []byte) error {
+	mode, err := r.task.Templates[i].Mode()
+	if err != nil {
+		return err
+	}
+	if mountedAlone(r.rec.group(), r.scope, r.files[i]) {
+		return r.files[i].overwrite(text, mode)
+	}
+	return r.files[i].write(text, mode)
+}
+
+// digests are those of a task's templates, "" for what has not been rendered.
+func (tr taskRecord) digests(n int) []string {
+	all := make([]string, n)
+	copy(all, tr.Rendered)
+	return all
+}
+
+// prepareFiles brings the files of a task that is about to start up to date, with the current values of variables. What
+// was read is recorded also when that fails, so that the leader knows which variable the task is waiting for.
+func (t *task) prepareFiles(ctx context.Context) error {
+	r, err := t.renderer()
+	if err != nil || len(r.task.Templates) == 0 {
+		return err
+	}
+	t.variables.useLatest(r.rec)
+	tr, index := t.record(), r.rec.Alloc.VariablesIndex
+	digests, reads := tr.digests(len(r.files)), tr.readsOf(len(r.files))
+	var written []string
+	var failure error
+	force := r.task.RestartPolicy.RenderTemplates && tr.Runs > 1
+	for i := range r.files {
+		var wrote bool
+		// A change that was recorded may not have reached its file before the agent stopped.
+		wrote, failure = r.prepareFile(ctx, i, &digests[i], &reads[i], force, slices.Contains(tr.Changed, i))
+		if failure != nil {
+			break
+		}
+		if wrote {
+			written = append(written, r.task.Templates[i].DestPath)
+		}
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	var events []state.TaskEvent
+	if len(written) > 0 {
+		events = append(events, event(EventTemplate, "rendered %s", strings.Join(written, ", ")))
+	}
+	scripts := firstRenderScripts(r.task, tr)
+	if len(written) == 0 && slices.Equal(scripts, tr.Changed) && tr.ReadAt == index && sameReads(reads, tr.Reads) {
+		return failure
+	}
+	err = t.a.save(ctx, t.change(func(tr *taskRecord) {
+		tr.Rendered, tr.Reads, tr.Changed, tr.ReadAt = digests, reads, scripts, index
+	}, events...))
+	if failure != nil {
+		return failure
+	}
+	return err
+}
+
+// prepareFile renders one template for a start and updates its digest and reads. It writes the file if that is missing
+// or out of date, with force in any case, and with verify also if it differs from what its digest says.
+func (r *renderer) prepareFile(ctx context.Context, i int, digest *string, reads *[]state.VariableDependency,
+	force, verify bool) (wrote bool, err error) {
+	tpl := &r.task.Templates[i]
+	usable := *digest != "" && r.readable(i)
+	if usable && tpl.Once {
+		return false, nil
+	}
+	out, err := r.render(ctx, i)
+	if err != nil {
+		if !isTemporary(err) {
+			*reads = markFailed(out.reads, *reads)
+		}
+		if usable && errors.Is(err, ErrUnavailable) {
+			return false, nil // it starts with the file that it has
+		}
+		return false, err
+	}
+	if wrote = !usable || force || out.Digest != *digest || verify && !r.files[i].holds(out.Text); wrote {
+		if err := r.write(i, out.Text); err != nil {
+			return false, err
+		}
+	}
+	if *digest, *reads = out.Digest, out.reads; tpl.Once {
+		*reads = nil
+	}
+	return wrote, nil
+}
+
+// readable reports whether the file of a template exists and, for environment variables, is valid: the task may have
+// written anything there.
+func (r *renderer) readable(i int) bool {
+	text, err := r.files[i].read()
+	if err == nil && r.task.Templates[i].Envvars {
+		_, err = readEnv(text, r.files[i].Path)
+	}
+	return err == nil
+}
+
+// firstRenderScripts returns the templates whose change_script runs after the task's first start.
+func firstRenderScripts(spec *state.Task, tr taskRecord) (scripts []int) {
+	for i := range spec.Templates {
+		if s := spec.Templates[i].ChangeScript; s != nil && s.RunOnFirstRender && tr.State.StartedAt == 0 {
+			scripts = append(scripts, i)
+		}
+	}
+	return scripts
+}
