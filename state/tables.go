@@ -16,6 +16,9 @@ import "slices"
 //
 // Level 4 adds the identity of checks, what templates have read, restarts within the disruption budget, and check
 // updates that roll out in place: see the fields that say so.
+//
+// It also changes how existing commands apply: allocations on a down node keep their volumes (volume_claims.go),
+// garbage collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping.
 const MaxLevel = 4
 
 // tables are all tables, empty, in the order of hashes and snapshot files. A new one goes to the end, without a name
