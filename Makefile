@@ -49,7 +49,7 @@ race-core: deps-test ## the same for the packages with most goroutines of their 
 	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m \
 	  -skip '^Test(DeadProcessIsReplacedAtOnce|SlowVotesAreNotSplit|KilledAnywhere)$$' \
 	  ./consensus ./gossip ./runtime ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./usage \
-	  ./agent/peers ./agent/alerts
+	  ./agent/peers ./agent/alerts ./checks ./agent/node ./agent/server ./api/server ./network/proxy
 
 properties: ## check the planner's laws on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200) in virtual time
 	$(GO) test -timeout 60m ./sched -run 'TestTheLaw|TestBestIsBest|TestTheAgendaForgetsNobody|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)
