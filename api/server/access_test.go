@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"strings"
@@ -226,7 +227,9 @@ func TestRightsEndStreams(t *testing.T) {
 						},
 					} {
 						name := what + " at " + at
+						mu.Lock()
 						open[name] = true
+						mu.Unlock()
 						wg.Go(func() {
 							_ = follow() // how it ends depends on the protocol
 							mu.Lock()
@@ -235,13 +238,18 @@ func TestRightsEndStreams(t *testing.T) {
 						})
 					}
 				}
+				stillOpen := func() map[string]bool {
+					mu.Lock()
+					defer mu.Unlock()
+					return maps.Clone(open)
+				}
 				h.pass(10 * time.Second)
-				if len(open) != 12 {
+				if open := stillOpen(); len(open) != 12 {
 					t.Errorf("before: only %v are open", open)
 				}
 				end(h)
 				h.pass(time.Second)
-				if len(open) != 0 {
+				if open := stillOpen(); len(open) != 0 {
 					t.Errorf("still open: %v", open)
 				}
 				h.agents["c1"].stop()
