@@ -1,0 +1,290 @@
+package agenttest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// TestReadyAfterReboot: an allocation whose check passes at the first probe after a reboot is an endpoint again. One
+// that starts slowly is none until its check passes in the new run.
+func TestReadyAfterReboot(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		slow := siteJob("slow", 1, "/")
+		slow.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "20s"
+		s.deploy(slow)
+		s.deploy(siteJob("fast", 3, "/"))
+		for _, n := range s.Nodes {
+			n.Die()
+		}
+		for _, n := range s.Nodes {
+			n.Restart()
+		}
+		time.Sleep(15 * time.Second)
+		s.Always(time.Second, s.endpoints("fast", 3, 3))
+		s.Always(time.Second, s.endpoints("slow", 0, 0))
+		s.Eventually(20*time.Second, s.endpoints("slow", 1, 1))
+	})
+}
+
+// TestUnchangedChecksKeepTheirStatus: a new tag, new timings and a removed check in front of it leave a check passing.
+func TestUnchangedChecksKeepTheirStatus(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		j := siteJob("web", 3, "/")
+		service := &j.TaskGroups[0].Services[0]
+		service.Checks[0].SuccessBeforePassing = 3
+		other := service.Checks[0]
+		other.Name, other.Path = "other", "/other"
+		service.Checks = []state.ServiceCheck{other, service.Checks[0]}
+		s.deploy(j)
+		service.Tags, service.Checks = []string{"new"}, service.Checks[1:]
+		service.Checks[0].Interval = 20 * time.Second
+		s.register(j)
+		s.Always(time.Minute, s.endpoints("web", 3, 3))
+		if d := s.ended(via, "web", time.Second); d.Status != state.RolloutSuccessful {
+			t.Errorf("deployment: %+v", d)
+		}
+		s.want("web", 3, 3)
+	})
+}
+
+// TestChangedCheckRollsOut: a changed check reaches one allocation at a time, and a bad one is reverted. No task
+// restarts.
+func TestChangedCheckRollsOut(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		version := func(path string) *state.Job {
+			j := siteJob("web", 3, path)
+			u := &j.TaskGroups[0].Update
+			u.AutoRevert, u.HealthyDeadline, u.ProgressDeadline = true, time.Minute, 2*time.Minute
+			return j
+		}
+		s.deploy(version("/"))
+		for _, step := range []struct {
+			path    string
+			version uint64
+		}{{"/missing", 2}, {"/other", 3}} {
+			s.register(version(step.path))
+			s.Always(3*time.Minute, s.endpoints("web", 2, 3))
+			d := s.ended(via, "web", time.Second)
+			if d.Status != state.RolloutSuccessful || d.JobVersion != step.version {
+				t.Fatalf("after %s: %+v", step.path, d)
+			}
+			s.Always(time.Second, s.endpoints("web", 3, 3))
+		}
+		for _, a := range s.live("web") {
+			if a.JobVersion != 3 {
+				t.Errorf("%s has version %d, want 3", a.Name, a.JobVersion)
+			}
+		}
+		s.want("web", 3, 3)
+	})
+}
+
+// TestRestartsShareTheBudget: queued restarts, a changed variable and a drain at the same time never take more than
+// max_parallel allocations of a slowly starting service down.
+func TestRestartsShareTheBudget(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		j := withConfig(siteJob("web", 3, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
+		j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "6s"
+		j.TaskGroups[0].Update.MaxSurge = new(0)
+		s.put("app/web", "one")
+		s.deploy(j)
+		queue := func() {
+			for _, a := range s.live("web") {
+				if _, err := via.API.QueueRestart(t.Context(), a.ID, "", time.Hour, api.WriteOptions{}); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		queue()
+		time.Sleep(time.Minute)
+		s.want("web", 2, 6)
+
+		queue()
+		s.put("app/web", "two")
+		for _, a := range s.live("web") {
+			if _, err := via.API.StopAllocation(t.Context(), a.ID, api.WriteOptions{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.Always(3*time.Minute, s.endpoints("web", 2, 4))
+		s.Eventually(time.Second, s.configured("web", "two", 3))
+		s.locked(func() {
+			if got := s.fewest["web"]; got != 2 {
+				t.Errorf("the service was down to %d servers, want 2", got)
+			}
+		})
+	})
+}
+
+// TestRestartDeregistersFirst: a task without a check leaves its service for its shutdown_delay before it is stopped.
+func TestRestartDeregistersFirst(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		j := withConfig(siteJob("web", 1, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
+		j.TaskGroups[0].Services[0].Checks = nil
+		j.TaskGroups[0].Tasks[0].ShutdownDelay = 10 * time.Second
+		s.put("app/web", "one")
+		s.deploy(j)
+		s.put("app/web", "two")
+		s.Eventually(2*time.Second, s.endpoints("web", 0, 0))
+		s.Always(9*time.Second, s.configured("web", "one", 1))
+		s.Eventually(5*time.Second, s.configured("web", "two", 1))
+		s.Eventually(2*time.Second, s.endpoints("web", 1, 1))
+	})
+}
+
+// TestBadVariableStopsAtTheFirst: a value that breaks a server reaches one, although its check runs less often than
+// min_healthy_time. The corrected value reaches all.
+func TestBadVariableStopsAtTheFirst(t *testing.T) {
+	for _, mode := range []string{state.ChangeRestart, state.ChangeSignal} {
+		t.Run(mode, func(t *testing.T) {
+			withSite(t, func(t *testing.T, s *site, via *Node) {
+				s.put("app/web", "one")
+				s.deploy(withConfig(siteJob("web", 3, "/"), mode, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`))
+				s.put("app/web", "bad")
+				time.Sleep(6 * time.Minute)
+				s.Always(time.Second, s.configured("web", "one", 2))
+				s.Always(time.Second, s.endpoints("web", 2, 2))
+				s.put("app/web", "two")
+				s.Eventually(2*time.Minute, s.configured("web", "two", 3))
+			})
+		})
+	}
+}
+
+// TestVariablesDuringDeployment: the old version and a canary that waits for promotion both get a changed variable.
+func TestVariablesDuringDeployment(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		j := withConfig(siteJob("web", 2, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
+		j.TaskGroups[0].Update.Canary = 1
+		s.put("app/web", "one")
+		s.deploy(j)
+		j.TaskGroups[0].Tasks[0].Env["WORK"] = "2"
+		s.register(j)
+		s.Eventually(time.Minute, s.configured("web", "one", 3))
+		s.put("app/web", "two")
+		s.Eventually(time.Minute, s.configured("web", "two", 3))
+	})
+}
+
+// TestTemplatesFollowWhatTheyRead: a template from a file follows the variable that it reads, a listing follows a new
+// and a purged variable, and a task that waits for a variable starts within a second of its creation.
+func TestTemplatesFollowWhatTheyRead(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		s.put("users/a", "")
+		s.deploy(withConfig(siteJob("list", 1, "/"), state.ChangeRestart,
+			`{{ range nomadVarList "users" }}{{ .Path }};{{ end }}`))
+		s.put("users/b", "")
+		s.Eventually(5*time.Second, s.configured("list", "users/a;users/b;", 1))
+		if _, err := via.API.DeleteVariable(t.Context(), "users/a", nil, api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		s.Eventually(5*time.Second, s.configured("list", "users/b;", 1))
+
+		j := withConfig(siteJob("own", 1, "/"), state.ChangeRestart, "")
+		task := &j.TaskGroups[0].Tasks[0]
+		task.Templates[0].SourcePath = "local/source"
+		task.Templates = append([]state.Template{{
+			DestPath: "local/source", ChangeMode: state.ChangeNoop, Perms: "0644", LeftDelim: "[[", RightDelim: "]]",
+			EmbeddedTmpl: `{{ with nomadVar (print "nomad/" "jobs/" (env "NOMAD_JOB_ID")) }}{{ .v }}{{ end }}`,
+		}}, task.Templates...)
+		s.register(j)
+		time.Sleep(2 * time.Minute)
+		s.put("nomad/jobs/own", "one")
+		s.Eventually(time.Second, s.configured("own", "one", 1))
+		s.put("nomad/jobs/own", "two")
+		s.Eventually(5*time.Second, s.configured("own", "two", 1))
+	})
+}
+
+// TestServiceChangesReachEveryReader: two jobs on the same nodes both follow a service, but not a short failure of its
+// check.
+func TestServiceChangesReachEveryReader(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		db := siteJob("db", 1, "/")
+		db.TaskGroups[0].Services[0].Checks[0].Interval = time.Second
+		s.deploy(db)
+		readers := []string{"first", "second"}
+		for _, id := range readers {
+			s.deploy(withConfig(siteJob(id, 3, "/"), state.ChangeRestart, `{{ len (nomadService "db") }}`))
+		}
+		fail := func(failing bool) {
+			s.locked(func() {
+				for w := range s.running {
+					w.failing = failing && w.job == "db"
+				}
+			})
+		}
+		fail(true)
+		s.Eventually(3*time.Second, s.endpoints("db", 0, 0))
+		fail(false)
+		time.Sleep(time.Minute)
+		for _, id := range readers {
+			s.want(id, 3, 3)
+		}
+		db.TaskGroups[0].Count = 2
+		s.register(db)
+		for _, id := range readers {
+			s.Eventually(time.Minute, s.configured(id, "2", 3))
+			s.want(id, 2, 6)
+		}
+	})
+}
+
+// TestTemplateOfItsOwnService: slowly starting peers that list each other stop restarting once all are listed.
+func TestTemplateOfItsOwnService(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		j := withConfig(siteJob("peer", 3, "/"), state.ChangeRestart,
+			`{{ range nomadService "peer" }}{{ .Port }} {{ end }}`)
+		j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "15s"
+		s.register(j)
+		time.Sleep(5 * time.Minute)
+		s.Always(5*time.Minute, s.endpoints("peer", 3, 3))
+		s.locked(func() {
+			for w := range s.running {
+				if len(strings.Fields(w.config)) != 3 {
+					t.Errorf("a peer has the configuration %q, want three ports", w.config)
+				}
+			}
+		})
+	})
+}
+
+// TestOneShotTasksDoNotAffectChecks: a poststart task that is first in its group and is retried leaves the group's
+// check passing, and a poststop task that lacks its variable is skipped.
+func TestOneShotTasksDoNotAffectChecks(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		j := siteJob("web", 1, "/")
+		g := &j.TaskGroups[0]
+		announce := g.Tasks[0]
+		announce.Name, announce.Lifecycle = "announce", &state.Lifecycle{Hook: state.HookPoststart}
+		announce.Env = map[string]string{"START_DELAY": "1h"}
+		announce.Config = map[string]any{"run_for": "1s", "exit_code": 1}
+		announce.RestartPolicy.Attempts = 100
+		missing := withConfig(Job("web", 1), state.ChangeNoop, `{{ with nomadVar "app/none" }}{{ end }}`)
+		last := missing.TaskGroups[0].Tasks[0]
+		last.Name, last.Lifecycle = "last", &state.Lifecycle{Hook: state.HookPoststop}
+		g.Tasks = []state.Task{announce, g.Tasks[0], last}
+		s.register(j)
+		s.Eventually(5*time.Second, s.endpoints("web", 1, 1))
+		s.Always(time.Minute, s.endpoints("web", 1, 1))
+
+		g.Count = 0
+		s.register(j)
+		s.Eventually(15*time.Second, func() error {
+			all, err := s.Allocs(via, "web")
+			if err != nil || all[0].ClientStatus != state.ClientComplete {
+				return fmt.Errorf("the allocation has not completed: %+v, %w", all, err)
+			}
+			events := all[0].TaskStates["last"].Events
+			if got := events[len(events)-1].Message; !strings.HasPrefix(got, "skipped: ") {
+				return fmt.Errorf("the poststop task's last event is %q", got)
+			}
+			return nil
+		})
+	})
+}
