@@ -97,3 +97,29 @@ func TestBadVariable(t *testing.T) {
 		})
 	}
 }
+
+// TestVariablesOfOlderAgent: an agent of level 3 stays a member of a cluster at level 4. It does not report what its
+// templates read, so the leader follows the variables that they name.
+func TestVariablesOfOlderAgent(t *testing.T) {
+	w, put, renew := variableWorld(t)
+	for n := range w.snap().Nodes() {
+		older := *n
+		older.Level = 3
+		w.must(state.RegisterNode{Node: &older, Time: w.now})
+	}
+	for a := range w.snap().AllocsByJob("default", "web") {
+		w.seqs++
+		tasks := map[string]state.TaskState{"main": {State: state.TaskRunning}}
+		w.must(state.Report{Time: w.now, Nodes: []state.NodeReport{{
+			NodeID: a.NodeID, Boot: w.snap().Node(a.NodeID).Boot, Seq: w.seqs,
+			Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientRunning, Tasks: tasks}},
+		}}})
+	}
+	if got := renew(); got != nil {
+		t.Fatalf("%v get a grant although nothing has changed", got)
+	}
+	put("app/db")
+	if first, second := renew(), renew(); len(first) != 1 || second != nil {
+		t.Errorf("grants %v, then %v; want one, then none until it is healthy", first, second)
+	}
+}

@@ -146,7 +146,7 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 	if err := c.Node.admissible(); err != nil {
 		return nil, fmt.Errorf("register node %q: %w: %w", truncate(c.Node.ID, maxNameBytes), err, ErrInvalid)
 	}
-	if level := t.next.meta.Level; c.Node.Level < level {
+	if level := t.next.meta.Level; c.Node.Level < min(level, oldestNodeLevel) {
 		return nil, fmt.Errorf("register node %s (%s): its agent knows level %d, the cluster is at %d; upgrade the "+
 			"agent: %w",
 			c.Node.Name, c.Node.ID, c.Node.Level, level, ErrLevel)

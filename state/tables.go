@@ -21,6 +21,9 @@ import "slices"
 // garbage collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping.
 const MaxLevel = 4
 
+// oldestNodeLevel is the lowest level of an agent that can run the allocations of a cluster at any later level.
+const oldestNodeLevel = 3
+
 // tables are all tables, empty, in the order of hashes and snapshot files. A new one goes to the end, without a name
 // below.
 func tables() []rows {
