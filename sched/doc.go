@@ -25,7 +25,8 @@
 //   - It has one allocation that serves, and while that is replaced the one that is to follow; a canary stands beside
 //     them. A stopped job, a removed group, a lower count and a duplicate stop allocations.
 //   - An allocation is outdated when what its node is told to do has changed (state.SameWork), or when the node no
-//     longer passes the changed job's constraints. After any other change it stays.
+//     longer passes the changed job's constraints. One whose checks have changed is updated in place, within the same
+//     budget. After any other change it stays.
 //   - An outdated one makes way once the next one serves. Where they do not fit side by side, or share data, it
 //     stops first, if the budget allows: no voluntary stop, for a roll-out, a drain or a node that shrank, leaves more
 //     slots without an allocation that serves than the group's strategy says. What serves nobody may go.
@@ -40,7 +41,7 @@
 //     nodeFilters (filters.go). Placement, explanations and suggestions then know it.
 //   - a score, which ranks nodes: write it in a file of its own and list it in scorers (scores.go).
 //   - a decider: write it in a file of its own and list it in steps (agent/server/decide.go). What it stops by
-//     choice goes through mayStop.
+//     choice goes through mayStop, and what it restarts through restartBudget.
 //
 // The package has no clock, randomness, goroutines, I/O or logging. All functions may be called from any goroutine.
 package sched
