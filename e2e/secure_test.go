@@ -35,7 +35,7 @@ type secure struct {
 	ca    *pebble
 }
 
-// TestSecureCluster is about what three machines that joined by an invitation keep secret, and order.
+// TestSecureCluster is about what three machines that joined by an invitation keep secret, rotate, and order.
 func TestSecureCluster(t *testing.T) {
 	t.Parallel()
 	s := &secure{ca: &pebble{dir: t.TempDir()}}
@@ -54,7 +54,20 @@ drivers {
 }`, host, s.ca.file("cert.pem"))
 		}})
 	s.via, s.image = s.h.Nodes[0], helloImage(t)
-	inTurn(t, []chapter{{"a secret is on no disk", s.secrets}, {"certificates are ordered", s.certificates}})
+	inTurn(t, []chapter{
+		{"a secret is on no disk", s.secrets}, {"users keep access when the CA is rotated", s.rotate},
+		{"certificates are ordered", s.certificates},
+	})
+}
+
+// rotate replaces the cluster's CA twice. A user who trusts the first one still reaches every agent over HTTPS.
+func (s *secure) rotate(t *testing.T) {
+	for range 2 {
+		says(t, command(t, s.via, 0, "operator", "ca", "rotate"), "replaced the keys of 3 members")
+		for _, n := range s.h.Nodes {
+			says(t, command(t, n, 0, "node", "status"), n.Name)
+		}
+	}
 }
 
 // secrets has a container use a variable in its environment, its arguments, a file and its registry's login.
