@@ -28,7 +28,7 @@ deps-test:
 deps: ## install the Debian packages that the demo and the tests need and that are missing
 	@bash dist/deps.sh
 
-demo: deps build $(BIN)/hello ## run a job on three nodes, revert a broken version, kill an agent and a node (KEEP=1, DRIVER=exec)
+demo: deps build $(BIN)/hello ## run a job on three nodes, revert a broken version, kill an agent and a node, reboot it (KEEP=1, DRIVER=exec)
 	@$(GO) build -o $(BIN)/demo ./e2e/demo
 	@KEEP="$(KEEP)" DRIVER="$(DRIVER)" $(BIN)/demo --drover $(BIN)/drover --hello $(BIN)/hello
 

@@ -108,6 +108,7 @@ func (s *story) killNode(ctx context.Context) error {
 			watcher = n
 		}
 	}
+	s.dead = victim
 	lost := len(hellos(victim))
 	if s.names {
 		s.say("Pulling the plug on %s: its link is cut, its agent and %d allocations are killed.", victim.Name, lost)
@@ -173,6 +174,7 @@ func (s *story) clean() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	if up := s.herd.Up(); len(up) > 0 {
+		_, _ = up[0].API.StopJob(ctx, "shop", true, api.WriteOptions{}) // a demo that failed early has none
 		if _, err := up[0].API.StopJob(ctx, "hello", true, api.WriteOptions{}); err == nil {
 			_, err = waitfor.True(ctx, 20*time.Second, 100*time.Millisecond, func(context.Context) error {
 				for _, n := range up {

@@ -12,9 +12,12 @@ import (
 // pageHost is the host name by which people outside ask for the demo's page.
 const pageHost = "hello.example.com"
 
+// hasIngress reports whether the demo sends requests through the nodes' ingress.
+func (s *story) hasIngress() bool { return s.hasNames() && s.o.driver != "exec" }
+
 // openPage asks for the page as people outside do: through every node that is left.
 func (s *story) openPage(ctx context.Context) error {
-	if !s.hasNames() || s.o.driver == "exec" {
+	if !s.hasIngress() {
 		return nil
 	}
 	var lines strings.Builder

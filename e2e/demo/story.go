@@ -29,6 +29,7 @@ type story struct {
 	began time.Time
 	names bool // nodes are namespaces
 	file  string
+	dead  *herd.Node // whose plug was pulled
 }
 
 // tell runs the demo.
@@ -46,7 +47,7 @@ func tell(ctx context.Context, o options, namespaces error) (err error) {
 		err = errors.Join(err, s.clean())
 	}()
 	for _, step := range []func(context.Context) error{s.form, s.runJob, s.breakVersion, s.killAgent,
-		s.killNode, s.openPage} {
+		s.killNode, s.openPage, s.rebootNode} {
 		if err := step(ctx); err != nil {
 			s.showLogs()
 			return err
@@ -69,7 +70,7 @@ func quote(text string) {
 
 func (s *story) introduce(namespaces error) {
 	fmt.Println("Drover demo: run a job on a cluster of three nodes, update it to a version that crashes,")
-	fmt.Println("             kill an agent, then a whole node.")
+	fmt.Println("             kill an agent, then a whole node, and reboot it.")
 	switch {
 	case s.names && herd.OuterUID() == 0:
 		fmt.Println("Nodes:       three, each in its own network, mount and process namespaces.")
@@ -131,20 +132,29 @@ func (s *story) show(ctx context.Context, n *herd.Node, args ...string) error {
 	return nil
 }
 
+// driverConfig is the part of a task that runs hello.
+func (s *story) driverConfig() (string, error) {
+	const text = "driver = %q\n\n      config {\n        %s = %q\n      }"
+	if s.o.driver != herd.DriverContainerd {
+		return fmt.Sprintf(text, "exec", "command", s.o.hello), nil
+	}
+	tar := filepath.Join(s.dir, "hello.tar")
+	config := fmt.Sprintf(text, "docker", "image", "file://"+tar)
+	if _, err := os.Stat(tar); err == nil {
+		return config, nil
+	}
+	img, err := image.Build(s.o.hello, image.Config{})
+	if err != nil {
+		return "", err
+	}
+	return config, image.WriteTar(img, tar, "example.test/hello:1")
+}
+
 // jobFile is the demo's job.
 func (s *story) jobFile() (string, error) {
-	config := fmt.Sprintf("config {\n        command = %q\n      }", s.o.hello)
-	driver := "exec"
-	if s.o.driver == herd.DriverContainerd {
-		img, err := image.Build(s.o.hello, image.Config{})
-		if err != nil {
-			return "", err
-		}
-		tar := filepath.Join(s.dir, "hello.tar")
-		if err := image.WriteTar(img, tar, "example.test/hello:1"); err != nil {
-			return "", err
-		}
-		driver, config = "docker", fmt.Sprintf("config {\n        image = \"file://%s\"\n      }", tar)
+	driver, err := s.driverConfig()
+	if err != nil {
+		return "", err
 	}
 	path := filepath.Join(s.dir, "hello.nomad.hcl")
 	return path, os.WriteFile(path, []byte(fmt.Sprintf(`variable "crash" {
@@ -182,8 +192,6 @@ job "hello" {
     }
 
     task "hello" {
-      driver = %q
-
       %s
 
       env {
@@ -199,7 +207,7 @@ job "hello" {
     }
   }
 }
-`, allocations, pageHost, driver, config)), 0o644)
+`, allocations, pageHost, driver)), 0o644)
 }
 
 func (s *story) runJob(ctx context.Context) error {

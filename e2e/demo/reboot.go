@@ -1,0 +1,149 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/internal/waitfor"
+)
+
+// shopHost is the host name of the service with a health check.
+const shopHost = "shop.example.com"
+
+// shopJob is a service with a health check that runs on one node.
+const shopJob = `job "shop" {
+  constraint {
+    attribute = "${node.unique.name}"
+    value     = %q
+  }
+
+  group "web" {
+    update {
+      min_healthy_time = "1s"
+    }
+
+    restart {
+      delay = "1s"
+    }
+
+    network {
+      port "http" {}
+    }
+
+    service {
+      name = "shop"
+      port = "http"
+
+      check {
+        type     = "http"
+        path     = "/"
+        interval = "1s"
+        timeout  = "1s"
+      }
+
+      ingress {
+        hosts = [%q]
+      }
+    }
+
+    task "shop" {
+      %s
+
+      env {
+        HELLO_NODE = "${node.unique.name}"
+      }
+
+      resources {
+        cpu    = 50
+        memory = 64
+      }
+    }
+  }
+}
+`
+
+// rebootNode powers the dead node on, runs a service with a health check there, and reboots it: the service must
+// receive traffic again.
+func (s *story) rebootNode(ctx context.Context) error {
+	node, other := s.dead, s.herd.Up()[0]
+	s.say("Powering %s on again, and running a service with a health check there.", node.Name)
+	if err := errors.Join(node.Boot(), node.StartAgent()); err != nil {
+		return err
+	}
+	if _, err := s.herd.WaitReady(ctx, time.Minute); err != nil {
+		return err
+	}
+	driver, err := s.driverConfig()
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(s.dir, "shop.nomad.hcl")
+	if err := os.WriteFile(file, fmt.Appendf(nil, shopJob, node.Name, shopHost, driver), 0o644); err != nil {
+		return err
+	}
+	if err := s.show(ctx, other, "job", "run", file); err != nil {
+		return err
+	}
+	before, err := s.shopServes(ctx, other, 0)
+	if err != nil {
+		return err
+	}
+
+	s.say("Rebooting %s: its agent and the service's only allocation are killed.", node.Name)
+	start := time.Now()
+	if err := errors.Join(node.PowerOff(), node.Boot(), node.StartAgent()); err != nil {
+		return err
+	}
+	after, err := s.shopServes(ctx, other, before.started)
+	if err != nil {
+		return fmt.Errorf("after the reboot of %s: %w", node.Name, err)
+	}
+	s.say("After %.1f s the health check passes, and the service is serving again: allocation %s on %s responds.",
+		time.Since(start).Seconds(), after.Alloc[:8], after.Node)
+	return s.show(ctx, other, "service", "info", "shop")
+}
+
+// shopRun is one run of the service's task.
+type shopRun struct {
+	reply
+	started int64
+}
+
+// shopServes waits until a run of the task that started after a time is ready and responds. Where nodes have ingress,
+// the request goes through that of another node.
+func (s *story) shopServes(ctx context.Context, via *herd.Node, after int64) (run shopRun, err error) {
+	_, err = waitfor.True(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
+		allocs, _, err := via.API.JobAllocations(ctx, "shop", api.QueryOptions{})
+		if err != nil {
+			return err
+		}
+		for _, a := range allocs {
+			run.started = max(run.started, a.TaskStates["shop"].StartedAt)
+		}
+		if run.started <= after {
+			return errors.New("the task has not started")
+		}
+		ready, _, err := via.API.Service(ctx, "shop", false, api.QueryOptions{})
+		if err != nil {
+			return err
+		}
+		if len(ready) == 0 {
+			return errors.New("the service has no ready allocation")
+		}
+		addr := fmt.Sprintf("%s:%d", ready[0].Address, ready[0].Port)
+		if s.hasIngress() {
+			addr = via.IP.String()
+		}
+		if run.reply, err = ask(ctx, addr, shopHost); err == nil && run.Alloc != ready[0].AllocID {
+			err = fmt.Errorf("allocation %q responds, want %s", run.Alloc, ready[0].AllocID)
+		}
+		return err
+	})
+	return run, err
+}
