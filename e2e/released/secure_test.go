@@ -203,6 +203,27 @@ func TestSecureDataDirectoriesOpen(t *testing.T) {
 	})
 }
 
+// TestUpgradeWithAReboot: the node's first start with today's agent follows a reboot. Its allocations start again with
+// their secret, and receive traffic.
+func TestUpgradeWithAReboot(t *testing.T) {
+	onSecureArchive(t, false, func(t *testing.T, c *secureCluster) {
+		secrets, err := filepath.Glob(filepath.Join(c.client.Dir, "client", "allocs", "*", "*", "secrets", "*"))
+		if err != nil || len(secrets) == 0 {
+			t.Fatal("no secrets in the archive", err)
+		}
+		for _, path := range secrets { // they were in memory
+			if err := os.Remove(path); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.client.Start()
+		c.Eventually(2*time.Minute, c.havePassword("first-password"))
+		time.Sleep(2 * time.Minute) // the proxy restarts when its upstreams return
+		c.Always(time.Minute, c.serving)
+		c.Eventually(time.Second, c.upstreamsAre(c.allocs["shop"]...))
+	})
+}
+
 // TestSecureBackupRestores: `drover up --restore` with the release's backup and recovery code brings back its tokens
 // and variables, and the node returns with its tasks.
 func TestSecureBackupRestores(t *testing.T) {
