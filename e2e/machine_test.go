@@ -231,6 +231,9 @@ func traces(n *herd.Node) map[string]bool {
 		if len(p.Args) > 1 {
 			name += " " + p.Args[1]
 		}
+		if name == "drover join" {
+			name = "drover up" // the same agent after a restart
+		}
 		if name != "drover edge" { // starts when there is something to answer, and stays for who comes next
 			out["process "+name] = true
 		}
