@@ -19,6 +19,7 @@ type DeploymentView struct {
 	CreateTime        int64 // cluster time, nanoseconds since the Unix epoch
 	CreateIndex       uint64
 	ModifyIndex       uint64
+	Recovered         bool `json:",omitempty"` // it failed, and all its allocations became healthy later
 }
 
 // DeploymentGroup is the part of one task group.

@@ -191,11 +191,14 @@ func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
 	if !g.watched || g.status == state.RolloutSuccessful {
 		return g
 	}
-	if v := d.snap.StableVersion(d.job, group.Name); v != nil && !d.sameWork(v, d.job, group.Name) {
+	if v := d.snap.FallbackVersion(d.job, group.Name); v != nil && !d.sameWork(v, d.job, group.Name) {
 		g.stable = newAsk(v, v.Group(group.Name))
 	}
 	return g
 }
+
+// jobWasStopped is the DesiredDescription of the allocations of a stopped job.
+const jobWasStopped = "job was stopped"
 
 // surplus stops what no slot wants. Allocations that have ended are marked too: they must not count when the job runs
 // again.
@@ -206,7 +209,7 @@ func (d *jobDiff) surplus(a *state.Alloc) {
 	why := fmt.Sprintf("count of group %s was lowered", a.TaskGroup)
 	switch {
 	case d.job.Stop:
-		why = "job was stopped"
+		why = jobWasStopped
 	case d.job.Group(a.TaskGroup) == nil:
 		why = fmt.Sprintf("group %s was removed from the job", a.TaskGroup)
 	}

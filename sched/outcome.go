@@ -102,7 +102,7 @@ func (o *outcome) settles() bool {
 // before there is anything to do; 0 for not known.
 func (o *outcome) rolls() (rolls bool, serving int) {
 	ro := o.diff.job.Rollout
-	watched := ro != nil && !ro.Ended()
+	watched := ro != nil && !ro.Ended() || o.diff.mayRecover()
 	busy := !o.whole || o.diff.rollout != nil
 	for i := range o.groups {
 		g := &o.groups[i]

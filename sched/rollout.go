@@ -21,11 +21,13 @@ func (d *jobDiff) judge() (wait bool) {
 		d.rollout.Revert = true
 		d.stops = nil // what the plan says beside it is about a version that is no longer current
 		return true
+	case d.mayRecover():
+		return d.recover()
 	case now.Status != state.RolloutRunning:
 		return false
 	}
 	next, watched := *now, d.watched()
-	done := !slices.ContainsFunc(watched, func(w watchedGroup) bool { return !w.done || w.ro.Canarying() })
+	done := allDone(watched)
 	for i := range watched {
 		w := &watched[i]
 		if why := w.advance(d, &w.standing, done); why != "" && next.Status == state.RolloutRunning {
@@ -41,6 +43,33 @@ func (d *jobDiff) judge() (wait bool) {
 	}
 	d.settleRollout(now, &next)
 	return wait
+}
+
+// mayRecover reports whether the job's deployment has failed and its version becomes stable if all its allocations turn
+// healthy after all.
+func (d *jobDiff) mayRecover() bool {
+	return !d.job.Stop && d.job.Rollout.Failed() && d.snap.Level() >= 4
+}
+
+// recover marks a failed version as proven once all its allocations are healthy, and reports whether it did.
+func (d *jobDiff) recover() bool {
+	watched := d.watched()
+	if !allDone(watched) || !slices.ContainsFunc(watched, func(w watchedGroup) bool { return w.good > 0 }) {
+		return false
+	}
+	next := *d.job.Rollout
+	next.Proven, next.Groups = true, map[string]state.GroupRollout{}
+	for _, w := range watched {
+		w.ro.Best = max(w.ro.Best, w.good)
+		next.Groups[w.ask.group.Name] = w.ro
+	}
+	d.rollout = d.changeTo(next)
+	return true
+}
+
+// allDone reports whether the wanted version is healthy in every slot of every group.
+func allDone(watched []watchedGroup) bool {
+	return !slices.ContainsFunc(watched, func(w watchedGroup) bool { return !w.done || w.ro.Canarying() })
 }
 
 // watchedGroup is a group that the roll-out is about, and how far it is.
@@ -196,8 +225,8 @@ func (s *standing) seeCanary(d *jobDiff, g *groupDiff, sl *slot) {
 // advance notes the group's progress, where done says that the whole job has arrived. It returns why the roll-out has
 // failed, if it has.
 func (g *groupDiff) advance(d *jobDiff, s *standing, done bool) string {
-	if len(g.holds) > 0 { // no deadline runs before it may start
-		g.ro.Since = 0
+	if g.idle() {
+		g.ro.Since, g.ro.Ready = 0, false
 		return ""
 	} else if g.ro.Since == 0 {
 		g.ro.Since = d.now
@@ -209,7 +238,7 @@ func (g *groupDiff) advance(d *jobDiff, s *standing, done bool) string {
 		g.ro.Best, g.ro.Since = n, max(g.ro.Since, min(s.since, d.now))
 	}
 	switch {
-	case g.ro.Canarying() && s.ready >= g.ro.Canaries:
+	case g.ro.Canarying() && s.ready >= g.wantedCanaries():
 		g.ro.Ready = true // no deadline runs while a user thinks
 		return ""
 	case g.ro.Ready:
@@ -218,6 +247,26 @@ func (g *groupDiff) advance(d *jobDiff, s *standing, done bool) string {
 		return ""
 	}
 	return g.overdue(d, s, deadline)
+}
+
+// idle reports whether no deadline runs for a group: it waits for a dependency, or was scaled to zero before its
+// canaries were promoted.
+func (g *groupDiff) idle() bool {
+	return len(g.holds) > 0 || g.ro.Canarying() && g.every == nil && len(g.slots) == 0
+}
+
+// wantedCanaries is how many canaries must be healthy for a promotion. The group may have been scaled down.
+func (g *groupDiff) wantedCanaries() int {
+	if g.every != nil {
+		return g.ro.Canaries
+	}
+	return min(g.ro.Canaries, len(g.slots))
+}
+
+// awaitsPromotion reports whether a healthy allocation of an older version stays as it is, because the version that
+// is to replace it has not been promoted.
+func (g *groupDiff) awaitsPromotion(d *jobDiff, s *slot, a *state.Alloc, to *ask) bool {
+	return g.ro.Canarying() && !s.trial && s.only == nil && d.serves(a) && !d.is(a, d.job) && d.leaves(a, to) == ""
 }
 
 // overdue says why a group that has not arrived has failed, if it has, and otherwise when to look again.

@@ -30,6 +30,8 @@ func (g *groupDiff) decide(d *jobDiff) {
 			g.decideEmpty(d, s, to)
 		case right != nil || d.away[other]: // where nobody answers nothing is decided until the node is back, or down
 			g.keep++
+		case g.awaitsPromotion(d, s, other, to):
+			g.keep++
 		default:
 			m := mover{slot: s, old: other, to: to, why: d.leaves(other, to), outdated: !d.is(other, to.job)}
 			if m.leaves = m.why != ""; !m.leaves {

@@ -97,7 +97,7 @@ func (s *story) pass(d time.Duration) []string {
 
 // live lets every node that answers do a second's work. What an image is called says what becomes of it: v… is healthy
 // after 2 s, crash… fails after 2 s, hang… runs and is unhealthy after 5 s, gone… cannot be started, late… is healthy
-// after 2 s and fails after 5 s.
+// after 2 s and fails after 5 s, slow… runs and has the health that the story gives it.
 func (w *world) live() {
 	w.t.Helper()
 	for _, a := range slices.Collect(w.snap().Allocs()) {
@@ -117,7 +117,7 @@ func (w *world) live() {
 			w.say(a, state.ClientFailed, 0)
 		case kind == "hang" && age >= 5*time.Second:
 			w.say(a, state.ClientRunning, state.HealthUnhealthy)
-		case a.ClientStatus == state.ClientPending && (kind == "hang" || kind == "crash"):
+		case a.ClientStatus == state.ClientPending && (kind == "hang" || kind == "crash" || kind == "slow"):
 			w.say(a, state.ClientRunning, state.HealthStarting)
 		case (kind == "v" || kind == "late") && age < 2*time.Second && a.ClientStatus == state.ClientPending:
 			w.say(a, state.ClientRunning, state.HealthStarting)
@@ -167,6 +167,9 @@ func (s *story) serving() string {
 		}
 		if r := j.Rollout; r != nil {
 			line += fmt.Sprintf("; version %d is %s", j.Version, strings.TrimSuffix(r.Status+": "+r.Description, ": "))
+			if r.Proven {
+				line += " (proven since)"
+			}
 		}
 		out = append(out, line)
 	}

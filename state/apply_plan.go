@@ -25,7 +25,8 @@ func (c ApplyPlan) stamp() stamp {
 	names := func(r PlanRecord) bool { return len(r.Cores)+len(r.Devices) > 0 }
 	steps := func(r PlanRecord) bool { return r.JobVersion != nil || r.Canary || len(r.Beside)+len(r.Evict) > 0 }
 	level := levelIf(c.Columns != nil || slices.ContainsFunc(c.Records, names),
-		len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, steps), len(c.Updates) > 0)
+		len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, steps),
+		len(c.Updates) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel4))
 	return stamp{kind: "ApplyPlan", level: level, at: c.Time, leader: true, term: c.Term}
 }
 

@@ -123,8 +123,9 @@ func (t *tx) promoteGroup(j *Job, name string) {
 }
 
 func (t *tx) healthyCanaries(j *Job, group string) (n int) {
+	current := t.next.runsVersion(j, group)
 	for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
-		if j.Rollout.onTrial(a) && a.TaskGroup == group && a.JobVersion == j.Version && a.Serves() && t.next.Live(a) {
+		if j.Rollout.onTrial(a) && a.TaskGroup == group && current(a) && a.Serves() && t.next.Live(a) {
 			n++
 		}
 	}
@@ -165,6 +166,19 @@ type RolloutChange struct {
 	Revert bool `json:",omitempty"`
 }
 
+// needsLevel4 reports whether the change has a field that came with level 4.
+func (c RolloutChange) needsLevel4() bool {
+	if c.Rollout == nil {
+		return false
+	}
+	for _, g := range c.Rollout.Groups {
+		if g.Baseline > 0 {
+			return true
+		}
+	}
+	return c.Rollout.Proven
+}
+
 // setRollout writes how a roll-out stands, and reports whether it was still as the plan saw it.
 func (t *tx) setRollout(c *RolloutChange) bool {
 	old := t.next.Job(c.Namespace, c.JobID)
@@ -175,7 +189,7 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	if c.Revert {
 		return t.revert(old)
 	}
-	if old.Rollout.Ended() {
+	if recovers := old.Rollout.Failed() && c.Rollout.Proven; old.Rollout.Ended() && !recovers {
 		return false
 	}
 	j := *old

@@ -277,8 +277,8 @@ MigrateStrategy: MaxParallel HealthCheck MinHealthyTime HealthyDeadline
 Dependency: Job Group Condition
 Disconnect: LostAfter StopOnClientAfter Replace Reconcile
 Blocked: Since Groups Reason
-Rollout: Status Description Groups Fresh ModifyIndex Worked
-GroupRollout: Since Best Count Canaries Promoted Ready
+Rollout: Status Description Groups Fresh ModifyIndex Worked Proven
+GroupRollout: Since Best Count Canaries Promoted Ready Baseline
 VersionTag: Name Description TaggedTime
 Periodic: Spec Specs TimeZone ProhibitOverlap Overlap Enabled
 ParameterizedJob: Payload MetaRequired MetaOptional

@@ -104,7 +104,7 @@ func (r *referee) openVersion(rec *PlanRecord) string {
 	}
 	r.spec, r.group, r.slots = r.job, now, r.job.CountInForce(now)
 	if rec.JobVersion != nil && *rec.JobVersion != r.job.Version {
-		r.spec = r.tx.next.StableVersion(r.job, rec.TaskGroup)
+		r.spec = r.tx.next.FallbackVersion(r.job, rec.TaskGroup)
 		if r.spec == nil || r.spec.Version != *rec.JobVersion {
 			return fmt.Sprintf("version %d of the job is neither current nor stable", *rec.JobVersion)
 		}

@@ -22,6 +22,9 @@ type Rollout struct {
 	ModifyIndex uint64 // Raft index of its last change
 	// Worked says that the version ran without a fault when a newer one came, too early for it to have proven itself.
 	Worked bool `json:",omitempty"`
+	// Proven is set when all allocations of the version were healthy although the deployment did not succeed: after its
+	// deadline, or just before a newer version was registered. The version is then stable. From level 4 on.
+	Proven bool `json:",omitempty"`
 }
 
 // GroupRollout is a Rollout's part of one task group.
@@ -33,6 +36,8 @@ type GroupRollout struct {
 	Canaries int  `json:",omitempty"` // to be placed beside the allocations of an older version
 	Promoted bool `json:",omitempty"` // the canaries have become ordinary allocations
 	Ready    bool `json:",omitempty"` // all canaries are healthy, and a user is awaited
+	// Baseline is the version that runs beside the canaries if no version is stable. From level 4 on.
+	Baseline uint64 `json:",omitempty"`
 }
 
 // Ended reports whether the roll-out has come to its end.
@@ -64,74 +69,10 @@ func (j *Job) CountInForce(g *TaskGroup) int {
 	return g.Count
 }
 
-// StableVersion is the newest version of a job that has proven itself with a group ("" means any): what is placed while
-// another one has not, and what a failed one is reverted to. Where none has, it is the newest that had no time for it.
-// nil when there is none. The success of no allocations proves nothing.
-func (s *Snapshot) StableVersion(j *Job, group string) *Job {
-	var worked *Job
-	for _, v := range s.JobVersions(j.Namespace, j.ID) {
-		if v.CreateIndex != j.CreateIndex {
-			break // of a job that was purged
-		}
-		r := v.Rollout
-		if v.Version == j.Version {
-			r = j.Rollout
-		}
-		if r == nil {
-			continue
-		}
-		if r.Status == RolloutSuccessful && r.proves(group) {
-			return v
-		}
-		if worked == nil && r.Worked && v.Version != j.Version && r.isAbout(group) {
-			worked = v
-		}
-		if r.Fresh {
-			break
-		}
-	}
-	return worked
-}
-
-// isAbout reports whether a group is part of the roll-out; "" always is.
-func (r *Rollout) isAbout(group string) bool {
-	_, is := r.Groups[group]
-	return is || group == ""
-}
-
-// stableVersions are the stable versions of a job's groups, and that of the job as a whole.
-func (s *Snapshot) stableVersions(j *Job) (out []uint64) {
-	if j.Rollout == nil {
-		return nil
-	}
-	names := []string{""}
-	for i := range j.TaskGroups {
-		names = append(names, j.TaskGroups[i].Name)
-	}
-	for _, name := range names {
-		if v := s.StableVersion(j, name); v != nil {
-			out = append(out, v.Version)
-		}
-	}
-	return out
-}
-
 // triedInVain reports whether the roll-out of a version has ended without success: who registers the version again
 // wants another one.
 func (r *Rollout) triedInVain() bool {
-	return r != nil && r.Ended() && r.Status != RolloutSuccessful
-}
-
-func (r *Rollout) proves(group string) bool {
-	if group != "" {
-		return r.Groups[group].Best > 0
-	}
-	for _, g := range r.Groups {
-		if g.Best > 0 {
-			return true
-		}
-	}
-	return false
+	return r != nil && r.Ended() && !r.succeeded()
 }
 
 // beginRollout gives a job that is being registered its roll-out. What changes only in place, or only in number, takes
@@ -163,6 +104,9 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 	}
 	if carried == len(r.Groups) {
 		r.Status, r.Description, r.Fresh = old.Rollout.Status, old.Rollout.Description, old.Rollout.Fresh
+		if old.Rollout.Proven && r.Ended() {
+			r.Status, r.Description = RolloutSuccessful, ""
+		}
 	}
 	j.Rollout = r
 }
@@ -175,9 +119,9 @@ func (t *tx) nextRollout(old, j *Job, g *TaskGroup, scales bool) (next GroupRoll
 		(scales && old.Rollout.Status == RolloutFailed || old.Rollout.takesOver(next))
 	if !goesOn {
 		next = GroupRollout{Since: t.now, Count: old.CountInForce(was)}
-		next.Canaries = t.canariesOf(j, g, next.Count)
+		t.planCanaries(old, j, g, &next)
 	}
-	if scales && was.Count != g.Count || goesOn && old.Rollout.Status == RolloutSuccessful {
+	if scales && was.Count != g.Count || goesOn && old.Rollout.succeeded() {
 		next.Count = g.Count
 	}
 	return next, goesOn
@@ -188,53 +132,7 @@ func rollsOut(g TaskGroup) bool { return g.RollsOut() }
 // takesOver reports whether a version that asks for the same goes on with a group's part of the roll-out. One that has
 // failed starts anew, and so does one that has only succeeded with no allocations.
 func (r *Rollout) takesOver(g GroupRollout) bool {
-	return !r.Ended() || r.Status == RolloutSuccessful && g.Best > 0
-}
-
-// canariesOf is how many canaries a new version of a group has: none where no older version serves.
-func (t *tx) canariesOf(j *Job, g *TaskGroup, count int) int {
-	stable := t.next.StableVersion(j, g.Name)
-	if count == 0 || stable == nil || SameWork(stable, j, g.Name) {
-		return 0
-	}
-	if OnEveryNode(j.Type) {
-		return t.trialNodes(j, g)
-	}
-	return min(g.Update.Canary, count)
-}
-
-// proveUnwatched takes what runs of a version that had no roll-out for healthy: it was registered before there were
-// any, or is replaced all at once. The version is stable from now on.
-func (t *tx) proveUnwatched(old *Job) *Job {
-	r := &Rollout{Status: RolloutSuccessful, Groups: map[string]GroupRollout{}, ModifyIndex: t.index}
-	for a := range t.next.AllocsByJob(old.Namespace, old.ID) {
-		if a.JobVersion == old.Version && a.Serves() {
-			g := r.Groups[a.TaskGroup]
-			g.Best++
-			r.Groups[a.TaskGroup] = g
-		}
-	}
-	j := *old
-	j.Rollout = r
-	t.keepRollout(&j)
-	return &j
-}
-
-// noteWorked notes with a version that is about to be replaced while it rolls out whether it works so far.
-func (t *tx) noteWorked(old *Job) *Job {
-	if old == nil || old.Stop || old.Rollout == nil || old.Rollout.Ended() {
-		return old
-	}
-	for a := range t.next.AllocsByJob(old.Namespace, old.ID) {
-		if a.JobVersion == old.Version && a.Works(old.Group(a.TaskGroup)) {
-			j := *old
-			j.Rollout = old.Rollout.clone()
-			j.Rollout.Worked = true
-			t.keepRollout(&j)
-			return &j
-		}
-	}
-	return old
+	return !r.Ended() || r.succeeded() && g.Best > 0
 }
 
 // endRollout notes with a version how its roll-out ended.
@@ -259,9 +157,11 @@ func (t *tx) keepRollout(j *Job) {
 
 // promoteCanaries makes ordinary allocations of a group's canaries: from then on they are the new ones of their slots.
 func (t *tx) promoteCanaries(j *Job, group string) {
+	current := t.next.runsVersion(j, group) // scaling registers a version, and the canaries stay
 	var canaries []*Alloc
 	for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
-		if a.Canary && a.TaskGroup == group && !a.TerminalDesired() && a.JobVersion == j.Version {
+		if a.Canary && a.TaskGroup == group && !a.TerminalDesired() &&
+			(a.JobVersion == j.Version || t.next.meta.Level >= 4 && current(a)) {
 			canaries = append(canaries, a)
 		}
 	}

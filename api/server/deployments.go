@@ -30,7 +30,7 @@ func deploymentView(snap *state.Snapshot, d *state.Deployment) api.DeploymentVie
 		ID: d.ID, Namespace: j.Namespace, JobID: j.ID, JobVersion: j.Version, JobCreateIndex: j.CreateIndex,
 		JobModifyIndex: j.JobModifyIndex, TaskGroups: map[string]api.DeploymentGroup{}, Status: d.Rollout.Status,
 		StatusDescription: d.Rollout.Description, CreateTime: snap.Date(j.SubmitTime), CreateIndex: j.JobModifyIndex,
-		ModifyIndex: d.Rollout.ModifyIndex,
+		ModifyIndex: d.Rollout.ModifyIndex, Recovered: d.Rollout.Status == state.RolloutFailed && d.Rollout.Proven,
 	}
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
@@ -42,7 +42,7 @@ func deploymentView(snap *state.Snapshot, d *state.Deployment) api.DeploymentVie
 		out := api.DeploymentGroup{
 			AutoRevert: g.Update.AutoRevert, AutoPromote: g.Update.AutoPromote,
 			ProgressDeadline: int64(g.Update.ProgressDeadline), Promoted: r.Promoted, Ready: r.Ready,
-			PlacedCanaries: n.Canaries, DesiredCanaries: r.Canaries, DesiredTotal: snap.Wanted(j, g),
+			PlacedCanaries: n.Canaries, DesiredCanaries: desiredCanaries(j, r), DesiredTotal: snap.Wanted(j, g),
 			PlacedAllocs: n.Placed, HealthyAllocs: n.Healthy, UnhealthyAllocs: n.Unhealthy,
 		}
 		if d.Rollout.Status == state.RolloutRunning && !r.Ready && r.Since > 0 && out.ProgressDeadline > 0 {
@@ -51,6 +51,14 @@ func deploymentView(snap *state.Snapshot, d *state.Deployment) api.DeploymentVie
 		v.TaskGroups[g.Name] = out
 	}
 	return v
+}
+
+// desiredCanaries is how many canaries a group has. It may have been scaled below their number.
+func desiredCanaries(j *state.Job, r state.GroupRollout) int {
+	if r.Canarying() && !state.OnEveryNode(j.Type) {
+		return min(r.Canaries, max(1, r.Count))
+	}
+	return r.Canaries
 }
 
 // deployments yields those of a namespace ("*" means all), the newest of each job first.
