@@ -85,6 +85,11 @@ type AllocListItem struct {
 
 	PreemptedAllocations  []string `json:",omitempty"` // that ended to make room for it
 	PreemptedByAllocation string   `json:",omitempty"` // for which it ended
+
+	Ready          bool     // its tasks are running and its checks pass
+	NotReady       string   `json:",omitempty"` // the reason why it is not ready
+	Healthy        bool     // it has been ready for min_healthy_time
+	StaleVariables []string `json:",omitempty"` // paths of the variables of which it still has an old value
 }
 
 // AllocView is an allocation with its version of the job.
@@ -98,6 +103,11 @@ type AllocView struct {
 	TaskResources map[string]state.AllocResources `json:",omitempty"` // what each task holds
 
 	Address string `json:",omitempty"` // of its own; "" where it shares its node's
+
+	Ready          bool     // its tasks are running and its checks pass
+	NotReady       string   `json:",omitempty"` // the reason why it is not ready
+	Healthy        bool     // it has been ready for min_healthy_time
+	StaleVariables []string `json:",omitempty"` // paths of the variables of which it still has an old value
 }
 
 // restartTimeout bounds a restart: its tasks first have their kill_timeout, and may need another image.

@@ -125,6 +125,7 @@ type GroupSummary struct {
 	Restarts int // of tasks on their nodes, of the allocations that are wanted
 	// of a batch job: how far it is; what was replaced does not count
 	Progress *state.Progress `json:",omitempty"`
+	Ready    int             // running allocations whose checks pass, without canaries
 }
 
 // JobSummary counts the allocations of a job by task group.

@@ -22,6 +22,16 @@ type VariableMetadata struct {
 type Variable struct {
 	VariableMetadata
 	Items map[string]string
+	// StaleAllocations still have an older value. A read of the newest version sets it for callers who may read jobs.
+	StaleAllocations []StaleAllocation `json:",omitempty"`
+}
+
+// StaleAllocation is an allocation that has not applied the current value of a variable.
+type StaleAllocation struct {
+	ID       string
+	Name     string
+	JobID    string
+	NodeName string
 }
 
 func variableRoutes() []Route {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/drover-io/drover/state"
 )
@@ -15,17 +16,35 @@ const (
 	maxProblems = 50
 	// maxExplained bounds the jobs whose missing room is explained in full: each is held against every node.
 	maxExplained = 3
+	// maxNamed bounds the routes or variables that one problem names.
+	maxNamed = 3
 )
 
 // overview is one in the making.
 type overview struct {
-	snap *state.Snapshot
+	assessor
 	sees func(namespace string) bool
-	now  int64
 	out  *state.Overview
 
 	newestRun map[state.JobKey]uint64 // by the job that started it: only the last run of a periodic job is news
-	away      map[state.JobKey]bool   // jobs with allocations on nodes that are not ready; nil where nobody looked
+	away      map[state.JobKey]bool   // jobs with allocations on nodes that are not ready
+	reported  map[state.Subject]bool  // services that were inspected
+	lent      func() state.Lent
+}
+
+func newOverview(snap *state.Snapshot, now int64) *overview {
+	o := &overview{
+		assessor: newAssessor(snap, now), newestRun: map[state.JobKey]uint64{}, away: map[state.JobKey]bool{},
+		reported: map[state.Subject]bool{}, lent: sync.OnceValue(snap.Lent),
+	}
+	for n := range snap.Nodes() {
+		if n.Status != state.NodeStatusReady {
+			for a := range snap.AllocsByNode(n.ID) {
+				o.away[jobOf(a)] = true
+			}
+		}
+	}
+	return o
 }
 
 // Overview says whether the cluster is well and what is not. cluster is what the servers know of each other. Jobs in
@@ -33,16 +52,18 @@ type overview struct {
 func Overview(
 	snap *state.Snapshot, cluster state.ClusterHealth, sees func(namespace string) bool, now int64,
 ) *state.Overview {
-	o := overview{snap: snap, sees: sees, now: now, newestRun: map[state.JobKey]uint64{}, out: &state.Overview{
+	o := newOverview(snap, now)
+	o.sees, o.out = sees, &state.Overview{
 		Index: snap.Index(), Now: snap.Date(now), Cluster: cluster,
 		Problems: []state.Problem{}, Rollouts: []state.JobRef{}, Namespaces: []string{},
-	}}
+	}
 	o.servers()
 	o.nodes()
 	o.jobs()
 	o.certificates()
 	order := []string{state.ProblemNoLeader, state.ProblemHeld, state.ProblemUnplaced, state.ProblemFailing,
-		state.ProblemRollout, state.ProblemPromote, state.ProblemCertificate, state.ProblemServer, state.ProblemNode}
+		state.ProblemService, state.ProblemRollout, state.ProblemStop, state.ProblemVariable, state.ProblemPromote,
+		state.ProblemCertificate, state.ProblemServer, state.ProblemNode, state.ProblemDriver}
 	slices.SortStableFunc(o.out.Problems, func(a, b state.Problem) int {
 		return cmp.Or(cmp.Compare(slices.Index(order, a.Kind), slices.Index(order, b.Kind)),
 			cmp.Compare(b.Since, a.Since))
@@ -100,18 +121,13 @@ func (o *overview) servers() {
 // nodes counts the nodes and the room on them, and finds those that are lost.
 func (o *overview) nodes() {
 	n, room := &o.out.Nodes, &o.out.Room
-	o.away = map[state.JobKey]bool{}
 	var ready []state.Amount // memory of each ready node
 	for node := range o.snap.Nodes() {
 		n.Total++
-		if node.Status != state.NodeStatusReady {
-			for a := range o.snap.AllocsByNode(node.ID) {
-				o.away[jobOf(a)] = true
-			}
-		}
 		switch node.Status {
 		case state.NodeStatusReady:
 			n.Ready++
+			o.drivers(node)
 		case state.NodeStatusDown:
 			n.Down++
 			o.lostNode(node)
@@ -161,82 +177,97 @@ func (o *overview) lostNode(n *state.Node) {
 	o.add(p)
 }
 
+// drivers adds a node that has a task driver which does not work.
+func (o *overview) drivers(n *state.Node) {
+	var names []string
+	for name, d := range n.Drivers {
+		if d.Detected && !d.Healthy {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	slices.Sort(names)
+	o.add(state.Problem{
+		Kind: state.ProblemDriver, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
+		What:        "has an unhealthy driver: " + strings.Join(names, ", "),
+		Why:         sentenceOf(cmp.Or(n.Drivers[names[0]].HealthDescription, "the node reports no reason")),
+		Suggestions: []state.Suggested{{Text: "See its drivers", Command: "drover node status " + n.Name}},
+	})
+}
+
 // jobs counts the jobs and their allocations, and finds those that are not well.
 func (o *overview) jobs() {
+	o.findNewestRuns()
 	namespaces := map[string]bool{}
 	for j := range o.snap.Jobs() {
-		namespaces[j.Namespace] = o.sees(j.Namespace)
-		if j.ParentID != "" {
-			parent := state.JobKey{Namespace: j.Namespace, ID: j.ParentID}
-			o.newestRun[parent] = max(o.newestRun[parent], j.CreateIndex)
+		if _, known := namespaces[j.Namespace]; !known {
+			namespaces[j.Namespace] = o.sees(j.Namespace)
+		}
+		if !namespaces[j.Namespace] || j.StartsRuns() {
+			continue
+		}
+		if wanted, ok := o.settled(j); ok {
+			o.out.Allocs.Wanted += wanted
+			o.out.Allocs.Running += wanted
+		} else {
+			o.job(j)
+		}
+		if !j.Stop {
+			o.out.Jobs++
+			o.rollout(j)
+			o.variables(j)
 		}
 	}
 	maps.DeleteFunc(namespaces, func(_ string, seen bool) bool { return !seen })
 	o.out.Namespaces = slices.AppendSeq(o.out.Namespaces, maps.Keys(namespaces))
 	slices.Sort(o.out.Namespaces)
-	for j := range o.snap.Jobs() {
-		if j.Stop || j.StartsRuns() || !namespaces[j.Namespace] {
-			continue
-		}
-		o.out.Jobs++
-		if !o.allServe(j) {
-			o.job(j)
-		}
-		o.rollout(j)
-	}
 }
 
-// mayBeAway reports whether an allocation of a job may be on a node that is not ready.
-func (o *overview) mayBeAway(j *state.Job) bool {
-	return o.away == nil || o.away[state.JobKey{Namespace: j.Namespace, ID: j.ID}]
-}
+// rolloutFailed reports whether a job's deployment has failed and its version is not running everywhere.
+func (o *overview) rolloutFailed(j *state.Job) bool { return j.Rollout.Failed() && !o.allCurrent(j) }
 
-// allServe counts a job whose allocations all serve, without a look at them.
-func (o *overview) allServe(j *state.Job) bool {
-	if j.Type != state.JobTypeService || j.Blocked != nil || o.out.Nodes.Silent > 0 && o.mayBeAway(j) {
-		return false
-	}
-	key, wanted, measured := state.JobKey{Namespace: j.Namespace, ID: j.ID}, 0, true
-	for i := range j.TaskGroups {
-		wanted += j.CountInForce(&j.TaskGroups[i])
-		measured = measured && j.TaskGroups[i].Update.HealthCheck != ""
-	}
-	if o.snap.AllocsServing(key) < wanted || !measured && o.snap.AllocsRestarted(key) > 0 { // they may be crashing
-		return false
-	}
-	o.out.Allocs.Wanted += wanted
-	o.out.Allocs.Running += wanted
-	return true
-}
-
-// rollout notes a roll-out that goes on, waits for a word or failed.
+// rollout notes a deployment that is in progress, waits for a user or has failed.
 func (o *overview) rollout(j *state.Job) {
 	r := j.Rollout
 	if r == nil {
 		return
 	}
-	p := state.Problem{Subject: subjectOf(j), Since: j.SubmitTime}
-	switch {
-	case r.Status == state.RolloutFailed:
-		p.Kind, p.What, p.Why = state.ProblemRollout, fmt.Sprintf("version %d failed its roll-out", j.Version),
-			sentenceOf(r.Description)
-		p.Suggestions = []state.Suggested{{Text: "Compare the versions",
-			Command: "drover job history --diff " + j.ID + inNamespace(j.Namespace)}}
-	case r.Ended():
-		return
-	default:
+	if !r.Ended() {
 		o.out.Rollouts = append(o.out.Rollouts, state.JobRef{Namespace: j.Namespace, ID: j.ID})
-		ready := slices.ContainsFunc(slices.Collect(maps.Values(r.Groups)),
-			func(g state.GroupRollout) bool { return g.Ready && !g.Promoted })
-		if !ready {
-			return
-		}
+	}
+	p := state.Problem{Subject: subjectOf(j), Since: j.SubmitTime}
+	suggest := func(text, command string) {
+		p.Suggestions = []state.Suggested{{Text: text, Command: command + " " + j.ID + inNamespace(j.Namespace)}}
+	}
+	switch {
+	case o.rolloutFailed(j):
+		p.Kind, p.What = state.ProblemRollout, fmt.Sprintf("version %d failed its roll-out", j.Version)
+		p.Why = sentenceOf(r.Description)
+		suggest("Compare the versions", "drover job history --diff")
+	case r.Status == state.RolloutPaused:
+		p.Kind, p.What = state.ProblemRollout, fmt.Sprintf("the deployment of version %d is paused", j.Version)
+		p.Why = "No allocation is replaced until it is resumed."
+		suggest("Resume it", "drover deployment resume")
+	case !r.Ended() && awaitsUser(r):
 		p.Kind, p.What = state.ProblemPromote, fmt.Sprintf("version %d waits to be promoted", j.Version)
 		p.Why = "Its canaries are healthy."
-		p.Suggestions = []state.Suggested{{Text: "Promote it",
-			Command: "drover deployment promote " + j.ID + inNamespace(j.Namespace)}}
+		suggest("Promote it", "drover deployment promote")
+	default:
+		return
 	}
 	o.add(p)
+}
+
+// awaitsUser reports whether the canaries of a group are healthy and not promoted.
+func awaitsUser(r *state.Rollout) bool {
+	for _, g := range r.Groups {
+		if g.Ready && !g.Promoted {
+			return true
+		}
+	}
+	return false
 }
 
 // explain adds what would help the first jobs that have allocations without a place.

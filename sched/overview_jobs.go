@@ -2,71 +2,70 @@ package sched
 
 import (
 	"cmp"
-	"fmt"
-	"strings"
-	"time"
-	"unicode"
-	"unicode/utf8"
+	"slices"
 
 	"github.com/drover-io/drover/state"
 )
 
-const (
-	// troubleLasts is how long an allocation that was started again is in trouble, where nobody measures its health.
-	troubleLasts = 2 * time.Minute
-	// tailLines bounds the lines of a failed task in an overview.
-	tailLines = 6
-)
-
-// headcount is how the wanted allocations of a job are.
+// headcount compares the allocations that a job wants with those that it has.
 type headcount struct {
-	wanted  int
-	running int
-	pending int
-	crashes int // that are started again and again
-	failed  int // that ended, and may be followed by others
-	sick    int // that run and are not healthy
-	missing int // lost, or on a node that does not answer
+	wanted   int
+	unplaced int
+	slots    [conditions]int // the wanted allocations that exist, by condition
+	ready    int             // slots with a ready allocation, also if that is crash looping or being replaced
+	absent   int             // wanted allocations that are overdue and neither placed nor counted as unplaced
 
-	worst *state.Alloc // the newest of those that crash, failed or are sick
-	since int64        // since when something is wrong, in cluster time
+	worst    *state.Alloc // the newest allocation in the worst condition that is a problem
+	worstIs  condition
+	canaries int   // canaries with a problem
+	since    int64 // cluster time since when allocations have had a problem
+
+	stuck []*state.Alloc     // that cannot stop
+	down  []*state.TaskGroup // groups without a ready allocation, other than during their first start
 }
 
-// job counts the allocations of a job, and adds what is wrong with them.
+// troubled is the number of allocations with a problem.
+func (s *headcount) troubled() int {
+	return s.slots[condNotReady] + s.slots[condFailed] + s.slots[condCrashing] + s.absent
+}
+
+// slotAllocs are the allocations of one index of a group that matter for its status.
+type slotAllocs struct {
+	newest *state.Alloc
+	older  *state.Alloc // a live allocation that newest is to replace
+}
+
+// groupAllocs are the allocations of one group.
+type groupAllocs struct {
+	slots    []slotAllocs
+	canaries []*state.Alloc
+	stopping int   // allocations that are stopping in time
+	replaced bool  // an allocation was recently stopped while the job kept running
+	changed  int64 // cluster time at which an allocation last stopped
+}
+
+// job counts the allocations of a job, and adds its problems.
 func (o *overview) job(j *state.Job) {
 	s := o.headcount(j)
 	c := &o.out.Allocs
-	c.Wanted, c.Running, c.Pending = c.Wanted+s.wanted, c.Running+s.running, c.Pending+s.pending
-	c.Failed, c.Missing = c.Failed+s.crashes+s.failed+s.sick, c.Missing+s.missing
-	unplaced := 0
-	if j.Blocked != nil {
-		for _, n := range j.Blocked.Groups {
-			unplaced += n
-		}
-	}
-	if unplaced > 0 {
+	c.Wanted, c.Running = c.Wanted+s.wanted, c.Running+s.ready
+	c.Pending, c.Missing = c.Pending+s.slots[condStarting], c.Missing+s.slots[condUnreachable]
+	c.Failed += s.troubled() - s.absent
+	if s.unplaced > 0 {
 		o.add(state.Problem{
-			Kind: state.ProblemUnplaced, Subject: subjectOf(j), Since: j.Blocked.Since, Count: unplaced,
-			What: ofAll(unplaced, s.wanted, "has no place", "have no place"), Why: sentenceOf(j.Blocked.Reason),
+			Kind: state.ProblemUnplaced, Subject: subjectOf(j), Since: j.Blocked.Since, Count: s.unplaced,
+			What: ofAll(s.unplaced, s.wanted, "has no place", "have no place"), Why: sentenceOf(j.Blocked.Reason),
 		})
 	}
-	if s.worst == nil || !o.isNews(j) {
-		return
+	if len(s.stuck) > 0 {
+		o.add(stopProblem(j, s.stuck))
 	}
-	p := state.Problem{Kind: state.ProblemFailing, Subject: subjectOf(j), AllocID: s.worst.ID, Since: s.since}
-	p.Count = s.crashes + s.failed + s.sick
-	switch {
-	case s.crashes > 0:
-		p.What = ofAll(p.Count, s.wanted, "keeps crashing", "keep crashing")
-	case s.failed > 0:
-		p.What = ofAll(p.Count, s.wanted, "failed", "failed")
-	default:
-		p.What = ofAll(p.Count, s.wanted, "is not healthy", "are not healthy")
+	if s.troubled()+s.canaries > 0 && o.isNews(j) {
+		o.add(o.failingProblem(j, &s))
 	}
-	p.Why, p.Tail = lastFault(s.worst)
-	p.Suggestions = []state.Suggested{{Text: "Read its logs",
-		Command: "drover alloc logs " + s.worst.ID[:8] + inNamespace(j.Namespace)}}
-	o.add(p)
+	if !state.RunsToEnd(j.Type) {
+		o.services(j, &s)
+	}
 }
 
 // isNews is false for an older run of a job that starts runs.
@@ -74,172 +73,202 @@ func (o *overview) isNews(j *state.Job) bool {
 	return j.ParentID == "" || j.CreateIndex >= o.newestRun[state.JobKey{Namespace: j.Namespace, ID: j.ParentID}]
 }
 
-// headcount looks at the newest allocation in each place of a job.
-func (o *overview) headcount(j *state.Job) (s headcount) {
-	placed, away := map[string]int{}, o.mayBeAway(j)
-	for group, slots := range o.newest(j) {
-		for _, a := range slots {
-			if a == nil {
-				continue
-			}
-			status := a.ClientStatus
-			if away {
-				status = o.snap.ClientStatus(a)
-			}
-			placed[group]++
-			s.count(a, status, o.now)
-		}
+// settled reports whether a job has exactly its wanted allocations and all are ready, and returns their number. It
+// reads counters only, so it may return false for such a job.
+func (o *overview) settled(j *state.Job) (wanted int, ok bool) {
+	key := keyOf(j)
+	if j.Blocked != nil || o.away[key] || o.snap.AllocsUnsettled(key) > 0 {
+		return 0, false
+	}
+	serving := o.snap.AllocsServing(key)
+	if j.Stop {
+		return 0, serving == 0
 	}
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
-		switch {
-		case !state.OnEveryNode(j.Type) && !state.RunsToEnd(j.Type):
-			s.wanted += j.CountInForce(g) - placed[g.Name] // without an allocation yet
-		case j.Blocked != nil:
-			s.wanted += j.Blocked.Groups[g.Name]
+		if g.Update.HealthCheck != state.HealthChecks && len(g.Checks()) > 0 {
+			return 0, false // its allocations count as serving before a check has passed
+		}
+		wanted += j.CountInForce(g)
+	}
+	if state.OnEveryNode(j.Type) {
+		return serving, serving > 0
+	}
+	return wanted, serving == wanted
+}
+
+// headcount inspects the allocations of a job.
+func (o *overview) headcount(j *state.Job) (s headcount) {
+	groups := o.sortAllocs(j, &s)
+	for i := range j.TaskGroups {
+		if g := &j.TaskGroups[i]; !j.Stop {
+			o.countGroup(j, g, cmp.Or(groups[g.Name], &groupAllocs{}), &s)
 		}
 	}
 	return s
 }
 
-// newest are the newest allocations of a job, by group and index.
-func (o *overview) newest(j *state.Job) map[string][]*state.Alloc {
-	out := map[string][]*state.Alloc{}
+// sortAllocs returns the allocations of a job by group, and adds those that cannot stop to s.
+func (o *overview) sortAllocs(j *state.Job, s *headcount) map[string]*groupAllocs {
+	groups := map[string]*groupAllocs{}
 	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
-		if a.TerminalDesired() || a.Canary || !o.snap.WantsSlot(j, a) {
-			continue
+		g := groups[a.TaskGroup]
+		if g == nil {
+			g = &groupAllocs{}
+			groups[a.TaskGroup] = g
 		}
-		slots := out[a.TaskGroup]
-		if more := a.Index + 1 - len(slots); more > 0 {
-			slots = append(slots, make([]*state.Alloc, more)...)
-			out[a.TaskGroup] = slots
-		}
-		if b := slots[a.Index]; b == nil || newer(a, b) {
-			slots[a.Index] = a
+		switch {
+		case a.TerminalDesired():
+			o.noteStopped(a, g, s)
+		case a.CreateIndex < j.CreateIndex && a.TerminalClient(): // of a purged job with the same name
+		case a.Canary:
+			g.canaries = append(g.canaries, a)
+		case o.wants(j, a):
+			g.add(a)
 		}
 	}
-	return out
+	return groups
 }
 
-// count adds one allocation. What is complete is not wanted any more.
-func (s *headcount) count(a *state.Alloc, status string, now int64) {
-	if status == state.ClientComplete {
+// wants reports whether an allocation is in a slot that the job wants now. A count changes only when its version is
+// promoted.
+func (o *overview) wants(j *state.Job, a *state.Alloc) bool {
+	if g := j.Group(a.TaskGroup); g != nil && !j.Stop && !state.OnEveryNode(j.Type) {
+		return a.Index < j.CountInForce(g)
+	}
+	return o.snap.WantsSlot(j, a)
+}
+
+// noteStopped records an allocation that was told to stop.
+func (o *overview) noteStopped(a *state.Alloc, g *groupAllocs, s *headcount) {
+	at := max(a.DesiredTime, a.ClientModifyTime)
+	g.changed = max(g.changed, at)
+	g.replaced = g.replaced || a.DesiredDescription != jobWasStopped && !a.Canary && o.within(at, startGrace)
+	switch {
+	case !o.snap.Holds(a):
+	case o.cannotStop(a):
+		s.stuck = append(s.stuck, a)
+	default:
+		g.stopping++
+	}
+}
+
+func (g *groupAllocs) add(a *state.Alloc) {
+	if more := a.Index + 1 - len(g.slots); more > 0 {
+		g.slots = append(g.slots, make([]slotAllocs, more)...)
+	}
+	s := &g.slots[a.Index]
+	if s.newest == nil || newer(a, s.newest) {
+		s.newest, a = a, s.newest
+	}
+	if a != nil && !a.TerminalClient() {
+		s.older = a
+	}
+}
+
+// countGroup adds one group to s.
+func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAllocs, s *headcount) {
+	placed, before, restarted := 0, *s, false
+	for _, slot := range allocs.slots {
+		if slot.newest != nil {
+			placed++
+			o.countSlot(slot, s)
+			restarted = restarted || slot.newest.TaskStates.Restarts() > 0 || o.snap.Updating(slot.newest)
+		}
+	}
+	for _, a := range allocs.canaries {
+		if c := o.condition(a, o.status(a)); c >= condNotReady {
+			s.canaries++
+			s.note(a, c)
+		}
+	}
+	o.countMissing(j, g, allocs, placed, s)
+	outage := s.troubled() > before.troubled() || s.unplaced > before.unplaced || restarted || allocs.replaced ||
+		placed == 0 && !o.within(max(j.SubmitTime, allocs.changed), startGrace)
+	if s.ready == before.ready && j.CountInForce(g) > 0 && outage {
+		s.down = append(s.down, g)
+	}
+}
+
+// countSlot adds one slot to s. While an allocation is being replaced, the slot is ready if the old one is.
+func (o *overview) countSlot(slot slotAllocs, s *headcount) {
+	a := slot.newest
+	c := o.condition(a, o.status(a))
+	if c == condComplete {
 		return
+	}
+	ready := c == condReady || c == condCrashing && o.ready(a)
+	if !ready && slot.older != nil {
+		switch old := o.condition(slot.older, o.status(slot.older)); {
+		case old == condReady:
+			ready = true
+			if c == condStarting || c == condNotReady && a.Health != state.HealthUnhealthy {
+				c = condReady // the deployment's deadlines apply to the new one
+			}
+		case old >= condNotReady && c == condStarting:
+			a, c = slot.older, old
+		}
 	}
 	s.wanted++
-	with := s.with(a, status, now)
-	if *with++; with != &s.crashes && with != &s.failed && with != &s.sick {
+	s.slots[c]++
+	if ready {
+		s.ready++
+	}
+	s.note(a, c)
+}
+
+// countMissing adds the wanted allocations of a group that do not exist to s.
+func (o *overview) countMissing(j *state.Job, g *state.TaskGroup, allocs *groupAllocs, placed int, s *headcount) {
+	unplaced, since := 0, max(j.SubmitTime, allocs.changed)
+	if j.Blocked != nil {
+		unplaced, since = j.Blocked.Groups[g.Name], max(since, j.Blocked.Since)
+	}
+	s.unplaced += unplaced
+	if state.OnEveryNode(j.Type) || state.RunsToEnd(j.Type) {
+		s.wanted += unplaced
 		return
 	}
-	if s.worst == nil || newerWord(a, s.worst) {
-		s.worst = a
-	}
-	if s.since == 0 || a.CreateTime < s.since {
-		s.since = a.CreateTime
+	missing := j.CountInForce(g) - placed
+	s.wanted += missing
+	if n := missing - unplaced - allocs.stopping; n > 0 && !o.within(since, startGrace) {
+		s.absent += n
+		s.since = earlier(s.since, since)
 	}
 }
 
-// with is the number of those that an allocation belongs to.
-func (s *headcount) with(a *state.Alloc, status string, now int64) *int {
-	switch {
-	case status == state.ClientLost || status == state.ClientUnknown:
-		return &s.missing
-	case status == state.ClientFailed:
-		return &s.failed
-	case a.Health == state.HealthHealthy:
-		return &s.running
-	case a.TaskStates.Restarts() > 0 &&
-		(a.Health != state.HealthUnsaid || now-a.ClientModifyTime < int64(troubleLasts)):
-		return &s.crashes
-	case a.Health == state.HealthUnhealthy, status == state.ClientPending && a.WaitsForVariable():
-		return &s.sick
-	case status == state.ClientRunning:
-		return &s.running
+// status is the allocation's status as shown. It looks the node up only if the job has allocations on one that is not
+// ready.
+func (o *overview) status(a *state.Alloc) string {
+	if len(o.away) > 0 && o.away[jobOf(a)] {
+		return o.snap.ClientStatus(a)
 	}
-	return &s.pending
+	return a.ClientStatus
 }
 
-// newerWord reports whether a node spoke later of a than of b.
-func newerWord(a, b *state.Alloc) bool {
+// note keeps the allocation that best shows the job's problem.
+func (s *headcount) note(a *state.Alloc, c condition) {
+	if c < condNotReady {
+		return
+	}
+	if c > s.worstIs || c == s.worstIs && reportedLater(a, s.worst) {
+		s.worst, s.worstIs = a, c
+	}
+	since := a.CreateTime
+	if c != condCrashing {
+		since = max(since, a.ClientModifyTime)
+	}
+	s.since = earlier(s.since, since)
+}
+
+// reportedLater reports whether the last report of a is newer than that of b.
+func reportedLater(a, b *state.Alloc) bool {
 	return cmp.Or(cmp.Compare(a.ClientModifyTime, b.ClientModifyTime), cmp.Compare(a.ID, b.ID)) > 0
 }
 
-// lastFault says what went wrong last in an allocation, and what the task wrote.
-func lastFault(a *state.Alloc) (why string, tail []string) {
-	var at int64
-	for name, t := range a.TaskStates.Map() {
-		for _, c := range t.Checks {
-			if c.Status == state.CheckCritical && at == 0 {
-				why = fmt.Sprintf("Check %q fails on %s: %s", c.Name, a.NodeName, sentenceOf(c.Output))
-			}
-		}
-		if c := t.Crash; c != nil && c.Time > at {
-			at, tail = c.Time, lastLines(c)
-			why = fmt.Sprintf("Task %q on %s: %s", name, a.NodeName, sentenceOf(c.Reason))
-			if t.Restarts > 0 {
-				why += fmt.Sprintf(" Started again %s.", often(t.Restarts))
-			}
-		}
-		if n := len(t.Events); why == "" && n > 0 && t.State != state.TaskRunning {
-			if n > 1 && t.Events[n-1].Type == "Not Restarting" {
-				n-- // the one before says why
-			}
-			why = fmt.Sprintf("Task %q on %s: %s", name, a.NodeName, sentenceOf(t.Events[n-1].Message))
-		}
-	}
-	return cmp.Or(why, sentenceOf(a.ClientDescription)), tail
-}
-
-func lastLines(c *state.CrashTail) []string {
-	lines := c.Stderr
-	if len(lines) == 0 {
-		lines = c.Stdout
-	}
-	return lines[max(0, len(lines)-tailLines):]
-}
-
-func often(n int) string {
-	if n == 1 {
-		return "once"
-	}
-	return fmt.Sprintf("%d times", n)
-}
-
-// ofAll is "1 of 8 allocations keeps crashing", or "its allocation keeps crashing" where there is one.
-func ofAll(n, all int, one, more string) string {
-	switch {
-	case all <= 1:
-		return "its allocation " + one
-	case n == 1:
-		return fmt.Sprintf("1 of %d allocations %s", all, one)
-	}
-	return fmt.Sprintf("%d of %d allocations %s", n, all, more)
-}
-
-func subjectOf(j *state.Job) state.Subject {
-	return state.Subject{Type: "job", ID: j.ID, Name: j.Name, Namespace: j.Namespace}
-}
-
-// inNamespace is the flag that a command about a job needs.
-func inNamespace(namespace string) string {
-	if namespace == "default" {
-		return ""
-	}
-	return " --namespace " + namespace
-}
-
-// sentenceOf makes a sentence of a message.
-func sentenceOf(text string) string {
-	if text = upperFirst(strings.TrimSpace(text)); text != "" && !strings.HasSuffix(text, ".") {
-		text += "."
-	}
-	return text
-}
-
-func upperFirst(text string) string {
-	r, n := utf8.DecodeRuneInString(text)
-	if n == 0 {
-		return ""
-	}
-	return string(unicode.ToUpper(r)) + text[n:]
+// allCurrent reports whether every wanted allocation of a job is ready and runs the job's current version.
+func (o *overview) allCurrent(j *state.Job) bool {
+	s := o.headcount(j)
+	d := jobDiff{snap: o.snap, job: j, same: map[workKey]bool{}}
+	outdated := func(a *state.Alloc) bool { return a.IsToRun() && !d.is(a, j) }
+	return s.ready == s.wanted && !slices.ContainsFunc(slices.Collect(o.snap.AllocsByJob(j.Namespace, j.ID)), outdated)
 }

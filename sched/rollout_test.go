@@ -279,7 +279,7 @@ func (r *rolling) ends() {
 	if !j.Rollout.Ended() {
 		r.t.Fatalf("the roll-out never ends: %+v", j.Rollout)
 	}
-	proven := w.snap().StableVersion(j, "web") != nil ||
+	proven := w.snap().StableVersion(j, "web") != nil || !j.Rollout.Groups["web"].Canarying() &&
 		strings.HasPrefix(j.TaskGroups[0].Tasks[0].Config["image"].(string), "v")
 	if c := r.census(w.snap()); proven && (c.serving < c.slots || c.extra+c.canaries > 0) {
 		r.t.Fatalf("in the end there are %+v", c)

@@ -9,12 +9,7 @@ import (
 // Standings returns what says how jobs of a snapshot stand. It agrees with Overview, and reads the allocations of a job
 // only where something may be wrong.
 func Standings(snap *state.Snapshot, now int64) func(j *state.Job) state.Standing {
-	o := &overview{snap: snap, now: now, out: &state.Overview{}, newestRun: map[state.JobKey]uint64{}}
-	for n := range snap.Nodes() {
-		if n.Status != state.NodeStatusReady {
-			o.out.Nodes.Silent++
-		}
-	}
+	o := newOverview(snap, now)
 	runs := sync.OnceFunc(o.findNewestRuns) // only where there are runs
 	return func(j *state.Job) state.Standing {
 		if j.ParentID != "" {
@@ -31,45 +26,43 @@ func (o *overview) standing(j *state.Job) state.Standing {
 	case j.StartsRuns():
 		return state.StandingScheduled
 	}
-	change := rolloutStanding(j.Rollout)
-	if change == state.StandingFailing {
-		return change
-	}
-	if o.allServe(j) {
+	change := o.rolloutStanding(j)
+	if _, settled := o.settled(j); settled || change == state.StandingFailing {
 		return change
 	}
 	s := o.headcount(j)
+	return s.standing(j, change, o.isNews(j))
+}
+
+// standing is how a job stands by its allocations. change is how it stands by its deployment.
+func (s *headcount) standing(j *state.Job, change state.Standing, news bool) state.Standing {
+	troubled := s.troubled()+s.canaries > 0
 	switch {
 	case j.Blocked != nil && len(j.Blocked.Groups) > 0:
 		return state.StandingUnplaced
-	case s.worst != nil && o.isNews(j):
+	case troubled && news, len(s.stuck) > 0:
 		return state.StandingFailing
-	case s.missing > 0:
+	case s.slots[condUnreachable] > 0:
 		return state.StandingMissing
 	case change != state.StandingRunning:
 		return change
-	case s.wanted > s.running && s.worst == nil:
+	case s.wanted > s.ready && !troubled:
 		return state.StandingStarting
-	case s.running > 0:
+	case s.ready > 0:
 		return state.StandingRunning
 	}
 	return state.StandingComplete
 }
 
-// rolloutStanding is how a job stands by its roll-out alone.
-func rolloutStanding(r *state.Rollout) state.Standing {
-	switch {
-	case r == nil:
-		return state.StandingRunning
-	case r.Status == state.RolloutFailed:
+// rolloutStanding is how a job stands by its deployment alone.
+func (o *overview) rolloutStanding(j *state.Job) state.Standing {
+	switch r := j.Rollout; {
+	case o.rolloutFailed(j):
 		return state.StandingFailing
-	case r.Ended():
+	case r == nil || r.Ended():
 		return state.StandingRunning
-	}
-	for _, g := range r.Groups {
-		if g.Ready && !g.Promoted {
-			return state.StandingPromote
-		}
+	case awaitsUser(r):
+		return state.StandingPromote
 	}
 	return state.StandingRollout
 }

@@ -5,7 +5,7 @@ import "github.com/drover-io/drover/state"
 // columns is a topology in the making.
 type columns struct {
 	*state.Topology
-	are   headcount
+	assessor
 	words map[string]int
 	jobs  map[state.JobKey]int
 }
@@ -13,11 +13,12 @@ type columns struct {
 // Topology is every node with what holds resources on it.
 func Topology(snap *state.Snapshot, now int64) *state.Topology {
 	t := columns{
-		Topology: &state.Topology{Index: snap.Index()}, words: map[string]int{}, jobs: map[state.JobKey]int{},
+		Topology: &state.Topology{Index: snap.Index()}, assessor: newAssessor(snap, now),
+		words: map[string]int{}, jobs: map[state.JobKey]int{},
 	}
 	t.reserve(snap.NodeCount(), snap.AllocCount())
 	for n := range snap.Nodes() {
-		t.node(n, snap.HeldOn(n.ID), t.allocs(snap, n, now))
+		t.node(n, snap.HeldOn(n.ID), t.allocs(n))
 	}
 	return t.Topology
 }
@@ -51,12 +52,12 @@ func (t *columns) node(n *state.Node, held state.Held, allocs int) {
 }
 
 // allocs adds what holds resources on a node, and counts it.
-func (t *columns) allocs(snap *state.Snapshot, n *state.Node, now int64) (count int) {
+func (t *columns) allocs(n *state.Node) (count int) {
 	if n.Status == state.NodeStatusDown {
 		return 0
 	}
 	c := &t.Allocs
-	for a := range snap.AllocsByNode(n.ID) {
+	for a := range t.snap.AllocsByNode(n.ID) {
 		if a.TerminalClient() {
 			continue
 		}
@@ -68,7 +69,7 @@ func (t *columns) allocs(snap *state.Snapshot, n *state.Node, now int64) (count 
 			t.jobs[key], t.Jobs = job, append(t.Jobs, state.JobRef(key))
 		}
 		c.Job, c.MemoryMB = append(c.Job, job), append(c.MemoryMB, a.Resources.MemoryMB)
-		c.State = append(c.State, t.word(t.stateOf(a, n, now)))
+		c.State = append(c.State, t.word(t.stateOf(a, n)))
 	}
 	return count
 }
@@ -84,7 +85,7 @@ func (t *columns) word(w string) int {
 }
 
 // stateOf is how an allocation on a node is, in a word.
-func (t *columns) stateOf(a *state.Alloc, n *state.Node, now int64) string {
+func (t *columns) stateOf(a *state.Alloc, n *state.Node) string {
 	if a.TerminalDesired() {
 		return state.AllocIsStopping
 	}
@@ -92,12 +93,12 @@ func (t *columns) stateOf(a *state.Alloc, n *state.Node, now int64) string {
 	if n.Status == state.NodeStatusDisconnected {
 		status = state.ClientUnknown
 	}
-	switch t.are.with(a, status, now) {
-	case &t.are.running:
+	switch t.condition(a, status) {
+	case condReady:
 		return state.AllocIsRunning
-	case &t.are.pending:
+	case condStarting:
 		return state.AllocIsStarting
-	case &t.are.missing:
+	case condUnreachable:
 		return state.AllocIsSilent
 	}
 	return state.AllocIsFailing

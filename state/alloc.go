@@ -54,6 +54,12 @@ type Alloc struct {
 	ModifyIndex uint64
 
 	*Preemption // nil for nearly all
+
+	// DesiredTime is the cluster time at which the allocation was told to stop or last updated in place, and
+	// RestartTime the one at which its node last reported a restart. Status reports measure grace periods from them.
+	// From level 4 on.
+	DesiredTime int64 `json:",omitempty"`
+	RestartTime int64 `json:",omitempty"`
 }
 
 // AllocGroup is what an allocation is a copy of, and what it holds on its node: the same for the copies of one group

@@ -47,6 +47,9 @@ func (a *Alloc) hash() uint64 {
 	if a.Slot > 0 {
 		b = hashNumber(b, -int64(a.Slot))
 	}
+	if a.DesiredTime != 0 || a.RestartTime != 0 {
+		b = hashText(hashNumber(b, a.DesiredTime, a.RestartTime), "times")
+	}
 	if p := a.Preemption; p != nil {
 		b = hashNumber(b, int64(len(p.PreemptedAllocations)), int64(len(p.AwaitedAllocations)))
 		b = hashText(b, p.PreemptedAllocations...)

@@ -27,6 +27,7 @@ type jobSide struct {
 	over      int // allocations that ended or are to end: all that may be garbage
 	serving   int // allocations that serve, see Alloc.Serves
 	restarted int // of these, those with a task that was started again
+	unsettled int // see Snapshot.AllocsUnsettled
 	pending   int // allocations with a restart that is waiting for the disruption budget
 }
 
@@ -67,7 +68,7 @@ func (t *allocTable) sum() uint64 { return t.hashes }
 
 func (t *allocTable) newest(see func(index uint64, times ...int64)) {
 	for a := range t.created() {
-		see(a.ModifyIndex, a.CreateTime, a.ClientModifyTime)
+		see(a.ModifyIndex, a.CreateTime, a.ClientModifyTime, a.DesiredTime, a.RestartTime)
 		for _, e := range a.RescheduleEvents {
 			see(0, e.Time)
 		}

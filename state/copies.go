@@ -72,7 +72,7 @@ func alike(a, b *Alloc) bool {
 		a.TaskStates.shape != nil && b.TaskStates.shape != nil && a.TaskStates.shape.key == b.TaskStates.shape.key
 	return sameShape && sameGroup(a.AllocGroup, b.AllocGroup) && a.Health == b.Health &&
 		a.DesiredStatus == b.DesiredStatus && a.DesiredDescription == b.DesiredDescription && a.Migrate == b.Migrate &&
-		a.NoShutdownDelay == b.NoShutdownDelay &&
+		a.NoShutdownDelay == b.NoShutdownDelay && a.DesiredTime == b.DesiredTime && a.RestartTime == b.RestartTime &&
 		a.ClientStatus == b.ClientStatus && a.ClientDescription == b.ClientDescription
 }
 

@@ -132,6 +132,7 @@ func (s *Snapshot) DatedAlloc(a *Alloc) *Alloc {
 	}
 	d := *a
 	d.CreateTime, d.ClientModifyTime = s.Date(a.CreateTime), s.Date(a.ClientModifyTime)
+	d.DesiredTime, d.RestartTime = s.Date(a.DesiredTime), s.Date(a.RestartTime)
 	d.RescheduleEvents = slices.Clone(a.RescheduleEvents)
 	for i := range d.RescheduleEvents {
 		d.RescheduleEvents[i].Time = s.Date(d.RescheduleEvents[i].Time)

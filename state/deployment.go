@@ -58,7 +58,7 @@ func (s *Snapshot) DeploymentGroup(d *Deployment, group string) (c DeploymentCou
 			c.Canaries = append(c.Canaries, a.ID)
 		}
 		switch {
-		case a.Serves() && s.ClientStatus(a) == ClientRunning:
+		case s.Healthy(a) && s.ClientStatus(a) == ClientRunning:
 			c.Healthy++
 		case a.Health == HealthUnhealthy || a.ClientStatus == ClientFailed:
 			c.Unhealthy++

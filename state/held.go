@@ -59,6 +59,9 @@ func sideOf(a *Alloc) (n jobSide) {
 	if a.Serves() {
 		n.serving, n.restarted = 1, min(1, a.TaskStates.Restarts())
 	}
+	if a.unsettled() {
+		n.unsettled = 1
+	}
 	return n
 }
 
@@ -68,6 +71,7 @@ func (n *jobSide) change(was, is jobSide) {
 	n.serving += is.serving - was.serving
 	n.pending += is.pending - was.pending
 	n.restarted += is.restarted - was.restarted
+	n.unsettled += is.unsettled - was.unsettled
 }
 
 // sameToNode reports whether two rows of an allocation hold and order the same.

@@ -21,37 +21,42 @@ type IngressRoute struct {
 func (s *Snapshot) IngressRoutes() (out []IngressRoute) {
 	lent := s.Lent()
 	for row := range s.ServiceNames("*", "") {
-		offers := s.Offers(row.Namespace, row.Name)
-		routes, ignored := s.routes(row, offers, lent)
-		first := len(out)
-		for _, r := range routes {
-			one := IngressRoute{Namespace: row.Namespace, ServiceName: row.Name, Route: r}
-			for i := range offers {
-				if offers[i].Why == "" && (r.Tags == "" || slices.Contains(s.tagsOf(&offers[i]), r.Tags)) {
-					one.Serving++
-				}
-			}
-			if one.Serving == 0 {
-				one.Why = "no allocation serves"
-			}
-			for _, m := range r.Middlewares {
-				one.Why = cmp.Or(m.Missing, one.Why)
-			}
-			out = append(out, one)
-		}
-		for _, port := range s.tcpPorts(row) {
-			out = append(out, IngressRoute{Namespace: row.Namespace, ServiceName: row.Name, TCP: port,
-				Serving: len(s.Endpoints(row.Namespace, row.Name))})
-		}
-		if len(ignored) > 0 && len(out) == first {
-			out = append(out, IngressRoute{Namespace: row.Namespace, ServiceName: row.Name,
-				Why: "its tags lead nowhere"})
-		}
-		if len(ignored) > 0 {
-			out[first].Ignored = ignored
-		}
+		out = append(out, s.ServiceRoutes(row, s.Offers(row.Namespace, row.Name), lent)...)
 	}
 	hidden(out)
+	return out
+}
+
+// ServiceRoutes are the routes of one service, given its Offers and the snapshot's Lent. Unlike IngressRoutes, it does
+// not report routes that another service's rule hides.
+func (s *Snapshot) ServiceRoutes(row *ServiceName, offers []Offer, lent Lent) (out []IngressRoute) {
+	routes, ignored := s.routes(row, offers, lent)
+	for _, r := range routes {
+		one := IngressRoute{Namespace: row.Namespace, ServiceName: row.Name, Route: r}
+		for i := range offers {
+			if offers[i].Why == "" && (r.Tags == "" || slices.Contains(s.tagsOf(&offers[i]), r.Tags)) {
+				one.Serving++
+			}
+		}
+		if one.Serving == 0 {
+			one.Why = "no allocation serves"
+		}
+		for _, m := range r.Middlewares {
+			one.Why = cmp.Or(m.Missing, one.Why)
+		}
+		out = append(out, one)
+	}
+	for _, port := range s.tcpPorts(row) {
+		out = append(out, IngressRoute{Namespace: row.Namespace, ServiceName: row.Name, TCP: port,
+			Serving: len(s.Endpoints(row.Namespace, row.Name))})
+	}
+	if len(ignored) > 0 && len(out) == 0 {
+		out = append(out, IngressRoute{Namespace: row.Namespace, ServiceName: row.Name,
+			Why: "its tags lead nowhere"})
+	}
+	if len(ignored) > 0 {
+		out[0].Ignored = ignored
+	}
 	return out
 }
 

@@ -50,9 +50,9 @@ type NodeCounts struct {
 // AllocCounts counts the allocations that are wanted.
 type AllocCounts struct {
 	Wanted  int
-	Running int
+	Running int // ready; of a batch job, running
 	Pending int // starting
-	Failed  int // failed, or again and again
+	Failed  int // failed, crash looping, or not ready after the start-up grace period
 	Missing int // without a place, or on a node that does not answer
 }
 
@@ -78,17 +78,21 @@ type JobRef struct {
 	ID        string
 }
 
-// Kinds of problems, the worst first.
+// Kinds of problems.
 const (
 	ProblemNoLeader    = "no-leader"   // no decision is possible
 	ProblemServer      = "server"      // a server does not answer, or its disk is nearly full
 	ProblemHeld        = "held"        // much of a pool is silent: nothing moves until it returns or somebody decides
 	ProblemUnplaced    = "unplaced"    // allocations have no place
-	ProblemFailing     = "failing"     // allocations fail, or are unhealthy
-	ProblemRollout     = "rollout"     // a roll-out failed
+	ProblemFailing     = "failing"     // allocations crash, have failed or are not ready
+	ProblemRollout     = "rollout"     // a deployment failed or is paused
 	ProblemPromote     = "promote"     // canaries wait for a person's word
 	ProblemCertificate = "certificate" // an order failed
 	ProblemNode        = "node"        // a node is down or does not answer
+	ProblemService     = "service"     // a service or one of its routes has no endpoint
+	ProblemStop        = "stop"        // allocations were told to stop and are still running
+	ProblemVariable    = "variable"    // a changed variable is not reaching allocations
+	ProblemDriver      = "driver"      // a node's task driver is unhealthy
 )
 
 // Problem is something that is not well.
@@ -106,7 +110,7 @@ type Problem struct {
 
 // Subject is what a problem is about.
 type Subject struct {
-	Type      string // "job", "node", "server", "certificate" or "cluster"
+	Type      string // "job", "service", "node", "server", "certificate" or "cluster"
 	ID        string
 	Name      string
 	Namespace string `json:",omitempty"`

@@ -179,7 +179,7 @@ func (s *Snapshot) runsVersion(j *Job, group string) func(*Alloc) bool {
 		is, known := same[a.JobVersion]
 		if !known {
 			then := s.JobVersion(j.Namespace, j.ID, a.JobVersion)
-			is = then != nil && SameWork(then, j, group)
+			is = then != nil && s.Equivalent(then, j, group)
 			same[a.JobVersion] = is
 		}
 		return is

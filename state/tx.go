@@ -145,6 +145,7 @@ func (t *tx) putAlloc(a *Alloc) {
 // replaceAlloc is putAlloc for those who know the row's serial and the row.
 func (t *tx) replaceAlloc(serial uint64, old, a *Alloc) {
 	a.ModifyIndex = t.index
+	t.stampTransitions(old, a)
 	t.next.account(old, a)
 	t.next.allocs.put(serial, a)
 	t.changedAlloc(a)
@@ -155,6 +156,7 @@ func (t *tx) replaceAlloc(serial uint64, old, a *Alloc) {
 func (t *tx) addAlloc(id idKey, a *Alloc, job *owner[jobSide], node *owner[nodeSide]) (serial uint64) {
 	a.CreateIndex, a.ModifyIndex = t.index, t.index
 	node.side.held = node.side.held.moved(t.index, nil, a)
+	job.side.change(jobSide{}, sideOf(a))
 	serial = t.next.allocs.add(id, a, job, node)
 	t.changedAlloc(a)
 	return serial

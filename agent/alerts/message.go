@@ -86,6 +86,8 @@ func page(s *state.Subject) string {
 	switch s.Type {
 	case "job":
 		return "jobs/" + url.PathEscape(s.ID) + "@" + url.PathEscape(s.Namespace)
+	case "service":
+		return "services/" + url.PathEscape(s.ID) + "@" + url.PathEscape(s.Namespace)
 	case "node":
 		return "clients/" + url.PathEscape(s.ID)
 	}

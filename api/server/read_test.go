@@ -312,7 +312,7 @@ func TestViewsAreDerived(t *testing.T) {
 		check("placed", state.JobStatusRunning, api.GroupSummary{Wanted: 1, Starting: 1}, state.ClientPending)
 		h.must(state.Report{Nodes: []state.NodeReport{{NodeID: "n1", Boot: 1, Seq: 1,
 			Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientRunning}}}}})
-		check("running", state.JobStatusRunning, api.GroupSummary{Wanted: 1, Running: 1}, state.ClientRunning)
+		check("running", state.JobStatusRunning, api.GroupSummary{Wanted: 1, Running: 1, Ready: 1}, state.ClientRunning)
 		nodes, _, err := c.Nodes(t.Context(), api.QueryOptions{Prefix: "n1"})
 		if err != nil || nodes[0].Allocs != 1 || nodes[0].Allocated.MemoryMB != 256 {
 			t.Errorf("node: %+v, %v", nodes, err)
@@ -322,7 +322,8 @@ func TestViewsAreDerived(t *testing.T) {
 				Changes: []state.NodeStatusChange{{NodeID: "n1", Boot: 1, Status: status}}})
 		}
 		set(state.NodeStatusDisconnected)
-		check("disconnected", state.JobStatusRunning, api.GroupSummary{Wanted: 1, Unknown: 1}, state.ClientUnknown)
+		check("disconnected", state.JobStatusRunning, api.GroupSummary{Wanted: 1, Unknown: 1, Ready: 1},
+			state.ClientUnknown)
 		set(state.NodeStatusDown)
 		check("down", state.JobStatusPending, api.GroupSummary{Wanted: 1, Lost: 1}, state.ClientLost)
 		j := h.agents["s1"].store.Snapshot().Job("default", "web")

@@ -90,7 +90,11 @@ func readVariable(c *call, snap *state.Snapshot) (*api.Variable, error) {
 		return nil, err
 	}
 	c.note("variable "+v.Namespace+"/"+v.Path, nil)
-	return c.s.openVariable(snap, v)
+	out, err := c.s.openVariable(snap, v)
+	if err == nil && v == snap.Variable(v.Namespace, v.Path) && c.grant.Allows(api.CapReadJob, v.Namespace) {
+		out.StaleAllocations = staleAllocs(snap, v)
+	}
+	return out, err
 }
 
 func variableHistory(c *call, snap *state.Snapshot) ([]api.VariableMetadata, error) {

@@ -24,11 +24,15 @@ func summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
 		}
 		groups[j.TaskGroups[i].Name] = g
 	}
+	outcome := snap.Outcomes()
 	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
 		g := groups[a.TaskGroup] // allocations of removed task groups count too
 		countStatus(&g, snap.ClientStatus(a))
 		if a.DesiredStatus == state.DesiredRun {
 			g.Restarts += a.TaskStates.Restarts()
+		}
+		if a.IsToRun() && !a.Canary && outcome(a).NotReady == "" {
+			g.Ready++
 		}
 		groups[a.TaskGroup] = g
 	}
@@ -88,6 +92,7 @@ func jobView(snap *state.Snapshot, j *state.Job) *api.JobView {
 }
 
 func allocListItem(snap *state.Snapshot, a *state.Alloc) api.AllocListItem {
+	o := snap.Outcome(a)
 	item := api.AllocListItem{
 		ID: a.ID, Name: a.Name, Namespace: a.Namespace, JobID: a.JobID, JobType: a.JobType, JobVersion: a.JobVersion,
 		TaskGroup: a.TaskGroup, Index: a.Index, NodeID: a.NodeID, NodeName: a.NodeName, Resources: a.Resources,
@@ -99,6 +104,7 @@ func allocListItem(snap *state.Snapshot, a *state.Alloc) api.AllocListItem {
 		CreateTime: snap.Date(a.CreateTime), ModifyTime: snap.Date(max(a.CreateTime, a.ClientModifyTime)),
 		CreateIndex: a.CreateIndex, ModifyIndex: a.ModifyIndex, Health: a.Health, Canary: a.Canary,
 		Address: snap.AddressOf(a),
+		Ready:   o.NotReady == "", NotReady: o.NotReady, Healthy: o.Healthy, StaleVariables: o.StaleVariables,
 	}
 	if p := a.Preemption; p != nil {
 		item.PreemptedAllocations, item.PreemptedByAllocation = p.PreemptedAllocations, p.PreemptedByAllocation
@@ -118,7 +124,9 @@ func (c *call) allocItem(snap *state.Snapshot) func(*state.Alloc) api.AllocListI
 }
 
 func allocView(snap *state.Snapshot, a *state.Alloc) *api.AllocView {
+	o := snap.Outcome(a)
 	return &api.AllocView{
+		Ready: o.NotReady == "", NotReady: o.NotReady, Healthy: o.Healthy, StaleVariables: o.StaleVariables,
 		Alloc: snap.DatedAlloc(a), ClientStatus: snap.ClientStatus(a), TaskStates: a.TaskStates.Map(),
 		ModifyTime: snap.Date(max(a.CreateTime, a.ClientModifyTime)),
 		Job:        snap.DatedJob(snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)), Address: snap.AddressOf(a),

@@ -99,6 +99,7 @@ func allocFacts(x *api.AllocView, o allocStatusOptions) []string {
 		"Resources", heldBy(&x.Resources),
 		"Created", when(x.CreateTime), "Modified", when(x.ModifyTime),
 	}
+	pairs = append(pairs, readinessFacts(x)...)
 	for _, more := range [][2]string{{"Address", x.Address},
 		{"Replaces", shortID(x.PreviousAllocation, o.verbose)}, {"Replaced By", shortID(x.NextAllocation, o.verbose)}} {
 		if more[1] != "" {

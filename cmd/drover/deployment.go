@@ -85,6 +85,9 @@ func deploymentWords(d *api.DeploymentView) string {
 			return "the canaries are healthy and wait to be promoted"
 		}
 	}
+	if d.Recovered {
+		return d.StatusDescription + "; all allocations became healthy later"
+	}
 	return d.StatusDescription
 }
 
@@ -142,6 +145,11 @@ func writeDeployment(w io.Writer, d *api.DeploymentView) error {
 		return err
 	}
 	fmt.Fprintln(w, "\nDeployed")
+	return deploymentTable(w, d)
+}
+
+// deploymentTable shows the progress of each group of a deployment.
+func deploymentTable(w io.Writer, d *api.DeploymentView) error {
 	var rows [][]string
 	for _, name := range sortedKeys(d.TaskGroups) {
 		g := d.TaskGroups[name]

@@ -19,7 +19,11 @@ func newHealth(a *app) *cobra.Command {
 		Use:   "health",
 		Short: "Say whether the cluster is well, and what is wrong",
 		Long: `Say whether the cluster is well: what is wrong, since when, why, and what would
-help. The exit code is 1 when something is wrong. The web UI shows the same.`,
+help. The exit code is 1 when something is wrong. The web UI shows the same.
+
+In every namespace, the allocations that are wanted are compared with those that
+are ready. One that is starting has 30 s to become ready, or 10 s once a check is
+critical. One that fails later is reported immediately.`,
 		Example: "  drover health\n  drover health || echo 'somebody should look'",
 		Args:    arguments(0, 0),
 		RunE: a.ask(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -44,16 +48,18 @@ func writeHealth(w io.Writer, o *state.Overview) error {
 	verdict := "All is well"
 	if n := len(o.Problems) + o.More; n > 0 {
 		verdict = plural(n, "problem")
+	} else if o.Allocs.Running < o.Allocs.Wanted {
+		verdict = "Starting, no problems so far"
 	}
 	fmt.Fprintf(w, "%s: %d of %s running on %s.\n", verdict, o.Allocs.Running, plural(o.Allocs.Wanted, "allocation"),
 		plural(o.Nodes.Ready, "node"))
 	for i := range o.Problems {
 		p := &o.Problems[i]
-		fmt.Fprintf(w, "\n%s: %s", p.Subject.Name, p.What)
+		fmt.Fprintf(w, "\n%s: %s", subjectName(&p.Subject), p.What)
 		if p.Since > 0 {
 			fmt.Fprintf(w, " (began %s)", ago(p.Since, time.Now()))
 		}
-		fmt.Fprintf(w, "\n  %s\n", p.Why)
+		fmt.Fprintf(w, "\n  %s\n", oneLine(p.Why))
 		for _, line := range p.Tail {
 			fmt.Fprintf(w, "    %s\n", line)
 		}
@@ -65,4 +71,12 @@ func writeHealth(w io.Writer, o *state.Overview) error {
 		fmt.Fprintf(w, "\n%s more.\n", plural(o.More, "problem"))
 	}
 	return nil
+}
+
+// subjectName names the subject of a problem, with its namespace unless that is the default one.
+func subjectName(s *state.Subject) string {
+	if s.Namespace == "" || s.Namespace == api.DefaultNamespace {
+		return s.Name
+	}
+	return fmt.Sprintf("%s (namespace %s)", s.Name, s.Namespace)
 }

@@ -46,6 +46,7 @@ type follower struct {
 	told    map[string]state.TaskEvent // allocation and task → the last event seen
 	said    spoken                     // long messages that were printed
 	running map[string]time.Time       // runKey → since when it has been running
+	unready map[string]time.Time       // allocation → since when it has not been ready
 	trouble time.Time                  // since when the cluster is unreachable
 	line    string                     // the last progress shown
 	shown   time.Time
@@ -54,7 +55,7 @@ type follower struct {
 func newFollower(a *app, c *api.Client, namespace, id string) *follower {
 	return &follower{app: a, c: c, namespace: namespace, id: id, started: time.Now(),
 		known: map[string]string{}, told: map[string]state.TaskEvent{}, said: spoken{},
-		running: map[string]time.Time{}}
+		running: map[string]time.Time{}, unready: map[string]time.Time{}}
 }
 
 func (f *follower) took() float64 { return time.Since(f.started).Seconds() }
@@ -162,10 +163,18 @@ func (f *follower) leave(ctx context.Context, err error, meanwhile string) error
 	case ctx.Err() != nil:
 		return f.say("Detached. %s\n", next)
 	case errors.Is(err, errTimeout):
-		return errors.Join(f.say("Timed out after %.1f s%s. %s\n", f.took(), f.last(), next), exitCode(exitError))
+		err := f.say("Timed out after %.1f s%s. %s\n", f.took(), f.last(), next)
+		f.explainWait()
+		return errors.Join(err, exitCode(exitError))
 	}
 	f.clear()
 	return err
+}
+
+// explainWait lists why running allocations are not ready.
+func (f *follower) explainWait() {
+	pending := func(x api.AllocListItem) bool { return x.ClientStatus == state.ClientPending }
+	writeNotReady(f.app.out, slices.DeleteFunc(slices.Clone(f.allocs), pending))
 }
 
 // command is a command line about the job.

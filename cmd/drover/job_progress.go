@@ -19,6 +19,10 @@ type observation struct {
 	proven func(x api.AllocListItem) bool
 	// every says on which nodes a job is to run that runs on every node; nil for others.
 	every *state.Explanation
+	// overdue reports whether an allocation has missed its deadline for becoming ready; nil if there is none.
+	overdue func(x api.AllocListItem) bool
+	// untilHealthy has allocations count only once they are healthy, also where no older version is replaced.
+	untilHealthy bool
 }
 
 // counts counts the allocations of a group by state. Each wanted allocation is in exactly one of Running to Unknown;
@@ -31,6 +35,7 @@ type counts struct {
 	Starting int
 	Complete int // successfully, of a batch job
 	Failed   int
+	Overdue  int // not ready within their healthy_deadline
 	Old      int // of a version that is being replaced
 	Missing  int // not placed yet
 	Unknown  int // on a node that does not respond
@@ -131,11 +136,16 @@ func (t counts) queued(g *state.TaskGroup) int {
 	return max(0, t.Missing-t.Unplaced)
 }
 
-// healthy reports whether the health of an allocation is as wanted. Where no older version is replaced nobody waits for
-// it.
-func (p observation) healthy(x api.AllocListItem) bool {
-	r := p.job.Rollout
-	return r == nil || r.Fresh || x.Health == state.HealthUnsaid || x.Health == state.HealthHealthy
+// arrived reports whether a running allocation is as far as monitoring waits for: healthy if it replaces an older
+// version, and otherwise ready if it has checks.
+func (p observation) arrived(x api.AllocListItem) bool {
+	switch r := p.job.Rollout; {
+	case state.RunsToEnd(p.job.Type):
+		return true
+	case p.untilHealthy, r != nil && !r.Fresh:
+		return isHealthy(x)
+	}
+	return passesChecks(p.job, x)
 }
 
 // stoppable reports whether an allocation has not ended and its node responds.
@@ -175,17 +185,26 @@ func (p observation) countOf(t *counts, x api.AllocListItem, same bool) *int {
 		return &t.Unknown
 	case !same:
 		return &t.Old
-	case x.ClientStatus == state.ClientPending:
-		return &t.Starting
-	case x.ClientStatus == state.ClientRunning && (t.batch || p.proven(x) && !ending(x)) && p.healthy(x):
-		return &t.Running
-	case x.ClientStatus == state.ClientRunning:
-		return &t.Proving
+	case stoppable(x):
+		return p.countOfLive(t, x)
 	case x.ClientStatus == state.ClientComplete && t.batch:
 		return &t.Complete
 	}
 	t.failed = append(t.failed, x) // a service that ended counts, too
 	return &t.Failed
+}
+
+// countOfLive is the counter for a pending or running allocation of the wanted version.
+func (p observation) countOfLive(t *counts, x api.AllocListItem) *int {
+	switch {
+	case p.overdue != nil && p.overdue(x) && !ending(x):
+		return &t.Overdue
+	case x.ClientStatus == state.ClientPending:
+		return &t.Starting
+	case (t.batch || p.proven(x) && !ending(x)) && p.arrived(x):
+		return &t.Running
+	}
+	return &t.Proving
 }
 
 // outcome is what following one group has come to.
@@ -196,9 +215,9 @@ func (t counts) outcome() outcome {
 		return going
 	case t.Unplaced > 0 && waiting <= t.Unplaced && waiting+t.Failed+t.Kept > 0:
 		return blocked // Kept: its node no longer fits, and no other does
-	case waiting == 0 && t.Failed == 0 && t.Unknown+t.Leaving == 0:
+	case waiting+t.Failed+t.Overdue+t.Unknown+t.Leaving == 0:
 		return ready
-	case t.Failed > 0 && waiting == 0:
+	case t.Failed+t.Overdue > 0 && waiting == 0:
 		return failing
 	case t.Failed > 0 && t.Missing == 0 && t.parallel > 0 && t.Failed >= t.parallel:
 		return failing // the rollout waits for the failed ones
@@ -225,6 +244,7 @@ func sum(groups []counts) counts {
 		s.Starting += t.Starting
 		s.Complete += t.Complete
 		s.Failed += t.Failed
+		s.Overdue += t.Overdue
 		s.Old += t.Old
 		s.Missing += t.Missing
 		s.Queued += t.Queued
@@ -260,6 +280,7 @@ func (t counts) words() string {
 	add(t.Unplaced, "cannot be placed")
 	add(t.Old, "of an older version")
 	add(t.Failed, "failed")
+	add(t.Overdue, "not ready")
 	add(t.Unknown, "unknown")
 	add(t.Leaving, "stopping")
 	return strings.Join(parts, ", ")

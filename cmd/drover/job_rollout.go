@@ -28,7 +28,7 @@ func (l *rollout) steered(seen outcome) outcome {
 	}
 	r := l.job.Rollout
 	switch {
-	case r.Status == state.RolloutFailed:
+	case r.Failed():
 		return failing
 	case r.Ended() || seen == blocked:
 		return seen
@@ -69,7 +69,7 @@ func awaitsUser(r *state.Rollout) bool {
 // mayBeRestored reports whether the leader is about to register an older version for a failed one.
 func (l *rollout) mayBeRestored() bool {
 	reverts := func(g state.TaskGroup) bool { return g.Update.AutoRevert }
-	if !l.rollsOut() || l.failed != "" || !slices.ContainsFunc(l.job.TaskGroups, reverts) {
+	if !l.rollsOut() || !l.job.Rollout.Failed() || l.failed != "" || !slices.ContainsFunc(l.job.TaskGroups, reverts) {
 		return false
 	}
 	if l.restoreBy.IsZero() {
@@ -158,8 +158,7 @@ func (l *rollout) finishRollout(ctx context.Context, t counts) error {
 func (l *rollout) healthyNow() (serving map[uint64]int, total int) {
 	serving = map[uint64]int{}
 	for _, x := range l.allocs {
-		if x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientRunning && !x.Canary &&
-			x.Health != state.HealthStarting && x.Health != state.HealthUnhealthy {
+		if isHealthy(x) && !x.Canary {
 			v := x.JobVersion
 			if then := l.work[v]; then != nil && state.SameWork(then, l.job, x.TaskGroup) {
 				v = l.job.Version // which does not replace it

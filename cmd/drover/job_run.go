@@ -40,9 +40,9 @@ func newJobRun(a *app) *cobra.Command {
 		Use:   "run <file>",
 		Short: "Run or update a job",
 		Long: `Run a job from a file, or update it, and monitor its allocations: those of a
-service until they are running or, if an older version is replaced, healthy, and
-those of a batch job until they have completed. Interrupting the command does not
-stop the job.
+service until they are running and their checks pass or, if an older version is
+replaced, until they are healthy; those of a batch job until they have completed.
+Interrupting the command does not stop the job.
 
 A job that has finished is not run again as long as it is unchanged: the command
 says when it finished, and exits as it did then. --force runs it again. One whose
@@ -52,7 +52,7 @@ Exit codes:
   0  all allocations are running (of a batch job: completed); the new version of
      an older job is rolled out, or its canaries wait to be promoted; or --detach
   1  an error, a failed allocation or roll-out, also if an older version was
-     restored, or the timeout
+     restored; checks that do not pass within healthy_deadline; or the timeout
   2  an allocation could not be placed; the reasons are printed`,
 		Example: `  drover job run hello.nomad.hcl
   drover job run -var count=3 hello.nomad.hcl
@@ -176,7 +176,11 @@ func (l *rollout) follow(ctx context.Context) error {
 		l.printAllocs(allocs)
 		l.sayAwaited()
 		l.tellPause()
-		groups := l.observation(time.Now()).count()
+		l.outlastDeadlines()
+		now := time.Now()
+		seen := l.observation(now)
+		seen.overdue = func(x api.AllocListItem) bool { return l.overdue(x, now) }
+		groups := seen.count()
 		total := sum(groups)
 		l.progress(total.bar(20) + " " + total.words())
 		var result outcome
@@ -324,30 +328,18 @@ func (l *rollout) superseded() error {
 func (l *rollout) finish(ctx context.Context, result outcome, t counts) error {
 	l.clear()
 	switch {
-	case l.failed != "" || l.rollsOut() && result == failing:
+	case l.failed != "" || l.rollsOut() && result == failing && (t.Overdue == 0 || l.job.Rollout.Failed()):
 		return l.finishRollout(ctx, t)
 	case result == blocked:
 		return l.finishBlocked(ctx, t)
+	case result == failing && t.Failed == 0:
+		return l.finishNotReady(ctx, t)
 	case result == failing:
 		return l.finishFailed(ctx, t)
 	case result == awaiting:
 		return l.finishCanaries()
 	}
-	switch {
-	case l.finished: // that was said already
-		return nil
-	case t.Wanted == 0 && l.every != nil:
-		return l.say("No node suits the job now; it will run on those that do. See: %s\n", l.command("why"))
-	case t.Wanted == 0:
-		return l.say("The job has a count of 0; no allocations are running.\n")
-	case t.batch && t.Wanted == 1:
-		return l.say("The allocation completed after %.1f s%s.\n", l.took(), l.cutShort(t))
-	case t.batch:
-		return l.say("All %d allocations completed after %.1f s%s.\n", t.Wanted, l.took(), l.cutShort(t))
-	case t.Wanted == 1:
-		return l.say("The allocation is running after %.1f s.\n", l.took())
-	}
-	return l.say("All %d allocations are running after %.1f s.\n", t.Wanted, l.took())
+	return l.finishReady(t)
 }
 
 // cutShort adds how many of the complete allocations were stopped because their time was over.

@@ -140,6 +140,9 @@ type jobStatus struct {
 	Explanation *state.Explanation `json:",omitempty"` // if allocations cannot be placed
 	LastCrash   *lastCrash         `json:",omitempty"` // if allocations failed and are not replaced yet
 	Children    []api.JobListItem  `json:",omitempty"` // the runs of a job that starts some
+
+	Deployment  *api.DeploymentView `json:",omitempty"` // of the current version
+	LastFailure *lastFailure        `json:",omitempty"` // of a task that is or was restarted, or has been replaced
 }
 
 func showJob(ctx context.Context, r *query, c *api.Client, prefix string, s output, o jobStatusOptions) error {
@@ -170,13 +173,13 @@ func showJob(ctx context.Context, r *query, c *api.Client, prefix string, s outp
 	if st.Children, err = r.runs(ctx, c, q, job); err != nil {
 		return err
 	}
-	if !job.Stop && !o.short {
-		if st.LastCrash, err = r.crash(ctx, c, q, failedNow(job.Job, allocs)); err != nil {
+	if !job.Stop && !job.StartsRuns() {
+		if err := st.readOutcome(ctx, r, c, q, o.short); err != nil {
 			return err
 		}
 	}
 	return s.printNamed(r.app.out, st, st.ID, func(w io.Writer) error {
-		if err := st.write(w, o); err != nil || o.short {
+		if err := st.write(w, r.app, o); err != nil || o.short {
 			return err
 		}
 		if st.StartsRuns() {
@@ -193,14 +196,14 @@ func (st jobStatus) stackFacts() []string {
 	return []string{"Stack", st.Stack}
 }
 
-func (st jobStatus) write(w io.Writer, o jobStatusOptions) error {
+func (st jobStatus) write(w io.Writer, a *app, o jobStatusOptions) error {
 	if err := facts(w, append([]string{
 		"ID", st.ID, "Name", st.Name, "Namespace", st.Namespace, "Submit Date", when(st.SubmitTime),
 		"Type", st.Type, "Priority", strconv.Itoa(st.Priority), "Node Pool", st.NodePool,
 		"Status", jobStatusWords(st.Status, st.Stop, queued(st.JobSummary)),
 		"Version", strconv.FormatUint(st.Version, 10),
 		"Modify Index", strconv.FormatUint(st.JobModifyIndex, 10),
-	}, slices.Concat(progressFacts(st.JobSummary), st.stackFacts(), st.scheduleFacts(),
+	}, slices.Concat(st.outcomeFacts(), progressFacts(st.JobSummary), st.stackFacts(), st.scheduleFacts(),
 		submitterFacts(st.Job))...)...); err != nil {
 		return err
 	}
@@ -233,11 +236,11 @@ func (st jobStatus) write(w io.Writer, o jobStatusOptions) error {
 		}
 		fmt.Fprintf(w, "  See: drover job why %s\n", st.ID)
 	}
-	if !st.Stop {
-		writeFailed(w, failedNow(st.Job, st.Allocations), st.LastCrash)
-		writeFailingChecks(w, st.Allocations)
+	if st.Stop {
+		return nil
 	}
-	return nil
+	st.writeProblems(w)
+	return st.writeDeployment(w, a)
 }
 
 func (st jobStatus) writeAllocs(w io.Writer, o jobStatusOptions) error {

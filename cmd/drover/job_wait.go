@@ -28,7 +28,8 @@ func newJobWait(a *app) *cobra.Command {
 
   running   all allocations are running; of a batch job, running or completed, as
             many as may run at once
-  healthy   running, and none has failed, is stopping or is to be replaced
+  healthy   all allocations run the current version and have been ready for
+            min_healthy_time, and none is stopping
   complete  all allocations of a batch job have completed
   dead      no allocation is running or will run again
   stopped   the job was stopped and all its allocations have ended
@@ -88,7 +89,9 @@ func (w *waiter) wait(ctx context.Context) error {
 			w.clear()
 			return fmt.Errorf("job %q cannot become %s: %s", w.id, w.goal, why)
 		}
-		groups := w.observation(time.Now()).count()
+		seen := w.observation(time.Now())
+		seen.untilHealthy = w.goal == "healthy"
+		groups := seen.count()
 		total := sum(groups)
 		w.progress(total.bar(20) + " " + total.words())
 		if w.reached(total, outcomeOf(groups), allocs) {
@@ -113,6 +116,9 @@ func (w *waiter) giveUp(ctx context.Context, err error) error {
 	}
 	if ctx.Err() != nil {
 		return exitCode(exitInterrupted)
+	}
+	if w.goal == "healthy" {
+		w.explainWait()
 	}
 	return exitCode(exitError)
 }

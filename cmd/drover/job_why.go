@@ -18,7 +18,8 @@ func newJobWhy(a *app) *cobra.Command {
 		Use:   "why <job>",
 		Short: "Explain why allocations cannot be placed",
 		Long: `Show, for every task group of a job, how many allocations are placed, why nodes
-are excluded, which node comes closest, and what change to the job would help.`,
+are excluded, which node comes closest, and what change to the job would help.
+For placed allocations, show the last failure and why they are not ready.`,
 		Example:    "  drover job why hello\n  drover job why --json hello",
 		SuggestFor: []string{"explain"},
 		Args:       arguments(1, 1),
@@ -78,7 +79,7 @@ func finished(j api.JobListItem) bool {
 	return j.Status == state.JobStatusDead && !j.Stop
 }
 
-// whyFailed adds why placed allocations failed.
+// whyFailed adds why placed allocations failed or are not ready.
 func whyFailed(ctx context.Context, r *query, c *api.Client, w io.Writer, q api.QueryOptions, id string) error {
 	job, err := fetch(r, q, func(q api.QueryOptions) (*api.JobView, api.QueryMeta, error) { return c.Job(ctx, id, q) })
 	if err != nil {
@@ -93,6 +94,12 @@ func whyFailed(ctx context.Context, r *query, c *api.Client, w io.Writer, q api.
 	if err != nil {
 		return err
 	}
+	failure, err := r.failure(ctx, c, q, allocs, failed)
+	if err != nil {
+		return err
+	}
 	writeFailed(w, failed, last)
+	failure.write(w)
+	writeNotReady(w, allocs)
 	return nil
 }

@@ -76,7 +76,8 @@ func newVarGet(a *app) *cobra.Command {
 		Use:   "get <path>",
 		Short: "Show a variable with what it says",
 		Long: `Show a variable with what it says. --item prints one value and nothing else, not even the
-end of the line, for scripts and pipes.`,
+end of the line, for scripts and pipes. "Old Value In" lists the allocations that have not
+applied the current value yet.`,
 		Example: `  drover var get app/db
   drover var get --item password app/db
   drover var get --version 2 app/db`,
@@ -108,8 +109,16 @@ end of the line, for scripts and pipes.`,
 }
 
 func writeVariable(w io.Writer, v *api.Variable) error {
-	if err := facts(w, "Path", v.Path, "Namespace", v.Namespace, "Version", strconv.FormatUint(v.Version, 10),
-		"Modify Index", strconv.FormatUint(v.ModifyIndex, 10)); err != nil {
+	pairs := []string{"Path", v.Path, "Namespace", v.Namespace, "Version", strconv.FormatUint(v.Version, 10),
+		"Modify Index", strconv.FormatUint(v.ModifyIndex, 10)}
+	var stale []string
+	for _, x := range v.StaleAllocations {
+		stale = append(stale, fmt.Sprintf("%s (%s)", x.Name, shortID(x.ID, false)))
+	}
+	if len(stale) > 0 {
+		pairs = append(pairs, "Old Value In", someNames(stale))
+	}
+	if err := facts(w, pairs...); err != nil {
 		return err
 	}
 	fmt.Fprintln(w, "\nItems")

@@ -17,6 +17,8 @@ func rules() []rule {
 	return []rule{
 		// Which steps of a roll-out are seen depends on the moment.
 		{`(?m)^ +\d+\.\ds  [0-9a-f]{8}  .*(placed|running|stopping|stopped|complete) on .*\n`, ""},
+		// The first deployment of a job succeeds some time after job run has returned.
+		{`(?m)^(Deployment += version \d+), (running|successful)$`, "${1}, running or successful"},
 		{`(?m)^ +\d+\.\ds  [0-9a-f]{8}  .*: Downloading Image: .*\n`, ""},
 		{`\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b`, "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"},
 		{`\b[0-9a-f]{8}\b`, "xxxxxxxx"},

@@ -34,7 +34,10 @@ export function problemsHere(o: Overview | undefined): Problem[] {
   return (o?.Problems ?? []).filter((p) => ns === "*" || !p.Subject.Namespace || p.Subject.Namespace === ns);
 }
 
-/** The worst problem of a job. */
-export function problemOf(o: Overview | undefined, id: string, ns: string): Problem | undefined {
-  return o?.Problems?.find((p) => p.Subject.Type === "job" && p.Subject.ID === id && p.Subject.Namespace === ns);
+/** The problems of a job, the worst first. */
+export function problemsOf(o: Overview | undefined, id: string, ns: string): Problem[] {
+  return (o?.Problems ?? []).filter((p) => p.Subject.Type === "job" && p.Subject.ID === id && p.Subject.Namespace === ns);
 }
+
+/** The worst problem of a job. */
+export const problemOf = (o: Overview | undefined, id: string, ns: string): Problem | undefined => problemsOf(o, id, ns)[0];

@@ -21,7 +21,7 @@ test("troubled jobs come first, and the past is not red", async () => {
   await run(herd.url, "flaky", {});
   await open("jobs");
   await see("troubled ones first");
-  assert.match(await rows().first().innerText(), /no place|keep crashing/);
+  assert.match(await rows().first().innerText(), /no place|keep crashing|not ready/);
   await page.getByLabel("Search jobs by name").fill("flaky");
   await until("one job", async () => (await rows().count()) === 1);
   await rows().getByText("running", { exact: true }).waitFor();

@@ -6,7 +6,9 @@ import { call, run, until } from "./herd.mjs";
 
 test("the overview says what is wrong, and why", async () => {
   await open("");
-  await see(/problems?, 2 jobs affected/);
+  await see(/problems?, 3 jobs affected/);
+  await see("the service has no endpoint");
+  await see(/Check "alive" fails on/);
   await see("3 of 3 allocations have no place");
   await see(/comes nearest to a place on/);
   await see("panic: dial tcp 10.0.4.7:5432: connect: connection refused");
@@ -29,7 +31,7 @@ test("it says so when all is well, here in one namespace", async () => {
 test("a mended problem vanishes, and new jobs appear, unasked", async () => {
   await open("");
   await run(herd.url, "checkout", { count: 3, memory: 64 });
-  await see(/1 problem, 1 job affected/);
+  await see(/3 problems, 2 jobs affected/);
   await page.getByRole("link", { name: /^Jobs/ }).first().click();
   await see("troubled ones first");
   await run(herd.url, "brand-new", {});

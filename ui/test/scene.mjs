@@ -74,4 +74,5 @@ export async function setScene(url) {
   });
   await until("web runs", async () => (await call(url, "GET", "/v1/job/web/summary")).Summary.web.Running === 6);
   await until("there is trouble", async () => (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Tail));
+  await until("invoices is down", async () => (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Kind === "service"));
 }

@@ -94,7 +94,10 @@ function Actions({ alloc: a }: { alloc: AllocView }) {
 function Whole({ alloc: a }: { alloc: AllocView }) {
   const tasks = Object.entries(a.TaskStates ?? {}).sort(([x], [y]) => x.localeCompare(y));
   const calm = a.DesiredStatus === "run" && ["running", "pending"].includes(a.ClientStatus);
-  const why = calm ? [] : [a.ClientDescription, a.DesiredDescription].filter(Boolean);
+  const why = (calm ? [
+    a.NotReady && !a.JobType.endsWith("batch") && `Not ready: ${a.NotReady}`,
+    a.StaleVariables?.length && `It still has an old value of ${a.StaleVariables.join(", ")}.`,
+  ] : [a.ClientDescription, a.DesiredDescription]).filter(Boolean);
   return (
     <div class="cols">
       <div class="stack">
@@ -115,6 +118,12 @@ function Whole({ alloc: a }: { alloc: AllocView }) {
             <dt>ID</dt><dd class="mono" title={a.ID}>{short(a.ID)}</dd>
             <dt>Node</dt><dd><a href={toNode(a.NodeID)}><u>{a.NodeName}</u></a></dd>
             <dt>Job version</dt><dd>{a.JobVersion}{a.Canary && ", canary"}</dd>
+            {calm && !a.JobType.endsWith("batch") && (
+              <>
+                <dt>Ready</dt><dd title={a.NotReady}>{a.Ready ? "yes" : "no"}</dd>
+                <dt>Healthy</dt><dd>{a.Healthy ? "yes" : "no"}</dd>
+              </>
+            )}
             <dt>Placed</dt><dd><Ago at={a.CreateTime} /> ago</dd>
             <dt>Memory</dt><dd>{size(a.Resources.MemoryMB)}</dd>
             <dt>CPU</dt><dd>{speed(a.Resources.CPU)}</dd>

@@ -1,7 +1,7 @@
 import "./job.css";
 import { query } from "../api";
 import { useView } from "../live";
-import { problemOf, useOverview } from "../overview";
+import { problemsOf, useOverview } from "../overview";
 import { AllocTable, byTrouble, standingOf } from "../parts/alloctable";
 import { Ago, Panel, Strip, Trouble } from "../parts/basics";
 import { current, JobActions, Scale } from "../parts/jobactions";
@@ -11,6 +11,7 @@ import { Status } from "../parts/marks";
 import { ProblemItem } from "../parts/problem";
 import { Reasons } from "../parts/reasons";
 import { Rollout } from "../parts/rollout";
+import { StaleVariables } from "../parts/stale";
 import { Versions } from "../parts/versions";
 import { jobOf, toJob } from "../router";
 import type { AllocListItem, DeploymentView, Explanation, JobListItem, JobView, Overview } from "../types";
@@ -28,7 +29,7 @@ export function JobPage({ id }: { id: string }) {
   const { data: allocs } = useView<AllocListItem[]>(path("/allocations"));
   const { data: deployments } = useView<DeploymentView[]>(path("/deployments"));
   if (!job) return error ? <Trouble error={error} /> : null;
-  const problem = problemOf(overview, name, namespace);
+  const problems = problemsOf(overview, name, namespace).filter((p) => p.Kind !== "promote"); // the deployment shows that
   const { state, words } = stateOf(job as never, overview);
   const rollout = deployments?.find((d) => d.JobVersion === job.Version);
   return (
@@ -45,12 +46,15 @@ export function JobPage({ id }: { id: string }) {
       </div>
       <div class="cols">
         <div class="stack">
-          {problem && problem.Kind !== "promote" && ( // the roll-out says it
-            <section class="panel" aria-label="Problem"><ul><ProblemItem problem={problem} here /></ul></section>
+          {problems.length > 0 && (
+            <section class="panel" aria-label="Problem">
+              <ul>{problems.map((p) => <ProblemItem key={p.Kind} problem={p} here />)}</ul>
+            </section>
           )}
           {job.Blocked && <Unplaced path={path("/why")} />}
           {rollout && !job.Stop && <Rollout deployment={rollout} allocs={allocs ?? []} />}
           <Groups job={job} />
+          <StaleVariables allocs={allocs ?? []} />
           {(job.Periodic || job.ParameterizedJob) && <Runs job={job} overview={overview} />}
           {allocs && allocs.length > 0 && <Allocs allocs={allocs} />}
           {allocs && allocs.length > 0 && <JobLogs job={job} allocs={allocs} />}
@@ -86,6 +90,7 @@ function Runs({ job, overview }: { job: JobView; overview?: Overview }) {
 function Groups({ job }: { job: JobView }) {
   const summary = job.JobSummary.Summary ?? {};
   const starts = job.Periodic || job.ParameterizedJob; // runs, which have the allocations
+  const batch = job.Type === "batch" || job.Type === "sysbatch";
   const everywhere = job.Type === "system" || job.Type === "sysbatch";
   return (
     <Panel title="Groups">
@@ -95,7 +100,7 @@ function Groups({ job }: { job: JobView }) {
           <tr>
             <th scope="col">Group</th>
             <th scope="col">Allocations</th>
-            <th scope="col" class="num">Running</th>
+            <th scope="col" class="num">{batch ? "Running" : "Ready"}</th>
             <th scope="col" class="wide num">Memory each</th>
             <th scope="col"><span class="sr">Change</span></th>
           </tr>
@@ -108,7 +113,7 @@ function Groups({ job }: { job: JobView }) {
               <tr key={g.Name}>
                 <td>{g.Name}</td>
                 <td>{s && !job.Stop && <Strip states={standing(job.Type, s)} />}</td>
-                <td class="num">{s && !starts ? `${count(s.Running)} of ${count(s.Wanted)}` : ""}</td>
+                <td class="num">{s && !starts ? `${count(batch ? s.Running : s.Ready)} of ${count(s.Wanted)}` : ""}</td>
                 <td class="wide num dim">{size(memory)}</td>
                 <td class="num">{!everywhere && !job.Stop && <Scale job={job} group={g} />}</td>
               </tr>

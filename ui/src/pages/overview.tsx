@@ -31,7 +31,7 @@ export function OverviewPage() {
                 <Mark state="complete" colour="running" />
                 <p class="dim">
                   <b>Nothing needs you</b>
-                  {data.Jobs > 0 ? "Every job has what it asked for." : "Start with drover job init, then drover job run."}
+                  {data.Jobs > 0 ? "No job has a problem." : "Start with drover job init, then drover job run."}
                 </p>
               </div>
             )}
@@ -54,13 +54,14 @@ function Verdict({ data, problems }: { data: Overview; problems: Problem[] }) {
   const a = data.Allocs;
   const jobs = new Set(problems.filter((p) => p.Subject.Type === "job").map((p) => p.Subject.Namespace + "/" + p.Subject.ID));
   const affected = jobs.size > 0 ? `, ${counted(jobs.size, "job")} affected` : "";
+  const starting = namespace.value === "*" && a.Running < a.Wanted; // the counts are those of all namespaces
   return (
     <div class="title verdict">
-      <h1>{problems.length > 0 ? counted(problems.length, "problem") + affected : "All is well"}</h1>
+      <h1>{problems.length > 0 ? counted(problems.length, "problem") + affected : starting ? "Starting" : "All is well"}</h1>
       <p>
         {a.Wanted === a.Running
           ? `${counted(a.Running, "allocation")} on ${counted(data.Nodes.Ready, "node")}.`
-          : `${count(a.Running)} of ${counted(a.Wanted, "allocation")} run.`}
+          : `${count(a.Running)} of ${counted(a.Wanted, "allocation")} ready.`}
         {a.Pending > 0 && ` ${count(a.Pending)} ${a.Pending === 1 ? "is" : "are"} starting.`}
       </p>
     </div>

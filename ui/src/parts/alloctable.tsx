@@ -5,32 +5,49 @@ import { counted, short, size } from "../words";
 import { Ago } from "./basics";
 import { Status, type State } from "./marks";
 
-/** What an allocation is known by: its status, its health and what its tasks do. */
+/** What an allocation is known by: its status, the server's verdict on its readiness, and its tasks. */
 export interface Standing {
   ClientStatus: string;
   DesiredStatus: string;
+  JobType: string;
   Health?: string;
+  Ready: boolean;
+  Healthy: boolean;
   TaskStates?: Record<string, TaskState>;
 }
 
 const known = ["running", "pending", "failed", "lost", "unknown", "complete"];
 
-export function standingOf(a: Standing): { state: State; words: string; rank: number } {
-  const restarts = Object.values(a.TaskStates ?? {}).reduce((n, t) => n + t.Restarts, 0);
+type Words = { state: State; words: string; rank: number };
+
+export function standingOf(a: Standing): Words {
   const state = (known.includes(a.ClientStatus) ? a.ClientStatus : "unknown") as State;
-  const wanted = a.DesiredStatus === "run";
-  if (!wanted) {
-    const ends = state === "running" || state === "pending";
-    return { state: ends ? "pending" : "complete", words: ends ? "stopping" : `was ${state}`, rank: ends ? 3 : 9 };
+  const live = state === "running" || state === "pending";
+  if (a.DesiredStatus !== "run") {
+    return { state: live ? "pending" : "complete", words: live ? "stopping" : `was ${state}`, rank: live ? 3 : 9 };
   }
   if (state === "failed") return { state, words: "failed", rank: 0 };
-  if (restarts > 0 && a.Health !== "healthy" && state !== "complete") {
+  if (state === "lost" || state === "unknown") return { state, words: state === "lost" ? "lost" : "out of reach", rank: 1 };
+  return live ? readiness(a) : { state, words: state, rank: 5 };
+}
+
+/** The server decides whether an allocation is ready or healthy. Its tasks only choose the words for one that is not. */
+function readiness(a: Standing): Words {
+  const tasks = Object.values(a.TaskStates ?? {});
+  const restarts = tasks.reduce((n, t) => n + t.Restarts, 0);
+  const batch = a.JobType === "batch" || a.JobType === "sysbatch";
+  if (batch ? a.ClientStatus === "running" : a.Ready) {
+    const recent = restarts > 0 && !a.Healthy && !batch;
+    return recent ? { state: "pending", words: `ready, ${counted(restarts, "restart")}`, rank: 2 } : { state: "running", words: "running", rank: 4 };
+  }
+  if (tasks.some((t) => t.Restarting)) return { state: "pending", words: "restarting", rank: 2 };
+  if (tasks.some((t) => t.Restarts > 0 && t.State === "pending")) {
     return { state: "failed", words: `crashing, ${counted(restarts, "restart")}`, rank: 0 };
   }
-  if (a.Health === "unhealthy") return { state: "failed", words: "unhealthy", rank: 0 };
-  if (state === "lost" || state === "unknown") return { state, words: state === "lost" ? "lost" : "out of reach", rank: 1 };
-  if (state === "pending" || a.Health === "starting") return { state: "pending", words: "starting", rank: 2 };
-  return { state, words: state, rank: state === "running" ? 4 : 5 };
+  if (a.Health === "unhealthy" || tasks.some((t) => t.Checks?.some((c) => c.Status === "critical"))) {
+    return { state: "failed", words: "not ready", rank: 0 };
+  }
+  return { state: "pending", words: "starting", rank: 2 };
 }
 
 /** Those that matter first: trouble, then what runs, then the past. */
@@ -72,7 +89,7 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
                 <a class="name" href={toAlloc(a.ID)}>{on === "job" ? `${a.TaskGroup}[${a.Index}]` : a.Name}</a>
                 <small class="wide"> {short(a.ID)}</small>
               </td>
-              <td title={a.ClientDescription || words}><Status state={state}>{words}</Status></td>
+              <td title={a.ClientDescription || a.NotReady || words}><Status state={state}>{words}</Status></td>
               {on === "job" && <td><a href={toNode(a.NodeID)}>{a.NodeName}</a></td>}
               <td class="wide num dim">{size(a.Resources.MemoryMB)}</td>
               <td class="wide num dim">{a.JobVersion}</td>

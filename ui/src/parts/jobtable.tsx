@@ -28,7 +28,8 @@ export function standing(type: string, g: GroupSummary): [State, number][] {
     const p = g.Progress;
     return [["complete", p.Complete], ["running", p.Running], ["pending", p.Waiting], ["failed", p.Failed]];
   }
-  const running = Math.min(g.Running, g.Wanted);
+  const ready = type.endsWith("batch") ? g.Running : Math.min(g.Ready, g.Running);
+  const running = Math.min(ready, g.Wanted);
   let left = g.Wanted - running;
   const take = (n: number) => {
     const taken = Math.min(n, left);
@@ -36,7 +37,7 @@ export function standing(type: string, g: GroupSummary): [State, number][] {
     return taken;
   };
   const parts: [State, number][] = [
-    ["running", running], ["pending", take(g.Starting)], ["unknown", take(g.Unknown)], ["blocked", take(g.Queued)],
+    ["running", running], ["pending", take(g.Starting + g.Running - ready)], ["unknown", take(g.Unknown)], ["blocked", take(g.Queued)],
   ];
   return [...parts, [type === "service" ? "failed" : "complete", left]];
 }

@@ -1,5 +1,5 @@
 // A problem with its reason, what its task wrote last, and what would help.
-import { toAlloc, toEdit, toJob, toNode } from "../router";
+import { toAlloc, toEdit, toJob, toNode, toService } from "../router";
 import type { Problem } from "../types";
 import { Ago } from "./basics";
 import { Mark, type State } from "./marks";
@@ -8,10 +8,18 @@ const marks: Record<string, State> = {
   unplaced: "blocked", node: "lost", server: "lost", promote: "pending", held: "unknown",
 };
 
+function pageOf(s: Problem["Subject"]): string | undefined {
+  if (s.Type === "job") return toJob(s.ID, s.Namespace ?? "");
+  if (s.Type === "service") return toService(s.ID, s.Namespace ?? "");
+  return s.Type === "node" ? toNode(s.ID) : undefined;
+}
+
+const openLabels: Record<string, string> = { node: "What ran there", unplaced: "All reasons" };
+
 /** here: it stands on the page of what it is about. */
 export function ProblemItem({ problem: p, here }: { problem: Problem; here?: boolean }) {
   const s = p.Subject;
-  const to = s.Type === "job" ? toJob(s.ID, s.Namespace ?? "") : s.Type === "node" ? toNode(s.ID) : undefined;
+  const to = pageOf(s);
   const name = s.Name || s.ID;
   return (
     <li class="problem">
@@ -37,7 +45,7 @@ export function ProblemItem({ problem: p, here }: { problem: Problem; here?: boo
           {p.Kind === "unplaced" && <a class="btn ink" href={toEdit(s.ID, s.Namespace ?? "")}>Edit and plan</a>}
           {!here && (
             <a class={p.AllocID || p.Kind === "unplaced" ? "btn" : "btn ink"} href={to}>
-              {s.Type === "node" ? "What ran there" : p.Kind === "unplaced" ? "All reasons" : "Open the job"}
+              {openLabels[p.Kind] ?? `Open the ${s.Type}`}
             </a>
           )}
         </div>

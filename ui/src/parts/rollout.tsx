@@ -14,7 +14,7 @@ const steer = (d: DeploymentView, verb: string, body?: object) =>
 /** What an ended one says is shown while its version is the job's: of a failure, what to do next. */
 export function Rollout({ deployment: d, allocs }: { deployment: DeploymentView; allocs: AllocListItem[] }) {
   const going = d.Status === "running" || d.Status === "paused";
-  if (!going && d.Status !== "failed") return null;
+  if (!going && (d.Status !== "failed" || d.Recovered)) return null;
   const groups = Object.entries(d.TaskGroups ?? {});
   const older = (group: string) => allocs.filter((a) => current(a) && a.TaskGroup === group && a.JobVersion !== d.JobVersion).length;
   const canaries = groups.filter(([, g]) => g.DesiredCanaries > 0 && !g.Promoted);

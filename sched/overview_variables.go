@@ -1,0 +1,130 @@
+package sched
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+// deliveryGrace is how long the delivery of a variable may make no progress, beyond its group's delays.
+const deliveryGrace = 15 * time.Second
+
+// delivery is how far the current values of variables have reached one group.
+type delivery struct {
+	stale    []*state.Alloc // that have an old value
+	paths    []string
+	progress int64 // cluster time of the last change of a variable, or of the last step in applying one
+	starting bool  // an allocation is within its grace period, and the others wait for it
+	failed   bool  // a template could not be rendered with the current values
+}
+
+// variables adds a problem if a changed variable is not reaching a job's allocations. A delivery that proceeds one
+// allocation at a time is no problem.
+func (o *overview) variables(j *state.Job) {
+	var stuck delivery
+	for i := range j.TaskGroups {
+		g := &j.TaskGroups[i]
+		if !slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return len(t.Templates) > 0 }) {
+			continue
+		}
+		d := o.staleIn(j, g)
+		if len(d.stale) == 0 {
+			continue
+		}
+		o.findProgress(j, g, &d)
+		if d.failed || !d.starting && !o.within(d.progress, deliveryStep(g)) {
+			stuck.stale, stuck.paths = append(stuck.stale, d.stale...), append(stuck.paths, d.paths...)
+			stuck.progress, stuck.failed = earlier(stuck.progress, d.progress), stuck.failed || d.failed
+		}
+	}
+	if len(stuck.stale) > 0 {
+		o.add(variableProblem(j, &stuck))
+	}
+}
+
+// staleIn finds the allocations of a group that have an old value.
+func (o *overview) staleIn(j *state.Job, g *state.TaskGroup) (d delivery) {
+	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
+		if a.TaskGroup != g.Name || !a.IsToRun() {
+			continue
+		}
+		paths := o.outcome(a).StaleVariables
+		if len(paths) == 0 || o.status(a) == state.ClientLost || a.WaitsForVariable() {
+			continue // the last two are reported as not ready
+		}
+		d.stale = append(d.stale, a)
+		for _, path := range paths {
+			if !slices.Contains(d.paths, path) {
+				d.paths = append(d.paths, path)
+			}
+		}
+	}
+	return d
+}
+
+// findProgress sets when the delivery last advanced. Reports of failing allocations are not progress.
+func (o *overview) findProgress(j *state.Job, g *state.TaskGroup, d *delivery) {
+	for _, path := range d.paths {
+		prefix, listed := strings.CutSuffix(path, "*")
+		for v := range o.snap.Variables(j.Namespace, prefix) {
+			if listed || v.Path == path {
+				d.progress = max(d.progress, v.ModifyTime)
+			}
+		}
+	}
+	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
+		if a.TaskGroup != g.Name || !a.IsToRun() {
+			continue
+		}
+		d.progress = max(d.progress, a.DesiredTime)
+		switch o.condition(a, o.status(a)) {
+		case condReady:
+			d.progress = max(d.progress, a.ClientModifyTime)
+		case condStarting:
+			d.starting = true
+		}
+	}
+	d.failed = slices.ContainsFunc(d.stale, func(a *state.Alloc) bool { return !o.snap.VariablesChanged(a) })
+}
+
+// deliveryStep is the longest time that one allocation of a group may take to apply a variable and become healthy.
+func deliveryStep(g *state.TaskGroup) time.Duration {
+	var wait time.Duration
+	for i := range g.Tasks {
+		for _, t := range g.Tasks[i].Templates {
+			own := t.Splay
+			if t.Wait != nil {
+				own += t.Wait.Min
+			}
+			if t.ChangeScript != nil {
+				own += t.ChangeScript.Timeout
+			}
+			wait = max(wait, own)
+		}
+	}
+	return deliveryGrace + wait + max(g.Update.MinHealthyTime, g.Migrate.MinHealthyTime)
+}
+
+func variableProblem(j *state.Job, d *delivery) state.Problem {
+	slices.Sort(d.paths)
+	paths := slices.Compact(d.paths)
+	p := state.Problem{
+		Kind: state.ProblemVariable, Subject: subjectOf(j), Since: d.progress, Count: len(d.stale),
+		AllocID: d.stale[0].ID,
+		Why: "The update is making no progress: it waits until the group's other allocations are healthy and their " +
+			"nodes respond.",
+		Suggestions: []state.Suggested{{Text: "See which", Command: jobCommand("status", j)}},
+	}
+	who := "1 allocation has"
+	if p.Count > 1 {
+		who = fmt.Sprintf("%d allocations have", p.Count)
+	}
+	p.What = fmt.Sprintf("%s an old value of %s", who, strings.Join(paths[:min(len(paths), maxNamed)], ", "))
+	if d.failed {
+		p.Why = "A template cannot be rendered with the current variables, so its file is out of date."
+	}
+	return p
+}
