@@ -131,17 +131,13 @@ func dropTo(from *herd.Node, to net.IP, drop bool) error {
 	})
 }
 
-// KillDaemon does nothing if the daemon is not running, as it may not be right after another fault.
 func (c *cluster) KillDaemon(node int, name string) error {
 	for _, p := range c.herd.Nodes[node].Processes() {
-		if strings.TrimPrefix(filepath.Base(p.Args[0]), "drover-") != name && p.Comm != "drover-"+name {
-			continue
-		}
-		if err := syscall.Kill(p.PID, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
-			return err
+		if len(p.Args) > 1 && p.Args[1] == name && syscall.Kill(p.PID, syscall.SIGKILL) == nil { // `drover <name>`
+			return nil
 		}
 	}
-	return nil
+	return soak.ErrNotRunning
 }
 
 // FlushFirewall deletes all tables, as `nft flush ruleset` does.

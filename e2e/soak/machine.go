@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -76,7 +78,7 @@ func (c *cluster) Processes() (all []soak.Process) {
 
 var uuidPattern = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 
-// Resources returns the directories, mounts, cgroups, helper processes and links of allocations.
+// Resources returns the directories, mounts, cgroups, helper processes, links and sockets of allocations.
 func (c *cluster) Resources(node int) (all []soak.Resource, err error) {
 	n := c.herd.Nodes[node]
 	nodeID, err := os.ReadFile(filepath.Join(n.Dir, "data", "node-id"))
@@ -106,7 +108,23 @@ func (c *cluster) Resources(node int) (all []soak.Resource, err error) {
 		add("process", false, strings.Join(p.args, " "))
 	}
 	links, linkErr := surplusLinks(n, len(glob(n.PodNetwork(string(nodeID), "*"))))
-	return append(all, links...), errors.Join(err, linkErr)
+	sockets, socketErr := staleSockets(n)
+	return slices.Concat(all, links, sockets), errors.Join(err, linkErr, socketErr)
+}
+
+// staleSockets returns the socket files below /run/drover to which no socket is bound.
+func staleSockets(n *herd.Node) (stale []soak.Resource, err error) {
+	bound, err := os.ReadFile(n.Path("/proc/1/net/unix"))
+	if err != nil {
+		return nil, err
+	}
+	err = filepath.WalkDir(n.Path("/run/drover"), func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type() == fs.ModeSocket && !bytes.Contains(bound, []byte(d.Name())) {
+			stale = append(stale, soak.Resource{Name: "socket " + strings.TrimPrefix(path, n.Path("/"))})
+		}
+		return err
+	})
+	return stale, err
 }
 
 // surplusLinks reports a machine that has more links to allocations than it has network namespaces for them. Those are

@@ -2,6 +2,7 @@ package soak
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/drover-io/drover/api"
@@ -47,13 +48,17 @@ type Cluster interface {
 // Kernel is implemented by a Cluster whose machines have a kernel. Without it jobs use the host network, and the faults
 // that need these methods are skipped.
 type Kernel interface {
-	// KillDaemon kills "containerd" or "edge" on a machine. The agent must start it again.
+	// KillDaemon kills "containerd" or "edge" on a machine. The agent must start it again. It returns
+	// ErrNotRunning if there is no such process, as may be the case right after another fault.
 	KillDaemon(node int, name string) error
 	// FlushFirewall deletes a machine's nftables rules.
 	FlushFirewall(node int) error
 	// Usage counts what a node holds, such as "goroutines".
 	Usage(ctx context.Context, node int) (map[string]int, error)
 }
+
+// ErrNotRunning is returned by Kernel.KillDaemon.
+var ErrNotRunning = errors.New("the daemon is not running")
 
 // Process is a running process of the workload.
 type Process struct {

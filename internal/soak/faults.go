@@ -117,7 +117,7 @@ func (m *model) inKernel(n *node, what string, inject func() error) error {
 	}
 	m.log("FAULT %s of %s", what, n.name)
 	m.disrupt(n)
-	return inject()
+	return m.tolerate(inject(), ErrNotRunning)
 }
 
 func rebootNode(_ context.Context, m *model, n *node, _ *rand.Rand) (func() error, error) {

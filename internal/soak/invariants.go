@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -282,6 +283,10 @@ func recordsAreKept(ctx context.Context, m *model, v *view) error {
 	return nil
 }
 
+// collectWithin is how long a node may keep the directory of an allocation that has been garbage-collected. It learns
+// of that when it next lists all its allocations to a server, which it does every few minutes.
+const collectWithin = 7 * time.Minute
+
 // nothingLeaked is the part of I7 that concerns what belongs to allocations.
 func nothingLeaked(_ context.Context, m *model, v *view) error {
 	var errs []error
@@ -289,9 +294,15 @@ func nothingLeaked(_ context.Context, m *model, v *view) error {
 		resources, err := m.cluster.Resources(n.index)
 		errs = append(errs, err)
 		for _, r := range resources {
-			if !slices.ContainsFunc(v.allocs, func(a api.AllocListItem) bool {
+			if slices.ContainsFunc(v.allocs, func(a api.AllocListItem) bool {
 				return a.ID == r.AllocID && a.NodeID == n.id && (r.Kept || active(a))
 			}) {
+				continue
+			}
+			if _, seen := m.orphaned[r]; r.Kept && !seen {
+				m.orphaned[r] = time.Now()
+			}
+			if !r.Kept || time.Since(m.orphaned[r]) > collectWithin {
 				errs = append(errs, fmt.Errorf("%s has leaked: %s", n.name, r.Name))
 			}
 		}

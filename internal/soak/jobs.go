@@ -156,7 +156,7 @@ group "g" {
 }`}
 }
 
-// cartJob is a service in the second namespace with a dependency, a prestart task and a sidecar.
+// cartJob is a service in the second namespace with a dependency, a sidecar, and prestart and poststop tasks.
 func cartJob() *job {
 	return &job{namespace: secondNamespace, id: "cart", kind: service, counts: []int{2, 3},
 		sidecars: []string{"sidecar"}, host: "cart.example.com", file: `
@@ -189,6 +189,13 @@ group "g" {
       [[template "server" .]]
       PREPARED = "yes"
     }
+  }
+  task "clean-up" {
+    lifecycle { hook = "poststop" }
+    [[.Native]]
+    [[template "task" .]]
+    [[template "secret"]]
+    env { ROLE = "once" }
   }
 }`,
 		sees: func(m *model, _ *view) map[string]string {

@@ -307,7 +307,7 @@ func rotateCA(ctx context.Context, m *model, _ *rand.Rand) error {
 // tolerate notes an expected refusal in the history, and returns any other error.
 func (m *model) tolerate(err, expected error) error {
 	if errors.Is(err, expected) {
-		m.log("refused: %v", err)
+		m.log("no effect: %v", err)
 		return nil
 	}
 	return err

@@ -40,7 +40,8 @@ type model struct {
 	volumeNodes []*node                      // where the volume was when the round began, and each destination since
 	draining    *node
 	counter     int
-	baseline    map[string]int // see usageIsBounded
+	baseline    map[string]int         // see usageIsBounded
+	orphaned    map[Resource]time.Time // when nothingLeaked first found it without its allocation
 
 	round      int // 0 while the jobs are first started
 	roundBegan time.Time
@@ -59,7 +60,7 @@ type model struct {
 // Run tests a new cluster of at least three ready nodes. An error holds the seed, the history and the allocations.
 func Run(ctx context.Context, c Cluster, o Options) error {
 	m := &model{Options: o, cluster: c, began: time.Now(), roundBegan: time.Now(), jobs: jobs(),
-		variables: map[string]map[string]string{}, baseline: map[string]int{}}
+		variables: map[string]map[string]string{}, baseline: map[string]int{}, orphaned: map[Resource]time.Time{}}
 	m.kernel, _ = c.(Kernel)
 	for i, name := range c.Nodes() {
 		m.nodes = append(m.nodes, &node{index: i, name: name, cuts: map[int]int{}})
