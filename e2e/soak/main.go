@@ -74,7 +74,7 @@ func run(ctx context.Context, dir string, o options) (err error) {
 		return err
 	}
 	c.herd, err = herd.New(herd.Options{Dir: dir, Drover: o.drover, Servers: 3, Clients: 1,
-		Driver: herd.DriverContainerd, Invited: true})
+		Driver: herd.DriverContainerd})
 	if err != nil {
 		return err
 	}

@@ -284,8 +284,8 @@ func recordsAreKept(ctx context.Context, m *model, v *view) error {
 }
 
 // collectWithin is how long a node may keep the directory of an allocation that has been garbage-collected. It learns
-// of that when it next lists all its allocations to a server, which it does every few minutes.
-const collectWithin = 7 * time.Minute
+// of that when it next lists all its allocations to a server, which it does about once a minute.
+const collectWithin = 2 * time.Minute
 
 // nothingLeaked is the part of I7 that concerns what belongs to allocations.
 func nothingLeaked(_ context.Context, m *model, v *view) error {
