@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/soak"
 	"github.com/drover-io/drover/state"
 )
@@ -77,15 +79,37 @@ func (s *soakCluster) API(node int) *api.Client { return s.c.Nodes[node].API }
 
 func (s *soakCluster) Driver(bool) string { return `driver = "fake"` }
 
+// RestartJob makes the requests of `drover job restart --batch-size 100%`, so only the budget orders the restarts.
 func (s *soakCluster) RestartJob(ctx context.Context, node int, namespace, id string) error {
+	const limit = time.Minute
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	c := s.API(node)
-	allocs, _, err := c.JobAllocations(ctx, id, api.QueryOptions{Namespace: namespace})
-	for _, a := range allocs {
-		if err == nil && a.DesiredStatus == state.DesiredRun && a.ClientStatus == state.ClientRunning {
-			_, err = c.RestartAllocation(ctx, a.ID, "", api.WriteOptions{Namespace: namespace})
+	running := func() (allocs []api.AllocListItem, err error) {
+		allocs, _, err = c.JobAllocations(ctx, id, api.QueryOptions{Namespace: namespace})
+		return slices.DeleteFunc(allocs, func(a api.AllocListItem) bool {
+			return a.DesiredStatus != state.DesiredRun || a.ClientStatus != state.ClientRunning
+		}), err
+	}
+	before, err := running()
+	if err != nil {
+		return err
+	}
+	started := map[string]int64{}
+	for _, a := range before {
+		started[a.ID] = a.TaskStates["main"].StartedAt
+		if _, err := c.QueueRestart(ctx, a.ID, "", limit, api.WriteOptions{Namespace: namespace}); err != nil {
+			return err
 		}
 	}
-	return err
+	for pause.For(ctx, time.Second) == nil {
+		if now, err := running(); err == nil && !slices.ContainsFunc(now, func(a api.AllocListItem) bool {
+			return a.TaskStates["main"].StartedAt == started[a.ID]
+		}) {
+			return nil
+		}
+	}
+	return ctx.Err()
 }
 
 func (s *soakCluster) Health(ctx context.Context, node int) (string, error) {

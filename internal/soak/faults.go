@@ -44,6 +44,12 @@ func (m *model) change(n *node, f func()) {
 
 func (m *model) disrupt(n *node) { m.change(n, func() {}) }
 
+func (m *model) isDisrupted(node int) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.nodes[node].disrupted
+}
+
 // victim picks the node for a fault. The leader and the node with the volume are more likely than the others.
 func (m *model) victim(ctx context.Context, r *rand.Rand) *node {
 	n, role := pick(r, m.nodes), r.IntN(4)

@@ -71,7 +71,7 @@ func (m *model) serverRuns(j *job, v *view) error {
 	}
 	slots := map[string]bool{}
 	for _, p := range v.of(j) {
-		if err := j.checkProcess(p, s, v); err != nil {
+		if err := m.checkProcess(j, p, s, v); err != nil {
 			return fmt.Errorf("%s %w", m.describe(p), err)
 		}
 		if j.kind == system {
@@ -86,13 +86,14 @@ func (m *model) serverRuns(j *job, v *view) error {
 	return nil
 }
 
-func (j *job) checkProcess(p Process, s spec, v *view) error {
+func (m *model) checkProcess(j *job, p Process, s spec, v *view) error {
+	_, restarted := m.restarted.Load(p.ID)
 	switch status := v.statuses[p.ID]; {
 	case !status.Ready:
 		return errors.New("is not ready")
 	case status.Release != strconv.Itoa(s.Release):
 		return fmt.Errorf("runs release %s, want %d", status.Release, s.Release)
-	case status.Started.UnixNano() < j.restarted.Load():
+	case restarted:
 		return errors.New("was not restarted, although `job restart` succeeded")
 	}
 	for _, task := range j.sidecars {

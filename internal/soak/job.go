@@ -3,7 +3,6 @@ package soak
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 
 	"github.com/drover-io/drover/api"
 )
@@ -39,11 +38,10 @@ type job struct {
 	sizes []int
 	// rollback says that the last version will fail. The job may then end at any of specs and sizes, depending on which
 	// had become stable.
-	rollback  bool
-	stable    bool // the job has settled since it was last stopped, so there is a version to roll back to
-	stopped   bool
-	purged    bool
-	restarted atomic.Int64 // when the last successful `job restart` began, in Unix nanoseconds
+	rollback bool
+	stable   bool // the job has settled since it was last stopped, so there is a version to roll back to
+	stopped  bool
+	purged   bool
 
 	budget budget
 }

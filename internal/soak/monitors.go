@@ -54,11 +54,8 @@ func (b *budget) floor() int {
 // exemptDisrupted exempts the allocations on disrupted nodes from their budgets.
 func (m *model) exemptDisrupted() {
 	for _, p := range m.cluster.Processes() {
-		m.mu.Lock()
-		disrupted := m.nodes[p.Node].disrupted
-		m.mu.Unlock()
 		for _, j := range m.jobs {
-			if disrupted && j.runs(p) {
+			if j.runs(p) && m.isDisrupted(p.Node) {
 				j.budget.exempt(p)
 			}
 		}

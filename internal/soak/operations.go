@@ -112,17 +112,33 @@ func scaleJob(ctx context.Context, m *model, r *rand.Rand) error {
 }
 
 // restartJob runs `job restart` in the background. The command may fail when faults or other operations interfere. If
-// it succeeds, no process from before it may remain.
-func restartJob(_ context.Context, m *model, r *rand.Rand) error {
+// it succeeds, the allocations that were running must have new processes. It skips those on unreachable nodes.
+func restartJob(ctx context.Context, m *model, r *rand.Rand) error {
 	return m.onJob(r, isServer, func(j *job) error {
+		var allocs []api.AllocListItem
+		if err := m.call(ctx, func(ctx context.Context, c *api.Client) (err error) {
+			allocs, _, err = c.JobAllocations(ctx, j.id, j.query())
+			return err
+		}); err != nil {
+			return err
+		}
+		before := slices.DeleteFunc(m.processesOf(j), func(p Process) bool {
+			return !slices.ContainsFunc(allocs, func(a api.AllocListItem) bool {
+				return a.ID == p.allocID() && a.ClientStatus == state.ClientRunning
+			})
+		})
 		m.log("job restart %s", j.id)
-		began := time.Now().UnixNano()
 		m.command(func(ctx context.Context) {
 			if err := m.cluster.RestartJob(ctx, m.entry(), j.namespace, j.id); err != nil {
 				m.log("job restart %s failed: %v", j.id, err)
 				return
 			}
-			j.restarted.Store(began)
+			m.log("job restart %s succeeded", j.id)
+			for _, p := range before {
+				if !m.isDisrupted(p.Node) {
+					m.restarted.Store(p.ID, true)
+				}
+			}
 		})
 		return nil
 	})

@@ -49,6 +49,7 @@ type model struct {
 	roundCtx   context.Context // ends with the round; for commands
 	background sync.WaitGroup  // see command
 	commands   atomic.Int32    // that are running
+	restarted  sync.Map        // IDs of the processes that `job restart` claims to have ended
 
 	mu      sync.Mutex
 	nodes   []*node

@@ -19,7 +19,6 @@ import (
 type Status struct {
 	AllocID string
 	Release string
-	Started time.Time
 	Ready   bool // whether GET /health succeeds
 	// Sees holds SECRET and the files in the task's local directory, by name. Files named *.conf are read at start and
 	// on Reload, files named *.live for each request.
@@ -108,7 +107,7 @@ func (p *Program) ready() bool {
 }
 
 func (p *Program) status(w http.ResponseWriter, _ *http.Request) {
-	s := Status{AllocID: p.env["NOMAD_ALLOC_ID"], Release: p.env["RELEASE"], Started: p.started, Ready: p.ready(),
+	s := Status{AllocID: p.env["NOMAD_ALLOC_ID"], Release: p.env["RELEASE"], Ready: p.ready(),
 		Sees: p.read(".live")}
 	s.Sees["SECRET"] = p.env["SECRET"]
 	p.mu.Lock()
