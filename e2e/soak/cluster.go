@@ -51,8 +51,8 @@ func (c *cluster) RestartJob(ctx context.Context, node int, namespace, id string
 	out, err := c.herd.Nodes[node].Drover(ctx, "job", "restart", "--yes", "--on-error", "fail", "--timeout", "1m",
 		"--namespace", namespace, id)
 	if err != nil {
-		lines := strings.Split(strings.TrimSpace(out), "\n")
-		return fmt.Errorf("%w: %s", err, lines[len(lines)-1])
+		_, reason, _ := strings.Cut(out, "Error:")
+		return fmt.Errorf("%w: %s", err, strings.Join(strings.Fields(reason), " "))
 	}
 	return nil
 }
@@ -96,7 +96,13 @@ func (c *cluster) Freeze(node int, frozen bool) error {
 	return c.herd.Nodes[node].SignalAgent(syscall.SIGCONT)
 }
 
-func (c *cluster) PowerOff(node int) error { return c.herd.Nodes[node].Die() }
+func (c *cluster) PowerOff(node int) error {
+	n := c.herd.Nodes[node]
+	if err := n.Die(); err != nil {
+		return err
+	}
+	return removeCgroups(n)
+}
 
 func (c *cluster) PowerOn(node int) error {
 	if err := c.herd.Nodes[node].Boot(); err != nil {

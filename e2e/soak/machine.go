@@ -14,11 +14,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
 	"github.com/drover-io/drover/e2e/herd"
 	"github.com/drover-io/drover/internal/soak"
+	"github.com/drover-io/drover/internal/waitfor"
 )
 
 // process is an entry of a machine's /proc.
@@ -76,30 +78,67 @@ func (c *cluster) Processes() (all []soak.Process) {
 	return all
 }
 
+func idOf(n *herd.Node) (string, error) {
+	id, err := os.ReadFile(filepath.Join(n.Dir, "data", "node-id"))
+	return strings.TrimSpace(string(id)), err
+}
+
+func glob(pattern ...string) []string {
+	found, _ := filepath.Glob(filepath.Join(pattern...)) // the patterns are valid
+	return found
+}
+
+// cgroups returns the cgroups of a node that match a pattern, in the layout of version 1 or 2.
+func cgroups(nodeID, pattern string) []string {
+	return append(glob("/sys/fs/cgroup/*/drover", nodeID, pattern), glob("/sys/fs/cgroup/drover", nodeID, pattern)...)
+}
+
+// removeCgroups removes the cgroups of a machine that is off. A real machine loses them with its kernel, but this one
+// shares the host's.
+func removeCgroups(n *herd.Node) error {
+	nodeID, err := idOf(n)
+	if err != nil {
+		return err
+	}
+	// The kernel refuses until the killed processes are gone.
+	_, err = waitfor.True(context.Background(), time.Minute, 20*time.Millisecond, func(context.Context) (err error) {
+		for _, top := range cgroups(nodeID, "") {
+			err = errors.Join(err, removeDirs(top))
+		}
+		return err
+	})
+	return err
+}
+
+// removeDirs removes a tree of cgroups. Their files cannot be removed, and need not be.
+func removeDirs(dir string) error {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if e.IsDir() {
+			err = errors.Join(err, removeDirs(filepath.Join(dir, e.Name())))
+		}
+	}
+	return errors.Join(err, os.Remove(dir))
+}
+
 var uuidPattern = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 
 // Resources returns the directories, mounts, cgroups, helper processes, links and sockets of allocations.
 func (c *cluster) Resources(node int) (all []soak.Resource, err error) {
 	n := c.herd.Nodes[node]
-	nodeID, err := os.ReadFile(filepath.Join(n.Dir, "data", "node-id"))
+	nodeID, err := idOf(n)
 	if err != nil {
 		return nil, err
 	}
-	nodeID = bytes.TrimSpace(nodeID)
 	add := func(kind string, kept bool, names ...string) {
 		for _, name := range names {
-			if id := uuidPattern.FindString(strings.ReplaceAll(name, string(nodeID), "")); id != "" {
+			if id := uuidPattern.FindString(strings.ReplaceAll(name, nodeID, "")); id != "" {
 				all = append(all, soak.Resource{Name: kind + " " + name, AllocID: id, Kept: kept})
 			}
 		}
 	}
-	glob := func(pattern ...string) []string {
-		found, _ := filepath.Glob(filepath.Join(pattern...)) // the patterns are valid
-		return found
-	}
 	add("directory", true, glob(n.Dir, "data/client/allocs/*")...)
-	add("cgroup", false, glob("/sys/fs/cgroup/*/drover", string(nodeID), "*")...)
-	add("cgroup", false, glob("/sys/fs/cgroup/drover", string(nodeID), "*")...)
+	add("cgroup", false, cgroups(nodeID, "*")...)
 	mounts, err := os.ReadFile(n.Path("/proc/1/mounts"))
 	for line := range strings.Lines(string(mounts)) {
 		add("mount", false, strings.Fields(line)[1])
@@ -107,7 +146,7 @@ func (c *cluster) Resources(node int) (all []soak.Resource, err error) {
 	for _, p := range processesOn(n) {
 		add("process", false, strings.Join(p.args, " "))
 	}
-	links, linkErr := surplusLinks(n, len(glob(n.PodNetwork(string(nodeID), "*"))))
+	links, linkErr := surplusLinks(n, len(glob(n.PodNetwork(nodeID, "*"))))
 	sockets, socketErr := staleSockets(n)
 	return slices.Concat(all, links, sockets), errors.Join(err, linkErr, socketErr)
 }
