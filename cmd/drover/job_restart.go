@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 	"strconv"
@@ -36,9 +38,10 @@ func newJobRestart(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restart <job>",
 		Short: "Restart the allocations of a job in batches",
-		Long: `Restart the tasks of a job in place, a few allocations at a time: each batch
-starts once the one before is running again. With --reschedule, allocations are
-stopped and replaced instead. The job itself does not change.`,
+		Long: `Restart the tasks of a job in place, a few allocations at a time. Each batch
+starts once the one before is ready again. Restarts stay within the group's
+disruption budget (update.max_parallel), whatever the batch size. With
+--reschedule, allocations are replaced instead. The job itself does not change.`,
 		Example: `  drover job restart hello
   drover job restart --batch-size 25% --batch-wait 30s hello
   drover job restart --group web --task server hello`,
@@ -65,7 +68,7 @@ stopped and replaced instead. The job itself does not change.`,
 	fs.StringVar(&o.onError, "on-error", "ask", "what to do if an allocation fails to restart: \"ask\" or \"fail\"")
 	fs.BoolVar(&o.reschedule, "reschedule", false, "replace the allocations instead, possibly on other nodes")
 	fs.BoolVarP(&o.verbose, "verbose", "v", false, "show full IDs")
-	fs.BoolVar(&o.rush, "no-shutdown-delay", false, "with --reschedule: send the kill signals at once")
+	fs.BoolVar(&o.rush, "no-shutdown-delay", false, "send the kill signals immediately")
 	fs.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "how long to wait for each batch")
 	cmd.MarkFlagsMutuallyExclusive("reschedule", "task")
@@ -79,6 +82,9 @@ func (o *restartOptions) check() error {
 	}
 	if o.onError != "ask" && o.onError != "fail" {
 		return fmt.Errorf("--on-error must be ask or fail, not %q", o.onError)
+	}
+	if o.timeout <= 0 {
+		return fmt.Errorf("--timeout must be a duration above 0 such as 5m, not %s", o.timeout)
 	}
 	if o.batchWait == "ask" {
 		return nil
@@ -190,7 +196,7 @@ func (r *restart) allocs(ctx context.Context) ([]api.AllocListItem, error) {
 	return all, err
 }
 
-// batch restarts some allocations at once and waits until they are running again.
+// batch restarts some allocations at once and waits until they are ready again.
 func (r *restart) batch(ctx context.Context, allocs []api.AllocListItem) error {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
@@ -215,64 +221,108 @@ func (r *restart) batch(ctx context.Context, allocs []api.AllocListItem) error {
 	return errors.Join(errs...)
 }
 
-// one restarts an allocation and waits until it, or its replacement, is running.
+// one restarts an allocation and waits until it, or its replacement, is ready.
 func (r *restart) one(ctx context.Context, x api.AllocListItem) error {
-	w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: r.rush}
-	if r.reschedule {
-		if _, err := r.c.StopAllocation(ctx, x.ID, w); err != nil {
+	q := api.QueryOptions{Namespace: x.Namespace}
+	before, _, err := r.c.Allocation(ctx, x.ID, q)
+	if err != nil {
+		return err
+	}
+	if before.DesiredStatus == state.DesiredRun { // else a deployment or a drain has replaced it meanwhile
+		if err := r.request(ctx, x); err != nil {
 			return err
 		}
-		return r.until(ctx, func() (bool, error) {
-			all, err := r.allocs(ctx)
-			return slices.ContainsFunc(all, func(y api.AllocListItem) bool {
-				return y.Name == x.Name && y.CreateIndex > x.CreateIndex && y.ClientStatus == state.ClientRunning
-			}), err
-		})
+	}
+	return r.until(ctx, func() (string, error) {
+		if r.reschedule {
+			return r.awaitsReplacement(ctx, x)
+		}
+		now, _, err := r.c.Allocation(ctx, x.ID, q)
+		switch {
+		case err != nil:
+			return "", err
+		case ended(api.AllocListItem{ClientStatus: now.ClientStatus}) &&
+			(now.DesiredStatus == state.DesiredRun || now.ClientStatus == state.ClientFailed):
+			return "", fmt.Errorf("it is %s: %s", now.ClientStatus, orElse(now.ClientDescription, "no reason reported"))
+		case now.DesiredStatus != state.DesiredRun:
+			return r.awaitsReplacement(ctx, x)
+		}
+		return cmp.Or(r.awaitsTasks(before.TaskStates, now.TaskStates), now.NotReady), nil
+	})
+}
+
+// request asks for the restart or the replacement of an allocation.
+func (r *restart) request(ctx context.Context, x api.AllocListItem) error {
+	w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: r.rush}
+	if r.reschedule {
+		_, err := r.c.StopAllocation(ctx, x.ID, w)
+		return err
 	}
 	tasks := r.tasks
 	if len(tasks) == 0 {
 		tasks = []string{""}
 	}
 	for _, task := range tasks {
-		if _, err := r.c.RestartAllocation(ctx, x.ID, task, w); err != nil {
+		_, err := r.c.QueueRestart(ctx, x.ID, task, min(r.timeout, api.MaxRestartQueue), w)
+		if errors.Is(err, api.ErrInvalid) && (strings.Contains(err.Error(), "Queue") ||
+			strings.Contains(err.Error(), "no_shutdown_delay")) {
+			r.say("%s  %s  its agent is an older version; restarting without the disruption budget",
+				shortID(x.ID, r.verbose), x.Name)
+			_, err = r.c.RestartAllocation(ctx, x.ID, task, api.WriteOptions{Namespace: x.Namespace})
+		}
+		if err != nil {
 			return err
 		}
 	}
-	return r.until(ctx, func() (bool, error) {
-		now, _, err := r.c.Allocation(ctx, x.ID, api.QueryOptions{Namespace: x.Namespace})
-		if err != nil {
-			return false, err
-		}
-		if ended(api.AllocListItem{ClientStatus: now.ClientStatus}) {
-			return false, fmt.Errorf("it is %s: %s",
-				now.ClientStatus, orElse(now.ClientDescription, "no reason reported"))
-		}
-		return now.ClientStatus == state.ClientRunning && r.again(x.TaskStates, now.TaskStates), nil
-	})
+	return nil
 }
 
-// again reports whether the selected tasks have restarted.
-func (r *restart) again(before, now map[string]state.TaskState) bool {
-	for name, was := range before {
-		if len(r.tasks) > 0 && !slices.Contains(r.tasks, name) || was.State != state.TaskRunning {
+// awaitsReplacement returns why the replacement of an allocation is not ready, or "" if it is.
+func (r *restart) awaitsReplacement(ctx context.Context, x api.AllocListItem) (string, error) {
+	all, err := r.allocs(ctx)
+	why := "it has no replacement yet"
+	for _, y := range all {
+		if y.Name != x.Name || y.CreateIndex <= x.CreateIndex || y.DesiredStatus != state.DesiredRun {
 			continue
 		}
-		if is := now[name]; is.State != state.TaskRunning || is.StartedAt <= was.StartedAt {
-			return false
+		if y.ClientStatus == state.ClientRunning && y.NotReady == "" {
+			return "", nil
 		}
+		why = "its replacement is not ready: " + orElse(y.NotReady, y.ClientStatus)
 	}
-	return true
+	return why, err
 }
 
-// until polls until a condition holds.
-func (r *restart) until(ctx context.Context, so func() (bool, error)) error {
-	for {
-		done, err := so()
-		if ctx.Err() != nil {
-			return fmt.Errorf("not running again after %s", r.timeout)
+// awaitsTasks returns why the selected tasks have not restarted yet, or "" if they have.
+func (r *restart) awaitsTasks(before, now map[string]state.TaskState) string {
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		was, is := before[name], now[name]
+		switch {
+		case len(r.tasks) > 0 && !slices.Contains(r.tasks, name):
+		case is.RestartPending == state.RestartByUser:
+			return "it is waiting for the disruption budget, because other allocations of its group are not ready"
+		case was.State != state.TaskRunning, is.State == state.TaskDead && !is.Failed:
+		case is.State != state.TaskRunning || is.StartedAt <= was.StartedAt:
+			return fmt.Sprintf("its task %q has not started again", name)
 		}
-		if done || err != nil {
+	}
+	return ""
+}
+
+// until polls until there is no reason left to wait. It keeps trying while the cluster is unavailable.
+func (r *restart) until(ctx context.Context, waits func() (string, error)) error {
+	last := "no response from the cluster"
+	for {
+		why, err := waits()
+		switch {
+		case ctx.Err() != nil:
+			return fmt.Errorf("not ready after %s: %s", r.timeout, last)
+		case errors.Is(err, api.ErrNoLeader), errors.Is(err, api.ErrUnreachable), errors.Is(err, api.ErrUnavailable):
+			last = brief(err)
+		case err != nil || why == "":
 			return err
+		default:
+			last = why
 		}
 		_ = pause.For(ctx, retryEvery)
 	}
