@@ -172,6 +172,7 @@ func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAll
 	for _, slot := range allocs.slots {
 		if slot.newest != nil {
 			placed++
+			slot = o.withoutAbandoned(j, slot)
 			o.countSlot(slot, s)
 			restarted = restarted || slot.newest.TaskStates.Restarts() > 0 || o.snap.Updating(slot.newest)
 		}
@@ -188,6 +189,18 @@ func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAll
 	if s.ready == before.ready && j.CountInForce(g) > 0 && outage {
 		s.down = append(s.down, g)
 	}
+}
+
+// withoutAbandoned drops a failed replacement whose version the job no longer wants, as after a rollback. It is never
+// rescheduled: the allocation that it was to replace keeps the slot.
+func (o *overview) withoutAbandoned(j *state.Job, slot slotAllocs) slotAllocs {
+	if slot.older == nil || !slot.newest.TerminalClient() {
+		return slot
+	}
+	if d := (jobDiff{snap: o.snap, job: j, same: map[workKey]bool{}}); d.is(slot.newest, j) {
+		return slot
+	}
+	return slotAllocs{newest: slot.older}
 }
 
 // countSlot adds one slot to s. While an allocation is being replaced, the slot is ready if the old one is.
