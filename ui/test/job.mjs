@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { herd, open, page, see } from "./frame.mjs";
-import { call, run, until } from "./herd.mjs";
+import { call, run, submit, until } from "./herd.mjs";
 
 const dialog = () => page.locator("dialog[open]");
 const press = (name) => dialog().getByRole("button", { name, exact: true }).click();
@@ -60,4 +60,41 @@ test("a roll-out shows its progress, waits for its canaries to be promoted, and 
   await page.locator("section[aria-label='Roll-out']").waitFor({ state: "detached" });
   const allocs = await call(herd.url, "GET", "/v1/job/rolling/allocations");
   assert.equal(allocs.filter((a) => a.JobVersion === 1 && a.ClientStatus === "running").length, 2);
+});
+
+test("a job whose check fails is not ready, and its allocation's page has the reason", async () => {
+  await open("jobs/invoices@default");
+  await see("0 of 1", "section[aria-label=Groups]");
+  await see("not ready", "section[aria-label=Allocations]");
+  await page.getByRole("link", { name: "invoices[0]" }).first().click();
+  await see(/Not ready: its check "alive" is critical/);
+});
+
+test("allocations that still have an old value of a variable are listed", async () => {
+  const put = (password) => call(herd.url, "PUT", "/v1/var/rotated/db", { Items: { password } });
+  await put("old");
+  // The first allocation to restart must stay ready for minutes before the second one follows.
+  await submit(herd.url, `job "rotated" {
+    group "g" {
+      count = 2
+      update { min_healthy_time = "4m" }
+      task "t" {
+        driver = "fake"
+        template {
+          destination = "secrets/db"
+          splay       = "0s"
+          data        = "{{ with nomadVar \\"rotated/db\\" }}{{ .password }}{{ end }}"
+        }
+      }
+    }
+  }`);
+  await until("both are ready", async () => (await call(herd.url, "GET", "/v1/job/rotated/summary")).Summary.g.Ready === 2);
+  await put("new");
+  await open("jobs/rotated@default");
+  const stale = "section[aria-label='Stale variables']";
+  await see("in 1 allocation", stale);
+  await page.locator(stale).getByRole("link").click();
+  await see("It still has an old value of rotated/db.");
+  await call(herd.url, "DELETE", "/v1/job/rotated?purge=true");
+  await call(herd.url, "DELETE", "/v1/var/rotated/db");
 });
