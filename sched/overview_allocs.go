@@ -85,10 +85,7 @@ func (e *assessor) condition(a *state.Alloc, status string) condition {
 
 // ready is Snapshot.Ready, except that a batch allocation only has to run.
 func (e *assessor) ready(a *state.Alloc) bool {
-	if state.RunsToEnd(a.JobType) {
-		return a.ClientStatus == state.ClientRunning
-	}
-	return e.outcome(a).NotReady == ""
+	return a.ClientStatus == state.ClientRunning && (state.RunsToEnd(a.JobType) || e.outcome(a).NotReady == "")
 }
 
 // starting reports whether an allocation that is not ready is within the grace period of its first start or of a

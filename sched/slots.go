@@ -33,20 +33,25 @@ func (g *groupDiff) decide(d *jobDiff) {
 		case g.awaitsPromotion(d, s, other, to):
 			g.keep++
 		default:
-			m := mover{slot: s, old: other, to: to, why: d.leaves(other, to), outdated: !d.is(other, to.job)}
-			if m.leaves = m.why != ""; !m.leaves {
-				m.why = replacedBy(to.job)
-			}
-			m.inPlace = m.outdated && !m.leaves && d.sameTasks(other, to.job)
-			m.takes = g.rollsIn(s) && m.outdated && !g.isFlying(d, s)
-			m.request = request{index: s.index, ask: to, kind: follower, beside: other, description: m.why}
-			if m.inPlace || !d.failed(s, to.job) || g.retry(d, &m.request, s.ended) {
-				g.movers = append(g.movers, m)
-			}
+			g.move(d, s, other, to)
 		}
 	}
 	g.orderMovers(d)
 	g.atOnce(d)
+}
+
+// move adds the allocation of a slot that is outdated, or has to leave its node, to the movers.
+func (g *groupDiff) move(d *jobDiff, s *slot, old *state.Alloc, to *ask) {
+	m := mover{slot: s, old: old, to: to, why: d.leaves(old, to), outdated: !d.is(old, to.job)}
+	if m.leaves = m.why != ""; !m.leaves {
+		m.why = replacedBy(to.job)
+	}
+	m.inPlace = m.outdated && !m.leaves && d.sameTasks(old, to.job)
+	m.takes = g.rollsIn(s) && m.outdated && !g.isFlying(d, s)
+	m.request = request{index: s.index, ask: to, kind: follower, beside: old, description: m.why}
+	if m.inPlace || !d.failed(s, to.job) || g.retry(d, &m.request, s.ended) {
+		g.movers = append(g.movers, m)
+	}
 }
 
 // orderMovers puts the most urgent movers first, and completes the budget for them.
