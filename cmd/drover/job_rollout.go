@@ -160,7 +160,7 @@ func (l *rollout) healthyNow() (serving map[uint64]int, total int) {
 	for _, x := range l.allocs {
 		if isHealthy(x) && !x.Canary {
 			v := x.JobVersion
-			if then := l.work[v]; then != nil && state.SameWork(then, l.job, x.TaskGroup) {
+			if then := l.work[v]; then != nil && upToDate(then, l.job, x.TaskGroup) {
 				v = l.job.Version // which does not replace it
 			}
 			serving[v]++
@@ -174,4 +174,9 @@ func (l *rollout) healthyNow() (serving map[uint64]int, total int) {
 func (l *rollout) finishCanaries() error {
 	return l.say("The canaries of version %d are healthy after %.1f s. The older version serves until they are "+
 		"promoted:\n  drover job promote %s\n", l.version, l.took(), l.id)
+}
+
+// upToDate reports whether a deployment of the job leaves the group's allocations of an older version as they are.
+func upToDate(older, job *state.Job, group string) bool {
+	return state.SameWork(older, job, group) && state.SameChecks(older, job, group)
 }

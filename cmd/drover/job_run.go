@@ -235,7 +235,7 @@ func (l *rollout) observation(now time.Time) observation {
 		job: l.job, allocs: l.allocs, every: l.every,
 		same: func(version uint64, group string) bool {
 			then := l.work[version]
-			return then != nil && state.SameWork(then, l.job, group)
+			return then != nil && upToDate(then, l.job, group)
 		},
 		proven: func(x api.AllocListItem) bool {
 			return x.CreateIndex < l.since || now.Sub(l.running[runKey(x)]) >= stableAfter

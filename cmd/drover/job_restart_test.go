@@ -1,0 +1,47 @@
+package main
+
+import (
+	"fmt"
+	"net"
+	"testing"
+
+	"github.com/drover-io/drover/api"
+)
+
+// TestJobRestartWaitsForReady: an allocation whose check does not pass after its restart fails the command, and uses up
+// the budget even if the batch is larger.
+func TestJobRestartWaitsForReady(t *testing.T) {
+	t.Parallel()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	h := newHerd(t).ready()
+	h.must("job", "run", h.file("web.hcl", fmt.Sprintf(`job "web" {
+  group "g" {
+    count = 2
+    update { min_healthy_time = "0s" }
+    service {
+      name = "web"
+      port = "%d"
+      check {
+        type     = "tcp"
+        interval = "1h"
+        timeout  = "5s"
+      }
+    }
+    task "t" {
+      driver = "fake"
+    }
+  }
+}`, ln.Addr().(*net.TCPAddr).Port)))
+	h.must("job", "restart", "web")
+
+	ln.Close()
+	h.prints("job restart --batch-size 2 --timeout 5s web", 1, "has no result yet", "waiting for the disruption budget")
+	allocs, _, err := h.api.JobAllocations(t.Context(), "web", api.QueryOptions{})
+	if err != nil || len(allocs) != 2 || allocs[0].Ready == allocs[1].Ready {
+		t.Errorf("want one of two allocations ready: %+v, %v", allocs, err)
+	}
+}
