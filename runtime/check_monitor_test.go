@@ -227,3 +227,30 @@ func TestPoststopIsNotRetriedForever(t *testing.T) {
 		g.wantStatus(allocID, state.ClientFailed)
 	})
 }
+
+// TestRestartKeepsTaskOrder: as in a stop and a start, a prestart sidecar stops after the main task and starts before
+// it.
+func TestRestartKeepsTaskOrder(t *testing.T) {
+	bubble(t, func(t *testing.T, g *harness) {
+		proxy := task("proxy", conf{"kill_after": "1s"})
+		proxy.Lifecycle = &state.Lifecycle{Hook: state.HookPrestart, Sidecar: true}
+		g.run(service(proxy, task("a", conf{"kill_after": "4s"})))
+		began := time.Now()
+		if err := g.r.RestartAlloc(t.Context(), allocID, ""); err != nil {
+			t.Fatal(err)
+		}
+		tasks := g.view(allocID).Tasks
+		for what, step := range map[string]struct {
+			at   int64
+			want time.Duration
+		}{
+			"the main task stopped": {tasks["a"].FinishedAt, 4 * time.Second},
+			"the sidecar stopped":   {tasks["proxy"].FinishedAt, 5 * time.Second},
+			"the main task started": {tasks["a"].StartedAt, 5 * time.Second},
+		} {
+			if got := time.Unix(0, step.at).Sub(began); got != step.want {
+				t.Errorf("%s after %s, want %s", what, got, step.want)
+			}
+		}
+	})
+}

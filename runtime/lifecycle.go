@@ -122,20 +122,25 @@ func (r *record) awaits(t *state.Task, why *killReason, well func(task string) b
 			return "waits for all other tasks to end"
 		}
 	default:
-		return r.unprepared(well)
+		return r.unprepared(t, well)
 	}
 	return ""
 }
 
-// unprepared says which prestart task the main tasks wait for; "" when they may start.
-func (r *record) unprepared(well func(task string) bool) string {
+// unprepared says which prestart task a main task waits for; "" when it may start.
+func (r *record) unprepared(main *state.Task, well func(task string) bool) string {
 	tasks := r.group().Tasks
 	did := func(o state.Task) bool { return o.Hook() != state.HookPrestart || o.Sidecar() || r.did(&o) }
 	if i := firstNot(tasks, did); i >= 0 {
 		return fmt.Sprintf("waits for prestart task %q", tasks[i].Name)
 	}
 	serves := func(o state.Task) bool {
-		return o.Hook() != state.HookPrestart || o.OneShot() || r.Tasks[o.Name].Phase == phaseRunning && well(o.Name)
+		if o.Hook() != state.HookPrestart || o.OneShot() {
+			return true
+		}
+		tr := r.Tasks[o.Name]
+		mayFollow := r.Tasks[main.Name].Restart != "" && r.appliedIndex(&o) != r.Alloc.VariablesIndex
+		return tr.Phase == phaseRunning && tr.Restart == "" && !mayFollow && well(o.Name)
 	}
 	if i := firstNot(tasks, serves); i >= 0 {
 		return fmt.Sprintf("waits for sidecar %q to be healthy", tasks[i].Name)

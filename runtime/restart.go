@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/drover-io/drover/state"
@@ -32,8 +33,12 @@ type restartRequest struct {
 
 func (q restartRequest) valid() bool { return time.Now().UnixNano() < q.Until }
 
-// maxDeregisterWait bounds the wait for the leader to learn that a task is restarting.
-const maxDeregisterWait = 3 * time.Second
+const (
+	// maxDeregisterWait bounds the wait for the leader to learn that a task is restarting.
+	maxDeregisterWait = 3 * time.Second
+	// maxUndecidedWait bounds the wait for other tasks to find out whether a grant restarts them too.
+	maxUndecidedWait = 30 * time.Second
+)
 
 // Restart restarts one task of an allocation in place, or all of them if task is "". It returns once they have started
 // again or, if the restart has to wait for the disruption budget, as soon as it is queued.
@@ -146,9 +151,45 @@ func (t *task) restart(ctx context.Context, result <-chan waited) {
 	if !tr.NoShutdownDelay && tr.LeftAt == 0 {
 		t.awaitDeregistration()
 	}
+	if !t.awaitStopOrder() {
+		return // it is stopped instead, or the agent is
+	}
 	if x, ok := t.shutDown(ctx, result, why, tr.NoShutdownDelay); ok {
 		t.exited(ctx, x, t.killed(), tr.Restart)
 	}
+}
+
+// awaitStopOrder waits until the tasks that restart together with this one, and stop before it, have stopped: as in a
+// stop, sidecars outlive the main tasks. It returns false if the task was killed or the agent is stopping.
+func (t *task) awaitStopOrder() bool {
+	undecided := time.NewTimer(maxUndecidedWait)
+	defer undecided.Stop()
+	for patient := true; ; {
+		changed := t.a.recorded.wait()
+		if !t.a.record().stopsAfterOthers(t.name, patient) {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-undecided.C:
+			patient = false
+		case <-t.work.Done():
+			return false
+		}
+	}
+}
+
+// stopsAfterOthers reports whether a running task that stops before the named one is restarting or, with undecided,
+// still applying a grant that may restart it.
+func (r *record) stopsAfterOthers(name string, undecided bool) bool {
+	rank := stopRank(r.task(name))
+	return slices.ContainsFunc(r.group().Tasks, func(o state.Task) bool {
+		tr := r.Tasks[o.Name]
+		if stopRank(&o) >= rank || tr.Phase != phaseRunning {
+			return false
+		}
+		return tr.Restart != "" || undecided && r.appliedIndex(&o) != r.Alloc.VariablesIndex
+	})
 }
 
 // awaitDeregistration waits until the leader knows that the task is restarting, so that Config.Linger counts from the

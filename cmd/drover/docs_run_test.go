@@ -30,6 +30,7 @@ var needsMore = map[string]string{
 	"drover job init":             "writes to the working directory; jobs.txt names a file",
 	"drover node pool init":       "the same; machines.txt names a file",
 	"drover job run -var image=":  "needs a registry; e2e runs images",
+	"go test ":                    "is for contributors; make properties runs it",
 	"docker save":                 "needs Docker",
 	"drover image ":               "needs containers; the stories of make test-cli import images",
 	"drover operator raft remove": "needs a dead server; agents.txt of make test-cli has one",
