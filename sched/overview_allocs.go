@@ -213,7 +213,8 @@ func historyOf(t *state.TaskState) (h taskHistory) {
 				h.lastRun = time.Duration(max(0, e.Time-started))
 			}
 		case eventRestarting:
-			h.failed, h.rebooted, h.signaled = h.failed || !h.signaled, false, false
+			h.failed = (h.failed || !h.signaled) && !e.VoluntaryRestart()
+			h.rebooted, h.signaled = false, false
 		case eventRebooted:
 			h = taskHistory{rebooted: true}
 		}

@@ -108,3 +108,10 @@ func (t TaskStates) running() (n int) {
 func (e TaskEvent) CheckRestart() bool {
 	return e.Type == "Restart Signaled" && strings.HasPrefix(e.Message, `check "`)
 }
+
+// VoluntaryRestart reports whether the event is a restart that a user or a template requested. The event that began it
+// may have been dropped, so this goes by the message: a restart policy always announces its delay.
+func (e TaskEvent) VoluntaryRestart() bool {
+	return e.Type == "Restarting" && (strings.HasPrefix(e.Message, RestartByUser) ||
+		!strings.HasPrefix(e.Message, "restarting in ") && strings.HasSuffix(e.Message, " changed"))
+}

@@ -31,7 +31,7 @@ func failureEvent(t state.TaskState) (failure state.TaskEvent, found bool) {
 				failure, found = e, true
 			}
 		case "Restarting", "Not Restarting":
-			if i > 0 && !requested {
+			if i > 0 && !requested && !e.VoluntaryRestart() {
 				failure, found = t.Events[i-1], true
 			}
 			requested = false

@@ -3,9 +3,11 @@ package main
 import (
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
 )
 
 // TestJobRestartWaitsForReady: an allocation whose check does not pass after its restart fails the command, and uses up
@@ -37,11 +39,26 @@ func TestJobRestartWaitsForReady(t *testing.T) {
   }
 }`, ln.Addr().(*net.TCPAddr).Port)))
 	h.must("job", "restart", "web")
+	if out := h.must("job", "status", "web"); strings.Contains(out, "Last Failure") {
+		t.Errorf("a requested restart is shown as a failure:\n%s", out)
+	}
 
 	ln.Close()
 	h.prints("job restart --batch-size 2 --timeout 5s web", 1, "has no result yet", "waiting for the disruption budget")
 	allocs, _, err := h.api.JobAllocations(t.Context(), "web", api.QueryOptions{})
 	if err != nil || len(allocs) != 2 || allocs[0].Ready == allocs[1].Ready {
 		t.Errorf("want one of two allocations ready: %+v, %v", allocs, err)
+	}
+}
+
+// TestVoluntaryRestartIsNoFailure: also after the event that requested it has been dropped.
+func TestVoluntaryRestartIsNoFailure(t *testing.T) {
+	for message, want := range map[string]bool{
+		state.RestartByUser: false, "secrets/env changed": false, "restarting in 15s (restart 1 of 2 within 30m)": true,
+	} {
+		events := []state.TaskEvent{{Type: "Terminated", ExitCode: 143}, {Type: "Restarting", Message: message}}
+		if _, got := failureEvent(state.TaskState{Events: events}); got != want {
+			t.Errorf("%q is a failure: %v, want %v", message, got, want)
+		}
 	}
 }
