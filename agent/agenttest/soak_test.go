@@ -19,7 +19,7 @@ import (
 
 var (
 	soakFirst  = flag.Uint64("soak.seed", 1, "first seed of TestSoak")
-	soakSeeds  = flag.Uint64("soak.seeds", 0, "number of seeds of TestSoak")
+	soakSeeds  = flag.Uint64("soak.seeds", 3, "number of seeds of TestSoak")
 	soakRounds = flag.Int("soak.rounds", 5, "rounds for each seed of TestSoak")
 )
 
