@@ -152,13 +152,25 @@ func (p *peerPort) identify(raw net.Conn) (c net.Conn, first byte, err error) {
 		return nil, 0, err
 	}
 	first, err = p.firstByte(known, known.r)
-	if err == nil && first == raftByte && !p.mayReplicate(known) {
-		err = errors.New("only servers replicate the state")
+	if err == nil {
+		err = p.refusal(known, first)
 	}
 	if err != nil {
 		closeQuietly(known)
 	}
 	return known, first, err
+}
+
+// refusal is why a connection is closed without a response; nil if it is served. An agent that is told that it is not a
+// member exits, so a server that cannot be sure of that hangs up instead, and the agent retries.
+func (p *peerPort) refusal(c knownConn, first byte) error {
+	switch {
+	case first == raftByte && !p.mayReplicate(c):
+		return errors.New("only servers replicate the state")
+	case first != raftByte && c.shown.Member() && !c.who.Member() && p.a.server != nil && !p.a.server.Removed(c.shown):
+		return errors.New("no leader confirms whether it is a member")
+	}
+	return nil
 }
 
 // mayReplicate lets servers in. One that has not heard of a leader for a while may not know yet that the leader is one:

@@ -217,14 +217,30 @@ func (s *Server) Trusts(who trust.Identity) bool {
 	if s.store.Snapshot().Trusts(who.NodeID, who.Key, who.Server) {
 		return true
 	}
-	_, leader := s.raft.Leader()
-	if s.raft.IsLeader() || leader == "" {
-		return false
+	belongs, _ := s.leaderTrusts(who) // it may have joined a moment ago
+	return belongs
+}
+
+// Removed reports whether the leader confirms that a node is not a member. This server's own state is not enough: it
+// may be from before the node joined, as after a restart until there is a leader.
+func (s *Server) Removed(who trust.Identity) bool {
+	belongs, known := s.leaderTrusts(who)
+	return known && !belongs
+}
+
+// leaderTrusts is the leader's view of whether a node is a member; known is false without one.
+func (s *Server) leaderTrusts(who trust.Identity) (belongs, known bool) {
+	if s.raft.IsLeader() {
+		known = s.term.Load() != nil // from then on, all that was committed is applied
+		return s.store.Snapshot().Trusts(who.NodeID, who.Key, who.Server), known
 	}
-	// It may have joined a moment ago: the leader knows.
+	_, leader := s.raft.Leader()
+	if leader == "" {
+		return false, false
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	ask := &api.BelongsRequest{NodeID: who.NodeID, Key: who.Key, Server: who.Server}
 	got, err := s.peers.To(leader).Belongs(ctx, ask)
-	return err == nil && got.Belongs
+	return err == nil && got.Belongs, err == nil
 }
