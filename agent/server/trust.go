@@ -212,9 +212,26 @@ const lateAfter = 3 * time.Second
 // OutOfTouch reports whether this server's state may be old.
 func (s *Server) OutOfTouch() bool { return s.raft.LastContact() > lateAfter }
 
+// replayWithin bounds how long a connection waits for the server to apply its log.
+const replayWithin = 3 * time.Second
+
+// replayed returns the state once the committed entries are applied. A server that has just started replays its log,
+// and meanwhile has states from before its members joined.
+func (s *Server) replayed() *state.Snapshot {
+	ctx, cancel := context.WithTimeout(context.Background(), replayWithin)
+	defer cancel()
+	if err := s.raft.WaitApplied(ctx, s.raft.CommitIndex()); err != nil {
+		s.log.Debug("judging a connection by an outdated state", "error", err)
+	}
+	return s.store.Snapshot()
+}
+
 // Trusts reports whether the cluster still counts a node with that key among its members.
 func (s *Server) Trusts(who trust.Identity) bool {
 	if s.store.Snapshot().Trusts(who.NodeID, who.Key, who.Server) {
+		return true
+	}
+	if s.replayed().Trusts(who.NodeID, who.Key, who.Server) {
 		return true
 	}
 	belongs, _ := s.leaderTrusts(who) // it may have joined a moment ago

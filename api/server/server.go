@@ -293,6 +293,8 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, g *ga
 // admit checks what needs no body: capability, parameters and concurrency.
 func (s *Server) admit(c *call, g *gate) error {
 	if c.caller.Stranger && !c.caller.Can(c.rt.Capability) {
+		// Membership is judged once per connection, perhaps by an outdated state. The next request gets a new verdict.
+		c.w.Header().Set("Connection", "close")
 		return api.NewError(api.CodeForbidden, "join it by an invitation: `drover join`",
 			"this agent does not belong to the cluster, or was removed from it")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -117,6 +118,17 @@ func TestProvenCallers(t *testing.T) {
 			got.Can(api.CapReadJob) != c.may || !got.Can(api.CapEnrol) {
 			t.Errorf("%s: %+v", c.name, got)
 		}
+	}
+}
+
+// TestStrangersConnectionIsClosed: a member that was taken for a stranger must not stay one on a pooled connection.
+func TestStrangersConnectionIsClosed(t *testing.T) {
+	w := httptest.NewRecorder()
+	c := &call{caller: Caller{Stranger: true}, rt: &route{Route: api.Route{Capability: api.CapNode}},
+		w: &answerWriter{ResponseWriter: w}}
+	wantCode(t, new(Server).admit(c, nil), api.CodeForbidden)
+	if got := w.Header().Get("Connection"); got != "close" {
+		t.Errorf("Connection: %q, want close", got)
 	}
 }
 

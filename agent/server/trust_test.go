@@ -1,0 +1,93 @@
+package server
+
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/simnet"
+	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/trust"
+)
+
+// loneTransport is the transport of a cluster with one server.
+type loneTransport struct{ net.Listener }
+
+func (loneTransport) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+	return nil, net.ErrClosed
+}
+
+// slowFSM takes a second for each entry, and applies the next of its commands for it.
+type slowFSM struct {
+	*fsm
+	commands []state.Command
+}
+
+func (f *slowFSM) Apply(entries []consensus.Committed) (results []any) {
+	for _, e := range entries {
+		time.Sleep(time.Second)
+		results = append(results, f.store.ApplyCommand(e.Index, e.Term, f.commands[0]))
+		f.commands = f.commands[1:]
+	}
+	return results
+}
+
+// TestTrustsWaitsForTheLog: a member is no stranger while the entry by which it joined is committed but not applied, as
+// it is when all servers start at the same time and replay their logs.
+func TestTrustsWaitsForTheLog(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		network := simnet.New(simnet.Options{})
+		defer network.Close()
+		ln, err := network.Host("10.0.0.1").Listen(t.Context(), "10.0.0.1:4647")
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := &Server{store: state.NewStore(), log: hclog.NewNullLogger()}
+		machine := &slowFSM{fsm: &fsm{store: s.store}}
+		cfg := consensus.DefaultConfig()
+		cfg.NodeID, cfg.Dir, cfg.Transport = "a", t.TempDir(), loneTransport{ln}
+		cfg.FSM = machine
+		if s.raft, err = consensus.Open(cfg); err != nil {
+			t.Fatal(err)
+		}
+		defer s.raft.Close()
+		if err := s.raft.Bootstrap([]consensus.Server{{ID: "a", Addr: "10.0.0.1:4647"}}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second) // for the election
+		machine.commands = []state.Command{
+			state.InitCluster{ClusterID: "c", Time: 1},
+			state.Lead{NodeID: "a", Time: 2},
+			state.RaiseLevel{Term: s.raft.Term(), Level: state.MaxLevel},
+			state.FoundTrust{Term: s.raft.Term(), Keyring: state.Keyring{Certificate: []byte("c"), Key: []byte("k")},
+				Founder: state.TrustedNode{NodeID: "a", Key: "ka", Server: true}},
+			state.Invite{Invitation: state.Invitation{ID: "i", SecretHash: "h", Uses: -1, TTL: time.Hour}, Time: 3},
+			state.Enrol{Invitation: "i", SecretHash: "h", NodeID: "b", Key: "kb", Time: 4},
+		}
+		for range len(machine.commands) - 1 {
+			if _, err := s.raft.Propose(t.Context(), []byte("entry")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if _, err := s.raft.Propose(ctx, []byte("entry")); err == nil {
+			t.Fatal("the last entry is already applied")
+		}
+		if snap := s.store.Snapshot(); !snap.Secured() || snap.TrustedNode("b") != nil {
+			t.Fatal("want a secure cluster that does not have the member yet")
+		}
+		if !s.Trusts(trust.Identity{NodeID: "b", Key: "kb"}) {
+			t.Error("a member is refused")
+		}
+		if s.Trusts(trust.Identity{NodeID: "c", Key: "kc"}) {
+			t.Error("a stranger is trusted")
+		}
+	})
+}
