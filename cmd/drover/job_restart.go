@@ -277,12 +277,14 @@ func (r *restart) request(ctx context.Context, x api.AllocListItem) error {
 	return nil
 }
 
-// awaitsReplacement returns why the replacement of an allocation is not ready, or "" if it is.
+// awaitsReplacement returns why the replacement of an allocation is not ready, or "" if it is. One that the cluster has
+// stopped may get none: a rollback leaves its slot to an older allocation, and scaling down removes the slot.
 func (r *restart) awaitsReplacement(ctx context.Context, x api.AllocListItem) (string, error) {
 	all, err := r.allocs(ctx)
-	why := "it has no replacement yet"
+	why := ""
 	for _, y := range all {
-		if y.Name != x.Name || y.CreateIndex <= x.CreateIndex || y.DesiredStatus != state.DesiredRun {
+		if y.Name != x.Name || y.ID == x.ID || y.DesiredStatus != state.DesiredRun ||
+			r.reschedule && y.CreateIndex <= x.CreateIndex {
 			continue
 		}
 		if y.ClientStatus == state.ClientRunning && y.NotReady == "" {
@@ -290,7 +292,25 @@ func (r *restart) awaitsReplacement(ctx context.Context, x api.AllocListItem) (s
 		}
 		why = "its replacement is not ready: " + orElse(y.NotReady, y.ClientStatus)
 	}
-	return why, err
+	if why != "" || err != nil {
+		return why, err
+	}
+	return r.awaitsPlacement(ctx, x)
+}
+
+// awaitsPlacement returns "" if the job no longer wants an allocation in the place of x.
+func (r *restart) awaitsPlacement(ctx context.Context, x api.AllocListItem) (string, error) {
+	j, _, err := r.c.Job(ctx, x.JobID, api.QueryOptions{Namespace: x.Namespace})
+	if err != nil {
+		return "", err
+	}
+	if j.Stop {
+		return "", errors.New("the job was stopped")
+	}
+	if g := j.Group(x.TaskGroup); g == nil || !state.OnEveryNode(j.Type) && x.Index >= g.Count {
+		return "", nil
+	}
+	return "it has no replacement yet", nil
 }
 
 // awaitsTasks returns why the selected tasks have not restarted yet, or "" if they have.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"net"
 	"strings"
 	"testing"
@@ -48,6 +49,30 @@ func TestJobRestartWaitsForReady(t *testing.T) {
 	allocs, _, err := h.api.JobAllocations(t.Context(), "web", api.QueryOptions{})
 	if err != nil || len(allocs) != 2 || allocs[0].Ready == allocs[1].Ready {
 		t.Errorf("want one of two allocations ready: %+v, %v", allocs, err)
+	}
+}
+
+// TestJobRestartNeedsNoReplacement: the command does not wait for the replacement of an allocation that gets none.
+func TestJobRestartNeedsNoReplacement(t *testing.T) {
+	t.Parallel()
+	h := newHerd(t).ready()
+	h.must("job", "run", h.file("web.hcl", `job "web" {
+  group "g" {
+    update { min_healthy_time = "0s" }
+    task "t" { driver = "fake" }
+  }
+}`))
+	r := &restart{c: h.api, job: api.JobListItem{ID: "web", Namespace: api.DefaultNamespace}}
+	stopped := api.AllocListItem{ID: "stopped", JobID: "web", TaskGroup: "g", CreateIndex: math.MaxUint64}
+	for index, what := range []string{"a rolled-back allocation", "a scaled-down allocation"} {
+		stopped.Name, stopped.Index = fmt.Sprintf("web.g[%d]", index), index
+		if why, err := r.awaitsReplacement(t.Context(), stopped); why != "" || err != nil {
+			t.Errorf("%s: waits because %q, %v", what, why, err)
+		}
+	}
+	h.must("job", "stop", "web")
+	if _, err := r.awaitsReplacement(t.Context(), stopped); err == nil {
+		t.Error("no error for a job that was stopped")
 	}
 }
 
