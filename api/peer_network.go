@@ -21,6 +21,8 @@ type NetworkRequest struct {
 	Digest     uint64        // of that
 	Wait       time.Duration // for news, at most MaxPollWait
 
+	RestartDigest *uint64 `json:",omitempty"` // of the node's table; nil from agents of level 3
+
 	Closing <-chan struct{} `json:"-"` // set by the server: closed when it stops
 }
 

@@ -39,13 +39,14 @@ type checkMonitor struct {
 // activeCheck is one check during one run.
 type activeCheck struct {
 	state.GroupCheck
-	run     runID
-	began   time.Time
-	tracker *checkstatus.Tracker
-	probe   Probe
-	next    time.Time          // when the next probe is due
-	cancel  context.CancelFunc // of the probe in flight; nil if there is none
-	last    probeResult
+	run      runID
+	restarts int // voluntary restarts before that run
+	began    time.Time
+	tracker  *checkstatus.Tracker
+	probe    Probe
+	next     time.Time          // when the next probe is due
+	cancel   context.CancelFunc // of the probe in flight; nil if there is none
+	last     probeResult
 }
 
 type probeResult struct {
@@ -109,6 +110,7 @@ func (m *checkMonitor) reconfigure(rec *record) {
 
 func (m *checkMonitor) activate(rec *record, def state.GroupCheck, run runID) {
 	c := &activeCheck{GroupCheck: def, run: run, began: time.Now(), tracker: checkstatus.New(def.ServiceCheck)}
+	c.restarts = rec.voluntaryRestarts(def.Task)
 	c.probe = m.a.r.cfg.Probe(m.a.stepInput(rec), def)
 	if result, ok := rec.resultOf(m.a.r.cfg.BootID, &def); ok { // the agent has restarted, the task has not
 		c.tracker.Restore(result.Status, result.Output)
@@ -184,6 +186,7 @@ func (m *checkMonitor) observe(r probeResult) {
 // record writes a check's new status, with an event unless it passes at the first attempt.
 func (m *checkMonitor) record(c *activeCheck, was string, known bool) {
 	result := checkResult{Run: c.run, Status: c.tracker.Status(), Since: time.Now().UnixNano()}
+	result.Restarts = c.restarts
 	var events []state.TaskEvent
 	switch {
 	case result.Status != state.CheckPassing:
@@ -193,6 +196,7 @@ func (m *checkMonitor) record(c *activeCheck, was string, known bool) {
 		events = append(events, event(EventCheckPassing, "check %q passes again", c.Name))
 	}
 	m.a.note(func(rec *record) {
+		result.Restarting = result.Status == state.CheckCritical && rec.restarting(m.a.r.cfg.BootID, &c.GroupCheck)
 		rec.setResult(c.ID, result)
 		rec.setTask(c.Home, func(t *taskRecord) { t.State.Events = addEvents(t.State.Events, events...) })
 	})

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )
@@ -251,6 +252,54 @@ func TestRestartKeepsTaskOrder(t *testing.T) {
 			if got := time.Unix(0, step.at).Sub(began); got != step.want {
 				t.Errorf("%s after %s, want %s", what, got, step.want)
 			}
+		}
+	})
+}
+
+// TestKilledPoststopEndsTheStop: SIGKILL ends a poststop task that hangs, whatever its restart policy allows.
+func TestKilledPoststopEndsTheStop(t *testing.T) {
+	bubble(t, func(t *testing.T, g *harness) {
+		last := task("last", nil)
+		last.Lifecycle = &state.Lifecycle{Hook: state.HookPoststop}
+		g.run(service(task("a", nil), last))
+		g.stop(allocID)
+		g.sleep(time.Minute)
+		g.wantRunning(1)
+		if err := g.r.SignalTask(t.Context(), allocID, "last", "SIGKILL"); err != nil {
+			t.Fatal(err)
+		}
+		g.sleep(time.Second)
+		g.wantStatus(allocID, state.ClientComplete)
+	})
+}
+
+// TestRefusedVariableIsRetried: a running task whose variable a server refuses reports it as not applied, and gets it
+// once the refusal ends.
+func TestRefusedVariableIsRetried(t *testing.T) {
+	bubble(t, func(t *testing.T, g *harness) {
+		var value atomic.Value
+		g.change = func(cfg *runtime.Config) {
+			cfg.Variables = func(context.Context, *state.Alloc, string, string, bool) ([]templates.Variable, error) {
+				if value.Load() == "" {
+					return nil, runtime.ErrNotRetryable
+				}
+				return []templates.Variable{{Items: map[string]string{"v": value.Load().(string)}}}, nil
+			}
+		}
+		g.reopen()
+		value.Store("old")
+		as := withTemplates(template("local/v", `{{ with nomadVar "app/db" }}{{ .v }}{{ end }}`, "noop"))
+		g.run(as)
+		value.Store("")
+		g.run(granted(as, 20))
+		if got := g.view(allocID).Tasks["a"].Variables; len(got) != 1 || got[0].Path != "app/db" || !got[0].Failed {
+			t.Errorf("the task reports %+v, want app/db as failed", got)
+		}
+		value.Store("new")
+		g.sleep(10 * time.Second)
+		g.wantFile("a/local/v", "new")
+		if got := g.view(allocID).Tasks["a"].Variables; len(got) != 1 || got[0].Failed {
+			t.Errorf("the task reports %+v, want app/db as applied", got)
 		}
 	})
 }

@@ -1,8 +1,8 @@
 package runtime
 
 import (
-	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/drover-io/drover/internal/checkstatus"
@@ -21,6 +21,36 @@ type checkResult struct {
 	Status string
 	Output string `json:",omitempty"` // of the probe that led to the status, unless that is passing
 	Since  int64  // the node's wall clock, nanoseconds
+
+	Restarts   int  `json:",omitempty"` // voluntary restarts of the checked tasks before that run
+	Restarting bool `json:",omitempty"` // see state.CheckState
+}
+
+// voluntaryRestarts counts those of a task, or of all tasks if name is empty.
+func (r *record) voluntaryRestarts(name string) (n int) {
+	for task, tr := range r.Tasks {
+		if name == "" || task == name {
+			n += tr.VoluntaryRestarts
+		}
+	}
+	return n
+}
+
+// restarting reports whether a check passed before a voluntary restart and has not passed since.
+func (r *record) restarting(boot string, c *state.GroupCheck) bool {
+	if result, ok := r.resultOf(boot, c); ok {
+		return result.Restarting
+	}
+	last, ok := r.Checks[c.ID]
+	passed := last.Status != state.CheckCritical || last.Restarting
+	return ok && passed && last.Run.Boot == boot && last.Restarts < r.voluntaryRestarts(c.Task)
+}
+
+// firstRun reports whether a task, or with an empty name any long-running task, has never been started again.
+func (r *record) firstRun(name string) bool {
+	return !slices.ContainsFunc(r.group().Tasks, func(t state.Task) bool {
+		return (t.Name == name || name == "" && !t.OneShot()) && r.Tasks[t.Name].Runs > 1
+	})
 }
 
 // currentRun returns the current run of a task and reports whether it can be probed. An empty name means the group's
@@ -51,8 +81,8 @@ func (r *record) currentRun(boot, name string) (id runID, running bool) {
 	return id, running
 }
 
-// resultOf returns the result of a check in the current run. Without one, ok is false and the status is the check's
-// initial_status, or pending.
+// resultOf returns the result of a check in the current run. Without one, ok is false and the status is pending, or in
+// the first run the check's initial_status.
 func (r *record) resultOf(boot string, c *state.GroupCheck) (result checkResult, ok bool) {
 	run, running := r.currentRun(boot, c.Task)
 	if !running {
@@ -61,7 +91,10 @@ func (r *record) resultOf(boot string, c *state.GroupCheck) (result checkResult,
 	if result, ok = r.Checks[c.ID]; ok && result.Run == run {
 		return result, true
 	}
-	return checkResult{Status: cmp.Or(c.InitialStatus, state.CheckPending)}, false
+	if c.InitialStatus != "" && r.firstRun(c.Task) {
+		return checkResult{Status: c.InitialStatus}, false
+	}
+	return checkResult{Status: state.CheckPending}, false
 }
 
 // setResult records the result of a check in a cloned record, and drops those of checks that no longer exist.
@@ -82,6 +115,7 @@ func (r *record) checkStates(boot string) map[string][]state.CheckState {
 		result, _ := r.resultOf(boot, &c)
 		out[c.Home] = append(out[c.Home], state.CheckState{
 			ID: c.ID, Name: c.Name, Status: result.Status, Output: result.Output, Since: result.Since,
+			Restarting: r.restarting(boot, &c),
 		})
 	}
 	return out

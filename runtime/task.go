@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/drover-io/drover/internal/templates"
@@ -359,6 +360,9 @@ func (t *task) exited(ctx context.Context, x Exit, why *killReason, over string)
 		t.set(ctx, func(tr *taskRecord) { finish(tr); tr.Phase = phaseDead }, ended)
 	case x.Success():
 		t.again(ctx, exitMessage(x), finish, ended)
+	case t.isPoststop() && x.Signal == int(syscall.SIGKILL) && !x.OOM: // how a user ends one that hangs
+		t.set(ctx, func(tr *taskRecord) { finish(tr); tr.Phase = phaseDead }, ended,
+			event(EventNotRestarting, "a poststop task that was killed is not restarted"))
 	default:
 		crash := t.crash(ctx, x)
 		t.again(ctx, exitMessage(x), func(tr *taskRecord) { finish(tr); tr.State.Crash = crash }, ended)

@@ -23,6 +23,7 @@ type rendering struct {
 	templates.Rendered
 	reads         []state.VariableDependency
 	readsServices bool
+	refused       bool // it failed because a server refused to read a variable
 }
 
 // isTemporary reports whether a rendering failed for a reason that passes without any change to what it reads.
@@ -72,7 +73,7 @@ func (r *renderer) render(ctx context.Context, i int) (out rendering, err error)
 	}
 	tpl := templates.Template{Text: text, Left: t.LeftDelim, Right: t.RightDelim, Strict: t.ErrMissingKey}
 	out.Rendered, err = tpl.Render(ctx, func(function string, args ...string) (any, error) {
-		return r.read(ctx, &out, function, args)
+		return r.read(ctx, t, &out, function, args)
 	})
 	if err == nil && t.Envvars {
 		_, err = readEnv(out.Text, t.DestPath)
@@ -91,7 +92,8 @@ func (r *renderer) render(ctx context.Context, i int) (out rendering, err error)
 
 // read answers what a template asks for: of the task what is the task's, anything else of Values. It notes in out
 // what was read.
-func (r *renderer) read(ctx context.Context, out *rendering, function string, args []string) (any, error) {
+func (r *renderer) read(ctx context.Context, t *state.Template, out *rendering, function string,
+	args []string) (any, error) {
 	switch function {
 	case "env":
 		if v, ok := r.env[args[0]]; ok {
@@ -111,7 +113,7 @@ func (r *renderer) read(ctx context.Context, out *rendering, function string, ar
 	if isServiceFunction(function) {
 		out.readsServices = true
 		if r.a.r.cfg.Values == nil {
-			return r.t.services.read(r.rec.Alloc, function, args)
+			return r.t.services.read(r.rec.Alloc, function, args, t.ChangeMode == state.ChangeRestart)
 		}
 	}
 	return r.a.r.values.Read(ctx, r.rec.Alloc, function, args...)
@@ -121,6 +123,8 @@ func (r *renderer) read(ctx context.Context, out *rendering, function string, ar
 func (r *renderer) readVariables(ctx context.Context, out *rendering, q variableQuery) (any, error) {
 	found, err := r.t.variables.read(ctx, r.rec.Alloc, q)
 	if err != nil {
+		out.refused = !errors.Is(err, ErrUnavailable)
+		out.reads = append(out.reads, state.VariableDependency{Path: q.path, Prefix: q.prefix, Refused: true})
 		return nil, err
 	}
 	out.reads = addDependency(out.reads, q.dependency(found))

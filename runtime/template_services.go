@@ -46,14 +46,17 @@ func (s *serviceReader) current() *state.NetTable {
 	return s.table()
 }
 
-func (s *serviceReader) read(a *state.Alloc, function string, args []string) (any, error) {
+// read implements the service functions. With restarting, allocations stay listed during their voluntary restarts. That
+// is for templates which restart their task: otherwise one restart would cause others, in a loop if two jobs list each
+// other.
+func (s *serviceReader) read(a *state.Alloc, function string, args []string, restarting bool) (any, error) {
 	table := s.current()
 	if table == nil {
 		return nil, fmt.Errorf("this node knows nothing of services yet: %w", ErrUnavailable)
 	}
 	if function == "services" || function == "nomadServices" {
 		s.note(table, state.ServiceKey{})
-		return entries(table, a.Namespace), nil
+		return entries(table, a.Namespace, restarting), nil
 	}
 	count, key := 0, ""
 	if len(args) == 3 {
@@ -74,7 +77,7 @@ func (s *serviceReader) read(a *state.Alloc, function string, args []string) (an
 	}
 	k := state.ServiceKey{Namespace: a.Namespace, Name: name}
 	s.note(table, k)
-	all := s.withOwn(a.ID, k, instances(table, k))
+	all := s.withOwn(a.ID, k, instances(table, k, restarting))
 	if tagged {
 		all = slices.DeleteFunc(all, func(i ServiceInstance) bool { return !slices.Contains(i.Tags, tag) })
 	}
@@ -96,8 +99,8 @@ func (s *serviceReader) note(t *state.NetTable, k state.ServiceKey) {
 	}
 }
 
-// withOwn keeps an allocation in its own view of a service once it has been listed there. Otherwise a template that
-// lists its own service would change with every restart, and cause the next one.
+// withOwn keeps an allocation in its own view of a service once it has been listed there. Otherwise a crash or a
+// failing check would change a template that lists its own service, and cause a further restart.
 func (s *serviceReader) withOwn(allocID string, k state.ServiceKey, all []ServiceInstance) []ServiceInstance {
 	isOwn := func(i ServiceInstance) bool { return i.AllocID == allocID }
 	if slices.ContainsFunc(all, isOwn) {
@@ -123,10 +126,10 @@ func (s *serviceReader) withOwn(allocID string, k state.ServiceKey, all []Servic
 // serviceDigest is the digest of a service, or 0 if it does not exist.
 func serviceDigest(t *state.NetTable, k state.ServiceKey) uint64 {
 	if k == (state.ServiceKey{}) {
-		return t.Digest
+		return t.Digest + t.RestartDigest()
 	}
 	if v := t.Service(k); v != nil {
-		return v.Digest()
+		return v.Digest() + v.RestartDigest()
 	}
 	return 0
 }
@@ -145,13 +148,20 @@ func (s *serviceReader) changed() bool {
 	return false
 }
 
-func instances(t *state.NetTable, k state.ServiceKey) []ServiceInstance {
+func endpointsOf(v *state.NetService, restarting bool) []state.Endpoint {
+	if restarting && len(v.WithRestarting) > 0 {
+		return v.WithRestarting
+	}
+	return v.Endpoints
+}
+
+func instances(t *state.NetTable, k state.ServiceKey, restarting bool) []ServiceInstance {
 	all := []ServiceInstance{}
 	v := t.Service(k)
 	if v == nil {
 		return all
 	}
-	for _, e := range v.Endpoints {
+	for _, e := range endpointsOf(v, restarting) {
 		n := t.Node(e.Node)
 		if n == nil {
 			continue
@@ -175,15 +185,15 @@ func tagsOf(e *state.Endpoint) []string {
 	return strings.Split(e.Tags, "\n")
 }
 
-func entries(t *state.NetTable, namespace string) []ServiceEntry {
+func entries(t *state.NetTable, namespace string, restarting bool) []ServiceEntry {
 	all := []ServiceEntry{}
 	for _, v := range t.Services {
 		if v.Namespace != namespace {
 			continue
 		}
 		entry := ServiceEntry{Name: v.Name, Tags: []string{}}
-		for i := range v.Endpoints {
-			entry.Tags = append(entry.Tags, tagsOf(&v.Endpoints[i])...)
+		for _, e := range endpointsOf(&v, restarting) {
+			entry.Tags = append(entry.Tags, tagsOf(&e)...)
 		}
 		slices.Sort(entry.Tags)
 		entry.Tags = slices.Compact(entry.Tags)

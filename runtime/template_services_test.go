@@ -21,7 +21,7 @@ func TestTemplatesFindServices(t *testing.T) {
 	var table *state.NetTable
 	v := &serviceReader{table: func() *state.NetTable { return table }}
 	alloc := &state.Alloc{AllocGroup: &state.AllocGroup{Namespace: "default"}}
-	if _, err := v.read(alloc, "service", []string{"web"}); !errors.Is(err, ErrUnavailable) {
+	if _, err := v.read(alloc, "service", []string{"web"}, false); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("before the servers said anything: %v", err)
 	}
 	table, _ = table.With(update)
@@ -33,7 +33,7 @@ func TestTemplatesFindServices(t *testing.T) {
 		"nomadService 1 key none": "",
 	} {
 		words := strings.Fields(question)
-		got, err := v.read(alloc, words[0], words[1:])
+		got, err := v.read(alloc, words[0], words[1:], false)
 		found, _ := got.([]ServiceInstance)
 		var places []string
 		for _, i := range found {

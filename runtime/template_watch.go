@@ -17,6 +17,8 @@ const (
 	defaultWaitMax = 4 * time.Minute
 	// budgetRecheck is how often a task that waits for a grant checks whether the cluster gives any.
 	budgetRecheck = 5 * time.Second
+	// refusedRetry is how often a read that a server has refused is tried again.
+	refusedRetry = 10 * time.Second
 )
 
 // templateWatcher keeps the templates of a running task up to date. It renders them again when something that they have
@@ -171,6 +173,9 @@ func (w *templateWatcher) plan(ctx context.Context, r *renderer, i int, u *templ
 	case err != nil:
 		u.reads[i] = markFailed(out.reads, u.reads[i])
 		w.report(i, err)
+		if out.refused {
+			w.dueBy(time.Now().Add(refusedRetry))
+		}
 		return nil
 	}
 	delete(w.failures, i)

@@ -124,10 +124,20 @@ func stopProblem(j *state.Job, stuck []*state.Alloc) state.Problem {
 	for _, name := range a.TaskStates.Names() {
 		if t := tasks[name]; t.State != state.TaskDead && len(t.Events) > 0 {
 			p.Why += fmt.Sprintf(" Task %q is %s: %s", name, t.State, sentenceOf(t.Events[len(t.Events)-1].Message))
+			if t.State == state.TaskRunning && isPoststop(j.Group(a.TaskGroup), name) {
+				p.Suggestions = append(p.Suggestions,
+					state.Suggested{Text: "Kill the poststop task", Command: allocCommand("signal -s SIGKILL", a)})
+			}
 			break
 		}
 	}
 	return p
+}
+
+func isPoststop(g *state.TaskGroup, task string) bool {
+	return g != nil && slices.ContainsFunc(g.Tasks, func(t state.Task) bool {
+		return t.Name == task && t.Hook() == state.HookPoststop
+	})
 }
 
 func jobCommand(verb string, j *state.Job) string {

@@ -54,6 +54,9 @@ type NetService struct {
 	TCP []NetPort `json:",omitempty"` // that lead here, ascending
 	// its allocations that are no endpoints; only of services that a Network.AllowFrom names
 	Others []NetPod `json:",omitempty"`
+	// WithRestarting is Endpoints plus the allocations that a voluntary restart has taken out of service, and nil if
+	// there are none. It gets no traffic. Agents of level 3 do not know it, so it is not part of Digest.
+	WithRestarting []Endpoint `json:",omitempty"`
 }
 
 // Endpoint is one allocation that serves: it runs, its checks pass, and it is not about to stop.

@@ -22,6 +22,8 @@ type NetUpdate struct {
 	GoneNodes    []int        `json:",omitempty"` // ascending
 	GoneServices []ServiceKey `json:",omitempty"` // in order
 	Digest       uint64       // of the table with this in it
+
+	RestartDigest uint64 `json:",omitempty"` // the same for NetTable.RestartDigest
 }
 
 // ServiceKey names a service.
@@ -172,8 +174,26 @@ func (v *NetService) Digest() uint64 {
 	return s.Sum64()
 }
 
+// RestartDigest covers WithRestarting, which Digest leaves out. It is 0 if that is empty.
+func (v *NetService) RestartDigest() uint64 {
+	if len(v.WithRestarting) == 0 {
+		return 0
+	}
+	return (&NetService{Namespace: v.Namespace, Name: v.Name, Endpoints: v.WithRestarting}).Digest()
+}
+
+// RestartDigest is the sum of that of all services.
+func (t *NetTable) RestartDigest() (sum uint64) {
+	for i := range t.Services {
+		sum += t.Services[i].RestartDigest()
+	}
+	return sum
+}
+
 // Equal reports whether two services are the same in every respect.
-func (v *NetService) Equal(o *NetService) bool { return v.Digest() == o.Digest() }
+func (v *NetService) Equal(o *NetService) bool {
+	return v.Digest() == o.Digest() && slices.Equal(v.WithRestarting, o.WithRestarting)
+}
 
 // NetService is a service as every node knows it; ok is false for one that is not to be found. lent is what Lent says.
 func (s *Snapshot) NetService(row *ServiceName, lent Lent) (v NetService, ok bool) {
@@ -181,10 +201,21 @@ func (s *Snapshot) NetService(row *ServiceName, lent Lent) (v NetService, ok boo
 	offers := s.Offers(row.Namespace, row.Name)
 	for i := range offers {
 		o := &offers[i]
-		if v.Sticky = v.Sticky || o.Service.Sticky; o.Why == "" {
-			e := o.endpoint(s.Node(o.NodeID))
-			e.Tags, e.Canary = strings.Join(s.tagsOf(o), "\n"), o.Canary
+		v.Sticky = v.Sticky || o.Service.Sticky
+		ready := o.Why == ""
+		if !ready && !s.restarting(o) {
+			continue
+		}
+		e := o.endpoint(s.Node(o.NodeID))
+		e.Tags, e.Canary = strings.Join(s.tagsOf(o), "\n"), o.Canary
+		if !ready && v.WithRestarting == nil {
+			v.WithRestarting = slices.Clone(v.Endpoints)
+		}
+		if ready {
 			v.Endpoints = append(v.Endpoints, e)
+		}
+		if !ready || v.WithRestarting != nil {
+			v.WithRestarting = append(v.WithRestarting, e)
 		}
 	}
 	if v.TCP = nodePorts(offers); !closed(offers) {

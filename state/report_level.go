@@ -17,7 +17,7 @@ func tasksNeedLevel4(tasks map[string]TaskState) bool {
 		if len(ts.Variables) > 0 || ts.AppliedIndex > 0 || ts.RestartPending != "" || ts.Restarting {
 			return true
 		}
-		if slices.ContainsFunc(ts.Checks, func(c CheckState) bool { return c.ID != "" }) {
+		if slices.ContainsFunc(ts.Checks, func(c CheckState) bool { return c.ID != "" || c.Restarting }) {
 			return true
 		}
 	}
@@ -46,7 +46,7 @@ func tasksWithoutLevel4(tasks map[string]TaskState) map[string]TaskState {
 		ts.Restarting = false
 		ts.Checks = slices.Clone(ts.Checks)
 		for i := range ts.Checks {
-			ts.Checks[i].ID = ""
+			ts.Checks[i].ID, ts.Checks[i].Restarting = "", false
 		}
 		out[name] = ts
 	}

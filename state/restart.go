@@ -41,3 +41,45 @@ func (s *Snapshot) RestartsPending(k JobKey) int {
 	}
 	return 0
 }
+
+// restarting reports whether only a voluntary restart keeps an allocation from being ready for a service. That ends at
+// its healthy_deadline.
+func (s *Snapshot) restarting(o *Offer) bool {
+	if !o.IsToRun() || !s.nodeLives(o.NodeID) || o.Health == HealthUnhealthy {
+		return false
+	}
+	restarts, up := o.tasksRestarting()
+	if !up {
+		return false
+	}
+	for _, c := range o.Group.Checks() {
+		if !c.of(o.Service) {
+			continue
+		}
+		switch now := c.StateIn(o.TaskStates.timeless(c.Home).Checks); {
+		case now != nil && now.Restarting:
+			restarts = true
+		case now == nil || now.Status != CheckPassing && now.Status != CheckWarning:
+			return false
+		}
+	}
+	return restarts
+}
+
+// tasksRestarting reports whether a task is restarting voluntarily, and whether each task behind the service is either
+// doing so or running.
+func (o *Offer) tasksRestarting() (restarts, up bool) {
+	behind := o.Group.behind(o.Service, nil)
+	for i := range o.Group.Tasks {
+		task := &o.Group.Tasks[i]
+		switch t := o.TaskStates.timeless(task.Name); {
+		case t == nil:
+			return false, false
+		case t.Restarting:
+			restarts = true
+		case t.State != TaskRunning && (task.Name == behind || behind == "" && task.Hook() == ""):
+			return false, false
+		}
+	}
+	return restarts, true
+}

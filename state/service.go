@@ -112,6 +112,8 @@ type CheckState struct {
 	Since  int64  `json:",omitempty"` // the node's wall clock, nanoseconds; shown, never compared
 	// ID is GroupCheck.ID, from level 4 on. Without it, a check is identified by its position.
 	ID string `json:",omitempty"`
+	// Restarting is set if the check passed before a voluntary restart and has not passed since. From level 4 on.
+	Restarting bool `json:",omitempty"`
 }
 
 // MaxCheckOutput bounds CheckState.Output in bytes.

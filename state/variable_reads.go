@@ -14,6 +14,8 @@ type VariableDependency struct {
 	Count  int    `json:",omitempty"` // the number of variables found
 	// Failed is set when the template could not be rendered with this result, so that its file is out of date.
 	Failed bool `json:",omitempty"`
+	// Refused is set when there is no result because the server refused the read. The node retries it.
+	Refused bool `json:",omitempty"`
 }
 
 const (
@@ -96,7 +98,7 @@ func (s *Snapshot) eachStaleRead(a *Alloc, visit func(r VariableDependency, chan
 		for _, r := range t.Variables {
 			if r.Count == tooManyReads {
 				s.eachVariable(j.Namespace, j.readable(g, task), newer)
-			} else if changed := s.readChanged(j, g, task, r); changed || r.Failed {
+			} else if changed := !r.Refused && s.readChanged(j, g, task, r); changed || r.Failed {
 				visit(r, changed)
 			}
 		}

@@ -288,3 +288,60 @@ func TestOneShotTasksDoNotAffectChecks(t *testing.T) {
 		})
 	})
 }
+
+// TestJobsThatListEachOther: a voluntary restart of one restarts neither the other nor, in turn, itself.
+func TestJobsThatListEachOther(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		for id, other := range map[string]string{"a": "b", "b": "a"} {
+			j := withConfig(siteJob(id, 1, "/"), state.ChangeRestart, `{{ len (nomadService "`+other+`") }}`)
+			j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "10s"
+			j.TaskGroups[0].Services[0].Checks[0].Interval = time.Second
+			s.register(j)
+		}
+		time.Sleep(2 * time.Minute)
+		for _, id := range []string{"a", "b"} {
+			s.want(id, 0, 2)
+			s.Eventually(time.Second, s.configured(id, "1", 1))
+		}
+	})
+}
+
+// TestInitialStatusIsForTheFirstRun: a restarted allocation is not ready on the strength of initial_status.
+func TestInitialStatusIsForTheFirstRun(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		j := siteJob("web", 3, "/")
+		j.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "8s"
+		j.TaskGroups[0].Services[0].Checks[0].InitialStatus = state.CheckPassing
+		s.deploy(j)
+		for _, a := range s.live("web") {
+			if _, err := via.API.QueueRestart(t.Context(), a.ID, "", time.Hour, api.WriteOptions{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Minute)
+		s.want("web", 2, 6)
+	})
+}
+
+// TestStopDuringRestartLeavesTemplates: an allocation that is stopped in the middle of a restart is no longer listed,
+// although that changes no endpoint.
+func TestStopDuringRestartLeavesTemplates(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		db := siteJob("db", 2, "/")
+		db.TaskGroups[0].Tasks[0].Env["START_DELAY"] = "20s"
+		s.deploy(db)
+		s.deploy(withConfig(siteJob("app", 1, "/"), state.ChangeRestart, `{{ len (nomadService "db") }}`))
+		for _, a := range s.live("db") {
+			if a.Index != 1 {
+				continue
+			}
+			if _, err := via.API.RestartAllocation(t.Context(), a.ID, "", api.WriteOptions{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.Always(15*time.Second, s.configured("app", "2", 1))
+		db.TaskGroups[0].Count = 1
+		s.register(db)
+		s.Eventually(15*time.Second, s.configured("app", "1", 1))
+	})
+}

@@ -141,6 +141,7 @@ func (t *Table) ask(ctx context.Context) error {
 	req := &api.NetworkRequest{NodeID: t.cfg.NodeID, ClusterID: t.cfg.ClusterID(), Generation: t.generation}
 	if t.told != nil {
 		req.Since, req.Digest = t.told.Index, t.told.Digest
+		req.RestartDigest = new(t.told.RestartDigest())
 	}
 	atOnce := len(t.dead) > 0 || t.heard.IsZero() // this node waits to know that nothing has changed
 	t.mu.Unlock()
@@ -178,6 +179,7 @@ func (t *Table) take(u *state.NetUpdate) {
 	t.dead = nil
 	if u != nil {
 		next, same := t.told.With(u)
+		same = same && next.RestartDigest() == u.RestartDigest
 		if t.told, t.generation, changed = next, u.Generation, true; !same && !u.Whole {
 			next.Index = 0 // which asks for everything
 			t.cfg.Logger.Debug("what this node knows of services differs from its server's: asking for all of it")

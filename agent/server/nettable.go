@@ -35,6 +35,7 @@ type netTable struct {
 	changed  chan struct{}                     // closed at the next change
 	answers  map[uint64]func() ([]byte, error) // to those who know the table of an index: written once for all
 	table    *state.NetTable
+	restarts uint64                      // the table's RestartDigest
 	restore  uint64                      // generation of the snapshot that it follows from
 	floor    uint64                      // what went up to here may be forgotten
 	size     int                         // nodes to be told
@@ -56,6 +57,7 @@ func newNetTable() *netTable {
 // reset forgets everything: what follows is told whole.
 func (n *netTable) reset(index, restore uint64) {
 	n.table, n.restore, n.floor = &state.NetTable{}, restore, index
+	n.restarts = 0
 	n.services, n.nodes = map[state.ServiceKey]uint64{}, map[int]uint64{}
 	n.jobs, n.numbers, n.callers = nil, map[string]int{}, newNetCallers()
 	n.answers, n.holders = map[uint64]func() ([]byte, error){}, nil
@@ -108,7 +110,11 @@ func (n *netTable) follow(snap *state.Snapshot) (changed bool) {
 	}
 	n.table, _ = n.table.With(u)
 	n.size = snap.NodeCount()
-	if n.table.Digest == was.Digest && n.table.Range == was.Range {
+	restarts := n.restarts
+	if len(u.Services)+len(u.GoneServices) > 0 {
+		n.restarts = n.table.RestartDigest()
+	}
+	if n.table.Digest == was.Digest && n.table.Range == was.Range && n.restarts == restarts {
 		return false
 	}
 	n.answers = map[uint64]func() ([]byte, error){}
@@ -242,6 +248,7 @@ func (n *netTable) forget() {
 // since is what has changed after an index of a generation.
 func (n *netTable) since(index, restore uint64) *state.NetUpdate {
 	u := &state.NetUpdate{Index: n.table.Index, Generation: n.restore, Range: n.table.Range, Digest: n.table.Digest}
+	u.RestartDigest = n.restarts
 	if index == 0 || index < n.floor || restore != n.restore {
 		u.Whole, u.Nodes, u.Services = true, n.table.Nodes, n.table.Services
 		return u
@@ -277,12 +284,13 @@ func (n *netTable) news(req *api.NetworkRequest) (answer func() ([]byte, error),
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	since := req.Since
+	current := req.Digest == n.table.Digest && (req.RestartDigest == nil || *req.RestartDigest == n.restarts)
 	switch {
 	case n.table.Index == 0:
 		return nil, n.changed, 0
 	case req.Generation != n.restore:
 		since = 0
-	case since > n.table.Index, since > 0 && req.Digest == n.table.Digest:
+	case since > n.table.Index, since > 0 && current:
 		return nil, n.changed, 0
 	}
 	if n.answers[since] == nil {

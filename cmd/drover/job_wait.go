@@ -29,7 +29,8 @@ func newJobWait(a *app) *cobra.Command {
   running   all allocations are running; of a batch job, running or completed, as
             many as may run at once
   healthy   all allocations run the current version and have been ready for
-            min_healthy_time, and none is stopping
+            min_healthy_time, and none is stopping; checks that health_check
+            or on_update exclude do not count
   complete  all allocations of a batch job have completed
   dead      no allocation is running or will run again
   stopped   the job was stopped and all its allocations have ended
