@@ -199,7 +199,7 @@ func (t *task) prepareFiles(ctx context.Context) error {
 	if len(written) > 0 {
 		events = append(events, event(EventTemplate, "rendered %s", strings.Join(written, ", ")))
 	}
-	scripts := firstRenderScripts(r.task, tr)
+	scripts := firstRenderScripts(r.task, tr, digests)
 	if len(written) == 0 && slices.Equal(scripts, tr.Changed) && tr.ReadAt == index && sameReads(reads, tr.Reads) {
 		return failure
 	}
@@ -226,8 +226,8 @@ func (r *renderer) prepareFile(ctx context.Context, i int, digest *string, reads
 		if !isTemporary(err) {
 			*reads = markFailed(out.reads, *reads)
 		}
-		if usable && errors.Is(err, ErrUnavailable) {
-			return false, nil // it starts with the file that it has
+		if usable {
+			return false, nil // it starts with the file that it has; its templateWatcher reports the error
 		}
 		return false, err
 	}
@@ -252,10 +252,13 @@ func (r *renderer) readable(i int) bool {
 	return err == nil
 }
 
-// firstRenderScripts returns the templates whose change_script runs after the task's first start.
-func firstRenderScripts(spec *state.Task, tr taskRecord) (scripts []int) {
+// firstRenderScripts returns the templates whose change_script runs after this start: the task's first one, or one
+// before which the template has changed without its script having run.
+func firstRenderScripts(spec *state.Task, tr taskRecord, digests []string) (scripts []int) {
+	before := tr.digests(len(digests))
 	for i := range spec.Templates {
-		if s := spec.Templates[i].ChangeScript; s != nil && s.RunOnFirstRender && tr.State.StartedAt == 0 {
+		due := tr.State.StartedAt == 0 || digests[i] != before[i] || slices.Contains(tr.Changed, i)
+		if s := spec.Templates[i].ChangeScript; s != nil && s.RunOnFirstRender && due {
 			scripts = append(scripts, i)
 		}
 	}

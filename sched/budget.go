@@ -15,6 +15,8 @@ type budget struct {
 	extra   int  // allocations beyond one per slot, canaries apart
 	flying  int  // slots in which the wanted version has not proven itself yet
 	ending  bool // an allocation of the group stops, and still holds its room
+
+	disrupted map[*state.Alloc]bool // in this pass
 }
 
 // counts reports whether an allocation makes its slot available: it is healthy, or it is the first of its slot and has
@@ -35,7 +37,34 @@ func (d *jobDiff) available(a *state.Alloc) bool {
 
 // needsBudget reports whether stopping an allocation takes traffic away from it.
 func (s *slot) needsBudget(d *jobDiff, a *state.Alloc) bool {
-	return s.counts(d, a) || !d.away[a] && d.snap.Ready(a)
+	return s.counts(d, a) || !d.away[a] && (d.snap.Ready(a) || len(d.snap.ReadyServices(a)) > 0)
+}
+
+// standsIn reports whether an allocation is ready for all of some services, and expected to stay so.
+func standsIn(snap *state.Snapshot, a *state.Alloc, services []string) bool {
+	if snap.Updating(a) {
+		return false
+	}
+	if snap.Ready(a) {
+		return true
+	}
+	has := snap.ReadyServices(a)
+	return !slices.ContainsFunc(services, func(name string) bool { return !slices.Contains(has, name) })
+}
+
+// othersStandIn applies the budget to an allocation that is ready for only some of its services: fewer than limit other
+// slots may be unavailable for those.
+func (g *groupDiff) othersStandIn(d *jobDiff, own *slot, a *state.Alloc, limit int) bool {
+	services := d.snap.ReadyServices(a)
+	stays := func(o *state.Alloc) bool { return !g.disrupted[o] && !d.away[o] && standsIn(d.snap, o, services) }
+	for i := 0; i < len(g.slots) && limit > 0; i++ {
+		s := &g.slots[i]
+		if placed := s.past || s.ended != nil || len(s.live) > 0; placed && s != own &&
+			!slices.ContainsFunc(s.live, stays) {
+			limit--
+		}
+	}
+	return limit > 0
 }
 
 // countUnready fills in budget.unready.
@@ -61,6 +90,8 @@ func (g *groupDiff) mayStop(d *jobDiff, s *slot, a *state.Alloc, limit int) bool
 		return true
 	case s.counts(d, a):
 		return g.missing < limit
+	case !d.snap.Ready(a):
+		return g.othersStandIn(d, s, a, limit)
 	case !d.available(a): // it has a grant, and its slot is counted already
 		return g.unready <= limit
 	}
@@ -69,6 +100,10 @@ func (g *groupDiff) mayStop(d *jobDiff, s *slot, a *state.Alloc, limit int) bool
 
 // disrupt takes an allocation out of the budget.
 func (g *groupDiff) disrupt(d *jobDiff, s *slot, a *state.Alloc) {
+	if g.disrupted == nil {
+		g.disrupted = map[*state.Alloc]bool{}
+	}
+	g.disrupted[a] = true
 	if s.counts(d, a) {
 		g.missing++
 	}

@@ -20,6 +20,8 @@ type restartBudget struct {
 	job      *state.Job
 	group    *state.TaskGroup
 	replicas map[replicaKey]*replica
+	needs    map[*state.Alloc]need
+	granted  map[*state.Alloc]bool
 
 	vacant   int // replicas without an allocation that is to run
 	unready  int // replicas with such allocations, of which none is ready
@@ -34,13 +36,14 @@ type replicaKey struct {
 
 // replica holds the allocations of one replica. There are two while one replaces the other.
 type replica struct {
-	live   bool
+	live   []*state.Alloc
 	ready  []*state.Alloc
 	proven []*state.Alloc // a subset of ready
 }
 
 func newRestartBudget(snap *state.Snapshot, j *state.Job, key budgetKey, needs map[*state.Alloc]need) *restartBudget {
-	b := &restartBudget{snap: snap, job: j, group: j.Group(key.group), replicas: map[replicaKey]*replica{}}
+	b := &restartBudget{snap: snap, job: j, group: j.Group(key.group), replicas: map[replicaKey]*replica{},
+		needs: needs, granted: map[*state.Alloc]bool{}}
 	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
 		if a.TaskGroup != key.group || a.Canary != key.canary || !b.wanted(a) {
 			continue
@@ -50,7 +53,9 @@ func newRestartBudget(snap *state.Snapshot, j *state.Job, key budgetKey, needs m
 			r = &replica{}
 			b.replicas[b.keyOf(a)] = r
 		}
-		r.live = r.live || a.IsToRun() && snap.ClientStatus(a) != state.ClientLost
+		if a.IsToRun() && snap.ClientStatus(a) != state.ClientLost {
+			r.live = append(r.live, a)
+		}
 		if !snap.Ready(a) || snap.Updating(a) {
 			continue
 		}
@@ -105,7 +110,7 @@ func (b *restartBudget) proving(a *state.Alloc) bool {
 // count adds a replica to the totals, or with by = -1 removes it.
 func (b *restartBudget) count(r *replica, by int) {
 	switch {
-	case !r.live:
+	case len(r.live) == 0:
 		b.vacant += by
 	case len(r.ready) == 0:
 		b.unready += by
@@ -118,8 +123,12 @@ func (b *restartBudget) count(r *replica, by int) {
 // for the allocations before it to become healthy, so that a bad value stops at the first of them.
 func (b *restartBudget) take(a *state.Alloc, n need) bool {
 	r := b.replicas[b.keyOf(a)]
-	if r == nil || !slices.Contains(r.ready, a) {
+	if r == nil {
 		return true
+	}
+	if !slices.Contains(r.ready, a) {
+		b.granted[a] = b.othersStandIn(r, a, n)
+		return b.granted[a]
 	}
 	used := b.unready
 	if b.mayRestart(a) {
@@ -132,10 +141,33 @@ func (b *restartBudget) take(a *state.Alloc, n need) bool {
 	if limit := b.group.Update.MaxParallel; limit > 0 && used >= limit && !covered {
 		return false
 	}
+	b.granted[a] = true
 	same := func(other *state.Alloc) bool { return other == a }
 	b.count(r, -1)
 	r.ready, r.proven = slices.DeleteFunc(r.ready, same), slices.DeleteFunc(r.proven, same)
 	b.count(r, 1)
+	return true
+}
+
+// othersStandIn reports whether an allocation that is not ready may have its grant. It needs no budget unless it is
+// ready for some of its services. Then the budget applies to those.
+func (b *restartBudget) othersStandIn(own *replica, a *state.Alloc, n need) bool {
+	services, limit := b.snap.ReadyServices(a), b.group.Update.MaxParallel
+	if len(services) == 0 || limit == 0 {
+		return true
+	}
+	stays := func(o *state.Alloc) bool {
+		unproven := n == needsChange && b.needs[o] != needsChange && o.Health == state.HealthStarting && b.proving(o)
+		return !b.granted[o] && !unproven && standsIn(b.snap, o, services)
+	}
+	for _, r := range b.replicas {
+		if r == own || slices.ContainsFunc(r.live, stays) {
+			continue
+		}
+		if limit--; limit == 0 {
+			return false
+		}
+	}
 	return true
 }
 

@@ -30,6 +30,17 @@ func (s *Snapshot) NotReady(a *Alloc) string {
 	return ""
 }
 
+// ReadyServices returns the names of the services for which an allocation is ready. It may be ready for some although
+// it is not Ready, and disrupting it then still takes an endpoint away from them.
+func (s *Snapshot) ReadyServices(a *Alloc) (names []string) {
+	for o := range s.OffersOf(a) {
+		if o.Why == "" {
+			names = append(names, o.Service.Name)
+		}
+	}
+	return names
+}
+
 // Healthy reports whether an allocation has been ready without interruption for its group's min_healthy_time. Its node
 // measures that time, and leaves out the checks that update.health_check and on_update exclude. Where health is not
 // measured, a ready allocation is healthy.

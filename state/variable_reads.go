@@ -98,7 +98,7 @@ func (s *Snapshot) eachStaleRead(a *Alloc, visit func(r VariableDependency, chan
 		for _, r := range t.Variables {
 			if r.Count == tooManyReads {
 				s.eachVariable(j.Namespace, j.readable(g, task), newer)
-			} else if changed := !r.Refused && s.readChanged(j, g, task, r); changed || r.Failed {
+			} else if changed := s.readChanged(j, g, task, r); changed || r.Failed {
 				visit(r, changed)
 			}
 		}
@@ -107,6 +107,9 @@ func (s *Snapshot) eachStaleRead(a *Alloc, visit func(r VariableDependency, chan
 
 // readChanged reports whether repeating a read would give another result.
 func (s *Snapshot) readChanged(j *Job, g *TaskGroup, t *Task, r VariableDependency) bool {
+	if r.Refused {
+		return false
+	}
 	index, count := uint64(0), 0
 	if !r.Prefix {
 		if v := s.Variable(j.Namespace, r.Path); v != nil {

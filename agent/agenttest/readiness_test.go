@@ -345,3 +345,31 @@ func TestStopDuringRestartLeavesTemplates(t *testing.T) {
 		s.Eventually(15*time.Second, s.configured("app", "1", 1))
 	})
 }
+
+// TestBudgetOfPartlyReadyAllocations: a second service that fails everywhere does not lift the budget for the first
+// one, neither for a changed variable nor for a deployment.
+func TestBudgetOfPartlyReadyAllocations(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site, via *Node) {
+		j := withConfig(siteJob("web", 3, "/"), state.ChangeRestart, `{{ with nomadVar "app/web" }}{{ .v }}{{ end }}`)
+		g := &j.TaskGroups[0]
+		g.Tasks[0].Env["START_DELAY"] = "6s"
+		g.Update.MaxSurge = new(0)
+		g.Update.HealthyDeadline, g.Migrate.HealthyDeadline = 30*time.Second, 30*time.Second
+		g.Services = append(g.Services, siteJob("metrics", 1, "/missing").TaskGroups[0].Services...)
+		s.put("app/web", "one")
+		s.register(j)
+		s.Eventually(time.Minute, s.endpoints("web", 3, 3))
+		s.locked(func() { s.fewest["web"] = 3 })
+		s.put("app/web", "two")
+		s.Eventually(2*time.Minute, s.configured("web", "two", 3))
+		s.Eventually(10*time.Second, s.endpoints("web", 3, 3))
+		s.want("web", 2, 6)
+
+		g.Services, g.Tasks[0].Env["WORK"] = g.Services[:1], "2"
+		s.register(j)
+		if d := s.ended(via, "web", 3*time.Minute); d.Status != state.RolloutSuccessful {
+			t.Errorf("deployment: %+v", d)
+		}
+		s.want("web", 2, 9)
+	})
+}

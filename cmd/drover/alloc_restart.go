@@ -39,7 +39,7 @@ after its shutdown_delay, and starts with the current values of its variables.`,
 	}
 	cmd.Flags().StringVar(&task, "task", "", "restart only this `task`")
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show the full ID")
-	cmd.Flags().BoolVar(&detach, "detach", false, "accepted for compatibility; the command never waits")
+	cmd.Flags().BoolVar(&detach, "detach", false, "accepted for compatibility; has no effect")
 	cmd.Flags().BoolVar(&noDelay, "no-shutdown-delay", false, "send the kill signals immediately")
 	ignore(cmd.Flags(), "all-tasks")
 	return cmd

@@ -303,3 +303,16 @@ func TestRefusedVariableIsRetried(t *testing.T) {
 		}
 	})
 }
+
+// TestRestartKeepsFileOfBrokenTemplate: a task whose template can no longer be rendered restarts with its old file.
+func TestRestartKeepsFileOfBrokenTemplate(t *testing.T) {
+	templated(t, func(t *testing.T, g *harness, v *fakeValues) {
+		g.run(withTemplates(template("local/n", `{{ sockaddr "a" | parseInt }}`, "restart")))
+		v.set("a", "abc")
+		if err := g.r.RestartAlloc(t.Context(), allocID, ""); err != nil {
+			t.Fatal(err)
+		}
+		g.wantRunning(1)
+		g.wantFile("a/local/n", "1")
+	})
+}
