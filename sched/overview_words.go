@@ -3,6 +3,7 @@ package sched
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -55,17 +56,21 @@ func (o *overview) fault(a *state.Alloc, c condition) (why string, tail []string
 	if prev := o.snap.Alloc(a.PreviousAllocation); prev != nil && c == condCrashing && a.TaskStates.Restarts() == 0 {
 		a = prev
 	}
-	if why, tail = lastFault(a, c == condCrashing); why == "" && notReady != "" {
+	why, tail = lastFault(a, o.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion), c == condCrashing)
+	if why == "" && a.ClientStatus != state.ClientRunning { // that of a running one only says that it runs
+		why = sentenceOf(a.ClientDescription)
+	}
+	if why == "" && notReady != "" {
 		why = fmt.Sprintf("Allocation %s on %s: %s", a.Name, a.NodeName, sentenceOf(notReady))
 	}
-	return why, tail
+	return cmp.Or(why, sentenceOf(a.ClientDescription)), tail
 }
 
 // lastFault says what went wrong last in an allocation, and what the task wrote. An earlier crash of a task that is
 // running counts only in a crash loop.
-func lastFault(a *state.Alloc, crashLoop bool) (why string, tail []string) {
+func lastFault(a *state.Alloc, j *state.Job, crashLoop bool) (why string, tail []string) {
 	var at int64
-	tasks := a.TaskStates.Map()
+	tasks := maps.Clone(a.TaskStates.Map())
 	for _, name := range a.TaskStates.Names() {
 		t := tasks[name]
 		for _, c := range t.Checks {
@@ -81,7 +86,12 @@ func lastFault(a *state.Alloc, crashLoop bool) (why string, tail []string) {
 			}
 		}
 	}
-	return cmp.Or(why, stalledTask(a, tasks), sentenceOf(a.ClientDescription)), tail
+	if j != nil { // a poststop task is meant to wait
+		maps.DeleteFunc(tasks, func(name string, t state.TaskState) bool {
+			return t.State == state.TaskPending && isPoststop(j.Group(a.TaskGroup), name)
+		})
+	}
+	return cmp.Or(why, stalledTask(a, tasks)), tail
 }
 
 // stalledTask returns the last event of a task that has failed or has not started, or "" if there is no such task.

@@ -1,0 +1,34 @@
+package sched
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/state"
+)
+
+// TestHealthNamesThePendingCheck: not the poststop task that waits, and not that the tasks are running.
+func TestHealthNamesThePendingCheck(t *testing.T) {
+	w := newHealthWorld(t, 1, func(j *state.Job) {
+		g := &j.TaskGroups[0]
+		g.Services[0].TaskName = "main"
+		last := g.Tasks[0]
+		last.Name, last.Lifecycle = "clean-up", &state.Lifecycle{Hook: state.HookPoststop}
+		g.Tasks = append(g.Tasks, last)
+	})
+	a := w.latest("web.web[0]")
+	w.must(state.Report{Time: w.now, Nodes: []state.NodeReport{{
+		NodeID: a.NodeID, Boot: w.snap().Node(a.NodeID).Boot, Seq: w.seqs + 1, Allocs: []state.AllocReport{{
+			ID: a.ID, Status: state.ClientRunning, Description: "tasks are running", Tasks: map[string]state.TaskState{
+				"main": checked(state.CheckPending),
+				"clean-up": {State: state.TaskPending,
+					Events: []state.TaskEvent{{Type: "Waiting", Message: "waits for all other tasks to end"}}},
+			},
+		}},
+	}}})
+	w.wait(startGrace)
+	o := w.expect("the check has no result", "failing: web its allocation is not ready", noEndpoint)
+	if why := o.Problems[0].Why; !strings.Contains(why, "has no result yet") {
+		t.Errorf("the reason is %q", why)
+	}
+}
