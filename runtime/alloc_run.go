@@ -269,7 +269,7 @@ func (a *alloc) living(name string) ([]*task, error) {
 	case !living || a.wanted() != wantRun:
 		return nil, errors.New("it is not running")
 	case len(tasks) == 0:
-		return nil, fmt.Errorf("task %q: %w", name, ErrNotFound)
+		return nil, fmt.Errorf("it has no task %q: %w", name, ErrNotFound)
 	case name != "" && tasks[0].record().Phase == phasePending && tasks[0].gate.closed() != "":
 		return nil, fmt.Errorf("task %q does not run: it %s", name, tasks[0].gate.closed())
 	}

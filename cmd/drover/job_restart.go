@@ -287,6 +287,9 @@ func (r *restart) awaitsReplacement(ctx context.Context, x api.AllocListItem) (s
 			r.reschedule && y.CreateIndex <= x.CreateIndex {
 			continue
 		}
+		if y.Canary && !x.Canary { // it has the same name, but replaces nothing before it is promoted
+			continue
+		}
 		if y.ClientStatus == state.ClientRunning && y.NotReady == "" {
 			return "", nil
 		}
