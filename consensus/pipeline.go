@@ -33,7 +33,56 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	if err != nil {
 		return nil, err
 	}
-	return &quietPipeline{AppendPipeline: p}, nil
+	return &quietPipeline{AppendPipeline: closeOnFailure(p)}, nil
+}
+
+// failFastPipeline closes its pipeline after the first response that is not a success.
+//
+// Raft stops consuming responses at that point, but may still be sending. The transport blocks a sender until earlier
+// responses are consumed, so without this, replication to the follower and Raft's shutdown would hang forever.
+type failFastPipeline struct {
+	raft.AppendPipeline
+	responses chan raft.AppendFuture
+	closed    chan struct{}
+	closeOnce sync.Once
+	forwarder sync.WaitGroup
+}
+
+func closeOnFailure(inner raft.AppendPipeline) *failFastPipeline {
+	p := &failFastPipeline{AppendPipeline: inner, responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
+	p.forwarder.Go(p.forward)
+	return p
+}
+
+func (p *failFastPipeline) forward() {
+	for {
+		var f raft.AppendFuture
+		select {
+		case f = <-p.AppendPipeline.Consumer():
+		case <-p.closed:
+			return
+		}
+		failed := !f.Response().Success || f.Response().Term > f.Request().Term
+		select {
+		case p.responses <- f:
+		case <-p.closed:
+			return
+		}
+		if failed {
+			_ = p.AppendPipeline.Close() // never fails, and may be repeated
+			return
+		}
+	}
+}
+
+// Consumer returns the responses, up to and including the first failure.
+func (p *failFastPipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
+
+// Close closes the pipeline and waits until no more responses are delivered.
+func (p *failFastPipeline) Close() error {
+	p.closeOnce.Do(func() { close(p.closed) })
+	p.forwarder.Wait()
+	return p.AppendPipeline.Close()
 }
 
 // AppendEntries sends entries, a commit index that moved, or now and then a sign that the pipeline still works.

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"io"
 	"testing"
 	"time"
 
@@ -46,4 +47,46 @@ func TestQuietPipeline(t *testing.T) {
 		time.Sleep(quietFor)
 		send(1, "after a while", raft.AppendEntriesRequest{PrevLogEntry: 8, LeaderCommitIndex: 7})
 	})
+}
+
+// TestSenderIsNotBlockedAfterAFailure: as Raft does, the test stops consuming at the first rejection and keeps sending.
+func TestSenderIsNotBlockedAfterAFailure(t *testing.T) {
+	open := func() *raft.NetworkTransport {
+		tr, err := raft.NewTCPTransport("127.0.0.1:0", nil, 1, time.Minute, io.Discard)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { tr.Close() })
+		return tr
+	}
+	leader, follower := open(), open()
+	go func() {
+		for {
+			select {
+			case rpc := <-follower.Consumer():
+				rpc.Respond(&raft.AppendEntriesResponse{Success: false}, nil)
+			case <-t.Context().Done():
+				return
+			}
+		}
+	}()
+	p, err := (&transport{NetworkTransport: leader}).AppendEntriesPipeline("follower", follower.LocalAddr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	failed := make(chan error, 1)
+	go func() {
+		var err error
+		for index := uint64(1); err == nil; index++ {
+			_, err = p.AppendEntries(&raft.AppendEntriesRequest{PrevLogEntry: index}, new(raft.AppendEntriesResponse))
+		}
+		failed <- err
+	}()
+	<-p.Consumer()
+	select {
+	case <-failed:
+	case <-time.After(30 * time.Second):
+		t.Error("the sender is still blocked")
+	}
 }
