@@ -216,11 +216,11 @@ func (c *collector) withData(j *state.Job) map[*state.Alloc]bool {
 	return out
 }
 
-// orphans collects the ended allocations of a job that is gone. From level 4 on they do not wait: they outlived their
-// job only because they claimed a volume, or did not fit into its command.
+// orphans collects the ended allocations of a job that is gone. Those that were stopped at level 4 or later do
+// not wait: they outlived their job only because they claimed a volume, or did not fit into its command.
 func (c *collector) orphans(k state.JobKey) {
 	for a := range c.snap.AllocsByJob(k.Namespace, k.ID) {
-		if at, over := c.ended(a); over && (c.snap.Level() >= 4 || c.old(at, garbageAllocAfter)) {
+		if at, over := c.ended(a); over && (a.DesiredTime != 0 || c.old(at, garbageAllocAfter)) {
 			c.alloc(a)
 		}
 	}
