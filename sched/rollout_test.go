@@ -28,7 +28,7 @@ func forced(why string) bool {
 // census counts a job's allocations in the slots that are in force.
 type census struct {
 	slots, filled   int // filled: that had an allocation before
-	serving         int
+	serving, ready  int // slots with a healthy, and with a ready allocation
 	extra, canaries int
 	most            int // in one slot
 }
@@ -37,6 +37,7 @@ func (r *rolling) census(s *state.Snapshot) (c census) {
 	j := s.Job("default", "web")
 	c.slots = j.CountInForce(&j.TaskGroups[0])
 	live, serves, filled := map[int]int{}, map[int]bool{}, map[int]bool{}
+	ready := map[int]bool{}
 	for a := range s.AllocsByJob("default", "web") {
 		if a.Index >= c.slots {
 			continue
@@ -48,6 +49,9 @@ func (r *rolling) census(s *state.Snapshot) (c census) {
 			c.canaries++
 		default:
 			live[a.Index]++
+			if s.Ready(a) && s.ClientStatus(a) == state.ClientRunning {
+				ready[a.Index] = true
+			}
 			serves[a.Index] = serves[a.Index] || a.Serves() && s.ClientStatus(a) == state.ClientRunning
 		}
 	}
@@ -57,7 +61,7 @@ func (r *rolling) census(s *state.Snapshot) (c census) {
 			c.serving++
 		}
 	}
-	c.filled = len(filled)
+	c.filled, c.ready = len(filled), len(ready)
 	return c
 }
 
@@ -110,13 +114,13 @@ func (r *rolling) checkBudget(before *state.Snapshot, plan state.ApplyPlan) {
 		return
 	}
 	down, beside := limits(&j.TaskGroups[0])
-	if old := before.StableVersion(before.Job("default", "web"), "web"); old != nil {
+	if old := before.FallbackVersion(before.Job("default", "web"), "web"); old != nil {
 		d, b := limits(&old.TaskGroups[0])
 		down, beside = max(down, d), max(beside, b)
 	}
 	was, is := r.census(one), r.census(two)
-	if is.serving < min(was.serving, is.filled-down) {
-		r.t.Fatalf("budget: %d of %d slots served, now %d, %d may be down", was.serving, is.filled, is.serving, down)
+	if is.ready < min(was.ready, is.filled-down) {
+		r.t.Fatalf("budget: %d of %d slots were ready, now %d, %d may be down", was.ready, is.filled, is.ready, down)
 	}
 	canaries := j.Rollout.Groups["web"].Canaries
 	promoted := j.Rollout.Groups["web"].Promoted && !before.Job("default", "web").Rollout.Groups["web"].Promoted
@@ -261,6 +265,9 @@ func (r *rolling) ends() {
 		}
 	}
 	r.s.steer("resume", "web")
+	if ro := w.snap().Job("default", "web").Rollout.Groups["web"]; ro.Canarying() && ro.Count == 0 {
+		r.s.scale("web", 1) // scaling never promotes, so the deployment waits while there is no place for a canary
+	}
 	r.t.Log("calm")
 	w.heals = true
 	for quiet, n := 0, 0; quiet < 20 && n < 600; n++ {

@@ -164,7 +164,7 @@ func (g *groupDiff) settle(d *jobDiff, s *slot, to *ask) (right, other *state.Al
 		if right == nil || a == right {
 			return a == cmp.Or(right, other)
 		}
-		return a == other && !d.serves(right) && (d.serves(a) || g.rolls()) // it serves, or may again
+		return a == other && !d.serves(right) && (s.needsBudget(d, a) || g.rolls()) // it is ready, or may be again
 	}
 	s.live = slices.DeleteFunc(s.live, func(a *state.Alloc) bool {
 		if stays(a) {
@@ -206,6 +206,8 @@ func (d *jobDiff) worth(a *state.Alloc) int {
 	case d.away[a]:
 		return 0
 	case d.serves(a):
+		return 4
+	case d.snap.Ready(a):
 		return 3
 	case a.ClientStatus == state.ClientRunning:
 		return 2
