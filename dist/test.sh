@@ -4,6 +4,8 @@
 set -u -o pipefail
 cd "$(dirname "$0")/.."
 export CGO_ENABLED=0
+# Property tests use the same histories in every run; `make properties` draws new ones.
+export RAPID_SEED=${RAPID_SEED:-1}
 # Real agents and containers wait more than they work, so the others run beside them, the longest first. Those make
 # much garbage on small heaps: collecting less often saves a fifth of their time. Nomad's client is a module of its own.
 real="./e2e/... ./runtime/containerd ./runtime/artifacts ./runtime/exec ./network/..."

@@ -86,7 +86,8 @@ func joined(t *testing.T, n int) *herd {
 	}
 	time.Sleep(3 * time.Second)
 	for _, g := range h.all {
-		until(t, g, exchanged, "acquaintance", func() bool { return len(g.Members()) == n })
+		// A join that gossip missed spreads by state exchanges with random peers, which may have missed it too.
+		until(t, g, 10*exchanged, "acquaintance", func() bool { return len(g.Members()) == n })
 		h.wantStatus(g, n, Alive)
 	}
 	return h

@@ -78,7 +78,7 @@ func (h *history) checkNode(s *state.Snapshot, n *state.Node, a *ask) {
 	}
 	f := h.w.cur.fleet
 	at := &site{vacancy: f.vacancy(f.position(n.ID)), pos: f.position(n.ID), now: h.w.now}
-	stable := s.StableVersion(a.job, a.group.Name) // may be in force instead, with other constraints
+	stable := s.FallbackVersion(a.job, a.group.Name) // may be in force instead, with other constraints
 	switch {
 	case live > 1:
 		h.t.Fatalf("node %s has %d allocations of %s.%s", n.ID, live, a.job.ID, a.group.Name)
