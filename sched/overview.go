@@ -167,7 +167,7 @@ func mayFail(nodes []state.Amount, all state.Amount) int {
 func (o *overview) lostNode(n *state.Node) {
 	p := state.Problem{
 		Kind: state.ProblemNode, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
-		Since: n.StatusUpdatedAt, Why: sentenceOf(n.StatusDescription), What: "is down; what ran there runs elsewhere",
+		Since: n.StatusUpdatedAt, Why: sentenceOf(n.StatusDescription), What: "is down",
 	}
 	if n.Status != state.NodeStatusDown {
 		p.What = "does not answer"

@@ -168,7 +168,7 @@ func TestHealthAfterLosingANode(t *testing.T) {
 	w.allHealthy()
 	w.node("n2")
 	w.status("n1", state.NodeStatusDown)
-	const down = "node: n1 is down; what ran there runs elsewhere"
+	const down = "node: n1 is down"
 	w.expect("lost", "failing: web its allocation is not ready", noEndpoint, down)
 	w.settle()
 	w.expect("the replacement has no grace period", "failing: web its allocation is not ready", noEndpoint, down)

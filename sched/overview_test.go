@@ -69,7 +69,7 @@ func TestOverview(t *testing.T) {
 	w.status("n2", state.NodeStatusDown)
 	w.settle()
 	w.obey()
-	see("a lost node", "node: n2 is down; what ran there runs elsewhere")
+	see("a lost node", "node: n2 is down")
 }
 
 func TestOverviewOfServers(t *testing.T) {

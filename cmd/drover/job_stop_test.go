@@ -49,6 +49,7 @@ func TestJobStopOnUnreachableNode(t *testing.T) {
 	}
 	h.must("node", "lost", "n2")
 	stop("db")
+	h.prints("job wait --for stopped db", 0, "1 allocation on unreachable nodes may still be running")
 	if out := stop("--purge", "db"); !strings.Contains(out, "The job was deleted") {
 		t.Errorf("the output does not report the deletion:\n%s", out)
 	}

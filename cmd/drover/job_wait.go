@@ -96,13 +96,28 @@ func (w *waiter) wait(ctx context.Context) error {
 		total := sum(groups)
 		w.progress(total.bar(20) + " " + total.words())
 		if w.reached(total, outcomeOf(groups), allocs) {
-			return w.say("Job %q is %s after %.1f s.\n", w.id, w.goal, w.took())
+			return w.say("Job %q is %s after %.1f s%s.\n", w.id, w.goal, w.took(), w.unconfirmed(allocs))
 		}
 		pause = 0
 		if total.Proving > 0 {
 			pause = stableAfter / 4
 		}
 	}
+}
+
+// unconfirmed qualifies the end of a job whose allocations on down nodes have not been confirmed as stopped. Waiting
+// for those would never end if a node is gone permanently.
+func (w *waiter) unconfirmed(allocs []api.AllocListItem) string {
+	lost := 0
+	for _, x := range allocs {
+		if x.ClientStatus == state.ClientLost {
+			lost++
+		}
+	}
+	if lost == 0 || w.goal != "stopped" && w.goal != "dead" {
+		return ""
+	}
+	return fmt.Sprintf(", but %s on unreachable nodes may still be running", plural(lost, "allocation"))
 }
 
 // giveUp ends waiting without success.
