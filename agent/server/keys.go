@@ -213,7 +213,8 @@ func (s *Server) NewKeys() (*state.Keyring, error) {
 		return nil, api.NewError(api.CodeConflict, "upgrade all servers first", "the servers run an older version")
 	}
 	for _, p := range s.raft.Peers() {
-		if p.ID != s.cfg.NodeID && !s.answers(context.Background(), p.ID) { // gossip is seconds behind
+		// Gossip is seconds behind, and after a restart may not know the peer yet.
+		if p.ID != s.cfg.NodeID && !s.answersAt(context.Background(), p.ID, p.Addr) {
 			return nil, api.NewError(api.CodeConflict,
 				"start its agent, or remove it: `drover operator raft remove-peer`",
 				"server %s does not answer: all must be there to get their keys", s.keysNode(snap, p.ID).Name)

@@ -186,9 +186,11 @@ func (s *Server) vacant(ctx context.Context, req *api.EnrolRequest) error {
 // answers reports whether an agent answers now.
 func (s *Server) answers(ctx context.Context, nodeID string) bool {
 	addr, known := s.members.PeerAddr(nodeID)
-	if !known {
-		return false
-	}
+	return known && s.answersAt(ctx, nodeID, addr)
+}
+
+// answersAt reports whether the agent of a node responds at a peer address.
+func (s *Server) answersAt(ctx context.Context, nodeID, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, lateAfter)
 	defer cancel()
 	who, err := s.peers.To(addr).Ping(ctx)
