@@ -44,7 +44,7 @@ func (s *apart) stranger(t *testing.T) {
 	if err := second.KillAgent(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	// It founds a cluster of its own, is stopped, and is then pointed at this one.
+	// It bootstraps a separate cluster, is stopped, and is then pointed at this one.
 	other := filepath.Join(second.Dir, "other.hcl")
 	text := fmt.Sprintf("data_dir = %q\nname = \"stranger\"\nbind_addr = %q\ninsecure = true\nserver {\n  "+
 		"enabled = true\n  bootstrap_expect = 1\n}\nclient {\n  enabled = true\n}\n",

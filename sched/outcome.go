@@ -41,7 +41,7 @@ type groupOutcome struct {
 	updated  int       // allocations that change to another version in place
 }
 
-// waiting lists the groups that wait for room, each version of them by itself.
+// waiting lists the groups that wait for capacity, with one entry for each version.
 func (o *outcome) waiting() []waiting {
 	var out []waiting
 	for i := range o.groups {

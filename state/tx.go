@@ -191,7 +191,7 @@ func (t *tx) settlePurged() {
 const purgedAtOnce = 2000
 
 // removeEnded removes the allocations of a purged job, of which nothing is alive: with them go the versions that they
-// refer to, and a job that is registered under this name later begins anew. Those that claim a volume stay. It is
+// refer to, and a job that is registered under this name later starts fresh. Those that claim a volume stay. It is
 // false while there are too many.
 func (t *tx) removeEnded(j *Job) bool {
 	if t.next.meta.Level < 3 {

@@ -31,7 +31,7 @@ type Cluster interface {
 	Backends(ctx context.Context, node int, s Service, expected int) (map[string][]string, error)
 	// Resources returns what exists on a machine on behalf of allocations.
 	Resources(node int) ([]Resource, error)
-	// Exited returns an error if an agent has exited by itself.
+	// Exited returns an error if an agent has exited unexpectedly.
 	Exited(node int) error
 
 	KillAgent(ctx context.Context, node int) error

@@ -11,7 +11,7 @@ import (
 )
 
 // A fault breaks something on or around a node and returns the function that heals it, or nil if the cluster must
-// recover by itself. Faults overlap, so both must cope with a node in any state.
+// recover unaided. Faults overlap, so both must cope with a node in any state.
 type fault func(ctx context.Context, m *model, n *node, r *rand.Rand) (heal func() error, err error)
 
 func faults() []fault {

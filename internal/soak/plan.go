@@ -14,7 +14,7 @@ const (
 	longFaultLength    = 6 * time.Minute  // more than it takes to replace the allocations of a disconnected node
 )
 
-// plan is what happens in a round. It depends only on the seed. Each step has a generator of its own, so what one step
+// plan is what happens in a round. It depends only on the seed. Each step has its own generator, so what one step
 // draws does not change the next.
 type plan struct {
 	operations []plannedOperation

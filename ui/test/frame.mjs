@@ -22,7 +22,7 @@ after(async () => {
   await herd?.close();
 });
 
-/** Opens one more tab, in a browser profile of its own that is logged in. */
+/** Opens one more tab, in a separate browser profile that is logged in. */
 export async function newPage(url = herd.url) {
   const context = await browser.newContext({ viewport: sizes[1440] });
   context.setDefaultTimeout(patience);
