@@ -18,6 +18,7 @@ type NamespaceView struct {
 
 	Capabilities          *state.NamespaceCapabilities `json:",omitempty"`
 	NodePoolConfiguration *state.NamespaceNodePools    `json:",omitempty"`
+	Ingress               *state.NamespaceIngress      `json:",omitempty"`
 }
 
 func namespaceRoutes() []Route {

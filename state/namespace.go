@@ -22,6 +22,9 @@ type Namespace struct {
 	// What jobs may use that are registered from now on; nil means everything.
 	Capabilities          *NamespaceCapabilities `json:",omitempty"`
 	NodePoolConfiguration *NamespaceNodePools    `json:",omitempty"`
+
+	// Ingress lists the host names and TCP ports that an operator has given to it. From level 4 on.
+	Ingress *NamespaceIngress `json:",omitempty"`
 }
 
 func namespaceTable() kind[Namespace] {
@@ -60,6 +63,7 @@ func (n *Namespace) Validate() error {
 	}
 	v.pairs("meta", n.Meta, maxMetaBytes)
 	v.namespaceLimits(n)
+	v.namespaceIngress(n.Ingress)
 	return errors.Join(errs...)
 }
 
@@ -74,6 +78,9 @@ func (c PutNamespace) stamp() stamp {
 	s := stamp{kind: "PutNamespace", level: 3, at: c.Time, request: c.RequestID}
 	if c.Namespace != nil {
 		s.object = "namespace " + c.Namespace.Name
+		if c.Namespace.Ingress != nil {
+			s.level = 4
+		}
 	}
 	return s
 }

@@ -20,7 +20,7 @@ func namespaceHandlers() handlers {
 func namespaceView(snap *state.Snapshot, n *state.Namespace) api.NamespaceView {
 	v := api.NamespaceView{Name: n.Name, Description: n.Description, Meta: n.Meta,
 		CreateIndex: n.CreateIndex, ModifyIndex: n.ModifyIndex,
-		Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration}
+		Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration, Ingress: n.Ingress}
 	for j := range snap.JobsByPrefix(n.Name, "") {
 		if snap.JobStatus(j) != state.JobStatusDead {
 			v.Jobs++

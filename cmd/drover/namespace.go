@@ -26,6 +26,7 @@ func newNamespace(a *app) *cobra.Command {
 
 func newNamespaceApply(a *app) *cobra.Command {
 	var description string
+	var ingress namespaceIngress
 	cmd := &cobra.Command{
 		Use:   "apply <name|file>",
 		Short: "Create or update a namespace",
@@ -42,6 +43,10 @@ A file can limit what jobs may use from now on:
   node_pool_config {
     default = "shop"                   # takes the place of the pool default
     allowed = ["gpu-*"]                # or denied
+  }
+  ingress {
+    hosts = ["*.shop.example.com"]     # no other namespace gets their traffic
+    ports = [5432]
   }`,
 		Example:    "  drover namespace apply --description=\"the web shop\" shop\n  drover namespace apply shop.hcl",
 		SuggestFor: []string{"create", "add", "update", "new"},
@@ -55,6 +60,7 @@ A file can limit what jobs may use from now on:
 				fmt.Fprintf(a.err, "Warning: %s.\n", note)
 			}
 			n.Description = orElse(description, n.Description)
+			n.Ingress = ingress.replace(n.Ingress)
 			if _, err := c.PutNamespace(ctx, n, api.WriteOptions{}); err != nil {
 				return err
 			}
@@ -63,6 +69,7 @@ A file can limit what jobs may use from now on:
 		}),
 	}
 	cmd.Flags().StringVar(&description, "description", "", "`text` for people")
+	ingress.addFlags(cmd)
 	return cmd
 }
 
@@ -170,7 +177,7 @@ func namespaceLimits(n *api.NamespaceView) (pairs []string) {
 		list("Allowed pools", p.Allowed)
 		list("Denied pools", p.Denied)
 	}
-	return pairs
+	return append(pairs, ingressFacts(n.Ingress)...)
 }
 
 func newNamespaceDelete(a *app) *cobra.Command {

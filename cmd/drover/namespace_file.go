@@ -40,8 +40,9 @@ type namespaceFile struct {
 		Allowed []string `hcl:"allowed,optional"`
 		Denied  []string `hcl:"denied,optional"`
 	} `hcl:"node_pool_config,block"`
-	Vault  *anyBody `hcl:"vault,block"`
-	Consul *anyBody `hcl:"consul,block"`
+	Ingress *namespaceIngress `hcl:"ingress,block"`
+	Vault   *anyBody          `hcl:"vault,block"`
+	Consul  *anyBody          `hcl:"consul,block"`
 }
 
 // anyBody is a block whose content does not count.
@@ -63,7 +64,7 @@ func (a *app) describeNamespace(ctx context.Context, c *api.Client, arg string) 
 			return nil, nil, err
 		}
 		return &state.Namespace{Name: arg, Description: n.Description, Meta: n.Meta,
-			Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration}, nil, nil
+			Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration, Ingress: n.Ingress}, nil, nil
 	}
 	data, err := a.readInput(arg, maxNamespaceFile)
 	if err != nil {
@@ -117,7 +118,7 @@ func parseNamespace(name string, data []byte) (*state.Namespace, []string, error
 
 // namespace is what the file says, but for a meta block.
 func (f *namespaceFile) namespace() *state.Namespace {
-	n := &state.Namespace{Name: f.Name, Description: f.Description, Meta: f.MetaMap}
+	n := &state.Namespace{Name: f.Name, Description: f.Description, Meta: f.MetaMap, Ingress: f.Ingress.listed()}
 	if c := f.Capabilities; c != nil {
 		n.Capabilities = &state.NamespaceCapabilities{EnabledTaskDrivers: c.Enabled, DisabledTaskDrivers: c.Disabled}
 	}
