@@ -49,6 +49,11 @@ type VolumeCreateRequest struct {
 	Mode        string             `json:",omitempty"` // of the directory, in octal; "" means 0755
 	UID         int                `json:",omitempty"` // who owns it
 	GID         int                `json:",omitempty"`
+
+	Namespace string `json:",omitempty"` // that is to own it; "" means the namespace of the request
+	// The larger of the two counts against the namespace's quota. Neither limits what tasks can write.
+	CapacityMinMB int64 `json:",omitempty"`
+	CapacityMaxMB int64 `json:",omitempty"`
 }
 
 // VolumeMoveRequest names the node that a volume is to be copied to. The one that has it ends a move.

@@ -19,6 +19,9 @@ func (c CreateVolume) stamp() stamp {
 	s := stamp{kind: "CreateVolume", level: 3, at: c.Time, request: c.RequestID}
 	if c.Volume != nil {
 		s.object = "volume " + c.Volume.Name
+		if c.Volume.Namespace != "" || c.Volume.RequestedMB() != 0 {
+			s.level = 4
+		}
 	}
 	return s
 }
@@ -84,6 +87,16 @@ func (v *Volume) Validate() error {
 	}
 	check.between("parameters.uid", v.UID, 0, 1<<31-1, "")
 	check.between("parameters.gid", v.GID, 0, 1<<31-1, "")
+	if v.Namespace != "" {
+		check.name("namespace", v.Namespace)
+	}
+	switch {
+	case min(v.CapacityMinMB, v.CapacityMaxMB) < 0 || v.RequestedMB() > maxVolumeMB:
+		check.refuse("capacity", "must be between 0 and %d MiB", int64(maxVolumeMB))
+	case v.CapacityMaxMB != 0 && v.CapacityMaxMB < v.CapacityMinMB:
+		check.refuse("capacity_max", "must be at least capacity_min, %d MiB, is %d MiB", v.CapacityMinMB,
+			v.CapacityMaxMB)
+	}
 	return errors.Join(errs...)
 }
 

@@ -10,6 +10,7 @@ const (
 	maxVolumes   = 100  // of a group, and mounts of a task
 	maxOffered   = 1000 // volumes of a node
 	maxPathBytes = 4096
+	maxVolumeMB  = 1 << 40
 )
 
 func accessModes() []string {

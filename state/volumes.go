@@ -23,6 +23,25 @@ type Volume struct {
 	Problem     string      `json:",omitempty"` // why the last copy was not made
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	Namespace string `json:",omitempty"` // that owns it; from level 4 on
+	// The size that was requested for it, which counts against the namespace's quota; from level 4 on.
+	CapacityMinMB int64 `json:",omitempty"`
+	CapacityMaxMB int64 `json:",omitempty"`
+}
+
+// RequestedMB is the capacity that the volume counts for: the larger of its two requests.
+func (v *Volume) RequestedMB() int64 { return max(v.CapacityMinMB, v.CapacityMaxMB) }
+
+// VolumeCapacityMB is the total capacity that the created volumes of a namespace have requested. Volumes that are being
+// deleted or could not be created do not count.
+func (s *Snapshot) VolumeCapacityMB(namespace string) (total int64) {
+	for v := range s.Volumes() {
+		if v.Namespace == namespace && (v.NodeID != "" || v.Copy != nil) {
+			total += v.RequestedMB()
+		}
+	}
+	return total
 }
 
 // VolumeDir is a directory of a node that holds a volume, or did.

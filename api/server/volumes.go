@@ -111,7 +111,13 @@ func (c *call) newDir(volume string) string {
 }
 
 func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, error) {
-	v := &state.Volume{Name: req.Name, AccessModes: req.AccessModes, Mode: req.Mode, UID: req.UID, GID: req.GID}
+	v := &state.Volume{
+		Name: req.Name, AccessModes: req.AccessModes, Mode: req.Mode, UID: req.UID, GID: req.GID,
+		CapacityMinMB: req.CapacityMinMB, CapacityMaxMB: req.CapacityMaxMB,
+	}
+	if c.s.b.State.Snapshot().Level() >= 4 {
+		v.Namespace = cmp.Or(req.Namespace, c.opts.namespace)
+	}
 	if err := v.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "volume %q: %s", req.Name, err)
 	}

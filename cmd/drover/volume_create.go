@@ -14,6 +14,7 @@ import (
 func newVolumeCreate(a *app) *cobra.Command {
 	var req api.VolumeCreateRequest
 	var detach bool
+	var capacity string
 	cmd := &cobra.Command{
 		Use:   "create <name|file>",
 		Short: "Create a volume on a node",
@@ -21,8 +22,9 @@ func newVolumeCreate(a *app) *cobra.Command {
 volume "data" { type = "host" source = "data" } and run where it is. Without --node the
 cluster chooses the node.
 
-A file holds what Nomad's specification of a host volume holds: name, node_id,
-node_pool, capability, constraint and the parameters mode, uid and gid.
+A file holds what Nomad's specification of a host volume holds: name, namespace,
+node_id, node_pool, capacity_min, capacity_max, capability, constraint and the parameters
+mode, uid and gid.
 
 On a node where containers have made a Docker volume of that name, its data is kept.`,
 		Example: `  drover volume create data --node m1
@@ -33,6 +35,13 @@ On a node where containers have made a Docker volume of that name, its data is k
 		RunE: a.ask(func(ctx context.Context, c *api.Client, args []string) error {
 			if err := a.describeVolume(args[0], &req); err != nil {
 				return err
+			}
+			if capacity != "" {
+				mb, err := capacityMB("--capacity", capacity)
+				if err != nil {
+					return err
+				}
+				req.CapacityMinMB, req.CapacityMaxMB = mb, mb
 			}
 			if req.NodeID != "" {
 				n, err := c.FindNode(ctx, req.NodeID, api.QueryOptions{})
@@ -56,6 +65,7 @@ On a node where containers have made a Docker volume of that name, its data is k
 	fs.StringVar(&req.NodePool, "node-pool", "", "choose a node of this pool")
 	fs.StringArrayVar(&req.AccessModes, "access-mode", nil,
 		"what jobs may do, such as single-node-single-writer (repeatable)")
+	fs.StringVar(&capacity, "capacity", "", "size that counts against the quota, such as 10GiB")
 	fs.StringVar(&req.Mode, "mode", "", "permissions of the directory (default 0755)")
 	fs.IntVar(&req.UID, "uid", 0, "owner of the directory")
 	fs.IntVar(&req.GID, "gid", 0, "group of the directory")
@@ -78,12 +88,9 @@ func (a *app) describeVolume(arg string, req *api.VolumeCreateRequest) error {
 		req.Name = arg
 		return nil
 	}
-	file, notes, err := a.readVolume(arg)
+	file, err := a.readVolume(arg)
 	if err != nil {
 		return err
-	}
-	for _, note := range notes {
-		fmt.Fprintln(a.err, "Note: "+note)
 	}
 	flags := *req
 	*req = *file

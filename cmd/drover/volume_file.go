@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/internal/values"
 	"github.com/drover-io/drover/state"
 )
 
@@ -47,12 +47,11 @@ type volumeFile struct {
 	} `hcl:"parameters,block"`
 }
 
-// readVolume reads a volume from a file, or from the standard input when path is "-". notes are what will be otherwise
-// than somebody may expect.
-func (a *app) readVolume(path string) (req *api.VolumeCreateRequest, notes []string, err error) {
+// readVolume reads a volume from a file, or from the standard input when path is "-".
+func (a *app) readVolume(path string) (req *api.VolumeCreateRequest, err error) {
 	data, err := a.readInput(path, maxVolumeFile)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the volume: %w\n  A volume needs no file: drover volume create data", err)
+		return nil, fmt.Errorf("read the volume: %w\n  A volume needs no file: drover volume create data", err)
 	}
 	f := hcltext.File{Name: path, What: hcltext.VolumeFile}
 	text, diags := f.Decode(data)
@@ -61,9 +60,9 @@ func (a *app) readVolume(path string) (req *api.VolumeCreateRequest, notes []str
 		dec := json.NewDecoder(bytes.NewReader(text))
 		dec.DisallowUnknownFields()
 		if err := dec.Decode(req); err != nil {
-			return nil, nil, fmt.Errorf("read the volume: %w", err)
+			return nil, fmt.Errorf("read the volume: %w", err)
 		}
-		return req, nil, nil
+		return req, nil
 	}
 	var file volumeFile
 	if !diags.HasErrors() {
@@ -77,17 +76,13 @@ func (a *app) readVolume(path string) (req *api.VolumeCreateRequest, notes []str
 		}
 	}
 	if diags.HasErrors() {
-		return nil, nil, fmt.Errorf("read the volume:\n%w", fileProblems(diags))
+		return nil, fmt.Errorf("read the volume:\n%w", fileProblems(diags))
 	}
 	req, err = file.request(text)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the volume from %s: %w", path, err)
+		return nil, fmt.Errorf("read the volume from %s: %w", path, err)
 	}
-	if file.CapacityMin != "" || file.CapacityMax != "" {
-		notes = append(notes, "capacity_min and capacity_max have no effect: a volume is a directory, and as large as "+
-			"its node's file system")
-	}
-	return req, notes, nil
+	return req, nil
 }
 
 // check refuses what only other kinds of volumes have.
@@ -97,8 +92,6 @@ func (f *volumeFile) check() error {
 		return fmt.Errorf("type is %q; volumes are directories of nodes: type = \"host\"", f.Type)
 	case f.PluginID != "" && f.PluginID != "mkdir":
 		return fmt.Errorf("there is no plugin %q; without plugin_id the agent makes a directory", f.PluginID)
-	case f.Namespace != "" && f.Namespace != "default":
-		return errors.New("volumes belong to no namespace: leave namespace out")
 	}
 	for _, c := range f.Capabilities {
 		if c.AttachmentMode != "" && c.AttachmentMode != "file-system" {
@@ -112,7 +105,14 @@ func (f *volumeFile) request(text []byte) (*api.VolumeCreateRequest, error) {
 	if err := f.check(); err != nil {
 		return nil, err
 	}
-	req := &api.VolumeCreateRequest{Name: f.Name, NodeID: f.NodeID, NodePool: f.NodePool}
+	req := &api.VolumeCreateRequest{Name: f.Name, NodeID: f.NodeID, NodePool: f.NodePool, Namespace: f.Namespace}
+	var err error
+	if req.CapacityMinMB, err = capacityMB("capacity_min", f.CapacityMin); err != nil {
+		return nil, err
+	}
+	if req.CapacityMaxMB, err = capacityMB("capacity_max", f.CapacityMax); err != nil {
+		return nil, err
+	}
 	for _, c := range f.Capabilities {
 		if c.AccessMode != "" && !slices.Contains(req.AccessModes, c.AccessMode) {
 			req.AccessModes = append(req.AccessModes, c.AccessMode)
@@ -162,4 +162,19 @@ func (f *volumeFile) parameters() (map[string]string, error) {
 		return nil, fileProblems(diags)
 	}
 	return out, nil
+}
+
+// capacityMB reads a size such as "10GiB". As in Nomad, a number without a unit counts bytes.
+func capacityMB(field, size string) (int64, error) {
+	if size == "" {
+		return 0, nil
+	}
+	if n, err := strconv.ParseInt(size, 10, 62); err == nil && n >= 0 {
+		return (n + 1<<20 - 1) >> 20, nil
+	}
+	mb, err := values.Memory().Read(size)
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", field, err)
+	}
+	return mb, nil
 }
