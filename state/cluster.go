@@ -20,12 +20,13 @@ type metaRow struct {
 	Dates              *dates           `json:",omitempty"` // see Snapshot.Date; from level 3 on
 	RestoredAt         int64            `json:",omitempty"` // see tx.bygone; from level 3 on
 	PodRange           string           `json:",omitempty"` // "" is DefaultPodRange; from level 3 on
+	PrivateNetwork     bool             `json:",omitempty"` // see Snapshot.DefaultNetworkMode; from level 4 on
 }
 
 func (m *metaRow) about() about {
 	return about{name: "meta", topic: TopicCluster, commands: []commandKind{
 		command[InitCluster](), command[Lead](), command[RaiseLevel](), command[AllowEvictions](),
-		command[SetSchedulerConfig](), command[SetDates](), command[NoteTime](),
+		command[SetSchedulerConfig](), command[SetDates](), command[NoteTime](), command[SetNetworkDefault](),
 	}}
 }
 
@@ -143,6 +144,8 @@ type RaiseLevel struct {
 	Time  int64
 	// for a cluster that had no pod network until now, see Snapshot.PodRange; "" is DefaultPodRange
 	PodRange string `json:",omitempty"`
+	// NewCluster gives the cluster the defaults of a new one, see Snapshot.IsNew. Only with a Level of 4 or more.
+	NewCluster bool `json:",omitempty"`
 }
 
 func (c RaiseLevel) stamp() stamp {
@@ -205,6 +208,9 @@ func (c RaiseLevel) apply(t *tx) (any, error) {
 		if meta.PodRange = c.PodRange; c.PodRange == DefaultPodRange {
 			meta.PodRange = ""
 		}
+	}
+	if c.NewCluster && c.Level >= 4 && t.next.IsNew() {
+		meta.PrivateNetwork = true
 	}
 	meta.Level = max(meta.Level, c.Level)
 	if before < 2 && meta.Level >= 2 {

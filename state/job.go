@@ -162,7 +162,8 @@ const (
 
 // Network is what a group asks of its node's network.
 type Network struct {
-	Mode          string // NetworkHost, NetworkBridge or NetworkNone; what is not NetworkHost from level 3 on
+	// NetworkHost, or from level 3 on NetworkBridge or NetworkNone; "" until Snapshot.ResolveNetworks has set it
+	Mode          string
 	ReservedPorts []Port `json:",omitempty"` // ports with a static number
 	DynamicPorts  []Port `json:",omitempty"` // ports that the scheduler picks
 

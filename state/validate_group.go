@@ -65,7 +65,7 @@ func (v validation) networks(networks []Network) {
 	v.atMost("network", len(networks), 1)
 	for i := range networks[:min(len(networks), 1)] {
 		n := &networks[i]
-		v.oneOf("network.mode", n.Mode, NetworkHost, NetworkBridge, NetworkNone)
+		v.oneOf("network.mode", n.Mode, "", NetworkHost, NetworkBridge, NetworkNone)
 		v.dns(n)
 		v.allowFrom(n)
 		ports := len(n.ReservedPorts) + len(n.DynamicPorts)
