@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/inbound"
 	"github.com/drover-io/drover/internal/rule"
 	"github.com/drover-io/drover/state"
 )
@@ -69,6 +70,10 @@ func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error)
 		return out, err
 	}
 	out.URL, out.Allocations = q.URL.String(), []state.ServiceRegistration{}
+	if out.Why = rejection(inbound.NormalizeURL(q.URL)); out.Why != "" {
+		return out, nil
+	}
+	inbound.CleanHeaders(q.Header, false)
 	all := slices.DeleteFunc(snap.IngressRoutes(), func(r state.IngressRoute) bool { return !c.sees(r.Namespace) })
 	slices.SortStableFunc(all, func(a, b state.IngressRoute) int { return a.Route.Compare(&b.Route) })
 	for i := range all {
@@ -78,6 +83,9 @@ func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error)
 		}
 		if entry := all[i].Route.Entry; entry == "" || entry == q.URL.Scheme {
 			out.Route = &all[i]
+			if out.Why = guardIngress(all, &all[i].Route, q); out.Why != "" {
+				return out, nil
+			}
 			out.Why = goesTo(snap, &out, q)
 			c.narrow(snap, &out, q)
 			return out, nil
@@ -86,6 +94,31 @@ func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error)
 	}
 	out.Why = cmp.Or(out.Why, noRoute(all, q))
 	return out, nil
+}
+
+// guardIngress returns why the proxy rejects a request that matches a route, or "". all is sorted by precedence.
+func guardIngress(all []state.IngressRoute, matched *state.Route, q *http.Request) (why string) {
+	guard, err := inbound.NewGuard(matched)
+	if err != nil {
+		return "a middleware " + err.Error()
+	}
+	return rejection(guard.Check(q, func(q *http.Request) *state.Route {
+		for i := range all {
+			route := &all[i].Route
+			r, err := rule.Parse(route.Rule)
+			if err == nil && (route.Entry == "" || route.Entry == q.URL.Scheme) && r.Match(q) {
+				return route
+			}
+		}
+		return nil
+	}))
+}
+
+func rejection(err error) string {
+	if err == nil {
+		return ""
+	}
+	return "the request is rejected with status 400: " + err.Error()
 }
 
 // narrow leaves the one allocation that this client always meets, if there is one.

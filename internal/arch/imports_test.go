@@ -30,7 +30,7 @@ var arrows = map[string][]string{
 	"jobspecs/apart":   {"jobspecs", "state"},
 
 	"api/acl":    {"api", "state"},
-	"api/server": {"api", "api/acl", "state"},
+	"api/server": {"api", "api/acl", "internal/inbound", "state"},
 	"api/nomad":  {"api", "state"},
 
 	"runtime/containerd": {"runtime", "runtime/containerd/exitnote", "runtime/containerd/companion", "state"},
@@ -52,7 +52,7 @@ var arrows = map[string][]string{
 	"network":       {"network/nft", "state"},
 	"network/nft":   {},
 	"network/edge":  {"network/proxy", "state"},
-	"network/proxy": {"state"},
+	"network/proxy": {"internal/inbound", "state"},
 
 	"agent/config": {"runtime", "runtime/containerd", "state"},
 
@@ -92,6 +92,7 @@ var arrows = map[string][]string{
 	"internal/soak":          {"api", "state", "jobspecs", "internal/soak/workload"},
 	"internal/soak/workload": {},
 	"internal/checkstatus":   {"state"},
+	"internal/inbound":       {"state"},
 
 	"internal/simnet":     {},
 	"internal/simtime":    {},
@@ -102,6 +103,8 @@ var arrows = map[string][]string{
 	"internal/testreport": {},
 	"internal/nearest":    {},
 	"internal/ownnet":     {},
+	"internal/limit":      {},
+	"internal/panics":     {},
 	"internal/pause":      {},
 	"internal/values":     {},
 	"internal/waitfor":    {},
@@ -115,6 +118,7 @@ var arrows = map[string][]string{
 
 // leaves may be imported by every room and its tests.
 var leaves = []string{
+	"internal/limit", "internal/panics",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
 	"internal/templates", "internal/thread", "internal/values",
 }

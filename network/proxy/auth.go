@@ -2,67 +2,159 @@ package proxy
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
-	"crypto/sha1"
 	"crypto/sha256"
-	"crypto/subtle"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
+	"runtime"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
-	"github.com/GehirnInc/crypt"
-	"github.com/GehirnInc/crypt/apr1_crypt"
-	"github.com/GehirnInc/crypt/sha256_crypt"
-	"github.com/GehirnInc/crypt/sha512_crypt"
 	lru "github.com/hashicorp/golang-lru/v2"
-	"golang.org/x/crypto/bcrypt"
 
+	"github.com/drover-io/drover/internal/inbound"
+	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/state"
 )
 
-// maxLogins is how many good passwords are remembered, as salted hashes: checking one is slow on purpose, and browsers
-// send it with every request.
-const maxLogins = 1024
+const (
+	// maxLogins is how many good passwords are remembered, as salted hashes: checking one is slow on purpose, and
+	// browsers send it with every request.
+	maxLogins = 1024
+	// maxLoginCost limits the estimated time of one attempt, which cannot be interrupted. It admits bcrypt with cost
+	// 17, the highest that htpasswd writes.
+	maxLoginCost = 10 * time.Second
+	// slowLoginCost separates the attempts that have their own queue, so that ordinary ones never wait for them.
+	slowLoginCost = 300 * time.Millisecond
+	// loginWait is how long an attempt may wait in the queues.
+	loginWait = 10 * time.Second
+)
 
-// basicAuth lets those through who know a name and its password.
-func basicAuth(a *state.RouteBasicAuth) (middleware, error) {
-	users := map[string]func(password string) bool{}
-	for _, u := range a.Users {
-		name, hash, ok := strings.Cut(strings.TrimSpace(u), ":")
-		check := checker(hash)
-		if !ok || check == nil {
+// loginQueues limit the CPU time spent on password hashes and share it fairly. An attempt waits behind the other
+// attempts of its client, then of its middleware, then of its namespace.
+type loginQueues struct {
+	limit.Queue[loginQueue]
+	slots int // of a namespace
+}
+
+// loginQueue identifies a queue.
+type loginQueue struct {
+	client    string
+	users     *userList
+	namespace string
+	slow      bool
+}
+
+func newLoginQueues() *loginQueues { return &loginQueues{slots: max(1, runtime.GOMAXPROCS(0)/4)} }
+
+// run calls verify when it is the attempt's turn. It returns an error if the wait is too long.
+func (l *loginQueues) run(q *http.Request, users *userList, namespace string, verify func()) error {
+	ctx, cancel := context.WithTimeout(q.Context(), loginWait)
+	defer cancel()
+	for _, queue := range []loginQueue{
+		{users: users, client: "client " + limit.Client(q.RemoteAddr)},
+		{users: users},
+		{namespace: namespace, slow: users.cost > slowLoginCost},
+	} {
+		release, err := l.Acquire(ctx, queue, l.slots)
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
+	verify()
+	return nil
+}
+
+// userList is the users of a basicauth middleware.
+type userList struct {
+	hashes  map[string]passwordHash    // by name
+	classes map[hashClass]passwordHash // one hash of each class
+	cost    time.Duration              // of a failed attempt
+	salt    string
+	good    *lru.Cache[[sha256.Size]byte, struct{}]
+}
+
+func newUserList(entries []string) (*userList, error) {
+	u := &userList{hashes: map[string]passwordHash{}, classes: map[hashClass]passwordHash{}, salt: rand.Text()}
+	for _, entry := range entries {
+		name, text, _ := strings.Cut(strings.TrimSpace(entry), ":")
+		hash, ok := parseHash(text)
+		if !ok {
 			return nil, fmt.Errorf("has a password of user %q that is no hash of htpasswd's", name)
 		}
-		users[name] = check
+		u.hashes[name] = hash
+		if _, seen := u.classes[hash.class]; !seen {
+			u.classes[hash.class] = hash
+			u.cost += hash.class.cost
+		}
+		if u.cost > maxLoginCost {
+			return nil, errors.New("has password hashes that take too long to verify: use bcrypt with one cost of " +
+				"at most 17")
+		}
 	}
-	if len(users) == 0 {
+	if len(u.hashes) == 0 {
 		return nil, errors.New("asks for a password and has no users")
 	}
-	good, err := lru.New[[sha256.Size]byte, struct{}](maxLogins)
+	var err error
+	u.good, err = lru.New[[sha256.Size]byte, struct{}](maxLogins)
+	return u, err
+}
+
+// verify checks a password. Every failure verifies one hash of each class, so its duration does not reveal whether the
+// user exists.
+func (u *userList) verify(name, password string) bool {
+	own, exists := u.hashes[name]
+	if exists && own.verify(password) {
+		return true
+	}
+	for class, hash := range u.classes {
+		if !exists || class != own.class {
+			hash.verify(password)
+		}
+	}
+	return false
+}
+
+// authenticate reports whether a request has valid credentials. It returns an error if there are too many attempts.
+func (u *userList) authenticate(v *visit, q *http.Request) (name string, valid bool, err error) {
+	name, password, sent := q.BasicAuth()
+	if !sent {
+		return "", false, nil
+	}
+	key := sha256.Sum256([]byte(u.salt + strconv.Quote(name) + password))
+	if _, known := u.good.Get(key); known {
+		return name, true, nil
+	}
+	err = v.proxy.logins.run(q, u, v.route.service.Namespace, func() {
+		// A request that was ahead in the queue may have had the same credentials.
+		if valid = u.good.Contains(key) || u.verify(name, password); valid {
+			u.good.Add(key, struct{}{})
+		}
+	})
+	return name, valid, err
+}
+
+// basicAuth requires a user name and its password.
+func basicAuth(a *state.RouteBasicAuth) (middleware, error) {
+	users, err := newUserList(a.Users)
 	if err != nil {
 		return nil, err
-	}
-	salt := rand.Text()
-	allowed := func(name, password string) bool {
-		key := sha256.Sum256([]byte(salt + strconv.Quote(name) + password))
-		if _, known := good.Get(key); known {
-			return true
-		}
-		check := users[name]
-		if check == nil || !check(password) {
-			return false
-		}
-		good.Add(key, struct{}{})
-		return true
 	}
 	realm := strconv.Quote(cmp.Or(a.Realm, "restricted"))
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-			name, password, _ := q.BasicAuth()
-			if !allowed(name, password) {
+			name, valid, err := users.authenticate(visitOf(w), q)
+			if err != nil {
+				w.Header().Set("Retry-After", "5")
+				explain(w, http.StatusTooManyRequests, "too many login attempts are waiting; try again later")
+				return
+			}
+			if !valid {
 				w.Header().Set("WWW-Authenticate", "Basic realm="+realm)
 				explain(w, http.StatusUnauthorized, "this page asks for a name and a password")
 				return
@@ -71,6 +163,7 @@ func basicAuth(a *state.RouteBasicAuth) (middleware, error) {
 				q.Header.Del("Authorization")
 			}
 			if a.HeaderField != "" {
+				inbound.DeleteHeader(q.Header, a.HeaderField)
 				q.Header.Set(a.HeaderField, name)
 			}
 			next.ServeHTTP(w, q)
@@ -78,28 +171,19 @@ func basicAuth(a *state.RouteBasicAuth) (middleware, error) {
 	}, nil
 }
 
-// checker checks passwords against one of the hashes that htpasswd writes; nil for anything else.
-func checker(hash string) func(password string) bool {
-	var c crypt.Crypter
-	switch {
-	case strings.HasPrefix(hash, "$2"):
-		if _, err := bcrypt.Cost([]byte(hash)); err != nil {
-			return nil
+// identityHeaders returns the headers in which any of the routes tells the service the authenticated user. The service
+// cannot tell which route a request took, so no route may forward them from a client.
+func identityHeaders(routes []state.Route) (names []string) {
+	for i := range routes {
+		for _, m := range routes[i].Middlewares {
+			if m.BasicAuth == nil {
+				continue
+			}
+			name := http.CanonicalHeaderKey(m.BasicAuth.HeaderField)
+			if name != "" && name != "Authorization" && !slices.Contains(names, name) {
+				names = append(names, name)
+			}
 		}
-		return func(p string) bool { return bcrypt.CompareHashAndPassword([]byte(hash), []byte(p)) == nil }
-	case strings.HasPrefix(hash, "{SHA}"):
-		return func(p string) bool {
-			sum := sha1.Sum([]byte(p))
-			return subtle.ConstantTimeCompare([]byte(base64.StdEncoding.EncodeToString(sum[:])), []byte(hash[5:])) == 1
-		}
-	case strings.HasPrefix(hash, apr1_crypt.MagicPrefix):
-		c = apr1_crypt.New()
-	case strings.HasPrefix(hash, sha256_crypt.MagicPrefix):
-		c = sha256_crypt.New()
-	case strings.HasPrefix(hash, sha512_crypt.MagicPrefix):
-		c = sha512_crypt.New()
-	default:
-		return nil
 	}
-	return func(p string) bool { return c.Verify(hash, []byte(p)) == nil }
+	return names
 }

@@ -122,6 +122,8 @@ func (v *visit) rewrite(p *httputil.ProxyRequest) {
 		}
 	}
 	p.Out.URL.RawQuery = p.In.URL.RawQuery // as it came, also where Go would not understand it
+	p.Out.Body = v.paced.body(p.Out)
+	p.Out.Trailer = nil // some services merge trailers into the headers
 	if v.route.OwnHost {
 		p.Out.Host = ""
 	}
@@ -213,6 +215,8 @@ func (v *visit) fail(w http.ResponseWriter, q *http.Request, err error) {
 	case errors.Is(err, errSlow):
 		explain(w, http.StatusGatewayTimeout,
 			fmt.Sprintf("%s did not begin to answer within %s", name, v.route.Timeout))
+	case v.paced.slowBody.Load():
+		explain(w, http.StatusRequestTimeout, "the request body arrived too slowly")
 	case q.Context().Err() != nil:
 		v.status = statusGone
 	case unreachable(err):

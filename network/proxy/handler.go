@@ -5,14 +5,15 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"log/slog"
 	"net/http"
-	"net/url"
 	"os"
-	"path"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/drover-io/drover/internal/inbound"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
 
@@ -29,11 +30,17 @@ type Proxy struct {
 	counting counting
 	journal  *journal
 	quiet    *log.Logger
+	logins   *loginQueues
+	panics   *panics.Recorder
+
+	maxPerClient atomic.Int64  // connections at each entry point; 0 means no limit
+	rejected     atomic.Uint64 // connections over that limit
 }
 
 // New makes a proxy that knows no route yet. It appends to an access log, if there is one.
 func New(access *os.File) (*Proxy, error) {
-	p := &Proxy{roads: newRoads(), journal: &journal{file: access}, quiet: log.New(io.Discard, "", 0)}
+	p := &Proxy{roads: newRoads(), journal: &journal{file: access}, quiet: log.New(io.Discard, "", 0),
+		logins: newLoginQueues(), panics: panics.NewRecorder(slog.Error)}
 	p.table.Store(&table{})
 	p.Trust(nil)
 	p.SetOrdered(&Ordered{})
@@ -44,7 +51,10 @@ func New(access *os.File) (*Proxy, error) {
 type visit struct {
 	http.ResponseWriter
 	proxy   *Proxy
+	table   *table // in which route was found
+	entry   string
 	route   *route
+	paced   *pacedWriter
 	target  *target             // whom it was given to last; nil before
 	secure  bool                // the client speaks https
 	behind  bool                // a load balancer, whose word counts
@@ -62,6 +72,9 @@ type visit struct {
 func (l *listener) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	l.visits.Add(1)
 	defer l.visits.Add(-1)
+	paced := pace(w, q)
+	defer paced.finish()
+	w = paced
 	if l.leaving.Load() {
 		w.Header().Set("Connection", "close")
 	}
@@ -69,35 +82,34 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 		explain(w, http.StatusMethodNotAllowed, "this is no proxy for clients")
 		return
 	}
-	if clean(q.URL); l.proxy.ordered.Load().answer(w, q) {
+	if err := inbound.NormalizeURL(q.URL); err != nil {
+		explain(w, http.StatusBadRequest, err.Error())
+		return
+	}
+	if l.proxy.ordered.Load().answer(w, q) {
 		return
 	}
 	entry, behind := l.proxy.trusted.Load().believe(q, l.entry)
-	r, found := l.proxy.table.Load().find(entry, q)
+	inbound.CleanHeaders(q.Header, behind)
+	table := l.proxy.table.Load()
+	r, found := table.find(entry, q)
 	if !found {
 		explain(w, http.StatusNotFound, fmt.Sprintf("no route leads from %s://%s%s to a service", entry, q.Host,
 			q.URL.EscapedPath()))
 		return
 	}
 	v := &visit{ResponseWriter: w, proxy: l.proxy, route: r, secure: entry == state.EntryHTTPS, behind: behind,
-		began: time.Now()}
-	defer v.end(q)                     // also when the copying of an answer breaks off
-	q.Header.Del("X-Forwarded-Prefix") // it is ours to say
+		table: table, entry: entry, paced: paced, began: time.Now()}
+	defer v.end(q) // also when the copying of an answer breaks off
 	r.handler.ServeHTTP(v, q)
 }
 
-// clean resolves a path's dots: a rule that guards /b must see /a/../b as its endpoint does.
-func clean(u *url.URL) {
-	if !strings.Contains(u.Path, "/.") {
-		return
+// routeOf returns the route that another request would take on the same entry point, or nil.
+func (v *visit) routeOf(q *http.Request) *state.Route {
+	if r, found := v.table.find(v.entry, q); found {
+		return &r.Route
 	}
-	to := path.Clean(rooted(u.Path))
-	if strings.HasSuffix(u.Path, "/") || strings.HasSuffix(u.Path, "/.") || strings.HasSuffix(u.Path, "/..") {
-		to = strings.TrimSuffix(to, "/") + "/"
-	}
-	if to != u.Path {
-		u.Path, u.RawPath = to, ""
-	}
+	return nil
 }
 
 // end notes how it went.
@@ -131,6 +143,9 @@ func (v *visit) WriteHeader(status int) {
 		}
 		if v.varies {
 			v.Header().Add("Vary", "Origin")
+		}
+		if _, typed := v.Header()["Content-Type"]; !typed {
+			v.Header()["Content-Type"] = nil // keeps net/http from guessing one
 		}
 	}
 	v.ResponseWriter.WriteHeader(status)

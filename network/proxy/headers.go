@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/internal/inbound"
 	"github.com/drover-io/drover/internal/rule"
 	"github.com/drover-io/drover/state"
 )
@@ -24,6 +25,9 @@ func headers(h *state.RouteHeaders) (middleware, error) {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 			v, origin := visitOf(w), q.Header.Get("Origin")
+			for name := range h.Request {
+				inbound.DeleteHeader(q.Header, name)
+			}
 			setHeaders(q.Header, h.Request)
 			for name, value := range h.Request {
 				if strings.EqualFold(name, "Host") && value != "" {

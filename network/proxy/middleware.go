@@ -7,7 +7,6 @@ import (
 	"math"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,7 +16,7 @@ import (
 	"github.com/klauspost/compress/gzhttp"
 	"golang.org/x/time/rate"
 
-	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/internal/inbound"
 	"github.com/drover-io/drover/state"
 )
 
@@ -26,29 +25,39 @@ const maxClients = 1 << 16
 
 type middleware func(next http.Handler) http.Handler
 
-// chain is what a request of a route goes through. One that cannot be made answers itself: without it, strangers could
-// get through.
-func (p *Proxy) chain(r *route) http.Handler {
+// chain returns the handler of a route. identity are the headers that clients may not send to its service. A route
+// whose middlewares cannot be built rejects every request, because one of them may restrict access.
+func (p *Proxy) chain(r *route, identity []string) http.Handler {
 	var h http.Handler = http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { visitOf(w).forward(w, q) })
-	for i := len(r.Middlewares) - 1; i >= 0; i-- {
-		m, err := newMiddleware(&r.Middlewares[i])
-		if err != nil {
-			return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				explain(w, http.StatusInternalServerError, fmt.Sprintf("a middleware of the route to service %q %v",
-					r.service.Name, err))
-			})
+	guard, err := inbound.NewGuard(&r.Route)
+	for i := len(r.Middlewares) - 1; i >= 0 && err == nil; i-- {
+		var m middleware
+		if m, err = newMiddleware(&r.Middlewares[i]); err == nil {
+			h = m(h)
 		}
-		h = m(h)
 	}
-	return h
+	if err != nil {
+		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			explain(w, http.StatusInternalServerError, fmt.Sprintf("a middleware of the route to service %q %v",
+				r.service.Name, err))
+		})
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if err := guard.Check(q, visitOf(w).routeOf); err != nil {
+			explain(w, http.StatusBadRequest, err.Error())
+			return
+		}
+		for _, name := range identity {
+			inbound.DeleteHeader(q.Header, name)
+		}
+		h.ServeHTTP(w, q)
+	})
 }
 
 func newMiddleware(m *state.Middleware) (middleware, error) {
 	switch {
-	case len(m.StripPrefix) > 0:
-		return stripPrefix(m.StripPrefix), nil
-	case m.AddPrefix != "":
-		return addPrefix(m.AddPrefix), nil
+	case len(m.StripPrefix) > 0, m.AddPrefix != "", m.ReplacePath != nil:
+		return rewritePath(m)
 	case m.Redirect != nil:
 		return redirect(m.Redirect)
 	case m.Headers != nil:
@@ -59,8 +68,6 @@ func newMiddleware(m *state.Middleware) (middleware, error) {
 		return rateLimit(m.RateLimit)
 	case m.Compress:
 		return compress()
-	case m.ReplacePath != nil:
-		return replacePath(m.ReplacePath)
 	case len(m.Allow) > 0:
 		return allow(m.Allow)
 	case m.Missing != "":
@@ -69,54 +76,21 @@ func newMiddleware(m *state.Middleware) (middleware, error) {
 	return nil, errors.New("is of a kind that this version does not know")
 }
 
-// stripPrefix takes the first prefix that fits off the path, and tells the endpoint.
-func stripPrefix(prefixes []string) middleware {
-	return func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-			for _, prefix := range prefixes {
-				if rest, ok := strings.CutPrefix(q.URL.Path, prefix); ok {
-					q.Header.Set("X-Forwarded-Prefix", prefix)
-					q.URL.Path = rooted(rest)
-					if q.URL.RawPath != "" {
-						q.URL.RawPath = rooted(strings.TrimPrefix(q.URL.RawPath, prefix))
-					}
-					break
-				}
-			}
-			next.ServeHTTP(w, q)
-		})
-	}
-}
-
-func addPrefix(prefix string) middleware {
-	return func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-			if q.URL.RawPath != "" {
-				q.URL.RawPath = rooted(prefix + q.URL.RawPath)
-			}
-			q.URL.Path = rooted(prefix + q.URL.Path)
-			next.ServeHTTP(w, q)
-		})
-	}
-}
-
-// replacePath makes another path of one that an expression matches, and tells the endpoint what it was.
-func replacePath(r *state.RouteReplace) (middleware, error) {
-	expr, err := rule.Regexp(r.Regex)
+// rewritePath changes the path and tells the service about it.
+func rewritePath(m *state.Middleware) (middleware, error) {
+	rewrite, err := inbound.NewRewrite(m)
 	if err != nil {
-		return nil, fmt.Errorf("replaces paths by %q: %w", r.Regex, err)
+		return nil, err
 	}
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-			if was := q.URL.EscapedPath(); expr.MatchString(was) {
-				to := rooted(expr.ReplaceAllString(was, r.Replacement))
-				path, err := url.PathUnescape(to)
-				if err != nil {
-					explain(w, http.StatusBadRequest, "this path cannot be replaced")
-					return
-				}
-				q.Header.Set("X-Replaced-Path", was)
-				q.URL.Path, q.URL.RawPath = path, to
+			path, header, err := rewrite.Apply(q.URL.EscapedPath())
+			if err != nil {
+				explain(w, http.StatusBadRequest, err.Error())
+				return
+			}
+			if inbound.SetPath(q.URL, path); header != "" {
+				q.Header.Set(rewrite.Header, header)
 			}
 			next.ServeHTTP(w, q)
 		})
@@ -147,8 +121,6 @@ func allow(from []string) (middleware, error) {
 		})
 	}, nil
 }
-
-func rooted(path string) string { return "/" + strings.TrimLeft(path, "/") }
 
 // rateLimit bounds what one client may ask of this node.
 func rateLimit(r *state.RouteRateLimit) (middleware, error) {
@@ -182,7 +154,7 @@ func rateLimit(r *state.RouteRateLimit) (middleware, error) {
 
 // compress makes answers smaller for clients who can read that. Streams stay as they are: they would be held back.
 func compress() (middleware, error) {
-	wrap, err := gzhttp.NewWrapper()
+	wrap, err := gzhttp.NewWrapper(gzhttp.SetContentType(false))
 	if err != nil {
 		return nil, err
 	}

@@ -3,13 +3,16 @@ package proxy
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/netutil"
 
+	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
@@ -42,13 +45,16 @@ type listener struct {
 func (p *Proxy) Serve(ctx, life context.Context, socket net.Listener, entry string) error {
 	l := &listener{proxy: p, entry: entry}
 	s := &http.Server{
-		Handler: l, ReadHeaderTimeout: headerWithin, IdleTimeout: idleClient, MaxHeaderBytes: maxHeader,
-		ErrorLog: p.quiet, ConnState: l.count, Protocols: new(http.Protocols), TLSConfig: p.tlsConfig(),
+		Handler: p.panics.Handler("ingress", l), HTTP2: &http.HTTP2Config{WriteByteTimeout: stallTimeout},
+		ReadHeaderTimeout: headerWithin, IdleTimeout: idleClient, MaxHeaderBytes: maxHeader,
+		ErrorLog: p.panics.ServerLog("ingress", io.Discard), ConnState: l.count,
+		Protocols: new(http.Protocols), TLSConfig: p.tlsConfig(),
 	}
 	s.Protocols.SetHTTP1(true)
 	s.Protocols.SetHTTP2(true)
 	s.Protocols.SetUnencryptedHTTP2(true) // gRPC without TLS
-	socket = p.listen(netutil.LimitListener(socket, maxConns))
+	socket = p.listen(&limit.Listener{Listener: netutil.LimitListener(socket, maxConns), Limit: p.connLimit,
+		Rejected: func(string) { p.rejected.Add(1) }})
 	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 	var err error
 	if entry == state.EntryHTTPS {
@@ -60,6 +66,24 @@ func (p *Proxy) Serve(ctx, life context.Context, socket net.Listener, entry stri
 		return err
 	}
 	return l.drain(life, s)
+}
+
+// SetMaxConnsPerClient limits the connections that one client may have open at each entry point. 0, the initial value,
+// means no limit. Trusted proxies are exempt.
+func (p *Proxy) SetMaxConnsPerClient(n int) { p.maxPerClient.Store(int64(n)) }
+
+// RejectedConns returns how many connections were closed because their client had too many.
+func (p *Proxy) RejectedConns() uint64 { return p.rejected.Load() }
+
+// Panics returns how many panics the proxy has recovered from, by handler.
+func (p *Proxy) Panics() map[string]uint64 { return p.panics.Counts() }
+
+func (p *Proxy) connLimit(c net.Conn) (client string, most int) {
+	remote := c.RemoteAddr().String()
+	if at, err := netip.ParseAddrPort(remote); err == nil && p.trusted.Load().has(at.Addr()) {
+		return "", 0
+	}
+	return limit.Client(remote), int(p.maxPerClient.Load())
 }
 
 // drain ends a server without breaking off what its clients are about.

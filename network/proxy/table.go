@@ -80,11 +80,11 @@ func sameArray[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 |
 
 // open makes the routes of a service.
 func (p *Proxy) open(from *state.NetService) *service {
-	s := &service{from: from}
+	s, identity := &service{from: from}, identityHeaders(from.Routes)
 	for _, r := range from.Routes {
 		out := &route{Route: r, service: from.Key(), counts: p.counting.of(from.Key())}
 		out.rule, _ = rule.Parse(r.Rule) // trouble names it
-		out.handler = p.chain(out)
+		out.handler = p.chain(out, identity)
 		s.routes = append(s.routes, out)
 	}
 	return s

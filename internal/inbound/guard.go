@@ -1,0 +1,98 @@
+package inbound
+
+import (
+	"errors"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/state"
+)
+
+var errAmbiguous = errors.New("the service could interpret this path as one that another rule restricts")
+
+// Guard rejects the paths by which a client could use one route to reach what another route restricts.
+type Guard struct {
+	route    *state.Route
+	rewrites []*Rewrite
+}
+
+// NewGuard returns the guard of a route.
+func NewGuard(r *state.Route) (*Guard, error) {
+	g := &Guard{route: r}
+	for i := range r.Middlewares {
+		rewrite, err := NewRewrite(&r.Middlewares[i])
+		if err != nil {
+			return nil, err
+		}
+		if rewrite != nil {
+			g.rewrites = append(g.rewrites, rewrite)
+		}
+	}
+	return g, nil
+}
+
+// Check returns an error if a normalized request that matches the guard's route must be rejected. find returns the
+// route of a request, or nil.
+func (g *Guard) Check(q *http.Request, find func(*http.Request) *state.Route) error {
+	others, err := g.equivalents(q.URL.EscapedPath())
+	if err != nil {
+		return err
+	}
+	for _, path := range others {
+		other, u := *q, *q.URL
+		SetPath(&u, path)
+		other.URL = &u
+		if g.bypasses(find(&other)) {
+			return errAmbiguous
+		}
+	}
+	return nil
+}
+
+// equivalents returns the other request paths that the service may treat like path.
+func (g *Guard) equivalents(path string) ([]string, error) {
+	all, err := variants(path)
+	if err != nil {
+		return nil, err
+	}
+	current := path
+	for _, r := range g.rewrites {
+		raw, _, applies := r.unresolved(current)
+		if !applies {
+			continue
+		}
+		if split, ok := splitAt(path, raw); ok {
+			more, err := variants(split)
+			if err != nil {
+				return nil, err
+			}
+			all = append(append(all, split), more...)
+		}
+		if current, _, err = r.Apply(current); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// bypasses reports whether the guard's route lacks a restriction that applies to an equivalent path, whose route is
+// other.
+func (g *Guard) bypasses(other *state.Route) bool {
+	if other == nil || other.Rule != g.route.Rule {
+		if strings.Contains(g.route.Rule, "!") { // the rule may exclude that path, as !PathPrefix(`/admin`) does
+			return true
+		}
+	}
+	return other != nil && slices.ContainsFunc(other.Middlewares, func(m state.Middleware) bool {
+		return restricts(&m) && !slices.ContainsFunc(g.route.Middlewares, func(own state.Middleware) bool {
+			return reflect.DeepEqual(own, m)
+		})
+	})
+}
+
+// restricts reports whether a middleware may keep a request from the service. Unknown kinds do.
+func restricts(m *state.Middleware) bool {
+	return len(m.StripPrefix) == 0 && m.AddPrefix == "" && m.Headers == nil && !m.Compress
+}
