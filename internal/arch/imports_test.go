@@ -112,6 +112,8 @@ var arrows = map[string][]string{
 	"internal/story":      {},
 	"internal/templates":  {},
 	"internal/thread":     {},
+	"internal/termtext":   {},
+	"internal/capped":     {},
 	"internal/sources":    {},
 	"examples/hello":      {},
 }
@@ -120,6 +122,7 @@ var arrows = map[string][]string{
 var leaves = []string{
 	"internal/limit", "internal/panics",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
+	"internal/capped", "internal/termtext",
 	"internal/templates", "internal/thread", "internal/values",
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -23,13 +24,14 @@ import (
 const Command = "job-parse"
 
 const (
-	timeout    = 10 * time.Second // most files take milliseconds, but the machine may be busy
-	maxSeconds = 5                // of a processor
-	maxMemory  = 512 << 20
-	maxAnswer  = 8 << 20
-	maxOrder   = 4 << 20
-	killDelay  = time.Second
-	codeBroken = 125
+	timeout      = 10 * time.Second // most files take milliseconds, but the machine may be busy
+	maxSeconds   = 5                // of a processor
+	maxMemory    = 512 << 20
+	maxAnswer    = 8 << 20
+	maxComplaint = 1000
+	maxOrder     = 4 << 20
+	killDelay    = time.Second
+	codeBroken   = 125
 )
 
 // ErrTooMuch says that a text takes more time or memory than it may.
@@ -63,7 +65,7 @@ func Parse(ctx context.Context, o Order) (*Answer, error) {
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", Command)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = "/", []string{}, killDelay
-	said, complained := &head{}, &head{}
+	said, complained := capped.Head(maxAnswer), capped.Head(maxComplaint)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(order), said, complained
 	ended := cmd.Run()
 	var a Answer
@@ -72,11 +74,11 @@ func Parse(ctx context.Context, o Order) (*Answer, error) {
 		return &a, nil
 	case errors.Is(ctx.Err(), context.Canceled):
 		return nil, ctx.Err()
-	case ctx.Err() != nil, exceeded(ended, complained.String()):
+	case ctx.Err() != nil, said.Truncated(), exceeded(ended, complained.String()):
 		return nil, ErrTooMuch
 	}
 	return nil, fmt.Errorf("the process that parses job files has died: %w: %s", ended,
-		strings.TrimSpace(complained.String()[:min(complained.Len(), 1000)]))
+		strings.TrimSpace(complained.String()))
 }
 
 // exceeded reports whether the process ended for one of its limits.
@@ -91,14 +93,6 @@ func exceeded(err error, complained string) bool {
 	// Go's collector faults when it does not get the memory that it asks for. A bug of ours would begin with "panic".
 	return strings.HasPrefix(complained, "SIGSEGV") ||
 		strings.Contains(complained, "out of memory") || strings.Contains(complained, "cannot allocate memory")
-}
-
-// head keeps the beginning of what is written.
-type head struct{ bytes.Buffer }
-
-func (h *head) Write(p []byte) (int, error) {
-	_, _ = h.Buffer.Write(p[:min(len(p), maxAnswer-h.Len())]) // never fails
-	return len(p), nil
 }
 
 // Main is the process. check is what others have to say about a job. It returns the exit code.

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/internal/sources"
 	"github.com/drover-io/drover/runtime"
 )
@@ -103,16 +104,21 @@ func headers(u *url.URL, d runtime.Download) []string {
 	return env
 }
 
+// maxGitOutput is how much of the end of git's output an error quotes.
+const maxGitOutput = 500
+
 func (g git) run(args ...string) error {
 	cmd := exec.Command("git", args...)
 	cmd.Env = g.env
-	out, err := cmd.CombinedOutput()
+	out := capped.Tail(maxGitOutput)
+	cmd.Stdout, cmd.Stderr = out, out
+	err := cmd.Run()
 	if err == nil {
 		return nil
 	}
-	said := strings.TrimSpace(string(out))
-	if len(said) > 500 {
-		said = "… " + strings.ToValidUTF8(said[len(said)-500:], "")
+	said := strings.TrimSpace(out.String())
+	if out.Truncated() {
+		said = "… " + strings.ToValidUTF8(said, "")
 	}
 	if said == "" {
 		said = err.Error()

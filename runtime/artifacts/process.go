@@ -1,7 +1,6 @@
 package artifacts
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -56,7 +56,7 @@ func Get(ctx context.Context, dir string, d runtime.Download) error {
 	}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // with what it has started
 	cmd.WaitDelay = killDelay
-	said, complained := &head{}, &head{}
+	said, complained := capped.Head(maxAnswer), capped.Head(maxAnswer)
 	cmd.Stdout, cmd.Stderr = said, complained
 	in, err := cmd.StdinPipe() // its end is the agent's
 	if err == nil {
@@ -90,14 +90,6 @@ func outcome(ctx context.Context, ended error, said []byte, complained string) e
 		return errors.New(a.Error)
 	}
 	return nil
-}
-
-// head keeps the beginning of what is written.
-type head struct{ bytes.Buffer }
-
-func (h *head) Write(p []byte) (int, error) {
-	_, _ = h.Buffer.Write(p[:min(len(p), maxAnswer-h.Len())]) // never fails
-	return len(p), nil
 }
 
 // environment is what downloads need to know of the node.

@@ -12,6 +12,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/capped"
 )
 
 const (
@@ -166,8 +168,8 @@ func askHelper(ctx context.Context, name, registry string) (user, secret string,
 	program := "docker-credential-" + name
 	cmd := exec.CommandContext(ctx, program, "get")
 	cmd.WaitDelay = time.Second
-	var out, stderr headBuffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(registry), &out, &stderr
+	out, stderr := capped.Head(maxHelperOutput), capped.Head(maxHelperOutput)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(registry), out, stderr
 	if err := cmd.Run(); err != nil {
 		said := bytes.TrimSpace(append(out.Bytes(), stderr.Bytes()...))
 		if bytes.Contains(said, errNotStored) {
@@ -183,15 +185,4 @@ func askHelper(ctx context.Context, name, registry string) (user, secret string,
 		return "", reply.Secret, nil
 	}
 	return reply.Username, reply.Secret, nil
-}
-
-// headBuffer keeps the beginning of what is written to it.
-type headBuffer struct{ bytes.Buffer }
-
-// Write takes everything and keeps what fits.
-func (b *headBuffer) Write(p []byte) (int, error) {
-	if room := maxHelperOutput - b.Len(); room > 0 {
-		_, _ = b.Buffer.Write(p[:min(len(p), room)]) // never fails
-	}
-	return len(p), nil
 }

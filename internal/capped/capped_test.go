@@ -1,0 +1,44 @@
+package capped
+
+import (
+	"io"
+	"os/exec"
+	"testing"
+)
+
+func TestBuffer(t *testing.T) {
+	for _, c := range []struct {
+		writes     []string
+		head, tail string
+		truncated  bool
+	}{
+		{nil, "", "", false},
+		{[]string{"ab", "cd"}, "abcd", "abcd", false},
+		{[]string{"abc", "de", "f"}, "abcd", "cdef", true},
+		{[]string{"abcdefghi", ""}, "abcd", "fghi", true},
+	} {
+		for b, want := range map[*Buffer]string{Head(4): c.head, Tail(4): c.tail} {
+			for _, text := range c.writes {
+				if n, err := io.WriteString(b, text); n != len(text) || err != nil {
+					t.Errorf("write %q: %d, %v", text, n, err)
+				}
+			}
+			if b.String() != want || b.Truncated() != c.truncated {
+				t.Errorf("%q: got %q, truncated %v; want %q, %v", c.writes, b, b.Truncated(), want, c.truncated)
+			}
+		}
+	}
+}
+
+// os/exec copies with io.Copy, which prefers a ReadFrom method to Write.
+func TestOutputOfAProgram(t *testing.T) {
+	head, tail := Head(6), Tail(7)
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", "seq 100000; seq 100000 >&2")
+	cmd.Stdout, cmd.Stderr = head, tail
+	if err := cmd.Run(); err != nil {
+		t.Fatal(err)
+	}
+	if head.String() != "1\n2\n3\n" || tail.String() != "100000\n" {
+		t.Errorf("kept %.20q and %.20q", head, tail)
+	}
+}
