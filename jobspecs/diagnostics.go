@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/drover-io/drover/internal/termtext"
 )
 
 // Severity tells errors from warnings.
@@ -271,7 +273,7 @@ func (ds Diagnostics) WriteTo(w io.Writer, color bool, width int) error {
 		if !color {
 			return s
 		}
-		return "\x1b[" + code + "m" + s + "\x1b[0m"
+		return termtext.Control("\x1b["+code+"m") + s + termtext.Control("\x1b[0m")
 	}
 	var b strings.Builder
 	for i, d := range ds {
@@ -292,7 +294,7 @@ func (ds Diagnostics) WriteTo(w io.Writer, color bool, width int) error {
 			fmt.Fprintf(&b, "       = %s\n", line)
 		}
 	}
-	_, err := io.WriteString(w, b.String())
+	_, err := io.WriteString(w, termtext.Escape(b.String()))
 	return err
 }
 

@@ -82,7 +82,7 @@ func (a *app) readPolicy(path string) (*state.ACLPolicy, error) {
 	}
 	p, diags := jobspecs.ParsePolicy(jobspecs.Source{Name: path, Data: data},
 		eachName(api.NamespaceCapabilities(), func(c api.Capability) string { return string(c) }))
-	if err := diags.WriteTo(a.err, a.colored(a.err), 100); err != nil {
+	if err := a.printDiagnostics(diags); err != nil {
 		return nil, err
 	}
 	if diags.HasErrors() {

@@ -92,7 +92,10 @@ func (a *app) exec(ctx context.Context, o execOptions, word string, words []stri
 	}
 	ctx, leave := context.WithCancelCause(ctx)
 	defer leave(nil)
-	streams := api.ExecIO{Stdout: a.plainOut(), Stderr: a.err}
+	streams := api.ExecIO{Stdout: a.byteStream(a.out), Stderr: a.byteStream(a.err)}
+	if o.tty { // the user has given the terminal to the command
+		streams.Stdout, streams.Stderr = unescaped(a.out), unescaped(a.err)
+	}
 	restore := func() {}
 	if file, ok := a.in.(*os.File); ok && o.tty && isTerminal(file) {
 		if streams.Resize, restore, err = rawTerminal(ctx, file); err != nil {
@@ -171,14 +174,6 @@ func (o execOptions) escapeRune() (byte, error) {
 		return 0, fmt.Errorf("--escape must be one character, such as ~, or none, not %q", o.escape)
 	}
 	return o.escape[0], nil
-}
-
-// plainOut is the output without the screen around it.
-func (a *app) plainOut() io.Writer {
-	if s, ok := a.out.(*screen); ok {
-		return s.Writer
-	}
-	return a.out
 }
 
 // reportSize sends the size of the terminal, unless over is closed first.

@@ -173,7 +173,7 @@ func newFSCat(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			err = o.cat(cmd.Context(), c, r, a.plainOut())
+			err = o.cat(cmd.Context(), c, r, a.byteStream(a.out))
 			if cmd.Context().Err() != nil && o.follow {
 				return nil // interrupted: that is how following ends
 			}

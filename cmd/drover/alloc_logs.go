@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/termtext"
 )
 
 // logOptions are the flags of `alloc logs` and `job logs`.
@@ -223,7 +224,7 @@ type merged struct {
 	colours int
 }
 
-func newMerged(a *app) *merged { return &merged{a: a, out: a.plainOut()} }
+func newMerged(a *app) *merged { return &merged{a: a, out: a.byteStream(a.out)} }
 
 // prefixColours are readable on light and dark backgrounds.
 func prefixColours() []string {
@@ -235,7 +236,7 @@ func (m *merged) prefix(name string) string {
 	all := prefixColours()
 	colour := all[m.colours%len(all)]
 	m.colours++
-	return paint(m.a.out, colour, oneLine(name)+" | ")
+	return termtext.Escape(paint(m.a.out, colour, oneLine(name)+" | ")) // a pipe gets the lines unescaped
 }
 
 // all prints every stream: at the same time when following, else in turn. When following, the end of ctx is no error.
@@ -278,7 +279,7 @@ func (m *merged) one(ctx context.Context, c *api.Client, s logStream) error {
 	defer func() { _ = body.Close() }() // read to its end, or given up
 	to := m.out
 	if s.req.Type == api.LogStderr {
-		to = m.a.err
+		to = m.a.byteStream(m.a.err)
 	}
 	w := &lines{m: m, to: to, prefix: s.prefix}
 	_, err = io.Copy(w, body)

@@ -163,17 +163,16 @@ func isTerminal(stream any) bool {
 	if s, ok := stream.(*screen); ok {
 		return s.terminal
 	}
+	if w, ok := stream.(io.Writer); ok {
+		stream = unescaped(w)
+	}
 	f, ok := stream.(*os.File)
 	return ok && isatty.IsTerminal(f.Fd())
 }
 
 // columns is the width of the terminal, 80 if unknown.
 func (a *app) columns() int {
-	out := a.out
-	if s, ok := out.(*screen); ok {
-		out = s.Writer
-	}
-	if f, ok := out.(*os.File); ok {
+	if f, ok := unescaped(a.out).(*os.File); ok {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
 			return width
 		}

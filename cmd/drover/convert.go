@@ -163,7 +163,7 @@ func (o *convertOptions) check(a *app, dir string, r *compose.Result) error {
 	_, diags := jobspecs.Parse(jobspecs.Source{Name: name, Data: r.Job}, in)
 	if diags.HasErrors() {
 		fmt.Fprintln(a.err, "\nThe job file needs your hand before it can run:")
-		if err := diags.WriteTo(a.err, a.colored(a.err), 100); err != nil {
+		if err := a.printDiagnostics(diags); err != nil {
 			return err
 		}
 		return exitCode(exitError)

@@ -139,7 +139,7 @@ func (o fmtOptions) one(a *app, path string) (bool, error) {
 	differs := !bytes.Equal(out, data)
 	switch {
 	case !o.check && (path == "-" || !o.write):
-		_, err = a.out.Write(out)
+		_, err = a.byteStream(a.out).Write(out)
 	case differs && o.list && path != "-":
 		_, err = fmt.Fprintln(a.out, path)
 	}

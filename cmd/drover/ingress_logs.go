@@ -151,7 +151,7 @@ func (l *ingressLogs) write(x answered) {
 	when := x.Time.Local().Format("2006-01-02 15:04:05.000")
 	switch {
 	case l.json:
-		fmt.Fprintf(l.a.plainOut(), "{\"node\":%s,%s\n", name, x.line[1:])
+		fmt.Fprintf(l.a.out, "{\"node\":%s,%s\n", name, x.line[1:])
 	case x.Lost > 0:
 		fmt.Fprintf(l.a.out, "%s  %s  %d requests are not noted: the disk was slow\n", when, oneLine(x.node), x.Lost)
 	default:

@@ -66,7 +66,7 @@ func (f *jobFile) parse(a *app, path string) (*state.Job, error) {
 	}
 	job, diags := jobspecs.Parse(src, in)
 	if len(diags) > 0 {
-		if err := diags.WriteTo(a.err, a.colored(a.err), 100); err != nil {
+		if err := a.printDiagnostics(diags); err != nil {
 			return nil, err
 		}
 	}

@@ -344,7 +344,7 @@ func (f *follower) progress(text string) {
 // clear removes the progress line from a terminal.
 func (f *follower) clear() {
 	if f.app.terminal() && !f.shown.IsZero() {
-		fmt.Fprint(f.app.out, "\r\033[K")
+		fmt.Fprint(f.app.out, clearLine())
 		f.shown = time.Time{}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/termtext"
 	"github.com/drover-io/drover/state"
 )
 
@@ -65,8 +66,12 @@ func writeSubmission(ctx context.Context, a *app, c *api.Client, job *state.Job)
 	if err != nil {
 		return err
 	}
-	if _, err := io.WriteString(a.out, strings.TrimRight(text.Source, "\n")+"\n"); err != nil {
+	source := strings.TrimRight(text.Source, "\n") + "\n"
+	if _, err := io.WriteString(a.out, strings.ReplaceAll(source, "\r\n", termtext.Control("\r\n"))); err != nil {
 		return err
+	}
+	if strings.ContainsFunc(strings.ReplaceAll(source, "\r\n", ""), termtext.Unsafe) {
+		fmt.Fprintln(a.err, `Warning: the file has control characters, which are shown as \uXXXX.`)
 	}
 	if text.Variables != "" {
 		fmt.Fprintf(a.err, "It was submitted with a -var-file of:\n%s", text.Variables)

@@ -117,7 +117,7 @@ func (l *jobLogs) print(line api.LogLine) error {
 	}
 	to := l.m.out
 	if line.Stream == api.LogStderr {
-		to = l.m.a.err
+		to = l.m.a.byteStream(l.m.a.err)
 	}
 	_, err := fmt.Fprintf(to, "%s%s\n", l.prefixes[key], line.Line)
 	return err

@@ -70,6 +70,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 }
 
 func (a *app) run(ctx context.Context, args []string) int {
+	defer a.escapeOutput()()
 	root := newRoot(a)
 	root.SetArgs(doubleDashes(root, args))
 	err := root.ExecuteContext(ctx)

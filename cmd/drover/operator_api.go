@@ -81,7 +81,11 @@ func (o apiOptions) run(cmd *cobra.Command, a *app, path string) error {
 			fmt.Fprintf(a.err, "%s: %s\n", name, strings.Join(res.Header[name], ", "))
 		}
 	}
-	if _, err := io.Copy(a.out, res.Body); err != nil {
+	out := a.out // escaping does not change the value of JSON
+	if res.StatusCode < 300 && !strings.Contains(res.Header.Get("Content-Type"), "json") {
+		out = a.byteStream(a.out)
+	}
+	if _, err := io.Copy(out, res.Body); err != nil {
 		return fmt.Errorf("read the response: %w", err)
 	}
 	if res.StatusCode >= 300 {

@@ -38,7 +38,7 @@ Keys and tokens are sealed in it: keep "drover operator recovery-code", too.`,
 			defer func() { _ = r.Close() }() // read to its end
 			p := a.transfer(r, 0)
 			if args[0] == "-" {
-				return saveOut(a.out, p)
+				return saveOut(a.byteStream(a.out), p)
 			}
 			n, err := saveTo(args[0], p)
 			p.end()

@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/termtext"
 )
 
 // output are the flags for the format of a command's result: addFlags defines them, print and printList obey them.
@@ -252,7 +253,7 @@ func writeYAML(w io.Writer, v any) error {
 		return err
 	}
 	var doc yaml.Node
-	if err := yaml.Unmarshal([]byte(text.String()), &doc); err != nil { // JSON is YAML
+	if err := yaml.Unmarshal([]byte(termtext.Escape(text.String())), &doc); err != nil { // JSON is YAML
 		return fmt.Errorf("convert to YAML: %w", err)
 	}
 	plainStyle(&doc)
@@ -269,6 +270,9 @@ func plainStyle(n *yaml.Node) {
 	n.Style = 0
 	if n.Tag == "!!str" && slices.Contains([]string{"y", "n", "yes", "no", "on", "off"}, strings.ToLower(n.Value)) {
 		n.Style = yaml.DoubleQuotedStyle // older readers take these for true and false
+	}
+	if strings.ContainsFunc(n.Value, termtext.Unsafe) {
+		n.Style = yaml.DoubleQuotedStyle // the only style that has escapes
 	}
 	if len(n.Content) == 0 && (n.Kind == yaml.MappingNode || n.Kind == yaml.SequenceNode) {
 		n.Style = yaml.FlowStyle // {} and []

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/termtext"
 	"github.com/drover-io/drover/state"
 )
 
@@ -19,7 +20,7 @@ func TestTablesFitTheTerminal(t *testing.T) {
 	if err := table(&screen{Writer: &b, width: 40, color: true}, "ID|Status|Description", rows); err != nil {
 		t.Fatal(err)
 	}
-	plain := b.String()
+	plain := termtext.Escape(b.String())
 	for _, code := range []string{"\033[1m", "\033[0m", "\033[32m", "\033[31m"} {
 		if !strings.Contains(plain, code) {
 			t.Errorf("no %q in %q", code, plain)
@@ -127,7 +128,7 @@ func TestWatchAppendsOnlyWhatIsNew(t *testing.T) {
 }
 
 func TestRedrawStaysOnOneScreen(t *testing.T) {
-	got := redraw("1\n2\n3\n4\n5\n6\n", 5)
+	got := termtext.Escape(redraw("1\n2\n3\n4\n5\n6\n", 5))
 	if want := "\033[H1\033[K\r\n2\033[K\r\n3\033[K\r\n… 3 lines more\033[K\r\n\033[J"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

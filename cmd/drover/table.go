@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/google/uuid"
+
+	"github.com/drover-io/drover/internal/termtext"
 )
 
 // screen is a writer for people that knows what it can show. After the flags are parsed, app.out is one.
@@ -34,7 +36,7 @@ func paint(w io.Writer, code, text string) string {
 	if s, ok := w.(*screen); !ok || !s.color || code == "" || text == "" {
 		return text
 	}
-	return "\033[" + code + "m" + text + "\033[0m"
+	return termtext.Control("\033["+code+"m") + text + termtext.Control("\033[0m")
 }
 
 // statusColumns are the columns whose words are colored.
@@ -188,7 +190,7 @@ func oneLine(s string) string {
 		switch {
 		case r == '\n' || r == '\t' || r == '\r':
 			return ' '
-		case unicode.IsControl(r):
+		case termtext.Unsafe(r):
 			return unicode.ReplacementChar
 		}
 		return r

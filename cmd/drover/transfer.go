@@ -46,7 +46,7 @@ func (t *transfer) Read(b []byte) (int, error) {
 	}
 	if all := err != nil || t.n == t.size; all || time.Since(t.shown) >= transferEvery {
 		t.shown = time.Now()
-		fmt.Fprintf(t.w, "\r\033[K  %s", t.words(all))
+		fmt.Fprintf(t.w, "%s  %s", clearLine(), t.words(all))
 	}
 	return n, err
 }
@@ -69,6 +69,6 @@ func (t *transfer) end() {
 	defer t.mu.Unlock()
 	t.ended = true
 	if !t.shown.IsZero() {
-		fmt.Fprint(t.w, "\r\033[K")
+		fmt.Fprint(t.w, clearLine())
 	}
 }

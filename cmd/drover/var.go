@@ -94,7 +94,7 @@ applied the current value yet.`,
 					return fmt.Errorf("variable %s has no item %q; it has %s", v.Path, item,
 						strings.Join(sortedKeys(v.Items), ", "))
 				}
-				_, err := io.WriteString(a.out, value)
+				_, err := io.WriteString(a.byteStream(a.out), value)
 				return err
 			}
 			return s.printNamed(a.out, v, v.Path, func(w io.Writer) error { return writeVariable(w, v) })

@@ -16,6 +16,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/termtext"
 )
 
 const (
@@ -133,11 +134,7 @@ func (v *view) update(text string) (changed bool, err error) {
 
 // rows is the height of the terminal, 0 if unknown.
 func (v *view) rows() int {
-	s, ok := v.out.(*screen)
-	if !ok {
-		return 0
-	}
-	if f, ok := s.Writer.(*os.File); ok {
+	if f, ok := unescaped(v.out).(*os.File); ok {
 		if _, rows, err := term.GetSize(int(f.Fd())); err == nil {
 			return rows
 		}
@@ -152,7 +149,8 @@ func redraw(text string, rows int) string {
 		more := len(lines) - (rows - 2)
 		lines = append(lines[:rows-2:rows-2], fmt.Sprintf("… %s more", plural(more, "line")))
 	}
-	return "\033[H" + strings.Join(lines, "\033[K\r\n") + "\033[K\r\n\033[J"
+	end := termtext.Control("\033[K\r\n")
+	return termtext.Control("\033[H") + strings.Join(lines, end) + end + termtext.Control("\033[J")
 }
 
 // newLines are the lines that a text did not have before, whatever the width of its columns.

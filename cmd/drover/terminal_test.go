@@ -1,0 +1,159 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/termtext"
+)
+
+const (
+	// controls sets the title, clears the screen, changes the color, returns the cursor and reverses the text.
+	controls = "\x1b]0;CANARY\a\u009b2J\x1b[35m\r\u202eend"
+	// controlsQuoted is the same in a string of HCL.
+	controlsQuoted = `\u001b]0;CANARY\u0007\u009b2J\u001b[35m\u000d\u202eend`
+)
+
+// herdWithControls has a job "odd" and a variable "odd" with control characters in their texts.
+func herdWithControls(t *testing.T) *herd {
+	t.Helper()
+	h := newHerd(t).ready()
+	text := job("odd", "service", 1, `stdout = "`+controlsQuoted+`"`+"\n"+`stderr = "`+controlsQuoted+`"`)
+	text = strings.Replace(text, `driver = "fake"`, `driver = "fake"`+"\n"+`meta { note = "`+controlsQuoted+`" }`, 1)
+	h.must("job", "run", h.file("odd.hcl", "# \x1b[2J\n"+text))
+	h.must("var", "put", "odd", "note="+controls)
+	return h
+}
+
+// readOnly is the herd's agent behind a proxy that refuses writes, with control characters in its message.
+func (h *herd) readOnly() string {
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: h.addr})
+	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			proxy.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusBadRequest)
+		_ = json.NewEncoder(w).Encode(api.NewError(api.CodeInvalid, "", "%s", controls))
+	}))
+	h.t.Cleanup(s.Close)
+	return s.URL
+}
+
+// linesToEscape are command lines of a command that make it print user text.
+func linesToEscape(cmd *cobra.Command, address string) [][]string {
+	words := strings.Fields(cmd.CommandPath())[1:]
+	lines := [][]string{slices.Concat(words, []string{"--" + controls})}
+	// These change the machine, write files, or print a stream of bytes.
+	skipped := []string{"ui", "debug", "save", "cp", "port-forward", "logs", "exec"}
+	if cmd.Annotations[offline] != "" || cmd.HasSubCommands() || slices.Contains(skipped, cmd.Name()) {
+		return lines
+	}
+	words = append(words, "--address", address)
+	for range strings.Count(cmd.Use, " <") + min(1, strings.Count(cmd.Use, " [job")+strings.Count(cmd.Use, " [alloc")) {
+		words = append(words, "odd")
+	}
+	lines = append(lines, words)
+	for flag, value := range map[string]string{"json": "true", "output": "yaml", "template": "{{.}}", "hcl": "true"} {
+		if cmd.Flags().Lookup(flag) != nil {
+			lines = append(lines, slices.Concat(words, []string{"--" + flag + "=" + value}))
+		}
+	}
+	return lines
+}
+
+func TestNoCommandPrintsControlCharacters(t *testing.T) {
+	t.Parallel()
+	h := herdWithControls(t)
+	address := h.readOnly()
+	var wg sync.WaitGroup
+	var shown lockedBuffer
+	running := make(chan struct{}, 8)
+	walk(newRoot(newApp(nil, nil, nil)), func(cmd *cobra.Command) {
+		for _, line := range linesToEscape(cmd, address) {
+			running <- struct{}{}
+			wg.Go(func() {
+				defer func() { <-running }()
+				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // some follow until interrupted
+				defer cancel()
+				text := h.runIn(ctx, "", line...).all()
+				if strings.ContainsFunc(text, termtext.Unsafe) {
+					t.Errorf("%q prints %q", line, text)
+				}
+				_, _ = shown.Write([]byte(text))
+			})
+		}
+	})
+	wg.Wait()
+	if n := strings.Count(shown.String(), "CANARY"); n < 100 {
+		t.Errorf("the commands print the text only %d times", n)
+	}
+}
+
+func TestEscapingKeepsValues(t *testing.T) {
+	t.Parallel()
+	h := herdWithControls(t)
+	for format, decode := range map[string]func([]byte, any) error{"json": json.Unmarshal, "yaml": yaml.Unmarshal} {
+		var v struct {
+			Items map[string]string `yaml:"Items"`
+		}
+		if err := decode([]byte(h.must("var", "get", "-o", format, "odd")), &v); err != nil ||
+			v.Items["note"] != controls {
+			t.Errorf("%s: %q, %v", format, v.Items, err)
+		}
+	}
+	for _, line := range [][]string{
+		{"var", "get", "--item", "note", "odd"}, {"alloc", "logs", "--stdout", "odd"},
+		{"alloc", "logs", "--stderr", "odd"}, {"alloc", "fs", "cat", "odd", "alloc/logs/t.stdout"},
+	} {
+		if got := h.run(line...).all(); !strings.Contains(got, controls) {
+			t.Errorf("%q writes %q to a pipe", line, got)
+		}
+		tty, shown := openTerminal(t)
+		h.app(strings.NewReader(""), tty, tty).run(t.Context(), line)
+		if err := tty.Close(); err != nil {
+			t.Error(err)
+		}
+		want := strings.Replace(controlsQuoted, `\u001b[35m`, "\x1b[35m", 1) + "\x1b[0m"
+		if got := shown(); !strings.Contains(got, want) {
+			t.Errorf("%q writes %q to a terminal, want %q", line, got, want)
+		}
+	}
+	if got := h.must("job", "status", "--force-color", "odd"); !strings.Contains(got, "\x1b[32mrunning\x1b[0m") {
+		t.Errorf("no color in %q", got)
+	}
+}
+
+// Only app.out and app.err escape what is written to them.
+func TestCommandsDoNotUseTheStreamsOfTheProcess(t *testing.T) {
+	files, err := os.ReadDir(".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	direct := regexp.MustCompile(`os\.Std(out|err)|fmt\.Print|diags\.WriteTo\(a\.`)
+	for _, f := range files {
+		name := f.Name()
+		if strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") && name != "main.go" {
+			if text, err := os.ReadFile(name); err != nil || direct.Match(text) {
+				t.Errorf("%s: use app.out, app.err or app.printDiagnostics, not %s (%v)", name, direct.Find(text), err)
+			}
+		}
+	}
+}
