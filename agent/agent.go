@@ -48,6 +48,9 @@ type Options struct {
 	Ready func()
 	// Membership makes the agent a member of a cluster whose agents know each other; nil leaves it as it is.
 	Membership *Membership
+	// ConfineTemplates renders templates in child processes with hard limits. The program must call
+	// runtime.TemplateMain when its first argument is runtime.TemplateCommand. Set it unless all users are trusted.
+	ConfineTemplates bool
 }
 
 // Agent is one node.
@@ -201,7 +204,7 @@ func (a *Agent) nodeConfig() node.Config {
 		Dial: a.network.Dial, Secured: a.Secured,
 		Index: id.Index, Generation: id.Generation, Epoch: id.Epoch, Simulated: a.opts.Drivers,
 		Servers: a.serverAddrs, PollServers: a.pollAddrs, Members: a.Members, Agent: a.self, Peers: a.peers,
-		Metrics: a.metrics, Logger: a.log,
+		Metrics: a.metrics, Logger: a.log, ConfineTemplates: a.opts.ConfineTemplates,
 	}
 }
 

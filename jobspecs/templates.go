@@ -33,7 +33,7 @@ func (c *collector) templates(task *node) {
 			Right: t.str("right_delimiter")}) {
 			c.also(c.within(data.at, p.Line, p.Word), "line %d of the template: %s", p.Line, p.Message)
 		}
-		for _, m := range nodeValue.FindAllStringSubmatchIndex(text, -1) {
+		for _, m := range nodeValue.FindAllStringSubmatchIndex(text, MaxDiagnostics) {
 			name, line := text[m[2]:m[3]], 1+strings.Count(text[:m[0]], "\n")
 			c.warnf(c.within(data.at, line, name),
 				"${%s} is left as it is in a template; write {{ env \"%s\" }} for its value", name, name)

@@ -72,6 +72,10 @@ type Config struct {
 	// away when those end. nil means that it never has.
 	Called func(*state.Alloc) bool
 
+	// ConfineTemplates renders templates in child processes with hard limits, see TemplateCommand. Without it they are
+	// rendered in this process, whose memory a hostile template can exhaust.
+	ConfineTemplates bool
+
 	HoldSecrets    bool              // secrets directories are in memory; needs root
 	HostEnv        map[string]string // environment that tasks outside containers inherit
 	MaxKillTimeout time.Duration     // cap of a task's kill_timeout
@@ -130,6 +134,7 @@ type Runner struct {
 	allocs map[string]*alloc
 	outbox outbox
 
+	templates       templates.Pool
 	values          Values
 	node            *nodeValues
 	servicesChanged broadcast
@@ -195,6 +200,7 @@ func Open(cfg Config) (*Runner, error) {
 
 // Run does the work until ctx ends and everything it started has returned. Tasks run on.
 func (r *Runner) Run(ctx context.Context) error {
+	defer r.templates.Close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { r.tendLogs(ctx) })

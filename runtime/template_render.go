@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/state"
 )
 
 const (
-	renderTimeout = 30 * time.Second
-	maxReadable   = 1 << 20 // bytes of a file that a template reads
+	maxReadable = 1 << 20  // bytes of a file that a template reads
+	maxRendered = 32 << 20 // bytes of all templates of a task
 )
 
 // rendering is the result of rendering one template, and what was read for it. A rendering that failed has the reads up
@@ -41,6 +40,7 @@ type renderer struct {
 	env   map[string]string
 	scope scope
 	files []TaskFile
+	size  int // bytes rendered so far
 }
 
 func (t *task) renderer() (*renderer, error) {
@@ -61,8 +61,6 @@ func (t *task) renderer() (*renderer, error) {
 // render renders one template.
 func (r *renderer) render(ctx context.Context, i int) (out rendering, err error) {
 	t := &r.task.Templates[i]
-	ctx, cancel := context.WithTimeout(ctx, renderTimeout)
-	defer cancel()
 	text := t.EmbeddedTmpl
 	if t.SourcePath != "" {
 		source, err := r.readFile(t.SourcePath)
@@ -72,9 +70,13 @@ func (r *renderer) render(ctx context.Context, i int) (out rendering, err error)
 		text = source
 	}
 	tpl := templates.Template{Text: text, Left: t.LeftDelim, Right: t.RightDelim, Strict: t.ErrMissingKey}
-	out.Rendered, err = tpl.Render(ctx, func(function string, args ...string) (any, error) {
-		return r.read(ctx, t, &out, function, args)
-	})
+	out.Rendered, err = r.a.r.renderTemplate(ctx, r.rec.Alloc, tpl,
+		func(ctx context.Context, function string, args []string) (any, error) {
+			return r.read(ctx, t, &out, function, args)
+		})
+	if r.size += len(out.Text); err == nil && r.size > maxRendered {
+		out.Text, err = nil, fmt.Errorf("the templates of the task write more than %d MiB together", maxRendered>>20)
+	}
 	if err == nil && t.Envvars {
 		_, err = readEnv(out.Text, t.DestPath)
 	}

@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	sockaddr "github.com/hashicorp/go-sockaddr/template"
-
+	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/state"
 )
 
@@ -35,7 +34,7 @@ func (v *nodeValues) Read(_ context.Context, _ *state.Alloc, function string, ar
 		}
 		return nil, nil
 	case "sockaddr":
-		return sockaddr.Parse("{{ " + strings.Join(args, " ") + " }}")
+		return templates.Sockaddr(strings.Join(args, " "))
 	}
 	return nil, fmt.Errorf("nothing on this node answers %s: %w", function, ErrNotRetryable)
 }

@@ -30,6 +30,8 @@ type templateWatcher struct {
 	due      time.Time         // when to update although nothing changes; zero for never
 	debounce map[int]*debounce // by template, while it has a change that is not applied
 	failures map[int]string    // by template: the error that was last reported
+
+	unsettled int // updates in a row that have written files
 }
 
 // debounce delays a change until the rendered result has stopped changing.
@@ -153,10 +155,21 @@ func (w *templateWatcher) update(ctx context.Context) error {
 	if err := w.apply(ctx, r, u, applied); err != nil {
 		return err
 	}
-	if len(u.texts) > 0 { // other templates may read these files, or their environment variables
-		w.dueBy(time.Now())
-	}
+	w.followUp(len(u.texts) > 0, n)
 	return unavailable
+}
+
+// followUp schedules an update after files were written: templates may read them, or their environment variables. A
+// chain of n templates settles within n updates. Templates that never settle are slowed down.
+func (w *templateWatcher) followUp(wrote bool, n int) {
+	switch w.unsettled++; {
+	case !wrote:
+		w.unsettled = 0
+	case w.unsettled <= n:
+		w.dueBy(time.Now())
+	default:
+		w.dueBy(time.Now().Add(backoff(w.unsettled - n)))
+	}
 }
 
 // plan renders one template and adds what follows from it to u. It returns only errors that a retry may resolve.

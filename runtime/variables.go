@@ -17,6 +17,8 @@ const (
 	latestIndex = math.MaxUint64
 	// fallbackAfter is how long a starting task waits for current values when it has earlier ones.
 	fallbackAfter = 2 * time.Second
+	// maxKeptVariables bounds the results that a task keeps, in bytes.
+	maxKeptVariables = 32 << 20
 )
 
 // variableReader reads the variables of one task. It keeps the results, in memory only, until the leader grants a
@@ -27,6 +29,7 @@ type variableReader struct {
 
 	index    uint64 // the allocation's VariablesIndex that results belong to
 	asOf     uint64 // the Raft index as of which further variables are read
+	size     int    // of results, in bytes
 	results  map[variableQuery][]templates.Variable
 	fallback map[variableQuery][]templates.Variable // for a start while no server responds
 }
@@ -79,10 +82,26 @@ func (v *variableReader) read(ctx context.Context, row *state.Alloc, q variableQ
 	}
 	v.a.learnSecrets(found)
 	if v.results == nil {
-		v.results = map[variableQuery][]templates.Variable{}
+		v.results, v.size = map[variableQuery][]templates.Variable{}, 0
+	}
+	if v.size += q.size(found); v.size > maxKeptVariables {
+		return nil, fmt.Errorf("the task reads more than %d MiB of variables", maxKeptVariables>>20)
 	}
 	v.results[q] = found
 	return found, nil
+}
+
+// size is about how much memory a query takes with its result.
+func (q variableQuery) size(found []templates.Variable) int {
+	const overhead = 64
+	size := overhead + len(q.path)
+	for _, v := range found {
+		size += overhead + len(v.Path)
+		for name, value := range v.Items {
+			size += overhead + len(name) + len(value)
+		}
+	}
+	return size
 }
 
 func withVariablesIndex(a *state.Alloc, index uint64) *state.Alloc {

@@ -55,6 +55,7 @@ type Config struct {
 	Peers              *peers.Peers
 	Metrics            *metrics.Registry
 	Logger             hclog.Logger
+	ConfineTemplates   bool // see runtime.Config
 }
 
 // Client is the node's side of an agent: it has the machine's allocations run as its Link with the servers says.

@@ -30,7 +30,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Node, cfg.Devices, cfg.Probe = c.current, c.devices, c.checkers.probe
 	cfg.Volume, cfg.Steps, cfg.Complete = c.volumes.store.Path, c.steps, c.complete
 	cfg.Services, cfg.Linger, cfg.Called = c.NetTable, c.linger, c.called
-	cfg.Variables, cfg.Budgeted = c.readVariables, c.budgeted
+	cfg.Variables, cfg.Budgeted, cfg.ConfineTemplates = c.readVariables, c.budgeted, c.cfg.ConfineTemplates
 	if c.cpusets != nil {
 		cfg.Pin = c.cpusets.Pin
 	}

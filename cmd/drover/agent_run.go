@@ -36,7 +36,7 @@ func runAgent(ctx context.Context, a *app, src config.Sources, how *agent.Member
 	name, _ := built()
 	ag, err := agent.Open(ctx, cfg, agent.Options{
 		Version: name, Logger: log, Drivers: a.drivers, Ready: manager.ready,
-		Membership: how,
+		Membership: how, ConfineTemplates: a.drivers == nil,
 	})
 	if err != nil {
 		return errors.Join(err, discard()) // nothing has run in it

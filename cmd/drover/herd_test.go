@@ -33,6 +33,9 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == apart.Command { // and the agent to parse a job file
 		os.Exit(apart.Main(agent.CheckJob))
 	}
+	if len(os.Args) > 1 && os.Args[1] == runtime.TemplateCommand { // and to render templates
+		os.Exit(runtime.TemplateMain())
+	}
 	time.Local = time.UTC // what times look like does not depend on the machine
 	os.Exit(m.Run())
 }
@@ -118,7 +121,7 @@ func (h *herd) start(cfg config.Config, how *agent.Membership) error {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	a, err := agent.Open(ctx, cfg, agent.Options{
-		Version: "test", Drivers: drivers, Membership: how,
+		Version: "test", Drivers: drivers, Membership: how, ConfineTemplates: true,
 		Exit: func(code int) { h.t.Errorf("the agent wants to exit with code %d", code) },
 	})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/network/edge"
+	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"
 	"github.com/drover-io/drover/runtime/containerd/embedded"
 	"github.com/drover-io/drover/runtime/exec"
@@ -33,6 +34,9 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == apart.Command {
 		os.Exit(apart.Main(agent.CheckJob))
+	}
+	if len(os.Args) > 1 && os.Args[1] == runtime.TemplateCommand {
+		os.Exit(runtime.TemplateMain())
 	}
 	if len(os.Args) > 1 && os.Args[1] == edge.Command {
 		os.Exit(edge.Main(os.Args[2:]))

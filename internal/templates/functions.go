@@ -25,19 +25,34 @@ func (r *rendering) functions() template.FuncMap {
 		all["sprig_"+name] = sparing(foreign[name])
 	}
 	all["mergeMap"], all["mergeMapWithOverride"] = foreign["merge"], foreign["mergeOverwrite"]
-	for name := range absent() {
-		all[name] = func(...any) (string, error) { return "", fmt.Errorf("%s %s", name, absent()[name]) }
+	for name, reason := range absent() {
+		all[name] = func(...any) (string, error) { return "", fmt.Errorf("%s %s", name, reason) }
 	}
+	all["sprig_set"] = set
 	all["executeTemplate"] = r.execute
 	all["loop"] = r.loop
 	all["scratch"] = func() scratch { return r.notes }
-	for _, group := range []map[string]any{r.reading(), r.variables(), texts(), codecs(), numbers(), lists()} {
+	for _, group := range []map[string]any{
+		builtins(), r.reading(), r.variables(), texts(), codecs(), numbers(), lists(),
+	} {
 		maps.Copy(all, group)
 	}
-	for name, f := range all {
-		all[name] = texted(f)
-	}
 	return all
+}
+
+// functionsOf prepares the functions whose names occur in a text. Preparing all would take longer than most renderings.
+func (r *rendering) functionsOf(text string) template.FuncMap {
+	used := template.FuncMap{}
+	for name, f := range r.functions() {
+		switch {
+		case !strings.Contains(text, name):
+		case name == "sprig_set", name == "scratch": // they check each value that is added
+			used[name] = texted(f)
+		default:
+			used[name] = measured(texted(f))
+		}
+	}
+	return used
 }
 
 // sparing is a function that refuses large numbers.
@@ -103,21 +118,24 @@ func (s scratch) Key(k string) bool { _, ok := s[k]; return ok }
 func (s scratch) Get(k string) any { return s[k] }
 
 // Set sets a value.
-func (s scratch) Set(k string, v any) string { s[k] = v; return "" }
+func (s scratch) Set(k string, v any) (string, error) {
+	_, err := set(s, k, v)
+	return "", err
+}
 
 // SetX sets a value unless there is one.
-func (s scratch) SetX(k string, v any) string {
-	if !s.Key(k) {
-		s[k] = v
+func (s scratch) SetX(k string, v any) (string, error) {
+	if s.Key(k) {
+		return "", nil
 	}
-	return ""
+	return s.Set(k, v)
 }
 
 // MapSet sets a value in a map of values.
 func (s scratch) MapSet(k, mk string, v any) (string, error) {
 	m, err := s.inner(k)
 	if err == nil {
-		m[mk] = v
+		_, err = set(m, mk, v)
 	}
 	return "", err
 }
@@ -126,7 +144,7 @@ func (s scratch) MapSet(k, mk string, v any) (string, error) {
 func (s scratch) MapSetX(k, mk string, v any) (string, error) {
 	m, err := s.inner(k)
 	if _, ok := m[mk]; err == nil && !ok {
-		m[mk] = v
+		_, err = set(m, mk, v)
 	}
 	return "", err
 }

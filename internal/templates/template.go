@@ -1,7 +1,6 @@
 package templates
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -20,12 +19,8 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 )
 
-// Bounds of a rendering. A template is written by a user and runs in the node's agent.
-const (
-	MaxOutput = 8 << 20 // bytes
-	maxSteps  = 200_000
-	maxDepth  = 100 // of executeTemplate within itself
-)
+// maxProblems bounds what Check reports.
+const maxProblems = 100
 
 // Template is the text of a template and how it is to be read.
 type Template struct {
@@ -48,16 +43,21 @@ func Check(t Template) []Problem {
 	if err != nil {
 		return []Problem{explain(err, r.functions())}
 	}
-	var found []Problem
+	var calls []*parse.IdentifierNode
 	not := absent()
 	for _, one := range tmpl.Templates() {
 		walk(one.Root, func(n parse.Node) {
 			if id, ok := n.(*parse.IdentifierNode); ok && not[id.Ident] != "" {
-				found = append(found, Problem{
-					Line: 1 + strings.Count(t.Text[:int(id.Pos)], "\n"), Word: id.Ident,
-					Message: id.Ident + " " + not[id.Ident],
-				})
+				calls = append(calls, id)
 			}
+		})
+	}
+	slices.SortFunc(calls, func(a, b *parse.IdentifierNode) int { return cmp.Compare(a.Pos, b.Pos) })
+	var found []Problem
+	for _, id := range calls[:min(len(calls), maxProblems)] {
+		found = append(found, Problem{
+			Line: 1 + strings.Count(t.Text[:int(id.Pos)], "\n"), Word: id.Ident,
+			Message: id.Ident + " " + not[id.Ident],
 		})
 	}
 	slices.SortFunc(found, func(a, b Problem) int {
@@ -104,11 +104,13 @@ type rendering struct {
 	sum   hash.Hash
 	tmpl  *template.Template
 	steps int
-	depth int
+	depth int // of templates
 	notes scratch
+
+	executing int // depth of executeTemplate
 }
 
-// Render executes a template. ctx bounds the time that it takes.
+// Render executes a template in this process. ctx bounds the time of its loops.
 func (t Template) Render(ctx context.Context, read Read) (Rendered, error) {
 	r := &rendering{ctx: ctx, read: read, sum: sha256.New(), notes: scratch{}}
 	tmpl, err := r.parse(t)
@@ -116,7 +118,7 @@ func (t Template) Render(ctx context.Context, read Read) (Rendered, error) {
 		p := explain(err, r.functions())
 		return Rendered{}, fmt.Errorf("line %d: %s", p.Line, p.Message)
 	}
-	if err := r.count(tmpl); err != nil {
+	if err := r.instrument(tmpl); err != nil {
 		return Rendered{}, err
 	}
 	if err := note(r.sum, t); err != nil {
@@ -131,7 +133,7 @@ func (t Template) Render(ctx context.Context, read Read) (Rendered, error) {
 		p := explain(err, nil)
 		return Rendered{}, &failure{fmt.Sprintf("line %d: %s", p.Line, p.Message), err}
 	}
-	return Rendered{Text: out.Bytes(), Digest: hex.EncodeToString(r.sum.Sum(nil)[:16])}, nil
+	return Rendered{Text: out.text.Bytes(), Digest: hex.EncodeToString(r.sum.Sum(nil)[:16])}, nil
 }
 
 // failure says in short what its cause says at length.
@@ -144,73 +146,29 @@ func (f *failure) Error() string { return f.message }
 func (f *failure) Unwrap() error { return f.cause }
 
 func (r *rendering) parse(t Template) (*template.Template, error) {
+	if err := t.checkSize(); err != nil {
+		return nil, err
+	}
 	missing := "missingkey=zero"
 	if t.Strict {
 		missing = "missingkey=error"
 	}
-	return template.New("template").Delims(t.Left, t.Right).Option(missing).Funcs(r.functions()).Parse(t.Text)
-}
-
-// bound is the error of a template that wants too much.
-type bound struct{ message string }
-
-func (b bound) Error() string { return b.message }
-
-// bounded is a buffer that does not grow forever.
-type bounded struct{ bytes.Buffer }
-
-func (b *bounded) Write(p []byte) (int, error) {
-	if b.Len()+len(p) > MaxOutput {
-		return 0, bound{fmt.Sprintf("it writes more than %d MiB", MaxOutput>>20)}
-	}
-	return b.Buffer.Write(p)
-}
-
-// stepName is the function that counts the turns of loops and the calls of templates; no user can write it.
-const stepName = "_step"
-
-// count has every turn of a loop and every call of a template begin with a step.
-func (r *rendering) count(tmpl *template.Template) error {
-	trees, err := parse.Parse("step", "{{"+stepName+"}}", "", "", map[string]any{stepName: r.step})
-	if err != nil {
-		return err
-	}
-	first := trees["step"].Root.Nodes
-	for _, one := range tmpl.Templates() {
-		walk(one.Root, func(n parse.Node) {
-			if loop, ok := n.(*parse.RangeNode); ok {
-				loop.List.Nodes = slices.Concat(first, loop.List.Nodes)
-			}
-		})
-		one.Root.Nodes = slices.Concat(first, one.Root.Nodes)
-	}
-	tmpl.Funcs(template.FuncMap{stepName: r.step})
-	return nil
-}
-
-func (r *rendering) step() (string, error) {
-	if r.steps++; r.steps > maxSteps {
-		return "", bound{fmt.Sprintf("its loops take more than %d turns", maxSteps)}
-	}
-	if r.steps%1000 == 0 && r.ctx.Err() != nil {
-		return "", bound{fmt.Sprintf("rendering it takes too long: %v", context.Cause(r.ctx))}
-	}
-	return "", nil
+	return template.New("template").Delims(t.Left, t.Right).Option(missing).Funcs(r.functionsOf(t.Text)).Parse(t.Text)
 }
 
 // execute is the function executeTemplate: a template that was defined, as text.
 func (r *rendering) execute(name string, data ...any) (string, error) {
-	if r.depth++; r.depth > maxDepth {
+	if r.executing++; r.executing > maxExecuteDepth {
 		return "", bound{"executeTemplate calls itself without an end"}
 	}
-	defer func() { r.depth-- }()
+	defer func() { r.executing-- }()
 	var with any
 	if len(data) > 0 {
 		with = data[0]
 	}
 	var out bounded
 	err := r.tmpl.ExecuteTemplate(&out, name, with)
-	return out.String(), err
+	return out.text.String(), err
 }
 
 // walk visits a node and everything below it.

@@ -1,0 +1,28 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+// A real agent renders in a child process, with the values of its node.
+func TestTemplateLimitFailsOnlyItsTask(t *testing.T) {
+	t.Parallel()
+	h := newHerd(t).ready()
+	h.must("var", "put", "app", "port=8080")
+	run := func(id, data string) typed {
+		return h.run("job", "run", h.file(id+".hcl", strings.Replace(job(id, "service", 1, ""), `driver = "fake"`,
+			"driver = \"fake\"\ntemplate {\ndestination = \"local/out\"\ndata = <<T\n"+data+"\nT\n}", 1)))
+	}
+	run("large", `{{ sprig_repeat 100000 "x" | sprig_repeat 100000 }}`)
+	h.waitCopies("large", 1, "failed")
+	if out := h.must("alloc", "status", "large"); !strings.Contains(out, "more than 256 MiB of memory") {
+		t.Errorf("no event names the limit:\n%s", out)
+	}
+	if x := run("web", `{{ key "app/port" }} {{ env "NOMAD_JOB_ID" }} {{ service "none" | toJSON }}`); x.code != 0 {
+		t.Fatal(x.all())
+	}
+	if got := h.must("alloc", "fs", "cat", "web", "t/local/out"); got != "8080 web []\n" {
+		t.Errorf("rendered %q", got)
+	}
+}
