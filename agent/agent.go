@@ -193,6 +193,7 @@ func (a *Agent) serverConfig() server.Config {
 		Config: cfg, NodeID: a.self.id.NodeID, PeerAddr: a.addrs.peer, Version: a.opts.Version,
 		Transport: a.peer.raftLayer, Dial: a.network.Dial, Exit: a.opts.Exit, Clock: a.opts.Clock,
 		Agent: a.self, Members: a.members, Peers: a.peers, Metrics: a.metrics, Logger: a.log,
+		Identify: a.identifyPeer,
 	}
 }
 

@@ -31,7 +31,7 @@ func (a *Agent) backend() apiserver.Backend {
 		Ping: a.ping, Dial: a.dialPeer, Now: a.clusterNow,
 		Metrics: a.metrics.Registry, Tools: a, Logger: a.log.Named("http"), Limits: apiserver.DefaultLimits(),
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.ui(), UILabel: a.uiLabel,
-		Secure: a.Secured,
+		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer,
 	}
 	resolver := node.ImageResolver{Peers: a.peers}
 	if s := a.server; s != nil {

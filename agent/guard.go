@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/trust"
 )
@@ -142,6 +143,33 @@ func (a *Agent) dialPeer(ctx context.Context, addr string) (net.Conn, error) {
 // dialServer connects to another agent that must be a server: what others answer is believed, and obeyed.
 func (a *Agent) dialServer(ctx context.Context, addr string) (net.Conn, error) {
 	return a.guard.dial(ctx, a.network, addr, true)
+}
+
+// identifyPeer returns the ID of the member that listens at a peer address.
+func (a *Agent) identifyPeer(ctx context.Context, addr string) (string, error) {
+	c, err := a.dialPeer(ctx, addr)
+	if err != nil {
+		return "", err
+	}
+	defer closeQuietly(c)
+	if proven, ok := c.(*trust.Conn); ok {
+		return proven.Peer.NodeID, nil
+	}
+	return "", fmt.Errorf("the agent at %s has shown no certificate", addr)
+}
+
+// checkTransfer asks the leader whether another node may read a volume or an ephemeral disk of this one.
+func (a *Agent) checkTransfer(ctx context.Context, req *api.DataTransferRequest) (allowed bool, err error) {
+	err = a.peers.Each(ctx, func(ctx context.Context, server *api.Client) error {
+		got, err := server.CheckTransfer(ctx, req)
+		if e := new(api.Error); errors.As(err, &e) && e.Code == api.CodeNoRoute {
+			allowed = true // servers of level 3 let every member read, and moves must work during an upgrade
+			return nil
+		}
+		allowed = err == nil && got.Allowed
+		return err
+	})
+	return allowed, err
 }
 
 func (g *guard) dial(ctx context.Context, network Network, addr string, server bool) (net.Conn, error) {

@@ -64,7 +64,7 @@ func auditRoutes() []Route {
 			Response: reflect.TypeFor[AuditLog](), Doc: "say who did what, and who was refused, newest last",
 		},
 		{
-			Name: "node-protocol.audit", Method: get, Path: "/v1/node-protocol/audit",
+			Name: "node-protocol.audit", Method: get, Path: "/v1/node-protocol/audit", Peer: PeerServer,
 			Query: []string{"actor", "since", "tail"}, Capability: CapServer, Where: Here,
 			Response: reflect.TypeFor[AuditLog](), Doc: "say what this server has noted",
 		},

@@ -58,7 +58,7 @@ func certificateRoutes() []Route {
 			Response: reflect.TypeFor[WriteResponse](), Doc: "have another certificate ordered for a host now",
 		},
 		{
-			Name: "node-protocol.certificates", Method: put, Path: "/v1/node-protocol/certificates",
+			Name: "node-protocol.certificates", Method: put, Path: "/v1/node-protocol/certificates", Peer: PeerMember,
 			Capability: CapNode, Where: AnyServer, Retry: true, Concurrency: 1024, MaxBody: 4 << 20,
 			Request: reflect.TypeFor[CertificatesRequest](), Response: reflect.TypeFor[NodeCertificates](),
 			Doc: "answer the ordered certificates that a node does not have, with their keys",

@@ -85,7 +85,7 @@ func logRoutes() []Route {
 				"with ?match=text or /expression/ only such lines",
 		},
 		{
-			Name: "node-protocol.logs", Method: put, Path: "/v1/node-protocol/logs",
+			Name: "node-protocol.logs", Method: put, Path: "/v1/node-protocol/logs", Peer: PeerServer,
 			Capability: CapServer, Where: Here, Stream: true,
 			Request: reflect.TypeFor[JobLogsRequest](), Response: reflect.TypeFor[LogLine](),
 			Media: []string{MediaLines}, Doc: "read what allocations on this node write, in one stream",

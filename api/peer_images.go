@@ -55,32 +55,46 @@ type ImageAnnounceRequest struct {
 	Restored  bool // the cluster knew it before: names since taken by other images stay with them
 }
 
+// ImportStatus is whether a server is forwarding an authorized import to a node.
+type ImportStatus struct{ InProgress bool }
+
+// ImportStatus asks a server whether it is forwarding an import to a node.
+func (c *Client) ImportStatus(ctx context.Context, nodeID string) (*ImportStatus, error) {
+	return callInto[ImportStatus](ctx, c, exchange{route: "node-protocol.images.import", id: nodeID})
+}
+
 func peerImageRoutes() []Route {
 	return []Route{
 		{
-			Name: "image.blob", Method: get, Path: "/v1/node-protocol/images/blob/{id}",
+			Name: "image.blob", Method: get, Path: "/v1/node-protocol/images/blob/{id}", Peer: PeerMember,
 			Capability: CapNode, Where: Here, Stream: true, Concurrency: maxBlobReaders,
 			Media: []string{"application/octet-stream"},
 			Doc:   "read a part of an image that the agent has, with Range from any byte on",
 		},
 		{
-			Name: "node-protocol.images", Method: put, Path: "/v1/node-protocol/images",
+			Name: "node-protocol.images", Method: put, Path: "/v1/node-protocol/images", Peer: PeerSelf,
 			Capability: CapNode, Where: AtLeader, Stale: true, Retry: true, Concurrency: 10_000,
 			Timeout: 2 * MaxPollWait,
 			Request: reflect.TypeFor[ImagePollRequest](), Response: reflect.TypeFor[ImagePollResponse](),
 			Doc: "answer what a node is to do with its images",
 		},
 		{
-			Name: "node-protocol.images.hold", Method: put, Path: "/v1/node-protocol/images/hold",
+			Name: "node-protocol.images.hold", Method: put, Path: "/v1/node-protocol/images/hold", Peer: PeerSelf,
 			Capability: CapNode, Where: AtLeader, Write: true, Retry: true, Concurrency: 1024,
 			Request: reflect.TypeFor[ImageHoldRequest](), Response: reflect.TypeFor[WriteResponse](),
 			Doc: "store which images a node has",
 		},
 		{
 			Name: "node-protocol.images.announce", Method: put, Path: "/v1/node-protocol/images/announce",
+			Peer:       PeerSelf,
 			Capability: CapNode, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[ImageAnnounceRequest](), Response: reflect.TypeFor[WriteResponse](),
 			Doc: "store an image that a node imported",
+		},
+		{
+			Name: "node-protocol.images.import", Method: get, Path: "/v1/node-protocol/images/import/{id}",
+			Peer: PeerServer, Capability: CapServer, Where: Here, Response: reflect.TypeFor[ImportStatus](),
+			Doc: "report whether this server is forwarding a user's import to a node",
 		},
 	}
 }

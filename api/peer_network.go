@@ -28,7 +28,7 @@ type NetworkRequest struct {
 
 func peerNetworkRoutes() []Route {
 	return []Route{{
-		Name: "node-protocol.network", Method: put, Path: "/v1/node-protocol/network",
+		Name: "node-protocol.network", Method: put, Path: "/v1/node-protocol/network", Peer: PeerSelf,
 		Capability: CapNode, Where: AnyServer, Retry: true, Concurrency: 10_000,
 		Timeout: 2 * MaxPollWait, Media: []string{MediaDeflated},
 		Request: reflect.TypeFor[NetworkRequest](), Response: reflect.TypeFor[state.NetUpdate](),

@@ -138,20 +138,20 @@ type ReportResponse struct {
 func peerNodeRoutes() []Route {
 	return []Route{
 		{
-			Name: "node-protocol.register", Method: put, Path: "/v1/node-protocol/register",
+			Name: "node-protocol.register", Method: put, Path: "/v1/node-protocol/register", Peer: PeerSelf,
 			Capability: CapNode, Where: AtLeader, Write: true, Retry: true, Concurrency: 1024,
 			Request: reflect.TypeFor[RegisterRequest](), Response: reflect.TypeFor[RegisterResponse](),
 			Doc: "register a node",
 		},
 		{
-			Name: "node-protocol.poll", Method: put, Path: "/v1/node-protocol/poll",
+			Name: "node-protocol.poll", Method: put, Path: "/v1/node-protocol/poll", Peer: PeerSelf,
 			Capability: CapNode, Where: AtLeader, Stale: true, Retry: true, Concurrency: 10_000,
 			Timeout: 2 * MaxPollWait, Media: []string{MediaLines},
 			Request: reflect.TypeFor[PollRequest](), Response: reflect.TypeFor[PollResponse](),
 			Doc: "renew a node's lease and answer its orders, followed by their rows and jobs, one a line",
 		},
 		{
-			Name: "node-protocol.report", Method: put, Path: "/v1/node-protocol/report",
+			Name: "node-protocol.report", Method: put, Path: "/v1/node-protocol/report", Peer: PeerSelf,
 			Capability: CapNode, Where: AtLeader, Write: true, Retry: true, Concurrency: 10_000,
 			Request: reflect.TypeFor[ReportRequest](), Response: reflect.TypeFor[ReportResponse](),
 			Doc: "store the status of a node's allocations",

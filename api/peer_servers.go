@@ -130,6 +130,8 @@ type ProgressResponse struct {
 	LastLogTerm  uint64        // that entry's term
 	Readings     []HashReading `json:",omitempty"` // hashes of the state at recent indexes, oldest first
 	Date         int64         `json:",omitempty"` // by its clock, nanoseconds since the Unix epoch
+	Epoch        string        `json:",omitempty"` // of its state; not sent by servers of level 3
+	Generation   uint64        `json:",omitempty"` // restore generation of its state; likewise
 }
 
 // HashReading has the hashes of all tables after the entry at Index.
@@ -141,42 +143,42 @@ type HashReading struct {
 func peerServerRoutes() []Route {
 	return []Route{
 		{
-			Name: "node-protocol.leases", Method: put, Path: "/v1/node-protocol/leases",
+			Name: "node-protocol.leases", Method: put, Path: "/v1/node-protocol/leases", Peer: PeerServer,
 			Capability: CapServer, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[LeasesRequest](), Response: reflect.TypeFor[LeasesResponse](),
 			Doc: "relay renewed leases to the leader",
 		},
 		{
-			Name: "node-protocol.probe", Method: put, Path: "/v1/node-protocol/probe",
+			Name: "node-protocol.probe", Method: put, Path: "/v1/node-protocol/probe", Peer: PeerServer,
 			Capability: CapServer, Where: Here, Retry: true,
 			Request: reflect.TypeFor[ProbeRequest](), Response: reflect.TypeFor[ProbeResponse](),
 			Doc: "check whether nodes answer",
 		},
 		{
-			Name: "node-protocol.ping", Method: get, Path: "/v1/node-protocol/ping",
+			Name: "node-protocol.ping", Method: get, Path: "/v1/node-protocol/ping", Peer: PeerMember,
 			Capability: CapNode, Where: Here, Concurrency: 1024, Response: reflect.TypeFor[PingResponse](),
 			Doc: "answer that the agent is alive",
 		},
 		{
-			Name: "node-protocol.bootstrap", Method: put, Path: "/v1/node-protocol/bootstrap",
+			Name: "node-protocol.bootstrap", Method: put, Path: "/v1/node-protocol/bootstrap", Peer: PeerServer,
 			Capability: CapServer, Where: Here, Retry: true,
 			Request: reflect.TypeFor[BootstrapRequest](), Response: reflect.TypeFor[BootstrapResponse](),
 			Doc: "confirm that a server has no log",
 		},
 		{
-			Name: "node-protocol.join", Method: put, Path: "/v1/node-protocol/join",
+			Name: "node-protocol.join", Method: put, Path: "/v1/node-protocol/join", Peer: PeerServer,
 			Capability: CapServer, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[JoinRequest](), Response: reflect.TypeFor[JoinResponse](),
 			Doc: "add a server as a non-voter",
 		},
 		{
-			Name: "node-protocol.level", Method: put, Path: "/v1/node-protocol/level",
+			Name: "node-protocol.level", Method: put, Path: "/v1/node-protocol/level", Peer: PeerServer,
 			Capability: CapServer, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[AnnounceRequest](), Response: reflect.TypeFor[AnnounceResponse](),
 			Doc: "announce the highest level that a server supports",
 		},
 		{
-			Name: "node-protocol.progress", Method: get, Path: "/v1/node-protocol/progress",
+			Name: "node-protocol.progress", Method: get, Path: "/v1/node-protocol/progress", Peer: PeerServer,
 			Capability: CapServer, Where: Here, Response: reflect.TypeFor[ProgressResponse](),
 			Doc: "report how far a server has applied its log",
 		},

@@ -22,7 +22,7 @@ type VariablesResponse struct{ Variables []Variable }
 
 func peerVariableRoutes() []Route {
 	return []Route{{
-		Name: "node-protocol.variables", Method: put, Path: "/v1/node-protocol/variables",
+		Name: "node-protocol.variables", Method: put, Path: "/v1/node-protocol/variables", Peer: PeerSelf,
 		Capability: CapNode, Where: AtLeader, Retry: true, Concurrency: 1024,
 		Request: reflect.TypeFor[VariablesRequest](), Response: reflect.TypeFor[VariablesResponse](),
 		Doc: "answer the variables that a task of the node reads",

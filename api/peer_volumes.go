@@ -30,25 +30,47 @@ type VolumeWork struct {
 	Again    bool   `json:",omitempty"` // and may work the next time
 }
 
+// DataTransferRequest asks whether a node may read a volume or an ephemeral disk that the sender has.
+type DataTransferRequest struct {
+	NodeID    string // of the sender
+	Receiver  string // ID of the node that wants to read
+	VolumeDir string `json:",omitempty"`
+	AllocID   string `json:",omitempty"` // whose ephemeral disk it is, if VolumeDir is empty
+}
+
+// DataTransferResponse is the leader's decision.
+type DataTransferResponse struct{ Allowed bool }
+
+// CheckTransfer asks the leader whether a node may read a volume or an ephemeral disk of this node.
+func (c *Client) CheckTransfer(ctx context.Context, req *DataTransferRequest) (*DataTransferResponse, error) {
+	return callInto[DataTransferResponse](ctx, c, exchange{route: "node-protocol.transfer", body: req})
+}
+
 func peerVolumeRoutes() []Route {
 	return []Route{
 		{
-			Name: "node-protocol.volume", Method: put, Path: "/v1/node-protocol/volume",
-			Capability: CapNode, Where: Here, Retry: true,
+			Name: "node-protocol.volume", Method: put, Path: "/v1/node-protocol/volume", Peer: PeerServer,
+			Capability: CapServer, Where: Here, Retry: true,
 			Request: reflect.TypeFor[VolumeOrder](), Response: reflect.TypeFor[VolumeWork](),
 			Doc: "have a node make, copy or remove a directory of a volume, and answer how far it is",
 		},
 		{
-			Name: "node-protocol.volume.data", Method: get, Path: "/v1/node-protocol/volume/{id}",
+			Name: "node-protocol.volume.data", Method: get, Path: "/v1/node-protocol/volume/{id}", Peer: PeerReceiver,
 			Capability: CapNode, Where: Here, Stream: true, Concurrency: maxBlobReaders,
 			Media: []string{"application/zstd"},
 			Doc:   "read a directory of a volume as a compressed tar archive",
 		},
 		{
-			Name: "node-protocol.disk", Method: get, Path: "/v1/node-protocol/disk/{id}",
+			Name: "node-protocol.disk", Method: get, Path: "/v1/node-protocol/disk/{id}", Peer: PeerReceiver,
 			Capability: CapNode, Where: Here, Stream: true, Concurrency: maxBlobReaders,
 			Media: []string{"application/zstd"},
 			Doc:   "read what an ended allocation leaves to the next one as a compressed tar archive",
+		},
+		{
+			Name: "node-protocol.transfer", Method: put, Path: "/v1/node-protocol/transfer", Peer: PeerSelf,
+			Capability: CapNode, Where: AtLeader, Retry: true,
+			Request: reflect.TypeFor[DataTransferRequest](), Response: reflect.TypeFor[DataTransferResponse](),
+			Doc: "check whether another node is to receive a volume or an ephemeral disk of this node",
 		},
 	}
 }

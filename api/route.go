@@ -33,6 +33,19 @@ const (
 	ScopeFilter    Scope = "filter"    // any namespace; the answer leaves out what is in others
 )
 
+// PeerRule says which agents of a secure cluster may call a peer route. Every route with a capability of agents has one.
+type PeerRule string
+
+// Values of PeerRule.
+const (
+	PeerInvited PeerRule = "invited" // anyone; the body must have the secret of an invitation
+	PeerMember  PeerRule = "member"  // every member; the response is the same for all of them
+	PeerSelf    PeerRule = "self"    // every member, for the node that the body names, which must be its own
+	// PeerReceiver is servers, and the node that the cluster's state names as the target of a move or a migration.
+	PeerReceiver PeerRule = "receiver"
+	PeerServer   PeerRule = "server" // servers only
+)
+
 // Route is one row of the table from which the server's mux, its authorization and forwarding, the client's requests,
 // the reference and the tests are made.
 type Route struct {
@@ -40,7 +53,8 @@ type Route struct {
 	Method     string // GET, PUT or DELETE; POST is the same as PUT
 	Path       string // as http.ServeMux takes it
 	Capability Capability
-	Scope      Scope // default ScopeCluster, for capabilities that do not depend on a namespace
+	Scope      Scope    // default ScopeCluster, for capabilities that do not depend on a namespace
+	Peer       PeerRule // of routes between agents; "" for those of users
 	Where      Where
 	Doc        string   // one line
 	Query      []string // its own parameters, beside those that the flags below add

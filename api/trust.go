@@ -151,7 +151,7 @@ func trustRoutes() []Route {
 			Doc:      "take a node out of the cluster for good: its keys open nothing, its allocations are replaced",
 		},
 		{
-			Name: "node-protocol.enrol", Method: put, Path: "/v1/node-protocol/enrol",
+			Name: "node-protocol.enrol", Method: put, Path: "/v1/node-protocol/enrol", Peer: PeerInvited,
 			Capability: CapEnrol, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[EnrolRequest](), Response: reflect.TypeFor[MemberKeys](),
 			Doc: "join the cluster by an invitation",
@@ -163,13 +163,13 @@ func trustRoutes() []Route {
 			Doc: "get a token by an invitation",
 		},
 		{
-			Name: "node-protocol.keys", Method: put, Path: "/v1/node-protocol/keys",
+			Name: "node-protocol.keys", Method: put, Path: "/v1/node-protocol/keys", Peer: PeerSelf,
 			Capability: CapNode, Where: AtLeader, Write: true, Retry: true, Concurrency: 1024,
 			Request: reflect.TypeFor[KeysRequest](), Response: reflect.TypeFor[MemberKeys](),
 			Doc: "get a member's part of the cluster's keys, and say which it has",
 		},
 		{
-			Name: "node-protocol.belongs", Method: put, Path: "/v1/node-protocol/belongs",
+			Name: "node-protocol.belongs", Method: put, Path: "/v1/node-protocol/belongs", Peer: PeerMember,
 			Capability: CapNode, Where: AnyServer, Retry: true, Concurrency: 10_000,
 			Request: reflect.TypeFor[BelongsRequest](), Response: reflect.TypeFor[BelongsResponse](),
 			Doc: "ask whether somebody who connects still is a member",

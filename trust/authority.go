@@ -118,7 +118,8 @@ func (a *Authority) Sign(public []byte, nodeID string, server bool) ([]byte, err
 	if err != nil {
 		return nil, fmt.Errorf("sign for node %s: the authority's certificate: %w", nodeID, err)
 	}
-	t, err := template(nodeID)
+	// A node chooses its ID, and some clients take the common name of a certificate without host names for one.
+	t, err := template("Drover node " + nodeID)
 	if err != nil {
 		return nil, err
 	}

@@ -60,6 +60,9 @@ func (p *Peers) Close() {
 // To is a client of the agent whose peer listener has that address.
 func (p *Peers) To(addr string) *api.Client { return at(p.base, addr) }
 
+// Server is To for an agent that must prove to be a server: addresses come from gossip, where any member can lie.
+func (p *Peers) Server(addr string) *api.Client { return at(p.toward, addr) }
+
 func at(base *api.Client, addr string) *api.Client {
 	c, err := base.At("http://" + addr)
 	if err != nil {

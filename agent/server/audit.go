@@ -31,7 +31,7 @@ func (s *Server) audit(ctx context.Context) error {
 				continue
 			}
 			askCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
-			resp, err := s.peers.To(addr).Progress(askCtx)
+			resp, err := s.peers.Server(addr).Progress(askCtx)
 			cancel()
 			if err == nil {
 				others[id] = resp.Readings

@@ -36,7 +36,7 @@ func (s *Server) ReadAudit(ctx context.Context, req api.AuditRequest, all bool) 
 			continue
 		}
 		wg.Go(func() {
-			theirs, err := s.peers.To(addr).AuditHere(ctx, req)
+			theirs, err := s.peers.Server(addr).AuditHere(ctx, req)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

@@ -85,7 +85,7 @@ func (s *Server) founders(ctx context.Context, expect int) ([]consensus.Server, 
 func (s *Server) confirm(ctx context.Context, other consensus.Server, expect int) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	resp, err := s.peers.To(other.Addr).ConfirmBootstrap(ctx, &api.BootstrapRequest{
+	resp, err := s.peers.Server(other.Addr).ConfirmBootstrap(ctx, &api.BootstrapRequest{
 		NodeID: s.cfg.NodeID, PeerAddr: s.cfg.PeerAddr, Expect: expect,
 	})
 	switch {

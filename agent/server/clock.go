@@ -102,7 +102,7 @@ func (t *term) outvoted(ctx context.Context) (heir string, by time.Duration) {
 	for _, p := range voters {
 		asking.Go(func() {
 			r := reading{}
-			if got, err := t.s.peers.To(p.Addr).Progress(ctx); err == nil && got.Date != 0 {
+			if got, err := t.s.peers.Server(p.Addr).Progress(ctx); err == nil && got.Date != 0 {
 				r = reading{p.ID, time.Unix(0, got.Date).Sub(t.s.cfg.Clock())}
 			}
 			answers <- r

@@ -77,7 +77,7 @@ func (s *Server) watchHistory(ctx context.Context) error {
 		if err := s.members.SetHistory(snap.Epoch(), snap.Generation()); err != nil {
 			s.log.Warn("cannot tell the others which history this server holds", "error", err)
 		}
-		if m, overtaken := s.overtaken(snap); overtaken && s.down.Load() == nil {
+		if m, overtaken := s.overtaken(ctx, snap); overtaken && s.down.Load() == nil {
 			s.standDown(m)
 		}
 		select {
@@ -93,16 +93,28 @@ func (s *Server) watchHistory(ctx context.Context) error {
 }
 
 // overtaken is a server whose history began after this one's: the cluster was recovered without this server.
-func (s *Server) overtaken(snap *state.Snapshot) (gossip.Member, bool) {
+func (s *Server) overtaken(ctx context.Context, snap *state.Snapshot) (gossip.Member, bool) {
 	for _, m := range s.members.AliveServers() {
 		t := m.Tags
 		if t.ID != s.cfg.NodeID && t.Bootstrapped && t.ClusterID == snap.ClusterID() && t.Epoch != "" &&
 			snap.Epoch() != "" &&
-			t.Epoch != snap.Epoch() && t.Generation > snap.Generation() {
+			t.Epoch != snap.Epoch() && t.Generation > snap.Generation() && s.confirmsHistory(ctx, t) {
 			return m, true
 		}
 	}
 	return gossip.Member{}, false
+}
+
+// confirmsHistory reports whether a server itself confirms what gossip says of its history: any member can forge tags.
+func (s *Server) confirmsHistory(ctx context.Context, t gossip.Tags) bool {
+	ctx, cancel := context.WithTimeout(ctx, lateAfter)
+	defer cancel()
+	got, err := s.peers.Server(t.PeerAddr).Progress(ctx)
+	if err != nil || got.NodeID != t.ID {
+		return false
+	}
+	const reportsHistory = 4 // the level from which a response has it
+	return got.Level < reportsHistory || got.Epoch == t.Epoch && got.Generation == t.Generation
 }
 
 // standDown takes this server out of raft until it is started again with an empty log: with an old one it could elect

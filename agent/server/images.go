@@ -33,6 +33,9 @@ func (s *Server) ImageOrders(ctx context.Context, req *api.ImagePollRequest) (*a
 				snap.Index(), req.Index)
 		}
 		resp := imageOrders(snap, req)
+		if !snap.MayRestoreImages(req.NodeID, s.Now()) {
+			resp.Announce = nil
+		}
 		if over || resp.Report || len(resp.Announce)+len(resp.Drop)+len(resp.Fetch) > 0 {
 			w.Stop()
 			return resp, nil

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -26,6 +25,10 @@ func (s *Server) MemberKeys(ctx context.Context, req *api.KeysRequest) (*api.Mem
 	}
 	key, has := trust.Fingerprint(req.PublicKey), min(req.Has, ring.ModifyIndex)
 	node := snap.TrustedNode(req.NodeID)
+	if node != nil && node.Invitation != "" && node.Key != key { // it could choose its role while a cluster is founded
+		return nil, api.NewError(api.CodeForbidden, "make an invitation with `drover invite`",
+			"the cluster does not know this node's key")
+	}
 	if node == nil || node.Key != key || node.Keys < has {
 		value, _, err := s.Propose(ctx, state.NoteKeys{
 			NodeID: req.NodeID, Name: req.Name, Key: key, Server: req.Server, Keys: has, Time: s.Now(),
@@ -41,36 +44,9 @@ func (s *Server) MemberKeys(ctx context.Context, req *api.KeysRequest) (*api.Mem
 	}
 	out, err := s.keysOf(node, req.PublicKey)
 	if err == nil && len(req.WebKey) > 0 {
-		out.WebCertificate, err = s.webCertificate(node, req.WebKey)
+		out.WebCertificate, err = s.webCertificate(ctx, node, req.WebKey)
 	}
 	return out, err
-}
-
-// webCertificate certifies that a node answers users at the addresses that the cluster knows of it, and on its own
-// machine.
-func (s *Server) webCertificate(node *state.TrustedNode, key []byte) ([]byte, error) {
-	snap, hosts := s.store.Snapshot(), []string{"localhost", "127.0.0.1", "::1", node.Name}
-	var addrs []string
-	if n := snap.Node(node.NodeID); n != nil {
-		addrs = append(addrs, n.HTTPAddr, n.PeerAddr)
-	}
-	for _, m := range s.members.AliveServers() {
-		if m.Tags.ID == node.NodeID {
-			addrs = append(addrs, m.Tags.HTTPAddr, m.Tags.PeerAddr)
-		}
-	}
-	for _, addr := range addrs {
-		if host, _, err := net.SplitHostPort(addr); err == nil && !slices.Contains(hosts, host) {
-			hosts = append(hosts, host)
-		}
-	}
-	ring := snap.Keyring()
-	authority := trust.Authority{Certificate: ring.Certificate, Key: ring.Key}
-	cert, err := authority.SignWeb(key, hosts, s.cfg.Clock())
-	if err != nil {
-		return nil, api.NewError(api.CodeInvalid, "", "%s", err)
-	}
-	return cert, nil
 }
 
 // keysOf are a member's part of the present keys.

@@ -52,6 +52,9 @@ func (s *Server) Register(
 		s.sameHistory(req.History, "node "+req.Node.Name), s.store.Snapshot().CheckPool(req.Node)); err != nil {
 		return nil, err
 	}
+	if err := s.checkClaims(ctx, req.Node); err != nil {
+		return nil, err
+	}
 	// An agent says all it knows: the leader keeps from a cluster of a lower level what its servers cannot store, see
 	// client.obey.
 	level := s.store.Snapshot().Level()
@@ -292,5 +295,6 @@ func (s *Server) Progress(context.Context) (*api.ProgressResponse, error) {
 		HasLog: !wiped, LastIndex: at.LastIndex, LastLogTerm: at.LastTerm,
 		NodeID: s.cfg.NodeID, ClusterID: snap.ClusterID(), AppliedIndex: snap.Index(), LastTerm: s.raft.Term(),
 		Level: state.MaxLevel, Version: s.cfg.Version, Readings: s.fsm.Readings(), Date: s.cfg.Clock().UnixNano(),
+		Epoch: snap.Epoch(), Generation: snap.Generation(),
 	}, nil
 }

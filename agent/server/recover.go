@@ -80,7 +80,7 @@ func (s *Server) surveyServers(ctx context.Context, own consensus.Standing) []ap
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 			defer cancel()
-			if r, err := s.peers.To(p.Address).Progress(ctx); err == nil {
+			if r, err := s.peers.Server(p.Address).Progress(ctx); err == nil {
 				s.judgeSurvivor(p, r, own)
 			}
 		})

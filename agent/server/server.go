@@ -73,6 +73,9 @@ type Config struct {
 	Peers     *peers.Peers
 	Metrics   *metrics.Registry
 	Logger    hclog.Logger
+
+	// Identify returns the ID of the member that listens at a peer address, as its certificate proves it.
+	Identify func(ctx context.Context, addr string) (nodeID string, err error)
 }
 
 // Server is the server's part of an agent.
@@ -251,7 +254,7 @@ func (s *Server) handOn(ctx context.Context, batch []api.LeaseRenewal) error {
 	if addr == "" {
 		return errors.New("no leader")
 	}
-	_, err := s.peers.To(addr).RelayLeases(ctx, &api.LeasesRequest{ServerID: s.cfg.NodeID, Leases: batch})
+	_, err := s.peers.Server(addr).RelayLeases(ctx, &api.LeasesRequest{ServerID: s.cfg.NodeID, Leases: batch})
 	return err
 }
 

@@ -165,7 +165,13 @@ func (s *Server) Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberK
 		return nil, fmt.Errorf("join the cluster: the state answers %T", value)
 	}
 	s.log.Info("a node joined the cluster", "name", req.Name, "id", node.NodeID, "server", node.Server)
-	return s.keysOf(node, req.PublicKey)
+	keys, err := s.keysOf(node, req.PublicKey)
+	if err != nil {
+		return nil, err
+	}
+	// Anyone with an invitation can send a server's public key. A server gets the code once it has used its private one.
+	keys.RecoveryCode = ""
+	return keys, nil
 }
 
 // vacant refuses a newcomer that wants the place of a member which still answers. Strangers without an invitation are
@@ -260,6 +266,6 @@ func (s *Server) leaderTrusts(who trust.Identity) (belongs, known bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	ask := &api.BelongsRequest{NodeID: who.NodeID, Key: who.Key, Server: who.Server}
-	got, err := s.peers.To(leader).Belongs(ctx, ask)
+	got, err := s.peers.Server(leader).Belongs(ctx, ask)
 	return err == nil && got.Belongs, err == nil
 }

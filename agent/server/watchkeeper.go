@@ -210,7 +210,7 @@ func (s *Server) askVoters(
 		g.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, knockLimit(len(targets))+probeTimeout)
 			defer cancel()
-			resp, err := s.peers.To(addr).Probe(ctx, &api.ProbeRequest{Targets: targets, Timeout: timeout})
+			resp, err := s.peers.Server(addr).Probe(ctx, &api.ProbeRequest{Targets: targets, Timeout: timeout})
 			if err == nil {
 				count(resp.Results, false)
 			}

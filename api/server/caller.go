@@ -65,6 +65,8 @@ func localCaller(may map[api.Capability]bool, self func() string) func(*http.Req
 func peerCaller(may map[api.Capability]bool) func(*http.Request) Caller {
 	worker, stranger := maps.Clone(may), map[api.Capability]bool{api.CapEnrol: true}
 	delete(worker, api.CapServer)
+	relayed := maps.Clone(worker)
+	delete(relayed, api.CapNode)
 	return func(r *http.Request) Caller {
 		h := r.Header
 		said := Caller{NodeID: h.Get(api.HeaderNodeID), Via: h.Get(api.HeaderForwarded), Capabilities: may,
@@ -75,6 +77,9 @@ func peerCaller(may map[api.Capability]bool) func(*http.Request) Caller {
 		}
 		if known && !who.server {
 			said.NodeID, said.Capabilities, said.Allowed = who.nodeID, worker, false
+			if said.Via != "" { // older workers forward the requests of other nodes, which would count as their own
+				said.Capabilities = relayed
+			}
 		}
 		if said.Via == "" || said.Speaker != "" && known && !who.server { // an agent's own request, or its root's
 			said.Speaker = cmp.Or(who.nodeID, said.NodeID, "an agent")

@@ -79,6 +79,9 @@ func (s *Server) relays(c *call, t target) bool { return s.b.Secure() && t.final
 func (s *Server) attempt(c *call, t target) attempt {
 	switch {
 	case t.local:
+		if err := c.mayReceive(); err != nil {
+			return attempt{err: err, final: true}
+		}
 		return c.outcome(c.rt.handler(c))
 	case t.addr != "":
 		return s.hop(c, t)

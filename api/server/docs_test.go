@@ -26,7 +26,10 @@ func TestRoutesPage(t *testing.T) {
 		"*Blocking* routes take `?index` and `?wait`, *stale* ones `?stale`, and *lists* `?prefix`, `?filter`,\n" +
 		"`?reverse`, `?per_page` and `?next_token`. Do not retry a *once* route.\n\n" +
 		"A caller needs the capability in the *cluster*, in the *namespace* that the query names, or in that of the\n" +
-		"*object*; *filter* leaves out what is where it is missing.\n\n" + routeTable() +
+		"*object*; *filter* leaves out what is where it is missing. Routes between agents are open to anyone\n" +
+		"*invited*, to every *member*, to a member for its own node (*self*), to the *receiver* of a move, or\n" +
+		"to a *server*.\n\n" +
+		routeTable() +
 		"\n## Errors\n\n" + errorTable(t)
 	if *rewrite {
 		if err := os.WriteFile(routesPage, []byte(want), 0o644); err != nil {
@@ -60,8 +63,12 @@ func routeTable() string {
 		for _, q := range r.Query {
 			kind = append(kind, "`?"+q+"`")
 		}
+		scope := string(r.Scope)
+		if r.Peer != "" {
+			scope = string(r.Peer)
+		}
 		fmt.Fprintf(&b, "| %s `%s` | %s | `%s` | %s | %s | %s |\n",
-			r.Method, r.Path, r.Doc, r.Capability, r.Scope, answeredBy()[r.Where], strings.Join(kind, " "))
+			r.Method, r.Path, r.Doc, r.Capability, scope, answeredBy()[r.Where], strings.Join(kind, " "))
 	}
 	return b.String()
 }

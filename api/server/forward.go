@@ -29,12 +29,20 @@ const (
 // errLeaderMoved ends a request that waits for an old leader, which may have died silently.
 var errLeaderMoved = errors.New("the leader has moved")
 
-func (s *Server) newForwardTransport() *http.Transport {
+// dialFunc connects to a peer listener.
+type dialFunc func(ctx context.Context, addr string) (net.Conn, error)
+
+func newPeerClient(dial dialFunc) (*api.Client, error) {
+	return api.New(api.Config{Addr: "http://peer.invalid", Retries: -1,
+		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) }})
+}
+
+func newForwardTransport(dial dialFunc) *http.Transport {
 	return &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 			defer cancel()
-			return s.b.Dial(ctx, addr)
+			return dial(ctx, addr)
 		},
 		ExpectContinueTimeout: dialTimeout, MaxIdleConnsPerHost: maxIdleHops, IdleConnTimeout: 50 * time.Second,
 		DisableCompression: true, MaxResponseHeaderBytes: api.MaxHeaderBytes,
@@ -117,7 +125,14 @@ func (s *Server) hop(c *call, t target) attempt {
 	if err != nil {
 		return attempt{err: err, addr: t.addr}
 	}
-	res, err := s.forward.RoundTrip(req)
+	via := s.toServers // the request has the caller's token, and gossip does not prove who is a server
+	if t.final {
+		via = s.forward
+	}
+	if t.final && c.rt.Name == "image.import" {
+		defer s.imports.begin(t.id)()
+	}
+	res, err := via.RoundTrip(req)
 	if err != nil {
 		return c.lostHop(ctx, t, sent.Load(), err)
 	}

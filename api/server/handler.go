@@ -73,6 +73,9 @@ func routes() ([]route, error) {
 		if all[r.Name] == nil {
 			return nil, fmt.Errorf("route %s has no handler", r.Name)
 		}
+		if err := checkPeerRule(&r); err != nil {
+			return nil, err
+		}
 		out = append(out, route{Route: r, parameters: r.Parameters(), handler: all[r.Name]})
 		delete(all, r.Name)
 	}
@@ -137,9 +140,12 @@ func takePeer[Req, T any](fn func(c *call, req *Req) (T, error)) handler {
 	})
 }
 
-// decodePeer decodes another agent's body.
+// decodePeer decodes another agent's body, and refuses one that speaks for another node.
 func (c *call) decodePeer(req any) (err error) {
 	c.s.turns.take(func() { err = decodeLenient(c.body, req) })
+	if err == nil && c.rt.Peer == api.PeerSelf {
+		return c.speaksFor(senderOf(req))
+	}
 	return err
 }
 

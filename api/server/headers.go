@@ -57,7 +57,8 @@ func (c *call) forwardHeaders(t target) http.Header {
 			h.Set(key, v)
 		}
 	}
-	if t.final {
+	if t.final { // access is decided, and a worker must not learn the token
+		h.Del(api.TokenHeader)
 		h.Set(api.HeaderAllowed, "true")
 	}
 	if c.requestID != "" {

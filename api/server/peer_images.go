@@ -17,6 +17,7 @@ func peerImageHandlers() handlers {
 		"node-protocol.images":          takePeer(protoImages),
 		"node-protocol.images.hold":     takePeer(protoHold),
 		"node-protocol.images.announce": takePeer(protoAnnounceImage),
+		"node-protocol.images.import":   answer(importStatus),
 	}
 }
 
@@ -61,9 +62,6 @@ func (b *brokenBlob) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func protoImages(c *call, req *api.ImagePollRequest) (*api.ImagePollResponse, error) {
-	if err := c.speaksFor(req.NodeID); err != nil {
-		return nil, err
-	}
 	if c.s.b.ImageNodes == nil {
 		return nil, api.NewError(api.CodeUnavailable, "use a server", "this agent is not a server")
 	}
@@ -74,18 +72,16 @@ func protoImages(c *call, req *api.ImagePollRequest) (*api.ImagePollResponse, er
 }
 
 func protoHold(c *call, req *api.ImageHoldRequest) (*api.WriteResponse, error) {
-	if err := c.speaksFor(req.NodeID); err != nil {
-		return nil, err
-	}
 	return c.s.b.ImageNodes.HoldImages(c.ctx, req)
 }
 
 func protoAnnounceImage(c *call, req *api.ImageAnnounceRequest) (*api.WriteResponse, error) {
-	if err := c.speaksFor(req.NodeID); err != nil {
-		return nil, err
-	}
 	if req.Image == nil {
 		return nil, api.NewError(api.CodeInvalid, "", "the body has no Image")
+	}
+	if err := c.mayAnnounce(req); err != nil {
+		c.note("image "+state.ShortDigest(req.Image.Digest), err)
+		return nil, err
 	}
 	return c.s.b.ImageNodes.AnnounceImage(c.ctx, req)
 }

@@ -29,21 +29,12 @@ func (c *call) speaksFor(nodeID string) error {
 }
 
 func protoRegister(c *call, req *api.RegisterRequest) (*api.RegisterResponse, error) {
-	if req.Node == nil {
-		return nil, api.NewError(api.CodeInvalid, "", "the body has no Node")
-	}
-	if err := c.speaksFor(req.Node.ID); err != nil {
-		return nil, err
-	}
 	return c.s.b.Nodes.Register(c.ctx, c.caller, req)
 }
 
 func protoPoll(c *call) error {
 	req := new(api.PollRequest)
 	if err := c.decodePeer(req); err != nil {
-		return err
-	}
-	if err := c.speaksFor(req.NodeID); err != nil {
 		return err
 	}
 	req.Wait, req.Closing = min(max(req.Wait, 0), api.MaxPollWait), c.s.life.Done()
@@ -63,9 +54,6 @@ func protoPoll(c *call) error {
 func protoNetwork(c *call) error {
 	req := new(api.NetworkRequest)
 	if err := c.decodePeer(req); err != nil {
-		return err
-	}
-	if err := c.speaksFor(req.NodeID); err != nil {
 		return err
 	}
 	req.Closing = c.s.life.Done()
@@ -88,8 +76,5 @@ func (c *call) send(media string, data []byte) {
 }
 
 func protoReport(c *call, req *api.ReportRequest) (*api.ReportResponse, error) {
-	if err := c.speaksFor(req.Report.NodeID); err != nil {
-		return nil, err
-	}
 	return c.s.b.Nodes.Report(c.ctx, c.caller, req)
 }

@@ -79,7 +79,9 @@ func (s *Server) authorize(c *call, t target, last attempt, try int) (target, er
 		return t, nil
 	case s.b.State != nil:
 		return s.decide(c, t, last, try)
-	case !s.b.Secure(), c.rt.Capability == api.CapStatus, t.local && c.caller.Speaker != "":
+	case !s.b.Secure(), c.rt.Capability == api.CapStatus:
+		return t, nil
+	case t.local && c.caller.Speaker != "" && c.rt.Capability != api.CapImageWrite: // images are the cluster's
 		return t, nil
 	}
 	return s.someServer(last, try), nil
@@ -200,7 +202,7 @@ func (c *call) ownAffair(snap *state.Snapshot) bool {
 	case api.CapNodeRead, api.CapImageRead:
 		return true
 	case api.CapNodeWrite:
-		return c.id() == node
+		return c.id() == node && strings.HasPrefix(c.rt.Name, "node.")
 	case api.CapAgentRead, api.CapAgentWrite:
 		return c.query.Get("node_id") == node
 	case api.CapReadJob:

@@ -25,8 +25,11 @@ type Server struct {
 	b                    Backend
 	log                  hclog.Logger
 	metrics              *metrics
-	forward              *http.Transport
+	forward              *http.Transport // to the one agent that can answer
+	toServers            *http.Transport
 	nodes                *api.Client // of any agent's peer listener, by At
+	servers              *api.Client // the same for servers only
+	imports              imports
 	user                 http.Handler
 	front                http.Handler // user, with the UI
 	peer                 http.Handler
@@ -63,9 +66,14 @@ func New(b Backend) (*Server, error) {
 	if s.metrics, err = newMetrics(b.Metrics, s); err != nil {
 		return nil, err
 	}
-	s.forward = s.newForwardTransport()
-	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return b.Dial(ctx, addr) }
-	if s.nodes, err = api.New(api.Config{Addr: "http://peer.invalid", Dial: dial, Retries: -1}); err != nil {
+	if b.DialServer == nil {
+		b.DialServer = b.Dial
+	}
+	s.forward, s.toServers = newForwardTransport(b.Dial), newForwardTransport(b.DialServer)
+	if s.nodes, err = newPeerClient(b.Dial); err != nil {
+		return nil, err
+	}
+	if s.servers, err = newPeerClient(b.DialServer); err != nil {
 		return nil, err
 	}
 	routes, err := routes()
@@ -95,7 +103,9 @@ func (s *Server) PeerHandler() http.Handler { return s.peer }
 func (s *Server) Close() {
 	s.end()
 	s.forward.CloseIdleConnections()
+	s.toServers.CloseIdleConnections()
 	s.nodes.Close()
+	s.servers.Close()
 }
 
 // ServeUser serves users until ctx ends, then lets requests finish and returns.
@@ -301,6 +311,9 @@ func (s *Server) admit(c *call, g *gate) error {
 	if !c.caller.Can(c.rt.Capability) {
 		return api.NewError(api.CodeForbidden, "only agents may use it, on the peer port",
 			"%s %s requires the capability %q", c.rt.Method, c.rt.Path, c.rt.Capability)
+	}
+	if err := c.refuseRelay(); err != nil {
+		return err
 	}
 	if err := c.parseQuery(); err != nil {
 		return err

@@ -136,6 +136,9 @@ func (s *Server) named(c *call) target {
 		return target{addr: addr, id: id, final: true}
 	}
 	m, err := s.memberNamed(word, servers)
+	if err == nil && word == c.caller.Speaker && m.ID != word { // a worker chooses its ID, and may manage that agent
+		err = api.NewError(api.CodeNotFound, "", "agent %s is not known through gossip", word)
+	}
 	switch {
 	case err != nil:
 		return target{err: err}

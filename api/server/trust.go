@@ -222,9 +222,6 @@ func protoEnrol(c *call, req *api.EnrolRequest) (*api.MemberKeys, error) {
 }
 
 func protoKeys(c *call, req *api.KeysRequest) (*api.MemberKeys, error) {
-	if err := c.speaksFor(req.NodeID); err != nil {
-		return nil, err
-	}
 	return c.s.b.Trust.MemberKeys(c.ctx, req)
 }
 

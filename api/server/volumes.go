@@ -34,6 +34,7 @@ func volumeHandlers() handlers {
 		"node-protocol.volume":      takePeer(tendVolume),
 		"node-protocol.volume.data": func(c *call) error { return c.sendArchive(Volumes.SendVolume) },
 		"node-protocol.disk":        func(c *call) error { return c.sendArchive(Volumes.SendDisk) },
+		"node-protocol.transfer":    takePeer(checkTransfer),
 	}
 }
 

@@ -1,0 +1,342 @@
+package agenttest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/trust"
+)
+
+// workers is a secure cluster of two servers and two workers. The tests use the key of the worker thief.
+type workers struct {
+	*invited
+	leader, follower, victim, thief *Node
+	root                            *api.Client
+}
+
+func withWorkers(t *testing.T, f func(t *testing.T, c *workers)) {
+	t.Helper()
+	inSecureBubble(t, func(t *testing.T, in *invited) {
+		c := &workers{invited: in, leader: in.Nodes[0], follower: in.Nodes[1], victim: in.Nodes[2], thief: in.Nodes[3]}
+		c.root = c.leader.Root()
+		c.follower.Start()
+		c.role = state.RoleWorker
+		c.victim.Start()
+		c.thief.Start()
+		c.WaitReady(30 * time.Second)
+		c.Eventually(30*time.Second, func() error { return c.voters(2) })
+		c.token = ""
+		f(t, c)
+	})
+}
+
+// dialAs connects to peer ports with the key in a node's data directory.
+func (c *workers) dialAs(n *Node) func(ctx context.Context, _, addr string) (net.Conn, error) {
+	keys := c.keysOf(n)
+	return func(ctx context.Context, _, addr string) (net.Conn, error) {
+		raw, err := n.Host.Dial(ctx, addr)
+		if err != nil {
+			return nil, err
+		}
+		conn, err := keys.Connect(ctx, raw)
+		if err != nil {
+			return nil, errors.Join(err, raw.Close())
+		}
+		return conn, nil
+	}
+}
+
+func (c *workers) keysOf(n *Node) *trust.Member {
+	keys, err := trust.Load(n.Dir)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return keys
+}
+
+// peer is a client of an agent's peer port that has the key of a node.
+func (c *workers) peer(as, at *Node) *api.Client {
+	cl, err := api.New(api.Config{Addr: "http://" + at.Host.IP() + ":4647", NodeID: as.ID(), Dial: c.dialAs(as)})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(cl.Close)
+	return cl
+}
+
+// steal sends a request with the thief's key, and returns the error code of the response, "" for success.
+func (c *workers) steal(at *Node, method, path string, body any, header http.Header) (code, text string) {
+	var data []byte
+	if body != nil {
+		data, _ = json.Marshal(body)
+	}
+	req, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+at.Host.IP()+":4647"+path,
+		bytes.NewReader(data))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	req.Header = header
+	tr := &http.Transport{DialContext: c.dialAs(c.thief)}
+	defer tr.CloseIdleConnections()
+	res, err := tr.RoundTrip(req)
+	if err != nil {
+		c.t.Fatalf("%s %s at %s: %v", method, path, at.Name, err)
+	}
+	defer res.Body.Close()
+	data, _ = io.ReadAll(res.Body)
+	return res.Header.Get(api.HeaderError), string(data)
+}
+
+// belongings are what a node has that the thief must not get.
+type belongings struct {
+	volume *api.VolumeView
+	alloc  api.AllocListItem
+}
+
+// furnish gives a node a volume with a file, and an allocation with a disk that can migrate.
+func (c *workers) furnish(n *Node) (b belongings) {
+	name := "of-" + n.Name
+	create := api.VolumeCreateRequest{Name: name, NodeID: n.ID()}
+	if _, err := c.root.CreateVolume(c.t.Context(), create, api.WriteOptions{}); err != nil {
+		c.t.Fatal(err)
+	}
+	b.volume = c.volume(c.leader, name)
+	if err := c.Run(c.leader, migrating(name, n)); err != nil {
+		c.t.Fatal(err)
+	}
+	b.alloc = c.WaitRunning(c.leader, name, 1, time.Minute)[0]
+	for _, dir := range []string{b.volume.Path, filepath.Join(c.diskOf(&b.alloc), "alloc/data")} {
+		if err := os.WriteFile(filepath.Join(dir, "rows"), []byte("precious"), 0o600); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	return b
+}
+
+func migrating(id string, n *Node) *state.Job {
+	job := on(Job(id, 1), n)
+	job.TaskGroups[0].EphemeralDisk = state.EphemeralDisk{SizeMB: 300, Sticky: true, Migrate: true}
+	return job
+}
+
+// attack is a request to a peer route, and the error code that a server and another worker must respond with.
+type attack struct {
+	id                 string
+	body               any
+	atServer, atWorker string
+}
+
+// attacks has a request for each peer route, in the name of the victim or for the belongings of the agent asked.
+func (c *workers) attacks(own belongings, img *state.Image) map[string]attack {
+	const no, ok = api.CodeForbidden, ""
+	victim := c.victim.ID()
+	node, _, err := c.root.Node(c.t.Context(), victim, api.QueryOptions{})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	public, _ := c.keysOf(c.victim).PublicKey()
+	refused := func(body any) attack { return attack{body: body, atServer: no, atWorker: no} }
+	return map[string]attack{
+		"node-protocol.ping":         {atServer: ok, atWorker: ok},
+		"image.blob":                 {id: img.Digest, atServer: ok, atWorker: ok},
+		"node-protocol.belongs":      {body: api.BelongsRequest{NodeID: victim}, atServer: ok, atWorker: no},
+		"node-protocol.certificates": {body: api.CertificatesRequest{}, atServer: ok, atWorker: no},
+
+		"node-protocol.enrol":    refused(api.EnrolRequest{NodeID: victim, PublicKey: public}),
+		"node-protocol.register": refused(api.RegisterRequest{Node: node.Node}),
+		"node-protocol.poll":     refused(api.PollRequest{NodeID: victim}),
+		"node-protocol.report":   refused(api.ReportRequest{Report: state.NodeReport{NodeID: victim, Boot: node.Boot}}),
+		"node-protocol.network":  refused(api.NetworkRequest{NodeID: victim}),
+		"node-protocol.keys":     refused(api.KeysRequest{NodeID: victim, PublicKey: public}),
+		"node-protocol.transfer": refused(api.DataTransferRequest{NodeID: victim, VolumeDir: own.volume.Dir}),
+		"node-protocol.variables": refused(api.VariablesRequest{NodeID: own.alloc.NodeID, AllocID: own.alloc.ID,
+			Task: "t", Below: true}),
+
+		"node-protocol.images":          refused(api.ImagePollRequest{NodeID: victim}),
+		"node-protocol.images.hold":     refused(api.ImageHoldRequest{NodeID: victim, Boot: node.Boot}),
+		"node-protocol.images.announce": refused(api.ImageAnnounceRequest{NodeID: victim, Image: img, Restored: true}),
+		"node-protocol.images.import":   {id: victim, atServer: no, atWorker: no},
+
+		"node-protocol.volume":      refused(api.VolumeOrder{Name: own.volume.Name, Dir: own.volume.Dir, Remove: true}),
+		"node-protocol.volume.data": {id: own.volume.Dir, atServer: no, atWorker: no},
+		"node-protocol.disk":        {id: own.alloc.ID, atServer: no, atWorker: no},
+		"node-protocol.logs":        refused(api.JobLogsRequest{}),
+
+		"node-protocol.audit":     refused(nil),
+		"node-protocol.progress":  refused(nil),
+		"node-protocol.probe":     refused(api.ProbeRequest{}),
+		"node-protocol.leases":    refused(api.LeasesRequest{ServerID: c.thief.ID()}),
+		"node-protocol.bootstrap": refused(api.BootstrapRequest{NodeID: c.thief.ID()}),
+		"node-protocol.join":      refused(api.JoinRequest{NodeID: c.thief.ID(), Level: state.MaxLevel}),
+		"node-protocol.level":     refused(api.AnnounceRequest{NodeID: c.thief.ID()}),
+	}
+}
+
+// TestPeerRoutesAsWorker calls every peer route with the key of an unrelated worker, also with headers that claim
+// another identity.
+func TestPeerRoutesAsWorker(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workers) {
+		img := c.importImage(c.leader, "app:1", 4, 1000)
+		c.holders(c.leader, "app:1", c.Nodes...)
+		for _, at := range []*Node{c.leader, c.follower, c.victim} {
+			own := c.furnish(at)
+			all := c.attacks(own, img)
+			for _, r := range api.Routes() {
+				if !r.Capability.OfAgents() && !strings.Contains(r.Path, "node-protocol") {
+					continue
+				}
+				a, known := all[r.Name]
+				if !known {
+					t.Fatalf("peer route %s has no expectation: add it to attacks", r.Name)
+				}
+				c.expect(at, &r, a)
+			}
+			time.Sleep(5 * time.Second)
+			if rows, err := os.ReadFile(filepath.Join(own.volume.Path, "rows")); string(rows) != "precious" {
+				t.Errorf("the volume on %s has %q, %v", at.Name, rows, err)
+			}
+		}
+	})
+}
+
+func (c *workers) expect(at *Node, r *api.Route, a attack) {
+	want, path := a.atServer, strings.Replace(r.Path, "{id}", a.id, 1)
+	if at == c.victim {
+		want = a.atWorker
+	}
+	if code, text := c.steal(at, r.Method, path, a.body, http.Header{}); code != want {
+		c.t.Errorf("%s at %s: got %q, want %q: %.200s", r.Name, at.Name, code, want, text)
+	}
+	if want == "" {
+		return
+	}
+	for _, via := range []string{"", c.leader.ID()} {
+		forged := http.Header{api.HeaderNodeID: {c.victim.ID()}, api.HeaderSpeaker: {c.leader.ID()},
+			api.HeaderAllowed: {"true"}, api.HeaderForwarded: {via}}
+		// A follower does not forward what claims to be forwarded.
+		if code, text := c.steal(at, r.Method, path, a.body, forged); code != want && code != api.CodeNotLeader {
+			c.t.Errorf("%s at %s with forged headers: got %q, want %q: %.200s", r.Name, at.Name, code, want, text)
+		}
+	}
+}
+
+// TestUserRoutesAsWorker: the key opens no route to an allocation or an agent of another node.
+func TestUserRoutesAsWorker(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workers) {
+		own := c.furnish(c.victim)
+		c.denyAnonymous()
+		for _, r := range api.Routes() {
+			path := strings.Replace(r.Path, "{id}", own.alloc.ID, 1)
+			switch {
+			case r.Where == api.AtAgent && r.Capability != api.CapStatus && r.Capability != api.CapNodeRead:
+				path += "?node_id=" + c.victim.ID()
+			case r.Where != api.AtOwner:
+				continue
+			}
+			for _, at := range []*Node{c.leader, c.follower, c.victim} {
+				h := http.Header{api.HeaderSpeaker: {c.leader.ID()}, api.HeaderAllowed: {"true"},
+					"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-Websocket-Version": {"13"},
+					"Sec-Websocket-Key": {"dGhlIHNhbXBsZSBub25jZQ=="}}
+				if code, text := c.steal(at, r.Method, path, nil, h); code != api.CodeForbidden {
+					t.Errorf("%s at %s: got %q: %.200s", r.Name, at.Name, code, text)
+				}
+			}
+		}
+	})
+}
+
+func (c *workers) denyAnonymous() {
+	if _, err := c.root.DeleteACLPolicy(c.t.Context(), state.PolicyAnonymous, api.WriteOptions{}); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// TestWorkerReceivesOnlyDuringMove: a volume and a disk move between workers, and the permission ends with the move.
+func TestWorkerReceivesOnlyDuringMove(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workers) {
+		own, ctx := c.furnish(c.victim), t.Context()
+		if _, err := c.root.MoveVolume(ctx, own.volume.Name, c.thief.ID(), api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Run(c.leader, migrating(own.alloc.JobID, c.thief)); err != nil {
+			t.Fatal(err)
+		}
+		moved := c.volume(c.leader, own.volume.Name)
+		next, _ := c.replaced(c.leader, &own.alloc)
+		if moved.NodeID != c.thief.ID() || next.NodeID != c.thief.ID() {
+			t.Fatalf("the volume is on %s, the allocation on %s", moved.NodeName, next.NodeName)
+		}
+		for _, dir := range []string{moved.Path, filepath.Join(c.diskOf(next), "alloc/data")} {
+			if rows, err := os.ReadFile(filepath.Join(dir, "rows")); string(rows) != "precious" {
+				t.Errorf("%s has %q, %v", dir, rows, err)
+			}
+		}
+		if _, err := c.peer(c.thief, c.victim).ReadDisk(ctx, own.alloc.ID); !errors.Is(err, api.ErrForbidden) {
+			t.Errorf("reading the disk after its migration: %v", err)
+		}
+		if _, err := c.peer(c.victim, c.thief).ReadVolume(ctx, moved.Dir); !errors.Is(err, api.ErrForbidden) {
+			t.Errorf("reading the volume after it has left: %v", err)
+		}
+	})
+}
+
+// TestWorkerAddsNoImage: neither root of a worker nor its key can add an image, and users still import on it.
+func TestWorkerAddsNoImage(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workers) {
+		ctx := t.Context()
+		img := c.importImage(c.leader, "app:1", 1, 1000)
+		c.denyAnonymous()
+		for _, name := range []string{"app:1", "nginx:1"} {
+			_, err := c.thief.Root().ImportImage(ctx, api.ImageImportRequest{Name: name}, archive("evil", 500), 500)
+			if !errors.Is(err, api.ErrForbidden) {
+				t.Errorf("root of a worker imports %s: %v", name, err)
+			}
+			for _, restored := range []bool{false, true} {
+				evil := *img
+				evil.Digest, evil.Names = "sha256:"+strings.Repeat("e", 64), []string{"docker.io/library/" + name}
+				req := &api.ImageAnnounceRequest{NodeID: c.thief.ID(), Image: &evil, Restored: restored}
+				if _, err := c.peer(c.thief, c.follower).AnnounceImage(ctx, req); !errors.Is(err, api.ErrForbidden) {
+					t.Errorf("a worker announces %s, restored %t: %v", name, restored, err)
+				}
+			}
+		}
+		if all, _, err := c.root.Images(ctx, api.QueryOptions{}); err != nil || len(all) != 1 ||
+			all[0].Digest != img.Digest {
+			t.Fatalf("the cluster has %+v, %v", all, err)
+		}
+		r, _, err := c.root.SaveSnapshot(ctx, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		backup, _ := io.ReadAll(r)
+		for _, via := range []*Node{c.leader, c.follower} {
+			req := api.ImageImportRequest{Name: via.Name, NodeID: c.thief.ID(), Copies: 1}
+			if _, err := via.Root().ImportImage(ctx, req, archive(via.Name, 500), 500); err != nil {
+				t.Errorf("import on a worker through %s: %v", via.Name, err)
+			}
+		}
+		if _, err := c.root.RestoreSnapshot(ctx, bytes.NewReader(backup), int64(len(backup))); err != nil {
+			t.Fatal(err)
+		}
+		c.Eventually(2*time.Minute, func() error {
+			all, _, err := c.root.Images(ctx, api.QueryOptions{})
+			if len(all) != 3 {
+				return fmt.Errorf("%d of 3 images are back after a restore: %w", len(all), err)
+			}
+			return nil
+		})
+	})
+}

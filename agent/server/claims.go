@@ -1,0 +1,164 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/trust"
+)
+
+// A worker reports its own name and addresses. This file checks these claims before the cluster relies on them.
+
+// verifyWithin bounds the connections that verify a worker's addresses.
+const verifyWithin = 3 * time.Second
+
+// checkClaims refuses a worker that takes the name of another node, or the address at which another one responds. Names
+// that were equal when the nodes joined stay valid.
+func (s *Server) checkClaims(ctx context.Context, n *state.Node) error {
+	snap := s.store.Snapshot()
+	member, old := snap.TrustedNode(n.ID), snap.Node(n.ID)
+	if snap.MayServe(n.ID) || member == nil {
+		return nil
+	}
+	renamed := n.Name != member.Name && (old == nil || old.Name != n.Name)
+	moved := old == nil || old.PeerAddr != n.PeerAddr
+	if !renamed && !moved {
+		return nil
+	}
+	for other := range snap.Nodes() {
+		switch {
+		case other.ID == n.ID:
+		case renamed && other.Name == n.Name && snap.TrustedNode(other.ID) != nil:
+			return api.NewError(api.CodeConflict, "choose another name, or remove that node with `drover node remove`",
+				"node %s cannot take the name %q: node %s has it", n.ID, n.Name, other.ID)
+		case moved && other.PeerAddr == n.PeerAddr && s.answersAt(ctx, other.ID, n.PeerAddr):
+			return api.NewError(api.CodeConflict, "correct the agent's advertise block",
+				"node %s cannot take the address %s: node %s responds there", n.Name, n.PeerAddr, other.Name)
+		}
+	}
+	return nil
+}
+
+// webCertificate certifies that a node serves users on its own machine, and at its name and addresses.
+func (s *Server) webCertificate(ctx context.Context, node *state.TrustedNode, key []byte) ([]byte, error) {
+	snap, hosts := s.store.Snapshot(), []string{"localhost", "127.0.0.1", "::1"}
+	if n := snap.Node(node.NodeID); snap.MayServe(node.NodeID) {
+		hosts = append(hosts, s.reportedHosts(node, n)...)
+	} else if n != nil {
+		hosts = append(hosts, s.verifiedHosts(ctx, snap, node, n, key)...)
+	}
+	slices.Sort(hosts)
+	ring := snap.Keyring()
+	authority := trust.Authority{Certificate: ring.Certificate, Key: ring.Key}
+	cert, err := authority.SignWeb(key, slices.Compact(hosts), s.cfg.Clock())
+	if err != nil {
+		return nil, api.NewError(api.CodeInvalid, "", "%s", err)
+	}
+	return cert, nil
+}
+
+// reportedHosts are the name and the addresses of a member as it reports them. n is nil if it runs no allocations.
+func (s *Server) reportedHosts(member *state.TrustedNode, n *state.Node) []string {
+	hosts := []string{member.Name}
+	if n != nil {
+		hosts = append(hosts, hostOf(n.HTTPAddr), hostOf(n.PeerAddr))
+	}
+	for _, m := range s.members.AliveServers() {
+		if m.Tags.ID == member.NodeID {
+			hosts = append(hosts, hostOf(m.Tags.HTTPAddr), hostOf(m.Tags.PeerAddr))
+		}
+	}
+	return hosts
+}
+
+// verifiedHosts are those of a worker's name and addresses at which this server reaches it, and no other member. A name
+// without dots need not resolve here.
+func (s *Server) verifiedHosts(
+	ctx context.Context, snap *state.Snapshot, member *state.TrustedNode, n *state.Node, webKey []byte,
+) []string {
+	ctx, cancel := context.WithTimeout(ctx, verifyWithin)
+	defer cancel()
+	_, port, _ := net.SplitHostPort(n.PeerAddr) // without a port nothing is reached
+	reaches := func(host string) bool {
+		id, err := s.cfg.Identify(ctx, net.JoinHostPort(host, port))
+		return err == nil && id == n.ID || host == hostOf(n.HTTPAddr) && s.servesWebKey(ctx, n.HTTPAddr, webKey)
+	}
+	claimed := []string{member.Name, hostOf(n.HTTPAddr), hostOf(n.PeerAddr)}
+	slices.Sort(claimed)
+	claimed = slices.Compact(claimed)
+	var wg sync.WaitGroup
+	for i, host := range claimed {
+		wg.Go(func() {
+			label := host == member.Name && !strings.ContainsAny(host, ".:")
+			if host == "" || namedBefore(snap, member, host) || !label && !reaches(host) ||
+				s.otherMemberAt(ctx, snap, n.ID, host) {
+				s.log.Warn("left a host out of a worker's HTTPS certificate: it is not verifiably the worker's own",
+					"node", n.Name, "id", n.ID, "host", host)
+				claimed[i] = ""
+			}
+		})
+	}
+	wg.Wait()
+	return slices.DeleteFunc(claimed, func(host string) bool { return host == "" })
+}
+
+// namedBefore reports whether a host is the name of a server, or of a member that joined earlier.
+func namedBefore(snap *state.Snapshot, member *state.TrustedNode, host string) bool {
+	for other := range snap.TrustedNodes() {
+		if other.NodeID != member.NodeID && strings.EqualFold(other.Name, host) &&
+			(other.Server || other.CreateIndex < member.CreateIndex) {
+			return true
+		}
+	}
+	return false
+}
+
+// otherMemberAt reports whether another member has a host. Reaching a worker there does not disprove that: the ingress
+// of any node may forward a port to the worker.
+func (s *Server) otherMemberAt(ctx context.Context, snap *state.Snapshot, nodeID, host string) bool {
+	for _, p := range s.raft.Peers() {
+		if strings.EqualFold(hostOf(p.Addr), host) {
+			return true
+		}
+	}
+	for other := range snap.Nodes() {
+		if other.ID == nodeID || !strings.EqualFold(hostOf(other.PeerAddr), host) &&
+			!strings.EqualFold(hostOf(other.HTTPAddr), host) {
+			continue
+		}
+		_, port, _ := net.SplitHostPort(other.PeerAddr) // as above
+		id, err := s.cfg.Identify(ctx, net.JoinHostPort(host, port))
+		if snap.MayServe(other.ID) && other.Status == state.NodeStatusReady || err == nil && id == other.ID {
+			return true
+		}
+	}
+	return false
+}
+
+// servesWebKey reports whether the HTTPS listener at an address has a key. A worker's peer port may be closed at the
+// address that it has for users.
+func (s *Server) servesWebKey(ctx context.Context, addr string, key []byte) bool {
+	raw, err := s.cfg.Dial(ctx, addr)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = raw.Close() }() // nothing is sent
+	// The handshake proves possession of the key. Who signed the certificate does not matter.
+	c := tls.Client(raw, &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true})
+	return c.HandshakeContext(ctx) == nil &&
+		bytes.Equal(c.ConnectionState().PeerCertificates[0].RawSubjectPublicKeyInfo, key)
+}
+
+// hostOf is the host of an address; "" for a malformed one.
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	return host
+}
