@@ -18,6 +18,8 @@ const (
 	CapReadFS         Capability = "read-fs"
 	CapAllocExec      Capability = "alloc-exec" // run commands and write files in a task
 	CapVariables      Capability = "variables"  // which ones, and what for, depends on their paths
+	// CapAllocNodeExec is needed in addition to CapAllocExec for a task that shares the file system of its node.
+	CapAllocNodeExec Capability = "alloc-node-exec"
 )
 
 // Capabilities of users in the whole cluster.
@@ -48,7 +50,7 @@ const (
 // NamespaceCapabilities are those that a policy may name for a namespace. Rights to variables have rules of their own.
 func NamespaceCapabilities() []Capability {
 	return []Capability{CapListJobs, CapParseJob, CapReadJob, CapSubmitJob, CapScaleJob, CapDispatchJob,
-		CapAllocLifecycle, CapReadLogs, CapReadFS, CapAllocExec}
+		CapAllocLifecycle, CapReadLogs, CapReadFS, CapAllocExec, CapAllocNodeExec}
 }
 
 // InNamespaces reports whether somebody may have it in one namespace and not in another.

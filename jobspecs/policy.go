@@ -182,7 +182,6 @@ func foreignCapability(word string) string {
 	for _, of := range [][2]string{
 		{"csi-", "there are no CSI volumes"},
 		{"host-volume-", `volumes belong to no namespace; write volume { policy = "write" }`},
-		{"alloc-node-exec", "alloc-exec is all that exec needs"},
 		{"sentinel-override", "there is no Sentinel"},
 		{"list-scaling-policies", "there is no autoscaler"}, {"read-scaling-policy", "there is no autoscaler"},
 		{"read-job-scaling", "read-job is all that it needs"},

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-var granted = []string{"read-job", "submit-job", "alloc-exec"}
+var granted = []string{"read-job", "submit-job", "alloc-exec", "alloc-node-exec"}
 
 const developer = `namespace "shop" {
   policy       = "write"
@@ -113,7 +113,7 @@ quota {
   policy = "read"
 }`)}, granted)
 	want := &state.ACLPolicy{Namespaces: []state.NamespaceRule{{Name: "*", Access: "read",
-		Capabilities: []string{"read-job"}}}}
+		Capabilities: []string{"alloc-node-exec", "read-job"}}}}
 	if diff := cmp.Diff(want, p); diff != "" {
 		t.Error(diff)
 	}
@@ -121,7 +121,7 @@ quota {
 	for _, d := range diags {
 		said = append(said, d.String())
 	}
-	if got := strings.Join(said, "\n"); len(diags) != 6 || !strings.Contains(got, "p:12:1: plugin has no effect") {
+	if got := strings.Join(said, "\n"); len(diags) != 5 || !strings.Contains(got, "p:12:1: plugin has no effect") {
 		t.Errorf("got %s", got)
 	}
 }

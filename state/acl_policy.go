@@ -19,6 +19,9 @@ type ACLPolicy struct {
 	Volume      string          `json:",omitempty"`
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	// ExplicitNodeExec is set by the cluster on what it stores from level 4 on; see WithNodeExec. The API omits it.
+	ExplicitNodeExec bool `json:",omitempty"`
 }
 
 // NamespaceRule is what a policy allows in namespaces.
@@ -61,8 +64,9 @@ func AllowAll(name string) *ACLPolicy {
 	return &ACLPolicy{
 		Name: name, Node: AccessWrite, Agent: AccessWrite, Operator: AccessWrite, Image: AccessWrite,
 		Volume: AccessWrite,
-		Namespaces: []NamespaceRule{{Name: "*", Access: AccessWrite, Variables: []VariableRule{{Path: "*",
-			Capabilities: []string{VariableList, VariableRead, VariableWrite, VariableDestroy}}}}},
+		Namespaces: []NamespaceRule{{Name: "*", Access: AccessWrite, Capabilities: []string{capNodeExec},
+			Variables: []VariableRule{{Path: "*",
+				Capabilities: []string{VariableList, VariableRead, VariableWrite, VariableDestroy}}}}},
 	}
 }
 
@@ -146,6 +150,9 @@ func (c PutACLPolicy) stamp() stamp {
 	s := stamp{kind: "PutACLPolicy", level: 3, at: c.Time, request: c.RequestID}
 	if c.Policy != nil {
 		s.object = "policy " + c.Policy.Name
+		if c.Policy.ExplicitNodeExec {
+			s.level = nodeExecLevel
+		}
 	}
 	return s
 }
@@ -167,7 +174,9 @@ func (c PutACLPolicy) apply(t *tx) (any, error) {
 	if t.next.ACLPolicy(c.Policy.Name) == nil && tableOf[ACLPolicy](t.next).count() >= maxPolicies {
 		return nil, fmt.Errorf("write policy %q: there are %d: %w", c.Policy.Name, maxPolicies, ErrLimit)
 	}
-	return upsert(t, c.Policy)
+	p := *c.Policy
+	p.ExplicitNodeExec = t.next.meta.Level >= nodeExecLevel
+	return upsert(t, &p)
 }
 
 // DeleteACLPolicy removes a policy. Whoever has it loses what it allowed.

@@ -220,6 +220,9 @@ func (c RaiseLevel) apply(t *tx) (any, error) {
 		t.numberNodes()
 		t.adoptNamespaces()
 	}
+	if before < nodeExecLevel && meta.Level >= nodeExecLevel {
+		t.migrateNodeExec()
+	}
 	return Done{Index: t.index}, nil
 }
 

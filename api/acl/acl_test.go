@@ -97,6 +97,40 @@ func TestVariable(t *testing.T) {
 	}
 }
 
+// TestVariableDenyEverywhere: a deny rule for all namespaces holds where another block allows a wider path.
+func TestVariableDenyEverywhere(t *testing.T) {
+	vars := func(namespace string, pathsAndWords ...string) *state.ACLPolicy {
+		p := in(namespace, "read")
+		for pair := range slices.Chunk(pathsAndWords, 2) {
+			p.Namespaces[0].Variables = append(p.Namespaces[0].Variables,
+				state.VariableRule{Path: pair[0], Capabilities: pair[1:]})
+		}
+		return p
+	}
+	const long = "a-namespace-with-a-long-name"
+	r := rights(vars("*", "secret/*", "deny", "secret/public/*", "read"), vars("shop", "*", "read"),
+		vars(long, "*", "read"), vars("ops", "secret/*", "read"), vars("team-*", "keys/*", "deny"),
+		vars("team-a", "*", "read", "keys/mine", "read"), vars("bare"))
+	for _, c := range []struct {
+		namespace, path string
+		want            bool
+	}{
+		{"shop", "app/db", true}, {"shop", "secret/key", false}, {long, "secret/key", false},
+		{"shop", "secret/public/x", true}, {"ops", "secret/key", true}, {"shop", "keys/x", true},
+		{"team-a", "keys/x", false}, {"team-a", "keys/mine", true}, {"team-a", "secret/key", false},
+		{"other", "secret/public/x", true}, {"bare", "secret/public/x", false},
+	} {
+		for _, what := range []string{state.VariableRead, state.VariableList} {
+			if got := r.Variable(c.namespace, c.path, what); got != c.want {
+				t.Errorf("%s %+v: %v", what, c, got)
+			}
+		}
+	}
+	if !rights(vars("*", "*", "deny"), vars("shop", "*", "read")).Variable("shop", "x", state.VariableRead) {
+		t.Error("a namespace's own rule does not win over a default of deny")
+	}
+}
+
 func TestMatches(t *testing.T) {
 	for _, c := range []struct {
 		pattern, text string
@@ -126,6 +160,9 @@ func TestCheck(t *testing.T) {
 		if err := Check(p); err != nil || p.Validate() != nil {
 			t.Errorf("%s: %v, %v", p.Name, err, p.Validate())
 		}
+	}
+	if got := With(api.CapAllocNodeExec); !slices.Equal(got, []string{"developer"}) {
+		t.Errorf("into tasks on the node look %v", got)
 	}
 	if got := With(api.CapAllocExec); !slices.Equal(got, []string{"developer"}) {
 		t.Errorf("into tasks look %v", got)

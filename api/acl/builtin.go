@@ -20,7 +20,7 @@ func BuiltIn() []*state.ACLPolicy {
 		}
 		return []state.NamespaceRule{rule}
 	}
-	developer := in(write)
+	developer := in(write, api.CapAllocNodeExec) // it can run raw_exec jobs, so withholding this would protect nothing
 	developer[0].Variables = []state.VariableRule{{Path: "*",
 		Capabilities: []string{state.VariableList, state.VariableWrite}}}
 	return []*state.ACLPolicy{

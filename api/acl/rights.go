@@ -79,9 +79,39 @@ func (r *Rights) Variable(namespace, path, what string) bool {
 	if n == nil || n.denied {
 		return false
 	}
-	i := slices.IndexFunc(n.variables, func(v variableRights) bool { return matches(v.pattern, path) })
-	return i >= 0 && !n.variables[i].denied && n.variables[i].may[what]
+	v := n.variable(path)
+	return v != nil && !v.denied && v.may[what] && !r.overruled(namespace, path, n, v)
 }
+
+// variable is the closest rule for a path; nil for none.
+func (n *namespaceRights) variable(path string) *variableRights {
+	for i := range n.variables {
+		if matches(n.variables[i].pattern, path) {
+			return &n.variables[i]
+		}
+	}
+	return nil
+}
+
+// overruled reports whether a wider namespace pattern denies a variable that the rule v of the closest one, n, allows.
+// As in Nomad, the closer match of namespace and path together wins. Unlike there, so does a deny rule with the closer
+// path alone: it must not depend on the length of a namespace's name.
+func (r *Rights) overruled(namespace, path string, n *namespaceRights, v *variableRights) bool {
+	for i := range r.namespaces {
+		wider := &r.namespaces[i]
+		if wider == n || !matches(wider.pattern, namespace) {
+			continue
+		}
+		if d := wider.variable(path); d != nil && d.denied && (literal(d.pattern) > literal(v.pattern) ||
+			literal(wider.pattern)+literal(d.pattern) >= literal(n.pattern)+literal(v.pattern)) {
+			return true
+		}
+	}
+	return false
+}
+
+// literal is how many bytes of a text a pattern spells out.
+func literal(pattern string) int { return len(pattern) - strings.Count(pattern, "*") }
 
 // in is what holds in a namespace; nil for nothing.
 func (r *Rights) in(namespace string) *namespaceRights {
@@ -126,7 +156,7 @@ func matches(pattern, text string) bool {
 // specific orders patterns: the one that says more of the text comes first.
 func specific(a, b string) int {
 	stars := func(s string) int { return strings.Count(s, "*") }
-	return cmp.Or(cmp.Compare(min(stars(a), 1), min(stars(b), 1)), cmp.Compare(len(b)-stars(b), len(a)-stars(a)),
+	return cmp.Or(cmp.Compare(min(stars(a), 1), min(stars(b), 1)), cmp.Compare(literal(b), literal(a)),
 		cmp.Compare(stars(a), stars(b)), cmp.Compare(a, b))
 }
 
@@ -138,6 +168,7 @@ func compile(policies iter.Seq[*state.ACLPolicy]) *Rights {
 		if p.Name == PolicyManagement {
 			return Everything()
 		}
+		p = p.WithNodeExec()
 		for _, area := range areas(p) {
 			for c, needs := range area.may {
 				switch {

@@ -31,10 +31,12 @@ func areas(p *state.ACLPolicy) []area {
 // namespaceWords are the capabilities that a word for a namespace stands for, as in Nomad.
 func namespaceWords() map[string][]api.Capability {
 	read := []api.Capability{api.CapListJobs, api.CapParseJob, api.CapReadJob}
+	write := slices.DeleteFunc(api.NamespaceCapabilities(),
+		func(c api.Capability) bool { return c == api.CapAllocNodeExec })
 	return map[string][]api.Capability{
 		state.AccessRead:  read,
 		state.AccessScale: append(slices.Clone(read), api.CapScaleJob),
-		state.AccessWrite: api.NamespaceCapabilities(),
+		state.AccessWrite: write,
 	}
 }
 
@@ -66,8 +68,6 @@ func elsewhere(word string) string {
 		return `volume { policy = "read" }, outside the namespace`
 	case word == "read-job-scaling", word == "read-scaling-policy", word == "list-scaling-policies":
 		return string(api.CapReadJob)
-	case word == "alloc-node-exec":
-		return string(api.CapAllocExec)
 	}
 	return ""
 }

@@ -37,7 +37,9 @@ func aclHandlers() handlers {
 }
 
 func policyView(p *state.ACLPolicy) api.ACLPolicyView {
-	return api.ACLPolicyView{ACLPolicy: *p, BuiltIn: isBuiltIn(p.Name)}
+	v := api.ACLPolicyView{ACLPolicy: *p.WithNodeExec(), BuiltIn: isBuiltIn(p.Name)}
+	v.ExplicitNodeExec = false
+	return v
 }
 
 func isBuiltIn(name string) bool {
@@ -106,6 +108,7 @@ func putPolicy(c *call, p *state.ACLPolicy) (*api.WriteResponse, error) {
 	if err := acl.Check(p); err != nil {
 		return nil, err
 	}
+	p.ExplicitNodeExec = false // the cluster's level decides
 	return c.written(state.PutACLPolicy{RequestID: c.requestID, Policy: p, Time: c.s.b.Now()})
 }
 

@@ -5,12 +5,33 @@ import (
 	"encoding/json"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
 )
 
 func execHandlers() handlers {
 	return handlers{
 		"alloc.exec": execAlloc,
 	}
+}
+
+// mayExecOnNode refuses to run a command in a task that shares the file system of its node, or to write files that such
+// a task may run, unless the caller has alloc-node-exec. An upload can reach the directory of any task.
+func (c *call) mayExecOnNode(snap *state.Snapshot) error {
+	a := snap.Alloc(c.id())
+	if c.rt.Capability != api.CapAllocExec || c.rt.Name == "alloc.port-forward" ||
+		c.grant.Allows(api.CapAllocNodeExec, a.Namespace) {
+		return nil
+	}
+	task := ""
+	if c.rt.Name == "alloc.exec" {
+		task = c.query.Get("task")
+	}
+	if snap.Isolated(a, task) {
+		return nil
+	}
+	err := c.refusal(api.CapAllocNodeExec, a.Namespace)
+	err.Message += ": tasks of raw_exec and exec share the file system of their node"
+	return err
 }
 
 // ExecFunc runs a command until it has ended or ctx does, which kills it. If it cannot be started, the error says why,

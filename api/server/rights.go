@@ -153,8 +153,10 @@ func (c *call) mayTouch(snap *state.Snapshot) error {
 	}
 	namespace, unknown := c.namespaceOf(snap)
 	switch {
-	case unknown == nil || namespace != "" && g.Allows(need, namespace):
+	case unknown == nil:
 		return nil
+	case namespace != "" && g.Allows(need, namespace):
+		return c.mayExecOnNode(snap)
 	case namespace != "" && (g.Allows(api.CapReadJob, namespace) || g.Allows(api.CapListJobs, namespace)):
 		return c.refusal(need, namespace)
 	}
