@@ -111,7 +111,7 @@ func nodeRoutes() []Route {
 		},
 		{
 			Name: "node.why", Method: get, Path: "/v1/node/{id}/why",
-			Capability: CapNodeRead, Where: AtLeader, Stale: true, Concurrency: 16,
+			Capability: CapNodeRead, Scope: ScopeFilter, Where: AtLeader, Stale: true, Concurrency: 16,
 			Response: reflect.TypeFor[state.NodeExplanation](),
 			Doc:      "explain what still fits on a node: free resources, blocked jobs, room for each task group",
 		},

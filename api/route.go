@@ -33,7 +33,7 @@ const (
 	ScopeFilter    Scope = "filter"    // any namespace; the answer leaves out what is in others
 )
 
-// PeerRule says which agents of a secure cluster may call a peer route. Every route with a capability of agents has one.
+// PeerRule says which agents of a secure cluster may call a peer route. Every such route has one.
 type PeerRule string
 
 // Values of PeerRule.

@@ -143,8 +143,9 @@ func statsRoutes() []Route {
 		},
 		{
 			Name: "client.allocations.stats", Method: get, Path: "/v1/client/allocations/stats",
-			Capability: CapNodeRead, Where: AtAgent, Concurrency: 32, Response: reflect.TypeFor[MachineStats](),
-			Doc: "read the resource usage of every allocation on a node",
+			Capability: CapNodeRead, Scope: ScopeFilter, Where: AtAgent, Concurrency: 32,
+			Response: reflect.TypeFor[MachineStats](),
+			Doc:      "read the resource usage of every allocation on a node",
 		},
 		{
 			Name: "client.stats", Method: get, Path: "/v1/client/stats",

@@ -3,7 +3,6 @@ package state
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // UpsertImage stores an image that an agent imported. Its names are taken from the images that they meant before; what
@@ -203,8 +202,8 @@ func (c RemoveImage) apply(t *tx) (any, error) {
 		gone.Names, gone.Digest = []string{c.Ref.Name}, "" // only jobs that go by the name lose something
 	}
 	if users := t.next.ImageUsers(&gone); len(users) > 0 && !c.Force {
-		return nil, fmt.Errorf("remove image %q: needed by %s; stop them first, or force it: %w",
-			what, jobNames(users), ErrConflict)
+		return nil, fmt.Errorf("remove image %q: needed by %w; stop them first, or force it: %w",
+			what, mentionJobs(users...), ErrConflict)
 	}
 	if len(left) > 0 {
 		kept := *img
@@ -215,18 +214,6 @@ func (c RemoveImage) apply(t *tx) (any, error) {
 	}
 	t.pruneImages()
 	return Done{Index: t.index}, nil
-}
-
-// jobNames names a few jobs.
-func jobNames(keys []JobKey) string {
-	var names []string
-	for _, k := range keys[:min(len(keys), 3)] {
-		names = append(names, fmt.Sprintf("job %q in namespace %q", k.ID, k.Namespace))
-	}
-	if len(keys) > len(names) {
-		names = append(names, fmt.Sprintf("%d more", len(keys)-len(names)))
-	}
-	return strings.Join(names, ", ")
 }
 
 func (c HoldImages) apply(t *tx) (any, error) {

@@ -122,8 +122,8 @@ func (c DeleteNamespace) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("delete namespace %q: %w", name, ErrNotFound)
 	}
 	for j := range t.next.JobsByPrefix(c.Name, "") {
-		return nil, fmt.Errorf("delete namespace %q: job %q is in it; purge its jobs first: %w", name, j.ID,
-			ErrConflict)
+		return nil, fmt.Errorf("delete namespace %q: %w is in it; purge its jobs first: %w", name,
+			&mention{[]string{j.Namespace}, fmt.Sprintf("job %q", j.ID), "a job"}, ErrConflict)
 	}
 	tableOf[Namespace](t.next).remove(t, c.Name)
 	return Done{Index: t.index}, nil

@@ -172,9 +172,8 @@ func (c DeleteNodePool) apply(t *tx) (any, error) {
 	}
 	for j := range t.next.Jobs() {
 		if j.NodePool == c.Name && t.next.JobStatus(j) != JobStatusDead {
-			return nil, fmt.Errorf("delete node pool %q: job %q in namespace %q uses it; "+
-				"stop it or give it another pool: %w",
-				name, j.ID, j.Namespace, ErrConflict)
+			return nil, fmt.Errorf("delete node pool %q: %w uses it; stop it or give it another pool: %w",
+				name, mentionJobs(JobKey{j.Namespace, j.ID}), ErrConflict)
 		}
 	}
 	tableOf[NodePool](t.next).remove(t, c.Name)

@@ -160,7 +160,11 @@ func (r *referee) preempt(a *Alloc, c *clearing) {
 		}
 		p.PreemptedByAllocation = a.ID
 		v.Preemption = &p
-		why := fmt.Sprintf("preempted by %s, which has priority %d", a.Name, r.job.Priority)
+		by := a.Name
+		if r.tx.next.meta.Level >= 4 {
+			by = a.nameFor(v.Namespace)
+		}
+		why := fmt.Sprintf("preempted by %s, which has priority %d", by, r.job.Priority)
 		r.stop(&v, StopRef{Desired: DesiredEvict, Description: why}, "")
 	}
 }

@@ -217,9 +217,7 @@ func (c *Cluster) getAs(token string, at *Node, path string) (status int, text s
 
 // requestAs sends a user's request to an agent. Of a stream it returns what arrives in a few seconds.
 func (c *Cluster) requestAs(token string, at *Node, method, path string, body io.Reader) (status int, text string) {
-	tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-		return c.admin.Dial(ctx, addr)
-	}}
+	tr := &http.Transport{DialContext: c.dialAsUser}
 	defer tr.CloseIdleConnections()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 8*time.Second)
 	defer cancel()
@@ -235,4 +233,8 @@ func (c *Cluster) requestAs(token string, at *Node, method, path string, body io
 	defer res.Body.Close()
 	data, _ := io.ReadAll(res.Body)
 	return res.StatusCode, string(data)
+}
+
+func (c *Cluster) dialAsUser(ctx context.Context, _, addr string) (net.Conn, error) {
+	return c.admin.Dial(ctx, addr)
 }

@@ -262,6 +262,7 @@ func (c *workers) denyAnonymous() {
 	if _, err := c.root.DeleteACLPolicy(c.t.Context(), state.PolicyAnonymous, api.WriteOptions{}); err != nil {
 		c.t.Fatal(err)
 	}
+	time.Sleep(time.Second) // until the follower has applied it
 }
 
 // TestWorkerReceivesOnlyDuringMove: a volume and a disk move between workers, and the permission ends with the move.

@@ -25,7 +25,7 @@ const verifyWithin = 3 * time.Second
 func (s *Server) checkClaims(ctx context.Context, n *state.Node) error {
 	snap := s.store.Snapshot()
 	member, old := snap.TrustedNode(n.ID), snap.Node(n.ID)
-	if snap.MayServe(n.ID) || member == nil {
+	if member == nil || member.Server {
 		return nil
 	}
 	renamed := n.Name != member.Name && (old == nil || old.Name != n.Name)
@@ -33,6 +33,11 @@ func (s *Server) checkClaims(ctx context.Context, n *state.Node) error {
 	if !renamed && !moved {
 		return nil
 	}
+	return s.checkUnique(ctx, snap, n, renamed, moved)
+}
+
+// checkUnique compares a worker's new name or address with those of the other nodes.
+func (s *Server) checkUnique(ctx context.Context, snap *state.Snapshot, n *state.Node, renamed, moved bool) error {
 	for other := range snap.Nodes() {
 		switch {
 		case other.ID == n.ID:

@@ -169,7 +169,7 @@ func (s *Server) Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberK
 	if err != nil {
 		return nil, err
 	}
-	// Anyone with an invitation can send a server's public key. A server gets the code once it has used its private one.
+	// Anyone with an invitation can send a server's public key. A server gets the code with its next keys.
 	keys.RecoveryCode = ""
 	return keys, nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
 )
 
 // answerWriter writes an answer with a deadline for its reader, and remembers the status.
@@ -73,7 +74,7 @@ func (c *call) fail(err error) {
 		panic(http.ErrAbortHandler) // the only way to tell the reader that the answer is incomplete
 	}
 	out := *e
-	out.RequestID = c.requestID
+	out.Message, out.RequestID = state.HideJobs(e.Message, err, c.seesJobs), c.requestID
 	c.mark(c.w.Header())
 	writeError(c.w, &out)
 }

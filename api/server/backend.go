@@ -74,8 +74,8 @@ type Backend struct {
 
 	// DialServer is Dial that fails unless the other end proves to be a server. nil means Dial.
 	DialServer func(ctx context.Context, addr string) (net.Conn, error)
-	// CheckTransfer asks the leader whether another node may read a volume or an ephemeral disk of this one. Agents that
-	// run allocations; nil refuses every worker.
+	// CheckTransfer asks the leader whether another node may read a volume or an ephemeral disk of this one. Agents
+	// that run allocations; nil refuses every worker.
 	CheckTransfer func(ctx context.Context, req *api.DataTransferRequest) (allowed bool, err error)
 }
 

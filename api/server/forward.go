@@ -140,9 +140,12 @@ func (s *Server) hop(c *call, t target) attempt {
 	if a, refused := c.refused(res.Header, t); refused {
 		return a
 	}
-	if res.StatusCode == http.StatusSwitchingProtocols {
+	switch {
+	case res.StatusCode == http.StatusSwitchingProtocols:
 		c.passUpgrade(res)
-	} else {
+	case res.StatusCode == http.StatusOK && c.filtersStats() && c.r.Method != http.MethodHead:
+		return c.outcome(c.passStats(res.Body))
+	default:
 		c.passOn(res)
 	}
 	return attempt{done: true}

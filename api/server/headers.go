@@ -45,6 +45,10 @@ func (c *call) forwardHeaders(t target) http.Header {
 			h.Set(key, v)
 		}
 	}
+	if c.filtersStats() { // this server reads the response
+		h.Del("Accept-Encoding")
+		h.Del("If-None-Match")
+	}
 	if c.rt.Upgrade {
 		for _, key := range upgradeHeaders() {
 			h[key] = c.r.Header[key]

@@ -196,6 +196,7 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	if view == nil {
 		return nil, fmt.Errorf("plan job %s: no answer", job.ID)
 	}
+	c.hideInPlan(view)
 	out := &api.JobPlanResponse{PlanView: *view, Warnings: append(warnings, c.s.b.Decider.Warnings(snap, job)...),
 		Pins: pins, NextRuns: nextRuns(job)}
 	if old := snap.Job(job.Namespace, job.ID); old != nil && !view.Changes() {

@@ -103,6 +103,7 @@ func planDrain(c *call, spec *api.DrainSpec) (*api.DrainResponse, error) {
 	if plan == nil {
 		return nil, noNode(c.id())
 	}
+	c.hideInDrainPlan(plan)
 	c.index = snap.Index()
 	return &api.DrainResponse{Plan: plan, WriteResponse: api.WriteResponse{Index: c.index, RequestID: c.requestID}}, nil
 }
@@ -116,5 +117,6 @@ func explainNode(c *call, snap *state.Snapshot) (*state.NodeExplanation, error) 
 	if e == nil {
 		return nil, noNode(c.id())
 	}
+	c.hideInNodeExplanation(e)
 	return e, nil
 }

@@ -175,6 +175,7 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 	}
 	out := &api.ApplyPlanResponse{Jobs: []api.JobPlanResponse{}}
 	for i, view := range views {
+		c.hideInPlan(view)
 		out.Jobs = append(out.Jobs, api.JobPlanResponse{PlanView: *view, Warnings: notes[i].warnings,
 			Pins: notes[i].pins, NextRuns: nextRuns(cmd.Jobs[i].Job)})
 	}

@@ -44,7 +44,11 @@ func machineStats(c *call) (*api.MachineStats, error) {
 		return nil, api.NewError(api.CodeUnavailable, "name a node with node_id=",
 			"this agent does not run allocations")
 	}
-	return c.s.b.Inside.MachineStats(c.ctx)
+	stats, err := c.s.b.Inside.MachineStats(c.ctx)
+	if err == nil && c.filtersStats() {
+		c.hideInStats(stats)
+	}
+	return stats, err
 }
 
 func signalAlloc(c *call, req *api.SignalRequest) (*api.WriteResponse, error) {

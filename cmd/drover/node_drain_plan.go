@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/drover-io/drover/state"
 )
@@ -25,7 +26,7 @@ func drainStepWords(s *state.DrainStep) string {
 	case state.DrainMoves:
 		return "moves to " + s.ToName
 	case state.DrainNoRoom:
-		return "has no place elsewhere, and stops at the deadline. " + s.Why
+		return strings.TrimSpace("has no place elsewhere, and stops at the deadline. " + s.Why)
 	case state.DrainEnds:
 		return "runs to its end, or until the deadline"
 	case state.DrainStops:

@@ -1,0 +1,260 @@
+package agenttest
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// secretName is part of every name in the victim's namespace.
+const secretName = "xyzzy"
+
+// tokenFor creates a token with one policy.
+func (c *workers) tokenFor(p *state.ACLPolicy) string {
+	if _, err := c.root.PutACLPolicy(c.t.Context(), p, api.WriteOptions{}); err != nil {
+		c.t.Fatal(err)
+	}
+	token, err := c.root.CreateACLToken(c.t.Context(), &api.ACLTokenRequest{Name: p.Name, Policies: []string{p.Name}})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return token.SecretID
+}
+
+// runAsRoot registers a job, and waits until count of its allocations are running.
+func (c *workers) runAsRoot(j *state.Job, count int) (running []api.AllocListItem) {
+	c.t.Helper()
+	if _, err := c.root.RegisterJob(c.t.Context(), &api.JobRegisterRequest{Job: j}, api.WriteOptions{}); err != nil {
+		c.t.Fatal(err)
+	}
+	c.Eventually(time.Minute, func() error {
+		all, _, err := c.root.JobAllocations(c.t.Context(), j.ID, api.QueryOptions{Namespace: j.Namespace})
+		running = nil
+		for _, a := range all {
+			if a.ClientStatus == state.ClientRunning && a.DesiredStatus == state.DesiredRun {
+				running = append(running, a)
+			}
+		}
+		if len(running) != count {
+			return fmt.Errorf("%d of %d allocations of %s are running: %w", len(running), count, j.ID, err)
+		}
+		return nil
+	})
+	return running
+}
+
+// withPort is a job of a namespace that takes a static port on a node.
+func withPort(namespace, id string, priority, port int, n *Node) *state.Job {
+	j := on(imageJob(id, 1, "app:1"), n)
+	j.Namespace, j.Priority = namespace, priority
+	j.TaskGroups[0].Networks = []state.Network{{Mode: state.NetworkHost,
+		ReservedPorts: []state.Port{{Label: "http", Value: port}}}}
+	return j
+}
+
+// secretJob is withPort in the victim's namespace, with secretName in everything that has a name.
+func secretJob(id string, priority, port int, n *Node) *state.Job {
+	j := withPort(secretName+"-ns", secretName+"-"+id, priority, port, n)
+	g := &j.TaskGroups[0]
+	g.Name, g.Tasks[0].Name, j.Meta = secretName+"-group", secretName+"-task", map[string]string{"k": secretName}
+	g.Tasks[0].Config["image"] = "lib:1"
+	g.Services = []state.Service{{Name: secretName + "-" + id, Provider: "nomad", PortLabel: "http",
+		Tags: []string{secretName, "traefik.enable=true", "traefik.http.routers.r.rule=Host(`other.example`)"}}}
+	return j
+}
+
+// neighbors are the jobs of the namespace shop, which meet those of the victim in every way there is.
+type neighbors struct {
+	ids     []string   // to put into paths
+	jobs    []string   // of shop
+	wouldBe *state.Job // would preempt an allocation of the victim
+}
+
+func (c *workers) moveIn() neighbors {
+	ctx, w := c.t.Context(), api.WriteOptions{}
+	c.importImage(c.leader, "app:1", 4, 1000)
+	c.importImage(c.leader, "lib:1", 4, 1000)
+	config := api.SchedulerConfigRequest{SchedulerAlgorithm: state.AlgorithmBinPack,
+		PreemptionConfig: &state.PreemptionConfig{ServiceSchedulerEnabled: true}}
+	_, err := c.root.SetSchedulerConfig(ctx, config, nil, w)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	out := neighbors{ids: []string{"default", "all", "lib:1", "shop", "pool"}, jobs: []string{"low", "web", "blocked"},
+		wouldBe: withPort("shop", "high", 70, 8002, c.leader)}
+	note := func(allocs []api.AllocListItem) { out.ids = append(out.ids, allocs[0].ID, allocs[0].NodeID) }
+	note(c.runAsRoot(withPort("shop", "low", 10, 8001, c.victim), 1))
+	note(c.runAsRoot(secretJob("preempts", 90, 8001, c.victim), 1))
+	note(c.runAsRoot(secretJob("small", 10, 8002, c.leader), 1))
+	pooled := secretJob("waits", 50, 8003, c.victim)
+	pooled.NodePool = "pool"
+	if _, err := c.root.PutNodePool(ctx, &state.NodePool{Name: "pool"}, w); err != nil {
+		c.t.Fatal(err)
+	}
+	c.runAsRoot(pooled, 0)
+	c.runAsRoot(withPort("shop", "blocked", 50, 8001, c.victim), 0)
+	web := withPort("shop", "web", 50, 8004, c.leader)
+	web.TaskGroups[0].Services = []state.Service{{Name: "web", Provider: "nomad", PortLabel: "http",
+		Tags: []string{"traefik.enable=true", "traefik.http.routers.r.rule=Host(`contested.example`)"}}}
+	note(c.runAsRoot(web, 1))
+	w.Namespace = secretName + "-ns"
+	if _, err := c.root.PutVariable(ctx, secretName, map[string]string{secretName: "1"}, nil, w); err != nil {
+		c.t.Fatal(err)
+	}
+	out.ids = append(out.ids, out.jobs...)
+	time.Sleep(time.Minute)
+	return out
+}
+
+// bodies are the requests to the routes that read and take a body. nil skips a route.
+func (n *neighbors) bodies() map[string][]any {
+	return map[string][]any{
+		"job.plan":       {api.JobPlanRequest{Job: n.wouldBe, Diff: true}},
+		"job.apply.plan": {api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.wouldBe}}}},
+		"search.prefix":  {api.SearchRequest{}, api.SearchRequest{Prefix: secretName[:2]}},
+		"search.fuzzy":   {api.FuzzySearchRequest{Text: secretName[:3]}},
+		"room":           {state.RoomAsk{MemoryMB: 1 << 30}},
+		"job.parse":      nil, "image.resolve": nil, "agent.leave": nil,
+	}
+}
+
+// TestResponsesHideOtherNamespaces calls every route that reads with a token for one namespace, which may also read
+// nodes, images and volumes. No name of another namespace may appear.
+func TestResponsesHideOtherNamespaces(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workers) {
+		n := c.moveIn()
+		c.denyAnonymous()
+		shop := &state.ACLPolicy{Name: "shop", Node: state.AccessRead, Image: state.AccessRead,
+			Volume: state.AccessRead, Namespaces: state.AllowAll("").Namespaces}
+		shop.Namespaces[0].Name = "shop"
+		token, bodies := c.tokenFor(shop), n.bodies()
+		for _, r := range api.Routes() {
+			list, known := bodies[r.Name]
+			switch {
+			case r.Capability.OfAgents() || r.Write || r.Upgrade || r.Method != http.MethodGet && r.Request == nil:
+				continue
+			case r.Method == http.MethodGet:
+				list = []any{nil}
+			case !known && r.Capability != api.CapOperatorWrite:
+				t.Errorf("route %s has no request: add it to bodies", r.Name)
+			}
+			for _, body := range list {
+				for _, path := range c.pathsOf(&r, append(n.ids, n.wouldBe.ID)) {
+					c.wantHidden(token, r.Method, path, body)
+				}
+			}
+		}
+		c.wantNamesOnlyForRoot(shop, &n)
+	})
+}
+
+// pathsOf are the paths of a route with every ID, and with the parameters that change what is shown.
+func (c *workers) pathsOf(r *api.Route, ids []string) (paths []string) {
+	if !strings.Contains(r.Path, "{id}") {
+		ids = []string{""}
+	}
+	queries := []string{"", "namespace=shop", "namespace=*"}
+	switch {
+	case r.Where == api.AtAgent:
+		queries = append(queries, "node_id="+c.victim.ID(), "namespace=shop&node_id="+c.leader.ID())
+	case r.Name == "ingress.test":
+		queries = []string{"url=http://contested.example/", "namespace=shop&url=http://contested.example/"}
+	case r.Name == "event.stream":
+		queries = []string{"index=1", "index=1&namespace=*"}
+	case r.Stale:
+		queries = append(queries, "stale")
+	}
+	for _, id := range ids {
+		for _, q := range queries {
+			paths = append(paths, strings.Replace(r.Path, "{id}", id, 1)+"?"+q)
+		}
+	}
+	return paths
+}
+
+func (c *workers) send(token, method, path string, body any) (status int, text string) {
+	var data []byte
+	if body != nil {
+		data, _ = json.Marshal(body)
+	}
+	return c.requestAs(token, c.leader, method, path, bytes.NewReader(data))
+}
+
+func (c *workers) wantHidden(token, method, path string, body any) (status int) {
+	status, text := c.send(token, method, path, body)
+	if i := strings.Index(text, secretName); i >= 0 {
+		c.t.Errorf("%s %s: …%s…", method, path, text[max(0, i-150):min(len(text), i+60)])
+	}
+	return status
+}
+
+// wantNamesOnlyForRoot checks the writes that describe other jobs, and that there was something to hide.
+func (c *workers) wantNamesOnlyForRoot(shop *state.ACLPolicy, n *neighbors) {
+	shop.Name, shop.Node, shop.Image, shop.Volume = "admin", state.AccessWrite, state.AccessWrite, state.AccessWrite
+	token, all := c.tokenFor(shop), c.tokenFor(state.AllowAll("all"))
+	node := "/v1/node/" + c.victim.ID()
+	for _, r := range []struct {
+		method, path string
+		body         any
+	}{
+		{http.MethodGet, node + "/why", nil},
+		{http.MethodGet, "/v1/client/allocations/stats", nil},
+		{http.MethodGet, "/v1/client/allocations/stats?node_id=" + c.victim.ID(), nil},
+		{http.MethodPut, node + "/drain", api.DrainRequest{DrainSpec: &api.DrainSpec{}, DryRun: true}},
+		{http.MethodPut, "/v1/job/high/plan", api.JobPlanRequest{Job: n.wouldBe}},
+		{http.MethodPut, "/v1/jobs/apply/plan", api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.wouldBe}}}},
+		{http.MethodDelete, "/v1/node/pool/pool", nil},
+		{http.MethodDelete, "/v1/image/lib:1", nil},
+	} {
+		got := c.wantHidden(token, r.method, r.path, r.body)
+		if want, text := c.send(all, r.method, r.path, r.body); got != want || !strings.Contains(text, secretName) {
+			c.t.Errorf("%s %s: status %d; with all rights %d and %.300s", r.method, r.path, got, want, text)
+		}
+	}
+	if _, text := c.send(token, http.MethodGet, "/v1/job/low/why?namespace=shop", nil); !strings.Contains(text,
+		"of another namespace, which has priority 90") {
+		c.t.Errorf("the preemption is not explained: %s", text)
+	}
+}
+
+// TestExecOnNodeNeedsCapability: "write" allows exec into a container, but not into a task that runs on the node.
+func TestExecOnNodeNeedsCapability(t *testing.T) {
+	drivers := func(n *Node) { n.c.opts.Drivers = []string{"fake", "exec"} }
+	inSecureBubble(t, func(t *testing.T, in *invited) {
+		c := &workers{invited: in, leader: in.Nodes[0], root: in.Nodes[0].Root()}
+		job := Job("mixed", 1)
+		g := &job.TaskGroups[0]
+		raw := g.Tasks[0]
+		raw.Name, raw.Driver, raw.Config = "raw", "raw_exec", map[string]any{"command": "/bin/true"}
+		g.Tasks = append(g.Tasks, raw)
+		id := c.runAsRoot(job, 1)[0].ID
+		for _, more := range [][]string{nil, {string(api.CapAllocNodeExec)}} {
+			token := c.tokenFor(&state.ACLPolicy{Name: fmt.Sprint("with-", len(more)),
+				Namespaces: []state.NamespaceRule{{Name: "default", Access: state.AccessWrite, Capabilities: more}}})
+			cl, err := api.New(api.Config{Addr: c.leader.API.Addr(), Dial: c.dialAsUser, Token: token})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer cl.Close()
+			for _, task := range []string{"t", "raw", ""} {
+				_, err := cl.Exec(t.Context(), api.ExecRequest{AllocID: id, Task: task, Command: []string{"true"}},
+					api.ExecIO{})
+				if want := more == nil && task != "t"; errors.Is(err, api.ErrForbidden) != want {
+					t.Errorf("exec into %q with %v: %v", task, more, err)
+				}
+				err = cl.UnpackFiles(t.Context(), api.FileRequest{AllocID: id, Task: task}, bytes.NewReader(nil))
+				if errors.Is(err, api.ErrForbidden) != (more == nil) {
+					t.Errorf("upload to %q with %v: %v", task, more, err)
+				}
+			}
+		}
+	}, drivers)
+}
