@@ -213,17 +213,22 @@ func (c RaiseLevel) apply(t *tx) (any, error) {
 		meta.PrivateNetwork = true
 	}
 	meta.Level = max(meta.Level, c.Level)
-	if before < 2 && meta.Level >= 2 {
+	t.migrate(before, meta.Level)
+	return Done{Index: t.index}, nil
+}
+
+// migrate adapts the stored rows to each level that the cluster has just reached.
+func (t *tx) migrate(before, level int) {
+	if before < 2 && level >= 2 {
 		t.adoptPools()
 	}
-	if before < 3 && meta.Level >= 3 {
+	if before < 3 && level >= 3 {
 		t.numberNodes()
 		t.adoptNamespaces()
 	}
-	if before < nodeExecLevel && meta.Level >= nodeExecLevel {
+	if before < 4 && level >= 4 {
 		t.migrateNodeExec()
 	}
-	return Done{Index: t.index}, nil
 }
 
 func (c AllowEvictions) apply(t *tx) (any, error) {
