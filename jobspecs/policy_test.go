@@ -73,7 +73,7 @@ func TestWhatPoliciesMayNotSay(t *testing.T) {
 		"namespace \"a\" {\n  polcy = \"read\"\n}": `p:2:3: unsupported argument (An argument named "polcy" is not ` +
 			`expected here. Did you mean "policy"?)`,
 		"namespace \"a\" {\n  capabilities = [\"read-jobs\"]\n}": `p:2:19: there is no capability "read-jobs"; did you ` +
-			`mean "read-job"? (It may be one of read-job, submit-job, alloc-exec, deny)`,
+			`mean "read-job"? (It may be one of read-job, submit-job, alloc-exec, alloc-node-exec, deny)`,
 		"namespace \"a\" {\n  capabilities = \"read-job\"\n}": `p:2:18: capabilities must be a list: ` +
 			`capabilities = ["read-job"]`,
 		"namespace \"a\" {\n  policy = read\n}": `p:2:12: variables not allowed (Variables may not be used here)`,
