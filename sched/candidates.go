@@ -26,6 +26,8 @@ type search struct {
 	at      site              // that filters are being asked about
 	slot    int               // see site.slot
 	ends    []*state.Alloc    // see site.ends
+
+	replaces *state.Alloc // see site.replaces
 }
 
 // classView is what all nodes of a class are to the group. Large fleets have few classes, so that constraints are asked
@@ -253,7 +255,7 @@ func (s *search) find(r *request) int {
 	if e := s.presence.every[s.ask.group.Name]; e != nil {
 		return e.find(s, r)
 	}
-	if s.full {
+	if s.full || s.presence.quota.exhausted(s.ask, s.replaces) {
 		return -1
 	}
 	group, home, avoid := s.ask.group.Name, -1, r.avoid
@@ -280,6 +282,7 @@ func (s *search) find(r *request) int {
 func (s *search) take(pos int, salt uint64) *names {
 	got := s.capacity.take(s.ask, pos, salt+uint64(pos))
 	s.presence.add(s.ask.group.Name, pos, 1)
+	s.presence.quota.add(s.ask, s.fleet.nodes[pos].node, 1)
 	if !s.looked {
 		return got
 	}

@@ -44,7 +44,7 @@ func newCapacity(f *fleet, now int64) *capacity {
 // site is a node as it is now. It is valid until the next call.
 func (s *search) site(pos int) *site {
 	s.at = site{vacancy: vacancy{s.fleet.nodes[pos], s.free[pos]}, pos: pos, now: s.now, presence: s.presence,
-		slot: s.slot, ends: s.ends}
+		slot: s.slot, ends: s.ends, replaces: s.replaces}
 	return &s.at
 }
 
@@ -118,7 +118,7 @@ func (n *site) without(gone *state.Alloc) *site {
 	after.ports = n.ports.Without(portsOf(gone)...)
 	after.claims = n.claims.without(piecesOf(&gone.Resources))
 	after.addrs += addressesOf(gone)
-	after.slot, after.ends = gone.Index+1, append(slices.Clip(n.ends), gone)
+	after.slot, after.ends, after.replaces = gone.Index+1, append(slices.Clip(n.ends), gone), gone
 	return &after
 }
 
@@ -139,6 +139,7 @@ func (s *search) exchange(pos int, gone *state.Alloc) {
 	f.ports, f.claims = f.ports.With(k.ports...), f.claims.with(&n.Resources, k.pieces)
 	f.addrs -= k.addrs
 	s.kept = append(s.kept, k)
+	s.presence.quota.keep(a, n, gone)
 }
 
 // keeps reports whether room on a node is kept for one that comes when another has ended.

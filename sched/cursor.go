@@ -85,6 +85,7 @@ func (c Cursor) advance(snap *state.Snapshot, now int64) (next Cursor, jobs []*s
 			c.agenda.eachWaitingFor(on, func(k state.JobKey) { dirty[k] = true })
 		}
 	}
+	c.agenda.eachWaitingForQuota(snap, c.index, func(k state.JobKey) { dirty[k] = true })
 	for _, n := range gained { // what had to leave may stay now
 		c.fleet.eachShed(snap, n.node.ID, func(k state.JobKey) { dirty[k] = true })
 	}

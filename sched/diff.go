@@ -200,13 +200,16 @@ func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
 // jobWasStopped is the DesiredDescription of the allocations of a stopped job.
 const jobWasStopped = "job was stopped"
 
+// countWasLowered is the DesiredDescription of the allocations beyond a group's count.
+func countWasLowered(group string) string { return fmt.Sprintf("count of group %s was lowered", group) }
+
 // surplus stops what no slot wants. Allocations that have ended are marked too: they must not count when the job runs
 // again.
 func (d *jobDiff) surplus(a *state.Alloc) {
 	if a.TerminalDesired() || d.job.CreateIndex == 0 && a.TerminalClient() { // ended, and the job is gone
 		return
 	}
-	why := fmt.Sprintf("count of group %s was lowered", a.TaskGroup)
+	why := countWasLowered(a.TaskGroup)
 	switch {
 	case d.job.Stop:
 		why = jobWasStopped

@@ -18,6 +18,7 @@
 //	replace  the next allocations of outdated and moving ones, within the budget    replace.go, budget.go
 //	fleet    all nodes with what is free on them                                    fleet.go, capacity.go
 //	search   the best node for each allocation that needs one                       candidates.go
+//	jobQuota what the quota of the job's namespace leaves                           quota.go
 //	draft    the plan in the making                                                 plan.go
 //
 // The rules for a slot (group, index):

@@ -158,7 +158,8 @@ func (g *groupOutcome) firstReason() string {
 		}
 	}
 	for _, r := range t.order { // it also says what is the matter with the node that is waited for
-		if _, away := r.(dataElsewhere); away {
+		switch r.(type) {
+		case dataElsewhere, quotaShortage:
 			first = r
 		}
 	}

@@ -15,7 +15,7 @@ var classFilters = []classFilter{
 // nodeFilters ask what is left on a node, and what else differs between nodes of a class.
 var nodeFilters = []filter{
 	uniqueFilter{}, volumeFilter{}, cpuFilter{}, memoryFilter{}, diskFilter{}, coresFilter{}, deviceFilter{},
-	portFilter{}, addressFilter{}, hostNetworkFilter{}, distinctFilter{},
+	portFilter{}, addressFilter{}, hostNetworkFilter{}, distinctFilter{}, quotaFilter{},
 }
 
 // Names of the filters, as scripts read them.
@@ -36,6 +36,7 @@ const (
 	filterHosts       = "distinct_hosts"
 	filterProperty    = "distinct_property"
 	filterVolume      = "volume"
+	filterQuota       = "quota"
 	filterEveryNode   = "one per node"
 )
 
@@ -60,7 +61,8 @@ type site struct {
 	presence *presence // of the job; nil where its other allocations do not matter
 	slot     int       // the index of the allocation to be placed, plus 1; 0 for any
 
-	ends []*state.Alloc // that are taken to have ended
+	ends     []*state.Alloc // that are taken to have ended
+	replaces *state.Alloc   // of ends, the one whose share of the quota the allocation takes over
 }
 
 // reason is why a filter rejects a node. Equal reasons for several nodes are counted together.

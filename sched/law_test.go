@@ -72,8 +72,10 @@ func (h *history) event() {
 	switch rapid.SampledFrom([]string{
 		"register", "register", "pass", "pass", "pass", "obey", "report", "report", "node", "node", "wait", "stop",
 		"move",
-		"eligibility", "lost plan", "replay", "old cursor", "add node", "garbage", "config", "lead",
+		"eligibility", "lost plan", "replay", "old cursor", "add node", "garbage", "config", "lead", "quota",
 	}).Draw(h.t, "event") {
+	case "quota":
+		h.changeQuota()
 	case "register":
 		w.register(h.anyNewJob())
 	case "pass":
@@ -84,6 +86,7 @@ func (h *history) event() {
 		}
 		h.checkTurns(h.last)
 		h.checkVictims(before, plan)
+		checkQuota(h.t, before, w.snap())
 	case "obey":
 		w.obey()
 	case "report":

@@ -15,6 +15,9 @@ func (o *outcome) mark(changed bool) mark {
 	if len(m.unplaced) > 0 {
 		m.awaited = append(m.awaited, o.presence.writerJobs()...)
 	}
+	if q := o.presence.quota; q != nil && o.blocked() {
+		m.awaited = append(m.awaited, quotaKey(q.quota))
+	}
 	m.rolling, m.serving = o.rolls()
 	// A job on every node has arrived, too, when others take the room that it waits for.
 	m.pending = !o.whole || o.waits() || o.diff.lingers || changed || m.every && m.rolling
@@ -48,12 +51,17 @@ func (o *outcome) waiting() []waiting {
 		g := &o.groups[i]
 		for _, a := range []*ask{g.ask, g.stable} {
 			of := func(r request) bool { return r.ask == a }
-			if slices.ContainsFunc(g.unplaced, of) || slices.ContainsFunc(g.waits, of) {
+			if slices.ContainsFunc(g.unplaced, of) && !g.waitsForQuota(a) || slices.ContainsFunc(g.waits, of) {
 				out = append(out, waiting{ask: a, homes: o.homes(g, a)})
 			}
 		}
 	}
 	return out
+}
+
+// blocked reports whether some allocations cannot be placed.
+func (o *outcome) blocked() bool {
+	return slices.ContainsFunc(o.groups, func(g groupOutcome) bool { return len(g.unplaced) > 0 })
 }
 
 // homes are the nodes on which what fits nowhere may take the place of an old allocation.

@@ -127,6 +127,7 @@ func (p *pass) preemptWhole(out *outcome, g *groupOutcome, reqs []request) (plac
 	}
 	for _, r := range placed {
 		s.presence.add(s.ask.group.Name, r.pos, -1)
+		s.presence.quota.add(s.ask, s.fleet.nodes[r.pos].node, -1)
 		if r.names != nil {
 			s.given[r.pos] = slices.DeleteFunc(s.given[r.pos], func(g given) bool { return g.names == r.names })
 		}
@@ -144,7 +145,8 @@ func (p *pass) couldPreempt(s *search, m *mover) bool {
 	}
 	h, r := p.hunter(), &request{index: m.old.Index, ask: m.to}
 	home := s.fleet.position(m.old.NodeID)
-	s.slot = r.index + 1
+	s.slot, s.replaces = r.index+1, m.old
+	defer func() { s.replaces = nil }()
 	if home >= 0 && s.open(home) && s.fleet.nodes[home].node.Level >= 3 {
 		ends := allocsOf(h.below(m.to, home))
 		if s.ask.fits(h.cleared(s, home, append(ends, m.old))) {
@@ -160,6 +162,7 @@ func (h *hunt) take(s *search, r *request, got *prey, salt uint64) placement {
 	there := h.cleared(s, got.pos, got.ends)
 	names := s.grant(s.ask, got.pos, there.ports, there.claims, salt+uint64(got.pos))
 	s.presence.add(s.ask.group.Name, got.pos, 1)
+	s.presence.quota.add(s.ask, s.fleet.nodes[got.pos].node, 1)
 	for _, a := range got.ends {
 		h.end(a)
 	}

@@ -18,6 +18,7 @@ type presence struct {
 	homes  map[string]map[int]dataHome // by group and index: where an allocation must stay, with its data
 	every  map[string]*everywhere      // of groups that run on every node
 	disks  map[string]map[int]string   // by group and index: the node with what a sticky disk holds
+	quota  *jobQuota                   // nil for a job without one
 
 	writers map[string][]state.VolumeWriter // of the shared volumes that were asked for, by name
 }

@@ -21,6 +21,9 @@ type lead struct{ pos, top, count int }
 
 // find chooses the node on which the least is lost for a request, nil when none will do.
 func (h *hunt) find(s *search, r *request) (best *prey) {
+	if s.presence.quota.exhausted(s.ask, s.replaces) {
+		return nil
+	}
 	s.slot = r.index + 1
 	leads := h.leads(s, r)
 	slices.SortFunc(leads, func(a, b lead) int {

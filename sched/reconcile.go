@@ -51,6 +51,8 @@ type pass struct {
 	algorithm Algorithm      // where neither the pool nor the cluster says
 	hunt      *hunt          // nil until a job preempts
 	brief     bool           // explanations leave out what is costly to find
+
+	quotas map[string]*quotaLedger // by name, once they are needed
 }
 
 // run decides the jobs in order until the plan is full, notes which to look at again, and reports whether some were
@@ -126,6 +128,7 @@ func (p *pass) prepare(d *jobDiff) outcome {
 	}
 	out := outcome{diff: d, presence: newPresence(p.capacity.fleet, asks), whole: true}
 	out.presence.bind(p.snap, d.job)
+	out.presence.quota = p.quotaOf(d.job)
 	algorithm := p.algorithmFor(d.job)
 	for _, gd := range d.groups {
 		out.presence.everywhere(gd)
@@ -271,6 +274,7 @@ func (g *groupOutcome) giveBack(r placement) {
 	s, name := g.searchFor(r.ask), g.ask.group.Name
 	s.giveBack(r.ask, r.pos, r.names)
 	s.presence.add(name, r.pos, -1)
+	s.presence.quota.add(r.ask, s.fleet.nodes[r.pos].node, -1)
 	if r.stop != nil && r.kind != missing {
 		s.presence.add(name, s.fleet.position(r.stop.NodeID), 1)
 	}
@@ -282,8 +286,9 @@ func (g *groupOutcome) giveBack(r placement) {
 func (p *pass) makeRoom(out *outcome, g *groupOutcome, left []request) {
 	for _, r := range left {
 		switch {
-		case r.kind == missing && r.leaving != nil && g.yields(r.ask, r.leaving):
+		case r.kind == missing && r.leaving != nil && g.awaits(r.ask, r.leaving, p.salt):
 			g.waits = append(g.waits, r)
+		case r.canary && p.makeQuotaRoom(out, g, r):
 		case r.kind == outdated && p.makesWay(g, &mover{slot: &slot{index: r.index}, old: r.stop, to: r.ask},
 			r.ask.alone):
 			g.first = append(g.first, r)
@@ -292,6 +297,11 @@ func (p *pass) makeRoom(out *outcome, g *groupOutcome, left []request) {
 			g.unplaced = append(g.unplaced, r)
 		}
 	}
+}
+
+// awaits reports whether a new allocation fits once one that is stopping has ended: in its place, or into its quota.
+func (g *groupOutcome) awaits(a *ask, gone *state.Alloc, salt uint64) bool {
+	return g.yields(a, gone) || g.search.presence.quota.blocks(a, gone) && g.fitsInstead(a, gone, salt)
 }
 
 // yields reports whether a new allocation would fit in the place of one that ends, and keeps that place for it.

@@ -1,7 +1,5 @@
 package sched
 
-import "github.com/drover-io/drover/state"
-
 // replace begins to replace allocations that are outdated or have to leave, as far as the group's budget goes. It
 // reports whether the plan had room for that.
 func (p *pass) replace(out *outcome, g *groupOutcome) (whole bool) {
@@ -101,6 +99,9 @@ type stopTerms struct {
 // stopFirst stops an allocation that makes way for the next one of its slot, if the budget allows and that helps.
 func (p *pass) stopFirst(out *outcome, g *groupOutcome, m *mover, t stopTerms) {
 	serves := m.needsBudget(out.diff, m.old)
+	if t.promised && out.presence.quota.blocks(m.to, m.old) { // otherwise the deployment would never finish
+		t.promised = false
+	}
 	switch {
 	case serves && t.beside > 0 && g.ending: // there may be room in a moment
 		g.later = append(g.later, m.request)
@@ -129,16 +130,8 @@ func (p *pass) makesWay(g *groupOutcome, m *mover, anywhere bool) bool {
 	if g.yields(m.to, m.old) || m.old.Migrate {
 		return true
 	}
-	if anywhere {
-		s.ends = []*state.Alloc{m.old}
-		placed, _ := s.place([]request{{index: m.index, ask: m.to}}, p.salt)
-		s.ends = nil
-		for _, there := range placed {
-			g.giveBack(there)
-		}
-		if len(placed) > 0 {
-			return true
-		}
+	if (anywhere || s.presence.quota.blocks(m.to, m.old)) && g.fitsInstead(m.to, m.old, p.salt) {
+		return true
 	}
 	if p.couldPreempt(s, m) {
 		return true

@@ -113,6 +113,8 @@ func (s *story) do(verb string, args []string, groups [][]string) []string {
 		s.configure(pairs(args))
 	case "pool":
 		s.pool(args[0], pairs(args[1:]))
+	case "quota":
+		s.quota(pairs(args))
 	case "stop", "purge":
 		w.must(state.StopJob{Namespace: "default", JobID: args[0], Purge: verb == "purge", Time: w.now})
 	case "move":

@@ -79,10 +79,11 @@ func (h *history) checkNode(s *state.Snapshot, n *state.Node, a *ask) {
 	f := h.w.cur.fleet
 	at := &site{vacancy: f.vacancy(f.position(n.ID)), pos: f.position(n.ID), now: h.w.now}
 	stable := s.FallbackVersion(a.job, a.group.Name) // may be in force instead, with other constraints
+	_, overQuota := (&pass{snap: s}).quotaOf(a.job).shortage(a, n, nil)
 	switch {
 	case live > 1:
 		h.t.Fatalf("node %s has %d allocations of %s.%s", n.ID, live, a.job.ID, a.group.Name)
-	case live == 0 && !busy && a.group.Count > 0 && stable == nil && len(a.rejections(at)) == 0:
+	case live == 0 && !busy && a.group.Count > 0 && stable == nil && !overQuota && len(a.rejections(at)) == 0:
 		h.t.Fatalf("node %s has no allocation of %s.%s, which would fit", n.ID, a.job.ID, a.group.Name)
 	}
 }

@@ -32,7 +32,8 @@ func Warnings(snap *state.Snapshot, job *state.Job) []string {
 			unknown[s.attribute] = true
 		}
 	}
-	return slices.Concat(out, missingJobs(snap, job), snap.Unlent(job), unknownTo(snap, unknown))
+	return slices.Concat(out, missingJobs(snap, job), snap.Unlent(job), quotaWarnings(snap, job),
+		unknownTo(snap, unknown))
 }
 
 // unknownTo says which targets of affinities and spreads no node has.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 )
 
 // ACLPolicy says what those may do who have it. Its fields are those of Nomad's policy files.
@@ -236,7 +237,10 @@ func (r *ACLRole) Validate() error {
 func (v validation) policyNames(names []string) {
 	v.atMost("policies", len(names), maxPoliciesOfToken)
 	for _, name := range names[:min(len(names), maxPoliciesOfToken)] {
-		v.name("policies", name)
+		policy, namespace, scoped := strings.Cut(name, "@")
+		if v.name("policies", policy); scoped {
+			v.name("policies", namespace)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"strings"
@@ -129,7 +130,9 @@ func (c DispatchJob) apply(t *tx) (any, error) {
 	if err := c.admissible(j); err != nil {
 		return nil, fmt.Errorf("dispatch job %q: %w", c.JobID, err)
 	}
-	if err := t.mayRegister(j); err != nil {
+	run := *j
+	run.Priority = cmp.Or(c.Priority, j.Priority)
+	if err := t.mayRegister(&run); err != nil {
 		return nil, err
 	}
 	if c.IdempotencyToken != "" {

@@ -157,7 +157,7 @@ func (r *referee) judgeAtomic(i int) {
 		}
 		r.tx.next, r.result = before, result
 		r.tx.changes.allocs = r.tx.changes.allocs[:changed]
-		r.groups = map[groupKey]wanted{} // they remember what was undone
+		r.groups, r.quotas = map[groupKey]wanted{}, map[string]*QuotaUsage{} // they remember what was undone
 		r.drop(rec, PlanDrop{Record: i, Copy: -1, Reason: fmt.Sprintf("allocation %d: %s", c, reason)}, len(rec.Index))
 		return
 	}

@@ -135,6 +135,9 @@ func (c CreateVolume) apply(t *tx) (any, error) {
 				"another name: %w", n.Name, ErrConflict))
 		}
 	}
+	if err := t.next.checkVolumeQuota(&v); err != nil {
+		return nil, fail(err)
+	}
 	t.putVolume(&v)
 	return Done{Index: t.index}, nil
 }

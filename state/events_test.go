@@ -115,6 +115,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"acl-policies": "for whoever may read them", "acl-roles": "same", "acl-tokens": "same",
 		"namespaces": "they come with their jobs", "variables": "for whoever may read them",
 		"data-keys": "nobody may read them", "recovery": "same", "acme-account": "same",
+		"quotas":       "their usage changes with every allocation",
 		"certificates": "they hold keys; the overview tells of those that fail"}
 	for _, table := range tables() {
 		if a := table.about(); (a.topic == "") != (without[a.name] != "") {

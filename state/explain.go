@@ -44,7 +44,7 @@ type GroupExplanation struct {
 // Reason is one filter that said no.
 type Reason struct {
 	// "constraint", "driver", "datacenter", "node pool", "status", "eligibility", "memory", "cpu", "cores", "device",
-	// "disk", "port", "distinct_hosts", "distinct_property", "flapping", "volume", "one per node"
+	// "disk", "port", "distinct_hosts", "distinct_property", "flapping", "volume", "quota", "one per node"
 	Filter string
 	Detail string // a sentence: `constraint "${attr.kernel.name} = plan9" is false`
 	Nodes  int    // nodes it excludes

@@ -25,6 +25,8 @@ type Namespace struct {
 
 	// Ingress lists the host names and TCP ports that an operator has given to it. From level 4 on.
 	Ingress *NamespaceIngress `json:",omitempty"`
+	// Quota names the quota that its allocations, volumes and variables count against. From level 4 on.
+	Quota string `json:",omitempty"`
 }
 
 func namespaceTable() kind[Namespace] {
@@ -78,7 +80,7 @@ func (c PutNamespace) stamp() stamp {
 	s := stamp{kind: "PutNamespace", level: 3, at: c.Time, request: c.RequestID}
 	if c.Namespace != nil {
 		s.object = "namespace " + c.Namespace.Name
-		if c.Namespace.Ingress != nil {
+		if c.Namespace.needsLevel4() {
 			s.level = 4
 		}
 	}
@@ -99,6 +101,7 @@ func (c PutNamespace) apply(t *tx) (any, error) {
 	if c.Namespace == nil || checkName(c.Namespace.Name) != nil {
 		return nil, fmt.Errorf("write a namespace: it has no name: %w", ErrInvalid)
 	}
+	t.changes.dirty = true // jobs that its quota blocked may fit now
 	return upsert(t, c.Namespace)
 }
 

@@ -1,17 +1,24 @@
 package state
 
 import (
-	"errors"
 	"fmt"
 	"path"
 	"slices"
 	"strings"
 )
 
-// NamespaceCapabilities limits the drivers of a namespace's jobs.
+// NamespaceCapabilities limits what the jobs of a namespace may use.
 type NamespaceCapabilities struct {
 	EnabledTaskDrivers  []string `json:",omitempty"` // none: every one that is not disabled
 	DisabledTaskDrivers []string `json:",omitempty"`
+
+	// From level 4 on.
+	EnabledNetworkModes  []string   `json:",omitempty"` // none: every one that is not disabled
+	DisabledNetworkModes []string   `json:",omitempty"`
+	StaticPorts          PortRanges `json:",omitzero"`  // for static ports and ingress TCP ports
+	MaxPriority          int        `json:",omitempty"` // 0: any
+	// DisableHostAccess refuses everything that reaches beyond a container, even if the node allows it.
+	DisableHostAccess bool `json:",omitempty"`
 }
 
 // NamespaceNodePools limits the node pools of a namespace's jobs. In its lists * stands for any text.
@@ -24,10 +31,31 @@ type NamespaceNodePools struct {
 // maxNamespaceNames bounds each list of a namespace.
 const maxNamespaceNames = 256
 
+// RestrictedCapabilities are the limits for a team that is not trusted with the nodes.
+func RestrictedCapabilities() *NamespaceCapabilities {
+	return &NamespaceCapabilities{
+		EnabledTaskDrivers: []string{"docker"}, EnabledNetworkModes: []string{NetworkBridge, NetworkNone},
+		StaticPorts: PortRanges{}, MaxPriority: 50, DisableHostAccess: true,
+	}
+}
+
+func (n *Namespace) needsLevel4() bool {
+	c := n.Capabilities
+	return n.Ingress != nil || n.Quota != "" || c != nil && (c.StaticPorts != nil || c.DisableHostAccess ||
+		len(c.EnabledNetworkModes)+len(c.DisabledNetworkModes)+c.MaxPriority > 0)
+}
+
 func (v validation) namespaceLimits(n *Namespace) {
 	if c := n.Capabilities; c != nil {
 		v.driverNames("capabilities.enabled_task_drivers", c.EnabledTaskDrivers)
 		v.driverNames("capabilities.disabled_task_drivers", c.DisabledTaskDrivers)
+		v.networkModes("capabilities.enabled_network_modes", c.EnabledNetworkModes)
+		v.networkModes("capabilities.disabled_network_modes", c.DisabledNetworkModes)
+		v.portRanges("capabilities.static_ports", c.StaticPorts)
+		v.between("capabilities.max_priority", c.MaxPriority, 0, 100, "")
+	}
+	if n.Quota != "" {
+		v.name("quota", n.Quota)
 	}
 	p := n.NodePoolConfiguration
 	if p == nil {
@@ -86,22 +114,53 @@ func (s *Snapshot) CheckNamespace(j *Job) error {
 	if n == nil {
 		return nil
 	}
-	refuse := func(format string, args ...any) error {
-		return fmt.Errorf("job %q: namespace %q does not allow %s; see `drover namespace status %s`: %w",
-			j.ID, n.Name, fmt.Sprintf(format, args...), n.Name, ErrConflict)
+	refused := n.Refuses(j)
+	if len(refused) == 0 {
+		return nil
 	}
-	var errs []error
+	if len(refused) > maxRefusals {
+		refused = append(refused[:maxRefusals], fmt.Sprintf("%d more", len(refused)-maxRefusals))
+	}
+	return fmt.Errorf("job %q: namespace %q does not allow %s; see `drover namespace status %s`: %w",
+		j.ID, n.Name, strings.Join(refused, ", nor "), n.Name, ErrConflict)
+}
+
+// maxRefusals bounds what one error lists.
+const maxRefusals = 10
+
+// Refuses lists what a job uses that the namespace does not allow.
+func (n *Namespace) Refuses(j *Job) (refused []string) {
 	if pool := PoolOf(j.NodePool); !n.NodePoolConfiguration.allows(pool) {
-		errs = append(errs, refuse("node pool %q", pool))
+		refused = append(refused, fmt.Sprintf("node pool %q", pool))
 	}
-	for _, g := range j.TaskGroups {
-		for i := range g.Tasks {
-			if t := &g.Tasks[i]; !n.Capabilities.allows(t) {
-				errs = append(errs, refuse("driver %q of task %q", t.Driver, t.Name))
-			}
+	if c := n.Capabilities; c != nil && c.MaxPriority > 0 && j.Priority > c.MaxPriority {
+		refused = append(refused, fmt.Sprintf("priority %d (the maximum is %d)", j.Priority, c.MaxPriority))
+	}
+	for i := range j.TaskGroups {
+		g := &j.TaskGroups[i]
+		for k := range g.Tasks {
+			refused = append(refused, n.refusedOfTask(&g.Tasks[k])...)
+		}
+		refused = append(refused, n.refusedNetwork(g)...)
+	}
+	return refused
+}
+
+func (n *Namespace) refusedOfTask(t *Task) (refused []string) {
+	c := n.Capabilities
+	if !c.allows(t) {
+		return []string{fmt.Sprintf("driver %q of task %q", t.Driver, t.Name)}
+	}
+	if c != nil && c.DisableHostAccess {
+		for _, what := range t.hostAccess() {
+			refused = append(refused, fmt.Sprintf("host access by task %q (%s)", t.Name, what))
 		}
 	}
-	return errors.Join(errs...)
+	if n.Quota != "" && t.growsBeyondResources() {
+		refused = append(refused, fmt.Sprintf("memory_hard_limit of task %q, which its quota does not count "+
+			"(use resources.memory_max)", t.Name))
+	}
+	return refused
 }
 
 func (p *NamespaceNodePools) allows(pool string) bool {

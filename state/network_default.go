@@ -38,8 +38,10 @@ func (s *Snapshot) DefaultNetworkMode() string {
 }
 
 // PrivateNetworkDefault reports whether containers of a namespace get their own network when their job names no mode.
+// They always do in a namespace that does not allow the host network.
 func (s *Snapshot) PrivateNetworkDefault(namespace string) bool {
-	return s.meta.PrivateNetwork
+	n := s.Namespace(namespace)
+	return s.meta.PrivateNetwork || n != nil && !n.Capabilities.allowsNetwork(NetworkHost)
 }
 
 // IsNew reports whether the cluster has just been created: its level has not been raised yet, it was not restored from

@@ -131,6 +131,9 @@ func (r *referee) commit(id idKey, a *Alloc, at *planNode, rec *PlanRecord, c in
 		r.owner = r.tx.next.allocs.byJob.edit(rowKey(a.Namespace, a.JobID))
 	}
 	r.wanted[a.Index] = append(r.wanted[a.Index], r.tx.addAlloc(id, a, r.owner, at.owner))
+	if r.quota != nil {
+		r.quota.Add(r.quota.AmountOf(&a.Resources), 1)
+	}
 	r.result.Placed++
 }
 

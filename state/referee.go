@@ -21,6 +21,8 @@ type referee struct {
 	groups map[groupKey]wanted // that this plan has looked at
 	nodes  []planNode          // of plan.Nodes, once they were looked up
 
+	quotas map[string]*QuotaUsage // that this plan has looked at, with what it has placed
+
 	// of the record being judged
 	first   int // position of its first allocation among those of the plan
 	job     *Job
@@ -32,6 +34,7 @@ type referee struct {
 	owner   *owner[jobSide] // the job
 	wanted  wanted          // of the group
 	judged  int             // allocations placed so far, of those that passed and those that did not
+	quota   *QuotaUsage     // of its namespace; nil for none
 	shared  *AllocGroup     // of the allocation placed last
 
 	writers map[string][]VolumeWriter // of the shared volumes that the record has asked for
@@ -44,7 +47,7 @@ func newReferee(t *tx, plan *ApplyPlan) *referee {
 	}
 	r := &referee{
 		tx: t, plan: plan, ids: firstID(plan.Seed), groups: map[groupKey]wanted{},
-		nodes: make([]planNode, len(plan.Nodes)),
+		nodes: make([]planNode, len(plan.Nodes)), quotas: map[string]*QuotaUsage{},
 	}
 	r.used = !t.next.allocs.ids.free(r.ids, copies)
 	return r
@@ -92,7 +95,7 @@ func (r *referee) openPlacement(rec *PlanRecord, placed int) string {
 		return reason
 	}
 	r.wanted = r.wanting(JobKey{rec.Namespace, rec.JobID}, rec.TaskGroup)
-	r.volumes, r.writers = r.group.VolumeRequests(), nil
+	r.volumes, r.writers, r.quota = r.group.VolumeRequests(), nil, r.quotaUsage()
 	return columnsOf(r.group).check(rec, placed)
 }
 
@@ -245,6 +248,9 @@ func (r *referee) fit(at *planNode, index int, g granted, way *clearing) (got fi
 		return got, reason
 	}
 	if got.holds, reason = r.askOf(at.row, g); reason != "" {
+		return got, reason
+	}
+	if reason = r.checkQuota(&got.holds); reason != "" {
 		return got, reason
 	}
 	if reason = r.checkRoom(at, &got.holds, got.ports, g.ports, ends); reason != "" {

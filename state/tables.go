@@ -52,6 +52,7 @@ func tables() []rows {
 		newTable(recoveryTable()),
 		newTable(certificateTable()),
 		newTable(acmeAccountTable()),
+		newTable(quotaTable()),
 	}
 }
 

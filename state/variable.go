@@ -156,15 +156,25 @@ func (c PutVariable) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("write variable %q: the cluster has %d versions of variables, which is all it keeps; "+
 			"purge some: %w", v.Path, maxVariableRows, ErrLimit)
 	}
+	dropped := t.next.versionDroppedBy(&v)
+	if err := t.next.checkVariableQuota(&v, dropped); err != nil {
+		return nil, err
+	}
 	all.put(t, &v)
-	if v.Version > MaxVariableVersions {
-		if gone := versionKey(v.Namespace, v.Path, v.Version-MaxVariableVersions); all.get(gone) != nil {
-			all.remove(t, gone)
-		}
+	if dropped != nil {
+		all.remove(t, all.key(dropped))
 	}
 	t.wantNamespace(v.Namespace)
 	t.changes.dirty = true // jobs that read it are looked at
 	return Done{Index: t.index}, nil
+}
+
+// versionDroppedBy returns the oldest version of a variable if storing a new one removes it, and otherwise nil.
+func (s *Snapshot) versionDroppedBy(v *Variable) *Variable {
+	if v.Version <= MaxVariableVersions {
+		return nil
+	}
+	return tableOf[Variable](s).get(versionKey(v.Namespace, v.Path, v.Version-MaxVariableVersions))
 }
 
 // check compares a variable, nil for none, with the index that its writer has seen.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/state"
 )
 
 // Policy is what a node lets its containers ask for beyond what is harmless.
@@ -24,11 +25,7 @@ type Policy struct {
 const allCaps = "ALL"
 
 // DefaultCaps are the capabilities that a container has: Docker's but for NET_RAW, which forges packets.
-func DefaultCaps() []string {
-	return []string{"audit_write", "chown", "dac_override", "fowner", "fsetid", "kill", "mknod", "net_bind_service",
-		"setfcap", "setgid",
-		"setpcap", "setuid", "sys_chroot"}
-}
+func DefaultCaps() []string { return state.DefaultCapabilities() }
 
 // KnownCap reports whether the kernel knows a capability of that name, in any spelling, or it is "all".
 func KnownCap(name string) bool {

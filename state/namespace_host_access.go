@@ -1,0 +1,101 @@
+package state
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Expressions such as ${meta.x} are evaluated on the node. The checks here therefore accept only what is safe whatever
+// an expression evaluates to.
+
+// maxConfinedPids is the default limit of a container's processes, which a job without host access cannot raise.
+const maxConfinedPids = 4096
+
+var remoteSource = regexp.MustCompile(
+	`^((git|https?)::)?((https?|ssh|git)://|[\w.-]+@[\w.-]+:|[a-zA-Z0-9-]+\.[a-zA-Z0-9.-]+/)`)
+
+// hostAccess lists what a task asks for that reaches beyond its container.
+func (t *Task) hostAccess() (uses []string) {
+	if DriverOf(t) != "containerd" {
+		return []string{fmt.Sprintf("driver %q", t.Driver)}
+	}
+	for _, key := range sortedKeys(t.Config) {
+		for _, v := range elements(t.Config[key]) {
+			if !confined(key, v) {
+				uses = append(uses, fmt.Sprintf("%s = %s", key, truncate(fmt.Sprint(v), maxNameBytes)))
+			}
+		}
+	}
+	if slices.ContainsFunc(t.Artifacts, func(a Artifact) bool { return !remoteSource.MatchString(a.GetterSource) }) {
+		uses = append(uses, "an artifact that may come from the node's file system")
+	}
+	return uses
+}
+
+// confined reports whether a value of a container option, or one element of a list, gives no access to the node.
+func confined(key string, v any) bool {
+	text := strings.ToLower(strings.TrimSpace(fmt.Sprint(v)))
+	switch key {
+	case "privileged":
+		return text == "false"
+	case "pid_mode", "ipc_mode", "uts_mode", "cgroupns":
+		return text == "" || text == "private" || text == "none"
+	case "cap_add":
+		return slices.Contains(DefaultCapabilities(), strings.TrimPrefix(text, "cap_"))
+	case "security_opt":
+		return strings.HasPrefix(text, "no-new-privileges") || text == "label=disable" || text == "label:disable"
+	case "devices":
+		return false
+	case "pids_limit":
+		n, err := strconv.ParseFloat(text, 64)
+		return err == nil && n <= maxConfinedPids
+	case "ulimit": // both let a process take the CPU from the agent
+		return !strings.Contains(text, "rtprio") && !strings.Contains(text, "nice")
+	}
+	return readsNoHostPath(key, v)
+}
+
+func readsNoHostPath(key string, v any) bool {
+	switch key {
+	case "image":
+		literal, _, variable := strings.Cut(strings.ToLower(strings.TrimSpace(fmt.Sprint(v))), "${")
+		return !strings.HasPrefix(literal, "file:/") && !(variable && strings.HasPrefix("file:/", literal))
+	case "volumes":
+		source, _, _ := strings.Cut(fmt.Sprint(v), ":")
+		return inAllocDir(source)
+	case "mount", "mounts":
+		m, isBlock := v.(map[string]any)
+		source, _ := m["source"].(string)
+		return isBlock && inAllocDir(source)
+	}
+	return true
+}
+
+// inAllocDir reports whether the source of a mount is a volume's name or a path in the allocation's directory.
+func inAllocDir(source string) bool {
+	source = strings.TrimSpace(source)
+	if source == "../alloc" || strings.HasPrefix(source, "../alloc/") {
+		source = source[len("../"):]
+	}
+	return !strings.HasPrefix(source, "/") && !strings.Contains(source, "${") &&
+		!slices.Contains(strings.Split(source, "/"), "..")
+}
+
+// DefaultCapabilities are the Linux capabilities of a container that asks for none: Docker's without NET_RAW.
+func DefaultCapabilities() []string {
+	return []string{"audit_write", "chown", "dac_override", "fowner", "fsetid", "kill", "mknod", "net_bind_service",
+		"setfcap", "setgid", "setpcap", "setuid", "sys_chroot"}
+}
+
+// growsBeyondResources reports whether memory_hard_limit lets a container use more memory than a quota counts.
+func (t *Task) growsBeyondResources() bool {
+	limit, set := t.Config["memory_hard_limit"]
+	if !set {
+		return false
+	}
+	mb, err := strconv.ParseFloat(fmt.Sprint(limit), 64)
+	return err != nil || mb > float64(t.Resources.MemoryMB)
+}
