@@ -19,6 +19,11 @@ type NamespaceView struct {
 	Capabilities          *state.NamespaceCapabilities `json:",omitempty"`
 	NodePoolConfiguration *state.NamespaceNodePools    `json:",omitempty"`
 	Ingress               *state.NamespaceIngress      `json:",omitempty"`
+
+	Quota string `json:",omitempty"`
+	// Warnings name a quota that does not exist, and jobs that were registered before a limit and break it. Lists omit
+	// them.
+	Warnings []string `json:",omitempty"`
 }
 
 func namespaceRoutes() []Route {

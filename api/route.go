@@ -210,6 +210,7 @@ func Routes() []Route {
 		aclRoutes(),
 		aclTokenRoutes(),
 		namespaceRoutes(),
+		quotaRoutes(),
 		auditRoutes(),
 		oneTimeRoutes(),
 		variableRoutes(),

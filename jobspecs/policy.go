@@ -137,7 +137,8 @@ func (r *policyReader) area(b *hcl.Block) {
 		return
 	}
 	r.warnf(b.DefRange, "%s has no effect: %s", b.Type, map[string]string{
-		"quota": "there are no quotas", "plugin": "volumes have no plugins",
+		"quota":       `everybody reads the quotas of their namespaces; operator { policy = "write" } changes them`,
+		"plugin":      "volumes have no plugins",
 		"host_volume": `a job may mount any volume; volume { policy = "write" } allows to make and delete them`,
 		"node_pool":   `node pools go with the nodes: node { policy = "write" }`,
 	}[b.Type])

@@ -56,6 +56,9 @@ func Policy(snap *state.Snapshot, name string) *state.ACLPolicy {
 	if i := slices.IndexFunc(all, func(p *state.ACLPolicy) bool { return p.Name == name }); i >= 0 {
 		return all[i]
 	}
+	if api.PolicyScope(name) != "" {
+		return scopedPolicy(snap, name)
+	}
 	return snap.ACLPolicy(name)
 }
 

@@ -43,7 +43,8 @@ func policyView(p *state.ACLPolicy) api.ACLPolicyView {
 }
 
 func isBuiltIn(name string) bool {
-	return slices.ContainsFunc(acl.BuiltIn(), func(p *state.ACLPolicy) bool { return p.Name == name })
+	return api.PolicyScope(name) != "" ||
+		slices.ContainsFunc(acl.BuiltIn(), func(p *state.ACLPolicy) bool { return p.Name == name })
 }
 
 func listPolicies(c *call, snap *state.Snapshot) ([]api.ACLPolicyView, error) {
@@ -63,6 +64,13 @@ func readPolicy(c *call, snap *state.Snapshot) (*api.ACLPolicyView, error) {
 }
 
 func noPolicy(snap *state.Snapshot, name string) *api.Error {
+	if namespace := api.PolicyScope(name); namespace != "" && snap.Namespace(namespace) == nil {
+		return api.NewError(api.CodeNotFound, "create it with `drover namespace apply`",
+			"there is no namespace %.100q", namespace)
+	} else if namespace != "" {
+		return api.NewError(api.CodeNotFound, "from cluster level 4 on, "+strings.Join(acl.Scopable(), ", ")+
+			" can be limited to a namespace", "there is no policy %.100q", name)
+	}
 	var names []string
 	for p := range snap.ACLPolicies() {
 		names = append(names, p.Name)

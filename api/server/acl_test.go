@@ -19,7 +19,17 @@ func (nouns) ACL() map[string]fixture {
 			Type: state.TokenClient, Policies: []string{"readers"}}})
 	}
 	id := func(name string) func(*matrix) string { return func(m *matrix) string { ready(m); return name } }
+	quota := &state.Quota{Name: "team", Limits: []state.QuotaLimit{{}}}
+	withQuota := func(m *matrix) string {
+		ready(m)
+		put(m, state.PutQuota{Quota: quota})
+		return quota.Name
+	}
 	return map[string]fixture{
+		"quota.read":   {id: withQuota, unknown: api.CodeNotFound},
+		"quota.delete": {id: withQuota, unknown: api.CodeNotFound},
+		"quota.put": {id: id("team"), anyID: "it is made",
+			body: func(*matrix) any { return state.Quota{Limits: quota.Limits} }},
 		"acl.policy.read":   {id: id("readers"), unknown: api.CodeNotFound},
 		"acl.policy.delete": {id: id("readers"), unknown: api.CodeNotFound},
 		"acl.policy.put": {id: id("readers"), anyID: "it is made",

@@ -62,6 +62,7 @@ func routes() ([]route, error) {
 		trustHandlers(),
 		aclHandlers(),
 		namespaceHandlers(),
+		quotaHandlers(),
 		auditHandlers(),
 		oneTimeHandlers(),
 		variableHandlers(),

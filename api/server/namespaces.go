@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 
 	"github.com/drover-io/drover/api"
@@ -18,7 +19,7 @@ func namespaceHandlers() handlers {
 }
 
 func namespaceView(snap *state.Snapshot, n *state.Namespace) api.NamespaceView {
-	v := api.NamespaceView{Name: n.Name, Description: n.Description, Meta: n.Meta,
+	v := api.NamespaceView{Name: n.Name, Description: n.Description, Meta: n.Meta, Quota: n.Quota,
 		CreateIndex: n.CreateIndex, ModifyIndex: n.ModifyIndex,
 		Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration, Ingress: n.Ingress}
 	for j := range snap.JobsByPrefix(n.Name, "") {
@@ -43,7 +44,31 @@ func readNamespace(c *call, snap *state.Snapshot) (*api.NamespaceView, error) {
 		return nil, noNamespace(c.id())
 	}
 	v := namespaceView(snap, n)
+	v.Warnings = violations(snap, n)
+	if n.Quota != "" && snap.Quota(n.Quota) == nil {
+		v.Warnings = append(v.Warnings, fmt.Sprintf(
+			"quota %q does not exist, and limits nothing until you create it with `drover quota apply`", n.Quota))
+	}
 	return &v, nil
+}
+
+// maxViolations bounds the jobs that a namespace's view names.
+const maxViolations = 20
+
+// violations describes the active jobs of a namespace that it would refuse now.
+func violations(snap *state.Snapshot, n *state.Namespace) (out []string) {
+	for j := range snap.JobsByPrefix(n.Name, "") {
+		refused := n.Refuses(j)
+		if len(refused) == 0 || snap.JobStatus(j) == state.JobStatusDead {
+			continue
+		}
+		if len(out) == maxViolations {
+			return append(out, "more jobs use what is not allowed")
+		}
+		out = append(out, fmt.Sprintf("job %q uses %s, which is not allowed; it keeps running until you stop it",
+			j.ID, refused[0]))
+	}
+	return out
 }
 
 func noNamespace(name string) *api.Error {

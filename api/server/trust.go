@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/api/acl"
 	"github.com/drover-io/drover/state"
 )
 
@@ -134,11 +133,8 @@ func checkInvited(snap *state.Snapshot, req *api.InvitationRequest) error {
 		return api.NewError(api.CodeInvalid, "`drover acl policy list` lists them",
 			"name a policy: the person could do nothing")
 	}
-	for _, name := range req.Policies {
-		if acl.Policy(snap, name) == nil {
-			return api.NewError(api.CodeInvalid, "`drover acl policy list` lists them", "there is no policy %.100q",
-				name)
-		}
+	if err := knownPolicies(snap, req.Policies); err != nil {
+		return err
 	}
 	if req.Uses < 0 {
 		req.Uses = 1

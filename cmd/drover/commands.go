@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -25,6 +26,7 @@ func commands(a *app) []*cobra.Command {
 		newVolume(a), newVar(a),
 		newImage(a),
 		newNamespace(a),
+		newQuota(a),
 		newACL(a),
 		newOperator(a),
 		newSystem(a),
@@ -66,16 +68,15 @@ func commands(a *app) []*cobra.Command {
 		newDocs(a),
 		newUI(a),
 	}
-	for _, c := range nouns {
-		c.GroupID = groupNouns
+	return slices.Concat(inGroup(groupNouns, nouns), inGroup(groupShort, short), inGroup(groupOther, other))
+}
+
+// inGroup lists commands under one heading of the help.
+func inGroup(id string, cmds []*cobra.Command) []*cobra.Command {
+	for _, c := range cmds {
+		c.GroupID = id
 	}
-	for _, c := range short {
-		c.GroupID = groupShort
-	}
-	for _, c := range other {
-		c.GroupID = groupOther
-	}
-	return append(append(nouns, short...), other...)
+	return cmds
 }
 
 func newJob(a *app) *cobra.Command {

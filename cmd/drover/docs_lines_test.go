@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -8,8 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/drover-io/drover/internal/story"
 	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/state"
 )
 
 // docPage is a page that people write; docs/reference is generated.
@@ -146,7 +150,25 @@ func TestDocsTargets(t *testing.T) {
 	}
 }
 
-// TestDocsFiles: every HCL block of a page is a job file, a part of one, or a configuration that an agent takes.
+// checkNamespaceOrQuota also checks that the manual's examples are what `namespace apply --restricted` writes.
+func checkNamespaceOrQuota(block string) error {
+	var got, want any
+	var err error
+	if strings.Contains(block, "region_limit") {
+		want = restrictedQuota("shop")
+		got, err = parseQuota("quota", []byte(block))
+	} else {
+		want = &state.Namespace{Name: "shop", Quota: "shop", Capabilities: state.RestrictedCapabilities()}
+		got, _, err = parseNamespace("namespace", []byte(block))
+	}
+	if diff := cmp.Diff(want, got); err == nil && diff != "" {
+		err = fmt.Errorf("(-want +got):\n%s", diff)
+	}
+	return err
+}
+
+// TestDocsFiles: every HCL block of a page is a job file, a part of one, a namespace, a quota or an agent's
+// configuration.
 func TestDocsFiles(t *testing.T) {
 	const task = "task \"x\" {\ndriver = \"exec\"\nconfig {\ncommand = \"x\"\n}\n"
 	inJob := map[string]string{ // what stands around a part of a job file
@@ -166,6 +188,11 @@ func TestDocsFiles(t *testing.T) {
 		for _, block := range blocks(page.text, "hcl") {
 			first := regexp.MustCompile(`^\w+`).FindString(block)
 			switch {
+			case first == "name":
+				if err := checkNamespaceOrQuota(block); err != nil {
+					t.Errorf("%s: %v\n%s", page.name, err, block)
+				}
+				continue
 			case slices.Contains([]string{"server", "client", "drivers"}, first),
 				first == "network" && strings.Contains(block, "\n  range "): // of an agent
 				file := filepath.Join(t.TempDir(), "agent.hcl")

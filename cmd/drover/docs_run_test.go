@@ -59,6 +59,7 @@ func TestDocsRun(t *testing.T) {
 	hello := h.file("hello.nomad.hcl", example)
 	h.file("web.nomad.hcl", strings.Replace(example, `job "hello"`, `job "web"`, 1))
 	h.file("shop.hcl", "namespace \"shop\" {\n  policy = \"write\"\n}\n")
+	h.file("quota.hcl", "name = \"shop\"\nlimit {}\n")
 	report := h.file("report.txt", "all is well")
 	h.must("node", "pool", "init", filepath.Join(h.tmp, "pool.nomad.hcl"))
 	if err := os.MkdirAll(filepath.Join(h.tmp, "conf"), 0o700); err != nil {

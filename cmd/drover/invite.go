@@ -25,11 +25,14 @@ func newInvite(a *app) *cobra.Command {
 shown once. Whoever has it can join until it expires or is revoked.
 
 With --user it is for a person, who gets a token of their own by "drover login".
+With --namespace that token is for one namespace alone: the policy, developer unless you
+name deployer or viewer, applies there and gives no rights in the rest of the cluster.
 
 With --offline no cluster is asked: it prints tokens for the configuration of machines
 that are still to found one.`,
 		Example: "  drover invite\n  drover invite --worker --ttl 1h --uses 5\n" +
-			"  drover invite --user alice --policy developer\n  drover invite list\n  drover invite revoke 5f3a81c2",
+			"  drover invite --user alice --policy developer\n  drover invite --user bob --namespace shop\n" +
+			"  drover invite list\n  drover invite revoke 5f3a81c2",
 		Args: arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if before {
@@ -40,18 +43,11 @@ that are still to found one.`,
 			if err != nil {
 				return err
 			}
-			switch {
-			case worker && server:
-				return errors.New("--worker and --server exclude each other")
-			case req.User != "" || len(req.Policies) > 0:
-				if worker || server || req.User == "" || len(req.Policies) == 0 {
-					return errors.New("--user and --policy go together, and without --worker and --server")
-				}
-				req.Role = state.RoleUser
-			case worker:
-				req.Role = state.RoleWorker
-			case server:
-				req.Role = state.RoleServer
+			if req.User != "" && cmd.Flags().Changed("namespace") {
+				req.Policies = scopedPolicies(req.Policies, a.namespace)
+			}
+			if err := setInvitedRole(&req, worker, server); err != nil {
+				return err
 			}
 			i, err := c.Invite(ctx, &req)
 			if err != nil {
@@ -72,10 +68,39 @@ that are still to found one.`,
 	cmd.Flags().BoolVar(&server, "server", false, "for servers, however many there are")
 	cmd.Flags().StringVar(&req.Pool, "pool", "", "for workers of this node `pool`; \"all\" lets them choose")
 	cmd.Flags().BoolVar(&before, "offline", false, "print tokens to found a cluster with")
-	cmd.Flags().StringVar(&req.User, "user", "", "for a person: their `name`, with --policy")
+	cmd.Flags().StringVar(&req.User, "user", "", "for a person: their `name`, with --policy or --namespace")
 	cmd.Flags().StringArrayVar(&req.Policies, "policy", nil, "`policy` that the person gets (repeatable)")
 	cmd.AddCommand(newInviteList(a), newInviteRevoke(a))
 	return cmd
+}
+
+// setInvitedRole sets whom an invitation is for.
+func setInvitedRole(req *api.InvitationRequest, worker, server bool) error {
+	switch {
+	case worker && server:
+		return errors.New("--worker and --server exclude each other")
+	case req.User != "" || len(req.Policies) > 0:
+		if worker || server || req.User == "" || len(req.Policies) == 0 {
+			return errors.New("--user needs --policy or --namespace, and excludes --worker and --server")
+		}
+		req.Role = state.RoleUser
+	case worker:
+		req.Role = state.RoleWorker
+	case server:
+		req.Role = state.RoleServer
+	}
+	return nil
+}
+
+// scopedPolicies limits policies to a namespace. Without any, the person is a developer there.
+func scopedPolicies(policies []string, namespace string) []string {
+	if len(policies) == 0 {
+		policies = []string{"developer"}
+	}
+	if namespace == api.AllNamespaces {
+		return policies
+	}
+	return eachName(policies, func(name string) string { return api.ScopedPolicy(name, namespace) })
 }
 
 // inviteFounders prints what belongs into the configuration of machines that are to found a cluster.

@@ -384,7 +384,7 @@ func (l *rollout) finishBlocked(ctx context.Context, t counts) error {
 		more = append(more, fmt.Sprintf("Until then, %s of an older version may keep running.",
 			plural(n, "allocation")))
 	}
-	more = append(more, "They will be placed once a node has room. See: "+l.command("why"))
+	more = append(more, "They will be placed as soon as they fit. See: "+l.command("why"))
 	if err := l.say("%s\n", strings.Join(more, " ")); err != nil {
 		return err
 	}

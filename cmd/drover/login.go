@@ -88,6 +88,9 @@ func (a *app) login(ctx context.Context, address, token, name string) error {
 	if err != nil {
 		return err
 	}
+	if len(got.Policies) > 0 {
+		saved.Namespace = api.PolicyScope(got.Policies[0])
+	}
 	if err := a.writeContext(saved); err != nil {
 		return fmt.Errorf("write context %s: %w", saved.Name, err)
 	}

@@ -24,55 +24,6 @@ func newNamespace(a *app) *cobra.Command {
 	), "namespaces", "ns", "project")
 }
 
-func newNamespaceApply(a *app) *cobra.Command {
-	var description string
-	var ingress namespaceIngress
-	cmd := &cobra.Command{
-		Use:   "apply <name|file>",
-		Short: "Create or update a namespace",
-		Long: `Create or update a namespace, by its name or from an HCL or JSON file, or from
-standard input (-). A job file may name one that does not exist yet: running the job
-creates it.
-
-A file can limit what jobs may use from now on:
-
-  name = "shop"
-  capabilities {
-    enabled_task_drivers = ["docker"]  # or disabled_task_drivers
-  }
-  node_pool_config {
-    default = "shop"                   # takes the place of the pool default
-    allowed = ["gpu-*"]                # or denied
-  }
-  ingress {
-    hosts = ["*.shop.example.com"]     # no other namespace gets their traffic
-    ports = [5432]
-  }`,
-		Example:    "  drover namespace apply --description=\"the web shop\" shop\n  drover namespace apply shop.hcl",
-		SuggestFor: []string{"create", "add", "update", "new"},
-		Args:       arguments(1, 1),
-		RunE: a.ask(func(ctx context.Context, c *api.Client, args []string) error {
-			n, notes, err := a.describeNamespace(ctx, c, args[0])
-			if err != nil {
-				return err
-			}
-			for _, note := range notes {
-				fmt.Fprintf(a.err, "Warning: %s.\n", note)
-			}
-			n.Description = orElse(description, n.Description)
-			n.Ingress = ingress.replace(n.Ingress)
-			if _, err := c.PutNamespace(ctx, n, api.WriteOptions{}); err != nil {
-				return err
-			}
-			fmt.Fprintf(a.out, "Saved namespace %q.\n", n.Name)
-			return nil
-		}),
-	}
-	cmd.Flags().StringVar(&description, "description", "", "`text` for people")
-	ingress.addFlags(cmd)
-	return cmd
-}
-
 func newNamespaceList(a *app) *cobra.Command {
 	s := output{example: "Name"}
 	r := &query{app: a}
@@ -151,6 +102,9 @@ func (a *app) readsNamespace(cmd *cobra.Command, show func(n *api.NamespaceView)
 func writeNamespace(w io.Writer, n *api.NamespaceView) error {
 	err := facts(w, append([]string{"Name", n.Name, "Description", orDash(n.Description), "Jobs", strconv.Itoa(n.Jobs)},
 		namespaceLimits(n)...)...)
+	for _, v := range n.Warnings {
+		fmt.Fprintf(w, "Warning: %s.\n", oneLine(v))
+	}
 	if err != nil || len(n.Meta) == 0 {
 		return err
 	}
@@ -168,9 +122,23 @@ func namespaceLimits(n *api.NamespaceView) (pairs []string) {
 			pairs = append(pairs, label, orElse(strings.Join(names, ", "), "no others"))
 		}
 	}
+	if n.Quota != "" {
+		pairs = append(pairs, "Quota", n.Quota)
+	}
 	if c := n.Capabilities; c != nil {
 		list("Enabled drivers", c.EnabledTaskDrivers)
 		list("Disabled drivers", c.DisabledTaskDrivers)
+		list("Enabled networks", c.EnabledNetworkModes)
+		list("Disabled networks", c.DisabledNetworkModes)
+		if c.StaticPorts != nil {
+			pairs = append(pairs, "Static ports", orElse(strings.Join(c.StaticPorts, ", "), "none"))
+		}
+		if c.MaxPriority != 0 {
+			pairs = append(pairs, "Maximum priority", strconv.Itoa(c.MaxPriority))
+		}
+		if c.DisableHostAccess {
+			pairs = append(pairs, "Host access", "no")
+		}
 	}
 	if p := n.NodePoolConfiguration; p != nil {
 		pairs = append(pairs, "Default pool", state.PoolOf(p.Default))

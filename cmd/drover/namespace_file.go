@@ -34,6 +34,9 @@ type namespaceFile struct {
 		Disabled      []string `hcl:"disabled_task_drivers,optional"`
 		EnabledModes  []string `hcl:"enabled_network_modes,optional"`
 		DisabledModes []string `hcl:"disabled_network_modes,optional"`
+		StaticPorts   []string `hcl:"static_ports,optional"`
+		MaxPriority   int      `hcl:"max_priority,optional"`
+		HostAccess    *bool    `hcl:"host_access,optional"`
 	} `hcl:"capabilities,block"`
 	NodePools *struct {
 		Default string   `hcl:"default,optional"`
@@ -63,7 +66,7 @@ func (a *app) describeNamespace(ctx context.Context, c *api.Client, arg string) 
 		} else if err != nil {
 			return nil, nil, err
 		}
-		return &state.Namespace{Name: arg, Description: n.Description, Meta: n.Meta,
+		return &state.Namespace{Name: arg, Description: n.Description, Meta: n.Meta, Quota: n.Quota,
 			Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration, Ingress: n.Ingress}, nil, nil
 	}
 	data, err := a.readInput(arg, maxNamespaceFile)
@@ -87,7 +90,8 @@ func parseNamespace(name string, data []byte) (*state.Namespace, []string, error
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		in := struct { // what `drover namespace inspect` writes
 			*state.Namespace
-			Jobs int
+			Jobs     int
+			Warnings []string
 		}{Namespace: &state.Namespace{}}
 		dec := json.NewDecoder(bytes.NewReader(text))
 		dec.DisallowUnknownFields()
@@ -96,16 +100,7 @@ func parseNamespace(name string, data []byte) (*state.Namespace, []string, error
 		return in.Namespace, nil, err
 	}
 	var file namespaceFile
-	if !diags.HasErrors() {
-		body, more := f.Parse(text)
-		if diags = more; !diags.HasErrors() {
-			if what := hcltext.KindOf(body); what != "" {
-				diags = f.Is(what)
-			} else {
-				diags = gohcl.DecodeBody(body, nil, &file)
-			}
-		}
-	}
+	diags = decodeFile(f, text, diags, &file)
 	n := file.namespace()
 	if file.Meta != nil && !diags.HasErrors() {
 		n.Meta, diags = textsOf(file.Meta.Rest)
@@ -116,11 +111,32 @@ func parseNamespace(name string, data []byte) (*state.Namespace, []string, error
 	return n, file.ignored(), nil
 }
 
+// decodeFile decodes HCL into a struct unless diags has errors. It recognizes a file of another kind.
+func decodeFile(f hcltext.File, text []byte, diags hcl.Diagnostics, into any) hcl.Diagnostics {
+	if diags.HasErrors() {
+		return diags
+	}
+	body, diags := f.Parse(text)
+	if diags.HasErrors() {
+		return diags
+	}
+	if what := hcltext.KindOf(body); what != "" && what != f.What {
+		return f.Is(what)
+	}
+	return gohcl.DecodeBody(body, nil, into)
+}
+
 // namespace is what the file says, but for a meta block.
 func (f *namespaceFile) namespace() *state.Namespace {
-	n := &state.Namespace{Name: f.Name, Description: f.Description, Meta: f.MetaMap, Ingress: f.Ingress.listed()}
+	n := &state.Namespace{Name: f.Name, Description: f.Description, Meta: f.MetaMap, Quota: f.Quota,
+		Ingress: f.Ingress.listed()}
 	if c := f.Capabilities; c != nil {
-		n.Capabilities = &state.NamespaceCapabilities{EnabledTaskDrivers: c.Enabled, DisabledTaskDrivers: c.Disabled}
+		n.Capabilities = &state.NamespaceCapabilities{
+			EnabledTaskDrivers: c.Enabled, DisabledTaskDrivers: c.Disabled,
+			EnabledNetworkModes: c.EnabledModes, DisabledNetworkModes: c.DisabledModes,
+			StaticPorts: c.StaticPorts, MaxPriority: c.MaxPriority,
+			DisableHostAccess: c.HostAccess != nil && !*c.HostAccess,
+		}
 	}
 	if p := f.NodePools; p != nil {
 		n.NodePoolConfiguration = &state.NamespaceNodePools{Default: p.Default, Allowed: p.Allowed, Denied: p.Denied}
@@ -143,19 +159,11 @@ func textsOf(body hcl.Body) (map[string]string, hcl.Diagnostics) {
 // ignored says what the file asks for that there is not.
 func (f *namespaceFile) ignored() []string {
 	var notes []string
-	c := f.Capabilities
-	for _, x := range []struct {
-		given     bool
-		name, why string
-	}{
-		{f.Quota != "", "quota", "there are no quotas"},
-		{c != nil && len(c.EnabledModes) > 0, "enabled_network_modes", "jobs may use every network mode"},
-		{c != nil && len(c.DisabledModes) > 0, "disabled_network_modes", "jobs may use every network mode"},
-		{f.Vault != nil, "vault", "jobs do not use Vault"}, {f.Consul != nil, "consul", "jobs do not use Consul"},
-	} {
-		if x.given {
-			notes = append(notes, x.name+" has no effect: "+x.why)
-		}
+	if f.Vault != nil {
+		notes = append(notes, "vault has no effect: jobs do not use Vault")
+	}
+	if f.Consul != nil {
+		notes = append(notes, "consul has no effect: jobs do not use Consul")
 	}
 	return notes
 }

@@ -79,6 +79,7 @@ const (
 	PoolFile    = "a node pool's file"
 	VolumeFile  = "a volume's file"
 	PolicyFile  = "an access policy"
+	QuotaFile   = "a quota file"
 )
 
 // KindOf names a file in HCL by the names at its top: "a Terraform configuration". It is "" where nothing tells.
@@ -86,6 +87,7 @@ func KindOf(body *hclsyntax.Body) string {
 	for _, k := range []struct{ name, blocks, attributes string }{
 		{JobFile, "job", ""},
 		{PolicyFile, "namespace node agent operator quota host_volume", ""},
+		{QuotaFile, "limit", ""},
 		{PoolFile, "node_pool", ""},
 		{VolumeFile, "capability", "plugin_id"},
 		{"a Terraform configuration", "resource provider terraform module data output", ""},

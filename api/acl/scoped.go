@@ -1,0 +1,28 @@
+package acl
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/state"
+)
+
+// Scopable returns the names of the built-in policies that can be limited to a namespace.
+func Scopable() []string { return []string{"deployer", "developer", "viewer"} }
+
+// scopedPolicy returns a built-in policy with its rights in one namespace and none in the rest of the cluster, or nil
+// if the name is not that of such a policy.
+func scopedPolicy(snap *state.Snapshot, name string) *state.ACLPolicy {
+	base, namespace, _ := strings.Cut(name, "@")
+	// A namespace that exists has a valid name, and so no wildcard.
+	if snap.Level() < 4 || !slices.Contains(Scopable(), base) || snap.Namespace(namespace) == nil {
+		return nil
+	}
+	p := Policy(snap, base)
+	rule := p.Namespaces[0]
+	rule.Name = namespace
+	return &state.ACLPolicy{
+		Name: name, Description: p.Description + "; only in namespace " + namespace,
+		Namespaces: []state.NamespaceRule{rule},
+	}
+}

@@ -1,0 +1,68 @@
+package server
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+func quotaHandlers() handlers {
+	return handlers{
+		"quota.list":   read(listQuotas, nil),
+		"quota.read":   read(readQuota, nil),
+		"quota.put":    take(putQuota),
+		"quota.delete": answer(deleteQuota),
+	}
+}
+
+// seesQuota reports whether the caller is an operator, or may list the jobs of a namespace that uses a quota.
+func (c *call) seesQuota(snap *state.Snapshot, q *state.Quota) bool {
+	return c.grant.Allows(api.CapOperatorRead, "") || slices.ContainsFunc(snap.QuotaNamespaces(q.Name), c.sees)
+}
+
+func (c *call) quotaView(snap *state.Snapshot, q *state.Quota) api.QuotaView {
+	return api.QuotaView{
+		Quota:      *q,
+		Namespaces: slices.AppendSeq([]string{}, filtered(slices.Values(snap.QuotaNamespaces(q.Name)), c.sees)),
+		Usage:      slices.Concat(snap.QuotaUsage(q).Lines, snap.QuotaStorageUsage(q)),
+	}
+}
+
+func listQuotas(c *call, snap *state.Snapshot) ([]api.QuotaView, error) {
+	rows := filtered(snap.Quotas(), func(q *state.Quota) bool {
+		return strings.HasPrefix(q.Name, c.opts.prefix) && c.seesQuota(snap, q)
+	})
+	return page(c, rows, func(q *state.Quota) string { return q.Name },
+		func(q *state.Quota) api.QuotaView { return c.quotaView(snap, q) })
+}
+
+func readQuota(c *call, snap *state.Snapshot) (*api.QuotaView, error) {
+	q := snap.Quota(c.id())
+	if q == nil || !c.seesQuota(snap, q) {
+		return nil, api.NewError(api.CodeNotFound, "list them with `drover quota list` or GET /v1/quotas",
+			"there is no quota %s", c.id())
+	}
+	v := c.quotaView(snap, q)
+	return &v, nil
+}
+
+func putQuota(c *call, q *state.Quota) (*api.WriteResponse, error) {
+	if q.Name = cmp.Or(q.Name, c.id()); q.Name != c.id() {
+		return nil, api.NewError(api.CodeInvalid, "", "the path names quota %s, the body %s", c.id(), q.Name)
+	}
+	if err := q.Validate(); err != nil {
+		return nil, api.NewError(api.CodeInvalid, "", "quota %q: %s", q.Name, err)
+	}
+	if own, region := c.s.self().Region, q.Limits[0].Region; region != "" && region != own && region != "global" {
+		return nil, api.NewError(api.CodeInvalid, "change the limit's region, or leave it out",
+			"this is region %q, the limit of quota %q is for %q", own, q.Name, region)
+	}
+	return c.written(state.PutQuota{RequestID: c.requestID, Quota: q, Time: c.s.b.Now()})
+}
+
+func deleteQuota(c *call) (*api.WriteResponse, error) {
+	return c.written(state.DeleteQuota{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})
+}
