@@ -23,6 +23,7 @@ func operations() []operation {
 		runRelease, runRelease, runBroken, runBroken, runCanary, runCanary, promoteCanaries, changeTag, changeCheck,
 		scaleJob, scaleJob, restartJob, restartJob, restartAlloc, revertJob, putSecret, putSecret, purgeSecret,
 		toggleFlag, toggleFlag, drainNode, moveVolume, stopJob, purgeJob, collectGarbage, rotateKeyring, rotateCA,
+		exceedPriority,
 	}
 }
 

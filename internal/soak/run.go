@@ -14,7 +14,6 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/state"
 )
 
 const timeLayout = "15:04:05.000"
@@ -142,7 +141,7 @@ func (m *model) createVolumeAndNamespace(ctx context.Context) error {
 				}
 				n.id = found.ID
 			}
-			if _, err := c.PutNamespace(ctx, &state.Namespace{Name: secondNamespace}, api.WriteOptions{}); err != nil {
+			if err := limitSecondNamespace(ctx, c); err != nil {
 				return err
 			}
 			return errOf(c.CreateVolume(ctx, api.VolumeCreateRequest{Name: volumeName, NodeID: m.volumeNodes[0].id},
