@@ -59,7 +59,7 @@ properties: ## check the planner's laws on CASES (default 10000) random historie
 check: ## format, vet, staticcheck, lint limits, import star, documented names, API compatibility, tidy
 	@bash dist/check.sh
 
-fuzz: ## run every fuzz target for FUZZTIME (default 10s) each
+fuzz: ## run every fuzz target for FUZZTIME (default 10s) each (FUZZ=regexp selects some)
 	@bash dist/fuzz.sh
 
 test-cli: deps-test build $(BIN)/hello ## run every command against 3 servers and 2 clients (STORY=name,…)

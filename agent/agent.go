@@ -24,6 +24,7 @@ import (
 	"github.com/drover-io/drover/agent/server"
 	"github.com/drover-io/drover/api/nomad"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/trust"
 )
@@ -55,18 +56,20 @@ type Options struct {
 
 // Agent is one node.
 type Agent struct {
-	cfg     config.Config // its live keys are in self, see Reload
-	opened  config.Config // as it was given to Open
-	opts    Options
-	log     hclog.Logger
-	network Network
-	self    *self
-	metrics *metrics.Registry
-	reloads *prometheus.CounterVec
-	tail    *tail
-	addrs   addrs
-	guard   *guard
-	founded bool // the cluster began with this start
+	cfg        config.Config // its live keys are in self, see Reload
+	opened     config.Config // as it was given to Open
+	opts       Options
+	log        hclog.Logger
+	network    Network
+	self       *self
+	metrics    *metrics.Registry
+	reloads    *prometheus.CounterVec
+	panics     *panics.Recorder
+	rejections *rejections
+	tail       *tail
+	addrs      addrs
+	guard      *guard
+	founded    bool // the cluster began with this start
 
 	newcomer *trust.Member // what this node asks for keys by while it has none; touched by keepKeys alone
 	vouchers vouchers
@@ -128,6 +131,9 @@ func prepare(cfg config.Config, opts Options) (*Agent, error) {
 	a := &Agent{cfg: cfg, opened: cfg, opts: opts, log: opts.Logger, network: opts.Network,
 		metrics: metrics.New(opts.Version), left: make(chan struct{}), guard: newGuard(nil)}
 	a.reloads = a.metrics.Counter("drover_config_reloads_total", reloadApplied, reloadRefused)
+	a.panics = panics.NewRecorder(a.log.Error, panics.API, "peer", "gossip")
+	a.metrics.Totals("drover_panics_total", a.panics.Counts)
+	a.rejections = newRejections(a.metrics, a.log)
 	var deaf func() error
 	a.tail, deaf = openTail(opts.Logger)
 	a.closers = append(a.closers, deaf)

@@ -29,9 +29,10 @@ func (a *Agent) backend() apiserver.Backend {
 	b := apiserver.Backend{
 		Cluster: a, Jobs: apiserver.JobsFunc(parseJob), ParseFile: parseFile,
 		Ping: a.ping, Dial: a.dialPeer, Now: a.clusterNow,
-		Metrics: a.metrics.Registry, Tools: a, Logger: a.log.Named("http"), Limits: apiserver.DefaultLimits(),
+		Metrics: a.metrics.Registry, Tools: a, Logger: a.log.Named("http"), Limits: a.apiLimits(),
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.ui(), UILabel: a.uiLabel,
 		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer,
+		Panics: a.panics, Rejected: a.rejections.add,
 	}
 	resolver := node.ImageResolver{Peers: a.peers}
 	if s := a.server; s != nil {

@@ -44,7 +44,7 @@ type members struct {
 // openGossip starts gossiping with this agent's tags.
 func (a *Agent) openGossip() error {
 	cfg := gossip.DefaultConfig()
-	cfg.Name, cfg.Logger = a.self.id.NodeID, a.log
+	cfg.Name, cfg.Logger, cfg.Panics = a.self.id.NodeID, a.log, a.panics
 	cfg.Keys = a.gossipKeys(a.guard.keys())
 	var err error
 	bind := a.cfg.BindAddrs().Serf

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/limit"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -22,8 +23,12 @@ const (
 	raftByte = 0x01
 	// firstByteTimeout bounds how long a connection may stay silent before it has said what it is.
 	firstByteTimeout = 5 * time.Second
-	// maxPendingPeers bounds connections accepted and not yet taken over by their protocol.
-	maxPendingPeers = 256
+	// maxPendingPeers limits the connections whose protocol and sender are being identified, and maxPendingPerClient
+	// those of one address.
+	maxPendingPeers, maxPendingPerClient = 256, 32
+	// maxQueuedPeers limits the connections that wait for their turn to be identified, for at most queueTimeout.
+	maxQueuedPeers = 8192
+	queueTimeout   = 2 * firstByteTimeout
 )
 
 // peerPort is the one listener for all traffic between agents: raft and HTTP share it, told apart by the first byte.
@@ -37,7 +42,10 @@ type peerPort struct {
 	done     chan struct{}
 	once     sync.Once
 	wg       sync.WaitGroup
-	slots    chan struct{}
+	cancel   context.CancelFunc // ends the wait of queued connections
+
+	accepted limit.Counter[string] // connections that no protocol has taken yet: by client, and all under ""
+	turns    limit.Queue[string]   // to be identified, by the same keys
 
 	mu     sync.Mutex
 	silent map[net.Conn]struct{} // accepted, and nothing was heard from them yet
@@ -51,9 +59,10 @@ func openPeerPort(ctx context.Context, a *Agent, addr string, log hclog.Logger) 
 	p := &peerPort{
 		listener: l, a: a, log: log,
 		raft: make(chan net.Conn), http: make(chan net.Conn), done: make(chan struct{}),
-		slots: make(chan struct{}, maxPendingPeers), silent: map[net.Conn]struct{}{},
+		silent: map[net.Conn]struct{}{},
 	}
-	p.wg.Go(p.accept)
+	ctx, p.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	p.wg.Go(func() { p.accept(ctx) })
 	return p, nil
 }
 
@@ -62,6 +71,7 @@ func (p *peerPort) Close() error {
 	var err error
 	p.once.Do(func() {
 		close(p.done)
+		p.cancel()
 		err = p.listener.Close()
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -73,7 +83,7 @@ func (p *peerPort) Close() error {
 	return err
 }
 
-func (p *peerPort) accept() {
+func (p *peerPort) accept(ctx context.Context) {
 	for {
 		c, err := p.listener.Accept()
 		if err != nil {
@@ -91,19 +101,52 @@ func (p *peerPort) accept() {
 			}
 			continue
 		}
-		select {
-		case p.slots <- struct{}{}:
-			p.wg.Go(func() { p.sort(c) })
-		case <-p.done:
-			closeQuietly(c)
-			return
-		}
+		p.enqueue(ctx, c)
 	}
+}
+
+// enqueue has a connection sorted when it is its turn, or closes it if there are too many. One client cannot occupy
+// the places of the others.
+func (p *peerPort) enqueue(ctx context.Context, c net.Conn) {
+	client := "client " + limit.Client(c.RemoteAddr().String())
+	if !p.accepted.Acquire(client, p.a.cfg.Limits.RPCMaxConnsPerClient) {
+		p.a.rejections.add("rpc", limit.Client(c.RemoteAddr().String()))
+		closeQuietly(c)
+		return
+	}
+	if !p.accepted.Acquire("", maxQueuedPeers) {
+		p.accepted.Release(client)
+		closeQuietly(c)
+		return
+	}
+	p.wg.Go(func() {
+		defer p.accepted.Release(client)
+		defer p.accepted.Release("")
+		if err := p.a.panics.Do("peer", func() error { return p.sortInTurn(ctx, c, client) }); err != nil {
+			closeQuietly(c)
+		}
+	})
+}
+
+func (p *peerPort) sortInTurn(ctx context.Context, c net.Conn, client string) error {
+	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
+	defer cancel()
+	releaseClient, err := p.turns.Acquire(ctx, client, maxPendingPerClient)
+	if err != nil {
+		return err
+	}
+	defer releaseClient()
+	release, err := p.turns.Acquire(ctx, "", maxPendingPeers)
+	if err != nil {
+		return err
+	}
+	defer release()
+	p.sort(c)
+	return nil
 }
 
 // sort reads the first byte of a connection and hands it to its protocol.
 func (p *peerPort) sort(raw net.Conn) {
-	defer func() { <-p.slots }()
 	c, first, err := p.identify(raw)
 	if err != nil {
 		closeQuietly(raw)

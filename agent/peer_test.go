@@ -19,8 +19,8 @@ func onPeerPort(t *testing.T, f func(t *testing.T, p *peerPort, dial func() net.
 	simtime.Test(t, func(t *testing.T) {
 		n := simnet.New(simnet.Options{})
 		defer n.Close()
-		p, err := openPeerPort(t.Context(), &Agent{network: n.Host("10.0.0.1"), guard: newGuard(nil)}, "10.0.0.1:4647",
-			hclog.NewNullLogger())
+		a := &Agent{network: n.Host("10.0.0.1"), guard: newGuard(nil)}
+		p, err := openPeerPort(t.Context(), a, "10.0.0.1:4647", hclog.NewNullLogger())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,8 +86,8 @@ func TestPeerPortDropsTheUnwanted(t *testing.T) {
 	}
 }
 
-// TestPeerPortBoundsTheSilent: connections that say nothing take no more than their places; then the others have their
-// turn.
+// TestPeerPortBoundsTheSilent: connections that say nothing take only their client's places, and delay no other
+// client.
 func TestPeerPortBoundsTheSilent(t *testing.T) {
 	onPeerPort(t, func(t *testing.T, p *peerPort, dial func() net.Conn) {
 		for range maxPendingPeers {
@@ -95,15 +95,22 @@ func TestPeerPortBoundsTheSilent(t *testing.T) {
 			time.Sleep(time.Millisecond) // they are taken off the queue
 		}
 		synctest.Wait()
-		if got := len(p.slots); got != maxPendingPeers {
-			t.Fatalf("places taken: got %d, want %d", got, maxPendingPeers)
+		p.mu.Lock()
+		got := len(p.silent)
+		p.mu.Unlock()
+		if got != maxPendingPerClient {
+			t.Fatalf("places taken: got %d, want %d", got, maxPendingPerClient)
 		}
-		write(t, dial(), "GET /")
+		own, err := p.a.network.Dial(t.Context(), "10.0.0.1:4647")
+		if err != nil {
+			t.Fatal(err)
+		}
+		write(t, own, "GET /")
 		start := time.Now()
 		if _, err := p.httpListener().Accept(); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(start); took > firstByteTimeout+time.Second {
+		if took := time.Since(start); took > time.Second {
 			t.Errorf("an honest connection waited %s", took)
 		}
 	})

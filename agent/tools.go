@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -48,6 +49,7 @@ func (a *Agent) ForceLeave(ctx context.Context, id string, local bool) error {
 			continue
 		}
 		g.Go(func() error {
+			defer a.panics.Recover(panics.API)
 			// One that cannot be reached forgets the member by itself in the end.
 			if _, err := a.peers.To(m.Tags.PeerAddr).ForceLeave(ctx, id, true, api.WriteOptions{}); err != nil {
 				a.log.Debug("a server did not forget a dead member", "server", m.Tags.Name, "node_id", id, "error", err)

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/trust"
@@ -111,8 +112,11 @@ func (c *userConn) begin() {
 
 // refusePlain sends who speaks in the clear to where it does not.
 func refusePlain(raw *peekedConn) error {
-	r, err := http.ReadRequest(raw.r)
+	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(raw, api.MaxHeaderBytes)))
 	if err != nil {
+		return err
+	}
+	if err := raw.SetWriteDeadline(time.Now().Add(firstByteTimeout)); err != nil {
 		return err
 	}
 	at := "https://" + r.Host + r.URL.RequestURI()

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+
+	"github.com/drover-io/drover/internal/panics"
 )
 
 // The websocket of a port forward carries bytes in binary messages. A text message ends its sender's direction,
@@ -60,17 +62,19 @@ func JoinPort(ctx context.Context, ws *websocket.Conn, to net.Conn) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
+	recorder := panics.FromContext(ctx)
 	sent, heard := make(chan struct{}), make(chan struct{}) // closed when a direction has ended
 	wg.Go(func() {
-		if fromPort(ctx, ws, to) != nil {
+		if recorder.Do(panics.API, func() error { return fromPort(ctx, ws, to) }) != nil {
 			cancel()
 			return
 		}
 		close(sent)
 	})
 	wg.Go(func() {
+		defer cancel()
+		defer recorder.Recover(panics.API)
 		_ = toPort(ctx, ws, to, sync.OnceFunc(func() { close(heard) })) // either way, this direction has ended
-		cancel()
 	})
 	for _, direction := range []chan struct{}{sent, heard} {
 		select {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/drover-io/drover/internal/panics"
 )
 
 // Config says who a member is and where it gossips.
@@ -27,6 +29,7 @@ type Config struct {
 	RejoinInterval time.Duration
 	RememberDead   time.Duration // how long the dead and those that left stay in Members
 	Logger         hclog.Logger
+	Panics         *panics.Recorder // records panics in the handling of messages; nil only logs them
 }
 
 // DefaultConfig returns the settings of a local network: a member that died is noticed within about 10 s.

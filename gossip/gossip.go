@@ -15,6 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/drover-io/drover/internal/panics"
 )
 
 // reclaimAfter is how long a member must be dead before a machine at another address may take its ID.
@@ -75,6 +77,9 @@ func Open(cfg Config) (*Gossip, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	if cfg.Panics == nil {
+		cfg.Panics = panics.NewRecorder(cfg.Logger.Error)
+	}
 	g := &Gossip{cfg: cfg, log: cfg.Logger.Named("gossip"), table: newTable(cfg), updating: newTurn(),
 		joining: newTurn()}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
@@ -91,7 +96,8 @@ func (g *Gossip) memberlistConfig() (*memberlist.Config, error) {
 	mc.Name = g.cfg.Name
 	mc.BindAddr, mc.BindPort = g.cfg.BindAddr, g.cfg.BindPort
 	mc.AdvertiseAddr, mc.AdvertisePort = g.cfg.AdvertiseAddr, g.cfg.AdvertisePort
-	mc.Delegate, mc.Events, mc.Alive, mc.Merge, mc.Conflict = g.table, g.session, g.table, g.table, g.table
+	d := delegate{g.session, g.cfg.Panics}
+	mc.Delegate, mc.Events, mc.Alive, mc.Merge, mc.Conflict = d, d, d, d, d
 	var err error
 	if mc.Keyring, err = g.cfg.Keys.ring(); err != nil {
 		return nil, fmt.Errorf("start gossip: %w", err)
@@ -99,7 +105,7 @@ func (g *Gossip) memberlistConfig() (*memberlist.Config, error) {
 	mc.GossipVerifyOutgoing, mc.GossipVerifyIncoming = !g.cfg.Keys.SpeakClear, !g.cfg.Keys.HearClear
 	mc.DeadNodeReclaimTime = reclaimAfter
 	mc.RetransmitMult = retransmit
-	mc.Logger = g.log.StandardLogger(&hclog.StandardLoggerOptions{InferLevels: true})
+	mc.Logger = log.New(&memberlistLog{log: g.log}, "", 0)
 	if g.cfg.Listen != nil {
 		if mc.Transport, err = g.cfg.Listen(); err != nil {
 			return nil, err

@@ -163,7 +163,7 @@ func (in *receiver) node(h *tar.Header) error {
 	if !known {
 		return fmt.Errorf("what is %q", h.Typeflag)
 	}
-	dir, err := in.root.Open(path.Dir(h.Name))
+	dir, err := in.root.OpenFile(path.Dir(h.Name), os.O_RDONLY|unix.O_DIRECTORY, 0) // opening a pipe would block
 	if err != nil {
 		return err
 	}

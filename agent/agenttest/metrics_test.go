@@ -77,7 +77,7 @@ func TestMetricsAreThoseOfTheTable(t *testing.T) {
 		c.WaitRunning(c.Nodes[3], "web", 4, 20*time.Second)
 		rows, all := map[string]apiserver.Metric{}, map[string]bool{}
 		for _, m := range metrics.Table() {
-			if strings.HasPrefix(m.Name, "drover_ingress_") {
+			if strings.HasPrefix(m.Name, "drover_ingress_") || strings.HasPrefix(m.Name, "drover_edge_") {
 				continue // no process answers requests from outside here; package metrics tests them
 			}
 			rows[m.Name] = m

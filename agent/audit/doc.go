@@ -1,8 +1,9 @@
 // Package audit is the audit log of one server: who did what, and who was refused, as JSON lines in its data directory.
 //
-// It owns two journals, each a directory of files that begin anew every day. In changes is what the cluster's log says,
-// the same on every server; in notes what this server alone decided: refusals, shells, logins, reads of secrets. They
-// have their bounds apart, so that nobody can wash a change away with a flood of refused requests.
+// It owns four journals, each a directory of files that are rotated daily. changes has what the cluster's log records,
+// the same on every server. The others have what this server alone decided: notes has shells, logins and reads of
+// secrets, refused has the refusals of known actors, and anonymous those of requests without a valid token. Each has
+// its own size limit, so a flood of refusals cannot displace other records. Refusals are also rate-limited by actor.
 //
 // It refuses: deciding what is worth a line, and stopping anything. A line that cannot be written is counted, and the
 // next one that can says how many are missing; what changes something is then in the other servers' journals. Before

@@ -11,9 +11,11 @@ import (
 )
 
 const (
-	keepFor   = 90 * 24 * time.Hour
-	keepBytes = 512 << 20 // of each journal
-	fileBytes = 4 << 20   // after which a new file begins: few of them need be read for the newest lines
+	keepFor = 90 * 24 * time.Hour
+	// The sizes of the journals: changes and notes, refusals of known actors, and anonymous refusals.
+	keepBytes, keepRefusedBytes, keepAnonymousBytes = 512 << 20, 256 << 20, 32 << 20
+
+	fileBytes = 4 << 20 // after which a new file begins: few of them need be read for the newest lines
 	// nameLayout is the name of a file: when it began.
 	nameLayout = "20060102T150405.000000000Z"
 	suffix     = ".jsonl"
@@ -22,17 +24,18 @@ const (
 // journal is a directory of files with one line per entry, oldest first.
 type journal struct {
 	dir  string
+	keep int64    // bytes
 	file *os.File // the newest; nil before the first line
 	size int64
 	day  string // on which it began
 }
 
 // openJournal goes on with the newest file. What a crash left of its last line goes.
-func openJournal(dir string) (*journal, error) {
+func openJournal(dir string, keep int64) (*journal, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	j := &journal{dir: dir}
+	j := &journal{dir: dir, keep: keep}
 	names, err := j.files()
 	if err != nil || len(names) == 0 {
 		return j, err
@@ -113,7 +116,7 @@ func (j *journal) trim(now time.Time) error {
 			return err
 		}
 		total += info.Size()
-		if ended(name).Before(now.Add(-keepFor)) || total > keepBytes {
+		if ended(name).Before(now.Add(-keepFor)) || total > j.keep {
 			if err := os.Remove(filepath.Join(j.dir, name)); err != nil {
 				return err
 			}

@@ -25,18 +25,13 @@ type Log struct {
 	node string
 	log  hclog.Logger
 
-	mu             sync.Mutex
-	changes, notes *journal
-	lost           int // lines that could not be written since one could
-	written        mark
-	refused        map[api.AuditLine]time.Time // what was noted last, without its time
+	mu                                 sync.Mutex
+	changes, notes, refused, anonymous *journal
+	lost                               int // lines that could not be written since one could
+	written                            mark
+	refusals                           map[string]*refusals // by actor
+	summaries                          *time.Timer          // nil while refusals is empty
 }
-
-const (
-	// refusedAgain is how long the same refusal is not noted again: pages and programs ask again and again.
-	refusedAgain = time.Minute
-	maxRefused   = 1000
-)
 
 // mark is how far the cluster's log stands in changes. A server that starts applies again what followed its last
 // snapshot.
@@ -48,15 +43,21 @@ type mark struct {
 
 // Open opens the log in a directory. node is the name of this server.
 func Open(dir, node string, log hclog.Logger) (*Log, error) {
-	changes, err := openJournal(filepath.Join(dir, "changes"))
-	if err != nil {
-		return nil, fmt.Errorf("open the audit log: %w", err)
+	l := &Log{node: node, log: log, refusals: map[string]*refusals{}}
+	for _, j := range []struct {
+		into **journal
+		name string
+		keep int64
+	}{
+		{&l.changes, "changes", keepBytes}, {&l.notes, "notes", keepBytes},
+		{&l.refused, "refused", keepRefusedBytes}, {&l.anonymous, "anonymous", keepAnonymousBytes},
+	} {
+		var err error
+		if *j.into, err = openJournal(filepath.Join(dir, j.name), j.keep); err != nil {
+			return nil, fmt.Errorf("open the audit log: %w", errors.Join(err, l.Close()))
+		}
 	}
-	notes, err := openJournal(filepath.Join(dir, "notes"))
-	if err != nil {
-		return nil, fmt.Errorf("open the audit log: %w", errors.Join(err, changes.close()))
-	}
-	l := &Log{node: node, log: log, changes: changes, notes: notes}
+	changes := l.changes
 	ends, err := changes.last(1, time.Time{}, func([]byte) bool { return true })
 	if err == nil && len(ends) == 1 {
 		end := decode(ends[0])
@@ -75,14 +76,29 @@ func Open(dir, node string, log hclog.Logger) (*Log, error) {
 func (l *Log) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return errors.Join(l.changes.close(), l.notes.close())
+	if l.summaries != nil {
+		l.summaries.Stop()
+	}
+	l.writeSummaries()
+	clear(l.refusals)
+	return l.each((*journal).close)
+}
+
+// each calls f for every open journal.
+func (l *Log) each(f func(*journal) error) (err error) {
+	for _, j := range []*journal{l.changes, l.notes, l.refused, l.anonymous} {
+		if j != nil {
+			err = errors.Join(err, f(j))
+		}
+	}
+	return err
 }
 
 // Sync has the disk keep what was written.
 func (l *Log) Sync() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return errors.Join(l.changes.sync(), l.notes.sync())
+	return l.each((*journal).sync)
 }
 
 // See writes down what the cluster's log says that users did, unless it was written before.
@@ -95,7 +111,7 @@ func (l *Log) See(deeds []state.Deed) {
 		line := api.AuditLine{Time: time.Unix(0, d.Time).UTC(), Actor: d.Actor, Action: d.Kind, Object: d.Object,
 			Index: d.Index}
 		if d.Err != nil {
-			line.Error = d.Err.Error()
+			line.Error = truncate(d.Err.Error(), maxError)
 		}
 		if l.known(&line, &again) {
 			continue
@@ -126,23 +142,20 @@ func (l *Log) known(line *api.AuditLine, again *int) bool {
 	return false
 }
 
-// Note writes down what this server decided.
+// Note writes down what this server decided. Refusals are rate-limited for each actor.
 func (l *Log) Note(line api.AuditLine) {
 	now := time.Now().UTC()
 	line.Time, line.Node = time.Time{}, l.node
+	if line.Error != "" {
+		line.Object, line.Error = truncate(line.Object, maxObject), truncate(line.Error, maxError)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if line.Error != "" {
-		if now.Sub(l.refused[line]) < refusedAgain {
-			return
-		}
-		if len(l.refused) >= maxRefused || l.refused == nil {
-			l.refused = map[api.AuditLine]time.Time{}
-		}
-		l.refused[line] = now
+	if line.Error != "" && !l.admit(line, now) {
+		return
 	}
 	line.Time = now
-	l.write(l.notes, encode(line), 1)
+	l.write(l.journalOf(line), encode(line), 1)
 }
 
 func (l *Log) write(j *journal, lines []byte, n int) {
@@ -176,17 +189,22 @@ func decode(text []byte) api.AuditLine {
 // Read returns the newest lines that a request asks for, oldest first.
 func (l *Log) Read(req api.AuditRequest) ([]api.AuditLine, error) {
 	var out []api.AuditLine
-	for _, j := range []*journal{l.changes, l.notes} {
+	err := l.each(func(j *journal) error {
 		texts, err := j.last(req.Tail, req.Since, func(text []byte) bool {
 			return bytes.Contains(text, []byte(req.Actor)) && wanted(decode(text), req)
 		})
-		if err != nil {
-			return nil, fmt.Errorf("read the audit log: %w", err)
-		}
 		for _, text := range texts {
 			out = append(out, decode(text))
 		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the audit log: %w", err)
 	}
+	l.mu.Lock()
+	pending := l.pendingSummaries()
+	l.mu.Unlock()
+	out = append(out, slices.DeleteFunc(pending, func(line api.AuditLine) bool { return !wanted(line, req) })...)
 	return Merge(req.Tail, out), nil
 }
 

@@ -116,7 +116,7 @@ func TestNotes(t *testing.T) {
 		l.Note(api.AuditLine{Actor: "carol", Action: "alloc.exec"})
 		time.Sleep(24 * time.Hour)
 		l.Note(api.AuditLine{Actor: "carol", Action: "alloc.exec"})
-		if files, err := l.notes.files(); err != nil || len(files) != 3 {
+		if files, err := l.notes.files(); err != nil || len(files) != 2 { // bob's is with the refusals
 			t.Errorf("after 101 days there are %v, %v", files, err)
 		}
 		if err := l.Close(); err != nil {
@@ -149,5 +149,43 @@ func TestDiskTakesNoLines(t *testing.T) {
 	}
 	if err := errors.Join(bad.Close(), l.Close()); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestFloodOfRefusalsDisplacesNothing(t *testing.T) {
+	for actor, burst := range map[string]int{state.PolicyAnonymous: anonymousBurst, "ci (1234abcd)": actorBurst} {
+		simtime.Test(t, func(t *testing.T) {
+			dir := t.TempDir()
+			l := open(t, dir)
+			l.Note(api.AuditLine{Actor: "alice", Action: "alloc.exec", Object: "alloc a"})
+			const flood = 3000
+			long := strings.Repeat("<ä", 4000)
+			for i := range flood {
+				l.Note(api.AuditLine{Actor: actor, Action: "job.read", Object: fmt.Sprint(i, long), Error: long})
+			}
+			l.Note(api.AuditLine{Actor: "bob", Action: "job.stop", Error: "forbidden"})
+			summary := fmt.Sprintf("%s audit.suppressed  %d more requests were refused", actor, flood-burst)
+			check := func(when string) {
+				got := told(t, l, api.AuditRequest{Tail: 100})
+				for _, want := range []string{"alice alloc.exec alloc a", "bob job.stop  forbidden", summary} {
+					if strings.Count(got, want) != 1 {
+						t.Errorf("%s, %s: want %q once", actor, when, want)
+					}
+				}
+			}
+			check("immediately")
+			time.Sleep(2 * refusalInterval)
+			check("later")
+			if size := l.refused.size + l.anonymous.size; size > int64(burst+2)<<10 || l.notes.size > 200 {
+				t.Errorf("%s: %d bytes of refusals and %d of notes", actor, size, l.notes.size)
+			}
+			time.Sleep(time.Hour)
+			if err := l.Close(); err != nil {
+				t.Fatal(err)
+			}
+			l = open(t, dir)
+			defer l.Close()
+			check("after a restart")
+		})
 	}
 }

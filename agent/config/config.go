@@ -43,6 +43,7 @@ type Config struct {
 	Telemetry Telemetry
 	Network   Network
 	Ingress   Ingress
+	Limits    Limits
 	ACL       ACL
 	UI        UI
 	TLS       TLS
@@ -184,6 +185,7 @@ func Default() Config {
 		Drivers:   Drivers{Containers: defaultContainers()},
 		Telemetry: Telemetry{PrometheusMetrics: true},
 		Network:   Network{Transport: TransportOverlay},
+		Limits:    defaultLimits(),
 		origin:    map[string]string{},
 	}
 }

@@ -69,7 +69,8 @@ func ignoredKeys() map[string][]string {
 			"acl.token_max_expiration_ttl",
 		},
 		"Drover has its own settings for this": {
-			"limits", "autopilot", "rpc", "server.raft_protocol", "server.raft_multiplier", "server.raft_boltdb",
+			"limits.https_handshake_timeout", "limits.rpc_handshake_timeout",
+			"autopilot", "rpc", "server.raft_protocol", "server.raft_multiplier", "server.raft_boltdb",
 			"server.raft_logstore",
 			"server.raft_trailing_logs", "server.raft_snapshot_threshold", "server.raft_snapshot_interval",
 			"server.protocol_version",

@@ -32,7 +32,7 @@ func (k Key) name() string { return k.Path[strings.LastIndexByte(k.Path, '.')+1:
 // Keys is the table of everything that an agent can be told: names of files, environment and flags come from it.
 func Keys() []Key {
 	var keys []Key
-	for _, part := range [][]Key{agentKeys(), networkKeys(), serverKeys(), clientKeys(), driverKeys(),
+	for _, part := range [][]Key{agentKeys(), networkKeys(), limitKeys(), serverKeys(), clientKeys(), driverKeys(),
 		containerKeys()} {
 		keys = append(keys, part...)
 	}

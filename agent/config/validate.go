@@ -76,6 +76,7 @@ func (c Config) Validate() error {
 	}
 	k.network()
 	k.ingress()
+	k.limits()
 	k.server()
 	k.client()
 	k.devices()

@@ -50,6 +50,26 @@ func (r *Registry) Counts(name string, read func() map[string]int) {
 	r.MustRegister(countGauge{r.row(name).Desc(), read})
 }
 
+// Totals registers a counter with one label that is read when it is asked for.
+func (r *Registry) Totals(name string, read func() map[string]uint64) {
+	r.MustRegister(totals{r.row(name).Desc(), read})
+}
+
+type totals struct {
+	desc *prometheus.Desc
+	read func() map[string]uint64
+}
+
+// Describe says what Collect sends.
+func (t totals) Describe(ch chan<- *prometheus.Desc) { ch <- t.desc }
+
+// Collect counts.
+func (t totals) Collect(ch chan<- prometheus.Metric) {
+	for label, n := range t.read() {
+		ch <- prometheus.MustNewConstMetric(t.desc, prometheus.CounterValue, float64(n), label)
+	}
+}
+
 // Bool is 1 for true and 0 for false.
 func Bool(b bool) float64 {
 	if b {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -37,7 +38,10 @@ func (c *Client) Exec(_ context.Context, req api.ExecRequest) (apiserver.ExecFun
 			}
 			sizes := make(chan runtime.TTYSize)
 			cmd.Resize = sizes
-			wg.Go(func() { passSizes(x.Resize, sizes, over) })
+			wg.Go(func() {
+				defer panics.FromContext(ctx).Recover(panics.API)
+				passSizes(x.Resize, sizes, over)
+			})
 		}
 		code, err := run(ctx, cmd)
 		return code, insideError(err)

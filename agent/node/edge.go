@@ -43,6 +43,8 @@ type names struct {
 	trust   func() []netip.Prefix // load balancers, as configured now
 	heard   func() time.Time      // when a server last said which services there are
 
+	maxConns int // of one client of the ingress
+
 	mu    sync.Mutex
 	freed map[string]bool // allocations that need their ports no more
 }
@@ -65,7 +67,8 @@ func (c *Client) openNames() *names {
 	files := func() []config.Certificate { return c.agent.Config().Ingress.Certificates }
 	n := &names{pods: c.pods, log: log, Process: edge.New(cfg), freed: map[string]bool{},
 		certs: &certificates{log: log, files: files}, heard: c.table.Heard,
-		trust: func() []netip.Prefix { return c.agent.Config().Ingress.Trusted() }}
+		maxConns: c.cfg.Limits.IngressMaxConnsPerClient,
+		trust:    func() []netip.Prefix { return c.agent.Config().Ingress.Trusted() }}
 	n.certs.look()
 	n.ordered = openOrdered(filepath.Join(c.cfg.DataDir, "client", "certificates.json"), c.peers, log)
 	c.pods.follow(n.tell)
@@ -95,7 +98,7 @@ func (n *names) run(ctx context.Context) error {
 // tell adds to what the pods know what else the edge has to.
 func (n *names) tell(v edge.View) {
 	v.Certs, v.Trust, v.Old = n.certs.pairs(), n.trust(), n.heard().IsZero()
-	v.Ordered = n.ordered.now.Load()
+	v.Ordered, v.MaxConnsPerClient = n.ordered.now.Load(), n.maxConns
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	freed := map[string]bool{}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -30,7 +31,13 @@ func (r ImageResolver) Resolve(ctx context.Context, questions []api.ImageQuestio
 	g.SetLimit(8)
 	for i, q := range questions {
 		g.Go(func() error {
-			answers[i] = r.one(ctx, q)
+			err := panics.FromContext(ctx).Do(panics.API, func() error {
+				answers[i] = r.one(ctx, q)
+				return nil
+			})
+			if err != nil {
+				answers[i] = api.ImageAnswer{Image: q.Image, Error: err.Error()}
+			}
 			return nil
 		})
 	}

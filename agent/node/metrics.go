@@ -28,6 +28,8 @@ func (c *Client) registerGauges(m *metrics.Registry) {
 		func() float64 { return float64(c.promised().MemoryMB) * (1 << 20) })
 	if c.names != nil {
 		m.Requests(func() []metrics.Requests { return requests(c.names.Counts()) })
+		m.Totals("drover_edge_panics_total", c.names.Panics)
+		m.Totals("drover_edge_connections_rejected_total", c.names.RejectedConns)
 	}
 }
 

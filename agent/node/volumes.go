@@ -16,6 +16,7 @@ import (
 	"github.com/drover-io/drover/agent/peers"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/volumes"
 )
@@ -93,7 +94,7 @@ func (v *nodeVolumes) SendVolume(ctx context.Context, dir string, w io.Writer) e
 
 // TendVolume begins what is ordered, unless it has begun, and says after a moment how far it is.
 func (v *nodeVolumes) TendVolume(ctx context.Context, order *api.VolumeOrder) (*api.VolumeWork, error) {
-	w, err := v.begin(order)
+	w, err := v.begin(order, panics.FromContext(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +116,7 @@ func (v *nodeVolumes) TendVolume(ctx context.Context, order *api.VolumeOrder) (*
 }
 
 // begin finds the work on a directory, or begins it. What was ordered before and is still going on ends first.
-func (v *nodeVolumes) begin(order *api.VolumeOrder) (*volumeWork, error) {
+func (v *nodeVolumes) begin(order *api.VolumeOrder, recorder *panics.Recorder) (*volumeWork, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.life.Err() != nil {
@@ -126,7 +127,7 @@ func (v *nodeVolumes) begin(order *api.VolumeOrder) (*volumeWork, error) {
 		w.late.Reset(tendPatience)
 		return w, nil
 	}
-	ctx, cancel := context.WithCancel(v.life)
+	ctx, cancel := context.WithCancel(panics.NewContext(v.life, recorder))
 	before := w
 	if before != nil {
 		before.late.Reset(0)
@@ -151,7 +152,10 @@ func (v *nodeVolumes) do(ctx context.Context, w *volumeWork) {
 	case o.Remove:
 		err = v.store.Remove(o.Name, o.Dir)
 	case o.FromAddr != "":
-		path, err = v.copy(ctx, w)
+		err = panics.FromContext(ctx).Do("peer", func() (err error) { // it reads an archive from another node
+			path, err = v.copy(ctx, w)
+			return err
+		})
 	default:
 		path, err = v.store.Make(o.Name, o.Dir, v.adopted(o.Name), volumes.Owner{Mode: o.Mode, UID: o.UID, GID: o.GID})
 	}

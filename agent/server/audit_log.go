@@ -10,6 +10,7 @@ import (
 	"github.com/drover-io/drover/agent/audit"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/panics"
 )
 
 var _ apiserver.Audit = (*Server)(nil)
@@ -36,7 +37,11 @@ func (s *Server) ReadAudit(ctx context.Context, req api.AuditRequest, all bool) 
 			continue
 		}
 		wg.Go(func() {
-			theirs, err := s.peers.Server(addr).AuditHere(ctx, req)
+			var theirs *api.AuditLog
+			err := panics.FromContext(ctx).Do(panics.API, func() (err error) {
+				theirs, err = s.peers.Server(addr).AuditHere(ctx, req)
+				return err
+			})
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

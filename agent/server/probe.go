@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
 )
 
 const (
@@ -47,6 +48,7 @@ func (p *prober) knock(ctx context.Context, targets []api.ProbeTarget, timeout t
 	g.SetLimit(maxProbes)
 	for i, t := range targets {
 		g.Go(func() error {
+			defer panics.FromContext(ctx).Recover(panics.API)
 			results[i] = p.one(ctx, t, timeout)
 			return nil
 		})

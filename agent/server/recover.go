@@ -12,6 +12,7 @@ import (
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
 
@@ -78,6 +79,7 @@ func (s *Server) surveyServers(ctx context.Context, own consensus.Standing) []ap
 			continue
 		}
 		wg.Go(func() {
+			defer panics.FromContext(ctx).Recover(panics.API)
 			ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 			defer cancel()
 			if r, err := s.peers.Server(p.Address).Progress(ctx); err == nil {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 )
@@ -28,6 +30,7 @@ func (w *answerWriter) WriteHeader(status int) {
 	if w.code == "" {
 		w.code = strconv.Itoa(status)
 	}
+	_ = w.rc.SetWriteDeadline(time.Now().Add(w.timeout)) // the next write reports a closed connection
 	w.ResponseWriter.WriteHeader(status)
 }
 
@@ -68,7 +71,7 @@ func (f flushing) Write(p []byte) (int, error) {
 func (c *call) fail(err error) {
 	e, known := asError(err)
 	if !known {
-		c.s.log.Error("answer a request", "route", c.rt.Name, "error", err)
+		c.s.noisy.Write(c.s.log, hclog.Error, "answer a request", "route", c.rt.Name, "error", err)
 	}
 	if c.w.began() {
 		panic(http.ErrAbortHandler) // the only way to tell the reader that the answer is incomplete
@@ -136,6 +139,7 @@ func entityTag(data []byte) string {
 
 // readBody reads the body of a route that is not a stream, bounded in size and time.
 func (c *call) readBody() error {
+	defer c.endUpload()
 	if c.rt.MaxBody == 0 {
 		return nil
 	}
@@ -190,6 +194,13 @@ type slowBody struct {
 // Read sets the deadline for what comes next. At the end it removes it, as it would cancel the request.
 func (b *slowBody) Read(p []byte) (int, error) {
 	deadline := b.start.Add(b.c.s.b.Limits.BodyTimeout + time.Duration(b.read>>10)*time.Second)
+	pause := b.c.s.b.Limits.BodyTimeout // a fast start does not earn a long pause
+	if b.c.rt.Stream {
+		pause = max(pause, streamPatience)
+	}
+	if latest := time.Now().Add(pause); latest.Before(deadline) {
+		deadline = latest
+	}
 	if err := b.c.w.rc.SetReadDeadline(deadline); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return 0, err
 	}

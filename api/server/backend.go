@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
 
@@ -69,6 +70,11 @@ type Backend struct {
 	Metrics *prometheus.Registry
 	Logger  hclog.Logger
 	Limits  Limits
+	// Panics records the panics of handlers; nil means that they are logged and not exported.
+	Panics *panics.Recorder
+	// Rejected is called for each connection that is closed because its client has too many. listener is "http" or
+	// "rpc". Optional.
+	Rejected func(listener, client string)
 
 	NoPrometheus bool // serve metrics as JSON only
 
@@ -275,6 +281,9 @@ type Limits struct {
 	BodyTimeout  time.Duration // for a body to arrive, plus a second per KiB; default 30 s
 	WriteTimeout time.Duration // for a reader to take what was written, plus a second per KiB; default 30 s
 	DrainTimeout time.Duration // for requests to finish when the server stops; default 5 s
+
+	MaxConnsPerClient     int // of one address on a listener for users; 0 means no limit
+	MaxPeerConnsPerClient int // of one address that is not a member, on the listener for agents; 0 means no limit
 }
 
 // DefaultLimits are the default limits.

@@ -29,6 +29,7 @@ type call struct {
 	start  time.Time
 
 	gate   *gate                   // that was entered; nil for blocking reads
+	upload func()                  // ends the turn that awaitUpload has taken; nil without one
 	revoke context.CancelCauseFunc // ends the request
 
 	requestID string // of writes

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/limit"
 )
 
 // Caller is who sent a request. Only servers know what users may do: other agents pass on who asks.
@@ -92,6 +93,9 @@ func peerCaller(may map[api.Capability]bool) func(*http.Request) Caller {
 func identified(ctx context.Context, c net.Conn) context.Context {
 	if b, ok := c.(*boundedConn); ok {
 		c = b.Conn
+	}
+	if l, ok := c.(*limit.Conn); ok {
+		c = l.Conn
 	}
 	switch c := c.(type) {
 	case Identified:

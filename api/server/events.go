@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/pause"
@@ -200,7 +202,8 @@ func (s *eventStream) tooSlow(gap *state.EventGap) error {
 	e := api.NewError(api.CodeTooSlow, next,
 		"this reader fell behind: the events from index %d to %d are no longer stored", gap.From, gap.To)
 	s.c.s.metrics.slowReaders.Inc()
-	s.c.s.log.Warn("disconnect a slow reader of events", "reader", s.c.r.RemoteAddr, "index", gap.From)
+	s.c.s.noisy.Write(s.c.s.log, hclog.Warn, "disconnect a slow reader of events", "reader", s.c.r.RemoteAddr,
+		"index", gap.From)
 	if err := s.line(api.EventLine{Error: e}); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -58,11 +59,15 @@ func (x *execServer) serve(ctx context.Context, run ExecFunc, tty, handshake boo
 	defer func() { _ = stdin.Close() }() // never fails
 	defer cancel(nil)
 	wg.Go(func() {
-		err := x.listen(ctx, feed, resize, handshake)
+		err := x.c.s.b.Panics.Do(panics.API, func() error { return x.listen(ctx, feed, resize, handshake) })
 		_ = feed.CloseWithError(io.EOF) // never fails
 		cancel(err)
 	})
-	wg.Go(func() { x.beat(ctx, cancel) })
+	wg.Go(func() {
+		if err := x.c.s.b.Panics.Do(panics.API, func() error { x.beat(ctx, cancel); return nil }); err != nil {
+			cancel(err)
+		}
+	})
 	if tty {
 		x.awaitSize(ctx)
 	}

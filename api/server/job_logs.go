@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
 
@@ -169,7 +170,7 @@ func (j *jobLogs) start(ctx context.Context, p *nodeLogs, first bool) {
 	}
 	j.parts++
 	j.wg.Go(func() {
-		err := j.read(ctx, p, first)
+		err := panics.FromContext(ctx).Do(panics.API, func() error { return j.read(ctx, p, first) })
 		select {
 		case j.news <- logNews{part: p, ended: true, err: err}:
 		case <-ctx.Done():

@@ -309,3 +309,27 @@ func TestBackendMustBeWhole(t *testing.T) {
 		t.Error("a server without a writer was made")
 	}
 }
+
+// TestUnreadBodyIsCutOff: net/http reads the body of a refused request before it responds.
+func TestUnreadBodyIsCutOff(t *testing.T) {
+	runHerd(t, func(t *testing.T, h *herd) {
+		for _, request := range []string{"PUT /no/route", "PUT /v1/jobs?unknown", "GET /v1/status/leader"} {
+			start := time.Now()
+			h.talk("s1:4646", request+" HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
+			if took := time.Since(start); took > 31*time.Second {
+				t.Errorf("%s: cut off after %s, want 30s", request, took)
+			}
+		}
+	})
+}
+
+func TestFastStartEarnsNoLongPause(t *testing.T) {
+	runHerd(t, func(t *testing.T, h *herd) {
+		start := time.Now()
+		h.talk("s1:4646", "PUT /v1/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 900000\r\n\r\n"+
+			strings.Repeat(" ", 800_000))
+		if took := time.Since(start); took > 31*time.Second {
+			t.Errorf("cut off after %s, want 30s", took)
+		}
+	})
+}

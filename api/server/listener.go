@@ -3,7 +3,47 @@ package server
 import (
 	"net"
 	"sync"
+
+	"github.com/drover-io/drover/internal/limit"
 )
+
+// limitUsers limits the connections of each client address.
+func (s *Server) limitUsers(l net.Listener) net.Listener {
+	return &limit.Listener{Listener: l, Rejected: func(client string) { s.b.Rejected("http", client) },
+		Limit: func(c net.Conn) (string, int) {
+			return limit.Client(c.RemoteAddr().String()), s.b.Limits.MaxConnsPerClient
+		}}
+}
+
+// limitLocal limits the connections of all users but root together, so that root can always connect.
+func (s *Server) limitLocal(l net.Listener) net.Listener {
+	return &limit.Listener{Listener: l, Rejected: func(client string) { s.b.Rejected("http", client) },
+		Limit: func(c net.Conn) (string, int) {
+			if local, ok := c.(Local); ok && local.Rooted() {
+				return "root", 0
+			}
+			return "local users", s.b.Limits.MaxConnsPerClient
+		}}
+}
+
+// limitPeers limits the connections of each address that is not a member, and of each worker. A worker needs one for
+// every blocking query that it forwards. An open cluster trusts whoever connects.
+func (s *Server) limitPeers(l net.Listener) net.Listener {
+	return &limit.Listener{Listener: l, Rejected: func(client string) { s.b.Rejected("rpc", client) },
+		Limit: func(c net.Conn) (string, int) {
+			peer, secure := c.(Identified)
+			if !secure {
+				return "", 0
+			}
+			switch id, server := peer.Who(); {
+			case server:
+				return "", 0
+			case id != "":
+				return "node " + id, s.b.Limits.MaxConns / 2
+			}
+			return limit.Client(c.RemoteAddr().String()), s.b.Limits.MaxPeerConnsPerClient
+		}}
+}
 
 // boundedListener refuses connections beyond its limit, so that they cannot exhaust the agent's file descriptors.
 type boundedListener struct {

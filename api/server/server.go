@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +16,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
+	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -36,6 +37,9 @@ type Server struct {
 	local                http.Handler
 	watchers             gate
 	userConns, peerConns gate
+	localConns           gate
+	uploads              limit.Queue[upload]
+	noisy                limit.Log            // for entries that clients can cause at will
 	self                 func() api.AgentSelf // asked once: the ID, region and addresses do not change
 	kept                 kept
 	shared               *shared
@@ -58,6 +62,12 @@ func New(b Backend) (*Server, error) {
 	b.Limits = b.Limits.withDefaults()
 	if b.Logger == nil {
 		b.Logger = hclog.NewNullLogger()
+	}
+	if b.Panics == nil {
+		b.Panics = panics.NewRecorder(b.Logger.Error)
+	}
+	if b.Rejected == nil {
+		b.Rejected = func(string, string) {}
 	}
 	s := &Server{b: b, log: b.Logger.Named("api"), kept: newKept(), shared: newShared(), turns: newTurns()}
 	s.life, s.end = context.WithCancel(context.Background())
@@ -110,32 +120,35 @@ func (s *Server) Close() {
 
 // ServeUser serves users until ctx ends, then lets requests finish and returns.
 func (s *Server) ServeUser(ctx context.Context, l net.Listener) error {
-	return s.serve(ctx, l, s.front, &s.userConns)
+	return s.serve(ctx, s.limitUsers(l), s.front, &s.userConns)
 }
 
 // ServeUserVia is ServeUser with a layer in front, which gets the requests first and the answers last.
 func (s *Server) ServeUserVia(ctx context.Context, l net.Listener, layer func(http.Handler) http.Handler) error {
-	return s.serve(ctx, l, layer(s.user), &s.userConns)
+	return s.serve(ctx, s.limitUsers(l), layer(s.user), &s.userConns)
 }
 
 // ServePeer serves other agents until ctx ends, then lets requests finish and returns.
 func (s *Server) ServePeer(ctx context.Context, l net.Listener) error {
-	return s.serve(ctx, l, s.peer, &s.peerConns)
+	return s.serve(ctx, s.limitPeers(l), s.peer, &s.peerConns)
 }
 
 // ServeLocal serves users of this machine: root needs no token. See Local.
 func (s *Server) ServeLocal(ctx context.Context, l net.Listener) error {
-	return s.serve(ctx, l, s.local, &s.userConns)
+	return s.serve(ctx, s.limitLocal(l), s.local, &s.localConns)
 }
 
 func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler, conns *gate) error {
+	base := panics.NewContext(context.Background(), s.b.Panics)
+	debugLog := s.log.StandardWriter(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug})
 	hs := &http.Server{
-		Handler:           h,
+		Handler:           s.b.Panics.Handler(panics.API, s.withDeadlines(h)),
 		ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout:       60 * time.Second,
+		BaseContext:       func(net.Listener) context.Context { return base },
 		ConnContext:       identified,
 		MaxHeaderBytes:    api.MaxHeaderBytes - 4096, // net/http adds 4 KiB of slack of its own
-		ErrorLog:          s.log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
+		ErrorLog:          s.b.Panics.ServerLog(panics.API, debugLog),
 	}
 	var wg sync.WaitGroup
 	done := make(chan struct{})
@@ -213,11 +226,6 @@ func (s *Server) mux(routes []route, who func(*http.Request) Caller) http.Handle
 		})
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// The write deadline of an earlier answer on this connection does not apply.
-		err := http.NewResponseController(w).SetWriteDeadline(time.Time{})
-		if err != nil && !errors.Is(err, http.ErrNotSupported) {
-			return // the connection is gone
-		}
 		if strings.HasPrefix(r.URL.Path, nodePoolPaths) {
 			pools.ServeHTTP(w, r)
 			return
@@ -277,16 +285,16 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, g *ga
 				panic(p)
 			}
 			s.metrics.panics.Inc()
-			s.log.Error("panic in a handler", "route", rt.Name, "panic", p, "stack", string(debug.Stack()))
+			s.b.Panics.Record(panics.API, p, "route", rt.Name)
 			c.fail(internalError())
 		}
 		s.metrics.observe(rt, aw.code, start)
 	}()
+	defer c.release()
 	if err := s.admit(c, g); err != nil {
 		c.fail(err)
 		return
 	}
-	defer c.release()
 	ctx, cancel := c.bound(r.Context())
 	defer cancel()
 	c.ctx, c.revoke = context.WithCancelCause(ctx)
@@ -329,6 +337,9 @@ func (s *Server) admit(c *call, g *gate) error {
 	if c.rt.Blocking && c.opts.index > 0 {
 		return nil // limited by s.watchers
 	}
+	if err := c.awaitUpload(); err != nil {
+		return err
+	}
 	// Who has just read an answer may ask again before its request has left.
 	if !g.enter(c.rt.Concurrency) && (pause.For(c.r.Context(), leaving) != nil || !g.enter(c.rt.Concurrency)) {
 		return api.NewError(api.CodeBusy, "try again",
@@ -341,6 +352,7 @@ func (s *Server) admit(c *call, g *gate) error {
 // release leaves the gate that admit entered.
 func (c *call) release() {
 	c.s.guests.leave(c)
+	c.endUpload()
 	if c.gate != nil {
 		c.gate.leave()
 	}

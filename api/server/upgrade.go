@@ -12,6 +12,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/panics"
 )
 
 // upgradeHeaders open a websocket, and are forwarded with the request.
@@ -89,6 +90,7 @@ func (c *call) passUpgrade(res *http.Response) {
 	}
 	wg.Go(func() {
 		defer end()
+		defer c.s.b.Panics.Recover(panics.API)
 		_, _ = io.Copy(there, buf.Reader) // ends when either does
 	})
 	_, _ = io.Copy(here, there) // ends when either does

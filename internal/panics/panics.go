@@ -1,10 +1,12 @@
 package panics
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log"
+	"log/slog"
 	"maps"
 	"net/http"
 	"runtime/debug"
@@ -16,6 +18,9 @@ import (
 // logInterval is the least time between two log entries for one handler. A client that can cause a panic can usually
 // repeat it.
 const logInterval = 10 * time.Second
+
+// API is the name of the handler for API requests, on every listener.
+const API = "api"
 
 // ErrPanic is wrapped by the errors that Do returns after a panic.
 var ErrPanic = errors.New("internal error")
@@ -29,9 +34,29 @@ type Recorder struct {
 	logged map[string]time.Time
 }
 
-// NewRecorder returns a recorder that calls log with a message and key-value pairs.
-func NewRecorder(log func(msg string, args ...any)) *Recorder {
-	return &Recorder{log: log, counts: map[string]uint64{}, logged: map[string]time.Time{}}
+// NewRecorder returns a recorder that calls log with a message and key-value pairs. The counts of the given handlers
+// start at 0, so that monitoring sees their first increase.
+func NewRecorder(log func(msg string, args ...any), handlers ...string) *Recorder {
+	r := &Recorder{log: log, counts: map[string]uint64{}, logged: map[string]time.Time{}}
+	for _, handler := range handlers {
+		r.counts[handler] = 0
+	}
+	return r
+}
+
+type contextKey struct{}
+
+// NewContext returns a context that carries r, for the goroutines that a handler starts.
+func NewContext(ctx context.Context, r *Recorder) context.Context {
+	return context.WithValue(ctx, contextKey{}, r)
+}
+
+// FromContext returns the recorder of a context, or one that logs to standard error.
+func FromContext(ctx context.Context) *Recorder {
+	if r, ok := ctx.Value(contextKey{}).(*Recorder); ok {
+		return r
+	}
+	return NewRecorder(slog.Error)
 }
 
 // Recover stops a panic and records it. It must be deferred directly.

@@ -172,7 +172,7 @@ func (m *mail) Read(b []byte) (int, error) {
 
 // collect takes the oldest files that came. Those of the next message may be here before this one was looked at.
 func (m *mail) collect(most int) []*os.File {
-	n := min(most, len(m.files))
+	n := max(0, min(most, len(m.files)))
 	files := m.files[:n:n]
 	m.files = m.files[n:]
 	return files

@@ -1,14 +1,41 @@
 package edge
 
 import (
+	"bytes"
+	"encoding/json"
+	"net"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/state"
 )
 
-// FuzzAnswer has pods send anything that reads as one question.
+// headerOnly announces one question and has none.
+var headerOnly = []byte{0x12, 0x34, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0}
+
+// recorded is the client of a DNS handler.
+type recorded struct {
+	dns.ResponseWriter
+	from      net.Addr
+	responses []*dns.Msg
+}
+
+func (r *recorded) RemoteAddr() net.Addr { return r.from }
+
+func (r *recorded) WriteMsg(m *dns.Msg) error {
+	r.responses = append(r.responses, m)
+	return nil
+}
+
+// FuzzAnswer gives the handler every packet that the library can unpack, over UDP and TCP. Each gets one response that
+// can be sent, and none causes a panic.
 func FuzzAnswer(f *testing.F) {
 	for _, q := range []struct {
 		name string
@@ -29,19 +56,96 @@ func FuzzAnswer(f *testing.F) {
 	own := netip.MustParseAddr("169.254.53.53")
 	s := &server{own: own, up: newUpstream(filepath.Join(f.TempDir(), "none"), "53", own, func(string) {})}
 	s.known.Store(View{Table: shop(), Pods: map[netip.Addr]string{own: "prod"}}.known())
+	f.Add(headerOnly)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		r := new(dns.Msg)
-		if r.Unpack(data) != nil || len(r.Question) != 1 { // the library answers those
+		s.panics = failOnPanic(t)
+		for _, from := range []net.Addr{&net.UDPAddr{IP: own.AsSlice()}, &net.TCPAddr{IP: own.AsSlice()}} {
+			r, w := new(dns.Msg), &recorded{from: from}
+			if r.Unpack(data) != nil {
+				return
+			}
+			most := dns.MaxMsgSize
+			if from.Network() == "udp" {
+				most = size(r)
+			}
+			if s.ServeDNS(w, r); len(w.responses) != 1 {
+				t.Fatalf("%d responses to %v", len(w.responses), r)
+			}
+			m := w.responses[0]
+			packed, err := m.Pack()
+			if err != nil {
+				t.Fatalf("the answer to %v cannot be sent: %v", r, err)
+			}
+			if !m.Response || m.Id != r.Id || len(packed) > most {
+				t.Fatalf("%d bytes answer %v, who takes %d: %v", len(packed), r, most, m)
+			}
+		}
+	})
+}
+
+func failOnPanic(t *testing.T) *panics.Recorder {
+	return panics.NewRecorder(func(msg string, args ...any) { t.Error(msg, args) })
+}
+
+// FuzzCache stores any response of a resolver. What is served from the cache matches the query and expires in time.
+func FuzzCache(f *testing.F) {
+	query := new(dns.Msg).SetQuestion("example.com.", dns.TypeA)
+	for _, a := range []Answer{{}, {Records: address("example.com.", dns.TypeA, netip.MustParseAddr("192.0.2.1"), 9)}} {
+		data, err := reply(query, a).Pack()
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(data)
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		m, c, now := new(dns.Msg), newCache(1), time.Now()
+		if m.Unpack(data) != nil {
 			return
 		}
-		m := s.answer(r, own, false)
-		m.Truncate(size(r))
-		packed, err := m.Pack()
-		if err != nil {
-			t.Fatalf("the answer to %v cannot be sent: %v", r, err)
+		c.put(query, m, now)
+		got := c.get(query, now)
+		if got != nil && (got.Id != query.Id || got.Truncated || !slices.Equal(got.Question, query.Question)) {
+			t.Fatalf("served %v", got)
 		}
-		if !m.Response || m.Id != r.Id || len(packed) > size(r) {
-			t.Fatalf("%d bytes answer %v, who takes %d: %v", len(packed), r, size(r), m)
+		if c.get(query, now.Add(maxAge)) != nil {
+			t.Fatalf("%v is kept too long", m)
+		}
+	})
+}
+
+// FuzzChanges gives the edge any sequence of messages from its agent. It applies them without a panic, and a new edge
+// that is sent the resulting view has the same services.
+func FuzzChanges(f *testing.F) {
+	routed := shop()
+	routed.Services[2].Routes = []state.Route{{Rule: "Host(`a`)", Middlewares: []state.Middleware{{AddPrefix: "/a"}}}}
+	views := []View{{}, {Table: shop()}, {Table: routed, Certs: []proxy.Pair{{}}, Ordered: &proxy.Ordered{}}, {}}
+	var stream bytes.Buffer
+	for i := range views[1:] {
+		if err := json.NewEncoder(&stream).Encode(diff(views[i], views[i+1])); err != nil {
+			f.Fatal(err)
+		}
+		f.Add(bytes.Clone(stream.Bytes()))
+	}
+	f.Add([]byte(`{"Files": -1, "Rest": {}, "Services": [{"Routes": [{}], "Endpoints": [{"Slot": 1}]}]}`))
+	f.Fuzz(func(t *testing.T, stream []byte) {
+		p := &inside{server: &server{}, panics: failOnPanic(t)}
+		var err error
+		if p.proxy, err = proxy.New(nil); err != nil {
+			t.Fatal(err)
+		}
+		var v View
+		for in := json.NewDecoder(bytes.NewReader(stream)); ; {
+			var c change
+			if in.Decode(&c) != nil {
+				return
+			}
+			v = v.after(c)
+			p.know(v)
+			new(mail).collect(c.Files)
+			again := View{}.after(diff(View{}, v))
+			if v.Table != nil && len(again.Table.Services) != len(v.Table.Services) {
+				t.Fatalf("a new edge has %v, not %v", again.Table, v.Table)
+			}
 		}
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -17,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/network/proxy"
 	"github.com/drover-io/drover/state"
 )
@@ -50,6 +53,9 @@ type said struct {
 	Doors   []string      `json:",omitempty"` // sockets that it has
 	Heard   int           `json:",omitempty"` // the number of what it was told last
 	Counts  []proxy.Count `json:",omitempty"` // nil where it was not asked
+
+	Panics   map[string]uint64 `json:",omitempty"` // recovered since the edge started, by handler
+	Rejected map[string]uint64 `json:",omitempty"` // connections over a limit since then, by listener
 }
 
 // Main is the process. args are the words after Command: the file that names the machine's resolvers, and the
@@ -80,6 +86,7 @@ type inside struct {
 	server  *server
 	proxy   *proxy.Proxy
 	serving *serving
+	panics  *panics.Recorder
 
 	mu     sync.Mutex
 	agents map[*net.UnixConn]bool // whether they have told something
@@ -106,11 +113,12 @@ func runInside(ctx context.Context, agents *net.UnixListener, resolvConf, addr s
 	if err != nil {
 		return err
 	}
-	p := &inside{agents: map[*net.UnixConn]bool{}}
+	p := &inside{agents: map[*net.UnixConn]bool{}, panics: panics.NewRecorder(slog.Error, "dns", "edge")}
 	if p.proxy, err = proxy.New(os.NewFile(accessFD, "access log")); err != nil {
 		return err
 	}
-	p.server = &server{own: own, up: newUpstream(resolvConf, "53", own, p.note)}
+	p.server = &server{own: own, up: newUpstream(resolvConf, "53", own, p.note), panics: p.panics}
+	p.server.known.Store(&known{})
 	p.server.up.look()
 	g, ctx := errgroup.WithContext(ctx)
 	p.serving = newServing(ctx, g, p.server, p.proxy)
@@ -176,6 +184,7 @@ func (p *inside) watch(ctx context.Context, at place) error {
 // hear takes what an agent tells until it goes. It gets the sockets first: it keeps them for the next edge.
 func (p *inside) hear(conn *net.UnixConn) {
 	defer conn.Close()
+	defer p.panics.Recover("edge")
 	if err := sendFiles(conn, p.serving.files()); err != nil {
 		return
 	}
@@ -199,16 +208,24 @@ func (p *inside) hear(conn *net.UnixConn) {
 		if err := p.serving.set(from.collect(c.Files), c.Doors); err != nil {
 			fmt.Fprintln(os.Stderr, time.Now().UTC().Format(time.RFC3339), err)
 		}
-		p.mu.Lock()
-		p.agents[conn] = true
-		p.said.Doors, p.said.Heard, p.said.Counts = p.serving.has(), c.Number, nil
-		if c.Count {
-			p.said.Counts = p.proxy.Counts()
-		}
-		p.say(conn)
-		p.said.Counts = nil
-		p.mu.Unlock()
+		p.acknowledge(conn, &c)
 	}
+}
+
+// acknowledge responds to a change that has been applied.
+func (p *inside) acknowledge(conn *net.UnixConn, c *change) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.agents[conn] = true
+	p.said.Doors, p.said.Heard = p.serving.has(), c.Number
+	p.said.Panics = p.proxy.Panics()
+	maps.Copy(p.said.Panics, p.panics.Counts())
+	p.said.Rejected = map[string]uint64{"ingress": p.proxy.RejectedConns(), "dns": p.server.rejected.Load()}
+	if c.Count {
+		p.said.Counts = p.proxy.Counts()
+	}
+	p.say(conn)
+	p.said.Counts = nil
 }
 
 // know has names and requests answered from a newer View. One without a table leaves the one before in force.
@@ -218,11 +235,12 @@ func (p *inside) know(v View) {
 	var errs []error
 	if v.Table != nil {
 		p.table = v.Table
-		errs = append(errs, p.proxy.Set(v.Table))
+		errs = append(errs, p.panics.Do("edge", func() error { return p.proxy.Set(v.Table) }))
 	}
 	v.Table = p.table
 	p.server.known.Store(v.known())
 	p.proxy.Trust(v.Trust)
+	p.proxy.SetMaxConnsPerClient(v.MaxConnsPerClient)
 	p.proxy.SetOrdered(v.Ordered)
 	if !reflect.DeepEqual(p.certs, v.Certs) {
 		p.certs = v.Certs

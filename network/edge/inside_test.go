@@ -42,7 +42,7 @@ func TestSocketsBelongToTheirMessage(t *testing.T) {
 		}
 	}
 
-	p := &inside{agents: map[*net.UnixConn]bool{}, server: &server{}}
+	p := &inside{agents: map[*net.UnixConn]bool{}, server: &server{}, panics: failOnPanic(t)}
 	if p.proxy, err = proxy.New(nil); err != nil {
 		t.Fatal(err)
 	}

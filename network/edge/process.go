@@ -15,6 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/drover-io/drover/internal/limit"
 )
 
 // User is whom an edge runs as: one that nobody else is, from the numbers that systemd's list of them leaves free.
@@ -47,8 +49,9 @@ type Config struct {
 // Process is an edge as its agent sees it: a process that outlives the agent. The next agent finds it; one that is
 // another program than the agent hands its sockets over to a new one, and no question is lost.
 type Process struct {
-	cfg   Config
-	fresh chan struct{} // capacity 1: there is something to tell
+	cfg      Config
+	fresh    chan struct{} // capacity 1: there is something to tell
+	warnings limit.Log
 
 	mu     sync.Mutex
 	view   *View

@@ -12,16 +12,14 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
-	"golang.org/x/net/netutil"
 
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
 )
 
 const (
 	// maxUDP is how much an answer over UDP may hold, whatever the asker takes: it fits into every packet on the way.
 	maxUDP = 1232
-	// maxConns bounds connections; who comes later waits for others to end.
-	maxConns = 1024
 	// lastWords is how long a connection that was accepted just now has to ask before a server that stops hangs up.
 	lastWords = 300 * time.Millisecond
 )
@@ -38,6 +36,9 @@ type server struct {
 	own   netip.Addr // what the node itself asks comes from there, too
 	known atomic.Pointer[known]
 	up    *upstream
+
+	panics   *panics.Recorder
+	rejected atomic.Uint64 // connections over a limit
 }
 
 var _ dns.Handler = (*server)(nil)
@@ -46,7 +47,7 @@ var _ dns.Handler = (*server)(nil)
 // server's, too, which takes over who asks later.
 func (s *server) serve(ctx context.Context, udp net.PacketConn, tcp net.Listener) error {
 	packets := &dns.Server{PacketConn: udp, Handler: s, UDPSize: maxUDP}
-	streams := &dns.Server{Listener: netutil.LimitListener(tcp, maxConns), Handler: s}
+	streams := &dns.Server{Listener: s.limited(tcp), Handler: s}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var errs [2]error
@@ -76,16 +77,21 @@ func (s *server) serve(ctx context.Context, udp net.PacketConn, tcp net.Listener
 
 // ServeDNS answers one question.
 func (s *server) ServeDNS(w dns.ResponseWriter, r *dns.Msg) {
-	var from netip.AddrPort
 	_, tcp := w.RemoteAddr().(*net.TCPAddr)
-	if a, ok := w.RemoteAddr().(interface{ AddrPort() netip.AddrPort }); ok {
-		from = a.AddrPort()
+	err := s.panics.Do("dns", func() error {
+		m := s.answer(r, addrOf(w.RemoteAddr()), tcp)
+		if tcp {
+			m.Truncate(dns.MaxMsgSize)
+		} else {
+			m.Truncate(size(r))
+		}
+		_ = w.WriteMsg(m) // the asker has gone
+		return nil
+	})
+	if err != nil {
+		defer s.panics.Recover("dns")
+		_ = w.WriteMsg(new(dns.Msg).SetRcode(r, dns.RcodeServerFailure))
 	}
-	m := s.answer(r, from.Addr().Unmap(), tcp)
-	if !tcp {
-		m.Truncate(size(r))
-	}
-	_ = w.WriteMsg(m) // the asker has gone
 }
 
 // size is how long an answer over UDP may be.
@@ -97,6 +103,9 @@ func size(r *dns.Msg) int {
 }
 
 func (s *server) answer(r *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
+	if len(r.Question) != 1 { // the library checks only the count in the header
+		return refuse(r, dns.RcodeFormatError, "a query must have exactly one question")
+	}
 	q, k := r.Question[0], s.known.Load()
 	switch {
 	case r.Opcode != dns.OpcodeQuery:
@@ -114,7 +123,7 @@ func (s *server) answer(r *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 			return reply(r, a)
 		}
 	}
-	m, err := s.up.ask(r, tcp)
+	m, err := s.up.ask(r, client{from, k.pods[from]}, tcp)
 	if err != nil {
 		return refuse(r, dns.RcodeServerFailure, err.Error())
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/state"
 )
 
@@ -55,7 +56,7 @@ func run(t *testing.T, resolvers ...string) *running {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.trouble = append(s.trouble, trouble)
-	})}
+	}), panics: panics.NewRecorder(func(string, ...any) {})}
 	table := shop()
 	s.known.Store(&known{zone: NewZone(table, false), near: table.Range,
 		pods: map[netip.Addr]string{netip.MustParseAddr("127.0.0.9"): "prod"}})

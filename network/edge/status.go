@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/drover-io/drover/network/proxy"
 )
 
@@ -52,7 +54,8 @@ func (p *Process) settle(change func(*status)) {
 		p.cfg.Changed()
 	}
 	if namesNow != names && namesNow != "" {
-		p.cfg.Log.Warn("names do not resolve on this node as they should", "reason", namesNow)
+		// A client can make this alternate with each query.
+		p.warnings.Write(p.cfg.Log, hclog.Warn, "names do not resolve on this node as they should", "reason", namesNow)
 	}
 	if webNow != web && webNow != "" {
 		p.cfg.Log.Warn("requests from outside are not answered on this node as they should", "reason", webNow)
@@ -63,7 +66,14 @@ func (p *Process) settle(change func(*status)) {
 func (p *Process) heard(said said) {
 	p.mu.Lock()
 	less := len(said.Doors) < len(p.status.said.Doors)
+	before := p.status.said.Panics
 	p.mu.Unlock()
+	for handler, count := range said.Panics {
+		if count > before[handler] {
+			p.warnings.Write(p.cfg.Log, hclog.Error, "drover edge recovered from a panic", "handler", handler,
+				"count", count, "log", p.logFile())
+		}
+	}
 	if less {
 		p.wake()
 	}
@@ -115,6 +125,20 @@ func (p *Process) Counts() []proxy.Count {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.status.said.Counts
+}
+
+// Panics returns how many panics the edge has recovered from since it started, by handler.
+func (p *Process) Panics() map[string]uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.status.said.Panics
+}
+
+// RejectedConns returns how many connections the edge has closed because their client had too many, by listener.
+func (p *Process) RejectedConns() map[string]uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.status.said.Rejected
 }
 
 // Await returns once Answers says something, which is soon after the first Tell.

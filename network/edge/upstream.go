@@ -23,18 +23,16 @@ const (
 	// for some domains, and the next resolver may not know this network's names.
 	maxSilent  = 3
 	askedLater = 10 * time.Second
-	// maxAsking bounds the questions that wait for the machine's resolvers.
-	maxAsking = 1024
 )
 
 // upstream asks the machine's own resolvers, from the machine's own network: many are not to be reached from a pod.
 type upstream struct {
-	file  string     // resolv.conf(5)
-	port  string     // of the resolvers
-	own   netip.Addr // never asked: it is this server
-	room  chan struct{}
-	cache *cache
-	told  func(trouble string) // hears when the resolvers stop answering, and "" when they answer again
+	file    string     // resolv.conf(5)
+	port    string     // of the resolvers
+	own     netip.Addr // never asked: it is this server
+	waiting forwarding
+	cache   *cache
+	told    func(trouble string) // hears when the resolvers stop answering, and "" when they answer again
 
 	mu        sync.Mutex
 	stamp     time.Time // of the file as it was read
@@ -50,12 +48,11 @@ type resolver struct {
 }
 
 func newUpstream(file, port string, own netip.Addr, told func(string)) *upstream {
-	return &upstream{file: file, port: port, own: own, told: told, room: make(chan struct{}, maxAsking),
-		cache: newCache(maxCached)}
+	return &upstream{file: file, port: port, own: own, told: told, cache: newCache(maxCached)}
 }
 
 // ask has a question answered, over TCP if it came that way: then the asker takes long answers.
-func (u *upstream) ask(r *dns.Msg, tcp bool) (*dns.Msg, error) {
+func (u *upstream) ask(r *dns.Msg, from client, tcp bool) (*dns.Msg, error) {
 	resolvers, err := u.order()
 	if err != nil {
 		u.note(err)
@@ -64,12 +61,11 @@ func (u *upstream) ask(r *dns.Msg, tcp bool) (*dns.Msg, error) {
 	if m := u.cache.get(r, time.Now()); m != nil {
 		return m, nil
 	}
-	select {
-	case u.room <- struct{}{}:
-		defer func() { <-u.room }()
-	default:
-		return nil, fmt.Errorf("%d questions wait for this node's resolvers already", maxAsking)
+	release, err := u.waiting.acquire(from)
+	if err != nil {
+		return nil, err
 	}
+	defer release()
 	m, err := u.try(r, resolvers, tcp)
 	if err != nil {
 		err = fmt.Errorf("this node's resolvers, see %s, do not answer for %s: %w", u.file, r.Question[0].Name, err)

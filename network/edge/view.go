@@ -20,6 +20,8 @@ type View struct {
 	Ordered *proxy.Ordered        // by the cluster; replaced, never changed
 	Trust   []netip.Prefix        // load balancers that say who asks
 	Old     bool                  // Table is from before this agent: an edge that runs knows a newer one
+
+	MaxConnsPerClient int // at each port of the ingress; 0 means no limit
 }
 
 // routed reports whether a request from outside leads anywhere.
@@ -40,6 +42,7 @@ type change struct {
 	Certs     []proxy.Pair          `json:",omitempty"`
 	Ordered   *proxy.Ordered        `json:",omitempty"` // nil: as before
 	Trust     []netip.Prefix        `json:",omitempty"`
+	MaxConns  int                   `json:",omitempty"` // View.MaxConnsPerClient
 	Doors     []string              `json:",omitempty"` // sockets that the edge is to have; new ones come with this
 	Count     bool                  `json:",omitempty"` // say how many requests there were
 	Number    int                   `json:",omitempty"` // of what the edge is told; it says it back
@@ -50,7 +53,8 @@ func serviceKey(s state.NetService) string { return s.Namespace + "/" + s.Name }
 
 // diff is what has to be said to who knows was.
 func diff(was, is View) change {
-	c := change{Pods: is.Pods, Direct: is.Direct, Trust: is.Trust, NewCerts: !reflect.DeepEqual(was.Certs, is.Certs)}
+	c := change{Pods: is.Pods, Direct: is.Direct, Trust: is.Trust, NewCerts: !reflect.DeepEqual(was.Certs, is.Certs),
+		MaxConns: is.MaxConnsPerClient}
 	if c.NewCerts {
 		c.Certs = is.Certs
 	}
@@ -95,7 +99,8 @@ func same(a, b state.NetService) bool {
 
 // after is the View that follows v.
 func (v View) after(c change) View {
-	next := View{Pods: c.Pods, Direct: c.Direct, Certs: c.Certs, Trust: c.Trust, Ordered: cmp.Or(c.Ordered, v.Ordered)}
+	next := View{Pods: c.Pods, Direct: c.Direct, Certs: c.Certs, Trust: c.Trust, Ordered: cmp.Or(c.Ordered, v.Ordered),
+		MaxConnsPerClient: c.MaxConns}
 	if !c.NewCerts {
 		next.Certs = v.Certs
 	}

@@ -40,7 +40,7 @@ type Proxy struct {
 // New makes a proxy that knows no route yet. It appends to an access log, if there is one.
 func New(access *os.File) (*Proxy, error) {
 	p := &Proxy{roads: newRoads(), journal: &journal{file: access}, quiet: log.New(io.Discard, "", 0),
-		logins: newLoginQueues(), panics: panics.NewRecorder(slog.Error)}
+		logins: newLoginQueues(), panics: panics.NewRecorder(slog.Error, "ingress")}
 	p.table.Store(&table{})
 	p.Trust(nil)
 	p.SetOrdered(&Ordered{})

@@ -136,6 +136,9 @@ func addr(t *state.NetTable, e *state.Endpoint, r *state.Route) (netip.AddrPort,
 		port = r.Port
 	}
 	if e.Slot > 0 {
+		if !t.Range.Addr().Is4() {
+			return netip.AddrPort{}, false
+		}
 		return netip.AddrPortFrom(state.PodAddr(t.Range, e.Node, e.Slot), uint16(port)), true
 	}
 	n := t.Node(e.Node)

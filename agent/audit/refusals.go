@@ -1,0 +1,127 @@
+package audit
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+	"unicode/utf8"
+
+	"golang.org/x/time/rate"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// suppressed is the action of a line that counts refusals which have no line of their own.
+	suppressed = "audit.suppressed"
+
+	// An actor gets a line for each of a burst of refusals, and then for one in each refusalInterval. A refusal that
+	// repeats within the interval gets none: pages and programs retry.
+	refusalInterval = time.Minute
+	anonymousBurst  = 20
+	actorBurst      = 50
+
+	// The sizes of a line's fields, as JSON. Clients choose much of this text.
+	maxObject = 256
+	maxError  = 512
+)
+
+// refusals is the recent history of one actor.
+type refusals struct {
+	rate       *rate.Limiter
+	recent     map[api.AuditLine]time.Time // the lines that were written, without their time
+	suppressed int                         // since the last summary
+	last       time.Time                   // of the last suppressed refusal
+}
+
+// admit reports whether a refusal gets its own line, and counts it otherwise. l.mu is held.
+func (l *Log) admit(line api.AuditLine, now time.Time) bool {
+	r := l.refusals[line.Actor]
+	if r == nil {
+		burst := actorBurst
+		if line.Actor == state.PolicyAnonymous {
+			burst = anonymousBurst
+		}
+		r = &refusals{rate: rate.NewLimiter(rate.Every(refusalInterval), burst), recent: map[api.AuditLine]time.Time{}}
+		l.refusals[line.Actor] = r
+	}
+	if l.summaries == nil {
+		l.summaries = time.AfterFunc(refusalInterval, l.tick)
+	}
+	if now.Sub(r.recent[line]) < refusalInterval {
+		return false
+	}
+	if !r.rate.AllowN(now, 1) {
+		r.suppressed, r.last = r.suppressed+1, now
+		return false
+	}
+	r.recent[line] = now
+	return true
+}
+
+// tick writes the summaries and forgets the actors that have been quiet.
+func (l *Log) tick() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.writeSummaries()
+	for actor, r := range l.refusals {
+		for line, at := range r.recent {
+			if time.Since(at) >= refusalInterval {
+				delete(r.recent, line)
+			}
+		}
+		if len(r.recent) == 0 && r.rate.Tokens() >= float64(r.rate.Burst()) {
+			delete(l.refusals, actor)
+		}
+	}
+	if l.summaries = nil; len(l.refusals) > 0 {
+		l.summaries = time.AfterFunc(refusalInterval, l.tick)
+	}
+}
+
+// pendingSummaries returns a line for each actor with suppressed refusals that no line counts yet. l.mu is held.
+func (l *Log) pendingSummaries() (lines []api.AuditLine) {
+	for actor, r := range l.refusals {
+		if r.suppressed > 0 {
+			lines = append(lines, api.AuditLine{Time: r.last, Actor: actor, Action: suppressed, Node: l.node,
+				Error: fmt.Sprintf("%d more requests were refused", r.suppressed)})
+		}
+	}
+	return lines
+}
+
+func (l *Log) writeSummaries() {
+	for _, line := range l.pendingSummaries() {
+		l.write(l.journalOf(line), encode(line), 1)
+		l.refusals[line.Actor].suppressed = 0
+	}
+}
+
+// journalOf returns the journal for a line that this server notes.
+func (l *Log) journalOf(line api.AuditLine) *journal {
+	switch {
+	case line.Error == "":
+		return l.notes
+	case line.Actor == state.PolicyAnonymous:
+		return l.anonymous
+	}
+	return l.refused
+}
+
+// truncate shortens text to at most size bytes of JSON.
+func truncate(text string, size int) string {
+	const ellipsis = "…"
+	for cut, suffix := min(len(text), size), ""; ; cut = cut * 3 / 4 {
+		if cut < len(text) {
+			suffix = ellipsis
+			for cut > 0 && !utf8.RuneStart(text[cut]) {
+				cut--
+			}
+		}
+		short := text[:cut] + suffix
+		if encoded, _ := json.Marshal(short); len(encoded) <= size+len(`""`+ellipsis) { // a string always encodes
+			return short
+		}
+	}
+}

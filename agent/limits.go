@@ -1,0 +1,34 @@
+package agent
+
+import (
+	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/drover-io/drover/agent/metrics"
+	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/internal/limit"
+)
+
+// rejections reports the connections that are closed because their client has too many.
+type rejections struct {
+	count   *prometheus.CounterVec
+	log     hclog.Logger
+	entries limit.Log
+}
+
+func newRejections(m *metrics.Registry, log hclog.Logger) *rejections {
+	return &rejections{count: m.Counter("drover_connections_rejected_total", "http", "rpc"), log: log}
+}
+
+func (r *rejections) add(listener, client string) {
+	r.count.WithLabelValues(listener).Inc()
+	r.entries.Write(r.log, hclog.Warn, "closed a connection of a client that has too many; see the limits block",
+		"listener", listener, "client", client)
+}
+
+func (a *Agent) apiLimits() apiserver.Limits {
+	l := apiserver.DefaultLimits()
+	l.MaxConnsPerClient = a.cfg.Limits.HTTPMaxConnsPerClient
+	l.MaxPeerConnsPerClient = a.cfg.Limits.RPCMaxConnsPerClient
+	return l
+}
