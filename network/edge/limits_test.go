@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"testing"
@@ -89,4 +90,25 @@ func TestForwardingIsSharedFairly(t *testing.T) {
 		}
 		releases = nil
 	}
+}
+
+func TestEdgeAppliesAndReportsTheIngressLimit(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, 41)
+	table := site(t)
+	p, end := n.agent(table)
+	defer end()
+	n.until("a page answers", n.get("http"))
+	p.Tell(View{Table: table, MaxConnsPerClient: 1})
+	n.until("a connection is rejected", func() error {
+		c, err := net.Dial("tcp", netip.AddrPortFrom(n.cfg.Web, httpPort).String())
+		if err != nil {
+			return err
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		if _, counted := p.Panics()["ingress"]; !counted || p.RejectedConns()["ingress"] == 0 {
+			return fmt.Errorf("rejected %v, panics %v", p.RejectedConns(), p.Panics())
+		}
+		return nil
+	})
 }
