@@ -38,6 +38,7 @@ func (a *Agent) backend() apiserver.Backend {
 	if s := a.server; s != nil {
 		b.State, b.Writer, b.Operator, b.Nodes, b.Servers, b.Recovery = s.Store(), s, s, s, s, s
 		b.ImageNodes, b.Trust, b.Audit = s, s, s
+		b.CheckJob, b.RaisesLevel = checkResolvedJob, true
 		b.Seal, b.Unseal = trust.Seal, trust.Open
 		b.Decider, b.ExplainName, b.Meets = s.Decider(), explainName, meets
 	}
@@ -106,14 +107,11 @@ func parseJob(data []byte) (*state.Job, []string, error) {
 	for _, d := range diags {
 		warnings = append(warnings, d.String())
 	}
-	problems, more := CheckJob(job)
-	for _, w := range more {
-		warnings = append(warnings, w.Error())
+	more, err := checkResolvedJob(job.WithPrivateNetworks())
+	if err != nil {
+		return nil, nil, err
 	}
-	if len(problems) > 0 {
-		return nil, nil, fmt.Errorf("%w: %w", state.ErrInvalid, joinFields(problems))
-	}
-	return job, warnings, nil
+	return job, append(warnings, more...), nil
 }
 
 func (a *Agent) ping() api.PingResponse {

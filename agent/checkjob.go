@@ -16,8 +16,24 @@ import (
 
 // CheckJob asks the drivers what they have to say about the config blocks of a job's tasks, before a node has to. It
 // knows nothing of any node: what a node allows shows when a task starts there. Drivers that this binary does not have
-// are left alone.
+// are left alone. Containers that name no network mode are checked as having their own network.
 func CheckJob(job *state.Job) (problems, warnings []*state.FieldError) {
+	return checkTasks(job.WithPrivateNetworks())
+}
+
+// checkResolvedJob is CheckJob for a job whose network modes are resolved.
+func checkResolvedJob(job *state.Job) (warnings []string, err error) {
+	problems, found := checkTasks(job)
+	if len(problems) > 0 {
+		return nil, fmt.Errorf("%w: %w", state.ErrInvalid, joinFields(problems))
+	}
+	for _, w := range found {
+		warnings = append(warnings, w.Error())
+	}
+	return warnings, nil
+}
+
+func checkTasks(job *state.Job) (problems, warnings []*state.FieldError) {
 	for i := range job.TaskGroups {
 		g := &job.TaskGroups[i]
 		warnings = append(warnings, checkNetwork(g)...)

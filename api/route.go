@@ -199,6 +199,7 @@ func Routes() []Route {
 		agentRoutes(),
 		metricsRoutes(),
 		operatorRoutes(),
+		networkRoutes(),
 		snapshotRoutes(),
 		recoveryRoutes(),
 		peerNodeRoutes(),

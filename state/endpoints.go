@@ -134,9 +134,9 @@ func (o *Offer) endpoint(n *Node) Endpoint {
 	_, e.Port = o.Where()
 	switch p := o.Port(); {
 	case o.Slot == 0:
-	case p == nil:
+	case p == nil && o.Group.ListensInside(o.Service.TaskName):
 		e.Slot = int(o.Slot)
-	case p.AllocIP != "":
+	case p != nil && p.AllocIP != "":
 		e.Slot, e.Port = int(o.Slot), p.To
 	}
 	return e

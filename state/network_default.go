@@ -213,8 +213,9 @@ func (g *TaskGroup) publishOwnPorts(t *Task) {
 		serves := func(s Service) bool { return s.TaskName == t.Name && s.PortLabel == p.Label }
 		publishes := func(other Task) bool { return other.Publishes(p.Label) }
 		if (all || slices.ContainsFunc(services, serves)) && !slices.ContainsFunc(g.Tasks, publishes) {
-			list, _ := t.Config["ports"].([]any)
-			t.Config["ports"] = append(slices.Clip(list), p.Label)
+			if list, ok := t.Config["ports"].([]any); ok || t.Config["ports"] == nil { // else the driver refuses it
+				t.Config["ports"] = append(slices.Clip(list), p.Label)
+			}
 		}
 	}
 }

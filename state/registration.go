@@ -52,7 +52,7 @@ func (s *Snapshot) Registration(o *Offer) ServiceRegistration {
 		}
 		r.Meta[key] = fillIn(value, words)
 	}
-	r.Address, r.Port = o.outside(n)
+	r.Address, r.Port = o.outside(n, s.AddressOf(o.Alloc))
 	if o.Service.Address != "" {
 		r.Address = fillIn(o.Service.Address, words)
 	}
@@ -77,13 +77,17 @@ func (s *Snapshot) tagsOf(o *Offer) []string {
 }
 
 // outside is where programs look for the allocation that know nothing of the pod network, unless the job has them sent
-// there.
-func (o *Offer) outside(n *Node) (ip string, port int) {
+// there. own is the allocation's address: a port that is given by its number is not published, and exists only there.
+func (o *Offer) outside(n *Node, own string) (ip string, port int) {
 	inside := slices.Contains([]string{"alloc", "driver"}, o.Service.AddressMode)
 	if p := o.Port(); p != nil && p.AllocIP != "" && inside {
 		return p.AllocIP, p.To
 	}
 	ip, port = o.Where()
+	unpublished := ip == "" && (inside || port != 0 && o.Service.AddressMode != "host")
+	if unpublished && o.Group.ListensInside(o.Service.TaskName) {
+		ip = own
+	}
 	return cmp.Or(ip, n.HostIP), port
 }
 

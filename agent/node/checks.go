@@ -54,7 +54,7 @@ func (k *checkers) probe(in runtime.StepInput, def state.GroupCheck) runtime.Pro
 // resolve completes a check with what only its node knows.
 func (k *checkers) resolve(in runtime.StepInput, def state.GroupCheck) *checks.Check {
 	hostIP := k.c.cfg.HostIP
-	if in.Alloc.Slot > 0 && k.c.pods != nil {
+	if in.Alloc.Slot > 0 && k.c.pods != nil && in.Group.ListensInside(def.Task) {
 		hostIP = k.c.pods.addr(in.Alloc)
 	}
 	c := &checks.Check{ServiceCheck: *def.ServiceCheck, Service: def.Service, Task: def.Task}

@@ -190,6 +190,7 @@ func (t *term) raiseLevel(ctx context.Context) error {
 	}
 	_, _, err := t.s.commit(ctx, state.RaiseLevel{
 		Term: t.number, Level: level, Time: t.clock.Now(), PodRange: t.s.cfg.Network.Range,
+		NewCluster: level >= 4 && t.s.store.Snapshot().IsNew(),
 	})
 	if err == nil {
 		t.log.Info("cluster level raised", "level", level)

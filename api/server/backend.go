@@ -54,6 +54,12 @@ type Backend struct {
 	// are errors. Every agent, optional.
 	ParseFile func(ctx context.Context, source, variables string) (*state.Job, []api.TextNote, error)
 
+	// CheckJob validates the driver configuration of a job whose network modes are resolved. Servers only, optional.
+	CheckJob func(job *state.Job) (warnings []string, err error)
+	// RaisesLevel says that the leader raises the level of a new cluster by itself, which sets its defaults. Jobs that
+	// depend on them wait for that. Servers only.
+	RaisesLevel bool
+
 	// UI answers GET requests for / and below /ui, on the users' listener. Every agent, optional.
 	UI http.Handler
 	// UILabel is what the UI calls the cluster, and the color of that. Every agent, optional.

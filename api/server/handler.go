@@ -54,6 +54,7 @@ func routes() ([]route, error) {
 		agentHandlers(),
 		metricsHandlers(),
 		operatorHandlers(),
+		networkHandlers(),
 		snapshotHandlers(),
 		recoveryHandlers(),
 		peerNodeHandlers(),

@@ -156,7 +156,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 			"this is region %q, the job is for %q", own, job.Region)
 	}
 	job.NodePool = c.s.b.State.Snapshot().PoolFor(job)
-	return job, warnings, nil
+	return c.resolveNetworks(job, warnings)
 }
 
 func stopJob(c *call) (*api.WriteResponse, error) {

@@ -124,6 +124,7 @@ func commonFixtures() map[string]fixture {
 		"search.fuzzy":      {body: func(*matrix) any { return api.FuzzySearchRequest{Text: "eb"} }},
 		"job.summary":       {id: jobID, unknown: api.CodeNotFound},
 
+		"operator.network.set": {body: func(*matrix) any { return api.NetworkConfig{DefaultMode: "host"} }},
 		"operator.scheduler.set": {body: func(*matrix) any {
 			return api.SchedulerConfigRequest{SchedulerAlgorithm: "spread"}
 		}},

@@ -167,6 +167,7 @@ func newOperator(a *app) *cobra.Command {
 		newCA(a),
 		noun("keyring", "Manage the keys that seal variables", "  drover operator keyring rotate", newKeyringRotate(a)),
 		newScheduler(a),
+		newOperatorNetwork(a),
 		newOperatorAPI(a),
 		newOperatorMetrics(a),
 		newOperatorDebug(a),

@@ -204,6 +204,7 @@ func TestDataDirectoriesOpen(t *testing.T) {
 		}
 		client.Start()
 		c.WaitSettled(server, running, time.Minute)
+		switchToBridge(t, server.API, "box")
 		c.Always(time.Minute, func() error { return c.Settled(server, running) })
 		if got := c.Starts(); got != running {
 			t.Errorf("tasks were started %d times, want %d: what runs is taken over", got, running)

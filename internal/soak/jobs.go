@@ -148,6 +148,7 @@ func schemaJob() *job {
 	return &job{namespace: secondNamespace, id: "schema", kind: batch, file: `
 type = "batch"
 group "g" {
+  network { mode = "host" } # the file is run again, and must not change with the cluster's default
   task "main" {
     [[.Container]]
     [[template "task" .]]

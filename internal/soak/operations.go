@@ -24,6 +24,7 @@ func operations() []operation {
 		scaleJob, scaleJob, restartJob, restartJob, restartAlloc, revertJob, putSecret, putSecret, purgeSecret,
 		toggleFlag, toggleFlag, drainNode, moveVolume, stopJob, purgeJob, collectGarbage, rotateKeyring, rotateCA,
 		exceedPriority,
+		setNetworkDefault,
 	}
 }
 
@@ -310,6 +311,15 @@ func rotateKeyring(ctx context.Context, m *model, _ *rand.Rand) error {
 	m.log("operator keyring rotate")
 	return m.write(ctx, "", func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
 		return errOf(c.RotateKeyring(ctx, w))
+	})
+}
+
+// setNetworkDefault must not disturb any job.
+func setNetworkDefault(ctx context.Context, m *model, r *rand.Rand) error {
+	cfg := api.NetworkConfig{DefaultMode: pick(r, []string{state.NetworkBridge, state.NetworkHost})}
+	m.log("operator network set-config --default-mode %s", cfg.DefaultMode)
+	return m.write(ctx, "", func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
+		return errOf(c.SetNetworkConfig(ctx, cfg, w))
 	})
 }
 
