@@ -63,7 +63,7 @@ func TestJobFilesAreChecked(t *testing.T) {
 			t.Errorf("lacks %q:\n%s", want, said.String())
 		}
 	}
-	_, warnings, err := parseJob([]byte(`{"ID": "web", "TaskGroups": [{"Name": "g", "Networks": [{"DynamicPorts": [{"Label": "http", "To": 80}]}],
+	_, warnings, err := parseJob([]byte(`{"ID": "web", "TaskGroups": [{"Name": "g", "Networks": [{"Mode": "host", "DynamicPorts": [{"Label": "http", "To": 80}]}],
 		"Tasks": [{"Name": "t", "Driver": "docker", "Config": {"image": "nginx", "healthchecks": [{"disable": true}]}}]}]}`))
 	if err != nil || len(warnings) != 2 || !strings.Contains(warnings[0], "config.healthchecks: ignored") ||
 		!strings.Contains(warnings[1], `nothing leads from port "http" to 80`) {

@@ -1,6 +1,9 @@
 package jobspecs
 
-import "github.com/drover-io/drover/internal/values"
+import (
+	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/state"
+)
 
 // oldPorts reads ports as job files had them before groups had a network: the tasks' resources hold the networks, and
 // port_map in a container's config says where a port leads.
@@ -28,6 +31,20 @@ func defaultNetworks(g *node) {
 			}
 		}
 	}
+}
+
+// hostWithoutContainers fills in the network mode of a group that the cluster's default does not apply to.
+func hostWithoutContainers(g *node) {
+	n := g.kid("network")
+	if n == nil || n.str("mode") != "" || n.attrs["mode"].bad {
+		return
+	}
+	for _, t := range g.all("task") {
+		if state.DriverOf(&state.Task{Driver: t.str("driver")}) == "containerd" {
+			return
+		}
+	}
+	n.attrs["mode"] = attr{value: state.NetworkHost, at: n.at}
 }
 
 // mergeNetwork adds what a network says to that of the group.

@@ -32,6 +32,7 @@ func (c *collector) shape(job *node) {
 	for _, g := range groups {
 		c.oldPorts(g)
 		defaultNetworks(g)
+		hostWithoutContainers(g)
 		c.oldDisconnect(g)
 		c.scaling(g)
 		inherit(g, job)

@@ -22,7 +22,7 @@ func (c RegisterJob) stamp() stamp {
 	s := stamp{kind: "RegisterJob", level: 1, at: c.Time, request: c.RequestID}
 	if c.Job != nil {
 		s.level = levelIf(c.Job.needsLevel2(), c.Job.needsLevel3() || c.Job.hasWideNames() || c.Job.usesTemplates() ||
-			c.Job.hasVolumes() || c.Scales || c.Submission != nil)
+			c.Job.hasVolumes() || c.Scales || c.Submission != nil, c.Job.hasAliases())
 		s.object = "job " + c.Job.Namespace + "/" + c.Job.ID
 	}
 	return s

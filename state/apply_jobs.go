@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -33,8 +34,9 @@ type JobAt struct {
 }
 
 func (c ApplyJobs) stamp() stamp {
+	aliases := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.hasAliases() })
 	return stamp{
-		kind: "ApplyJobs", level: 3, at: c.Time, request: c.RequestID,
+		kind: "ApplyJobs", level: levelIf(true, true, aliases), at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("%d jobs of stack %q", len(c.Jobs)+len(c.Stops), truncate(c.Stack, maxNameBytes)),
 	}
 }

@@ -57,6 +57,8 @@ type NetService struct {
 	// WithRestarting is Endpoints plus the allocations that a voluntary restart has taken out of service, and nil if
 	// there are none. It gets no traffic. Agents of level 3 do not know it, so it is not part of Digest.
 	WithRestarting []Endpoint `json:",omitempty"`
+	// Aliases are not part of Digest either.
+	Aliases []NetAliases `json:",omitempty"`
 }
 
 // Endpoint is one allocation that serves: it runs, its checks pass, and it is not about to stop.

@@ -174,12 +174,13 @@ func (v *NetService) Digest() uint64 {
 	return s.Sum64()
 }
 
-// RestartDigest covers WithRestarting, which Digest leaves out. It is 0 if that is empty.
+// RestartDigest covers WithRestarting and Aliases, which Digest leaves out. It is 0 if both are empty.
 func (v *NetService) RestartDigest() uint64 {
-	if len(v.WithRestarting) == 0 {
-		return 0
+	sum := aliasDigest(v.Key(), v.Aliases)
+	if len(v.WithRestarting) > 0 {
+		sum += (&NetService{Namespace: v.Namespace, Name: v.Name, Endpoints: v.WithRestarting}).Digest()
 	}
-	return (&NetService{Namespace: v.Namespace, Name: v.Name, Endpoints: v.WithRestarting}).Digest()
+	return sum
 }
 
 // RestartDigest is the sum of that of all services.
@@ -192,7 +193,7 @@ func (t *NetTable) RestartDigest() (sum uint64) {
 
 // Equal reports whether two services are the same in every respect.
 func (v *NetService) Equal(o *NetService) bool {
-	return v.Digest() == o.Digest() && slices.Equal(v.WithRestarting, o.WithRestarting)
+	return v.Digest() == o.Digest() && v.RestartDigest() == o.RestartDigest()
 }
 
 // NetService is a service as every node knows it; ok is false for one that is not to be found. lent is what Lent says.
@@ -218,6 +219,7 @@ func (s *Snapshot) NetService(row *ServiceName, lent Lent) (v NetService, ok boo
 			v.WithRestarting = append(v.WithRestarting, e)
 		}
 	}
+	v.Aliases = s.netAliases(row, offers)
 	if v.TCP = nodePorts(offers); !closed(offers) {
 		v.Routes, _ = s.routes(row, offers, lent)
 	}

@@ -29,6 +29,8 @@ type Service struct {
 	Weights     *ServiceWeights   `json:",omitempty"` // nil: all allocations get the same share
 	Connect     *Connect          `json:",omitempty"` // nil: its allocations find services by their names alone
 	Ingress     *Ingress          `json:",omitempty"` // nil: nothing but tags leads here from outside
+	// Aliases resolve to the addresses of the service's allocations, for tasks of the same job. From level 4 on.
+	Aliases []string `json:",omitempty"`
 }
 
 // ServiceWeights is the share of the connections that an allocation gets, beside those of the others.
@@ -201,6 +203,7 @@ func (v validation) services(services []Service, g *TaskGroup) {
 		v.pairs(at+".meta", s.Meta, maxMetaBytes)
 		v.pairs(at+".canary_meta", s.CanaryMeta, maxMetaBytes)
 		v.connect(at, s, g)
+		v.aliases(at+".aliases", s.Aliases)
 		v.atMost(at+".check", len(s.Checks), maxChecks)
 		for k := range s.Checks[:min(len(s.Checks), maxChecks)] {
 			v.check(fmt.Sprintf("%s.check[%d]", at, k), &s.Checks[k], s, g)

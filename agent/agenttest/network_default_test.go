@@ -72,7 +72,7 @@ func (u networkUser) inspect(id string) *state.Job {
 	if err != nil {
 		u.t.Fatal(err)
 	}
-	text, err := json.Marshal(map[string]any{"Job": view})
+	text, err := json.Marshal(map[string]any{"Job": view.Job})
 	if err != nil {
 		u.t.Fatal(err)
 	}

@@ -141,10 +141,11 @@ func (p *pods) renamed() {
 
 // view is what this node knows of names. p.mu is held.
 func (p *pods) view() edge.View {
-	v := edge.View{Table: p.table, Direct: p.net == nil, Pods: map[netip.Addr]string{}}
+	v := edge.View{Table: p.table, Direct: p.net == nil, Pods: map[netip.Addr]string{}, Jobs: map[netip.Addr]string{}}
 	for _, a := range p.runner.Assigned() {
 		if a.Slot > 0 && p.part.Node > 0 {
-			v.Pods[state.PodAddr(p.part.Range, p.part.Node, int(a.Slot))] = a.Namespace
+			addr := state.PodAddr(p.part.Range, p.part.Node, int(a.Slot))
+			v.Pods[addr], v.Jobs[addr] = a.Namespace, a.JobID
 		}
 	}
 	return v

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -8,8 +9,20 @@ import (
 	"github.com/drover-io/drover/agent/config"
 )
 
-// hostNetworks are this node's addresses in the networks that its configuration names.
+// hostNetworks are this node's addresses in the networks that its configuration names. The network "loopback" exists
+// unless the configuration defines it otherwise.
 func (c *Client) hostNetworks() map[string]string {
+	const loopback = "loopback"
+	found := c.configuredNetworks()
+	if _, defined := c.cfg.Client.HostNetworks[loopback]; defined || c.cfg.Simulated != nil {
+		return found
+	}
+	all := map[string]string{loopback: "127.0.0.1"}
+	maps.Copy(all, found)
+	return all
+}
+
+func (c *Client) configuredNetworks() map[string]string {
 	if len(c.cfg.Client.HostNetworks) == 0 {
 		return nil
 	}

@@ -26,7 +26,7 @@ var arrows = map[string][]string{
 	"consensus": {"state"},
 	"api":       {"state"},
 
-	"jobspecs/compose": {"jobspecs"},
+	"jobspecs/compose": {"jobspecs", "state"},
 	"jobspecs/apart":   {"jobspecs", "state"},
 
 	"api/acl":    {"api", "state"},

@@ -22,7 +22,8 @@ func (c *converter) service(g *group, s *service, b *body) {
 		}
 		check = nil
 	}
-	if s.hook == prestart || len(s.ports) == 0 && check == nil && len(tags)+len(meta) == 0 {
+	names := c.hostNames(s)
+	if s.hook == prestart || len(names)+len(s.ports) == 0 && check == nil && len(tags)+len(meta) == 0 {
 		return
 	}
 	v := b.block("service")
@@ -33,6 +34,7 @@ func (c *converter) service(g *group, s *service, b *body) {
 	if len(g.services) > 1 {
 		v.put("task", s.Name)
 	}
+	v.set("aliases", names)
 	v.set("tags", tags)
 	v.pairs("meta", meta)
 	if check != nil {
@@ -106,7 +108,7 @@ func (s *service) request(words []string, shell bool) (label, path string, ok bo
 	}
 	number, err := strconv.Atoi(cmp.Or(u.Port(), "80"))
 	for _, p := range s.ports {
-		if err == nil && p.to == number && p.number == number {
+		if err == nil && p.to == number {
 			return p.label, cmp.Or(u.RequestURI(), "/"), true
 		}
 	}

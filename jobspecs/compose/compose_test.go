@@ -202,7 +202,7 @@ func TestRequests(t *testing.T) {
 		"curl --silent --fail localhost:8080/ || exit 1":         "/",
 		"wget -q --spider http://127.0.0.1:8080/a?b=c":           "/a?b=c",
 		"wget -qO- http://localhost:8080/ping > /dev/null":       "/ping",
-		"curl -f http://localhost/":                              "", // the node would ask port 81
+		"curl -f http://localhost/":                              "/",
 		"curl -f http://localhost:8080/ | grep ok":               "",
 		"curl -H Host:x http://localhost:8080/":                  "",
 		"curl -f http://example.com:8080/":                       "",

@@ -11,6 +11,7 @@ import (
 type service struct {
 	types.ServiceConfig
 	hook  string // when it starts: "", prestart, or sidecar for one that runs beside the tasks after it
+	mode  string // of its network: bridge, host or none
 	ports []port
 	keeps kept
 }
@@ -71,7 +72,8 @@ func (c *converter) gather(names []string) {
 		if c.in.OneGroup {
 			lead = c.project.Name
 		}
-		c.join(lead, &service{ServiceConfig: c.project.Services[name]}, once[name])
+		s := c.project.Services[name]
+		c.join(lead, &service{ServiceConfig: s, mode: c.networkMode(s)}, once[name])
 	}
 	for _, g := range c.groups {
 		g.hooks()

@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"fmt"
 	"reflect"
 	"strings"
 
@@ -22,18 +21,17 @@ const carriedDeploy = `mode replicas labels update_config resources restart_poli
 // instead says what to do about a key that has no counterpart; a key that is in no list is reported without advice.
 func instead() map[string]string {
 	const hook = "a command that runs beside the task: add a task with a lifecycle block to the group"
-	const address = "a task has the address of its node"
 	return map[string]string{
 		"cpuset":         "reserve whole cores: resources { cores = 2 }",
 		"external_links": "write the address of the other container into the environment",
-		"mac_address":    address,
+		"mac_address":    "the node assigns the addresses of an allocation",
 		"models":         "run the model as a service of its own, and name its address in the environment",
 		"post_start":     hook, "pre_start": hook, "pre_stop": hook,
 		"provider":             "it is a program of this machine: run what it provides in another way",
 		"runtime":              "containers run with the node's runc",
 		"storage_opt":          "limit the allocation's files: ephemeral_disk { size = 1000 } in the group",
 		"volumes_from":         "write the volumes again for this service",
-		"deploy.endpoint_mode": "there are no virtual addresses of services: " + address,
+		"deploy.endpoint_mode": "the service's name resolves to the addresses of its allocations, as with dnsrr",
 	}
 }
 
@@ -85,20 +83,7 @@ func keysOf(t reflect.Type) (keys []string) {
 
 // leftProject reports what is different for the project as a whole.
 func (c *converter) leftProject() {
-	var open []string
-	for _, g := range c.groups {
-		for _, s := range g.services {
-			for _, p := range s.ports {
-				if !p.published {
-					open = append(open, fmt.Sprintf("%s %d", s.Name, p.to))
-				}
-			}
-		}
-	}
-	if len(open) > 0 {
-		c.note("networks", "tasks use the network of their node, so ports that Compose keeps inside can be reached "+
-			"from elsewhere: "+strings.Join(open, ", ")+"; close them in the nodes' firewall")
-	}
+	c.noteNetworks()
 	for _, name := range sorted(c.project.DisabledServices) {
 		profile := strings.Join(c.project.DisabledServices[name].Profiles, " or ")
 		c.note(name+".profiles", "is left out, because it belongs to a profile: --profile "+profile+" takes it in")

@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"net"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/state"
 )
 
 // link is a place where one service names another, as Compose lets it: the name is a host.
@@ -30,7 +33,7 @@ func (c *converter) findLinks(names []string) {
 				if to == from {
 					continue
 				}
-				for _, alias := range aliases(c.project.Services[to]) {
+				for _, alias := range c.aliases(c.project.Services[to]) {
 					if port, found := mentions(alias, key, text); found {
 						c.links = append(c.links, link{from: from, to: to, name: alias, at: at, port: port})
 						break
@@ -61,11 +64,36 @@ func (c *converter) findLinks(names []string) {
 }
 
 // aliases are the names, and the addresses, by which others reach a service.
-func aliases(s types.ServiceConfig) []string {
+func (c *converter) aliases(s types.ServiceConfig) []string {
 	names := []string{s.Name, s.ContainerName, s.Hostname}
 	for _, n := range sorted(s.Networks) {
 		if n := s.Networks[n]; n != nil {
 			names = append(append(names, n.Aliases...), n.Ipv4Address)
+		}
+	}
+	for _, other := range sorted(c.project.Services) {
+		for _, l := range c.project.Services[other].Links {
+			if to, alias, _ := strings.Cut(l, ":"); to == s.Name {
+				names = append(names, alias)
+			}
+		}
+	}
+	return names
+}
+
+// hostNames are the DNS names of a service within its project.
+func (c *converter) hostNames(s *service) (names []string) {
+	if s.mode != state.NetworkBridge {
+		return nil
+	}
+	for _, name := range c.aliases(s.ServiceConfig) {
+		switch {
+		case name == "" || net.ParseIP(name) != nil || slices.Contains(names, name):
+		case state.IsAlias(name):
+			names = append(names, name)
+		default:
+			c.note(s.Name, fmt.Sprintf("%q is not a DNS name: other services cannot resolve it",
+				marked.ReplaceAllString(name, "…")))
 		}
 	}
 	return names
@@ -88,7 +116,8 @@ func mentions(host, key, text string) (port int, found bool) {
 		`(?:[/?\s"';]|$)`).MatchString(text)
 }
 
-// sayLinks says which services look for others by their names, and gives those of one group an address for it.
+// sayLinks reports references to addresses that only Compose assigns, and resolves the names of services in the same
+// group to their own allocation.
 func (c *converter) sayLinks(g *group, s *service) (hosts []string) {
 	said := map[string]bool{}
 	for _, l := range c.links {
@@ -97,16 +126,13 @@ func (c *converter) sayLinks(g *group, s *service) (hosts []string) {
 		}
 		said[l.name] = true
 		if net.ParseIP(l.name) != nil {
-			c.note(s.Name+"."+l.at, l.name+" is an address that Compose gives to "+l.to+": write that of its node, or "+
-				"127.0.0.1 for a task of the same group")
+			c.note(s.Name+"."+l.at, l.name+" is an address that Compose gives to "+l.to+": write the "+
+				"service's name instead")
 			continue
 		}
-		if g.has(l.to) {
+		if to := g.service(l.to); to != nil && to.mode == s.mode {
 			hosts = append(hosts, l.name+":127.0.0.1")
-			continue
 		}
-		c.note(s.Name+"."+l.at, fmt.Sprintf("finds %s by its name, which has no address here: write that of its "+
-			"node; or convert with --one-group, which lets all services run on one node and find each other", l.name))
 	}
 	return hosts
 }

@@ -8,7 +8,8 @@ import (
 
 // needs is what nodes must allow for the job. They refuse it unless their agent's configuration says so.
 type needs struct {
-	volumes    map[string]bool // by name
+	volumes    map[string]bool   // by name
+	networks   map[string]string // the CIDR of each host network
 	caps       []string
 	devices    []string
 	privileged bool
@@ -16,16 +17,19 @@ type needs struct {
 	hostPaths  bool
 }
 
-func newNeeds() *needs { return &needs{volumes: map[string]bool{}} }
+func newNeeds() *needs { return &needs{volumes: map[string]bool{}, networks: map[string]string{}} }
 
 // config is what the configuration must have; empty for nothing.
 func (n *needs) config(usualCaps []string) []byte {
 	f := hclwrite.NewEmptyFile()
 	top := &body{hcl: f.Body()}
-	if len(n.volumes) > 0 {
+	if len(n.volumes)+len(n.networks) > 0 {
 		client := top.block("client")
 		for _, name := range sorted(n.volumes) {
 			client.block("host_volume", name).put("path", "/srv/"+name)
+		}
+		for _, name := range sorted(n.networks) {
+			client.block("host_network", name).put("cidr", n.networks[name])
 		}
 	}
 	if n.hostPaths || n.privileged || n.unconfined || len(n.caps)+len(n.devices) > 0 {

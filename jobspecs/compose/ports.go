@@ -1,21 +1,24 @@
 package compose
 
 import (
+	"cmp"
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/drover-io/drover/state"
 )
 
 // port is one that a program listens on, or is reached by.
 type port struct {
-	label     string
-	number    int // on the node
-	to        int // that the program listens on
-	published bool
+	label       string // for a port that is not published, its number
+	number      int    // on the node; 0 for a dynamic port
+	to          int    // that the program listens on
+	hostNetwork string // that it is published on; "" for the node's address
+	published   bool
 }
 
 // labelPorts finds the ports of the group's services and names them: those that are published, those that Compose keeps
@@ -23,33 +26,34 @@ type port struct {
 func (g *group) labelPorts(c *converter) {
 	labels, numbers, listens := map[string]bool{}, map[int]bool{}, map[int]string{}
 	add := func(s *service, p port) {
-		if p.to == 0 || numbers[p.number] {
-			return
-		}
-		numbers[p.number] = true
 		if other := listens[p.to]; other != "" && other != s.Name {
 			c.note(s.Name+".ports", fmt.Sprintf("%s listens on %d, too, and tasks of one group share a network: let "+
 				"one of them listen on another port", other, p.to))
 		}
 		listens[p.to] = s.Name
-		if p.label == "" {
-			p.label = usualName(s.Name, p.to)
-		}
-		if labels[p.label] {
-			p.label = fmt.Sprintf("%s-%d", p.label, p.number)
-		}
-		labels[p.label] = true
 		s.ports = append(s.ports, p)
 	}
 	for _, s := range g.services {
-		for _, p := range s.Ports {
-			add(s, c.published(s, p))
+		if s.mode != g.mode() || s.mode == state.NetworkNone {
+			continue // the group's ports do not reach it
+		}
+		for _, written := range s.Ports {
+			p := c.published(s, written)
+			if p.to == 0 || numbers[p.number] || p.number == 0 && s.listens(p.to) { // as for TCP and UDP
+				continue
+			}
+			numbers[p.number] = p.number != 0
+			if p.label = cmp.Or(p.label, usualName(s.Name, p.to)); labels[p.label] {
+				p.label = fmt.Sprintf("%s-%d", p.label, cmp.Or(p.number, p.to))
+			}
+			labels[p.label] = true
+			add(s, p)
 		}
 	}
 	for _, s := range g.services {
 		for _, number := range c.inside(s) {
-			if !s.listens(number) {
-				add(s, port{number: number, to: number})
+			if s.mode != state.NetworkNone && !s.listens(number) {
+				add(s, port{label: strconv.Itoa(number), to: number})
 			}
 		}
 	}
@@ -60,17 +64,19 @@ func (c *converter) inside(s *service) []int {
 	var numbers []int
 	for _, text := range s.Expose {
 		first, _, _ := strings.Cut(text, "/")
-		if n, err := strconv.Atoi(first); err == nil {
+		if n, err := strconv.Atoi(first); err == nil && isPort(n) {
 			numbers = append(numbers, n)
 		}
 	}
 	for _, l := range c.links {
-		if l.to == s.Name && l.port != 0 {
+		if l.to == s.Name && isPort(l.port) {
 			numbers = append(numbers, l.port)
 		}
 	}
 	return numbers
 }
+
+func isPort(n int) bool { return n > 0 && n < 1<<16 }
 
 func (s *service) listens(number int) bool {
 	for _, p := range s.ports {
@@ -84,19 +90,32 @@ func (s *service) listens(number int) bool {
 func (c *converter) published(s *service, p types.ServicePortConfig) port {
 	at := s.Name + ".ports"
 	to := int(p.Target)
-	out := port{label: p.Name, number: to, to: to, published: true}
-	if first, _, several := strings.Cut(p.Published, "-"); p.Published != "" {
-		if n, err := strconv.Atoi(first); err == nil && n > 0 {
-			out.number = n
-		}
-		if several {
-			c.note(at, "a port cannot be one of a range: the job file has the first of "+p.Published)
-		}
+	out := port{label: p.Name, to: to, published: true}
+	if s.mode == state.NetworkHost { // nothing is mapped, but the port is taken
+		out.number = to
+		return out
 	}
-	if ip := net.ParseIP(p.HostIP); ip != nil && !ip.IsUnspecified() {
-		c.note(at, fmt.Sprintf("published on %s only, but the program chooses the addresses that it listens on: set "+
-			"%s there",
-			p.HostIP, p.HostIP))
+	first, _, several := strings.Cut(p.Published, "-")
+	if n, err := strconv.Atoi(first); err == nil && n > 0 {
+		out.number = n
+	}
+	if several {
+		c.note(at, "a port cannot be one of a range: the job file has the first of "+p.Published)
+	}
+	switch ip := net.ParseIP(strings.Trim(p.HostIP, "[]")); {
+	case ip == nil || ip.IsUnspecified():
+	case ip.To4() == nil:
+		if out.hostNetwork = "loopback"; !ip.IsLoopback() {
+			c.note(at, "ports are published on IPv4 only: the job file has 127.0.0.1 instead of "+p.HostIP)
+		}
+	case ip.Equal(net.IPv4(127, 0, 0, 1)):
+		out.hostNetwork = "loopback"
+	case ip.IsLoopback():
+		out.hostNetwork = "loopback"
+		c.note(at, "the job file has 127.0.0.1 instead of "+p.HostIP)
+	default:
+		out.hostNetwork = "ip-" + dnsName(ip.String())
+		c.ask.networks[out.hostNetwork] = ip.String() + "/32"
 	}
 	return out
 }
@@ -116,26 +135,4 @@ func usualName(service string, number int) string {
 		return "smtp"
 	}
 	return service
-}
-
-// network gives the group an address of its own where a port has another number on the node than inside.
-func (g *group) network(b *body) {
-	var network *body
-	own := slices.ContainsFunc(g.services, func(s *service) bool {
-		return slices.ContainsFunc(s.ports, func(p port) bool { return p.to != p.number })
-	})
-	for _, s := range g.services {
-		for _, p := range s.ports {
-			if network == nil {
-				if network = b.block("network"); own {
-					network.put("mode", "bridge")
-				}
-			}
-			inner := network.block("port", p.label)
-			inner.put("static", p.number)
-			if p.to != p.number {
-				inner.put("to", p.to)
-			}
-		}
-	}
 }

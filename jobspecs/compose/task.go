@@ -10,6 +10,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/go-units"
+
+	"github.com/drover-io/drover/state"
 )
 
 func (c *converter) task(g *group, s *service, b *body) {
@@ -79,23 +81,7 @@ func (c *converter) config(g *group, s *service, b *body) {
 	c.command(s, b)
 	b.set("work_dir", s.WorkingDir)
 	b.set("volumes", s.keeps.entries)
-	b.set("hostname", s.Hostname)
-	hosts := c.sayLinks(g, s)
-	for _, name := range sorted(s.ExtraHosts) {
-		for _, ip := range s.ExtraHosts[name] {
-			if ip == "host-gateway" { // the task has its node's network
-				ip = "127.0.0.1"
-			}
-			hosts = append(hosts, name+":"+ip)
-		}
-	}
-	b.set("extra_hosts", hosts)
-	if s.NetworkMode == "none" {
-		b.put("network_mode", "none")
-	}
-	b.set("dns_servers", []string(s.DNS))
-	b.set("dns_search_domains", []string(s.DNSSearch))
-	b.set("dns_options", s.DNSOpts)
+	c.networkOptions(g, s, b)
 	b.set("init", s.Init != nil && *s.Init)
 	b.set("tty", s.Tty)
 	b.set("interactive", s.StdinOpen)
@@ -168,10 +154,6 @@ func (c *converter) rights(s *service, b *body) {
 		}
 	}
 	c.ask.privileged = c.ask.privileged || s.Privileged
-	if slices.Contains(lower(s.CapAdd), "net_admin") && s.NetworkMode != "host" {
-		c.note(s.Name+".cap_add", "the task shares its node's network: with net_admin it changes routes and "+
-			"firewall of the whole node; do not run a VPN or a router this way")
-	}
 	for _, name := range lower(s.CapAdd) {
 		if !slices.Contains(c.in.DefaultCaps, name) && !slices.Contains(c.ask.caps, name) {
 			c.ask.caps = append(c.ask.caps, name)
@@ -242,7 +224,7 @@ func (c *converter) sysctls(s *service, b *body) {
 	sysctls := map[string]string{}
 	for _, name := range sorted(s.Sysctls) {
 		value := s.Sysctls[name]
-		if strings.HasPrefix(name, "net.") && s.NetworkMode != "none" {
+		if strings.HasPrefix(name, "net.") && s.mode == state.NetworkHost {
 			c.note(s.Name+".sysctls", name+" would change the node's network, which the task shares: set it on the "+
 				"nodes",
 				"sysctl -w "+name+"="+value)

@@ -37,13 +37,14 @@ type Zone struct {
 	direct   bool
 	services map[string]*state.NetService // by name.namespace in lower case
 	spaces   map[string]bool              // the namespaces that have services
+	aliases  map[aliasKey][]*state.NetAliases
 }
 
 // NewZone reads a table. direct says that this node's kernel leads no connections to services and pods: names then mean
 // the nodes where allocations serve at the node's own address.
 func NewZone(table *state.NetTable, direct bool) *Zone {
 	z := &Zone{table: table, direct: direct, services: make(map[string]*state.NetService, len(table.Services)),
-		spaces: map[string]bool{}}
+		spaces: map[string]bool{}, aliases: indexAliases(table)}
 	for i := range table.Services {
 		s := &table.Services[i]
 		z.services[strings.ToLower(s.Name+"."+s.Namespace)] = s

@@ -28,6 +28,7 @@ const (
 type known struct {
 	zone *Zone // nil before there is a table
 	pods map[netip.Addr]string
+	jobs map[netip.Addr]string
 	near netip.Prefix // where pods ask from; the zero Prefix when that is not known
 }
 
@@ -119,6 +120,9 @@ func (s *server) answer(r *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 		return refuse(r, dns.RcodeServerFailure, "this node has not yet heard which services there are")
 	}
 	if k.zone != nil {
+		if a, found := k.zone.answerAlias(q, from, k.pods[from], k.jobs[from]); found {
+			return ownAddressFirst(reply(r, a), from)
+		}
 		if a, ours := k.zone.Answer(q, k.pods[from]); ours {
 			return reply(r, a)
 		}

@@ -20,6 +20,7 @@ type View struct {
 	Ordered *proxy.Ordered        // by the cluster; replaced, never changed
 	Trust   []netip.Prefix        // load balancers that say who asks
 	Old     bool                  // Table is from before this agent: an edge that runs knows a newer one
+	Jobs    map[netip.Addr]string // the job IDs of the node's pods
 
 	MaxConnsPerClient int // at each port of the ingress; 0 means no limit
 }
@@ -37,6 +38,7 @@ type change struct {
 	Services  []state.NetService    `json:",omitempty"` // that are new or have changed
 	Gone      []string              `json:",omitempty"` // services, see serviceKey
 	Pods      map[netip.Addr]string `json:",omitempty"`
+	Jobs      map[netip.Addr]string `json:",omitempty"`
 	Direct    bool                  `json:",omitempty"`
 	NewCerts  bool                  `json:",omitempty"`
 	Certs     []proxy.Pair          `json:",omitempty"`
@@ -54,7 +56,7 @@ func serviceKey(s state.NetService) string { return s.Namespace + "/" + s.Name }
 // diff is what has to be said to who knows was.
 func diff(was, is View) change {
 	c := change{Pods: is.Pods, Direct: is.Direct, Trust: is.Trust, NewCerts: !reflect.DeepEqual(was.Certs, is.Certs),
-		MaxConns: is.MaxConnsPerClient}
+		MaxConns: is.MaxConnsPerClient, Jobs: is.Jobs}
 	if c.NewCerts {
 		c.Certs = is.Certs
 	}
@@ -100,7 +102,7 @@ func same(a, b state.NetService) bool {
 // after is the View that follows v.
 func (v View) after(c change) View {
 	next := View{Pods: c.Pods, Direct: c.Direct, Certs: c.Certs, Trust: c.Trust, Ordered: cmp.Or(c.Ordered, v.Ordered),
-		MaxConnsPerClient: c.MaxConns}
+		MaxConnsPerClient: c.MaxConns, Jobs: c.Jobs}
 	if !c.NewCerts {
 		next.Certs = v.Certs
 	}
@@ -135,7 +137,7 @@ func (v View) after(c change) View {
 
 // known is the View as a server looks at it.
 func (v View) known() *known {
-	k := &known{pods: v.Pods}
+	k := &known{pods: v.Pods, jobs: v.Jobs}
 	if v.Table != nil {
 		k.zone, k.near = NewZone(v.Table, v.Direct), v.Table.Range
 	}

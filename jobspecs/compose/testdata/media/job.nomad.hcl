@@ -2,6 +2,10 @@
 
 job "media" {
   group "jellyfin" {
+    network {
+      mode = "host"
+    }
+
     task "jellyfin" {
       driver = "docker"
       user   = "1000:1000"
@@ -36,6 +40,8 @@ job "media" {
 
   group "vpn" {
     network {
+      mode = "bridge"
+
       port "vpn" {
         static = 9091
       }
@@ -46,9 +52,16 @@ job "media" {
     }
 
     service {
-      name = "vpn"
-      port = "vpn"
-      task = "vpn"
+      name    = "vpn"
+      port    = "vpn"
+      task    = "vpn"
+      aliases = ["vpn"]
+    }
+
+    service {
+      name    = "transmission"
+      task    = "transmission"
+      aliases = ["transmission"]
     }
 
     task "vpn" {

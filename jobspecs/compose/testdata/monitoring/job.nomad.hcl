@@ -3,14 +3,17 @@
 job "monitoring" {
   group "prometheus" {
     network {
+      mode = "bridge"
+
       port "prometheus" {
         static = 9090
       }
     }
 
     service {
-      name = "prometheus"
-      port = "prometheus"
+      name    = "prometheus"
+      port    = "prometheus"
+      aliases = ["prometheus"]
     }
 
     task "prometheus" {
@@ -24,7 +27,7 @@ job "monitoring" {
           "local/prometheus.yml:/etc/prometheus/prometheus.yml:ro",
           "monitoring_prometheus:/prometheus",
         ]
-        extra_hosts = ["host.docker.internal:127.0.0.1"]
+        extra_hosts = ["host.docker.internal:${attr.unique.network.ip-address}"]
       }
 
       template {
@@ -40,14 +43,17 @@ job "monitoring" {
 
   group "grafana" {
     network {
+      mode = "bridge"
+
       port "http" {
         static = 3000
       }
     }
 
     service {
-      name = "grafana"
-      port = "http"
+      name    = "grafana"
+      port    = "http"
+      aliases = ["grafana"]
       tags = [
         "traefik.enable=true",
         "traefik.http.routers.grafana.rule=Host(`grafana.example.com`)",

@@ -35,7 +35,7 @@ job "options" {
       }
 
       port "https" {
-        static = 443
+        to = 443
       }
 
       port "admin" {
@@ -49,8 +49,9 @@ job "options" {
     }
 
     service {
-      name = "main"
-      port = "dns"
+      name    = "main"
+      port    = "dns"
+      aliases = ["main"]
     }
 
     task "main" {
@@ -66,7 +67,7 @@ job "options" {
           "secrets/tls.key:/run/secrets/tls.key:ro",
         ]
         extra_hosts        = ["mail:10.0.0.7"]
-        dns_servers        = ["10.0.0.53"]
+        dns_servers        = ["169.254.53.53", "10.0.0.53"]
         dns_search_domains = ["example.com"]
         dns_options        = ["ndots:1"]
         init               = true
@@ -133,6 +134,10 @@ EOT
       condition = "started"
     }
 
+    network {
+      mode = "none"
+    }
+
     task "agent" {
       driver = "docker"
 
@@ -155,6 +160,15 @@ EOT
   group "talker" {
     ephemeral_disk {
       size = 1300
+    }
+
+    network {
+      mode = "bridge"
+    }
+
+    service {
+      name    = "talker"
+      aliases = ["talker"]
     }
 
     task "talker" {

@@ -3,14 +3,13 @@
 job "thumbnails" {
   group "broker" {
     network {
-      port "broker" {
-        static = 5672
-      }
+      mode = "bridge"
     }
 
     service {
-      name = "broker"
-      port = "broker"
+      name    = "broker"
+      port    = "5672"
+      aliases = ["broker"]
 
       check {
         type     = "script"
@@ -43,6 +42,16 @@ job "thumbnails" {
     depends_on {
       group     = "broker"
       condition = "healthy"
+    }
+
+    network {
+      mode = "bridge"
+    }
+
+    service {
+      name    = "publish"
+      task    = "publish"
+      aliases = ["publish"]
     }
 
     task "migrate" {
@@ -124,6 +133,15 @@ job "thumbnails" {
 
     spread {
       attribute = "${meta.rack}"
+    }
+
+    network {
+      mode = "bridge"
+    }
+
+    service {
+      name    = "resize"
+      aliases = ["resize"]
     }
 
     task "resize" {

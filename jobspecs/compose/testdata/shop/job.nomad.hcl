@@ -27,14 +27,17 @@ job "shop" {
     }
 
     network {
+      mode = "bridge"
+
       port "http" {
         static = 8080
       }
     }
 
     service {
-      name = "web"
-      port = "http"
+      name    = "web"
+      port    = "http"
+      aliases = ["web"]
 
       check {
         type                     = "http"
@@ -67,14 +70,13 @@ job "shop" {
 
   group "db" {
     network {
-      port "db" {
-        static = 5432
-      }
+      mode = "bridge"
     }
 
     service {
-      name = "db"
-      port = "db"
+      name    = "db"
+      port    = "5432"
+      aliases = ["db"]
 
       check {
         type                     = "script"
@@ -123,6 +125,15 @@ job "shop" {
   }
 
   group "cache" {
+    network {
+      mode = "bridge"
+    }
+
+    service {
+      name    = "cache"
+      aliases = ["cache"]
+    }
+
     task "cache" {
       driver = "docker"
 
@@ -130,6 +141,9 @@ job "shop" {
         image   = "redis:8"
         command = "redis-server"
         args    = ["--maxmemory", "100mb", "--save", ""]
+        sysctl = {
+          "net.core.somaxconn" = "1024"
+        }
 
         mount {
           type   = "tmpfs"

@@ -15,19 +15,18 @@ job "shop" {
     }
 
     network {
+      mode = "bridge"
+
       port "http" {
         static = 8080
-      }
-
-      port "db" {
-        static = 5432
       }
     }
 
     service {
-      name = "web"
-      port = "http"
-      task = "web"
+      name    = "web"
+      port    = "http"
+      task    = "web"
+      aliases = ["web"]
 
       check {
         type                     = "http"
@@ -39,9 +38,10 @@ job "shop" {
     }
 
     service {
-      name = "db"
-      port = "db"
-      task = "db"
+      name    = "db"
+      port    = "5432"
+      task    = "db"
+      aliases = ["db"]
 
       check {
         type                     = "script"
@@ -51,6 +51,12 @@ job "shop" {
         timeout                  = "3s"
         failures_before_critical = 5
       }
+    }
+
+    service {
+      name    = "cache"
+      task    = "cache"
+      aliases = ["cache"]
     }
 
     task "web" {
@@ -125,6 +131,9 @@ job "shop" {
         image   = "redis:8"
         command = "redis-server"
         args    = ["--maxmemory", "100mb", "--save", ""]
+        sysctl = {
+          "net.core.somaxconn" = "1024"
+        }
 
         mount {
           type   = "tmpfs"

@@ -11,8 +11,9 @@ job "wiki" {
       mode = "bridge"
 
       port "http" {
-        static = 8080
-        to     = 80
+        static       = 8080
+        to           = 80
+        host_network = "loopback"
       }
     }
 
@@ -22,8 +23,9 @@ job "wiki" {
     }
 
     service {
-      name = "wiki"
-      port = "http"
+      name    = "wiki"
+      port    = "http"
+      aliases = ["wiki"]
     }
 
     task "wiki" {
@@ -51,6 +53,15 @@ job "wiki" {
   }
 
   group "database" {
+    network {
+      mode = "bridge"
+    }
+
+    service {
+      name    = "database"
+      aliases = ["database"]
+    }
+
     task "database" {
       driver = "docker"
 
@@ -73,9 +84,18 @@ job "wiki" {
   }
 
   group "backup" {
+    network {
+      mode = "bridge"
+    }
+
     volume "images" {
       type   = "host"
       source = "wiki_images"
+    }
+
+    service {
+      name    = "backup"
+      aliases = ["backup"]
     }
 
     task "backup" {

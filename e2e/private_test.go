@@ -1,0 +1,186 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/state"
+)
+
+// outside is the network of the test itself, which is not a node.
+const outside = "/proc/self/ns/net"
+
+// TestPrivateByDefault: only declared ports of containers are reachable from outside.
+func TestPrivateByDefault(t *testing.T) {
+	s := &networked{h: form(t, herd.Options{Servers: 1, Clients: 1, Driver: herd.DriverContainerd}),
+		image: "file://" + helloImage(t)}
+	s.via = s.h.Nodes[0]
+	t.Run("a job for Nomad's Docker driver", s.dockerJob)
+	t.Run("two Compose projects", s.composeProjects)
+}
+
+// deploy runs a job file, waits for its deployment, and returns its allocations by group.
+func (s *networked) deploy(t *testing.T, id, file string) map[string]pod {
+	t.Helper()
+	command(t, s.via, 0, "job", "run", file)
+	live, err := running(t.Context(), s.via, id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pods := map[string]pod{}
+	for _, a := range live {
+		pods[a.TaskGroup] = pod{a, s.node(a.NodeName).PodNetwork(a.NodeID, a.ID)}
+	}
+	return pods
+}
+
+func (s *networked) atNode(p pod, port int) string {
+	return fmt.Sprintf("%s:%d", s.node(p.NodeName).IP, port)
+}
+
+func wantReply(t *testing.T, from, addr string, p pod) {
+	t.Helper()
+	eventually(t, 15*time.Second, p.Name+" responds at "+addr, func(ctx context.Context) error {
+		got, err := ask(ctx, from, addr)
+		if err == nil && got.Alloc != p.ID {
+			err = fmt.Errorf("allocation %s responds", got.Alloc)
+		}
+		return err
+	})
+}
+
+func wantRefused(t *testing.T, addr string) {
+	t.Helper()
+	if got, err := ask(t.Context(), outside, addr); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("%s from outside: %+v, %v; want a refused connection", addr, got, err)
+	}
+}
+
+const dockerJob = `job "docker" {
+  update { min_healthy_time = "1s" }
+  group "db" {
+    task "db" {
+      driver = "docker"
+      config { image = %[1]q }
+      env { HELLO_ADDR = ":6379" }
+      service {
+        name         = "db"
+        port         = "6379"
+        address_mode = "driver"
+        %[3]s
+      }
+    }
+  }
+  group "mixed" {
+    network {
+      port "box" {}
+      port "native" {}
+    }
+    task "box" {
+      driver = "docker"
+      config {
+        image = %[1]q
+        ports = ["box"]
+      }
+      env { HELLO_ADDR = ":${NOMAD_PORT_box}" }
+    }
+    task "native" {
+      driver = "exec"
+      config { command = %[2]q }
+      env { HELLO_ADDR = ":${NOMAD_PORT_native}" }
+      service {
+        name = "native"
+        port = "native"
+        %[3]s
+      }
+    }
+  }
+  group "host" {
+    task "host" {
+      driver = "docker"
+      config {
+        image        = %[1]q
+        network_mode = "host"
+      }
+      env { HELLO_ADDR = ":6380" }
+    }
+  }
+}`
+
+func (s *networked) dockerJob(t *testing.T) {
+	const check = "check {\n type = \"tcp\"\n interval = \"1s\"\n timeout = \"1s\"\n}"
+	pods := s.deploy(t, "docker", jobFile(t, fmt.Sprintf(dockerJob, s.image, env.hello, check)))
+	db, mixed, host := pods["db"], pods["mixed"], pods["host"]
+	wantReply(t, mixed.netns, db.Address+":6379", db)
+	wantRefused(t, s.atNode(db, 6379))
+	wantReply(t, outside, s.atNode(host, 6380), host)
+	if len(mixed.Ports) != 2 {
+		t.Fatalf("ports: %+v", mixed.Ports)
+	}
+	for _, p := range mixed.Ports { // each task reaches the other at its NOMAD_ADDR_label
+		for _, from := range []string{outside, mixed.netns, s.node(mixed.NodeName).Network()} {
+			wantReply(t, from, s.atNode(mixed, p.HostPort), mixed)
+		}
+	}
+}
+
+const composeFile = `name: %[1]s
+services:
+  db:
+    image: %[2]s
+    container_name: shop_db
+    environment: { HELLO_ADDR: ":5432" }
+    expose: ["5433"]
+    networks: { default: { aliases: [postgres.local] } }
+    deploy: { update_config: { delay: 1s } }
+  web:
+    image: %[2]s
+    environment: { HELLO_ADDR: ":80" }
+    ports: ["%[3]s:80"]
+    deploy: { update_config: { delay: 1s } }
+`
+
+func (s *networked) composeProjects(t *testing.T) {
+	projects := map[string]map[string]pod{}
+	for name, published := range map[string]string{"public": "8088", "local": "127.0.0.1:8089"} {
+		converted := filepath.Join(t.TempDir(), "job.hcl")
+		command(t, s.via, 0, "convert", jobFile(t, fmt.Sprintf(composeFile, name, s.image, published)), "-o", converted)
+		projects[name] = s.deploy(t, name, converted)
+	}
+	for _, pods := range projects {
+		web, db := pods["web"], pods["db"]
+		for _, name := range []string{"db", "shop_db", "postgres.local"} {
+			eventually(t, 10*time.Second, name+" resolves", resolvesTo(web.netns, name, db.Address))
+		}
+		wantReply(t, web.netns, db.Address+":5432", db)
+		wantRefused(t, s.atNode(db, 5432))
+		if len(db.Ports) > 0 {
+			t.Errorf("the database publishes %+v", db.Ports)
+		}
+	}
+	public, local := projects["public"]["web"], projects["local"]["web"]
+	wantReply(t, outside, s.atNode(public, 8088), public)
+	wantReply(t, s.node(local.NodeName).Network(), "127.0.0.1:8089", local)
+	wantRefused(t, s.atNode(local, 8089))
+}
+
+func resolvesTo(netns, name, want string) func(context.Context) error {
+	return func(context.Context) error {
+		return herd.Within(netns, func() error {
+			a, err := dns.Exchange(new(dns.Msg).SetQuestion(name+".", dns.TypeA), state.ResolverAddr+":53")
+			if err == nil && (len(a.Answer) != 1 || !a.Answer[0].(*dns.A).A.Equal(net.ParseIP(want))) {
+				err = fmt.Errorf("the answer is %v, want %s", a.Answer, want)
+			}
+			return err
+		})
+	}
+}

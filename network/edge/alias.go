@@ -1,0 +1,77 @@
+package edge
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/miekg/dns"
+
+	"github.com/drover-io/drover/state"
+)
+
+// aliasKey is an alias, in lower case, with the job whose tasks can resolve it.
+type aliasKey struct{ namespace, job, name string }
+
+func indexAliases(table *state.NetTable) map[aliasKey][]*state.NetAliases {
+	index := map[aliasKey][]*state.NetAliases{}
+	for i := range table.Services {
+		s := &table.Services[i]
+		for k := range s.Aliases {
+			a := &s.Aliases[k]
+			for _, name := range a.Names {
+				key := aliasKey{s.Namespace, a.Job, strings.ToLower(name)}
+				index[key] = append(index[key], a)
+			}
+		}
+	}
+	return index
+}
+
+// answerAlias answers a query from an allocation of a job if the name is one of that job's aliases. The answer has the
+// addresses of the ready allocations, or of the unready ones if there are none. A client that is one of them
+// always finds its own address.
+func (z *Zone) answerAlias(q dns.Question, from netip.Addr, namespace, job string) (a Answer, found bool) {
+	name := strings.TrimSuffix(strings.ToLower(q.Name), ".")
+	name = strings.TrimSuffix(name, "."+strings.ToLower(namespace)+"."+Domain) // the search domain
+	entries := z.aliases[aliasKey{namespace, job, name}]
+	if len(entries) == 0 || q.Qtype == dns.TypeSRV {
+		return Answer{}, false
+	}
+	var ready, unready []netip.Addr
+	for _, e := range entries {
+		ready, unready = z.appendPods(ready, e.Ready), z.appendPods(unready, e.Unready)
+	}
+	addrs := ready
+	if len(ready) == 0 {
+		addrs = unready
+	}
+	if slices.Contains(unready, from) && !slices.Contains(addrs, from) {
+		addrs = append(addrs, from)
+	}
+	if q.Qtype == dns.TypeA || q.Qtype == dns.TypeANY {
+		for _, addr := range addrs {
+			a.Records = append(a.Records, address(q.Name, q.Qtype, addr, podTTL)...)
+		}
+	}
+	return a, true
+}
+
+func (z *Zone) appendPods(addrs []netip.Addr, pods []state.NetPod) []netip.Addr {
+	for _, p := range pods {
+		if addr := state.PodAddr(z.table.Range, p.Node, p.Slot); !slices.Contains(addrs, addr) {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}
+
+// ownAddressFirst moves the client's address to the front of a response, because programs bind to their own name.
+func ownAddressFirst(m *dns.Msg, client netip.Addr) *dns.Msg {
+	for i, rr := range m.Answer {
+		if a, ok := rr.(*dns.A); ok && a.A.Equal(client.AsSlice()) {
+			m.Answer[0], m.Answer[i] = m.Answer[i], m.Answer[0]
+		}
+	}
+	return m
+}

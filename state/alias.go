@@ -1,0 +1,104 @@
+package state
+
+import (
+	"regexp"
+	"slices"
+)
+
+// NetAliases are the aliases that one job gives a service, and the allocations that they resolve to.
+type NetAliases struct {
+	Job     string
+	Names   []string
+	Ready   []NetPod `json:",omitempty"`
+	Unready []NetPod `json:",omitempty"` // placed and not stopping, but not ready
+}
+
+// aliasSyntax is what Docker accepts as the name of a container.
+var aliasSyntax = regexp.MustCompile(`^\w[\w-]{0,62}(\.[\w-]{1,63})*$`)
+
+const maxAliasBytes = 253
+
+// IsAlias reports whether a name is valid in Service.Aliases.
+func IsAlias(name string) bool { return len(name) <= maxAliasBytes && aliasSyntax.MatchString(name) }
+
+func (v validation) aliases(field string, names []string) {
+	v.atMost(field, len(names), maxTags)
+	for _, name := range names[:min(len(names), maxTags)] {
+		if !IsAlias(name) {
+			v.refuse(field, "%q is not a DNS name: use letters, digits, hyphens and underscores, separated by dots",
+				truncate(name, maxNameBytes))
+		}
+	}
+}
+
+// hasAliases reports whether a service of the job has aliases, which need level 4.
+func (j *Job) hasAliases() bool {
+	has := func(s Service) bool { return len(s.Aliases) > 0 }
+	return j != nil && slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool {
+		return slices.ContainsFunc(g.Services, has) ||
+			slices.ContainsFunc(g.Tasks, func(t Task) bool { return slices.ContainsFunc(t.Services, has) })
+	})
+}
+
+// netAliases returns the aliases of a service, given its offers. Aliases without allocations are listed too, so that
+// they do not resolve to another job's service of the same name.
+func (s *Snapshot) netAliases(row *ServiceName, offers []Offer) (out []NetAliases) {
+	entry := func(job string, names []string) *NetAliases {
+		i := slices.IndexFunc(out, func(a NetAliases) bool { return a.Job == job && slices.Equal(a.Names, names) })
+		if i < 0 {
+			i, out = len(out), append(out, NetAliases{Job: job, Names: names})
+		}
+		return &out[i]
+	}
+	for _, id := range row.Jobs {
+		for _, names := range s.Job(row.Namespace, id).aliasesOf(row.Name) {
+			entry(id, names)
+		}
+	}
+	for i := range offers {
+		o := &offers[i]
+		if len(o.Service.Aliases) == 0 || o.Slot == 0 || o.TerminalDesired() || !s.nodeLives(o.NodeID) ||
+			!o.Group.ListensInside(o.Service.TaskName) {
+			continue
+		}
+		a, pod := entry(o.JobID, o.Service.Aliases), NetPod{s.Node(o.NodeID).Number, int(o.Slot)}
+		if o.Why == "" {
+			a.Ready = append(a.Ready, pod)
+		} else {
+			a.Unready = append(a.Unready, pod)
+		}
+	}
+	return out
+}
+
+// aliasesOf returns the aliases of each service block that has the name.
+func (j *Job) aliasesOf(service string) (out [][]string) {
+	if !j.hasAliases() || j.Stop {
+		return nil
+	}
+	for i := range j.TaskGroups {
+		for _, s := range j.TaskGroups[i].AllServices() {
+			if s.Name == service && len(s.Aliases) > 0 {
+				out = append(out, s.Aliases)
+			}
+		}
+	}
+	return out
+}
+
+func aliasDigest(k ServiceKey, all []NetAliases) uint64 {
+	if len(all) == 0 {
+		return 0
+	}
+	s := newSum()
+	s.texts(k.Namespace, k.Name)
+	for _, a := range all {
+		s.texts(a.Job)
+		s.texts(a.Names...)
+		s.numbers(len(a.Ready), len(a.Unready))
+		for _, p := range slices.Concat(a.Ready, a.Unready) {
+			s.numbers(p.Node, p.Slot)
+		}
+	}
+	return s.Sum64()
+}
