@@ -18,7 +18,8 @@ type Rewrite struct {
 	Header string
 
 	apply   func(path string) (to, header string, applies bool)
-	parents bool // the middleware's own text has ".."
+	fits    func(path string) bool // the result is not too long; nil if it never is
+	parents bool                   // the middleware's own text has ".."
 }
 
 // NewRewrite returns the rewrite of a middleware, or nil if the middleware does not change the path.
@@ -44,8 +45,12 @@ func NewRewrite(m *state.Middleware) (*Rewrite, error) {
 		if err != nil {
 			return nil, fmt.Errorf("replaces paths by %q: %w", r.Regex, err)
 		}
-		return &Rewrite{Header: "X-Replaced-Path", parents: hasParent(r.Replacement),
+		fits := func(path string) bool { return rule.CanReplace(expr, path, r.Replacement) }
+		return &Rewrite{Header: "X-Replaced-Path", parents: hasParent(r.Replacement), fits: fits,
 			apply: func(path string) (string, string, bool) {
+				if !fits(path) {
+					return path, "", false // Apply rejects it
+				}
 				return expr.ReplaceAllString(path, r.Replacement), path, expr.MatchString(path)
 			}}, nil
 	}
@@ -74,6 +79,9 @@ func cutPrefix(path, prefix string) (rest string, found bool) {
 // does not apply. It returns an error if the request must be rejected.
 func (r *Rewrite) Apply(path string) (to, header string, err error) {
 	raw, header, applies := r.unresolved(path)
+	if !applies && r.fits != nil && !r.fits(path) {
+		return "", "", errors.New("the path is too long after the route has rewritten it")
+	}
 	if !applies {
 		return path, "", nil
 	}

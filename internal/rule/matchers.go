@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/net/idna"
 )
@@ -22,7 +23,7 @@ type matcher struct {
 func matchers() []matcher {
 	return []matcher{
 		{"Host", host},
-		{"HostRegexp", pattern(`[^.]+`, func(a *asked) string { return a.host })},
+		{"HostRegexp", hostRegexp},
 		{"Path", path("$", func(asked, want string) bool { return asked == want })},
 		{"PathPrefix", path("", strings.HasPrefix)},
 		{"PathRegexp", pattern(`[^/]+`, func(a *asked) string { return a.path })},
@@ -100,14 +101,31 @@ func isHost(asked, name string) bool {
 	return found && front != "" && (stars == 2 || !strings.Contains(front, "."))
 }
 
+func hostRegexp(values []string, room *int) (*node, error) {
+	const label = `[^.]+`
+	n, err := pattern(label, func(a *asked) string { return a.host })(values, room)
+	if err == nil {
+		n.hostRegexps = expressions(values, label)
+	}
+	return n, err
+}
+
+// expressions are the regular expressions that the values of a pattern stand for.
+func expressions(values []string, anything string) (all []string) {
+	for _, value := range values {
+		if expanded, found := expand(value, anything); found || len(values) > 1 {
+			value = "^" + expanded + "$"
+		}
+		all = append(all, value)
+	}
+	return all
+}
+
 // pattern reads an expression, or texts with {name:expression} in them. Only Traefik 2 has several.
 func pattern(anything string, of func(*asked) string) func([]string, *int) (*node, error) {
 	return func(values []string, room *int) (*node, error) {
 		var tests []func(string) bool
-		for _, value := range values {
-			if expanded, found := expand(value, anything); found || len(values) > 1 {
-				value = "^" + expanded + "$"
-			}
+		for _, value := range expressions(values, anything) {
 			test, err := compile(value, room)
 			if err != nil {
 				return nil, err
@@ -235,9 +253,7 @@ func compile(text string, room *int) (func(string) bool, error) {
 	if err := fits(text, room); err != nil {
 		return nil, err
 	}
-	re, err := regexp.Compile(text)
-	if err != nil {
-		return nil, err
-	}
-	return re.MatchString, nil
+	// Servers parse rules and never match them. Compile fails only where Parse does, which fits has called.
+	re := sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(text) })
+	return func(value string) bool { return re().MatchString(value) }, nil
 }

@@ -12,14 +12,16 @@ import (
 const MaxLength = 8 << 10
 
 const (
-	maxDepth = 50 // parentheses in each other
-	maxShown = 20 // bytes of a rule that an error repeats
+	maxDepth  = 50  // parentheses in each other
+	maxBraces = 200 // opening ones: finding placeholders takes quadratic time in their number
+	maxShown  = 20  // bytes of a rule that an error repeats
 )
 
 // Rule says which requests are meant. It may be used by any goroutine.
 type Rule struct {
-	text string
-	root *node
+	text  string
+	root  *node
+	steps int // of its regular expressions
 }
 
 // node is a part of a rule: a matcher, or others with an operator.
@@ -28,12 +30,17 @@ type node struct {
 	parts []*node
 	match func(*asked) bool
 	hosts []string // the matcher accepts no others
+
+	hostRegexps []string // of a HostRegexp matcher
 }
 
 // Parse reads a rule. An error says what is wrong at which place of it.
 func Parse(text string) (*Rule, error) {
 	if len(text) > MaxLength {
 		return nil, fmt.Errorf("the rule has %d bytes, at most %d are allowed", len(text), MaxLength)
+	}
+	if strings.Count(text, "{") > maxBraces {
+		return nil, fmt.Errorf("the rule has more than %d braces", maxBraces)
 	}
 	p := &parser{text: text, room: maxProgram}
 	if p.skip(); p.at == len(text) {
@@ -46,8 +53,11 @@ func Parse(text string) (*Rule, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Rule{text, root}, nil
+	return &Rule{text, root, maxProgram - p.room}, nil
 }
+
+// Steps is about how many instructions the rule's regular expressions compile to.
+func (r *Rule) Steps() int { return r.steps }
 
 // String is the rule as it was written.
 func (r *Rule) String() string { return r.text }

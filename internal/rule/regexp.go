@@ -1,6 +1,7 @@
 package rule
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"regexp/syntax"
@@ -20,8 +21,51 @@ func Regexp(text string) (*regexp.Regexp, error) {
 	return regexp.Compile(text)
 }
 
+// Steps checks an expression as Regexp does, and returns about how many instructions it compiles to.
+func Steps(text string) (int, error) {
+	room := maxProgram
+	err := fits(text, &room)
+	return maxProgram - room, err
+}
+
+// CanReplace reports whether re.ReplaceAllString(text, replacement) is sure to be cheap and short. A few replacements
+// in a row that each double a path would otherwise exhaust memory.
+func CanReplace(re *regexp.Regexp, text, replacement string) bool {
+	const maxMatches, maxResult = 256, 256 << 10
+	matches := re.FindAllStringIndex(text, maxMatches+1)
+	size, references := len(text), strings.Count(replacement, "$")
+	for _, m := range matches {
+		size += len(replacement) + references*(m[1]-m[0])
+	}
+	return len(matches) <= maxMatches && size <= maxResult
+}
+
+// Classes counts the Unicode classes in a text, each of which takes as long to parse as hundreds of other bytes.
+func Classes(text string) int { return strings.Count(text, `\p`) + strings.Count(text, `\P`) }
+
+// The parser visits every code point of a range that ignores case: milliseconds for each wide one.
+var (
+	ignoresCase = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
+	wideRange   = regexp.MustCompile(`-(\\x\{|[\x{530}-\x{10ffff}])`)
+)
+
+// parsable refuses an expression that would take long to parse.
+func parsable(text string) error {
+	const maxClasses = 50
+	switch {
+	case len(text) > 2*MaxLength || Classes(text) > maxClasses:
+		return fmt.Errorf("the regular expressions are too large: they have more than %d steps", maxProgram)
+	case ignoresCase.MatchString(text) && wideRange.MatchString(text):
+		return errors.New("a regular expression that ignores case cannot have a wide range of Unicode characters")
+	}
+	return nil
+}
+
 // fits takes the size of an expression from the room that is left, before anything of that size is made.
 func fits(text string, room *int) error {
+	if err := parsable(text); err != nil {
+		return err
+	}
 	re, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {
 		return fmt.Errorf("%s is not a regular expression: %w", text, err)

@@ -42,7 +42,10 @@ func NewRouter[T any](entries []Entry[T]) *Router[T] {
 }
 
 // Find is what a request leads to; false when no rule means it.
-func (r *Router[T]) Find(q *http.Request) (value T, found bool) {
+func (r *Router[T]) Find(q *http.Request) (value T, found bool) { return r.FindAmong(q, nil) }
+
+// FindAmong is Find among the entries that admit accepts; nil accepts all. The rules of others are not evaluated.
+func (r *Router[T]) FindAmong(q *http.Request, admit func(T) bool) (value T, found bool) {
 	a := newAsked(q)
 	lists := [3][]int{r.byHost[a.host], nil, r.others}
 	if dot := strings.IndexByte(a.host, '.'); dot > 0 {
@@ -58,7 +61,7 @@ func (r *Router[T]) Find(q *http.Request) (value T, found bool) {
 		if best < 0 {
 			return value, false
 		}
-		if e := &r.entries[lists[best][0]]; e.Rule.root.matches(a) {
+		if e := &r.entries[lists[best][0]]; (admit == nil || admit(e.Value)) && e.Rule.root.matches(a) {
 			return e.Value, true
 		}
 		lists[best] = lists[best][1:]

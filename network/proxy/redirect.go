@@ -13,6 +13,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// tooLong stands for an address that is too long to be made.
+const tooLong = "\x00"
+
 // redirect sends clients elsewhere, and lets through who is there already.
 func redirect(r *state.RouteRedirect) (middleware, error) {
 	elsewhere := func(from *url.URL) string { return toScheme(from, r) }
@@ -21,7 +24,12 @@ func redirect(r *state.RouteRedirect) (middleware, error) {
 		if err != nil {
 			return nil, fmt.Errorf("redirects by %q: %w", r.Regex, err)
 		}
-		elsewhere = func(from *url.URL) string { return expr.ReplaceAllString(from.String(), r.Replacement) }
+		elsewhere = func(from *url.URL) string {
+			if !rule.CanReplace(expr, from.String(), r.Replacement) {
+				return tooLong
+			}
+			return expr.ReplaceAllString(from.String(), r.Replacement)
+		}
 	}
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
@@ -31,6 +39,10 @@ func redirect(r *state.RouteRedirect) (middleware, error) {
 				from.Scheme = "https"
 			}
 			to := elsewhere(&from)
+			if to == tooLong {
+				explain(w, http.StatusRequestURITooLong, "the address is too long after the route has rewritten it")
+				return
+			}
 			if to == from.String() {
 				next.ServeHTTP(w, q)
 				return
