@@ -15,6 +15,8 @@ type capacity struct {
 	kept  []kept
 	given map[int][]given // by place: what has a name and was given away by the pass
 	spare [][]candidate   // memory for searches
+
+	ingress func() []state.Port // ports that lead to services on every node; may be nil
 }
 
 // given is what an allocation has to itself, with the ports that it asked for by number.
@@ -60,6 +62,17 @@ func (c *capacity) take(a *ask, pos int, salt uint64) *names {
 	return c.grant(a, pos, c.free[pos].ports, c.free[pos].claims, salt)
 }
 
+// pickPorts picks dynamic ports, and avoids ingress ports as long as there are others.
+func (c *capacity) pickPorts(taken *state.PortSet, lo, hi int, a *ask, salt uint64) []int {
+	static := a.group.Networks[0].ReservedPorts
+	if a.dynamic > 0 && c.ingress != nil && len(c.ingress()) > 0 {
+		if ports := taken.Pick(lo, hi, a.dynamic, salt, slices.Concat(static, c.ingress())); ports != nil {
+			return ports
+		}
+	}
+	return taken.Pick(lo, hi, a.dynamic, salt, static)
+}
+
 // grant is take where other ports, cores and devices count as taken than those that are now.
 func (c *capacity) grant(a *ask, pos int, ports *state.PortSet, taken *claims, salt uint64) *names {
 	n, f := c.fleet.nodes[pos].node, &c.free[pos]
@@ -71,7 +84,7 @@ func (c *capacity) grant(a *ask, pos int, ports *state.PortSet, taken *claims, s
 	got := &names{}
 	if a.dynamic+len(a.static) > 0 {
 		lo, hi := dynamicRange(n)
-		got.ports = ports.Pick(lo, hi, a.dynamic, salt, a.group.Networks[0].ReservedPorts)
+		got.ports = c.pickPorts(ports, lo, hi, a, salt)
 		f.ports = f.ports.With(append(slices.Clone(a.static), got.ports...)...)
 	}
 	got.pieces, _ = choosePieces(a, n, taken)

@@ -49,7 +49,8 @@ func wantedHosts(table *state.NetTable, resolvers bool) map[string]state.Certifi
 				continue // who registered the job was told
 			}
 			for _, host := range parsed.Hosts() {
-				if _, known := wanted[host]; !known && state.Certifiable(host) {
+				if _, known := wanted[host]; !known && state.Certifiable(host) &&
+					table.Owners.Of(host).Allows(s.Namespace) {
 					wanted[host] = state.CertificateWish{Host: host, Namespace: s.Namespace, Service: s.Name}
 				}
 			}

@@ -60,6 +60,7 @@ func Overview(
 	o.servers()
 	o.nodes()
 	o.jobs()
+	o.routes()
 	o.certificates()
 	order := []string{state.ProblemNoLeader, state.ProblemHeld, state.ProblemUnplaced, state.ProblemFailing,
 		state.ProblemService, state.ProblemRollout, state.ProblemStop, state.ProblemVariable, state.ProblemPromote,

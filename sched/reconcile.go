@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/drover-io/drover/state"
 )
@@ -25,6 +26,7 @@ func Reconcile(snap *state.Snapshot, cur Cursor, now int64) (cmds []state.Comman
 		snap: snap, now: now, salt: salt(seed), leaving: next.fleet.leaving(), algorithm: opts.Algorithm,
 		capacity: newCapacity(next.fleet, now), draft: &draft{maxAllocs: opts.PlanCopies},
 	}
+	p.capacity.ingress = sync.OnceValue(snap.IngressPorts)
 	cut := p.run(jobs, next.agenda)
 	wake = next.agenda.wake()
 	if p.draft.empty() {

@@ -33,6 +33,7 @@ func Warnings(snap *state.Snapshot, job *state.Job) []string {
 		}
 	}
 	return slices.Concat(out, missingJobs(snap, job), snap.Unlent(job), quotaWarnings(snap, job),
+		snap.IngressWarnings(job),
 		unknownTo(snap, unknown))
 }
 

@@ -228,6 +228,7 @@ func (t *tx) migrate(before, level int) {
 	}
 	if before < 4 && level >= 4 {
 		t.migrateNodeExec()
+		t.adoptRoutes()
 	}
 }
 

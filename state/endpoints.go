@@ -104,7 +104,7 @@ func (s *Snapshot) Offered(row *ServiceName) bool {
 func (s *Snapshot) wanted(row *ServiceName) bool {
 	return slices.ContainsFunc(row.Jobs, func(id string) bool {
 		j := s.Job(row.Namespace, id)
-		return j != nil && !j.Stop && slices.Contains(j.serviceNames(), row.Name)
+		return j != nil && !j.Stop && len(j.servicesNamed(row.Name)) > 0
 	})
 }
 
@@ -138,6 +138,9 @@ func (o *Offer) endpoint(n *Node) Endpoint {
 		e.Slot = int(o.Slot)
 	case p != nil && p.AllocIP != "":
 		e.Slot, e.Port = int(o.Slot), p.To
+	}
+	if !o.mayUse(e.Port) {
+		e.Listen, e.Port = 0, 0
 	}
 	return e
 }

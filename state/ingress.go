@@ -99,7 +99,7 @@ func (v validation) ingressPort(at string, in *Ingress) {
 // holds are the hosts and paths, or the port, that no other block may have.
 func (in *Ingress) holds() (all []string) {
 	if in.Port != 0 {
-		return []string{fmt.Sprintf("port %d", in.Port)}
+		return []string{portName(in.Port)}
 	}
 	path := "/" + strings.Trim(in.Path, "/")
 	for _, host := range in.Hosts {
@@ -152,27 +152,6 @@ func (v validation) heldOnce(j *Job) {
 	}
 }
 
-// mayLead refuses a job that wants requests which another one gets, or a port of its nodes that leads to another one.
-func (t *tx) mayLead(j *Job) error {
-	wanted, own := j.holds(), j.pinned()
-	if len(wanted)+len(own) == 0 || j.StartsRuns() || j.ParentID != "" {
-		return nil
-	}
-	for other := range t.next.Jobs() {
-		if other.Stop || other.Namespace == j.Namespace && other.ID == j.ID || other.StartsRuns() {
-			continue
-		}
-		leads := other.holds()
-		for i, held := range append(leads, other.pinned()...) {
-			if slices.Contains(wanted, held) || i < len(leads) && slices.Contains(own, held) {
-				return fmt.Errorf("register job %q: ingress: %s leads to job %q in namespace %q; choose another "+
-					"one, or stop that job: %w", j.ID, held, other.ID, other.Namespace, ErrConflict)
-			}
-		}
-	}
-	return nil
-}
-
 // routes are what the block comes down to: one for each host, so that their priorities compare.
 func (in *Ingress) routes(since uint64) (out []Route) {
 	if in.Port != 0 {
@@ -218,51 +197,21 @@ func (in *Ingress) routes(since uint64) (out []Route) {
 	return out
 }
 
-// routes are those that lead to a service from outside: what the blocks of its jobs say, and the tags that its
-// allocations have.
-func (s *Snapshot) routes(row *ServiceName, offers []Offer, lent Lent) (out []Route, ignored []string) {
-	for _, id := range row.Jobs {
-		j := s.Job(row.Namespace, id)
-		if j == nil || j.Stop {
-			continue
-		}
-		var written []string
-		for _, def := range j.servicesNamed(row.Name) {
-			if written = append(written, def.Tags...); def.Ingress != nil {
-				out = append(out, def.Ingress.routes(j.CreateIndex)...)
-			}
-		}
-		var tagged []Route
-		add := func(tags []string, port func(int) int) {
-			routes, not := lent.routes(row.Namespace, row.Name, tags)
-			ignored = append(ignored, not...)
-			for _, r := range routes {
-				r.Since, r.Port = j.CreateIndex, port(r.Port)
-				alike := func(o Route) bool { return o.Tags == r.Tags && o.Name == r.Name && o.Entry == r.Entry }
-				if !slices.ContainsFunc(tagged, alike) {
-					tagged = append(tagged, r)
-				}
-			}
-		}
-		differ := s.differing(id, offers)
-		for _, o := range differ {
-			add(s.tagsOf(o), o.inside)
-		}
-		if len(differ) == 0 && !strings.Contains(strings.Join(written, ""), "${") {
-			add(written, func(port int) int { return port })
-		}
-		out = append(out, tagged...)
-	}
-	slices.Sort(ignored)
-	return out, slices.Compact(ignored)
-}
-
+// servicesNamed is called for each service of a job, so it copies only those that it returns.
 func (j *Job) servicesNamed(name string) (all []Service) {
-	for i := range j.TaskGroups {
-		for _, s := range j.TaskGroups[i].AllServices() {
-			if s.Name == name {
-				all = append(all, s)
+	add := func(services []Service, task string) {
+		for i := range services {
+			if services[i].Name == name {
+				all = append(all, services[i])
+				all[len(all)-1].TaskName = cmp.Or(task, services[i].TaskName)
 			}
+		}
+	}
+	for i := range j.TaskGroups {
+		g := &j.TaskGroups[i]
+		add(g.Services, "")
+		for k := range g.Tasks {
+			add(g.Tasks[k].Services, g.Tasks[k].Name)
 		}
 	}
 	return all

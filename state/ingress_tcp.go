@@ -1,7 +1,6 @@
 package state
 
 import (
-	"fmt"
 	"slices"
 )
 
@@ -12,10 +11,10 @@ type NetPort struct {
 }
 
 // nodePorts are the ports that ingress blocks open for a service, ascending.
-func nodePorts(offers []Offer) (out []NetPort) {
+func (s *Snapshot) nodePorts(offers []Offer) (out []NetPort) {
 	for i := range offers {
 		in := offers[i].Service.Ingress
-		if in == nil || in.Port == 0 {
+		if in == nil || in.Port == 0 || !s.hasClaimed(offers[i].Namespace, offers[i].JobID, portName(in.Port)) {
 			continue
 		}
 		p := NetPort{in.Port, offers[i].Listen()}
@@ -33,7 +32,7 @@ func (j *Job) pinned() (all []string) {
 	for i := range j.TaskGroups {
 		for _, p := range j.TaskGroups[i].network().ReservedPorts {
 			if p.HostNetwork == "" {
-				all = append(all, fmt.Sprintf("port %d", p.Value))
+				all = append(all, portName(p.Value))
 			}
 		}
 	}

@@ -106,7 +106,6 @@ func TestHostIsHeldOnce(t *testing.T) {
 		`ingress: port 5432 leads to job "db" in namespace "default"`: {Port: 5432},
 	} {
 		other := with("other", in)
-		other.Namespace = "prod"
 		err, _ := h.try(RegisterJob{Job: other}).(error)
 		if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), what) {
 			t.Errorf("%+v: got %v, want %s", in, err, what)

@@ -102,6 +102,7 @@ func (c PutNamespace) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("write a namespace: it has no name: %w", ErrInvalid)
 	}
 	t.changes.dirty = true // jobs that its quota blocked may fit now
+	defer t.followListed(t.next.listedFor(c.Namespace.Name), c.Namespace.Ingress)
 	return upsert(t, c.Namespace)
 }
 
@@ -128,6 +129,7 @@ func (c DeleteNamespace) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("delete namespace %q: %w is in it; purge its jobs first: %w", name,
 			&mention{[]string{j.Namespace}, fmt.Sprintf("job %q", j.ID), "a job"}, ErrConflict)
 	}
+	defer t.followListed(t.next.listedFor(c.Name), nil)
 	tableOf[Namespace](t.next).remove(t, c.Name)
 	return Done{Index: t.index}, nil
 }

@@ -29,6 +29,8 @@ type NetTable struct {
 	Nodes    []NetNode    // by Number; also those that seem dead, since who leaves the table is cut off
 	Services []NetService // by Namespace and Name
 	Digest   uint64       // the same for equal nodes and services; With keeps it
+	// Owners says which namespaces get the requests for a host. Agents of level 3 do not know it.
+	Owners *HostOwners `json:",omitempty"`
 }
 
 // NetNode is a node as others reach it.

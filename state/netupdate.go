@@ -23,7 +23,8 @@ type NetUpdate struct {
 	GoneServices []ServiceKey `json:",omitempty"` // in order
 	Digest       uint64       // of the table with this in it
 
-	RestartDigest uint64 `json:",omitempty"` // the same for NetTable.RestartDigest
+	RestartDigest uint64      `json:",omitempty"` // the same for NetTable.RestartDigest
+	Owners        *HostOwners `json:",omitempty"` // nil: as before
 }
 
 // ServiceKey names a service.
@@ -43,7 +44,7 @@ func (t *NetTable) With(u *NetUpdate) (*NetTable, bool) {
 	if t == nil || u.Whole {
 		t = &NetTable{}
 	}
-	next := &NetTable{Index: u.Index, Range: u.Range, Digest: t.Digest}
+	next := &NetTable{Index: u.Index, Range: u.Range, Digest: t.Digest, Owners: cmp.Or(u.Owners, t.Owners)}
 	next.Nodes = merge(t.Nodes, u.Nodes, u.GoneNodes, func(n *NetNode) int { return n.Number }, cmp.Compare, next,
 		(*NetNode).hash)
 	next.Services = merge(t.Services, u.Services, u.GoneServices, (*NetService).Key, ServiceKey.Compare, next,
@@ -183,8 +184,12 @@ func (v *NetService) RestartDigest() uint64 {
 	return sum
 }
 
-// RestartDigest is the sum of that of all services.
+// RestartDigest covers what agents of level 3 do not know, and Digest therefore leaves out: it is the sum of that of
+// all services, and of the digest of Owners.
 func (t *NetTable) RestartDigest() (sum uint64) {
+	if t.Owners != nil {
+		sum = t.Owners.Digest
+	}
 	for i := range t.Services {
 		sum += t.Services[i].RestartDigest()
 	}
@@ -197,7 +202,16 @@ func (v *NetService) Equal(o *NetService) bool {
 }
 
 // NetService is a service as every node knows it; ok is false for one that is not to be found. lent is what Lent says.
+// Routes that the tags of other services have to it are left out: see Routing.NetService.
 func (s *Snapshot) NetService(row *ServiceName, lent Lent) (v NetService, ok bool) {
+	v, _, ok = s.Routing(lent, nil).NetService(row)
+	return v, ok
+}
+
+// NetService is Snapshot.NetService. others are the routes that its tags have to other services of the namespace, by
+// their names. It is nil unless a router names such a service, whether that exists or not.
+func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string][]Route, ok bool) {
+	s := r.snap
 	v = NetService{Namespace: row.Namespace, Name: row.Name, Number: row.Number}
 	offers := s.Offers(row.Namespace, row.Name)
 	for i := range offers {
@@ -220,10 +234,10 @@ func (s *Snapshot) NetService(row *ServiceName, lent Lent) (v NetService, ok boo
 		}
 	}
 	v.Aliases = s.netAliases(row, offers)
-	if v.TCP = nodePorts(offers); !closed(offers) {
-		v.Routes, _ = s.routes(row, offers, lent)
+	if v.TCP = s.nodePorts(offers); !closed(offers) {
+		v.Routes, others = r.routes(row, offers).split()
 	}
-	return v, row.Number > 0 && (len(offers) > 0 || s.wanted(row))
+	return v, others, row.Number > 0 && (len(offers) > 0 || s.wanted(row))
 }
 
 // NetNode is a node as others reach it; ok is false for one without a part of the pod network's range.

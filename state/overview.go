@@ -89,7 +89,7 @@ const (
 	ProblemPromote     = "promote"     // canaries wait for a person's word
 	ProblemCertificate = "certificate" // an order failed
 	ProblemNode        = "node"        // a node is down or does not answer
-	ProblemService     = "service"     // a service or one of its routes has no endpoint
+	ProblemService     = "service"     // a service has no endpoint, or a route or port is not served
 	ProblemStop        = "stop"        // allocations were told to stop and are still running
 	ProblemVariable    = "variable"    // a changed variable is not reaching allocations
 	ProblemDriver      = "driver"      // a node's task driver is unhealthy

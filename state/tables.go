@@ -17,6 +17,8 @@ import "slices"
 // Level 4 adds the identity of checks, what templates have read, restarts within the disruption budget, and check
 // updates that roll out in place: see the fields that say so.
 //
+// From level 4 on, host names and ingress ports belong to namespaces (ingress_claims.go).
+//
 // It also changes how existing commands apply: allocations on a down node keep their volumes (volume_claims.go),
 // garbage collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping.
 const MaxLevel = 4
@@ -53,6 +55,7 @@ func tables() []rows {
 		newTable(certificateTable()),
 		newTable(acmeAccountTable()),
 		newTable(quotaTable()),
+		newTable(ingressClaimTable()),
 	}
 }
 

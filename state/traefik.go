@@ -7,36 +7,68 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/drover-io/drover/internal/rule"
 )
 
 // TaggedRoutes are the routes that Traefik would make of the tags of a service, and what of the tags is ignored, each
 // in a sentence. A router that leads nowhere is among the latter alone. Middlewares that others define are not known.
 func TaggedRoutes(service string, tags []string) (routes []Route, ignored []string) {
-	return Lent(nil).routes("", service, tags)
+	all, ignored := tagContext{budget: new(budget(maxServiceBudget))}.routes(service, tags)
+	for _, r := range all {
+		routes = append(routes, r.Route)
+	}
+	return routes, ignored
 }
 
-func (l Lent) routes(namespace, service string, tags []string) (routes []Route, ignored []string) {
+// tagContext is what tags are read with, in addition to themselves.
+type tagContext struct {
+	namespace string
+	budget    *budget
+	lent      Lent                       // nil when it is not known what others define
+	backend   func(name string) *backend // finds another service of the namespace; nil when they are not known
+	redact    bool                       // the reader may not see the namespace default
+}
+
+// serviceRoute is a route that the blocks or tags of a service define.
+type serviceRoute struct {
+	Route
+	to string // the service that gets its requests, if that is another one
+}
+
+func (c tagContext) routes(service string, tags []string) (routes []serviceRoute, ignored []string) {
 	t := readTags(service, tags)
 	if t == nil {
 		return nil, nil
 	}
-	t.namespace, t.lent = namespace, l
-	for _, name := range sortedKeys(t.routers) {
-		routes = append(routes, t.router(t.routers[name])...)
+	t.tagContext = c
+	for _, g := range t.allRouters() {
+		routes = append(routes, t.router(g)...)
 	}
-	if len(t.routers) == 0 && t.enabled && !t.other {
-		routes = t.router(&tagged{name: service, tag: t.enable})
+	if t.budget.exhausted() {
+		return closeAll(routes), []string{refused(tooLarge)}
 	}
+	t.budget = new(*t.budget) // what follows only finds warnings
 	for _, name := range sortedKeys(t.middlewares) {
 		if g := t.middlewares[name]; g.used == nil {
+			t.visits = 0
 			t.middleware(g, 0) // it is for the routers of others
 		}
 	}
 	t.leftover()
 	return routes, t.ignored
 }
+
+// allRouters are the routers by name, or the one that a service has by being enabled.
+func (t *traefik) allRouters() (all []*tagged) {
+	for _, name := range sortedKeys(t.routers) {
+		all = append(all, t.routers[name])
+	}
+	if len(all) == 0 && t.enabled && !t.other {
+		all = append(all, &tagged{name: t.service, tag: t.enable})
+	}
+	return all
+}
+
+func (t *traefik) ruleOf(g *tagged) string { return cmp.Or(g.get("rule"), "Host(`"+t.service+"`)") }
 
 // lastPriority is that of routes which send browsers on where nobody else wants the request.
 const lastPriority = math.MinInt32
@@ -52,8 +84,9 @@ type traefik struct {
 	middlewares map[string]*tagged
 	ignored     []string
 
-	namespace string
-	lent      Lent // nil when it is not known what others define
+	unknown []Middleware // close every router: a tag that seems to restrict access is not understood
+	visits  int          // of middlewares, by the router that is being made
+	tagContext
 }
 
 // tagged is something with a name and options, such as a router.
@@ -62,6 +95,8 @@ type tagged struct {
 	tag     string // the first that names it, or the one with its rule
 	options map[string]string
 	used    map[string]bool // options that were obeyed, or do no harm
+
+	borrowed bool // a middleware of another namespace
 }
 
 // get is an option's value.
@@ -132,6 +167,8 @@ func (t *traefik) read(tag string, words []string, value string) {
 		t.ignore(tag, `write ingress { port = 5432 } into the service for TCP`)
 	case kind == "frontend" || kind == "backend" || kind == "port" || kind == "protocol":
 		t.readOld(tag, strings.ToLower(strings.Join(words[1:], ".")), value)
+	default:
+		t.closeIfGuard(tag)
 	}
 }
 
@@ -140,7 +177,9 @@ func (t *traefik) readHTTP(tag string, words []string, value string) {
 	all := map[string]map[string]*tagged{"routers": t.routers, "services": t.services,
 		"middlewares": t.middlewares}[strings.ToLower(words[0])]
 	if all == nil {
-		t.ignore(tag, "there are routers, services and middlewares")
+		if !t.closeIfGuard(tag) {
+			t.ignore(tag, "there are routers, services and middlewares")
+		}
 		return
 	}
 	set(all, words[1], strings.ToLower(strings.Join(words[2:], ".")), tag, value)
@@ -167,29 +206,34 @@ func (t *traefik) ignore(tag, why string) {
 
 // router makes the routes of a router. The tag with its rule says which endpoints they lead to, so that they stay the
 // same while allocations with other tags come and go.
-func (t *traefik) router(g *tagged) []Route {
-	r := Route{Name: g.name, Tags: g.tag, Rule: cmp.Or(g.get("rule"), "Host(`"+t.service+"`)")}
-	if _, err := rule.Parse(r.Rule); err != nil {
+func (t *traefik) router(g *tagged) []serviceRoute {
+	r := serviceRoute{Route: Route{Name: g.name, Tags: g.tag, Rule: t.ruleOf(g)}}
+	if !t.budget.spend(2 * (routeCost + len(g.name) + len(g.tag))) {
+		return nil
+	}
+	if _, err := t.budget.parse(r.Rule); err != nil {
 		t.ignore(g.tag, "its rule is wrong: "+err.Error())
 		return nil
 	}
 	r.Priority, _ = strconv.Atoi(g.get("priority"))
 	r.Priority = cmp.Or(r.Priority, len(r.Rule))
+	r.Middlewares = t.unknownGuards(g)
 	entry, known := t.entry(g)
 	if !known || !t.behind(g, &r) {
 		return nil
 	}
-	r.Middlewares = t.chain(g.list("middlewares"), 0)
+	t.visits = 0
+	r.Middlewares = append(r.Middlewares, t.chain(g.list("middlewares"), 0)...)
 	if g.get("tls.certresolver") != "" {
 		r.Certificate = TLSResolver
 	}
 	if r.Entry = entry; entry != EntryHTTPS {
-		return []Route{r}
+		return []serviceRoute{r}
 	}
 	// Traefik's users have its configuration send browsers on from port 80.
 	on := Route{Name: g.name, Tags: g.tag, Rule: r.Rule, Priority: lastPriority, Entry: EntryHTTP,
 		Middlewares: []Middleware{{Redirect: &RouteRedirect{Scheme: EntryHTTPS}}}}
-	return []Route{r, on}
+	return []serviceRoute{r, {Route: on}}
 }
 
 // entry is where the router listens; false when that is nowhere. Traefik's configuration names entry points: one that
@@ -219,40 +263,6 @@ func (t *traefik) entry(g *tagged) (entry string, known bool) {
 		return EntryHTTP, true
 	}
 	return "", true
-}
-
-// behind has a route lead to the service that the router names, or the only one; false when there is none.
-func (t *traefik) behind(g *tagged, r *Route) bool {
-	name, provider, _ := strings.Cut(strings.ToLower(g.get("service")), "@")
-	if provider == "internal" && name != "noop" {
-		t.ignored = append(t.ignored, fmt.Sprintf("router %q leads nowhere: %s is a part of Traefik", g.name,
-			g.get("service")))
-		return false
-	}
-	s := t.services[name]
-	if name == "" && len(t.services) == 1 {
-		s = t.services[sortedKeys(t.services)[0]]
-	}
-	if s == nil {
-		return true // the service that has the tags
-	}
-	const lb = "loadbalancer."
-	r.OwnHost = strings.EqualFold(s.get(lb+"passhostheader"), "false")
-	if port := s.get(lb + "server.port"); port != "" {
-		n, err := strconv.Atoi(port)
-		if err != nil || n < 1 || n > 1<<16-1 {
-			t.ignored = append(t.ignored, fmt.Sprintf("router %q leads nowhere: %q is not a port", g.name, port))
-			return false
-		}
-		r.Port = n
-	}
-	if scheme := strings.ToLower(s.get(lb + "server.scheme")); scheme != "http" {
-		r.Scheme = scheme
-	}
-	if cookie := s.below(lb + "sticky"); s.yes(lb+"sticky") || len(cookie) > 0 && cookie["cookie"] != "false" {
-		r.Sticky, r.Cookie = StickyCookie, cookie["cookie.name"]
-	}
-	return true
 }
 
 // leftover names the options that nobody asked for. Those that only tune what is here anyway are left out.

@@ -5,8 +5,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/drover-io/drover/internal/rule"
 )
 
 // headers makes plain headers of all that Traefik has names for.
@@ -49,11 +47,12 @@ func headers(g *tagged) (Middleware, error) {
 		g.get("headers." + as) // it is so anyway
 		g.below("headers." + as)
 	}
-	return Middleware{Headers: h}, origins(g, h)
+	origins(g, h)
+	return Middleware{Headers: h}, nil
 }
 
 // origins says which other sites may use the answers.
-func origins(g *tagged, h *RouteHeaders) error {
+func origins(g *tagged, h *RouteHeaders) {
 	const one, list = "headers.accesscontrolalloworigin", "headers.accesscontrolalloworiginlist"
 	sites := append(g.list(one), g.list(list)...)
 	if slices.Contains(sites, "*") {
@@ -63,14 +62,8 @@ func origins(g *tagged, h *RouteHeaders) error {
 	for _, site := range sites {
 		h.Origins = append(h.Origins, "^"+regexp.QuoteMeta(site)+"$")
 	}
-	for _, text := range g.list(list + "regex") {
-		if _, err := rule.Regexp(text); err != nil {
-			return err
-		}
-		h.Origins = append(h.Origins, text)
-	}
+	h.Origins = append(h.Origins, g.list(list+"regex")...)
 	h.Preflight = h.Preflight || len(h.Origins) > 0
-	return nil
 }
 
 func canonical(headers map[string]string) map[string]string {

@@ -11,7 +11,10 @@ import (
 // any service and name it in those of others.
 type Lent map[string]map[string]*tagged
 
-const definesMiddleware = "traefik.http.middlewares."
+const (
+	definesMiddleware = "traefik.http.middlewares."
+	maxLent           = 2000 // tags of one job
+)
 
 // Lends are the tags by which a job defines middlewares; none for most.
 func (s *Snapshot) Lends(k JobKey) []string {
@@ -29,8 +32,12 @@ func (s *Snapshot) Lends(k JobKey) []string {
 
 // lends are those tags; filled has what tags refer to in its place.
 func (j *Job) lends(filled func(*Service) []string) (out []string) {
+	seen := map[string]bool{}
 	for i := range j.TaskGroups {
 		for _, def := range j.TaskGroups[i].AllServices() {
+			if len(out) > maxLent {
+				return out // between services, so that no middleware loses some of its options
+			}
 			tags := def.Tags
 			if !slices.ContainsFunc(tags, lends) || slices.ContainsFunc(tags, hides) {
 				continue
@@ -39,8 +46,8 @@ func (j *Job) lends(filled func(*Service) []string) (out []string) {
 				tags = filled(&def)
 			}
 			for _, tag := range tags {
-				if lends(tag) && !slices.Contains(out, tag) {
-					out = append(out, tag)
+				if lends(tag) && !seen[tag] {
+					out, seen[tag] = append(out, tag), true
 				}
 			}
 		}
@@ -91,7 +98,8 @@ func (l Lent) add(namespace string, tags []string) {
 func (l Lent) find(namespace, name string) *tagged {
 	for _, space := range []string{namespace, "default"} {
 		if g := l[space][name]; g != nil {
-			return &tagged{name: g.name, tag: g.tag, options: g.options} // others may look at g now
+			// A copy, since others may be reading g.
+			return &tagged{name: g.name, tag: g.tag, options: g.options, borrowed: space != namespace}
 		}
 	}
 	return nil

@@ -8,22 +8,28 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/drover-io/drover/internal/rule"
 )
 
 const (
-	maxMiddlewares = 50 // of a route, with those of its chains
-	maxChains      = 10 // in each other
+	maxMiddlewares = 50  // of a route, with those of its chains
+	maxChains      = 10  // in each other
+	maxVisits      = 200 // of names while the chains of one router are expanded, also of those that come to nothing
 )
 
 // chain makes the middlewares that a router names. One that is not to be had is there as Missing: it may have been what
 // keeps strangers out.
 func (t *traefik) chain(names []string, depth int) (out []Middleware) {
 	for _, written := range names {
+		if t.visits++; t.visits > maxVisits+1 {
+			return out // the visit before has closed the route
+		}
 		g := t.find(written)
 		switch {
-		case depth == maxChains || len(out) > maxMiddlewares:
+		case !t.budget.spend(visitCost + len(written) + g.size()):
+			t.visits = maxVisits + 1
+			return append(out, Middleware{Missing: tooLarge})
+		case depth == maxChains || len(out) > maxMiddlewares || t.visits > maxVisits:
+			t.visits = maxVisits + 1
 			return append(out, t.missing(fmt.Sprintf("middleware %q: too many are in each other", written)))
 		case strings.HasPrefix(strings.ToLower(written), "redirect-") && strings.HasSuffix(written, "@internal"):
 			out = append(out, Middleware{Redirect: &RouteRedirect{Scheme: EntryHTTPS, Permanent: true}})
@@ -31,6 +37,8 @@ func (t *traefik) chain(names []string, depth int) (out []Middleware) {
 			out = append(out, Middleware{Missing: nobodyDefines(written)})
 		case g == nil:
 			out = append(out, t.missing(nobodyDefines(written)))
+		case t.redact && g.borrowed:
+			out = append(out, redacted(t.middleware(g, depth))...)
 		default:
 			out = append(out, t.middleware(g, depth)...)
 		}
@@ -47,9 +55,9 @@ func (t *traefik) find(written string) *tagged {
 	return t.lent.find(t.namespace, name)
 }
 
-func nobodyDefines(name string) string {
-	return fmt.Sprintf("middleware %q: the tags of no service say what it does", name)
-}
+const undefined = "the tags of no service say what it does"
+
+func nobodyDefines(name string) string { return fmt.Sprintf("middleware %q: %s", name, undefined) }
 
 func refused(why string) string { return why + "; requests that need it are refused" }
 
@@ -68,7 +76,7 @@ func (t *traefik) middleware(g *tagged, depth int) (out []Middleware) {
 	makers := middlewareKinds()
 	harmless := []string{"retry", "circuitbreaker", "buffering", "inflightreq", "errors", "contenttype", "grpcweb"}
 	for _, kind := range sortedKeys(kinds) {
-		if kind == "chain" {
+		if kind == "chain" && g.get("chain.middlewares") != "" {
 			out = append(out, t.chain(g.list("chain.middlewares"), depth+1)...)
 			continue
 		}
@@ -82,7 +90,8 @@ func (t *traefik) middleware(g *tagged, depth int) (out []Middleware) {
 			continue
 		}
 		m, err := make(g)
-		if err != nil {
+		if err = cmp.Or(err, unknownOption(g, kind), t.budget.regexps(&m)); err != nil {
+			g.below(kind)
 			m = t.missing(fmt.Sprintf("middleware %q: %s: %v", g.name, kind, err))
 		}
 		if kind == "headers" && g.yes("headers.sslredirect") { // of Traefik 2
@@ -109,6 +118,7 @@ func middlewareKinds() map[string]func(*tagged) (Middleware, error) {
 			g.below("compress")
 			return Middleware{Compress: true}, needs(!strings.EqualFold(g.get("compress"), "false"), "=true")
 		},
+		"chain":            func(*tagged) (Middleware, error) { return Middleware{}, needs(false, "middlewares") },
 		"redirectscheme":   redirectScheme,
 		"redirectregex":    redirectRegex,
 		"replacepath":      replacePath,
@@ -141,8 +151,7 @@ func redirectScheme(g *tagged) (m Middleware, err error) {
 func redirectRegex(g *tagged) (Middleware, error) {
 	r := &RouteRedirect{Regex: g.get("redirectregex.regex"), Replacement: g.get("redirectregex.replacement"),
 		Permanent: g.yes("redirectregex.permanent")}
-	_, err := rule.Regexp(r.Regex)
-	return Middleware{Redirect: r}, cmp.Or(err, needs(r.Regex != "" && r.Replacement != "", "regex or no replacement"))
+	return Middleware{Redirect: r}, needs(r.Regex != "" && r.Replacement != "", "regex or no replacement")
 }
 
 // replacePath also makes the kind that replaces every path.
@@ -151,9 +160,7 @@ func replacePath(g *tagged) (Middleware, error) {
 	if path := g.get("replacepath.path"); path != "" {
 		r.Regex, r.Replacement = "^.*$", strings.ReplaceAll(path, "$", "$$")
 	}
-	_, err := rule.Regexp(r.Regex)
-	return Middleware{ReplacePath: r}, cmp.Or(err, needs(r.Regex != "" && r.Replacement != "", "path, or regex and "+
-		"replacement"))
+	return Middleware{ReplacePath: r}, needs(r.Regex != "" && r.Replacement != "", "path, or regex and replacement")
 }
 
 func basicAuth(g *tagged) (Middleware, error) {
@@ -170,10 +177,11 @@ func rateLimit(g *tagged) (m Middleware, err error) {
 			r.Period, err = time.Duration(seconds)*time.Second, bad
 		}
 	}
-	r.Average, _ = strconv.Atoi(g.get("ratelimit.average"))
+	var notNumber error
+	r.Average, notNumber = strconv.Atoi(cmp.Or(g.get("ratelimit.average"), "0"))
 	r.Burst, _ = strconv.Atoi(g.get("ratelimit.burst"))
-	return Middleware{RateLimit: r}, cmp.Or(err, needs(r.Average >= 0 && r.Burst >= 0 && r.Period >= 0,
-		"average of 0 or more"))
+	return Middleware{RateLimit: r}, cmp.Or(err,
+		needs(notNumber == nil && r.Average >= 0 && r.Burst >= 0 && r.Period >= 0, "average of 0 or more"))
 }
 
 func allow(g *tagged) (Middleware, error) {

@@ -44,7 +44,7 @@ func (t *traefik) readOld(tag, option, value string) {
 		t.guard(tag, now, value)
 	case strings.HasPrefix(option, "frontend.auth."):
 		t.guard(tag, strings.TrimPrefix(option, "frontend."), value) // which is not supported, and never left out
-	default:
+	case !t.closeIfGuard(tag):
 		t.ignore(tag, "it is for Traefik 1")
 	}
 }

@@ -40,6 +40,7 @@ func (t *tx) run(cmd Command) (any, error) {
 		return nil, err
 	}
 	t.remember(&st, result)
+	t.settleClaims()
 	t.settlePurged()
 	return result, nil
 }
@@ -70,6 +71,7 @@ func (t *tx) admit(st *stamp) error {
 
 func (t *tx) putJob(j *Job) {
 	t.next.jobs.put(t, j)
+	t.followClaims(j)
 	t.markJob(rowKey(j.Namespace, j.ID))
 }
 
@@ -77,6 +79,7 @@ func (t *tx) removeJob(j *Job) {
 	t.next.jobs.remove(t, rowKey(j.Namespace, j.ID))
 	t.touchJob(j.Namespace, j.ID)
 	t.leaveStack(j)
+	t.releaseClaims(j)
 	t.pruneVersions(j.Namespace, j.ID)
 }
 

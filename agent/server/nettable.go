@@ -45,6 +45,8 @@ type netTable struct {
 	numbers  map[string]int                      // of nodes, by ID
 	callers  netCallers
 	lent     netLent
+	routers  netRouters
+	ownersAt uint64                // index at which the owners of host names may last have changed
 	holders  map[string]netip.Addr // of addresses that nodes share, by node ID
 }
 
@@ -57,7 +59,7 @@ func newNetTable() *netTable {
 // reset forgets everything: what follows is told whole.
 func (n *netTable) reset(index, restore uint64) {
 	n.table, n.restore, n.floor = &state.NetTable{}, restore, index
-	n.restarts = 0
+	n.restarts, n.routers = 0, netRouters{}
 	n.services, n.nodes = map[state.ServiceKey]uint64{}, map[int]uint64{}
 	n.jobs, n.numbers, n.callers = nil, map[string]int{}, newNetCallers()
 	n.answers, n.holders = map[uint64]func() ([]byte, error){}, nil
@@ -107,11 +109,12 @@ func (n *netTable) follow(snap *state.Snapshot) (changed bool) {
 	if u.Range.IsValid() {
 		n.followNodes(snap, u)
 		n.followServices(snap, u)
+		n.followOwners(snap, u)
 	}
 	n.table, _ = n.table.With(u)
 	n.size = snap.NodeCount()
 	restarts := n.restarts
-	if len(u.Services)+len(u.GoneServices) > 0 {
+	if len(u.Services)+len(u.GoneServices) > 0 || u.Owners != nil {
 		n.restarts = n.table.RestartDigest()
 	}
 	if n.table.Digest == was.Digest && n.table.Range == was.Range && n.restarts == restarts {
@@ -214,18 +217,16 @@ func (n *netTable) dirtyServices(snap *state.Snapshot) map[state.ServiceKey]bool
 
 func (n *netTable) followServices(snap *state.Snapshot, u *state.NetUpdate) {
 	dirty := n.dirtyServices(snap)
+	derived := n.routers.derive(snap, n.lent.all, dirty)
 	for _, k := range slices.SortedFunc(maps.Keys(dirty), state.ServiceKey.Compare) {
-		var now state.NetService
-		there := false
-		if row := snap.ServiceName(k.Namespace, k.Name); row != nil {
-			if now, there = snap.NetService(row, n.lent.all); n.callers.named[k] > 0 {
-				now.Others = snap.Others(&now)
-			}
+		now, there := derived[k]
+		if there && n.callers.named[k] > 0 {
+			now.Others = snap.Others(now)
 		}
 		old := n.table.Service(k)
 		switch {
-		case there && (old == nil || !old.Equal(&now)):
-			u.Services = append(u.Services, now)
+		case there && (old == nil || !old.Equal(now)):
+			u.Services = append(u.Services, *now)
 		case !there && old != nil:
 			u.GoneServices = append(u.GoneServices, k)
 		case old == nil:
@@ -250,8 +251,11 @@ func (n *netTable) since(index, restore uint64) *state.NetUpdate {
 	u := &state.NetUpdate{Index: n.table.Index, Generation: n.restore, Range: n.table.Range, Digest: n.table.Digest}
 	u.RestartDigest = n.restarts
 	if index == 0 || index < n.floor || restore != n.restore {
-		u.Whole, u.Nodes, u.Services = true, n.table.Nodes, n.table.Services
+		u.Whole, u.Nodes, u.Services, u.Owners = true, n.table.Nodes, n.table.Services, n.table.Owners
 		return u
+	}
+	if n.ownersAt > index {
+		u.Owners = n.table.Owners
 	}
 	for number, at := range n.nodes {
 		if node := n.table.Node(number); at <= index {

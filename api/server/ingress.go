@@ -34,7 +34,7 @@ func ingressHandlers() handlers {
 func listIngress(c *call, snap *state.Snapshot) ([]state.IngressRoute, error) {
 	var rows []*state.IngressRoute
 	keys := map[*state.IngressRoute]string{}
-	all := snap.IngressRoutes()
+	all := snap.Routing(snap.Lent(), c.sees).List()
 	for i := range all {
 		r := &all[i]
 		mine := (c.opts.namespace == "*" || c.opts.namespace == r.Namespace) && c.sees(r.Namespace)
@@ -62,8 +62,7 @@ func listAddresses(c *call, snap *state.Snapshot) ([]api.IngressAddress, error) 
 		func(a *api.IngressAddress) api.IngressAddress { return *a })
 }
 
-// testIngress finds the route as the nodes do, in all namespaces that the caller sees: requests from outside know
-// none.
+// testIngress finds the route as the nodes do, in all namespaces. It names only those that the caller sees.
 func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error) {
 	q, err := asked(c)
 	if err != nil {
@@ -74,30 +73,45 @@ func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error)
 		return out, nil
 	}
 	inbound.CleanHeaders(q.Header, false)
-	all := slices.DeleteFunc(snap.IngressRoutes(), func(r state.IngressRoute) bool { return !c.sees(r.Namespace) })
-	slices.SortStableFunc(all, func(a, b state.IngressRoute) int { return a.Route.Compare(&b.Route) })
-	for i := range all {
-		r, err := rule.Parse(all[i].Route.Rule)
-		if err != nil || !r.Match(q) {
-			continue
-		}
-		if entry := all[i].Route.Entry; entry == "" || entry == q.URL.Scheme {
-			out.Route = &all[i]
-			if out.Why = guardIngress(all, &all[i].Route, q); out.Why != "" {
-				return out, nil
-			}
-			out.Why = goesTo(snap, &out, q)
-			c.narrow(snap, &out, q)
-			return out, nil
-		}
-		out.Why = fmt.Sprintf("service %s is reached by %s only", all[i].ServiceName, all[i].Route.Entry)
-	}
-	out.Why = cmp.Or(out.Why, noRoute(all, q))
+	c.findRoute(snap, &out, q)
 	return out, nil
 }
 
+// findRoute fills in the route of a request, or why it has none.
+func (c *call) findRoute(snap *state.Snapshot, out *api.IngressTest, q *http.Request) {
+	routing, host := snap.Routing(snap.Lent(), c.sees), rule.RequestHost(q.Host)
+	all, owner := routing.List(), routing.Owners().Of(host)
+	slices.SortStableFunc(all, func(a, b state.IngressRoute) int { return a.Route.Compare(&b.Route) })
+	for i := range all {
+		route := &all[i]
+		if r, err := rule.Parse(route.Route.Rule); err != nil || !r.Match(q) {
+			continue
+		}
+		admitted := owner.Admits(route.Namespace, &route.Route)
+		gets := admitted && (route.Route.Entry == "" || route.Route.Entry == q.URL.Scheme)
+		switch sees := c.sees(route.Namespace); {
+		case gets && sees:
+			out.Route = route
+			if out.Why = guardIngress(all, owner, &route.Route, q); out.Why == "" {
+				out.Why = goesTo(snap, out, q)
+				c.narrow(snap, out, q)
+			}
+			return
+		case gets:
+			out.Why = "a route of another namespace gets the request"
+			return
+		case sees && admitted:
+			out.Why = fmt.Sprintf("service %s is reached by %s only", route.ServiceName, route.Route.Entry)
+		case sees:
+			out.Why = fmt.Sprintf("the rule of service %s matches, but %s", route.ServiceName, routing.Belongs(host))
+		}
+	}
+	all = slices.DeleteFunc(all, func(r state.IngressRoute) bool { return !c.sees(r.Namespace) })
+	out.Why = cmp.Or(out.Why, noRoute(all, q))
+}
+
 // guardIngress returns why the proxy rejects a request that matches a route, or "". all is sorted by precedence.
-func guardIngress(all []state.IngressRoute, matched *state.Route, q *http.Request) (why string) {
+func guardIngress(all []state.IngressRoute, owner state.HostOwner, matched *state.Route, q *http.Request) (why string) {
 	guard, err := inbound.NewGuard(matched)
 	if err != nil {
 		return "a middleware " + err.Error()
@@ -106,7 +120,8 @@ func guardIngress(all []state.IngressRoute, matched *state.Route, q *http.Reques
 		for i := range all {
 			route := &all[i].Route
 			r, err := rule.Parse(route.Rule)
-			if err == nil && (route.Entry == "" || route.Entry == q.URL.Scheme) && r.Match(q) {
+			if err == nil && (route.Entry == "" || route.Entry == q.URL.Scheme) && r.Match(q) &&
+				owner.Admits(all[i].Namespace, route) {
 				return route
 			}
 		}

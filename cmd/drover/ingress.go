@@ -48,6 +48,11 @@ func newIngressList(a *app) *cobra.Command {
 				for _, why := range route.Ignored {
 					fmt.Fprintf(a.out, "Service %s: %s\n", route.ServiceName, why)
 				}
+				for _, why := range slices.Concat(route.Conflicts, route.Notes) {
+					if why != route.Why {
+						fmt.Fprintf(a.out, "Service %s: rule %s: %s\n", route.ServiceName, route.Route.Rule, why)
+					}
+				}
 			}
 			return a.writeAddresses(ctx, r, c)
 		}),

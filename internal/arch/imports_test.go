@@ -129,7 +129,7 @@ var leaves = []string{
 // testArrows are what tests of a room may import beside it.
 var testArrows = []string{"internal/simnet", "internal/story", "internal/image", "internal/waitfor", "internal/ownnet",
 	"internal/simtime", "runtime/fake",
-	"runtime/containerd/embedded", "state", "agent/agenttest"}
+	"runtime/containerd/embedded", "state", "agent/agenttest", "network/proxy"}
 
 type pkg struct {
 	ImportPath                         string

@@ -25,6 +25,7 @@ func operations() []operation {
 		toggleFlag, toggleFlag, drainNode, moveVolume, stopJob, purgeJob, collectGarbage, rotateKeyring, rotateCA,
 		exceedPriority,
 		setNetworkDefault,
+		takeHost,
 	}
 }
 
@@ -338,4 +339,25 @@ func (m *model) tolerate(err, expected error) error {
 		return nil
 	}
 	return err
+}
+
+// takeHost submits a job with the host of a running job in another namespace, which must be refused.
+func takeHost(ctx context.Context, m *model, r *rand.Rand) error {
+	return m.onJob(r, func(j *job) bool { return j.host != "" }, func(j *job) error {
+		other := *j
+		other.namespace = "intruder"
+		file, err := m.render(&other, j.spec, 1)
+		if err != nil {
+			return err
+		}
+		file.TaskGroups[0].Services[0].Ingress.Path = "/longer"
+		m.log("job run %s with its host in namespace %s", j.id, other.namespace)
+		err = m.write(ctx, other.namespace, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
+			return errOf(c.RegisterJob(ctx, &api.JobRegisterRequest{Job: file}, w))
+		})
+		if err == nil {
+			return fmt.Errorf("namespace %s was given host %s", other.namespace, j.host)
+		}
+		return m.tolerate(err, api.ErrConflict)
+	})
 }

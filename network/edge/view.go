@@ -49,6 +49,8 @@ type change struct {
 	Count     bool                  `json:",omitempty"` // say how many requests there were
 	Number    int                   `json:",omitempty"` // of what the edge is told; it says it back
 	Files     int                   `json:",omitempty"` // sockets that came with this
+
+	SameOwners bool `json:",omitempty"` // Rest leaves them out
 }
 
 func serviceKey(s state.NetService) string { return s.Namespace + "/" + s.Name }
@@ -73,6 +75,9 @@ func diff(was, is View) change {
 	if was.Table != nil {
 		if c.SameNodes = slices.Equal(was.Table.Nodes, rest.Nodes); c.SameNodes {
 			rest.Nodes = nil
+		}
+		if c.SameOwners = was.Table.Owners == rest.Owners; c.SameOwners {
+			rest.Owners = nil
 		}
 		for _, s := range was.Table.Services {
 			old[serviceKey(s)] = s
@@ -114,6 +119,9 @@ func (v View) after(c change) View {
 	if v.Table != nil {
 		if c.SameNodes {
 			t.Nodes = v.Table.Nodes
+		}
+		if c.SameOwners {
+			t.Owners = v.Table.Owners
 		}
 		stale := map[string]bool{}
 		for _, key := range c.Gone {

@@ -73,7 +73,9 @@ func (t *table) find(entry string, q *http.Request) (r *route, ok bool) {
 	if t.routers == nil {
 		return nil, false
 	}
-	return t.routers[entry].Find(q)
+	// Who owns the host is decided before any rule is compared, so no priority or pattern crosses a namespace.
+	owner := t.from.Owners.Of(rule.RequestHost(q.Host))
+	return t.routers[entry].FindAmong(q, func(r *route) bool { return owner.Admits(r.service.Namespace, &r.Route) })
 }
 
 func sameArray[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
@@ -120,7 +122,10 @@ func routers(services map[state.ServiceKey]*service) map[string]*rule.Router[*ro
 func (t *table) trouble() error {
 	for _, s := range t.services {
 		for _, r := range s.routes {
-			if _, err := rule.Parse(r.Rule); r.rule == nil && err != nil {
+			if r.rule != nil {
+				continue
+			}
+			if _, err := rule.Parse(r.Rule); err != nil {
 				return fmt.Errorf("a route of service %q in namespace %q leads nowhere: %w", r.service.Name,
 					r.service.Namespace, err)
 			}

@@ -1,0 +1,104 @@
+package sched
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/drover-io/drover/state"
+)
+
+// routes adds the services that have a route which is closed, or whose traffic goes to another namespace or to a host
+// process.
+func (o *overview) routes() {
+	busy, taken := o.busyPorts(), map[string][]string{}
+	reported := map[state.Subject]bool{}
+	for _, r := range o.snap.Routing(o.lent(), o.sees).List() {
+		subject := state.Subject{Type: "service", ID: r.ServiceName, Name: r.ServiceName, Namespace: r.Namespace}
+		if reported[subject] || !o.sees(r.Namespace) || r.Route.SendsOn() {
+			continue
+		}
+		what, reasons := "TCP port "+strconv.Itoa(r.TCP), r.Conflicts
+		if r.TCP != 0 {
+			reasons = append(reasons, o.notRedirected(&r, busy[strconv.Itoa(r.TCP)+"/tcp"]))
+		} else if what = r.Route.Rule; what != "" {
+			if _, known := taken[r.Namespace]; !known {
+				taken[r.Namespace] = o.snap.TakenWebPorts(r.Namespace)
+			}
+			reasons = slices.Concat(reasons, []string{r.Route.Closed()}, taken[r.Namespace])
+		}
+		if why := cmp.Or(reasons...); why != "" {
+			reported[subject] = true
+			o.add(state.Problem{
+				Kind: state.ProblemService, Subject: subject, What: "a route of the service is not served",
+				Why: endSentence(what + ": " + why),
+				Suggestions: []state.Suggested{{Text: "See its routes",
+					Command: "drover ingress list" + inNamespace(r.Namespace)}},
+			})
+		}
+	}
+	o.publishedPorts(busy)
+}
+
+// busyPorts are the ready nodes by the ports that they leave to a host process, such as "22/tcp".
+func (o *overview) busyPorts() map[string][]*state.Node {
+	busy := map[string][]*state.Node{}
+	for n := range o.snap.Nodes() {
+		if list := n.Attributes[state.AttrBusyPorts]; list != "" && n.Status == state.NodeStatusReady {
+			for port := range strings.SplitSeq(list, ",") {
+				busy[port] = append(busy[port], n)
+			}
+		}
+	}
+	return busy
+}
+
+// notRedirected names the nodes where a host process has a route's port, unless that is one of the service itself.
+func (o *overview) notRedirected(r *state.IngressRoute, nodes []*state.Node) string {
+	if len(nodes) == 0 {
+		return ""
+	}
+	own := map[string]bool{}
+	for _, of := range o.snap.Offers(r.Namespace, r.ServiceName) {
+		if _, port := of.Where(); port == r.TCP && of.Slot == 0 {
+			own[of.NodeID] = true
+		}
+	}
+	var names []string
+	for _, n := range nodes {
+		if !own[n.ID] && len(names) < maxNamed {
+			names = append(names, n.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "a host process listens on it on " + strings.Join(names, ", ")
+}
+
+// publishedPorts adds the jobs that have an allocation whose published port is left to a host process.
+func (o *overview) publishedPorts(busy map[string][]*state.Node) {
+	reported := map[state.JobKey]bool{}
+	for _, port := range slices.Sorted(maps.Keys(busy)) {
+		number, _, _ := strings.Cut(port, "/")
+		publishes := func(p state.AllocPort) bool { return p.AllocIP != "" && strconv.Itoa(p.HostPort) == number }
+		for _, n := range busy[port] {
+			for a := range o.snap.AllocsByNode(n.ID) {
+				if a.TerminalClient() || a.TerminalDesired() || reported[jobOf(a)] || !o.sees(a.Namespace) ||
+					!slices.ContainsFunc(a.Ports, publishes) {
+					continue
+				}
+				reported[jobOf(a)] = true
+				o.add(state.Problem{
+					Kind: state.ProblemService, AllocID: a.ID, What: "a published port is not served",
+					Subject: state.Subject{Type: "job", ID: a.JobID, Name: a.JobID, Namespace: a.Namespace},
+					Why: fmt.Sprintf("A host process listens on port %s on %s. Stop it, or publish another port.",
+						port, n.Name),
+				})
+			}
+		}
+	}
+}

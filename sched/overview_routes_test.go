@@ -1,0 +1,69 @@
+package sched
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/state"
+)
+
+func TestHealthReportsARouteThatIsNotServed(t *testing.T) {
+	with := func(in *state.Ingress, tags ...string) healthWorld {
+		w := newHealthWorld(t, 1, func(j *state.Job) {
+			s := &j.TaskGroups[0].Services[0]
+			s.Ingress, s.Tags = in, tags
+		})
+		w.allHealthy()
+		w.wait(time.Minute)
+		return w
+	}
+	reports := func(w healthWorld, why string) {
+		t.Helper()
+		o := w.expect(why, "service: web a route of the service is not served")
+		if len(o.Problems) == 1 && !strings.Contains(o.Problems[0].Why, why) {
+			t.Errorf("got %q, want %q", o.Problems[0].Why, why)
+		}
+	}
+	reports(with(nil, "traefik.http.routers.a.tls.options=clientcerts"), "tls.options=clientcerts is not supported")
+
+	w := with(&state.Ingress{Hosts: []string{"bank.example.com"}})
+	w.expect("the host is its own")
+	w.must(state.PutNamespace{Namespace: &state.Namespace{Name: "bank",
+		Ingress: &state.NamespaceIngress{Hosts: []string{"bank.example.com"}}}})
+	reports(w, "bank.example.com belongs to namespace bank")
+
+	w = with(&state.Ingress{Port: 22})
+	w.node("n1", func(n *state.Node) { n.Attributes = map[string]string{state.AttrBusyPorts: "22/udp"} })
+	w.expect("the host process has UDP only")
+	w.node("n1", func(n *state.Node) { n.Attributes = map[string]string{state.AttrBusyPorts: "22/tcp"} })
+	reports(w, "TCP port 22: a host process listens on it on n1")
+}
+
+func TestIngressPortsAreNotDynamicPorts(t *testing.T) {
+	w := newWorld(t, Options{})
+	w.node("n1", func(n *state.Node) { n.Resources.MinDynamicPort, n.Resources.MaxDynamicPort = 20000, 20009 })
+	w.must(state.PutNamespace{Namespace: &state.Namespace{Name: "bank", Ingress: &state.NamespaceIngress{
+		Ports: []int{20000, 20001, 20002, 20003, 20005, 20006, 20007, 20008, 20009}}}})
+	w.register(job("web", func(j *state.Job) {
+		g := &j.TaskGroups[0]
+		g.Count, g.Networks = 1, []state.Network{{Mode: state.NetworkHost, DynamicPorts: []state.Port{{Label: "x"}}}}
+	}))
+	w.settle()
+	if got := w.latest("web.web[0]").Ports[0].HostPort; got != 20004 {
+		t.Errorf("the dynamic port is %d, want 20004", got)
+	}
+}
+
+func TestCertificatesAreOrderedForOwners(t *testing.T) {
+	routes := []state.Route{{Rule: "Host(`bank.test`)", Certificate: state.TLSAuto}}
+	table := &state.NetTable{Owners: &state.HostOwners{Claimed: map[string][]string{"bank.test": {"bank"}}},
+		Services: []state.NetService{{Namespace: "a", Name: "other", Routes: routes}}}
+	if got := wantedHosts(table, true); len(got) > 0 {
+		t.Errorf("another namespace orders %v", got)
+	}
+	table.Services = append(table.Services, state.NetService{Namespace: "bank", Name: "site", Routes: routes})
+	if got := wantedHosts(table, true)["bank.test"]; got.Namespace != "bank" {
+		t.Errorf("the certificate is for %+v", got)
+	}
+}

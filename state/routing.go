@@ -1,0 +1,201 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Routing derives the routes of a snapshot. It caches what services have in common, and is for one goroutine.
+type Routing struct {
+	snap     *Snapshot
+	lent     Lent
+	sees     func(namespace string) bool
+	owners   func() *HostOwners
+	backends map[string]backends // by namespace
+	offers   map[ServiceKey][]Offer
+	planned  *Job // takes the place of the stored job of its name
+}
+
+// Routing takes what Lent returns. Its explanations name only namespaces that sees accepts; nil accepts all.
+func (s *Snapshot) Routing(lent Lent, sees func(namespace string) bool) *Routing {
+	if sees == nil {
+		sees = func(string) bool { return true }
+	}
+	return &Routing{snap: s, lent: lent, sees: sees, owners: sync.OnceValue(s.HostOwners),
+		backends: map[string]backends{}, offers: map[ServiceKey][]Offer{}}
+}
+
+// offersOf are the offers of a service that the routers of others name.
+func (r *Routing) offersOf(namespace, service string) []Offer {
+	k := ServiceKey{namespace, service}
+	if _, known := r.offers[k]; !known {
+		r.offers[k] = r.snap.Offers(namespace, service)
+	}
+	return r.offers[k]
+}
+
+// serviceRoutes is what the blocks and tags of a service come to.
+type serviceRoutes struct {
+	routes  []serviceRoute
+	ignored []string
+	refers  bool // a router names another service
+}
+
+// split returns the routes to the service itself, and those to others.
+func (s serviceRoutes) split() (own []Route, others map[string][]Route) {
+	if s.refers {
+		others = map[string][]Route{}
+	}
+	for _, r := range s.routes {
+		if r.to == "" {
+			own = append(own, r.Route)
+		} else {
+			others[r.to] = append(others[r.to], r.Route)
+		}
+	}
+	return own, others
+}
+
+// routes are those that a service defines: by the blocks of its jobs, and the tags that its allocations have.
+func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
+	for _, id := range row.Jobs {
+		if j := r.snap.Job(row.Namespace, id); j != nil && !j.Stop {
+			r.jobRoutes(&out, j, row.Name, offers)
+		}
+	}
+	type target struct {
+		service string
+		port    int
+	}
+	why := map[target]string{}
+	for i := range out.routes {
+		route := &out.routes[i]
+		k, behind := target{route.to, route.Port}, offers
+		if _, known := why[k]; !known {
+			if route.to != "" {
+				behind = r.offersOf(row.Namespace, route.to)
+			}
+			if why[k] = r.snap.unreachable(behind, route.Port); route.to != "" && closed(behind) {
+				why[k] = fmt.Sprintf("network.allow_from of service %q lets nobody in from outside", route.to)
+			}
+		}
+		if why[k] != "" {
+			route.Middlewares = append([]Middleware{{Missing: why[k]}}, route.Middlewares...)
+		}
+	}
+	slices.Sort(out.ignored)
+	out.ignored = slices.Compact(out.ignored)
+	return out
+}
+
+func (r *Routing) tagContext(j *Job, refers *bool) tagContext {
+	return tagContext{namespace: j.Namespace, budget: j.tagBudget(), lent: r.lent, redact: !r.sees(NamespaceDefault),
+		backend: func(name string) *backend {
+			*refers = true
+			return r.backend(j.Namespace, name)
+		}}
+}
+
+// jobRoutes adds the routes that one job has for a service.
+func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers []Offer) {
+	var written []string
+	for _, def := range j.servicesNamed(service) {
+		if written = append(written, def.Tags...); def.Ingress != nil {
+			for _, route := range def.Ingress.routes(j.CreateIndex) {
+				out.routes = append(out.routes, serviceRoute{Route: route})
+			}
+		}
+	}
+	var tagged []serviceRoute
+	c, seen := r.tagContext(j, &out.refers), map[[4]string]bool{}
+	add := func(tags []string, o *Offer) {
+		routes, ignored := c.routes(service, tags)
+		out.ignored = append(out.ignored, ignored...)
+		for _, route := range routes {
+			if k := [4]string{route.Tags, route.Name, route.Entry, route.shared()}; !seen[k] {
+				route.Since, route.Port, seen[k] = j.CreateIndex, r.portInside(j.Namespace, &route, o), true
+				tagged = append(tagged, route)
+			}
+		}
+	}
+	differ := r.snap.differing(j.ID, offers)
+	for _, o := range differ {
+		add(r.snap.tagsOf(o), o)
+		if c.budget.exhausted() {
+			tagged = closeAll(tagged)
+			break
+		}
+	}
+	if len(differ) == 0 && !strings.Contains(strings.Join(written, ""), "${") {
+		add(written, nil)
+	}
+	out.routes = append(out.routes, tagged...)
+}
+
+// shared is the rule of a route whose Tags do not tell it apart from those of other allocations, and otherwise "".
+func (r *serviceRoute) shared() string {
+	if r.to != "" || r.Tags == noBackend {
+		return r.Rule
+	}
+	return ""
+}
+
+// portInside is Offer.inside for the allocation that a route's port was read from; o, which may be nil, has its tags.
+func (r *Routing) portInside(namespace string, route *serviceRoute, o *Offer) int {
+	if route.to != "" {
+		o = nil
+		if offers := r.offersOf(namespace, route.to); len(offers) > 0 {
+			o = &offers[0]
+		}
+	}
+	if o == nil {
+		return route.Port
+	}
+	return o.inside(route.Port)
+}
+
+// unreachable says why the ingress may not connect to a port of some allocations, 0 being that of their service.
+func (s *Snapshot) unreachable(offers []Offer, port int) string {
+	for i := range offers {
+		o, at := &offers[i], port
+		if !o.atNode() {
+			continue
+		}
+		if at == 0 {
+			_, at = o.Where()
+		}
+		if at == 0 || o.hasPort(at) {
+			continue
+		}
+		if !o.mayUse(at) {
+			return fmt.Sprintf("port %d of the node is not a port of the allocation", at)
+		}
+		if n := s.Node(o.NodeID); n != nil && o.Namespace != NamespaceDefault && slices.Contains(n.agentPorts(), at) {
+			return fmt.Sprintf("port %d of the node belongs to the agent", at)
+		}
+	}
+	return ""
+}
+
+// atNode reports whether the offer's endpoint is at the address of its node.
+func (o *Offer) atNode() bool {
+	p := o.Port()
+	return o.Slot == 0 || p != nil && p.AllocIP == ""
+}
+
+func (o *Offer) hasPort(port int) bool {
+	return slices.ContainsFunc(o.Ports, func(p AllocPort) bool { return p.HostPort == port })
+}
+
+// mayUse reports whether a port at the endpoint's address can be the allocation's. An allocation without a task in the
+// node's network must not stand for the agent, a host process or another allocation there.
+func (o *Offer) mayUse(port int) bool {
+	return !o.atNode() || o.hasPort(port) || o.Group.UsesHostNetwork()
+}
+
+// UsesHostNetwork reports whether any task of the group runs in the node's network.
+func (g *TaskGroup) UsesHostNetwork() bool {
+	return slices.ContainsFunc(g.Tasks, func(t Task) bool { return !g.Shares(&t) })
+}
