@@ -59,8 +59,11 @@ func (k *kernel) apply(w wanted) error {
 	}
 	err = k.conn.ForgetUDP(func(f nft.Flow) bool {
 		asked := at(f.Asked.Addr(), int(f.Asked.Port()))
-		return changed[asked] &&
-			!slices.Contains(w.services[asked].slots, at(f.Answered.Addr(), int(f.Answered.Port())))
+		answered := at(f.Answered.Addr(), int(f.Answered.Port()))
+		if _, host := slices.BinarySearch(w.sets[setHostUDP], member(asked.bytes())); host {
+			return answered != asked
+		}
+		return changed[asked] && !slices.Contains(w.services[asked].slots, answered)
 	})
 	if err != nil {
 		return fmt.Errorf("lead UDP clients to new endpoints: %w", err)
@@ -167,13 +170,22 @@ func (d *difference) members(have, want map[string][]member) {
 		for _, m := range old {
 			if _, ok := slices.BinarySearch(now, m); !ok {
 				d.replace(set.Name, nft.Element{Key: []byte(m)}, nft.Element{})
+				d.moved(set.Name, m)
 			}
 		}
 		for _, m := range now {
 			if _, ok := slices.BinarySearch(old, m); !ok {
 				d.replace(set.Name, nft.Element{}, nft.Element{Key: []byte(m)})
+				d.moved(set.Name, m)
 			}
 		}
+	}
+}
+
+// moved notes a UDP port that has gone to a host process, or has come back from one.
+func (d *difference) moved(set string, m member) {
+	if set == setHostUDP {
+		d.changed[hostPortOf([]byte(m))] = true
 	}
 }
 

@@ -14,9 +14,14 @@ const (
 	setNodes   = "nodes"   // the others, whose pods' packets arrive here
 	setGuarded = "guarded" // pods of this node that not everybody reaches
 	setAllowed = "allowed" // who reaches one of them, and that; one with itself: everybody outside
+
+	// Addresses and ports of the node that are not redirected, because a host process listens there.
+	setHostPrefix = "host-"
+	setHostTCP    = setHostPrefix + "tcp"
+	setHostUDP    = setHostPrefix + "udp"
 )
 
-// member is one or two addresses as the kernel has them.
+// member is one or two addresses, or an address and a port, as the kernel has them.
 type member string
 
 func (m member) String() string {

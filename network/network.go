@@ -36,6 +36,9 @@ type Config struct {
 	Log     hclog.Logger
 	Event   func(kind, message string) // tells users of what befell the network
 
+	AgentPorts []int  // are never redirected
+	Busy       func() // is called when BusyPorts has changed, and must not block; may be nil
+
 	sealedLink string // another name than the usual one, for tests
 }
 
@@ -63,6 +66,10 @@ type Network struct {
 	table   *state.NetTable
 	pods    map[string]Pod
 	changed chan struct{} // capacity 1: Run looks again
+
+	opened    map[uint16][]netip.Addr // as last wanted; replaced, never changed
+	listeners []listener              // of host processes at those ports
+	busy      []string
 }
 
 // Open takes over what is on the machine. The pods of cfg are served from the first moment on. An error says why this
@@ -134,12 +141,18 @@ func (n *Network) Run(ctx context.Context) {
 		guard.Go(func() { n.guard(others) })
 	}
 	var again <-chan time.Time
+	poll := time.NewTicker(listenersEvery)
+	defer poll.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-n.changed:
 		case <-again:
+		case <-poll.C:
+			if again != nil || !n.listenersChanged() {
+				continue
+			}
 		}
 		again = nil
 		n.mu.Lock()
@@ -225,7 +238,20 @@ func (n *Network) settle() error {
 	if err := n.reach(); err != nil {
 		return err
 	}
-	return n.kernel.apply(want(n.cfg, n.table, n.local()))
+	w := want(n.cfg, n.table, n.local())
+	listeners, err := hostListeners(w.opened)
+	if err != nil {
+		return err
+	}
+	busy := w.exempt(n.cfg, listeners)
+	if err := n.kernel.apply(w); err != nil {
+		return err
+	}
+	if !slices.Equal(busy, n.busy) && n.cfg.Busy != nil {
+		n.cfg.Busy()
+	}
+	n.opened, n.listeners, n.busy = w.opened, listeners, busy
+	return nil
 }
 
 // local are the node's pods by ID. n.mu is held.

@@ -16,8 +16,8 @@ var table = nft.Table{Family: unix.NFPROTO_IPV4, Name: "drover"}
 const passMark = 0x1000
 
 const (
-	overlayPort = 4790 // where nodes take packets of each other's pods
-	dnsPort     = 53   // where pods ask for names
+	overlayPort = state.OverlayPort // where nodes take packets of each other's pods
+	dnsPort     = 53                // where pods ask for names
 )
 
 // ruled is a chain with its rules.
@@ -33,6 +33,8 @@ func sets() []nft.Set {
 		nft.Slots("slots"),
 		{Name: "services", KeyType: addressAndPort, KeySize: 8, ValueType: nft.Verdict, ValueSize: 16},
 		{Name: setPods, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
+		{Name: setHostTCP, KeyType: addressAndPort, KeySize: 8},
+		{Name: setHostUDP, KeyType: addressAndPort, KeySize: 8},
 		{Name: setNodes, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setGuarded, KeyType: nft.TypeAddress, KeySize: 4},
 		{Name: setAllowed, KeyType: nft.Type(nft.TypeAddress, nft.TypeAddress), KeySize: 8},
@@ -58,7 +60,8 @@ func (c Config) chains() []ruled {
 	}
 	toOthers := nft.Join(nft.NotIn(nft.Source, c.Range), nft.In(nft.Destination, c.Range),
 		nft.NotIn(nft.Destination, own))
-	lead := []nft.Rule{nft.Join(tcp, nft.Ask("services")), nft.Join(udp, nft.Ask("services"))}
+	lead := []nft.Rule{nft.Join(tcp, nft.NotTo(setHostTCP), nft.Ask("services")),
+		nft.Join(udp, nft.NotTo(setHostUDP), nft.Ask("services"))}
 	return []ruled{
 		{nft.Chain{Name: "arrive", Kind: "filter", Hook: unix.NF_INET_PRE_ROUTING, Priority: -300}, []nft.Rule{
 			// Published ports answer on the node's loopback, so the kernel takes its addresses from pods' links.

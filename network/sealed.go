@@ -23,7 +23,7 @@ import (
 
 const (
 	sealedLink = "drover1"
-	sealedPort = 4791 // where nodes take encrypted packets
+	sealedPort = state.EncryptedOverlayPort // where nodes take encrypted packets
 	// sealedBytes is what encryption adds to a packet: outer IP, UDP and WireGuard headers, and the signature.
 	sealedBytes = 60
 )

@@ -12,7 +12,8 @@ import (
 type wanted struct {
 	services map[hostPort]balance // by where callers connect to
 	sets     map[string][]member
-	shared   []netip.Addr // that one of the nodes holds
+	shared   []netip.Addr            // that one of the nodes holds
+	opened   map[uint16][]netip.Addr // addresses of the node, by the ports that are redirected there
 }
 
 // balance says who answers: each slot gets as many connections as any other.
@@ -33,7 +34,8 @@ func (h hostPort) String() string { return netip.AddrPortFrom(netip.AddrFrom4(h.
 
 // want says what follows from what the servers know and from the pods of this node.
 func want(cfg Config, table *state.NetTable, pods []Pod) wanted {
-	w := wanted{services: make(map[hostPort]balance, len(table.Services)+2*len(pods)), sets: map[string][]member{}}
+	w := wanted{services: make(map[hostPort]balance, len(table.Services)+2*len(pods)), sets: map[string][]member{},
+		opened: map[uint16][]netip.Addr{}}
 	hosts := make(map[int]netip.Addr, len(table.Nodes))
 	for _, n := range table.Nodes {
 		hosts[n.Number] = n.HostIP
@@ -119,10 +121,14 @@ func (w *wanted) publish(cfg Config, p Pod) {
 
 // open leads a port of the node on.
 func (w *wanted) open(cfg Config, ip netip.Addr, port int, to balance) {
-	w.services[at(ip, port)] = to
+	addrs := []netip.Addr{ip.Unmap()}
 	if ip == cfg.HostIP {
-		w.services[at(netip.AddrFrom4([4]byte{127, 0, 0, 1}), port)] = to
+		addrs = append(addrs, netip.AddrFrom4([4]byte{127, 0, 0, 1}))
 	}
+	for _, a := range addrs {
+		w.services[at(a, port)] = to
+	}
+	w.opened[uint16(port)] = append(w.opened[uint16(port)], addrs...)
 }
 
 // mostSlots bounds what weights may cost: beyond it they are rounded.

@@ -56,6 +56,8 @@ func (k *checkers) resolve(in runtime.StepInput, def state.GroupCheck) *checks.C
 	hostIP := k.c.cfg.HostIP
 	if in.Alloc.Slot > 0 && k.c.pods != nil && in.Group.ListensInside(def.Task) {
 		hostIP = k.c.pods.addr(in.Alloc)
+	} else if !in.Group.UsesHostNetwork() {
+		hostIP = "" // a port number would be that of the agent, a host process or another allocation
 	}
 	c := &checks.Check{ServiceCheck: *def.ServiceCheck, Service: def.Service, Task: def.Task}
 	if err := expandCheck(in, c, def, hostIP); err != nil {
@@ -120,6 +122,9 @@ func checkAddr(ports []state.AllocPort, port, hostIP string) (string, error) {
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
 		return "", fmt.Errorf("the allocation has no port %q", port)
+	}
+	if hostIP == "" {
+		return "", fmt.Errorf("port %s cannot be reached: the allocation has no network; use a script check", port)
 	}
 	return net.JoinHostPort(hostIP, port), nil
 }

@@ -200,6 +200,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		node.Drivers[name] = f.Info
 		maps.Copy(node.Attributes, f.Attributes)
 	}
+	c.describePorts(node)
 	if problem := c.NamesProblem(); problem != "" {
 		node.Attributes[state.AttrNoNames] = problem
 	}

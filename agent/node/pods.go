@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -64,7 +65,8 @@ func (c *Client) openPods() *pods {
 		trouble: "the cluster has not given this node any addresses yet", table: c.table.Now(),
 	}
 	p.cfg = network.Config{Routed: c.cfg.Network.Transport == config.TransportRouted,
-		Dir: filepath.Join(podsDir, c.cfg.NodeID), Log: p.log, Event: p.tell}
+		Dir: filepath.Join(podsDir, c.cfg.NodeID), Log: p.log, Event: p.tell,
+		AgentPorts: c.agentPorts(), Busy: c.LookAgain}
 	c.closers = append(c.closers, p.close)
 	p.sweep()
 	if err := p.lookAround(c.cfg.HostIP); err != nil {
@@ -284,6 +286,9 @@ func (p *pods) describe(n *state.Node) {
 	defer p.mu.Unlock()
 	if p.net != nil {
 		n.MTU, n.NetKey = p.cfg.MTU, p.net.PublicKey()
+		if busy := p.net.BusyPorts(); len(busy) > 0 {
+			n.Attributes[state.AttrBusyPorts] = strings.Join(busy, ",")
+		}
 		return
 	}
 	n.Attributes[state.AttrNoPods] = p.trouble

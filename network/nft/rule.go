@@ -121,6 +121,9 @@ func lookup(set string, into uint32) Rule {
 		num(unix.NFTA_LOOKUP_DREG, into))
 }
 
+// NotTo holds when a set does not have the address and port that a client asks for.
+func NotTo(set string) Rule { return Join(callee, member(set, unix.NFT_LOOKUP_F_INV, nil)) }
+
 // Ask goes on where a map of verdicts says for the address and port that a client asks for.
 func Ask(set string) Rule { return Join(callee, lookup(set, unix.NFT_REG_VERDICT)) }
 

@@ -1,0 +1,32 @@
+package node
+
+import (
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/drover-io/drover/state"
+)
+
+// agentPorts are the ports that this agent listens on or advertises, ascending.
+func (c *Client) agentPorts() (ports []int) {
+	bind := c.cfg.BindAddrs()
+	for _, addr := range []string{bind.HTTP, bind.RPC, bind.Serf, c.cfg.BindNomad(), c.cfg.HTTPAddr, c.cfg.PeerAddr} {
+		_, text, _ := net.SplitHostPort(addr) // the listener for Nomad's clients may be off
+		if port, _ := strconv.Atoi(text); port > 0 {
+			ports = append(ports, port)
+		}
+	}
+	slices.Sort(ports)
+	return slices.Compact(ports)
+}
+
+// describePorts tells the servers which ports jobs must not ask for.
+func (c *Client) describePorts(n *state.Node) {
+	var texts []string
+	for _, port := range c.agentPorts() {
+		texts = append(texts, strconv.Itoa(port))
+	}
+	n.Attributes[state.AttrAgentPorts] = strings.Join(texts, ",")
+}
