@@ -114,6 +114,9 @@ func upgradedServing(ctx context.Context, r *rig) error {
 	if err := r.atLevel(ctx, state.MaxLevel); err != nil {
 		return err
 	}
+	if err := keepsHostNetwork(ctx, r); err != nil {
+		return err
+	}
 	if err := upgraded(ctx, r); err != nil { // which kills a task
 		return err
 	}
@@ -142,4 +145,33 @@ func upgradedServing(ctx context.Context, r *rig) error {
 		}
 		return r.waitServing(ctx, r.copies)
 	})
+}
+
+// keepsHostNetwork checks that the upgraded cluster has the default network mode of the release, and that changing it
+// neither changes the stored job nor restarts its containers.
+func keepsHostNetwork(ctx context.Context, r *rig) error {
+	c := r.herd.Nodes[0].API
+	before, err := r.look(ctx, r.herd.Nodes...)
+	if err != nil {
+		return err
+	}
+	if got, _, err := c.NetworkConfig(ctx, api.QueryOptions{}); err != nil || got.DefaultMode != state.NetworkHost {
+		return errors.Join(err, fmt.Errorf("the network configuration is %+v, want the mode host", got))
+	}
+	bridge := api.NetworkConfig{DefaultMode: state.NetworkBridge}
+	if _, err := c.SetNetworkConfig(ctx, bridge, api.WriteOptions{}); err != nil {
+		return err
+	}
+	job, _, err := c.Job(ctx, jobID, api.QueryOptions{})
+	if err != nil {
+		return err
+	}
+	again, err := c.RegisterJob(ctx, &api.JobRegisterRequest{Job: job.Job}, api.WriteOptions{})
+	if err != nil {
+		return err
+	}
+	if again.Changed || job.TaskGroups[0].HasAddress() {
+		return fmt.Errorf("the stored job has changed: its network modes were %v", job.TaskGroups[0].NetworkModes())
+	}
+	return errors.Join(pause.For(ctx, afterUpgrade), r.judgeCrowd(ctx, before))
 }

@@ -1,11 +1,13 @@
 package herd
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -21,7 +23,8 @@ type Process struct {
 	Used  time.Duration // of processors, with the children that it has waited for
 }
 
-// Processes lists everything that runs in the machine's network namespace, its init left out.
+// Processes lists everything that runs in the machine's network namespace or in that of an allocation, without its
+// init.
 func (m *Machine) Processes() []Process {
 	if m.local != nil {
 		return m.local.processes(m.Dir)
@@ -34,12 +37,17 @@ func (m *Machine) Processes() []Process {
 	if err != nil {
 		return nil
 	}
+	networks := m.podNetworks()
+	networks[want] = true
 	var ps []Process
+	inside := map[int]bool{init: true, 0: false}
 	for _, pid := range pids() {
 		if pid == init {
 			continue
 		}
-		if ns, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", pid)); err != nil || ns != want {
+		// A process whose allocation has lost its network is still found by its parents.
+		ns, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", pid))
+		if err != nil || !networks[ns] && !descends(pid, inside) {
 			continue
 		}
 		if p, err := readProcess(pid); err == nil {
@@ -47,6 +55,33 @@ func (m *Machine) Processes() []Process {
 		}
 	}
 	return ps
+}
+
+// podNetworks returns the network namespaces of the machine's allocations, as links in /proc name them.
+func (m *Machine) podNetworks() map[string]bool {
+	networks := map[string]bool{}
+	paths, _ := filepath.Glob(m.PodNetwork("*", "*")) // the pattern is valid
+	for _, path := range paths {
+		var st syscall.Stat_t
+		if syscall.Stat(path, &st) == nil {
+			networks[fmt.Sprintf("net:[%d]", st.Ino)] = true
+		}
+	}
+	return networks
+}
+
+// descends reports whether a process has an ancestor that is true in known, and adds what it finds out.
+func descends(pid int, known map[int]bool) bool {
+	if is, ok := known[pid]; ok {
+		return is
+	}
+	known[pid] = false
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // empty if it has exited
+	if fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])); len(fields) > 1 {
+		parent, _ := strconv.Atoi(fields[1])
+		known[pid] = descends(parent, known)
+	}
+	return known[pid]
 }
 
 // Named filters processes by their command's base name.
