@@ -3,7 +3,9 @@ package cron
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sort"
+	"strconv"
 	"strings"
 	"time"
 	_ "time/tzdata" // for servers that have no time zones
@@ -65,6 +67,9 @@ func parseLine(text string) (line, error) {
 	case err != nil:
 		return line{}, fmt.Errorf("%q: %w", text, err)
 	}
+	if field := emptyField(strings.Fields(strings.ToLower(text))); field != "" {
+		return line{}, fmt.Errorf("%q is never due: the range %s runs backwards; write two ranges", text, field)
+	}
 	first := expr.Next(time.Unix(0, 0).UTC())
 	if first.IsZero() {
 		return line{}, fmt.Errorf("%q is never due", text)
@@ -74,6 +79,42 @@ func parseLine(text string) (line, error) {
 		l.hourly = expr.Next(hour.Add(-time.Second)).Before(hour.Add(time.Hour))
 	}
 	return l, nil
+}
+
+// emptyField returns a field of seconds, minutes, hours or months that has only ranges that run backwards, such as
+// 22-2. cronexpr would search every second of a century for it, or panic.
+func emptyField(fields []string) string {
+	if len(fields) < 5 {
+		return ""
+	}
+	checked := []string{fields[0], fields[1], fields[3]}
+	if len(fields) == 7 {
+		checked = []string{fields[0], fields[1], fields[2], fields[4]}
+	}
+	for _, field := range checked {
+		entries := strings.FieldsFunc(field, func(r rune) bool { return r == ',' })
+		if !slices.ContainsFunc(entries, hasValues) {
+			return field
+		}
+	}
+	return ""
+}
+
+func hasValues(entry string) bool {
+	entry, _, _ = strings.Cut(entry, "/")
+	first, last, isRange := strings.Cut(entry, "-")
+	return !isRange || number(first) <= number(last)
+}
+
+// number is the value of a number or of the name of a month.
+func number(word string) int {
+	for month := time.January; month <= time.December; month++ {
+		if strings.HasPrefix(word, strings.ToLower(month.String()[:3])) {
+			return int(month)
+		}
+	}
+	n, _ := strconv.Atoi(word) // cronexpr has accepted it
+	return n
 }
 
 // Next is the first time after one at which the schedule is due; zero if there is none.
@@ -104,7 +145,7 @@ func (s *Schedule) Last(after, until time.Time) time.Time {
 
 // next looks through the spans between changes of the clock.
 func (l line) next(after time.Time) time.Time {
-	start, end := after.ZoneBounds()
+	start, end := zoneBounds(after)
 	shown := clock(after)
 	if !l.hourly && !start.IsZero() {
 		if before := clock(start.Add(-time.Second)); before.After(shown) {
@@ -127,8 +168,18 @@ func (l line) next(after time.Time) time.Time {
 			shown = clock(end).Add(-time.Second)
 		}
 		after, start = end, end
-		_, end = end.ZoneBounds()
+		_, end = zoneBounds(end)
 	}
+}
+
+// zoneBounds is Time.ZoneBounds with an end that is after the time. In years that a zone's rule stands for, Go ends the
+// last span after 365 days, also in a leap year.
+func zoneBounds(at time.Time) (start, end time.Time) {
+	start, end = at.ZoneBounds()
+	if !end.IsZero() && !end.After(at) {
+		end = end.Add(24 * time.Hour)
+	}
+	return start, end
 }
 
 // clock is what a clock shows at a time, as if that were UTC.
