@@ -48,13 +48,13 @@ func (in envInput) environment() (map[string]string, error) {
 			first["env."+name] = v
 		}
 	}
-	own := make(map[string]string, len(in.task.Env))
+	own, x := make(map[string]string, len(in.task.Env)), first.expansion()
 	for _, name := range slices.Sorted(maps.Keys(in.task.Env)) {
-		key, err := first.expand(name)
+		key, err := x.replace(name, false)
 		if err != nil {
 			return nil, fmt.Errorf("env %s: %w", name, err)
 		}
-		if own[key], err = first.expand(in.task.Env[name]); err != nil {
+		if own[key], err = x.replace(in.task.Env[name], false); err != nil {
 			return nil, fmt.Errorf("env %s: %w", name, err)
 		}
 	}
@@ -77,8 +77,9 @@ func (in envInput) fill() (TaskSpec, error) {
 	if spec.User, err = scope.expand(in.task.User); err != nil {
 		return spec, fmt.Errorf("user: %w", err)
 	}
+	x := scope.expansion()
 	for i := range spec.Volumes {
-		if spec.Volumes[i].Destination, err = scope.expand(spec.Volumes[i].Destination); err != nil {
+		if spec.Volumes[i].Destination, err = x.replace(spec.Volumes[i].Destination, false); err != nil {
 			return spec, fmt.Errorf("volume_mount.destination: %w", err)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/values"
@@ -62,45 +63,72 @@ func known(name string) bool {
 
 // expand replaces the expressions in a string. An expression that should resolve and does not is an error that names it
 // and the nearest name there is: starting again here cannot help.
-func (s scope) expand(in string) (string, error) { return s.replace(in, false) }
+func (s scope) expand(in string) (string, error) { return s.expansion().replace(in, false) }
+
+// maxExpanded bounds the bytes that expressions insert into one block. Without it, a config that repeats an env that
+// repeats a meta value multiplies their sizes.
+const maxExpanded = 8 << 20
+
+// expansion replaces expressions in any number of strings, within maxExpanded.
+type expansion struct {
+	scope
+	left       int
+	hasSecrets func() bool
+}
+
+func (s scope) expansion() *expansion {
+	return &expansion{scope: s, left: maxExpanded, hasSecrets: sync.OnceValue(s.hasSecrets)}
+}
 
 // replace is expand. A script's variables are for its shell, which knows what to do with spaces and quotes in them;
 // elsewhere a name alone is one of the environment, if that has it.
-func (s scope) replace(in string, script bool) (string, error) {
+func (x *expansion) replace(in string, script bool) (string, error) {
 	if !strings.Contains(in, "${") {
 		return in, nil
 	}
 	var failed error
 	out := expression.ReplaceAllStringFunc(in, func(m string) string {
-		parts := expression.FindStringSubmatch(m)
-		name := parts[1]
-		if strings.HasSuffix(strings.TrimRight(m, " \t}"), "]") {
-			name += "." + parts[2]
-		}
-		escaped := strings.HasPrefix(m, "$$")
-		if !known(name) {
-			v, ok := s["env."+name]
-			secret := strings.HasPrefix(name, state.SecretPrefix)
-			if ok && !escaped && (secret || !script) {
-				return v
-			}
-			if secret && !escaped && failed == nil && s.hasSecrets() {
-				failed = s.unresolved("env." + name)
-			}
+		if failed != nil {
 			return m
 		}
-		if escaped {
-			return m[1:]
+		v, err := x.value(m, script)
+		if x.left -= len(v); err == nil && x.left < 0 {
+			err = fmt.Errorf("its expressions expand to more than %d MiB: %w", maxExpanded>>20, ErrNotRetryable)
 		}
-		if v, ok := s.lookup(name); ok {
-			return v
+		if failed = err; err != nil {
+			return m
 		}
-		if failed == nil {
-			failed = s.unresolved(name)
-		}
-		return m
+		return v
 	})
 	return out, failed
+}
+
+// value is what one expression stands for.
+func (x *expansion) value(m string, script bool) (string, error) {
+	parts := expression.FindStringSubmatch(m)
+	name := parts[1]
+	if strings.HasSuffix(strings.TrimRight(m, " \t}"), "]") {
+		name += "." + parts[2]
+	}
+	escaped := strings.HasPrefix(m, "$$")
+	if !known(name) {
+		v, ok := x.scope["env."+name]
+		secret := strings.HasPrefix(name, state.SecretPrefix)
+		if ok && !escaped && (secret || !script) {
+			return v, nil
+		}
+		if secret && !escaped && x.hasSecrets() {
+			return m, x.unresolved("env." + name)
+		}
+		return m, nil
+	}
+	if escaped {
+		return m[1:], nil
+	}
+	if v, ok := x.lookup(name); ok {
+		return v, nil
+	}
+	return m, x.unresolved(name)
 }
 
 // hasSecrets reports whether the items of the task's secrets are known, as they are once they were rendered.
@@ -133,11 +161,11 @@ func (s scope) unresolved(name string) error {
 func (s scope) expandConfig(config map[string]any) (map[string]any, error) {
 	program := []string{"entrypoint", "command", "args"}
 	script := slices.ContainsFunc(program, func(key string) bool { return hasScript(config[key]) })
-	out := make(map[string]any, len(config))
+	out, x := make(map[string]any, len(config)), s.expansion()
 	for _, k := range slices.Sorted(maps.Keys(config)) {
-		v, err := s.replaceAll(config[k], "config."+k, script && slices.Contains(program, k))
+		v, err := x.replaceAll(config[k], script && slices.Contains(program, k))
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("config.%s%w", k, err)
 		}
 		out[k] = v
 	}
@@ -154,48 +182,55 @@ func hasScript(words any) bool {
 }
 
 // expandAll replaces the expressions in all strings of a JSON value; at names the place in errors.
-func (s scope) expandAll(v any, at string) (any, error) { return s.replaceAll(v, at, hasScript(v)) }
+func (s scope) expandAll(v any, at string) (any, error) {
+	out, err := s.expansion().replaceAll(v, hasScript(v))
+	if err != nil {
+		return nil, fmt.Errorf("%s%w", at, err)
+	}
+	return out, nil
+}
 
-func (s scope) replaceAll(v any, at string, script bool) (any, error) {
+// replaceAll returns errors that begin with the place below v, such as ".args[1]: ".
+func (x *expansion) replaceAll(v any, script bool) (any, error) {
 	switch v := v.(type) {
 	case string:
-		out, err := s.replace(v, script)
+		out, err := x.replace(v, script)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", at, err)
+			return nil, fmt.Errorf(": %w", err)
 		}
 		return out, nil
 	case []string:
-		return replaceList(s, v, at, script)
+		return replaceList(x, v, script)
 	case []any:
-		return replaceList(s, v, at, script)
+		return replaceList(x, v, script)
 	case []map[string]any:
-		return replaceList(s, v, at, script)
+		return replaceList(x, v, script)
 	case map[string]string:
-		return replaceMap(s, v, at, script)
+		return replaceMap(x, v, script)
 	case map[string]any:
-		return replaceMap(s, v, at, script)
+		return replaceMap(x, v, script)
 	}
 	return v, nil
 }
 
-func replaceList[T any](s scope, in []T, at string, script bool) (any, error) {
+func replaceList[T any](x *expansion, in []T, script bool) (any, error) {
 	out := make([]T, len(in))
 	for i, e := range in {
-		v, err := s.replaceAll(any(e), fmt.Sprintf("%s[%d]", at, i), script)
+		v, err := x.replaceAll(any(e), script)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("[%d]%w", i, err)
 		}
 		out[i], _ = v.(T)
 	}
 	return out, nil
 }
 
-func replaceMap[T any](s scope, in map[string]T, at string, script bool) (any, error) {
+func replaceMap[T any](x *expansion, in map[string]T, script bool) (any, error) {
 	out := make(map[string]T, len(in))
 	for _, k := range slices.Sorted(maps.Keys(in)) {
-		v, err := s.replaceAll(any(in[k]), at+"."+k, script)
+		v, err := x.replaceAll(any(in[k]), script)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf(".%s%w", k, err)
 		}
 		out[k], _ = v.(T)
 	}

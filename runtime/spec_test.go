@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -432,5 +433,15 @@ func TestRemoveUnmounts(t *testing.T) {
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the directory is still there: %v", err)
+	}
+}
+
+func TestExpansionIsBounded(t *testing.T) {
+	env := map[string]string{"A": strings.Repeat("x", 1<<20)}
+	for _, args := range [][]string{{strings.Repeat("${A}", 100_000)}, slices.Repeat([]string{"${A}"}, 100_000)} {
+		_, err := runtime.ExpandConfig(env, map[string]any{"args": args})
+		if !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), "expand to more than 8 MiB") {
+			t.Errorf("%d arguments: %v", len(args), err)
+		}
 	}
 }

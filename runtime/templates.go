@@ -32,6 +32,9 @@ type TaskFile struct {
 func (in envInput) place(s scope, written string, read func(string) (dir, rest string, err error)) (string, error) {
 	dir, rest := "", ""
 	short, err := s.expand(written)
+	if err == nil && len(short) > unix.PathMax {
+		err = fmt.Errorf("the path has more than %d bytes", unix.PathMax)
+	}
 	if err == nil {
 		for _, d := range [][2]string{{in.spec.Dirs.Local, localName}, {in.spec.Dirs.Secrets, secretsName},
 			{in.spec.Dirs.Alloc, sharedName}} { // as tasks outside containers see them
@@ -86,6 +89,7 @@ func (in *envInput) readTemplates(root string) error {
 		return err
 	}
 	in.spec.Files, in.rendered = files, map[string]string{}
+	size := 0
 	for i := range in.task.Templates {
 		if !in.task.Templates[i].Envvars {
 			continue
@@ -96,6 +100,10 @@ func (in *envInput) readTemplates(root string) error {
 		}
 		if err != nil {
 			return err
+		}
+		if size += len(text); size > templates.MaxOutput { // the task may have written them
+			return fmt.Errorf("the files of its templates with env = true have more than %d MiB together: %w",
+				templates.MaxOutput>>20, ErrNotRetryable)
 		}
 		own, err := readEnv(text, files[i].Path)
 		if err != nil {

@@ -3,10 +3,12 @@ package state
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,14 +21,16 @@ func DiffJobs(before, after *Job) []DiffLine {
 	old, new := flatten(before), flatten(after)
 	both := maps.Clone(old)
 	maps.Copy(both, new)
+	paths := sortedKeys(both)
+	set := slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return !old[path].set && !new[path].set })
 	var out []DiffLine
-	for _, path := range sortedKeys(both) {
+	for _, path := range paths {
 		o, n := old[path], new[path]
 		switch {
 		case o == n || !o.set && !n.set:
 		case o.text == n.text: // 1 and "1"
 			out = append(out, DiffLine{Path: path, Old: o.json, New: n.json})
-		case both[path].optional && (old.setBelow(path) || new.setBelow(path)): // its fields show the change
+		case both[path].optional && anyBelow(set, path): // its fields show the change
 		default:
 			out = append(out, DiffLine{Path: path, Old: o.text, New: n.text})
 		}
@@ -71,15 +75,10 @@ func (f flatJob) add(path string, field flatField) string {
 	}
 }
 
-// setBelow reports whether a field inside a block is set.
-func (f flatJob) setBelow(block string) bool {
-	block += "."
-	for path, field := range f {
-		if field.set && strings.HasPrefix(path, block) {
-			return true
-		}
-	}
-	return false
+// anyBelow reports whether one of the sorted paths is inside a block.
+func anyBelow(paths []string, block string) bool {
+	i, _ := slices.BinarySearch(paths, block+".")
+	return i < len(paths) && strings.HasPrefix(paths[i], block+".")
 }
 
 // object adds the JSON of a struct of type t.
@@ -201,7 +200,12 @@ func join(path, name string) string {
 	if path == "" {
 		return name
 	}
-	return path + "." + name
+	const most, kept = 512, 240 // each field repeats the labels above it
+	if path += "." + name; len(path) <= most {
+		return path
+	}
+	sum := sha256.Sum256([]byte(path))
+	return strings.ToValidUTF8(fmt.Sprintf("%s…%x…%s", path[:kept], sum[:8], path[len(path)-kept:]), "")
 }
 
 func compact(v any) string {

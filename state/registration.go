@@ -94,6 +94,7 @@ func (o *Offer) outside(n *Node, own string) (ip string, port int) {
 // words answers the expressions that tags may have: what the environment of all of the allocation's tasks says, and
 // what its node says of itself.
 func (o *Offer) words(n *Node) func(name string) (string, bool) {
+	variables := o.variables(n)
 	return func(name string) (string, bool) {
 		root, rest, dotted := strings.Cut(name, ".")
 		if dotted {
@@ -113,14 +114,15 @@ func (o *Offer) words(n *Node) func(name string) (string, bool) {
 		}
 		for _, prefix := range []string{"NOMAD_", "DROVER_"} {
 			if own, ours := strings.CutPrefix(name, prefix); ours {
-				return o.variable(own, n)
+				v, known := variables[own]
+				return v, known
 			}
 		}
 		return "", false
 	}
 }
 
-func (o *Offer) variable(name string, n *Node) (string, bool) {
+func (o *Offer) variables(n *Node) map[string]string {
 	all := map[string]string{
 		"ALLOC_ID": o.ID, "SHORT_ALLOC_ID": o.ID[:min(8, len(o.ID))], "ALLOC_NAME": o.Name,
 		"ALLOC_INDEX": strconv.Itoa(o.Index), "JOB_ID": o.JobID, "GROUP_NAME": o.TaskGroup, "NAMESPACE": o.Namespace,
@@ -136,8 +138,7 @@ func (o *Offer) variable(name string, n *Node) (string, bool) {
 		all["HOST_PORT_"+label], all["PORT_"+label] = host, strconv.Itoa(cmp.Or(max(p.To, 0), p.HostPort))
 		all["ADDR_"+label], all["HOST_ADDR_"+label] = p.HostIP+":"+host, p.HostIP+":"+host
 	}
-	v, known := all[name]
-	return v, known
+	return all
 }
 
 // fillIn replaces the expressions in a text that words answers, and leaves the others.

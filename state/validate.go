@@ -72,8 +72,13 @@ type validation struct {
 }
 
 func (v validation) refuse(field, format string, args ...any) {
-	*v.errs = append(*v.errs, &FieldError{Group: v.group, Task: v.task, Field: field, Problem: fmt.Sprintf(format,
-		args...)})
+	const maxErrors, maxQuoted = 1000, 1024 // each error repeats the names
+	if len(*v.errs) < maxErrors {
+		*v.errs = append(*v.errs, &FieldError{
+			Group: truncate(v.group, maxQuoted), Task: truncate(v.task, maxQuoted), Field: truncate(field, maxQuoted),
+			Problem: fmt.Sprintf(format, args...),
+		})
+	}
 }
 
 func (v validation) name(field, name string) {
@@ -211,6 +216,10 @@ func checkText(s string) error {
 func (j *Job) Validate() error {
 	var errs []error
 	v := validation{errs: &errs}
+	if !j.conditionsFit() { // first: validating them costs as much
+		v.refuse("constraint", "constraints and affinities are too expensive to test; use fewer or simpler ones")
+		return errs[0]
+	}
 	v.name("namespace", j.Namespace)
 	v.wideName("id", j.ID, notInJob)
 	if err := checkText(j.Name); err != nil {

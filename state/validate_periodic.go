@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	maxSpecs = 100 // cron expressions of a job
-	maxKeys  = 100 // meta keys of a parameterized job
+	maxSpecs     = 100 // cron expressions of a job
+	maxSpecBytes = 512
+	maxKeys      = 100 // meta keys of a parameterized job
 )
 
 // runs checks what a job says of the runs that it starts, or of itself as one.
@@ -63,6 +64,14 @@ func (v validation) periodic(p *Periodic) {
 	field := "periodic.cron"
 	if p.Spec == "" {
 		field = "periodic.crons"
+	}
+	long := func(spec string) bool { return len(spec) > maxSpecBytes }
+	if long(p.Spec) || slices.ContainsFunc(p.Specs, long) {
+		v.refuse(field, "an expression must be at most %d bytes", maxSpecBytes)
+		return
+	}
+	if len(p.Specs) > maxSpecs {
+		return
 	}
 	if _, err := p.Schedule(); err != nil {
 		v.refuse(field, "%v", err)

@@ -15,6 +15,8 @@ import (
 	_ "time/tzdata" // a worker cannot open the node's time zones
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/capped"
 )
 
 // Command is the argument with which a Pool starts the running program, which must then call Main.
@@ -61,25 +63,12 @@ func confine() error {
 	time.Now().Zone()           // loads the local time zone
 	// The kernel should end a worker first. Without this it inherits the agent's protection, but is limited anyway.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
-	statm, err := os.ReadFile("/proc/self/statm")
-	if err != nil {
+	if err := capped.Memory(maxMemory); err != nil {
 		return err
 	}
-	var skip, dataPages uint64
-	if _, err := fmt.Sscan(string(statm), &skip, &skip, &skip, &skip, &skip, &dataPages); err != nil {
-		return fmt.Errorf("read /proc/self/statm: %w", err)
-	}
-	debug.SetMemoryLimit(maxMemory / 2)
 	debug.SetMaxStack(maxStack)
-	for resource, limit := range map[int]uint64{
-		unix.RLIMIT_NOFILE: 0, unix.RLIMIT_FSIZE: 0, unix.RLIMIT_CORE: 0,
-		unix.RLIMIT_DATA: dataPages*uint64(os.Getpagesize()) + maxMemory, //nolint:gosec // a size
-	} {
-		var old unix.Rlimit
-		if err := unix.Getrlimit(resource, &old); err == nil {
-			limit = min(limit, old.Max)
-		}
-		if err := unix.Setrlimit(resource, &unix.Rlimit{Cur: limit, Max: limit}); err != nil {
+	for _, resource := range []int{unix.RLIMIT_NOFILE, unix.RLIMIT_FSIZE, unix.RLIMIT_CORE} {
+		if err := unix.Setrlimit(resource, &unix.Rlimit{}); err != nil {
 			return fmt.Errorf("limit this process: %w", err)
 		}
 	}

@@ -29,6 +29,7 @@ const (
 	timeout    = 2 * time.Hour
 	killDelay  = 5 * time.Second
 	maxAnswer  = 64 << 10
+	maxMemory  = 2 << 30
 	rootedAt   = "/var/tmp" // where the directory of the download is for its process
 	exe        = "/proc/self/exe"
 	codeBroken = 125
@@ -160,6 +161,10 @@ func enter() error {
 // serve does what the agent orders, in the working directory, and dies with the agent.
 func serve(orders io.Reader) error {
 	unix.Umask(0o022) // whatever the agent's is
+	// The header of an archive decides how much memory its decompression takes.
+	if err := capped.Memory(maxMemory); err != nil {
+		return err
+	}
 	in := json.NewDecoder(orders)
 	var d runtime.Download
 	if err := in.Decode(&d); err != nil {
