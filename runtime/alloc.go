@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/state"
 )
 
@@ -65,11 +66,13 @@ type alloc struct {
 }
 
 func newAlloc(r *Runner, id string) *alloc {
-	return &alloc{
-		r: r, id: id, dir: filepath.Join(r.allocsDir(), id), log: r.log.With("alloc", id),
+	a := &alloc{
+		r: r, id: id, dir: filepath.Join(r.allocsDir(), id),
 		stop: make(chan struct{}), confirmed: make(chan struct{}), hurry: make(chan struct{}),
 		wake: make(chan struct{}, 1), moved: make(chan struct{}, 1), ensuring: make(chan struct{}, 1),
 	}
+	a.log = redact.Logger(r.log.With("alloc", id), a.secrets.hide)
+	return a
 }
 
 // restore takes over what an earlier life of the agent left; rec is nil when it cannot be read.
@@ -289,8 +292,7 @@ func (a *alloc) note(change func(*record)) {
 // remember changes the record in memory only: for what may be lost.
 func (a *alloc) remember(change func(*record)) {
 	a.saving.Lock()
-	rec := a.record().clone()
-	change(rec)
+	rec := a.changedRecord(change)
 	a.mu.Lock()
 	a.rec = rec
 	a.mu.Unlock()
@@ -300,8 +302,7 @@ func (a *alloc) remember(change func(*record)) {
 
 func (a *alloc) write(change func(*record), anyway bool) error {
 	a.saving.Lock()
-	rec := a.record().clone()
-	change(rec)
+	rec := a.changedRecord(change)
 	err := a.putLocked(rec, anyway)
 	a.saving.Unlock()
 	if err == nil || anyway {
@@ -370,8 +371,9 @@ func (a *alloc) nudge() {
 }
 
 func (a *alloc) setTrouble(format string, args ...any) {
+	trouble := a.secrets.hide(fmt.Sprintf(format, args...))
 	a.mu.Lock()
-	a.trouble = fmt.Sprintf(format, args...)
+	a.trouble = trouble
 	a.mu.Unlock()
 	if a.record() != nil {
 		a.touch()

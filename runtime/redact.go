@@ -1,135 +1,145 @@
 package runtime
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/state"
 )
 
-const (
-	// leastSecret is the length from which on a value is hidden: shorter ones are ports and flags.
-	leastSecret = 6
-	// maxSecretBytes bounds what is remembered for an allocation; the oldest values go.
-	maxSecretBytes = 4 << 20
-	// redactFile has the values for the next life of the agent, in memory like a task's secrets.
-	redactFile = redactName + "/" + secretsName + "/values"
-)
+// redactFile keeps the values across restarts of the agent. It is stored like a task's secrets: in memory if possible.
+const redactFile = redactName + "/" + secretsName + "/values"
 
 // secretValues are the values of the variables that an allocation has read, also earlier ones: a task may still have
-// them. They are kept out of what the node reports, which ends up in events and backups.
+// them. They are kept out of what the node reports and logs.
 type secretValues struct {
-	mu    sync.Mutex
-	texts []string // oldest first
-	known map[string]bool
-	size  int
+	set    redact.Set
+	saving sync.Mutex
+	lost   bool // the agent found the allocation without saved values, as after a reboot
 }
 
-// learnSecrets has the values of variables redacted from now on. Where secrets cannot be held in memory, that ends with
-// the agent.
+// learnSecrets has the values of variables redacted from now on.
 func (a *alloc) learnSecrets(variables []templates.Variable) {
-	if !a.secrets.add(variables) || !a.r.cfg.HoldSecrets {
+	grown := false
+	for _, v := range variables {
+		for _, value := range v.Items {
+			// Checks replace control characters in their output before it is redacted.
+			grown = a.secrets.set.Add(value, state.PlainText(value, 3*len(value))) || grown
+		}
+	}
+	if !grown {
 		return
 	}
-	if err := a.secrets.save(a.dir); err != nil {
+	if err := a.secrets.save(a.dir, a.r.cfg.HoldSecrets); err != nil {
 		a.log.Warn("after a restart of the agent, crash reports may show values of variables", "error", err)
 	}
 }
 
-// add remembers values line by line, as output is read, and also as errors quote them. It reports whether any is new.
-func (s *secretValues) add(variables []templates.Variable) (grown bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	before := s.size
-	for _, v := range variables {
-		for _, value := range v.Items {
-			s.addText(value)
-			for line := range strings.Lines(value) {
-				s.addText(strings.TrimSpace(line))
-			}
-		}
-	}
-	grown = s.size > before
-	for s.size > maxSecretBytes {
-		delete(s.known, s.texts[0])
-		s.size -= len(s.texts[0])
-		s.texts = s.texts[1:]
-	}
-	return grown
-}
-
-func (s *secretValues) addText(text string) {
-	if len(text) < leastSecret {
-		return
-	}
-	quoted := strconv.Quote(text)
-	s.keep(text, quoted[1:len(quoted)-1])
-}
-
-func (s *secretValues) keep(texts ...string) {
-	if s.known == nil {
-		s.known = map[string]bool{}
-	}
-	for _, text := range texts {
-		if !s.known[text] {
-			s.known[text], s.texts, s.size = true, append(s.texts, text), s.size+len(text)
-		}
+// relearnSecrets reads the variables of a template that is not rendered again, if their values were lost.
+func (r *renderer) relearnSecrets(ctx context.Context, i int) {
+	if r.a.secrets.lost {
+		_, _ = r.render(ctx, i) // the task starts with the file that it has
 	}
 }
 
 // save puts the values where load finds them, below the directory of their allocation.
-func (s *secretValues) save(dir string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (s *secretValues) save(dir string, inMemory bool) error {
+	s.saving.Lock()
+	defer s.saving.Unlock()
 	path := filepath.Join(dir, redactFile)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	if err := holdSecrets(dir, redactName); err != nil {
-		return err
+	if inMemory {
+		if err := holdSecrets(dir, redactName); err != nil {
+			return err
+		}
 	}
-	data, err := json.Marshal(s.texts)
+	data, err := json.Marshal(s.set.Texts())
 	if err != nil {
 		return err
 	}
 	return writeFile(path, data, false)
 }
 
-// load takes over what an earlier life of the agent has saved, if anything.
+// load takes over what the agent saved before it restarted, if anything.
 func (s *secretValues) load(dir string) error {
 	data, err := os.ReadFile(filepath.Join(dir, redactFile))
 	if errors.Is(err, fs.ErrNotExist) {
+		_, err = os.Stat(filepath.Join(dir, redactName))
+		s.lost = err == nil
 		return nil
 	}
-	if err != nil {
-		return err
-	}
 	var texts []string
-	err = json.Unmarshal(data, &texts)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.keep(texts...)
+	if err == nil {
+		err = json.Unmarshal(data, &texts)
+	}
+	s.set.Restore(texts)
+	s.lost = err != nil
 	return err
 }
 
-// hide replaces the values in a text.
-func (s *secretValues) hide(text string) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	found := slices.DeleteFunc(slices.Clone(s.texts), func(value string) bool { return !strings.Contains(text, value) })
-	slices.SortFunc(found, func(a, b string) int { return len(b) - len(a) }) // one may be a part of another
-	var pairs []string
-	for _, value := range found {
-		pairs = append(pairs, value, "[redacted]")
+func (s *secretValues) hide(text string) string { return s.set.Hide(text) }
+
+// Redact replaces the values of the variables that any allocation on the node has read. It is for the logs of drivers.
+func (r *Runner) Redact(text string) string {
+	r.mu.Lock()
+	allocs := slices.Collect(maps.Values(r.allocs))
+	r.mu.Unlock()
+	for _, a := range allocs {
+		text = a.secrets.hide(text)
 	}
-	return strings.NewReplacer(pairs...).Replace(text)
+	return text
+}
+
+// changedRecord returns a copy of the record with a change applied, and with the texts that the change added redacted.
+// Every change passes here, so no event or reason reaches the disk or the servers with a secret.
+func (a *alloc) changedRecord(change func(*record)) *record {
+	old := a.record()
+	rec := old.clone()
+	change(rec)
+	hideNew := func(text *string, before string) {
+		if *text != before {
+			*text = a.secrets.hide(*text)
+		}
+	}
+	hideNew(&rec.Reason, old.Reason)
+	hideNew(&rec.Fault.Text, old.Fault.Text)
+	for name, t := range rec.Tasks {
+		before := old.Tasks[name]
+		hideNew(&t.Why, before.Why)
+		for i, e := range t.State.Events {
+			if quotesOthers(e) && !slices.Contains(before.State.Events, e) {
+				t.State.Events = slices.Clone(t.State.Events)
+				t.State.Events[i].Message = a.secrets.hide(e.Message)
+			}
+		}
+		rec.Tasks[name] = t
+	}
+	return rec
+}
+
+// quotesOthers reports whether an event may have text from a driver, a task or an interpolated value. The others are
+// fixed sentences with names from the job, which stay readable even if a variable has the same value.
+func quotesOthers(e state.TaskEvent) bool {
+	switch e.Type {
+	case EventReceived, EventSetup, EventStarted, EventReattached, EventTerminated, EventSignaling, EventCheckPassing,
+		state.TaskEventMissing:
+		return false
+	case EventTemplate:
+		return !strings.HasPrefix(e.Message, "rendered ")
+	}
+	return true
 }
 
 // redacted is an error that says less than what it wraps.

@@ -228,7 +228,7 @@ func (t *task) start(ctx context.Context) {
 		t.a.weigh()      // its driver has made the group, perhaps anew
 	case t.work.Err() != nil: // killed: the next turn sees it; or the agent ends
 	case errors.Is(err, ErrUnavailable):
-		t.retryStart(ctx, kind, err, index)
+		t.retryStart(ctx, kind, t.a.redact(err), index)
 	default:
 		t.failed(ctx, kind, t.a.redact(err))
 	}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/drover-io/drover/internal/capped"
 	"github.com/drover-io/drover/state"
 )
 
@@ -88,15 +88,15 @@ func (t *task) script(ctx context.Context, tpl *state.Template) error {
 	s := tpl.ChangeScript
 	ctx, cancel := context.WithTimeoutCause(ctx, s.Timeout, fmt.Errorf("it took longer than %s", short(s.Timeout)))
 	defer cancel()
-	var output tail
+	output := capped.Tail(4 << 10)
 	code, err := -1, error(nil)
 	if driver, ok := t.driver.driver.(Execer); !ok {
 		err = fmt.Errorf("the %s driver cannot run commands in tasks", t.driver.driver.Name())
 	} else if spec, bad := t.a.spec(t.name); bad != nil {
 		err = bad
 	} else {
-		code, err = driver.Exec(ctx, spec, Command{Args: append([]string{s.Command}, s.Args...), Stdout: &output,
-			Stderr: &output})
+		code, err = driver.Exec(ctx, spec, Command{Args: append([]string{s.Command}, s.Args...), Stdout: output,
+			Stderr: output})
 	}
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -106,7 +106,7 @@ func (t *task) script(ctx context.Context, tpl *state.Template) error {
 	}
 	if err != nil {
 		err = fmt.Errorf("%s changed, but its change_script %s failed: %w%s", tpl.DestPath, s.Command, err,
-			t.a.secrets.hide(output.said()))
+			t.scriptOutput(output))
 		t.a.note(t.change(nil, event(EventTemplate, "%v", err)))
 		return err
 	}
@@ -114,27 +114,12 @@ func (t *task) script(ctx context.Context, tpl *state.Template) error {
 	return nil
 }
 
-// tail keeps the end of what a script writes, for the event of its failure.
-type tail struct {
-	mu   sync.Mutex
-	text []byte
-}
-
-// Write is called for both streams of the script.
-func (w *tail) Write(p []byte) (int, error) {
-	const keep = 300
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.text = append(w.text, p[max(0, len(p)-keep):]...)
-	w.text = w.text[max(0, len(w.text)-keep):]
-	return len(p), nil
-}
-
-func (w *tail) said() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if text := strings.TrimSpace(strings.ToValidUTF8(string(w.text), "")); text != "" {
-		return "; it said: " + text
+// scriptOutput quotes the end of a script's output, without secrets.
+func (t *task) scriptOutput(output *capped.Buffer) string {
+	const shown = 300
+	text := strings.TrimSpace(t.a.secrets.hide(output.String()))
+	if text == "" {
+		return ""
 	}
-	return ""
+	return "; it said: " + strings.ToValidUTF8(text[max(0, len(text)-shown):], "")
 }

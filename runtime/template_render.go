@@ -221,6 +221,7 @@ func (r *renderer) prepareFile(ctx context.Context, i int, digest *string, reads
 	tpl := &r.task.Templates[i]
 	usable := *digest != "" && r.readable(i)
 	if usable && tpl.Once {
+		r.relearnSecrets(ctx, i)
 		return false, nil
 	}
 	out, err := r.render(ctx, i)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -83,6 +84,8 @@ type Client struct {
 
 	mu   sync.Mutex
 	node *state.Node // as last fingerprinted
+
+	redactor atomic.Pointer[runtime.Runner] // runner, for drivers, which log before it is open
 }
 
 // Open opens the drivers, looks at the node and opens the runner. Nothing is started or stopped.
@@ -101,6 +104,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if c.runner, err = runtime.Open(c.runnerConfig()); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
+	c.redactor.Store(c.runner)
 	if err := c.openHistory(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}

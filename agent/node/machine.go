@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/artifacts"
 	"github.com/drover-io/drover/runtime/containerd"
@@ -49,6 +50,14 @@ func (c *Client) runnerConfig() runtime.Config {
 		}
 	}
 	return cfg
+}
+
+// redact hides secrets in what a driver logs: the name of an image may come from a variable.
+func (c *Client) redact(text string) string {
+	if r := c.redactor.Load(); r != nil {
+		return r.Redact(text)
+	}
+	return text
 }
 
 // steps are what an allocation needs beside its directories.
@@ -124,7 +133,7 @@ func (c *Client) openDrivers() error {
 	ctr, err := containerd.Open(containerd.Config{
 		Address: c.cfg.Drivers.ContainerdAddress, NodeID: c.cfg.NodeID, ClusterID: c.agent.ClusterID,
 		DataDir: c.cfg.DataDir, Volume: volumes.Open(filepath.Join(c.cfg.DataDir, "volumes")).Path,
-		SelfExe: self, RuncPath: c.cfg.Drivers.RuncPath, Logger: c.log,
+		SelfExe: self, RuncPath: c.cfg.Drivers.RuncPath, Logger: redact.Logger(c.log, c.redact),
 		Policy: box.Policy(), Pulls: box.Pulls(c.cfg.Drivers.PlainHTTP), Pids: int64(box.PidsLimit),
 		Images: containerd.ImageGC{Enabled: box.GCImages, Delay: box.GCImageDelay,
 			DiskPercent: c.cfg.Client.GCDiskPercent},

@@ -112,6 +112,7 @@ var arrows = map[string][]string{
 	"internal/story":      {},
 	"internal/templates":  {},
 	"internal/thread":     {},
+	"internal/redact":     {},
 	"internal/termtext":   {},
 	"internal/capped":     {},
 	"internal/sources":    {},
@@ -122,7 +123,7 @@ var arrows = map[string][]string{
 var leaves = []string{
 	"internal/limit", "internal/panics",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
-	"internal/capped", "internal/termtext",
+	"internal/capped", "internal/redact", "internal/termtext",
 	"internal/templates", "internal/thread", "internal/values",
 }
 

@@ -1,0 +1,171 @@
+package redact
+
+import (
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Marker replaces a secret.
+const Marker = "[redacted]"
+
+const (
+	// minLength is the length of the shortest secret: shorter values are ports and flags.
+	minLength = 6
+	// minFragment is the length from which the beginning or the end of a secret is hidden anywhere.
+	minFragment = 12
+	// minCut is the length from which it is hidden at an edge of a text that may have been truncated.
+	minCut = 3
+	// longText is the length from which a text may have been truncated.
+	longText = 256
+	// maxText bounds the work of Hide: it truncates longer texts.
+	maxText = 16 << 10
+	// maxBytes bounds a Set. The oldest secrets are forgotten first.
+	maxBytes = 8 << 20
+	// overhead is what a text counts beyond its length.
+	overhead = 16
+)
+
+// Set is a set of secrets. The zero value is empty. It is safe for concurrent use.
+type Set struct {
+	mu    sync.Mutex
+	texts []string // oldest first
+	known map[string]bool
+	size  int
+
+	starts, ends index // nil until they are needed
+}
+
+// Add adds secrets and reports whether any was new.
+func (s *Set) Add(secrets ...string) (grown bool) {
+	for _, secret := range secrets {
+		grown = s.Restore(forms(secret)) || grown
+	}
+	return grown
+}
+
+// Texts returns the contents of the set, for Restore.
+func (s *Set) Texts() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.texts)
+}
+
+// Restore adds texts as they are and reports whether any was new.
+func (s *Set) Restore(texts []string) (grown bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.known == nil {
+		s.known = map[string]bool{}
+	}
+	for _, text := range texts {
+		if !s.known[text] {
+			s.known[text], s.texts, s.size = true, append(s.texts, text), s.size+overhead+len(text)
+			s.starts, s.ends, grown = nil, nil, true
+		}
+	}
+	for s.size > maxBytes {
+		delete(s.known, s.texts[0])
+		s.size -= overhead + len(s.texts[0])
+		s.texts = s.texts[1:]
+	}
+	return grown
+}
+
+// Hide replaces the secrets in a text, whatever the case of their letters.
+func (s *Set) Hide(text string) string {
+	starts, ends := s.indexes()
+	if len(starts) == 0 {
+		return text
+	}
+	if len(text) > maxText {
+		text = strings.ToValidUTF8(text[:maxText], "")
+	}
+	// A truncated text may be marked with an ellipsis, at its start or at its end.
+	from, to := len(text)-len(strings.TrimLeft(text, "… \n")), len(strings.TrimRight(text, "… \n"))
+	if from >= to {
+		return text
+	}
+	hidden, folded := make([]bool, len(text)), fold(text)
+	starts.mark(folded, to, hidden)
+	slices.Reverse(hidden)
+	ends.mark(reverse(folded), len(text)-from, hidden)
+	slices.Reverse(hidden)
+	var b strings.Builder
+	for i := range len(text) {
+		switch {
+		case !hidden[i]:
+			b.WriteByte(text[i])
+		case i == 0 || !hidden[i-1]:
+			b.WriteString(Marker)
+		}
+	}
+	return strings.ToValidUTF8(b.String(), "\uFFFD")
+}
+
+func (s *Set) indexes() (starts, ends index) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.starts == nil {
+		for _, text := range s.texts {
+			folded := fold(text)
+			s.starts, s.ends = append(s.starts, folded), append(s.ends, reverse(folded))
+		}
+		slices.Sort(s.starts)
+		slices.Sort(s.ends)
+	}
+	return s.starts, s.ends
+}
+
+// index is a sorted list of secrets.
+type index []string
+
+// mark sets hidden for the bytes of text that are a secret or the beginning of one. The text may be truncated at end.
+func (x index) mark(text string, end int, hidden []bool) {
+	marked := 0
+	for i := range len(text) {
+		n := x.longestPrefix(text[i:])
+		truncated := len(text) >= longText && i+n >= end && end-i >= minCut
+		for n > 0 && n < minFragment && !truncated && !x.has(text[i:i+n]) {
+			n--
+		}
+		for marked = max(marked, i); marked < i+n; marked++ {
+			hidden[marked] = true
+		}
+	}
+}
+
+func (x index) has(text string) bool {
+	_, found := slices.BinarySearch(x, text)
+	return found
+}
+
+// longestPrefix is the length of the longest prefix that text shares with a secret.
+func (x index) longestPrefix(text string) (longest int) {
+	i, _ := slices.BinarySearch(x, text)
+	for _, neighbor := range x[max(0, i-1):min(len(x), i+1)] {
+		n := 0
+		for n < len(text) && n < len(neighbor) && text[n] == neighbor[n] {
+			n++
+		}
+		longest = max(longest, n)
+	}
+	return longest
+}
+
+// fold changes ASCII letters to lower case, and so keeps all offsets.
+func fold(text string) string {
+	b := []byte(text)
+	for i, c := range b {
+		if 'A' <= c && c <= 'Z' {
+			b[i] = c - 'A' + 'a'
+		}
+	}
+	return string(b)
+}
+
+func reverse(text string) string {
+	b := []byte(text)
+	slices.Reverse(b)
+	return string(b)
+}
