@@ -81,7 +81,7 @@ func (a *alloc) restore(rec *record) {
 		rec = rec.withAdoptedChecks()
 	}
 	a.restored, a.rec = true, rec
-	if err := a.secrets.load(a.dir); err != nil {
+	if err := a.secrets.load(a.dir, a.r.cfg.HoldSecrets); err != nil {
 		a.log.Warn("crash reports may show values of variables that were read before the restart", "error", err)
 	}
 	if rec != nil && rec.Stop != "" {

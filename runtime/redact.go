@@ -17,7 +17,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// redactFile keeps the values across restarts of the agent. It is stored like a task's secrets: in memory if possible.
+// redactFile keeps the values across restarts of the agent. It is in memory like a task's secrets, or encrypted.
 const redactFile = redactName + "/" + secretsName + "/values"
 
 // secretValues are the values of the variables that an allocation has read, also earlier ones: a task may still have
@@ -60,12 +60,15 @@ func (s *secretValues) save(dir string, inMemory bool) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	if inMemory {
-		if err := holdSecrets(dir, redactName); err != nil {
-			return err
-		}
-	}
 	data, err := json.Marshal(s.set.Texts())
+	if err != nil {
+		return err
+	}
+	if inMemory {
+		err = holdSecrets(dir, redactName)
+	} else {
+		data, err = seal(data)
+	}
 	if err != nil {
 		return err
 	}
@@ -73,12 +76,15 @@ func (s *secretValues) save(dir string, inMemory bool) error {
 }
 
 // load takes over what the agent saved before it restarted, if anything.
-func (s *secretValues) load(dir string) error {
+func (s *secretValues) load(dir string, inMemory bool) error {
 	data, err := os.ReadFile(filepath.Join(dir, redactFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		_, err = os.Stat(filepath.Join(dir, redactName))
 		s.lost = err == nil
 		return nil
+	}
+	if err == nil && !inMemory {
+		data, err = unseal(data)
 	}
 	var texts []string
 	if err == nil {

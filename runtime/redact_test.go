@@ -153,3 +153,30 @@ func TestImageNamesAreRedacted(t *testing.T) {
 		g.sleep(time.Minute)
 	})
 }
+
+// A reboot empties the saved values, and a template with once = true is not rendered again.
+func TestRedactionAfterTheValuesWereLost(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		g, password := newHarness(t), "canary-4rw8k2nd"
+		as := g.withPassword(&password, nil)
+		as.Job.Group(as.Alloc.TaskGroup).Tasks[0].Templates[0].Once = true
+		g.open()
+		defer func() { g.end() }()
+		g.run(as)
+		if saved := g.file(".redact/secrets/values"); saved == "" || strings.Contains(saved, password) {
+			t.Errorf("the disk has %q", saved)
+		}
+		g.kill()
+		if err := os.Remove(filepath.Join(g.dir, "allocs", allocID, ".redact/secrets/values")); err != nil {
+			t.Fatal(err)
+		}
+		g.open()
+		g.run(as)
+		g.exit("a", runtime.Exit{Code: 1})
+		g.sleep(time.Minute)
+		g.wantRunning(1)
+		if got := g.r.Redact(password); got != "[redacted]" {
+			t.Errorf("got %q", got)
+		}
+	})
+}
