@@ -60,7 +60,11 @@ func (m *Machine) Processes() []Process {
 // podNetworks returns the network namespaces of the machine's allocations, as links in /proc name them.
 func (m *Machine) podNetworks() map[string]bool {
 	networks := map[string]bool{}
-	paths, _ := filepath.Glob(m.PodNetwork("*", "*")) // the pattern is valid
+	id, err := os.ReadFile(m.Path(filepath.Join(m.Dir, "data", "node-id"))) // machines may share /run
+	if err != nil {
+		return networks
+	}
+	paths, _ := filepath.Glob(m.PodNetwork(strings.TrimSpace(string(id)), "*")) // the pattern is valid
 	for _, path := range paths {
 		var st syscall.Stat_t
 		if syscall.Stat(path, &st) == nil {

@@ -140,6 +140,9 @@ func RemoveTraces(dir string) error {
 			return fmt.Errorf("unmount %s: %w", m, err)
 		}
 	}
+	if err := removePodNetworks(dir); err != nil {
+		return err
+	}
 	deadline := time.Now().Add(10 * time.Second)
 	for {
 		left := traceCgroups(dir)
@@ -154,7 +157,25 @@ func RemoveTraces(dir string) error {
 		}
 	}
 	removeEmpty("/sys/fs/cgroup/*/drover/exec-init", "/sys/fs/cgroup/drover/exec-init", "/sys/fs/cgroup/*/drover",
-		"/sys/fs/cgroup/drover", "/run/drover/netns", "/run/drover")
+		"/sys/fs/cgroup/drover", "/run/drover/netns", podsDir, "/run/drover")
+	return nil
+}
+
+// removePodNetworks removes the network namespaces that machines without their own /run have pinned in the host's.
+func removePodNetworks(dir string) error {
+	for _, id := range nodeIDs(dir) {
+		if id == "" {
+			continue
+		}
+		paths, _ := filepath.Glob(filepath.Join(podsDir, id, "*")) // the pattern is valid
+		for _, path := range paths {
+			_ = syscall.Unmount(path, syscall.MNT_DETACH) // if it stays mounted, removing it fails
+			if err := os.Remove(path); err != nil {
+				return fmt.Errorf("remove the network of an allocation: %w", err)
+			}
+		}
+		removeEmpty(filepath.Join(podsDir, id))
+	}
 	return nil
 }
 

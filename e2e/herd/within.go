@@ -29,7 +29,10 @@ func Within(path string, fn func() error) (err error) {
 // Network is the path of the machine's own network namespace, for Within.
 func (m *Machine) Network() string { return fmt.Sprintf("/proc/%d/ns/net", m.InitPID()) }
 
+// podsDir is where agents pin the network namespaces of allocations.
+const podsDir = "/run/drover/pods"
+
 // PodNetwork is that of an allocation with an address of its own.
 func (m *Machine) PodNetwork(nodeID, allocID string) string {
-	return m.Path(filepath.Join("/run/drover/pods", nodeID, allocID))
+	return m.Path(filepath.Join(podsDir, nodeID, allocID))
 }
