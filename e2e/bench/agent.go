@@ -170,6 +170,7 @@ func (s *solo) runOnce(ctx context.Context, tar string) error {
 	job, diags := jobspecs.Parse(jobspecs.Source{Name: id, Data: fmt.Appendf(nil, `job %q {
   group "g" {
     network {
+      mode = "host" # the pod network has its own benchmark
       port "http" {}
     }
     task "hello" {
