@@ -14,7 +14,7 @@ import (
 // routes adds the services that have a route which is closed, or whose traffic goes to another namespace or to a host
 // process.
 func (o *overview) routes() {
-	busy, taken := o.busyPorts(), map[string][]string{}
+	taken := map[string][]string{}
 	reported := map[state.Subject]bool{}
 	for _, r := range o.snap.Routing(o.lent(), o.sees).List() {
 		subject := state.Subject{Type: "service", ID: r.ServiceName, Name: r.ServiceName, Namespace: r.Namespace}
@@ -23,7 +23,7 @@ func (o *overview) routes() {
 		}
 		what, reasons := "TCP port "+strconv.Itoa(r.TCP), r.Conflicts
 		if r.TCP != 0 {
-			reasons = append(reasons, o.notRedirected(&r, busy[strconv.Itoa(r.TCP)+"/tcp"]))
+			reasons = append(reasons, r.Notes...)
 		} else if what = r.Route.Rule; what != "" {
 			if _, known := taken[r.Namespace]; !known {
 				taken[r.Namespace] = o.snap.TakenWebPorts(r.Namespace)
@@ -40,43 +40,7 @@ func (o *overview) routes() {
 			})
 		}
 	}
-	o.publishedPorts(busy)
-}
-
-// busyPorts are the ready nodes by the ports that they leave to a host process, such as "22/tcp".
-func (o *overview) busyPorts() map[string][]*state.Node {
-	busy := map[string][]*state.Node{}
-	for n := range o.snap.Nodes() {
-		if list := n.Attributes[state.AttrBusyPorts]; list != "" && n.Status == state.NodeStatusReady {
-			for port := range strings.SplitSeq(list, ",") {
-				busy[port] = append(busy[port], n)
-			}
-		}
-	}
-	return busy
-}
-
-// notRedirected names the nodes where a host process has a route's port, unless that is one of the service itself.
-func (o *overview) notRedirected(r *state.IngressRoute, nodes []*state.Node) string {
-	if len(nodes) == 0 {
-		return ""
-	}
-	own := map[string]bool{}
-	for _, of := range o.snap.Offers(r.Namespace, r.ServiceName) {
-		if _, port := of.Where(); port == r.TCP && of.Slot == 0 {
-			own[of.NodeID] = true
-		}
-	}
-	var names []string
-	for _, n := range nodes {
-		if !own[n.ID] && len(names) < maxNamed {
-			names = append(names, n.Name)
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	return "a host process listens on it on " + strings.Join(names, ", ")
+	o.publishedPorts(o.snap.BusyPorts())
 }
 
 // publishedPorts adds the jobs that have an allocation whose published port is left to a host process.

@@ -63,6 +63,44 @@ func (r *Routing) othersOwnHosts(namespace string) bool {
 	return false
 }
 
+// BusyPorts are the ready nodes by the ports that they leave to a host process, such as "22/tcp".
+func (s *Snapshot) BusyPorts() map[string][]*Node {
+	busy := map[string][]*Node{}
+	for n := range s.Nodes() {
+		if list := n.Attributes[AttrBusyPorts]; list != "" && n.Status == NodeStatusReady {
+			for port := range strings.SplitSeq(list, ",") {
+				busy[port] = append(busy[port], n)
+			}
+		}
+	}
+	return busy
+}
+
+// notRedirected names nodes where a host process has a route's TCP port, unless that is one of the service itself.
+func (r *Routing) notRedirected(route *IngressRoute) []string {
+	const maxNamed = 3
+	nodes := r.busy()[fmt.Sprintf("%d/tcp", route.TCP)]
+	if len(nodes) == 0 {
+		return nil
+	}
+	own := map[string]bool{}
+	for _, o := range r.offersOf(route.Namespace, route.ServiceName) {
+		if _, port := o.Where(); port == route.TCP && o.Slot == 0 {
+			own[o.NodeID] = true
+		}
+	}
+	var names []string
+	for _, n := range nodes {
+		if !own[n.ID] && len(names) < maxNamed {
+			names = append(names, n.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{"a host process listens on it on " + strings.Join(names, ", ")}
+}
+
 // IngressWarnings says which traffic a job asks for and would not get because of other jobs, and which it would take.
 func (s *Snapshot) IngressWarnings(j *Job) (out []string) {
 	for _, port := range j.staticPorts() {

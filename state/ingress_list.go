@@ -16,7 +16,7 @@ type IngressRoute struct {
 	Why         string   `json:",omitempty"` // it gets no requests, or no allocation does
 	Ignored     []string `json:",omitempty"` // what of the service's tags is ignored; on its first route
 	Conflicts   []string `json:",omitempty"` // which of the traffic that it asks for goes to another namespace
-	Notes       []string `json:",omitempty"` // how a rule for unnamed hosts treats those of other namespaces
+	Notes       []string `json:",omitempty"` // which hosts or nodes it does not apply to
 }
 
 // Closed says why all of the route's requests are refused; "" if they are not.
@@ -133,6 +133,7 @@ func (r *Routing) tcpRoutes(row *ServiceName, serving int) (out []IngressRoute) 
 				one.Why = r.Belongs(name)
 				one.Conflicts = []string{one.Why}
 			}
+			one.Notes = r.notRedirected(&one)
 			out = append(out, one)
 		}
 	}

@@ -13,6 +13,7 @@ type Routing struct {
 	lent     Lent
 	sees     func(namespace string) bool
 	owners   func() *HostOwners
+	busy     func() map[string][]*Node
 	backends map[string]backends // by namespace
 	offers   map[ServiceKey][]Offer
 	planned  *Job // takes the place of the stored job of its name
@@ -24,7 +25,7 @@ func (s *Snapshot) Routing(lent Lent, sees func(namespace string) bool) *Routing
 		sees = func(string) bool { return true }
 	}
 	return &Routing{snap: s, lent: lent, sees: sees, owners: sync.OnceValue(s.HostOwners),
-		backends: map[string]backends{}, offers: map[ServiceKey][]Offer{}}
+		busy: sync.OnceValue(s.BusyPorts), backends: map[string]backends{}, offers: map[ServiceKey][]Offer{}}
 }
 
 // offersOf are the offers of a service that the routers of others name.

@@ -50,7 +50,8 @@ func newIngressList(a *app) *cobra.Command {
 				}
 				for _, why := range slices.Concat(route.Conflicts, route.Notes) {
 					if why != route.Why {
-						fmt.Fprintf(a.out, "Service %s: rule %s: %s\n", route.ServiceName, route.Route.Rule, why)
+						fmt.Fprintf(a.out, "Service %s: %s: %s\n", route.ServiceName,
+							orElse(route.Route.Rule, entryOf(route)), why)
 					}
 				}
 			}
