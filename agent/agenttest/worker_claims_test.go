@@ -130,11 +130,11 @@ func TestEnrolWithServersPublicKey(t *testing.T) {
 	})
 }
 
-// impersonate replaces the thief's agent by a handler on its peer port that has its key.
-func (c *workers) impersonate(h http.HandlerFunc) {
-	keys := c.keysOf(c.thief)
-	c.thief.Stop()
-	l, err := c.thief.Host.Listen(c.t.Context(), c.thief.Host.IP()+":4647")
+// impersonate replaces an agent by a handler on its peer port that has its key.
+func (c *workers) impersonate(n *Node, h http.HandlerFunc) {
+	keys := c.keysOf(n)
+	n.Stop()
+	l, err := n.Host.Listen(c.t.Context(), n.Host.IP()+":4647")
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -180,7 +180,7 @@ func TestWorkerPosesAsServer(t *testing.T) {
 		cfg.Logger = hclog.NewNullLogger()
 		cfg.Listen = func() (memberlist.Transport, error) { return c.thief.Host.GossipTransport(ip + ":4700") }
 		asked := make(chan string, 1000)
-		c.impersonate(func(w http.ResponseWriter, r *http.Request) {
+		c.impersonate(c.thief, func(w http.ResponseWriter, r *http.Request) {
 			if got := r.Header.Get(api.TokenHeader); got != "" {
 				t.Errorf("the worker has received a token with %s", r.URL.Path)
 			}
@@ -207,6 +207,42 @@ func TestWorkerPosesAsServer(t *testing.T) {
 			}
 			return c.voters(2)
 		})
+	})
+}
+
+// TestTransferWithoutDecision: a node keeps its data while no server responds, and hands it out as before while the
+// servers are of level 3 and lack the route that decides.
+func TestTransferWithoutDecision(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workers) {
+		own, thief := c.furnish(c.victim), c.peer(c.thief, c.victim)
+		c.leader.Stop()
+		c.follower.Stop()
+		if _, err := thief.ReadVolume(t.Context(), own.volume.Dir); !errors.Is(err, api.ErrUnavailable) {
+			t.Errorf("without servers: %v", err)
+		}
+		c.impersonate(c.leader, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			w.Header().Set(api.HeaderError, api.CodeNoRoute)
+			w.WriteHeader(http.StatusNotFound)
+			_, _ = fmt.Fprintf(w, `{"Code": %q, "Message": "there is no such path"}`, api.CodeNoRoute)
+		})
+		archive, err := thief.ReadVolume(t.Context(), own.volume.Dir)
+		if err != nil {
+			t.Fatalf("with servers of level 3: %v", err)
+		}
+		_ = archive.Close()
+	})
+}
+
+// TestServerRefusesRelayedRequest: workers of level 3 forward what other workers send them, with their own key.
+func TestServerRefusesRelayedRequest(t *testing.T) {
+	withWorkers(t, func(t *testing.T, c *workers) {
+		for via, want := range map[string]string{"": "", c.thief.ID(): api.CodeForbidden} {
+			if code, text := c.steal(c.leader, http.MethodPut, "/v1/node-protocol/network",
+				api.NetworkRequest{NodeID: c.thief.ID()}, http.Header{api.HeaderForwarded: {via}}); code != want {
+				t.Errorf("forwarded by %q: got %q, want %q: %.200q", via, code, want, text)
+			}
+		}
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 )
 
@@ -21,8 +22,10 @@ func scopedPolicy(snap *state.Snapshot, name string) *state.ACLPolicy {
 	p := Policy(snap, base)
 	rule := p.Namespaces[0]
 	rule.Name = namespace
+	rule.Capabilities = slices.DeleteFunc(rule.Capabilities, // a shell on a node is not limited to a namespace
+		func(c string) bool { return c == string(api.CapAllocNodeExec) })
 	return &state.ACLPolicy{
 		Name: name, Description: p.Description + "; only in namespace " + namespace,
-		Namespaces: []state.NamespaceRule{rule},
+		Namespaces: []state.NamespaceRule{rule}, ExplicitNodeExec: true,
 	}
 }

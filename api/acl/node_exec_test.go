@@ -1,0 +1,32 @@
+package acl
+
+import (
+	"testing"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// TestNodeExec: only a policy that was written before alloc-node-exec existed has it without naming it.
+func TestNodeExec(t *testing.T) {
+	s := state.NewStore()
+	old, fresh := in("*", "write"), in("*", "write")
+	old.Name, fresh.Name = "old", "new"
+	for i, cmd := range []state.Command{
+		state.InitCluster{ClusterID: "c"}, state.Lead{NodeID: "s"}, state.RaiseLevel{Term: 1, Level: 3},
+		state.PutACLPolicy{Policy: old}, state.RaiseLevel{Term: 1, Level: 4}, state.PutACLPolicy{Policy: fresh},
+	} {
+		if err, bad := s.ApplyCommand(uint64(i+1), 1, cmd).(error); bad {
+			t.Fatal(err)
+		}
+		if p := Policy(s.Snapshot(), "old"); p != nil && !rights(p).Allows(api.CapAllocNodeExec, "default") {
+			t.Errorf("at level %d an old policy has lost it", s.Snapshot().Level())
+		}
+	}
+	for name, want := range map[string]bool{"new": false, "developer": true, "developer@default": false} {
+		r := rights(Policy(s.Snapshot(), name))
+		if !r.Allows(api.CapAllocExec, "default") || r.Allows(api.CapAllocNodeExec, "default") != want {
+			t.Errorf("policy %s: want exec, and on the node %t", name, want)
+		}
+	}
+}
