@@ -67,15 +67,16 @@ func secretJob(id string, priority, port int, n *Node) *state.Job {
 	g.Name, g.Tasks[0].Name, j.Meta = secretName+"-group", secretName+"-task", map[string]string{"k": secretName}
 	g.Tasks[0].Config["image"] = "lib:1"
 	g.Services = []state.Service{{Name: secretName + "-" + id, Provider: "nomad", PortLabel: "http",
-		Tags: []string{secretName, "traefik.enable=true", "traefik.http.routers.r.rule=Host(`other.example`)"}}}
+		Tags: []string{secretName, "traefik.enable=true", "traefik.http.routers.r.rule=Host(`contested.example`)"}}}
 	return j
 }
 
 // neighbors are the jobs of the namespace shop, which meet those of the victim in every way there is.
 type neighbors struct {
-	ids     []string   // to put into paths
-	jobs    []string   // of shop
-	wouldBe *state.Job // would preempt an allocation of the victim
+	ids      []string   // to put into paths
+	jobs     []string   // of shop
+	wouldBe  *state.Job // would preempt an allocation of the victim
+	squatter *state.Job // would take a host of the victim
 }
 
 func (c *workers) moveIn() neighbors {
@@ -101,10 +102,14 @@ func (c *workers) moveIn() neighbors {
 	}
 	c.runAsRoot(pooled, 0)
 	c.runAsRoot(withPort("shop", "blocked", 50, 8001, c.victim), 0)
-	web := withPort("shop", "web", 50, 8004, c.leader)
-	web.TaskGroups[0].Services = []state.Service{{Name: "web", Provider: "nomad", PortLabel: "http",
-		Tags: []string{"traefik.enable=true", "traefik.http.routers.r.rule=Host(`contested.example`)"}}}
-	note(c.runAsRoot(web, 1))
+	web := func(id, rule string) *state.Job {
+		j := withPort("shop", id, 50, 8004, c.leader)
+		j.TaskGroups[0].Services = []state.Service{{Name: id, Provider: "nomad", PortLabel: "http",
+			Tags: []string{"traefik.enable=true", "traefik.http.routers.r.rule=" + rule}}}
+		return j
+	}
+	note(c.runAsRoot(web("web", "PathPrefix(`/`)"), 1))
+	out.squatter = web("high", "Host(`contested.example`)")
 	w.Namespace = secretName + "-ns"
 	if _, err := c.root.PutVariable(ctx, secretName, map[string]string{secretName: "1"}, nil, w); err != nil {
 		c.t.Fatal(err)
@@ -117,7 +122,7 @@ func (c *workers) moveIn() neighbors {
 // bodies are the requests to the routes that read and take a body. nil skips a route.
 func (n *neighbors) bodies() map[string][]any {
 	return map[string][]any{
-		"job.plan":       {api.JobPlanRequest{Job: n.wouldBe, Diff: true}},
+		"job.plan":       {api.JobPlanRequest{Job: n.wouldBe, Diff: true}, api.JobPlanRequest{Job: n.squatter}},
 		"job.apply.plan": {api.ApplyRequest{Jobs: []api.ApplyJob{{Job: n.wouldBe}}}},
 		"search.prefix":  {api.SearchRequest{}, api.SearchRequest{Prefix: secretName[:2]}},
 		"search.fuzzy":   {api.FuzzySearchRequest{Text: secretName[:3]}},
@@ -200,6 +205,7 @@ func (c *workers) wantHidden(token, method, path string, body any) (status int) 
 func (c *workers) wantNamesOnlyForRoot(shop *state.ACLPolicy, n *neighbors) {
 	shop.Name, shop.Node, shop.Image, shop.Volume = "admin", state.AccessWrite, state.AccessWrite, state.AccessWrite
 	token, all := c.tokenFor(shop), c.tokenFor(state.AllowAll("all"))
+	c.wantHidden(token, http.MethodPut, "/v1/jobs", api.JobRegisterRequest{Job: n.squatter})
 	node := "/v1/node/" + c.victim.ID()
 	for _, r := range []struct {
 		method, path string
