@@ -34,10 +34,7 @@ func (g *group) labelPorts(c *converter) {
 		s.ports = append(s.ports, p)
 	}
 	for _, s := range g.services {
-		if s.mode != g.mode() || s.mode == state.NetworkNone {
-			continue // the group's ports do not reach it
-		}
-		for _, written := range s.Ports {
+		for _, written := range g.publishable(s) {
 			p := c.published(s, written)
 			if p.to == 0 || numbers[p.number] || p.number == 0 && s.listens(p.to) { // as for TCP and UDP
 				continue
@@ -57,6 +54,14 @@ func (g *group) labelPorts(c *converter) {
 			}
 		}
 	}
+}
+
+// publishable returns the ports of a service, unless the group's ports do not reach its network.
+func (g *group) publishable(s *service) []types.ServicePortConfig {
+	if s.mode != g.mode() || s.mode == state.NetworkNone {
+		return nil
+	}
+	return s.Ports
 }
 
 // inside are the ports that only other services reach.
