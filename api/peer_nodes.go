@@ -109,6 +109,8 @@ type RunOrder struct {
 	Alloc   *state.Alloc `json:"-"` // one of the rows, sent without these and without what the node itself reports
 	IDs     []string
 	Indexes []int // as many as IDs
+
+	Volumes *state.VolumeScope `json:",omitempty"` // what volume names mean to them; from level 4 on
 }
 
 // Rows are the rows of the order, one for each ID.

@@ -8,9 +8,10 @@ import (
 
 // VolumeOrder is what a node is to do with a directory of a volume.
 type VolumeOrder struct {
-	Name   string // of the volume
+	Name   string // the volume's key
 	Dir    string // which no other directory ever is
 	Remove bool   // it is to go; else to be made, empty or as a copy
+	Named  bool   `json:",omitempty"` // it is the one that containers have created for the volume
 
 	FromAddr string `json:",omitempty"` // peer address of the node that has what is to be copied
 	FromDir  string `json:",omitempty"`

@@ -19,6 +19,13 @@ const (
 	VolumeDeleting    = "deleting"
 )
 
+// Kinds of volumes.
+const (
+	VolumeTypeCreated = "created" // by a request; it is on one node and can move
+	VolumeTypeHost    = "host"    // a host_volume block in the configuration of agents
+	VolumeTypeNamed   = "named"   // by containers, on each node where one has run
+)
+
 // VolumeView is a volume with what is known of its node and of who uses it.
 type VolumeView struct {
 	*state.Volume
@@ -26,6 +33,11 @@ type VolumeView struct {
 	NodeName    string `json:",omitempty"`
 	MovingTo    string `json:",omitempty"` // name of the node that it is being copied to
 	Allocations []VolumeUser
+
+	Type       string   `json:",omitempty"` // a VolumeType constant
+	NodeNames  []string `json:",omitempty"` // all nodes that have a host or named volume
+	SharedWith []string `json:",omitempty"` // namespaces that may use it in addition to its owner
+	Unclaimed  bool     `json:",omitempty"` // no owner is recorded, so only the default namespace may use it
 }
 
 // VolumeUser is an allocation that uses a volume.
@@ -59,16 +71,26 @@ type VolumeCreateRequest struct {
 // VolumeMoveRequest names the node that a volume is to be copied to. The one that has it ends a move.
 type VolumeMoveRequest struct{ NodeID string }
 
+// VolumeShareRequest lets the jobs of other namespaces use a volume, or revokes that.
+type VolumeShareRequest struct {
+	Namespaces []string
+	Revoke     bool `json:",omitempty"`
+}
+
+// VolumeAssignRequest names the new owner of a volume.
+type VolumeAssignRequest struct{ Namespace string }
+
 func volumeRoutes() []Route {
 	return []Route{
 		{
 			Name: "volume.list", Method: get, Path: "/v1/volumes",
 			Capability: CapVolumeRead, Scope: ScopeFilter, Where: AtLeader, Stale: true, Blocking: true, List: true,
-			Response: reflect.TypeFor[[]VolumeView](), Doc: "list the volumes that operators created",
+			Response: reflect.TypeFor[[]VolumeView](),
+			Doc:      "list volumes of all kinds, in all namespaces unless one is given",
 		},
 		{
 			Name: "volume.create", Method: put, Path: "/v1/volumes",
-			Capability: CapVolumeWrite, Where: AtLeader, Write: true, Retry: true,
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[VolumeCreateRequest](), Response: reflect.TypeFor[WriteResponse](),
 			Doc: "have a node make a volume",
 		},
@@ -79,15 +101,27 @@ func volumeRoutes() []Route {
 		},
 		{
 			Name: "volume.delete", Method: del, Path: "/v1/volume/{id}",
-			Capability: CapVolumeWrite, Where: AtLeader, Write: true, Retry: true, Query: []string{"force"},
-			Response: reflect.TypeFor[WriteResponse](),
-			Doc:      "delete a volume that no allocation uses, with its data; force: its node is gone for good",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
+			Query: []string{"force"}, Response: reflect.TypeFor[WriteResponse](),
+			Doc: "delete a volume that no allocation uses, with its data; force: its node is gone for good",
 		},
 		{
 			Name: "volume.move", Method: put, Path: "/v1/volume/{id}/move",
-			Capability: CapVolumeWrite, Where: AtLeader, Write: true, Retry: true,
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[VolumeMoveRequest](), Response: reflect.TypeFor[WriteResponse](),
 			Doc: "copy a volume that no allocation uses to another node",
+		},
+		{
+			Name: "volume.share", Method: put, Path: "/v1/volume/{id}/share",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
+			Request: reflect.TypeFor[VolumeShareRequest](), Response: reflect.TypeFor[WriteResponse](),
+			Doc: "let the jobs of other namespaces use a volume, or revoke that",
+		},
+		{
+			Name: "volume.assign", Method: put, Path: "/v1/volume/{id}/assign",
+			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
+			Request: reflect.TypeFor[VolumeAssignRequest](), Response: reflect.TypeFor[WriteResponse](),
+			Doc: "give a volume to another namespace",
 		},
 	}
 }
@@ -116,4 +150,15 @@ func (c *Client) MoveVolume(ctx context.Context, name, nodeID string, w WriteOpt
 func (c *Client) DeleteVolume(ctx context.Context, name string, force bool, w WriteOptions) (*WriteResponse, error) {
 	query := url.Values{"force": {strconv.FormatBool(force)}}
 	return writeInto[WriteResponse](ctx, c, "volume.delete", name, w, query, nil)
+}
+
+// ShareVolume lets the jobs of other namespaces use a volume, or revokes that.
+func (c *Client) ShareVolume(ctx context.Context, name string, req VolumeShareRequest, w WriteOptions) (*WriteResponse,
+	error) {
+	return writeInto[WriteResponse](ctx, c, "volume.share", name, w, nil, req)
+}
+
+// AssignVolume gives a volume to another namespace.
+func (c *Client) AssignVolume(ctx context.Context, name, namespace string, w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "volume.assign", name, w, nil, VolumeAssignRequest{Namespace: namespace})
 }

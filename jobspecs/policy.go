@@ -108,11 +108,14 @@ func (r *policyReader) body(body hcl.Body) {
 			continue
 		}
 		r.lines[title] = r.line(b.DefRange)
-		if b.Type == "namespace" {
+		switch b.Type {
+		case "namespace":
 			r.namespace(b)
-			continue
+		case "host_volume":
+			r.hostVolume(b)
+		default:
+			r.area(b)
 		}
-		r.area(b)
 	}
 	if len(content.Blocks) == 0 {
 		r.errorf(body.MissingItemRange(), `the policy allows nothing: write namespace "name" { policy = "read" }`)
@@ -137,10 +140,9 @@ func (r *policyReader) area(b *hcl.Block) {
 		return
 	}
 	r.warnf(b.DefRange, "%s has no effect: %s", b.Type, map[string]string{
-		"quota":       `everybody reads the quotas of their namespaces; operator { policy = "write" } changes them`,
-		"plugin":      "volumes have no plugins",
-		"host_volume": `a job may mount any volume; volume { policy = "write" } allows to make and delete them`,
-		"node_pool":   `node pools go with the nodes: node { policy = "write" }`,
+		"quota":     `everybody reads the quotas of their namespaces; operator { policy = "write" } changes them`,
+		"plugin":    "volumes have no plugins",
+		"node_pool": `node pools go with the nodes: node { policy = "write" }`,
 	}[b.Type])
 }
 
@@ -163,6 +165,31 @@ func (r *policyReader) namespace(b *hcl.Block) {
 	r.policy.Namespaces = append(r.policy.Namespaces, rule)
 }
 
+// hostVolume reads how jobs may mount the volumes that match the block's label.
+func (r *policyReader) hostVolume(b *hcl.Block) {
+	content, diags := b.Body.Content(&hcl.BodySchema{
+		Attributes: []hcl.AttributeSchema{{Name: "policy"}, {Name: "capabilities"}}})
+	r.hcl(diags, b.DefRange)
+	words := []string{r.word(content.Attributes["policy"],
+		[]string{state.AccessRead, state.AccessWrite, state.AccessDeny})}
+	r.each(content.Attributes["capabilities"], func(word string, at hcl.Range) {
+		r.oneOf("a capability of host_volume", word, []string{"mount-readonly", "mount-readwrite", "deny"}, at)
+		words = append(words, word)
+	})
+	rule := state.HostVolumeRule{Name: b.Labels[0]}
+	switch has := func(word string) bool { return slices.Contains(words, word) }; {
+	case has(state.AccessDeny):
+		rule.Access = state.AccessDeny
+	case has(state.AccessWrite), has("mount-readwrite"):
+		rule.Access = state.AccessWrite
+	case has(state.AccessRead), has("mount-readonly"):
+		rule.Access = state.AccessRead
+	default: // it grants nothing
+		rule.Access = state.AccessDeny
+	}
+	r.policy.HostVolumes = append(r.policy.HostVolumes, rule)
+}
+
 // grants reports whether there is a capability, and says so if not.
 func (r *policyReader) grants(word string, at hcl.Range) bool {
 	known := append(slices.Clone(r.capabilities), state.AccessDeny)
@@ -182,7 +209,7 @@ func (r *policyReader) grants(word string, at hcl.Range) bool {
 func foreignCapability(word string) string {
 	for _, of := range [][2]string{
 		{"csi-", "there are no CSI volumes"},
-		{"host-volume-", `volumes belong to no namespace; write volume { policy = "write" }`},
+		{"host-volume-", `policy = "read" or "write" covers the volumes of the namespace`},
 		{"sentinel-override", "there is no Sentinel"},
 		{"list-scaling-policies", "there is no autoscaler"}, {"read-scaling-policy", "there is no autoscaler"},
 		{"read-job-scaling", "read-job is all that it needs"},

@@ -113,7 +113,8 @@ quota {
   policy = "read"
 }`)}, granted)
 	want := &state.ACLPolicy{Namespaces: []state.NamespaceRule{{Name: "*", Access: "read",
-		Capabilities: []string{"alloc-node-exec", "read-job"}}}}
+		Capabilities: []string{"alloc-node-exec", "read-job"}}},
+		HostVolumes: []state.HostVolumeRule{{Name: "*", Access: "write"}}}
 	if diff := cmp.Diff(want, p); diff != "" {
 		t.Error(diff)
 	}
@@ -121,7 +122,7 @@ quota {
 	for _, d := range diags {
 		said = append(said, d.String())
 	}
-	if got := strings.Join(said, "\n"); len(diags) != 5 || !strings.Contains(got, "p:12:1: plugin has no effect") {
+	if got := strings.Join(said, "\n"); len(diags) != 4 || !strings.Contains(got, "p:12:1: plugin has no effect") {
 		t.Errorf("got %s", got)
 	}
 }

@@ -23,6 +23,9 @@ func PolicyText(p *state.ACLPolicy) string {
 			setWords(paths.AppendNewBlock("path", []string{v.Path}).Body(), "capabilities", "", v.Capabilities...)
 		}
 	}
+	for _, v := range p.HostVolumes {
+		setWords(f.Body().AppendNewBlock("host_volume", []string{v.Name}).Body(), "policy", v.Access)
+	}
 	for _, area := range [][2]string{{"node", p.Node}, {"agent", p.Agent}, {"operator", p.Operator}, {"image", p.Image},
 		{"volume", p.Volume}} {
 		if area[1] != "" {

@@ -49,6 +49,8 @@ type record struct {
 	Fault   fault  `json:",omitzero"`  // why the node itself ends it: it has failed
 
 	Checks map[string]checkResult `json:",omitempty"` // by state.GroupCheck.ID
+
+	Volumes *state.VolumeScope `json:",omitempty"` // see Assigned
 }
 
 // fault is why a node ends an allocation that nobody stops.
@@ -94,7 +96,7 @@ func castagnoli(b []byte) string {
 // newRecord makes the record of an allocation that was just assigned.
 func newRecord(as Assigned, bootID string) *record {
 	rec := &record{Format: recordFormat, BootID: bootID, Tasks: map[string]taskRecord{},
-		BegunAt: time.Now().UnixNano()}
+		BegunAt: time.Now().UnixNano(), Volumes: as.Volumes}
 	rec.assign(as)
 	return rec
 }

@@ -165,6 +165,9 @@ type TaskSpec struct {
 	KillSignal syscall.Signal
 	Files      []TaskFile // rendered for the task; drivers pass them to Give
 	Secret     bool       // Env and Config have what templates say: no disk may keep them
+
+	Namespace   string // of its job
+	VolumeNames VolumeNames
 }
 
 // TaskDirs are the directories of a task on the host.

@@ -22,6 +22,8 @@ type Orders struct {
 type Assigned struct {
 	Alloc *state.Alloc
 	Job   *state.Job
+	// Volumes says what volume names mean to it. The first order counts; nil is from a cluster below level 4.
+	Volumes *state.VolumeScope
 }
 
 // again is how long an ended allocation that the leader names again is not reported again.

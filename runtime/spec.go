@@ -71,6 +71,8 @@ func (a *alloc) input(rec *record, name string) (envInput, error) {
 		Devices:    nodes,
 		Volumes:    volumes,
 		KillSignal: sig,
+
+		Namespace: rec.Alloc.Namespace, VolumeNames: rec.volumeNames(),
 	}
 	if a.r.cfg.Cgroup != "" {
 		s.Cgroup = filepath.Join(a.r.cfg.Cgroup, a.id, name)

@@ -6,11 +6,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// writes lists the volumes that the allocation writes to, and whether it must be their only writer.
+// writes lists the keys of the volumes that the allocation writes to, and whether it must be their only writer.
 func (r *record) writes() map[string]bool {
 	volumes := map[string]bool{}
-	for _, v := range r.group().VolumeRequests() {
-		if name := v.SourceOf(r.Alloc.Index); !v.ReadOnly {
+	for _, v := range r.volumeRequests() {
+		if name := r.volumeKey(&v); !v.ReadOnly {
 			volumes[name] = volumes[name] || v.SingleWriter()
 		}
 	}
@@ -63,7 +63,7 @@ func (r *Runner) earlierWriters(rec *record) (ids []string) {
 	return ids
 }
 
-// WrittenVolumes lists the volumes that allocations on this node may be writing to, also those that are stopping.
+// WrittenVolumes lists the keys of the volumes that allocations on this node may be writing to, also stopping ones.
 func (r *Runner) WrittenVolumes() (names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

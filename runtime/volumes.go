@@ -75,9 +75,10 @@ func (a *alloc) volumes(rec *record, t *state.Task) ([]VolumeMount, error) {
 	for _, m := range t.VolumeMounts {
 		asked := rec.group().Volumes[m.Volume]
 		name := asked.SourceOf(rec.Alloc.Index)
-		there, has := a.r.cfg.Node().HostVolumes[name]
+		key := rec.volumeKey(&asked)
+		there, has := a.r.cfg.Node().HostVolumes[key]
 		if a.r.cfg.Volume != nil {
-			if path := a.r.cfg.Volume(name); path != "" {
+			if path := a.r.cfg.Volume(key); path != "" {
 				there, has = state.HostVolume{Path: path}, true
 			}
 		}

@@ -26,8 +26,9 @@ type ask struct {
 	apart      bool     // its job wants all of its allocations on different hosts
 	alone      bool     // an allocation starts only once the one before it in its slot has ended
 	volumes    []state.VolumeRequest
-	address    bool     // an allocation has an address of its own
-	networks   []string // of the node, that ports are opened on
+	owners     *state.Snapshot // says what the names of the volumes mean; nil where that does not matter
+	address    bool            // an allocation has an address of its own
+	networks   []string        // of the node, that ports are opened on
 	likes      *affinities
 	spreads    []*spread
 }

@@ -179,7 +179,8 @@ func diffJob(snap *state.Snapshot, job *state.Job, leaving leaving, now int64) *
 
 func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
 	g := &groupDiff{
-		ask: newAsk(d.job, group), turns: turnsOf(d, group), slots: make([]slot, max(0, d.job.CountInForce(group))),
+		ask: newAsk(d.job, group).in(d.snap), turns: turnsOf(d, group),
+		slots: make([]slot, max(0, d.job.CountInForce(group))),
 	}
 	for i := range g.slots {
 		g.slots[i].index = i
@@ -192,7 +193,7 @@ func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
 		return g
 	}
 	if v := d.snap.FallbackVersion(d.job, group.Name); v != nil && !d.sameWork(v, d.job, group.Name) {
-		g.stable = newAsk(v, v.Group(group.Name))
+		g.stable = newAsk(v, v.Group(group.Name)).in(d.snap)
 	}
 	return g
 }

@@ -2,6 +2,7 @@ package sched
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -34,15 +35,15 @@ func lacksVolume(a *ask, v *state.VolumeRequest, n *site) reason {
 		if no := p.snap.VolumeTrouble(n.node, k, a.group.Name, max(0, n.slot-1), v, n.ends...); no != nil {
 			return volumeTrouble{*no}
 		}
-		if no := p.sharedTrouble(v, n); no != nil {
+		if no := p.sharedTrouble(volumeKey(a, v, n), v, n); no != nil {
 			return volumeTrouble{*no}
 		}
 	}
 	name := v.SourceOf(max(0, n.slot-1))
-	there, has := n.node.HostVolumes[name]
+	there, has := n.node.HostVolumes[volumeKey(a, v, n)]
 	if v.PerAlloc && n.slot == 0 { // of no allocation in particular: any of them will do
 		if name = v.Source + "[…]"; !has {
-			there, has = anyOf(v.Source, n.node)
+			there, has = anyOf(v.Source, a, n)
 		}
 	}
 	switch {
@@ -54,9 +55,23 @@ func lacksVolume(a *ask, v *state.VolumeRequest, n *site) reason {
 	return nil
 }
 
-// sharedTrouble says which writer on any node keeps an allocation from writing to a shared volume.
-func (p *presence) sharedTrouble(v *state.VolumeRequest, n *site) *state.VolumeTrouble {
+// in has the ask use the volumes that their names mean in a snapshot.
+func (a *ask) in(snap *state.Snapshot) *ask {
+	a.owners, a.volumes = snap, snap.VolumeRequests(a.job, a.group)
+	return a
+}
+
+// volumeKey is the key of the volume that a request means in the job's namespace.
+func volumeKey(a *ask, v *state.VolumeRequest, n *site) string {
 	name := v.SourceOf(max(0, n.slot-1))
+	if a.owners == nil {
+		return name
+	}
+	return a.owners.VolumeKey(a.job.Namespace, name, v.Named())
+}
+
+// sharedTrouble says which writer on any node keeps an allocation from writing to a shared volume.
+func (p *presence) sharedTrouble(name string, v *state.VolumeRequest, n *site) *state.VolumeTrouble {
 	if v.ReadOnly || !n.node.HostVolumes[name].Shared {
 		return nil
 	}
@@ -84,22 +99,25 @@ func (p *presence) writerJobs() (jobs []state.JobKey) {
 }
 
 // anyOf finds a volume of a node that some allocation of a group with per_alloc mounts.
-func anyOf(source string, n *state.Node) (there state.HostVolume, has bool) {
-	for _, name := range sortedNames(n.HostVolumes) {
+func anyOf(source string, a *ask, n *site) (there state.HostVolume, has bool) {
+	usable := usableVolumes(a, n)
+	for _, name := range slices.Sorted(maps.Keys(usable)) {
 		if strings.HasPrefix(name, source+"[") {
-			there, has = n.HostVolumes[name], true
+			there, has = usable[name], true
 		}
 	}
 	return there, has
 }
 
-func sortedNames(m map[string]state.HostVolume) []string {
-	names := make([]string, 0, len(m))
-	for name := range m {
-		names = append(names, name)
+// usableVolumes are the volumes of a node that the job's namespace may mount, by name.
+func usableVolumes(a *ask, n *site) map[string]state.HostVolume {
+	usable := map[string]state.HostVolume{}
+	for key, there := range n.node.HostVolumes {
+		if _, name := state.SplitVolumeKey(key); volumeKey(a, &state.VolumeRequest{Source: name}, n) == key {
+			usable[name] = there
+		}
 	}
-	slices.Sort(names)
-	return names
+	return usable
 }
 
 // volumeTrouble is what speaks against a volume of an operator, or how it is used.
@@ -118,7 +136,7 @@ func (r noVolume) remedy(_ *ask, nodes []*site) (string, int) {
 }
 
 func (r noVolume) here(a *ask, n *site) string {
-	if names := sortedNames(n.node.HostVolumes); len(names) > 0 {
+	if names := slices.Sorted(maps.Keys(usableVolumes(a, n))); len(names) > 0 {
 		return fmt.Sprintf("%s, which has %s", r.text(a), strings.Join(names, ", "))
 	}
 	return r.text(a)
@@ -203,7 +221,9 @@ func keptBy(snap *state.Snapshot, a *state.Alloc, g *state.TaskGroup) (*state.No
 	if n == nil {
 		return nil, ""
 	}
-	now := slices.DeleteFunc(g.KeptOn(n, a.Index), func(name string) bool { return snap.Volume(name) != nil })
+	now := slices.DeleteFunc(g.KeptOn(n, a.Index), func(name string) bool {
+		return snap.Volume(snap.VolumeKey(a.Namespace, name, true)) != nil
+	})
 	if len(now) == 0 || !hasStarted(a) {
 		return nil, ""
 	}

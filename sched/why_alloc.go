@@ -82,7 +82,7 @@ func (p *pass) searchBeside(job *state.Job, group string, counts func(*state.All
 	var asks []*ask
 	var mine *ask
 	for i := range job.TaskGroups {
-		k := newAsk(job, &job.TaskGroups[i])
+		k := newAsk(job, &job.TaskGroups[i]).in(p.snap)
 		if asks = append(asks, k); k.group.Name == group {
 			mine = k
 		}

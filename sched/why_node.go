@@ -110,7 +110,7 @@ func (w *nodeWhy) job(j *state.Job) []state.NodeFit {
 	var asks []*ask
 	limited := false
 	for i := range j.TaskGroups {
-		a := newAsk(j, &j.TaskGroups[i])
+		a := newAsk(j, &j.TaskGroups[i]).in(w.snap)
 		asks, limited = append(asks, a), limited || len(a.limits) > 0
 	}
 	n := w.node

@@ -22,7 +22,14 @@ type ACLPolicy struct {
 	ModifyIndex uint64
 
 	// ExplicitNodeExec is set by the cluster on what it stores from level 4 on; see WithNodeExec. The API omits it.
-	ExplicitNodeExec bool `json:",omitempty"`
+	ExplicitNodeExec bool             `json:",omitempty"`
+	HostVolumes      []HostVolumeRule `json:",omitempty"` // from level 4 on
+}
+
+// HostVolumeRule says how the jobs that a token submits may mount volumes of any kind.
+type HostVolumeRule struct {
+	Name   string // with * for any text; of several that match, the most specific one counts
+	Access string // AccessRead for read-only mounts, AccessWrite or AccessDeny
 }
 
 // NamespaceRule is what a policy allows in namespaces.
@@ -111,6 +118,12 @@ func (p *ACLPolicy) Validate() error {
 		"image": p.Image, "volume": p.Volume} {
 		v.oneOf(field+".policy", word, "", AccessRead, AccessWrite, AccessDeny)
 	}
+	v.atMost("host_volume", len(p.HostVolumes), maxNamespaceRules)
+	for _, r := range p.HostVolumes[:min(len(p.HostVolumes), maxNamespaceRules)] {
+		at := fmt.Sprintf("host_volume %q", truncate(r.Name, maxNameBytes))
+		v.pattern(at, r.Name)
+		v.oneOf(at+".policy", r.Access, AccessRead, AccessWrite, AccessDeny)
+	}
 	v.atMost("namespace", len(p.Namespaces), maxNamespaceRules)
 	for i := range p.Namespaces[:min(len(p.Namespaces), maxNamespaceRules)] {
 		v.namespaceRule(&p.Namespaces[i])
@@ -153,6 +166,9 @@ func (c PutACLPolicy) stamp() stamp {
 		s.object = "policy " + c.Policy.Name
 		if c.Policy.ExplicitNodeExec {
 			s.level = nodeExecLevel
+		}
+		if len(c.Policy.HostVolumes) > 0 {
+			s.level = ownersLevel
 		}
 	}
 	return s

@@ -200,6 +200,7 @@ func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 	t.wantNamespace(j.Namespace)
 	t.next.versions.put(t, &j)
 	t.offer(&j)
+	t.ownDefaultVolumes(&j)
 	if old != nil && !old.Stop && !scales {
 		t.updateInPlace(&j)
 	}

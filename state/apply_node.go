@@ -12,7 +12,7 @@ type RegisterNode struct {
 
 func (c RegisterNode) stamp() stamp {
 	level := levelIf(c.Moved || c.Node != nil && c.Node.Resources.needsLevel2(),
-		c.Node != nil && c.Node.needsLevel3())
+		c.Node != nil && c.Node.needsLevel3(), c.Node != nil && len(c.Node.NamedVolumes) > 0)
 	return stamp{kind: "RegisterNode", level: level, at: c.Time}
 }
 
@@ -152,12 +152,13 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 			c.Node.Name, c.Node.ID, c.Node.Level, level, ErrLevel)
 	}
 	n := *c.Node
-	n.Number = 0
+	n.Number, n.NamedVolumes = 0, nil
 	t.offerVolumes(&n)
 	old := t.next.Node(n.ID)
 	if old == nil {
 		t.wantPool(n.NodePool)
 		t.admitNode(&n)
+		t.noteNamedVolumes(&n, c.Node.NamedVolumes)
 		return RegisterNodeResult{Generation: n.Generation, Boot: n.Boot}, nil
 	}
 	if old.Status != NodeStatusDown && old.PeerAddr != n.PeerAddr && !c.Moved {
@@ -168,6 +169,7 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 	}
 	t.wantPool(n.NodePool)
 	t.takeBack(old, &n)
+	t.noteNamedVolumes(&n, c.Node.NamedVolumes)
 	if n.Boot == old.Boot && n.Status == old.Status && sameJSON(&n, old) {
 		return RegisterNodeResult{Generation: old.Generation, Boot: old.Boot}, nil
 	}

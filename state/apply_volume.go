@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -29,7 +30,7 @@ func (c CreateVolume) stamp() stamp {
 // MoveVolume has a volume that nobody uses copied to another node. To the node that has it ends a move.
 type MoveVolume struct {
 	RequestID string
-	Name      string
+	Name      string // the volume's key
 	To        VolumeDir
 	Time      int64
 }
@@ -41,8 +42,8 @@ func (c MoveVolume) stamp() stamp {
 // DeleteVolume removes a volume that nobody uses, with its data.
 type DeleteVolume struct {
 	RequestID string
-	Name      string
-	Force     bool `json:",omitempty"` // its node is gone for good
+	Name      string // the volume's key
+	Force     bool   `json:",omitempty"` // its node is gone for good
 	Time      int64
 }
 
@@ -54,7 +55,7 @@ func (c DeleteVolume) stamp() stamp {
 // why it cannot be made, or that it is gone.
 type TendVolume struct {
 	Term     uint64
-	Name     string
+	Name     string // the volume's key
 	Dir      string
 	Copied   int64  `json:",omitempty"`
 	Total    int64  `json:",omitempty"`
@@ -115,14 +116,17 @@ func (c CreateVolume) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("create a volume: it has no name, or no node: %w", ErrInvalid)
 	}
 	fail := func(err error) error { return fmt.Errorf("create volume %q: %w", c.Volume.Name, err) }
-	if err := t.checkVolumeNode(c.Volume.Copy.NodeID); err != nil {
+	v := *c.Volume
+	if err := t.scopeVolume(&v); err != nil {
 		return nil, fail(err)
 	}
-	v := *c.Volume
+	if err := t.checkVolumeTarget(&v, v.Copy.NodeID); err != nil {
+		return nil, fail(err)
+	}
 	v.NodeID, v.Path, v.Dir, v.Capacity, v.Old, v.Deleted, v.Problem = "", "", "", 0, nil, false, ""
 	v.Copy = &VolumeCopy{NodeID: c.Volume.Copy.NodeID, Dir: c.Volume.Copy.Dir}
 	v.CreateIndex, v.ModifyIndex = 0, 0
-	if old := t.next.Volume(v.Name); old != nil {
+	if old := t.next.Volume(v.Key()); old != nil {
 		if old.NodeID != "" || old.Copy != nil || old.Deleted {
 			return nil, fail(fmt.Errorf("there is one, on node %s; choose another name, or end it with `drover volume "+
 				"delete`: %w", t.next.nodeName(old.at()), ErrConflict))
@@ -130,7 +134,7 @@ func (c CreateVolume) apply(t *tx) (any, error) {
 		v.Old = old.Old // it could not be made
 	}
 	for n := range t.next.Nodes() {
-		if there, offers := n.HostVolumes[v.Name]; offers && !there.Made {
+		if there, offers := n.HostVolumes[v.Key()]; offers && !there.Made {
 			return nil, fail(fmt.Errorf("node %s has a host_volume of this name in its agent's configuration; choose "+
 				"another name: %w", n.Name, ErrConflict))
 		}
@@ -138,8 +142,36 @@ func (c CreateVolume) apply(t *tx) (any, error) {
 	if err := t.next.checkVolumeQuota(&v); err != nil {
 		return nil, fail(err)
 	}
+	if t.next.meta.Level >= ownersLevel {
+		t.wantNamespace(v.Namespace)
+		t.own(v.Key(), v.Namespace)
+	}
 	t.putVolume(&v)
 	return Done{Index: t.index}, nil
+}
+
+// scopeVolume gives a new volume the key that its name has in its namespace.
+func (t *tx) scopeVolume(v *Volume) error {
+	if t.next.meta.Level < ownersLevel {
+		return nil
+	}
+	v.Namespace = cmp.Or(v.Namespace, NamespaceDefault)
+	key := t.next.VolumeKey(v.Namespace, v.Name, true)
+	if owner := t.next.VolumeOwner(key).Namespace; owner != "" && owner != v.Namespace {
+		return fmt.Errorf("namespace %q shares a volume of this name with %q; choose another name: %w", owner,
+			v.Namespace, ErrConflict)
+	}
+	v.Scoped = key != v.Name
+	return nil
+}
+
+// checkVolumeTarget says why a node cannot be given this volume.
+func (t *tx) checkVolumeTarget(v *Volume, nodeID string) error {
+	if n := t.next.Node(nodeID); n != nil && v.Scoped && n.Level < ownersLevel {
+		return fmt.Errorf("the agent of node %s is too old for volumes of namespace %q; upgrade it or choose another "+
+			"node: %w", n.Name, v.Namespace, ErrConflict)
+	}
+	return t.checkVolumeNode(nodeID)
 }
 
 // at is the node that has the volume, or is to have it.
@@ -161,26 +193,32 @@ func (t *tx) idleVolume(name string) (*Volume, error) {
 	if old == nil || old.Deleted {
 		return nil, ErrNotFound
 	}
-	for _, a := range t.next.VolumeUsers(old) {
+	v := *old
+	return &v, t.checkIdle(t.next.VolumeUsers(old))
+}
+
+// checkIdle refuses while one of a volume's users may be running.
+func (t *tx) checkIdle(users []*Alloc) error {
+	for _, a := range users {
 		switch n := t.next.Node(a.NodeID); {
 		case n.Status == NodeStatusDown: // a move is refused for that, and a deletion unless it is forced
 		case !a.TerminalDesired():
-			return nil, fmt.Errorf("allocation %s (%.8s) uses it; stop it first, `drover job stop %s`: %w",
+			return fmt.Errorf("allocation %s (%.8s) uses it; stop it first, `drover job stop %s`: %w",
 				a.Name, a.ID, a.JobID, ErrConflict)
 		case n.Status == NodeStatusReady:
-			return nil, fmt.Errorf("allocation %s (%.8s) is still stopping; try again when it has stopped: %w",
+			return fmt.Errorf("allocation %s (%.8s) is still stopping; try again when it has stopped: %w",
 				a.Name, a.ID, ErrConflict)
 		default:
-			return nil, fmt.Errorf("allocation %s (%.8s) may still be running on node %s, which is %s; %s: %w",
+			return fmt.Errorf("allocation %s (%.8s) may still be running on node %s, which is %s; %s: %w",
 				a.Name, a.ID, n.Name, n.Status, releaseAdvice(n), ErrConflict)
 		}
 	}
-	v := *old
-	return &v, nil
+	return nil
 }
 
 func (c MoveVolume) apply(t *tx) (any, error) {
-	fail := func(err error) error { return fmt.Errorf("move volume %q: %w", truncate(c.Name, maxNameBytes), err) }
+	name := volumeName(c.Name)
+	fail := func(err error) error { return fmt.Errorf("move volume %q: %w", truncate(name, maxNameBytes), err) }
 	v, err := t.idleVolume(c.Name)
 	switch {
 	case err != nil:
@@ -196,7 +234,7 @@ func (c MoveVolume) apply(t *tx) (any, error) {
 	case v.Copy != nil && v.Copy.NodeID == c.To.NodeID:
 		return Done{Index: t.index}, nil
 	}
-	if err := t.checkVolumeNode(c.To.NodeID); err != nil {
+	if err := t.checkVolumeTarget(v, c.To.NodeID); err != nil {
 		return nil, fail(err)
 	}
 	if err := t.checkVolumeNode(v.NodeID); err != nil {
@@ -218,11 +256,14 @@ func (v *Volume) giveUp(problem string) {
 }
 
 func (c DeleteVolume) apply(t *tx) (any, error) {
-	fail := func(err error) error { return fmt.Errorf("delete volume %q: %w", truncate(c.Name, maxNameBytes), err) }
+	name := volumeName(c.Name)
+	fail := func(err error) error { return fmt.Errorf("delete volume %q: %w", truncate(name, maxNameBytes), err) }
 	v, err := t.idleVolume(c.Name)
 	if old := t.next.Volume(c.Name); old != nil && old.Deleted { // with Force it need not wait for its node
 		gone := *old
 		v, err = &gone, nil
+	} else if o := t.next.VolumeOwner(c.Name); old == nil && len(o.Nodes) > 0 {
+		v, err = t.idleNamedVolume(o, c.Force)
 	}
 	if err != nil {
 		return nil, fail(err)
@@ -238,11 +279,35 @@ func (c DeleteVolume) apply(t *tx) (any, error) {
 	}
 	if c.Force {
 		gone := func(d VolumeDir) bool { return t.checkVolumeNode(d.NodeID) != nil }
-		v.Old = slices.DeleteFunc(slices.Clone(v.Old), gone)
+		t.forgetDirs(v, gone)
 	}
 	v.NodeID, v.Path, v.Dir = "", "", ""
 	t.putVolume(v, home)
 	return Done{Index: t.index}, nil
+}
+
+// idleNamedVolume describes a volume that containers have created as one whose directories are to be removed.
+func (t *tx) idleNamedVolume(o *VolumeOwner, force bool) (*Volume, error) {
+	v := &Volume{Name: o.Name, Namespace: o.Namespaces()[0], Scoped: o.Key != o.Name}
+	for _, id := range o.Nodes {
+		if t.checkVolumeNode(id) != nil && !force {
+			return nil, fmt.Errorf("node %s, which has data of it, is not ready; bring it back or, if it is gone for "+
+				"good, use --force: %w", t.next.nodeName(id), ErrConflict)
+		}
+		v.Old = append(v.Old, VolumeDir{id, namedDirPrefix + id})
+	}
+	return v, t.checkIdle(t.next.VolumeUsersOn(o.Key, o.Nodes...))
+}
+
+// forgetDirs drops directories from those that are to be removed.
+func (t *tx) forgetDirs(v *Volume, gone func(VolumeDir) bool) {
+	for _, d := range v.Old {
+		if gone(d) && d.Named() {
+			t.announce(v.Key())
+			t.dropNamedVolume(v.Key(), d.NodeID)
+		}
+	}
+	v.Old = slices.DeleteFunc(slices.Clone(v.Old), gone)
 }
 
 func (c TendVolume) apply(t *tx) (any, error) {
@@ -253,7 +318,7 @@ func (c TendVolume) apply(t *tx) (any, error) {
 	v, home := *old, old.NodeID
 	switch {
 	case c.Gone:
-		v.Old = slices.DeleteFunc(slices.Clone(v.Old), func(d VolumeDir) bool { return d.Dir == c.Dir })
+		t.forgetDirs(&v, func(d VolumeDir) bool { return d.Dir == c.Dir })
 	case v.Copy == nil || v.Copy.Dir != c.Dir: // it is not wanted any more
 		return Done{Index: t.index}, nil
 	case c.Problem != "":

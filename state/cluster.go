@@ -229,6 +229,8 @@ func (t *tx) migrate(before, level int) {
 	if before < 4 && level >= 4 {
 		t.migrateNodeExec()
 		t.adoptRoutes()
+		t.adoptVolumes()
+		t.adoptImages()
 	}
 }
 

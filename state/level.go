@@ -97,6 +97,11 @@ func (n *Node) needsLevel3() bool {
 // AtLevel is the node without what a cluster of a level cannot store yet. A leader registers a newer agent's node so
 // until the cluster's level is raised; the agent then registers again.
 func (n *Node) AtLevel(level int) *Node {
+	if level < ownersLevel && len(n.NamedVolumes) > 0 {
+		old := *n
+		old.NamedVolumes = nil
+		return old.AtLevel(level)
+	}
 	if level >= 3 || !n.needsLevel3() && (level == 2 || !n.Resources.needsLevel2()) {
 		return n
 	}

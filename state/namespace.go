@@ -129,6 +129,10 @@ func (c DeleteNamespace) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("delete namespace %q: %w is in it; purge its jobs first: %w", name,
 			&mention{[]string{j.Namespace}, fmt.Sprintf("job %q", j.ID), "a job"}, ErrConflict)
 	}
+	if err := t.releaseVolumes(c.Name); err != nil {
+		return nil, fmt.Errorf("delete namespace %q: %w", name, err)
+	}
+	t.forgetInheritedImages(c.Name)
 	defer t.followListed(t.next.listedFor(c.Name), nil)
 	tableOf[Namespace](t.next).remove(t, c.Name)
 	return Done{Index: t.index}, nil

@@ -59,6 +59,8 @@ type Node struct {
 	SharedIndex uint64 `json:",omitempty"`
 	// by which others encrypt what they send to its allocations (WireGuard); from level 3 on
 	NetKey string `json:",omitempty"`
+	// keys of the volumes that containers have created; in registrations only, see VolumeOwner; from level 4 on
+	NamedVolumes []string `json:",omitempty"`
 }
 
 // Drain says how a node is to be emptied. Its allocations move as their groups' MigrateStrategy says.

@@ -95,7 +95,7 @@ func (r *referee) openPlacement(rec *PlanRecord, placed int) string {
 		return reason
 	}
 	r.wanted = r.wanting(JobKey{rec.Namespace, rec.JobID}, rec.TaskGroup)
-	r.volumes, r.writers, r.quota = r.group.VolumeRequests(), nil, r.quotaUsage()
+	r.volumes, r.writers, r.quota = r.tx.next.VolumeRequests(r.job, r.group), nil, r.quotaUsage()
 	return columnsOf(r.group).check(rec, placed)
 }
 

@@ -94,3 +94,11 @@ func (r *requestRow) hash() uint64 {
 	}
 	return xxhash.Sum64(b)
 }
+
+// Answered returns the Raft index of the command that was applied for a request, if it is still remembered.
+func (s *Snapshot) Answered(requestID string) (index uint64, ok bool) {
+	if row := s.requests.get(requestID); row != nil {
+		return row.Index, true
+	}
+	return 0, false
+}

@@ -21,6 +21,7 @@ import "slices"
 //
 // It also changes how existing commands apply: allocations on a down node keep their volumes (volume_claims.go),
 // garbage collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping.
+// Volumes belong to namespaces (volume_owner.go).
 const MaxLevel = 4
 
 // oldestNodeLevel is the lowest level of an agent that can run the allocations of a cluster at any later level.
@@ -56,6 +57,8 @@ func tables() []rows {
 		newTable(acmeAccountTable()),
 		newTable(quotaTable()),
 		newTable(ingressClaimTable()),
+		newTable(volumeOwnerTable()),
+		newTable(inheritedImagesTable()),
 	}
 }
 

@@ -327,6 +327,7 @@ func (n *Node) Validate() error {
 	v.nodeCores(&r)
 	v.nodeDevices(r.Devices)
 	v.hostVolumes(n.HostVolumes)
+	v.atMost("named volume", len(n.NamedVolumes), MaxNamedVolumes)
 	sortErrors(errs)
 	return errors.Join(errs...)
 }

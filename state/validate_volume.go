@@ -13,6 +13,9 @@ const (
 	maxVolumeMB  = 1 << 40
 )
 
+// MaxNamedVolumes bounds Node.NamedVolumes.
+const MaxNamedVolumes = 2000
+
 func accessModes() []string {
 	return []string{"", "single-node-reader-only", "single-node-writer", exclusiveWriter,
 		"single-node-multi-writer", "multi-node-reader-only", "multi-node-multi-writer"}

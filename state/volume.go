@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -54,6 +55,9 @@ const (
 
 // SourceOf is the name of the volume that an allocation mounts.
 func (v *VolumeRequest) SourceOf(index int) string {
+	if v.PerAlloc && v.Named() {
+		return strings.ReplaceAll(v.Source, indexPlaceholder, strconv.Itoa(index))
+	}
 	if v.PerAlloc {
 		return fmt.Sprintf("%s[%d]", v.Source, index)
 	}
@@ -89,13 +93,18 @@ func (g *TaskGroup) KeptOn(n *Node, index int) []string {
 
 // VolumeRequests are the volumes that tasks of the group use, those that containers make included.
 func (g *TaskGroup) VolumeRequests() []VolumeRequest {
+	return append(g.declaredVolumes(), g.namedVolumes()...)
+}
+
+// declaredVolumes are the group's volume blocks, each read-only unless a task may write to it.
+func (g *TaskGroup) declaredVolumes() []VolumeRequest {
 	var out []VolumeRequest
 	for _, name := range sortedKeys(g.Volumes) {
 		v := g.Volumes[name]
 		v.ReadOnly = !g.Writes(name)
 		out = append(out, v)
 	}
-	return append(out, g.namedVolumes()...)
+	return out
 }
 
 // hasVolumes reports whether a group mounts volumes, which needs level 3.

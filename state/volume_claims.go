@@ -27,7 +27,7 @@ func (s *Snapshot) mayRun(a *Alloc) bool {
 // Its row is the claim: neither a purge nor garbage collection removes it, although they remove its job.
 func (s *Snapshot) ClaimsVolume(a *Alloc) bool {
 	return s.mayRun(a) && slices.ContainsFunc(s.volumeRequests(a), func(r VolumeRequest) bool {
-		return !r.ReadOnly || s.Volume(r.SourceOf(a.Index)) != nil
+		return !r.ReadOnly || s.Volume(s.keyOf(a, &r)) != nil
 	})
 }
 
@@ -37,7 +37,7 @@ func (s *Snapshot) volumeRequests(a *Alloc) []VolumeRequest {
 	if j == nil || j.Group(a.TaskGroup) == nil {
 		return nil
 	}
-	return j.Group(a.TaskGroup).VolumeRequests()
+	return s.VolumeRequests(j, j.Group(a.TaskGroup))
 }
 
 // SingleWriter reports whether the request is for write access that excludes all other writers.
@@ -49,10 +49,11 @@ type VolumeWriter struct {
 	Exclusive bool // it has asked to be the only writer
 }
 
-// appendWriter adds an allocation with some requests to the writers of a volume, if it is one.
-func appendWriter(writers []VolumeWriter, a *Alloc, requests []VolumeRequest, volume string) []VolumeWriter {
+// appendWriter adds an allocation to the writers of a volume, if it is one.
+func (s *Snapshot) appendWriter(writers []VolumeWriter, a *Alloc, volume string) []VolumeWriter {
+	requests := s.volumeRequests(a)
 	for i := range requests {
-		if r := &requests[i]; !r.ReadOnly && r.SourceOf(a.Index) == volume {
+		if r := &requests[i]; !r.ReadOnly && s.keyOf(a, r) == volume {
 			writers = append(writers, VolumeWriter{Alloc: a, Exclusive: r.SingleWriter()})
 		}
 	}
@@ -63,7 +64,7 @@ func appendWriter(writers []VolumeWriter, a *Alloc, requests []VolumeRequest, vo
 func (s *Snapshot) localWriters(nodeID, volume string) (writers []VolumeWriter) {
 	for a := range s.AllocsByNode(nodeID) {
 		if s.mayRun(a) {
-			writers = appendWriter(writers, a, s.volumeRequests(a), volume)
+			writers = s.appendWriter(writers, a, volume)
 		}
 	}
 	return writers
@@ -81,7 +82,7 @@ func (s *Snapshot) SharedWriters(volume string) (writers []VolumeWriter) {
 		}
 		for a := range s.AllocsByJob(k.Namespace, k.ID) {
 			if s.mayRun(a) && s.Node(a.NodeID).HostVolumes[volume].Shared {
-				writers = appendWriter(writers, a, s.volumeRequests(a), volume)
+				writers = s.appendWriter(writers, a, volume)
 			}
 		}
 	}
@@ -93,7 +94,7 @@ func (s *Snapshot) SharedWriters(volume string) (writers []VolumeWriter) {
 func (s *Snapshot) WriterTrouble(volume string, exclusive bool, writers []VolumeWriter, ends ...*Alloc) *VolumeTrouble {
 	for _, w := range writers {
 		if (exclusive || w.Exclusive) && !isAmong(ends, w.Alloc) {
-			return s.writtenBy(volume, w.Alloc)
+			return s.writtenBy(volumeName(volume), w.Alloc)
 		}
 	}
 	return nil

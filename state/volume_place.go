@@ -15,7 +15,11 @@ type VolumeTrouble struct{ Text, Remedy string }
 func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *VolumeRequest,
 	ends ...*Alloc) *VolumeTrouble {
 	name := r.SourceOf(index)
-	v := s.Volume(name)
+	key := s.VolumeKey(k.Namespace, name, r.Named())
+	if no := s.keyTrouble(n, k.Namespace, key, r); no != nil {
+		return no
+	}
+	v := s.Volume(key)
 	if v == nil || v.Deleted {
 		v = &Volume{NodeID: n.ID}
 	}
@@ -36,7 +40,27 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 	case r.ReadOnly:
 		return nil
 	}
-	return s.otherWriter(n, name, mode == exclusiveWriter, k, slot{group, index}, ends)
+	return s.otherWriter(n, key, mode == exclusiveWriter, k, slot{group, index}, ends)
+}
+
+// keyTrouble says why a node cannot mount what a name means in a namespace.
+func (s *Snapshot) keyTrouble(n *Node, namespace, key string, r *VolumeRequest) *VolumeTrouble {
+	if s.meta.Level < ownersLevel {
+		return nil
+	}
+	name, v := volumeName(key), s.Volume(key)
+	there, offered := n.HostVolumes[name]
+	switch {
+	case v == nil && key != name && offered && !there.Made && !r.Named():
+		return &VolumeTrouble{fmt.Sprintf("host volume %q is not shared with namespace %q", name, namespace),
+			fmt.Sprintf("have its owner run: drover volume share %s --with %s", name, namespace)}
+	case v != nil && slices.Contains(v.Old, VolumeDir{n.ID, namedDirPrefix + n.ID}):
+		return &VolumeTrouble{fmt.Sprintf("volume %q is being deleted", name), "wait until it is gone"}
+	case n.Level < ownersLevel && r.Named() && s.needsScope(namespace, key, r):
+		return &VolumeTrouble{fmt.Sprintf("the agent is too old to keep volume %q apart from other namespaces", name),
+			"upgrade the agent"}
+	}
+	return nil
 }
 
 // otherWriter says which allocation on a node excludes one more writer of a volume.
@@ -106,7 +130,8 @@ func (r *referee) checkVolumes(n *Node, index int, ends []*Alloc) string {
 
 // checkShared looks for writers of a shared volume on other nodes.
 func (r *referee) checkShared(n *Node, index int, v *VolumeRequest, ends []*Alloc) *VolumeTrouble {
-	name, s := v.SourceOf(index), r.tx.next
+	s := r.tx.next
+	name := s.VolumeKey(r.job.Namespace, v.SourceOf(index), v.Named())
 	if v.ReadOnly || !n.HostVolumes[name].Shared {
 		return nil
 	}

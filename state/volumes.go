@@ -5,7 +5,7 @@ import (
 	"iter"
 )
 
-// Volume is a directory that an agent made for data, on the word of an operator. There is one of its name in the
+// Volume is a directory that an agent made for data, on the word of an operator. There is one of its key in the
 // cluster, on one node: while it is copied to another it belongs to the old one. From level 3 on.
 type Volume struct {
 	Name        string
@@ -28,6 +28,16 @@ type Volume struct {
 	// The size that was requested for it, which counts against the namespace's quota; from level 4 on.
 	CapacityMinMB int64 `json:",omitempty"`
 	CapacityMaxMB int64 `json:",omitempty"`
+	// Scoped is set if its key includes the namespace, see VolumeOwner; from level 4 on.
+	Scoped bool `json:",omitempty"`
+}
+
+// Key identifies the volume in the cluster and on its node.
+func (v *Volume) Key() string {
+	if v.Scoped {
+		return v.Namespace + "/" + v.Name
+	}
+	return v.Name
 }
 
 // RequestedMB is the capacity that the volume counts for: the larger of its two requests.
@@ -50,6 +60,12 @@ type VolumeDir struct {
 	Dir    string
 }
 
+// namedDirPrefix begins the Dir of a volume that containers have created; the ID of its node follows.
+const namedDirPrefix = "named:"
+
+// Named reports whether containers created the directory, so that the volume's key locates it.
+func (d VolumeDir) Named() bool { return d.Dir == namedDirPrefix+d.NodeID }
+
 // VolumeCopy is a directory that is to hold a volume.
 type VolumeCopy struct {
 	NodeID string
@@ -60,7 +76,7 @@ type VolumeCopy struct {
 
 func volumeTable() kind[Volume] {
 	return kind[Volume]{
-		name: "volumes", key: func(v *Volume) string { return v.Name },
+		name: "volumes", key: (*Volume).Key,
 		indexes: func(v *Volume) (*uint64, *uint64) { return &v.CreateIndex, &v.ModifyIndex },
 		commands: []commandKind{
 			command[CreateVolume](), command[MoveVolume](), command[DeleteVolume](), command[TendVolume](),
@@ -73,30 +89,23 @@ func volumeTable() kind[Volume] {
 // KeyVolumes changes with every volume that operators made.
 func KeyVolumes() Key { return KeyTopic(TopicVolume) }
 
-// Volume returns a volume that an operator made.
-func (s *Snapshot) Volume(name string) *Volume { return tableOf[Volume](s).get(name) }
+// Volume returns the created volume with a key, see VolumeKey.
+func (s *Snapshot) Volume(key string) *Volume { return tableOf[Volume](s).get(key) }
 
-// Volumes yields them in order of their names.
+// Volumes yields them in order of their keys.
 func (s *Snapshot) Volumes() iter.Seq[*Volume] { return tableOf[Volume](s).all() }
 
 // VolumesIndex is the Raft index at which one last changed, or a later one.
-func (s *Snapshot) VolumesIndex() uint64 { return changedAt[Volume](s) }
+func (s *Snapshot) VolumesIndex() uint64 { return max(changedAt[Volume](s), changedAt[VolumeOwner](s)) }
 
 // VolumeUsers are the allocations that hold a volume: until their node confirms that they have stopped, or an
 // operator declares it lost.
-func (s *Snapshot) VolumeUsers(v *Volume) (users []*Alloc) {
-	for a := range s.AllocsByNode(v.NodeID) {
-		if _, uses := s.use(a, v.Name); uses && s.mayRun(a) {
-			users = append(users, a)
-		}
-	}
-	return users
-}
+func (s *Snapshot) VolumeUsers(v *Volume) (users []*Alloc) { return s.VolumeUsersOn(v.Key(), v.NodeID) }
 
 // use finds how an allocation uses a volume of its node.
 func (s *Snapshot) use(a *Alloc, volume string) (r VolumeRequest, uses bool) {
 	for _, r := range s.volumeRequests(a) {
-		if r.SourceOf(a.Index) == volume {
+		if s.keyOf(a, &r) == volume {
 			return r, true
 		}
 	}
@@ -129,7 +138,7 @@ func (t *tx) offerVolumes(n *Node) {
 		if v.Copy != nil {
 			there.MovingTo = t.next.nodeName(v.Copy.NodeID)
 		}
-		offered[v.Name] = there
+		offered[v.Key()] = there
 	}
 	if n.HostVolumes = offered; len(offered) == 0 {
 		n.HostVolumes = nil
@@ -146,7 +155,8 @@ func (s *Snapshot) nodeName(id string) string {
 // putVolume stores a volume, or removes one of which nothing is left, and tells the nodes that have or had it.
 func (t *tx) putVolume(v *Volume, nodes ...string) {
 	if v.Deleted && len(v.Old) == 0 {
-		tableOf[Volume](t.next).remove(t, v.Name)
+		tableOf[Volume](t.next).remove(t, v.Key())
+		t.releaseKey(v.Key())
 	} else {
 		tableOf[Volume](t.next).put(t, v)
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -23,8 +24,15 @@ type Owner struct {
 // Open returns the store in a directory, which need not be there yet.
 func Open(dir string) *Store { return &Store{dir} }
 
-func (s *Store) data(dir string) string  { return filepath.Join(s.dir, "data", dir) }
-func (s *Store) link(name string) string { return filepath.Join(s.dir, "names", name) }
+func (s *Store) data(dir string) string { return filepath.Join(s.dir, "data", dir) }
+
+// link is the symbolic link to a volume's directory. A name may have the form "namespace/name".
+func (s *Store) link(name string) string {
+	if strings.Contains(name, "/") {
+		return filepath.Join(s.dir, "namespaces", name)
+	}
+	return filepath.Join(s.dir, "names", name)
+}
 
 // Path is the directory of a volume, "" where there is none.
 func (s *Store) Path(name string) string {
@@ -110,13 +118,21 @@ func (s *Store) claim(name, dir string) (string, error) {
 	if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
-	if err := os.Symlink(filepath.Join("..", "data", dir), next); err != nil {
+	links := filepath.Dir(next)
+	target, err := filepath.Rel(links, s.data(dir))
+	if err == nil {
+		err = os.MkdirAll(links, 0o711)
+	}
+	if err == nil {
+		err = os.Symlink(target, next)
+	}
+	if err != nil {
 		return "", err
 	}
 	if err := os.Rename(next, s.link(name)); err != nil {
 		return "", err
 	}
-	return s.data(dir), sync(filepath.Join(s.dir, "names"), filepath.Join(s.dir, "data"))
+	return s.data(dir), sync(links, filepath.Dir(links), s.dir, filepath.Join(s.dir, "data"))
 }
 
 func sync(dirs ...string) error {

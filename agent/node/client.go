@@ -109,6 +109,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.volumes.allocDir, c.volumes.written = c.runner.AllocDir, c.runner.WrittenVolumes
+	c.volumes.changed = c.LookAgain
 	c.openTable()
 	var given func(api.PodNetwork)
 	if cfg.Simulated == nil {

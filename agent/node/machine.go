@@ -134,7 +134,8 @@ func (c *Client) openDrivers() error {
 		Address: c.cfg.Drivers.ContainerdAddress, NodeID: c.cfg.NodeID, ClusterID: c.agent.ClusterID,
 		DataDir: c.cfg.DataDir, Volume: volumes.Open(filepath.Join(c.cfg.DataDir, "volumes")).Path,
 		SelfExe: self, RuncPath: c.cfg.Drivers.RuncPath, Logger: redact.Logger(c.log, c.redact),
-		Policy: box.Policy(), Pulls: box.Pulls(c.cfg.Drivers.PlainHTTP), Pids: int64(box.PidsLimit),
+		VolumeCreated: c.LookAgain,
+		Policy:        box.Policy(), Pulls: box.Pulls(c.cfg.Drivers.PlainHTTP), Pids: int64(box.PidsLimit),
 		Images: containerd.ImageGC{Enabled: box.GCImages, Delay: box.GCImageDelay,
 			DiskPercent: c.cfg.Client.GCDiskPercent},
 	})
@@ -192,7 +193,7 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 		PeerAddr:  c.cfg.PeerAddr, HTTPAddr: c.cfg.HTTPAddr, HostIP: c.cfg.HostIP,
 		Attributes: attrs, Meta: c.agent.Config().Client.Meta, Drivers: map[string]state.DriverInfo{}, Resources: res,
 		HostVolumes: volumes, HostNetworks: c.hostNetworks(), Level: state.MaxLevel,
-		Boot: c.agent.Boot(), BootID: c.cfg.BootID,
+		Boot: c.agent.Boot(), BootID: c.cfg.BootID, NamedVolumes: c.namedVolumes(),
 	}
 	if os.Geteuid() != 0 && c.cfg.Simulated == nil && c.wants("containerd") { // openDrivers has left it out
 		node.Drivers["containerd"] = state.DriverInfo{HealthDescription: containerd.NeedsRoot}

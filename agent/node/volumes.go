@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -18,6 +19,8 @@ import (
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/internal/panics"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/containerd"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"
 )
 
@@ -41,13 +44,18 @@ type nodeVolumes struct {
 	allocDir func(id string) (string, error)
 	// written lists the volumes that allocations on this node may be writing to
 	written func() []string
+	// changed is called when the volumes that containers have created may have changed
+	changed func()
 	life    context.Context
 	end     context.CancelFunc
 
 	mu    sync.Mutex
-	works map[string]*volumeWork // by the directory
+	works map[string]*volumeWork // by workKey
 	wg    sync.WaitGroup
 }
+
+// workKey identifies the directory of an order. All named volumes of a node have the same Dir.
+func workKey(o *api.VolumeOrder) string { return o.Name + "\x00" + o.Dir }
 
 // volumeWork is one order being carried out.
 type volumeWork struct {
@@ -62,7 +70,7 @@ type volumeWork struct {
 func openVolumes(dir string, p *peers.Peers, log hclog.Logger, adopted func(string) string) *nodeVolumes {
 	v := &nodeVolumes{
 		store: volumes.Open(dir), peers: p, log: log.Named("volumes"), adopted: adopted,
-		works: map[string]*volumeWork{},
+		works: map[string]*volumeWork{}, changed: func() {},
 	}
 	v.life, v.end = context.WithCancel(context.Background())
 	return v
@@ -103,7 +111,7 @@ func (v *nodeVolumes) TendVolume(ctx context.Context, order *api.VolumeOrder) (*
 	select {
 	case <-w.over:
 		v.mu.Lock()
-		delete(v.works, order.Dir)
+		delete(v.works, workKey(order))
 		v.mu.Unlock()
 	case <-moment.C:
 	case <-ctx.Done():
@@ -122,7 +130,7 @@ func (v *nodeVolumes) begin(order *api.VolumeOrder, recorder *panics.Recorder) (
 	if v.life.Err() != nil {
 		return nil, api.NewError(api.CodeUnavailable, "", "the agent is stopping")
 	}
-	w := v.works[order.Dir]
+	w := v.works[workKey(order)]
 	if w != nil && w.order.Remove == order.Remove {
 		w.late.Reset(tendPatience)
 		return w, nil
@@ -133,7 +141,7 @@ func (v *nodeVolumes) begin(order *api.VolumeOrder, recorder *panics.Recorder) (
 		before.late.Reset(0)
 	}
 	w = &volumeWork{order: *order, over: make(chan struct{}), late: time.AfterFunc(tendPatience, cancel)}
-	v.works[order.Dir] = w
+	v.works[workKey(order)] = w
 	v.wg.Go(func() {
 		defer cancel()
 		defer w.late.Stop()
@@ -149,6 +157,8 @@ func (v *nodeVolumes) begin(order *api.VolumeOrder, recorder *panics.Recorder) (
 func (v *nodeVolumes) do(ctx context.Context, w *volumeWork) {
 	path, err := "", error(nil)
 	switch o := &w.order; {
+	case o.Remove && o.Named:
+		err = v.removeNamed(o.Name)
 	case o.Remove:
 		err = v.store.Remove(o.Name, o.Dir)
 	case o.FromAddr != "":
@@ -169,9 +179,38 @@ func (v *nodeVolumes) do(ctx context.Context, w *volumeWork) {
 	}
 	v.log.Info("volume tended", "volume", w.order.Name, "path", path, "removed", w.order.Remove)
 	w.result.Done, w.result.Path = true, path
+	v.changed()
 	if path != "" {
 		w.result.Capacity = volumes.Capacity(path)
 	}
+}
+
+// removeNamed removes a volume that containers have created.
+func (v *nodeVolumes) removeNamed(key string) error {
+	if slices.Contains(v.written(), key) {
+		return errors.New("an allocation may still be writing to it")
+	}
+	return os.RemoveAll(v.adopted(key))
+}
+
+// namedVolumes lists the keys of the volumes that containers have created, for the node's registration.
+func (c *Client) namedVolumes() []string {
+	box, ok := c.drivers["containerd"].(*containerd.Driver)
+	if !ok {
+		return nil
+	}
+	keys, err := box.NamedVolumes()
+	if err != nil {
+		c.log.Warn("cannot list the volumes that containers have created", "error", err)
+		if last := c.current(); last != nil {
+			return last.NamedVolumes
+		}
+	}
+	if len(keys) > state.MaxNamedVolumes {
+		c.log.Warn("too many named volumes; some are not listed", "volumes", len(keys), "limit", state.MaxNamedVolumes)
+		keys = keys[:state.MaxNamedVolumes]
+	}
+	return keys
 }
 
 // copy makes a directory of what another node has.

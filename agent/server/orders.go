@@ -119,7 +119,7 @@ func (r *runOrders) add(a *state.Alloc) {
 	i, known := r.at[like]
 	if !known || !plain(a) {
 		i = len(r.resp.Run)
-		r.resp.Run = append(r.resp.Run, api.RunOrder{Alloc: a})
+		r.resp.Run = append(r.resp.Run, api.RunOrder{Alloc: a, Volumes: r.volumeScope(a)})
 		r.send(a)
 		if plain(a) {
 			if r.at == nil {
@@ -130,6 +130,14 @@ func (r *runOrders) add(a *state.Alloc) {
 	}
 	o := &r.resp.Run[i]
 	o.IDs, o.Indexes = append(o.IDs, a.ID), append(o.Indexes, a.Index)
+}
+
+func (r *runOrders) volumeScope(a *state.Alloc) *state.VolumeScope {
+	j := r.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	if j == nil || j.Group(a.TaskGroup) == nil {
+		return nil
+	}
+	return r.snap.VolumeScope(j, j.Group(a.TaskGroup))
 }
 
 // plain reports whether the row has nothing that is its own.

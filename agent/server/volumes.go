@@ -88,7 +88,7 @@ type chore struct {
 // volume then stays where it is.
 func chores(snap *state.Snapshot, v *state.Volume) (out []chore) {
 	if c := v.Copy; c != nil {
-		job := chore{order: api.VolumeOrder{Name: v.Name, Dir: c.Dir, Mode: v.Mode, UID: v.UID, GID: v.GID}}
+		job := chore{order: api.VolumeOrder{Name: v.Key(), Dir: c.Dir, Mode: v.Mode, UID: v.UID, GID: v.GID}}
 		to, from := snap.Node(c.NodeID), snap.Node(v.NodeID)
 		if from != nil {
 			job.order.FromAddr, job.order.FromDir = from.PeerAddr, v.Dir
@@ -103,7 +103,7 @@ func chores(snap *state.Snapshot, v *state.Volume) (out []chore) {
 		}
 	}
 	for _, old := range v.Old {
-		job := chore{order: api.VolumeOrder{Name: v.Name, Dir: old.Dir, Remove: true}}
+		job := chore{order: api.VolumeOrder{Name: v.Key(), Dir: old.Dir, Remove: true, Named: old.Named()}}
 		switch n := snap.Node(old.NodeID); {
 		case n == nil:
 			job.known = &state.TendVolume{Gone: true}

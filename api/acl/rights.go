@@ -14,7 +14,8 @@ import (
 type Rights struct {
 	all        bool
 	cluster    capabilities
-	namespaces []namespaceRights // the most specific patterns first, each once
+	namespaces []namespaceRights      // the most specific patterns first, each once
+	mounts     []state.HostVolumeRule // likewise
 }
 
 type capabilities map[api.Capability]bool
@@ -42,6 +43,9 @@ func (r *Rights) All() bool { return r.all }
 
 // Allows reports whether these rights have a capability in a namespace. One of the whole cluster needs none.
 func (r *Rights) Allows(c api.Capability, namespace string) bool {
+	if !r.all && ofVolumes(c) {
+		return r.volumesIn(c, namespace)
+	}
 	if r.all || c == api.CapStatus || r.cluster[c] {
 		return true
 	}
@@ -182,10 +186,17 @@ func compile(policies iter.Seq[*state.ACLPolicy]) *Rights {
 		for i := range p.Namespaces {
 			r.add(&p.Namespaces[i])
 		}
+		for _, rule := range p.HostVolumes {
+			r.addMount(rule)
+		}
 	}
 	for c := range denied {
 		delete(r.cluster, c)
+		for _, n := range r.namespaces {
+			delete(n.may, c)
+		}
 	}
+	slices.SortFunc(r.mounts, func(a, b state.HostVolumeRule) int { return specific(a.Name, b.Name) })
 	slices.SortFunc(r.namespaces, func(a, b namespaceRights) int { return specific(a.pattern, b.pattern) })
 	for i := range r.namespaces {
 		slices.SortFunc(r.namespaces[i].variables,

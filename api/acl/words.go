@@ -30,13 +30,13 @@ func areas(p *state.ACLPolicy) []area {
 
 // namespaceWords are the capabilities that a word for a namespace stands for, as in Nomad.
 func namespaceWords() map[string][]api.Capability {
-	read := []api.Capability{api.CapListJobs, api.CapParseJob, api.CapReadJob}
+	read := []api.Capability{api.CapListJobs, api.CapParseJob, api.CapReadJob, api.CapVolumeRead}
 	write := slices.DeleteFunc(api.NamespaceCapabilities(),
 		func(c api.Capability) bool { return c == api.CapAllocNodeExec })
 	return map[string][]api.Capability{
 		state.AccessRead:  read,
 		state.AccessScale: append(slices.Clone(read), api.CapScaleJob),
-		state.AccessWrite: write,
+		state.AccessWrite: append(write, api.CapVolumeRead, api.CapVolumeWrite),
 	}
 }
 
@@ -65,7 +65,7 @@ func Check(p *state.ACLPolicy) error {
 func elsewhere(word string) string {
 	switch {
 	case strings.HasPrefix(word, "csi-"), strings.HasPrefix(word, "host-volume-"):
-		return `volume { policy = "read" }, outside the namespace`
+		return `policy = "read" or "write", or volume { policy = "read" } outside the namespace`
 	case word == "read-job-scaling", word == "read-scaling-policy", word == "list-scaling-policies":
 		return string(api.CapReadJob)
 	}

@@ -164,6 +164,9 @@ func (s *eventStream) send() (more bool, err error) {
 			} else {
 				events[i].Payload = snap.Dated(events[i].Payload)
 			}
+			if n := events[i].Payload.Node; n != nil {
+				events[i].Payload.Node = s.filter.grant.visibleNode(snap, n)
+			}
 		}
 		if err := s.line(api.EventLine{Index: b.Index, Time: snap.Date(b.Time), Events: events}); err != nil {
 			return false, err
@@ -267,8 +270,12 @@ func (f eventFilter) pick(events []state.Event) []state.Event {
 }
 
 func (f eventFilter) wants(e *state.Event) bool {
+	owner := e.Namespace
+	if v := e.Payload.Volume; v != nil {
+		owner = v.Namespace
+	}
 	if e.Namespace != "" && f.namespace != api.AllNamespaces && e.Namespace != f.namespace ||
-		!f.grant.Allows(topicCapability(e.Topic), e.Namespace) {
+		!f.grant.Allows(topicCapability(e.Topic), owner) {
 		return false
 	}
 	for _, keys := range [][]string{f.topics[e.Topic], f.topics["*"]} {

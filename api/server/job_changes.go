@@ -29,6 +29,9 @@ func (c *call) change(
 			return nil, err
 		}
 		job, err := edit(snap, old)
+		if err == nil {
+			err = c.permitMounts(job)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -172,6 +175,9 @@ func startJob(c *call) (*api.JobRegisterResponse, error) {
 	}
 	snap := c.s.b.State.Snapshot()
 	if old := snap.Job(c.opts.namespace, c.id()); force && old != nil && snap.JobFinished(old) != 0 {
+		if err := c.permitMounts(old); err != nil {
+			return nil, err
+		}
 		res, err := propose[state.RegisterJobResult](c, state.RunAgain{
 			RequestID: c.requestID, Namespace: old.Namespace, JobID: old.ID, JobModifyIndex: old.JobModifyIndex,
 			Time: c.s.b.Now(),

@@ -112,6 +112,10 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 	}
 	text, more := keepable(req.Submission)
 	req.Submission, warnings = text, append(warnings, more...)
+	if more, err = c.claimVolumes(job); err != nil {
+		return nil, err
+	}
+	warnings = append(warnings, more...)
 	res, err := c.register(job, req)
 	if errors.Is(err, state.ErrLimit) && text != nil { // the job alone may fit
 		req.Submission = nil
@@ -149,6 +153,9 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 			"the query names namespace %q, the job %q", ns, job.Namespace)
 	}
 	if err := c.permit(job.Namespace); err != nil {
+		return nil, nil, err
+	}
+	if err := c.permitMounts(job); err != nil {
 		return nil, nil, err
 	}
 	if own := c.s.self().Region; job.Region != "" && job.Region != own && job.Region != "global" {

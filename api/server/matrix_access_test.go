@@ -28,7 +28,7 @@ func expected(r *api.Route, token string) access {
 	may := map[string][]api.Capability{
 		"viewer": append(slices.Clone(read), api.CapOperatorRead),
 		"developer": slices.Concat(read, api.NamespaceCapabilities(),
-			[]api.Capability{api.CapImageWrite, api.CapVariables}),
+			[]api.Capability{api.CapImageWrite, api.CapVariables, api.CapVolumeWrite}),
 		"management": {r.Capability},
 	}
 	switch {
@@ -38,6 +38,8 @@ func expected(r *api.Route, token string) access {
 		return allowed
 	case r.Name == "acl.self" && (token == "" || token == "elsewhere" || len(may[token]) > 0):
 		return allowed
+	case token == "elsewhere" && strings.HasPrefix(r.Name, "volume."):
+		return map[bool]access{true: hidden, false: allowed}[strings.Contains(r.Path, "{id}")]
 	case token != "elsewhere" || !slices.Contains(api.NamespaceCapabilities(), r.Capability),
 		r.Scope == api.ScopeNamespace:
 		return refused

@@ -29,7 +29,7 @@ func readNode(c *call, snap *state.Snapshot) (*api.NodeView, error) {
 	if n == nil {
 		return nil, noNode(c.id())
 	}
-	return nodeView(snap, n), nil
+	return nodeView(snap, c.grant.visibleNode(snap, n)), nil
 }
 
 func noNode(id string) *api.Error {

@@ -64,6 +64,9 @@ func forceJob(c *call) (*api.DispatchResponse, error) {
 // dispatch proposes a run of the job in the path.
 func (c *call) dispatch(cmd state.DispatchJob) (*api.DispatchResponse, error) {
 	cmd.RequestID, cmd.Namespace, cmd.JobID, cmd.Time = c.requestID, c.opts.namespace, c.id(), c.s.b.Now()
+	if err := c.permitMounts(c.s.b.State.Snapshot().Job(cmd.Namespace, cmd.JobID)); err != nil {
+		return nil, err
+	}
 	res, err := propose[state.RegisterJobResult](c, cmd)
 	if err != nil {
 		return nil, err

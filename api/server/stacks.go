@@ -110,6 +110,13 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 	if err != nil {
 		return nil, err
 	}
+	for i, a := range cmd.Jobs {
+		claimed, err := c.claimVolumes(a.Job)
+		if err != nil {
+			return nil, err
+		}
+		notes[i].warnings = append(notes[i].warnings, claimed...)
+	}
 	if _, err = c.written(cmd); errors.Is(err, state.ErrLimit) { // the jobs alone may fit
 		for i := range cmd.Jobs {
 			cmd.Jobs[i].Submission = nil
@@ -235,6 +242,11 @@ func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, erro
 	if then == nil {
 		return nil, api.NewError(api.CodeNotFound, "see `drover stack status "+k.Name+"`",
 			"version %d of stack %s is not stored", req.Version, k.Name)
+	}
+	for _, j := range then.Jobs {
+		if err := c.permitMounts(c.s.b.State.Snapshot().JobVersion(k.Namespace, j.ID, j.Version)); err != nil {
+			return nil, err
+		}
 	}
 	_, err := c.written(state.RevertStack{
 		RequestID: c.requestID, Namespace: k.Namespace, Name: k.Name, Version: req.Version, Time: c.s.b.Now(),

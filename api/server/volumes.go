@@ -7,7 +7,7 @@ import (
 	"encoding/hex"
 	"io"
 	"net/http"
-	"strings"
+	"slices"
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
@@ -30,6 +30,8 @@ func volumeHandlers() handlers {
 		"volume.read":   read(readVolume, watchVolumes),
 		"volume.delete": answer(deleteVolume),
 		"volume.move":   take(moveVolume),
+		"volume.share":  take(shareVolume),
+		"volume.assign": take(assignVolume),
 
 		"node-protocol.volume":      takePeer(tendVolume),
 		"node-protocol.volume.data": func(c *call) error { return c.sendArchive(Volumes.SendVolume) },
@@ -51,59 +53,23 @@ func watchVolumes(*call) watchFor {
 	}
 }
 
-func (c *call) volumeView(snap *state.Snapshot, v *state.Volume) api.VolumeView {
-	view := api.VolumeView{Volume: v, Status: api.VolumeReady, Allocations: []api.VolumeUser{}}
-	n := snap.Node(v.NodeID)
-	if n != nil {
-		view.NodeName = n.Name
-	}
-	if v.Copy != nil {
-		if to := snap.Node(v.Copy.NodeID); to != nil {
-			view.MovingTo = to.Name
-		}
-	}
-	switch {
-	case v.Deleted:
-		view.Status = api.VolumeDeleting
-	case v.NodeID == "" && v.Copy == nil:
-		view.Status = api.VolumeFailed
-	case v.NodeID == "":
-		view.Status, view.NodeName, view.MovingTo = api.VolumePending, view.MovingTo, ""
-	case v.Copy != nil:
-		view.Status = api.VolumeMoving
-	case n == nil || n.Status != state.NodeStatusReady:
-		view.Status = api.VolumeUnavailable
-	}
-	for _, a := range snap.VolumeUsers(v) {
-		if !c.seesAlloc(a) {
-			continue
-		}
-		view.Allocations = append(view.Allocations, api.VolumeUser{
-			ID: a.ID, Name: a.Name, Namespace: a.Namespace, JobID: a.JobID, ClientStatus: snap.ClientStatus(a),
-		})
-	}
-	return view
-}
-
 func listVolumes(c *call, snap *state.Snapshot) ([]api.VolumeView, error) {
-	rows := filtered(snap.Volumes(), func(v *state.Volume) bool { return strings.HasPrefix(v.Name, c.opts.prefix) })
-	name := func(v *state.Volume) string { return v.Name }
-	return page(c, rows, name, func(v *state.Volume) api.VolumeView { return c.volumeView(snap, v) })
+	return page(c, slices.Values(c.visibleVolumes(snap, c.opts.prefix)), (*volumeEntry).pageKey,
+		func(e *volumeEntry) api.VolumeView { return c.volumeView(snap, e) })
 }
 
 func readVolume(c *call, snap *state.Snapshot) (*api.VolumeView, error) {
-	v := snap.Volume(c.id())
-	if v == nil {
-		return nil, api.NewError(api.CodeNotFound, "list them with `drover volume list` or GET /v1/volumes",
-			"there is no volume %s", c.id())
+	e, err := c.findVolume(snap)
+	if err != nil {
+		return nil, err
 	}
-	view := c.volumeView(snap, v)
+	view := c.volumeView(snap, e)
 	return &view, nil
 }
 
 // newDir names a directory that is like no other: a request that is repeated means the same one.
-func (c *call) newDir(volume string) string {
-	sum := sha256.Sum256([]byte(volume + "\x00" + cmp.Or(c.requestID, api.NewRequestID())))
+func (c *call) newDir(namespace, volume string) string {
+	sum := sha256.Sum256([]byte(namespace + "\x00" + volume + "\x00" + cmp.Or(c.requestID, api.NewRequestID())))
 	id := hex.EncodeToString(sum[:8])
 	if len(volume) > 100 {
 		return id
@@ -116,28 +82,53 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 		Name: req.Name, AccessModes: req.AccessModes, Mode: req.Mode, UID: req.UID, GID: req.GID,
 		CapacityMinMB: req.CapacityMinMB, CapacityMaxMB: req.CapacityMaxMB,
 	}
-	if c.s.b.State.Snapshot().Level() >= 4 {
-		v.Namespace = cmp.Or(req.Namespace, c.opts.namespace)
+	snap, namespace := c.s.b.State.Snapshot(), cmp.Or(req.Namespace, c.opts.namespace)
+	if asked := c.query.Get("namespace"); asked != "" && asked != namespace {
+		return nil, api.NewError(api.CodeInvalid, "", "the query names namespace %q, the volume %q", asked, namespace)
+	}
+	if err := c.permitVolumes(snap, namespace); err != nil {
+		return nil, err
+	}
+	if snap.Level() >= ownersLevel {
+		v.Namespace = namespace
+	} else { // the request could not be stored, and there is no quota to count it against
+		v.CapacityMinMB, v.CapacityMaxMB = 0, 0
 	}
 	if err := v.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "volume %q: %s", req.Name, err)
 	}
 	now, node := c.s.b.Now(), req.NodeID
 	if node == "" {
-		n, err := c.s.b.Decider.PlaceVolume(c.s.b.State.Snapshot(), req.NodePool, req.Constraints, now)
+		n, err := c.s.b.Decider.PlaceVolume(snap, req.NodePool, req.Constraints, now)
 		if err != nil {
 			return nil, api.NewError(api.CodeConflict, "name a node, or ask for less", "create volume %q: %s", req.Name,
 				err)
 		}
 		node = n.ID
 	}
-	v.Copy = &state.VolumeCopy{NodeID: node, Dir: c.newDir(req.Name)}
+	v.Copy = &state.VolumeCopy{NodeID: node, Dir: c.newDir(namespace, req.Name)}
 	return c.written(state.CreateVolume{RequestID: c.requestID, Volume: v, Time: now})
 }
 
 func moveVolume(c *call, req *api.VolumeMoveRequest) (*api.WriteResponse, error) {
-	return c.written(state.MoveVolume{RequestID: c.requestID, Name: c.id(),
-		To: state.VolumeDir{NodeID: req.NodeID, Dir: c.newDir(c.id())}, Time: c.s.b.Now()})
+	e, err := c.ownedVolume(c.s.b.State.Snapshot())
+	switch {
+	case err != nil:
+		return nil, err
+	case e.kind == api.VolumeTypeHost:
+		return nil, inConfiguration(c.id())
+	case e.row == nil:
+		return nil, api.NewError(api.CodeConflict, "first run `drover volume create "+c.id()+" --node NODE` with the "+
+			"node that has its data, which keeps the data",
+			"volume %s was created by containers and cannot move", c.id())
+	}
+	to := state.VolumeDir{NodeID: req.NodeID, Dir: c.newDir(e.owner.Namespace, c.id())}
+	return c.written(state.MoveVolume{RequestID: c.requestID, Name: e.owner.Key, To: to, Time: c.s.b.Now()})
+}
+
+func inConfiguration(volume string) *api.Error {
+	return api.NewError(api.CodeConflict, "change the host_volume block there",
+		"volume %s is defined in the configuration of agents", volume)
 }
 
 func deleteVolume(c *call) (*api.WriteResponse, error) {
@@ -146,7 +137,21 @@ func deleteVolume(c *call) (*api.WriteResponse, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	return c.written(state.DeleteVolume{RequestID: c.requestID, Name: c.id(), Force: force, Time: c.s.b.Now()})
+	snap := c.s.b.State.Snapshot()
+	e, err := c.ownedVolume(snap)
+	if index, done := snap.Answered(c.requestID); err != nil && done { // a retry; the volume is gone by now
+		return &api.WriteResponse{Index: index, RequestID: c.requestID}, nil
+	}
+	if err == nil {
+		err = c.permitVolumes(snap, e.owner.SharedWith...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if e.kind == api.VolumeTypeHost {
+		return nil, inConfiguration(c.id())
+	}
+	return c.written(state.DeleteVolume{RequestID: c.requestID, Name: e.owner.Key, Force: force, Time: c.s.b.Now()})
 }
 
 func noVolumesHere() *api.Error {

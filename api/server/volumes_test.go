@@ -44,6 +44,11 @@ func (nouns) Volumes() map[string]fixture {
 		return name
 	}
 	pg := func(m *matrix) string { return create(m, "pg") }
+	namespace := func(m *matrix) string {
+		m.h.apply(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+		m.h.apply(state.PutNamespace{Namespace: &state.Namespace{Name: "heir"}})
+		return "heir"
+	}
 	return map[string]fixture{
 		"volume.create": {body: func(m *matrix) any {
 			create(m, "other")
@@ -53,6 +58,11 @@ func (nouns) Volumes() map[string]fixture {
 		"volume.delete": {id: pg, unknown: api.CodeNotFound},
 		"volume.move": {id: pg, unknown: api.CodeNotFound,
 			body: func(*matrix) any { return api.VolumeMoveRequest{NodeID: "n1"} }},
+		"volume.share": {id: pg, unknown: api.CodeNotFound, body: func(m *matrix) any {
+			return api.VolumeShareRequest{Namespaces: []string{namespace(m)}}
+		}},
+		"volume.assign": {id: pg, unknown: api.CodeNotFound,
+			body: func(m *matrix) any { return api.VolumeAssignRequest{Namespace: namespace(m)} }},
 		"node-protocol.volume": {as: "s1", body: func(*matrix) any { return api.VolumeOrder{Name: "pg", Dir: "pg-1"} }},
 		"node-protocol.volume.data": {as: "c1", id: func(*matrix) string { return "whole" },
 			unknown: api.CodeNotFound},

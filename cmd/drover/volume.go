@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -18,6 +19,8 @@ func newVolume(a *app) *cobra.Command {
 		newVolumeList(a),
 		newVolumeStatus(a),
 		newVolumeMove(a),
+		newVolumeShare(a),
+		newVolumeAssign(a),
 		newVolumeDelete(a),
 	), "volumes", "vol")
 }
@@ -51,11 +54,27 @@ func listVolumes(ctx context.Context, a *app, c *api.Client, s output, r *query)
 		name: func(v api.VolumeView) string { return v.Name },
 		columns: []column[api.VolumeView]{
 			{head: "Name", cell: func(v api.VolumeView) string { return v.Name }},
-			{head: "Node", cell: func(v api.VolumeView) string { return orDash(v.NodeName) }},
+			{head: "Node", cell: func(v api.VolumeView) string { return nodesOf(&v) }},
 			{head: "Status", cell: func(v api.VolumeView) string { return v.Status }},
 			{head: "Used By", cell: func(v api.VolumeView) string { return orDash(strings.Join(usersOf(&v), ", ")) }},
+			{head: "Namespace", cell: func(v api.VolumeView) string { return ownerOf(&v) }},
+			{head: "Type", cell: func(v api.VolumeView) string { return orDash(v.Type) }},
 		},
 	})
+}
+
+func nodesOf(v *api.VolumeView) string {
+	return orDash(cmp.Or(v.NodeName, strings.Join(v.NodeNames, ", ")))
+}
+
+func ownerOf(v *api.VolumeView) string {
+	switch {
+	case v.Unclaimed:
+		return orDash(v.Namespace) + " (unclaimed)"
+	case len(v.SharedWith) > 0:
+		return v.Namespace + " (shared with " + strings.Join(v.SharedWith, ", ") + ")"
+	}
+	return orDash(v.Namespace)
 }
 
 func usersOf(v *api.VolumeView) (names []string) {
@@ -97,7 +116,10 @@ func newVolumeStatus(a *app) *cobra.Command {
 }
 
 func writeVolume(w io.Writer, v *api.VolumeView) error {
-	capacity, status := "-", v.Status
+	capacity, requested, status := "-", "-", v.Status
+	if mb := v.RequestedMB(); mb > 0 {
+		requested = bytesOf(mb<<20) + ", not enforced on disk"
+	}
 	if v.Capacity > 0 {
 		capacity = bytesOf(v.Capacity) + ", shared with all on its file system"
 	}
@@ -105,7 +127,8 @@ func writeVolume(w io.Writer, v *api.VolumeView) error {
 		status += " to " + v.MovingTo + progressOf(v)
 	}
 	if err := facts(w,
-		"Name", v.Name, "Status", status, "Node", orDash(v.NodeName), "Path", orDash(v.Path), "Capacity", capacity,
+		"Name", v.Name, "Namespace", ownerOf(v), "Type", orDash(v.Type), "Status", status, "Node", nodesOf(v),
+		"Path", orDash(v.Path), "Capacity", capacity, "Requested Capacity", requested,
 		"Access Modes", orDash(strings.Join(v.AccessModes, ", ")), "Used By", orDash(strings.Join(usersOf(v), ", ")),
 	); err != nil || v.Problem == "" {
 		return err
@@ -127,7 +150,8 @@ func newVolumeDelete(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete <volume>",
 		Short: "Delete a volume with its data",
-		Long: `Delete a volume with its data. No allocation may use it.
+		Long: `Delete a volume with its data. No allocation may use it. A volume that containers have
+created by name is deleted on every node that has it.
 
 If its node is gone for good, use --force: should the node return, the data is still
 there, in the directory that "drover volume status" shows now.`,

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -50,14 +51,16 @@ On a node where containers have made a Docker volume of that name, its data is k
 				}
 				req.NodeID = n.ID
 			}
-			if _, err := c.CreateVolume(ctx, req, api.WriteOptions{}); err != nil {
+			namespace := cmp.Or(a.namespace, req.Namespace, a.inNamespace(), api.DefaultNamespace)
+			req.Namespace = "" // the query has it, which older servers accept too
+			if _, err := c.CreateVolume(ctx, req, api.WriteOptions{Namespace: namespace}); err != nil {
 				return err
 			}
 			if detach {
 				_, err := fmt.Fprintf(a.out, "Creating volume %q.\n", req.Name)
 				return err
 			}
-			return (&volumeFollower{app: a, c: c, name: req.Name}).follow(ctx)
+			return (&volumeFollower{app: a, c: c, name: req.Name, namespace: namespace}).follow(ctx)
 		}),
 	}
 	fs := cmd.Flags()

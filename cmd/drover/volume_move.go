@@ -58,16 +58,17 @@ meanwhile. Move it to the node that it is on to cancel.`,
 // volumeFollower tells how a volume is made or moved.
 type volumeFollower struct {
 	*app
-	c       *api.Client
-	name    string
-	to      string    // node that it is moved to; "" where it is made
-	trouble time.Time // since when the cluster cannot be asked
-	said    string
+	c         *api.Client
+	name      string
+	namespace string    // "" for that of the client
+	to        string    // node that it is moved to; "" where it is made
+	trouble   time.Time // since when the cluster cannot be asked
+	said      string
 }
 
 func (f *volumeFollower) follow(ctx context.Context) error {
 	for {
-		v, _, err := f.c.Volume(ctx, f.name, api.QueryOptions{})
+		v, _, err := f.c.Volume(ctx, f.name, api.QueryOptions{Namespace: f.namespace})
 		switch {
 		case ctx.Err() != nil:
 			_, err := fmt.Fprintf(f.out, "Detached; it goes on. See drover volume status %s\n", f.name)

@@ -36,6 +36,8 @@ type Config struct {
 	DataDir   string        // <data>; the driver keeps <data>/containerd
 	// Volume is where the node has a volume that an operator made, "" where there is none; nil means that none is.
 	Volume func(name string) string
+	// VolumeCreated is called when a container has created a named volume; it may be nil.
+	VolumeCreated func()
 	// our binary, started again as "containerd …" for a daemon of our own; "" means never do that
 	SelfExe  string
 	RuncPath string     // "" means runc in the daemon's PATH

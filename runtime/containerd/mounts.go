@@ -230,19 +230,6 @@ func unmountAll(path string) error {
 	}
 }
 
-// volumeDir is a named volume.
-func (d *Driver) volumeDir(name string) string {
-	if d.cfg.Volume != nil {
-		if path := d.cfg.Volume(name); path != "" {
-			return path
-		}
-	}
-	return d.OwnVolume(name)
-}
-
-// OwnVolume is where containers make a volume of that name.
-func (d *Driver) OwnVolume(name string) string { return filepath.Join(d.cfg.dir(), "volumes", name) }
-
 // withVolumes makes the named volumes that are not there, with what the image has at their targets, as Docker does: a
 // program that is not root finds the directory it owns.
 func (d *Driver) withVolumes(o options) oci.SpecOpts {
@@ -288,6 +275,9 @@ func (d *Driver) ensureVolume(ctx context.Context, c oci.Client, cc *containers.
 		if err != nil {
 			return fmt.Errorf("copy %s of the image: %w", m.Target, err)
 		}
+	}
+	if d.cfg.VolumeCreated != nil {
+		defer d.cfg.VolumeCreated()
 	}
 	return os.Rename(tmp, dir)
 }

@@ -106,7 +106,9 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	if err != nil {
 		return runtime.Started{}, err
 	}
-	o = o.ownVolumes(filepath.Dir(spec.Dirs.Local))
+	if o, err = d.keyedVolumes(o.ownVolumes(filepath.Dir(spec.Dirs.Local)), spec); err != nil {
+		return runtime.Started{}, err
+	}
 	at, err := d.place(ctx, s, id, spec, o)
 	if err != nil {
 		return runtime.Started{}, err

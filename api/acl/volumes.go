@@ -1,0 +1,63 @@
+package acl
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+func ofVolumes(c api.Capability) bool { return c == api.CapVolumeRead || c == api.CapVolumeWrite }
+
+// volumesIn reports whether these rights have a volume capability in a namespace: by the namespace's policy, or by the
+// volume block, which applies to the namespaces whose jobs they may see. Rights that name no namespace apply it to all.
+func (r *Rights) volumesIn(c api.Capability, namespace string) bool {
+	if namespace == "" || len(r.namespaces) == 0 {
+		return r.cluster[c]
+	}
+	n := r.in(namespace)
+	return n != nil && (n.allows(c) || r.cluster[c] && (n.allows(api.CapListJobs) || n.allows(api.CapReadJob)))
+}
+
+// ManagesVolumes reports whether these rights cover the volumes of the whole cluster, also those without an owner.
+func (r *Rights) ManagesVolumes() bool {
+	return r.all || r.cluster[api.CapVolumeWrite] && (len(r.namespaces) == 0 || r.Everywhere(api.CapListJobs))
+}
+
+// addMount adds a host_volume rule to those of the same pattern. Deny wins over write, and write over read.
+func (r *Rights) addMount(rule state.HostVolumeRule) {
+	rank := []string{state.AccessRead, state.AccessWrite, state.AccessDeny}
+	i := slices.IndexFunc(r.mounts, func(m state.HostVolumeRule) bool { return m.Name == rule.Name })
+	if i < 0 {
+		r.mounts = append(r.mounts, rule)
+	} else if slices.Index(rank, rule.Access) > slices.Index(rank, r.mounts[i].Access) {
+		r.mounts[i] = rule
+	}
+}
+
+// Mount says what the host_volume rules make of a mount. Without a rule for it, ownership alone decides: allowed is
+// true and granted is false.
+func (r *Rights) Mount(use state.VolumeUse) (allowed, granted bool) {
+	for _, rule := range r.mounts {
+		permits := rule.Access == state.AccessWrite || rule.Access == state.AccessRead && use.ReadOnly
+		switch {
+		case matches(rule.Name, use.Name): // of a dynamic name: every name that it can become
+			return permits, permits
+		case use.Dynamic && !permits && mayOverlap(rule.Name, use.Name):
+			return false, false
+		}
+	}
+	return true, false
+}
+
+// mayOverlap reports whether some text could match both patterns. The second one has a *.
+func mayOverlap(a, b string) bool {
+	if !strings.Contains(a, "*") {
+		return matches(b, a)
+	}
+	head := func(p string) string { return p[:strings.Index(p, "*")] }
+	tail := func(p string) string { return p[strings.LastIndex(p, "*")+1:] }
+	return (strings.HasPrefix(head(a), head(b)) || strings.HasPrefix(head(b), head(a))) &&
+		(strings.HasSuffix(tail(a), tail(b)) || strings.HasSuffix(tail(b), tail(a)))
+}

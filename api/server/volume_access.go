@@ -1,0 +1,141 @@
+package server
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// ownersLevel is the cluster level from which volumes belong to namespaces.
+const ownersLevel = 4
+
+// permitVolumes refuses a change of the volumes of namespaces in which the caller may not make one.
+func (c *call) permitVolumes(snap *state.Snapshot, namespaces ...string) error {
+	if snap.Level() < ownersLevel { // volumes belong to the whole cluster
+		return c.permit("")
+	}
+	for _, namespace := range namespaces {
+		if !c.grant.Allows(api.CapVolumeWrite, namespace) {
+			err := api.NewError(api.CodeForbidden, "you are "+c.grant.name(), "%s %s needs %s in namespace %q",
+				c.rt.Method, c.rt.Path, api.CapVolumeWrite, namespace)
+			c.note(c.r.URL.Path, err)
+			return err
+		}
+	}
+	return nil
+}
+
+// ownedVolume finds the volume that the path names, if the caller may change it.
+func (c *call) ownedVolume(snap *state.Snapshot) (*volumeEntry, error) {
+	e, err := c.findVolume(snap)
+	if err != nil {
+		return nil, err
+	}
+	owner := e.owner.Namespaces()[0]
+	if e.owner.Key != e.owner.Name && !c.query.Has("namespace") && owner != api.DefaultNamespace &&
+		c.grant.Allows(api.CapVolumeWrite, api.DefaultNamespace) { // the caller may have meant one that is gone
+		return nil, api.NewError(api.CodeNotFound, "for that of namespace "+owner+", add --namespace "+owner,
+			"there is no volume %s in namespace %s", c.id(), api.DefaultNamespace)
+	}
+	if e.owner.Namespace == "" && e.kind != api.VolumeTypeCreated && !c.grant.ManagesVolumes() {
+		return nil, api.NewError(api.CodeForbidden, "ask an operator to run `drover volume assign`",
+			"volume %s has no owner yet", c.id())
+	}
+	return e, c.permitVolumes(snap, owner)
+}
+
+// shareVolume needs write access to both namespaces: sharing changes what a name means for the other one's jobs.
+func shareVolume(c *call, req *api.VolumeShareRequest) (*api.WriteResponse, error) {
+	snap := c.s.b.State.Snapshot()
+	e, err := c.ownedVolume(snap)
+	if err == nil {
+		err = c.permitVolumes(snap, req.Namespaces...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if len(req.Namespaces) == 0 {
+		return nil, api.NewError(api.CodeInvalid, `send {"Namespaces": ["shop"]}`, "the body names no namespace")
+	}
+	return c.written(state.ShareVolume{RequestID: c.requestID, Key: e.owner.Key, Namespaces: req.Namespaces,
+		Revoke: req.Revoke, Time: c.s.b.Now()})
+}
+
+func assignVolume(c *call, req *api.VolumeAssignRequest) (*api.WriteResponse, error) {
+	snap := c.s.b.State.Snapshot()
+	e, err := c.ownedVolume(snap)
+	if err == nil && req.Namespace != "" {
+		err = c.permitVolumes(snap, req.Namespace)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if req.Namespace == "" {
+		return nil, api.NewError(api.CodeInvalid, `send {"Namespace": "shop"}`, "the body names no namespace")
+	}
+	return c.written(state.AssignVolume{RequestID: c.requestID, Key: e.owner.Key, Namespace: req.Namespace,
+		Time: c.s.b.Now()})
+}
+
+// permitMounts refuses to start a job whose mounts the caller's host_volume rules forbid.
+func (c *call) permitMounts(job *state.Job) error {
+	if job == nil || c.grant.All() {
+		return nil
+	}
+	for _, use := range job.VolumeUses() {
+		if allowed, _ := c.grant.Mount(use); !allowed {
+			how := "read-write"
+			if use.ReadOnly {
+				how = "read-only"
+			}
+			err := api.NewError(api.CodeForbidden, "you are "+c.grant.name(),
+				"job %s mounts volume %q %s, which a host_volume rule of your policies forbids", job.ID, use.Name, how)
+			c.note(c.r.URL.Path, err)
+			return err
+		}
+	}
+	return nil
+}
+
+// claimVolumes gives a job's namespace the unowned volumes that the job names, if the caller may decide that. The notes
+// tell the caller what became of each.
+func (c *call) claimVolumes(job *state.Job) (notes []string, err error) {
+	snap := c.s.b.State.Snapshot()
+	if snap.Level() < ownersLevel {
+		return nil, nil
+	}
+	var names []string
+	for _, use := range job.VolumeUses() {
+		exists := func() bool { return snap.VolumeExists(use.Name) }
+		switch {
+		case use.Dynamic || slices.Contains(names, use.Name) || !snap.Unowned(job.Namespace, use.Name):
+		case use.Named && len(snap.VolumeOwner(use.Name).Nodes) == 0 && snap.Volume(use.Name) == nil:
+		case c.mayClaim(snap, job.Namespace, use):
+			if names = append(names, use.Name); exists() {
+				notes = append(notes, fmt.Sprintf("volume %q had no owner and now belongs to namespace %q", use.Name,
+					job.Namespace))
+			}
+		case exists():
+			notes = append(notes, fmt.Sprintf("the job does not get the existing volume %q, which has no owner; an "+
+				"operator can run: drover volume assign %[1]s --to %s", use.Name, job.Namespace))
+		}
+	}
+	if len(names) > 0 {
+		_, err = propose[any](c, state.ClaimVolumes{Namespace: job.Namespace, Names: names, Time: c.s.b.Now()})
+	}
+	return slices.Compact(notes), err
+}
+
+// mayClaim reports whether the caller may give an unowned volume to a namespace. What containers wrote before volumes
+// had owners goes only to a namespace that existed then and that is not restricted.
+func (c *call) mayClaim(snap *state.Snapshot, namespace string, use state.VolumeUse) bool {
+	o := snap.VolumeOwner(use.Name)
+	if len(o.Nodes) > 0 {
+		n := snap.Namespace(namespace)
+		return c.grant.ManagesVolumes() && n != nil && n.CreateIndex < o.CreateIndex && n.Capabilities == nil
+	}
+	_, granted := c.grant.Mount(use)
+	return c.grant.ManagesVolumes() || granted && snap.OffersHostVolume(use.Name)
+}

@@ -1,0 +1,136 @@
+package server
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// volumeNode registers a node with a host volume and the volumes that containers have created.
+func (h *herd) volumeNode(named ...string) {
+	n := testNode("n1")
+	n.Level, n.NamedVolumes = state.MaxLevel, named
+	n.HostVolumes = map[string]state.HostVolume{"certs": {Path: "/certs"}}
+	h.must(state.RegisterNode{Node: n})
+}
+
+func (h *herd) current() *state.Snapshot { return h.agents["s1"].store.Snapshot() }
+
+func jobWithVolume(namespace, source string, readOnly bool) *state.Job {
+	j := testJob(source, 1)
+	g := &j.TaskGroups[0]
+	j.Namespace, g.Tasks[0].VolumeMounts = namespace, []state.VolumeMount{{Volume: "v", Destination: "/v"}}
+	g.Volumes = map[string]state.VolumeRequest{"v": {Name: "v", Type: "host", Source: source, ReadOnly: readOnly}}
+	return j
+}
+
+func (h *herd) submit(token string, j *state.Job) error {
+	return errOf(h.as("s1", token).RegisterJob(h.t.Context(), &api.JobRegisterRequest{Job: j}, api.WriteOptions{}))
+}
+
+// TestVolumesOfOtherNamespaces: a namespace's write policy covers its volumes and no others, also with a volume block.
+func TestVolumesOfOtherNamespaces(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *herd) {
+		h.volumeNode("bank/data", "other/data")
+		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "wide", Volume: state.AccessWrite,
+			Node: state.AccessRead, Namespaces: []state.NamespaceRule{{Name: "other", Access: state.AccessWrite}}}})
+		h.token("wide")
+		ctx, root := t.Context(), h.as("s1", "management")
+		bank, own := api.WriteOptions{Namespace: "bank"}, api.WriteOptions{Namespace: "other"}
+		create := api.VolumeCreateRequest{Name: "pg", NodeID: "n1"}
+		if _, err := root.CreateVolume(ctx, create, bank); err != nil {
+			t.Fatal(err)
+		}
+		dir := h.current().Volume("bank/pg").Copy.Dir
+		h.must(state.TendVolume{Term: testTerm, Name: "bank/pg", Dir: dir, Path: "/pg"})
+		for _, token := range []string{"elsewhere", "wide"} {
+			c := h.as("s1", token)
+			wantCode(t, errOf(c.CreateVolume(ctx, create, bank)), api.CodeForbidden)
+			wantCode(t, errOf(c.CreateVolume(ctx, create, api.WriteOptions{})), api.CodeForbidden)
+			for _, w := range []api.WriteOptions{bank, own, {}} {
+				wantCode(t, errOf(c.DeleteVolume(ctx, "pg", true, w)), api.CodeNotFound)
+				wantCode(t, errOf(c.MoveVolume(ctx, "pg", "n1", w)), api.CodeNotFound)
+				wantCode(t, errOf(c.AssignVolume(ctx, "certs", "other", w)), api.CodeNotFound)
+			}
+			share := api.VolumeShareRequest{Namespaces: []string{"bank"}}
+			wantCode(t, errOf(c.ShareVolume(ctx, "data", share, own)), api.CodeForbidden)
+			wantVolumes(t, c, "other/data named")
+		}
+		if n, _, err := h.as("s1", "wide").Node(ctx, "n1", api.QueryOptions{}); err != nil || len(n.HostVolumes) != 1 {
+			t.Errorf("the node shows %+v, %v", n, err)
+		}
+		if _, err := h.as("s1", "elsewhere").CreateVolume(ctx, create, own); err != nil {
+			t.Error(err)
+		}
+		wantVolumes(t, root, "default/certs host", "bank/data named", "other/data named", "bank/pg created",
+			"other/pg created")
+		wantCode(t, errOf(root.DeleteVolume(ctx, "data", false, api.WriteOptions{})), api.CodeConflict)
+	})
+}
+
+func wantVolumes(t *testing.T, c *api.Client, want ...string) {
+	t.Helper()
+	list, _, err := c.Volumes(t.Context(), api.QueryOptions{})
+	var got []string
+	for _, v := range list {
+		got = append(got, v.Namespace+"/"+v.Name+" "+v.Type)
+	}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("listed %q, %v; want %q", got, err, want)
+	}
+}
+
+// TestHostVolumeRules: a rule restricts every way to start a job, and only an operator or a rule gives a namespace an
+// unowned volume.
+func TestHostVolumeRules(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *herd) {
+		h.volumeNode()
+		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "ruled",
+			Namespaces:  []state.NamespaceRule{{Name: "other", Access: state.AccessWrite}},
+			HostVolumes: []state.HostVolumeRule{{Name: "cert*", Access: "read"}, {Name: "pg", Access: "deny"}}}})
+		h.token("ruled")
+		for _, step := range [][2]string{{"elsewhere", "other/certs"}, {"ruled", "certs"}} {
+			if err := h.submit(step[0], jobWithVolume("other", "certs", true)); err != nil {
+				t.Fatal(err)
+			}
+			if key := h.current().VolumeKey("other", "certs", false); key != step[1] {
+				t.Errorf("after %s has submitted the job, it mounts %q, want %q", step[0], key, step[1])
+			}
+		}
+		wantCode(t, h.submit("ruled", jobWithVolume("other", "certs", false)), api.CodeForbidden)
+		for _, entry := range []string{"pg:/x:ro", "p${meta.rest}:/x", "${NOMAD_JOB_ID}:/x"} {
+			j := testJob("pg", 1)
+			task := &j.TaskGroups[0].Tasks[0]
+			j.Namespace, task.Driver = "other", "docker"
+			task.Config = map[string]any{"image": "app", "volumes": []string{entry}}
+			wantCode(t, h.submit("ruled", j), api.CodeForbidden)
+		}
+		h.must(state.RegisterJob{Job: jobWithVolume("other", "pg", true)})
+		c, w := h.as("s1", "ruled"), api.WriteOptions{Namespace: "other"}
+		wantCode(t, errOf(c.ScaleJob(t.Context(), "pg", "", 2, w)), api.CodeForbidden)
+		wantCode(t, errOf(c.StartJob(t.Context(), "pg", w)), api.CodeForbidden)
+	})
+}
+
+// TestLeftoverData: what a job wrote that was purged before volumes had owners goes to a namespace only on an
+// operator's request.
+func TestLeftoverData(t *testing.T) {
+	runSecure(t, func(t *testing.T, h *herd) {
+		h.must(state.PutNamespace{Namespace: &state.Namespace{Name: "bank"}})
+		h.must(state.PutNamespace{Namespace: &state.Namespace{Name: "other"}})
+		h.volumeNode("data")
+		for _, step := range [][3]string{
+			{"elsewhere", "other", "other/data"}, {"management", "new", "new/data"}, {"management", "bank", "data"},
+			{"management", "other", "other/data"},
+		} {
+			if err := h.submit(step[0], jobWithVolume(step[1], "data", false)); err != nil {
+				t.Fatal(err)
+			}
+			if key := h.current().VolumeKey(step[1], "data", true); key != step[2] {
+				t.Errorf("%s in namespace %s gets %q, want %q", step[0], step[1], key, step[2])
+			}
+		}
+	})
+}

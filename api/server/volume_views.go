@@ -1,0 +1,173 @@
+package server
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// volumeEntry is a volume of any kind that exists.
+type volumeEntry struct {
+	kind  string // an api.VolumeType constant
+	owner *state.VolumeOwner
+	row   *state.Volume // of a created one, or of a named one that is being deleted
+	nodes []string      // IDs of the nodes with its data, for the other kinds
+}
+
+func (e *volumeEntry) pageKey() string {
+	return e.owner.Name + "\x00" + e.owner.Namespaces()[0] + "\x00" + e.kind
+}
+
+// volumeEntries lists all volumes whose names have a prefix, in order of name and namespace.
+func volumeEntries(snap *state.Snapshot, prefix string) (all []*volumeEntry) {
+	for v := range snap.Volumes() {
+		kind := api.VolumeTypeCreated
+		if slices.ContainsFunc(v.Old, state.VolumeDir.Named) {
+			kind = api.VolumeTypeNamed
+		}
+		all = append(all, &volumeEntry{kind: kind, owner: snap.VolumeOwner(v.Key()), row: v})
+	}
+	for o := range snap.VolumeOwners() {
+		if len(o.Nodes) > 0 && snap.Volume(o.Key) == nil {
+			all = append(all, &volumeEntry{kind: api.VolumeTypeNamed, owner: o, nodes: o.Nodes})
+		}
+	}
+	offered := map[string][]string{}
+	for n := range snap.Nodes() {
+		for name, there := range n.HostVolumes {
+			if !there.Made {
+				offered[name] = append(offered[name], n.ID)
+			}
+		}
+	}
+	for name, nodes := range offered {
+		all = append(all, &volumeEntry{kind: api.VolumeTypeHost, owner: snap.VolumeOwner(name), nodes: nodes})
+	}
+	all = slices.DeleteFunc(all, func(e *volumeEntry) bool { return !strings.HasPrefix(e.owner.Name, prefix) })
+	slices.SortFunc(all, func(a, b *volumeEntry) int { return strings.Compare(a.pageKey(), b.pageKey()) })
+	return all
+}
+
+// seesVolume reports whether the caller may see the volumes of one of the namespaces that use a volume.
+func (g *grant) seesVolume(o *state.VolumeOwner) bool {
+	return slices.ContainsFunc(o.Namespaces(), func(ns string) bool { return g.Allows(api.CapVolumeRead, ns) })
+}
+
+// visibleVolumes lists the volumes that the caller may see in the namespace of the request; in all, if it names none.
+func (c *call) visibleVolumes(snap *state.Snapshot, prefix string) []*volumeEntry {
+	asked := cmp.Or(c.query.Get("namespace"), api.AllNamespaces)
+	return slices.DeleteFunc(volumeEntries(snap, prefix), func(e *volumeEntry) bool {
+		if asked == api.AllNamespaces {
+			return !c.grant.seesVolume(e.owner)
+		}
+		return !slices.Contains(e.owner.Namespaces(), asked) || !c.grant.Allows(api.CapVolumeRead, asked)
+	})
+}
+
+// findVolume finds the volume that the path names. Without a namespace in the request it is that of the default
+// namespace, or else the only one of its name that the caller may see.
+func (c *call) findVolume(snap *state.Snapshot) (*volumeEntry, error) {
+	found := slices.DeleteFunc(c.visibleVolumes(snap, c.id()), func(e *volumeEntry) bool {
+		return e.owner.Name != c.id()
+	})
+	var namespaces []string
+	for _, e := range found {
+		if slices.Contains(e.owner.Namespaces(), api.DefaultNamespace) && !c.query.Has("namespace") {
+			return e, nil
+		}
+		namespaces = append(namespaces, e.owner.Namespaces()[0])
+	}
+	switch namespaces = slices.Compact(namespaces); len(namespaces) {
+	case 0:
+		return nil, api.NewError(api.CodeNotFound, "list them with `drover volume list` or GET /v1/volumes",
+			"there is no volume %s", c.id())
+	case 1:
+		return found[0], nil
+	}
+	return nil, api.NewError(api.CodeConflict, "choose one with --namespace",
+		"there is a volume %s in each of the namespaces %s", c.id(), strings.Join(namespaces, ", "))
+}
+
+func (c *call) volumeView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
+	view, nodes := api.VolumeView{}, e.nodes
+	if e.row != nil {
+		view, nodes = createdView(snap, e.row), []string{e.row.NodeID}
+	} else {
+		view = nodeLocalView(snap, e)
+	}
+	v := *view.Volume
+	v.Namespace = e.owner.Namespaces()[0]
+	view.Volume, view.Type, view.SharedWith, view.Allocations = &v, e.kind, e.owner.SharedWith, []api.VolumeUser{}
+	view.Unclaimed = e.owner.Namespace == ""
+	for _, a := range snap.VolumeUsersOn(e.owner.Key, nodes...) {
+		if c.seesAlloc(a) {
+			view.Allocations = append(view.Allocations, api.VolumeUser{
+				ID: a.ID, Name: a.Name, Namespace: a.Namespace, JobID: a.JobID, ClientStatus: snap.ClientStatus(a),
+			})
+		}
+	}
+	return view
+}
+
+func createdView(snap *state.Snapshot, v *state.Volume) api.VolumeView {
+	view := api.VolumeView{Volume: v, Status: api.VolumeReady}
+	n := snap.Node(v.NodeID)
+	if n != nil {
+		view.NodeName = n.Name
+	}
+	if v.Copy != nil {
+		if to := snap.Node(v.Copy.NodeID); to != nil {
+			view.MovingTo = to.Name
+		}
+	}
+	switch {
+	case v.Deleted:
+		view.Status = api.VolumeDeleting
+	case v.NodeID == "" && v.Copy == nil:
+		view.Status = api.VolumeFailed
+	case v.NodeID == "":
+		view.Status, view.NodeName, view.MovingTo = api.VolumePending, view.MovingTo, ""
+	case v.Copy != nil:
+		view.Status = api.VolumeMoving
+	case n == nil || n.Status != state.NodeStatusReady:
+		view.Status = api.VolumeUnavailable
+	}
+	return view
+}
+
+// nodeLocalView describes a volume of which each of its nodes has a directory.
+func nodeLocalView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
+	v := &state.Volume{Name: e.owner.Name, CreateIndex: e.owner.CreateIndex, ModifyIndex: e.owner.ModifyIndex}
+	view := api.VolumeView{Volume: v, Status: api.VolumeUnavailable}
+	for _, id := range e.nodes {
+		n := cmp.Or(snap.Node(id), &state.Node{Name: id})
+		if view.NodeNames = append(view.NodeNames, n.Name); n.Status == state.NodeStatusReady {
+			view.Status = api.VolumeReady
+		}
+		if len(e.nodes) == 1 {
+			v.NodeID, view.NodeName = id, n.Name
+			if e.kind == api.VolumeTypeHost {
+				v.Path = n.HostVolumes[e.owner.Key].Path
+			}
+		}
+	}
+	slices.Sort(view.NodeNames)
+	return view
+}
+
+// visibleNode is a node without the created volumes of namespaces that the caller may not see.
+func (g *grant) visibleNode(snap *state.Snapshot, n *state.Node) *state.Node {
+	if g.All() || len(n.HostVolumes) == 0 {
+		return n
+	}
+	shown := *n
+	shown.HostVolumes = maps.Clone(n.HostVolumes)
+	maps.DeleteFunc(shown.HostVolumes, func(key string, there state.HostVolume) bool {
+		return there.Made && !g.seesVolume(snap.VolumeOwner(key))
+	})
+	return &shown
+}

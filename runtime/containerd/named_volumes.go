@@ -1,0 +1,102 @@
+package containerd
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/state"
+)
+
+// scopedVolumes is the subdirectory for volumes whose key has a namespace. No volume name begins with a dot.
+const scopedVolumes = ".namespaces"
+
+func (d *Driver) volumesDir() string { return filepath.Join(d.cfg.dir(), "volumes") }
+
+// volumeDir is the directory of the named volume with a key.
+func (d *Driver) volumeDir(key string) string {
+	if path := d.createdVolume(key); path != "" {
+		return path
+	}
+	return d.OwnVolume(key)
+}
+
+func (d *Driver) createdVolume(key string) string {
+	if d.cfg.Volume == nil {
+		return ""
+	}
+	return d.cfg.Volume(key)
+}
+
+// OwnVolume is where containers create the volume with a key, see state.VolumeOwner. It is "" if no container can name
+// that volume.
+func (d *Driver) OwnVolume(key string) string {
+	switch namespace, name := state.SplitVolumeKey(key); {
+	case !volumeName.MatchString(name):
+		return ""
+	case name == key:
+		return filepath.Join(d.volumesDir(), name)
+	case filepath.IsLocal(namespace) && namespace != ".":
+		return filepath.Join(d.volumesDir(), scopedVolumes, namespace, name)
+	}
+	return ""
+}
+
+// NamedVolumes lists the keys of the volumes that containers have created on this node.
+func (d *Driver) NamedVolumes() ([]string, error) {
+	keys, err := subdirectories(d.volumesDir())
+	if err != nil {
+		return nil, err
+	}
+	namespaces, err := subdirectories(filepath.Join(d.volumesDir(), scopedVolumes))
+	if err != nil {
+		return nil, err
+	}
+	for _, namespace := range namespaces {
+		names, err := subdirectories(filepath.Join(d.volumesDir(), scopedVolumes, namespace))
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			keys = append(keys, namespace+"/"+name)
+		}
+	}
+	return slices.DeleteFunc(keys, func(key string) bool { return d.OwnVolume(key) == "" }), nil
+}
+
+func subdirectories(dir string) (names []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if e.IsDir() || e.Type() == fs.ModeSymlink { // an operator may have moved a volume to another disk
+			names = append(names, e.Name())
+		}
+	}
+	return names, err
+}
+
+// keyedVolumes replaces the names of the task's volumes by their keys.
+func (d *Driver) keyedVolumes(o options, spec runtime.TaskSpec) (options, error) {
+	o.Volumes, o.Mounts = slices.Clone(o.Volumes), slices.Clone(o.Mounts)
+	for _, list := range [][]mountOption{o.Volumes, o.Mounts} {
+		for i, m := range list {
+			if m.Type != mountVolume {
+				continue
+			}
+			key := spec.VolumeNames.Scope.Key(spec.Namespace, m.Source, true)
+			if d.createdVolume(key) != "" && spec.VolumeNames.Unclaimed(key, !m.ReadOnly) {
+				return o, fmt.Errorf("config.%s: %q is a created volume, so the servers must know that the task "+
+					"mounts it; write its name without variables of the node or of templates: %w", m.key, m.Source,
+					runtime.ErrNotRetryable)
+			}
+			list[i].Source = key
+		}
+	}
+	return o, nil
+}

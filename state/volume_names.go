@@ -1,0 +1,177 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Placeholders in the Source of a named volume whose name is interpolated. Docker's volume names contain neither.
+const (
+	indexPlaceholder = "{index}" // the index of the allocation
+	anyPlaceholder   = "*"       // a value that only the node knows
+)
+
+// maxIndexedVolumes bounds the names that are listed for one request with per-allocation names.
+const maxIndexedVolumes = 1000
+
+// VolumeRequests are the volumes that a group of the job mounts. Unlike TaskGroup.VolumeRequests it interpolates the
+// names of Docker volumes as far as the job determines them.
+func (j *Job) VolumeRequests(g *TaskGroup) []VolumeRequest { return j.volumeRequestsOn(g, nil) }
+
+// VolumeRequests are the volumes of a group as the cluster's level defines them.
+func (s *Snapshot) VolumeRequests(j *Job, g *TaskGroup) []VolumeRequest {
+	if s.meta.Level < ownersLevel {
+		return g.VolumeRequests()
+	}
+	return j.VolumeRequests(g)
+}
+
+// volumeRequestsOn also interpolates the variables of a node, unless n is nil.
+func (j *Job) volumeRequestsOn(g *TaskGroup, n *Node) []VolumeRequest {
+	out := g.declaredVolumes()
+	for i := range g.Tasks {
+		if t := &g.Tasks[i]; len(t.Config) > 0 && DriverOf(t) == "containerd" {
+			out = append(out, taskVariables{j, g, t, n}.namedVolumes()...)
+		}
+	}
+	return out
+}
+
+// Dynamic reports whether only the node knows the name of the volume. Source is then a pattern with * in it.
+func (v *VolumeRequest) Dynamic() bool {
+	return v.Named() && strings.Contains(v.Source, anyPlaceholder)
+}
+
+// Names lists the volumes that the allocations of a group with this count mount for the request.
+func (v *VolumeRequest) Names(count int) (names []string) {
+	if !v.PerAlloc {
+		count = 1
+	}
+	for i := range min(max(count, 1), maxIndexedVolumes) {
+		names = append(names, v.SourceOf(i))
+	}
+	return names
+}
+
+// pattern matches, with path.Match, every name that a request for a named volume can yield.
+func (v *VolumeRequest) pattern() string {
+	return strings.ReplaceAll(v.Source, indexPlaceholder, "[0-9]*")
+}
+
+// taskVariables interpolates what a node would, as far as the servers know the values.
+type taskVariables struct {
+	job   *Job
+	group *TaskGroup
+	task  *Task
+	node  *Node // nil for any
+}
+
+func (x taskVariables) namedVolumes() (out []VolumeRequest) {
+	add := func(name string, writes bool) {
+		out = append(out, VolumeRequest{Name: name, Type: volumeTypeNamed, Source: name, ReadOnly: !writes,
+			PerAlloc: strings.Contains(name, indexPlaceholder)})
+	}
+	sample := strings.NewReplacer(indexPlaceholder, "0", anyPlaceholder, "0")
+	for _, entry := range elements(x.task.Config["volumes"]) {
+		text, _ := entry.(string)
+		text = x.expand(text, true)
+		if name, _, _ := strings.Cut(text, ":"); DockerVolume(sample.Replace(name)) != "" && !x.task.renders(name) {
+			add(name, writesTo(text))
+		}
+	}
+	for _, m := range slices.Concat(elements(x.task.Config["mount"]), elements(x.task.Config["mounts"])) {
+		m, _ := m.(map[string]any)
+		kind, _ := m["type"].(string)
+		name, _ := m["source"].(string)
+		kind, name = x.expand(kind, true), x.expand(name, true)
+		isVolume := kind == "" || kind == "volume" || strings.Contains(kind, anyPlaceholder)
+		if isVolume && name != "" && !strings.Contains(name, "/") {
+			add(name, fmt.Sprint(m["readonly"]) != "true")
+		}
+	}
+	return out
+}
+
+// expand replaces each ${name} by its value or a placeholder. The task's env block counts if withEnv is set.
+func (x taskVariables) expand(text string, withEnv bool) string {
+	if !strings.Contains(text, "${") {
+		return text
+	}
+	var out strings.Builder
+	for out.Len() <= maxPathBytes {
+		before, rest, opens := strings.Cut(text, "${")
+		name, after, closes := strings.Cut(rest, "}")
+		if !opens || !closes {
+			return out.String() + text
+		}
+		name = strings.NewReplacer(`["`, ".", `"]`, "", " ", "").Replace(name)
+		out.WriteString(before + x.value(strings.TrimPrefix(name, "env."), withEnv))
+		text = after
+	}
+	return anyPlaceholder
+}
+
+func (x taskVariables) value(name string, withEnv bool) string {
+	if v, set := x.task.Env[name]; set && withEnv {
+		return x.expand(v, false)
+	}
+	for _, prefix := range []string{"NOMAD_", "DROVER_"} {
+		if builtin, is := strings.CutPrefix(name, prefix); is {
+			return x.builtin(builtin)
+		}
+	}
+	if v, known := x.ofNode(name); known {
+		return v
+	}
+	return anyPlaceholder
+}
+
+func (x taskVariables) builtin(name string) string {
+	if key, is := strings.CutPrefix(name, "META_"); is {
+		return x.meta(key)
+	}
+	if v, known := map[string]string{
+		"ALLOC_INDEX": indexPlaceholder, "TASK_NAME": x.task.Name, "GROUP_NAME": x.group.Name, "JOB_ID": x.job.ID,
+		"JOB_NAME": x.job.Name, "NAMESPACE": x.job.Namespace,
+		"ALLOC_DIR": "/alloc", "TASK_DIR": "/local", "SECRETS_DIR": "/secrets",
+	}[name]; known {
+		return v
+	}
+	return anyPlaceholder
+}
+
+// meta is the value of a meta key. A dispatch may set any key of a parameterized job.
+func (x taskVariables) meta(key string) string {
+	if x.job.ParameterizedJob != nil {
+		return anyPlaceholder
+	}
+	for _, meta := range []map[string]string{x.task.Meta, x.group.Meta, x.job.Meta} {
+		if v, set := meta[key]; set {
+			return v
+		}
+		for _, k := range sortedKeys(meta) {
+			if strings.ToUpper(k) == key {
+				return meta[k]
+			}
+		}
+	}
+	return anyPlaceholder
+}
+
+func (x taskVariables) ofNode(name string) (value string, known bool) {
+	n := x.node
+	if n == nil {
+		return "", false
+	}
+	switch root, key, _ := strings.Cut(name, "."); root {
+	case "attr":
+		return n.Attributes[key], true
+	case "meta":
+		return n.Meta[key], true
+	case "node":
+		value, known = map[string]string{"unique.id": n.ID, "unique.name": n.Name, "datacenter": n.Datacenter,
+			"region": n.Region, "pool": n.NodePool, "class": n.NodeClass}[key]
+	}
+	return value, known
+}

@@ -1,0 +1,257 @@
+package state
+
+import (
+	"cmp"
+	"iter"
+	"path"
+	"slices"
+	"strings"
+)
+
+// ownersLevel is the cluster level from which volumes belong to namespaces.
+const ownersLevel = 4
+
+// VolumeOwner records which namespaces may use a volume of any kind: a created one, a host_volume of agents, or one
+// that containers create by name. From level 4 on.
+//
+// Jobs refer to a volume by name; the cluster and the nodes identify it by a key. The key is "namespace/name", or the
+// bare name for a host_volume, a volume from before level 4, and a volume of the default namespace. A bare key that has
+// no owner is available to the default namespace only.
+type VolumeOwner struct {
+	Name       string
+	Key        string   `json:",omitempty"` // "" if Name is a pattern: an interpolated name from before level 4
+	Namespace  string   `json:",omitempty"` // "" for data that a node has reported and no job is known to have written
+	SharedWith []string `json:",omitempty"` // other namespaces, whose jobs use it by the same name
+	Nodes      []string `json:",omitempty"` // IDs of the nodes on which containers have created it
+
+	CreateIndex uint64
+	ModifyIndex uint64
+}
+
+func volumeOwnerTable() kind[VolumeOwner] {
+	return kind[VolumeOwner]{
+		name: "volume-owners", key: (*VolumeOwner).rowKey,
+		indexes:  func(o *VolumeOwner) (*uint64, *uint64) { return &o.CreateIndex, &o.ModifyIndex },
+		commands: []commandKind{command[ClaimVolumes](), command[ShareVolume](), command[AssignVolume]()},
+	}
+}
+
+// rowKey groups the rows by name, and all patterns under the empty name.
+func (o *VolumeOwner) rowKey() string {
+	if o.Key == "" {
+		return rowKey("", o.Name)
+	}
+	return rowKey(o.Name, o.Key)
+}
+
+// Namespaces are the owner and those that it shares the volume with.
+func (o *VolumeOwner) Namespaces() []string {
+	return append([]string{cmp.Or(o.Namespace, NamespaceDefault)}, o.SharedWith...)
+}
+
+// grants reports whether the row explicitly gives the volume to a namespace.
+func (o *VolumeOwner) grants(namespace string) bool {
+	return o.Namespace == namespace || slices.Contains(o.SharedWith, namespace)
+}
+
+// SplitVolumeKey returns the parts of a key. namespace is "" for a bare key.
+func SplitVolumeKey(key string) (namespace, name string) {
+	if namespace, name, both := strings.Cut(key, "/"); both {
+		return namespace, name
+	}
+	return "", key
+}
+
+func volumeName(key string) string {
+	_, name := SplitVolumeKey(key)
+	return name
+}
+
+// VolumeOwner returns the ownership of the volume with a key, also where no row records it.
+func (s *Snapshot) VolumeOwner(key string) *VolumeOwner {
+	namespace, name := SplitVolumeKey(key)
+	if o := tableOf[VolumeOwner](s).get(rowKey(name, key)); o != nil {
+		return o
+	}
+	return &VolumeOwner{Name: name, Key: key, Namespace: namespace}
+}
+
+// VolumeOwners yields the recorded ownerships in order of the volumes' names.
+func (s *Snapshot) VolumeOwners() iter.Seq[*VolumeOwner] {
+	return func(yield func(*VolumeOwner) bool) {
+		for o := range tableOf[VolumeOwner](s).all() {
+			if o.Key != "" && !yield(o) {
+				return
+			}
+		}
+	}
+}
+
+func (s *Snapshot) volumePatterns() iter.Seq[*VolumeOwner] {
+	return tableOf[VolumeOwner](s).prefixed(rowKey("", ""))
+}
+
+func matchesPattern(pattern, name string) bool {
+	ok, _ := path.Match(pattern, name) // a malformed pattern matches nothing
+	return ok
+}
+
+// VolumeScope is what a node needs to map the volume names of one namespace to keys.
+type VolumeScope struct {
+	Keys map[string]string `json:",omitempty"` // by name
+	// Patterns of Docker volume names from before level 4: those that the namespace uses, and those of others.
+	Own     []string `json:",omitempty"`
+	Foreign []string `json:",omitempty"`
+}
+
+// Key is the key of the volume that a name means in the namespace. named is set for a Docker volume. A nil scope is
+// that of an allocation from before level 4, in which every name is its own key.
+func (v *VolumeScope) Key(namespace, name string, named bool) string {
+	if v == nil {
+		return name
+	}
+	if key, known := v.Keys[name]; known {
+		return key
+	}
+	matches := func(pattern string) bool { return named && matchesPattern(pattern, name) }
+	if slices.ContainsFunc(v.Own, matches) ||
+		namespace == NamespaceDefault && !slices.ContainsFunc(v.Foreign, matches) {
+		return name
+	}
+	return namespace + "/" + name
+}
+
+// scopeOf makes the scope of a namespace from the rows of some names.
+func (s *Snapshot) scopeOf(namespace string, rows iter.Seq[*VolumeOwner]) *VolumeScope {
+	v := &VolumeScope{Keys: map[string]string{}}
+	for o := range s.volumePatterns() {
+		if o.grants(namespace) {
+			v.Own = append(v.Own, o.Name)
+		} else if namespace == NamespaceDefault {
+			v.Foreign = append(v.Foreign, o.Name)
+		}
+	}
+	for o := range rows {
+		_, known := v.Keys[o.Name]
+		switch {
+		case o.grants(namespace):
+			v.Keys[o.Name] = o.Key
+		case !known && o.Key == o.Name && o.Namespace != "" && (namespace == NamespaceDefault || len(v.Own) > 0):
+			v.Keys[o.Name] = namespace + "/" + o.Name
+		}
+	}
+	return v
+}
+
+// VolumeScope is the scope for the allocations of a group; nil below level 4.
+func (s *Snapshot) VolumeScope(j *Job, g *TaskGroup) *VolumeScope {
+	if s.meta.Level < ownersLevel {
+		return nil
+	}
+	mounts := func(t Task) bool {
+		return t.Config["volumes"] != nil || t.Config["mount"] != nil || t.Config["mounts"] != nil
+	}
+	if len(g.Volumes) == 0 && !slices.ContainsFunc(g.Tasks, mounts) {
+		return &VolumeScope{}
+	}
+	return s.scopeOf(j.Namespace, s.VolumeOwners()) // all names: a template can change what a mount refers to
+}
+
+// VolumeKey is the key of the volume that a name means in a namespace. named is set for a Docker volume.
+func (s *Snapshot) VolumeKey(namespace, name string, named bool) string {
+	if s.meta.Level < ownersLevel {
+		return name
+	}
+	return s.scopeOf(namespace, tableOf[VolumeOwner](s).prefixed(rowKey(name, ""))).Key(namespace, name, named)
+}
+
+// keyOf is the key of the volume that an allocation mounts for a request.
+func (s *Snapshot) keyOf(a *Alloc, r *VolumeRequest) string {
+	return s.VolumeKey(a.Namespace, r.SourceOf(a.Index), r.Named())
+}
+
+// needsScope reports whether a request is safe only on a node that maps names to keys. An agent of level 3 takes every
+// name as the key.
+func (s *Snapshot) needsScope(namespace, key string, r *VolumeRequest) bool {
+	if !r.Dynamic() {
+		return key != volumeName(key)
+	}
+	for o := range tableOf[VolumeOwner](s).all() {
+		foreign := o.Namespace != "" && !o.grants(namespace)
+		if foreign && (o.Key == "" || o.Key == o.Name && matchesPattern(r.pattern(), o.Name)) {
+			return true
+		}
+	}
+	return key != volumeName(key)
+}
+
+// OffersHostVolume reports whether an agent's configuration has a host_volume of this name.
+func (s *Snapshot) OffersHostVolume(name string) bool {
+	for n := range s.Nodes() {
+		if there, offers := n.HostVolumes[name]; offers && !there.Made {
+			return true
+		}
+	}
+	return false
+}
+
+// VolumeExists reports whether there is data under a key, or will be soon.
+func (s *Snapshot) VolumeExists(key string) bool {
+	return s.Volume(key) != nil || len(s.VolumeOwner(key).Nodes) > 0 || s.OffersHostVolume(key)
+}
+
+// VolumeUsersOn lists the allocations on some nodes that hold a volume.
+func (s *Snapshot) VolumeUsersOn(key string, nodeIDs ...string) (users []*Alloc) {
+	for _, id := range nodeIDs {
+		for a := range s.AllocsByNode(id) {
+			if _, uses := s.use(a, key); uses && s.mayRun(a) {
+				users = append(users, a)
+			}
+		}
+	}
+	return users
+}
+
+// userIn finds an allocation of a namespace that holds a volume, on any node.
+func (s *Snapshot) userIn(namespace, key string) *Alloc {
+	for k := range s.JobsOfAllocs() {
+		if k.Namespace != namespace {
+			continue
+		}
+		for a := range s.AllocsByJob(k.Namespace, k.ID) {
+			if _, uses := s.use(a, key); uses && s.mayRun(a) {
+				return a
+			}
+		}
+	}
+	return nil
+}
+
+// VolumeUse is a volume name that a job mounts.
+type VolumeUse struct {
+	Name     string // a pattern with * if Dynamic
+	Named    bool   // a Docker volume
+	Dynamic  bool   // only the node knows the name
+	ReadOnly bool
+}
+
+// VolumeUses lists the volume names that the allocations of the job mount.
+func (j *Job) VolumeUses() (uses []VolumeUse) {
+	for i := range j.TaskGroups {
+		g := &j.TaskGroups[i]
+		for _, r := range j.VolumeRequests(g) {
+			for _, name := range r.Names(g.Count) {
+				uses = append(uses, VolumeUse{Name: name, Named: r.Named(), Dynamic: r.Dynamic(), ReadOnly: r.ReadOnly})
+			}
+		}
+	}
+	return uses
+}
+
+// Unowned reports whether a job of another namespace than the default one could claim the volume with this bare name:
+// it has no owner, and the namespace has no volume of that name.
+func (s *Snapshot) Unowned(namespace, name string) bool {
+	key := s.VolumeKey(namespace, name, true)
+	return key != name && s.VolumeOwner(name).Namespace == "" && s.VolumeKey(NamespaceDefault, name, true) == name &&
+		!s.VolumeExists(key) && s.userIn(namespace, key) == nil && len(s.VolumeOwner(key).SharedWith) == 0
+}
