@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -41,8 +42,8 @@ type DataDir struct {
 	full    error     // what came of it
 }
 
-// OpenDataDir makes the directory if need be (mode 0700: raft's log holds what jobs hold), locks it, and reads who this
-// agent is. The boot counter is raised, on disk too, before it returns.
+// OpenDataDir makes the directory if need be, sets its mode to 0700, locks it, and reads who this agent is.
+// The boot counter is raised, on disk too, before it returns.
 func OpenDataDir(path string) (*DataDir, error) {
 	d, err := openDataDir(path)
 	switch {
@@ -62,6 +63,9 @@ func openDataDir(path string) (*DataDir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err
 	}
+	if err := makePrivate(path); err != nil {
+		return nil, err
+	}
 	d := &DataDir{path: path}
 	var err error
 	if d.lock, err = lockDir(d.Path(lockFile)); err != nil {
@@ -71,6 +75,25 @@ func openDataDir(path string) (*DataDir, error) {
 		return nil, errors.Join(err, d.lock.Close())
 	}
 	return d, nil
+}
+
+// makePrivate closes a directory to other users. One that existed before, such as a mount point, is usually open.
+func makePrivate(path string) error {
+	resolved, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return err
+	}
+	if slices.Contains([]string{"/", "/tmp", "/var", "/var/tmp", "/var/lib", "/run", "/dev/shm", "/home"}, resolved) {
+		return errors.New("other programs need this directory; name a subdirectory of it")
+	}
+	info, err := os.Stat(resolved)
+	if err != nil || info.Mode().Perm()&0o077 == 0 {
+		return err
+	}
+	if err := os.Chmod(resolved, 0o700); err != nil {
+		return fmt.Errorf("set its mode to 0700: %w", err)
+	}
+	return nil
 }
 
 // begin reads, and raises the boot counter.

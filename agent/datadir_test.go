@@ -363,3 +363,18 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("got %+v, want %+v", id, before)
 	}
 }
+
+func TestDataDirBecomesPrivate(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Chmod(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	d, err := OpenDataDir(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 {
+		t.Errorf("the directory is %v, %v", info.Mode(), err)
+	}
+}

@@ -111,6 +111,7 @@ type RunOrder struct {
 	Indexes []int // as many as IDs
 
 	Volumes *state.VolumeScope `json:",omitempty"` // what volume names mean to them; from level 4 on
+	Images  *state.ImageScope  `json:",omitempty"` // which cached images they may use; from level 4 on
 }
 
 // Rows are the rows of the order, one for each ID.

@@ -51,6 +51,7 @@ type record struct {
 	Checks map[string]checkResult `json:",omitempty"` // by state.GroupCheck.ID
 
 	Volumes *state.VolumeScope `json:",omitempty"` // see Assigned
+	Images  *state.ImageScope  `json:",omitempty"`
 }
 
 // fault is why a node ends an allocation that nobody stops.
@@ -96,7 +97,7 @@ func castagnoli(b []byte) string {
 // newRecord makes the record of an allocation that was just assigned.
 func newRecord(as Assigned, bootID string) *record {
 	rec := &record{Format: recordFormat, BootID: bootID, Tasks: map[string]taskRecord{},
-		BegunAt: time.Now().UnixNano(), Volumes: as.Volumes}
+		BegunAt: time.Now().UnixNano(), Volumes: as.Volumes, Images: as.Images}
 	rec.assign(as)
 	return rec
 }

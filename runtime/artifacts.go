@@ -33,6 +33,8 @@ type Download struct {
 	Headers  map[string]string
 	Mode     string // one of the state.Artifact constants
 	Insecure bool
+
+	LocalFiles *LocalFiles // that it may come from
 }
 
 // fetchArtifacts fetches what the task has not got yet. Each artifact appears at its destination whole, and is then
@@ -101,7 +103,7 @@ func (in envInput) download(s scope, a *state.Artifact) (d Download, to string, 
 	if to, err = in.place(s, a.RelativeDest, a.Place); err != nil {
 		return d, "", fmt.Errorf("destination %w", err)
 	}
-	d = Download{Mode: a.GetterMode, Insecure: a.GetterInsecure}
+	d = Download{Mode: a.GetterMode, Insecure: a.GetterInsecure, LocalFiles: in.spec.LocalFiles}
 	if d.Source, err = s.expand(a.GetterSource); err != nil {
 		return d, "", fmt.Errorf("source: %w", err)
 	}

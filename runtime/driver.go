@@ -168,6 +168,8 @@ type TaskSpec struct {
 
 	Namespace   string // of its job
 	VolumeNames VolumeNames
+	ImageUser   ImageUser
+	LocalFiles  *LocalFiles // that its image may come from
 }
 
 // TaskDirs are the directories of a task on the host.

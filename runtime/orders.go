@@ -24,6 +24,7 @@ type Assigned struct {
 	Job   *state.Job
 	// Volumes says what volume names mean to it. The first order counts; nil is from a cluster below level 4.
 	Volumes *state.VolumeScope
+	Images  *state.ImageScope // likewise, for the use of cached images
 }
 
 // again is how long an ended allocation that the leader names again is not reported again.

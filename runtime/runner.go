@@ -53,6 +53,8 @@ type Config struct {
 	// Download fetches an artifact into an empty directory, as Fetched below it. It ends with ctx, and its errors hold
 	// no credentials. nil means that tasks with artifacts fail.
 	Download func(ctx context.Context, dir string, d Download) error
+	// LocalFiles are the files of this node that containers may name as the source of an artifact or an image.
+	LocalFiles *LocalFiles
 
 	// Values answer what templates read; nil means what Node and Services say. NodeChanged and ServicesChanged tell of
 	// changes then.

@@ -72,7 +72,7 @@ func (a *alloc) input(rec *record, name string) (envInput, error) {
 		Volumes:    volumes,
 		KillSignal: sig,
 
-		Namespace: rec.Alloc.Namespace, VolumeNames: rec.volumeNames(),
+		Namespace: rec.Alloc.Namespace, VolumeNames: rec.volumeNames(), ImageUser: rec.imageUser(t),
 	}
 	if a.r.cfg.Cgroup != "" {
 		s.Cgroup = filepath.Join(a.r.cfg.Cgroup, a.id, name)
@@ -85,6 +85,7 @@ func (a *alloc) input(rec *record, name string) (envInput, error) {
 	if in.inside = driver != nil && driver.InContainer(); !in.inside {
 		in.base = maps.Clone(a.r.cfg.HostEnv)
 	}
+	in.spec.LocalFiles = a.localFiles(rec, in.inside)
 	return in, nil
 }
 

@@ -21,6 +21,7 @@ type Containers struct {
 	AllowPrivileged bool
 	AllowCaps       []string // nil means containerd.DefaultCaps
 	AllowDevices    []string // paths, with * for a part of a name
+	AllowFiles      []string // paths that file:// artifacts and images may come from
 	AllowUnconfined bool     // security_opt may turn off seccomp and AppArmor
 	HostVolumes     bool     // volumes and mounts of absolute paths
 	PidsLimit       int      // processes of a task that says nothing; 0 means 4096
@@ -70,6 +71,9 @@ func containerKeys() []Key {
 			of(func(c *Containers) any { return &c.AllowCaps })},
 		{at + "allow_devices", "", "", "devices that jobs may use, such as \"/dev/dri/*\"",
 			of(func(c *Containers) any { return &c.AllowDevices })},
+		{at + "allow_files", "DROVER_ALLOW_FILES", "",
+			"paths that file:// images and artifacts of containers may come from (all with volumes.enabled)",
+			of(func(c *Containers) any { return &c.AllowFiles })},
 		{at + "allow_unconfined", "", "", "let security_opt turn off seccomp, AppArmor and the masks of /proc",
 			of(func(c *Containers) any { return &c.AllowUnconfined })},
 		{at + "volumes.enabled", "", "", "allow mounts of the node's paths",
@@ -196,6 +200,11 @@ func (k *checker) containers() {
 	for _, pattern := range c.AllowDevices {
 		if _, err := path.Match(pattern, "/"); err != nil || !strings.HasPrefix(pattern, "/") {
 			k.fail(at+"allow_devices", "want absolute paths, with * for a part of a name, not %q", pattern)
+		}
+	}
+	for _, dir := range c.AllowFiles {
+		if !path.IsAbs(dir) {
+			k.fail(at+"allow_files", "want absolute paths, not %q", dir)
 		}
 	}
 	k.between(at+"pids_limit", c.PidsLimit, 0, 1<<22)

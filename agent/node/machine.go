@@ -40,7 +40,7 @@ func (c *Client) runnerConfig() runtime.Config {
 	cfg.Logger, cfg.MaxKillTimeout = c.log, c.cfg.Client.MaxKillTimeout
 	cfg.MaxEnded, cfg.TidyEvery = c.cfg.Client.GCMaxAllocs, c.cfg.Client.GCInterval
 	if c.cfg.Simulated == nil { // simulated nodes have no processes
-		cfg.Download = artifacts.Get
+		cfg.Download, cfg.LocalFiles = artifacts.Get, c.localFiles()
 	}
 	if os.Geteuid() == 0 {
 		cfg.Cgroup = "/drover/" + c.cfg.NodeID
@@ -58,6 +58,18 @@ func (c *Client) redact(text string) string {
 		return r.Redact(text)
 	}
 	return text
+}
+
+// localFiles are the files of this node that containers may name as sources.
+func (c *Client) localFiles() *runtime.LocalFiles {
+	files := &runtime.LocalFiles{Allowed: c.cfg.Drivers.Containers.AllowFiles, DataDir: filepath.Clean(c.cfg.DataDir)}
+	if c.cfg.Drivers.Containers.HostVolumes {
+		files.Allowed = []string{"/"}
+	}
+	if resolved, err := filepath.EvalSymlinks(files.DataDir); err == nil {
+		files.DataDir = resolved
+	}
+	return files
 }
 
 // steps are what an allocation needs beside its directories.

@@ -191,7 +191,7 @@ func (l *Link) translate(resp *api.PollResponse) (runtime.Orders, error) {
 				r.Alloc.JobVersion)
 		}
 		for _, a := range r.Rows() {
-			as := runtime.Assigned{Alloc: a, Job: resp.Jobs[i], Volumes: r.Volumes}
+			as := runtime.Assigned{Alloc: a, Job: resp.Jobs[i], Volumes: r.Volumes, Images: r.Images}
 			l.assigned[a.ID] = as
 			o.Run = append(o.Run, as)
 		}

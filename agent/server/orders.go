@@ -119,7 +119,7 @@ func (r *runOrders) add(a *state.Alloc) {
 	i, known := r.at[like]
 	if !known || !plain(a) {
 		i = len(r.resp.Run)
-		r.resp.Run = append(r.resp.Run, api.RunOrder{Alloc: a, Volumes: r.volumeScope(a)})
+		r.resp.Run = append(r.resp.Run, r.order(a))
 		r.send(a)
 		if plain(a) {
 			if r.at == nil {
@@ -132,12 +132,13 @@ func (r *runOrders) add(a *state.Alloc) {
 	o.IDs, o.Indexes = append(o.IDs, a.ID), append(o.Indexes, a.Index)
 }
 
-func (r *runOrders) volumeScope(a *state.Alloc) *state.VolumeScope {
-	j := r.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
-	if j == nil || j.Group(a.TaskGroup) == nil {
-		return nil
+func (r *runOrders) order(a *state.Alloc) api.RunOrder {
+	o := api.RunOrder{Alloc: a}
+	if j := r.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil && j.Group(a.TaskGroup) != nil {
+		g := j.Group(a.TaskGroup)
+		o.Volumes, o.Images = r.snap.VolumeScope(j, g), r.snap.ImageScope(j, g)
 	}
-	return r.snap.VolumeScope(j, j.Group(a.TaskGroup))
+	return o
 }
 
 // plain reports whether the row has nothing that is its own.

@@ -193,7 +193,7 @@ func (n *Node) StartAgent() error {
 		}
 	}
 	args := slices.Concat([]string{cmp.Or(n.Binary, n.herd.Drover)}, n.command(), []string{"--config", file})
-	pid, err := n.Start("agent.log", nil, args...)
+	pid, err := n.Start("agent.log", []string{"DROVER_ALLOW_FILES=/"}, args...) // tests name images by file://
 	if err != nil {
 		return err
 	}

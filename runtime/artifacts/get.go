@@ -97,27 +97,46 @@ func fetch(s sources.Source, d runtime.Download, to string) (isDir bool, err err
 	if s.Kind == sources.HTTP {
 		return false, download(s.URL, d, to)
 	}
-	info, err := os.Stat(s.URL.Path)
+	from, err := d.LocalFiles.Open(s.URL.Path)
+	if err != nil {
+		return false, explainLocal(err)
+	}
+	defer from.Close()
+	info, err := from.Stat()
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return false, refuse("it does not exist on this node")
-	case errors.Is(err, fs.ErrPermission):
-		return false, refuse("not everybody on this node may read it")
 	case err != nil:
 		return false, err
 	case info.IsDir() && s.Checksum.IsZero():
-		return true, explainRead(os.CopyFS(to, os.DirFS(s.URL.Path)))
+		return true, explainRead(copyDir(to, from))
 	case info.IsDir():
 		return false, refuse("a directory has no checksum")
 	case !info.Mode().IsRegular():
 		return false, refuse("it is neither a file nor a directory")
 	}
-	from, err := os.Open(s.URL.Path)
-	if err != nil {
-		return false, explainRead(err)
-	}
-	defer from.Close()
 	return false, save(to, from)
+}
+
+// copyDir copies an open directory. Links that replace its entries meanwhile do not lead out of it.
+func copyDir(to string, dir *os.File) error {
+	root, err := os.OpenRoot(fmt.Sprintf("/proc/self/fd/%d", dir.Fd()))
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	return os.CopyFS(to, root.FS())
+}
+
+// explainLocal says why a path of this node cannot be read.
+func explainLocal(err error) error {
+	switch {
+	case errors.Is(err, sources.ErrForbidden):
+		return permanent{err}
+	case errors.Is(err, fs.ErrNotExist):
+		return refuse("it does not exist on this node")
+	case errors.Is(err, fs.ErrPermission):
+		return refuse("not everybody on this node may read it")
+	}
+	return err
 }
 
 func explainRead(err error) error {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -36,7 +37,16 @@ func clone(s sources.Source, d runtime.Download) error {
 	if at.Scheme != "ssh" {
 		at.User = nil // it is in the environment, which others cannot read
 	}
-	if err := g.run(append(args, "--", at.String(), tree)...); err != nil {
+	first := g
+	if at.Scheme == "file" {
+		path, err := d.LocalFiles.Resolve(at.Path)
+		if err != nil {
+			return explainLocal(err)
+		}
+		at = url.URL{Scheme: "file", Path: path}
+		first = git{env: append(slices.Clone(g.env), "GIT_ALLOW_PROTOCOL=file")}
+	}
+	if err := first.run(append(args, "--", at.String(), tree)...); err != nil {
 		return err
 	}
 	if s.Ref != "" && s.Depth == 0 {
@@ -75,7 +85,7 @@ func newGit(s sources.Source, d runtime.Download) (git, error) {
 		ssh += " -o IdentitiesOnly=yes -i " + filepath.Join(home, "key")
 	}
 	env := append(os.Environ(), "HOME="+home, "TMPDIR="+home, "GIT_TERMINAL_PROMPT=0", "GIT_SSH_COMMAND="+ssh,
-		"LC_ALL=C")
+		"LC_ALL=C", "GIT_ALLOW_PROTOCOL=http:https:ssh:git") // not file: a submodule could name any path of the node
 	if d.Insecure {
 		env = append(env, "GIT_SSL_NO_VERIFY=1")
 	}

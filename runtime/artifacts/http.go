@@ -145,9 +145,9 @@ func readList(file *url.URL, list string, d runtime.Download) (string, error) {
 		err = request(s.URL, d, s.URL.Host == file.Host && s.URL.Scheme == file.Scheme, read)
 		return text.String(), err
 	}
-	f, err := os.Open(s.URL.Path)
+	f, err := d.LocalFiles.Open(s.URL.Path)
 	if err != nil {
-		return "", explainRead(err)
+		return "", explainLocal(err)
 	}
 	defer f.Close()
 	err = read(f)

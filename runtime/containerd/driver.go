@@ -63,11 +63,12 @@ type Driver struct {
 	tasks keyedLock // one operation at a time per container
 	// Held for reading while a task is created, and for writing while something is removed that a new task could
 	// reuse: an empty parent cgroup, a shim or its socket.
-	creating sync.RWMutex
-	fetches  singleflight.Group // images being fetched
-	pulls    transferBoard      // how far they are
-	volumes  keyedLock          // named volumes being made
-	init     initBinary
+	creating   sync.RWMutex
+	fetches    singleflight.Group // images being fetched
+	pulls      transferBoard      // how far they are
+	volumes    keyedLock          // named volumes being made
+	grantLocks keyedLock          // images whose grants are being written
+	init       initBinary
 	// of the network namespace: tasks start together, and one must not take away what the other mounts
 	pinning sync.Mutex
 	hashes  hashCache  // of image files

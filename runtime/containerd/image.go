@@ -22,6 +22,7 @@ import (
 	"github.com/google/uuid"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/drover-io/drover/internal/sources"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -56,7 +57,7 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 // refresh is set.
 func (d *Driver) image(ctx context.Context, s *session, o options, refresh bool) (client.Image, error) {
 	if path, ok := strings.CutPrefix(o.Image, "file://"); ok {
-		return d.fileImage(ctx, s, path)
+		return d.fileImage(ctx, s, path, o.files)
 	}
 	if img, known, err := d.clusterImage(ctx, s, o.Image, cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())); known ||
 		err != nil {
@@ -78,11 +79,16 @@ func (d *Driver) registryImage(ctx context.Context, s *session, o options, refre
 	}
 	tagged, _ := named.(reference.Tagged)
 	floating := tagged != nil && tagged.Tag() == "latest"
-	if local != nil && !(refresh && (o.ForcePull || floating)) {
+	access := afterPull
+	if local != nil {
+		access = d.access(ctx, local, o.user)
+	}
+	if access == always && !(refresh && (o.ForcePull || floating)) {
 		return local, nil
 	}
 	img, err := d.pullShared(ctx, s, named, o)
-	if err != nil && local != nil && !o.ForcePull && !errors.Is(err, runtime.ErrNotRetryable) && ctx.Err() == nil {
+	if err != nil && access != afterPull && !o.ForcePull && !errors.Is(err, runtime.ErrNotRetryable) &&
+		ctx.Err() == nil {
 		d.log.Warn("cannot ask the registry for a newer image, using the local one", "image", ref, "error", err)
 		return local, nil
 	}
@@ -111,12 +117,17 @@ func localImage(ctx context.Context, s *session, name string) (client.Image, err
 	return img, nil
 }
 
-func (d *Driver) fileImage(ctx context.Context, s *session, path string) (client.Image, error) {
+func (d *Driver) fileImage(ctx context.Context, s *session, path string, files *runtime.LocalFiles) (client.Image,
+	error) {
 	if !strings.HasPrefix(path, "/") {
 		return nil, fmt.Errorf("read image name file://%s: %w: the path must be absolute", path,
 			runtime.ErrNotRetryable)
 	}
-	sum, err := d.hashes.sum(path)
+	sum, err := d.hashes.sum(path, files)
+	if errors.Is(err, sources.ErrForbidden) {
+		return nil, fmt.Errorf("config.image: %w; `drover image import` needs no such setting: %w", err,
+			runtime.ErrNotRetryable)
+	}
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("image file %s is not on this node: %w", path, runtime.ErrNotRetryable)
 	}
@@ -128,14 +139,14 @@ func (d *Driver) fileImage(ctx context.Context, s *session, path string) (client
 		return img, err
 	}
 	return d.share(ctx, name, func(ctx context.Context) (client.Image, error) {
-		return importFile(ctx, s, path, name)
+		return importFile(ctx, s, path, name, files)
 	})
 }
 
 // importFile loads a docker archive or an OCI layout, compressed or not. The names inside are not taken over: a file
 // must not decide what a registry's name means on this node.
-func importFile(ctx context.Context, s *session, path, name string) (client.Image, error) {
-	f, err := openImage(path)
+func importFile(ctx context.Context, s *session, path, name string, files *runtime.LocalFiles) (client.Image, error) {
+	f, err := files.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("read image file: %w", err)
 	}
@@ -245,13 +256,8 @@ type fileState struct {
 
 const maxHashes = 256
 
-// openImage opens an image file without waiting: a pipe of that name must not hold up the task for ever.
-func openImage(path string) (*os.File, error) {
-	return os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-}
-
-func (h *hashCache) sum(path string) (string, error) {
-	f, err := openImage(path)
+func (h *hashCache) sum(path string, files *runtime.LocalFiles) (string, error) {
+	f, err := files.Open(path)
 	if err != nil {
 		return "", err
 	}

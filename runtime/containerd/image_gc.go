@@ -131,6 +131,7 @@ func (d *Driver) tidyImages(ctx context.Context, s *session, now time.Time, use 
 			errs = append(errs, explain(err, "remove image %s", img.Name))
 			continue
 		}
+		d.forgetGrants(img.Name)
 		// Not its name: that may come from a variable of an allocation that is gone.
 		d.log.Info("removed an unused image", "digest", img.Target.Digest, "unused_for", unused.Round(time.Second),
 			"disk_full", full)

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
@@ -50,6 +51,9 @@ func (d *Driver) pullLeases() string { return "drover-pull-" + d.cfg.NodeID + "-
 func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Named, o options) (client.Image, error) {
 	ref := named.String()
 	key := fmt.Sprintf("%s %x", ref, sha256.Sum256([]byte(o.Auth.Username+"\x00"+o.Auth.Password)))
+	if !o.Auth.empty() { // each tenant is granted a private image separately
+		key += " " + o.user.Tenant
+	}
 	return d.share(ctx, key, func(ctx context.Context) (client.Image, error) {
 		limit := cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())
 		ctx, cancel := context.WithTimeout(ctx, limit)
@@ -57,13 +61,38 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 		p := newPullState(ref, reference.Domain(named), o, d.cfg.Pulls.stallTimeout())
 		p.lease = d.pullLeases() + fmt.Sprintf("%x", sha256.Sum256([]byte(p.ref)))
 		defer d.pulls.begin(&p.transfer, p.ref)()
-		img, err := d.pull(ctx, s, p)
+		img, err := d.pullAndGrant(ctx, s, p)
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return nil, fmt.Errorf("pull image %s: not finished after %s (config.image_pull_timeout): %w", ref, limit,
 				err)
 		}
 		return img, err
 	})
+}
+
+// pullAndGrant pulls an image and records who may use it: every tenant, unless the pull took the job's login.
+func (d *Driver) pullAndGrant(ctx context.Context, s *session, p *pullState) (client.Image, error) {
+	if _, err := s.GetImage(ctx, p.ref); errdefs.IsNotFound(err) { // it must not pass for one of an earlier version
+		if err := d.grant(p.ref, "", ""); err != nil {
+			return nil, err
+		}
+	}
+	foreign, err := d.foreignLayers(ctx, s, p)
+	if err != nil {
+		return nil, err
+	}
+	img, err := d.pull(ctx, s, p)
+	if err == nil {
+		err = d.proveLayers(ctx, s, p, img, foreign)
+	}
+	if err != nil {
+		return nil, err
+	}
+	tenant := everyTenant
+	if p.usedLogin.Load() {
+		tenant = p.user.Tenant
+	}
+	return img, d.grant(p.ref, tenant, img.Target().Digest.String())
 }
 
 // pull fetches an image under a lease of its own: what has come stays between attempts, and for the next start of the
@@ -170,6 +199,9 @@ type pullState struct {
 	auth     credentials
 	softFail bool
 	stall    time.Duration
+	user     runtime.ImageUser
+
+	usedLogin atomic.Bool // the registry has asked for a login, and got that of the job
 
 	transfer
 
@@ -180,7 +212,7 @@ type pullState struct {
 }
 
 func newPullState(ref, registry string, o options, stall time.Duration) *pullState {
-	return &pullState{ref: ref, registry: registry, auth: o.Auth, softFail: o.AuthSoftFail, stall: stall}
+	return &pullState{ref: ref, registry: registry, auth: o.Auth, softFail: o.AuthSoftFail, stall: stall, user: o.user}
 }
 
 // handle is told of each part before it is fetched.

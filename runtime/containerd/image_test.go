@@ -403,7 +403,7 @@ func BenchmarkHash(b *testing.B) {
 	}
 	var cache hashCache
 	for b.Loop() {
-		if _, err := cache.sum(path); err != nil {
+		if _, err := cache.sum(path, nil); err != nil {
 			b.Fatal(fmt.Errorf("hash: %w", err))
 		}
 	}

@@ -17,6 +17,9 @@ import (
 
 // options is a task's config block.
 type options struct {
+	user  runtime.ImageUser   // of the image
+	files *runtime.LocalFiles // that the image may come from
+
 	Image       string
 	Command     string
 	Args        []string

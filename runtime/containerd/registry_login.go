@@ -26,6 +26,7 @@ const (
 // file, those of the credential helper. None is an answer too.
 func (d *Driver) login(ctx context.Context, p *pullState, host string) (user, secret string, err error) {
 	if !p.auth.empty() && sameRegistry(host, p.registry) {
+		p.usedLogin.Store(true)
 		return p.auth.Username, p.auth.Password, nil
 	}
 	c := d.cfg.Pulls

@@ -54,7 +54,7 @@ func testLeftOvers(t *testing.T, h *host) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		img, err := d.fileImage(ctx, s, strings.TrimPrefix(h.image, "file://"))
+		img, err := d.fileImage(ctx, s, strings.TrimPrefix(h.image, "file://"), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

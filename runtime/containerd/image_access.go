@@ -1,0 +1,130 @@
+package containerd
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/pkg/labels"
+
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/state"
+)
+
+// everyTenant holds the grant of an image that was pulled without a job's login.
+const everyTenant = "*"
+
+// imageGrants are the tenants that the registry has given an image of some name to, each with the digest that it got.
+// They are nil for an image that this agent has not pulled. containerd's labels cannot hold them: a pull replaces those.
+type imageGrants map[string]string
+
+func (d *Driver) grantsFile(ref string) string {
+	return filepath.Join(d.cfg.dir(), "image-grants", fmt.Sprintf("%x.json", sha256.Sum256([]byte(ref))))
+}
+
+// grants reads the grants of an image. A damaged file grants nothing, so the registry decides again.
+func (d *Driver) grants(ref string) imageGrants {
+	data, err := os.ReadFile(d.grantsFile(ref))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	g := imageGrants{}
+	if err == nil {
+		err = json.Unmarshal(data, &g)
+	}
+	if err != nil {
+		d.log.Warn("cannot read which namespaces may use an image", "image", ref, "error", err)
+		return imageGrants{}
+	}
+	return g
+}
+
+// grant records that a tenant may use an image. Without a tenant it only records that this agent pulls the image.
+func (d *Driver) grant(ref, tenant, digest string) error {
+	defer d.grantLocks.lock(ref)()
+	g := d.grants(ref)
+	if g != nil && g[tenant] == digest {
+		return nil
+	}
+	if g == nil {
+		g = imageGrants{}
+	}
+	if tenant != "" {
+		g[tenant] = digest
+	}
+	data, err := json.Marshal(g)
+	if err == nil {
+		err = replaceFile(d.grantsFile(ref), data)
+	}
+	if err != nil {
+		return fmt.Errorf("record who may use image %s: %w", ref, err)
+	}
+	return nil
+}
+
+func replaceFile(path string, data []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
+}
+
+func (d *Driver) forgetGrants(ref string) {
+	defer d.grantLocks.lock(ref)()
+	if err := os.Remove(d.grantsFile(ref)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		d.log.Warn("cannot remove the grants of an image", "image", ref, "error", err)
+	}
+}
+
+// cacheAccess is when a tenant may use a cached image.
+type cacheAccess int
+
+const (
+	afterPull     cacheAccess = iota // only once the registry has given it to the tenant
+	ifUnreachable                    // also while the registry cannot be reached
+	always
+)
+
+// access decides whether a task may use a cached image that has a registry's name.
+func (d *Driver) access(ctx context.Context, img client.Image, user runtime.ImageUser) cacheAccess {
+	g, digest := d.grants(img.Name()), img.Target().Digest.String()
+	switch {
+	case user.Tenant == "" || user.Inherited || g[user.Tenant] == digest || g[everyTenant] == digest:
+		return always
+	case strings.HasPrefix(img.Name(), fileImages):
+		return afterPull
+	case g == nil && !wasPulled(ctx, img): // an operator has imported it, into the cluster or into containerd
+		return always
+	case g[user.Tenant] != "": // another tenant has pulled a newer image under the tag
+		return ifUnreachable
+	case g == nil && user.Tenant == state.NamespaceDefault:
+		return ifUnreachable
+	}
+	return afterPull
+}
+
+// wasPulled reports whether an image may have come from a registry.
+func wasPulled(ctx context.Context, img client.Image) bool {
+	info, err := img.ContentStore().Info(ctx, img.Target().Digest)
+	for name := range info.Labels {
+		if strings.HasPrefix(name, labels.LabelDistributionSource) {
+			return true
+		}
+	}
+	return err != nil
+}

@@ -1,0 +1,153 @@
+package containerd
+
+import (
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/drover-io/drover/runtime"
+)
+
+// TestImageAccess: a cached image is used only by tenants that could pull it themselves.
+func TestImageAccess(t *testing.T) {
+	h := embeddedHost(t)
+	t.Run("all", func(t *testing.T) {
+		cases(t, h, map[string]func(*testing.T, *host){
+			"private":         testPrivateImage,
+			"public":          testPublicImage,
+			"before grants":   testImageWithoutGrants,
+			"borrowed layers": testBorrowedLayers,
+			"files":           testImageFiles,
+		})
+	})
+}
+
+// privateRegistry serves an image to the user "herder", unless it is down.
+func privateRegistry(t *testing.T) (s *shop, down *atomic.Bool) {
+	issue, guard := tokens("herder", "secret")
+	realm := httptest.NewServer(issue)
+	t.Cleanup(realm.Close)
+	down = new(atomic.Bool)
+	return openShop(t, large(t, "", 1000), func(next http.Handler) http.Handler {
+		return failingWhile(down, guard(realm.URL)(next))
+	}), down
+}
+
+func failingWhile(down *atomic.Bool, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if down.Load() {
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// imageUse is one attempt to use an image, and whether it must succeed.
+type imageUse struct {
+	tenant, password string
+	inherited, works bool
+}
+
+func tryImage(t *testing.T, d *Driver, image string, uses ...imageUse) {
+	t.Helper()
+	d.retry.attempts = 1
+	for _, u := range uses {
+		spec := runtime.TaskSpec{Config: map[string]any{"image": image},
+			ImageUser: runtime.ImageUser{Tenant: u.tenant, Inherited: u.inherited}}
+		if u.password != "" {
+			spec.Config["auth"] = map[string]any{"username": "herder", "password": u.password}
+		}
+		if _, err := d.EnsureImage(t.Context(), spec); (err == nil) != u.works {
+			t.Errorf("%s, %+v: %v", image, u, err)
+		}
+	}
+}
+
+func testPrivateImage(t *testing.T, h *host) {
+	s, down := privateRegistry(t)
+	d := pulls(t, h, PullConfig{})
+	for _, image := range []string{s.name(), s.host + "/t/probe:latest", s.host + "/t/probe@" + s.digest(t)} {
+		down.Store(false)
+		tryImage(t, d, image, imageUse{tenant: "bank/7", password: "secret", works: true},
+			imageUse{tenant: "shop/8"}, imageUse{tenant: "shop/8", password: "guessed"}, imageUse{tenant: "default"},
+			imageUse{tenant: "bank/9"}, imageUse{tenant: "lab/5", password: "secret", works: true})
+		down.Store(true)
+		tryImage(t, d, image, imageUse{tenant: "bank/7", password: "secret", works: true},
+			imageUse{tenant: "lab/5", password: "secret", works: true},
+			imageUse{tenant: "shop/8", password: "guessed"}, imageUse{tenant: "default"})
+	}
+	down.Store(false)
+	spec := h.task(t, d, "exit", "0")
+	spec.Config["image"], spec.ImageUser.Tenant = s.name(), "shop/8"
+	if _, err := d.Start(t.Context(), spec); err == nil || !strings.Contains(err.Error(), "wants a login") {
+		t.Errorf("start without a login: %v", err)
+	}
+}
+
+func testPublicImage(t *testing.T, h *host) {
+	down := new(atomic.Bool)
+	s := openShop(t, large(t, "", 1000), func(next http.Handler) http.Handler { return failingWhile(down, next) })
+	d := pulls(t, h, PullConfig{})
+	tryImage(t, d, s.name(), imageUse{tenant: "bank/7", password: "never asked for", works: true})
+	down.Store(true)
+	tryImage(t, d, s.name(), imageUse{tenant: "shop/8", works: true})
+}
+
+// testImageWithoutGrants: an agent of an earlier version has pulled the image.
+func testImageWithoutGrants(t *testing.T, h *host) {
+	s, down := privateRegistry(t)
+	d := pulls(t, h, PullConfig{})
+	tryImage(t, d, s.name(), imageUse{tenant: "bank/7", password: "secret", works: true})
+	d.forgetGrants(s.name())
+	tryImage(t, d, s.name(), imageUse{tenant: "shop/8"}, imageUse{tenant: "default"})
+	down.Store(true)
+	tryImage(t, d, s.name(), imageUse{tenant: "bank/7", inherited: true, works: true}, imageUse{tenant: "shop/8"})
+}
+
+// testBorrowedLayers: another registry serves the manifest of a cached private image, and has none of its layers.
+func testBorrowedLayers(t *testing.T, h *host) {
+	private, _ := privateRegistry(t)
+	d := pulls(t, h, PullConfig{})
+	tryImage(t, d, private.name(), imageUse{tenant: "bank/7", password: "secret", works: true})
+	empty := openShop(t, private.img, func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.Contains(r.URL.Path, "/blobs/") {
+				w.WriteHeader(http.StatusNotFound)
+				return
+			}
+			next.ServeHTTP(w, r)
+		})
+	})
+	tryImage(t, d, empty.name(), imageUse{tenant: "shop/8"}, imageUse{tenant: "shop/8"})
+	tryImage(t, d, openShop(t, private.img, asIs).name(), imageUse{tenant: "shop/8", works: true})
+}
+
+func testImageFiles(t *testing.T, h *host) {
+	d, dir := pulls(t, h, PullConfig{}), t.TempDir()
+	tar := strings.TrimPrefix(h.image, "file://")
+	if err := os.Symlink(tar, filepath.Join(dir, "link.tar")); err != nil {
+		t.Fatal(err)
+	}
+	use := func(image string, files runtime.LocalFiles) (string, error) {
+		return d.EnsureImage(t.Context(), runtime.TaskSpec{Config: map[string]any{"image": image}, LocalFiles: &files,
+			ImageUser: runtime.ImageUser{Tenant: "shop/8"}})
+	}
+	if _, err := use(h.image, runtime.LocalFiles{Allowed: []string{tar}}); err != nil {
+		t.Fatal(err)
+	}
+	for image, files := range map[string]runtime.LocalFiles{
+		h.image: {}, "file://" + dir + "/link.tar": {Allowed: []string{dir}},
+		"docker-archive:" + tar: {Allowed: []string{"/"}, DataDir: filepath.Dir(tar)},
+	} {
+		_, err := use(image, files)
+		if !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), "does not let jobs read") {
+			t.Errorf("%s: %v", image, err)
+		}
+	}
+}
