@@ -62,7 +62,9 @@ func readsNoHostPath(key string, v any) bool {
 	switch key {
 	case "image":
 		literal, _, variable := strings.Cut(strings.ToLower(strings.TrimSpace(fmt.Sprint(v))), "${")
-		return !strings.HasPrefix(literal, "file:/") && !(variable && strings.HasPrefix("file:/", literal))
+		return !slices.ContainsFunc([]string{"file:/", "docker-archive:", "oci-archive:"}, func(scheme string) bool {
+			return strings.HasPrefix(literal, scheme) || variable && strings.HasPrefix(scheme, literal)
+		})
 	case "volumes":
 		source, _, _ := strings.Cut(fmt.Sprint(v), ":")
 		return inAllocDir(source)
