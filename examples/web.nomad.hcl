@@ -1,7 +1,7 @@
 # A small web server on three nodes, on ports that the scheduler picks. The program is examples/hello: build its image, or
 # install it on every node, and say where it is:
 #
-#   drover job run -var image=file:///srv/hello.tar web.nomad.hcl
+#   drover job run -var image=file:///srv/hello.tar web.nomad.hcl   # nodes need allow_files = ["/srv"]
 #   drover job run -var program=/usr/local/bin/hello web.nomad.hcl
 #
 # A new version, one allocation at a time:

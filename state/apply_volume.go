@@ -133,11 +133,9 @@ func (c CreateVolume) apply(t *tx) (any, error) {
 		}
 		v.Old = old.Old // it could not be made
 	}
-	for n := range t.next.Nodes() {
-		if there, offers := n.HostVolumes[v.Key()]; offers && !there.Made {
-			return nil, fail(fmt.Errorf("node %s has a host_volume of this name in its agent's configuration; choose "+
-				"another name: %w", n.Name, ErrConflict))
-		}
+	if n := t.next.offering(v.Key()); n != nil {
+		return nil, fail(fmt.Errorf("node %s has a host_volume of this name in its agent's configuration; choose "+
+			"another name: %w", n.Name, ErrConflict))
 	}
 	if err := t.next.checkVolumeQuota(&v); err != nil {
 		return nil, fail(err)

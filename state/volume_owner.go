@@ -186,13 +186,15 @@ func (s *Snapshot) needsScope(namespace, key string, r *VolumeRequest) bool {
 }
 
 // OffersHostVolume reports whether an agent's configuration has a host_volume of this name.
-func (s *Snapshot) OffersHostVolume(name string) bool {
+func (s *Snapshot) OffersHostVolume(name string) bool { return s.offering(name) != nil }
+
+func (s *Snapshot) offering(name string) *Node {
 	for n := range s.Nodes() {
 		if there, offers := n.HostVolumes[name]; offers && !there.Made {
-			return true
+			return n
 		}
 	}
-	return false
+	return nil
 }
 
 // VolumeExists reports whether there is data under a key, or will be soon.

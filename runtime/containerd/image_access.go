@@ -22,7 +22,7 @@ import (
 const everyTenant = "*"
 
 // imageGrants are the tenants that the registry has given an image of some name to, each with the digest that it got.
-// They are nil for an image that this agent has not pulled. containerd's labels cannot hold them: a pull replaces those.
+// They are nil for an image that this agent has not pulled. Labels cannot hold them: a pull replaces those.
 type imageGrants map[string]string
 
 func (d *Driver) grantsFile(ref string) string {

@@ -22,7 +22,7 @@ func TestImageAccess(t *testing.T) {
 			"public":          testPublicImage,
 			"before grants":   testImageWithoutGrants,
 			"borrowed layers": testBorrowedLayers,
-			"files":           testImageFiles,
+			"files":           testAllowedImageFiles,
 		})
 	})
 }
@@ -128,7 +128,7 @@ func testBorrowedLayers(t *testing.T, h *host) {
 	tryImage(t, d, openShop(t, private.img, asIs).name(), imageUse{tenant: "shop/8", works: true})
 }
 
-func testImageFiles(t *testing.T, h *host) {
+func testAllowedImageFiles(t *testing.T, h *host) {
 	d, dir := pulls(t, h, PullConfig{}), t.TempDir()
 	tar := strings.TrimPrefix(h.image, "file://")
 	if err := os.Symlink(tar, filepath.Join(dir, "link.tar")); err != nil {
