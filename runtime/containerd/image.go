@@ -57,7 +57,7 @@ func (d *Driver) EnsureImage(ctx context.Context, spec runtime.TaskSpec) (string
 // refresh is set.
 func (d *Driver) image(ctx context.Context, s *session, o options, refresh bool) (client.Image, error) {
 	if path, ok := strings.CutPrefix(o.Image, "file://"); ok {
-		return d.fileImage(ctx, s, path, o.files)
+		return d.fileImage(ctx, s, path, o.LocalFiles)
 	}
 	if img, known, err := d.clusterImage(ctx, s, o.Image, cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())); known ||
 		err != nil {
@@ -81,7 +81,7 @@ func (d *Driver) registryImage(ctx context.Context, s *session, o options, refre
 	floating := tagged != nil && tagged.Tag() == "latest"
 	access := afterPull
 	if local != nil {
-		access = d.access(ctx, local, o.user)
+		access = d.access(ctx, local, o.ImageUser)
 	}
 	if access == always && !(refresh && (o.ForcePull || floating)) {
 		return local, nil

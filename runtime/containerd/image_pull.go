@@ -52,7 +52,7 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 	ref := named.String()
 	key := fmt.Sprintf("%s %x", ref, sha256.Sum256([]byte(o.Auth.Username+"\x00"+o.Auth.Password)))
 	if !o.Auth.empty() { // each tenant is granted a private image separately
-		key += " " + o.user.Tenant
+		key += " " + o.ImageUser.Tenant
 	}
 	return d.share(ctx, key, func(ctx context.Context) (client.Image, error) {
 		limit := cmp.Or(o.PullTimeout, d.cfg.Pulls.timeout())
@@ -212,7 +212,7 @@ type pullState struct {
 }
 
 func newPullState(ref, registry string, o options, stall time.Duration) *pullState {
-	return &pullState{ref: ref, registry: registry, auth: o.Auth, softFail: o.AuthSoftFail, stall: stall, user: o.user}
+	return &pullState{ref: ref, registry: registry, auth: o.Auth, softFail: o.AuthSoftFail, stall: stall, user: o.ImageUser}
 }
 
 // handle is told of each part before it is fetched.

@@ -17,8 +17,8 @@ import (
 
 // options is a task's config block.
 type options struct {
-	user  runtime.ImageUser   // of the image
-	files *runtime.LocalFiles // that the image may come from
+	ImageUser  runtime.ImageUser   // of the image
+	LocalFiles *runtime.LocalFiles // that the image may come from
 
 	Image       string
 	Command     string

@@ -174,7 +174,7 @@ func (d *Driver) options(spec runtime.TaskSpec) (options, error) {
 	for _, p := range o.checkNetwork(spec.NetNS != "") {
 		return o, fmt.Errorf("%w: %w", runtime.ErrNotRetryable, p)
 	}
-	o.user, o.files = spec.ImageUser, spec.LocalFiles
+	o.ImageUser, o.LocalFiles = spec.ImageUser, spec.LocalFiles
 	return o, d.cfg.Policy.refuse(o)
 }
 
