@@ -35,7 +35,7 @@ func lacksVolume(a *ask, v *state.VolumeRequest, n *site) reason {
 		if no := p.snap.VolumeTrouble(n.node, k, a.group.Name, max(0, n.slot-1), v, n.ends...); no != nil {
 			return volumeTrouble{*no}
 		}
-		if no := p.sharedTrouble(volumeKey(a, v, n), v, n); no != nil {
+		if no := p.sharedTrouble(k.Namespace, volumeKey(a, v, n), v, n); no != nil {
 			return volumeTrouble{*no}
 		}
 	}
@@ -71,7 +71,7 @@ func volumeKey(a *ask, v *state.VolumeRequest, n *site) string {
 }
 
 // sharedTrouble says which writer on any node keeps an allocation from writing to a shared volume.
-func (p *presence) sharedTrouble(name string, v *state.VolumeRequest, n *site) *state.VolumeTrouble {
+func (p *presence) sharedTrouble(namespace, name string, v *state.VolumeRequest, n *site) *state.VolumeTrouble {
 	if v.ReadOnly || !n.node.HostVolumes[name].Shared {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (p *presence) sharedTrouble(name string, v *state.VolumeRequest, n *site) *
 		writers = p.snap.SharedWriters(name)
 		p.writers[name] = writers
 	}
-	return p.snap.WriterTrouble(name, v.SingleWriter(), writers, n.ends...)
+	return p.snap.WriterTrouble(namespace, name, v.SingleWriter(), writers, n.ends...)
 }
 
 // writerJobs are the jobs that write to the shared volumes that placement has asked for. Their end may free a volume

@@ -201,14 +201,14 @@ func (t *tx) checkIdle(users []*Alloc) error {
 		switch n := t.next.Node(a.NodeID); {
 		case n.Status == NodeStatusDown: // a move is refused for that, and a deletion unless it is forced
 		case !a.TerminalDesired():
-			return fmt.Errorf("allocation %s (%.8s) uses it; stop it first, `drover job stop %s`: %w",
-				a.Name, a.ID, a.JobID, ErrConflict)
+			return fmt.Errorf("%w: %w", mentionAlloc(a, " uses it; stop it first", ", `drover job stop "+a.JobID+"`"),
+				ErrConflict)
 		case n.Status == NodeStatusReady:
-			return fmt.Errorf("allocation %s (%.8s) is still stopping; try again when it has stopped: %w",
-				a.Name, a.ID, ErrConflict)
+			return fmt.Errorf("%w is still stopping; try again when it has stopped: %w", mentionAlloc(a, "", ""),
+				ErrConflict)
 		default:
-			return fmt.Errorf("allocation %s (%.8s) may still be running on node %s, which is %s; %s: %w",
-				a.Name, a.ID, n.Name, n.Status, releaseAdvice(n), ErrConflict)
+			return fmt.Errorf("%w may still be running on node %s, which is %s; %s: %w",
+				mentionAlloc(a, "", ""), n.Name, n.Status, releaseAdvice(n), ErrConflict)
 		}
 	}
 	return nil

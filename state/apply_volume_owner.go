@@ -136,7 +136,8 @@ func (t *tx) mayAfford(key, namespace string) error {
 // mayLeave refuses to take a volume away from running allocations.
 func (t *tx) mayLeave(o *VolumeOwner, namespace string) error {
 	if a := t.next.userIn(namespace, o.Key); a != nil {
-		return fmt.Errorf("allocation %s of namespace %q uses it; stop it first: %w", a.Name, namespace, ErrConflict)
+		return fmt.Errorf("%w of namespace %q uses it; stop it first: %w",
+			&mention{[]string{namespace}, "allocation " + a.Name, "an allocation"}, namespace, ErrConflict)
 	}
 	return nil
 }

@@ -31,6 +31,12 @@ func mentionJobs(keys ...JobKey) error {
 	return m
 }
 
+// mentionAlloc names an allocation. Every reader gets the text that follows, and only those who see it the advice.
+func mentionAlloc(a *Alloc, follows, advice string) error {
+	return &mention{[]string{a.Namespace}, fmt.Sprintf("allocation %s (%.8s)%s%s", a.Name, a.ID, follows, advice),
+		a.nameFor("") + follows}
+}
+
 // HideJobs returns a message that was made from the error of a command, without the names of jobs in namespaces that
 // its reader does not see.
 func HideJobs(message string, err error, sees func(namespace string) bool) string {

@@ -90,29 +90,32 @@ func (s *Snapshot) SharedWriters(volume string) (writers []VolumeWriter) {
 }
 
 // WriterTrouble says which of a volume's writers excludes one more; nil if none does. exclusive is set if the new
-// writer must be the only one. Allocations in ends are taken to have stopped.
-func (s *Snapshot) WriterTrouble(volume string, exclusive bool, writers []VolumeWriter, ends ...*Alloc) *VolumeTrouble {
+// writer must be the only one. Allocations in ends are taken to have stopped. The text is for a namespace.
+func (s *Snapshot) WriterTrouble(
+	namespace, volume string, exclusive bool, writers []VolumeWriter, ends ...*Alloc,
+) *VolumeTrouble {
 	for _, w := range writers {
 		if (exclusive || w.Exclusive) && !isAmong(ends, w.Alloc) {
-			return s.writtenBy(volumeName(volume), w.Alloc)
+			return s.writtenBy(namespace, volumeName(volume), w.Alloc)
 		}
 	}
 	return nil
 }
 
-func (s *Snapshot) writtenBy(volume string, a *Alloc) *VolumeTrouble {
+func (s *Snapshot) writtenBy(namespace, volume string, a *Alloc) *VolumeTrouble {
+	writer := a.nameFor(namespace)
 	if n := s.Node(a.NodeID); n.Status != NodeStatusReady {
 		return &VolumeTrouble{
 			fmt.Sprintf("volume %q takes one writer, and %s may still be running on node %s, which is %s", volume,
-				a.Name, n.Name, n.Status),
+				writer, n.Name, n.Status),
 			releaseAdvice(n),
 		}
 	}
-	text := fmt.Sprintf("volume %q is written to by %s, and takes one writer", volume, a.Name)
+	text := fmt.Sprintf("volume %q is written to by %s, and takes one writer", volume, writer)
 	if a.TerminalDesired() {
-		return &VolumeTrouble{text, "wait until " + a.Name + " has stopped"}
+		return &VolumeTrouble{text, "wait until " + writer + " has stopped"}
 	}
-	if j := s.Job(a.Namespace, a.JobID); j != nil && j.Version != a.JobVersion {
+	if j := s.Job(a.Namespace, a.JobID); j != nil && j.Version != a.JobVersion && a.Namespace == namespace {
 		if g := j.Group(a.TaskGroup); g != nil && (g.Update.Canary > 0 || !g.Alone()) {
 			return &VolumeTrouble{text, "remove canary and max_surge from the update block of group " + g.Name}
 		}

@@ -68,10 +68,10 @@ func (s *Snapshot) otherWriter(n *Node, name string, exclusive bool, k JobKey, o
 	_, offered := n.HostVolumes[name] // otherwise containers create it, and they cannot ask for an access mode
 	switch {
 	case s.meta.Level >= claimsLevel && offered:
-		return s.WriterTrouble(name, exclusive, s.localWriters(n.ID, name), ends...)
+		return s.WriterTrouble(k.Namespace, name, exclusive, s.localWriters(n.ID, name), ends...)
 	case s.meta.Level < claimsLevel && exclusive:
 		if a := s.writer(n.ID, name, k, own, ends); a != nil {
-			return s.writtenBy(name, a)
+			return s.writtenBy(k.Namespace, name, a)
 		}
 	}
 	return nil
@@ -144,5 +144,5 @@ func (r *referee) checkShared(n *Node, index int, v *VolumeRequest, ends []*Allo
 		}
 		r.writers[name] = writers
 	}
-	return s.WriterTrouble(name, v.SingleWriter(), writers, ends...)
+	return s.WriterTrouble(r.job.Namespace, name, v.SingleWriter(), writers, ends...)
 }

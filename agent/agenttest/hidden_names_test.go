@@ -89,8 +89,8 @@ func (c *workers) moveIn() neighbors {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	out := neighbors{ids: []string{"default", "all", "lib:1", "shop", "pool"}, jobs: []string{"low", "web", "blocked"},
-		wouldBe: withPort("shop", "high", 70, 8002, c.leader)}
+	out := neighbors{ids: []string{"default", "all", "lib:1", "shop", "pool", "data"},
+		jobs: []string{"low", "web", "blocked", "writer"}, wouldBe: withPort("shop", "high", 70, 8002, c.leader)}
 	note := func(allocs []api.AllocListItem) { out.ids = append(out.ids, allocs[0].ID, allocs[0].NodeID) }
 	note(c.runAsRoot(withPort("shop", "low", 10, 8001, c.victim), 1))
 	note(c.runAsRoot(secretJob("preempts", 90, 8001, c.victim), 1))
@@ -114,9 +114,34 @@ func (c *workers) moveIn() neighbors {
 	if _, err := c.root.PutVariable(ctx, secretName, map[string]string{secretName: "1"}, nil, w); err != nil {
 		c.t.Fatal(err)
 	}
+	c.shareVolume()
 	out.ids = append(out.ids, out.jobs...)
 	time.Sleep(time.Minute)
 	return out
+}
+
+// shareVolume has the victim write to a volume of shop that a job there is waiting for, and gives it one of its own.
+func (c *workers) shareVolume() {
+	ctx, w := c.t.Context(), api.WriteOptions{}
+	_, err := c.root.CreateVolume(ctx,
+		api.VolumeCreateRequest{Name: "data", Namespace: "shop", NodeID: c.leader.ID()}, w)
+	time.Sleep(10 * time.Second)
+	_, own := c.root.CreateVolume(ctx,
+		api.VolumeCreateRequest{Name: secretName, Namespace: secretName + "-ns", NodeID: c.leader.ID()}, w)
+	_, share := c.root.ShareVolume(ctx, "data",
+		api.VolumeShareRequest{Namespaces: []string{secretName + "-ns"}}, api.WriteOptions{Namespace: "shop"})
+	if err := errors.Join(err, own, share); err != nil {
+		c.t.Fatal(err)
+	}
+	for i, j := range []*state.Job{
+		secretJob("writer", 50, 8005, c.leader), withPort("shop", "writer", 50, 8006, c.leader),
+	} {
+		g := &j.TaskGroups[0]
+		g.Volumes = map[string]state.VolumeRequest{"v": {Name: "v", Type: "host", Source: "data",
+			AccessMode: "single-node-single-writer"}}
+		g.Tasks[0].VolumeMounts = []state.VolumeMount{{Volume: "v", Destination: "/v"}}
+		c.runAsRoot(j, 1-i)
+	}
 }
 
 // bodies are the requests to the routes that read and take a body. nil skips a route.
@@ -195,6 +220,7 @@ func (c *workers) send(token, method, path string, body any) (status int, text s
 
 func (c *workers) wantHidden(token, method, path string, body any) (status int) {
 	status, text := c.send(token, method, path, body)
+	text = strings.ReplaceAll(text, `"SharedWith":["`+secretName+`-ns"]`, "") // the owner of a volume knows that
 	if i := strings.Index(text, secretName); i >= 0 {
 		c.t.Errorf("%s %s: …%s…", method, path, text[max(0, i-150):min(len(text), i+60)])
 	}
@@ -225,9 +251,13 @@ func (c *workers) wantNamesOnlyForRoot(shop *state.ACLPolicy, n *neighbors) {
 			c.t.Errorf("%s %s: status %d; with all rights %d and %.300s", r.method, r.path, got, want, text)
 		}
 	}
-	if _, text := c.send(token, http.MethodGet, "/v1/job/low/why?namespace=shop", nil); !strings.Contains(text,
-		"of another namespace, which has priority 90") {
-		c.t.Errorf("the preemption is not explained: %s", text)
+	for job, want := range map[string]string{
+		"low": "of another namespace, which has priority 90", "writer": "of another namespace, and takes one writer",
+	} {
+		_, text := c.send(token, http.MethodGet, "/v1/job/"+job+"/why?namespace=shop", nil)
+		if !strings.Contains(text, want) {
+			c.t.Errorf("why of job %s lacks %q: %s", job, want, text)
+		}
 	}
 }
 
