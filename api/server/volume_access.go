@@ -128,14 +128,27 @@ func (c *call) claimVolumes(job *state.Job) (notes []string, err error) {
 	return slices.Compact(notes), err
 }
 
-// mayClaim reports whether the caller may give an unowned volume to a namespace. What containers wrote before volumes
-// had owners goes only to a namespace that existed then and that is not restricted.
+// mayClaim reports whether the caller may give an unowned volume to a namespace by submitting a job. Data from before
+// volumes had owners goes only to the one namespace that can have written it; otherwise an operator has to assign it.
 func (c *call) mayClaim(snap *state.Snapshot, namespace string, use state.VolumeUse) bool {
-	o := snap.VolumeOwner(use.Name)
-	if len(o.Nodes) > 0 {
-		n := snap.Namespace(namespace)
-		return c.grant.ManagesVolumes() && n != nil && n.CreateIndex < o.CreateIndex && n.Capabilities == nil
+	if o := snap.VolumeOwner(use.Name); len(o.Nodes) > 0 {
+		return c.grant.ManagesVolumes() && onlyNamespaceBefore(snap, namespace, o.CreateIndex)
+	}
+	if v := snap.Volume(use.Name); v != nil { // it last changed when the level rose, or later
+		return c.grant.ManagesVolumes() && onlyNamespaceBefore(snap, namespace, v.ModifyIndex)
 	}
 	_, granted := c.grant.Mount(use)
 	return c.grant.ManagesVolumes() || granted && snap.OffersHostVolume(use.Name)
+}
+
+// onlyNamespaceBefore reports whether a namespace is the only one, apart from the default one and restricted ones,
+// that was created before a Raft index.
+func onlyNamespaceBefore(snap *state.Snapshot, namespace string, index uint64) bool {
+	var found []string
+	for n := range snap.Namespaces() {
+		if n.Name != api.DefaultNamespace && n.CreateIndex < index && n.Capabilities == nil {
+			found = append(found, n.Name)
+		}
+	}
+	return slices.Equal(found, []string{namespace})
 }

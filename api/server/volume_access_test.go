@@ -115,22 +115,30 @@ func TestHostVolumeRules(t *testing.T) {
 }
 
 // TestLeftoverData: what a job wrote that was purged before volumes had owners goes to a namespace only on an
-// operator's request.
+// operator's request, and only if no other namespace can have written it.
 func TestLeftoverData(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *herd) {
-		h.must(state.PutNamespace{Namespace: &state.Namespace{Name: "bank"}})
-		h.must(state.PutNamespace{Namespace: &state.Namespace{Name: "other"}})
-		h.volumeNode("data")
-		for _, step := range [][3]string{
-			{"elsewhere", "other", "other/data"}, {"management", "new", "new/data"}, {"management", "bank", "data"},
-			{"management", "other", "other/data"},
-		} {
-			if err := h.submit(step[0], jobWithVolume(step[1], "data", false)); err != nil {
+		submit := func(token, namespace, volume, want string) {
+			t.Helper()
+			if err := h.submit(token, jobWithVolume(namespace, volume, false)); err != nil {
 				t.Fatal(err)
 			}
-			if key := h.current().VolumeKey(step[1], "data", true); key != step[2] {
-				t.Errorf("%s in namespace %s gets %q, want %q", step[0], step[1], key, step[2])
+			if key := h.current().VolumeKey(namespace, volume, true); key != want {
+				t.Errorf("%s in namespace %s gets %q, want %q", token, namespace, key, want)
 			}
 		}
+		h.must(state.PutNamespace{Namespace: &state.Namespace{Name: "other"}})
+		h.volumeNode("data")
+		submit("elsewhere", "other", "data", "other/data")
+		submit("management", "new", "data", "new/data")
+		submit("management", "other", "data", "data")
+
+		h.volumeNode("data", "ambiguous")
+		submit("management", "other", "ambiguous", "other/ambiguous")
+		if _, err := h.as("s1", "management").AssignVolume(t.Context(), "ambiguous", "other",
+			api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		submit("elsewhere", "other", "ambiguous", "ambiguous")
 	})
 }
