@@ -128,7 +128,7 @@ func writeVolume(w io.Writer, v *api.VolumeView) error {
 	}
 	if err := facts(w,
 		"Name", v.Name, "Namespace", ownerOf(v), "Type", orDash(v.Type), "Status", status, "Node", nodesOf(v),
-		"Path", orDash(v.Path), "Capacity", capacity, "Requested Capacity", requested,
+		"Path", orDash(v.Path), "Capacity", capacity, "Requested", requested,
 		"Access Modes", orDash(strings.Join(v.AccessModes, ", ")), "Used By", orDash(strings.Join(usersOf(v), ", ")),
 	); err != nil || v.Problem == "" {
 		return err
