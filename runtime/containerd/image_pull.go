@@ -212,7 +212,8 @@ type pullState struct {
 }
 
 func newPullState(ref, registry string, o options, stall time.Duration) *pullState {
-	return &pullState{ref: ref, registry: registry, auth: o.Auth, softFail: o.AuthSoftFail, stall: stall, user: o.ImageUser}
+	return &pullState{ref: ref, registry: registry, auth: o.Auth, softFail: o.AuthSoftFail, stall: stall,
+		user: o.ImageUser}
 }
 
 // handle is told of each part before it is fetched.
