@@ -88,7 +88,7 @@ func (s *secure) secrets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file := jobFile(t, strings.Replace(string(text), "file://-", s.privateImage(t, "bob", canary), 1))
+	file := jobFile(t, strings.Replace(string(text), "file://-", privateImage(t, s.h, "bob", canary), 1))
 	said := command(t, s.via, 0, "job", "run", file)
 	eventually(t, 20*time.Second, "the task knows the secret", func(ctx context.Context) error {
 		r, err := get(ctx, "http://"+s.via.IP.String())
@@ -120,9 +120,9 @@ func (s *secure) secrets(t *testing.T) {
 }
 
 // privateImage serves the image of hello to who logs in, and returns its name.
-func (s *secure) privateImage(t *testing.T, user, password string) string {
+func privateImage(t *testing.T, h *herd.Herd, user, password string) string {
 	t.Helper()
-	addr := net.JoinHostPort(s.h.Wire.HostIP().String(), "5000")
+	addr := net.JoinHostPort(h.Wire.HostIP().String(), "5000")
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,208 @@
+package e2e
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/trust"
+)
+
+// workerKey does what root of the worker can: use its key at the server's peer port, and its agent's socket.
+func (s *isolation) workerKey(t *testing.T) {
+	var keys struct{ Certificate, Key []byte }
+	text, err := os.ReadFile(s.worker.Path(filepath.Join(s.worker.Dir, "data", trust.File)))
+	if err == nil {
+		err = json.Unmarshal(text, &keys)
+	}
+	key, keyErr := x509.ParsePKCS8PrivateKey(keys.Key)
+	if err != nil || keyErr != nil {
+		t.Fatal(err, keyErr)
+	}
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{
+		Certificates:       []tls.Certificate{{Certificate: [][]byte{keys.Certificate}, PrivateKey: key}},
+		InsecureSkipVerify: true, // the test's own server
+	}}}
+	dir := strings.TrimSpace(s.victim(t, 0, "volume", "status", "-t", "{{.Dir}}", canary+"-ledger"))
+	for _, c := range []struct {
+		method, path, body string
+		want               int
+	}{
+		{http.MethodGet, "ping", "", http.StatusOK},
+		{http.MethodGet, "volume/" + dir, "", http.StatusForbidden},
+		{http.MethodPut, "volume", fmt.Sprintf(`{"Name": "canary-ledger", "Dir": %q, "Remove": true}`, dir),
+			http.StatusForbidden},
+	} {
+		url := fmt.Sprintf("https://%s:4647/v1/node-protocol/%s", s.server.IP, c.path)
+		req, err := http.NewRequestWithContext(t.Context(), c.method, url, strings.NewReader(c.body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		res, err := client.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := res.Body.Close(); err != nil || res.StatusCode != c.want {
+			t.Errorf("%s %s: %s, %v; want status %d", c.method, c.path, res.Status, err, c.want)
+		}
+	}
+
+	out, err := s.worker.Run(t.Context(), env.drover, "image", "import", s.probeImage(t, "worker"))
+	if err == nil {
+		t.Error("root of a worker has imported an image")
+	}
+	says(t, out, "image:write")
+	command(t, s.server, 0, "job", "run", s.file(t, container{id: "from", job: `type = "batch"`,
+		conf: `args = ["read", "/from"]`}))
+	says(t, command(t, s.server, 0, "alloc", "logs", "from"), "original")
+}
+
+func (s *isolation) abuse(t *testing.T) {
+	for _, text := range []string{
+		`{{ $m := sprig_dict }}{{ $_ := sprig_set $m "self" $m }}{{ $m }}`,
+		`{{ $s := "a" }}{{ range 60 }}{{ $s = print $s $s }}{{ end }}`,
+	} {
+		template := fmt.Sprintf("template {\n destination = \"local/out\"\n data = %q\n}", text)
+		says(t, s.fails(t, container{id: "render", conf: `args = ["print", "done"]`, task: template}), "template")
+	}
+
+	tags := []string{"routers.deep.rule=Host(`deep.example.org`)", "routers.deep.middlewares=m0"}
+	for i := range 9 {
+		next := strings.Repeat(fmt.Sprintf(",m%d", i+1), 12)[1:]
+		tags = append(tags, fmt.Sprintf("middlewares.m%d.chain.middlewares=%s", i, next))
+	}
+	tags = append(tags, "middlewares.m9.retry.attempts=2")
+	out, _ := s.try(t, "job", "plan", s.file(t, container{id: "deep", group: routed("deep", "", tags...)}))
+	says(t, out, "middleware", "refused")
+
+	// A connection to the ingress outlives a DNS header without a question.
+	c, err := net.Dial("tcp", net.JoinHostPort(s.server.IP.String(), "80"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = c.Close() }() // of the test
+	responses := bufio.NewReader(c)
+	for range 2 {
+		fmt.Fprintf(c, "HEAD / HTTP/1.1\r\nHost: %s\r\n\r\n", victimHost)
+		res, err := http.ReadResponse(responses, &http.Request{Method: http.MethodHead})
+		if err != nil || res.StatusCode != http.StatusOK || res.Body.Close() != nil {
+			t.Fatalf("the ingress responds with %+v, %v", res, err)
+		}
+		s.tenant(t, 0, "alloc", "exec", "site", "/bin/probe", "udp", "169.254.53.53:53", "123401000001000000000000")
+	}
+
+	api, err := net.Dial("tcp", s.server.HostPort())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = api.Close() }() // of the test
+	header := io.MultiReader(strings.NewReader("GET /v1/jobs HTTP/1.1\r\nX: "), io.LimitReader(letters{}, 64<<20))
+	if n, err := io.Copy(api, header); err == nil {
+		t.Errorf("the API has read a header of %d bytes", n)
+	}
+}
+
+// letters is an endless text.
+type letters struct{}
+
+func (letters) Read(p []byte) (int, error) { return copy(p, strings.Repeat("a", len(p))), nil }
+
+func (s *isolation) requests(t *testing.T) {
+	request := func(path string, want int, header ...string) (http.Header, string) {
+		t.Helper()
+		res, body, err := s.request(t.Context(), tenantHost, path, header...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if res.StatusCode != want {
+			t.Errorf("%s: %s, want status %d", path, res.Status, want)
+		}
+		return res.Header, body
+	}
+	for _, path := range []string{"/admin", "//admin", "/x/../admin", "/%61dmin"} {
+		request(path, http.StatusUnauthorized)
+	}
+	request("/staff", http.StatusInternalServerError) // its guard has an option that is not understood
+	says(t, s.tenant(t, 0, "ingress", "list"), "ipstrategy")
+
+	header, body := request("/admin/a%2Fb", http.StatusOK, "Authorization", "Basic dTpw", "Connection", "X-User",
+		"X_User", "forged", "X-Forwarded-Uri", "forged", "X_Forwarded_For", "forged")
+	says(t, body, "path /admin/a%2Fb", "X-User: u")
+	hides(t, body, "forged")
+	if got, has := header["Content-Type"]; has {
+		t.Errorf("the ingress added the Content-Type %q", got)
+	}
+}
+
+func (s *isolation) policies(t *testing.T) {
+	command(t, s.server, 0, "acl", "policy", "apply", "writer", jobFile(t, `namespace "*" {
+  variables {
+    path "canary/secret/*" { capabilities = ["deny"] }
+  }
+}
+namespace "bank" {
+  policy = "write"
+  variables {
+    path "*" { capabilities = ["read"] }
+  }
+}`))
+	token := s.token(t, "writer")
+	s.victim(t, 0, "var", "put", "canary/secret/key", "a=1")
+	s.victim(t, 0, "--token", token, "var", "get", "canary/db")
+	s.victim(t, 1, "--token", token, "var", "get", "canary/secret/key")
+
+	text, err := os.ReadFile(work{id: "canary-raw", copies: 1, group: quickly}.file(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.victim(t, 0, "job", "run", jobFile(t, strings.Replace(string(text), `"exec"`, `"raw_exec"`, 1)))
+	out, err := s.server.Drover(t.Context(), "--namespace", "bank", "--token", token, "alloc", "exec", "canary-raw",
+		"/bin/true")
+	if err == nil {
+		t.Error("a token without alloc-node-exec has run a command on the node")
+	}
+	says(t, out, "alloc-node-exec")
+	s.victim(t, 0, "job", "stop", "--purge", "canary-raw")
+}
+
+func (s *isolation) output(t *testing.T) {
+	viewer := s.token(t, "viewer")
+	for range 2 {
+		eventually(t, 30*time.Second, "the check has output", func(ctx context.Context) error {
+			out, err := s.server.Drover(ctx, "--namespace", "bank", "--token", viewer, "alloc", "checks", canary)
+			hides(t, out, canary+"-secret")
+			if err == nil && !strings.Contains(out, "connected with [redacted]") {
+				err = fmt.Errorf("it has %s", out)
+			}
+			return err
+		})
+		if err := s.server.KillAgent(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.server.StartAgent(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := s.h.WaitReady(t.Context(), time.Minute); err != nil {
+		t.Fatal(err)
+	}
+
+	s.tenant(t, 1, "job", "run", s.file(t, container{id: "odd", job: `type = "batch"`, group: never,
+		conf: `entrypoint = ["/none\u001b]0;title\u0007"]`}))
+	for _, args := range [][]string{{"health"}, {"job", "status", "odd"}, {"alloc", "status", "odd"}} {
+		out, _ := s.server.Drover(t.Context(), append([]string{"--namespace", "shop"}, args...)...)
+		says(t, out, "title")
+		hides(t, out, "\x1b")
+	}
+}

@@ -1,0 +1,280 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/internal/image"
+)
+
+// Everything of the victim has canary in its name or content.
+const (
+	canary     = "canary"
+	victimHost = "bank.example.com"
+	tenantHost = "shop.example.com"
+)
+
+// isolation is a cluster in which the restricted namespace shop runs beside the victim's namespace bank.
+type isolation struct {
+	h              *herd.Herd
+	server, worker *herd.Node
+	home           string // of the tenant, who has logged in
+	probe          string // the program
+	privateImage   string // that only the victim has a login for
+}
+
+// TestIsolation has a restricted tenant and a worker try everything that must not reach another namespace or an agent.
+// The nodes allow host paths and privileged containers, so that only the namespace's limits refuse them.
+func TestIsolation(t *testing.T) {
+	t.Parallel()
+	s := &isolation{home: t.TempDir()}
+	s.h = form(t, herd.Options{Servers: 1, Clients: 1, Driver: herd.DriverContainerd,
+		ConfigFor: func(host net.IP) string {
+			return fmt.Sprintf(`drivers {
+  containerd {
+    allow_privileged = true
+    volumes { enabled = true }
+    registry "%s:5000" { plain_http = true }
+  }
+}`, host)
+		}})
+	s.server, s.worker = s.h.Nodes[0], s.h.Nodes[1]
+	s.prepare(t)
+	for _, c := range []chapter{
+		{"limits refuse access to the node", s.limits},
+		{"volumes belong to a namespace", s.volumes},
+		{"host names and ports belong to a namespace", s.hosts},
+		{"a cached private image needs a login", s.images},
+		{"responses name no job of the victim", s.responses},
+		{"an undeclared port is private", s.privatePorts},
+		{"a quota holds, also during an update", s.quota},
+		{"a worker is not a server", s.workerKey},
+		{"no job or packet stops an agent", s.abuse},
+		{"the ingress forwards what it matched", s.requests},
+		{"policies deny variables and node access", s.policies},
+		{"secrets and escape sequences are not shown", s.output},
+		{"the victim is unharmed", s.unharmed},
+	} {
+		t.Run(c.name, c.tell)
+	}
+}
+
+// container describes a job with one group of probes.
+type container struct {
+	id                     string
+	count                  int    // 0 is 1
+	image                  string // "" is the imported probe
+	job, group, task, conf string // further text of the job, the group, the task and its config
+	env                    string
+}
+
+// file writes the job file. All containers run on the server, where they could meet.
+func (s *isolation) file(t *testing.T, c container) string {
+	t.Helper()
+	if c.image == "" {
+		c.image = "example.test/probe:1"
+	}
+	return jobFile(t, fmt.Sprintf(`job %q {
+  %s
+  constraint {
+    attribute = "${node.unique.name}"
+    value     = %q
+  }
+  group "%[1]s" {
+    count = %[4]d
+    %[5]s
+    task "%[1]s" {
+      driver = "docker"
+      config {
+        image = %[6]q
+        %[7]s
+      }
+      env {
+        NAME = %[1]q
+        %[9]s
+      }
+      resources {
+        cpu    = 20
+        memory = 48
+      }
+      %[8]s
+    }
+  }
+}
+`, c.id, c.job, s.server.Name, max(1, c.count), c.group, c.image, c.conf, c.task, c.env))
+}
+
+// Parts of a group.
+const (
+	quickly  = "update { min_healthy_time = \"100ms\" }\n"
+	httpPort = "network {\n port \"http\" { to = 8080 }\n}\n"
+)
+
+// routed is a group with a service that has an ingress block, or tags.
+func routed(name, ingress string, tags ...string) string {
+	if len(tags) > 0 {
+		ingress = `tags = ["traefik.enable=true", "traefik.http.` + strings.Join(tags, `", "traefik.http.`) + `"]`
+	}
+	return quickly + httpPort + fmt.Sprintf("service {\n name = %q\n port = \"http\"\n %s\n}\n", name, ingress)
+}
+
+// prepare starts the victim's job, and has the tenant log in and start one.
+func (s *isolation) prepare(t *testing.T) {
+	s.probe = filepath.Join(t.TempDir(), "probe")
+	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", s.probe, "./probe")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build the probe: %v\n%s", err, out)
+	}
+	command(t, s.server, 0, "image", "import", s.probeImage(t, "original"))
+	s.privateImage = privateImage(t, s.h, "bank", canary)
+
+	command(t, s.server, 0, "namespace", "apply", "bank")
+	s.victim(t, 0, "var", "put", canary+"/db", "password="+canary+"-secret")
+	s.victim(t, 0, "volume", "create", "--node", s.server.Name, canary+"-ledger")
+	s.victim(t, 0, "job", "run", s.file(t, container{id: canary, conf: `volumes = ["data:/data"]`,
+		group: routed(canary, `ingress { hosts = ["`+victimHost+`"] }`) + ledger,
+		env:   `PASSWORD = "${secret.db.password}"`,
+		task: mountLedger + `
+      secret "db" { path = "canary/db" }
+      service {
+        name = "canary-checked"
+        check {
+          type     = "script"
+          command  = "/bin/probe"
+          args     = ["print", "connected with $PASSWORD"]
+          interval = "1s"
+          timeout  = "10s"
+        }
+      }`}))
+	for _, file := range []string{"/data/file", "/ledger/file"} {
+		s.victim(t, 0, "alloc", "exec", canary, "/bin/probe", "write", file, canary)
+	}
+
+	command(t, s.server, 0, "namespace", "apply", "--restricted", "shop")
+	login := strings.Fields(command(t, s.server, 0, "invite", "--user", "mallory", "--namespace", "shop"))
+	says(t, s.tenant(t, 0, login[1:]...), "developer@shop")
+	s.tenant(t, 0, "job", "run", s.file(t, container{id: "site", conf: `volumes = ["data:/data"]`,
+		group: routed("site", "",
+			"routers.all.rule=Host(`"+tenantHost+"`)",
+			"routers.admin.rule=Host(`"+tenantHost+"`) && PathPrefix(`/admin`)", "routers.admin.middlewares=auth",
+			"middlewares.auth.basicauth.users=u:{SHA}UWuXg/ylF+7L0dBk2i0WUxCxl1k=",
+			"middlewares.auth.basicauth.headerField=X-User",
+			"routers.staff.rule=Host(`"+tenantHost+"`) && PathPrefix(`/staff`)", "routers.staff.middlewares=office",
+			"middlewares.office.ipallowlist.sourcerange=0.0.0.0/0", "middlewares.office.ipallowlist.ipstrategy.depth=2",
+			"routers.greedy.rule=PathPrefix(`/`)", "routers.greedy.priority=1")}))
+	s.waitFor(t, victimHost, canary)
+	s.waitFor(t, tenantHost, "site")
+}
+
+// The victim's created volume in a group, and in a task.
+const (
+	ledger      = "volume \"v\" {\n type = \"host\"\n source = \"canary-ledger\"\n}\n"
+	mountLedger = "volume_mount {\n volume = \"v\"\n destination = \"/ledger\"\n}\n"
+)
+
+// probeImage writes an image of the probe whose file /from has a text.
+func (s *isolation) probeImage(t *testing.T, from string) string {
+	t.Helper()
+	img, err := image.Build(s.probe, image.Config{Files: map[string]string{"/from": from}})
+	tar := filepath.Join(s.h.Dir, from+".tar")
+	if err == nil {
+		err = image.WriteTar(img, tar, "example.test/probe:1")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tar
+}
+
+// victim runs a command in the victim's namespace, with a management token.
+func (s *isolation) victim(t *testing.T, wantCode int, args ...string) string {
+	t.Helper()
+	return command(t, s.server, wantCode, append([]string{"--namespace", "bank"}, args...)...)
+}
+
+// try runs a command with nothing but the tenant's login.
+func (s *isolation) try(t *testing.T, args ...string) (out string, code int) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, env.drover, args...)
+	cmd.Env = []string{"HOME=" + s.home}
+	text, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		t.Fatalf("drover %s: %v", strings.Join(args, " "), err)
+	}
+	return string(text), cmd.ProcessState.ExitCode()
+}
+
+// tenant is try for a command whose exit code is known.
+func (s *isolation) tenant(t *testing.T, wantCode int, args ...string) string {
+	t.Helper()
+	out, code := s.try(t, args...)
+	if code != wantCode {
+		t.Fatalf("tenant: drover %s: exit code %d, want %d\n%s", strings.Join(args, " "), code, wantCode, out)
+	}
+	return out
+}
+
+// fails runs a batch job of the tenant that must not succeed, and returns all that the tenant is told.
+func (s *isolation) fails(t *testing.T, c container) string {
+	t.Helper()
+	c.job, c.group = c.job+"\ntype = \"batch\"", c.group+never
+	out, code := s.try(t, "job", "run", s.file(t, c))
+	if code == 0 {
+		t.Errorf("job %s has run:\n%s", c.id, out)
+	}
+	logs, _ := s.try(t, "alloc", "logs", c.id)
+	s.try(t, "job", "stop", "--purge", c.id)
+	return out + logs
+}
+
+// request asks the ingress of the worker. header has names and values.
+func (s *isolation) request(ctx context.Context, host, path string, header ...string) (*http.Response, string, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.worker.IP.String(), nil)
+	if err != nil {
+		return nil, "", err
+	}
+	req.Host, req.URL.Opaque, req.Close = host, "//"+host+path, true // the path is sent as it is
+	for i := 0; i < len(header); i += 2 {
+		req.Header[header[i]] = []string{header[i+1]}
+	}
+	res, err := http.DefaultTransport.RoundTrip(req)
+	if err != nil {
+		return nil, "", err
+	}
+	defer func() { _ = res.Body.Close() }() // read to its end
+	body, err := io.ReadAll(res.Body)
+	return res, string(body), err
+}
+
+// waitFor waits until a job responds to requests for a host.
+func (s *isolation) waitFor(t *testing.T, host, job string) {
+	t.Helper()
+	eventually(t, 20*time.Second, job+" responds at "+host, func(ctx context.Context) error {
+		_, body, err := s.request(ctx, host, "/")
+		if err == nil && !strings.Contains(body, "name "+job+"\n") {
+			err = fmt.Errorf("the response is %q", body)
+		}
+		return err
+	})
+}
+
+// hides fails if a text has a word.
+func hides(t *testing.T, text, word string) {
+	t.Helper()
+	if strings.Contains(text, word) {
+		t.Errorf("%q is shown in:\n%s", word, text)
+	}
+}

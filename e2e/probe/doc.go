@@ -1,0 +1,8 @@
+// Probe is the program in the containers of the isolation test. Without arguments it serves HTTP on port 8080 and
+// responds with the request as it arrived. With arguments it does one thing from inside its container:
+//
+//	probe write FILE TEXT   writes a file
+//	probe read FILE         prints a file
+//	probe print TEXT        prints a text, with environment variables expanded
+//	probe udp ADDR HEX      sends one packet
+package main

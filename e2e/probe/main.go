@@ -1,0 +1,60 @@
+package main
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"time"
+)
+
+func main() {
+	if err := run(os.Args[1:]); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(args []string) error {
+	switch {
+	case len(args) == 0:
+		srv := &http.Server{Addr: ":8080", Handler: http.HandlerFunc(echo), ReadHeaderTimeout: time.Minute}
+		return srv.ListenAndServe()
+	case args[0] == "write" && len(args) == 3:
+		return os.WriteFile(args[1], []byte(args[2]), 0o644)
+	case args[0] == "read" && len(args) == 2:
+		data, err := os.ReadFile(args[1])
+		fmt.Print(string(data))
+		return err
+	case args[0] == "print" && len(args) == 2:
+		fmt.Println(os.ExpandEnv(args[1]))
+		return nil
+	case args[0] == "udp" && len(args) == 3:
+		return send(args[1], args[2])
+	}
+	return fmt.Errorf("unknown arguments %q", args)
+}
+
+// echo responds without a Content-Type, and with a body from which one could be guessed.
+func echo(w http.ResponseWriter, r *http.Request) {
+	w.Header()["Content-Type"] = nil
+	fmt.Fprintf(w, "<html>\nname %s\npath %s\n", os.Getenv("NAME"), r.RequestURI)
+	if err := r.Header.Write(w); err != nil {
+		log.Print(err)
+	}
+}
+
+func send(addr, packet string) error {
+	data, err := hex.DecodeString(packet)
+	if err != nil {
+		return err
+	}
+	c, err := net.Dial("udp", addr)
+	if err != nil {
+		return err
+	}
+	_, err = c.Write(data)
+	return errors.Join(err, c.Close())
+}
