@@ -18,7 +18,7 @@ const (
 	CapReadFS         Capability = "read-fs"
 	CapAllocExec      Capability = "alloc-exec" // run commands and write files in a task
 	CapVariables      Capability = "variables"  // which ones, and what for, depends on their paths
-	// CapAllocNodeExec is needed in addition to CapAllocExec for a task that shares the file system of its node.
+	// CapAllocNodeExec is needed in addition to CapAllocExec for a raw_exec task.
 	CapAllocNodeExec Capability = "alloc-node-exec"
 )
 

@@ -35,14 +35,13 @@ func (t *tx) migrateNodeExec() {
 	}
 }
 
-// Isolated reports whether a task of an allocation, or with "" each of its tasks, has a file system of its own. Tasks
-// of raw_exec and exec see that of their node.
+// Isolated reports whether a task of an allocation, or with "" each of its tasks, has another driver than raw_exec.
 func (s *Snapshot) Isolated(a *Alloc, task string) bool {
 	j := s.JobVersion(a.Namespace, a.JobID, a.JobVersion)
 	if j == nil || j.Group(a.TaskGroup) == nil {
 		return false
 	}
 	return !slices.ContainsFunc(j.Group(a.TaskGroup).Tasks, func(t Task) bool {
-		return (task == "" || t.Name == task) && DriverOf(&t) == "exec"
+		return (task == "" || t.Name == task) && t.Driver == "raw_exec"
 	})
 }

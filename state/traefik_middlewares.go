@@ -30,7 +30,7 @@ func (t *traefik) chain(names []string, depth int) (out []Middleware) {
 			return append(out, Middleware{Missing: tooLarge})
 		case depth == maxChains || len(out) > maxMiddlewares || t.visits > maxVisits:
 			t.visits = maxVisits + 1
-			return append(out, t.missing(fmt.Sprintf("middleware %q: too many are in each other", written)))
+			return append(out, t.missing(fmt.Sprintf("middleware %q: chains are nested too deeply", written)))
 		case strings.HasPrefix(strings.ToLower(written), "redirect-") && strings.HasSuffix(written, "@internal"):
 			out = append(out, Middleware{Redirect: &RouteRedirect{Scheme: EntryHTTPS, Permanent: true}})
 		case g == nil && t.lent == nil:

@@ -261,7 +261,7 @@ func (c *workers) wantNamesOnlyForRoot(shop *state.ACLPolicy, n *neighbors) {
 	}
 }
 
-// TestExecOnNodeNeedsCapability: "write" allows exec into a container, but not into a task that runs on the node.
+// TestExecOnNodeNeedsCapability: "write" allows exec into every task but those of raw_exec.
 func TestExecOnNodeNeedsCapability(t *testing.T) {
 	drivers := func(n *Node) { n.c.opts.Drivers = []string{"fake", "exec"} }
 	inSecureBubble(t, func(t *testing.T, in *invited) {
@@ -270,7 +270,9 @@ func TestExecOnNodeNeedsCapability(t *testing.T) {
 		g := &job.TaskGroups[0]
 		raw := g.Tasks[0]
 		raw.Name, raw.Driver, raw.Config = "raw", "raw_exec", map[string]any{"command": "/bin/true"}
-		g.Tasks = append(g.Tasks, raw)
+		isolated := raw
+		isolated.Name, isolated.Driver = "isolated", "exec"
+		g.Tasks = append(g.Tasks, raw, isolated)
 		id := c.runAsRoot(job, 1)[0].ID
 		for _, more := range [][]string{nil, {string(api.CapAllocNodeExec)}} {
 			token := c.tokenFor(&state.ACLPolicy{Name: fmt.Sprint("with-", len(more)),
@@ -280,10 +282,10 @@ func TestExecOnNodeNeedsCapability(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer cl.Close()
-			for _, task := range []string{"t", "raw", ""} {
+			for _, task := range []string{"t", "isolated", "raw", ""} {
 				_, err := cl.Exec(t.Context(), api.ExecRequest{AllocID: id, Task: task, Command: []string{"true"}},
 					api.ExecIO{})
-				if want := more == nil && task != "t"; errors.Is(err, api.ErrForbidden) != want {
+				if want := more == nil && (task == "raw" || task == ""); errors.Is(err, api.ErrForbidden) != want {
 					t.Errorf("exec into %q with %v: %v", task, more, err)
 				}
 				err = cl.UnpackFiles(t.Context(), api.FileRequest{AllocID: id, Task: task}, bytes.NewReader(nil))

@@ -14,8 +14,8 @@ func execHandlers() handlers {
 	}
 }
 
-// mayExecOnNode refuses to run a command in a task that shares the file system of its node, or to write files that such
-// a task may run, unless the caller has alloc-node-exec. An upload can reach the directory of any task.
+// mayExecOnNode refuses to run a command in a raw_exec task, or to write files that such a task may run,
+// unless the caller has alloc-node-exec. An upload can reach the directory of any task.
 func (c *call) mayExecOnNode(snap *state.Snapshot) error {
 	a := snap.Alloc(c.id())
 	if c.rt.Capability != api.CapAllocExec || c.rt.Name == "alloc.port-forward" ||
@@ -30,7 +30,7 @@ func (c *call) mayExecOnNode(snap *state.Snapshot) error {
 		return nil
 	}
 	err := c.refusal(api.CapAllocNodeExec, a.Namespace)
-	err.Message += ": tasks of raw_exec and exec share the file system of their node"
+	err.Message += ": tasks of raw_exec run directly on their node"
 	return err
 }
 

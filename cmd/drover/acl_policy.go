@@ -42,7 +42,7 @@ The file is one of Nomad's policies:
     policy = "read"
   }
 
-Running a command in a task of raw_exec or exec, or copying files to its
+Running a command in a task of raw_exec, or copying files to its
 allocation, also needs the capability alloc-node-exec, which "write" does not
 include. A variable path that is denied in namespace "*" is denied in every
 namespace that has no rule for an equally long or longer path.`,
