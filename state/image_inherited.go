@@ -3,7 +3,8 @@ package state
 import "slices"
 
 // inheritedImages are the images that the jobs of a namespace named when the cluster reached level 4. Nodes had not
-// recorded until then which namespace pulled an image, so these jobs keep the use of what is cached.
+// recorded until then which namespace pulled an image, so these jobs keep the use of what is cached. Artifacts
+// from the node's file system are listed too: they needed no permission.
 type inheritedImages struct {
 	Namespace   string
 	Images      []string // as the jobs spell them, sorted
@@ -22,7 +23,7 @@ func (t *tx) adoptImages() {
 	named := map[string][]string{}
 	for j := range t.next.versions.all() {
 		for i := range j.TaskGroups {
-			named[j.Namespace] = append(named[j.Namespace], j.TaskGroups[i].imageNames()...)
+			named[j.Namespace] = append(named[j.Namespace], j.TaskGroups[i].inheritableSources()...)
 		}
 	}
 	for _, namespace := range sortedKeys(named) {
@@ -38,10 +39,15 @@ func (t *tx) forgetInheritedImages(namespace string) {
 	}
 }
 
-func (g *TaskGroup) imageNames() (names []string) {
+func (g *TaskGroup) inheritableSources() (names []string) {
 	for i := range g.Tasks {
 		if name, _ := g.Tasks[i].Config["image"].(string); name != "" {
 			names = append(names, name)
+		}
+		for _, a := range g.Tasks[i].Artifacts {
+			if !remoteSource.MatchString(a.GetterSource) {
+				names = append(names, a.GetterSource)
+			}
 		}
 	}
 	return names
@@ -51,7 +57,7 @@ func (g *TaskGroup) imageNames() (names []string) {
 type ImageScope struct {
 	// NamespaceIndex tells a namespace from an earlier one of the same name.
 	NamespaceIndex uint64 `json:",omitempty"`
-	// Inherited are the group's images that its namespace already used before level 4.
+	// Inherited are the group's images and local artifacts that its namespace already used before level 4.
 	Inherited []string `json:",omitempty"`
 }
 
@@ -65,7 +71,7 @@ func (s *Snapshot) ImageScope(j *Job, g *TaskGroup) *ImageScope {
 		scope.NamespaceIndex = n.CreateIndex
 	}
 	if row := tableOf[inheritedImages](s).get(j.Namespace); row != nil {
-		for _, name := range g.imageNames() {
+		for _, name := range g.inheritableSources() {
 			if _, used := slices.BinarySearch(row.Images, name); used {
 				scope.Inherited = append(scope.Inherited, name)
 			}
