@@ -55,7 +55,7 @@ func (s *isolation) volumes(t *testing.T) {
 	says(t, s.tenant(t, 0, "volume", "delete", "--yes", canary+"-ledger"), "Deleted") // the empty one that it has made
 
 	says(t, s.tenant(t, 1, "volume", "create", "--capacity", "11GiB", "big"), `quota "shop"`, "host_volumes")
-	s.tenant(t, 0, "volume", "create", "--capacity", "1GiB", "own")
+	s.tenant(t, 0, "volume", "create", "--capacity", "1GiB", "--node", s.worker.Name, "own")
 	says(t, s.tenant(t, 0, "volume", "list"), "own", "data")
 	says(t, command(t, s.server, 0, "volume", "list", "-A"), "own", "data", canary+"-ledger", "bank", "shop")
 }
@@ -121,23 +121,23 @@ func (s *isolation) responses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	policy := jobFile(t, "namespace \"shop\" { policy = \"write\" }\nnode { policy = \"read\" }\n")
-	command(t, s.server, 0, "acl", "policy", "apply", "nodes", policy)
-	token := s.token(t, "nodes")
 	for _, path := range []string{
 		"/v1/topology", "/v1/node/" + node.ID, "/v1/node/" + node.ID + "/allocations", "/v1/node/" + node.ID + "/why",
 		"/v1/client/allocations/stats?node_id=" + node.ID, "/v1/jobs?namespace=*",
 	} {
-		hides(t, command(t, s.server, 0, "--token", token, "operator", "api", path), canary)
+		hides(t, s.tenant(t, 0, "operator", "api", path), canary)
 	}
 	for _, args := range [][]string{
 		{"health"}, {"ps", "-A"}, {"volume", "list", "-A"}, {"ingress", "list", "-A"}, {"service", "list", "-A"},
-		{"var", "list", "-A"}, {"quota", "list"}, {"job", "plan", s.file(t, container{id: "big", count: 30})},
+		{"var", "list", "-A"}, {"quota", "list"}, {"node", "status", s.server.Name},
+		{"job", "plan", s.file(t, container{id: "big", count: 30})},
 	} {
 		out, _ := s.try(t, args...)
 		hides(t, out, canary)
 		hides(t, out, "Error")
 	}
+	s.tenant(t, 1, "service", "resolve", canary+".bank")
+	says(t, s.tenant(t, 0, "ingress", "logs"), tenantHost)
 }
 
 func (s *isolation) token(t *testing.T, policy string) string {

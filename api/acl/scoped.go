@@ -11,8 +11,8 @@ import (
 // Scopable returns the names of the built-in policies that can be limited to a namespace.
 func Scopable() []string { return []string{"deployer", "developer", "viewer"} }
 
-// scopedPolicy returns a built-in policy with its rights in one namespace and none in the rest of the cluster, or nil
-// if the name is not that of such a policy.
+// scopedPolicy returns a built-in policy with its rights in one namespace, or nil if the name is not that of such a
+// policy. Of the rest of the cluster it may only read the nodes, whose responses omit other namespaces.
 func scopedPolicy(snap *state.Snapshot, name string) *state.ACLPolicy {
 	base, namespace, _ := strings.Cut(name, "@")
 	// A namespace that exists has a valid name, and so no wildcard.
@@ -26,6 +26,6 @@ func scopedPolicy(snap *state.Snapshot, name string) *state.ACLPolicy {
 		func(c string) bool { return c == string(api.CapAllocNodeExec) })
 	return &state.ACLPolicy{
 		Name: name, Description: p.Description + "; only in namespace " + namespace,
-		Namespaces: []state.NamespaceRule{rule}, ExplicitNodeExec: true,
+		Namespaces: []state.NamespaceRule{rule}, Node: state.AccessRead, ExplicitNodeExec: true,
 	}
 }

@@ -118,7 +118,7 @@ func (h *herd) start(id string, server bool, change func(*Backend)) *agent {
 			if name != "web" {
 				return nil
 			}
-			return []state.NameMeaning{{Name: name, Addresses: []string{"10.127.0.1"},
+			return []state.NameMeaning{{Name: name, Namespace: "default", Addresses: []string{"10.127.0.1"},
 				Places: []string{"10.127.0.1:80"}}}
 		}
 		b.Decider = Decider{

@@ -255,7 +255,9 @@ func (c *call) refusal(need api.Capability, namespace string) *api.Error {
 	case c.grant.token == nil:
 		next = "you sent no token: use sudo on a server, or `drover login`"
 	}
-	if have := acl.With(need); len(have) > 0 {
+	if t := c.grant.token; t != nil && len(t.Policies) == 1 && api.PolicyScope(t.Policies[0]) != "" {
+		next += ", which is limited to that namespace; ask an operator"
+	} else if have := acl.With(need); len(have) > 0 {
 		next += "; it is in the policies " + strings.Join(have, ", ")
 	}
 	return api.NewError(api.CodeForbidden, next, "%s %s needs %s%s", c.rt.Method, c.rt.Path, need, where)

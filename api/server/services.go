@@ -106,7 +106,7 @@ func allocServices(c *call, snap *state.Snapshot) ([]state.ServiceRegistration, 
 }
 
 func readName(c *call, snap *state.Snapshot) ([]state.NameMeaning, error) {
-	if out := c.s.b.ExplainName(snap, c.opts.namespace, c.id()); len(out) > 0 {
+	if out := c.s.b.ExplainName(snap, c.opts.namespace, c.id()); len(out) > 0 && c.sees(out[0].Namespace) {
 		return out, nil
 	}
 	if !snap.PodRange().IsValid() {

@@ -26,7 +26,7 @@ shown once. Whoever has it can join until it expires or is revoked.
 
 With --user it is for a person, who gets a token of their own by "drover login".
 With --namespace that token is for one namespace alone: the policy, developer unless you
-name deployer or viewer, applies there and gives no rights in the rest of the cluster.
+name deployer or viewer, applies there and lets them read the nodes.
 
 With --offline no cluster is asked: it prints tokens for the configuration of machines
 that are still to found one.`,

@@ -54,7 +54,7 @@ func forms(s *state.NetService, namespace string) []string {
 }
 
 func (z *Zone) meaning(name string, t target) state.NameMeaning {
-	m := state.NameMeaning{Name: name, Addresses: []string{}, Places: []string{}}
+	m := state.NameMeaning{Name: name, Addresses: []string{}, Places: []string{}, Namespace: t.service.Namespace}
 	for _, rr := range z.addresses(name, dns.TypeANY, t) {
 		m.Addresses = append(m.Addresses, addressOf(rr))
 	}
