@@ -108,6 +108,20 @@ func TestFirstClaimOwnsHost(t *testing.T) {
 	}
 }
 
+func TestTagsKnowJobNameAndMeta(t *testing.T) {
+	h := newHerd(t).raise()
+	h.node("n1")
+	j := ruled("bank", "web", "Host(`${NOMAD_JOB_NAME}.${NOMAD_META_DOMAIN}`)", "${NOMAD_META_long}")
+	j.Name, j.Meta = "site", map[string]string{"domain": "job.example", "long": strings.Repeat("a", maxWordBytes+1)}
+	group(j).Meta = map[string]string{"domain": "group.example"}
+	a := h.place(h.job(j), 0, "n1", 20000)
+	h.owns("site.group.example", "bank")
+	want := []string{"${NOMAD_META_long}", "traefik.http.routers.r.rule=Host(`site.group.example`)"}
+	if got := h.snap().tagsOf(&slices.Collect(h.snap().OffersOf(a))[0]); !slices.Equal(got, want) {
+		t.Errorf("got the tags %q, want %q", got, want)
+	}
+}
+
 func TestHostIsReleased(t *testing.T) {
 	h := newHerd(t).raise()
 	h.node("n1")

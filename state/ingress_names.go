@@ -117,6 +117,8 @@ func (j *Job) fillTags(g *TaskGroup, def *Service, tags []string) []string {
 			value = j.Namespace
 		case own == "TASK_NAME":
 			value = def.TaskName
+		default:
+			return j.word(g, def.TaskName, own)
 		}
 		return value, value != ""
 	}

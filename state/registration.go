@@ -42,7 +42,7 @@ func (s *Snapshot) Registration(o *Offer) ServiceRegistration {
 		CreateIndex: o.CreateIndex, ModifyIndex: o.ModifyIndex,
 	}
 	r.Tags = append(r.Tags, s.tagsOf(o)...)
-	words, meta := o.words(n), o.Service.Meta
+	words, meta := o.words(s, n), o.Service.Meta
 	if o.Canary && len(o.Service.CanaryMeta) > 0 {
 		meta = o.Service.CanaryMeta
 	}
@@ -69,7 +69,7 @@ func (s *Snapshot) tagsOf(o *Offer) []string {
 	if n == nil || !slices.ContainsFunc(tags, func(tag string) bool { return strings.Contains(tag, "${") }) {
 		return tags
 	}
-	tags, words := slices.Clone(tags), o.words(n)
+	tags, words := slices.Clone(tags), o.words(s, n)
 	for i := range tags {
 		tags[i] = fillIn(tags[i], words)
 	}
@@ -93,7 +93,7 @@ func (o *Offer) outside(n *Node, own string) (ip string, port int) {
 
 // words answers the expressions that tags may have: what the environment of all of the allocation's tasks says, and
 // what its node says of itself.
-func (o *Offer) words(n *Node) func(name string) (string, bool) {
+func (o *Offer) words(s *Snapshot, n *Node) func(name string) (string, bool) {
 	variables := o.variables(n)
 	return func(name string) (string, bool) {
 		root, rest, dotted := strings.Cut(name, ".")
@@ -114,12 +114,40 @@ func (o *Offer) words(n *Node) func(name string) (string, bool) {
 		}
 		for _, prefix := range []string{"NOMAD_", "DROVER_"} {
 			if own, ours := strings.CutPrefix(name, prefix); ours {
-				v, known := variables[own]
-				return v, known
+				if v, known := variables[own]; known || s.meta.Level < 4 {
+					return v, known
+				}
+				return s.JobVersion(o.Namespace, o.JobID, o.JobVersion).word(o.Group, o.Service.TaskName, own)
 			}
 		}
 		return "", false
 	}
+}
+
+// maxWordBytes bounds the value of a meta key in a tag, and so how much a tag can grow.
+const maxWordBytes = 256
+
+// word returns JOB_NAME or META_<key> as the environment of a task has it. The job may be nil, and the task "".
+func (j *Job) word(g *TaskGroup, task, name string) (string, bool) {
+	key, isMeta := strings.CutPrefix(name, "META_")
+	switch {
+	case j == nil:
+		return "", false
+	case !isMeta:
+		return j.Name, name == "JOB_NAME"
+	}
+	var ofTask map[string]string
+	if t := g.Task(task); t != nil {
+		ofTask = t.Meta
+	}
+	for _, meta := range []map[string]string{ofTask, g.Meta, j.Meta} {
+		for _, spelling := range []string{key, strings.ToLower(key), strings.ReplaceAll(key, "_", "-")} {
+			if v, known := meta[spelling]; known {
+				return v, len(v) <= maxWordBytes
+			}
+		}
+	}
+	return "", false
 }
 
 func (o *Offer) variables(n *Node) map[string]string {

@@ -46,7 +46,7 @@ func TestTagsExpandWithinBounds(t *testing.T) {
 				t.Errorf("%s: router %s is open", name, r.Name)
 			}
 		}
-		if _, ignored := TaggedRoutes("shop", tags); !strings.Contains(fmt.Sprint(ignored), "too many") {
+		if _, ignored := TaggedRoutes("shop", tags); !strings.Contains(fmt.Sprint(ignored), "are refused") {
 			t.Errorf("%s: the warnings are %.200q", name, ignored)
 		}
 	}

@@ -131,7 +131,7 @@ func (r *Routing) backend(namespace, name string) *backend {
 		b.options.options[port] = ""
 		for _, o := range r.offersOf(namespace, b.service) {
 			if n := r.snap.Node(o.NodeID); n != nil {
-				b.options.options[port] = fillIn(text, o.words(n))
+				b.options.options[port] = fillIn(text, o.words(r.snap, n))
 				break
 			}
 		}
