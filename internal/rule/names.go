@@ -19,13 +19,19 @@ func (r *Rule) Exact() []string {
 }
 
 // Patterns returns the names and wildcards that the rule's HostRegexp matchers are another spelling of, such as
-// **.example.com for ^.+\.example\.com$. Other expressions are left out.
+// **.example.com for ^.+\.example\.com$, or two names for ^(www|m)\.example\.com$. Other expressions are left out.
 func (r *Rule) Patterns() []string { return r.root.patterns() }
 
 func (n *node) patterns() (all []string) {
 	for _, text := range n.hostRegexps {
-		if host, err := Host(wildcardOf(text)); err == nil {
-			all = append(all, host)
+		re, err := syntax.Parse(text, syntax.Perl)
+		if err != nil {
+			continue
+		}
+		for _, name := range spellings(re) {
+			if host, err := Host(name); err == nil && name[0] != '.' {
+				all = append(all, host)
+			}
 		}
 	}
 	if n.op != '!' {
@@ -36,39 +42,76 @@ func (n *node) patterns() (all []string) {
 	return all
 }
 
-// wildcardOf returns "" unless the expression is a literal, optionally after one repeated character class.
-func wildcardOf(expression string) string {
-	re, err := syntax.Parse(expression, syntax.Perl)
-	if err != nil {
-		return ""
+// maxSpellings bounds the alternatives of one expression.
+const maxSpellings = 32
+
+// spellings returns all texts that an expression matches, with stars for a repeated character class, or nil if there
+// are too many or they cannot be written so. A dot that is not escaped is taken for a dot.
+func spellings(re *syntax.Regexp) (all []string) {
+	switch re.Op {
+	case syntax.OpBeginText, syntax.OpEndText, syntax.OpEmptyMatch:
+		return []string{""}
+	case syntax.OpLiteral:
+		if !slices.Contains(re.Rune, '*') {
+			return []string{string(re.Rune)}
+		}
+	case syntax.OpAnyCharNotNL:
+		return []string{"."}
+	case syntax.OpCharClass:
+		return characters(re.Rune)
+	case syntax.OpPlus, syntax.OpStar:
+		return []string{stars(re.Sub[0])}
+	case syntax.OpQuest:
+		return alternatives(re.Sub[0], &syntax.Regexp{Op: syntax.OpEmptyMatch})
+	case syntax.OpAlternate:
+		return alternatives(re.Sub...)
+	case syntax.OpConcat, syntax.OpCapture:
+		return sequences(re.Sub)
 	}
-	parts := flatten(re)
-	if len(parts) == 0 || parts[len(parts)-1].Op != syntax.OpLiteral {
-		return ""
-	}
-	name := string(parts[len(parts)-1].Rune)
-	switch repeats := parts[0].Op == syntax.OpPlus || parts[0].Op == syntax.OpStar; {
-	case strings.Contains(name, "*"):
-	case len(parts) == 1 && name[0] != '.':
-		return name
-	case len(parts) == 2 && repeats && name[0] == '.':
-		return stars(parts[0].Sub[0]) + name
-	}
-	return ""
+	return nil
 }
 
-// flatten returns the sequence that an expression matches, without groups and anchors.
-func flatten(re *syntax.Regexp) (parts []*syntax.Regexp) {
-	switch re.Op {
-	case syntax.OpBeginText, syntax.OpEndText:
-	case syntax.OpConcat, syntax.OpCapture:
-		for _, sub := range re.Sub {
-			parts = append(parts, flatten(sub)...)
+func characters(ranges []rune) (all []string) {
+	for i := 0; i < len(ranges); i += 2 {
+		for r := ranges[i]; r <= ranges[i+1]; r++ {
+			if all = append(all, string(r)); r == '*' || len(all) > maxSpellings {
+				return nil
+			}
 		}
-	default:
-		parts = append(parts, re)
 	}
-	return parts
+	return all
+}
+
+func alternatives(subs ...*syntax.Regexp) (all []string) {
+	for _, sub := range subs {
+		some := spellings(sub)
+		if all = append(all, some...); some == nil || len(all) > maxSpellings {
+			return nil
+		}
+	}
+	return all
+}
+
+func sequences(subs []*syntax.Regexp) []string {
+	const longest = 255 // of a DNS name with stars
+	all := []string{""}
+	for _, sub := range subs {
+		var longer []string
+		ends := spellings(sub)
+		if len(all)*len(ends) > maxSpellings {
+			return nil
+		}
+		for _, start := range all {
+			for _, end := range ends {
+				if len(start)+len(end) > longest {
+					return nil
+				}
+				longer = append(longer, start+end)
+			}
+		}
+		all = longer
+	}
+	return all
 }
 
 // stars is ** for a character class that includes the dot, and * otherwise.

@@ -10,6 +10,10 @@ func TestPatterns(t *testing.T) {
 		"HostRegexp(`^.+\\.a\\.example$`)":                 "**.a.example",
 		"HostRegexp(`{sub:[a-z]+}.a.example`)":             "*.a.example",
 		"HostRegexp(`(?i)^a\\.example$`) && Path(`/`)":     "a.example",
+		"HostRegexp(`^(www|m)\\.a\\.example$`)":            "www.a.example m.a.example",
+		"HostRegexp(`^([a-z]+\\.)?a.example$`)":            "*.a.example a.example",
+		"HostRegexp(`^n[12]\\.example$`)":                  "n1.example n2.example",
+		"HostRegexp(`^[a-z][a-z]\\.example$`)":             "",
 		"HostRegexp(`^api-[0-9]+\\.example$`)":             "",
 		"HostRegexp(`.*`) || !HostRegexp(`^a\\.example$`)": "",
 	} {
