@@ -121,11 +121,25 @@ func (v *visit) rewrite(p *httputil.ProxyRequest) {
 			p.Out.Header[name] = said
 		}
 	}
+	v.overrideForwarding(p.Out.Header)
 	p.Out.URL.RawQuery = p.In.URL.RawQuery // as it came, also where Go would not understand it
 	p.Out.Body = v.paced.body(p.Out)
 	p.Out.Trailer = nil // some services merge trailers into the headers
 	if v.route.OwnHost {
 		p.Out.Host = ""
+	}
+}
+
+// overrideForwarding gives the forwarding headers that a middleware has set precedence over those of the proxy.
+func (v *visit) overrideForwarding(out http.Header) {
+	for _, set := range v.custom {
+		for name, value := range set {
+			switch http.CanonicalHeaderKey(name) {
+			case "Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Proto",
+				"X-Real-Ip":
+				setHeaders(out, map[string]string{name: value})
+			}
+		}
 	}
 }
 

@@ -59,6 +59,7 @@ type visit struct {
 	secure  bool                // the client speaks https
 	behind  bool                // a load balancer, whose word counts
 	headers []map[string]string // for the answer
+	custom  []map[string]string // that middlewares have set on the request
 	varies  bool                // the answer, by the site that asks
 	err     error               // why there is no answer
 	began   time.Time

@@ -29,6 +29,9 @@ func headers(h *state.RouteHeaders) (middleware, error) {
 				inbound.DeleteHeader(q.Header, name)
 			}
 			setHeaders(q.Header, h.Request)
+			if len(h.Request) > 0 {
+				v.custom = append(v.custom, h.Request)
+			}
 			for name, value := range h.Request {
 				if strings.EqualFold(name, "Host") && value != "" {
 					q.Host = value

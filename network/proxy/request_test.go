@@ -93,7 +93,8 @@ func TestClientsCannotSetOrRemoveTrustedHeaders(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{}, state.Route{Rule: "PathPrefix(`/in`)", Priority: 1, Middlewares: []state.Middleware{
 		{BasicAuth: &state.RouteBasicAuth{Users: []string{annUser}, HeaderField: "X-User"}},
-		{Headers: &state.RouteHeaders{Request: map[string]string{"X-Team": "blue", "X-Debug": ""}}},
+		{Headers: &state.RouteHeaders{Request: map[string]string{"X-Team": "blue", "X-Debug": "",
+			"x-forwarded-proto": "https"}}},
 		{StripPrefix: []string{"/in"}}}})
 	s.lead(s.endpoint("a", dump))
 	forged := func(names string) (headers []string) {
@@ -120,7 +121,8 @@ func TestClientsCannotSetOrRemoveTrustedHeaders(t *testing.T) {
 	check(get("/", append(untrusted, append(always, "X_Own: kept")...)...), "X_own:[kept]")
 	check(get("/in", append(forged("X_Team X-Debug X_Debug X-Hop Upgrade"), append(always, annHeader,
 		"Connection: x-user, X-Team, X-Forwarded-Prefix", "Connection: X-Real-Ip,X-Hop")...)...),
-		"X-User:[ann]", "X-Team:[blue]", "X-Forwarded-Prefix:[/in]", "X-Real-Ip:[127.0.0.1]")
+		"X-User:[ann]", "X-Team:[blue]", "X-Forwarded-Prefix:[/in]", "X-Real-Ip:[127.0.0.1]",
+		"X-Forwarded-Proto:[https]")
 	check(get("/", "Connection: Upgrade", "Upgrade: h2c, forged"))
 	check("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nTrailer: X-User\r\n\r\n"+
 		"1\r\na\r\n0\r\nX-User: forged\r\nX-Real-Ip: forged\r\n\r\n", "\nmap[]")
