@@ -3,6 +3,8 @@
 #
 #   drover job run -var image=file:///srv/hello.tar canary.nomad.hcl
 #   drover job run -var image=file:///srv/hello.tar -var version=2 --detach canary.nomad.hcl
+#
+# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
 
 variable "image" {
   type    = string

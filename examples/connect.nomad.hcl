@@ -3,6 +3,8 @@
 # and say where it is.
 #
 #   drover job run -var image=file:///srv/hello.tar connect.nomad.hcl
+#
+# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
 
 variable "image" {
   type    = string

@@ -3,6 +3,8 @@
 #
 #   drover job run -var image=file:///srv/hello.tar ingress.nomad.hcl
 #   curl -H 'Host: shop.example.com' http://NODE/
+#
+# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
 
 variable "image" {
   type    = string

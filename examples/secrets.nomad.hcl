@@ -4,6 +4,8 @@
 #   drover var put app/db user=bob password=@password.txt
 #   drover job run -var image=file:///srv/hello.tar secrets.nomad.hcl
 #   drover var put app/db user=bob password=@new.txt     # the tasks start over with it, one at a time
+#
+# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
 
 variable "image" {
   type    = string

@@ -4,6 +4,8 @@
 #   drover job run -var image=file:///srv/hello.tar shop.nomad.hcl
 #   drover service list
 #   drover service info shop    # where to ask it: it answers with what the others told it
+#
+# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
 
 variable "image" {
   type    = string

@@ -3,6 +3,8 @@
 #
 #   drover job run -var image=file:///srv/hello.tar templates.nomad.hcl
 #   drover alloc fs cat <allocation> server/local/site.json
+#
+# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
 
 variable "image" {
   type    = string

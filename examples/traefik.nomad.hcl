@@ -3,6 +3,8 @@
 #
 #   drover job run -var image=file:///srv/hello.tar traefik.nomad.hcl
 #   curl -H 'Host: whoami.example.com' http://NODE/whoami
+#
+# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
 
 variable "image" {
   type    = string

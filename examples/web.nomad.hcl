@@ -1,12 +1,14 @@
 # A small web server on three nodes, on ports that the scheduler picks. The program is examples/hello: build its image, or
 # install it on every node, and say where it is:
 #
-#   drover job run -var image=file:///srv/hello.tar web.nomad.hcl   # nodes need allow_files = ["/srv"]
+#   drover job run -var image=file:///srv/hello.tar web.nomad.hcl
 #   drover job run -var program=/usr/local/bin/hello web.nomad.hcl
 #
 # A new version, one allocation at a time:
 #
 #   drover job run -var image=file:///srv/hello.tar -var version=2 web.nomad.hcl
+#
+# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
 
 variable "image" {
   type    = string
