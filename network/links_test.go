@@ -137,6 +137,23 @@ func (m *machine) serve(t *testing.T, p Pod) (s *server) {
 	return answer(t, m.Network, p)
 }
 
+// TestNodeIsNoRouterForOthers has a neighbor on the LAN route the range through a node.
+func TestNodeIsNoRouterForOthers(t *testing.T) {
+	m := lan(t, 1500)[0]
+	m.serve(t, Pod{AllocID: "db", Slot: 5})
+	if err := netlink.RouteAdd(&netlink.Route{Dst: network(m.cfg.Range), Gw: m.cfg.HostIP.AsSlice()}); err != nil {
+		t.Fatal(err)
+	}
+	pod := netip.AddrPortFrom(m.cfg.podAddr(5), 80).String()
+	m.in(t, func() error {
+		_, err := call(pod)
+		return err
+	})
+	if c, err := net.DialTimeout("tcp", pod, 300*time.Millisecond); err == nil {
+		t.Error("the neighbor reaches a port that is not published", c.Close())
+	}
+}
+
 func TestNodesTogether(t *testing.T) {
 	nodes := lan(t, 1500, 1500, 1400)
 	var servers []*server
@@ -200,7 +217,7 @@ func TestNodesTogether(t *testing.T) {
 	ask(last.ns, web, "pod3 172.31.0.3")
 
 	// A client beside the nodes meets the same pod through whichever it goes.
-	service.Sticky = true
+	service.Sticky, service.TCP = true, []state.NetPort{{Port: 5432, Listen: 80}}
 	for _, m := range nodes[:2] {
 		service.Endpoints = append(service.Endpoints, state.Endpoint{Node: m.cfg.Number, Slot: 5, Listen: 80, Port: 80})
 	}
@@ -208,12 +225,8 @@ func TestNodesTogether(t *testing.T) {
 	tellAll(t, nodes, &table)
 	met := map[string]int{}
 	for _, m := range nodes {
-		route := &netlink.Route{Dst: host(state.ServiceAddr(table.Range, 1)), Gw: m.cfg.HostIP.AsSlice()}
-		if err := netlink.RouteReplace(route); err != nil {
-			t.Fatal(err)
-		}
 		for range 100 {
-			got, err := call(web)
+			got, err := call(netip.AddrPortFrom(m.cfg.HostIP, 5432).String())
 			if err != nil {
 				t.Fatal(err)
 			}

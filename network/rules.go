@@ -63,14 +63,14 @@ func (c Config) chains() []ruled {
 	lead := []nft.Rule{nft.Join(tcp, nft.NotTo(setHostTCP), nft.Ask("services")),
 		nft.Join(udp, nft.NotTo(setHostUDP), nft.Ask("services"))}
 	return []ruled{
-		{nft.Chain{Name: "arrive", Kind: "filter", Hook: unix.NF_INET_PRE_ROUTING, Priority: -300}, []nft.Rule{
+		{nft.Chain{Name: "arrive", Kind: "filter", Hook: unix.NF_INET_PRE_ROUTING, Priority: -300}, append([]nft.Rule{
 			// Published ports answer on the node's loopback, so the kernel takes its addresses from pods' links.
 			nft.Join(nft.NotInBy("lo"), nft.In(nft.Destination, loopback), nft.Drop),
 			nft.Join(overlay, nft.NoTrack),
 			nft.Join(sealed, nft.NoTrack),
 			nft.Join(ask, nft.NoTrack),
 			nft.Join(answer, nft.NoTrack),
-		}},
+		}, c.private()...)},
 		{nft.Chain{Name: "depart", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: -300}, []nft.Rule{
 			nft.Join(overlay, nft.NoTrack),
 			nft.Join(sealed, nft.NoTrack),
@@ -110,6 +110,17 @@ func (c Config) chains() []ruled {
 			nft.Join(toOthers, nft.From(self)),
 			nft.Join(nft.In(nft.Source, own), nft.NotIn(nft.Destination, c.Range), nft.Masquerade),
 		}},
+	}
+}
+
+// private drops packets that other hosts address to a pod or a service by using the node as a router. Published ports
+// are not affected: their address is translated later. A network that routes the range does its own filtering.
+func (c Config) private() []nft.Rule {
+	if c.Routed {
+		return nil
+	}
+	return []nft.Rule{
+		nft.Join(nft.NotInBy("lo"), nft.In(nft.Destination, c.Range), nft.NotIn(nft.Source, c.Range), nft.Drop),
 	}
 }
 
