@@ -15,12 +15,13 @@ import (
 // process.
 func (o *overview) routes() {
 	taken := map[string][]string{}
-	reported := map[state.Subject]bool{}
+	reported, web := map[state.Subject]bool{}, false
 	for _, r := range o.snap.Routing(o.lent(), o.sees).List() {
 		subject := state.Subject{Type: "service", ID: r.ServiceName, Name: r.ServiceName, Namespace: r.Namespace}
 		if reported[subject] || !o.sees(r.Namespace) || r.Route.SendsOn() {
 			continue
 		}
+		web = web || r.Route.Rule != ""
 		what, reasons := "TCP port "+strconv.Itoa(r.TCP), r.Conflicts
 		if r.TCP != 0 {
 			reasons = append(reasons, r.Notes...)
@@ -40,7 +41,29 @@ func (o *overview) routes() {
 			})
 		}
 	}
+	if web {
+		o.nodesWithoutIngress()
+	}
 	o.publishedPorts(o.snap.BusyPorts())
+}
+
+// nodesWithoutIngress adds the nodes that cannot serve routes, unless an allocation replaces the ingress there.
+func (o *overview) nodesWithoutIngress() {
+	replaces := func(p state.AllocPort) bool { return p.HostPort == 80 || p.HostPort == 443 }
+	for n := range o.snap.Nodes() {
+		why := n.Attributes[state.AttrNoIngress]
+		if why == "" || n.Status != state.NodeStatusReady {
+			continue
+		}
+		if !slices.ContainsFunc(slices.Collect(o.snap.AllocsByNode(n.ID)), func(a *state.Alloc) bool {
+			return !a.TerminalClient() && slices.ContainsFunc(a.Ports, replaces)
+		}) {
+			o.add(state.Problem{
+				Kind: state.ProblemService, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
+				What: "its ingress does not serve all routes", Why: sentenceOf(why),
+			})
+		}
+	}
 }
 
 // publishedPorts adds the jobs that have an allocation whose published port is left to a host process.

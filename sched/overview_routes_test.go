@@ -29,6 +29,9 @@ func TestHealthReportsARouteThatIsNotServed(t *testing.T) {
 
 	w := with(&state.Ingress{Hosts: []string{"bank.example.com"}})
 	w.expect("the host is its own")
+	w.node("n1", func(n *state.Node) { n.Attributes = map[string]string{state.AttrNoIngress: "nginx has port 80"} })
+	w.expect("a host process has port 80", "service: n1 its ingress does not serve all routes")
+	w.node("n1", func(n *state.Node) { n.Attributes = nil })
 	w.must(state.PutNamespace{Namespace: &state.Namespace{Name: "bank",
 		Ingress: &state.NamespaceIngress{Hosts: []string{"bank.example.com"}}}})
 	reports(w, "bank.example.com belongs to namespace bank")

@@ -214,7 +214,7 @@ func (t *tx) mayRegister(j *Job) error {
 		return fmt.Errorf("register job %q: the scheduler configuration rejects job registrations; "+
 			"an operator may change that with operator scheduler set-config: %w", j.ID, ErrConflict)
 	}
-	if err := errors.Join(t.next.CheckNamespace(j), t.mayDepend(j), t.mayOffer(j), t.mayLead(j)); err != nil {
+	if err := errors.Join(t.next.CheckNamespace(j), t.mayDepend(j), t.mayOffer(j), t.next.CheckIngress(j)); err != nil {
 		return err
 	}
 	return t.checkPool(j)

@@ -64,11 +64,11 @@ func (s *Snapshot) agentPortName(name, namespace string) bool {
 	return isPort && (s.agentPorts()[port] || port == dnsPort && !s.MayReplace(namespace, port))
 }
 
-// mayLead refuses a job that wants requests which another one gets, or a port of its nodes that leads to another one.
-func (t *tx) mayLead(j *Job) error {
-	why := t.next.heldByJob(j)
-	if why == "" && t.next.meta.Level >= 4 {
-		why = t.next.notOwned(j)
+// CheckIngress refuses a job that wants a host name or a port that another job or namespace has.
+func (s *Snapshot) CheckIngress(j *Job) error {
+	why := s.heldByJob(j)
+	if why == "" && s.meta.Level >= 4 {
+		why = s.notOwned(j)
 	}
 	if why != "" {
 		return fmt.Errorf("register job %q: %s: %w", j.ID, why, ErrConflict)

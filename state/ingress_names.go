@@ -23,13 +23,21 @@ func portName(port int) string { return portPrefix + strconv.Itoa(port) }
 // out, and false for the default host of a router, and for what an expression or an allocation's variables come to.
 type wantedNames map[string]bool
 
-// add leaves out wildcards for a whole top-level domain: one job could otherwise claim all names.
+// add leaves out wildcards for a whole registry: one job could otherwise claim all names.
 func (w wantedNames) add(explicit bool, names ...string) {
 	for _, name := range names {
-		if name[0] != '*' || strings.Count(name, ".") > 1 {
+		if name[0] != '*' || !isRegistry(name) {
 			w[name] = w[name] || explicit
 		}
 	}
+}
+
+// isRegistry reports whether a wildcard covers a top-level domain, or one like co.uk. The public suffix list would be
+// more exact, but it changes, and all servers must decide alike.
+func isRegistry(wildcard string) bool {
+	labels := strings.Split(wildcard, ".")[1:]
+	return len(labels) < 2 || len(labels) == 2 && len(labels[1]) == 2 &&
+		slices.Contains([]string{"ac", "co", "com", "edu", "gov", "ne", "net", "or", "org"}, labels[0])
 }
 
 // addTags adds the hosts of the routers in the tags of a service.

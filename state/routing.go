@@ -109,6 +109,7 @@ func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers [
 			}
 		}
 	}
+	out.routes = append(out.routes, earlierRoutes(j, offers, out.routes)...)
 	var tagged []serviceRoute
 	c, seen := r.tagContext(j, &out.refers), map[[4]string]bool{}
 	add := func(tags []string, o *Offer) {
@@ -133,6 +134,29 @@ func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers [
 		add(written, nil)
 	}
 	out.routes = append(out.routes, tagged...)
+}
+
+// earlierRoutes are the routes of ingress blocks that a deployment in progress removes. They stay for as long as
+// allocations of their version are ready.
+func earlierRoutes(j *Job, offers []Offer, current []serviceRoute) (out []serviceRoute) {
+	if j.Rollout == nil || j.Rollout.Ended() && !j.Rollout.Failed() {
+		return nil
+	}
+	seen := map[uint64]bool{j.Version: true}
+	for i := range offers {
+		o := &offers[i]
+		if o.JobID != j.ID || o.Why != "" || seen[o.JobVersion] || o.Service.Ingress == nil {
+			continue
+		}
+		seen[o.JobVersion] = true
+		known := slices.Concat(current, out)
+		for _, route := range o.Service.Ingress.routes(j.CreateIndex) {
+			if !slices.ContainsFunc(known, func(k serviceRoute) bool { return k.Rule == route.Rule }) {
+				out = append(out, serviceRoute{Route: route})
+			}
+		}
+	}
+	return out
 }
 
 // shared is the rule of a route whose Tags do not tell it apart from those of other allocations, and otherwise "".

@@ -149,6 +149,9 @@ func sortTags(service string, tags []string) *traefik {
 		if !strings.EqualFold(words[0], "traefik") || len(words) < 2 {
 			continue
 		}
+		if malformed := strings.ContainsAny(strings.TrimSpace(key), ": "); malformed && t.closeIfGuard(tag) {
+			continue
+		}
 		t.read(tag, words, strings.TrimSpace(value))
 	}
 	return t

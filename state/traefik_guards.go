@@ -19,7 +19,7 @@ func resembles(word string, words ...string) bool {
 func (t *traefik) closeIfGuard(tag string) bool {
 	key, _, _ := strings.Cut(tag, "=")
 	key = truncate(strings.TrimSpace(key), maxNameBytes)
-	words := strings.Split(strings.ToLower(key), ".")
+	words := strings.FieldsFunc(strings.ToLower(key), func(r rune) bool { return strings.ContainsRune(".: ", r) })
 	guards := slices.ContainsFunc(words, func(word string) bool {
 		return word == "auth" || resembles(word, "middlewares", "entrypoints", "basicauth", "digestauth", "forwardauth",
 			"whitelist", "whitelistsourcerange", "ipwhitelist", "ipallowlist", "ipstrategy", "allowedhosts",

@@ -90,7 +90,13 @@ func (t *traefik) middleware(g *tagged, depth int) (out []Middleware) {
 			continue
 		}
 		m, err := make(g)
-		if err = cmp.Or(err, unknownOption(g, kind), t.budget.regexps(&m)); err != nil {
+		if err == nil {
+			err = unknownOption(g, kind)
+		}
+		if err == nil {
+			err = t.budget.regexps(&m)
+		}
+		if err != nil {
 			g.below(kind)
 			m = t.missing(fmt.Sprintf("middleware %q: %s: %v", g.name, kind, err))
 		}

@@ -195,6 +195,9 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	if err := snap.CheckNamespace(job); err != nil {
 		return nil, err
 	}
+	if err := snap.CheckIngress(job); err != nil {
+		return nil, err
+	}
 	pins, err := pin(snap, job, req.Pin)
 	if err != nil {
 		return nil, err

@@ -344,8 +344,7 @@ func (m *model) tolerate(err, expected error) error {
 // takeHost submits a job with the host of a running job in another namespace, which must be refused.
 func takeHost(ctx context.Context, m *model, r *rand.Rand) error {
 	return m.onJob(r, func(j *job) bool { return j.host != "" }, func(j *job) error {
-		other := *j
-		other.namespace = "intruder"
+		other := job{namespace: "intruder", id: j.id, host: j.host, file: j.file}
 		file, err := m.render(&other, j.spec, 1)
 		if err != nil {
 			return err

@@ -60,7 +60,7 @@ func Main(types ...reflect.Type) int {
 // confine limits the memory of this process and takes away its files and connections.
 func confine() error {
 	time.Sleep(time.Nanosecond) // makes Go open the descriptors that its timers need
-	time.Now().Zone()           // loads the local time zone
+	_ = time.Local.String()     // loads the local time zone
 	// The kernel should end a worker first. Without this it inherits the agent's protection, but is limited anyway.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
 	if err := capped.Memory(maxMemory); err != nil {
