@@ -10,6 +10,8 @@
 #
 #   drover job run -var image=docker.io/library/busybox:1.36 hello.nomad.hcl
 #   drover job run -var image=file:///srv/busybox.tar hello.nomad.hcl
+#
+# For a file:// image, the nodes need drivers { containerd { allow_files = ["/srv"] } }.
 
 variable "image" {
   type        = string

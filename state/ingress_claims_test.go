@@ -130,6 +130,15 @@ func TestRegistryCannotBeClaimed(t *testing.T) {
 	h.owns("www.shop.uk", "shop")
 }
 
+func TestListedHostIsOnlyAName(t *testing.T) {
+	for _, host := range []string{"http://a.example", "a.example:80"} {
+		n := Namespace{Name: "shop", Ingress: &NamespaceIngress{Hosts: []string{host}}}
+		if n.Validate() == nil {
+			t.Errorf("%s is accepted", host)
+		}
+	}
+}
+
 func TestMalformedGuardClosesRoute(t *testing.T) {
 	for _, tag := range []string{"traefik.http.routers.a.middlewares: auth", "traefik.http.routers.a.middlewares auth"} {
 		routes, _ := TaggedRoutes("shop", []string{"traefik.http.routers.a.rule = Host(`a.example`)", tag})

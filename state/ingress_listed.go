@@ -1,6 +1,10 @@
 package state
 
-import "github.com/drover-io/drover/internal/rule"
+import (
+	"strings"
+
+	"github.com/drover-io/drover/internal/rule"
+)
 
 // NamespaceIngress are the host names and ingress TCP ports that an operator has given to a namespace. A name that is
 // listed for several namespaces is shared by them.
@@ -17,6 +21,8 @@ func (v validation) namespaceIngress(in *NamespaceIngress) {
 	for _, host := range in.Hosts[:min(len(in.Hosts), maxNamespaceNames)] {
 		if _, err := rule.Host(truncate(host, maxPath)); err != nil {
 			v.refuse("ingress.hosts", "%v", err)
+		} else if strings.ContainsAny(host, ":/") {
+			v.refuse("ingress.hosts", "must have names without a scheme or a port, not %q", truncate(host, maxPath))
 		}
 	}
 	v.atMost("ingress.ports", len(in.Ports), maxNamespaceNames)

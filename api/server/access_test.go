@@ -142,7 +142,7 @@ func TestNamespacesDoNotLeak(t *testing.T) {
 		_, err := h.as("s1", "elsewhere").RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
 		e := wantCode(t, err, api.CodeForbidden)
 		if want := `PUT /v1/jobs needs submit-job in namespace "default"; you are token elsewher with elsewhere; ` +
-			`it is in the policies deployer, developer`; e.Error() != want {
+			`policies that grant it: deployer, developer`; e.Error() != want {
 			t.Errorf("%s\nwant %s", e, want)
 		}
 	})

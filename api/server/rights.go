@@ -258,7 +258,7 @@ func (c *call) refusal(need api.Capability, namespace string) *api.Error {
 	if t := c.grant.token; t != nil && len(t.Policies) == 1 && api.PolicyScope(t.Policies[0]) != "" {
 		next += ", which is limited to that namespace; ask an operator"
 	} else if have := acl.With(need); len(have) > 0 {
-		next += "; it is in the policies " + strings.Join(have, ", ")
+		next += "; policies that grant it: " + strings.Join(have, ", ")
 	}
 	return api.NewError(api.CodeForbidden, next, "%s %s needs %s%s", c.rt.Method, c.rt.Path, need, where)
 }

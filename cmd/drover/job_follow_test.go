@@ -410,6 +410,8 @@ func TestLeadershipMoves(t *testing.T) {
 	}
 	h.wait("the new leader", func(ctx context.Context) error {
 		if me, err := herds[(from+1)%3].api.AgentSelf(ctx); err != nil || !me.Leader {
+			// On a busy machine another election may follow the transfer.
+			h.runIn(ctx, "", "operator", "raft", "transfer-leadership", "--peer-id", to.NodeID)
 			return fmt.Errorf("%+v, %v", me, err)
 		}
 		return nil

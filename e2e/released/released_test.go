@@ -136,7 +136,7 @@ func openBackup(t *testing.T, commit string) {
 }
 
 // TestLevelRises: when the cluster of a released version learns of the pod network, its nodes get their parts of it,
-// and nothing else changes.
+// namespaces keep the use of their images, and nothing else changes.
 func TestLevelRises(t *testing.T) {
 	dir, _ := unpack(t, Level2)
 	backup, err := os.ReadFile(filepath.Join(dir, "backup.snap"))
@@ -156,7 +156,8 @@ func TestLevelRises(t *testing.T) {
 	}
 	for i, now := range after.Tables() {
 		was := before.Tables()[i]
-		if now != was && now.Table != state.TableMeta && now.Table != state.TableNodes {
+		if now != was && now.Table != state.TableMeta && now.Table != state.TableNodes &&
+			now.Table.String() != "inherited-images" {
 			t.Errorf("table %s: %+v, was %+v", now.Table, now, was)
 		}
 	}
