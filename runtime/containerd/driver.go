@@ -66,6 +66,7 @@ type Driver struct {
 	creating   sync.RWMutex
 	fetches    singleflight.Group // images being fetched
 	pulls      transferBoard      // how far they are
+	unfinished unfinishedPulls    // what failed pulls have received
 	volumes    keyedLock          // named volumes being made
 	grantLocks keyedLock          // images whose grants are being written
 	init       initBinary

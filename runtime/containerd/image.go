@@ -83,6 +83,9 @@ func (d *Driver) registryImage(ctx context.Context, s *session, o options, refre
 	if local != nil {
 		access = d.access(ctx, local, o.ImageUser)
 	}
+	if access == ifUnreachable && o.PullTimeout != 0 { // a short timeout makes any registry unreachable
+		access = afterPull
+	}
 	if access == always && !(refresh && (o.ForcePull || floating)) {
 		return local, nil
 	}

@@ -46,7 +46,7 @@ func (d *Driver) grants(ref string) imageGrants {
 	return g
 }
 
-// grant records that a tenant may use an image. Without a tenant it only records that this agent pulls the image.
+// grant records that a tenant may use an image.
 func (d *Driver) grant(ref, tenant, digest string) error {
 	defer d.grantLocks.lock(ref)()
 	g := d.grants(ref)
@@ -56,9 +56,7 @@ func (d *Driver) grant(ref, tenant, digest string) error {
 	if g == nil {
 		g = imageGrants{}
 	}
-	if tenant != "" {
-		g[tenant] = digest
-	}
+	g[tenant] = digest
 	data, err := json.Marshal(g)
 	if err == nil {
 		err = replaceFile(d.grantsFile(ref), data)
@@ -106,12 +104,10 @@ func (d *Driver) access(ctx context.Context, img client.Image, user runtime.Imag
 	switch {
 	case user.Tenant == "" || user.Inherited || g[user.Tenant] == digest || g[everyTenant] == digest:
 		return always
-	case strings.HasPrefix(img.Name(), fileImages):
+	case strings.HasPrefix(img.Name(), fileImages) || strings.HasPrefix(img.Name(), unverifiedImages):
 		return afterPull
 	case g == nil && !wasPulled(ctx, img): // an operator has imported it, into the cluster or into containerd
 		return always
-	case g[user.Tenant] != "": // another tenant has pulled a newer image under the tag
-		return ifUnreachable
 	case g == nil && user.Tenant == state.NamespaceDefault:
 		return ifUnreachable
 	}

@@ -18,11 +18,16 @@ func TestImageAccess(t *testing.T) {
 	h := embeddedHost(t)
 	t.Run("all", func(t *testing.T) {
 		cases(t, h, map[string]func(*testing.T, *host){
-			"private":         testPrivateImage,
-			"public":          testPublicImage,
-			"before grants":   testImageWithoutGrants,
-			"borrowed layers": testBorrowedLayers,
-			"files":           testAllowedImageFiles,
+			"private":        testPrivateImage,
+			"public":         testPublicImage,
+			"before grants":  testImageWithoutGrants,
+			"withheld parts": testWithheldParts,
+			"false layer":    testFalseLayer,
+			"private config": testPrivateConfig,
+			"made public":    testNotMadePublic,
+			"newer tag":      testNewerTag,
+			"downloads":      testDownloadsOnce,
+			"files":          testAllowedImageFiles,
 		})
 	})
 }
@@ -106,26 +111,12 @@ func testImageWithoutGrants(t *testing.T, h *host) {
 	tryImage(t, d, s.name(), imageUse{tenant: "bank/7", password: "secret", works: true})
 	d.forgetGrants(s.name())
 	tryImage(t, d, s.name(), imageUse{tenant: "shop/8"}, imageUse{tenant: "default"})
+	if _, err := d.EnsureImage(t.Context(), runtime.TaskSpec{ImageUser: runtime.ImageUser{Tenant: "default"},
+		Config: map[string]any{"image": s.name(), "image_pull_timeout": "1ns"}}); err == nil {
+		t.Error("a short timeout replaced the login")
+	}
 	down.Store(true)
 	tryImage(t, d, s.name(), imageUse{tenant: "bank/7", inherited: true, works: true}, imageUse{tenant: "shop/8"})
-}
-
-// testBorrowedLayers: another registry serves the manifest of a cached private image, and has none of its layers.
-func testBorrowedLayers(t *testing.T, h *host) {
-	private, _ := privateRegistry(t)
-	d := pulls(t, h, PullConfig{})
-	tryImage(t, d, private.name(), imageUse{tenant: "bank/7", password: "secret", works: true})
-	empty := openShop(t, private.img, func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if strings.Contains(r.URL.Path, "/blobs/") {
-				w.WriteHeader(http.StatusNotFound)
-				return
-			}
-			next.ServeHTTP(w, r)
-		})
-	})
-	tryImage(t, d, empty.name(), imageUse{tenant: "shop/8"}, imageUse{tenant: "shop/8"})
-	tryImage(t, d, openShop(t, private.img, asIs).name(), imageUse{tenant: "shop/8", works: true})
 }
 
 func testAllowedImageFiles(t *testing.T, h *host) {

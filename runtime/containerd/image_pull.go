@@ -11,11 +11,9 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
-	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
@@ -61,38 +59,17 @@ func (d *Driver) pullShared(ctx context.Context, s *session, named reference.Nam
 		p := newPullState(ref, reference.Domain(named), o, d.cfg.Pulls.stallTimeout())
 		p.lease = d.pullLeases() + fmt.Sprintf("%x", sha256.Sum256([]byte(p.ref)))
 		defer d.pulls.begin(&p.transfer, p.ref)()
-		img, err := d.pullAndGrant(ctx, s, p)
+		p.delivery = d.unfinished.take(key)
+		img, err := d.pull(ctx, s, p)
+		if err != nil && !errors.Is(err, runtime.ErrNotRetryable) {
+			d.unfinished.keep(key, p.delivery)
+		}
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return nil, fmt.Errorf("pull image %s: not finished after %s (config.image_pull_timeout): %w", ref, limit,
 				err)
 		}
 		return img, err
 	})
-}
-
-// pullAndGrant pulls an image and records who may use it: every tenant, unless the pull took the job's login.
-func (d *Driver) pullAndGrant(ctx context.Context, s *session, p *pullState) (client.Image, error) {
-	if _, err := s.GetImage(ctx, p.ref); errdefs.IsNotFound(err) { // it must not pass for one of an earlier version
-		if err := d.grant(p.ref, "", ""); err != nil {
-			return nil, err
-		}
-	}
-	foreign, err := d.foreignLayers(ctx, s, p)
-	if err != nil {
-		return nil, err
-	}
-	img, err := d.pull(ctx, s, p)
-	if err == nil {
-		err = d.proveLayers(ctx, s, p, img, foreign)
-	}
-	if err != nil {
-		return nil, err
-	}
-	tenant := everyTenant
-	if p.usedLogin.Load() {
-		tenant = p.user.Tenant
-	}
-	return img, d.grant(p.ref, tenant, img.Target().Digest.String())
 }
 
 // pull fetches an image under a lease of its own: what has come stays between attempts, and for the next start of the
@@ -120,9 +97,7 @@ func (d *Driver) pull(ctx context.Context, s *session, p *pullState) (client.Ima
 func (d *Driver) attempts(ctx context.Context, s *session, p *pullState) (client.Image, error) {
 	wait, before := d.retry.first, int64(0)
 	for attempt := 1; ; attempt++ {
-		img, err := s.Pull(ctx, p.ref, client.WithPullUnpack, client.WithPullSnapshotter(s.snapshotter),
-			client.WithMaxConcurrentDownloads(parallelLayers),
-			client.WithResolver(d.resolver(ctx, p)), client.WithImageHandler(images.HandlerFunc(p.handle)))
+		img, err := d.pullVerified(ctx, s, p)
 		if err == nil {
 			return img, nil
 		}
@@ -201,8 +176,7 @@ type pullState struct {
 	stall    time.Duration
 	user     runtime.ImageUser
 
-	usedLogin atomic.Bool // the registry has asked for a login, and got that of the job
-
+	*delivery
 	transfer
 
 	mu         sync.Mutex
@@ -213,7 +187,7 @@ type pullState struct {
 
 func newPullState(ref, registry string, o options, stall time.Duration) *pullState {
 	return &pullState{ref: ref, registry: registry, auth: o.Auth, softFail: o.AuthSoftFail, stall: stall,
-		user: o.ImageUser}
+		user: o.ImageUser, delivery: &delivery{}}
 }
 
 // handle is told of each part before it is fetched.
