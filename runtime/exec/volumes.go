@@ -26,6 +26,7 @@ func (d *Driver) volumes(o *order, spec runtime.TaskSpec) error {
 }
 
 func (d *Driver) volume(m *runtime.VolumeMount, taskDir, allocDir string) error {
+	m.Destination = filepath.Clean(m.Destination) // "link/.." must mean the same here and to the kernel
 	switch {
 	case !d.mode.namespaces:
 		return errors.New("exec tasks have no mounts of their own on this node, which does not allow namespaces; use " +
@@ -35,14 +36,28 @@ func (d *Driver) volume(m *runtime.VolumeMount, taskDir, allocDir string) error 
 	case !filepath.IsAbs(m.Destination):
 		m.Destination = filepath.Join(taskDir, m.Destination)
 	}
-	if below(filepath.Clean(m.Destination), allocDir) {
-		return os.MkdirAll(m.Destination, 0o755)
+	if below(m.Destination, allocDir) {
+		return makeBelow(allocDir, m.Destination)
 	}
 	if fi, err := os.Stat(m.Destination); err != nil || !fi.IsDir() {
 		return errors.New("no such directory on this node, whose files exec tasks see; make it, or mount the volume " +
 			"below the task's directory: destination = \"local/data\"")
 	}
 	return nil
+}
+
+// makeBelow creates a directory below the allocation's. It follows no link out of there: tasks can create links.
+func makeBelow(allocDir, path string) error {
+	rel, err := filepath.Rel(allocDir, path)
+	if err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(allocDir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	return root.MkdirAll(rel, 0o755)
 }
 
 // mountVolume mounts a volume in the task's mount namespace.

@@ -41,6 +41,17 @@ func TestVolumes(t *testing.T) {
 			!strings.Contains(err.Error(), "no such directory on this node") {
 			b.Errorf("got %v", err)
 		}
+		outside := b.TempDir()
+		if err := os.Symlink(outside, filepath.Join(spec.Dirs.Local, "link")); err != nil {
+			b.Fatal(err)
+		}
+		spec.Volumes[0].Destination = "local/link/made"
+		if _, err := b.driver.Start(b.ctx(), spec); !errors.Is(err, runtime.ErrNotRetryable) {
+			b.Errorf("through a link: %v", err)
+		}
+		if made, _ := os.ReadDir(outside); len(made) > 0 {
+			b.Errorf("a link led out of the allocation's directory: %v", made)
+		}
 	})
 }
 
