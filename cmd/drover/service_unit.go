@@ -212,9 +212,10 @@ func (m machine) uninstall(ctx context.Context) error {
 	return m.systemctl(ctx, "daemon-reload")
 }
 
-// files are what installing has put on the machine, beside data.
+// files are what Drover has put on the machine, beside data.
 func (m machine) files() []string {
-	return slices.DeleteFunc([]string{ownUnit, configDir, ownExe}, func(name string) bool {
+	key := fmt.Sprintf("/dev/shm/drover-%d.key", m.user) // see bootCipher in package runtime
+	return slices.DeleteFunc([]string{ownUnit, configDir, ownExe, key}, func(name string) bool {
 		return !m.has(name) || name == configDir && m.has(packageUnit)
 	})
 }

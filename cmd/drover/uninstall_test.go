@@ -96,7 +96,11 @@ func TestService(t *testing.T) {
 		t.Error("with --keep-data:", err)
 	}
 	host.traces = noTraces
-	if out, code := typed("", "uninstall", "--yes", "--data-dir", data); code != 0 {
+	const key = "/dev/shm/drover-0.key"
+	if err := host.write(key, strings.NewReader("key"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, code := typed("", "uninstall", "--yes", "--data-dir", data); code != 0 || has(key) {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
 	if _, err := os.Stat(data); !errors.Is(err, os.ErrNotExist) {
