@@ -199,7 +199,14 @@ func (c *Client) RemoveImage(ctx context.Context, ref string, force bool, w Writ
 
 // ResolveImages resolves tags to digests, by the imported images or the registries.
 func (c *Client) ResolveImages(ctx context.Context, questions []ImageQuestion) ([]ImageAnswer, error) {
-	x := exchange{route: "image.resolve", body: ImageResolveRequest{Images: questions}}
+	return c.ResolveImagesIn(ctx, "", questions)
+}
+
+// ResolveImagesIn is ResolveImages for a job of a namespace; "" means the client's.
+func (c *Client) ResolveImagesIn(
+	ctx context.Context, namespace string, questions []ImageQuestion,
+) ([]ImageAnswer, error) {
+	x := exchange{route: "image.resolve", namespace: namespace, body: ImageResolveRequest{Images: questions}}
 	out, err := callInto[ImageResolveResponse](ctx, c, x)
 	if err != nil {
 		return nil, err

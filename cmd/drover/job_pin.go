@@ -55,7 +55,7 @@ func (p *pinning) apply(
 		}
 		return mode, nil, nil
 	}
-	answers, err := c.ResolveImages(ctx, questions)
+	answers, err := c.ResolveImagesIn(ctx, job.Namespace, questions)
 	if err != nil {
 		return mode, nil, err
 	}
