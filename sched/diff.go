@@ -25,6 +25,9 @@ type jobDiff struct {
 	rollout *state.RolloutChange  // nil where the roll-out stands as it stood
 	waits   bool                  // the rest is decided once that is written
 	lingers bool                  // system allocations wait for the others on their node to leave first
+
+	ending      []*state.Alloc // see pass.surplus
+	endingKnown bool
 }
 
 // leaving is what has to leave its node.

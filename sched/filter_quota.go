@@ -34,7 +34,7 @@ func (s quotaShortage) text(*ask) string {
 	if l.Resource == "allocations" {
 		return fmt.Sprintf("quota %q is exhausted: the limit of allocations is %s", s.quota, l.Format(l.Limit))
 	}
-	return fmt.Sprintf("quota %q is exhausted: needs %s of %s, and the limit is %s", s.quota,
+	return fmt.Sprintf("quota %q is exhausted: another %s of %s would exceed the limit of %s", s.quota,
 		l.Format(s.needs), l.Resource, l.Format(l.Limit))
 }
 
@@ -47,7 +47,8 @@ func (s quotaShortage) here(*ask, *site) string {
 }
 
 func (s quotaShortage) remedy(_ *ask, nodes []*site) (string, int) {
-	return fmt.Sprintf("use less, or have an operator raise %s in quota %q to %s or more; see `drover quota status %s`",
+	return fmt.Sprintf("use less, or have an operator raise %s in quota %q to %s for one more allocation; "+
+		"see `drover quota status %s`",
 		s.line.Resource, s.quota, s.line.Format(s.line.Used+s.reserved+s.needs), s.quota), len(nodes)
 }
 

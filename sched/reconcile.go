@@ -295,6 +295,10 @@ func (p *pass) makeRoom(out *outcome, g *groupOutcome, left []request) {
 			r.ask.alone):
 			g.first = append(g.first, r)
 			p.draft.stop(out.diff.job, []stop{{r.stop, r.description}})
+		case r.kind == outdated && p.awaitsSurplus(out, g, r, r.stop):
+			g.later = append(g.later, r)
+		case r.kind == missing && p.awaitsSurplus(out, g, r, r.leaving):
+			g.waits = append(g.waits, r)
 		default:
 			g.unplaced = append(g.unplaced, r)
 		}

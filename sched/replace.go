@@ -108,7 +108,7 @@ func (p *pass) stopFirst(out *outcome, g *groupOutcome, m *mover, t stopTerms) {
 	case !g.mayStop(out.diff, m.slot, m.old, t.down):
 		g.later = append(g.later, m.request)
 	case serves && t.promised && !m.old.Migrate, !p.makesWay(g, m, t.beside == 0):
-		if t.beside == 0 || t.full {
+		if (t.beside == 0 || t.full) && !p.awaitsSurplus(out, g, m.request, m.old) {
 			g.unplaced = append(g.unplaced, m.request)
 		} else {
 			g.later = append(g.later, m.request)

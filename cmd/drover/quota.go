@@ -182,7 +182,7 @@ func quotaLimit(l state.QuotaLine) string {
 	case 0:
 		return "unlimited"
 	case state.QuotaNone:
-		return "none"
+		return "none allowed"
 	}
 	return l.Format(l.Limit)
 }
