@@ -103,7 +103,8 @@ func (s *Snapshot) ACLPolicies() iter.Seq[*ACLPolicy] { return tableOf[ACLPolicy
 
 // ACLIndex is the Raft index at which a policy, a role or a token last changed, or a later one.
 func (s *Snapshot) ACLIndex() uint64 {
-	return max(changedAt[ACLPolicy](s), changedAt[ACLRole](s), changedAt[ACLToken](s), changedAt[Keyring](s))
+	return max(changedAt[ACLPolicy](s), changedAt[ACLRole](s), changedAt[ACLToken](s), changedAt[Keyring](s),
+		changedAt[Namespace](s)) // a policy that is limited to a namespace exists only with it
 }
 
 // Validate checks everything about a policy that can be said without knowing what capabilities there are.

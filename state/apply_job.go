@@ -155,7 +155,7 @@ func (c RegisterJob) apply(t *tx) (any, error) {
 			return nil, err
 		}
 	}
-	if err := t.mayRegister(c.Job); err != nil {
+	if err := t.mayChange(c.Job, t.onlyScalesDown(c, old)); err != nil {
 		return nil, err
 	}
 	res := c.register(t, old)
@@ -209,12 +209,19 @@ func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 }
 
 // mayRegister asks what the cluster as a whole says to a job.
-func (t *tx) mayRegister(j *Job) error {
+func (t *tx) mayRegister(j *Job) error { return t.mayChange(j, false) }
+
+// mayChange is mayRegister. A job that is older than its namespace's limits may still be scaled down.
+func (t *tx) mayChange(j *Job, scalesDown bool) error {
 	if c := t.next.meta.Scheduler; c != nil && c.RejectJobRegistration {
 		return fmt.Errorf("register job %q: the scheduler configuration rejects job registrations; "+
 			"an operator may change that with operator scheduler set-config: %w", j.ID, ErrConflict)
 	}
-	if err := errors.Join(t.next.CheckNamespace(j), t.mayDepend(j), t.mayOffer(j), t.next.CheckIngress(j)); err != nil {
+	var refused error
+	if !scalesDown {
+		refused = t.next.CheckNamespace(j)
+	}
+	if err := errors.Join(refused, t.mayDepend(j), t.mayOffer(j), t.next.CheckIngress(j)); err != nil {
 		return err
 	}
 	return t.checkPool(j)

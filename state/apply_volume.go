@@ -160,7 +160,7 @@ func (t *tx) scopeVolume(v *Volume) error {
 			v.Namespace, ErrConflict)
 	}
 	v.Scoped = key != v.Name
-	return nil
+	return t.next.checkNotDeleted(v.Namespace)
 }
 
 // checkVolumeTarget says why a node cannot be given this volume.

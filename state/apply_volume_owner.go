@@ -22,6 +22,9 @@ func (c ClaimVolumes) apply(t *tx) (any, error) {
 	if checkName(c.Namespace) != nil || slices.ContainsFunc(c.Names, invalid) {
 		return nil, fmt.Errorf("claim volumes: a name is not valid: %w", ErrInvalid)
 	}
+	if err := t.next.checkNotDeleted(c.Namespace); err != nil {
+		return nil, err
+	}
 	t.wantNamespace(c.Namespace)
 	for _, name := range c.Names {
 		if t.next.Unowned(c.Namespace, name) {
@@ -299,7 +302,7 @@ func (t *tx) releaseVolumes(namespace string) error {
 	rows := slices.Collect(tableOf[VolumeOwner](t.next).all())
 	for _, o := range rows {
 		if o.Namespace == namespace && o.Key != "" && t.next.VolumeExists(o.Key) {
-			return fmt.Errorf("volume %q belongs to it; delete the volume or assign it to another namespace first: %w",
+			return fmt.Errorf("volume %q belongs to it; delete the volume first: %w",
 				o.Name, ErrConflict)
 		}
 	}

@@ -117,8 +117,9 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"data-keys": "nobody may read them", "recovery": "same", "acme-account": "same",
 		"ingress-claims": "they change with their jobs",
 		"volume-owners":  "the nodes that have the volume change with them", "inherited-images": "bookkeeping",
-		"quotas":       "their usage changes with every allocation",
-		"certificates": "they hold keys; the overview tells of those that fail"}
+		"deleted-namespaces": "bookkeeping",
+		"quotas":             "their usage changes with every allocation",
+		"certificates":       "they hold keys; the overview tells of those that fail"}
 	for _, table := range tables() {
 		if a := table.about(); (a.topic == "") != (without[a.name] != "") {
 			t.Errorf("table %s: topic %q", a.name, a.topic)

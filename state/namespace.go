@@ -101,6 +101,7 @@ func (c PutNamespace) apply(t *tx) (any, error) {
 	if c.Namespace == nil || checkName(c.Namespace.Name) != nil {
 		return nil, fmt.Errorf("write a namespace: it has no name: %w", ErrInvalid)
 	}
+	t.takeDeleted(c.Namespace.Name)
 	t.changes.dirty = true // jobs that its quota blocked may fit now
 	defer t.followListed(t.next.listedFor(c.Namespace.Name), c.Namespace.Ingress)
 	return upsert(t, c.Namespace)
@@ -129,19 +130,29 @@ func (c DeleteNamespace) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("delete namespace %q: %w is in it; purge its jobs first: %w", name,
 			&mention{[]string{j.Namespace}, fmt.Sprintf("job %q", j.ID), "a job"}, ErrConflict)
 	}
+	if err := t.checkNoVariables(c.Name); err != nil {
+		return nil, fmt.Errorf("delete namespace %q: %w", name, err)
+	}
 	if err := t.releaseVolumes(c.Name); err != nil {
 		return nil, fmt.Errorf("delete namespace %q: %w", name, err)
 	}
 	t.forgetInheritedImages(c.Name)
+	t.endAccess(t.next.Namespace(c.Name))
 	defer t.followListed(t.next.listedFor(c.Name), nil)
 	tableOf[Namespace](t.next).remove(t, c.Name)
 	return Done{Index: t.index}, nil
 }
 
-// wantNamespace creates the namespace of a job when nobody has: a job file may name any.
+// wantNamespace creates the namespace of a job when nobody has: a job file may name any. A deleted one
+// gets its limits back.
 func (t *tx) wantNamespace(name string) {
 	if t.next.meta.Level >= 3 && t.next.Namespace(name) == nil {
-		tableOf[Namespace](t.next).put(t, &Namespace{Name: name})
+		n := Namespace{Name: name}
+		if deleted := t.takeDeleted(name); deleted != nil {
+			n = deleted.Namespace
+			n.CreateIndex = 0
+		}
+		tableOf[Namespace](t.next).put(t, &n)
 	}
 }
 

@@ -25,7 +25,7 @@ func (t *Task) hostAccess() (uses []string) {
 	for _, key := range sortedKeys(t.Config) {
 		for _, v := range elements(t.Config[key]) {
 			if !confined(key, v) {
-				uses = append(uses, fmt.Sprintf("%s = %s", key, truncate(fmt.Sprint(v), maxNameBytes)))
+				uses = append(uses, describeOption(key, v))
 			}
 		}
 	}
@@ -33,6 +33,19 @@ func (t *Task) hostAccess() (uses []string) {
 		uses = append(uses, "an artifact that may come from the node's file system")
 	}
 	return uses
+}
+
+// describeOption names a refused value of a container option.
+func describeOption(key string, v any) string {
+	if m, isBlock := v.(map[string]any); isBlock && m["source"] != nil {
+		key, v = key+".source", m["source"]
+	}
+	text := fmt.Sprint(v)
+	out := fmt.Sprintf("%s = %s", key, truncate(text, maxNameBytes))
+	if strings.Contains(text, "${") {
+		out += ", whose expression could have any value"
+	}
+	return out
 }
 
 // confined reports whether a value of a container option, or one element of a list, gives no access to the node.

@@ -112,7 +112,7 @@ func (s *Snapshot) PoolFor(j *Job) string {
 func (s *Snapshot) CheckNamespace(j *Job) error {
 	n := tableOf[Namespace](s).get(j.Namespace)
 	if n == nil {
-		return nil
+		return s.checkNotDeleted(j.Namespace)
 	}
 	refused := n.Refuses(j)
 	if len(refused) == 0 {
@@ -123,6 +123,20 @@ func (s *Snapshot) CheckNamespace(j *Job) error {
 	}
 	return fmt.Errorf("job %q: namespace %q does not allow %s; see `drover namespace status %s`: %w",
 		j.ID, n.Name, strings.Join(refused, ", nor "), n.Name, ErrConflict)
+}
+
+// onlyScalesDown reports whether a command raises no count of a job that is not stopped, and changes nothing else.
+func (t *tx) onlyScalesDown(c RegisterJob, old *Job) bool {
+	if t.next.meta.Level < 4 || !c.Scales || old == nil || old.Stop || len(old.TaskGroups) != len(c.Job.TaskGroups) {
+		return false
+	}
+	lower := *old
+	lower.TaskGroups = slices.Clone(old.TaskGroups)
+	for i := range lower.TaskGroups {
+		g := &lower.TaskGroups[i]
+		g.Count = min(g.Count, c.Job.TaskGroups[i].Count)
+	}
+	return lower.SpecEqual(c.Job)
 }
 
 // maxRefusals bounds what one error lists.

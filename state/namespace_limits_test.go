@@ -122,3 +122,27 @@ func TestNamespaceWithoutHostNetworkIsPrivate(t *testing.T) {
 		t.Error("only shop should have the private default")
 	}
 }
+
+// TestScaleDownBeyondLimits: a job that is older than its namespace's limits can shrink, but not grow or change.
+func TestScaleDownBeyondLimits(t *testing.T) {
+	h := newHerd(t).raise()
+	scaled := func(count, priority int) RegisterJob {
+		j := testJob("web", count)
+		j.Priority = priority
+		return RegisterJob{Job: j, Scales: true}
+	}
+	h.must(RegisterJob{Job: scaled(3, 80).Job})
+	h.must(PutNamespace{Namespace: &Namespace{Name: NamespaceDefault,
+		Capabilities: &NamespaceCapabilities{MaxPriority: 50}}})
+	h.refuse(scaled(4, 80), ErrConflict)
+	h.refuse(scaled(2, 90), ErrConflict)
+	h.must(scaled(0, 80))
+	h.refuse(scaled(1, 80), ErrConflict)
+}
+
+func TestDescribeOption(t *testing.T) {
+	got := describeOption("mount", map[string]any{"type": "volume", "source": "d-${meta.x}"})
+	if want := "mount.source = d-${meta.x}, whose expression could have any value"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

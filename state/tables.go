@@ -59,6 +59,7 @@ func tables() []rows {
 		newTable(ingressClaimTable()),
 		newTable(volumeOwnerTable()),
 		newTable(inheritedImagesTable()),
+		newTable(deletedNamespaceTable()),
 	}
 }
 

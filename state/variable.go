@@ -141,6 +141,9 @@ func (c PutVariable) apply(t *tx) (any, error) {
 	if err := CheckVariablePath(c.Variable.Path); err != nil {
 		return nil, err
 	}
+	if err := t.next.checkNotDeleted(c.Variable.Namespace); err != nil {
+		return nil, err
+	}
 	all, v := tableOf[Variable](t.next), *c.Variable
 	v.CreateIndex, v.CreateTime, v.ModifyTime = 0, t.now, t.now
 	old, last := t.next.Variable(v.Namespace, v.Path), uint64(0)

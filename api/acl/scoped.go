@@ -24,6 +24,9 @@ func scopedPolicy(snap *state.Snapshot, name string) *state.ACLPolicy {
 	rule.Name = namespace
 	rule.Capabilities = slices.DeleteFunc(rule.Capabilities, // a shell on a node is not limited to a namespace
 		func(c string) bool { return c == string(api.CapAllocNodeExec) })
+	for i := range rule.Variables { // they count against the namespace's quota
+		rule.Variables[i].Capabilities = append(rule.Variables[i].Capabilities, state.VariableDestroy)
+	}
 	return &state.ACLPolicy{
 		Name: name, Description: p.Description + "; only in namespace " + namespace,
 		Namespaces: []state.NamespaceRule{rule}, Node: state.AccessRead, ExplicitNodeExec: true,

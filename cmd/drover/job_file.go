@@ -96,7 +96,8 @@ func settle(job *state.Job, namespace string) error {
 	case job.Namespace == api.DefaultNamespace: // what the file says, or does not say
 		job.Namespace = namespace
 	default:
-		return fmt.Errorf("job %q has namespace %q in its file, but %q on the command line",
+		return fmt.Errorf("job %q has namespace %q in its file, but the command is for %q "+
+			"(from --namespace, the environment or the context)",
 			job.ID, job.Namespace, namespace)
 	}
 	return nil

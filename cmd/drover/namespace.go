@@ -150,8 +150,10 @@ func namespaceLimits(n *api.NamespaceView) (pairs []string) {
 
 func newNamespaceDelete(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:               "delete <namespace>",
-		Short:             "Delete a namespace without jobs",
+		Use:   "delete <namespace>",
+		Short: "Delete a namespace without jobs",
+		Long: `Delete a namespace without jobs, volumes and variables. Tokens, roles and
+invitations lose their policies for it, such as developer@shop.`,
 		Example:           "  drover namespace delete shop",
 		SuggestFor:        []string{"rm", "remove"},
 		Args:              arguments(1, 1),

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestNamespaceTeam follows tokens for one namespace from a deployment to the deletion of the namespace.
+func TestNamespaceTeam(t *testing.T) {
+	t.Parallel()
+	h := newHerd(t).ready()
+	h.must("namespace", "apply", "--restricted", "shop")
+	token := func(policy string) string {
+		return strings.TrimSpace(h.must("acl", "token", "create", "--policy", policy, "-t", "{{.SecretID}}"))
+	}
+	ci, alice := token("deployer@shop"), token("developer@shop")
+	file := filepath.Join(h.tmp, "shop.hcl")
+	job := fmt.Sprintf(`job "web" {
+  namespace = "shop"
+  group "g" {
+    task "t" {
+      driver = "docker"
+      config { image = "%s/app:1" }
+    }
+  }
+}`, strings.TrimPrefix(h.nobody(), "http://"))
+	if err := os.WriteFile(file, []byte(job), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	refused := func(want string, args ...string) {
+		t.Helper()
+		if got := h.runIn(t.Context(), "", args...); got.code != 1 || !strings.Contains(got.all(), want) {
+			t.Errorf("%q: exit code %d, want %q in\n%s", args, got.code, want, got.all())
+		}
+	}
+
+	h.must("job", "run", "--detach", "--token", ci, file) // only the file names the namespace
+	h.must("job", "stop", "--purge", "--detach", "--namespace", "shop", "web")
+	h.must("var", "put", "--token", alice, "--namespace", "shop", "a", "x=y")
+	refused("needs", "var", "get", "--token", alice, "--namespace", "shop", "a")
+	refused("it has variables", "namespace", "delete", "shop")
+	h.must("var", "purge", "--token", alice, "--namespace", "shop", "a")
+
+	h.must("namespace", "delete", "shop")
+	refused("was deleted", "job", "run", "--detach", file)
+	refused("revoked", "job", "run", "--detach", "--token", alice, file)
+	h.must("namespace", "apply", "shop")
+	refused("revoked", "job", "run", "--detach", "--token", alice, file)
+}
