@@ -79,13 +79,7 @@ func (d *Driver) registryImage(ctx context.Context, s *session, o options, refre
 	}
 	tagged, _ := named.(reference.Tagged)
 	floating := tagged != nil && tagged.Tag() == "latest"
-	access := afterPull
-	if local != nil {
-		access = d.access(ctx, local, o.ImageUser)
-	}
-	if access == ifUnreachable && o.PullTimeout != 0 { // a short timeout makes any registry unreachable
-		access = afterPull
-	}
+	access := d.taskAccess(ctx, local, o)
 	if access == always && !(refresh && (o.ForcePull || floating)) {
 		return local, nil
 	}

@@ -98,7 +98,19 @@ const (
 	always
 )
 
-// access decides whether a task may use a cached image that has a registry's name.
+// taskAccess is access for a task with these options. The image may be nil.
+func (d *Driver) taskAccess(ctx context.Context, img client.Image, o options) cacheAccess {
+	if img == nil {
+		return afterPull
+	}
+	access := d.access(ctx, img, o.ImageUser)
+	if access == ifUnreachable && o.PullTimeout != 0 { // a short timeout makes any registry unreachable
+		return afterPull
+	}
+	return access
+}
+
+// access decides whether a tenant may use a cached image that has a registry's name.
 func (d *Driver) access(ctx context.Context, img client.Image, user runtime.ImageUser) cacheAccess {
 	g, digest := d.grants(img.Name()), img.Target().Digest.String()
 	switch {
