@@ -40,7 +40,7 @@ func TestNamespaceTeam(t *testing.T) {
 	h.must("job", "run", "--detach", "--token", ci, file) // only the file names the namespace
 	h.must("job", "stop", "--purge", "--detach", "--namespace", "shop", "web")
 	h.must("var", "put", "--token", alice, "--namespace", "shop", "a", "x=y")
-	refused("needs", "var", "get", "--token", alice, "--namespace", "shop", "a")
+	refused("may not read", "var", "get", "--token", alice, "--namespace", "shop", "a")
 	refused("it has variables", "namespace", "delete", "shop")
 	h.must("var", "purge", "--token", alice, "--namespace", "shop", "a")
 
