@@ -140,7 +140,7 @@ func TestListedHostIsOnlyAName(t *testing.T) {
 }
 
 func TestMalformedGuardClosesRoute(t *testing.T) {
-	for _, tag := range []string{"traefik.http.routers.a.middlewares: auth", "traefik.http.routers.a.middlewares auth"} {
+	for _, tag := range []string{"traefik.http.routers.a.middlewares: x", "traefik.http.routers.a.middlewares x"} {
 		routes, _ := TaggedRoutes("shop", []string{"traefik.http.routers.a.rule = Host(`a.example`)", tag})
 		if len(routes) != 1 || routes[0].Closed() == "" {
 			t.Errorf("%s: got %+v, want a closed route", tag, routes)
@@ -151,11 +151,13 @@ func TestMalformedGuardClosesRoute(t *testing.T) {
 func TestOldHostServesDuringDeployment(t *testing.T) {
 	j := &Job{ID: "web", Version: 1, Rollout: &Rollout{Status: RolloutRunning}}
 	old := &Alloc{AllocGroup: &AllocGroup{JobID: "web"}}
-	offers := []Offer{{Alloc: old, Service: &Service{Ingress: &Ingress{Hosts: []string{"old.example", "both.example"}}}}}
+	in := &Ingress{Hosts: []string{"old.example", "both.example"}}
+	offers := []Offer{{Alloc: old, Service: &Service{Ingress: in}}}
 	current := []serviceRoute{{Route: Route{Rule: "Host(`both.example`)"}}}
 	for status, want := range map[string]int{RolloutRunning: 1, RolloutFailed: 1, RolloutSuccessful: 0} {
 		j.Rollout.Status = status
-		if got := earlierRoutes(j, offers, current); len(got) != want || want > 0 && got[0].Rule != "Host(`old.example`)" {
+		got := earlierRoutes(j, offers, current)
+		if len(got) != want || want > 0 && got[0].Rule != "Host(`old.example`)" {
 			t.Errorf("the deployment is %s: got %+v", status, got)
 		}
 	}
