@@ -53,7 +53,7 @@ func prepareServing(ctx context.Context, r *rig) error {
 	if out, err := r.herd.Nodes[0].Drover(ctx, "job", "wait", "--for", "healthy", jobID); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
-	return errors.Join(r.waitServing(ctx, r.copies), r.atLevel(ctx, 3))
+	return errors.Join(r.waitServing(ctx, r.copies), prepareTenants(ctx, r), r.atLevel(ctx, 3))
 }
 
 func (r *rig) putVersion(ctx context.Context, version string) error {
@@ -114,7 +114,7 @@ func upgradedServing(ctx context.Context, r *rig) error {
 	if err := r.atLevel(ctx, state.MaxLevel); err != nil {
 		return err
 	}
-	if err := keepsHostNetwork(ctx, r); err != nil {
+	if err := errors.Join(upgradedTenants(ctx, r), keepsHostNetwork(ctx, r)); err != nil {
 		return err
 	}
 	if err := upgraded(ctx, r); err != nil { // which kills a task
