@@ -111,7 +111,12 @@ func fullImageName(name string) (string, error) {
 	if !imageHost(host) {
 		return "", fmt.Errorf("%q is not a registry's address", host)
 	}
-	return host + "/" + path + ":" + tag, nil
+	full := host + "/" + path + ":" + tag
+	if len(full) > maxImageNameBytes {
+		return "", fmt.Errorf("with its registry and tag the name has %d bytes, at most %d", len(full),
+			maxImageNameBytes)
+	}
+	return full, nil
 }
 
 // splitHost takes off the registry: what stands before the first slash and looks like the name of a machine.

@@ -265,6 +265,7 @@ func FuzzParseImage(f *testing.F) {
 	for _, s := range []string{"app:1", "localhost:5000/a@" + digestOf("a"), "a..b", "[::1]/x"} {
 		f.Add(s)
 	}
+	f.Add(strings.Repeat("a", maxImageNameBytes)) // too long only with its registry and tag
 	f.Fuzz(func(t *testing.T, s string) {
 		ref, err := ParseImage(s)
 		if err != nil {
