@@ -8,6 +8,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
+	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/sched"
 	"github.com/drover-io/drover/state"
 )
@@ -125,7 +127,27 @@ func (s *Server) Propose(ctx context.Context, cmd state.Command) (value any, ind
 
 // TransferLeadership gives leadership to a server.
 func (s *Server) TransferLeadership(ctx context.Context, id string) error {
-	return s.explainMembers(s.raft.Transfer(ctx, id))
+	err := s.raft.Transfer(ctx, id)
+	if err == nil && id != "" {
+		err = awaitElection(ctx, s.raft.Leader, id)
+	}
+	return s.explainMembers(err)
+}
+
+// awaitElection returns consensus.ErrNotLeader unless a server wins the election that follows a transfer, so that the
+// request goes on to the winner. Raft reports success as soon as the old leader has stepped down.
+func awaitElection(ctx context.Context, leader func() (id, addr string), want string) error {
+	const within, every = 3 * time.Second, 5 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	id, _ := leader()
+	for id == "" && pause.For(ctx, every) == nil {
+		id, _ = leader()
+	}
+	if id != want {
+		return fmt.Errorf("transfer leadership to %s: it has not won the election: %w", want, consensus.ErrNotLeader)
+	}
+	return nil
 }
 
 // guard is how the eviction guard stands.
