@@ -53,14 +53,29 @@ func putQuota(c *call, q *state.Quota) (*api.WriteResponse, error) {
 	if q.Name = cmp.Or(q.Name, c.id()); q.Name != c.id() {
 		return nil, api.NewError(api.CodeInvalid, "", "the path names quota %s, the body %s", c.id(), q.Name)
 	}
+	own := c.s.self().Region
+	limits := limitsFor(q.Limits, own)
+	if len(limits) == 0 && len(q.Limits) > 0 {
+		return nil, api.NewError(api.CodeInvalid, "change the limit's region, or leave it out",
+			"quota %q has no limit for this region, %q", q.Name, own)
+	}
+	q.Limits = limits
 	if err := q.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "quota %q: %s", q.Name, err)
 	}
-	if own, region := c.s.self().Region, q.Limits[0].Region; region != "" && region != own && region != "global" {
-		return nil, api.NewError(api.CodeInvalid, "change the limit's region, or leave it out",
-			"this is region %q, the limit of quota %q is for %q", own, q.Name, region)
-	}
 	return c.written(state.PutQuota{RequestID: c.requestID, Quota: q, Time: c.s.b.Now()})
+}
+
+// limitsFor returns the limits that name a region, or else those that name none or the default one.
+func limitsFor(all []state.QuotaLimit, region string) (limits []state.QuotaLimit) {
+	for _, name := range []string{region, "global"} {
+		limits = slices.DeleteFunc(slices.Clone(all),
+			func(l state.QuotaLimit) bool { return cmp.Or(l.Region, "global") != name })
+		if len(limits) > 0 {
+			break
+		}
+	}
+	return limits
 }
 
 func deleteQuota(c *call) (*api.WriteResponse, error) {

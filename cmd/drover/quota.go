@@ -61,6 +61,10 @@ a lowered limit keep running.`,
 			// The quota is saved even if the caller may not read it.
 			if saved, _, err := c.Quota(ctx, q.Name, api.QueryOptions{}); err == nil {
 				a.quotaNotes(saved)
+				if len(q.Limits) > 1 {
+					fmt.Fprintf(a.err, "Warning: only the limit for region %q applies to this cluster.\n",
+						orElse(saved.Limits[0].Region, "global"))
+				}
 			}
 			return nil
 		}),

@@ -55,12 +55,23 @@ func (a *app) readQuota(name string) (*state.Quota, error) {
 	}
 	q, err := parseQuota(name, data)
 	if err == nil {
-		err = q.Validate()
+		err = validateQuota(q)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the quota: %w\n  `drover quota apply --help` shows an example", err)
 	}
 	return q, nil
+}
+
+// validateQuota checks each limit by itself: the server chooses that of its region.
+func validateQuota(q *state.Quota) error {
+	one := *q
+	for i := range q.Limits {
+		if one.Limits = q.Limits[i : i+1]; one.Validate() != nil {
+			break
+		}
+	}
+	return one.Validate()
 }
 
 func parseQuota(name string, data []byte) (*state.Quota, error) {
