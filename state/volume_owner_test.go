@@ -72,7 +72,12 @@ func TestNamespacesHaveTheirOwnVolumes(t *testing.T) {
 	h.wantKey("shop", "pg", "shop/pg")
 	h.wantKey(NamespaceDefault, "pg", "pg")
 	h.wantKey("other", "pg", "other/pg")
-	if got := h.snap().VolumeCapacityMB("bank"); got != 30 {
+	counted := func(namespace string) int {
+		h.limit(QuotaResources{}, namespace)
+		defer h.must(PutNamespace{Namespace: &Namespace{Name: namespace}})
+		return h.snap().volumeUsage(h.snap().Quota("team")).Used
+	}
+	if got := counted("bank"); got != 30 {
 		t.Errorf("bank has requested %d MiB, want 30", got)
 	}
 	h.must(ClaimVolumes{Namespace: "other", Names: []string{"pg"}})
@@ -92,7 +97,7 @@ func TestNamespacesHaveTheirOwnVolumes(t *testing.T) {
 	h.must(AssignVolume{Key: "pg", Namespace: "other"})
 	h.wantKey("other", "pg", "pg")
 	h.wantKey(NamespaceDefault, "pg", "default/pg")
-	if got := h.snap().VolumeCapacityMB("other"); got != 30 {
+	if got := counted("other"); got != 30 {
 		t.Errorf("the new owner has requested %d MiB, want 30", got)
 	}
 }

@@ -43,17 +43,6 @@ func (v *Volume) Key() string {
 // RequestedMB is the capacity that the volume counts for: the larger of its two requests.
 func (v *Volume) RequestedMB() int64 { return max(v.CapacityMinMB, v.CapacityMaxMB) }
 
-// VolumeCapacityMB is the total capacity that the created volumes of a namespace have requested. Volumes that are being
-// deleted or could not be created do not count.
-func (s *Snapshot) VolumeCapacityMB(namespace string) (total int64) {
-	for v := range s.Volumes() {
-		if v.Namespace == namespace && (v.NodeID != "" || v.Copy != nil) {
-			total += v.RequestedMB()
-		}
-	}
-	return total
-}
-
 // VolumeDir is a directory of a node that holds a volume, or did.
 type VolumeDir struct {
 	NodeID string
