@@ -218,7 +218,7 @@ func TestTerminal(t *testing.T) {
 
 // shellInside lives in a shell of a task: sizes, interrupts, the end.
 func shellInside(t *testing.T, ask *herd.Node) {
-	x := onTerminal(t, ask, 33, 99, "exec", "shell", "sh")
+	x := onTerminal(t, ask, 33, 99, "exec", "shell")
 	x.typed("stty size; echo $TERM" + enter)
 	x.shows("33 99\r\nxterm\r\n")
 	x.resize(41, 132)

@@ -32,31 +32,30 @@ type execOptions struct {
 func newAllocExec(a *app) *cobra.Command {
 	var o execOptions
 	cmd := &cobra.Command{
-		Use:   "exec <allocation|job> [--] <command> [argument]...",
-		Short: "Run a command in a task",
+		Use:   "exec <allocation|job> [--] [command] [argument]...",
+		Short: "Run a command or a shell in a task",
 		Long: `Run a command in a running task, with the namespaces, limits and user of the
 task. If you name a job, its newest running allocation is used. The command is
 killed when you interrupt it or the connection breaks.
+
+Without a command, it opens a shell: bash if the task has it, otherwise sh.
 
 On a terminal, type ~. at the start of a line to leave, and ~~ for a ~.
 
 Exit codes:
   126  the command could not be started
-  127  the command was not found
+  127  the command was not found, or the task has no shell
   any other code is that of the command`,
-		Example: `  drover alloc exec -it hello sh
+		Example: `  drover alloc exec hello
   drover alloc exec --task web 8f3c -- ps aux
   tar c conf | drover alloc exec 8f3c tar x -C /local`,
-		Args:        arguments(2, 10_000),
+		Args:        arguments(1, 10_000),
 		Annotations: map[string]string{verbatim: "true"},
 		SuggestFor:  []string{"attach", "shell", "ssh", "run"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			words := args[1:]
-			if words[0] == "--" {
+			if len(words) > 0 && words[0] == "--" {
 				words = words[1:]
-			}
-			if len(words) == 0 {
-				return fmt.Errorf("missing command: drover alloc exec %s -- <command>", args[0])
 			}
 			terminal := isTerminal(a.in) && isTerminal(a.out)
 			if !cmd.Flags().Changed("tty") {
@@ -76,7 +75,7 @@ Exit codes:
 	return cmd
 }
 
-// exec runs a command in a task, connected to the streams of this process.
+// exec runs a command in a task, or a shell if words is empty, connected to the streams of this process.
 func (a *app) exec(ctx context.Context, o execOptions, word string, words []string) error {
 	escape, err := o.escapeRune()
 	if err != nil {
@@ -90,30 +89,42 @@ func (a *app) exec(ctx context.Context, o execOptions, word string, words []stri
 	if err != nil {
 		return err
 	}
+	req := api.ExecRequest{AllocID: x.ID, Task: o.task, Command: words, TTY: o.tty}
+	if len(words) == 0 {
+		req.Command, err = findShell(ctx, c, req)
+	}
+	if err == nil {
+		err = a.attach(ctx, c, req, o.stdin, escape)
+	}
+	if errors.Is(err, api.ErrConflict) { // the task does not run
+		err = fmt.Errorf("%w\n  See `drover alloc status %s`", err, shortID(x.ID, false))
+	}
+	return err
+}
+
+// attach runs the command of req until it ends or the user types the escape sequence.
+func (a *app) attach(ctx context.Context, c *api.Client, req api.ExecRequest, stdin bool, escape byte) (err error) {
 	ctx, leave := context.WithCancelCause(ctx)
 	defer leave(nil)
 	streams := api.ExecIO{Stdout: a.byteStream(a.out), Stderr: a.byteStream(a.err)}
-	if o.tty { // the user has given the terminal to the command
+	if req.TTY { // the user has given the terminal to the command
 		streams.Stdout, streams.Stderr = unescaped(a.out), unescaped(a.err)
 	}
 	restore := func() {}
-	if file, ok := a.in.(*os.File); ok && o.tty && isTerminal(file) {
+	if file, ok := a.in.(*os.File); ok && req.TTY && isTerminal(file) {
 		if streams.Resize, restore, err = rawTerminal(ctx, file); err != nil {
 			return err
 		}
 		defer restore()
 	}
-	if o.stdin {
+	if stdin {
 		streams.Stdin = newKeyboard(a.in)
-		if o.tty && escape != 0 {
+		if req.TTY && escape != 0 {
 			streams.Stdin = &escaping{r: streams.Stdin, char: escape, left: func() { leave(errLeft) }}
 		}
 	}
-	code, err := c.Exec(ctx, api.ExecRequest{AllocID: x.ID, Task: o.task, Command: words, TTY: o.tty}, streams)
+	code, err := c.Exec(ctx, req, streams)
 	restore()
-	if errors.Is(err, api.ErrConflict) { // the task does not run
-		err = fmt.Errorf("%w\n  See `drover alloc status %s`", err, shortID(x.ID, false))
-	}
 	return execOutcome(ctx, a, code, err)
 }
 

@@ -51,7 +51,7 @@ func commands(a *app) []*cobra.Command {
 		shortForm("alloc", newAllocCp(a)),
 		shortForm("alloc", newAllocForward(a)),
 		newPs(a),
-		suggestFor(newStatus(a), "get", "ls", "list", "describe"),
+		suggestFor(newStatus(a), "get"),
 		newApply(a),
 	}
 	other := []*cobra.Command{

@@ -23,16 +23,17 @@ func newJobStop(a *app) *cobra.Command {
 		Short: "Stop a job",
 		Long: `Stop all allocations of a job and wait until they have ended. If you interrupt the
 command, the job keeps stopping. A periodic or parameterized job starts no more runs;
-those that are active go on.
+those that are active go on. "drover job delete" is "drover job stop --purge".
 
 An allocation on an unreachable node may still be running. The command lists such
 nodes and does not wait for them. The allocation keeps its volumes, also after --purge,
 until its node confirms the stop or you run "drover node lost".`,
 		Example: `  drover job stop hello
   drover job stop --purge hello   # and delete it`,
-		SuggestFor: []string{"rm", "remove", "delete", "kill"},
+		SuggestFor: []string{"kill"},
 		Args:       arguments(1, 1),
 		RunE: a.ask(func(ctx context.Context, c *api.Client, args []string) error {
+			purge = purge || a.cmd.CalledAs() != a.cmd.Name()
 			job, err := a.jobToChange(ctx, c, args[0])
 			if err != nil {
 				return err

@@ -62,6 +62,7 @@ node dies, its allocations are placed on other nodes.`,
 	root.SetHelpCommand(newHelp(a))
 	root.InitDefaultHelpCmd()
 	finish(root)
+	addAliases(root)
 	return root
 }
 
@@ -83,7 +84,10 @@ func finish(cmd *cobra.Command) {
 // usageTemplate is a help page below its description. Only the first page explains the global flags.
 const usageTemplate = `Usage:{{if .Runnable}}{{if index .Annotations "holder"}}
   {{.CommandPath}} <command>{{else}}
-  {{.UseLine}}{{end}}{{end}}{{if .HasExample}}
+  {{.UseLine}}{{end}}{{end}}{{if .Aliases}}
+
+Aliases:
+  {{.NameAndAliases}}{{end}}{{if .HasExample}}
 
 Examples:
 {{.Example}}{{end}}{{if .HasAvailableSubCommands}}{{$cmds := .Commands}}{{if eq (len .Groups) 0}}
