@@ -41,24 +41,50 @@ func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool) error {
 		return fmt.Errorf("read the machine's routes: %w", err)
 	}
 	for _, r := range routes {
-		if r.Dst == nil || routed && r.Protocol != unix.RTPROT_KERNEL {
+		dst := destination(r)
+		if dst.Bits() <= 0 || dst == pods || !dst.Overlaps(pods) || routed && r.Protocol != unix.RTPROT_KERNEL {
 			continue
 		}
-		addr, _ := netip.AddrFromSlice(r.Dst.IP.To4())
-		bits, _ := r.Dst.Mask.Size()
-		dst := netip.PrefixFrom(addr, bits)
-		if bits == 0 || dst == pods || !dst.Overlaps(pods) {
-			continue
+		by := "a route without a single link" // multipath, blackhole or unreachable
+		if r.LinkIndex != 0 {
+			link, err := host.LinkByIndex(r.LinkIndex)
+			if errors.As(err, new(netlink.LinkNotFoundError)) {
+				continue // it was deleted since, and its routes with it
+			}
+			if err != nil {
+				return fmt.Errorf("read the link of the machine's route to %s: %w", dst, err)
+			}
+			if ownLink(link.Attrs().Name) || link.Attrs().Name == "lo" && isEnd(r) {
+				continue
+			}
+			by = "link " + link.Attrs().Name
 		}
-		link, err := host.LinkByIndex(r.LinkIndex)
-		if err != nil {
-			return fmt.Errorf("read the link of the machine's route to %s: %w", dst, err)
-		}
-		if name := link.Attrs().Name; name != overlayLink && !podLinkName.MatchString(name) {
-			return fmt.Errorf("the pod network's range %s has addresses of another network that this machine reaches: "+
-				"%s by link %s; a new cluster takes another one from its configuration, network { range = … }",
-				pods, dst, name)
-		}
+		return fmt.Errorf("the pod network's range %s has addresses of another network that this machine reaches: "+
+			"%s by %s; a new cluster takes another one from its configuration, network { range = … }", pods, dst, by)
 	}
 	return nil
+}
+
+// ownLink reports whether an agent of any release creates links of this name.
+func ownLink(name string) bool {
+	return name == overlayLink || name == sealedLink || podLinkName.MatchString(name)
+}
+
+// isEnd reports whether a route through lo is one that refuseOthers adds, for any range, node number or transport.
+// Released agents do not mark these routes, so they are recognized by their form: ip-route(8) would give such a route
+// the scope "link".
+func isEnd(r netlink.Route) bool {
+	bits := destination(r).Bits()
+	return r.Gw == nil && r.Src != nil && r.Scope == netlink.SCOPE_UNIVERSE && r.Type == unix.RTN_UNICAST &&
+		(bits >= 8 && bits <= 16 || bits == 32-state.PodBits)
+}
+
+// destination is the destination of an IPv4 route. It is invalid if the route has none.
+func destination(r netlink.Route) netip.Prefix {
+	if r.Dst == nil {
+		return netip.Prefix{}
+	}
+	addr, _ := netip.AddrFromSlice(r.Dst.IP.To4())
+	bits, _ := r.Dst.Mask.Size()
+	return netip.PrefixFrom(addr, bits)
 }

@@ -1,12 +1,16 @@
 package network
 
 import (
+	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/drover-io/drover/state"
 )
 
 func TestOneNetworkAMachine(t *testing.T) {
@@ -43,4 +47,49 @@ func TestRangeInUse(t *testing.T) {
 		t.Errorf("a new cluster takes %s, want 10.192.0.0/10", cfg.Range)
 	}
 	open(t, cfg)
+}
+
+// What an earlier agent has left is not another network, whichever range, node number and transport it had.
+func TestOwnRoutesAreNotForeign(t *testing.T) {
+	m := lan(t, 1500, 1500)[0]
+	m.serve(t, Pod{AllocID: "db", Slot: 5})
+	t.Cleanup(func() { m.in(t, func() error { return Remove(m.Netns("db")) }) })
+	m.in(t, func() error { // a route to a peer through a link with the name of the WireGuard link
+		link := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: sealedLink, Flags: net.FlagUp}}
+		if err := netlink.LinkAdd(link); err != nil {
+			return err
+		}
+		err := netlink.RouteAdd(&netlink.Route{LinkIndex: link.Index, Dst: network(state.PodPrefix(m.cfg.Range, 7))})
+		return errors.Join(err, checkRange(m.host, m.cfg.Range, false), netlink.LinkDel(link))
+	})
+	for _, c := range []struct {
+		pods   string
+		number int
+		routed bool
+	}{
+		{"10.64.0.0/12", 1, false}, {"10.64.0.0/10", 1, true}, {"10.64.0.0/10", 2, true}, {"10.64.0.0/10", 3, false},
+	} {
+		m.in(t, func() (err error) {
+			if got := FreeRange(false); got != state.DefaultPodRange {
+				t.Errorf("before %v: a new cluster takes %s, want the default range", c, got)
+			}
+			cfg := m.cfg
+			cfg.Range, cfg.Number, cfg.Routed = netip.MustParsePrefix(c.pods), c.number, c.routed
+			if err := m.Close(); err != nil {
+				return err
+			}
+			if m.Network, err = Open(cfg); err != nil {
+				return err
+			}
+			routes, err := netlink.RouteList(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}}, netlink.FAMILY_V4)
+			var got []netip.Prefix
+			for _, r := range routes {
+				got = append(got, destination(r))
+			}
+			if !slices.Equal(got, cfg.ends()) {
+				t.Errorf("%v: lo has routes to %v, want %v", c, got, cfg.ends())
+			}
+			return err
+		})
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -39,21 +40,27 @@ func (n *Network) refuseOthers() error {
 	return nil
 }
 
-// changeTransport removes what an agent with the other transport has left: it would hide the ways of this one.
+// changeTransport removes what an agent with another transport, range or node number has left: it would hide the
+// routes of this one.
 func (n *Network) changeTransport() error {
 	lo, err := n.host.LinkByName("lo")
 	if err != nil {
 		return err
 	}
-	other := n.cfg
-	other.Routed = !other.Routed
-	for _, p := range other.ends() {
-		err := n.host.RouteDel(&netlink.Route{Dst: network(p), LinkIndex: lo.Attrs().Index})
-		if err != nil && !errors.Is(err, unix.ESRCH) {
-			return fmt.Errorf("remove the route to %s: %w", p, err)
+	routes, err := n.host.RouteList(lo, netlink.FAMILY_V4)
+	if err != nil {
+		return fmt.Errorf("read the machine's routes: %w", err)
+	}
+	for _, r := range routes {
+		dst := destination(r)
+		if !isEnd(r) || !dst.Overlaps(n.cfg.Range) || slices.Contains(n.cfg.ends(), dst) {
+			continue
+		}
+		if err := n.host.RouteDel(&r); err != nil && !errors.Is(err, unix.ESRCH) {
+			return fmt.Errorf("remove the route to %s: %w", dst, err)
 		}
 	}
-	if other.Routed {
+	if !n.cfg.Routed {
 		return nil
 	}
 	l, err := n.host.LinkByName(overlayLink)

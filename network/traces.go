@@ -30,7 +30,7 @@ func Traces(pods netip.Prefix) ([]Trace, error) {
 		switch name := l.Attrs().Name; {
 		case name == "lo":
 			lo = l.Attrs().Index
-		case name == overlayLink, name == sealedLink, podLinkName.MatchString(name):
+		case ownLink(name):
 			out = append(out, Trace{"network link", name, func() error { return netlink.LinkDel(l) }})
 		}
 	}
