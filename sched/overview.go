@@ -81,6 +81,12 @@ func (o *overview) add(p state.Problem) {
 	o.out.Problems = append(o.out.Problems, p)
 }
 
+// warn adds a warning. Unlike problems, warnings are not truncated: add one for all nodes, not one for each.
+func (o *overview) warn(p state.Problem) {
+	p.Since = o.snap.Date(p.Since)
+	o.out.Warnings = append(o.out.Warnings, p)
+}
+
 // servers finds what is wrong among the servers.
 func (o *overview) servers() {
 	c := &o.out.Cluster

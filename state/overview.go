@@ -14,6 +14,8 @@ type Overview struct {
 	Rollouts []JobRef  // jobs of which a version is being rolled out
 	// Namespaces are those that have jobs, in order.
 	Namespaces []string
+	// Warnings are risks that an operator should know of while everything works. They do not make a cluster unhealthy.
+	Warnings []Problem `json:",omitempty"`
 }
 
 // ClusterHealth is how the servers stand, as one of them sees it.
@@ -93,6 +95,8 @@ const (
 	ProblemStop        = "stop"        // allocations were told to stop and are still running
 	ProblemVariable    = "variable"    // a changed variable is not reaching allocations
 	ProblemDriver      = "driver"      // a node's task driver is unhealthy
+	ProblemEncryption  = "encryption"  // traffic between allocations is unencrypted, or blocked because it would be
+	ProblemMTU         = "mtu"         // a path between nodes drops full-size packets
 )
 
 // Problem is something that is not well.

@@ -19,7 +19,8 @@ func newHealth(a *app) *cobra.Command {
 		Use:   "health",
 		Short: "Say whether the cluster is well, and what is wrong",
 		Long: `Say whether the cluster is well: what is wrong, since when, why, and what would
-help. The exit code is 1 when something is wrong. The web UI shows the same.
+help. The exit code is 1 when something is wrong. Warnings are listed last and
+do not change the exit code. The web UI shows the same.
 
 In every namespace, the allocations that are wanted are compared with those that
 are ready. One that is starting has 30 s to become ready, or 10 s once a check is
@@ -54,23 +55,29 @@ func writeHealth(w io.Writer, o *state.Overview) error {
 	fmt.Fprintf(w, "%s: %d of %s running on %s.\n", verdict, o.Allocs.Running, plural(o.Allocs.Wanted, "allocation"),
 		plural(o.Nodes.Ready, "node"))
 	for i := range o.Problems {
-		p := &o.Problems[i]
-		fmt.Fprintf(w, "\n%s: %s", subjectName(&p.Subject), p.What)
-		if p.Since > 0 {
-			fmt.Fprintf(w, " (began %s)", ago(p.Since, time.Now()))
-		}
-		fmt.Fprintf(w, "\n  %s\n", oneLine(p.Why))
-		for _, line := range p.Tail {
-			fmt.Fprintf(w, "    %s\n", line)
-		}
-		for _, s := range p.Suggestions {
-			fmt.Fprintf(w, "  %s: %s\n", s.Text, s.Command)
-		}
+		writeProblem(w, "", &o.Problems[i])
 	}
 	if o.More > 0 {
 		fmt.Fprintf(w, "\n%s more.\n", plural(o.More, "problem"))
 	}
+	for i := range o.Warnings {
+		writeProblem(w, "Warning: ", &o.Warnings[i])
+	}
 	return nil
+}
+
+func writeProblem(w io.Writer, prefix string, p *state.Problem) {
+	fmt.Fprintf(w, "\n%s%s: %s", prefix, subjectName(&p.Subject), p.What)
+	if p.Since > 0 {
+		fmt.Fprintf(w, " (began %s)", ago(p.Since, time.Now()))
+	}
+	fmt.Fprintf(w, "\n  %s\n", oneLine(p.Why))
+	for _, line := range p.Tail {
+		fmt.Fprintf(w, "    %s\n", line)
+	}
+	for _, s := range p.Suggestions {
+		fmt.Fprintf(w, "  %s: %s\n", s.Text, s.Command)
+	}
 }
 
 // subjectName names the subject of a problem, with its namespace unless that is the default one.

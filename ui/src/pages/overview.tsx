@@ -36,6 +36,15 @@ export function OverviewPage() {
               </div>
             )}
           </section>
+          {data.Warnings && (
+            <Panel title="Warnings">
+              <ul>
+                {data.Warnings.map((p) => (
+                  <ProblemItem key={p.Kind + p.Subject.ID + p.What} problem={p} warning />
+                ))}
+              </ul>
+            </Panel>
+          )}
           <Panel title="Last hour" note="changes above the line, failures below" end={<a href="events">Events</a>}>
             <ActivityChart of={{ namespace: namespace.value }} to={toEvents} />
           </Panel>

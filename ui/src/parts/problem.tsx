@@ -16,14 +16,14 @@ function pageOf(s: Problem["Subject"]): string | undefined {
 
 const openLabels: Record<string, string> = { node: "What ran there", unplaced: "All reasons" };
 
-/** here: it stands on the page of what it is about. */
-export function ProblemItem({ problem: p, here }: { problem: Problem; here?: boolean }) {
+/** here: it stands on the page of what it is about. warning: nothing has failed. */
+export function ProblemItem({ problem: p, here, warning }: { problem: Problem; here?: boolean; warning?: boolean }) {
   const s = p.Subject;
   const to = pageOf(s);
   const name = s.Name || s.ID;
   return (
     <li class="problem">
-      <Mark state={marks[p.Kind] ?? "failed"} />
+      <Mark state={warning ? "blocked" : marks[p.Kind] ?? "failed"} />
       <h2>
         {here ? p.What[0]!.toUpperCase() + p.What.slice(1) : <>{to ? <a href={to}>{name}</a> : name} <span>{p.What}</span></>}
       </h2>
