@@ -76,6 +76,8 @@ type Driver struct {
 	shelf   imageShelf // imported images
 	runcs   runcCache
 
+	appArmor *appArmor
+
 	removed    removedAllocs
 	background sync.WaitGroup // the watchdog and the sweep; they exit when ctx is canceled
 }
@@ -124,7 +126,7 @@ func prepare(cfg Config) (*Driver, error) {
 		return nil, err
 	}
 	d := &Driver{cfg: cfg, log: cfg.Logger.Named("containerd"), bootID: boot, retry: defaultRetry(),
-		quiet: quietEntry()}
+		quiet: quietEntry(), appArmor: hostAppArmor()}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.conn.init(cfg, d.log)
 	return d, nil

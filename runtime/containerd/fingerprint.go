@@ -51,6 +51,7 @@ func (d *Driver) Fingerprint(ctx context.Context) runtime.Fingerprint {
 		fp.Info.HealthDescription += "; warning: runc was built without seccomp, so system calls of containers are " +
 			"not filtered"
 	}
+	d.appArmor.describe(d.ctx, &fp) // loading the profile may take longer than ctx allows
 	for k, v := range map[string]string{
 		"driver.containerd":             "1",
 		"driver.containerd.version":     version,
@@ -172,14 +173,22 @@ func (d *Driver) findRunc() (string, error) {
 	if d.cfg.RuncPath != "" {
 		return d.cfg.RuncPath, nil
 	}
-	if path, err := exec.LookPath("runc"); err == nil {
+	if path := findProgram("runc"); path != "" {
 		return path, nil
 	}
+	return "", errors.New("runc is not installed: install the package runc to run containers")
+}
+
+// findProgram searches PATH and the system directories, which PATH may lack. It returns "" if there is no such program.
+func findProgram(name string) string {
+	if path, err := exec.LookPath(name); err == nil {
+		return path
+	}
 	for _, dir := range []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"} {
-		path := filepath.Join(dir, "runc")
+		path := filepath.Join(dir, name)
 		if fi, err := os.Stat(path); err == nil && fi.Mode().IsRegular() && fi.Mode()&0o111 != 0 {
-			return path, nil
+			return path
 		}
 	}
-	return "", errors.New("runc is not installed: install the package runc to run containers")
+	return ""
 }

@@ -33,7 +33,7 @@ type ulimitOption struct {
 type securityOption struct {
 	NewPrivileges   bool // programs may gain rights, as with setuid
 	AnySyscall      bool
-	AppArmor        string // profile; "" means none
+	AppArmor        string // profile; "" means the default
 	AllOfProc       bool   // nothing of /proc is masked
 	NoAppArmorAsked bool
 }
@@ -239,9 +239,9 @@ func (o *options) readSecurity(v any) error {
 			return fmt.Errorf("%q: custom seccomp profiles are not supported; leave it out for the default profile, "+
 				"or use seccomp=unconfined where the node allows it", entry)
 		case entry == "apparmor=unconfined", entry == "apparmor:unconfined":
-			o.Security.NoAppArmorAsked = true
+			o.Security.AppArmor, o.Security.NoAppArmorAsked = "", true
 		case key == "apparmor" && value != "":
-			o.Security.AppArmor = value
+			o.Security.AppArmor, o.Security.NoAppArmorAsked = value, false
 		case entry == "systempaths=unconfined":
 			o.Security.AllOfProc = true
 		case entry == "label=disable", entry == "label:disable": // as it is

@@ -46,6 +46,8 @@ type place struct {
 	mounts  []specs.Mount // that every task has
 	asked   []specs.Mount // that the job wants
 	init    []string      // what runs the task's command; nil means nothing does
+
+	appArmor string // profile; "" means none
 }
 
 // specOpts translates a task into containerd's options for the OCI specification, in the order in which they must be
@@ -301,14 +303,13 @@ func rightOpts(o options, at place) []oci.SpecOpts {
 		opts = append(opts, oci.WithDevices(dev.Host, dev.Container, dev.Permissions))
 	}
 	if o.Privileged {
-		return append(opts, oci.WithPrivileged, oci.WithHostDevices, oci.WithAllDevicesAllowed)
+		return append(opts, oci.WithPrivileged, oci.WithHostDevices, oci.WithAllDevicesAllowed,
+			oci.WithApparmorProfile(at.appArmor))
 	}
 	if o.Security.AllOfProc {
 		opts = append(opts, oci.WithMaskedPaths(nil), oci.WithReadonlyPaths(nil))
 	}
-	if o.Security.AppArmor != "" {
-		opts = append(opts, oci.WithApparmorProfile(o.Security.AppArmor))
-	}
+	opts = append(opts, oci.WithApparmorProfile(at.appArmor))
 	if at.seccomp && !o.Security.AnySyscall {
 		opts = append(opts, seccomp.WithDefaultProfile())
 	}

@@ -194,8 +194,12 @@ func (d *Driver) place(ctx context.Context, s *session, id string, spec runtime.
 	if at.netNS, err = d.network(ctx, pid, spec, o); err != nil {
 		return at, err
 	}
-	if err := checkAppArmor(o.Security.AppArmor); err != nil {
+	var warning error
+	if at.appArmor, warning, err = d.appArmor.profileFor(ctx, o); err != nil {
 		return at, err
+	}
+	if warning != nil {
+		d.log.Warn("starting a container without an AppArmor profile", "container", id, "reason", warning)
 	}
 	etc, err := d.etcFiles(id, spec, o)
 	if err != nil {
@@ -208,25 +212,6 @@ func (d *Driver) place(ctx context.Context, s *session, id string, spec runtime.
 	self, err := d.initMount(at.asked)
 	at.init, at.mounts = []string{self.Destination}, append(at.mounts, self)
 	return at, err
-}
-
-// checkAppArmor says in time what runc would say in its own words.
-func checkAppArmor(profile string) error {
-	if profile == "" {
-		return nil
-	}
-	loaded, err := os.ReadFile("/sys/kernel/security/apparmor/profiles")
-	if err != nil {
-		return fmt.Errorf("config.security_opt: apparmor=%s: AppArmor is not enabled on this node: %w", profile,
-			runtime.ErrNotRetryable)
-	}
-	for line := range strings.Lines(string(loaded)) {
-		if name, _, _ := strings.Cut(line, " ("); name == profile {
-			return nil
-		}
-	}
-	return fmt.Errorf("config.security_opt: apparmor=%s: no such profile is loaded on this node: %w", profile,
-		runtime.ErrNotRetryable)
 }
 
 // labels are the job's, under the ones by which the container is found again.

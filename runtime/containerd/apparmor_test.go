@@ -1,0 +1,154 @@
+package containerd
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/containerd/containerd/v2/contrib/apparmor"
+	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/containerd/v2/pkg/oci"
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/drover-io/drover/runtime"
+)
+
+// workingParser adds the profile on its input to the list of a simulated kernel.
+const workingParser = `sed -n 's/^profile \([^ ]*\) .*/\1 (enforce)/p' >>"$(dirname "$0")/` + appArmorFS + `/profiles"`
+
+// simulatedAppArmor has its sysfs in a directory, and a shell script for a parser; "" means that none is installed.
+func simulatedAppArmor(t *testing.T, enabled, parser string) *appArmor {
+	t.Helper()
+	sys := t.TempDir()
+	for name, text := range map[string]string{appArmorSwitch: enabled + "\n", "parser": "#!/bin/sh\n" + parser,
+		appArmorFS + "/profiles": "mine (enforce)\ndrover-default-2 (enforce)\n"} {
+		path := filepath.Join(sys, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o755)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return &appArmor{sys: sys, findParser: func() (string, error) {
+		if parser == "" {
+			return "", errors.New("apparmor_parser is not installed")
+		}
+		return filepath.Join(sys, "parser"), nil
+	}}
+}
+
+func TestAppArmorProfileInTheSpecification(t *testing.T) {
+	const refuses = "echo Permission denied; exit 243"
+	for name, c := range map[string]struct {
+		enabled, parser, config string
+		profile, warning, err   string
+		final                   bool
+	}{
+		"default":    {"Y", workingParser, ``, "drover-default", "", "", false},
+		"disabled":   {"N", workingParser, ``, "", "", "", false},
+		"privileged": {"Y", workingParser, `, "privileged": true`, "", "", "", false},
+		"unconfined": {"Y", workingParser, `, "security_opt": ["apparmor:unconfined"]`, "", "", "", false},
+		"no seccomp": {"Y", workingParser, `, "security_opt": ["seccomp=unconfined"]`, "drover-default", "", "", false},
+		"named":      {"Y", "", `, "security_opt": ["apparmor=mine"]`, "mine", "", "", false},
+		"named and privileged": {"Y", "", `, "privileged": true, "security_opt": ["apparmor=mine"]`,
+			"mine", "", "", false},
+		"last option wins": {"Y", "", `, "security_opt": ["apparmor=mine", "apparmor=unconfined"]`, "", "", "", false},
+		"default by name": {"Y", workingParser, `, "security_opt": ["apparmor=drover-default"]`,
+			"drover-default", "", "", false},
+		"unknown name":   {"Y", "", `, "security_opt": ["apparmor=min"]`, "", "", "no such profile", true},
+		"named disabled": {"N", "", `, "security_opt": ["apparmor=mine"]`, "", "", "is not enabled", true},
+		"no parser":      {"Y", "", ``, "", "is not installed", "", false},
+		"no parser, but required": {"Y", "", `, "security_opt": ["apparmor=drover-default"]`,
+			"", "", "is not installed", true},
+		"kernel refuses": {"Y", refuses, ``, "", "Permission denied", "", false},
+		"parser killed":  {"Y", "kill -9 $$", ``, "", "", "did not run to completion", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o, err := decodeOptions(parseConfig(t, `{"image": "x"`+c.config+"}"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			profile, warning, err := simulatedAppArmor(t, c.enabled, c.parser).profileFor(t.Context(), o)
+			if !errorHas(warning, c.warning) || !errorHas(err, c.err) ||
+				errors.Is(err, runtime.ErrNotRetryable) != c.final {
+				t.Fatalf("warning %v, error %v; want %q and %q", warning, err, c.warning, c.err)
+			}
+			s := &oci.Spec{Process: &specs.Process{}, Linux: &specs.Linux{}}
+			err = oci.Compose(rightOpts(o, place{appArmor: profile})...)(t.Context(), nil, &containers.Container{}, s)
+			if err != nil || s.Process.ApparmorProfile != c.profile {
+				t.Errorf("profile %q, %v; want %q", s.Process.ApparmorProfile, err, c.profile)
+			}
+		})
+	}
+}
+
+// errorHas reports whether err contains a text, or is nil if the text is empty.
+func errorHas(err error, text string) bool {
+	if err == nil {
+		return text == ""
+	}
+	return text != "" && strings.Contains(err.Error(), text)
+}
+
+func TestAppArmorProfileIsLoadedWhenMissing(t *testing.T) {
+	a := simulatedAppArmor(t, "Y", workingParser)
+	list := filepath.Join(a.sys, appArmorFS, "profiles")
+	for range 2 {
+		if err := os.WriteFile(list, nil, 0o644); err != nil { // a reboot, or aa-teardown
+			t.Fatal(err)
+		}
+		err := errors.Join(a.ensureDefault(t.Context()), a.ensureDefault(t.Context()))
+		if got := read(t, list); err != nil || got != "drover-default (enforce)\n" {
+			t.Fatalf("loaded %q, %v", got, err)
+		}
+	}
+	remove := filepath.Join(a.sys, appArmorFS, ".remove")
+	if err := errors.Join(os.WriteFile(remove, nil, 0o644), a.unloadDefault()); err != nil ||
+		read(t, remove) != "drover-default" {
+		t.Errorf("unloaded %q, %v", read(t, remove), err)
+	}
+}
+
+func TestAppArmorInTheFingerprint(t *testing.T) {
+	for _, c := range []struct{ enabled, parser, attribute, description string }{
+		{"Y", workingParser, "true", ""},
+		{"N", "", "false", ""},
+		{"Y", "", "false", "; warning: AppArmor is enabled, but containers run without a profile: apparmor_parser is " +
+			"not installed"},
+	} {
+		fp := runtime.Fingerprint{Attributes: map[string]string{}}
+		simulatedAppArmor(t, c.enabled, c.parser).describe(t.Context(), &fp)
+		if fp.Attributes["driver.containerd.apparmor"] != c.attribute || fp.Info.HealthDescription != c.description {
+			t.Errorf("%+v: got %+v", c, fp)
+		}
+	}
+}
+
+func TestNamedAppArmorProfileNeedsPermission(t *testing.T) {
+	for name, want := range map[string]string{"runc": "allow_unconfined = true", "drover-default": ""} {
+		o := options{Security: securityOption{AppArmor: name}}
+		if err := (Policy{}).refuse(o); !errorHas(err, want) {
+			t.Errorf("apparmor=%s: %v, want %q", name, err, want)
+		}
+		if err := (Policy{Unconfined: true}).refuse(o); err != nil {
+			t.Errorf("apparmor=%s, allowed: %v", name, err)
+		}
+	}
+}
+
+func TestDefaultProfileCompiles(t *testing.T) {
+	parser, err := findParser()
+	if err != nil {
+		t.Skip(err)
+	}
+	text, err := apparmor.DumpDefaultProfile(defaultProfile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), parser, "--replace", "--skip-cache", "--skip-kernel-load")
+	cmd.Stdin = strings.NewReader(text)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+}
