@@ -93,7 +93,8 @@ func newTaskService(ic *plugin.InitContext) (any, error) {
 		return nil, err
 	}
 	removeSocketOnShutdown(down.(shutdown.Service))
-	return task.NewTaskService(ic.Context, notingExits(pub.(shim.Publisher)), down.(shutdown.Service))
+	publisher := deferringTermination(notingExits(pub.(shim.Publisher)), down.(shutdown.Service).Shutdown)
+	return task.NewTaskService(ic.Context, publisher, down.(shutdown.Service))
 }
 
 // listenerFD is the socket that a shim inherits.
