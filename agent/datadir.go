@@ -212,6 +212,9 @@ func checkSpace(path string, free, total, freeFiles, files uint64) error {
 	return nil
 }
 
+// errLocked means that another process holds the lock of a data directory.
+var errLocked = errors.New("it is in use")
+
 // lockDir takes the lock and writes the PID of this process into it.
 func lockDir(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -227,7 +230,8 @@ func lockDir(path string) (*os.File, error) {
 		if text, err := io.ReadAll(io.LimitReader(f, 32)); err == nil && len(text) > 0 {
 			holder = "the agent with PID " + strings.TrimSpace(string(text))
 		}
-		return nil, fmt.Errorf("it is in use by %s: stop it, or give this agent its own directory (--data-dir)", holder)
+		return nil, fmt.Errorf("%w by %s: stop it, or give this agent its own directory (--data-dir)", errLocked,
+			holder)
 	}
 	// The file stays when the agent ends: removing it would let two agents lock two files of that name.
 	err = f.Truncate(0)

@@ -22,7 +22,7 @@ chmod 755 "$root"
 trap 'rm -rf "$root"' EXIT
 share=$root/usr/share
 install -D "$binary" "$root/usr/bin/drover"
-install -D -m 644 drover.service "$root/usr/lib/systemd/system/drover.service"
+install -D -m 644 -t "$root/usr/lib/systemd/system" drover.service drover-shutdown.service
 install -D -m 644 drover.hcl "$root/etc/drover.d/drover.hcl"
 install -D -m 644 -t "$share/doc/drover/examples" examples/*.hcl
 install -D -m 644 ../LICENSE "$share/doc/drover/copyright"

@@ -103,7 +103,8 @@ func TestPackage(t *testing.T) {
 	}{
 		{[]string{"--install", first}, []string{"daemon-reload", "try-restart drover.service"}, true},
 		{[]string{"--install", second}, []string{"daemon-reload", "daemon-reload", "try-restart drover.service"}, true},
-		{[]string{"--remove", "drover"}, []string{"disable --now drover.service", "daemon-reload"}, true},
+		{[]string{"--remove", "drover"},
+			[]string{"disable --now drover.service", "stop drover-shutdown.service", "daemon-reload"}, true},
 		{[]string{"--purge", "drover"}, []string{"daemon-reload"}, false},
 	}
 	config := h.path("etc/drover.d/drover.hcl")
@@ -116,6 +117,7 @@ func TestPackage(t *testing.T) {
 				"usr/bin/drover", "usr/lib/systemd/system/drover.service", "usr/share/man/man1/drover-job-run.1.gz",
 				"usr/share/bash-completion/completions/drover", "usr/share/zsh/vendor-completions/_drover",
 				"usr/share/fish/vendor_completions.d/drover.fish", "usr/share/doc/drover/examples/server.hcl",
+				"usr/lib/systemd/system/drover-shutdown.service", "usr/share/man/man1/drover-agent-shutdown.1.gz",
 			} {
 				if info, err := os.Stat(h.path(name)); err != nil || info.Size() == 0 {
 					t.Errorf("%s: %v", name, err)
@@ -139,12 +141,30 @@ func (h *host) verifyUnit() {
 		return
 	}
 	// It looks for the program on this machine.
-	unit := filepath.Join(h.t.TempDir(), "drover.service")
-	text := strings.ReplaceAll(Unit(), PackagedExe, h.path(PackagedExe))
-	if err := os.WriteFile(unit, []byte(text), 0o600); err != nil {
-		h.t.Fatal(err)
+	dir, args := h.t.TempDir(), []string{"verify", "--man=no"}
+	for name, text := range map[string]string{"drover.service": Unit(), "drover-shutdown.service": ShutdownUnit()} {
+		args = append(args, filepath.Join(dir, name))
+		h.write(filepath.Join(dir, name), strings.ReplaceAll(text, PackagedExe, h.path(PackagedExe)))
 	}
-	if out := h.run("systemd-analyze", "verify", "--man=no", unit); strings.Contains(out, "drover.service") {
+	if out := h.run("systemd-analyze", args...); strings.Contains(out, "drover") {
 		h.t.Error(out)
+	}
+}
+
+// TestUnitSettings checks the settings whose effect only `make test-vm` can show.
+func TestUnitSettings(t *testing.T) {
+	for _, c := range []struct{ unit, key, value string }{
+		{Unit(), "StandardError", "journal"},
+		{Unit(), "After", "containerd.service"},
+		{Unit(), "TimeoutStartSec", "15min"},
+		{Unit(), "KillMode", "process"},
+		{Unit(), "Wants", "drover-shutdown.service"},
+		{ShutdownUnit(), "After", "drover.service"},
+		{ShutdownUnit(), "After", "network-online.target"},
+	} {
+		_, rest, _ := strings.Cut(c.unit, "\n"+c.key+"=")
+		if line, _, _ := strings.Cut(rest, "\n"); !slices.Contains(strings.Fields(line), c.value) {
+			t.Errorf("%s=%s, want %s", c.key, line, c.value)
+		}
 	}
 }

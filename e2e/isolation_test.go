@@ -128,14 +128,21 @@ func routed(name, ingress string, tags ...string) string {
 	return quickly + httpPort + fmt.Sprintf("service {\n name = %q\n port = \"http\"\n %s\n}\n", name, ingress)
 }
 
-// prepare starts the victim's job, and has the tenant log in and start one.
-func (s *isolation) prepare(t *testing.T) {
-	s.probe = filepath.Join(t.TempDir(), "probe")
-	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", s.probe, "./probe")
+// buildProbe returns the path of the program in e2e/probe.
+func buildProbe(t *testing.T) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "probe")
+	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", path, "./probe")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the probe: %v\n%s", err, out)
 	}
+	return path
+}
+
+// prepare starts the victim's job, and has the tenant log in and start one.
+func (s *isolation) prepare(t *testing.T) {
+	s.probe = buildProbe(t)
 	command(t, s.server, 0, "image", "import", s.probeImage(t, "original"))
 	s.privateImage = privateImage(t, s.h, "bank", canary)
 

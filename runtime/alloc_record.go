@@ -224,6 +224,8 @@ func (r *record) status() (status, description string) {
 		return state.ClientRunning, "stopping"
 	case running > 0:
 		return state.ClientRunning, "tasks are running"
+	case r.stoppedForShutdown():
+		return state.ClientPending, "stopped because " + shutdownReason
 	}
 	return state.ClientPending, "tasks are being started"
 }

@@ -22,6 +22,7 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 	}
 	tasks := a.makeTasks(ctx)
 	defer a.dropTasks()
+	a.followShutdown()
 	h, l := newHealth(a), &timeLimit{a: a, tasks: tasks}
 	h.update()
 	a.direct(tasks, h.passes)
@@ -58,6 +59,7 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 		case <-h.timer.C:
 		case <-l.due():
 		}
+		a.followShutdown()
 		l.look()
 		h.checks.sync()
 		a.direct(tasks, h.passes)
@@ -80,23 +82,29 @@ func (a *alloc) noticeReboot(ctx context.Context) bool {
 	err := a.save(ctx, func(rec *record) {
 		rec.BootID = boot
 		rec.beginAnew()
-		for name, t := range rec.Tasks {
-			if t.Phase == phaseStarting || t.Phase == phaseRunning {
-				rec.setTask(name, func(t *taskRecord) {
-					t.Phase, t.DueAt = phasePending, 0
-					if fetchesSecrets(rec.task(name)) {
-						t.Fetched = 0 // they were in memory
-					}
-					t.State.Events = addEvents(t.State.Events, event(EventRebooted,
-						"the node rebooted; starting the task again"))
-				})
-			}
+		for name := range rec.Tasks {
+			rec.setTask(name, func(t *taskRecord) { t.rebooted(rec.task(name)) })
 		}
 	})
 	if err != nil && ctx.Err() == nil {
 		a.log.Warn("cannot record a reboot", "error", err) // the tasks will be missed: exit code unknown
 	}
 	return ctx.Err() == nil
+}
+
+// rebooted updates the record of a task whose process and secrets directory a reboot has removed.
+func (t *taskRecord) rebooted(spec *state.Task) {
+	if t.Phase != phaseDead && fetchesSecrets(spec) {
+		t.Fetched = 0
+	}
+	if t.Phase != phaseStarting && t.Phase != phaseRunning && t.Restart != shutdownReason {
+		return
+	}
+	if t.Restart == shutdownReason {
+		t.Restart = ""
+	}
+	t.Phase, t.DueAt = phasePending, 0
+	t.State.Events = addEvents(t.State.Events, event(EventRebooted, "the node rebooted; starting the task again"))
 }
 
 func (a *alloc) makeTasks(ctx context.Context) []*task {

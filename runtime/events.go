@@ -25,6 +25,7 @@ const (
 	EventStarted          = "Started"
 	EventReattached       = "Re-attached"
 	EventRebooted         = "Rebooted"
+	EventNodeShutdown     = "Node Shutdown"
 	EventTerminated       = "Terminated"
 	EventRestarting       = "Restarting"
 	EventNotRestarting    = "Not Restarting"

@@ -148,6 +148,9 @@ func (tr *taskRecord) pendingRestart() string {
 func (t *task) restart(ctx context.Context, result <-chan waited) {
 	tr := t.record()
 	why := &killReason{kind: EventRestartSignaled, message: tr.Restart}
+	if tr.Restart == shutdownReason {
+		why.kind = EventNodeShutdown
+	}
 	if !tr.NoShutdownDelay && tr.LeftAt == 0 {
 		t.awaitDeregistration()
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -141,6 +142,8 @@ type Runner struct {
 	node            *nodeValues
 	servicesChanged broadcast
 	acked           broadcast // the leader has confirmed a report
+
+	shuttingDown atomic.Bool // see Shutdown
 
 	pins      pins
 	commands  counter // that run inside tasks by a user's wish

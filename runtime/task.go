@@ -35,6 +35,8 @@ type task struct {
 	firstTry time.Time     // of those failures
 	known    atomic.Bool   // how it stands after an earlier life of the agent
 
+	launching atomic.Bool // the driver is starting it
+
 	variables variableReader
 	services  serviceReader
 }
@@ -172,7 +174,12 @@ func (t *task) hold(ctx context.Context) bool {
 	if wait > 0 {
 		t.delay(wait)
 	}
-	t.await()
+	if !t.a.r.shuttingDown.Load() {
+		t.await()
+	}
+	if t.a.r.shuttingDown.Load() {
+		<-t.work.Done()
+	}
 	if t.gated && !t.a.isConfirmed() && t.work.Err() == nil {
 		t.a.note(t.change(nil, event(EventWaitingForLeader,
 			"not running; waiting for the cluster to confirm that it should start")))
@@ -209,6 +216,7 @@ func (t *task) start(ctx context.Context) {
 		t.die(ctx, why)
 		return
 	}
+	defer t.launching.Store(false)
 	index := t.a.record().Alloc.VariablesIndex
 	started, kind, err := t.launch(t.work)
 	switch {
@@ -286,8 +294,15 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 	if t.a.record().group().CoreCount() > 0 {
 		t.a.r.pinTasks() // the others make room first
 	}
+	if !t.mayLaunch() {
+		<-t.work.Done()
+		return Started{}, "", t.work.Err()
+	}
 	t.a.marksOf(t.name).note(logMark{At: time.Now().UnixNano(), Sizes: t.a.logSizes(t.name), Run: t.record().Runs})
 	started, err := t.driver.driver.Start(ctx, spec)
+	if err != nil {
+		t.launching.Store(false) // now, because a retry waits first
+	}
 	return started, EventDriverFailure, err
 }
 
@@ -353,6 +368,8 @@ func (t *task) exited(ctx context.Context, x Exit, why *killReason, over string)
 	case why != nil:
 		t.set(ctx, func(tr *taskRecord) { finish(tr); tr.Phase = phaseDead }, ended,
 			event(EventKilled, "%s", why.message))
+	case over == shutdownReason:
+		t.set(ctx, func(tr *taskRecord) { finish(tr); tr.Phase, tr.DueAt = phasePending, 0 }, ended)
 	case over != "":
 		t.set(ctx, func(tr *taskRecord) { finish(tr); tr.Phase, tr.DueAt = phasePending, 0; tr.State.Restarts++ },
 			ended, event(EventRestarting, "%s", over))

@@ -68,8 +68,10 @@ func (t *task) watch(ctx context.Context) {
 		x, err := t.driver.driver.Wait(wctx, t.id)
 		result <- waited{exit: x, err: err}
 	})
-	wg.Go(func() { t.watchTemplates(tending, requests) })
-	wg.Go(func() { t.heed(tending, requests) })
+	if t.record().Restart == "" {
+		wg.Go(func() { t.watchTemplates(tending, requests) })
+		wg.Go(func() { t.heed(tending, requests) })
+	}
 	defer rest()
 	for {
 		changed := t.a.recorded.wait()

@@ -198,6 +198,10 @@ func (s *soakCluster) Freeze(node int, frozen bool) error {
 	return nil
 }
 
+func (s *soakCluster) StopTasks(ctx context.Context, node int) error {
+	return s.c.Nodes[node].agent.StopTasks(ctx)
+}
+
 func (s *soakCluster) PowerOff(node int) error {
 	s.c.Nodes[node].Die()
 	return s.Freeze(node, false)

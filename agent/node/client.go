@@ -93,7 +93,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c := &Client{
 		cfg: cfg, agent: cfg.Agent, peers: cfg.Peers, log: cfg.Logger.Named("client"), look: make(chan struct{}, 1),
 	}
-	if err := c.openDrivers(); err != nil {
+	if err := c.openDrivers(c.agent.ClusterID); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.openCpusets()

@@ -120,8 +120,8 @@ func (c *Client) devices() []runtime.HostDevice {
 	return runtime.CheckDevices("/", all)
 }
 
-// openDrivers opens what runs tasks on this node.
-func (c *Client) openDrivers() error {
+// openDrivers opens what runs tasks on this node. clusterID may be nil if no task will be started.
+func (c *Client) openDrivers(clusterID func() string) error {
 	if c.cfg.Simulated != nil {
 		c.drivers = c.cfg.Simulated
 		return nil
@@ -143,7 +143,7 @@ func (c *Client) openDrivers() error {
 	}
 	box := c.cfg.Drivers.Containers
 	ctr, err := containerd.Open(containerd.Config{
-		Address: c.cfg.Drivers.ContainerdAddress, NodeID: c.cfg.NodeID, ClusterID: c.agent.ClusterID,
+		Address: c.cfg.Drivers.ContainerdAddress, NodeID: c.cfg.NodeID, ClusterID: clusterID,
 		DataDir: c.cfg.DataDir, Volume: volumes.Open(filepath.Join(c.cfg.DataDir, "volumes")).Path,
 		SelfExe: self, RuncPath: c.cfg.Drivers.RuncPath, Logger: redact.Logger(c.log, c.redact),
 		VolumeCreated: c.LookAgain,

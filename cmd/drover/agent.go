@@ -48,7 +48,7 @@ Logs go to standard error.`,
 	fs := cmd.Flags()
 	fs.BoolVar(&f.dev, "dev", false, "run a cluster of one node, with its data in a temporary directory")
 	addConfigFlags(fs, &f.configs, func(config.Key) bool { return true })
-	cmd.AddCommand(newAgentLeave(a))
+	cmd.AddCommand(newAgentLeave(a), newAgentShutdown(a))
 	return cmd
 }
 

@@ -106,7 +106,7 @@ func (k *keeper) retire(cfg config.Config, discard func() error) error {
 		return err
 	}
 	tasks := "Its tasks keep running; start"
-	if vacant {
+	if vacant || k.tasksStopped {
 		tasks = "Start"
 	}
 	_, err := fmt.Fprintf(k.app.out, "\nAgent stopped. %s it again with:\n  --data-dir %s\n", tasks, cfg.DataDir)
@@ -121,6 +121,8 @@ type keeper struct {
 	log      hclog.Logger
 	manager  *notifier
 	terminal bool
+
+	tasksStopped bool
 }
 
 // keep returns the context to run the agent with, and a function that releases the signals. The agent first leaves
@@ -129,7 +131,7 @@ type keeper struct {
 func (k *keeper) keep(ctx context.Context) (run context.Context, release func()) {
 	run, end := context.WithCancel(context.WithoutCancel(ctx))
 	signals := make(chan os.Signal, 4)
-	k.app.notify(signals, syscall.SIGHUP, os.Interrupt, syscall.SIGTERM)
+	k.app.notify(signals, syscall.SIGHUP, os.Interrupt, syscall.SIGTERM, agent.ShutdownSignal)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		defer end()
@@ -146,6 +148,10 @@ func (k *keeper) keep(ctx context.Context) (run context.Context, release func())
 				}
 				return
 			case s := <-signals:
+				if s == agent.ShutdownSignal {
+					k.stopTasks(ctx)
+					s = syscall.SIGTERM
+				}
 				if s != syscall.SIGHUP || k.terminal {
 					k.ended(run, s)
 					return
@@ -159,6 +165,12 @@ func (k *keeper) keep(ctx context.Context) (run context.Context, release func())
 		wg.Wait()
 		signal.Stop(signals)
 	}
+}
+
+// stopTasks stops the node's tasks because the machine is shutting down.
+func (k *keeper) stopTasks(ctx context.Context) {
+	k.manager.stoppingTasks()
+	k.tasksStopped = k.agent.StopTasks(ctx) == nil // the agent has logged the error
 }
 
 // ended leaves the cluster if the configuration asks for it on this signal. An agent that may not leave ends all the

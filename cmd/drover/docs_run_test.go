@@ -39,6 +39,7 @@ var needsMore = map[string]string{
 	"drover node lost":            "would end the test's only node; machines.txt tells it",
 	"tar c conf | ":               "needs a shell; allocs.txt of make test-cli has it",
 	"drover operator debug":       "takes five seconds; trouble.txt tells it",
+	"drover agent shutdown":       "would end the test's agent; TestShutdown of e2e runs it",
 	"drover agent leave":          "would end the test's agent; machines.txt tells it",
 	"drover server leave":         "the same",
 	"drover alloc port-forward":   "wants a port of its own; TestPortForward has one",

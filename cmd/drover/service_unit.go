@@ -29,6 +29,9 @@ const (
 	packageUnit = "/usr/lib/systemd/system/drover.service"
 	configDir   = "/etc/drover.d"
 	flagsFile   = configDir + "/service.json" // what the flags of `up` and `join` said
+
+	ownShutdownUnit     = "/etc/systemd/system/drover-shutdown.service"
+	packageShutdownUnit = "/usr/lib/systemd/system/drover-shutdown.service"
 )
 
 // machine is what services are installed on.
@@ -99,11 +102,13 @@ func (m machine) install(exe string) (wrote []string, err error) {
 		}
 		wrote = append(wrote, ownExe)
 	}
-	unit := strings.ReplaceAll(dist.Unit(), dist.PackagedExe, ownExe)
-	if err := m.write(ownUnit, strings.NewReader(unit), 0o644); err != nil {
-		return nil, err
+	for name, text := range map[string]string{ownUnit: dist.Unit(), ownShutdownUnit: dist.ShutdownUnit()} {
+		unit := strings.ReplaceAll(text, dist.PackagedExe, ownExe)
+		if err := m.write(name, strings.NewReader(unit), 0o644); err != nil {
+			return nil, err
+		}
 	}
-	return append(wrote, ownUnit), os.MkdirAll(m.path(configDir), 0o755)
+	return append(wrote, ownUnit, ownShutdownUnit), os.MkdirAll(m.path(configDir), 0o755)
 }
 
 // ready refuses a machine on which nothing can be installed, or by this user.
@@ -187,6 +192,9 @@ func (m machine) config(dataDir string) (config.Config, error) {
 		src.Files = []string{m.path(configDir)}
 	}
 	cfg, _, err := config.Load(src)
+	if err != nil {
+		cfg = config.Default()
+	}
 	cfg.DataDir = orElse(dataDir, orElse(cfg.DataDir, m.path(usualDataDir)))
 	return cfg, err
 }
@@ -203,10 +211,16 @@ func (m machine) uninstall(ctx context.Context) error {
 			return err
 		}
 	}
-	if !m.has(ownUnit) {
+	if m.systemd() && (m.has(ownShutdownUnit) || m.has(packageShutdownUnit)) {
+		if err := m.systemctl(ctx, "stop", "drover-shutdown.service"); err != nil {
+			return err
+		}
+	}
+	if !m.has(ownUnit) && !m.has(ownShutdownUnit) {
 		return nil
 	}
-	if err := os.Remove(m.path(ownUnit)); err != nil || !m.systemd() {
+	err := errors.Join(os.RemoveAll(m.path(ownUnit)), os.RemoveAll(m.path(ownShutdownUnit)))
+	if err != nil || !m.systemd() {
 		return err
 	}
 	return m.systemctl(ctx, "daemon-reload")
@@ -215,7 +229,7 @@ func (m machine) uninstall(ctx context.Context) error {
 // files are what Drover has put on the machine, beside data.
 func (m machine) files() []string {
 	key := fmt.Sprintf("/dev/shm/drover-%d.key", m.user) // see bootCipher in package runtime
-	return slices.DeleteFunc([]string{ownUnit, configDir, ownExe, key}, func(name string) bool {
+	return slices.DeleteFunc([]string{ownUnit, ownShutdownUnit, configDir, ownExe, key}, func(name string) bool {
 		return !m.has(name) || name == configDir && m.has(packageUnit)
 	})
 }

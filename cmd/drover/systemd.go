@@ -30,8 +30,11 @@ func (n *notifier) reloading() {
 	n.tell(fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", now.Nano()/1000))
 }
 
-// stopping reports that the agent ends. Its tasks keep running.
-func (n *notifier) stopping() { n.tell("STOPPING=1\nSTATUS=stopping; tasks run on") }
+// stoppingTasks reports that the machine is shutting down. STOPPING=1 would start the unit's stop timeout.
+func (n *notifier) stoppingTasks() { n.tell("STATUS=stopping tasks for a shutdown") }
+
+// stopping reports that the agent is about to exit.
+func (n *notifier) stopping() { n.tell("STOPPING=1\nSTATUS=stopping") }
 
 func (n *notifier) tell(state string) {
 	if n.socket == "" {

@@ -75,6 +75,10 @@ func TestService(t *testing.T) {
 	if err != nil || !strings.Contains(string(unit), "ExecStart="+ownExe+" up --config "+configDir+"\n") {
 		t.Errorf("%v\n%s", err, unit)
 	}
+	unit, err = os.ReadFile(host.path(ownShutdownUnit))
+	if err != nil || !strings.Contains(string(unit), ownExe+" agent shutdown") {
+		t.Errorf("%v\n%s", err, unit)
+	}
 
 	if out, code := typed("", "uninstall", "--dry-run"); code != 0 || !strings.Contains(out, ownUnit) {
 		t.Errorf("exit code %d\n%s", code, out)
@@ -89,7 +93,8 @@ func TestService(t *testing.T) {
 	if out, code := typed("", "uninstall", "--yes", "--keep-data"); code != 0 || len(removed) != 1 {
 		t.Errorf("exit code %d, removed %q\n%s", code, removed, out)
 	}
-	if told[3] != "disable --now drover.service" || has(ownUnit) || has(ownExe) || has(configDir) {
+	if told[3] != "disable --now drover.service" || has(ownUnit) || has(ownExe) || has(configDir) ||
+		told[4] != "stop drover-shutdown.service" || has(ownShutdownUnit) {
 		t.Errorf("it stays; systemd was told %q", told)
 	}
 	if _, err := os.Stat(data); err != nil {

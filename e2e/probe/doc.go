@@ -1,8 +1,10 @@
-// Probe is the program in the containers of the isolation test. Without arguments it serves HTTP on port 8080 and
+// Probe is the program in the containers of end-to-end tests. Without arguments it serves HTTP on port 8080 and
 // responds with the request as it arrived. With arguments it does one thing from inside its container:
 //
 //	probe write FILE TEXT   writes a file
 //	probe read FILE         prints a file
 //	probe print TEXT        prints a text, with environment variables expanded
 //	probe udp ADDR HEX      sends one packet
+//	probe save DURATION     runs until it gets a signal, and then takes that long to exit; serves HTTP if $SERVE is set
+//	probe eat               uses 256 MiB of memory
 package main

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -20,8 +21,11 @@ func main() {
 func run(args []string) error {
 	switch {
 	case len(args) == 0:
-		srv := &http.Server{Addr: ":8080", Handler: http.HandlerFunc(echo), ReadHeaderTimeout: time.Minute}
-		return srv.ListenAndServe()
+		return newServer().ListenAndServe()
+	case args[0] == "save" && len(args) == 2:
+		return save(args[1])
+	case args[0] == "eat":
+		return eat()
 	case args[0] == "write" && len(args) == 3:
 		return os.WriteFile(args[1], []byte(args[2]), 0o644)
 	case args[0] == "read" && len(args) == 2:
@@ -35,6 +39,17 @@ func run(args []string) error {
 		return send(args[1], args[2])
 	}
 	return fmt.Errorf("unknown arguments %q", args)
+}
+
+func newServer() *http.Server {
+	return &http.Server{Addr: ":8080", Handler: http.HandlerFunc(echo), ReadHeaderTimeout: time.Minute}
+}
+
+// eat uses 256 MiB of memory, and exits successfully if it may.
+func eat() error {
+	data := bytes.Repeat([]byte{1}, 256<<20)
+	_, err := fmt.Println("used", len(data), "bytes")
+	return err
 }
 
 // echo responds without a Content-Type, and with a body from which one could be guessed.

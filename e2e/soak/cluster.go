@@ -96,6 +96,12 @@ func (c *cluster) Freeze(node int, frozen bool) error {
 	return c.herd.Nodes[node].SignalAgent(syscall.SIGCONT)
 }
 
+func (c *cluster) StopTasks(ctx context.Context, node int) error {
+	n := c.herd.Nodes[node]
+	_, err := n.Run(ctx, c.herd.Drover, "agent", "shutdown", "--data-dir", filepath.Join(n.Dir, "data"))
+	return err
+}
+
 func (c *cluster) PowerOff(node int) error {
 	n := c.herd.Nodes[node]
 	if err := n.Die(); err != nil {

@@ -38,6 +38,8 @@ type Cluster interface {
 	StartAgent(node int) error
 	// Freeze stops or resumes an agent, as SIGSTOP and SIGCONT do.
 	Freeze(node int, frozen bool) error
+	// StopTasks does what `drover agent shutdown` does on a machine whose agent is running. PowerOff follows.
+	StopTasks(ctx context.Context, node int) error
 	PowerOff(node int) error
 	// PowerOn boots a machine and starts its agent.
 	PowerOn(node int) error

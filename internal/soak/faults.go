@@ -3,6 +3,7 @@ package soak
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -17,7 +18,7 @@ type fault func(ctx context.Context, m *model, n *node, r *rand.Rand) (heal func
 func faults() []fault {
 	return []fault{
 		killAgent, freezeAgent, killContainerd, killEdge, rebootNode, rebootNode, rebootAll, isolateNode, splitCluster,
-		flushFirewall,
+		flushFirewall, shutDownNode,
 	}
 }
 
@@ -138,6 +139,24 @@ func rebootNode(_ context.Context, m *model, n *node, _ *rand.Rand) (func() erro
 		m.change(n, func() { n.off = false })
 		return errors.Join(err, m.applyCuts())
 	}, m.cluster.PowerOff(n.index)
+}
+
+// shutDownNode reboots a machine in an orderly way. No task may be left when the power goes off.
+func shutDownNode(ctx context.Context, m *model, n *node, r *rand.Rand) (func() error, error) {
+	if !n.responsive() {
+		return nil, nil
+	}
+	m.log("FAULT shut down %s", n.name)
+	m.change(n, func() { n.killed = true })
+	if err := m.cluster.StopTasks(ctx, n.index); err != nil {
+		return nil, err
+	}
+	for _, p := range m.cluster.Processes() {
+		if p.Node == n.index {
+			return nil, fmt.Errorf("task %s of %s still runs after the shutdown of %s", p.task(), p.allocID(), n.name)
+		}
+	}
+	return rebootNode(ctx, m, n, r)
 }
 
 func rebootAll(ctx context.Context, m *model, _ *node, r *rand.Rand) (func() error, error) {
