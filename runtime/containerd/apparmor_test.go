@@ -26,7 +26,8 @@ func simulatedAppArmor(t *testing.T, enabled, parser string) *appArmor {
 	for name, text := range map[string]string{appArmorSwitch: enabled + "\n", "parser": "#!/bin/sh\n" + parser,
 		appArmorFS + "/profiles": "mine (enforce)\ndrover-default-2 (enforce)\n"} {
 		path := filepath.Join(sys, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o755)); err != nil {
+		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o755))
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
