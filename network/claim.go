@@ -17,7 +17,7 @@ import (
 func claim() (net.Listener, error) {
 	l, err := net.Listen("unix", "@drover/network")
 	if errors.Is(err, unix.EADDRINUSE) {
-		return nil, errors.New("another agent on this machine has its pod network: one machine can have one")
+		return nil, ErrClaimed
 	}
 	return l, err
 }
@@ -42,7 +42,8 @@ func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool) error {
 	}
 	for _, r := range routes {
 		dst := destination(r)
-		if dst.Bits() <= 0 || dst == pods || !dst.Overlaps(pods) || routed && r.Protocol != unix.RTPROT_KERNEL {
+		// VPN clients override the default route with 0.0.0.0/1 and 128.0.0.0/1.
+		if dst.Bits() <= 1 || dst == pods || !dst.Overlaps(pods) || routed && r.Protocol != unix.RTPROT_KERNEL {
 			continue
 		}
 		by := "a route without a single link" // multipath, blackhole or unreachable
@@ -60,7 +61,8 @@ func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool) error {
 			by = "link " + link.Attrs().Name
 		}
 		return fmt.Errorf("the pod network's range %s has addresses of another network that this machine reaches: "+
-			"%s by %s; a new cluster takes another one from its configuration, network { range = … }", pods, dst, by)
+			"%s by %s; remove that route, or create the cluster with another range: "+
+			"network { range = … }", pods, dst, by)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func TestRangeInUse(t *testing.T) {
 	})
 	cfg := testConfig(t)
 	const want = "the pod network's range 10.64.0.0/10 has addresses of another network that this machine reaches: " +
-		"10.80.0.0/16 by link lo; a new cluster takes another one from its configuration, network { range = … }"
+		"10.80.0.0/16 by link lo; remove that route, or create the cluster with another range: network { range = … }"
 	if _, err := Open(cfg); err == nil || err.Error() != want {
 		t.Errorf("got the error %v, want %s", err, want)
 	}
@@ -91,5 +91,32 @@ func TestOwnRoutesAreNotForeign(t *testing.T) {
 			}
 			return err
 		})
+	}
+}
+
+// A restarted agent keeps serving the allocations that are running, and reports the conflict while it lasts.
+func TestRunningPodsKeepTheirNetworkDespiteAConflict(t *testing.T) {
+	cfg := testConfig(t)
+	n := open(t, cfg)
+	cfg.Pods = []Pod{{AllocID: "web", Slot: 1}, {AllocID: "client", Slot: 2}}
+	vpn := &netlink.Route{LinkIndex: 1, Dst: network(netip.MustParsePrefix("10.100.0.0/24"))}
+	if err := errors.Join(n.AddPod(t.Context(), cfg.Pods[0]), n.AddPod(t.Context(), cfg.Pods[1]), n.Close(),
+		netlink.RouteAdd(vpn)); err != nil {
+		t.Fatal(err)
+	}
+	again, err := Open(cfg)
+	if err != nil {
+		t.Fatal(errors.Join(err, netlink.RouteDel(vpn)))
+	}
+	n.kernel, n.host, n.claim = again.kernel, again.host, again.claim
+	greet(t, again, cfg.Pods[0], cfg.Pods[1])
+	if again.inspect(); !strings.Contains(again.Condition().Fault, "10.100.0.0/24") {
+		t.Errorf("the condition is %+v, want the conflict", again.Condition())
+	}
+	if err := netlink.RouteDel(vpn); err != nil {
+		t.Fatal(err)
+	}
+	if again.inspect(); again.Condition().Fault != "" {
+		t.Errorf("without the route the condition is %+v", again.Condition())
 	}
 }

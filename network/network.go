@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -37,7 +38,7 @@ type Config struct {
 	Event   func(kind, message string) // tells users of what befell the network
 
 	AgentPorts []int  // are never redirected
-	Busy       func() // is called when BusyPorts has changed, and must not block; may be nil
+	Busy       func() // is called when BusyPorts or Condition has changed, and must not block; may be nil
 
 	sealedLink string // another name than the usual one, for tests
 }
@@ -70,6 +71,8 @@ type Network struct {
 	opened    map[uint16][]netip.Addr // as last wanted; replaced, never changed
 	listeners []listener              // of host processes at those ports
 	busy      []string
+
+	condition atomic.Pointer[Condition]
 }
 
 // Open takes over what is on the machine. The pods of cfg are served from the first moment on. An error says why this
@@ -96,7 +99,8 @@ func (n *Network) open() (err error) {
 	if err := n.changeTransport(); err != nil {
 		return fmt.Errorf("remove what the node's other transport has left: %w", err)
 	}
-	if err := checkRange(n.host, n.cfg.Range, n.cfg.Routed); err != nil {
+	// Allocations that are already running keep their network, and Run reports the conflict.
+	if err := checkRange(n.host, n.cfg.Range, n.cfg.Routed); err != nil && len(n.pods) == 0 {
 		return err
 	}
 	if err := forward(); err != nil {
@@ -143,12 +147,18 @@ func (n *Network) Run(ctx context.Context) {
 	var again <-chan time.Time
 	poll := time.NewTicker(listenersEvery)
 	defer poll.Stop()
+	inspect := time.NewTicker(inspectEvery)
+	defer inspect.Stop()
+	n.inspect()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-n.changed:
 		case <-again:
+		case <-inspect.C:
+			n.inspect()
+			continue
 		case <-poll.C:
 			if again != nil || !n.listenersChanged() {
 				continue

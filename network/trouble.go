@@ -11,6 +11,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
+// ErrKernel is wrapped by an error of Trouble that is not caused by missing privileges.
+var ErrKernel = errors.New("install the kernel modules vxlan and nf_tables, and reboot if the kernel was upgraded")
+
 // Trouble says why this machine cannot give allocations addresses of their own; nil when it can. It tries everything
 // in a network namespace that is gone afterwards.
 func Trouble() (err error) {
@@ -24,7 +27,10 @@ func Trouble() (err error) {
 	if errors.Is(err, unix.EPERM) {
 		return fmt.Errorf("the agent may not set up networks: run it as root (%w)", err)
 	}
-	return err
+	if errors.Is(err, unix.EROFS) || errors.Is(err, unix.EACCES) || err == nil { // /proc/sys of a container
+		return err
+	}
+	return fmt.Errorf("%w; %w", err, ErrKernel)
 }
 
 func try() error {

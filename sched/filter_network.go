@@ -19,7 +19,7 @@ func freeAddresses(snap *state.Snapshot, n *state.Node, held *state.Held) int32 
 	switch {
 	case !snap.PodRange().IsValid():
 		return math.MaxInt32 / 2
-	case !n.HasPods():
+	case !n.PodsWork():
 		return noPods
 	}
 	return int32(held.FreeAddresses())

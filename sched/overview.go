@@ -27,7 +27,7 @@ type overview struct {
 	out  *state.Overview
 
 	newestRun map[state.JobKey]uint64 // by the job that started it: only the last run of a periodic job is news
-	away      map[state.JobKey]bool   // jobs with allocations on nodes that are not ready
+	away      map[state.JobKey]bool   // jobs with allocations on nodes that are not ready, or cannot reach them
 	reported  map[state.Subject]bool  // services that were inspected
 	lent      func() state.Lent
 }
@@ -64,7 +64,8 @@ func Overview(
 	o.certificates()
 	order := []string{state.ProblemNoLeader, state.ProblemHeld, state.ProblemUnplaced, state.ProblemFailing,
 		state.ProblemService, state.ProblemRollout, state.ProblemStop, state.ProblemVariable, state.ProblemPromote,
-		state.ProblemCertificate, state.ProblemServer, state.ProblemNode, state.ProblemDriver}
+		state.ProblemCertificate, state.ProblemServer, state.ProblemNode, state.ProblemDriver,
+		state.ProblemNetwork, state.ProblemDNS}
 	slices.SortStableFunc(o.out.Problems, func(a, b state.Problem) int {
 		return cmp.Or(cmp.Compare(slices.Index(order, a.Kind), slices.Index(order, b.Kind)),
 			cmp.Compare(b.Since, a.Since))
@@ -134,7 +135,7 @@ func (o *overview) nodes() {
 		switch node.Status {
 		case state.NodeStatusReady:
 			n.Ready++
-			o.drivers(node)
+			o.readyNode(node)
 		case state.NodeStatusDown:
 			n.Down++
 			o.lostNode(node)
@@ -182,26 +183,6 @@ func (o *overview) lostNode(n *state.Node) {
 			Command: "drover node lost " + n.Name}}
 	}
 	o.add(p)
-}
-
-// drivers adds a node that has a task driver which does not work.
-func (o *overview) drivers(n *state.Node) {
-	var names []string
-	for name, d := range n.Drivers {
-		if d.Detected && !d.Healthy {
-			names = append(names, name)
-		}
-	}
-	if len(names) == 0 {
-		return
-	}
-	slices.Sort(names)
-	o.add(state.Problem{
-		Kind: state.ProblemDriver, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
-		What:        "has an unhealthy driver: " + strings.Join(names, ", "),
-		Why:         sentenceOf(cmp.Or(n.Drivers[names[0]].HealthDescription, "the node reports no reason")),
-		Suggestions: []state.Suggested{{Text: "See its drivers", Command: "drover node status " + n.Name}},
-	})
 }
 
 // jobs counts the jobs and their allocations, and finds those that are not well.

@@ -35,7 +35,7 @@ func (s *Snapshot) Outcomes() func(*Alloc) Outcome {
 			n = s.Node(a.NodeID)
 			nodes[a.AllocNode] = n
 		}
-		if n == nil || n.Status != NodeStatusReady {
+		if n == nil || n.Status != NodeStatusReady || !n.Reaches(a) {
 			return s.Outcome(a)
 		}
 		k := outcomeKey{

@@ -97,6 +97,8 @@ const (
 	ProblemDriver      = "driver"      // a node's task driver is unhealthy
 	ProblemEncryption  = "encryption"  // traffic between allocations is unencrypted, or blocked because it would be
 	ProblemMTU         = "mtu"         // a path between nodes drops full-size packets
+	ProblemNetwork     = "network"     // a node's pod network has failed, entirely or in part
+	ProblemDNS         = "dns"         // a node's DNS server does not resolve service names
 )
 
 // Problem is something that is not well.

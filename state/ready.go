@@ -64,6 +64,8 @@ func (s *Snapshot) notRunning(a *Alloc) string {
 		return "it is restarting"
 	case a.ClientStatus != ClientRunning:
 		return "it has not started yet"
+	case !n.Reaches(a):
+		return "its network on node " + a.NodeName + " is down"
 	}
 	return ""
 }

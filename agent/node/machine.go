@@ -225,6 +225,9 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	c.describePorts(node)
 	if problem := c.NamesProblem(); problem != "" {
 		node.Attributes[state.AttrNoNames] = problem
+		if fault := c.names.Fault(); fault != "" {
+			node.Attributes[state.AttrNamesFault] = fault
+		}
 	}
 	if problem := c.IngressProblem(); problem != "" {
 		node.Attributes[state.AttrNoIngress] = problem

@@ -30,7 +30,9 @@ const (
 	// podsDir is where the namespaces of a node's allocations are pinned. It is empty after a reboot, as they are.
 	podsDir = "/run/drover/pods"
 	// podsAgain is how long a node that could not have its network waits before it tries again.
-	podsAgain = 30 * time.Second
+	podsAgain = 3 * time.Second
+	// supportAgain replaces podsAgain on a machine that has never had the network, because its test is expensive.
+	supportAgain = 30 * time.Second
 	// ordinaryMTU is that of links that lead anywhere. A loopback interface, which takes more, does not.
 	ordinaryMTU = 1500
 )
@@ -45,12 +47,15 @@ type pods struct {
 	given   chan api.PodNetwork
 	reopen  chan struct{} // has something in it when the cluster has become a secure one
 	secured func() bool
-	never   bool // this node cannot have the network
+	never   bool // this node cannot have the network until its agent is restarted
 
 	mu      sync.Mutex
 	part    api.PodNetwork
 	net     *network.Network // nil while there is none
 	trouble string           // why
+	failed  bool             // the node should have the network: trouble is no deliberate configuration
+	capable bool             // the machine has passed lookAround
+	noted   api.PodNetwork   // in file; zero on a machine that has never been capable
 	table   *state.NetTable
 
 	tellNames func(edge.View) // what they mean now; nil: nobody asks
@@ -69,9 +74,20 @@ func (c *Client) openPods() *pods {
 		AgentPorts: c.agentPorts(), Busy: c.LookAgain}
 	c.closers = append(c.closers, p.close)
 	p.sweep()
-	if err := p.lookAround(c.cfg.HostIP); err != nil {
-		p.never, p.trouble = true, err.Error()
+	ip, err := netip.ParseAddr(c.cfg.HostIP)
+	if ip = ip.Unmap(); err != nil || !ip.Is4() {
+		err = fmt.Errorf("others reach this agent at %q, which is not an IPv4 address", c.cfg.HostIP)
+		p.never = true
+	} else {
+		p.cfg.HostIP = ip
+		err = p.lookAround()
+		p.never = err != nil && os.Geteuid() != 0
+	}
+	if err != nil {
+		p.trouble = err.Error()
 		p.log.Warn("allocations cannot have addresses of their own on this node", "reason", err)
+	}
+	if p.never {
 		return p
 	}
 	var part api.PodNetwork
@@ -81,6 +97,7 @@ func (c *Client) openPods() *pods {
 	}
 	switch {
 	case err == nil:
+		p.noted = part
 		p.open(part)
 	case !errors.Is(err, os.ErrNotExist):
 		p.log.Warn("cannot read which addresses are this node's; the cluster will say", "error", err)
@@ -109,16 +126,16 @@ func (p *pods) sweep() {
 }
 
 // lookAround finds out where this node stands and whether it can have the network at all.
-func (p *pods) lookAround(hostIP string) error {
-	ip, err := netip.ParseAddr(hostIP)
-	if ip = ip.Unmap(); err != nil || !ip.Is4() {
-		return fmt.Errorf("others reach this agent at %q, which is not an IPv4 address", hostIP)
+func (p *pods) lookAround() (err error) {
+	if p.capable {
+		return nil
 	}
-	p.cfg.HostIP = ip
-	if p.cfg.MTU, err = mtuOf(ip); err != nil {
+	if p.cfg.MTU, err = mtuOf(p.cfg.HostIP); err != nil {
 		return err
 	}
-	return network.Trouble()
+	err = network.Trouble()
+	p.capable = err == nil
+	return err
 }
 
 // mtuOf is the size of packets that the link with an address takes.
@@ -141,10 +158,45 @@ func mtuOf(ip netip.Addr) (int, error) {
 	return 0, fmt.Errorf("others reach this agent at %s, which is no address of this machine itself", ip)
 }
 
-// open opens the network with the addresses that the cluster gave.
+// open opens the network with the addresses that the cluster gave, in place of the one that is open. Nobody sees the
+// node without a network in between.
 func (p *pods) open(part api.PodNetwork) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.net != nil {
+		if err := p.net.Close(); err != nil {
+			p.log.Warn("close the pod network", "error", err)
+		}
+	}
+	n, err := p.connect(part)
+	trouble := ""
+	if err != nil {
+		trouble = err.Error()
+	}
+	same := err != nil && p.part == part && p.trouble == trouble
+	if err != nil && p.trouble != trouble {
+		p.log.Error("allocations cannot have addresses of their own on this node", "reason", err)
+	}
+	p.part, p.net, p.trouble = part, n, trouble
+	p.failed = errors.Is(err, network.ErrKernel) ||
+		err != nil && p.noted.Node > 0 && !errors.Is(err, network.ErrClaimed)
+	if !same {
+		p.renamed()
+		p.look()
+	}
+}
+
+// connect makes one attempt to open the network. p.mu is held.
+func (p *pods) connect(part api.PodNetwork) (*network.Network, error) {
+	if err := p.lookAround(); err != nil {
+		return nil, err
+	}
+	if p.noted != part {
+		if err := p.remember(part); err != nil {
+			p.log.Warn("cannot note which addresses are this node's", "error", err)
+		}
+		p.noted = part
+	}
 	cfg := p.cfg
 	cfg.Range, cfg.Number, cfg.Table = part.Range, part.Node, p.table
 	if p.secured() {
@@ -155,16 +207,7 @@ func (p *pods) open(part api.PodNetwork) {
 			cfg.Pods = append(cfg.Pods, podOf(a.Alloc, a.Group))
 		}
 	}
-	defer p.renamed()
-	var err error
-	if p.net, err = network.Open(cfg); err == nil {
-		p.part, p.trouble = part, ""
-		return
-	}
-	if p.part != part || p.trouble != err.Error() {
-		p.log.Error("allocations cannot have addresses of their own on this node", "reason", err)
-	}
-	p.part, p.net, p.trouble = part, nil, err.Error()
+	return network.Open(cfg)
 }
 
 // podOf is an allocation as the network knows it.
@@ -219,25 +262,21 @@ func (p *pods) run(ctx context.Context) error {
 		if !again {
 			return ctx.Err()
 		}
-		if err := p.close(); err != nil {
-			p.log.Warn("close the pod network", "error", err)
-		}
-		if err := p.remember(part); err != nil {
-			p.log.Warn("cannot note which addresses are this node's", "error", err)
-		}
 		p.open(part)
-		p.look()
 	}
 }
 
 // next waits until there is another network to open, or one that could not be opened is worth another try.
 func (p *pods) next(ctx context.Context) (part api.PodNetwork, ok bool) {
 	p.mu.Lock()
-	now, closed := p.part, p.net == nil
+	now, closed, wait := p.part, p.net == nil, podsAgain
+	if p.noted.Node == 0 {
+		wait = supportAgain
+	}
 	p.mu.Unlock()
 	var again <-chan time.Time
 	if closed && now.Node > 0 {
-		again = time.After(podsAgain)
+		again = time.After(wait)
 	}
 	for {
 		select {
@@ -289,9 +328,13 @@ func (p *pods) describe(n *state.Node) {
 		if busy := p.net.BusyPorts(); len(busy) > 0 {
 			n.Attributes[state.AttrBusyPorts] = strings.Join(busy, ",")
 		}
+		describeCondition(n, p.net.Condition())
 		return
 	}
 	n.Attributes[state.AttrNoPods] = p.trouble
+	if p.failed {
+		n.Attributes[state.AttrPodsFault] = p.trouble
+	}
 }
 
 // tell has the allocations with addresses say what befell the network.

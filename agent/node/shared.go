@@ -153,7 +153,7 @@ func (c *Client) answer(ctx context.Context, addrs []string) int {
 
 // describeShared says which address this node may hold, and whether it does.
 func (c *Client) describeShared(n *state.Node) {
-	if addr := c.shared(); addr.IsValid() && n.MTU > 0 {
+	if addr := c.shared(); addr.IsValid() && n.MTU > 0 && n.Attributes[state.AttrNoPods] == "" {
 		n.Attributes[state.AttrShared] = addr.String()
 		if network.Holds(addr) {
 			n.Attributes[state.AttrHolder] = "true"

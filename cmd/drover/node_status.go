@@ -208,6 +208,8 @@ func writeNode(w io.Writer, n *api.NodeView, o nodeStatusOptions) error {
 	}
 	if why := n.Attributes[state.AttrNoPods]; why != "" {
 		fmt.Fprintf(w, "\nAllocations get no addresses of their own on this node: %s.\n", why)
+	} else if why := n.Attributes[state.AttrPodsFault]; why != "" {
+		fmt.Fprintf(w, "\nThe pod network of this node has a problem: %s.\n", why)
 	}
 	if why := n.Attributes[state.AttrNoNames]; why != "" {
 		fmt.Fprintf(w, "\nNot all names resolve for containers on this node: %s.\n", why)

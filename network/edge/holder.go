@@ -15,6 +15,9 @@ import (
 	"syscall"
 )
 
+var errOtherAgent = errors.New("a machine has one such address: run one agent on each machine, or this one in a " +
+	"network namespace of its own")
+
 // taken says in whose way we are when an address cannot be listened at.
 func taken(err error, at netip.AddrPort) error {
 	var op *net.OpError
@@ -28,8 +31,7 @@ func taken(err error, at netip.AddrPort) error {
 			op.Net)
 	}
 	if strings.HasPrefix(who, processName) {
-		return fmt.Errorf("%s of another agent answers names at %s already, and a machine has one such address: run "+
-			"one agent on each machine, or this one in a network namespace of its own", who, at.Addr())
+		return fmt.Errorf("%s of another agent answers names at %s already, and %w", who, at.Addr(), errOtherAgent)
 	}
 	if who == "" {
 		who = "a program"

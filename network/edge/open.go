@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"errors"
 	"net/netip"
 	"os"
 	"slices"
@@ -68,13 +69,13 @@ func (p *Process) openDoors() {
 		}
 	}
 	p.settle(func(s *status) {
-		s.open, s.names, s.web = nil, "", ""
+		s.open, s.names, s.web, s.shared = nil, "", "", false
 		for d := range p.kept {
 			s.open = append(s.open, d.String())
 		}
 		for _, d := range wanted {
 			if err := p.shut[d].err; err != nil && d.at.Port() == namesPort {
-				s.names = err.Error()
+				s.names, s.shared = err.Error(), errors.Is(err, errOtherAgent)
 			} else if err != nil {
 				s.web = strings.TrimPrefix(s.web+"; "+err.Error(), "; ")
 			}

@@ -14,6 +14,7 @@ import (
 type status struct {
 	open       []string // sockets that the agent has
 	names, web string   // why others could not be opened, for names and for requests
+	shared     bool     // names is set because another agent on this machine has the DNS address
 	fails      string   // why there is no edge
 	said       said     // by the edge, last
 	told       int      // how often the edge was told something
@@ -110,6 +111,17 @@ func (p *Process) Problem() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.status.namesProblem()
+}
+
+// Fault returns why service names do not resolve on this node although they should, or "". Unlike Problem, it leaves
+// out the machine's upstream resolvers, and a machine that runs several agents.
+func (p *Process) Fault() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.status.shared {
+		return ""
+	}
+	return cmp.Or(p.status.names, p.status.fails)
 }
 
 // WebProblem says why this node does not answer requests from outside, or not all; "" when it does, or there is no

@@ -33,7 +33,7 @@ func (d *Driver) Fingerprint(ctx context.Context) runtime.Fingerprint {
 	}
 	rc := d.runc(ctx)
 	if rc.err != nil {
-		return runtime.Fingerprint{Info: state.DriverInfo{HealthDescription: rc.err.Error()}}
+		return runtime.Fingerprint{Info: state.DriverInfo{Detected: rc.installed, HealthDescription: rc.err.Error()}}
 	}
 	fp := runtime.Fingerprint{
 		Info: state.DriverInfo{Detected: true},
@@ -112,6 +112,8 @@ type runcInfo struct {
 	version string // "runc 1.1.5"
 	seccomp bool
 	err     error
+	// installed is set with err if runc is present, is named in the configuration, or has worked earlier.
+	installed bool
 }
 
 // runcCache remembers what a program said, until the file changes: a host's packages are upgraded while the agent runs.
@@ -123,16 +125,16 @@ type runcCache struct {
 
 // runc asks the runtime that the daemon would use.
 func (d *Driver) runc(ctx context.Context) runcInfo {
+	d.runcs.mu.Lock()
+	defer d.runcs.mu.Unlock()
 	path, err := d.findRunc()
 	if err != nil {
-		return runcInfo{err: err}
+		return runcInfo{err: err, installed: d.runcs.file != ""}
 	}
 	fi, err := os.Stat(path)
 	if err != nil {
-		return runcInfo{err: fmt.Errorf("find runc: %w", err)}
+		return runcInfo{err: fmt.Errorf("find runc: %w", err), installed: true}
 	}
-	d.runcs.mu.Lock()
-	defer d.runcs.mu.Unlock()
 	file := fmt.Sprint(path, fi.Size(), fi.ModTime())
 	if d.runcs.file == file {
 		return d.runcs.known
@@ -141,12 +143,13 @@ func (d *Driver) runc(ctx context.Context) runcInfo {
 	defer cancel()
 	out, err := exec.CommandContext(ctx, path, "--version").Output()
 	if err != nil {
-		return runcInfo{err: fmt.Errorf("run %s --version: %w", path, err)}
+		return runcInfo{err: fmt.Errorf("run %s --version: %w", path, err), installed: true}
 	}
 	info := parseRunc(string(out))
 	if info.err == nil {
 		d.runcs.file, d.runcs.known = file, info
 	}
+	info.installed = true
 	return info
 }
 

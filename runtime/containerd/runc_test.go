@@ -56,8 +56,8 @@ func TestOtherRunc(t *testing.T) {
 			t.Errorf("it says %s", out)
 		}
 		d.cfg.RuncPath = filepath.Join(h.dir, "none")
-		if fp := d.Fingerprint(t.Context()); fp.Info.Detected || fp.Info.HealthDescription == "" {
-			t.Errorf("without runc: %+v", fp)
+		if fp := d.Fingerprint(t.Context()); !fp.Info.Detected || fp.Info.Healthy || fp.Info.HealthDescription == "" {
+			t.Errorf("the configured runc is missing, which is a failure of the driver: %+v", fp)
 		}
 	})
 }
