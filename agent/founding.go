@@ -64,8 +64,12 @@ func (a *Agent) configured(ctx context.Context) (*trust.Member, error) {
 	if err != nil {
 		return nil, err
 	}
+	mayFound, limit := trust.IsFounding(token) && a.cfg.Server.BootstrapExpect > 0, joinTimeout
+	if mayFound {
+		limit = knockFor
+	}
 	for {
-		try, cancel := context.WithTimeout(ctx, knockFor)
+		try, cancel := context.WithTimeout(ctx, limit)
 		err := a.join(try, m, how)
 		cancel()
 		switch {
@@ -73,7 +77,7 @@ func (a *Agent) configured(ctx context.Context) (*trust.Member, error) {
 			return m, a.writeKeys(m)
 		case errors.Is(err, api.ErrForbidden):
 			return nil, fmt.Errorf("join_token: %w", err)
-		case trust.IsFounding(token) && a.cfg.Server.BootstrapExpect > 0:
+		case mayFound:
 			a.log.Info("no cluster lets this server in: it founds one with the others of its join_token", "reason", err)
 			if err := founding.Found(m); err != nil {
 				return nil, err

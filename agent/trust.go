@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"os"
+	"time"
 
-	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
@@ -21,6 +20,14 @@ type Membership struct {
 	// Restore is a backup file from which a cluster that has lost all its servers begins again, with this one.
 	Restore      string
 	RecoveryCode string // that opens it; "" for the one that this agent has kept as a server
+
+	// Timeout limits the retries of a join. 0 means five minutes, or one while no server can be reached. A node that is
+	// a member already then tries only once, so that its start never waits for the other servers.
+	Timeout time.Duration
+	// Retrying is told why a join is being retried, and for how much longer; nil logs it.
+	Retrying func(reason error, left time.Duration)
+	// ClockOffset is told how far this node's clock is ahead of a server's, before the invitation is used. Optional.
+	ClockOffset func(server string, offset time.Duration)
 }
 
 // openTrust reads the agent's keys, or gets some. Its roles follow from what it was let in as.
@@ -86,11 +93,19 @@ func (a *Agent) admitted(ctx context.Context, m *trust.Member, how *Membership) 
 		}
 		a.founded = how.Token == ""
 	case how.Token != "": // it may have been removed since
-		if err := a.join(ctx, m, how); err != nil {
+		join := a.join
+		if how.Timeout > 0 {
+			join = a.joinWithRetries
+		}
+		if err := join(ctx, m, how); err != nil {
 			a.log.Warn("not invited again: going on as the member that this node was", "error", err)
 		}
 	}
-	return m, a.writeKeys(m)
+	if err := a.writeKeys(m); err != nil {
+		return nil, err
+	}
+	_ = os.Remove(a.self.dir.Path(pendingKeyFile)) // only a first join has one
+	return m, nil
 }
 
 // alone reports whether this agent never knew of others: then, and only then, it may begin a cluster by itself.
@@ -108,67 +123,11 @@ func (a *Agent) become(ctx context.Context, how *Membership) (*trust.Member, err
 		}
 		return trust.Founder(a.self.id.NodeID)
 	}
-	m, err := trust.Newcomer(a.self.id.NodeID)
+	m, err := a.pendingKeys()
 	if err != nil {
 		return nil, err
 	}
-	return m, a.join(ctx, m, how)
-}
-
-// join asks one server after the other to make a member of m, which has a key.
-func (a *Agent) join(ctx context.Context, m *trust.Member, how *Membership) error {
-	invitation, err := trust.ParseToken(how.Token)
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, given := range how.Servers {
-		addr, err := config.JoinAddr(given, a.cfg.Ports.RPC)
-		if err == nil {
-			err = a.enrol(ctx, m, invitation, how.Role, addr)
-		}
-		if err == nil {
-			return nil
-		}
-		errs = append(errs, fmt.Errorf("join at %s: %w", given, err))
-	}
-	return errors.Join(errs...)
-}
-
-// enrol has a server make a member of m.
-func (a *Agent) enrol(ctx context.Context, m *trust.Member, i trust.Invitation, role, addr string) error {
-	public, err := m.PublicKey()
-	if err != nil {
-		return err
-	}
-	c, err := api.New(api.Config{
-		Addr: "http://" + addr, NodeID: m.NodeID,
-		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			raw, err := a.network.Dial(ctx, addr)
-			if err != nil {
-				return nil, err
-			}
-			conn, err := i.Connect(ctx, raw)
-			if err != nil {
-				closeQuietly(raw)
-				return nil, err
-			}
-			return conn, nil
-		},
-	})
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	got, err := c.Enrol(ctx, &api.EnrolRequest{
-		Invitation: i.ID, Secret: i.Secret, NodeID: m.NodeID, Name: a.cfg.Name, PublicKey: public, Role: role,
-		ClusterID: a.self.ClusterID(), Pool: a.askedPool(),
-	})
-	if err != nil {
-		return err
-	}
-	receive(m, got)
-	return nil
+	return m, a.joinWithRetries(ctx, m, how)
 }
 
 // Founded reports whether this agent began its cluster just now.

@@ -1,0 +1,88 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/trust"
+)
+
+// joinDialTimeout limits a TCP connect, which the server's kernel completes however busy its agent is.
+// joinResponseTimeout limits what needs the agent.
+const joinDialTimeout, joinResponseTimeout = 5 * time.Second, 15 * time.Second
+
+// joinTransport carries the requests of one attempt to join, to a server that matches the invitation.
+type joinTransport struct {
+	base    *http.Transport
+	cancel  context.CancelFunc
+	clock   func() time.Time
+	reached atomic.Bool
+
+	offset      time.Duration // of this node's clock from the Date of the last response
+	offsetKnown bool
+}
+
+// handshakeError is a failed TLS handshake.
+type handshakeError struct{ error }
+
+func newJoinTransport(ctx context.Context, a *Agent, i trust.Invitation) *joinTransport {
+	ctx, cancel := context.WithCancel(ctx)
+	t := &joinTransport{cancel: cancel, clock: a.opts.Clock}
+	t.base = &http.Transport{DialContext: func(_ context.Context, _, addr string) (net.Conn, error) {
+		dialing, cancel := context.WithTimeout(ctx, joinDialTimeout)
+		defer cancel()
+		raw, err := a.network.Dial(dialing, addr)
+		if err != nil {
+			return nil, err
+		}
+		before := t.reached.Swap(true)
+		conn, err := i.Connect(ctx, raw)
+		if err != nil {
+			closeQuietly(raw)
+			if ctx.Err() == nil { // whatever listens there has hung up
+				t.reached.Store(before)
+			}
+			return nil, handshakeError{err}
+		}
+		return conn, nil
+	}}
+	return t
+}
+
+func (t *joinTransport) client(addr, nodeID string) (*api.Client, error) {
+	return api.New(api.Config{Addr: "http://" + addr, NodeID: nodeID, HTTPClient: &http.Client{Transport: t}})
+}
+
+func (t *joinTransport) close() {
+	t.cancel()
+	t.base.CloseIdleConnections()
+}
+
+// RoundTrip sends a request and notes the server's clock.
+func (t *joinTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	res, err := t.base.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	if date, err := http.ParseTime(res.Header.Get("Date")); err == nil {
+		t.offset, t.offsetKnown = t.clock().Sub(date.Add(time.Second/2)), true // Date is truncated to seconds
+	}
+	return res, nil
+}
+
+// clockOffset returns how far this node's clock is ahead of the server's. The server refuses the ping of a node that
+// has not joined, but every version dates its refusal.
+func (t *joinTransport) clockOffset(ctx context.Context, c *api.Client) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, joinResponseTimeout)
+	defer cancel()
+	if _, err := c.Ping(ctx); !t.offsetKnown {
+		return 0, cmp.Or(err, errors.New("the server's response has no date"))
+	}
+	return t.offset, nil
+}
