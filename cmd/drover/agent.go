@@ -144,7 +144,7 @@ func printScreen(a *app, cfg config.Config, ag *agent.Agent) {
 	if ag.Secured() {
 		local = "unix://" + ag.Socket()
 	}
-	if a.localAgent().url != local { // commands would ask another
+	if t, _ := a.chooseAgent(a.agentsHere()); t.url != "http://"+ag.LocalAddr() { // commands would ask another
 		fmt.Fprintf(w, "  export DROVER_ADDR=%s\n", local)
 	}
 	if cfg.Dev {

@@ -42,7 +42,12 @@ func (a *app) linkSocket(socket string) (unlink func()) {
 
 // announce lets commands find an agent until stop is called.
 func (a *app) announce(url string, socket func() string) (stop func() error, err error) {
-	l, err := net.Listen("unix", "@"+a.announced+url)
+	return serveText("@"+a.announced+url, socket)
+}
+
+// serveText writes a text to each connection to a unix socket until stop is called.
+func serveText(name string, text func() string) (stop func() error, err error) {
+	l, err := net.Listen("unix", name)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +61,7 @@ func (a *app) announce(url string, socket func() string) (stop func() error, err
 			case err != nil: // out of file descriptors, most likely
 				time.Sleep(100 * time.Millisecond)
 			default:
-				_, _ = io.WriteString(conn, socket()) // who connects may only want to know whose it is
+				_, _ = io.WriteString(conn, text()) // who connects may only want to know whose it is
 				_ = conn.Close()
 			}
 		}
@@ -69,66 +74,74 @@ func (a *app) announce(url string, socket func() string) (stop func() error, err
 
 // agentHere is an agent that announces itself.
 type agentHere struct {
-	url    string
-	socket string // at which this user needs no token; "" for none
-	uid    int
+	name string // of the socket that announces it
+	url  string
+	uid  int
 }
 
-// agentsHere are the agents that announce themselves and belong to root or to this user, by their URLs. Others could
-// have anybody's commands sent to them; whose they are is in foreign.
-func (a *app) agentsHere() (own []agentHere, foreign []string) {
+// localAgents are the agents that announce themselves on this machine.
+type localAgents struct {
+	own      []agentHere // of root or this user, sorted by URL
+	foreign  []string    // of other users, who must not be sent anybody's commands
+	starting bool        // one of root or this user has no URL yet
+	unknown  bool        // one accepts no connections, so its owner is unknown
+}
+
+// agentsHere lists the agents of this machine. Only the kernel is asked, so a busy agent does not delay it.
+func (a *app) agentsHere() (found localAgents) {
 	list, err := os.ReadFile("/proc/net/unix")
 	if err != nil {
-		return nil, nil
+		return found
 	}
 	var seen []string
 	for line := range strings.Lines(string(list)) {
-		_, url, ok := strings.Cut(strings.TrimSpace(line), " @"+a.announced)
-		if !ok || slices.Contains(seen, url) { // each connection to the socket is listed, too
+		_, name, _ := strings.Cut(strings.TrimSpace(line), " @")
+		url, serving := strings.CutPrefix(name, a.announced)
+		if !serving && !strings.HasPrefix(name, a.startingPrefix()) || slices.Contains(seen, name) {
 			continue
 		}
-		seen = append(seen, url)
-		switch here, err := whoIs("@"+a.announced+url, url); {
-		case err != nil: // it has ended meanwhile
-		case here.uid == 0 || here.uid == os.Geteuid():
-			own = append(own, here)
+		seen = append(seen, name) // each connection to the socket is listed, too
+		uid, err := listenerUID("@" + name)
+		own := uid == 0 || uid == os.Geteuid()
+		switch {
+		case err != nil: // otherwise it has exited meanwhile
+			found.unknown = found.unknown || errors.Is(err, unix.EAGAIN)
+		case !serving:
+			found.starting = found.starting || own
+		case own:
+			found.own = append(found.own, agentHere{name: "@" + name, url: url, uid: uid})
 		default:
-			foreign = append(foreign, fmt.Sprintf("%s (of user %d)", url, here.uid))
+			found.foreign = append(found.foreign, fmt.Sprintf("%s (of user %d)", url, uid))
 		}
 	}
-	slices.SortFunc(own, func(x, y agentHere) int { return strings.Compare(x.url, y.url) })
-	slices.Sort(foreign)
-	return own, foreign
+	slices.SortFunc(found.own, func(x, y agentHere) int { return strings.Compare(x.url, y.url) })
+	slices.Sort(found.foreign)
+	return found
 }
 
-// whoIs asks the process that listens at a unix socket for the agent's own one, and the kernel whose it is.
-func whoIs(name, url string) (agentHere, error) {
-	here := agentHere{url: url}
-	conn, err := net.DialTimeout("unix", name, time.Second)
+// listenerUID is the user who listens at a unix socket.
+func listenerUID(name string) (int, error) {
+	conn, err := net.Dial("unix", name)
 	if err != nil {
-		return here, err
+		return 0, err
 	}
 	defer func() { _ = conn.Close() }() // nothing was written
+	return peerUID(conn)
+}
+
+// peerUID is the user at the other end of a unix connection.
+func peerUID(conn net.Conn) (int, error) {
 	raw, err := conn.(*net.UnixConn).SyscallConn()
 	if err != nil {
-		return here, err
+		return 0, err
 	}
 	var cred *unix.Ucred
 	var bad error
 	err = raw.Control(func(fd uintptr) { cred, bad = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
 	if err = errors.Join(err, bad); err != nil {
-		return here, err
+		return 0, err
 	}
-	here.uid = int(cred.Uid)
-	if os.Geteuid() != 0 && os.Geteuid() != here.uid {
-		return here, nil
-	}
-	if err := conn.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
-		return here, err
-	}
-	said, err := io.ReadAll(io.LimitReader(conn, 4096))
-	here.socket = string(said)
-	return here, err
+	return int(cred.Uid), nil
 }
 
 // target is the agent that a command asks.
@@ -157,26 +170,55 @@ func (a *app) target() (target, error) {
 	return t, t.err
 }
 
-// localAgent is the agent that commands ask when nobody says which.
+// localAgent is the agent that commands ask when nobody says which. It waits for one that is starting or slow: the
+// default address may be the same agent's, where root would be an anonymous user.
 func (a *app) localAgent() target {
-	here, foreign := a.agentsHere()
+	w := a.newAgentWait()
+	for {
+		here := a.agentsHere()
+		t, x := a.chooseAgent(here)
+		state := "is still starting"
+		switch {
+		case x == nil && here.starting:
+		case x == nil && here.unknown:
+			state = "is running but slow to respond"
+		case x == nil, orElse(a.token, a.env("TOKEN")) != "", os.Geteuid() != 0 && os.Geteuid() != x.uid:
+			return t
+		default:
+			socket, err := w.socketOf(*x)
+			if socket != "" {
+				t.url = "unix://" + socket
+			}
+			if t.err = err; !agentGone(err) {
+				return t
+			}
+			state = "is restarting"
+		}
+		if t.err = w.next(state); t.err != nil {
+			return t
+		}
+	}
+}
+
+// chooseAgent returns the default target, and the announced agent that listens there, if any.
+func (a *app) chooseAgent(here localAgents) (target, *agentHere) {
 	var own []string
-	for _, x := range here {
+	for _, x := range here.own {
 		own = append(own, x.url)
 	}
 	url, err := pickAgent(own, a.fallback)
 	t := target{url: url, err: err, from: "the default", next: "no agent runs here: start one with `drover agent " +
 		"--dev`, or name another with --address, DROVER_ADDR or `drover context`"}
-	switch {
-	case slices.Contains(own, url):
+	if i := slices.Index(own, url); i >= 0 {
 		t.from, t.next = "the agent of this machine", "it runs and does not answer: see its log"
-		if x := here[slices.Index(own, url)]; x.socket != "" && orElse(a.token, a.env("TOKEN")) == "" {
-			t.url = "unix://" + x.socket
-		}
-	case len(foreign) > 0:
-		t.next = "name the agent with --address or DROVER_ADDR; here runs " + joinWords(foreign)
+		return t, &here.own[i]
 	}
-	return t
+	if len(here.foreign) > 0 {
+		t.next = "name the agent with --address or DROVER_ADDR; here runs " + joinWords(here.foreign)
+	} else if start := a.machine.startAdvice(); start != "" {
+		t.next = "the agent of this machine is not running: " + start
+	}
+	return t, nil
 }
 
 // pickAgent chooses among the agents of this machine. Whoever listens at the default address comes first, as it always

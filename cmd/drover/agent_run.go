@@ -24,6 +24,8 @@ func runAgent(ctx context.Context, a *app, src config.Sources, how *agent.Member
 	if err != nil {
 		return err
 	}
+	started := a.announceStart()
+	defer started()
 	temporary := cfg.DataDir == ""
 	discard, err := cfg.MakeDataDir()
 	if err != nil {
@@ -54,6 +56,7 @@ func runAgent(ctx context.Context, a *app, src config.Sources, how *agent.Member
 		log.Warn("commands on this machine will not find this agent by themselves", "error", err)
 		hush = func() error { return nil }
 	}
+	started()
 	printScreen(a, cfg, ag)
 	k := &keeper{app: a, src: src, agent: ag, log: log, manager: manager, terminal: isTerminal(a.in)}
 	ctx, release := k.keep(ctx)

@@ -48,11 +48,13 @@ type app struct {
 	announced string // begins the names by which agents of this machine are found, see announce
 	link      string // leads to the socket of this machine's agent, for people
 	fallback  string // the URL to ask where none is found
+
+	patience time.Duration // how long to wait for a local agent that is starting or slow
 }
 
 func newApp(in io.Reader, out, errOut io.Writer) *app {
 	return &app{in: in, out: out, err: errOut, getenv: os.Getenv, notify: signal.Notify, machine: thisMachine(),
-		announced: "drover/agent/", fallback: api.DefaultAddr, link: "/run/drover.sock"}
+		announced: "drover/agent/", fallback: api.DefaultAddr, link: "/run/drover.sock", patience: agentPatience}
 }
 
 // env reads DROVER_<name>, or else NOMAD_<name>.

@@ -64,6 +64,7 @@ func (a *app) hostNetworkWarnings(ctx context.Context, job *state.Job) []string 
 	if a.saved, err = a.contextInUse(); err != nil {
 		return nil
 	}
+	a.patience = defaultsTimeout
 	c, err := a.client()
 	if err != nil {
 		return nil

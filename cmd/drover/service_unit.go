@@ -159,7 +159,7 @@ func (a *app) serve(cmd *cobra.Command, files []string, flags []config.Flag, how
 	}
 	fmt.Fprint(a.out, "The agent runs, now and after each boot: systemctl status drover, journalctl -u drover.\n")
 	if begins {
-		return a.invites(ctx, a.localAgent().url)
+		return a.invitesOfService(ctx)
 	}
 	return nil
 }

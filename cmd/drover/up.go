@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -74,13 +75,18 @@ func newJoin(a *app) *cobra.Command {
 service of systemd. The address is that of any server.
 
 The first two machines that join become servers, too, so that the cluster survives
-the loss of one; later ones only run work.`,
+the loss of one; later ones only run work.
+
+A server that is slow, unreachable or without a leader is tried again until --timeout.
+A join that timed out or was interrupted can be repeated with the same invitation.`,
 		Example:     "  drover join 10.0.0.1 --token dj1-…\n  drover join 10.0.0.1 --token dj1-… --worker --service",
 		Annotations: map[string]string{offline: "true"},
 		Args:        arguments(1, 9),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			how.Servers = args
+			how.Servers, how.Retrying = args, a.reportJoinRetry
 			switch {
+			case how.Timeout < 0:
+				return fmt.Errorf("--timeout must not be negative, not %s", how.Timeout)
 			case worker && server:
 				return errors.New("--worker and --server exclude each other")
 			case worker:
@@ -98,9 +104,15 @@ the loss of one; later ones only run work.`,
 	addMemberFlags(cmd, &files)
 	cmd.Flags().StringVar(&how.Token, "token", a.getenv("DROVER_JOIN_TOKEN"),
 		"invitation to the cluster (default: DROVER_JOIN_TOKEN)")
+	cmd.Flags().DurationVar(&how.Timeout, "timeout", 0,
+		"how long to retry (default 5m, or 1m while no server can be reached)")
 	cmd.Flags().BoolVar(&worker, "worker", false, "only run work")
 	cmd.Flags().BoolVar(&server, "server", false, "also be a server, however many there are")
 	return cmd
+}
+
+func (a *app) reportJoinRetry(reason error, left time.Duration) {
+	fmt.Fprintf(a.err, "Not joined yet, retrying for up to %s: %v\n", left.Round(time.Second), reason)
 }
 
 // addMemberFlags adds the flags of `drover agent` that a member may choose.
@@ -130,7 +142,19 @@ func (a *app) runMember(cmd *cobra.Command, files []string, how *agent.Membershi
 }
 
 // inviteWithin bounds how long a new cluster may take until it can invite others.
-const inviteWithin = time.Minute
+const inviteWithin = 10 * time.Minute
+
+// inviteNoticeEvery is how often a longer wait for that is reported.
+const inviteNoticeEvery = 15 * time.Second
+
+// invitesOfService is invites for the agent of the service, by its socket whatever the environment says.
+func (a *app) invitesOfService(ctx context.Context) error {
+	cfg, err := a.machine.config("")
+	if err != nil {
+		return err
+	}
+	return a.invites(ctx, "unix://"+filepath.Join(cfg.DataDir, "api.sock"))
+}
 
 // invites prints how others join a cluster that has just begun.
 func (a *app) invites(ctx context.Context, url string) error {
@@ -141,12 +165,16 @@ func (a *app) invites(ctx context.Context, url string) error {
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, inviteWithin)
 	defer cancel()
-	for {
+	for told := time.Now(); ; {
 		i, err := c.Invite(ctx, &api.InvitationRequest{})
 		if err == nil {
 			fmt.Fprintf(a.out, "On other machines, within 24 hours:\n  %s\n\n", joinLine(i))
 			fmt.Fprint(a.out, "Backups need a code; keep it somewhere else:\n  drover operator recovery-code\n\n")
 			return nil
+		}
+		if time.Since(told) >= inviteNoticeEvery {
+			told = time.Now()
+			fmt.Fprintln(a.err, "Waiting for the agent to start and elect a leader.")
 		}
 		if pause.For(ctx, 200*time.Millisecond) != nil {
 			return fmt.Errorf("invite others: %w; try `drover invite`", err)
