@@ -40,10 +40,10 @@ func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool) error {
 	if err != nil {
 		return fmt.Errorf("read the machine's routes: %w", err)
 	}
+	own := map[int]bool{} // links that were looked up: the overlay has a route for each node
 	for _, r := range routes {
 		dst := destination(r)
-		// VPN clients override the default route with 0.0.0.0/1 and 128.0.0.0/1.
-		if dst.Bits() <= 1 || dst == pods || !dst.Overlaps(pods) || routed && r.Protocol != unix.RTPROT_KERNEL {
+		if own[r.LinkIndex] || !conflicts(dst, pods) || routed && r.Protocol != unix.RTPROT_KERNEL {
 			continue
 		}
 		by := "a route without a single link" // multipath, blackhole or unreachable
@@ -55,7 +55,8 @@ func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool) error {
 			if err != nil {
 				return fmt.Errorf("read the link of the machine's route to %s: %w", dst, err)
 			}
-			if ownLink(link.Attrs().Name) || link.Attrs().Name == "lo" && isEnd(r) {
+			own[r.LinkIndex] = ownLink(link.Attrs().Name)
+			if own[r.LinkIndex] || link.Attrs().Name == "lo" && isEnd(r) {
 				continue
 			}
 			by = "link " + link.Attrs().Name
@@ -65,6 +66,12 @@ func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool) error {
 			"network { range = … }", pods, dst, by)
 	}
 	return nil
+}
+
+// conflicts reports whether a route's destination competes with the range. A default route does not, nor do its two
+// halves, with which VPN clients override it.
+func conflicts(dst, pods netip.Prefix) bool {
+	return dst.Bits() > 1 && dst != pods && dst.Overlaps(pods)
 }
 
 // ownLink reports whether an agent of any release creates links of this name.

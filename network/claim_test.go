@@ -110,13 +110,13 @@ func TestRunningPodsKeepTheirNetworkDespiteAConflict(t *testing.T) {
 	}
 	n.kernel, n.host, n.claim = again.kernel, again.host, again.claim
 	greet(t, again, cfg.Pods[0], cfg.Pods[1])
-	if again.inspect(); !strings.Contains(again.Condition().Fault, "10.100.0.0/24") {
+	if again.inspect(t.Context()); !strings.Contains(again.Condition().Fault, "10.100.0.0/24") {
 		t.Errorf("the condition is %+v, want the conflict", again.Condition())
 	}
 	if err := netlink.RouteDel(vpn); err != nil {
 		t.Fatal(err)
 	}
-	if again.inspect(); again.Condition().Fault != "" {
+	if again.inspect(t.Context()); again.Condition().Fault != "" {
 		t.Errorf("without the route the condition is %+v", again.Condition())
 	}
 }

@@ -3,18 +3,16 @@ package network
 import (
 	"errors"
 	"reflect"
-	"time"
 )
-
-// inspectEvery is how often the kernel's state is compared with the desired state.
-const inspectEvery = 2 * time.Second
 
 // ErrClaimed is the error of Open on a machine that runs several agents.
 var ErrClaimed = errors.New("another agent on this machine has its pod network: one machine can have one")
 
 // Condition is what is wrong with a pod network that is open. The zero value means that nothing is.
 type Condition struct {
-	Fault string // the reasons, with their fixes
+	Fault       string // the reasons, with their fixes
+	Down        bool   // no pod is reachable
+	Unreachable []int  // slots of the pods whose links are broken
 }
 
 // Condition returns the result of the last inspection. It does not wait for a change of the kernel in progress.
@@ -39,15 +37,4 @@ func (n *Network) report(c Condition) {
 	if n.cfg.Busy != nil {
 		n.cfg.Busy()
 	}
-}
-
-// inspect looks for routes of other networks in the range.
-func (n *Network) inspect() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	var c Condition
-	if err := checkRange(n.host, n.cfg.Range, n.cfg.Routed); err != nil {
-		c.Fault = err.Error()
-	}
-	n.report(c)
 }

@@ -5,6 +5,6 @@
 // refuses: who has which address (the state says), what a service is (the table says), and what runs in a namespace.
 //
 // Everything that the kernel holds follows from three things: the node's Config, the NetTable that the servers send,
-// and the allocations that AddPod named. Nothing is kept beside it: at start the kernel is read and compared, and
-// established connections are never touched.
+// and the allocations that AddPod named. Nothing is kept beside it: the kernel is read and compared at start
+// and every second, and established connections are never touched.
 package network

@@ -74,6 +74,15 @@ func (n *Network) guard(others iter.Seq[nft.Foreign]) {
 func (n *Network) repair(by nft.Foreign) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	err := n.restoreRules(by)
+	if err == nil && by.Program != "" {
+		n.foreign++
+	}
+	return err
+}
+
+// restoreRules undoes a transaction of another program, or any number of unknown ones. n.mu is held.
+func (n *Network) restoreRules(by nft.Foreign) error {
 	if by.Program == "" || slices.Contains(by.Tables, table.Name) {
 		n.kernel.have = nil
 		if err := n.settle(); err != nil {

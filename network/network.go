@@ -72,6 +72,7 @@ type Network struct {
 	listeners []listener              // of host processes at those ports
 	busy      []string
 
+	reconciler
 	condition atomic.Pointer[Condition]
 }
 
@@ -144,33 +145,28 @@ func (n *Network) Run(ctx context.Context) {
 		defer guard.Wait()
 		guard.Go(func() { n.guard(others) })
 	}
-	var again <-chan time.Time
 	poll := time.NewTicker(listenersEvery)
 	defer poll.Stop()
-	inspect := time.NewTicker(inspectEvery)
+	inspect := time.NewTimer(0)
 	defer inspect.Stop()
-	n.inspect()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-n.changed:
-		case <-again:
 		case <-inspect.C:
-			n.inspect()
+			inspect.Reset(n.inspect(ctx))
 			continue
 		case <-poll.C:
-			if again != nil || !n.listenersChanged() {
+			if n.failing() || !n.listenersChanged() {
 				continue
 			}
 		}
-		again = nil
 		n.mu.Lock()
 		err := n.settle()
 		n.mu.Unlock()
 		if err != nil {
-			n.cfg.Log.Error("the pod network is not as it should be; trying again", "error", err)
-			again = time.After(time.Second)
+			n.cfg.Log.Debug("cannot update the pod network; the next inspection retries", "error", err)
 		}
 	}
 }
@@ -241,7 +237,8 @@ func (c Config) podMTU() int {
 func (n *Network) Netns(allocID string) string { return filepath.Join(n.cfg.Dir, allocID) }
 
 // settle makes the kernel equal to the table and the pods. n.mu is held.
-func (n *Network) settle() error {
+func (n *Network) settle() (err error) {
+	defer func() { n.unsettled = err }()
 	if err := n.refuseOthers(); err != nil {
 		return err
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// linkWithin is how long a new link may take to send. It takes a millisecond.
-const linkWithin = 5 * time.Second
+// linkWithin is how long a new link may take to send. It takes a millisecond, or seconds on a starved machine.
+const linkWithin = 30 * time.Second
 
 // A pod's eth0 has its address alone, as a /32. All else is behind gateway, an address that no machine has: the link's
 // other end, on the node, answers for it.
@@ -58,13 +58,7 @@ func (n *Network) makePod(ctx context.Context, p Pod) error {
 		func() error {
 			return inside.RouteReplace(&netlink.Route{LinkIndex: inner.Attrs().Index, Gw: gateway.AsSlice()})
 		},
-		func() error { return n.host.NeighSet(neighbour(outer, addr, podMAC(addr))) },
-		// The node's loopback has the pod's published ports; the rules keep the pod itself out of there.
-		func() error { return turnOn("conf/" + outer.Attrs().Name + "/route_localnet") },
-		func() error {
-			return n.host.RouteReplace(&netlink.Route{LinkIndex: outer.Attrs().Index, Dst: host(addr),
-				Scope: netlink.SCOPE_LINK})
-		},
+		func() error { return n.connectHost(outer, addr) },
 	} {
 		if err := step(); err != nil {
 			return fmt.Errorf("set up %s: %w", addr, err)
@@ -74,6 +68,19 @@ func (n *Network) makePod(ctx context.Context, p Pod) error {
 		return fmt.Errorf("lead the localhost of %s to services: %w", addr, err)
 	}
 	return errors.Join(carries(ctx, n.host, outer), carries(ctx, inside, inner))
+}
+
+// connectHost sets up the node's end of a pod's link.
+func (n *Network) connectHost(outer netlink.Link, addr netip.Addr) error {
+	conf := "conf/" + outer.Attrs().Name
+	return errors.Join(
+		n.host.LinkSetUp(outer),
+		n.host.NeighSet(neighbour(outer, addr, podMAC(addr))),
+		turnOn(conf+"/forwarding"),
+		// The node's loopback has the pod's published ports; the rules keep the pod itself out of there.
+		turnOn(conf+"/route_localnet"),
+		n.host.RouteReplace(&netlink.Route{LinkIndex: outer.Attrs().Index, Dst: host(addr), Scope: netlink.SCOPE_LINK}),
+	)
 }
 
 // carries waits until a link sends. The kernel turns it on a moment after its other end, and drops packets till then:

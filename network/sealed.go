@@ -45,6 +45,8 @@ type peer struct {
 
 // PublicKey is the key by which other nodes encrypt what they send to this one; "" where it does not encrypt.
 func (n *Network) PublicKey() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	if n.sealed == nil {
 		return ""
 	}

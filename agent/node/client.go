@@ -85,6 +85,8 @@ type Client struct {
 	mu   sync.Mutex
 	node *state.Node // as last fingerprinted
 
+	sharedFault atomic.Value // a string, see sharedProblem
+
 	redactor atomic.Pointer[runtime.Runner] // runner, for drivers, which log before it is open
 }
 

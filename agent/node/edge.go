@@ -224,7 +224,7 @@ func (c *Client) NamesProblem() string {
 // is no route for any.
 func (c *Client) IngressProblem() string {
 	if c.names == nil {
-		return ""
+		return c.sharedProblem()
 	}
-	return cmp.Or(c.names.WebProblem(), c.names.certs.problem())
+	return cmp.Or(c.sharedProblem(), c.names.WebProblem(), c.names.certs.problem())
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -42,11 +43,26 @@ func (c *Client) holdShared(ctx context.Context) error {
 	}
 	h := &holding{c: c, addr: addr, holds: network.Holds(addr)}
 	for pause.For(ctx, sharedLook) == nil {
+		problem := ""
 		if err := h.look(ctx); err != nil {
-			c.log.Error("the shared address is not as it should be; trying again", "address", addr, "error", err)
+			problem = fmt.Sprintf("cannot configure the floating IP %s: %v", addr, err)
 		}
+		if problem == c.sharedProblem() {
+			continue
+		}
+		if problem != "" {
+			c.log.Error(problem)
+		}
+		c.sharedFault.Store(problem)
+		c.LookAgain()
 	}
 	return ctx.Err()
+}
+
+// sharedProblem returns why the floating IP cannot be added or removed, or "".
+func (c *Client) sharedProblem() string {
+	problem, _ := c.sharedFault.Load().(string)
+	return problem
 }
 
 // holding is this node's part in the shared address.
@@ -82,10 +98,27 @@ func (h *holding) look(ctx context.Context) error {
 		h.c.log.Info("this node answers at the shared address now", "address", h.addr)
 		h.holds, h.tell = true, announcements
 		h.c.LookAgain()
-	case h.holds && h.tell > 0:
+	case h.holds:
+		return h.keep()
+	}
+	return nil
+}
+
+// keep restores the address if another program has removed it, and sends the announcements that are due.
+func (h *holding) keep() error {
+	if network.Holds(h.addr) {
+		if h.tell == 0 {
+			return nil
+		}
 		h.tell--
 		return network.Hold(h.addr, h.c.pods.cfg.HostIP)
 	}
+	if err := network.Hold(h.addr, h.c.pods.cfg.HostIP); err != nil {
+		return err
+	}
+	h.c.log.Warn("restored the floating IP, which another program had removed", "address", h.addr)
+	h.tell = announcements
+	h.c.LookAgain()
 	return nil
 }
 

@@ -35,7 +35,7 @@ type doors map[door]*os.File
 func (d door) open() (*os.File, error) {
 	if d.at.Port() == namesPort {
 		if err := claim(d.at.Addr()); err != nil {
-			return nil, fmt.Errorf("give this node the address %s: %w", d.at.Addr(), err)
+			return nil, err
 		}
 	}
 	var conn syscall.Conn
@@ -63,11 +63,14 @@ func claim(addr netip.Addr) error {
 		return nil
 	}
 	lo, err := netlink.LinkByName("lo")
-	if err != nil {
-		return err
+	if err == nil {
+		err = netlink.AddrAdd(lo, &netlink.Addr{Scope: unix.RT_SCOPE_HOST,
+			IPNet: &net.IPNet{IP: addr.AsSlice(), Mask: net.CIDRMask(addr.BitLen(), addr.BitLen())}})
 	}
-	return netlink.AddrReplace(lo, &netlink.Addr{Scope: unix.RT_SCOPE_HOST,
-		IPNet: &net.IPNet{IP: addr.AsSlice(), Mask: net.CIDRMask(addr.BitLen(), addr.BitLen())}})
+	if err != nil && !errors.Is(err, unix.EEXIST) {
+		return fmt.Errorf("give this node the address %s: %w", addr, err)
+	}
+	return nil
 }
 
 // duplicate is another descriptor of a socket. That of conn.File would make the socket block, for every process that

@@ -68,8 +68,21 @@ func (p *Process) openDoors() {
 			delete(p.shut, d)
 		}
 	}
+	p.noteDoors(wanted)
+}
+
+// noteDoors publishes which sockets are open. It also restores the DNS address, which a network manager may have
+// removed: the sockets that are bound to it then work again.
+func (p *Process) noteDoors(wanted []door) {
+	var lost error
+	if p.kept[p.cfg.names()[0]] != nil {
+		lost = claim(p.cfg.Addr.Addr())
+	}
 	p.settle(func(s *status) {
 		s.open, s.names, s.web, s.shared = nil, "", "", false
+		if lost != nil {
+			s.names = lost.Error()
+		}
 		for d := range p.kept {
 			s.open = append(s.open, d.String())
 		}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/miekg/dns"
+	"github.com/vishvananda/netlink"
 
 	"github.com/drover-io/drover/internal/waitfor"
 	"github.com/drover-io/drover/state"
@@ -337,4 +338,19 @@ func TestPortTakenByAnother(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.until("a name resolves once the port is free", n.resolves("web.", "NOERROR 10.127.0.1"))
+}
+
+func TestRemovedDNSAddressIsRestored(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, 21)
+	n.agent(shop())
+	n.until("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
+	lo, err := netlink.LinkByName("lo")
+	if err == nil {
+		err = netlink.AddrDel(lo, &netlink.Addr{IPNet: netlink.NewIPNet(n.cfg.Addr.Addr().AsSlice())})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.until("it resolves again", n.resolves("web.", "NOERROR 10.127.0.1"))
 }

@@ -17,6 +17,8 @@ type Conn struct {
 	port uint32 // how the kernel names this connection to others
 	room int    // the largest transaction
 	buf  []byte
+
+	commits uint32 // transactions that succeeded
 }
 
 // Open connects.
@@ -118,6 +120,7 @@ func (c *Conn) Commit(changes ...Change) error {
 				return err
 			}
 		}
+		c.commits++
 		changes = changes[n:]
 	}
 	return nil

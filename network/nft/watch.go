@@ -74,3 +74,12 @@ func (c *Conn) Watch(ctx context.Context) (iter.Seq[Foreign], error) {
 		}
 	}, nil
 }
+
+// ForeignCommits returns a number that rises by one with each transaction of others than c. It costs one request, and
+// unlike Watch it cannot miss any.
+func (c *Conn) ForeignCommits() (uint32, error) {
+	for m, err := range c.ask(message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETGEN, 0, 0)) {
+		return number(find(m.attrs, unix.NFTA_GEN_ID)) - c.commits, err
+	}
+	return 0, errors.New("the kernel did not respond")
+}
