@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -31,7 +32,7 @@ func Traces(pods netip.Prefix) ([]Trace, error) {
 		case name == "lo":
 			lo = l.Attrs().Index
 		case ownLink(name):
-			out = append(out, Trace{"network link", name, func() error { return netlink.LinkDel(l) }})
+			out = append(out, Trace{"network link", name, func() error { return removeLink(l) }})
 		}
 	}
 	routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{LinkIndex: lo}, netlink.RT_FILTER_OIF)
@@ -39,15 +40,21 @@ func Traces(pods netip.Prefix) ([]Trace, error) {
 		return nil, fmt.Errorf("list routes: %w", err)
 	}
 	for _, r := range routes {
-		if r.Dst == nil || !pods.IsValid() {
-			continue
-		}
-		if to, ok := netip.AddrFromSlice(r.Dst.IP.To4()); ok && pods.Contains(to) {
+		// Without the range, Drover's links are the evidence that routes of this form are its own.
+		if isEnd(r) && (pods.Contains(destination(r).Addr()) || !pods.IsValid() && len(out) > 0) {
 			out = append(out, Trace{"route", r.Dst.String(), func() error { return netlink.RouteDel(&r) }})
 		}
 	}
 	filters, err := filterTraces()
 	return append(out, filters...), err
+}
+
+// removeLink deletes a link, unless it has disappeared with the network namespace at its other end.
+func removeLink(l netlink.Link) error {
+	if err := netlink.LinkDel(l); !errors.Is(err, unix.ENODEV) {
+		return err
+	}
+	return nil
 }
 
 // filterTraces are Drover's table, and its rules in those of others. A kernel without nftables has none.
@@ -96,4 +103,32 @@ func change(c nft.Change) error {
 		return err
 	}
 	return errors.Join(conn.Commit(c), conn.Close())
+}
+
+// HasPodLinks reports whether the machine has the link of any pod, or cannot tell.
+func (n *Network) HasPodLinks() bool {
+	links, err := n.host.LinkList()
+	return err != nil || slices.ContainsFunc(links, func(l netlink.Link) bool {
+		return podLinkName.MatchString(l.Attrs().Name)
+	})
+}
+
+// ForeignVirtualLinks names the bridges and tunnels of other programs, which probably need IP forwarding. A machine's
+// only link with an address does not count.
+func ForeignVirtualLinks() (names []string) {
+	links, _ := netlink.LinkList() // what was read before an error still counts
+	addressed := 0
+	for _, l := range links {
+		name := l.Attrs().Name
+		if addrs, _ := netlink.AddrList(l, netlink.FAMILY_V4); len(addrs) == 0 || name == "lo" || ownLink(name) {
+			continue
+		}
+		if addressed++; !slices.Contains([]string{"device", "bond", "vlan", "dummy"}, l.Type()) {
+			names = append(names, name)
+		}
+	}
+	if addressed < 2 {
+		return nil
+	}
+	return names
 }

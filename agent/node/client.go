@@ -17,7 +17,6 @@ import (
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/checks"
-	"github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/state"
@@ -237,7 +236,7 @@ func (c *Client) promised() state.AllocResources { return c.asked(c.runner.Runni
 // Running is how many allocations have running tasks here.
 func (c *Client) Running() int { return len(c.runner.Running()) }
 
-// Vacate ends the containerd that was started for this node's tasks, and what answers them, when none is left. It
+// Vacate removes what served this node's tasks, such as containerd, DNS and the pod network, when none is left. It
 // reports whether none is; what a driver has and no allocation explains counts, too.
 func (c *Client) Vacate(ctx context.Context) (vacant bool, err error) {
 	if !c.runner.Idle() {
@@ -248,22 +247,16 @@ func (c *Client) Vacate(ctx context.Context) (vacant bool, err error) {
 			return false, err
 		}
 	}
-	if addr := c.shared(); addr.IsValid() && c.pods != nil {
-		if err := network.GiveUp(addr); err != nil {
-			return true, err
-		}
+	if c.cfg.Simulated != nil {
+		return true, nil
 	}
 	if c.names != nil {
-		if err := c.names.Stop(); err != nil {
-			return true, err
-		}
+		err = c.names.Stop()
 	}
-	if box, ok := c.drivers["containerd"].(*containerd.Driver); ok {
-		if daemon := box.Daemon(); daemon != nil {
-			return true, errors.Join(daemon.Stop(ctx), daemon.Purge())
-		}
+	if box, ok := c.drivers["containerd"].(*containerd.Driver); ok && box.Daemon() != nil {
+		err = errors.Join(err, box.Daemon().Stop(ctx))
 	}
-	return true, nil
+	return true, errors.Join(err, c.removeTraces(ctx))
 }
 
 // Drivers are what runs tasks on this node, by name.

@@ -207,6 +207,9 @@ func (p *pods) connect(part api.PodNetwork) (*network.Network, error) {
 			cfg.Pods = append(cfg.Pods, podOf(a.Alloc, a.Group))
 		}
 	}
+	if err := noteForwarding(filepath.Dir(p.file)); err != nil {
+		p.log.Warn("cannot record that IP forwarding was off; uninstall will leave it on", "error", err)
+	}
 	return network.Open(cfg)
 }
 

@@ -11,17 +11,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
-
-	"github.com/moby/sys/mountinfo"
-	"golang.org/x/sys/unix"
+	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/network"
-	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd"
 	"github.com/drover-io/drover/runtime/exec"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/volumes"
 )
 
@@ -30,46 +28,98 @@ type Trace struct {
 	Kind, Name string
 	Runs       bool                        // a task that runs
 	Remove     func(context.Context) error // takes it off the node; no agent may be at work
+	Kept       string                      // why it is not to be removed; Remove then does nothing
+}
+
+// KindOtherAgent is the kind of a kept Trace whose name is the data directory of another agent, if that is known.
+const KindOtherAgent = "other agent"
+
+func keptTrace(kind, name, why string) Trace {
+	return Trace{Kind: kind, Name: name, Kept: why, Remove: func(context.Context) error { return nil }}
 }
 
 // Traces lists what the node of this data directory has on its machine, in the order in which it is to be removed. It
-// changes nothing, and the agent may be at work.
+// changes nothing, and the agent may be at work. What agents share is left out while the machine has another agent.
 func (c Config) Traces(ctx context.Context) (all []Trace, release func() error, err error) {
-	release = func() error { return nil }
+	s, err := c.survey(ctx)
+	if err != nil {
+		return nil, func() error { return nil }, err
+	}
+	if len(s.others) > 0 {
+		return slices.Concat(s.own, s.others), s.release, nil
+	}
+	pods, err := c.networkTraces()
+	if err != nil {
+		return nil, func() error { return nil }, errors.Join(err, s.release())
+	}
+	return slices.Concat(s.own, pods, s.shared, pathTraces(runDir), cgroupRootTraces(s.nodeID)), s.release, nil
+}
+
+// survey is what Drover has on a machine, apart from the pod network.
+type survey struct {
+	nodeID      string
+	own, shared []Trace
+	others      []Trace // other agents
+	release     func() error
+}
+
+func (c Config) survey(ctx context.Context) (*survey, error) {
+	s := &survey{nodeID: c.NodeID, release: func() error { return nil }}
 	plain, err := exec.Look(exec.Config{Dir: filepath.Join(c.DataDir, "exec")})
 	if err != nil {
-		return nil, release, err
+		return nil, err
 	}
-	if all, err = taskTraces(ctx, plain, "program"); err != nil {
-		return nil, release, err
+	if s.own, err = taskTraces(ctx, plain, "program"); err != nil {
+		return nil, err
 	}
-	if c.NodeID != "" && os.Geteuid() == 0 {
-		box, err := containerd.Look(containerd.Config{Address: c.Drivers.ContainerdAddress, NodeID: c.NodeID,
-			DataDir: c.DataDir, Volume: volumes.Open(filepath.Join(c.DataDir, "volumes")).Path, Logger: c.Logger})
+	s.addProcesses(c.DataDir, findProcesses())
+	if os.Geteuid() != 0 {
+		return s, nil
+	}
+	inv, err := containerd.Inspect(ctx, containerd.Config{Address: c.Drivers.ContainerdAddress, NodeID: s.nodeID,
+		DataDir: c.DataDir, Volume: volumes.Open(filepath.Join(c.DataDir, "volumes")).Path, Logger: c.Logger})
+	if err != nil {
+		return nil, err
+	}
+	if err := s.addContainers(ctx, inv); err != nil {
+		return nil, errors.Join(err, s.release())
+	}
+	paths := inv.Paths
+	if s.nodeID != "" {
+		paths = append(paths, filepath.Join(podsDir, s.nodeID))
+	}
+	mounts, err := dataMountTraces(c.DataDir)
+	if err != nil {
+		return nil, errors.Join(err, s.release())
+	}
+	s.shared = append(s.shared, addressTraces(netip.MustParseAddr(state.ResolverAddr))...)
+	s.own = slices.Concat(s.own, addressTraces(c.floatingIPs()...), mounts, pathTraces(paths...))
+	return s, nil
+}
+
+func (s *survey) addContainers(ctx context.Context, inv *containerd.Inventory) error {
+	s.nodeID = inv.NodeID
+	if inv.Driver != nil {
+		s.release = inv.Driver.Close
+		containers, err := taskTraces(ctx, inv.Driver, "container")
 		if err != nil {
-			return nil, release, err
+			return err
 		}
-		if box != nil {
-			release = box.Close
-			containers, err := taskTraces(ctx, box, "container")
-			if err != nil {
-				return nil, release, err
-			}
-			all = append(all, containers...)
-			name := "images of the host's containerd"
-			if box.Daemon() != nil {
-				name = "built-in containerd"
-			}
-			all = append(all, Trace{Kind: "daemon", Name: name, Remove: box.Withdraw})
+		s.own = append(containers, s.own...)
+	}
+	for _, item := range inv.Items {
+		t := Trace{Kind: item.Kind, Name: item.Name, Runs: item.Runs, Remove: item.Remove}
+		if item.Shared {
+			s.shared = append(s.shared, t)
+		} else {
+			s.own = append(s.own, t)
 		}
 	}
-	web := edge.New(edge.Config{Dir: filepath.Join(c.DataDir, "edge")})
-	if web.Placed() {
-		all = append(all, Trace{Kind: "daemon", Name: "drover-edge",
-			Remove: func(context.Context) error { return web.Stop() }})
+	if inv.Others && len(s.others) == 0 {
+		s.others = append(s.others, keptTrace(KindOtherAgent, "",
+			"containerd has containers of another data directory; see `ctr --namespace drover containers list`"))
 	}
-	wires, err := c.networkTraces()
-	return slices.Concat(all, wires, c.mountTraces(), c.cgroupTraces()), release, err
+	return nil
 }
 
 // taskTraces are the tasks of a driver.
@@ -78,20 +128,19 @@ func taskTraces(ctx context.Context, d runtime.Driver, kind string) ([]Trace, er
 	var out []Trace
 	for _, f := range found {
 		name := cmp.Or(f.Labels[runtime.LabelJob], f.ID.Task) + " (" + f.ID.AllocID[:min(8, len(f.ID.AllocID))] + ")"
-		out = append(out, Trace{kind, name, f.Running,
-			func(ctx context.Context) error { return d.Remove(ctx, f.ID) }})
+		out = append(out, Trace{Kind: kind, Name: name, Runs: f.Running,
+			Remove: func(ctx context.Context) error { return d.Remove(ctx, f.ID) }})
 	}
 	return out, err
 }
 
-// networkTraces are the pod network, and the address that nodes share.
+// networkTraces are the pod network, and the kernel setting that it needs.
 func (c Config) networkTraces() ([]Trace, error) {
 	var part api.PodNetwork
 	text, err := os.ReadFile(filepath.Join(c.DataDir, "client", "network.json"))
 	if err == nil {
-		err = json.Unmarshal(text, &part)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		_ = json.Unmarshal(text, &part) // the network is also found without its range
+	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read which addresses are this node's: %w", err)
 	}
 	parts, err := network.Traces(part.Range)
@@ -99,76 +148,84 @@ func (c Config) networkTraces() ([]Trace, error) {
 	for _, p := range parts {
 		out = append(out, Trace{Kind: p.Kind, Name: p.Name, Remove: func(context.Context) error { return p.Remove() }})
 	}
-	if shared, err := netip.ParseAddr(c.Ingress.Address); err == nil && network.Holds(shared) {
-		out = append(out, Trace{Kind: "address", Name: shared.String(),
-			Remove: func(context.Context) error { return network.GiveUp(shared) }})
-	}
-	return out, err
+	return append(out, forwardingTraces(filepath.Join(c.DataDir, "client"))...), err
 }
 
-// mountTraces are the mounts in the data directory and of the node's namespaces, the deepest first.
-func (c Config) mountTraces() []Trace {
-	places := []string{c.DataDir + "/"}
-	if c.NodeID != "" {
-		places = append(places, filepath.Join(podsDir, c.NodeID)+"/")
+// floatingIPs are the addresses that this node may hold. The stored table names the one of an agent that had other
+// configuration files than those that were read here.
+func (c Config) floatingIPs() []netip.Addr {
+	configured, _ := netip.ParseAddr(c.Ingress.Address) // invalid if there is none
+	addrs := []netip.Addr{configured}
+	if k, _ := readTable(filepath.Join(c.DataDir, "client", "services.json.z")); k.Table != nil {
+		for _, n := range k.Table.Nodes {
+			if n.ID == c.NodeID && n.Holds != configured {
+				addrs = append(addrs, n.Holds)
+			}
+		}
 	}
-	mounts, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) {
-		return !slices.ContainsFunc(places, func(p string) bool { return strings.HasPrefix(m.Mountpoint, p) }), false
-	})
+	return addrs
+}
+
+// addressTraces are those of the addresses that this machine has.
+func addressTraces(addrs ...netip.Addr) (out []Trace) {
+	for _, addr := range addrs {
+		if addr.IsValid() && network.Holds(addr) {
+			out = append(out, Trace{Kind: "address", Name: addr.String(),
+				Remove: func(context.Context) error { return network.GiveUp(addr) }})
+		}
+	}
+	return out
+}
+
+// removeTraces cleans the machine after an agent that has no tasks. Images in a host's containerd stay for the next
+// agent.
+func (c *Client) removeTraces(ctx context.Context) error {
+	s, err := c.cfg.survey(ctx)
 	if err != nil {
-		return nil // RemoveData looks again
-	}
-	var out []Trace
-	for _, m := range slices.Backward(mounts) { // later ones may lie on earlier ones
-		out = append(out, Trace{Kind: "mount", Name: m.Mountpoint, Remove: func(context.Context) error {
-			err := unix.Unmount(m.Mountpoint, unix.MNT_DETACH)
-			if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) { // it went with its task
-				return nil
-			}
-			return err
-		}})
-	}
-	return out
-}
-
-// cgroupTraces are the node's control groups, which are empty once its tasks have ended, and what is above them unless
-// another node has some there.
-func (c Config) cgroupTraces() []Trace {
-	var out []Trace
-	for _, pattern := range []string{"/sys/fs/cgroup/drover", "/sys/fs/cgroup/*/drover"} {
-		found, err := filepath.Glob(pattern)
-		if err != nil {
-			continue // never: the pattern is valid
-		}
-		for _, dir := range found {
-			if groups, err := filepath.Glob(dir + "/*/cgroup.procs"); err != nil || slices.ContainsFunc(groups,
-				func(g string) bool { return !slices.Contains([]string{c.NodeID, "exec-init"}, groupOf(g)) }) {
-				dir = filepath.Join(dir, cmp.Or(c.NodeID, "none"))
-			}
-			if _, err := os.Stat(dir); err != nil {
-				continue
-			}
-			out = append(out, Trace{Kind: "control group", Name: dir,
-				Remove: func(context.Context) error { return removeGroups(dir) }})
-		}
-	}
-	return out
-}
-
-// groupOf is the name of the control group that has a file.
-func groupOf(file string) string { return filepath.Base(filepath.Dir(file)) }
-
-// removeGroups removes a control group and those in it: their files cannot be.
-func removeGroups(dir string) error {
-	var all []string
-	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() {
-			all = append(all, path)
-		}
 		return err
-	})
-	for _, path := range slices.Backward(all) {
-		err = errors.Join(err, os.Remove(path))
+	}
+	defer func() { _ = s.release() }() // only connections
+	all := s.own
+	if c.hasUnusedNetwork() {
+		pods, err := c.cfg.networkTraces()
+		if err != nil {
+			return err
+		}
+		all = append(all, pods...)
+	}
+	var errs []error
+	for _, t := range all {
+		if err := t.Remove(ctx); err != nil {
+			errs = append(errs, fmt.Errorf("remove %s %s: %w", t.Kind, t.Name, err))
+		}
+	}
+	if len(s.others) == 0 && os.Geteuid() == 0 {
+		for _, t := range slices.Concat(s.shared, cgroupRootTraces(s.nodeID)) {
+			if t.Kind != "daemon" {
+				_ = t.Remove(ctx) // it fails if an agent has started to use it
+			}
+		}
+		for _, dir := range []string{podsDir, filepath.Join(runDir, "netns"), runDir} {
+			_ = os.Remove(dir) // the same
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// hasUnusedNetwork reports whether this agent has the machine's pod network, and no stopped agent has pods in it.
+func (c *Client) hasUnusedNetwork() bool {
+	if c.pods == nil {
+		return false
+	}
+	n, err := c.pods.opened()
+	return err == nil && !n.HasPodLinks()
+}
+
+// retry calls f until it succeeds, for up to two seconds: the kernel releases what a killed process had a moment later.
+func retry(ctx context.Context, f func() error) error {
+	err := f()
+	for try := 0; err != nil && try < 100 && pause.For(ctx, 20*time.Millisecond) == nil; try++ {
+		err = f()
 	}
 	return err
 }

@@ -5,7 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
 
+	"github.com/moby/sys/mountinfo"
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/agent"
@@ -24,16 +29,30 @@ type traceView struct {
 	Kind string
 	Name string
 	Runs bool `json:",omitempty"` // a task that runs
+
+	remove func() error // of a file
 }
+
+// inventory is what uninstall has found.
+type inventory struct {
+	all            []traceView
+	kept           []agent.Trace
+	running        int
+	others         bool // the machine has another agent
+	foreignService bool // the service is that of the other agent
+}
+
+// removeWithin bounds the removal of one trace.
+const removeWithin = 2 * time.Minute
 
 func newUninstall(a *app) *cobra.Command {
 	u := uninstalling{out: output{example: "Name"}}
 	cmd := &cobra.Command{
 		Use:   "uninstall",
 		Short: "Remove Drover and all that it made from this machine",
-		Long: `List what Drover has put on this machine, ask, and remove it: containers, programs,
-network, the service and the data directory with its volumes. While tasks run here it
-refuses.
+		Long: `List what Drover has put on this machine, ask, and remove it: tasks, images, the
+network, the service, your contexts and the data directory with its volumes. It
+refuses while tasks are running, and fails if it cannot remove something.
 
 Take the machine out of its cluster first: drover agent leave --drain. Of a Debian
 package the files stay: apt purge drover.`,
@@ -44,7 +63,7 @@ package the files stay: apt purge drover.`,
 	}
 	fs := cmd.Flags()
 	fs.BoolVar(&u.dryRun, "dry-run", false, "only list what would be removed")
-	fs.BoolVar(&u.keepData, "keep-data", false, "keep the data directory, and with it who this node is")
+	fs.BoolVar(&u.keepData, "keep-data", false, "keep the data directory, with the node's identity, and contexts")
 	fs.BoolVarP(&u.yes, "yes", "y", false, "do not ask")
 	fs.BoolVar(&u.force, "force", false, "stop the tasks that run here")
 	fs.StringVar(&u.dataDir, "data-dir", "", "data `directory` (default that of the service, or "+usualDataDir+")")
@@ -57,99 +76,159 @@ func (u *uninstalling) run(ctx context.Context, a *app) error {
 	if err != nil {
 		return err
 	}
-	all, running, err := u.find(ctx, a.machine, cfg)
+	if cfg.DataDir, err = filepath.Abs(cfg.DataDir); err != nil {
+		return err
+	}
+	in, err := u.find(ctx, a, cfg)
+	if errors.Is(err, os.ErrPermission) && a.machine.user != 0 {
+		return fmt.Errorf("%w\n  Run it as root: sudo drover uninstall", err)
+	}
 	if err != nil {
 		return err
 	}
-	if err := u.list(a, all); err != nil || u.dryRun || len(all) == 0 {
+	if err := u.list(a, in); err != nil || u.dryRun || len(in.all) == 0 {
 		return err
 	}
 	switch {
 	case a.machine.user != 0:
 		return errors.New("only root can remove this: sudo drover uninstall")
-	case running > 0 && !u.force:
+	case in.running > 0 && !u.force:
 		return fmt.Errorf("tasks that run here: %d\n  Take the node out of its cluster "+
-			"(`drover agent leave --drain`), or stop them with --force", running)
+			"(`drover agent leave --drain`), or stop them with --force", in.running)
 	case !u.yes:
 		if err := a.confirm("Remove all this from the machine?"); err != nil {
 			return err
 		}
 	}
-	return u.remove(ctx, a, cfg)
+	return u.remove(ctx, a, cfg, in)
 }
 
-// find lists what there is to remove, and counts the tasks that run.
-func (u *uninstalling) find(ctx context.Context, m machine, cfg config.Config) (
-	all []traceView, running int, err error,
-) {
-	traces, release, err := m.traces(ctx, cfg)
+// find lists what there is to remove.
+func (u *uninstalling) find(ctx context.Context, a *app, cfg config.Config) (in inventory, err error) {
+	traces, release, err := a.machine.traces(ctx, cfg)
 	if err != nil {
-		return nil, 0, fmt.Errorf("find out what Drover has on this machine: %w", err)
+		return in, fmt.Errorf("find out what Drover has on this machine: %w", err)
 	}
 	defer func() { _ = release() }() // only connections
+	service, err := a.machine.config("")
+	if err != nil {
+		return in, err
+	}
 	for _, t := range traces {
-		all = append(all, traceView{t.Kind, t.Name, t.Runs})
+		if t.Kind == agent.KindOtherAgent {
+			in.others = true
+			in.foreignService = in.foreignService || t.Name == filepath.Clean(service.DataDir)
+		}
+		if t.Kept != "" {
+			in.kept = append(in.kept, t)
+			continue
+		}
+		in.all = append(in.all, traceView{Kind: t.Kind, Name: t.Name, Runs: t.Runs})
 		if t.Runs {
-			running++
+			in.running++
 		}
 	}
-	if _, err := os.Stat(cfg.DataDir); err == nil && !u.keepData {
-		all = append(all, traceView{Kind: "data directory", Name: cfg.DataDir})
+	if !u.keepData && hasData(cfg.DataDir) {
+		in.all = append(in.all, traceView{Kind: "data directory", Name: cfg.DataDir})
 	}
-	for _, name := range m.files() {
-		all = append(all, traceView{Kind: "file", Name: name})
-	}
-	return all, running, nil
+	in.all = append(in.all, u.ownFiles(a, in, cfg.DataDir)...)
+	return in, nil
 }
 
-func (u *uninstalling) list(a *app, all []traceView) error {
-	return printList(a.out, u.out, list[traceView]{
-		items: all, empty: "Drover has nothing on this machine.", name: func(t traceView) string { return t.Name },
+// hasData reports whether a data directory exists and is not an empty mount point, which cannot be removed.
+func hasData(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return false
+	}
+	mounted, _ := mountinfo.Mounted(dir) // if that is unknown, removal is attempted
+	return !mounted || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" })
+}
+
+func (u *uninstalling) list(a *app, in inventory) error {
+	empty := "Drover has nothing on this machine."
+	if in.others {
+		empty = "This data directory has nothing on this machine."
+	}
+	err := printList(a.out, u.out, list[traceView]{
+		items: in.all, empty: empty, name: func(t traceView) string { return t.Name },
 		columns: []column[traceView]{
 			{head: "Kind", cell: func(t traceView) string { return t.Kind }},
 			{head: "Name", cell: func(t traceView) string { return t.Name }},
 			{head: "Running Task", cell: func(t traceView) string { return yesNo(t.Runs) }},
 		},
 	})
+	for _, t := range in.kept {
+		fmt.Fprintf(a.err, "Keeping %s: %s.\n", strings.TrimSpace(t.Kind+" "+t.Name), t.Kept)
+	}
+	if in.others {
+		fmt.Fprintln(a.err, "Keeping what agents share, such as the pod network and the binary.")
+	}
+	return err
 }
 
 // remove ends the agent first: it would start again what it misses.
-func (u *uninstalling) remove(ctx context.Context, a *app, cfg config.Config) error {
+func (u *uninstalling) remove(ctx context.Context, a *app, cfg config.Config, in inventory) error {
 	m := a.machine
-	files := m.files()
-	if err := m.uninstall(ctx); err != nil {
-		return err
+	if !in.foreignService {
+		if err := m.uninstall(ctx); err != nil {
+			return err
+		}
 	}
 	if err := agent.Unused(cfg.DataDir); err != nil {
 		return fmt.Errorf("an agent is at work: %w", err)
 	}
-	traces, release, err := m.traces(ctx, cfg) // it may have started something since
-	if err != nil {
-		return fmt.Errorf("find out what Drover has on this machine: %w", err)
-	}
-	defer func() { _ = release() }() // only connections
-	var errs []error
-	for _, t := range traces {
-		if err := t.Remove(ctx); err != nil {
-			errs = append(errs, fmt.Errorf("remove %s %s: %w", t.Kind, t.Name, err))
-		}
-	}
-	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("%w\n  The rest, and the data, stays: try again", err)
+	if err := removeTraces(ctx, m, cfg); err != nil {
+		return fmt.Errorf("%w\n  The data directory and the files stay: fix this and try again", err)
 	}
 	if !u.keepData {
 		if err := agent.RemoveDataDir(cfg.DataDir); err != nil {
-			return err
+			return fmt.Errorf("remove the data directory: %w", err)
 		}
 	}
-	for _, name := range files {
-		if err := os.RemoveAll(m.path(name)); err != nil {
-			return err
+	for _, file := range in.all {
+		if file.remove == nil {
+			continue
+		}
+		if err := file.remove(); err != nil {
+			return fmt.Errorf("remove %s: %w", file.Name, err)
 		}
 	}
 	fmt.Fprintln(a.out, "Removed.")
-	if m.has(packageUnit) {
+	if m.has(packageUnit) && !in.others {
 		fmt.Fprintln(a.out, "The package is still installed: apt purge drover")
 	}
 	return nil
+}
+
+// removeTraces removes traces in passes, because removing one can reveal others: a daemon leaves its shims. What fails
+// is tried again in the next pass. It returns the errors of the last one.
+func removeTraces(ctx context.Context, m machine, cfg config.Config) (err error) {
+	const passes = 3
+	removed := map[string]bool{}
+	for range passes {
+		traces, release, listErr := m.traces(ctx, cfg)
+		if listErr != nil {
+			return errors.Join(err, fmt.Errorf("find out what Drover has on this machine: %w", listErr))
+		}
+		key := func(t agent.Trace) string { return t.Kind + " " + t.Name }
+		traces = slices.DeleteFunc(traces, func(t agent.Trace) bool { return t.Kept != "" || removed[key(t)] })
+		for _, t := range traces {
+			removed[key(t)] = true
+		}
+		err = nil
+		for _, t := range traces {
+			ctx, cancel := context.WithTimeout(ctx, removeWithin)
+			if failed := t.Remove(ctx); failed != nil {
+				removed[key(t)] = false
+				err = errors.Join(err, fmt.Errorf("remove %s: %w", key(t), failed))
+			}
+			cancel()
+		}
+		_ = release() // only connections
+		if len(traces) == 0 {
+			break
+		}
+	}
+	return err
 }

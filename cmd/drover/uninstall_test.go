@@ -112,3 +112,48 @@ func TestService(t *testing.T) {
 		t.Error("the data directory stays:", err)
 	}
 }
+
+func TestUninstallFiles(t *testing.T) {
+	const contexts = "/root/.config/drover/contexts/prod.json"
+	own := []string{ownExe, flagsFile, ownUnit + ".d/override.conf", contexts}
+	stuck := agent.Trace{Kind: "mount", Name: "/x", Remove: func(context.Context) error { return errors.New("busy") }}
+	other := func(dir string) agent.Trace { return agent.Trace{Kind: agent.KindOtherAgent, Name: dir, Kept: "why"} }
+	for name, c := range map[string]struct {
+		trace agent.Trace
+		code  int
+		says  string
+		stay  []string
+	}{
+		"alone":                  {agent.Trace{Kind: "mount", Name: "x", Kept: "why"}, 0, "Keeping mount x: why", nil},
+		"failure":                {stuck, 1, "remove mount /x: busy", own},
+		"another agent":          {other("/tmp/dev"), 0, "Keeping other agent /tmp/dev", []string{ownExe, contexts}},
+		"the service is another": {other("/srv/drover"), 0, "Keeping other agent /srv/drover", own},
+	} {
+		t.Run(name, func(t *testing.T) {
+			host := machine{root: t.TempDir(), user: os.Geteuid()}
+			if host.user != 0 {
+				t.Skip("only root can uninstall")
+			}
+			host.traces = func(context.Context, config.Config) ([]agent.Trace, func() error, error) {
+				return []agent.Trace{c.trace}, func() error { return nil }, nil
+			}
+			for _, file := range own {
+				if err := host.write(file, strings.NewReader(`{"data_dir": "/srv/drover"}`), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var out lockedBuffer
+			a := newApp(strings.NewReader(""), &out, &out)
+			a.machine, a.getenv = host, func(name string) string { return map[string]string{"HOME": "/root"}[name] }
+			code := a.run(t.Context(), []string{"uninstall", "--yes", "--data-dir", host.path("/data")})
+			if code != c.code || !strings.Contains(out.String(), c.says) {
+				t.Errorf("exit code %d\n%s", code, out.String())
+			}
+			for _, file := range own {
+				if host.has(file) != slices.Contains(c.stay, file) {
+					t.Errorf("%s exists: %v", file, host.has(file))
+				}
+			}
+		})
+	}
+}

@@ -2,10 +2,12 @@ package containerd
 
 import (
 	"context"
-	"fmt"
+	"path/filepath"
+	"time"
 
-	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
 )
 
 // Look opens the driver for who takes Drover off the node: it lists containers beside an agent that may be at work,
@@ -47,23 +49,64 @@ func (d *Driver) Withdraw(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := d.sweep(ctx, s, time.Now()); err != nil { // the shims and sockets of the removed containers
+		return err
+	}
 	left, err := s.ContainerService().List(ctx)
 	if err != nil || len(left) > 0 {
 		return explain(err, "list containers")
 	}
+	return d.removeNamespace(ctx, s)
+}
+
+// removeNamespace removes Drover's namespace, which has no containers, from a host's daemon. Content and snapshots
+// that other namespaces also use remain on disk.
+func (d *Driver) removeNamespace(ctx context.Context, s *session) error {
 	all, err := s.ImageService().List(ctx)
 	if err != nil {
 		return explain(err, "list images")
 	}
 	for _, i := range all {
-		err := s.ImageService().Delete(ctx, i.Name, images.SynchronousDelete())
-		if err != nil && !errdefs.IsNotFound(err) {
-			return fmt.Errorf("remove image %s: %w", i.Name, err)
+		if err := s.ImageService().Delete(ctx, i.Name); err != nil && !errdefs.IsNotFound(err) {
+			return explain(err, "remove image %s", i.Name)
 		}
 	}
-	err = s.NamespaceService().Delete(ctx, d.cfg.Namespace)
-	if errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err) { // the rest goes with its own clean-up
-		return nil
+	if err := collectAll(ctx, s); err != nil {
+		return err
 	}
-	return err
+	if err := s.NamespaceService().Delete(ctx, d.cfg.Namespace); err != nil && !errdefs.IsNotFound(err) {
+		return explain(err, "delete the namespace")
+	}
+	// The daemon removes these empty directories only when it starts.
+	for _, dir := range []string{filepath.Dir(s.address), filepath.Dir(s.root)} {
+		_ = unix.Rmdir(filepath.Join(dir, "io.containerd.runtime.v2.task", d.cfg.Namespace))
+	}
+	return nil
+}
+
+// collectAll aborts downloads, deletes all leases, and waits for the garbage collector.
+func collectAll(ctx context.Context, s *session) error {
+	downloads, err := s.ContentStore().ListStatuses(ctx)
+	if err != nil {
+		return explain(err, "list downloads")
+	}
+	for _, download := range downloads {
+		if err := s.ContentStore().Abort(ctx, download.Ref); err != nil && !errdefs.IsNotFound(err) {
+			return explain(err, "abort download %s", download.Ref)
+		}
+	}
+	// Deleting a lease is the only way to request a collection, so there must be one.
+	if _, err := s.LeasesService().Create(ctx, leases.WithRandomID()); err != nil {
+		return explain(err, "create a lease")
+	}
+	held, err := s.LeasesService().List(ctx)
+	if err != nil {
+		return explain(err, "list leases")
+	}
+	for _, l := range held {
+		if err := s.LeasesService().Delete(ctx, l, leases.SynchronousDelete); err != nil && !errdefs.IsNotFound(err) {
+			return explain(err, "delete lease %s", l.ID)
+		}
+	}
+	return nil
 }

@@ -19,6 +19,8 @@ const hostSocketDir = "/run/containerd/s"
 // shimProcess is a running shim. It serves all containers of one allocation.
 type shimProcess struct {
 	processID
+	address   string // of its daemon
+	namespace string
 	container string // the first container that it served, which may be gone
 	ours      bool   // it belongs to this driver's daemon and namespace
 	children  bool   // it has child processes
@@ -30,6 +32,17 @@ func findShims(address, namespace string) ([]shimProcess, error) {
 	if err != nil {
 		return nil, err
 	}
+	shims, err := listShims()
+	for i, s := range shims {
+		// In another mount namespace, the same path may be the socket of another daemon.
+		its, err := os.Stat(fmt.Sprintf("/proc/%d/root/%s", s.pid, s.address))
+		shims[i].ours = err == nil && os.SameFile(its, socket) && s.namespace == namespace
+	}
+	return shims, err
+}
+
+// listShims lists the shims of all daemons.
+func listShims() ([]shimProcess, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, err
@@ -51,10 +64,8 @@ func findShims(address, namespace string) ([]shimProcess, error) {
 		if len(args) < 7 || args[1] != "-namespace" || args[3] != "-id" || args[5] != "-address" {
 			continue
 		}
-		// In another mount namespace, the same path may be the socket of another daemon.
-		its, err := os.Stat(fmt.Sprintf("/proc/%d/root/%s", pid, args[6]))
-		shims = append(shims, shimProcess{processID: processID{pid, stat.start}, container: args[4],
-			ours: err == nil && os.SameFile(its, socket) && args[2] == namespace})
+		shims = append(shims, shimProcess{processID: processID{pid, stat.start}, namespace: args[2],
+			container: args[4], address: args[6]})
 	}
 	for i := range shims {
 		shims[i].children = parents[shims[i].pid]

@@ -1,0 +1,204 @@
+package containerd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// runcRoot is where shims keep runc's state, in a directory for each namespace.
+const runcRoot = "/run/containerd/runc"
+
+// Leftover is something that the driver has put on a machine.
+type Leftover struct {
+	Kind, Name string
+	Runs       bool // it has a running container
+	Shared     bool // all agents of the machine use it
+	Remove     func(context.Context) error
+}
+
+// Inventory is what the driver of one data directory has on a machine, apart from that directory.
+type Inventory struct {
+	NodeID string     // the configured ID, or else the one on the containers; "" if unknown
+	Driver *Driver    // lists and removes the containers; nil if no daemon has any. The caller closes it.
+	Others bool       // there are containers of other agents
+	Items  []Leftover // to be removed in this order, after the containers
+	Paths  []string   // in /run, to be removed after Items; they may contain mounts
+}
+
+// Inspect takes an inventory. It changes nothing and starts no daemon. It also finds what belongs to a data directory
+// that was deleted, or to a built-in daemon that was killed.
+func Inspect(ctx context.Context, cfg Config) (*Inventory, error) {
+	cfg.Namespace = cmp.Or(cfg.Namespace, "drover")
+	inv := &Inventory{NodeID: cfg.NodeID}
+	own := NewDaemon(DaemonConfig{Dir: cfg.dir()})
+	address := cmp.Or(cfg.Address, (&connection{cfg: cfg}).remembered())
+	var err error
+	switch {
+	case address == embeddedName || address == "" && listens(own.Address()):
+		address = own.Address()
+		err = inv.inspectBuiltIn(ctx, cfg, own)
+	case address != "" || listens(HostAddress):
+		address = cmp.Or(address, HostAddress)
+		err = inv.inspectHost(ctx, cfg, address)
+	}
+	if err == nil {
+		err = inv.inspectShims(cfg.Namespace, own.Address(), address)
+	}
+	if err != nil {
+		if inv.Driver != nil {
+			err = errors.Join(err, inv.Driver.Close())
+		}
+		return nil, err
+	}
+	inv.inspectFiles(cfg.Namespace, own.state)
+	profiles := hostAppArmor()
+	if loaded, _ := profiles.loaded(defaultProfile); loaded { // without AppArmor there is none
+		inv.Items = append(inv.Items, Leftover{Kind: "AppArmor profile", Name: defaultProfile, Shared: true,
+			Remove: func(context.Context) error { return profiles.unloadDefault() }})
+	}
+	return inv, nil
+}
+
+// connect opens the driver at a daemon. It takes a missing node ID from the containers.
+func (inv *Inventory) connect(ctx context.Context, cfg Config, address string) (err error) {
+	if inv.NodeID == "" {
+		ids, err := nodeIDsAt(ctx, cfg, address)
+		if err != nil {
+			return err
+		}
+		inv.NodeID = cmp.Or(ids...)
+	}
+	cfg.Address, cfg.NodeID = address, cmp.Or(inv.NodeID, "none")
+	inv.Driver, err = Look(cfg)
+	return err
+}
+
+func (inv *Inventory) inspectBuiltIn(ctx context.Context, cfg Config, own *Daemon) error {
+	if !listens(own.Address()) {
+		return nil
+	}
+	pid, err := peerPID(own.Address())
+	if err != nil {
+		return err
+	}
+	start, _, err := processStart(pid)
+	if err != nil {
+		return err
+	}
+	if pid > 1 { // otherwise it is in another PID namespace
+		inv.Items = append(inv.Items, Leftover{Kind: "daemon", Name: "built-in containerd",
+			Remove: processID{pid, start}.kill})
+	}
+	return inv.connect(ctx, cfg, own.Address())
+}
+
+func (inv *Inventory) inspectHost(ctx context.Context, cfg Config, address string) error {
+	item := Leftover{Kind: "daemon", Name: "images of the host's containerd", Shared: true}
+	if !listens(address) {
+		item.Remove = func(context.Context) error {
+			return fmt.Errorf("nothing listens at %s: start containerd; if it is uninstalled, delete %s and "+
+				"drivers.containerd.address", address, (&connection{cfg: cfg}).choiceFile())
+		}
+		inv.Items = append(inv.Items, item)
+		return nil
+	}
+	if err := inv.connect(ctx, cfg, address); err != nil {
+		return err
+	}
+	s, ctx, err := inv.Driver.session(ctx)
+	if err != nil {
+		return err
+	}
+	all, err := s.NamespaceService().List(ctx)
+	if err != nil || !slices.Contains(all, cfg.Namespace) {
+		return explain(err, "list namespaces")
+	}
+	containers, err := containerIDs(ctx, s)
+	if err != nil {
+		return err
+	}
+	mine, err := inv.Driver.List(ctx)
+	inv.Others = len(containers) > len(mine)
+	item.Remove = inv.Driver.Withdraw
+	inv.Items = append(inv.Items, item)
+	return err
+}
+
+// inspectShims finds the built-in daemon's shims that removing the containers would not stop, and other agents' shims.
+func (inv *Inventory) inspectShims(namespace, builtIn, used string) error {
+	shims, err := listShims()
+	for _, s := range shims {
+		switch {
+		case s.namespace != namespace || !sameFile(fmt.Sprintf("/proc/%d/root/run", s.pid), "/run"):
+		case s.address == builtIn && inv.Driver == nil:
+			inv.Items = append(inv.Items, Leftover{Kind: "shim", Name: s.container, Runs: s.children, Remove: s.kill})
+		case s.address != builtIn && s.address != used:
+			inv.Others = true
+		}
+	}
+	return err
+}
+
+func sameFile(a, b string) bool {
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(x, y)
+}
+
+// inspectFiles finds the node's control groups and its files in /run.
+func (inv *Inventory) inspectFiles(namespace, state string) {
+	inv.Paths, _ = filepath.Glob(state + "*") // with the secrets of containers; the pattern is valid
+	root := filepath.Join(runcRoot, namespace)
+	if inv.NodeID != "" {
+		group := "/drover/" + inv.NodeID
+		inv.inspectCgroup(group)
+		if pin := filepath.Join(netNSDir, slug(inv.NodeID, 64)); sameFile(pin, pin) {
+			inv.Paths = append(inv.Paths, pin)
+		}
+		files, _ := filepath.Glob(filepath.Join(root, "*", "state.json"))
+		for _, file := range files {
+			if text, err := os.ReadFile(file); err == nil && bytes.Contains(text, []byte(group+"/")) {
+				inv.Paths = append(inv.Paths, filepath.Dir(file))
+			}
+		}
+	}
+	if isDir(root) {
+		inv.Items = append(inv.Items, Leftover{Kind: "directory", Name: root, Shared: true,
+			Remove: func(context.Context) error { return removeRuncRoot(root) }})
+	}
+}
+
+// inspectCgroup adds the node's cgroup. Removing it kills the tasks that no driver has a record of.
+func (inv *Inventory) inspectCgroup(group string) {
+	if slices.ContainsFunc(cgroupMounts(cgroupRoot), func(m string) bool { return isDir(filepath.Join(m, group)) }) {
+		inv.Items = append(inv.Items, Leftover{Kind: "control group", Name: group,
+			Remove: func(ctx context.Context) (err error) {
+				for _, mount := range cgroupMounts(cgroupRoot) {
+					err = errors.Join(err, emptyCgroup(ctx, filepath.Join(mount, group)))
+				}
+				return err
+			}})
+	}
+}
+
+// removeRuncRoot removes the empty directory of Drover's namespace. It also removes the directories above, which shims
+// create, unless the host has a containerd.
+func removeRuncRoot(root string) error {
+	if err := unix.Rmdir(root); err != nil && !errors.Is(err, unix.ENOENT) {
+		return err
+	}
+	if _, err := os.Lstat(HostAddress); err != nil {
+		for _, dir := range []string{runcRoot, hostSocketDir, filepath.Dir(runcRoot)} {
+			_ = unix.Rmdir(dir) // it stays if another program has files in it
+		}
+	}
+	return nil
+}
