@@ -28,9 +28,9 @@ const (
 	// accessLog is in the data directory.
 	accessLog = "edge/access.log"
 	// namesWithin is how long a container waits at most for its resolver to be there.
-	namesWithin = 5 * time.Second
+	namesWithin = 30 * time.Second
 	// portsWithin is how long one waits at most for a port that the edge has: as long as a hung one is noticed.
-	portsWithin = 15 * time.Second
+	portsWithin = edge.ResponseLimit + 15*time.Second
 )
 
 // names are what this node's containers find services by: a process that answers from what the pods know.

@@ -96,6 +96,7 @@ var arrows = map[string][]string{
 
 	"internal/simnet":     {},
 	"internal/simtime":    {},
+	"internal/procstate":  {},
 	"internal/arch":       {},
 	"internal/cron":       {},
 	"internal/hcltext":    {},
@@ -121,7 +122,7 @@ var arrows = map[string][]string{
 
 // leaves may be imported by every room and its tests.
 var leaves = []string{
-	"internal/limit", "internal/panics",
+	"internal/procstate", "internal/limit", "internal/panics",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
 	"internal/capped", "internal/redact", "internal/termtext",
 	"internal/templates", "internal/thread", "internal/values",

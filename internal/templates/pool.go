@@ -3,15 +3,22 @@ package templates
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/procstate"
 )
 
 const (
-	// maxDuration bounds a rendering with its reads, without the time in the queue.
+	// maxDuration bounds a rendering with its reads, without the time in the queue, and without that in which the
+	// worker computes or waits for a CPU: maxCPU bounds the former, and the latter is not the template's fault.
 	maxDuration = 30 * time.Second
+	// maxStarved bounds a rendering whose worker gets too little CPU time to reach maxCPU.
+	maxStarved = 10 * time.Minute
 	// slowRead is how long a rendering keeps its turn while it waits for a variable.
 	slowRead = 250 * time.Millisecond
 	// keepIdle is how long a worker waits for the next template.
@@ -64,8 +71,12 @@ func (p *Pool) attempt(ctx context.Context, namespace string, t Template, s *ses
 	if err != nil {
 		return Rendered{}, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, tooLong())
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel(nil)
+	sample := func() procstate.Sample { return procstate.Of(w.cmd.Process.Pid) }
+	watching.Go(func() { cancel(expire(ctx, limit, sample)) })
 	spare := context.AfterFunc(ctx, w.kill)
 	m, err := w.exchange(t)
 	for err == nil && m.Function != "" {
@@ -87,6 +98,23 @@ func (p *Pool) attempt(ctx context.Context, namespace string, t Template, s *ses
 		return Rendered{}, nil // Render starts again
 	}
 	return Rendered{}, &failure{m.Error, s.readErr}
+}
+
+// expire returns the reason to kill a worker once there is one, or ctx's error.
+func expire(ctx context.Context, limit time.Duration, sample func() procstate.Sample) error {
+	const tick = time.Second
+	for all := time.Duration(0); all < maxStarved; all += tick {
+		if err := pause.For(ctx, tick); err != nil {
+			return err
+		}
+		if !sample().Runnable {
+			limit -= tick
+		}
+		if limit <= 0 {
+			return tooLong()
+		}
+	}
+	return fmt.Errorf("%w: it gets too little CPU time", ErrWorker)
 }
 
 // session answers the reads of one attempt.

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drover-io/drover/internal/procstate"
 	"github.com/drover-io/drover/internal/simtime"
 )
 
@@ -108,8 +109,7 @@ func TestWorkerLimits(t *testing.T) {
 		{spin, "more than 10s of CPU time"},
 	} {
 		_, err := p.Render(t.Context(), Owner{}, Template{Text: c[0]}, cluster)
-		overloaded := c[0] == spin && errors.Is(err, tooLong())
-		if (err == nil || !strings.Contains(err.Error(), c[1])) && !overloaded {
+		if err == nil || !strings.Contains(err.Error(), c[1]) {
 			t.Errorf("%.100s: got %.200v, want %q", c[0], err, c[1])
 		}
 		if got, err := p.Render(t.Context(), Owner{}, Template{Text: "ok"}, cluster); string(got.Text) != "ok" {
@@ -252,4 +252,21 @@ func FuzzTemplate(f *testing.F) {
 			t.Errorf("%d bytes from a template with the problems %v", len(got.Text), problems)
 		}
 	})
+}
+
+// Waiting for a CPU is not the template's fault, and does not fail its task.
+func TestStarvedWorkerIsNotTooSlow(t *testing.T) {
+	for _, c := range []struct {
+		runnable, retry bool
+		after           time.Duration
+	}{{false, false, 30 * time.Second}, {true, true, 10 * time.Minute}} {
+		simtime.Test(t, func(t *testing.T) {
+			began := time.Now()
+			sample := func() procstate.Sample { return procstate.Sample{Runnable: c.runnable} }
+			err := expire(t.Context(), maxDuration, sample)
+			if took := time.Since(began); took != c.after || errors.Is(err, ErrWorker) != c.retry {
+				t.Errorf("%+v: after %s: %v", c, took, err)
+			}
+		})
+	}
 }

@@ -39,8 +39,9 @@ const (
 
 const (
 	lookEvery = 500 * time.Millisecond // at its place
-	// unwanted is how long an edge that nobody has put in its place waits for its agent.
-	unwanted = 2 * time.Second
+	// unwanted is how long an edge that nobody has put in its place waits for its agent to return, and unmet how long
+	// for the first connection, which takes a while on a starved machine.
+	unwanted, unmet = 2 * time.Second, time.Minute
 	// lingers is how long an edge that was replaced serves those who had begun, such as WebSockets, and endsWithin how
 	// long one does that is to end.
 	lingers, endsWithin = time.Hour, 3 * time.Second
@@ -90,6 +91,7 @@ type inside struct {
 
 	mu     sync.Mutex
 	agents map[*net.UnixConn]bool // whether they have told something
+	met    bool                   // an agent has connected
 	certs  []proxy.Pair
 	table  *state.NetTable
 	said   said
@@ -173,8 +175,12 @@ func (p *inside) watch(ctx context.Context, at place) error {
 		if held || len(p.agents) > 0 && !was {
 			since = time.Now()
 		}
+		limit := unmet
+		if p.met {
+			limit = unwanted
+		}
 		p.mu.Unlock()
-		if !held && (was || time.Since(since) > unwanted) {
+		if !held && (was || time.Since(since) > limit) {
 			return at.lost()
 		}
 		was = was || held
@@ -189,7 +195,7 @@ func (p *inside) hear(conn *net.UnixConn) {
 		return
 	}
 	p.mu.Lock()
-	p.agents[conn] = false
+	p.agents[conn], p.met = false, true
 	p.mu.Unlock()
 	defer func() {
 		p.mu.Lock()
@@ -266,9 +272,18 @@ func (p *inside) note(trouble string) {
 
 // say tells an agent how things are. p.mu is held.
 func (p *inside) say(conn *net.UnixConn) {
-	err := conn.SetWriteDeadline(time.Now().Add(time.Second))
+	message, err := json.Marshal(p.said)
 	if err == nil {
-		err = json.NewEncoder(conn).Encode(p.said)
+		message = append(message, '\n')
+		// A starved process may not run between setting the deadline and writing, so it tries twice.
+		for range 2 {
+			_ = conn.SetWriteDeadline(time.Now().Add(time.Second)) // Write fails too
+			var n int
+			if n, err = conn.Write(message); !errors.Is(err, os.ErrDeadlineExceeded) {
+				break
+			}
+			message = message[n:]
+		}
 	}
 	if err != nil {
 		_ = conn.Close() // the agent comes again

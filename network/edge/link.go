@@ -7,7 +7,7 @@ import (
 	"net"
 	"os"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,8 +22,13 @@ type link struct {
 	has  map[door]bool // sockets that it has
 	ran  bool          // before this agent, and knows a table
 
-	mu    sync.Mutex
-	asked bool // and not answered: until when it has to is set already
+	unwatch func()      // stops the watchdog and waits for it; nil without one
+	hung    atomic.Bool // the watchdog has killed the edge
+
+	mu        sync.Mutex
+	asked     bool // a greeting or a response is due
+	writing   bool // a message is being written, which lasts until the edge reads it
+	responses int
 }
 
 func dial(path string, pid int) (*link, error) {
@@ -31,15 +36,12 @@ func dial(path string, pid int) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &link{conn: conn, pid: pid, fd: -1, in: json.NewDecoder(conn), has: map[door]bool{}}
+	l := &link{conn: conn, pid: pid, fd: -1, in: json.NewDecoder(conn), has: map[door]bool{}, asked: true}
 	if pid == 0 {
 		l.pid, err = listener(conn)
 	}
 	if err == nil {
 		l.fd, err = unix.PidfdOpen(l.pid, 0)
-	}
-	if err == nil {
-		err = conn.SetReadDeadline(time.Now().Add(startsWithin))
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("find out who listens at %s: %w", path, err), l.Close())
@@ -76,9 +78,6 @@ func (l *link) runs(exe string) bool {
 // tell says what has changed since it was last told something, and which sockets the edge is to have. An answer is due
 // then.
 func (l *link) tell(v View, open doors, number int, count bool) error {
-	if err := errors.Join(l.conn.SetWriteDeadline(time.Now().Add(answersWithin)), l.await(true)); err != nil {
-		return err
-	}
 	if l.ran && v.Old {
 		v.Table = nil
 	}
@@ -90,9 +89,16 @@ func (l *link) tell(v View, open doors, number int, count bool) error {
 			files = append(files, f)
 		}
 	}
-	if c.Files = len(files); c.Files > 0 {
+	c.Files = len(files)
+	message, err := json.Marshal(c) // first, because the time that it takes is not the edge's
+	if err != nil {
+		return err
+	}
+	l.update(func() { l.asked, l.writing = true, true })
+	defer l.update(func() { l.writing = false })
+	if c.Files > 0 {
 		if err := sendFiles(l.conn, files); err != nil {
-			return fmt.Errorf("hand sockets over: %w", err)
+			return fmt.Errorf("hand sockets over: %w", l.explain(err))
 		}
 	}
 	clear(l.has)
@@ -100,47 +106,61 @@ func (l *link) tell(v View, open doors, number int, count bool) error {
 		l.has[d] = true
 	}
 	l.sent = v
-	return json.NewEncoder(l.conn).Encode(c)
+	_, err = l.conn.Write(append(message, '\n'))
+	return l.explain(err)
 }
 
 // greet takes the sockets that the edge has.
 func (l *link) greet() ([]*os.File, error) {
 	m := &mail{UnixConn: l.conn}
 	_, err := m.Read(make([]byte, 1))
-	return m.collect(maxDoors), err
+	l.responded()
+	return m.collect(maxDoors), l.explain(err)
 }
 
 func (l *link) hear() (s said, err error) {
-	if err = l.in.Decode(&s); err == nil {
-		err = l.await(false)
-	}
-	return s, err
+	err = l.in.Decode(&s)
+	l.responded()
+	return s, l.explain(err)
 }
 
-// await sets until when the edge has to say something. Asking again gives it no more time.
-func (l *link) await(answer bool) error {
+func (l *link) responded() { l.update(func() { l.asked, l.responses = false, l.responses+1 }) }
+
+func (l *link) update(change func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.asked == answer {
-		return nil
-	}
-	l.asked = answer
-	if !answer {
-		return l.conn.SetReadDeadline(time.Time{})
-	}
-	return l.conn.SetReadDeadline(time.Now().Add(answersWithin))
+	change()
 }
 
-func (l *link) kill() error {
-	err := unix.PidfdSendSignal(l.fd, unix.SIGKILL, nil, 0)
-	if errors.Is(err, unix.ESRCH) {
-		err = nil
-	}
-	return errors.Join(err, l.Close())
+// due reports whether the agent is waiting for the edge, and how often the edge has responded.
+func (l *link) due() (waiting bool, responses int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.asked || l.writing, l.responses
 }
+
+// explain replaces an error of the connection that the watchdog has caused.
+func (l *link) explain(err error) error {
+	if err != nil && l.hung.Load() {
+		return errHung
+	}
+	return err
+}
+
+func (l *link) signalKill() error {
+	if err := unix.PidfdSendSignal(l.fd, unix.SIGKILL, nil, 0); !errors.Is(err, unix.ESRCH) {
+		return err
+	}
+	return nil
+}
+
+func (l *link) kill() error { return errors.Join(l.signalKill(), l.Close()) }
 
 // Close hangs up.
 func (l *link) Close() error {
+	if l.unwatch != nil {
+		l.unwatch()
+	}
 	if l.fd >= 0 {
 		_ = unix.Close(l.fd)
 		l.fd = -1

@@ -23,11 +23,7 @@ import (
 const User = 0x70000053
 
 const (
-	// startsWithin is how long a new edge may take for its first word to its agent, and answersWithin for a later one.
-	// One that hangs is killed, so that another answers within ten seconds.
-	startsWithin  = 10 * time.Second
-	answersWithin = 5 * time.Second
-	askEvery      = 2 * time.Second
+	askEvery = 2 * time.Second
 	// An edge that fails is started again at once, and when it fails again and again, more and more rarely.
 	firstWait, maxWait = 50 * time.Millisecond, 10 * time.Second
 	maxLog             = 1 << 20
@@ -131,7 +127,7 @@ func (p *Process) attend(ctx context.Context) error {
 		return fmt.Errorf("open the directory of drover edge: %w", err)
 	}
 	defer p.dir.Close()
-	l, err := p.find()
+	l, err := p.find(ctx)
 	if err != nil {
 		return err
 	}
@@ -140,7 +136,7 @@ func (p *Process) attend(ctx context.Context) error {
 		err, l = l.Close(), nil // it ends when the new one has its place
 	}
 	if l == nil && err == nil {
-		l, err = p.start()
+		l, err = p.start(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("start drover edge: %w", err)
@@ -160,8 +156,8 @@ func (p *Process) openDir() error {
 }
 
 // find connects to the edge that runs; nil when there is none.
-func (p *Process) find() (*link, error) {
-	l, err := p.connect(placeName, 0)
+func (p *Process) find(ctx context.Context) (*link, error) {
+	l, err := p.connect(ctx, placeName, 0)
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT) {
 		return nil, nil
 	}
@@ -172,12 +168,22 @@ func (p *Process) find() (*link, error) {
 }
 
 // connect connects to an edge and takes its sockets. pid is 0 for whoever listens.
-func (p *Process) connect(name string, pid int) (*link, error) {
+func (p *Process) connect(ctx context.Context, name string, pid int) (*link, error) {
 	l, err := dial(within(p.dir, name), pid)
 	if err != nil {
 		return nil, err
 	}
+	watched, stop := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() { p.watch(watched, l) })
+	l.unwatch = func() {
+		stop()
+		watching.Wait()
+	}
 	files, err := l.greet()
+	if err != nil && ctx.Err() != nil { // the agent stops, and the edge may only be slow
+		return nil, errors.Join(ctx.Err(), l.Close())
+	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("drover edge (process %d) does not answer: %w; its log is %s", l.pid, err,
 			p.logFile()), l.kill())
@@ -197,7 +203,7 @@ func (p *Process) current() View {
 func (p *Process) logFile() string { return filepath.Join(p.cfg.Dir, "edge.log") }
 
 // start starts an edge, and puts it in its place once it answers.
-func (p *Process) start() (*link, error) {
+func (p *Process) start(ctx context.Context) (*link, error) {
 	if p.openDoors(); len(p.kept) == 0 {
 		return nil, p.shut[p.cfg.names()[0]].err
 	}
@@ -205,7 +211,7 @@ func (p *Process) start() (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := p.connect(nextName, pid)
+	l, err := p.connect(ctx, nextName, pid)
 	if err != nil {
 		return nil, err
 	}
@@ -278,9 +284,8 @@ func (p *Process) tell(ctx context.Context, l *link) error {
 	g.Go(func() error {
 		for {
 			s, err := l.hear()
-			if errors.Is(err, os.ErrDeadlineExceeded) {
-				return fmt.Errorf("drover edge (process %d) hung and was replaced: %w; its log is %s", l.pid, err,
-					p.logFile())
+			if errors.Is(err, errHung) {
+				return fmt.Errorf("drover edge (process %d) hung and was replaced; its log is %s", l.pid, p.logFile())
 			}
 			if err != nil {
 				return fmt.Errorf("drover edge (process %d) has ended: %w; its log is %s", l.pid, err, p.logFile())
@@ -306,11 +311,7 @@ func (p *Process) tell(ctx context.Context, l *link) error {
 			}
 		}
 	})
-	err := g.Wait()
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = errors.Join(err, l.kill())
-	}
-	return err
+	return g.Wait()
 }
 
 // Stop ends the edge once Run has ended: nothing answers names on this node then.

@@ -16,6 +16,7 @@ type status struct {
 	names, web string   // why others could not be opened, for names and for requests
 	shared     bool     // names is set because another agent on this machine has the DNS address
 	fails      string   // why there is no edge
+	slow       string   // why the edge, which is running, may not be serving
 	said       said     // by the edge, last
 	told       int      // how often the edge was told something
 
@@ -25,14 +26,14 @@ type status struct {
 }
 
 // namesProblem says why names do not resolve.
-func (s *status) namesProblem() string { return cmp.Or(s.names, s.fails, s.said.Trouble) }
+func (s *status) namesProblem() string { return cmp.Or(s.names, s.slow, s.fails, s.said.Trouble) }
 
 // webProblem says why requests from outside are not answered.
 func (s *status) webProblem(routed bool) string {
 	if !routed {
 		return ""
 	}
-	return cmp.Or(s.web, s.fails, s.said.Web)
+	return cmp.Or(s.web, s.slow, s.fails, s.said.Web)
 }
 
 // settle changes the status, and tells who waits for it and who reads the log.
@@ -42,6 +43,8 @@ func (p *Process) settle(change func(*status)) {
 	names, web := s.namesProblem(), s.webProblem(routed)
 	change(s)
 	s.listens = !slices.ContainsFunc(p.cfg.names(), func(d door) bool { return !slices.Contains(s.open, d.String()) })
+	// A slow edge of an earlier agent has the sockets, and has not handed them over yet.
+	s.listens = s.listens || s.slow != "" && s.names == ""
 	select {
 	case <-s.decided:
 	default:
@@ -121,7 +124,7 @@ func (p *Process) Fault() string {
 	if p.status.shared {
 		return ""
 	}
-	return cmp.Or(p.status.names, p.status.fails)
+	return cmp.Or(p.status.names, p.status.slow, p.status.fails)
 }
 
 // WebProblem says why this node does not answer requests from outside, or not all; "" when it does, or there is no
@@ -172,6 +175,9 @@ func (p *Process) Answers() bool {
 
 // Free returns once a port that a View says is taken can be opened by others.
 func (p *Process) Free(ctx context.Context, port int) error {
+	if port != httpPort && port != httpsPort {
+		return nil // however slow the edge is
+	}
 	for {
 		p.mu.Lock()
 		d, moved := p.cfg.web(port).String(), p.status.moved

@@ -2,8 +2,6 @@ package containerd
 
 import (
 	"context"
-	"fmt"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -12,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/procstate"
 )
 
 // The watchdog counts ticks instead of reading a clock, so that time during which the agent itself did not run is not
@@ -121,15 +120,6 @@ func responds(ctx context.Context, address string) bool {
 // isBusy reports whether a daemon is running, is waiting for a CPU or a disk, or has not finished starting. A restart
 // would not help such a daemon.
 func isBusy(pid int, address string) bool {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)) // the pattern is well formed
-	stopped := false
-	for _, path := range threads {
-		switch stat, _ := readStat(path); stat.state { // a thread may have exited
-		case 'R', 'D':
-			return true
-		case 'T', 't':
-			stopped = true
-		}
-	}
-	return !stopped && !listens(address) // it listens once it has reconnected to all shims
+	now := procstate.Of(pid)
+	return now.Runnable || !now.Stopped && !listens(address) // it listens once it has reconnected to all shims
 }

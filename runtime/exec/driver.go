@@ -92,7 +92,7 @@ func Open(cfg Config) (*Driver, error) {
 	if d.boot, err = bootID(); err != nil {
 		return nil, fmt.Errorf("open exec driver: %w", err)
 	}
-	if d.mode, err = d.probeIsolation(cfg.Isolation); err != nil {
+	if d.mode, err = d.probeIsolation(cfg.Isolation, probeTimeout); err != nil {
 		return nil, fmt.Errorf("open exec driver: %w", err)
 	}
 	d.groups = probeCgroups(d.log)

@@ -2,6 +2,7 @@ package exec
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"syscall"
@@ -40,9 +41,15 @@ func (m isolation) attributes() *syscall.SysProcAttr {
 	return a
 }
 
+// probeTimeout bounds one try of probeIsolation. It takes milliseconds, but a slow machine that has just booted must
+// first load the program from its disk.
+const probeTimeout = 3 * time.Minute
+
+var errProbeTimeout = errors.New("a test process did not start")
+
 // probeIsolation finds out what works by trying: user 0 may be 0 in a user namespace only, and others may be allowed
 // more than it seems, or less.
-func (d *Driver) probeIsolation(want string) (isolation, error) {
+func (d *Driver) probeIsolation(want string, timeout time.Duration) (isolation, error) {
 	modes := []isolation{{namespaces: true}, {namespaces: true, userns: true}}
 	if os.Geteuid() == 0 {
 		modes = modes[:1]
@@ -59,8 +66,11 @@ func (d *Driver) probeIsolation(want string) (isolation, error) {
 	}
 	var err error
 	for _, m := range modes {
-		if err = d.tryIsolation(m); err == nil {
+		if err = d.tryIsolation(m, timeout); err == nil {
 			return m, nil
+		}
+		if errors.Is(err, errProbeTimeout) { // says nothing about what works, so a weaker mode is no answer
+			break
 		}
 		d.log.Debug("isolation does not work here", "namespaces", m.namespaces, "userns", m.userns, "error", err)
 	}
@@ -68,9 +78,14 @@ func (d *Driver) probeIsolation(want string) (isolation, error) {
 }
 
 // tryIsolation starts an init process that sets everything up and starts nothing.
-func (d *Driver) tryIsolation(m isolation) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+func (d *Driver) tryIsolation(m isolation, timeout time.Duration) (err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	defer func() {
+		if deadline, _ := ctx.Deadline(); err != nil && !time.Now().Before(deadline) {
+			err = fmt.Errorf("%w within %s; check whether the machine is overloaded", errProbeTimeout, timeout)
+		}
+	}()
 	dir, err := os.Open(d.cfg.Dir)
 	if err != nil {
 		return err

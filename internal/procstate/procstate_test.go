@@ -1,0 +1,44 @@
+package procstate
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/internal/waitfor"
+)
+
+func TestSamples(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", "while :; do :; done")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	until := func(what string, holds func(Sample) bool) (s Sample) {
+		t.Helper()
+		if _, err := waitfor.True(t.Context(), time.Minute, 10*time.Millisecond, func(context.Context) error {
+			if s = Of(cmd.Process.Pid); !holds(s) {
+				return fmt.Errorf("the sample is %+v", s)
+			}
+			return nil
+		}); err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+		return s
+	}
+	until("it computes", func(s Sample) bool { return s.Runnable && s.CPU > 0 })
+	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	stopped := until("it is stopped", func(s Sample) bool { return s.Stopped && !s.Runnable })
+	if !stopped.BusySince(Sample{}) || stopped.BusySince(stopped) {
+		t.Errorf("%+v must be busy since its start, and not since it stopped", stopped)
+	}
+	if err := cmd.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	_ = cmd.Wait() // it was killed
+	until("it has exited", func(s Sample) bool { return s == Sample{} })
+}

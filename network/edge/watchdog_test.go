@@ -1,0 +1,96 @@
+package edge
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/internal/procstate"
+)
+
+func TestWhenASilentEdgeIsKilled(t *testing.T) {
+	cpu := func(perTick time.Duration) func(int) procstate.Sample {
+		return func(tick int) procstate.Sample { return procstate.Sample{CPU: time.Duration(tick) * perTick} }
+	}
+	for name, c := range map[string]struct {
+		sample func(tick int) procstate.Sample
+		want   int
+	}{
+		"stopped":          {func(int) procstate.Sample { return procstate.Sample{Stopped: true} }, 5},
+		"deadlocked":       {cpu(0), 5},
+		"waits for a CPU":  {func(int) procstate.Sample { return procstate.Sample{Runnable: true} }, 600},
+		"gets 1% of a CPU": {cpu(10 * time.Millisecond), 600},
+		"spins":            {cpu(time.Second), 61},
+		"loads 32 CPUs":    {cpu(32 * time.Second), 60},
+	} {
+		var s silence
+		for !s.hung() {
+			s.add(c.sample(s.ticks))
+		}
+		if s.ticks != c.want {
+			t.Errorf("%s: killed after %d ticks, want %d", name, s.ticks, c.want)
+		}
+	}
+}
+
+// starve keeps a process from running until the returned function is called. The freezer of cgroup v1 shows it as
+// waiting for a disk. That of cgroup v2 shows it as sleeping, and a CPU quota leaves it enough time to respond.
+func starve(t *testing.T, pid int) (release func()) {
+	t.Helper()
+	const root, file, limit, free = "/sys/fs/cgroup/freezer", "freezer.state", "FROZEN", "THAWED"
+	dir := filepath.Join(root, fmt.Sprint("drover-test-", pid))
+	write := func(dir, file, text string) error { return os.WriteFile(filepath.Join(dir, file), []byte(text), 0) }
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		t.Skipf("cannot use the freezer of cgroup v1: %v", err)
+	}
+	release = func() { _ = errors.Join(write(dir, file, free), write(root, "cgroup.procs", strconv.Itoa(pid))) }
+	t.Cleanup(func() {
+		release()
+		if err := os.Remove(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := errors.Join(write(dir, "cgroup.procs", strconv.Itoa(pid)), write(dir, file, limit)); err != nil {
+		t.Skipf("cannot limit a process: %v", err)
+	}
+	return release
+}
+
+func TestStarvedEdgeIsReportedAndNotKilled(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, 22)
+	p, end := n.agent(shop())
+	n.until("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
+	pid := n.edge(0)
+	release := starve(t, pid)
+	fault := func(want string) func() error {
+		return func() error {
+			if got := p.Fault(); !strings.Contains(got, want) || want == "" && got != "" {
+				return fmt.Errorf("the fault is %q, want %q", got, want)
+			}
+			return nil
+		}
+	}
+	n.until("it is reported", fault("does not respond"))
+	if err := p.Free(t.Context(), 20000); err != nil {
+		t.Errorf("an allocation does not get a port that the edge never has: %v", err)
+	}
+
+	end() // the next agent waits for it too
+	p, _ = n.agent(shop())
+	n.until("the next agent reports it", fault("does not respond"))
+	if !p.Answers() {
+		t.Error("containers that start now would never use the cluster's DNS")
+	}
+	release()
+	n.until("the report ends", fault(""))
+	n.until("a name resolves again", n.resolves("web.", "NOERROR 10.127.0.1"))
+	if now := n.pid(); now != pid {
+		t.Errorf("process %d responds, want %d as before", now, pid)
+	}
+}
