@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os/exec"
 	"path/filepath"
@@ -150,6 +151,11 @@ func (c *cluster) KillDaemon(node int, name string) error {
 		}
 	}
 	return soak.ErrNotRunning
+}
+
+// DamageNetwork applies at least one kind of damage.
+func (c *cluster) DamageNetwork(node int, r *rand.Rand) error {
+	return c.herd.Nodes[node].DamageNetwork(1 + herd.Damage(r.IntN(int(herd.AllDamage))))
 }
 
 // FlushFirewall deletes all tables, as `nft flush ruleset` does.

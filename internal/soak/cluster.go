@@ -3,6 +3,7 @@ package soak
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"net/http"
 
 	"github.com/drover-io/drover/api"
@@ -55,6 +56,8 @@ type Kernel interface {
 	KillDaemon(node int, name string) error
 	// FlushFirewall deletes a machine's nftables rules.
 	FlushFirewall(node int) error
+	// DamageNetwork removes a random part of the links, routes, addresses and sysctls that the agent has configured.
+	DamageNetwork(node int, r *rand.Rand) error
 	// Usage counts what a node holds, such as "goroutines".
 	Usage(ctx context.Context, node int) (map[string]int, error)
 }

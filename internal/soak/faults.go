@@ -18,7 +18,7 @@ type fault func(ctx context.Context, m *model, n *node, r *rand.Rand) (heal func
 func faults() []fault {
 	return []fault{
 		killAgent, freezeAgent, killContainerd, killEdge, rebootNode, rebootNode, rebootAll, isolateNode, splitCluster,
-		flushFirewall, shutDownNode,
+		flushFirewall, restartNetworkManager, shutDownNode,
 	}
 }
 
@@ -115,6 +115,11 @@ func killEdge(_ context.Context, m *model, n *node, _ *rand.Rand) (func() error,
 
 func flushFirewall(_ context.Context, m *model, n *node, _ *rand.Rand) (func() error, error) {
 	return nil, m.inKernel(n, "flush the firewall", func() error { return m.kernel.FlushFirewall(n.index) })
+}
+
+func restartNetworkManager(_ context.Context, m *model, n *node, r *rand.Rand) (func() error, error) {
+	return nil, m.inKernel(n, "let a network manager remove what it does not know from the network",
+		func() error { return m.kernel.DamageNetwork(n.index, r) })
 }
 
 // inKernel injects a fault that needs a running kernel.
