@@ -35,7 +35,7 @@ func (a *Agent) keepKeys(ctx context.Context) error {
 				warned = problem
 			}
 		}
-		if want := a.keyring(); want != told && want > 0 {
+		if want := a.wantedKeyring(ctx); want != told && want > 0 {
 			if err := a.renewKeys(ctx, want); err == nil {
 				told = want
 			} else if ctx.Err() == nil {
@@ -78,6 +78,21 @@ func (a *Agent) keyring() uint64 {
 		return a.server.Keyring()
 	}
 	return a.client.Keyring()
+}
+
+// wantedKeyring is the keyring that this agent should hold; 0 if unknown. A server without state asks the others: if
+// the gossip key was replaced since it got its keys, the leader cannot see it and would never add it to Raft.
+func (a *Agent) wantedKeyring(ctx context.Context) uint64 {
+	if known := a.keyring(); known > 0 || a.server == nil || !a.Secured() {
+		return known
+	}
+	ctx, cancel := context.WithTimeout(ctx, vouchWithin)
+	defer cancel()
+	got, err := a.askKeys(ctx, a.guard.keys())
+	if err != nil {
+		return 0 // no server responds; this is asked again
+	}
+	return got.Keys
 }
 
 // membersChanged rises when a member may have been removed.
