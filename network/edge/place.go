@@ -10,7 +10,7 @@ import (
 )
 
 // The socket by which an agent finds its edge is a file in the agent's data directory. Whoever answers there is the
-// edge: one whose file is replaced or removed, alone or with the whole directory, ends by itself.
+// edge: one whose file is replaced, removed or moved, alone or with the whole directory, ends by itself.
 const (
 	placeName = "edge.sock"
 	nextName  = "edge.sock.next" // of an edge that has not yet shown that it works
@@ -25,11 +25,24 @@ func within(dir *os.File, name string) string {
 // place is what an edge looks at to see whether it still is the edge.
 type place struct {
 	dir  *os.File
+	path string // of dir when the edge started
 	file unix.Stat_t
 }
 
+// pathOf is where an open directory is now; "" if the kernel does not say.
+func pathOf(dir *os.File) string {
+	path, _ := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", dir.Fd()))
+	return path
+}
+
+// moved reports whether the directory was renamed: the next agent would not find this edge, nor get its ports.
+func (p place) moved() bool {
+	now := pathOf(p.dir)
+	return now != "" && p.path != "" && now != p.path
+}
+
 func findPlace(dir *os.File) (place, error) {
-	p := place{dir: dir}
+	p := place{dir: dir, path: pathOf(dir)}
 	if err := unix.Fstatat(int(dir.Fd()), nextName, &p.file, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return p, fmt.Errorf("look for %s: %w", nextName, err)
 	}
@@ -40,13 +53,13 @@ func findPlace(dir *os.File) (place, error) {
 func (p place) held() bool {
 	var now unix.Stat_t
 	err := unix.Fstatat(int(p.dir.Fd()), placeName, &now, unix.AT_SYMLINK_NOFOLLOW)
-	return err == nil && now.Ino == p.file.Ino && now.Mtim == p.file.Mtim // numbers are used again
+	return err == nil && !p.moved() && now.Ino == p.file.Ino && now.Mtim == p.file.Mtim // numbers are used again
 }
 
 // lost is why a place is held no more.
 func (p place) lost() error {
 	var now unix.Stat_t
-	if unix.Fstatat(int(p.dir.Fd()), placeName, &now, unix.AT_SYMLINK_NOFOLLOW) == nil {
+	if unix.Fstatat(int(p.dir.Fd()), placeName, &now, unix.AT_SYMLINK_NOFOLLOW) == nil && !p.moved() {
 		return errReplaced
 	}
 	return errGone

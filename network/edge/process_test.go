@@ -318,6 +318,20 @@ func TestEdgeEndsWithTheDataDirectory(t *testing.T) {
 	n.until("the edge ends", func() error { return alive(pid, false) })
 }
 
+func TestEdgeEndsWhenTheDataDirectoryIsMoved(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, 31)
+	_, end := n.agent(shop())
+	n.until("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
+	pid := n.edge(0)
+	end()
+	if err := os.Rename(n.cfg.Dir, n.cfg.Dir+".old"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(n.cfg.Dir + ".old") })
+	n.until("the edge ends", func() error { return alive(pid, false) })
+}
+
 func TestPortTakenByAnother(t *testing.T) {
 	n := newNode(t, 4)
 	var other net.PacketConn
