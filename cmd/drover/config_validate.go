@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/trust"
 )
 
 func newConfigValidate(a *app) *cobra.Command {
@@ -14,13 +15,18 @@ func newConfigValidate(a *app) *cobra.Command {
 		Use:   "validate <path>...",
 		Short: "Validate configuration files of an agent",
 		Long: `Validate the configuration that an agent would read from these files and
-directories, in this order, and from the environment.`,
+directories, in this order, and from the environment. On a member of a secure cluster,
+the files need not set what "drover up" sets: the roles and the data directory.`,
 		Example:     "  drover config validate /etc/drover.d\n  drover config validate base.hcl machine.hcl",
 		SuggestFor:  []string{"check", "test"},
 		Annotations: map[string]string{offline: "true"},
 		Args:        arguments(1, 1000),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if _, err := loadConfig(a, config.Sources{Dev: dev, Files: args, Env: a.getenv}, false); err != nil {
+			src := config.Sources{Dev: dev, Files: args, Env: a.getenv}
+			if !dev {
+				src.Flags = a.impliedByUp(src)
+			}
+			if _, err := loadConfig(a, src, false); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintln(a.out, "The configuration is valid.")
@@ -29,4 +35,14 @@ directories, in this order, and from the environment.`,
 	}
 	cmd.Flags().BoolVar(&dev, "dev", false, "validate it as for an agent started with --dev")
 	return cmd
+}
+
+// impliedByUp returns the settings that `drover up` adds, if this machine is a member and no configured server.
+func (a *app) impliedByUp(src config.Sources) []config.Flag {
+	cfg, _, err := config.Load(src)
+	dataDir := orElse(cfg.DataDir, a.machine.path(usualDataDir))
+	if err != nil || cfg.Server.Enabled || !trust.Has(dataDir) {
+		return nil
+	}
+	return []config.Flag{{Name: "client", Value: "true"}, {Name: "data-dir", Value: dataDir}}
 }
