@@ -230,8 +230,8 @@ func lockDir(path string) (*os.File, error) {
 		if text, err := io.ReadAll(io.LimitReader(f, 32)); err == nil && len(text) > 0 {
 			holder = "the agent with PID " + strings.TrimSpace(string(text))
 		}
-		return nil, fmt.Errorf("%w by %s: stop it, or give this agent its own directory (--data-dir)", errLocked,
-			holder)
+		return nil, fmt.Errorf("%w by %s: stop it (`systemctl stop drover`, if it is a service), or give this agent "+
+			"its own directory (--data-dir)", errLocked, holder)
 	}
 	// The file stays when the agent ends: removing it would let two agents lock two files of that name.
 	err = f.Truncate(0)

@@ -117,7 +117,7 @@ func refusals(v *api.RecoveryView) []string {
 		case p.Newer:
 			out = append(out,
 				fmt.Sprintf("server %s has a newer log (entry %d of term %d, this one ends with %d of term %d): "+
-					"recover from there, with --address",
+					"run the recovery on that server",
 					nameOr(p), p.LastIndex, p.LastTerm, v.LastIndex, v.LastTerm))
 		case !p.Voter:
 			continue
@@ -244,7 +244,7 @@ func refuseRecovery(v *api.RecoveryView, req *api.RecoverRequest) error {
 		return api.NewError(api.CodeConflict, "to go back to a backup use `drover operator snapshot restore`",
 			"the cluster has a leader at %s: nothing to recover", v.Leader)
 	case v.LastIndex == 0:
-		return api.NewError(api.CodeConflict, "ask a server that has one, with --address",
+		return api.NewError(api.CodeConflict, "run the recovery on a server that has one",
 			"this server has no log to recover from")
 	case req.LastIndex != v.LastIndex || req.LastTerm != v.LastTerm:
 		return api.NewError(api.CodeConflict, "look again",

@@ -4,7 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
+	"net/netip"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,22 +22,23 @@ func newRecover(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover a cluster that lost most of its servers",
-		Long: `Recover a cluster after the majority of its servers is lost for good. Connect to
-the surviving server with --address; if there are several, to the one with the
-newest log. Its agent must be running.
+		Long: `Recover a cluster after the majority of its servers is lost for good. Run this as
+root on the surviving server; if there are several, on the one with the newest log.
+Its agent must be running. From another machine, use --address and a token.
 
 The command shows which servers are left and what is at risk, and asks before it
 changes anything. The survivor then leads the cluster alone. Tasks keep running,
-nodes reconnect, and servers with an empty data directory join again.
+nodes reconnect, and former servers join again once their raft/ is moved away.
 
 If servers are only stopped or cut off, bring them back instead: that loses
 nothing. Recovery is refused while there is a leader, and, without --force, while a
 majority answers or another server has a newer log.`,
-		Example: `  drover operator recover --address http://10.0.0.1:4646 --dry-run
-  drover operator recover --address http://10.0.0.1:4646`,
+		Example: `  drover operator recover --dry-run
+  drover operator recover`,
 		Args: arguments(0, 0),
-		RunE: a.ask(func(ctx context.Context, c *api.Client, _ []string) error {
-			v, err := c.SurveyRecovery(ctx)
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx := cmd.Context()
+			c, v, err := a.surveyRecovery(ctx)
 			if err != nil {
 				return err
 			}
@@ -57,13 +62,60 @@ majority answers or another server has a newer log.`,
 				return err
 			}
 			return s.print(a.out, resp, func(w io.Writer) error { return printRecovered(w, resp, v) })
-		}),
+		},
 	}
 	s.addProgramFlags(cmd)
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	cmd.Flags().BoolVar(&force, "force", false, "recover even if others answer; entries that only they have are lost")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would happen and exit")
 	return cmd
+}
+
+// surveyRecovery connects to the surviving server. Without a leader nobody can create a token, so root needs none even
+// if --address or a context names this machine's agent by its IP address.
+func (a *app) surveyRecovery(ctx context.Context) (*api.Client, *api.RecoveryView, error) {
+	c, err := a.client()
+	if err != nil {
+		return nil, nil, err
+	}
+	anonymous := a.askedToken() == "" && !strings.HasPrefix(a.asks.url, "unix://")
+	if anonymous && a.isLocalAgent(a.asks.url) {
+		if local := a.localAgent(); local.err == nil && strings.HasPrefix(local.url, "unix://") {
+			if c, err = api.New(api.Config{Addr: local.url}); err != nil {
+				return nil, nil, err
+			}
+			a.asked, a.asks, anonymous = c, local, false
+		}
+	}
+	v, err := c.SurveyRecovery(ctx)
+	if err != nil && anonymous && ctx.Err() == nil {
+		err = fmt.Errorf("%s\n  Without a token, run `drover operator recover` as root on the surviving server",
+			explain(a, err))
+	}
+	return c, v, err
+}
+
+// isLocalAgent reports whether an address is that of the only agent of this machine.
+func (a *app) isLocalAgent(address string) bool {
+	here := a.agentsHere().own
+	own, err := net.InterfaceAddrs()
+	return err == nil && len(here) == 1 && sameListener(address, here[0].url, own)
+}
+
+// sameListener reports whether address has the port of the URL local, and an IP address of this machine.
+func sameListener(address, local string, own []net.Addr) bool {
+	hostPort := func(url string) (netip.AddrPort, error) {
+		if _, rest, ok := strings.Cut(url, "://"); ok {
+			url = rest
+		}
+		return netip.ParseAddrPort(strings.Replace(strings.TrimSuffix(url, "/"), "localhost:", "127.0.0.1:", 1))
+	}
+	named, err := hostPort(address)
+	agent, bad := hostPort(local)
+	return err == nil && bad == nil && named.Port() == agent.Port() && slices.ContainsFunc(own, func(x net.Addr) bool {
+		n, ok := x.(*net.IPNet)
+		return ok && n.IP.Equal(named.Addr().AsSlice())
+	})
 }
 
 func printSurvey(w io.Writer, v *api.RecoveryView) error {
@@ -117,9 +169,11 @@ func printRecovered(w io.Writer, resp *api.RecoverResponse, v *api.RecoveryView)
 Nodes stop no allocation until they have reported what they run.
 
 Next
-  * Check the cluster: drover operator raft list-peers, drover node status
-  * Start the other servers with an empty data directory, or move raft/ out of theirs.
-    They join by themselves; three servers survive the loss of one.
+  * On any other former server, stop the agent, move raft/ out of its data directory
+    and start it again. It joins by itself.
+  * Remove each server that will not return: drover node remove <node>
+  * Replace it: drover invite --server prints the command for a new machine.
+  * Check for three voters: drover operator raft list-peers, drover health
 `, orElse(v.Name, v.NodeID), resp.Index, resp.Generation)
 	return err
 }

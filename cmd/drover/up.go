@@ -45,7 +45,8 @@ here. Others use the cluster from their machines by "drover login", once
 "drover invite --user" has invited them.
 
 A cluster that has lost all its servers begins again here with --restore and its
-recovery code. Its nodes return by themselves, with what they run.`,
+recovery code. Its nodes return by themselves, with what they run. Like the service,
+--restore reads ` + configDir + `, unless --config or --data-dir is given.`,
 		Example: "  drover up\n  drover up --service\n  drover up --data-dir /srv/drover --node-class ssd\n" +
 			"  drover up --restore backup.snap --recovery-code dr1-…",
 		Annotations: map[string]string{offline: "true"},
@@ -129,6 +130,9 @@ func (a *app) runMember(cmd *cobra.Command, files []string, how *agent.Membershi
 	})
 	if service, err := cmd.Flags().GetBool("service"); service || err != nil {
 		return errors.Join(err, a.serve(cmd, files, given, how))
+	}
+	if how.Restore != "" && len(files) == 0 && !cmd.Flags().Changed("data-dir") && a.machine.has(configDir) {
+		files = []string{a.machine.path(configDir)} // restore where the service will look
 	}
 	src := config.Sources{Files: files, Env: a.getenv, Flags: append(given, config.Flag{Name: "client", Value: "true"})}
 	cfg, _, err := config.Load(src)
