@@ -32,7 +32,7 @@ func (a *Agent) backend() apiserver.Backend {
 		Metrics: a.metrics.Registry, Tools: a, Logger: a.log.Named("http"), Limits: a.apiLimits(),
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.ui(), UILabel: a.uiLabel,
 		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer,
-		Panics: a.panics, Rejected: a.rejections.add,
+		Panics: a.panics, Rejected: a.rejections.add, Doctor: doctor{a},
 	}
 	resolver := node.ImageResolver{Peers: a.peers}
 	if s := a.server; s != nil {
@@ -116,7 +116,7 @@ func parseJob(data []byte) (*state.Job, []string, error) {
 
 func (a *Agent) ping() api.PingResponse {
 	return api.PingResponse{NodeID: a.self.id.NodeID, ClusterID: a.self.ClusterID(), Boot: a.self.Boot(),
-		Server: a.server != nil}
+		Server: a.server != nil, Date: a.opts.Clock().UnixNano()}
 }
 
 // clusterNow is cluster time; off the leader it stands still at the newest stamp.

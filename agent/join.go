@@ -195,12 +195,15 @@ type temporaryError struct{ error }
 func classifyJoinError(err error) error {
 	var dns *net.DNSError
 	var handshake handshakeError
+	var op *net.OpError
 	var e *api.Error
 	switch {
 	case errors.As(err, &dns) && dns.IsNotFound:
 		return dns
 	case errors.As(err, &handshake) && !interrupted(handshake.error): // another cluster, or another program
 		return handshake.error
+	case errors.As(err, &op) && op.Op == "dial":
+		return temporaryError{op.Err}
 	case !errors.As(err, &e): // the response broke off
 		return temporaryError{err}
 	case slices.Contains([]string{api.CodeUnreachable, api.CodeTimeout, api.CodeUnknownOutcome, api.CodeNoLeader,

@@ -67,6 +67,7 @@ type PingResponse struct {
 	ClusterID string
 	Boot      uint64
 	Server    bool
+	Date      int64 `json:",omitempty"` // its wall clock, in nanoseconds since the Unix epoch; 0 from older agents
 }
 
 // BootstrapRequest asks another server whether both may bootstrap a cluster.

@@ -197,6 +197,7 @@ func Routes() []Route {
 		topologyRoutes(),
 		uiRoutes(),
 		agentRoutes(),
+		doctorRoutes(),
 		metricsRoutes(),
 		operatorRoutes(),
 		networkRoutes(),

@@ -35,6 +35,7 @@ type Backend struct {
 	Decider  Decider        // servers only
 	Ping     PingFunc       // every agent; must not block
 	Tools    Tools          // every agent; nil disables them
+	Doctor   Doctor         // every agent, optional
 	Images   Images         // agents that store images
 	Volumes  Volumes        // agents that run allocations
 

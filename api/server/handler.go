@@ -52,6 +52,7 @@ func routes() ([]route, error) {
 		topologyHandlers(),
 		uiHandlers(),
 		agentHandlers(),
+		doctorHandlers(),
 		metricsHandlers(),
 		operatorHandlers(),
 		networkHandlers(),

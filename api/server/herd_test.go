@@ -108,6 +108,7 @@ func (h *herd) start(id string, server bool, change func(*Backend)) *agent {
 	}
 	b.Images, b.ResolveImages = imagesFake{a}, imagesFake{a}.resolve
 	b.Volumes, b.ParseFile = volumesFake{}, fakeParseFile
+	b.Doctor = doctorFake{}
 	if server {
 		b.ImageNodes = imagesFake{a}
 		a.store = state.NewStore()

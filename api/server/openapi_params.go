@@ -44,6 +44,7 @@ func commonParameters() map[string]queryParameter {
 		"version":      {number, "a version of the job; the current one without it"},
 		"filter": {object{"type": "string", "maxLength": maxFilter},
 			`only items that match an expression, such as Status == "running" and Meta.team == "x"`},
+		"outbound":             {flag, "do not have the other nodes probe this one"},
 		"follow":               {flag, "continue with what is new"},
 		"payload":              {text, "row, or none for events that only name their rows"},
 		"every":                {text, "pause between two lines, at most 1m; a line has each row that changed once"},

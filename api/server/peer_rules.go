@@ -48,6 +48,10 @@ func senderOf(body any) string {
 		return req.NodeID
 	case *api.VariablesRequest:
 		return req.NodeID
+	case *api.ProbeMeRequest:
+		return req.NodeID
+	case *api.DatagramRequest:
+		return req.NodeID
 	case *api.DataTransferRequest:
 		return req.NodeID
 	}

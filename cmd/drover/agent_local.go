@@ -144,6 +144,9 @@ func peerUID(conn net.Conn) (int, error) {
 	return int(cred.Uid), nil
 }
 
+// Values of target.from when the user has named no agent.
+const fromDefault, fromThisMachine = "the default", "the agent of this machine"
+
 // target is the agent that a command asks.
 type target struct {
 	url  string
@@ -207,10 +210,10 @@ func (a *app) chooseAgent(here localAgents) (target, *agentHere) {
 		own = append(own, x.url)
 	}
 	url, err := pickAgent(own, a.fallback)
-	t := target{url: url, err: err, from: "the default", next: "no agent runs here: start one with `drover agent " +
+	t := target{url: url, err: err, from: fromDefault, next: "no agent runs here: start one with `drover agent " +
 		"--dev`, or name another with --address, DROVER_ADDR or `drover context`"}
 	if i := slices.Index(own, url); i >= 0 {
-		t.from, t.next = "the agent of this machine", "it runs and does not answer: see its log"
+		t.from, t.next = fromThisMachine, "it runs and does not answer: see its log"
 		return t, &here.own[i]
 	}
 	if len(here.foreign) > 0 {

@@ -26,6 +26,11 @@ func runAgent(ctx context.Context, a *app, src config.Sources, how *agent.Member
 	}
 	started := a.announceStart()
 	defer started()
+	stopChecks, err := a.checkStart(ctx, cfg, how)
+	if err != nil {
+		return err
+	}
+	defer stopChecks()
 	temporary := cfg.DataDir == ""
 	discard, err := cfg.MakeDataDir()
 	if err != nil {

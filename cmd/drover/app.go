@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/preflight"
 	"github.com/drover-io/drover/runtime"
 )
 
@@ -50,11 +51,14 @@ type app struct {
 	fallback  string // the URL to ask where none is found
 
 	patience time.Duration // how long to wait for a local agent that is starting or slow
+
+	gather func(context.Context, preflight.Spec) preflight.Facts // reads this machine
 }
 
 func newApp(in io.Reader, out, errOut io.Writer) *app {
 	return &app{in: in, out: out, err: errOut, getenv: os.Getenv, notify: signal.Notify, machine: thisMachine(),
-		announced: "drover/agent/", fallback: api.DefaultAddr, link: "/run/drover.sock", patience: agentPatience}
+		announced: "drover/agent/", fallback: api.DefaultAddr, link: "/run/drover.sock", patience: agentPatience,
+		gather: preflight.Gather}
 }
 
 // env reads DROVER_<name>, or else NOMAD_<name>.

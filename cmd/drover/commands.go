@@ -56,6 +56,7 @@ func commands(a *app) []*cobra.Command {
 	}
 	other := []*cobra.Command{
 		newHealth(a),
+		newDoctor(a),
 		newTop(a),
 		newExplain(a),
 		newFmt(a),

@@ -275,6 +275,7 @@ func (h *herd) app(in io.Reader, out, errOut io.Writer) *app {
 	}
 	a.drivers = map[string]runtime.Driver{"fake": fake.New(fake.NewMachine())}
 	a.machine = machine{root: filepath.Join(h.tmp, "machine"), traces: noTraces}
+	a.gather = healthyMachine
 	a.link = filepath.Join(h.tmp, "drover.sock")
 	a.announced, a.fallback = fmt.Sprintf("drover/test/%d/%p/", os.Getpid(), h), h.nobody()
 	return a

@@ -141,6 +141,9 @@ func (a *app) serve(cmd *cobra.Command, files []string, flags []config.Flag, how
 	if err != nil {
 		return err
 	}
+	if err := a.checkService(ctx, how); err != nil {
+		return err
+	}
 	begins, err := m.enrol(ctx, how)
 	if err != nil {
 		return err

@@ -39,6 +39,9 @@ are invited get in, and all that agents say to each other is encrypted.
 
 On a machine that is a member already, "up" starts its agent again.
 
+The machine is checked first, as by "drover doctor". A port that is in use stops
+the first start; other problems are printed as warnings, with their fixes.
+
 The agent runs in the foreground, or with --service as a service of systemd that
 starts with the machine. Its data is in ` + usualDataDir + `. Root needs no token
 here. Others use the cluster from their machines by "drover login", once
@@ -77,6 +80,9 @@ service of systemd. The address is that of any server.
 
 The first two machines that join become servers, too, so that the cluster survives
 the loss of one; later ones only run work.
+
+The machine is checked first, as by "drover up", and its clock is compared with
+the server's.
 
 A server that is slow, unreachable or without a leader is tried again until --timeout.
 A join that timed out or was interrupted can be repeated with the same invitation.`,

@@ -72,7 +72,7 @@ var arrows = map[string][]string{
 	},
 	"agent": {
 		"agent/alerts", "agent/config", "agent/metrics", "agent/peers", "agent/server", "agent/node", "state", "gossip",
-		"jobspecs",
+		"jobspecs", "internal/preflight",
 		"jobspecs/apart", "runtime",
 		"runtime/containerd", "runtime/exec", "consensus", "api", "api/server", "api/nomad", "network/edge",
 		"network/proxy", "trust", "ui",
@@ -85,12 +85,13 @@ var arrows = map[string][]string{
 	"cmd/drover": {
 		"agent", "agent/config", "api", "jobspecs", "jobspecs/compose", "jobspecs/apart",
 		"state", "runtime", "runtime/containerd",
-		"runtime/containerd/embedded",
+		"runtime/containerd/embedded", "internal/preflight",
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
 	},
 
 	"internal/soak":          {"api", "state", "jobspecs", "internal/soak/workload"},
 	"internal/soak/workload": {},
+	"internal/preflight":     {"agent/config", "api", "network/nft", "runtime", "state"},
 	"internal/checkstatus":   {"state"},
 	"internal/inbound":       {"state"},
 

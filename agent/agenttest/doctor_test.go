@@ -1,0 +1,56 @@
+package agenttest
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+)
+
+// TestDiagnosisNeedsNoLeader: root of a worker learns of a skewed clock, and of the two servers that are cut off.
+func TestDiagnosisNeedsNoLeader(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *invited) {
+		c.joinAll()
+		worker := c.Nodes[3]
+		diagnose := func() *api.Diagnosis {
+			d, err := worker.Root().Diagnose(t.Context(), api.AgentRef{}, false)
+			if err != nil {
+				t.Fatal(err)
+			}
+			// The simulated network carries gossip's streams apart from TCP. A test in e2e probes that port.
+			d.Probes = slices.DeleteFunc(d.Probes, func(p api.PortProbe) bool {
+				return p.Purpose == api.PurposeGossip && p.Protocol == "tcp"
+			})
+			return d
+		}
+		d := diagnose()
+		if len(d.Probes) != 3*3*2 || slices.ContainsFunc(d.Probes, func(p api.PortProbe) bool {
+			return p.Status != api.FindingOK
+		}) {
+			t.Errorf("want three ports of three nodes, open in both directions: %+v", d.Probes)
+		}
+
+		c.Net.Isolate(c.Nodes[1].Host)
+		c.Net.Isolate(c.Nodes[2].Host)
+		worker.Skew.Store(int64(10 * time.Second))
+		time.Sleep(time.Minute)
+		d = diagnose()
+		for _, p := range d.Probes {
+			want := api.FindingOK
+			if p.ToID == c.Nodes[1].ID() || p.ToID == c.Nodes[2].ID() {
+				want = api.FindingFailed
+			} else if p.FromID == c.Nodes[1].ID() || p.FromID == c.Nodes[2].ID() {
+				want = api.FindingSkipped
+			}
+			if p.Status != want {
+				t.Errorf("want %s: %+v", want, p)
+			}
+		}
+		if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool {
+			return f.Node == c.Nodes[0].Name && f.Message == "the clock is 10s behind that of "+worker.Name
+		}) {
+			t.Errorf("no skew: %+v", d.Findings)
+		}
+	})
+}

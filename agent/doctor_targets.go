@@ -1,0 +1,91 @@
+package agent
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/gossip"
+	"github.com/drover-io/drover/state"
+)
+
+// probeTarget is another member. An address is "" where it is unknown.
+type probeTarget struct {
+	id, name         string
+	rpc, gossip, api string
+	gossips          bool // gossip knows it
+}
+
+// probeTargets lists the other members. Gossip alone is not enough: a node whose gossip is blocked is missing there.
+func (d doctor) probeTargets() []probeTarget {
+	var out []probeTarget
+	seen := map[string]bool{d.NodeID(): true}
+	for _, m := range d.members.all() {
+		if !seen[m.Tags.ID] && m.Status != gossip.Left {
+			out = append(out, probeTarget{id: m.Tags.ID, name: m.Tags.Name, rpc: m.Tags.PeerAddr, gossip: m.Addr,
+				api: m.Tags.HTTPAddr, gossips: true})
+		}
+		seen[m.Tags.ID] = true
+	}
+	if len(seen) == 1 {
+		for _, t := range d.rememberedServers() {
+			out, seen[t.id] = append(out, t), true
+		}
+	}
+	if d.server != nil {
+		for n := range d.server.Store().Snapshot().Nodes() {
+			if !seen[n.ID] && n.Status != state.NodeStatusDown {
+				out = append(out, probeTarget{id: n.ID, name: n.Name, rpc: n.PeerAddr, api: n.HTTPAddr})
+			}
+		}
+	}
+	return out
+}
+
+// rememberedServers are the other servers that the node was given with its keys. The table of the pod network, where
+// the node has one, says which of them are still members.
+func (d doctor) rememberedServers() (out []probeTarget) {
+	m, table := d.guard.keys(), d.NetTable()
+	if m == nil || len(m.Peers) != len(m.Servers) {
+		return nil
+	}
+	for i, rpc := range m.Peers {
+		t := probeTarget{name: hostOf(rpc), rpc: rpc, gossip: m.Servers[i]}
+		if table != nil {
+			at := slices.IndexFunc(table.Nodes, func(n state.NetNode) bool { return n.HostIP.String() == hostOf(rpc) })
+			if at < 0 {
+				continue
+			}
+			t.id, t.name = table.Nodes[at].ID, table.Nodes[at].Name
+		}
+		if rpc != d.addrs.peer && t.id != d.NodeID() {
+			out = append(out, t)
+		}
+	}
+	return out
+}
+
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	return host
+}
+
+// podPort returns the UDP port to which this node sends packets for a member's allocations, if it sends any.
+func (d doctor) podPort(id string) (purpose string, addr netip.AddrPort, ok bool) {
+	table := d.NetTable()
+	if table == nil || d.cfg.Network.Transport == config.TransportRouted || d.opts.Drivers != nil {
+		return "", addr, false
+	}
+	self := slices.IndexFunc(table.Nodes, func(n state.NetNode) bool { return n.ID == d.NodeID() })
+	other := slices.IndexFunc(table.Nodes, func(n state.NetNode) bool { return n.ID == id })
+	if self < 0 || other < 0 {
+		return "", addr, false
+	}
+	host := table.Nodes[other].HostIP
+	if table.Nodes[self].Key != "" && table.Nodes[other].Key != "" {
+		return api.PurposeWireGuard, netip.AddrPortFrom(host, state.EncryptedOverlayPort), true
+	}
+	return api.PurposeOverlay, netip.AddrPortFrom(host, state.OverlayPort), true
+}

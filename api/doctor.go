@@ -1,0 +1,120 @@
+package api
+
+import (
+	"context"
+	"net/url"
+	"reflect"
+	"time"
+)
+
+// Statuses of a Finding and of a PortProbe.
+const (
+	FindingOK      = "ok"
+	FindingWarning = "warning"
+	FindingFailed  = "failed"
+	FindingSkipped = "skipped" // not checked
+)
+
+// Finding is the result of one check of `drover doctor`.
+type Finding struct {
+	Node     string // its name; "" for the cluster
+	Check    string // such as "runc" or "firewall"
+	Status   string // a Finding constant
+	Message  string
+	Fix      string   `json:",omitempty"`
+	Commands []string `json:",omitempty"` // that apply the fix, as root on the node
+}
+
+// Purposes of a node's ports.
+const (
+	PurposeAPI       = "API"
+	PurposeRPC       = "Raft and RPC"
+	PurposeGossip    = "gossip"
+	PurposeOverlay   = "VXLAN"
+	PurposeWireGuard = "WireGuard"
+)
+
+// PortProbe is a test of one port of a node, from another node.
+type PortProbe struct {
+	From, To     string // names
+	FromID, ToID string
+	Addr         string // host:port; "" if unknown
+	Protocol     string // "tcp" or "udp"
+	Purpose      string // a Purpose constant
+	Status       string // FindingOK, FindingFailed or FindingSkipped
+	Detail       string `json:",omitempty"` // why it failed or was skipped
+}
+
+// With returns the probe with a result.
+func (p PortProbe) With(status, detail string) PortProbe {
+	p.Status, p.Detail = status, detail
+	return p
+}
+
+// Diagnosis is what an agent has found out about its machine and its connections to other nodes.
+type Diagnosis struct {
+	NodeID   string
+	Findings []Finding
+	Probes   []PortProbe
+}
+
+// ProbeMeRequest asks an agent to probe the ports of the sender, at the addresses that the cluster has for it.
+type ProbeMeRequest struct {
+	NodeID string
+}
+
+// DatagramRequest asks an agent whether the datagrams that the sender is sending arrive.
+type DatagramRequest struct {
+	NodeID  string
+	Purpose string // of the port: PurposeGossip, PurposeOverlay or PurposeWireGuard
+	Nonce   string // in the datagrams
+}
+
+// DatagramResponse says whether a datagram has arrived.
+type DatagramResponse struct {
+	Arrived bool
+}
+
+func doctorRoutes() []Route {
+	return []Route{
+		{
+			Name: "agent.doctor", Method: get, Path: "/v1/agent/doctor",
+			Capability: CapAgentRead, Where: AtAgent, Query: []string{"outbound"}, Timeout: 90 * time.Second,
+			Concurrency: 8, Response: reflect.TypeFor[Diagnosis](),
+			Doc: "check an agent's machine, and probe the ports between it and other nodes",
+		},
+		{
+			Name: "node-protocol.probe-me", Method: put, Path: "/v1/node-protocol/probe-me", Peer: PeerSelf,
+			Capability: CapNode, Where: Here, Retry: true, Concurrency: 16,
+			Request: reflect.TypeFor[ProbeMeRequest](), Response: reflect.TypeFor[Diagnosis](),
+			Doc: "probe the ports of the node that asks",
+		},
+		{
+			Name: "node-protocol.datagram", Method: put, Path: "/v1/node-protocol/datagram", Peer: PeerSelf,
+			Capability: CapNode, Where: Here, Retry: true, Concurrency: 64,
+			Request: reflect.TypeFor[DatagramRequest](), Response: reflect.TypeFor[DatagramResponse](),
+			Doc: "report whether a UDP probe arrives",
+		},
+	}
+}
+
+// Diagnose has an agent check its machine and probe the other nodes. Unless outboundOnly is set, they also probe it,
+// and their clocks are compared.
+func (c *Client) Diagnose(ctx context.Context, ref AgentRef, outboundOnly bool) (*Diagnosis, error) {
+	q := url.Values{}
+	if outboundOnly {
+		q.Set("outbound", "true")
+	}
+	out, _, err := readInto[*Diagnosis](ctx, c, "agent.doctor", "", QueryOptions{}, ref.query(q))
+	return out, err
+}
+
+// ProbeMe has another agent probe the ports of this one.
+func (c *Client) ProbeMe(ctx context.Context, req *ProbeMeRequest) (*Diagnosis, error) {
+	return callInto[Diagnosis](ctx, c, exchange{route: "node-protocol.probe-me", body: req})
+}
+
+// AwaitDatagram has another agent watch for a UDP probe.
+func (c *Client) AwaitDatagram(ctx context.Context, req *DatagramRequest) (*DatagramResponse, error) {
+	return callInto[DatagramResponse](ctx, c, exchange{route: "node-protocol.datagram", body: req})
+}

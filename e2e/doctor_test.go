@@ -1,0 +1,82 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/herd"
+)
+
+// TestDoctor blocks ports with real firewall rules, between two nodes other than the one that is asked.
+func TestDoctor(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("nft"); err != nil {
+		t.Skip("needs nft")
+	}
+	h := form(t, herd.Options{Servers: 1, Clients: 2, Driver: herd.DriverExec})
+	via, from, to := h.Nodes[0], h.Nodes[1], h.Nodes[2]
+	sh := func(script string) {
+		t.Helper()
+		if _, err := to.Run(t.Context(), "/bin/sh", "-ec", "PATH=$PATH:/usr/sbin; "+script); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var report struct {
+		Findings []api.Finding
+		Probes   []api.PortProbe
+	}
+	// diagnose returns the probes that did not succeed.
+	diagnose := func(ctx context.Context) (bad []string, err error) {
+		out, exit := via.Drover(ctx, "doctor", "--json")
+		report.Findings, report.Probes = nil, nil
+		if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Probes) != 3*2*5 {
+			return nil, fmt.Errorf("want five ports between three nodes: %w\n%s", errors.Join(err, exit), out)
+		}
+		for _, p := range report.Probes {
+			if p.Status != api.FindingOK {
+				bad = append(bad, fmt.Sprintf("%s %s>%s %s/%s", p.Status, p.From, p.To, p.Purpose, p.Protocol))
+			}
+		}
+		return bad, nil
+	}
+	expect := func(what string, want ...string) {
+		t.Helper()
+		eventually(t, 30*time.Second, what, func(ctx context.Context) error {
+			bad, err := diagnose(ctx)
+			for i := range bad {
+				bad[i] = strings.Replace(bad[i], api.PurposeWireGuard, api.PurposeOverlay, 1)
+			}
+			if err == nil && !slices.Equal(bad, want) {
+				err = fmt.Errorf("%q, want %q", bad, want)
+			}
+			return err
+		})
+	}
+	expect("every port is open")
+
+	// The agent cannot override a rule in prerouting, as it cannot a cloud firewall.
+	sh(fmt.Sprintf(`nft add table ip host
+		nft add chain ip host early '{ type filter hook prerouting priority 0; }'
+		nft add chain ip host input '{ type filter hook input priority 0; }'
+		nft add rule ip host early ip saddr %[1]s udp dport '{ 4790, 4791 }' drop
+		nft add rule ip host input ip saddr %[1]s th dport 4648 drop`, from.IP))
+	path := fmt.Sprintf("failed %s>%s ", from.Name, to.Name)
+	expect("three ports are blocked", path+"VXLAN/udp", path+"gossip/tcp", path+"gossip/udp")
+	i := slices.IndexFunc(report.Findings, func(f api.Finding) bool {
+		return f.Check == "firewall" && f.Node == to.Name
+	})
+	fix := report.Findings[i].Commands
+	says(t, command(t, via, 1, "doctor"), to.Name+": "+from.Name+" cannot reach", "4648/udp (gossip)",
+		"(table ip host, chain input) blocks 4648/tcp and 4648/udp from "+from.IP.String())
+
+	sh("nft flush chain ip host early\n" + strings.Join(fix, "\n"))
+	expect("the printed commands open them")
+}

@@ -1,0 +1,124 @@
+package preflight
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/network/nft"
+)
+
+// Firewall is the packet filter of a machine, without Drover's own table.
+type Firewall struct {
+	rulesets []*ruleset
+	iface    string // that has the node's address; "" if unknown
+	err      error  // why rules are missing
+}
+
+func readFirewall(ctx context.Context, addr netip.Addr) Firewall {
+	f := Firewall{iface: interfaceOf(addr)}
+	tables, err := inputTables(addr.Is6())
+	if errors.Is(err, os.ErrPermission) {
+		return Firewall{err: errors.New("only root can read the rules")}
+	}
+	add := func(r *ruleset, err error) {
+		if f.err = errors.Join(f.err, err); err == nil {
+			f.rulesets = append(f.rulesets, r)
+		}
+	}
+	f.err = err
+	iptables, legacyTables := "iptables", "/proc/net/ip_tables_names"
+	if addr.Is6() {
+		iptables, legacyTables = "ip6tables", "/proc/net/ip6_tables_names"
+	}
+	for _, t := range tables {
+		if t.ofIptables { // nft does not show the arguments of its extensions
+			if r, err := readIptables(ctx, iptables+"-nft"); err == nil && r.chains["INPUT"] != nil {
+				add(r, nil)
+				continue
+			}
+		}
+		add(readNft(ctx, t.family, t.name, addr.Is6()))
+	}
+	// Listing a legacy table that does not exist would create it.
+	if names, _ := os.ReadFile(legacyTables); slices.Contains(strings.Fields(string(names)), "filter") {
+		add(readIptables(ctx, iptables+"-legacy"))
+	}
+	return f
+}
+
+// inputTable is a table of nftables with an input chain.
+type inputTable struct {
+	family, name string
+	ofIptables   bool // the table and the chain have the names that iptables gives them
+}
+
+// inputTables asks the kernel for the tables that filter incoming packets. Most machines have none, and need no tool.
+func inputTables(ipv6 bool) (tables []inputTable, err error) {
+	conn, err := nft.Open()
+	if err != nil {
+		return nil, err
+	}
+	families := map[int]string{unix.NFPROTO_INET: "inet", unix.NFPROTO_IPV4: "ip"}
+	if ipv6 {
+		families = map[int]string{unix.NFPROTO_INET: "inet", unix.NFPROTO_IPV6: "ip6"}
+	}
+	places, err := conn.Chains()
+	for _, p := range places {
+		family, name, c := families[int(p.Table.Family)], p.Table.Name, p.Chain
+		if family != "" && name != "drover" && c.Kind == "filter" && c.Hook == unix.NF_INET_LOCAL_IN {
+			tables = appendNew(tables, inputTable{family, name, family != "inet" && name+" "+c.Name == "filter INPUT"})
+		}
+	}
+	return tables, errors.Join(err, conn.Close())
+}
+
+func readIptables(ctx context.Context, tool string) (*ruleset, error) {
+	text, err := output(ctx, tool, "-w", "-S")
+	return parseIptables(tool, string(text)), err
+}
+
+func readNft(ctx context.Context, family, name string, ipv6 bool) (*ruleset, error) {
+	table := family + " " + name
+	text, err := output(ctx, "nft", "-j", "list", "table", family, name)
+	if err != nil {
+		return nil, fmt.Errorf("read table %s: %w", table, err)
+	}
+	return parseNft(table, text, ipv6)
+}
+
+func output(ctx context.Context, program string, args ...string) ([]byte, error) {
+	path := findProgram(program)
+	if path == "" {
+		return nil, fmt.Errorf("%s is not installed", program)
+	}
+	cmd := exec.CommandContext(ctx, path, args...)
+	cmd.WaitDelay = time.Second
+	text, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", program, errors.Join(ctx.Err(), err))
+	}
+	return text, nil
+}
+
+func interfaceOf(addr netip.Addr) string {
+	all, _ := net.Interfaces() // without a name, rules for an interface may or may not match
+	for _, i := range all {
+		addrs, _ := i.Addrs()
+		for _, a := range addrs {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr() == addr {
+				return i.Name
+			}
+		}
+	}
+	return ""
+}

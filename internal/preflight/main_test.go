@@ -1,0 +1,10 @@
+package preflight
+
+import (
+	"os"
+	"testing"
+
+	"github.com/drover-io/drover/internal/ownnet"
+)
+
+func TestMain(m *testing.M) { os.Exit(ownnet.Run(m)) }

@@ -1,0 +1,224 @@
+package preflight
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// object is a JSON object of libnftables-json(5).
+type object = map[string]any
+
+// nftParser translates the rules of one table.
+type nftParser struct {
+	sets map[string][]any // the elements of named sets and maps, by "@name"
+	ipv6 bool
+}
+
+// parseNft reads the output of `nft -j list table`.
+func parseNft(table string, text []byte, ipv6 bool) (*ruleset, error) {
+	type set struct {
+		Name string
+		Elem []any
+	}
+	var doc struct {
+		Nftables []struct {
+			Chain    *struct{ Name, Type, Hook, Policy string }
+			Set, Map *set
+			Rule     *struct {
+				Chain string
+				Expr  []any
+			}
+		}
+	}
+	if err := json.Unmarshal(text, &doc); err != nil {
+		return nil, fmt.Errorf("parse table %s: %w", table, err)
+	}
+	r := &ruleset{tool: "nft", table: table, chains: map[string]*chain{}}
+	n := nftParser{sets: map[string][]any{}, ipv6: ipv6}
+	for _, x := range doc.Nftables {
+		switch {
+		case x.Set != nil:
+			n.sets["@"+x.Set.Name] = x.Set.Elem
+		case x.Map != nil:
+			n.sets["@"+x.Map.Name] = x.Map.Elem
+		case x.Chain != nil:
+			r.chains[x.Chain.Name] = &chain{drops: x.Chain.Policy == "drop"}
+			if x.Chain.Type == "filter" && x.Chain.Hook == "input" {
+				r.inputs = append(r.inputs, x.Chain.Name)
+			}
+		}
+	}
+	for _, x := range doc.Nftables {
+		if x.Rule != nil && r.chains[x.Rule.Chain] != nil {
+			c := r.chains[x.Rule.Chain]
+			c.rules = append(c.rules, n.rules(x.Rule.Expr)...)
+		}
+	}
+	return r, nil
+}
+
+// only returns the single key of an object with its value.
+func only(v any) (key string, value any) {
+	o, _ := v.(object)
+	for key, value := range o {
+		return key, value
+	}
+	return "", nil
+}
+
+// rules translates one rule. A verdict map becomes a rule per element.
+func (n nftParser) rules(statements []any) []rule {
+	var x rule
+	for _, s := range statements {
+		kind, value := only(s)
+		arg, _ := value.(object)
+		switch kind {
+		case "counter", "log", "comment", "mangle", "set":
+		case "match":
+			x.matches = append(x.matches, n.match(arg))
+		case "vmap":
+			return n.verdictMap(x.matches, arg)
+		case "accept", "drop", "return", "continue":
+			x.verdict = kind
+		case "reject":
+			x.verdict = "drop"
+		case "jump", "goto":
+			x.verdict, x.target = kind, fmt.Sprint(arg["target"])
+		case "queue":
+			x.verdict = "unknown"
+		case "xt": // an extension of iptables, whose arguments nft does not show
+			x.matches = append(x.matches, always(maybe))
+			if arg == nil || arg["name"] == "REJECT" {
+				x.verdict = "unknown"
+			}
+		default:
+			x.matches = append(x.matches, always(maybe))
+		}
+	}
+	return []rule{x}
+}
+
+func (n nftParser) verdictMap(before []match, arg object) (out []rule) {
+	elements, ok := n.elements(arg["data"])
+	if !ok {
+		return []rule{{matches: before, verdict: "unknown"}}
+	}
+	for _, e := range elements {
+		if pair, _ := e.([]any); len(pair) == 2 {
+			x := n.rules(pair[1:])[0]
+			x.matches = append([]match{n.match(object{"op": "==", "left": arg["key"], "right": pair[0]})}, before...)
+			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// elements returns those of a list, a set or a named set.
+func (n nftParser) elements(v any) ([]any, bool) {
+	if kind, value := only(v); kind == "set" {
+		v = value
+	}
+	if name, ok := v.(string); ok {
+		list, ok := n.sets[name]
+		return list, ok
+	}
+	list, ok := v.([]any)
+	return list, ok
+}
+
+func (n nftParser) match(arg object) match {
+	op := arg["op"]
+	if op != "==" && op != "in" && op != "!=" {
+		return always(maybe)
+	}
+	values, isSet := n.elements(arg["right"])
+	if !isSet {
+		values = []any{arg["right"]}
+	}
+	applies, equals := n.field(arg["left"])
+	return func(p packet) (t truth) {
+		for _, v := range values {
+			if text, ok := valueText(v); ok {
+				t = max(t, equals(p, text))
+			} else {
+				t = max(t, maybe)
+			}
+		}
+		if op == "!=" {
+			t = t.not()
+		}
+		return min(applies(p), t)
+	}
+}
+
+// valueText writes a value as iptables does.
+func valueText(v any) (string, bool) {
+	switch v := v.(type) {
+	case string:
+		return v, !strings.HasPrefix(v, "@")
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64), true
+	}
+	kind, value := only(v)
+	arg, _ := value.(object)
+	if ends, _ := value.([]any); kind == "range" && len(ends) == 2 {
+		return fmt.Sprintf("%v:%v", ends[0], ends[1]), true
+	}
+	if kind == "elem" {
+		return valueText(arg["val"])
+	}
+	return fmt.Sprintf("%v/%v", arg["addr"], arg["len"]), kind == "prefix"
+}
+
+// comparison compares a field of a packet with one value.
+type comparison func(p packet, value string) truth
+
+// field returns whether a packet has the header that an expression reads, and how to compare its value.
+func (n nftParser) field(left any) (match, comparison) {
+	kind, value := only(left)
+	if operands, _ := value.([]any); kind == "&" && len(operands) == 2 {
+		if inner, _ := only(operands[0]); inner == "meta" {
+			return n.field(operands[0])
+		}
+	}
+	arg, _ := value.(object)
+	if kind != "payload" {
+		return always(yes), n.comparison(fmt.Sprint(kind, " ", arg["key"]))
+	}
+	equals := n.comparison(fmt.Sprint(arg["field"]))
+	switch header := arg["protocol"]; header {
+	case "ip", "ip6":
+		return always(truthOf(n.ipv6 == (header == "ip6"))), equals
+	case "tcp", "udp", "icmp", "icmpv6", "igmp", "sctp", "dccp", "udplite", "esp", "ah":
+		return func(p packet) truth { return truthOf(header == p.protocol) }, equals
+	}
+	return always(yes), equals
+}
+
+func (n nftParser) comparison(field string) comparison {
+	switch field {
+	case "dport":
+		return func(p packet, v string) truth { return inPorts(p.port, v) }
+	case "saddr":
+		return func(p packet, v string) truth { return inNetwork(p.src, v) }
+	case "daddr":
+		return func(p packet, v string) truth { return inNetwork(p.dst, v) }
+	case "protocol", "nexthdr", "meta l4proto":
+		return func(p packet, v string) truth { return isProtocol(p.protocol, v) }
+	case "meta iif", "meta iifname":
+		return func(p packet, v string) truth { return isInterface(p.in, v) }
+	case "meta nfproto":
+		return func(_ packet, v string) truth { return truthOf(n.ipv6 == (v == "ipv6")) }
+	case "ct state":
+		return func(_ packet, v string) truth { return truthOf(v == "new") }
+	case "meta pkttype":
+		return func(_ packet, v string) truth { return truthOf(v == "host" || v == "unicast") }
+	case "ct status":
+		return func(packet, string) truth { return no }
+	case "meta mark": // input chains are evaluated for unmarked packets, so a mask makes no difference
+		return func(_ packet, v string) truth { return truthOf(v == "0") }
+	}
+	return func(packet, string) truth { return maybe }
+}
