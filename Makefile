@@ -10,7 +10,7 @@ export GOFLAGS := -buildvcs=false -trimpath
 export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := build
-.PHONY: help build deps deps-test demo test test-ui race race-core test-cli properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build deps deps-test demo test test-ui test-vm test-arm64 race race-core test-cli properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -40,6 +40,16 @@ test-ui: ## try the web UI in Chromium, with real agents behind it; pictures of 
 	@WITH_TESTS=1 UI=required bash dist/ui.sh
 	@$(GO) build -o $(BIN)/ui-herd ./e2e/ui
 	@cd ui && node --test --test-reporter=spec test/ui.test.mjs
+
+test-vm: ## install the package on two Debian machines under qemu: systemd, WireGuard, upgrade, reboot (SUITE=trixie)
+	@WITH_VM=1 bash dist/deps.sh
+	@$(MAKE) -s package ARCHS=amd64
+	@bash e2e/vm/test.sh $(BIN)/drover_*_amd64.deb
+
+test-arm64: ## run a container job with the arm64 package under qemu
+	@WITH_VM=1 bash dist/deps.sh
+	@$(MAKE) -s package ARCHS=arm64
+	@bash e2e/vm/arm64.sh $(BIN)/drover_*_arm64.deb
 
 race: ## run everything but e2e with the race detector
 	CGO_ENABLED=1 $(GO) test -race -timeout 30m $$($(GO) list ./... | grep -v /e2e)
@@ -71,7 +81,7 @@ man: build ## write a manual page for every command into bin/man
 
 package: build ## write Debian packages for amd64 and arm64 into bin
 	@rm -f $(BIN)/drover_*.deb
-	@for arch in amd64 arm64; do \
+	@for arch in $(or $(ARCHS),amd64 arm64); do \
 	  GOARCH=$$arch $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/linux-$$arch/drover ./cmd/drover && \
 	  DROVER=$(BIN)/drover bash dist/package.sh $(BIN)/linux-$$arch/drover $$arch $(BIN) || exit 1; \
 	done

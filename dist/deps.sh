@@ -24,6 +24,12 @@ fi
 if [ "${WITH_NGINX:-}" = 1 ]; then
   command -v nginx >/dev/null || missing+=(nginx-light) # to compare with
 fi
+if [ "${WITH_VM:-}" = 1 ]; then
+  for tool in mmdebstrap:mmdebstrap qemu-system-x86_64:qemu-system-x86 qemu-system-aarch64:qemu-system-arm \
+    qemu-img:qemu-utils mkfs.ext4:e2fsprogs ip:iproute2 ssh:openssh-client cpio:cpio depmod:kmod; do
+    command -v "${tool%:*}" >/dev/null || missing+=("${tool#*:}")
+  done
+fi
 [ ${#missing[@]} -gt 0 ] || exit 0
 if [ "$(id -u)" != 0 ]; then
   echo "not root: leaving these packages uninstalled: ${missing[*]} (run: sudo apt-get install ${missing[*]})"

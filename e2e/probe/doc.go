@@ -5,6 +5,6 @@
 //	probe read FILE         prints a file
 //	probe print TEXT        prints a text, with environment variables expanded
 //	probe udp ADDR HEX      sends one packet
-//	probe save DURATION     runs until it gets a signal, and then takes that long to exit; serves HTTP if $SERVE is set
+//	probe save DURATION     runs until it gets a signal, and then takes that long to exit; with $SERVE it serves HTTP
 //	probe eat               uses 256 MiB of memory
 package main
