@@ -14,6 +14,14 @@ type AllocStats struct {
 	Timestamp     int64 // the node's wall clock, nanoseconds
 
 	History *UsageHistory `json:",omitempty"` // of its tasks, with ?since
+	Disk    *DiskStats    `json:",omitempty"` // not in MachineStats
+}
+
+// DiskStats is what counts towards an allocation's ephemeral_disk, in bytes.
+type DiskStats struct {
+	Directory      uint64 // the allocation's directory, with the logs
+	WritableLayers uint64 // of its containers
+	Limit          uint64 // 0 if none is enforced
 }
 
 // UsageHistory is what was used since a time: by steps of 10 s within the last hour, else of 5 minutes for 3 days.

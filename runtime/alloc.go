@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -52,6 +53,7 @@ type alloc struct {
 	changed uint64    // stamp of the outbox
 	touched time.Time // when it was stamped
 
+	disk     atomic.Pointer[DiskUsage] // the last measurement
 	secrets  secretValues
 	recorded broadcast // its record has changed
 

@@ -20,7 +20,42 @@ const (
 	diskEvery = 30 * time.Second
 	// diskShare bounds the part of the time that is spent on looking, where there are very many files.
 	diskShare = 20
+	// A request for stats repeats a measurement that is older than diskFresh, if that takes less than diskWait.
+	diskFresh = 5 * time.Second
+	diskWait  = 500 * time.Millisecond
+	// layerTimeout keeps a daemon that hangs from delaying the measurement of other allocations indefinitely.
+	layerTimeout = 2 * time.Minute
 )
+
+// DiskUsage is what counts towards an allocation's ephemeral_disk, in bytes.
+type DiskUsage struct {
+	Directory int64 // the allocation's directory, with the logs
+	Layers    int64 // the writable layers of its containers
+	Limit     int64 // 0 if none is enforced
+
+	at time.Time
+}
+
+// DiskUsage returns a recent measurement of an allocation's disk. ok is false if there is none, or no task is running.
+func (r *Runner) DiskUsage(ctx context.Context, allocID string) (u DiskUsage, ok bool) {
+	a, err := r.alloc(allocID)
+	if err != nil || len(a.runningTasks()) == 0 {
+		return u, false
+	}
+	last := a.disk.Load()
+	if last != nil {
+		if time.Since(last.at) < diskFresh {
+			return *last, true
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, diskWait)
+		defer cancel()
+	}
+	if u, err = a.readDisk(ctx); err != nil && last != nil {
+		return *last, true
+	}
+	return u, err == nil
+}
 
 // tendDisks ends allocations that fill more disk than they may, until ctx ends.
 func (r *Runner) tendDisks(ctx context.Context) {
@@ -31,7 +66,7 @@ func (r *Runner) tendDisks(ctx context.Context) {
 	}
 }
 
-// measureDisks looks once at the directory of each allocation that runs.
+// measureDisks looks once at the disk of each allocation that runs.
 func (r *Runner) measureDisks(ctx context.Context) {
 	for _, a := range r.lasting() {
 		if err := a.measureDisk(ctx); err != nil && ctx.Err() == nil {
@@ -53,21 +88,45 @@ func (r *Runner) lasting() []*alloc {
 	return out
 }
 
+// measureDisk fails an allocation that exceeds its limit. An incomplete measurement is a lower bound, so it counts.
 func (a *alloc) measureDisk(ctx context.Context) error {
-	used, err := diskUsage(ctx, a.dir)
-	if err != nil {
-		return err
+	u, err := a.readDisk(ctx)
+	if u.Limit > 0 && u.Directory+u.Layers > u.Limit {
+		a.note(func(rec *record) { rec.Fault = fault{EventDiskExceeded, u.exceeded(rec.group().Name)} })
 	}
+	return err
+}
+
+// exceeded explains the failure of an allocation of a group.
+func (u DiskUsage) exceeded(group string) string {
+	const mib = 1 << 20
+	layers := ""
+	if u.Layers >= mib {
+		layers = fmt.Sprintf(" (%d MiB in the writable layers of its containers)", u.Layers/mib)
+	}
+	return fmt.Sprintf("uses %d MiB of disk%s, and may use %d: raise ephemeral_disk.size of group %q",
+		(u.Directory+u.Layers+mib-1)/mib, layers, u.Limit/mib, group)
+}
+
+// readDisk measures the directory and the writable layers. With an error it returns what it could measure.
+func (a *alloc) readDisk(ctx context.Context) (u DiskUsage, err error) {
 	g := a.record().group()
-	size := int64(g.EphemeralDisk.SizeMB)
-	if size > 0 && size != state.DefaultDiskMB && used > size<<20 {
-		const mib = 1 << 20
-		a.note(func(rec *record) {
-			rec.Fault = fault{EventDiskExceeded, fmt.Sprintf("uses %d MiB of disk, and may use %d: raise "+
-				"ephemeral_disk.size of group %q", (used+mib-1)/mib, size, g.Name)}
-		})
+	if size := int64(g.EphemeralDisk.SizeMB); size != state.DefaultDiskMB {
+		u.Limit = size << 20
 	}
-	return nil
+	u.Directory, err = diskUsage(ctx, a.dir)
+	ctx, cancel := context.WithTimeout(ctx, layerTimeout)
+	defer cancel()
+	for _, t := range g.Tasks {
+		if sizer, ok := a.r.cfg.Drivers[CanonicalDriver(t.Driver)].(LayerSizer); ok {
+			size, layerErr := sizer.LayerBytes(ctx, TaskID{AllocID: a.id, Task: t.Name})
+			u.Layers, err = u.Layers+size, errors.Join(err, layerErr)
+		}
+	}
+	if u.at = time.Now(); err == nil {
+		a.disk.Store(&u)
+	}
+	return u, err
 }
 
 // diskUsage is what the files below a directory take on its disk, in bytes. What is mounted there is elsewhere.

@@ -81,6 +81,12 @@ type StatsReader interface {
 	Stats(ctx context.Context, id TaskID) (Usage, error)
 }
 
+// LayerSizer is what a driver implements whose tasks can write outside the allocation's directory.
+type LayerSizer interface {
+	// LayerBytes is the disk space that the task's writable layer takes. It is 0 if there is none.
+	LayerBytes(ctx context.Context, id TaskID) (int64, error)
+}
+
 // Usage is what a task has used and uses.
 type Usage struct {
 	CPUNanos    uint64 // CPU time since its start, nanoseconds

@@ -19,6 +19,10 @@ func (c *Client) Stats(ctx context.Context, allocID string) (*api.AllocStats, er
 	if stats.Tasks == nil {
 		stats = api.AllocStats{Tasks: map[string]api.TaskStats{}, Timestamp: time.Now().UnixNano()}
 	}
+	if u, ok := c.runner.DiskUsage(ctx, allocID); ok {
+		stats.Disk = &api.DiskStats{Directory: uint64(u.Directory), WritableLayers: uint64(u.Layers),
+			Limit: uint64(u.Limit)}
+	}
 	return &stats, nil
 }
 

@@ -64,8 +64,29 @@ func showAllocStats(ctx context.Context, a *app, s output, since sinceFlag, word
 		for _, name := range sortedKeys(stats.Tasks) {
 			rows = append(rows, append([]string{name}, usageCells(stats.Tasks[name].ResourceUsage)...))
 		}
-		return table(w, "Task|CPU|CPU Time|Memory|Of|Cache|Processes|Throttled", rows)
+		if err := table(w, "Task|CPU|CPU Time|Memory|Of|Cache|Processes|Throttled", rows); err != nil {
+			return err
+		}
+		return writeDisk(w, stats.Disk)
 	})
+}
+
+// writeDisk shows how much of its ephemeral disk an allocation uses, if the node reports that.
+func writeDisk(w io.Writer, d *api.DiskStats) error {
+	if d == nil {
+		return nil
+	}
+	text := bytesOf(d.Directory + d.WritableLayers)
+	if d.Limit > 0 {
+		text += " of " + bytesOf(d.Limit)
+	} else {
+		text += ", no limit"
+	}
+	if d.WritableLayers > 0 {
+		text += fmt.Sprintf(" (writable layers: %s)", bytesOf(d.WritableLayers))
+	}
+	_, err := fmt.Fprintf(w, "Ephemeral disk: %s\n", text)
+	return err
 }
 
 // usageCells are the columns of what is used.

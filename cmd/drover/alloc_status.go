@@ -187,7 +187,10 @@ func writeUse(w io.Writer, x *api.AllocView, use *api.AllocStats) error {
 		rows = append(rows, row)
 	}
 	fmt.Fprintln(w)
-	return table(w, "Task|Uptime|CPU|Memory|Of", rows)
+	if err := table(w, "Task|Uptime|CPU|Memory|Of", rows); err != nil {
+		return err
+	}
+	return writeDisk(w, use.Disk)
 }
 
 // taskOf is what the job says of an allocation's task; nothing while the job is not known.

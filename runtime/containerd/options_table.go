@@ -239,7 +239,7 @@ func refusedOptions() []refusedOption {
 		{"load", false, "name the archive as the image: image = \"file:///path/on/the/node.tar\""},
 		{"cpuset_cpus", false, "reserve whole cores with resources { cores = N }; hand-picked cores would be shared " +
 			"with other tasks"},
-		{"storage_opt", false, "the root file system has no size limit of its own; set ephemeral_disk { size = N }"},
+		{"storage_opt", false, "the writable layer counts towards the group's disk; set ephemeral_disk { size = N }"},
 		{"volume_driver", false, "there are no volume plugins; for a persistent directory of the node use mount { " +
 			"type = \"volume\" }"},
 		{"runtime", false, "containers run with the node's runc; remove it"},

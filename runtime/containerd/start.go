@@ -227,6 +227,7 @@ func (d *Driver) labels(spec runtime.TaskSpec, o options, ic ocispec.ImageConfig
 	if cluster := d.cfg.ClusterID(); cluster != "" {
 		l[runtime.LabelCluster] = cluster
 	}
+	l[labelLayerCounts] = "true"
 	l[labelBoot], l[labelSpec] = d.bootID, specHash(spec)
 	return l
 }

@@ -1,0 +1,48 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/state"
+)
+
+// TestWritableLayerCounts writes into the root file systems of two containers while their agent is down. The image is
+// larger than the limit, and does not count.
+func TestWritableLayerCounts(t *testing.T) {
+	t.Parallel()
+	n := form(t, herd.Options{Servers: 1, Driver: herd.DriverContainerd}).Nodes[0]
+	image := helloImage(t)
+	limit := never + "\nephemeral_disk { size = 3 }\n"
+	command(t, n, 0, "job", "run", work{id: "limited", copies: 1, image: image, group: limit,
+		task: "logs {\nmax_files = 1\nmax_file_size = 1\n}"}.file(t))
+	command(t, n, 0, "job", "run", work{id: "unlimited", copies: 1, image: image}.file(t))
+	says(t, command(t, n, 0, "alloc", "stats", "limited"), "KiB of 3")
+	limited, unlimited := becomes(t, n, "limited", state.ClientRunning), becomes(t, n, "unlimited", state.ClientRunning)
+	if err := n.KillAgent(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range []string{limited.ID, unlimited.ID} {
+		file := fmt.Sprintf("/proc/%d/root/filler", helloOf(t, n, id).PID)
+		if err := os.WriteFile(file, make([]byte, 5<<20), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := n.StartAgent(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, 45*time.Second, "the allocation fails", func(ctx context.Context) error {
+		out, err := n.Drover(ctx, "alloc", "status", limited.ID)
+		if !strings.Contains(out, "6 MiB of disk (5 MiB in the writable layers of its containers), and may use 3") {
+			return fmt.Errorf("%v\n%s", err, out)
+		}
+		return nil
+	})
+	becomes(t, n, "limited", state.ClientFailed)
+	says(t, command(t, n, 0, "alloc", "status", unlimited.ID), "no limit (writable layers: 5")
+}
