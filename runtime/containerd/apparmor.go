@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -102,7 +103,7 @@ func (a *appArmor) profileFor(ctx context.Context, o options) (profile string, w
 		}
 		return name, nil, nil
 	}
-	if o.Privileged || o.Security.NoAppArmorAsked {
+	if o.Security.NoAppArmorAsked || o.exceedsDefaultProfile() {
 		return "", nil, nil
 	}
 	switch err := a.ensureDefault(ctx); {
@@ -115,6 +116,13 @@ func (a *appArmor) profileFor(ctx context.Context, o options) (profile string, w
 	default:
 		return "", err, nil
 	}
+}
+
+// exceedsDefaultProfile reports whether the node has granted the container something that the default profile would
+// take away again: mounts, or access to the node's processes.
+func (o options) exceedsDefaultProfile() bool {
+	return o.Privileged || o.PIDMode == "host" || slices.Contains(o.CapAdd, "CAP_SYS_ADMIN") ||
+		slices.Contains(o.CapAdd, "ALL")
 }
 
 // require checks that a profile which a job names is available.

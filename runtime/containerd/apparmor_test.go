@@ -49,6 +49,9 @@ func TestAppArmorProfileInTheSpecification(t *testing.T) {
 		"default":    {"Y", workingParser, ``, "drover-default", "", "", false},
 		"disabled":   {"N", workingParser, ``, "", "", "", false},
 		"privileged": {"Y", workingParser, `, "privileged": true`, "", "", "", false},
+		"mounts":     {"Y", workingParser, `, "cap_add": ["sys_admin"]`, "", "", "", false},
+		"host PIDs":  {"Y", workingParser, `, "pid_mode": "host"`, "", "", "", false},
+		"net_admin":  {"Y", workingParser, `, "cap_add": ["net_admin"]`, "drover-default", "", "", false},
 		"unconfined": {"Y", workingParser, `, "security_opt": ["apparmor:unconfined"]`, "", "", "", false},
 		"no seccomp": {"Y", workingParser, `, "security_opt": ["seccomp=unconfined"]`, "drover-default", "", "", false},
 		"named":      {"Y", "", `, "security_opt": ["apparmor=mine"]`, "mine", "", "", false},
@@ -122,18 +125,6 @@ func TestAppArmorInTheFingerprint(t *testing.T) {
 		simulatedAppArmor(t, c.enabled, c.parser).describe(t.Context(), &fp)
 		if fp.Attributes["driver.containerd.apparmor"] != c.attribute || fp.Info.HealthDescription != c.description {
 			t.Errorf("%+v: got %+v", c, fp)
-		}
-	}
-}
-
-func TestNamedAppArmorProfileNeedsPermission(t *testing.T) {
-	for name, want := range map[string]string{"runc": "allow_unconfined = true", "drover-default": ""} {
-		o := options{Security: securityOption{AppArmor: name}}
-		if err := (Policy{}).refuse(o); !errorHas(err, want) {
-			t.Errorf("apparmor=%s: %v, want %q", name, err, want)
-		}
-		if err := (Policy{Unconfined: true}).refuse(o); err != nil {
-			t.Errorf("apparmor=%s, allowed: %v", name, err)
 		}
 	}
 }

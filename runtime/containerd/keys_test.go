@@ -315,7 +315,7 @@ func testRefusedByNode(t *testing.T, h *host) {
 // testAppArmorProfiles: a profile that is not there is said before anything is made, by what is wrong: the kernel, or
 // the name.
 func testAppArmorProfiles(t *testing.T, h *host) {
-	d := h.driver(t, "n-apparmor", func(c *Config) { c.Policy.Unconfined = true })
+	d := h.driver(t, "n-apparmor")
 	spec := h.task(t, d, "exit", "0")
 	spec.Config["security_opt"] = []any{"apparmor=drover-nobody-has-this"}
 	want := "no such profile is loaded on this node"

@@ -151,8 +151,8 @@ func rightOptions() []optionEntry {
 			`cap_drop = ["all"]`,
 			func(o *options) reader { return readCaps(&o.CapDrop) }},
 		{"security_opt", "list of strings", "no-new-privileges, seccomp, AppArmor, parts of /proc masked",
-			"allow_unconfined = true", "no-new-privileges=false; seccomp=unconfined, systempaths=unconfined, " +
-				"apparmor=unconfined and apparmor=PROFILE, for a profile loaded on the node, need the setting",
+			"allow_unconfined = true", "no-new-privileges=false; apparmor=PROFILE for a profile loaded on the node; " +
+				"seccomp=unconfined, apparmor=unconfined and systempaths=unconfined need the setting",
 			`security_opt = ["no-new-privileges=false"]`,
 			func(o *options) reader { return o.readSecurity }},
 		{"group_add", "list of groups", "none", "", "Additional groups of the user: IDs, or names defined in the image",

@@ -120,8 +120,8 @@ func (p Policy) refuse(o options) error {
 	if missing := p.missingDevices(o); len(missing) > 0 {
 		deny("devices", "the device "+strings.Join(missing, ", "), fmt.Sprintf("allow_devices = [%s]", quoted(missing)))
 	}
-	if what := o.Security.weakens(); !p.Unconfined && what != "" {
-		deny("security_opt", what, "allow_unconfined = true")
+	if s := o.Security; !p.Unconfined && (s.AnySyscall || s.NoAppArmorAsked || s.AllOfProc) {
+		deny("security_opt", "unconfined containers", "allow_unconfined = true")
 	}
 	if key, paths := o.hostPaths(); !p.HostPaths && len(paths) > 0 {
 		deny(key, "the host path "+strings.Join(paths, ", "), "volumes { enabled = true }")
@@ -130,18 +130,6 @@ func (p Policy) refuse(o options) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %w", runtime.ErrNotRetryable, errors.Join(errs...))
-}
-
-// weakens describes how the options reduce a container's confinement, "" if they do not. Any other AppArmor profile
-// counts: distributions load profiles that allow everything.
-func (s securityOption) weakens() string {
-	switch {
-	case s.AnySyscall || s.NoAppArmorAsked || s.AllOfProc:
-		return "unconfined containers"
-	case s.AppArmor != "" && s.AppArmor != defaultProfile:
-		return "AppArmor profiles other than " + defaultProfile
-	}
-	return ""
 }
 
 func (p Policy) missingDevices(o options) []string {
