@@ -78,6 +78,11 @@ func (c *call) fail(err error) {
 	}
 	out := *e
 	out.Message, out.RequestID = state.HideJobs(e.Message, err, c.seesJobs), c.requestID
+	if c.early != nil {
+		c.w.code = strconv.Itoa(out.Status())
+		c.early.fail(&out)
+		return
+	}
 	c.mark(c.w.Header())
 	writeError(c.w, &out)
 }

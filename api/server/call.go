@@ -31,6 +31,7 @@ type call struct {
 	gate   *gate                   // that was entered; nil for blocking reads
 	upload func()                  // ends the turn that awaitUpload has taken; nil without one
 	revoke context.CancelCauseFunc // ends the request
+	early  *earlySocket            // nil unless the token comes as the first message of a websocket
 
 	requestID string // of writes
 	index     uint64 // of the state read, or of the write

@@ -88,6 +88,6 @@ func execAlloc(c *call) error {
 	}
 	x := execServer{c: c, conn: conn, spoke: make(chan struct{})}
 	x.heard.note()
-	x.serve(ctx, run, req.TTY, c.query.Get("ws_handshake") != "")
+	x.serve(ctx, run, req.TTY, (&parser{values: c.query}).flag("ws_handshake"))
 	return nil
 }

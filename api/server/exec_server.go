@@ -100,7 +100,7 @@ func (x *execServer) listen(ctx context.Context, feed *io.PipeWriter, resize cha
 		}
 		x.heard.note()
 		if first && handshake {
-			continue // a token, not used yet
+			continue // an agent of level 3 has forwarded it instead of reading it
 		}
 		in, err := decodeExecInput(data)
 		if err != nil {

@@ -132,10 +132,18 @@ func (s *Server) hop(c *call, t target) attempt {
 	if t.final && c.rt.Name == "image.import" {
 		defer s.imports.begin(t.id)()
 	}
+	if c.early != nil {
+		return c.hopEarly(via, req, t, &sent)
+	}
 	res, err := via.RoundTrip(req)
 	if err != nil {
 		return c.lostHop(ctx, t, sent.Load(), err)
 	}
+	return c.passResponse(res, t)
+}
+
+// passResponse passes on another agent's response, unless that says to ask elsewhere.
+func (c *call) passResponse(res *http.Response, t target) attempt {
 	defer func() { _ = res.Body.Close() }() // only read
 	if a, refused := c.refused(res.Header, t); refused {
 		return a
@@ -192,6 +200,9 @@ func (c *call) lostHop(ctx context.Context, t target, sent bool, err error) atte
 func (c *call) outgoing(ctx context.Context, t target) (*http.Request, error) {
 	u := *c.r.URL
 	u.Scheme, u.Host = "http", t.addr
+	if c.early != nil {
+		u.RawQuery = c.query.Encode() // without ws_handshake
+	}
 	if c.rt.Blocking && c.opts.index > 0 {
 		setQuery(&u, "wait", c.waitLeft().String())
 	}

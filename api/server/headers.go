@@ -49,7 +49,7 @@ func (c *call) forwardHeaders(t target) http.Header {
 		h.Del("Accept-Encoding")
 		h.Del("If-None-Match")
 	}
-	if c.rt.Upgrade {
+	if c.rt.Upgrade && c.early == nil {
 		for _, key := range upgradeHeaders() {
 			h[key] = c.r.Header[key]
 		}

@@ -38,6 +38,7 @@ type Server struct {
 	watchers             gate
 	userConns, peerConns gate
 	localConns           gate
+	handshakes           handshakes
 	uploads              limit.Queue[upload]
 	noisy                limit.Log            // for entries that clients can cause at will
 	self                 func() api.AgentSelf // asked once: the ID, region and addresses do not change
@@ -299,7 +300,10 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, g *ga
 	defer cancel()
 	c.ctx, c.revoke = context.WithCancelCause(ctx)
 	defer c.revoke(nil)
-	err := s.dispatch(c)
+	err := c.handshake()
+	if err == nil {
+		err = s.dispatch(c)
+	}
 	if gone := context.Cause(c.ctx); errors.Is(gone, api.ErrForbidden) && c.rt.Stream && !c.rt.Upgrade {
 		err = gone // what was sent is not all
 	}
@@ -353,6 +357,9 @@ func (s *Server) admit(c *call, g *gate) error {
 func (c *call) release() {
 	c.s.guests.leave(c)
 	c.endUpload()
+	if c.early != nil {
+		c.early.close()
+	}
 	if c.gate != nil {
 		c.gate.leave()
 	}

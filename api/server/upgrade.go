@@ -44,8 +44,15 @@ func (c *call) checkUpgrade() error {
 
 // accept opens the websocket that the request asks for. The handler must close it.
 func (c *call) accept(limit int64) (*websocket.Conn, error) {
-	c.mark(c.w.Header())
-	conn, err := websocket.Accept(c.w, c.r, &websocket.AcceptOptions{
+	if c.early != nil {
+		return c.useEarly(limit), nil
+	}
+	return c.upgrade(c.w, limit)
+}
+
+func (c *call) upgrade(w http.ResponseWriter, limit int64) (*websocket.Conn, error) {
+	c.mark(w.Header())
+	conn, err := websocket.Accept(w, c.r, &websocket.AcceptOptions{
 		InsecureSkipVerify: true, // checkUpgrade did, on the agent that the client asked
 	})
 	if err != nil {

@@ -6,6 +6,7 @@ import "./edit.mjs";
 import "./job.mjs";
 import "./logs.mjs";
 import "./alloc.mjs";
+import "./terminal.mjs";
 import "./nodes.mjs";
 import "./jobs.mjs";
 import "./access.mjs";

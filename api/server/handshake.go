@@ -1,0 +1,194 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/internal/panics"
+)
+
+// A browser cannot set headers on a websocket. With ws_handshake=true it sends its token as the first message instead.
+// The agent that the browser connects to accepts the websocket and reads that message. It then authorizes and forwards
+// the request as if the token had come in a header, so the node of the allocation never receives the token.
+
+// Limits of websockets that are not authorized yet.
+const (
+	handshakeTimeout       = 10 * time.Second
+	maxHandshakeBytes      = 4 << 10
+	maxHandshakes          = 128 // half of the route's concurrency
+	maxHandshakesPerClient = 16
+)
+
+// handshakes counts the websockets that are not authorized yet.
+type handshakes struct {
+	all       gate
+	perClient limit.Counter[string]
+}
+
+// enter counts one more, unless that exceeds a limit. leave may be called more than once.
+func (h *handshakes) enter(client string) (leave func(), ok bool) {
+	if !h.perClient.Acquire(client, maxHandshakesPerClient) {
+		return nil, false
+	}
+	if !h.all.enter(maxHandshakes) {
+		h.perClient.Release(client)
+		return nil, false
+	}
+	return sync.OnceFunc(func() {
+		h.all.leave()
+		h.perClient.Release(client)
+	}), true
+}
+
+// earlySocket is a websocket that was accepted before its request was authorized.
+type earlySocket struct {
+	conn       *websocket.Conn
+	authorized func() // stops counting it as a handshake
+}
+
+// handshake accepts the websocket and reads the caller's token, if the request announces one.
+func (c *call) handshake() error {
+	p := parser{values: c.query}
+	if !p.flag("ws_handshake") || c.forwarded() {
+		return p.err
+	}
+	leave, ok := c.s.handshakes.enter(limit.Client(c.r.RemoteAddr))
+	if !ok {
+		return api.NewError(api.CodeBusy, "try again", "too many websockets are waiting to be authorized")
+	}
+	// This bypasses c.w, whose status tells dispatch that it is too late to try another agent.
+	conn, err := c.upgrade(c.w.ResponseWriter, maxHandshakeBytes)
+	if err != nil {
+		leave()
+		return err
+	}
+	c.early = &earlySocket{conn: conn, authorized: leave}
+	c.query.Del("ws_handshake")
+
+	open, stop := c.untilClosing()
+	defer stop()
+	ctx, cancel := context.WithTimeout(open, handshakeTimeout)
+	defer cancel()
+	var first struct {
+		Version int    `json:"version"`
+		Token   string `json:"auth_token"`
+	}
+	_, data, err := conn.Read(ctx)
+	if err != nil || json.Unmarshal(data, &first) != nil || first.Version != 1 || !printable(first.Token) {
+		return api.NewError(api.CodeInvalid, `send {"version": 1, "auth_token": "<token>"}`,
+			"the first message is not a handshake")
+	}
+	if first.Token != "" {
+		c.caller.Token, c.caller.Speaker = first.Token, ""
+	}
+	return nil
+}
+
+// printable reports whether a text is printable ASCII, and so can be forwarded in a header.
+func printable(text string) bool {
+	for _, b := range []byte(text) {
+		if b < ' ' || b > '~' {
+			return false
+		}
+	}
+	return true
+}
+
+// useEarly returns the websocket of a request that has been authorized.
+func (c *call) useEarly(readLimit int64) *websocket.Conn {
+	c.w.code = "101"
+	c.early.authorized()
+	c.early.conn.SetReadLimit(readLimit)
+	return c.early.conn
+}
+
+// fail sends an error as the last message.
+func (e *earlySocket) fail(reason *api.Error) {
+	ctx, cancel := context.WithTimeout(context.Background(), lastWords)
+	defer cancel()
+	data, err := json.Marshal(api.ExecOutput{Error: reason})
+	if err != nil || e.conn.Write(ctx, websocket.MessageText, data) != nil {
+		return
+	}
+	status := websocket.StatusInternalError
+	if reason.Status() < http.StatusInternalServerError {
+		status = websocket.StatusPolicyViolation
+	}
+	_ = e.conn.Close(status, closeReason(reason.Message)) // the client may have closed it
+}
+
+func (e *earlySocket) close() {
+	_ = e.conn.CloseNow() // it may be closed already
+	e.authorized()
+}
+
+// hopEarly is the rest of hop for a request whose websocket this agent has accepted.
+func (c *call) hopEarly(via http.RoundTripper, req *http.Request, t target, sent *atomic.Bool) attempt {
+	there, res, err := websocket.Dial(req.Context(), req.URL.String(),
+		&websocket.DialOptions{HTTPClient: &http.Client{Transport: via}, HTTPHeader: req.Header})
+	if err == nil {
+		there.SetReadLimit(api.MaxExecFrame)
+		c.relay(c.useEarly(api.MaxExecFrame), there)
+		return attempt{done: true}
+	}
+	if res == nil {
+		return c.lostHop(req.Context(), t, sent.Load(), err)
+	}
+	if a, refused := c.refused(res.Header, t); refused {
+		return a
+	}
+	reason := &api.Error{}
+	if res.Body == nil || json.NewDecoder(res.Body).Decode(reason) != nil || reason.Code == "" {
+		reason = api.NewError(api.CodeUnreachable, "", "%s does not open a websocket: %s", t.addr, err)
+	}
+	return attempt{err: reason, final: true}
+}
+
+// relay copies messages in both directions until either side closes its websocket or the request ends.
+func (c *call) relay(client, agent *websocket.Conn) {
+	ctx, cancel := c.untilClosing()
+	defer cancel()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer func() { _, _ = client.CloseNow(), agent.CloseNow() }() // they may be closed already
+	wg.Go(func() {
+		defer cancel()
+		defer c.s.b.Panics.Recover(panics.API)
+		for {
+			kind, data, err := client.Read(ctx)
+			if err != nil {
+				return // the client has gone, which ends the command
+			}
+			_ = agent.Write(ctx, kind, data) // the command may have exited, with output still on its way
+		}
+	})
+	err := copyMessages(ctx, client, agent)
+	if closed, ok := errors.AsType[websocket.CloseError](err); ok {
+		_ = client.Close(closed.Code, closed.Reason) // the client may have closed it
+	}
+}
+
+// copyMessages returns when reading fails, or when the receiver is gone or too slow.
+func copyMessages(ctx context.Context, to, from *websocket.Conn) error {
+	for {
+		kind, data, err := from.Read(ctx)
+		if err != nil {
+			return err
+		}
+		bounded, cancel := context.WithTimeout(ctx, streamPatience)
+		err = to.Write(bounded, kind, data)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+}
