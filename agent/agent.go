@@ -73,6 +73,7 @@ type Agent struct {
 
 	newcomer *trust.Member // what this node asks for keys by while it has none; touched by keepKeys alone
 	vouchers vouchers
+	apiCerts apiCertificates
 	clockOff atomic.Int64 // nanoseconds by which this machine's clock was ahead of the leader's when it last got keys
 
 	peer    *peerPort
@@ -316,6 +317,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	if a.server != nil {
 		g.Go(func() error { return a.server.Run(ctx) })
 		g.Go(func() error { return alerts.Run(ctx, a.alerts()) })
+		g.Go(func() error { return a.answerChallenges(ctx) })
 	}
 	if a.client != nil {
 		g.Go(func() error { return a.client.Run(ctx) })

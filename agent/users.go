@@ -11,11 +11,13 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pinned"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -57,8 +59,14 @@ func (a *Agent) URL() string {
 	return "http://" + a.addrs.http
 }
 
-// certificate is by what users are answered: the operator's own, as it is on the disk now, or one of the cluster's.
-func (a *Agent) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+// certificate chooses the certificate for a user: the ACME certificate for the requested name, unless the client trusts
+// the cluster's CA; else the operator's own, as it is on the disk now; else the one that the cluster has signed.
+func (a *Agent) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if a.server != nil && !slices.Contains(hello.SupportedProtos, pinned.Protocol) {
+		if pair, err := a.apiCerts.get(a.server.Store().Snapshot(), hello.ServerName); pair != nil || err != nil {
+			return pair, err
+		}
+	}
 	if files := a.Config().TLS; files.CertFile != "" {
 		pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
 		return &pair, err

@@ -9,7 +9,7 @@ import (
 type Certificate struct {
 	Host      string
 	Namespace string
-	Service   string // that wants it; "" for none any more
+	Service   string // that wants it; "" for none any more, and for the API
 	Status    string // a Certificate constant
 	Issuer    string
 	Serial    string
@@ -58,6 +58,22 @@ func certificateRoutes() []Route {
 			Response: reflect.TypeFor[WriteResponse](), Doc: "have another certificate ordered for a host now",
 		},
 		{
+			Name: "operator.certificate.list", Method: get, Path: "/v1/operator/certificates",
+			Capability: CapOperatorRead, Where: AtLeader, Stale: true, List: true,
+			Response: reflect.TypeFor[[]Certificate](), Doc: "list the ACME certificates of the API and the web UI",
+		},
+		{
+			Name: "operator.certificate.add", Method: put, Path: "/v1/operator/certificate/{id}",
+			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
+			Response: reflect.TypeFor[WriteResponse](),
+			Doc:      "reserve a host name for the API and the web UI, and order a certificate for it",
+		},
+		{
+			Name: "operator.certificate.remove", Method: del, Path: "/v1/operator/certificate/{id}",
+			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
+			Response: reflect.TypeFor[WriteResponse](), Doc: "delete such a certificate and release its host name",
+		},
+		{
 			Name: "node-protocol.certificates", Method: put, Path: "/v1/node-protocol/certificates", Peer: PeerMember,
 			Capability: CapNode, Where: AnyServer, Retry: true, Concurrency: 1024, MaxBody: 4 << 20,
 			Request: reflect.TypeFor[CertificatesRequest](), Response: reflect.TypeFor[NodeCertificates](),
@@ -74,6 +90,22 @@ func (c *Client) Certificates(ctx context.Context, q QueryOptions) ([]Certificat
 // RenewCertificate has another certificate ordered for a host. It returns before that has ended.
 func (c *Client) RenewCertificate(ctx context.Context, host string, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "certificate.renew", host, w, nil, nil)
+}
+
+// APICertificates lists the ACME certificates of the API and the web UI, one page.
+func (c *Client) APICertificates(ctx context.Context, q QueryOptions) ([]Certificate, QueryMeta, error) {
+	return readInto[[]Certificate](ctx, c, "operator.certificate.list", "", q, nil)
+}
+
+// AddAPICertificate reserves a host name for the API and has a certificate ordered for it, also if it has one. It
+// returns before the order has finished.
+func (c *Client) AddAPICertificate(ctx context.Context, host string, w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "operator.certificate.add", host, w, nil, nil)
+}
+
+// RemoveAPICertificate deletes a certificate of the API and releases its host name.
+func (c *Client) RemoveAPICertificate(ctx context.Context, host string, w WriteOptions) (*WriteResponse, error) {
+	return writeInto[WriteResponse](ctx, c, "operator.certificate.remove", host, w, nil, nil)
 }
 
 // NodeCertificates gets what this node answers requests from outside with.

@@ -11,6 +11,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/pinned"
 )
 
 // Config says which agent a Client talks to, and as whom.
@@ -62,7 +64,8 @@ func New(cfg Config) (*Client, error) {
 			if !roots.AppendCertsFromPEM([]byte(cfg.Authority)) {
 				return nil, errors.New("the authority is not a certificate in PEM: `drover login` notes the right one")
 			}
-			t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
+			t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12,
+				NextProtos: pinned.NextProtosForPEM([]byte(cfg.Authority))}
 		}
 		c.http = &http.Client{Transport: t}
 	}

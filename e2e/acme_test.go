@@ -55,6 +55,7 @@ func (s *secure) certificates(t *testing.T) {
 	if s.served(t, roots, "late.test", ""); s.served(t, roots, "shop.test", "") != first {
 		t.Error("the next leader has ordered what there was")
 	}
+	s.apiBehindIngress(t, roots)
 	s.renew(t, "shop.test")
 	second := s.served(t, roots, "shop.test", first)
 	for _, n := range s.h.Nodes {

@@ -18,6 +18,9 @@ func CertificateWishes(
 	for c := range snap.Certificates() {
 		w, still := wanted[c.Host]
 		delete(wanted, c.Host)
+		if c.API {
+			continue
+		}
 		if !still {
 			if is := snap.Usable(c); is == nil || is.NotAfter < date {
 				cmd.Forget = append(cmd.Forget, c.Host)
@@ -64,7 +67,7 @@ func wantedHosts(table *state.NetTable, resolvers bool) map[string]state.Certifi
 func DueCertificates(snap *state.Snapshot, directory string, date int64) (hosts []string) {
 	for c := range snap.Certificates() {
 		moved := c.Failures == 0 && c.Issued != nil && c.Issued.Directory != directory
-		if c.Service != "" && (moved || snap.NextOrder(c) <= date) {
+		if c.Wanted() && (moved || snap.NextOrder(c) <= date) {
 			hosts = append(hosts, c.Host)
 		}
 	}
@@ -77,7 +80,7 @@ func DueCertificates(snap *state.Snapshot, directory string, date int64) (hosts 
 // certificates finds the hosts whose last order failed.
 func (o *overview) certificates() {
 	for c := range o.snap.Certificates() {
-		if c.Problem == "" || c.Service == "" || !o.sees(c.Namespace) {
+		if c.Problem == "" || !c.Wanted() || !o.sees(c.Namespace) {
 			continue
 		}
 		p := state.Problem{
@@ -86,6 +89,10 @@ func (o *overview) certificates() {
 			What:    "has no certificate", Why: c.Problem,
 			Suggestions: []state.Suggested{{Text: "Order again, once the name leads to port 80 of a node",
 				Command: "drover ingress renew --namespace " + c.Namespace + " " + c.Host}},
+		}
+		if c.API {
+			p.Suggestions = []state.Suggested{{Text: "Order again, once the name resolves to port 80 of the servers",
+				Command: "drover operator certificate add " + c.Host}}
 		}
 		if is := o.snap.Usable(c); is != nil {
 			p.What = "has a certificate until " + time.Unix(0, is.NotAfter).UTC().Format(time.DateOnly) +

@@ -17,7 +17,13 @@ type Certificate struct {
 	Renew       bool               `json:",omitempty"` // somebody wants another one now
 	CreateIndex uint64
 	ModifyIndex uint64
+	// API marks a certificate of the API and the web UI. It has no namespace and no service, and only servers have its
+	// key. From level 4 on.
+	API bool `json:",omitempty"`
 }
+
+// Wanted reports whether the certificate is in use, and so is renewed.
+func (c *Certificate) Wanted() bool { return c.API || c.Service != "" }
 
 // CertificateWish is who wants a certificate.
 type CertificateWish struct {
@@ -55,8 +61,9 @@ const MaxCertificates = 5000
 func certificateTable() kind[Certificate] {
 	return kind[Certificate]{
 		name: "certificates", key: func(c *Certificate) string { return c.Host },
-		indexes:  func(c *Certificate) (*uint64, *uint64) { return &c.CreateIndex, &c.ModifyIndex },
-		commands: []commandKind{command[WantCertificates](), command[NoteOrder](), command[RenewCertificate]()},
+		indexes: func(c *Certificate) (*uint64, *uint64) { return &c.CreateIndex, &c.ModifyIndex },
+		commands: []commandKind{command[WantCertificates](), command[NoteOrder](), command[RenewCertificate](),
+			command[AddAPICertificate](), command[RemoveAPICertificate]()},
 	}
 }
 
@@ -128,15 +135,19 @@ func (c WantCertificates) stamp() stamp {
 func (c WantCertificates) apply(t *tx) (any, error) {
 	all := tableOf[Certificate](t.next)
 	for _, host := range c.Forget {
-		all.remove(t, host)
+		if !t.next.isAPIHost(host) { // it may have been added since the leader decided
+			all.remove(t, host)
+		}
 	}
 	for _, w := range c.Wishes {
 		row := Certificate{}
 		if old := all.get(w.Host); old != nil {
 			row = *old
 		}
-		row.CertificateWish = w
-		all.put(t, &row)
+		if !row.API {
+			row.CertificateWish = w
+			all.put(t, &row)
+		}
 	}
 	t.changes.keys = true
 	return Done{Index: t.index}, nil

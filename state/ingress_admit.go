@@ -145,6 +145,9 @@ func (s *Snapshot) notOwned(j *Job) string {
 	}
 	_, active := s.ownersOf(j.Namespace, names)
 	for _, name := range names {
+		if s.isAPIHost(name) {
+			return fmt.Sprintf("ingress: %s belongs to the cluster's API; choose another host name", name)
+		}
 		if !active.Of(name).Allows(j.Namespace) {
 			return fmt.Sprintf("ingress: %s belongs to another namespace; choose another one, or have an operator "+
 				"list it for namespace %q with `drover namespace apply`", name, j.Namespace)
@@ -181,6 +184,8 @@ func (s *Snapshot) portNotFree(j *Job, names []string, static []int) string {
 			return "port 53 belongs to the agents' DNS server" + listIt
 		case (port == httpPort || port == httpsPort) && s.othersRoute(j.Namespace):
 			return fmt.Sprintf("static port %d would take the ingress traffic of other namespaces%s", port, listIt)
+		case (port == httpPort || port == httpsPort) && len(s.APICertificates()) > 0:
+			return fmt.Sprintf("static port %d could answer ACME challenges for the API's host name%s", port, listIt)
 		}
 	}
 	if port := s.usedByOthers(j.Namespace, ingress); port != 0 {

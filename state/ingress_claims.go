@@ -202,6 +202,11 @@ func (t *tx) followListed(was, is *NamespaceIngress) {
 	if t.next.meta.Level < 4 || sameJSON(was, is) {
 		return
 	}
+	t.reviewClaims()
+}
+
+// reviewClaims revokes the names that are listed for others, and grants those that have become free.
+func (t *tx) reviewClaims() {
 	listed := &HostOwners{Listed: t.next.listed()}
 	t.revoke(func(c *ingressClaim, name string) bool { return !listed.Of(name).Allows(c.Namespace) })
 	jobs := slices.DeleteFunc(slices.Collect(t.next.Jobs()), func(j *Job) bool { return j.Stop || !j.hasServices() })

@@ -15,6 +15,8 @@ func (r *Routing) Owners() *HostOwners { return r.owners() }
 func (r *Routing) Belongs(name string) string {
 	all := r.owners().Of(name).Namespaces
 	switch i := slices.IndexFunc(all, r.sees); {
+	case slices.Contains(all, apiOwner):
+		return name + " belongs to the cluster's API"
 	case i >= 0:
 		return fmt.Sprintf("%s belongs to namespace %s", name, all[i])
 	case len(all) == 0 && strings.HasPrefix(name, portPrefix):
@@ -55,7 +57,8 @@ func (r *Routing) explainHosts(route *IngressRoute) {
 func (r *Routing) othersOwnHosts(namespace string) bool {
 	for _, all := range []map[string][]string{r.owners().Listed, r.owners().Claimed} {
 		for name, namespaces := range all {
-			if !strings.HasPrefix(name, portPrefix) && !slices.Contains(namespaces, namespace) {
+			if !strings.HasPrefix(name, portPrefix) && !slices.Contains(namespaces, namespace) &&
+				!slices.Contains(namespaces, apiOwner) {
 				return true
 			}
 		}

@@ -75,7 +75,7 @@ func (o HostOwner) Admits(namespace string, r *Route) bool {
 
 // HostOwnersIndex is the Raft index at which HostOwners last changed, or a later one.
 func (s *Snapshot) HostOwnersIndex() uint64 {
-	return max(changedAt[ingressClaim](s), changedAt[Namespace](s))
+	return max(changedAt[ingressClaim](s), changedAt[Namespace](s), changedAt[Certificate](s))
 }
 
 // HostOwners returns who all host names and ingress ports belong to.
@@ -134,7 +134,7 @@ func (s *Snapshot) ownersOf(namespace string, names []string) (all, active *Host
 	return all, active
 }
 
-// listed are the namespaces by what operators have listed for them.
+// listed are the namespaces by what operators have listed for them. The API's host names belong to no namespace.
 func (s *Snapshot) listed() map[string][]string {
 	out := map[string][]string{}
 	for n := range tableOf[Namespace](s).all() {
@@ -152,6 +152,9 @@ func (s *Snapshot) listed() map[string][]string {
 		for _, port := range n.Ingress.Ports {
 			addOwner(out, portName(port), n.Name)
 		}
+	}
+	for _, c := range s.APICertificates() {
+		out[c.Host] = []string{apiOwner}
 	}
 	return out
 }

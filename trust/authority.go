@@ -16,6 +16,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/drover-io/drover/internal/pinned"
 )
 
 // Authority signs the certificates of a cluster's members.
@@ -61,7 +63,7 @@ func NewAuthority() (*Authority, error) {
 }
 
 // authorityName is in the certificates of all authorities.
-const authorityName = "Drover cluster authority"
+const authorityName = pinned.AuthorityName
 
 // Vouch signs for the next authority: who trusts this one trusts that one by it.
 func (a *Authority) Vouch(next []byte) ([]byte, error) {

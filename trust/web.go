@@ -13,6 +13,8 @@ import (
 	"regexp"
 	"slices"
 	"time"
+
+	"github.com/drover-io/drover/internal/pinned"
 )
 
 // Users are answered by certificates of another kind than agents: browsers check dates and names.
@@ -98,7 +100,7 @@ func (m *Member) Web() (*tls.Certificate, error) {
 // from then on, in DER; nil where the agent has a certificate that the machine believes anyway.
 func (i Invitation) Visit(ctx context.Context, raw net.Conn, host string, now time.Time) (authority []byte, err error) {
 	c := tls.Client(raw, &tls.Config{
-		MinVersion: tls.VersionTLS12, ServerName: host,
+		MinVersion: tls.VersionTLS12, ServerName: host, NextProtos: pinned.NextProtos(),
 		InsecureSkipVerify: true, // VerifyConnection does
 		VerifyConnection: func(s tls.ConnectionState) error {
 			authority, err = i.believe(s.PeerCertificates, host, now)

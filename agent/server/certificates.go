@@ -70,16 +70,33 @@ func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
 	if err != nil {
 		return err
 	}
+	due = due[:min(len(due), ordersAtOnce)]
+	if err := t.announceAPIOrders(ctx, due); err != nil {
+		return err
+	}
 	if err := pause.For(ctx, hearWithin+time.Duration(len(table.Nodes))*hearPerNode); err != nil {
 		return err
 	}
 	session := from.Open(account)
 	defer session.Close()
 	var all errgroup.Group
-	for _, host := range due[:min(len(due), ordersAtOnce)] {
+	for _, host := range due {
 		all.Go(func() error { return t.order(ctx, session, host) })
 	}
 	return all.Wait()
+}
+
+// announceAPIOrders marks the API's certificates among those that are about to be ordered. Servers answer challenges on
+// port 80 while one is marked.
+func (t *term) announceAPIOrders(ctx context.Context, hosts []string) error {
+	for _, host := range hosts {
+		if c := t.s.store.Snapshot().Certificate(host); c != nil && c.API && !c.Renew {
+			if _, _, err := t.s.commit(ctx, state.RenewCertificate{Host: host, Time: t.clock.Now()}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // order orders one certificate, and stores how that has ended.

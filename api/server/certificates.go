@@ -1,25 +1,30 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/rule"
 	"github.com/drover-io/drover/state"
 )
 
 func certificateHandlers() handlers {
 	return handlers{
-		"certificate.list":           read(listCertificates, nil),
-		"certificate.renew":          answer(renewCertificate),
-		"node-protocol.certificates": takePeer(protoCertificates),
+		"certificate.list":            read(listCertificates, nil),
+		"certificate.renew":           answer(renewCertificate),
+		"operator.certificate.list":   read(listAPICertificates, nil),
+		"operator.certificate.add":    answer(addAPICertificate),
+		"operator.certificate.remove": answer(removeAPICertificate),
+		"node-protocol.certificates":  takePeer(protoCertificates),
 	}
 }
 
 func listCertificates(c *call, snap *state.Snapshot) ([]api.Certificate, error) {
 	rows := filtered(snap.Certificates(), func(r *state.Certificate) bool {
 		return (c.opts.namespace == api.AllNamespaces || c.opts.namespace == r.Namespace) && c.sees(r.Namespace) &&
-			strings.HasPrefix(r.Host, c.opts.prefix)
+			!r.API && strings.HasPrefix(r.Host, c.opts.prefix)
 	})
 	return page(c, rows, func(r *state.Certificate) string { return r.Host },
 		func(r *state.Certificate) api.Certificate { return certificateView(snap, r) })
@@ -32,7 +37,7 @@ func certificateView(snap *state.Snapshot, r *state.Certificate) api.Certificate
 		v.Issuer, v.Serial, v.NotAfter = is.Issuer, is.Serial, is.NotAfter
 	}
 	switch {
-	case r.Service == "":
+	case !r.Wanted():
 		v.Status, v.NextOrder = api.CertificateUnused, 0
 	case v.NextOrder == 0:
 		v.Status = api.CertificateOrdering
@@ -51,7 +56,37 @@ func renewCertificate(c *call) (*api.WriteResponse, error) {
 	return c.written(state.RenewCertificate{RequestID: c.requestID, Host: r.Host, Time: c.s.b.Now()})
 }
 
-// protoCertificates gives every node every key: each answers for every host.
+func listAPICertificates(c *call, snap *state.Snapshot) ([]api.Certificate, error) {
+	rows := filtered(snap.Certificates(), func(r *state.Certificate) bool {
+		return r.API && strings.HasPrefix(r.Host, c.opts.prefix)
+	})
+	return page(c, rows, func(r *state.Certificate) string { return r.Host },
+		func(r *state.Certificate) api.Certificate { return certificateView(snap, r) })
+}
+
+// pathHost is the host name in the path, in its canonical form if it is valid.
+func (c *call) pathHost() string {
+	if host, err := rule.Host(c.id()); err == nil {
+		return host
+	}
+	return c.id()
+}
+
+func addAPICertificate(c *call) (*api.WriteResponse, error) {
+	return c.written(state.AddAPICertificate{RequestID: c.requestID, Host: c.pathHost(), Time: c.s.b.Now()})
+}
+
+func removeAPICertificate(c *call) (*api.WriteResponse, error) {
+	res, err := c.written(state.RemoveAPICertificate{RequestID: c.requestID, Host: c.pathHost(), Time: c.s.b.Now()})
+	if errors.Is(err, state.ErrNotFound) {
+		return nil, api.NewError(api.CodeNotFound, "list them with `drover operator certificate list`",
+			"the API has no certificate for %.253s", c.id())
+	}
+	return res, err
+}
+
+// protoCertificates gives every node the keys of all ingress certificates, since each serves every host. The keys of
+// the API's certificates stay on the servers.
 func protoCertificates(c *call, req *api.CertificatesRequest) (*api.NodeCertificates, error) {
 	snap := c.s.b.State.Snapshot()
 	if snap.Index() < req.Index {
@@ -63,8 +98,8 @@ func protoCertificates(c *call, req *api.CertificatesRequest) (*api.NodeCertific
 		out.Thumbprint = a.Thumbprint
 	}
 	for r := range snap.Certificates() {
-		one := api.NodeCertificate{Wanted: r.Service != ""}
-		if is := snap.Usable(r); is != nil {
+		one := api.NodeCertificate{Wanted: r.Wanted()}
+		if is := snap.Usable(r); is != nil && !r.API {
 			if one.Serial = is.Serial; req.Has[r.Host] != is.Serial {
 				key, err := c.s.b.Unseal(snap.DataKey(is.Key.DataKey).Key, r.Host, is.Key.Sealed)
 				if err != nil {

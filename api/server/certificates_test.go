@@ -14,6 +14,15 @@ func (nouns) Certificates() map[string]fixture {
 				Wishes: []state.CertificateWish{{Host: "shop.test", Namespace: "default", Service: "web"}}})
 			return "shop.test"
 		}},
+		"operator.certificate.add": {anyID: "it adds any name", id: func(m *matrix) string {
+			m.h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+			return "drover.test"
+		}},
+		"operator.certificate.remove": {unknown: api.CodeNotFound, id: func(m *matrix) string {
+			m.h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
+			m.h.must(state.AddAPICertificate{Host: "drover.test"})
+			return "drover.test"
+		}},
 		"node-protocol.certificates": {body: func(*matrix) any { return api.CertificatesRequest{} }},
 	}
 }

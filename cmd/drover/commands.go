@@ -166,6 +166,7 @@ func newOperator(a *app) *cobra.Command {
 		),
 		newSecure(a),
 		newCA(a),
+		newOperatorCertificate(a),
 		noun("keyring", "Manage the keys that seal variables", "  drover operator keyring rotate", newKeyringRotate(a)),
 		newScheduler(a),
 		newOperatorNetwork(a),

@@ -27,21 +27,26 @@ func newIngressCertificates(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := printList(a.out, s, a.certificateList(found)); err != nil || s.given() {
-				return err
-			}
-			for _, one := range found {
-				if one.Status == api.CertificateFailed {
-					fmt.Fprintf(a.out, "%s: %s\n", one.Host, one.Problem)
-				}
-			}
-			return nil
+			return a.printCertificates(s, a.certificateList(found))
 		}),
 	}
 	s.addFlags(cmd)
 	r.addFlags(cmd)
 	r.addFilter(cmd)
 	return cmd
+}
+
+// printCertificates prints the list, followed by the reasons of failed orders.
+func (a *app) printCertificates(s output, table list[api.Certificate]) error {
+	if err := printList(a.out, s, table); err != nil || s.given() {
+		return err
+	}
+	for _, one := range table.items {
+		if one.Status == api.CertificateFailed {
+			fmt.Fprintf(a.out, "%s: %s\n", one.Host, one.Problem)
+		}
+	}
+	return nil
 }
 
 func (a *app) certificateList(items []api.Certificate) list[api.Certificate] {
@@ -80,7 +85,7 @@ corrected its DNS record, for example. Certificates are renewed without this, to
 			if _, err := fmt.Fprintf(a.out, "Ordering a certificate for %s.\n", host); detach {
 				return err
 			}
-			return a.awaitCertificate(ctx, c, host)
+			return a.awaitCertificate(ctx, c.Certificates, host)
 		}),
 		ValidArgsFunction: a.completeHosts,
 	}
@@ -88,13 +93,16 @@ corrected its DNS record, for example. Certificates are renewed without this, to
 	return cmd
 }
 
-func (a *app) awaitCertificate(ctx context.Context, c *api.Client, host string) error {
+// certificateLister lists the certificates of the ingress, or those of the API.
+type certificateLister func(context.Context, api.QueryOptions) ([]api.Certificate, api.QueryMeta, error)
+
+func (a *app) awaitCertificate(ctx context.Context, certificates certificateLister, host string) error {
 	for pause.For(ctx, 500*time.Millisecond) == nil {
-		switch found, _, err := c.Certificates(ctx, api.QueryOptions{Prefix: host, PerPage: 1}); {
+		switch found, _, err := certificates(ctx, api.QueryOptions{Prefix: host, PerPage: 1}); {
 		case err != nil:
 			return err
 		case len(found) == 0 || found[0].Host != host || found[0].Status == api.CertificateUnused:
-			return fmt.Errorf("no service wants a certificate for %s any more", host)
+			return fmt.Errorf("the certificate for %s is no longer wanted", host)
 		case found[0].Status == api.CertificateFailed:
 			return errors.New(found[0].Problem)
 		case found[0].Status == api.CertificateValid:

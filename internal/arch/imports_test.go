@@ -113,6 +113,7 @@ var arrows = map[string][]string{
 	"internal/rule":       {},
 	"internal/story":      {},
 	"internal/templates":  {},
+	"internal/pinned":     {},
 	"internal/thread":     {},
 	"internal/redact":     {},
 	"internal/termtext":   {},
@@ -123,7 +124,7 @@ var arrows = map[string][]string{
 
 // leaves may be imported by every room and its tests.
 var leaves = []string{
-	"internal/procstate", "internal/limit", "internal/panics",
+	"internal/procstate", "internal/limit", "internal/panics", "internal/pinned",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
 	"internal/capped", "internal/redact", "internal/termtext",
 	"internal/templates", "internal/thread", "internal/values",

@@ -25,7 +25,7 @@ func operations() []operation {
 		toggleFlag, toggleFlag, drainNode, moveVolume, stopJob, purgeJob, collectGarbage, rotateKeyring, rotateCA,
 		exceedPriority,
 		setNetworkDefault,
-		takeHost, toggleNamesake,
+		takeHost, toggleNamesake, reserveAPIHost,
 	}
 }
 

@@ -38,9 +38,9 @@ func (p *Proxy) SetOrdered(o *Ordered) {
 // challengeToken keeps strangers from having the proxy say what they like.
 var challengeToken = regexp.MustCompile(`^[A-Za-z0-9_-]{22,256}$`)
 
-// answer answers an authority that asks whether a host is this cluster's, before any route may redirect it or want a
-// password. It reports whether the request was that.
-func (o *ordered) answer(w http.ResponseWriter, q *http.Request) bool {
+// AnswerChallenge responds to an HTTP-01 challenge for one of the hosts, and reports whether the request was one. The
+// proxy calls it before any route can redirect the request or ask for a password.
+func (o *Ordered) AnswerChallenge(w http.ResponseWriter, q *http.Request) bool {
 	token, asks := strings.CutPrefix(q.URL.Path, "/.well-known/acme-challenge/")
 	if !asks || !challengeToken.MatchString(token) {
 		return false

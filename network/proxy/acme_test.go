@@ -17,7 +17,8 @@ func TestChallenges(t *testing.T) {
 		"http://shop.test/" + token:                                "",
 	} {
 		w := httptest.NewRecorder()
-		if o.answer(w, httptest.NewRequest(http.MethodGet, url, nil)) != (want != "") || w.Body.String() != want {
+		answered := o.AnswerChallenge(w, httptest.NewRequest(http.MethodGet, url, nil))
+		if answered != (want != "") || w.Body.String() != want {
 			t.Errorf("%s: %q, want %q", url, w.Body, want)
 		}
 	}

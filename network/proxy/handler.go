@@ -87,7 +87,7 @@ func (l *listener) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 		explain(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	if l.proxy.ordered.Load().answer(w, q) {
+	if l.proxy.ordered.Load().AnswerChallenge(w, q) {
 		return
 	}
 	entry, behind := l.proxy.trusted.Load().believe(q, l.entry)

@@ -1,0 +1,148 @@
+package agent
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/internal/panics"
+	"github.com/drover-io/drover/network/proxy"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/trust"
+)
+
+const (
+	// challengePort is where a certificate authority sends HTTP-01 challenges.
+	challengePort = "80"
+	// challengeRetry is how often a server tries that port again while another process has it.
+	challengeRetry          = time.Second
+	challengeTimeout        = 5 * time.Second
+	challengeConnsPerClient = 16
+)
+
+// apiCertificates caches the decrypted ACME certificates of the API.
+type apiCertificates struct {
+	mu     sync.Mutex
+	byHost map[string]decryptedCertificate
+}
+
+type decryptedCertificate struct {
+	from *state.IssuedCertificate
+	pair *tls.Certificate
+}
+
+// get returns the certificate for a server name, or nil if the API has none for it.
+func (c *apiCertificates) get(snap *state.Snapshot, serverName string) (*tls.Certificate, error) {
+	row := snap.Certificate(strings.ToLower(serverName))
+	if row == nil || !row.API || snap.Usable(row) == nil {
+		return nil, nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if known := c.byHost[row.Host]; known.from == row.Issued {
+		return known.pair, nil
+	}
+	key, err := trust.Open(snap.DataKey(row.Issued.Key.DataKey).Key, row.Host, row.Issued.Key.Sealed)
+	if err != nil {
+		return nil, fmt.Errorf("decrypt the key of certificate %s: %w", row.Host, err)
+	}
+	pair, err := tls.X509KeyPair(row.Issued.Chain, key)
+	if err != nil {
+		return nil, fmt.Errorf("read certificate %s: %w", row.Host, err)
+	}
+	if c.byHost == nil {
+		c.byHost = map[string]decryptedCertificate{}
+	}
+	c.byHost[row.Host] = decryptedCertificate{row.Issued, &pair}
+	return &pair, nil
+}
+
+// pendingChallenges returns the API's hosts whose certificates are being ordered, or nil if there are none.
+func pendingChallenges(snap *state.Snapshot) *proxy.Ordered {
+	account, hosts := snap.ACMEAccount(), map[string]string{}
+	for _, c := range snap.APICertificates() {
+		if c.Renew && account != nil {
+			hosts[c.Host] = account.Thumbprint
+		}
+	}
+	if len(hosts) == 0 {
+		return nil
+	}
+	return &proxy.Ordered{Thumbprints: hosts}
+}
+
+// answerChallenges listens on port 80 of a server while a certificate of the API is being ordered, until ctx ends. If
+// the ingress proxy has that port, it answers the challenges instead.
+func (a *Agent) answerChallenges(ctx context.Context) error {
+	var pending atomic.Pointer[proxy.Ordered]
+	var stop func() // nil while the port is closed
+	defer func() {
+		if stop != nil {
+			stop()
+		}
+	}()
+	for ctx.Err() == nil {
+		changed := a.server.Store().Watch(state.KeyKeyring())
+		var retry <-chan time.Time
+		switch now := pendingChallenges(a.server.Store().Snapshot()); {
+		case now != nil:
+			if pending.Store(now); stop == nil {
+				stop = a.listenForChallenges(ctx, &pending)
+			}
+			retry = time.After(challengeRetry)
+		case stop != nil:
+			stop()
+			stop = nil
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed.C():
+		case <-retry:
+		}
+		changed.Stop()
+	}
+	return ctx.Err()
+}
+
+// listenForChallenges returns nil if the port cannot be opened.
+func (a *Agent) listenForChallenges(ctx context.Context, pending *atomic.Pointer[proxy.Ordered]) (stop func()) {
+	host, _, _ := net.SplitHostPort(a.cfg.BindAddrs().HTTP) // the agent listens there, so it is valid
+	l, err := a.network.Listen(ctx, net.JoinHostPort(host, challengePort))
+	if err != nil {
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			a.log.Warn("cannot answer ACME challenges for the API's certificate", "error", err)
+		}
+		return nil
+	}
+	s := &http.Server{
+		Handler: a.panics.Handler(panics.API, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if !pending.Load().AnswerChallenge(w, r) {
+				http.NotFound(w, r)
+			}
+		})),
+		ReadTimeout: challengeTimeout, WriteTimeout: challengeTimeout, MaxHeaderBytes: api.MaxHeaderBytes,
+		ErrorLog: a.panics.ServerLog(panics.API, io.Discard),
+	}
+	s.SetKeepAlivesEnabled(false)
+	limited := &limit.Listener{Listener: l, Rejected: func(client string) { a.rejections.add("http", client) },
+		Limit: func(c net.Conn) (string, int) {
+			return limit.Client(c.RemoteAddr().String()), challengeConnsPerClient
+		}}
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = s.Serve(limited) }) // if it fails, so does the order, which reports why
+	return func() {
+		_ = s.Close() // nothing is lost
+		wg.Wait()
+	}
+}
