@@ -11,6 +11,8 @@ type UIConfig struct {
 	Label string `json:",omitempty"` // such as "production"
 	Color string `json:",omitempty"` // of the label, in a word such as "red"
 	HTTPS bool   `json:",omitempty"` // the cluster is a secure one: its agents are reached by https
+	// Address is the host and port at which this agent tells other machines to reach its API.
+	Address string `json:",omitempty"`
 }
 
 func uiRoutes() []Route {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TokenOneTime is the type of a token that allows nothing but to be exchanged, once, for a management token: it stands
-// in the link by which root opens the web UI.
+// TokenOneTime is the type of the token in a login link. It allows nothing but to be exchanged, once: for a session of
+// its owner or, if it has none, for a management token.
 const TokenOneTime = "one-time"
 
 const (
@@ -15,7 +15,7 @@ const (
 	sessionTTL = 12 * time.Hour
 )
 
-// ExchangeACLToken makes a management token of a one-time one, which is then gone.
+// ExchangeACLToken replaces a one-time token with the token that it stands for.
 type ExchangeACLToken struct {
 	RequestID  string
 	OneTime    string // the hash of its secret
@@ -34,6 +34,10 @@ func (c ExchangeACLToken) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("exchange a one-time token: it was used, or has expired: %w", ErrNotFound)
 	}
 	tableOf[ACLToken](t.next).remove(t, old.SecretHash)
+	if old.Owner != nil {
+		return t.putOwnedToken(&ACLToken{AccessorID: c.AccessorID, SecretHash: c.SecretHash, Name: old.Name,
+			Type: TokenSession, TTL: sessionTTL, Owner: old.Owner})
+	}
 	return PutACLToken{Token: &ACLToken{AccessorID: c.AccessorID, SecretHash: c.SecretHash, Name: old.Name,
 		Type: TokenManagement, TTL: sessionTTL}}.apply(t)
 }

@@ -20,6 +20,7 @@ type ACLToken struct {
 	TTL         time.Duration `json:",omitempty"` // 0 for ever
 	CreateIndex uint64
 	ModifyIndex uint64
+	Owner       *TokenOwner `json:",omitempty"` // of a login link or a session; from level 4 on
 }
 
 // Types of tokens, and those that a caller without one has.
@@ -37,9 +38,10 @@ func (t *ACLToken) Expired(now int64) bool { return t.TTL > 0 && t.Time+int64(t.
 func aclTokenTable() kind[ACLToken] {
 	return kind[ACLToken]{
 		name: "acl-tokens", key: func(t *ACLToken) string { return t.SecretHash },
-		indexes:  func(t *ACLToken) (*uint64, *uint64) { return &t.CreateIndex, &t.ModifyIndex },
-		commands: []commandKind{command[PutACLToken](), command[DeleteACLToken](), command[ExchangeACLToken]()},
-		times:    func(t *ACLToken) []int64 { return []int64{t.Time} },
+		indexes: func(t *ACLToken) (*uint64, *uint64) { return &t.CreateIndex, &t.ModifyIndex },
+		commands: []commandKind{command[PutACLToken](), command[DeleteACLToken](), command[ExchangeACLToken](),
+			command[CreateLoginLink]()},
+		times: func(t *ACLToken) []int64 { return []int64{t.Time} },
 	}
 }
 
@@ -117,6 +119,10 @@ func (c PutACLToken) apply(t *tx) (any, error) {
 	row, all := *c.Token, tableOf[ACLToken](t.next)
 	row.CreateIndex, row.Time = 0, t.now
 	if old := t.next.ACLTokenOf(row.AccessorID); old != nil {
+		if old.Owner != nil {
+			return nil, fmt.Errorf("change token %q: a session has the policies of its user: %w", row.AccessorID,
+				ErrConflict)
+		}
 		row.SecretHash, row.Time, row.TTL, row.CreateIndex = old.SecretHash, old.Time, old.TTL, old.CreateIndex
 		all.put(t, &row)
 		return Done{Index: t.index}, nil

@@ -14,9 +14,13 @@ func (c By) apply(t *tx) (any, error) {
 	return c.Command.apply(t)
 }
 
-// Actor is who has the token, as people read it.
+// Actor is who has the token, as people read it. A session acts as the token that it belongs to.
 func (t *ACLToken) Actor() string {
-	id := t.AccessorID[:min(8, len(t.AccessorID))]
+	id := t.AccessorID
+	if t.Owner != nil && t.Owner.AccessorID != "" {
+		id = t.Owner.AccessorID
+	}
+	id = id[:min(8, len(id))]
 	if t.Name == "" {
 		return "token " + id
 	}

@@ -22,6 +22,7 @@ import "slices"
 // It also changes how existing commands apply: allocations on a down node keep their volumes (volume_claims.go),
 // garbage collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping.
 // Volumes belong to namespaces (volume_owner.go).
+// Any user can log in to the web UI (acl_session.go), and the API can have ACME certificates (certificate_api.go).
 const MaxLevel = 4
 
 // oldestNodeLevel is the lowest level of an agent that can run the allocations of a cluster at any later level.

@@ -171,11 +171,12 @@ func tokenView(snap *state.Snapshot, t *state.ACLToken) api.ACLTokenView {
 	return v
 }
 
-// listTokens lists those that still count.
+// listTokens lists those that still count. It omits login links, and the sessions of other tokens.
 func listTokens(c *call, snap *state.Snapshot) ([]api.ACLTokenView, error) {
 	now := c.clusterNow(snap)
 	rows := slices.SortedFunc(filtered(snap.ACLTokens(), func(t *state.ACLToken) bool {
-		return strings.HasPrefix(t.AccessorID, c.opts.prefix) && !t.Expired(now)
+		return strings.HasPrefix(t.AccessorID, c.opts.prefix) && snap.EffectiveToken(t, now) != nil &&
+			(t.Owner == nil || t.Owner.NodeID != "" && t.Type == state.TokenSession)
 	}), func(a, b *state.ACLToken) int { return strings.Compare(a.AccessorID, b.AccessorID) })
 	return page(c, slices.Values(rows), func(t *state.ACLToken) string { return t.AccessorID },
 		func(t *state.ACLToken) api.ACLTokenView { return tokenView(snap, t) })

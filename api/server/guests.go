@@ -50,7 +50,7 @@ func (s *Server) endRevoked() {
 	snap := s.b.State.Snapshot()
 	now, at := s.clusterTime(snap), snap.ACLIndex() // the time also for requests to come
 	for c, was := range g.inside {
-		if at == was.at && (was.token == nil || !was.token.Expired(now)) {
+		if at == was.at && (was.token == nil || was.token.Owner == nil && !was.token.Expired(now)) {
 			continue
 		}
 		if may := s.grantOf(snap, c.caller); may.bad || !reflect.DeepEqual(may.Rights, was.Rights) {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -32,9 +33,14 @@ func (s *Server) grantOf(snap *state.Snapshot, who Caller) grant {
 	case who.Token == "":
 		return grant{Rights: s.book.Anonymous(snap), node: who.Speaker}
 	}
-	t := snap.ACLToken(HashSecret(who.Token))
-	if t == nil || t.Expired(s.clusterTime(snap)) {
+	t := snap.EffectiveToken(snap.ACLToken(HashSecret(who.Token)), s.clusterTime(snap))
+	switch {
+	case t == nil || t.Type == state.TokenOneTime:
 		return grant{Rights: &acl.Rights{}, bad: true}
+	case t.Owner != nil && t.Owner.NodeID != "":
+		root := s.grantOf(snap, Caller{Speaker: t.Owner.NodeID})
+		root.token = t
+		return root
 	}
 	return grant{Rights: s.book.Of(snap, t), token: t}
 }
@@ -206,6 +212,11 @@ func (c *call) ownAffair(snap *state.Snapshot) bool {
 	case api.CapNodeWrite:
 		return c.id() == node && strings.HasPrefix(c.rt.Name, "node.")
 	case api.CapAgentRead, api.CapAgentWrite:
+		if c.caller.Speaker == "" { // a session: named has not checked that the ID is not another agent's name
+			if m, err := c.s.memberNamed(node, false); err != nil || m.ID != node {
+				return false
+			}
+		}
 		return c.query.Get("node_id") == node
 	case api.CapReadJob:
 		if c.rt.Scope == api.ScopeNamespace {
@@ -269,7 +280,11 @@ func (g *grant) name() string {
 	if t == nil {
 		return "nobody"
 	}
-	name := "token " + t.AccessorID[:min(8, len(t.AccessorID))]
+	id := t.AccessorID
+	if t.Owner != nil {
+		id = cmp.Or(t.Owner.AccessorID, id)
+	}
+	name := "token " + id[:min(8, len(id))]
 	if t.Name != "" {
 		name = fmt.Sprintf("%s (%s)", t.Name, name)
 	}

@@ -10,7 +10,7 @@ import { Icon, Mark } from "./parts/marks";
 import { KeyHelp } from "./parts/keyhelp";
 import { openPalette, Palette } from "./parts/palette";
 import { keys } from "./keys";
-import { become, enter, shareToken, useSelf } from "./rights";
+import { downloadFailure, enter, logIn, logOut, shareToken, useSelf } from "./rights";
 import { listen, place } from "./router";
 import { routeOf, routes } from "./routes";
 import type { Overview, UIConfig } from "./types";
@@ -108,6 +108,17 @@ function Stale({ data }: { data?: Overview }) {
   );
 }
 
+function DownloadFailure() {
+  if (!downloadFailure.value) return null;
+  return (
+    <div class="banner" role="alert">
+      <Mark state="unknown" />
+      <p>{downloadFailure.value}</p>
+      <button class="btn" onClick={() => (downloadFailure.value = "")}>Dismiss</button>
+    </div>
+  );
+}
+
 function Nav({ data }: { data?: Overview }) {
   const problems = problemsHere(data).length;
   const counts: Record<string, number | undefined> = { jobs: data?.Jobs, clients: data?.Nodes.Total };
@@ -143,7 +154,7 @@ function Who() {
   return (
     <p>
       You are {self.Name || (self.AccessorID ? `token ${short(self.AccessorID)}` : "anonymous")}.{" "}
-      <button class="link" onClick={() => become("")}>{self.AccessorID ? "Log out" : "Log in"}</button>
+      <button class="link" onClick={self.AccessorID ? logOut : logIn}>{self.AccessorID ? "Log out" : "Log in"}</button>
     </p>
   );
 }
@@ -177,6 +188,7 @@ function App() {
       <Top data={data} />
       <main class="main" id="main" tabIndex={-1} ref={main}>
         <Stale data={data} />
+        <DownloadFailure />
         <Page key={path.slice(0, 2).join("/")} id={path[1] ?? ""} />
       </main>
       <Nav data={data} />

@@ -163,8 +163,9 @@ async function listen(signal: AbortSignal, ring: () => void) {
   while (!signal.aborted) {
     try {
       await ringing(signal, ring);
-    } catch {
-      // The agent, or the way to it, is gone for a moment. Views say so themselves.
+    } catch (e) {
+      // The agent, or the way to it, is gone for a moment, or the session has ended. Views say so themselves.
+      if (e instanceof Failure && e.code === "forbidden") ring();
     }
     await new Promise((done) => setTimeout(done, retry));
   }

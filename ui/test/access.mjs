@@ -1,5 +1,6 @@
 // Who may do what.
 import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
 import { before, describe, test } from "node:test";
 import { look } from "./every.mjs";
 import { browser, herd } from "./frame.mjs";
@@ -66,5 +67,57 @@ describe("a cluster that asks for tokens", () => {
       if (first) assert.ok(await page.getByRole("link", { name: "Run a job" }).isVisible());
       await context.close();
     }
+  });
+
+  /** Creates a token, and a link as `drover ui` does for its holder. */
+  async function invited(name, policy) {
+    const user = await call(herd.url, "PUT", "/v1/acl/token", { Name: name, Policies: [policy] });
+    const res = await fetch(`${herd.url}/v1/acl/token/onetime`, { method: "PUT", headers: { "X-Drover-Token": user.SecretID } });
+    return { user, fragment: `#login=${(await res.json()).OneTimeSecretID}` };
+  }
+
+  const runningAlloc = async () =>
+    (await call(herd.url, "GET", "/v1/job/search/allocations")).find((a) => a.DesiredStatus === "run" && a.ClientStatus === "running");
+
+  test("a link logs in a user of one namespace, until that user's token is deleted", async () => {
+    const { user, fragment } = await invited("dana", "developer@default");
+    const { context, page } = await visitor();
+    const sent = [];
+    context.on("request", (r) => sent.push(r.url().split("#")[0], r.headers().referer ?? ""));
+    await page.goto(`${herd.url}/ui/`);
+    await page.getByText("drover ui", { exact: true }).waitFor();
+    await page.goto(`${herd.url}/ui/${fragment}`); // only the fragment changes
+    await page.getByText("You are dana").waitFor();
+    assert.deepEqual(sent.filter((text) => text.includes(fragment.split("=")[1])), []);
+
+    const alloc = await runningAlloc();
+    await page.goto(`${herd.url}/ui/allocations/${alloc.ID}`);
+    await page.getByText("index loaded in 4.1 s").first().waitFor();
+    const [file] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "Download" }).first().click()]);
+    assert.match(await readFile(await file.path(), "utf8"), /index loaded/);
+    await page.getByRole("link", { name: "Terminal" }).click();
+    await page.frameLocator("iframe").locator(".xterm-rows").getByText("$").waitFor();
+    const { Lines: lines } = await call(herd.url, "GET", "/v1/audit?actor=dana");
+    assert.ok(lines.some((line) => line.Action === "alloc.exec" && line.Actor.includes(user.AccessorID.slice(0, 8))));
+
+    await call(herd.url, "DELETE", `/v1/acl/token/${user.AccessorID}`);
+    await page.getByRole("alert").getByText("Your session has ended").waitFor();
+    await context.close();
+  });
+
+  test("a viewer gets no terminal, is told why a download failed, and ends the session by logging out", async () => {
+    const { fragment } = await invited("vera", "viewer");
+    const { context, page } = await visitor();
+    await page.goto(`${herd.url}/ui/servers${fragment}`);
+    await page.getByRole("link", { name: "Download a backup" }).click();
+    await page.getByRole("alert").getByText(/was not downloaded: .* needs /).waitFor();
+    await page.goto(`${herd.url}/ui/allocations/${(await runningAlloc()).ID}/exec`);
+    await page.getByText("You may not run commands here.").waitFor();
+
+    const session = await page.evaluate(() => sessionStorage.getItem("drover.token /"));
+    await page.getByRole("button", { name: "Log out" }).click();
+    await page.getByLabel("Token").waitFor();
+    assert.equal((await fetch(`${herd.url}/v1/jobs`, { headers: { "X-Drover-Token": session } })).status, 403);
+    await context.close();
   });
 });

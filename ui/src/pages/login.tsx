@@ -27,6 +27,8 @@ export function Login({ why }: { why: string }) {
       <div class="title"><h1>Log in to Drover</h1></div>
       <section class="panel" aria-label="Log in">
         <form onSubmit={enter}>
+          <p>Run <code class="mono">drover ui</code> for a link that logs you in: after <code class="mono">drover login</code>,
+            with <code class="mono">DROVER_TOKEN</code>, or with sudo on a server. Or paste a token.</p>
           <label>
             <span>Token</span>
             <input class="field mono" type="password" autocomplete="off" spellcheck={false} value={secret}
@@ -34,8 +36,7 @@ export function Login({ why }: { why: string }) {
           </label>
           {error && <p role="alert" class="failed">{error[0]!.toUpperCase() + error.slice(1)}</p>}
           <button class="btn ink" disabled={busy || !secret}>Log in</button>
-          <p class="dim">Whoever runs the cluster makes you a token: <code class="mono">drover acl token create</code></p>
-          <p class="dim">Root on a server gets a link instead: <code class="mono">sudo drover ui</code></p>
+          <p class="dim">No access yet? An administrator invites you with <code class="mono">drover invite --user</code>.</p>
         </form>
       </section>
     </main>

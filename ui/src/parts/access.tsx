@@ -1,5 +1,5 @@
 // Who the reader is, with what they may do.
-import { become, useSelf } from "../rights";
+import { logOut, useSelf } from "../rights";
 import { namespace } from "../overview";
 import { date } from "../words";
 import { Panel } from "./basics";
@@ -17,7 +17,7 @@ export function Access() {
     );
   }
   return (
-    <Panel title="Access" end={self.AccessorID && <button class="btn" onClick={() => become("")}>Log out</button>}>
+    <Panel title="Access" end={self.AccessorID && <button class="btn" onClick={logOut}>Log out</button>}>
       <dl class="facts">
         <dt>You are</dt><dd>{self.Name || (self.AccessorID ? "a token without a name" : "anonymous")}</dd>
         {self.AccessorID && <><dt>Accessor ID</dt><dd class="mono">{self.AccessorID}</dd></>}

@@ -1,0 +1,93 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// TokenSession is the type of the token that a browser gets for a login link. It has no policies: each request is
+// authorized as its owner. From level 4 on.
+const TokenSession = "session"
+
+const (
+	// LoginLinkTTL is how long a login link can be used.
+	LoginLinkTTL = 2 * time.Minute
+	// maxOwned limits the login links of one owner, and separately its sessions. Any user can create them.
+	maxOwned = 16
+)
+
+// TokenOwner is the user for whom a login link or a session stands: the holder of a token, or root of a node.
+type TokenOwner struct {
+	AccessorID string `json:",omitempty"`
+	SecretHash string `json:",omitempty"`
+	NodeID     string `json:",omitempty"`
+}
+
+// EffectiveToken returns the token by which requests with t are authorized, or nil if t is not valid at a cluster
+// time. That is t itself unless it has an owner. Otherwise it is a copy with the owner's current name and policies,
+// which expires no later than the owner does.
+func (s *Snapshot) EffectiveToken(t *ACLToken, now int64) *ACLToken {
+	switch {
+	case t == nil || t.Expired(now):
+		return nil
+	case t.Owner == nil:
+		return t
+	case t.Owner.NodeID != "":
+		if n := s.TrustedNode(t.Owner.NodeID); s.Secured() && (n == nil || n.CreateIndex > t.CreateIndex) {
+			return nil
+		}
+		return t
+	}
+	owner := s.ACLToken(t.Owner.SecretHash)
+	if owner == nil || owner.AccessorID != t.Owner.AccessorID || owner.Expired(now) {
+		return nil
+	}
+	out := *t
+	if out.Name = owner.Name; t.Type == TokenSession {
+		out.Type, out.Policies, out.Roles = owner.Type, owner.Policies, owner.Roles
+	}
+	if owner.TTL > 0 {
+		out.TTL = min(t.TTL, owner.TTL-time.Duration(t.Time-owner.Time))
+	}
+	return &out
+}
+
+// CreateLoginLink stores a one-time token that ExchangeACLToken turns into a session of its owner.
+type CreateLoginLink struct {
+	RequestID  string
+	AccessorID string
+	SecretHash string
+	Name       string `json:",omitempty"` // only for root of a node
+	Owner      TokenOwner
+	Time       int64
+}
+
+func (c CreateLoginLink) stamp() stamp {
+	return stamp{kind: "CreateLoginLink", level: 4, at: c.Time, request: c.RequestID, object: "token " + c.AccessorID}
+}
+
+func (c CreateLoginLink) apply(t *tx) (any, error) {
+	return t.putOwnedToken(&ACLToken{AccessorID: c.AccessorID, SecretHash: c.SecretHash,
+		Name: truncate(c.Name, maxNameBytes), Type: TokenOneTime, TTL: LoginLinkTTL, Owner: &c.Owner})
+}
+
+// putOwnedToken stores a login link or a session. It replaces the owner's oldest one if there are maxOwned.
+func (t *tx) putOwnedToken(row *ACLToken) (any, error) {
+	row.Time, row.CreateIndex = t.now, t.index
+	if t.next.EffectiveToken(row, t.now) == nil {
+		return nil, fmt.Errorf("log in to the web UI: the user's token was deleted or has expired: %w", ErrNotFound)
+	}
+	var same []*ACLToken
+	for old := range t.next.ACLTokens() {
+		if old.Owner != nil && *old.Owner == *row.Owner && old.Type == row.Type {
+			same = append(same, old)
+		}
+	}
+	slices.SortStableFunc(same, func(a, b *ACLToken) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) })
+	for _, old := range same[:max(0, len(same)+1-maxOwned)] {
+		tableOf[ACLToken](t.next).remove(t, old.SecretHash)
+	}
+	return PutACLToken{Token: row}.apply(t)
+}
