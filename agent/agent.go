@@ -88,6 +88,7 @@ type Agent struct {
 
 	leaving sync.Mutex    // held by whoever takes this agent out of the cluster, for ever once it is out
 	left    chan struct{} // closed then
+	removal ownRemoval
 
 	closers []func() error
 }
@@ -125,6 +126,9 @@ func prepare(cfg config.Config, opts Options) (*Agent, error) {
 	}
 	if opts.Clock == nil {
 		opts.Clock = time.Now
+	}
+	if opts.Ready != nil {
+		opts.Ready = sync.OnceFunc(opts.Ready)
 	}
 	if opts.Network == nil {
 		opts.Network = hostNetwork{}
@@ -212,7 +216,7 @@ func (a *Agent) nodeConfig() node.Config {
 		Dial: a.network.Dial, Secured: a.Secured,
 		Index: id.Index, Generation: id.Generation, Epoch: id.Epoch, Simulated: a.opts.Drivers,
 		Servers: a.serverAddrs, PollServers: a.pollAddrs, Members: a.Members, Agent: a.self, Peers: a.peers,
-		Metrics: a.metrics, Logger: a.log, ConfineTemplates: a.opts.ConfineTemplates,
+		Metrics: a.metrics, Logger: a.log, ConfineTemplates: a.opts.ConfineTemplates, Removed: a.checkRemoved,
 	}
 }
 
@@ -314,6 +318,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.awaitLeaving(ctx) })
 	g.Go(func() error { return a.announce(ctx) })
 	g.Go(func() error { return a.keepKeys(ctx) })
+	g.Go(func() error { return a.watchRemoval(ctx) })
+	g.Go(func() error { return a.forgetRemoved(ctx) })
 	if a.server != nil {
 		g.Go(func() error { return a.server.Run(ctx) })
 		g.Go(func() error { return alerts.Run(ctx, a.alerts()) })

@@ -32,13 +32,14 @@ func (a *Agent) backend() apiserver.Backend {
 		Metrics: a.metrics.Registry, Tools: a, Logger: a.log.Named("http"), Limits: a.apiLimits(),
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.ui(), UILabel: a.uiLabel,
 		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer,
-		Panics: a.panics, Rejected: a.rejections.add, Doctor: doctor{a},
+		Panics: a.panics, Rejected: a.rejections.add, Doctor: doctor{a}, OwnRemoval: a.removal.read,
 	}
 	resolver := node.ImageResolver{Peers: a.peers}
 	if s := a.server; s != nil {
 		b.State, b.Writer, b.Operator, b.Nodes, b.Servers, b.Recovery = s.Store(), s, s, s, s, s
 		b.ImageNodes, b.Trust, b.Audit = s, s, s
 		b.CheckJob, b.RaisesLevel = checkResolvedJob, true
+		b.CheckQuorum, b.Responds = s.CheckQuorum, s.Responds
 		b.Seal, b.Unseal = trust.Seal, trust.Open
 		b.Decider, b.ExplainName, b.Meets = s.Decider(), explainName, meets
 	}
@@ -166,6 +167,9 @@ func (a *Agent) Health() api.AgentHealth {
 	if role, problem := cmp.Or(h.Client, h.Server), a.keysProblem(); problem != "" && role.Message == "ok" {
 		role.Message = "ok, but " + problem
 	}
+	if a.Removed() {
+		*cmp.Or(h.Client, h.Server) = api.RoleHealth{Message: "this node was removed from its cluster"}
+	}
 	return h
 }
 
@@ -182,7 +186,9 @@ func (a *Agent) Members() []api.Member {
 	leader, _, _ := a.Leader()
 	var out []api.Member
 	for _, m := range a.members.all() {
-		out = append(out, memberView(m, leader))
+		if !a.hasTombstone(m.ID) {
+			out = append(out, memberView(m, leader))
+		}
 	}
 	sort.Slice(out, func(i, j int) bool { return out[i].Name < out[j].Name })
 	return out

@@ -79,6 +79,8 @@ type RaftPeer struct {
 type RaftConfiguration struct {
 	Servers []RaftPeer
 	Index   uint64 // of the state when it was read
+	// WantedServers is how many servers the cluster keeps: while it has fewer, joining machines become servers.
+	WantedServers int `json:",omitempty"`
 }
 
 // TransferRequest transfers leadership. The query parameters id and address do the same.

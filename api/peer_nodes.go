@@ -102,6 +102,7 @@ type PollResponse struct {
 
 	Keyring      uint64 `json:",omitempty"` // which keys the cluster has: those of a higher number are newer
 	Certificates uint64 `json:",omitempty"` // Raft index at which those that the cluster orders last changed
+	Removals     uint64 `json:",omitempty"` // Raft index at which a machine was last removed; 0 if none was
 }
 
 // RunOrder is one allocation to start, or several whose rows differ only in ID, index and name.

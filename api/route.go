@@ -209,6 +209,7 @@ func Routes() []Route {
 		peerVolumeRoutes(),
 		peerServerRoutes(),
 		trustRoutes(),
+		removalRoutes(),
 		aclRoutes(),
 		aclTokenRoutes(),
 		namespaceRoutes(),

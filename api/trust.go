@@ -145,12 +145,6 @@ func trustRoutes() []Route {
 			Response: reflect.TypeFor[WriteResponse](), Doc: "revoke an invitation; who came by it stays",
 		},
 		{
-			Name: "node.remove", Method: del, Path: "/v1/node/{id}",
-			Capability: CapNodeWrite, Where: AtLeader, Write: true, Retry: true,
-			Response: reflect.TypeFor[NodeRemoval](),
-			Doc:      "take a node out of the cluster for good: its keys open nothing, its allocations are replaced",
-		},
-		{
 			Name: "node-protocol.enrol", Method: put, Path: "/v1/node-protocol/enrol", Peer: PeerInvited,
 			Capability: CapEnrol, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[EnrolRequest](), Response: reflect.TypeFor[MemberKeys](),
@@ -207,11 +201,6 @@ func (c *Client) Invite(ctx context.Context, req *InvitationRequest) (*NewInvita
 // RevokeInvitation revokes an invitation.
 func (c *Client) RevokeInvitation(ctx context.Context, id string, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "invitation.revoke", id, w, nil, nil)
-}
-
-// RemoveNode takes a node out of the cluster for good.
-func (c *Client) RemoveNode(ctx context.Context, id string, w WriteOptions) (*NodeRemoval, error) {
-	return writeInto[NodeRemoval](ctx, c, "node.remove", id, w, nil, nil)
 }
 
 // Enrol joins the cluster by an invitation.

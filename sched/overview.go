@@ -30,6 +30,8 @@ type overview struct {
 	away      map[state.JobKey]bool   // jobs with allocations on nodes that are not ready, or cannot reach them
 	reported  map[state.Subject]bool  // services that were inspected
 	lent      func() state.Lent
+
+	named map[string]map[string]bool // see machinesByName; nil until needed
 }
 
 func newOverview(snap *state.Snapshot, now int64) *overview {
@@ -58,6 +60,7 @@ func Overview(
 		Problems: []state.Problem{}, Rollouts: []state.JobRef{}, Namespaces: []string{},
 	}
 	o.servers()
+	o.voters()
 	o.nodes()
 	o.jobs()
 	o.routes()
@@ -106,8 +109,7 @@ func (o *overview) servers() {
 		case !s.Alive && s.Voter:
 			p.What = "is a server and does not answer"
 			p.Why = fmt.Sprintf("%d more of %d servers may fail before nothing can be decided.", c.MayFail, c.Voters)
-			p.Suggestions = []state.Suggested{{Text: "Remove it, if it is gone for good",
-				Command: "drover operator raft remove-peer " + s.Name}}
+			p.Suggestions = []state.Suggested{o.removal(s.ID, s.Name)}
 		case s.Full != "":
 			p.What = "has a disk that is nearly full"
 			p.Why = fmt.Sprintf("Free space in %s: a server without room cannot lead.", s.Full)
@@ -131,6 +133,9 @@ func (o *overview) nodes() {
 	n, room := &o.out.Nodes, &o.out.Room
 	var ready []state.Amount // memory of each ready node
 	for node := range o.snap.Nodes() {
+		if node.Status == state.NodeStatusDown && o.snap.WasRemoved(node.ID) {
+			continue
+		}
 		n.Total++
 		switch node.Status {
 		case state.NodeStatusReady:
@@ -176,11 +181,10 @@ func (o *overview) lostNode(n *state.Node) {
 	p := state.Problem{
 		Kind: state.ProblemNode, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
 		Since: n.StatusUpdatedAt, Why: sentenceOf(n.StatusDescription), What: "is down",
+		Suggestions: []state.Suggested{o.removal(n.ID, n.Name)},
 	}
 	if n.Status != state.NodeStatusDown {
 		p.What = "does not answer"
-		p.Suggestions = []state.Suggested{{Text: "If it is gone for good, replace what ran there now",
-			Command: "drover node lost " + n.Name}}
 	}
 	o.add(p)
 }

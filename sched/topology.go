@@ -17,7 +17,7 @@ func Topology(snap *state.Snapshot, now int64) *state.Topology {
 		words: map[string]int{}, jobs: map[state.JobKey]int{},
 	}
 	t.reserve(snap.NodeCount(), snap.AllocCount())
-	for n := range snap.Nodes() {
+	for n := range snap.PresentNodes() {
 		t.node(n, snap.HeldOn(n.ID), t.allocs(n))
 	}
 	return t.Topology

@@ -164,6 +164,8 @@ func (dataElsewhere) filter() string { return filterVolume }
 func (r dataElsewhere) text(a *ask) string {
 	stands := ""
 	switch {
+	case r.node.Removed():
+		stands = ", which was removed"
 	case r.node.Status != state.NodeStatusReady:
 		stands = ", which is " + r.node.Status
 	case r.node.Eligibility != state.NodeEligible:
@@ -176,6 +178,8 @@ func (r dataElsewhere) text(a *ask) string {
 func (r dataElsewhere) remedy(_ *ask, nodes []*site) (string, int) {
 	back := "make room on node " + r.node.Name
 	switch {
+	case r.node.Removed():
+		back = "rejoin node " + r.node.Name
 	case r.node.Status != state.NodeStatusReady:
 		back = "bring node " + r.node.Name + " back"
 	case r.node.Eligibility != state.NodeEligible:

@@ -151,6 +151,10 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 			"agent: %w",
 			c.Node.Name, c.Node.ID, c.Node.Level, level, ErrLevel)
 	}
+	if t.next.RemovedNode(c.Node.ID) != nil {
+		return nil, fmt.Errorf("register node %s (%s): it was removed from the cluster: %w", c.Node.Name, c.Node.ID,
+			ErrNotInvited)
+	}
 	n := *c.Node
 	n.Number, n.NamedVolumes = 0, nil
 	t.offerVolumes(&n)
@@ -237,7 +241,7 @@ func (c SetNodeStatus) apply(t *tx) (any, error) {
 	var result SetNodeStatusResult
 	for _, ch := range c.Changes {
 		old := t.next.Node(ch.NodeID)
-		if old == nil || old.Boot != ch.Boot {
+		if old == nil || old.Boot != ch.Boot || old.Removed() {
 			result.Dropped++
 			continue
 		}

@@ -21,12 +21,14 @@ type metaRow struct {
 	RestoredAt         int64            `json:",omitempty"` // see tx.bygone; from level 3 on
 	PodRange           string           `json:",omitempty"` // "" is DefaultPodRange; from level 3 on
 	PrivateNetwork     bool             `json:",omitempty"` // see Snapshot.DefaultNetworkMode; from level 4 on
+	WantedServers      int              `json:",omitempty"` // 0 is DefaultWantedServers; from level 4 on
 }
 
 func (m *metaRow) about() about {
 	return about{name: "meta", topic: TopicCluster, commands: []commandKind{
 		command[InitCluster](), command[Lead](), command[RaiseLevel](), command[AllowEvictions](),
 		command[SetSchedulerConfig](), command[SetDates](), command[NoteTime](), command[SetNetworkDefault](),
+		command[SetWantedServers](),
 	}}
 }
 

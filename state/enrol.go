@@ -9,14 +9,11 @@ import (
 
 // Roles that an invitation is for, and that a newcomer may ask for.
 const (
-	RoleAny    = ""       // a server while there are fewer than wantServers, then a worker
+	RoleAny    = ""       // a server while there are fewer than Snapshot.WantedServers, then a worker
 	RoleServer = "server" // also runs work
 	RoleWorker = "worker"
 	RoleUser   = "user" // of an invitation: not for a machine
 )
-
-// wantServers is how many of the first machines become servers by themselves: three survive the loss of one.
-const wantServers = 3
 
 // Enrol takes an invited node in. The same node with the same key may ask again: an answer may have been lost.
 type Enrol struct {
@@ -28,9 +25,13 @@ type Enrol struct {
 	Role       string // that it asks for
 	Time       int64
 	Pool       string `json:",omitempty"` // that it asks for; "" for the invitation's, or the default one
+	// Failed are the IDs of the servers that the leader cannot reach; from level 4 on.
+	Failed []string `json:",omitempty"`
 }
 
-func (c Enrol) stamp() stamp { return stamp{kind: "Enrol", level: 3, at: c.Time} }
+func (c Enrol) stamp() stamp {
+	return stamp{kind: "Enrol", level: levelIf(true, true, len(c.Failed) > 0), at: c.Time}
+}
 
 // ErrNotInvited: the invitation is unknown, used up or expired, or does not go as far.
 var ErrNotInvited = errors.New("not invited")
@@ -45,7 +46,8 @@ func (c Enrol) apply(t *tx) (any, error) {
 	}
 	old := t.next.TrustedNode(c.NodeID)
 	node := &TrustedNode{NodeID: c.NodeID, Name: c.Name, Key: c.Key, Invitation: inv.ID, Time: t.now,
-		Pool: cmp.Or(c.Pool, inv.pool(), NodePoolDefault), Server: t.joinsAsServer(cmp.Or(c.Role, inv.Role), old)}
+		Pool:   cmp.Or(c.Pool, inv.pool(), NodePoolDefault),
+		Server: t.joinsAsServer(cmp.Or(c.Role, inv.Role), old, c.Failed)}
 	if old != nil && old.Key == c.Key && old.Pool == node.Pool && (c.Role == RoleAny || old.Invitation == inv.ID) {
 		return old, nil
 	}
@@ -55,20 +57,23 @@ func (c Enrol) apply(t *tx) (any, error) {
 	if err := inv.covers(node, old); err != nil {
 		return nil, err
 	}
+	if err := t.readmit(c.NodeID, inv); err != nil {
+		return nil, err
+	}
 	tableOf[TrustedNode](t.next).put(t, node)
 	t.useUp(inv)
 	return node, nil
 }
 
 // joinsAsServer reports whether a role makes a server. A member that comes again stays what it was.
-func (t *tx) joinsAsServer(role string, old *TrustedNode) bool {
+func (t *tx) joinsAsServer(role string, old *TrustedNode, failed []string) bool {
 	switch {
 	case role != RoleAny:
 		return role == RoleServer
 	case old != nil:
 		return old.Server
 	}
-	return t.trustedServers() < wantServers
+	return t.lacksServer(failed)
 }
 
 // pool is the only node pool that an invitation is for; "" for any.

@@ -111,7 +111,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 	without := map[string]string{"job-versions": "each version was the job's row once", "requests": "bookkeeping",
 		"stacks": "it changes with its jobs", "services": "they change with their jobs",
 		"submissions": "they come with versions of jobs", "keyring": "nobody may read it",
-		"trusted-nodes": "nodes have one", "invitations": "for whoever made one",
+		"trusted-nodes": "nodes have one", "removed-nodes": "same", "invitations": "for whoever made one",
 		"acl-policies": "for whoever may read them", "acl-roles": "same", "acl-tokens": "same",
 		"namespaces": "they come with their jobs", "variables": "for whoever may read them",
 		"data-keys": "nobody may read them", "recovery": "same", "acme-account": "same",

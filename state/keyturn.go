@@ -169,6 +169,8 @@ func (c NoteKeys) apply(t *tx) (any, error) {
 	node := TrustedNode{NodeID: c.NodeID, Name: c.Name, Key: c.Key, Server: c.Server, Time: t.now,
 		Pool: t.next.poolOf(c.NodeID)}
 	switch {
+	case t.next.RemovedNode(c.NodeID) != nil:
+		return nil, notInvited("this node was removed; create an invitation with `drover invite`")
 	case old != nil && old.Key == c.Key:
 		node = *old
 	case !first || old != nil && old.Keys > 0:
@@ -206,7 +208,7 @@ func (s *Snapshot) WithoutKeys() []string {
 // Strangers are the IDs of the nodes that are no members, in order.
 func (s *Snapshot) Strangers() []string {
 	var out []string
-	for n := range s.Nodes() {
+	for n := range s.PresentNodes() {
 		if s.TrustedNode(n.ID) == nil {
 			out = append(out, n.ID)
 		}

@@ -244,5 +244,5 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 func (n *Node) NetNode() (v NetNode, ok bool) {
 	ip, err := netip.ParseAddr(n.HostIP)
 	v = NetNode{Number: n.Number, Name: n.Name, HostIP: ip, MTU: n.MTU, ID: n.ID, Key: n.NetKey}
-	return v, n.Number > 0 && err == nil
+	return v, n.Number > 0 && err == nil && !n.Removed()
 }

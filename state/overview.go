@@ -26,6 +26,8 @@ type ClusterHealth struct {
 	Voters  int            // that make decisions together
 	MayFail int            // voters that may fail before no decision is possible
 	Held    []string       `json:",omitempty"` // why no node is declared down, while much of a pool is silent
+	// WantedServers is the number of voters that the cluster keeps.
+	WantedServers int `json:",omitempty"`
 }
 
 // ServerHealth is one server.
@@ -37,6 +39,8 @@ type ServerHealth struct {
 	Leader   bool
 	HTTPAddr string // of its API
 	Full     string `json:",omitempty"` // its data directory, while the disk of that is nearly full
+	// GossipAddr is where a new agent of an open cluster joins it.
+	GossipAddr string `json:",omitempty"`
 }
 
 // NodeCounts counts nodes.
@@ -84,6 +88,7 @@ type JobRef struct {
 const (
 	ProblemNoLeader    = "no-leader"   // no decision is possible
 	ProblemServer      = "server"      // a server does not answer, or its disk is nearly full
+	ProblemVoters      = "voters"      // the cluster has two voters, or fewer than it wants
 	ProblemHeld        = "held"        // much of a pool is silent: nothing moves until it returns or somebody decides
 	ProblemUnplaced    = "unplaced"    // allocations have no place
 	ProblemFailing     = "failing"     // allocations crash, have failed or are not ready

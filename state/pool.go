@@ -163,7 +163,7 @@ func (c DeleteNodePool) apply(t *tx) (any, error) {
 	case p.BuiltIn():
 		return nil, fmt.Errorf("delete node pool %q: it is built in: %w", name, ErrConflict)
 	}
-	for n := range t.next.Nodes() {
+	for n := range t.next.PresentNodes() {
 		if n.NodePool == c.Name {
 			return nil, fmt.Errorf("delete node pool %q: node %s (%s) is in it; "+
 				"give it another pool, or wait until it is collected: %w",

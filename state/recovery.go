@@ -116,7 +116,7 @@ func (c TurnRecoveryCode) apply(t *tx) (any, error) {
 func (s *Snapshot) takeTrust(from *Snapshot) {
 	for i, t := range from.tables {
 		switch t.(type) {
-		case *table[Keyring], *table[TrustedNode], *table[Invitation],
+		case *table[Keyring], *table[TrustedNode], *table[Invitation], *table[RemovedNode],
 			*table[ACLPolicy], *table[ACLRole], *table[ACLToken], *table[DataKey], *table[Recovery]:
 			s.tables[i] = t.clone()
 			t.newest(func(index uint64, _ ...int64) { s.index = max(s.index, index) })

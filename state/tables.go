@@ -21,7 +21,8 @@ import "slices"
 //
 // It also changes how existing commands apply: allocations on a down node keep their volumes (volume_claims.go),
 // garbage collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping.
-// Volumes belong to namespaces (volume_owner.go).
+// Volumes belong to namespaces (volume_owner.go). Removed machines leave tombstones (removed.go), and a joining
+// machine takes the place of a failed server (wanted_servers.go).
 // Any user can log in to the web UI (acl_session.go), and the API can have ACME certificates (certificate_api.go).
 const MaxLevel = 4
 
@@ -61,6 +62,7 @@ func tables() []rows {
 		newTable(volumeOwnerTable()),
 		newTable(inheritedImagesTable()),
 		newTable(deletedNamespaceTable()),
+		newTable(removedNodeTable()),
 	}
 }
 

@@ -89,10 +89,11 @@ func (s *Snapshot) Trusts(nodeID, key string, server bool) bool {
 	return n != nil && n.Key == key && (n.Server || !server)
 }
 
-// MayServe reports whether a node may be a server: where agents know each other, only those that joined as one.
+// MayServe reports whether a node may be a server: not one that was removed and, in a secure cluster, only one that
+// joined as a server.
 func (s *Snapshot) MayServe(nodeID string) bool {
 	n := s.TrustedNode(nodeID)
-	return !s.Secured() || n != nil && n.Server
+	return s.RemovedNode(nodeID) == nil && (!s.Secured() || n != nil && n.Server)
 }
 
 // FoundTrust gives a new cluster the keys of its first leader. Only the first word is taken.

@@ -10,7 +10,7 @@ const claimsLevel = 4
 
 // declaredLost reports whether an operator has said that nothing runs on the node any more.
 func (n *Node) declaredLost() bool {
-	return n.Status == NodeStatusDown && n.StatusDescription == lostByOperator
+	return n.Status == NodeStatusDown && n.StatusDescription == lostByOperator || n.Removed()
 }
 
 // mayRun reports whether the allocation may still be running. A node that is down may only be partitioned, so that

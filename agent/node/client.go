@@ -55,7 +55,8 @@ type Config struct {
 	Peers              *peers.Peers
 	Metrics            *metrics.Registry
 	Logger             hclog.Logger
-	ConfineTemplates   bool // see runtime.Config
+	ConfineTemplates   bool                                // see runtime.Config
+	Removed            func(context.Context) (bool, error) // see LinkConfig
 }
 
 // Client is the node's side of an agent: it has the machine's allocations run as its Link with the servers says.
@@ -125,7 +126,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		certificates = c.names.ordered.hear
 	}
 	c.Link = NewLink(cfg.Agent, c.runner, LinkConfig{
-		Given: given, Certificates: certificates,
+		Given: given, Certificates: certificates, Removed: cfg.Removed,
 		NodeID: cfg.NodeID, Node: c.current, Index: cfg.Index, Generation: cfg.Generation, Epoch: cfg.Epoch,
 		Servers: cfg.Servers, PollServers: cfg.PollServers, Peers: cfg.Peers, Logger: c.log,
 	})
@@ -235,6 +236,12 @@ func (c *Client) promised() state.AllocResources { return c.asked(c.runner.Runni
 
 // Running is how many allocations have running tasks here.
 func (c *Client) Running() int { return len(c.runner.Running()) }
+
+// StopAll stops every allocation, for a node that the cluster has removed. It returns how many are still running.
+func (c *Client) StopAll() int {
+	c.runner.Obey(runtime.Orders{Stop: c.runner.Found()})
+	return c.Running()
+}
 
 // Vacate removes what served this node's tasks, such as containerd, DNS and the pod network, when none is left. It
 // reports whether none is; what a driver has and no allocation explains counts, too.

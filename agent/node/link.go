@@ -70,6 +70,8 @@ type LinkConfig struct {
 	Peers             *peers.Peers
 	Logger            hclog.Logger
 	Given             func(api.PodNetwork) // takes the node's addresses; nil where allocations have none
+	// Removed asks whether an operator has removed this node, when the servers refuse it. May be nil.
+	Removed func(context.Context) (bool, error)
 }
 
 // Link is a node's side of the protocol with the servers: it registers, polls for orders, reports, and so renews its
@@ -95,6 +97,7 @@ type Link struct {
 	leader    leaderHint
 	level     int             // the cluster's, as a server last said
 	keyring   uint64          // the newest of which a server said that the cluster has it
+	removals  uint64          // see api.PollResponse
 	ordered   time.Time       // when orders were last taken
 	quiet     context.Context // ends when this node is to poll no more; not a request's, so that it may stand here
 	hush      context.CancelFunc
@@ -168,7 +171,7 @@ func (l *Link) pollWhile(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		if fatal := l.fatal(err); fatal != nil {
+		if fatal := l.fatal(ctx, err); fatal != nil {
 			return fatal
 		}
 		l.log.Debug("no orders", "error", err, "retry_in", wait)
@@ -180,13 +183,24 @@ func (l *Link) pollWhile(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// fatal says which refusals cannot be waited out.
-func (l *Link) fatal(err error) error {
+// fatal says which refusals cannot be waited out. A node that was removed only stops polling: its agent stops the tasks
+// and exits in order.
+func (l *Link) fatal(ctx context.Context, err error) error {
 	var e *api.Error
-	if errors.As(err, &e) && e.Code == api.CodeForbidden {
-		return fmt.Errorf("the servers reject this agent: %w", err)
+	if !errors.As(err, &e) || e.Code != api.CodeForbidden {
+		return nil
 	}
-	return nil
+	if l.cfg.Removed != nil {
+		switch removed, unknown := l.cfg.Removed(ctx); {
+		case removed:
+			l.hush()
+			return nil
+		case unknown != nil:
+			l.log.Warn("the servers reject this agent; retrying", "error", errors.Join(err, unknown))
+			return nil
+		}
+	}
+	return fmt.Errorf("the servers reject this agent: %w", err)
 }
 
 func (l *Link) note(err error) {
@@ -261,6 +275,13 @@ func (l *Link) Keyring() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.keyring
+}
+
+// Removals changes when a machine is removed from the cluster; 0 while none was.
+func (l *Link) Removals() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.removals
 }
 
 // Leader is who led when a server last said so; "" for nobody.

@@ -82,7 +82,7 @@ func (l *Link) obey(req *api.PollRequest, resp *api.PollResponse) (registered bo
 	}
 	l.leader = leaderHint{id: resp.LeaderID, addr: resp.LeaderAddr}
 	l.setLevel(resp.Level)
-	l.keyring = max(l.keyring, resp.Keyring)
+	l.keyring, l.removals = max(l.keyring, resp.Keyring), resp.Removals
 	if l.cfg.Certificates != nil {
 		l.cfg.Certificates(resp.Certificates)
 	}

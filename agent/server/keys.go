@@ -192,7 +192,7 @@ func (s *Server) NewKeys() (*state.Keyring, error) {
 		// Gossip is seconds behind, and after a restart may not know the peer yet.
 		if p.ID != s.cfg.NodeID && !s.answersAt(context.Background(), p.ID, p.Addr) {
 			return nil, api.NewError(api.CodeConflict,
-				"start its agent, or remove it: `drover operator raft remove-peer`",
+				"start its agent, or remove it: `drover node remove`",
 				"server %s does not answer: all must be there to get their keys", s.keysNode(snap, p.ID).Name)
 		}
 	}

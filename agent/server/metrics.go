@@ -148,7 +148,7 @@ func nodesByStatus(snap *state.Snapshot) map[string]int {
 	counts := map[string]int{
 		state.NodeStatusInit: 0, state.NodeStatusReady: 0, state.NodeStatusDown: 0, state.NodeStatusDisconnected: 0,
 	}
-	for n := range snap.Nodes() {
+	for n := range snap.PresentNodes() {
 		counts[n.Status]++
 	}
 	return counts

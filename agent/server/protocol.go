@@ -162,7 +162,7 @@ func (s *Server) pollAnswer(snap *state.Snapshot, req *api.PollRequest) (*api.Po
 func (s *Server) withCluster(snap *state.Snapshot, resp *api.PollResponse) *api.PollResponse {
 	resp.LeaderID, resp.LeaderAddr = s.raft.Leader()
 	resp.Level, resp.LeasePeriod = snap.Level(), leasePeriod(snap.NodeCount())
-	resp.Certificates = snap.CertificatesIndex()
+	resp.Certificates, resp.Removals = snap.CertificatesIndex(), snap.RemovalsIndex()
 	if ring := snap.Keyring(); ring != nil {
 		resp.Keyring = ring.ModifyIndex
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
 )
 
 // answersWithin is how fresh a server's last answer to the leader must be to count on it. Heartbeats go several times a
@@ -17,6 +18,12 @@ const answersWithin = time.Second
 
 // RemovePeer takes a server out of the Raft configuration, unless nothing could be written without it.
 func (s *Server) RemovePeer(ctx context.Context, id string) error {
+	select { // one at a time: each of two removals might keep the quorum, and both together lose it
+	case s.removing <- struct{}{}:
+		defer func() { <-s.removing }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	if err := s.mayGoSoon(ctx, id); err != nil {
 		return err
 	}
@@ -24,6 +31,38 @@ func (s *Server) RemovePeer(ctx context.Context, id string) error {
 		return s.explainMembers(err)
 	}
 	s.departed.note(id)
+	return nil
+}
+
+// CheckQuorum says why the cluster would lose quorum without a machine; nil if it would not. Only the leader knows.
+func (s *Server) CheckQuorum(ctx context.Context, id string) error { return s.mayGoSoon(ctx, id) }
+
+// Responds reports whether the agent of a node responds at a peer address.
+func (s *Server) Responds(ctx context.Context, id, addr string) bool {
+	return s.answersAt(ctx, id, addr)
+}
+
+// MayBeRemoved reports whether this server has a reason to ask the others whether it was removed: no leader replicates
+// to it.
+func (s *Server) MayBeRemoved() bool {
+	leader, _ := s.raft.Leader()
+	return leader == "" || s.raft.LastContact() > answersWithin
+}
+
+// removeRestored removes the nodes of removed machines again that a restored backup has brought back.
+func (t *term) removeRestored(ctx context.Context) error {
+	snap := t.s.store.Snapshot()
+	if snap.Level() < wantedLevel || snap.RemovalsIndex() == 0 {
+		return nil
+	}
+	for n := range snap.PresentNodes() {
+		if snap.RemovedNode(n.ID) == nil {
+			continue
+		}
+		if _, _, err := t.s.commit(ctx, state.RemoveNode{NodeID: n.ID, Name: n.Name, Time: t.clock.Now()}); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -77,8 +116,8 @@ func refuseRemoval(
 			"server %s is the last voter: without it there is no cluster", call(id))
 	case answer <= voters/2:
 		return api.NewError(api.CodeConflict,
-			fmt.Sprintf("bring back server %s; if the data of the silent ones is gone for good, use `drover "+
-				"operator recover`",
+			fmt.Sprintf("bring back server %s, or remove it first with `drover node remove`; if the cluster has "+
+				"lost quorum permanently, use `drover operator recover`",
 				strings.Join(silent, " or ")),
 			"without server %s there would be %d with a vote, of which %d %s and %d must: the cluster could not "+
 				"accept writes",

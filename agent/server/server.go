@@ -103,7 +103,8 @@ type Server struct {
 
 	auditLog *audit.Log
 	backups  backups
-	departed departed // servers that were removed a moment ago
+	departed departed      // servers that were removed a moment ago
+	removing chan struct{} // full while a server is being removed from the Raft configuration
 
 	admitted chan struct{} // closed once this server may take part in raft; see admit
 	letIn    func()        // closes admitted, once
@@ -114,7 +115,7 @@ func Open(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg: cfg, agent: cfg.Agent, members: cfg.Members, peers: cfg.Peers, counters: newCounters(cfg.Metrics),
 		log: cfg.Logger.Named("server"), store: state.NewStore(), relay: newRelay(), net: newNetTable(),
-		window:   newWindow(),
+		window: newWindow(), removing: make(chan struct{}, 1),
 		admitted: make(chan struct{}), answering: make(chan struct{}, max(2, goruntime.GOMAXPROCS(0))),
 	}
 	s.prober = &prober{

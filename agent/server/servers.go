@@ -79,7 +79,8 @@ func (t *term) manageServers(ctx context.Context) error {
 		if err := t.settleDates(ctx); err != nil {
 			return err
 		}
-		if err := errors.Join(t.foundTrust(ctx), t.turnKeys(ctx), t.noteTime(ctx)); err != nil {
+		if err := errors.Join(t.foundTrust(ctx), t.turnKeys(ctx), t.noteTime(ctx), t.settleWanted(ctx),
+			t.removeRestored(ctx)); err != nil {
 			return err
 		}
 		t.keepRoom(ctx)
@@ -169,8 +170,12 @@ func (t *term) removeDead(ctx context.Context, since map[string]time.Time) error
 			dead = append(dead, p.ID)
 		}
 	}
+	wanted := t.s.cfg.Server.BootstrapExpect
+	if snap := t.s.store.Snapshot(); snap.WantedServersSet() {
+		wanted = snap.WantedServers()
+	}
 	for _, id := range dead {
-		if alive < max(t.s.cfg.Server.BootstrapExpect, 3) {
+		if alive < max(wanted, state.DefaultWantedServers) {
 			return nil // nobody has replaced it: it is expected back
 		}
 		if err := t.s.raft.Remove(ctx, id); err != nil {

@@ -92,7 +92,13 @@ func (t *term) foundTogether(ctx context.Context, own *trust.Member, founding tr
 // that the node has seen, which may be from before it joined, does not say so.
 func (s *Server) belongs(nodeID string, seen uint64) error {
 	snap := s.store.Snapshot()
-	if !snap.Secured() || snap.Index() < seen || snap.TrustedNode(nodeID) != nil {
+	switch {
+	case snap.Index() < seen:
+		return nil
+	case !snap.Secured() && snap.RemovedNode(nodeID) != nil:
+		return api.NewError(api.CodeForbidden, "start its agent with an empty data directory to join as a new node",
+			"node %s was removed from the cluster", nodeID)
+	case !snap.Secured() || snap.TrustedNode(nodeID) != nil:
 		return nil
 	}
 	return api.NewError(api.CodeForbidden, "join it by an invitation: `drover join`",
@@ -156,6 +162,7 @@ func (s *Server) Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberK
 	value, _, err := s.Propose(ctx, state.Enrol{
 		Invitation: req.Invitation, SecretHash: trust.SecretHash(req.Secret), NodeID: req.NodeID, Name: req.Name,
 		Key: trust.Fingerprint(req.PublicKey), Role: req.Role, Pool: req.Pool, Time: s.Now(),
+		Failed: s.failedServers(ctx),
 	})
 	if err != nil {
 		return nil, err

@@ -108,7 +108,8 @@ func statusPeers(c *call) ([]string, error) {
 }
 
 func raftConfiguration(c *call, snap *state.Snapshot) (*api.RaftConfiguration, error) {
-	return &api.RaftConfiguration{Servers: c.s.b.Cluster.RaftPeers(), Index: snap.Index()}, nil
+	return &api.RaftConfiguration{Servers: c.s.b.Cluster.RaftPeers(), Index: snap.Index(),
+		WantedServers: snap.WantedServers()}, nil
 }
 
 func leaveAgent(c *call, req *api.LeaveRequest) (*api.LeaveResponse, error) {

@@ -90,6 +90,12 @@ type Backend struct {
 	// CheckTransfer asks the leader whether another node may read a volume or an ephemeral disk of this one. Agents
 	// that run allocations; nil refuses every worker.
 	CheckTransfer func(ctx context.Context, req *api.DataTransferRequest) (allowed bool, err error)
+	// CheckQuorum returns an error if the cluster would lose quorum without a machine. Servers only, optional.
+	CheckQuorum func(ctx context.Context, nodeID string) error
+	// Responds reports whether the agent of a node responds at a peer address. Servers only, optional.
+	Responds func(ctx context.Context, nodeID, addr string) bool
+	// OwnRemoval is what this agent knows of its own removal. Every agent, optional.
+	OwnRemoval func() api.RemovalStatus
 }
 
 // validate refuses a backend that lacks a part of its role.

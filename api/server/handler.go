@@ -62,6 +62,7 @@ func routes() ([]route, error) {
 		peerImageHandlers(),
 		peerServerHandlers(),
 		trustHandlers(),
+		removalHandlers(),
 		aclHandlers(),
 		namespaceHandlers(),
 		quotaHandlers(),

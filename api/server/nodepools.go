@@ -24,7 +24,7 @@ func nodePoolView(snap *state.Snapshot, p *state.NodePool) api.NodePoolView {
 		BuiltIn:     p.BuiltIn(),
 		CreateIndex: p.CreateIndex, ModifyIndex: p.ModifyIndex,
 	}
-	for n := range snap.Nodes() {
+	for n := range snap.PresentNodes() {
 		if inPool(p.Name, n.NodePool) {
 			v.Nodes++
 		}
@@ -65,7 +65,8 @@ func listPoolNodes(c *call, snap *state.Snapshot) ([]api.NodeListItem, error) {
 	if snap.NodePool(c.id()) == nil {
 		return nil, noPool(c.id())
 	}
-	rows := filtered(snap.NodesByPrefix(c.opts.prefix), func(n *state.Node) bool { return inPool(c.id(), n.NodePool) })
+	rows := filtered(snap.PresentNodesByPrefix(c.opts.prefix),
+		func(n *state.Node) bool { return inPool(c.id(), n.NodePool) })
 	return page(c, rows, nodeKeyOf, func(n *state.Node) api.NodeListItem { return nodeListItem(snap, n) })
 }
 

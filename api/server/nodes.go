@@ -20,7 +20,7 @@ func nodeHandlers() handlers {
 }
 
 func listNodes(c *call, snap *state.Snapshot) ([]api.NodeListItem, error) {
-	return page(c, snap.NodesByPrefix(c.opts.prefix), nodeKeyOf,
+	return page(c, snap.PresentNodesByPrefix(c.opts.prefix), nodeKeyOf,
 		func(n *state.Node) api.NodeListItem { return nodeListItem(snap, n) })
 }
 

@@ -1,6 +1,10 @@
 package server
 
 import (
+	"cmp"
+	"net"
+	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -107,7 +111,8 @@ func (s *Server) clusterHealth() state.ClusterHealth {
 			continue
 		}
 		one := state.ServerHealth{ID: m.ID, Name: m.Name, Alive: m.Status == api.MemberAlive, Voter: voters[m.ID],
-			Leader: m.Leader, HTTPAddr: m.HTTPAddr, Full: m.Full}
+			Leader: m.Leader, HTTPAddr: m.HTTPAddr, Full: m.Full,
+			GossipAddr: net.JoinHostPort(m.Addr, strconv.Itoa(m.Port))}
 		if one.Alive && one.Voter {
 			alive++
 		}
@@ -116,6 +121,7 @@ func (s *Server) clusterHealth() state.ClusterHealth {
 		}
 		h.Servers = append(h.Servers, one)
 	}
+	h.Servers = append(h.Servers, s.unlistedVoters(h.Servers)...)
 	h.Voters = len(voters)
 	h.MayFail = max(0, alive-(h.Voters/2+1))
 	if b.Cluster.IsLeader() {
@@ -126,4 +132,22 @@ func (s *Server) clusterHealth() state.ClusterHealth {
 		}
 	}
 	return h
+}
+
+// unlistedVoters are the voters that gossip does not know: it forgets a failed member after a day, or at a restart.
+func (s *Server) unlistedVoters(listed []state.ServerHealth) (out []state.ServerHealth) {
+	snap := s.b.State.Snapshot()
+	for _, p := range s.b.Cluster.RaftPeers() {
+		if !p.Voter || slices.ContainsFunc(listed, func(h state.ServerHealth) bool { return h.ID == p.ID }) {
+			continue
+		}
+		name := p.Node
+		if n := snap.Node(p.ID); n != nil {
+			name = n.Name
+		} else if m := snap.TrustedNode(p.ID); m != nil {
+			name = m.Name
+		}
+		out = append(out, state.ServerHealth{ID: p.ID, Name: cmp.Or(name, p.ID), Voter: true})
+	}
+	return out
 }

@@ -190,7 +190,7 @@ func prefixJobs(c *call, snap *state.Snapshot, prefix string) iter.Seq[string] {
 }
 
 func prefixNodes(_ *call, snap *state.Snapshot, prefix string) iter.Seq[string] {
-	return mapped(snap.NodesByPrefix(prefix), func(n *state.Node) string { return n.ID })
+	return mapped(snap.PresentNodesByPrefix(prefix), func(n *state.Node) string { return n.ID })
 }
 
 func prefixPools(_ *call, snap *state.Snapshot, prefix string) iter.Seq[string] {
@@ -220,7 +220,7 @@ func fuzzyAllocs(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
 }
 
 func fuzzyNodes(_ *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
-	return mapped(snap.Nodes(), func(n *state.Node) api.FuzzyMatch {
+	return mapped(snap.PresentNodes(), func(n *state.Node) api.FuzzyMatch {
 		return api.FuzzyMatch{ID: n.Name,
 			Scope: []string{n.ID}}
 	})

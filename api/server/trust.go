@@ -5,7 +5,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -55,7 +54,6 @@ func trustHandlers() handlers {
 		"invitation.list":     read(listInvitations, nil),
 		"invitation.create":   take(createInvitation),
 		"invitation.revoke":   answer(revokeInvitation),
-		"node.remove":         answer(removeNode),
 		"node-protocol.enrol": takePeer(protoEnrol),
 		"login":               take(login),
 
@@ -165,52 +163,6 @@ func login(c *call, req *api.LoginRequest) (*api.ACLTokenView, error) {
 
 func revokeInvitation(c *call) (*api.WriteResponse, error) {
 	return c.written(state.RevokeInvitation{RequestID: c.requestID, ID: c.id(), Time: c.s.b.Now()})
-}
-
-// removeNode shuts a node out, and has its allocations replaced at once: it can no longer say what runs there.
-func removeNode(c *call) (*api.NodeRemoval, error) {
-	snap := c.s.b.State.Snapshot()
-	if snap.TrustedNode(c.id()) == nil {
-		if !snap.Secured() && snap.Node(c.id()) != nil {
-			return nil, api.NewError(api.CodeConflict,
-				"stop its agent; `drover node lost` has its allocations replaced",
-				"this cluster is open: a node that is removed would come back")
-		}
-		return nil, api.NewError(api.CodeNotFound, "list them with `drover node status`", "there is no node %s", c.id())
-	}
-	// The others must be able to go on without its vote. It may have got one meanwhile, where it was just joining.
-	if err := c.takeVote(); err != nil {
-		return nil, err
-	}
-	done, err := c.written(state.Expel{RequestID: c.requestID, NodeID: c.id(), Time: c.s.b.Now()})
-	if err == nil {
-		err = c.takeVote()
-	}
-	if err == nil && snap.Node(c.id()) != nil {
-		lost := state.DeclareNodeLost{RequestID: c.requestID + "-lost", NodeID: c.id(), Time: c.s.b.Now()}
-		_, err = propose[any](c, lost)
-	}
-	if err != nil {
-		return nil, err
-	}
-	out := &api.NodeRemoval{WriteResponse: *done, Variables: []api.VariableMetadata{},
-		Server: snap.TrustedNode(c.id()).Server}
-	for _, v := range snap.VariablesOn(c.id()) {
-		if c.grant.Variable(v.Namespace, v.Path, state.VariableList) {
-			out.Variables = append(out.Variables, variableView(snap, v))
-		} else {
-			out.Hidden++
-		}
-	}
-	return out, nil
-}
-
-// takeVote removes the node from the Raft configuration, if it is there.
-func (c *call) takeVote() error {
-	if !slices.ContainsFunc(c.s.b.Cluster.RaftPeers(), func(p api.RaftPeer) bool { return p.ID == c.id() }) {
-		return nil
-	}
-	return c.s.b.Operator.RemovePeer(c.ctx, c.id())
 }
 
 func protoEnrol(c *call, req *api.EnrolRequest) (*api.MemberKeys, error) {

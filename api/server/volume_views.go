@@ -37,7 +37,7 @@ func volumeEntries(snap *state.Snapshot, prefix string) (all []*volumeEntry) {
 		}
 	}
 	offered := map[string][]string{}
-	for n := range snap.Nodes() {
+	for n := range snap.PresentNodes() {
 		for name, there := range n.HostVolumes {
 			if !there.Made {
 				offered[name] = append(offered[name], n.ID)

@@ -39,7 +39,7 @@ without allocations is marked down at once; one with allocations must be drained
 or forced. Leaving stops no container, and an agent that is started again with its
 data directory rejoins the cluster, also after a reboot: disable its service.
 
-To restart an agent, do not use this command: stop its process.`
+To restart an agent, do not use this command: stop its process.` + removeLong
 
 func newAgentLeave(a *app) *cobra.Command {
 	var l leaving
@@ -47,7 +47,7 @@ func newAgentLeave(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "leave",
 		Short: "Remove an agent from the cluster and stop it",
-		Long: "Remove an agent from the cluster for good and stop it: the one you are connected to,\n" +
+		Long: "Make an agent leave the cluster and stop it: the one you are connected to,\n" +
 			"or the one that --node or --server names.\n" + leaveLong,
 		Example: "  drover agent leave\n  drover agent leave --drain --node m3",
 		Args:    arguments(0, 0),
@@ -72,7 +72,7 @@ func newServerLeave(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "leave <server>",
 		Short: "Remove a server from the cluster and stop it",
-		Long: "Remove a server from the cluster for good and stop it. Name it by its name, its\n" +
+		Long: "Make a server leave the cluster and stop it. Name it by its name, its\n" +
 			"node ID or a unique prefix.\n" + leaveLong,
 		Example:           "  drover server leave s3",
 		Args:              arguments(1, 1),
@@ -108,7 +108,10 @@ func (l *leaving) leave(ctx context.Context, a *app, who api.AgentRef) error {
 	if err != nil {
 		return err
 	}
-	return l.out.print(a.out, v, func(w io.Writer) error { return printLeft(w, v) })
+	return l.out.print(a.out, v, func(w io.Writer) error {
+		defer a.hintRemove(v.Name)
+		return printLeft(w, v)
+	})
 }
 
 // mayLeave refuses the cluster's only server, before its node is emptied for nothing.

@@ -113,6 +113,11 @@ func (k *keeper) retire(cfg config.Config, discard func() error) error {
 		_, err := fmt.Fprintln(k.app.out, "\nAgent stopped. Nothing was running, so its data is removed.")
 		return err
 	}
+	if k.agent.Removed() {
+		_, err := fmt.Fprintf(k.app.out, "\nAgent stopped: this node was removed from its cluster.\n%s\n",
+			k.agent.RemovalAdvice())
+		return err
+	}
 	tasks := "Its tasks keep running; start"
 	if vacant || k.tasksStopped {
 		tasks = "Start"

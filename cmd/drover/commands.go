@@ -143,6 +143,7 @@ func newServer(a *app) *cobra.Command {
 		newServerJoin(a),
 		newServerForceLeave(a),
 		newServerLeave(a),
+		newServerWanted(a),
 	), "servers")
 }
 

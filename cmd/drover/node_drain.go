@@ -42,7 +42,7 @@ run to their end. What is left at the deadline is stopped. System jobs leave las
 agent stays, and the node takes no new allocations until you enable it again.
 
 The command follows the drain; Ctrl-C leaves it going on. It exits with 1 if the node
-fails or the drain is canceled meanwhile.`,
+fails or the drain is canceled meanwhile.` + removeLong,
 		Example: `  drover node drain m2
   drover node drain --dry-run m2
   drover node drain --deadline 10m --message "new disk" m2
@@ -128,6 +128,7 @@ func (d *draining) run(ctx context.Context, a *app, c *api.Client, n api.NodeLis
 	}
 	_, err = fmt.Fprintf(a.out, "Node %s %s after %.1f s. Let it take new allocations: "+
 		"drover node eligibility --enable %s\n", n.Name, what, time.Since(started).Seconds(), n.Name)
+	a.hintRemove(n.Name)
 	return err
 }
 
@@ -260,7 +261,7 @@ func (f *drainFollower) say(line string) {
 func (f *drainFollower) blocked(ctx context.Context, n *api.NodeView) (string, error) {
 	if n.Status == state.NodeStatusDisconnected {
 		return fmt.Sprintf("\n    %s does not answer: its agent stops them once it has returned\n"+
-			"    If the machine is gone: drover node lost %s", n.Name, n.Name), nil
+			"    If the machine is gone: drover node remove %s", n.Name, n.Name), nil
 	}
 	var out strings.Builder
 	seen := map[state.JobKey]bool{}

@@ -20,7 +20,7 @@ answers.
 
 The command also releases the volumes that the node's allocations claim, which a node
 that is merely down keeps. Power the node off first: otherwise a single-writer volume
-on a network file system can get a second writer.`,
+on a network file system can get a second writer.` + removeLong,
 		Example: "  drover node lost m2",
 		Args:    arguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -39,6 +39,7 @@ on a network file system can get a second writer.`,
 			}
 			fmt.Fprintf(a.out, "Declared node %s (%s) lost; its allocations will be replaced.\n",
 				n.Name, shortID(n.ID, false))
+			a.hintRemove(n.Name)
 			return nil
 		},
 		ValidArgsFunction: a.completeNodes,

@@ -61,7 +61,7 @@ func newRaftRemove(a *app) *cobra.Command {
 		Long: `Remove a dead server from the Raft configuration. Name it by its name, its node ID
 or a unique prefix. A live one is added again. The command fails for the last
 server, and if the remaining voters have no majority that answers; the error says
-what to do then.`,
+what to do then.` + removeLong,
 		Example: "  drover operator raft remove-peer s3\n  drover operator raft remove-peer 8f3c",
 		Args:    arguments(0, 1),
 		RunE: a.ask(func(ctx context.Context, c *api.Client, args []string) error {
@@ -73,6 +73,7 @@ what to do then.`,
 			case id == "":
 				return errors.New("missing server ID\n  `drover operator raft list-peers` lists the servers")
 			}
+			named := id
 			id, err := raftServer(ctx, c, id)
 			if err != nil {
 				return err
@@ -81,6 +82,7 @@ what to do then.`,
 				return err
 			}
 			fmt.Fprintf(a.out, "Removed server %s from the Raft configuration.\n", id)
+			a.hintRemove(named)
 			return nil
 		}),
 	}

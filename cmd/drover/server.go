@@ -114,8 +114,7 @@ func newServerForceLeave(a *app) *cobra.Command {
 		Short: "Remove a dead agent from the member list",
 		Long: `Remove a dead agent from the member list of all servers, where it would otherwise
 stay for a day. Name it by its name, its node ID or a unique prefix. An agent that
-comes back is listed again. To remove a server from the Raft configuration too, use
-"drover operator raft remove-peer".`,
+comes back is listed again.` + removeLong,
 		Example:    "  drover server force-leave m3",
 		SuggestFor: []string{"remove", "rm", "forget"},
 		Args:       arguments(1, 1),
@@ -124,6 +123,7 @@ comes back is listed again. To remove a server from the Raft configuration too, 
 				return err
 			}
 			_, err := fmt.Fprintf(a.out, "Removed agent %s from the member list.\n", args[0])
+			a.hintRemove(args[0])
 			return err
 		}),
 		ValidArgsFunction: a.completeAgents,

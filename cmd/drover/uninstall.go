@@ -54,7 +54,7 @@ func newUninstall(a *app) *cobra.Command {
 network, the service, your contexts and the data directory with its volumes. It
 refuses while tasks are running, and fails if it cannot remove something.
 
-Take the machine out of its cluster first: drover agent leave --drain. Of a Debian
+Take the machine out of its cluster first: drover node remove NAME. Of a Debian
 package the files stay: apt purge drover.`,
 		Example:     "  drover uninstall --dry-run\n  drover uninstall --keep-data",
 		Annotations: map[string]string{offline: "true"},
@@ -94,7 +94,7 @@ func (u *uninstalling) run(ctx context.Context, a *app) error {
 		return errors.New("only root can remove this: sudo drover uninstall")
 	case in.running > 0 && !u.force:
 		return fmt.Errorf("tasks that run here: %d\n  Take the node out of its cluster "+
-			"(`drover agent leave --drain`), or stop them with --force", in.running)
+			"(`drover node remove`), or stop them with --force", in.running)
 	case !u.yes:
 		if err := a.confirm("Remove all this from the machine?"); err != nil {
 			return err

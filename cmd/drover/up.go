@@ -78,8 +78,8 @@ func newJoin(a *app) *cobra.Command {
 "drover invite" printed, and run its agent in the foreground, or with --service as a
 service of systemd. The address is that of any server.
 
-The first two machines that join become servers, too, so that the cluster survives
-the loss of one; later ones only run work.
+A machine becomes a server, too, while the cluster has fewer reachable servers than it
+wants (3, see "drover server wanted"); otherwise it only runs work.
 
 The machine is checked first, as by "drover up", and its clock is compared with
 the server's.

@@ -93,10 +93,10 @@ const Lead = ({ server: s, leader }: { server: ServerHealth; leader: string }) =
 );
 
 const Remove = ({ server: s, cluster: c }: { server: ServerHealth; cluster: ClusterHealth }) => (
-  <Action label="Remove" needs="operator:write" title={`Is ${s.Name} gone for good?`} command={`drover operator raft remove-peer ${s.Name}`}
-    run={() => request(query("v1/operator/raft/peer", { id: s.ID }), { method: "DELETE" })}>
-    It loses its vote: {counted(c.Voters - 1, "server")} decide from then on. If it only restarts, leave it: it catches up by
-    itself.
+  <Action label="Remove" needs="node:write" title={`Is ${s.Name} gone for good?`} command={`drover node remove ${s.Name}`}
+    run={() => request(`v1/node/${s.ID}`, { method: "DELETE" })}>
+    It loses its vote and its key, and its allocations are replaced. The cluster then has {counted(c.Voters - 1, "voter")}. If it is
+    only restarting, cancel: a removed machine cannot come back by itself.
   </Action>
 );
 

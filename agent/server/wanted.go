@@ -1,0 +1,68 @@
+package server
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/drover-io/drover/consensus"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// wantedLevel is the cluster level from which the wanted number of servers is stored, and failed ones are replaced.
+	wantedLevel = 4
+	// startsWithin is how long a machine that has joined as a server may take to start its agent.
+	startsWithin = 2 * time.Minute
+)
+
+// failedServers returns the IDs of the servers whose place a joining machine may take.
+func (s *Server) failedServers(ctx context.Context) (failed []string) {
+	snap := s.store.Snapshot()
+	if snap.Level() < wantedLevel {
+		return nil
+	}
+	peers := map[string]consensus.Peer{}
+	for _, p := range s.raft.Peers() {
+		peers[p.ID] = p
+	}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for m := range snap.TrustedNodes() {
+		if !m.Server || m.NodeID == s.cfg.NodeID {
+			continue
+		}
+		wg.Go(func() {
+			if s.hasFailed(ctx, m, peers[m.NodeID]) {
+				mu.Lock()
+				defer mu.Unlock()
+				failed = append(failed, m.NodeID)
+			}
+		})
+	}
+	wg.Wait()
+	return failed
+}
+
+// hasFailed judges a voter by Raft's heartbeats, which are more recent than gossip, and any other server by gossip.
+func (s *Server) hasFailed(ctx context.Context, m *state.TrustedNode, p consensus.Peer) bool {
+	if p.Voter {
+		ctx, cancel := context.WithTimeout(ctx, answersWithin)
+		defer cancel()
+		return p.LastContact > answersWithin && !s.answersAt(ctx, p.ID, p.Addr)
+	}
+	_, started := s.members.PeerAddr(m.NodeID)
+	return !s.members.Alive(m.NodeID) && (started || s.Now()-m.Time > int64(startsWithin))
+}
+
+// settleWanted makes a bootstrap_expect above the default the wanted number of servers, unless an operator has set one.
+func (t *term) settleWanted(ctx context.Context) error {
+	snap, expect := t.s.store.Snapshot(), t.s.cfg.Server.BootstrapExpect
+	if snap.Level() < wantedLevel || snap.WantedServersSet() || expect <= state.DefaultWantedServers {
+		return nil
+	}
+	_, _, err := t.s.commit(ctx, state.SetWantedServers{
+		Count: min(expect, state.MaxWantedServers), IfUnset: true, Time: t.clock.Now(),
+	})
+	return err
+}
