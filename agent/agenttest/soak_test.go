@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/internal/soak"
@@ -32,7 +33,7 @@ func TestSoak(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inSecureBubble(t, func(t *testing.T, c *invited) {
 				c.joinAll()
-				s := newSoakCluster(c.Cluster)
+				s := newSoakCluster(c)
 				defer s.close()
 				o := soak.Options{Seed: seed, Rounds: *soakRounds, Settle: 4 * time.Minute, LongFaults: true}
 				if testing.Verbose() {
@@ -49,11 +50,11 @@ func TestSoak(t *testing.T) {
 
 // soakCluster implements soak.Cluster.
 type soakCluster struct {
-	c        *Cluster
+	c        *invited
 	programs []*programs // of each node
 }
 
-func newSoakCluster(c *Cluster) *soakCluster {
+func newSoakCluster(c *invited) *soakCluster {
 	s := &soakCluster{c: c}
 	for _, n := range c.Nodes {
 		s.programs = append(s.programs, runPrograms(n))
@@ -208,6 +209,16 @@ func (s *soakCluster) PowerOff(node int) error {
 }
 
 func (s *soakCluster) PowerOn(node int) error { return s.StartAgent(node) }
+
+func (s *soakCluster) Reinstall(ctx context.Context, node int) error {
+	i, err := s.c.Leader().Root().Invite(ctx, &api.InvitationRequest{})
+	if err != nil {
+		return err
+	}
+	s.c.Nodes[node].Wipe()
+	s.c.instead = &agent.Membership{Token: i.Token, Servers: []string{i.Server}}
+	return s.StartAgent(node)
+}
 
 func (s *soakCluster) Cut(a, b int, cut bool) error {
 	if x, y := s.c.Nodes[a].Host, s.c.Nodes[b].Host; cut {

@@ -43,7 +43,7 @@ const (
 // drills are all of them, in the order in which they run.
 func drills() []drill {
 	return slices.Concat(writeDrills(), agentDrills(), deathDrills(), cutDrills(), frozenDrills(), wipedDrills(),
-		upgradeDrills(), serviceDrills())
+		upgradeDrills(), serviceDrills(), replaceDrills())
 }
 
 // runs is how often the fault is made.

@@ -27,6 +27,9 @@ func (n *Node) dataDir() string { return filepath.Join(n.Dir, "data") }
 
 // command is the command that starts the agent. A machine without keys, new or wiped, joins its cluster.
 func (n *Node) command() []string {
+	if n.join != nil {
+		return append([]string{"join"}, n.join...)
+	}
 	if n.configured() {
 		return []string{"agent"}
 	}

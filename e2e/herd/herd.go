@@ -77,6 +77,7 @@ type Node struct {
 	base       int // port of the API; peers and gossip have the next two
 	agent      int // PID of the agent on the machine; 0 when none was started
 	containerd int
+	join       []string // arguments of `drover join`, during Reinstall
 }
 
 // New boots the machines and starts their agents. It does not wait until nodes are ready: see WaitReady.

@@ -118,6 +118,14 @@ func (c *cluster) PowerOn(node int) error {
 	return c.StartAgent(node)
 }
 
+func (c *cluster) Reinstall(ctx context.Context, node int) error {
+	i, err := c.API((node+1)%len(c.herd.Nodes)).Invite(ctx, &api.InvitationRequest{})
+	if err != nil {
+		return err
+	}
+	return c.herd.Nodes[node].Reinstall(false, i.Server, "--token", i.Token)
+}
+
 func (c *cluster) Cut(a, b int, cut bool) error {
 	x, y := c.herd.Nodes[a], c.herd.Nodes[b]
 	return errors.Join(dropTo(x, y.IP, cut), dropTo(y, x.IP, cut))

@@ -44,6 +44,8 @@ type Cluster interface {
 	PowerOff(node int) error
 	// PowerOn boots a machine and starts its agent.
 	PowerOn(node int) error
+	// Reinstall boots a machine that is off with an empty disk, and joins it by a new plain invitation.
+	Reinstall(ctx context.Context, node int) error
 	// Cut drops or delivers all packets between two machines that are on. Cutting or healing twice does nothing.
 	Cut(a, b int, cut bool) error
 }

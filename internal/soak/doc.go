@@ -12,6 +12,7 @@
 //	I5  no deployment, drain, stop, volume move or key rotation is in progress
 //	I6  `drover health` exits with 0 exactly when I1 to I5 hold
 //	I7  no links, mounts, cgroups, directories, goroutines or file descriptors have leaked
+//	I11 the wanted number of servers votes, and no machine that was removed and replaced is listed anywhere
 //
 // At all times:
 //

@@ -28,6 +28,7 @@ type node struct {
 	name, id string
 
 	off, killed, frozen bool
+	removed             bool        // see replaceMachine
 	cuts                map[int]int // active partitions that separate it from another node
 	disrupted           bool        // in this round, so its allocations may be unavailable outside any budget
 }

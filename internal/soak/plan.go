@@ -20,6 +20,7 @@ type plan struct {
 	operations []plannedOperation
 	faults     []plannedFault
 	outage     *rand.Rand // nil unless the round ends with detectOutage
+	replace    *rand.Rand // nil unless a machine is replaced after the round
 }
 
 type plannedOperation struct {
@@ -42,13 +43,17 @@ type planner struct {
 	faults     deck[fault]
 	counts     deck[int] // of faults in a round; without any, the budget applies to all allocations
 	outages    deck[bool]
+	replacing  *rand.Rand
+	replaces   deck[bool]
 }
 
 func newPlanner(o Options) *planner {
 	return &planner{rand: rand.New(rand.NewPCG(o.Seed, 0)), longFaults: o.LongFaults,
 		operations: deck[operation]{all: operations()}, faults: deck[fault]{all: faults()},
-		counts:  deck[int]{all: []int{0, 1, 2, 3, 4}},
-		outages: deck[bool]{all: []bool{true, false, false, false, false}}}
+		counts:    deck[int]{all: []int{0, 1, 2, 3, 4}},
+		outages:   deck[bool]{all: []bool{true, false, false, false, false}},
+		replacing: rand.New(rand.NewPCG(o.Seed, 1)),
+		replaces:  deck[bool]{all: []bool{true, false, false, false, false}}}
 }
 
 func (p *planner) next() plan {
@@ -67,6 +72,9 @@ func (p *planner) next() plan {
 	}
 	if p.outages.draw(r) {
 		out.outage = fork()
+	}
+	if p.replaces.draw(p.replacing) {
+		out.replace = rand.New(rand.NewPCG(p.replacing.Uint64(), 0))
 	}
 	return out
 }

@@ -167,10 +167,18 @@ func (m *model) runRound(ctx context.Context, p plan) error {
 			return err
 		}
 		return m.settle(ctx)
-	}); err != nil || p.outage == nil {
+	}); err != nil {
 		return err
 	}
-	return m.detectOutage(ctx, p.outage)
+	if p.outage != nil {
+		if err := m.detectOutage(ctx, p.outage); err != nil {
+			return err
+		}
+	}
+	if p.replace != nil {
+		return m.replaceMachine(ctx, p.replace)
+	}
+	return nil
 }
 
 // monitored calls f while the monitors run, and returns the first error of any.

@@ -22,6 +22,9 @@ const pollEvery = time.Second
 func (m *model) eventually(ctx context.Context, check func() error) error {
 	for began := time.Now(); ; {
 		for _, n := range m.nodes {
+			if m.isRemoved(n) {
+				continue
+			}
 			if err := m.cluster.Exited(n.index); err != nil {
 				return err
 			}

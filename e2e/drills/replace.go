@@ -1,0 +1,148 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/internal/waitfor"
+)
+
+// maxAdvice bounds the commands that one replacement may take.
+const maxAdvice = 4
+
+// suggestion matches a command at the end of a line that `drover health` prints.
+var suggestion = regexp.MustCompile(`(?m)^  .*: drover (.*)$`)
+
+func replaceDrills() []drill {
+	return []drill{{
+		name: "server-replaced", driver: herd.DriverExec, servers: 3, clients: 1, lane: 3, once: true,
+		each: 2 * time.Minute, counts: []string{countOrphans, countDoubled}, bound: 3 * time.Minute, prepare: spread,
+		run: replaceServers,
+	}}
+}
+
+// replaceServers replaces the leader by a machine at its address, and then another server by one at a new address.
+// After each, the cluster must survive the loss of a further server. Measured is the longer time from a death until
+// health has nothing to say.
+func replaceServers(ctx context.Context, r *rig, _ int) (longest time.Duration, err error) {
+	servers := r.herd.Nodes[:r.drill.servers]
+	if _, err := r.leadWith(ctx, servers[0]); err != nil {
+		return 0, err
+	}
+	for i, victim := range servers[:2] {
+		began := time.Now()
+		if err := victim.Die(); err != nil {
+			return 0, err
+		}
+		if err := r.followHealth(ctx, servers[2], victim, i == 1); err != nil {
+			return 0, fmt.Errorf("replace %s: %w", victim.Name, err)
+		}
+		longest = max(longest, time.Since(began))
+		if err := errors.Join(r.allVote(ctx, victim), r.settled(ctx, calm)); err != nil {
+			return 0, fmt.Errorf("after replacing %s: %w", victim.Name, err)
+		}
+		if err := r.survivesLoss(ctx, servers[2], victim); err != nil {
+			return 0, fmt.Errorf("after replacing %s, lose %s: %w", victim.Name, servers[2].Name, err)
+		}
+	}
+	return longest, nil
+}
+
+// followHealth does what `drover health` suggests about the servers, until it exits with 0 and suggests nothing.
+func (r *rig) followHealth(ctx context.Context, via, dead *herd.Node, newAddress bool) error {
+	for range maxAdvice {
+		command, err := nextAdvice(ctx, via)
+		if err != nil {
+			return err
+		}
+		r.progress("health suggests: drover %s", command)
+		out, err := via.Drover(ctx, strings.Fields(command)...)
+		if err != nil {
+			return fmt.Errorf("drover %s: %w: %s", command, err, out)
+		}
+		if _, line, invited := strings.Cut(out, "drover join "); invited {
+			line, _, _ = strings.Cut(line, "\n")
+			if err := dead.Reinstall(newAddress, strings.Fields(line)...); err != nil {
+				return err
+			}
+			return waitHealthy(ctx, via)
+		}
+	}
+	return fmt.Errorf("no machine is invited after %d commands", maxAdvice)
+}
+
+// nextAdvice waits for a suggestion about a machine or the servers. Those about jobs only show details.
+func nextAdvice(ctx context.Context, via *herd.Node) (command string, err error) {
+	_, err = waitfor.True(ctx, time.Minute, 250*time.Millisecond, func(ctx context.Context) error {
+		out, _ := via.Drover(ctx, "health") // exits with 1 while there is a problem
+		for _, block := range strings.Split(out, "\n\n") {
+			found := suggestion.FindStringSubmatch(block)
+			servers := strings.Contains(block, "is a server") || strings.HasPrefix(block, "Warning: Servers")
+			if found != nil && servers {
+				command = found[1]
+				return nil
+			}
+		}
+		return fmt.Errorf("health suggests nothing about servers:\n%s", out)
+	})
+	return command, err
+}
+
+// waitHealthy waits until `drover health` exits with 0 and does not warn about the servers.
+func waitHealthy(ctx context.Context, via *herd.Node) error {
+	_, err := waitfor.True(ctx, 2*time.Minute, 250*time.Millisecond, func(ctx context.Context) error {
+		if out, err := via.Drover(ctx, "health"); err != nil || strings.Contains(out, "Warning: Servers") {
+			return errors.Join(fmt.Errorf("drover health:\n%s", out), err)
+		}
+		return nil
+	})
+	return err
+}
+
+// allVote checks that the Raft configuration has exactly the drill's servers, as voters.
+func (r *rig) allVote(ctx context.Context, via *herd.Node) error {
+	conf, _, err := via.API.RaftConfiguration(ctx, api.QueryOptions{})
+	if err != nil {
+		return err
+	}
+	voters := 0
+	for _, p := range conf.Servers {
+		if p.Voter {
+			voters++
+		}
+	}
+	if voters != r.drill.servers || len(conf.Servers) != voters {
+		return fmt.Errorf("want %d voters, have %+v", r.drill.servers, conf.Servers)
+	}
+	return nil
+}
+
+// survivesLoss kills a server, so that the quorum depends on the new one, and boots it once its work has moved.
+func (r *rig) survivesLoss(ctx context.Context, victim, via *herd.Node) error {
+	if err := victim.Die(); err != nil {
+		return err
+	}
+	if _, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
+		_, err := via.API.PutVariable(ctx, "drill", map[string]string{"lost": victim.Name}, nil, api.WriteOptions{})
+		return err
+	}); err != nil {
+		return fmt.Errorf("write: %w", err)
+	}
+	r.tally.acked++
+	if err := r.settled(ctx, 0); err != nil {
+		return err
+	}
+	if err := victim.Boot(); err != nil {
+		return err
+	}
+	if err := victim.StartAgent(); err != nil {
+		return err
+	}
+	return waitHealthy(ctx, victim)
+}
