@@ -41,7 +41,7 @@ func NodeLoss(
 ) (cmds []state.Command, next Guard, wake int64) {
 	opts = opts.orDefault()
 	j := &judgement{now: now, opts: opts, pools: map[string]*poolView{}}
-	for n := range snap.Nodes() {
+	for n := range snap.PresentNodes() { // the silence of a removed machine is no sign of a network failure
 		j.pool(n.NodePool).count(n, g, now)
 	}
 	for _, o := range obs {
