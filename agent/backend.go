@@ -33,6 +33,7 @@ func (a *Agent) backend() apiserver.Backend {
 		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.ui(), UILabel: a.uiLabel,
 		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer,
 		Panics: a.panics, Rejected: a.rejections.add, Doctor: doctor{a}, OwnRemoval: a.removal.read,
+		CustomCertificate: func() bool { return a.Config().TLS.CertFile != "" },
 	}
 	resolver := node.ImageResolver{Peers: a.peers}
 	if s := a.server; s != nil {

@@ -55,7 +55,11 @@ func (a *Agent) keepKeys(ctx context.Context) error {
 // webDue reports whether this node needs another certificate to answer users.
 func (a *Agent) webDue(m *trust.Member) bool {
 	host, _, err := net.SplitHostPort(a.addrs.http)
-	return err == nil && m != nil && (m.WebDue(host, a.opts.Clock()) || a.keysProblem() != "")
+	if err != nil || m == nil {
+		return false
+	}
+	now := a.opts.Clock()
+	return m.WebDue(host, now) || m.Server && m.WebDue(trust.ServerName, now) || a.keysProblem() != ""
 }
 
 // keysProblem says why users may not believe this agent; "" while they can. The cluster's work does not depend on it.

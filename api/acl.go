@@ -25,6 +25,8 @@ type ACLTokenView struct {
 	ExpirationTime *time.Time `json:",omitempty"` // nil for ever
 	CreateIndex    uint64
 	ModifyIndex    uint64
+	// RenewalPeriod is the lifetime that each renewal grants; 0 for a token that cannot be renewed.
+	RenewalPeriod time.Duration `json:",omitempty"`
 }
 
 // ACLTokenRequest asks for a token, or changes what one may do.

@@ -109,18 +109,31 @@ func (c *Client) do(ctx context.Context, x exchange) (*http.Response, error) {
 	if limit := x.patience(rt); limit > 0 {
 		ctx, cancel = context.WithTimeout(ctx, limit)
 	}
+	var unknown error // of an attempt that may have been applied
 	for attempt := 0; ; attempt++ {
 		res, err := c.once(ctx, rt, req)
 		if err == nil {
 			res.Body = &cancelBody{ReadCloser: res.Body, cancel: cancel}
 			return res, nil
 		}
+		if errors.Is(err, ErrUnknownOutcome) {
+			unknown = err
+		}
 		if attempt >= c.cfg.Retries || x.stream != nil || !mayRetry(rt, x, err) ||
 			pause.For(ctx, time.Duration(attempt+1)*100*time.Millisecond) != nil {
 			cancel()
+			if unknown != nil && notAttempted(err) {
+				err = unknown
+			}
 			return nil, withRequestID(err, x.requestID)
 		}
 	}
+}
+
+// notAttempted reports whether a request did not reach the leader, and so says nothing about earlier attempts.
+func notAttempted(err error) bool {
+	return errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoLeader) || errors.Is(err, ErrBusy) ||
+		errors.Is(err, ErrUnavailable)
 }
 
 // patience is how long to wait for an answer: the agent's own limit and some slack. 0 means forever.

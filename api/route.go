@@ -212,6 +212,7 @@ func Routes() []Route {
 		removalRoutes(),
 		aclRoutes(),
 		aclTokenRoutes(),
+		accessRoutes(),
 		namespaceRoutes(),
 		quotaRoutes(),
 		auditRoutes(),

@@ -86,6 +86,10 @@ type InvitationRequest struct {
 	Policies []string `json:",omitempty"` // with RoleUser: what the person may do
 	// Pool is the node pool of the workers that come by it: "" for the default one, "all" for any that they choose.
 	Pool string `json:",omitempty"`
+	// TokenTTL is the lifetime of a person's token: 0 for DefaultTokenTTL, negative for no expiry. The token is
+	// renewable unless FixedExpiry is set.
+	TokenTTL    time.Duration `json:",omitempty"`
+	FixedExpiry bool          `json:",omitempty"`
 }
 
 // InvitationView is an invitation, without its secret.
@@ -98,6 +102,9 @@ type InvitationView struct {
 	User     string   `json:",omitempty"`
 	Policies []string `json:",omitempty"`
 	Pool     string   `json:",omitempty"`
+
+	TokenTTL    time.Duration `json:",omitempty"` // lifetime of the person's token; 0 for no expiry
+	FixedExpiry bool          `json:",omitempty"` // that token cannot be renewed
 }
 
 // NodeRemoval is what came of removing a node.

@@ -21,6 +21,8 @@ type ACLToken struct {
 	CreateIndex uint64
 	ModifyIndex uint64
 	Owner       *TokenOwner `json:",omitempty"` // of a login link or a session; from level 4 on
+	// Period is the lifetime that each renewal grants; 0 for a token that cannot be renewed. From level 4 on.
+	Period time.Duration `json:",omitempty"`
 }
 
 // Types of tokens, and those that a caller without one has.
@@ -40,7 +42,8 @@ func aclTokenTable() kind[ACLToken] {
 		name: "acl-tokens", key: func(t *ACLToken) string { return t.SecretHash },
 		indexes: func(t *ACLToken) (*uint64, *uint64) { return &t.CreateIndex, &t.ModifyIndex },
 		commands: []commandKind{command[PutACLToken](), command[DeleteACLToken](), command[ExchangeACLToken](),
-			command[CreateLoginLink]()},
+			command[CreateLoginLink](),
+			command[RenewACLToken]()},
 		times: func(t *ACLToken) []int64 { return []int64{t.Time} },
 	}
 }
@@ -90,7 +93,7 @@ func (t *ACLToken) Validate() error {
 // PutACLToken stores a new token, or changes one, and forgets those that have expired.
 type PutACLToken struct {
 	RequestID string
-	Token     *ACLToken // SecretHash, Time and TTL of one that exists are not taken from it
+	Token     *ACLToken // SecretHash, Time, TTL and Period of one that exists are not taken from it
 	Time      int64
 }
 
@@ -98,6 +101,9 @@ func (c PutACLToken) stamp() stamp {
 	s := stamp{kind: "PutACLToken", level: 3, at: c.Time, request: c.RequestID}
 	if c.Token != nil {
 		s.object = "token " + c.Token.AccessorID
+		if c.Token.Period != 0 {
+			s.level = RenewalLevel
+		}
 	}
 	return s
 }
@@ -124,6 +130,7 @@ func (c PutACLToken) apply(t *tx) (any, error) {
 				ErrConflict)
 		}
 		row.SecretHash, row.Time, row.TTL, row.CreateIndex = old.SecretHash, old.Time, old.TTL, old.CreateIndex
+		row.Period = old.Period
 		all.put(t, &row)
 		return Done{Index: t.index}, nil
 	}

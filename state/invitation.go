@@ -20,6 +20,10 @@ type Invitation struct {
 	User        string   `json:",omitempty"` // for whom it is, with RoleUser, and the policies that this person gets
 	Policies    []string `json:",omitempty"`
 	Pool        string   `json:",omitempty"` // the node pool of who comes by it; NodePoolAll or "" leaves the choice to them
+	// TokenTTL is the lifetime of the person's token, 0 for no expiry. The token is renewable unless FixedExpiry is
+	// set. Both from level 4 on.
+	TokenTTL    time.Duration `json:",omitempty"`
+	FixedExpiry bool          `json:",omitempty"`
 }
 
 // Until is the cluster time at which it expires.
@@ -57,7 +61,10 @@ type Invite struct {
 	Time       int64
 }
 
-func (c Invite) stamp() stamp { return stamp{kind: "Invite", level: 3, at: c.Time} }
+func (c Invite) stamp() stamp {
+	expires := c.Invitation.TokenTTL != 0 || c.Invitation.FixedExpiry
+	return stamp{kind: "Invite", level: levelIf(false, true, expires), at: c.Time}
+}
 
 func (c Invite) apply(t *tx) (any, error) {
 	if !t.next.Secured() {
@@ -133,7 +140,11 @@ func (c Login) apply(t *tx) (any, error) {
 	}
 	put := PutACLToken{Token: &ACLToken{
 		AccessorID: c.AccessorID, SecretHash: c.TokenHash, Name: inv.User, Type: TokenClient, Policies: inv.Policies,
+		TTL: inv.TokenTTL,
 	}}
+	if !inv.FixedExpiry {
+		put.Token.Period = inv.TokenTTL
+	}
 	if _, err := put.apply(t); err != nil {
 		return nil, err
 	}

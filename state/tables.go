@@ -24,6 +24,7 @@ import "slices"
 // Volumes belong to namespaces (volume_owner.go). Removed machines leave tombstones (removed.go), and a joining
 // machine takes the place of a failed server (wanted_servers.go).
 // Any user can log in to the web UI (acl_session.go), and the API can have ACME certificates (certificate_api.go).
+// Login tokens expire and can be renewed (acl_renew.go).
 const MaxLevel = 4
 
 // oldestNodeLevel is the lowest level of an agent that can run the allocations of a cluster at any later level.

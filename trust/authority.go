@@ -65,6 +65,10 @@ func NewAuthority() (*Authority, error) {
 // authorityName is in the certificates of all authorities.
 const authorityName = pinned.AuthorityName
 
+// IsAuthority reports whether a certificate has the name of a cluster's CA, rather than that of a public or corporate
+// one. It does not say which cluster's.
+func IsAuthority(c *x509.Certificate) bool { return c.IsCA && c.Subject.CommonName == authorityName }
+
 // Vouch signs for the next authority: who trusts this one trusts that one by it.
 func (a *Authority) Vouch(next []byte) ([]byte, error) {
 	fail := func(err error) ([]byte, error) { return nil, fmt.Errorf("sign for the next authority: %w", err) }
@@ -85,6 +89,8 @@ func (a *Authority) Vouch(next []byte) ([]byte, error) {
 		return nil, err
 	}
 	t.IsCA, t.KeyUsage = true, x509.KeyUsageCertSign
+	// Issuer and subject have the same name. Without key IDs, OpenSSL takes such a certificate for a self-signed one.
+	t.SubjectKeyId, t.AuthorityKeyId = to.SubjectKeyId, root.SubjectKeyId
 	return x509.CreateCertificate(rand.Reader, t, root, to.PublicKey, signer)
 }
 

@@ -24,6 +24,10 @@ const (
 	webSkew  = time.Hour // by which clocks may differ
 )
 
+// PinnedProtocol is offered in ALPN, before "http/1.1", by clients that trust the cluster's CA. It is never negotiated:
+// it asks for the certificate that the cluster has signed, also under a host name that has an ACME certificate.
+const PinnedProtocol = "drover-cluster-ca"
+
 var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$`)
 
 // SignWeb certifies that whoever has the private key of public, in DER, answers users at hosts: names and IP addresses.
@@ -55,6 +59,10 @@ func (a *Authority) SignWeb(public []byte, hosts []string, now time.Time) ([]byt
 	}
 	return x509.CreateCertificate(rand.Reader, t, root, key, signer)
 }
+
+// ServerName is in the HTTPS certificate of every server, and in that of no worker. A client that trusts the cluster's
+// CA recognizes a server by it at any address: behind a load balancer, NAT or a tunnel.
+const ServerName = "server.drover"
 
 // WebPublicKey is that of the key by which the member answers users, in DER.
 func (m *Member) WebPublicKey() ([]byte, error) {
@@ -125,6 +133,9 @@ func (i Invitation) believe(chain []*x509.Certificate, host string, now time.Tim
 		if sum := sha256.Sum256(c.RawSubjectPublicKeyInfo); c.IsCA && bytes.Equal(sum[:], i.Authority) {
 			how.Roots = x509.NewCertPool()
 			how.Roots.AddCert(c)
+			if chain[0].VerifyHostname(ServerName) == nil {
+				how.DNSName = ServerName
+			}
 			_, err := chain[0].Verify(how)
 			return c.Raw, err
 		}

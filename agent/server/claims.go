@@ -57,6 +57,7 @@ func (s *Server) webCertificate(ctx context.Context, node *state.TrustedNode, ke
 	snap, hosts := s.store.Snapshot(), []string{"localhost", "127.0.0.1", "::1"}
 	if n := snap.Node(node.NodeID); snap.MayServe(node.NodeID) {
 		hosts = append(hosts, s.reportedHosts(node, n)...)
+		hosts = append(hosts, trust.ServerName)
 	} else if n != nil {
 		hosts = append(hosts, s.verifiedHosts(ctx, snap, node, n, key)...)
 	}
@@ -103,8 +104,8 @@ func (s *Server) verifiedHosts(
 	for i, host := range claimed {
 		wg.Go(func() {
 			label := host == member.Name && !strings.ContainsAny(host, ".:")
-			if host == "" || namedBefore(snap, member, host) || !label && !reaches(host) ||
-				s.otherMemberAt(ctx, snap, n.ID, host) {
+			if host == "" || strings.EqualFold(host, trust.ServerName) || namedBefore(snap, member, host) ||
+				!label && !reaches(host) || s.otherMemberAt(ctx, snap, n.ID, host) {
 				s.log.Warn("left a host out of a worker's HTTPS certificate: it is not verifiably the worker's own",
 					"node", n.Name, "id", n.ID, "host", host)
 				claimed[i] = ""

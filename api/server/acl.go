@@ -163,9 +163,13 @@ func tokenView(snap *state.Snapshot, t *state.ACLToken) api.ACLTokenView {
 	v := api.ACLTokenView{
 		AccessorID: t.AccessorID, Name: t.Name, Type: t.Type, Policies: t.Policies, Roles: t.Roles,
 		CreateTime: time.Unix(0, snap.Date(t.Time)).UTC(), CreateIndex: t.CreateIndex, ModifyIndex: t.ModifyIndex,
+		RenewalPeriod: t.Period,
 	}
 	if t.TTL > 0 {
 		end := v.CreateTime.Add(t.TTL)
+		if t.Period > 0 { // counted from the last renewal: cluster time may have stood still before
+			end = time.Unix(0, snap.Date(t.Time+int64(t.TTL-t.Period))).UTC().Add(t.Period)
+		}
 		v.ExpirationTime = &end
 	}
 	return v

@@ -133,8 +133,10 @@ func readLogs(c *call) error {
 		}
 		return out.emit(api.StreamFrame{Offset: offset + int64(len(data)), Data: data, File: req.Type})
 	}
-	if err := c.s.b.Owner.Logs(ctx, req, emit); err != nil && (ctx.Err() == nil || !c.w.began()) {
+	if err := c.s.b.Owner.Logs(ctx, req, emit); err != nil && !c.w.began() {
 		return err
+	} else if err != nil {
+		return c.cutShort(ctx, err) // the reader must not take the end of the stream for that of the task
 	}
 	if !c.w.began() {
 		c.w.WriteHeader(http.StatusOK) // no output yet

@@ -69,6 +69,8 @@ type Backend struct {
 	// Secure says that the cluster lets in only whom it knows: users without a token may do what the policy "anonymous"
 	// allows, and agents without the server role leave it to servers what users may.
 	Secure func() bool
+	// CustomCertificate reports whether the agent presents the certificate of its tls block. nil means no.
+	CustomCertificate func() bool
 
 	Dial func(ctx context.Context, addr string) (net.Conn, error) // connects to peer listeners
 	// Now is cluster time, nanoseconds since the Unix epoch. It is only used on the leader.

@@ -64,6 +64,7 @@ func routes() ([]route, error) {
 		trustHandlers(),
 		removalHandlers(),
 		aclHandlers(),
+		accessHandlers(),
 		namespaceHandlers(),
 		quotaHandlers(),
 		auditHandlers(),

@@ -28,6 +28,7 @@ func (c *call) mark(h http.Header) {
 	if c.requestID != "" {
 		h.Set(api.HeaderRequestID, c.requestID)
 	}
+	c.markToken(h)
 }
 
 // setTwice sets a header under its name and under the one that existing tools read.

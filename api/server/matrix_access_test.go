@@ -34,6 +34,8 @@ func expected(r *api.Route, token string) access {
 	switch {
 	case token == "developer" && (r.Name == "variable.read" || r.Name == "variable.delete"):
 		return refused
+	case r.Name == "acl.token.renew" && (token == "expired" || token == "revoked" || token == "unknown"):
+		return refused
 	case r.Capability == api.CapStatus && r.Name != "acl.self", slices.Contains(may[token], r.Capability):
 		return allowed
 	case r.Name == "acl.self" && (token == "" || token == "elsewhere" || len(may[token]) > 0):

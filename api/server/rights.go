@@ -253,14 +253,15 @@ func (c *call) itemsNeed() api.Capability {
 
 // refusal says what is missing, who the caller is, and who has it.
 func (c *call) refusal(need api.Capability, namespace string) *api.Error {
+	if c.grant.bad {
+		return c.badToken()
+	}
 	where := ""
 	if need.InNamespaces() && namespace != "" {
 		where = fmt.Sprintf(" in namespace %q", namespace)
 	}
 	next := "you are " + c.grant.name()
 	switch {
-	case c.grant.bad:
-		next = "the token that you sent is unknown, revoked or expired: log in again with `drover login`"
 	case c.grant.node != "":
 		next = "root of a worker may do what concerns that node: use sudo on a server, or `drover login`"
 	case c.grant.token == nil:

@@ -67,7 +67,7 @@ func trustHandlers() handlers {
 
 func invitationView(snap *state.Snapshot, i *state.Invitation) api.InvitationView {
 	return api.InvitationView{ID: i.ID, Role: i.Role, Uses: i.Uses, Expires: snap.Date(i.Time) + int64(i.TTL),
-		User: i.User, Policies: i.Policies, Pool: i.Pool}
+		User: i.User, Policies: i.Policies, Pool: i.Pool, TokenTTL: i.TokenTTL, FixedExpiry: i.FixedExpiry}
 }
 
 func listInvitations(c *call, snap *state.Snapshot) ([]api.InvitationView, error) {
@@ -88,6 +88,9 @@ func createInvitation(c *call, req *api.InvitationRequest) (*api.NewInvitation, 
 		return nil, api.NewError(api.CodeInvalid, "", "an invitation lasts up to a year, and is for one node or more")
 	}
 	if err := checkInvited(c.s.b.State.Snapshot(), req); err != nil {
+		return nil, err
+	}
+	if err := setTokenTTL(c.s.b.State.Snapshot(), req); err != nil {
 		return nil, err
 	}
 	// A person gets the policies that the invitation names, and root of a server may do everything.

@@ -1,0 +1,89 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"time"
+)
+
+// AccessInfo is what a client on another machine needs besides a token. Nothing in it is secret.
+type AccessInfo struct {
+	ClusterID string
+	Addresses []string // URLs of the servers' APIs, sorted
+	// CACert has the CA certificates to trust, as PEM: the current one and, during a rotation, the next or the previous
+	// one. It is empty in an open cluster.
+	CACert   string
+	Rotating bool // the CA is being replaced
+	// CustomCertificate: the server that responded presents the certificate of its tls block, not one of CACert.
+	CustomCertificate bool
+}
+
+// DefaultTokenTTL is how long a login token lasts after the login and after each renewal, unless its invitation says
+// otherwise.
+const DefaultTokenTTL = 30 * 24 * time.Hour
+
+// Response headers for a caller whose token needs attention.
+const (
+	HeaderTokenDue     = "X-Drover-Token-Due"     // TokenDueRenew or TokenDueReplace
+	HeaderTokenExpires = "X-Drover-Token-Expires" // RFC 3339
+)
+
+// Values of HeaderTokenDue.
+const (
+	TokenDueRenew   = "renew"   // the token is renewable, and a tenth of its lifetime has passed
+	TokenDueReplace = "replace" // the token has a fixed expiry, which is near
+)
+
+func accessRoutes() []Route {
+	return []Route{
+		{
+			Name: "status.access", Method: get, Path: "/v1/status/access",
+			Capability: CapStatus, Where: AnyServer, Response: reflect.TypeFor[AccessInfo](),
+			Doc: "get the servers' API addresses and the CA certificate",
+		},
+		{
+			Name: "acl.token.renew", Method: put, Path: "/v1/acl/token/self/renew",
+			Capability: CapStatus, Where: AtLeader, Write: true, Retry: true,
+			Response: reflect.TypeFor[ACLTokenView](), Doc: "extend the caller's login token by its lifetime",
+		},
+	}
+}
+
+// AccessInfo returns the servers' addresses and the CA certificate.
+func (c *Client) AccessInfo(ctx context.Context) (*AccessInfo, error) {
+	v, _, err := readInto[*AccessInfo](ctx, c, "status.access", "", QueryOptions{}, nil)
+	return v, err
+}
+
+// RenewACLToken extends the client's own token, which must be renewable. Its secret stays the same.
+func (c *Client) RenewACLToken(ctx context.Context) (*ACLTokenView, error) {
+	return writeInto[ACLTokenView](ctx, c, "acl.token.renew", "", WriteOptions{}, nil, nil)
+}
+
+// LogFrames is Logs with offsets, by which a reader can resume after it lost its connection. The first call of each has
+// an empty frame, and says that the stream is open.
+func (c *Client) LogFrames(ctx context.Context, req LogsRequest, each func(StreamFrame) error) error {
+	query := req.query()
+	query.Set("plain", "false")
+	body, err := c.open(ctx, exchange{route: "alloc.logs", id: req.AllocID, query: query})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = body.Close() }() // read to its end, or given up
+	var frame StreamFrame
+	for frames := json.NewDecoder(body); ; {
+		if err := each(frame); err != nil {
+			return err
+		}
+		frame = StreamFrame{}
+		if err := frames.Decode(&frame); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return fmt.Errorf("read the logs: %w", err)
+		}
+	}
+}
