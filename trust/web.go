@@ -24,10 +24,6 @@ const (
 	webSkew  = time.Hour // by which clocks may differ
 )
 
-// PinnedProtocol is offered in ALPN, before "http/1.1", by clients that trust the cluster's CA. It is never negotiated:
-// it asks for the certificate that the cluster has signed, also under a host name that has an ACME certificate.
-const PinnedProtocol = "drover-cluster-ca"
-
 var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$`)
 
 // SignWeb certifies that whoever has the private key of public, in DER, answers users at hosts: names and IP addresses.

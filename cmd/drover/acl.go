@@ -33,10 +33,12 @@ types there may do everything. So a lost token is no loss: make another.`,
 		Example: "  sudo drover acl bootstrap",
 		Args:    arguments(0, 0),
 		RunE: a.ask(func(ctx context.Context, c *api.Client, _ []string) error {
-			t, err := c.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "Bootstrap Token", Type: state.TokenManagement})
+			req := &api.ACLTokenRequest{Name: "Bootstrap Token", Type: state.TokenManagement}
+			created, err := c.CreateACLToken(ctx, req)
 			if err != nil {
 				return err
 			}
+			t := a.withAccess(ctx, c, created)
 			return s.printNamed(a.out, t, t.AccessorID, func(w io.Writer) error { return writeNewToken(w, t) })
 		}),
 	}

@@ -22,6 +22,7 @@ func newACLToken(a *app) *cobra.Command {
 		newTokenList(a),
 		newTokenInfo(a),
 		newTokenSelf(a),
+		newTokenRenew(a),
 		newTokenDelete(a),
 	), "tokens")
 }
@@ -42,8 +43,9 @@ func newTokenCreate(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create",
 		Short: "Make a token",
-		Long: `Make a token. Its secret is shown once; its owner passes it as DROVER_TOKEN, or keeps
-it with an address: drover context.`,
+		Long: `Create a token, and print it with the servers' addresses and the CA certificate: the
+values of DROVER_TOKEN, DROVER_ADDR and DROVER_CACERT. The secret is shown once. With
+--json and -t they are the fields SecretID, Address and CACert.`,
 		Example: "  drover acl token create --name=alice --policy=shop-dev\n" +
 			"  drover acl token create --name=ci --policy=deployer --ttl=720h",
 		SuggestFor: []string{"add", "new", "make"},
@@ -53,31 +55,36 @@ it with an address: drover context.`,
 				return errors.New("--policy is missing: the token would allow nothing\n" +
 					"  List the policies with `drover acl policy list`; --type=management allows everything")
 			}
-			t, err := c.CreateACLToken(ctx, &req)
+			created, err := c.CreateACLToken(ctx, &req)
 			if err != nil {
 				return err
 			}
+			t := a.withAccess(ctx, c, created)
 			return s.printNamed(a.out, t, t.AccessorID, func(w io.Writer) error { return writeNewToken(w, t) })
 		}),
 	}
 	addTokenFlags(a, cmd, &req)
-	cmd.Flags().DurationVar(&req.ExpirationTTL, "ttl", 0, "time until it expires (default never)")
+	cmd.Flags().DurationVar(&req.ExpirationTTL, "ttl", 0, "time until it expires; it cannot be renewed (default never)")
 	s.addFlags(cmd)
 	return cmd
 }
 
-func writeNewToken(w io.Writer, t *api.NewACLToken) error {
-	if err := facts(w, append([]string{"Accessor ID", t.AccessorID, "Secret ID", t.SecretID},
-		tokenFacts(&t.ACLTokenView)...)...); err != nil {
-		return err
+func tokenFacts(t *api.ACLTokenView) []string {
+	all := []string{"Name", orDash(t.Name), "Type", t.Type, "Policies", listed(t.Policies), "Roles", listed(t.Roles),
+		"Create Time", t.CreateTime.Local().Format(time.RFC3339), "Expires", expiry(t)}
+	if t.RenewalPeriod > 0 {
+		all = append(all, "Renewable", "for "+lifetime(t.RenewalPeriod)+" at a time")
 	}
-	_, err := fmt.Fprint(w, "\nThe secret is not shown again. To use it:\n  export DROVER_TOKEN="+t.SecretID+"\n")
-	return err
+	return all
 }
 
-func tokenFacts(t *api.ACLTokenView) []string {
-	return []string{"Name", orDash(t.Name), "Type", t.Type, "Policies", listed(t.Policies), "Roles", listed(t.Roles),
-		"Create Time", t.CreateTime.Local().Format(time.RFC3339), "Expires", expiry(t)}
+// lifetime is a token's, in days where that is exact.
+func lifetime(d time.Duration) string {
+	const day = 24 * time.Hour
+	if d%day == 0 && d > day {
+		return fmt.Sprintf("%d days", d/day)
+	}
+	return d.String()
 }
 
 func expiry(t *api.ACLTokenView) string {
@@ -92,14 +99,14 @@ func newTokenUpdate(a *app) *cobra.Command {
 	var replace bool
 	s := output{example: "AccessorID"}
 	cmd := &cobra.Command{
-		Use:   "update <accessor>",
+		Use:   "update <name|accessor>",
 		Short: "Change a token",
 		Long: `Change a token's name, policies and roles. Those are added to what it has; --no-merge
 replaces them. The secret stays.`,
 		Example: "  drover acl token update --policy=shop-ops 3f9c1d2a",
 		Args:    arguments(1, 1),
 		RunE: a.ask(func(ctx context.Context, c *api.Client, args []string) error {
-			t, err := c.FindACLToken(ctx, args[0], api.QueryOptions{})
+			t, err := tokenFinder(c, minTokenPrefix)(ctx, args[0], api.QueryOptions{})
 			if err != nil {
 				return err
 			}
@@ -167,13 +174,13 @@ func newTokenInfo(a *app) *cobra.Command {
 	s := output{example: "AccessorID"}
 	r := &query{app: a}
 	cmd := &cobra.Command{
-		Use:        "info <accessor>",
+		Use:        "info <name|accessor>",
 		Short:      "Show a token without its secret",
-		Example:    "  drover acl token info 3f9c1d2a",
+		Example:    "  drover acl token info ci\n  drover acl token info 3f9c1d2a",
 		SuggestFor: []string{"describe", "inspect", "show", "read"},
 		Args:       arguments(1, 1),
 		RunE: a.ask(func(ctx context.Context, c *api.Client, args []string) error {
-			t, err := find(ctx, r, api.QueryOptions{}, args[0], c.FindACLToken)
+			t, err := find(ctx, r, api.QueryOptions{}, args[0], tokenFinder(c, 1))
 			if err != nil {
 				return err
 			}
@@ -223,15 +230,15 @@ func writeSelf(w io.Writer, me *api.ACLSelf) error {
 
 func newTokenDelete(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:               "delete <accessor>",
+		Use:               "delete <name|accessor>",
 		Short:             "Revoke a token",
 		Long:              "Revoke a token. What its owner has open, such as logs or a shell, ends within a second.",
-		Example:           "  drover acl token delete 3f9c1d2a",
+		Example:           "  drover acl token delete ci\n  drover acl token delete 3f9c1d2a",
 		SuggestFor:        []string{"rm", "remove", "revoke"},
 		Args:              arguments(1, 1),
 		ValidArgsFunction: a.completeTokens,
 		RunE: a.ask(func(ctx context.Context, c *api.Client, args []string) error {
-			t, err := c.FindACLToken(ctx, args[0], api.QueryOptions{})
+			t, err := tokenFinder(c, minTokenPrefix)(ctx, args[0], api.QueryOptions{})
 			if err != nil {
 				return err
 			}
@@ -246,7 +253,15 @@ func newTokenDelete(a *app) *cobra.Command {
 
 func (a *app) completeTokens(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 	return a.complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
-		all, _, err := c.ACLTokens(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
-		return eachName(all, func(t api.ACLTokenView) string { return t.AccessorID + "\t" + t.Name }), err
+		all, _, err := c.ACLTokens(ctx, api.QueryOptions{Stale: true})
+		var out []string
+		for _, t := range all {
+			if strings.HasPrefix(t.AccessorID, word) {
+				out = append(out, t.AccessorID+"\t"+t.Name)
+			} else if strings.HasPrefix(t.Name, word) {
+				out = append(out, t.Name+"\t"+t.AccessorID)
+			}
+		}
+		return out, err
 	})
 }

@@ -153,6 +153,8 @@ type target struct {
 	from string // who says so: a flag, a variable, a context, the agent itself
 	next string // what to do when it cannot be reached
 	err  error  // nobody can tell which is meant
+
+	context bool // url is the address of the context in use
 }
 
 // target finds the agent to ask: the user's word counts first, then the agent of this machine.
@@ -166,7 +168,7 @@ func (a *app) target() (target, error) {
 		}
 	}
 	if a.saved.Address != "" {
-		return target{url: a.saved.Address, from: fmt.Sprintf("context %q", a.saved.Name),
+		return target{url: a.saved.Address, from: fmt.Sprintf("context %q", a.saved.Name), context: true,
 			next: "start an agent there, or leave the context: `drover context use --none`"}, nil
 	}
 	t := a.localAgent()

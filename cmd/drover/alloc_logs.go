@@ -272,19 +272,21 @@ func dedup(errs []error) []error {
 
 // one prints one stream to its end.
 func (m *merged) one(ctx context.Context, c *api.Client, s logStream) error {
-	body, err := c.Logs(ctx, s.req)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = body.Close() }() // read to its end, or given up
 	to := m.out
 	if s.req.Type == api.LogStderr {
 		to = m.a.byteStream(m.a.err)
 	}
 	w := &lines{m: m, to: to, prefix: s.prefix}
-	_, err = io.Copy(w, body)
-	w.end()
-	if err != nil && ctx.Err() == nil {
+	defer w.end()
+	if s.req.Follow {
+		return (&logFollower{req: s.req, to: w}).run(ctx, c, s.who)
+	}
+	body, err := c.Logs(ctx, s.req)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = body.Close() }() // read to its end, or given up
+	if _, err = io.Copy(w, body); err != nil && ctx.Err() == nil {
 		return fmt.Errorf("lost the connection to the logs of %s: %w; try again", s.who, err)
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/clienttls"
 	"github.com/drover-io/drover/internal/preflight"
 	"github.com/drover-io/drover/runtime"
 )
@@ -30,6 +31,9 @@ type app struct {
 	namespace  string
 	token      string
 	useContext string // --context
+	caCert     string
+	caPath     string
+	serverName string // --tls-server-name
 	everywhere bool   // --all-namespaces
 	noColor    bool
 	color      bool // --force-color
@@ -38,10 +42,12 @@ type app struct {
 	saved   savedContext   // the context in use; the zero value where there is none
 	asked   *api.Client    // made when it is first needed
 	asks    target         // whom it asks
+	conn    *connection    // how, unless by a socket
 	answers *bufio.Reader  // of confirm
 
 	getenv  func(name string) string
 	notify  func(c chan<- os.Signal, signals ...os.Signal) // signal.Notify, for `agent`
+	dial    clienttls.DialFunc                             // for tests; nil means TCP
 	drivers map[string]runtime.Driver                      // of `agent`, for tests; nil means the machine's
 
 	machine machine // that services are installed on
@@ -69,11 +75,16 @@ func (a *app) env(name string) string {
 // addGlobalFlags defines the flags of all commands that ask an agent. The environment is read later, so that help is
 // the same everywhere and shows no token.
 func (a *app) addGlobalFlags(fs *pflag.FlagSet) {
-	fs.StringVar(&a.address, "address", "", "`URL` of the agent (DROVER_ADDR; default the agent of this machine)")
+	fs.StringVar(&a.address, "address", "",
+		"`URL` of the agent, or several with commas (DROVER_ADDR; default the agent of this machine)")
 	fs.StringVar(&a.region, "region", "", "`region` of the request (DROVER_REGION; default that of the agent)")
 	fs.StringVar(&a.namespace, "namespace", "", "`namespace`, * for all (DROVER_NAMESPACE; default \"default\")")
 	fs.BoolVarP(&a.everywhere, "all-namespaces", "A", false, "all namespaces, same as --namespace '*'")
 	fs.StringVar(&a.token, "token", "", "access `token` (DROVER_TOKEN)")
+	fs.StringVar(&a.caCert, "ca-cert", "", "`file` with the cluster's CA certificate (DROVER_CACERT)")
+	fs.StringVar(&a.caPath, "ca-path", "", "`directory` of CA certificates (DROVER_CAPATH)")
+	fs.StringVar(&a.serverName, "tls-server-name", "",
+		"`name` to expect in the agent's certificate (DROVER_TLS_SERVER_NAME)")
 	fs.StringVar(&a.useContext, "context", "", "saved `context` to use (DROVER_CONTEXT; see drover context)")
 	fs.BoolVar(&a.noColor, "no-color", false, "disable colors (DROVER_CLI_NO_COLOR, NO_COLOR)")
 	fs.BoolVar(&a.color, "force-color", false, "use colors even if this is no terminal (DROVER_CLI_FORCE_COLOR)")
@@ -114,39 +125,6 @@ func (a *app) inNamespace() string {
 		return api.AllNamespaces
 	}
 	return orElse(a.namespace, orElse(a.env("NAMESPACE"), a.saved.Namespace))
-}
-
-// askedToken is the token to use. That of a context only goes to the address of the context.
-func (a *app) askedToken() string {
-	token := orElse(a.token, a.env("TOKEN"))
-	if token == "" && (a.saved.Address == "" || a.asks.url == a.saved.Address) {
-		return a.saved.Token
-	}
-	return token
-}
-
-// client connects to the agent to ask.
-func (a *app) client() (*api.Client, error) {
-	if a.asked != nil {
-		return a.asked, nil
-	}
-	var err error
-	if a.asks, err = a.target(); err != nil {
-		return nil, err
-	}
-	authority := ""
-	if a.asks.url == a.saved.Address {
-		authority = a.saved.Authority
-	}
-	a.asked, err = api.New(api.Config{
-		Authority: authority,
-		Addr:      a.asks.url, Token: a.askedToken(), Namespace: a.inNamespace(),
-		Region: orElse(a.region, orElse(a.env("REGION"), a.saved.Region)),
-	})
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", a.asks.from, err)
-	}
-	return a.asked, nil
 }
 
 // ask makes the RunE of a command that asks an agent.
@@ -197,5 +175,5 @@ func (a *app) colored(stream io.Writer) bool {
 // marked warns that an answer may be out of date.
 func (a *app) marked(meta api.QueryMeta) {
 	fmt.Fprintf(a.err, "Warning: the cluster has no leader. This is the state that the agent at %s had %s ago.\n",
-		a.asks.url, meta.LastContact.Round(time.Second))
+		a.agentURL(), meta.LastContact.Round(time.Second))
 }

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/clienttls"
 )
 
 func newContext(a *app) *cobra.Command {
@@ -19,10 +21,11 @@ func newContext(a *app) *cobra.Command {
 		newContextList(a), newContextUse(a), newContextSet(a), newContextShow(a), newContextDelete(a))
 	cmd.Long = `Save and switch between cluster connections. A context holds an address and, if
 you like, a token, a namespace and a region. Flags and environment variables take
-precedence over it.
+precedence over it. It learns the addresses of all servers, and uses another server
+when one fails.
 
 Contexts are files in ~/.config/drover/contexts that only you can read. A token is
-only sent to the address of its context.`
+only sent to the servers of its context.`
 	return suggestFor(cmd, "contexts", "ctx", "config", "cluster", "profile")
 }
 
@@ -34,12 +37,14 @@ type contextView struct {
 	Namespace string
 	Region    string
 	HasToken  bool
+	HasCACert bool
+	Servers   []string // learned from the cluster
 }
 
 func viewContext(c savedContext, current string) contextView {
 	return contextView{
 		Name: c.Name, Current: c.Name == current, Address: c.Address, Namespace: c.Namespace, Region: c.Region,
-		HasToken: c.Token != "",
+		HasToken: c.Token != "", HasCACert: c.Authority != "", Servers: append([]string{}, c.Servers...),
 	}
 }
 
@@ -144,12 +149,14 @@ func newContextSet(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set <context>",
 		Short: "Create or change a context",
-		Long: `Create a context, or change it. The flags --address, --namespace, --region and
---token set its values; an empty value removes one. --token - reads the token
-from standard input, which keeps it out of the process list.`,
+		Long: `Create a context, or change it. The flags --address, --namespace, --region, --token,
+--ca-cert and --tls-server-name set its values; an empty value removes one. The CA
+certificate is copied into the context. --token - reads the token from standard
+input, which keeps it out of the process list.`,
 		Example: `  drover context set prod --address http://10.0.0.1:4646
   drover context set prod --namespace shop --use
-  drover context set prod --token - < token.txt`,
+  drover context set prod --token - < token.txt
+  drover context set prod --ca-cert drover-ca.pem`,
 		SuggestFor:  []string{"add", "create", "new", "set-context"},
 		Annotations: map[string]string{offline: "true"},
 		Args:        arguments(1, 1),
@@ -167,6 +174,18 @@ func (a *app) setContext(cmd *cobra.Command, name string, use bool) error {
 	if err != nil {
 		return err
 	}
+	if a.token == "-" {
+		data, err := a.readInput("-", maxContextFile)
+		if err != nil {
+			return fmt.Errorf("read the token: %w", err)
+		}
+		a.token = firstLine(string(data))
+	}
+	unlock, err := a.lockContexts()
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	c := savedContext{Name: name}
 	if _, err := os.Stat(path); err == nil {
 		if c, err = a.readContext(name); err != nil {
@@ -178,11 +197,8 @@ func (a *app) setContext(cmd *cobra.Command, name string, use bool) error {
 		return err
 	}
 	if !changed && !use {
-		return fmt.Errorf("nothing to set: use --address, --namespace, --region or --token\n  See `%s --help`",
-			cmd.CommandPath())
-	}
-	if _, err := api.New(api.Config{Addr: c.Address}); err != nil {
-		return err
+		return fmt.Errorf("nothing to set: use --address, --namespace, --region, --token or --ca-cert\n"+
+			"  See `%s --help`", cmd.CommandPath())
 	}
 	if err := a.writeContext(c); err != nil {
 		return fmt.Errorf("write context %s: %w", name, err)
@@ -201,21 +217,33 @@ func (a *app) setContext(cmd *cobra.Command, name string, use bool) error {
 
 // changeContext applies the flags to a context, and reports whether there were any.
 func (a *app) changeContext(cmd *cobra.Command, c *savedContext) (changed bool, err error) {
-	if a.token == "-" {
-		data, err := a.readInput("-", maxContextFile)
-		if err != nil {
-			return false, fmt.Errorf("read the token: %w", err)
-		}
-		a.token = firstLine(string(data))
-	}
+	fs, address := cmd.Flags(), c.Address
 	for flag, field := range map[string]*string{"address": &c.Address, "namespace": &c.Namespace, "region": &c.Region,
-		"token": &c.Token} {
-		if f := cmd.Flags().Lookup(flag); f != nil && f.Changed {
+		"token": &c.Token, "tls-server-name": &c.ServerName} {
+		if f := fs.Lookup(flag); f != nil && f.Changed {
 			changed = true
 			*field = f.Value.String()
 		}
 	}
-	return changed, nil
+	if fs.Changed("ca-cert") || fs.Changed("ca-path") {
+		ca, err := a.namedCA(false)
+		if err != nil {
+			return false, err
+		}
+		changed, c.Authority, c.ClusterCA = true, clienttls.Encode(ca.certs), ""
+	}
+	if c.Address != address { // it may be another cluster's
+		c.Servers, c.LastServer, c.ClusterID, c.ClusterCA = nil, "", "", ""
+	}
+	if c.Address == "" || strings.HasPrefix(c.Address, "unix://") {
+		_, err = api.New(api.Config{Addr: c.Address})
+		return changed, err
+	}
+	urls, err := parseAddresses(c.Address, c.Authority != "")
+	if c.Authority != "" {
+		c.Address = strings.Join(urls, ",")
+	}
+	return changed, err
 }
 
 func newContextShow(a *app) *cobra.Command {
@@ -248,6 +276,7 @@ func newContextShow(a *app) *cobra.Command {
 				return facts(w,
 					"Name", v.Name, "In Use", yesNo(v.Current), "Address", orDash(v.Address),
 					"Namespace", orDash(v.Namespace), "Region", orDash(v.Region), "Token", yesNo(v.HasToken),
+					"CA Cert", yesNo(v.HasCACert), "Servers", orDash(strings.Join(v.Servers, ", ")),
 				)
 			})
 		},
@@ -270,6 +299,11 @@ func newContextDelete(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			unlock, err := a.lockContexts()
+			if err != nil {
+				return err
+			}
+			defer unlock()
 			if err := os.Remove(path); errors.Is(err, os.ErrNotExist) {
 				return a.noContext(args[0])
 			} else if err != nil {

@@ -21,7 +21,15 @@ type savedContext struct {
 	Token     string `json:"token,omitempty"`
 	Namespace string `json:"namespace,omitempty"`
 	Region    string `json:"region,omitempty"`
-	Authority string `json:"authority,omitempty"` // whom to believe that the address is the cluster's; PEM
+	Authority string `json:"authority,omitempty"` // the only CAs that are trusted, as PEM; "" for this machine's
+	// ServerName is expected in the certificate instead of the host of Address.
+	ServerName string `json:"tls_server_name,omitempty"`
+
+	// What commands have learned from the cluster.
+	Servers    []string `json:"servers,omitempty"`
+	LastServer string   `json:"last_server,omitempty"` // is tried first
+	ClusterID  string   `json:"cluster_id,omitempty"`
+	ClusterCA  string   `json:"cluster_ca,omitempty"` // without Authority: trusted in addition to this machine's CAs
 }
 
 // contextName is what a context may be called: the name is that of a file.
@@ -31,7 +39,7 @@ const (
 	// contextEnding is the extension of context files.
 	contextEnding = ".json"
 	// maxContextFile bounds a context's file, in bytes.
-	maxContextFile = 64 << 10
+	maxContextFile = 2 * maxCAFile
 )
 
 // configDir is the user's configuration directory, "" if the environment names none.
@@ -123,6 +131,9 @@ func (a *app) writeContext(c savedContext) error {
 	if err != nil {
 		return err
 	}
+	if target, err := filepath.EvalSymlinks(path); err == nil { // a link into a directory of dotfiles stays one
+		path = target
+	}
 	return replaceFile(path, append(data, '\n'))
 }
 
@@ -136,7 +147,7 @@ func replaceFile(path string, data []byte) error {
 		return err
 	}
 	_, err = f.Write(data)
-	if err = errors.Join(err, f.Close()); err == nil {
+	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {

@@ -20,6 +20,9 @@ func explain(a *app, err error) string {
 	if !errors.As(err, &e) {
 		return exclusive(err.Error())
 	}
+	if text := a.explainConnection(err); text != "" && e.Code == api.CodeUnreachable {
+		return strings.Replace(err.Error(), e.Error(), text, 1)
+	}
 	text := strings.Replace(err.Error(), e.Error(), e.Message, 1) // with what was said around it, without the advice
 	if url := a.asks.url; url != "" && strings.Contains(e.Message, url) {
 		text = strings.Replace(text, url, fmt.Sprintf("%s (%s)", url, a.asks.from), 1)

@@ -13,13 +13,13 @@ const ignored = "ignored"
 
 // nomadFlags are such flags with the reason; a "=" says that one has a value.
 func nomadFlags() map[string]string {
-	const tls, consul, vault = "agents do not use TLS", "jobs do not use Consul", "jobs do not use Vault"
+	const tls, consul, vault = "users are identified by tokens", "jobs do not use Consul", "jobs do not use Vault"
 	return map[string]string{
 		"authenticate": "the link logs in where it can",
 		"by-name":      "roles are known by their names",
 		"all-tasks":    "all running tasks are restarted unless you name one",
-		"ca-cert=":     tls, "ca-path=": tls, "client-cert=": tls, "client-key=": tls, "tls-server-name=": tls,
-		"tls-skip-verify": tls,
+		"client-cert=": tls, "client-key=": tls,
+		"tls-skip-verify": "certificates are always verified; use --ca-cert",
 		"consul-token=":   consul, "consul-namespace=": consul, "vault-token=": vault, "vault-namespace=": vault,
 		"eval-priority=":    "the priority of the job counts",
 		"evals":             "there are no evaluations; see drover job why",

@@ -26,7 +26,8 @@ shown once. Whoever has it can join until it expires or is revoked.
 
 With --user it is for a person, who gets a token of their own by "drover login".
 With --namespace that token is for one namespace alone: the policy, developer unless you
-name deployer or viewer, applies there and lets them read the nodes.
+name deployer or viewer, applies there and lets them read the nodes. The token expires
+when it has not been used for --token-ttl, or with --no-renew that long after the login.
 
 With --offline no cluster is asked: it prints tokens for the configuration of machines
 that are still to found one.`,
@@ -49,20 +50,13 @@ that are still to found one.`,
 			if err := setInvitedRole(&req, worker, server); err != nil {
 				return err
 			}
-			i, err := c.Invite(ctx, &req)
-			if err != nil {
+			if err := setTokenTTL(cmd, &req); err != nil {
 				return err
 			}
-			if req.Role == state.RoleUser {
-				at := shortAddr(i.Web, config.Default().Ports.HTTP)
-				fmt.Fprintf(a.out, "drover login %s --token %s\n", at, i.Token)
-				return nil
-			}
-			fmt.Fprintln(a.out, joinLine(i))
-			return nil
+			return a.invite(ctx, c, &req)
 		},
 	}
-	cmd.Flags().DurationVar(&req.TTL, "ttl", 24*time.Hour, "time until it expires")
+	cmd.Flags().DurationVar(&req.TTL, "ttl", 24*time.Hour, "time until the invitation expires")
 	cmd.Flags().IntVar(&req.Uses, "uses", 0, "number of machines that may join by it (default unlimited)")
 	cmd.Flags().BoolVar(&worker, "worker", false, "for machines that only run work")
 	cmd.Flags().BoolVar(&server, "server", false, "for servers, however many there are")
@@ -70,8 +64,44 @@ that are still to found one.`,
 	cmd.Flags().BoolVar(&before, "offline", false, "print tokens to found a cluster with")
 	cmd.Flags().StringVar(&req.User, "user", "", "for a person: their `name`, with --policy or --namespace")
 	cmd.Flags().StringArrayVar(&req.Policies, "policy", nil, "`policy` that the person gets (repeatable)")
+	cmd.Flags().DurationVar(&req.TokenTTL, "token-ttl", api.DefaultTokenTTL,
+		"lifetime of the person's token, 0 for no expiry")
+	cmd.Flags().BoolVar(&req.FixedExpiry, "no-renew", false, "the person's token cannot be renewed")
 	cmd.AddCommand(newInviteList(a), newInviteRevoke(a))
 	return cmd
+}
+
+// invite creates an invitation and prints the command that uses it.
+func (a *app) invite(ctx context.Context, c *api.Client, req *api.InvitationRequest) error {
+	i, err := c.Invite(ctx, req)
+	if err != nil {
+		return err
+	}
+	if req.Role != state.RoleUser {
+		fmt.Fprintln(a.out, joinLine(i))
+		return nil
+	}
+	fmt.Fprintf(a.out, "drover login %s --token %s\n", shortAddr(i.Web, config.Default().Ports.HTTP), i.Token)
+	if i.TokenTTL == 0 && req.TokenTTL == 0 {
+		fmt.Fprintln(a.err, "Warning: the token will not expire, because not all servers are upgraded.")
+	}
+	return nil
+}
+
+// setTokenTTL translates --token-ttl for the API, where 0 means the default.
+func setTokenTTL(cmd *cobra.Command, req *api.InvitationRequest) error {
+	given := cmd.Flags().Changed("token-ttl")
+	switch {
+	case (given || req.FixedExpiry) && req.Role != state.RoleUser:
+		return errors.New("--token-ttl and --no-renew need --user; --ttl limits the invitation")
+	case req.TokenTTL < 0:
+		return errors.New("--token-ttl must not be negative; 0 means no expiry")
+	case !given:
+		req.TokenTTL = 0
+	case req.TokenTTL == 0:
+		req.TokenTTL = -1
+	}
+	return nil
 }
 
 // setInvitedRole sets whom an invitation is for.

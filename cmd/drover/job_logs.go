@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,6 +70,7 @@ type jobLogs struct {
 
 	prefixes map[string]string   // by allocation and task
 	seen     map[[3]string]int64 // by allocation, task and stream: how much of it is printed
+	opened   bool                // a stream was open at some time
 	again    bool                // lines come that may have been printed before
 	newest   int64               // time of a line
 	note     string              // the last one: what is missing
@@ -76,19 +78,18 @@ type jobLogs struct {
 
 // run prints until the logs end. When it follows them and loses its agent, it goes on where it was.
 func (l *jobLogs) run(ctx context.Context) error {
-	for {
+	for began := time.Now(); ; {
 		err := l.c.JobLogs(ctx, &l.req, l.print)
-		var refused *api.Error
 		switch {
 		case l.req.Follow && ctx.Err() != nil:
 			return nil // interrupted: that is how following ends
 		case err == nil:
 			return l.nothing(ctx)
-		case !l.req.Follow || len(l.seen) == 0 || errors.As(err, &refused) && !errors.Is(err, api.ErrUnreachable):
+		case !l.req.Follow || !l.opened || !temporary(err):
 			return err
 		}
 		l.req.Tail, l.req.Offset, l.req.Origin, l.req.Ago = 0, 0, api.LogFromStart, 0
-		l.req.Since, l.again = time.Unix(0, l.newest).Add(-clocksDiffer), true
+		l.req.Since, l.again = time.Unix(0, cmp.Or(l.newest, began.UnixNano())).Add(-clocksDiffer), true
 		if pause.For(ctx, retryEvery) != nil {
 			return nil
 		}
@@ -96,7 +97,7 @@ func (l *jobLogs) run(ctx context.Context) error {
 }
 
 func (l *jobLogs) print(line api.LogLine) error {
-	if line.Note != "" {
+	if l.opened = true; line.Note != "" {
 		l.note = line.Note
 		fmt.Fprintf(l.m.a.err, "Warning: %s\n", line.Note)
 		return nil

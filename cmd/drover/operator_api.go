@@ -67,7 +67,7 @@ func (o apiOptions) run(cmd *cobra.Command, a *app, path string) error {
 		return err
 	}
 	if o.dryRun {
-		_, err := fmt.Fprintln(a.out, curlLine(req, o.data))
+		_, err := fmt.Fprintln(a.out, "curl"+a.curlTLS()+strings.TrimPrefix(curlLine(req, o.data), "curl"))
 		return err
 	}
 	res, err := c.RawDo(req)

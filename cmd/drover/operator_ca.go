@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -14,8 +15,48 @@ import (
 )
 
 func newCA(a *app) *cobra.Command {
-	return noun("ca", "Manage the keys by which agents know each other",
-		"  drover operator ca status\n  drover operator ca rotate", newCAStatus(a), newCARotate(a))
+	return noun("ca", "Manage the cluster's certificate authority",
+		"  drover operator ca cert\n  drover operator ca status\n  drover operator ca rotate",
+		newCACert(a), newCAStatus(a), newCARotate(a))
+}
+
+func newCACert(a *app) *cobra.Command {
+	s := output{example: "CACert"}
+	cmd := &cobra.Command{
+		Use:   "cert",
+		Short: "Print the cluster's CA certificate",
+		Long: `Print the cluster's CA certificate as PEM, for --ca-cert, DROVER_CACERT, NOMAD_CACERT
+or curl --cacert. During a rotation it prints the old and the new one. The certificate
+is not secret, and reading it needs no token.`,
+		Example:    "  drover operator ca cert > drover-ca.pem",
+		SuggestFor: []string{"certificate", "show", "get", "export", "print", "root", "pem"},
+		Args:       arguments(0, 0),
+		RunE: a.ask(func(ctx context.Context, c *api.Client, _ []string) error {
+			info, err := c.AccessInfo(ctx)
+			switch {
+			case errors.Is(err, &api.Error{Code: api.CodeNoRoute}):
+				return errors.New("the agent runs an older version, which cannot print its CA certificate\n" +
+					"  Upgrade it, or use `drover login`")
+			case err != nil:
+				return err
+			case info.CACert == "":
+				return errors.New("this cluster is open and has no CA\n  `drover operator secure` creates one")
+			case info.Rotating:
+				fmt.Fprintln(a.err, "Warning: the CA is being replaced, so this is the old and the new certificate. "+
+					"Print it again afterwards to drop the old one.")
+			}
+			if info.CustomCertificate {
+				fmt.Fprintln(a.err, "Warning: this server presents the certificate of its tls block to users, "+
+					"which this CA has not signed.")
+			}
+			return s.print(a.out, info, func(w io.Writer) error {
+				_, err := io.WriteString(w, info.CACert)
+				return err
+			})
+		}),
+	}
+	s.addProgramFlags(cmd)
+	return cmd
 }
 
 func newCAStatus(a *app) *cobra.Command {
@@ -50,33 +91,4 @@ func keysStep(step string) string {
 		return "agents use them, and still know the old ones"
 	}
 	return "-"
-}
-
-func newCARotate(a *app) *cobra.Command {
-	var req api.RotateRequest
-	cmd := &cobra.Command{
-		Use:   "rotate",
-		Short: "Replace the keys of the cluster",
-		Long: `Replace the key by which the cluster signs for its members, and that of gossip. Nothing
-is restarted. Nodes that are off meanwhile get theirs when they return.
-
-Node certificates do not expire, so this is only needed when a key may have been
-stolen. Then use --distrust: nodes that are off must be joined again, and invitations
-of before count no more. Gossip's key is also replaced whenever a node is removed.`,
-		Example: "  drover operator ca rotate\n  drover operator ca rotate --distrust",
-		Args:    arguments(0, 0),
-		RunE: a.ask(func(ctx context.Context, c *api.Client, _ []string) error {
-			if _, err := c.RotateKeys(ctx, &req, api.WriteOptions{}); err != nil {
-				return err
-			}
-			v, err := a.followKeys(ctx, c)
-			if err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(a.out, "Replaced the keys of %s.\n", plural(v.Members, "member"))
-			return err
-		}),
-	}
-	cmd.Flags().BoolVar(&req.Distrust, "distrust", false, "the present key may be stolen: believe nothing it signed")
-	return cmd
 }

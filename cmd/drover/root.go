@@ -49,8 +49,7 @@ node dies, its allocations are placed on other nodes.`,
 	root.SetFlagErrorFunc(flagError)
 	root.SetUsageTemplate(usageTemplate)
 	a.addGlobalFlags(root.PersistentFlags())
-	ignore(root.PersistentFlags(), "ca-cert", "ca-path", "client-cert", "client-key", "tls-server-name",
-		"tls-skip-verify")
+	ignore(root.PersistentFlags(), "client-cert", "client-key", "tls-skip-verify")
 	_ = root.RegisterFlagCompletionFunc("context",
 		func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
 			return a.completeContexts(cmd, nil, word)

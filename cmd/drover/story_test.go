@@ -154,6 +154,7 @@ var provenElsewhere = map[string]string{
 	"drover agent": "TestAgentCommand",
 	"drover operator raft transfer-leadership": "TestLeadershipMoves",
 	"drover operator raft remove-peer":         "TestLeadershipMoves",
+	"drover acl token renew":                   "TestLoginTokensExpire",
 	"drover completion":                        "TestCompletion",
 	"drover alloc port-forward":                "TestPortForward",
 	"drover port-forward":                      "TestPortForward",

@@ -108,7 +108,7 @@ func (a *app) loginLink(ctx context.Context, c *api.Client, me *api.ACLSelf) (*a
 // browserURL returns the address under which the user's browser reaches the API. public is the one with an ACME
 // certificate, or "".
 func (a *app) browserURL(ctx context.Context, c *api.Client, public string) (string, error) {
-	used := c.Addr()
+	used := a.agentURL()
 	if !strings.Contains(used, "://") {
 		used = "http://" + used
 	}

@@ -87,12 +87,15 @@ var arrows = map[string][]string{
 		"state", "runtime", "runtime/containerd",
 		"runtime/containerd/embedded", "internal/preflight",
 		"runtime/exec", "runtime/fake", "runtime/artifacts", "network/edge", "trust", "dist",
+		"internal/clienttls", "internal/failover",
 	},
 
-	"internal/soak":          {"api", "state", "jobspecs", "internal/soak/workload"},
+	"internal/soak":          {"api", "state", "jobspecs", "internal/soak/workload", "trust"},
 	"internal/soak/workload": {},
 	"internal/preflight":     {"agent/config", "api", "network/nft", "runtime", "state"},
 	"internal/checkstatus":   {"state"},
+	"internal/clienttls":     {"api", "trust"},
+	"internal/failover":      {"api"},
 	"internal/inbound":       {"state"},
 
 	"internal/simnet":     {},

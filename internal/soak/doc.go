@@ -13,6 +13,7 @@
 //	I6  `drover health` exits with 0 exactly when I1 to I5 hold
 //	I7  no links, mounts, cgroups, directories, goroutines or file descriptors have leaked
 //	I11 the wanted number of servers votes, and no machine that was removed and replaced is listed anywhere
+//	I12 login tokens work until they are revoked, and keep the expiry that was last acknowledged
 //
 // At all times:
 //

@@ -27,6 +27,7 @@ func invariants() []invariant {
 		{"I5", nothingInProgress}, {"I1", jobsRun}, {"I2", processesMatch}, {"I4", templatesAreCurrent},
 		{"I3", trafficReachesReady}, {"I6", healthIsOK}, {"I9", recordsAreKept}, {"I7", nothingLeaked},
 		{"I7", usageIsBounded}, {"I11", membersAreKnown},
+		{"I12", loginsAreKept},
 	}
 }
 

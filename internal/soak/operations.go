@@ -24,6 +24,7 @@ func operations() []operation {
 		scaleJob, scaleJob, restartJob, restartJob, restartAlloc, revertJob, putSecret, putSecret, purgeSecret,
 		toggleFlag, toggleFlag, drainNode, moveVolume, stopJob, purgeJob, collectGarbage, rotateKeyring, rotateCA,
 		exceedPriority,
+		useLogin,
 		setNetworkDefault,
 		takeHost, toggleNamesake, reserveAPIHost,
 	}

@@ -38,6 +38,7 @@ type model struct {
 	variables   map[string]map[string]string // by namespace and path
 	volumeNodes []*node                      // where the volume was when the round began, and each destination since
 	draining    *node
+	logins      []*login
 	counter     int
 	baseline    map[string]int         // see usageIsBounded
 	orphaned    map[Resource]time.Time // when nothingLeaked first found it without its allocation

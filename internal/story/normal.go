@@ -19,6 +19,7 @@ func rules() []rule {
 		{`(?m)^ +\d+\.\ds  [0-9a-f]{8}  .*(placed|running|stopping|stopped|complete) on .*\n`, ""},
 		// The first deployment of a job succeeds some time after job run has returned.
 		{`(?m)^(Deployment += version \d+), (running|successful)$`, "${1}, running or successful"},
+		{`(?s)(-----BEGIN CERTIFICATE-----\n).*?(-----END)`, "${1}…\n${2}"},
 		{`(?m)^ +\d+\.\ds  [0-9a-f]{8}  .*: Downloading Image: .*\n`, ""},
 		{`\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b`, "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"},
 		{`\b[0-9a-f]{8}\b`, "xxxxxxxx"},

@@ -1,0 +1,102 @@
+package main
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/drover-io/drover/internal/failover"
+	"github.com/drover-io/drover/trust"
+)
+
+// explainConnection formats an error of several servers or of a certificate; "" for any other.
+func (a *app) explainConnection(err error) string {
+	next := a.certificateAdvice(err)
+	var all *failover.Error
+	if !errors.As(err, &all) || len(all.Failures) < 2 {
+		if next == "" {
+			return ""
+		}
+		return fmt.Sprintf("cannot verify the certificate of %s (%s): %s\n  %s", a.asks.url, a.asks.from,
+			certificateError(err), next)
+	}
+	text := fmt.Sprintf("none of the %d servers of %s can be used", len(all.Failures), a.asks.from)
+	for _, f := range all.Failures {
+		text += fmt.Sprintf("\n    %s: %s", f.Addr, certificateError(f.Err))
+	}
+	switch {
+	case next != "":
+	case a.asks.context:
+		next = "Check the network. If all servers were replaced, name a new one: drover context set " + a.saved.Name +
+			" --address <URL>"
+	default:
+		next = "Check the network and the addresses"
+	}
+	return text + "\n  " + next
+}
+
+// certificateError is the x509 error in err, without the details of signatures that do not match; else err.
+func certificateError(err error) string {
+	var name x509.HostnameError
+	var invalid x509.CertificateInvalidError
+	switch {
+	case unknownCA(err):
+		return "x509: certificate signed by unknown authority"
+	case errors.As(err, &name):
+		return name.Error()
+	case errors.As(err, &invalid):
+		return invalid.Error()
+	}
+	return err.Error()
+}
+
+func unknownCA(err error) bool {
+	return errors.As(err, &x509.UnknownAuthorityError{}) || errors.As(err, &x509.SystemRootsError{})
+}
+
+// certificateAdvice says what to do about a certificate that was refused; "" for other errors.
+func (a *app) certificateAdvice(err error) string {
+	if a.conn == nil {
+		return ""
+	}
+	var name x509.HostnameError
+	var invalid x509.CertificateInvalidError
+	switch ca := a.conn.ca; {
+	case unknownCA(err) && ca.from == "":
+		return printCAAdvice + ".\n  Name that file with --ca-cert or DROVER_CACERT, or use `drover login`"
+	case unknownCA(err):
+		fix := "Replace the one in " + ca.from + " with it"
+		if !ca.named {
+			fix = "Save it with: drover context set " + a.saved.Name + " --ca-cert <file>"
+		}
+		return "The CA certificate in " + ca.from + " is another cluster's, or was revoked by " +
+			"`drover operator ca rotate --distrust`.\n  " + printCAAdvice + ".\n  " + fix
+	case errors.As(err, &name):
+		text := "Use one of the certificate's names in the address, or set it with --tls-server-name or " +
+			"DROVER_TLS_SERVER_NAME"
+		if name.Certificate != nil && name.Certificate.VerifyHostname(trust.ServerName) == nil {
+			text += "; every server has the name " + trust.ServerName
+		}
+		return text
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		return "Check the clocks of this machine and of the server, and `drover health` on a server"
+	case errors.As(err, &invalid):
+		return "Check that --ca-cert or DROVER_CACERT names the CA certificate: " + printCAAdvice
+	}
+	return ""
+}
+
+// curlTLS are the options by which curl trusts what this command does, where they can be named.
+func (a *app) curlTLS() string {
+	if a.conn == nil || !strings.HasPrefix(a.asks.url, "https:") {
+		return ""
+	}
+	switch from := a.conn.ca.from; {
+	case from == "--ca-cert":
+		return " --cacert " + quote(a.caCert)
+	case strings.HasSuffix(from, "_CACERT"):
+		return ` --cacert "$` + from + `"`
+	}
+	return ""
+}

@@ -1,0 +1,76 @@
+package clienttls
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+const beginCertificate = "-----BEGIN CERTIFICATE-----"
+
+var (
+	certificateBlock = regexp.MustCompile(`(?s)` + beginCertificate + `(.*?)-----END CERTIFICATE-----`)
+	blockType        = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]{1,40})-----`)
+)
+
+// IsPEM reports whether a value is the content of a PEM file rather than its name.
+func IsPEM(value string) bool { return strings.Contains(value, "-----BEGIN ") }
+
+// Parse reads certificates in PEM or DER. It accepts what editors, shells and CI systems make of PEM: UTF-16, a byte
+// order mark, other line endings, indentation, surrounding text, and newlines that were joined or escaped.
+func Parse(data []byte) ([]*x509.Certificate, error) {
+	if certs, err := x509.ParseCertificates(data); err == nil && len(certs) > 0 {
+		return certs, nil
+	}
+	if decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data); err == nil {
+		data = decoded
+	}
+	text := strings.NewReplacer(`\n`, "\n", `\r`, "\n", "\x00", "").Replace(string(data))
+	blocks := certificateBlock.FindAllStringSubmatch(text, -1)
+	other := blockType.FindStringSubmatch(text)
+	switch {
+	case strings.TrimSpace(text) == "":
+		return nil, errors.New("it is empty")
+	case len(blocks) < strings.Count(text, beginCertificate):
+		return nil, errors.New("a certificate is incomplete: its END CERTIFICATE line is missing")
+	case len(blocks) == 0 && other != nil:
+		return nil, fmt.Errorf("it contains a %s, not a certificate", strings.ToLower(other[1]))
+	case len(blocks) == 0:
+		return nil, errors.New("it contains no certificate: there is no " + beginCertificate + " line")
+	}
+	var certs []*x509.Certificate
+	var damaged error
+	for i, block := range blocks {
+		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(block[1]), ""))
+		if err != nil {
+			return nil, fmt.Errorf("certificate %d is damaged: %w", i+1, err)
+		}
+		// Bundles of public CAs may have a certificate that Go rejects; it skips those too.
+		if cert, err := x509.ParseCertificate(der); err == nil {
+			certs = append(certs, cert)
+		} else {
+			damaged = fmt.Errorf("certificate %d is damaged: %w", i+1, err)
+		}
+	}
+	if len(certs) == 0 {
+		return nil, damaged
+	}
+	return certs, nil
+}
+
+// Encode returns certificates as PEM.
+func Encode(certs []*x509.Certificate) string {
+	var out bytes.Buffer
+	for _, c := range certs {
+		out.Write(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw}))
+	}
+	return out.String()
+}

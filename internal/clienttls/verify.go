@@ -1,0 +1,170 @@
+package clienttls
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/pinned"
+	"github.com/drover-io/drover/trust"
+)
+
+// Verifier checks the certificates of a cluster's agents. Set its fields before the first connection.
+type Verifier struct {
+	// Given are the host:port pairs that the user named. A certificate for one of these hosts is also accepted at the
+	// addresses that the cluster announces, because an operator's certificate rarely lists those.
+	Given []string
+	// ServerName, if set, is the only name that is accepted at a given address.
+	ServerName string
+	// Outdated, unless nil, is called when a certificate is trusted only through a CA that the cluster has replaced.
+	Outdated func()
+
+	mu     sync.Mutex
+	roots  []*x509.Certificate
+	system bool
+}
+
+// Trust sets the trusted CAs: roots and, with system, those of this machine. It may be called at any time.
+func (v *Verifier) Trust(roots []*x509.Certificate, system bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.roots, v.system = roots, system
+}
+
+// Verify checks the chain that the agent at addr, a host:port, has presented.
+func (v *Verifier) Verify(addr string, chain []*x509.Certificate) error {
+	if len(chain) == 0 {
+		return errors.New("the agent sent no certificate")
+	}
+	path, err := v.path(chain)
+	if err != nil {
+		return err
+	}
+	ofCluster := trust.IsAuthority(path[len(path)-1])
+	if err := v.verifyName(addr, chain[0], ofCluster); err != nil {
+		return err
+	}
+	if ofCluster && len(path) > 2 && v.Outdated != nil {
+		v.Outdated()
+	}
+	return nil
+}
+
+// path returns the shortest path from the leaf to a trusted CA.
+func (v *Verifier) path(chain []*x509.Certificate) ([]*x509.Certificate, error) {
+	v.mu.Lock()
+	roots, system := v.roots, v.system
+	v.mu.Unlock()
+	opts := x509.VerifyOptions{Roots: pool(roots), Intermediates: pool(chain[1:])}
+	paths, err := chain[0].Verify(opts)
+	if system && errors.As(err, &x509.UnknownAuthorityError{}) {
+		opts.Roots = nil
+		paths, err = chain[0].Verify(opts)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return slices.MinFunc(paths, func(a, b []*x509.Certificate) int { return len(a) - len(b) }), nil
+}
+
+func (v *Verifier) verifyName(addr string, leaf *x509.Certificate, ofCluster bool) error {
+	given := slices.Contains(v.Given, addr)
+	if given && v.ServerName != "" {
+		return leaf.VerifyHostname(v.ServerName)
+	}
+	var others []string
+	if ofCluster { // any other CA may have issued that name to anybody
+		others = append(others, trust.ServerName)
+	}
+	if !given {
+		others = append(others, v.ServerName)
+		for _, g := range v.Given {
+			others = append(others, hostOf(g))
+		}
+	}
+	if slices.ContainsFunc(others, func(name string) bool { return name != "" && leaf.VerifyHostname(name) == nil }) {
+		return nil
+	}
+	return leaf.VerifyHostname(hostOf(addr))
+}
+
+func pool(certs []*x509.Certificate) *x509.CertPool {
+	p := x509.NewCertPool()
+	for _, c := range certs {
+		p.AddCert(c)
+	}
+	return p
+}
+
+func hostOf(addr string) string {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		return host
+	}
+	return addr
+}
+
+const (
+	// dialTimeout bounds a TCP connection attempt: a machine that is off never responds.
+	dialTimeout = 5 * time.Second
+	// handshakeTimeout bounds a TLS handshake: the kernel accepts connections for an agent that hangs.
+	handshakeTimeout = 15 * time.Second
+)
+
+// DialFunc opens a TCP connection.
+type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// Transport returns an HTTP transport that verifies certificates with v. dial may be nil.
+func (v *Verifier) Transport(dial DialFunc) *http.Transport {
+	if dial == nil {
+		dial = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
+	}
+	plain := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		return dial(ctx, network, addr)
+	}
+	return &http.Transport{
+		DialContext: plain,
+		DialTLSContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			raw, err := plain(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return v.handshake(ctx, raw, addr)
+		},
+		MaxIdleConnsPerHost: 16, IdleConnTimeout: 50 * time.Second, // below the server's 60 s
+		DisableCompression: true, MaxResponseHeaderBytes: api.MaxHeaderBytes,
+	}
+}
+
+func (v *Verifier) handshake(ctx context.Context, raw net.Conn, addr string) (net.Conn, error) {
+	name := hostOf(addr)
+	if v.ServerName != "" && slices.Contains(v.Given, addr) {
+		name = v.ServerName
+	}
+	protocols := []string{"http/1.1"}
+	v.mu.Lock()
+	if !v.system && slices.ContainsFunc(v.roots, trust.IsAuthority) {
+		protocols = pinned.NextProtos()
+	}
+	v.mu.Unlock()
+	conn := tls.Client(raw, &tls.Config{
+		MinVersion: tls.VersionTLS12, ServerName: name, NextProtos: protocols,
+		InsecureSkipVerify: true, // VerifyConnection does it
+		VerifyConnection:   func(s tls.ConnectionState) error { return v.Verify(addr, s.PeerCertificates) },
+	})
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = raw.Close() // the handshake's error says more
+		return nil, err
+	}
+	return conn, nil
+}
