@@ -60,8 +60,10 @@ func (nouns) Trust() map[string]fixture {
 			m.found()
 			return nodeID(m)
 		}},
-		"node.removal":                 {unknown: api.CodeNotFound, id: nodeID},
-		"node-protocol.removed":        {body: func(*matrix) any { return api.RemovedRequest{NodeIDs: []string{"n9"}} }},
+		"node.removal": {unknown: api.CodeNotFound, id: nodeID},
+		"node-protocol.removed": {body: func(*matrix) any {
+			return api.RemovedRequest{NodeIDs: []string{"n9"}}
+		}},
 		"operator.raft.wanted-servers": {body: func(*matrix) any { return api.WantedServersRequest{WantedServers: 5} }},
 		"node-protocol.enrol":          {body: func(*matrix) any { return api.EnrolRequest{NodeID: "n9"} }},
 		"node-protocol.keys":           {as: "n9", body: func(*matrix) any { return api.KeysRequest{NodeID: "n9"} }},

@@ -30,6 +30,7 @@ var needsMore = map[string]string{
 	"drover join":                 "the same",
 	"drover node remove":          "the same",
 	"drover login":                "the same",
+	"drover operator certificate": "needs an ACME server; e2e has one",
 	"export DROVER_":              "TestPipeline sets these variables",
 	"drover acl token renew":      "needs a login; TestLoginTokensExpire has one",
 	"drover context set prod --c": "reads a file; TestRotationKeepsContexts has one",
