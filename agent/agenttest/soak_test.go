@@ -4,10 +4,12 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -52,10 +54,18 @@ func TestSoak(t *testing.T) {
 type soakCluster struct {
 	c        *invited
 	programs []*programs // of each node
+
+	token   string   // of management: the anonymous policy cannot manage tokens
+	clients sync.Map // *api.Client by address
 }
 
 func newSoakCluster(c *invited) *soakCluster {
-	s := &soakCluster{c: c}
+	admin := &api.ACLTokenRequest{Name: "soak", Type: state.TokenManagement}
+	token, err := c.Leader().Root().CreateACLToken(c.t.Context(), admin)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	s := &soakCluster{c: c, token: token.SecretID}
 	for _, n := range c.Nodes {
 		s.programs = append(s.programs, runPrograms(n))
 	}
@@ -67,6 +77,9 @@ func (s *soakCluster) close() {
 		n.Die()
 		s.programs[i].servers.Wait()
 	}
+	for _, client := range s.clients.Range {
+		client.(*api.Client).Close()
+	}
 }
 
 func (s *soakCluster) Nodes() (names []string) {
@@ -76,7 +89,19 @@ func (s *soakCluster) Nodes() (names []string) {
 	return names
 }
 
-func (s *soakCluster) API(node int) *api.Client { return s.c.Nodes[node].API }
+func (s *soakCluster) API(node int) *api.Client {
+	addr := s.c.Nodes[node].API.Addr()
+	client, known := s.clients.Load(addr)
+	if !known {
+		created, err := api.New(api.Config{Addr: addr, Token: s.token,
+			Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return s.c.admin.Dial(ctx, addr) }})
+		if err != nil {
+			panic(err) // the address is that of another client
+		}
+		client, _ = s.clients.LoadOrStore(addr, created)
+	}
+	return client.(*api.Client)
+}
 
 func (s *soakCluster) Driver(bool) string { return `driver = "fake"` }
 

@@ -27,7 +27,7 @@ type login struct {
 	expires                time.Time // as last acknowledged
 }
 
-// useLogin logs a new user in, or renews or revokes the token of an earlier one.
+// useLogin renews the token of a new or an earlier user, and sometimes revokes it.
 func useLogin(ctx context.Context, m *model, r *rand.Rand) error {
 	valid := slices.DeleteFunc(slices.Clone(m.logins), func(l *login) bool { return l.revoked })
 	if len(valid) < 2 {
@@ -37,8 +37,8 @@ func useLogin(ctx context.Context, m *model, r *rand.Rand) error {
 		valid = append(valid, m.logins[len(m.logins)-1])
 	}
 	l := pick(r, valid)
-	if r.IntN(3) > 0 {
-		return m.renew(ctx, l)
+	if err := m.renew(ctx, l); err != nil || r.IntN(3) > 0 {
+		return err
 	}
 	m.log("acl token delete %s", l.name)
 	l.revoked = true
