@@ -77,7 +77,10 @@ func (c Config) BindNomad() string {
 
 // AdvertiseAddrs are the addresses, IP:port, that others reach this agent at. An agent that listens on every address
 // and is not told what to say takes the private address of the interface with the default route.
-func (c Config) AdvertiseAddrs() (Addrs, error) { return c.advertise(hostAddress) }
+func (c Config) AdvertiseAddrs() (Addrs, error) {
+	shared, _ := netip.ParseAddr(c.Ingress.Address) // invalid if there is none
+	return c.advertise(func() (netip.Addr, error) { return hostAddress(shared) })
+}
 
 func (c Config) advertise(own func() (netip.Addr, error)) (Addrs, error) {
 	bind := c.BindAddrs()
@@ -148,8 +151,9 @@ func resolve(host string) (netip.Addr, error) {
 	return ips[0], nil
 }
 
-// hostAddress finds the address of this machine that others most likely reach it at.
-func hostAddress() (netip.Addr, error) {
+// hostAddress finds the address of this machine that others most likely reach it at. That is never the floating IP,
+// which an earlier agent may have left on an interface.
+func hostAddress(floating netip.Addr) (netip.Addr, error) {
 	interfaces, err := net.Interfaces()
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("list network interfaces: %w", err)
@@ -170,12 +174,12 @@ func hostAddress() (netip.Addr, error) {
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("read routes: %w", err)
 	}
-	return pickAddress(found, defaultInterface(string(routes)))
+	return pickAddress(found, defaultInterface(string(routes)), floating)
 }
 
 // pickAddress takes the one private IPv4 address of the interface with the default route; where there is no such route,
 // the one of all interfaces; where there is no private address, the one public.
-func pickAddress(found map[string][]netip.Addr, defaultName string) (netip.Addr, error) {
+func pickAddress(found map[string][]netip.Addr, defaultName string, floating netip.Addr) (netip.Addr, error) {
 	where := "interface " + defaultName + ", which has the default route,"
 	if defaultName == "" {
 		where = "this host, which has no default route,"
@@ -187,7 +191,7 @@ func pickAddress(found map[string][]netip.Addr, defaultName string) (netip.Addr,
 		}
 		for _, a := range addrs {
 			switch {
-			case !a.Is4() || a.IsLoopback() || a.IsLinkLocalUnicast():
+			case !a.Is4() || a.IsLoopback() || a.IsLinkLocalUnicast() || a == floating:
 			case a.IsPrivate():
 				private = append(private, a)
 			default:

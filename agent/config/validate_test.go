@@ -179,7 +179,7 @@ func TestPickAddress(t *testing.T) {
 		"none": {map[string][]netip.Addr{"eth0": ips("fe80::1")}, "eth0", "",
 			"has no IPv4 address"},
 	} {
-		got, err := pickAddress(c.found, c.route)
+		got, err := pickAddress(c.found, c.route, netip.Addr{})
 		if c.want != "" && (err != nil || got.String() != c.want) {
 			t.Errorf("%s: got %s, %v, want %s", name, got, err, c.want)
 		}
@@ -197,5 +197,13 @@ func TestPickAddress(t *testing.T) {
 	}
 	if got := defaultInterface(""); got != "" {
 		t.Errorf("got %q", got)
+	}
+}
+
+// An agent may restart while its node holds the floating IP.
+func TestFloatingIPIsNotAdvertised(t *testing.T) {
+	own, floating := netip.MustParseAddr("10.0.0.7"), netip.MustParseAddr("10.0.0.100")
+	if got, err := pickAddress(map[string][]netip.Addr{"eth0": {floating, own}}, "eth0", floating); got != own {
+		t.Errorf("got %s, %v, want %s", got, err, own)
 	}
 }
