@@ -5,9 +5,11 @@ import (
 	"reflect"
 )
 
-// NetworkConfig is the cluster's network configuration.
+// NetworkConfig is the cluster's network configuration. A write changes only the fields that are set.
 type NetworkConfig struct {
 	DefaultMode string // of containers whose job names none: "bridge" or "host"
+	Encryption  string `json:",omitempty"` // of the pod network: "preferred", "required" or "off"
+	MTU         *int   `json:",omitempty"` // of allocations' interfaces; 0 follows each node's link
 }
 
 // JobDefaults is what the cluster fills in when a job is registered in a namespace.

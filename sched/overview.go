@@ -62,13 +62,14 @@ func Overview(
 	o.servers()
 	o.voters()
 	o.nodes()
+	o.transport()
 	o.jobs()
 	o.routes()
 	o.certificates()
 	order := []string{state.ProblemNoLeader, state.ProblemHeld, state.ProblemUnplaced, state.ProblemFailing,
 		state.ProblemService, state.ProblemRollout, state.ProblemStop, state.ProblemVariable, state.ProblemPromote,
 		state.ProblemCertificate, state.ProblemServer, state.ProblemNode, state.ProblemDriver,
-		state.ProblemNetwork, state.ProblemDNS}
+		state.ProblemEncryption, state.ProblemNetwork, state.ProblemMTU, state.ProblemDNS}
 	slices.SortStableFunc(o.out.Problems, func(a, b state.Problem) int {
 		return cmp.Or(cmp.Compare(slices.Index(order, a.Kind), slices.Index(order, b.Kind)),
 			cmp.Compare(b.Since, a.Since))

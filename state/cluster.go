@@ -22,6 +22,7 @@ type metaRow struct {
 	PodRange           string           `json:",omitempty"` // "" is DefaultPodRange; from level 3 on
 	PrivateNetwork     bool             `json:",omitempty"` // see Snapshot.DefaultNetworkMode; from level 4 on
 	WantedServers      int              `json:",omitempty"` // 0 is DefaultWantedServers; from level 4 on
+	Network            NetworkSettings  `json:",omitzero"`  // from level 4 on
 }
 
 func (m *metaRow) about() about {

@@ -31,6 +31,8 @@ type NetTable struct {
 	Digest   uint64       // the same for equal nodes and services; With keeps it
 	// Owners says which namespaces get the requests for a host. Agents of level 3 do not know it.
 	Owners *HostOwners `json:",omitempty"`
+	// Settings are unknown to agents of level 3, too.
+	Settings NetworkSettings `json:",omitzero"`
 }
 
 // NetNode is a node as others reach it.

@@ -23,8 +23,9 @@ type NetUpdate struct {
 	GoneServices []ServiceKey `json:",omitempty"` // in order
 	Digest       uint64       // of the table with this in it
 
-	RestartDigest uint64      `json:",omitempty"` // the same for NetTable.RestartDigest
-	Owners        *HostOwners `json:",omitempty"` // nil: as before
+	RestartDigest uint64          `json:",omitempty"` // the same for NetTable.RestartDigest
+	Owners        *HostOwners     `json:",omitempty"` // nil: as before
+	Settings      NetworkSettings `json:",omitzero"`  // in every update
 }
 
 // ServiceKey names a service.
@@ -45,6 +46,7 @@ func (t *NetTable) With(u *NetUpdate) (*NetTable, bool) {
 		t = &NetTable{}
 	}
 	next := &NetTable{Index: u.Index, Range: u.Range, Digest: t.Digest, Owners: cmp.Or(u.Owners, t.Owners)}
+	next.Settings = u.Settings
 	next.Nodes = merge(t.Nodes, u.Nodes, u.GoneNodes, func(n *NetNode) int { return n.Number }, cmp.Compare, next,
 		(*NetNode).hash)
 	next.Services = merge(t.Services, u.Services, u.GoneServices, (*NetService).Key, ServiceKey.Compare, next,
@@ -185,10 +187,11 @@ func (v *NetService) RestartDigest() uint64 {
 }
 
 // RestartDigest covers what agents of level 3 do not know, and Digest therefore leaves out: it is the sum of that of
-// all services, and of the digest of Owners.
+// all services, and of the digests of Owners and Settings.
 func (t *NetTable) RestartDigest() (sum uint64) {
+	sum = t.Settings.digest()
 	if t.Owners != nil {
-		sum = t.Owners.Digest
+		sum += t.Owners.Digest
 	}
 	for i := range t.Services {
 		sum += t.Services[i].RestartDigest()

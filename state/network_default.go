@@ -7,24 +7,33 @@ import (
 	"slices"
 )
 
-// SetNetworkDefault sets the network mode of containers whose job names none. Stored jobs stay as they are. From level
-// 4 on.
+// SetNetworkDefault sets the network mode of containers whose job names none, and the NetworkSettings. What it leaves
+// empty stays as it is, and so do stored jobs. From level 4 on.
 type SetNetworkDefault struct {
-	RequestID string
-	Mode      string // NetworkBridge or NetworkHost
-	Time      int64
+	RequestID  string
+	Mode       string // NetworkBridge or NetworkHost
+	Time       int64
+	Encryption string `json:",omitempty"` // an Encryption constant
+	MTU        *int   `json:",omitempty"` // see NetworkSettings
 }
 
 func (c SetNetworkDefault) stamp() stamp {
-	return stamp{kind: "SetNetworkDefault", level: 4, at: c.Time, request: c.RequestID, object: "default network mode"}
+	return stamp{kind: "SetNetworkDefault", level: 4, at: c.Time, request: c.RequestID, object: "network configuration"}
 }
 
 func (c SetNetworkDefault) apply(t *tx) (any, error) {
-	if c.Mode != NetworkBridge && c.Mode != NetworkHost {
+	keepsMode := c.Mode == "" && (c.Encryption != "" || c.MTU != nil)
+	if !keepsMode && c.Mode != NetworkBridge && c.Mode != NetworkHost {
 		return nil, fmt.Errorf("set the default network mode: must be %q or %q, is %q: %w",
 			NetworkBridge, NetworkHost, truncate(c.Mode, maxNameBytes), ErrInvalid)
 	}
-	t.next.meta.PrivateNetwork = c.Mode == NetworkBridge
+	settings, err := t.next.meta.Network.with(c)
+	if err != nil {
+		return nil, err
+	}
+	if t.next.meta.Network = settings; !keepsMode {
+		t.next.meta.PrivateNetwork = c.Mode == NetworkBridge
+	}
 	return Done{Index: t.index}, nil
 }
 

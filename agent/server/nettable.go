@@ -106,6 +106,7 @@ func (n *netTable) follow(snap *state.Snapshot) (changed bool) {
 		n.reset(snap.Index(), snap.Generation())
 	}
 	u, was := &state.NetUpdate{Index: snap.Index(), Range: snap.PodRange()}, n.table
+	u.Settings = snap.NetworkSettings()
 	if u.Range.IsValid() {
 		n.followNodes(snap, u)
 		n.followServices(snap, u)
@@ -114,7 +115,7 @@ func (n *netTable) follow(snap *state.Snapshot) (changed bool) {
 	n.table, _ = n.table.With(u)
 	n.size = snap.NodeCount()
 	restarts := n.restarts
-	if len(u.Services)+len(u.GoneServices) > 0 || u.Owners != nil {
+	if len(u.Services)+len(u.GoneServices) > 0 || u.Owners != nil || u.Settings != was.Settings {
 		n.restarts = n.table.RestartDigest()
 	}
 	if n.table.Digest == was.Digest && n.table.Range == was.Range && n.restarts == restarts {
@@ -249,7 +250,7 @@ func (n *netTable) forget() {
 // since is what has changed after an index of a generation.
 func (n *netTable) since(index, restore uint64) *state.NetUpdate {
 	u := &state.NetUpdate{Index: n.table.Index, Generation: n.restore, Range: n.table.Range, Digest: n.table.Digest}
-	u.RestartDigest = n.restarts
+	u.RestartDigest, u.Settings = n.restarts, n.table.Settings
 	if index == 0 || index < n.floor || restore != n.restore {
 		u.Whole, u.Nodes, u.Services, u.Owners = true, n.table.Nodes, n.table.Services, n.table.Owners
 		return u

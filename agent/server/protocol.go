@@ -58,8 +58,9 @@ func (s *Server) Register(
 	// An agent says all it knows: the leader keeps from a cluster of a lower level what its servers cannot store, see
 	// client.obey.
 	level := s.store.Snapshot().Level()
+	moved := s.moved(ctx, t, req.Node)
 	value, index, err := s.commit(ctx, state.RegisterNode{
-		Node: req.Node.AtLevel(level), Moved: s.moved(ctx, t, req.Node), Time: t.clock.Now(),
+		Node: s.store.Snapshot().KeepNetKey(req.Node).AtLevel(level), Moved: moved, Time: t.clock.Now(),
 	})
 	if err != nil {
 		return nil, err

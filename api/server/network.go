@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/api"
@@ -16,17 +18,50 @@ func networkHandlers() handlers {
 }
 
 func readNetworkConfig(c *call, snap *state.Snapshot) (*api.NetworkConfig, error) {
+	s := snap.NetworkSettings()
+	cfg := &api.NetworkConfig{DefaultMode: snap.DefaultNetworkMode(), Encryption: s.EncryptionMode(), MTU: &s.MTU}
 	if c.starting(snap) {
-		return &api.NetworkConfig{DefaultMode: state.NetworkBridge}, nil
+		cfg.DefaultMode = state.NetworkBridge
 	}
-	return &api.NetworkConfig{DefaultMode: snap.DefaultNetworkMode()}, nil
+	return cfg, nil
 }
 
 func setNetworkConfig(c *call, req *api.NetworkConfig) (*api.WriteResponse, error) {
 	if err := c.awaitDefaults(); err != nil {
 		return nil, err
 	}
-	return c.written(state.SetNetworkDefault{RequestID: c.requestID, Mode: req.DefaultMode, Time: c.s.b.Now()})
+	if err := checkPodMTU(c.s.b.State.Snapshot(), req); err != nil {
+		return nil, err
+	}
+	return c.written(state.SetNetworkDefault{RequestID: c.requestID, Mode: req.DefaultMode, Encryption: req.Encryption,
+		MTU: req.MTU, Time: c.s.b.Now()})
+}
+
+// checkPodMTU refuses an MTU that no node's link can carry. Nodes with smaller links than others use a smaller MTU.
+func checkPodMTU(snap *state.Snapshot, req *api.NetworkConfig) error {
+	if req.MTU == nil {
+		return nil
+	}
+	off := cmp.Or(req.Encryption, snap.NetworkSettings().Encryption) == state.EncryptionOff
+	most, link := 0, 0
+	for n := range snap.Nodes() {
+		fits := n.MTU - state.OverlayOverhead
+		switch {
+		case n.Attributes[state.AttrRouted] != "":
+			fits = n.MTU
+		case !off && n.NetKey != "":
+			fits = n.MTU - state.EncryptionOverhead
+		}
+		if fits > most {
+			most, link = fits, n.MTU
+		}
+	}
+	if most == 0 || *req.MTU <= most {
+		return nil
+	}
+	return api.NewError(api.CodeInvalid, fmt.Sprintf("use %d or less", most),
+		"an MTU of %d fits no node: the largest link has an MTU of %d, and encapsulation takes %d bytes of it",
+		*req.MTU, link, link-most)
 }
 
 func readJobDefaults(c *call, snap *state.Snapshot) (*api.JobDefaults, error) {

@@ -1,0 +1,41 @@
+package state
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestNetworkSettings(t *testing.T) {
+	h := newHerd(t)
+	h.must(RaiseLevel{Term: testTerm, Level: 4})
+	h.must(SetNetworkDefault{Mode: NetworkBridge, MTU: new(1300)})
+	h.must(SetNetworkDefault{Encryption: EncryptionRequired})
+	for _, bad := range []SetNetworkDefault{
+		{}, {Encryption: "on"}, {MTU: new(575)}, {MTU: new(-1)}, {MTU: new(65476)},
+		{Mode: NetworkHost, Encryption: EncryptionOff, MTU: new(1)}, {Mode: "nat", MTU: new(1400)},
+	} {
+		h.refuse(bad, ErrInvalid)
+	}
+	s := h.snap()
+	if got := s.NetworkSettings(); got != (NetworkSettings{EncryptionRequired, 1300}) || !s.meta.PrivateNetwork {
+		t.Errorf("the settings are %+v with default mode %s", got, s.DefaultNetworkMode())
+	}
+	h.must(SetNetworkDefault{Encryption: EncryptionPreferred, MTU: new(0)})
+	if got := h.snap().NetworkSettings(); got != (NetworkSettings{}) {
+		t.Errorf("the settings are %+v, want the default", got)
+	}
+}
+
+func TestNodeKeepsItsKeyUntilEncryptionIsOff(t *testing.T) {
+	h, n := newHerd(t), podNode("n1")
+	h.must(RaiseLevel{Term: testTerm, Level: 4})
+	n.NetKey = strings.Repeat("A", 43) + "="
+	h.must(RegisterNode{Node: n})
+	if got := h.snap().KeepNetKey(podNode("n1")); got.NetKey != n.NetKey || got.Encrypts() {
+		t.Errorf("without a key the node is registered with %q, encrypting: %t", got.NetKey, got.Encrypts())
+	}
+	h.must(SetNetworkDefault{Encryption: EncryptionOff})
+	if got := h.snap().KeepNetKey(podNode("n1")); got.NetKey != "" {
+		t.Errorf("with encryption off the node keeps the key %q", got.NetKey)
+	}
+}
