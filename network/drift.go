@@ -89,21 +89,6 @@ func (s *sealed) configured() bool {
 	return found == len(s.peers)
 }
 
-// reopenSealed creates and configures the WireGuard link again. If that fails, the node keeps the broken link, so that
-// it does not fall back to plaintext.
-func (n *Network) reopenSealed(context.Context) error {
-	old, keyFile := n.sealed, n.cfg.KeyFile
-	err := n.openSealed()
-	if n.sealed == old {
-		if err == nil {
-			n.cfg.KeyFile, err = keyFile, errors.New("WireGuard is no longer available")
-		}
-		return err
-	}
-	n.ways = nil
-	return errors.Join(err, old.client.Close(), n.reach())
-}
-
 // routesIntact reports whether the routes to the range and to other nodes are as they were written.
 func (n *Network) routesIntact(o *observed) bool {
 	for _, p := range n.cfg.ends() {

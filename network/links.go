@@ -21,8 +21,6 @@ import (
 const (
 	overlayLink = "drover0"
 	overlayID   = 88 // of the pod network, should other wrapped packets come in at overlayPort
-	// overlayBytes is what wrapping adds to a packet: outer IP, UDP and VXLAN headers.
-	overlayBytes = 36
 )
 
 // way is how the pods of another node are reached.
@@ -32,18 +30,20 @@ type way struct {
 	sealed bool
 }
 
-// ways are the ways to other nodes, each by the first address of the node's pods.
+// ways are the ways to other nodes, each by the first address of the node's pods. A node that may not get plaintext and
+// cannot get ciphertext has none, so connections to it are refused.
 func ways(cfg Config, table *state.NetTable, seals bool) map[netip.Addr]way {
 	out := make(map[netip.Addr]way, len(table.Nodes))
 	for _, n := range table.Nodes {
 		if cfg.Routed || n.Number == cfg.Number {
 			continue
 		}
-		w := way{host: n.HostIP, mtu: min(n.MTU, cfg.MTU) - overlayBytes}
-		if seals && n.Key != "" {
-			w = way{mtu: min(n.MTU, cfg.MTU) - sealedBytes, sealed: true} // the link knows the host
+		switch pods := state.PodAddr(cfg.Range, n.Number, 0); {
+		case cfg.plaintextWith(table, &n):
+			out[pods] = way{host: n.HostIP, mtu: cfg.mtuTo(&n, state.OverlayOverhead)}
+		case seals && n.Key != "":
+			out[pods] = way{mtu: cfg.mtuTo(&n, state.EncryptionOverhead), sealed: true} // the link knows the host
 		}
-		out[state.PodAddr(cfg.Range, n.Number, 0)] = w
 	}
 	return out
 }

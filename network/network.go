@@ -38,8 +38,9 @@ type Config struct {
 	Event   func(kind, message string) // tells users of what befell the network
 
 	AgentPorts []int  // are never redirected
-	Busy       func() // is called when BusyPorts or Condition has changed, and must not block; may be nil
+	Busy       func() // is called when BusyPorts, Condition or Transport has changed, and must not block; may be nil
 
+	policy     policy
 	sealedLink string // another name than the usual one, for tests
 }
 
@@ -63,7 +64,7 @@ type Network struct {
 	mu      sync.Mutex         // one change of the kernel at a time
 	overlay int                // the link to other nodes
 	ways    map[netip.Addr]way // that it has; nil: to be read
-	sealed  *sealed            // nil where nothing is encrypted
+	narrow  narrowPath
 	table   *state.NetTable
 	pods    map[string]Pod
 	changed chan struct{} // capacity 1: Run looks again
@@ -71,6 +72,9 @@ type Network struct {
 	opened    map[uint16][]netip.Addr // as last wanted; replaced, never changed
 	listeners []listener              // of host processes at those ports
 	busy      []string
+
+	encryption
+	transport atomic.Pointer[Transport]
 
 	reconciler
 	condition atomic.Pointer[Condition]
@@ -81,6 +85,7 @@ type Network struct {
 func Open(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, table: cmp.Or(cfg.Table, &state.NetTable{Range: cfg.Range}), pods: map[string]Pod{},
 		changed: make(chan struct{}, 1)}
+	n.cfg.policy = policyOf(n.table, cfg.Number)
 	for _, p := range cfg.Pods {
 		n.pods[p.AllocID] = p
 	}
@@ -107,7 +112,7 @@ func (n *Network) open() (err error) {
 	if err := forward(); err != nil {
 		return err
 	}
-	if err := n.openSealed(); err != nil {
+	if err := n.startEncryption(); err != nil {
 		return fmt.Errorf("encrypt what pods say to those of other nodes: %w", err)
 	}
 	if n.kernel, err = openKernel(n.cfg); err != nil {
@@ -115,6 +120,11 @@ func (n *Network) open() (err error) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	for _, p := range n.pods {
+		if err := n.resizePod(p); err != nil {
+			n.cfg.Log.Error("cannot change the MTU of an allocation", "alloc", p.AllocID, "error", err)
+		}
+	}
 	return n.settle()
 }
 
@@ -145,6 +155,9 @@ func (n *Network) Run(ctx context.Context) {
 		defer guard.Wait()
 		guard.Go(func() { n.guard(others) })
 	}
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	probing.Go(func() { n.probePaths(ctx) })
 	poll := time.NewTicker(listenersEvery)
 	defer poll.Stop()
 	inspect := time.NewTimer(0)
@@ -222,23 +235,13 @@ func (n *Network) forgetPod(allocID string) error {
 	return nil
 }
 
-// podMTU is what a pod's link takes, so that its packets fit between nodes.
-func (c Config) podMTU() int {
-	switch {
-	case c.Routed:
-		return c.MTU
-	case c.KeyFile != "":
-		return c.MTU - sealedBytes
-	}
-	return c.MTU - overlayBytes
-}
-
 // Netns is the path of the namespace that a pod's tasks join.
 func (n *Network) Netns(allocID string) string { return filepath.Join(n.cfg.Dir, allocID) }
 
 // settle makes the kernel equal to the table and the pods. n.mu is held.
 func (n *Network) settle() (err error) {
 	defer func() { n.unsettled = err }()
+	defer n.reportTransport()
 	if err := n.refuseOthers(); err != nil {
 		return err
 	}

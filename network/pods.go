@@ -83,6 +83,31 @@ func (n *Network) connectHost(outer netlink.Link, addr netip.Addr) error {
 	)
 }
 
+// resizePod gives the link of a running pod the current MTU.
+func (n *Network) resizePod(p Pod) error {
+	mtu := n.cfg.podMTU()
+	outer, err := n.host.LinkByName(n.cfg.podLink(p.Slot))
+	if errors.As(err, new(netlink.LinkNotFoundError)) || !pinned(n.Netns(p.AllocID)) {
+		return nil
+	}
+	if err != nil || outer.Attrs().MTU == mtu {
+		return err
+	}
+	there, err := enter(n.Netns(p.AllocID))
+	if err != nil {
+		return err
+	}
+	defer there.leave()
+	inner, err := there.LinkByName("eth0")
+	if err != nil {
+		return err
+	}
+	if err := there.LinkSetMTU(inner, mtu); err != nil {
+		return err
+	}
+	return n.host.LinkSetMTU(outer, mtu) // last, because it tells the next agent that the pod is done
+}
+
 // carries waits until a link sends. The kernel turns it on a moment after its other end, and drops packets till then:
 // a pod's first connection would take a second.
 func carries(ctx context.Context, h *netlink.Handle, l netlink.Link) error {

@@ -41,6 +41,7 @@ type reconciler struct {
 func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.retrySealed(ctx)
 	var o *observed
 	var found []drift
 	var err error

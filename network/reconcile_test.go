@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -130,15 +128,7 @@ func TestInspectionRestoresWhatOthersRemove(t *testing.T) {
 
 func TestInspectionRestoresTheWireGuardLink(t *testing.T) {
 	first, second := servingPair(t, false)
-	table := *first.table
-	table.Nodes = slices.Clone(table.Nodes)
-	for i, m := range []*machine{first, second} {
-		m.cfg.sealedLink = fmt.Sprint("wgr", os.Getpid()%100_000, "-", i)
-		m.cfg.KeyFile = filepath.Join(t.TempDir(), "key")
-		m.in(t, func() error { return errors.Join(wireguard(t, m.ns, m.cfg.sealedLink), m.openSealed()) })
-		table.Nodes[i].Key = m.PublicKey()
-	}
-	tellAll(t, []*machine{first, second}, &table)
+	encrypt(t, []*machine{first, second})
 	name := first.sealed.name
 	for what, damage := range map[string]func(){
 		"its routes are flushed": func() { first.shell(t, "ip route flush dev "+name) },

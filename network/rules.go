@@ -47,6 +47,7 @@ func (c Config) chains() []ruled {
 	own, self := state.PodPrefix(c.Range, c.Number), state.PodAddr(c.Range, c.Number, 0)
 	loopback := netip.MustParsePrefix("127.0.0.0/8")
 	tcp, udp := nft.Protocol(unix.IPPROTO_TCP), nft.Protocol(unix.IPPROTO_UDP)
+	ping := nft.Join(nft.Protocol(unix.IPPROTO_ICMP), nft.In(nft.Source, c.Range))
 	overlay, sealed := nft.Join(udp, nft.To(overlayPort)), nft.Join(udp, nft.To(sealedPort))
 	// Questions for names and their answers need no memory of a connection: what there is none of cannot be full.
 	resolver := netip.PrefixFrom(netip.MustParseAddr(state.ResolverAddr), 32)
@@ -58,8 +59,6 @@ func (c Config) chains() []ruled {
 		nft.Join(nft.OutBy("lo"), nft.In(nft.Destination, c.Range), tcp, nft.Reset),
 		nft.Join(nft.OutBy("lo"), nft.In(nft.Destination, c.Range), nft.Unreachable),
 	}
-	toOthers := nft.Join(nft.NotIn(nft.Source, c.Range), nft.In(nft.Destination, c.Range),
-		nft.NotIn(nft.Destination, own))
 	lead := []nft.Rule{nft.Join(tcp, nft.NotTo(setHostTCP), nft.Ask("services")),
 		nft.Join(udp, nft.NotTo(setHostUDP), nft.Ask("services"))}
 	return []ruled{
@@ -70,14 +69,17 @@ func (c Config) chains() []ruled {
 			nft.Join(sealed, nft.NoTrack),
 			nft.Join(ask, nft.NoTrack),
 			nft.Join(answer, nft.NoTrack),
-		}, c.private()...)},
+		}, append(c.private(), c.confineIncoming()...)...)},
 		{nft.Chain{Name: "depart", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: -300}, []nft.Rule{
 			nft.Join(overlay, nft.NoTrack),
 			nft.Join(sealed, nft.NoTrack),
 			nft.Join(ask, nft.NoTrack),
 			nft.Join(answer, nft.NoTrack),
 		}},
-		{nft.Chain{Name: "lead", Kind: "nat", Hook: unix.NF_INET_PRE_ROUTING, Priority: -100}, lead},
+		{nft.Chain{Name: "lead", Kind: "nat", Hook: unix.NF_INET_PRE_ROUTING, Priority: -100},
+			// The kernel answers pings to the node's address in the range: see probePath.
+			append([]nft.Rule{nft.Join(ping, nft.In(nft.Destination, netip.PrefixFrom(self, 32)), nft.Lead(c.HostIP))},
+				lead...)},
 		{nft.Chain{Name: "lead-own", Kind: "nat", Hook: unix.NF_INET_LOCAL_OUT, Priority: -100}, lead},
 		{nft.Chain{Name: "refuse-own", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: 0},
 			// The link is still that of the address that was asked.
@@ -95,21 +97,58 @@ func (c Config) chains() []ruled {
 			nft.Join(overlay, nft.Unknown(setNodes, nft.Source), nft.Drop),
 			nft.Join(overlay, nft.Mark(passMark)),
 			nft.Join(sealed, nft.Mark(passMark)),
+			nft.Join(ping, nft.Led, nft.Mark(passMark)),
 			nft.Join(nft.In(nft.Source, own), udp, nft.To(dnsPort), nft.Mark(passMark)),
 			nft.Join(nft.In(nft.Source, own), tcp, nft.To(dnsPort), nft.Mark(passMark)),
 			// The node's own, which rules of others that ask for known connections would refuse.
 			nft.Join(answer, nft.Mark(passMark)),
 		}},
-		{nft.Chain{Name: "leave", Kind: "nat", Hook: unix.NF_INET_POST_ROUTING, Priority: 100}, []nft.Rule{
-			// Answers must come back the way that the packets went: to a pod that asks itself, to the node's loopback,
-			// and from pods of other nodes to who is no pod. Elsewhere pods see who is asking.
-			nft.Join(nft.Known(setPods, nft.Source, nft.Destination), nft.From(self)),
-			nft.Join(nft.In(nft.Source, loopback), nft.In(nft.Destination, own), nft.From(self)),
-			// Who is no node either must not look like one.
-			nft.Join(toOthers, nft.Marked(passMark), nft.From(c.podAddr(outsiders))),
-			nft.Join(toOthers, nft.From(self)),
-			nft.Join(nft.In(nft.Source, own), nft.NotIn(nft.Destination, c.Range), nft.Masquerade),
-		}},
+		{nft.Chain{Name: "leave", Kind: "nat", Hook: unix.NF_INET_POST_ROUTING, Priority: 100}, c.leave()},
+		{nft.Chain{Name: "confine", Kind: "filter", Hook: unix.NF_INET_POST_ROUTING, Priority: 200},
+			c.confineOutgoing()},
+	}
+}
+
+// leave translates source addresses. Answers must come back the way that the packets went: to a pod that asks itself,
+// to the node's loopback, and from pods of other nodes to who is no pod. Elsewhere pods see who is asking.
+func (c Config) leave() []nft.Rule {
+	own, self := state.PodPrefix(c.Range, c.Number), state.PodAddr(c.Range, c.Number, 0)
+	loopback := netip.MustParsePrefix("127.0.0.0/8")
+	toOthers := nft.Join(nft.NotIn(nft.Source, c.Range), nft.In(nft.Destination, c.Range),
+		nft.NotIn(nft.Destination, own))
+	return []nft.Rule{
+		nft.Join(nft.Known(setPods, nft.Source, nft.Destination), nft.From(self)),
+		nft.Join(nft.In(nft.Source, loopback), nft.In(nft.Destination, own), nft.From(self)),
+		// Who is no node either must not look like one.
+		nft.Join(toOthers, nft.Marked(passMark), nft.From(c.podAddr(outsiders))),
+		nft.Join(toOthers, nft.From(self)),
+		nft.Join(nft.In(nft.Source, own), nft.NotIn(nft.Destination, c.Range), nft.Masquerade),
+	}
+}
+
+// confineOutgoing drops packets for other nodes' pods that would leave outside the tunnels, as they do by the default
+// route when another program has deleted the pod network's routes.
+func (c Config) confineOutgoing() []nft.Rule {
+	if !c.confined() {
+		return nil
+	}
+	own := state.PodPrefix(c.Range, c.Number)
+	toOthers := nft.Join(nft.In(nft.Source, own), nft.In(nft.Destination, c.Range), nft.NotIn(nft.Destination, own))
+	return []nft.Rule{nft.Join(toOthers,
+		nft.NotOutBy("lo"), nft.NotOutBy(overlayLink), nft.NotOutBy(c.sealedName()), nft.Drop)}
+}
+
+// confineIncoming drops packets of other nodes' pods that arrive outside the tunnels.
+func (c Config) confineIncoming() []nft.Rule {
+	if !c.confined() {
+		return nil
+	}
+	own, services := state.PodPrefix(c.Range, c.Number), netip.PrefixFrom(state.ServiceAddr(c.Range, 0), 16)
+	outside := nft.Join(nft.In(nft.Source, c.Range), nft.NotIn(nft.Source, own),
+		nft.NotInBy("lo"), nft.NotInBy(overlayLink), nft.NotInBy(c.sealedName()))
+	return []nft.Rule{
+		nft.Join(outside, nft.In(nft.Destination, own), nft.Drop),
+		nft.Join(outside, nft.In(nft.Destination, services), nft.Drop),
 	}
 }
 

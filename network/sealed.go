@@ -2,6 +2,7 @@ package network
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -24,9 +26,20 @@ import (
 const (
 	sealedLink = "drover1"
 	sealedPort = state.EncryptedOverlayPort // where nodes take encrypted packets
-	// sealedBytes is what encryption adds to a packet: outer IP, UDP and WireGuard headers, and the signature.
-	sealedBytes = 60
+	// sealedAgain is how often a node that has lost the link tries to create it.
+	sealedAgain = 2 * time.Second
 )
+
+var errNoWireGuard = errors.New("the kernel has no WireGuard: install the module wireguard and restart the agent")
+
+// encryption is the state of the node's encryption. Network.mu guards it.
+type encryption struct {
+	sealed      *sealed   // nil while the node does not encrypt
+	unencrypted string    // why
+	publicKey   string    // "" if the node has never encrypted
+	capable     bool      // the link worked when the network was opened; never changes
+	lastAttempt time.Time // to create the link
+}
 
 // sealed is the link that encrypts. A nil one is that of a node that does not.
 type sealed struct {
@@ -43,36 +56,63 @@ type peer struct {
 	host netip.Addr
 }
 
-// PublicKey is the key by which other nodes encrypt what they send to this one; "" where it does not encrypt.
-func (n *Network) PublicKey() string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.sealed == nil {
-		return ""
+// PublicKey is the key by which other nodes encrypt what they send to this one; "" if it has never encrypted.
+func (n *Network) PublicKey() string { return n.Transport().Key }
+
+func (c Config) sealedName() string { return cmp.Or(c.sealedLink, sealedLink) }
+
+// startEncryption decides whether the node encrypts, and clears KeyFile if it does not. A node that has encrypted
+// before keeps its key even without a link, and so neither sends nor accepts plaintext in its place.
+func (n *Network) startEncryption() error {
+	switch {
+	case n.cfg.policy.Encryption == state.EncryptionOff:
+		n.unencrypted = "encryption is turned off"
+	case n.cfg.Routed:
+		n.unencrypted = `the transport is "routed", which is never encrypted`
+	case n.cfg.KeyFile == "":
+		n.unencrypted = "the cluster is open, and only secure clusters encrypt"
+	default:
+		err := n.openSealed()
+		if n.capable = err == nil; n.capable {
+			return nil
+		}
+		if n.cfg.policy.keyed {
+			n.loseSealed(err)
+			return nil
+		}
+		if !errors.Is(err, errNoWireGuard) {
+			return err
+		}
+		n.cfg.Log.Warn("packets between allocations are not encrypted", "reason", err)
+		n.unencrypted = err.Error()
 	}
-	return n.sealed.key.String()
+	n.cfg.KeyFile, n.publicKey = "", ""
+	return n.removeSealed()
 }
 
-// openSealed makes the link, or finds it with those at its other end. A kernel without WireGuard has none: there
-// packets go as they are.
+// openSealed makes the link, or finds it with those at its other end.
 func (n *Network) openSealed() error {
-	name := cmp.Or(n.cfg.sealedLink, sealedLink)
-	if n.cfg.KeyFile == "" || n.cfg.Routed {
-		return n.removeSealed(name)
-	}
-	key, err := privateKey(n.cfg.KeyFile)
+	n.lastAttempt = time.Now()
+	key, err := n.privateKey()
 	if err != nil {
-		return err
+		return fmt.Errorf("the WireGuard key is not available: %w", err)
 	}
+	n.publicKey = key.PublicKey().String()
+	name := n.cfg.sealedName()
 	err = n.host.LinkAdd(&netlink.Wireguard{LinkAttrs: netlink.LinkAttrs{Name: name}})
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		n.cfg.Log.Warn("this machine's kernel has no WireGuard: packets between allocations are not encrypted")
-		n.cfg.KeyFile = ""
-		return nil
+		return errNoWireGuard
 	}
-	if err != nil && !errors.Is(err, unix.EEXIST) {
-		return err
+	if err == nil || errors.Is(err, unix.EEXIST) {
+		err = n.configureSealed(name, key)
 	}
+	if err != nil {
+		return fmt.Errorf("the WireGuard link %s cannot be set up: %s", name, oneLine(err))
+	}
+	return nil
+}
+
+func (n *Network) configureSealed(name string, key wgtypes.Key) error {
 	l, err := n.host.LinkByName(name)
 	if err != nil {
 		return err
@@ -81,36 +121,80 @@ func (n *Network) openSealed() error {
 	if err != nil {
 		return err
 	}
-	port := sealedPort
-	if err := errors.Join(client.ConfigureDevice(name, wgtypes.Config{PrivateKey: &key, ListenPort: &port}),
-		n.host.LinkSetMTU(l, n.cfg.MTU-sealedBytes), n.host.LinkSetUp(l)); err != nil {
+	s := &sealed{client: client, name: name, link: l.Attrs().Index, key: key.PublicKey()}
+	err = errors.Join(client.ConfigureDevice(name, wgtypes.Config{PrivateKey: &key, ListenPort: new(sealedPort)}),
+		n.host.LinkSetMTU(l, n.cfg.podMTU()), n.host.LinkSetUp(l))
+	if err == nil {
+		s.peers, err = s.read()
+	}
+	if err != nil {
 		return errors.Join(err, client.Close())
 	}
-	n.sealed = &sealed{client: client, name: name, link: l.Attrs().Index, key: key.PublicKey()}
-	n.sealed.peers, err = n.sealed.read()
+	n.sealed, n.unencrypted = s, ""
+	return nil
+}
+
+// loseSealed records why a node that must encrypt has no link.
+func (n *Network) loseSealed(why error) {
+	if n.unencrypted != why.Error() {
+		n.cfg.Log.Error("cannot encrypt; traffic to and from nodes that encrypt is blocked", "reason", why)
+	}
+	n.unencrypted = why.Error()
+}
+
+// reopenSealed creates and configures the link again. If that fails, the routes through it are removed. n.mu is held.
+func (n *Network) reopenSealed(context.Context) error {
+	if n.sealed != nil {
+		_ = n.sealed.client.Close() // it buffers nothing
+	}
+	had := n.sealed != nil
+	n.sealed = nil
+	err := n.openSealed()
+	if err != nil {
+		n.loseSealed(err)
+	}
+	if had || err == nil {
+		n.ways = nil
+		err = errors.Join(err, n.settle())
+	}
 	return err
 }
 
-// removeSealed removes the link that an agent of a cluster with keys has left.
-func (n *Network) removeSealed(name string) error {
-	l, err := n.host.LinkByName(name)
-	if errors.As(err, new(netlink.LinkNotFoundError)) {
-		return nil
+// retrySealed tries to get back a link that was lost. n.mu is held.
+func (n *Network) retrySealed(ctx context.Context) {
+	if n.sealed == nil && n.cfg.KeyFile != "" && time.Since(n.lastAttempt) >= sealedAgain &&
+		n.reopenSealed(ctx) == nil {
+		n.cfg.Log.Info("the pod network is encrypted again")
 	}
-	if err != nil {
+}
+
+// removeSealed removes the link that an earlier agent has left. That of a userspace implementation is only set down,
+// because the agent could not create it again.
+func (n *Network) removeSealed() error {
+	l, err := n.host.LinkByName(n.cfg.sealedName())
+	switch {
+	case errors.As(err, new(netlink.LinkNotFoundError)):
+		return nil
+	case err != nil:
 		return err
+	case l.Type() == "tuntap":
+		return n.host.LinkSetDown(l)
 	}
 	return n.host.LinkDel(l)
 }
 
-// privateKey reads the node's key, or makes it.
-func privateKey(file string) (wgtypes.Key, error) {
+// privateKey reads the node's key. One that is missing or damaged is replaced; peers learn the new one.
+func (n *Network) privateKey() (wgtypes.Key, error) {
+	file := n.cfg.KeyFile
 	text, err := os.ReadFile(file)
-	if err == nil {
-		return wgtypes.ParseKey(string(text))
-	}
-	if !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return wgtypes.Key{}, err
+	}
+	if key, err := wgtypes.ParseKey(string(text)); err == nil {
+		return key, nil
+	}
+	if n.cfg.policy.keyed {
+		n.cfg.Log.Warn("the WireGuard key is missing or damaged; generating a new one", "file", file)
 	}
 	key, err := wgtypes.GeneratePrivateKey()
 	if err == nil {
@@ -171,7 +255,24 @@ func (s *sealed) meet(cfg Config, table *state.NetTable) error {
 	if err := s.client.ConfigureDevice(s.name, wgtypes.Config{Peers: changed}); err != nil {
 		return fmt.Errorf("tell the encrypting link of other nodes: %w", err)
 	}
-	s.peers = want
+	fresh := len(s.peers) == 0
+	if s.peers = want; fresh && policyOf(table, cfg.Number).keyed {
+		return s.handshake(changed)
+	}
+	return nil
+}
+
+// handshake starts new sessions with peers. After a reboot they still have the old ones, and would send into those for
+// 15 seconds. Turning keepalives on sends one at once.
+func (s *sealed) handshake(peers []wgtypes.PeerConfig) error {
+	for _, interval := range []time.Duration{time.Minute, 0} {
+		for i, p := range peers {
+			peers[i] = wgtypes.PeerConfig{PublicKey: p.PublicKey, PersistentKeepaliveInterval: &interval}
+		}
+		if err := s.client.ConfigureDevice(s.name, wgtypes.Config{Peers: peers}); err != nil {
+			return fmt.Errorf("start WireGuard handshakes: %w", err)
+		}
+	}
 	return nil
 }
 

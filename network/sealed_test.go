@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"path/filepath"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/conn"
@@ -76,28 +74,8 @@ func (b bindIn) Open(port uint16) (read []conn.ReceiveFunc, at uint16, err error
 // is reached, too.
 func TestSealed(t *testing.T) {
 	all := lan(t, 1500, 1500, 1500)
-	table := *all[0].table
-	for i, m := range all[:2] {
-		m.in(t, func() error {
-			name := fmt.Sprintf("sealed%d", i)
-			if err := wireguard(t, m.ns, name); err != nil {
-				return err
-			}
-			cfg := m.cfg
-			if err := m.Close(); err != nil {
-				return err
-			}
-			cfg.sealedLink, cfg.KeyFile, cfg.Log = name, filepath.Join(t.TempDir(), "key"), hclog.NewNullLogger()
-			var err error
-			m.Network, err = Open(cfg)
-			return err
-		})
-		table.Nodes[i].Key = m.PublicKey()
-	}
-	tellAll(t, all, &table)
-	for i, m := range all {
-		m.in(t, func() error { return m.AddPod(t.Context(), Pod{AllocID: podOf(i), Slot: 1}) })
-	}
+	tellAll(t, all, encrypt(t, all[:2]))
+	addPods(t, all)
 	for _, c := range []struct {
 		from, to int
 		readable bool

@@ -42,7 +42,7 @@ func want(cfg Config, table *state.NetTable, pods []Pod) wanted {
 		if n.Holds.IsValid() {
 			w.shared = append(w.shared, n.Holds)
 		}
-		if n.Number != cfg.Number && (cfg.KeyFile == "" || n.Key == "") { // others only say what is encrypted
+		if n.Number != cfg.Number && cfg.plaintextWith(table, &n) {
 			w.add(setNodes, n.HostIP)
 		}
 	}

@@ -215,12 +215,8 @@ func (c *Client) LookAgain() {
 
 // Encrypt has what allocations send to other nodes encrypted from now on: the cluster has become a secure one.
 func (c *Client) Encrypt() {
-	if c.pods == nil {
-		return
-	}
-	select {
-	case c.pods.reopen <- struct{}{}:
-	default:
+	if c.pods != nil {
+		c.pods.openAgain()
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -45,7 +44,7 @@ type pods struct {
 	runner  *runtime.Runner
 	look    func() // has the node described again
 	given   chan api.PodNetwork
-	reopen  chan struct{} // has something in it when the cluster has become a secure one
+	reopen  chan struct{} // has something in it when the cluster has become secure or changed its settings
 	secured func() bool
 	never   bool // this node cannot have the network until its agent is restarted
 
@@ -136,26 +135,6 @@ func (p *pods) lookAround() (err error) {
 	err = network.Trouble()
 	p.capable = err == nil
 	return err
-}
-
-// mtuOf is the size of packets that the link with an address takes.
-func mtuOf(ip netip.Addr) (int, error) {
-	if ip.IsLoopback() {
-		return ordinaryMTU, nil
-	}
-	links, err := net.Interfaces()
-	if err != nil {
-		return 0, fmt.Errorf("list network interfaces: %w", err)
-	}
-	for _, l := range links {
-		addrs, _ := l.Addrs() // a link that is just going away
-		for _, a := range addrs {
-			if own, err := netip.ParsePrefix(a.String()); err == nil && own.Addr() == ip {
-				return l.MTU, nil
-			}
-		}
-	}
-	return 0, fmt.Errorf("others reach this agent at %s, which is no address of this machine itself", ip)
 }
 
 // open opens the network with the addresses that the cluster gave, in place of the one that is open. Nobody sees the
@@ -313,8 +292,19 @@ func (p *pods) setTable(t *state.NetTable) {
 	defer p.mu.Unlock()
 	if p.table = t; p.net != nil {
 		p.net.SetTable(t)
+		if p.net.Outdated(t) {
+			p.openAgain()
+		}
 	}
 	p.renamed()
+}
+
+// openAgain has run open the network again, with the current settings.
+func (p *pods) openAgain() {
+	select {
+	case p.reopen <- struct{}{}:
+	default:
+	}
 }
 
 // FreePodRange is the range that a cluster takes which is founded on this node.
@@ -327,7 +317,8 @@ func (p *pods) describe(n *state.Node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.net != nil {
-		n.MTU, n.NetKey = p.cfg.MTU, p.net.PublicKey()
+		n.MTU = p.cfg.MTU
+		describeTransport(n, p.net.Transport(), p.cfg.Routed)
 		if busy := p.net.BusyPorts(); len(busy) > 0 {
 			n.Attributes[state.AttrBusyPorts] = strings.Join(busy, ",")
 		}

@@ -24,3 +24,21 @@ func describeCondition(n *state.Node, c network.Condition) {
 		n.Attributes[state.AttrPodsUnreachable] = strings.Join(slots, ",")
 	}
 }
+
+// describeTransport reports on the links to other nodes. An isolated node counts as one without a pod network, so it
+// gets no allocations that need one and its allocations leave their services.
+func describeTransport(n *state.Node, t network.Transport, routed bool) {
+	n.NetKey = t.Key
+	if routed {
+		n.Attributes[state.AttrRouted] = "true"
+	}
+	if t.Unencrypted != "" {
+		n.Attributes[state.AttrUnencrypted] = t.Unencrypted
+	}
+	if t.Isolated {
+		n.Attributes[state.AttrNoPods] = "other nodes accept only encrypted traffic from it, but " + t.Unencrypted
+	}
+	if t.PathMTU > 0 {
+		n.Attributes[state.AttrPathMTU], n.Attributes[state.AttrPathPeer] = strconv.Itoa(t.PathMTU), t.PathPeer
+	}
+}

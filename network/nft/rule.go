@@ -79,6 +79,11 @@ func OutBy(link string) Rule {
 	return Join(meta(unix.NFT_META_OIFNAME), compare(unix.NFT_CMP_EQ, linkName(link)))
 }
 
+// NotOutBy holds for packets that do not leave by a link.
+func NotOutBy(link string) Rule {
+	return Join(meta(unix.NFT_META_OIFNAME), compare(unix.NFT_CMP_NEQ, linkName(link)))
+}
+
 // NotInBy holds for packets that did not come in by a link.
 func NotInBy(link string) Rule {
 	return Join(meta(unix.NFT_META_IIFNAME), compare(unix.NFT_CMP_NEQ, linkName(link)))

@@ -1,0 +1,96 @@
+package network
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/drover-io/drover/state"
+)
+
+// policy is the part of the table that the links, their MTU and the fixed rules depend on. It is set by Open.
+type policy struct {
+	state.NetworkSettings
+	keyed bool // the cluster has a key of this node, so the node has encrypted before
+}
+
+func policyOf(table *state.NetTable, number int) policy {
+	self := table.Node(number)
+	return policy{table.Settings, self != nil && self.Key != "" && table.Settings.Encryption != state.EncryptionOff}
+}
+
+// Outdated reports whether the network must be opened again to follow a table. It sends no forbidden plaintext to
+// other nodes through the overlay in the meantime.
+func (n *Network) Outdated(table *state.NetTable) bool {
+	now := policyOf(table, n.cfg.Number)
+	return now.NetworkSettings != n.cfg.policy.NetworkSettings || !n.capable && now.keyed != n.cfg.policy.keyed
+}
+
+// plaintextWith reports whether unencrypted packets may be sent to a peer and accepted from it. That never depends on
+// whether this node's WireGuard link works.
+func (c Config) plaintextWith(table *state.NetTable, peer *state.NetNode) bool {
+	switch p := policyOf(table, c.Number); {
+	case p.Encryption == state.EncryptionOff:
+		return true
+	case p.Encryption == state.EncryptionRequired:
+		return false
+	case c.KeyFile == "" && !p.keyed:
+		return true
+	}
+	return peer.Key == "" && peer.MTU > 0 // a peer without a pod network has yet to say whether it encrypts
+}
+
+// confined reports whether packets of the pod network may cross only the tunnels. The routed transport has none, and
+// is cut off where plaintext is forbidden.
+func (c Config) confined() bool {
+	return !c.Routed || c.policy.keyed || c.policy.Encryption == state.EncryptionRequired
+}
+
+// mtuTo is the largest packet for a peer's pods, on a transport that adds some bytes.
+func (c Config) mtuTo(peer *state.NetNode, overhead int) int {
+	return c.limitMTU(min(cmp.Or(peer.MTU, c.MTU), c.MTU) - overhead)
+}
+
+// podMTU is what a pod's link takes, so that its packets fit between nodes.
+func (c Config) podMTU() int {
+	switch {
+	case c.Routed:
+		return c.limitMTU(c.MTU)
+	case c.KeyFile != "":
+		return c.limitMTU(c.MTU - state.EncryptionOverhead)
+	}
+	return c.limitMTU(c.MTU - state.OverlayOverhead)
+}
+
+func (c Config) limitMTU(mtu int) int { return min(mtu, cmp.Or(c.policy.MTU, mtu)) }
+
+// Transport is the state of a node's links to other nodes.
+type Transport struct {
+	Key         string // the public key; a node that has encrypted keeps it while it cannot
+	Unencrypted string // why the node does not encrypt; "" if it does
+	Isolated    bool   // it does not encrypt, and a node that does refuses its plaintext
+	PathMTU     int    // the largest packet that reaches PathPeer, if full-size ones are dropped; otherwise 0
+	PathPeer    string // the name of a node
+}
+
+// Transport returns the state of the links to other nodes. Config.Busy is called when it changes.
+func (n *Network) Transport() Transport {
+	if t := n.transport.Load(); t != nil {
+		return *t
+	}
+	return Transport{}
+}
+
+// reportTransport publishes the state of the links to other nodes. n.mu is held.
+func (n *Network) reportTransport() {
+	t := Transport{Key: n.publicKey, Unencrypted: n.unencrypted, PathMTU: n.narrow.mtu, PathPeer: n.narrow.peer.Name}
+	t.Isolated = n.sealed == nil && slices.ContainsFunc(n.table.Nodes, func(peer state.NetNode) bool {
+		return peer.Number != n.cfg.Number && peer.Key != "" && !n.cfg.plaintextWith(n.table, &peer)
+	})
+	if t == n.Transport() {
+		return
+	}
+	n.transport.Store(&t)
+	if n.cfg.Busy != nil {
+		n.cfg.Busy()
+	}
+}
