@@ -12,6 +12,7 @@ if [ "${WITH_TESTS:-}" = 1 ]; then
   # The rules of the pod network are printed, saved and disturbed by the programs that people use for that.
   command -v nft >/dev/null || missing+=(nftables)
   command -v iptables >/dev/null || missing+=(iptables)
+  command -v wireguard-go >/dev/null || missing+=(wireguard-go) # encrypts the pod network where the kernel cannot
   command -v pebble >/dev/null || missing+=(pebble) # Let's Encrypt's ACME server for tests
   command -v musl-gcc >/dev/null || missing+=(musl-tools) # names are looked up as Alpine's programs do
   command -v gcc >/dev/null || missing+=(gcc libc6-dev) # the race detector needs cgo

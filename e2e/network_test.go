@@ -78,6 +78,7 @@ func TestNetwork(t *testing.T) {
 	}
 	s := &networked{h: form(t, o), image: image}
 	s.via = s.h.Nodes[0]
+	tap := tapEncrypted(t, s.h)
 	command(t, s.via, 0, "job", "run", jobFile(t, job))
 	s.look(t)
 	t.Run("a published port answers on its node", s.published)
@@ -90,6 +91,7 @@ func TestNetwork(t *testing.T) {
 	t.Run("another program flushes the rules", s.flushed)
 	t.Run("an agent dies, and another version follows", s.agentDies)
 	t.Run("a node dies, and another program has its port 53", s.nodeDies)
+	t.Run("all of that was encrypted", func(t *testing.T) { onlyEncrypted(t, tap) })
 	t.Run("nothing is left of a job", s.stopped)
 }
 

@@ -34,7 +34,8 @@ func networkFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	calls := f.Int("calls", 4000, "connections of each kind in a run")
 	size := f.Int("mb", 1000, "megabytes sent between two allocations in a run")
 	return func(ctx context.Context) (err error) {
-		h, err := herd.New(herd.Options{Dir: b.dir, Drover: b.drover, Servers: 1, Clients: *nodes - 1,
+		h, err := herd.New(herd.Options{NoWireGuardGo: true, // it would be measured in place of the kernel
+			Dir: b.dir, Drover: b.drover, Servers: 1, Clients: *nodes - 1,
 			Driver: herd.DriverExec, Open: true})
 		if err != nil {
 			return err

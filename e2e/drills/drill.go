@@ -133,6 +133,13 @@ func (d drill) repeat(ctx context.Context, r *rig, want int) (runs int, err erro
 	if err := d.prepare(ctx, r); err != nil {
 		return 0, fmt.Errorf("prepare: %w", err)
 	}
+	tap, err := d.tap(r)
+	if err != nil {
+		return 0, err
+	}
+	if tap != nil {
+		defer func() { err = errors.Join(err, r.judgeEncryption(tap)) }()
+	}
 	for i := range want {
 		began := time.Now()
 		took, err := d.run(ctx, r, i)

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -45,6 +46,9 @@ type Options struct {
 	// Open makes an open cluster: no TLS, no tokens. The default is a secure cluster, created by `drover up` and
 	// `drover join`, which the herd's clients use over HTTPS with a management token.
 	Open bool
+	// NoWireGuardGo leaves the pod network unencrypted where the kernel has no WireGuard. By default each machine of a
+	// secure cluster then runs wireguard-go.
+	NoWireGuardGo bool
 	// Invited lets users of a secure cluster in over plain HTTP and without a token, for a browser.
 	Invited bool
 	// Config is further configuration for every agent, in HCL.
@@ -63,6 +67,8 @@ type Herd struct {
 	Options
 	Wire  *Wire
 	Nodes []*Node
+
+	kernelWireGuard func() bool
 }
 
 // Node is a machine with an agent.
@@ -82,7 +88,7 @@ type Node struct {
 
 // New boots the machines and starts their agents. It does not wait until nodes are ready: see WaitReady.
 func New(o Options) (*Herd, error) {
-	h := &Herd{Options: o, Wire: &Wire{}}
+	h := &Herd{Options: o, Wire: &Wire{}, kernelWireGuard: sync.OnceValue(kernelHasWireGuard)}
 	if !o.Loopback {
 		w, err := OpenWire()
 		if err != nil {
@@ -180,10 +186,13 @@ func (n *Node) Move() error {
 	return n.connect()
 }
 
-// StartAgent starts the machine's agent, and its containerd before when it has one of its own.
+// StartAgent starts the machine's agent, and before it wireguard-go and its own containerd where it has them.
 func (n *Node) StartAgent() error {
 	file := filepath.Join(n.Dir, "agent.hcl")
 	if err := os.WriteFile(file, []byte(n.config()), 0o644); err != nil {
+		return err
+	}
+	if err := n.StartWireGuard(); err != nil {
 		return err
 	}
 	if n.herd.Containerd != "" {

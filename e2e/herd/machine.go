@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/vishvananda/netlink"
 
 	"github.com/drover-io/drover/internal/waitfor"
 )
@@ -193,6 +194,11 @@ func (m *Machine) CutLink() error { return m.wire.setLink(m, false) }
 
 // HealLink plugs it in again.
 func (m *Machine) HealLink() error { return m.wire.setLink(m, true) }
+
+// LimitLink makes the bridge's port of the machine drop larger packets without telling anybody, as a switch does.
+func (m *Machine) LimitLink(mtu int) error {
+	return netlink.LinkSetMTU(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: linkName(m)}}, mtu)
+}
 
 // Readdress gives a running machine another address; what runs on it runs on.
 func (m *Machine) Readdress() error {

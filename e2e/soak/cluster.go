@@ -24,6 +24,7 @@ import (
 // cluster is a herd as the model sees it.
 type cluster struct {
 	herd            *herd.Herd
+	tap             *herd.Tap
 	workload, image string // paths of the program and of its image archive
 }
 
@@ -185,3 +186,5 @@ func (c *cluster) FlushFirewall(node int) error {
 		return conn.Commit(changes...)
 	})
 }
+
+func (c *cluster) PodPackets() (encrypted, plaintext int, err error) { return c.tap.Packets() }

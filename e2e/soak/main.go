@@ -79,6 +79,13 @@ func run(ctx context.Context, dir string, o options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.herd.Destroy()) }()
+	if err := c.herd.CheckEncryption(); err != nil {
+		return err
+	}
+	if c.tap, err = c.herd.Wire.Tap(); err != nil {
+		return err
+	}
+	defer c.tap.Close()
 	if _, err := c.herd.WaitReady(ctx, o.Settle); err != nil {
 		return fmt.Errorf("form the cluster: %w", err)
 	}

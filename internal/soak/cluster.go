@@ -60,6 +60,8 @@ type Kernel interface {
 	FlushFirewall(node int) error
 	// DamageNetwork removes a random part of the links, routes, addresses and sysctls that the agent has configured.
 	DamageNetwork(node int, r *rand.Rand) error
+	// PodPackets counts the packets of the pod network that have crossed the wire between machines since the start.
+	PodPackets() (encrypted, plaintext int, err error)
 	// Usage counts what a node holds, such as "goroutines".
 	Usage(ctx context.Context, node int) (map[string]int, error)
 }

@@ -26,8 +26,7 @@ func invariants() []invariant {
 	return []invariant{
 		{"I5", nothingInProgress}, {"I1", jobsRun}, {"I2", processesMatch}, {"I4", templatesAreCurrent},
 		{"I3", trafficReachesReady}, {"I6", healthIsOK}, {"I9", recordsAreKept}, {"I7", nothingLeaked},
-		{"I7", usageIsBounded}, {"I11", membersAreKnown},
-		{"I12", loginsAreKept},
+		{"I7", usageIsBounded}, {"I11", membersAreKnown}, {"I12", loginsAreKept}, {"I13", trafficIsEncrypted},
 	}
 }
 

@@ -18,7 +18,7 @@ const monitorEvery = 400 * time.Millisecond
 // immediately.
 type monitor func(ctx context.Context, m *model) error
 
-func monitors() []monitor { return []monitor{withinBudget, oneWriter, withinQuota} }
+func monitors() []monitor { return []monitor{withinBudget, oneWriter, withinQuota, noPlaintext} }
 
 // budget says how many allocations of a service must be available during a round.
 type budget struct {

@@ -25,7 +25,7 @@ func operations() []operation {
 		toggleFlag, toggleFlag, drainNode, moveVolume, stopJob, purgeJob, collectGarbage, rotateKeyring, rotateCA,
 		exceedPriority,
 		useLogin,
-		setNetworkDefault,
+		setNetworkDefault, setPodNetwork,
 		takeHost, toggleNamesake, reserveAPIHost,
 	}
 }
