@@ -25,6 +25,7 @@ func (a *Agent) Reload(cfg config.Config) error {
 	if cfg.Dev && cfg.DataDir == "" {
 		cfg.DataDir = a.opened.DataDir // a temporary one, which the files do not know
 	}
+	cfg.Secure = cfg.Secure || now.Secure || a.Secured() // no file says so
 	if err := cfg.Validate(); err != nil {
 		return a.RefuseReload(err)
 	}
