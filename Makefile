@@ -10,7 +10,7 @@ export GOFLAGS := -buildvcs=false -trimpath
 export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := build
-.PHONY: help build deps deps-test demo test test-ui test-vm test-arm64 race race-core test-cli properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
+.PHONY: help build deps deps-test demo test test-ui test-vm test-arm64 race race-core test-cli test-manual properties check man package fuzz drills soak bench-binary bench bench-network bench-ingress bench-services bench-sched bench-c1m bench-blocked bench-ui bench-api fmt clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -76,6 +76,10 @@ test-cli: deps-test build $(BIN)/hello ## run every command against 3 servers an
 	@$(GO) build -o $(BIN)/cli-stories ./e2e/cli
 	@$(BIN)/cli-stories --drover $(BIN)/drover --hello $(BIN)/hello --story "$(STORY)" $(CLI)
 
+test-manual: deps-test build $(BIN)/hello ## follow every procedure of the manual on secure clusters (RUN=Procedures/install)
+	DROVER_BIN=$(CURDIR)/$(BIN)/drover HELLO_BIN=$(CURDIR)/$(BIN)/hello \
+	  $(GO) test -count=1 -timeout 20m -parallel 4 ./e2e/manual -run '$(RUN)' -drill
+
 man: build ## write a manual page for every command into bin/man
 	@$(BIN)/drover docs man $(BIN)/man
 
@@ -89,6 +93,7 @@ package: build ## write Debian packages for amd64 and arm64 into bin
 drills: deps build $(BIN)/hello ## break a cluster in every way, ten times each, and count what is lost (DRILL=upgrade)
 	@$(GO) build -o $(BIN)/drills ./e2e/drills
 	@$(BIN)/drills --drover $(BIN)/drover --hello $(BIN)/hello $(DRILL)
+	$(if $(DRILL),,$(MAKE) test-manual RUN=Procedures)
 	$(if $(DRILL),,$(GO) test -count=1 ./agent/agenttest -run TestOneAuthority -foundings 50)
 	$(if $(DRILL),,GOARCH=arm64 $(GO) build -o /dev/null ./cmd/drover) # make package needs it; too slow for make check
 

@@ -7,6 +7,7 @@ missing=()
 command -v runc >/dev/null || missing+=(runc)
 if [ "${WITH_TESTS:-}" = 1 ]; then
   command -v containerd >/dev/null || missing+=(containerd)
+  command -v curl >/dev/null || missing+=(curl) # the manual's examples are run
   for shell in zsh fish; do command -v $shell >/dev/null || missing+=($shell); done # completion is tried in every shell
   [ -e /usr/share/bash-completion/bash_completion ] || missing+=(bash-completion)
   # The rules of the pod network are printed, saved and disturbed by the programs that people use for that.

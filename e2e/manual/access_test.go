@@ -1,0 +1,57 @@
+package manual
+
+import (
+	"regexp"
+	"strings"
+)
+
+const (
+	laptopSection   = "access.md: A laptop"
+	pipelineSection = "access.md: A pipeline"
+	contextsSection = "access.md: Contexts"
+	tokensSection   = "access.md: Tokens"
+	rotateSection   = "access.md: Rotating the CA"
+)
+
+var tokenSecret = regexp.MustCompile(`(?m)^Secret ID *= *(\S+)`)
+
+// access uses a cluster from a laptop and a CI runner, which have no agent.
+func access(l *lab, _ section) {
+	server := l.form(inForeground, 3)[0]
+	laptop, runner := l.bootAs("laptop"), l.bootAs("runner")
+	server.sh("drover var put app/db password=x && drover namespace apply shop")
+
+	s := readSection(l.t, laptopSection)
+	server.follow(s.blockOf(l.t, "drover invite")...)
+	laptop.follow(s.blockOf(l.t, "drover login")...)
+	laptop.shows("drover acl token self", "alice")
+
+	s = readSection(l.t, pipelineSection)
+	l.values["…"] = tokenSecret.FindStringSubmatch(server.follow(s.blockOf(l.t, "drover acl token create")...))[1]
+	server.follow(s.blockOf(l.t, "drover operator ca cert")...)
+	server.copyTo(runner, "drover-ca.pem")
+	runner.follow(s.blockOf(l.t, "export ")...)
+	server.shows("drover ps web -o name | wc -l", "^3$")
+
+	laptop.follow(readSection(l.t, contextsSection)...)
+	laptop.sh("drover context use prod")
+
+	server.sh("drover operator ca rotate --distrust <<<y")
+	s = readSection(l.t, rotateSection)
+	laptop.shows("! drover job list", "certificate")
+	server.follow(s.find(l.t, "drover operator ca cert"))
+	server.copyTo(laptop, "drover-ca.pem")
+	server.copyTo(runner, "drover-ca.pem")
+	laptop.follow(s.find(l.t, "drover context set"))
+	laptop.shows("drover acl token self", "alice")
+	runner.shows("drover job list", "^web ")
+
+	for _, c := range readSection(l.t, tokensSection) {
+		if strings.Contains(c.code(), "pipeline") { // another's token
+			server.follow(c)
+		} else {
+			laptop.follow(c)
+		}
+	}
+	runner.shows("! drover job list", "token")
+}

@@ -1,0 +1,97 @@
+package manual
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// notRun lists the commands that cannot run on the machines of this package, by how they start, with the reason.
+var notRun = map[string]string{
+	"make":                               "builds or tests the repository; TestDocsTargets of cmd/drover checks the target",
+	"apt ":                               "needs apt and systemd; make test-vm installs and removes the package",
+	"docker save":                        "needs Docker; the next line of its page imports the same kind of archive",
+	"systemctl reboot":                   "needs systemd; make test-vm reboots a node",
+	"drover agent --dev":                 "is no secure cluster; TestAgentCommand of cmd/drover runs it",
+	"drover job run -var image=":         "needs a registry on the internet; the tests in e2e pull from their own",
+	"drover operator certificate add":    "needs an ACME server; the ACME tests of e2e have one",
+	"drover operator certificate remove": "needs the certificate that the line before it orders",
+	"drover ingress renew":               "needs an ACME server; TestSecureCluster of e2e has one",
+}
+
+var (
+	// ordinary commands start with a program that the machines have, or set a variable.
+	ordinary = regexp.MustCompile(`^(drover|curl|export|unset|cat|echo|printf|tar|\w+=\S*)( |$)`)
+	// disruptive commands need other machines, or change which ones the cluster has.
+	disruptive = regexp.MustCompile(`^drover (up|join|login|uninstall|agent|node (remove|lost|drain)|` +
+		`server (join|leave|force-leave)|operator (recover|raft remove-peer))( |$)`)
+)
+
+func whyNotRun(c command) string {
+	for prefix, why := range notRun {
+		if strings.HasPrefix(c.code(), prefix) {
+			return why
+		}
+	}
+	return ""
+}
+
+func inProcedure(c command) bool {
+	return slices.ContainsFunc(procedures(), func(p procedure) bool { return slices.Contains(p.sections, c.section()) })
+}
+
+// uncovered says what a command lacks to be tested, or "" if nothing.
+func uncovered(c command) string {
+	switch {
+	case whyNotRun(c) != "" || inProcedure(c):
+		return ""
+	case disruptive.MatchString(c.code()):
+		return fmt.Sprintf("it changes the cluster's machines: add a procedure for the section %q to "+
+			"e2e/manual/procedures_test.go, or the command and the test that covers it to notRun", c.section())
+	case !ordinary.MatchString(c.code()):
+		return "the test's machines may not have this program: add it to ordinary in e2e/manual/coverage_test.go, " +
+			"or the command and a reason to notRun"
+	}
+	return ""
+}
+
+// byTestPages reports whether TestPages runs a command.
+func byTestPages(c command) bool { return whyNotRun(c) == "" && !inProcedure(c) && uncovered(c) == "" }
+
+// TestEveryCommandIsCovered needs neither root nor a cluster.
+func TestEveryCommandIsCovered(t *testing.T) {
+	all := allCommands(t)
+	for _, c := range all {
+		if advice := uncovered(c); advice != "" {
+			t.Errorf("%s:%d: no test runs `%s`\n%s", c.page, c.line, c.code(), advice)
+		}
+	}
+	for prefix := range notRun {
+		if !slices.ContainsFunc(all, func(c command) bool { return strings.HasPrefix(c.code(), prefix) }) {
+			t.Errorf("no command of the manual starts with %q: remove it from notRun", prefix)
+		}
+	}
+	for _, o := range outcomes {
+		if !slices.ContainsFunc(all, func(c command) bool { return outcomeOf(c) == o }) {
+			t.Errorf("no command of the manual starts with %q: update it in outcomes_test.go", o.command)
+		}
+	}
+	for _, p := range procedures() {
+		readSection(t, p.sections...)
+	}
+}
+
+func TestUncovered(t *testing.T) {
+	for text, want := range map[string]string{
+		"drover job list": "", "export DROVER_TOKEN=x": "", "apt install drover": "", "drover agent-info": "",
+		"drover node remove n2": "add a procedure", "drover join 10.0.0.1": "add a procedure",
+		"ufw allow 4646": "a reason to notRun",
+	} {
+		got := uncovered(command{page: "new.md", heading: "New", text: text})
+		if !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}

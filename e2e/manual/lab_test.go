@@ -1,0 +1,189 @@
+package manual
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/internal/waitfor"
+)
+
+// patience bounds every command and every wait, on a busy machine.
+const patience = 2 * time.Minute
+
+// lab is the machines of one test, and what their operator has read so far.
+type lab struct {
+	t        *testing.T
+	dir      string
+	wire     *herd.Wire
+	machines []*machine
+	values   map[string]string // of placeholders
+	typed    map[command]bool
+}
+
+// machine has its own host name, /etc, /var/lib, /usr/local/bin and home directory, so that commands need no flags.
+// Its /var/lib is Dir.
+type machine struct {
+	*herd.Machine
+	lab   *lab
+	agent int // PID of an agent that runs in the foreground
+}
+
+// setUp runs in the machine's mount namespace, with its disk and its name as arguments.
+const setUp = `set -e
+cd "$1"
+mkdir -p etc bin backups home /run/systemd/system
+cp -a /etc/. etc
+rm -rf etc/drover.d etc/systemd/system/drover*
+mount --bind etc /etc
+mount --bind bin /usr/local/bin
+mount --bind . /var/lib
+[ ! -d /var/backups ] || mount --bind backups /var/backups
+mount -t tmpfs tmpfs /dev/shm
+echo "$2" >/proc/sys/kernel/hostname`
+
+func newLab(t *testing.T) *lab {
+	t.Helper()
+	if !herd.Inside() || herd.OuterUID() != 0 {
+		t.Skip("needs root and namespaces:", env.refusal)
+	}
+	dir, err := os.MkdirTemp("", "drover-manual-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	wire, err := herd.OpenWire()
+	if err != nil {
+		t.Fatal(errors.Join(err, os.Remove(dir)))
+	}
+	l := &lab{t: t, dir: dir, wire: wire, values: map[string]string{}, typed: map[command]bool{}}
+	t.Cleanup(func() {
+		if err := errors.Join(wire.Close(), herd.RemoveTraces(dir)); err != nil {
+			t.Error(err)
+		}
+		if t.Failed() {
+			l.showLogs(t)
+		}
+		if t.Failed() && os.Getenv("KEEP") == "1" {
+			t.Log("the disks are kept in", dir)
+		} else if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return l
+}
+
+// boot starts a new machine. The first is n1.
+func (l *lab) boot() *machine {
+	l.t.Helper()
+	return l.bootAs(fmt.Sprintf("n%d", len(l.machines)+1))
+}
+
+// bootAs starts a new machine with a host name that another may have had.
+func (l *lab) bootAs(name string) *machine {
+	l.t.Helper()
+	number := len(l.machines) + 1
+	m, err := l.wire.NewMachine(name, filepath.Join(l.dir, fmt.Sprint(number)), false)
+	l.check(err)
+	l.check(m.Boot())
+	_, err = m.Run(l.t.Context(), "/bin/sh", "-c", setUp, "sh", m.Dir, name)
+	l.check(err)
+	l.values[fmt.Sprintf("10.0.0.%d", number)] = m.IP.String()
+	l.machines = append(l.machines, &machine{Machine: m, lab: l})
+	l.machines[number-1].newSession()
+	return l.machines[number-1]
+}
+
+// The sections that say how to form a cluster.
+const (
+	inForeground = "first-cluster.md: Three nodes"
+	asService    = "install.md: Begin or join a cluster"
+)
+
+// form makes a cluster of n machines as a section says. The first three are its servers.
+func (l *lab) form(how string, n int) []*machine {
+	l.t.Helper()
+	s := readSection(l.t, how)
+	l.boot().follow(s.find(l.t, "drover up"))
+	for range n - 1 {
+		l.boot().follow(s.find(l.t, "drover join"))
+	}
+	l.healthy(l.machines...)
+	return slices.Clone(l.machines)
+}
+
+// healthy waits until exactly these machines are ready nodes, three servers vote and `drover health` finds no problem.
+// The first must be a server.
+func (l *lab) healthy(members ...*machine) {
+	l.t.Helper()
+	names := map[string]bool{}
+	for _, m := range members {
+		names[m.Name] = true
+	}
+	members[0].shows(`drover node list -t '{{if eq .Status "ready"}}{{.Name}}{{end}}' | sort | xargs`,
+		"^"+strings.Join(slices.Sorted(maps.Keys(names)), " ")+"$")
+	members[0].voters(min(len(members), 3))
+	members[0].shows("drover health", "")
+}
+
+// voters waits until the Raft configuration has n servers, and all of them vote.
+func (m *machine) voters(n int) {
+	m.lab.t.Helper()
+	m.shows(`drover operator raft list-peers --json | grep -o '"Voter": *[a-z]*' | xargs`,
+		fmt.Sprintf(`\A(Voter: true ?){%d}$`, n))
+}
+
+// shows repeats a script until it succeeds with output that matches a pattern, and returns the output.
+func (m *machine) shows(script, pattern string) string {
+	m.lab.t.Helper()
+	var out string
+	m.lab.eventually(m.Name+": "+script, func() (err error) {
+		if out, err = m.try(script); err == nil && !regexp.MustCompile("(?m)"+pattern).MatchString(out) {
+			err = fmt.Errorf("the output does not match %q:\n%s", pattern, out)
+		}
+		return err
+	})
+	return strings.TrimSpace(out)
+}
+
+func (l *lab) eventually(what string, check func() error) {
+	l.t.Helper()
+	var last error
+	if _, err := waitfor.True(l.t.Context(), patience, 250*time.Millisecond, func(context.Context) error {
+		last = check()
+		return last
+	}); err != nil {
+		l.t.Fatalf("%s: not within %s: %v", what, patience, last)
+	}
+}
+
+func (l *lab) check(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// copyTo copies a file of the home directory to another machine. The source may be off.
+func (m *machine) copyTo(to *machine, name string) {
+	m.lab.t.Helper()
+	data, err := os.ReadFile(filepath.Join(m.Dir, "home", name))
+	m.lab.check(err)
+	m.lab.check(os.WriteFile(filepath.Join(to.Dir, "home", name), data, 0o600))
+}
+
+func (l *lab) showLogs(t *testing.T) {
+	for _, m := range l.machines {
+		text, _ := os.ReadFile(filepath.Join(m.Dir, filepath.Base(agentLog))) // none if it never had an agent
+		lines := regexp.MustCompile(`(?m)^.*(\[WARN\]|\[ERROR\]|^Error).*$`).FindAllString(string(text), -1)
+		t.Logf("last warnings of %s (%s):\n%s", m.Name, m.IP, strings.Join(lines[max(0, len(lines)-8):], "\n"))
+	}
+}

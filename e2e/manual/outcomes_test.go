@@ -1,0 +1,95 @@
+package manual
+
+import "strings"
+
+// outcome is what a command of the manual must do, beside succeeding.
+type outcome struct {
+	command string // how the command starts; the longest match counts
+	code    int    // its exit code
+	prints  string // a pattern in its output
+	then    string // a script that is repeated afterwards until it succeeds
+	shows   string // and its output has this pattern
+}
+
+const (
+	curl         = `curl -H "X-Drover-Token: $DROVER_TOKEN" `
+	helloRunning = `drover ps hello -t '{{.ClientStatus}}' | grep -c running`
+	n1Eligible   = `drover node list --filter 'Name == "n1"' -t '{{.SchedulingEligibility}}'`
+	getScheduler = "drover operator scheduler get-config"
+)
+
+var outcomes = []outcome{
+	// Jobs and tasks.
+	{command: "drover job init", then: "drover job validate hello.nomad.hcl"},
+	{command: "drover job plan hello", code: 1, prints: "hello", then: "drover job list -o name | wc -l", shows: "^0$"},
+	{command: "drover job run hello", then: helloRunning, shows: "^1$"},
+	{command: "drover job status hello", prints: "running"},
+	{command: "drover alloc logs -f hello", prints: "hello number 1"},
+	{command: "drover job scale hello 3", then: helloRunning, shows: "^3$"},
+	{command: "drover job stop hello", then: "drover ps -o name | wc -l", shows: "^0$"},
+	{command: "drover alloc fs ls hello", prints: `hello\.stdout`},
+	{command: "drover alloc fs cat -f", prints: "hello number"},
+	{command: "drover alloc cp hello:", then: "cat logs/hello.stdout*", shows: "hello number 1"},
+	{command: "drover alloc cp ./conf", then: "drover fs cat hello /local/conf/app.conf", shows: "^workers = 4$"},
+	{command: "drover convert", then: "drover job validate shop.nomad.hcl && cat shop.nomad.hcl", shows: "nginx"},
+	{command: "drover explain job.group.restart", prints: "attempts"},
+	{command: "drover context use prod", then: "drover context show", shows: "prod"},
+	{command: "drover context use --none", then: "! drover context show"},
+
+	// The API.
+	{command: curl + "'http://127.0.0.1:4646/v1/jobs?p", prints: `"ID": ?"web"`},
+	{command: curl + "'http://127.0.0.1:4646/v1/nodes", prints: `"Name":"n3"`},
+	{command: curl + "-G 'http://127.0.0.1:4646/v1/nodes", prints: `"Name":"n3"`},
+	{command: curl + "'http://127.0.0.1:4646/v1/event", prints: `"Topic":"Job"`},
+	{command: curl + "-X PUT", then: "drover job list -o name", shows: "^docs$"},
+	{command: curl + "-X DELETE", then: "! drover job status docs"},
+
+	// Images, volumes and the ingress.
+	{command: "drover image import app.tar --name", then: "drover image list", shows: "team/app:1"},
+	{command: "drover image info", prints: "sha256:"},
+	{command: "drover image remove", then: "! drover image info team/app:1"},
+	{command: "drover volume create pg", then: "drover volume list", shows: `^pg .*\bn1\b`},
+	{command: "drover volume move pg", then: "drover volume list", shows: `^pg .*\b<node>\b`},
+	{command: "drover ingress list", prints: `shop\.example\.com`},
+	{command: "drover ingress test --client", prints: "shop"},
+	{command: "drover ingress test https", prints: "/admin"},
+	{command: "drover namespace apply --ingress-hosts '*", then: "drover namespace inspect shop", shows: "5432"},
+
+	// Namespaces and access.
+	{command: "drover namespace apply --restricted", then: "drover quota list", shows: "^shop "},
+	{command: "drover quota status shop", prints: "2000"},
+	{command: "drover invite --user", prints: "drover login "},
+	{command: "drover invite --worker", prints: "drover join "},
+	{command: "drover acl policy apply shop-dev", then: "drover acl policy info shop-dev", shows: `namespace "shop"`},
+	{command: "drover acl token create --name=ci", then: "drover acl token list", shows: `\bci\b`},
+
+	// Operations.
+	{command: "drover operator snapshot inspect --jobs", prints: "hello",
+		then: "drover job delete hello"}, // for the restore to bring back
+	{command: "drover operator snapshot restore", then: helloRunning, shows: "^1$"},
+	{command: "drover operator recovery-code", prints: "^dr1-"},
+	{command: "drover operator network set-config --default-mode bridge", then: "drover operator network get-config",
+		shows: "bridge"},
+	{command: "drover operator scheduler set-config --scheduler", then: getScheduler, shows: "spread"},
+	{command: "drover operator scheduler set-config --preempt", then: getScheduler, shows: "^Preemption.*service"},
+	{command: "drover operator debug", then: "tar tf drover-debug-*", shows: "n3"},
+	{command: "drover operator raft list-peers", prints: "leader",
+		then: "leader=$(drover operator api /v1/status/leader)"},
+	{command: "drover operator raft transfer-leadership",
+		then: `[ "$(drover operator api /v1/status/leader)" != "${leader:?}" ]`},
+	{command: "drover server members", prints: `^n3\b.*alive`},
+	{command: "drover node pool apply", then: "drover node pool list -o name | wc -l", shows: "^3$"},
+	{command: "drover node eligibility --disable n1", then: n1Eligible, shows: "^ineligible$"},
+	{command: "drover node eligibility --enable n1", then: n1Eligible, shows: "^eligible$"},
+	{command: "drover node drain --dry-run n1", then: n1Eligible, shows: "^eligible$"},
+	{command: "drover node drain --detach n1", then: n1Eligible, shows: "^ineligible$"},
+}
+
+func outcomeOf(c command) (found outcome) {
+	for _, o := range outcomes {
+		if strings.HasPrefix(c.code(), o.command) && len(o.command) > len(found.command) {
+			found = o
+		}
+	}
+	return found
+}

@@ -1,0 +1,53 @@
+package manual
+
+import (
+	"slices"
+	"testing"
+)
+
+// procedure follows sections of the manual on machines of its own.
+type procedure struct {
+	name string
+	run  func(*lab, section)
+	// sections are those whose commands it must all type. TestPages leaves them out. A procedure without any tries
+	// another's sections under other circumstances.
+	sections []string
+}
+
+// quick is the procedure that also runs without -drill.
+const quick = "quorum-lost"
+
+func procedures() []procedure {
+	return []procedure{
+		{quick, quorumLost, []string{"backup.md: The majority of the servers is gone for good"}},
+		{"restore-on-former-servers", restoreOnFormerServers, []string{allLost}},
+		{"restore-on-new-machines", restoreOnNewMachines, nil},
+		{"restore-in-foreground", restoreInForeground, nil},
+		{"up-and-join", restartInForeground, []string{inForeground}},
+		{"install", install, []string{asService, "install.md: Uninstall"}},
+		{"replace-server", replaceServer, []string{"operations.md: Replacing a dead server"}},
+		{"remove-machine", removeMachine, []string{"operations.md: Removing a machine"}},
+		{"drain", manageNodes, []string{"operations.md: Nodes"}},
+		{"release-volumes", releaseVolumes, []string{"storage.md: Volumes on unreachable nodes"}},
+		{"secure-nodes", secureNodes, []string{"security.md: Nodes"}},
+		{"images", importImages, []string{"containers.md: Images without a registry"}},
+		{"access", access, []string{laptopSection, pipelineSection, contextsSection, tokensSection, rotateSection}},
+	}
+}
+
+func TestProcedures(t *testing.T) {
+	t.Parallel()
+	for _, p := range procedures() {
+		if p.name != quick && !*drill {
+			continue
+		}
+		t.Run(p.name, func(t *testing.T) {
+			t.Parallel()
+			l, s := newLab(t), readSection(t, p.sections...)
+			p.run(l, s)
+			for _, c := range slices.DeleteFunc(s.runnable(), func(c command) bool { return l.typed[c] }) {
+				t.Errorf("%s:%d: the procedure does not run `%s`", c.page, c.line, c.code())
+			}
+		})
+	}
+}

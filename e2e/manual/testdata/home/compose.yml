@@ -1,0 +1,5 @@
+services:
+  web:
+    image: nginx:1.27
+    ports:
+      - "8080:80"
