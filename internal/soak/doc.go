@@ -20,7 +20,7 @@
 //	I8  voluntary disruptions never take a group below its budget
 //	I9  a single-writer volume never has two writers, and acknowledged data is never lost
 //	I10 the second namespace never runs more allocations than its quota allows
-//	I12 no packet of the pod network crosses the wire unencrypted, and encrypted ones do
+//	I13 no packet of the pod network crosses the wire unencrypted, and encrypted ones do
 //
 // The seed fixes which operations and faults happen and when they are due. It does not fix how goroutines and processes
 // are scheduled, so a failure may need several runs to recur. The error of [Run] holds the seed and the history.

@@ -23,19 +23,19 @@ func setPodNetwork(ctx context.Context, m *model, r *rand.Rand) error {
 	})
 }
 
-// noPlaintext is I12.
+// noPlaintext is I13.
 func noPlaintext(_ context.Context, m *model) error {
 	if m.kernel == nil {
 		return nil
 	}
 	_, plaintext, err := m.kernel.PodPackets()
 	if err == nil && plaintext > 0 {
-		return fmt.Errorf("I12: %d packets of the pod network crossed the wire unencrypted", plaintext)
+		return fmt.Errorf("I13: %d packets of the pod network crossed the wire unencrypted", plaintext)
 	}
 	return err
 }
 
-// trafficIsEncrypted is the other half of I12. It follows I3, which has sent requests between the nodes.
+// trafficIsEncrypted is the other half of I13. It follows I3, which has sent requests between the nodes.
 func trafficIsEncrypted(ctx context.Context, m *model, _ *view) error {
 	if m.kernel == nil {
 		return nil
