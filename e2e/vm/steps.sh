@@ -40,8 +40,8 @@ service_address() {
 inventory() {
   on "$1" 'ip -o link | cut -d: -f2; ip -o -4 address | awk "{print \$2, \$4}"; ip route show table all | grep -v ::
     ip rule; ip netns; nft list tables | grep drover; iptables-save | grep -i drover; grep -i drover /proc/mounts
-    ps -eo args | grep -E "[d]rover|[c]ontainerd-shim|[b]in/probe"; grep drover /sys/kernel/security/apparmor/profiles
-    systemctl list-units --all --plain --no-legend "*drover*"
+    ps --ppid 2 -N -o args | grep -E "^[^ ]*(drover|containerd-shim|bin/probe)"
+    grep drover /sys/kernel/security/apparmor/profiles; systemctl list-units --all --plain --no-legend "*drover*"
     find /etc /usr /var /run /dev/shm /sys/fs/cgroup /root /tmp -iname "*drover*" -prune 2>/dev/null
     find /run/containerd/s -type s 2>/dev/null; sysctl net.ipv4.ip_forward'
 }
