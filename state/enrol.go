@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -25,12 +26,13 @@ type Enrol struct {
 	Role       string // that it asks for
 	Time       int64
 	Pool       string `json:",omitempty"` // that it asks for; "" for the invitation's, or the default one
-	// Failed are the IDs of the servers that the leader cannot reach; from level 4 on.
-	Failed []string `json:",omitempty"`
+	// Failed are the IDs of the servers that the leader cannot reach, separated by spaces so that the
+	// command stays comparable; from level 4 on.
+	Failed string `json:",omitempty"`
 }
 
 func (c Enrol) stamp() stamp {
-	return stamp{kind: "Enrol", level: levelIf(true, true, len(c.Failed) > 0), at: c.Time}
+	return stamp{kind: "Enrol", level: levelIf(true, true, c.Failed != ""), at: c.Time}
 }
 
 // ErrNotInvited: the invitation is unknown, used up or expired, or does not go as far.
@@ -47,7 +49,7 @@ func (c Enrol) apply(t *tx) (any, error) {
 	old := t.next.TrustedNode(c.NodeID)
 	node := &TrustedNode{NodeID: c.NodeID, Name: c.Name, Key: c.Key, Invitation: inv.ID, Time: t.now,
 		Pool:   cmp.Or(c.Pool, inv.pool(), NodePoolDefault),
-		Server: t.joinsAsServer(cmp.Or(c.Role, inv.Role), old, c.Failed)}
+		Server: t.joinsAsServer(cmp.Or(c.Role, inv.Role), old, strings.Fields(c.Failed))}
 	if old != nil && old.Key == c.Key && old.Pool == node.Pool && (c.Role == RoleAny || old.Invitation == inv.ID) {
 		return old, nil
 	}

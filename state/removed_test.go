@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -28,7 +29,8 @@ func newMembers(t *testing.T, level int) *members {
 }
 
 func enrolment(id, invitation string, failed ...string) Enrol {
-	return Enrol{Invitation: invitation, SecretHash: "h", NodeID: id, Name: id, Key: id, Failed: failed}
+	return Enrol{Invitation: invitation, SecretHash: "h", NodeID: id, Name: id, Key: id,
+		Failed: strings.Join(failed, " ")}
 }
 
 func (m *members) try(cmd Command) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -162,7 +163,7 @@ func (s *Server) Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberK
 	value, _, err := s.Propose(ctx, state.Enrol{
 		Invitation: req.Invitation, SecretHash: trust.SecretHash(req.Secret), NodeID: req.NodeID, Name: req.Name,
 		Key: trust.Fingerprint(req.PublicKey), Role: req.Role, Pool: req.Pool, Time: s.Now(),
-		Failed: s.failedServers(ctx),
+		Failed: strings.Join(s.failedServers(ctx), " "),
 	})
 	if err != nil {
 		return nil, err
