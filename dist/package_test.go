@@ -144,7 +144,10 @@ func (h *host) verifyUnit() {
 	dir, args := h.t.TempDir(), []string{"verify", "--man=no"}
 	for name, text := range map[string]string{"drover.service": Unit(), "drover-shutdown.service": ShutdownUnit()} {
 		args = append(args, filepath.Join(dir, name))
-		h.write(filepath.Join(dir, name), strings.ReplaceAll(text, PackagedExe, h.path(PackagedExe)))
+		text = strings.ReplaceAll(text, PackagedExe, h.path(PackagedExe))
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			h.t.Fatal(err)
+		}
 	}
 	if out := h.run("systemd-analyze", args...); strings.Contains(out, "drover") {
 		h.t.Error(out)

@@ -161,6 +161,8 @@ func (c *workers) attacks(own belongings, img *state.Image) map[string]attack {
 		"node-protocol.report":   refused(api.ReportRequest{Report: state.NodeReport{NodeID: victim, Boot: node.Boot}}),
 		"node-protocol.network":  refused(api.NetworkRequest{NodeID: victim}),
 		"node-protocol.keys":     refused(api.KeysRequest{NodeID: victim, PublicKey: public}),
+		"node-protocol.probe-me": refused(api.ProbeMeRequest{NodeID: victim}),
+		"node-protocol.datagram": refused(api.DatagramRequest{NodeID: victim, Purpose: api.PurposeGossip}),
 		"node-protocol.transfer": refused(api.DataTransferRequest{NodeID: victim, VolumeDir: own.volume.Dir}),
 		"node-protocol.variables": refused(api.VariablesRequest{NodeID: own.alloc.NodeID, AllocID: own.alloc.ID,
 			Task: "t", Below: true}),

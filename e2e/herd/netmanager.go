@@ -60,7 +60,8 @@ func (d Damage) apply(l netlink.Link) (err error) {
 	if d&LinksDown != 0 && drovers {
 		note(netlink.LinkSetDown(l))
 	}
-	if d&DeleteLinks != 0 && drovers {
+	// wireguard-go exits with its link, and no agent can start it again. `make test-vm` deletes the kernel's link.
+	if d&DeleteLinks != 0 && drovers && l.Type() != "tuntap" {
 		note(netlink.LinkDel(l))
 	}
 	return err

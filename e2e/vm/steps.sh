@@ -126,6 +126,7 @@ restart_agents() {
 restart_networkd() {
   on m1 systemctl restart systemd-networkd
   on m2 systemctl restart systemd-networkd
+  on m2 ip link delete drover1
   sleep 10
   encrypted
   eventually healthy

@@ -67,7 +67,7 @@ step "the upgrade keeps its container running" upgrade
 step "the agent logs to the journal, without the invitation" journal
 step "pod traffic is encrypted" encrypted
 step "it is still encrypted after systemctl stop, start and restart; the container runs on" restart_agents
-step "it is still encrypted after a restart of systemd-networkd" restart_networkd
+step "it is still encrypted after a restart of systemd-networkd and with its link deleted" restart_networkd
 step "cgroup v2 enforces a memory limit" limits
 step "containers are confined by AppArmor" apparmor
 step "a reboot lets a task save for 8 s, and no request to its service fails" reboot_worker
