@@ -41,6 +41,7 @@ var outcomes = []outcome{
 	{command: curl + "'http://127.0.0.1:4646/v1/nodes", prints: `"Name":"n3"`},
 	{command: curl + "-G 'http://127.0.0.1:4646/v1/nodes", prints: `"Name":"n3"`},
 	{command: curl + "'http://127.0.0.1:4646/v1/event", prints: `"Topic":"Job"`},
+	{command: "curl --cacert", prints: `^\[`},
 	{command: curl + "-X PUT", then: "drover job list -o name", shows: "^docs$"},
 	{command: curl + "-X DELETE", then: "! drover job status docs"},
 
@@ -70,6 +71,8 @@ var outcomes = []outcome{
 	{command: "drover operator recovery-code", prints: "^dr1-"},
 	{command: "drover operator network set-config --default-mode bridge", then: "drover operator network get-config",
 		shows: "bridge"},
+	{command: "drover operator network set-config --encryption required", then: "drover operator network get-config",
+		shows: "(?s)required.*1340|1340.*required"},
 	{command: "drover operator scheduler set-config --scheduler", then: getScheduler, shows: "spread"},
 	{command: "drover operator scheduler set-config --preempt", then: getScheduler, shows: "^Preemption.*service"},
 	{command: "drover operator debug", then: "tar tf drover-debug-*", shows: "n3"},
