@@ -153,6 +153,7 @@ func (c *workers) attacks(own belongings, img *state.Image) map[string]attack {
 		"node-protocol.ping":         {atServer: ok, atWorker: ok},
 		"image.blob":                 {id: img.Digest, atServer: ok, atWorker: ok},
 		"node-protocol.belongs":      {body: api.BelongsRequest{NodeID: victim}, atServer: ok, atWorker: no},
+		"node-protocol.removed":      {body: api.RemovedRequest{NodeIDs: []string{victim}}, atServer: ok, atWorker: no},
 		"node-protocol.certificates": {body: api.CertificatesRequest{}, atServer: ok, atWorker: no},
 
 		"node-protocol.enrol":    refused(api.EnrolRequest{NodeID: victim, PublicKey: public}),
