@@ -15,7 +15,7 @@ import (
 
 func newContext(a *app) *cobra.Command {
 	cmd := noun("context", "Save and switch between cluster connections",
-		`  drover context set prod --address http://10.0.0.1:4646 --namespace shop
+		`  drover context set prod --address https://10.0.0.1:4646 --namespace shop
   drover context use prod
   drover --context test job status`,
 		newContextList(a), newContextUse(a), newContextSet(a), newContextShow(a), newContextDelete(a))
@@ -153,7 +153,7 @@ func newContextSet(a *app) *cobra.Command {
 --ca-cert and --tls-server-name set its values; an empty value removes one. The CA
 certificate is copied into the context. --token - reads the token from standard
 input, which keeps it out of the process list.`,
-		Example: `  drover context set prod --address http://10.0.0.1:4646
+		Example: `  drover context set prod --address https://10.0.0.1:4646
   drover context set prod --namespace shop --use
   drover context set prod --token - < token.txt
   drover context set prod --ca-cert drover-ca.pem`,
