@@ -8,6 +8,7 @@ import (
 const (
 	laptopSection   = "access.md: A laptop"
 	pipelineSection = "access.md: A pipeline"
+	curlSection     = "access.md: curl"
 	contextsSection = "access.md: Contexts"
 	tokensSection   = "access.md: Tokens"
 	rotateSection   = "access.md: Rotating the CA"
@@ -32,6 +33,8 @@ func access(l *lab, _ section) {
 	server.copyTo(runner, "drover-ca.pem")
 	runner.follow(s.blockOf(l.t, "export ")...)
 	server.shows("drover ps web -o name | wc -l", "^3$")
+	runner.resolve("lb.example.com", server)
+	runner.follow(readSection(l.t, curlSection)...)
 
 	laptop.follow(readSection(l.t, contextsSection)...)
 	laptop.sh("drover context use prod")

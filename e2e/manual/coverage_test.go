@@ -10,15 +10,12 @@ import (
 
 // notRun lists the commands that cannot run on the machines of this package, by how they start, with the reason.
 var notRun = map[string]string{
-	"make":                               "works on the repository; TestDocsTargets of cmd/drover checks the target",
-	"apt ":                               "needs apt and systemd; make test-vm installs and removes the package",
-	"docker save":                        "needs Docker; the next line of its page imports the same kind of archive",
-	"systemctl reboot":                   "needs systemd; make test-vm reboots a node",
-	"drover agent --dev":                 "is no secure cluster; TestAgentCommand of cmd/drover runs it",
-	"drover job run -var image=":         "needs a registry on the internet; the tests in e2e pull from their own",
-	"drover operator certificate add":    "needs an ACME server; the ACME tests of e2e have one",
-	"drover operator certificate remove": "needs the certificate that the line before it orders",
-	"drover ingress renew":               "needs an ACME server; TestSecureCluster of e2e has one",
+	"make":                       "builds or tests the repository; TestDocsTargets of cmd/drover checks the target",
+	"apt ":                       "needs apt and systemd; make test-vm installs and removes the package",
+	"docker save":                "needs Docker; the next line of its page imports the same kind of archive",
+	"systemctl reboot":           "needs systemd; make test-vm reboots a node",
+	"drover agent --dev":         "is no secure cluster; TestAgentCommand of cmd/drover runs it",
+	"drover job run -var image=": "needs a registry on the internet; the tests in e2e pull from their own",
 }
 
 var (

@@ -180,6 +180,12 @@ func (m *machine) copyTo(to *machine, name string) {
 	m.lab.check(os.WriteFile(filepath.Join(to.Dir, "home", name), data, 0o600))
 }
 
+// resolve makes a host name lead to another machine.
+func (m *machine) resolve(name string, to *machine) {
+	m.lab.t.Helper()
+	m.sh(fmt.Sprintf("echo %s %s >>/etc/hosts", to.IP, name))
+}
+
 func (l *lab) showLogs(t *testing.T) {
 	for _, m := range l.machines {
 		text, _ := os.ReadFile(filepath.Join(m.Dir, filepath.Base(agentLog))) // none if it never had an agent

@@ -44,6 +44,9 @@ var outcomes = []outcome{
 	{command: "curl --cacert", prints: `^\[`},
 	{command: curl + "-X PUT", then: "drover job list -o name", shows: "^docs$"},
 	{command: curl + "-X DELETE", then: "! drover job status docs"},
+	{command: "curl --cacert drover-ca.pem", prints: `"ID": ?"web"`},
+	{command: "drover operator certificate list", prints: `drover\.example\.com.*valid`},
+	{command: "drover ui", prints: `https://\S+#\S+`},
 
 	// Images, volumes and the ingress.
 	{command: "drover image import app.tar --name", then: "drover image list", shows: "team/app:1"},
@@ -52,6 +55,7 @@ var outcomes = []outcome{
 	{command: "drover volume create pg", then: "drover volume list", shows: `^pg .*\bn1\b`},
 	{command: "drover volume move pg", then: "drover volume list", shows: `^pg .*\b<node>\b`},
 	{command: "drover ingress list", prints: `shop\.example\.com`},
+	{command: "drover ingress certificates", prints: `shop\.example\.com.*valid`},
 	{command: "drover ingress test --client", prints: "shop"},
 	{command: "drover ingress test https", prints: "/admin"},
 	{command: "drover namespace apply --ingress-hosts '*", then: "drover namespace inspect shop", shows: "5432"},

@@ -30,8 +30,12 @@ func procedures() []procedure {
 		{"drain", manageNodes, []string{"operations.md: Nodes"}},
 		{"release-volumes", releaseVolumes, []string{"storage.md: Volumes on unreachable nodes"}},
 		{"secure-nodes", secureNodes, []string{"security.md: Nodes"}},
+		{"encryption", encryption, []string{transportSection, plaintextSection}},
 		{"images", importImages, []string{"containers.md: Images without a registry"}},
-		{"access", access, []string{laptopSection, pipelineSection, contextsSection, tokensSection, rotateSection}},
+		{"access", access, []string{
+			laptopSection, pipelineSection, curlSection, contextsSection, tokensSection, rotateSection,
+		}},
+		{"certificates", publicCertificates, []string{publicSection, ingressSection}},
 	}
 }
 

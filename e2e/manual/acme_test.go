@@ -1,0 +1,88 @@
+package manual
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+)
+
+const (
+	publicSection  = "access.md: A public certificate"
+	ingressSection = "ingress.md: Certificates"
+)
+
+const pebbleConfig = `{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000",
+	"certificate": "acme.pem", "privateKey": "acme.key", "httpPort": 80, "tlsPort": 443}}`
+
+const acmeConfig = `ingress {
+  acme {
+    directory = "https://acme.test:14000/dir"
+    ca_file   = "/var/lib/home/acme.pem"
+  }
+}`
+
+// publicCertificates orders certificates for the API and for a job. A client that trusts only the ACME server's root
+// checks them.
+func publicCertificates(l *lab, s section) {
+	if _, err := exec.LookPath("pebble"); err != nil {
+		l.t.Skip("needs the package pebble")
+	}
+	m := l.form(asService, 3)
+	ca := l.bootAs("acme")
+	ca.resolve("drover.example.com", m[1])
+	ca.resolve("shop.example.com", m[2])
+	startPebble(ca)
+	for _, server := range m {
+		server.resolve("acme.test", ca)
+		ca.copyTo(server, "acme.pem")
+		server.sh("echo '" + acmeConfig + "' >/etc/drover.d/acme.hcl && systemctl restart drover")
+	}
+	l.healthy(m...)
+
+	const request = "curl --cacert root.pem https://drover.example.com:4646/v1/status/leader"
+	m[0].follow(s.find(l.t, "drover operator certificate add"))
+	ca.shows(request, ":4647")
+	m[0].follow(s.find(l.t, "drover operator certificate list"), s.find(l.t, "drover operator certificate remove"))
+	ca.shows("! "+request, "certificate")
+
+	const certificate = "curl --cacert root.pem -o /dev/null -w '%{certs}' https://shop.example.com | grep -m1 Serial"
+	m[0].sh(`sed -i '/hosts = /a tls = "auto"' ingress.nomad.hcl`)
+	runShop(m[0])
+	first := ca.shows(certificate, "Serial")
+	l.values["<host>"] = "shop.example.com"
+	m[0].follow(s.blockOf(l.t, "drover ingress certificates")...)
+	ca.shows(fmt.Sprintf("%s | grep -vF '%s'", certificate, first), "Serial")
+	l.healthy(m...)
+}
+
+// startPebble runs Let's Encrypt's ACME server for tests as acme.test. Its own certificate is acme.pem in the home
+// directory, and the root of those that it signs is root.pem.
+func startPebble(m *machine) {
+	public, key, err := ed25519.GenerateKey(nil)
+	m.lab.check(err)
+	own := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "acme.test"}, DNSNames: []string{"acme.test"},
+		NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour),
+	}
+	cert, certErr := x509.CreateCertificate(rand.Reader, own, own, public, key)
+	der, keyErr := x509.MarshalPKCS8PrivateKey(key)
+	m.lab.check(errors.Join(certErr, keyErr))
+	for name, data := range map[string][]byte{
+		"pebble.json": []byte(pebbleConfig),
+		"acme.pem":    pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
+		"acme.key":    pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}),
+	} {
+		m.lab.check(os.WriteFile(filepath.Join(m.Dir, "home", name), data, 0o600))
+	}
+	m.resolve("acme.test", m)
+	m.start("pebble.log", "PEBBLE_VA_NOSLEEP=1 exec pebble -config pebble.json")
+	m.shows("curl --cacert acme.pem https://acme.test:15000/roots/0 | tee root.pem", "BEGIN CERTIFICATE")
+}

@@ -1,0 +1,49 @@
+package manual
+
+import (
+	"fmt"
+	"os/exec"
+)
+
+const (
+	transportSection = "network-transport.md: Traffic between nodes"
+	plaintextSection = "network-transport.md: Stop encrypting"
+)
+
+// encryption requires encryption and then turns it off, while every node forwards requests to one allocation. Without
+// the kernel module, the nodes get wireguard-go as the page says.
+func encryption(l *lab, s section) {
+	m := l.form(inForeground, 3)
+	for _, node := range m {
+		if _, err := node.try("grep -q drover1: /proc/net/dev"); err == nil {
+			continue
+		}
+		if _, err := exec.LookPath("wireguard-go"); err != nil {
+			l.t.Skip("needs WireGuard in the kernel, or the package wireguard-go")
+		}
+		node.stopAgent()
+		node.sh("wireguard-go drover1")
+		node.runAgent("drover up")
+		l.healthy(m...)
+	}
+	m[0].sh(`sed -i '/network {/a mode = "bridge"' ingress.nomad.hcl`)
+	runShop(m[0])
+	before := m[0].sh("drover ps -o name shop")
+	served := func() {
+		for _, node := range m {
+			m[0].shows(fmt.Sprintf("curl -m 5 -H 'Host: shop.example.com' http://%s/", node.IP), "")
+		}
+	}
+
+	m[0].follow(readSection(l.t, transportSection)...)
+	m[0].shows("drover operator network get-config | xargs", "Encryption = required MTU = 1340")
+	m[0].shows("drover health >health && ! grep -i encrypt health", "")
+	served()
+
+	m[0].follow(s.find(l.t, "drover operator network set-config --encryption off"))
+	m[0].shows("drover health", "(?i)encrypt")
+	served()
+	if after := m[0].sh("drover ps -o name shop"); after != before {
+		l.t.Errorf("the allocation %s was replaced by %s", before, after)
+	}
+}
