@@ -180,3 +180,34 @@ func TestALostNetworkFitsIntoTheLog(t *testing.T) {
 		t.Fatalf("the guard says %+v", p)
 	}
 }
+
+// TestGuardIgnoresRemovedNodes: a machine dies and is replaced, and another dies within the guard's window. That looks
+// like a network failure only while the first is still a member.
+func TestGuardIgnoresRemovedNodes(t *testing.T) {
+	for removed, want := range map[bool]string{true: state.NodeStatusDown, false: state.NodeStatusDisconnected} {
+		w := newWorld(t, Options{})
+		for _, name := range []string{"a", "b", "c", "d"} {
+			w.node(name)
+		}
+		lose := func(name string) string {
+			obs := []Observation{{NodeID: name, Evidence: EvidenceSilent, Since: w.now}}
+			cmds, next, _ := NodeLoss(w.snap(), obs, w.guard, w.now, Options{})
+			w.guard = next
+			for _, cmd := range cmds {
+				w.must(cmd)
+			}
+			return w.snap().Node(name).Status
+		}
+		if got := lose("a"); got != state.NodeStatusDown {
+			t.Fatalf("the first node is %s, want down", got)
+		}
+		if removed {
+			w.must(state.RemoveNode{NodeID: "a", Name: "a", Time: w.now})
+		}
+		w.node("replacement")
+		w.now += int64(guardWindow / 2)
+		if got := lose("b"); got != want {
+			t.Errorf("first node removed: %v; the second is %s, want %s", removed, got, want)
+		}
+	}
+}
