@@ -10,7 +10,7 @@ import (
 
 // notRun lists the commands that cannot run on the machines of this package, by how they start, with the reason.
 var notRun = map[string]string{
-	"make":                       "builds or tests the repository; TestDocsTargets of cmd/drover checks the target",
+	"make":                       "works on the repository; TestDocsTargets of cmd/drover checks the target",
 	"apt ":                       "needs apt and systemd; make test-vm installs and removes the package",
 	"docker save":                "needs Docker; the next line of its page imports the same kind of archive",
 	"systemctl reboot":           "needs systemd; make test-vm reboots a node",

@@ -10,11 +10,6 @@ import (
 
 // prepare creates what the reader of a page already has, beside the files of testdata/home.
 var prepare = map[string]func(*machine){
-	"access.md": func(m *machine) {
-		m.sh("drover operator ca cert >drover-ca.pem")
-		m.sh("DROVER_TOKEN=$(drover acl token create --name curl --type management -t '{{.SecretID}}')")
-		m.lab.values["lb.example.com"] = m.IP.String()
-	},
 	"api.md": func(m *machine) {
 		m.sh("DROVER_TOKEN=$(drover acl token create --name api --type management -t '{{.SecretID}}')")
 		m.sh("drover var put app/db password=x && drover job run --detach web.nomad.hcl")

@@ -41,7 +41,6 @@ var outcomes = []outcome{
 	{command: curl + "'http://127.0.0.1:4646/v1/nodes", prints: `"Name":"n3"`},
 	{command: curl + "-G 'http://127.0.0.1:4646/v1/nodes", prints: `"Name":"n3"`},
 	{command: curl + "'http://127.0.0.1:4646/v1/event", prints: `"Topic":"Job"`},
-	{command: "curl --cacert", prints: `^\[`},
 	{command: curl + "-X PUT", then: "drover job list -o name", shows: "^docs$"},
 	{command: curl + "-X DELETE", then: "! drover job status docs"},
 	{command: "curl --cacert drover-ca.pem", prints: `"ID": ?"web"`},
