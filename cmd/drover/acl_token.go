@@ -60,7 +60,11 @@ values of DROVER_TOKEN, DROVER_ADDR and DROVER_CACERT. The secret is shown once.
 				return err
 			}
 			t := a.withAccess(ctx, c, created)
-			return s.printNamed(a.out, t, t.AccessorID, func(w io.Writer) error { return writeNewToken(w, t) })
+			err = s.printNamed(a.out, t, t.AccessorID, func(w io.Writer) error { return writeNewToken(w, t) })
+			if err != nil {
+				return revokeUnprinted(ctx, c, t.AccessorID, err)
+			}
+			return nil
 		}),
 	}
 	addTokenFlags(a, cmd, &req)

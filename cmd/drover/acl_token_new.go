@@ -45,6 +45,16 @@ func (a *app) withAccess(ctx context.Context, c *api.Client, t *api.NewACLToken)
 	return out
 }
 
+// revokeUnprinted deletes a new token whose secret could not be printed, and adds the outcome to cause. Nobody could
+// use that token, and it would make its name ambiguous after the next attempt.
+func revokeUnprinted(ctx context.Context, c *api.Client, accessor string, cause error) error {
+	if _, err := c.RevokeACLToken(ctx, accessor, api.WriteOptions{}); err != nil {
+		return fmt.Errorf("%w\n  The token exists, but its secret is lost. Delete it: drover acl token delete %s",
+			cause, accessor)
+	}
+	return fmt.Errorf("%w\n  The new token was deleted, because its secret could not be printed", cause)
+}
+
 // writeNewToken keeps the facts first and the export line last, and adds no other export line: scripts parse those.
 func writeNewToken(w io.Writer, t *createdToken) error {
 	if err := facts(w, append([]string{"Accessor ID", t.AccessorID, "Secret ID", t.SecretID},
