@@ -10,6 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/clienttls"
+	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
 )
 
@@ -71,6 +72,9 @@ func (r *rotation) run(ctx context.Context, req api.RotateRequest, yes bool) err
 	}
 	if req.Distrust {
 		fmt.Fprint(a.err, distrustWarning)
+		if down := r.withDownNodes(ctx, nil); len(down) > 0 {
+			fmt.Fprintf(a.err, "Nodes that are down will have to join again: %s.\n", joinWords(keysNames(down)))
+		}
 		if !yes && isTerminal(a.in) {
 			if err := a.confirm("Replace the CA?"); err != nil {
 				return err
@@ -81,12 +85,16 @@ func (r *rotation) run(ctx context.Context, req api.RotateRequest, yes bool) err
 		return err
 	}
 	r.adopt(ctx, false) // both CAs, while a connection that the old one verified is open
-	v, err := a.followKeys(ctx, r.c)
+	var skipped []api.KeysNode
+	v, err := a.followKeys(ctx, r.c, func(v *api.KeysView) { skipped = v.Absent })
 	if err != nil {
+		if ctx.Err() != nil {
+			fmt.Fprintln(a.err, "The rotation continues on the servers; see `drover operator ca status`.")
+		}
 		return err
 	}
 	r.adopt(ctx, true)
-	fmt.Fprintf(a.out, "Replaced the keys of %s.\n", plural(v.Members, "member"))
+	fmt.Fprint(a.out, rotationResult(v.Members, r.withDownNodes(ctx, skipped), req.Distrust))
 	for _, name := range r.contexts {
 		fmt.Fprintf(a.out, "Context %q now trusts only the new CA.\n", name)
 	}
@@ -96,6 +104,32 @@ func (r *rotation) run(ctx context.Context, req api.RotateRequest, yes bool) err
 	}
 	_, err = fmt.Fprint(a.out, after)
 	return err
+}
+
+// withDownNodes adds the nodes that are down to skipped. The servers name skipped members only during a step of the
+// rotation, which may be shorter than the polling interval.
+func (r *rotation) withDownNodes(ctx context.Context, skipped []api.KeysNode) []api.KeysNode {
+	nodes, _, _ := api.All(ctx, r.c.Nodes, api.QueryOptions{}) // none without node:read
+	for _, n := range nodes {
+		known := slices.ContainsFunc(skipped, func(k api.KeysNode) bool { return k.ID == n.ID })
+		if !known && (n.Status == state.NodeStatusDown || n.Status == state.NodeStatusDisconnected) {
+			skipped = append(skipped, api.KeysNode{ID: n.ID, Name: n.Name})
+		}
+	}
+	return skipped
+}
+
+// rotationResult says how many members have the new keys, and what happens to the others.
+func rotationResult(members int, skipped []api.KeysNode, distrust bool) string {
+	if len(skipped) == 0 {
+		return fmt.Sprintf("Replaced the keys of %s.\n", plural(members, "member"))
+	}
+	next := "Each gets the new keys when it returns."
+	if distrust {
+		next = "Each must join again, with a new invitation: drover invite"
+	}
+	return fmt.Sprintf("Replaced the keys of %d of %s. Skipped because they are down: %s.\n%s\n",
+		max(members-len(skipped), 0), plural(members, "member"), joinWords(keysNames(skipped)), next)
 }
 
 // adopt trusts the CAs that the cluster announces now, in this command and in all contexts of the cluster.

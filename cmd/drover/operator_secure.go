@@ -35,7 +35,7 @@ they are.`,
 				return err
 			}
 			fmt.Fprintln(a.out, "All agents get keys; nothing is restarted.")
-			v, err := a.followKeys(ctx, c)
+			v, err := a.followKeys(ctx, c, func(*api.KeysView) {})
 			if err != nil {
 				return err
 			}
@@ -94,11 +94,15 @@ const (
 	keysSilence, keysRemark = 30 * time.Second, 5 * time.Second
 )
 
-// followKeys waits until the cluster's keys are at rest, and says for whom they wait.
-func (a *app) followKeys(ctx context.Context, c *api.Client) (*api.KeysView, error) {
+// followKeys waits until the cluster's keys are at rest, and says for whom they wait. It passes each view of an
+// unfinished step to seen.
+func (a *app) followKeys(ctx context.Context, c *api.Client, seen func(*api.KeysView)) (*api.KeysView, error) {
 	heard, remark, step := time.Now(), time.Now(), ""
 	for {
 		v, err := c.Keys(ctx)
+		if err == nil && v.Step != "" {
+			seen(v)
+		}
 		switch {
 		case err != nil && (ctx.Err() != nil || time.Since(heard) > keysSilence || errors.Is(err, api.ErrForbidden)):
 			return nil, fmt.Errorf("%w\n  The servers go on by themselves; see `drover operator ca status`", err)
@@ -109,7 +113,8 @@ func (a *app) followKeys(ctx context.Context, c *api.Client) (*api.KeysView, err
 			heard, remark, step = time.Now(), time.Now(), v.Step
 		case len(v.Waiting) > 0 && time.Since(remark) > keysRemark:
 			heard, remark = time.Now(), time.Now().Add(keysRemark)
-			fmt.Fprintf(a.out, "  waiting for %s\n", strings.Join(keysNames(v.Waiting), ", "))
+			fmt.Fprintf(a.out, "  waiting for %s; a node is skipped after a minute down\n",
+				strings.Join(keysNames(v.Waiting), ", "))
 		default:
 			heard = time.Now()
 		}
