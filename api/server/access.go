@@ -106,6 +106,14 @@ func (c *call) badToken() *api.Error {
 	if t == nil || t.TTL == 0 {
 		return api.NewError(api.CodeForbidden, replaceToken, "the token that you sent is unknown, revoked or expired")
 	}
+	switch t.Type { // these also end before their expiry, with the token or the node that created them
+	case state.TokenSession:
+		return api.NewError(api.CodeForbidden, "run `drover ui` for a new link",
+			"this session has expired, or its token has expired or was deleted")
+	case state.TokenOneTime:
+		return api.NewError(api.CodeForbidden, "open the link in a browser, or run `drover ui` for a new one",
+			"the secret of a login link cannot be used as a token")
+	}
 	next := replaceToken
 	if t.Period > 0 && len(t.Policies) > 0 && !strings.ContainsAny(t.Name, " '\"`$;&|<>\\") {
 		next = "ask an administrator to run `drover invite --user " + t.Name + " --policy " +

@@ -28,7 +28,9 @@ func (h *herd) session(user *api.Client) string {
 		h.t.Fatal(err)
 	}
 	_, _, err = h.as("s1", link.OneTimeSecretID).ACLSelf(h.t.Context(), api.QueryOptions{})
-	wantCode(h.t, err, api.CodeForbidden)
+	if wantCode(h.t, err, api.CodeForbidden); !strings.Contains(err.Error(), "cannot be used as a token") {
+		h.t.Error(err)
+	}
 	got, err := h.as("c1", "").ExchangeACLToken(h.t.Context(), link.OneTimeSecretID)
 	if err != nil {
 		h.t.Fatal(err)
@@ -100,6 +102,10 @@ func TestSessionEndsWithItsToken(t *testing.T) {
 		deleted := time.Now()
 		if wantCode(t, <-waiting, api.CodeForbidden); time.Since(deleted) > time.Second {
 			t.Errorf("the blocking query lasted for another %s", time.Since(deleted))
+		}
+		_, _, err = browser.Job(ctx, "web", api.QueryOptions{})
+		if wantCode(t, err, api.CodeForbidden); !strings.Contains(err.Error(), "was deleted") {
+			t.Errorf("the error does not give the reason: %v", err)
 		}
 		_, err = h.as("s1", "").ExchangeACLToken(ctx, unused.OneTimeSecretID)
 		wantCode(t, err, api.CodeForbidden)
