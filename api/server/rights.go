@@ -265,7 +265,7 @@ func (c *call) refusal(need api.Capability, namespace string) *api.Error {
 	case c.grant.node != "":
 		next = "root of a worker may do what concerns that node: use sudo on a server, or `drover login`"
 	case c.grant.token == nil:
-		next = "you sent no token: use sudo on a server, or `drover login`"
+		next = "you sent no token: set DROVER_TOKEN, use sudo on a server, or `drover login`"
 	}
 	if t := c.grant.token; t != nil && len(t.Policies) == 1 && api.PolicyScope(t.Policies[0]) != "" {
 		next += ", which is limited to that namespace; ask an operator"

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -37,6 +38,10 @@ func (a *app) client() (*api.Client, error) {
 	cfg := api.Config{
 		Addr: a.asks.url, Token: a.askedToken(), Namespace: a.inNamespace(),
 		Region: orElse(a.region, orElse(a.env("REGION"), a.saved.Region)),
+	}
+	if strings.ContainsFunc(cfg.Token, unicode.IsControl) {
+		return nil, errors.New("the token contains a line break or another control character\n" +
+			"  Set --token or DROVER_TOKEN to the Secret ID only")
 	}
 	if strings.HasPrefix(cfg.Addr, "unix://") {
 		_, err = a.namedCA(false) // not needed, but a wrong flag is still an error
@@ -173,9 +178,9 @@ func (a *app) contextApplies() bool {
 func (a *app) askedToken() string {
 	token := orElse(a.token, a.env("TOKEN"))
 	if token == "" && a.contextApplies() {
-		return a.saved.Token
+		token = a.saved.Token
 	}
-	return token
+	return strings.TrimSpace(token) // a secret that was stored from a file often ends with a newline
 }
 
 // askedServerName is the name that the certificate must have instead of the address's host, "" for none.

@@ -4,8 +4,11 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/failover"
 	"github.com/drover-io/drover/trust"
 )
@@ -34,6 +37,23 @@ func (a *app) explainConnection(err error) string {
 		next = "Check the network and the addresses"
 	}
 	return text + "\n  " + next
+}
+
+// missingPort is the advice for an unreachable address that has no port; "" for any other.
+func missingPort(addr string) string {
+	u, err := url.Parse(addr)
+	if err != nil || u.Hostname() == "" || u.Port() != "" || u.Scheme != "http" && u.Scheme != "https" {
+		return ""
+	}
+	port := config.Default().Ports.HTTP
+	return fmt.Sprintf("the address has no port, and agents use %d by default: try %s://%s:%d",
+		port, u.Scheme, u.Host, port)
+}
+
+// fromOlderAgent reports whether an agent does not know a path or a field that a command sent.
+func fromOlderAgent(e *api.Error) bool {
+	return e.Code == api.CodeNoRoute && strings.HasPrefix(e.Message, "there is no path ") ||
+		e.Code == api.CodeInvalid && e.Next == "" && strings.HasPrefix(e.Message, "the body has an unknown field ")
 }
 
 // certificateError is the x509 error in err, without the details of signatures that do not match; else err.

@@ -49,7 +49,9 @@ func advice(a *app, e *api.Error) string {
 	case strings.Contains(e.Message, "HTTP response to HTTPS client"):
 		return "this agent has no TLS: write http:// instead of https://"
 	case e.Code == api.CodeUnreachable && a.asks.url != "" && strings.Contains(e.Message, a.asks.url):
-		return a.asks.next
+		return orElse(missingPort(a.asks.url), a.asks.next)
+	case fromOlderAgent(e) && (a.cmd == nil || a.cmd.CommandPath() != "drover operator api"):
+		return "the agent probably runs an older version than this command, without this feature: upgrade the agent"
 	case e.Code == api.CodeUnknownOutcome:
 		return "check whether it took effect before you try again"
 	case e.Code == api.CodeNotFound && a.inNamespace() != "" && a.inNamespace() != api.AllNamespaces &&
