@@ -23,7 +23,7 @@ func (d doctor) probeTargets() []probeTarget {
 	var out []probeTarget
 	seen := map[string]bool{d.NodeID(): true}
 	for _, m := range d.members.all() {
-		if !seen[m.Tags.ID] && m.Status != gossip.Left {
+		if !seen[m.Tags.ID] && m.Status != gossip.Left && !d.wasRemoved(m.Tags.ID) {
 			out = append(out, probeTarget{id: m.Tags.ID, name: m.Tags.Name, rpc: m.Tags.PeerAddr, gossip: m.Addr,
 				api: m.Tags.HTTPAddr, gossips: true})
 		}
@@ -42,6 +42,12 @@ func (d doctor) probeTargets() []probeTarget {
 		}
 	}
 	return out
+}
+
+// wasRemoved reports whether this server knows that a machine was removed. Gossip lists such a machine until it is
+// found dead, and below level 4 for a day.
+func (d doctor) wasRemoved(id string) bool {
+	return d.server != nil && d.server.Store().Snapshot().WasRemoved(id)
 }
 
 // rememberedServers are the other servers that the node was given with its keys. The table of the pod network, where

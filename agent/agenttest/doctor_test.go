@@ -54,3 +54,22 @@ func TestDiagnosisNeedsNoLeader(t *testing.T) {
 		}
 	})
 }
+
+// TestDiagnosisSkipsRemovedMachine: a machine that was removed a moment ago, which gossip still lists, is not probed.
+func TestDiagnosisSkipsRemovedMachine(t *testing.T) {
+	inSecureBubble(t, func(t *testing.T, c *invited) {
+		c.joinAll()
+		leader, id := c.Leader(), c.Nodes[3].ID()
+		c.Nodes[3].Die()
+		if _, err := leader.API.RemoveNode(t.Context(), id, api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		d, err := leader.Root().Diagnose(t.Context(), api.AgentRef{}, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(d.Probes) == 0 || slices.ContainsFunc(d.Probes, func(p api.PortProbe) bool { return p.ToID == id }) {
+			t.Errorf("want probes of the other servers only: %+v", d.Probes)
+		}
+	})
+}
