@@ -227,3 +227,28 @@ func TestVoterWarnings(t *testing.T) {
 		c.Always(10*time.Second, func() error { return c.voters(1) })
 	})
 }
+
+// TestRemovalWithoutTombstoneIsCompleted: a removal below level 4 leaves a node that is declared lost and has no key.
+// The leader completes it. A lost node that has its key stays listed.
+func TestRemovalWithoutTombstoneIsCompleted(t *testing.T) {
+	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
+		via, keyless, lost := c.Nodes[0], c.Nodes[1].ID(), c.Nodes[2].ID()
+		c.Nodes[1].Die() // it misses its key
+		time.Sleep(2 * time.Minute)
+		if _, err := via.API.Secure(t.Context(), api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		c.Eventually(5*time.Minute, func() error { return c.secured(via, "") })
+		c.Nodes[2].Die()
+		time.Sleep(2 * time.Minute)
+		for _, id := range []string{keyless, lost} {
+			if _, err := via.API.DeclareNodeLost(t.Context(), id, api.WriteOptions{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(10 * time.Second)
+		if nodes, err := c.nodesOf(via); err != nil || nodes[keyless].ID != "" || nodes[lost].ID == "" {
+			t.Errorf("want %s listed and %s not: %+v, %v", lost, keyless, nodes, err)
+		}
+	})
+}

@@ -49,14 +49,15 @@ func (s *Server) MayBeRemoved() bool {
 	return leader == "" || s.raft.LastContact() > answersWithin
 }
 
-// removeRestored removes the nodes of removed machines again that a restored backup has brought back.
-func (t *term) removeRestored(ctx context.Context) error {
+// completeRemovals removes the nodes of removed machines that are still listed: those that a restored backup has
+// brought back, and those that were removed below level 4.
+func (t *term) completeRemovals(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
-	if snap.Level() < wantedLevel || snap.RemovalsIndex() == 0 {
+	if snap.Level() < wantedLevel {
 		return nil
 	}
 	for n := range snap.PresentNodes() {
-		if snap.RemovedNode(n.ID) == nil {
+		if !snap.WasRemoved(n.ID) {
 			continue
 		}
 		if _, _, err := t.s.commit(ctx, state.RemoveNode{NodeID: n.ID, Name: n.Name, Time: t.clock.Now()}); err != nil {

@@ -80,7 +80,7 @@ func (t *term) manageServers(ctx context.Context) error {
 			return err
 		}
 		if err := errors.Join(t.foundTrust(ctx), t.turnKeys(ctx), t.noteTime(ctx), t.settleWanted(ctx),
-			t.removeRestored(ctx)); err != nil {
+			t.completeRemovals(ctx)); err != nil {
 			return err
 		}
 		t.keepRoom(ctx)
