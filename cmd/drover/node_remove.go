@@ -18,6 +18,8 @@ const (
 	removeEvery = 200 * time.Millisecond
 	// removalWithin bounds the wait for that. Key rotation waits a minute for a node that has just become unreachable.
 	removalWithin = 3 * time.Minute
+	// retireLevel is the level from which a removed agent stops its tasks.
+	retireLevel = 4
 )
 
 // removing is a run of `drover node remove`.
@@ -29,6 +31,8 @@ type removing struct {
 
 	c    *api.Client
 	plan *api.RemovalPlan
+	// oldAgent is set if the machine's agent does not stop its tasks when it is removed.
+	oldAgent bool
 }
 
 func newNodeRemove(a *app) *cobra.Command {
@@ -101,6 +105,13 @@ func (r *removing) run(ctx context.Context, name string) (err error) {
 
 // prepare shows the plan, asks, and drains the node.
 func (r *removing) prepare(ctx context.Context) error {
+	if r.plan.Client && !r.plan.Removed {
+		n, _, err := r.c.Node(ctx, r.plan.NodeID, api.QueryOptions{})
+		if err != nil {
+			return err
+		}
+		r.oldAgent = n.Node.Level < retireLevel
+	}
 	steps, err := r.planDrain(ctx)
 	if err != nil {
 		return err

@@ -32,11 +32,23 @@ func (r *removing) writePlan(w io.Writer, steps []state.DrainStep) error {
 	if p.Secure {
 		lines = append(lines, "Its key is revoked, and the gossip key is rotated.")
 	}
-	lines = append(lines, "Its agent stops its tasks and exits, now or when it next reaches a server.")
+	lines = append(lines, r.agentLine())
 	lines = append(lines, volumeLines(p)...)
 	_, err := fmt.Fprintf(w, "Removing %s (%s; %s, %s):\n  %s\n", p.Name, shortID(p.NodeID, false), role, status,
 		strings.Join(lines, "\n  "))
 	return err
+}
+
+// agentLine says what happens on the machine itself.
+func (r *removing) agentLine() string {
+	switch {
+	case !r.oldAgent:
+		return "Its agent stops its tasks and exits, now or when it next reaches a server."
+	case r.drains():
+		return "Its agent is of an older version, and exits with an error. Run `drover uninstall` there afterwards."
+	}
+	return "Warning: its agent is of an older version and does NOT stop its tasks, which keep running beside their " +
+		"replacements. Power the machine off, or run `drover uninstall` there."
 }
 
 func (r *removing) allocationLines(steps []state.DrainStep) []string {
