@@ -30,7 +30,7 @@ const (
 	sealedAgain = 2 * time.Second
 )
 
-var errNoWireGuard = errors.New("the kernel has no WireGuard: install the module wireguard and restart the agent")
+var errNoWireGuard = errors.New("the kernel has no WireGuard: install the module wireguard")
 
 // encryption is the state of the node's encryption. Network.mu guards it.
 type encryption struct {
@@ -83,8 +83,8 @@ func (n *Network) startEncryption() error {
 		if !errors.Is(err, errNoWireGuard) {
 			return err
 		}
-		n.cfg.Log.Warn("packets between allocations are not encrypted", "reason", err)
-		n.unencrypted = err.Error()
+		n.unencrypted = err.Error() + " and restart the agent"
+		n.cfg.Log.Warn("packets between allocations are not encrypted", "reason", n.unencrypted)
 	}
 	n.cfg.KeyFile, n.publicKey = "", ""
 	return n.removeSealed()
