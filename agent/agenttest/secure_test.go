@@ -163,3 +163,28 @@ func TestSecureByDefault(t *testing.T) {
 		}
 	})
 }
+
+// TestSecureWaitsForTheLastKeys: until an agent has fetched them, it accepts plaintext, and then closes it.
+func TestSecureWaitsForTheLastKeys(t *testing.T) {
+	inBubble(t, Options{Servers: 1, Clients: 3}, func(t *testing.T, c *Cluster) {
+		via := c.Nodes[0]
+		c.WaitStatus(via, state.NodeStatusReady, time.Minute, c.Nodes...)
+		if _, err := via.API.Secure(t.Context(), api.WriteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+			view, err := via.API.Keys(t.Context())
+			if err == nil && view.Secured && view.Step == "" && len(view.Waiting) == 0 {
+				break
+			}
+			if time.Since(began) > time.Minute {
+				t.Fatalf("not secure after a minute: %+v, %v", view, err)
+			}
+		}
+		for _, n := range c.Nodes {
+			if !n.agent.Secured() {
+				t.Errorf("%s still accepts plaintext", n.Name)
+			}
+		}
+	})
+}

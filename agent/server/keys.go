@@ -174,6 +174,7 @@ func (s *Server) Keys() *api.KeysView {
 	if view.Step != "" {
 		view.Waiting, view.Absent = s.withoutKeys(snap)
 	} else if view.Secured {
+		view.Waiting, _ = s.withoutKeys(snap) // the last step takes effect when agents have fetched its result
 		for _, id := range snap.Strangers() {
 			view.Absent = append(view.Absent, s.keysNode(snap, id))
 		}

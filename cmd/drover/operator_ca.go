@@ -71,6 +71,9 @@ func newCAStatus(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if v.Step == "" {
+				v.Waiting = nil // a node that has just joined is no unfinished rotation
+			}
 			return s.print(a.out, v, func(w io.Writer) error {
 				return facts(w, "Secure", yesNo(v.Secured), "Members", strconv.Itoa(v.Members),
 					"New Keys", keysStep(v.Step),

@@ -107,7 +107,7 @@ func (a *app) followKeys(ctx context.Context, c *api.Client, seen func(*api.Keys
 		case err != nil && (ctx.Err() != nil || time.Since(heard) > keysSilence || errors.Is(err, api.ErrForbidden)):
 			return nil, fmt.Errorf("%w\n  The servers go on by themselves; see `drover operator ca status`", err)
 		case err != nil:
-		case v.Step == "":
+		case v.Step == "" && len(v.Waiting) == 0:
 			return v, nil
 		case v.Step != step:
 			heard, remark, step = time.Now(), time.Now(), v.Step
