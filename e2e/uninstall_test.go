@@ -23,8 +23,10 @@ echo 0 >/proc/sys/net/ipv4/conf/all/accept_redirects
 nft 'add table ip other; add chain ip other forward { type filter hook forward priority 0; policy drop; }'`
 
 // describeMachine prints what Drover may change on a machine. A host's containerd keeps files of its own in /run.
+// The host's mounts there, which other tests add and remove, are listed although the machine's /run hides them.
 const describeMachine = `
-cut -d' ' -f2 /proc/mounts | grep "^$0/\|^/run/drover\|^/run/containerd"
+cut -d' ' -f2 /proc/mounts | grep "^$0/\|^/run/drover\|^/run/containerd" |
+  while read -r path; do [ ! -e "$path" ] || echo "$path"; done
 cut -d: -f1 /proc/net/dev
 cut -f1,2,8 /proc/net/route
 grep -o '[0-9.]\{7,\}$' /proc/net/fib_trie

@@ -27,7 +27,10 @@ func mountsIn(path string) ([]*mountinfo.Info, error) {
 		return nil, fmt.Errorf("look for mounts in %s: %w", path, err)
 	}
 	slices.Reverse(mounts)
-	return mounts, nil
+	return slices.DeleteFunc(mounts, func(m *mountinfo.Info) bool {
+		_, err := os.Lstat(m.Mountpoint)
+		return errors.Is(err, fs.ErrNotExist) // a later mount above it hides it
+	}), nil
 }
 
 func unmount(path string) error {
