@@ -92,6 +92,7 @@ func TestRequestsOutliveAgentAndEdge(t *testing.T) {
 	table := site(t)
 	_, end := n.agent(table)
 	n.until("a page answers", n.get("http"))
+	n.edge(0) // it serves a moment before the agent has installed it, and until then exits with the agent
 	stops := []func() int64{n.post("http"), n.post("https")}
 	end()
 	for range 2 {
@@ -118,6 +119,7 @@ func TestOldTableClosesNoPort(t *testing.T) {
 	table := site(t)
 	_, end := n.agent(table)
 	n.until("a page answers", n.get("http"))
+	n.edge(0)
 	stop := n.post("http")
 	t.Cleanup(func() { stop() })
 	end()
