@@ -38,7 +38,7 @@ test: deps-test build $(BIN)/hello ## the whole test suite; names what ran and w
 test-ui: ## try the web UI in Chromium, with real agents behind it; pictures of its pages go to bin/ui
 	@WITH_UI=1 bash dist/deps.sh
 	@WITH_TESTS=1 UI=required bash dist/ui.sh
-	@$(GO) build -o $(BIN)/ui-herd ./e2e/ui
+	@$(GO) build -o $(BIN)/ui-cluster ./e2e/ui
 	@cd ui && node --test --test-reporter=spec test/ui.test.mjs
 
 test-vm: ## install the package on two Debian machines under qemu: systemd, WireGuard, upgrade, reboot (SUITE=trixie)

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/simnet"
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simnet"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 // leader waits for the one server that a majority follows.

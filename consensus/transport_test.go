@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 // TestCloseWaitsForAHeartbeat: the store is closed after the transport, and raft panics when a heartbeat of a new term

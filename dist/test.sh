@@ -11,7 +11,7 @@ export RAPID_SEED=${RAPID_SEED:-1}
 real="./e2e/... ./runtime/containerd ./runtime/artifacts ./runtime/exec ./network/..."
 long="./agent/agenttest ./cmd/drover ./api/server"
 others=$(go list ./... | grep -vxF "$(go list $real $long ./internal/arch)")
-go run ./internal/testreport \
+go run ./internal/testing/testreport \
   <(go test -vet=off -timeout 20m -p 3 -json "$@" $real) \
   <(GOGC=400 go test -vet=off -timeout 20m -p 2 -json "$@" $long $others) \
   <(cd e2e/nomadclient && go test -vet=off -timeout 5m -json "$@" ./...)

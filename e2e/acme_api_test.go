@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 const apiHost = "drover.test"
@@ -25,7 +25,7 @@ const apiHost = "drover.test"
 func TestAPICertificate(t *testing.T) {
 	t.Parallel()
 	ca := &pebble{dir: t.TempDir()}
-	h := form(t, herd.Options{Servers: 2, Clients: 1, ServersOnly: true, Driver: herd.DriverExec,
+	h := form(t, testbed.Options{Servers: 2, Clients: 1, ServersOnly: true, Driver: testbed.DriverExec,
 		ConfigFor: func(host net.IP) string {
 			return fmt.Sprintf(`ingress {
   acme {
@@ -90,7 +90,7 @@ func (s *secure) apiBehindIngress(t *testing.T, roots *x509.CertPool) {
 }
 
 // orderForAPI tries twice: an order from before the name resolved may just be failing.
-func orderForAPI(t *testing.T, via *herd.Node) {
+func orderForAPI(t *testing.T, via *testbed.Node) {
 	t.Helper()
 	if _, err := via.Drover(t.Context(), "operator", "certificate", "add", apiHost); err != nil {
 		says(t, command(t, via, 0, "operator", "certificate", "add", apiHost), "has signed it")
@@ -98,7 +98,7 @@ func orderForAPI(t *testing.T, via *herd.Node) {
 }
 
 // apiCertificate returns the chain that a node's API presents.
-func apiCertificate(n *herd.Node, cfg *tls.Config) ([]*x509.Certificate, error) {
+func apiCertificate(n *testbed.Node, cfg *tls.Config) ([]*x509.Certificate, error) {
 	c, err := tls.Dial("tcp", net.JoinHostPort(n.IP.String(), "4646"), cfg)
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func apiCertificate(n *herd.Node, cfg *tls.Config) ([]*x509.Certificate, error) 
 }
 
 // servedByAPI waits until the servers present one certificate other than old, and returns its serial number.
-func servedByAPI(t *testing.T, roots *x509.CertPool, old string, servers []*herd.Node) (serial string) {
+func servedByAPI(t *testing.T, roots *x509.CertPool, old string, servers []*testbed.Node) (serial string) {
 	t.Helper()
 	eventually(t, 20*time.Second, "the servers present the certificate", func(context.Context) error {
 		for i, n := range servers {
@@ -127,7 +127,7 @@ func servedByAPI(t *testing.T, roots *x509.CertPool, old string, servers []*herd
 }
 
 // pinnedClientWorks: a client that trusts only the cluster's CA is still offered that CA's certificate under the name.
-func pinnedClientWorks(t *testing.T, n *herd.Node) {
+func pinnedClientWorks(t *testing.T, n *testbed.Node) {
 	t.Helper()
 	chain, err := apiCertificate(n, &tls.Config{InsecureSkipVerify: true})
 	if err != nil {

@@ -8,21 +8,21 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/state"
 )
 
 // TestOneAgent is about what users and their programs do wrong.
 func TestOneAgent(t *testing.T) {
 	t.Parallel()
-	n := form(t, herd.Options{Servers: 1, Driver: herd.DriverExec}).Nodes[0]
+	n := form(t, testbed.Options{Servers: 1, Driver: testbed.DriverExec}).Nodes[0]
 	t.Run("bad input", func(t *testing.T) { badInput(t, n) })
 	t.Run("tasks that misbehave", func(t *testing.T) { misbehave(t, n) })
 }
 
 // badInput hands an agent every kind of wrong job through the real command line: a clear message, an exit code, nothing
 // lost.
-func badInput(t *testing.T, n *herd.Node) {
+func badInput(t *testing.T, n *testbed.Node) {
 	hello := fmt.Sprintf("command = %q", env.hello)
 	plain := filepath.Join(t.TempDir(), "plain")
 	if err := os.WriteFile(plain, []byte("#!/bin/sh\n"), 0o644); err != nil {
@@ -73,14 +73,14 @@ func badInput(t *testing.T, n *herd.Node) {
 	})
 }
 
-func misbehave(t *testing.T, n *herd.Node) {
+func misbehave(t *testing.T, n *testbed.Node) {
 	t.Run("one that ignores SIGTERM is killed after its kill_timeout", func(t *testing.T) {
 		script := `trap "" TERM; while true; do sleep 0.1; done`
 		command(t, n, 0, "job", "run", work{
 			id: "stubborn", copies: 1, config: fmt.Sprintf("command = \"/bin/sh\"\nargs = [\"-c\", %q]",
 				script), task: `kill_timeout = "1500ms"`,
 		}.file(t))
-		if len(herd.Named(n.Processes(), "sh")) == 0 {
+		if len(testbed.Named(n.Processes(), "sh")) == 0 {
 			t.Fatal("it does not run")
 		}
 		start := time.Now()
@@ -88,7 +88,7 @@ func misbehave(t *testing.T, n *herd.Node) {
 		if took := time.Since(start); took < 1500*time.Millisecond || took > busy*5*time.Second {
 			t.Errorf("stopping took %s, want 1.5 s and a little", took)
 		}
-		if left := herd.Named(n.Processes(), "sh"); len(left) > 0 {
+		if left := testbed.Named(n.Processes(), "sh"); len(left) > 0 {
 			t.Errorf("still there: %v", left)
 		}
 		x, err := onlyAlloc(t.Context(), n, "stubborn")
@@ -128,7 +128,7 @@ func misbehave(t *testing.T, n *herd.Node) {
 	})
 	t.Run("stopped jobs leave no process", func(t *testing.T) {
 		command(t, n, 0, "job", "stop", "port")
-		if left := herd.Named(n.Processes(), "sh"); len(left) > 0 {
+		if left := testbed.Named(n.Processes(), "sh"); len(left) > 0 {
 			t.Errorf("still there: %v", left)
 		}
 	})

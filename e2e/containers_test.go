@@ -17,7 +17,7 @@ import (
 	"github.com/containerd/containerd/v2/client"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/state"
 )
 
@@ -26,15 +26,15 @@ const copies = 6
 
 // story is one herd with containers, and what befalls it.
 type story struct {
-	h      *herd.Herd
+	h      *testbed.Testbed
 	image  string
-	before map[*herd.Node]map[string]bool // what was on the nodes before there was work
+	before map[*testbed.Node]map[string]bool // what was on the nodes before there was work
 }
 
 // TestHerdOnEmbeddedContainerd tells all that may befall nodes with containers.
 func TestHerdOnEmbeddedContainerd(t *testing.T) {
 	t.Parallel()
-	s := begin(t, herd.Options{Servers: 3, Driver: herd.DriverContainerd})
+	s := begin(t, testbed.Options{Servers: 3, Driver: testbed.DriverContainerd})
 	inTurn(t, []chapter{
 		{"containers run and answer", s.run},
 		{"files come from templates", s.templates},
@@ -55,7 +55,7 @@ func TestHerdOnDebiansContainerd(t *testing.T) {
 	if err != nil {
 		t.Skip("needs Debian's package containerd:", err)
 	}
-	s := begin(t, herd.Options{Servers: 1, Clients: 1, Driver: herd.DriverContainerd, Containerd: path})
+	s := begin(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd, Containerd: path})
 	inTurn(t, []chapter{
 		{"containers run and answer", s.run},
 		{"an exit without containerd is no success", s.exitUnseen},
@@ -71,7 +71,7 @@ func TestHerdOnTheHostsContainerd(t *testing.T) {
 		t.Skip("needs Debian's package containerd:", err)
 	}
 	socket := startContainerd(t, path)
-	h := form(t, herd.Options{Servers: 1, Clients: 1, Driver: herd.DriverContainerd, HostContainerd: socket})
+	h := form(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd, HostContainerd: socket})
 	s := &story{h: h, image: filepath.Join(h.Dir, "hello.tar")} // where Destroy looks for images to remove
 	if err := os.Rename(helloImage(t), s.image); err != nil {
 		t.Fatal(err)
@@ -96,7 +96,7 @@ func TestHerdOnTheHostsContainerd(t *testing.T) {
 // startContainerd stands for the host's daemon: one of the test's own, beside that of the host.
 func startContainerd(t *testing.T, path string) (socket string) {
 	t.Helper()
-	if !herd.Inside() || herd.OuterUID() != 0 {
+	if !testbed.Inside() || testbed.OuterUID() != 0 {
 		t.Skip("containers need root")
 	}
 	dir, err := os.MkdirTemp("", "drover-e2e-ctrd-")
@@ -115,7 +115,7 @@ func startContainerd(t *testing.T, path string) (socket string) {
 			t.Error(err)
 		}
 		_ = cmd.Wait() // killed
-		if err := errors.Join(herd.RemoveTraces(dir), os.RemoveAll(dir)); err != nil {
+		if err := errors.Join(testbed.RemoveTraces(dir), os.RemoveAll(dir)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -129,8 +129,8 @@ func startContainerd(t *testing.T, path string) (socket string) {
 	return socket
 }
 
-func begin(t *testing.T, o herd.Options) *story {
-	s := &story{h: form(t, o), image: helloImage(t), before: map[*herd.Node]map[string]bool{}}
+func begin(t *testing.T, o testbed.Options) *story {
+	s := &story{h: form(t, o), image: helloImage(t), before: map[*testbed.Node]map[string]bool{}}
 	for _, n := range s.h.Nodes {
 		s.before[n] = traces(n)
 	}
@@ -230,7 +230,7 @@ func (s *story) killAgent(t *testing.T) {
 func (s *story) exitUnseen(t *testing.T) {
 	victim, other := s.h.Nodes[len(s.h.Nodes)-1], s.h.Nodes[0]
 	jobs := []string{"task-killed", "shim-killed"}
-	processes := map[string]herd.Process{}
+	processes := map[string]testbed.Process{}
 	for _, id := range jobs {
 		file := work{id: id, kind: "batch", copies: 1, image: s.image, node: victim.Name, group: never}.file(t)
 		command(t, other, 0, "job", "run", "--detach", file)
@@ -286,7 +286,7 @@ func (s *story) exitUnseen(t *testing.T) {
 	eventually(t, 10*time.Second, "every allocation answers", answers("hello", copies, other, nil))
 }
 
-func (s *story) killDaemon(t *testing.T, n *herd.Node) {
+func (s *story) killDaemon(t *testing.T, n *testbed.Node) {
 	t.Helper()
 	for _, p := range n.Processes() {
 		if len(p.Args) > 1 && p.Args[1] == "containerd" {
@@ -384,7 +384,7 @@ func (s *story) death(t *testing.T) {
 }
 
 // well is a condition: the agent says that it is well in all its roles.
-func well(n *herd.Node) func(context.Context) error {
+func well(n *testbed.Node) func(context.Context) error {
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/state"
 )
 
@@ -16,7 +16,7 @@ import (
 // larger than the limit, and does not count.
 func TestWritableLayerCounts(t *testing.T) {
 	t.Parallel()
-	n := form(t, herd.Options{Servers: 1, Driver: herd.DriverContainerd}).Nodes[0]
+	n := form(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd}).Nodes[0]
 	image := helloImage(t)
 	limit := never + "\nephemeral_disk { size = 3 }\n"
 	command(t, n, 0, "job", "run", work{id: "limited", copies: 1, image: image, group: limit,

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // TestDoctor blocks ports with real firewall rules, between two nodes other than the one that is asked.
@@ -21,7 +21,7 @@ func TestDoctor(t *testing.T) {
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs nft")
 	}
-	h := form(t, herd.Options{Servers: 1, Clients: 2, Driver: herd.DriverExec})
+	h := form(t, testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec})
 	via, from, to := h.Nodes[0], h.Nodes[1], h.Nodes[2]
 	sh := func(script string) {
 		t.Helper()

@@ -15,13 +15,13 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // tapEncrypted starts counting the packets of a herd that must encrypt. It returns nil if the user cannot run one.
-func tapEncrypted(t *testing.T, h *herd.Herd) *herd.Tap {
+func tapEncrypted(t *testing.T, h *testbed.Testbed) *testbed.Tap {
 	t.Helper()
-	if err := h.CheckEncryption(); err != nil && herd.OuterUID() != 0 {
+	if err := h.CheckEncryption(); err != nil && testbed.OuterUID() != 0 {
 		return nil
 	} else if err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func tapEncrypted(t *testing.T, h *herd.Herd) *herd.Tap {
 	return tap
 }
 
-func onlyEncrypted(t *testing.T, tap *herd.Tap) {
+func onlyEncrypted(t *testing.T, tap *testbed.Tap) {
 	t.Helper()
 	if tap == nil {
 		t.Skip("encryption needs the kernel's WireGuard, or wireguard-go and /dev/net/tun")
@@ -47,13 +47,13 @@ func onlyEncrypted(t *testing.T, tap *herd.Tap) {
 // encrypted is two nodes that encrypt, each with an allocation.
 type encrypted struct {
 	networked
-	tap *herd.Tap
+	tap *testbed.Tap
 }
 
 // TestEncryption: the pod network stays encrypted until an operator turns that off.
 func TestEncryption(t *testing.T) {
 	t.Parallel()
-	h := form(t, herd.Options{Servers: 1, Clients: 1, Driver: herd.DriverExec})
+	h := form(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec})
 	s := &encrypted{networked{h: h, via: h.Nodes[0]}, tapEncrypted(t, h)}
 	if s.tap == nil {
 		t.Skip(h.CheckEncryption())
@@ -98,7 +98,7 @@ func (s *encrypted) connected(t *testing.T) {
 }
 
 // restartAgent kills the second node's agent, changes something, and waits for the next agent.
-func (s *encrypted) restartAgent(t *testing.T, change func(*herd.Node) error) {
+func (s *encrypted) restartAgent(t *testing.T, change func(*testbed.Node) error) {
 	t.Helper()
 	n := s.h.Nodes[1]
 	if err := errors.Join(n.KillAgent(t.Context()), change(n), n.StartAgent()); err != nil {
@@ -108,9 +108,9 @@ func (s *encrypted) restartAgent(t *testing.T, change func(*herd.Node) error) {
 }
 
 func (s *encrypted) restart(t *testing.T) {
-	s.restartAgent(t, func(*herd.Node) error { return nil })
+	s.restartAgent(t, func(*testbed.Node) error { return nil })
 	s.connected(t)
-	s.restartAgent(t, func(n *herd.Node) error {
+	s.restartAgent(t, func(n *testbed.Node) error {
 		return os.Truncate(n.Path(filepath.Join(n.Dir, "data", "client", "network.key")), 0)
 	})
 	s.connected(t)
@@ -119,15 +119,15 @@ func (s *encrypted) restart(t *testing.T) {
 // linkLost takes WireGuard from a node. A link of another kind under its name does that on every kernel.
 func (s *encrypted) linkLost(t *testing.T) {
 	n := s.h.Nodes[1]
-	other := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: herd.WireGuardLink}}
+	other := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: testbed.WireGuardLink}}
 	remove := func() error {
-		return herd.Within(n.Network(), func() error {
-			return netlink.LinkDel(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: herd.WireGuardLink}})
+		return testbed.Within(n.Network(), func() error {
+			return netlink.LinkDel(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: testbed.WireGuardLink}})
 		})
 	}
 	s.h.NoWireGuardGo = true
-	s.restartAgent(t, func(n *herd.Node) error {
-		return errors.Join(remove(), herd.Within(n.Network(), func() error { return netlink.LinkAdd(other) }))
+	s.restartAgent(t, func(n *testbed.Node) error {
+		return errors.Join(remove(), testbed.Within(n.Network(), func() error { return netlink.LinkAdd(other) }))
 	})
 	s.h.NoWireGuardGo = false
 	s.health(t, false, "m2: can no longer encrypt")
@@ -156,7 +156,7 @@ func (s *encrypted) smallMTU(t *testing.T) {
 	command(t, s.via, 0, strings.Fields(fix[1])...)
 	for _, p := range s.pods {
 		eventually(t, 20*time.Second, "the running allocation has the MTU", func(context.Context) error {
-			return herd.Within(p.netns, func() error {
+			return testbed.Within(p.netns, func() error {
 				eth, err := net.InterfaceByName("eth0")
 				if err == nil && eth.MTU != mtu {
 					err = fmt.Errorf("it has %d", eth.MTU)

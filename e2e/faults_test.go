@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // agentLog is what a node's agent has said.
-func agentLog(t *testing.T, n *herd.Node) string {
+func agentLog(t *testing.T, n *testbed.Node) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(n.Dir, "agent.log"))
 	if err != nil {
@@ -26,7 +26,7 @@ func agentLog(t *testing.T, n *herd.Node) string {
 // TestDataDirectories is about what an agent finds, or does not find, on its disk.
 func TestDataDirectories(t *testing.T) {
 	t.Parallel()
-	h := form(t, herd.Options{Servers: 1, Clients: 2, Driver: herd.DriverExec})
+	h := form(t, testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec})
 	server, first, second := h.Nodes[0], h.Nodes[1], h.Nodes[2]
 	command(t, server, 0, "job", "run", work{id: "hello", copies: 6}.file(t))
 
@@ -136,7 +136,7 @@ func TestDiskFull(t *testing.T) {
 
 func fillDisk(t *testing.T, dir string) {
 	t.Parallel()
-	h := form(t, herd.Options{Servers: 1, Driver: herd.DriverExec, Prepare: func(n *herd.Node) error {
+	h := form(t, testbed.Options{Servers: 1, Driver: testbed.DriverExec, Prepare: func(n *testbed.Node) error {
 		data := filepath.Join(n.Dir, dir)
 		if err := os.MkdirAll(data, 0o700); err != nil {
 			return err

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/state"
 )
 
@@ -65,7 +65,7 @@ func imageJob(t *testing.T, id string, copies int, image string) string {
 }
 
 // fetching are the bytes that a node has of parts that are not whole.
-func fetching(n *herd.Node) (sum int64) {
+func fetching(n *testbed.Node) (sum int64) {
 	parts, err := filepath.Glob(filepath.Join(n.Dir,
 		"data/containerd/root/io.containerd.content.v1.content/ingest/*/data"))
 	if err != nil {
@@ -80,7 +80,7 @@ func fetching(n *herd.Node) (sum int64) {
 }
 
 // holdersOf are the names of the nodes that have an image, by the cluster's word.
-func holdersOf(ctx context.Context, n *herd.Node, ref string) (map[string]bool, error) {
+func holdersOf(ctx context.Context, n *testbed.Node, ref string) (map[string]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	v, _, err := n.API.Image(ctx, ref, api.QueryOptions{})
@@ -95,7 +95,7 @@ func holdersOf(ctx context.Context, n *herd.Node, ref string) (map[string]bool, 
 }
 
 // midTransfer waits until a node without the image has some of it and not all.
-func midTransfer(t *testing.T, h *herd.Herd, holders map[string]bool) {
+func midTransfer(t *testing.T, h *testbed.Testbed, holders map[string]bool) {
 	t.Helper()
 	for start := time.Now(); time.Since(start) < 30*time.Second; {
 		for _, n := range h.Nodes {
@@ -113,7 +113,7 @@ func midTransfer(t *testing.T, h *herd.Herd, holders map[string]bool) {
 // killed while it serves. What else can happen on the way is tried in agent/agenttest.
 func TestImagesWithoutARegistry(t *testing.T) {
 	t.Parallel()
-	h := form(t, herd.Options{Servers: 3, Clients: 2, Driver: herd.DriverContainerd})
+	h := form(t, testbed.Options{Servers: 3, Clients: 2, Driver: testbed.DriverContainerd})
 	ask, source := h.Nodes[0], h.Nodes[3]
 
 	t.Run("what is no image leaves nothing on any node", func(t *testing.T) { refuseImports(t, h.Nodes[2:4]) })
@@ -169,7 +169,7 @@ func TestImagesWithoutARegistry(t *testing.T) {
 }
 
 // unharmed fails when an allocation on another node than the killed one failed or was started twice.
-func unharmed(t *testing.T, ask *herd.Node, job string, killed *herd.Node) {
+func unharmed(t *testing.T, ask *testbed.Node, job string, killed *testbed.Node) {
 	t.Helper()
 	allocs, err := allocations(t.Context(), ask, job)
 	if err != nil {
@@ -183,7 +183,7 @@ func unharmed(t *testing.T, ask *herd.Node, job string, killed *herd.Node) {
 }
 
 // largestBlob is the size of the largest part of any image on a node.
-func largestBlob(n *herd.Node) (largest int64) {
+func largestBlob(n *testbed.Node) (largest int64) {
 	blobs, err := filepath.Glob(filepath.Join(n.Dir,
 		"data/containerd/root/io.containerd.content.v1.content/blobs/sha256/*"))
 	if err != nil {
@@ -198,7 +198,7 @@ func largestBlob(n *herd.Node) (largest int64) {
 }
 
 // refuseImports sends what is no image to nodes, through the last of them.
-func refuseImports(t *testing.T, nodes []*herd.Node) {
+func refuseImports(t *testing.T, nodes []*testbed.Node) {
 	ask := nodes[len(nodes)-1]
 	whole, err := os.ReadFile(bigImage(t, 8<<20, "app:1", 5))
 	if err != nil {

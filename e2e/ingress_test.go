@@ -15,13 +15,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // ingress is about requests from outside: each node leads them to every allocation, also while an agent is killed, and
 // then a whole machine.
 func (s *serving) ingress(t *testing.T) {
-	if herd.OuterUID() != 0 {
+	if testbed.OuterUID() != 0 {
 		t.Skip("port 80 needs root")
 	}
 	w := work{id: "site", kind: "system", copies: 1, group: `service {
@@ -122,7 +122,7 @@ func (s *serving) streams(t *testing.T) {
 }
 
 // edgeMemory is the most that the process which answers at a node has had, in KiB.
-func edgeMemory(t *testing.T, n *herd.Node) (most int) {
+func edgeMemory(t *testing.T, n *testbed.Node) (most int) {
 	t.Helper()
 	for _, p := range n.Processes() {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID))
@@ -162,7 +162,7 @@ func (s *serving) share(t *testing.T) {
 	var canary, failed atomic.Int64
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: each}}
 	defer client.CloseIdleConnections()
-	version := func(n *herd.Node) (string, error) {
+	version := func(n *testbed.Node) (string, error) {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.IP.String(), nil)
 		if err != nil {
 			return "", err
@@ -208,7 +208,7 @@ func (s *serving) share(t *testing.T) {
 }
 
 // visit asks nodes for a page until stop is called, which says how often, and reports every failure.
-func (s *serving) visit(t *testing.T, nodes ...*herd.Node) (stop func() int64) {
+func (s *serving) visit(t *testing.T, nodes ...*testbed.Node) (stop func() int64) {
 	t.Helper()
 	var over atomic.Bool
 	var asked atomic.Int64

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 func (s *isolation) limits(t *testing.T) {
@@ -77,7 +77,7 @@ func (s *isolation) hosts(t *testing.T) {
 
 	// An operator gives the tenant the ports of the API and of a host process.
 	var listener net.Listener
-	if err := herd.Within(s.server.Network(), func() (err error) {
+	if err := testbed.Within(s.server.Network(), func() (err error) {
 		listener, err = net.Listen("tcp", ":2222")
 		return err
 	}); err != nil {

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/image"
 )
 
 // Everything of the victim has canary in its name or content.
@@ -26,8 +26,8 @@ const (
 
 // isolation is a cluster in which the restricted namespace shop runs beside the victim's namespace bank.
 type isolation struct {
-	h              *herd.Herd
-	server, worker *herd.Node
+	h              *testbed.Testbed
+	server, worker *testbed.Node
 	home           string // of the tenant, who has logged in
 	probe          string // the program
 	privateImage   string // that only the victim has a login for
@@ -38,7 +38,7 @@ type isolation struct {
 func TestIsolation(t *testing.T) {
 	t.Parallel()
 	s := &isolation{home: t.TempDir()}
-	s.h = form(t, herd.Options{Servers: 1, Clients: 1, Driver: herd.DriverContainerd,
+	s.h = form(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd,
 		ConfigFor: func(host net.IP) string {
 			return fmt.Sprintf(`drivers {
   containerd {

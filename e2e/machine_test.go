@@ -18,12 +18,12 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/state"
 )
 
 // allocations of a job, newest first, asked of one node.
-func allocations(ctx context.Context, n *herd.Node, job string) ([]api.AllocListItem, error) {
+func allocations(ctx context.Context, n *testbed.Node, job string) ([]api.AllocListItem, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	allocs, _, err := n.API.JobAllocations(ctx, job, api.QueryOptions{})
@@ -31,7 +31,7 @@ func allocations(ctx context.Context, n *herd.Node, job string) ([]api.AllocList
 }
 
 // running are the allocations of a job that are wanted and run, by ID.
-func running(ctx context.Context, n *herd.Node, job string) (map[string]api.AllocListItem, error) {
+func running(ctx context.Context, n *testbed.Node, job string) (map[string]api.AllocListItem, error) {
 	allocs, err := allocations(ctx, n, job)
 	out := map[string]api.AllocListItem{}
 	for _, x := range allocs {
@@ -43,7 +43,7 @@ func running(ctx context.Context, n *herd.Node, job string) (map[string]api.Allo
 }
 
 // onlyAlloc is the one allocation of a job.
-func onlyAlloc(ctx context.Context, n *herd.Node, job string) (api.AllocListItem, error) {
+func onlyAlloc(ctx context.Context, n *testbed.Node, job string) (api.AllocListItem, error) {
 	allocs, err := allocations(ctx, n, job)
 	if err == nil && len(allocs) != 1 {
 		err = fmt.Errorf("job %s has %d allocations, want 1", job, len(allocs))
@@ -55,7 +55,7 @@ func onlyAlloc(ctx context.Context, n *herd.Node, job string) (api.AllocListItem
 }
 
 // becomes waits until the one allocation of a job has a status, and returns it.
-func becomes(t *testing.T, n *herd.Node, job, status string) (x api.AllocListItem) {
+func becomes(t *testing.T, n *testbed.Node, job, status string) (x api.AllocListItem) {
 	t.Helper()
 	eventually(t, 20*time.Second, job, func(ctx context.Context) (err error) {
 		if x, err = onlyAlloc(ctx, n, job); err == nil && x.ClientStatus != status {
@@ -92,7 +92,7 @@ func count(x api.AllocListItem, event string) int {
 
 // answers asks every running allocation over HTTP and fails unless all of a job answer with the allocation that they
 // are.
-func answers(job string, copies int, ask *herd.Node, not *herd.Node) func(context.Context) error {
+func answers(job string, copies int, ask *testbed.Node, not *testbed.Node) func(context.Context) error {
 	return func(ctx context.Context) error {
 		live, err := running(ctx, ask, job)
 		if err != nil {
@@ -136,20 +136,20 @@ func get(ctx context.Context, url string) (r reply, err error) {
 }
 
 // hellos are the allocations on a node: process, named for ever → its allocation.
-func hellos(n *herd.Node) map[string]string {
+func hellos(n *testbed.Node) map[string]string {
 	out := map[string]string{}
-	for _, p := range herd.Named(n.Processes(), "hello") {
+	for _, p := range testbed.Named(n.Processes(), "hello") {
 		out[fmt.Sprintf("%d started at tick %d", p.PID, p.Start)] = envOf(p.PID, "DROVER_ALLOC_ID")
 	}
 	return out
 }
 
 // helloOf is the process of an allocation on a node.
-func helloOf(t *testing.T, n *herd.Node, alloc string) (hello herd.Process) {
+func helloOf(t *testing.T, n *testbed.Node, alloc string) (hello testbed.Process) {
 	t.Helper()
 	// runc says that a task has started before the task's program has taken its process over.
 	eventually(t, 10*time.Second, "the allocation's program runs", func(context.Context) error {
-		for _, p := range herd.Named(n.Processes(), "hello") {
+		for _, p := range testbed.Named(n.Processes(), "hello") {
 			if envOf(p.PID, "DROVER_ALLOC_ID") == alloc {
 				hello = p
 				return nil
@@ -194,7 +194,7 @@ func parentOf(t *testing.T, pid int) int {
 }
 
 // lastLine checks that the numbered lines of an allocation's log follow each other from 1, and returns the last.
-func lastLine(ctx context.Context, n *herd.Node, alloc string) (last int, err error) {
+func lastLine(ctx context.Context, n *testbed.Node, alloc string) (last int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	body, err := n.API.Logs(ctx, api.LogsRequest{AllocID: alloc, Type: api.LogStdout, Origin: api.LogFromStart})
@@ -224,7 +224,7 @@ func lastLine(ctx context.Context, n *herd.Node, alloc string) (last int, err er
 
 // traces is everything on a node that allocations could leave behind: what a node without work has of it is the
 // baseline.
-func traces(n *herd.Node) map[string]bool {
+func traces(n *testbed.Node) map[string]bool {
 	out := map[string]bool{}
 	for _, p := range n.Processes() {
 		name := filepath.Base(p.Args[0])
@@ -274,7 +274,7 @@ func traces(n *herd.Node) map[string]bool {
 // nothingLeft is a condition: the nodes have no more than they had before there was work. The directory of an
 // allocation that has ended stays for its logs for as long as the cluster remembers it, without secrets. Unpacked
 // images stay in their cache.
-func nothingLeft(before map[*herd.Node]map[string]bool) func(context.Context) error {
+func nothingLeft(before map[*testbed.Node]map[string]bool) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for n, had := range before {
 			var left []string
@@ -293,7 +293,7 @@ func nothingLeft(before map[*herd.Node]map[string]bool) func(context.Context) er
 
 // remembered reports whether a trace is the directory of an allocation that has ended and that the cluster can still
 // show.
-func remembered(ctx context.Context, n *herd.Node, what string) bool {
+func remembered(ctx context.Context, n *testbed.Node, what string) bool {
 	dir, ok := strings.CutPrefix(what, "alloc directory ")
 	if !ok {
 		return false

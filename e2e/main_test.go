@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/image"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // binaries are what the tests run.
@@ -27,7 +27,7 @@ var env binaries
 const together = "3"
 
 func TestMain(m *testing.M) {
-	if err := herd.Main(true); err != nil {
+	if err := testbed.Main(true); err != nil {
 		env.refusal = err.Error()
 	}
 	os.Exit(run(m))
@@ -61,12 +61,12 @@ func run(m *testing.M) int {
 }
 
 // form makes a cluster and waits until it is whole. The test's end ends it and fails when something of it is left.
-func form(t *testing.T, o herd.Options) *herd.Herd {
+func form(t *testing.T, o testbed.Options) *testbed.Testbed {
 	t.Helper()
-	if !herd.Inside() {
+	if !testbed.Inside() {
 		t.Skip("needs the right to make namespaces (root, or user namespaces):", env.refusal)
 	}
-	if o.Driver == herd.DriverContainerd && herd.OuterUID() != 0 {
+	if o.Driver == testbed.DriverContainerd && testbed.OuterUID() != 0 {
 		t.Skip("containers need root")
 	}
 	dir, err := os.MkdirTemp("", "drover-e2e-") // short: a socket's path has 107 bytes
@@ -74,9 +74,9 @@ func form(t *testing.T, o herd.Options) *herd.Herd {
 		t.Fatal(err)
 	}
 	o.Dir, o.Drover = dir, env.drover
-	h, err := herd.New(o)
+	h, err := testbed.New(o)
 	if err != nil {
-		t.Fatal(errors.Join(err, herd.RemoveTraces(dir), os.RemoveAll(dir)))
+		t.Fatal(errors.Join(err, testbed.RemoveTraces(dir), os.RemoveAll(dir)))
 	}
 	t.Cleanup(func() {
 		for _, n := range h.Nodes { // agents survive them, so nothing else would tell
@@ -158,7 +158,7 @@ func eventually(t *testing.T, timeout time.Duration, what string, check func(con
 }
 
 // command runs the command line against a node and checks its exit code.
-func command(t *testing.T, n *herd.Node, wantCode int, args ...string) string {
+func command(t *testing.T, n *testbed.Node, wantCode int, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

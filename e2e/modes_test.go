@@ -17,7 +17,7 @@ import (
 	"github.com/miekg/dns"
 	"github.com/vishvananda/netlink"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/state"
 )
 
@@ -31,11 +31,11 @@ client {
 `
 
 // narrow has the second machine's link take smaller packets than the others', as one inside a tunnel does.
-func narrow(n *herd.Node) error {
+func narrow(n *testbed.Node) error {
 	if n.Name != "m2" {
 		return nil
 	}
-	return herd.Within(n.Network(), func() error {
+	return testbed.Within(n.Network(), func() error {
 		eth, err := netlink.LinkByName("eth0")
 		if err != nil {
 			return err
@@ -60,7 +60,7 @@ func send(ctx context.Context, from, to pod, size int64) (got int64, err error) 
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	var l net.Listener
-	if err := herd.Within(to.netns, func() (err error) {
+	if err := testbed.Within(to.netns, func() (err error) {
 		l, err = new(net.ListenConfig).Listen(ctx, "tcp4", to.Ports[0].AllocIP+":0")
 		return err
 	}); err != nil {
@@ -76,7 +76,7 @@ func send(ctx context.Context, from, to pod, size int64) (got int64, err error) 
 			got, _ = io.Copy(io.Discard, c) // what is missing says enough
 		}
 	})
-	err = herd.Within(from.netns, func() error {
+	err = testbed.Within(from.netns, func() error {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp4", l.Addr().String())
 		if err != nil {
 			return err
@@ -149,7 +149,7 @@ func (s *networked) modes(t *testing.T) {
 	command(t, s.via, 0, "job", "stop", "--purge", "modes")
 }
 
-func (s *networked) node(name string) *herd.Node {
+func (s *networked) node(name string) *testbed.Node {
 	for _, n := range s.h.Nodes {
 		if n.Name == name {
 			return n
@@ -168,7 +168,7 @@ func isAlone(ctx context.Context, netns, id string, node net.IP) error {
 	return nil
 }
 
-func isLocal(ctx context.Context, n *herd.Node, id string) error {
+func isLocal(ctx context.Context, n *testbed.Node, id string) error {
 	if got, err := ask(ctx, n.Network(), "127.0.0.1:8081"); err != nil || got.Alloc != id {
 		return fmt.Errorf("on its node's loopback, it answers %+v, %w", got, err)
 	}
@@ -182,7 +182,7 @@ func isLocal(ctx context.Context, n *herd.Node, id string) error {
 
 // habits are job files of people who know Docker's ports.
 func (s *networked) habits(t *testing.T) {
-	if s.h.Driver != herd.DriverContainerd {
+	if s.h.Driver != testbed.DriverContainerd {
 		t.Skip("needs containers")
 	}
 	run := func(file string) string {
@@ -205,10 +205,10 @@ func (s *networked) habits(t *testing.T) {
 
 // namesWeb asks a node's resolver once for the service. Without containers, there is none.
 func (s *networked) namesWeb(netns string) error {
-	if s.h.Driver != herd.DriverContainerd {
+	if s.h.Driver != testbed.DriverContainerd {
 		return nil
 	}
-	return herd.Within(netns, func() error {
+	return testbed.Within(netns, func() error {
 		q := new(dns.Msg).SetQuestion("web.default.drover.internal.", dns.TypeA)
 		a, _, err := (&dns.Client{Timeout: 10 * time.Second}).Exchange(q, state.ResolverAddr+":53")
 		if err == nil && (len(a.Answer) != 1 || !strings.HasPrefix(s.web, a.Answer[0].(*dns.A).A.String()+":")) {
@@ -219,7 +219,7 @@ func (s *networked) namesWeb(netns string) error {
 }
 
 // upgrade ends a node's agent and starts another version.
-func upgrade(t *testing.T, n *herd.Node) {
+func upgrade(t *testing.T, n *testbed.Node) {
 	t.Helper()
 	from, err := os.Open(env.drover)
 	if err != nil {

@@ -11,14 +11,14 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/state"
 )
 
 // TestNetworkManager: what a network manager removes returns while the allocation keeps running, and a node that
 // cannot have its pod network is reported until it has recovered.
 func TestNetworkManager(t *testing.T) {
-	h := form(t, herd.Options{Servers: 1, ServersOnly: true, Clients: 1, Driver: herd.DriverExec,
+	h := form(t, testbed.Options{Servers: 1, ServersOnly: true, Clients: 1, Driver: testbed.DriverExec,
 		Config: fmt.Sprintf("ingress {\n  address = %q\n}\n", sharedAddr)})
 	via, n := h.Nodes[0], h.Nodes[1]
 	reachShared(t, h)
@@ -48,7 +48,8 @@ func TestNetworkManager(t *testing.T) {
 		return err
 	}
 	eventually(t, 20*time.Second, "the floating IP responds", responds)
-	for _, d := range []herd.Damage{herd.RemoveAddresses, herd.RemoveRoutes | herd.LinksDown, herd.AllDamage} {
+	for _, d := range []testbed.Damage{testbed.RemoveAddresses, testbed.RemoveRoutes | testbed.LinksDown,
+		testbed.AllDamage} {
 		if err := n.DamageNetwork(d); err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +59,7 @@ func TestNetworkManager(t *testing.T) {
 	// The overlay's link cannot be set up while another program has its port.
 	var other net.PacketConn
 	eventually(t, 15*time.Second, "the port is taken", func(context.Context) error {
-		return errors.Join(n.DamageNetwork(herd.LinksDown), herd.Within(n.Network(), func() (err error) {
+		return errors.Join(n.DamageNetwork(testbed.LinksDown), testbed.Within(n.Network(), func() (err error) {
 			other, err = net.ListenPacket("udp4", fmt.Sprint(":", state.OverlayPort))
 			return err
 		}))
@@ -72,7 +73,7 @@ func TestNetworkManager(t *testing.T) {
 
 	command(t, via, 0, "job", "stop", "--purge", "db")
 	vpn := &netlink.Route{Dst: netlink.NewIPNet(net.IPv4(10, 100, 0, 1).To4()), LinkIndex: 1}
-	if err := herd.Within(n.Network(), func() error { return netlink.RouteAdd(vpn) }); err != nil {
+	if err := testbed.Within(n.Network(), func() error { return netlink.RouteAdd(vpn) }); err != nil {
 		t.Fatal(err)
 	}
 	healthShows(t, via, n.Name+": has a problem with its pod network", "10.100.0.1/32")
@@ -80,14 +81,14 @@ func TestNetworkManager(t *testing.T) {
 		t.Fatal(err)
 	}
 	healthShows(t, via, n.Name+": has no pod network", "10.100.0.1/32")
-	if err := herd.Within(n.Network(), func() error { return netlink.RouteDel(vpn) }); err != nil {
+	if err := testbed.Within(n.Network(), func() error { return netlink.RouteDel(vpn) }); err != nil {
 		t.Fatal(err)
 	}
 	healthShows(t, via, "All is well")
 }
 
 // healthShows waits until the output of `drover health` has all parts.
-func healthShows(t *testing.T, via *herd.Node, parts ...string) {
+func healthShows(t *testing.T, via *testbed.Node, parts ...string) {
 	t.Helper()
 	eventually(t, 30*time.Second, "health shows "+parts[0], func(ctx context.Context) error {
 		out, err := via.Drover(ctx, "health")

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/state"
 )
 
@@ -55,8 +55,8 @@ const webJob = `job "web" {
 
 // networked is a herd whose allocations have addresses of their own.
 type networked struct {
-	h    *herd.Herd
-	via  *herd.Node
+	h    *testbed.Testbed
+	via  *testbed.Node
 	pods map[string]pod // by the name of their node
 	web  string         // the service's address and port
 
@@ -70,11 +70,11 @@ type pod struct {
 
 // TestNetwork: allocations have addresses of their own, and answer at their node's published ports.
 func TestNetwork(t *testing.T) {
-	o := herd.Options{Servers: 1, Clients: 2, Driver: herd.DriverExec, Config: localhost, Prepare: narrow}
+	o := testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec, Config: localhost, Prepare: narrow}
 	job, image := fmt.Sprintf(webJob, "exec", "command", env.hello), ""
-	if herd.OuterUID() == 0 {
+	if testbed.OuterUID() == 0 {
 		image = helloImage(t)
-		o.Driver, job = herd.DriverContainerd, fmt.Sprintf(webJob, "docker", "image", "file://"+image)
+		o.Driver, job = testbed.DriverContainerd, fmt.Sprintf(webJob, "docker", "image", "file://"+image)
 	}
 	s := &networked{h: form(t, o), image: image}
 	s.via = s.h.Nodes[0]
@@ -257,7 +257,7 @@ func (s *networked) refused(t *testing.T, job string) {
 	all := slices.Collect(maps.Values(live))
 	for i, to := range all {
 		from := all[(i+1)%len(all)]
-		node := s.h.Nodes[slices.IndexFunc(s.h.Nodes, func(n *herd.Node) bool { return n.Name == from.NodeName })]
+		node := s.h.Nodes[slices.IndexFunc(s.h.Nodes, func(n *testbed.Node) bool { return n.Name == from.NodeName })]
 		got, err := ask(t.Context(), node.PodNetwork(from.NodeID, from.ID), to.Address+":80")
 		if !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("%s on %s calls %s on %s, which allows only others: %+v, %v", from.Name, from.NodeName, to.Name,
@@ -311,7 +311,7 @@ func (s *networked) flushed(t *testing.T) {
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs the nft program")
 	}
-	err := herd.Within(n.Network(), func() error { return exec.Command("nft", "flush", "ruleset").Run() })
+	err := testbed.Within(n.Network(), func() error { return exec.Command("nft", "flush", "ruleset").Run() })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -370,7 +370,7 @@ func (s *networked) nodeDies(t *testing.T) {
 	}
 	s.look(t)
 	eventually(t, 15*time.Second, "all answer again", s.meets(s.via.Network(), len(s.pods)))
-	if s.h.Driver != herd.DriverContainerd {
+	if s.h.Driver != testbed.DriverContainerd {
 		return // nobody would ask for names
 	}
 	eventually(t, 15*time.Second, "the node says who is in the way", func(ctx context.Context) error {
@@ -390,7 +390,7 @@ func (s *networked) stopped(t *testing.T) {
 	command(t, s.via, 0, "job", "stop", "--purge", "web")
 	for _, n := range s.h.Nodes {
 		eventually(t, 10*time.Second, "its network is gone", func(context.Context) error {
-			return herd.Within(n.Network(), func() error {
+			return testbed.Within(n.Network(), func() error {
 				links, err := net.Interfaces()
 				for _, l := range links {
 					if err == nil && strings.HasPrefix(l.Name, "dr") && strings.Contains(l.Name, "-") {
@@ -408,7 +408,7 @@ func ask(ctx context.Context, path, addr string) (r reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	var c net.Conn
-	err = herd.Within(path, func() (err error) {
+	err = testbed.Within(path, func() (err error) {
 		c, err = new(net.Dialer).DialContext(ctx, "tcp4", addr)
 		return err
 	})

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // TestOpenCluster is the one test of a cluster without TLS and tokens: it runs a job, refuses an agent of another
@@ -29,7 +29,7 @@ func TestOpenCluster(t *testing.T) {
 func (s *apart) secure(t *testing.T) {
 	says(t, command(t, s.workers[0], 0, "operator", "secure"), "the cluster is secure and has 5 members")
 	s.whole(t)
-	for _, n := range []*herd.Node{s.servers[1], s.workers[1]} {
+	for _, n := range []*testbed.Node{s.servers[1], s.workers[1]} {
 		endAgent(t, n, syscall.SIGTERM)
 		if err := n.StartAgent(); err != nil {
 			t.Fatal(err)

@@ -15,17 +15,17 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // TestPods: allocations with addresses of their own, of another range than the usual one, on nodes whose network knows
 // the way to them by itself.
 func TestPods(t *testing.T) {
-	o := herd.Options{Servers: 1, Clients: 1, Driver: herd.DriverExec,
+	o := testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec,
 		Config: "network {\n  range     = \"10.128.0.0/10\"\n  transport = \"routed\"\n}\n"}
 	server, name := fmt.Sprintf("driver = \"exec\"\n config {\n command = %q\n }", env.hello), "127.0.0.1"
-	if herd.OuterUID() == 0 {
-		o.Driver = herd.DriverContainerd
+	if testbed.OuterUID() == 0 {
+		o.Driver = testbed.DriverContainerd
 		server = fmt.Sprintf("driver = \"docker\"\n config {\n image = %q\n }", "file://"+helloImage(t))
 		name = "pods" // also programs outside containers find services by their names
 	}
@@ -88,7 +88,7 @@ func TestPods(t *testing.T) {
 	})
 	for _, from := range before {
 		for _, to := range before {
-			n := h.Nodes[slices.IndexFunc(h.Nodes, func(n *herd.Node) bool { return n.Name == from.NodeName })]
+			n := h.Nodes[slices.IndexFunc(h.Nodes, func(n *testbed.Node) bool { return n.Name == from.NodeName })]
 			got, err := ask(t.Context(), n.PodNetwork(from.NodeID, from.ID), to.Address+":80")
 			if err != nil || got.Alloc != to.ID {
 				t.Errorf("from %s, the allocation on %s answers %+v, %v", from.NodeName, to.NodeName, got, err)
@@ -136,7 +136,7 @@ func TestPods(t *testing.T) {
 }
 
 // routeTo has the router between the machines, which is the test, know where allocations are.
-func routeTo(t *testing.T, h *herd.Herd, allocs map[string]api.AllocListItem) {
+func routeTo(t *testing.T, h *testbed.Testbed, allocs map[string]api.AllocListItem) {
 	t.Helper()
 	if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0); err != nil {
 		t.Fatal(err)
@@ -157,11 +157,11 @@ func routeTo(t *testing.T, h *herd.Herd, allocs map[string]api.AllocListItem) {
 }
 
 // addressesOf are the allocations and services that the rules of a node know.
-func addressesOf(n *herd.Node) (addrs []string, err error) {
+func addressesOf(n *testbed.Node) (addrs []string, err error) {
 	if _, missing := exec.LookPath("nft"); missing != nil {
 		return nil, nil // nothing was saved, either
 	}
-	err = herd.Within(n.Network(), func() error {
+	err = testbed.Within(n.Network(), func() error {
 		out, err := exec.Command("nft", "list", "table", "ip", "drover").CombinedOutput()
 		addrs = regexp.MustCompile(`\b10\.[\d.]+`).FindAllString(string(out), -1)
 		return err
@@ -172,7 +172,7 @@ func addressesOf(n *herd.Node) (addrs []string, err error) {
 
 // saveRules saves a node's rules as people do, from a time when its allocations had other addresses. load is what the
 // machine does with them when it boots.
-func saveRules(t *testing.T, n *herd.Node) (led []string, load func() error) {
+func saveRules(t *testing.T, n *testbed.Node) (led []string, load func() error) {
 	t.Helper()
 	led, err := addressesOf(n)
 	if err != nil {
@@ -182,7 +182,7 @@ func saveRules(t *testing.T, n *herd.Node) (led []string, load func() error) {
 		return nil, func() error { return nil }
 	}
 	var saved []byte
-	if err := herd.Within(n.Network(), func() (err error) {
+	if err := testbed.Within(n.Network(), func() (err error) {
 		saved, err = exec.Command("nft", "list", "ruleset").Output()
 		return err
 	}); err != nil {
@@ -190,7 +190,7 @@ func saveRules(t *testing.T, n *herd.Node) (led []string, load func() error) {
 	}
 	old := regexp.MustCompile(`\b(10\.128\.\d+\.)([1-9]\d?)\b`).ReplaceAll(saved, []byte("${1}2$2"))
 	return led, func() error {
-		return herd.Within(n.Network(), func() error {
+		return testbed.Within(n.Network(), func() error {
 			load := exec.Command("nft", "-f", "-")
 			load.Stdin = bytes.NewReader(old)
 			if out, err := load.CombinedOutput(); err != nil {

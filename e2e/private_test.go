@@ -12,7 +12,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/state"
 )
 
@@ -21,7 +21,7 @@ const outside = "/proc/self/ns/net"
 
 // TestPrivateByDefault: only declared ports of containers are reachable from outside.
 func TestPrivateByDefault(t *testing.T) {
-	s := &networked{h: form(t, herd.Options{Servers: 1, Clients: 1, Driver: herd.DriverContainerd}),
+	s := &networked{h: form(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverContainerd}),
 		image: "file://" + helloImage(t)}
 	s.via = s.h.Nodes[0]
 	t.Run("a job for Nomad's Docker driver", s.dockerJob)
@@ -175,7 +175,7 @@ func (s *networked) composeProjects(t *testing.T) {
 
 func resolvesTo(netns, name, want string) func(context.Context) error {
 	return func(context.Context) error {
-		return herd.Within(netns, func() error {
+		return testbed.Within(netns, func() error {
 			a, err := dns.Exchange(new(dns.Msg).SetQuestion(name+".", dns.TypeA), state.ResolverAddr+":53")
 			if err == nil && (len(a.Answer) != 1 || !a.Answer[0].(*dns.A).A.Equal(net.ParseIP(want))) {
 				err = fmt.Errorf("the answer is %v, want %s", a.Answer, want)

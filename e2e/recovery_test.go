@@ -14,14 +14,14 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/state"
 )
 
 // apart is a cluster whose servers run no work, so that what is done to them is done to them alone.
 type apart struct {
-	h                *herd.Herd
-	servers, workers []*herd.Node
+	h                *testbed.Testbed
+	servers, workers []*testbed.Node
 	web              work            // what the workers run: containers, or without root plain processes
 	ran              map[string]bool // its processes
 }
@@ -30,11 +30,11 @@ type apart struct {
 func newApart(t *testing.T, open bool) *apart {
 	t.Helper()
 	s := &apart{web: work{id: "web", copies: 4}}
-	driver := herd.DriverExec
-	if herd.Inside() && herd.OuterUID() == 0 {
-		s.web.image, driver = helloImage(t), herd.DriverContainerd
+	driver := testbed.DriverExec
+	if testbed.Inside() && testbed.OuterUID() == 0 {
+		s.web.image, driver = helloImage(t), testbed.DriverContainerd
 	}
-	s.h = form(t, herd.Options{Servers: 3, Clients: 2, Driver: driver, ServersOnly: true, Open: open})
+	s.h = form(t, testbed.Options{Servers: 3, Clients: 2, Driver: driver, ServersOnly: true, Open: open})
 	s.servers, s.workers = s.h.Nodes[:3], s.h.Nodes[3:]
 	command(t, s.workers[0], 0, "job", "run", s.web.file(t))
 	settled(t, s.workers[0], "web", 4)
@@ -67,10 +67,10 @@ func (s *apart) whole(t *testing.T) {
 }
 
 // started names every process of hello on the nodes for ever: PID and start time.
-func started(nodes []*herd.Node) map[string]bool {
+func started(nodes []*testbed.Node) map[string]bool {
 	out := map[string]bool{}
 	for _, n := range nodes {
-		for _, p := range herd.Named(n.Processes(), filepath.Base(env.hello)) {
+		for _, p := range testbed.Named(n.Processes(), filepath.Base(env.hello)) {
 			out[fmt.Sprintf("%s/%d@%d", n.Name, p.PID, p.Start)] = true
 		}
 	}
@@ -78,7 +78,7 @@ func started(nodes []*herd.Node) map[string]bool {
 }
 
 // sameProcesses fails when a process that ran is gone or another one runs.
-func sameProcesses(t *testing.T, nodes []*herd.Node, before map[string]bool) {
+func sameProcesses(t *testing.T, nodes []*testbed.Node, before map[string]bool) {
 	t.Helper()
 	after := started(nodes)
 	for p := range before {
@@ -94,7 +94,7 @@ func sameProcesses(t *testing.T, nodes []*herd.Node, before map[string]bool) {
 }
 
 // written waits until servers have written a file of their data directory.
-func written(t *testing.T, name string, ok func(text string) bool, on ...*herd.Node) {
+func written(t *testing.T, name string, ok func(text string) bool, on ...*testbed.Node) {
 	t.Helper()
 	eventually(t, 40*time.Second, name, func(context.Context) error {
 		for _, n := range on {
@@ -110,7 +110,7 @@ func written(t *testing.T, name string, ok func(text string) bool, on ...*herd.N
 	})
 }
 
-func endAgent(t *testing.T, n *herd.Node, sig syscall.Signal) {
+func endAgent(t *testing.T, n *testbed.Node, sig syscall.Signal) {
 	t.Helper()
 	if err := n.SignalAgent(sig); err != nil {
 		t.Fatal(err)
@@ -121,7 +121,7 @@ func endAgent(t *testing.T, n *herd.Node, sig syscall.Signal) {
 }
 
 // settled waits until the allocations of a job run and answer, and nothing was started beside them.
-func settled(t *testing.T, ask *herd.Node, job string, copies int) {
+func settled(t *testing.T, ask *testbed.Node, job string, copies int) {
 	t.Helper()
 	eventually(t, 90*time.Second, "allocations of "+job, answers(job, copies, ask, nil))
 }
@@ -282,7 +282,7 @@ func (s *apart) withoutSurvivor(t *testing.T) {
 // nothing, files are the same byte for byte, and one that was cut or changed is refused.
 func TestRestoreIntoAnotherCluster(t *testing.T) {
 	t.Parallel()
-	h := form(t, herd.Options{Servers: 1, Clients: 1, Driver: herd.DriverExec})
+	h := form(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec})
 	old := h.Nodes
 	const soon = "update {\n      min_healthy_time = \"0s\"\n    }"
 	command(t, old[1], 0, "job", "run", work{id: "web", copies: 3, group: soon}.file(t))
@@ -323,7 +323,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 }
 
 // rolledOut waits until the cluster calls jobs healthy: it has nothing more to note about them then.
-func rolledOut(t *testing.T, ask *herd.Node, jobs ...string) {
+func rolledOut(t *testing.T, ask *testbed.Node, jobs ...string) {
 	t.Helper()
 	for _, id := range jobs {
 		eventually(t, 30*time.Second, id+" is rolled out", func(ctx context.Context) error {
@@ -352,7 +352,7 @@ func sameFile(t *testing.T, a, b string) {
 }
 
 // refuseDamaged sends a server 1,000 damaged files past the command line, which would not send them.
-func refuseDamaged(t *testing.T, n *herd.Node, path string) {
+func refuseDamaged(t *testing.T, n *testbed.Node, path string) {
 	t.Helper()
 	whole, err := os.ReadFile(path)
 	if err != nil {

@@ -23,14 +23,14 @@ import (
 	"github.com/google/go-containerregistry/pkg/registry"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/image"
 )
 
 // secure is a cluster that began with `drover up`.
 type secure struct {
-	h     *herd.Herd
-	via   *herd.Node
+	h     *testbed.Testbed
+	via   *testbed.Node
 	image string
 	ca    *pebble
 }
@@ -39,7 +39,7 @@ type secure struct {
 func TestSecureCluster(t *testing.T) {
 	t.Parallel()
 	s := &secure{ca: &pebble{dir: t.TempDir()}}
-	s.h = form(t, herd.Options{Servers: 3, Driver: herd.DriverContainerd,
+	s.h = form(t, testbed.Options{Servers: 3, Driver: testbed.DriverContainerd,
 		ConfigFor: func(host net.IP) string {
 			return fmt.Sprintf(`ingress {
   acme {
@@ -120,7 +120,7 @@ func (s *secure) secrets(t *testing.T) {
 }
 
 // privateImage serves the image of hello to who logs in, and returns its name.
-func privateImage(t *testing.T, h *herd.Herd, user, password string) string {
+func privateImage(t *testing.T, h *testbed.Testbed, user, password string) string {
 	t.Helper()
 	addr := net.JoinHostPort(h.Wire.HostIP().String(), "5000")
 	l, err := net.Listen("tcp", addr)

@@ -9,23 +9,23 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/caller"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/state"
 )
 
 // serving is a herd whose services change while they are used.
 type serving struct {
-	h     *herd.Herd
-	via   *herd.Node
+	h     *testbed.Testbed
+	via   *testbed.Node
 	image string // argument of the examples that makes them containers, or plain programs without root
 }
 
 // TestServiceGoesOn: whoever uses a service notices neither a roll-out, good or bad, nor a drain.
 func TestServiceGoesOn(t *testing.T) {
-	o := herd.Options{Servers: 1, Clients: 2, Driver: herd.DriverExec}
+	o := testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec}
 	s := &serving{image: "program=" + env.hello}
-	if herd.OuterUID() == 0 {
-		o.Driver, s.image = herd.DriverContainerd, "image=file://"+helloImage(t)
+	if testbed.OuterUID() == 0 {
+		o.Driver, s.image = testbed.DriverContainerd, "image=file://"+helloImage(t)
 	}
 	s.h = form(t, o)
 	s.via = s.h.Nodes[0]
@@ -129,7 +129,7 @@ func (s *serving) crash(t *testing.T) {
 // database is about data that outlives its node's restart and follows its volume to another node.
 func (s *serving) database(t *testing.T) {
 	home, next := s.h.Nodes[1], s.h.Nodes[2]
-	started := func(times int, on *herd.Node) {
+	started := func(times int, on *testbed.Node) {
 		t.Helper()
 		eventually(t, 20*time.Second, fmt.Sprintf("start %d", times), func(ctx context.Context) error {
 			out, err := s.via.Drover(ctx, "job", "logs", "ledger")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // sharedAddr is outside of the herd's own network, whose number is not known when agents are configured.
@@ -22,7 +22,7 @@ const sharedAddr = "192.0.2.10"
 // TestSharedAddress: one node answers at the address that nodes share, and another one when it dies or is cut off. The
 // address is never on both.
 func TestSharedAddress(t *testing.T) {
-	h := form(t, herd.Options{Servers: 1, ServersOnly: true, Clients: 2, Driver: herd.DriverExec,
+	h := form(t, testbed.Options{Servers: 1, ServersOnly: true, Clients: 2, Driver: testbed.DriverExec,
 		Config: fmt.Sprintf("ingress {\n  address = %q\n}\n", sharedAddr)})
 	via, clients := h.Nodes[0], h.Nodes[1:]
 	reachShared(t, h)
@@ -113,9 +113,9 @@ func TestSharedAddress(t *testing.T) {
 
 // TestSharedAddressOfLeader: another node has the address as soon when its holder also led the cluster.
 func TestSharedAddressOfLeader(t *testing.T) {
-	h := form(t, herd.Options{Servers: 3, Driver: herd.DriverExec,
+	h := form(t, testbed.Options{Servers: 3, Driver: testbed.DriverExec,
 		Config: fmt.Sprintf("ingress {\n  address = %q\n}\n", sharedAddr)})
-	var first *herd.Node
+	var first *testbed.Node
 	eventually(t, 20*time.Second, "a node has the address", func(context.Context) error {
 		for _, n := range h.Nodes {
 			if holds(t, n) {
@@ -125,7 +125,7 @@ func TestSharedAddressOfLeader(t *testing.T) {
 		}
 		return errors.New("none has")
 	})
-	others := slices.DeleteFunc(slices.Clone(h.Nodes), func(n *herd.Node) bool { return n == first })
+	others := slices.DeleteFunc(slices.Clone(h.Nodes), func(n *testbed.Node) bool { return n == first })
 	eventually(t, 10*time.Second, "it leads", func(ctx context.Context) error {
 		if self, err := first.API.AgentSelf(ctx); err != nil || self.Leader {
 			return err
@@ -149,7 +149,7 @@ func TestSharedAddressOfLeader(t *testing.T) {
 }
 
 // reachShared has the test find the address on the herd's bridge.
-func reachShared(t *testing.T, h *herd.Herd) {
+func reachShared(t *testing.T, h *testbed.Testbed) {
 	t.Helper()
 	routes, err := netlink.RouteGet(h.Nodes[0].IP)
 	if err != nil {
@@ -163,9 +163,9 @@ func reachShared(t *testing.T, h *herd.Herd) {
 }
 
 // holder is the one node that has the address.
-func holder(t *testing.T, nodes []*herd.Node) *herd.Node {
+func holder(t *testing.T, nodes []*testbed.Node) *testbed.Node {
 	t.Helper()
-	var all []*herd.Node
+	var all []*testbed.Node
 	for _, n := range nodes {
 		if n.InitPID() != 0 && holds(t, n) {
 			all = append(all, n)
@@ -177,9 +177,9 @@ func holder(t *testing.T, nodes []*herd.Node) *herd.Node {
 	return all[0]
 }
 
-func holds(t *testing.T, n *herd.Node) (yes bool) {
+func holds(t *testing.T, n *testbed.Node) (yes bool) {
 	t.Helper()
-	err := herd.Within(n.Network(), func() error {
+	err := testbed.Within(n.Network(), func() error {
 		addrs, err := net.InterfaceAddrs()
 		yes = slices.ContainsFunc(addrs, func(a net.Addr) bool { return a.String() == sharedAddr+"/32" })
 		return err

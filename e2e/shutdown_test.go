@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/state"
 )
 
@@ -54,14 +54,14 @@ const databaseJob = `job "db" {
 
 // shutdown is one node with a database that needs two seconds to save.
 type shutdown struct {
-	n     *herd.Node
-	h     *herd.Herd
+	n     *testbed.Node
+	h     *testbed.Testbed
 	alloc api.AllocListItem
 }
 
 func TestShutdown(t *testing.T) {
 	t.Parallel()
-	h := form(t, herd.Options{Servers: 1, Driver: herd.DriverContainerd})
+	h := form(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd})
 	img, err := image.Build(buildProbe(t), image.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -120,7 +120,7 @@ func (s *shutdown) withoutAgent(t *testing.T) {
 func (s *shutdown) terminateAll(t *testing.T) {
 	s.clearLog(t)
 	s.stopAgent(t)
-	isShim := func(p herd.Process) bool { return slices.Contains(p.Args, "-namespace") }
+	isShim := func(p testbed.Process) bool { return slices.Contains(p.Args, "-namespace") }
 	for _, p := range s.n.Processes() {
 		if isShim(p) || p.Comm == "probe" {
 			if err := syscall.Kill(p.PID, syscall.SIGTERM); err != nil {

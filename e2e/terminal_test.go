@@ -20,7 +20,7 @@ import (
 	"github.com/containerd/console"
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // What keys send.
@@ -45,7 +45,7 @@ type terminal struct {
 }
 
 // onTerminal runs the command line against a node on a terminal of a size.
-func onTerminal(t *testing.T, n *herd.Node, rows, columns uint16, args ...string) *terminal {
+func onTerminal(t *testing.T, n *testbed.Node, rows, columns uint16, args ...string) *terminal {
 	t.Helper()
 	master, name, err := console.NewPty()
 	if err != nil {
@@ -165,7 +165,7 @@ func TestTerminal(t *testing.T) {
 	hangups := make(chan os.Signal, 1) // under nohup the commands would inherit that they are ignored
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
-	h := form(t, herd.Options{Servers: 1, Clients: 1, Driver: herd.DriverExec})
+	h := form(t, testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec})
 	ask, target := h.Nodes[0], h.Nodes[1]
 	shell := work{id: "shell", copies: 1, node: target.Name, config: `command = "/bin/sh"` + "\n" +
 		`args = ["-c", "echo begun; exec sleep 100000"]`}
@@ -217,7 +217,7 @@ func TestTerminal(t *testing.T) {
 }
 
 // shellInside lives in a shell of a task: sizes, interrupts, the end.
-func shellInside(t *testing.T, ask *herd.Node) {
+func shellInside(t *testing.T, ask *testbed.Node) {
 	x := onTerminal(t, ask, 33, 99, "exec", "shell")
 	x.typed("stty size; echo $TERM" + enter)
 	x.shows("33 99\r\nxterm\r\n")
@@ -246,7 +246,7 @@ func shellInside(t *testing.T, ask *herd.Node) {
 }
 
 // leaveInside leaves commands in all the ways there are, and looks whether they are gone.
-func leaveInside(t *testing.T, ask *herd.Node) {
+func leaveInside(t *testing.T, ask *testbed.Node) {
 	for name, c := range map[string]struct {
 		flags []string
 		leave func(x *terminal)
@@ -279,7 +279,7 @@ func leaveInside(t *testing.T, ask *herd.Node) {
 }
 
 // forwardInside reaches a port of a task until ctrl-C.
-func forwardInside(t *testing.T, ask *herd.Node) {
+func forwardInside(t *testing.T, ask *testbed.Node) {
 	x := onTerminal(t, ask, 24, 100, "port-forward", "web", "0:http")
 	x.shows("\n")
 	at := regexp.MustCompile(`Forwarding (\S+) to port "http"`).FindStringSubmatch(x.screen())

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // prepareMachine hides the host's own installation from `drover uninstall`, and adds another program's firewall.
@@ -36,7 +36,7 @@ find /run /dev/shm | grep 'drover\|/s/'
 [ ! -S /run/containerd/containerd.sock ] || ctr namespaces list -q | grep drover || :`
 
 // machineState lists the state of a machine, including the processes of Drover and its tasks.
-func machineState(ctx context.Context, n *herd.Node) ([]string, error) {
+func machineState(ctx context.Context, n *testbed.Node) ([]string, error) {
 	out, err := n.Run(ctx, "sh", "-c", describeMachine, n.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s", err, out)
@@ -52,7 +52,7 @@ func machineState(ctx context.Context, n *herd.Node) ([]string, error) {
 
 // usedMachine is a machine whose agent runs a job, and its state before the agent started.
 type usedMachine struct {
-	*herd.Node
+	*testbed.Node
 	data, nodeID string
 	before       []string
 }
@@ -63,8 +63,8 @@ func useMachine(t *testing.T, containerd string) *usedMachine {
 		t.Skip("needs Debian's package nftables:", err)
 	}
 	m := &usedMachine{}
-	form(t, herd.Options{Servers: 1, Driver: herd.DriverContainerd, Containerd: containerd,
-		Prepare: func(n *herd.Node) (err error) {
+	form(t, testbed.Options{Servers: 1, Driver: testbed.DriverContainerd, Containerd: containerd,
+		Prepare: func(n *testbed.Node) (err error) {
 			if out, err := n.Run(t.Context(), "sh", "-ec", prepareMachine); err != nil {
 				return fmt.Errorf("%w: %s", err, out)
 			}

@@ -12,21 +12,21 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/drover-io/drover/internal/simnet"
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simnet"
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/memberlist"
 )
 
-// herd is members over a simulated network.
-type herd struct {
+// testPool is members over a simulated network.
+type testPool struct {
 	t   *testing.T
 	net *simnet.Net
 	all []*Gossip
 }
 
-func newHerd(t *testing.T) *herd {
-	h := &herd{t: t, net: simnet.New(simnet.Options{Seed: 2})}
+func newTestPool(t *testing.T) *testPool {
+	h := &testPool{t: t, net: simnet.New(simnet.Options{Seed: 2})}
 	t.Cleanup(func() {
 		for _, g := range h.all {
 			if err := g.Close(); err != nil {
@@ -39,7 +39,7 @@ func newHerd(t *testing.T) *herd {
 	return h
 }
 
-func (h *herd) config(name, ip string) Config {
+func (h *testPool) config(name, ip string) Config {
 	h.t.Helper()
 	cfg := DefaultConfig()
 	cfg.Name, cfg.BindPort = name, 7946
@@ -52,7 +52,7 @@ func (h *herd) config(name, ip string) Config {
 }
 
 // open starts a member with its IP's last byte as its number.
-func (h *herd) open(cfg Config) *Gossip {
+func (h *testPool) open(cfg Config) *Gossip {
 	h.t.Helper()
 	g, err := Open(cfg)
 	if err != nil {
@@ -62,7 +62,7 @@ func (h *herd) open(cfg Config) *Gossip {
 	return g
 }
 
-func (h *herd) join(g *Gossip, addr string) error {
+func (h *testPool) join(g *Gossip, addr string) error {
 	ctx, cancel := context.WithTimeout(h.t.Context(), time.Minute)
 	defer cancel()
 	_, err := g.Join(ctx, []string{addr})
@@ -73,9 +73,9 @@ func (h *herd) join(g *Gossip, addr string) error {
 const exchanged = 40 * time.Second
 
 // joined returns n members who know each other, m1 to mN at 10.0.0.1 and on.
-func joined(t *testing.T, n int) *herd {
+func joined(t *testing.T, n int) *testPool {
 	t.Helper()
-	h := newHerd(t)
+	h := newTestPool(t)
 	for i := range n {
 		g := h.open(h.config(fmt.Sprintf("m%d", i+1), fmt.Sprintf("10.0.0.%d", i+1)))
 		if i > 0 {
@@ -93,7 +93,7 @@ func joined(t *testing.T, n int) *herd {
 	return h
 }
 
-func (h *herd) wantStatus(g *Gossip, n int, s Status) {
+func (h *testPool) wantStatus(g *Gossip, n int, s Status) {
 	h.t.Helper()
 	var got []string
 	for _, m := range g.Members() {
@@ -158,7 +158,7 @@ func TestDeathIsNoticed(t *testing.T) {
 
 func TestDeadAreForgottenInTheEnd(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newHerd(t)
+		h := newTestPool(t)
 		cfg := h.config("m1", "10.0.0.1")
 		cfg.RememberDead = time.Minute
 		a := h.open(cfg)
@@ -235,7 +235,7 @@ func TestTagsTravel(t *testing.T) {
 
 func TestTagsTooLong(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newHerd(t)
+		h := newTestPool(t)
 		cfg := h.config("m1", "10.0.0.1")
 		cfg.Tags.Datacenter = strings.Repeat("d", 500)
 		if _, err := Open(cfg); !errors.Is(err, ErrTagsTooLong) ||
@@ -330,7 +330,7 @@ func TestDeadMachineIsReplaced(t *testing.T) {
 
 func TestOtherClusterIsRefused(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newHerd(t)
+		h := newTestPool(t)
 		open := func(name, ip, cluster string) *Gossip {
 			cfg := h.config(name, ip)
 			cfg.Tags.ClusterID = cluster
@@ -365,7 +365,7 @@ func TestOtherClusterIsRefused(t *testing.T) {
 
 func TestEncryptKeys(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newHerd(t)
+		h := newTestPool(t)
 		open := func(name, ip string, key []byte) *Gossip {
 			cfg := h.config(name, ip)
 			if key != nil {
@@ -456,7 +456,7 @@ func TestPing(t *testing.T) {
 
 func TestJoinNobody(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newHerd(t)
+		h := newTestPool(t)
 		g := h.open(h.config("m1", "10.0.0.1"))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -476,7 +476,7 @@ func TestJoinNobody(t *testing.T) {
 
 func TestOnlyTheDeadAreForgotten(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newHerd(t)
+		h := newTestPool(t)
 		a, b := h.open(h.config("a", "10.0.0.1")), h.open(h.config("b", "10.0.0.2"))
 		if _, err := b.Join(t.Context(), []string{"10.0.0.1:7946"}); err != nil {
 			t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 // TestKeysTurn: members in the clear get a key and later another one, one member after the other. Nobody is taken for

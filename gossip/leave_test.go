@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/simnet"
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simnet"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 // leave makes a member leave and stop.
-func (h *herd) leave(g *Gossip) {
+func (h *testPool) leave(g *Gossip) {
 	h.t.Helper()
 	if err := g.Leave(3 * time.Second); err != nil {
 		h.t.Fatal(err)

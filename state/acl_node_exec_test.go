@@ -8,7 +8,7 @@ import (
 // TestNodeExecMigration: policies of level 3 keep exec on the node, and later ones do not get it, also when an old
 // snapshot is restored and the level rises again.
 func TestNodeExecMigration(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: h.snap().LeadTerm(), Level: 3})
 	put := func(name string) {
 		h.must(PutACLPolicy{Policy: &ACLPolicy{Name: name, Namespaces: []NamespaceRule{

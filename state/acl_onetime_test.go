@@ -8,7 +8,7 @@ import (
 
 // TestOneTimeTokens: one is good for one management token, in time, and for nothing else.
 func TestOneTimeTokens(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	row := func(id string, ttl time.Duration) *ACLToken {
 		return &ACLToken{AccessorID: id, SecretHash: "hash-" + id, Name: "root@m1", Type: TokenOneTime, TTL: ttl}

@@ -7,7 +7,7 @@ import (
 )
 
 func TestRenewACLToken(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	h.must(FoundTrust{Term: testTerm, Keyring: Keyring{Certificate: []byte("c"), Key: []byte("k")},
 		Founder: TrustedNode{NodeID: "s1", Key: "s1", Server: true}})

@@ -10,7 +10,7 @@ import (
 
 // TestSessionFollowsItsOwner: a session has its owner's current policies, and does not outlive it.
 func TestSessionFollowsItsOwner(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	alice := ACLToken{AccessorID: "alice", SecretHash: "a", Name: "alice", Type: TokenClient,
 		Policies: []string{"viewer"}, TTL: time.Hour}
 	link := CreateLoginLink{AccessorID: "link", SecretHash: "l",
@@ -52,7 +52,7 @@ func TestSessionFollowsItsOwner(t *testing.T) {
 
 // TestSessionsAreLimited: a user cannot fill the table of tokens, and new links do not end sessions.
 func TestSessionsAreLimited(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	link := func(id string) CreateLoginLink {
 		return CreateLoginLink{AccessorID: id, SecretHash: id, Owner: TokenOwner{AccessorID: "bob", SecretHash: "b"}}
 	}

@@ -8,7 +8,7 @@ import (
 
 // TestTokens: a token keeps its secret and its age when it is changed, and is forgotten once it has expired.
 func TestTokens(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	put := func(id string, ttl time.Duration, at int64) {
 		t.Helper()
 		h.must(PutACLToken{Time: at, Token: &ACLToken{AccessorID: id, SecretHash: "hash of " + id, TTL: ttl,
@@ -37,7 +37,7 @@ func TestTokens(t *testing.T) {
 
 // TestRevokedStaysRevoked: a backup brings back no right that was taken since.
 func TestRevokedStaysRevoked(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(PutACLPolicy{Policy: &ACLPolicy{Name: "p", Node: AccessWrite}})
 	h.must(PutACLToken{Token: &ACLToken{AccessorID: "a", SecretHash: "h", Type: TokenClient, Policies: []string{"p"}}})
 	data := backedUp(t, h.snap())
@@ -51,7 +51,7 @@ func TestRevokedStaysRevoked(t *testing.T) {
 
 // TestNamespaces: a job makes its namespace, which cannot go before it.
 func TestNamespaces(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	j := testJob("web", 1)
 	j.Namespace = "shop"
 	h.must(RegisterJob{Job: j})

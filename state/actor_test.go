@@ -45,7 +45,7 @@ func TestActors(t *testing.T) {
 
 // TestDeeds: what users did is told once, with what came of it, and a version of a job knows who registered it.
 func TestDeeds(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	var told []string
 	h.store.Witness(func(deeds []Deed) {

@@ -8,7 +8,7 @@ import (
 func TestAliasesFollowAllocations(t *testing.T) {
 	j := served("shop", 2)
 	group(j).Networks[0].Mode, group(j).Services[0].Aliases = NetworkBridge, []string{"my_db"}
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 3})
 	h.refuse(RegisterJob{Job: j}, ErrLevel)
 	h.refuse(ApplyJobs{Jobs: []AppliedJob{{Job: j}}}, ErrLevel)

@@ -3,7 +3,7 @@ package state
 import "testing"
 
 func TestRunAgain(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	batch := testJob("sum", 2)
 	batch.Type = JobTypeBatch

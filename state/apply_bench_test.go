@@ -18,7 +18,7 @@ const (
 // flood is a million copies being placed, by plans and reports as they stand in the log.
 type flood struct {
 	b     *testing.B
-	h     *herd
+	h     *testStore
 	rng   *rand.Rand
 	nodes []string
 	fresh map[string][]string // node → allocations that have not been reported
@@ -26,7 +26,7 @@ type flood struct {
 }
 
 func newFlood(b *testing.B) *flood {
-	f := &flood{b: b, h: newHerd(b), rng: rand.New(rand.NewPCG(1, 2)), fresh: map[string][]string{}}
+	f := &flood{b: b, h: newTestStore(b), rng: rand.New(rand.NewPCG(1, 2)), fresh: map[string][]string{}}
 	f.h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	for range benchNodes {
 		n := testNode(idKey{f.rng.Uint64(), f.rng.Uint64()}.String())

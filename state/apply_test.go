@@ -12,7 +12,7 @@ import (
 )
 
 func TestClusterRow(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(InitCluster{ClusterID: "another", Time: 5})
 	if got := h.snap().ClusterID(); got != "herd" {
 		t.Errorf("cluster ID %q, want the first one", got)
@@ -44,7 +44,7 @@ func TestClusterRow(t *testing.T) {
 }
 
 func TestOnlyTheLeadersTerm(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	for _, term := range []uint64{testTerm - 1, testTerm + 1, 0} {
 		h.refuse(RaiseLevel{Term: term, Level: 1}, ErrStaleTerm)
@@ -56,7 +56,7 @@ func TestOnlyTheLeadersTerm(t *testing.T) {
 }
 
 func TestRegisterJob(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.refuse(RegisterJob{}, ErrInvalid)
 	h.refuse(RegisterJob{Job: &Job{ID: "x"}}, ErrInvalid)
 	h.refuse(RegisterJob{Job: testJob("a", 1), EnforceIndex: true, JobModifyIndex: 7}, ErrIndexMismatch)
@@ -98,7 +98,7 @@ func TestRegisterJob(t *testing.T) {
 }
 
 func TestStoppedJobStartsAgain(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	n, j := h.node("n1"), h.job(testJob("a", 1))
 	a := h.place(j, 0, n.ID)
 	h.must(StopJob{Namespace: "default", JobID: "a"})
@@ -122,7 +122,7 @@ func TestStoppedJobStartsAgain(t *testing.T) {
 }
 
 func TestJobVersionsAreKeptWhileUsed(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	n := h.node("n1")
 	a := h.place(h.job(testJob("a", 1)), 0, n.ID)
 	for i := range 10 {
@@ -146,7 +146,7 @@ func TestJobVersionsAreKeptWhileUsed(t *testing.T) {
 }
 
 func TestPurge(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	n, j := h.node("n1"), h.job(testJob("a", 2))
 	a, b := h.place(j, 0, n.ID), h.place(j, 1, n.ID)
 	h.must(StopJob{Namespace: "default", JobID: "a", Purge: true})
@@ -186,12 +186,12 @@ func TestPurge(t *testing.T) {
 // TestPurgeLeavesNothing: with a purged job go its allocations and versions, so that one of its name begins anew: it
 // would otherwise take over what the old one has completed.
 func TestPurgeLeavesNothing(t *testing.T) {
-	for name, purge := range map[string]func(h *herd, a *Alloc){
-		"one that has ended": func(h *herd, a *Alloc) {
+	for name, purge := range map[string]func(h *testStore, a *Alloc){
+		"one that has ended": func(h *testStore, a *Alloc) {
 			h.report(a, 1, ClientComplete)
 			h.must(StopJob{Namespace: "default", JobID: "a", Purge: true})
 		},
-		"one that runs": func(h *herd, a *Alloc) {
+		"one that runs": func(h *testStore, a *Alloc) {
 			h.must(StopJob{Namespace: "default", JobID: "a", Purge: true})
 			rec := record(h.snap().Job("default", "a"), []int{-1}, []int{-1})
 			rec.Stop = []StopRef{stopRef(h.snap().Alloc(a.ID))}
@@ -199,7 +199,7 @@ func TestPurgeLeavesNothing(t *testing.T) {
 			h.report(a, 1, ClientComplete)
 		},
 	} {
-		h := newHerd(t).raise()
+		h := newTestStore(t).raise()
 		n, j := h.node("n1"), testJob("a", 1)
 		j.Type = JobTypeBatch
 		h.job(j)
@@ -217,7 +217,7 @@ func TestPurgeLeavesNothing(t *testing.T) {
 }
 
 func TestPurgeWaitsForLostCopies(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	n, j := h.node("n1"), h.job(testJob("a", 1))
 	a := h.place(j, 0, n.ID)
 	h.must(StopJob{Namespace: "default", JobID: "a", Purge: true})
@@ -235,7 +235,7 @@ func TestPurgeWaitsForLostCopies(t *testing.T) {
 }
 
 func TestStopAlloc(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	a := h.place(h.job(testJob("a", 1)), 0, h.node("n1").ID)
 	done := h.must(StopAlloc{AllocID: a.ID, RequestID: "r"})
 	if !h.snap().Alloc(a.ID).Migrate {
@@ -252,7 +252,7 @@ func TestStopAlloc(t *testing.T) {
 // TestStopInAHurry: a node is told again of an allocation that is to wait for its shutdown_delay no longer, and of none
 // that has no such delay.
 func TestStopInAHurry(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	n := h.node("n1")
 	for _, delay := range []time.Duration{0, time.Minute} {
@@ -283,7 +283,7 @@ func TestStopInAHurry(t *testing.T) {
 }
 
 func TestRequestsAreBounded(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	for i := range maxRequests + 10 {
 		h.index++
@@ -338,7 +338,7 @@ func TestApplyGuardsItself(t *testing.T) {
 		"networks":       func(j *Job) { group(j).Networks = make([]Network, 2) },
 		"static port":    func(j *Job) { withPorts(j, []int{0}, 0) },
 	} {
-		h := newHerd(t)
+		h := newTestStore(t)
 		j := testJob("a", 1)
 		alter(j)
 		if err, _ := h.store.ApplyCommand(h.index+1, testTerm, RegisterJob{Job: j}).(error); !errors.Is(err,
@@ -356,7 +356,7 @@ func TestApplyGuardsItself(t *testing.T) {
 		"memory": func(n *Node) { n.Resources.MemoryMB = 1 << 62 },
 		"ports":  func(n *Node) { n.Resources.MaxDynamicPort = 1 << 20 },
 	} {
-		h := newHerd(t)
+		h := newTestStore(t)
 		n := testNode("n1")
 		alter(n)
 		if err, _ := h.store.ApplyCommand(h.index+1, testTerm, RegisterNode{Node: n}).(error); !errors.Is(err,
@@ -371,7 +371,7 @@ func TestApplyGuardsItself(t *testing.T) {
 
 // TestPurgeOfManyAllocations: a job with more allocations than one entry removes stays until enough were collected.
 func TestPurgeOfManyAllocations(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	n := testNode("n1")
 	n.Resources.CPU, n.Resources.MemoryMB, n.Resources.DiskMB = 1<<30, 1<<30, 1<<30
 	h.must(RegisterNode{Node: n})

@@ -44,7 +44,7 @@ func adopted(t testing.TB, store *Store, backup *Snapshot, generation uint64) *S
 // TestBackupRestoreBackup: a backup of what was restored from a backup has the same bytes, whatever the log did
 // meanwhile.
 func TestBackupRestoreBackup(t *testing.T) {
-	h := grownHerd(t).level2()
+	h := grownStore(t).level2()
 	h.must(InitCluster{ClusterID: "herd", Epoch: "e1"})
 	first := backedUp(t, h.snap())
 	if len(first) == len(saved(t, h.snap())) {
@@ -72,7 +72,7 @@ func TestBackupRestoreBackup(t *testing.T) {
 
 // TestBackupIsAsNewAsItsNewestRow: also when that is an image.
 func TestBackupIsAsNewAsItsNewestRow(t *testing.T) {
-	h := grownHerd(t).level2()
+	h := grownStore(t).level2()
 	h.must(UpsertImage{Image: testImage("a", app1)})
 	if got := readBackup(t, backedUp(t, h.snap())).Index(); got != h.index {
 		t.Errorf("the backup is of index %d, its image of %d", got, h.index)
@@ -82,8 +82,8 @@ func TestBackupIsAsNewAsItsNewestRow(t *testing.T) {
 // TestAdoptAnotherCluster: the jobs come, the machines stay who they are, and those of the other cluster are out of
 // reach.
 func TestAdoptAnotherCluster(t *testing.T) {
-	theirs := grownHerd(t)
-	ours := newHerd(t)
+	theirs := grownStore(t)
+	ours := newTestStore(t)
 	ours.must(RaiseLevel{Term: testTerm, Level: 2})
 	ours.node("m1")
 	ours.node("n2") // a machine that was the other cluster's and is ours now
@@ -128,7 +128,7 @@ func TestAdoptAnotherCluster(t *testing.T) {
 }
 
 func TestAdoptRefuses(t *testing.T) {
-	h := grownHerd(t)
+	h := grownStore(t)
 	backup := func(change func(*metaRow, *Snapshot)) *Snapshot {
 		b := readBackup(t, backedUp(t, h.snap()))
 		change(b.meta, b)
@@ -155,7 +155,7 @@ func TestAdoptRefuses(t *testing.T) {
 }
 
 func TestEpochIsGivenOnce(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 2})
 	h.must(InitCluster{ClusterID: "other", Epoch: "first"})
 	h.must(InitCluster{ClusterID: "other", Epoch: "second"})
@@ -197,10 +197,10 @@ func TestGoldenSnapshots(t *testing.T) {
 }
 
 func TestBackupReportsAFullDisk(t *testing.T) {
-	if err := grownHerd(t).snap().Backup(&fullDisk{left: 100}); err == nil {
+	if err := grownStore(t).snap().Backup(&fullDisk{left: 100}); err == nil {
 		t.Error("no error")
 	}
-	if err := grownHerd(t).snap().Backup(io.Discard); err != nil {
+	if err := grownStore(t).snap().Backup(io.Discard); err != nil {
 		t.Error(err)
 	}
 }

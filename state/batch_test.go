@@ -92,7 +92,7 @@ func TestKeepForIsValidated(t *testing.T) {
 
 // TestKeptJobIsNotCollected: a job that is to be kept since the leader looked stays, unless an operator wants all gone.
 func TestKeptJobIsNotCollected(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	j := testJob("a", 0)
 	j.Type, j.KeepFor = JobTypeBatch, time.Hour
 	h.must(RegisterJob{Job: j})

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// wideHerd has n nodes that take anything, and a job of count copies.
-func wideHerd(b *testing.B, nodes, count int) (*herd, *Job) {
-	h := newHerd(b)
+// wideStore has n nodes that take anything, and a job of count copies.
+func wideStore(b *testing.B, nodes, count int) (*testStore, *Job) {
+	h := newTestStore(b)
 	for i := range nodes {
 		n := testNode(fmt.Sprintf("node-%05d", i))
 		n.Resources.CPU, n.Resources.MemoryMB, n.Resources.DiskMB = 1<<29, 1<<29, 1<<29
@@ -18,7 +18,7 @@ func wideHerd(b *testing.B, nodes, count int) (*herd, *Job) {
 }
 
 // thousand is the plan of copies from to from+999, one per node in turn.
-func thousand(h *herd, j *Job, from, nodes int) ApplyPlan {
+func thousand(h *testStore, j *Job, from, nodes int) ApplyPlan {
 	index, node := make([]int, 1000), make([]int, 1000)
 	ids := make([]string, nodes)
 	for i := range ids {
@@ -32,7 +32,7 @@ func thousand(h *herd, j *Job, from, nodes int) ApplyPlan {
 
 // BenchmarkApplyPlan1000 decodes and applies a plan of 1,000 copies onto 1,000 nodes.
 func BenchmarkApplyPlan1000(b *testing.B) {
-	h, j := wideHerd(b, 1000, maxCount)
+	h, j := wideStore(b, 1000, maxCount)
 	data, err := Encode(thousand(h, j, 0, 1000))
 	if err != nil {
 		b.Fatal(err)
@@ -54,7 +54,7 @@ func BenchmarkApplyPlan1000(b *testing.B) {
 
 // BenchmarkApplyOneReport is the most frequent entry of a quiet cluster of 10,000 copies.
 func BenchmarkApplyOneReport(b *testing.B) {
-	h, j := wideHerd(b, 100, maxCount)
+	h, j := wideStore(b, 100, maxCount)
 	for from := 0; from < maxCount; from += 1000 {
 		h.must(thousand(h, j, from, 100))
 	}
@@ -79,7 +79,7 @@ func BenchmarkApplyOneReport(b *testing.B) {
 // BenchmarkBytesPerAlloc says what 100,000 copies cost in memory and in a snapshot file.
 func BenchmarkBytesPerAlloc(b *testing.B) {
 	for b.Loop() {
-		h, _ := wideHerd(b, 100, 0)
+		h, _ := wideStore(b, 100, 0)
 		var before, after runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&before)

@@ -5,7 +5,7 @@ import "testing"
 // TestAPIHostBelongsToNoNamespace: no route gets its requests, whatever the namespace has listed or claimed.
 func TestAPIHostBelongsToNoNamespace(t *testing.T) {
 	const host = "drover.example.com"
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.job(hosted("shop", "squatter", host))
 	h.refuse(AddAPICertificate{Host: host}, ErrConflict)
 	h.must(StopJob{Namespace: "shop", JobID: "squatter"})

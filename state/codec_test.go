@@ -175,7 +175,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		h := newHerd(t)
+		h := newTestStore(t)
 		h.place(h.job(testJob("a", 2)), 0, h.node("n1").ID)
 		h.store.Apply(h.index+1, testTerm, data)
 		h.store.Apply(h.index+2, testTerm, data)

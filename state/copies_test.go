@@ -12,7 +12,7 @@ import (
 // TestCopiesInColumns: copies that are alike take a hundred bytes each, come back as they were, and whatever differs
 // between them does.
 func TestCopiesInColumns(t *testing.T) {
-	h := runningHerd(t, 20, 3000)
+	h := runningStore(t, 20, 3000)
 	rng := rand.New(rand.NewPCG(1, 2))
 	checkColumns(t, h.snap(), 150)
 	// Now some of them end, lose a task's state, are to stop, or hold a port.
@@ -94,7 +94,7 @@ func checkColumns(t *testing.T, s *Snapshot, most int) {
 func TestForgedCopiesAreRefused(t *testing.T) {
 	var records []string
 	at := -1
-	for i, line := range strings.Split(strings.TrimSpace(string(saved(t, runningHerd(t, 3, 1000).snap()))), "\n") {
+	for i, line := range strings.Split(strings.TrimSpace(string(saved(t, runningStore(t, 3, 1000).snap()))), "\n") {
 		_, record, _ := strings.Cut(line, " {")
 		records = append(records, "{"+record)
 		if strings.HasPrefix(record, `"Kind":"copies"`) {

@@ -92,7 +92,7 @@ func TestCrashTailKeepsTheLastLines(t *testing.T) {
 // TestReportedCrashTail: it needs level 2, is bounded when it is applied, stays when the task is started again, and is
 // left out of what a cluster of level 1 is told.
 func TestReportedCrashTail(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	a := h.place(h.job(testJob("a", 1)), 0, h.node("n1").ID)
 	big := testCrash()
 	for i := range 100 {

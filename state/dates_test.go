@@ -11,7 +11,7 @@ import (
 // TestDates: what was written before a note keeps its date, what is written later bears the new one, and of very many
 // notes those stay that say the most.
 func TestDates(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.refuse(SetDates{Term: testTerm, Ahead: time.Hour, Time: 10}, ErrLevel)
 	h.raise()
 	register := func(id string, at int64) { h.must(RegisterJob{Job: testJob(id, 0), Time: at}) }
@@ -53,7 +53,7 @@ func TestDates(t *testing.T) {
 // TestDatesOfABackup: a backup keeps its dates, also where cluster time is another one, and what follows a restore
 // bears the cluster's.
 func TestDatesOfABackup(t *testing.T) {
-	old := newHerd(t).raise()
+	old := newTestStore(t).raise()
 	old.must(SetDates{Term: testTerm, Ahead: time.Hour, Time: 1000})
 	old.must(RegisterJob{Job: testJob("a", 0), Time: 2000})
 	old.must(SetDates{Term: testTerm, Ahead: 5 * time.Hour, Time: 3000}) // after the newest row
@@ -62,7 +62,7 @@ func TestDatesOfABackup(t *testing.T) {
 		t.Errorf("backed up again:\n%s", again)
 	}
 	backup.meta.ClusterID = "another"
-	young := newHerd(t).raise()
+	young := newTestStore(t).raise()
 	young.must(RegisterNode{Node: testNode("m1"), Time: 4000})
 	s := adopted(t, young.store, backup, 9)
 	if got := s.DatedJob(s.Job("default", "a")).SubmitTime; got != 2000+int64(time.Hour) {
@@ -97,7 +97,7 @@ func TestEndedBeforeTheRestore(t *testing.T) {
 		{"a service that runs on", JobTypeService, ClientRunning, nil, 0, DesiredRun},
 		{"a service that fails an hour later", JobTypeService, ClientFailed, done, time.Hour, DesiredRun},
 	} {
-		h := newHerd(t).raise()
+		h := newTestStore(t).raise()
 		j := testJob("a", 1)
 		j.Type = c.jobType
 		n := h.node("n1")
@@ -117,7 +117,7 @@ func TestEndedBeforeTheRestore(t *testing.T) {
 
 // TestEveryTimeBecomesADate: what a table lists as the times of its rows is what readers get as dates.
 func TestEveryTimeBecomesADate(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(SetDates{Term: testTerm, Ahead: time.Hour, Time: 1000})
 	s := h.snap()
 	rapid.Check(t, func(t *rapid.T) {

@@ -12,7 +12,7 @@ func waitsFor(j *Job, group int, ds ...Dependency) *Job {
 
 // TestDependencyCycles: who closes a circle is refused, in whatever order the jobs come, and is told its way.
 func TestDependencyCycles(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	on := func(job, group string) Dependency {
 		return Dependency{Job: job, Group: group, Condition: DependsHealthy}
 	}

@@ -18,7 +18,7 @@ func served(id string, count int) *Job {
 }
 
 // says lets a node tell how the check of an allocation stands.
-func (h *herd) says(a *Alloc, seq uint64, task, check string) {
+func (h *testStore) says(a *Alloc, seq uint64, task, check string) {
 	h.t.Helper()
 	ts := TaskState{State: task}
 	if check != "" {
@@ -30,7 +30,7 @@ func (h *herd) says(a *Alloc, seq uint64, task, check string) {
 }
 
 // behind is what is behind the service "shop": the ports of those that serve, and why others do not.
-func (h *herd) behind() string {
+func (h *testStore) behind() string {
 	var out []string
 	for _, o := range h.snap().Offers("default", "shop") {
 		if o.Why != "" {
@@ -45,7 +45,7 @@ func (h *herd) behind() string {
 
 // TestEndpointsFollowTheRows tells the life of a service with two allocations.
 func TestEndpointsFollowTheRows(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	h.node("n1")
 	h.node("n2")
@@ -94,7 +94,7 @@ func TestEndpointsFollowTheRows(t *testing.T) {
 }
 
 // follow has somebody know who serves by the events alone.
-func (h *herd) follow(t *testing.T, from EventCursor, told map[string]*ServiceRegistration) EventCursor {
+func (h *testStore) follow(t *testing.T, from EventCursor, told map[string]*ServiceRegistration) EventCursor {
 	t.Helper()
 	batches, next, _ := h.store.Events(from)
 	for _, b := range batches {
@@ -137,7 +137,7 @@ func TestCheckOfSeveralServices(t *testing.T) {
 	other := j.TaskGroups[0].Services[0]
 	other.Name, other.Checks = "other", slices.Clone(other.Checks)
 	j.TaskGroups[0].Services = append(j.TaskGroups[0].Services, other)
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	h.node("n1")
 	a := h.place(h.job(j), 0, "n1", 20001)
@@ -152,7 +152,7 @@ func TestCheckOfSeveralServices(t *testing.T) {
 
 // TestServiceKeepsItsNumber over new versions, other jobs and an hour without any, but not for ever.
 func TestServiceKeepsItsNumber(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	number := func(name string) int {
 		if row := h.snap().ServiceName("default", name); row != nil {

@@ -133,7 +133,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 }
 
 func TestEventTypes(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	var got []string
 	cursor := h.store.EventCursor(0)
 	step := func(cmd Command) {
@@ -179,7 +179,7 @@ func TestEventTypes(t *testing.T) {
 }
 
 func TestEventsOfLostAllocationsSayLost(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	a := h.place(h.job(testJob("a", 1)), 0, "n1")
 	cursor := h.store.EventCursor(0)
@@ -198,7 +198,7 @@ func TestEventsOfLostAllocationsSayLost(t *testing.T) {
 }
 
 func TestEventsThatAreGone(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	old := h.store.EventCursor(1)
 	for i := range maxEvents + 10 {
 		n := testNode("n1")
@@ -227,7 +227,7 @@ func TestEventsThatAreGone(t *testing.T) {
 
 // TestEventsOfARestoredStore: no reader of the time before may think that it knows the rows.
 func TestEventsOfARestoredStore(t *testing.T) {
-	h := grownHerd(t)
+	h := grownStore(t)
 	early := saved(t, h.snap())
 	h.must(SetEligibility{NodeID: "n1", Eligibility: NodeIneligible})
 	reader := h.store.EventCursor(0)
@@ -259,7 +259,7 @@ func TestEventsOfARestoredStore(t *testing.T) {
 
 // BenchmarkRecordEvents1000 is what the events of a plan of 1,000 copies cost beside applying it.
 func BenchmarkRecordEvents1000(b *testing.B) {
-	h, j := wideHerd(b, 1000, maxCount)
+	h, j := wideStore(b, 1000, maxCount)
 	base := h.snap()
 	done, _ := base.apply(h.index+1, testTerm, thousand(h, j, 0, 1000))
 	b.ReportAllocs()

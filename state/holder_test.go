@@ -10,7 +10,7 @@ import (
 // when it dies. Who returns takes nothing back.
 func TestSharedHolder(t *testing.T) {
 	addr := netip.MustParseAddr("192.0.2.10")
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	join := func(id string) {
 		n := podNode(id)
 		n.Attributes = map[string]string{AttrShared: addr.String()}
@@ -55,7 +55,7 @@ func TestSharedHolder(t *testing.T) {
 // Nodes begin to share an address when their pod network is up, in any order. An older one that comes later leaves it
 // where it is, even before the holder has said that it answers there: else both would answer for a moment.
 func TestHolderKeepsItsAddress(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterNode{Node: podNode("old")})
 	h.must(RegisterNode{Node: podNode("new")})
 	for _, id := range []string{"new", "old", "new"} {

@@ -15,19 +15,19 @@ func testImage(c string, names ...string) *Image {
 }
 
 // node2 registers a node whose agent knows level 2.
-func (h *herd) node2(id string) {
+func (h *testStore) node2(id string) {
 	h.t.Helper()
 	n := testNode(id)
 	n.Level = 2
 	h.must(RegisterNode{Node: n})
 }
 
-func (h *herd) level2() *herd {
+func (h *testStore) level2() *testStore {
 	h.must(RaiseLevel{Term: testTerm, Level: 2, Time: 3})
 	return h
 }
 
-func held(h *herd, node string, digests ...string) {
+func held(h *testStore, node string, digests ...string) {
 	h.t.Helper()
 	h.must(HoldImages{NodeID: node, Boot: h.snap().Node(node).Boot, Digests: digests})
 }
@@ -75,7 +75,7 @@ func TestParseImage(t *testing.T) {
 }
 
 func TestImportedImage(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.refuse(UpsertImage{Image: testImage("a", app1)}, ErrLevel)
 	h.level2()
 	h.node2("n1")
@@ -111,7 +111,7 @@ func TestImportedImage(t *testing.T) {
 }
 
 func TestMovedNameLeavesWhatJobsNeed(t *testing.T) {
-	h := newHerd(t).level2()
+	h := newTestStore(t).level2()
 	h.node2("n1")
 	h.must(UpsertImage{Image: testImage("a", app1)})
 	held(h, "n1", digestOf("a"))
@@ -135,7 +135,7 @@ func TestMovedNameLeavesWhatJobsNeed(t *testing.T) {
 }
 
 func TestRemoveImage(t *testing.T) {
-	h := newHerd(t).level2()
+	h := newTestStore(t).level2()
 	h.node2("n1")
 	h.node2("n2")
 	h.must(UpsertImage{Image: testImage("a", app1, "docker.io/library/app:2")})
@@ -172,7 +172,7 @@ func TestRemoveImage(t *testing.T) {
 }
 
 func TestLiveCopiesOfOldVersionsNeedTheirImage(t *testing.T) {
-	h := newHerd(t).level2()
+	h := newTestStore(t).level2()
 	h.node2("n1")
 	h.must(UpsertImage{Image: testImage("a", app1)})
 	j := h.job(withImage(testJob("web", 1), "app:1@"+digestOf("a")))
@@ -185,7 +185,7 @@ func TestLiveCopiesOfOldVersionsNeedTheirImage(t *testing.T) {
 }
 
 func TestHolders(t *testing.T) {
-	h := newHerd(t).level2()
+	h := newTestStore(t).level2()
 	h.must(UpsertImage{Image: testImage("a", app1)})
 	h.refuse(HoldImages{NodeID: "none", Boot: 1, Digests: []string{digestOf("a")}}, ErrNotFound)
 	h.node2("n0")
@@ -224,7 +224,7 @@ func TestHolders(t *testing.T) {
 }
 
 func TestRestoredImageTakesNoNames(t *testing.T) {
-	h := newHerd(t).level2()
+	h := newTestStore(t).level2()
 	h.must(UpsertImage{Image: testImage("b", app1)})
 	h.must(UpsertImage{Image: testImage("a", app1, "docker.io/library/app:0"), Restored: true})
 	if row := h.snap().FindImage(ImageRef{Name: app1}); row.Digest != digestOf("b") {
@@ -236,7 +236,7 @@ func TestRestoredImageTakesNoNames(t *testing.T) {
 }
 
 func TestRestoredImageChangesNothingThatIsKnown(t *testing.T) {
-	h := newHerd(t).level2()
+	h := newTestStore(t).level2()
 	h.node2("n1")
 	h.must(UpsertImage{Image: testImage("a", app1)})
 	again := testImage("a", "docker.io/library/app:0")
@@ -249,7 +249,7 @@ func TestRestoredImageChangesNothingThatIsKnown(t *testing.T) {
 }
 
 func TestImagesAreBounded(t *testing.T) {
-	h := newHerd(t).level2()
+	h := newTestStore(t).level2()
 	for i := range maxImages {
 		img := testImage("0", fmt.Sprintf("docker.io/library/a:%d", i))
 		img.Digest = fmt.Sprintf("sha256:%064x", i)

@@ -38,7 +38,7 @@ func withStatic(namespace, id string, port int) *Job {
 	return j
 }
 
-func (h *herd) owns(name string, namespaces ...string) {
+func (h *testStore) owns(name string, namespaces ...string) {
 	h.t.Helper()
 	if got := h.snap().HostOwners().Of(name).Namespaces; !slices.Equal(got, namespaces) {
 		h.t.Errorf("%s belongs to %v, want %v", name, got, namespaces)
@@ -46,7 +46,7 @@ func (h *herd) owns(name string, namespaces ...string) {
 }
 
 // denies expects a refusal that does not name the namespace bank.
-func (h *herd) denies(j *Job, why string) {
+func (h *testStore) denies(j *Job, why string) {
 	h.t.Helper()
 	err, _ := h.try(RegisterJob{Job: j}).(error)
 	if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), why) || strings.Contains(err.Error(), `"bank"`) {
@@ -54,13 +54,13 @@ func (h *herd) denies(j *Job, why string) {
 	}
 }
 
-func (h *herd) list(namespace string, in *NamespaceIngress) {
+func (h *testStore) list(namespace string, in *NamespaceIngress) {
 	h.t.Helper()
 	h.must(PutNamespace{Namespace: &Namespace{Name: namespace, Ingress: in}})
 }
 
 func TestFirstClaimOwnsHost(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.job(hosted("shop", "older", "shop.example.com"))
 	h.job(blocked("bank", "site", Ingress{Hosts: []string{"bank.example.com", "*.vault.example.com"}, Path: "/app"}))
 	h.job(ruled("bank", "named", "Host(`${NOMAD_JOB_ID}.example.com`) || HostRegexp(`^.+\\.pay\\.example\\.com$`)"))
@@ -109,7 +109,7 @@ func TestFirstClaimOwnsHost(t *testing.T) {
 }
 
 func TestTagsKnowJobNameAndMeta(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.node("n1")
 	j := ruled("bank", "web", "Host(`${NOMAD_JOB_NAME}.${NOMAD_META_DOMAIN}`)", "${NOMAD_META_long}")
 	j.Name, j.Meta = "site", map[string]string{"domain": "job.example", "long": strings.Repeat("a", maxWordBytes+1)}
@@ -123,7 +123,7 @@ func TestTagsKnowJobNameAndMeta(t *testing.T) {
 }
 
 func TestRegistryCannotBeClaimed(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.job(hosted("shop", "all", "*.co.uk", "*.com", "*.shop.uk"))
 	h.owns("bank.co.uk")
 	h.owns("bank.com")
@@ -164,7 +164,7 @@ func TestOldHostServesDuringDeployment(t *testing.T) {
 }
 
 func TestHostIsReleased(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.node("n1")
 	old := h.place(h.job(hosted("bank", "site", "a.example.com", "b.example.com")), 0, "n1", 20001)
 	next := hosted("bank", "site", "b.example.com")
@@ -190,7 +190,7 @@ func TestHostIsReleased(t *testing.T) {
 
 // TestHostsOfAllocations: a host with a variable of the allocation is claimed when that is placed, if it is free.
 func TestHostsOfAllocations(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.node("n1")
 	const rule = "Host(`n${NOMAD_ALLOC_INDEX}.example.com`)"
 	bank, shop := h.job(ruled("bank", "site", rule)), h.job(ruled("shop", "other", rule))
@@ -205,7 +205,7 @@ func TestHostsOfAllocations(t *testing.T) {
 }
 
 func TestListedHosts(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.job(hosted("shop", "squatter", "a.bank.example.com"))
 	h.job(blocked("shop", "port", Ingress{Port: 5432}))
 	h.list("bank", &NamespaceIngress{Hosts: []string{"*.bank.example.com", "www.example.com"},
@@ -228,7 +228,7 @@ func TestListedHosts(t *testing.T) {
 
 // TestRoutesSurviveTheUpgrade: what got requests at level 3 gets them at level 4.
 func TestRoutesSurviveTheUpgrade(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 3})
 	h.must(RegisterNode{Node: testNode("n1")})
 	part := blocked("shop", "part", Ingress{Hosts: []string{"www.example.com"}, Path: "/shop"})
@@ -261,7 +261,7 @@ func TestRoutesSurviveTheUpgrade(t *testing.T) {
 }
 
 func TestPortsHaveOwners(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	n := testNode("n1")
 	n.HTTPAddr, n.Attributes = "10.0.0.1:14646", map[string]string{AttrAgentPorts: "14647,14648"}
 	h.must(RegisterNode{Node: n})
@@ -294,7 +294,7 @@ func TestPortsHaveOwners(t *testing.T) {
 
 // TestServiceCannotStandForTheNode: an allocation without the node's network makes nobody connect to the node's ports.
 func TestServiceCannotStandForTheNode(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	n := testNode("n1")
 	n.HTTPAddr = "10.0.0.1:4646"
 	h.must(RegisterNode{Node: n})
@@ -315,7 +315,7 @@ func TestServiceCannotStandForTheNode(t *testing.T) {
 // TestBorrowedMiddlewares: a reader who cannot see the namespace default does not see its credentials either, and is
 // warned of what closes the route there.
 func TestBorrowedMiddlewares(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.job(site("default", "tools", "traefik.http.middlewares.auth.basicauth.users=ann:secret",
 		"traefik.http.middlewares.sso.forwardauth.address=http://sso"))
 	j := h.job(ruled("shop", "web", "Host(`a.example.com`)", "traefik.http.routers.r.middlewares=auth,sso"))

@@ -8,7 +8,7 @@ import (
 // A port that an ingress block opens on every node leads to its service. No second job gets it, nor one that another
 // job has for itself, or wants later.
 func TestNodePorts(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	opens := func(id string, port int) *Job {
 		j := bridged(testJob(id, 600))
 		group(j).Services = []Service{{Name: id, Provider: "nomad", PortLabel: "http", Ingress: &Ingress{Port: port}}}

@@ -9,7 +9,7 @@ import (
 )
 
 // leads are the rules that lead to the service "shop" now, each with the endpoints that it leads to.
-func (h *herd) leads() string {
+func (h *testStore) leads() string {
 	v, _ := h.snap().NetService(h.snap().ServiceName("default", "shop"), h.snap().Lent())
 	var out []string
 	for _, r := range v.Routes {
@@ -29,7 +29,7 @@ func (h *herd) leads() string {
 
 // TestRoutesFollowTheRows tells how tags lead to the allocations that have them.
 func TestRoutesFollowTheRows(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	h.node("n1")
 	j := served("shop", 3)
@@ -89,7 +89,7 @@ func TestIngressRoutes(t *testing.T) {
 
 // TestHostIsHeldOnce: who wants the requests of another job is refused, and told whose they are.
 func TestHostIsHeldOnce(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	with := func(id string, in Ingress) *Job {
 		j := served(id, 1)

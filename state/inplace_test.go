@@ -17,7 +17,7 @@ func checkedJob(path string, tags ...string) *Job {
 // TestChangedCheckWaitsForDeployment: registering a changed check updates no allocation; a plan does, unless the
 // allocation has changed since it was made.
 func TestChangedCheckWaitsForDeployment(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.node("n1")
 	h.must(RegisterJob{Job: checkedJob("/a")})
 	h.plan(record(h.rolled(), []int{0, 1}, []int{0, 0}), "n1")
@@ -43,7 +43,7 @@ func TestChangedCheckWaitsForDeployment(t *testing.T) {
 // TestInPlace: a version that only adds a tag is taken over by what runs, and its node is told. Its roll-out has
 // succeeded at once. Only another count is nobody's business.
 func TestInPlace(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.node("n1")
 	h.must(RegisterJob{Job: checkedJob("/a")})
 	h.plan(record(h.rolled(), []int{0, 1}, []int{0, 0}), "n1")

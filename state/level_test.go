@@ -22,7 +22,7 @@ func TestLevelOfFields(t *testing.T) {
 		"memory_max":       func(j *Job) { task(j).Resources.MemoryMaxMB = 512 },
 		"device":           func(j *Job) { task(j).Resources.Devices = []RequestedDevice{{Name: "gpu", Count: 1}} },
 	} {
-		h := newHerd(t)
+		h := newTestStore(t)
 		j := testJob("a", 1)
 		alter(j)
 		if got := levelOf(RegisterJob{Job: j}); got != 2 {
@@ -71,7 +71,7 @@ func TestLevel3(t *testing.T) {
 		"render_templates":  func(j *Job) { task(j).RestartPolicy.RenderTemplates = true },
 		"group's rendering": func(j *Job) { group(j).RestartPolicy.RenderTemplates = true },
 	} {
-		h := newHerd(t)
+		h := newTestStore(t)
 		j := testJob("a", 1)
 		alter(j)
 		h.must(RaiseLevel{Term: testTerm, Level: 2})
@@ -84,7 +84,7 @@ func TestLevel3(t *testing.T) {
 }
 
 func TestNodeAtLevel(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	n := richNode("n1")
 	h.refuse(RegisterNode{Node: n}, ErrLevel)
 	h.must(RegisterNode{Node: n.AtLevel(1)})
@@ -102,7 +102,7 @@ func TestNodeAtLevel(t *testing.T) {
 
 // TestEntryOfAnotherTerm: what a leader decided in one term is not applied when it proposes it in another.
 func TestEntryOfAnotherTerm(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	late := func() any { return h.store.ApplyCommand(h.index+1, testTerm+1, ApplyPlan{Term: testTerm}) }
 	if result, bad := late().(error); bad {
 		t.Errorf("a level-1 cluster applied it and must go on so: %v", result)

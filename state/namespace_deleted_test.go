@@ -8,7 +8,7 @@ import (
 
 // TestDeletedNamespaceKeepsItsLimits: whoever still has access cannot create the namespace again without them.
 func TestDeletedNamespaceKeepsItsLimits(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.reportVolumes("n1")
 	h.must(TurnDataKey{ID: "k", Key: make([]byte, 32)})
 	limited := &Namespace{Name: "shop", Capabilities: &NamespaceCapabilities{DisableHostAccess: true}}
@@ -46,7 +46,7 @@ func TestDeletedNamespaceKeepsItsLimits(t *testing.T) {
 
 // TestDeletedNamespaceEndsAccess: its team gets no access to a later namespace of the same name.
 func TestDeletedNamespaceEndsAccess(t *testing.T) {
-	h := invitingHerd(t, Invitation{Role: RoleUser, User: "carol", Uses: 1, TTL: time.Hour,
+	h := storeWithInvitation(t, Invitation{Role: RoleUser, User: "carol", Uses: 1, TTL: time.Hour,
 		Policies: []string{"developer@shop"}})
 	h.must(PutNamespace{Namespace: &Namespace{Name: "shop"}})
 	for id, policies := range map[string][]string{

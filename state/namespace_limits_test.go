@@ -105,7 +105,7 @@ func TestNamespaceRefuses(t *testing.T) {
 }
 
 func TestDispatchKeepsMaxPriority(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(PutNamespace{Namespace: &Namespace{Name: "default", Capabilities: &NamespaceCapabilities{MaxPriority: 60}}})
 	j := testJob("a", 1)
 	j.Type, j.ParameterizedJob = JobTypeBatch, &ParameterizedJob{Payload: "optional"}
@@ -115,7 +115,7 @@ func TestDispatchKeepsMaxPriority(t *testing.T) {
 }
 
 func TestNamespaceWithoutHostNetworkIsPrivate(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(SetNetworkDefault{Mode: NetworkHost})
 	h.must(PutNamespace{Namespace: &Namespace{Name: "shop", Capabilities: RestrictedCapabilities()}})
 	if s := h.snap(); !s.PrivateNetworkDefault("shop") || s.PrivateNetworkDefault("default") {
@@ -125,7 +125,7 @@ func TestNamespaceWithoutHostNetworkIsPrivate(t *testing.T) {
 
 // TestScaleDownBeyondLimits: a job that is older than its namespace's limits can shrink, but not grow or change.
 func TestScaleDownBeyondLimits(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	scaled := func(count, priority int) RegisterJob {
 		j := testJob("web", count)
 		j.Priority = priority

@@ -104,18 +104,18 @@ func TestResolveNetworks(t *testing.T) {
 }
 
 func TestNetworkDefaultSetting(t *testing.T) {
-	want := func(h *herd, mode string) {
+	want := func(h *testStore, mode string) {
 		t.Helper()
 		if got := h.store.Snapshot().DefaultNetworkMode(); got != mode {
 			t.Fatalf("default network mode = %q, want %q", got, mode)
 		}
 	}
-	created := newHerd(t)
+	created := newTestStore(t)
 	created.must(RaiseLevel{Term: testTerm, Level: 4, NewCluster: true})
 	want(created, NetworkBridge)
 	created.refuse(SetNetworkDefault{Mode: NetworkNone}, ErrInvalid)
 
-	upgraded := newHerd(t)
+	upgraded := newTestStore(t)
 	upgraded.must(RaiseLevel{Term: testTerm, Level: 3})
 	upgraded.refuse(SetNetworkDefault{Mode: NetworkBridge}, ErrLevel)
 	backup := upgraded.store.Snapshot()
@@ -124,7 +124,7 @@ func TestNetworkDefaultSetting(t *testing.T) {
 	upgraded.must(SetNetworkDefault{Mode: NetworkBridge})
 	want(upgraded, NetworkBridge)
 
-	for _, old := range []*Snapshot{backup, newHerd(t).store.Snapshot()} {
+	for _, old := range []*Snapshot{backup, newTestStore(t).store.Snapshot()} {
 		restored, err := created.store.Snapshot().Adopt(old, 1)
 		if err != nil {
 			t.Fatal(err)

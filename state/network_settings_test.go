@@ -6,7 +6,7 @@ import (
 )
 
 func TestNetworkSettings(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 4})
 	h.must(SetNetworkDefault{Mode: NetworkBridge, MTU: new(1300)})
 	h.must(SetNetworkDefault{Encryption: EncryptionRequired})
@@ -27,7 +27,7 @@ func TestNetworkSettings(t *testing.T) {
 }
 
 func TestNodeKeepsItsKeyUntilEncryptionIsOff(t *testing.T) {
-	h, n := newHerd(t), podNode("n1")
+	h, n := newTestStore(t), podNode("n1")
 	h.must(RaiseLevel{Term: testTerm, Level: 4})
 	n.NetKey = strings.Repeat("A", 43) + "="
 	h.must(RegisterNode{Node: n})

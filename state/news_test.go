@@ -54,7 +54,7 @@ func checkNews(t rapid.TB, old, now *Snapshot, jobs map[JobKey]bool, nodes map[s
 
 // TestNews: what plans place and what runs is no news, everything else is.
 func TestNews(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	j := h.job(testJob("a", 3))
 	key := JobKey{j.Namespace, j.ID}

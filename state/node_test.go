@@ -8,7 +8,7 @@ import (
 )
 
 func TestRegisterNode(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	in := testNode("n1")
 	in.Status, in.Generation, in.Eligibility, in.Returns = NodeStatusDown, 99, NodeIneligible, []int64{1}
 	r := h.must(RegisterNode{Node: in, Time: 50}).(RegisterNodeResult)
@@ -43,7 +43,7 @@ func TestRegisterNode(t *testing.T) {
 }
 
 func TestNodeComesBack(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	generation := h.node("n1").Generation
 	for i := range 6 {
 		h.down("n1")
@@ -81,7 +81,7 @@ func TestNodeComesBack(t *testing.T) {
 }
 
 func TestClonedNode(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	clone := testNode("n1")
 	clone.Name, clone.PeerAddr, clone.Boot = "twin", "elsewhere:4647", 2
@@ -108,7 +108,7 @@ func TestClonedNode(t *testing.T) {
 }
 
 func TestWipedAgentTakesItsNodeBack(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	n := testNode("n1")
 	n.Boot = 7
 	h.must(RegisterNode{Node: n})
@@ -143,7 +143,7 @@ func reportOf(a *Alloc, boot, seq uint64, status string) Report {
 }
 
 func TestLowLevelAgentIsRefused(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	n := testNode("n1")
 	n.Level = 0
 	h.refuse(RegisterNode{Node: n}, ErrLevel)
@@ -154,7 +154,7 @@ func TestLowLevelAgentIsRefused(t *testing.T) {
 }
 
 func TestSetNodeStatus(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	h.refuse(SetNodeStatus{Term: testTerm, Changes: []NodeStatusChange{{NodeID: "n1", Boot: 1, Status: "asleep"}}},
 		ErrInvalid)
@@ -175,7 +175,7 @@ func TestSetNodeStatus(t *testing.T) {
 }
 
 func TestSetEligibility(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	h.must(SetEligibility{NodeID: "n1", Eligibility: NodeIneligible})
 	index := h.index
@@ -188,7 +188,7 @@ func TestSetEligibility(t *testing.T) {
 }
 
 func TestDerivedStatuses(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	a := h.place(h.job(testJob("a", 1)), 0, h.node("n1").ID)
 	h.report(a, 1, ClientRunning)
 	steps := []struct {

@@ -67,7 +67,7 @@ func TestDigest(t *testing.T) {
 // TestOrdersOf: what the leader wants is news for the node, what the node says itself is none, and nothing is forgotten
 // when its last allocation has ended.
 func TestOrdersOf(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	h.node("n2")
 	j := h.job(testJob("a", 4))

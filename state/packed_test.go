@@ -39,7 +39,7 @@ func sortedReports(in []AllocReport) []AllocReport {
 // rows.
 func TestPackedReports(tt *testing.T) {
 	rapid.Check(tt, func(t *rapid.T) {
-		h := newHerd(tt)
+		h := newTestStore(tt)
 		h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 		n := h.node("n1")
 		j := h.job(testJob("a", 6))
@@ -99,7 +99,7 @@ func BenchmarkPacked(b *testing.B) {
 // TestPackReports: an entry for many nodes says what each of them says.
 func TestPackReports(tt *testing.T) {
 	rapid.Check(tt, func(t *rapid.T) {
-		h := newHerd(tt)
+		h := newTestStore(tt)
 		h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 		j := h.job(testJob("a", 12))
 		nodes := make([]NodeReport, 3)
@@ -157,7 +157,7 @@ func TestRunsAreSmall(t *testing.T) {
 }
 
 func TestRunsThatAreNotWhole(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	a := h.place(h.job(testJob("a", 1)), 0, h.node("n1").ID)
 	id, _ := parseID(a.ID)
@@ -191,7 +191,7 @@ func TestRunsThatAreNotWhole(t *testing.T) {
 
 // TestRunsAreBounded: what one node says cannot grow a row beyond its bounds by saying it in columns.
 func TestRunsAreBounded(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	n, j := h.node("n1"), h.job(testJob("a", 2))
 	r := NodeReport{NodeID: n.ID, Boot: 1, Seq: 1}
@@ -218,7 +218,7 @@ func TestRunsAreBounded(t *testing.T) {
 
 // TestNewsIn leaves out what is known to have ended, in columns or not.
 func TestNewsIn(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	n, j := h.node("n1"), h.job(testJob("a", 3))
 	r := NodeReport{NodeID: n.ID, Boot: 1, Seq: 1}
@@ -238,7 +238,7 @@ func TestNewsIn(t *testing.T) {
 
 // TestNoTimeIsNoTime: a time that the columns make 0 is none, as it is once the row was saved and restored.
 func TestNoTimeIsNoTime(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	n := h.node("n1")
 	a := h.place(h.job(testJob("a", 1)), 0, n.ID)

@@ -25,7 +25,7 @@ func convert(p ParameterizedJob) *Job {
 }
 
 // launch has a periodic job launched for a slot, as a leader decides that saw it as it is now.
-func (h *herd) launch(slot int64) (LaunchJobs, LaunchResult) {
+func (h *testStore) launch(slot int64) (LaunchJobs, LaunchResult) {
 	j := h.snap().Job("default", "backup")
 	cmd := LaunchJobs{Term: testTerm, Launches: []Launch{{
 		Namespace: "default", JobID: "backup", JobModifyIndex: j.JobModifyIndex, Until: j.Runs.Until, Slot: slot,
@@ -35,7 +35,7 @@ func (h *herd) launch(slot int64) (LaunchJobs, LaunchResult) {
 
 // TestEachSlotIsLaunchedOnce: what leaders decide twice, or late, starts nothing.
 func TestEachSlotIsLaunchedOnce(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: backup(Periodic{}), Time: int64(30 * time.Second)})
 	if got := h.snap().Job("default", "backup").Runs.Until; got != 30 {
 		t.Fatalf("the schedule begins at %d", got)
@@ -73,7 +73,7 @@ func TestEachSlotIsLaunchedOnce(t *testing.T) {
 
 // TestScheduleThatStaysOwesItsRuns: another version of the job, one with another schedule, and a late launch.
 func TestScheduleThatStaysOwesItsRuns(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: backup(Periodic{}), Time: int64(30 * time.Second)})
 	next := backup(Periodic{})
 	next.Priority = 60
@@ -96,7 +96,7 @@ func TestOverlap(t *testing.T) {
 		{Periodic{ProhibitOverlap: true}, LaunchResult{Skipped: 1}},
 		{Periodic{Overlap: OverlapReplace}, LaunchResult{}},
 	} {
-		h := newHerd(t).raise()
+		h := newTestStore(t).raise()
 		n := h.node("n1")
 		h.must(RegisterJob{Job: backup(c.p)})
 		h.launch(60)
@@ -115,7 +115,7 @@ func TestOverlap(t *testing.T) {
 }
 
 func TestDispatch(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: convert(ParameterizedJob{Payload: PayloadOptional, MetaRequired: []string{"format"},
 		MetaOptional: []string{"a"}})})
 	good := DispatchJob{Namespace: "default", JobID: "convert", RunID: DispatchID("convert", "", 60, "01234567"),
@@ -159,14 +159,14 @@ func TestDispatch(t *testing.T) {
 
 // TestKindsOfJobsStay: a job that has allocations does not begin to start runs, and the other way round.
 func TestKindsOfJobsStay(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	plain := startsRuns("backup", func(*Job) {})
 	h.must(RegisterJob{Job: plain})
 	h.refuse(RegisterJob{Job: backup(Periodic{})}, ErrConflict)
 	h.must(StopJob{Namespace: "default", JobID: "backup", Purge: true})
 	h.must(RegisterJob{Job: backup(Periodic{})})
 	h.refuse(RegisterJob{Job: plain}, ErrConflict)
-	old := newHerd(t)
+	old := newTestStore(t)
 	old.refuse(RegisterJob{Job: backup(Periodic{})}, ErrLevel)
 	if err := (DispatchJob{RunID: "x", Payload: "?"}).validate(); !errors.Is(err, ErrInvalid) {
 		t.Errorf("got %v", err)

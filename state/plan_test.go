@@ -8,7 +8,7 @@ import (
 )
 
 func TestPlacedCopy(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	n := h.node("n1")
 	j := h.job(withPorts(testJob("a", 2), []int{8080}, 2))
 	h.must(SetEligibility{NodeID: "n1", Eligibility: NodeEligible, Time: 77})
@@ -42,59 +42,65 @@ func TestPlacedCopy(t *testing.T) {
 // refereeCases each change one thing about a plan that would place copy 1 of job "a" on node n1, beside copy 0.
 var refereeCases = []struct {
 	name   string
-	alter  func(h *herd, c *ApplyPlan)
+	alter  func(h *testStore, c *ApplyPlan)
 	reason string
 }{
-	{"nothing", func(*herd, *ApplyPlan) {}, ""},
-	{"no such job", func(_ *herd, c *ApplyPlan) { c.Records[0].JobID = "b" }, "job does not exist"},
-	{"another namespace", func(_ *herd, c *ApplyPlan) { c.Records[0].Namespace = "other" }, "job does not exist"},
-	{"job modified", func(_ *herd, c *ApplyPlan) { c.Records[0].JobModifyIndex++ }, "job was modified"},
-	{"job stopped", func(h *herd, c *ApplyPlan) {
+	{"nothing", func(*testStore, *ApplyPlan) {}, ""},
+	{"no such job", func(_ *testStore, c *ApplyPlan) { c.Records[0].JobID = "b" }, "job does not exist"},
+	{"another namespace", func(_ *testStore, c *ApplyPlan) { c.Records[0].Namespace = "other" }, "job does not exist"},
+	{"job modified", func(_ *testStore, c *ApplyPlan) { c.Records[0].JobModifyIndex++ }, "job was modified"},
+	{"job stopped", func(h *testStore, c *ApplyPlan) {
 		h.must(StopJob{Namespace: "default", JobID: "a"})
 		c.Records[0].JobModifyIndex = h.index
 	}, "job is stopped"},
-	{"no such group", func(_ *herd, c *ApplyPlan) { c.Records[0].TaskGroup = "db" }, `job has no group "db"`},
-	{"slot taken", func(_ *herd, c *ApplyPlan) { c.Records[0].Index[0] = 0 }, "slot web[0] has a live allocation, ID"},
-	{"index too high", func(_ *herd, c *ApplyPlan) { c.Records[0].Index[0] = 3 },
+	{"no such group", func(_ *testStore, c *ApplyPlan) { c.Records[0].TaskGroup = "db" }, `job has no group "db"`},
+	{"slot taken", func(_ *testStore, c *ApplyPlan) {
+		c.Records[0].Index[0] = 0
+	}, "slot web[0] has a live allocation, ID"},
+	{"index too high", func(_ *testStore, c *ApplyPlan) { c.Records[0].Index[0] = 3 },
 		"index 3 is outside the group's count of 3"},
-	{"index negative", func(_ *herd, c *ApplyPlan) { c.Records[0].Index[0] = -1 },
+	{"index negative", func(_ *testStore, c *ApplyPlan) { c.Records[0].Index[0] = -1 },
 		"index -1 is outside the group's count of 3"},
-	{"no such node", func(_ *herd, c *ApplyPlan) { c.Nodes[0].ID = "n9" }, "node does not exist"},
-	{"node position", func(_ *herd, c *ApplyPlan) { c.Records[0].Node[0] = 1 }, "record names no node of the plan"},
-	{"node generation", func(_ *herd, c *ApplyPlan) { c.Nodes[0].Generation-- },
+	{"no such node", func(_ *testStore, c *ApplyPlan) { c.Nodes[0].ID = "n9" }, "node does not exist"},
+	{"node position", func(_ *testStore, c *ApplyPlan) {
+		c.Records[0].Node[0] = 1
+	}, "record names no node of the plan"},
+	{"node generation", func(_ *testStore, c *ApplyPlan) { c.Nodes[0].Generation-- },
 		"node has come back since the plan was made"},
-	{"node down", func(h *herd, _ *ApplyPlan) { h.down("n1") }, "node is down"},
-	{"node not eligible", func(h *herd, _ *ApplyPlan) {
+	{"node down", func(h *testStore, _ *ApplyPlan) { h.down("n1") }, "node is down"},
+	{"node not eligible", func(h *testStore, _ *ApplyPlan) {
 		h.must(SetEligibility{NodeID: "n1", Eligibility: NodeIneligible})
 	}, "node is not eligible"},
-	{"port taken", func(_ *herd, c *ApplyPlan) { c.Records[0].Ports[0] = 20000 }, "port 20000 is held by ID"},
-	{"port outside the range", func(_ *herd, c *ApplyPlan) { c.Records[0].Ports[0] = 20100 },
+	{"port taken", func(_ *testStore, c *ApplyPlan) { c.Records[0].Ports[0] = 20000 }, "port 20000 is held by ID"},
+	{"port outside the range", func(_ *testStore, c *ApplyPlan) { c.Records[0].Ports[0] = 20100 },
 		"port 20100 is outside the node's dynamic range 20000-20099"},
-	{"too few ports", func(_ *herd, c *ApplyPlan) { c.Records[0].Ports = nil }, "dynamic ports do not match the group"},
-	{"columns differ", func(_ *herd, c *ApplyPlan) { c.Records[0].Node = nil },
+	{"too few ports", func(_ *testStore, c *ApplyPlan) {
+		c.Records[0].Ports = nil
+	}, "dynamic ports do not match the group"},
+	{"columns differ", func(_ *testStore, c *ApplyPlan) { c.Records[0].Node = nil },
 		"columns of the record differ in length"},
-	{"stops what is unknown", func(_ *herd, c *ApplyPlan) {
+	{"stops what is unknown", func(_ *testStore, c *ApplyPlan) {
 		c.Records[0].Stop = []StopRef{{AllocID: "none", Desired: DesiredStop}}
 	}, "allocation to stop does not exist"},
-	{"stops what was modified", func(h *herd, c *ApplyPlan) {
+	{"stops what was modified", func(h *testStore, c *ApplyPlan) {
 		ref := stopRef(h.firstAlloc())
 		ref.ModifyIndex--
 		c.Records[0].Stop = []StopRef{ref}
 	}, "allocation to stop was modified"},
-	{"stops to run", func(h *herd, c *ApplyPlan) {
+	{"stops to run", func(h *testStore, c *ApplyPlan) {
 		ref := stopRef(h.firstAlloc())
 		ref.Desired = DesiredRun
 		c.Records[0].Stop = []StopRef{ref}
 	}, `desired status "run" of the allocation to stop is not known`},
-	{"neither", func(_ *herd, c *ApplyPlan) {
+	{"neither", func(_ *testStore, c *ApplyPlan) {
 		c.Records[0].Index[0], c.Records[0].Node[0], c.Records[0].Ports = -1, -1, nil
 	}, "allocation is neither placed nor stopped"},
-	{"reschedules another slot", func(h *herd, c *ApplyPlan) {
+	{"reschedules another slot", func(h *testStore, c *ApplyPlan) {
 		c.Records[0].Reschedule = []RescheduleEvent{{PrevAllocID: h.firstAlloc().ID}}
 	}, "rescheduled allocation is of another slot"},
 }
 
-func (h *herd) firstAlloc() *Alloc {
+func (h *testStore) firstAlloc() *Alloc {
 	for a := range h.snap().Allocs() {
 		return a
 	}
@@ -105,7 +111,7 @@ func TestReferee(t *testing.T) {
 	for _, atomic := range []bool{false, true} {
 		for _, tc := range refereeCases {
 			t.Run(tc.name, func(t *testing.T) {
-				h := newHerd(t)
+				h := newTestStore(t)
 				h.node("n1")
 				j := h.job(withPorts(testJob("a", 3), nil, 1))
 				first := h.place(j, 0, "n1", 20000)
@@ -149,7 +155,7 @@ func TestRefereeKeepsCapacity(t *testing.T) {
 		"memory: asks 2048 MiB, 0 of 4096 free": func(task *Task, _ *TaskGroup) { task.Resources.MemoryMB = 2048 },
 		"disk: asks 5000 MiB, 0 of 10000 free":  func(_ *Task, g *TaskGroup) { g.EphemeralDisk.SizeMB = 5000 },
 	} {
-		h := newHerd(t)
+		h := newTestStore(t)
 		h.node("n1")
 		j := testJob("a", 3)
 		alter(&j.TaskGroups[0].Tasks[0], &j.TaskGroups[0])
@@ -175,7 +181,7 @@ func TestRefereeKeepsCapacity(t *testing.T) {
 }
 
 func TestShrunkNodeTakesNothing(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	j := testJob("a", 3)
 	j = h.job(j)
@@ -189,7 +195,7 @@ func TestShrunkNodeTakesNothing(t *testing.T) {
 }
 
 func TestRefereeKeepsPortsApart(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	h.node("n2")
 	j := h.job(withPorts(testJob("a", 4), []int{8080}, 0))
@@ -220,7 +226,7 @@ func TestRefereeKeepsPortsApart(t *testing.T) {
 }
 
 func TestStopAndStartGoTogether(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	h.node("n2")
 	j := h.job(testJob("a", 1))
@@ -247,7 +253,7 @@ func TestStopAndStartGoTogether(t *testing.T) {
 }
 
 func TestRescheduleHistory(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	j := h.job(testJob("a", 1))
 	a := h.place(j, 0, "n1")
@@ -280,7 +286,7 @@ func TestRescheduleHistory(t *testing.T) {
 }
 
 func TestLostCopyIsStoppedByItsReplacement(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	h.node("n2")
 	j := h.job(testJob("a", 1))
@@ -298,7 +304,7 @@ func TestLostCopyIsStoppedByItsReplacement(t *testing.T) {
 }
 
 func TestAtomicRecord(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	victim := h.place(h.job(testJob("low", 1)), 0, "n1")
 	j := h.job(testJob("a", 20))
@@ -330,7 +336,7 @@ func TestAtomicRecord(t *testing.T) {
 }
 
 func TestAtomicRecordRollsBackWhatLaterRecordsSee(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	j := h.job(testJob("a", 20))
 	c := h.planCommand(record(j, []int{0, 1, 2, 3, 4, 5, 6, 7, 8}, make([]int, 9)), "n1")
@@ -342,7 +348,7 @@ func TestAtomicRecordRollsBackWhatLaterRecordsSee(t *testing.T) {
 }
 
 func TestSeedUsedTwice(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	j := h.job(testJob("a", 2))
 	c := h.planCommand(record(j, []int{0}, []int{0}), "n1")
@@ -355,7 +361,7 @@ func TestSeedUsedTwice(t *testing.T) {
 }
 
 func TestBlocked(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	j := h.job(testJob("a", 2))
 	blocked := &Blocked{Since: 5, Groups: map[string]int{"web": 2}, Reason: "no nodes"}
 	set := func(b *Blocked, index uint64) {

@@ -38,7 +38,7 @@ func TestColumnarPlans(t *testing.T) {
 			t.Fatal(diff)
 		}
 	})
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	if c := h.planCommand(record(h.job(testJob("a", 1)), []int{0}, []int{0}), "n1"); c.columnar().Columns != nil {
 		t.Error("n1 is no UUID")

@@ -21,7 +21,7 @@ func bridged(j *Job) *Job {
 }
 
 func TestAddressesAreReusedLate(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterNode{Node: podNode("n1")})
 	h.must(RegisterNode{Node: podNode("n2")})
 	j := h.job(bridged(testJob("a", 600)))
@@ -50,7 +50,7 @@ func TestAddressesAreReusedLate(t *testing.T) {
 }
 
 func TestNodeWithoutFreeAddresses(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	n := podNode("n1")
 	n.Resources.CPU, n.Resources.MemoryMB, n.Resources.DiskMB = maxAmount, maxAmount, maxAmount
 	h.must(RegisterNode{Node: n})
@@ -98,7 +98,7 @@ func TestDockersHabit(t *testing.T) {
 }
 
 func TestNodesGetTheirPartOfTheRange(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("old")
 	h.must(RaiseLevel{Term: testTerm, Level: 2})
 	if h.snap().Node("old").Number != 0 || h.snap().PodRange().IsValid() {
@@ -121,7 +121,7 @@ func TestNodesGetTheirPartOfTheRange(t *testing.T) {
 }
 
 func TestPodNetworkNeedsLevel3(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 2})
 	h.refuse(RegisterJob{Job: bridged(testJob("a", 1))}, ErrLevel)
 	h.refuse(RegisterNode{Node: podNode("n1")}, ErrLevel)
@@ -138,7 +138,7 @@ func TestPodNetworkNeedsLevel3(t *testing.T) {
 }
 
 func TestHostNetworks(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	n := podNode("n1")
 	n.HostNetworks = map[string]string{"public": "192.0.2.1"}
 	h.must(RegisterNode{Node: n})

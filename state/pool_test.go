@@ -16,7 +16,7 @@ func poolNames(s *Snapshot) string {
 }
 
 func TestNodePools(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.refuse(UpsertNodePool{Pool: &NodePool{Name: "gpu"}}, ErrLevel)
 	h.raise()
 	if got, want := poolNames(h.snap()), "all default"; got != want {
@@ -49,7 +49,7 @@ func TestNodePools(t *testing.T) {
 }
 
 func TestUsedNodePoolStays(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	n := testNode("n1")
 	n.NodePool = "edge"
 	h.must(RegisterNode{Node: n})
@@ -78,7 +78,7 @@ func TestUsedNodePoolStays(t *testing.T) {
 
 // TestRaisedClusterAdoptsPools: jobs that a level-1 cluster took, in pools that are only names, go on.
 func TestRaisedClusterAdoptsPools(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	n, j := testNode("n1"), testJob("a", 1)
 	n.NodePool, j.NodePool = "edge", "someday"
 	h.must(RegisterNode{Node: n})
@@ -96,7 +96,7 @@ func TestRaisedClusterAdoptsPools(t *testing.T) {
 }
 
 func TestSchedulerConfig(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	spread := SchedulerConfig{SchedulerAlgorithm: AlgorithmSpread}
 	h.refuse(SetSchedulerConfig{Config: spread}, ErrLevel)
 	h.raise()

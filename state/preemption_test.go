@@ -6,8 +6,8 @@ import (
 )
 
 // crowd is a node full of two allocations of job "low", and job "high" of a priority that wants half of it.
-func crowd(t *testing.T, priority int) (h *herd, low []*Alloc, high *Job) {
-	h = newHerd(t)
+func crowd(t *testing.T, priority int) (h *testStore, low []*Alloc, high *Job) {
+	h = newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 3})
 	h.must(SetSchedulerConfig{Config: SchedulerConfig{SchedulerAlgorithm: AlgorithmBinPack,
 		PreemptionConfig: &PreemptionConfig{ServiceSchedulerEnabled: true}}})
@@ -56,31 +56,31 @@ func TestPreemption(t *testing.T) {
 func TestLatePreemption(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		alter  func(h *herd, low []*Alloc, c *ApplyPlan)
+		alter  func(h *testStore, low []*Alloc, c *ApplyPlan)
 		reason string
 	}{
-		{"it has ended", func(h *herd, low []*Alloc, _ *ApplyPlan) { h.report(low[1], 1, ClientFailed) },
+		{"it has ended", func(h *testStore, low []*Alloc, _ *ApplyPlan) { h.report(low[1], 1, ClientFailed) },
 			"allocation to stop was modified"},
-		{"another has ended", func(h *herd, low []*Alloc, _ *ApplyPlan) { h.report(low[0], 1, ClientFailed) },
+		{"another has ended", func(h *testStore, low []*Alloc, _ *ApplyPlan) { h.report(low[0], 1, ClientFailed) },
 			"ID would end without need"},
-		{"too many", func(_ *herd, low []*Alloc, c *ApplyPlan) {
+		{"too many", func(_ *testStore, low []*Alloc, c *ApplyPlan) {
 			c.Records[0].Evict[0] = append(c.Records[0].Evict[0], evictRef(low[0]))
 		}, "ID would end without need"},
-		{"too few", func(_ *herd, _ []*Alloc, c *ApplyPlan) { c.Records[0].Evict[0] = nil },
+		{"too few", func(_ *testStore, _ []*Alloc, c *ApplyPlan) { c.Records[0].Evict[0] = nil },
 			"cpu: asks 2000 MHz, 0 of 4000 free"},
-		{"it became important", func(h *herd, _ []*Alloc, _ *ApplyPlan) {
+		{"it became important", func(h *testStore, _ []*Alloc, _ *ApplyPlan) {
 			j := *h.snap().Job("default", "low")
 			j.Priority = 51
 			h.must(RegisterJob{Job: &j})
 		}, "allocation to preempt has priority 51, the job 60"},
-		{"switched off", func(h *herd, _ []*Alloc, _ *ApplyPlan) {
+		{"switched off", func(h *testStore, _ []*Alloc, _ *ApplyPlan) {
 			h.must(SetSchedulerConfig{Config: SchedulerConfig{SchedulerAlgorithm: AlgorithmBinPack,
 				PreemptionConfig: &PreemptionConfig{}}})
 		}, "service jobs may not preempt"},
-		{"another node", func(h *herd, _ []*Alloc, c *ApplyPlan) {
+		{"another node", func(h *testStore, _ []*Alloc, c *ApplyPlan) {
 			c.Nodes[0] = NodeRef{ID: "n2", Generation: h.snap().Node("n2").Generation}
 		}, "allocation to preempt is not on the node"},
-		{"twice", func(_ *herd, low []*Alloc, c *ApplyPlan) {
+		{"twice", func(_ *testStore, low []*Alloc, c *ApplyPlan) {
 			c.Records[0].Evict[0] = append(c.Records[0].Evict[0], evictRef(low[1]))
 		}, "allocation to preempt is named twice"},
 	} {
@@ -122,7 +122,7 @@ func TestPromisedPorts(t *testing.T) {
 }
 
 func TestPreemptionSettings(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	if h.snap().Preemption() != (PreemptionConfig{}) {
 		t.Error("servers of level 1 do not know preemption")
 	}

@@ -12,7 +12,7 @@ func testQuota(r QuotaResources) *Quota {
 }
 
 // limit gives namespaces a shared quota.
-func (h *herd) limit(r QuotaResources, namespaces ...string) {
+func (h *testStore) limit(r QuotaResources, namespaces ...string) {
 	h.must(PutQuota{Quota: testQuota(r)})
 	for _, name := range namespaces {
 		h.must(PutNamespace{Namespace: &Namespace{Name: name, Quota: "team"}})
@@ -20,7 +20,7 @@ func (h *herd) limit(r QuotaResources, namespaces ...string) {
 }
 
 func TestQuotaNeedsLevel4(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 3})
 	h.refuse(PutQuota{Quota: testQuota(QuotaResources{})}, ErrLevel)
 	h.refuse(PutNamespace{Namespace: &Namespace{Name: "shop", Quota: "team"}}, ErrLevel)
@@ -31,7 +31,7 @@ func TestQuotaNeedsLevel4(t *testing.T) {
 }
 
 func TestQuotaInUseStays(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.limit(QuotaResources{CPU: 1}, "shop")
 	h.refuse(DeleteQuota{Name: "team"}, ErrConflict)
 	h.must(PutNamespace{Namespace: &Namespace{Name: "shop"}})
@@ -62,7 +62,7 @@ func TestRefereeKeepsQuota(t *testing.T) {
 		"disk: needs 300 MiB, 600 of 600 MiB in use":          {DiskMB: 600},
 	} {
 		t.Run(reason, func(t *testing.T) {
-			h := newHerd(t).raise()
+			h := newTestStore(t).raise()
 			h.node("n1")
 			h.must(SetSchedulerConfig{Config: SchedulerConfig{
 				SchedulerAlgorithm: AlgorithmBinPack, MemoryOversubscriptionEnabled: true,
@@ -94,7 +94,7 @@ func TestRefereeKeepsQuota(t *testing.T) {
 }
 
 func TestVolumeQuota(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.node("n1")
 	h.limit(QuotaResources{Storage: QuotaStorage{HostVolumesMB: 2000}}, "shop")
 	create := func(namespace, name string, mb int64) CreateVolume {
@@ -110,7 +110,7 @@ func TestVolumeQuota(t *testing.T) {
 }
 
 func TestVariableQuota(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(TurnDataKey{ID: "k1", Key: make([]byte, 32)})
 	h.limit(QuotaResources{Storage: QuotaStorage{VariablesMB: 1}}, "default")
 	put := func(path string, version uint64) PutVariable {

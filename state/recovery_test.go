@@ -11,7 +11,7 @@ import (
 // TestSealedKeys: a backup gives its keys to its recovery code alone, and its rights only to a cluster that has begun
 // anew.
 func TestSealedKeys(t *testing.T) {
-	h := invitingHerd(t, Invitation{Uses: -1, TTL: time.Hour})
+	h := storeWithInvitation(t, Invitation{Uses: -1, TTL: time.Hour})
 	key := bytes.Repeat([]byte("7"), 32)
 	h.must(TurnDataKey{ID: "old", Key: key})
 	h.must(PutACLPolicy{Policy: AllowAll(PolicyAnonymous)})
@@ -34,7 +34,7 @@ func TestSealedKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	restore := func(h *herd) *Snapshot {
+	restore := func(h *testStore) *Snapshot {
 		next, err := h.snap().Adopt(open, 9)
 		if err != nil {
 			t.Fatal(err)
@@ -45,7 +45,7 @@ func TestSealedKeys(t *testing.T) {
 	if h.must(DeleteACLToken{AccessorID: "t"}); restore(h).ACLToken("hash") != nil {
 		t.Error("a revoked token is back")
 	}
-	other := newHerd(t).raise()
+	other := newTestStore(t).raise()
 	other.must(SecureCluster{Keyring: Keyring{Certificate: []byte("c2"), Key: []byte("k2")}})
 	other.must(TurnDataKey{ID: "own", Key: key})
 	got := restore(other)
@@ -56,7 +56,7 @@ func TestSealedKeys(t *testing.T) {
 		got.ACLPolicy(PolicyAnonymous) != nil || got.RecoveryCode() != other.snap().RecoveryCode() {
 		t.Error("another cluster is not its own any more")
 	}
-	if !restore(newHerd(t).raise()).Secured() {
+	if !restore(newTestStore(t).raise()).Secured() {
 		t.Error("servers that lost only their logs do not know their members again")
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 // BenchmarkApplyRegister applies the registrations of new jobs, as the log has them, to a state with thousands.
 func BenchmarkApplyRegister(b *testing.B) {
-	h := newHerd(b)
+	h := newTestStore(b)
 	for i := range 5000 {
 		h.must(RegisterJob{RequestID: fmt.Sprintf("r-%d", i), Job: testJob(fmt.Sprintf("job-%d", i), 1)})
 	}
@@ -36,7 +36,7 @@ func BenchmarkApplyRegister(b *testing.B) {
 
 // BenchmarkApplyRegister32 is the same with 32 of them at a time.
 func BenchmarkApplyRegister32(b *testing.B) {
-	h := newHerd(b)
+	h := newTestStore(b)
 	for i := range 5000 {
 		h.must(RegisterJob{RequestID: fmt.Sprintf("r-%d", i), Job: testJob(fmt.Sprintf("job-%d", i), 1)})
 	}

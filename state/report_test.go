@@ -13,7 +13,7 @@ func cutPrefix(s, prefix string) (string, bool) { return strings.CutPrefix(s, pr
 func replaceID(s, id string) string             { return strings.ReplaceAll(s, id, "ID") }
 
 func TestReportOrder(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	a := h.place(h.job(testJob("a", 1)), 0, h.node("n1").ID)
 	h.node("n2")
 	steps := []struct {
@@ -56,7 +56,7 @@ func TestReportOrder(t *testing.T) {
 }
 
 func TestReportIsBounded(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	a := h.place(h.job(testJob("a", 1)), 0, h.node("n1").ID)
 	tasks := map[string]TaskState{strings.Repeat("n", maxNameBytes+1): {State: TaskDead}}
 	for i := range maxTasks + 5 {
@@ -90,7 +90,7 @@ func TestReportIsBounded(t *testing.T) {
 }
 
 func TestCollectGarbage(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	h.node("n2")
 	j := h.job(testJob("a", 3))
@@ -133,7 +133,7 @@ func TestCollectGarbage(t *testing.T) {
 }
 
 func TestBatchCopyIsNotRunTwice(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	j := testJob("a", 1)
 	j.Type = JobTypeBatch
@@ -151,7 +151,7 @@ func TestBatchCopyIsNotRunTwice(t *testing.T) {
 }
 
 func TestServiceWithoutCopiesIsKept(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.job(testJob("a", 0))
 	h.must(CollectGarbage{Term: testTerm, Jobs: []JobKey{{"default", "a"}}})
 	if h.snap().Job("default", "a") == nil {
@@ -160,7 +160,7 @@ func TestServiceWithoutCopiesIsKept(t *testing.T) {
 }
 
 func TestJobStatus(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	status := func(id string) string { return h.snap().JobStatus(h.snap().Job("default", id)) }
 	check := func(id, want, when string) {
@@ -201,7 +201,7 @@ func TestJobStatus(t *testing.T) {
 }
 
 func TestReads(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	for _, id := range []string{"web", "web-2", "db"} {
 		h.job(testJob(id, 1))
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // raise brings the herd to the highest level.
-func (h *herd) raise() *herd {
+func (h *testStore) raise() *testStore {
 	h.t.Helper()
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	return h
@@ -43,7 +43,7 @@ func TestReservedCoresAndDevices(t *testing.T) {
 		name   string
 		cores  []int
 		ids    []string
-		alter  func(h *herd, n *Node)
+		alter  func(h *testStore, n *Node)
 		reason string
 	}{
 		{"as asked", []int{1}, []string{"g1", "/dev/kvm"}, nil, ""},
@@ -58,17 +58,17 @@ func TestReservedCoresAndDevices(t *testing.T) {
 			`device "/dev/kvm" is a linux/kvm/kvm, not a nvidia/gpu`},
 		{"another model is as good", []int{1}, []string{"t0", "/dev/kvm"}, nil, ""},
 		{"too few devices", []int{1}, []string{"g1"}, nil, "devices do not match the group"},
-		{"cores of no speed", []int{1}, []string{"g1", "/dev/kvm"}, func(h *herd, n *Node) {
+		{"cores of no speed", []int{1}, []string{"g1", "/dev/kvm"}, func(h *testStore, n *Node) {
 			n.Resources.MHzPerCore = 0
 			h.must(RegisterNode{Node: n})
 		}, "cpu: asks for cores, the node does not say how fast its cores are"},
-		{"cores are cpu too", []int{1}, []string{"g1", "/dev/kvm"}, func(h *herd, n *Node) {
+		{"cores are cpu too", []int{1}, []string{"g1", "/dev/kvm"}, func(h *testStore, n *Node) {
 			n.Resources.CPU = 1999
 			h.must(RegisterNode{Node: n})
 		}, "cpu: asks 1000 MHz, 999 of 1999 free"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			h := newHerd(t).raise()
+			h := newTestStore(t).raise()
 			h.must(RegisterNode{Node: richNode("n1")})
 			j := h.job(richJob("a", 2))
 			c := h.planCommand(record(j, []int{0}, []int{0}), "n1")
@@ -105,7 +105,7 @@ func TestReservedCoresAndDevices(t *testing.T) {
 }
 
 func TestGivenTwiceToOneCopy(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterNode{Node: richNode("n1")})
 	j := richJob("a", 1)
 	task(j).Resources = Resources{Cores: 2, MemoryMB: 10, Devices: []RequestedDevice{{Name: "gpu", Count: 2}}}
@@ -161,7 +161,7 @@ func TestThousandthsOfACore(t *testing.T) {
 			t.Errorf("%dm at %d MHz is %d MHz, want %d", tc.milli, tc.perCore, got, tc.want)
 		}
 	}
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterNode{Node: richNode("n1")})
 	slow := richNode("n2")
 	slow.Resources.MHzPerCore = 500
@@ -183,7 +183,7 @@ func TestThousandthsOfACore(t *testing.T) {
 
 // TestMemoryMax: memory_max is granted where the configuration allows it, and never counts against the node.
 func TestMemoryMax(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.node("n1")
 	j := testJob("a", 3)
 	task(j).Resources = Resources{CPU: 10, MemoryMB: 2048, MemoryMaxMB: 8192}

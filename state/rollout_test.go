@@ -16,10 +16,10 @@ func rolledJob(work string, count int) *Job {
 	return j
 }
 
-func (h *herd) rolled() *Job { return h.snap().Job("default", "a") }
+func (h *testStore) rolled() *Job { return h.snap().Job("default", "a") }
 
 // steered writes the leader's word on the roll-out of the job.
-func (h *herd) steered(status string, change func(*GroupRollout)) {
+func (h *testStore) steered(status string, change func(*GroupRollout)) {
 	h.t.Helper()
 	j := h.rolled()
 	r := j.Rollout.clone()
@@ -33,7 +33,7 @@ func (h *herd) steered(status string, change func(*GroupRollout)) {
 	}
 }
 
-func (h *herd) stable() {
+func (h *testStore) stable() {
 	h.t.Helper()
 	h.steered(RolloutSuccessful, func(g *GroupRollout) { g.Best = 1 })
 }
@@ -41,7 +41,7 @@ func (h *herd) stable() {
 // TestRolloutIsTakenOver: the same work goes on with its roll-out, other work begins one, and what has failed starts
 // anew when it is registered again, but not when it is only scaled.
 func TestRolloutIsTakenOver(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: rolledJob("1", 2), Time: 5})
 	if r := h.rolled().Rollout; r.Status != RolloutRunning || !r.Fresh || r.Groups["web"].Since == 0 {
 		t.Fatalf("first: %+v", r)
@@ -89,7 +89,7 @@ func TestRolloutIsTakenOver(t *testing.T) {
 
 // TestRevert registers the stable version again, with the counts in force, and keeps it however many versions follow.
 func TestRevert(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: rolledJob("good", 2)})
 	h.stable()
 	for i := range 12 {
@@ -113,7 +113,7 @@ func TestRevert(t *testing.T) {
 
 // TestUnwatchedVersionIsProven: what was registered before there were roll-outs is what a new version returns to.
 func TestUnwatchedVersionIsProven(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	n := h.node("n1")
 	j := h.job(testJob("a", 1))
 	h.report(h.place(j, 0, n.ID), 1, ClientRunning)
@@ -128,7 +128,7 @@ func TestUnwatchedVersionIsProven(t *testing.T) {
 
 // TestJobAtLevel: in a cluster of level 2 the defaults of a job file are left out, and what a user wants is refused.
 func TestJobAtLevel(t *testing.T) {
-	h := newHerd(t).level2()
+	h := newTestStore(t).level2()
 	cmd := RegisterJob{Job: rolledJob("1", 1), Scales: true}
 	data, err := EncodeFor(cmd, 2)
 	if err != nil {
@@ -155,7 +155,7 @@ func TestJobAtLevel(t *testing.T) {
 }
 
 func TestSteerRollout(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: rolledJob("1", 1)})
 	h.stable()
 	steer := func(do string) error {

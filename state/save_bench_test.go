@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// runningHerd has copies that run, on nodes with the IDs that real ones have, each reported in two steps as an agent
+// runningStore has copies that run, on nodes with the IDs that real ones have, each reported in two steps as an agent
 // does.
-func runningHerd(t testing.TB, nodes, copies int) *herd {
-	h := newHerd(t)
+func runningStore(t testing.TB, nodes, copies int) *testStore {
+	h := newTestStore(t)
 	ids := make([]string, nodes)
 	for i := range ids {
 		ids[i] = fmt.Sprintf("%08x-0000-4000-8000-%012x", i*2654435761%(1<<32), i)
@@ -64,7 +64,7 @@ func benchSizes(b *testing.B, f func(b *testing.B, copies int)) {
 // BenchmarkSave writes a state of so many running copies.
 func BenchmarkSave(b *testing.B) {
 	benchSizes(b, func(b *testing.B, copies int) {
-		s := runningHerd(b, 5000, copies).snap()
+		s := runningStore(b, 5000, copies).snap()
 		var n countingWriter
 		b.ReportAllocs()
 		for b.Loop() {
@@ -90,7 +90,7 @@ var _ io.Writer = (*countingWriter)(nil)
 // BenchmarkRestore reads it into a store.
 func BenchmarkRestore(b *testing.B) {
 	benchSizes(b, func(b *testing.B, copies int) {
-		data := saved(b, runningHerd(b, 5000, copies).snap())
+		data := saved(b, runningStore(b, 5000, copies).snap())
 		b.ReportAllocs()
 		for b.Loop() {
 			runtime.GC()

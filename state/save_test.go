@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// grownHerd has rows in every table.
-func grownHerd(t testing.TB) *herd {
-	h := newHerd(t)
+// grownStore has rows in every table.
+func grownStore(t testing.TB) *testStore {
+	h := newTestStore(t)
 	h.node("n1")
 	h.node("n2")
 	j := h.job(withPorts(testJob("a", 4), []int{8080}, 1))
@@ -27,9 +27,9 @@ func grownHerd(t testing.TB) *herd {
 	return h
 }
 
-// richHerd has rows of level 2 too.
-func richHerd(t testing.TB) *herd {
-	h := grownHerd(t).raise()
+// populatedStore has rows of level 2 too.
+func populatedStore(t testing.TB) *testStore {
+	h := grownStore(t).raise()
 	h.must(SetSchedulerConfig{Config: SchedulerConfig{SchedulerAlgorithm: AlgorithmSpread,
 		MemoryOversubscriptionEnabled: true}})
 	h.must(UpsertNodePool{Pool: &NodePool{Name: "gpu", Meta: map[string]string{"a": "b"}}})
@@ -56,7 +56,8 @@ func richHerd(t testing.TB) *herd {
 }
 
 func TestSaveRestoreSave(t *testing.T) {
-	for name, h := range map[string]*herd{"empty": {store: NewStore()}, "grown": grownHerd(t), "rich": richHerd(t)} {
+	for name, h := range map[string]*testStore{"empty": {store: NewStore()}, "grown": grownStore(t),
+		"rich": populatedStore(t)} {
 		first := saved(t, h.snap())
 		other := NewStore()
 		if err := other.Restore(bytes.NewReader(first)); err != nil {
@@ -73,7 +74,7 @@ func TestSaveRestoreSave(t *testing.T) {
 }
 
 func TestReplayGivesTheSameBytes(t *testing.T) {
-	h := richHerd(t)
+	h := populatedStore(t)
 	again := NewStore()
 	for i, data := range h.log {
 		again.Apply(uint64(i+1), testTerm, data)
@@ -84,7 +85,7 @@ func TestReplayGivesTheSameBytes(t *testing.T) {
 }
 
 func TestRestoredStoreGoesOn(t *testing.T) {
-	h := grownHerd(t)
+	h := grownStore(t)
 	other := NewStore()
 	if err := other.Restore(bytes.NewReader(saved(t, h.snap()))); err != nil {
 		t.Fatal(err)
@@ -110,7 +111,7 @@ func TestRestoredStoreGoesOn(t *testing.T) {
 }
 
 func TestAlteredSnapshotIsRefused(t *testing.T) {
-	data := saved(t, grownHerd(t).snap())
+	data := saved(t, grownStore(t).snap())
 	store := NewStore()
 	store.ApplyCommand(1, 1, InitCluster{ClusterID: "kept"})
 	refuse := func(what string, altered []byte) {
@@ -207,7 +208,7 @@ func TestForgedSnapshotIsRefused(t *testing.T) {
 }
 
 func TestRewriteGeneration(t *testing.T) {
-	h := grownHerd(t)
+	h := grownStore(t)
 	data := saved(t, h.snap())
 	var out bytes.Buffer
 	if err := RewriteGeneration(bytes.NewReader(data), &out, 4); err != nil {
@@ -254,14 +255,14 @@ func (d *fullDisk) Write(p []byte) (int, error) {
 }
 
 func TestSaveReportsAFullDisk(t *testing.T) {
-	if err := grownHerd(t).snap().Save(&fullDisk{left: 100}); err == nil {
+	if err := grownStore(t).snap().Save(&fullDisk{left: 100}); err == nil {
 		t.Error("no error")
 	}
 }
 
 // FuzzRestore feeds the snapshot reader: it may not panic, and what it accepts saves and restores to the same bytes.
 func FuzzRestore(f *testing.F) {
-	f.Add(saved(f, grownHerd(f).snap()))
+	f.Add(saved(f, grownStore(f).snap()))
 	f.Add(saved(f, NewStore().Snapshot()))
 	f.Add(forged(`{"Kind":"header","Row":{"Format":1}}`))
 	f.Add(forged(`{"Kind":"header","Row":{"Format":1,"Level":1}}`, `{"Kind":"meta","Row":{"Level":1}}`,

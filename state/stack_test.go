@@ -10,7 +10,7 @@ import (
 )
 
 // applied is an apply of jobs as they stand, with stops.
-func (h *herd) applied(stack string, jobs []*Job, stops ...string) ApplyJobs {
+func (h *testStore) applied(stack string, jobs []*Job, stops ...string) ApplyJobs {
 	c := ApplyJobs{Stack: stack, Namespace: "default"}
 	at := func(id string) uint64 {
 		if j := h.snap().Job("default", id); j != nil {
@@ -31,7 +31,7 @@ func (h *herd) applied(stack string, jobs []*Job, stops ...string) ApplyJobs {
 }
 
 // standing is how jobs stand: their versions, and whether they are stopped.
-func (h *herd) standing(ids ...string) string {
+func (h *testStore) standing(ids ...string) string {
 	var out []string
 	for _, id := range ids {
 		switch j := h.snap().Job("default", id); {
@@ -48,7 +48,7 @@ func (h *herd) standing(ids ...string) string {
 
 // TestApplyJobsIsWhole: one job that cannot be registered keeps all others from being registered and stopped.
 func TestApplyJobsIsWhole(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: testJob("old", 1)})
 	lost := testJob("b", 1)
 	lost.NodePool = "nowhere"
@@ -70,7 +70,7 @@ func TestApplyJobsIsWhole(t *testing.T) {
 
 // TestApplyJobsTellsWhatChanged: of two applies that saw the same, the second learns by name what the first did.
 func TestApplyJobsTellsWhatChanged(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	for _, id := range []string{"changed", "deleted", "stopped", "same"} {
 		h.must(RegisterJob{Job: testJob(id, 1)})
 	}
@@ -102,7 +102,7 @@ func TestApplyJobsTellsWhatChanged(t *testing.T) {
 
 // TestApplyJobsThatDepend: what counts is how jobs depend on each other after the apply, in whatever order they come.
 func TestApplyJobsThatDepend(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	waits := func(id, on string) *Job {
 		j := testJob(id, 1)
 		j.DependsOn = []Dependency{{Job: on, Condition: DependsHealthy}}
@@ -116,7 +116,7 @@ func TestApplyJobsThatDepend(t *testing.T) {
 
 // TestStackOwnsItsJobs: another stack cannot take a job that runs; who updates one job alone leaves it in its stack.
 func TestStackOwnsItsJobs(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(RegisterJob{Job: testJob("a", 1)})
 	h.must(h.applied("shop", []*Job{testJob("a", 1), testJob("b", 1)}))
 	if got := h.standing("a"); got != "a 0" {
@@ -137,7 +137,7 @@ func TestStackOwnsItsJobs(t *testing.T) {
 
 // TestRevertStack: every job is again what it was, also one that was purged long ago, and what came later is stopped.
 func TestRevertStack(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.must(h.applied("shop", []*Job{testJob("a", 1), testJob("b", 1)}))
 	h.must(h.applied("shop", []*Job{testJob("a", 1), testJob("b", 1)}))
 	if k := h.snap().Stack("default", "shop"); len(k.Versions) != 1 {
@@ -166,7 +166,7 @@ func TestRevertStack(t *testing.T) {
 
 // TestStackGoesWithItsJobs, and with it the versions that only it needed.
 func TestStackGoesWithItsJobs(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	for i := range maxStackVersions + 3 {
 		h.must(h.applied("shop", []*Job{testJob("a", i), testJob("b", 1)}))
 	}

@@ -7,7 +7,7 @@ import (
 
 // TestSubmissions: the text of a job file is kept with the version that it made, and goes with it.
 func TestSubmissions(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	register := func(count int, source string) {
 		h.must(RegisterJob{Job: testJob("a", count), Submission: &Submission{Source: source, Format: FormatHCL}})
 	}
@@ -45,7 +45,7 @@ func TestSubmissions(t *testing.T) {
 
 // TestSubmissionsOfAStack: what a stack is reverted to brings its text along.
 func TestSubmissionsOfAStack(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	for i, source := range []string{"first", "second"} {
 		at, stack := uint64(0), uint64(0)
 		if i > 0 {

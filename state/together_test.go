@@ -126,7 +126,7 @@ func eventsOf(s *Store) (out []EventBatch) {
 
 // TestBatchWakesOnceForAll: whoever waits for any of the entries of a batch sees all of them.
 func TestBatchWakesOnceForAll(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	a := h.place(h.job(testJob("a", 1)), 0, "n1")
 	watched := map[string]*Watch{
@@ -182,7 +182,7 @@ func TestBatchWakesOnceForAll(t *testing.T) {
 // TestSharedEntryIsSeenWhole: what the commands of one index lead to is seen all at once, although one fails and
 // another is large, and so are its events.
 func TestSharedEntryIsSeenWhole(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	big := CollectGarbage{Term: testTerm, Allocs: make([]string, 100)}
 	index, base := h.index+1, h.snap()
 	var entries []Entry

@@ -33,7 +33,7 @@ func TestTagsExpandWithinBounds(t *testing.T) {
 		"a large header": routers("headers.customresponseheaders.x=" + strings.Repeat("x", 200<<10)),
 		"expressions":    routers("headers.accesscontrolalloworiginlistregex=" + strings.Repeat("a{900},", 1000)),
 	} {
-		h := newHerd(t).raise()
+		h := newTestStore(t).raise()
 		j := served("shop", 1)
 		j.TaskGroups[0].Services[0].Tags = tags
 		h.job(j)

@@ -9,7 +9,7 @@ import (
 // TestMiddlewaresOfOthers: a router may name what the tags of other services define, in its own namespace and in
 // default. Until somebody does, its requests are refused, and who registers the job is told.
 func TestMiddlewaresOfOthers(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	tagged := func(namespace, id string, tags ...string) *Job {
 		j := served(id, 1)
 		j.Namespace, j.TaskGroups[0].Services[0].Tags = namespace, tags

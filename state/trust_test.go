@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// invitingHerd has keys, a founder, and an invitation.
-func invitingHerd(t *testing.T, inv Invitation) *herd {
-	h := newHerd(t).raise()
+// storeWithInvitation has keys, a founder, and an invitation.
+func storeWithInvitation(t *testing.T, inv Invitation) *testStore {
+	h := newTestStore(t).raise()
 	h.refuse(Invite{Invitation: Invitation{ID: "i", SecretHash: "h", Uses: -1, TTL: time.Hour}}, ErrConflict)
 	h.must(FoundTrust{Term: testTerm, Keyring: Keyring{Certificate: []byte("c"), Key: []byte("k")},
 		Founder: TrustedNode{NodeID: "a", Key: "ka", Server: true}})
@@ -30,7 +30,7 @@ func TestInvitedRoles(t *testing.T) {
 		{RoleWorker, []string{"", ""}, "ww"},
 		{RoleServer, []string{"", "", "", RoleWorker}, "sssw"},
 	} {
-		h := invitingHerd(t, Invitation{Role: c.invited, Uses: -1, TTL: time.Hour})
+		h := storeWithInvitation(t, Invitation{Role: c.invited, Uses: -1, TTL: time.Hour})
 		got := ""
 		for i, role := range c.asked {
 			id := string(rune('b' + i))
@@ -50,7 +50,7 @@ func TestInvitedRoles(t *testing.T) {
 // TestInvitationsEnd: by their number of uses, by time and by an operator's word. A node that asks again, because it
 // lost the answer, does not use one up.
 func TestInvitationsEnd(t *testing.T) {
-	h := invitingHerd(t, Invitation{Role: RoleWorker, Uses: 1, TTL: time.Hour})
+	h := storeWithInvitation(t, Invitation{Role: RoleWorker, Uses: 1, TTL: time.Hour})
 	enrol := Enrol{Invitation: "i", SecretHash: "h", NodeID: "b", Key: "kb", Time: 101}
 	refuse := func(why string, change func(*Enrol)) {
 		t.Helper()
@@ -78,11 +78,11 @@ func TestInvitationsEnd(t *testing.T) {
 
 // TestTrusts: only members count, by their own key and in their own role.
 func TestTrusts(t *testing.T) {
-	open := newHerd(t).raise().snap()
+	open := newTestStore(t).raise().snap()
 	if !open.Trusts("anybody", "any key", true) {
 		t.Error("a state without keys has nothing to say")
 	}
-	h := invitingHerd(t, Invitation{Role: RoleWorker, Uses: -1, TTL: time.Hour})
+	h := storeWithInvitation(t, Invitation{Role: RoleWorker, Uses: -1, TTL: time.Hour})
 	h.must(Enrol{Invitation: "i", SecretHash: "h", NodeID: "b", Key: "kb", Time: 101})
 	for _, c := range []struct {
 		id, key      string
@@ -105,7 +105,7 @@ func TestTrusts(t *testing.T) {
 
 // TestBackupsHaveNoKeys: whoever finds a backup learns no key, and restoring one changes nothing about who belongs.
 func TestBackupsHaveNoKeys(t *testing.T) {
-	h := invitingHerd(t, Invitation{Role: RoleWorker, Uses: -1, TTL: time.Hour})
+	h := storeWithInvitation(t, Invitation{Role: RoleWorker, Uses: -1, TTL: time.Hour})
 	h.must(Enrol{Invitation: "i", SecretHash: "h", NodeID: "b", Key: "kb", Time: 101})
 	data := backedUp(t, h.snap())
 	for _, word := range []string{"keyring", "trusted-nodes", "invitations"} {
@@ -124,7 +124,7 @@ func TestBackupsHaveNoKeys(t *testing.T) {
 // TestKeysTurn: keys are replaced in steps, of which each happens once; the first ones of an open cluster make its
 // nodes members.
 func TestKeysTurn(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	at := func(secured bool, step, certificate, gossip string) {
 		t.Helper()
 		ring := h.snap().Keyring()
@@ -185,7 +185,7 @@ func TestKeysTurn(t *testing.T) {
 
 // TestNobodyTakesAnothersPlace: an invitation of workers reaches neither servers nor other pools.
 func TestNobodyTakesAnothersPlace(t *testing.T) {
-	h := invitingHerd(t, Invitation{Role: RoleWorker, Pool: "dmz", Uses: -1, TTL: time.Hour})
+	h := storeWithInvitation(t, Invitation{Role: RoleWorker, Pool: "dmz", Uses: -1, TTL: time.Hour})
 	h.must(Invite{Invitation: Invitation{ID: "any", SecretHash: "h", Uses: -1, TTL: time.Hour}})
 	for _, id := range []string{"b", "c", "d"} {
 		h.must(Enrol{Invitation: "any", SecretHash: "h", NodeID: id, Key: id})
@@ -200,7 +200,7 @@ func TestNobodyTakesAnothersPlace(t *testing.T) {
 
 // TestRemovedLeaveNothing: there is no list of those who must stay out.
 func TestRemovedLeaveNothing(t *testing.T) {
-	h := invitingHerd(t, Invitation{Role: RoleWorker, Uses: -1, TTL: time.Hour})
+	h := storeWithInvitation(t, Invitation{Role: RoleWorker, Uses: -1, TTL: time.Hour})
 	before := len(backedUp(t, h.snap()))
 	for i := range 10_000 {
 		id := fmt.Sprint("n", i)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-func variableHerd(t *testing.T) *herd {
-	h := newHerd(t).raise()
+func storeWithVariables(t *testing.T) *testStore {
+	h := newTestStore(t).raise()
 	h.refuse(putVariable("app/db", 1, nil), ErrInvalid) // nothing has sealed it
 	h.must(TurnDataKey{ID: "k1", Key: bytes.Repeat([]byte{1}, 32)})
 	return h
@@ -20,7 +20,7 @@ func putVariable(path string, version uint64, seen *uint64) PutVariable {
 
 // TestVariableVersions: ten are kept, and what a reader saw at an index is found again.
 func TestVariableVersions(t *testing.T) {
-	h := variableHerd(t)
+	h := storeWithVariables(t)
 	h.must(putVariable("app", 1, new(uint64)))
 	first := h.snap().Variable("default", "app")
 	h.refuse(putVariable("app", 2, new(uint64)), ErrIndexMismatch)
@@ -50,7 +50,7 @@ func TestVariableVersions(t *testing.T) {
 }
 
 func TestVariableList(t *testing.T) {
-	h := variableHerd(t)
+	h := storeWithVariables(t)
 	for _, path := range []string{"app", "app/db", "app-2", "other"} {
 		h.must(putVariable(path, 1, nil))
 		h.must(putVariable(path, 2, nil))
@@ -87,7 +87,7 @@ func TestVariablePaths(t *testing.T) {
 
 // TestDataKeys: the newest seals, of two that follow one the first counts, and no backup has any.
 func TestDataKeys(t *testing.T) {
-	h := variableHerd(t)
+	h := storeWithVariables(t)
 	h.must(putVariable("app", 1, nil))
 	key := func(n byte) []byte { return bytes.Repeat([]byte{n}, 32) }
 	h.must(TurnDataKey{After: "k1", ID: "k2", Key: key(2)})
@@ -113,7 +113,7 @@ func TestDataKeys(t *testing.T) {
 
 // TestRenewVariables: an allocation reads variables as of its own beginning until it is told otherwise.
 func TestRenewVariables(t *testing.T) {
-	h := variableHerd(t)
+	h := storeWithVariables(t)
 	h.node("n1")
 	j := h.job(testJob("web", 2))
 	ids := []string{h.place(j, 0, "n1").ID, h.place(j, 1, "n1").ID}

@@ -4,7 +4,7 @@ import "testing"
 
 // TestVersionTags: a tag names one version of a job, and keeps it.
 func TestVersionTags(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	tag := func(version uint64, name string) TagVersion {
 		return TagVersion{Namespace: "default", JobID: "a", JobVersion: version, Name: name, Description: "d", Time: 9}
 	}

@@ -25,7 +25,7 @@ func withBlock(namespace, id, source string) *Job {
 	return j
 }
 
-func (h *herd) reportVolumes(id string, keys ...string) {
+func (h *testStore) reportVolumes(id string, keys ...string) {
 	h.t.Helper()
 	n := testNode(id)
 	n.Level, n.NamedVolumes = MaxLevel, keys
@@ -33,7 +33,7 @@ func (h *herd) reportVolumes(id string, keys ...string) {
 }
 
 // wantKey checks what a name means to the servers and, through the scope, to a node.
-func (h *herd) wantKey(namespace, name, want string) {
+func (h *testStore) wantKey(namespace, name, want string) {
 	h.t.Helper()
 	j := mounting(namespace, "any", "x:/x")
 	onNode := h.snap().VolumeScope(j, group(j)).Key(namespace, name, true)
@@ -62,7 +62,7 @@ func TestInterpolatedVolumeNames(t *testing.T) {
 }
 
 func TestNamespacesHaveTheirOwnVolumes(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.reportVolumes("n1")
 	for _, namespace := range []string{"bank", "shop", NamespaceDefault} {
 		h.must(CreateVolume{Volume: &Volume{Name: "pg", Namespace: namespace, CapacityMinMB: 10, CapacityMaxMB: 30,
@@ -104,7 +104,7 @@ func TestNamespacesHaveTheirOwnVolumes(t *testing.T) {
 
 // TestNamespaceWithDataIsNotDeleted: a new namespace of the same name would find the data.
 func TestNamespaceWithDataIsNotDeleted(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	h.reportVolumes("n1", "bank/data")
 	h.reportVolumes("n2", "bank/data")
 	h.refuse(DeleteNamespace{Name: "bank"}, ErrConflict)
@@ -122,7 +122,7 @@ func TestNamespaceWithDataIsNotDeleted(t *testing.T) {
 // TestEveryMountIsChecked: the plan check counts a Docker volume with an interpolated name as a writer, keeps other
 // namespaces from a host volume, and keeps their volumes off an agent that would mix them up.
 func TestEveryMountIsChecked(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	for id, level := range map[string]int{"n1": MaxLevel, "old": 3} {
 		n := testNode(id)
 		n.Level, n.HostVolumes = level, map[string]HostVolume{"certs": {Path: "/certs"}}
@@ -154,7 +154,7 @@ func TestEveryMountIsChecked(t *testing.T) {
 }
 
 func TestVolumesKeepTheirUsersOnUpgrade(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 3})
 	n := testNode("n1")
 	n.Name, n.HostVolumes = "m1", map[string]HostVolume{"disk[0]": {Path: "/0"}, "disk[7]": {Path: "/7"}}

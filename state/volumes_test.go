@@ -3,7 +3,7 @@ package state
 import "testing"
 
 // made creates a volume on a node that is there at once.
-func (h *herd) made(name, node string) {
+func (h *testStore) made(name, node string) {
 	h.t.Helper()
 	h.must(CreateVolume{Volume: &Volume{Name: name, Copy: &VolumeCopy{NodeID: node, Dir: name + "-" + node}}})
 	h.must(TendVolume{Term: h.snap().LeadTerm(), Name: name, Dir: name + "-" + node, Path: "/" + name, Capacity: 9})
@@ -11,7 +11,7 @@ func (h *herd) made(name, node string) {
 
 // TestNodeKeepsItsVolumes: what an agent says of its machine takes no volume away, nor does garbage collection.
 func TestNodeKeepsItsVolumes(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	n := testNode("n1")
 	n.HostVolumes = map[string]HostVolume{"certs": {Path: "/certs"}, "forged": {Path: "/", Made: true}}
 	h.must(RegisterNode{Node: n})
@@ -41,7 +41,7 @@ func TestNodeKeepsItsVolumes(t *testing.T) {
 // TestVolumeHasOneHome: whatever is said of copies that are not wanted any more, the volume is where it was, and what
 // is left of them is removed.
 func TestVolumeHasOneHome(t *testing.T) {
-	h := newHerd(t).raise()
+	h := newTestStore(t).raise()
 	for _, id := range []string{"n1", "n2", "n3"} {
 		h.must(RegisterNode{Node: testNode(id)})
 	}
@@ -90,7 +90,7 @@ func TestVolumeHasOneHome(t *testing.T) {
 // applies the same commands as older servers do.
 func TestClaimSurvivesGarbageCollection(t *testing.T) {
 	for level, kept := range map[int]bool{3: false, 4: true} {
-		h := newHerd(t)
+		h := newTestStore(t)
 		h.must(RaiseLevel{Term: testTerm, Level: level})
 		h.must(RegisterNode{Node: testNode("n1")})
 		h.made("pg", "n1")

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 func fired(w *Watch) bool {
@@ -22,7 +22,7 @@ func fired(w *Watch) bool {
 }
 
 func TestOnlyChangedKeysWake(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	h.node("n2")
 	j := h.job(testJob("a", 4))
@@ -88,7 +88,7 @@ func TestOnlyChangedKeysWake(t *testing.T) {
 }
 
 func TestWatchOfSeveralKeysFiresOnce(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	w := h.store.Watch(KeyNodes(), KeyNode("n1"), KeyNode("n1"), KeyAll())
 	h.node("n1")
 	if !fired(w) || len(h.store.watches.byKey) != 0 {
@@ -103,7 +103,7 @@ func TestWatchOfSeveralKeysFiresOnce(t *testing.T) {
 }
 
 func TestRestoreWakesAll(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	watches := []*Watch{h.store.Watch(KeyMeta()), h.store.Watch(KeyAlloc("x"), KeyIndex()), h.store.Watch(KeyNode("n"))}
 	if err := h.store.Restore(bytes.NewReader(saved(t, h.snap()))); err != nil {
 		t.Fatal(err)
@@ -117,7 +117,7 @@ func TestRestoreWakesAll(t *testing.T) {
 
 func TestWait(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newHerd(t)
+		h := newTestStore(t)
 		var wg sync.WaitGroup
 		for index := uint64(1); index <= 20; index++ {
 			wg.Go(func() {
@@ -146,7 +146,7 @@ func TestWait(t *testing.T) {
 // TestIdleWatchersCostNothing counts what a commit does, not how long it takes: it may not allocate more because of
 // 10,000 watchers whose keys do not change.
 func TestIdleWatchersCostNothing(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	commit := func() {
 		h.index++
@@ -179,7 +179,7 @@ func TestIdleWatchersCostNothing(t *testing.T) {
 
 // TestOldSnapshotsStayReadable reads snapshots on other goroutines while the store goes on; the race detector watches.
 func TestOldSnapshotsStayReadable(t *testing.T) {
-	h := newHerd(t)
+	h := newTestStore(t)
 	h.node("n1")
 	big := testNode("n2")
 	big.Resources = NodeResources{CPU: 1 << 29, MemoryMB: 1 << 29, DiskMB: 1 << 29, MinDynamicPort: 1,

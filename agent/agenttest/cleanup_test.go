@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 // TestFailedTestCleansUp runs failing tests in a child process. They must leave no goroutine behind, and the test after

@@ -12,18 +12,19 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// herd is 10 machines, of which cut many fall silent at once.
-type herd struct {
+// partitionCluster is 10 machines, of which cut many fall silent at once.
+type partitionCluster struct {
 	*Cluster
 	via    *Node
 	victim []*Node
 	starts int
 }
 
-func inHerd(t *testing.T, cut int, config func(int, *config.Config), f func(t *testing.T, h herd)) {
+func runPartitionCluster(t *testing.T, cut int, config func(int, *config.Config), f func(t *testing.T,
+	h partitionCluster)) {
 	t.Helper()
 	inBubble(t, Options{Servers: 3, Clients: 7, Config: config}, func(t *testing.T, c *Cluster) {
-		h := herd{Cluster: c, via: c.Nodes[0], victim: c.Nodes[10-cut:]}
+		h := partitionCluster{Cluster: c, via: c.Nodes[0], victim: c.Nodes[10-cut:]}
 		job := Job("web", 24)
 		if err := c.Run(h.via, job); err != nil {
 			t.Fatal(err)
@@ -36,7 +37,7 @@ func inHerd(t *testing.T, cut int, config func(int, *config.Config), f func(t *t
 }
 
 // down counts the machines that are down by the cluster's word.
-func (h herd) down() (int, error) {
+func (h partitionCluster) down() (int, error) {
 	status, err := h.NodeStatus(h.via)
 	n := 0
 	for _, s := range status {
@@ -48,7 +49,7 @@ func (h herd) down() (int, error) {
 }
 
 // held says what contradicts a hold: the guard does not show it, a machine is down, or something was started.
-func (h herd) held() error {
+func (h partitionCluster) held() error {
 	guard, err := h.Guard(h.via)
 	if err != nil {
 		return err
@@ -72,7 +73,7 @@ func (h herd) held() error {
 }
 
 // slowly waits until every silent machine is down, checking that they go one per 10 s and not the first at once.
-func (h herd) slowly(t *testing.T) {
+func (h partitionCluster) slowly(t *testing.T) {
 	t.Helper()
 	begin := time.Now()
 	h.Always(time.Duration(len(h.victim)*10+6)*time.Second, func() error {
@@ -101,7 +102,7 @@ func (h herd) slowly(t *testing.T) {
 }
 
 // heal brings everybody back: no copy runs twice.
-func (h herd) heal() {
+func (h partitionCluster) heal() {
 	h.t.Helper()
 	h.Net.Heal()
 	h.WaitReady(2 * time.Minute)
@@ -111,7 +112,7 @@ func (h herd) heal() {
 // TestMassLossHeals: four of ten machines fall silent at once: that is the network. Nothing moves, not under the next
 // leader either, and when they are back nothing has happened.
 func TestMassLossHeals(t *testing.T) {
-	inHerd(t, 4, nil, func(t *testing.T, h herd) {
+	runPartitionCluster(t, 4, nil, func(t *testing.T, h partitionCluster) {
 		h.Eventually(20*time.Second, h.held)
 		h.Always(20*time.Second, h.held)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -136,7 +137,7 @@ func TestMassLossHeals(t *testing.T) {
 
 // TestMassLossAllowed: the operator says that they are gone. They go one by one.
 func TestMassLossAllowed(t *testing.T) {
-	inHerd(t, 4, nil, func(t *testing.T, h herd) {
+	runPartitionCluster(t, 4, nil, func(t *testing.T, h partitionCluster) {
 		h.Eventually(20*time.Second, h.held)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
@@ -151,7 +152,7 @@ func TestMassLossAllowed(t *testing.T) {
 // TestMassLossHoldEnds: nobody says anything. After eviction_hold they go one by one.
 func TestMassLossHoldEnds(t *testing.T) {
 	short := func(_ int, c *config.Config) { c.Server.EvictionHold = 40 * time.Second }
-	inHerd(t, 4, short, func(t *testing.T, h herd) {
+	runPartitionCluster(t, 4, short, func(t *testing.T, h partitionCluster) {
 		took := h.Eventually(20*time.Second, h.held)
 		h.Always(30*time.Second-took, h.held)
 		h.Eventually(20*time.Second, func() error {
@@ -166,7 +167,7 @@ func TestMassLossHoldEnds(t *testing.T) {
 
 // TestFewLost: two of ten are no network: the first goes at once, the second 10 s later.
 func TestFewLost(t *testing.T) {
-	inHerd(t, 2, nil, func(t *testing.T, h herd) {
+	runPartitionCluster(t, 2, nil, func(t *testing.T, h partitionCluster) {
 		at := func(want int) func() error {
 			return func() error {
 				n, err := h.down()

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/config"
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 // dialFrom connects from an address to a port of a node, and sends text.

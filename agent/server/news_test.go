@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 // TestLimiter: a few nodes are told at once, many one after the other, and after a pause a few at once again.

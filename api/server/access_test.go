@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func (h *herd) dialAs(ctx context.Context, addr, id string, server bool) (net.Conn, error) {
+func (h *testCluster) dialAs(ctx context.Context, addr, id string, server bool) (net.Conn, error) {
 	return h.net.DialAs(ctx, addr, func(c net.Conn) net.Conn {
 		if strings.HasSuffix(addr, ":1") {
 			return rootConn{c}
@@ -32,9 +32,9 @@ func (rootConn) Rooted() bool { return true }
 // runSecure runs a test in a cluster whose agents know each other, where users need tokens. Their secrets are their
 // names: viewer and developer have the built-in policies, elsewhere may do all in the namespace "other", and expired
 // and revoked did once.
-func runSecure(t *testing.T, f func(t *testing.T, h *herd)) {
+func runSecure(t *testing.T, f func(t *testing.T, h *testCluster)) {
 	t.Helper()
-	runHerdOf(t, true, func(t *testing.T, h *herd) {
+	runClusterWith(t, true, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel, Time: time.Now().UnixNano()})
 		(&matrix{h: h}).found()
 		for id, role := range map[string]string{"s2": state.RoleServer, "s3": state.RoleServer, "c1": state.RoleWorker,
@@ -53,7 +53,7 @@ func runSecure(t *testing.T, f func(t *testing.T, h *herd)) {
 }
 
 // token makes a token that is called like its policy, or like what became of it.
-func (h *herd) token(name string) {
+func (h *testCluster) token(name string) {
 	h.t.Helper()
 	row := &state.ACLToken{AccessorID: name, SecretHash: HashSecret(name), Type: state.TokenClient,
 		Policies: []string{name}}
@@ -68,7 +68,7 @@ func (h *herd) token(name string) {
 	h.must(state.PutACLToken{Token: row, Time: time.Now().UnixNano()})
 }
 
-func (h *herd) as(at, token string) *api.Client {
+func (h *testCluster) as(at, token string) *api.Client {
 	return h.clientAt(at+":4646", api.Config{Token: token})
 }
 
@@ -80,14 +80,14 @@ func (a *agent) lose(since time.Duration) {
 }
 
 // asRoot asks an agent's socket.
-func (h *herd) asRoot(at string) *api.Client {
+func (h *testCluster) asRoot(at string) *api.Client {
 	return h.clientAt(at+":1", api.Config{Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return h.dialAs(ctx, addr, "", false)
 	}})
 }
 
 // asNode asks a peer port with a worker's key.
-func (h *herd) asNode(at, id string) *api.Client {
+func (h *testCluster) asNode(at, id string) *api.Client {
 	return h.clientAt(at+":4647", api.Config{NodeID: id, Dial: func(ctx context.Context, _, addr string) (net.Conn,
 		error) {
 		return h.dialAs(ctx, addr, id, false)
@@ -97,7 +97,7 @@ func (h *herd) asNode(at, id string) *api.Client {
 // TestNamespacesDoNotLeak: who may see one namespace learns nothing of others, also by IDs and by names that begin
 // alike.
 func TestNamespacesDoNotLeak(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx, alloc := t.Context(), h.place("secret", "c1").ID
 		for _, namespace := range []string{"other", "other-b", "o"} {
 			job := testJob("secret", 1)
@@ -150,7 +150,7 @@ func TestNamespacesDoNotLeak(t *testing.T) {
 
 // TestFreshTokenAtFollower: a server that is behind does not refuse what the leader allows.
 func TestFreshTokenAtFollower(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		alloc := h.place("web", "c1").ID
 		h.lag("s2", true)
 		h.must(state.PutACLPolicy{Policy: state.AllowAll("fresh")})
@@ -175,15 +175,15 @@ func TestFreshTokenAtFollower(t *testing.T) {
 
 // TestRightsEndStreams: what somebody follows ends within a second after the token does.
 func TestRightsEndStreams(t *testing.T) {
-	for name, end := range map[string]func(h *herd){
-		"revoked": func(h *herd) { h.must(state.DeleteACLToken{AccessorID: "guest"}) },
-		"expired": func(h *herd) { h.pass(time.Minute) },
-		"less allowed": func(h *herd) {
+	for name, end := range map[string]func(h *testCluster){
+		"revoked": func(h *testCluster) { h.must(state.DeleteACLToken{AccessorID: "guest"}) },
+		"expired": func(h *testCluster) { h.pass(time.Minute) },
+		"less allowed": func(h *testCluster) {
 			h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "guest", Node: state.AccessRead}})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runSecure(t, func(t *testing.T, h *herd) {
+			runSecure(t, func(t *testing.T, h *testCluster) {
 				alloc := h.place("web", "c1").ID
 				h.agents["c1"].logs = func(ctx context.Context, _ api.LogsRequest, w io.Writer) error {
 					_, _ = io.WriteString(w, "hello\n")
@@ -261,7 +261,7 @@ func TestRightsEndStreams(t *testing.T) {
 
 // TestWorkersKeyOpensLittle: with the key of a node nobody gets at what is on others.
 func TestWorkersKeyOpensLittle(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx, alloc := t.Context(), h.place("web", "c1").ID
 		exec := api.ExecRequest{AllocID: alloc, Command: []string{"whoami"}}
 		for _, at := range []string{"s1", "s2", "c1"} {
@@ -293,7 +293,7 @@ func TestWorkersKeyOpensLittle(t *testing.T) {
 
 // TestSocketOfOthers: who is not root has no rights at the socket, and learns what to do.
 func TestSocketOfOthers(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		_, _, err := h.clientAt("s1:1", api.Config{}).Jobs(t.Context(), api.QueryOptions{})
 		e := wantCode(t, err, api.CodeForbidden)
 		if !strings.Contains(e.Next, "use sudo on a server, or `drover login`") {
@@ -307,7 +307,7 @@ func TestSocketOfOthers(t *testing.T) {
 
 // TestAlone: a server that lost the others may have old rights. It says what it knows, and opens no task.
 func TestAlone(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		alloc := h.place("web", "s2").ID
 		exec := api.ExecRequest{AllocID: alloc, Command: []string{"whoami"}}
 		h.lead("")
@@ -326,7 +326,7 @@ func TestAlone(t *testing.T) {
 
 // TestAnonymous: an open cluster asks nobody for a token, until a policy says what who has none may do.
 func TestAnonymous(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		c := h.as("s2", "of another cluster")
 		self, _, err := c.ACLSelf(t.Context(), api.QueryOptions{})

@@ -21,7 +21,7 @@ func (nouns) Sessions() map[string]fixture {
 }
 
 // session logs a user in as a browser does.
-func (h *herd) session(user *api.Client) string {
+func (h *testCluster) session(user *api.Client) string {
 	h.t.Helper()
 	link, err := user.CreateLoginLink(h.t.Context())
 	if err != nil {
@@ -42,7 +42,7 @@ func (h *herd) session(user *api.Client) string {
 
 // TestLoginLinks: the session of every kind of user may do what that user may, and cannot extend itself.
 func TestLoginLinks(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx, q := t.Context(), api.QueryOptions{}
 		for name, user := range map[string]*api.Client{
 			"root of a server": h.asRoot("s2"), "root of a worker": h.asRoot("c1"), "viewer": h.as("c1", "viewer"),
@@ -77,7 +77,7 @@ func TestLoginLinks(t *testing.T) {
 
 // TestSessionEndsWithItsToken: also its streams and its unused links. The audit log names the token.
 func TestSessionEndsWithItsToken(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx := t.Context()
 		browser := h.as("s1", h.session(h.as("s1", "developer")))
 		if _, err := browser.RegisterJob(ctx, &api.JobRegisterRequest{Job: testJob("web", 1)},
@@ -114,7 +114,7 @@ func TestSessionEndsWithItsToken(t *testing.T) {
 
 // TestLoginLinkExpires after two minutes.
 func TestLoginLinkExpires(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		link, err := h.as("s1", "viewer").CreateLoginLink(t.Context())
 		if err != nil {
 			t.Fatal(err)

@@ -59,7 +59,7 @@ func (nouns) ACL() map[string]fixture {
 
 // TestTokens: a token has its secret once, and is changed and revoked by its ID.
 func TestTokens(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx, c := t.Context(), h.client("c1")
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		made, err := c.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "alice", Policies: []string{"viewer"}})

@@ -47,7 +47,7 @@ func (nouns) Audit() map[string]fixture {
 
 // TestActors: a write says who sent it, wherever it came in, and refusals and shells are noted where they were decided.
 func TestActors(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx := t.Context()
 		req := &api.JobRegisterRequest{Job: testJob("web", 1)}
 		if _, err := h.asRoot("s2").RegisterJob(ctx, req, api.WriteOptions{}); err != nil {

@@ -25,7 +25,7 @@ func TestClientOverAUnixSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &herd{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
+	h := &testCluster{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
 		lagging: map[string]bool{}}
 	a := h.start("s1", true, nil)
 	defer h.close()
@@ -48,7 +48,7 @@ func TestClientOverAUnixSocket(t *testing.T) {
 }
 
 func TestClientSaysWhatToDoWithoutAnAgent(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.clientAt("nobody:4646", api.Config{})
 		_, _, err := c.Jobs(t.Context(), api.QueryOptions{})
 		e := wantCode(t, err, api.CodeUnreachable)
@@ -84,7 +84,7 @@ func (b *brittle) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestClientRetriesWhatIsSafe(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn,
 			error) {
@@ -124,7 +124,7 @@ func TestClientRetriesWhatIsSafe(t *testing.T) {
 }
 
 func TestClientFinds(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "n1")
 		h.must(state.RegisterJob{Job: testJob("web-2", 1)})
 		h.must(state.RegisterJob{Job: testJob("web-3", 1)})
@@ -173,7 +173,7 @@ func TestClientFinds(t *testing.T) {
 }
 
 func TestOddIDsTravelWhole(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for _, id := range []string{"a/b", "a b", "ü", "%2F", "a?b", "#", "a+b"} {
 			_, _, err := h.client("s2").Job(t.Context(), id, api.QueryOptions{})
 			if e := wantCode(t, err, api.CodeNotFound); !strings.Contains(e.Message, "no job "+id+" in") {
@@ -184,7 +184,7 @@ func TestOddIDsTravelWhole(t *testing.T) {
 }
 
 func TestClientOfSomethingElse(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		l := h.net.Listen("other:80")
 		hs := &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: time.Second}
 		var wg sync.WaitGroup
@@ -200,7 +200,7 @@ func TestClientOfSomethingElse(t *testing.T) {
 }
 
 func TestAgentsTalk(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx := t.Context()
 		node := h.peerClient("s2", "n7")
 		reg, err := node.NodeRegister(ctx, &api.RegisterRequest{Node: testNode("n7")})

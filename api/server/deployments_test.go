@@ -28,7 +28,7 @@ func (nouns) Deployments() map[string]fixture {
 }
 
 // rollOut has a job whose second version waits for the promotion of its canary, by the leader's word.
-func (h *herd) rollOut() *state.Job {
+func (h *testCluster) rollOut() *state.Job {
 	h.t.Helper()
 	row := func() *state.Job { return h.agents["s1"].store.Snapshot().Job("default", "rolled") }
 	if row() != nil {
@@ -57,7 +57,7 @@ func (h *herd) rollOut() *state.Job {
 
 // TestDeploymentRoutes: a deployment is found by its ID and its job, and steered; what it cannot do now is refused.
 func TestDeploymentRoutes(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx, c := t.Context(), h.client("c1")
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		id := h.rollOut().DeploymentID()

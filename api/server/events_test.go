@@ -37,7 +37,7 @@ func told(l api.EventLine) string {
 func TestEventsComeAsTheyHappen(t *testing.T) {
 	for _, at := range []string{"s1", "s2", "c1"} {
 		t.Run(at, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) {
+			runCluster(t, func(t *testing.T, h *testCluster) {
 				h.must(state.RegisterNode{Node: testNode("n1")})
 				s, err := h.client(at).Events(t.Context(),
 					api.EventsRequest{Topics: []string{"Job:web", "Node"}, Follow: true})
@@ -84,7 +84,7 @@ func TestEventsComeAsTheyHappen(t *testing.T) {
 
 // TestEventsGoOnAtAnotherServer: what is read in two pieces, at two servers, is what one reader reads.
 func TestEventsGoOnAtAnotherServer(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for i := range 40 {
 			h.must(state.RegisterJob{Job: testJob(fmt.Sprint("job-", i%7), i+1)})
 			if i%5 == 0 {
@@ -131,7 +131,7 @@ func TestEventsGoOnAtAnotherServer(t *testing.T) {
 }
 
 func TestEventsGapAfterARestore(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RegisterJob{Job: testJob("web", 1)})
 		var saved bytes.Buffer
 		if err := h.agents["s2"].store.Snapshot().Save(&saved); err != nil {
@@ -161,7 +161,7 @@ func TestEventsGapAfterARestore(t *testing.T) {
 }
 
 func TestSlowReaderOfEventsIsCutOff(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s1")
 		s, err := c.Events(t.Context(), api.EventsRequest{Follow: true, Topics: []string{"Node"}})
 		if err != nil {
@@ -201,7 +201,7 @@ func TestSlowReaderOfEventsIsCutOff(t *testing.T) {
 }
 
 func TestEventHeartbeatsAndTheEndOfTheServer(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn,
 			error) {
 			return h.net.Dial(ctx, addr)
@@ -234,7 +234,7 @@ func TestEventHeartbeatsAndTheEndOfTheServer(t *testing.T) {
 }
 
 func TestEventTopics(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "n1")
 		for query, want := range map[string]int{
 			"": 5, "topic=*": 5, "topic=*:*": 5, "topic=Job": 1, "topic=Job:web": 1, "topic=Job:we": 0,
@@ -269,7 +269,7 @@ func TestEventTopics(t *testing.T) {
 
 // TestEventsAreMerged: who only wants to know what to read again gets a line a second, however much happens.
 func TestEventsAreMerged(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		s, err := h.client("s1").Events(t.Context(), api.EventsRequest{Namespace: "*", Follow: true,
 			Every: time.Second, NoPayload: true})
 		if err != nil {

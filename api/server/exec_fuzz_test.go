@@ -124,7 +124,7 @@ func FuzzExecFrames(f *testing.F) {
 // TestExecThatReadsNothing: a command does not take its input, so that nothing more is read of its client, and the
 // client goes away. The next heartbeat finds out.
 func TestExecThatReadsNothing(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		alloc := h.place("web", "c1").ID
 		_, conn := h.upgrade("s2:4646", "/v1/client/allocation/"+alloc+"/exec?command=%5B%22hang%22%5D", handshake())
 		var wg sync.WaitGroup

@@ -15,7 +15,7 @@ import (
 )
 
 func TestFilterAndReverse(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for i := range 20 {
 			j := testJob(fmt.Sprintf("job-%02d", i), 1+i%3)
 			j.Priority = 10 * (1 + i%4)
@@ -86,7 +86,7 @@ func ids(jobs []api.JobListItem) []string {
 }
 
 func TestFilterSaysWhereItIsWrong(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		deep := `any TaskGroups as a { any TaskGroups as b { any TaskGroups as c { c.Name == "x" } } }`
 		for filter, want := range map[string]string{
 			`Status = "running"`:                      `at character 8: "= \"running\""`,

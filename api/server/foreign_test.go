@@ -13,7 +13,7 @@ import (
 // where the user would get something else than asked for.
 func TestWhatNomadsClientsSend(t *testing.T) {
 	const every = `"Region": "global", "Namespace": "", "SecretID": "x"`
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		restart := "/v1/client/allocation/" + a.ID + "/restart"
@@ -59,7 +59,7 @@ func TestWhatNomadsClientsSend(t *testing.T) {
 
 // TestPreserveResources: a job registered anew keeps what its tasks have.
 func TestPreserveResources(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s1")
 		job := testJob("web", 1)
 		job.TaskGroups[0].Tasks[0].Resources.MemoryMB = 64

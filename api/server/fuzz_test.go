@@ -69,7 +69,7 @@ func FuzzQuery(f *testing.F) {
 	} {
 		f.Add(uint(0), seed)
 	}
-	a := &agent{h: &herd{}, store: state.NewStore()}
+	a := &agent{h: &testCluster{}, store: state.NewStore()}
 	f.Fuzz(func(t *testing.T, which uint, query string) {
 		rt := &routes[which%uint(len(routes))]
 		s := &Server{b: Backend{Cluster: a, Limits: DefaultLimits()}, self: a.Self}

@@ -30,7 +30,7 @@ func testImage() *state.Image {
 		Copies: 1}
 }
 
-func (h *herd) importTestImage() {
+func (h *testCluster) importTestImage() {
 	h.t.Helper()
 	h.must(state.RaiseLevel{Term: testTerm, Level: 2})
 	h.must(state.UpsertImage{Image: testImage()})
@@ -86,7 +86,7 @@ func (f imagesFake) AnnounceImage(context.Context, *api.ImageAnnounceRequest) (*
 }
 
 func TestImportGoesWhereItShould(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		n := testNode("n1")
 		n.ID, n.Drivers = "c1", map[string]state.DriverInfo{"containerd": {Detected: true, Healthy: true}}
 		n.PeerAddr = "c1:4647"
@@ -121,7 +121,7 @@ func TestImportGoesWhereItShould(t *testing.T) {
 }
 
 func TestBlobFromAnyByte(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.peerClient("c1", "s1")
 		for _, from := range []int64{0, 4, int64(len(testPart)) - 1} {
 			body, err := c.ReadImageBlob(t.Context(), testDigest(), from)
@@ -144,7 +144,7 @@ func TestBlobFromAnyByte(t *testing.T) {
 }
 
 func TestTagsBecomeDigests(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.importTestImage2()
 		c := h.client("s2")
 		job := testJob("web", 1)
@@ -194,7 +194,7 @@ func TestTagsBecomeDigests(t *testing.T) {
 	})
 }
 
-func (h *herd) importTestImage2() {
+func (h *testCluster) importTestImage2() {
 	h.must(state.RegisterNode{Node: testNode("n1")})
 	h.importTestImage()
 }
@@ -226,7 +226,7 @@ func TestPinImages(t *testing.T) {
 }
 
 func TestImagesAreListed(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.importTestImage2()
 		c := h.client("c1")
 		items, meta, err := c.Images(t.Context(), api.QueryOptions{})

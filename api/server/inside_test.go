@@ -219,7 +219,7 @@ func matrixForward(t *testing.T, m *matrix, _ *api.Route, addr string) {
 func TestExec(t *testing.T) {
 	for _, at := range []string{"s1", "s2", "c1"} {
 		t.Run(at, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) {
+			runCluster(t, func(t *testing.T, h *testCluster) {
 				alloc := h.place("web", "c1").ID
 				exec := func(stdin io.Reader, words ...string) (string, string, int, error) {
 					var out, errOut bytes.Buffer
@@ -255,14 +255,14 @@ func TestExec(t *testing.T) {
 
 // TestExecEndsWithItsClient: a command does not outlive the connection of its client, however that ends.
 func TestExecEndsWithItsClient(t *testing.T) {
-	for name, leave := range map[string]func(h *herd, cancel context.CancelFunc){
-		"cancelled":          func(_ *herd, cancel context.CancelFunc) { cancel() },
-		"agent stops":        func(h *herd, _ context.CancelFunc) { h.agents["c1"].server.Close() },
-		"forwarder stops":    func(h *herd, _ context.CancelFunc) { h.agents["s2"].server.Close() },
-		"connection cut off": func(h *herd, _ context.CancelFunc) { _ = h.agents["s2"].user.cut() },
+	for name, leave := range map[string]func(h *testCluster, cancel context.CancelFunc){
+		"cancelled":          func(_ *testCluster, cancel context.CancelFunc) { cancel() },
+		"agent stops":        func(h *testCluster, _ context.CancelFunc) { h.agents["c1"].server.Close() },
+		"forwarder stops":    func(h *testCluster, _ context.CancelFunc) { h.agents["s2"].server.Close() },
+		"connection cut off": func(h *testCluster, _ context.CancelFunc) { _ = h.agents["s2"].user.cut() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) {
+			runCluster(t, func(t *testing.T, h *testCluster) {
 				alloc := h.place("web", "c1").ID
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
@@ -292,7 +292,7 @@ func TestExecEndsWithItsClient(t *testing.T) {
 
 // TestExecWithoutHeartbeat: a client that never answers is given up.
 func TestExecWithoutHeartbeat(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		alloc := h.place("web", "c1").ID
 		res, conn := h.upgrade("s1:4646", "/v1/client/allocation/"+alloc+"/exec?command=%5B%22hang%22%5D", handshake())
 		if res.StatusCode != http.StatusSwitchingProtocols {
@@ -314,7 +314,7 @@ func TestExecWithoutHeartbeat(t *testing.T) {
 
 // TestWebsocketRefuses what is none, and pages of other origins.
 func TestWebsocketRefuses(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		path := "/v1/client/allocation/" + h.place("web", "c1").ID + "/exec?command=%5B%22whoami%22%5D"
 		for name, c := range map[string]struct {
 			change func(http.Header)
@@ -344,7 +344,7 @@ func TestWebsocketRefuses(t *testing.T) {
 
 // TestExecFrames: the messages are those of the field's clients.
 func TestExecFrames(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		alloc := h.place("web", "c1").ID
 		tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn,
 			error) {
@@ -393,7 +393,7 @@ func FuzzExecInput(f *testing.F) {
 
 // TestFilesRoutes reads files through every kind of agent.
 func TestFilesRoutes(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		alloc := h.place("web", "c1").ID
 		for _, at := range []string{"s1", "s2", "c1"} {
 			c := h.client(at)

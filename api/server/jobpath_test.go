@@ -11,7 +11,7 @@ import (
 
 // TestJobsOfAnyName are found under their names on every agent, in paths with and without escapes.
 func TestJobsOfAnyName(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		h.must(state.RegisterJob{Job: testJob("team", 1)})
 		for _, id := range []string{"team/web", "m\u00fcller", "100%", "a//b", "..a", "a?b#c", "team/plan"} {

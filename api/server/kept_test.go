@@ -13,7 +13,7 @@ import (
 // TestKeptAnswers: a job that is read again is answered as it stands, whatever changed, and without being looked at
 // when nothing of it did.
 func TestKeptAnswers(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "n1")
 		s1 := h.agents["s1"]
 		kept := func() *encoded {
@@ -70,7 +70,7 @@ func TestKeptAnswers(t *testing.T) {
 
 // TestKeptAnswersOfWhatIsGone: a job that was removed is not answered, however many others went after it.
 func TestKeptAnswersOfWhatIsGone(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		status := func() int {
 			resp, _ := h.raw("s1:4646", http.MethodGet, "/v1/job/gone", nil, nil)
 			return resp.StatusCode

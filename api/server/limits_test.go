@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
 )
 
 // talk sends bytes to an agent and reads until it closes the connection, or five virtual minutes have passed.
-func (h *herd) talk(at, text string) string {
+func (h *testCluster) talk(at, text string) string {
 	h.t.Helper()
 	c, err := h.net.Dial(h.t.Context(), at)
 	if err != nil {
@@ -42,7 +42,7 @@ func (h *herd) talk(at, text string) string {
 }
 
 func TestSlowHeadersAreCutOff(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		start := time.Now()
 		if got := h.talk("s1:4646", "GET /v1/jobs HTTP/1.1\r\nHost: x\r\nX-Slow: "); strings.Contains(got, "200 OK") {
 			t.Errorf("half a header was answered: %.60q", got)
@@ -54,7 +54,7 @@ func TestSlowHeadersAreCutOff(t *testing.T) {
 }
 
 func TestSlowBodyIsCutOff(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		start := time.Now()
 		got := h.talk("s1:4646", "PUT /v1/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
 		if !strings.Contains(got, `"Code":"timeout"`) && !strings.Contains(got, `"Code":"no_leader"`) {
@@ -67,7 +67,7 @@ func TestSlowBodyIsCutOff(t *testing.T) {
 }
 
 func TestIdleConnectionIsClosed(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		start := time.Now()
 		h.talk("s1:4646", "GET /v1/status/leader HTTP/1.1\r\nHost: x\r\n\r\n")
 		if took := time.Since(start); took.Round(time.Second) != time.Minute {
@@ -77,7 +77,7 @@ func TestIdleConnectionIsClosed(t *testing.T) {
 }
 
 func TestHugeHeaders(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for size, want := range map[int]string{15 << 10: "HTTP/1.1 200 ", 20 << 10: "HTTP/1.1 431 "} {
 			got := h.talk("s1:4646", "GET /v1/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-Big: "+
 				strings.Repeat("x", size)+"\r\n\r\n")
@@ -89,7 +89,7 @@ func TestHugeHeaders(t *testing.T) {
 }
 
 func TestBodyAtItsLimit(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for size, want := range map[int]string{api.DefaultMaxBody - 1: api.CodeInvalid,
 			api.DefaultMaxBody: api.CodeInvalid, api.DefaultMaxBody + 1: api.CodeTooLarge} {
 			body := append([]byte(`{"Job": null}`), bytes.Repeat([]byte(" "), size-13)...)
@@ -124,7 +124,7 @@ func TestNestingAtItsLimit(t *testing.T) {
 
 func TestWatchersAreBounded(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := &herd{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
+		h := &testCluster{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
 			lagging: map[string]bool{}}
 		h.start("s1", true, func(b *Backend) { b.Limits.MaxWatchers = 3 })
 		h.apply(state.Lead{NodeID: "s1", Time: 2})
@@ -153,7 +153,7 @@ func TestWatchersAreBounded(t *testing.T) {
 
 func TestConnectionsAreBounded(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := &herd{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
+		h := &testCluster{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
 			lagging: map[string]bool{}}
 		h.start("s1", true, func(b *Backend) { b.Limits.MaxConns = 2 })
 		defer h.close()
@@ -179,7 +179,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 }
 
 func TestConcurrencyIsBoundedPerRoute(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		var limit int
 		for _, r := range api.Routes() {
 			if r.Name == "alloc.restart" {
@@ -213,7 +213,7 @@ func TestConcurrencyIsBoundedPerRoute(t *testing.T) {
 }
 
 func TestPanicIsAnsweredAndCounted(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		c := h.client("c1")
 		_, err := c.RestartAllocation(t.Context(), a.ID, "panic", api.WriteOptions{})
@@ -235,7 +235,7 @@ func TestPanicIsAnsweredAndCounted(t *testing.T) {
 }
 
 func TestInternalErrorsStayInside(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		h.agents["c1"].setLogs(func(context.Context, api.LogsRequest, io.Writer) error {
 			return errors.New("/var/lib/secret: input/output error")
@@ -248,7 +248,7 @@ func TestInternalErrorsStayInside(t *testing.T) {
 }
 
 func TestReaderThatDoesNotRead(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		ended := make(chan time.Duration, 1)
 		h.agents["c1"].setLogs(func(_ context.Context, _ api.LogsRequest, w io.Writer) error {
@@ -275,7 +275,7 @@ func TestReaderThatDoesNotRead(t *testing.T) {
 }
 
 func TestUnknownPathsAndMethods(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for _, path := range []string{"/", "/v1", "/v1/", "/v1/job/", "/v1/node/a/b/c", "/v2/jobs", "/v1/jobs/prase"} {
 			res, data := h.raw("s1:4646", "GET", path, nil, nil)
 			expectError(t, res, data, api.CodeNoRoute)
@@ -312,7 +312,7 @@ func TestBackendMustBeWhole(t *testing.T) {
 
 // TestUnreadBodyIsCutOff: net/http reads the body of a refused request before it responds.
 func TestUnreadBodyIsCutOff(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for _, request := range []string{"PUT /no/route", "PUT /v1/jobs?unknown", "GET /v1/status/leader"} {
 			start := time.Now()
 			h.talk("s1:4646", request+" HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
@@ -324,7 +324,7 @@ func TestUnreadBodyIsCutOff(t *testing.T) {
 }
 
 func TestFastStartEarnsNoLongPause(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		start := time.Now()
 		h.talk("s1:4646", "PUT /v1/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 900000\r\n\r\n"+
 			strings.Repeat(" ", 800_000))

@@ -78,7 +78,7 @@ func (m *matrix) question(r *api.Route, fx fixture, want access) (path, body str
 
 // TestAccessMatrix asks every route for everybody, by every door. Refusals change nothing.
 func TestAccessMatrix(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		m, all := newMatrix(h), fixtures()
 		user := func(ctx context.Context, addr string) (net.Conn, error) { return h.net.Dial(ctx, addr) }
 		root := func(ctx context.Context, addr string) (net.Conn, error) { return h.dialAs(ctx, addr, "", false) }
@@ -132,14 +132,14 @@ func TestAccessMatrix(t *testing.T) {
 }
 
 // at is the index of the newest entry.
-func (h *herd) at() uint64 {
+func (h *testCluster) at() uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.index
 }
 
 // access sends a request and says how it ended.
-func (h *herd) access(dial func(context.Context, string) (net.Conn, error), addr, method, path, body string,
+func (h *testCluster) access(dial func(context.Context, string) (net.Conn, error), addr, method, path, body string,
 	header http.Header) (access, string) {
 	tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return dial(ctx, addr)

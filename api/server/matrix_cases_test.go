@@ -80,7 +80,7 @@ func runMatrix(t *testing.T, f func(t *testing.T, m *matrix, r *api.Route, fx fi
 			continue
 		}
 		t.Run(r.Name, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) { f(t, newMatrix(h), &r, fx) })
+			runCluster(t, func(t *testing.T, h *testCluster) { f(t, newMatrix(h), &r, fx) })
 		})
 	}
 }
@@ -89,7 +89,7 @@ func runMatrix(t *testing.T, f func(t *testing.T, m *matrix, r *api.Route, fx fi
 func runTogether(t *testing.T, f func(t *testing.T, m *matrix, r *api.Route, fx fixture)) {
 	t.Helper()
 	all := fixtures()
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		m := newMatrix(h)
 		for _, r := range api.Routes() {
 			failed := t.Failed()
@@ -101,7 +101,7 @@ func runTogether(t *testing.T, f func(t *testing.T, m *matrix, r *api.Route, fx 
 }
 
 // newMatrix fills a herd with what the fixtures name.
-func newMatrix(h *herd) *matrix {
+func newMatrix(h *testCluster) *matrix {
 	h.t.Helper()
 	m := &matrix{h: h}
 	h.gone = true
@@ -288,7 +288,7 @@ func tooLarge(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 }
 
 // upload sends size zeros, or as many as are taken.
-func (h *herd) upload(at, method, path string, header http.Header, size int64) (*http.Response, []byte) {
+func (h *testCluster) upload(at, method, path string, header http.Header, size int64) (*http.Response, []byte) {
 	h.t.Helper()
 	tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn,
 		error) {

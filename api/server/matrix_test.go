@@ -36,7 +36,7 @@ type fixture struct {
 
 // matrix holds what the fixtures refer to.
 type matrix struct {
-	h     *herd
+	h     *testCluster
 	alloc string // on c1, of job "web"
 	snap  []byte
 }

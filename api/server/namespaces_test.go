@@ -34,7 +34,7 @@ func TestNamespaceLimits(t *testing.T) {
 		"all by accident":        {nil, &pools{Allowed: []string{"a*"}}, "exec", "all", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) {
+			runCluster(t, func(t *testing.T, h *testCluster) {
 				ctx, via := t.Context(), h.client("c1")
 				h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 				h.must(state.UpsertNodePool{Pool: &state.NodePool{Name: "gpu"}})

@@ -23,7 +23,7 @@ func (nouns) NodePools() map[string]fixture {
 }
 
 func TestNodePoolRoutes(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx, c := t.Context(), h.client("c1")
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		for id, pool := range map[string]string{"n1": "default", "n2": "gpu", "n3": "gpu"} {

@@ -10,7 +10,7 @@ import (
 )
 
 func TestSchedulerConfiguration(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx, c := t.Context(), h.client("s2")
 		got, _, err := c.SchedulerConfig(ctx, api.QueryOptions{})
 		if err != nil || got.SchedulerConfig.SchedulerAlgorithm != "binpack" || got.SchedulerConfig.ModifyIndex != 0 {

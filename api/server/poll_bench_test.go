@@ -11,7 +11,7 @@ import (
 
 // BenchmarkPoll is a poll that is answered at once, over TCP, both sides together.
 func BenchmarkPoll(b *testing.B) {
-	h := &herd{t: &testing.T{}, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
+	h := &testCluster{t: &testing.T{}, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
 		cluster: "herd", lagging: map[string]bool{}}
 	a := h.start("s1", true, nil)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -19,7 +19,7 @@ import (
 func TestBlockingReadWakesOnItsOwnKeyOnly(t *testing.T) {
 	for _, at := range []string{"s1", "s2", "c1"} {
 		t.Run(at, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) {
+			runCluster(t, func(t *testing.T, h *testCluster) {
 				h.place("web", "n1")
 				h.must(state.RegisterJob{Job: testJob("other", 1)})
 				c := h.client(at)
@@ -51,7 +51,7 @@ func TestBlockingReadWakesOnItsOwnKeyOnly(t *testing.T) {
 }
 
 func TestBlockingReadSeesWhatChangedBeforeItBegan(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "n1")
 		index := h.agents["s1"].store.Snapshot().Index()
 		h.must(state.RegisterJob{Job: testJob("other", 1)}) // after the index, and none of their business
@@ -104,7 +104,7 @@ func TestBlockingReadSeesWhatChangedBeforeItBegan(t *testing.T) {
 }
 
 func TestReadBehindNeverAnswersOlder(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.lag("s2", true)
 		h.must(state.RegisterJob{Job: testJob("web", 1)})
 		index := h.agents["s1"].store.Snapshot().Index()
@@ -132,7 +132,7 @@ func TestReadBehindNeverAnswersOlder(t *testing.T) {
 }
 
 func TestReadModes(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RegisterJob{Job: testJob("web", 1)})
 		h.lag("s2", true)
 		h.must(state.RegisterJob{Job: testJob("two", 1)})
@@ -167,7 +167,7 @@ func TestReadModes(t *testing.T) {
 }
 
 func TestStaleReadsGoOnWithoutLeader(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RegisterJob{Job: testJob("web", 1)})
 		h.lead("")
 		for _, at := range []string{"s2", "c1"} {
@@ -191,7 +191,7 @@ func TestStaleReadsGoOnWithoutLeader(t *testing.T) {
 func TestBlockingReadFollowsTheLeader(t *testing.T) {
 	for _, at := range []string{"s1", "s3", "c1"} {
 		t.Run(at, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) {
+			runCluster(t, func(t *testing.T, h *testCluster) {
 				h.must(state.RegisterJob{Job: testJob("web", 1)})
 				c := h.client(at)
 				_, meta, err := c.Job(t.Context(), "web", api.QueryOptions{})
@@ -221,7 +221,7 @@ func TestBlockingReadFollowsTheLeader(t *testing.T) {
 }
 
 func TestBlockingReadOfALeaderThatLostItsMajority(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		_, meta, err := h.client("s1").Jobs(t.Context(), api.QueryOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -238,7 +238,7 @@ func TestBlockingReadOfALeaderThatLostItsMajority(t *testing.T) {
 }
 
 func TestPages(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		var want []string
 		for _, ns := range []string{"a", "a-b", "default"} {
 			for i := range 7 {
@@ -276,7 +276,7 @@ func TestPages(t *testing.T) {
 }
 
 func TestPageIsBounded(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for i := range api.MaxPage + 1 {
 			h.must(state.RegisterNode{Node: testNode("n" + strconv.Itoa(i))})
 		}
@@ -288,7 +288,7 @@ func TestPageIsBounded(t *testing.T) {
 }
 
 func TestViewsAreDerived(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "n1")
 		c := h.client("s1")
 		status := func() (string, api.GroupSummary, string) {
@@ -341,7 +341,7 @@ func TestViewsAreDerived(t *testing.T) {
 }
 
 func TestNotInThisRegion(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.clientAt("s1:4646", api.Config{Region: "mars"})
 		_, _, err := c.Jobs(t.Context(), api.QueryOptions{})
 		wantCode(t, err, api.CodeInvalid)
@@ -353,7 +353,7 @@ func TestNotInThisRegion(t *testing.T) {
 }
 
 func TestHealth(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.lead("")
 		for path, want := range map[string]int{
 			"/v1/agent/health":             http.StatusServiceUnavailable,
@@ -372,7 +372,7 @@ func TestHealth(t *testing.T) {
 }
 
 func TestCancelledReadEnds(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		_, meta, err := h.client("s2").Jobs(t.Context(), api.QueryOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -394,7 +394,7 @@ func TestCancelledReadEnds(t *testing.T) {
 
 // TestPagesOfAllocations: pages of any size hold every allocation once, of all, of a job and of a node.
 func TestPagesOfAllocations(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		const n = 8
 		h.must(state.RegisterNode{Node: testNode("n1")})
 		h.must(state.RegisterJob{Job: testJob("a", n)})

@@ -21,7 +21,7 @@ func (f recoveryFake) Recover(_ context.Context, req *api.RecoverRequest) (*api.
 }
 
 func TestRecoverAsksTheServerThatWasLookedAt(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s2")
 		v, err := c.SurveyRecovery(t.Context())
 		if err != nil || v.NodeID != "s2" {

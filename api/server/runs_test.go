@@ -18,7 +18,7 @@ func (nouns) Runs() map[string]fixture {
 }
 
 // startsRuns has the parameterized job convert and the periodic one backup, of which the tests take one.
-func (h *herd) startsRuns(id string) string {
+func (h *testCluster) startsRuns(id string) string {
 	h.t.Helper()
 	if h.agents["s1"].store.Snapshot().Job("default", id) != nil {
 		return id
@@ -37,7 +37,7 @@ func (h *herd) startsRuns(id string) string {
 
 // TestRunRoutes: a run is a job that names its parent; the parent's answers say what it starts.
 func TestRunRoutes(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		c := h.client("s2")
 		convert, backup := h.startsRuns("convert"), h.startsRuns("backup")

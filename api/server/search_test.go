@@ -12,7 +12,7 @@ import (
 )
 
 func TestSearch(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for i := range 30 {
 			h.must(state.RegisterJob{Job: testJob(fmt.Sprintf("many-%02d", i), 1)})
 		}
@@ -91,7 +91,7 @@ func TestFuzzyOrder(t *testing.T) {
 }
 
 func TestStatuses(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "n1")
 		res, data := h.raw("c1:4646", "GET", "/v1/jobs/statuses?filter=ID+%3D%3D+%22web%22", nil, nil)
 		var list []api.JobStatusItem

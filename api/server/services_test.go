@@ -24,7 +24,7 @@ func (nouns) Services() map[string]fixture {
 }
 
 // shops places three allocations of a service: one serves, one's check fails, one is about to start.
-func shops(h *herd) (serving *state.Alloc) {
+func shops(h *testCluster) (serving *state.Alloc) {
 	h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 	job := testJob("shop", 3)
 	job.TaskGroups[0].Networks = []state.Network{{Mode: "host", DynamicPorts: []state.Port{{Label: "http"}}}}
@@ -56,7 +56,7 @@ func shops(h *herd) (serving *state.Alloc) {
 // TestServiceDiscovery asks as Prometheus (nomad_sd_configs) and Traefik (its provider nomad) do: a list of names, then
 // each with a filter. They get exactly those that pass.
 func TestServiceDiscovery(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		serving := shops(h)
 		for who, query := range map[string]string{
 			"Prometheus":           "?namespace=default&region=global&stale=",
@@ -101,7 +101,7 @@ func TestServiceDiscovery(t *testing.T) {
 
 // TestServiceRoutes: who looks for what is wrong also sees those that do not serve, and who waits is told of a change.
 func TestServiceRoutes(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		serving, c := shops(h), h.client("s2")
 		s, err := c.FindService(t.Context(), "web", api.QueryOptions{})
 		if err != nil || s.Serving != 1 || s.Allocations != 3 || s.Address == "" || !cmp.Equal(s.Ports, []int{80}) {

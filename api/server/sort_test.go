@@ -16,7 +16,7 @@ import (
 )
 
 func TestSortedLists(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for i := range 25 {
 			j := testJob(fmt.Sprintf("job-%d", i), 1)
 			j.Priority = 10 * (1 + i%3)
@@ -77,7 +77,7 @@ func TestSortedLists(t *testing.T) {
 }
 
 func TestListsAreCompressedOnce(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for i := range 50 {
 			h.must(state.RegisterJob{Job: testJob(fmt.Sprintf("job-%d", i), 1)})
 		}

@@ -30,7 +30,7 @@ func (nouns) Stacks() map[string]fixture {
 
 // TestApplyRoutes: jobs are applied together, a retry answers the same, and who comes late learns what has changed.
 func TestApplyRoutes(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		c := h.client("s2")
 		h.must(state.RegisterJob{Job: testJob("old", 1)})

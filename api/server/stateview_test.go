@@ -11,7 +11,7 @@ import (
 
 // TestServersAreCompared: every server says what it holds itself, and a read that names an index answers what is newer.
 func TestServersAreCompared(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RegisterNode{Node: testNode("n1")})
 		own := func(at string, index uint64) *api.StateView {
 			t.Helper()

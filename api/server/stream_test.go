@@ -29,7 +29,7 @@ func (a *agent) setLogs(f func(ctx context.Context, req api.LogsRequest, w io.Wr
 func TestFollowedLogsComeLineByLine(t *testing.T) {
 	for _, at := range []string{"s1", "s2", "c1"} {
 		t.Run(at, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) {
+			runCluster(t, func(t *testing.T, h *testCluster) {
 				a := h.place("web", "c1")
 				ended := make(chan struct{})
 				h.agents["c1"].setLogs(func(ctx context.Context, req api.LogsRequest, w io.Writer) error {
@@ -71,7 +71,7 @@ func TestFollowedLogsComeLineByLine(t *testing.T) {
 }
 
 func TestLogsThatBreakOff(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		h.agents["c1"].setLogs(func(_ context.Context, _ api.LogsRequest, w io.Writer) error {
 			if _, err := io.WriteString(w, "some "); err != nil {
@@ -112,7 +112,7 @@ func TestLogsThatBreakOff(t *testing.T) {
 }
 
 func TestSnapshotSaveAndRestore(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.place("web", "n1")
 		c := h.client("c1")
 		r, meta, err := c.SaveSnapshot(t.Context(), false)
@@ -151,7 +151,7 @@ func TestSnapshotSaveAndRestore(t *testing.T) {
 }
 
 func TestRestoreFindsTheLeaderBeforeItSends(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.lead("s3")
 		var b bytes.Buffer
 		if err := h.agents["s1"].store.Snapshot().Save(&b); err != nil {
@@ -176,7 +176,7 @@ func TestRestoreFindsTheLeaderBeforeItSends(t *testing.T) {
 }
 
 func TestRestoreTakesItsLimitOnly(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		max := api.MaxSnapshot
 		req := fmt.Sprintf("PUT /v1/operator/snapshot HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", max+1)
 		if got := h.talk("s1:4646", req); !strings.HasPrefix(got, "HTTP/1.1 413 ") {
@@ -196,7 +196,7 @@ func TestRestoreTakesItsLimitOnly(t *testing.T) {
 }
 
 func TestServerStopsWithStreamsAndReadsOpen(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "s2")
 		h.agents["s2"].setLogs(func(ctx context.Context, _ api.LogsRequest, w io.Writer) error {
 			if _, err := io.WriteString(w, "x"); err != nil {
@@ -232,7 +232,7 @@ func TestServerStopsWithStreamsAndReadsOpen(t *testing.T) {
 }
 
 func TestMetrics(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s2")
 		if _, _, err := c.Jobs(t.Context(), api.QueryOptions{}); err != nil {
 			t.Fatal(err)
@@ -259,7 +259,7 @@ func TestMetrics(t *testing.T) {
 // TestOldAgentsFallBack: agents of older versions first ask for a connection of their own for small writes. An answer
 // with a status makes them send these as plain requests; without one they would try that path again for each.
 func TestOldAgentsFallBack(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		res, data := h.raw("s1:4647", http.MethodGet, "/v1/node-protocol/line", handshake(), nil)
 		expectError(t, res, data, api.CodeNoRoute)
 	})

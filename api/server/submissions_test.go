@@ -40,7 +40,7 @@ func fakeParseFile(_ context.Context, source, _ string) (*state.Job, []api.TextN
 
 // TestSubmissions: the text of a job is kept with its versions, and follows a reversion and a new count.
 func TestSubmissions(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c, ctx := h.client("s2"), t.Context()
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		register := func(count int, text *state.Submission) *api.JobRegisterResponse {
@@ -77,7 +77,7 @@ func TestSubmissions(t *testing.T) {
 
 // TestParse: an error says its place, and a job comes out with its images pinned and in the namespace asked for.
 func TestParse(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		_, err := h.client("c1").ParseJob(t.Context(), &api.JobParseRequest{JobHCL: "nonsense"}, api.WriteOptions{})
 		var e *api.Error
 		if !errors.As(err, &e) || e.Message != "job file:3:5: this is no job" ||

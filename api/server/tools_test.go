@@ -75,7 +75,7 @@ func (m *matrix) newVersion(id string) {
 }
 
 func TestAnAgentIsAskedByName(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for _, c := range []struct {
 			at   string
 			ref  api.AgentRef
@@ -108,7 +108,7 @@ func TestAnAgentIsAskedByName(t *testing.T) {
 }
 
 func TestMonitorFollowsAnotherAgent(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		r, err := h.client("c1").Monitor(ctx, api.AgentRef{Node: "s3"},
@@ -131,7 +131,7 @@ func TestMonitorFollowsAnotherAgent(t *testing.T) {
 }
 
 func TestAJobIsScaledStartedAndReverted(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s2")
 		ctx := t.Context()
 		h.must(state.RegisterJob{Job: testJob("web", 1)})
@@ -190,7 +190,7 @@ func TestAJobIsScaledStartedAndReverted(t *testing.T) {
 }
 
 func TestGarbageGoesAtOnce(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RegisterJob{Job: testJob("web", 1)})
 		h.must(state.RegisterJob{Job: testJob("stays", 1)})
 		h.must(state.StopJob{Namespace: "default", JobID: "web"})
@@ -205,7 +205,7 @@ func TestGarbageGoesAtOnce(t *testing.T) {
 }
 
 func TestOnlyTheDeadAreForgotten(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s1")
 		if _, err := c.ForceLeave(t.Context(), "s2", false, api.WriteOptions{}); !errors.Is(err, api.ErrConflict) {
 			t.Error("a live one:", err)

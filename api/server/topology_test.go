@@ -12,7 +12,7 @@ import (
 // TestTopologyIsShared: open pages get an answer again while making another one would cost too much, and at once when
 // it costs nothing; whoever asks the leader gets the present.
 func TestTopologyIsShared(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		s, made, cost := h.agents["s1"].server, 0, time.Second
 		s.b.Decider.Topology = func(snap *state.Snapshot, _ int64) *state.Topology {
 			made++

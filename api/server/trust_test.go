@@ -139,7 +139,7 @@ func TestStrangersConnectionIsClosed(t *testing.T) {
 
 // TestInvitingGivesNoRights: an operator invites workers, and nobody who could do more than an operator.
 func TestInvitingGivesNoRights(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		h.token("operator")
 		c := h.as("s1", "operator")
 		for _, req := range []api.InvitationRequest{

@@ -61,7 +61,7 @@ func (nouns) Variables() map[string]fixture {
 }
 
 func TestVariables(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx, c := t.Context(), h.client("c1")
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		put := func(password string, cas *uint64) (*api.Variable, error) {
@@ -110,7 +110,7 @@ func TestVariables(t *testing.T) {
 
 // TestVariableWriters: none of those who write one variable at the same time is lost, and the key may turn meanwhile.
 func TestVariableWriters(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		var wg sync.WaitGroup
 		for _, value := range []string{"a", "b", "c", "d", "e"} {
@@ -133,7 +133,7 @@ func TestVariableWriters(t *testing.T) {
 
 // TestVariablesOfTasks: a node gets what the tasks of its own live allocations read, and nothing else.
 func TestVariablesOfTasks(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		a := h.place("web", "c1")
 		for _, path := range []string{"nomad/jobs/web", "nomad/jobs/other"} {
@@ -167,7 +167,7 @@ func TestVariablesOfTasks(t *testing.T) {
 // TestWritersDoNotRead: who may only write a variable does not learn what it said by reverting it, and who reads one is
 // noted.
 func TestWritersDoNotRead(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx, path := t.Context(), nouns{}.Variables()["variable.read"].id(&matrix{h: h})
 		got, err := h.as("s1", "developer").RevertVariable(ctx, path, nil, api.WriteOptions{})
 		if err != nil || got.Version != 3 || len(got.Items) > 0 {

@@ -22,7 +22,7 @@ func (nouns) VersionTags() map[string]fixture {
 
 // TestVersionsAreComparedWithOne: with the one before each, or with that which the request names.
 func TestVersionsAreComparedWithOne(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		for count := range 3 {
 			h.must(state.RegisterJob{Job: testJob("web", count+1)})

@@ -9,14 +9,14 @@ import (
 )
 
 // volumeNode registers a node with a host volume and the volumes that containers have created.
-func (h *herd) volumeNode(named ...string) {
+func (h *testCluster) volumeNode(named ...string) {
 	n := testNode("n1")
 	n.Level, n.NamedVolumes = state.MaxLevel, named
 	n.HostVolumes = map[string]state.HostVolume{"certs": {Path: "/certs"}}
 	h.must(state.RegisterNode{Node: n})
 }
 
-func (h *herd) current() *state.Snapshot { return h.agents["s1"].store.Snapshot() }
+func (h *testCluster) current() *state.Snapshot { return h.agents["s1"].store.Snapshot() }
 
 func jobWithVolume(namespace, source string, readOnly bool) *state.Job {
 	j := testJob(source, 1)
@@ -26,13 +26,13 @@ func jobWithVolume(namespace, source string, readOnly bool) *state.Job {
 	return j
 }
 
-func (h *herd) submit(token string, j *state.Job) error {
+func (h *testCluster) submit(token string, j *state.Job) error {
 	return errOf(h.as("s1", token).RegisterJob(h.t.Context(), &api.JobRegisterRequest{Job: j}, api.WriteOptions{}))
 }
 
 // TestVolumesOfOtherNamespaces: a namespace's write policy covers its volumes and no others, also with a volume block.
 func TestVolumesOfOtherNamespaces(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		h.volumeNode("bank/data", "other/data")
 		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "wide", Volume: state.AccessWrite,
 			Node: state.AccessRead, Namespaces: []state.NamespaceRule{{Name: "other", Access: state.AccessWrite}}}})
@@ -85,7 +85,7 @@ func wantVolumes(t *testing.T, c *api.Client, want ...string) {
 // TestHostVolumeRules: a rule restricts every way to start a job, and only an operator or a rule gives a namespace an
 // unowned volume.
 func TestHostVolumeRules(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		h.volumeNode()
 		h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "ruled",
 			Namespaces:  []state.NamespaceRule{{Name: "other", Access: state.AccessWrite}},
@@ -117,7 +117,7 @@ func TestHostVolumeRules(t *testing.T) {
 // TestLeftoverData: what a job wrote that was purged before volumes had owners goes to a namespace only on an
 // operator's request, and only if no other namespace can have written it.
 func TestLeftoverData(t *testing.T) {
-	runSecure(t, func(t *testing.T, h *herd) {
+	runSecure(t, func(t *testing.T, h *testCluster) {
 		submit := func(token, namespace, volume, want string) {
 			t.Helper()
 			if err := h.submit(token, jobWithVolume(namespace, volume, false)); err != nil {

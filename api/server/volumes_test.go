@@ -72,7 +72,7 @@ func (nouns) Volumes() map[string]fixture {
 
 // TestVolumes: what a volume is doing is said in a word, and what breaks off does not look whole.
 func TestVolumes(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx, c := t.Context(), h.client("c1")
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		h.must(state.RegisterNode{Node: testNode("n1")})

@@ -14,7 +14,7 @@ import (
 )
 
 func TestRetryWithTheSameRequestIDIsDoneOnce(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		register := func(at string, count int, id string) (*api.JobRegisterResponse, error) {
 			return h.client(at).RegisterJob(t.Context(), &api.JobRegisterRequest{Job: testJob("web", count)},
 				api.WriteOptions{RequestID: id})
@@ -41,7 +41,7 @@ func TestRetryWithTheSameRequestIDIsDoneOnce(t *testing.T) {
 func TestWriteWhoseLeaderDiesIsFoundAgain(t *testing.T) {
 	for _, at := range []string{"s1", "s2", "c1"} {
 		t.Run(at, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) {
+			runCluster(t, func(t *testing.T, h *testCluster) {
 				h.mu.Lock()
 				h.loseAck = true
 				h.mu.Unlock()
@@ -67,7 +67,7 @@ func TestWriteWhoseLeaderDiesIsFoundAgain(t *testing.T) {
 func TestUnknownOutcomeIsSaidToBeUnknown(t *testing.T) {
 	for _, at := range []string{"s1", "s2", "c1"} {
 		t.Run(at, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) {
+			runCluster(t, func(t *testing.T, h *testCluster) {
 				h.mu.Lock()
 				h.loseAck = true
 				h.mu.Unlock()
@@ -96,7 +96,7 @@ func TestUnknownOutcomeIsSaidToBeUnknown(t *testing.T) {
 func TestLeaderThatHangs(t *testing.T) {
 	for _, at := range []string{"s1", "s2", "c1"} {
 		t.Run(at, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) {
+			runCluster(t, func(t *testing.T, h *testCluster) {
 				a := h.agents["s1"]
 				a.mu.Lock()
 				a.hold = make(chan struct{})
@@ -116,7 +116,7 @@ func TestWriteLeavesALeaderThatIsGoneWithoutAWord(t *testing.T) {
 	// A server hears of the new leader; an agent without that role has to ask another server in time.
 	for at, limit := range map[string]time.Duration{"s2": 2 * time.Second, "c1": 4 * time.Second} {
 		t.Run(at, func(t *testing.T) {
-			runHerd(t, func(t *testing.T, h *herd) {
+			runCluster(t, func(t *testing.T, h *testCluster) {
 				a := h.agents["s1"]
 				a.mu.Lock()
 				a.hold = make(chan struct{})
@@ -140,7 +140,7 @@ func TestWriteLeavesALeaderThatIsGoneWithoutAWord(t *testing.T) {
 }
 
 func TestLeaderThatCannotBeReached(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.net.setSilent("s1:4647", true) // s2 hears of it and cannot reach it
 		_, err := h.client("s2").AllowEvictions(t.Context(), api.WriteOptions{})
 		if e := wantCode(t, err, api.CodeNoLeader); !strings.Contains(e.Message, "node s1 at s1:4647 does not answer") {
@@ -150,7 +150,7 @@ func TestLeaderThatCannotBeReached(t *testing.T) {
 }
 
 func TestNoLeader(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.lead("")
 		h.agents["s2"].stop()
 		h.agents["s3"].stop()
@@ -178,7 +178,7 @@ func TestNoLeader(t *testing.T) {
 }
 
 func TestLeaderElectedAndNotReady(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.mu.Lock()
 		h.ready = false
 		h.mu.Unlock()
@@ -197,7 +197,7 @@ func TestLeaderElectedAndNotReady(t *testing.T) {
 }
 
 func TestOneHopAtMost(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		header := http.Header{api.HeaderForwarded: {"s3"}}
 		res, data := h.raw("s2:4647", "GET", "/v1/jobs", header, nil)
@@ -218,7 +218,7 @@ func TestOneHopAtMost(t *testing.T) {
 }
 
 func TestPreconditions(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s2")
 		register := func(req api.JobRegisterRequest) (*api.JobRegisterResponse, error) {
 			return c.RegisterJob(t.Context(), &req, api.WriteOptions{})
@@ -252,7 +252,7 @@ func TestPreconditions(t *testing.T) {
 }
 
 func TestBadJobs(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		before := h.agents["s1"].store.Snapshot().Index()
 		for name, change := range map[string]func(*state.Job){
 			"no groups":      func(j *state.Job) { j.TaskGroups = nil },
@@ -293,7 +293,7 @@ func TestBadJobs(t *testing.T) {
 }
 
 func TestRequestIDs(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for _, id := range []string{strings.Repeat("x", api.MaxRequestID+1), "with space", "ünicode"} {
 			res, data := h.raw("s1:4646", "PUT", "/v1/operator/evictions", http.Header{api.HeaderRequestID: {id}}, nil)
 			expectError(t, res, data, api.CodeInvalid)
@@ -307,7 +307,7 @@ func TestRequestIDs(t *testing.T) {
 }
 
 func TestStopRestartEligibility(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		c := h.client("s2")
 		if _, err := c.RestartAllocation(t.Context(), a.ID, "server", api.WriteOptions{}); err != nil {
@@ -344,7 +344,7 @@ func TestStopRestartEligibility(t *testing.T) {
 }
 
 func TestOwnerThatDoesNotAnswer(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "n1") // nobody listens at n1
 		for _, at := range []string{"s1", "s2", "c1"} {
 			start := time.Now()
@@ -367,7 +367,7 @@ func TestOwnerThatDoesNotAnswer(t *testing.T) {
 }
 
 func TestClientAgentTriesAnotherServer(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "s3")
 		h.lead("s2")
 		h.net.setSilent("s1:4647", true) // gossip has not noticed
@@ -385,7 +385,7 @@ func TestClientAgentTriesAnotherServer(t *testing.T) {
 }
 
 func TestTransferLeadership(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("c1")
 		if _, err := c.TransferLeadership(t.Context(), "s3", api.WriteOptions{}); err != nil {
 			t.Fatal(err)
@@ -405,7 +405,7 @@ func TestTransferLeadership(t *testing.T) {
 }
 
 func TestClientGivesUpWithItsContext(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.lead("")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -417,7 +417,7 @@ func TestClientGivesUpWithItsContext(t *testing.T) {
 }
 
 func TestTransferToANamedServerIsTriedAgain(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		for _, id := range []string{"s3", ""} {
 			h.lead("s1")
 			c := h.client("c1")
@@ -439,7 +439,7 @@ func TestTransferToANamedServerIsTriedAgain(t *testing.T) {
 }
 
 func TestNoLeaderBeforeTheClusterBegan(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.mu.Lock()
 		h.leader, h.cluster = "", ""
 		h.mu.Unlock()
@@ -454,7 +454,7 @@ func TestNoLeaderBeforeTheClusterBegan(t *testing.T) {
 
 // TestFinishedJob: a job that has finished says so when it is registered again, and runs again when it is told to.
 func TestFinishedJob(t *testing.T) {
-	runHerd(t, func(t *testing.T, h *herd) {
+	runCluster(t, func(t *testing.T, h *testCluster) {
 		job := testJob("sum", 1)
 		job.Type = state.JobTypeBatch
 		a := h.placeJob(job, "n1")

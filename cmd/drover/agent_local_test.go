@@ -12,7 +12,7 @@ import (
 )
 
 // runAlone types a command in an environment without addresses.
-func (h *herd) runAlone(args ...string) typed {
+func (h *storyCluster) runAlone(args ...string) typed {
 	var out, errOut lockedBuffer
 	a := h.app(strings.NewReader(""), &out, &errOut)
 	a.getenv = func(string) string { return "" }
@@ -22,7 +22,7 @@ func (h *herd) runAlone(args ...string) typed {
 // TestWhomCommandsAsk goes from the strongest word to the weakest.
 func TestWhomCommandsAsk(t *testing.T) {
 	t.Parallel()
-	h := &herd{t: t}
+	h := &storyCluster{t: t}
 	a := h.app(nil, nil, nil)
 	vars := map[string]string{"NOMAD_NAMESPACE": "old", "NOMAD_ADDR": "http://nomad", "DROVER_ADDR": "http://drover"}
 	a.getenv = func(name string) string { return vars[name] }
@@ -83,7 +83,7 @@ func TestWhomCommandsAsk(t *testing.T) {
 // TestRootNeedsNoToken: who has started a cluster with `drover up` uses it at once, and others are told what to do.
 func TestRootNeedsNoToken(t *testing.T) {
 	t.Parallel()
-	h := &herd{t: t, tmp: t.TempDir()}
+	h := &storyCluster{t: t, tmp: t.TempDir()}
 	p := freePorts(t)
 	x := h.agentProcess("up", "--bind", "127.0.0.1", "--node", "n1", "--http-port", fmt.Sprint(p.HTTP), "--rpc-port",
 		fmt.Sprint(p.RPC), "--serf-port", fmt.Sprint(p.Serf), "--data-dir", filepath.Join(h.tmp, "data"))
@@ -113,7 +113,7 @@ func TestRootNeedsNoToken(t *testing.T) {
 // TestUnreachableAgentIsNamed: the error says which address was asked, who named it, and what to do about that.
 func TestUnreachableAgentIsNamed(t *testing.T) {
 	t.Parallel()
-	h := &herd{t: t, tmp: t.TempDir()}
+	h := &storyCluster{t: t, tmp: t.TempDir()}
 	url := h.nobody()
 	host := strings.TrimPrefix(url, "http://")
 	for _, c := range []struct {
@@ -147,7 +147,7 @@ func TestUnreachableAgentIsNamed(t *testing.T) {
 func TestIdleDevAgentLeavesNothing(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
-	h := &herd{t: t, tmp: t.TempDir()}
+	h := &storyCluster{t: t, tmp: t.TempDir()}
 	left := func() []string {
 		dirs, err := filepath.Glob(tmp + "/drover-dev-*")
 		if err != nil {

@@ -23,7 +23,7 @@ type agentProcess struct {
 	told    lockedBuffer // what the service manager heard, a line for each message
 }
 
-func (h *herd) agentProcess(args ...string) *agentProcess {
+func (h *storyCluster) agentProcess(args ...string) *agentProcess {
 	h.t.Helper()
 	p := &agentProcess{typing: &typing{h: h}}
 	socket := filepath.Join(h.t.TempDir(), "notify")
@@ -75,7 +75,7 @@ func (p *agentProcess) ends(s os.Signal) int {
 // cannot is named, and a bad file changes nothing.
 func TestAgentReloads(t *testing.T) {
 	t.Parallel()
-	h := &herd{t: t, tmp: t.TempDir()}
+	h := &storyCluster{t: t, tmp: t.TempDir()}
 	file := func(more string) string { return h.file("agent.hcl", "log_level = \"info\"\nname = \"n1\"\n"+more) }
 	p := freePorts(t)
 	x := h.agentProcess("agent", "--dev", "--config", file(""), "--http-port", fmt.Sprint(p.HTTP), "--rpc-port",
@@ -158,7 +158,7 @@ func TestAgentReloads(t *testing.T) {
 // TestLeaveOnTerminate: an agent that is told to leaves before it ends, and one that must not says why and only ends.
 func TestLeaveOnTerminate(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	invited, err := h.api.Invite(t.Context(), &api.InvitationRequest{Role: state.RoleWorker})
 	if err != nil {
 		t.Fatal(err)
@@ -212,7 +212,7 @@ func TestLeaveOnTerminate(t *testing.T) {
 // time stays.
 func TestDrainAndLeave(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	invited, err := h.api.Invite(t.Context(), &api.InvitationRequest{Role: state.RoleWorker})
 	if err != nil {
 		t.Fatal(err)

@@ -23,7 +23,7 @@ func agentArgs(t *testing.T, more ...string) []string {
 
 func TestAgentCommand(t *testing.T) {
 	t.Parallel()
-	h := &herd{t: t, tmp: t.TempDir()}
+	h := &storyCluster{t: t, tmp: t.TempDir()}
 	args := agentArgs(t, "--data-dir", filepath.Join(h.tmp, "data"))
 	x := h.begin(args...)
 	x.shows("drover job status hello\n")
@@ -81,7 +81,7 @@ func TestAgentCommand(t *testing.T) {
 func TestFailedStartLeavesNothing(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
-	h := newHerd(t)
+	h := newStoryCluster(t)
 	_, port, _ := strings.Cut(h.addr, ":")
 	if x := h.run(append(agentArgs(t), "-http-port", port)...); x.code != 1 {
 		t.Errorf("exit %d\n%s", x.code, x.all())
@@ -93,7 +93,7 @@ func TestFailedStartLeavesNothing(t *testing.T) {
 
 func TestCompletion(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach", h.file("web.hcl", job("web", "service", 1, `stdout = "x"`)))
 	h.waitCopies("web", 1, "running")
 	id := h.idOf("web.g[0]")
@@ -186,7 +186,7 @@ func TestEveryAgentFlagIsInTheTable(t *testing.T) {
 // detach from.
 func TestInterruptedBeforeAnything(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t)
+	h := newStoryCluster(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if x := h.runIn(ctx, "", "job", "status"); x.code != exitInterrupted || x.err != "Interrupted.\n" {

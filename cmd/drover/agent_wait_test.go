@@ -12,7 +12,7 @@ import (
 // aloneApp is an app in an environment without addresses.
 func aloneApp(t *testing.T) (*app, *lockedBuffer) {
 	var out lockedBuffer
-	a := (&herd{t: t, tmp: t.TempDir()}).app(strings.NewReader(""), &out, &out)
+	a := (&storyCluster{t: t, tmp: t.TempDir()}).app(strings.NewReader(""), &out, &out)
 	a.getenv = func(string) string { return "" }
 	return a, &out
 }
@@ -34,7 +34,7 @@ func TestBusyAgentIsAwaited(t *testing.T) {
 	a.patience = agentPatience
 	found := make(chan target)
 	go func() { found <- a.localAgent() }()
-	(&herd{t: t}).waitFor(out, "is running but slow to respond; waiting for up to 2m0s")
+	(&storyCluster{t: t}).waitFor(out, "is running but slow to respond; waiting for up to 2m0s")
 	go func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
 			_, _ = io.WriteString(conn, "/srv/api.sock")
@@ -53,7 +53,7 @@ func TestStartingAgentIsAwaited(t *testing.T) {
 	defer started()
 	found := make(chan target)
 	go func() { found <- a.localAgent() }()
-	(&herd{t: t}).waitFor(out, "is still starting; waiting")
+	(&storyCluster{t: t}).waitFor(out, "is still starting; waiting")
 	stop, err := a.announce(a.fallback, func() string { return "/srv/api.sock" })
 	if err != nil {
 		t.Fatal(err)

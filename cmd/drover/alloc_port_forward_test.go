@@ -27,7 +27,7 @@ const portedJob = `job "ported" {
 // TestPortForward: what connects here reaches the port of a copy, both ways, until interrupted.
 func TestPortForward(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach", h.file("ported.hcl", portedJob))
 	h.waitCopies("ported", 1, "running")
 	allocs, _, err := h.api.JobAllocations(t.Context(), "ported", api.QueryOptions{})

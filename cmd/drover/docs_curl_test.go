@@ -13,7 +13,7 @@ import (
 // status that stands behind it as a comment.
 func TestDocsCurl(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	sent := 0
 	for _, page := range docPages(t) {
 		for _, line := range shellLines(page.text) {

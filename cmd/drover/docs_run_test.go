@@ -61,7 +61,7 @@ var needsMore = map[string]string{
 // those of its tables in which the reader fills something in.
 func TestDocsRun(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t, func(c *config.Config) {
+	h := newStoryCluster(t, func(c *config.Config) {
 		c.Drivers.Enabled, c.Drivers.ExecIsolation = []string{"exec"}, "none"
 	}).ready()
 	example := strings.Replace(string(jobspecs.Example()), `group "hello" {`, // what runs is healthy
@@ -98,7 +98,7 @@ func TestDocsRun(t *testing.T) {
 }
 
 // typeDocs runs a command line of a page. One that follows something is interrupted when it has printed something.
-func (h *herd) typeDocs(page, line string) {
+func (h *storyCluster) typeDocs(page, line string) {
 	h.t.Helper()
 	line, _, _ = strings.Cut(line, " # ")
 	alloc := h.idOf("hello.hello[0]")[:8]

@@ -7,7 +7,7 @@ import (
 
 func TestFollowingEvents(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	x := h.begin("events", "-f", "--index", "1", "--topic", "Job:late", "--topic", "Allocation:late")
 	h.must("job", "run", "--detach", h.file("early.hcl", job("early", "service", 1, "")))
 	h.must("job", "run", "--detach", h.file("late.hcl", job("late", "batch", 1, `run_for = "10ms"`)))

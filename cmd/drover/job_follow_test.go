@@ -49,14 +49,14 @@ func job(id, kind string, count int, script string) string {
 
 // typing is a command that runs while the test goes on.
 type typing struct {
-	h      *herd
+	h      *storyCluster
 	out    lockedBuffer
 	cancel context.CancelFunc
 	code   int
 	wg     sync.WaitGroup
 }
 
-func (h *herd) begin(args ...string) *typing {
+func (h *storyCluster) begin(args ...string) *typing {
 	x := &typing{h: h}
 	ctx, cancel := context.WithCancel(h.t.Context())
 	x.cancel = cancel
@@ -83,7 +83,7 @@ func (x *typing) shows(text string) {
 
 func TestInterruptingDetaches(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	x := h.begin("job", "run", h.file("long.hcl", job("long", "batch", 1, `run_for = "1h"`)))
 	x.shows("running on n1")
 	if code := x.end(); code != 0 || !strings.Contains(x.out.String(),
@@ -110,7 +110,7 @@ func TestInterruptingDetaches(t *testing.T) {
 
 func TestFollowingLogsEndsWithTheTask(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach",
 		h.file("short.hcl", job("short", "batch", 1, "run_for = \"700ms\"\nstdout = \"done soon\"")))
 	h.waitCopies("short", 1, state.ClientRunning)
@@ -123,7 +123,7 @@ func TestFollowingLogsEndsWithTheTask(t *testing.T) {
 
 func TestApplyWaits(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	out := h.must("apply", "--wait", h.file("a.hcl", job("web", "service", 2, `stdout = "one"`)))
 	if !strings.Contains(out, "All 2 allocations are running after") {
 		t.Errorf("got %s", out)
@@ -132,7 +132,7 @@ func TestApplyWaits(t *testing.T) {
 
 func TestTheTimeToWaitEnds(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	x := h.run("job", "run", "-timeout", "3s",
 		h.file("slow.hcl", job("slow", "service", 1, `start_block_for = "1h"`)))
 	if x.code != 1 || !strings.Contains(x.out, "Timed out after 3.") ||
@@ -143,7 +143,7 @@ func TestTheTimeToWaitEnds(t *testing.T) {
 
 func TestARollOutStopsAtWhatFails(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", h.file("a.hcl", job("web", "service", 3, `stdout = "one"`)))
 	x := h.run("job", "run", h.file("b.hcl",
 		job("web", "service", 3, "start_error = \"no such image\"\nnot_retryable = true")))
@@ -162,7 +162,7 @@ func TestARollOutStopsAtWhatFails(t *testing.T) {
 
 func TestARestartIsTold(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	text := strings.Replace(job("flaky", "service", 1, "fail_runs = 1\nrun_for = \"1ms\""),
 		"attempts = 0\n      mode     = \"fail\"",
 		"attempts = 2\n      delay    = \"50ms\"\n      interval = \"10s\"\n      mode = \"fail\"", 1)
@@ -182,7 +182,7 @@ func TestARestartIsTold(t *testing.T) {
 // failed may be replaced before anybody looks again.
 func TestEveryExitIsTold(t *testing.T) {
 	var out lockedBuffer
-	h := &herd{t: t}
+	h := &storyCluster{t: t}
 	f := newFollower(h.app(strings.NewReader(""), &out, &out), nil, "default", "web")
 	started := state.TaskEvent{Type: "Started", Time: 2000, Message: "task started"}
 	ended := state.TaskEvent{Type: "Terminated", Time: 1000, Message: "exit code 3", ExitCode: 3}
@@ -218,7 +218,7 @@ func TestEveryExitIsTold(t *testing.T) {
 // knows.
 func TestACopyThatItsNodeSuitsNoMore(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	text := job("web", "service", 1, `stdout = "x"`)
 	h.must("job", "run", h.file("a.hcl", text))
 	text = strings.Replace(text, `group "g" {`,
@@ -232,7 +232,7 @@ func TestACopyThatItsNodeSuitsNoMore(t *testing.T) {
 
 func TestSomebodyElseComesInBetween(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	slow := `start_block_for = "1h"`
 	x := h.begin("job", "run", h.file("a.hcl", job("web", "service", 1, slow)))
 	x.shows("placed on n1")
@@ -250,7 +250,7 @@ func TestSomebodyElseComesInBetween(t *testing.T) {
 
 func TestManyCopiesGetNoLineEach(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	text := strings.Replace(job("many", "service", 30, `stdout = "hi"`), "config {",
 		"resources {\n cpu = 1\n memory = 10\n}\nconfig {", 1)
 	x := h.run("job", "run", h.file("many.hcl", text))
@@ -264,7 +264,7 @@ func TestManyCopiesGetNoLineEach(t *testing.T) {
 // with a reason.
 func TestWithoutALeader(t *testing.T) {
 	t.Parallel()
-	h := newOpenHerd(t, func(c *config.Config) { c.Server.BootstrapExpect = 3 })
+	h := newOpenStoryCluster(t, func(c *config.Config) { c.Server.BootstrapExpect = 3 })
 	for _, args := range [][]string{{"job", "status", "--stale"}, {"node", "status"}, {"status", "--stale"},
 		{"operator", "raft", "list-peers", "--stale"}} {
 		if x := h.run(args...); x.code != 0 || !strings.Contains(x.err, "Warning: the cluster has no leader.") {
@@ -285,7 +285,7 @@ func TestWithoutALeader(t *testing.T) {
 // end.
 func TestOnATerminal(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	tty, shown := openTerminal(t)
 	a := h.app(strings.NewReader(""), tty, tty)
 	code := a.run(t.Context(), []string{"job", "run", h.file("a.hcl", job("web", "service", 2, `stdout = "x"`))})
@@ -358,9 +358,9 @@ func openTerminal(t *testing.T) (tty *os.File, shown func() string) {
 func TestLeadershipMoves(t *testing.T) {
 	t.Parallel()
 	ports := []config.Ports{freePorts(t), freePorts(t), freePorts(t)}
-	var herds []*herd
+	var herds []*storyCluster
 	for i := range ports {
-		herds = append(herds, newOpenHerd(t, func(c *config.Config) {
+		herds = append(herds, newOpenStoryCluster(t, func(c *config.Config) {
 			c.Name, c.Ports, c.Server.BootstrapExpect = fmt.Sprintf("n%d", i+1), ports[i], 3
 			for _, p := range ports {
 				c.Server.RetryJoin = append(c.Server.RetryJoin, fmt.Sprintf("127.0.0.1:%d", p.Serf))

@@ -9,7 +9,7 @@ import (
 )
 
 // scripted writes a job web of one fake task. group and task are added to its blocks.
-func (h *herd) scripted(group, task string) string {
+func (h *storyCluster) scripted(group, task string) string {
 	const job = "job \"web\" {\ngroup \"g\" {\n%s\ntask \"t\" {\ndriver = \"fake\"\n%s\n}\n}\n}\n"
 	return h.file("web.hcl", fmt.Sprintf(job, group, task))
 }
@@ -32,7 +32,7 @@ func scriptCheck(code int) string {
 }
 
 // prints runs a command, and fails unless it exits with code and prints all the texts.
-func (h *herd) prints(command string, code int, texts ...string) {
+func (h *storyCluster) prints(command string, code int, texts ...string) {
 	h.t.Helper()
 	if err := h.printed(command, code, texts); err != nil {
 		h.t.Error(err)
@@ -40,12 +40,12 @@ func (h *herd) prints(command string, code int, texts ...string) {
 }
 
 // comesToPrint repeats a command until it exits with code and prints all the texts.
-func (h *herd) comesToPrint(command string, code int, texts ...string) {
+func (h *storyCluster) comesToPrint(command string, code int, texts ...string) {
 	h.t.Helper()
 	h.wait(command, func(context.Context) error { return h.printed(command, code, texts) })
 }
 
-func (h *herd) printed(command string, code int, texts []string) error {
+func (h *storyCluster) printed(command string, code int, texts []string) error {
 	x := h.run(strings.Fields(command)...)
 	var errs []error
 	if x.code != code {
@@ -64,7 +64,7 @@ func (h *herd) printed(command string, code int, texts []string) error {
 
 func TestChecksThatNeverPass(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	file := h.scripted(scriptCheck(2)+"update {\nmin_healthy_time = \"0s\"\nhealthy_deadline = \"3s\"\n}\n"+
 		"migrate {\nmin_healthy_time = \"0s\"\nhealthy_deadline = \"3s\"\n}", "")
 	const reason = `its check "up" is critical`
@@ -81,7 +81,7 @@ func TestChecksThatNeverPass(t *testing.T) {
 
 func TestHealthyComesAfterReady(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.prints("job run "+h.scripted(scriptCheck(0)+`update { min_healthy_time = "4m" }`, ""), 0)
 	h.prints("job status web", 0, "= 1 of 1\n", "= version 0, running\n")
 	h.prints("health", 0, "All is well")
@@ -90,7 +90,7 @@ func TestHealthyComesAfterReady(t *testing.T) {
 
 func TestStatusShowsACrashBeforeTheRestart(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach", h.scripted(`restart { delay = "10m" }`,
 		"config {\nrun_for = \"20ms\"\nexit_code = 3\nstderr = \"no route to the database\"\n}"))
 	h.comesToPrint("job status web", 0, "Last Failure", "exit code 3", "no route to the database")
@@ -100,7 +100,7 @@ func TestStatusShowsACrashBeforeTheRestart(t *testing.T) {
 
 func TestCheckRestartIsAFailure(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	service := strings.Replace(scriptCheck(2), "timeout ", "check_restart {\nlimit = 1\ngrace = \"0s\"\n}\ntimeout ", 1)
 	h.must("job", "run", "--detach", h.scripted(service+`restart { delay = "10m" }`, ""))
 	h.comesToPrint("job status web", 0, "Last Failure", `check "up" failed`)
@@ -109,7 +109,7 @@ func TestCheckRestartIsAFailure(t *testing.T) {
 
 func TestStatusShowsTheDeployment(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	const update = "update {\ncanary = 1\nmin_healthy_time = \"0s\"\n}"
 	h.must("job", "run", h.scripted(update, ""))
 	h.must("job", "wait", "--for", "healthy", "web")
@@ -121,7 +121,7 @@ func TestStatusShowsTheDeployment(t *testing.T) {
 
 func TestStatusShowsOldValuesOfVariables(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("var", "put", "app/db", "password=old")
 	// The first allocation to restart must stay ready for minutes before the second one follows.
 	h.must("job", "run", h.scripted("count = 2\nupdate { min_healthy_time = \"4m\" }", `template {

@@ -20,7 +20,7 @@ func TestJobRestartWaitsForReady(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", h.file("web.hcl", fmt.Sprintf(`job "web" {
   group "g" {
     count = 2
@@ -55,7 +55,7 @@ func TestJobRestartWaitsForReady(t *testing.T) {
 // TestJobRestartNeedsNoReplacement: the command does not wait for the replacement of an allocation that gets none.
 func TestJobRestartNeedsNoReplacement(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", h.file("web.hcl", `job "web" {
   group "g" {
     update { min_healthy_time = "0s" }

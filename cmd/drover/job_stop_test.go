@@ -13,8 +13,8 @@ import (
 func TestJobStopOnUnreachableNode(t *testing.T) {
 	t.Parallel()
 	var peer string
-	h := newOpenHerd(t, func(c *config.Config) { peer = fmt.Sprintf("127.0.0.1:%d", c.Ports.RPC) }).ready()
-	second := newOpenHerd(t, func(c *config.Config) {
+	h := newOpenStoryCluster(t, func(c *config.Config) { peer = fmt.Sprintf("127.0.0.1:%d", c.Ports.RPC) }).ready()
+	second := newOpenStoryCluster(t, func(c *config.Config) {
 		c.Name, c.Server.Enabled, c.Server.BootstrapExpect, c.Client.Servers = "n2", false, 0, []string{peer}
 		c.Client.HostVolumes = map[string]state.HostVolume{"pg": {Path: t.TempDir()}}
 	})

@@ -11,7 +11,7 @@ import (
 // TestNamespaceTeam follows tokens for one namespace from a deployment to the deletion of the namespace.
 func TestNamespaceTeam(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("namespace", "apply", "--restricted", "shop")
 	token := func(policy string) string {
 		return strings.TrimSpace(h.must("acl", "token", "create", "--policy", policy, "-t", "{{.SecretID}}"))

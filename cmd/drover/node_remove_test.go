@@ -14,7 +14,7 @@ import (
 // announced and stopped, and the agent exits in a way that no service manager restarts.
 func TestRemoveOnItself(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	invited, err := h.api.Invite(t.Context(), &api.InvitationRequest{})
 	if err != nil {
 		t.Fatal(err)

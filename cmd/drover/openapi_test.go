@@ -16,7 +16,7 @@ import (
 // would, builds it and lets it ask a living agent. The generator is a dependency of testdata/openapi alone.
 func TestAClientMadeOfTheDescriptionListsJobs(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach", "testdata/web.hcl")
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("testdata/openapi")); err != nil {

@@ -36,7 +36,7 @@ func TestSecretsAreRedacted(t *testing.T) {
 }
 
 func TestABundleIsWholeOrNotThere(t *testing.T) {
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach", h.file("web.hcl", job("web", "service", 1, `stdout = "x"`)))
 	path := filepath.Join(h.tmp, "d.tar.gz")
 	x := h.run("operator", "debug", "--duration", "1s", "--output", path, "--agent", "n1", "--agent", "../nobody")

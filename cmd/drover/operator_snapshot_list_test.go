@@ -14,7 +14,7 @@ import (
 // TestScheduledSnapshotIsListedAndRestored: what a server has saved by itself is found with list, and restore takes it.
 func TestScheduledSnapshotIsListedAndRestored(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t, func(c *config.Config) { c.Server.Snapshots.Interval = time.Hour }).ready()
+	h := newStoryCluster(t, func(c *config.Config) { c.Server.Snapshots.Interval = time.Hour }).ready()
 	var path string
 	h.wait("a snapshot", func(ctx context.Context) error {
 		v, err := h.api.SnapshotFiles(ctx, api.AgentRef{})

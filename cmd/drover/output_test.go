@@ -137,7 +137,7 @@ func TestRedrawStaysOnOneScreen(t *testing.T) {
 // TestWatch lists jobs until it is interrupted while one is registered and stopped.
 func TestWatch(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var out, errOut lockedBuffer

@@ -37,7 +37,7 @@ func TestSpellings(t *testing.T) {
 // TestJobDelete: delete and its synonyms purge a job, and stop still keeps it.
 func TestJobDelete(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	file := h.file("web.hcl", job("web", "service", 1, `stdout = "x"`))
 	for verb, kept := range map[string]bool{"stop": true, "delete": false, "rm": false} {
 		h.must("job", "run", "--detach", file)
@@ -51,7 +51,7 @@ func TestJobDelete(t *testing.T) {
 // TestExecOpensAShell: the search for a shell does not consume the input. The fake driver has sh and no bash.
 func TestExecOpensAShell(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", h.file("web.hcl", job("web", "service", 1, `stdout = "x"`)))
 	for _, args := range [][]string{{"exec", "web"}, {"alloc", "exec", "web", "--"}} {
 		if x := h.runIn(t.Context(), "echo inside\nexit 3\n", args...); x.code != 3 ||

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/story"
+	"github.com/drover-io/drover/internal/testing/story"
 )
 
 var rewrite = flag.Bool("rewrite", false, "accept what commands print now as what they should print")
@@ -36,9 +36,9 @@ func TestStories(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			start := newHerd
+			start := newStoryCluster
 			if heading, _, _ := strings.Cut(string(text), "\n"); strings.HasSuffix(heading, "Open cluster.") {
-				start = newOpenHerd
+				start = newOpenStoryCluster
 			}
 			got := start(t).ready().tell(string(text))
 			if *rewrite {
@@ -64,13 +64,13 @@ func storyFiles(t *testing.T) []string {
 }
 
 // tell runs the command lines of a story and returns it with what they print now.
-func (h *herd) tell(text string) string {
+func (h *storyCluster) tell(text string) string {
 	h.t.Helper()
 	return story.Tell(text, h)
 }
 
 // Wait waits for copies of a job.
-func (h *herd) Wait(line string) {
+func (h *storyCluster) Wait(line string) {
 	h.t.Helper()
 	f := strings.Fields(line)
 	if len(f) != 3 {
@@ -84,7 +84,7 @@ func (h *herd) Wait(line string) {
 }
 
 // Type runs one command line of a story.
-func (h *herd) Type(line string) string {
+func (h *storyCluster) Type(line string) string {
 	h.t.Helper()
 	args, in := h.words(line)
 	x := h.runIn(h.t.Context(), in, args...)
@@ -101,7 +101,7 @@ func (h *herd) Type(line string) string {
 var word = regexp.MustCompile(`'[^']*'|\S+`)
 
 // words splits a command line as a shell would, as far as stories need it.
-func (h *herd) words(line string) (args []string, in string) {
+func (h *storyCluster) words(line string) (args []string, in string) {
 	for _, w := range word.FindAllString(strings.TrimPrefix(line, "drover"), -1) {
 		w = strings.ReplaceAll(strings.Trim(w, "'"), "$TMP", h.tmp)
 		if name, ok := strings.CutPrefix(w, "@"); ok {
@@ -120,7 +120,7 @@ func (h *herd) words(line string) (args []string, in string) {
 	return args, in
 }
 
-func (h *herd) idOf(name string) string {
+func (h *storyCluster) idOf(name string) string {
 	h.t.Helper()
 	if nodes, _, err := h.api.Nodes(h.t.Context(), api.QueryOptions{}); err == nil && len(nodes) > 0 &&
 		nodes[0].Name == name {

@@ -8,7 +8,7 @@ import (
 // A real agent renders in a child process, with the values of its node.
 func TestTemplateLimitFailsOnlyItsTask(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("var", "put", "app", "port=8080")
 	run := func(id, data string) typed {
 		return h.run("job", "run", h.file(id+".hcl", strings.Replace(job(id, "service", 1, ""), `driver = "fake"`,

@@ -29,10 +29,10 @@ const (
 	controlsQuoted = `\u001b]0;CANARY\u0007\u009b2J\u001b[35m\u000d\u202eend`
 )
 
-// herdWithControls has a job "odd" and a variable "odd" with control characters in their texts.
-func herdWithControls(t *testing.T) *herd {
+// clusterWithControlChars has a job "odd" and a variable "odd" with control characters in their texts.
+func clusterWithControlChars(t *testing.T) *storyCluster {
 	t.Helper()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	text := job("odd", "service", 1, `stdout = "`+controlsQuoted+`"`+"\n"+`stderr = "`+controlsQuoted+`"`)
 	text = strings.Replace(text, `driver = "fake"`, `driver = "fake"`+"\n"+`meta { note = "`+controlsQuoted+`" }`, 1)
 	h.must("job", "run", h.file("odd.hcl", "# \x1b[2J\n"+text))
@@ -41,7 +41,7 @@ func herdWithControls(t *testing.T) *herd {
 }
 
 // readOnly is the herd's agent behind a proxy that refuses writes, with control characters in its message.
-func (h *herd) readOnly() string {
+func (h *storyCluster) readOnly() string {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: h.addr})
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -81,7 +81,7 @@ func linesToEscape(cmd *cobra.Command, address string) [][]string {
 
 func TestNoCommandPrintsControlCharacters(t *testing.T) {
 	t.Parallel()
-	h := herdWithControls(t)
+	h := clusterWithControlChars(t)
 	address := h.readOnly()
 	var wg sync.WaitGroup
 	var shown lockedBuffer
@@ -109,7 +109,7 @@ func TestNoCommandPrintsControlCharacters(t *testing.T) {
 
 func TestEscapingKeepsValues(t *testing.T) {
 	t.Parallel()
-	h := herdWithControls(t)
+	h := clusterWithControlChars(t)
 	for format, decode := range map[string]func([]byte, any) error{"json": json.Unmarshal, "yaml": yaml.Unmarshal} {
 		var v struct {
 			Items map[string]string `yaml:"Items"`

@@ -31,7 +31,7 @@ func TestBatchSizes(t *testing.T) {
 // TestJobRestart restarts copies in batches, in place and in their stead.
 func TestJobRestart(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", h.file("web.hcl", job("web", "service", 3, `stdout = "x"`)))
 	if out := h.must("job", "restart", "--batch-size", "2", "web"); strings.Count(out, "  restarted\n") != 3 ||
 		!strings.Contains(out, "All 3 allocations restarted") {
@@ -61,7 +61,7 @@ func TestJobRestart(t *testing.T) {
 // TestJobWait waits for what another command does meanwhile.
 func TestJobWait(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	file := h.file("web.hcl", job("web", "service", 2, `stdout = "x"`))
 	h.must("job", "run", "--detach", file)
 	h.must("job", "wait", "--for", "healthy", "web")

@@ -16,7 +16,7 @@ func TestVolumeExample(t *testing.T) {
 		t.Skip("mounts may need root")
 	}
 	dir := t.TempDir()
-	h := newHerd(t, func(c *config.Config) {
+	h := newStoryCluster(t, func(c *config.Config) {
 		c.Drivers.Enabled = []string{"exec"}
 		c.Client.HostVolumes = map[string]state.HostVolume{"diary": {Path: dir}}
 	}).ready()

@@ -34,7 +34,7 @@ func typist(t *testing.T, answer string) *os.File {
 }
 
 // typeAt runs a command line at a terminal.
-func (h *herd) typeAt(in io.Reader, args ...string) typed {
+func (h *storyCluster) typeAt(in io.Reader, args ...string) typed {
 	var out, errOut lockedBuffer
 	code := h.app(in, &out, &errOut).run(h.t.Context(), args)
 	return typed{code, out.String(), errOut.String()}
@@ -43,7 +43,7 @@ func (h *herd) typeAt(in io.Reader, args ...string) typed {
 // TestQuestionsAtATerminal: what cannot be taken back is asked at a terminal. Scripts are in the stories.
 func TestQuestionsAtATerminal(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", h.file("api.hcl", job("api-gateway", "service", 1, `stdout = "x"`)))
 	backup := h.tmp + "/backup.snap"
 	h.must("operator", "snapshot", "save", backup)
@@ -65,7 +65,7 @@ func TestQuestionsAtATerminal(t *testing.T) {
 // TestNameBeforeID: a job whose name is the beginning of an allocation's ID is meant by it.
 func TestNameBeforeID(t *testing.T) {
 	t.Parallel()
-	h := newHerd(t).ready()
+	h := newStoryCluster(t).ready()
 	h.must("job", "run", h.file("web.hcl", job("web", "service", 1, `stdout = "web"`)))
 	name := h.idOf("web.g[0]")[:4]
 	if out := h.must("alloc", "logs", name); !strings.Contains(out, "web") {

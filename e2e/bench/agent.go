@@ -11,10 +11,10 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/gauge"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -26,18 +26,18 @@ func agentFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	b.repeated(f)
 	idle := f.Duration("idle", 30*time.Second, "how long idle agents are watched")
 	return func(ctx context.Context) error {
-		w, err := herd.OpenWire()
+		w, err := testbed.OpenWire()
 		if err != nil {
 			return err
 		}
 		err = measureAgents(ctx, b, w, *idle)
-		return errors.Join(err, w.Close(), herd.RemoveTraces(b.dir))
+		return errors.Join(err, w.Close(), testbed.RemoveTraces(b.dir))
 	}
 }
 
 // measureAgents starts agents one after the other, each a cluster of its own, and then watches all of them at the same
 // time.
-func measureAgents(ctx context.Context, b *bench, w *herd.Wire, idle time.Duration) error {
+func measureAgents(ctx context.Context, b *bench, w *testbed.Wire, idle time.Duration) error {
 	start := b.bound("start", "s", atMost, 1)
 	container := b.figure("container", "s")
 	memory, cpu := b.bound("idle-memory", "MB", atMost, 60), b.bound("idle-cpu", "% of a core", atMost, 1)
@@ -58,7 +58,7 @@ func measureAgents(ctx context.Context, b *bench, w *herd.Wire, idle time.Durati
 			return err
 		}
 		start.add(time.Since(began).Seconds())
-		if herd.OuterUID() == 0 {
+		if testbed.OuterUID() == 0 {
 			if err := s.runOnce(ctx, tar); err != nil { // takes the image in
 				return err
 			}
@@ -110,12 +110,12 @@ func usages(pids []int) (out []gauge.Usage, err error) {
 
 // solo is one agent --dev on a machine of its own.
 type solo struct {
-	*herd.Machine
+	*testbed.Machine
 	api  *api.Client
 	jobs int
 }
 
-func newSolo(w *herd.Wire, b *bench, name string) (*solo, error) {
+func newSolo(w *testbed.Wire, b *bench, name string) (*solo, error) {
 	m, err := w.NewMachine(name, filepath.Join(b.dir, name), false)
 	if err != nil {
 		return nil, err
@@ -141,7 +141,7 @@ func (s *solo) start(ctx context.Context, drover string) error {
 			return err
 		case len(nodes) != 1 || nodes[0].Status != state.NodeStatusReady:
 			return errors.New("the node is not ready")
-		case herd.OuterUID() == 0 && !nodes[0].Drivers["containerd"].Healthy:
+		case testbed.OuterUID() == 0 && !nodes[0].Drivers["containerd"].Healthy:
 			return errors.New(nodes[0].Drivers["containerd"].HealthDescription)
 		}
 		return nil
@@ -155,7 +155,7 @@ func (s *solo) start(ctx context.Context, drover string) error {
 
 // pid is the agent's process in this program's numbering.
 func (s *solo) pid(drover string) (int, error) {
-	for _, p := range herd.Named(s.Processes(), filepath.Base(drover)) {
+	for _, p := range testbed.Named(s.Processes(), filepath.Base(drover)) {
 		if len(p.Args) > 1 && p.Args[1] == "agent" {
 			return p.PID, nil
 		}

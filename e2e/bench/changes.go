@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/network/nft"
 )
 
@@ -71,8 +71,8 @@ type kernels struct {
 	latest  time.Time // change of any
 }
 
-func (k *kernels) watch(ctx context.Context, i int, m *herd.Machine) error {
-	return herd.Within(m.Network(), func() error {
+func (k *kernels) watch(ctx context.Context, i int, m *testbed.Machine) error {
+	return testbed.Within(m.Network(), func() error {
 		conn, err := nft.Open()
 		if err != nil {
 			return err

@@ -11,7 +11,7 @@ import (
 
 	"github.com/drover-io/drover/e2e/fleet"
 	"github.com/drover-io/drover/e2e/gauge"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // subcommand is one thing that is measured.
@@ -84,7 +84,7 @@ func say(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args.
 
 func main() {
 	fleet.Main()
-	err := herd.Main(false)
+	err := testbed.Main(false)
 	if err == nil {
 		err = run(os.Args[1:])
 	}
@@ -133,11 +133,11 @@ func (s subcommand) run(args []string) error {
 		return fmt.Errorf("want flags only, and --runs 1 or more: see bench %s --help", s.name)
 	}
 	if s.machines {
-		if err := herd.Main(true); err != nil {
+		if err := testbed.Main(true); err != nil {
 			return err
 		}
 	}
-	if err := herd.Absolute(&b.drover, &b.hello, &b.dir); err != nil {
+	if err := testbed.Absolute(&b.drover, &b.hello, &b.dir); err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp(b.dir, "drover-bench-")
@@ -145,7 +145,7 @@ func (s subcommand) run(args []string) error {
 		return err
 	}
 	b.dir = dir
-	ctx, cancel := herd.Interruptible()
+	ctx, cancel := testbed.Interruptible()
 	defer cancel()
 	err = gauge.PrintMachine(dir)
 	if err == nil {

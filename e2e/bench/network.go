@@ -20,8 +20,8 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/gauge"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs"
 	podnet "github.com/drover-io/drover/network"
 	"github.com/drover-io/drover/state"
@@ -34,9 +34,9 @@ func networkFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 	calls := f.Int("calls", 4000, "connections of each kind in a run")
 	size := f.Int("mb", 1000, "megabytes sent between two allocations in a run")
 	return func(ctx context.Context) (err error) {
-		h, err := herd.New(herd.Options{NoWireGuardGo: true, // it would be measured in place of the kernel
+		h, err := testbed.New(testbed.Options{NoWireGuardGo: true, // it would be measured in place of the kernel
 			Dir: b.dir, Drover: b.drover, Servers: 1, Clients: *nodes - 1,
-			Driver: herd.DriverExec, Open: true})
+			Driver: testbed.DriverExec, Open: true})
 		if err != nil {
 			return err
 		}
@@ -56,13 +56,13 @@ func networkFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 // network is a cluster with one service that every node has an allocation of.
 type network struct {
 	*bench
-	h    *herd.Herd
+	h    *testbed.Testbed
 	web  string // the service's address
 	pods []netPod
 }
 
 type netPod struct {
-	machine *herd.Machine
+	machine *testbed.Machine
 	netns   string
 	addr    string
 }
@@ -103,7 +103,7 @@ func (n *network) serve(ctx context.Context) error {
 	}
 	allocs, err := n.all(ctx)
 	for _, a := range allocs {
-		i := slices.IndexFunc(n.h.Nodes, func(m *herd.Node) bool { return m.Name == a.NodeName })
+		i := slices.IndexFunc(n.h.Nodes, func(m *testbed.Node) bool { return m.Name == a.NodeName })
 		m := n.h.Nodes[i].Machine
 		n.pods = append(n.pods, netPod{m, m.PodNetwork(a.NodeID, a.ID), a.Ports[0].AllocIP})
 	}
@@ -111,7 +111,7 @@ func (n *network) serve(ctx context.Context) error {
 		return err
 	}
 	_, err = waitfor.True(ctx, time.Minute, 10*time.Millisecond, func(context.Context) error {
-		return herd.Within(n.pods[0].netns, func() (err error) {
+		return testbed.Within(n.pods[0].netns, func() (err error) {
 			for _, p := range n.pods {
 				_, e := connect(p.addr + ":80")
 				err = errors.Join(err, e)
@@ -151,7 +151,7 @@ func (n *network) all(ctx context.Context) (live []api.AllocListItem, err error)
 			return err
 		}
 		n.web = service.Address + ":80"
-		return herd.Within(n.h.Nodes[0].Network(), func() error { _, err := connect(n.web); return err })
+		return testbed.Within(n.h.Nodes[0].Network(), func() error { _, err := connect(n.web); return err })
 	})
 	return live, err
 }
@@ -173,7 +173,7 @@ func (n *network) connections(calls int) error {
 	ratio := n.bound("connection-service-to-direct", "×", atMost, 1.05)
 	for range n.runs {
 		var took [2][]float64
-		err := herd.Within(n.pods[0].netns, func() error {
+		err := testbed.Within(n.pods[0].netns, func() error {
 			for i := range 2 * calls {
 				to := n.web
 				if i%2 == 0 {
@@ -236,7 +236,7 @@ func (n *network) names(calls int) error {
 	took := n.bound("name", "µs", atMost, 100)
 	for range n.runs {
 		var each []float64
-		err := herd.Within(n.pods[0].netns, func() error {
+		err := testbed.Within(n.pods[0].netns, func() error {
 			c, err := dns.Dial("udp4", state.ResolverAddr+":53")
 			if err != nil {
 				return err
@@ -326,7 +326,7 @@ func routePlainly(a, b netPod) (undo func() error, err error) {
 // send is how many megabytes a second one allocation sends another.
 func send(from, to netPod, size int64) (float64, error) {
 	var l net.Listener
-	err := herd.Within(to.netns, func() (err error) {
+	err := testbed.Within(to.netns, func() (err error) {
 		l, err = net.Listen("tcp4", to.addr+":0")
 		return err
 	})
@@ -341,7 +341,7 @@ func send(from, to netPod, size int64) (float64, error) {
 		}
 	})
 	began := time.Now()
-	err = herd.Within(from.netns, func() error {
+	err = testbed.Within(from.netns, func() error {
 		c, err := net.Dial("tcp4", l.Addr().String())
 		if err != nil {
 			return err

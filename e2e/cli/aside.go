@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/internal/testing/image"
 )
 
 // asides are subcommands for the shell of a story.

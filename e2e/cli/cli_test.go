@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/internal/story"
+	"github.com/drover-io/drover/internal/testing/story"
 )
 
 func TestCallsOfALine(t *testing.T) {

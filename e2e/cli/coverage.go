@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/drover-io/drover/internal/story"
+	"github.com/drover-io/drover/internal/testing/story"
 )
 
 // command is a command of the binary, as `docs tree` lists it.

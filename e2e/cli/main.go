@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // options are the command line.
@@ -42,10 +42,10 @@ func main() {
 	if len(os.Args) < 2 || os.Args[1] != "herd-hold" {
 		flag.Parse()
 	}
-	namespaces := herd.Main(true)
-	err := herd.Absolute(&o.drover, &o.hello, &o.stories)
+	namespaces := testbed.Main(true)
+	err := testbed.Absolute(&o.drover, &o.hello, &o.stories)
 	if err == nil {
-		ctx, cancel := herd.Interruptible()
+		ctx, cancel := testbed.Interruptible()
 		ctx, timeout := context.WithTimeout(ctx, 40*time.Minute)
 		err = run(ctx, o, namespaces)
 		timeout()
@@ -77,7 +77,7 @@ func run(ctx context.Context, o options, namespaces error) error {
 		if len(byKind[open]) == 0 {
 			continue
 		}
-		n, err := onCluster(ctx, o, herd.Options{Open: open, Loopback: namespaces != nil}, byKind[open])
+		n, err := onCluster(ctx, o, testbed.Options{Open: open, Loopback: namespaces != nil}, byKind[open])
 		if err != nil {
 			return err
 		}
@@ -100,16 +100,16 @@ func heading(story []byte) string {
 }
 
 // onCluster starts a cluster of a kind, tells stories to it, and counts those that failed.
-func onCluster(ctx context.Context, o options, kind herd.Options, paths []string) (failed int, err error) {
+func onCluster(ctx context.Context, o options, kind testbed.Options, paths []string) (failed int, err error) {
 	dir, err := os.MkdirTemp("", "drover-cli-") // short: a socket's path has 107 bytes
 	if err != nil {
 		return 0, err
 	}
 	began := time.Now()
-	kind.Dir, kind.Drover, kind.Servers, kind.Clients, kind.Driver = dir, o.drover, 3, 2, herd.DriverExec
-	h, err := herd.New(kind)
+	kind.Dir, kind.Drover, kind.Servers, kind.Clients, kind.Driver = dir, o.drover, 3, 2, testbed.DriverExec
+	h, err := testbed.New(kind)
 	if err != nil {
-		return 0, errors.Join(err, herd.RemoveTraces(dir), os.RemoveAll(dir))
+		return 0, errors.Join(err, testbed.RemoveTraces(dir), os.RemoveAll(dir))
 	}
 	defer func() {
 		err = errors.Join(err, h.Destroy())
@@ -131,7 +131,7 @@ func onCluster(ctx context.Context, o options, kind herd.Options, paths []string
 }
 
 // tellAll tells the stories one after another, and counts those that failed.
-func tellAll(ctx context.Context, o options, h *herd.Herd, paths []string) (failed int, err error) {
+func tellAll(ctx context.Context, o options, h *testbed.Testbed, paths []string) (failed int, err error) {
 	for _, path := range paths {
 		if ctx.Err() != nil {
 			return failed, ctx.Err()
@@ -160,12 +160,12 @@ func checkProven(ctx context.Context, o options) error {
 }
 
 // tellOne tells one story and compares.
-func tellOne(ctx context.Context, o options, h *herd.Herd, path string) error {
+func tellOne(ctx context.Context, o options, h *testbed.Testbed, path string) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	if strings.HasSuffix(heading(text), "Needs root.") && (h.Loopback || herd.OuterUID() != 0) {
+	if strings.HasSuffix(heading(text), "Needs root.") && (h.Loopback || testbed.OuterUID() != 0) {
 		fmt.Printf("skip  %s: containers need root\n", name(path))
 		return nil
 	}
@@ -206,5 +206,5 @@ func storyFiles(o options) ([]string, error) {
 	if o.only != "" {
 		names = strings.Split(o.only, ",")
 	}
-	return herd.Choose("story", all, name, names)
+	return testbed.Choose("story", all, name, names)
 }

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/story"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/story"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 const (
@@ -39,7 +39,7 @@ by() { IFS= read -r head; printf '%s\n' "$head"; sort -k"$1,$1"; }
 type teller struct {
 	ctx     context.Context
 	o       options
-	h       *herd.Herd
+	h       *testbed.Testbed
 	tmp     string
 	env     []string
 	version *regexp.Regexp // finds the binary's
@@ -49,7 +49,7 @@ type teller struct {
 var _ story.Teller = (*teller)(nil)
 
 // tell tells a story, and cleans up the cluster after it.
-func tell(ctx context.Context, o options, h *herd.Herd, text string) (string, error) {
+func tell(ctx context.Context, o options, h *testbed.Testbed, text string) (string, error) {
 	tmp, err := os.MkdirTemp("", "drover-story-")
 	if err != nil {
 		return "", err

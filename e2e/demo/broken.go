@@ -10,7 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/e2e/caller"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
 
@@ -19,7 +19,7 @@ const perSecond = 200
 
 // breakVersion updates the job to a version that crashes: clients must not notice, and the old one must be whole again.
 func (s *story) breakVersion(ctx context.Context) error {
-	via := s.herd.Nodes[0]
+	via := s.bed.Nodes[0]
 	if _, err := waitfor.True(ctx, 30*time.Second, 50*time.Millisecond, func(ctx context.Context) error {
 		d, _, err := via.API.JobDeployment(ctx, "hello", api.QueryOptions{})
 		if err == nil && d.Status != state.RolloutSuccessful {
@@ -55,7 +55,7 @@ func (s *story) breakVersion(ctx context.Context) error {
 
 // showFailure shows a command that has to exit with 1.
 func (s *story) showFailure(ctx context.Context, args ...string) error {
-	err := s.show(ctx, s.herd.Nodes[0], args...)
+	err := s.show(ctx, s.bed.Nodes[0], args...)
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.ExitCode() != 1 {
 		return fmt.Errorf("drover %s: want exit code 1, got %w", strings.Join(args, " "), err)

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 func listens(socket string) bool {
@@ -24,9 +24,9 @@ func listens(socket string) bool {
 }
 
 // hellos are the processes of allocations on a node, by PID and start time.
-func hellos(n *herd.Node) map[string]bool {
+func hellos(n *testbed.Node) map[string]bool {
 	out := map[string]bool{}
-	for _, p := range herd.Named(n.Processes(), "hello") {
+	for _, p := range testbed.Named(n.Processes(), "hello") {
 		out[fmt.Sprintf("%d (started at tick %d)", p.PID, p.Start)] = true
 	}
 	return out
@@ -43,7 +43,7 @@ func pidsOf(m map[string]bool) string {
 
 // killAgent kills one agent -9 and starts it again: what it ran must not notice.
 func (s *story) killAgent(ctx context.Context) error {
-	victim := s.herd.Nodes[1]
+	victim := s.bed.Nodes[1]
 	before := hellos(victim)
 	if len(before) == 0 {
 		return fmt.Errorf("no allocation runs on %s", victim.Name)
@@ -94,16 +94,16 @@ func same(a, b map[string]bool) bool {
 
 // killNode pulls the plug of one node: its allocations must run elsewhere.
 func (s *story) killNode(ctx context.Context) error {
-	leader, err := s.herd.Leader(ctx)
+	leader, err := s.bed.Leader(ctx)
 	if err != nil {
 		return err
 	}
-	victim := s.herd.Nodes[2]
+	victim := s.bed.Nodes[2]
 	if victim == leader {
-		victim = s.herd.Nodes[0]
+		victim = s.bed.Nodes[0]
 	}
-	var watcher *herd.Node
-	for _, n := range s.herd.Nodes {
+	var watcher *testbed.Node
+	for _, n := range s.bed.Nodes {
 		if n != victim {
 			watcher = n
 		}
@@ -168,12 +168,12 @@ func (s *story) showLogs() {
 
 // clean stops the job, powers the nodes off and checks that nothing of the demo is left.
 func (s *story) clean() error {
-	if s.herd == nil {
+	if s.bed == nil {
 		return os.RemoveAll(s.dir)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	if up := s.herd.Up(); len(up) > 0 {
+	if up := s.bed.Up(); len(up) > 0 {
 		_, _ = up[0].API.StopJob(ctx, "shop", true, api.WriteOptions{}) // a demo that failed early has none
 		if _, err := up[0].API.StopJob(ctx, "hello", true, api.WriteOptions{}); err == nil {
 			_, err = waitfor.True(ctx, 20*time.Second, 100*time.Millisecond, func(context.Context) error {
@@ -189,12 +189,12 @@ func (s *story) clean() error {
 			}
 		}
 	}
-	if err := s.herd.Destroy(); err != nil {
+	if err := s.bed.Destroy(); err != nil {
 		return fmt.Errorf("clean up: %w", err)
 	}
 	// Before the disks go: they say whose the leftovers are. A process that was killed takes a moment to be gone.
 	if _, err := waitfor.True(ctx, 5*time.Second, 20*time.Millisecond, func(context.Context) error {
-		if left := s.herd.Leftovers(); len(left) > 0 {
+		if left := s.bed.Leftovers(); len(left) > 0 {
 			return fmt.Errorf("left behind:\n  %s", strings.Join(left, "\n  "))
 		}
 		return nil

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // forwardArg is the word by which the demo is told to lead browsers on this machine to a node that it keeps.
@@ -18,7 +18,7 @@ const forwardArg = "forward"
 
 // startForward starts a process that outlives the demo: a port of this machine's loopback leads to a node's API. The
 // demo itself runs in the nodes' network, and its parent in the machine's.
-func startForward(n *herd.Node) (addr string, pid int, err error) {
+func startForward(n *testbed.Node) (addr string, pid int, err error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return "", 0, err
@@ -39,7 +39,7 @@ func startForward(n *herd.Node) (addr string, pid int, err error) {
 // forward is that process. It says its address at descriptor 3.
 func forward(network, to string) error {
 	var l net.Listener
-	err := herd.Within(network, func() (err error) {
+	err := testbed.Within(network, func() (err error) {
 		if l, err = net.Listen("tcp4", "127.0.0.1:4646"); errors.Is(err, syscall.EADDRINUSE) {
 			l, err = net.Listen("tcp4", "127.0.0.1:0")
 		}

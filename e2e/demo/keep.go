@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // kept is what the demo remembers of a cluster that it left running.
@@ -19,23 +19,23 @@ type kept struct {
 }
 
 func keptFile() string {
-	return filepath.Join(os.TempDir(), fmt.Sprintf("drover-demo-kept-%d.json", herd.OuterUID()))
+	return filepath.Join(os.TempDir(), fmt.Sprintf("drover-demo-kept-%d.json", testbed.OuterUID()))
 }
 
 // keep leaves the cluster running and says what to try next.
 func (s *story) keep() error {
 	k := kept{Dir: s.dir}
-	if err := s.herd.Keep(); err != nil {
+	if err := s.bed.Keep(); err != nil {
 		return err
 	}
-	for _, n := range s.herd.Nodes {
+	for _, n := range s.bed.Nodes {
 		if pid := n.InitPID(); pid != 0 {
 			k.PIDs = append(k.PIDs, pid)
 		}
 	}
-	n := s.herd.Up()[0]
+	n := s.bed.Up()[0]
 	ui := n.HostPort()
-	if s.names && herd.OuterUID() == 0 {
+	if s.names && testbed.OuterUID() == 0 {
 		addr, pid, err := startForward(n)
 		if err != nil {
 			return err
@@ -52,7 +52,7 @@ func (s *story) keep() error {
 	enter := ""
 	if s.names {
 		enter = fmt.Sprintf("nsenter --target %d --net ", n.InitPID())
-		if herd.OuterUID() != 0 {
+		if testbed.OuterUID() != 0 {
 			enter = fmt.Sprintf("nsenter --target %d --user --preserve-credentials --net ", n.InitPID())
 		}
 	}
@@ -61,7 +61,7 @@ func (s *story) keep() error {
 		fmt.Printf("  %s%s --address %s %s\n", enter, s.o.drover, n.Addr(), cmd)
 	}
 	where := ""
-	if s.names && herd.OuterUID() != 0 {
+	if s.names && testbed.OuterUID() != 0 {
 		where = ", from within the nodes' network"
 	}
 	fmt.Printf("Web UI:     http://%s/ui/%s\n", ui, where)
@@ -90,7 +90,7 @@ func stopKept() error {
 			return fmt.Errorf("end the node with init %d: %w", pid, err)
 		}
 	}
-	if err := herd.RemoveTraces(k.Dir); err != nil {
+	if err := testbed.RemoveTraces(k.Dir); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(k.Dir); err != nil {

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // options are the demo's command line and environment.
@@ -32,10 +32,10 @@ func main() {
 	o.driver = os.Getenv("DRIVER")
 	o.keep = os.Getenv("KEEP") == "1"
 	if o.driver == "" {
-		o.driver = herd.DriverContainerd
-		if os.Geteuid() != 0 && !herd.Inside() {
+		o.driver = testbed.DriverContainerd
+		if os.Geteuid() != 0 && !testbed.Inside() {
 			fmt.Println("Containers need root: running plain processes instead (DRIVER=exec).")
-			o.driver = herd.DriverExec
+			o.driver = testbed.DriverExec
 			if err := os.Setenv("DRIVER", o.driver); err != nil {
 				fail(err)
 			}
@@ -47,11 +47,11 @@ func main() {
 		}
 		return
 	}
-	namespaces := herd.Main(true)
-	if err := herd.Absolute(&o.drover, &o.hello); err != nil {
+	namespaces := testbed.Main(true)
+	if err := testbed.Absolute(&o.drover, &o.hello); err != nil {
 		fail(err)
 	}
-	ctx, cancel := herd.Interruptible()
+	ctx, cancel := testbed.Interruptible()
 	ctx, timeout := context.WithTimeout(ctx, 5*time.Minute)
 	err := tell(ctx, o, namespaces)
 	timeout()

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
 
@@ -25,12 +25,12 @@ const serviceURL = "http://hello.default.drover.internal/"
 const connectFor = 250 * time.Millisecond
 
 // hasNames reports whether the nodes have what names of services need.
-func (s *story) hasNames() bool { return s.names && herd.OuterUID() == 0 }
+func (s *story) hasNames() bool { return s.names && testbed.OuterUID() == 0 }
 
 // within is a client whose connections begin on a node, which also resolves its names.
-func within(n *herd.Node) *http.Client {
+func within(n *testbed.Node) *http.Client {
 	dial := func(ctx context.Context, d *net.Dialer, network, addr string) (c net.Conn, err error) {
-		err = herd.Within(n.Network(), func() (err error) {
+		err = testbed.Within(n.Network(), func() (err error) {
 			c, err = d.DialContext(ctx, network, addr)
 			return err
 		})
@@ -67,7 +67,7 @@ func (s *story) findByName(ctx context.Context) error {
 		return nil
 	}
 	var lines strings.Builder
-	for _, n := range s.herd.Up() {
+	for _, n := range s.bed.Up() {
 		c, r := within(n), reply{}
 		if _, err := waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
 			r, err = askByName(ctx, c)
@@ -84,7 +84,7 @@ func (s *story) findByName(ctx context.Context) error {
 
 // callers ask the service by its name from some nodes, again and again.
 type callers struct {
-	from    []*herd.Node
+	from    []*testbed.Node
 	stop    context.CancelFunc
 	ended   sync.WaitGroup
 	results chan waits
@@ -97,10 +97,10 @@ type waits struct {
 }
 
 // callWithout has all nodes but one ask.
-func (s *story) callWithout(ctx context.Context, victim *herd.Node) *callers {
+func (s *story) callWithout(ctx context.Context, victim *testbed.Node) *callers {
 	c := &callers{}
 	if s.hasNames() {
-		c.from = slices.DeleteFunc(s.herd.Up(), func(n *herd.Node) bool { return n == victim })
+		c.from = slices.DeleteFunc(s.bed.Up(), func(n *testbed.Node) bool { return n == victim })
 	}
 	c.results = make(chan waits, len(c.from))
 	ctx, c.stop = context.WithCancel(ctx)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // pageHost is the host name by which people outside ask for the demo's page.
@@ -21,7 +21,7 @@ func (s *story) openPage(ctx context.Context) error {
 		return nil
 	}
 	var lines strings.Builder
-	for _, n := range s.herd.Up() {
+	for _, n := range s.bed.Up() {
 		var r reply
 		if _, err := waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
 			r, err = ask(ctx, n.IP.String(), pageHost)

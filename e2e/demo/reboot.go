@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // shopHost is the host name of the service with a health check.
@@ -71,12 +71,12 @@ const shopJob = `job "shop" {
 // rebootNode powers the dead node on, runs a service with a health check there, and reboots it: the service must
 // receive traffic again.
 func (s *story) rebootNode(ctx context.Context) error {
-	node, other := s.dead, s.herd.Up()[0]
+	node, other := s.dead, s.bed.Up()[0]
 	s.say("Powering %s on again, and running a service with a health check there.", node.Name)
 	if err := errors.Join(node.Boot(), node.StartAgent()); err != nil {
 		return err
 	}
-	if _, err := s.herd.WaitReady(ctx, time.Minute); err != nil {
+	if _, err := s.bed.WaitReady(ctx, time.Minute); err != nil {
 		return err
 	}
 	driver, err := s.driverConfig()
@@ -117,7 +117,7 @@ type shopRun struct {
 
 // shopServes waits until a run of the task that started after a time is ready and responds. Where nodes have ingress,
 // the request goes through that of another node.
-func (s *story) shopServes(ctx context.Context, via *herd.Node, after int64) (run shopRun, err error) {
+func (s *story) shopServes(ctx context.Context, via *testbed.Node, after int64) (run shopRun, err error) {
 	_, err = waitfor.True(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
 		allocs, _, err := via.API.JobAllocations(ctx, "shop", api.QueryOptions{})
 		if err != nil {

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/image"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 const allocations = 6
@@ -25,11 +25,11 @@ const allocations = 6
 type story struct {
 	o     options
 	dir   string
-	herd  *herd.Herd
+	bed   *testbed.Testbed
 	began time.Time
 	names bool // nodes are namespaces
 	file  string
-	dead  *herd.Node // whose plug was pulled
+	dead  *testbed.Node // whose plug was pulled
 }
 
 // tell runs the demo.
@@ -72,7 +72,7 @@ func (s *story) introduce(namespaces error) {
 	fmt.Println("Drover demo: run a job on a cluster of three nodes, update it to a version that crashes,")
 	fmt.Println("             kill an agent, then a whole node, and reboot it.")
 	switch {
-	case s.names && herd.OuterUID() == 0:
+	case s.names && testbed.OuterUID() == 0:
 		fmt.Println("Nodes:       three, each in its own network, mount and process namespaces.")
 	case s.names:
 		fmt.Println("Nodes:       three, each in its own namespaces, inside a user namespace (you are not root).")
@@ -81,7 +81,7 @@ func (s *story) introduce(namespaces error) {
 		fmt.Println("             Their links cannot be cut, so `drover node lost` will declare the dead one.")
 	}
 	switch {
-	case s.o.driver == herd.DriverExec:
+	case s.o.driver == testbed.DriverExec:
 		fmt.Println("Allocations: plain processes (exec driver).")
 	case hostContainerd() != "":
 		fmt.Printf("Allocations: containers, run by this host's containerd at %s.\n", hostContainerd())
@@ -103,16 +103,16 @@ func hostContainerd() string {
 // form starts the cluster.
 func (s *story) form(ctx context.Context) error {
 	s.say("Starting a cluster: `drover up` on the first node, `drover join` with its invitation on the two others.")
-	opts := herd.Options{Dir: s.dir, Drover: s.o.drover, Servers: 3, Driver: s.o.driver, Loopback: !s.names,
+	opts := testbed.Options{Dir: s.dir, Drover: s.o.drover, Servers: 3, Driver: s.o.driver, Loopback: !s.names,
 		Invited: true}
-	if s.o.driver == herd.DriverContainerd {
+	if s.o.driver == testbed.DriverContainerd {
 		opts.HostContainerd = hostContainerd()
 	}
-	h, err := herd.New(opts)
+	h, err := testbed.New(opts)
 	if err != nil {
 		return err
 	}
-	s.herd = h
+	s.bed = h
 	took, err := h.WaitReady(ctx, time.Minute)
 	if err != nil {
 		return fmt.Errorf("form a cluster: %w", err)
@@ -122,7 +122,7 @@ func (s *story) form(ctx context.Context) error {
 }
 
 // show runs a command of the command line and prints what it answers.
-func (s *story) show(ctx context.Context, n *herd.Node, args ...string) error {
+func (s *story) show(ctx context.Context, n *testbed.Node, args ...string) error {
 	fmt.Printf("         $ drover %s\n", strings.Join(args, " "))
 	out, err := n.Drover(ctx, args...)
 	quote(out)
@@ -135,7 +135,7 @@ func (s *story) show(ctx context.Context, n *herd.Node, args ...string) error {
 // driverConfig is the part of a task that runs hello.
 func (s *story) driverConfig() (string, error) {
 	const text = "driver = %q\n\n      config {\n        %s = %q\n      }"
-	if s.o.driver != herd.DriverContainerd {
+	if s.o.driver != testbed.DriverContainerd {
 		return fmt.Sprintf(text, "exec", "command", s.o.hello), nil
 	}
 	tar := filepath.Join(s.dir, "hello.tar")
@@ -216,7 +216,7 @@ func (s *story) runJob(ctx context.Context) error {
 		return err
 	}
 	s.say("Running a job: %d allocations of examples/hello, a small web server.", allocations)
-	if err := s.show(ctx, s.herd.Nodes[1], "job", "run", s.file); err != nil {
+	if err := s.show(ctx, s.bed.Nodes[1], "job", "run", s.file); err != nil {
 		return err
 	}
 	got, err := s.answers(ctx)
@@ -283,7 +283,7 @@ func (s *story) askAll(ctx context.Context, c *api.Client) (map[string]reply, er
 // answers waits until every allocation answers.
 func (s *story) answers(ctx context.Context) (got map[string]reply, err error) {
 	_, err = waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, func(ctx context.Context) (err error) {
-		got, err = s.askAll(ctx, s.herd.Up()[0].API)
+		got, err = s.askAll(ctx, s.bed.Up()[0].API)
 		if err == nil && len(got) != allocations {
 			err = fmt.Errorf("%d of %d allocations answer", len(got), allocations)
 		}

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
 
@@ -25,14 +25,14 @@ const (
 )
 
 // The node whose agent or containerd is killed: not always the leader, never always a follower.
-func crowded(r *rig) *herd.Node { return r.herd.Nodes[1] }
+func crowded(r *rig) *testbed.Node { return r.bed.Nodes[1] }
 
 func agentDrills() []drill {
 	return []drill{{
-		name: "agent-kill", driver: herd.DriverContainerd, servers: 3, lane: 2, each: 3 * time.Second,
+		name: "agent-kill", driver: testbed.DriverContainerd, servers: 3, lane: 2, each: 3 * time.Second,
 		counts: []string{countMoved, countDoubled, countOrphans, countLogLines}, prepare: crowdOne, run: killAgent,
 	}, {
-		name: "containerd-kill", driver: herd.DriverContainerd, servers: 3, lane: 2, each: 3 * time.Second,
+		name: "containerd-kill", driver: testbed.DriverContainerd, servers: 3, lane: 2, each: 3 * time.Second,
 		counts: []string{countMoved, countDoubled, countOrphans, countLogLines}, prepare: crowdOne, run: killContainerd,
 	}}
 }
@@ -45,7 +45,7 @@ func crowdOne(ctx context.Context, r *rig) error {
 // again.
 func killAgent(ctx context.Context, r *rig, _ int) (time.Duration, error) {
 	victim := crowded(r)
-	before, err := r.look(ctx, r.herd.Nodes...)
+	before, err := r.look(ctx, r.bed.Nodes...)
 	if err != nil {
 		return 0, err
 	}
@@ -64,7 +64,7 @@ func killAgent(ctx context.Context, r *rig, _ int) (time.Duration, error) {
 		return 0, err
 	}
 	took := time.Since(start)
-	if _, err := r.herd.WaitReady(ctx, time.Minute); err != nil {
+	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {
 		return 0, err
 	}
 	return took, r.judgeCrowd(ctx, before)
@@ -74,7 +74,7 @@ func killAgent(ctx context.Context, r *rig, _ int) (time.Duration, error) {
 // there.
 func killContainerd(ctx context.Context, r *rig, run int) (time.Duration, error) {
 	victim := crowded(r)
-	before, err := r.look(ctx, r.herd.Nodes...)
+	before, err := r.look(ctx, r.bed.Nodes...)
 	if err != nil {
 		return 0, err
 	}
@@ -101,17 +101,17 @@ func killContainerd(ctx context.Context, r *rig, run int) (time.Duration, error)
 }
 
 // daemonOf is the node's containerd: our binary in the role of the daemon.
-func daemonOf(n *herd.Node) (herd.Process, error) {
+func daemonOf(n *testbed.Node) (testbed.Process, error) {
 	for _, p := range n.Processes() {
 		if len(p.Args) > 1 && p.Args[1] == "containerd" {
 			return p, nil
 		}
 	}
-	return herd.Process{}, fmt.Errorf("no containerd runs on %s", n.Name)
+	return testbed.Process{}, fmt.Errorf("no containerd runs on %s", n.Name)
 }
 
 // newContainer runs one more container on the node and stops it again.
-func (r *rig) newContainer(ctx context.Context, on *herd.Node, id string) error {
+func (r *rig) newContainer(ctx context.Context, on *testbed.Node, id string) error {
 	text, err := r.jobFile(id, work{copies: 1, node: on.Name})
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func describe(allocs []api.AllocListItem) string {
 }
 
 // wellAgain is a condition: the agent says that it is well in all its roles.
-func wellAgain(n *herd.Node) func(context.Context) error {
+func wellAgain(n *testbed.Node) func(context.Context) error {
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
@@ -174,8 +174,8 @@ func wellAgain(n *herd.Node) func(context.Context) error {
 
 // judgeCrowd compares with before, once everything stands as it should, and reads every log.
 func (r *rig) judgeCrowd(ctx context.Context, before *picture) error {
-	_, wholeErr := waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, r.whole(r.herd.Nodes...))
-	after, err := r.look(ctx, r.herd.Nodes...)
+	_, wholeErr := waitfor.True(ctx, 20*time.Second, 50*time.Millisecond, r.whole(r.bed.Nodes...))
+	after, err := r.look(ctx, r.bed.Nodes...)
 	if err != nil {
 		return errors.Join(wholeErr, err)
 	}
@@ -200,7 +200,7 @@ func (r *rig) judgeCrowd(ctx context.Context, before *picture) error {
 func (r *rig) linesLost(ctx context.Context, allocID string) (lost, last int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	body, err := r.herd.Nodes[0].API.Logs(ctx, api.LogsRequest{AllocID: allocID, Type: api.LogStdout,
+	body, err := r.bed.Nodes[0].API.Logs(ctx, api.LogsRequest{AllocID: allocID, Type: api.LogStdout,
 		Origin: api.LogFromStart})
 	if err != nil {
 		return 0, 0, err

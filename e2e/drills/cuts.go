@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 const (
@@ -24,30 +24,30 @@ func cutDrills() []drill {
 	base := drill{each: 29 * time.Second, counts: []string{countMoved, countDoubled, countOrphans}, prepare: spread}
 	three, five, clients := base, base, base
 	// Servers are cut off: whoever is left has no majority.
-	three.name, three.driver, three.servers, three.lane = "cut-2-of-3", herd.DriverContainerd, 3, 3
+	three.name, three.driver, three.servers, three.lane = "cut-2-of-3", testbed.DriverContainerd, 3, 3
 	three.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return cut(ctx, r, i, r.herd.Nodes[i%3])
+		return cut(ctx, r, i, r.bed.Nodes[i%3])
 	}
-	five.name, five.driver, five.servers, five.lane = "cut-4-of-5", herd.DriverExec, 5, 4
+	five.name, five.driver, five.servers, five.lane = "cut-4-of-5", testbed.DriverExec, 5, 4
 	five.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return cut(ctx, r, i, r.herd.Nodes[i%5])
+		return cut(ctx, r, i, r.bed.Nodes[i%5])
 	}
 	// The leader stays, and sees almost everybody gone: here only the eviction guard keeps the work where it is.
-	clients.name, clients.driver = "cut-4-of-5-clients", herd.DriverExec
+	clients.name, clients.driver = "cut-4-of-5-clients", testbed.DriverExec
 	clients.servers, clients.clients, clients.lane = 1, 4, 5
 	clients.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return cut(ctx, r, i, r.herd.Nodes[0])
+		return cut(ctx, r, i, r.bed.Nodes[0])
 	}
 	return []drill{three, five, clients}
 }
 
 // cut unplugs every node but one at once, and plugs them in again. Measured is from then until the cluster is whole.
-func cut(ctx context.Context, r *rig, run int, stays *herd.Node) (time.Duration, error) {
-	before, err := r.look(ctx, r.herd.Nodes...)
+func cut(ctx context.Context, r *rig, run int, stays *testbed.Node) (time.Duration, error) {
+	before, err := r.look(ctx, r.bed.Nodes...)
 	if err != nil {
 		return 0, err
 	}
-	for _, n := range r.herd.Nodes {
+	for _, n := range r.bed.Nodes {
 		if n == stays {
 			continue
 		}
@@ -65,7 +65,7 @@ func cut(ctx context.Context, r *rig, run int, stays *herd.Node) (time.Duration,
 			return 0, err
 		}
 	}
-	for _, n := range r.herd.Nodes {
+	for _, n := range r.bed.Nodes {
 		if n == stays {
 			continue
 		}
@@ -96,7 +96,7 @@ func (r *rig) writeOne(ctx context.Context, id string) error {
 		return err
 	}
 	r.tally.acked++
-	if _, _, err := r.herd.Nodes[len(r.herd.Nodes)-1].API.Job(ctx, id, api.QueryOptions{}); err != nil {
+	if _, _, err := r.bed.Nodes[len(r.bed.Nodes)-1].API.Job(ctx, id, api.QueryOptions{}); err != nil {
 		r.tally.lost++
 		return fmt.Errorf("read it back: %w", err)
 	}
@@ -107,20 +107,20 @@ func (r *rig) writeOne(ctx context.Context, id string) error {
 func (r *rig) readyAndWhole(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if _, err := r.herd.WaitReady(ctx, callTimeout); err != nil {
+	if _, err := r.bed.WaitReady(ctx, callTimeout); err != nil {
 		return err
 	}
-	return r.whole(r.herd.Nodes...)(ctx)
+	return r.whole(r.bed.Nodes...)(ctx)
 }
 
 // guarded is a condition: the leader knows that the others are silent, and holds.
-func (r *rig) guarded(ctx context.Context, leader *herd.Node) error {
+func (r *rig) guarded(ctx context.Context, leader *testbed.Node) error {
 	v, err := leader.API.Evictions(ctx)
 	if err != nil {
 		return err
 	}
 	for _, p := range v.Pools {
-		if p.Holding && p.Silent == len(r.herd.Nodes)-1 {
+		if p.Holding && p.Silent == len(r.bed.Nodes)-1 {
 			return nil
 		}
 	}
@@ -129,8 +129,8 @@ func (r *rig) guarded(ctx context.Context, leader *herd.Node) error {
 
 // judge counts what is not as it was before.
 func (r *rig) judge(ctx context.Context, before *picture) error {
-	_, wholeErr := waitfor.True(ctx, 20*time.Second, 100*time.Millisecond, r.whole(r.herd.Nodes...))
-	after, err := r.look(ctx, r.herd.Nodes...)
+	_, wholeErr := waitfor.True(ctx, 20*time.Second, 100*time.Millisecond, r.whole(r.bed.Nodes...))
+	after, err := r.look(ctx, r.bed.Nodes...)
 	if err != nil {
 		return errors.Join(wholeErr, err)
 	}
@@ -141,7 +141,7 @@ func (r *rig) judge(ctx context.Context, before *picture) error {
 }
 
 // statusOf is a node's status by the word of another.
-func statusOf(ctx context.Context, by, n *herd.Node) (string, error) {
+func statusOf(ctx context.Context, by, n *testbed.Node) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	nodes, _, err := by.API.Nodes(ctx, api.QueryOptions{})

@@ -8,32 +8,32 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 func deathDrills() []drill {
 	base := drill{
-		driver: herd.DriverContainerd, servers: 3, clients: 2, lane: 1,
+		driver: testbed.DriverContainerd, servers: 3, clients: 2, lane: 1,
 		counts: []string{countOrphans, countDoubled}, prepare: spread,
 	}
 	any, lead := base, base
 	any.name, any.boundP50, any.bound, any.each = "machine-death", 10*time.Second, 30*time.Second, 10*time.Second
 	any.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		leader, err := r.herd.Leader(ctx)
+		leader, err := r.bed.Leader(ctx)
 		if err != nil {
 			return 0, err
 		}
-		victim := r.herd.Nodes[i%len(r.herd.Nodes)]
+		victim := r.bed.Nodes[i%len(r.bed.Nodes)]
 		if victim == leader {
-			victim = r.herd.Nodes[len(r.herd.Nodes)-1-i%r.drill.clients]
+			victim = r.bed.Nodes[len(r.bed.Nodes)-1-i%r.drill.clients]
 		}
 		return die(ctx, r, victim)
 	}
 	lead.name, lead.bound, lead.each = "leader-machine-death", 20*time.Second, 10*time.Second
 	lead.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		leader, err := r.leadWith(ctx, r.herd.Nodes[i%r.drill.servers])
+		leader, err := r.leadWith(ctx, r.bed.Nodes[i%r.drill.servers])
 		if err != nil {
 			return 0, err
 		}
@@ -44,12 +44,12 @@ func deathDrills() []drill {
 
 // spread runs two allocations for each node.
 func spread(ctx context.Context, r *rig) error {
-	return r.start(ctx, work{copies: 2 * len(r.herd.Nodes)})
+	return r.start(ctx, work{copies: 2 * len(r.bed.Nodes)})
 }
 
 // leadWith hands leadership to a server, so that not the same node dies all the time.
-func (r *rig) leadWith(ctx context.Context, n *herd.Node) (*herd.Node, error) {
-	leader, err := r.herd.Leader(ctx)
+func (r *rig) leadWith(ctx context.Context, n *testbed.Node) (*testbed.Node, error) {
+	leader, err := r.bed.Leader(ctx)
 	if err != nil || leader == n {
 		return leader, err
 	}
@@ -66,7 +66,7 @@ func (r *rig) leadWith(ctx context.Context, n *herd.Node) (*herd.Node, error) {
 		return nil, fmt.Errorf("transfer leadership to %s: %w", n.Name, err)
 	}
 	_, err = waitfor.True(ctx, 10*time.Second, 20*time.Millisecond, func(ctx context.Context) (err error) {
-		if leader, err = r.herd.Leader(ctx); err == nil && leader != n {
+		if leader, err = r.bed.Leader(ctx); err == nil && leader != n {
 			err = fmt.Errorf("%s leads, not %s", leader.Name, n.Name)
 		}
 		return err
@@ -74,18 +74,18 @@ func (r *rig) leadWith(ctx context.Context, n *herd.Node) (*herd.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = r.herd.WaitReady(ctx, 10*time.Second)
+	_, err = r.bed.WaitReady(ctx, 10*time.Second)
 	return leader, err
 }
 
 // die pulls the plug of a node that runs allocations, measures until as many run elsewhere, boots it again and waits
 // until each allocation runs once.
-func die(ctx context.Context, r *rig, victim *herd.Node) (time.Duration, error) {
+func die(ctx context.Context, r *rig, victim *testbed.Node) (time.Duration, error) {
 	if err := r.occupied(ctx, victim); err != nil {
 		return 0, err
 	}
-	var others []*herd.Node
-	for _, n := range r.herd.Nodes {
+	var others []*testbed.Node
+	for _, n := range r.bed.Nodes {
 		if n != victim {
 			others = append(others, n)
 		}
@@ -105,20 +105,20 @@ func die(ctx context.Context, r *rig, victim *herd.Node) (time.Duration, error) 
 	if err := victim.StartAgent(); err != nil {
 		return 0, err
 	}
-	if _, err := r.herd.WaitReady(ctx, time.Minute); err != nil {
+	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {
 		return 0, fmt.Errorf("%s rebooted: %w", victim.Name, err)
 	}
 	return took, r.settled(ctx, 2*time.Second)
 }
 
 // occupied has a node run allocations: after a reboot it is empty until something moves there.
-func (r *rig) occupied(ctx context.Context, n *herd.Node) error {
+func (r *rig) occupied(ctx context.Context, n *testbed.Node) error {
 	if len(hellos(n)) > 0 {
 		return nil
 	}
 	// Stop allocations elsewhere until one comes here: the emptiest node is the best place for it.
-	for range 2 * len(r.herd.Nodes) {
-		p, err := r.look(ctx, r.herd.Nodes...)
+	for range 2 * len(r.bed.Nodes) {
+		p, err := r.look(ctx, r.bed.Nodes...)
 		if err != nil {
 			return err
 		}
@@ -139,18 +139,18 @@ func (r *rig) occupied(ctx context.Context, n *herd.Node) error {
 // move stops an allocation and waits until it has ended. It runs on beside the next one until that is healthy, which
 // would count as doubled.
 func (r *rig) move(ctx context.Context, id string) error {
-	if _, err := r.herd.Nodes[0].API.StopAllocation(ctx, id, api.WriteOptions{}); err != nil {
+	if _, err := r.bed.Nodes[0].API.StopAllocation(ctx, id, api.WriteOptions{}); err != nil {
 		return err
 	}
 	_, err := waitfor.True(ctx, time.Minute, 50*time.Millisecond, func(ctx context.Context) error {
-		p, err := r.look(ctx, r.herd.Nodes...)
+		p, err := r.look(ctx, r.bed.Nodes...)
 		if err != nil {
 			return err
 		}
 		if _, runs := p.live[id]; runs {
 			return fmt.Errorf("allocation %s still runs", id)
 		}
-		return r.whole(r.herd.Nodes...)(ctx)
+		return r.whole(r.bed.Nodes...)(ctx)
 	})
 	return err
 }
@@ -158,16 +158,16 @@ func (r *rig) move(ctx context.Context, id string) error {
 // settled waits until every slot has one allocation and nothing else runs, and still does a while later. What is wrong
 // then is counted.
 func (r *rig) settled(ctx context.Context, while time.Duration) error {
-	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, r.whole(r.herd.Nodes...))
+	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, r.whole(r.bed.Nodes...))
 	if err == nil {
 		_ = pause.For(ctx, while)
 		// One look may fall between an end and its report.
-		_, err = waitfor.True(ctx, 2*time.Second, 100*time.Millisecond, r.whole(r.herd.Nodes...))
+		_, err = waitfor.True(ctx, 2*time.Second, 100*time.Millisecond, r.whole(r.bed.Nodes...))
 	}
 	if err == nil {
 		return nil
 	}
-	p, lookErr := r.look(ctx, r.herd.Nodes...)
+	p, lookErr := r.look(ctx, r.bed.Nodes...)
 	if lookErr != nil {
 		return lookErr
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // drill is one fault, and how it is made and judged.
@@ -110,15 +110,15 @@ func (d drill) open(o options) (*rig, error) {
 		return nil, err
 	}
 	r := &rig{drill: d, hello: o.hello, dir: dir, tally: tally{extra: map[string]int{}}}
-	opts := herd.Options{Dir: dir, Drover: o.drover, Servers: d.servers, Clients: d.clients, Driver: d.driver,
+	opts := testbed.Options{Dir: dir, Drover: o.drover, Servers: d.servers, Clients: d.clients, Driver: d.driver,
 		Open: d.openCluster}
 	if d.released != "" {
-		opts.Prepare = func(n *herd.Node) error {
+		opts.Prepare = func(n *testbed.Node) error {
 			n.Binary = o.released[d.released]
 			return nil
 		}
 	}
-	if r.herd, err = herd.New(opts); err != nil {
+	if r.bed, err = testbed.New(opts); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	return r, nil
@@ -126,10 +126,10 @@ func (d drill) open(o options) (*rig, error) {
 
 // repeat forms the cluster and runs the fault. It ends at the first run that could not be made or judged.
 func (d drill) repeat(ctx context.Context, r *rig, want int) (runs int, err error) {
-	if _, err := r.herd.WaitReady(ctx, time.Minute); err != nil {
+	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {
 		return 0, fmt.Errorf("form the cluster: %w", err)
 	}
-	r.progress("%d nodes are ready", len(r.herd.Nodes))
+	r.progress("%d nodes are ready", len(r.bed.Nodes))
 	if err := d.prepare(ctx, r); err != nil {
 		return 0, fmt.Errorf("prepare: %w", err)
 	}

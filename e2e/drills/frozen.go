@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
 
@@ -18,7 +18,7 @@ const frozenFor = 20 * time.Second
 
 func frozenDrills() []drill {
 	return []drill{{
-		name: "agent-frozen", driver: herd.DriverContainerd, servers: 3, lane: 2, each: 27 * time.Second,
+		name: "agent-frozen", driver: testbed.DriverContainerd, servers: 3, lane: 2, each: 27 * time.Second,
 		counts: []string{countMoved, countDoubled, countOrphans}, prepare: spread, run: freeze,
 	}}
 }
@@ -26,8 +26,8 @@ func frozenDrills() []drill {
 // freeze stops an agent, the leader's in its turn, and lets it go on. Measured is until the cluster calls it ready
 // again.
 func freeze(ctx context.Context, r *rig, run int) (took time.Duration, err error) {
-	victim := r.herd.Nodes[run%len(r.herd.Nodes)]
-	witness := r.herd.Nodes[(run+1)%len(r.herd.Nodes)]
+	victim := r.bed.Nodes[run%len(r.bed.Nodes)]
+	witness := r.bed.Nodes[(run+1)%len(r.bed.Nodes)]
 	before, err := r.look(ctx, witness)
 	if err != nil {
 		return 0, err

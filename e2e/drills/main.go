@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // options are the command line.
@@ -34,7 +34,7 @@ func main() {
 	flag.IntVar(&o.runs, "runs", runsFromEnv(), "runs of each drill (RUNS)")
 	flag.BoolVar(&o.alone, "alone", false, "run the named drills one after another instead of in lanes")
 	flag.BoolVar(&o.keepLogs, "keep-logs", os.Getenv("KEEP") == "1", "keep the disks when a drill fails (KEEP=1)")
-	if err := herd.Main(false); err != nil { // a node's init goes no further
+	if err := testbed.Main(false); err != nil { // a node's init goes no further
 		fmt.Fprintln(os.Stderr, "drills failed:", err)
 		os.Exit(1)
 	}
@@ -55,14 +55,14 @@ func runsFromEnv() int {
 
 // start runs the drills of one lane in this process, or all lanes in processes of their own.
 func start(o options) error {
-	chosen, err := herd.Choose("drill", drills(), func(d drill) string { return d.name }, o.only)
+	chosen, err := testbed.Choose("drill", drills(), func(d drill) string { return d.name }, o.only)
 	if err != nil {
 		return err
 	}
 	if len(chosen) == 1 {
 		o.alone = true
 	}
-	ctx, cancel := herd.Interruptible()
+	ctx, cancel := testbed.Interruptible()
 	defer cancel()
 	if o.released, err = releasedBinaries(ctx, chosen); err != nil {
 		return err
@@ -70,10 +70,10 @@ func start(o options) error {
 	if !o.alone {
 		return inLanes(o, chosen)
 	}
-	if err := herd.Main(true); err != nil {
+	if err := testbed.Main(true); err != nil {
 		return fmt.Errorf("drills need root and network namespaces: %w", err)
 	}
-	if err := herd.Absolute(&o.drover, &o.hello); err != nil {
+	if err := testbed.Absolute(&o.drover, &o.hello); err != nil {
 		return err
 	}
 	var failed []error

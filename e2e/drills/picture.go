@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 // picture is how the allocations of the job stand at one moment, by the word of the cluster and on the nodes.
@@ -24,7 +24,7 @@ type picture struct {
 }
 
 // look takes a picture. The first node that answers is asked; every node that is on is looked at.
-func (r *rig) look(ctx context.Context, nodes ...*herd.Node) (*picture, error) {
+func (r *rig) look(ctx context.Context, nodes ...*testbed.Node) (*picture, error) {
 	errs := []error{errors.New("no agent answers")}
 	for _, n := range nodes {
 		if n.InitPID() == 0 || !n.AgentAlive() {
@@ -55,7 +55,7 @@ func (r *rig) compose(allocs []api.AllocListItem) *picture {
 		}
 	}
 	running := map[string]int{}
-	for _, n := range r.herd.Nodes {
+	for _, n := range r.bed.Nodes {
 		for _, q := range hellos(n) {
 			id := allocOf(q.PID)
 			p.processes[fmt.Sprintf("%d started at tick %d on %s", q.PID, q.Start, n.Name)] = id
@@ -77,7 +77,7 @@ func (r *rig) compose(allocs []api.AllocListItem) *picture {
 }
 
 // hellos are the allocations that run on a node.
-func hellos(n *herd.Node) []herd.Process { return herd.Named(n.Processes(), "hello") }
+func hellos(n *testbed.Node) []testbed.Process { return testbed.Named(n.Processes(), "hello") }
 
 // allocOf is the allocation that a process says it is, "" when it is on its way out.
 func allocOf(pid int) string { return envOf(pid, "DROVER_ALLOC_ID") }

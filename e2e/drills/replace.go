@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // maxAdvice bounds the commands that one replacement may take.
@@ -21,7 +21,7 @@ var suggestion = regexp.MustCompile(`(?m)^  .*: drover (.*)$`)
 
 func replaceDrills() []drill {
 	return []drill{{
-		name: "server-replaced", driver: herd.DriverExec, servers: 3, clients: 1, lane: 3, once: true,
+		name: "server-replaced", driver: testbed.DriverExec, servers: 3, clients: 1, lane: 3, once: true,
 		each: 2 * time.Minute, counts: []string{countOrphans, countDoubled}, bound: 3 * time.Minute, prepare: spread,
 		run: replaceServers,
 	}}
@@ -31,7 +31,7 @@ func replaceDrills() []drill {
 // After each, the cluster must survive the loss of a further server. Measured is the longer time from a death until
 // health has nothing to say.
 func replaceServers(ctx context.Context, r *rig, _ int) (longest time.Duration, err error) {
-	servers := r.herd.Nodes[:r.drill.servers]
+	servers := r.bed.Nodes[:r.drill.servers]
 	if _, err := r.leadWith(ctx, servers[0]); err != nil {
 		return 0, err
 	}
@@ -55,7 +55,7 @@ func replaceServers(ctx context.Context, r *rig, _ int) (longest time.Duration, 
 }
 
 // followHealth does what `drover health` suggests about the servers, until it exits with 0 and suggests nothing.
-func (r *rig) followHealth(ctx context.Context, via, dead *herd.Node, newAddress bool) error {
+func (r *rig) followHealth(ctx context.Context, via, dead *testbed.Node, newAddress bool) error {
 	for range maxAdvice {
 		command, err := nextAdvice(ctx, via)
 		if err != nil {
@@ -78,7 +78,7 @@ func (r *rig) followHealth(ctx context.Context, via, dead *herd.Node, newAddress
 }
 
 // nextAdvice waits for a suggestion about a machine or the servers. Those about jobs only show details.
-func nextAdvice(ctx context.Context, via *herd.Node) (command string, err error) {
+func nextAdvice(ctx context.Context, via *testbed.Node) (command string, err error) {
 	_, err = waitfor.True(ctx, time.Minute, 250*time.Millisecond, func(ctx context.Context) error {
 		out, _ := via.Drover(ctx, "health") // exits with 1 while there is a problem
 		for _, block := range strings.Split(out, "\n\n") {
@@ -95,7 +95,7 @@ func nextAdvice(ctx context.Context, via *herd.Node) (command string, err error)
 }
 
 // waitHealthy waits until `drover health` exits with 0 and does not warn about the servers.
-func waitHealthy(ctx context.Context, via *herd.Node) error {
+func waitHealthy(ctx context.Context, via *testbed.Node) error {
 	_, err := waitfor.True(ctx, 2*time.Minute, 250*time.Millisecond, func(ctx context.Context) error {
 		if out, err := via.Drover(ctx, "health"); err != nil || strings.Contains(out, "Warning: Servers") {
 			return errors.Join(fmt.Errorf("drover health:\n%s", out), err)
@@ -106,7 +106,7 @@ func waitHealthy(ctx context.Context, via *herd.Node) error {
 }
 
 // allVote checks that the Raft configuration has exactly the drill's servers, as voters.
-func (r *rig) allVote(ctx context.Context, via *herd.Node) error {
+func (r *rig) allVote(ctx context.Context, via *testbed.Node) error {
 	conf, _, err := via.API.RaftConfiguration(ctx, api.QueryOptions{})
 	if err != nil {
 		return err
@@ -124,7 +124,7 @@ func (r *rig) allVote(ctx context.Context, via *herd.Node) error {
 }
 
 // survivesLoss kills a server, so that the quorum depends on the new one, and boots it once its work has moved.
-func (r *rig) survivesLoss(ctx context.Context, victim, via *herd.Node) error {
+func (r *rig) survivesLoss(ctx context.Context, victim, via *testbed.Node) error {
 	if err := victim.Die(); err != nil {
 		return err
 	}

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/image"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -25,7 +25,7 @@ const callTimeout = 2 * time.Second
 // rig is a cluster under drill.
 type rig struct {
 	drill drill
-	herd  *herd.Herd
+	bed   *testbed.Testbed
 	hello string
 	dir   string
 	tally tally
@@ -41,7 +41,7 @@ func (r *rig) progress(format string, args ...any) {
 
 // close ends the cluster and removes its disks, unless they are kept for somebody to look at.
 func (r *rig) close(keep bool) error {
-	if err := r.herd.Destroy(); err != nil {
+	if err := r.bed.Destroy(); err != nil {
 		return fmt.Errorf("clean up: %w", err)
 	}
 	if keep {
@@ -71,7 +71,7 @@ func (r *rig) start(ctx context.Context, w work) error {
 	if err := r.register(ctx, text); err != nil {
 		return err
 	}
-	if _, err := waitfor.True(ctx, 2*time.Minute, 100*time.Millisecond, r.whole(r.herd.Nodes...)); err != nil {
+	if _, err := waitfor.True(ctx, 2*time.Minute, 100*time.Millisecond, r.whole(r.bed.Nodes...)); err != nil {
 		return fmt.Errorf("start %d allocations: %w", w.copies, err)
 	}
 	r.progress("%d allocations run after %.1f s", w.copies, time.Since(took).Seconds())
@@ -83,14 +83,14 @@ func (r *rig) register(ctx context.Context, text string) error {
 	if diags.HasErrors() {
 		return diags
 	}
-	_, err := r.herd.Nodes[0].API.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
+	_, err := r.bed.Nodes[0].API.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
 	return err
 }
 
 // jobFile is a job of allocations of hello.
 func (r *rig) jobFile(id string, w work) (string, error) {
 	driver, config := "exec", fmt.Sprintf("command = %q", r.hello)
-	if r.drill.driver == herd.DriverContainerd {
+	if r.drill.driver == testbed.DriverContainerd {
 		tar := filepath.Join(r.dir, "hello.tar")
 		if _, err := os.Stat(tar); errors.Is(err, os.ErrNotExist) {
 			img, err := image.Build(r.hello, image.Config{})
@@ -142,7 +142,7 @@ func (r *rig) jobFile(id string, w work) (string, error) {
 }
 
 // allocations of a job, asked of one node.
-func allocations(ctx context.Context, n *herd.Node, id string) ([]api.AllocListItem, error) {
+func allocations(ctx context.Context, n *testbed.Node, id string) ([]api.AllocListItem, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	allocs, _, err := n.API.JobAllocations(ctx, id, api.QueryOptions{})
@@ -162,7 +162,7 @@ func live(allocs []api.AllocListItem) []api.AllocListItem {
 
 // whole is a condition: the job has its allocations, by the word of the cluster and on the nodes, each once, and
 // nothing else runs there. The first of the nodes that answers is asked.
-func (r *rig) whole(nodes ...*herd.Node) func(context.Context) error {
+func (r *rig) whole(nodes ...*testbed.Node) func(context.Context) error {
 	return func(ctx context.Context) error {
 		p, err := r.look(ctx, nodes...)
 		if err != nil {

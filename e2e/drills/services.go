@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
 
@@ -32,7 +32,7 @@ const (
 )
 
 func serviceDrills() []drill {
-	base := drill{driver: herd.DriverContainerd, lane: 6, prepare: serve}
+	base := drill{driver: testbed.DriverContainerd, lane: 6, prepare: serve}
 	silence, edge := base, base
 	silence.name, silence.servers, silence.clients = "all-servers-dead", 3, 3
 	silence.each, silence.once, silence.bound = withoutServers+time.Minute, true, 30*time.Second
@@ -71,17 +71,17 @@ func serve(ctx context.Context, r *rig) error {
 }`, r.hello)); err != nil {
 		return err
 	}
-	return r.waitServing(ctx, len(r.herd.Nodes))
+	return r.waitServing(ctx, len(r.bed.Nodes))
 }
 
 // waitServing waits until the service has so many ready allocations, and all nodes reach it by its name.
 func (r *rig) waitServing(ctx context.Context, want int) error {
 	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
-		s, err := r.herd.Nodes[0].API.FindService(ctx, "web", api.QueryOptions{})
+		s, err := r.bed.Nodes[0].API.FindService(ctx, "web", api.QueryOptions{})
 		if err == nil && s.Serving != want {
 			err = fmt.Errorf("%d of %d allocations serve", s.Serving, want)
 		}
-		for _, n := range r.herd.Nodes {
+		for _, n := range r.bed.Nodes {
 			for range 5 * want { // each allocation answers some
 				if err == nil {
 					err = askService(ctx, n, patience)
@@ -94,10 +94,10 @@ func (r *rig) waitServing(ctx context.Context, want int) error {
 }
 
 // askService asks a node's resolver once for the service, and then the service.
-func askService(ctx context.Context, n *herd.Node, limit time.Duration) error {
+func askService(ctx context.Context, n *testbed.Node, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return herd.Within(n.Network(), func() error {
+	return testbed.Within(n.Network(), func() error {
 		a, _, err := new(dns.Client).ExchangeContext(ctx, new(dns.Msg).SetQuestion(serviceName, dns.TypeA),
 			state.ResolverAddr+":53")
 		if err != nil {
@@ -131,7 +131,7 @@ func get(ctx context.Context, c net.Conn) error {
 }
 
 // whileAsking does something while nodes ask for the service ten times a second each. What fails is lost.
-func (r *rig) whileAsking(ctx context.Context, nodes []*herd.Node, do func(context.Context) error) error {
+func (r *rig) whileAsking(ctx context.Context, nodes []*testbed.Node, do func(context.Context) error) error {
 	asking, stop := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	var mu sync.Mutex
@@ -161,7 +161,7 @@ func (r *rig) whileAsking(ctx context.Context, nodes []*herd.Node, do func(conte
 // leaveAlone kills every server's agent for a while, in which no node may lose anything, and then a node. Measured is
 // how long others are still led there.
 func leaveAlone(ctx context.Context, r *rig, _ int) (time.Duration, error) {
-	servers, clients := r.herd.Nodes[:r.drill.servers], r.herd.Nodes[r.drill.servers:]
+	servers, clients := r.bed.Nodes[:r.drill.servers], r.bed.Nodes[r.drill.servers:]
 	if err := r.whileAsking(ctx, clients, func(ctx context.Context) error {
 		for _, n := range servers {
 			if err := n.KillAgent(ctx); err != nil {
@@ -193,8 +193,8 @@ func leaveAlone(ctx context.Context, r *rig, _ int) (time.Duration, error) {
 // that was asked at once is answered. Nobody asks during the kill: what the edge has read dies with it, and a
 // program's resolver asks that again.
 func killEdge(ctx context.Context, r *rig, run int) (took time.Duration, err error) {
-	n := r.herd.Nodes[run%len(r.herd.Nodes)]
-	edges := slices.DeleteFunc(n.Processes(), func(p herd.Process) bool { return p.Comm != "drover-edge" })
+	n := r.bed.Nodes[run%len(r.bed.Nodes)]
+	edges := slices.DeleteFunc(n.Processes(), func(p testbed.Process) bool { return p.Comm != "drover-edge" })
 	if len(edges) != 1 {
 		return 0, fmt.Errorf("%d processes answer names on %s, want 1", len(edges), n.Name)
 	}
@@ -202,7 +202,7 @@ func killEdge(ctx context.Context, r *rig, run int) (took time.Duration, err err
 	if err := killAndWait(edges[0].PID); err != nil {
 		return 0, fmt.Errorf("kill the edge of %s: %w", n.Name, err)
 	}
-	err = r.whileAsking(ctx, r.herd.Nodes, func(ctx context.Context) error {
+	err = r.whileAsking(ctx, r.bed.Nodes, func(ctx context.Context) error {
 		err := askService(ctx, n, patience)
 		took = time.Since(killed)
 		return errors.Join(err, pause.For(ctx, 2*time.Second))

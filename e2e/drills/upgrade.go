@@ -11,15 +11,15 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
 	"github.com/drover-io/drover/e2e/released"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // upgradeDrills replace the agents of a released version one after another: each run is one agent.
 func upgradeDrills() []drill {
 	base := drill{
-		driver: herd.DriverContainerd, servers: 3, clients: 2, lane: 2, each: 2 * time.Second,
+		driver: testbed.DriverContainerd, servers: 3, clients: 2, lane: 2, each: 2 * time.Second,
 		counts: []string{countMoved, countDoubled, countOrphans, countLogLines},
 	}
 	open, serving := base, base
@@ -28,7 +28,7 @@ func upgradeDrills() []drill {
 		if err := prepareWrites(ctx, r); err != nil {
 			return err
 		}
-		return r.start(ctx, work{copies: 2 * len(r.herd.Nodes), tick: "50ms"})
+		return r.start(ctx, work{copies: 2 * len(r.bed.Nodes), tick: "50ms"})
 	}
 	open.run = upgrade
 	open.finish = func(ctx context.Context, r *rig) error {
@@ -45,9 +45,9 @@ func upgradeDrills() []drill {
 // upgrade replaces one agent by today's: a client that then asks released servers first, the other client last.
 // Measured is until the agent is well again.
 func upgrade(ctx context.Context, r *rig, run int) (time.Duration, error) {
-	order := append([]*herd.Node{r.herd.Nodes[3]}, append(r.herd.Nodes[:3:3], r.herd.Nodes[4:]...)...)
+	order := append([]*testbed.Node{r.bed.Nodes[3]}, append(r.bed.Nodes[:3:3], r.bed.Nodes[4:]...)...)
 	n := order[run]
-	before, err := r.look(ctx, r.herd.Nodes...)
+	before, err := r.look(ctx, r.bed.Nodes...)
 	if err != nil {
 		return 0, err
 	}
@@ -58,7 +58,7 @@ func upgrade(ctx context.Context, r *rig, run int) (time.Duration, error) {
 		return 0, err
 	}
 	start := time.Now()
-	n.Binary = r.herd.Drover
+	n.Binary = r.bed.Drover
 	if err := n.StartAgent(); err != nil {
 		return 0, err
 	}
@@ -66,7 +66,7 @@ func upgrade(ctx context.Context, r *rig, run int) (time.Duration, error) {
 		return 0, err
 	}
 	took := time.Since(start)
-	if _, err := r.herd.WaitReady(ctx, time.Minute); err != nil {
+	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {
 		return 0, err
 	}
 	if err := r.everyLeader(ctx, run); err != nil {
@@ -77,11 +77,11 @@ func upgrade(ctx context.Context, r *rig, run int) (time.Duration, error) {
 
 // everyLeader has each server lead in turn, and writes through all of them.
 func (r *rig) everyLeader(ctx context.Context, run int) error {
-	for i, leader := range r.herd.Nodes[:r.drill.servers] {
+	for i, leader := range r.bed.Nodes[:r.drill.servers] {
 		if _, err := r.leadWith(ctx, leader); err != nil {
 			return err
 		}
-		for j, through := range r.herd.Nodes {
+		for j, through := range r.bed.Nodes {
 			job := *r.writes.job
 			job.ID = fmt.Sprintf("w-%d-%d-%d", run, i, j)
 			job.Name = job.ID
@@ -98,17 +98,17 @@ func (r *rig) everyLeader(ctx context.Context, run int) error {
 
 // secure makes the upgraded cluster a secure one, while jobs are registered through all agents.
 func secure(ctx context.Context, r *rig) error {
-	before, err := r.look(ctx, r.herd.Nodes...)
+	before, err := r.look(ctx, r.bed.Nodes...)
 	if err != nil {
 		return err
 	}
 	writing, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { r.write(writing, len(r.herd.Nodes), 0) })
-	out, err := r.herd.Nodes[0].Drover(ctx, "operator", "secure")
+	wg.Go(func() { r.write(writing, len(r.bed.Nodes), 0) })
+	out, err := r.bed.Nodes[0].Drover(ctx, "operator", "secure")
 	stop()
 	wg.Wait()
-	if err != nil || !strings.Contains(out, fmt.Sprintf("secure and has %d members", len(r.herd.Nodes))) {
+	if err != nil || !strings.Contains(out, fmt.Sprintf("secure and has %d members", len(r.bed.Nodes))) {
 		return errors.Join(err, errors.New(out))
 	}
 	r.progress("secured under %d writes", r.writes.count()-r.tally.acked)
@@ -119,7 +119,7 @@ func secure(ctx context.Context, r *rig) error {
 // upgraded checks that today's agents know all that the released ones did: every write, the same rows on each server,
 // and how a task ends that was started before them.
 func upgraded(ctx context.Context, r *rig) error {
-	servers := r.herd.Nodes[:r.drill.servers]
+	servers := r.bed.Nodes[:r.drill.servers]
 	for _, n := range servers {
 		if err := r.missing(ctx, n, true); err != nil {
 			return fmt.Errorf("read from %s: %w", n.Name, err)
@@ -143,11 +143,11 @@ func upgraded(ctx context.Context, r *rig) error {
 	}); err != nil {
 		return err
 	}
-	before, err := r.look(ctx, r.herd.Nodes...)
+	before, err := r.look(ctx, r.bed.Nodes...)
 	if err != nil {
 		return err
 	}
-	old := hellos(r.herd.Nodes[r.drill.servers])
+	old := hellos(r.bed.Nodes[r.drill.servers])
 	if len(old) == 0 {
 		return errors.New("no task runs on the first node that was upgraded")
 	}
@@ -155,11 +155,11 @@ func upgraded(ctx context.Context, r *rig) error {
 		return err
 	}
 	_, err = waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
-		now, err := r.look(ctx, r.herd.Nodes...)
+		now, err := r.look(ctx, r.bed.Nodes...)
 		if err == nil && now.restarts != before.restarts+1 {
 			err = errors.New("the end of a task that a released agent started is not noticed")
 		}
-		return errors.Join(err, r.whole(r.herd.Nodes...)(ctx))
+		return errors.Join(err, r.whole(r.bed.Nodes...)(ctx))
 	})
 	return err
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/state"
 )
 
@@ -46,18 +46,18 @@ func prepareServing(ctx context.Context, r *rig) error {
 	if err := errors.Join(prepareWrites(ctx, r), r.putVersion(ctx, "before")); err != nil {
 		return err
 	}
-	w := work{copies: 2 * len(r.herd.Nodes), tick: "50ms", group: checkedService, task: versionTemplate}
+	w := work{copies: 2 * len(r.bed.Nodes), tick: "50ms", group: checkedService, task: versionTemplate}
 	if err := r.start(ctx, w); err != nil {
 		return err
 	}
-	if out, err := r.herd.Nodes[0].Drover(ctx, "job", "wait", "--for", "healthy", jobID); err != nil {
+	if out, err := r.bed.Nodes[0].Drover(ctx, "job", "wait", "--for", "healthy", jobID); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	return errors.Join(r.waitServing(ctx, r.copies), prepareTenants(ctx, r), r.atLevel(ctx, 3))
 }
 
 func (r *rig) putVersion(ctx context.Context, version string) error {
-	if out, err := r.herd.Nodes[0].Drover(ctx, "var", "put", "--force", "app/web", "version="+version); err != nil {
+	if out, err := r.bed.Nodes[0].Drover(ctx, "var", "put", "--force", "app/web", "version="+version); err != nil {
 		return fmt.Errorf("put the variable: %w: %s", err, out)
 	}
 	return nil
@@ -65,7 +65,7 @@ func (r *rig) putVersion(ctx context.Context, version string) error {
 
 // atLevel is a condition: the cluster has that level.
 func (r *rig) atLevel(ctx context.Context, want int) error {
-	leader, err := r.herd.Leader(ctx)
+	leader, err := r.bed.Leader(ctx)
 	if err != nil {
 		return err
 	}
@@ -84,17 +84,17 @@ func upgradeServing(ctx context.Context, r *rig, run int) (took time.Duration, e
 	fewest := r.copies
 	wg.Go(func() {
 		for i := 0; pause.For(watching, 50*time.Millisecond) == nil; i++ {
-			n := r.herd.Nodes[i%len(r.herd.Nodes)]
+			n := r.bed.Nodes[i%len(r.bed.Nodes)]
 			if s, err := n.API.FindService(watching, "web", api.QueryOptions{}); err == nil { // its agent may be down
 				fewest = min(fewest, s.Serving)
 			}
 		}
 	})
-	err = r.whileAsking(ctx, r.herd.Nodes, func(ctx context.Context) (err error) {
+	err = r.whileAsking(ctx, r.bed.Nodes, func(ctx context.Context) (err error) {
 		if took, err = upgrade(ctx, r, run); err != nil {
 			return err
 		}
-		before, err := r.look(ctx, r.herd.Nodes...)
+		before, err := r.look(ctx, r.bed.Nodes...)
 		if err != nil {
 			return err
 		}
@@ -123,13 +123,13 @@ func upgradedServing(ctx context.Context, r *rig) error {
 	if err := r.waitServing(ctx, r.copies); err != nil {
 		return err
 	}
-	return r.whileAsking(ctx, r.herd.Nodes, func(ctx context.Context) error {
+	return r.whileAsking(ctx, r.bed.Nodes, func(ctx context.Context) error {
 		if err := r.putVersion(ctx, "after"); err != nil {
 			return err
 		}
 		if _, err := waitfor.True(ctx, 2*time.Minute, 100*time.Millisecond, func(context.Context) error {
 			updated := 0
-			for _, n := range r.herd.Nodes {
+			for _, n := range r.bed.Nodes {
 				for _, p := range hellos(n) {
 					if envOf(p.PID, "HELLO_VERSION") == "after" {
 						updated++
@@ -150,8 +150,8 @@ func upgradedServing(ctx context.Context, r *rig) error {
 // keepsHostNetwork checks that the upgraded cluster has the default network mode of the release, and that changing it
 // neither changes the stored job nor restarts its containers.
 func keepsHostNetwork(ctx context.Context, r *rig) error {
-	c := r.herd.Nodes[0].API
-	before, err := r.look(ctx, r.herd.Nodes...)
+	c := r.bed.Nodes[0].API
+	before, err := r.look(ctx, r.bed.Nodes...)
 	if err != nil {
 		return err
 	}

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/image"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // tenantProgram is hello under another name, so that it is not taken for a task of the watched job.
@@ -54,7 +54,7 @@ const tenantJob = `job "site" {
   }
 }`
 
-func (r *rig) tenantNode() *herd.Node { return r.herd.Nodes[r.drill.servers] }
+func (r *rig) tenantNode() *testbed.Node { return r.bed.Nodes[r.drill.servers] }
 
 // prepareTenants starts the tenants' jobs on released agents, and writes a file to each of their volumes.
 func prepareTenants(ctx context.Context, r *rig) error {
@@ -97,7 +97,7 @@ func upgradedTenants(ctx context.Context, r *rig) error {
 			return err
 		}
 		old := allocOf(p.PID)
-		if _, err := r.herd.Nodes[0].API.StopAllocation(ctx, old, api.WriteOptions{}); err != nil {
+		if _, err := r.bed.Nodes[0].API.StopAllocation(ctx, old, api.WriteOptions{}); err != nil {
 			return err
 		}
 		if p, err = r.tenantProcess(ctx, namespace, old); err != nil {
@@ -112,15 +112,15 @@ func upgradedTenants(ctx context.Context, r *rig) error {
 	return r.tenantsServe(ctx)
 }
 
-func inContainer(p herd.Process, path ...string) string {
+func inContainer(p testbed.Process, path ...string) string {
 	return filepath.Join(append([]string{fmt.Sprintf("/proc/%d/root", p.PID)}, path...)...)
 }
 
 // tenantProcess waits for the task of a namespace, in another allocation than the one named.
-func (r *rig) tenantProcess(ctx context.Context, namespace, not string) (found herd.Process, err error) {
+func (r *rig) tenantProcess(ctx context.Context, namespace, not string) (found testbed.Process, err error) {
 	_, err = waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(context.Context) error {
-		all := herd.Named(r.tenantNode().Processes(), tenantProgram)
-		i := slices.IndexFunc(all, func(p herd.Process) bool {
+		all := testbed.Named(r.tenantNode().Processes(), tenantProgram)
+		i := slices.IndexFunc(all, func(p testbed.Process) bool {
 			return envOf(p.PID, "NOMAD_NAMESPACE") == namespace && allocOf(p.PID) != not
 		})
 		if i < 0 {
@@ -136,7 +136,7 @@ func (r *rig) tenantProcess(ctx context.Context, namespace, not string) (found h
 func (r *rig) tenantsServe(ctx context.Context) error {
 	_, err := waitfor.True(ctx, time.Minute, 100*time.Millisecond, func(ctx context.Context) error {
 		var errs []error
-		for _, n := range r.herd.Nodes {
+		for _, n := range r.bed.Nodes {
 			for _, namespace := range tenants() {
 				errs = append(errs, routes(ctx, n, "/"+namespace))
 			}
@@ -146,7 +146,7 @@ func (r *rig) tenantsServe(ctx context.Context) error {
 	return err
 }
 
-func routes(ctx context.Context, n *herd.Node, path string) error {
+func routes(ctx context.Context, n *testbed.Node, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.IP.String()+path, nil)

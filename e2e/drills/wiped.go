@@ -7,27 +7,27 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/pause"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 func wipedDrills() []drill {
 	processes := drill{
-		name: "node-wiped", driver: herd.DriverExec, servers: 3, clients: 2, lane: 3, each: 8 * time.Second,
+		name: "node-wiped", driver: testbed.DriverExec, servers: 3, clients: 2, lane: 3, each: 8 * time.Second,
 		counts: []string{countOrphans, countDoubled}, bound: time.Minute, prepare: spread, run: wipe,
 		finish: stillClean,
 	}
 	// The embedded daemon keeps its images and snapshots in the data directory: they go too.
 	containers := processes
-	containers.name, containers.driver = "node-wiped-containerd", herd.DriverContainerd
+	containers.name, containers.driver = "node-wiped-containerd", testbed.DriverContainerd
 	return []drill{processes, containers}
 }
 
 // wipe kills the agent of a node that only runs work, removes its data directory and starts it again. Measured is until
 // each allocation runs once and nothing runs that the cluster does not know.
 func wipe(ctx context.Context, r *rig, run int) (time.Duration, error) {
-	victim := r.herd.Nodes[r.drill.servers+run%r.drill.clients]
+	victim := r.bed.Nodes[r.drill.servers+run%r.drill.clients]
 	if err := r.occupied(ctx, victim); err != nil {
 		return 0, err
 	}
@@ -44,7 +44,7 @@ func wipe(ctx context.Context, r *rig, run int) (time.Duration, error) {
 	if _, err := waitfor.True(ctx, time.Minute, 20*time.Millisecond, wellAgain(victim)); err != nil {
 		return 0, fmt.Errorf("%s wiped: %w", victim.Name, err)
 	}
-	if _, err := r.herd.WaitReady(ctx, time.Minute); err != nil {
+	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {
 		return 0, fmt.Errorf("%s wiped: %w", victim.Name, err)
 	}
 	if err := r.settled(ctx, calm); err != nil {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
@@ -35,19 +35,19 @@ type ack struct {
 
 func writeDrills() []drill {
 	base := drill{
-		driver: herd.DriverExec, servers: 3, lane: 1, each: 3 * time.Second, bound: 5 * time.Second,
+		driver: testbed.DriverExec, servers: 3, lane: 1, each: 3 * time.Second, bound: 5 * time.Second,
 		boundP50: 2 * time.Second,
 		minAcked: 2000, prepare: prepareWrites, finish: everythingEverywhere,
 	}
 	leader, follower := base, base
 	leader.name, follower.name = "leader-kill", "follower-kill"
 	leader.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return killUnderWrites(ctx, r, i, func(lead *herd.Node) *herd.Node { return lead })
+		return killUnderWrites(ctx, r, i, func(lead *testbed.Node) *testbed.Node { return lead })
 	}
 	follower.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
-		return killUnderWrites(ctx, r, i, func(lead *herd.Node) *herd.Node {
-			for off := range r.herd.Nodes {
-				if n := r.herd.Nodes[(i+off)%len(r.herd.Nodes)]; n != lead {
+		return killUnderWrites(ctx, r, i, func(lead *testbed.Node) *testbed.Node {
+			for off := range r.bed.Nodes {
+				if n := r.bed.Nodes[(i+off)%len(r.bed.Nodes)]; n != lead {
 					return n
 				}
 			}
@@ -74,9 +74,10 @@ func prepareWrites(_ context.Context, r *rig) error {
 
 // killUnderWrites kills one agent -9 while jobs are registered through all of them, and measures the time to the first
 // write that was begun after it and acknowledged.
-func killUnderWrites(ctx context.Context, r *rig, run int, choose func(lead *herd.Node) *herd.Node) (time.Duration,
+func killUnderWrites(ctx context.Context, r *rig, run int,
+	choose func(lead *testbed.Node) *testbed.Node) (time.Duration,
 	error) {
-	lead, err := r.herd.Leader(ctx)
+	lead, err := r.bed.Leader(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -117,7 +118,7 @@ func killUnderWrites(ctx context.Context, r *rig, run int, choose func(lead *her
 	if err := victim.StartAgent(); err != nil {
 		return 0, err
 	}
-	if _, err := r.herd.WaitReady(ctx, time.Minute); err != nil {
+	if _, err := r.bed.WaitReady(ctx, time.Minute); err != nil {
 		return 0, err
 	}
 	r.tally.acked = r.writes.count()
@@ -128,7 +129,7 @@ func killUnderWrites(ctx context.Context, r *rig, run int, choose func(lead *her
 // count.
 func (r *rig) write(ctx context.Context, run, writer int) {
 	for seq := 0; ctx.Err() == nil; seq++ {
-		n := r.herd.Nodes[(writer+seq)%len(r.herd.Nodes)]
+		n := r.bed.Nodes[(writer+seq)%len(r.bed.Nodes)]
 		job := *r.writes.job
 		job.ID = fmt.Sprintf("w-%d-%d-%d", run, writer, seq)
 		job.Name = job.ID
@@ -180,7 +181,7 @@ func (w *writes) firstAfter(ctx context.Context, t time.Time) (took time.Duratio
 
 // everythingEverywhere reads every acknowledged write back from each server's own state.
 func everythingEverywhere(ctx context.Context, r *rig) error {
-	for _, n := range r.herd.Nodes {
+	for _, n := range r.bed.Nodes {
 		if err := r.missing(ctx, n, true); err != nil {
 			return fmt.Errorf("read from %s: %w", n.Name, err)
 		}
@@ -189,7 +190,7 @@ func everythingEverywhere(ctx context.Context, r *rig) error {
 }
 
 // missing counts the acknowledged writes that a node does not have: by its own state when own, else by the leader's.
-func (r *rig) missing(ctx context.Context, n *herd.Node, own bool) error {
+func (r *rig) missing(ctx context.Context, n *testbed.Node, own bool) error {
 	lost := 0
 	// A server's own state may be a moment behind: what is lost stays lost.
 	_, err := waitfor.True(ctx, 20*time.Second, 200*time.Millisecond, func(ctx context.Context) error {
@@ -213,7 +214,7 @@ func (r *rig) missing(ctx context.Context, n *herd.Node, own bool) error {
 }
 
 // jobs are the IDs of every job.
-func jobs(ctx context.Context, n *herd.Node, own bool) (map[string]bool, error) {
+func jobs(ctx context.Context, n *testbed.Node, own bool) (map[string]bool, error) {
 	out := map[string]bool{}
 	q := api.QueryOptions{Stale: own, PerPage: 1000}
 	for {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 const allLost = "backup.md: Every server lost its data"
@@ -12,7 +12,7 @@ const allLost = "backup.md: Every server lost its data"
 // workload is what a cluster runs and stores before a disaster.
 type workload struct {
 	worker *machine
-	task   herd.Process // on the worker
+	task   testbed.Process // on the worker
 	token  string
 }
 
@@ -23,11 +23,11 @@ func startWorkload(server, worker *machine) workload {
 }
 
 // task waits until the machine runs the one process of the job web.
-func (m *machine) task() herd.Process {
+func (m *machine) task() testbed.Process {
 	m.lab.t.Helper()
-	var found []herd.Process
+	var found []testbed.Process
 	m.lab.eventually("the task on "+m.Name, func() error {
-		if found = herd.Named(m.Processes(), "sleep"); len(found) != 1 {
+		if found = testbed.Named(m.Processes(), "sleep"); len(found) != 1 {
 			return fmt.Errorf("%d processes, want 1", len(found))
 		}
 		return nil

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // patience bounds every command and every wait, on a busy machine.
@@ -24,7 +24,7 @@ const patience = 2 * time.Minute
 type lab struct {
 	t        *testing.T
 	dir      string
-	wire     *herd.Wire
+	wire     *testbed.Wire
 	machines []*machine
 	values   map[string]string // of placeholders
 	typed    map[command]bool
@@ -33,7 +33,7 @@ type lab struct {
 // machine has its own host name, /etc, /var/lib, /usr/local/bin and home directory, so that commands need no flags.
 // Its /var/lib is Dir.
 type machine struct {
-	*herd.Machine
+	*testbed.Machine
 	lab   *lab
 	agent int // PID of an agent that runs in the foreground
 }
@@ -53,20 +53,20 @@ echo "$2" >/proc/sys/kernel/hostname`
 
 func newLab(t *testing.T) *lab {
 	t.Helper()
-	if !herd.Inside() || herd.OuterUID() != 0 {
+	if !testbed.Inside() || testbed.OuterUID() != 0 {
 		t.Skip("needs root and namespaces:", env.refusal)
 	}
 	dir, err := os.MkdirTemp("", "drover-manual-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	wire, err := herd.OpenWire()
+	wire, err := testbed.OpenWire()
 	if err != nil {
 		t.Fatal(errors.Join(err, os.Remove(dir)))
 	}
 	l := &lab{t: t, dir: dir, wire: wire, values: map[string]string{}, typed: map[command]bool{}}
 	t.Cleanup(func() {
-		if err := errors.Join(wire.Close(), herd.RemoveTraces(dir)); err != nil {
+		if err := errors.Join(wire.Close(), testbed.RemoveTraces(dir)); err != nil {
 			t.Error(err)
 		}
 		if t.Failed() {

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 )
 
 var drill = flag.Bool("drill", false, "also run the slow procedures")
@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	env.refusal = herd.Main(true)
+	env.refusal = testbed.Main(true)
 	os.Exit(run(m))
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/internal/testing/image"
 )
 
 // prepare creates what the reader of a page already has, beside the files of testdata/home.

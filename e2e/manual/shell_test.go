@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 var (

@@ -16,15 +16,15 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/soak"
 	"github.com/drover-io/drover/network/nft"
 )
 
 // cluster is a herd as the model sees it.
 type cluster struct {
-	herd            *herd.Herd
-	tap             *herd.Tap
+	bed             *testbed.Testbed
+	tap             *testbed.Tap
 	workload, image string // paths of the program and of its image archive
 }
 
@@ -34,13 +34,13 @@ var (
 )
 
 func (c *cluster) Nodes() (names []string) {
-	for _, n := range c.herd.Nodes {
+	for _, n := range c.bed.Nodes {
 		names = append(names, n.Name)
 	}
 	return names
 }
 
-func (c *cluster) API(node int) *api.Client { return c.herd.Nodes[node].API }
+func (c *cluster) API(node int) *api.Client { return c.bed.Nodes[node].API }
 
 func (c *cluster) Driver(container bool) string {
 	if container {
@@ -50,7 +50,7 @@ func (c *cluster) Driver(container bool) string {
 }
 
 func (c *cluster) RestartJob(ctx context.Context, node int, namespace, id string) error {
-	out, err := c.herd.Nodes[node].Drover(ctx, "job", "restart", "--yes", "--on-error", "fail", "--timeout", "1m",
+	out, err := c.bed.Nodes[node].Drover(ctx, "job", "restart", "--yes", "--on-error", "fail", "--timeout", "1m",
 		"--namespace", namespace, id)
 	if err != nil {
 		_, reason, _ := strings.Cut(out, "Error:")
@@ -62,7 +62,7 @@ func (c *cluster) RestartJob(ctx context.Context, node int, namespace, id string
 func (c *cluster) Health(ctx context.Context, node int) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	out, err := c.herd.Nodes[node].Drover(ctx, "health")
+	out, err := c.bed.Nodes[node].Drover(ctx, "health")
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
@@ -74,14 +74,14 @@ func (c *cluster) Health(ctx context.Context, node int) (string, error) {
 }
 
 func (c *cluster) Exited(node int) error {
-	if n := c.herd.Nodes[node]; !n.AgentAlive() {
+	if n := c.bed.Nodes[node]; !n.AgentAlive() {
 		return fmt.Errorf("the agent of %s has exited: see %s", n.Name, filepath.Join(n.Dir, "agent.log"))
 	}
 	return nil
 }
 
 func (c *cluster) KillAgent(ctx context.Context, node int) error {
-	n := c.herd.Nodes[node]
+	n := c.bed.Nodes[node]
 	if err := n.SignalAgent(syscall.SIGKILL); err != nil {
 		return err
 	}
@@ -89,23 +89,23 @@ func (c *cluster) KillAgent(ctx context.Context, node int) error {
 	return err
 }
 
-func (c *cluster) StartAgent(node int) error { return c.herd.Nodes[node].StartAgent() }
+func (c *cluster) StartAgent(node int) error { return c.bed.Nodes[node].StartAgent() }
 
 func (c *cluster) Freeze(node int, frozen bool) error {
 	if frozen {
-		return c.herd.Nodes[node].SignalAgent(syscall.SIGSTOP)
+		return c.bed.Nodes[node].SignalAgent(syscall.SIGSTOP)
 	}
-	return c.herd.Nodes[node].SignalAgent(syscall.SIGCONT)
+	return c.bed.Nodes[node].SignalAgent(syscall.SIGCONT)
 }
 
 func (c *cluster) StopTasks(ctx context.Context, node int) error {
-	n := c.herd.Nodes[node]
-	_, err := n.Run(ctx, c.herd.Drover, "agent", "shutdown", "--data-dir", filepath.Join(n.Dir, "data"))
+	n := c.bed.Nodes[node]
+	_, err := n.Run(ctx, c.bed.Drover, "agent", "shutdown", "--data-dir", filepath.Join(n.Dir, "data"))
 	return err
 }
 
 func (c *cluster) PowerOff(node int) error {
-	n := c.herd.Nodes[node]
+	n := c.bed.Nodes[node]
 	if err := n.Die(); err != nil {
 		return err
 	}
@@ -113,29 +113,29 @@ func (c *cluster) PowerOff(node int) error {
 }
 
 func (c *cluster) PowerOn(node int) error {
-	if err := c.herd.Nodes[node].Boot(); err != nil {
+	if err := c.bed.Nodes[node].Boot(); err != nil {
 		return err
 	}
 	return c.StartAgent(node)
 }
 
 func (c *cluster) Reinstall(ctx context.Context, node int) error {
-	i, err := c.API((node+1)%len(c.herd.Nodes)).Invite(ctx, &api.InvitationRequest{})
+	i, err := c.API((node+1)%len(c.bed.Nodes)).Invite(ctx, &api.InvitationRequest{})
 	if err != nil {
 		return err
 	}
-	return c.herd.Nodes[node].Reinstall(false, i.Server, "--token", i.Token)
+	return c.bed.Nodes[node].Reinstall(false, i.Server, "--token", i.Token)
 }
 
 func (c *cluster) Cut(a, b int, cut bool) error {
-	x, y := c.herd.Nodes[a], c.herd.Nodes[b]
+	x, y := c.bed.Nodes[a], c.bed.Nodes[b]
 	return errors.Join(dropTo(x, y.IP, cut), dropTo(y, x.IP, cut))
 }
 
 // dropTo gives a machine a wrong hardware address for another, or removes it. Packets are then lost without an error,
 // as in a real partition, and the test still reaches both.
-func dropTo(from *herd.Node, to net.IP, drop bool) error {
-	return herd.Within(from.Network(), func() error {
+func dropTo(from *testbed.Node, to net.IP, drop bool) error {
+	return testbed.Within(from.Network(), func() error {
 		link, err := netlink.LinkByName("eth0")
 		if err != nil {
 			return err
@@ -154,7 +154,7 @@ func dropTo(from *herd.Node, to net.IP, drop bool) error {
 }
 
 func (c *cluster) KillDaemon(node int, name string) error {
-	for _, p := range c.herd.Nodes[node].Processes() {
+	for _, p := range c.bed.Nodes[node].Processes() {
 		if len(p.Args) > 1 && p.Args[1] == name && syscall.Kill(p.PID, syscall.SIGKILL) == nil { // `drover <name>`
 			return nil
 		}
@@ -164,12 +164,12 @@ func (c *cluster) KillDaemon(node int, name string) error {
 
 // DamageNetwork applies at least one kind of damage.
 func (c *cluster) DamageNetwork(node int, r *rand.Rand) error {
-	return c.herd.Nodes[node].DamageNetwork(1 + herd.Damage(r.IntN(int(herd.AllDamage))))
+	return c.bed.Nodes[node].DamageNetwork(1 + testbed.Damage(r.IntN(int(testbed.AllDamage))))
 }
 
 // FlushFirewall deletes all tables, as `nft flush ruleset` does.
 func (c *cluster) FlushFirewall(node int) error {
-	return herd.Within(c.herd.Nodes[node].Network(), func() error {
+	return testbed.Within(c.bed.Nodes[node].Network(), func() error {
 		conn, err := nft.Open()
 		if err != nil {
 			return err

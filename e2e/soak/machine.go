@@ -18,9 +18,9 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/soak"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 // process is an entry of a machine's /proc.
@@ -30,7 +30,7 @@ type process struct {
 }
 
 // processesOn lists a machine's own /proc, which is much shorter than the host's and includes containers.
-func processesOn(n *herd.Node) (all []process) {
+func processesOn(n *testbed.Node) (all []process) {
 	if n.InitPID() == 0 {
 		return nil
 	}
@@ -59,7 +59,7 @@ func fields(dir, name string) []string {
 }
 
 func (c *cluster) Processes() (all []soak.Process) {
-	for i, n := range c.herd.Nodes {
+	for i, n := range c.bed.Nodes {
 		for _, p := range processesOn(n) {
 			if filepath.Base(p.args[0]) != filepath.Base(c.workload) {
 				continue
@@ -78,7 +78,7 @@ func (c *cluster) Processes() (all []soak.Process) {
 	return all
 }
 
-func idOf(n *herd.Node) (string, error) {
+func idOf(n *testbed.Node) (string, error) {
 	id, err := os.ReadFile(filepath.Join(n.Dir, "data", "node-id"))
 	return strings.TrimSpace(string(id)), err
 }
@@ -95,7 +95,7 @@ func cgroups(nodeID, pattern string) []string {
 
 // removeCgroups removes the cgroups of a machine that is off. A real machine loses them with its kernel, but this one
 // shares the host's.
-func removeCgroups(n *herd.Node) error {
+func removeCgroups(n *testbed.Node) error {
 	nodeID, err := idOf(n)
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ var uuidPattern = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`
 
 // Resources returns the directories, mounts, cgroups, helper processes, links and sockets of allocations.
 func (c *cluster) Resources(node int) (all []soak.Resource, err error) {
-	n := c.herd.Nodes[node]
+	n := c.bed.Nodes[node]
 	nodeID, err := idOf(n)
 	if err != nil {
 		return nil, err
@@ -152,7 +152,7 @@ func (c *cluster) Resources(node int) (all []soak.Resource, err error) {
 }
 
 // staleSockets returns the socket files below /run/drover to which no socket is bound.
-func staleSockets(n *herd.Node) (stale []soak.Resource, err error) {
+func staleSockets(n *testbed.Node) (stale []soak.Resource, err error) {
 	bound, err := os.ReadFile(n.Path("/proc/1/net/unix"))
 	if err != nil {
 		return nil, err
@@ -168,8 +168,8 @@ func staleSockets(n *herd.Node) (stale []soak.Resource, err error) {
 
 // surplusLinks reports a machine that has more links to allocations than it has network namespaces for them. Those are
 // mounts, and are judged as such.
-func surplusLinks(n *herd.Node, namespaces int) (surplus []soak.Resource, err error) {
-	err = herd.Within(n.Network(), func() error {
+func surplusLinks(n *testbed.Node, namespaces int) (surplus []soak.Resource, err error) {
+	err = testbed.Within(n.Network(), func() error {
 		links, err := netlink.LinkList()
 		var names []string
 		for _, l := range links {
@@ -187,7 +187,7 @@ func surplusLinks(n *herd.Node, namespaces int) (surplus []soak.Resource, err er
 
 // Usage returns the agent's goroutines and file descriptors.
 func (c *cluster) Usage(ctx context.Context, node int) (map[string]int, error) {
-	n := c.herd.Nodes[node]
+	n := c.bed.Nodes[node]
 	body, err := n.API.PrometheusMetrics(ctx)
 	if err != nil {
 		return nil, err

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
-	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/soak"
+	"github.com/drover-io/drover/internal/testing/image"
 )
 
 // options are the command line.
@@ -28,7 +28,7 @@ func main() {
 }
 
 func start() error {
-	if err := herd.Main(false); err != nil { // a machine's init does not return
+	if err := testbed.Main(false); err != nil { // a machine's init does not return
 		return err
 	}
 	var o options
@@ -44,10 +44,10 @@ func start() error {
 	if os.Geteuid() != 0 {
 		return errors.New("the soak test runs containers: run it as root")
 	}
-	if err := errors.Join(herd.Main(true), herd.Absolute(&o.drover, &o.workload)); err != nil {
+	if err := errors.Join(testbed.Main(true), testbed.Absolute(&o.drover, &o.workload)); err != nil {
 		return err
 	}
-	ctx, cancel := herd.Interruptible()
+	ctx, cancel := testbed.Interruptible()
 	defer cancel()
 	dir, err := os.MkdirTemp("/var/tmp", "soak-")
 	if err != nil {
@@ -73,20 +73,20 @@ func run(ctx context.Context, dir string, o options) (err error) {
 	if err := errors.Join(os.Chmod(dir, 0o755), image.WriteTar(img, c.image, "example.test/workload:1")); err != nil {
 		return err
 	}
-	c.herd, err = herd.New(herd.Options{Dir: dir, Drover: o.drover, Servers: 3, Clients: 1,
-		Driver: herd.DriverContainerd})
+	c.bed, err = testbed.New(testbed.Options{Dir: dir, Drover: o.drover, Servers: 3, Clients: 1,
+		Driver: testbed.DriverContainerd})
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, c.herd.Destroy()) }()
-	if err := c.herd.CheckEncryption(); err != nil {
+	defer func() { err = errors.Join(err, c.bed.Destroy()) }()
+	if err := c.bed.CheckEncryption(); err != nil {
 		return err
 	}
-	if c.tap, err = c.herd.Wire.Tap(); err != nil {
+	if c.tap, err = c.bed.Wire.Tap(); err != nil {
 		return err
 	}
 	defer c.tap.Close()
-	if _, err := c.herd.WaitReady(ctx, o.Settle); err != nil {
+	if _, err := c.bed.WaitReady(ctx, o.Settle); err != nil {
 		return fmt.Errorf("form the cluster: %w", err)
 	}
 	return soak.Run(ctx, c, o.Options)

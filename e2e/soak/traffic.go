@@ -14,7 +14,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/drover-io/drover/e2e/herd"
+	"github.com/drover-io/drover/e2e/testbed"
 	"github.com/drover-io/drover/internal/soak"
 	"github.com/drover-io/drover/internal/soak/workload"
 	"github.com/drover-io/drover/state"
@@ -24,7 +24,7 @@ import (
 func transportIn(namespace, addr string) *http.Transport {
 	return &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
-			err = herd.Within(namespace, func() error {
+			err = testbed.Within(namespace, func() error {
 				conn, err = (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp4", addr)
 				return err
 			})
@@ -36,7 +36,7 @@ func transportIn(namespace, addr string) *http.Transport {
 func (c *cluster) Backends(ctx context.Context, node int, s soak.Service, expected int) (map[string][]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	n, name := c.herd.Nodes[node], fmt.Sprintf("%s.%s.drover.internal.", s.Name, s.Namespace)
+	n, name := c.bed.Nodes[node], fmt.Sprintf("%s.%s.drover.internal.", s.Name, s.Namespace)
 	paths := map[string][]string{"DNS": nil, "load balancer": nil}
 	for path, name := range map[string]string{"DNS": "pods." + name, "load balancer": name} {
 		addrs, err := resolve(ctx, n, name)
@@ -70,8 +70,8 @@ func (c *cluster) Backends(ctx context.Context, node int, s soak.Service, expect
 }
 
 // resolve asks a node's DNS server for A records.
-func resolve(ctx context.Context, n *herd.Node, name string) (addrs []string, err error) {
-	err = herd.Within(n.Network(), func() error {
+func resolve(ctx context.Context, n *testbed.Node, name string) (addrs []string, err error) {
+	err = testbed.Within(n.Network(), func() error {
 		resp, _, err := new(dns.Client).ExchangeContext(ctx, new(dns.Msg).SetQuestion(name, dns.TypeA),
 			net.JoinHostPort(state.ResolverAddr, "53"))
 		if err != nil {

@@ -15,8 +15,8 @@ import (
 
 const module = "github.com/drover-io/drover"
 
-// arrows lists, for every room, the rooms it may import. A room that is not here does not exist.
-var arrows = map[string][]string{
+// allowedImports lists every package of the module and the packages that it may import.
+var allowedImports = map[string][]string{
 	"state":     {},
 	"gossip":    {},
 	"jobspecs":  {"state"},
@@ -80,7 +80,7 @@ var arrows = map[string][]string{
 	"agent/agenttest": {
 		"agent", "agent/config", "agent/metrics", "state", "gossip", "jobspecs", "sched", "runtime", "runtime/fake",
 		"consensus", "api",
-		"api/server", "internal/simnet", "trust", "internal/soak", "internal/soak/workload",
+		"api/server", "internal/testing/simnet", "trust", "internal/soak", "internal/soak/workload",
 	},
 	"cmd/drover": {
 		"agent", "agent/config", "api", "jobspecs", "jobspecs/compose", "jobspecs/apart",
@@ -98,44 +98,49 @@ var arrows = map[string][]string{
 	"internal/failover":      {"api"},
 	"internal/inbound":       {"state"},
 
-	"internal/simnet":     {},
-	"internal/simtime":    {},
-	"internal/procstate":  {},
-	"internal/arch":       {},
-	"internal/cron":       {},
-	"internal/hcltext":    {},
-	"internal/image":      {},
-	"internal/testreport": {},
-	"internal/nearest":    {},
-	"internal/ownnet":     {},
-	"internal/limit":      {},
-	"internal/panics":     {},
-	"internal/pause":      {},
-	"internal/values":     {},
-	"internal/waitfor":    {},
-	"internal/rule":       {},
-	"internal/story":      {},
-	"internal/templates":  {},
-	"internal/pinned":     {},
-	"internal/thread":     {},
-	"internal/redact":     {},
-	"internal/termtext":   {},
-	"internal/capped":     {},
-	"internal/sources":    {},
-	"examples/hello":      {},
+	"internal/testing/simnet":     {},
+	"internal/testing/simtime":    {},
+	"internal/procstate":          {},
+	"internal/arch":               {},
+	"internal/cron":               {},
+	"internal/hcltext":            {},
+	"internal/testing/image":      {},
+	"internal/testing/testreport": {},
+	"internal/nearest":            {},
+	"internal/testing/ownnet":     {},
+	"internal/limit":              {},
+	"internal/panics":             {},
+	"internal/pause":              {},
+	"internal/values":             {},
+	"internal/testing/waitfor":    {},
+	"internal/rule":               {},
+	"internal/testing/story":      {},
+	"internal/templates":          {},
+	"internal/pinned":             {},
+	"internal/thread":             {},
+	"internal/redact":             {},
+	"internal/termtext":           {},
+	"internal/capped":             {},
+	"internal/sources":            {},
+	"internal/atomicfile":         {},
+	"internal/keylock":            {},
+	"internal/subprocess":         {},
+	"examples/hello":              {},
 }
 
-// leaves may be imported by every room and its tests.
+// leaves may be imported by every package.
 var leaves = []string{
 	"internal/procstate", "internal/limit", "internal/panics", "internal/pinned",
 	"internal/cron", "internal/hcltext", "internal/nearest", "internal/pause", "internal/rule", "internal/sources",
+	"internal/atomicfile", "internal/keylock", "internal/subprocess",
 	"internal/capped", "internal/redact", "internal/termtext",
 	"internal/templates", "internal/thread", "internal/values",
 }
 
-// testArrows are what tests of a room may import beside it.
-var testArrows = []string{"internal/simnet", "internal/story", "internal/image", "internal/waitfor", "internal/ownnet",
-	"internal/simtime", "runtime/fake",
+// testImports may be imported by the tests of every package.
+var testImports = []string{"internal/testing/simnet", "internal/testing/story", "internal/testing/image",
+	"internal/testing/waitfor", "internal/testing/ownnet",
+	"internal/testing/simtime", "runtime/fake",
 	"runtime/containerd/embedded", "state", "agent/agenttest", "network/proxy"}
 
 type pkg struct {
@@ -172,29 +177,34 @@ func root(t *testing.T) string {
 	return dir
 }
 
-func TestImportsAreAStar(t *testing.T) {
+// owner returns the package that path belongs to: for "a/internal/b" it is "a", and otherwise path itself.
+func owner(path string) string {
+	parent, _, _ := strings.Cut(path, "/internal/")
+	return parent
+}
+
+// TestImports checks every import against allowedImports. A package below a/internal may import what a may import.
+func TestImports(t *testing.T) {
 	for _, p := range list(t) {
-		room := strings.TrimPrefix(p.ImportPath, module+"/")
-		if room == "e2e" || strings.HasPrefix(room, "e2e/") {
-			continue // proofs on the outside: may see everything
+		path := strings.TrimPrefix(p.ImportPath, module+"/")
+		if path == "e2e" || strings.HasPrefix(path, "e2e/") {
+			continue // end-to-end tests may import everything
 		}
-		allowed, ok := arrows[room]
+		allowed, ok := allowedImports[owner(path)]
 		if !ok {
-			t.Errorf("%s: no such room; add it to the table above, or put the code elsewhere", room)
+			t.Errorf("%s: unknown package; add it to allowedImports", path)
 			continue
 		}
-		allowed = slices.Concat(leaves, allowed)
-		for _, imp := range p.Imports {
-			if to, ours := strings.CutPrefix(imp, module+"/"); ours && !slices.Contains(allowed, to) {
-				t.Errorf("%s imports %s: the table above has no such arrow", room, to)
+		allowed = slices.Concat(leaves, allowed, []string{owner(path)})
+		check := func(imports, allowed []string) {
+			for _, imported := range imports {
+				if to, ours := strings.CutPrefix(imported, module+"/"); ours && !slices.Contains(allowed, owner(to)) {
+					t.Errorf("%s imports %s, which allowedImports does not permit", path, to)
+				}
 			}
 		}
-		for _, imp := range append(p.TestImports, p.XTestImports...) {
-			to, ours := strings.CutPrefix(imp, module+"/")
-			if ours && to != room && !slices.Contains(allowed, to) && !slices.Contains(testArrows, to) {
-				t.Errorf("tests of %s import %s: the table above has no such arrow", room, to)
-			}
-		}
+		check(p.Imports, allowed)
+		check(slices.Concat(p.TestImports, p.XTestImports), slices.Concat(allowed, testImports))
 	}
 }
 

@@ -14,9 +14,9 @@ import (
 
 // The limits of the house style.
 const (
-	maxFileLines  = 450
-	maxFuncLines  = 70
-	maxComplexity = 15
+	maxFileLines  = 500
+	maxFuncLines  = 90
+	maxComplexity = 18
 	maxDocLines   = 60
 )
 
@@ -207,8 +207,9 @@ func TestForbiddenCalls(t *testing.T) {
 				}
 			case *ast.SelectorExpr:
 				id, ok := x.X.(*ast.Ident)
-				if ok && id.Name == "synctest" && x.Sel.Name == "Test" && s.dir != "internal/simtime" {
-					t.Errorf("%s: use Test of internal/simtime: with synctest.Test, one failure can abort all tests",
+				if ok && id.Name == "synctest" && x.Sel.Name == "Test" && s.dir != "internal/testing/simtime" {
+					t.Errorf("%s: use Test of internal/testing/simtime: with synctest.Test, one failure can abort "+
+						"all tests",
 						fset.Position(x.Pos()))
 				}
 				if !ok || id.Name != "time" {

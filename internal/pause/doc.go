@@ -1,2 +1,2 @@
-// Package pause waits for a while, or less when nobody needs it any more.
+// Package pause provides cancelable sleeps and exponential backoff.
 package pause

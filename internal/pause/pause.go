@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// For waits for d, or returns why ctx ended before.
+// For sleeps for d. It returns ctx.Err() if ctx is canceled first.
 func For(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/drover-io/drover/internal/ownnet"
+	"github.com/drover-io/drover/internal/testing/ownnet"
 )
 
 func TestMain(m *testing.M) { os.Exit(ownnet.Run(m)) }

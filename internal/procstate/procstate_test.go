@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 func TestSamples(t *testing.T) {

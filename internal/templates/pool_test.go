@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/procstate"
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 type instance struct {

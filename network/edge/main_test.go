@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/drover-io/drover/internal/ownnet"
+	"github.com/drover-io/drover/internal/testing/ownnet"
 )
 
 // TestMain makes the test binary its own edge.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/drover-io/drover/internal/simtime"
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 func bcryptOfCost(cost string) string { return "$2y$" + cost + "$" + strings.Repeat("a", 53) }

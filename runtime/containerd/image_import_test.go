@@ -25,7 +25,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
-	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/state"
 )

@@ -22,7 +22,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
-	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/image"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/runtime"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/drover-io/drover/internal/image"
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/internal/testing/image"
 	"github.com/drover-io/drover/runtime"
 	"github.com/drover-io/drover/runtime/containerd/embedded"
 )

@@ -16,7 +16,7 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
-	"github.com/drover-io/drover/internal/image"
+	"github.com/drover-io/drover/internal/testing/image"
 )
 
 // shop is a registry that only gives, with open ranges, and that remembers who asked for what. It holds one image,

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
-const program = fileURLToPath(new URL("../../bin/ui-herd", import.meta.url));
+const program = fileURLToPath(new URL("../../bin/ui-cluster", import.meta.url));
 const dist = fileURLToPath(new URL("../dist", import.meta.url));
 
 /** Management tokens, by the URL of an agent. */

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/drover-io/drover/e2e/herd"
 	"github.com/drover-io/drover/e2e/released"
-	"github.com/drover-io/drover/internal/image"
-	"github.com/drover-io/drover/internal/waitfor"
+	"github.com/drover-io/drover/e2e/testbed"
+	"github.com/drover-io/drover/internal/testing/image"
+	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
 const testdata = "e2e/released/testdata"
@@ -30,20 +30,20 @@ func main() {
 
 // start builds the binary before it enters the herd's network, which reaches nobody.
 func start() error {
-	if err := herd.Main(false); err != nil {
+	if err := testbed.Main(false); err != nil {
 		return err
 	}
 	if len(os.Args) != 2 || os.Args[1] != released.Level2 && os.Args[1] != released.Level3 {
 		return fmt.Errorf("name the release: %s or %s", released.Level2, released.Level3)
 	}
 	commit := os.Args[1]
-	ctx, cancel := herd.Interruptible()
+	ctx, cancel := testbed.Interruptible()
 	defer cancel()
 	binary, err := released.Binary(ctx, "bin", commit)
 	if err != nil {
 		return err
 	}
-	if err := herd.Main(true); err != nil {
+	if err := testbed.Main(true); err != nil {
 		return err
 	}
 	return run(ctx, commit, binary)
@@ -55,8 +55,8 @@ func run(ctx context.Context, commit, binary string) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	h, err := herd.New(herd.Options{
-		Dir: dir, Drover: binary, Servers: 1, Clients: 1, ServersOnly: true, Driver: herd.DriverContainerd,
+	h, err := testbed.New(testbed.Options{
+		Dir: dir, Drover: binary, Servers: 1, Clients: 1, ServersOnly: true, Driver: testbed.DriverContainerd,
 		Open: commit == released.Level2,
 	})
 	if err != nil {
@@ -76,7 +76,7 @@ type maker struct {
 	ctx            context.Context
 	commit         string
 	dir, kept      string // kept becomes the archive
-	server, client *herd.Node
+	server, client *testbed.Node
 }
 
 func (m *maker) make() error {
@@ -85,7 +85,7 @@ func (m *maker) make() error {
 		fill = m.fill
 	}
 	// As the machine sees it, with the tasks' secrets directories, which are mounts.
-	data := func(n *herd.Node) string { return n.Path(filepath.Join(n.Dir, "data")) }
+	data := func(n *testbed.Node) string { return n.Path(filepath.Join(n.Dir, "data")) }
 	for _, step := range []func() error{
 		func() error { return os.Mkdir(kept, 0o755) },
 		fill,

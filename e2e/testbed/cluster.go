@@ -1,0 +1,131 @@
+package testbed
+
+import (
+	"context"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/waitfor"
+	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/trust"
+)
+
+// joinWithin bounds each step of creating a secure cluster, on a busy machine.
+const joinWithin = time.Minute
+
+// cluster is the nodes of one cluster and, if it is secure, its credentials.
+type cluster struct {
+	nodes []*Node
+
+	invitations map[string]string // join tokens by role
+	token       string            // secret of a management token
+	ca, caFile  string            // the CA certificate in PEM, and a file that contains it
+}
+
+// created reports whether the secure cluster exists, so that further machines join it.
+func (c *cluster) created() bool { return c.invitations != nil }
+
+func (c *cluster) servers() []*Node {
+	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *Node) bool { return !n.Server })
+}
+
+// createCredentials does what root of the first server does after `drover up`: it invites machines and lets users in.
+func (c *cluster) createCredentials() error {
+	first := c.nodes[0]
+	root, err := api.New(api.Config{Addr: "unix://" + first.Path(filepath.Join(first.dataDir(), "api.sock"))})
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	invitations := map[string]string{}
+	_, err = waitfor.True(context.Background(), joinWithin, 20*time.Millisecond, func(ctx context.Context) error {
+		for _, role := range []string{state.RoleServer, state.RoleWorker} {
+			i, err := root.Invite(ctx, &api.InvitationRequest{Role: role})
+			if err != nil {
+				return err
+			}
+			invitations[role] = i.Token
+		}
+		if first.bed.Invited {
+			_, err := root.PutACLPolicy(ctx, state.AllowAll(state.PolicyAnonymous), api.WriteOptions{})
+			return err
+		}
+		t, err := root.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "admin", Type: state.TokenManagement})
+		if err == nil {
+			c.token = t.SecretID
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("create the cluster's credentials: %w", err)
+	}
+	c.invitations = invitations
+	keys, err := trust.Load(first.Path(first.dataDir()))
+	if err != nil {
+		return err
+	}
+	c.ca = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: keys.Authorities[0]}))
+	c.caFile = filepath.Join(first.Dir, "ca.pem")
+	errs := []error{os.WriteFile(c.caFile, []byte(c.ca), 0o644)}
+	for _, n := range c.nodes {
+		errs = append(errs, n.connect())
+	}
+	return errors.Join(errs...)
+}
+
+// waitJoined waits until every agent serves the API and every server votes: a test may kill any of them next.
+func (c *cluster) waitJoined() error {
+	for _, n := range c.nodes {
+		_, err := waitfor.True(context.Background(), joinWithin, 20*time.Millisecond, func(ctx context.Context) error {
+			conf, _, err := n.API.RaftConfiguration(ctx, api.QueryOptions{})
+			if err != nil {
+				return err
+			}
+			voters := 0
+			for _, s := range conf.Servers {
+				if s.Voter {
+					voters++
+				}
+			}
+			if want := len(c.servers()); voters != want {
+				return fmt.Errorf("%d of %d servers vote", voters, want)
+			}
+			return nil
+		})
+		if err != nil {
+			return n.withLog(fmt.Errorf("join the cluster: %w", err))
+		}
+	}
+	return nil
+}
+
+// connect sets the node's API client for its current address and credentials.
+func (n *Node) connect() (err error) {
+	if n.API != nil {
+		n.API.Close()
+	}
+	n.API, err = api.New(api.Config{Addr: n.Addr(), Token: n.cluster.token, Authority: n.cluster.ca})
+	return err
+}
+
+// Env is the environment in which the command line uses this node's agent. The credentials are valid at every agent of
+// the node's cluster.
+func (n *Node) Env() []string {
+	env := []string{"DROVER_ADDR=" + n.Addr()}
+	if n.cluster.token != "" {
+		env = append(env, "DROVER_TOKEN="+n.cluster.token, "SSL_CERT_FILE="+n.cluster.caFile)
+	}
+	return env
+}
+
+// withLog adds the end of the agent's log to an error of a herd that its caller never gets to see.
+func (n *Node) withLog(err error) error {
+	text, readErr := os.ReadFile(filepath.Join(n.Dir, "agent.log"))
+	return errors.Join(fmt.Errorf("machine %s: %w\n%s", n.Name, err, text[max(0, len(text)-2000):]), readErr)
+}

@@ -1,0 +1,149 @@
+package testbed
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// ticksPerSecond is the same on all that Linux runs on today.
+const ticksPerSecond = 100
+
+// Process is a process of a machine, seen from outside.
+type Process struct {
+	PID   int    // in the numbering of this program
+	Start uint64 // clock ticks since boot: with PID it names a process for ever
+	Comm  string
+	Args  []string
+	Used  time.Duration // of processors, with the children that it has waited for
+}
+
+// Processes lists everything that runs in the machine's network namespace or in that of an allocation, without its
+// init.
+func (m *Machine) Processes() []Process {
+	if m.local != nil {
+		return m.local.processes(m.Dir)
+	}
+	init := m.InitPID()
+	if init == 0 {
+		return nil
+	}
+	want, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", init))
+	if err != nil {
+		return nil
+	}
+	networks := m.podNetworks()
+	networks[want] = true
+	var ps []Process
+	inside := map[int]bool{init: true, 0: false}
+	for _, pid := range pids() {
+		if pid == init {
+			continue
+		}
+		// A process whose allocation has lost its network is still found by its parents.
+		ns, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", pid))
+		if err != nil || !networks[ns] && !descends(pid, inside) {
+			continue
+		}
+		if p, err := readProcess(pid); err == nil {
+			ps = append(ps, p)
+		}
+	}
+	return ps
+}
+
+// podNetworks returns the network namespaces of the machine's allocations, as links in /proc name them.
+func (m *Machine) podNetworks() map[string]bool {
+	networks := map[string]bool{}
+	id, err := os.ReadFile(m.Path(filepath.Join(m.Dir, "data", "node-id"))) // machines may share /run
+	if err != nil {
+		return networks
+	}
+	paths, _ := filepath.Glob(m.PodNetwork(strings.TrimSpace(string(id)), "*")) // the pattern is valid
+	for _, path := range paths {
+		var st syscall.Stat_t
+		if syscall.Stat(path, &st) == nil {
+			networks[fmt.Sprintf("net:[%d]", st.Ino)] = true
+		}
+	}
+	return networks
+}
+
+// descends reports whether a process has an ancestor that is true in known, and adds what it finds out.
+func descends(pid int, known map[int]bool) bool {
+	if is, ok := known[pid]; ok {
+		return is
+	}
+	known[pid] = false
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // empty if it has exited
+	if fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])); len(fields) > 1 {
+		parent, _ := strconv.Atoi(fields[1])
+		known[pid] = descends(parent, known)
+	}
+	return known[pid]
+}
+
+// Named filters processes by their command's base name.
+func Named(ps []Process, name string) []Process {
+	var out []Process
+	for _, p := range ps {
+		if len(p.Args) > 0 && filepath.Base(p.Args[0]) == name {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+func pids() []int {
+	entries, err := os.ReadDir("/proc")
+	if err != nil {
+		return nil
+	}
+	var out []int
+	for _, e := range entries {
+		if pid, err := strconv.Atoi(e.Name()); err == nil {
+			out = append(out, pid)
+		}
+	}
+	return out
+}
+
+func readProcess(pid int) (Process, error) {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return Process{}, err
+	}
+	text := string(stat)
+	open, end := strings.IndexByte(text, '('), strings.LastIndexByte(text, ')') // the name may hold blanks and brackets
+	if open < 0 || end < open {
+		return Process{}, fmt.Errorf("parse /proc/%d/stat", pid)
+	}
+	fields := strings.Fields(text[end+1:])
+	if len(fields) < 20 || fields[0] == "Z" {
+		return Process{}, fmt.Errorf("process %d is a zombie", pid)
+	}
+	start, err := strconv.ParseUint(fields[19], 10, 64)
+	if err != nil {
+		return Process{}, err
+	}
+	var ticks uint64
+	for _, f := range fields[11:15] {
+		n, err := strconv.ParseUint(f, 10, 64)
+		if err != nil {
+			return Process{}, err
+		}
+		ticks += n
+	}
+	cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	if err != nil {
+		return Process{}, err
+	}
+	args := strings.Split(strings.TrimRight(string(cmdline), "\x00"), "\x00")
+	return Process{PID: pid, Start: start, Comm: text[open+1 : end], Args: args,
+		Used: time.Duration(ticks) * time.Second / ticksPerSecond}, nil
+}

@@ -1,0 +1,22 @@
+package testbed
+
+import "os"
+
+// Reinstall stands for a new machine in the place of one that is off: it boots with an empty data directory, under the
+// same name, and runs `drover join` with the given arguments.
+func (n *Node) Reinstall(newAddress bool, join ...string) error {
+	if err := os.RemoveAll(n.dataDir()); err != nil {
+		return err
+	}
+	if err := n.Boot(); err != nil {
+		return err
+	}
+	if newAddress {
+		if err := n.Move(); err != nil {
+			return err
+		}
+	}
+	n.join = join
+	defer func() { n.join = nil }()
+	return n.StartAgent()
+}

@@ -1,0 +1,119 @@
+package testbed
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync"
+
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/state"
+)
+
+// Tap counts the packets of the pod network that cross a wire. The kernel does the counting, so it misses none.
+type Tap struct {
+	mu      sync.Mutex
+	sockets [2]int // for encrypted packets and for plaintext
+	counts  [2]int
+}
+
+// Tap starts counting. It assumes the default range of the pod network.
+func (w *Wire) Tap() (*Tap, error) {
+	t := &Tap{sockets: [2]int{-1, -1}}
+	for i, filter := range [][]bpf.Instruction{encryptedFilter(), plaintextFilter()} {
+		var err error
+		if t.sockets[i], err = capture(w.bridge.Attrs().Index, filter); err != nil {
+			t.Close()
+			return nil, fmt.Errorf("capture packets on the bridge: %w", err)
+		}
+	}
+	return t, nil
+}
+
+// Packets returns how many WireGuard data packets and how many unencrypted packets have crossed the wire so far.
+func (t *Tap) Packets() (encrypted, plaintext int, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i, fd := range t.sockets {
+		stats, err := unix.GetsockoptTpacketStats(fd, unix.SOL_PACKET, unix.PACKET_STATISTICS) // resets them
+		if err != nil {
+			return 0, 0, fmt.Errorf("count captured packets: %w", err)
+		}
+		t.counts[i] += int(stats.Packets) // includes those that did not fit into the socket's buffer
+	}
+	return t.counts[0], t.counts[1], nil
+}
+
+// Close stops counting.
+func (t *Tap) Close() {
+	for _, fd := range t.sockets {
+		_ = unix.Close(fd) // only read
+	}
+}
+
+// Offsets in an Ethernet frame with an IPv4 packet without options.
+const (
+	atEtherType, atFragment, atProtocol, atSource, atDestination = 12, 20, 23, 26, 30
+	atUDPPort, atUDPData                                         = 36, 42
+)
+
+// require drops a frame unless a field has a value.
+func require(offset uint32, size int, mask, value uint32) []bpf.Instruction {
+	return append(compare(offset, size, mask, bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipTrue: 1}),
+		bpf.RetConstant{Val: 0})
+}
+
+func compare(offset uint32, size int, mask uint32, jump bpf.JumpIf) []bpf.Instruction {
+	return []bpf.Instruction{
+		bpf.LoadAbsolute{Off: offset, Size: size}, bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: mask}, jump,
+	}
+}
+
+func requireUDP(port uint32) []bpf.Instruction {
+	f := append(require(atProtocol, 1, 0xff, unix.IPPROTO_UDP), require(atFragment, 2, 0x1fff, 0)...)
+	return append(f, require(atUDPPort, 2, 0xffff, port)...)
+}
+
+// encryptedFilter accepts WireGuard's data messages.
+func encryptedFilter() []bpf.Instruction {
+	const dataMessage = 4
+	f := append(require(atEtherType, 2, 0xffff, unix.ETH_P_IP), requireUDP(state.EncryptedOverlayPort)...)
+	return append(append(f, require(atUDPData, 1, 0xff, dataMessage)...), bpf.RetConstant{Val: 1})
+}
+
+// plaintextFilter accepts VXLAN packets, and packets from or to the pod range that are not encapsulated.
+func plaintextFilter() []bpf.Instruction {
+	pods := netip.MustParsePrefix(state.DefaultPodRange)
+	inPods := bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(pods.Addr().AsSlice()), SkipFalse: 1}
+	f := require(atEtherType, 2, 0xffff, unix.ETH_P_IP)
+	for _, offset := range []uint32{atSource, atDestination} {
+		f = append(append(f, compare(offset, 4, ^uint32(0)<<(32-pods.Bits()), inPods)...), bpf.RetConstant{Val: 1})
+	}
+	return append(append(f, requireUDP(state.OverlayPort)...), bpf.RetConstant{Val: 1})
+}
+
+// capture opens a socket that gets the frames which a bridge forwards and a filter accepts.
+func capture(bridge int, filter []bpf.Instruction) (fd int, err error) {
+	raw, err := bpf.Assemble(filter)
+	if err != nil {
+		return -1, err
+	}
+	program := make([]unix.SockFilter, len(raw))
+	for i, r := range raw {
+		program[i] = unix.SockFilter{Code: r.Op, Jt: r.Jt, Jf: r.Jf, K: r.K}
+	}
+	// Without a protocol it gets nothing until it is bound.
+	if fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0); err != nil {
+		return -1, err
+	}
+	all := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ALL))
+	return fd, errors.Join(
+		unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
+			&unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]}),
+		unix.SetsockoptPacketMreq(fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP,
+			&unix.PacketMreq{Ifindex: int32(bridge), Type: unix.PACKET_MR_PROMISC}),
+		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: bridge}))
+}

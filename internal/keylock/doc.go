@@ -1,0 +1,2 @@
+// Package keylock provides a set of mutexes that are identified by string keys.
+package keylock
