@@ -97,7 +97,8 @@ func (a *Agent) answerChallenges(ctx context.Context) error {
 		var retry <-chan time.Time
 		switch now := pendingChallenges(a.server.Store().Snapshot()); {
 		case now != nil:
-			if pending.Store(now); stop == nil {
+			pending.Store(now)
+			if stop == nil {
 				stop = a.listenForChallenges(ctx, &pending)
 			}
 			retry = time.After(challengeRetry)

@@ -37,12 +37,21 @@ func (a *Agent) backend() apiserver.Backend {
 	}
 	resolver := node.ImageResolver{Peers: a.peers}
 	if s := a.server; s != nil {
-		b.State, b.Writer, b.Operator, b.Nodes, b.Servers, b.Recovery = s.Store(), s, s, s, s, s
-		b.ImageNodes, b.Trust, b.Audit = s, s, s
+		b.State = s.Store()
+		b.Writer = s
+		b.Operator = s
+		b.Nodes = s
+		b.Servers = s
+		b.Recovery = s
+		b.ImageNodes = s
+		b.Trust = s
+		b.Audit = s
 		b.CheckJob, b.RaisesLevel = checkResolvedJob, true
 		b.CheckQuorum, b.Responds = s.CheckQuorum, s.Responds
 		b.Seal, b.Unseal = trust.Seal, trust.Open
-		b.Decider, b.ExplainName, b.Meets = s.Decider(), explainName, meets
+		b.Decider = s.Decider()
+		b.ExplainName = explainName
+		b.Meets = meets
 	}
 	if a.client != nil {
 		b.Owner, b.Inside, b.Images = a.client, a.client, a.client.Images()

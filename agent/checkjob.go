@@ -48,7 +48,8 @@ func checkTasks(job *state.Job) (problems, warnings []*state.FieldError) {
 					f.refuse("config."+p.Key, "%s", p.Text)
 				}
 			}
-			problems, warnings = append(problems, f.problems...), append(warnings, f.warnings...)
+			problems = append(problems, f.problems...)
+			warnings = append(warnings, f.warnings...)
 		}
 	}
 	return problems, warnings

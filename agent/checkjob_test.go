@@ -142,7 +142,8 @@ func TestSecretsOnDisk(t *testing.T) {
 		{DestPath: "local/b", EmbeddedTmpl: `secret "x" {{ env "A" }}`},
 		{DestPath: "local/c", EmbeddedTmpl: `{{ with secret "kv/a" }}{{ .Data }}{{ end }}`},
 	}}}
-	if f.checkSecrets(); len(f.warnings) != 1 || f.warnings[0].Field != "template[3].destination" {
+	f.checkSecrets()
+	if len(f.warnings) != 1 || f.warnings[0].Field != "template[3].destination" {
 		t.Errorf("%v", f.warnings)
 	}
 }

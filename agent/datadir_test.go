@@ -57,7 +57,11 @@ func TestDataDirRemembers(t *testing.T) {
 	if info, err := os.Stat(d.path); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("got mode %v, %v", info.Mode(), err)
 	}
-	if err := d.Remember(func(id *Identity) { id.ClusterID, id.Generation, id.Index = "c", 2, 30 }); err != nil {
+	if err := d.Remember(func(id *Identity) {
+		id.ClusterID = "c"
+		id.Generation = 2
+		id.Index = 30
+	}); err != nil {
 		t.Fatal(err)
 	}
 	for i := range uint64(2) {

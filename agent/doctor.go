@@ -49,7 +49,8 @@ func (d doctor) Diagnose(ctx context.Context, outboundOnly bool) *api.Diagnosis 
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if out.Probes = append(out.Probes, probes...); !outboundOnly {
+			out.Probes = append(out.Probes, probes...)
+			if !outboundOnly {
 				out.Findings = append(out.Findings, clock)
 			}
 			return nil

@@ -59,7 +59,8 @@ func (d doctor) probe(ctx context.Context, t probeTarget) (probes []api.PortProb
 		clock, err = d.compareClock(ctx, t)
 	}
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		probes[0], err = probes[0].With(api.FindingFailed, preflight.Unresponsive), errUnresponsive
+		probes[0] = probes[0].With(api.FindingFailed, preflight.Unresponsive)
+		err = errUnresponsive
 	}
 	if err != nil {
 		clock = api.Finding{Check: preflight.NameSkew, Status: api.FindingSkipped, Message: skipReason(err)}

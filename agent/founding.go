@@ -64,7 +64,8 @@ func (a *Agent) configured(ctx context.Context) (*trust.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	mayFound, limit := trust.IsFounding(token) && a.cfg.Server.BootstrapExpect > 0, joinTimeout
+	mayFound := trust.IsFounding(token) && a.cfg.Server.BootstrapExpect > 0
+	limit := joinTimeout
 	if mayFound {
 		limit = knockFor
 	}

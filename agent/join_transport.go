@@ -71,7 +71,8 @@ func (t *joinTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if date, err := http.ParseTime(res.Header.Get("Date")); err == nil {
-		t.offset, t.offsetKnown = t.clock().Sub(date.Add(time.Second/2)), true // Date is truncated to seconds
+		t.offset = t.clock().Sub(date.Add(time.Second / 2))
+		t.offsetKnown = true // Date is truncated to seconds
 	}
 	return res, nil
 }
@@ -81,7 +82,8 @@ func (t *joinTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 func (t *joinTransport) clockOffset(ctx context.Context, c *api.Client) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinResponseTimeout)
 	defer cancel()
-	if _, err := c.Ping(ctx); !t.offsetKnown {
+	_, err := c.Ping(ctx)
+	if !t.offsetKnown {
 		return 0, cmp.Or(err, errors.New("the server's response has no date"))
 	}
 	return t.offset, nil

@@ -27,7 +27,8 @@ func (a *Agent) keepKeys(ctx context.Context) error {
 	looked, warned := time.Time{}, ""
 	for told, seen := uint64(0), uint64(0); ; {
 		if time.Since(looked) >= webEvery {
-			if looked = time.Now(); a.webDue(a.guard.keys()) {
+			looked = time.Now()
+			if a.webDue(a.guard.keys()) {
 				told = 0
 			}
 			if problem := a.keysProblem(); problem != warned && problem != "" {
@@ -164,7 +165,8 @@ func (a *Agent) takeKeys(ctx context.Context, old *trust.Member) (*trust.Member,
 		return nil, err
 	}
 	wasOpen := !a.Secured()
-	if a.guard.take(&m); wasOpen && a.Secured() && a.client != nil {
+	a.guard.take(&m)
+	if wasOpen && a.Secured() && a.client != nil {
 		a.client.Encrypt()
 	}
 	if err := a.members.gossip.SetKeys(a.gossipKeys(&m)); err != nil {
@@ -178,9 +180,16 @@ func (a *Agent) takeKeys(ctx context.Context, old *trust.Member) (*trust.Member,
 
 // receive notes what a server gave a member.
 func receive(m *trust.Member, got *api.MemberKeys) {
-	m.Server, m.Certificate, m.Authorities, m.Links = got.Server, got.Certificate, got.Authorities, got.Links
-	m.GossipKeys, m.Servers, m.Peers = got.GossipKeys, got.Servers, got.Peers
-	m.Keys, m.Clear, m.WebCertificate = got.Keys, trust.Clear(got.Clear), got.WebCertificate
+	m.Server = got.Server
+	m.Certificate = got.Certificate
+	m.Authorities = got.Authorities
+	m.Links = got.Links
+	m.GossipKeys = got.GossipKeys
+	m.Servers = got.Servers
+	m.Peers = got.Peers
+	m.Keys = got.Keys
+	m.Clear = trust.Clear(got.Clear)
+	m.WebCertificate = got.WebCertificate
 	m.Pool, m.RecoveryCode = got.Pool, got.RecoveryCode
 }
 

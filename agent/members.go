@@ -44,7 +44,9 @@ type members struct {
 // openGossip starts gossiping with this agent's tags.
 func (a *Agent) openGossip() error {
 	cfg := gossip.DefaultConfig()
-	cfg.Name, cfg.Logger, cfg.Panics = a.self.id.NodeID, a.log, a.panics
+	cfg.Name = a.self.id.NodeID
+	cfg.Logger = a.log
+	cfg.Panics = a.panics
 	cfg.Keys = a.gossipKeys(a.guard.keys())
 	var err error
 	bind := a.cfg.BindAddrs().Serf
@@ -117,7 +119,8 @@ func (m *members) run(ctx context.Context) error {
 					tries)
 			}
 			wait := eagerEvery
-			if tries++; joined {
+			tries++
+			if joined {
 				tries = 1
 			} else if tries > eagerTries {
 				wait = max(wait, m.a.Config().Server.RetryInterval)

@@ -13,8 +13,8 @@ func TestSpread(t *testing.T) {
 	first := map[string]int{}
 	for i := range 3000 {
 		node := fmt.Sprint("node ", i)
-		addrs, other := []string{"a:1", "gone:1", "b:1", "c:1", "lost:1"},
-			[]string{"c:1", "b:1", "gone:1", "a:1", "lost:1"}
+		addrs := []string{"a:1", "gone:1", "b:1", "c:1", "lost:1"}
+		other := []string{"c:1", "b:1", "gone:1", "a:1", "lost:1"}
 		spread(addrs, node, live)
 		spread(other, node, live)
 		if !slices.Equal(addrs, other) || addrs[3] != "gone:1" || addrs[4] != "lost:1" {

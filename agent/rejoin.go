@@ -44,7 +44,8 @@ func (m *members) rejoin(ctx context.Context) error {
 		m.log.Warn("cannot read who was there before", "error", err)
 	}
 	began, wrote := time.Now(), time.Time{}
-	seek, moved := slices.Clone(kept.Members), kept.Self != m.a.addrs.gossip
+	seek := slices.Clone(kept.Members)
+	moved := kept.Self != m.a.addrs.gossip
 	for {
 		if err := pause.For(ctx, seekEvery); err != nil {
 			return err

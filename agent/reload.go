@@ -39,7 +39,7 @@ func (a *Agent) Reload(cfg config.Config) error {
 		a.client.LookAgain()
 	}
 	a.reloads.WithLabelValues(reloadApplied).Inc()
-	if len(changed)+len(restart) == 0 {
+	if len(changed) == 0 && len(restart) == 0 {
 		a.log.Info("configuration read anew, nothing has changed")
 	}
 	if len(changed) > 0 {

@@ -47,7 +47,8 @@ func (r *ownRemoval) set(status api.RemovalStatus) {
 func (r *ownRemoval) read() api.RemovalStatus {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.readAt, r.reported = time.Now(), r.status.Removed && r.status.Pending == ""
+	r.readAt = time.Now()
+	r.reported = r.status.Removed && r.status.Pending == ""
 	return r.status
 }
 
@@ -165,9 +166,10 @@ func (a *Agent) forgetRemoved(ctx context.Context) error {
 			a.log.Debug("cannot tell which failed members were removed", "error", err)
 			continue
 		}
-		asked, askedAt = slices.DeleteFunc(gone, func(id string) bool {
+		asked = slices.DeleteFunc(gone, func(id string) bool {
 			return removed(id) && a.members.gossip.Forget(id)
-		}), at
+		})
+		askedAt = at
 	}
 	return ctx.Err()
 }

@@ -90,6 +90,13 @@ func (s *self) Remember(index, generation uint64, epoch string) error {
 		(disk.Index == index || time.Since(s.remembered) < rememberEvery) {
 		return nil
 	}
-	s.id.Index, s.id.Generation, s.id.Epoch, s.remembered = index, generation, epoch, time.Now()
-	return s.dir.Remember(func(i *Identity) { i.Index, i.Generation, i.Epoch = index, generation, epoch })
+	s.id.Index = index
+	s.id.Generation = generation
+	s.id.Epoch = epoch
+	s.remembered = time.Now()
+	return s.dir.Remember(func(i *Identity) {
+		i.Index = index
+		i.Generation = generation
+		i.Epoch = epoch
+	})
 }

@@ -24,7 +24,8 @@ func TestRemoveDataDirRefusesOtherDirectories(t *testing.T) {
 
 func TestRemoveDataDirFollowsALink(t *testing.T) {
 	dir := t.TempDir()
-	data, link := filepath.Join(dir, "data"), filepath.Join(dir, "link")
+	data := filepath.Join(dir, "data")
+	link := filepath.Join(dir, "link")
 	d, err := OpenDataDir(data)
 	if err != nil {
 		t.Fatal(err)

@@ -152,7 +152,8 @@ func refusePlain(raw *peekedConn) error {
 
 // Read reads what the other end says.
 func (c *userConn) Read(b []byte) (int, error) {
-	if c.once.Do(c.begin); c.err != nil {
+	c.once.Do(c.begin)
+	if c.err != nil {
 		return 0, c.err
 	}
 	return c.inner.Read(b)
@@ -160,7 +161,8 @@ func (c *userConn) Read(b []byte) (int, error) {
 
 // Write answers it.
 func (c *userConn) Write(b []byte) (int, error) {
-	if c.once.Do(c.begin); c.err != nil {
+	c.once.Do(c.begin)
+	if c.err != nil {
 		return 0, c.err
 	}
 	return c.inner.Write(b)

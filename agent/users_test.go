@@ -78,7 +78,8 @@ func TestUsersConnect(t *testing.T) {
 		{"127.0.0.1", "http://10.0.0.1:4646/", false, false, 200},
 	} {
 		a := &Agent{cfg: config.Config{Insecure: c.insecure}, guard: newGuard(m), self: &self{}}
-		if a.self.current.Store(&a.cfg); c.open {
+		a.self.current.Store(&a.cfg)
+		if c.open {
 			a.guard = newGuard(nil)
 		}
 		l := make(piped, 1)
@@ -115,7 +116,8 @@ func TestUsersConnect(t *testing.T) {
 // TestGossipKeys: while a cluster is being secured its gossip understands who still has the key of the configuration,
 // or none.
 func TestGossipKeys(t *testing.T) {
-	own, next := []byte("0123456789abcdef"), []byte("a key of the cluster's authority")
+	own := []byte("0123456789abcdef")
+	next := []byte("a key of the cluster's authority")
 	for _, c := range []struct {
 		name      string
 		encrypted bool

@@ -241,7 +241,8 @@ func PinImages(job *state.Job, resolve func(image string, task *state.Task) (dig
 			if err != nil {
 				continue
 			}
-			if t.Config["image"] = text; ref.Digest != "" {
+			t.Config["image"] = text
+			if ref.Digest != "" {
 				continue
 			}
 			digest, imported := resolve(text, t)

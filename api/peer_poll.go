@@ -40,9 +40,16 @@ func (resp *PollResponse) Encode() ([]byte, error) {
 func sentRow(a *state.Alloc) *state.Alloc {
 	row := *a
 	row.AllocNode = nil
-	row.ID, row.Name, row.Index = "", "", 0
-	row.ClientStatus, row.ClientDescription, row.TaskStates = "", "", state.TaskStates{}
-	row.ReportBoot, row.ReportSeq, row.ClientModifyTime, row.ModifyIndex = 0, 0, 0, 0
+	row.ID = ""
+	row.Name = ""
+	row.Index = 0
+	row.ClientStatus = ""
+	row.ClientDescription = ""
+	row.TaskStates = state.TaskStates{}
+	row.ReportBoot = 0
+	row.ReportSeq = 0
+	row.ClientModifyTime = 0
+	row.ModifyIndex = 0
 	row.NextAllocation, row.Migrate = "", false
 	return &row
 }

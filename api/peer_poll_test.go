@@ -49,7 +49,8 @@ func TestPollAnswer(t *testing.T) {
 		}
 		want := ordersOf(group, job, node)
 		want.Lines = 3
-		want.Run[0].Alloc.ClientStatus, want.Run[0].Alloc.ModifyIndex = "", 0 // not sent
+		want.Run[0].Alloc.ClientStatus = ""
+		want.Run[0].Alloc.ModifyIndex = 0 // not sent
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %s, want %s", node, asJSON(t, got), asJSON(t, want))
 		}

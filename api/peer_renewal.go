@@ -14,7 +14,8 @@ func RenewIn(nodeID string, period time.Duration, now time.Time) time.Duration {
 		return 0
 	}
 	length := uint64(period)
-	own, earliest := xxhash.Sum64String(nodeID)%length, uint64(now.Add(period/2).UnixNano())%length
+	own := xxhash.Sum64String(nodeID) % length
+	earliest := uint64(now.Add(period/2).UnixNano()) % length
 	return period/2 + time.Duration((own+length-earliest)%length)
 }
 

@@ -63,7 +63,9 @@ func (r *Roster) Ask(req *PollRequest, found iter.Seq[string], now time.Time) {
 	if r.since != 0 && (now.After(r.again) || found != nil && !r.matches(found)) {
 		r.since = 0
 	}
-	req.Since, req.Told, req.Held = r.since, r.sum.Count, nil
+	req.Since = r.since
+	req.Told = r.sum.Count
+	req.Held = nil
 	if r.since != 0 {
 		return
 	}
@@ -140,7 +142,9 @@ func (r *Roster) Hear(req *PollRequest, resp *PollResponse, now time.Time) error
 // hearAll takes in an answer to a poll that named every allocation.
 func (r *Roster) hearAll(req *PollRequest, resp *PollResponse) {
 	old := r.told
-	r.told, r.done, r.sum = make(map[string]toldAlloc, len(resp.Keep)), map[string]struct{}{}, state.Digest{}
+	r.told = make(map[string]toldAlloc, len(resp.Keep))
+	r.done = map[string]struct{}{}
+	r.sum = state.Digest{}
 	created := make(map[string]uint64, len(req.Held))
 	for _, h := range req.Held {
 		created[h.ID] = h.CreateIndex
@@ -172,7 +176,8 @@ func (r *Roster) tellRuns(resp *PollResponse, old map[string]toldAlloc) {
 			a := toldAlloc{created: o.Alloc.Told(), ended: old[id].ended}
 			r.tell(id, a)
 			if !a.ended {
-				ids, indexes = append(ids, id), append(indexes, o.Indexes[k])
+				ids = append(ids, id)
+				indexes = append(indexes, o.Indexes[k])
 			}
 		}
 		o.IDs, o.Indexes = ids, indexes

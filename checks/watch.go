@@ -137,8 +137,13 @@ func (w *Watch) run(ctx context.Context, i int) {
 		if w.host.Runs(c.Task) != run {
 			continue // it was another run that was asked
 		}
-		age, restart, next := time.Since(started), false, time.Duration(0)
-		w.note(i, func(s *checkstatus.Tracker) { restart, next = s.Observe(r.Status, r.Output, age), s.Next() }, true)
+		age := time.Since(started)
+		restart := false
+		next := time.Duration(0)
+		w.note(i, func(s *checkstatus.Tracker) {
+			restart = s.Observe(r.Status, r.Output, age)
+			next = s.Next()
+		}, true)
 		if restart {
 			w.host.Restart(c.Task, fmt.Sprintf("check %q failed %d times in a row: %s", c.Name, c.CheckRestart.Limit,
 				firstLine(r.Output)))

@@ -161,7 +161,10 @@ func (cl *cluster) config(id, ip string) (Config, *server) {
 		cl.t.Fatal(err)
 	}
 	cfg := DefaultConfig()
-	cfg.NodeID, cfg.Dir, cfg.FSM, cfg.Transport = id, s.dir, s.fsm, layer{ln, s.host}
+	cfg.NodeID = id
+	cfg.Dir = s.dir
+	cfg.FSM = s.fsm
+	cfg.Transport = layer{ln, s.host}
 	cfg.AddressOf = cl.addressOf
 	cfg.Vanished = cl.vanished
 	cfg.NoSync = true // a thousand flushes to a shared disk take longer than everything else
@@ -205,7 +208,8 @@ func (cl *cluster) vanished(ctx context.Context, id string) bool {
 	for _, s := range all {
 		once, end := context.WithTimeout(ctx, 100*time.Millisecond)
 		c, err := s.host.Dial(once, addr)
-		if end(); err == nil {
+		end()
+		if err == nil {
 			_ = c.Close()
 		} else if !errors.Is(err, syscall.ECONNREFUSED) && s.id != id {
 			silent++

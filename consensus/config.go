@@ -167,7 +167,8 @@ func (c Config) raftConfig() *raft.Config {
 	rc.ElectionTimeout = c.ElectionTimeout
 	rc.LeaderLeaseTimeout = c.LeaderLease
 	rc.CommitTimeout = c.CommitTimeout
-	rc.SnapshotInterval, rc.SnapshotThreshold = 24*time.Hour, math.MaxUint64 // growth tells when
+	rc.SnapshotInterval = 24 * time.Hour
+	rc.SnapshotThreshold = math.MaxUint64 // growth tells when
 	rc.TrailingLogs = c.TrailingLogs
 	// How many proposals share one write to the disk, and one message to each follower. More of them keep the followers
 	// idle while the leader writes.

@@ -147,7 +147,9 @@ func TestErrorsSayWhatBecameOfAWrite(t *testing.T) {
 func TestProposeIsBounded(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, func(c *Config) {
-			c.LeaderLease, c.HeartbeatTimeout, c.ElectionTimeout = time.Minute, time.Minute, time.Minute
+			c.LeaderLease = time.Minute
+			c.HeartbeatTimeout = time.Minute
+			c.ElectionTimeout = time.Minute
 		})
 		l := cl.leader()
 		cl.net.Isolate(l.host)
@@ -223,7 +225,8 @@ func TestValidate(t *testing.T) {
 		t.Error("opened with an empty configuration")
 	}
 	bad := DefaultConfig()
-	bad.ElectionTimeout, bad.LeaderLease = time.Millisecond, time.Hour
+	bad.ElectionTimeout = time.Millisecond
+	bad.LeaderLease = time.Hour
 	if err := bad.Validate(); !strings.Contains(err.Error(), "ElectionTimeout 1ms is below") ||
 		!strings.Contains(err.Error(), "LeaderLease 1h0m0s is above") {
 		t.Error(err)
@@ -234,7 +237,9 @@ func TestClosedSaysSo(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 1, func(c *Config) {
 			d := DevConfig()
-			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLease = d.HeartbeatTimeout, d.ElectionTimeout, d.LeaderLease
+			c.HeartbeatTimeout = d.HeartbeatTimeout
+			c.ElectionTimeout = d.ElectionTimeout
+			c.LeaderLease = d.LeaderLease
 		})
 		s := cl.leader()
 		cl.propose(s, "x")
@@ -312,7 +317,9 @@ func TestCommandsKeepTheirTerm(t *testing.T) {
 func TestCompactLog(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 1, func(c *Config) {
-			c.TrailingLogs, c.SnapshotBytes, c.compactFrom = 10, 1<<40, 1<<20
+			c.TrailingLogs = 10
+			c.SnapshotBytes = 1 << 40
+			c.compactFrom = 1 << 20
 		})
 		s := cl.leader()
 		for range 60 {

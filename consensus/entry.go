@@ -21,7 +21,9 @@ func commands(l *raft.Log) [][]byte {
 		if n <= 0 || size > uint64(len(data)) {
 			return whole
 		}
-		out, sizes, data = append(out, data[:size:size]), sizes[n:], data[size:]
+		out = append(out, data[:size:size])
+		sizes = sizes[n:]
+		data = data[size:]
 	}
 	if len(data) > 0 {
 		return whole

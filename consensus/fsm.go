@@ -35,7 +35,8 @@ func (m *machine) Apply(l *raft.Log) any {
 
 // ApplyBatch is raft's way to apply many entries.
 func (m *machine) ApplyBatch(logs []*raft.Log) []any {
-	results, entries := make([]any, len(logs)), make([]Committed, 0, len(logs))
+	results := make([]any, len(logs))
+	entries := make([]Committed, 0, len(logs))
 	counts := make([]int, len(logs)) // of commands
 	for i, l := range logs {
 		if l.Type != raft.LogCommand {

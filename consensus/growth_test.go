@@ -34,10 +34,12 @@ func TestGrowthIsOfBytes(t *testing.T) {
 	if g.due(1) {
 		t.Error("due again right after a snapshot of 12 MiB")
 	}
-	if apply(11, 1<<20); g.due(least) {
+	apply(11, 1<<20)
+	if g.due(least) {
 		t.Error("due after less than the last snapshot's size")
 	}
-	if apply(1, 1<<20); !g.due(least) {
+	apply(1, 1<<20)
+	if !g.due(least) {
 		t.Error("not due after the last snapshot's size")
 	}
 	g.restored()

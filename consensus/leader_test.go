@@ -39,7 +39,8 @@ func TestTermsServesLostAndRegained(t *testing.T) {
 			}
 			time.Sleep(10 * time.Second) // slow to let go
 			log = append(log, fmt.Sprintf("end %d", term))
-			if running--; running != 0 {
+			running--
+			if running != 0 {
 				t.Error("two terms at once")
 			}
 			return ctx.Err()
@@ -83,7 +84,8 @@ func TestTermsRetriesWorkThatFails(t *testing.T) {
 		defer cancel()
 		calls := 0
 		fn := func(context.Context, uint64) error {
-			if calls++; calls < 3 {
+			calls++
+			if calls < 3 {
 				return errors.New("no luck")
 			}
 			return nil // done for this term

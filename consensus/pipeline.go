@@ -112,7 +112,9 @@ func split(args *raft.AppendEntriesRequest) (head *raft.AppendEntriesRequest, mo
 	}
 	first, last := *args, args.Entries[n-1]
 	first.Entries = args.Entries[:n]
-	args.Entries, args.PrevLogEntry, args.PrevLogTerm = args.Entries[n:], last.Index, last.Term
+	args.Entries = args.Entries[n:]
+	args.PrevLogEntry = last.Index
+	args.PrevLogTerm = last.Term
 	return &first, true
 }
 
@@ -135,6 +137,8 @@ func (q *quietPipeline) news(args *raft.AppendEntriesRequest) bool {
 		time.Since(q.sent) < quietFor {
 		return false
 	}
-	q.sent, q.commit, q.prev = time.Now(), args.LeaderCommitIndex, args.PrevLogEntry
+	q.sent = time.Now()
+	q.commit = args.LeaderCommitIndex
+	q.prev = args.PrevLogEntry
 	return true
 }

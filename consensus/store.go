@@ -103,7 +103,8 @@ func (w *watchedStore) watch(what string, write func() error) error {
 		if done {
 			return false
 		}
-		if steps++; steps < stallSteps {
+		steps++
+		if steps < stallSteps {
 			timer.Reset(w.limit / stallSteps)
 			return false
 		}

@@ -191,7 +191,9 @@ func TestUnsavedVoteBarks(t *testing.T) {
 func TestSnapshotRestart(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, func(c *Config) {
-			c.SnapshotInterval, c.SnapshotBytes, c.TrailingLogs = 100*time.Millisecond, 20*entryWeight, 5
+			c.SnapshotInterval = 100 * time.Millisecond
+			c.SnapshotBytes = 20 * entryWeight
+			c.TrailingLogs = 5
 		})
 		l := cl.leader()
 		for range 100 {

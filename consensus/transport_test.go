@@ -21,7 +21,8 @@ func TestCloseWaitsForAHeartbeat(t *testing.T) {
 			t.Cleanup(func() { _ = tr.abandon() })
 			return tr
 		}
-		leader, follower := open("n1", "10.0.0.1"), open("n2", "10.0.0.2")
+		leader := open("n1", "10.0.0.1")
+		follower := open("n2", "10.0.0.2")
 		var handled atomic.Bool
 		began := make(chan struct{})
 		follower.SetHeartbeatHandler(func(rpc raft.RPC) {

@@ -183,7 +183,9 @@ func (w *wal) StoreLogs(logs []*raft.Log) error {
 	w.at += int64(len(w.buf))
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.last, w.pending, w.bytes = logs[len(logs)-1].Index, append(w.pending, logs...), w.bytes+len(w.buf)
+	w.last = logs[len(logs)-1].Index
+	w.pending = append(w.pending, logs...)
+	w.bytes = w.bytes + len(w.buf)
 	wake(w.more)
 	if w.bytes > moveBytes {
 		wake(w.full)
@@ -253,8 +255,10 @@ func (w *wal) move() error {
 	err := w.logStore.StoreLogs(logs)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.err = err; err == nil {
-		w.pending, w.bytes = append([]*raft.Log(nil), w.pending[len(logs):]...), w.bytes-bytes
+	w.err = err
+	if err == nil {
+		w.pending = append([]*raft.Log(nil), w.pending[len(logs):]...)
+		w.bytes = w.bytes - bytes
 	}
 	return err
 }
@@ -284,7 +288,9 @@ func (w *wal) forget() error {
 	if err := w.write(make([]byte, recordHead), 0); err != nil {
 		return err
 	}
-	w.epoch, w.at, w.doubtful = rand.Uint64(), 0, false
+	w.epoch = rand.Uint64()
+	w.at = 0
+	w.doubtful = false
 	return nil
 }
 

@@ -57,7 +57,8 @@ func readRecords(data []byte) (logs []*raft.Log) {
 		if binary.LittleEndian.Uint32(record[12:]) != checksum(record) {
 			return logs
 		}
-		logs, data = append(logs, readEntries(record[recordHead:])...), data[len(record):]
+		logs = append(logs, readEntries(record[recordHead:])...)
+		data = data[len(record):]
 	}
 	return logs
 }
@@ -81,7 +82,8 @@ func readEntries(data []byte) (logs []*raft.Log) {
 	for len(data) > 0 {
 		l := &raft.Log{Index: number(), Term: number(), Type: raft.LogType(data[0])}
 		at, n := binary.Varint(data[1:])
-		if data = data[1+n:]; at != 0 {
+		data = data[1+n:]
+		if at != 0 {
 			l.AppendedAt = time.Unix(0, at)
 		}
 		l.Data, l.Extensions = part(), part()

@@ -111,7 +111,8 @@ func (r *walRig) step() (what string, err error) {
 	case n < 15 && len(r.twin.entries) > 0: // a snapshot has them
 		drop := 1 + r.rng.IntN(len(r.twin.entries))
 		from := r.twin.first
-		r.twin.first, r.twin.entries = from+uint64(drop), r.twin.entries[drop:]
+		r.twin.first = from + uint64(drop)
+		r.twin.entries = r.twin.entries[drop:]
 		return fmt.Sprintf("trim %d from %d on", drop, from), r.wal.DeleteRange(from, r.twin.first-1)
 	case n < 16 && len(r.twin.entries) == 0: // a snapshot of the leader's has more
 		r.twin.first += uint64(r.rng.IntN(100))

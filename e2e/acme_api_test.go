@@ -34,7 +34,9 @@ func TestAPICertificate(t *testing.T) {
   }
 }`, host, ca.file("cert.pem"))
 		}})
-	roots, via, worker := ca.start(t, h.Wire.HostIP()), h.Nodes[0], h.Nodes[2]
+	roots := ca.start(t, h.Wire.HostIP())
+	via := h.Nodes[0]
+	worker := h.Nodes[2]
 
 	says(t, command(t, via, 1, "operator", "certificate", "add", apiHost), "the authority says")
 	says(t, command(t, via, 0, "operator", "certificate", "list"), apiHost, "failed")

@@ -52,7 +52,8 @@ func (s *secure) certificates(t *testing.T) {
 	command(t, s.via, 0, "operator", "raft", "transfer-leadership")
 	s.ca.names.Store("late.test.", s.h.Nodes[1].IP)
 	s.renew(t, "late.test")
-	if s.served(t, roots, "late.test", ""); s.served(t, roots, "shop.test", "") != first {
+	s.served(t, roots, "late.test", "")
+	if s.served(t, roots, "shop.test", "") != first {
 		t.Error("the next leader has ordered what there was")
 	}
 	s.apiBehindIngress(t, roots)
@@ -145,7 +146,8 @@ func (p *pebble) start(t *testing.T, at net.IP) *x509.CertPool {
 	all.Go(func() { said, _ = cmd.CombinedOutput() })
 	t.Cleanup(func() {
 		_, _ = udp.Close(), tcp.Close()
-		if all.Wait(); t.Failed() {
+		all.Wait()
+		if t.Failed() {
 			t.Logf("pebble:\n%s", said)
 		}
 	})

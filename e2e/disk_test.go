@@ -23,7 +23,8 @@ func TestWritableLayerCounts(t *testing.T) {
 		task: "logs {\nmax_files = 1\nmax_file_size = 1\n}"}.file(t))
 	command(t, n, 0, "job", "run", work{id: "unlimited", copies: 1, image: image}.file(t))
 	says(t, command(t, n, 0, "alloc", "stats", "limited"), "KiB of 3")
-	limited, unlimited := becomes(t, n, "limited", state.ClientRunning), becomes(t, n, "unlimited", state.ClientRunning)
+	limited := becomes(t, n, "limited", state.ClientRunning)
+	unlimited := becomes(t, n, "unlimited", state.ClientRunning)
 	if err := n.KillAgent(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,9 @@ func TestDoctor(t *testing.T) {
 		t.Skip("needs nft")
 	}
 	h := form(t, testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec})
-	via, from, to := h.Nodes[0], h.Nodes[1], h.Nodes[2]
+	via := h.Nodes[0]
+	from := h.Nodes[1]
+	to := h.Nodes[2]
 	sh := func(script string) {
 		t.Helper()
 		if _, err := to.Run(t.Context(), "/bin/sh", "-ec", "PATH=$PATH:/usr/sbin; "+script); err != nil {

@@ -27,7 +27,9 @@ func agentLog(t *testing.T, n *testbed.Node) string {
 func TestDataDirectories(t *testing.T) {
 	t.Parallel()
 	h := form(t, testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec})
-	server, first, second := h.Nodes[0], h.Nodes[1], h.Nodes[2]
+	server := h.Nodes[0]
+	first := h.Nodes[1]
+	second := h.Nodes[2]
 	command(t, server, 0, "job", "run", work{id: "hello", copies: 6}.file(t))
 
 	t.Run("a second agent on one data directory is refused", func(t *testing.T) {
@@ -77,7 +79,8 @@ func TestDataDirectories(t *testing.T) {
 		if err := second.KillAgent(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		own, mine := filepath.Join(second.Dir, "data.own"), filepath.Join(second.Dir, "data")
+		own := filepath.Join(second.Dir, "data.own")
+		mine := filepath.Join(second.Dir, "data")
 		if err := os.Rename(mine, own); err != nil {
 			t.Fatal(err)
 		}

@@ -41,7 +41,8 @@ func (s *serving) ingress(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if met[r.Node] = true; len(met) < len(nodes) {
+			met[r.Node] = true
+			if len(met) < len(nodes) {
 				return fmt.Errorf("those of %d nodes have answered", len(met))
 			}
 			return nil
@@ -101,7 +102,8 @@ func (s *serving) streams(t *testing.T) {
 	count := 0
 	for events.Scan() {
 		if strings.HasPrefix(events.Text(), "data: event") {
-			if count++; count == 1 {
+			count++
+			if count == 1 {
 				first = time.Now()
 			}
 		}

@@ -40,7 +40,8 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	env.drover, env.hello = os.Getenv("DROVER_BIN"), os.Getenv("HELLO_BIN")
+	env.drover = os.Getenv("DROVER_BIN")
+	env.hello = os.Getenv("HELLO_BIN")
 	for path, pkg := range map[*string]string{&env.drover: "../cmd/drover", &env.hello: "../examples/hello"} {
 		if *path != "" || env.refusal != "" {
 			continue

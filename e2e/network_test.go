@@ -71,7 +71,8 @@ type pod struct {
 // TestNetwork: allocations have addresses of their own, and answer at their node's published ports.
 func TestNetwork(t *testing.T) {
 	o := testbed.Options{Servers: 1, Clients: 2, Driver: testbed.DriverExec, Config: localhost, Prepare: narrow}
-	job, image := fmt.Sprintf(webJob, "exec", "command", env.hello), ""
+	job := fmt.Sprintf(webJob, "exec", "command", env.hello)
+	image := ""
 	if testbed.OuterUID() == 0 {
 		image = helloImage(t)
 		o.Driver, job = testbed.DriverContainerd, fmt.Sprintf(webJob, "docker", "image", "file://"+image)
@@ -224,7 +225,8 @@ func (s *networked) rollout(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.refused(t, "many")
-	from, addr := s.pods[s.h.Nodes[1].Name].netns, service.Address+":80"
+	from := s.pods[s.h.Nodes[1].Name].netns
+	addr := service.Address + ":80"
 	got := steadily(t, 500, func() (string, error) {
 		r, err := ask(t.Context(), from, addr)
 		return r.Version, err

@@ -23,7 +23,8 @@ import (
 func TestPods(t *testing.T) {
 	o := testbed.Options{Servers: 1, Clients: 1, Driver: testbed.DriverExec,
 		Config: "network {\n  range     = \"10.128.0.0/10\"\n  transport = \"routed\"\n}\n"}
-	server, name := fmt.Sprintf("driver = \"exec\"\n config {\n command = %q\n }", env.hello), "127.0.0.1"
+	server := fmt.Sprintf("driver = \"exec\"\n config {\n command = %q\n }", env.hello)
+	name := "127.0.0.1"
 	if testbed.OuterUID() == 0 {
 		o.Driver = testbed.DriverContainerd
 		server = fmt.Sprintf("driver = \"docker\"\n config {\n image = %q\n }", "file://"+helloImage(t))

@@ -119,7 +119,9 @@ const dockerJob = `job "docker" {
 func (s *networked) dockerJob(t *testing.T) {
 	const check = "check {\n type = \"tcp\"\n interval = \"1s\"\n timeout = \"1s\"\n}"
 	pods := s.deploy(t, "docker", jobFile(t, fmt.Sprintf(dockerJob, s.image, env.hello, check)))
-	db, mixed, host := pods["db"], pods["mixed"], pods["host"]
+	db := pods["db"]
+	mixed := pods["mixed"]
+	host := pods["host"]
 	wantReply(t, mixed.netns, db.Address+":6379", db)
 	wantRefused(t, s.atNode(db, 6379))
 	wantReply(t, outside, s.atNode(host, 6380), host)
@@ -167,7 +169,8 @@ func (s *networked) composeProjects(t *testing.T) {
 			t.Errorf("the database publishes %+v", db.Ports)
 		}
 	}
-	public, local := projects["public"]["web"], projects["local"]["web"]
+	public := projects["public"]["web"]
+	local := projects["local"]["web"]
 	wantReply(t, outside, s.atNode(public, 8088), public)
 	wantReply(t, s.node(local.NodeName).Network(), "127.0.0.1:8089", local)
 	wantRefused(t, s.atNode(local, 8089))

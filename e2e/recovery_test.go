@@ -32,7 +32,8 @@ func newApart(t *testing.T, open bool) *apart {
 	s := &apart{web: work{id: "web", copies: 4}}
 	driver := testbed.DriverExec
 	if testbed.Inside() && testbed.OuterUID() == 0 {
-		s.web.image, driver = helloImage(t), testbed.DriverContainerd
+		s.web.image = helloImage(t)
+		driver = testbed.DriverContainerd
 	}
 	s.h = form(t, testbed.Options{Servers: 3, Clients: 2, Driver: driver, ServersOnly: true, Open: open})
 	s.servers, s.workers = s.h.Nodes[:3], s.h.Nodes[3:]
@@ -129,7 +130,9 @@ func settled(t *testing.T, ask *testbed.Node, job string, copies int) {
 // move: all servers stop, get other addresses and start again. The quorum forms by itself, and the nodes that ran on
 // find it.
 func (s *apart) move(t *testing.T) {
-	h, workers, servers := s.h, s.workers, s.servers
+	h := s.h
+	workers := s.workers
+	servers := s.servers
 	written(t, "members.json", func(text string) bool { return strings.Count(text, ":4648") == 5 }, servers...)
 	for _, n := range servers {
 		endAgent(t, n, syscall.SIGTERM)
@@ -292,7 +295,9 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	rolledOut(t, old[0], "web", "side")
 	before := started(old)
 	dir := t.TempDir()
-	first, second, third := filepath.Join(dir, "1.snap"), filepath.Join(dir, "2.snap"), filepath.Join(dir, "3.snap")
+	first := filepath.Join(dir, "1.snap")
+	second := filepath.Join(dir, "2.snap")
+	third := filepath.Join(dir, "3.snap")
 	command(t, old[0], 0, "operator", "snapshot", "save", first)
 	command(t, old[0], 0, "operator", "snapshot", "restore", first)
 	settled(t, old[0], "web", 3)

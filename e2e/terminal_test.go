@@ -59,7 +59,9 @@ func onTerminal(t *testing.T, n *testbed.Node, rows, columns uint16, args ...str
 		ended: make(chan struct{})}
 	x.resize(rows, columns)
 	x.before = x.settings()
-	x.cmd.Stdin, x.cmd.Stdout, x.cmd.Stderr = slave, slave, slave
+	x.cmd.Stdin = slave
+	x.cmd.Stdout = slave
+	x.cmd.Stderr = slave
 	x.cmd.Env = slices.Concat(os.Environ(), n.Env(), []string{"TERM=xterm", "NO_COLOR=1"})
 	x.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	if err := x.cmd.Start(); err != nil {

@@ -156,7 +156,8 @@ func TestUninstallSparesAnotherAgentAndDevAgentCleansUp(t *testing.T) {
 	data := m.data
 	m.data = filepath.Join(m.Dir, "unused")
 	out, err := m.uninstall(t, "--yes", "--force")
-	if says(t, out, "Keeping other agent "+data); err != nil || strings.Contains(out, "drover0") {
+	says(t, out, "Keeping other agent "+data)
+	if err != nil || strings.Contains(out, "drover0") {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	eventually(t, 10*time.Second, "the job still responds", answers("hello", 1, m.Node, nil))

@@ -95,14 +95,20 @@ func (g *Gossip) memberlistConfig() (*memberlist.Config, error) {
 	mc := memberlist.DefaultLANConfig()
 	mc.Name = g.cfg.Name
 	mc.BindAddr, mc.BindPort = g.cfg.BindAddr, g.cfg.BindPort
-	mc.AdvertiseAddr, mc.AdvertisePort = g.cfg.AdvertiseAddr, g.cfg.AdvertisePort
+	mc.AdvertiseAddr = g.cfg.AdvertiseAddr
+	mc.AdvertisePort = g.cfg.AdvertisePort
 	d := delegate{g.session, g.cfg.Panics}
-	mc.Delegate, mc.Events, mc.Alive, mc.Merge, mc.Conflict = d, d, d, d, d
+	mc.Delegate = d
+	mc.Events = d
+	mc.Alive = d
+	mc.Merge = d
+	mc.Conflict = d
 	var err error
 	if mc.Keyring, err = g.cfg.Keys.ring(); err != nil {
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
-	mc.GossipVerifyOutgoing, mc.GossipVerifyIncoming = !g.cfg.Keys.SpeakClear, !g.cfg.Keys.HearClear
+	mc.GossipVerifyOutgoing = !g.cfg.Keys.SpeakClear
+	mc.GossipVerifyIncoming = !g.cfg.Keys.HearClear
 	mc.DeadNodeReclaimTime = reclaimAfter
 	mc.RetransmitMult = retransmit
 	mc.Logger = log.New(&memberlistLog{log: g.log}, "", 0)

@@ -336,8 +336,10 @@ func TestOtherClusterIsRefused(t *testing.T) {
 			cfg.Tags.ClusterID = cluster
 			return h.open(cfg)
 		}
-		a1, a2 := open("a1", "10.0.0.1", "red"), open("a2", "10.0.0.2", "red")
-		b1, b2 := open("b1", "10.0.1.1", "blue"), open("b2", "10.0.1.2", "blue")
+		a1 := open("a1", "10.0.0.1", "red")
+		a2 := open("a2", "10.0.0.2", "red")
+		b1 := open("b1", "10.0.1.1", "blue")
+		b2 := open("b2", "10.0.1.2", "blue")
 		if err := errors.Join(h.join(a2, a1.Addr()), h.join(b2, b1.Addr())); err != nil {
 			t.Fatal(err)
 		}
@@ -374,7 +376,8 @@ func TestEncryptKeys(t *testing.T) {
 			return h.open(cfg)
 		}
 		key := bytes.Repeat([]byte{7}, 32)
-		a, b := open("a", "10.0.0.1", key), open("b", "10.0.0.2", key)
+		a := open("a", "10.0.0.1", key)
+		b := open("b", "10.0.0.2", key)
 		other := open("c", "10.0.0.3", bytes.Repeat([]byte{8}, 16))
 		none := open("d", "10.0.0.4", nil)
 		if err := h.join(b, a.Addr()); err != nil {
@@ -477,7 +480,8 @@ func TestJoinNobody(t *testing.T) {
 func TestOnlyTheDeadAreForgotten(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		h := newTestPool(t)
-		a, b := h.open(h.config("a", "10.0.0.1")), h.open(h.config("b", "10.0.0.2"))
+		a := h.open(h.config("a", "10.0.0.1"))
+		b := h.open(h.config("b", "10.0.0.2"))
 		if _, err := b.Join(t.Context(), []string{"10.0.0.1:7946"}); err != nil {
 			t.Fatal(err)
 		}

@@ -62,7 +62,7 @@ func (g *Gossip) SetKeys(keys Keys) error {
 		g.cfg.Keys = keys
 		return exchange(g.ring, keys.List)
 	}
-	if !g.down && len(now.List)+len(keys.List) == 0 {
+	if !g.down && len(now.List) == 0 && len(keys.List) == 0 {
 		return nil
 	}
 	g.cfg.Keys = keys

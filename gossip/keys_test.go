@@ -14,7 +14,8 @@ func TestKeysTurn(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		h := joined(t, 5)
 		began := time.Now()
-		a, b := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
+		a := bytes.Repeat([]byte{1}, 32)
+		b := bytes.Repeat([]byte{2}, 32)
 		for i, keys := range []Keys{
 			{List: [][]byte{a}, SpeakClear: true, HearClear: true},
 			{List: [][]byte{a}, HearClear: true},

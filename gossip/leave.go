@@ -62,7 +62,9 @@ func (t *table) MergeRemoteState(b []byte, _ bool) {
 	defer t.mu.Unlock()
 	for id, m := range t.members {
 		if left[m.instance] && m.Status != Left {
-			m.Left, m.Status, m.Since = true, Left, time.Now()
+			m.Left = true
+			m.Status = Left
+			m.Since = time.Now()
 			t.members[id] = m
 			t.mark()
 		}

@@ -101,7 +101,8 @@ func checkJSON(src []byte) int {
 		case '"':
 			i = endOfString(src, i)
 		case '{', '[':
-			if depth++; depth > MaxNesting {
+			depth++
+			if depth > MaxNesting {
 				return i
 			}
 		case '}', ']':

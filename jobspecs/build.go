@@ -84,7 +84,8 @@ func (b *builder) object(n *node, at spot) map[string]any {
 			}
 		}
 		if a.bad {
-			b.gaps[at], b.gaps[here] = max(b.gaps[at], partGap), partGap
+			b.gaps[at] = max(b.gaps[at], partGap)
+			b.gaps[here] = partGap
 			if a.keys == nil { // a block has its other keys
 				b.gaps[here] = fullGap
 				continue

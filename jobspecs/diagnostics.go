@@ -111,7 +111,8 @@ func (c *collector) error(at hcl.Range, detail, format string, args ...any) {
 
 // also adds an error even where another one is known for the same place.
 func (c *collector) also(at hcl.Range, format string, args ...any) {
-	message, where := fmt.Sprintf(format, args...), c.located(at)
+	message := fmt.Sprintf(format, args...)
+	where := c.located(at)
 	if !slices.ContainsFunc(c.list, func(d Diagnostic) bool {
 		return d.Message == message && d.File == where.Filename && d.Line == where.Start.Line &&
 			d.Column == where.Start.Column
@@ -136,7 +137,8 @@ func (c *collector) hcl(ds hcl.Diagnostics, fallback hcl.Range) {
 		}
 		message, detail := lowerFirst(d.Summary), d.Detail
 		if call, ok := hcl.DiagnosticExtra[hclsyntax.FunctionCallDiagExtra](d); ok && call.FunctionCallError() != nil {
-			message, detail = callError(call.CalledFunctionName(), call.FunctionCallError()), ""
+			message = callError(call.CalledFunctionName(), call.FunctionCallError())
+			detail = ""
 		}
 		c.add(Error, at, message, detail)
 	}
@@ -165,7 +167,8 @@ func (c *collector) located(at hcl.Range) hcl.Range {
 	src := c.files[at.Filename]
 	for _, e := range slices.Backward(c.escaped) {
 		if e.at.Filename == at.Filename && e.from <= at.Start.Byte {
-			at.Start.Line, at.Start.Column = e.at.Start.Line, e.at.Start.Column
+			at.Start.Line = e.at.Start.Line
+			at.Start.Column = e.at.Start.Column
 			return at
 		}
 	}

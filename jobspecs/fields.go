@@ -120,11 +120,14 @@ func parseField(line string) (Field, error) {
 func (f *Field) parseType(s string) error {
 	s, f.Required = strings.CutSuffix(s, "!")
 	if name, rest, ok := strings.Cut(s, "{"); ok {
-		f.Type, f.LabelKey, f.ByLabel = Type(name), strings.TrimSuffix(rest, "}"), true
+		f.Type = Type(name)
+		f.LabelKey = strings.TrimSuffix(rest, "}")
+		f.ByLabel = true
 		return nil
 	}
 	if name, rest, ok := strings.Cut(s, "("); ok {
-		f.Type, f.LabelKey = Type(name), strings.TrimSuffix(rest, ")")
+		f.Type = Type(name)
+		f.LabelKey = strings.TrimSuffix(rest, ")")
 		if f.LabelKey == "list" {
 			f.List, f.LabelKey = true, ""
 		}
@@ -141,7 +144,8 @@ func (f *Field) parseType(s string) error {
 	rest = strings.TrimSuffix(rest, "]")
 	if f.Type == TypeString {
 		words, later, _ := strings.Cut(rest, " / ")
-		f.Words, f.Later = strings.Fields(words), strings.Fields(later)
+		f.Words = strings.Fields(words)
+		f.Later = strings.Fields(later)
 		return nil
 	}
 	low, high, _ := strings.Cut(rest, "..")

@@ -161,7 +161,8 @@ func (d disk) list(dir, pattern string) ([]string, error) {
 	var names []string
 	looked := 0
 	err = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
-		if looked++; looked > maxFiles {
+		looked++
+		if looked > maxFiles {
 			return fmt.Errorf("there are more than %d files below %s", maxFiles, root)
 		}
 		if err != nil || e.IsDir() {

@@ -85,7 +85,8 @@ func guardFormat(args []cty.Value) error {
 			digits = 0
 			continue
 		}
-		if digits++; digits > 3 && ofVerb(s[:i+1]) {
+		digits++
+		if digits > 3 && ofVerb(s[:i+1]) {
 			return fmt.Errorf("a width or precision may be at most %d", MaxFormatWidth)
 		}
 	}
@@ -156,7 +157,9 @@ func guardReplace(args []cty.Value) error {
 }
 
 func guardRegexReplace(args []cty.Value) error {
-	s, pattern, with := args[0].AsString(), args[1].AsString(), args[2].AsString()
+	s := args[0].AsString()
+	pattern := args[1].AsString()
+	with := args[2].AsString()
 	if err := checkPattern(pattern); err != nil {
 		return err
 	}

@@ -133,7 +133,8 @@ func (ev *evaluator) given(d *declaration, g *given) (cty.Value, bool) {
 	tokens, _ := hclsyntax.LexExpression([]byte(g.text), name, start)
 	at, message := checkHCL(tokens)
 	if len(g.text) > MaxSource {
-		at, message = g.at, fmt.Sprintf("the value has more than %d bytes", MaxSource)
+		at = g.at
+		message = fmt.Sprintf("the value has more than %d bytes", MaxSource)
 	}
 	if message != "" {
 		ev.errorf(at, "%s", message)

@@ -177,7 +177,8 @@ func (t *jsonText) inside(v *jsonValue) bool {
 		if !ok {
 			return false
 		}
-		if m.value = e; v.kind == '{' {
+		m.value = e
+		if v.kind == '{' {
 			v.members = append(v.members, m)
 		} else {
 			v.list = append(v.list, e)

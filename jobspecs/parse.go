@@ -228,7 +228,8 @@ func (c *collector) file(body *hclsyntax.Body, source hcltext.File) fileParts {
 func (c *collector) isOther(body *hclsyntax.Body, source hcltext.File) bool {
 	what := hcltext.KindOf(body)
 	if len(body.Blocks) == 0 && len(body.Attributes) > 0 && what == "" {
-		what, source.Help = "a file of variables", "Pass it with -var-file, beside a job file."
+		what = "a file of variables"
+		source.Help = "Pass it with -var-file, beside a job file."
 	}
 	if what == "" || what == hcltext.JobFile {
 		return false

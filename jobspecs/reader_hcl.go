@@ -91,7 +91,8 @@ func (r *hclReader) set(n *node, f *Field, expr hclsyntax.Expression, ctx *hcl.E
 
 // child reads one block within n.
 func (r *hclReader) child(n *node, b *hclsyntax.Block, ctx *hcl.EvalContext) {
-	if r.blocks++; r.blocks > MaxBlocks {
+	r.blocks++
+	if r.blocks > MaxBlocks {
 		if r.blocks == MaxBlocks+1 {
 			r.errorf(b.TypeRange, "the job has more than %d blocks", MaxBlocks)
 		}
@@ -212,7 +213,8 @@ func (r *hclReader) free(f *Field, body *hclsyntax.Body, ctx *hcl.EvalContext) (
 
 func (r *hclReader) freeBlock(f *Field, m map[string]any, body *hclsyntax.Body, b *hclsyntax.Block,
 	ctx *hcl.EvalContext) bool {
-	if r.blocks++; r.blocks > MaxBlocks {
+	r.blocks++
+	if r.blocks > MaxBlocks {
 		if r.blocks == MaxBlocks+1 {
 			r.errorf(b.TypeRange, "the job has more than %d blocks", MaxBlocks)
 		}

@@ -58,7 +58,8 @@ func (r *hclJSON) body(s *schema, v *jsonValue) *hclsyntax.Body {
 	body := &hclsyntax.Body{Attributes: hclsyntax.Attributes{}, SrcRange: at, EndRange: at}
 	for _, m := range v.members {
 		at := r.place(m.nameAt)
-		header, inner := hclsyntax.Block{Type: m.name, TypeRange: at, OpenBraceRange: at}, s.blocks[m.name]
+		header := hclsyntax.Block{Type: m.name, TypeRange: at, OpenBraceRange: at}
+		inner := s.blocks[m.name]
 		switch {
 		case m.name == "//" || inner != nil && m.value.null(): // a comment, or nothing
 		case inner != nil:
@@ -75,7 +76,8 @@ func (r *hclJSON) body(s *schema, v *jsonValue) *hclsyntax.Body {
 
 // dynamicOf is what a dynamic block holds that makes blocks of a schema.
 func dynamicOf(made *schema) *schema {
-	d, content := newSchema(Field{Path: "dynamic"}), newSchema(Field{Path: "content", Type: TypeBlock})
+	d := newSchema(Field{Path: "dynamic"})
+	content := newSchema(Field{Path: "content", Type: TypeBlock})
 	if made != nil {
 		content.attrs, content.blocks = made.attrs, made.blocks
 	}
@@ -157,7 +159,8 @@ func (r *hclJSON) parse(text string, at hcl.Range,
 	parse func([]byte, string, hcl.Pos) (hclsyntax.Expression, hcl.Diagnostics)) hclsyntax.Expression {
 	at = r.place(at)
 	start := at.Start
-	if start.Byte++; string(r.src[start.Byte:at.End.Byte-1]) != text {
+	start.Byte++
+	if string(r.src[start.Byte:at.End.Byte-1]) != text {
 		// It has escapes. Its plain text goes behind the file's, so that there is something at every place in it.
 		start.Byte = len(r.files[r.name])
 		r.escaped = append(r.escaped, escapedText{start.Byte, at})

@@ -221,7 +221,7 @@ func blockSaysNothing(s *schema, v *jsonValue) bool {
 // isZero reports whether a value is null, false, 0, "", [] or {}.
 func isZero(v *jsonValue) bool {
 	if v.kind != 0 {
-		return len(v.members)+len(v.list) == 0
+		return len(v.members) == 0 && len(v.list) == 0
 	}
 	return zero(v.plain)
 }

@@ -86,7 +86,10 @@ func updateOf(t *rapid.T, parallel int) (state.UpdateStrategy, state.MigrateStra
 	}
 	if parallel > 0 && rapid.Bool().Draw(t, "canary") {
 		surge := rapid.IntRange(0, 2).Draw(t, "surge")
-		u.Canary, u.AutoPromote, u.AutoRevert, u.MaxSurge = 1, true, true, &surge
+		u.Canary = 1
+		u.AutoPromote = true
+		u.AutoRevert = true
+		u.MaxSurge = &surge
 	}
 	return u, state.MigrateStrategy{MaxParallel: 2, HealthCheck: "checks", HealthyDeadline: time.Minute}
 }

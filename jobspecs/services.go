@@ -55,7 +55,8 @@ func (c *collector) service(s, job *node, group, task string) {
 		}
 		if k.str("name") == "" {
 			name := fmt.Sprintf("service: %q check", s.str("name"))
-			if seen[name]++; seen[name] > 1 {
+			seen[name]++
+			if seen[name] > 1 {
 				name = fmt.Sprintf("%s %d", name, seen[name])
 			}
 			k.attrs["name"] = attr{value: name, at: k.at}
@@ -117,13 +118,15 @@ func (c *collector) connect(s *node, names *strings.Replacer) {
 	if connect == nil {
 		return
 	}
-	sidecar, upstreams := connect.kid("sidecar_service"), []*node(nil)
+	sidecar := connect.kid("sidecar_service")
+	upstreams := []*node(nil)
 	if sidecar != nil && sidecar.kid("proxy") != nil {
 		upstreams = sidecar.kid("proxy").all("upstreams")
 	}
 	for _, u := range upstreams {
 		c.required(u)
-		if name := u.attrs["destination_name"]; u.str("destination_name") != "" {
+		name := u.attrs["destination_name"]
+		if u.str("destination_name") != "" {
 			name.value = names.Replace(u.str("destination_name"))
 			u.attrs["destination_name"] = name
 		}

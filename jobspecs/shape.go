@@ -20,7 +20,8 @@ func (c *collector) shape(job *node) {
 	if !job.has("id") {
 		job.attrs["id"] = attr{value: job.label, at: job.at}
 	}
-	if id := job.attrs["id"]; c.byHand && strings.Contains(job.str("id"), "${") {
+	id := job.attrs["id"]
+	if c.byHand && strings.Contains(job.str("id"), "${") {
 		c.errorf(id.at, "the job's ID must be known while the file is read, as a variable of the file is: ${var.NAME}")
 	}
 	if a := job.attrs["name"]; !job.has("name") || a.value == "" && !a.bad {
@@ -50,7 +51,8 @@ func (c *collector) shape(job *node) {
 	c.services(job, groups)
 	// groups have it now
 	job.kids = slices.DeleteFunc(job.kids, func(k *node) bool { return handsDown(k, job.blocks["group"]) })
-	system, batch := job.str("type") == state.JobTypeSystem, state.RunsToEnd(job.str("type"))
+	system := job.str("type") == state.JobTypeSystem
+	batch := state.RunsToEnd(job.str("type"))
 	for _, g := range groups {
 		adjustReschedule(g.kid("reschedule"), batch)
 		if !batch {

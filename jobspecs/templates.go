@@ -34,7 +34,8 @@ func (c *collector) templates(task *node) {
 			c.also(c.within(data.at, p.Line, p.Word), "line %d of the template: %s", p.Line, p.Message)
 		}
 		for _, m := range nodeValue.FindAllStringSubmatchIndex(text, MaxDiagnostics) {
-			name, line := text[m[2]:m[3]], 1+strings.Count(text[:m[0]], "\n")
+			name := text[m[2]:m[3]]
+			line := 1 + strings.Count(text[:m[0]], "\n")
 			c.warnf(c.within(data.at, line, name),
 				"${%s} is left as it is in a template; write {{ env \"%s\" }} for its value", name, name)
 		}
@@ -48,7 +49,8 @@ func (c *collector) within(at hcl.Range, line int, word string) hcl.Range {
 	if at.End.Byte > len(src) || at.Start.Byte > at.End.Byte {
 		return at
 	}
-	from, written := at.Start.Byte, src[at.Start.Byte:at.End.Byte]
+	from := at.Start.Byte
+	written := src[at.Start.Byte:at.End.Byte]
 	if bytes.HasPrefix(written, []byte("<<")) { // its first line is the one after
 		for range line {
 			next := bytes.IndexByte(written, '\n') + 1

@@ -69,7 +69,9 @@ func answered(attributes []byte) bool {
 // socketsAt asks for the TCP sockets of a family at a port of their own: inet_diag_req_v2.
 func socketsAt(family byte, port int) []byte {
 	q := make([]byte, 56)
-	q[0], q[1], q[2] = family, unix.IPPROTO_TCP, 1<<(inetDiagInfo-1)
+	q[0] = family
+	q[1] = unix.IPPROTO_TCP
+	q[2] = 1 << (inetDiagInfo - 1)
 	binary.NativeEndian.PutUint32(q[4:], 1<<tcpListen|1<<tcpEstablished)
 	binary.BigEndian.PutUint16(q[8:], uint16(port))
 	return q

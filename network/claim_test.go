@@ -74,7 +74,9 @@ func TestOwnRoutesAreNotForeign(t *testing.T) {
 				t.Errorf("before %v: a new cluster takes %s, want the default range", c, got)
 			}
 			cfg := m.cfg
-			cfg.Range, cfg.Number, cfg.Routed = netip.MustParsePrefix(c.pods), c.number, c.routed
+			cfg.Range = netip.MustParsePrefix(c.pods)
+			cfg.Number = c.number
+			cfg.Routed = c.routed
 			if err := m.Close(); err != nil {
 				return err
 			}
@@ -108,15 +110,19 @@ func TestRunningPodsKeepTheirNetworkDespiteAConflict(t *testing.T) {
 	if err != nil {
 		t.Fatal(errors.Join(err, netlink.RouteDel(vpn)))
 	}
-	n.kernel, n.host, n.claim = again.kernel, again.host, again.claim
+	n.kernel = again.kernel
+	n.host = again.host
+	n.claim = again.claim
 	greet(t, again, cfg.Pods[0], cfg.Pods[1])
-	if again.inspect(t.Context()); !strings.Contains(again.Condition().Fault, "10.100.0.0/24") {
+	again.inspect(t.Context())
+	if !strings.Contains(again.Condition().Fault, "10.100.0.0/24") {
 		t.Errorf("the condition is %+v, want the conflict", again.Condition())
 	}
 	if err := netlink.RouteDel(vpn); err != nil {
 		t.Fatal(err)
 	}
-	if again.inspect(t.Context()); again.Condition().Fault != "" {
+	again.inspect(t.Context())
+	if again.Condition().Fault != "" {
 		t.Errorf("without the route the condition is %+v", again.Condition())
 	}
 }

@@ -126,7 +126,9 @@ type difference struct {
 
 func (d *difference) replace(set string, gone, new nft.Element) {
 	if d.gone == nil {
-		d.gone, d.new, d.changed = map[string][]nft.Element{}, map[string][]nft.Element{}, map[hostPort]bool{}
+		d.gone = map[string][]nft.Element{}
+		d.new = map[string][]nft.Element{}
+		d.changed = map[hostPort]bool{}
 	}
 	if gone.Key != nil {
 		d.gone[set] = append(d.gone[set], gone)
@@ -304,7 +306,8 @@ func (h *held) take(set string, e nft.Element) {
 		s.pick, _ = pickOf(e.Chain)
 		h.services[hostPortOf(e.Key)] = s
 	case "slots":
-		s, i := h.services[hostPortOf(e.Key)], int(binary.NativeEndian.Uint32(e.Key[8:]))
+		s := h.services[hostPortOf(e.Key)]
+		i := int(binary.NativeEndian.Uint32(e.Key[8:]))
 		if i >= len(s.slots) {
 			s.slots = append(s.slots, make([]hostPort, i+1-len(s.slots))...)
 		}

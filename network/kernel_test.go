@@ -77,7 +77,8 @@ func TestRules(t *testing.T) {
 	if unknown, err := k.read(); err != nil || len(unknown) > 0 {
 		t.Fatalf("read the loaded rules: %v, unknown chains %v", err, unknown)
 	}
-	if k.have.picks = wrote.picks; !reflect.DeepEqual(*k.have, wrote) {
+	k.have.picks = wrote.picks
+	if !reflect.DeepEqual(*k.have, wrote) {
 		t.Errorf("loaded again, the kernel has %v instead of %v", *k.have, wrote)
 	}
 

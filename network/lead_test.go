@@ -180,7 +180,8 @@ func TestServiceAnswersEverybody(t *testing.T) {
 // A UDP client that goes on from one socket meets another pod as soon as its own is out, the last one too.
 func TestUDPClientsMoveOn(t *testing.T) {
 	n := open(t, testConfig(t))
-	a, b := serve(t, n, Pod{AllocID: "a", Slot: 1}), serve(t, n, Pod{AllocID: "b", Slot: 2})
+	a := serve(t, n, Pod{AllocID: "a", Slot: 1})
+	b := serve(t, n, Pod{AllocID: "b", Slot: 2})
 	if err := n.AddPod(t.Context(), Pod{AllocID: "client", Slot: 9}); err != nil {
 		t.Fatal(err)
 	}
@@ -286,7 +287,8 @@ func outside(t *testing.T, n *Network) (netnsPath string) {
 		PeerNamespace: netlink.NsFd(int(ns))}); err != nil {
 		t.Fatal(err)
 	}
-	here, eth := link(n.host, "outside", "10.9.9.1/24"), link(inside, "eth0", "10.9.9.9/24")
+	here := link(n.host, "outside", "10.9.9.1/24")
+	eth := link(inside, "eth0", "10.9.9.9/24")
 	if err := errors.Join(carries(t.Context(), n.host, here), carries(t.Context(), inside, eth)); err != nil {
 		t.Fatal(err)
 	}
@@ -406,7 +408,9 @@ func TestConnectionsLiveOn(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			n.kernel, n.host, n.claim = again.kernel, again.host, again.claim
+			n.kernel = again.kernel
+			n.host = again.host
+			n.claim = again.claim
 		}},
 		{"the rules are flushed", func() {
 			if err := n.kernel.conn.Commit(table.Delete()); err != nil {

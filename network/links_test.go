@@ -217,7 +217,8 @@ func TestNodesTogether(t *testing.T) {
 	ask(last.ns, web, "pod3 172.31.0.3")
 
 	// A client beside the nodes meets the same pod through whichever it goes.
-	service.Sticky, service.TCP = true, []state.NetPort{{Port: 5432, Listen: 80}}
+	service.Sticky = true
+	service.TCP = []state.NetPort{{Port: 5432, Listen: 80}}
 	for _, m := range nodes[:2] {
 		service.Endpoints = append(service.Endpoints, state.Endpoint{Node: m.cfg.Number, Slot: 5, Listen: 80, Port: 80})
 	}
@@ -287,7 +288,9 @@ func TestTransportChanges(t *testing.T) {
 		if err != nil {
 			t.Fatalf("routed %t: %v", routed, err)
 		}
-		n.kernel, n.host, n.claim = again.kernel, again.host, again.claim
+		n.kernel = again.kernel
+		n.host = again.host
+		n.claim = again.claim
 		if _, err := netlink.LinkByName(overlayLink); (err != nil) != routed {
 			t.Errorf("routed %t, and the link to other nodes says %v", routed, err)
 		}

@@ -260,7 +260,9 @@ func (n *Network) settle() (err error) {
 	if !slices.Equal(busy, n.busy) && n.cfg.Busy != nil {
 		n.cfg.Busy()
 	}
-	n.opened, n.listeners, n.busy = w.opened, listeners, busy
+	n.opened = w.opened
+	n.listeners = listeners
+	n.busy = busy
 	return nil
 }
 

@@ -81,7 +81,8 @@ func dump(kind int, each func([]byte), request ...nl.NetlinkRequestData) error {
 }
 
 func parseLink(m []byte) (name string, l linkState) {
-	head, attrs := nl.DeserializeIfInfomsg(m), m[unix.SizeofIfInfomsg:]
+	head := nl.DeserializeIfInfomsg(m)
+	attrs := m[unix.SizeofIfInfomsg:]
 	conf := attribute(attribute(attribute(attrs, unix.IFLA_AF_SPEC), unix.AF_INET), unix.IFLA_INET_CONF)
 	on := func(i int) bool { return len(conf) >= 4*i+4 && uint32Of(conf[4*i:]) != 0 }
 	return string(bytes.TrimRight(attribute(attrs, unix.IFLA_IFNAME), "\x00")), linkState{
@@ -113,7 +114,9 @@ func (o *observed) addRoute(cfg Config, ends []netip.Prefix, own map[int]bool, m
 }
 
 func (o *observed) addNeighbor(m []byte) {
-	link, state, attrs := int(uint32Of(m[4:])), binary.NativeEndian.Uint16(m[8:]), m[unix.SizeofNdMsg:]
+	link := int(uint32Of(m[4:]))
+	state := binary.NativeEndian.Uint16(m[8:])
+	attrs := m[unix.SizeofNdMsg:]
 	addr := addrOf(attribute(attrs, unix.NDA_DST))
 	if state&unix.NUD_PERMANENT != 0 && bytes.Equal(attribute(attrs, unix.NDA_LLADDR), podMAC(addr)) {
 		o.neighbors[neighborKey{link, addr}] = true

@@ -33,7 +33,8 @@ func TestPathDropsLargePackets(t *testing.T) {
 	}{{"overlay", 1364, 1368}, {"routed", 1400, 1404}, {"encrypted", 1328, 1344}} {
 		t.Run(c.name, func(t *testing.T) {
 			all := lanOf(t, c.name == "routed", 1500, 1500)
-			m, port := all[0], &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "port2"}}
+			m := all[0]
+			port := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "port2"}}
 			if c.name == "encrypted" {
 				encrypt(t, all)
 			}

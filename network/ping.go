@@ -66,7 +66,8 @@ func (p *pinger) pair(size int) (large, small bool) {
 		if reply, err = p.receive(); reply == nil {
 			continue
 		}
-		if p.answered[echoHeaders+len(reply.Data)] = true; reply.Seq == p.seq {
+		p.answered[echoHeaders+len(reply.Data)] = true
+		if reply.Seq == p.seq {
 			small = true
 			err = p.conn.SetReadDeadline(time.Now().Add(minReorder + time.Since(began)))
 		}

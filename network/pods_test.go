@@ -106,7 +106,8 @@ func greet(t *testing.T, n *Network, server, client Pod) (seen string) {
 
 func TestPodsOfANodeReachEachOther(t *testing.T) {
 	n := open(t, testConfig(t))
-	web, client := Pod{AllocID: "web", Slot: 1}, Pod{AllocID: "client", Slot: 510}
+	web := Pod{AllocID: "web", Slot: 1}
+	client := Pod{AllocID: "client", Slot: 510}
 	for _, p := range []Pod{web, client, web} { // again is no error
 		if err := n.AddPod(t.Context(), p); err != nil {
 			t.Fatal(err)

@@ -56,7 +56,8 @@ func TestPolicy(t *testing.T) {
 		for _, open := range []bool{false, true} {
 			p, want := db, c.want
 			if open {
-				p.Callers, want = &state.Callers{Services: db.Callers.Services, Outside: true}, c.opened
+				p.Callers = &state.Callers{Services: db.Callers.Services, Outside: true}
+				want = c.opened
 			}
 			here.in(t, func() error { return here.AddPod(t.Context(), p) })
 			within(t, c.from, func() error {

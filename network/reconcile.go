@@ -61,7 +61,8 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	if err := errors.Join(err, n.reconcileRules()); err != nil && c.Fault == "" {
 		c.Fault, c.Down = oneLine(err), n.rulesMissing()
 	}
-	if n.failures++; c.Fault == "" {
+	n.failures++
+	if c.Fault == "" {
 		n.failures = 0
 	} else if n.failures < failuresToReport || ctx.Err() != nil {
 		return next
@@ -85,7 +86,8 @@ func (n *Network) repairDrifts(ctx context.Context, found []drift) (c Condition)
 			repaired = append(repaired, d.what)
 			continue
 		}
-		if broken = append(broken, d.what); first == nil {
+		broken = append(broken, d.what)
+		if first == nil {
 			first = err
 		}
 	}
@@ -101,7 +103,8 @@ func (n *Network) repairDrifts(ctx context.Context, found []drift) (c Condition)
 	// Traffic is withdrawn only for what is seen to be broken: a repair may have failed after its essential step.
 	if o, err := observe(n.cfg, len(n.ways)); err == nil {
 		for _, d := range n.drifts(o) {
-			if c.Down = c.Down || d.vital; d.slot > 0 {
+			c.Down = c.Down || d.vital
+			if d.slot > 0 {
 				c.Unreachable = append(c.Unreachable, d.slot)
 			}
 		}

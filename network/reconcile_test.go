@@ -161,7 +161,8 @@ func TestWhatCannotBeRestoredIsReported(t *testing.T) {
 		other, err = net.ListenPacket("udp4", fmt.Sprint(":", overlayPort))
 		return err
 	})
-	if first.inspections(t, 1); first.Condition().Fault != "" {
+	first.inspections(t, 1)
+	if first.Condition().Fault != "" {
 		t.Errorf("a single failure is reported: %+v", first.Condition())
 	}
 	first.inspections(t, failuresToReport)
@@ -171,7 +172,8 @@ func TestWhatCannotBeRestoredIsReported(t *testing.T) {
 	if err := other.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if first.inspections(t, 1); first.Condition().Fault != "" || first.Condition().Down {
+	first.inspections(t, 1)
+	if first.Condition().Fault != "" || first.Condition().Down {
 		t.Errorf("once the port is free, the condition is %+v", first.Condition())
 	}
 	expectTraffic(t, "once the port is free", first, second)
@@ -184,7 +186,8 @@ func TestWhatCannotBeRestoredIsReported(t *testing.T) {
 		t.Errorf("while the name of the pod's link is taken, the condition is %+v", c)
 	}
 	inPod.shell(t, "ip link del eth0")
-	if first.inspections(t, 1); len(first.Condition().Unreachable) > 0 {
+	first.inspections(t, 1)
+	if len(first.Condition().Unreachable) > 0 {
 		t.Errorf("once the name is free, the condition is %+v", first.Condition())
 	}
 	expectTraffic(t, "once the name is free", first, second)
@@ -195,7 +198,8 @@ func TestRunRestoresALink(t *testing.T) {
 	events := make(chan string, 16)
 	cfg.Event = func(_, message string) { events <- message }
 	n := open(t, cfg)
-	web, client := Pod{AllocID: "web", Slot: 1}, Pod{AllocID: "client", Slot: 2}
+	web := Pod{AllocID: "web", Slot: 1}
+	client := Pod{AllocID: "client", Slot: 2}
 	if err := errors.Join(n.AddPod(t.Context(), web), n.AddPod(t.Context(), client)); err != nil {
 		t.Fatal(err)
 	}

@@ -44,14 +44,18 @@ func sets() []nft.Set {
 // chains are the fixed rules, the same for any number of services and pods. The kernel cannot change a chain's hook or
 // priority: a chain that needs others needs another name.
 func (c Config) chains() []ruled {
-	own, self := state.PodPrefix(c.Range, c.Number), state.PodAddr(c.Range, c.Number, 0)
+	own := state.PodPrefix(c.Range, c.Number)
+	self := state.PodAddr(c.Range, c.Number, 0)
 	loopback := netip.MustParsePrefix("127.0.0.0/8")
-	tcp, udp := nft.Protocol(unix.IPPROTO_TCP), nft.Protocol(unix.IPPROTO_UDP)
+	tcp := nft.Protocol(unix.IPPROTO_TCP)
+	udp := nft.Protocol(unix.IPPROTO_UDP)
 	ping := nft.Join(nft.Protocol(unix.IPPROTO_ICMP), nft.In(nft.Source, c.Range))
-	overlay, sealed := nft.Join(udp, nft.To(overlayPort)), nft.Join(udp, nft.To(sealedPort))
+	overlay := nft.Join(udp, nft.To(overlayPort))
+	sealed := nft.Join(udp, nft.To(sealedPort))
 	// Questions for names and their answers need no memory of a connection: what there is none of cannot be full.
 	resolver := netip.PrefixFrom(netip.MustParseAddr(state.ResolverAddr), 32)
-	ask, answer := nft.In(nft.Destination, resolver), nft.In(nft.Source, resolver)
+	ask := nft.In(nft.Destination, resolver)
+	answer := nft.In(nft.Source, resolver)
 
 	// What has an address of the range and is nobody's is routed to lo: services that nothing answers for, pods that
 	// are gone. Callers hear of it at once.
@@ -112,7 +116,8 @@ func (c Config) chains() []ruled {
 // leave translates source addresses. Answers must come back the way that the packets went: to a pod that asks itself,
 // to the node's loopback, and from pods of other nodes to who is no pod. Elsewhere pods see who is asking.
 func (c Config) leave() []nft.Rule {
-	own, self := state.PodPrefix(c.Range, c.Number), state.PodAddr(c.Range, c.Number, 0)
+	own := state.PodPrefix(c.Range, c.Number)
+	self := state.PodAddr(c.Range, c.Number, 0)
 	loopback := netip.MustParsePrefix("127.0.0.0/8")
 	toOthers := nft.Join(nft.NotIn(nft.Source, c.Range), nft.In(nft.Destination, c.Range),
 		nft.NotIn(nft.Destination, own))
@@ -143,7 +148,8 @@ func (c Config) confineIncoming() []nft.Rule {
 	if !c.confined() {
 		return nil
 	}
-	own, services := state.PodPrefix(c.Range, c.Number), netip.PrefixFrom(state.ServiceAddr(c.Range, 0), 16)
+	own := state.PodPrefix(c.Range, c.Number)
+	services := netip.PrefixFrom(state.ServiceAddr(c.Range, 0), 16)
 	outside := nft.Join(nft.In(nft.Source, c.Range), nft.NotIn(nft.Source, own),
 		nft.NotInBy("lo"), nft.NotInBy(overlayLink), nft.NotInBy(c.sealedName()))
 	return []nft.Rule{

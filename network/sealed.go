@@ -256,7 +256,8 @@ func (s *sealed) meet(cfg Config, table *state.NetTable) error {
 		return fmt.Errorf("tell the encrypting link of other nodes: %w", err)
 	}
 	fresh := len(s.peers) == 0
-	if s.peers = want; fresh && policyOf(table, cfg.Number).keyed {
+	s.peers = want
+	if fresh && policyOf(table, cfg.Number).keyed {
 		return s.handshake(changed)
 	}
 	return nil

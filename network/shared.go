@@ -70,7 +70,8 @@ func announce(a netip.Addr, link netlink.Link) error {
 		return err
 	}
 	defer unix.Close(fd)
-	mac, everybody := link.Attrs().HardwareAddr, net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+	mac := link.Attrs().HardwareAddr
+	everybody := net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 	if len(mac) != len(everybody) {
 		return fmt.Errorf("it has no hardware address")
 	}

@@ -123,7 +123,8 @@ func ForeignVirtualLinks() (names []string) {
 		if addrs, _ := netlink.AddrList(l, netlink.FAMILY_V4); len(addrs) == 0 || name == "lo" || ownLink(name) {
 			continue
 		}
-		if addressed++; !slices.Contains([]string{"device", "bond", "vlan", "dummy"}, l.Type()) {
+		addressed++
+		if !slices.Contains([]string{"device", "bond", "vlan", "dummy"}, l.Type()) {
 			names = append(names, name)
 		}
 	}

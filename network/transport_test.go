@@ -36,7 +36,8 @@ func TestWhoGetsPlaintext(t *testing.T) {
 		table := &state.NetTable{Settings: state.NetworkSettings{Encryption: c.mode}, Nodes: []state.NetNode{
 			{Number: 1, HostIP: netip.MustParseAddr("172.30.0.1"), MTU: c.peerMTU, Key: c.peerKey},
 			{Number: cfg.Number, Key: c.ownKey}}}
-		sends, accepts := len(ways(cfg, table, false)) > 0, len(want(cfg, table, nil).sets[setNodes]) > 0
+		sends := len(ways(cfg, table, false)) > 0
+		accepts := len(want(cfg, table, nil).sets[setNodes]) > 0
 		if sends != c.want || accepts != c.want {
 			t.Errorf("%+v: sends plaintext: %t, accepts it: %t", c, sends, accepts)
 		}

@@ -13,7 +13,8 @@ import (
 // listens there answers itself.
 func TestUpstreams(t *testing.T) {
 	n := open(t, testConfig(t))
-	a, b := serve(t, n, Pod{AllocID: "a", Slot: 1}), serve(t, n, Pod{AllocID: "b", Slot: 2})
+	a := serve(t, n, Pod{AllocID: "a", Slot: 1})
+	b := serve(t, n, Pod{AllocID: "b", Slot: 2})
 	client := serve(t, n, Pod{AllocID: "client", Slot: 9,
 		Upstreams: []Upstream{{Port: 5432, Service: state.ServiceKey{Name: "web"}}}})
 	ask := func(at, want string) {

@@ -87,14 +87,17 @@ const anyPort = 0
 
 // behind is who answers at a port of a service.
 func behind(cfg Config, s *state.NetService, port int, hosts map[int]netip.Addr) balance {
-	of, weights, weighted := make([]hostPort, 0, len(s.Endpoints)), make([]int, 0, len(s.Endpoints)), false
+	of := make([]hostPort, 0, len(s.Endpoints))
+	weights := make([]int, 0, len(s.Endpoints))
+	weighted := false
 	for _, e := range s.Endpoints {
 		ip := hosts[e.Node]
 		if e.Slot != 0 {
 			ip = state.PodAddr(cfg.Range, e.Node, e.Slot)
 		}
 		if (e.Listen == port || port == anyPort && e.Port != 0) && ip.IsValid() {
-			of, weights = append(of, at(ip, e.Port)), append(weights, max(1, e.Weight))
+			of = append(of, at(ip, e.Port))
+			weights = append(weights, max(1, e.Weight))
 			weighted = weighted || e.Weight > 1
 		}
 	}
@@ -149,7 +152,8 @@ func shares(weights []int) []int {
 	most := max(mostSlots, len(weights))
 	out := make([]int, len(weights))
 	for i, w := range weights {
-		if out[i] = w / divisor; sum/divisor > most {
+		out[i] = w / divisor
+		if sum/divisor > most {
 			out[i] = max(1, (w*most+sum/2)/sum)
 		}
 	}

@@ -216,7 +216,8 @@ func (a *alloc) admit(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
-	rec.Final, rec.Reason = state.ClientFailed, fmt.Sprintf("cannot write its record: %v", err)
+	rec.Final = state.ClientFailed
+	rec.Reason = fmt.Sprintf("cannot write its record: %v", err)
 	for name := range rec.Tasks {
 		rec.setTask(name, func(t *taskRecord) {
 			t.Phase, t.State.Failed = phaseDead, true

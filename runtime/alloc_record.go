@@ -104,7 +104,8 @@ func newRecord(as Assigned, bootID string) *record {
 
 // assign takes over the rows of an order and gives tasks that are new their first state.
 func (r *record) assign(as Assigned) {
-	r.Alloc, r.Job = assignedRow(as.Alloc), trimJob(as.Job, as.Alloc.TaskGroup)
+	r.Alloc = assignedRow(as.Alloc)
+	r.Job = trimJob(as.Job, as.Alloc.TaskGroup)
 	r.Tasks = maps.Clone(r.Tasks)
 	for _, t := range r.group().Tasks {
 		if _, ok := r.Tasks[t.Name]; !ok {
@@ -119,8 +120,14 @@ func (r *record) assign(as Assigned) {
 // assignedRow is the leader's part of an allocation, without indexes that change with every report.
 func assignedRow(a *state.Alloc) *state.Alloc {
 	row := *a
-	row.ClientStatus, row.ClientDescription, row.TaskStates, row.Health = "", "", state.TaskStates{}, 0
-	row.ReportBoot, row.ReportSeq, row.ClientModifyTime, row.ModifyIndex = 0, 0, 0, 0
+	row.ClientStatus = ""
+	row.ClientDescription = ""
+	row.TaskStates = state.TaskStates{}
+	row.Health = 0
+	row.ReportBoot = 0
+	row.ReportSeq = 0
+	row.ClientModifyTime = 0
+	row.ModifyIndex = 0
 	return &row
 }
 
@@ -202,7 +209,9 @@ func (r *record) status() (status, description string) {
 	if r.Ended {
 		return r.Final, r.Reason
 	}
-	running, dead, begun := 0, 0, r.begun()
+	running := 0
+	dead := 0
+	begun := r.begun()
 	for _, t := range r.group().Tasks {
 		switch r.Tasks[t.Name].Phase {
 		case phaseRunning:

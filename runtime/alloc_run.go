@@ -130,13 +130,15 @@ func (a *alloc) dropTasks() {
 // conclude decides how the allocation ended, once, before anything is cleaned up.
 func (a *alloc) conclude(ctx context.Context) bool {
 	change := func(rec *record) {
-		rec.Final, rec.Reason = state.ClientComplete, "all tasks completed"
+		rec.Final = state.ClientComplete
+		rec.Reason = "all tasks completed"
 		if rec.Stop != "" {
 			rec.Reason = rec.Stop
 		}
 		for _, t := range rec.group().Tasks {
 			if tr := rec.Tasks[t.Name]; tr.State.Failed {
-				rec.Final, rec.Reason = state.ClientFailed, fmt.Sprintf("task %q failed: %s", t.Name, tr.Why)
+				rec.Final = state.ClientFailed
+				rec.Reason = fmt.Sprintf("task %q failed: %s", t.Name, tr.Why)
 				break
 			}
 		}
@@ -219,7 +221,8 @@ func (a *alloc) sweep(ctx context.Context) bool {
 		Ended: true, EndedAt: time.Now().UnixNano(),
 	}
 	if next := a.takeNext(); next != nil {
-		rec.Alloc, rec.Reason = assignedRow(next.Alloc), "stopped before it started"
+		rec.Alloc = assignedRow(next.Alloc)
+		rec.Reason = "stopped before it started"
 	}
 	_ = a.put(rec, true) // without a directory it holds in memory only; who asks again is told again
 	return true

@@ -96,7 +96,8 @@ func (p *packer) sub(s *spot, name, inside string, info FileInfo, depth int) err
 }
 
 func (p *packer) head(h tar.Header) error {
-	if p.entries++; p.entries > maxEntries {
+	p.entries++
+	if p.entries > maxEntries {
 		return fmt.Errorf("there are more than %d files: %w", maxEntries, ErrBadPath)
 	}
 	if err := p.ctx.Err(); err != nil {

@@ -81,7 +81,8 @@ func withArtifacts(all ...state.Artifact) state.Task {
 func TestArtifactsAreThereBeforeTheTask(t *testing.T) {
 	online(t, func(t *testing.T, g *harness, n *internet) {
 		file := artifact("https://me:s3cret@e.org/${attr.kernel.name}?key=s3cret", "secrets/sub/key")
-		file.GetterMode, file.GetterHeaders = state.ArtifactFile, map[string]string{"X-Rack": "${meta.rack}"}
+		file.GetterMode = state.ArtifactFile
+		file.GetterHeaders = map[string]string{"X-Rack": "${meta.rack}"}
 		g.run(service(withArtifacts(artifact("https://e.org/a", "local/"), artifact("https://e.org/b", "local"),
 			artifact("https://e.org/c", "${NOMAD_ALLOC_DIR}/data/new/${NOMAD_TASK_NAME}"), file)))
 		events := g.wantEvents(allocID, "t", runtime.EventReceived, runtime.EventSetup, runtime.EventArtifacts,
@@ -159,7 +160,8 @@ func TestFailedArtifactFollowsTheRestartPolicy(t *testing.T) {
 		n.fails["https://e.org/a"] = fmt.Errorf("it leads out: %w", runtime.ErrNotRetryable)
 		g.run(service(withArtifacts(artifact("https://e.org/a", "local/"))))
 		g.sleep(time.Minute)
-		if g.wantStatus(allocID, state.ClientFailed); n.count() != 1 {
+		g.wantStatus(allocID, state.ClientFailed)
+		if n.count() != 1 {
 			t.Errorf("%d downloads, want 1", n.count())
 		}
 	})

@@ -16,7 +16,8 @@ const noLimit = math.MaxInt64 &^ 0xFFFF
 func CgroupUsage(v2 bool, at func(controller string) string) Usage {
 	if v2 {
 		dir := at("")
-		cpu, memory := readPairs(dir, "cpu.stat"), readPairs(dir, "memory.stat")
+		cpu := readPairs(dir, "cpu.stat")
+		memory := readPairs(dir, "memory.stat")
 		current := readNumber(dir, "memory.current")
 		u := Usage{
 			CPUNanos: cpu["usage_usec"] * 1000, ThrottledPeriods: cpu["nr_throttled"],
@@ -28,7 +29,8 @@ func CgroupUsage(v2 bool, at func(controller string) string) Usage {
 		u.DiskRead, u.DiskWritten = diskBytes(dir, "io.stat")
 		return u
 	}
-	cpu, memory := readPairs(at("cpu"), "cpu.stat"), readPairs(at("memory"), "memory.stat")
+	cpu := readPairs(at("cpu"), "cpu.stat")
+	memory := readPairs(at("memory"), "memory.stat")
 	current := readNumber(at("memory"), "memory.usage_in_bytes")
 	u := Usage{
 		CPUNanos: readNumber(at("cpuacct"), "cpuacct.usage"), ThrottledPeriods: cpu["nr_throttled"],

@@ -145,9 +145,11 @@ func (m *checkMonitor) startProbes(ctx context.Context) {
 
 func (m *checkMonitor) start(ctx context.Context, c *activeCheck) {
 	ctx, c.cancel = context.WithCancel(ctx)
-	probe, result := c.probe, probeResult{check: c, started: time.Now()}
+	probe := c.probe
+	result := probeResult{check: c, started: time.Now()}
 	m.probes.Go(func() {
-		if result.status, result.output = probe(ctx); ctx.Err() != nil {
+		result.status, result.output = probe(ctx)
+		if ctx.Err() != nil {
 			return
 		}
 		select {

@@ -104,7 +104,8 @@ func (r *Runner) NoteChecks(allocID, task string, checks []state.CheckState, kin
 	if err != nil || a.record() == nil {
 		return // it has ended meanwhile
 	}
-	checks, message = slices.Clone(checks), a.secrets.hide(message)
+	checks = slices.Clone(checks)
+	message = a.secrets.hide(message)
 	for i := range checks {
 		checks[i].Output = state.PlainText(a.secrets.hide(checks[i].Output), state.MaxCheckOutput)
 	}

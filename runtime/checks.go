@@ -79,7 +79,10 @@ func (t *task) stopFor(ctx context.Context, result <-chan waited, req stopReques
 	case !ok:
 	case req.failed:
 		t.set(ctx, func(tr *taskRecord) {
-			tr.Phase, tr.State.FinishedAt, tr.State.Failed, tr.Why = phaseDead, ended.Time, true, req.why
+			tr.Phase = phaseDead
+			tr.State.FinishedAt = ended.Time
+			tr.State.Failed = true
+			tr.Why = req.why
 		}, ended, event(EventNotRestarting, "fail_on_error is set for its change_script"))
 	case t.killed() != nil:
 		t.exited(ctx, x, t.killed(), req.why)

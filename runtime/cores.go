@@ -75,7 +75,8 @@ func (r *Runner) pinTasks() {
 			if t.Phase != phaseStarting && t.Phase != phaseRunning {
 				continue
 			}
-			id, cores := TaskID{AllocID: a.id, Task: name}, r.coresOf(rec, name, shared)
+			id := TaskID{AllocID: a.id, Task: name}
+			cores := r.coresOf(rec, name, shared)
 			want := FormatCores(cores)
 			if r.pins.last[id] == want {
 				running[id] = want

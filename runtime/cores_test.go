@@ -136,7 +136,8 @@ func (g *harness) fourCores() *desk {
 	d := &desk{groups: map[string]string{}}
 	g.change = func(c *runtime.Config) {
 		node := *c.Node()
-		node.Resources.Cores, node.Resources.MHzPerCore = []int{0, 1, 2, 3}, 2000
+		node.Resources.Cores = []int{0, 1, 2, 3}
+		node.Resources.MHzPerCore = 2000
 		c.Node = func() *state.Node { return &node }
 		c.Cgroup, c.Pin = "/drover/node-1", d.pin
 	}

@@ -37,7 +37,8 @@ func (c *crasher) at(op string) error {
 	if c.left == 0 {
 		return nil
 	}
-	if c.left--; c.left > 0 {
+	c.left--
+	if c.left > 0 {
 		return nil
 	}
 	c.dead, c.where = true, append(c.where, op)
@@ -48,7 +49,9 @@ func (c *crasher) at(op string) error {
 func (c *crasher) arm(left int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.left, c.dead, c.fire = left, false, make(chan struct{})
+	c.left = left
+	c.dead = false
+	c.fire = make(chan struct{})
 }
 
 // story is what happens to one allocation, and what must have come of it.
@@ -102,7 +105,8 @@ func disorder(m *fake.Machine, op string, id runtime.TaskID) string {
 			return "announce starts before main"
 		}
 	case "Start cleanup":
-		if delete(runs, "cleanup"); len(runs) > 0 {
+		delete(runs, "cleanup")
+		if len(runs) > 0 {
 			return fmt.Sprintf("cleanup starts while %v run", runs)
 		}
 	case "Signal proxy":
@@ -198,7 +202,8 @@ func playKilled(t *testing.T, s story, kills []int) bool {
 			fired++
 			g.kill()
 			time.Sleep(500 * time.Millisecond)
-			if c.arm(0); fired < len(kills) {
+			c.arm(0)
+			if fired < len(kills) {
 				c.arm(kills[fired])
 			}
 			g.open()

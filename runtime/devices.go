@@ -127,7 +127,8 @@ func CheckDevices(root string, devices []HostDevice) []HostDevice {
 			in := &d.Instances[k]
 			for _, path := range d.pathsOf([]string{in.ID}) {
 				if _, err := os.Stat(filepath.Join(root, path)); err != nil {
-					in.Healthy, in.HealthDescription = false, fmt.Sprintf("%s is not there", path)
+					in.Healthy = false
+					in.HealthDescription = fmt.Sprintf("%s is not there", path)
 				}
 			}
 		}
@@ -190,7 +191,10 @@ func (f *finder) add(vendor, kind, name, id string, paths []string, about HostDe
 			d.Name == name
 	})
 	if i < 0 {
-		about.Vendor, about.Type, about.Name, about.InstPaths = vendor, kind, name, map[string][]string{}
+		about.Vendor = vendor
+		about.Type = kind
+		about.Name = name
+		about.InstPaths = map[string][]string{}
 		f.found = append(f.found, about)
 		i = len(f.found) - 1
 	}
@@ -252,7 +256,8 @@ func (f *finder) nvidiaVersion() string {
 func (f *finder) render() {
 	for _, node := range f.glob("dev/dri/renderD*") {
 		about := "sys/class/drm/" + filepath.Base(node) + "/device/"
-		vendor, model := f.read(about+"vendor"), f.read(about+"device")
+		vendor := f.read(about + "vendor")
+		model := f.read(about + "device")
 		switch vendor {
 		case "0x10de":
 			continue // see nvidia; the kernel's own driver for these is of no use for computing

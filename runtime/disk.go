@@ -123,7 +123,8 @@ func (a *alloc) readDisk(ctx context.Context) (u DiskUsage, err error) {
 			u.Layers, err = u.Layers+size, errors.Join(err, layerErr)
 		}
 	}
-	if u.at = time.Now(); err == nil {
+	u.at = time.Now()
+	if err == nil {
 		a.disk.Store(&u)
 	}
 	return u, err
@@ -161,7 +162,8 @@ func diskUsage(ctx context.Context, dir string) (used int64, err error) {
 		if !ok {
 			return nil
 		}
-		if id := (inode{uint64(st.Dev), st.Ino}); st.Nlink > 1 && !d.IsDir() {
+		id := (inode{uint64(st.Dev), st.Ino})
+		if st.Nlink > 1 && !d.IsDir() {
 			if linked[id] {
 				return nil
 			}

@@ -48,7 +48,8 @@ func (in envInput) environment() (map[string]string, error) {
 			first["env."+name] = v
 		}
 	}
-	own, x := make(map[string]string, len(in.task.Env)), first.expansion()
+	own := make(map[string]string, len(in.task.Env))
+	x := first.expansion()
 	for _, name := range slices.Sorted(maps.Keys(in.task.Env)) {
 		key, err := x.replace(name, false)
 		if err != nil {
@@ -113,7 +114,9 @@ func (in envInput) builtin() map[string]string {
 		env["JOB_PARENT_ID"] = in.job.ParentID
 	}
 	if in.inside {
-		env["ALLOC_DIR"], env["TASK_DIR"], env["SECRETS_DIR"] = "/alloc", "/local", "/secrets"
+		env["ALLOC_DIR"] = "/alloc"
+		env["TASK_DIR"] = "/local"
+		env["SECRETS_DIR"] = "/secrets"
 	}
 	if soft := in.spec.Limits.MemorySoftMB; soft > 0 {
 		env["MEMORY_MAX_LIMIT"] = strconv.FormatInt(in.spec.Limits.MemoryMB, 10)
@@ -140,16 +143,24 @@ func (in envInput) network(env map[string]string) {
 		if inner == "" {
 			inner = p.HostIP
 		}
-		label, host, bind := cleanName(p.Label), strconv.Itoa(p.HostPort), strconv.Itoa(to)
-		env["IP_"+label], env["HOST_IP_"+label], env["ALLOC_IP_"+label] = p.HostIP, p.HostIP, inner
-		env["PORT_"+label], env["HOST_PORT_"+label], env["ALLOC_PORT_"+label] = bind, host, bind
+		label := cleanName(p.Label)
+		host := strconv.Itoa(p.HostPort)
+		bind := strconv.Itoa(to)
+		env["IP_"+label] = p.HostIP
+		env["HOST_IP_"+label] = p.HostIP
+		env["ALLOC_IP_"+label] = inner
+		env["PORT_"+label] = bind
+		env["HOST_PORT_"+label] = host
+		env["ALLOC_PORT_"+label] = bind
 		env["ADDR_"+label] = net.JoinHostPort(p.HostIP, host)
 		env["HOST_ADDR_"+label] = net.JoinHostPort(p.HostIP, host)
 		env["ALLOC_ADDR_"+label] = net.JoinHostPort(inner, bind)
 	}
 	for _, u := range in.group.Upstreams() {
-		name, port := cleanName(u.DestinationName), strconv.Itoa(u.LocalBindPort)
-		env["UPSTREAM_IP_"+name], env["UPSTREAM_PORT_"+name] = u.Address(), port
+		name := cleanName(u.DestinationName)
+		port := strconv.Itoa(u.LocalBindPort)
+		env["UPSTREAM_IP_"+name] = u.Address()
+		env["UPSTREAM_PORT_"+name] = port
 		env["UPSTREAM_ADDR_"+name] = net.JoinHostPort(u.Address(), port)
 	}
 }

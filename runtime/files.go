@@ -113,7 +113,8 @@ func (f *Files) find(path string, last bool) (*spot, error) {
 		parts = parts[1:]
 		target, err := s.step(part, len(parts) == 0, last)
 		if err == nil && target != "" {
-			if links++; links > maxLinks {
+			links++
+			if links > maxLinks {
 				err = unix.ELOOP
 			} else {
 				parts, err = s.follow(target, parts)

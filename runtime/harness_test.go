@@ -45,8 +45,12 @@ func (g *harness) open() {
 	g.lives++
 	g.d, g.dead = fake.New(g.m), &atomic.Bool{}
 	cfg := runtime.DefaultConfig()
-	cfg.NodeID, cfg.Dir, cfg.Drivers = "node-1", g.dir, map[string]runtime.Driver{"fake": g.d}
-	cfg.Boot, cfg.BootID, cfg.NoSync = g.lives, g.boot, true
+	cfg.NodeID = "node-1"
+	cfg.Dir = g.dir
+	cfg.Drivers = map[string]runtime.Driver{"fake": g.d}
+	cfg.Boot = g.lives
+	cfg.BootID = g.boot
+	cfg.NoSync = true
 	cfg.Node = func() *state.Node {
 		return &state.Node{ID: "node-1", Name: "n1", Datacenter: "dc1", Region: "north", Attributes: map[string]string{
 			"kernel.name": "linux", "cpu.totalcompute": "8000", "cpu.numcores": "4"},

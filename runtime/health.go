@@ -16,7 +16,8 @@ func healthTimesOf(job *state.Job) (t healthTimes, ok bool) {
 	if job == nil || len(job.TaskGroups) == 0 {
 		return t, false
 	}
-	u, m := &job.TaskGroups[0].Update, &job.TaskGroups[0].Migrate
+	u := &job.TaskGroups[0].Update
+	m := &job.TaskGroups[0].Migrate
 	t = healthTimes{max(u.MinHealthyTime, m.MinHealthyTime), max(u.HealthyDeadline, m.HealthyDeadline)}
 	return t, u.HealthCheck == state.HealthChecks || u.HealthCheck == state.HealthTaskStates
 }
@@ -47,7 +48,9 @@ func newHealth(a *alloc) *health {
 // reset has the allocation prove its health again, because the leader has granted it a change.
 func (h *health) reset() {
 	if _, measured := healthTimesOf(h.a.record().Job); measured {
-		h.readySince, h.began, h.keep = time.Time{}, time.Now(), false
+		h.readySince = time.Time{}
+		h.began = time.Now()
+		h.keep = false
 		h.a.setHealth(state.HealthStarting, "", h.runs)
 	}
 }

@@ -166,7 +166,8 @@ func TestChecksChangeInPlace(t *testing.T) {
 		first := now
 		same := version(2, "/new")
 		same.Job.TaskGroups[1].Count = 7
-		if g.run(same); now != first {
+		g.run(same)
+		if now != first {
 			t.Error("checks that stay the same began anew")
 		}
 	})

@@ -221,7 +221,8 @@ func occupied(dir string) int64 {
 	var sum int64
 	files, deadline := 0, time.Now().Add(2*time.Second)
 	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
-		if files++; files > maxWalk || time.Now().After(deadline) {
+		files++
+		if files > maxWalk || time.Now().After(deadline) {
 			return errors.New("enough")
 		}
 		if err != nil {

@@ -61,7 +61,11 @@ func TestFingerprintOfAnotherRoot(t *testing.T) {
 			root := t.TempDir()
 			writeTree(t, root, c.files)
 			cfg := runtime.DefaultHostConfig()
-			cfg.Root, cfg.DataDir, cfg.Version, cfg.Hostname, cfg.HostIP = root, root, "1.2.3", "box", "10.1.2.3"
+			cfg.Root = root
+			cfg.DataDir = root
+			cfg.Version = "1.2.3"
+			cfg.Hostname = "box"
+			cfg.HostIP = "10.1.2.3"
 			attrs, res, err := runtime.FingerprintHost(cfg)
 			if err != nil {
 				t.Fatal(err)

@@ -107,7 +107,8 @@ func (f *ImageFetch) begin() {
 	defer f.mu.Unlock()
 	if f.alive.IsZero() {
 		f.alive, f.from = time.Now(), f.Image.From
-		f.failed, f.liars = map[string]time.Time{}, map[string]bool{}
+		f.failed = map[string]time.Time{}
+		f.liars = map[string]bool{}
 	}
 }
 

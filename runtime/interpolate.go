@@ -95,7 +95,8 @@ func (x *expansion) replace(in string, script bool) (string, error) {
 		if x.left -= len(v); err == nil && x.left < 0 {
 			err = fmt.Errorf("its expressions expand to more than %d MiB: %w", maxExpanded>>20, ErrNotRetryable)
 		}
-		if failed = err; err != nil {
+		failed = err
+		if err != nil {
 			return m
 		}
 		return v

@@ -166,7 +166,11 @@ func (r *record) beginAnew() {
 	}
 	for _, t := range r.group().Tasks {
 		if t.OneShot() && r.Tasks[t.Name].Phase == phaseDead {
-			r.setTask(t.Name, func(tr *taskRecord) { tr.Phase, tr.DueAt, tr.State.FinishedAt = phasePending, 0, 0 })
+			r.setTask(t.Name, func(tr *taskRecord) {
+				tr.Phase = phasePending
+				tr.DueAt = 0
+				tr.State.FinishedAt = 0
+			})
 		}
 	}
 }

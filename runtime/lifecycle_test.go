@@ -220,7 +220,8 @@ func TestRestartOfTasksInOrder(t *testing.T) {
 // may die in between, and who is in a hurry does not wait.
 func TestShutdownDelay(t *testing.T) {
 	bubble(t, func(t *testing.T, g *harness) {
-		main, side := quick("main", nil), hooked("prestart sidecar", "side", nil)
+		main := quick("main", nil)
+		side := hooked("prestart sidecar", "side", nil)
 		main.ShutdownDelay = 10 * time.Second
 		as := service(main, side)
 		as.Job.TaskGroups[1].ShutdownDelay = 20 * time.Second

@@ -42,7 +42,9 @@ func (l *LogReader) Lines(ctx context.Context, offset, until int64, ended bool) 
 		}
 		line := LogLine{Text: bytes.TrimRight(piece[:size], "\r\n"), End: next + int64(size)}
 		line.Time = l.marks.written(l.stream(), next)
-		lines, piece, next = append(lines, line), piece[size:], line.End
+		lines = append(lines, line)
+		piece = piece[size:]
+		next = line.End
 	}
 	return lines, next, nil
 }

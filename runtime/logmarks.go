@@ -204,7 +204,8 @@ func (m *logMarks) previous() (from, to logMark, ok bool) {
 		if k.Run == 0 {
 			continue
 		}
-		if found++; found == 1 {
+		found++
+		if found == 1 {
 			to = k
 			continue
 		}

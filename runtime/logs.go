@@ -129,7 +129,8 @@ func (l *LogReader) TailBefore(until int64, n int) (int64, error) {
 			if at+i == end-1 {
 				continue // ends the last line
 			}
-			if left--; left == 1 {
+			left--
+			if left == 1 {
 				return at + i + 1, nil
 			}
 		}
@@ -162,7 +163,8 @@ func (l *LogReader) ReadUntil(ctx context.Context, offset, until int64, follow b
 		if next != offset {
 			quiet = 0
 		} else if over {
-			if quiet++; quiet > 2 {
+			quiet++
+			if quiet > 2 {
 				return nil
 			}
 		}

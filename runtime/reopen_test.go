@@ -330,7 +330,8 @@ func TestReportsAreBounded(t *testing.T) {
 				seen[a.ID] = true
 			}
 			g.r.AckReport(seq)
-			if rounds++; len(seen) == 120 || rounds > 10 {
+			rounds++
+			if len(seen) == 120 || rounds > 10 {
 				break
 			}
 		}

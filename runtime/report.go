@@ -186,7 +186,9 @@ func (r *Runner) notify() {
 // report derives what the leader is told of the allocation from its current state.
 func (a *alloc) report() state.AllocReport {
 	a.mu.Lock()
-	rec, trouble, measured := a.rec, a.trouble, a.health
+	rec := a.rec
+	trouble := a.trouble
+	measured := a.health
 	a.mu.Unlock()
 	rep := state.AllocReport{ID: a.id, Status: state.ClientPending, Description: trouble, Health: measured.health}
 	if rec == nil {

@@ -122,7 +122,8 @@ type asking struct {
 }
 
 func (a *asking) StopSignal(context.Context, runtime.TaskID) (syscall.Signal, error) {
-	if a.asked++; a.asked == 1 {
+	a.asked++
+	if a.asked == 1 {
 		return 0, runtime.ErrUnavailable
 	}
 	return a.signal, nil

@@ -36,7 +36,8 @@ func GiveSecrets(dir string, uid, gid int) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
-		if seen++; seen > maxSecrets {
+		seen++
+		if seen > maxSecrets {
 			return fmt.Errorf("more than %d files", maxSecrets)
 		}
 		if err != nil {

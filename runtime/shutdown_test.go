@@ -15,7 +15,8 @@ import (
 // database has every kind of task. Its main task has a shutdown_delay of 3 s and needs 8 s to save.
 func database() runtime.Assigned {
 	tasks := whole(conf{"kill_after": "8s"})
-	tasks[2].KillTimeout, tasks[2].ShutdownDelay = 30*time.Second, 3*time.Second
+	tasks[2].KillTimeout = 30 * time.Second
+	tasks[2].ShutdownDelay = 3 * time.Second
 	return service(tasks...)
 }
 
@@ -148,7 +149,9 @@ func TestStopTasksWithoutARunner(t *testing.T) {
 		var d diary
 		g.m.Hook(d.note)
 		cfg := runtime.DefaultConfig()
-		cfg.NodeID, cfg.Dir, cfg.BootID = "node-1", g.dir, g.boot
+		cfg.NodeID = "node-1"
+		cfg.Dir = g.dir
+		cfg.BootID = g.boot
 		cfg.Drivers = map[string]runtime.Driver{"fake": fake.New(g.m)}
 		for _, want := range []int{2, 0} {
 			if n, err := runtime.StopTasks(context.Background(), cfg); n != want || err != nil {

@@ -155,8 +155,12 @@ func (t *task) prepare(ctx context.Context) {
 		events = append(events, event(EventSetup, "preparing directories, image and limits"))
 	}
 	err := t.a.save(t.work, t.change(func(tr *taskRecord) {
-		tr.Phase, tr.DueAt, tr.Runs = phaseStarting, 0, tr.Runs+1
-		tr.LeftAt, tr.Requested, tr.TemplateRestart = 0, restartRequest{}, ""
+		tr.Phase = phaseStarting
+		tr.DueAt = 0
+		tr.Runs = tr.Runs + 1
+		tr.LeftAt = 0
+		tr.Requested = restartRequest{}
+		tr.TemplateRestart = ""
 		tr.State.Checks = nil // those that a Checker noted for the run before
 	}, events...))
 	if err != nil && t.work.Err() == nil {
@@ -339,7 +343,10 @@ func (t *task) again(ctx context.Context, why string, finish func(*taskRecord), 
 	if !v.restart {
 		t.set(ctx, func(tr *taskRecord) {
 			finish(tr)
-			tr.Phase, tr.Window, tr.State.Failed, tr.Why = phaseDead, v.window, true, why+"; "+v.reason
+			tr.Phase = phaseDead
+			tr.Window = v.window
+			tr.State.Failed = true
+			tr.Why = why + "; " + v.reason
 		}, append(happened, event(EventNotRestarting, "%s", v.reason))...)
 		return
 	}

@@ -60,7 +60,8 @@ func (t *task) watch(ctx context.Context) {
 	}
 	wctx, cancel := context.WithCancel(ctx)
 	tending, rest := context.WithCancel(wctx)
-	result, requests := make(chan waited, 1), make(chan stopRequest, 2)
+	result := make(chan waited, 1)
+	requests := make(chan stopRequest, 2)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()

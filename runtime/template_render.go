@@ -75,7 +75,8 @@ func (r *renderer) render(ctx context.Context, i int) (out rendering, err error)
 			return r.read(ctx, t, &out, function, args)
 		})
 	if r.size += len(out.Text); err == nil && r.size > maxRendered {
-		out.Text, err = nil, fmt.Errorf("the templates of the task write more than %d MiB together", maxRendered>>20)
+		out.Text = nil
+		err = fmt.Errorf("the templates of the task write more than %d MiB together", maxRendered>>20)
 	}
 	if err == nil && t.Envvars {
 		_, err = readEnv(out.Text, t.DestPath)
@@ -179,7 +180,8 @@ func (t *task) prepareFiles(ctx context.Context) error {
 	}
 	t.variables.useLatest(r.rec)
 	tr, index := t.record(), r.rec.Alloc.VariablesIndex
-	digests, reads := tr.digests(len(r.files)), tr.readsOf(len(r.files))
+	digests := tr.digests(len(r.files))
+	reads := tr.readsOf(len(r.files))
 	var written []string
 	var failure error
 	force := r.task.RestartPolicy.RenderTemplates && tr.Runs > 1
@@ -206,7 +208,10 @@ func (t *task) prepareFiles(ctx context.Context) error {
 		return failure
 	}
 	err = t.a.save(ctx, t.change(func(tr *taskRecord) {
-		tr.Rendered, tr.Reads, tr.Changed, tr.ReadAt = digests, reads, scripts, index
+		tr.Rendered = digests
+		tr.Reads = reads
+		tr.Changed = scripts
+		tr.ReadAt = index
 	}, events...))
 	if failure != nil {
 		return failure
@@ -239,7 +244,8 @@ func (r *renderer) prepareFile(ctx context.Context, i int, digest *string, reads
 			return false, err
 		}
 	}
-	if *digest, *reads = out.Digest, out.reads; tpl.Once {
+	*digest, *reads = out.Digest, out.reads
+	if tpl.Once {
 		*reads = nil
 	}
 	return wrote, nil

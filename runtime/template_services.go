@@ -73,7 +73,9 @@ func (s *serviceReader) read(a *state.Alloc, function string, args []string, res
 	name, _, _ = strings.Cut(name, "@")
 	tag, tagged := "", false
 	if i := strings.LastIndexByte(name, '.'); i >= 0 {
-		tag, name, tagged = name[:i], name[i+1:], true
+		tag = name[:i]
+		name = name[i+1:]
+		tagged = true
 	}
 	k := state.ServiceKey{Namespace: a.Namespace, Name: name}
 	s.note(table, k)

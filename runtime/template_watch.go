@@ -79,7 +79,8 @@ func (w *templateWatcher) wait(ctx context.Context, values <-chan struct{}) {
 	}
 	a := w.t.a
 	for {
-		recorded, services := a.recorded.wait(), a.r.servicesChanged.wait()
+		recorded := a.recorded.wait()
+		services := a.r.servicesChanged.wait()
 		if a.record().Alloc.VariablesIndex != w.index || w.t.services.changed() {
 			return
 		}
@@ -204,7 +205,9 @@ func (w *templateWatcher) plan(ctx context.Context, r *renderer, i int, u *templ
 		}
 		u.changed = append(u.changed, i)
 	}
-	u.digests[i], u.reads[i], u.texts[i] = out.Digest, out.reads, out.Text
+	u.digests[i] = out.Digest
+	u.reads[i] = out.reads
+	u.texts[i] = out.Text
 	delete(w.debounce, i)
 	return nil
 }
@@ -286,7 +289,9 @@ func (w *templateWatcher) apply(ctx context.Context, r *renderer, u *templateUpd
 		return nil
 	}
 	return t.a.save(ctx, t.change(func(tr *taskRecord) {
-		tr.Rendered, tr.Reads, tr.Changed = u.digests, u.reads, nil
+		tr.Rendered = u.digests
+		tr.Reads = u.reads
+		tr.Changed = nil
 		tr.ReadAt, tr.TemplateRestart = applied, waiting
 	}))
 }

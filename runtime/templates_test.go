@@ -69,7 +69,8 @@ func template(dest, data, mode string) state.Template {
 
 func withTemplates(templates ...state.Template) runtime.Assigned {
 	t := task("a", nil)
-	t.Env, t.Templates = map[string]string{"OWN": "x", "BOTH": "env"}, templates
+	t.Env = map[string]string{"OWN": "x", "BOTH": "env"}
+	t.Templates = templates
 	return service(t)
 }
 
@@ -380,7 +381,8 @@ func TestOwnerOfFiles(t *testing.T) {
 	}
 	templated(t, func(t *testing.T, g *harness, v *fakeValues) {
 		root := 0
-		mine, roots := template("local/f", `{{ env "a" }}`, "noop"), template("secrets/r", "x", "noop")
+		mine := template("local/f", `{{ env "a" }}`, "noop")
+		roots := template("secrets/r", "x", "noop")
 		mine.Perms, roots.Uid = "0600", &root
 		g.run(withTemplates(mine, roots))
 		spec, _ := g.m.Spec(taskA)

@@ -41,9 +41,11 @@ func (l *timeLimit) look() {
 	}
 	if most := rec.group().MaxRunDuration; most != l.most {
 		l.stop()
-		if l.most = most; most > 0 {
+		l.most = most
+		if most > 0 {
 			left := min(rec.mayRun(time.Now()), most) // or somebody set the clock back
-			l.until, l.timer = time.Now().Add(left), time.NewTimer(left)
+			l.until = time.Now().Add(left)
+			l.timer = time.NewTimer(left)
 		}
 	}
 	if l.most == 0 || time.Now().Before(l.until) ||

@@ -105,7 +105,8 @@ func (r *Runner) readUsage(ctx context.Context, allocIDs []string) (map[TaskID]T
 		}
 		for name, u := range tasks {
 			id := TaskID{AllocID: alloc, Task: name}
-			used[id], counts[id] = TaskUsage{Usage: u, At: time.Now()}, u.CPUNanos
+			used[id] = TaskUsage{Usage: u, At: time.Now()}
+			counts[id] = u.CPUNanos
 		}
 	}
 	return used, counts, nil

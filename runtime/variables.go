@@ -44,7 +44,9 @@ func (v *variableReader) useLatest(rec *record) {
 	if len(v.results) > 0 {
 		v.fallback = v.results
 	}
-	v.index, v.asOf, v.results = rec.Alloc.VariablesIndex, latestIndex, nil
+	v.index = rec.Alloc.VariablesIndex
+	v.asOf = latestIndex
+	v.results = nil
 }
 
 // useGranted makes further reads return the values that the leader has granted to a running task. It never goes back
@@ -82,7 +84,8 @@ func (v *variableReader) read(ctx context.Context, row *state.Alloc, q variableQ
 	}
 	v.a.learnSecrets(found)
 	if v.results == nil {
-		v.results, v.size = map[variableQuery][]templates.Variable{}, 0
+		v.results = map[variableQuery][]templates.Variable{}
+		v.size = 0
 	}
 	if v.size += q.size(found); v.size > maxKeptVariables {
 		return nil, fmt.Errorf("the task reads more than %d MiB of variables", maxKeptVariables>>20)

@@ -10,7 +10,8 @@ import (
 func (r *record) writes() map[string]bool {
 	volumes := map[string]bool{}
 	for _, v := range r.volumeRequests() {
-		if name := r.volumeKey(&v); !v.ReadOnly {
+		name := r.volumeKey(&v)
+		if !v.ReadOnly {
 			volumes[name] = volumes[name] || v.SingleWriter()
 		}
 	}

@@ -50,7 +50,8 @@ func (g *AllocGroups) Weigh(path string, shares int64) error {
 	if shares == 0 {
 		return g.protect(filepath.Dir(dir), false)
 	}
-	file, weight := "cpu.shares", min(max(shares, minShares), maxShares)
+	file := "cpu.shares"
+	weight := min(max(shares, minShares), maxShares)
 	if g.v2 {
 		file, weight = "cpu.weight", CPUWeight(shares)
 	}
@@ -89,7 +90,8 @@ func (g *AllocGroups) protect(dir string, changed bool) error {
 			}
 			sum += min(low, math.MaxInt64-sum)
 		}
-		if changed = sum > 0; sum == had {
+		changed = sum > 0
+		if sum == had {
 			continue
 		}
 		if err := writeControl(filepath.Join(dir, "memory.low"), strconv.FormatUint(sum, 10)); err != nil {

@@ -86,9 +86,11 @@ func TestAllocGroupFiles(t *testing.T) {
 	files := map[string]string{"cgroup.controllers": "cpu memory", "memory.low": "root"}
 	for _, dir := range []string{"drover", "drover/n", "drover/n/a", "drover/n/a/t", "drover/n/a/u", "drover/n/b",
 		"drover/n/b/t", "drover/other"} {
-		files[dir+"/memory.low"], files[dir+"/cpu.weight"] = "0\n", "100\n"
+		files[dir+"/memory.low"] = "0\n"
+		files[dir+"/cpu.weight"] = "100\n"
 	}
-	files["drover/n/a/t/memory.low"], files["drover/n/a/u/memory.low"] = "1000\n", "500\n"
+	files["drover/n/a/t/memory.low"] = "1000\n"
+	files["drover/n/a/u/memory.low"] = "500\n"
 	files["drover/other/memory.low"] = "7\n"
 	writeTree(t, mount, files)
 	v2 := runtime.OpenAllocGroups(mount)

@@ -163,7 +163,7 @@ func (a agenda) set(key state.JobKey, m mark) {
 	if had {
 		a.index(key, old.mark, false)
 	}
-	if !m.pending && !m.rolling && !m.every && m.due == 0 && len(m.unplaced)+len(m.awaited) == 0 {
+	if !m.pending && !m.rolling && !m.every && m.due == 0 && len(m.unplaced) == 0 && len(m.awaited) == 0 {
 		if had {
 			a.marks.Delete(marked{key: key})
 		}
@@ -276,7 +276,9 @@ func (a agenda) eachWant(nodes []*site, yield func(state.JobKey)) {
 		more = false
 		a.wants.Ascend(from, func(w want) bool {
 			if !begun || w.terms != terms {
-				terms, begun, suiting = w.terms, true, suitingNodes(w.ask, nodes)
+				terms = w.terms
+				begun = true
+				suiting = suitingNodes(w.ask, nodes)
 				most = mostOf(suiting)
 			}
 			if from, more = w.beyond(most); more {

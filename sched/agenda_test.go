@@ -51,7 +51,8 @@ func TestTheAgendaForgetsNobody(t *testing.T) {
 				gained = append(gained, cur.fleet.vacancy(pos))
 			}
 			now := h.w.now + rapid.SampledFrom([]int64{0, 1e9, 1e12}).Draw(t, "later")
-			got, others := map[state.JobKey]bool{}, rapid.Bool().Draw(t, "others")
+			got := map[state.JobKey]bool{}
+			others := rapid.Bool().Draw(t, "others")
 			cur.agenda.ready(gained, others, now, func(k state.JobKey) { got[k] = true })
 			if want := cur.agenda.slowReady(gained, others, now); !maps.Equal(got, want) {
 				t.Fatalf("ready are %v, should be %v", got, want)

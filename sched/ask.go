@@ -59,7 +59,8 @@ func newAsk(job *state.Job, g *state.TaskGroup) *ask {
 	for i := range g.Tasks {
 		t := &g.Tasks[i]
 		a.addChecks(t.Constraints)
-		a.drivers, likes = append(a.drivers, state.DriverOf(t)), append(likes, t.Affinities)
+		a.drivers = append(a.drivers, state.DriverOf(t))
+		likes = append(likes, t.Affinities)
 	}
 	slices.Sort(a.drivers)
 	a.drivers = slices.Compact(a.drivers)
@@ -98,5 +99,5 @@ func (a *ask) on(n *state.Node) room {
 // admits reports whether an allocation that is on the node already may stay there after its job changed.
 func (a *ask) admits(n *state.Node) bool {
 	return inPool(a.job.NodePool, n.NodePool) && inDatacenter(a.job, n.Datacenter) &&
-		len(failedChecks(a.checks, n))+len(failedChecks(a.uniques, n)) == 0
+		len(failedChecks(a.checks, n)) == 0 && len(failedChecks(a.uniques, n)) == 0
 }

@@ -119,13 +119,15 @@ func (g *groupDiff) limits(m *mover) (beside int, promised bool, down int) {
 	if g.every == nil {
 		beside, promised = group.Surge()
 	}
-	if down = group.Update.MaxParallel; m.outdated {
+	down = group.Update.MaxParallel
+	if m.outdated {
 		if down == 0 { // a group that is otherwise replaced all at once
 			down = len(g.slots)
 		}
 		return beside, promised, down
 	}
-	if down = 1; group.Migrate.HealthCheck != "" {
+	down = 1
+	if group.Migrate.HealthCheck != "" {
 		down = max(1, group.Migrate.MaxParallel)
 	}
 	return min(beside, 1) * down, promised, down

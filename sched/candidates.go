@@ -110,7 +110,10 @@ func (s *search) look() {
 		}
 	}
 	for _, p := range s.peers {
-		p.nodes, p.allocs, p.candidates, p.heap = 0, 0, p.candidates[:0], false
+		p.nodes = 0
+		p.allocs = 0
+		p.candidates = p.candidates[:0]
+		p.heap = false
 	}
 	for pos := range s.free {
 		if !s.free[pos].open {
@@ -166,7 +169,8 @@ func (s *search) peersOf(pos int) *peers {
 	if c.peers != nil {
 		return c.peers
 	}
-	values, unique := make([]string, 0, len(s.ask.spreads)), false
+	values := make([]string, 0, len(s.ask.spreads))
+	unique := false
 	for _, sp := range s.ask.spreads {
 		values = append(values, valueOn(s.fleet.nodes[pos].node, sp.attribute))
 		unique = unique || namesUnique(sp.attribute)
@@ -258,7 +262,9 @@ func (s *search) find(r *request) int {
 	if s.full || s.presence.quota.exhausted(s.ask, s.replaces) {
 		return -1
 	}
-	group, home, avoid := s.ask.group.Name, -1, r.avoid
+	group := s.ask.group.Name
+	home := -1
+	avoid := r.avoid
 	if r.stop != nil && r.kind != missing {
 		home = s.fleet.position(r.stop.NodeID)
 		s.presence.add(group, home, -1)
@@ -331,7 +337,8 @@ func (s *search) place(reqs []request, salt uint64) (placed []placement, left []
 func (s *search) forget() {
 	for _, p := range s.peers {
 		if p.candidates != nil {
-			s.spare, p.candidates = append(s.spare, p.candidates[:0]), nil
+			s.spare = append(s.spare, p.candidates[:0])
+			p.candidates = nil
 		}
 	}
 }

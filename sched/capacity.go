@@ -131,14 +131,18 @@ func (n *site) without(gone *state.Alloc) *site {
 	after.ports = n.ports.Without(portsOf(gone)...)
 	after.claims = n.claims.without(piecesOf(&gone.Resources))
 	after.addrs += addressesOf(gone)
-	after.slot, after.ends, after.replaces = gone.Index+1, append(slices.Clip(n.ends), gone), gone
+	after.slot = gone.Index + 1
+	after.ends = append(slices.Clip(n.ends), gone)
+	after.replaces = gone
 	return &after
 }
 
 // exchange keeps the place of an allocation that is ending for the one that replaces it there: no other one of the job
 // may count on it. Other jobs see what is free now, see release.
 func (s *search) exchange(pos int, gone *state.Alloc) {
-	f, a, n := &s.free[pos], s.ask, s.fleet.nodes[pos].node
+	f := &s.free[pos]
+	a := s.ask
+	n := s.fleet.nodes[pos].node
 	more := minus(a.on(n), heldBy(&gone.Resources))
 	k := kept{
 		pos: pos, addrs: max(0, a.addresses()-addressesOf(gone)),

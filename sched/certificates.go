@@ -14,7 +14,8 @@ import (
 func CertificateWishes(
 	snap *state.Snapshot, table *state.NetTable, resolvers bool, date int64,
 ) (cmd state.WantCertificates, left int) {
-	wanted, room := wantedHosts(table, resolvers), state.MaxCertificates
+	wanted := wantedHosts(table, resolvers)
+	room := state.MaxCertificates
 	for c := range snap.Certificates() {
 		w, still := wanted[c.Host]
 		delete(wanted, c.Host)
@@ -28,7 +29,8 @@ func CertificateWishes(
 			}
 			w = state.CertificateWish{Host: c.Host, Namespace: c.Namespace}
 		}
-		if room--; w != c.CertificateWish {
+		room--
+		if w != c.CertificateWish {
 			cmd.Wishes = append(cmd.Wishes, w)
 		}
 	}

@@ -26,7 +26,8 @@ func TestLifeOfACertificate(t *testing.T) {
 		cmd, _ := CertificateWishes(w.snap(), table, false, int64(at))
 		cmd.Term = term
 		w.must(cmd)
-		if again, _ := CertificateWishes(w.snap(), table, false, int64(at)); len(again.Wishes)+len(again.Forget) > 0 {
+		if again, _ := CertificateWishes(w.snap(), table, false, int64(at)); len(again.Wishes) > 0 ||
+			len(again.Forget) > 0 {
 			t.Errorf("at %s there is more to note: %+v", at, again)
 		}
 		if got := DueCertificates(w.snap(), directory, int64(at)); !slices.Equal(got, want) {
@@ -53,10 +54,12 @@ func TestLifeOfACertificate(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	table.Services = nil
-	if due(89*day, "ca"); w.snap().Certificate(host) == nil {
+	due(89*day, "ca")
+	if w.snap().Certificate(host) == nil {
 		t.Error("a certificate that still counts is forgotten")
 	}
-	if due(91*day, "ca"); w.snap().Certificate(host) != nil {
+	due(91*day, "ca")
+	if w.snap().Certificate(host) != nil {
 		t.Error("one that has ended is kept")
 	}
 }

@@ -203,7 +203,10 @@ func trickleWorld(tb testing.TB, jobs, count, batches int) (w *world, reports []
 		w.index++
 		j := job(fmt.Sprintf("job%d", i), func(j *state.Job) {
 			g := &j.TaskGroups[0]
-			g.Count, g.EphemeralDisk.SizeMB, g.Tasks[0].Resources.CPU, g.Tasks[0].Resources.MemoryMB = count, 10, 10, 10
+			g.Count = count
+			g.EphemeralDisk.SizeMB = 10
+			g.Tasks[0].Resources.CPU = 10
+			g.Tasks[0].Resources.MemoryMB = 10
 			g.Tasks[0].LogConfig = state.LogConfig{MaxFiles: 1, MaxFileSizeMB: 1}
 		})
 		w.store.ApplyCommand(w.index, w.term, state.RegisterJob{Time: w.now, Job: j})

@@ -90,7 +90,8 @@ func onItsNodes(snap *state.Snapshot, on *state.Job, d state.Dependency) (wanted
 		if n == nil || n.Status != state.NodeStatusReady {
 			continue
 		}
-		if wanted++; meets(snap, a, d.Condition) {
+		wanted++
+		if meets(snap, a, d.Condition) {
 			there++
 		}
 	}
@@ -121,7 +122,8 @@ func (g *groupDiff) sees(a *state.Alloc, job *state.Job) {
 // hold notes what keeps a group from starting. What has started is not held back again, whatever becomes of the others.
 func (g *groupDiff) hold(d *jobDiff) {
 	if !g.started && len(g.slots) > 0 && len(d.job.Dependencies(g.ask.group)) > 0 {
-		g.young, g.holds = true, holdsOn(d.snap, d.job, g.ask.group)
+		g.young = true
+		g.holds = holdsOn(d.snap, d.job, g.ask.group)
 	}
 }
 

@@ -155,7 +155,8 @@ func (s *deviceSearch) assign(i int, taken *claims) bool {
 	}
 	d := &s.asks[i]
 	for _, kind := range s.kinds[i] {
-		if s.tries++; s.tries > maxDeviceTries {
+		s.tries++
+		if s.tries > maxDeviceTries {
 			return false
 		}
 		free := d.free(kind, taken)
@@ -176,7 +177,9 @@ func (s *deviceSearch) assign(i int, taken *claims) bool {
 // trouble says why a node cannot give the devices of a request, "" when it can, as far as this request alone goes.
 func (d *deviceAsk) trouble(of *state.NodeResources, taken *claims) string {
 	var failed *check
-	matched, suited, most := false, false, 0
+	matched := false
+	suited := false
+	most := 0
 	for i := range of.Devices {
 		kind := &of.Devices[i]
 		if !d.Matches(kind) {

@@ -78,7 +78,9 @@ func (d *drainPlan) move(a *state.Alloc, out *state.DrainStep) {
 	placed, _ := s.place([]request{{index: a.Index, ask: s.ask, kind: outdated, stop: a}}, d.salt)
 	if len(placed) > 0 {
 		n := s.fleet.nodes[placed[0].pos].node
-		out.Does, out.ToID, out.ToName = state.DrainMoves, n.ID, n.Name
+		out.Does = state.DrainMoves
+		out.ToID = n.ID
+		out.ToName = n.Name
 		return
 	}
 	t := s.tally()

@@ -108,7 +108,8 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 			gp.Replace++
 		}
 		if r.beside != nil {
-			c.AllocID, c.Reason = r.beside.ID, r.description+", which serves until it does"
+			c.AllocID = r.beside.ID
+			c.Reason = r.description + ", which serves until it does"
 		}
 		if r.stop != nil {
 			c.AllocID, c.Reason = r.stop.ID, r.description

@@ -14,7 +14,8 @@ func TestDryRunAll(t *testing.T) {
 	w.node("n1")
 	large := func(name string, priority int) *state.Job {
 		return job(name, func(j *state.Job) {
-			j.Priority, j.TaskGroups[0].Tasks[0].Resources.MemoryMB = priority, 2500
+			j.Priority = priority
+			j.TaskGroups[0].Tasks[0].Resources.MemoryMB = 2500
 		})
 	}
 	cmd := state.ApplyJobs{Jobs: []state.AppliedJob{{Job: large("less", 40)}, {Job: large("more", 60)}}, Time: w.now}

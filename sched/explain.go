@@ -260,7 +260,8 @@ func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanatio
 		n := t.sites[near].node
 		e.NearestMiss = &state.Miss{NodeID: n.ID, NodeName: n.Name, Failed: t.sentences(a, near)}
 	}
-	if e.Suggestions = t.suggest(a); !p.brief {
+	e.Suggestions = t.suggest(a)
+	if !p.brief {
 		e.Suggestions = append(e.Suggestions, p.wouldPreempt(g)...)
 	}
 	return e

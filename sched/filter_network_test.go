@@ -10,11 +10,15 @@ import (
 func TestUsedUpAddresses(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.node("a", func(n *state.Node) {
-		n.MTU, n.Resources.CPU, n.Resources.MemoryMB, n.Resources.DiskMB = 1500, 1<<20, 1<<20, 1<<20
+		n.MTU = 1500
+		n.Resources.CPU = 1 << 20
+		n.Resources.MemoryMB = 1 << 20
+		n.Resources.DiskMB = 1 << 20
 	})
 	w.register(job("web", func(j *state.Job) {
 		g := &j.TaskGroups[0]
-		g.Count, g.Networks = state.MaxSlot+1, []state.Network{{Mode: state.NetworkBridge}}
+		g.Count = state.MaxSlot + 1
+		g.Networks = []state.Network{{Mode: state.NetworkBridge}}
 		g.Tasks[0].Resources = state.Resources{CPU: 1, MemoryMB: 10}
 	}))
 	w.settle()

@@ -76,7 +76,8 @@ func quotaWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
 	}
 	for i := range job.TaskGroups {
 		g := &job.TaskGroups[i]
-		if surge, promised := g.Surge(); g.Count > 0 && u.Exceeded(amounts[i]) >= 0 {
+		surge, promised := g.Surge()
+		if g.Count > 0 && u.Exceeded(amounts[i]) >= 0 {
 			out = append(out, noSpareQuota(g, q.quota, promised && surge > 0)...)
 		}
 	}

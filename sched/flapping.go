@@ -23,7 +23,8 @@ func flapsUntil(n *state.Node) int64 {
 	if len(n.Returns) <= flapReturns {
 		return 0
 	}
-	last, first := n.Returns[len(n.Returns)-1], n.Returns[len(n.Returns)-1-flapReturns]
+	last := n.Returns[len(n.Returns)-1]
+	first := n.Returns[len(n.Returns)-1-flapReturns]
 	if last-first > int64(flapWindow) {
 		return 0
 	}

@@ -68,7 +68,9 @@ func (f *fleet) arrange(all []vacancy) *fleet {
 		classes: f.classes,
 	}
 	for pos, v := range all {
-		next.nodes[pos], next.free[pos], next.at[v.node.ID] = v.fleetNode, v.free, pos
+		next.nodes[pos] = v.fleetNode
+		next.free[pos] = v.free
+		next.at[v.node.ID] = pos
 		next.longestID = max(next.longestID, len(v.node.ID))
 	}
 	next.findOdd()
@@ -77,7 +79,9 @@ func (f *fleet) arrange(all []vacancy) *fleet {
 
 // findOdd lists the nodes that flap, shrank or are drained, so that no pass looks for them among all.
 func (f *fleet) findOdd() {
-	f.flapping, f.shrunk, f.drained = nil, nil, nil
+	f.flapping = nil
+	f.shrunk = nil
+	f.drained = nil
 	for pos, n := range f.nodes {
 		if n.node.Drain != nil {
 			f.drained = append(f.drained, pos)
@@ -107,7 +111,9 @@ func (f *fleet) advance(snap *state.Snapshot, changed iter.Seq[string]) (next *f
 		}
 		if next == f {
 			clone := *f
-			next, clone.nodes, clone.free = &clone, slices.Clone(f.nodes), slices.Clone(f.free)
+			next = &clone
+			clone.nodes = slices.Clone(f.nodes)
+			clone.free = slices.Clone(f.free)
 		}
 		switch {
 		case n == nil:
@@ -200,9 +206,10 @@ func assessRows(snap *state.Snapshot, n *state.Node, free room) (taken *claims, 
 		if !snap.Holds(a) {
 			continue
 		}
-		if len(a.Resources.Cores)+len(a.Resources.Devices) > 0 {
+		if len(a.Resources.Cores) > 0 || len(a.Resources.Devices) > 0 {
 			p := piecesOf(&a.Resources)
-			held.cores, held.devices = append(held.cores, p.cores...), append(held.devices, p.devices...)
+			held.cores = append(held.cores, p.cores...)
+			held.devices = append(held.devices, p.devices...)
 			lost = lost || lostPieces(&n.Resources, &a.Resources)
 		}
 		if !a.TerminalDesired() {

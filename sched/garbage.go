@@ -37,7 +37,7 @@ func Garbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64)
 	for n := range snap.Nodes() {
 		c.node(n)
 	}
-	if len(c.out.Allocs)+len(c.out.Jobs)+len(c.out.Nodes) == 0 {
+	if len(c.out.Allocs) == 0 && len(c.out.Jobs) == 0 && len(c.out.Nodes) == 0 {
 		return nil, c.wake
 	}
 	if c.full() {

@@ -114,19 +114,27 @@ func (g Guard) admit(j *judgement, allowedAt int64) Guard {
 // admit decides for one pool, and reports whether there is anything to remember.
 func (g poolGuard) admit(p *poolView, j *judgement, allowedAt int64) (poolGuard, bool) {
 	next := g
-	next.gone, next.silent, next.size, next.nextAt, next.waiting = nil, p.silent, p.size, 0, 0
+	next.gone = nil
+	next.silent = p.silent
+	next.size = p.size
+	next.nextAt = 0
+	next.waiting = 0
 	for _, l := range g.gone {
 		if j.now-l.at < int64(guardWindow) {
 			next.gone = append(next.gone, l)
 		}
 	}
 	if len(p.suspects) == 0 {
-		next.holdSince, next.held, next.slow, next.slowSince = 0, nil, false, 0
+		next.holdSince = 0
+		next.held = nil
+		next.slow = false
+		next.slowSince = 0
 		return next, len(next.gone) > 0
 	}
 	next.hold(p, j, allowedAt)
 	if next.holdSince != 0 {
-		next.nextAt, next.waiting = next.holdSince+int64(j.opts.EvictionHold), len(p.suspects)
+		next.nextAt = next.holdSince + int64(j.opts.EvictionHold)
+		next.waiting = len(p.suspects)
 		return next, true
 	}
 	next.release(p, j.now)
@@ -144,7 +152,10 @@ func (g *poolGuard) hold(p *poolView, j *judgement, allowedAt int64) {
 		}
 		g.holdSince = j.now
 	case allowedAt > g.holdSince, j.now-g.holdSince >= int64(j.opts.EvictionHold), slices.ContainsFunc(g.held, p.heard):
-		g.holdSince, g.held, g.slow, g.slowSince = 0, nil, true, j.now
+		g.holdSince = 0
+		g.held = nil
+		g.slow = true
+		g.slowSince = j.now
 		return
 	}
 	// Nodes that fell silent later count too when they return.

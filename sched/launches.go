@@ -79,7 +79,8 @@ func replaced(snap *state.Snapshot, j *state.Job, now int64) (stops []state.Comm
 		if !snap.RunActive(run) {
 			continue
 		}
-		if wait = true; !run.Stop {
+		wait = true
+		if !run.Stop {
 			stops = append(stops, state.StopJob{Namespace: run.Namespace, JobID: run.ID, Time: now})
 		}
 	}

@@ -103,7 +103,9 @@ func TestLaunchesAcrossLeaders(t *testing.T) {
 				cmds = nil
 			}
 			if rapid.IntRange(0, 9).Draw(rt, "the late come") == 0 {
-				cmds, late, fate = append(late, cmds...), nil, "late"
+				cmds = append(late, cmds...)
+				late = nil
+				fate = "late"
 			}
 			for _, cmd := range cmds {
 				w.must(cmd)
@@ -120,7 +122,8 @@ func TestLaunchesAcrossLeaders(t *testing.T) {
 			slots[state.PeriodicID("backup", at.Unix())] = true
 		}
 		for run := range w.snap().RunsOf("default", "backup") {
-			if runs++; !slots[run.ID] {
+			runs++
+			if !slots[run.ID] {
 				rt.Fatalf("%s is no slot", run.ID)
 			}
 		}

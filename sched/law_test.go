@@ -81,7 +81,8 @@ func (h *history) event() {
 	case "pass":
 		before := w.snap()
 		plan, result, _ := w.pass()
-		if h.last = plan; plan != nil && len(result.Dropped) > 0 {
+		h.last = plan
+		if plan != nil && len(result.Dropped) > 0 {
 			h.t.Fatalf("plan on an unchanged snapshot was refused: %+v", result.Dropped)
 		}
 		h.checkTurns(h.last)
@@ -290,7 +291,8 @@ func (h *history) checkSlots() {
 		if !s.Live(a) || a.Canary || s.ClientStatus(a) == state.ClientUnknown { // others may stand in for these
 			continue
 		}
-		if seen[a.Name]++; seen[a.Name] > 2 {
+		seen[a.Name]++
+		if seen[a.Name] > 2 {
 			h.t.Fatalf("%s has %d live allocations", a.Name, seen[a.Name])
 		}
 	}
@@ -351,7 +353,8 @@ func (h *history) checkEnd(opts Options) {
 				}
 			}
 		}
-		if copies += victims; victims > 0 { // those who lost them look for other places in the next plan
+		copies += victims
+		if victims > 0 { // those who lost them look for other places in the next plan
 			alone++
 		}
 		// What had been replaced while its node did not answer, and is lost now, ends with the next of its slot.
@@ -362,7 +365,9 @@ func (h *history) checkEnd(opts Options) {
 		w.checkCapacity()
 		h.checkSlots()
 		h.checkTurns(plan)
-		passes, work, alone = passes+1, work+copies, alone+2*len(plan.Rollouts)
+		passes = passes + 1
+		work = work + copies
+		alone = alone + 2*len(plan.Rollouts)
 		if limit := (work+opts.PlanCopies-1)/opts.PlanCopies + 1 + alone; passes > limit {
 			h.t.Fatalf("%d passes for %d allocations, %d to a plan", passes, work, opts.PlanCopies)
 		}
@@ -473,7 +478,8 @@ func (h *history) checkFilters(j *state.Job) {
 	out := p.prepare(diffJob(h.w.snap(), j, p.leaving, h.w.now))
 	for _, g := range out.groups {
 		for pos, n := range p.capacity.fleet.nodes {
-			reasons, possible := g.ask.rejections(g.search.site(pos)), g.search.possible(pos)
+			reasons := g.ask.rejections(g.search.site(pos))
+			possible := g.search.possible(pos)
 			if possible != (len(reasons) == 0) {
 				h.t.Fatalf("job %s on %s: possible is %v, rejected for %v", j.ID, n.node.ID, possible, reasons)
 			}

@@ -98,7 +98,8 @@ func (o *outcome) settles() bool {
 		if g.updated > 0 {
 			return false
 		}
-		if len(g.later)+len(g.first)+len(g.waits)+len(g.unplaced) > 0 || g.turns.free > 0 && g.turns.queued > 0 ||
+		if len(g.later) > 0 || len(g.first) > 0 || len(g.waits) > 0 || len(g.unplaced) > 0 ||
+			g.turns.free > 0 && g.turns.queued > 0 ||
 			slices.ContainsFunc(g.placed, func(p placement) bool { return p.stop != nil || p.beside != nil }) {
 			return false
 		}

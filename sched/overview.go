@@ -75,7 +75,8 @@ func Overview(
 			cmp.Compare(b.Since, a.Since))
 	})
 	if more := len(o.out.Problems) - maxProblems; more > 0 {
-		o.out.Problems, o.out.More = o.out.Problems[:maxProblems], more
+		o.out.Problems = o.out.Problems[:maxProblems]
+		o.out.More = more
 	}
 	o.explain()
 	return o.out
@@ -236,15 +237,18 @@ func (o *overview) rollout(j *state.Job) {
 	}
 	switch {
 	case o.rolloutFailed(j):
-		p.Kind, p.What = state.ProblemRollout, fmt.Sprintf("version %d failed its roll-out", j.Version)
+		p.Kind = state.ProblemRollout
+		p.What = fmt.Sprintf("version %d failed its roll-out", j.Version)
 		p.Why = sentenceOf(r.Description)
 		suggest("Compare the versions", "drover job history --diff")
 	case r.Status == state.RolloutPaused:
-		p.Kind, p.What = state.ProblemRollout, fmt.Sprintf("the deployment of version %d is paused", j.Version)
+		p.Kind = state.ProblemRollout
+		p.What = fmt.Sprintf("the deployment of version %d is paused", j.Version)
 		p.Why = "No allocation is replaced until it is resumed."
 		suggest("Resume it", "drover deployment resume")
 	case !r.Ended() && awaitsUser(r):
-		p.Kind, p.What = state.ProblemPromote, fmt.Sprintf("version %d waits to be promoted", j.Version)
+		p.Kind = state.ProblemPromote
+		p.What = fmt.Sprintf("version %d waits to be promoted", j.Version)
 		p.Why = "Its canaries are healthy."
 		suggest("Promote it", "drover deployment promote")
 	default:
@@ -272,7 +276,8 @@ func (o *overview) explain() {
 		if p.Kind != state.ProblemUnplaced || explained == maxExplained {
 			continue
 		}
-		if explained++; all == nil {
+		explained++
+		if all == nil {
 			all = newFleet(o.snap)
 		}
 		job := o.snap.Job(p.Subject.Namespace, p.Subject.ID)

@@ -94,7 +94,8 @@ func (e *assessor) starting(a *state.Alloc) bool {
 	if a.Health == state.HealthUnhealthy || a.WaitsForVariable() || e.replacesFailure(a) {
 		return false
 	}
-	since, grace := max(a.CreateTime, a.DesiredTime, a.RestartTime), startGrace
+	since := max(a.CreateTime, a.DesiredTime, a.RestartTime)
+	grace := startGrace
 	if state.RunsToEnd(a.JobType) {
 		grace = batchStartGrace
 	}

@@ -30,7 +30,8 @@ func newHealthWorld(t *testing.T, count int, change ...func(*state.Job)) healthW
 func checkedJob(count int, change ...func(*state.Job)) *state.Job {
 	return job("web", append([]func(*state.Job){func(j *state.Job) {
 		g := &j.TaskGroups[0]
-		g.Count, g.Services = count, []state.Service{checkedAt("/")}
+		g.Count = count
+		g.Services = []state.Service{checkedAt("/")}
 		(&story{}).updateOf(g, "default")
 	}}, change...)...)
 }
@@ -85,7 +86,8 @@ const noEndpoint = "service: web the service has no endpoint"
 func TestHealthReportsAServiceThatIsDown(t *testing.T) {
 	for _, healthCheck := range []string{state.HealthChecks, state.HealthTaskStates} {
 		w := newHealthWorld(t, 2, func(j *state.Job) {
-			j.Namespace, j.TaskGroups[0].Update.HealthCheck = "shop", healthCheck
+			j.Namespace = "shop"
+			j.TaskGroups[0].Update.HealthCheck = healthCheck
 			j.TaskGroups[0].Services[0].Ingress = &state.Ingress{Hosts: []string{"shop.example.com"}}
 		})
 		health := state.HealthStarting
@@ -128,7 +130,8 @@ func TestHealthCountsEachGroup(t *testing.T) {
 	w := newHealthWorld(t, 1)
 	w.allHealthy()
 	w.register(checkedJob(1, func(j *state.Job) {
-		j.TaskGroups[0].Update.Canary, j.TaskGroups[0].Tasks[0].Config["image"] = 1, "v2"
+		j.TaskGroups[0].Update.Canary = 1
+		j.TaskGroups[0].Tasks[0].Config["image"] = "v2"
 	}))
 	w.settle()
 	old := w.copies("web.web[0]")[0]
@@ -180,7 +183,8 @@ func TestHealthReportsACrashLoopSteadily(t *testing.T) {
 	const crashing = "failing: web 1 of 2 allocations keeps crashing"
 	w := newHealthWorld(t, 2)
 	w.allHealthy()
-	a, task := w.latest("web.web[0]"), checked(state.CheckPassing)
+	a := w.latest("web.web[0]")
+	task := checked(state.CheckPassing)
 	event := func(kind string) {
 		task.Events = append(task.Events, state.TaskEvent{Type: kind, Time: w.now})
 	}

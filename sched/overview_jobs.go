@@ -49,7 +49,8 @@ func (o *overview) job(j *state.Job) {
 	s := o.headcount(j)
 	c := &o.out.Allocs
 	c.Wanted, c.Running = c.Wanted+s.wanted, c.Running+s.ready
-	c.Pending, c.Missing = c.Pending+s.slots[condStarting], c.Missing+s.slots[condUnreachable]
+	c.Pending = c.Pending + s.slots[condStarting]
+	c.Missing = c.Missing + s.slots[condUnreachable]
 	c.Failed += s.troubled() - s.absent
 	if s.unplaced > 0 {
 		o.add(state.Problem{
@@ -101,7 +102,8 @@ func (o *overview) settled(j *state.Job) (wanted int, ok bool) {
 func (o *overview) headcount(j *state.Job) (s headcount) {
 	groups := o.sortAllocs(j, &s)
 	for i := range j.TaskGroups {
-		if g := &j.TaskGroups[i]; !j.Stop {
+		g := &j.TaskGroups[i]
+		if !j.Stop {
 			o.countGroup(j, g, cmp.Or(groups[g.Name], &groupAllocs{}), &s)
 		}
 	}
@@ -168,7 +170,9 @@ func (g *groupAllocs) add(a *state.Alloc) {
 
 // countGroup adds one group to s.
 func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAllocs, s *headcount) {
-	placed, before, restarted := 0, *s, false
+	placed := 0
+	before := *s
+	restarted := false
 	for _, slot := range allocs.slots {
 		if slot.newest != nil {
 			placed++
@@ -234,7 +238,8 @@ func (o *overview) countSlot(slot slotAllocs, s *headcount) {
 func (o *overview) countMissing(j *state.Job, g *state.TaskGroup, allocs *groupAllocs, placed int, s *headcount) {
 	unplaced, since := 0, max(j.SubmitTime, allocs.changed)
 	if j.Blocked != nil {
-		unplaced, since = j.Blocked.Groups[g.Name], max(since, j.Blocked.Since)
+		unplaced = j.Blocked.Groups[g.Name]
+		since = max(since, j.Blocked.Since)
 	}
 	s.unplaced += unplaced
 	if state.OnEveryNode(j.Type) || state.RunsToEnd(j.Type) {

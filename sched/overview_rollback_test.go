@@ -12,7 +12,8 @@ import (
 func TestHealthAfterARollback(t *testing.T) {
 	for _, canary := range []int{0, 1} {
 		update := func(j *state.Job) {
-			j.TaskGroups[0].Update.AutoRevert, j.TaskGroups[0].Update.Canary = true, canary
+			j.TaskGroups[0].Update.AutoRevert = true
+			j.TaskGroups[0].Update.Canary = canary
 		}
 		w := newHealthWorld(t, 2, update)
 		w.allHealthy()

@@ -22,7 +22,8 @@ func (o *overview) routes() {
 			continue
 		}
 		web = web || r.Route.Rule != ""
-		what, reasons := "TCP port "+strconv.Itoa(r.TCP), r.Conflicts
+		what := "TCP port " + strconv.Itoa(r.TCP)
+		reasons := r.Conflicts
 		if r.TCP != 0 {
 			reasons = append(reasons, r.Notes...)
 		} else if what = r.Route.Rule; what != "" {

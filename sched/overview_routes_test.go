@@ -45,12 +45,16 @@ func TestHealthReportsARouteThatIsNotServed(t *testing.T) {
 
 func TestIngressPortsAreNotDynamicPorts(t *testing.T) {
 	w := newWorld(t, Options{})
-	w.node("n1", func(n *state.Node) { n.Resources.MinDynamicPort, n.Resources.MaxDynamicPort = 20000, 20009 })
+	w.node("n1", func(n *state.Node) {
+		n.Resources.MinDynamicPort = 20000
+		n.Resources.MaxDynamicPort = 20009
+	})
 	w.must(state.PutNamespace{Namespace: &state.Namespace{Name: "bank", Ingress: &state.NamespaceIngress{
 		Ports: []int{20000, 20001, 20002, 20003, 20005, 20006, 20007, 20008, 20009}}}})
 	w.register(job("web", func(j *state.Job) {
 		g := &j.TaskGroups[0]
-		g.Count, g.Networks = 1, []state.Network{{Mode: state.NetworkHost, DynamicPorts: []state.Port{{Label: "x"}}}}
+		g.Count = 1
+		g.Networks = []state.Network{{Mode: state.NetworkHost, DynamicPorts: []state.Port{{Label: "x"}}}}
 	}))
 	w.settle()
 	if got := w.latest("web.web[0]").Ports[0].HostPort; got != 20004 {

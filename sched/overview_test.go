@@ -75,7 +75,9 @@ func TestOverview(t *testing.T) {
 func TestOverviewOfServers(t *testing.T) {
 	w := newWorld(t, Options{})
 	c := wellServers()
-	c.Leader, c.Servers[1].Alive, c.Servers[0].Full = "", false, "/var/lib/drover"
+	c.Leader = ""
+	c.Servers[1].Alive = false
+	c.Servers[0].Full = "/var/lib/drover"
 	got := problems(Overview(w.snap(), c, inAll, w.now))
 	want := []string{
 		"no-leader: The servers have no leader",
@@ -95,7 +97,8 @@ func busyFleet(b testing.TB) *world {
 			j.TaskGroups[0].Count = 1000
 			j.TaskGroups[0].Tasks[0].Resources = state.Resources{CPU: 10, MemoryMB: 10}
 			if i >= 100 {
-				j.TaskGroups[0].Count, j.TaskGroups[0].Tasks[0].Resources.MemoryMB = 3, 100_000
+				j.TaskGroups[0].Count = 3
+				j.TaskGroups[0].Tasks[0].Resources.MemoryMB = 100_000
 			}
 		}))
 	}

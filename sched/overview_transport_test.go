@@ -22,7 +22,8 @@ func linked(key bool, attrs ...string) func(*state.Node) {
 }
 
 func TestHealthOfLinksBetweenNodes(t *testing.T) {
-	good, none := linked(true), linked(false, state.AttrUnencrypted, "no module")
+	good := linked(true)
+	none := linked(false, state.AttrUnencrypted, "no module")
 	lost := linked(true, state.AttrUnencrypted, "no module")
 	path := func(mtu string) func(*state.Node) {
 		return linked(true, state.AttrPathMTU, mtu, state.AttrPathPeer, "c")

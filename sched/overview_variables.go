@@ -36,8 +36,10 @@ func (o *overview) variables(j *state.Job) {
 		}
 		o.findProgress(j, g, &d)
 		if d.failed || !d.starting && !o.within(d.progress, deliveryStep(g)) {
-			stuck.stale, stuck.paths = append(stuck.stale, d.stale...), append(stuck.paths, d.paths...)
-			stuck.progress, stuck.failed = earlier(stuck.progress, d.progress), stuck.failed || d.failed
+			stuck.stale = append(stuck.stale, d.stale...)
+			stuck.paths = append(stuck.paths, d.paths...)
+			stuck.progress = earlier(stuck.progress, d.progress)
+			stuck.failed = stuck.failed || d.failed
 		}
 	}
 	if len(stuck.stale) > 0 {

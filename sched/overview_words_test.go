@@ -13,7 +13,8 @@ func TestHealthNamesThePendingCheck(t *testing.T) {
 		g := &j.TaskGroups[0]
 		g.Services[0].TaskName = "main"
 		last := g.Tasks[0]
-		last.Name, last.Lifecycle = "clean-up", &state.Lifecycle{Hook: state.HookPoststop}
+		last.Name = "clean-up"
+		last.Lifecycle = &state.Lifecycle{Hook: state.HookPoststop}
 		g.Tasks = append(g.Tasks, last)
 	})
 	a := w.latest("web.web[0]")

@@ -12,7 +12,8 @@ import (
 // fewest volumes and, of those, the most disk. A flapping node comes last.
 func PlaceVolume(snap *state.Snapshot, pool string, cs []state.Constraint, now int64) (*state.Node, error) {
 	job := &state.Job{Datacenters: []string{"*"}, NodePool: cmp.Or(pool, state.NodePoolAll), Constraints: cs}
-	a, f := newAsk(job, &state.TaskGroup{Name: "volume"}), newFleet(snap)
+	a := newAsk(job, &state.TaskGroup{Name: "volume"})
+	f := newFleet(snap)
 	held := map[string]int{}
 	for v := range snap.Volumes() {
 		held[v.NodeID]++

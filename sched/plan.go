@@ -44,7 +44,7 @@ type draft struct {
 }
 
 func (d *draft) empty() bool {
-	return len(d.plan.Records)+len(d.plan.Blocked)+len(d.plan.Rollouts)+len(d.plan.Updates) == 0
+	return len(d.plan.Records) == 0 && len(d.plan.Blocked) == 0 && len(d.plan.Rollouts) == 0 && len(d.plan.Updates) == 0
 }
 
 // young reports whether the plan changes no allocation yet, and says little else.
@@ -221,10 +221,13 @@ func (d *draft) place(f *fleet, job *state.Job, a *ask, placed []placement, atom
 // placeAlike adds placements that share a record.
 func (d *draft) placeAlike(f *fleet, job *state.Job, a *ask, placed []placement, s shape, atomic bool) {
 	rec := d.record(job, a.group.Name)
-	if rec.Canary = placed[0].canary; a.job.Version != job.Version {
+	rec.Canary = placed[0].canary
+	if a.job.Version != job.Version {
 		rec.JobVersion = &a.job.Version
 	}
-	rec.Index, rec.Node, rec.Atomic = make([]int, 0, len(placed)), make([]int, 0, len(placed)), atomic
+	rec.Index = make([]int, 0, len(placed))
+	rec.Node = make([]int, 0, len(placed))
+	rec.Atomic = atomic
 	for i := range placed {
 		d.add(rec, f, &placed[i], s)
 		d.bytes += requestCost(a, placed[i].request)

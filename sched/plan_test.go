@@ -22,7 +22,8 @@ func TestPlansAreBounded(t *testing.T) {
 			w.register(job(long, func(j *state.Job) {
 				g := &j.TaskGroups[0]
 				g.Count, g.Tasks[0].Resources.CPU = c.count, 10
-				g.Tasks[0].Resources.MemoryMB, g.EphemeralDisk.SizeMB = 20, 100
+				g.Tasks[0].Resources.MemoryMB = 20
+				g.EphemeralDisk.SizeMB = 100
 				g.Tasks[0].LogConfig.Disabled = true
 				g.ReschedulePolicy.DelayFunction = state.DelayConstant
 				if c.ports > 0 {

@@ -67,7 +67,8 @@ func (p *pass) preempt(out *outcome, g *groupOutcome) (whole bool) {
 // preemptAlike is preempt for requests of one version of a group. It returns how many it has tried.
 func (p *pass) preemptAlike(out *outcome, g *groupOutcome, reqs []request) (tried int) {
 	s, h := g.searchFor(reqs[0].ask), p.hunter()
-	allocs, bytes := p.draft.allocs, p.draft.bytes+3*recordBytes
+	allocs := p.draft.allocs
+	bytes := p.draft.bytes + 3*recordBytes
 	var placed []placement
 	for ; tried < len(reqs); tried++ {
 		if g.turns.admit(len(placed)+1) == len(placed) { // these took all turns
@@ -237,7 +238,8 @@ func (h *hunt) end(a *state.Alloc) {
 	}
 	t := h.nodes[pos]
 	t.live = slices.DeleteFunc(t.live, func(o tenant) bool { return o.alloc == a })
-	t.ending, t.leaves = append(t.ending, a), plus(t.leaves, heldBy(&a.Resources))
+	t.ending = append(t.ending, a)
+	t.leaves = plus(t.leaves, heldBy(&a.Resources))
 }
 
 // on reads a node.
@@ -271,8 +273,10 @@ func (h *hunt) survey() {
 		jobs = append(jobs, job{k, h.snap.PriorityOf(k)})
 	}
 	slices.SortStableFunc(jobs, func(a, b job) int { return a.priority - b.priority })
-	all, places := make([]tenant, 0, h.snap.AllocCount()), make([]int32, 0, h.snap.AllocCount())
-	count, at := make([]int, len(h.nodes)), map[*state.AllocNode]int32{}
+	all := make([]tenant, 0, h.snap.AllocCount())
+	places := make([]int32, 0, h.snap.AllocCount())
+	count := make([]int, len(h.nodes))
+	at := map[*state.AllocNode]int32{}
 	for _, j := range jobs {
 		var group *state.AllocGroup
 		var of *stake
@@ -289,12 +293,15 @@ func (h *hunt) survey() {
 				at[a.AllocNode] = pos
 			}
 			if pos >= 0 {
-				all, places = append(all, tenant{a, of}), append(places, pos)
+				all = append(all, tenant{a, of})
+				places = append(places, pos)
 				count[pos]++
 			}
 		}
 	}
-	nodes, live, from := make([]tenants, len(h.nodes)), make([]tenant, len(all)), 0
+	nodes := make([]tenants, len(h.nodes))
+	live := make([]tenant, len(all))
+	from := 0
 	for pos, n := range count {
 		nodes[pos].live, from = live[from:from:from+n], from+n
 		h.nodes[pos] = &nodes[pos]
@@ -307,7 +314,8 @@ func (h *hunt) survey() {
 // add adds an allocation.
 func (t *tenants) add(o tenant, ended map[string]bool) {
 	if o.alloc.TerminalDesired() || len(ended) > 0 && ended[o.alloc.ID] {
-		t.ending, t.leaves = append(t.ending, o.alloc), plus(t.leaves, o.room)
+		t.ending = append(t.ending, o.alloc)
+		t.leaves = plus(t.leaves, o.room)
 	} else {
 		t.live = append(t.live, o)
 	}
@@ -399,7 +407,9 @@ func (p *pass) wouldPreempt(g *groupOutcome) []state.Suggestion {
 	if p.mayPreempt(job) || p.snap.Level() < 3 || len(g.unplaced) == 0 {
 		return nil
 	}
-	s, h, nodes := g.searchFor(g.unplaced[0].ask), p.hunter(), map[int]bool{}
+	s := g.searchFor(g.unplaced[0].ask)
+	h := p.hunter()
+	nodes := map[int]bool{}
 	for i := range g.unplaced {
 		for _, l := range h.leads(s, &g.unplaced[i]) {
 			if !nodes[l.pos] && h.suffices(s, l.pos, h.below(s.ask, l.pos)) {

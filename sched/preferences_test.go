@@ -98,7 +98,9 @@ func (s *search) slowScore(r request, pos int) float64 {
 
 // slowSpread is what the group's spreads say of a node.
 func (s *search) slowSpread(n *state.Node) float64 {
-	sum, total, group := 0.0, 0.0, s.ask.group
+	sum := 0.0
+	total := 0.0
+	group := s.ask.group
 	for _, sp := range s.ask.spreads {
 		values, there := map[string]bool{}, 0
 		for pos, other := range s.fleet.nodes {
@@ -174,7 +176,9 @@ func TestSpreadMeetsItsTargets(t *testing.T) {
 		count := rapid.IntRange(1, 40).Draw(t, "count")
 		w.register(job("web", func(j *state.Job) {
 			g := &j.TaskGroups[0]
-			g.Count, g.Spreads, g.EphemeralDisk.SizeMB = count, []state.Spread{s}, 10
+			g.Count = count
+			g.Spreads = []state.Spread{s}
+			g.EphemeralDisk.SizeMB = 10
 			j.TaskGroups[0].Tasks[0].LogConfig = state.LogConfig{MaxFiles: 1, MaxFileSizeMB: 1}
 		}))
 		w.settle()

@@ -83,7 +83,9 @@ func (h *hunt) lead(s *search, pos int) (l lead, good bool) {
 			if i >= len(may) {
 				return l, false
 			}
-			short, l.top, l.count = lacking(short, o.room), max(l.top, o.priority), l.count+1
+			short = lacking(short, o.room)
+			l.top = max(l.top, o.priority)
+			l.count = l.count + 1
 		}
 	}
 	var freed, most room
@@ -92,7 +94,9 @@ func (h *hunt) lead(s *search, pos int) (l lead, good bool) {
 			break
 		}
 		if len(s.ask.static) == 0 || !o.holdsPort(s.ask.static) {
-			freed, most, l.top = plus(freed, o.room), larger(most, o.room), max(l.top, o.priority)
+			freed = plus(freed, o.room)
+			most = larger(most, o.room)
+			l.top = max(l.top, o.priority)
 		}
 	}
 	l.count += short.inParts(most)
@@ -231,9 +235,11 @@ func (c *choice) spare() {
 func (c *choice) prey(freed room) *prey {
 	out := &prey{pos: c.pos, top: noPriority, ends: allocsOf(c.chosen)}
 	for _, o := range c.chosen {
-		out.top, out.sum = max(out.top, o.priority), out.sum+o.priority
+		out.top = max(out.top, o.priority)
+		out.sum = out.sum + o.priority
 	}
-	over, of := lacking(freed, c.short), &c.search.fleet.nodes[c.pos].node.Resources
+	over := lacking(freed, c.short)
+	of := &c.search.fleet.nodes[c.pos].node.Resources
 	out.excess = share(over.CPU, of.CPU) + share(over.MemoryMB, of.MemoryMB) + share(over.DiskMB, of.DiskMB)
 	return out
 }

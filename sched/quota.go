@@ -27,8 +27,10 @@ func newQuotaLedger(snap *state.Snapshot, q *state.Quota) *quotaLedger {
 	l := &quotaLedger{usage: snap.QuotaUsage(q), reserved: map[quotaGroup]state.QuotaAmount{}}
 	for key := range snap.QuotaJobs(q) {
 		for _, a := range awaitingReplacement(snap, key) {
-			group, amount := quotaGroup{key, a.TaskGroup}, l.usage.AmountOf(&a.Resources)
-			l.reserved[group], l.total = sumOf(l.reserved[group], amount), sumOf(l.total, amount)
+			group := quotaGroup{key, a.TaskGroup}
+			amount := l.usage.AmountOf(&a.Resources)
+			l.reserved[group] = sumOf(l.reserved[group], amount)
+			l.total = sumOf(l.total, amount)
 		}
 	}
 	return l
@@ -56,7 +58,8 @@ func awaitingReplacement(snap *state.Snapshot, key state.JobKey) []*state.Alloc 
 		group string
 		index int
 	}
-	last, taken := map[slotKey]*state.Alloc{}, map[slotKey]bool{}
+	last := map[slotKey]*state.Alloc{}
+	taken := map[slotKey]bool{}
 	for a := range snap.AllocsByJob(key.Namespace, key.ID) {
 		k := slotKey{a.TaskGroup, a.Index}
 		last[k], taken[k] = a, taken[k] || snap.Holds(a)

@@ -32,7 +32,8 @@ func (p *pass) makeQuotaRoom(out *outcome, g *groupOutcome, r request) bool {
 		return false
 	}
 	g.disrupt(out.diff, s, old)
-	r.beside, r.description = old, fmt.Sprintf("stopped to fit a canary into quota %q", q.quota.Name)
+	r.beside = old
+	r.description = fmt.Sprintf("stopped to fit a canary into quota %q", q.quota.Name)
 	g.first = append(g.first, r)
 	p.draft.stop(out.diff.job, []stop{{old, r.description}})
 	return true

@@ -61,8 +61,10 @@ func TestUpdateFillsQuota(t *testing.T) {
 		for i := range rapid.IntRange(1, 3).Draw(rt, "nodes") {
 			w.node(fmt.Sprintf("n%d", i), func(n *state.Node) { n.Resources.MemoryMB = 4000 })
 		}
-		count, parallel := rapid.IntRange(1, 5).Draw(rt, "count"), rapid.IntRange(1, 3).Draw(rt, "max_parallel")
-		canaries, update := rapid.IntRange(0, count-1).Draw(rt, "canaries"), fmt.Sprintf("update=parallel=%d", parallel)
+		count := rapid.IntRange(1, 5).Draw(rt, "count")
+		parallel := rapid.IntRange(1, 3).Draw(rt, "max_parallel")
+		canaries := rapid.IntRange(0, count-1).Draw(rt, "canaries")
+		update := fmt.Sprintf("update=parallel=%d", parallel)
 		if canaries > 0 {
 			update += fmt.Sprintf(" canary=%d auto_promote", canaries)
 		} else if surge := rapid.IntRange(-1, 2).Draw(rt, "max_surge"); surge >= 0 {

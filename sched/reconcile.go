@@ -36,7 +36,9 @@ func Reconcile(snap *state.Snapshot, cur Cursor, now int64) (cmds []state.Comman
 		wake = now
 	}
 	plan := p.draft.plan
-	plan.Term, plan.Seed, plan.Time = snap.LeadTerm(), seed, now
+	plan.Term = snap.LeadTerm()
+	plan.Seed = seed
+	plan.Time = now
 	next.plan = &expected{seed: seed, free: p.capacity.free, settled: p.settled}
 	return []state.Command{plan}, next, wake
 }
@@ -257,7 +259,8 @@ func (p *pass) placeWhole(out *outcome, g *groupOutcome, reqs []request) bool {
 		p.makeRoom(out, g, reqs)
 		return true
 	}
-	settled, atomic := true, p.draft.holdsWhole(p.capacity.fleet, g.ask, reqs)
+	settled := true
+	atomic := p.draft.holdsWhole(p.capacity.fleet, g.ask, reqs)
 	if n := p.draft.admit(g.ask, reqs); !atomic && n < len(reqs) {
 		for _, r := range placed[n:] {
 			g.giveBack(r)

@@ -50,7 +50,7 @@ type pieces struct {
 	devices []string
 }
 
-func (p pieces) none() bool { return len(p.cores)+len(p.devices) == 0 }
+func (p pieces) none() bool { return len(p.cores) == 0 && len(p.devices) == 0 }
 
 // piecesOf are those that an allocation holds.
 func piecesOf(r *state.AllocResources) pieces {
@@ -72,11 +72,13 @@ func (s *claims) with(of *state.NodeResources, p pieces) *claims {
 	}
 	next := &claims{cores: slices.Clone(p.cores), devices: p.devices}
 	if s != nil {
-		next.cores, next.devices = append(next.cores, s.cores...), append(next.devices, s.devices...)
+		next.cores = append(next.cores, s.cores...)
+		next.devices = append(next.devices, s.devices...)
 	}
 	slices.Sort(next.cores)
 	slices.Sort(next.devices)
-	next.cores, next.devices = slices.Compact(next.cores), slices.Compact(next.devices)
+	next.cores = slices.Compact(next.cores)
+	next.devices = slices.Compact(next.devices)
 	return next
 }
 
@@ -86,7 +88,7 @@ func (s *claims) without(p pieces) *claims {
 		return s
 	}
 	next := &claims{cores: less(s.cores, p.cores), devices: less(s.devices, p.devices)}
-	if len(next.cores)+len(next.devices) == 0 {
+	if len(next.cores) == 0 && len(next.devices) == 0 {
 		return nil
 	}
 	return next

@@ -59,7 +59,8 @@ func newRestartBudget(snap *state.Snapshot, j *state.Job, key budgetKey, needs m
 		if !snap.Ready(a) || snap.Updating(a) {
 			continue
 		}
-		if r.ready = append(r.ready, a); needs[a] == needsChange || !b.proving(a) {
+		r.ready = append(r.ready, a)
+		if needs[a] == needsChange || !b.proving(a) {
 			r.proven = append(r.proven, a)
 		}
 	}
@@ -144,7 +145,8 @@ func (b *restartBudget) take(a *state.Alloc, n need) bool {
 	b.granted[a] = true
 	same := func(other *state.Alloc) bool { return other == a }
 	b.count(r, -1)
-	r.ready, r.proven = slices.DeleteFunc(r.ready, same), slices.DeleteFunc(r.proven, same)
+	r.ready = slices.DeleteFunc(r.ready, same)
+	r.proven = slices.DeleteFunc(r.proven, same)
 	b.count(r, 1)
 	return true
 }
@@ -152,7 +154,8 @@ func (b *restartBudget) take(a *state.Alloc, n need) bool {
 // othersStandIn reports whether an allocation that is not ready may have its grant. It needs no budget unless it is
 // ready for some of its services. Then the budget applies to those.
 func (b *restartBudget) othersStandIn(own *replica, a *state.Alloc, n need) bool {
-	services, limit := b.snap.ReadyServices(a), b.group.Update.MaxParallel
+	services := b.snap.ReadyServices(a)
+	limit := b.group.Update.MaxParallel
 	if len(services) == 0 || limit == 0 {
 		return true
 	}
@@ -164,7 +167,8 @@ func (b *restartBudget) othersStandIn(own *replica, a *state.Alloc, n need) bool
 		if r == own || slices.ContainsFunc(r.live, stays) {
 			continue
 		}
-		if limit--; limit == 0 {
+		limit--
+		if limit == 0 {
 			return false
 		}
 	}

@@ -31,7 +31,8 @@ func (d *jobDiff) judge() (wait bool) {
 	for i := range watched {
 		w := &watched[i]
 		if why := w.advance(d, &w.standing, done); why != "" && next.Status == state.RolloutRunning {
-			next.Status, next.Description = state.RolloutFailed, fmt.Sprintf("group %q: %s", w.ask.group.Name, why)
+			next.Status = state.RolloutFailed
+			next.Description = fmt.Sprintf("group %q: %s", w.ask.group.Name, why)
 		}
 	}
 	switch {
@@ -58,7 +59,8 @@ func (d *jobDiff) recover() bool {
 		return false
 	}
 	next := *d.job.Rollout
-	next.Proven, next.Groups = true, map[string]state.GroupRollout{}
+	next.Proven = true
+	next.Groups = map[string]state.GroupRollout{}
 	for _, w := range watched {
 		w.ro.Best = max(w.ro.Best, w.good)
 		next.Groups[w.ask.group.Name] = w.ro
@@ -95,13 +97,16 @@ func (d *jobDiff) promote() bool {
 		if !g.ro.Canarying() {
 			continue
 		}
-		if some = true; !g.ro.Ready || !g.ask.group.Update.AutoPromote {
+		some = true
+		if !g.ro.Ready || !g.ask.group.Update.AutoPromote {
 			return false
 		}
 	}
 	for _, g := range d.groups {
 		if g.ro.Canarying() {
-			g.ro.Promoted, g.ro.Ready, g.ro.Since = true, false, d.now
+			g.ro.Promoted = true
+			g.ro.Ready = false
+			g.ro.Since = d.now
 		}
 	}
 	return some
@@ -121,7 +126,8 @@ func (d *jobDiff) settleRollout(was, is *state.Rollout) {
 		if g.watched {
 			is.Groups[g.ask.group.Name] = g.ro
 		}
-		if g.status = is.Status; is.Status == state.RolloutSuccessful {
+		g.status = is.Status
+		if is.Status == state.RolloutSuccessful {
 			g.stable = nil // the wanted version is
 		}
 	}
@@ -235,7 +241,8 @@ func (g *groupDiff) advance(d *jobDiff, s *standing, done bool) string {
 	late := deadline > 0 && d.now >= g.ro.Since+int64(deadline)
 	// Where nothing is replaced, progress decides nothing before that: it is not written with every allocation.
 	if n := s.good + s.ready; n > g.ro.Best && (g.changes() || done || late) {
-		g.ro.Best, g.ro.Since = n, max(g.ro.Since, min(s.since, d.now))
+		g.ro.Best = n
+		g.ro.Since = max(g.ro.Since, min(s.since, d.now))
 	}
 	switch {
 	case g.ro.Canarying() && s.ready >= g.wantedCanaries():

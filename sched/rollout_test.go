@@ -36,7 +36,9 @@ type census struct {
 func (r *rolling) census(s *state.Snapshot) (c census) {
 	j := s.Job("default", "web")
 	c.slots = j.CountInForce(&j.TaskGroups[0])
-	live, serves, filled := map[int]int{}, map[int]bool{}, map[int]bool{}
+	live := map[int]int{}
+	serves := map[int]bool{}
+	filled := map[int]bool{}
 	ready := map[int]bool{}
 	for a := range s.AllocsByJob("default", "web") {
 		if a.Index >= c.slots {
@@ -278,7 +280,8 @@ func (r *rolling) ends() {
 		if j := w.snap().Job("default", "web"); awaits(j) {
 			r.s.steer("promote", "web")
 		}
-		if quiet++; w.snap().Index() != index {
+		quiet++
+		if w.snap().Index() != index {
 			quiet = 0
 		}
 	}

@@ -60,8 +60,10 @@ func (fitScorer) score(s *search, pos int) float64 {
 
 func (fitScorer) detail(s *search, pos int) string {
 	n := s.site(pos)
-	left, of := minus(n.room, s.ask.on(n.node)), &n.node.Resources
-	cpu, memory := 100*(1-share(left.CPU, of.CPU)), 100*(1-share(left.MemoryMB, of.MemoryMB))
+	left := minus(n.room, s.ask.on(n.node))
+	of := &n.node.Resources
+	cpu := 100 * (1 - share(left.CPU, of.CPU))
+	memory := 100 * (1 - share(left.MemoryMB, of.MemoryMB))
 	detail := fmt.Sprintf("%.0f%% of cpu and %.0f%% of memory used with it", cpu, memory)
 	if s.ask.fitWeight() < 1 {
 		detail += fmt.Sprintf("; divided by count %d", s.ask.group.Count)
@@ -178,7 +180,9 @@ func (spreadScorer) matters(s *search) bool     { return len(s.ask.spreads) > 0 
 func (spreadScorer) score(*search, int) float64 { return 0 }
 
 func (spreadScorer) shared(s *search, p *peers) float64 {
-	sum, total, count := 0.0, 0.0, s.ask.group.Count
+	sum := 0.0
+	total := 0.0
+	count := s.ask.group.Count
 	for i, sp := range s.ask.spreads {
 		v := p.values[i]
 		sum += float64(sp.weight) * spreadScore(v, s.spreadOver(sp)[v], sp.wanted(v, count, s.unnamed[i]), count)

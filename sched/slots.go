@@ -270,7 +270,9 @@ func (g *groupDiff) retry(d *jobDiff, r *request, failed *state.Alloc) bool {
 		g.waiting++
 		return false
 	}
-	r.stop, r.description, r.avoid = failed, "failed, rescheduled", []string{failed.NodeID}
+	r.stop = failed
+	r.description = "failed, rescheduled"
+	r.avoid = []string{failed.NodeID}
 	r.event = state.RescheduleEvent{
 		Time: d.now, PrevAllocID: r.stop.ID, PrevNodeID: r.stop.NodeID, Delay: int64(delay),
 	}

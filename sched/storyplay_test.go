@@ -139,7 +139,10 @@ func (s *story) serving() string {
 	var out []string
 	snap := s.w.snap()
 	for j := range snap.Jobs() {
-		slots, versions, waiting, canaries := map[string]bool{}, map[uint64]int{}, 0, 0
+		slots := map[string]bool{}
+		versions := map[uint64]int{}
+		waiting := 0
+		canaries := 0
 		for a := range snap.AllocsByJob(j.Namespace, j.ID) {
 			switch serves := a.Serves() && snap.ClientStatus(a) == state.ClientRunning; {
 			case serves && a.Canary:

@@ -137,7 +137,8 @@ func (s *story) setGroup(g *state.TaskGroup, k, v string) bool {
 	case "disk":
 		g.EphemeralDisk.SizeMB = number(s.t, v)
 	case "sticky":
-		g.EphemeralDisk.Sticky, g.EphemeralDisk.Migrate = true, v == "migrate"
+		g.EphemeralDisk.Sticky = true
+		g.EphemeralDisk.Migrate = v == "migrate"
 	case "disconnect":
 		g.Disconnect = s.disconnect(v)
 	case "driver":
@@ -209,7 +210,8 @@ func (s *story) setResources(r *state.Resources, k, v string) bool {
 	switch k {
 	case "cpu":
 		milli, thousandths := strings.CutSuffix(v, "m")
-		if r.CPU = number(s.t, milli); thousandths {
+		r.CPU = number(s.t, milli)
+		if thousandths {
 			r.CPU, r.MilliCores = 0, number(s.t, milli)
 		}
 	case "cores":

@@ -21,7 +21,8 @@ type everywhere struct {
 
 // onEveryNode gives a group a slot on each node that the version in force is for.
 func (g *groupDiff) onEveryNode(d *jobDiff) {
-	g.every, g.slots = &everywhere{slots: map[string]int{}, at: map[int]int{}}, nil
+	g.every = &everywhere{slots: map[string]int{}, at: map[int]int{}}
+	g.slots = nil
 	if g.ask.group.Count == 0 {
 		return
 	}
@@ -39,7 +40,8 @@ func (g *groupDiff) onEveryNode(d *jobDiff) {
 		if other != nil && !either(pos) {
 			s.only = to
 		}
-		g.every.slots[n.node.ID], g.every.at[s.index] = len(g.slots), pos
+		g.every.slots[n.node.ID] = len(g.slots)
+		g.every.at[s.index] = pos
 		g.slots = append(g.slots, s)
 	}
 }
@@ -113,7 +115,8 @@ func (g *groupDiff) slotOf(a *state.Alloc) *slot {
 	i := a.Index
 	if g.every != nil {
 		at, there := g.every.slots[a.NodeID]
-		if i = at; !there {
+		i = at
+		if !there {
 			return nil
 		}
 	}
@@ -255,7 +258,8 @@ func (s *standing) onTrial(g *groupDiff) {
 			may++
 		}
 	}
-	if s.ready, s.good = s.good, 0; s.ready > 0 && s.ready >= may {
+	s.ready, s.good = s.good, 0
+	if s.ready > 0 && s.ready >= may {
 		s.ready = g.ro.Canaries
 	}
 }

@@ -34,7 +34,8 @@ func (h *history) randomSystemJob(name string) *state.Job {
 			g := &j.TaskGroups[i]
 			h.randomGroup(g)
 			g.Count, g.MaxParallel = min(g.Count, 1), 0
-			if g.Update.MaxSurge = nil; g.Update.Canary > 0 {
+			g.Update.MaxSurge = nil
+			if g.Update.Canary > 0 {
 				g.Update.Canary = rapid.SampledFrom([]int{1, 40, 100}).Draw(t, "percent")
 			}
 			g.Constraints = slices.DeleteFunc(g.Constraints, func(c state.Constraint) bool {

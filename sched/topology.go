@@ -26,7 +26,8 @@ func Topology(snap *state.Snapshot, now int64) *state.Topology {
 // reserve makes room for all there is: growing would copy everything several times.
 func (t *columns) reserve(nodes, allocs int) {
 	n, a := &t.Nodes, &t.Allocs
-	n.ID, n.Name = make([]string, 0, nodes), make([]string, 0, nodes)
+	n.ID = make([]string, 0, nodes)
+	n.Name = make([]string, 0, nodes)
 	for _, c := range []*[]int{&n.Datacenter, &n.Pool, &n.Class, &n.State, &n.CPU, &n.FreeCPU, &n.MemoryMB, &n.FreeMB,
 		&n.Allocs} {
 		*c = make([]int, 0, nodes)
@@ -66,9 +67,11 @@ func (t *columns) allocs(n *state.Node) (count int) {
 		job, known := t.jobs[key]
 		if !known {
 			job = len(t.Jobs)
-			t.jobs[key], t.Jobs = job, append(t.Jobs, state.JobRef(key))
+			t.jobs[key] = job
+			t.Jobs = append(t.Jobs, state.JobRef(key))
 		}
-		c.Job, c.MemoryMB = append(c.Job, job), append(c.MemoryMB, a.Resources.MemoryMB)
+		c.Job = append(c.Job, job)
+		c.MemoryMB = append(c.MemoryMB, a.Resources.MemoryMB)
 		c.State = append(c.State, t.word(t.stateOf(a, n)))
 	}
 	return count

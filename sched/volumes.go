@@ -42,7 +42,8 @@ func lacksVolume(a *ask, v *state.VolumeRequest, n *site) reason {
 	name := v.SourceOf(max(0, n.slot-1))
 	there, has := n.node.HostVolumes[volumeKey(a, v, n)]
 	if v.PerAlloc && n.slot == 0 { // of no allocation in particular: any of them will do
-		if name = v.Source + "[…]"; !has {
+		name = v.Source + "[…]"
+		if !has {
 			there, has = anyOf(v.Source, a, n)
 		}
 	}
@@ -273,6 +274,6 @@ func (p *presence) bind(snap *state.Snapshot, job *state.Job) {
 // perSlot reports whether nodes that will do for one allocation of the group may not do for another.
 func (s *search) perSlot() bool {
 	group := s.ask.group.Name
-	return len(s.presence.homes[group])+len(s.presence.disks[group]) > 0 || s.presence.every[group] != nil ||
+	return len(s.presence.homes[group]) > 0 || len(s.presence.disks[group]) > 0 || s.presence.every[group] != nil ||
 		slices.ContainsFunc(s.ask.volumes, func(v state.VolumeRequest) bool { return v.PerAlloc })
 }

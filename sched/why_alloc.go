@@ -41,7 +41,8 @@ func (o Options) ExplainAlloc(snap *state.Snapshot, id string, now int64) *state
 	s := p.searchWithout(job, a)
 	t := s.tally()
 	e.Algorithm, e.Reasons = string(s.algorithm), t.view(s.ask)
-	e.NodesEvaluated, e.NodesFeasible = len(t.sites), t.feasible
+	e.NodesEvaluated = len(t.sites)
+	e.NodesFeasible = t.feasible
 	s.rank(e, t, s.fleet.position(a.NodeID))
 	return e
 }
@@ -83,7 +84,8 @@ func (p *pass) searchBeside(job *state.Job, group string, counts func(*state.All
 	var mine *ask
 	for i := range job.TaskGroups {
 		k := newAsk(job, &job.TaskGroups[i]).in(p.snap)
-		if asks = append(asks, k); k.group.Name == group {
+		asks = append(asks, k)
+		if k.group.Name == group {
 			mine = k
 		}
 	}

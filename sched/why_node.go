@@ -111,7 +111,8 @@ func (w *nodeWhy) job(j *state.Job) []state.NodeFit {
 	limited := false
 	for i := range j.TaskGroups {
 		a := newAsk(j, &j.TaskGroups[i]).in(w.snap)
-		asks, limited = append(asks, a), limited || len(a.limits) > 0
+		asks = append(asks, a)
+		limited = limited || len(a.limits) > 0
 	}
 	n := w.node
 	n.presence = newPresence(w.fleet, asks)
@@ -141,7 +142,8 @@ func (w *nodeWhy) job(j *state.Job) []state.NodeFit {
 			fit.More, fit.LimitedBy = a.more(&n)
 		}
 		if state.OnEveryNode(j.Type) && fit.Here+fit.More > 1 {
-			fit.More, fit.LimitedBy = max(0, 1-fit.Here), filterEveryNode
+			fit.More = max(0, 1-fit.Here)
+			fit.LimitedBy = filterEveryNode
 		}
 		out = append(out, fit)
 	}

@@ -29,7 +29,8 @@ func (s *search) preferences() []state.Wish {
 func (s *search) affinityView(l affinity) state.Wish {
 	out := state.Wish{Kind: state.WishAffinity, Text: l.check.String(), Weight: l.weight}
 	for pos, n := range s.fleet.nodes {
-		open, there := s.open(pos), s.presence.nodes[s.ask.group.Name][pos]
+		open := s.open(pos)
+		there := s.presence.nodes[s.ask.group.Name][pos]
 		if (!open && there == 0) || !l.check.passes(nodeLook(n.node)) {
 			continue
 		}
@@ -74,7 +75,8 @@ func (s *search) spreadView(sp *spread) state.Wish {
 		return cmp.Or(cmp.Compare(y.Wanted, x.Wanted), strings.Compare(x.Value, y.Value))
 	})
 	if n := len(out.Values); n > maxSpreadValues {
-		out.Values, out.More = out.Values[:maxSpreadValues], n-maxSpreadValues
+		out.Values = out.Values[:maxSpreadValues]
+		out.More = n - maxSpreadValues
 	}
 	return out
 }

@@ -274,7 +274,9 @@ func (w *world) checkCapacity() {
 	s := w.snap()
 	for n := range s.Nodes() {
 		var used room
-		ports, cores, devices := map[int]string{}, map[int]string{}, map[string]string{}
+		ports := map[int]string{}
+		cores := map[int]string{}
+		devices := map[string]string{}
 		for a := range s.AllocsByNode(n.ID) {
 			if !s.Holds(a) || w.waits(a) {
 				continue

@@ -15,7 +15,8 @@ func (p *ACLPolicy) WithNodeExec() *ACLPolicy {
 		return p
 	}
 	out := *p
-	out.ExplicitNodeExec, out.Namespaces = true, slices.Clone(p.Namespaces)
+	out.ExplicitNodeExec = true
+	out.Namespaces = slices.Clone(p.Namespaces)
 	for i := range out.Namespaces {
 		r := &out.Namespaces[i]
 		if (r.Access == AccessWrite || slices.Contains(r.Capabilities, capExec)) &&

@@ -29,7 +29,8 @@ func TestNodeExecMigration(t *testing.T) {
 		}
 	}
 	put("old")
-	if want(h.snap(), "old"); h.snap().ACLPolicy("old").ExplicitNodeExec {
+	want(h.snap(), "old")
+	if h.snap().ACLPolicy("old").ExplicitNodeExec {
 		t.Error("a row of level 3 has a field of level 4")
 	}
 	backup := readBackup(t, backedUp(t, h.snap()))

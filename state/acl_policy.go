@@ -255,7 +255,8 @@ func (v validation) policyNames(names []string) {
 	v.atMost("policies", len(names), maxPoliciesOfToken)
 	for _, name := range names[:min(len(names), maxPoliciesOfToken)] {
 		policy, namespace, scoped := strings.Cut(name, "@")
-		if v.name("policies", policy); scoped {
+		v.name("policies", policy)
+		if scoped {
 			v.name("policies", namespace)
 		}
 	}

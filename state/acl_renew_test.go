@@ -16,7 +16,11 @@ func TestRenewACLToken(t *testing.T) {
 	for _, i := range []Invitation{
 		{ID: "renewable", TokenTTL: time.Hour}, {ID: "fixed", TokenTTL: time.Hour, FixedExpiry: true}, {ID: "released"},
 	} {
-		i.SecretHash, i.Uses, i.TTL, i.Role, i.Policies = "s", 1, time.Hour, RoleUser, []string{"viewer"}
+		i.SecretHash = "s"
+		i.Uses = 1
+		i.TTL = time.Hour
+		i.Role = RoleUser
+		i.Policies = []string{"viewer"}
 		h.must(Invite{Invitation: i, Time: start})
 		h.must(Login{Invitation: i.ID, SecretHash: "s", AccessorID: i.ID, TokenHash: i.ID, Time: start})
 	}

@@ -45,8 +45,11 @@ func (s *Snapshot) EffectiveToken(t *ACLToken, now int64) *ACLToken {
 		return nil
 	}
 	out := *t
-	if out.Name = owner.Name; t.Type == TokenSession {
-		out.Type, out.Policies, out.Roles = owner.Type, owner.Policies, owner.Roles
+	out.Name = owner.Name
+	if t.Type == TokenSession {
+		out.Type = owner.Type
+		out.Policies = owner.Policies
+		out.Roles = owner.Roles
 	}
 	if owner.TTL > 0 {
 		out.TTL = min(t.TTL, owner.TTL-time.Duration(t.Time-owner.Time))

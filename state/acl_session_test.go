@@ -63,7 +63,8 @@ func TestSessionsAreLimited(t *testing.T) {
 	h.must(PutACLToken{Token: &ACLToken{AccessorID: "bob", SecretHash: "b", Type: TokenManagement}})
 	for i := range 3 * maxOwned {
 		id := fmt.Sprint("link", i)
-		if h.must(link(id)); i <= maxOwned {
+		h.must(link(id))
+		if i <= maxOwned {
 			h.must(ExchangeACLToken{OneTime: id, AccessorID: fmt.Sprint("s", i), SecretHash: fmt.Sprint("s", i)})
 		}
 	}

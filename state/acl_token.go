@@ -73,7 +73,7 @@ func (t *ACLToken) Validate() error {
 		v.refuse("name", "must be at most %d bytes, is %d", maxNameBytes, len(t.Name))
 	}
 	v.oneOf("type", t.Type, TokenClient, TokenManagement, TokenOneTime)
-	switch few := len(t.Policies)+len(t.Roles) == 0; {
+	switch few := len(t.Policies) == 0 && len(t.Roles) == 0; {
 	case t.Type != TokenClient && !few:
 		v.refuse("policies", "a management token may do everything: give it no policies and roles")
 	case t.Type == TokenClient && few:
@@ -129,7 +129,10 @@ func (c PutACLToken) apply(t *tx) (any, error) {
 			return nil, fmt.Errorf("change token %q: a session has the policies of its user: %w", row.AccessorID,
 				ErrConflict)
 		}
-		row.SecretHash, row.Time, row.TTL, row.CreateIndex = old.SecretHash, old.Time, old.TTL, old.CreateIndex
+		row.SecretHash = old.SecretHash
+		row.Time = old.Time
+		row.TTL = old.TTL
+		row.CreateIndex = old.CreateIndex
 		row.Period = old.Period
 		all.put(t, &row)
 		return Done{Index: t.index}, nil

@@ -46,7 +46,8 @@ func (s *Snapshot) netAliases(row *ServiceName, offers []Offer) (out []NetAliase
 	entry := func(job string, names []string) *NetAliases {
 		i := slices.IndexFunc(out, func(a NetAliases) bool { return a.Job == job && slices.Equal(a.Names, names) })
 		if i < 0 {
-			i, out = len(out), append(out, NetAliases{Job: job, Names: names})
+			i = len(out)
+			out = append(out, NetAliases{Job: job, Names: names})
 		}
 		return &out[i]
 	}
@@ -61,7 +62,8 @@ func (s *Snapshot) netAliases(row *ServiceName, offers []Offer) (out []NetAliase
 			!o.Group.ListensInside(o.Service.TaskName) {
 			continue
 		}
-		a, pod := entry(o.JobID, o.Service.Aliases), NetPod{s.Node(o.NodeID).Number, int(o.Slot)}
+		a := entry(o.JobID, o.Service.Aliases)
+		pod := NetPod{s.Node(o.NodeID).Number, int(o.Slot)}
 		if o.Why == "" {
 			a.Ready = append(a.Ready, pod)
 		} else {

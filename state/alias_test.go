@@ -24,7 +24,8 @@ func TestAliasesFollowAllocations(t *testing.T) {
 			t.Errorf("aliases = %s, want %s and a change", got, text)
 		}
 		last = v
-		if v.Aliases = nil; v.Digest() != last.Digest() {
+		v.Aliases = nil
+		if v.Digest() != last.Digest() {
 			t.Error("the digest that agents of level 3 compute covers aliases")
 		}
 	}

@@ -46,7 +46,8 @@ func (t *tx) forgetEnded(j *Job) {
 	for _, ended := range slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)) {
 		if ended.TerminalClient() && !ended.TerminalDesired() {
 			a := *ended
-			a.DesiredStatus, a.DesiredDescription = DesiredStop, "the job runs again"
+			a.DesiredStatus = DesiredStop
+			a.DesiredDescription = "the job runs again"
 			t.putAlloc(&a)
 		}
 	}

@@ -30,8 +30,11 @@ func newFlood(b *testing.B) *flood {
 	f.h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
 	for range benchNodes {
 		n := testNode(idKey{f.rng.Uint64(), f.rng.Uint64()}.String())
-		n.Name, n.HostIP = fmt.Sprintf("node-%04d", len(f.nodes)), "10.0.0.1"
-		n.Resources.CPU, n.Resources.MemoryMB, n.Resources.DiskMB = 1<<29, 1<<29, 1<<29
+		n.Name = fmt.Sprintf("node-%04d", len(f.nodes))
+		n.HostIP = "10.0.0.1"
+		n.Resources.CPU = 1 << 29
+		n.Resources.MemoryMB = 1 << 29
+		n.Resources.DiskMB = 1 << 29
 		f.h.must(RegisterNode{Node: n})
 		f.nodes = append(f.nodes, n.ID)
 	}
@@ -41,10 +44,13 @@ func newFlood(b *testing.B) *flood {
 // plan registers a job and returns the entry that places it on the even or on the odd nodes.
 func (f *flood) plan(number int) []byte {
 	j := f.h.job(testJob(fmt.Sprintf("job-%04d", number), benchPlan))
-	index, node := make([]int, benchPlan), make([]int, benchPlan)
+	index := make([]int, benchPlan)
+	node := make([]int, benchPlan)
 	ids := make([]string, benchPlan)
 	for i, at := range f.rng.Perm(benchNodes / 2)[:benchPlan] {
-		index[i], node[i], ids[i] = i, i, f.nodes[at*2+number%2]
+		index[i] = i
+		node[i] = i
+		ids[i] = f.nodes[at*2+number%2]
 	}
 	cmd := f.h.planCommand(record(j, index, node), ids...)
 	cmd.Time = int64(number) * int64(time.Millisecond)
@@ -124,8 +130,10 @@ func (t *tally) add(copies int, apply func() time.Duration) {
 	runtime.ReadMemStats(&was)
 	t.cpu += apply()
 	runtime.ReadMemStats(&is)
-	t.copies, t.mallocs, t.bytes = t.copies+copies, t.mallocs+is.Mallocs-was.Mallocs, t.bytes+
-		is.TotalAlloc-was.TotalAlloc
+	t.copies = t.copies + copies
+	t.mallocs = t.mallocs + is.Mallocs - was.Mallocs
+	t.bytes = t.bytes +
+		is.TotalAlloc - was.TotalAlloc
 }
 
 func (t *tally) report(b *testing.B, name string) {

@@ -119,7 +119,9 @@ func (c UpsertImage) apply(t *tx) (any, error) {
 			return other != nil && other.Digest != img.Digest
 		})
 	}
-	img.Removed, img.CreatedAt, img.CreateIndex = false, t.now, t.index
+	img.Removed = false
+	img.CreatedAt = t.now
+	img.CreateIndex = t.index
 	old := t.next.Image(img.Digest)
 	switch {
 	case old != nil && c.Restored && old.Removed:
@@ -131,7 +133,8 @@ func (c UpsertImage) apply(t *tx) (any, error) {
 		return Done{Index: t.index}, nil
 	case old != nil:
 		img.Names = sortedSet(append(slices.Clone(old.Names), img.Names...))
-		img.CreatedAt, img.CreateIndex = old.CreatedAt, old.CreateIndex
+		img.CreatedAt = old.CreatedAt
+		img.CreateIndex = old.CreateIndex
 		img.Holders = append(slices.Clone(old.Holders), img.Holders...)
 	case t.next.ImageCount() >= maxImages:
 		return nil, fmt.Errorf("store image %s: there are %d already; remove some with `drover image remove`: %w",

@@ -177,14 +177,22 @@ func (c RegisterJob) register(t *tx, old *Job) RegisterJobResult {
 // registerVersion stores a new version of a job.
 func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 	j := *spec
-	j.Stop, j.Purge, j.Blocked, j.Rollout, j.Reason = false, false, nil, nil, truncate(j.Reason, maxTextBytes)
-	j.VersionTag, j.Stack, j.SubmittedBy = nil, "", t.actor
+	j.Stop = false
+	j.Purge = false
+	j.Blocked = nil
+	j.Rollout = nil
+	j.Reason = truncate(j.Reason, maxTextBytes)
+	j.VersionTag = nil
+	j.Stack = ""
+	j.SubmittedBy = t.actor
 	j.Version = 0
 	// Versions of a purged job count too: allocations may refer to them.
 	if kept := t.next.JobVersions(j.Namespace, j.ID); len(kept) > 0 {
 		j.Version = kept[0].Version + 1
 	}
-	j.SubmitTime, j.CreateIndex, j.JobModifyIndex = t.now, t.index, t.index
+	j.SubmitTime = t.now
+	j.CreateIndex = t.index
+	j.JobModifyIndex = t.index
 	if old != nil {
 		j.CreateIndex, j.Stack = old.CreateIndex, old.Stack
 	}
@@ -307,7 +315,9 @@ func (c StopJob) apply(t *tx) (any, error) {
 		return Done{Index: t.index}, nil
 	}
 	j := *old
-	j.Stop, j.Purge, j.Blocked = true, c.Purge, nil
+	j.Stop = true
+	j.Purge = c.Purge
+	j.Blocked = nil
 	j.JobModifyIndex = t.index
 	if j.Runs != nil {
 		j.Runs = &Runs{Until: j.Runs.Until, Stopped: t.now}

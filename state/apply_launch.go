@@ -86,8 +86,11 @@ func (s *Snapshot) waitingRuns(parent *Job) int {
 func (t *tx) startRun(parent *Job, run Job) RegisterJobResult {
 	j := *parent
 	j.ID, j.Name, j.ParentID = run.ID, run.ID, parent.ID
-	j.Periodic, j.ParameterizedJob, j.Runs = nil, nil, nil
-	j.Payload, j.DispatchIdempotencyToken = run.Payload, run.DispatchIdempotencyToken
+	j.Periodic = nil
+	j.ParameterizedJob = nil
+	j.Runs = nil
+	j.Payload = run.Payload
+	j.DispatchIdempotencyToken = run.DispatchIdempotencyToken
 	if run.Priority > 0 {
 		j.Priority = run.Priority
 	}

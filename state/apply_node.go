@@ -186,7 +186,9 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 func (t *tx) admitNode(n *Node) {
 	n.Boot = max(n.Boot, 1)
 	n.Generation = t.index
-	n.Status, n.StatusDescription, n.StatusUpdatedAt = NodeStatusReady, "", t.now
+	n.Status = NodeStatusReady
+	n.StatusDescription = ""
+	n.StatusUpdatedAt = t.now
 	n.Eligibility = NodeEligible
 	n.Returns, n.Drain = nil, nil
 	t.lineUp(n)
@@ -202,14 +204,21 @@ func (t *tx) takeBack(old, n *Node) {
 	if n.Boot < old.Boot || n.Boot == old.Boot && n.BootID != old.BootID {
 		n.Boot = old.Boot + 1
 	}
-	n.Status, n.StatusDescription, n.StatusUpdatedAt = old.Status, old.StatusDescription, old.StatusUpdatedAt
-	n.Eligibility, n.Returns, n.Generation = old.Eligibility, old.Returns, old.Generation
-	n.Drain, n.Number, n.SharedIndex = old.Drain, old.Number, old.SharedIndex
+	n.Status = old.Status
+	n.StatusDescription = old.StatusDescription
+	n.StatusUpdatedAt = old.StatusUpdatedAt
+	n.Eligibility = old.Eligibility
+	n.Returns = old.Returns
+	n.Generation = old.Generation
+	n.Drain = old.Drain
+	n.Number = old.Number
+	n.SharedIndex = old.SharedIndex
 	if n.Attributes[AttrShared] != old.Attributes[AttrShared] {
 		t.lineUp(n)
 	}
 	t.numberNode(n)
-	n.CreateIndex, n.ModifyIndex = old.CreateIndex, old.ModifyIndex
+	n.CreateIndex = old.CreateIndex
+	n.ModifyIndex = old.ModifyIndex
 	if n.Boot != old.Boot {
 		n.Generation = t.index
 	}
@@ -226,7 +235,9 @@ func (t *tx) judge(n *Node, status, description string) bool {
 		n.Returns = lastOf(append(n.Returns[:len(n.Returns):len(n.Returns)], t.now), maxReturns)
 		t.lineUp(n)
 	}
-	n.Status, n.StatusDescription, n.StatusUpdatedAt = status, truncate(description, maxTextBytes), t.now
+	n.Status = status
+	n.StatusDescription = truncate(description, maxTextBytes)
+	n.StatusUpdatedAt = t.now
 	return true
 }
 
@@ -283,7 +294,8 @@ func (c SetEligibility) apply(t *tx) (any, error) {
 	liftsHold := c.Eligibility == NodeEligible && len(old.Returns) > 0 && t.next.meta.Level >= 4
 	if old.Eligibility != c.Eligibility || liftsHold {
 		n := *old
-		if n.Eligibility = c.Eligibility; liftsHold {
+		n.Eligibility = c.Eligibility
+		if liftsHold {
 			n.Returns = nil
 		}
 		t.putNode(&n)
@@ -301,7 +313,8 @@ func (c SetDrain) apply(t *tx) (any, error) {
 	switch {
 	case c.Drain != nil:
 		drain := *c.Drain
-		if drain.StartedAt = t.now; old.Drain != nil { // it goes on, with other settings
+		drain.StartedAt = t.now
+		if old.Drain != nil { // it goes on, with other settings
 			drain.StartedAt = old.Drain.StartedAt
 		}
 		n.Drain = &drain

@@ -22,8 +22,10 @@ type ApplyPlan struct {
 }
 
 func (c ApplyPlan) stamp() stamp {
-	names := func(r PlanRecord) bool { return len(r.Cores)+len(r.Devices) > 0 }
-	steps := func(r PlanRecord) bool { return r.JobVersion != nil || r.Canary || len(r.Beside)+len(r.Evict) > 0 }
+	names := func(r PlanRecord) bool { return len(r.Cores) > 0 || len(r.Devices) > 0 }
+	steps := func(r PlanRecord) bool {
+		return r.JobVersion != nil || r.Canary || len(r.Beside) > 0 || len(r.Evict) > 0
+	}
 	level := levelIf(c.Columns != nil || slices.ContainsFunc(c.Records, names),
 		len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, steps),
 		len(c.Updates) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel4))
@@ -149,7 +151,9 @@ func (r *referee) judgeRecord(i int) {
 // judgeAtomic tries all of them on a copy of the state, and goes back to it at the first that does not pass.
 func (r *referee) judgeAtomic(i int) {
 	rec := &r.plan.Records[i]
-	before, result, changed := r.tx.next.clone(), r.result, len(r.tx.changes.allocs)
+	before := r.tx.next.clone()
+	result := r.result
+	changed := len(r.tx.changes.allocs)
 	for c := range rec.Index {
 		reason := r.judgeCopy(i, c)
 		if reason == "" {
@@ -157,7 +161,8 @@ func (r *referee) judgeAtomic(i int) {
 		}
 		r.tx.next, r.result = before, result
 		r.tx.changes.allocs = r.tx.changes.allocs[:changed]
-		r.groups, r.quotas = map[groupKey]wanted{}, map[string]*QuotaUsage{} // they remember what was undone
+		r.groups = map[groupKey]wanted{}
+		r.quotas = map[string]*QuotaUsage{} // they remember what was undone
 		r.drop(rec, PlanDrop{Record: i, Copy: -1, Reason: fmt.Sprintf("allocation %d: %s", c, reason)}, len(rec.Index))
 		return
 	}

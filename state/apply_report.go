@@ -145,10 +145,16 @@ func (t *tx) applySaid(nr *NodeReport, id idKey, s said) bool {
 		return false
 	}
 	a := *old
-	a.ClientStatus, a.ClientDescription, a.TaskStates, a.Health = s.status, s.description, s.tasks, s.health
-	a.ReportBoot, a.ReportSeq, a.ClientModifyTime = nr.Boot, nr.Seq, t.now
+	a.ClientStatus = s.status
+	a.ClientDescription = s.description
+	a.TaskStates = s.tasks
+	a.Health = s.health
+	a.ReportBoot = nr.Boot
+	a.ReportSeq = nr.Seq
+	a.ClientModifyTime = t.now
 	if t.bygone(old, &a) {
-		a.DesiredStatus, a.DesiredDescription = DesiredStop, "had ended before the cluster's state was restored"
+		a.DesiredStatus = DesiredStop
+		a.DesiredDescription = "had ended before the cluster's state was restored"
 	}
 	t.replaceAlloc(serial, old, &a)
 	return true
@@ -234,8 +240,10 @@ func boundTasks(in map[string]TaskState) map[string]TaskState {
 		}
 		ts := in[name]
 		ts.State = truncate(ts.State, maxNameBytes)
-		ts.Events, ts.Checks = slices.Clone(lastOf(ts.Events, MaxTaskEvents)), boundChecks(ts.Checks)
-		ts.Variables, ts.RestartPending = BoundDependencies(ts.Variables), truncate(ts.RestartPending, maxTextBytes)
+		ts.Events = slices.Clone(lastOf(ts.Events, MaxTaskEvents))
+		ts.Checks = boundChecks(ts.Checks)
+		ts.Variables = BoundDependencies(ts.Variables)
+		ts.RestartPending = truncate(ts.RestartPending, maxTextBytes)
 		for i := range ts.Events {
 			ts.Events[i].Type = truncate(ts.Events[i].Type, maxNameBytes)
 			ts.Events[i].Message = truncate(ts.Events[i].Message, maxTextBytes)

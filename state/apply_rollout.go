@@ -95,7 +95,8 @@ func (c SteerRollout) promote(t *tx, j *Job) error {
 		if !g.Canarying() || len(c.Groups) > 0 && !slices.Contains(c.Groups, name) {
 			continue
 		}
-		if awaited = append(awaited, name); !g.Ready {
+		awaited = append(awaited, name)
+		if !g.Ready {
 			missing = append(missing, fmt.Sprintf("%d of %d of group %q are healthy", t.healthyCanaries(j, name),
 				g.Canaries, name))
 		}
@@ -117,7 +118,9 @@ func (c SteerRollout) promote(t *tx, j *Job) error {
 // promoteGroup ends the canaries' time in a private copy of a job.
 func (t *tx) promoteGroup(j *Job, name string) {
 	g := j.Rollout.Groups[name]
-	g.Promoted, g.Ready, g.Since = true, false, t.now
+	g.Promoted = true
+	g.Ready = false
+	g.Since = t.now
 	j.Rollout.Groups[name] = g
 	t.promoteCanaries(j, name)
 }
@@ -147,7 +150,8 @@ func (c SteerRollout) judge(t *tx, j *Job) error {
 	}
 	for _, id := range ids {
 		a := *t.next.Alloc(id)
-		if a.Health = HealthUnhealthy; slices.Contains(c.Healthy, id) {
+		a.Health = HealthUnhealthy
+		if slices.Contains(c.Healthy, id) {
 			a.Health = HealthHealthy
 		}
 		t.putAlloc(&a)
@@ -194,7 +198,8 @@ func (t *tx) setRollout(c *RolloutChange) bool {
 	}
 	j := *old
 	j.Rollout = c.Rollout.clone()
-	j.Rollout.Description, j.Rollout.Fresh = truncate(c.Rollout.Description, maxTextBytes), old.Rollout.Fresh
+	j.Rollout.Description = truncate(c.Rollout.Description, maxTextBytes)
+	j.Rollout.Fresh = old.Rollout.Fresh
 	j.Rollout.ModifyIndex = t.index
 	for i := range j.TaskGroups {
 		if name := j.TaskGroups[i].Name; j.Rollout.Groups[name].Promoted && !old.Rollout.Groups[name].Promoted {

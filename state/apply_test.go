@@ -373,10 +373,13 @@ func TestApplyGuardsItself(t *testing.T) {
 func TestPurgeOfManyAllocations(t *testing.T) {
 	h := newTestStore(t).raise()
 	n := testNode("n1")
-	n.Resources.CPU, n.Resources.MemoryMB, n.Resources.DiskMB = 1<<30, 1<<30, 1<<30
+	n.Resources.CPU = 1 << 30
+	n.Resources.MemoryMB = 1 << 30
+	n.Resources.DiskMB = 1 << 30
 	h.must(RegisterNode{Node: n})
 	j := h.job(testJob("a", purgedAtOnce+10))
-	index, node := make([]int, purgedAtOnce+10), make([]int, purgedAtOnce+10)
+	index := make([]int, purgedAtOnce+10)
+	node := make([]int, purgedAtOnce+10)
 	for i := range index {
 		index[i] = i
 	}

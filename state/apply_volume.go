@@ -123,7 +123,13 @@ func (c CreateVolume) apply(t *tx) (any, error) {
 	if err := t.checkVolumeTarget(&v, v.Copy.NodeID); err != nil {
 		return nil, fail(err)
 	}
-	v.NodeID, v.Path, v.Dir, v.Capacity, v.Old, v.Deleted, v.Problem = "", "", "", 0, nil, false, ""
+	v.NodeID = ""
+	v.Path = ""
+	v.Dir = ""
+	v.Capacity = 0
+	v.Old = nil
+	v.Deleted = false
+	v.Problem = ""
 	v.Copy = &VolumeCopy{NodeID: c.Volume.Copy.NodeID, Dir: c.Volume.Copy.Dir}
 	v.CreateIndex, v.ModifyIndex = 0, 0
 	if old := t.next.Volume(v.Key()); old != nil {
@@ -272,14 +278,17 @@ func (c DeleteVolume) apply(t *tx) (any, error) {
 			"use --force: %w", n.Name, n.Status, ErrConflict))
 	}
 	v.giveUp("")
-	if v.Deleted = true; home != "" {
+	v.Deleted = true
+	if home != "" {
 		v.Old = append(slices.Clone(v.Old), VolumeDir{home, v.Dir})
 	}
 	if c.Force {
 		gone := func(d VolumeDir) bool { return t.checkVolumeNode(d.NodeID) != nil }
 		t.forgetDirs(v, gone)
 	}
-	v.NodeID, v.Path, v.Dir = "", "", ""
+	v.NodeID = ""
+	v.Path = ""
+	v.Dir = ""
 	t.putVolume(v, home)
 	return Done{Index: t.index}, nil
 }
@@ -325,7 +334,10 @@ func (c TendVolume) apply(t *tx) (any, error) {
 		if home != "" {
 			v.Old = append(slices.Clone(v.Old), VolumeDir{home, v.Dir})
 		}
-		v.NodeID, v.Dir, v.Path, v.Capacity = v.Copy.NodeID, v.Copy.Dir, c.Path, c.Capacity
+		v.NodeID = v.Copy.NodeID
+		v.Dir = v.Copy.Dir
+		v.Path = c.Path
+		v.Capacity = c.Capacity
 		v.Copy, v.Problem = nil, ""
 	default:
 		v.Copy = &VolumeCopy{NodeID: v.Copy.NodeID, Dir: c.Dir, Copied: c.Copied, Total: c.Total}

@@ -147,7 +147,8 @@ func (t *tx) mayLeave(o *VolumeOwner, namespace string) error {
 
 func (t *tx) transfer(o VolumeOwner, namespace string) {
 	t.dropEmptyClaim(namespace, &o)
-	o.Namespace, o.SharedWith = namespace, without(o.SharedWith, namespace)
+	o.Namespace = namespace
+	o.SharedWith = without(o.SharedWith, namespace)
 	t.putOwner(&o)
 	if old := t.next.Volume(o.Key); old != nil && old.Namespace != namespace {
 		v := *old
@@ -290,7 +291,8 @@ func firstOwner(namespaces []string) (owner string, others []string) {
 	if namespaces = sortedSet(namespaces); len(namespaces) == 0 {
 		return "", nil
 	}
-	if owner = namespaces[0]; slices.Contains(namespaces, NamespaceDefault) {
+	owner = namespaces[0]
+	if slices.Contains(namespaces, NamespaceDefault) {
 		owner = NamespaceDefault
 	}
 	return owner, without(namespaces, owner)

@@ -16,10 +16,13 @@ func (s *Snapshot) Backup(w io.Writer) error {
 	if err := c.sealTrust(); err != nil {
 		return err
 	}
-	c.meta.LeadTerm, c.meta.LeadIndex, c.meta.LeadNode = 0, 0, ""
+	c.meta.LeadTerm = 0
+	c.meta.LeadIndex = 0
+	c.meta.LeadNode = ""
 	c.meta.Generation, c.meta.Epoch = 0, ""
 	c.index, c.meta.LatestTime = s.newest()
-	c.meta.Dates, c.meta.RestoredAt = c.meta.Dates.until(c.meta.LatestTime), 0
+	c.meta.Dates = c.meta.Dates.until(c.meta.LatestTime)
+	c.meta.RestoredAt = 0
 	return c.Save(w)
 }
 
@@ -71,9 +74,13 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 	}
 	next.takeTrust(s) // no file brings back a member that was removed, or a right that was taken
 	// The level is the file's: raising it anew does what belongs to it.
-	next.meta.ClusterID, next.meta.Epoch, next.meta.Generation = s.meta.ClusterID, s.meta.Epoch, generation
+	next.meta.ClusterID = s.meta.ClusterID
+	next.meta.Epoch = s.meta.Epoch
+	next.meta.Generation = generation
 	// Nobody has led this state: the leader begins its term anew.
-	next.meta.LeadTerm, next.meta.LeadIndex, next.meta.LeadNode = 0, 0, ""
+	next.meta.LeadTerm = 0
+	next.meta.LeadIndex = 0
+	next.meta.LeadNode = ""
 	next.meta.LatestTime = max(backup.meta.LatestTime, s.meta.LatestTime)
 	now := next.meta.LatestTime
 	if ahead := s.meta.Dates.ahead(now); ahead != next.meta.Dates.ahead(now) {
@@ -89,7 +96,9 @@ func (s *Snapshot) takeOver(from *Snapshot, owner string) {
 	at := max(s.meta.LatestTime, from.meta.LatestTime)
 	for _, n := range slices.Collect(s.nodes.all()) {
 		f := *n
-		f.PeerAddr, f.HTTPAddr, f.HostIP = "", "", ""
+		f.PeerAddr = ""
+		f.HTTPAddr = ""
+		f.HostIP = ""
 		f.Eligibility = NodeIneligible
 		if f.Status != NodeStatusDown {
 			f.Status, f.StatusUpdatedAt = NodeStatusDown, at
@@ -122,7 +131,9 @@ func (s *Snapshot) Recovered(epoch string, generation uint64) *Snapshot {
 	if c.meta.Level >= 2 {
 		c.meta.Epoch = epoch
 	}
-	c.meta.LeadTerm, c.meta.LeadIndex, c.meta.LeadNode = 0, 0, ""
+	c.meta.LeadTerm = 0
+	c.meta.LeadIndex = 0
+	c.meta.LeadNode = ""
 	c.beginAnew(c.meta.Level)
 	return c
 }

@@ -50,7 +50,8 @@ func (s *Snapshot) Progress(j *Job) map[string]Progress {
 	if j.Type != JobTypeBatch || j.Stop || j.StartsRuns() {
 		return nil
 	}
-	out, last := map[string]Progress{}, s.lastWords(j.Namespace, j.ID)
+	out := map[string]Progress{}
+	last := s.lastWords(j.Namespace, j.ID)
 	for i := range j.TaskGroups {
 		g, p := &j.TaskGroups[i], Progress{}
 		over := s.overIn(j, g)

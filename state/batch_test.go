@@ -52,7 +52,9 @@ func TestMaxParallelIsValidated(t *testing.T) {
 		{JobTypeSysBatch, "only for batch jobs", 2, false},
 	} {
 		j := testJob("a", 1)
-		j.Type, j.TaskGroups[0].MaxParallel, j.AllAtOnce = c.kind, c.most, c.together
+		j.Type = c.kind
+		j.TaskGroups[0].MaxParallel = c.most
+		j.AllAtOnce = c.together
 		if err := fmt.Sprint(j.Validate()); !strings.Contains(err, c.want) {
 			t.Errorf("%s with %d: %s, want %q", c.kind, c.most, err, c.want)
 		}
@@ -101,7 +103,8 @@ func TestKeptJobIsNotCollected(t *testing.T) {
 	if r := h.must(collect).(CollectGarbageResult); r.Jobs != 0 {
 		t.Error("it is gone before its time")
 	}
-	if collect.Any = true; h.must(collect).(CollectGarbageResult).Jobs != 1 {
+	collect.Any = true
+	if h.must(collect).(CollectGarbageResult).Jobs != 1 {
 		t.Error("an operator cannot remove it")
 	}
 }

@@ -11,7 +11,9 @@ func wideStore(b *testing.B, nodes, count int) (*testStore, *Job) {
 	h := newTestStore(b)
 	for i := range nodes {
 		n := testNode(fmt.Sprintf("node-%05d", i))
-		n.Resources.CPU, n.Resources.MemoryMB, n.Resources.DiskMB = 1<<29, 1<<29, 1<<29
+		n.Resources.CPU = 1 << 29
+		n.Resources.MemoryMB = 1 << 29
+		n.Resources.DiskMB = 1 << 29
 		h.must(RegisterNode{Node: n})
 	}
 	return h, h.job(testJob("a", count))

@@ -169,8 +169,11 @@ func (c NoteOrder) stamp() stamp {
 
 func (c NoteOrder) apply(t *tx) (any, error) {
 	return t.changeCertificate(c.Host, func(row *Certificate) {
-		row.Problem, row.Tried, row.Renew = truncate(c.Problem, maxTextBytes), c.Date, false
-		if row.Failures++; c.Issued != nil {
+		row.Problem = truncate(c.Problem, maxTextBytes)
+		row.Tried = c.Date
+		row.Renew = false
+		row.Failures++
+		if c.Issued != nil {
 			row.Issued, row.Failures = c.Issued, 0
 		}
 	})

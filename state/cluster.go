@@ -190,7 +190,9 @@ func (c Lead) apply(t *tx) (any, error) {
 	if t.term == meta.LeadTerm { // proposed twice
 		return Done{Index: meta.LeadIndex}, nil
 	}
-	meta.LeadTerm, meta.LeadIndex, meta.LeadNode = t.term, t.index, c.NodeID
+	meta.LeadTerm = t.term
+	meta.LeadIndex = t.index
+	meta.LeadNode = c.NodeID
 	return Done{Index: t.index}, nil
 }
 
@@ -208,7 +210,8 @@ func (c RaiseLevel) apply(t *tx) (any, error) {
 		if err != nil {
 			return nil, fmt.Errorf("raise the level to %d: %w: %w", c.Level, err, ErrInvalid)
 		}
-		if meta.PodRange = c.PodRange; c.PodRange == DefaultPodRange {
+		meta.PodRange = c.PodRange
+		if c.PodRange == DefaultPodRange {
 			meta.PodRange = ""
 		}
 	}

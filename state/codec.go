@@ -31,7 +31,9 @@ func EncodeFor(cmd Command, level int) ([]byte, error) {
 		actor = ""
 	}
 	if c, ok := cmd.(RegisterJob); ok && c.Job != nil && level < 3 {
-		c.Job, c.Scales, c.Submission = c.Job.AtLevel(level), false, nil
+		c.Job = c.Job.AtLevel(level)
+		c.Scales = false
+		c.Submission = nil
 		cmd = c
 	}
 	if level < 2 {

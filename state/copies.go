@@ -51,8 +51,14 @@ func numbersOf(a *Alloc) [numbersOfCopy]int64 {
 }
 
 func (a *Alloc) setNumbers(n [numbersOfCopy]int64) {
-	a.Index, a.ReportBoot, a.ReportSeq, a.ClientModifyTime = int(n[0]), uint64(n[1]), uint64(n[2]), n[3]
-	a.CreateTime, a.CreateIndex, a.ModifyIndex, a.Slot = n[4], uint64(n[5]), uint64(n[6]), uint16(n[7])
+	a.Index = int(n[0])
+	a.ReportBoot = uint64(n[1])
+	a.ReportSeq = uint64(n[2])
+	a.ClientModifyTime = n[3]
+	a.CreateTime = n[4]
+	a.CreateIndex = uint64(n[5])
+	a.ModifyIndex = uint64(n[6])
+	a.Slot = uint16(n[7])
 }
 
 // ordinary reports whether a row has nothing that an allocation in columns cannot have.
@@ -63,7 +69,7 @@ func ordinary(a *Alloc) bool {
 	}
 	return ok && rest == strconv.Itoa(a.Index)+"]" && len(a.Ports) == 0 && len(a.RescheduleEvents) == 0 &&
 		a.PreviousAllocation == "" && a.NextAllocation == "" && a.Preemption == nil &&
-		len(a.Resources.Cores)+len(a.Resources.Devices) == 0
+		len(a.Resources.Cores) == 0 && len(a.Resources.Devices) == 0
 }
 
 // alike reports whether two ordinary rows differ in nothing but what the columns hold.
@@ -85,7 +91,8 @@ func sameGroup(a, b *AllocGroup) bool {
 		return false
 	}
 	g, h := *a, *b
-	g.Resources, h.Resources = AllocResources{}, AllocResources{}
+	g.Resources = AllocResources{}
+	h.Resources = AllocResources{}
 	return reflect.DeepEqual(g, h)
 }
 

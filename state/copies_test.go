@@ -24,7 +24,8 @@ func TestCopiesInColumns(t *testing.T) {
 		case 1:
 			c.TaskStates = TaskStates{}
 		case 2:
-			c.DesiredStatus, c.DesiredDescription = DesiredStop, "job stopped"
+			c.DesiredStatus = DesiredStop
+			c.DesiredDescription = "job stopped"
 		case 3:
 			c.Ports = []AllocPort{{Label: "http", HostPort: 20000 + a.Index, To: 1}}
 		case 4:
@@ -32,7 +33,9 @@ func TestCopiesInColumns(t *testing.T) {
 		case 5:
 			c.PreviousAllocation = a.ID
 		case 6:
-			c.CreateTime, c.ClientModifyTime, c.ReportSeq = -1<<63, 1<<63-1, 1<<64-1
+			c.CreateTime = -1 << 63
+			c.ClientModifyTime = 1<<63 - 1
+			c.ReportSeq = 1<<64 - 1
 		case 7:
 			g := *a.AllocGroup
 			c.AllocGroup = &g // the same, said by another

@@ -206,12 +206,14 @@ func (r NodeReport) AtLevel(level int) NodeReport {
 		if slices.ContainsFunc(r.Runs, func(run ReportRun) bool { return haveChecks(run.Tasks) }) {
 			r = r.Unpacked() // their times are in the columns
 		}
-		r.Runs, r.Allocs = slices.Clone(r.Runs), slices.Clone(r.Allocs)
+		r.Runs = slices.Clone(r.Runs)
+		r.Allocs = slices.Clone(r.Allocs)
 		for i := range r.Runs {
 			r.Runs[i].Health = HealthUnsaid
 		}
 		for i := range r.Allocs {
-			r.Allocs[i].Health, r.Allocs[i].Tasks = HealthUnsaid, withoutChecks(r.Allocs[i].Tasks)
+			r.Allocs[i].Health = HealthUnsaid
+			r.Allocs[i].Tasks = withoutChecks(r.Allocs[i].Tasks)
 		}
 	}
 	if level >= 2 || !r.needsLevel2() {

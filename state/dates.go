@@ -146,7 +146,8 @@ func (s *Snapshot) DatedNode(n *Node) *Node {
 		return n
 	}
 	d := *n
-	d.StatusUpdatedAt, d.Returns = s.Date(n.StatusUpdatedAt), slices.Clone(n.Returns)
+	d.StatusUpdatedAt = s.Date(n.StatusUpdatedAt)
+	d.Returns = slices.Clone(n.Returns)
 	for i := range d.Returns {
 		d.Returns[i] = s.Date(d.Returns[i])
 	}

@@ -38,7 +38,8 @@ func (s *Snapshot) Deployments(j *Job) iter.Seq[*Deployment] {
 			if d.Rollout == nil {
 				continue
 			}
-			if d.ID = v.DeploymentID(); !yield(d) {
+			d.ID = v.DeploymentID()
+			if !yield(d) {
 				return
 			}
 		}

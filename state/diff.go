@@ -146,7 +146,8 @@ func (f flatJob) element(path, key string, t reflect.Type, value any) {
 	object, _ := value.(map[string]any)
 	take := func(name string) string {
 		v, there := object[name]
-		if delete(object, name); !there {
+		delete(object, name)
+		if !there {
 			return ""
 		}
 		return compact(v)

@@ -57,7 +57,8 @@ func eachChange(path string, v reflect.Value, check func(path string, t reflect.
 		eachChange(path, v.Index(0), check)
 		return
 	case reflect.Map:
-		key, e := reflect.ValueOf("x"), reflect.New(v.Type().Elem()).Elem()
+		key := reflect.ValueOf("x")
+		e := reflect.New(v.Type().Elem()).Elem()
 		e.Set(v.MapIndex(key))
 		eachChange(path, e, func(path string, t reflect.Type) {
 			v.SetMapIndex(key, e)
@@ -83,10 +84,14 @@ func TestDiffShowsEveryField(t *testing.T) {
 		var j Job
 		populate(reflect.ValueOf(&j).Elem())
 		g := &j.TaskGroups[0]
-		j.TaskGroups, g.Networks, g.Tasks = j.TaskGroups[:1], g.Networks[:1], g.Tasks[:1] // validation ensures it
+		j.TaskGroups = j.TaskGroups[:1]
+		g.Networks = g.Networks[:1]
+		g.Tasks = g.Tasks[:1] // validation ensures it
 		return &j
 	}
-	before, after, durations := full(), full(), 0
+	before := full()
+	after := full()
+	durations := 0
 	eachChange("Job", reflect.ValueOf(after).Elem(), func(path string, typ reflect.Type) {
 		if before.SpecEqual(after) || strings.HasSuffix(path, ".Resources.CPU") { // cores stand for it
 			return

@@ -31,7 +31,9 @@ func TestDiffOfPlacement(t *testing.T) {
 	}
 	task(before).Resources = Resources{Cores: 2, MemoryMB: 256}
 	task(after).Resources = Resources{Cores: 4, MemoryMB: 256}
-	before.Affinities, after.Affinities, after.Spreads = nil, nil, nil
+	before.Affinities = nil
+	after.Affinities = nil
+	after.Spreads = nil
 	if diff := cmp.Diff([]DiffLine{{"group.web.task.server.resources.cores", "2", "4"}},
 		DiffJobs(before, after)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

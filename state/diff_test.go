@@ -13,7 +13,10 @@ func TestDiffJobs(t *testing.T) {
 	before.Constraints = []Constraint{{LTarget: "${attr.kernel.name}", Operand: OperandEqual, RTarget: "linux"}}
 	task(before).Env = map[string]string{"MODE": "slow", "GONE": "1"}
 	after := withPorts(testJob("a", 0), []int{8081}, 1)
-	after.Version, after.ModifyIndex, after.Stop, after.SubmitTime = 7, 99, true, 5
+	after.Version = 7
+	after.ModifyIndex = 99
+	after.Stop = true
+	after.SubmitTime = 5
 	after.Datacenters = []string{"dc1", "dc2"}
 	after.AllAtOnce = true
 	after.Constraints = []Constraint{{Operand: OperandDistinctHosts}}
@@ -84,7 +87,10 @@ func TestDiffOfANewJob(t *testing.T) {
 
 func TestSpecEqual(t *testing.T) {
 	a, b := testJob("a", 1), testJob("a", 1)
-	b.Version, b.ModifyIndex, b.Stop, b.Blocked = 3, 9, true, &Blocked{}
+	b.Version = 3
+	b.ModifyIndex = 9
+	b.Stop = true
+	b.Blocked = &Blocked{}
 	b.Meta = map[string]string{}
 	if !a.SpecEqual(b) {
 		t.Error("what the cluster adds is no part of the specification")

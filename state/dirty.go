@@ -159,7 +159,8 @@ func (l *nodeLog) mark(key string, index uint64, keys int, there func(string) bo
 
 // shrink leaves the last mark of each key.
 func (l *nodeLog) shrink(keys int, there func(string) bool) {
-	seen, last := make(map[string]struct{}, keys), make([]mark, 0, 2*(keys+maxGone))
+	seen := make(map[string]struct{}, keys)
+	last := make([]mark, 0, 2*(keys+maxGone))
 	for _, m := range slices.Backward(l.marks.list) {
 		if _, known := seen[m.key]; !known {
 			seen[m.key] = struct{}{}
@@ -180,7 +181,8 @@ func (l *nodeLog) since(index uint64) iter.Seq[string] {
 			if _, known := seen[m.key]; known {
 				continue
 			}
-			if seen[m.key] = struct{}{}; !yield(m.key) {
+			seen[m.key] = struct{}{}
+			if !yield(m.key) {
 				return
 			}
 		}

@@ -15,7 +15,8 @@ func TestDirtyIndexes(t *testing.T) {
 		plain := map[string]uint64{}
 		some, nodes := newDirtyIndex(), nodeLog{newChangeLog()}
 		there := func(key string) bool { _, known := plain[key]; return known }
-		index, keys := uint64(0), rapid.IntRange(1, 700).Draw(t, "keys")
+		index := uint64(0)
+		keys := rapid.IntRange(1, 700).Draw(t, "keys")
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			index += 1 + rapid.Uint64Range(0, 3).Draw(t, "pause")
 			first := rapid.IntRange(0, keys-1).Draw(t, "first")

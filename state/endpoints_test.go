@@ -51,14 +51,18 @@ func TestEndpointsFollowTheRows(t *testing.T) {
 	h.node("n2")
 	j := h.job(served("shop", 2))
 	var a, b *Alloc
-	told, cursor := map[string]*ServiceRegistration{}, h.store.EventCursor(0)
+	told := map[string]*ServiceRegistration{}
+	cursor := h.store.EventCursor(0)
 	for _, step := range []struct {
 		what string
 		do   func()
 		want string
 	}{
 		{"a job alone has none", func() {}, ""},
-		{"two are placed", func() { a, b = h.place(j, 0, "n1", 20001), h.place(j, 1, "n2", 20002) },
+		{"two are placed", func() {
+			a = h.place(j, 0, "n1", 20001)
+			b = h.place(j, 1, "n2", 20002)
+		},
 			"shop.web[0]: it has not started yet; shop.web[1]: it has not started yet"},
 		{"one runs", func() { h.says(a, 1, TaskRunning, "") },
 			`shop.web[0]: its check "up" has no result yet; shop.web[1]: it has not started yet`},
@@ -83,7 +87,8 @@ func TestEndpointsFollowTheRows(t *testing.T) {
 		}, "shop.web[0]: it is about to stop; shop.web[1]: its node n2 is down"},
 		{"it has ended", func() { h.report(a, 9, ClientComplete) }, "shop.web[1]: its node n2 is down"},
 	} {
-		if step.do(); h.behind() != step.want {
+		step.do()
+		if h.behind() != step.want {
 			t.Errorf("%s: got  %s\nwant %s", step.what, h.behind(), step.want)
 		}
 		cursor = h.follow(t, cursor, told)
@@ -122,7 +127,8 @@ func TestListen(t *testing.T) {
 	for label, want := range map[string]int{"db": 80, "da": 80, "sa": 8443, "9000": 9000, "": 0} {
 		j := withPorts(testJob("a", 1), []int{8443}, 2)
 		o := Offer{Alloc: &Alloc{}, Group: group(j), Service: &Service{PortLabel: label}}
-		if group(j).Networks[0].DynamicPorts[1].To = 0; label == "db" {
+		group(j).Networks[0].DynamicPorts[1].To = 0
+		if label == "db" {
 			group(j).Networks[0].DynamicPorts[1].To = 80
 		}
 		if got := o.Listen(); got != want {
@@ -135,7 +141,8 @@ func TestListen(t *testing.T) {
 func TestCheckOfSeveralServices(t *testing.T) {
 	j := served("shop", 1)
 	other := j.TaskGroups[0].Services[0]
-	other.Name, other.Checks = "other", slices.Clone(other.Checks)
+	other.Name = "other"
+	other.Checks = slices.Clone(other.Checks)
 	j.TaskGroups[0].Services = append(j.TaskGroups[0].Services, other)
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: MaxLevel})
@@ -200,7 +207,8 @@ func TestServiceNumbersAreUnique(t *testing.T) {
 		if n < 1 || n > MaxServices || taken[n] {
 			t.Fatalf("service %d has the number %d", i, n)
 		}
-		if taken[n] = true; i == 2000 { // the rest would only take time
+		taken[n] = true
+		if i == 2000 { // the rest would only take time
 			break
 		}
 	}

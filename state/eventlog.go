@@ -82,7 +82,8 @@ func (l *eventLog) record(steps []step) {
 	batch := EventBatch{Index: steps[0].next.index}
 	for i := range steps {
 		if events := steps[i].events(); len(events) > 0 {
-			batch.Time, batch.Events = steps[i].next.meta.LatestTime, append(batch.Events, events...)
+			batch.Time = steps[i].next.meta.LatestTime
+			batch.Events = append(batch.Events, events...)
 		}
 	}
 	if len(batch.Events) == 0 {

@@ -116,10 +116,14 @@ func (b *eventBuilder) alloc(id string) {
 	if was == is || !b.first(rowName{TopicAllocation, id}) {
 		return
 	}
-	verb, row, s := EventAllocUpdated, is, b.next
+	verb := EventAllocUpdated
+	row := is
+	s := b.next
 	switch {
 	case is == nil:
-		verb, row, s = EventAllocRemoved, was, b.prev
+		verb = EventAllocRemoved
+		row = was
+		s = b.prev
 	case was == nil:
 		verb = EventAllocCreated
 	case was.DesiredStatus != is.DesiredStatus:

@@ -9,8 +9,9 @@ import (
 // not any more. Like endpoints, registrations are no rows: they follow from those of the allocation, its job and its
 // node.
 func (b *eventBuilder) services(before, after *Alloc) {
-	was, is := b.served(b.prev, before), b.served(b.next, after)
-	if len(was)+len(is) == 0 || !b.first(rowName{TopicService, cmp.Or(after, before).ID}) {
+	was := b.served(b.prev, before)
+	is := b.served(b.next, after)
+	if len(was) == 0 && len(is) == 0 || !b.first(rowName{TopicService, cmp.Or(after, before).ID}) {
 		return
 	}
 	left := map[string]*ServiceRegistration{}

@@ -72,7 +72,8 @@ func releasedEntry(t *testing.T, line []byte) []byte {
 	t.Helper()
 	data, encode := line, Encode
 	if line[0] != '{' {
-		data, encode = make([]byte, len(line)/2), func(c Command) ([]byte, error) { return EncodeFor(c, 2) }
+		data = make([]byte, len(line)/2)
+		encode = func(c Command) ([]byte, error) { return EncodeFor(c, 2) }
 		if _, err := hex.Decode(data, line); err != nil {
 			t.Fatal(err)
 		}

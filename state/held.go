@@ -40,7 +40,8 @@ func (s *Snapshot) account(old, row *Alloc) {
 	}
 	h := &s.allocs.byNode.edit(one.NodeID).side.held
 	twice := h.Promised > 0 && len(one.Ports) > 0 && (row == nil || row.TerminalClient())
-	if *h = h.moved(s.index, old, row); twice { // others may still hold its ports
+	*h = h.moved(s.index, old, row)
+	if twice { // others may still hold its ports
 		h.Ports = s.portsBeside(one.NodeID, []*Alloc{one})
 	}
 }
@@ -99,7 +100,7 @@ func (h Held) with(a *Alloc, by int) Held {
 	h.MemoryMB += by * a.Resources.MemoryMB
 	h.DiskMB += by * a.Resources.DiskMB
 	h.MaxMB += by * a.Resources.MemoryMaxMB
-	if len(a.Resources.Cores)+len(a.Resources.Devices) > 0 {
+	if len(a.Resources.Cores) > 0 || len(a.Resources.Devices) > 0 {
 		h.Named += by
 	}
 	if a.Slot > 0 && by > 0 {

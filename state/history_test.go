@@ -168,12 +168,14 @@ func (g *history) record(s *Snapshot, nodes int) PlanRecord {
 	}
 	allocs := slices.Collect(s.AllocsByJob("default", rec.JobID))
 	for i := range copies {
-		index, node := g.int("index", -1, 3), g.int("position", -1, nodes)
+		index := g.int("index", -1, 3)
+		node := g.int("position", -1, nodes)
 		a, found := pick(g.T, "stopped", allocs)
 		if found && g.int("same slot", 0, 2) > 0 {
 			index = a.Index
 		}
-		rec.Index, rec.Node = append(rec.Index, index), append(rec.Node, node)
+		rec.Index = append(rec.Index, index)
+		rec.Node = append(rec.Node, node)
 		if rec.Stop != nil && found {
 			rec.Stop[i] = StopRef{AllocID: a.ID, ModifyIndex: a.ModifyIndex, Desired: []string{DesiredStop,
 				DesiredEvict}[g.int("desired", 0, 1)]}

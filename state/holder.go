@@ -40,7 +40,8 @@ func (c YieldAddress) apply(t *tx) (any, error) {
 // lineUp puts a private copy of a node behind all others that share its address: when it begins to share it, comes back
 // from the dead, or was silent. So no newcomer takes the address from a holder that still answers at it.
 func (t *tx) lineUp(n *Node) {
-	if n.SharedIndex = 0; n.Attributes[AttrShared] != "" && t.next.meta.Level >= 3 {
+	n.SharedIndex = 0
+	if n.Attributes[AttrShared] != "" && t.next.meta.Level >= 3 {
 		n.SharedIndex = t.index
 	}
 }

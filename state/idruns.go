@@ -83,8 +83,10 @@ func (x idRuns) remove(id idKey) (serial uint64) {
 		return 0
 	}
 	serial = run.serial + uint64(at)
-	before, after := run, idRun{first: run.first.plus(at + 1), count: run.count - at - 1, serial: serial + 1}
-	if before.count = at; at == 0 {
+	before := run
+	after := idRun{first: run.first.plus(at + 1), count: run.count - at - 1, serial: serial + 1}
+	before.count = at
+	if at == 0 {
 		x.byLead.Delete(run.first.lead())
 	} else {
 		x.byLead.Set(before.first.lead(), before)

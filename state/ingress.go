@@ -168,7 +168,8 @@ func (in *Ingress) routes(since uint64) (out []Route) {
 	}
 	add := func(text string, priority int) {
 		r.Rule = text
-		if r.Priority = cmp.Or(priority, len(text)); !in.Redirect {
+		r.Priority = cmp.Or(priority, len(text))
+		if !in.Redirect {
 			out = append(out, r)
 			return
 		}

@@ -80,7 +80,7 @@ func (s *Snapshot) CheckIngress(j *Job) error {
 // namespaces, so they and their jobs are not named.
 func (s *Snapshot) heldByJob(j *Job) string {
 	wanted, own := j.holds(), j.pinned()
-	if len(wanted)+len(own) == 0 || j.StartsRuns() || j.ParentID != "" {
+	if len(wanted) == 0 && len(own) == 0 || j.StartsRuns() || j.ParentID != "" {
 		return ""
 	}
 	for other := range s.Jobs() {
@@ -119,7 +119,7 @@ func (s *Snapshot) lost(j *Job, held string) bool {
 func (s *Snapshot) notOwned(j *Job) string {
 	want, _ := j.wants()
 	static := j.staticPorts()
-	if len(want)+len(static) == 0 {
+	if len(want) == 0 && len(static) == 0 {
 		return ""
 	}
 	if len(want) > maxClaimed {
@@ -170,7 +170,7 @@ func (s *Snapshot) portNotFree(j *Job, names []string, static []int) string {
 			ingress = append(ingress, port)
 		}
 	}
-	if len(ingress)+len(static) == 0 {
+	if len(ingress) == 0 && len(static) == 0 {
 		return ""
 	}
 	const listIt = "; choose another port, or have an operator list it for the namespace with `drover namespace apply`"
@@ -231,7 +231,8 @@ func (s *Snapshot) othersRoute(namespace string) bool {
 
 func (j *Job) routesHTTP() (yes bool) {
 	j.eachService(func(_ *TaskGroup, def *Service) {
-		if yes = yes || def.Ingress != nil && def.Ingress.Port == 0; !yes && len(def.Tags)+len(def.CanaryTags) > 0 {
+		if yes = yes || def.Ingress != nil && def.Ingress.Port == 0; !yes && (len(def.Tags) > 0 ||
+			len(def.CanaryTags) > 0) {
 			yes = readTags(def.Name, def.Tags) != nil || readTags(def.Name, def.CanaryTags) != nil
 		}
 	})

@@ -178,9 +178,10 @@ func (t *tx) revoke(loses func(c *ingressClaim, name string) bool) {
 
 // putClaim stores a claim if it has changed, and removes one that has nothing in it.
 func (t *tx) putClaim(row *ingressClaim) {
-	claims, key := tableOf[ingressClaim](t.next), rowKey(row.Namespace, row.JobID)
+	claims := tableOf[ingressClaim](t.next)
+	key := rowKey(row.Namespace, row.JobID)
 	row.OldNames = slices.DeleteFunc(slices.Clone(row.OldNames), func(name string) bool { return !row.has(name) })
-	switch old, empty := claims.get(key), len(row.Names)+len(row.OldRules) == 0 && !row.PerAlloc; {
+	switch old, empty := claims.get(key), len(row.Names) == 0 && len(row.OldRules) == 0 && !row.PerAlloc; {
 	case old == nil && empty, old != nil && sameJSON(row, old):
 		return
 	case empty:
@@ -238,7 +239,8 @@ func (t *tx) adoptRoutes() {
 				continue
 			}
 			want.add(false, parsed.Hosts()...) // also those of allocations and earlier versions
-			if old := (OldRule{route.Rule, route.Priority}); parsed.Exact() == nil {
+			old := (OldRule{route.Rule, route.Priority})
+			if parsed.Exact() == nil {
 				row.OldRules = append(row.OldRules, old)
 			}
 		}

@@ -112,7 +112,8 @@ func TestTagsKnowJobNameAndMeta(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.node("n1")
 	j := ruled("bank", "web", "Host(`${NOMAD_JOB_NAME}.${NOMAD_META_DOMAIN}`)", "${NOMAD_META_long}")
-	j.Name, j.Meta = "site", map[string]string{"domain": "job.example", "long": strings.Repeat("a", maxWordBytes+1)}
+	j.Name = "site"
+	j.Meta = map[string]string{"domain": "job.example", "long": strings.Repeat("a", maxWordBytes+1)}
 	group(j).Meta = map[string]string{"domain": "group.example"}
 	a := h.place(h.job(j), 0, "n1", 20000)
 	h.owns("site.group.example", "bank")
@@ -193,7 +194,8 @@ func TestHostsOfAllocations(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.node("n1")
 	const rule = "Host(`n${NOMAD_ALLOC_INDEX}.example.com`)"
-	bank, shop := h.job(ruled("bank", "site", rule)), h.job(ruled("shop", "other", rule))
+	bank := h.job(ruled("bank", "site", rule))
+	shop := h.job(ruled("shop", "other", rule))
 	a := h.place(bank, 0, "n1", 20001)
 	h.report(a, 1, ClientFailed)
 	h.must(StopJob{Namespace: "bank", JobID: "site"})
@@ -252,7 +254,8 @@ func TestRoutesSurviveTheUpgrade(t *testing.T) {
 	if !owners.Of("bank.example.com").Admits("tools", &r) || owners.Of("new.example.com").Admits("tools", &r) {
 		t.Error("a rule without a host must keep the hosts that it had, and gain none")
 	}
-	if r.Priority++; owners.Of("bank.example.com").Admits("tools", &r) {
+	r.Priority++
+	if owners.Of("bank.example.com").Admits("tools", &r) {
 		t.Error("a rule with a higher priority than before the upgrade is admitted")
 	}
 	if grab, _ := h.snap().NetService(h.snap().ServiceName("shop", "grab"), nil); len(grab.TCP) > 0 {
@@ -263,7 +266,8 @@ func TestRoutesSurviveTheUpgrade(t *testing.T) {
 func TestPortsHaveOwners(t *testing.T) {
 	h := newTestStore(t).raise()
 	n := testNode("n1")
-	n.HTTPAddr, n.Attributes = "10.0.0.1:14646", map[string]string{AttrAgentPorts: "14647,14648"}
+	n.HTTPAddr = "10.0.0.1:14646"
+	n.Attributes = map[string]string{AttrAgentPorts: "14647,14648"}
 	h.must(RegisterNode{Node: n})
 	for _, port := range []int{14646, 14647, 14648, OverlayPort, EncryptedOverlayPort, dnsPort} {
 		h.denies(blocked("shop", "grab", Ingress{Port: port}), "belongs to the agents")

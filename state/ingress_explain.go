@@ -163,7 +163,8 @@ func (r *Routing) routeWarnings(j *Job) (out []string) {
 		}
 		for _, route := range routes {
 			one := IngressRoute{Namespace: j.Namespace, Route: route.Route}
-			if r.explainHosts(&one); len(one.Notes) > 0 && !route.SendsOn() {
+			r.explainHosts(&one)
+			if len(one.Notes) > 0 && !route.SendsOn() {
 				out = append(out, fmt.Sprintf("service %q: rule %s: %s", def.Name, route.Rule, one.Notes[0]))
 			}
 		}

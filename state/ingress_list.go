@@ -48,7 +48,7 @@ func (r *Routing) List() (out []IngressRoute) {
 
 // mayRoute reports whether any version of a service has a block or tags. It spares reading the allocations of others.
 func (s *Snapshot) mayRoute(row *ServiceName) bool {
-	routes := func(def Service) bool { return def.Ingress != nil || len(def.Tags)+len(def.CanaryTags) > 0 }
+	routes := func(def Service) bool { return def.Ingress != nil || len(def.Tags) > 0 || len(def.CanaryTags) > 0 }
 	for _, id := range row.Jobs {
 		for _, v := range s.JobVersions(row.Namespace, id) {
 			if slices.ContainsFunc(v.servicesNamed(row.Name), routes) {
@@ -173,7 +173,8 @@ func (r *Routing) hide(route, by *IngressRoute) {
 	if by.Route.Priority > route.Route.Priority {
 		reason = "has a higher priority"
 	}
-	if route.Why = who + " has the same rule and " + reason; by.Namespace != route.Namespace {
+	route.Why = who + " has the same rule and " + reason
+	if by.Namespace != route.Namespace {
 		route.Conflicts = []string{route.Why}
 	}
 }

@@ -35,7 +35,7 @@ type HostOwner struct {
 
 // Of returns the owner of a host name as rule.Host or rule.RequestHost write it, or of a wildcard.
 func (o *HostOwners) Of(host string) HostOwner {
-	if o == nil || len(o.Listed)+len(o.Claimed) == 0 {
+	if o == nil || len(o.Listed) == 0 && len(o.Claimed) == 0 {
 		return HostOwner{}
 	}
 	if len(o.Listed) == 0 && o.Claimed[host] != nil {
@@ -96,7 +96,7 @@ func (s *Snapshot) HostOwners() *HostOwners {
 	if len(o.OldRules) == 0 {
 		o.OldNames = nil
 	}
-	if len(o.Listed)+len(o.Claimed)+len(o.OldRules) > 0 {
+	if len(o.Listed) > 0 || len(o.Claimed) > 0 || len(o.OldRules) > 0 {
 		digest := newSum()
 		_ = json.NewEncoder(digest).Encode(o) // never fails
 		o.Digest = digest.Sum64()
@@ -126,7 +126,8 @@ func (s *Snapshot) ownersOf(namespace string, names []string) (all, active *Host
 			if !concerned[name] {
 				continue
 			}
-			if addOwner(all.Claimed, name, c.Namespace); c.Namespace == namespace || s.active(c) {
+			addOwner(all.Claimed, name, c.Namespace)
+			if c.Namespace == namespace || s.active(c) {
 				addOwner(active.Claimed, name, c.Namespace)
 			}
 		}

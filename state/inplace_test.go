@@ -24,7 +24,8 @@ func TestChangedCheckWaitsForDeployment(t *testing.T) {
 	ids := allocIDs(h.snap())
 	h.stable()
 	h.must(RegisterJob{Job: checkedJob("/b")})
-	first, second := h.snap().Alloc(ids[0]), h.snap().Alloc(ids[1])
+	first := h.snap().Alloc(ids[0])
+	second := h.snap().Alloc(ids[1])
 	if status := h.rolled().Rollout.Status; status != RolloutRunning || first.JobVersion != 0 {
 		t.Fatalf("the deployment is %s and the allocation has version %d", status, first.JobVersion)
 	}

@@ -118,7 +118,8 @@ func (c StepKeys) apply(t *tx) (any, error) {
 		return Done{Index: t.index}, nil
 	}
 	ring := *old
-	if ring.Turn = nil; !old.Turn.Used {
+	ring.Turn = nil
+	if !old.Turn.Used {
 		ring.use(*old.Turn)
 	}
 	t.putKeyring(ring)
@@ -135,7 +136,9 @@ func (k *Keyring) use(turn KeyTurn) {
 	if len(turn.Certificate) == 0 {
 		return
 	}
-	if k.Former, k.Links = bounded(k.Former, k.Certificate), bounded(k.Links, turn.Link); turn.Distrust {
+	k.Former = bounded(k.Former, k.Certificate)
+	k.Links = bounded(k.Links, turn.Link)
+	if turn.Distrust {
 		k.Former, k.Links = nil, nil
 	}
 	k.Certificate, turn.Certificate = turn.Certificate, k.Certificate
@@ -178,7 +181,8 @@ func (c NoteKeys) apply(t *tx) (any, error) {
 	case old != nil: // it lost the answer, and the key with it
 		node.CreateIndex = old.CreateIndex
 	}
-	node.Keys, node.PeerAddr = max(node.Keys, c.Keys), cmp.Or(truncate(c.PeerAddr, maxNameBytes), node.PeerAddr)
+	node.Keys = max(node.Keys, c.Keys)
+	node.PeerAddr = cmp.Or(truncate(c.PeerAddr, maxNameBytes), node.PeerAddr)
 	if old == nil || node != *old {
 		tableOf[TrustedNode](t.next).put(t, &node)
 	}

@@ -17,12 +17,12 @@ func levelIf(came ...bool) int {
 }
 
 func (j *Job) needsLevel2() bool {
-	if len(j.Affinities)+len(j.Spreads) > 0 {
+	if len(j.Affinities) > 0 || len(j.Spreads) > 0 {
 		return true
 	}
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
-		if len(g.Affinities)+len(g.Spreads) > 0 || slices.ContainsFunc(g.Tasks, taskNeedsLevel2) {
+		if len(g.Affinities) > 0 || len(g.Spreads) > 0 || slices.ContainsFunc(g.Tasks, taskNeedsLevel2) {
 			return true
 		}
 	}
@@ -74,7 +74,10 @@ func (j *Job) AtLevel(level int) *Job {
 		return j
 	}
 	old := *j
-	old.Rollout, old.Reason, old.VersionTag, old.StartIndex = nil, "", nil, 0
+	old.Rollout = nil
+	old.Reason = ""
+	old.VersionTag = nil
+	old.StartIndex = 0
 	old.TaskGroups = slices.Clone(j.TaskGroups)
 	for i := range old.TaskGroups {
 		g := &old.TaskGroups[i]
@@ -106,9 +109,14 @@ func (n *Node) AtLevel(level int) *Node {
 		return n
 	}
 	old := *n
-	old.HostVolumes, old.HostNetworks, old.MTU, old.NetKey = nil, nil, 0, ""
+	old.HostVolumes = nil
+	old.HostNetworks = nil
+	old.MTU = 0
+	old.NetKey = ""
 	if level < 2 {
-		old.Resources.Cores, old.Resources.MHzPerCore, old.Resources.Devices = nil, 0, nil
+		old.Resources.Cores = nil
+		old.Resources.MHzPerCore = 0
+		old.Resources.Devices = nil
 	}
 	return &old
 }

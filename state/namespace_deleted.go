@@ -56,7 +56,9 @@ func (t *tx) endAccess(n *Namespace) {
 	}
 	if n.Capabilities != nil || n.NodePoolConfiguration != nil || n.Quota != "" {
 		row := deletedNamespace{*n}
-		row.Ingress, row.CreateIndex, row.ModifyIndex = nil, 0, 0
+		row.Ingress = nil
+		row.CreateIndex = 0
+		row.ModifyIndex = 0
 		tableOf[deletedNamespace](t.next).put(t, &row)
 	}
 	dropScoped(t, n.Name, func(x *ACLToken) (*[]string, bool) { return &x.Policies, len(x.Roles) > 0 })

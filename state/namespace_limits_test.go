@@ -9,7 +9,8 @@ func containerJob(config map[string]any) *Job {
 	j := testJob("a", 1)
 	g := &j.TaskGroups[0]
 	g.Networks = []Network{{Mode: NetworkBridge}}
-	g.Tasks[0].Driver, g.Tasks[0].Config = "docker", map[string]any{"image": "app:1"}
+	g.Tasks[0].Driver = "docker"
+	g.Tasks[0].Config = map[string]any{"image": "app:1"}
 	for key, v := range config {
 		g.Tasks[0].Config[key] = v
 	}
@@ -108,7 +109,8 @@ func TestDispatchKeepsMaxPriority(t *testing.T) {
 	h := newTestStore(t).raise()
 	h.must(PutNamespace{Namespace: &Namespace{Name: "default", Capabilities: &NamespaceCapabilities{MaxPriority: 60}}})
 	j := testJob("a", 1)
-	j.Type, j.ParameterizedJob = JobTypeBatch, &ParameterizedJob{Payload: "optional"}
+	j.Type = JobTypeBatch
+	j.ParameterizedJob = &ParameterizedJob{Payload: "optional"}
 	h.job(j)
 	h.refuse(DispatchJob{Namespace: "default", JobID: "a", RunID: "a/dispatch-1-00000001", Priority: 61}, ErrConflict)
 	h.must(DispatchJob{Namespace: "default", JobID: "a", RunID: "a/dispatch-1-00000001", Priority: 60})

@@ -58,7 +58,7 @@ func (t *NetTable) With(u *NetUpdate) (*NetTable, bool) {
 func merge[R, K any](old, changed []R, gone []K, key func(*R) K, compare func(K, K) int, t *NetTable,
 	hash func(*R) uint64,
 ) []R {
-	if len(changed)+len(gone) == 0 {
+	if len(changed) == 0 && len(gone) == 0 {
 		return old
 	}
 	out := make([]R, 0, len(old)+len(changed))
@@ -225,7 +225,8 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 			continue
 		}
 		e := o.endpoint(s.Node(o.NodeID))
-		e.Tags, e.Canary = strings.Join(s.tagsOf(o), "\n"), o.Canary
+		e.Tags = strings.Join(s.tagsOf(o), "\n")
+		e.Canary = o.Canary
 		if !ready && v.WithRestarting == nil {
 			v.WithRestarting = slices.Clone(v.Endpoints)
 		}
@@ -237,7 +238,8 @@ func (r *Routing) NetService(row *ServiceName) (v NetService, others map[string]
 		}
 	}
 	v.Aliases = s.netAliases(row, offers)
-	if v.TCP = s.nodePorts(offers); !closed(offers) {
+	v.TCP = s.nodePorts(offers)
+	if !closed(offers) {
 		v.Routes, others = r.routes(row, offers).split()
 	}
 	return v, others, row.Number > 0 && (len(offers) > 0 || s.wanted(row))

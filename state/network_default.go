@@ -31,7 +31,8 @@ func (c SetNetworkDefault) apply(t *tx) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.next.meta.Network = settings; !keepsMode {
+	t.next.meta.Network = settings
+	if !keepsMode {
 		t.next.meta.PrivateNetwork = c.Mode == NetworkBridge
 	}
 	return Done{Index: t.index}, nil
@@ -163,7 +164,8 @@ func (j *Job) withGroups(edit func(*TaskGroup)) *Job {
 	c.TaskGroups = slices.Clone(j.TaskGroups)
 	for i := range c.TaskGroups {
 		g := &c.TaskGroups[i]
-		g.Networks, g.Tasks = slices.Clone(g.Networks), slices.Clone(g.Tasks)
+		g.Networks = slices.Clone(g.Networks)
+		g.Tasks = slices.Clone(g.Tasks)
 		edit(g)
 	}
 	return &c

@@ -21,7 +21,8 @@ func groupWithMode(mode string, tasks ...Task) TaskGroup {
 }
 
 func TestNetworkModes(t *testing.T) {
-	plain, process := containerTask("c"), Task{Name: "p", Driver: "exec"}
+	plain := containerTask("c")
+	process := Task{Name: "p", Driver: "exec"}
 	with := func(mode any) Task { return containerTask("m", "network_mode", mode) }
 	for _, c := range []struct {
 		group TaskGroup
@@ -45,9 +46,11 @@ func TestNetworkModes(t *testing.T) {
 }
 
 func TestResolveNetworks(t *testing.T) {
-	private, upgraded := NewStore().Snapshot().clone(), NewStore().Snapshot()
+	private := NewStore().Snapshot().clone()
+	upgraded := NewStore().Snapshot()
 	private.meta.PrivateNetwork = true
-	plain, process := containerTask("c"), Task{Name: "p", Driver: "raw_exec"}
+	plain := containerTask("c")
+	process := Task{Name: "p", Driver: "raw_exec"}
 	serving := containerTask("c")
 	serving.Services = []Service{{Name: "web", PortLabel: "http"}}
 	for name, c := range map[string]struct {

@@ -10,7 +10,10 @@ import (
 func TestRegisterNode(t *testing.T) {
 	h := newTestStore(t)
 	in := testNode("n1")
-	in.Status, in.Generation, in.Eligibility, in.Returns = NodeStatusDown, 99, NodeIneligible, []int64{1}
+	in.Status = NodeStatusDown
+	in.Generation = 99
+	in.Eligibility = NodeIneligible
+	in.Returns = []int64{1}
 	r := h.must(RegisterNode{Node: in, Time: 50}).(RegisterNodeResult)
 	n := h.snap().Node("n1")
 	if n.Status != NodeStatusReady || n.Eligibility != NodeEligible || n.Returns != nil || n.StatusUpdatedAt != 50 {
@@ -84,7 +87,9 @@ func TestClonedNode(t *testing.T) {
 	h := newTestStore(t)
 	h.node("n1")
 	clone := testNode("n1")
-	clone.Name, clone.PeerAddr, clone.Boot = "twin", "elsewhere:4647", 2
+	clone.Name = "twin"
+	clone.PeerAddr = "elsewhere:4647"
+	clone.Boot = 2
 	h.refuse(RegisterNode{Node: clone}, ErrConflict)
 	err := h.try(RegisterNode{Node: clone}).(error).Error()
 	for _, want := range []string{"twin", "n1", "elsewhere:4647", "n1:4647"} {
@@ -127,7 +132,8 @@ func TestWipedAgentTakesItsNodeBack(t *testing.T) {
 		}
 	}
 	rebooted := testNode("n1")
-	rebooted.Boot, rebooted.BootID = h.snap().Node("n1").Boot, "kernel-2"
+	rebooted.Boot = h.snap().Node("n1").Boot
+	rebooted.BootID = "kernel-2"
 	r := h.must(RegisterNode{Node: rebooted}).(RegisterNodeResult)
 	if r.Boot != rebooted.Boot+1 {
 		t.Errorf("same counter on another boot of the machine: %+v, want %d", r, rebooted.Boot+1)

@@ -48,7 +48,8 @@ func (s *Snapshot) OrdersOf(nodeID string) Orders { return s.HeldOn(nodeID).Orde
 
 // order notes that a row of an allocation takes the place of another; nil is none.
 func (o Orders) order(index uint64, old, row *Alloc) Orders {
-	ran, runs := old != nil && old.IsToRun(), row != nil && row.IsToRun()
+	ran := old != nil && old.IsToRun()
+	runs := row != nil && row.IsToRun()
 	if runs {
 		o.Moved = max(o.Moved, row.InPlace)
 	}

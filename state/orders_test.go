@@ -11,7 +11,9 @@ import (
 // leader's word.
 func checkOrders(t rapid.TB, old, now *Snapshot) {
 	for n := range now.Nodes() {
-		told, ended, stopped := false, false, false
+		told := false
+		ended := false
+		stopped := false
 		for a := range now.AllocsByNode(n.ID) {
 			b := old.Alloc(a.ID)
 			ran := b != nil && b.IsToRun()

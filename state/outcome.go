@@ -28,7 +28,8 @@ const maxOutcomes = 4096
 // Outcomes returns a function that evaluates allocations. Replicas that are in the same state are evaluated once, which
 // makes it suitable for large lists. The function is not safe for concurrent use.
 func (s *Snapshot) Outcomes() func(*Alloc) Outcome {
-	nodes, known := map[*AllocNode]*Node{}, map[outcomeKey]Outcome{}
+	nodes := map[*AllocNode]*Node{}
+	known := map[outcomeKey]Outcome{}
 	return func(a *Alloc) Outcome {
 		n, seen := nodes[a.AllocNode]
 		if !seen {

@@ -84,7 +84,8 @@ func (x *owners[S]) add(o *owner[S], serial uint64) { o.serials = o.serials.with
 func (x *owners[S]) remove(key string, serial uint64) *owner[S] {
 	o := x.edit(key)
 	if !o.cut {
-		o.serials, o.cut = tail[uint64]{x.lineage, slices.Clone(o.serials.list)}, true
+		o.serials = tail[uint64]{x.lineage, slices.Clone(o.serials.list)}
+		o.cut = true
 	}
 	if i, found := slices.BinarySearch(o.serials.list, serial); found {
 		o.serials.list = slices.Delete(o.serials.list, i, i+1)

@@ -202,7 +202,8 @@ func mapPacking(t reflect.Type) packing {
 			n := u.length()
 			v.Set(reflect.MakeMapWithSize(t, min(n, maxUnpackedAhead)))
 			for i := 0; i < n && u.err == nil; i++ {
-				key, value := reflect.New(t.Key()).Elem(), reflect.New(t.Elem()).Elem()
+				key := reflect.New(t.Key()).Elem()
+				value := reflect.New(t.Elem()).Elem()
 				key.SetString(u.text())
 				elem.unpack(u, value)
 				v.SetMapIndex(key, value)
@@ -235,7 +236,8 @@ func (f *packedField) put(p *packWriter, number int, v reflect.Value) {
 	before := len(p.out)
 	p.number(uint64(number))
 	value := len(p.out)
-	if f.pack(p, v); f.holds && len(p.out) == value+1 {
+	f.pack(p, v)
+	if f.holds && len(p.out) == value+1 {
 		p.out = p.out[:before]
 	}
 }

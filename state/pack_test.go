@@ -61,7 +61,8 @@ func fill(t *rapid.T, v reflect.Value, depth int) {
 func pack(t testing.TB, how packing, v reflect.Value) []byte {
 	t.Helper()
 	var p packWriter
-	if how.pack(&p, v); p.err != nil {
+	how.pack(&p, v)
+	if p.err != nil {
 		t.Fatal(p.err)
 	}
 	return p.out
@@ -127,7 +128,8 @@ func TestEncodeFor(t *testing.T) {
 	large.Job = testJob("b", 1)
 	for range 3 {
 		g := large.Job.TaskGroups[0]
-		g.Name, g.Meta = fmt.Sprint("g", len(large.Job.TaskGroups)), map[string]string{"a": strings.Repeat("x",
+		g.Name = fmt.Sprint("g", len(large.Job.TaskGroups))
+		g.Meta = map[string]string{"a": strings.Repeat("x",
 			maxPacked/3)}
 		large.Job.TaskGroups = append(large.Job.TaskGroups, g)
 	}

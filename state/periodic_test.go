@@ -21,7 +21,10 @@ func backup(p Periodic) *Job {
 }
 
 func convert(p ParameterizedJob) *Job {
-	return startsRuns("convert", func(j *Job) { j.ParameterizedJob, j.Meta = &p, map[string]string{"a": "1"} })
+	return startsRuns("convert", func(j *Job) {
+		j.ParameterizedJob = &p
+		j.Meta = map[string]string{"a": "1"}
+	})
 }
 
 // launch has a periodic job launched for a slot, as a leader decides that saw it as it is now.
@@ -129,7 +132,8 @@ func TestDispatch(t *testing.T) {
 	if again := h.must(good); again != any(first) {
 		t.Errorf("the same request: %+v, want %+v", again, first)
 	}
-	good.RequestID, good.RunID = "", DispatchID("convert", "", 61, "01234567")
+	good.RequestID = ""
+	good.RunID = DispatchID("convert", "", 61, "01234567")
 	if again := h.must(good).(RegisterJobResult); again.JobID != first.JobID || again.Changed {
 		t.Errorf("the same token: %+v", again)
 	}

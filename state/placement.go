@@ -9,7 +9,7 @@ import (
 // any.
 func assignPorts(g *TaskGroup, n *Node, dynamic []int, addr string) []AllocPort {
 	static, wanted := staticPorts(g), dynamicPorts(g)
-	if len(static)+len(wanted) == 0 {
+	if len(static) == 0 && len(wanted) == 0 {
 		return nil
 	}
 	out := make([]AllocPort, 0, len(static)+len(wanted))
@@ -93,7 +93,7 @@ func firstHealth(g *TaskGroup, n *Node) Health {
 
 // groupOf is what an allocation has in common with the one placed before it, or a part of its own.
 func (r *referee) groupOf(holds AllocResources) *AllocGroup {
-	if g := r.shared; g != nil && len(holds.Cores)+len(holds.Devices) == 0 && g.Resources.Same(&holds) {
+	if g := r.shared; g != nil && len(holds.Cores) == 0 && len(holds.Devices) == 0 && g.Resources.Same(&holds) {
 		return g
 	}
 	g := &AllocGroup{
@@ -144,7 +144,8 @@ func (r *referee) stop(victim *Alloc, ref StopRef, next string) {
 		a.NextAllocation = next
 	}
 	if !victim.TerminalDesired() {
-		a.DesiredStatus, a.DesiredDescription = ref.Desired, truncate(ref.Description, maxTextBytes)
+		a.DesiredStatus = ref.Desired
+		a.DesiredDescription = truncate(ref.Description, maxTextBytes)
 		r.result.Stopped++
 		if w := r.groups[groupKey{JobKey{a.Namespace, a.JobID}, a.TaskGroup}]; w != nil {
 			id, _ := parseID(a.ID)

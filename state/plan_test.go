@@ -93,7 +93,9 @@ var refereeCases = []struct {
 		c.Records[0].Stop = []StopRef{ref}
 	}, `desired status "run" of the allocation to stop is not known`},
 	{"neither", func(_ *testStore, c *ApplyPlan) {
-		c.Records[0].Index[0], c.Records[0].Node[0], c.Records[0].Ports = -1, -1, nil
+		c.Records[0].Index[0] = -1
+		c.Records[0].Node[0] = -1
+		c.Records[0].Ports = nil
 	}, "allocation is neither placed nor stopped"},
 	{"reschedules another slot", func(h *testStore, c *ApplyPlan) {
 		c.Records[0].Reschedule = []RescheduleEvent{{PrevAllocID: h.firstAlloc().ID}}
@@ -308,7 +310,8 @@ func TestAtomicRecord(t *testing.T) {
 	h.node("n1")
 	victim := h.place(h.job(testJob("low", 1)), 0, "n1")
 	j := h.job(testJob("a", 20))
-	index, node := []int{-1, 0, 1, 2, 3, 4, 5, 6, 7}, []int{-1, 0, 0, 0, 0, 0, 0, 0, 0}
+	index := []int{-1, 0, 1, 2, 3, 4, 5, 6, 7}
+	node := []int{-1, 0, 0, 0, 0, 0, 0, 0, 0}
 	rec := record(j, index, node)
 	rec.Atomic = true
 	rec.Stop = make([]StopRef, len(index))
@@ -323,7 +326,9 @@ func TestAtomicRecord(t *testing.T) {
 	if diff := before.Diff(h.snap().Hash()); len(diff) > 0 {
 		t.Fatalf("a dropped atomic record changed %v", diff)
 	}
-	rec.Index, rec.Node, rec.Stop = index[:8], node[:8], rec.Stop[:8]
+	rec.Index = index[:8]
+	rec.Node = node[:8]
+	rec.Stop = rec.Stop[:8]
 	if got := h.plan(rec, "n1"); got.Placed != 7 || got.Stopped != 1 {
 		t.Fatalf("plan %+v", got)
 	}

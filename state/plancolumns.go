@@ -26,14 +26,17 @@ func (c ApplyPlan) columnar() ApplyPlan {
 			return c
 		}
 		to.IDs = id.append(to.IDs)
-		to.Generations[i], last = int64(n.Generation-last), n.Generation
+		to.Generations[i] = int64(n.Generation - last)
+		last = n.Generation
 	}
 	records := make([]PlanRecord, len(c.Records))
 	for i, rec := range c.Records {
 		rec.Index, rec.Node = runsOf(rec.Index), runsOf(rec.Node)
 		records[i] = rec
 	}
-	c.Nodes, c.Columns, c.Records = nil, to, records
+	c.Nodes = nil
+	c.Columns = to
+	c.Records = records
 	return c
 }
 

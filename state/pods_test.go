@@ -52,7 +52,9 @@ func TestAddressesAreReusedLate(t *testing.T) {
 func TestNodeWithoutFreeAddresses(t *testing.T) {
 	h := newTestStore(t).raise()
 	n := podNode("n1")
-	n.Resources.CPU, n.Resources.MemoryMB, n.Resources.DiskMB = maxAmount, maxAmount, maxAmount
+	n.Resources.CPU = maxAmount
+	n.Resources.MemoryMB = maxAmount
+	n.Resources.DiskMB = maxAmount
 	h.must(RegisterNode{Node: n})
 	j := testJob("a", 600)
 	group(j).Networks = []Network{{Mode: NetworkBridge}}
@@ -70,7 +72,8 @@ func TestNodeWithoutFreeAddresses(t *testing.T) {
 
 // TestDockersHabit: a container that names a port with another number inside has an address of its own.
 func TestDockersHabit(t *testing.T) {
-	http, named := Port{Label: "http", To: 80}, map[string]any{"ports": []any{"http"}}
+	http := Port{Label: "http", To: 80}
+	named := map[string]any{"ports": []any{"http"}}
 	for name, c := range map[string]struct {
 		driver string
 		port   Port

@@ -55,7 +55,8 @@ func (s *PortSet) edited(ports []int, taken bool) *PortSet {
 			}
 			next.pages[i] = &page
 		}
-		word, bit := &next.pages[i][port%portsPerPage/64], uint64(1)<<(port%64)
+		word := &next.pages[i][port%portsPerPage/64]
+		bit := uint64(1) << (port % 64)
 		if taken {
 			*word |= bit
 		} else {

@@ -55,7 +55,7 @@ type Preemption struct {
 
 // After lists the allocations that must have ended before this one starts.
 func (p *Preemption) After() []string {
-	if p == nil || len(p.PreemptedAllocations)+len(p.AwaitedAllocations) == 0 {
+	if p == nil || len(p.PreemptedAllocations) == 0 && len(p.AwaitedAllocations) == 0 {
 		return nil
 	}
 	return slices.Concat(p.PreemptedAllocations, p.AwaitedAllocations)
@@ -149,7 +149,7 @@ func (r *referee) checkNeed(at *planNode, index int, ask *AllocResources, given 
 
 // preempt ends what makes way for an allocation, and notes on both sides what for.
 func (r *referee) preempt(a *Alloc, c *clearing) {
-	if c == nil || len(c.victims)+len(c.others) == 0 {
+	if c == nil || len(c.victims) == 0 && len(c.others) == 0 {
 		return
 	}
 	a.Preemption = &Preemption{PreemptedAllocations: idsOf(c.victims), AwaitedAllocations: idsOf(c.others)}

@@ -34,7 +34,8 @@ func TestPreemption(t *testing.T) {
 	if got := h.must(c).(PlanResult); got.Placed != 1 || got.Stopped != 1 {
 		t.Fatalf("plan %+v", got)
 	}
-	a, victim := h.snap().Alloc(AllocID(c.Seed, 0)), h.snap().Alloc(low[1].ID)
+	a := h.snap().Alloc(AllocID(c.Seed, 0))
+	victim := h.snap().Alloc(low[1].ID)
 	if !slices.Equal(a.After(), []string{victim.ID}) || victim.PreemptedFor() != a.ID ||
 		victim.DesiredStatus != DesiredEvict ||
 		victim.DesiredDescription != "preempted by high.web[0], which has priority 60" {

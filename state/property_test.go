@@ -51,7 +51,9 @@ func checkRoom(t rapid.TB, s *Snapshot) {
 // checkHeld: what is kept beside the rows is what they add up to.
 func checkHeld(t rapid.TB, s *Snapshot) {
 	want := map[string]Held{}
-	over, serving, restarted := map[JobKey]int{}, map[JobKey]int{}, map[JobKey]int{}
+	over := map[JobKey]int{}
+	serving := map[JobKey]int{}
+	restarted := map[JobKey]int{}
 	for a := range s.Allocs() {
 		if a.Serves() {
 			serving[JobKey{a.Namespace, a.JobID}]++
@@ -64,10 +66,13 @@ func checkHeld(t rapid.TB, s *Snapshot) {
 			continue
 		}
 		h := want[a.NodeID]
-		h.Allocs, h.CPU, h.MemoryMB, h.DiskMB = h.Allocs+1, h.CPU+a.Resources.CPU, h.MemoryMB+
-			a.Resources.MemoryMB, h.DiskMB+a.Resources.DiskMB
+		h.Allocs = h.Allocs + 1
+		h.CPU = h.CPU + a.Resources.CPU
+		h.MemoryMB = h.MemoryMB +
+			a.Resources.MemoryMB
+		h.DiskMB = h.DiskMB + a.Resources.DiskMB
 		h.MaxMB += a.Resources.MemoryMaxMB
-		if len(a.Resources.Cores)+len(a.Resources.Devices) > 0 {
+		if len(a.Resources.Cores) > 0 || len(a.Resources.Devices) > 0 {
 			h.Named++
 		}
 		for _, p := range a.Ports {
@@ -106,7 +111,9 @@ func checkHeld(t rapid.TB, s *Snapshot) {
 		if !got.Ports.Covers(h.Ports) || !h.Ports.Covers(got.Ports) {
 			t.Fatalf("ports of node %s: kept are others than its allocations have", id)
 		}
-		got.Ports, h.Ports, got.Orders = nil, nil, Orders{Run: got.Orders.Run}
+		got.Ports = nil
+		h.Ports = nil
+		got.Orders = Orders{Run: got.Orders.Run}
 		if got != h {
 			t.Fatalf("node %s: kept is %+v, its allocations add up to %+v", id, got, h)
 		}
@@ -367,7 +374,8 @@ func (g *history) apply(cmd Command) any {
 		g.Fatalf("encode: %v", err)
 	}
 	g.index++
-	a, b := g.store.Apply(g.index, testTerm, data), g.twin.Apply(g.index, testTerm, data)
+	a := g.store.Apply(g.index, testTerm, data)
+	b := g.twin.Apply(g.index, testTerm, data)
 	if fmt.Sprint(a) != fmt.Sprint(b) {
 		g.Fatalf("%s: %v on one store, %v on the other", cmd.stamp().kind, a, b)
 	}

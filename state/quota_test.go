@@ -70,7 +70,8 @@ func TestRefereeKeepsQuota(t *testing.T) {
 			h.limit(r, "default", "shop")
 			job := func(namespace string) *Job {
 				j := testJob("a", 3)
-				j.Namespace, j.TaskGroups[0].Tasks[0].Resources.MemoryMaxMB = namespace, 1000
+				j.Namespace = namespace
+				j.TaskGroups[0].Tasks[0].Resources.MemoryMaxMB = 1000
 				return h.job(j)
 			}
 			h.place(job("default-2"), 0, "n1") // has no quota

@@ -106,7 +106,8 @@ func (u *QuotaUsage) AmountOn(g *TaskGroup, n *NodeResources, oversubscribed boo
 		r.MemoryMaxMB = 0
 	}
 	r.Cores = make([]int, g.CoreCount())
-	amount, limits := u.AmountOf(&r), u.Quota.Resources().Devices
+	amount := u.AmountOf(&r)
+	limits := u.Quota.Resources().Devices
 	devices := amount[len(amount)-len(limits):]
 	for i, limit := range limits {
 		limited := RequestedDevice{Name: limit.Name}

@@ -226,7 +226,9 @@ func inherit[R any](s, from *Snapshot, but ...string) {
 func (s *Snapshot) Refounded(server TrustedNode, epoch string, generation uint64, date int64) *Snapshot {
 	c := s.clone()
 	c.meta.LatestTime += max(0, date-s.Date(s.meta.LatestTime))
-	server.Time, server.CreateIndex, server.ModifyIndex = c.meta.LatestTime, c.index, c.index
+	server.Time = c.meta.LatestTime
+	server.CreateIndex = c.index
+	server.ModifyIndex = c.index
 	tableOf[TrustedNode](c).insert(&server)
 	return c.Recovered(epoch, generation)
 }

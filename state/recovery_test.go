@@ -16,7 +16,8 @@ func TestSealedKeys(t *testing.T) {
 	h.must(TurnDataKey{ID: "old", Key: key})
 	h.must(PutACLPolicy{Policy: AllowAll(PolicyAnonymous)})
 	h.must(PutACLToken{Token: &ACLToken{AccessorID: "t", SecretHash: "hash", Type: TokenManagement}})
-	data, code := backedUp(t, h.snap()), h.snap().RecoveryCode()
+	data := backedUp(t, h.snap())
+	code := h.snap().RecoveryCode()
 	if !bytes.Equal(data, backedUp(t, h.snap())) {
 		t.Error("two backups of one state differ")
 	}
@@ -42,7 +43,8 @@ func TestSealedKeys(t *testing.T) {
 		next.Inherit(open)
 		return next
 	}
-	if h.must(DeleteACLToken{AccessorID: "t"}); restore(h).ACLToken("hash") != nil {
+	h.must(DeleteACLToken{AccessorID: "t"})
+	if restore(h).ACLToken("hash") != nil {
 		t.Error("a revoked token is back")
 	}
 	other := newTestStore(t).raise()

@@ -57,7 +57,11 @@ func newReferee(t *tx, plan *ApplyPlan) *referee {
 func (r *referee) openRecord(i int) string {
 	rec := &r.plan.Records[i]
 	n := len(rec.Index)
-	r.job, r.group, r.owner, r.judged, r.shared = r.tx.next.Job(rec.Namespace, rec.JobID), nil, nil, 0, nil
+	r.job = r.tx.next.Job(rec.Namespace, rec.JobID)
+	r.group = nil
+	r.owner = nil
+	r.judged = 0
+	r.shared = nil
 	if len(rec.Node) != n || !columnOf(n, len(rec.Stop)) || !columnOf(n, len(rec.Reschedule)) ||
 		!columnOf(n, len(rec.Beside)) || !columnOf(n, len(rec.Evict)) {
 		return "columns of the record differ in length"
@@ -72,7 +76,7 @@ func (r *referee) openRecord(i int) string {
 		if r.job != nil && r.job.JobModifyIndex != rec.JobModifyIndex {
 			return "job was modified"
 		}
-		if len(rec.Ports)+len(rec.Cores)+len(rec.Devices) > 0 {
+		if len(rec.Ports) > 0 || len(rec.Cores) > 0 || len(rec.Devices) > 0 {
 			return "ports, cores or devices without an allocation"
 		}
 		return ""

@@ -95,7 +95,7 @@ func chosen(has *NodeResources, rq RequestedDevice, ids []string) (*NodeDevice, 
 
 // checkReserved asks whether the cores and devices of an allocation are the node's and free.
 func (r *referee) checkReserved(n *Node, ask *AllocResources, ends []*Alloc) string {
-	if len(ask.Cores)+len(ask.Devices) == 0 {
+	if len(ask.Cores) == 0 && len(ask.Devices) == 0 {
 		return ""
 	}
 	has, taken := &n.Resources, r.reservedOn(n.ID, ends)

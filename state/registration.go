@@ -162,9 +162,12 @@ func (o *Offer) variables(n *Node) map[string]string {
 	for _, p := range o.Ports {
 		label := strings.ReplaceAll(p.Label, "-", "_")
 		host := strconv.Itoa(p.HostPort)
-		all["IP_"+label], all["HOST_IP_"+label] = p.HostIP, p.HostIP
-		all["HOST_PORT_"+label], all["PORT_"+label] = host, strconv.Itoa(cmp.Or(max(p.To, 0), p.HostPort))
-		all["ADDR_"+label], all["HOST_ADDR_"+label] = p.HostIP+":"+host, p.HostIP+":"+host
+		all["IP_"+label] = p.HostIP
+		all["HOST_IP_"+label] = p.HostIP
+		all["HOST_PORT_"+label] = host
+		all["PORT_"+label] = strconv.Itoa(cmp.Or(max(p.To, 0), p.HostPort))
+		all["ADDR_"+label] = p.HostIP + ":" + host
+		all["HOST_ADDR_"+label] = p.HostIP + ":" + host
 	}
 	return all
 }
@@ -175,7 +178,8 @@ func fillIn(text string, words func(string) (string, bool)) string {
 	for {
 		before, after, more := strings.Cut(text, "${")
 		name, rest, closed := strings.Cut(after, "}")
-		if out.WriteString(before); !more {
+		out.WriteString(before)
+		if !more {
 			return out.String()
 		}
 		if value, known := words(strings.TrimSpace(name)); closed && known {

@@ -107,8 +107,12 @@ func (c RemoveNode) apply(t *tx) (any, error) {
 	}
 	if old := t.next.Node(c.NodeID); old != nil && !old.Removed() {
 		n := *old
-		n.Status, n.StatusDescription, n.StatusUpdatedAt = NodeStatusDown, removedByOperator, t.now
-		n.Drain, n.Eligibility, n.Returns = nil, NodeEligible, nil // if it joins again, it takes work like a new node
+		n.Status = NodeStatusDown
+		n.StatusDescription = removedByOperator
+		n.StatusUpdatedAt = t.now
+		n.Drain = nil
+		n.Eligibility = NodeEligible
+		n.Returns = nil // if it joins again, it takes work like a new node
 		t.putNode(&n)
 	}
 	if t.next.RemovedNode(c.NodeID) == nil {

@@ -27,7 +27,8 @@ func tasksNeedLevel4(tasks map[string]TaskState) bool {
 // withoutLevel4 returns a copy of the report without the fields that level 4 added. None of them is a time, so the
 // columns of runs stay valid.
 func (r NodeReport) withoutLevel4() NodeReport {
-	r.Runs, r.Allocs = slices.Clone(r.Runs), slices.Clone(r.Allocs)
+	r.Runs = slices.Clone(r.Runs)
+	r.Allocs = slices.Clone(r.Allocs)
 	for i := range r.Runs {
 		r.Runs[i].Tasks = tasksWithoutLevel4(r.Runs[i].Tasks)
 	}

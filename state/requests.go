@@ -72,7 +72,8 @@ func (t *tx) remember(st *stamp, result any) {
 	// The ID is cloned: it must not keep the text that the command was read from.
 	row := &requestRow{ID: strings.Clone(st.request), Kind: st.kind, Object: st.object, Index: t.index}
 	if r, ok := result.(RegisterJobResult); ok {
-		r.Namespace, r.JobID = strings.Clone(r.Namespace), strings.Clone(r.JobID)
+		r.Namespace = strings.Clone(r.Namespace)
+		r.JobID = strings.Clone(r.JobID)
 		row.Register = &r
 	}
 	t.next.requests.put(t, row)

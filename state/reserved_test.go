@@ -18,7 +18,8 @@ func (h *testStore) raise() *testStore {
 // richNode has four cores of 1000 MHz, two GPUs of which one more is broken, and one device that can be shared.
 func richNode(id string) *Node {
 	n := testNode(id)
-	n.Resources.MHzPerCore, n.Resources.Cores = 1000, []int{0, 1, 2, 3}
+	n.Resources.MHzPerCore = 1000
+	n.Resources.Cores = []int{0, 1, 2, 3}
 	n.Resources.Devices = []NodeDevice{
 		{Vendor: "nvidia", Type: "gpu", Name: "a100", Attributes: map[string]string{"memory": "40 GiB"},
 			Instances: []DeviceInstance{
@@ -72,7 +73,8 @@ func TestReservedCoresAndDevices(t *testing.T) {
 			h.must(RegisterNode{Node: richNode("n1")})
 			j := h.job(richJob("a", 2))
 			c := h.planCommand(record(j, []int{0}, []int{0}), "n1")
-			c.Records[0].Cores, c.Records[0].Devices = []int{0}, []string{"g0", "/dev/kvm"}
+			c.Records[0].Cores = []int{0}
+			c.Records[0].Devices = []string{"g0", "/dev/kvm"}
 			if got := h.must(c).(PlanResult); got.Placed != 1 {
 				t.Fatalf("first copy: %+v", got)
 			}

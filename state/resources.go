@@ -27,7 +27,7 @@ type AllocResources struct {
 // Same reports whether both name nothing and are alike.
 func (r *AllocResources) Same(o *AllocResources) bool {
 	return r.CPU == o.CPU && r.MemoryMB == o.MemoryMB && r.MemoryMaxMB == o.MemoryMaxMB && r.DiskMB == o.DiskMB &&
-		len(r.Cores)+len(r.Devices)+len(o.Cores)+len(o.Devices) == 0
+		len(r.Cores) == 0 && len(r.Devices) == 0 && len(o.Cores) == 0 && len(o.Devices) == 0
 }
 
 // NodeResources is what a node has to give, reserved parts already taken off.

@@ -124,7 +124,9 @@ func RewriteGeneration(r io.Reader, w io.Writer, generation uint64) error {
 			generation, s.meta.Generation, ErrInvalid)
 	}
 	s.meta.Generation = generation
-	s.meta.LeadTerm, s.meta.LeadIndex, s.meta.LeadNode = 0, 0, ""
+	s.meta.LeadTerm = 0
+	s.meta.LeadIndex = 0
+	s.meta.LeadNode = ""
 	return s.Save(w)
 }
 

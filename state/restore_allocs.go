@@ -26,7 +26,8 @@ func (l *loader) whole(a *Alloc) bool {
 	if !a.Whole() {
 		return false
 	}
-	if l.group != nil && len(a.Resources.Cores)+len(a.Resources.Devices) == 0 && sameGroup(l.group, a.AllocGroup) {
+	if l.group != nil && len(a.Resources.Cores) == 0 && len(a.Resources.Devices) == 0 &&
+		sameGroup(l.group, a.AllocGroup) {
 		a.AllocGroup = l.group
 	}
 	if sh := a.TaskStates.shape; sh != nil {
@@ -87,7 +88,8 @@ func (l *loader) put(a *Alloc) bool {
 	t.hashes += h
 	l.number(id, t.last)
 	if l.job == nil || l.group != a.AllocGroup {
-		l.job, l.group = t.byJob.edit(rowKey(a.Namespace, a.JobID)), a.AllocGroup
+		l.job = t.byJob.edit(rowKey(a.Namespace, a.JobID))
+		l.group = a.AllocGroup
 	}
 	l.job.side.change(jobSide{}, sideOf(a))
 	t.byJob.add(l.job, t.last)

@@ -103,7 +103,9 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 		r.Groups[g.Name] = next
 	}
 	if carried == len(r.Groups) {
-		r.Status, r.Description, r.Fresh = old.Rollout.Status, old.Rollout.Description, old.Rollout.Fresh
+		r.Status = old.Rollout.Status
+		r.Description = old.Rollout.Description
+		r.Fresh = old.Rollout.Fresh
 		if old.Rollout.Proven && r.Ended() {
 			r.Status, r.Description = RolloutSuccessful, ""
 		}
@@ -141,7 +143,9 @@ func (t *tx) endRollout(j *Job, status, description string) {
 		return
 	}
 	r := j.Rollout.clone()
-	r.Status, r.Description, r.ModifyIndex = status, description, t.index
+	r.Status = status
+	r.Description = description
+	r.ModifyIndex = t.index
 	j.Rollout = r
 	t.keepRollout(j)
 }

@@ -149,7 +149,9 @@ func (t *tx) provenRollout(j *Job) *Rollout {
 	r := j.Rollout.clone()
 	r.Proven = true
 	for _, name := range sortedKeys(r.Groups) {
-		group, current, healthy := j.Group(name), t.next.runsVersion(j, name), map[int]bool{}
+		group := j.Group(name)
+		current := t.next.runsVersion(j, name)
+		healthy := map[int]bool{}
 		if group == nil {
 			continue
 		}
@@ -210,7 +212,8 @@ func (t *tx) planCanaries(old, j *Job, g *TaskGroup, next *GroupRollout) {
 // runningVersion is the newest version that allocations of a group run and j would replace, or nil. Canaries of the
 // previous version old do not count.
 func (t *tx) runningVersion(old, j *Job, group string) *Job {
-	stays, tried := t.next.runsVersion(j, group), t.next.runsVersion(old, group)
+	stays := t.next.runsVersion(j, group)
+	tried := t.next.runsVersion(old, group)
 	var versions []uint64
 	for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
 		if a.TaskGroup == group && a.IsToRun() && !a.Canary && !stays(a) && !(old.Rollout.onTrial(a) && tried(a)) {

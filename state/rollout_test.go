@@ -245,7 +245,9 @@ func TestSurge(t *testing.T) {
 		{"memory", map[string]any{"mounts": []any{map[string]any{"type": "tmpfs"}}}, nil, 2, false, false},
 	} {
 		g := group(rolledJob("1", 1))
-		g.Update.MaxParallel, g.Update.MaxSurge, g.Tasks[0].Config = 2, c.surge, c.config
+		g.Update.MaxParallel = 2
+		g.Update.MaxSurge = c.surge
+		g.Tasks[0].Config = c.config
 		if most, promised := g.Surge(); most != c.most || promised != c.promised || g.Alone() != c.alone {
 			t.Errorf("%s: %d, promised %v, alone %v", c.name, most, promised, g.Alone())
 		}

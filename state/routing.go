@@ -78,7 +78,8 @@ func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 			if route.to != "" {
 				behind = r.offersOf(row.Namespace, route.to)
 			}
-			if why[k] = r.snap.unreachable(behind, route.Port); route.to != "" && closed(behind) {
+			why[k] = r.snap.unreachable(behind, route.Port)
+			if route.to != "" && closed(behind) {
 				why[k] = fmt.Sprintf("network.allow_from of service %q lets nobody in from outside", route.to)
 			}
 		}
@@ -103,7 +104,8 @@ func (r *Routing) tagContext(j *Job, refers *bool) tagContext {
 func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers []Offer) {
 	var written []string
 	for _, def := range j.servicesNamed(service) {
-		if written = append(written, def.Tags...); def.Ingress != nil {
+		written = append(written, def.Tags...)
+		if def.Ingress != nil {
 			for _, route := range def.Ingress.routes(j.CreateIndex) {
 				out.routes = append(out.routes, serviceRoute{Route: route})
 			}
@@ -111,7 +113,8 @@ func (r *Routing) jobRoutes(out *serviceRoutes, j *Job, service string, offers [
 	}
 	out.routes = append(out.routes, earlierRoutes(j, offers, out.routes)...)
 	var tagged []serviceRoute
-	c, seen := r.tagContext(j, &out.refers), map[[4]string]bool{}
+	c := r.tagContext(j, &out.refers)
+	seen := map[[4]string]bool{}
 	add := func(tags []string, o *Offer) {
 		routes, ignored := c.routes(service, tags)
 		out.ignored = append(out.ignored, ignored...)

@@ -16,7 +16,9 @@ func runningStore(t testing.TB, nodes, copies int) *testStore {
 	for i := range ids {
 		ids[i] = fmt.Sprintf("%08x-0000-4000-8000-%012x", i*2654435761%(1<<32), i)
 		n := testNode(ids[i])
-		n.Resources.CPU, n.Resources.MemoryMB, n.Resources.DiskMB = 1<<29, 1<<29, 1<<29
+		n.Resources.CPU = 1 << 29
+		n.Resources.MemoryMB = 1 << 29
+		n.Resources.DiskMB = 1 << 29
 		h.must(RegisterNode{Node: n})
 	}
 	const plan = 1000

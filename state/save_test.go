@@ -44,7 +44,8 @@ func populatedStore(t testing.TB) *testStore {
 	task(j).Resources.MemoryMaxMB = 512
 	j = h.job(j)
 	c := h.planCommand(record(j, []int{0}, []int{0}), "n3")
-	c.Records[0].Cores, c.Records[0].Devices = []int{3}, []string{"t0", "/dev/kvm"}
+	c.Records[0].Cores = []int{3}
+	c.Records[0].Devices = []string{"t0", "/dev/kvm"}
 	if got := h.must(c).(PlanResult); got.Placed != 1 {
 		t.Fatalf("plan: %+v", got)
 	}
@@ -96,7 +97,8 @@ func TestRestoredStoreGoesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		index := h.index + uint64(i) + 1
-		a, b := h.store.Apply(index, testTerm, data), other.Apply(index, testTerm, data)
+		a := h.store.Apply(index, testTerm, data)
+		b := other.Apply(index, testTerm, data)
 		if fmt.Sprint(a) != fmt.Sprint(b) {
 			t.Errorf("%s: %v here, %v on the restored store", cmd.stamp().kind, a, b)
 		}
@@ -228,7 +230,8 @@ func TestRewriteGeneration(t *testing.T) {
 	if s.Generation() != 4 || s.LeadTerm() != 0 || s.AllocCount() != h.snap().AllocCount() {
 		t.Errorf("generation %d, term %d, %d allocations", s.Generation(), s.LeadTerm(), s.AllocCount())
 	}
-	if result := store.ApplyCommand(502, 1, Lead{NodeID: "s2"}); s.LeadTerm() != 0 || store.Snapshot().LeadTerm() != 1 {
+	result := store.ApplyCommand(502, 1, Lead{NodeID: "s2"})
+	if s.LeadTerm() != 0 || store.Snapshot().LeadTerm() != 1 {
 		t.Errorf("a leader of a younger term than the backup's cannot lead: %v", result)
 	}
 	if floor := s.DirtyFloor(); floor <= 500 {

@@ -50,7 +50,8 @@ func (c SetSchedulerConfig) apply(t *tx) (any, error) {
 			c.ModifyIndex, old.ModifyIndex, ErrIndexMismatch)
 	}
 	next := c.Config
-	next.CreateIndex, next.ModifyIndex = old.CreateIndex, old.ModifyIndex
+	next.CreateIndex = old.CreateIndex
+	next.ModifyIndex = old.ModifyIndex
 	if next.PreemptionConfig == nil {
 		next.PreemptionConfig = old.PreemptionConfig
 	}

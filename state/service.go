@@ -126,8 +126,10 @@ func boundChecks(in []CheckState) []CheckState {
 	out := slices.Clone(in[:min(len(in), maxServices*maxChecks)])
 	for i := range out {
 		c := &out[i]
-		c.Name, c.Status = truncate(c.Name, maxNameBytes), truncate(c.Status, maxNameBytes)
-		c.Output, c.ID = PlainText(c.Output, MaxCheckOutput), truncate(c.ID, maxNameBytes)
+		c.Name = truncate(c.Name, maxNameBytes)
+		c.Status = truncate(c.Status, maxNameBytes)
+		c.Output = PlainText(c.Output, MaxCheckOutput)
+		c.ID = truncate(c.ID, maxNameBytes)
 	}
 	return out
 }

@@ -113,7 +113,8 @@ func (t *tx) offer(j *Job) {
 			taken[row.Number] = true
 		}
 		if at, known := slices.BinarySearch(row.Jobs, j.ID); !known {
-			row.Jobs, row.UnusedSince = slices.Insert(slices.Clone(row.Jobs), at, j.ID), 0
+			row.Jobs = slices.Insert(slices.Clone(row.Jobs), at, j.ID)
+			row.UnusedSince = 0
 			table.put(t, &row)
 		}
 	}
@@ -121,7 +122,8 @@ func (t *tx) offer(j *Job) {
 
 // serviceNumbers are the numbers that services have, once those that expired are forgotten.
 func (t *tx) serviceNumbers() map[int]bool {
-	table, taken := tableOf[ServiceName](t.next), map[int]bool{}
+	table := tableOf[ServiceName](t.next)
+	taken := map[int]bool{}
 	var expired []string
 	for row := range table.all() {
 		if t.expired(row) {
@@ -153,7 +155,9 @@ func (t *tx) unoffer(gone []*Job) {
 	if !slices.ContainsFunc(gone, (*Job).hasServices) {
 		return
 	}
-	namespace, id, offered := gone[0].Namespace, gone[0].ID, map[string]bool{}
+	namespace := gone[0].Namespace
+	id := gone[0].ID
+	offered := map[string]bool{}
 	for _, v := range t.next.JobVersions(namespace, id) {
 		for _, name := range v.serviceNames() {
 			offered[name] = true

@@ -72,7 +72,8 @@ func TestDiffServices(t *testing.T) {
 	before, after := testJob("a", 1), testJob("a", 1)
 	withCheck(before)
 	c := withCheck(after)
-	c.Timeout, c.Header = 2*time.Second, map[string][]string{"Host": {"a"}}
+	c.Timeout = 2 * time.Second
+	c.Header = map[string][]string{"Host": {"a"}}
 	c.CheckRestart = &CheckRestart{Limit: 3, Grace: time.Minute}
 	const at = "group.web.service.web.check.up."
 	want := []DiffLine{

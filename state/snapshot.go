@@ -75,7 +75,10 @@ func (s *Snapshot) clone() *Snapshot {
 func (s *Snapshot) branchOff() {
 	l := new(lineage)
 	s.allocs.byJob.lineage, s.allocs.byNode.lineage = l, l
-	s.jobsDirty.lineage, s.nodesDirty.lineage, s.news.jobs.lineage, s.news.nodes.lineage = l, l, l, l
+	s.jobsDirty.lineage = l
+	s.nodesDirty.lineage = l
+	s.news.jobs.lineage = l
+	s.news.nodes.lineage = l
 }
 
 // Index is the Raft index of the last entry applied.

@@ -23,10 +23,19 @@ func (g *TaskGroup) Task(name string) *Task {
 // spec is the job without what the cluster adds to it.
 func (j *Job) spec() *Job {
 	s := *j
-	s.Stop, s.Purge, s.Blocked = false, false, nil
+	s.Stop = false
+	s.Purge = false
+	s.Blocked = nil
 	s.Version, s.SubmitTime = 0, 0
-	s.CreateIndex, s.ModifyIndex, s.JobModifyIndex = 0, 0, 0
-	s.Rollout, s.Reason, s.VersionTag, s.Runs, s.StartIndex, s.Stack = nil, "", nil, nil, 0, ""
+	s.CreateIndex = 0
+	s.ModifyIndex = 0
+	s.JobModifyIndex = 0
+	s.Rollout = nil
+	s.Reason = ""
+	s.VersionTag = nil
+	s.Runs = nil
+	s.StartIndex = 0
+	s.Stack = ""
 	s.SubmittedBy = ""
 	return &s
 }

@@ -75,7 +75,8 @@ func TestApplyJobsTellsWhatChanged(t *testing.T) {
 		h.must(RegisterJob{Job: testJob(id, 1)})
 	}
 	jobs := []*Job{testJob("changed", 2), testJob("deleted", 2), testJob("created", 2), testJob("same", 2)}
-	first, second := h.applied("shop", jobs, "stopped"), h.applied("shop", jobs, "stopped")
+	first := h.applied("shop", jobs, "stopped")
+	second := h.applied("shop", jobs, "stopped")
 	h.must(StopJob{Namespace: "default", JobID: "deleted", Purge: true})
 	h.refuse(first, ErrIndexMismatch)
 	first.Jobs = append(first.Jobs[:1:1], first.Jobs[2])
@@ -159,7 +160,8 @@ func TestRevertStack(t *testing.T) {
 	}
 	want := StackVersion{Version: 2, Reason: "reverted to version 0", Jobs: []StackJob{{"a", 14}, {"b", 1}}}
 	got := h.snap().Stack("default", "shop").Versions[0]
-	if got.Time = 0; cmp.Diff(want, got) != "" {
+	got.Time = 0
+	if cmp.Diff(want, got) != "" {
 		t.Error(cmp.Diff(want, got))
 	}
 }

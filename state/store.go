@@ -126,11 +126,14 @@ func (s *Snapshot) applyTogether(entries []Entry) (steps []step, results []any) 
 		var done step
 		var result any
 		if cmd, err := Decode(e.Data); err != nil {
-			done, result = step{prev: next, next: next.at(e.Index)}, fmt.Errorf("decode entry %d: %w", e.Index, err)
+			done = step{prev: next, next: next.at(e.Index)}
+			result = fmt.Errorf("decode entry %d: %w", e.Index, err)
 		} else {
 			done, result = next.apply(e.Index, e.Term, cmd)
 		}
-		next, steps, results = done.next, append(steps, done), append(results, result)
+		next = done.next
+		steps = append(steps, done)
+		results = append(results, result)
 	}
 	return steps, results
 }

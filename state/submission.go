@@ -73,7 +73,8 @@ func (t *tx) keepText(of RegisterJobResult, text *Submission) {
 	table := tableOf[VersionSubmission](t.next)
 	row := VersionSubmission{Namespace: of.Namespace, JobID: of.JobID, Version: of.Version, Submission: *text}
 	if old := table.get(table.key(&row)); old != nil {
-		if row.CreateIndex = old.CreateIndex; sameJSON(&old.Submission, text) {
+		row.CreateIndex = old.CreateIndex
+		if sameJSON(&old.Submission, text) {
 			return
 		}
 	}
@@ -82,7 +83,8 @@ func (t *tx) keepText(of RegisterJobResult, text *Submission) {
 
 // dropText forgets the text of a version that is gone.
 func (t *tx) dropText(version *Job) {
-	table, key := tableOf[VersionSubmission](t.next), versionKey(version.Namespace, version.ID, version.Version)
+	table := tableOf[VersionSubmission](t.next)
+	key := versionKey(version.Namespace, version.ID, version.Version)
 	if table.get(key) != nil {
 		table.remove(t, key)
 	}

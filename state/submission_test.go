@@ -49,7 +49,8 @@ func TestSubmissionsOfAStack(t *testing.T) {
 	for i, source := range []string{"first", "second"} {
 		at, stack := uint64(0), uint64(0)
 		if i > 0 {
-			at, stack = h.snap().Job("default", "a").JobModifyIndex, h.snap().Stack("default", "s").ModifyIndex
+			at = h.snap().Job("default", "a").JobModifyIndex
+			stack = h.snap().Stack("default", "s").ModifyIndex
 		}
 		h.must(ApplyJobs{Stack: "s", Namespace: "default", StackModifyIndex: stack, Jobs: []AppliedJob{{
 			Job: testJob("a", i+1), JobModifyIndex: at, Submission: &Submission{Source: source, Format: FormatHCL},

@@ -82,7 +82,8 @@ func (s *Snapshot) everyIndex(j *Job, g *TaskGroup, last map[slot]*Alloc) iter.S
 			if k.group != g.Name || !s.WantsSlot(j, a) || a.TerminalDesired() && !s.Node(a.NodeID).TakesWork() {
 				continue
 			}
-			if some = true; !yield(k.index) {
+			some = true
+			if !yield(k.index) {
 				return
 			}
 		}

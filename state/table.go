@@ -95,7 +95,8 @@ func (t *table[R]) get(key string) *R {
 // put stores a row that x has made: what is stored is never changed.
 func (t *table[R]) put(x *tx, row *R) {
 	created, modified := t.indexes(row)
-	if *modified = x.index; *created == 0 {
+	*modified = x.index
+	if *created == 0 {
 		*created = x.index
 	}
 	t.insert(row)
@@ -109,7 +110,8 @@ func upsert[R any](x *tx, given *R) (any, error) {
 	*created, *modified = 0, 0
 	if old := t.get(t.key(&row)); old != nil {
 		first, last := t.indexes(old)
-		if *created, *modified = *first, *last; sameJSON(&row, old) {
+		*created, *modified = *first, *last
+		if sameJSON(&row, old) {
 			return Done{Index: x.index}, nil
 		}
 	}

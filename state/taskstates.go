@@ -137,7 +137,8 @@ func (ts *TaskState) eachTime(visit func(*int64)) {
 // clone is a copy whose times may be changed.
 func (ts *TaskState) clone() TaskState {
 	c := *ts
-	c.Events, c.Checks = slices.Clone(ts.Events), slices.Clone(ts.Checks)
+	c.Events = slices.Clone(ts.Events)
+	c.Checks = slices.Clone(ts.Checks)
 	c.Variables = slices.Clone(ts.Variables)
 	if ts.Crash != nil {
 		crash := *ts.Crash

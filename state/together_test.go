@@ -215,7 +215,8 @@ func TestSharedEntryIsSeenWhole(t *testing.T) {
 }
 
 func TestShareKey(t *testing.T) {
-	a, b := ShareKey(RegisterJob{Job: testJob("a", 1)}, 2), ShareKey(RegisterJob{Job: testJob("b", 1)}, 2)
+	a := ShareKey(RegisterJob{Job: testJob("a", 1)}, 2)
+	b := ShareKey(RegisterJob{Job: testJob("b", 1)}, 2)
 	if a == "" || a == b {
 		t.Errorf("keys %q and %q", a, b)
 	}

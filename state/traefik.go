@@ -198,7 +198,8 @@ func set(all map[string]*tagged, written, option, tag, value string) {
 	if before := all[name].options[option]; several && before != "" {
 		value = before + "," + value // prefixes[0]=/a, prefixes[1]=/b
 	}
-	if all[name].options[option] = value; option == "rule" {
+	all[name].options[option] = value
+	if option == "rule" {
 		all[name].tag = tag
 	}
 }
@@ -230,7 +231,8 @@ func (t *traefik) router(g *tagged) []serviceRoute {
 	if g.get("tls.certresolver") != "" {
 		r.Certificate = TLSResolver
 	}
-	if r.Entry = entry; entry != EntryHTTPS {
+	r.Entry = entry
+	if entry != EntryHTTPS {
 		return []serviceRoute{r}
 	}
 	// Traefik's users have its configuration send browsers on from port 80.

@@ -75,7 +75,8 @@ func (b *budget) regexps(m *Middleware) error {
 			return errors.New(tooLarge)
 		}
 		steps, err := rule.Steps(text)
-		if b.spend(routeCost + stepCost*steps); err != nil {
+		b.spend(routeCost + stepCost*steps)
+		if err != nil {
 			return err
 		}
 	}

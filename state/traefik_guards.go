@@ -28,7 +28,8 @@ func (t *traefik) closeIfGuard(tag string) bool {
 	if !guards && !strings.Contains(strings.ToLower(key), ".tls.options") {
 		return false
 	}
-	if m := t.missing(fmt.Sprintf("tag %q is not understood and may restrict access", key)); t.unknown == nil {
+	m := t.missing(fmt.Sprintf("tag %q is not understood and may restrict access", key))
+	if t.unknown == nil {
 		t.unknown = []Middleware{m}
 	}
 	return true

@@ -119,7 +119,8 @@ func (s *Snapshot) Unlent(j *Job) (out []string) {
 					lent = s.Lent()
 					lent.add(j.Namespace, j.lends(func(def *Service) []string { return def.Tags }))
 				}
-				if t.namespace, t.lent = j.Namespace, lent; t.find(name) == nil {
+				t.namespace, t.lent = j.Namespace, lent
+				if t.find(name) == nil {
 					out = append(out, fmt.Sprintf("service %q: %s", def.Name, refused(nobodyDefines(name))))
 				}
 			}

@@ -12,7 +12,8 @@ func TestMiddlewaresOfOthers(t *testing.T) {
 	h := newTestStore(t).raise()
 	tagged := func(namespace, id string, tags ...string) *Job {
 		j := served(id, 1)
-		j.Namespace, j.TaskGroups[0].Services[0].Tags = namespace, tags
+		j.Namespace = namespace
+		j.TaskGroups[0].Services[0].Tags = tags
 		return j
 	}
 	guard := func(service string) string {

@@ -20,7 +20,8 @@ const (
 // keeps strangers out.
 func (t *traefik) chain(names []string, depth int) (out []Middleware) {
 	for _, written := range names {
-		if t.visits++; t.visits > maxVisits+1 {
+		t.visits++
+		if t.visits > maxVisits+1 {
 			return out // the visit before has closed the route
 		}
 		g := t.find(written)
@@ -164,7 +165,8 @@ func redirectRegex(g *tagged) (Middleware, error) {
 func replacePath(g *tagged) (Middleware, error) {
 	r := &RouteReplace{Regex: g.get("replacepathregex.regex"), Replacement: g.get("replacepathregex.replacement")}
 	if path := g.get("replacepath.path"); path != "" {
-		r.Regex, r.Replacement = "^.*$", strings.ReplaceAll(path, "$", "$$")
+		r.Regex = "^.*$"
+		r.Replacement = strings.ReplaceAll(path, "$", "$$")
 	}
 	return Middleware{ReplacePath: r}, needs(r.Regex != "" && r.Replacement != "", "path, or regex and replacement")
 }

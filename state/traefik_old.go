@@ -69,7 +69,8 @@ func (t *traefik) readOldRule(tag, text string) {
 	var matchers []string
 	for part := range strings.SplitSeq(text, ";") {
 		name, values, _ := strings.Cut(strings.TrimSpace(part), ":")
-		name, values = strings.TrimSpace(name), strings.TrimSpace(values)
+		name = strings.TrimSpace(name)
+		values = strings.TrimSpace(values)
 		switch name {
 		case "AddPrefix":
 			t.guard(tag, "addprefix.prefix", values)

@@ -118,7 +118,9 @@ func (c FoundTrust) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("found the cluster's trust: keys are missing: %w", ErrInvalid)
 	}
 	ring, founder := c.Keyring, c.Founder
-	ring.CreateIndex, founder.CreateIndex, founder.Time = 0, 0, t.now
+	ring.CreateIndex = 0
+	founder.CreateIndex = 0
+	founder.Time = t.now
 	t.putKeyring(ring)
 	tableOf[TrustedNode](t.next).put(t, &founder)
 	for _, i := range c.Invitations {

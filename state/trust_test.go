@@ -173,12 +173,14 @@ func TestKeysTurn(t *testing.T) {
 	}
 	step()
 	at(true, "", "c2", "g2")
-	next.Certificate, next.GossipKey, next.Distrust = []byte("c3"), []byte("g3"), true
+	next.Certificate = []byte("c3")
+	next.GossipKey = []byte("g3")
+	next.Distrust = true
 	h.must(TurnKeys{Next: next})
 	step()
 	step()
 	at(true, "", "c3", "g3")
-	if got := h.snap().Keyring(); len(got.Links)+len(got.Former) > 0 {
+	if got := h.snap().Keyring(); len(got.Links) > 0 || len(got.Former) > 0 {
 		t.Errorf("a distrusted authority still counts: %+v", got)
 	}
 }
@@ -193,7 +195,8 @@ func TestNobodyTakesAnothersPlace(t *testing.T) {
 	h.refuse(Enrol{Invitation: "i", SecretHash: "h", NodeID: "a", Key: "x"}, ErrNotInvited)
 	h.refuse(Enrol{Invitation: "i", SecretHash: "h", NodeID: "d", Key: "x"}, ErrNotInvited)
 	h.refuse(Enrol{Invitation: "i", SecretHash: "h", NodeID: "e", Key: "x", Pool: "db"}, ErrNotInvited)
-	if h.must(Enrol{Invitation: "any", SecretHash: "h", NodeID: "c", Key: "new"}); !h.snap().MayServe("c") {
+	h.must(Enrol{Invitation: "any", SecretHash: "h", NodeID: "c", Key: "new"})
+	if !h.snap().MayServe("c") {
 		t.Error("a reinstalled server has become a worker")
 	}
 }

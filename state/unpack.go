@@ -81,7 +81,8 @@ func unpackUint(u *packReader, v reflect.Value)   { v.SetUint(u.number()) }
 func unpackString(u *packReader, v reflect.Value) { v.SetString(u.text()) }
 
 func unpackAny(u *packReader, v reflect.Value) {
-	if text := u.text(); u.err == nil {
+	text := u.text()
+	if u.err == nil {
 		if err := strict([]byte(text), v.Addr().Interface()); err != nil {
 			u.fail("%s", err)
 		}

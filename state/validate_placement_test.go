@@ -160,7 +160,8 @@ func TestValidatePlacement(t *testing.T) {
 		"device by model": gpu("nvidia/gpu/Tesla T4"),
 	} {
 		j := testJob("a", 1)
-		if alter(j); j.Validate() != nil {
+		alter(j)
+		if j.Validate() != nil {
 			t.Errorf("%s: %v", name, j.Validate())
 		}
 	}

@@ -27,7 +27,8 @@ func (v validation) volumes(volumes map[string]VolumeRequest) {
 		return
 	}
 	for _, name := range sortedKeys(volumes) {
-		r, field := volumes[name], "volume."+truncate(name, maxNameBytes)
+		r := volumes[name]
+		field := "volume." + truncate(name, maxNameBytes)
 		v.wideName(field, name, "")
 		if r.Name != name {
 			v.refuse(field+".name", "must be %q, is %q", truncate(name, maxNameBytes), truncate(r.Name, maxNameBytes))

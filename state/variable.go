@@ -145,10 +145,15 @@ func (c PutVariable) apply(t *tx) (any, error) {
 		return nil, err
 	}
 	all, v := tableOf[Variable](t.next), *c.Variable
-	v.CreateIndex, v.CreateTime, v.ModifyTime = 0, t.now, t.now
-	old, last := t.next.Variable(v.Namespace, v.Path), uint64(0)
+	v.CreateIndex = 0
+	v.CreateTime = t.now
+	v.ModifyTime = t.now
+	old := t.next.Variable(v.Namespace, v.Path)
+	last := uint64(0)
 	if old != nil {
-		v.CreateIndex, v.CreateTime, last = old.CreateIndex, old.CreateTime, old.Version
+		v.CreateIndex = old.CreateIndex
+		v.CreateTime = old.CreateTime
+		last = old.Version
 	}
 	switch err := old.check(v.Path, c.CheckIndex); {
 	case err != nil:

@@ -125,7 +125,8 @@ func TestEveryMountIsChecked(t *testing.T) {
 	h := newTestStore(t).raise()
 	for id, level := range map[string]int{"n1": MaxLevel, "old": 3} {
 		n := testNode(id)
-		n.Level, n.HostVolumes = level, map[string]HostVolume{"certs": {Path: "/certs"}}
+		n.Level = level
+		n.HostVolumes = map[string]HostVolume{"certs": {Path: "/certs"}}
 		h.must(RegisterNode{Node: n})
 	}
 	h.must(CreateVolume{Volume: &Volume{Name: "pg-0", Namespace: "bank", AccessModes: []string{exclusiveWriter},
@@ -157,7 +158,8 @@ func TestVolumesKeepTheirUsersOnUpgrade(t *testing.T) {
 	h := newTestStore(t)
 	h.must(RaiseLevel{Term: testTerm, Level: 3})
 	n := testNode("n1")
-	n.Name, n.HostVolumes = "m1", map[string]HostVolume{"disk[0]": {Path: "/0"}, "disk[7]": {Path: "/7"}}
+	n.Name = "m1"
+	n.HostVolumes = map[string]HostVolume{"disk[0]": {Path: "/0"}, "disk[7]": {Path: "/7"}}
 	h.must(RegisterNode{Node: n})
 	h.made("pg", "n1")
 	h.made("unused", "n1")

@@ -105,7 +105,8 @@ func (s *Snapshot) volumeAway(v *Volume) *VolumeTrouble {
 	if v.NodeID == "" {
 		return &VolumeTrouble{fmt.Sprintf("volume %q is not made yet", v.Name), "see drover volume status " + v.Name}
 	}
-	text, remedy := fmt.Sprintf("volume %q is on node %s", v.Name, s.nodeName(v.NodeID)), "make room there"
+	text := fmt.Sprintf("volume %q is on node %s", v.Name, s.nodeName(v.NodeID))
+	remedy := "make room there"
 	if n := s.Node(v.NodeID); n != nil && n.Status != NodeStatusReady {
 		return &VolumeTrouble{text + ", which is " + n.Status, "bring node " + n.Name + " back"}
 	} else if n != nil && n.Eligibility != NodeEligible {

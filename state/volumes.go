@@ -129,7 +129,8 @@ func (t *tx) offerVolumes(n *Node) {
 		}
 		offered[v.Key()] = there
 	}
-	if n.HostVolumes = offered; len(offered) == 0 {
+	n.HostVolumes = offered
+	if len(offered) == 0 {
 		n.HostVolumes = nil
 	}
 }
@@ -152,7 +153,8 @@ func (t *tx) putVolume(v *Volume, nodes ...string) {
 	for _, id := range nodes {
 		if old := t.next.Node(id); old != nil {
 			n := *old
-			if t.offerVolumes(&n); !sameJSON(&n, old) {
+			t.offerVolumes(&n)
+			if !sameJSON(&n, old) {
 				t.putNode(&n)
 			}
 		}

@@ -47,7 +47,9 @@ func TestVolumeHasOneHome(t *testing.T) {
 	}
 	h.made("pg", "n1")
 	tend := func(dir string, c TendVolume) {
-		c.Term, c.Name, c.Dir = h.snap().LeadTerm(), "pg", dir
+		c.Term = h.snap().LeadTerm()
+		c.Name = "pg"
+		c.Dir = dir
 		h.must(c)
 	}
 	home := func(want string, old int) {
@@ -99,7 +101,9 @@ func TestClaimSurvivesGarbageCollection(t *testing.T) {
 		task(j).VolumeMounts = []VolumeMount{{Volume: "v", Destination: "/v"}}
 		h.must(RegisterJob{Job: j})
 		plan := func(rec PlanRecord) {
-			rec.Namespace, rec.JobID, rec.TaskGroup = j.Namespace, j.ID, group(j).Name
+			rec.Namespace = j.Namespace
+			rec.JobID = j.ID
+			rec.TaskGroup = group(j).Name
 			rec.JobModifyIndex = h.snap().Job(j.Namespace, j.ID).JobModifyIndex
 			nodes := []NodeRef{{ID: "n1", Generation: h.snap().Node("n1").Generation}}
 			h.must(ApplyPlan{Term: testTerm, Nodes: nodes, Records: []PlanRecord{rec}})
@@ -117,7 +121,8 @@ func TestClaimSurvivesGarbageCollection(t *testing.T) {
 			t.Errorf("level %d: the job is %v, its allocation %v", level, s.Job(j.Namespace, j.ID), s.Alloc(a.ID))
 		}
 		h.must(DeclareNodeLost{NodeID: "n1"})
-		if h.must(collect); h.snap().Alloc(a.ID) != nil {
+		h.must(collect)
+		if h.snap().Alloc(a.ID) != nil {
 			t.Errorf("level %d: the claim outlives the loss of its node", level)
 		}
 	}

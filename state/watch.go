@@ -110,7 +110,8 @@ func (s *Store) Watch(keys ...Key) *Watch {
 
 func (ws *watchers) forget(w *Watch) {
 	for _, k := range w.keys {
-		if delete(ws.byKey[k], w); len(ws.byKey[k]) == 0 {
+		delete(ws.byKey[k], w)
+		if len(ws.byKey[k]) == 0 {
 			delete(ws.byKey, k)
 		}
 	}

@@ -36,7 +36,8 @@ func TestOnlyChangedKeysWake(t *testing.T) {
 		"pools": KeyNodePools(), "pool gpu": KeyNodePool("gpu"), "pool default": KeyNodePool("default"),
 		"orders of n1": KeyNodeOrders("n1"), "orders of n2": KeyNodeOrders("n2"),
 	}
-	full, half := record(j, []int{9}, []int{0}), record(j, []int{2, 9}, []int{0, 0})
+	full := record(j, []int{9}, []int{0})
+	half := record(j, []int{2, 9}, []int{0, 0})
 	half.Atomic = true
 	halfPlan := h.planCommand(half, "n1")
 	halfPlan.Seed[9] = 1

@@ -55,12 +55,23 @@ func watchOf(g *TaskGroup) watch {
 
 func workOf(j *Job, g *TaskGroup) work {
 	w := work{j.Name, j.Type, j.Region, j.Meta, *g, j.ParentID, j.Payload, g.Upstreams()}
-	w.Group.Count, w.Group.Constraints, w.Group.Affinities, w.Group.Spreads = 0, nil, nil, nil
-	w.Group.DependsOn, w.Group.MaxRunDuration, w.Group.Disconnect, w.Group.MaxParallel = nil, 0, nil, 0
-	w.Group.ReschedulePolicy, w.Group.Update, w.Group.Migrate = ReschedulePolicy{}, UpdateStrategy{}, MigrateStrategy{}
-	w.Group.Services, w.Group.Tasks = nil, make([]Task, len(g.Tasks))
+	w.Group.Count = 0
+	w.Group.Constraints = nil
+	w.Group.Affinities = nil
+	w.Group.Spreads = nil
+	w.Group.DependsOn = nil
+	w.Group.MaxRunDuration = 0
+	w.Group.Disconnect = nil
+	w.Group.MaxParallel = 0
+	w.Group.ReschedulePolicy = ReschedulePolicy{}
+	w.Group.Update = UpdateStrategy{}
+	w.Group.Migrate = MigrateStrategy{}
+	w.Group.Services = nil
+	w.Group.Tasks = make([]Task, len(g.Tasks))
 	for i, t := range g.Tasks {
-		t.Constraints, t.Affinities, t.Services = nil, nil, nil
+		t.Constraints = nil
+		t.Affinities = nil
+		t.Services = nil
 		t.Resources.Devices = slices.Clone(t.Resources.Devices)
 		for k := range t.Resources.Devices { // its constraints stay: another device may be meant
 			t.Resources.Devices[k].Affinities = nil

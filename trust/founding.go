@@ -87,7 +87,8 @@ func (f Founding) Invitation(role string) (Invitation, error) {
 	if err != nil {
 		return Invitation{}, fmt.Errorf("derive an invitation: %w", err)
 	}
-	sum, both := sha256.Sum256(der), f.derive("invitation "+role, idBytes+secretBytes)
+	sum := sha256.Sum256(der)
+	both := f.derive("invitation "+role, idBytes+secretBytes)
 	return Invitation{ID: hex.EncodeToString(both[:idBytes]), Secret: both[idBytes:], Authority: sum[:]}, nil
 }
 
@@ -101,7 +102,9 @@ func (f Founding) Found(m *Member) error {
 	if err != nil {
 		return err
 	}
-	m.Server, m.Founding, m.Authorities = true, f.secret, [][]byte{authority.Certificate}
+	m.Server = true
+	m.Founding = f.secret
+	m.Authorities = [][]byte{authority.Certificate}
 	m.GossipKeys = [][]byte{f.derive("gossip", gossipKeyBytes)}
 	m.Certificate, err = authority.Sign(public, m.NodeID, true)
 	return err

@@ -61,7 +61,8 @@ func ParseToken(text string) (Invitation, error) {
 	if err != nil || len(data) != tokenBytes {
 		return Invitation{}, errors.New("the token is not complete: " + next)
 	}
-	body, sum := data[:tokenBytes-sumBytes], data[tokenBytes-sumBytes:]
+	body := data[:tokenBytes-sumBytes]
+	sum := data[tokenBytes-sumBytes:]
 	if want := crc32.ChecksumIEEE(body); byte(want>>8) != sum[0] || byte(want) != sum[1] {
 		return Invitation{}, errors.New("the token has a typing error: " + next)
 	}

@@ -91,7 +91,9 @@ func Founder(nodeID string) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.Server, m.Authorities, m.GossipKeys = true, [][]byte{m.Authority.Certificate}, [][]byte{gossip}
+	m.Server = true
+	m.Authorities = [][]byte{m.Authority.Certificate}
+	m.GossipKeys = [][]byte{gossip}
 	m.Certificate, err = m.Authority.Sign(public, nodeID, true)
 	return m, err
 }

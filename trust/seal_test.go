@@ -7,7 +7,8 @@ import (
 
 // TestSeal: only the same key and name open a text, and the same text is never sealed alike.
 func TestSeal(t *testing.T) {
-	key, other := bytes.Repeat([]byte{1}, DataKeySize), bytes.Repeat([]byte{2}, DataKeySize)
+	key := bytes.Repeat([]byte{1}, DataKeySize)
+	other := bytes.Repeat([]byte{2}, DataKeySize)
 	text := []byte("correct horse")
 	a, err := Seal(key, "default/app/1", text)
 	if err != nil {

@@ -132,7 +132,8 @@ func TestAuthoritiesFollow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		server.Authority, server.Links = next, append([][]byte{link}, server.Links...)
+		server.Authority = next
+		server.Links = append([][]byte{link}, server.Links...)
 		server.Authorities = append([][]byte{next.Certificate}, server.Authorities...)
 	}
 	public, err := server.PublicKey()

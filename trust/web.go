@@ -45,7 +45,8 @@ func (a *Authority) SignWeb(public []byte, hosts []string, now time.Time) ([]byt
 		return nil, err
 	}
 	t.NotBefore, t.NotAfter = now.Add(-webSkew), now.Add(webLife)
-	t.KeyUsage, t.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	t.KeyUsage = x509.KeyUsageDigitalSignature
+	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	for _, h := range hosts {
 		if ip := net.ParseIP(h); ip != nil {
 			t.IPAddresses = append(t.IPAddresses, ip)

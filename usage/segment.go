@@ -37,7 +37,8 @@ func newCodec(width int) *codec { return &codec{width: width, number: map[string
 // learn numbers a series.
 func (c *codec) learn(name string) {
 	c.number[name] = len(c.names)
-	c.names, c.last = append(c.names, name), append(c.last, make([]uint64, c.width))
+	c.names = append(c.names, name)
+	c.last = append(c.last, make([]uint64, c.width))
 }
 
 // encode makes a frame: length and checksum, then the time, the names that are new, and for each series its number as

@@ -40,7 +40,9 @@ func sample(n int) usage.Use {
 // that frame. The last hour is there sample by sample, the last three days by steps with their highest.
 func TestHistorySurvives(t *testing.T) {
 	dir, begin := t.TempDir(), time.Unix(1_800_000_000, 0)
-	s, now, days := open(t, dir), begin, 4*24*360
+	s := open(t, dir)
+	now := begin
+	days := 4 * 24 * 360
 	for n := range days {
 		now = begin.Add(time.Duration(n) * usage.Every)
 		uses := map[string]usage.Use{"a": sample(n), "": {CPU: 1}}

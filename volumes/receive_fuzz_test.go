@@ -56,7 +56,8 @@ func FuzzUnpack(f *testing.F) {
 			return
 		}
 		outer := t.TempDir()
-		dir, canary := filepath.Join(outer, "volume"), filepath.Join(outer, "canary")
+		dir := filepath.Join(outer, "volume")
+		canary := filepath.Join(outer, "canary")
 		if os.Mkdir(dir, 0o700) != nil || os.WriteFile(canary, nil, 0o600) != nil {
 			t.Fatal("cannot prepare the directory")
 		}

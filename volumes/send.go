@@ -125,14 +125,18 @@ func (p *sender) header(path string, info fs.FileInfo) (*tar.Header, error) {
 	if h.Name, err = filepath.Rel(p.root, path); err != nil {
 		return nil, err
 	}
-	h.Uname, h.Gname, h.Format = "", "", tar.FormatPAX // who has which name differs between nodes
+	h.Uname = ""
+	h.Gname = ""
+	h.Format = tar.FormatPAX // who has which name differs between nodes
 	if h.PAXRecords, err = xattrs(path, info); err != nil {
 		return nil, fmt.Errorf("read the extended attributes of %s: %w", path, err)
 	}
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && st.Nlink > 1 && !info.IsDir() {
 		id := inode{uint64(st.Dev), st.Ino}
 		if first := p.seen[id]; first != "" {
-			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
+			h.Typeflag = tar.TypeLink
+			h.Linkname = first
+			h.Size = 0
 		} else {
 			p.seen[id] = h.Name
 		}

@@ -139,7 +139,8 @@ func TestBrokenCopyIsNone(t *testing.T) {
 // TestContainersVolumeIsAdopted: it keeps its data, and orders that come twice change nothing.
 func TestContainersVolumeIsAdopted(t *testing.T) {
 	dir := t.TempDir()
-	s, own := Open(filepath.Join(dir, "volumes")), filepath.Join(dir, "data")
+	s := Open(filepath.Join(dir, "volumes"))
+	own := filepath.Join(dir, "data")
 	if err := os.Mkdir(own, 0o700); err != nil {
 		t.Fatal(err)
 	}

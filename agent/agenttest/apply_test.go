@@ -29,7 +29,8 @@ func TestApplyWhileTheLeaderDies(t *testing.T) {
 			wanted := map[string]bool{}
 			for i := range 4 {
 				j := Job(fmt.Sprintf("job-%d", (round+i)%5), 0) // one comes, one goes
-				j.Meta, wanted[j.ID] = map[string]string{"round": strconv.Itoa(round)}, true
+				j.Meta = map[string]string{"round": strconv.Itoa(round)}
+				wanted[j.ID] = true
 				req.Jobs = append(req.Jobs, api.ApplyJob{Job: j, JobModifyIndex: old[j.ID].JobModifyIndex})
 			}
 			for _, j := range before.Jobs {

@@ -49,7 +49,9 @@ func (n *Node) believed() error {
 // works, and says so. A leader whose clock is hands over, and no token expires.
 func TestWrongClocks(t *testing.T) {
 	inSecureBubble(t, func(t *testing.T, c *invited) {
-		founder, worker, try := c.Nodes[0], c.Nodes[3], c.expiring(time.Hour)
+		founder := c.Nodes[0]
+		worker := c.Nodes[3]
+		try := c.expiring(time.Hour)
 		time.Sleep(2 * time.Second)
 		founder.Skew.Store(0)
 		c.Eventually(2*time.Minute, founder.believed)
@@ -111,7 +113,8 @@ func TestLongAway(t *testing.T) {
 		for _, n := range c.Nodes {
 			c.Eventually(time.Minute, n.believed)
 		}
-		if c.WaitSettled(worker, 4, time.Minute); c.Starts() != starts {
+		c.WaitSettled(worker, 4, time.Minute)
+		if c.Starts() != starts {
 			t.Errorf("%d tasks were started again", c.Starts()-starts)
 		}
 	})

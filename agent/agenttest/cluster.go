@@ -167,13 +167,15 @@ func (c *Cluster) Close() {
 func (n *Node) config() config.Config {
 	cfg := config.Default()
 	cfg.Name, cfg.DataDir, cfg.BindAddr, cfg.Insecure = n.Name, n.Dir, n.Host.IP(), true
-	cfg.Client.Enabled, cfg.Client.NodePool = true, cmp.Or(n.Pool, cfg.Client.NodePool)
+	cfg.Client.Enabled = true
+	cfg.Client.NodePool = cmp.Or(n.Pool, cfg.Client.NodePool)
 	if n.c.opts.Membership != nil { // it says what the agent is
 		cfg.Addresses.HTTP = n.Host.IP()
 		return cfg
 	}
 	if n.server {
-		cfg.Server.Enabled, cfg.Server.BootstrapExpect = true, n.c.opts.Servers
+		cfg.Server.Enabled = true
+		cfg.Server.BootstrapExpect = n.c.opts.Servers
 	}
 	for _, o := range n.c.Nodes[:n.c.opts.Servers] { // the first ones; later servers are found through them
 		cfg.Server.RetryJoin = append(cfg.Server.RetryJoin, o.Host.IP())
@@ -223,7 +225,9 @@ func (n *Node) TryStart() error {
 		n.driver.Close()
 		return err
 	}
-	n.agent, n.cancel, n.done = a, cancel, make(chan error, 1)
+	n.agent = a
+	n.cancel = cancel
+	n.done = make(chan error, 1)
 	done := n.done
 	n.wg.Go(func() { done <- a.Run(ctx) })
 	return nil

@@ -76,7 +76,8 @@ func TestStickyDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		next, says := c.replaced(via, a)
-		if has(next, says, "took over the data of allocation "+a.ID[:8]); next.NodeID != a.NodeID {
+		has(next, says, "took over the data of allocation "+a.ID[:8])
+		if next.NodeID != a.NodeID {
 			t.Errorf("moved from %s to %s", a.NodeName, next.NodeName)
 		}
 		drain := api.DrainRequest{DrainSpec: &api.DrainSpec{Deadline: time.Hour}}
@@ -84,7 +85,8 @@ func TestStickyDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		away, says := c.replaced(via, next)
-		if has(away, says, "copied the data of allocation "+next.ID[:8]+" from node "); away.NodeID == next.NodeID {
+		has(away, says, "copied the data of allocation "+next.ID[:8]+" from node ")
+		if away.NodeID == next.NodeID {
 			t.Errorf("is still on %s", away.NodeName)
 		}
 		for _, n := range c.Nodes[1:] {

@@ -71,7 +71,8 @@ func (c *Cluster) busiest(via *Node) api.AllocListItem {
 		if a.NodeID == c.Leader().ID() {
 			continue
 		}
-		if count[a.NodeID]++; count[a.NodeID] > count[best.NodeID] || best.ID == "" {
+		count[a.NodeID]++
+		if count[a.NodeID] > count[best.NodeID] || best.ID == "" {
 			best = a
 		}
 	}

@@ -64,7 +64,9 @@ func withPort(namespace, id string, priority, port int, n *Node) *state.Job {
 func secretJob(id string, priority, port int, n *Node) *state.Job {
 	j := withPort(secretName+"-ns", secretName+"-"+id, priority, port, n)
 	g := &j.TaskGroups[0]
-	g.Name, g.Tasks[0].Name, j.Meta = secretName+"-group", secretName+"-task", map[string]string{"k": secretName}
+	g.Name = secretName + "-group"
+	g.Tasks[0].Name = secretName + "-task"
+	j.Meta = map[string]string{"k": secretName}
 	g.Tasks[0].Config["image"] = "lib:1"
 	g.Services = []state.Service{{Name: secretName + "-" + id, Provider: "nomad", PortLabel: "http",
 		Tags: []string{secretName, "traefik.enable=true", "traefik.http.routers.r.rule=Host(`contested.example`)"}}}
@@ -229,8 +231,12 @@ func (c *workers) wantHidden(token, method, path string, body any) (status int) 
 
 // wantNamesOnlyForRoot checks the writes that describe other jobs, and that there was something to hide.
 func (c *workers) wantNamesOnlyForRoot(shop *state.ACLPolicy, n *neighbors) {
-	shop.Name, shop.Node, shop.Image, shop.Volume = "admin", state.AccessWrite, state.AccessWrite, state.AccessWrite
-	token, all := c.tokenFor(shop), c.tokenFor(state.AllowAll("all"))
+	shop.Name = "admin"
+	shop.Node = state.AccessWrite
+	shop.Image = state.AccessWrite
+	shop.Volume = state.AccessWrite
+	token := c.tokenFor(shop)
+	all := c.tokenFor(state.AllowAll("all"))
 	c.wantHidden(token, http.MethodPut, "/v1/jobs", api.JobRegisterRequest{Job: n.squatter})
 	node := "/v1/node/" + c.victim.ID()
 	for _, r := range []struct {
@@ -269,7 +275,9 @@ func TestExecOnNodeNeedsCapability(t *testing.T) {
 		job := Job("mixed", 1)
 		g := &job.TaskGroups[0]
 		raw := g.Tasks[0]
-		raw.Name, raw.Driver, raw.Config = "raw", "raw_exec", map[string]any{"command": "/bin/true"}
+		raw.Name = "raw"
+		raw.Driver = "raw_exec"
+		raw.Config = map[string]any{"command": "/bin/true"}
 		isolated := raw
 		isolated.Name, isolated.Driver = "isolated", "exec"
 		g.Tasks = append(g.Tasks, raw, isolated)

@@ -193,7 +193,8 @@ func TestAgentOfAnotherCluster(t *testing.T) {
 				if i == 1 && lost {
 					cfg.Server.RetryJoin = []string{"10.0.0.1", "10.0.0.2"}
 					if !byGossip {
-						cfg.Server.RetryJoin, cfg.Client.Servers = nil, []string{"10.0.0.1"}
+						cfg.Server.RetryJoin = nil
+						cfg.Client.Servers = []string{"10.0.0.1"}
 					}
 				}
 			}})

@@ -366,7 +366,9 @@ func TestForgottenImageComesBack(t *testing.T) {
 
 func TestHolderCutOffIsPassedOver(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2}, func(t *testing.T, c *Cluster) {
-		one, other, reader := c.Nodes[3], c.Nodes[0], c.Nodes[4]
+		one := c.Nodes[3]
+		other := c.Nodes[0]
+		reader := c.Nodes[4]
 		c.importImage(one, "app:1", 1, 400_000)
 		if err := c.Run(c.Nodes[0], on(imageJob("seed", 1, "app:1"), other)); err != nil {
 			t.Fatal(err)
@@ -385,7 +387,8 @@ func TestHolderCutOffIsPassedOver(t *testing.T) {
 func TestTagsOfRegistries(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 1}, func(t *testing.T, c *Cluster) {
 		via := c.Nodes[1]
-		first, second := "sha256:"+strings.Repeat("1", 64), "sha256:"+strings.Repeat("2", 64)
+		first := "sha256:" + strings.Repeat("1", 64)
+		second := "sha256:" + strings.Repeat("2", 64)
 		resolve := func() (out []api.ImageAnswer, took time.Duration) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

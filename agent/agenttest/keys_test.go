@@ -27,7 +27,9 @@ func TestKeysRotate(t *testing.T) {
 			c.WaitReady(time.Minute)
 		}
 		c.Eventually(time.Minute, func() error { return c.voters(3) })
-		ctx, sleeper, via := context.Background(), c.Nodes[3], c.Nodes[4]
+		ctx := context.Background()
+		sleeper := c.Nodes[3]
+		via := c.Nodes[4]
 		if err := c.Run(via, Job("web", 10)); err != nil {
 			t.Fatal(err)
 		}

@@ -138,7 +138,9 @@ func TestUnsafeLeaveIsRefused(t *testing.T) {
 // work is down at once, and welcome again.
 func TestMachineLeaves(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 2, Config: serversOnly(3)}, func(t *testing.T, c *Cluster) {
-		via, busy, idle := c.Nodes[0], c.Nodes[3], c.Nodes[4]
+		via := c.Nodes[0]
+		busy := c.Nodes[3]
+		idle := c.Nodes[4]
 		job := Job("web", 2)
 		job.TaskGroups[0].Constraints = []state.Constraint{{LTarget: "${node.unique.name}", Operand: "=",
 			RTarget: busy.Name}}

@@ -38,7 +38,8 @@ func statusOf(conn net.Conn) int {
 func TestOneClientCannotTakeAllConnections(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		c := New(t, t.TempDir(), Options{Servers: 1, Config: func(_ int, cfg *config.Config) {
-			cfg.Limits.HTTPMaxConnsPerClient, cfg.Limits.RPCMaxConnsPerClient = 5, 5
+			cfg.Limits.HTTPMaxConnsPerClient = 5
+			cfg.Limits.RPCMaxConnsPerClient = 5
 		}})
 		defer c.Close()
 		c.WaitReady(time.Minute)

@@ -44,7 +44,8 @@ func (c *Cluster) served(n *Node) served {
 	}
 	s := served{kind: map[string]string{}, labels: map[string]map[string]bool{}}
 	for line := range strings.Lines(string(text)) {
-		if f := strings.Fields(line); strings.HasPrefix(line, "# TYPE ") {
+		f := strings.Fields(line)
+		if strings.HasPrefix(line, "# TYPE ") {
 			s.kind[f[2]], s.labels[f[2]] = f[3], map[string]bool{}
 			continue
 		}
@@ -75,7 +76,8 @@ func TestMetricsAreThoseOfTheTable(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitRunning(c.Nodes[3], "web", 4, 20*time.Second)
-		rows, all := map[string]apiserver.Metric{}, map[string]bool{}
+		rows := map[string]apiserver.Metric{}
+		all := map[string]bool{}
 		for _, m := range metrics.Table() {
 			if strings.HasPrefix(m.Name, "drover_ingress_") || strings.HasPrefix(m.Name, "drover_edge_") {
 				continue // no process answers requests from outside here; package metrics tests them

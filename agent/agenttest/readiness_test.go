@@ -41,7 +41,8 @@ func TestUnchangedChecksKeepTheirStatus(t *testing.T) {
 		other.Name, other.Path = "other", "/other"
 		service.Checks = []state.ServiceCheck{other, service.Checks[0]}
 		s.deploy(j)
-		service.Tags, service.Checks = []string{"new"}, service.Checks[1:]
+		service.Tags = []string{"new"}
+		service.Checks = service.Checks[1:]
 		service.Checks[0].Interval = 20 * time.Second
 		s.register(j)
 		s.Always(time.Minute, s.endpoints("web", 3, 3))
@@ -59,7 +60,9 @@ func TestChangedCheckRollsOut(t *testing.T) {
 		version := func(path string) *state.Job {
 			j := siteJob("web", 3, path)
 			u := &j.TaskGroups[0].Update
-			u.AutoRevert, u.HealthyDeadline, u.ProgressDeadline = true, time.Minute, 2*time.Minute
+			u.AutoRevert = true
+			u.HealthyDeadline = time.Minute
+			u.ProgressDeadline = 2 * time.Minute
 			return j
 		}
 		s.deploy(version("/"))
@@ -261,13 +264,15 @@ func TestOneShotTasksDoNotAffectChecks(t *testing.T) {
 		j := siteJob("web", 1, "/")
 		g := &j.TaskGroups[0]
 		announce := g.Tasks[0]
-		announce.Name, announce.Lifecycle = "announce", &state.Lifecycle{Hook: state.HookPoststart}
+		announce.Name = "announce"
+		announce.Lifecycle = &state.Lifecycle{Hook: state.HookPoststart}
 		announce.Env = map[string]string{"START_DELAY": "1h"}
 		announce.Config = map[string]any{"run_for": "1s", "exit_code": 1}
 		announce.RestartPolicy.Attempts = 100
 		missing := withConfig(Job("web", 1), state.ChangeNoop, `{{ with nomadVar "app/none" }}{{ end }}`)
 		last := missing.TaskGroups[0].Tasks[0]
-		last.Name, last.Lifecycle = "last", &state.Lifecycle{Hook: state.HookPoststop}
+		last.Name = "last"
+		last.Lifecycle = &state.Lifecycle{Hook: state.HookPoststop}
 		g.Tasks = []state.Task{announce, g.Tasks[0], last}
 		s.register(j)
 		s.Eventually(5*time.Second, s.endpoints("web", 1, 1))
@@ -354,7 +359,8 @@ func TestBudgetOfPartlyReadyAllocations(t *testing.T) {
 		g := &j.TaskGroups[0]
 		g.Tasks[0].Env["START_DELAY"] = "6s"
 		g.Update.MaxSurge = new(0)
-		g.Update.HealthyDeadline, g.Migrate.HealthyDeadline = 30*time.Second, 30*time.Second
+		g.Update.HealthyDeadline = 30 * time.Second
+		g.Migrate.HealthyDeadline = 30 * time.Second
 		g.Services = append(g.Services, siteJob("metrics", 1, "/missing").TaskGroups[0].Services...)
 		s.put("app/web", "one")
 		s.register(j)

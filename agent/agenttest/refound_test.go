@@ -27,7 +27,8 @@ func TestRefound(t *testing.T) {
 		}
 		c.WaitSettled(worker, 2, time.Minute)
 		time.Sleep(5 * time.Second)
-		file, starts := filepath.Join(t.TempDir(), "backup.snap"), c.Starts()
+		file := filepath.Join(t.TempDir(), "backup.snap")
+		starts := c.Starts()
 		code, _, err := c.Nodes[0].Root().RecoveryCode(t.Context(), api.QueryOptions{})
 		if err := errors.Join(err, os.WriteFile(file, c.backup(worker), 0o600)); err != nil {
 			t.Fatal(err)
@@ -103,7 +104,8 @@ func TestVariablesInAnotherCluster(t *testing.T) {
 		if err != nil || len(got.Locked) > 0 {
 			t.Fatalf("%+v, %v", got, err)
 		}
-		if other.WaitSettled(via, 1, 2*time.Minute); other.passwords()["p"] != 1 {
+		other.WaitSettled(via, 1, 2*time.Minute)
+		if other.passwords()["p"] != 1 {
 			t.Errorf("the task has %v", other.passwords())
 		}
 	})

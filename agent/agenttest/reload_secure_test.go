@@ -8,7 +8,8 @@ func TestReloadInSecureCluster(t *testing.T) {
 		c.joinAll()
 		for _, n := range []*Node{c.Nodes[0], c.Nodes[3]} { // a server and a worker
 			cfg := n.config()
-			cfg.Insecure, cfg.Client.Meta = false, map[string]string{"rack": "r7"}
+			cfg.Insecure = false
+			cfg.Client.Meta = map[string]string{"rack": "r7"}
 			if err := n.agent.Reload(cfg); err != nil || n.agent.Config().Client.Meta["rack"] != "r7" {
 				t.Errorf("%s: meta is %v (%v), want rack=r7", n.Name, n.agent.Config().Client.Meta, err)
 			}

@@ -93,7 +93,9 @@ func TestReplaceDeadServer(t *testing.T) {
 			inSecureBubble(t, func(t *testing.T, c *invited) {
 				token := c.token
 				c.joinAll()
-				via, dead, id := c.Nodes[0], c.Nodes[2], c.Nodes[2].ID()
+				via := c.Nodes[0]
+				dead := c.Nodes[2]
+				id := c.Nodes[2].ID()
 				c.token = token
 				c.wantAdvice(via, "", "")
 				dead.Die()
@@ -232,7 +234,9 @@ func TestVoterWarnings(t *testing.T) {
 // The leader completes it. A lost node that has its key stays listed.
 func TestRemovalWithoutTombstoneIsCompleted(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
-		via, keyless, lost := c.Nodes[0], c.Nodes[1].ID(), c.Nodes[2].ID()
+		via := c.Nodes[0]
+		keyless := c.Nodes[1].ID()
+		lost := c.Nodes[2].ID()
 		c.Nodes[1].Die() // it misses its key
 		time.Sleep(2 * time.Minute)
 		if _, err := via.API.Secure(t.Context(), api.WriteOptions{}); err != nil {

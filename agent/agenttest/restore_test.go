@@ -224,7 +224,8 @@ func TestDamagedBackupIsRefused(t *testing.T) {
 		}
 		c.WaitSettled(via, 4, 20*time.Second)
 		backup := c.backup(via)
-		generation, starts := via.agent.Self().Stats["state"], c.Starts()
+		generation := via.agent.Self().Stats["state"]
+		starts := c.Starts()
 		rng := rand.New(rand.NewPCG(1, 2))
 		for range 500 {
 			at := rng.IntN(len(backup))

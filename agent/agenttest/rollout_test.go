@@ -53,7 +53,8 @@ func (s *steady) count(d time.Duration) (n int) {
 			if !known {
 				begun = now
 			}
-			if running[key] = begun; now.Sub(begun) >= d {
+			running[key] = begun
+			if now.Sub(begun) >= d {
 				n++
 			}
 		}

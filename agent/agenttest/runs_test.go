@@ -48,7 +48,8 @@ func (c *Cluster) waitRuns(via *Node, job string, want []string) {
 				err = fmt.Errorf("%s is %s: %+v", r.ID, r.Status, g)
 			}
 		}
-		if slices.Sort(have); !slices.Equal(have, want) {
+		slices.Sort(have)
+		if !slices.Equal(have, want) {
 			return fmt.Errorf("%s has %d runs, want %d:\n%v\n%v", job, len(have), len(want), have, want)
 		}
 		return err

@@ -18,7 +18,9 @@ import (
 // that was acknowledged is lost, and an agent that was away is let in by an invitation only; its tasks run on.
 func TestSecure(t *testing.T) {
 	inBubble(t, Options{Servers: 3, Clients: 3}, func(t *testing.T, c *Cluster) {
-		ctx, via, away := context.Background(), c.Nodes[3], c.Nodes[5]
+		ctx := context.Background()
+		via := c.Nodes[3]
+		away := c.Nodes[5]
 		if err := c.Run(via, Job("web", 12)); err != nil {
 			t.Fatal(err)
 		}

@@ -20,7 +20,8 @@ func writerJob(id string) *state.Job {
 		"data": {Name: "data", Type: "host", Source: "pg", AccessMode: "single-node-single-writer"},
 	}
 	g.Tasks[0].VolumeMounts = []state.VolumeMount{{Volume: "data", Destination: "/data"}}
-	g.Tasks[0].Config, g.Tasks[0].KillTimeout = map[string]any{"ignore_term": true}, 30*time.Second
+	g.Tasks[0].Config = map[string]any{"ignore_term": true}
+	g.Tasks[0].KillTimeout = 30 * time.Second
 	return job
 }
 
@@ -89,7 +90,9 @@ func TestSingleWriterAfterPurgeOnDownNode(t *testing.T) {
 // TestMoveWaitsForForgottenWriter: the copy has what a writer wrote last, although the servers had forgotten it.
 func TestMoveWaitsForForgottenWriter(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 3}, func(t *testing.T, c *Cluster) {
-		via, home, to := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		via := c.Nodes[0]
+		home := c.Nodes[1]
+		to := c.Nodes[2]
 		c.purgeOnDownNode(via, home, true)
 		c.Net.Heal()
 		log := filepath.Join(c.volume(via, "pg").Path, "log")

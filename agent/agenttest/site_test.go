@@ -201,7 +201,8 @@ func (s *site) configured(job, config string, want int) func() error {
 				if w.job != job {
 					continue
 				}
-				if have = append(have, w.config); w.config == config {
+				have = append(have, w.config)
+				if w.config == config {
 					got++
 				}
 			}

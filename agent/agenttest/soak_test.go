@@ -216,7 +216,8 @@ func (s *soakCluster) StartAgent(node int) error {
 }
 
 func (s *soakCluster) Freeze(node int, frozen bool) error {
-	if host := s.c.Nodes[node].Host; frozen {
+	host := s.c.Nodes[node].Host
+	if frozen {
 		s.c.Net.Freeze(host)
 	} else {
 		s.c.Net.Thaw(host)
@@ -246,7 +247,8 @@ func (s *soakCluster) Reinstall(ctx context.Context, node int) error {
 }
 
 func (s *soakCluster) Cut(a, b int, cut bool) error {
-	if x, y := s.c.Nodes[a].Host, s.c.Nodes[b].Host; cut {
+	x, y := s.c.Nodes[a].Host, s.c.Nodes[b].Host
+	if cut {
 		s.c.Net.Cut(x, y)
 	} else {
 		s.c.Net.Mend(x, y)

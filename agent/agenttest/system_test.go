@@ -16,7 +16,8 @@ func TestEveryNodeRunsIt(t *testing.T) {
 		via := c.Nodes[3]
 		agent := func(work string) *state.Job {
 			j := rolled("agent", 1, work)
-			j.Type, j.TaskGroups[0].Migrate = state.JobTypeSystem, state.MigrateStrategy{}
+			j.Type = state.JobTypeSystem
+			j.TaskGroups[0].Migrate = state.MigrateStrategy{}
 			return j
 		}
 		if err := c.Run(via, agent("1")); err != nil {
@@ -81,7 +82,8 @@ func TestStartsAgainOnEveryNode(t *testing.T) {
 	inBubble(t, Options{Servers: 1, Clients: 2}, func(t *testing.T, c *Cluster) {
 		via, shaky := c.Nodes[0], c.Nodes[2]
 		job := rolled("agent", 1, "1")
-		job.Type, job.TaskGroups[0].Migrate = state.JobTypeSystem, state.MigrateStrategy{}
+		job.Type = state.JobTypeSystem
+		job.TaskGroups[0].Migrate = state.MigrateStrategy{}
 		if err := c.Run(via, job); err != nil {
 			t.Fatal(err)
 		}

@@ -114,7 +114,8 @@ func TestTerminalWithToken(t *testing.T) {
 		shells := 0
 		for _, line := range log.Lines {
 			if line.Action == "alloc.exec" && line.Error == "" {
-				if shells++; line.Actor != "developer ("+developer.AccessorID[:8]+")" {
+				shells++
+				if line.Actor != "developer ("+developer.AccessorID[:8]+")" {
 					t.Errorf("the audit log has %+v", line)
 				}
 			}
@@ -138,7 +139,9 @@ func TestTerminalWithToken(t *testing.T) {
 func TestTerminalHandshakeLimits(t *testing.T) {
 	inSecureBubble(t, func(t *testing.T, c *invited) {
 		allocs, token := terminalScene(c)
-		via, alloc, secret := c.Nodes[1], allocs[0].ID, token("developer").SecretID
+		via := c.Nodes[1]
+		alloc := allocs[0].ID
+		secret := token("developer").SecretID
 		const input = `{"stdin":{"close":true}}`
 		for _, first := range []string{input, "[", `{"version":2}`, handshakeWith("a\nb")} {
 			if got := c.terminalSays(via, alloc, first); got != api.CodeInvalid {

@@ -201,7 +201,9 @@ func TestOneInvitationOneNode(t *testing.T) {
 // and a reinstalled machine joins under its old name.
 func TestWorkersPlace(t *testing.T) {
 	inSecureBubble(t, func(t *testing.T, c *invited) {
-		ctx, via, worker := t.Context(), c.Nodes[0], c.Nodes[1]
+		ctx := t.Context()
+		via := c.Nodes[0]
+		worker := c.Nodes[1]
 		if err := c.invite(api.InvitationRequest{Pool: "dmz"}); err != nil {
 			t.Fatal(err)
 		}

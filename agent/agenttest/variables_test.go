@@ -209,7 +209,8 @@ func TestDataKeyTurns(t *testing.T) {
 				c.Leader().Crash()
 			}
 		}
-		if writing.Wait(); len(written) < 30 {
+		writing.Wait()
+		if len(written) < 30 {
 			t.Errorf("only %d were written", len(written))
 		}
 		for _, path := range written {

@@ -176,7 +176,10 @@ func TestWorkerPosesAsServer(t *testing.T) {
 			PeerAddr: ip + ":4647", Level: state.MaxLevel, Bootstrapped: true, Epoch: "later", Generation: 99}
 		cfg := gossip.DefaultConfig()
 		cfg.Name, cfg.Tags, cfg.Keys = "posing", tags, gossip.Keys{List: c.keysOf(c.thief).GossipKeys}
-		cfg.BindAddr, cfg.BindPort, cfg.AdvertiseAddr, cfg.AdvertisePort = ip, 4700, ip, 4700
+		cfg.BindAddr = ip
+		cfg.BindPort = 4700
+		cfg.AdvertiseAddr = ip
+		cfg.AdvertisePort = 4700
 		cfg.Logger = hclog.NewNullLogger()
 		cfg.Listen = func() (memberlist.Transport, error) { return c.thief.Host.GossipTransport(ip + ":4700") }
 		asked := make(chan string, 1000)
@@ -214,7 +217,8 @@ func TestWorkerPosesAsServer(t *testing.T) {
 // servers are of level 3 and lack the route that decides.
 func TestTransferWithoutDecision(t *testing.T) {
 	withWorkers(t, func(t *testing.T, c *workers) {
-		own, thief := c.furnish(c.victim), c.peer(c.thief, c.victim)
+		own := c.furnish(c.victim)
+		thief := c.peer(c.thief, c.victim)
 		c.leader.Stop()
 		c.follower.Stop()
 		if _, err := thief.ReadVolume(t.Context(), own.volume.Dir); !errors.Is(err, api.ErrUnavailable) {

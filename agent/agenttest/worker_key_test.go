@@ -216,7 +216,8 @@ func TestPeerRoutesAsWorker(t *testing.T) {
 }
 
 func (c *workers) expect(at *Node, r *api.Route, a attack) {
-	want, path := a.atServer, strings.Replace(r.Path, "{id}", a.id, 1)
+	want := a.atServer
+	path := strings.Replace(r.Path, "{id}", a.id, 1)
 	if at == c.victim {
 		want = a.atWorker
 	}
@@ -310,7 +311,8 @@ func TestWorkerAddsNoImage(t *testing.T) {
 			}
 			for _, restored := range []bool{false, true} {
 				evil := *img
-				evil.Digest, evil.Names = "sha256:"+strings.Repeat("e", 64), []string{"docker.io/library/" + name}
+				evil.Digest = "sha256:" + strings.Repeat("e", 64)
+				evil.Names = []string{"docker.io/library/" + name}
 				req := &api.ImageAnnounceRequest{NodeID: c.thief.ID(), Image: &evil, Restored: restored}
 				if _, err := c.peer(c.thief, c.follower).AnnounceImage(ctx, req); !errors.Is(err, api.ErrForbidden) {
 					t.Errorf("a worker announces %s, restored %t: %v", name, restored, err)

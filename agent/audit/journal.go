@@ -48,7 +48,8 @@ func openJournal(dir string, keep int64) (*journal, error) {
 	if j.file, err = os.OpenFile(filepath.Join(dir, newest), os.O_WRONLY|os.O_APPEND, 0o600); err != nil {
 		return nil, err
 	}
-	j.size, j.day = int64(bytes.LastIndexByte(text, '\n')+1), newest[:8]
+	j.size = int64(bytes.LastIndexByte(text, '\n') + 1)
+	j.day = newest[:8]
 	return j, j.file.Truncate(j.size)
 }
 

@@ -147,7 +147,8 @@ func (l *Log) Note(line api.AuditLine) {
 	now := time.Now().UTC()
 	line.Time, line.Node = time.Time{}, l.node
 	if line.Error != "" {
-		line.Object, line.Error = truncate(line.Object, maxObject), truncate(line.Error, maxError)
+		line.Object = truncate(line.Object, maxObject)
+		line.Error = truncate(line.Error, maxError)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -75,7 +75,8 @@ func (l *Log) tick() {
 			delete(l.refusals, actor)
 		}
 	}
-	if l.summaries = nil; len(l.refusals) > 0 {
+	l.summaries = nil
+	if len(l.refusals) > 0 {
 		l.summaries = time.AfterFunc(refusalInterval, l.tick)
 	}
 }

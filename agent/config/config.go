@@ -194,7 +194,9 @@ func Default() Config {
 func Dev() Config {
 	c := Default()
 	c.Dev, c.BindAddr = true, "127.0.0.1"
-	c.Server.Enabled, c.Server.BootstrapExpect, c.Client.Enabled = true, 1, true
+	c.Server.Enabled = true
+	c.Server.BootstrapExpect = 1
+	c.Client.Enabled = true
 	c.Server.RaftTimeout = 200 * time.Millisecond
 	return c
 }

@@ -137,8 +137,14 @@ telemetry { prometheus_metrics = false }
 
 func wholeWant() Config {
 	c := Default()
-	c.Name, c.Datacenter, c.Region, c.DataDir, c.BindAddr = "bull", "meadow", "alps", "/var/lib/drover", "10.0.0.7"
-	c.LogLevel, c.LogJSON, c.Insecure = "debug", true, true
+	c.Name = "bull"
+	c.Datacenter = "meadow"
+	c.Region = "alps"
+	c.DataDir = "/var/lib/drover"
+	c.BindAddr = "10.0.0.7"
+	c.LogLevel = "debug"
+	c.LogJSON = true
+	c.Insecure = true
 	c.Addresses = Addrs{HTTP: "127.0.0.1"}
 	c.Advertise = Addrs{HTTP: "10.0.0.8", RPC: "10.0.0.8:5647", Serf: "[fd00::8]:5648"}
 	c.Ports = Ports{5646, 5647, 5648}
@@ -195,8 +201,12 @@ func TestLoadJSON(t *testing.T) {
 		t.Fatal(err, warnings)
 	}
 	want := Default()
-	want.Name, want.Ports.HTTP, want.LogJSON = "bull", 5646, true
-	want.Server.Enabled, want.Server.RetryJoin, want.Server.RetryInterval = true, []string{"a", "b"}, time.Minute
+	want.Name = "bull"
+	want.Ports.HTTP = 5646
+	want.LogJSON = true
+	want.Server.Enabled = true
+	want.Server.RetryJoin = []string{"a", "b"}
+	want.Server.RetryInterval = time.Minute
 	want.Client.Meta = map[string]string{"rack": "r1", "dotted.name": "5"}
 	want.Client.Reserved.Ports = []int{22, 80, 81}
 	if diff := cmp.Diff(want, got, cmpopts.IgnoreUnexported(Config{})); diff != "" {

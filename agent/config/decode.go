@@ -29,7 +29,8 @@ func (d *decoder) file(name string, data []byte) {
 	if d.files == nil {
 		d.files = map[string][]byte{}
 	}
-	if d.files[name] = text; diags.HasErrors() {
+	d.files[name] = text
+	if diags.HasErrors() {
 		d.report(diags)
 		return
 	}

@@ -107,7 +107,8 @@ func TestAccessRules(t *testing.T) {
 		"acl.enabled (a.hcl:2:12): in an open cluster whoever reaches") {
 		t.Errorf("got %v", err)
 	}
-	if c.Secure = true; strings.Contains(fmt.Sprint(c.Validate()), "acl.enabled") {
+	c.Secure = true
+	if strings.Contains(fmt.Sprint(c.Validate()), "acl.enabled") {
 		t.Error("a secure cluster has access control")
 	}
 }

@@ -20,7 +20,7 @@ func TestExamples(t *testing.T) {
 		if err == nil {
 			err = c.Validate()
 		}
-		if err != nil || len(warnings)+len(c.Warnings()) > 0 {
+		if err != nil || len(warnings) > 0 || len(c.Warnings()) > 0 {
 			t.Errorf("%s: %v %v %v", path, err, warnings, c.Warnings())
 			continue
 		}

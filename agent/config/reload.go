@@ -43,10 +43,12 @@ func Reload(now, opened, next Config) (merged Config, changed, restart []string)
 		}
 	}
 	if !reflect.DeepEqual(now.Client.HostVolumes, next.Client.HostVolumes) {
-		merged.Client.HostVolumes, changed = next.Client.HostVolumes, append(changed, "client.host_volume")
+		merged.Client.HostVolumes = next.Client.HostVolumes
+		changed = append(changed, "client.host_volume")
 	}
 	if !slices.Equal(now.Ingress.Certificates, next.Ingress.Certificates) {
-		merged.Ingress.Certificates, changed = next.Ingress.Certificates, append(changed, "ingress.certificate")
+		merged.Ingress.Certificates = next.Ingress.Certificates
+		changed = append(changed, "ingress.certificate")
 	}
 	if !reflect.DeepEqual(opened.Client.HostNetworks, next.Client.HostNetworks) {
 		restart = append(restart, "client.host_network")

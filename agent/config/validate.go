@@ -109,7 +109,7 @@ func (c Config) Warnings() []string {
 		w = append(w, fmt.Sprintf("%s is even: %d servers tolerate no more failures than %d; use %d",
 			c.at("server.bootstrap_expect"), n, n-1, n+1))
 	}
-	if !c.Server.Enabled && !c.Secure && len(c.Client.Servers)+len(c.Server.RetryJoin) == 0 {
+	if !c.Server.Enabled && !c.Secure && len(c.Client.Servers) == 0 && len(c.Server.RetryJoin) == 0 {
 		w = append(w, "this client has no agent to join: set retry_join or client.servers")
 	}
 	if c.Server.LeaseOnly {
@@ -131,7 +131,8 @@ func (k *checker) network() {
 		k.fail("network.range", "%v", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(k.c.Client.HostNetworks)) {
-		n, path := k.c.Client.HostNetworks[name], "client.host_network."+name
+		n := k.c.Client.HostNetworks[name]
+		path := "client.host_network." + name
 		if _, err := netip.ParsePrefix(n.CIDR); n.CIDR != "" && err != nil {
 			k.fail(path, "cidr %q is not a network such as 10.0.0.0/8", n.CIDR)
 		}

@@ -202,7 +202,8 @@ func TestPickAddress(t *testing.T) {
 
 // An agent may restart while its node holds the floating IP.
 func TestFloatingIPIsNotAdvertised(t *testing.T) {
-	own, floating := netip.MustParseAddr("10.0.0.7"), netip.MustParseAddr("10.0.0.100")
+	own := netip.MustParseAddr("10.0.0.7")
+	floating := netip.MustParseAddr("10.0.0.100")
 	if got, err := pickAddress(map[string][]netip.Addr{"eth0": {floating, own}}, "eth0", floating); got != own {
 		t.Errorf("got %s, %v, want %s", got, err, own)
 	}

@@ -167,7 +167,8 @@ func checkExpr(expr string) (metrics []string, err error) {
 			if err := fits(m, open); err != nil {
 				return metrics, err
 			}
-			metrics, labels = append(metrics, m.Name), append(labels, m.Labels...)
+			metrics = append(metrics, m.Name)
+			labels = append(labels, m.Labels...)
 		case !slices.Contains(exprWords, tok):
 			return metrics, fmt.Errorf("%s is neither a metric of the table nor a function", tok)
 		}

@@ -17,12 +17,14 @@ func TestRequests(t *testing.T) {
 		m := f.GetMetric()[0]
 		switch f.GetName() {
 		case "drover_ingress_requests_total":
-			if found++; m.GetCounter().GetValue() != 4 || len(m.GetLabel()) != 3 {
+			found++
+			if m.GetCounter().GetValue() != 4 || len(m.GetLabel()) != 3 {
 				t.Errorf("%v", m)
 			}
 		case "drover_ingress_answer_seconds":
 			h := m.GetHistogram()
-			if found++; h.GetSampleCount() != 5 || h.GetSampleSum() != 1.5 ||
+			found++
+			if h.GetSampleCount() != 5 || h.GetSampleSum() != 1.5 ||
 				h.GetBucket()[1].GetCumulativeCount() != 4 {
 				t.Errorf("%v", m)
 			}

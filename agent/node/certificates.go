@@ -42,7 +42,8 @@ type certificate struct {
 func (c *certificates) look() (changed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now, known := c.files(), map[config.Certificate]certificate{}
+	now := c.files()
+	known := map[config.Certificate]certificate{}
 	var errs []error
 	for _, files := range now {
 		was := c.known[files]
@@ -56,7 +57,8 @@ func (c *certificates) look() (changed bool) {
 	changed = changed || !reflect.DeepEqual(c.order, now)
 	c.known, c.order = known, now
 	was := c.wrong
-	if c.wrong = ""; len(errs) > 0 {
+	c.wrong = ""
+	if len(errs) > 0 {
 		c.wrong = errors.Join(errs...).Error()
 	}
 	if c.wrong != was && c.wrong != "" {

@@ -88,7 +88,8 @@ func (o *ordered) fetch(ctx context.Context) error {
 			return err
 		}
 		for host, c := range got.Hosts {
-			if old := o.has.Hosts[host]; c.Key == nil {
+			old := o.has.Hosts[host]
+			if c.Key == nil {
 				old.Wanted = c.Wanted
 				got.Hosts[host] = old
 			}

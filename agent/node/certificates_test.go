@@ -70,7 +70,8 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 	is("nothing happens", false, 2, "")
 	old := string(c.pairs()[0].Cert)
 	writePair(t, one, now.Add(time.Second))
-	if is("one is renewed", true, 2, ""); string(c.pairs()[0].Cert) == old {
+	is("one is renewed", true, 2, "")
+	if string(c.pairs()[0].Cert) == old {
 		t.Error("the old one is still used")
 	}
 	if err := os.Rename(two.KeyFile, one.KeyFile); err != nil {

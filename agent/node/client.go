@@ -110,7 +110,8 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if err := c.openHistory(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	c.volumes.allocDir, c.volumes.written = c.runner.AllocDir, c.runner.WrittenVolumes
+	c.volumes.allocDir = c.runner.AllocDir
+	c.volumes.written = c.runner.WrittenVolumes
 	c.volumes.changed = c.LookAgain
 	c.openTable()
 	var given func(api.PodNetwork)

@@ -80,7 +80,8 @@ func (f *contactFile) read() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if f.stored = new(contact); err != nil || len(data) == 0 { // empty after a power failure
+	f.stored = new(contact)
+	if err != nil || len(data) == 0 { // empty after a power failure
 		return err
 	}
 	return json.Unmarshal(data, f.stored)

@@ -98,7 +98,8 @@ func (n *names) run(ctx context.Context) error {
 // tell adds to what the pods know what else the edge has to.
 func (n *names) tell(v edge.View) {
 	v.Certs, v.Trust, v.Old = n.certs.pairs(), n.trust(), n.heard().IsZero()
-	v.Ordered, v.MaxConnsPerClient = n.ordered.now.Load(), n.maxConns
+	v.Ordered = n.ordered.now.Load()
+	v.MaxConnsPerClient = n.maxConns
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	freed := map[string]bool{}

@@ -52,7 +52,8 @@ func followLogs(ctx context.Context, logs []*openLog, emit func([]api.LogLine) e
 		}
 		over := !slices.ContainsFunc(logs, func(l *openLog) bool { return !l.log.Over() })
 		some, err := handOut(ctx, logs, over, emit)
-		if quiet++; some || !over {
+		quiet++
+		if some || !over {
 			quiet = 0
 		}
 		if !some && time.Since(heard) >= logsBeat {
@@ -140,7 +141,8 @@ func (l *openLog) begin(ctx context.Context, req *api.JobLogsRequest) (err error
 			l.offset = found[len(found)-left]
 			return nil
 		}
-		if left -= len(found); from <= l.offset || from >= end {
+		left -= len(found)
+		if from <= l.offset || from >= end {
 			return nil // that was the first line
 		}
 		end = from
@@ -177,7 +179,9 @@ func (l *openLog) fill(ctx context.Context, ended bool) error {
 		for _, line := range lines {
 			if l.match(line.Text) {
 				one := l.of
-				one.Time, one.Line, one.Offset = max(line.Time, l.after), string(line.Text), line.End
+				one.Time = max(line.Time, l.after)
+				one.Line = string(line.Text)
+				one.Offset = line.End
 				l.lines = append(l.lines, one)
 			}
 		}
@@ -210,7 +214,8 @@ func handOut(ctx context.Context, logs []*openLog, ended bool, emit func([]api.L
 		if next == nil {
 			break
 		}
-		batch, next.lines = append(batch, next.lines[0]), next.lines[1:]
+		batch = append(batch, next.lines[0])
+		next.lines = next.lines[1:]
 	}
 	return some, nil
 }

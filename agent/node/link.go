@@ -144,7 +144,8 @@ func (l *Link) pollLoop(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(l.quiet, cancel)()
-	if err := l.pollWhile(ctx); all.Err() != nil || ctx.Err() == nil {
+	err := l.pollWhile(ctx)
+	if all.Err() != nil || ctx.Err() == nil {
 		return err
 	}
 	<-all.Done() // hushed: what runs is watched until the agent ends
@@ -251,7 +252,9 @@ func (l *Link) register(ctx context.Context) error {
 	defer l.mu.Unlock()
 	l.told = &node
 	l.roster.Recheck()
-	l.orders.generation, l.orders.period, l.orders.level = resp.Generation, resp.LeasePeriod, resp.Level
+	l.orders.generation = resp.Generation
+	l.orders.period = resp.LeasePeriod
+	l.orders.level = resp.Level
 	if resp.RestoreGeneration == l.orders.restore {
 		// The state that knows this registration, or a newer one, gives the orders.
 		l.orders.index = max(l.orders.index, resp.Index)

@@ -45,11 +45,13 @@ func TestRegistrationsTakeTurns(t *testing.T) {
 		for range 2 {
 			all.Go(func() { _ = l.register(t.Context()) })
 		}
-		if synctest.Wait(); described.Load() != 1 {
+		synctest.Wait()
+		if described.Load() != 1 {
 			t.Errorf("%d are under way", described.Load())
 		}
 		close(answer)
-		if all.Wait(); described.Load() != 2 {
+		all.Wait()
+		if described.Load() != 2 {
 			t.Error("the second did not follow")
 		}
 	})

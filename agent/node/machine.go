@@ -28,17 +28,29 @@ const cgroupMount = "/sys/fs/cgroup"
 
 func (c *Client) runnerConfig() runtime.Config {
 	cfg := runtime.DefaultConfig()
-	cfg.Node, cfg.Devices, cfg.Probe = c.current, c.devices, c.checkers.probe
-	cfg.Volume, cfg.Steps, cfg.Complete = c.volumes.store.Path, c.steps, c.complete
-	cfg.Services, cfg.Linger, cfg.Called = c.NetTable, c.linger, c.called
-	cfg.Variables, cfg.Budgeted, cfg.ConfineTemplates = c.readVariables, c.budgeted, c.cfg.ConfineTemplates
+	cfg.Node = c.current
+	cfg.Devices = c.devices
+	cfg.Probe = c.checkers.probe
+	cfg.Volume = c.volumes.store.Path
+	cfg.Steps = c.steps
+	cfg.Complete = c.complete
+	cfg.Services = c.NetTable
+	cfg.Linger = c.linger
+	cfg.Called = c.called
+	cfg.Variables = c.readVariables
+	cfg.Budgeted = c.budgeted
+	cfg.ConfineTemplates = c.cfg.ConfineTemplates
 	if c.cpusets != nil {
 		cfg.Pin = c.cpusets.Pin
 	}
-	cfg.NodeID, cfg.Dir, cfg.Drivers = c.cfg.NodeID, filepath.Join(c.cfg.DataDir, "client"), c.drivers
+	cfg.NodeID = c.cfg.NodeID
+	cfg.Dir = filepath.Join(c.cfg.DataDir, "client")
+	cfg.Drivers = c.drivers
 	cfg.ClusterID, cfg.Boot, cfg.BootID = c.agent.ClusterID, c.agent.Boot(), c.cfg.BootID
-	cfg.Logger, cfg.MaxKillTimeout = c.log, c.cfg.Client.MaxKillTimeout
-	cfg.MaxEnded, cfg.TidyEvery = c.cfg.Client.GCMaxAllocs, c.cfg.Client.GCInterval
+	cfg.Logger = c.log
+	cfg.MaxKillTimeout = c.cfg.Client.MaxKillTimeout
+	cfg.MaxEnded = c.cfg.Client.GCMaxAllocs
+	cfg.TidyEvery = c.cfg.Client.GCInterval
 	if c.cfg.Simulated == nil { // simulated nodes have no processes
 		cfg.Download, cfg.LocalFiles = artifacts.Get, c.localFiles()
 	}
@@ -46,7 +58,8 @@ func (c *Client) runnerConfig() runtime.Config {
 		cfg.Cgroup = "/drover/" + c.cfg.NodeID
 		if c.cfg.Simulated == nil {
 			cfg.HoldSecrets = true
-			cfg.Cgroups, cfg.Weigh = cgroupMount, runtime.OpenAllocGroups(cgroupMount).Weigh
+			cfg.Cgroups = cgroupMount
+			cfg.Weigh = runtime.OpenAllocGroups(cgroupMount).Weigh
 		}
 	}
 	return cfg
@@ -178,9 +191,12 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	ctx, cancel := context.WithTimeout(ctx, fingerprintTimeout)
 	defer cancel()
 	cfg := runtime.DefaultHostConfig()
-	cfg.DataDir, cfg.Version, cfg.HostIP = c.cfg.DataDir, c.cfg.Version, c.cfg.HostIP
+	cfg.DataDir = c.cfg.DataDir
+	cfg.Version = c.cfg.Version
+	cfg.HostIP = c.cfg.HostIP
 	own := c.cfg.Client
-	cfg.MinDynamicPort, cfg.MaxDynamicPort = own.MinDynamicPort, own.MaxDynamicPort
+	cfg.MinDynamicPort = own.MinDynamicPort
+	cfg.MaxDynamicPort = own.MaxDynamicPort
 	kept, _ := runtime.ParseCores(own.Reserved.Cores) // Validate has read it
 	if c.cpusets != nil {
 		cfg.Cores = c.cpusets.Cores()
@@ -195,7 +211,8 @@ func (c *Client) fingerprint(ctx context.Context) *state.Node {
 	res.Devices = runtime.NodeDevices(c.devices())
 	volumes, missing := runtime.FindVolumes(c.agent.Config().Client.HostVolumes)
 	if text := strings.Join(missing, ", "); text != c.missing {
-		if c.missing = text; text != "" {
+		c.missing = text
+		if text != "" {
 			c.log.Warn("these volumes are not there, and not offered to jobs", "volumes", text)
 		}
 	}

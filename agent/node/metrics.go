@@ -42,7 +42,8 @@ func requests(counts []proxy.Count) (all []metrics.Requests) {
 			r.Codes[fmt.Sprintf("%dxx", i+1)] = n
 		}
 		for i, n := range c.Within {
-			if r.Count += n; i < len(proxy.Buckets()) {
+			r.Count += n
+			if i < len(proxy.Buckets()) {
 				r.Within[proxy.Buckets()[i]] = r.Count
 			}
 		}

@@ -180,7 +180,10 @@ func (t *Table) take(u *state.NetUpdate) {
 	if u != nil {
 		next, same := t.told.With(u)
 		same = same && next.RestartDigest() == u.RestartDigest
-		if t.told, t.generation, changed = next, u.Generation, true; !same && !u.Whole {
+		t.told = next
+		t.generation = u.Generation
+		changed = true
+		if !same && !u.Whole {
 			next.Index = 0 // which asks for everything
 			t.cfg.Logger.Debug("what this node knows of services differs from its server's: asking for all of it")
 		}
@@ -197,7 +200,9 @@ func (t *Table) mourn(ctx context.Context) {
 	if t.cfg.Members == nil {
 		return
 	}
-	gone, server, now := map[string]bool{}, map[string]bool{}, t.Now()
+	gone := map[string]bool{}
+	server := map[string]bool{}
+	now := t.Now()
 	var knocking sync.WaitGroup
 	var mu sync.Mutex
 	for _, m := range t.cfg.Members() {
@@ -330,7 +335,8 @@ func (t *Table) save(ctx context.Context) {
 			if err := writeTable(t.cfg.File, k); err != nil {
 				t.cfg.Logger.Warn("cannot write down what this node knows of services", "error", err)
 			}
-			last, wait = k.Table, max(saveEvery, saveShare*time.Since(began))
+			last = k.Table
+			wait = max(saveEvery, saveShare*time.Since(began))
 		}
 		if over {
 			return

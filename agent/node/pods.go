@@ -156,7 +156,9 @@ func (p *pods) open(part api.PodNetwork) {
 	if err != nil && p.trouble != trouble {
 		p.log.Error("allocations cannot have addresses of their own on this node", "reason", err)
 	}
-	p.part, p.net, p.trouble = part, n, trouble
+	p.part = part
+	p.net = n
+	p.trouble = trouble
 	p.failed = errors.Is(err, network.ErrKernel) ||
 		err != nil && p.noted.Node > 0 && !errors.Is(err, network.ErrClaimed)
 	if !same {
@@ -177,7 +179,9 @@ func (p *pods) connect(part api.PodNetwork) (*network.Network, error) {
 		p.noted = part
 	}
 	cfg := p.cfg
-	cfg.Range, cfg.Number, cfg.Table = part.Range, part.Node, p.table
+	cfg.Range = part.Range
+	cfg.Number = part.Node
+	cfg.Table = p.table
 	if p.secured() {
 		cfg.KeyFile = filepath.Join(filepath.Dir(p.file), "network.key")
 	}
@@ -251,7 +255,9 @@ func (p *pods) run(ctx context.Context) error {
 // next waits until there is another network to open, or one that could not be opened is worth another try.
 func (p *pods) next(ctx context.Context) (part api.PodNetwork, ok bool) {
 	p.mu.Lock()
-	now, closed, wait := p.part, p.net == nil, podsAgain
+	now := p.part
+	closed := p.net == nil
+	wait := podsAgain
 	if p.noted.Node == 0 {
 		wait = supportAgain
 	}
@@ -290,7 +296,8 @@ func (p *pods) remember(part api.PodNetwork) error {
 func (p *pods) setTable(t *state.NetTable) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.table = t; p.net != nil {
+	p.table = t
+	if p.net != nil {
 		p.net.SetTable(t)
 		if p.net.Outdated(t) {
 			p.openAgain()
@@ -404,11 +411,13 @@ func (p *pods) complete(in runtime.StepInput, spec *runtime.TaskSpec) {
 		n := &in.Group.Networks[0]
 		name = cmp.Or(n.Hostname, name)
 		if n.DNS != nil {
-			given["dns_servers"], given["dns_search_domains"] = anyOf(n.DNS.Servers), anyOf(n.DNS.Searches)
+			given["dns_servers"] = anyOf(n.DNS.Servers)
+			given["dns_search_domains"] = anyOf(n.DNS.Searches)
 			given["dns_options"] = anyOf(n.DNS.Options)
 		}
 	}
-	if given["hostname"] = name; spec.Config["uts_mode"] == "host" {
+	given["hostname"] = name
+	if spec.Config["uts_mode"] == "host" {
 		delete(given, "hostname")
 	}
 	config := maps.Clone(spec.Config)

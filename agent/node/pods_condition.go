@@ -39,6 +39,7 @@ func describeTransport(n *state.Node, t network.Transport, routed bool) {
 		n.Attributes[state.AttrNoPods] = "other nodes accept only encrypted traffic from it, but " + t.Unencrypted
 	}
 	if t.PathMTU > 0 {
-		n.Attributes[state.AttrPathMTU], n.Attributes[state.AttrPathPeer] = strconv.Itoa(t.PathMTU), t.PathPeer
+		n.Attributes[state.AttrPathMTU] = strconv.Itoa(t.PathMTU)
+		n.Attributes[state.AttrPathPeer] = t.PathPeer
 	}
 }

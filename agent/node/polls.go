@@ -54,7 +54,8 @@ func (l *Link) question() (req *api.PollRequest, limit time.Duration, first bool
 		l.withheld = false
 		l.roster.Recheck()
 	}
-	if l.roster.Ask(req, slices.Values(found), time.Now()); req.Since == 0 {
+	l.roster.Ask(req, slices.Values(found), time.Now())
+	if req.Since == 0 {
 		// What the runner has forgotten nobody will name again.
 		maps.DeleteFunc(l.assigned, func(id string, _ runtime.Assigned) bool {
 			_, held := slices.BinarySearch(found, id)
@@ -82,11 +83,14 @@ func (l *Link) obey(req *api.PollRequest, resp *api.PollResponse) (registered bo
 	}
 	l.leader = leaderHint{id: resp.LeaderID, addr: resp.LeaderAddr}
 	l.setLevel(resp.Level)
-	l.keyring, l.removals = max(l.keyring, resp.Keyring), resp.Removals
+	l.keyring = max(l.keyring, resp.Keyring)
+	l.removals = resp.Removals
 	if l.cfg.Certificates != nil {
 		l.cfg.Certificates(resp.Certificates)
 	}
-	l.orders.index, l.orders.restore, l.orders.first = resp.Index, resp.RestoreGeneration, false
+	l.orders.index = resp.Index
+	l.orders.restore = resp.RestoreGeneration
+	l.orders.first = false
 	if resp.Epoch != "" {
 		l.orders.epoch = resp.Epoch
 	}
@@ -108,10 +112,13 @@ func (l *Link) obey(req *api.PollRequest, resp *api.PollResponse) (registered bo
 		l.roster.Reset()
 		return true, err
 	}
-	if time.Now().Before(l.hold) && len(orders.Stop)+len(orders.Gone) > 0 {
-		orders.Stop, orders.Gone, orders.Rush, l.withheld = nil, nil, nil, true
+	if time.Now().Before(l.hold) && (len(orders.Stop) > 0 || len(orders.Gone) > 0) {
+		orders.Stop = nil
+		orders.Gone = nil
+		orders.Rush = nil
+		l.withheld = true
 	}
-	if len(orders.Run)+len(orders.Stop)+len(orders.Gone) > 0 {
+	if len(orders.Run) > 0 || len(orders.Stop) > 0 || len(orders.Gone) > 0 {
 		l.runner.Obey(orders)
 	}
 	l.ordered = time.Now()

@@ -86,7 +86,8 @@ func (l *Link) report(ctx context.Context) error {
 	var busy error
 	err := l.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		_, err := peer.NodeReport(ctx, req)
-		if busy = err; errors.Is(err, api.ErrBusy) {
+		busy = err
+		if errors.Is(err, api.ErrBusy) {
 			return nil // the leader is, whoever is asked
 		}
 		return err

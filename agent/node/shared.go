@@ -80,7 +80,8 @@ type holding struct {
 func (h *holding) look(ctx context.Context) error {
 	heard := h.c.table.Heard() // before what was heard
 	mine := h.c.isHolder(h.addr)
-	if h.alone++; !h.holds || !mine || !h.c.isAlone(ctx) {
+	h.alone++
+	if !h.holds || !mine || !h.c.isAlone(ctx) {
 		h.alone = 0
 	}
 	switch {

@@ -40,7 +40,10 @@ func (c Config) ShutdownTimeout() time.Duration { return runtime.ShutdownTimeout
 // shutdownConfig is the part of the runner's configuration that is needed to stop tasks.
 func (c Config) shutdownConfig() runtime.Config {
 	cfg := runtime.DefaultConfig()
-	cfg.NodeID, cfg.BootID, cfg.Logger = c.NodeID, c.BootID, c.Logger
-	cfg.Dir, cfg.MaxKillTimeout = filepath.Join(c.DataDir, "client"), c.Client.MaxKillTimeout
+	cfg.NodeID = c.NodeID
+	cfg.BootID = c.BootID
+	cfg.Logger = c.Logger
+	cfg.Dir = filepath.Join(c.DataDir, "client")
+	cfg.MaxKillTimeout = c.Client.MaxKillTimeout
 	return cfg
 }

@@ -13,7 +13,8 @@ import (
 
 // TestPruneBackups: the newest stay, whatever else lies there stays, and files of a clock that ran ahead go first.
 func TestPruneBackups(t *testing.T) {
-	dir, now := t.TempDir(), time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
+	dir := t.TempDir()
+	now := time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
 	for _, name := range []string{
 		"drover-20260504T090000Z-5.snap", "drover-20260504T100000Z-6.snap", "drover-20260504T110000Z-7.snap",
 		"drover-20310101T000000Z-4.snap",
@@ -43,7 +44,8 @@ func TestPruneBackups(t *testing.T) {
 
 // TestWriteBackup: whole or not at all, and once for each state.
 func TestWriteBackup(t *testing.T) {
-	dir, now := filepath.Join(t.TempDir(), "a", "b"), time.Now()
+	dir := filepath.Join(t.TempDir(), "a", "b")
+	now := time.Now()
 	snap := state.NewStore().Snapshot()
 	first, fresh, err := writeBackup(dir, snap, now)
 	if err != nil || !fresh || first.Bytes == 0 {

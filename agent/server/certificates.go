@@ -50,12 +50,13 @@ func (t *term) tendCertificates(ctx context.Context) error {
 
 // orderDue notes which hosts want certificates, and orders some of those that are due.
 func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
-	cfg, date := t.s.agent.Config().Ingress.ACME, t.s.cfg.Clock().UnixNano()
+	cfg := t.s.agent.Config().Ingress.ACME
+	date := t.s.cfg.Clock().UnixNano()
 	wishes, left := sched.CertificateWishes(t.s.store.Snapshot(), table, cfg != config.ACME{}, date)
 	if left > 0 {
 		t.remark("certificates", "some hosts get no certificate", "hosts", left, "limit", state.MaxCertificates)
 	}
-	if len(wishes.Wishes)+len(wishes.Forget) > 0 {
+	if len(wishes.Wishes) > 0 || len(wishes.Forget) > 0 {
 		wishes.Term, wishes.Time = t.number, t.clock.Now()
 		if _, _, err := t.s.commit(ctx, wishes); err != nil {
 			return err

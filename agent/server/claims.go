@@ -58,8 +58,10 @@ func (s *Server) checkUnique(ctx context.Context, snap *state.Snapshot, n *state
 
 // webCertificate certifies that a node serves users on its own machine, and at its name and addresses.
 func (s *Server) webCertificate(ctx context.Context, node *state.TrustedNode, key []byte) ([]byte, error) {
-	snap, hosts := s.store.Snapshot(), []string{"localhost", "127.0.0.1", "::1"}
-	if n := snap.Node(node.NodeID); snap.MayServe(node.NodeID) {
+	snap := s.store.Snapshot()
+	hosts := []string{"localhost", "127.0.0.1", "::1"}
+	n := snap.Node(node.NodeID)
+	if snap.MayServe(node.NodeID) {
 		hosts = append(hosts, s.reportedHosts(node, n)...)
 		hosts = append(hosts, trust.ServerName)
 	} else if n != nil {

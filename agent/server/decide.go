@@ -137,7 +137,8 @@ func (d *decider) pass(ctx context.Context) (busy bool, wake int64, err error) {
 		if err != nil {
 			return false, 0, fmt.Errorf("%s: %w", s.doing, err)
 		}
-		results, wake = append(results, done...), earliest(wake, at)
+		results = append(results, done...)
+		wake = earliest(wake, at)
 	}
 	if len(results) > 0 {
 		d.count(results)
@@ -202,7 +203,10 @@ func (d *decider) nodeLoss(snap *state.Snapshot, now int64) (cmds []state.Comman
 		return nil, d.lossWake
 	}
 	cmds, guard, wake := sched.NodeLoss(snap, d.watch.observations(), d.guard, now, d.opts)
-	d.guard, d.lossWake, d.lossSeen, d.lossLooked = guard, wake, seen, now
+	d.guard = guard
+	d.lossWake = wake
+	d.lossSeen = seen
+	d.lossLooked = now
 	d.watch.publish(guard)
 	return cmds, wake
 }

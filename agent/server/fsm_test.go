@@ -41,7 +41,8 @@ func TestReadingsDoNotDependOnBatches(t *testing.T) {
 			t.Errorf("%d entries were counted, want %d", counted, len(log))
 		}
 		for _, r := range f.Readings() {
-			out, hashes = append(out, r.Index), append(hashes, r.Hashes)
+			out = append(out, r.Index)
+			hashes = append(hashes, r.Hashes)
 		}
 		return out, hashes
 	}

@@ -63,7 +63,8 @@ func (t *term) lookAtHolders(ctx context.Context, was map[string]int) map[string
 // are.
 func (t *term) passOn(ctx context.Context, snap *state.Snapshot, a netip.Addr) {
 	heirs := snap.Heirs(a)
-	holder, heirs := heirs[0], heirs[1:min(len(heirs), maxHeirs)]
+	holder := heirs[0]
+	heirs = heirs[1:min(len(heirs), maxHeirs)]
 	silent := t.s.silent(ctx, heirs)
 	if len(silent) == len(heirs) || ctx.Err() != nil {
 		return

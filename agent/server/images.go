@@ -36,7 +36,7 @@ func (s *Server) ImageOrders(ctx context.Context, req *api.ImagePollRequest) (*a
 		if !snap.MayRestoreImages(req.NodeID, s.Now()) {
 			resp.Announce = nil
 		}
-		if over || resp.Report || len(resp.Announce)+len(resp.Drop)+len(resp.Fetch) > 0 {
+		if over || resp.Report || len(resp.Announce) > 0 || len(resp.Drop) > 0 || len(resp.Fetch) > 0 {
 			w.Stop()
 			return resp, nil
 		}

@@ -23,7 +23,8 @@ func (s *Server) MemberKeys(ctx context.Context, req *api.KeysRequest) (*api.Mem
 	if ring == nil {
 		return nil, errOpen()
 	}
-	key, has := trust.Fingerprint(req.PublicKey), min(req.Has, ring.ModifyIndex)
+	key := trust.Fingerprint(req.PublicKey)
+	has := min(req.Has, ring.ModifyIndex)
 	node := snap.TrustedNode(req.NodeID)
 	if node != nil && node.Invitation != "" && node.Key != key { // it could choose its role while a cluster is founded
 		return nil, api.NewError(api.CodeForbidden, "make an invitation with `drover invite`",
@@ -77,7 +78,8 @@ func (s *Server) keysOf(node *state.TrustedNode, public []byte) (*api.MemberKeys
 	}
 	for _, m := range s.members.AliveServers() {
 		if len(out.Servers) < maxServersTold {
-			out.Servers, out.Peers = append(out.Servers, m.Addr), append(out.Peers, m.Tags.PeerAddr)
+			out.Servers = append(out.Servers, m.Addr)
+			out.Peers = append(out.Peers, m.Tags.PeerAddr)
 		}
 	}
 	return out, nil
@@ -137,7 +139,8 @@ func (s *Server) withoutKeys(snap *state.Snapshot) (waiting, absent []api.KeysNo
 		}
 	}
 	for _, id := range ids {
-		if n := s.keysNode(snap, id); s.isThere(snap, id) {
+		n := s.keysNode(snap, id)
+		if s.isThere(snap, id) {
 			waiting = append(waiting, n)
 		} else {
 			absent = append(absent, n)

@@ -24,17 +24,20 @@ func (c netCallers) follow(snap *state.Snapshot, job state.JobKey) (changed []st
 		return nil
 	}
 	for _, k := range now {
-		if c.named[k]++; c.named[k] == 1 {
+		c.named[k]++
+		if c.named[k] == 1 {
 			changed = append(changed, k)
 		}
 	}
 	for _, k := range was {
-		if c.named[k]--; c.named[k] == 0 {
+		c.named[k]--
+		if c.named[k] == 0 {
 			delete(c.named, k)
 			changed = append(changed, k)
 		}
 	}
-	if c.byJob[job] = now; len(now) == 0 {
+	c.byJob[job] = now
+	if len(now) == 0 {
 		delete(c.byJob, job)
 	}
 	return changed

@@ -19,7 +19,8 @@ func (l *netLent) follow(snap *state.Snapshot, job state.JobKey) {
 	if slices.Equal(l.tags[job], now) {
 		return
 	}
-	if l.tags[job], l.stale = now, true; len(now) == 0 {
+	l.tags[job], l.stale = now, true
+	if len(now) == 0 {
 		delete(l.tags, job)
 	}
 }

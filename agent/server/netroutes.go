@@ -14,19 +14,22 @@ type netRouters map[state.ServiceKey]map[string][]state.Route
 func (n netRouters) derive(
 	snap *state.Snapshot, lent state.Lent, dirty map[state.ServiceKey]bool,
 ) map[state.ServiceKey]*state.NetService {
-	routing, out := snap.Routing(lent, nil), map[state.ServiceKey]*state.NetService{}
+	routing := snap.Routing(lent, nil)
+	out := map[state.ServiceKey]*state.NetService{}
 	one := func(k state.ServiceKey) {
 		dirty[k] = true
 		delete(n, k)
 		if row := snap.ServiceName(k.Namespace, k.Name); row != nil {
 			if now, others, there := routing.NetService(row); there {
-				if out[k] = &now; others != nil {
+				out[k] = &now
+				if others != nil {
 					n[k] = others
 				}
 			}
 		}
 	}
-	namespaces, targets := map[string]bool{}, map[state.ServiceKey]bool{}
+	namespaces := map[string]bool{}
+	targets := map[state.ServiceKey]bool{}
 	for k := range dirty {
 		namespaces[k.Namespace] = true
 	}

@@ -58,11 +58,17 @@ func newNetTable() *netTable {
 
 // reset forgets everything: what follows is told whole.
 func (n *netTable) reset(index, restore uint64) {
-	n.table, n.restore, n.floor = &state.NetTable{}, restore, index
+	n.table = &state.NetTable{}
+	n.restore = restore
+	n.floor = index
 	n.restarts, n.routers = 0, netRouters{}
-	n.services, n.nodes = map[state.ServiceKey]uint64{}, map[int]uint64{}
-	n.jobs, n.numbers, n.callers = nil, map[string]int{}, newNetCallers()
-	n.answers, n.holders = map[uint64]func() ([]byte, error){}, nil
+	n.services = map[state.ServiceKey]uint64{}
+	n.nodes = map[int]uint64{}
+	n.jobs = nil
+	n.numbers = map[string]int{}
+	n.callers = newNetCallers()
+	n.answers = map[uint64]func() ([]byte, error){}
+	n.holders = nil
 	n.lent = netLent{tags: map[state.JobKey][]string{}}
 }
 
@@ -105,7 +111,8 @@ func (n *netTable) follow(snap *state.Snapshot) (changed bool) {
 	if snap.Generation() != n.restore || n.table.Index < snap.DirtyFloor() {
 		n.reset(snap.Index(), snap.Generation())
 	}
-	u, was := &state.NetUpdate{Index: snap.Index(), Range: snap.PodRange()}, n.table
+	u := &state.NetUpdate{Index: snap.Index(), Range: snap.PodRange()}
+	was := n.table
 	u.Settings = snap.NetworkSettings()
 	if u.Range.IsValid() {
 		n.followNodes(snap, u)
@@ -115,7 +122,7 @@ func (n *netTable) follow(snap *state.Snapshot) (changed bool) {
 	n.table, _ = n.table.With(u)
 	n.size = snap.NodeCount()
 	restarts := n.restarts
-	if len(u.Services)+len(u.GoneServices) > 0 || u.Owners != nil || u.Settings != was.Settings {
+	if len(u.Services) > 0 || len(u.GoneServices) > 0 || u.Owners != nil || u.Settings != was.Settings {
 		n.restarts = n.table.RestartDigest()
 	}
 	if n.table.Digest == was.Digest && n.table.Range == was.Range && n.restarts == restarts {
@@ -252,14 +259,18 @@ func (n *netTable) since(index, restore uint64) *state.NetUpdate {
 	u := &state.NetUpdate{Index: n.table.Index, Generation: n.restore, Range: n.table.Range, Digest: n.table.Digest}
 	u.RestartDigest, u.Settings = n.restarts, n.table.Settings
 	if index == 0 || index < n.floor || restore != n.restore {
-		u.Whole, u.Nodes, u.Services, u.Owners = true, n.table.Nodes, n.table.Services, n.table.Owners
+		u.Whole = true
+		u.Nodes = n.table.Nodes
+		u.Services = n.table.Services
+		u.Owners = n.table.Owners
 		return u
 	}
 	if n.ownersAt > index {
 		u.Owners = n.table.Owners
 	}
 	for number, at := range n.nodes {
-		if node := n.table.Node(number); at <= index {
+		node := n.table.Node(number)
+		if at <= index {
 			continue
 		} else if node != nil {
 			u.Nodes = append(u.Nodes, *node)
@@ -268,7 +279,8 @@ func (n *netTable) since(index, restore uint64) *state.NetUpdate {
 		}
 	}
 	for k, at := range n.services {
-		if v := n.table.Service(k); at <= index {
+		v := n.table.Service(k)
+		if at <= index {
 			continue
 		} else if v != nil {
 			u.Services = append(u.Services, *v)

@@ -129,7 +129,8 @@ func (r *runOrders) add(a *state.Alloc) {
 		}
 	}
 	o := &r.resp.Run[i]
-	o.IDs, o.Indexes = append(o.IDs, a.ID), append(o.Indexes, a.Index)
+	o.IDs = append(o.IDs, a.ID)
+	o.Indexes = append(o.Indexes, a.Index)
 }
 
 func (r *runOrders) order(a *state.Alloc) api.RunOrder {
@@ -143,7 +144,8 @@ func (r *runOrders) order(a *state.Alloc) api.RunOrder {
 
 // plain reports whether the row has nothing that is its own.
 func plain(a *state.Alloc) bool {
-	return len(a.Ports)+len(a.Resources.Cores)+len(a.Resources.Devices)+len(a.RescheduleEvents) == 0 &&
+	return len(a.Ports) == 0 && len(a.Resources.Cores) == 0 && len(a.Resources.Devices) == 0 &&
+		len(a.RescheduleEvents) == 0 &&
 		a.PreviousAllocation == "" && a.Preemption == nil
 }
 

@@ -82,7 +82,8 @@ func (w *world) place(job, node string, copies int) []string {
 	rec := state.PlanRecord{Namespace: "default", JobID: job, JobModifyIndex: snap.Job("default", job).JobModifyIndex,
 		TaskGroup: "g"}
 	for i := range copies {
-		rec.Index, rec.Node = append(rec.Index, i), append(rec.Node, 0)
+		rec.Index = append(rec.Index, i)
+		rec.Node = append(rec.Node, 0)
 	}
 	seed := [16]byte{byte(w.index)}
 	v := w.apply(state.ApplyPlan{
@@ -144,7 +145,7 @@ func TestOrders(t *testing.T) {
 	if ids, rows := names(resp); !slices.Equal(ids, mine) || rows != 3 {
 		t.Errorf("a machine with nothing is to run %v with %d rows, want %v with all", ids, rows, mine)
 	}
-	if len(resp.Stop)+len(resp.Gone) > 0 || resp.Register || resp.ClusterID != "c1" ||
+	if len(resp.Stop) > 0 || len(resp.Gone) > 0 || resp.Register || resp.ClusterID != "c1" ||
 		resp.NodeStatus != state.NodeStatusReady {
 		t.Errorf("answer to a machine with nothing: %+v", resp)
 	}
@@ -213,7 +214,7 @@ func TestOrdersSince(t *testing.T) {
 		ids, _ := names(resp)
 		slices.Sort(run)
 		if !slices.Equal(ids, run) || !slices.Equal(resp.Stop, stop) || !slices.Equal(resp.Over, over) ||
-			len(resp.Keep)+len(resp.Gone) > 0 {
+			len(resp.Keep) > 0 || len(resp.Gone) > 0 {
 			t.Errorf("%s: run %v, stop %v, over %v, keep %v, gone %v; want run %v, stop %v, over %v",
 				what, ids, resp.Stop, resp.Over, resp.Keep, resp.Gone, run, stop, over)
 		}
@@ -240,7 +241,7 @@ func TestOrdersForStrangers(t *testing.T) {
 	check := func(what string, snap *state.Snapshot) {
 		t.Helper()
 		resp := orders(snap, ask)
-		if !resp.Register || len(resp.Run)+len(resp.Stop)+len(resp.Gone) > 0 || resp.NodeStatus != "" {
+		if !resp.Register || len(resp.Run) > 0 || len(resp.Stop) > 0 || len(resp.Gone) > 0 || resp.NodeStatus != "" {
 			t.Errorf("%s: register %v, run %d, stop %v, gone %v; want only to register", what, resp.Register,
 				len(resp.Run), resp.Stop, resp.Gone)
 		}
@@ -358,7 +359,7 @@ func TestOrdersInPlace(t *testing.T) {
 	for _, ask := range []*api.PollRequest{since, all} {
 		resp := orders(w.store.Snapshot(), ask)
 		if _, rows := names(resp); rows != 3 || len(resp.Jobs) != 1 || resp.Jobs[0].Version != 1 ||
-			resp.Run[0].Alloc.JobVersion != 1 || len(resp.Stop)+len(resp.Gone) > 0 || resp.ToRun != first.ToRun {
+			resp.Run[0].Alloc.JobVersion != 1 || len(resp.Stop) > 0 || len(resp.Gone) > 0 || resp.ToRun != first.ToRun {
 			t.Errorf("asked since %d: %+v", ask.Since, resp)
 		}
 	}

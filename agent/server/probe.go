@@ -73,7 +73,8 @@ func (p *prober) one(ctx context.Context, t api.ProbeTarget, timeout time.Durati
 	case err != nil: // the kernel of a hung agent still takes connections
 		r.Outcome, r.Detail = api.ProbeAccepts, err.Error()
 	case pong.NodeID != t.NodeID: // another agent has the address now: the one asked for is not there
-		r.Outcome, r.Detail = api.ProbeRefused, "agent "+pong.NodeID+" answers at "+t.PeerAddr
+		r.Outcome = api.ProbeRefused
+		r.Detail = "agent " + pong.NodeID + " answers at " + t.PeerAddr
 	default:
 		r.Outcome, r.Boot = api.ProbeAnswers, pong.Boot
 	}

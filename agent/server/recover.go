@@ -75,7 +75,10 @@ func (s *Server) surveyServers(ctx context.Context, own consensus.Standing) []ap
 	for i := range out {
 		p := &out[i]
 		if p.ID == s.cfg.NodeID {
-			p.Name, p.State, p.LastIndex, p.LastTerm = s.cfg.Name, api.ServerSelf, own.LastIndex, own.LastTerm
+			p.Name = s.cfg.Name
+			p.State = api.ServerSelf
+			p.LastIndex = own.LastIndex
+			p.LastTerm = own.LastTerm
 			continue
 		}
 		wg.Go(func() {

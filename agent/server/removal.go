@@ -95,7 +95,9 @@ func refuseRemoval(
 		}
 		return id
 	}
-	voters, answer, votes := 0, 0, false
+	voters := 0
+	answer := 0
+	votes := false
 	var silent []string
 	for _, p := range peers {
 		switch {

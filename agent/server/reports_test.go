@@ -118,7 +118,9 @@ func TestReportsAreBounded(t *testing.T) {
 			synctest.Wait()
 			return done
 		}
-		first, second, third := said(maxWaiting+1), said(1), said(maxWaiting)
+		first := said(maxWaiting + 1)
+		second := said(1)
+		third := said(maxWaiting)
 		for _, refused := range []chan error{second, third} {
 			if err := <-refused; !errors.Is(err, api.ErrBusy) {
 				t.Errorf("beside %d: %v, want busy", maxWaiting+1, err)

@@ -139,7 +139,8 @@ func TestRosterFollows(t *testing.T) {
 				want = append(want, a.ID)
 			}
 		}
-		if slices.Sort(want); !slices.Equal(m.running(), want) {
+		slices.Sort(want)
+		if !slices.Equal(m.running(), want) {
 			rt.Fatalf("the machine runs %v, the state wants %v", m.running(), want)
 		}
 		for id, n := range m.runs {
@@ -182,7 +183,8 @@ func TestRosterHeals(t *testing.T) {
 
 	// Rows that are gone, whose directories are not: nothing says so until the node asks about them, which it does in
 	// any case.
-	m.has["ended long ago"], m.ended["ended long ago"] = true, true
+	m.has["ended long ago"] = true
+	m.ended["ended long ago"] = true
 	m.poll(t, w.store.Snapshot(), now)
 	if m.full != 3 || m.has["ended long ago"] {
 		t.Errorf("after %d polls about everything the machine has %v", m.full, m.has)

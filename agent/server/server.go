@@ -152,11 +152,16 @@ func Open(cfg Config) (*Server, error) {
 
 func (s *Server) raftConfig() consensus.Config {
 	c := consensus.DefaultConfig()
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLease = s.cfg.Server.RaftTimeout, s.cfg.Server.RaftTimeout,
-		s.cfg.Server.RaftTimeout
+	c.HeartbeatTimeout = s.cfg.Server.RaftTimeout
+	c.ElectionTimeout = s.cfg.Server.RaftTimeout
+	c.LeaderLease = s.cfg.Server.RaftTimeout
 	c.NodeID, c.Dir = s.cfg.NodeID, s.path("raft")
-	c.Transport, c.Address, c.AddressOf = s.cfg.Transport(s.admitted), s.cfg.PeerAddr, s.members.PeerAddr
-	c.FSM, c.Logger, c.Vanished = s.fsm, s.log, s.vanished
+	c.Transport = s.cfg.Transport(s.admitted)
+	c.Address = s.cfg.PeerAddr
+	c.AddressOf = s.members.PeerAddr
+	c.FSM = s.fsm
+	c.Logger = s.log
+	c.Vanished = s.vanished
 	c.CheckSnapshot = state.NewStore().Restore
 	c.OnStall = func(err error) {
 		s.log.Error("this server can neither lead nor follow: exiting to be restarted", "error", err)

@@ -212,7 +212,8 @@ func (t *term) settleScheduler(ctx context.Context) error {
 	}
 	var preemption *state.PreemptionConfig
 	if cfg.Preemption != state.DefaultPreemption() {
-		if preemption = &cfg.Preemption; snap.Level() < 3 {
+		preemption = &cfg.Preemption
+		if snap.Level() < 3 {
 			return nil // it is said once all servers can
 		}
 	}

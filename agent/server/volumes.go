@@ -91,7 +91,8 @@ func chores(snap *state.Snapshot, v *state.Volume) (out []chore) {
 		job := chore{order: api.VolumeOrder{Name: v.Key(), Dir: c.Dir, Mode: v.Mode, UID: v.UID, GID: v.GID}}
 		to, from := snap.Node(c.NodeID), snap.Node(v.NodeID)
 		if from != nil {
-			job.order.FromAddr, job.order.FromDir = from.PeerAddr, v.Dir
+			job.order.FromAddr = from.PeerAddr
+			job.order.FromDir = v.Dir
 		}
 		switch {
 		case to != nil && to.Status == state.NodeStatusReady:

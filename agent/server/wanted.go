@@ -57,7 +57,8 @@ func (s *Server) hasFailed(ctx context.Context, m *state.TrustedNode, p consensu
 
 // settleWanted makes a bootstrap_expect above the default the wanted number of servers, unless an operator has set one.
 func (t *term) settleWanted(ctx context.Context) error {
-	snap, expect := t.s.store.Snapshot(), t.s.cfg.Server.BootstrapExpect
+	snap := t.s.store.Snapshot()
+	expect := t.s.cfg.Server.BootstrapExpect
 	if snap.Level() < wantedLevel || snap.WantedServersSet() || expect <= state.DefaultWantedServers {
 		return nil
 	}

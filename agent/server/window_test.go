@@ -29,7 +29,7 @@ func TestWindow(t *testing.T) {
 		enter("patient", time.Minute, true, windowPatience)
 		time.Sleep(2 * windowPatience)
 		synctest.Wait()
-		if len(w.places)+len(w.held) > 0 {
+		if len(w.places) > 0 || len(w.held) > 0 {
 			t.Errorf("%d places are taken by %d nodes, want none", len(w.places), len(w.held))
 		}
 	})

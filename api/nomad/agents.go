@@ -35,7 +35,9 @@ func membersOf(m api.MembersResponse) any {
 		ServerName, ServerRegion, ServerDC string
 		Members                            []member
 	}
-	out.ServerName, out.ServerRegion, out.ServerDC = m.ServerName, m.ServerRegion, m.ServerDC
+	out.ServerName = m.ServerName
+	out.ServerRegion = m.ServerRegion
+	out.ServerDC = m.ServerDC
 	for _, one := range m.Members {
 		if one.Server {
 			out.Members = append(out.Members, memberOf(one))

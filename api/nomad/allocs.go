@@ -132,7 +132,8 @@ func allocatedOf(a *api.AllocListItem) allocated {
 	for name, r := range a.TaskResources {
 		var t allocatedTask
 		t.Cpu.CpuShares, t.Cpu.ReservedCores = r.CPU, r.Cores
-		t.Memory.MemoryMB, t.Memory.MemoryMaxMB = r.MemoryMB, r.MemoryMaxMB
+		t.Memory.MemoryMB = r.MemoryMB
+		t.Memory.MemoryMaxMB = r.MemoryMaxMB
 		for _, d := range r.Devices {
 			t.Devices = append(t.Devices, allocatedDevice{d.Vendor, d.Type, d.Name, d.IDs})
 		}
@@ -158,7 +159,8 @@ func taskStateOf(t state.TaskState) taskState {
 		case "Restarting":
 			out.LastRestart = timeOf(e.Time)
 		case "Terminated":
-			details["exit_code"], details["signal"] = strconv.Itoa(e.ExitCode), strconv.Itoa(e.Signal)
+			details["exit_code"] = strconv.Itoa(e.ExitCode)
+			details["signal"] = strconv.Itoa(e.Signal)
 			details["oom_killed"] = strconv.FormatBool(e.OOM)
 		}
 		out.Events = append(out.Events, taskEvent{TaskEvent: e, DisplayMessage: e.Message, Details: details})

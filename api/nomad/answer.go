@@ -86,7 +86,8 @@ func (a *answer) finish() {
 	}
 	data, kind := a.held.Bytes(), "application/json"
 	if a.failed() {
-		data, kind = a.plainError(data), "text/plain; charset=utf-8"
+		data = a.plainError(data)
+		kind = "text/plain; charset=utf-8"
 	} else {
 		var err error
 		if data, err = a.whole.json(data); err != nil {

@@ -49,7 +49,8 @@ func diffOf(id string, lines []state.DiffLine, groups []string) jobDiff {
 			at[group] = i
 			d.TaskGroups = append(d.TaskGroups, groupDiff{Type: diffEdited, Name: group})
 		}
-		if g := &d.TaskGroups[i]; path == "" {
+		g := &d.TaskGroups[i]
+		if path == "" {
 			g.Type = f.Type // the group itself came or went
 		} else {
 			g.Fields = append(g.Fields, f)

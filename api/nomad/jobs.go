@@ -27,7 +27,8 @@ type periodic struct {
 
 func jobOf(v api.JobView) job {
 	j := storedJob(v.Job)
-	j.Status, j.StatusDescription = v.Status, v.StatusDescription
+	j.Status = v.Status
+	j.StatusDescription = v.StatusDescription
 	return j
 }
 

@@ -23,7 +23,8 @@ func TestPathsOfTheTable(t *testing.T) {
 		"/v1/job/a%2Fb": "job.read", "/v1/job/a/b": "job.read", "/v1/job/a/b/versions": "job.versions",
 		"/v1/job/": "", "/v1/node/a/b": "", "/v1/nodes": "node.list", "/v1/nodes/": "",
 	} {
-		r, got := httptest.NewRequest(http.MethodGet, path, nil), ""
+		r := httptest.NewRequest(http.MethodGet, path, nil)
+		got := ""
 		for i := range all {
 			if all[i].matches(r) {
 				got = all[i].Name
@@ -72,9 +73,11 @@ func TestAnswers(t *testing.T) {
 			_, _ = io.WriteString(w, `{"server": {"ok": false}}`)
 		}
 	}))
-	r, w := httptest.NewRequest(http.MethodGet, "/v1/job/web", nil), httptest.NewRecorder()
+	r := httptest.NewRequest(http.MethodGet, "/v1/job/web", nil)
+	w := httptest.NewRecorder()
 	r.Header.Set(api.HeaderClient, "go")
-	if h.ServeHTTP(w, r); w.Body.String() != `{"ID":"web"}` {
+	h.ServeHTTP(w, r)
+	if w.Body.String() != `{"ID":"web"}` {
 		t.Errorf("drover's own client is told %s", w.Body)
 	}
 	for _, c := range []struct {

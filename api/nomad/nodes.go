@@ -45,7 +45,8 @@ func drainOf(d *state.Drain) *drainStrategy {
 	}
 	out := &drainStrategy{IgnoreSystemJobs: d.IgnoreSystemJobs, StartedAt: time.Unix(0, d.StartedAt).UTC()}
 	if d.Deadline > 0 {
-		out.ForceDeadline, out.Deadline = time.Unix(0, d.Deadline).UTC(), time.Duration(d.Deadline-d.StartedAt)
+		out.ForceDeadline = time.Unix(0, d.Deadline).UTC()
+		out.Deadline = time.Duration(d.Deadline - d.StartedAt)
 	}
 	return out
 }
@@ -84,9 +85,12 @@ func nodeOf(n nodeSource) node {
 		out.Attributes = map[string]string{"os.name": n.OS}
 	}
 	t := &out.NodeResources
-	t.Cpu.CpuShares, t.Cpu.TotalCpuCores, t.Cpu.ReservableCpuCores = r.CPU, len(r.Cores), r.Cores
+	t.Cpu.CpuShares = r.CPU
+	t.Cpu.TotalCpuCores = len(r.Cores)
+	t.Cpu.ReservableCpuCores = r.Cores
 	t.Memory.MemoryMB, t.Disk.DiskMB = r.MemoryMB, r.DiskMB
-	t.MinDynamicPort, t.MaxDynamicPort = r.MinDynamicPort, r.MaxDynamicPort
+	t.MinDynamicPort = r.MinDynamicPort
+	t.MaxDynamicPort = r.MaxDynamicPort
 	t.Networks = []nodeNetwork{{Mode: "host", IP: out.Address}}
 	for _, d := range r.Devices {
 		attributes := map[string]deviceAttribute{}
@@ -128,6 +132,9 @@ func hostStatsOf(s api.HostStats) hostStats {
 	}
 	out := hostStats{CPU: []hostCPU{{CPU: "cpu-total", User: s.CPUPercent, Idle: 100 - s.CPUPercent}},
 		DiskStats: []hostDisk{disk}, AllocDirStats: disk, Uptime: s.Uptime}
-	out.Memory.Total, out.Memory.Used, out.Memory.Available, out.Memory.Free = s.MemTotal, s.MemUsed, free, free
+	out.Memory.Total = s.MemTotal
+	out.Memory.Used = s.MemUsed
+	out.Memory.Available = free
+	out.Memory.Free = free
 	return out
 }

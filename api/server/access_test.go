@@ -101,7 +101,8 @@ func TestNamespacesDoNotLeak(t *testing.T) {
 		ctx, alloc := t.Context(), h.place("secret", "c1").ID
 		for _, namespace := range []string{"other", "other-b", "o"} {
 			job := testJob("secret", 1)
-			if job.Namespace = namespace; namespace == "other" {
+			job.Namespace = namespace
+			if namespace == "other" {
 				job = testJob("mine", 1)
 				job.Namespace = namespace
 			}

@@ -78,7 +78,9 @@ func (c *call) publicURL(snap *state.Snapshot) string {
 
 // exchangeToken writes nothing to the log for an invalid secret, because the route needs no token.
 func exchangeToken(c *call, req *api.OneTimeRequest) (*api.NewACLToken, error) {
-	hash, secret, snap := HashSecret(req.OneTimeSecretID), newUUID(), c.s.b.State.Snapshot()
+	hash := HashSecret(req.OneTimeSecretID)
+	secret := newUUID()
+	snap := c.s.b.State.Snapshot()
 	link := snap.EffectiveToken(snap.ACLToken(hash), c.clusterNow(snap))
 	invalid := api.NewError(api.CodeForbidden, "run `drover ui` for a new link", "this link was used, or has expired")
 	if link == nil || link.Type != state.TokenOneTime {

@@ -28,7 +28,8 @@ func (h *testCluster) session(user *api.Client) string {
 		h.t.Fatal(err)
 	}
 	_, _, err = h.as("s1", link.OneTimeSecretID).ACLSelf(h.t.Context(), api.QueryOptions{})
-	if wantCode(h.t, err, api.CodeForbidden); !strings.Contains(err.Error(), "cannot be used as a token") {
+	wantCode(h.t, err, api.CodeForbidden)
+	if !strings.Contains(err.Error(), "cannot be used as a token") {
 		h.t.Error(err)
 	}
 	got, err := h.as("c1", "").ExchangeACLToken(h.t.Context(), link.OneTimeSecretID)
@@ -100,11 +101,13 @@ func TestSessionEndsWithItsToken(t *testing.T) {
 		time.Sleep(time.Second)
 		h.must(state.DeleteACLToken{AccessorID: "developer"})
 		deleted := time.Now()
-		if wantCode(t, <-waiting, api.CodeForbidden); time.Since(deleted) > time.Second {
+		wantCode(t, <-waiting, api.CodeForbidden)
+		if time.Since(deleted) > time.Second {
 			t.Errorf("the blocking query lasted for another %s", time.Since(deleted))
 		}
 		_, _, err = browser.Job(ctx, "web", api.QueryOptions{})
-		if wantCode(t, err, api.CodeForbidden); !strings.Contains(err.Error(), "was deleted") {
+		wantCode(t, err, api.CodeForbidden)
+		if !strings.Contains(err.Error(), "was deleted") {
 			t.Errorf("the error does not give the reason: %v", err)
 		}
 		_, err = h.as("s1", "").ExchangeACLToken(ctx, unused.OneTimeSecretID)
@@ -121,7 +124,8 @@ func TestLoginLinkExpires(t *testing.T) {
 		}
 		h.pass(state.LoginLinkTTL)
 		_, err = h.as("s1", "").ExchangeACLToken(t.Context(), link.OneTimeSecretID)
-		if wantCode(t, err, api.CodeForbidden); !strings.Contains(err.Error(), "has expired") {
+		wantCode(t, err, api.CodeForbidden)
+		if !strings.Contains(err.Error(), "has expired") {
 			t.Error(err)
 		}
 	})

@@ -239,7 +239,8 @@ func readProfile(c *call) error {
 			"there is no profile %q; there are %s", name, quoted(profiles()))
 	}
 	p := parser{values: c.query}
-	seconds, debug := min(max(p.uint("seconds"), 1), uint64(api.MaxProfile/time.Second)), int(min(p.uint("debug"), 2))
+	seconds := min(max(p.uint("seconds"), 1), uint64(api.MaxProfile/time.Second))
+	debug := int(min(p.uint("debug"), 2))
 	if p.err != nil {
 		return p.err
 	}

@@ -77,7 +77,8 @@ func (c *call) fail(err error) {
 		panic(http.ErrAbortHandler) // the only way to tell the reader that the answer is incomplete
 	}
 	out := *e
-	out.Message, out.RequestID = state.HideJobs(e.Message, err, c.seesJobs), c.requestID
+	out.Message = state.HideJobs(e.Message, err, c.seesJobs)
+	out.RequestID = c.requestID
 	if c.early != nil {
 		c.w.code = strconv.Itoa(out.Status())
 		c.early.fail(&out)

@@ -64,7 +64,8 @@ func localCaller(may map[api.Capability]bool, self func() string) func(*http.Req
 // peerCaller is the caller on the peers' listener. Where agents have proven who they are, only a server may speak for
 // another one, and strangers may only ask to be let in.
 func peerCaller(may map[api.Capability]bool) func(*http.Request) Caller {
-	worker, stranger := maps.Clone(may), map[api.Capability]bool{api.CapEnrol: true}
+	worker := maps.Clone(may)
+	stranger := map[api.Capability]bool{api.CapEnrol: true}
 	delete(worker, api.CapServer)
 	relayed := maps.Clone(worker)
 	delete(relayed, api.CapNode)
@@ -77,7 +78,9 @@ func peerCaller(may map[api.Capability]bool) func(*http.Request) Caller {
 			return Caller{Capabilities: stranger, Stranger: true}
 		}
 		if known && !who.server {
-			said.NodeID, said.Capabilities, said.Allowed = who.nodeID, worker, false
+			said.NodeID = who.nodeID
+			said.Capabilities = worker
+			said.Allowed = false
 			if said.Via != "" { // older workers forward the requests of other nodes, which would count as their own
 				said.Capabilities = relayed
 			}

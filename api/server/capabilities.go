@@ -16,6 +16,8 @@ func userCapabilities() map[api.Capability]bool {
 // peerCapabilities are those of agents: their own, and the users', for whom they pass requests on.
 func peerCapabilities() map[api.Capability]bool {
 	caps := userCapabilities()
-	caps[api.CapNode], caps[api.CapServer], caps[api.CapEnrol] = true, true, true
+	caps[api.CapNode] = true
+	caps[api.CapServer] = true
+	caps[api.CapEnrol] = true
 	return caps
 }

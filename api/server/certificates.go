@@ -34,7 +34,9 @@ func certificateView(snap *state.Snapshot, r *state.Certificate) api.Certificate
 	v := api.Certificate{Host: r.Host, Namespace: r.Namespace, Service: r.Service, Status: api.CertificateValid,
 		NextOrder: snap.NextOrder(r), Problem: r.Problem}
 	if is := snap.Usable(r); is != nil {
-		v.Issuer, v.Serial, v.NotAfter = is.Issuer, is.Serial, is.NotAfter
+		v.Issuer = is.Issuer
+		v.Serial = is.Serial
+		v.NotAfter = is.NotAfter
 	}
 	switch {
 	case !r.Wanted():
@@ -100,7 +102,8 @@ func protoCertificates(c *call, req *api.CertificatesRequest) (*api.NodeCertific
 	for r := range snap.Certificates() {
 		one := api.NodeCertificate{Wanted: r.Wanted()}
 		if is := snap.Usable(r); is != nil && !r.API {
-			if one.Serial = is.Serial; req.Has[r.Host] != is.Serial {
+			one.Serial = is.Serial
+			if req.Has[r.Host] != is.Serial {
 				key, err := c.s.b.Unseal(snap.DataKey(is.Key.DataKey).Key, r.Host, is.Key.Sealed)
 				if err != nil {
 					return nil, fmt.Errorf("read the key of certificate %s: %w", r.Host, err)

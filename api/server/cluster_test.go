@@ -107,14 +107,21 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 		Ping:   func() api.PingResponse { return api.PingResponse{NodeID: id, Boot: 1, Server: server} },
 		Now:    func() int64 { return time.Now().UnixNano() },
 	}
-	b.Images, b.ResolveImages = imagesFake{a}, imagesFake{a}.resolve
+	b.Images = imagesFake{a}
+	b.ResolveImages = imagesFake{a}.resolve
 	b.Volumes, b.ParseFile = volumesFake{}, fakeParseFile
 	b.Doctor = doctorFake{}
 	if server {
 		b.ImageNodes = imagesFake{a}
 		a.store = state.NewStore()
-		b.State, b.Writer, b.Operator, b.Nodes, b.Servers = a.store, a, a, protocolFake{a}, protocolFake{a}
-		b.Recovery, b.Trust, b.Audit = recoveryFake{a}, trustFake{}, &auditFake{}
+		b.State = a.store
+		b.Writer = a
+		b.Operator = a
+		b.Nodes = protocolFake{a}
+		b.Servers = protocolFake{a}
+		b.Recovery = recoveryFake{a}
+		b.Trust = trustFake{}
+		b.Audit = &auditFake{}
 		b.Seal, b.Unseal = fakeSeal, fakeUnseal
 		b.ExplainName = func(_ *state.Snapshot, _, name string) []state.NameMeaning {
 			if name != "web" {
@@ -158,7 +165,8 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	var wg sync.WaitGroup
 	wg.Go(func() { h.check(a.server.ServeUser(ctx, a.user)) })
 	wg.Go(func() { h.check(a.server.ServePeer(ctx, a.peer)) })
-	if local := h.net.Listen(id + ":1"); h.secure {
+	local := h.net.Listen(id + ":1")
+	if h.secure {
 		wg.Go(func() { h.check(a.server.ServeLocal(ctx, local)) })
 	}
 	wg.Go(func() {

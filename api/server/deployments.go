@@ -153,7 +153,9 @@ func (c *call) steer(named string, cmd state.SteerRollout) (*api.WriteResponse, 
 		return nil, err
 	}
 	cmd.RequestID, cmd.Time = c.requestID, c.s.b.Now()
-	cmd.Namespace, cmd.JobID, cmd.JobVersion = d.Job.Namespace, d.Job.ID, d.Job.Version
+	cmd.Namespace = d.Job.Namespace
+	cmd.JobID = d.Job.ID
+	cmd.JobVersion = d.Job.Version
 	return c.written(cmd)
 }
 

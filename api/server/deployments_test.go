@@ -39,7 +39,8 @@ func (h *testCluster) rollOut() *state.Job {
 		r := *j.Rollout
 		g := r.Groups["web"]
 		change(&g)
-		r.Status, r.Groups = status, map[string]state.GroupRollout{"web": g}
+		r.Status = status
+		r.Groups = map[string]state.GroupRollout{"web": g}
 		h.must(state.ApplyPlan{Term: testTerm, Rollouts: []state.RolloutChange{{Namespace: "default", JobID: j.ID,
 			JobModifyIndex: j.JobModifyIndex, ModifyIndex: j.Rollout.ModifyIndex, Rollout: &r}}})
 	}

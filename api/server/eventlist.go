@@ -30,7 +30,8 @@ func (c *call) pastEvents(f eventFilter) iter.Seq[*pastEvent] {
 		cursor := st.EventCursor(st.OldestEvent())
 		for {
 			batches, next, _ := st.Events(cursor) // a gap is what was dropped meanwhile: the oldest
-			if cursor = next; len(batches) == 0 {
+			cursor = next
+			if len(batches) == 0 {
 				return
 			}
 			for i := range batches {
@@ -51,7 +52,8 @@ func listEvents(c *call, snap *state.Snapshot) ([]api.EventItem, error) {
 	}
 	p := parser{values: c.query}
 	now := snap.Date(c.clusterNow(snap))
-	since, until := p.when("since", now, 0), p.when("until", now, math.MaxInt64)
+	since := p.when("since", now, 0)
+	until := p.when("until", now, math.MaxInt64)
 	if p.err != nil {
 		return nil, p.err
 	}

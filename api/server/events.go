@@ -63,7 +63,8 @@ func topicCapability(topic string) api.Capability {
 func streamEvents(c *call) error {
 	p := parser{values: c.query}
 	index, follow := p.uint("index"), p.flagOr("follow", true)
-	bare, every := p.oneOf("payload", "row", "none") == "none", p.duration("every", 0)
+	bare := p.oneOf("payload", "row", "none") == "none"
+	every := p.duration("every", 0)
 	if p.err != nil {
 		return p.err
 	}
@@ -179,7 +180,8 @@ func (s *eventStream) send() (more bool, err error) {
 // the key "*" and no row.
 func (s *eventStream) merge(batches []state.EventBatch) []state.EventBatch {
 	type row struct{ topic, namespace, key string }
-	last, topics := map[row]state.Event{}, map[row]state.Event{}
+	last := map[row]state.Event{}
+	topics := map[row]state.Event{}
 	for _, b := range batches {
 		for _, e := range s.filter.pick(b.Events) {
 			last[row{e.Topic, e.Namespace, e.Key}] = e

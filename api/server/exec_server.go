@@ -192,7 +192,9 @@ func (x *execServer) conclude(ctx context.Context, code int, err error) {
 		if !known {
 			x.c.s.log.Error("run a command in a task", "alloc", x.c.id(), "error", err)
 		}
-		out.Error, status, reason = e, websocket.StatusInternalError, closeReason(e.Message)
+		out.Error = e
+		status = websocket.StatusInternalError
+		reason = closeReason(e.Message)
 		out.Exited = code != 0
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWords)

@@ -79,7 +79,8 @@ func catFile(c *call) error { return c.sendFile(0, 1<<62) }
 // readFileAt sends a part of a file.
 func readFileAt(c *call) error {
 	p := parser{values: c.query}
-	offset, limit := int64(min(p.uint("offset"), 1<<62)), int64(min(p.uint("limit"), 1<<62))
+	offset := int64(min(p.uint("offset"), 1<<62))
+	limit := int64(min(p.uint("limit"), 1<<62))
 	if p.err != nil {
 		return p.err
 	}
@@ -109,7 +110,8 @@ func (c *call) sendFile(offset, limit int64) error {
 func streamFile(c *call) error {
 	p := parser{values: c.query}
 	follow, plain := p.flagOr("follow", true), p.flag("plain")
-	offset, origin := int64(min(p.uint("offset"), 1<<62)), p.oneOf("origin", api.LogFromStart, api.LogFromEnd)
+	offset := int64(min(p.uint("offset"), 1<<62))
+	origin := p.oneOf("origin", api.LogFromStart, api.LogFromEnd)
 	if p.err != nil {
 		return p.err
 	}

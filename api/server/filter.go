@@ -254,7 +254,8 @@ func (f *filter) matches(sources ...any) (match bool, err error) {
 	}
 	defer func() {
 		if p := recover(); p != nil { // the library panics for some values
-			match, err = false, api.NewError(api.CodeInvalid, filterHelp,
+			match = false
+			err = api.NewError(api.CodeInvalid, filterHelp,
 				"cannot apply the filter to these items: %v", p)
 		}
 	}()

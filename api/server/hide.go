@@ -28,7 +28,10 @@ func (c *call) seesJobs(namespace string) bool {
 func (c *call) hideInPlan(v *state.PlanView) {
 	for i := range v.Preemptions {
 		if p := &v.Preemptions[i]; !c.seesJobs(p.Namespace) && !c.sees(p.Namespace) {
-			p.Namespace, p.JobID, p.TaskGroup, p.Name = "", "", "", hiddenName
+			p.Namespace = ""
+			p.JobID = ""
+			p.TaskGroup = ""
+			p.Name = hiddenName
 		}
 	}
 }
@@ -39,7 +42,10 @@ func (c *call) hideInDrainPlan(p *state.DrainPlan) {
 	}
 	for i := range p.Allocs {
 		if a := &p.Allocs[i]; !c.seesJobs(a.Namespace) {
-			a.Namespace, a.JobID, a.Name, a.Why = "", "", hiddenName, ""
+			a.Namespace = ""
+			a.JobID = ""
+			a.Name = hiddenName
+			a.Why = ""
 		}
 	}
 }
@@ -48,7 +54,8 @@ func (c *call) hideInNodeExplanation(e *state.NodeExplanation) {
 	hidden := func(f state.NodeFit) bool {
 		return !c.seesJobs(f.Namespace) && (c.grant.node != e.NodeID || f.Here == 0)
 	}
-	e.Blocked, e.Groups = slices.DeleteFunc(e.Blocked, hidden), slices.DeleteFunc(e.Groups, hidden)
+	e.Blocked = slices.DeleteFunc(e.Blocked, hidden)
+	e.Groups = slices.DeleteFunc(e.Groups, hidden)
 }
 
 // filtersStats reports whether this server must filter a node's statistics: the node does not know the caller's rights.

@@ -90,7 +90,9 @@ func ImageHoldersOf(snap *state.Snapshot, img *state.Image) []api.ImageHolder {
 	for _, id := range img.Holders {
 		h := api.ImageHolder{NodeID: id}
 		if n := snap.Node(id); n != nil {
-			h.Name, h.PeerAddr, h.Status = n.Name, n.PeerAddr, n.Status
+			h.Name = n.Name
+			h.PeerAddr = n.PeerAddr
+			h.Status = n.Status
 		}
 		out = append(out, h)
 	}

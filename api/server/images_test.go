@@ -50,7 +50,9 @@ func (f imagesFake) Import(
 		return nil, api.NewError(api.CodeInvalid, "", "it is bad")
 	}
 	img := testImage()
-	img.Source, img.Copies, img.Size = req.Source, req.Copies, int64(len(data))
+	img.Source = req.Source
+	img.Copies = req.Copies
+	img.Size = int64(len(data))
 	return &api.ImageImportResponse{NodeID: f.a.id, Images: []*state.Image{img}, Index: 5}, nil
 }
 
@@ -88,7 +90,8 @@ func (f imagesFake) AnnounceImage(context.Context, *api.ImageAnnounceRequest) (*
 func TestImportGoesWhereItShould(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		n := testNode("n1")
-		n.ID, n.Drivers = "c1", map[string]state.DriverInfo{"containerd": {Detected: true, Healthy: true}}
+		n.ID = "c1"
+		n.Drivers = map[string]state.DriverInfo{"containerd": {Detected: true, Healthy: true}}
 		n.PeerAddr = "c1:4647"
 		h.must(state.RegisterNode{Node: n})
 		for _, c := range []struct{ at, node, want string }{
@@ -149,7 +152,8 @@ func TestTagsBecomeDigests(t *testing.T) {
 		c := h.client("s2")
 		job := testJob("web", 1)
 		task := &job.TaskGroups[0].Tasks[0]
-		task.Driver, task.Config = "docker", map[string]any{"image": "app:1"}
+		task.Driver = "docker"
+		task.Config = map[string]any{"image": "app:1"}
 		pinned := "app:1@" + testDigest()
 		stored := func() string {
 			v, _, err := c.Job(t.Context(), "web", api.QueryOptions{})

@@ -68,7 +68,8 @@ func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error)
 	if err != nil {
 		return out, err
 	}
-	out.URL, out.Allocations = q.URL.String(), []state.ServiceRegistration{}
+	out.URL = q.URL.String()
+	out.Allocations = []state.ServiceRegistration{}
 	if out.Why = rejection(inbound.NormalizeURL(q.URL)); out.Why != "" {
 		return out, nil
 	}
@@ -79,7 +80,8 @@ func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error)
 
 // findRoute fills in the route of a request, or why it has none.
 func (c *call) findRoute(snap *state.Snapshot, out *api.IngressTest, q *http.Request) {
-	routing, host := snap.Routing(snap.Lent(), c.sees), rule.RequestHost(q.Host)
+	routing := snap.Routing(snap.Lent(), c.sees)
+	host := rule.RequestHost(q.Host)
 	all, owner := routing.List(), routing.Owners().Of(host)
 	slices.SortStableFunc(all, func(a, b state.IngressRoute) int { return a.Route.Compare(&b.Route) })
 	for i := range all {
@@ -166,7 +168,8 @@ func asked(c *call) (*http.Request, error) {
 			return nil, api.NewError(api.CodeInvalid, "", "parameter header=%q: want a name and a value, such as "+
 				"%q", text, "Accept: text/html")
 		}
-		if q.Header.Add(name, strings.TrimSpace(value)); strings.EqualFold(name, "Host") {
+		q.Header.Add(name, strings.TrimSpace(value))
+		if strings.EqualFold(name, "Host") {
 			q.Host = strings.TrimSpace(value)
 		}
 	}

@@ -60,8 +60,10 @@ func (c *call) registered(res state.RegisterJobResult) *api.JobRegisterResponse 
 	}
 	snap := c.s.b.State.Snapshot()
 	if j := snap.Job(res.Namespace, res.JobID); j != nil {
-		out.FinishedAt, out.NextRuns = snap.Date(snap.JobFinished(j)), nextRuns(j)
-		out.Periodic, out.ParameterizedJob = j.Periodic != nil, j.ParameterizedJob != nil
+		out.FinishedAt = snap.Date(snap.JobFinished(j))
+		out.NextRuns = nextRuns(j)
+		out.Periodic = j.Periodic != nil
+		out.ParameterizedJob = j.ParameterizedJob != nil
 		if res.Changed && j.Version == res.Version {
 			out.Reason = j.Reason
 		}
@@ -104,8 +106,16 @@ func (c *call) register(job *state.Job, req *registerEnvelope) (state.RegisterJo
 // copyOf is the specification of a stored job, to register it again.
 func copyOf(old *state.Job) *state.Job {
 	j := *old
-	j.Stop, j.Purge, j.Blocked, j.Rollout, j.Reason, j.VersionTag, j.Runs = false, false, nil, nil, "", nil, nil
-	j.StartIndex, j.Stack, j.SubmittedBy = 0, "", ""
+	j.Stop = false
+	j.Purge = false
+	j.Blocked = nil
+	j.Rollout = nil
+	j.Reason = ""
+	j.VersionTag = nil
+	j.Runs = nil
+	j.StartIndex = 0
+	j.Stack = ""
+	j.SubmittedBy = ""
 	return &j
 }
 

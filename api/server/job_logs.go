@@ -222,7 +222,11 @@ func (j *jobLogs) ask(p *nodeLogs) *api.JobLogsRequest {
 	req := *j.req
 	req.Allocs = p.allocs
 	if p.whole || p.since > 0 {
-		req.Tail, req.Offset, req.Origin, req.Ago, req.Since = 0, 0, api.LogFromStart, 0, time.Time{}
+		req.Tail = 0
+		req.Offset = 0
+		req.Origin = api.LogFromStart
+		req.Ago = 0
+		req.Since = time.Time{}
 	}
 	if p.since > 0 {
 		req.Since = time.Unix(0, p.since)
@@ -232,14 +236,16 @@ func (j *jobLogs) ask(p *nodeLogs) *api.JobLogsRequest {
 
 // sendPast sends what there is, by time.
 func (j *jobLogs) sendPast(ctx context.Context, parts []*nodeLogs) error {
-	heads, ended := make([]*api.LogLine, len(parts)), make([]bool, len(parts))
+	heads := make([]*api.LogLine, len(parts))
+	ended := make([]bool, len(parts))
 	for {
 		next := -1
 		for i, p := range parts {
 			if heads[i] == nil && !ended[i] {
 				select {
 				case line, more := <-p.past:
-					if ended[i] = !more; more {
+					ended[i] = !more
+					if more {
 						heads[i] = &line
 					}
 				case <-ctx.Done():
@@ -312,7 +318,8 @@ func (j *jobLogs) send(p *nodeLogs, line api.LogLine) error {
 	j.seen[streamOf(&line)], p.since = line.Offset, line.Time
 	delete(j.silent, p.node.ID)
 	name := j.known[line.Alloc]
-	if line.Name = name.alloc; name.several {
+	line.Name = name.alloc
+	if name.several {
 		line.Name += " " + line.Task
 	}
 	return j.out.add(line)

@@ -125,7 +125,8 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 		return nil, err
 	}
 	out := c.registered(res)
-	out.Warnings, out.Pins = append(warnings, c.s.b.Decider.Warnings(c.s.b.State.Snapshot(), job)...), pins
+	out.Warnings = append(warnings, c.s.b.Decider.Warnings(c.s.b.State.Snapshot(), job)...)
+	out.Pins = pins
 	return out, nil
 }
 
@@ -143,7 +144,11 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 		return nil, nil, api.NewError(api.CodeInvalid, "", "%s", err)
 	}
 	// of a stored version that is registered again
-	job.Rollout, job.Reason, job.VersionTag, job.StartIndex, job.Stack = nil, "", nil, 0, ""
+	job.Rollout = nil
+	job.Reason = ""
+	job.VersionTag = nil
+	job.StartIndex = 0
+	job.Stack = ""
 	job.SubmittedBy = ""
 	if id != "" && id != job.ID {
 		return nil, nil, api.NewError(api.CodeInvalid, "", "the path names job %q, the body %q", id, job.ID)

@@ -93,7 +93,8 @@ func runTogether(t *testing.T, f func(t *testing.T, m *matrix, r *api.Route, fx 
 		m := newMatrix(h)
 		for _, r := range api.Routes() {
 			failed := t.Failed()
-			if f(t, m, &r, all[r.Name]); t.Failed() && !failed {
+			f(t, m, &r, all[r.Name])
+			if t.Failed() && !failed {
 				t.Fatalf("that was route %s", r.Name)
 			}
 		}

@@ -39,7 +39,8 @@ func newMetrics(reg *prometheus.Registry, s *Server) (*metrics, error) {
 	m.requests = row("drover_http_requests_total").Counter()
 	m.seconds = row("drover_http_request_seconds").Histogram(.001, .005, .025, .1, .5, 1, 5, 30)
 	m.hops = row("drover_http_forwarded_total").Counter()
-	panics, slow := row("drover_http_panics_total").Counter(), row("drover_http_slow_readers_total").Counter()
+	panics := row("drover_http_panics_total").Counter()
+	slow := row("drover_http_slow_readers_total").Counter()
 	m.panics, m.slowReaders = panics.WithLabelValues(), slow.WithLabelValues()
 	watchers := row("drover_http_watchers").GaugeFunc(func() float64 { return float64(s.watchers.n.Load()) })
 	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.hops, panics, slow, watchers} {

@@ -43,7 +43,8 @@ func TestNamespaceLimits(t *testing.T) {
 					t.Fatal(err)
 				}
 				job := testJob("web", 1)
-				job.NodePool, job.TaskGroups[0].Tasks[0].Driver = c.pool, c.driver
+				job.NodePool = c.pool
+				job.TaskGroups[0].Tasks[0].Driver = c.driver
 				_, err := via.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
 				if c.in == "" {
 					if !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), "does not allow") {

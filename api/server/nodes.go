@@ -80,7 +80,8 @@ func drainNode(c *call, req *api.DrainRequest) (*api.DrainResponse, error) {
 	}
 	cmd := state.SetDrain{RequestID: c.requestID, NodeID: c.id(), KeepIneligible: !req.MarkEligible, Time: c.s.b.Now()}
 	if spec := req.DrainSpec; spec != nil {
-		cmd.Drain, cmd.KeepIneligible = &state.Drain{IgnoreSystemJobs: spec.IgnoreSystemJobs, Meta: req.Meta}, false
+		cmd.Drain = &state.Drain{IgnoreSystemJobs: spec.IgnoreSystemJobs, Meta: req.Meta}
+		cmd.KeepIneligible = false
 		if spec.Deadline != 0 {
 			cmd.Drain.Deadline = c.clusterNow(c.s.b.State.Snapshot()) + int64(max(0, spec.Deadline))
 		}

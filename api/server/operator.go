@@ -54,7 +54,9 @@ func (c *call) collectOnce(out *api.GarbageView) (removed bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		out.Allocs, out.Jobs, out.Nodes = out.Allocs+r.Allocs, out.Jobs+r.Jobs, out.Nodes+r.Nodes
+		out.Allocs = out.Allocs + r.Allocs
+		out.Jobs = out.Jobs + r.Jobs
+		out.Nodes = out.Nodes + r.Nodes
 		removed = removed || r.Allocs+r.Jobs+r.Nodes > 0
 	}
 	return removed, nil

@@ -65,7 +65,8 @@ func (s *Server) sentOverview() (*encoded, error) {
 	o := &s.overview
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if v := s.makeOverview(true); o.sent == nil {
+	v := s.makeOverview(true)
+	if o.sent == nil {
 		out, err := encode(v, false)
 		if err != nil {
 			return nil, err

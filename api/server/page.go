@@ -68,7 +68,8 @@ func keeps[Row, Item any](c *call) (func(*Item, *Row) (bool, error), error) {
 	}
 	began, seen := time.Now(), 0
 	return func(it *Item, row *Row) (bool, error) {
-		if seen++; seen%256 == 0 && (c.ctx.Err() != nil || time.Since(began) > maxFilterTime) {
+		seen++
+		if seen%256 == 0 && (c.ctx.Err() != nil || time.Since(began) > maxFilterTime) {
 			return false, api.NewError(api.CodeTimeout,
 				"narrow the list by prefix or namespace, or simplify the filter",
 				"the filter took longer than %s for the first %d items", maxFilterTime, seen)

@@ -36,7 +36,8 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 		if err != nil {
 			return nil, err
 		}
-		if resp.Variables = append(resp.Variables, *open); !req.Below {
+		resp.Variables = append(resp.Variables, *open)
+		if !req.Below {
 			break
 		}
 	}

@@ -152,7 +152,8 @@ func TestReadModes(t *testing.T) {
 
 		res, _ := h.raw("s2:4646", "GET", "/v1/jobs?stale", nil, nil)
 		for _, name := range []string{"Index", "Lastcontact", "Knownleader"} {
-			d, n := res.Header.Get("X-Drover-"+name), res.Header.Get("X-Nomad-"+name)
+			d := res.Header.Get("X-Drover-" + name)
+			n := res.Header.Get("X-Nomad-" + name)
 			if d == "" || d != n {
 				t.Errorf("header %s: %q and %q, want the same under both prefixes", name, d, n)
 			}
@@ -406,8 +407,9 @@ func TestPagesOfAllocations(t *testing.T) {
 				JobModifyIndex: snap.Job("default", "a").JobModifyIndex, TaskGroup: "web"}},
 		}
 		for i := range n {
-			plan.Records[0].Index, plan.Records[0].Node = append(plan.Records[0].Index,
-				i), append(plan.Records[0].Node, 0)
+			plan.Records[0].Index = append(plan.Records[0].Index,
+				i)
+			plan.Records[0].Node = append(plan.Records[0].Node, 0)
 		}
 		if res := h.must(plan).(state.PlanResult); res.Placed != n {
 			t.Fatalf("placed %+v", res)

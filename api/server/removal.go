@@ -75,7 +75,8 @@ func (c *call) commitRemoval(snap *state.Snapshot, m *machine) (*api.WriteRespon
 			RequestID: c.requestID, NodeID: m.id, Name: m.name, Server: m.server, Time: c.s.b.Now(),
 		})
 	}
-	done, err := &api.WriteResponse{Index: snap.Index(), RequestID: c.requestID}, error(nil)
+	done := &api.WriteResponse{Index: snap.Index(), RequestID: c.requestID}
+	err := error(nil)
 	if snap.TrustedNode(m.id) != nil {
 		done, err = c.written(state.Expel{RequestID: c.requestID, NodeID: m.id, Time: c.s.b.Now()})
 	}

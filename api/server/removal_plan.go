@@ -24,7 +24,9 @@ func (s *Server) machines(snap *state.Snapshot) map[string]*machine {
 	all := map[string]*machine{}
 	note := func(id, name, addr string, server bool) {
 		m := cmp.Or(all[id], &machine{id: id})
-		m.name, m.addr, m.server = cmp.Or(m.name, name), cmp.Or(m.addr, addr), m.server || server
+		m.name = cmp.Or(m.name, name)
+		m.addr = cmp.Or(m.addr, addr)
+		m.server = m.server || server
 		all[id] = m
 	}
 	for n := range snap.Nodes() {

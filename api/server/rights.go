@@ -132,7 +132,8 @@ func (c *call) mayAsk(snap *state.Snapshot) error {
 		may = g.Allows(need, namespace) && namespace != api.AllNamespaces || g.Everywhere(need)
 	case api.ScopeFilter:
 		if may = g.Allows(need, namespace); !may && !c.query.Has("namespace") || namespace == api.AllNamespaces {
-			may, c.opts.namespace = g.Somewhere(need), api.AllNamespaces
+			may = g.Somewhere(need)
+			c.opts.namespace = api.AllNamespaces
 		}
 	case api.ScopeObject:
 		return c.mayTouch(snap)

@@ -40,7 +40,8 @@ func TestRunRoutes(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		c := h.client("s2")
-		convert, backup := h.startsRuns("convert"), h.startsRuns("backup")
+		convert := h.startsRuns("convert")
+		backup := h.startsRuns("backup")
 		first, err := c.DispatchJob(t.Context(), convert, &api.DispatchRequest{
 			Payload: []byte("pixels"), Meta: map[string]string{"format": "png"}, IDPrefixTemplate: "nightly",
 			IdempotencyToken: "picture 7", Priority: 70,

@@ -80,7 +80,8 @@ func New(b Backend) (*Server, error) {
 	if b.DialServer == nil {
 		b.DialServer = b.Dial
 	}
-	s.forward, s.toServers = newForwardTransport(b.Dial), newForwardTransport(b.DialServer)
+	s.forward = newForwardTransport(b.Dial)
+	s.toServers = newForwardTransport(b.DialServer)
 	if s.nodes, err = newPeerClient(b.Dial); err != nil {
 		return nil, err
 	}
@@ -194,7 +195,8 @@ func (s *Server) lazyMux(routes []route, who func(*http.Request) Caller) http.Ha
 
 // mux makes the handler of one listener, with limits of its own: users must not be able to keep nodes out.
 func (s *Server) mux(routes []route, who func(*http.Request) Caller) http.Handler {
-	byPath, gates := map[string]map[string]*route{}, map[string]*gate{}
+	byPath := map[string]map[string]*route{}
+	gates := map[string]*gate{}
 	for i := range routes {
 		r := &routes[i]
 		gates[r.Name] = &gate{}
@@ -205,7 +207,9 @@ func (s *Server) mux(routes []route, who func(*http.Request) Caller) http.Handle
 			byPath[r.Path][m] = r
 		}
 	}
-	m, pools, tails := http.NewServeMux(), http.NewServeMux(), jobTails(routes)
+	m := http.NewServeMux()
+	pools := http.NewServeMux()
+	tails := jobTails(routes)
 	for path, methods := range byPath {
 		m := m
 		if strings.HasPrefix(path, nodePoolPaths) {

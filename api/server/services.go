@@ -66,7 +66,8 @@ func serviceItem(snap *state.Snapshot, s *state.ServiceName) api.ServiceListItem
 	slices.Sort(item.Ports)
 	slices.Sort(item.AllowFrom)
 	item.AllowFrom = slices.Compact(item.AllowFrom)
-	item.Tags, item.Ports = slices.Compact(item.Tags), slices.Compact(item.Ports)
+	item.Tags = slices.Compact(item.Tags)
+	item.Ports = slices.Compact(item.Ports)
 	return item
 }
 

@@ -81,7 +81,8 @@ func readShared[T any](fn func(c *call, snap *state.Snapshot) (T, error), watch 
 			return nil, err
 		}
 		out.tag, out.index, out.generation = entityTag(out.data), snap.Index(), snap.Generation()
-		if out.data, out.zipped = zip(out.data), true; len(out.data) <= maxShared {
+		out.data, out.zipped = zip(out.data), true
+		if len(out.data) <= maxShared {
 			l.out, l.nextToken, l.total, l.until = out, c.nextToken, c.total, time.Now().Add(sharedFor)
 		}
 		return out, nil

@@ -55,7 +55,8 @@ func sortedPage[Row, Item any](
 	}
 	from = min(from, len(all))
 	to := min(from+c.opts.perPage, len(all))
-	if c.total = strconv.Itoa(len(all)); to < len(all) {
+	c.total = strconv.Itoa(len(all))
+	if to < len(all) {
 		c.nextToken = strconv.Itoa(to) + "." + url.PathEscape(all[to].key)
 	}
 	items := make([]Item, 0, to-from)
@@ -115,9 +116,11 @@ func newOrder(text string, sources ...reflect.Type) (order, error) {
 			if !ok || !inner.IsExported() {
 				return nil, badSort(name, fieldNames(field.typ))
 			}
-			index, field.typ = append(index, inner.Index...), inner.Type
+			index = append(index, inner.Index...)
+			field.typ = inner.Type
 		}
-		if field.index = index; !sortable(field.typ) {
+		field.index = index
+		if !sortable(field.typ) {
 			return nil, notSortable(name, field.typ)
 		}
 		out[i].field = field
@@ -208,7 +211,8 @@ func compareNames(a, b string) int {
 			a, b = a[1:], b[1:]
 			continue
 		}
-		m, n := strings.TrimLeft(a[:x], "0"), strings.TrimLeft(b[:y], "0")
+		m := strings.TrimLeft(a[:x], "0")
+		n := strings.TrimLeft(b[:y], "0")
 		if c := cmp.Or(cmp.Compare(len(m), len(n)), strings.Compare(m, n)); c != 0 {
 			return c
 		}

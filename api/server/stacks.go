@@ -132,7 +132,8 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 	}
 	out := c.applied(jobs)
 	for i := range out.Jobs {
-		out.Jobs[i].Warnings, out.Jobs[i].Pins = notes[i].warnings, notes[i].pins
+		out.Jobs[i].Warnings = notes[i].warnings
+		out.Jobs[i].Pins = notes[i].pins
 	}
 	for _, s := range cmd.Stops {
 		out.Stopped = append(out.Stopped, state.JobKey{Namespace: s.Namespace, ID: s.ID})
@@ -160,7 +161,8 @@ func (c *call) applied(jobs []state.JobKey) *api.ApplyResponse {
 	for _, k := range jobs {
 		res := state.RegisterJobResult{Namespace: k.Namespace, JobID: k.ID}
 		if j := snap.Job(k.Namespace, k.ID); j != nil { // nobody has purged it since
-			res.Version, res.JobModifyIndex = j.Version, j.JobModifyIndex
+			res.Version = j.Version
+			res.JobModifyIndex = j.JobModifyIndex
 			v := snap.JobVersion(k.Namespace, k.ID, j.Version)
 			res.Changed = v != nil && v.JobModifyIndex == c.index
 		}

@@ -23,7 +23,8 @@ func readSubmission(c *call, snap *state.Snapshot) (*api.JobSubmission, error) {
 	version := j.Version
 	if c.query.Has("version") {
 		p := parser{values: c.query}
-		if version = p.uint("version"); p.err != nil {
+		version = p.uint("version")
+		if p.err != nil {
 			return nil, p.err
 		}
 	}

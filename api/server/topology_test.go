@@ -13,7 +13,9 @@ import (
 // it costs nothing; whoever asks the leader gets the present.
 func TestTopologyIsShared(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
-		s, made, cost := h.agents["s1"].server, 0, time.Second
+		s := h.agents["s1"].server
+		made := 0
+		cost := time.Second
 		s.b.Decider.Topology = func(snap *state.Snapshot, _ int64) *state.Topology {
 			made++
 			time.Sleep(cost)

@@ -120,7 +120,8 @@ func createInvitation(c *call, req *api.InvitationRequest) (*api.NewInvitation, 
 func checkInvited(snap *state.Snapshot, req *api.InvitationRequest) error {
 	switch {
 	case req.Role == state.RoleWorker, req.Role == state.RoleAny && req.Pool != "":
-		req.Role, req.Pool = state.RoleWorker, cmp.Or(req.Pool, state.NodePoolDefault)
+		req.Role = state.RoleWorker
+		req.Pool = cmp.Or(req.Pool, state.NodePoolDefault)
 		if err := (&state.NodePool{Name: req.Pool}).Validate(); err != nil {
 			return api.NewError(api.CodeInvalid, "", "node pool %.100q: %s", req.Pool, err)
 		}

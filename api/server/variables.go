@@ -70,7 +70,8 @@ func (c *call) variable(snap *state.Snapshot) (*state.Variable, error) {
 	}
 	some := false
 	for v := range snap.VariableVersions(c.opts.namespace, c.id()) {
-		if some = true; version == 0 || v.Version == version {
+		some = true
+		if version == 0 || v.Version == version {
 			return v, nil
 		}
 	}

@@ -168,7 +168,8 @@ func TestVariablesOfTasks(t *testing.T) {
 // noted.
 func TestWritersDoNotRead(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
-		ctx, path := t.Context(), nouns{}.Variables()["variable.read"].id(&matrix{h: h})
+		ctx := t.Context()
+		path := nouns{}.Variables()["variable.read"].id(&matrix{h: h})
 		got, err := h.as("s1", "developer").RevertVariable(ctx, path, nil, api.WriteOptions{})
 		if err != nil || got.Version != 3 || len(got.Items) > 0 {
 			t.Errorf("%+v, %v", got, err)

@@ -41,7 +41,8 @@ func untagVersion(c *call) (*api.WriteResponse, error) {
 
 // comparedWith is the version that ?diff_version or ?diff_tag names, nil for the one before each.
 func (c *call) comparedWith(versions []*state.Job) (*state.Job, error) {
-	tag, number := c.query.Get("diff_tag"), c.query.Get("diff_version")
+	tag := c.query.Get("diff_tag")
+	number := c.query.Get("diff_version")
 	if tag == "" && number == "" {
 		return nil, nil
 	}

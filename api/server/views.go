@@ -10,7 +10,8 @@ import (
 
 // summarize counts the allocations of a job.
 func summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
-	groups, progress := map[string]api.GroupSummary{}, snap.Progress(j)
+	groups := map[string]api.GroupSummary{}
+	progress := snap.Progress(j)
 	for i := range j.TaskGroups {
 		var g api.GroupSummary
 		if p, some := progress[j.TaskGroups[i].Name]; some {
@@ -107,7 +108,8 @@ func allocListItem(snap *state.Snapshot, a *state.Alloc) api.AllocListItem {
 		Ready:   o.NotReady == "", NotReady: o.NotReady, Healthy: o.Healthy, StaleVariables: o.StaleVariables,
 	}
 	if p := a.Preemption; p != nil {
-		item.PreemptedAllocations, item.PreemptedByAllocation = p.PreemptedAllocations, p.PreemptedByAllocation
+		item.PreemptedAllocations = p.PreemptedAllocations
+		item.PreemptedByAllocation = p.PreemptedByAllocation
 	}
 	return item
 }
@@ -135,7 +137,8 @@ func allocView(snap *state.Snapshot, a *state.Alloc) *api.AllocView {
 
 // taskResources is what each task of an allocation holds; nil when its version of the job is gone.
 func taskResources(snap *state.Snapshot, a *state.Alloc) map[string]state.AllocResources {
-	j, n := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion), snap.Node(a.NodeID)
+	j := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
+	n := snap.Node(a.NodeID)
 	if j == nil || j.Group(a.TaskGroup) == nil {
 		return nil
 	}

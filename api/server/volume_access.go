@@ -113,7 +113,8 @@ func (c *call) claimVolumes(job *state.Job) (notes []string, err error) {
 		case use.Dynamic || slices.Contains(names, use.Name) || !snap.Unowned(job.Namespace, use.Name):
 		case use.Named && len(snap.VolumeOwner(use.Name).Nodes) == 0 && snap.Volume(use.Name) == nil:
 		case c.mayClaim(snap, job.Namespace, use):
-			if names = append(names, use.Name); exists() {
+			names = append(names, use.Name)
+			if exists() {
 				notes = append(notes, fmt.Sprintf("volume %q had no owner and now belongs to namespace %q", use.Name,
 					job.Namespace))
 			}

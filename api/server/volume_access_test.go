@@ -21,7 +21,8 @@ func (h *testCluster) current() *state.Snapshot { return h.agents["s1"].store.Sn
 func jobWithVolume(namespace, source string, readOnly bool) *state.Job {
 	j := testJob(source, 1)
 	g := &j.TaskGroups[0]
-	j.Namespace, g.Tasks[0].VolumeMounts = namespace, []state.VolumeMount{{Volume: "v", Destination: "/v"}}
+	j.Namespace = namespace
+	g.Tasks[0].VolumeMounts = []state.VolumeMount{{Volume: "v", Destination: "/v"}}
 	g.Volumes = map[string]state.VolumeRequest{"v": {Name: "v", Type: "host", Source: source, ReadOnly: readOnly}}
 	return j
 }
@@ -38,7 +39,8 @@ func TestVolumesOfOtherNamespaces(t *testing.T) {
 			Node: state.AccessRead, Namespaces: []state.NamespaceRule{{Name: "other", Access: state.AccessWrite}}}})
 		h.token("wide")
 		ctx, root := t.Context(), h.as("s1", "management")
-		bank, own := api.WriteOptions{Namespace: "bank"}, api.WriteOptions{Namespace: "other"}
+		bank := api.WriteOptions{Namespace: "bank"}
+		own := api.WriteOptions{Namespace: "other"}
 		create := api.VolumeCreateRequest{Name: "pg", NodeID: "n1"}
 		if _, err := root.CreateVolume(ctx, create, bank); err != nil {
 			t.Fatal(err)
@@ -108,7 +110,8 @@ func TestHostVolumeRules(t *testing.T) {
 			wantCode(t, h.submit("ruled", j), api.CodeForbidden)
 		}
 		h.must(state.RegisterJob{Job: jobWithVolume("other", "pg", true)})
-		c, w := h.as("s1", "ruled"), api.WriteOptions{Namespace: "other"}
+		c := h.as("s1", "ruled")
+		w := api.WriteOptions{Namespace: "other"}
 		wantCode(t, errOf(c.ScaleJob(t.Context(), "pg", "", 2, w)), api.CodeForbidden)
 		wantCode(t, errOf(c.StartJob(t.Context(), "pg", w)), api.CodeForbidden)
 	})

@@ -95,13 +95,17 @@ func (c *call) findVolume(snap *state.Snapshot) (*volumeEntry, error) {
 func (c *call) volumeView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
 	view, nodes := api.VolumeView{}, e.nodes
 	if e.row != nil {
-		view, nodes = createdView(snap, e.row), []string{e.row.NodeID}
+		view = createdView(snap, e.row)
+		nodes = []string{e.row.NodeID}
 	} else {
 		view = nodeLocalView(snap, e)
 	}
 	v := *view.Volume
 	v.Namespace = e.owner.Namespaces()[0]
-	view.Volume, view.Type, view.SharedWith, view.Allocations = &v, e.kind, e.owner.SharedWith, []api.VolumeUser{}
+	view.Volume = &v
+	view.Type = e.kind
+	view.SharedWith = e.owner.SharedWith
+	view.Allocations = []api.VolumeUser{}
 	view.Unclaimed = e.owner.Namespace == ""
 	for _, a := range snap.VolumeUsersOn(e.owner.Key, nodes...) {
 		if c.seesAlloc(a) {
@@ -130,7 +134,9 @@ func createdView(snap *state.Snapshot, v *state.Volume) api.VolumeView {
 	case v.NodeID == "" && v.Copy == nil:
 		view.Status = api.VolumeFailed
 	case v.NodeID == "":
-		view.Status, view.NodeName, view.MovingTo = api.VolumePending, view.MovingTo, ""
+		view.Status = api.VolumePending
+		view.NodeName = view.MovingTo
+		view.MovingTo = ""
 	case v.Copy != nil:
 		view.Status = api.VolumeMoving
 	case n == nil || n.Status != state.NodeStatusReady:
@@ -145,7 +151,8 @@ func nodeLocalView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
 	view := api.VolumeView{Volume: v, Status: api.VolumeUnavailable}
 	for _, id := range e.nodes {
 		n := cmp.Or(snap.Node(id), &state.Node{Name: id})
-		if view.NodeNames = append(view.NodeNames, n.Name); n.Status == state.NodeStatusReady {
+		view.NodeNames = append(view.NodeNames, n.Name)
+		if n.Status == state.NodeStatusReady {
 			view.Status = api.VolumeReady
 		}
 		if len(e.nodes) == 1 {

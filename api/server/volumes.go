@@ -82,7 +82,8 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 		Name: req.Name, AccessModes: req.AccessModes, Mode: req.Mode, UID: req.UID, GID: req.GID,
 		CapacityMinMB: req.CapacityMinMB, CapacityMaxMB: req.CapacityMaxMB,
 	}
-	snap, namespace := c.s.b.State.Snapshot(), cmp.Or(req.Namespace, c.opts.namespace)
+	snap := c.s.b.State.Snapshot()
+	namespace := cmp.Or(req.Namespace, c.opts.namespace)
 	if asked := c.query.Get("namespace"); asked != "" && asked != namespace {
 		return nil, api.NewError(api.CodeInvalid, "", "the query names namespace %q, the volume %q", asked, namespace)
 	}

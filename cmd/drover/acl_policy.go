@@ -57,7 +57,8 @@ namespace that has no rule for an equally long or longer path.`,
 			if p.Name != "" && p.Name != args[0] {
 				return fmt.Errorf("the file is of policy %q, not %q\n  Use one name in both places", p.Name, args[0])
 			}
-			p.Name, p.Description = args[0], orElse(description, p.Description)
+			p.Name = args[0]
+			p.Description = orElse(description, p.Description)
 			if _, err := c.PutACLPolicy(ctx, p, api.WriteOptions{}); err != nil {
 				return err
 			}

@@ -51,7 +51,7 @@ values of DROVER_TOKEN, DROVER_ADDR and DROVER_CACERT. The secret is shown once.
 		SuggestFor: []string{"add", "new", "make"},
 		Args:       arguments(0, 0),
 		RunE: a.ask(func(ctx context.Context, c *api.Client, _ []string) error {
-			if req.Type != state.TokenManagement && len(req.Policies)+len(req.Roles) == 0 {
+			if req.Type != state.TokenManagement && len(req.Policies) == 0 && len(req.Roles) == 0 {
 				return errors.New("--policy is missing: the token would allow nothing\n" +
 					"  List the policies with `drover acl policy list`; --type=management allows everything")
 			}
@@ -222,7 +222,8 @@ func writeSelf(w io.Writer, me *api.ACLSelf) error {
 		_, err := fmt.Fprintln(w, "This cluster is open: everybody may do everything, with or without a token.")
 		return err
 	}
-	who, may := []string{"Name", orElse(me.Name, state.PolicyAnonymous)}, "everything"
+	who := []string{"Name", orElse(me.Name, state.PolicyAnonymous)}
+	may := "everything"
 	if me.AccessorID != "" {
 		who = append([]string{"Accessor ID", me.AccessorID}, tokenFacts(&me.ACLTokenView)...)
 	}

@@ -30,7 +30,8 @@ func TestLeaveDuringAnUpgrade(t *testing.T) {
 		case strings.HasSuffix(path, "/allocations"):
 			answer = []api.AllocListItem{{ID: "a-1", Name: "web.g[0]", ClientStatus: status, DesiredStatus: "run"}}
 		default:
-			if asked = append(asked, path); strings.HasSuffix(path, "/stop") {
+			asked = append(asked, path)
+			if strings.HasSuffix(path, "/stop") {
 				status = "complete"
 			}
 		}

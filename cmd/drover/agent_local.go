@@ -194,7 +194,8 @@ func (a *app) localAgent() target {
 			if socket != "" {
 				t.url = "unix://" + socket
 			}
-			if t.err = err; !agentGone(err) {
+			t.err = err
+			if !agentGone(err) {
 				return t
 			}
 			state = "is restarting"
@@ -215,7 +216,8 @@ func (a *app) chooseAgent(here localAgents) (target, *agentHere) {
 	t := target{url: url, err: err, from: fromDefault, next: "no agent runs here: start one with `drover agent " +
 		"--dev`, or name another with --address, DROVER_ADDR or `drover context`"}
 	if i := slices.Index(own, url); i >= 0 {
-		t.from, t.next = fromThisMachine, "it runs and does not answer: see its log"
+		t.from = fromThisMachine
+		t.next = "it runs and does not answer: see its log"
 		return t, &here.own[i]
 	}
 	if len(here.foreign) > 0 {

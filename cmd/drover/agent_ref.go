@@ -22,7 +22,8 @@ func (r *agentRef) addFlags(cmd *cobra.Command, a *app) {
 	complete := func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
 		return a.completeAgents(cmd, nil, word)
 	}
-	_, _ = cmd.RegisterFlagCompletionFunc("node", complete), cmd.RegisterFlagCompletionFunc("server", complete)
+	_ = cmd.RegisterFlagCompletionFunc("node", complete)
+	_ = cmd.RegisterFlagCompletionFunc("server", complete)
 }
 
 func (r *agentRef) ref() (api.AgentRef, error) {

@@ -95,7 +95,8 @@ func (w *agentWait) socketOf(x agentHere) (string, error) {
 			return "", err
 		}
 		part, err := io.ReadAll(io.LimitReader(conn, 4096))
-		if text = append(text, part...); !errors.Is(err, os.ErrDeadlineExceeded) {
+		text = append(text, part...)
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return string(text), err
 		}
 		if err := w.next(slow); err != nil {

@@ -55,7 +55,8 @@ func TestCopyUnpacksOnlyBelowItsTarget(t *testing.T) {
 	dir, n := t.TempDir(), 0
 	rapid.Check(t, func(t *rapid.T) {
 		n++
-		data, name := archives().Draw(t, "archive"), rapid.SampledFrom([]string{"", "", "one"}).Draw(t, "name")
+		data := archives().Draw(t, "archive")
+		name := rapid.SampledFrom([]string{"", "", "one"}).Draw(t, "name")
 		base := filepath.Join(dir, strconv.Itoa(n))
 		for _, path := range []string{"outside", "target/there"} {
 			path = filepath.Join(base, path)

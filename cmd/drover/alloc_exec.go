@@ -108,7 +108,8 @@ func (a *app) attach(ctx context.Context, c *api.Client, req api.ExecRequest, st
 	defer leave(nil)
 	streams := api.ExecIO{Stdout: a.byteStream(a.out), Stderr: a.byteStream(a.err)}
 	if req.TTY { // the user has given the terminal to the command
-		streams.Stdout, streams.Stderr = unescaped(a.out), unescaped(a.err)
+		streams.Stdout = unescaped(a.out)
+		streams.Stderr = unescaped(a.err)
 	}
 	restore := func() {}
 	if file, ok := a.in.(*os.File); ok && req.TTY && isTerminal(file) {

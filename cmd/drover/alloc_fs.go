@@ -291,7 +291,8 @@ func lastLines(ctx context.Context, c *api.Client, r api.FileRequest, size int64
 			text = strings.TrimSuffix(text, "\n") // it ends the last line
 		}
 		for i := strings.LastIndexByte(text, '\n'); i >= 0; i = strings.LastIndexByte(text[:i], '\n') {
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				return from + int64(i) + 1, nil
 			}
 		}

@@ -34,8 +34,10 @@ func historyCells(h *api.UsageHistory, points []api.UsagePoint) []string {
 	var cpu, memory, net, disk, topCPU, topMemory uint64
 	for _, p := range points {
 		cpu, memory = cpu+p.CPU, memory+p.Memory
-		net, disk = net+p.NetIn+p.NetOut, disk+p.DiskRead+p.DiskWritten
-		topCPU, topMemory = max(topCPU, p.CPUMax), max(topMemory, p.MemoryMax)
+		net = net + p.NetIn + p.NetOut
+		disk = disk + p.DiskRead + p.DiskWritten
+		topCPU = max(topCPU, p.CPUMax)
+		topMemory = max(topMemory, p.MemoryMax)
 	}
 	n := uint64(len(points))
 	share := func(thousandths uint64) string {

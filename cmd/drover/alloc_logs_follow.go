@@ -49,9 +49,14 @@ func (f *logFollower) run(ctx context.Context, c *api.Client, who string) error 
 		if pause.For(ctx, retryEvery) != nil {
 			return nil
 		}
-		f.req.Tail, f.req.Origin, f.req.Offset = 0, api.LogFromStart, 0
+		f.req.Tail = 0
+		f.req.Origin = api.LogFromStart
+		f.req.Offset = 0
 		if f.printed > 0 {
-			f.req.Origin, f.req.Offset, f.req.Ago, f.req.Since = api.LogFromEnd, resumeWindow, 0, time.Time{}
+			f.req.Origin = api.LogFromEnd
+			f.req.Offset = resumeWindow
+			f.req.Ago = 0
+			f.req.Since = time.Time{}
 		} else if ago > 0 {
 			f.req.Ago = ago + time.Since(began)
 		}

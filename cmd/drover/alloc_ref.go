@@ -73,7 +73,8 @@ func newestOf(
 		return api.AllocListItem{}, fmt.Errorf("job %q has no allocations; see `drover job why %s`", job.ID, job.ID)
 	}
 	sort.SliceStable(allocs, func(i, j int) bool {
-		ri, rj := allocs[i].ClientStatus == state.ClientRunning, allocs[j].ClientStatus == state.ClientRunning
+		ri := allocs[i].ClientStatus == state.ClientRunning
+		rj := allocs[j].ClientStatus == state.ClientRunning
 		if ri != rj {
 			return ri
 		}

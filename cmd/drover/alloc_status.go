@@ -182,7 +182,9 @@ func writeUse(w io.Writer, x *api.AllocView, use *api.AllocStats) error {
 		row := []string{name, time.Duration(max(0, now-t.StartedAt)).Round(time.Second).String(), "-", "-", "-"}
 		if u, known := use.Tasks[name]; known {
 			cells := usageCells(u.ResourceUsage)
-			row[2], row[3], row[4] = cells[0], cells[2], cells[3]
+			row[2] = cells[0]
+			row[3] = cells[2]
+			row[4] = cells[3]
 		}
 		rows = append(rows, row)
 	}

@@ -73,7 +73,8 @@ func (o *auditOptions) show(ctx context.Context, a *app, c *api.Client) error {
 			return nil // interrupted: that is how following ends
 		}
 		req = following(req, got.Lines)
-		if got, err = c.Audit(ctx, req); ctx.Err() != nil {
+		got, err = c.Audit(ctx, req)
+		if ctx.Err() != nil {
 			return nil
 		}
 		if err == nil {
@@ -100,7 +101,8 @@ func (o *auditOptions) printNew(a *app, lines []api.AuditLine, seen map[api.Audi
 ) {
 	now := map[api.AuditLine]bool{}
 	for _, line := range lines {
-		if now[line] = true; seen[line] {
+		now[line] = true
+		if seen[line] {
 			continue
 		}
 		if err := o.print(a, line); err != nil {

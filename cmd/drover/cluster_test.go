@@ -73,7 +73,9 @@ func startStoryCluster(t *testing.T, how *agent.Membership, edit []func(*config.
 	h := &storyCluster{t: t, dir: filepath.Join(t.TempDir(), "data"), tmp: t.TempDir()}
 	for try := 0; ; try++ { // another program may take a port between the choice and the agent's start
 		cfg := config.Dev()
-		cfg.Name, cfg.DataDir, cfg.Ports = "n1", h.dir, freePorts(t)
+		cfg.Name = "n1"
+		cfg.DataDir = h.dir
+		cfg.Ports = freePorts(t)
 		for _, f := range edit {
 			f(&cfg)
 		}

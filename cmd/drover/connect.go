@@ -81,7 +81,9 @@ func (a *app) connect() (*http.Client, error) {
 	var transport http.RoundTripper = c.verifier.Transport(a.dial)
 	cfg := failover.Config{Given: given, Base: transport}
 	if a.asks.context {
-		cfg.Learned, cfg.ClusterID, cfg.Preferred = a.saved.Servers, a.saved.ClusterID, a.saved.LastServer
+		cfg.Learned = a.saved.Servers
+		cfg.ClusterID = a.saved.ClusterID
+		cfg.Preferred = a.saved.LastServer
 		cfg.Learn, cfg.Selected = true, a.contextLearner(c)
 	}
 	if (a.asks.context || len(given) > 1) && !meansOneAgent(a.cmd) {

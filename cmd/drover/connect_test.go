@@ -70,7 +70,9 @@ func TestFailover(t *testing.T) {
 	for name, fault := range faults() {
 		t.Run(name, func(t *testing.T) {
 			withRemote(t, func(t *testing.T, r *remote) {
-				l, released, readOnly := r.login("10.0.0.1", ""), r.releasedLaptop(), r.login("10.0.0.1", "")
+				l := r.login("10.0.0.1", "")
+				released := r.releasedLaptop()
+				readOnly := r.login("10.0.0.1", "")
 				released.must("node status")
 				if err := os.Chmod(readOnly.contextFile(), 0o400); err != nil {
 					t.Fatal(err)
@@ -194,7 +196,8 @@ func TestContextFollowsReplacedServers(t *testing.T) {
 		r.Nodes[2].Die()
 		time.Sleep(10 * time.Second)
 		began := time.Now()
-		if l.expect("node status", 0, "has no leader", "10.0.0.5"); time.Since(began) > 12*time.Second {
+		l.expect("node status", 0, "has no leader", "10.0.0.5")
+		if time.Since(began) > 12*time.Second {
 			t.Errorf("a stale read took %s", time.Since(began))
 		}
 		r.Nodes[4].Die()
@@ -204,7 +207,8 @@ func TestContextFollowsReplacedServers(t *testing.T) {
 
 func TestRotationKeepsContexts(t *testing.T) {
 	withRemote(t, func(t *testing.T, r *remote) {
-		operator, idle := r.login("10.0.0.1", ""), r.releasedLaptop()
+		operator := r.login("10.0.0.1", "")
+		idle := r.releasedLaptop()
 		for range 2 {
 			if out := operator.must("operator ca rotate"); !strings.Contains(out, `Context "prod" now trusts only`) {
 				t.Error(out)
@@ -232,8 +236,10 @@ func TestLoginTokensExpire(t *testing.T) {
 		if out := r.login("10.0.0.1", "").must("acl token self"); !strings.Contains(out, "for 30 days at a time") {
 			t.Error(out)
 		}
-		active, idle := r.login("10.0.0.1", "--token-ttl 2m"), r.login("10.0.0.1", "--token-ttl 2m")
-		fixed, forever := r.login("10.0.0.1", "--token-ttl 2m --no-renew"), r.login("10.0.0.1", "--token-ttl 0")
+		active := r.login("10.0.0.1", "--token-ttl 2m")
+		idle := r.login("10.0.0.1", "--token-ttl 2m")
+		fixed := r.login("10.0.0.1", "--token-ttl 2m --no-renew")
+		forever := r.login("10.0.0.1", "--token-ttl 0")
 		ci := r.laptop("DROVER_ADDR", "https://10.0.0.2:4646", "DROVER_CACERT", r.caFile, "DROVER_TOKEN",
 			strings.TrimSpace(r.admin.must("acl token create --type management --ttl 2m -t {{.SecretID}}")))
 		time.Sleep(110 * time.Second)

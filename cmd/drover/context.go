@@ -230,10 +230,15 @@ func (a *app) changeContext(cmd *cobra.Command, c *savedContext) (changed bool, 
 		if err != nil {
 			return false, err
 		}
-		changed, c.Authority, c.ClusterCA = true, clienttls.Encode(ca.certs), ""
+		changed = true
+		c.Authority = clienttls.Encode(ca.certs)
+		c.ClusterCA = ""
 	}
 	if c.Address != address { // it may be another cluster's
-		c.Servers, c.LastServer, c.ClusterID, c.ClusterCA = nil, "", "", ""
+		c.Servers = nil
+		c.LastServer = ""
+		c.ClusterID = ""
+		c.ClusterCA = ""
 	}
 	if c.Address == "" || strings.HasPrefix(c.Address, "unix://") {
 		_, err = api.New(api.Config{Addr: c.Address})

@@ -58,7 +58,8 @@ func (a *app) updateContext(name string, change func(*savedContext)) error {
 		return err
 	}
 	c := old
-	if change(&c); reflect.DeepEqual(c, old) {
+	change(&c)
+	if reflect.DeepEqual(c, old) {
 		return nil
 	}
 	info, err := os.Stat(path)
@@ -80,12 +81,14 @@ func (a *app) contextLearner(conn *connection) func(addr string, info *api.Acces
 				return // another command has changed it
 			}
 			// With another CA from a flag or a variable, the context's own has not verified this server.
-			if c.learn(addr, info); info != nil && !conn.ca.named {
+			c.learn(addr, info)
+			if info != nil && !conn.ca.named {
 				c.learnCA(info.CACert)
 			}
 		}
 		now := known
-		if learn(&now); reflect.DeepEqual(now, known) {
+		learn(&now)
+		if reflect.DeepEqual(now, known) {
 			return
 		}
 		if certs, err := clienttls.Parse([]byte(orElse(now.Authority, now.ClusterCA))); err == nil && !conn.ca.named {
@@ -98,8 +101,10 @@ func (a *app) contextLearner(conn *connection) func(addr string, info *api.Acces
 
 // learn notes the server that works and, unless info is nil, the servers that it announced.
 func (c *savedContext) learn(addr string, info *api.AccessInfo) {
-	if c.LastServer = addr; info != nil {
-		c.Servers, c.ClusterID = failover.Usable(addr, info.Addresses), info.ClusterID
+	c.LastServer = addr
+	if info != nil {
+		c.Servers = failover.Usable(addr, info.Addresses)
+		c.ClusterID = info.ClusterID
 	}
 }
 

@@ -90,7 +90,10 @@ func (o *convertOptions) input(a *app) (in compose.Input, err error) {
 	if o.files[0] != "-" {
 		in.Dir = filepath.Dir(o.files[0])
 	}
-	in.Environ, in.EnvFiles, in.Profiles, in.OneGroup = os.Environ(), o.envFiles, o.profiles, o.oneGroup
+	in.Environ = os.Environ()
+	in.EnvFiles = o.envFiles
+	in.Profiles = o.profiles
+	in.OneGroup = o.oneGroup
 	in.DefaultCaps = containerd.DefaultCaps()
 	return in, nil
 }

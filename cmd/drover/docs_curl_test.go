@@ -45,7 +45,10 @@ func curl(t *testing.T, line, addr string) (req *http.Request, status int) {
 	if err != nil {
 		status = http.StatusOK
 	}
-	method, body, target, query := "", "", "", url.Values{}
+	method := ""
+	body := ""
+	target := ""
+	query := url.Values{}
 	header := http.Header{}
 	words := regexp.MustCompile(`'([^']*)'|"([^"]*)"|(\S+)`).FindAllStringSubmatch(line, -1)
 	for i := 1; i < len(words); i++ {

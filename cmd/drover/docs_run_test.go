@@ -62,7 +62,8 @@ var needsMore = map[string]string{
 func TestDocsRun(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t, func(c *config.Config) {
-		c.Drivers.Enabled, c.Drivers.ExecIsolation = []string{"exec"}, "none"
+		c.Drivers.Enabled = []string{"exec"}
+		c.Drivers.ExecIsolation = "none"
 	}).ready()
 	example := strings.Replace(string(jobspecs.Example()), `group "hello" {`, // what runs is healthy
 		"group \"hello\" {\nupdate {\nmin_healthy_time = \"0s\"\n}", 1)

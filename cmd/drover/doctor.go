@@ -136,7 +136,8 @@ func (r *doctorReport) askAgents(ctx context.Context, c *api.Client) error {
 	g.SetLimit(doctorAtOnce)
 	for _, p := range others {
 		g.Go(func() error {
-			d, err := &api.Diagnosis{}, errors.New("its agent is unreachable")
+			d := &api.Diagnosis{}
+			err := errors.New("its agent is unreachable")
 			if p.Status == api.FindingOK && p.ToID != "" {
 				d, err = c.Diagnose(ctx, api.AgentRef{Node: p.ToID}, true)
 			}
@@ -145,7 +146,8 @@ func (r *doctorReport) askAgents(ctx context.Context, c *api.Client) error {
 			if err != nil {
 				r.skip(p.To, preflight.NameAgent, whyNotDiagnosed(err)+"; "+instead)
 			} else {
-				r.Findings, r.Probes = append(r.Findings, d.Findings...), append(r.Probes, d.Probes...)
+				r.Findings = append(r.Findings, d.Findings...)
+				r.Probes = append(r.Probes, d.Probes...)
 			}
 			return nil
 		})

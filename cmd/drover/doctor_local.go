@@ -35,7 +35,7 @@ func (a *app) doctorConfig(files []string, flags []config.Flag) (config.Config, 
 // diagnoseWithoutAgent reports why the agent gave no diagnosis, and checks this machine unless the agent is elsewhere.
 func (a *app) diagnoseWithoutAgent(ctx context.Context, r *doctorReport, local localSetup, why error) {
 	cfg, here := local.cfg, a.agentsHere()
-	running := len(here.own)+len(here.foreign) > 0 || here.starting || here.unknown
+	running := len(here.own) > 0 || len(here.foreign) > 0 || here.starting || here.unknown
 	start := a.machine.startAdvice()
 	if start == "" && trust.Has(cfg.DataDir) {
 		start = "start it with `drover up` and its flags"
@@ -45,12 +45,17 @@ func (a *app) diagnoseWithoutAgent(ctx context.Context, r *doctorReport, local l
 	named := !errors.Is(why, errAgentSlow) && a.asks.from != fromDefault && a.asks.from != fromThisMachine
 	switch e := new(api.Error); {
 	case errors.As(why, &e) && e.Code == api.CodeNoRoute:
-		f.Status, f.Message, f.Fix = api.FindingSkipped, whyNotDiagnosed(why), ""
+		f.Status = api.FindingSkipped
+		f.Message = whyNotDiagnosed(why)
+		f.Fix = ""
 	case named || running:
 	case start != "":
-		f.Message, f.Fix = "the agent is not running", capital(start)+"."
+		f.Message = "the agent is not running"
+		f.Fix = capital(start) + "."
 	default:
-		f.Status, f.Message, f.Fix = api.FindingSkipped, "no agent runs here, and the machine has joined no cluster", ""
+		f.Status = api.FindingSkipped
+		f.Message = "no agent runs here, and the machine has joined no cluster"
+		f.Fix = ""
 	}
 	found := []api.Finding{f}
 	if !named {

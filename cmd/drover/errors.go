@@ -83,7 +83,8 @@ func unknownVerb(cmd *cobra.Command, word string) error {
 		}
 	}
 	text := fmt.Sprintf("`%s` has no command %q", cmd.CommandPath(), word)
-	near, instead := means[word], orElse(foreignWords()[cmd.Name()+" "+word], foreignWords()[word])
+	near := means[word]
+	instead := orElse(foreignWords()[cmd.Name()+" "+word], foreignWords()[word])
 	if near == "" && instead != "" {
 		return coded{fmt.Errorf("%s\n  %s", text, capital(instead)), exitUnknown}
 	}

@@ -52,7 +52,8 @@ func flagsOf(root *cobra.Command, args []string) flagWords {
 	cmd := root
 	flags := flagWords{allFlags(root, cmd), -1}
 	for i := 0; i < len(args) && args[i] != "--"; i++ {
-		if name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "="); strings.HasPrefix(args[i], "-") {
+		name, _, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
+		if strings.HasPrefix(args[i], "-") {
 			f := flags.set.Lookup(name)
 			if f == nil && len(name) == 1 {
 				f = flags.set.ShorthandLookup(name)

@@ -42,7 +42,8 @@ func ignore(fs *pflag.FlagSet, names ...string) {
 			why = nomadFlags()[name+"="]
 			fs.String(name, "", "accepted for compatibility")
 		}
-		_, _ = fs.MarkHidden(name), fs.SetAnnotation(name, ignored, []string{why}) // it exists
+		_ = fs.MarkHidden(name)
+		_ = fs.SetAnnotation(name, ignored, []string{why}) // it exists
 	}
 }
 

@@ -93,7 +93,9 @@ func importImage(ctx context.Context, a *app, o importOptions, s output, path st
 		if !info.Mode().IsRegular() {
 			return fmt.Errorf("%s is not a regular file; to read from a pipe, pass - and redirect it", path)
 		}
-		in, size, req.Source = f, info.Size(), filepath.Base(path)
+		in = f
+		size = info.Size()
+		req.Source = filepath.Base(path)
 		if size == 0 {
 			return fmt.Errorf("%s is empty", path)
 		}

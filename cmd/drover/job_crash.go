@@ -59,7 +59,7 @@ func (c *lastCrash) write(w io.Writer) {
 		return
 	}
 	for _, name := range sortedKeys(c.Tasks) {
-		if t := c.Tasks[name]; len(t.Stderr)+len(t.Stdout) > 0 {
+		if t := c.Tasks[name]; len(t.Stderr) > 0 || len(t.Stdout) > 0 {
 			fmt.Fprintf(w, "  last output of task %q of %s:\n", name, c.Name)
 			writeOutput(w, "    ", t)
 		}
@@ -72,7 +72,7 @@ func writeCrash(w io.Writer, name string, t *state.CrashTail) {
 		return
 	}
 	fmt.Fprintf(w, "\nLast failure of task %q, %s: %s\n", name, when(t.Time), t.Reason)
-	if len(t.Stderr)+len(t.Stdout) == 0 {
+	if len(t.Stderr) == 0 && len(t.Stdout) == 0 {
 		fmt.Fprintln(w, "  no output")
 	}
 	writeOutput(w, "  ", t)

@@ -27,7 +27,8 @@ func failureEvent(t state.TaskState) (failure state.TaskEvent, found bool) {
 	for i, e := range t.Events {
 		switch e.Type {
 		case "Started", "Restart Signaled":
-			if requested = e.Type == "Restart Signaled"; e.CheckRestart() {
+			requested = e.Type == "Restart Signaled"
+			if e.CheckRestart() {
 				failure, found = e, true
 			}
 		case "Restarting", "Not Restarting":

@@ -106,7 +106,8 @@ func (f *follower) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if allocs = append(allocs, page...); first == 0 {
+		allocs = append(allocs, page...)
+		if first == 0 {
 			first = meta.Index
 		}
 		if meta.NextToken == "" {
@@ -121,7 +122,9 @@ func (f *follower) read(ctx context.Context) error {
 	if f.every, err = f.readEvery(ctx, job.Job); err != nil {
 		return err
 	}
-	f.job, f.allocs, f.seen = job.Job, allocs, first
+	f.job = job.Job
+	f.allocs = allocs
+	f.seen = first
 	return nil
 }
 

@@ -361,7 +361,9 @@ func TestLeadershipMoves(t *testing.T) {
 	var herds []*storyCluster
 	for i := range ports {
 		herds = append(herds, newOpenStoryCluster(t, func(c *config.Config) {
-			c.Name, c.Ports, c.Server.BootstrapExpect = fmt.Sprintf("n%d", i+1), ports[i], 3
+			c.Name = fmt.Sprintf("n%d", i+1)
+			c.Ports = ports[i]
+			c.Server.BootstrapExpect = 3
 			for _, p := range ports {
 				c.Server.RetryJoin = append(c.Server.RetryJoin, fmt.Sprintf("127.0.0.1:%d", p.Serf))
 			}

@@ -25,7 +25,8 @@ func TestKeepStored(t *testing.T) {
 	}
 	other := spec(1, 64)
 	other.TaskGroups[0].Name = "new"
-	if (&keeping{true, true}).from(spec(5, 512), other); other.TaskGroups[0].Count != 1 {
+	(&keeping{true, true}).from(spec(5, 512), other)
+	if other.TaskGroups[0].Count != 1 {
 		t.Error("a new group took over the count of another one")
 	}
 }

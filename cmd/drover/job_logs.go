@@ -88,8 +88,12 @@ func (l *jobLogs) run(ctx context.Context) error {
 		case !l.req.Follow || !l.opened || !temporary(err):
 			return err
 		}
-		l.req.Tail, l.req.Offset, l.req.Origin, l.req.Ago = 0, 0, api.LogFromStart, 0
-		l.req.Since, l.again = time.Unix(0, cmp.Or(l.newest, began.UnixNano())).Add(-clocksDiffer), true
+		l.req.Tail = 0
+		l.req.Offset = 0
+		l.req.Origin = api.LogFromStart
+		l.req.Ago = 0
+		l.req.Since = time.Unix(0, cmp.Or(l.newest, began.UnixNano())).Add(-clocksDiffer)
+		l.again = true
 		if pause.For(ctx, retryEvery) != nil {
 			return nil
 		}
@@ -97,7 +101,8 @@ func (l *jobLogs) run(ctx context.Context) error {
 }
 
 func (l *jobLogs) print(line api.LogLine) error {
-	if l.opened = true; line.Note != "" {
+	l.opened = true
+	if line.Note != "" {
 		l.note = line.Note
 		fmt.Fprintf(l.m.a.err, "Warning: %s\n", line.Note)
 		return nil
@@ -110,7 +115,8 @@ func (l *jobLogs) print(line api.LogLine) error {
 	if l.again && line.Offset <= l.seen[stream] {
 		return nil
 	}
-	l.seen[stream], l.newest = line.Offset, max(l.newest, line.Time)
+	l.seen[stream] = line.Offset
+	l.newest = max(l.newest, line.Time)
 	key := line.Alloc + line.Task
 	if l.prefixes[key] == "" {
 		name, task, _ := strings.Cut(line.Name, " ")

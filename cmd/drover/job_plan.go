@@ -71,7 +71,8 @@ Exit codes:
 	cmd.Flags().BoolVar(&diff, "diff", true, "accepted for compatibility; changes to the job are always shown")
 	cmd.Flags().BoolVar(&detach, "detach", false, "accepted for compatibility")
 	cmd.Flags().BoolVar(&o.out.json, "json-output", false, "the same as --json")
-	_, _ = cmd.Flags().MarkHidden("detach"), cmd.Flags().MarkHidden("json-output") // they exist
+	_ = cmd.Flags().MarkHidden("detach")
+	_ = cmd.Flags().MarkHidden("json-output") // they exist
 	ignore(cmd.Flags(), "policy-override", "ui", "consul-token", "consul-namespace", "vault-token", "vault-namespace")
 	return cmd
 }
@@ -231,7 +232,8 @@ func difference(old, now string) (string, string) {
 		to++
 	}
 	part := func(r []rune) string {
-		start, end := max(0, from-nearby), min(len(r), len(r)-to+nearby)
+		start := max(0, from-nearby)
+		end := min(len(r), len(r)-to+nearby)
 		text := string(r[start:end])
 		if end-start > 2*longValue {
 			text = clip(text)

@@ -65,7 +65,8 @@ func TestJobRestartNeedsNoReplacement(t *testing.T) {
 	r := &restart{c: h.api, job: api.JobListItem{ID: "web", Namespace: api.DefaultNamespace}}
 	stopped := api.AllocListItem{ID: "stopped", JobID: "web", TaskGroup: "g", CreateIndex: math.MaxUint64}
 	for index, what := range []string{"a rolled-back allocation", "a scaled-down allocation"} {
-		stopped.Name, stopped.Index = fmt.Sprintf("web.g[%d]", index), index
+		stopped.Name = fmt.Sprintf("web.g[%d]", index)
+		stopped.Index = index
 		if why, err := r.awaitsReplacement(t.Context(), stopped); why != "" || err != nil {
 			t.Errorf("%s: waits because %q, %v", what, why, err)
 		}

@@ -132,7 +132,8 @@ func (l *rollout) finishRollout(ctx context.Context, t counts) error {
 		if err := l.say("Version %d failed after %.1f s: %s\n", l.version, l.took(), why); err != nil {
 			return err
 		}
-		if l.writeFailed(ctx, t.failed); len(t.failed) == 0 {
+		l.writeFailed(ctx, t.failed)
+		if len(t.failed) == 0 {
 			l.writeLastWords(ctx) // of one that is started again
 		}
 	}

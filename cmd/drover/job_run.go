@@ -126,7 +126,9 @@ func (o *runOptions) register(
 	if err != nil {
 		return nil, err
 	}
-	again.Changed, again.Warnings, again.Pins = resp.Changed, resp.Warnings, resp.Pins
+	again.Changed = resp.Changed
+	again.Warnings = resp.Warnings
+	again.Pins = resp.Pins
 	return again, nil
 }
 

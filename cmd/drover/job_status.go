@@ -297,7 +297,8 @@ func writeFailed(w io.Writer, failed []api.AllocListItem, last *lastCrash) {
 		if len(names) == 0 { // said before
 			continue
 		}
-		if shown++; shown > maxReasons {
+		shown++
+		if shown > maxReasons {
 			fmt.Fprintf(w, "  and others for %s\n", plural(len(alike), "other reason"))
 			break
 		}

@@ -15,7 +15,10 @@ func TestJobStopOnUnreachableNode(t *testing.T) {
 	var peer string
 	h := newOpenStoryCluster(t, func(c *config.Config) { peer = fmt.Sprintf("127.0.0.1:%d", c.Ports.RPC) }).ready()
 	second := newOpenStoryCluster(t, func(c *config.Config) {
-		c.Name, c.Server.Enabled, c.Server.BootstrapExpect, c.Client.Servers = "n2", false, 0, []string{peer}
+		c.Name = "n2"
+		c.Server.Enabled = false
+		c.Server.BootstrapExpect = 0
+		c.Client.Servers = []string{peer}
 		c.Client.HostVolumes = map[string]state.HostVolume{"pg": {Path: t.TempDir()}}
 	})
 	h.must("job", "run", "--detach", h.file("db.hcl", `job "db" {

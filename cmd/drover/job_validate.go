@@ -35,7 +35,8 @@ about containers that its default network mode would put on the node's network.`
 				fmt.Fprintln(a.err, "Warning:", warning)
 			}
 			return s.print(a.out, job, func(w io.Writer) error {
-				groups, size := plural(len(job.TaskGroups), "group"), plural(totalCount(job), "allocation")
+				groups := plural(len(job.TaskGroups), "group")
+				size := plural(totalCount(job), "allocation")
 				if state.OnEveryNode(job.Type) {
 					size = "on every node that suits it"
 				}

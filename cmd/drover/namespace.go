@@ -86,7 +86,8 @@ func newNamespaceInspect(a *app) *cobra.Command {
 // readsNamespace makes a command show one namespace.
 func (a *app) readsNamespace(cmd *cobra.Command, show func(n *api.NamespaceView) error) {
 	r := &query{app: a}
-	cmd.Args, cmd.ValidArgsFunction = arguments(1, 1), a.completeNamespaceNames
+	cmd.Args = arguments(1, 1)
+	cmd.ValidArgsFunction = a.completeNamespaceNames
 	cmd.RunE = a.ask(func(ctx context.Context, c *api.Client, args []string) error {
 		n, err := fetch(r, api.QueryOptions{}, func(q api.QueryOptions) (*api.NamespaceView, api.QueryMeta, error) {
 			return c.Namespace(ctx, args[0], q)

@@ -112,7 +112,8 @@ func (a *app) applyNamespace(ctx context.Context, c *api.Client, arg string, f *
 func restrict(n *state.Namespace, needsQuota bool) {
 	c := state.RestrictedCapabilities()
 	if old := n.Capabilities; old != nil {
-		c.DisabledTaskDrivers, c.DisabledNetworkModes = old.DisabledTaskDrivers, old.DisabledNetworkModes
+		c.DisabledTaskDrivers = old.DisabledTaskDrivers
+		c.DisabledNetworkModes = old.DisabledNetworkModes
 		if old.StaticPorts != nil {
 			c.StaticPorts = old.StaticPorts
 		}

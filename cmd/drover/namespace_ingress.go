@@ -38,7 +38,7 @@ func (in *namespaceIngress) addPorts(list string) error {
 
 // listed returns nil if nothing is listed.
 func (in *namespaceIngress) listed() *state.NamespaceIngress {
-	if in == nil || len(in.Hosts)+len(in.Ports) == 0 {
+	if in == nil || len(in.Hosts) == 0 && len(in.Ports) == 0 {
 		return nil
 	}
 	return &state.NamespaceIngress{Hosts: in.Hosts, Ports: in.Ports}

@@ -16,7 +16,8 @@ func TestNamespaceTeam(t *testing.T) {
 	token := func(policy string) string {
 		return strings.TrimSpace(h.must("acl", "token", "create", "--policy", policy, "-t", "{{.SecretID}}"))
 	}
-	ci, alice := token("deployer@shop"), token("developer@shop")
+	ci := token("deployer@shop")
+	alice := token("developer@shop")
 	file := filepath.Join(h.tmp, "shop.hcl")
 	job := fmt.Sprintf(`job "web" {
   namespace = "shop"

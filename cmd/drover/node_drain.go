@@ -142,7 +142,8 @@ func (d *draining) begin(ctx context.Context, a *app, c *api.Client, n api.NodeL
 				return err
 			}
 		}
-		spec.Deadline, rest = -1, "all its allocations stop at once"
+		spec.Deadline = -1
+		rest = "all its allocations stop at once"
 	case d.noDeadline:
 		spec.Deadline, rest = 0, "there is no deadline"
 	case d.deadline <= 0:

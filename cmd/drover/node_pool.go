@@ -121,7 +121,8 @@ func newPoolNodes(a *app) *cobra.Command {
 				return err
 			}
 			l := nodeList(o)
-			l.items, l.empty = nodes, "Node pool "+args[0]+" has no nodes."
+			l.items = nodes
+			l.empty = "Node pool " + args[0] + " has no nodes."
 			return printList(a.out, s, l)
 		}),
 		ValidArgsFunction: a.completePools,
@@ -215,7 +216,8 @@ func newPoolInit(a *app) *cobra.Command {
 				return err
 			}
 			_, err = f.WriteString(poolExample)
-			if closed := f.Close(); err == nil {
+			closed := f.Close()
+			if err == nil {
 				err = closed
 			}
 			if err != nil {

@@ -79,7 +79,7 @@ func writeNodeWhy(w io.Writer, e *state.NodeExplanation) error {
 			return err
 		}
 	}
-	if len(e.Blocked)+len(e.Groups) == 0 {
+	if len(e.Blocked) == 0 && len(e.Groups) == 0 {
 		fmt.Fprintln(w, "\nThere are no jobs.")
 	}
 	if e.LeftOut > 0 {

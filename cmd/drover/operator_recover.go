@@ -84,7 +84,9 @@ func (a *app) surveyRecovery(ctx context.Context) (*api.Client, *api.RecoveryVie
 			if c, err = api.New(api.Config{Addr: local.url}); err != nil {
 				return nil, nil, err
 			}
-			a.asked, a.asks, anonymous = c, local, false
+			a.asked = c
+			a.asks = local
+			anonymous = false
 		}
 	}
 	v, err := c.SurveyRecovery(ctx)

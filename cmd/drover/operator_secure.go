@@ -97,7 +97,9 @@ const (
 // followKeys waits until the cluster's keys are at rest, and says for whom they wait. It passes each view of an
 // unfinished step to seen.
 func (a *app) followKeys(ctx context.Context, c *api.Client, seen func(*api.KeysView)) (*api.KeysView, error) {
-	heard, remark, step := time.Now(), time.Now(), ""
+	heard := time.Now()
+	remark := time.Now()
+	step := ""
 	for {
 		v, err := c.Keys(ctx)
 		if err == nil && v.Step != "" {
@@ -110,7 +112,9 @@ func (a *app) followKeys(ctx context.Context, c *api.Client, seen func(*api.Keys
 		case v.Step == "" && len(v.Waiting) == 0:
 			return v, nil
 		case v.Step != step:
-			heard, remark, step = time.Now(), time.Now(), v.Step
+			heard = time.Now()
+			remark = time.Now()
+			step = v.Step
 		case len(v.Waiting) > 0 && time.Since(remark) > keysRemark:
 			heard, remark = time.Now(), time.Now().Add(keysRemark)
 			fmt.Fprintf(a.out, "  waiting for %s; a node is skipped after a minute down\n",

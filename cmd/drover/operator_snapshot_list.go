@@ -37,13 +37,16 @@ The configuration of a server sets the schedule:
 					return err
 				}
 			}
-			answer, rows, scheduled := []*api.SnapshotFiles{}, []keptSnapshot(nil), false
+			answer := []*api.SnapshotFiles{}
+			rows := []keptSnapshot(nil)
+			scheduled := false
 			for _, id := range servers {
 				v, err := c.SnapshotFiles(ctx, api.AgentRef{Server: id})
 				if err != nil {
 					return err
 				}
-				answer, scheduled = append(answer, v), scheduled || v.Interval > 0
+				answer = append(answer, v)
+				scheduled = scheduled || v.Interval > 0
 				for _, f := range v.Files {
 					rows = append(rows, keptSnapshot{v.Name, f})
 				}

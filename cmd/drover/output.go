@@ -212,7 +212,8 @@ func (l list[T]) table(w io.Writer, wide bool) error {
 	var spare []int
 	for _, c := range l.columns {
 		if wide || !c.wide {
-			heads, spare = append(heads, c.head), append(spare, c.spare)
+			heads = append(heads, c.head)
+			spare = append(spare, c.spare)
 		}
 	}
 	var rows [][]string

@@ -42,7 +42,9 @@ func TestListsFitTheTerminal(t *testing.T) {
 		NodeName: "ip-10-0-0-12.eu-central-1.compute.internal", JobID: name, TaskGroup: name, DesiredStatus: "run",
 		ClientStatus: "running", CreateTime: 1, ModifyTime: 1}
 	small := x
-	small.NodeName, small.JobID, small.TaskGroup = "n1", "web", "g"
+	small.NodeName = "n1"
+	small.JobID = "web"
+	small.TaskGroup = "g"
 	draw := func(width int, show func(w io.Writer, wide bool) error) string {
 		t.Helper()
 		var b bytes.Buffer

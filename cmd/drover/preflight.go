@@ -90,7 +90,8 @@ func (a *app) checkMachine(
 			warnings = append(warnings, f)
 		}
 	}
-	if a.warnOf(warnings); len(fatal) > 0 {
+	a.warnOf(warnings)
+	if len(fatal) > 0 {
 		return errors.New(strings.Join(fatal, "\nError: "))
 	}
 	return nil

@@ -20,7 +20,9 @@ func newPs(a *app) *cobra.Command {
 		Example: "  drover ps\n  drover ps --all hello\n  drover ps -w -o wide",
 		Args:    arguments(0, 1),
 		RunE: a.ask(func(ctx context.Context, c *api.Client, args []string) error {
-			ctx, q, list := ctx, api.QueryOptions{}, c.Allocations
+			ctx = ctx
+			q := api.QueryOptions{}
+			list := c.Allocations
 			if len(args) == 1 {
 				found, err := find(ctx, r, q, args[0], c.FindJob)
 				if err != nil {

@@ -67,7 +67,8 @@ func (a *app) readQuota(name string) (*state.Quota, error) {
 func validateQuota(q *state.Quota) error {
 	one := *q
 	for i := range q.Limits {
-		if one.Limits = q.Limits[i : i+1]; one.Validate() != nil {
+		one.Limits = q.Limits[i : i+1]
+		if one.Validate() != nil {
 			break
 		}
 	}
@@ -88,7 +89,8 @@ func parseQuota(name string, data []byte) (*state.Quota, error) {
 	for _, l := range file.Limits {
 		r, more := l.Resources.amounts()
 		r.Storage.VariablesMB = cmp.Or(r.Storage.VariablesMB, l.Variables)
-		q.Limits, diags = append(q.Limits, state.QuotaLimit{Region: l.Region, RegionLimit: r}), append(diags, more...)
+		q.Limits = append(q.Limits, state.QuotaLimit{Region: l.Region, RegionLimit: r})
+		diags = append(diags, more...)
 	}
 	if diags.HasErrors() {
 		return nil, fileProblems(diags)

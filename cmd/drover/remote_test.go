@@ -143,7 +143,8 @@ func (l *laptop) expect(line string, code int, parts ...string) typed {
 func (l *laptop) within(limit time.Duration, line string) {
 	l.r.t.Helper()
 	began := time.Now()
-	if l.must(line); time.Since(began) > limit {
+	l.must(line)
+	if time.Since(began) > limit {
 		l.r.t.Errorf("drover %s took %s, want at most %s", line, time.Since(began), limit)
 	}
 }

@@ -134,7 +134,8 @@ func leaveOut(heads []string, rows [][]string, spare []int, limit int) ([]string
 		if total <= limit || spare[most] == 0 {
 			return heads, rows
 		}
-		heads, spare = slices.Delete(heads, most, most+1), slices.Delete(spare, most, most+1)
+		heads = slices.Delete(heads, most, most+1)
+		spare = slices.Delete(spare, most, most+1)
 		for i := range rows {
 			rows[i] = slices.Delete(rows[i], most, most+1)
 		}

@@ -10,7 +10,8 @@ import (
 // escapeOutput keeps all that is written to app.out and app.err from controlling the terminal. The function that it
 // returns flushes both.
 func (a *app) escapeOutput() (flush func()) {
-	out, errOut := termtext.NewWriter(a.out), termtext.NewWriter(a.err)
+	out := termtext.NewWriter(a.out)
+	errOut := termtext.NewWriter(a.err)
 	a.out, a.err = out, errOut
 	return func() { _, _ = out.Flush(), errOut.Flush() } // it only fails when nobody reads any more
 }

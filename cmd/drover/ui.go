@@ -67,7 +67,8 @@ func (a *app) uiLink(ctx context.Context, c *api.Client) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if link += "/ui/"; login.WorkerID != "" {
+	link += "/ui/"
+	if login.WorkerID != "" {
 		link += "clients/" + url.PathEscape(login.WorkerID)
 		fmt.Fprintln(a.err, "Root of a worker sees only this node. For the whole cluster, run `drover ui` on a server.")
 	}

@@ -41,7 +41,8 @@ func TestService(t *testing.T) {
 	typed := func(in string, args ...string) (string, int) {
 		var out lockedBuffer
 		a := newApp(strings.NewReader(in), &out, &out)
-		a.machine, a.getenv = host, func(string) string { return "" }
+		a.machine = host
+		a.getenv = func(string) string { return "" }
 		code := a.run(t.Context(), args)
 		return out.String(), code
 	}
@@ -62,7 +63,9 @@ func TestService(t *testing.T) {
 
 	// A member already: nobody is to be invited by an agent that does not run here.
 	cfg := config.Default()
-	cfg.Name, cfg.DataDir, cfg.Client.Enabled = "n1", data, true
+	cfg.Name = "n1"
+	cfg.DataDir = data
+	cfg.Client.Enabled = true
 	if err := agent.Enrol(t.Context(), cfg, agent.Options{Membership: &agent.Membership{}}); err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +147,8 @@ func TestUninstallFiles(t *testing.T) {
 			}
 			var out lockedBuffer
 			a := newApp(strings.NewReader(""), &out, &out)
-			a.machine, a.getenv = host, func(name string) string { return map[string]string{"HOME": "/root"}[name] }
+			a.machine = host
+			a.getenv = func(name string) string { return map[string]string{"HOME": "/root"}[name] }
 			code := a.run(t.Context(), []string{"uninstall", "--yes", "--data-dir", host.path("/data")})
 			if code != c.code || !strings.Contains(out.String(), c.says) {
 				t.Errorf("exit code %d\n%s", code, out.String())

@@ -116,7 +116,9 @@ func newVolumeStatus(a *app) *cobra.Command {
 }
 
 func writeVolume(w io.Writer, v *api.VolumeView) error {
-	capacity, requested, status := "-", "-", v.Status
+	capacity := "-"
+	requested := "-"
+	status := v.Status
 	if mb := v.RequestedMB(); mb > 0 {
 		requested = bytesOf(mb<<20) + ", not enforced on disk"
 	}

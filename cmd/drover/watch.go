@@ -82,11 +82,15 @@ type view struct {
 // round runs show into a buffer. All rounds but the first wait for a change.
 func (v *view) round(ctx context.Context, show func(ctx context.Context) error) (string, error) {
 	r, a := v.r, v.r.app
-	r.since, r.seen, r.stale = r.seen, 0, v.stale
+	r.since = r.seen
+	r.seen = 0
+	r.stale = v.stale
 	var text bytes.Buffer
 	buffer := &screen{Writer: &text, lasting: true}
 	if s, ok := v.out.(*screen); ok && !v.whole {
-		buffer.width, buffer.color, buffer.lasting = s.width, s.color, !s.terminal
+		buffer.width = s.width
+		buffer.color = s.color
+		buffer.lasting = !s.terminal
 	}
 	a.out = buffer
 	defer func() { a.out = v.out }()

@@ -40,7 +40,8 @@ func agentFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 func measureAgents(ctx context.Context, b *bench, w *testbed.Wire, idle time.Duration) error {
 	start := b.bound("start", "s", atMost, 1)
 	container := b.figure("container", "s")
-	memory, cpu := b.bound("idle-memory", "MB", atMost, 60), b.bound("idle-cpu", "% of a core", atMost, 1)
+	memory := b.bound("idle-memory", "MB", atMost, 60)
+	cpu := b.bound("idle-cpu", "% of a core", atMost, 1)
 	tar := filepath.Join(b.dir, "hello.tar")
 	if img, err := image.Build(b.hello, image.Config{}); err != nil {
 		return err

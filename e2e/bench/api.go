@@ -47,9 +47,11 @@ func apiFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 func (l *load) measure(ctx context.Context, b *bench) error {
 	registrations := b.figure("registrations", "1/s")
 	if l.clients == boundClients {
-		registrations.sense, registrations.bound = atLeast, minRegistrations
+		registrations.sense = atLeast
+		registrations.bound = minRegistrations
 	}
-	wrong, reads := b.bound("wrong", "jobs", atMost, 0), b.figure("reads", "1/s")
+	wrong := b.bound("wrong", "jobs", atMost, 0)
+	reads := b.figure("reads", "1/s")
 	// Jobs of no allocations: what counts is how they get into the state of three servers.
 	register := func(ctx context.Context, c *api.Client) error {
 		job := fleet.Job("api", "plain", int(l.jobs.Add(1)), 0)

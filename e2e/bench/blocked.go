@@ -49,7 +49,8 @@ func blockedFlags(b *bench, f *flag.FlagSet) func(context.Context) error {
 // measure has allocations fail first without and then with blocked jobs, and compares what a replacement costs the
 // servers.
 func (m *blocked) measure(ctx context.Context, b *bench) error {
-	without, with := b.figure("cpu-without-blocked", "s per 1,000"), b.figure("cpu-with-blocked", "s per 1,000")
+	without := b.figure("cpu-without-blocked", "s per 1,000")
+	with := b.figure("cpu-with-blocked", "s per 1,000")
 	growth := b.bound("growth", "×", atMost, maxGrowth)
 	if err := m.submit(ctx, m.jobs, func(i int) *state.Job {
 		j := fleet.Job("churn", "plain", i, m.count)

@@ -61,7 +61,8 @@ func (m *million) measure(ctx context.Context, b *bench) error {
 		running.sense, running.bound = atMost, max(10, maxRunning*float64(m.total())/1e6)
 	}
 	wrong := b.bound("wrong", "allocations", atMost, 0)
-	cpu, memory := b.figure("servers-cpu", "s per 1,000"), b.figure("server-memory", "MB")
+	cpu := b.figure("servers-cpu", "s per 1,000")
+	memory := b.figure("server-memory", "MB")
 	before, err := m.cpu()
 	if err != nil {
 		return err

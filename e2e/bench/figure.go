@@ -55,7 +55,8 @@ func (f *figure) print(w io.Writer, bench string) error {
 		Values []float64 `json:"values,omitempty"`
 		Broken string    `json:"broken,omitempty"`
 	}{Bench: bench, Figure: f.name, Value: f.value(), Unit: f.unit, Sense: f.sense, Broken: f.broken}
-	if holds := f.holds(); f.sense != "" {
+	holds := f.holds()
+	if f.sense != "" {
 		line.Bound, line.Holds = &f.bound, &holds
 	}
 	if len(f.values) > 1 {

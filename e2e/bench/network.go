@@ -169,7 +169,8 @@ func connect(addr string) (time.Duration, error) {
 
 // connections compares new connections to a service, which has its allocations on all nodes, with new ones to these.
 func (n *network) connections(calls int) error {
-	direct, service := n.figure("connection-direct", "µs"), n.figure("connection-service", "µs")
+	direct := n.figure("connection-direct", "µs")
+	service := n.figure("connection-service", "µs")
 	ratio := n.bound("connection-service-to-direct", "×", atMost, 1.05)
 	for range n.runs {
 		var took [2][]float64
@@ -202,7 +203,8 @@ func (n *network) connections(calls int) error {
 // the machine may have other things to do now and then.
 func (n *network) throughput(size int64) error {
 	const turns = 5
-	overlay, plain := n.figure("overlay", "MB/s"), n.figure("plain-routes", "MB/s")
+	overlay := n.figure("overlay", "MB/s")
+	plain := n.figure("plain-routes", "MB/s")
 	ratio := n.bound("overlay-to-plain-routes", "×", atLeast, 0.85)
 	from, to := n.pods[0], n.pods[1]
 	for range n.runs {
@@ -352,7 +354,8 @@ func send(from, to netPod, size int64) (float64, error) {
 	if err != nil {
 		return 0, errors.Join(err, l.Close()) // which ends the sink, too
 	}
-	if sink.Wait(); got != size {
+	sink.Wait()
+	if got != size {
 		return 0, errors.Join(fmt.Errorf("%d of %d bytes arrived", got, size), l.Close())
 	}
 	return float64(size) / 1e6 / time.Since(began).Seconds(), l.Close()

@@ -98,7 +98,8 @@ func measurePlanner(nodes int, shape string, jobs, count int) (cpu time.Duration
 	perByte := collectorCost()
 	var allocated uint64
 	for placed := 0; placed < jobs*count; {
-		before, began := allocatedBytes(), processor(unix.CLOCK_THREAD_CPUTIME_ID)
+		before := allocatedBytes()
+		began := processor(unix.CLOCK_THREAD_CPUTIME_ID)
 		cmds, next, _ := sched.Reconcile(w.store.Snapshot(), cur, w.now)
 		cpu += processor(unix.CLOCK_THREAD_CPUTIME_ID) - began
 		allocated += allocatedBytes() - before

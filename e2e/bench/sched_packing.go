@@ -28,7 +28,10 @@ func placesOf(snap *state.Snapshot, nodes int) []place {
 }
 
 func (m *place) take(cpu, memory, disk int) {
-	m.cpu, m.memory, m.disk, m.used = m.cpu+cpu, m.memory+memory, m.disk+disk, true
+	m.cpu = m.cpu + cpu
+	m.memory = m.memory + memory
+	m.disk = m.disk + disk
+	m.used = true
 }
 
 // exhaust places the same jobs as a world by looking at every node for every allocation: best fit, less one count-th
@@ -67,11 +70,18 @@ func (m *place) fit(cpu, memory int) float64 {
 
 // packing is how much of the places in use is used, in percent: the mean of cpu and memory.
 func packing(places []place) float64 {
-	used, cpu, memory, allCPU, allMemory := 0, 0, 0, 0, 0
+	used := 0
+	cpu := 0
+	memory := 0
+	allCPU := 0
+	allMemory := 0
 	for _, m := range places {
 		if m.used {
-			used, cpu, memory = used+1, cpu+m.cpu, memory+m.memory
-			allCPU, allMemory = allCPU+m.size.CPU, allMemory+m.size.MemoryMB
+			used = used + 1
+			cpu = cpu + m.cpu
+			memory = memory + m.memory
+			allCPU = allCPU + m.size.CPU
+			allMemory = allMemory + m.size.MemoryMB
 		}
 	}
 	if used == 0 {

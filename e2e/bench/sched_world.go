@@ -60,7 +60,9 @@ func nodeID(i int) string { return fmt.Sprintf("00000000-0000-4000-8000-%012d", 
 
 func node(i int) *state.Node {
 	r := sizes[i%len(sizes)]
-	r.MinDynamicPort, r.MaxDynamicPort, r.MHzPerCore = 20000, 32000, 2000
+	r.MinDynamicPort = 20000
+	r.MaxDynamicPort = 32000
+	r.MHzPerCore = 2000
 	return &state.Node{
 		ID: nodeID(i), Name: fmt.Sprintf("n%d", i),
 		Datacenter: fmt.Sprintf("dc%d", i%2), NodePool: state.NodePoolDefault,
@@ -108,7 +110,8 @@ func (w *world) run(name string, cpu, memory int, at []int) {
 	}
 	for k, i := range at {
 		plan.Nodes = append(plan.Nodes, state.NodeRef{ID: nodeID(i), Generation: snap.Node(nodeID(i)).Generation})
-		rec.Index, rec.Node = append(rec.Index, k), append(rec.Node, k)
+		rec.Index = append(rec.Index, k)
+		rec.Node = append(rec.Node, k)
 	}
 	plan.Records = []state.PlanRecord{rec}
 	if got := w.apply(plan).(state.PlanResult); got.Placed != len(at) {

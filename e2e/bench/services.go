@@ -45,8 +45,10 @@ func (s *following) job(i int) *state.Job {
 }
 
 func (s *following) measure(ctx context.Context, b *bench) error {
-	idle, busy := b.figure("server-cpu-idle", "% of a core"), b.figure("server-cpu-changes", "% of a core")
-	silence, traffic := b.figure("server-traffic-idle", "MB/s"), b.figure("server-traffic-changes", "MB/s")
+	idle := b.figure("server-cpu-idle", "% of a core")
+	busy := b.figure("server-cpu-changes", "% of a core")
+	silence := b.figure("server-traffic-idle", "MB/s")
+	traffic := b.figure("server-traffic-changes", "MB/s")
 	told := b.figure("told", "nodes a second")
 	if err := s.submit(ctx, s.services, s.job); err != nil {
 		return err

@@ -22,7 +22,8 @@ func (n *network) binary() error {
 		return err
 	}
 	defer func() { _ = program.Close() }() // only read
-	text, lines := program.Section(".text"), program.Section(".gopclntab")
+	text := program.Section(".text")
+	lines := program.Section(".gopclntab")
 	if text == nil || lines == nil {
 		return errors.New("the binary does not say where its functions are")
 	}

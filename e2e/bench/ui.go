@@ -64,7 +64,8 @@ func (t *tabs) measure(ctx context.Context, b *bench) error {
 		return err
 	}
 	for _, q := range []struct{ name, path string }{{"overview", "/v1/overview"}, {"topology", "/v1/topology"}} {
-		took, size := b.bound(q.name, "ms", atMost, maxOverview), b.figure(q.name+"-size", "kB")
+		took := b.bound(q.name, "ms", atMost, maxOverview)
+		size := b.figure(q.name+"-size", "kB")
 		if q.name != "overview" {
 			took.sense = ""
 		}

@@ -88,7 +88,8 @@ func (c *Caller) learn(ctx context.Context, agent *api.Client, job string, after
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.addrs, c.tally.Fewest = addrs, min(c.tally.Fewest, len(addrs))
+	c.addrs = addrs
+	c.tally.Fewest = min(c.tally.Fewest, len(addrs))
 	return meta.Index, nil
 }
 
@@ -108,7 +109,9 @@ func (c *Caller) knock(ctx context.Context, perSecond int) {
 
 // ask sends one request, to the next address when one refuses the connection.
 func (c *Caller) ask(ctx context.Context) {
-	version, refused, err := "", 0, errors.New("there is no address to ask")
+	version := ""
+	refused := 0
+	err := errors.New("there is no address to ask")
 	for {
 		addr, known := c.address()
 		if refused >= rounds*known {
@@ -127,7 +130,8 @@ func (c *Caller) ask(ctx context.Context) {
 		c.tally.Versions[version]++
 		return
 	}
-	if c.tally.Failed++; c.tally.Why == nil {
+	c.tally.Failed++
+	if c.tally.Why == nil {
 		c.tally.Why = fmt.Errorf("request %d: %w", c.tally.Asked, err)
 	}
 }

@@ -106,7 +106,11 @@ func onCluster(ctx context.Context, o options, kind testbed.Options, paths []str
 		return 0, err
 	}
 	began := time.Now()
-	kind.Dir, kind.Drover, kind.Servers, kind.Clients, kind.Driver = dir, o.drover, 3, 2, testbed.DriverExec
+	kind.Dir = dir
+	kind.Drover = o.drover
+	kind.Servers = 3
+	kind.Clients = 2
+	kind.Driver = testbed.DriverExec
 	h, err := testbed.New(kind)
 	if err != nil {
 		return 0, errors.Join(err, testbed.RemoveTraces(dir), os.RemoveAll(dir))

@@ -25,7 +25,8 @@ func startForward(n *testbed.Node) (addr string, pid int, err error) {
 	}
 	defer r.Close()
 	cmd := exec.Command("/proc/self/exe", forwardArg, fmt.Sprintf("/proc/%d/ns/net", os.Getppid()), n.HostPort())
-	cmd.ExtraFiles, cmd.SysProcAttr = []*os.File{w}, &syscall.SysProcAttr{Setsid: true}
+	cmd.ExtraFiles = []*os.File{w}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	err = errors.Join(cmd.Start(), w.Close())
 	if err != nil {
 		return "", 0, err

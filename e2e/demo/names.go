@@ -111,7 +111,8 @@ func (s *story) callWithout(ctx context.Context, victim *testbed.Node) *callers 
 			for pause.For(ctx, 20*time.Millisecond) == nil {
 				if _, err := askByName(ctx, client); err == nil {
 					w.answered++
-					w.longest, last = max(w.longest, time.Since(last)), time.Now()
+					w.longest = max(w.longest, time.Since(last))
+					last = time.Now()
 				}
 			}
 			w.longest = max(w.longest, time.Since(last))
@@ -128,7 +129,8 @@ func (s *story) tellCalls(c *callers) error {
 	close(c.results)
 	var sum waits
 	for w := range c.results {
-		sum.answered, sum.longest = sum.answered+w.answered, max(sum.longest, w.longest)
+		sum.answered = sum.answered + w.answered
+		sum.longest = max(sum.longest, w.longest)
 	}
 	if sum.answered > 0 {
 		s.say("Meanwhile the others asked for them by name: %d answers, never more than %.1f s apart.", sum.answered,

@@ -22,19 +22,30 @@ const (
 
 func cutDrills() []drill {
 	base := drill{each: 29 * time.Second, counts: []string{countMoved, countDoubled, countOrphans}, prepare: spread}
-	three, five, clients := base, base, base
+	three := base
+	five := base
+	clients := base
 	// Servers are cut off: whoever is left has no majority.
-	three.name, three.driver, three.servers, three.lane = "cut-2-of-3", testbed.DriverContainerd, 3, 3
+	three.name = "cut-2-of-3"
+	three.driver = testbed.DriverContainerd
+	three.servers = 3
+	three.lane = 3
 	three.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
 		return cut(ctx, r, i, r.bed.Nodes[i%3])
 	}
-	five.name, five.driver, five.servers, five.lane = "cut-4-of-5", testbed.DriverExec, 5, 4
+	five.name = "cut-4-of-5"
+	five.driver = testbed.DriverExec
+	five.servers = 5
+	five.lane = 4
 	five.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
 		return cut(ctx, r, i, r.bed.Nodes[i%5])
 	}
 	// The leader stays, and sees almost everybody gone: here only the eviction guard keeps the work where it is.
-	clients.name, clients.driver = "cut-4-of-5-clients", testbed.DriverExec
-	clients.servers, clients.clients, clients.lane = 1, 4, 5
+	clients.name = "cut-4-of-5-clients"
+	clients.driver = testbed.DriverExec
+	clients.servers = 1
+	clients.clients = 4
+	clients.lane = 5
 	clients.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
 		return cut(ctx, r, i, r.bed.Nodes[0])
 	}

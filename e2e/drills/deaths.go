@@ -19,7 +19,10 @@ func deathDrills() []drill {
 		counts: []string{countOrphans, countDoubled}, prepare: spread,
 	}
 	any, lead := base, base
-	any.name, any.boundP50, any.bound, any.each = "machine-death", 10*time.Second, 30*time.Second, 10*time.Second
+	any.name = "machine-death"
+	any.boundP50 = 10 * time.Second
+	any.bound = 30 * time.Second
+	any.each = 10 * time.Second
 	any.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
 		leader, err := r.bed.Leader(ctx)
 		if err != nil {
@@ -31,7 +34,9 @@ func deathDrills() []drill {
 		}
 		return die(ctx, r, victim)
 	}
-	lead.name, lead.bound, lead.each = "leader-machine-death", 20*time.Second, 10*time.Second
+	lead.name = "leader-machine-death"
+	lead.bound = 20 * time.Second
+	lead.each = 10 * time.Second
 	lead.run = func(ctx context.Context, r *rig, i int) (time.Duration, error) {
 		leader, err := r.leadWith(ctx, r.bed.Nodes[i%r.drill.servers])
 		if err != nil {

@@ -111,7 +111,9 @@ func inLanes(o options, chosen []drill) error {
 			args := append([]string{"--alone", "--drover", o.drover, "--hello", o.hello, "--runs", strconv.Itoa(o.runs),
 				"--keep-logs=" + strconv.FormatBool(o.keepLogs)}, names...)
 			cmd := exec.Command("/proc/self/exe", args...)
-			cmd.Args[0], cmd.Stdout, cmd.Stderr = os.Args[0], os.Stdout, os.Stderr
+			cmd.Args[0] = os.Args[0]
+			cmd.Stdout = os.Stdout
+			cmd.Stderr = os.Stderr
 			cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 			if err := cmd.Run(); err != nil {
 				mu.Lock()

@@ -50,7 +50,8 @@ func (r *rig) compose(allocs []api.AllocListItem) *picture {
 	}
 	for _, x := range live(allocs) {
 		p.live[x.ID] = x
-		if slots[x.Name]++; slots[x.Name] > 1 {
+		slots[x.Name]++
+		if slots[x.Name] > 1 {
 			p.doubled++
 		}
 	}
@@ -63,7 +64,8 @@ func (r *rig) compose(allocs []api.AllocListItem) *picture {
 				p.orphans++
 				continue
 			}
-			if running[id]++; running[id] > 1 {
+			running[id]++
+			if running[id] > 1 {
 				p.doubled++
 			}
 		}

@@ -89,7 +89,8 @@ func (r *rig) register(ctx context.Context, text string) error {
 
 // jobFile is a job of allocations of hello.
 func (r *rig) jobFile(id string, w work) (string, error) {
-	driver, config := "exec", fmt.Sprintf("command = %q", r.hello)
+	driver := "exec"
+	config := fmt.Sprintf("command = %q", r.hello)
 	if r.drill.driver == testbed.DriverContainerd {
 		tar := filepath.Join(r.dir, "hello.tar")
 		if _, err := os.Stat(tar); errors.Is(err, os.ErrNotExist) {

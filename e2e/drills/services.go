@@ -34,11 +34,19 @@ const (
 func serviceDrills() []drill {
 	base := drill{driver: testbed.DriverContainerd, lane: 6, prepare: serve}
 	silence, edge := base, base
-	silence.name, silence.servers, silence.clients = "all-servers-dead", 3, 3
-	silence.each, silence.once, silence.bound = withoutServers+time.Minute, true, 30*time.Second
+	silence.name = "all-servers-dead"
+	silence.servers = 3
+	silence.clients = 3
+	silence.each = withoutServers + time.Minute
+	silence.once = true
+	silence.bound = 30 * time.Second
 	silence.minAcked, silence.run = 5_000, leaveAlone
-	edge.name, edge.servers, edge.clients = "edge-kill", 1, 1
-	edge.each, edge.bound, edge.run = 4*time.Second, 5*time.Second, killEdge
+	edge.name = "edge-kill"
+	edge.servers = 1
+	edge.clients = 1
+	edge.each = 4 * time.Second
+	edge.bound = 5 * time.Second
+	edge.run = killEdge
 	edge.minAcked = 300
 	return []drill{silence, edge}
 }
@@ -154,14 +162,16 @@ func (r *rig) whileAsking(ctx context.Context, nodes []*testbed.Node, do func(co
 	err := do(asking)
 	stop()
 	all.Wait()
-	r.tally.acked, r.tally.lost = r.tally.acked+acked, r.tally.lost+lost
+	r.tally.acked = r.tally.acked + acked
+	r.tally.lost = r.tally.lost + lost
 	return err
 }
 
 // leaveAlone kills every server's agent for a while, in which no node may lose anything, and then a node. Measured is
 // how long others are still led there.
 func leaveAlone(ctx context.Context, r *rig, _ int) (time.Duration, error) {
-	servers, clients := r.bed.Nodes[:r.drill.servers], r.bed.Nodes[r.drill.servers:]
+	servers := r.bed.Nodes[:r.drill.servers]
+	clients := r.bed.Nodes[r.drill.servers:]
 	if err := r.whileAsking(ctx, clients, func(ctx context.Context) error {
 		for _, n := range servers {
 			if err := n.KillAgent(ctx); err != nil {

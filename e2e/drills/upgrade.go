@@ -23,7 +23,9 @@ func upgradeDrills() []drill {
 		counts: []string{countMoved, countDoubled, countOrphans, countLogLines},
 	}
 	open, serving := base, base
-	open.name, open.released, open.openCluster = "upgrade", released.Level2, true
+	open.name = "upgrade"
+	open.released = released.Level2
+	open.openCluster = true
 	open.prepare = func(ctx context.Context, r *rig) error {
 		if err := prepareWrites(ctx, r); err != nil {
 			return err
@@ -37,8 +39,12 @@ func upgradeDrills() []drill {
 		}
 		return upgraded(ctx, r)
 	}
-	serving.name, serving.released, serving.each = "upgrade-secure", released.Level3, 10*time.Second
-	serving.prepare, serving.run, serving.finish = prepareServing, upgradeServing, upgradedServing
+	serving.name = "upgrade-secure"
+	serving.released = released.Level3
+	serving.each = 10 * time.Second
+	serving.prepare = prepareServing
+	serving.run = upgradeServing
+	serving.finish = upgradedServing
 	return []drill{open, serving}
 }
 

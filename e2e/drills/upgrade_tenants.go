@@ -58,7 +58,8 @@ func (r *rig) tenantNode() *testbed.Node { return r.bed.Nodes[r.drill.servers] }
 
 // prepareTenants starts the tenants' jobs on released agents, and writes a file to each of their volumes.
 func prepareTenants(ctx context.Context, r *rig) error {
-	program, tar := filepath.Join(r.dir, tenantProgram), filepath.Join(r.dir, "tenant.tar")
+	program := filepath.Join(r.dir, tenantProgram)
+	tar := filepath.Join(r.dir, "tenant.tar")
 	if err := os.Symlink(r.hello, program); err != nil {
 		return err
 	}

@@ -20,7 +20,8 @@ func wipedDrills() []drill {
 	}
 	// The embedded daemon keeps its images and snapshots in the data directory: they go too.
 	containers := processes
-	containers.name, containers.driver = "node-wiped-containerd", testbed.DriverContainerd
+	containers.name = "node-wiped-containerd"
+	containers.driver = testbed.DriverContainerd
 	return []drill{processes, containers}
 }
 

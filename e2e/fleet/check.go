@@ -35,7 +35,8 @@ func Check(ctx context.Context, servers Servers, views []*api.StateView, wanted 
 	if err != nil {
 		return v, err
 	}
-	live, held := map[slot]int{}, map[string]state.AllocResources{}
+	live := map[slot]int{}
+	held := map[string]state.AllocResources{}
 	err = Pages(func(q api.QueryOptions) ([]api.AllocListItem, api.QueryMeta, error) {
 		return leader.API.Allocations(ctx, q)
 	}, func(a api.AllocListItem) {

@@ -14,7 +14,9 @@ import (
 // are valid and mixed.
 func TestPlanHasRoom(t *testing.T) {
 	for _, p := range []Plan{{Nodes: 100, Copies: 2000}, {Nodes: 5000, Copies: 1_000_000}, {Nodes: 20, Copies: 7}} {
-		room, sizes, ids := [2]int{}, map[int]bool{}, map[string]bool{}
+		room := [2]int{}
+		sizes := map[int]bool{}
+		ids := map[string]bool{}
 		for i := range p.Nodes {
 			n := p.Node(i)
 			if err := n.Validate(); err != nil {
@@ -48,7 +50,8 @@ func TestJobsAreValid(t *testing.T) {
 			}
 		}
 	}
-	even, odd := Job("x", "constraint", 0, 1).Constraints[0].RTarget, Job("x", "constraint", 1,
+	even := Job("x", "constraint", 0, 1).Constraints[0].RTarget
+	odd := Job("x", "constraint", 1,
 		1).Constraints[0].RTarget
 	if len(strings.Split(even, ",")) != Racks/2 || strings.Contains(odd, "r00") || !strings.Contains(even, "r00") {
 		t.Errorf("halves of the racks: %s and %s", even, odd)
@@ -124,7 +127,8 @@ func TestVerdictComparesServers(t *testing.T) {
 // for too, and what has ended holds nothing.
 func TestVerdictCounts(t *testing.T) {
 	var v Verdict
-	live, held := map[slot]int{}, map[string]state.AllocResources{}
+	live := map[slot]int{}
+	held := map[string]state.AllocResources{}
 	item := func(job string, index int, status, desired string) api.AllocListItem {
 		return api.AllocListItem{JobID: job, Index: index, NodeID: "n", ClientStatus: status, DesiredStatus: desired,
 			Resources: state.AllocResources{CPU: 1}}

@@ -63,12 +63,15 @@ func (f *follower) run(ctx context.Context, knows api.NetworkRequest) {
 
 func (f *follower) ask(ctx context.Context) error {
 	period := f.node.Period()
-	f.knows.ClusterID, f.knows.Wait = f.node.ClusterID(), api.RenewIn(f.knows.NodeID, period, time.Now())
+	f.knows.ClusterID = f.node.ClusterID()
+	f.knows.Wait = api.RenewIn(f.knows.NodeID, period, time.Now())
 	limit := api.PollLimit(f.knows.Wait, period)
 	return f.peers.EachOf(ctx, f.order, limit, func(ctx context.Context, c *api.Client) error {
 		u, err := c.NodeNetwork(ctx, &f.knows)
 		if err == nil && u != nil {
-			f.knows.Since, f.knows.Digest, f.knows.Generation = u.Index, u.Digest, u.Generation
+			f.knows.Since = u.Index
+			f.knows.Digest = u.Digest
+			f.knows.Generation = u.Generation
 			f.told.answers.Add(1)
 		}
 		return err

@@ -72,7 +72,10 @@ func replace(s section, server, dead *machine) *machine {
 // quorumLost destroys the first server and stops the third, which returns with its old log after the recovery.
 func quorumLost(l *lab, s section) {
 	m := l.form(asService, 4)
-	dead, survivor, late, worker := m[0], m[1], m[2], m[3]
+	dead := m[0]
+	survivor := m[1]
+	late := m[2]
+	worker := m[3]
 	w := startWorkload(survivor, worker)
 	survivor.refuses("drover operator recover", "nothing to recover")
 	late.sh("systemctl stop drover")
@@ -120,7 +123,10 @@ func rejoin(s section, server, late *machine) {
 // restoreOnFormerServers: one server's log is damaged, another's is gone, and the third machine is destroyed.
 func restoreOnFormerServers(l *lab, s section) {
 	m := l.form(asService, 4)
-	other, first, dead, worker := m[0], m[1], m[2], m[3]
+	other := m[0]
+	first := m[1]
+	dead := m[2]
+	worker := m[3]
 	w := startWorkload(first, worker)
 	first.backUp()
 	late := joinLate(first)

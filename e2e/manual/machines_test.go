@@ -81,7 +81,8 @@ func removeMachine(l *lab, s section) {
 			worker = l.joinAs("m3")
 			l.healthy(m[0], m[1], m[2], worker)
 		}
-		if m[0].follow(c); strings.Contains(c.code(), "--dry-run") {
+		m[0].follow(c)
+		if strings.Contains(c.code(), "--dry-run") {
 			l.healthy(m[0], m[1], m[2], worker)
 			continue
 		}

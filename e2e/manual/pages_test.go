@@ -34,7 +34,9 @@ func (c command) code() string {
 // parsePage returns the commands of a page's shell blocks.
 func parsePage(page, text string) []command {
 	var all []command
-	at, language, indent := command{page: page}, "", ""
+	at := command{page: page}
+	language := ""
+	indent := ""
 	for i, line := range strings.Split(text, "\n") {
 		before, info, fence := strings.Cut(line, "```")
 		switch fence = fence && strings.TrimSpace(before) == ""; {
@@ -46,7 +48,8 @@ func parsePage(page, text string) []command {
 			}
 			language = ""
 		case language == "" && headingLine.MatchString(line):
-			at.heading, at.block = headingLine.FindStringSubmatch(line)[1], 0
+			at.heading = headingLine.FindStringSubmatch(line)[1]
+			at.block = 0
 		case isShell(language):
 			at.line, at.text = i+1, strings.TrimPrefix(line, indent)
 			all = addLine(all, at)

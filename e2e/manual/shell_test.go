@@ -56,7 +56,8 @@ func (m *machine) output(log string, offset int) string {
 func (m *machine) wait(pid int) (code int, err error) {
 	_, err = waitfor.True(m.lab.t.Context(), patience, 10*time.Millisecond, func(context.Context) error {
 		alive, c, err := m.Status(pid)
-		if code = c; err == nil && alive {
+		code = c
+		if err == nil && alive {
 			err = fmt.Errorf("it is still running")
 		}
 		return err
@@ -128,7 +129,9 @@ func (m *machine) follow(commands ...command) (out string) {
 	l.t.Helper()
 	for _, c := range commands {
 		l.t.Logf("%s:%d: %s# %s", c.page, c.line, m.Name, c.code())
-		want, script, code := outcomeOf(c), l.fill(c.text), 0
+		want := outcomeOf(c)
+		script := l.fill(c.text)
+		code := 0
 		switch {
 		case runsAgent.MatchString(c.code()) && !strings.Contains(c.code(), "--service"):
 			out = m.runAgent(script)
@@ -153,7 +156,8 @@ func (m *machine) follow(commands ...command) (out string) {
 func (m *machine) runAgent(script string) (out string) {
 	m.lab.t.Helper()
 	log := filepath.Base(agentLog)
-	offset, founds := len(m.output(log, 0)), script == "drover up" && !m.isMember()
+	offset := len(m.output(log, 0))
+	founds := script == "drover up" && !m.isMember()
 	m.agent = m.start(log, "exec "+script)
 	m.lab.eventually(script, func() error {
 		out = m.output(log, offset)

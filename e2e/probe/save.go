@@ -33,7 +33,8 @@ func save(duration string) error {
 	for err == nil {
 		select {
 		case s := <-signals:
-			if err = record(s.String()); saved == nil {
+			err = record(s.String())
+			if saved == nil {
 				saved = time.After(d)
 			}
 		case <-saved:

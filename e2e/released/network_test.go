@@ -19,7 +19,8 @@ func TestUpgradeKeepsHostNetwork(t *testing.T) {
 			c.reattach()
 			job := agenttest.Job("box", 1)
 			task := &job.TaskGroups[0].Tasks[0]
-			task.Driver, task.Config = "docker", map[string]any{"image": "app:1"}
+			task.Driver = "docker"
+			task.Config = map[string]any{"image": "app:1"}
 			plan, err := c.server.API.PlanJob(t.Context(), job, api.QueryOptions{})
 			if err != nil || !strings.Contains(strings.Join(plan.Warnings, "\n"), "reachable at the node's address") {
 				t.Errorf("plan of a container: %+v, %v; want a warning", plan, err)

@@ -166,7 +166,8 @@ func TestLevelRises(t *testing.T) {
 		if was.Number != 0 || now.Number == 0 {
 			t.Errorf("node %s has number %d, had %d", n.Name, now.Number, was.Number)
 		}
-		if now.Number, now.ModifyIndex = 0, was.ModifyIndex; !reflect.DeepEqual(now, was) {
+		now.Number, now.ModifyIndex = 0, was.ModifyIndex
+		if !reflect.DeepEqual(now, was) {
 			t.Errorf("node %s: %+v, was %+v", n.Name, now, was)
 		}
 	}

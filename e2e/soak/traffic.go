@@ -36,7 +36,8 @@ func transportIn(namespace, addr string) *http.Transport {
 func (c *cluster) Backends(ctx context.Context, node int, s soak.Service, expected int) (map[string][]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	n, name := c.bed.Nodes[node], fmt.Sprintf("%s.%s.drover.internal.", s.Name, s.Namespace)
+	n := c.bed.Nodes[node]
+	name := fmt.Sprintf("%s.%s.drover.internal.", s.Name, s.Namespace)
 	paths := map[string][]string{"DNS": nil, "load balancer": nil}
 	for path, name := range map[string]string{"DNS": "pods." + name, "load balancer": name} {
 		addrs, err := resolve(ctx, n, name)

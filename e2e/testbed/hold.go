@@ -125,7 +125,9 @@ func (k *keeper) start(q request) reply {
 	}
 	defer closeAll(logFile)
 	cmd := exec.Command(q.Args[0], q.Args[1:]...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = q.Env, logFile, logFile
+	cmd.Env = q.Env
+	cmd.Stdout = logFile
+	cmd.Stderr = logFile
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	k.mu.Lock() // before the child can be reaped
 	defer k.mu.Unlock()

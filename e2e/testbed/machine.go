@@ -81,7 +81,9 @@ func (m *Machine) Boot() error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("%w: boot machine %s: %w", ErrNoNamespaces, m.Name, err)
 	}
-	m.init, m.in, m.out = cmd, in, bufio.NewScanner(out)
+	m.init = cmd
+	m.in = in
+	m.out = bufio.NewScanner(out)
 	if err := m.wire.plug(m, cmd.Process.Pid); err != nil {
 		return fmt.Errorf("plug in machine %s: %w", m.Name, err)
 	}
@@ -153,7 +155,8 @@ func (m *Machine) Run(ctx context.Context, args ...string) (string, error) {
 	var code int
 	_, err = waitfor.True(ctx, time.Minute, 5*time.Millisecond, func(context.Context) error {
 		alive, c, err := m.Status(pid)
-		if code = c; err == nil && alive {
+		code = c
+		if err == nil && alive {
 			err = fmt.Errorf("%s runs on", args[0])
 		}
 		return err

@@ -119,7 +119,8 @@ func readProcess(pid int) (Process, error) {
 		return Process{}, err
 	}
 	text := string(stat)
-	open, end := strings.IndexByte(text, '('), strings.LastIndexByte(text, ')') // the name may hold blanks and brackets
+	open := strings.IndexByte(text, '(')
+	end := strings.LastIndexByte(text, ')') // the name may hold blanks and brackets
 	if open < 0 || end < open {
 		return Process{}, fmt.Errorf("parse /proc/%d/stat", pid)
 	}

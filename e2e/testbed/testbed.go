@@ -277,7 +277,8 @@ func (n *Node) AgentEnd(ctx context.Context, timeout time.Duration) (code int, e
 func (n *Node) end(ctx context.Context, pid int, timeout time.Duration) (code int, err error) {
 	_, err = waitfor.True(ctx, timeout, time.Millisecond, func(context.Context) error {
 		alive, c, err := n.Status(pid)
-		if code = c; err == nil && alive {
+		code = c
+		if err == nil && alive {
 			err = fmt.Errorf("process %d of %s is still there", pid, n.Name)
 		}
 		return err

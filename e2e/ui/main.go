@@ -80,13 +80,17 @@ func (c *cluster) create(names []string) error {
 	}
 	for i, name := range names {
 		cfg := config.Default()
-		cfg.Name, cfg.DataDir, cfg.LogLevel, cfg.BindAddr = name, filepath.Join(c.dir, name), "error", "127.0.0.1"
+		cfg.Name = name
+		cfg.DataDir = filepath.Join(c.dir, name)
+		cfg.LogLevel = "error"
+		cfg.BindAddr = "127.0.0.1"
 		cfg.Ports = config.Ports{HTTP: ports[3*i], RPC: ports[3*i+1], Serf: ports[3*i+2]}
 		cfg.Client.Enabled = true
 		cfg.Server.RetryInterval = time.Second
 		cfg.Server.RaftTimeout = time.Second // browsers and tests share the processors
 		if c.open {
-			cfg.Server.Enabled, cfg.Server.BootstrapExpect = true, len(names)
+			cfg.Server.Enabled = true
+			cfg.Server.BootstrapExpect = len(names)
 			cfg.Server.RetryJoin = []string{fmt.Sprintf("127.0.0.1:%d", ports[2])}
 		}
 		a := &one{name: name, cfg: cfg, machine: fake.NewMachine(), how: how}
@@ -124,7 +128,8 @@ func (c *cluster) createCredentials(first *one) (how *agent.Membership, err erro
 		if err != nil {
 			return err
 		}
-		c.token, how = t.SecretID, &agent.Membership{Token: i.Token, Servers: []string{i.Server}}
+		c.token = t.SecretID
+		how = &agent.Membership{Token: i.Token, Servers: []string{i.Server}}
 		return nil
 	})
 	return how, err

@@ -38,7 +38,9 @@ func New(c *state.ServiceCheck) *Tracker {
 
 // Restore resumes from a status that was recorded earlier in the same run.
 func (t *Tracker) Restore(status, output string) {
-	t.status, t.found, t.output = status, status, output
+	t.status = status
+	t.found = status
+	t.output = output
 	t.decided = status != state.CheckPending
 	t.responded = t.decided
 	t.passed = status == state.CheckPassing || status == state.CheckWarning

@@ -33,7 +33,9 @@ func TestStatus(t *testing.T) {
 	} {
 		c := test.check
 		c.Interval = 10 * time.Second
-		s, got, age := New(&c), "", 5*time.Second
+		s := New(&c)
+		got := ""
+		age := 5 * time.Second
 		for _, r := range test.results {
 			status := map[rune]string{'p': state.CheckPassing, 'w': state.CheckWarning, 'c': state.CheckCritical}[r]
 			restart := s.Observe(status, "", age)
@@ -72,7 +74,10 @@ func TestHold(t *testing.T) {
 		"warnings are better than failures":     {"pwpwpwpw", "pwpw", 4},
 	} {
 		c := state.ServiceCheck{Interval: time.Second}
-		s, got, said, age := New(&c), "", 0, 5*time.Second
+		s := New(&c)
+		got := ""
+		said := 0
+		age := 5 * time.Second
 		for _, r := range strings.ReplaceAll(test.results, "+", strings.Repeat("p", 10)) {
 			was, held := s.status, s.held
 			s.Observe(map[rune]string{'p': state.CheckPassing, 'w': state.CheckWarning,
@@ -120,7 +125,8 @@ func TestStartup(t *testing.T) {
 func TestRestore(t *testing.T) {
 	s := New(&state.ServiceCheck{Interval: time.Minute})
 	s.Restore(state.CheckPassing, "")
-	if s.Observe(state.CheckCritical, "refused", 0); s.Status() != state.CheckCritical {
+	s.Observe(state.CheckCritical, "refused", 0)
+	if s.Status() != state.CheckCritical {
 		t.Errorf("status %s, want critical", s.Status())
 	}
 }

@@ -62,7 +62,8 @@ func TestParse(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	ca := must(trust.NewAuthority())
-	server, worker := leaf(ca, "10.0.0.1", trust.ServerName), leaf(ca, "10.0.0.4", "w")
+	server := leaf(ca, "10.0.0.1", trust.ServerName)
+	worker := leaf(ca, "10.0.0.4", "w")
 	for _, c := range []struct {
 		name, serverName, addr string
 		leaf                   []byte
@@ -89,11 +90,14 @@ func TestNames(t *testing.T) {
 // with OpenSSL, which curl uses.
 func TestRotations(t *testing.T) {
 	first := must(trust.NewAuthority())
-	ca, links, roots := first, [][]byte{}, [][]byte{first.Certificate}
+	ca := first
+	links := [][]byte{}
+	roots := [][]byte{first.Certificate}
 	for n := 1; n <= 16; n++ {
 		next := must(trust.NewAuthority())
 		links = append([][]byte{must(ca.Vouch(next.Certificate))}, links...)
-		ca, roots = next, append([][]byte{next.Certificate}, roots...)
+		ca = next
+		roots = append([][]byte{next.Certificate}, roots...)
 		chain := append(parsed(leaf(ca, "m1")), append(parsed(links...), parsed(roots...)...)...)
 		for root, want := range map[*trust.Authority]bool{first: true, ca: false} {
 			outdated := false

@@ -93,7 +93,8 @@ func TestEachSlotOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		from, to := changes[which].Add(-5*time.Hour), changes[which].Add(5*time.Hour)
+		from := changes[which].Add(-5 * time.Hour)
+		to := changes[which].Add(5 * time.Hour)
 		want := walk(s, from, to)
 		var got []time.Time
 		for at := s.Next(from); !at.After(to); at = s.Next(at) {

@@ -85,7 +85,8 @@ func TestOnlySafeRequestsAreRepeated(t *testing.T) {
 		_, err := c.Exec(t.Context(), api.ExecRequest{AllocID: "a", Command: []string{"rm"}}, api.ExecIO{})
 		return err
 	}
-	noLeader, unknown := refuse(api.CodeNoLeader), refuse(api.CodeUnknownOutcome)
+	noLeader := refuse(api.CodeNoLeader)
+	unknown := refuse(api.CodeUnknownOutcome)
 	for name, c := range map[string]struct {
 		call          func(*api.Client) error
 		first, second func(http.ResponseWriter)
@@ -100,7 +101,8 @@ func TestOnlySafeRequestsAreRepeated(t *testing.T) {
 		"revoke, outcome unknown": {revoke, unknown, nil, true, nil},
 		"revoke, then no leader":  {revoke, unknown, noLeader, true, api.ErrUnknownOutcome},
 	} {
-		a, b := newServer(t, "c", c.first), newServer(t, "c", c.second)
+		a := newServer(t, "c", c.first)
+		b := newServer(t, "c", c.second)
 		if err := c.call(client(t, Config{Given: []string{a.URL, b.URL}})); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
@@ -111,7 +113,9 @@ func TestOnlySafeRequestsAreRepeated(t *testing.T) {
 }
 
 func TestLearnedAddressOfAnotherCluster(t *testing.T) {
-	dead, foreign, own := newServer(t, "c", nil), newServer(t, "other", nil), newServer(t, "c", nil)
+	dead := newServer(t, "c", nil)
+	foreign := newServer(t, "other", nil)
+	own := newServer(t, "c", nil)
 	dead.Close()
 	c := client(t, Config{Given: []string{dead.URL}, Learned: []string{foreign.URL, own.URL}, ClusterID: "c"})
 	if _, err := c.Keys(t.Context()); err != nil || len(foreign.seen()) > 0 || len(own.seen()) != 1 {
@@ -135,7 +139,8 @@ func TestShortDeadlinesReachTheNextServer(t *testing.T) {
 	for range 100 {
 		ctx, cancel := context.WithTimeout(t.Context(), headStart/2)
 		_, err = c.Keys(ctx)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return
 		}
 	}

@@ -47,7 +47,8 @@ func (p policy) allowsAnother(failed attempt) bool {
 
 // matches reports whether a path fits a pattern of http.ServeMux.
 func matches(pattern, path string) bool {
-	want, have := strings.Split(pattern, "/"), strings.Split(path, "/")
+	want := strings.Split(pattern, "/")
+	have := strings.Split(path, "/")
 	for i, segment := range want {
 		switch {
 		case i >= len(have):

@@ -68,7 +68,8 @@ func (t *Transport) server(ctx context.Context, avoid []string) (string, error) 
 		return "", context.Cause(ctx)
 	}
 	t.mu.Lock()
-	addr, fresh := t.current, time.Since(t.heard) < freshFor && time.Since(t.probed) < relearnEvery
+	addr := t.current
+	fresh := time.Since(t.heard) < freshFor && time.Since(t.probed) < relearnEvery
 	t.mu.Unlock()
 	if fresh && !slices.Contains(avoid, addr) {
 		<-t.selecting
@@ -79,7 +80,8 @@ func (t *Transport) server(ctx context.Context, avoid []string) (string, error) 
 	t.selection.Go(func() {
 		defer func() { <-t.selecting }()
 		best, err := t.race(t.candidates(avoid))
-		if best.err = err; err == nil {
+		best.err = err
+		if err == nil {
 			t.use(best)
 		}
 		done <- best
@@ -113,12 +115,16 @@ func (t *Transport) candidates(avoid []string) []string {
 // use selects a server.
 func (t *Transport) use(r report) {
 	t.mu.Lock()
-	t.current, t.heard, t.probed, t.healthy = r.addr, time.Now(), time.Now(), r.healthy
+	t.current = r.addr
+	t.heard = time.Now()
+	t.probed = time.Now()
+	t.healthy = r.healthy
 	if !r.healthy {
 		r.info = nil
 	}
 	if r.info != nil && t.cfg.Learn {
-		t.cfg.Learned, t.cfg.ClusterID = Usable(r.addr, r.info.Addresses), r.info.ClusterID
+		t.cfg.Learned = Usable(r.addr, r.info.Addresses)
+		t.cfg.ClusterID = r.info.ClusterID
 	}
 	t.mu.Unlock()
 	if t.cfg.Selected != nil {
@@ -176,7 +182,8 @@ func (t *Transport) race(addrs []string) (report, error) {
 				return r, nil
 			}
 			if r.err == nil && (fallback == nil || r.agent && !fallback.agent) {
-				fallback, grace = &r, time.After(leaderGrace+time.Duration(len(addrs)-started)*headStart)
+				fallback = &r
+				grace = time.After(leaderGrace + time.Duration(len(addrs)-started)*headStart)
 			}
 			failures[slices.Index(addrs, r.addr)] = Failure{r.addr, r.err}
 			finished++
@@ -212,7 +219,8 @@ func (t *Transport) probe(parent context.Context, addr string, timeout time.Dura
 	if err == nil && header.Get(api.HeaderError) == api.CodeNoRoute { // an older version
 		header, ok, err = t.get(ctx, addr+"/v1/status/leader", new(string))
 	}
-	if r.err = err; err == nil {
+	r.err = err
+	if err == nil {
 		r.err = t.checkCluster(addr, r.info)
 	}
 	ms, _ := strconv.Atoi(header.Get(api.HeaderLastContact)) // 0 on the leader

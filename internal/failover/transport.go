@@ -77,11 +77,13 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 			break
 		}
 		next := t.send(req, addr, p, len(failed) > 0)
-		if last = last.then(next); next.succeeded() || req.Context().Err() != nil {
+		last = last.then(next)
+		if next.succeeded() || req.Context().Err() != nil {
 			break
 		}
 		t.suspect(addr)
-		if failed = append(failed, addr); !p.allowsAnother(next) {
+		failed = append(failed, addr)
+		if !p.allowsAnother(next) {
 			break
 		}
 	}
@@ -148,7 +150,9 @@ func (t *Transport) send(req *http.Request, addr string, p policy, again bool) a
 	var sent atomic.Bool
 	ctx, cancel := context.WithCancelCause(req.Context())
 	out := req.Clone(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}))
-	out.URL.Scheme, out.URL.Host, out.Host = to.Scheme, to.Host, ""
+	out.URL.Scheme = to.Scheme
+	out.URL.Host = to.Host
+	out.Host = ""
 	if again && req.GetBody != nil {
 		if out.Body, err = req.GetBody(); err != nil {
 			cancel(err)

@@ -61,7 +61,8 @@ func (w *watch) abandon(ctx context.Context) bool {
 	}
 	why := "stopped responding"
 	if own.err == nil {
-		if why = "has lost the leader"; !w.t.probe(ctx, other, stalledProbe).healthy {
+		why = "has lost the leader"
+		if !w.t.probe(ctx, other, stalledProbe).healthy {
 			return false
 		}
 	}

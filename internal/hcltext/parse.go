@@ -27,7 +27,8 @@ func (f File) Parse(text []byte) (*hclsyntax.Body, hcl.Diagnostics) {
 	tokens, strange := hclsyntax.LexConfig(text, f.Name, hcl.InitialPos)
 	if q := unquote(text, tokens); q.found {
 		again, rest := hclsyntax.ParseConfig(q.text, f.Name, hcl.InitialPos)
-		if diags = rest; !rest.HasErrors() {
+		diags = rest
+		if !rest.HasErrors() {
 			body := again.Body.(*hclsyntax.Body)
 			return body, q.restore(body)
 		}
@@ -72,14 +73,17 @@ func explain(text []byte, d *hcl.Diagnostic) {
 		if unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) {
 			d.Detail = fmt.Sprintf("%U looks like a space or like nothing, and is neither. Type a plain space.", r)
 		} else if r == '$' {
-			d.Summary, d.Detail = "There is a ${ within another one", "Write the name as a whole."
+			d.Summary = "There is a ${ within another one"
+			d.Detail = "Write the name as a whole."
 		}
 	case "Invalid string literal":
 		if strings.HasPrefix(d.Detail, "Template sequences are not allowed") {
-			d.Summary, d.Detail = "A label is plain text", `To have a value in the name of a job, write id = "…" in it.`
+			d.Summary = "A label is plain text"
+			d.Detail = `To have a value in the name of a job, write id = "…" in it.`
 		}
 	case "Invalid single-argument block definition":
-		d.Summary, d.Detail = "The block does not end on this line", "Begin a new line after its opening brace."
+		d.Summary = "The block does not end on this line"
+		d.Detail = "Begin a new line after its opening brace."
 	case "Invalid multi-line string":
 		if bytes.HasSuffix(text[:min(at.Start.Byte, len(text))], []byte(`\"`)) {
 			d.Summary = "The string has no end"
@@ -138,7 +142,8 @@ func badHeredoc(text []byte, tokens hclsyntax.Tokens) *hcl.Diagnostic {
 			mark = []byte("EOT")
 		}
 		at := hcl.RangeBetween(a.Range, b.Range)
-		at.End.Byte, at.End.Column = at.End.Byte+len(rest), at.End.Column+len([]rune(string(rest)))
+		at.End.Byte = at.End.Byte + len(rest)
+		at.End.Column = at.End.Column + len([]rune(string(rest)))
 		d := &hcl.Diagnostic{Severity: hcl.DiagError, Subject: &at, Summary: "This does not begin a heredoc",
 			Detail: fmt.Sprintf("Write <<%s at the end of the line, with nothing between or behind.", mark)}
 		if bytes.Equal(bytes.TrimSpace(bytes.TrimPrefix(rest, []byte("-"))), mark) {

@@ -79,7 +79,8 @@ func (q *unquoted) put(place []byte, name string) {
 	bare := name
 	for !hclsyntax.ValidIdentifier(bare) || q.names[bare] != "" && bare != name {
 		digits := strconv.FormatInt(q.next, 36)
-		if q.next++; 1+len(digits) > len(place) {
+		q.next++
+		if 1+len(digits) > len(place) {
 			return
 		}
 		bare = "_" + strings.Repeat("0", len(place)-1-len(digits)) + digits

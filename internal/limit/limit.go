@@ -31,7 +31,8 @@ func (c *Counter[K]) Acquire(key K, most int) bool {
 func (c *Counter[K]) Release(key K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.inUse[key]--; c.inUse[key] <= 0 {
+	c.inUse[key]--
+	if c.inUse[key] <= 0 {
 		delete(c.inUse, key)
 	}
 }
@@ -63,7 +64,8 @@ func (q *Queue[K]) Acquire(ctx context.Context, key K, most int) (release func()
 	leave := func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		if s.users--; s.users == 0 {
+		s.users--
+		if s.users == 0 {
 			delete(q.keys, key)
 		}
 	}

@@ -33,7 +33,8 @@ func (l *Log) Write(log hclog.Logger, level hclog.Level, msg string, args ...any
 		return
 	}
 	if l.dropped > 0 {
-		args, l.dropped = append(args, "dropped_entries", l.dropped), 0
+		args = append(args, "dropped_entries", l.dropped)
+		l.dropped = 0
 	}
 	l.mu.Unlock()
 	log.Log(level, msg, args...)

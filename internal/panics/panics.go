@@ -123,7 +123,8 @@ func (r *Recorder) Record(handler string, value any, args ...any) {
 	}
 	r.mu.Lock()
 	r.counts[handler]++
-	count, due := r.counts[handler], time.Since(r.logged[handler]) >= logInterval
+	count := r.counts[handler]
+	due := time.Since(r.logged[handler]) >= logInterval
 	if due {
 		r.logged[handler] = time.Now()
 	}

@@ -80,7 +80,8 @@ func (r *ruleset) evaluate(input string, ports []Port, s Spec, iface string) blo
 		for _, p.src = range sources {
 			switch passes, in := r.passes(input, p); {
 			case passes == no:
-				b.blocked, b.droppedIn = appendNew(b.blocked, port), appendNew(b.droppedIn, in)
+				b.blocked = appendNew(b.blocked, port)
+				b.droppedIn = appendNew(b.droppedIn, in)
 				b.from = appendNew(b.from, p.src)
 			case passes == maybe && r.leftToOperator(port):
 				b.uncertain = appendNew(b.uncertain, port)

@@ -31,14 +31,17 @@ func readFirewall(ctx context.Context, addr netip.Addr) Firewall {
 		return Firewall{err: errors.New("only root can read the rules")}
 	}
 	add := func(r *ruleset, err error) {
-		if f.err = errors.Join(f.err, err); err == nil {
+		f.err = errors.Join(f.err, err)
+		if err == nil {
 			f.rulesets = append(f.rulesets, r)
 		}
 	}
 	f.err = err
-	iptables, legacyTables := "iptables", "/proc/net/ip_tables_names"
+	iptables := "iptables"
+	legacyTables := "/proc/net/ip_tables_names"
 	if addr.Is6() {
-		iptables, legacyTables = "ip6tables", "/proc/net/ip6_tables_names"
+		iptables = "ip6tables"
+		legacyTables = "/proc/net/ip6_tables_names"
 	}
 	for _, t := range tables {
 		if t.ofIptables { // nft does not show the arguments of its extensions
@@ -74,7 +77,9 @@ func inputTables(ipv6 bool) (tables []inputTable, err error) {
 	}
 	places, err := conn.Chains()
 	for _, p := range places {
-		family, name, c := families[int(p.Table.Family)], p.Table.Name, p.Chain
+		family := families[int(p.Table.Family)]
+		name := p.Table.Name
+		c := p.Chain
 		if family != "" && name != "drover" && c.Kind == "filter" && c.Hook == unix.NF_INET_LOCAL_IN {
 			tables = appendNew(tables, inputTable{family, name, family != "inet" && name+" "+c.Name == "filter INPUT"})
 		}

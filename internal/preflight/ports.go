@@ -166,7 +166,8 @@ func checkBusyPort(b BusyPort) api.Finding {
 	}
 	f := finding(NamePorts, api.FindingFailed, "port %s (%s) is already in use by %s", b.Port, b.Purpose, holder)
 	if b.forPods() {
-		f.Status, f.Message = api.FindingWarning, f.Message+", so the pod network cannot use it"
+		f.Status = api.FindingWarning
+		f.Message = f.Message + ", so the pod network cannot use it"
 		return withFix(f, "Stop that program or move it to another port.", commands...)
 	}
 	return withFix(f, "Stop that program, or choose another port with "+b.setting+".", commands...)

@@ -79,7 +79,8 @@ func groupProbes(probes []api.PortProbe, status string) []*probeGroup {
 			return g.To == p.To && g.Detail == p.Detail && g.Purpose == p.Purpose && g.Protocol == p.Protocol
 		})
 		if i < 0 {
-			i, byPort = len(byPort), append(byPort, &probeGroup{PortProbe: p})
+			i = len(byPort)
+			byPort = append(byPort, &probeGroup{PortProbe: p})
 		}
 		byPort[i].from = appendNew(byPort[i].from, p.From)
 	}
@@ -88,10 +89,13 @@ func groupProbes(probes []api.PortProbe, status string) []*probeGroup {
 			return x.To == g.To && slices.Equal(x.from, g.from) && (x.Detail == g.Detail || silent(x) && silent(g))
 		})
 		if i < 0 {
-			i, out, g.apiOnly = len(out), append(out, g), true
+			i = len(out)
+			out = append(out, g)
+			g.apiOnly = true
 		}
 		x := out[i]
-		x.ports, x.allow = append(x.ports, describePort(g.PortProbe)), append(x.allow, portOf(g.PortProbe))
+		x.ports = append(x.ports, describePort(g.PortProbe))
+		x.allow = append(x.allow, portOf(g.PortProbe))
 		x.apiOnly = x.apiOnly && g.Purpose == api.PurposeAPI
 	}
 	return out
@@ -122,7 +126,8 @@ func CheckProbes(probes []api.PortProbe) []api.Finding {
 			passed, ports = passed+1, appendNew(ports, portOf(p))
 		}
 	}
-	if slices.Sort(ports); passed == len(probes) && passed > 0 {
+	slices.Sort(ports)
+	if passed == len(probes) && passed > 0 {
 		out = append(out, finding(NameReachability, api.FindingOK, "all %d probes succeeded, on %s", passed,
 			List(ports)))
 	}

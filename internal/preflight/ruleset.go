@@ -101,7 +101,8 @@ func (r *ruleset) walk(name string, p packet, seen map[string]outcome) outcome {
 			continue
 		}
 		result, continues := r.apply(name, x, p, seen)
-		o.accepted, o.returned = o.accepted || result.accepted, o.returned || result.returned
+		o.accepted = o.accepted || result.accepted
+		o.returned = o.returned || result.returned
 		o.droppedIn = cmp.Or(o.droppedIn, result.droppedIn)
 		if matched == yes && !continues {
 			reachesEnd = false

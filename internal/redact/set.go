@@ -60,8 +60,12 @@ func (s *Set) Restore(texts []string) (grown bool) {
 	}
 	for _, text := range texts {
 		if !s.known[text] {
-			s.known[text], s.texts, s.size = true, append(s.texts, text), s.size+overhead+len(text)
-			s.starts, s.ends, grown = nil, nil, true
+			s.known[text] = true
+			s.texts = append(s.texts, text)
+			s.size = s.size + overhead + len(text)
+			s.starts = nil
+			s.ends = nil
+			grown = true
 		}
 	}
 	for s.size > maxBytes {
@@ -82,7 +86,8 @@ func (s *Set) Hide(text string) string {
 		text = strings.ToValidUTF8(text[:maxText], "")
 	}
 	// A truncated text may be marked with an ellipsis, at its start or at its end.
-	from, to := len(text)-len(strings.TrimLeft(text, "… \n")), len(strings.TrimRight(text, "… \n"))
+	from := len(text) - len(strings.TrimLeft(text, "… \n"))
+	to := len(strings.TrimRight(text, "… \n"))
 	if from >= to {
 		return text
 	}
@@ -109,7 +114,8 @@ func (s *Set) indexes() (starts, ends index) {
 	if s.starts == nil {
 		for _, text := range s.texts {
 			folded := fold(text)
-			s.starts, s.ends = append(s.starts, folded), append(s.ends, reverse(folded))
+			s.starts = append(s.starts, folded)
+			s.ends = append(s.ends, reverse(folded))
 		}
 		slices.Sort(s.starts)
 		slices.Sort(s.ends)

@@ -84,7 +84,8 @@ func Host(written string) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("%q is not a host name: %w", written, err)
 		}
-		if name = ascii; stars > 0 {
+		name = ascii
+		if stars > 0 {
 			name = "**"[:stars] + "." + ascii
 		}
 	}

@@ -43,7 +43,8 @@ func Parse(text string) (*Rule, error) {
 		return nil, fmt.Errorf("the rule has more than %d braces", maxBraces)
 	}
 	p := &parser{text: text, room: maxProgram}
-	if p.skip(); p.at == len(text) {
+	p.skip()
+	if p.at == len(text) {
 		return nil, errors.New("the rule is empty: write Host(`www.example.com`), for example")
 	}
 	root, err := p.either()
@@ -111,7 +112,8 @@ func (p *parser) chain(operator string, part func() (*node, error)) (*node, erro
 		if err != nil {
 			return nil, err
 		}
-		if n.parts = append(n.parts, next); !p.take(operator) {
+		n.parts = append(n.parts, next)
+		if !p.take(operator) {
 			return n, nil
 		}
 	}
@@ -119,7 +121,8 @@ func (p *parser) chain(operator string, part func() (*node, error)) (*node, erro
 
 // single reads a matcher, or what is in parentheses or turned round.
 func (p *parser) single() (*node, error) {
-	if p.depth++; p.depth > maxDepth {
+	p.depth++
+	if p.depth > maxDepth {
 		return nil, p.wrong("more than %d parentheses in each other", maxDepth)
 	}
 	defer func() { p.depth-- }()
@@ -152,7 +155,8 @@ func (p *parser) matcher() (*node, error) {
 		p.at = start
 		return nil, p.wrong("%w", err)
 	}
-	if p.skip(); !p.take("(") {
+	p.skip()
+	if !p.take("(") {
 		return nil, p.unexpected("(`value`) after " + m.name)
 	}
 	var values []string
@@ -161,7 +165,8 @@ func (p *parser) matcher() (*node, error) {
 		if err != nil {
 			return nil, err
 		}
-		if values = append(values, value); !p.take(",") && !strings.HasPrefix(p.text[p.at:], ")") {
+		values = append(values, value)
+		if !p.take(",") && !strings.HasPrefix(p.text[p.at:], ")") {
 			return nil, p.unexpected(", or )")
 		}
 	}

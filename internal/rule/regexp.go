@@ -33,7 +33,8 @@ func Steps(text string) (int, error) {
 func CanReplace(re *regexp.Regexp, text, replacement string) bool {
 	const maxMatches, maxResult = 256, 256 << 10
 	matches := re.FindAllStringIndex(text, maxMatches+1)
-	size, references := len(text), strings.Count(replacement, "$")
+	size := len(text)
+	references := strings.Count(replacement, "$")
 	for _, m := range matches {
 		size += len(replacement) + references*(m[1]-m[0])
 	}

@@ -21,7 +21,8 @@ func ask(t testing.TB, text string) *http.Request {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if q.URL, q.Host = u, u.Host; u.Scheme == "https" {
+			q.URL, q.Host = u, u.Host
+			if u.Scheme == "https" {
 				q.TLS = &tls.ConnectionState{}
 			}
 		case name == "from":

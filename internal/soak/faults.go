@@ -138,7 +138,11 @@ func rebootNode(_ context.Context, m *model, n *node, _ *rand.Rand) (func() erro
 		return nil, nil
 	}
 	m.log("FAULT power off %s", n.name)
-	m.change(n, func() { n.off, n.killed, n.frozen = true, false, false })
+	m.change(n, func() {
+		n.off = true
+		n.killed = false
+		n.frozen = false
+	})
 	return func() error {
 		m.log("HEAL power on %s", n.name)
 		err := m.cluster.PowerOn(n.index)

@@ -146,7 +146,8 @@ func trafficReachesReady(ctx context.Context, m *model, v *view) error {
 				return fmt.Errorf("service %s on %s: %w", j.id, n.name, err)
 			}
 			for path, got := range paths {
-				if slices.Sort(got); !slices.Equal(got, want) {
+				slices.Sort(got)
+				if !slices.Equal(got, want) {
 					return fmt.Errorf("service %s: the %s of %s uses %v, but %v are ready", j.id, path, n.name,
 						short(got), short(want))
 				}
@@ -173,7 +174,8 @@ func (m *model) checkRegistrations(ctx context.Context, j *job, v *view) error {
 			return fmt.Errorf("%.8s has the outdated tags %v", r.AllocID, r.Tags)
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, v.ready(j)) {
+	slices.Sort(got)
+	if !slices.Equal(got, v.ready(j)) {
 		return fmt.Errorf("the API lists %v, but %v are ready %q", short(got), short(v.ready(j)), reasons)
 	}
 	return nil

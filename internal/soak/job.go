@@ -57,7 +57,9 @@ func (j *job) runs(p Process) bool {
 
 // expect records a version that the cluster has accepted.
 func (j *job) expect(s spec, count int) {
-	j.stopped, j.purged, j.rollback = false, false, s.Broken != ""
+	j.stopped = false
+	j.purged = false
+	j.rollback = s.Broken != ""
 	j.count, j.sizes = count, append(j.sizes, count)
 	if !j.rollback {
 		j.spec, j.specs = s, append(j.specs, s)
@@ -74,7 +76,9 @@ func (j *job) allows(s spec, count int) bool {
 
 // settle records the version at which the job has settled.
 func (j *job) settle(s spec, count int) {
-	j.specs, j.sizes, j.stable = nil, nil, true
+	j.specs = nil
+	j.sizes = nil
+	j.stable = true
 	j.expect(s, count)
 }
 
@@ -96,7 +100,9 @@ func (m *model) submit(ctx context.Context, j *job, s spec) error {
 // stop stops or purges a job.
 func (m *model) stop(ctx context.Context, j *job, purge bool) error {
 	j.budget.lower(0)
-	j.stopped, j.purged, j.stable = true, purge, false
+	j.stopped = true
+	j.purged = purge
+	j.stable = false
 	return m.write(ctx, j.namespace, func(ctx context.Context, c *api.Client, w api.WriteOptions) error {
 		return errOf(c.StopJob(ctx, j.id, purge, w))
 	})

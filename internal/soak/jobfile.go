@@ -127,7 +127,8 @@ func specOf(j *state.Job) (s spec, count int) {
 	s = spec{Release: number(env["RELEASE"]), Broken: env["BROKEN"], Canary: g.Update.Canary > 0}
 	if len(g.Services) > 0 {
 		_, check, _ := strings.Cut(g.Services[0].Checks[0].Path, "?")
-		s.Tag, s.Check = number(g.Services[0].Tags[0]), number(check)
+		s.Tag = number(g.Services[0].Tags[0])
+		s.Check = number(check)
 	}
 	return s, g.Count
 }

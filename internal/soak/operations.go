@@ -59,7 +59,8 @@ func runRelease(ctx context.Context, m *model, r *rand.Rand) error {
 
 func runBroken(ctx context.Context, m *model, r *rand.Rand) error {
 	return m.runChanged(ctx, r, func(j *job) bool { return isService(j) && j.stable }, func(s *spec) {
-		s.Release, s.Broken = m.next(), pick(r, []string{"crash", "check"})
+		s.Release = m.next()
+		s.Broken = pick(r, []string{"crash", "check"})
 	})
 }
 
@@ -242,7 +243,8 @@ func drainNode(ctx context.Context, m *model, r *rand.Rand) error {
 	if m.draining != nil {
 		return nil
 	}
-	n, spec := pick(r, m.nodes), api.DrainSpec{Deadline: time.Hour}
+	n := pick(r, m.nodes)
+	spec := api.DrainSpec{Deadline: time.Hour}
 	if slices.Contains(m.volumeNodes, n) {
 		// db cannot leave its volume. The deadline stops it, and whatever else is left.
 		spec.Deadline = 10 * time.Second
@@ -257,7 +259,9 @@ func drainNode(ctx context.Context, m *model, r *rand.Rand) error {
 
 // moveVolume stops or purges db, moves its volume as soon as the cluster allows it, and starts db again.
 func moveVolume(ctx context.Context, m *model, r *rand.Rand) error {
-	db, to, purge := m.job("db"), pick(r, m.nodes), r.IntN(2) == 0
+	db := m.job("db")
+	to := pick(r, m.nodes)
+	purge := r.IntN(2) == 0
 	for to == m.draining || to == m.volumeNodes[len(m.volumeNodes)-1] {
 		to = m.nodes[(to.index+1)%len(m.nodes)]
 	}

@@ -64,7 +64,9 @@ func (p *planner) next() plan {
 		out.operations = append(out.operations, plannedOperation{upTo(r, operationGap), p.operations.draw(r), fork()})
 	}
 	for range p.counts.draw(r) {
-		from, length, long := upTo(r, faultWindow), upTo(r, faultLength), upTo(r, longFaultLength)
+		from := upTo(r, faultWindow)
+		length := upTo(r, faultLength)
+		long := upTo(r, longFaultLength)
 		if r.IntN(10) == 0 && p.longFaults {
 			length = long
 		}

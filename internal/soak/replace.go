@@ -149,7 +149,8 @@ func membersAreKnown(ctx context.Context, m *model, v *view) error {
 			return err
 		}
 		for _, p := range conf.Servers {
-			if ids = append(ids, p.ID); !p.Voter || len(conf.Servers) != state.DefaultWantedServers {
+			ids = append(ids, p.ID)
+			if !p.Voter || len(conf.Servers) != state.DefaultWantedServers {
 				return fmt.Errorf("the Raft configuration is %+v", conf.Servers)
 			}
 		}

@@ -159,7 +159,8 @@ func (m *model) runRound(ctx context.Context, p plan) error {
 		n.disrupted = false
 	}
 	for _, j := range m.jobs {
-		if j.budget.reset(j.count); j.stopped {
+		j.budget.reset(j.count)
+		if j.stopped {
 			j.budget.lower(0)
 		}
 	}

@@ -260,7 +260,8 @@ func (s *Source) packing(set string) error {
 		s.Archive = cmp.Or(archiveOf(s.URL.Path), archiveOf(s.Name)) // some URLs end with a number
 		return nil
 	}
-	if s.Archive = set; short[set] != "" {
+	s.Archive = set
+	if short[set] != "" {
 		s.Archive = short[set]
 	}
 	if !slices.Contains(archives, s.Archive) {
@@ -276,7 +277,8 @@ func (s *Source) split() error {
 		return nil
 	}
 	s.URL.Path, s.URL.RawPath = before, ""
-	if s.Sub = path.Clean(sub); sub == "" {
+	s.Sub = path.Clean(sub)
+	if sub == "" {
 		s.Sub = ""
 	} else if !filepath.IsLocal(s.Sub) {
 		return fmt.Errorf("the path behind //, %q, leads out of what is fetched", sub)

@@ -31,7 +31,8 @@ type Result struct {
 // Run starts cmd and waits for it to exit. It sets the standard streams of cmd; the caller configures everything else,
 // including the context that stops the program. The result is valid even if there is an error.
 func Run(cmd *exec.Cmd, opts Options) (Result, error) {
-	stdout, stderr := capped.Head(opts.MaxStdout), capped.Head(opts.MaxStderr)
+	stdout := capped.Head(opts.MaxStdout)
+	stderr := capped.Head(opts.MaxStderr)
 	cmd.Stdout, cmd.Stderr = stdout, stderr
 	stdin, err := cmd.StdinPipe()
 	if err != nil {

@@ -24,7 +24,8 @@ func (r *rendering) functions() template.FuncMap {
 		"randAlpha", "randAscii", "randNumeric", "randBytes", "wrap", "wrapWith"} {
 		all["sprig_"+name] = sparing(foreign[name])
 	}
-	all["mergeMap"], all["mergeMapWithOverride"] = foreign["merge"], foreign["mergeOverwrite"]
+	all["mergeMap"] = foreign["merge"]
+	all["mergeMapWithOverride"] = foreign["mergeOverwrite"]
 	for name, reason := range absent() {
 		all[name] = func(...any) (string, error) { return "", fmt.Errorf("%s %s", name, reason) }
 	}
@@ -59,7 +60,8 @@ func (r *rendering) functionsOf(text string) template.FuncMap {
 func sparing(f any) any {
 	v := reflect.ValueOf(f)
 	was := v.Type()
-	in, out := make([]reflect.Type, was.NumIn()), []reflect.Type{was.Out(0), reflect.TypeFor[error]()}
+	in := make([]reflect.Type, was.NumIn())
+	out := []reflect.Type{was.Out(0), reflect.TypeFor[error]()}
 	for i := range in {
 		in[i] = was.In(i)
 	}

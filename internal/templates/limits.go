@@ -68,7 +68,8 @@ func (t Template) checkSize() error {
 		at += i
 		if from := at + len(left); from >= scanned { // a delimiter of spaces must not rescan them
 			action := strings.TrimLeft(t.Text[from:], "- \t\r\n")
-			if scanned = len(t.Text) - len(action); blockKeyword.MatchString(action) {
+			scanned = len(t.Text) - len(action)
+			if blockKeyword.MatchString(action) {
 				blocks++
 			}
 		}
@@ -98,7 +99,9 @@ func (r *rendering) instrument(tmpl *template.Template) error {
 		return err
 	}
 	calls := trees["counters"].Root.Nodes
-	step, enter, leave := calls[:1], calls[1:2], calls[2:]
+	step := calls[:1]
+	enter := calls[1:2]
+	leave := calls[2:]
 	for _, one := range tmpl.Templates() {
 		walk(one.Root, func(n parse.Node) {
 			if loop, ok := n.(*parse.RangeNode); ok {
@@ -112,7 +115,8 @@ func (r *rendering) instrument(tmpl *template.Template) error {
 }
 
 func (r *rendering) step() (string, error) {
-	if r.steps++; r.steps > maxSteps {
+	r.steps++
+	if r.steps > maxSteps {
 		return "", boundf("its loops take more than %d turns", maxSteps)
 	}
 	if r.ctx.Err() != nil {
@@ -122,7 +126,8 @@ func (r *rendering) step() (string, error) {
 }
 
 func (r *rendering) enter() (string, error) {
-	if r.depth++; r.depth > maxDepth {
+	r.depth++
+	if r.depth > maxDepth {
 		return "", boundf("it exceeded maximum template depth (%d): a template calls itself without an end", maxDepth)
 	}
 	return r.step()
@@ -143,7 +148,8 @@ func measure(v reflect.Value, depth int, left *int) (err error) {
 	if v.Kind() == reflect.Interface {
 		v = v.Elem()
 	}
-	if *left -= elementSize; v.Kind() == reflect.String {
+	*left -= elementSize
+	if v.Kind() == reflect.String {
 		*left -= v.Len()
 	}
 	switch {

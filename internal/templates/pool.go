@@ -83,7 +83,8 @@ func (p *Pool) attempt(ctx context.Context, namespace string, t Template, s *ses
 		m, err = w.exchange(s.answer(m))
 	}
 	if killed := !spare(); killed || err != nil {
-		if err = w.stop(); killed {
+		err = w.stop()
+		if killed {
 			err = context.Cause(ctx)
 		}
 		return Rendered{}, err

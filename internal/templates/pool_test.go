@@ -144,7 +144,8 @@ func TestSlowTemplatesLeaveRoomForOtherNamespaces(t *testing.T) {
 func TestWaitingForAVariableBlocksNobody(t *testing.T) {
 	p := newPool(t)
 	var wg sync.WaitGroup
-	asked, arrived := make(chan struct{}, 20), make(chan struct{})
+	asked := make(chan struct{}, 20)
+	arrived := make(chan struct{})
 	for range 2 * maxRunning {
 		wg.Go(func() {
 			got, err := p.Render(t.Context(), Owner{}, Template{Text: `{{ key "a" }}`},

@@ -29,7 +29,9 @@ type process struct {
 
 func startProcess(namespace string) (*process, error) {
 	cmd := exec.Command("/proc/self/exe", Command) //nolint:noctx // it serves many renderings
-	cmd.Args[0], cmd.Dir, cmd.Env = "drover", "/", []string{"GOMAXPROCS=1", "GOTRACEBACK=none"}
+	cmd.Args[0] = "drover"
+	cmd.Dir = "/"
+	cmd.Env = []string{"GOMAXPROCS=1", "GOTRACEBACK=none"}
 	if zone, ok := os.LookupEnv("TZ"); ok {
 		cmd.Env = append(cmd.Env, "TZ="+zone)
 	}

@@ -52,7 +52,8 @@ func (q *queue) enter(ctx context.Context, o Owner) (leave func(), err error) {
 			q.count(w, -1)
 		}
 		for _, key := range keys {
-			if q.shares[key].users--; q.shares[key].users == 0 {
+			q.shares[key].users--
+			if q.shares[key].users == 0 {
 				delete(q.shares, key)
 			}
 		}
@@ -99,7 +100,8 @@ func (q *queue) admit() {
 		q.waiting = slices.DeleteFunc(q.waiting, func(w *waiter) bool { return w == next })
 		q.count(next, 1)
 		q.turns++
-		next.namespace.lastTurn, next.job.lastTurn = q.turns, q.turns
+		next.namespace.lastTurn = q.turns
+		next.job.lastTurn = q.turns
 		close(next.admitted)
 	}
 }

@@ -21,7 +21,8 @@ func Sockaddr(expression string) (string, error) {
 		return "", fmt.Errorf("the expression has more than %d bytes", maxSockaddr)
 	}
 	text := "{{ " + expression + " }}"
-	tree, defined := parse.New("sockaddr"), map[string]*parse.Tree{}
+	tree := parse.New("sockaddr")
+	defined := map[string]*parse.Tree{}
 	tree.Mode = parse.SkipFuncCheck
 	if _, err := tree.Parse(text, "", "", defined); err != nil {
 		return "", err

@@ -81,7 +81,8 @@ func explain(err error, known template.FuncMap) Problem {
 		p.Message = text[len(m[0]):]
 	}
 	if m := noSuch.FindStringSubmatch(p.Message); m != nil {
-		p.Word, p.Message = m[1], fmt.Sprintf("there is no function %s", m[1])
+		p.Word = m[1]
+		p.Message = fmt.Sprintf("there is no function %s", m[1])
 		if near := nearest.Name(m[1], slices.Sorted(maps.Keys(known))); near != "" {
 			p.Message += ", did you mean " + near + "?"
 		}
@@ -158,7 +159,8 @@ func (r *rendering) parse(t Template) (*template.Template, error) {
 
 // execute is the function executeTemplate: a template that was defined, as text.
 func (r *rendering) execute(name string, data ...any) (string, error) {
-	if r.executing++; r.executing > maxExecuteDepth {
+	r.executing++
+	if r.executing > maxExecuteDepth {
 		return "", bound{"executeTemplate calls itself without an end"}
 	}
 	defer func() { r.executing-- }()

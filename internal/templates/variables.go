@@ -213,7 +213,8 @@ func (r *rendering) pairs(prefix string, deep bool) (out []Pair, err error) {
 func texted(f any) any {
 	v := reflect.ValueOf(f)
 	was := v.Type()
-	in, out := make([]reflect.Type, was.NumIn()), []reflect.Type{was.Out(0), reflect.TypeFor[error]()}
+	in := make([]reflect.Type, was.NumIn())
+	out := []reflect.Type{was.Out(0), reflect.TypeFor[error]()}
 	texts := false
 	for i := range in {
 		if in[i] = was.In(i); in[i] == reflect.TypeFor[string]() {

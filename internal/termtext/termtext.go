@@ -143,8 +143,10 @@ func (w *Writer) next(out, p []byte, mode colorMode) ([]byte, int) {
 	if mode == escapeColors || n < len("\x1b[") || n == len(p) || p[n] != 'm' {
 		return fmt.Appendf(out, `\u%04x`, r), size
 	}
-	if color := p[:n+1]; mode == keepColors {
-		out, w.colored = append(out, color...), string(color) != reset
+	color := p[:n+1]
+	if mode == keepColors {
+		out = append(out, color...)
+		w.colored = string(color) != reset
 	}
 	return out, n + 1
 }

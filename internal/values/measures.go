@@ -88,7 +88,8 @@ func (m Measure) Read(v any) (int64, error) {
 	}
 	n.Mul(n, big.NewRat(u.times, u.per))
 	up := new(big.Int).Add(n.Num(), new(big.Int).Sub(n.Denom(), big.NewInt(1)))
-	if up.Div(up, n.Denom()); !up.IsInt64() || up.Int64() > maxAmount {
+	up.Div(up, n.Denom())
+	if !up.IsInt64() || up.Int64() > maxAmount {
 		return 0, errors.New("is too large")
 	}
 	return up.Int64(), nil

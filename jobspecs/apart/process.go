@@ -64,9 +64,14 @@ func Parse(ctx context.Context, o Order) (*Answer, error) {
 		return nil, err
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", Command)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = "/", []string{}, killDelay
-	said, complained := capped.Head(maxAnswer), capped.Head(maxComplaint)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(order), said, complained
+	cmd.Dir = "/"
+	cmd.Env = []string{}
+	cmd.WaitDelay = killDelay
+	said := capped.Head(maxAnswer)
+	complained := capped.Head(maxComplaint)
+	cmd.Stdin = bytes.NewReader(order)
+	cmd.Stdout = said
+	cmd.Stderr = complained
 	ended := cmd.Run()
 	var a Answer
 	switch failed := json.Unmarshal(said.Bytes(), &a); {

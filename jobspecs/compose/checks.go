@@ -23,7 +23,7 @@ func (c *converter) service(g *group, s *service, b *body) {
 		check = nil
 	}
 	names := c.hostNames(s)
-	if s.hook == prestart || len(names)+len(s.ports) == 0 && check == nil && len(tags)+len(meta) == 0 {
+	if s.hook == prestart || len(names) == 0 && len(s.ports) == 0 && check == nil && len(tags) == 0 && len(meta) == 0 {
 		return
 	}
 	v := b.block("service")

@@ -124,7 +124,8 @@ func (c *converter) read(source string, f *copied) bool {
 		if size += len(text); size > maxCopyBytes || len(f.texts) == maxCopies {
 			return fs.ErrInvalid
 		}
-		f.texts, f.perms = append(f.texts, text), max(f.perms, perms)
+		f.texts = append(f.texts, text)
+		f.perms = max(f.perms, perms)
 		return err
 	})
 	f.path = relative(c.in.JobDir, source)

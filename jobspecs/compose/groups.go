@@ -57,7 +57,8 @@ func (c *converter) gather(names []string) {
 			if s.DependsOn[d].Condition != types.ServiceConditionCompletedSuccessfully {
 				continue
 			}
-			if once[d] = true; host[d] == "" || s.GetScale() < c.scale(host[d]) {
+			once[d] = true
+			if host[d] == "" || s.GetScale() < c.scale(host[d]) {
 				host[d] = name
 			}
 		}
@@ -95,7 +96,8 @@ func (c *converter) join(name string, s *service, once bool) {
 	}
 	i := slices.IndexFunc(c.groups, func(g *group) bool { return g.name == name })
 	if i < 0 {
-		i, c.groups = len(c.groups), append(c.groups, &group{name: name})
+		i = len(c.groups)
+		c.groups = append(c.groups, &group{name: name})
 	}
 	c.groups[i].services = append(c.groups[i].services, s)
 }

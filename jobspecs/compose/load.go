@@ -62,7 +62,8 @@ func read(ctx context.Context, d types.ConfigDetails, o ...func(*loader.Options)
 func (in Input) environment() (types.Mapping, error) {
 	env := types.NewMapping(in.Environ)
 	files := in.EnvFiles
-	if usual := filepath.Join(in.Dir, ".env"); len(files) == 0 {
+	usual := filepath.Join(in.Dir, ".env")
+	if len(files) == 0 {
 		if info, err := os.Stat(usual); err == nil && info.Mode().IsRegular() {
 			files = []string{usual}
 		}

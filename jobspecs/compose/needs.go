@@ -23,7 +23,7 @@ func newNeeds() *needs { return &needs{volumes: map[string]bool{}, networks: map
 func (n *needs) config(usualCaps []string) []byte {
 	f := hclwrite.NewEmptyFile()
 	top := &body{hcl: f.Body()}
-	if len(n.volumes)+len(n.networks) > 0 {
+	if len(n.volumes) > 0 || len(n.networks) > 0 {
 		client := top.block("client")
 		for _, name := range sorted(n.volumes) {
 			client.block("host_volume", name).put("path", "/srv/"+name)
@@ -32,7 +32,7 @@ func (n *needs) config(usualCaps []string) []byte {
 			client.block("host_network", name).put("cidr", n.networks[name])
 		}
 	}
-	if n.hostPaths || n.privileged || n.unconfined || len(n.caps)+len(n.devices) > 0 {
+	if n.hostPaths || n.privileged || n.unconfined || len(n.caps) > 0 || len(n.devices) > 0 {
 		driver := top.block("drivers").block("containerd")
 		driver.set("allow_privileged", n.privileged)
 		driver.set("allow_unconfined", n.unconfined)

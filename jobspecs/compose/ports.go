@@ -24,7 +24,9 @@ type port struct {
 // labelPorts finds the ports of the group's services and names them: those that are published, those that Compose keeps
 // inside, and those that other services name. No two ports of a group have one name, and none is there twice.
 func (g *group) labelPorts(c *converter) {
-	labels, numbers, listens := map[string]bool{}, map[int]bool{}, map[int]string{}
+	labels := map[string]bool{}
+	numbers := map[int]bool{}
+	listens := map[int]string{}
 	add := func(s *service, p port) {
 		if other := listens[p.to]; other != "" && other != s.Name {
 			c.note(s.Name+".ports", fmt.Sprintf("%s listens on %d, too, and tasks of one group share a network: let "+
@@ -110,7 +112,8 @@ func (c *converter) published(s *service, p types.ServicePortConfig) port {
 	switch ip := net.ParseIP(strings.Trim(p.HostIP, "[]")); {
 	case ip == nil || ip.IsUnspecified():
 	case ip.To4() == nil:
-		if out.hostNetwork = "loopback"; !ip.IsLoopback() {
+		out.hostNetwork = "loopback"
+		if !ip.IsLoopback() {
 			c.note(at, "ports are published on IPv4 only: the job file has 127.0.0.1 instead of "+p.HostIP)
 		}
 	case ip.Equal(net.IPv4(127, 0, 0, 1)):

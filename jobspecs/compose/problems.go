@@ -94,7 +94,8 @@ func (in Input) withoutEnvFile(path string) error {
 // unknown is the error for a key that Compose files do not have.
 func (in Input) unknown(file, place string) error {
 	parts := strings.Split(place, ".")
-	key, block := parts[len(parts)-1], strings.Join(parts[:len(parts)-1], ".")
+	key := parts[len(parts)-1]
+	block := strings.Join(parts[:len(parts)-1], ".")
 	known := []string{"name", "services", "networks", "volumes", "configs", "secrets", "include"}
 	if len(parts) == 3 && parts[0] == "services" {
 		known = keysOf(serviceType)

@@ -95,7 +95,10 @@ func policy(p *types.RestartPolicy, b *body) {
 		return
 	}
 	const interval = 30 * time.Minute // the usual one
-	r, attempts, delay, window := b.block("restart"), 2, 15*time.Second, interval
+	r := b.block("restart")
+	attempts := 2
+	delay := 15 * time.Second
+	window := interval
 	if p.MaxAttempts != nil {
 		attempts = int(min(*p.MaxAttempts, 10_000)) //nolint:gosec // it is small
 		r.put("attempts", attempts)

@@ -40,7 +40,8 @@ func (z *Zone) answerAlias(q dns.Question, from netip.Addr, namespace, job strin
 	}
 	var ready, unready []netip.Addr
 	for _, e := range entries {
-		ready, unready = z.appendPods(ready, e.Ready), z.appendPods(unready, e.Unready)
+		ready = z.appendPods(ready, e.Ready)
+		unready = z.appendPods(unready, e.Unready)
 	}
 	addrs := ready
 	if len(ready) == 0 {

@@ -52,7 +52,9 @@ func (c *cache) get(r *dns.Msg, now time.Time) *dns.Msg {
 		return nil
 	}
 	m := e.msg.Copy()
-	m.Id, m.Question, m.RecursionDesired = r.Id, r.Question, r.RecursionDesired
+	m.Id = r.Id
+	m.Question = r.Question
+	m.RecursionDesired = r.RecursionDesired
 	age := uint32(now.Sub(e.stored) / time.Second)
 	for _, section := range [][]dns.RR{m.Answer, m.Ns, m.Extra} {
 		for _, rr := range section {

@@ -61,7 +61,9 @@ func TestCacheKeepsAsLongAsAnswersSay(t *testing.T) {
 }
 
 func TestCacheAnswersWhoAsks(t *testing.T) {
-	cache, r, now := newCache(8), question("example.com."), time.Now()
+	cache := newCache(8)
+	r := question("example.com.")
+	now := time.Now()
 	cache.put(r, answered(t, r, dns.RcodeSuccess, "example.com. 30 IN A 192.0.2.1", ""), now)
 	again := question("EXAMPLE.com.")
 	m := cache.get(again, now.Add(12*time.Second))

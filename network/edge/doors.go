@@ -96,7 +96,8 @@ func doorOf(f *os.File) (d door, err error) {
 	if err != nil {
 		return d, err
 	}
-	if d.network = "tcp"; kind == unix.SOCK_DGRAM {
+	d.network = "tcp"
+	if kind == unix.SOCK_DGRAM {
 		d.network = "udp"
 	}
 	name, err := unix.Getsockname(int(f.Fd()))

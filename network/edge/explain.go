@@ -32,7 +32,8 @@ func (z *Zone) Explain(name, namespace string) []state.NameMeaning {
 
 // forms are names that a service may have. Which of them mean it depends on who asks.
 func forms(s *state.NetService, namespace string) []string {
-	name, space := strings.ToLower(s.Name), strings.ToLower(s.Namespace)
+	name := strings.ToLower(s.Name)
+	space := strings.ToLower(s.Namespace)
 	short := name
 	if space != namespace {
 		short += "." + space

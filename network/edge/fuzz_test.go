@@ -68,7 +68,8 @@ func FuzzAnswer(f *testing.F) {
 			if from.Network() == "udp" {
 				most = size(r)
 			}
-			if s.ServeDNS(w, r); len(w.responses) != 1 {
+			s.ServeDNS(w, r)
+			if len(w.responses) != 1 {
 				t.Fatalf("%d responses to %v", len(w.responses), r)
 			}
 			m := w.responses[0]
@@ -98,7 +99,9 @@ func FuzzCache(f *testing.F) {
 		f.Add(data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		m, c, now := new(dns.Msg), newCache(1), time.Now()
+		m := new(dns.Msg)
+		c := newCache(1)
+		now := time.Now()
 		if m.Unpack(data) != nil {
 			return
 		}

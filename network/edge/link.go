@@ -85,7 +85,8 @@ func (l *link) tell(v View, open doors, number int, count bool) error {
 	c.Number, c.Count = number, count
 	var files []*os.File
 	for d, f := range open {
-		if c.Doors = append(c.Doors, d.String()); !l.has[d] {
+		c.Doors = append(c.Doors, d.String())
+		if !l.has[d] {
 			files = append(files, f)
 		}
 	}

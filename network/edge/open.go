@@ -79,7 +79,10 @@ func (p *Process) noteDoors(wanted []door) {
 		lost = claim(p.cfg.Addr.Addr())
 	}
 	p.settle(func(s *status) {
-		s.open, s.names, s.web, s.shared = nil, "", "", false
+		s.open = nil
+		s.names = ""
+		s.web = ""
+		s.shared = false
 		if lost != nil {
 			s.names = lost.Error()
 		}
@@ -88,7 +91,8 @@ func (p *Process) noteDoors(wanted []door) {
 		}
 		for _, d := range wanted {
 			if err := p.shut[d].err; err != nil && d.at.Port() == namesPort {
-				s.names, s.shared = err.Error(), errors.Is(err, errOtherAgent)
+				s.names = err.Error()
+				s.shared = errors.Is(err, errOtherAgent)
 			} else if err != nil {
 				s.web = strings.TrimPrefix(s.web+"; "+err.Error(), "; ")
 			}

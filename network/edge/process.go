@@ -204,7 +204,8 @@ func (p *Process) logFile() string { return filepath.Join(p.cfg.Dir, "edge.log")
 
 // start starts an edge, and puts it in its place once it answers.
 func (p *Process) start(ctx context.Context) (*link, error) {
-	if p.openDoors(); len(p.kept) == 0 {
+	p.openDoors()
+	if len(p.kept) == 0 {
 		return nil, p.shut[p.cfg.names()[0]].err
 	}
 	pid, err := p.launch()
@@ -253,7 +254,11 @@ func (p *Process) launch() (pid int, err error) {
 	}
 	defer access.Close()
 	cmd := exec.Command(p.cfg.Exe, Command, p.cfg.ResolvConf, p.cfg.Addr.Addr().String())
-	cmd.Args[0], cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = "drover", "/", []string{}, log, log
+	cmd.Args[0] = "drover"
+	cmd.Dir = "/"
+	cmd.Env = []string{}
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.ExtraFiles = []*os.File{control, p.dir, access}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if p.cfg.User != 0 {

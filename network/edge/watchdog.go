@@ -36,7 +36,8 @@ func (s *silence) add(now procstate.Sample) {
 	if s.ticks == 0 {
 		s.first, s.last = now, now
 	}
-	if s.ticks++; !now.BusySince(s.last) {
+	s.ticks++
+	if !now.BusySince(s.last) {
 		s.idle++
 	}
 	s.last = now
@@ -61,7 +62,8 @@ func (p *Process) watch(ctx context.Context, l *link) {
 			s, seen = silence{}, responses
 			continue
 		}
-		if s.add(procstate.Of(l.pid)); s.hung() {
+		s.add(procstate.Of(l.pid))
+		if s.hung() {
 			l.hung.Store(true)
 			if err := l.signalKill(); err != nil {
 				p.cfg.Log.Error("cannot kill drover edge, which hangs", "process", l.pid, "error", err)

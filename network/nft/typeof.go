@@ -33,7 +33,8 @@ func Type(parts ...uint32) uint32 {
 
 // Slots is a map for Pick: `typeof ip daddr . th dport . numgen random mod 1 : ip daddr . th dport`.
 func Slots(name string) Set {
-	address, port := field(headerIP, fieldDestination), field(headerTransport, fieldPort)
+	address := field(headerIP, fieldDestination)
+	port := field(headerTransport, fieldPort)
 	number := user(ofNumgen, entry(0, native(1)), entry(1, native(1)), entry(2, native(0))) // random, mod 1, from 0
 	return Set{Name: name, KeyType: Type(TypeAddress, TypePort, typeNumber), KeySize: 12,
 		ValueType: Type(TypeAddress, TypePort), ValueSize: 8,

@@ -61,12 +61,14 @@ func TestLoginFloodDelaysOthersLittle(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		queues := &loginQueues{slots: 1}
 		attempt := func(client string, users *userList, namespace string) (time.Duration, error) {
-			q, start := httptest.NewRequest(http.MethodGet, "/", nil), time.Now()
+			q := httptest.NewRequest(http.MethodGet, "/", nil)
+			start := time.Now()
 			q.RemoteAddr = client + ":1"
 			err := queues.run(q, users, namespace, func() { time.Sleep(users.cost) })
 			return time.Since(start), err
 		}
-		flooded, slow := &userList{cost: 100 * time.Millisecond}, &userList{cost: 8 * time.Second}
+		flooded := &userList{cost: 100 * time.Millisecond}
+		slow := &userList{cost: 8 * time.Second}
 		var flood sync.WaitGroup
 		start := time.Now()
 		for range 500 {
@@ -85,7 +87,8 @@ func TestLoginFloodDelaysOthersLittle(t *testing.T) {
 				t.Errorf("%+v: took %s: %v", c, took, err)
 			}
 		}
-		if flood.Wait(); time.Since(start) > loginWait+slow.cost {
+		flood.Wait()
+		if time.Since(start) > loginWait+slow.cost {
 			t.Errorf("the flood kept the CPU busy for %s", time.Since(start))
 		}
 	})

@@ -123,7 +123,8 @@ func TestTimeoutsDoNotCutStreams(t *testing.T) {
 func TestCookieLeadsBack(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{Sticky: state.StickyCookie, Cookie: "way"})
-	a, b := s.endpoint("a", says("a")), s.endpoint("b", says("b"))
+	a := s.endpoint("a", says("a"))
+	b := s.endpoint("b", says("b"))
 	s.lead(a, b)
 	r, first := s.ask("GET", "https:///", "")
 	cookie := r.Header.Get("Set-Cookie")

@@ -42,7 +42,8 @@ func FuzzProxyProtocol(f *testing.F) {
 	f.Add([]byte(v2 + "\x21\x31\x00\xd8" + strings.Repeat("a", 216) + get("/")))
 	f.Add([]byte(v2 + "\x20\x00\x00\x00"))
 	p := must(New(nil))
-	balancer, stranger := netip.MustParseAddrPort("10.0.0.1:1"), netip.MustParseAddrPort("192.0.2.7:1")
+	balancer := netip.MustParseAddrPort("10.0.0.1:1")
+	stranger := netip.MustParseAddrPort("192.0.2.7:1")
 	p.Trust([]netip.Prefix{netip.PrefixFrom(balancer.Addr(), 32)})
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		for _, from := range []netip.AddrPort{balancer, stranger} {

@@ -89,7 +89,8 @@ func rewritePath(m *state.Middleware) (middleware, error) {
 				explain(w, http.StatusBadRequest, err.Error())
 				return
 			}
-			if inbound.SetPath(q.URL, path); header != "" {
+			inbound.SetPath(q.URL, path)
+			if header != "" {
 				q.Header.Set(rewrite.Header, header)
 			}
 			next.ServeHTTP(w, q)

@@ -112,7 +112,8 @@ func (c candidates) have(t *target) bool {
 
 // pick chooses who gets a request; nil when nobody is left. tried are those who could not be reached for it.
 func (r *route) pick(q *http.Request, tried []*target) *target {
-	all, c := r.targets.Load(), candidates{tried, time.Now().UnixNano()}
+	all := r.targets.Load()
+	c := candidates{tried, time.Now().UnixNano()}
 	if r.Sticky == state.StickyCookie {
 		if t := all.known(q, r.cookie()); t != nil && c.have(t) {
 			return t

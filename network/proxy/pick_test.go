@@ -68,8 +68,12 @@ func TestShares(t *testing.T) {
 
 func TestTags(t *testing.T) {
 	t.Parallel()
-	a, b, c := pod("a", 1, 0, false), pod("b", 2, 0, false), pod("c", 3, 0, false)
-	a.Tags, b.Tags, c.Tags = "x\ny", "y", "xy"
+	a := pod("a", 1, 0, false)
+	b := pod("b", 2, 0, false)
+	c := pod("c", 3, 0, false)
+	a.Tags = "x\ny"
+	b.Tags = "y"
+	c.Tags = "xy"
 	for tags, want := range map[string]string{"": "abc", "x": "a", "y": "ab", "x\ny": "a", "z": ""} {
 		var got strings.Builder
 		for _, t := range newRoute(state.Route{Tags: tags}, a, b, c).targets.Load().usual.all {
@@ -88,12 +92,15 @@ func TestClientsStay(t *testing.T) {
 		pods = append(pods, pod(fmt.Sprint(i), i+1, 0, false))
 	}
 	sticky := state.Route{Sticky: state.StickyIP}
-	before, after := newRoute(sticky, pods[1:]...), newRoute(sticky, pods...)
+	before := newRoute(sticky, pods[1:]...)
+	after := newRoute(sticky, pods...)
 	moved := 0
 	for i := range 10000 {
-		was, is := before.pick(from(i), nil), after.pick(from(i), nil)
+		was := before.pick(from(i), nil)
+		is := after.pick(from(i), nil)
 		if was.alloc != is.alloc {
-			if moved++; is.alloc != "0" {
+			moved++
+			if is.alloc != "0" {
 				t.Fatalf("client %d moved from %s to %s, which is not new", i, was.alloc, is.alloc)
 			}
 		}

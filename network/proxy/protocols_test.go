@@ -179,7 +179,8 @@ func TestCertificatesByName(t *testing.T) {
 	if got := name("shop.example.com"); got != "" {
 		t.Errorf("without a certificate, one for %q", got)
 	}
-	www, shop := pair(t, "www.example.com"), pair(t, "shop.example.com", "*.shop.example.com")
+	www := pair(t, "www.example.com")
+	shop := pair(t, "shop.example.com", "*.shop.example.com")
 	if err := s.proxy.SetCerts([]Pair{www, shop}); err != nil {
 		t.Fatal(err)
 	}

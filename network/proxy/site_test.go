@@ -78,7 +78,8 @@ func (s *site) lead(endpoints ...state.Endpoint) {
 	t := s.table
 	t.Services = []state.NetService{t.Services[0]}
 	t.Services[0].Endpoints = endpoints
-	if s.table = t; s.proxy.Set(&t) != nil {
+	s.table = t
+	if s.proxy.Set(&t) != nil {
 		s.t.Fatal(s.proxy.Set(&t))
 	}
 }
@@ -119,7 +120,8 @@ func (s *site) ask(method, url, body string, headers ...string) (*http.Response,
 	q.Host = "shop.example.com"
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
-		if q.Header.Add(name, value); name == "Host" {
+		q.Header.Add(name, value)
+		if name == "Host" {
 			q.Host = value
 		}
 	}

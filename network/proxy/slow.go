@@ -130,7 +130,8 @@ func (b *pacedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	timer.Stop()
 	b.credit = min(stallTimeout, b.credit-time.Since(start)+time.Duration(n)*timePerByte)
-	if b.ended = err != nil; errors.Is(err, io.EOF) && !b.w.http2 {
+	b.ended = err != nil
+	if errors.Is(err, io.EOF) && !b.w.http2 {
 		b.w.setReadDeadline(time.Time{})
 	}
 	return n, err

@@ -48,7 +48,8 @@ func newSimSite(t *testing.T, service http.HandlerFunc) *simSite {
 	backend := &http.Server{Handler: service, Protocols: new(http.Protocols)}
 	backend.Protocols.SetHTTP1(true)
 	backend.Protocols.SetUnencryptedHTTP2(true)
-	back, front := must(node.Listen(t.Context(), "10.0.0.1:8080")), must(node.Listen(t.Context(), simAddr))
+	back := must(node.Listen(t.Context(), "10.0.0.1:8080"))
+	front := must(node.Listen(t.Context(), simAddr))
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = backend.Serve(back) })
 	wg.Go(func() { _ = s.proxy.Serve(t.Context(), t.Context(), front, state.EntryHTTP) })
@@ -80,7 +81,8 @@ type trickle struct {
 }
 
 func (b *trickle) Read(p []byte) (int, error) {
-	if b.parts--; b.parts < 0 {
+	b.parts--
+	if b.parts < 0 {
 		return 0, io.EOF
 	}
 	select {

@@ -60,7 +60,8 @@ func (p *Proxy) Set(t *state.NetTable) error {
 		}
 		next.services[s.Key()] = &service{from: s, routes: old.routes}
 	}
-	if next.routers = was.routers; rerouted || len(next.services) != len(was.services) {
+	next.routers = was.routers
+	if rerouted || len(next.services) != len(was.services) {
 		next.routers = routers(next.services)
 		p.counting.keep(next.services)
 	}
@@ -82,7 +83,8 @@ func sameArray[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 |
 
 // open makes the routes of a service.
 func (p *Proxy) open(from *state.NetService) *service {
-	s, identity := &service{from: from}, identityHeaders(from.Routes)
+	s := &service{from: from}
+	identity := identityHeaders(from.Routes)
 	for _, r := range from.Routes {
 		out := &route{Route: r, service: from.Key(), counts: p.counting.of(from.Key())}
 		out.rule, _ = rule.Parse(r.Rule) // trouble names it

@@ -339,7 +339,8 @@ func TestDownloadEndsWithTheAgent(t *testing.T) {
 	}))
 	defer s.Close()
 	cmd := exec.Command("/proc/self/exe", artifacts.Command, "get")
-	cmd.Dir, cmd.SysProcAttr = t.TempDir(), &syscall.SysProcAttr{Setpgid: true}
+	cmd.Dir = t.TempDir()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	in, err := cmd.StdinPipe()
 	if err == nil {
 		err = cmd.Start()

@@ -53,11 +53,13 @@ func Get(ctx context.Context, dir string, d runtime.Download) error {
 	cmd.Dir, cmd.Env = dir, environment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if os.Geteuid() == 0 {
-		cmd.Args[2], cmd.SysProcAttr.Unshareflags = enterArg, syscall.CLONE_NEWNS
+		cmd.Args[2] = enterArg
+		cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS
 	}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // with what it has started
 	cmd.WaitDelay = killDelay
-	said, complained := capped.Head(maxAnswer), capped.Head(maxAnswer)
+	said := capped.Head(maxAnswer)
+	complained := capped.Head(maxAnswer)
 	cmd.Stdout, cmd.Stderr = said, complained
 	in, err := cmd.StdinPipe() // its end is the agent's
 	if err == nil {

@@ -164,7 +164,8 @@ func (u *unpacker) zipped(f *zip.File) error {
 
 // enter checks the name of an entry, counts it, and makes the directory that it stands in.
 func (u *unpacker) enter(written string) (name string, err error) {
-	if u.files++; u.files > maxFiles {
+	u.files++
+	if u.files > maxFiles {
 		return "", refuse("there are more than %d files in it", maxFiles)
 	}
 	name = filepath.Clean(written)

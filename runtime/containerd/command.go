@@ -142,7 +142,9 @@ func (c *command) processSpec(ctx context.Context, task client.Task) (*specs.Pro
 		return nil, explain(err, "read the specification of container %s", c.name)
 	}
 	p := *spec.Process
-	p.Args, p.Terminal, p.CommandLine = c.Args, c.TTY, ""
+	p.Args = c.Args
+	p.Terminal = c.TTY
+	p.CommandLine = ""
 	p.Env = append(slices.Clone(p.Env), c.mark)
 	if c.TTY {
 		p.ConsoleSize = &specs.Box{Height: uint(c.Size.Rows), Width: uint(c.Size.Columns)}

@@ -251,7 +251,8 @@ func chooseSnapshotter(ctx context.Context, is interface {
 	}
 	loaded, roots := map[string]bool{}, map[string]string{}
 	for _, p := range res.Plugins {
-		loaded[p.ID], roots[p.ID] = p.InitErr == nil, p.Exports["root"]
+		loaded[p.ID] = p.InitErr == nil
+		roots[p.ID] = p.Exports["root"]
 	}
 	for _, name := range []string{"overlayfs", "native"} {
 		if loaded[name] {

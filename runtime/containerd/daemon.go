@@ -198,7 +198,9 @@ func (d *Daemon) start() error {
 	defer log.Close()
 	cmd := exec.Command(d.cfg.Exe, "containerd", "--config", config, "--root", filepath.Join(d.cfg.Dir, "root"),
 		"--state", filepath.Join(d.state, "state"), "--address", d.Address(), "--log-level", "warn")
-	cmd.Dir, cmd.Stdout, cmd.Stderr = d.cfg.Dir, log, log
+	cmd.Dir = d.cfg.Dir
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.Env = d.environment(os.Environ(), bin)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {

@@ -275,8 +275,11 @@ func testRemove(t *testing.T, h *host) {
 }
 
 func testList(t *testing.T, h *host) {
-	d, other := h.driver(t, "n-list"), h.driver(t, "n-list-other")
-	runs, ended, foreign := h.task(t, d, "sleep"), h.task(t, d, "exit", "0"), h.task(t, other, "sleep")
+	d := h.driver(t, "n-list")
+	other := h.driver(t, "n-list-other")
+	runs := h.task(t, d, "sleep")
+	ended := h.task(t, d, "exit", "0")
+	foreign := h.task(t, other, "sleep")
 	st := start(t, d, runs)
 	start(t, other, foreign)
 	run(t, d, ended)

@@ -137,7 +137,8 @@ func (k *keyedLock) acquire(name string) (unlock func()) {
 		e.Unlock()
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		if e.users--; e.users == 0 {
+		e.users--
+		if e.users == 0 {
 			delete(k.held, name)
 		}
 	}

@@ -112,7 +112,8 @@ func (d *Driver) taskAccess(ctx context.Context, img client.Image, o options) ca
 
 // access decides whether a tenant may use a cached image that has a registry's name.
 func (d *Driver) access(ctx context.Context, img client.Image, user runtime.ImageUser) cacheAccess {
-	g, digest := d.grants(img.Name()), img.Target().Digest.String()
+	g := d.grants(img.Name())
+	digest := img.Target().Digest.String()
 	switch {
 	case user.Tenant == "" || user.Inherited || g[user.Tenant] == digest || g[everyTenant] == digest:
 		return always

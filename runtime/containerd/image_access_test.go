@@ -89,7 +89,8 @@ func testPrivateImage(t *testing.T, h *host) {
 	}
 	down.Store(false)
 	spec := h.task(t, d, "exit", "0")
-	spec.Config["image"], spec.ImageUser.Tenant = s.name(), "shop/8"
+	spec.Config["image"] = s.name()
+	spec.ImageUser.Tenant = "shop/8"
 	if _, err := d.Start(t.Context(), spec); err == nil || !strings.Contains(err.Error(), "wants a login") {
 		t.Errorf("start without a login: %v", err)
 	}

@@ -80,7 +80,8 @@ func (d *Driver) imageLabels(img state.Image) (map[string]string, error) {
 	labels := map[string]string{labelImported: d.clusterLabel()}
 	for i := 0; len(text) > 0; i++ {
 		n := min(len(text), maxLabel)
-		labels[fmt.Sprintf("%s%d", labelImage, i)], text = string(text[:n]), text[n:]
+		labels[fmt.Sprintf("%s%d", labelImage, i)] = string(text[:n])
+		text = text[n:]
 	}
 	return labels, nil
 }

@@ -104,7 +104,8 @@ func (f *shelf) tidy(percent ...int) {
 
 func testTidyByAge(t *testing.T, h *host) {
 	f := openShelf(t, h, ImageGC{Enabled: true, Delay: 3 * time.Hour})
-	old, young := f.pulled("old", 4*time.Hour), f.pulled("young", 2*time.Hour)
+	old := f.pulled("old", 4*time.Hour)
+	young := f.pulled("young", 2*time.Hour)
 	imported := f.pulled("imported", 900*time.Hour)
 	f.label(imported.name(), labelImported, "cluster-1")
 	before := snapshotsOf(t, f.ctx, f.s)
@@ -129,7 +130,9 @@ func testTidyByAge(t *testing.T, h *host) {
 
 func testTidyByDisk(t *testing.T, h *host) {
 	f := openShelf(t, h, ImageGC{Enabled: true, DiskPercent: 80})
-	oldest, middle, newest := f.pulled("oldest", 3*time.Hour), f.pulled("middle", 2*time.Hour), f.pulled("newest",
+	oldest := f.pulled("oldest", 3*time.Hour)
+	middle := f.pulled("middle", 2*time.Hour)
+	newest := f.pulled("newest",
 		time.Hour)
 	just := f.pulled("just", time.Minute)
 	f.tidy(80)

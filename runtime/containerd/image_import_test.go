@@ -232,7 +232,9 @@ func rawDigest(t *testing.T, img v1.Image) string {
 
 func testArchives(t *testing.T, h *host) {
 	d := h.driver(t, "n-archives")
-	own, arm, other := small(t, "a", ""), small(t, "b", "arm64"), small(t, "c", "")
+	own := small(t, "a", "")
+	arm := small(t, "b", "arm64")
+	other := small(t, "c", "")
 	if arch, _ := own.ConfigFile(); arch.Architecture == "arm64" {
 		arm = small(t, "b", "amd64")
 	}
@@ -634,7 +636,8 @@ func (p *peers) Stored(digest string) {
 // fault.
 func TestFetchedFromPeers(t *testing.T) {
 	from, to := embeddedHost(t), embeddedHost(t)
-	holder, reader := from.driver(t, "holder"), to.driver(t, "reader")
+	holder := from.driver(t, "holder")
+	reader := to.driver(t, "reader")
 	noise := make([]byte, 3<<20)
 	random := rand.NewChaCha8([32]byte{7})
 	_, _ = random.Read(noise) // never fails

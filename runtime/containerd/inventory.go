@@ -76,7 +76,8 @@ func (inv *Inventory) connect(ctx context.Context, cfg Config, address string) (
 		}
 		inv.NodeID = cmp.Or(ids...)
 	}
-	cfg.Address, cfg.NodeID = address, cmp.Or(inv.NodeID, "none")
+	cfg.Address = address
+	cfg.NodeID = cmp.Or(inv.NodeID, "none")
 	inv.Driver, err = Look(cfg)
 	return err
 }

@@ -241,10 +241,12 @@ func softLimit(bytes string) string {
 }
 
 func limitKeys() map[string]keyCase {
-	memory, quota := []string{"/sys/fs/cgroup/memory/memory.limit_in_bytes",
-		"/sys/fs/cgroup/memory/memory.soft_limit_in_bytes"}, "/sys/fs/cgroup/cpu/cpu.cfs_quota_us"
+	memory := []string{"/sys/fs/cgroup/memory/memory.limit_in_bytes",
+		"/sys/fs/cgroup/memory/memory.soft_limit_in_bytes"}
+	quota := "/sys/fs/cgroup/cpu/cpu.cfs_quota_us"
 	if _, err := os.Stat("/sys/fs/cgroup/cgroup.controllers"); err == nil {
-		memory, quota = []string{"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory.low"}, "/sys/fs/cgroup/cpu.max"
+		memory = []string{"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory.low"}
+		quota = "/sys/fs/cgroup/cpu.max"
 	}
 	return map[string]keyCase{
 		"memory_hard_limit": {config: `"memory_hard_limit": 96`, args: append([]string{"cat"}, memory...),

@@ -83,7 +83,8 @@ func subdirectories(dir string) (names []string, err error) {
 
 // keyedVolumes replaces the names of the task's volumes by their keys.
 func (d *Driver) keyedVolumes(o options, spec runtime.TaskSpec) (options, error) {
-	o.Volumes, o.Mounts = slices.Clone(o.Volumes), slices.Clone(o.Mounts)
+	o.Volumes = slices.Clone(o.Volumes)
+	o.Mounts = slices.Clone(o.Mounts)
 	for _, list := range [][]mountOption{o.Volumes, o.Mounts} {
 		for i, m := range list {
 			if m.Type != mountVolume {

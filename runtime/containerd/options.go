@@ -184,7 +184,8 @@ func readOptions(config map[string]any) (o options, problems, warnings []Problem
 		i := slices.IndexFunc(table, func(e optionEntry) bool { return e.key == key })
 		if i < 0 {
 			p, w := unknownKey(key, config[key], table)
-			problems, warnings = append(problems, p...), append(warnings, w...)
+			problems = append(problems, p...)
+			warnings = append(warnings, w...)
 			continue
 		}
 		if err := table[i].read(&o)(config[key]); err != nil {

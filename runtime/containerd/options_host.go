@@ -241,7 +241,8 @@ func (o *options) readSecurity(v any) error {
 		case entry == "apparmor=unconfined", entry == "apparmor:unconfined":
 			o.Security.AppArmor, o.Security.NoAppArmorAsked = "", true
 		case key == "apparmor" && value != "":
-			o.Security.AppArmor, o.Security.NoAppArmorAsked = value, false
+			o.Security.AppArmor = value
+			o.Security.NoAppArmorAsked = false
 		case entry == "systempaths=unconfined":
 			o.Security.AllOfProc = true
 		case entry == "label=disable", entry == "label:disable": // as it is

@@ -169,8 +169,11 @@ func askHelper(ctx context.Context, name, registry string) (user, secret string,
 	program := "docker-credential-" + name
 	cmd := exec.CommandContext(ctx, program, "get")
 	cmd.WaitDelay = time.Second
-	out, stderr := capped.Head(maxHelperOutput), capped.Head(maxHelperOutput)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(registry), out, stderr
+	out := capped.Head(maxHelperOutput)
+	stderr := capped.Head(maxHelperOutput)
+	cmd.Stdin = strings.NewReader(registry)
+	cmd.Stdout = out
+	cmd.Stderr = stderr
 	if err := cmd.Run(); err != nil {
 		said := bytes.TrimSpace(append(out.Bytes(), stderr.Bytes()...))
 		if bytes.Contains(said, errNotStored) {

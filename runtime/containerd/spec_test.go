@@ -60,7 +60,8 @@ func testReserved(t *testing.T, h *host) {
 	if err != nil || len(sets.Cores()) < 2 {
 		t.Skip("needs cpusets and two cores:", err)
 	}
-	first, last := sets.Cores()[:1], sets.Cores()[len(sets.Cores())-1:]
+	first := sets.Cores()[:1]
+	last := sets.Cores()[len(sets.Cores())-1:]
 	d := h.driver(t, "n-reserved")
 	spec := h.task(t, d, "cat", "/proc/self/status")
 	spec.Limits.Cores, spec.Limits.MemorySoftMB = last, 32

@@ -120,7 +120,8 @@ func (d *Driver) create(ctx context.Context, s *session, id string, spec runtime
 	runcOptions := &runcopts.Options{BinaryName: d.cfg.RuncPath}
 	so = append(so, d.withVolumes(o), d.withImageVolumes(s, ic.Volumes, o.ReadOnly))
 	if spec.Secret {
-		so, runcOptions.BinaryName = append(so, d.withhold(id)), filepath.Join(d.secretsDir(id), companion.RuncName)
+		so = append(so, d.withhold(id))
+		runcOptions.BinaryName = filepath.Join(d.secretsDir(id), companion.RuncName)
 	}
 	cc, err := s.NewContainer(ctx, id,
 		client.WithSnapshotter(s.snapshotter), client.WithImage(img), client.WithNewSnapshot(id, img),
@@ -210,7 +211,8 @@ func (d *Driver) place(ctx context.Context, s *session, id string, spec runtime.
 		return at, err
 	}
 	self, err := d.initMount(at.asked)
-	at.init, at.mounts = []string{self.Destination}, append(at.mounts, self)
+	at.init = []string{self.Destination}
+	at.mounts = append(at.mounts, self)
 	return at, err
 }
 
@@ -223,7 +225,8 @@ func (d *Driver) labels(spec runtime.TaskSpec, o options, ic ocispec.ImageConfig
 	}
 	maps.Copy(l, spec.Labels)
 	l[runtime.LabelNode] = d.cfg.NodeID
-	l[runtime.LabelAlloc], l[runtime.LabelTask] = spec.ID.AllocID, spec.ID.Task
+	l[runtime.LabelAlloc] = spec.ID.AllocID
+	l[runtime.LabelTask] = spec.ID.Task
 	if cluster := d.cfg.ClusterID(); cluster != "" {
 		l[runtime.LabelCluster] = cluster
 	}

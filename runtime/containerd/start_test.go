@@ -87,7 +87,8 @@ func testGroup(t *testing.T, h *host) {
 	d := h.driver(t, "n-group")
 	a := h.task(t, d, "sleep")
 	b := h.task(t, d, "trap")
-	b.Group, b.ID = a.Group, runtime.TaskID{AllocID: a.ID.AllocID, Task: "second task/ü"}
+	b.Group = a.Group
+	b.ID = runtime.TaskID{AllocID: a.ID.AllocID, Task: "second task/ü"}
 	b.Cgroup = filepath.Dir(a.Cgroup) + "/second"
 	t.Cleanup(func() { h.remove(t, d, b.ID) })
 	pa, pb := start(t, d, a).PID, start(t, d, b).PID

@@ -25,7 +25,8 @@ func (d *Driver) streams(id string, spec runtime.TaskSpec, o options) (cio.Creat
 			return nil, fmt.Errorf("config.tty: %w: %w", runtime.ErrNotRetryable,
 				errors.New("the agent cannot find its own binary, which copies the terminal's output"))
 		}
-		cfg.Stdout, cfg.Stderr = copied(d.cfg.SelfExe, cfg.Stdout), ""
+		cfg.Stdout = copied(d.cfg.SelfExe, cfg.Stdout)
+		cfg.Stderr = ""
 	}
 	if o.Interactive {
 		var err error

@@ -226,7 +226,8 @@ func (t sweepTest) orphanedFiles() {
 
 // The shim of an allocation is named after its first task, and has no children once the other tasks have exited.
 func (t sweepTest) existingContainers() {
-	running, first := t.h.task(t.T, t.d, "sleep"), t.h.task(t.T, t.d, "sleep")
+	running := t.h.task(t.T, t.d, "sleep")
+	first := t.h.task(t.T, t.d, "sleep")
 	second := first
 	second.ID.Task, second.Cgroup = "second", first.Cgroup+"2"
 	second.Config = map[string]any{"image": t.h.image, "args": anys([]string{"exit", "5"})}

@@ -89,7 +89,8 @@ func TestIsBusy(t *testing.T) {
 func TestHungDaemonIsRestarted(t *testing.T) {
 	own(t, func(t *testing.T, h *host) {
 		d := h.driver(t, "n-hung")
-		spec, later := h.task(t, d, "trap"), h.task(t, d, "exit", "3")
+		spec := h.task(t, d, "trap")
+		later := h.task(t, d, "exit", "3")
 		started := start(t, d, spec)
 		eventually(t, "the task is ready", func() bool { return read(t, spec.Stdout) == "ready\n" })
 		var waiting sync.WaitGroup
@@ -126,7 +127,8 @@ func TestHungDaemonIsRestarted(t *testing.T) {
 		if err := d.Signal(t.Context(), spec.ID, syscall.SIGTERM); err != nil {
 			t.Error(err)
 		}
-		if waiting.Wait(); exit.Code != 7 {
+		waiting.Wait()
+		if exit.Code != 7 {
 			t.Errorf("old task: %+v, want exit code 7", exit)
 		}
 		if !fingerprint.Info.Healthy {

@@ -75,7 +75,9 @@ func (d *Driver) recall(pid int) (*task, bool) {
 	if c := t.rec.Cgroup; c == "" || !d.groups.holds(initsOf(c), pid) && !d.groups.holds(c, pid) {
 		t.rec.Cgroup = ""
 	}
-	t.dir, t.rec.PID, t.rec.StartTime = d.dir(name), pid, st.start
+	t.dir = d.dir(name)
+	t.rec.PID = pid
+	t.rec.StartTime = st.start
 	return t, true
 }
 

@@ -120,7 +120,9 @@ func openStreams(cmd runtime.Command, owned bool, user *credential) (s *streams,
 			return s, nil, err
 		}
 		resize(master, cmd.Size)
-		s.tty, s.in, theirs = master, master, []*os.File{slave}
+		s.tty = master
+		s.in = master
+		theirs = []*os.File{slave}
 		s.out, s.to = []*os.File{master}, []io.Writer{cmd.Stdout}
 		if owned && user != nil {
 			err = slave.Chown(int(user.UID), int(user.GID)) // programs open /dev/tty anew
@@ -136,7 +138,9 @@ func openStreams(cmd runtime.Command, owned bool, user *credential) (s *streams,
 		if r, w, err = os.Pipe(); err != nil {
 			return s, theirs, err
 		}
-		theirs, s.out, s.to = append(theirs, w), append(s.out, r), append(s.to, to)
+		theirs = append(theirs, w)
+		s.out = append(s.out, r)
+		s.to = append(s.to, to)
 	}
 	return s, theirs, nil
 }

@@ -256,7 +256,8 @@ func (l *locks) lock(name string) (unlock func()) {
 		k.mu.Unlock()
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if k.users--; k.users == 0 {
+		k.users--
+		if k.users == 0 {
 			delete(l.held, name)
 		}
 	}

@@ -156,7 +156,8 @@ func TestCoresAreKept(t *testing.T) {
 	if err != nil || len(sets.Cores()) < 2 {
 		t.Skip("needs cpusets and two cores:", err)
 	}
-	first, last := sets.Cores()[0], sets.Cores()[len(sets.Cores())-1]
+	first := sets.Cores()[0]
+	last := sets.Cores()[len(sets.Cores())-1]
 	spec := b.spec(`while :; do grep Cpus_allowed_list /proc/self/status; sleep 0.05; done`)
 	spec.Limits.Cores = []int{last}
 	b.start(spec)

@@ -124,7 +124,8 @@ func killMarked(ctx context.Context, entry string) error {
 	none := 0
 	return until(ctx, func() error {
 		pids := marked(entry)
-		if none++; len(pids) > 0 {
+		none++
+		if len(pids) > 0 {
 			none = 0
 		}
 		for _, pid := range pids {

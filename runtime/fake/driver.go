@@ -98,7 +98,8 @@ func (d *Driver) enter(ctx context.Context, op string, id runtime.TaskID) error 
 		return nil
 	}
 	if f.left > 0 {
-		if f.left--; f.left == 0 {
+		f.left--
+		if f.left == 0 {
 			delete(d.faults, op)
 		}
 	}
@@ -168,7 +169,10 @@ func (d *Driver) Wait(ctx context.Context, id runtime.TaskID) (runtime.Exit, err
 	}
 	for {
 		d.m.mu.Lock()
-		endsAt, exit, gone, changed := t.endsAt, t.exit, t.gone, t.changed
+		endsAt := t.endsAt
+		exit := t.exit
+		gone := t.gone
+		changed := t.changed
 		d.m.mu.Unlock()
 		left := time.Until(endsAt)
 		switch {

@@ -73,7 +73,8 @@ func TestScripts(t *testing.T) {
 				if took := time.Since(begin); took != c.after || !x.At.Equal(time.Now()) {
 					t.Errorf("ended after %s at %s, want %s", took, x.At, c.after)
 				}
-				if x.At = (time.Time{}); x != c.want {
+				x.At = (time.Time{})
+				if x != c.want {
 					t.Errorf("%+v, want %+v", x, c.want)
 				}
 				if err := d.Signal(ctx, id, syscall.SIGTERM); !errors.Is(err, runtime.ErrNotFound) {

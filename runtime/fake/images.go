@@ -107,7 +107,8 @@ func (d *Driver) ImportImage(ctx context.Context, archive io.Reader, name string
 		Size:      int64(len(root) + len(data)),
 		Platforms: []string{"fake"},
 	}
-	d.m.shelf.parts[img.Digest], d.m.shelf.images[img.Digest] = root, img
+	d.m.shelf.parts[img.Digest] = root
+	d.m.shelf.images[img.Digest] = img
 	return []state.Image{img}, nil
 }
 
@@ -255,7 +256,8 @@ func (d *Driver) move(img *runtime.ClusterImage, n int) {
 		d.moving = map[string]fakeMove{}
 	}
 	for _, name := range append(slices.Clone(img.Names), img.Digest) {
-		if m := d.moving[name]; n > 0 {
+		m := d.moving[name]
+		if n > 0 {
 			d.moving[name] = fakeMove{m.done + int64(n), img.Size}
 		} else {
 			delete(d.moving, name)

@@ -101,7 +101,9 @@ func (s *shell) obey(ctx context.Context, words []string) (int, error) {
 		return 0, nil
 	}
 	one := s.cmd
-	one.Args, one.Stdin, one.Resize = words, nil, nil
+	one.Args = words
+	one.Stdin = nil
+	one.Resize = nil
 	one.Stdout, one.Stderr = writer(s.say), writer(s.say)
 	return pretend(ctx, s.spec, one)
 }

@@ -93,7 +93,8 @@ func (s *Session) Order(ctx context.Context, host string) (*Issued, error) {
 		return nil, fmt.Errorf("%s is not a public name, so Let's Encrypt is not asked; name your own "+
 			"authority in the servers' configuration: ingress { acme { directory } }", host)
 	}
-	if s.once.Do(func() { s.register(ctx) }); s.err != nil {
+	s.once.Do(func() { s.register(ctx) })
+	if s.err != nil {
 		return nil, s.err
 	}
 	order, err := s.c.AuthorizeOrder(ctx, acme.DomainIDs(host))

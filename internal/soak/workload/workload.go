@@ -82,7 +82,8 @@ func (p *Program) Reload() {
 
 // read returns the files with an extension. The error takes the place of a file that cannot be read.
 func (p *Program) read(ext string) map[string]string {
-	dir, files := p.path(p.env["NOMAD_TASK_DIR"]), map[string]string{}
+	dir := p.path(p.env["NOMAD_TASK_DIR"])
+	files := map[string]string{}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		files[dir] = err.Error()

@@ -49,7 +49,8 @@ func TestArchives(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	docker, oci := filepath.Join(dir, "docker.tar"), filepath.Join(dir, "oci.tar")
+	docker := filepath.Join(dir, "docker.tar")
+	oci := filepath.Join(dir, "oci.tar")
 	if err := errors.Join(WriteTar(img, docker, "example.test/prog:1"),
 		WriteOCITar(img, oci, "example.test/prog:1")); err != nil {
 		t.Fatal(err)

@@ -152,7 +152,11 @@ func (n *Net) PartitionProto(p Proto, groups ...[]*Host) {
 func (n *Net) Heal() { n.change(n.clear) }
 
 func (n *Net) clear() {
-	n.cuts, n.isolated, n.groups, n.split, n.loss = map[[2]*Host]Proto{}, map[*Host]Proto{}, map[*Host]int{}, 0, 0
+	n.cuts = map[[2]*Host]Proto{}
+	n.isolated = map[*Host]Proto{}
+	n.groups = map[*Host]int{}
+	n.split = 0
+	n.loss = 0
 }
 
 // SetLoss makes the network lose this share of gossip packets, between 0 and 1.
