@@ -57,7 +57,7 @@ race: ## run everything but e2e with the race detector
 # The tests that are left out repeat one fault many times, which would be most of the race detector's work.
 race-core: deps-test ## the same for the packages with most goroutines of their own
 	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m \
-	  -skip '^Test(DeadProcessIsReplacedAtOnce|SlowVotesAreNotSplit|KilledAnywhere)$$' \
+	  -skip '^Test(KilledLeaderIsReplacedQuickly|SlowVotesAreNotSplit|KilledAnywhere)$$' \
 	  ./consensus ./gossip ./runtime ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./usage \
 	  ./agent/peers ./agent/alerts ./checks ./agent/node ./agent/server ./api/server ./network/proxy
 

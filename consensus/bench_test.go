@@ -14,10 +14,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// blank is an FSM that only counts.
-type blank struct{ applied atomic.Uint64 }
+// countingFSM is an FSM that only counts commands.
+type countingFSM struct{ applied atomic.Uint64 }
 
-func (b *blank) Apply(entries []Committed) []any {
+func (b *countingFSM) Apply(entries []Committed) []any {
 	results := make([]any, len(entries))
 	for i := range results {
 		results[i] = b.applied.Add(1)
@@ -25,18 +25,18 @@ func (b *blank) Apply(entries []Committed) []any {
 	return results
 }
 
-func (b *blank) Snapshot() func(io.Writer) error { return func(io.Writer) error { return nil } }
+func (b *countingFSM) Snapshot() func(io.Writer) error { return func(io.Writer) error { return nil } }
 
-func (b *blank) Restore(io.Reader) error { return nil }
+func (b *countingFSM) Restore(io.Reader) error { return nil }
 
-// tcpLayer is raft's stream layer over loopback TCP.
+// tcpLayer is a raft.StreamLayer over loopback TCP.
 type tcpLayer struct{ net.Listener }
 
 func (tcpLayer) Dial(a raft.ServerAddress, d time.Duration) (net.Conn, error) {
 	return net.DialTimeout("tcp", string(a), d)
 }
 
-// benchCluster is three servers of this process on the disk, every write flushed.
+// benchCluster starts three in-process servers that sync every write to disk.
 func benchCluster(b *testing.B) (leader *Consensus, all []*Consensus) {
 	var first []Server
 	for i := range 3 {
@@ -45,7 +45,10 @@ func benchCluster(b *testing.B) (leader *Consensus, all []*Consensus) {
 			b.Fatal(err)
 		}
 		cfg := DefaultConfig()
-		cfg.NodeID, cfg.Dir, cfg.FSM, cfg.Transport = fmt.Sprint("n", i), b.TempDir(), &blank{}, tcpLayer{ln}
+		cfg.NodeID = fmt.Sprint("n", i)
+		cfg.Dir = b.TempDir()
+		cfg.FSM = &countingFSM{}
+		cfg.Transport = tcpLayer{ln}
 		c, err := Open(cfg)
 		if err != nil {
 			b.Fatal(err)
@@ -71,7 +74,7 @@ func benchCluster(b *testing.B) (leader *Consensus, all []*Consensus) {
 	return nil, nil
 }
 
-// BenchmarkPropose proposes commands of 1 KB from so many goroutines. TMPDIR names the disk.
+// BenchmarkPropose proposes 1 KB commands from varying numbers of goroutines. Set TMPDIR to choose the disk.
 func BenchmarkPropose(b *testing.B) {
 	for _, proposers := range []int{1, 64, 256} {
 		b.Run(fmt.Sprint(proposers), func(b *testing.B) { benchPropose(b, proposers, 1024) })
@@ -90,18 +93,18 @@ func benchPropose(b *testing.B, proposers, size int) {
 	start := time.Now()
 	for range proposers {
 		wg.Go(func() {
-			var mine []time.Duration
+			var local []time.Duration
 			for left.Add(-1) >= 0 {
-				begun := time.Now()
+				started := time.Now()
 				if _, err := l.Propose(context.Background(), make([]byte, size)); err != nil {
 					b.Error(err)
 					return
 				}
-				mine = append(mine, time.Since(begun))
+				local = append(local, time.Since(started))
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			took = append(took, mine...)
+			took = append(took, local...)
 		})
 	}
 	wg.Wait()
@@ -112,8 +115,8 @@ func benchPropose(b *testing.B, proposers, size int) {
 	b.ReportMetric(float64(took[len(took)*99/100].Microseconds()), "p99-µs")
 }
 
-// BenchmarkFollowerHears is the time from the leader's answer until the followers have applied the entry too.
-func BenchmarkFollowerHears(b *testing.B) {
+// BenchmarkFollowerLag measures the time from the leader's response until all followers have applied the entry.
+func BenchmarkFollowerLag(b *testing.B) {
 	l, all := benchCluster(b)
 	var late time.Duration
 	for b.Loop() {

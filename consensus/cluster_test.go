@@ -23,7 +23,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/simnet"
 )
 
-// journal is an FSM that keeps every command in order.
+// journal is an FSM that records every command in order.
 type journal struct {
 	mu    sync.Mutex
 	lines []string
@@ -90,19 +90,19 @@ func (j *journal) all() []string {
 	return slices.Clone(j.lines)
 }
 
-// layer is raft's stream layer over a simulated host.
-type layer struct {
+// simLayer is a raft.StreamLayer on a simulated host.
+type simLayer struct {
 	net.Listener
 	host *simnet.Host
 }
 
-func (l layer) Dial(a raft.ServerAddress, d time.Duration) (net.Conn, error) {
+func (l simLayer) Dial(a raft.ServerAddress, d time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
 	return l.host.Dial(ctx, string(a))
 }
 
-func (l layer) DialContext(ctx context.Context, a raft.ServerAddress) (net.Conn, error) {
+func (l simLayer) DialContext(ctx context.Context, a raft.ServerAddress) (net.Conn, error) {
 	return l.host.Dial(ctx, string(a))
 }
 
@@ -116,7 +116,7 @@ type server struct {
 	dir  string
 }
 
-// cluster is servers over a simulated network, and the address book that gossip would be.
+// cluster is a set of servers on a simulated network. Its address map stands in for gossip.
 type cluster struct {
 	t    *testing.T
 	net  *simnet.Net
@@ -125,12 +125,12 @@ type cluster struct {
 
 	mu      sync.Mutex
 	servers map[string]*server
-	book    map[string]string
+	addrs   map[string]string
 }
 
 func newCluster(t *testing.T, tune func(*Config)) *cluster {
 	cl := &cluster{t: t, net: simnet.New(simnet.Options{Seed: 1}), dir: t.TempDir(), tune: tune,
-		servers: map[string]*server{}, book: map[string]string{}}
+		servers: map[string]*server{}, addrs: map[string]string{}}
 	t.Cleanup(cl.close)
 	return cl
 }
@@ -164,10 +164,10 @@ func (cl *cluster) config(id, ip string) (Config, *server) {
 	cfg.NodeID = id
 	cfg.Dir = s.dir
 	cfg.FSM = s.fsm
-	cfg.Transport = layer{ln, s.host}
+	cfg.Transport = simLayer{ln, s.host}
 	cfg.AddressOf = cl.addressOf
 	cfg.Vanished = cl.vanished
-	cfg.NoSync = true // a thousand flushes to a shared disk take longer than everything else
+	cfg.NoSync = true // fsync on a shared disk would dominate the test time
 	cfg.CheckSnapshot = func(r io.Reader) error { _, err := readJournal(r); return err }
 	if os.Getenv("RAFT_LOG") != "" {
 		cfg.Logger = hclog.New(&hclog.LoggerOptions{Name: id, Level: hclog.Debug, Output: os.Stderr})
@@ -178,7 +178,7 @@ func (cl *cluster) config(id, ip string) (Config, *server) {
 	return cfg, s
 }
 
-// open starts a server, with what an earlier one of this ID left on disk.
+// open starts a server, reusing the data directory of an earlier server with the same ID.
 func (cl *cluster) open(id, ip string) *server {
 	cl.t.Helper()
 	cfg, s := cl.config(id, ip)
@@ -188,37 +188,37 @@ func (cl *cluster) open(id, ip string) *server {
 	}
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
-	cl.servers[id], cl.book[id] = s, s.addr
+	cl.servers[id], cl.addrs[id] = s, s.addr
 	return s
 }
 
 func (cl *cluster) addressOf(id string) (string, bool) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
-	a, ok := cl.book[id]
+	a, ok := cl.addrs[id]
 	return a, ok
 }
 
-// vanished has every server knock at one.
+// vanished implements Config.Vanished by dialing the server from every other server.
 func (cl *cluster) vanished(ctx context.Context, id string) bool {
 	addr, _ := cl.addressOf(id)
 	ctx, cancel := context.WithTimeout(ctx, DefaultConfig().HeartbeatTimeout/2)
 	defer cancel()
-	silent, all := 0, cl.all()
+	unreachable, all := 0, cl.all()
 	for _, s := range all {
-		once, end := context.WithTimeout(ctx, 100*time.Millisecond)
-		c, err := s.host.Dial(once, addr)
-		end()
+		dialCtx, cancelDial := context.WithTimeout(ctx, 100*time.Millisecond)
+		c, err := s.host.Dial(dialCtx, addr)
+		cancelDial()
 		if err == nil {
 			_ = c.Close()
 		} else if !errors.Is(err, syscall.ECONNREFUSED) && s.id != id {
-			silent++
+			unreachable++
 		}
 	}
-	return silent > len(all)/2
+	return unreachable > len(all)/2
 }
 
-// stop ends a server; its host must have been killed before if that is to look like a death.
+// stop closes a server. To simulate a crash, kill its host first.
 func (cl *cluster) stop(s *server) {
 	cl.t.Helper()
 	cl.mu.Lock()
@@ -247,7 +247,7 @@ func (cl *cluster) all() []*server {
 	return all
 }
 
-// follower returns a server that does not lead.
+// follower returns a server that is not the leader.
 func (cl *cluster) follower() *server {
 	cl.t.Helper()
 	l := cl.leader()
@@ -269,8 +269,8 @@ func (cl *cluster) propose(s *server, text string) uint64 {
 	return r.Index
 }
 
-// same waits until all servers have applied the same, and returns it.
-func (cl *cluster) same() []string {
+// converged waits until all servers have applied the same commands, and returns them.
+func (cl *cluster) converged() []string {
 	cl.t.Helper()
 	l := cl.leader()
 	ctx, cancel := context.WithTimeout(cl.t.Context(), 30*time.Second)
@@ -290,7 +290,7 @@ func (cl *cluster) same() []string {
 	return want
 }
 
-// load proposes on whoever leads, from several goroutines, until stopped.
+// load proposes commands to the current leader from several goroutines.
 type load struct {
 	cl      *cluster
 	wg      sync.WaitGroup
@@ -318,13 +318,13 @@ func (ld *load) write(w int, pause time.Duration) {
 		}
 		for _, s := range ld.cl.all() {
 			if s.IsLeader() {
-				ld.one(s, "w"+strconv.Itoa(w)+"-"+strconv.Itoa(i)+"@"+s.id)
+				ld.propose(s, "w"+strconv.Itoa(w)+"-"+strconv.Itoa(i)+"@"+s.id)
 			}
 		}
 	}
 }
 
-func (ld *load) one(s *server, text string) {
+func (ld *load) propose(s *server, text string) {
 	_, err := s.Propose(context.Background(), []byte(text))
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
@@ -340,27 +340,27 @@ func (ld *load) one(s *server, text string) {
 	}
 }
 
-// check ends the load and compares what was promised with what is there: every acknowledged line exactly once, nothing
-// else but lines of unknown outcome.
+// check stops the load and verifies the log: every acknowledged command appears exactly once, and any other command had
+// an unknown outcome.
 func (ld *load) check() {
 	t := ld.cl.t
 	t.Helper()
 	close(ld.stop)
 	ld.wg.Wait()
-	lines := ld.cl.same()
+	lines := ld.cl.converged()
 	count := map[string]int{}
 	for _, l := range lines {
 		count[l]++
 	}
 	for _, l := range ld.acked {
 		if count[l] != 1 {
-			t.Errorf("acknowledged %s is there %d times", l, count[l])
+			t.Errorf("acknowledged command %s appears %d times", l, count[l])
 		}
 		delete(count, l)
 	}
 	for l, n := range count {
 		if !ld.unknown[l] || n != 1 {
-			t.Errorf("%s is there %d times and was not acknowledged (unknown outcome: %v)", l, n, ld.unknown[l])
+			t.Errorf("%s appears %d times but was not acknowledged (unknown outcome: %v)", l, n, ld.unknown[l])
 		}
 	}
 	if len(ld.acked) < 100 {

@@ -9,13 +9,15 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/drover-io/drover/internal/atomicfile"
 )
 
-// compactBatch is how many bytes one transaction copies.
+// compactBatch is the number of bytes that one transaction copies during compaction.
 const compactBatch = 4 << 20
 
-// compactLog rewrites a log file that is mostly free pages. bbolt never gives space back, so after a burst of writes
-// the file would stay large for ever.
+// compactLog rewrites the log file if it consists mostly of free pages. bbolt never shrinks a file, so it would
+// otherwise stay large after a burst of writes.
 func compactLog(path string, cfg Config) error {
 	before, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && before.Size() < cfg.compactFrom {
@@ -35,7 +37,7 @@ func compactLog(path string, cfg Config) error {
 	if free < before.Size()/2 {
 		return nil
 	}
-	// Best effort: with no room for the copy the agent must still start.
+	// Compaction is best effort: the agent must start even if there is no disk space for the copy.
 	if err := rewriteLog(path, cfg.LockTimeout); err != nil {
 		cfg.Logger.Warn("compact raft log", "path", path, "error", err)
 		return nil
@@ -46,7 +48,7 @@ func compactLog(path string, cfg Config) error {
 	return nil
 }
 
-// rewriteLog copies what is used into a new file and puts it in the old one's place.
+// rewriteLog copies the pages in use into a new file and renames it over the old one.
 func rewriteLog(path string, wait time.Duration) error {
 	copied := path + ".compact"
 	if err := os.Remove(copied); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -58,24 +60,15 @@ func rewriteLog(path string, wait time.Duration) error {
 	if err := os.Rename(copied, path); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
+	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
-// syncDir makes the names of new files in a directory survive a power cut.
-func syncDir(path string) error {
-	dir, err := os.Open(path)
+func copyLog(dstPath, srcPath string, wait time.Duration) error {
+	src, err := bbolt.Open(srcPath, 0o600, boltOptions(wait))
 	if err != nil {
 		return err
 	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
-
-func copyLog(to, from string, wait time.Duration) error {
-	src, err := bbolt.Open(from, 0o600, boltOptions(wait))
-	if err != nil {
-		return err
-	}
-	dst, err := bbolt.Open(to, 0o600, boltOptions(wait))
+	dst, err := bbolt.Open(dstPath, 0o600, boltOptions(wait))
 	if err != nil {
 		return errors.Join(err, src.Close())
 	}

@@ -12,100 +12,101 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// MaxProposal is the largest command in bytes. Larger ones are refused before they are proposed: one entry that takes
-// long to replicate holds up all that come after it.
+// MaxProposal is the maximum size of a command in bytes. Larger commands are rejected before they are proposed, because
+// an entry that is slow to replicate delays all later entries.
 const MaxProposal = 1 << 20
 
-// FSM is what the log is applied to. Every server applies the same entries in the same order.
+// FSM is the state machine to which the log is applied. Every server applies the same entries in the same order.
 type FSM interface {
-	// Apply applies committed entries in their order and returns the result of each, which may be an error value.
-	// Entries that were applied together on one server may come apart on another. It must not keep or change their
-	// data.
+	// Apply applies committed entries in order and returns the result of each, which may be an error value. Servers may
+	// batch the same entries differently. Apply must not retain or modify their data.
 	Apply(entries []Committed) []any
-	// Snapshot returns a function that writes the state as it is at the moment of the call. The call itself costs
-	// nothing and may come from any goroutine; the function may run long, beside Apply.
+	// Snapshot returns a function that writes the state as of the call. The call must be cheap and may come from any
+	// goroutine. The returned function may run for a long time, concurrently with Apply.
 	Snapshot() (save func(io.Writer) error)
-	// Restore replaces the whole state by what r holds. On an error the old state stays.
+	// Restore replaces the state with the snapshot in r. If it fails, the state is unchanged.
 	Restore(r io.Reader) error
 }
 
-// Committed is one committed command of the log. Servers of earlier versions put several into one entry: these have the
-// same index and come right behind each other in one call of FSM.Apply, because what they lead to is to be seen all at
-// once.
+// Committed is a committed command. Earlier versions put several commands into one log entry. Such commands share an
+// index and are passed consecutively to a single call of FSM.Apply, so that their effects become visible atomically.
 type Committed struct {
 	Index uint64
 	Term  uint64
 	Data  []byte
 }
 
-// Config says who a server is and what it works with. Durations must be the same on all servers of a cluster.
+// Config configures a Raft server. All servers of a cluster must use the same durations.
 type Config struct {
-	NodeID    string           // this server's ID; never changes, whatever its address
-	Dir       string           // directory of the log and the snapshots; created when missing, mode 0700
-	Transport raft.StreamLayer // listens for the other servers and dials them; Close closes it
-	Address   string           // host:port at which the others reach Transport; default Transport.Addr()
+	NodeID    string           // stable ID of this server, independent of its address
+	Dir       string           // directory for the log and snapshots; created with mode 0700 if missing
+	Transport raft.StreamLayer // accepts and dials connections to other servers; closed by Close
+	Address   string           // advertised host:port of Transport; defaults to Transport.Addr()
 	FSM       FSM
 
-	// AddressOf returns the present address of a server by its ID, from gossip. When it does not know, or is nil, the
-	// address in raft's configuration is used, which may be old.
+	// AddressOf returns the current address of a server, typically from gossip. If it is nil or does not know the
+	// server, the possibly stale address in the Raft configuration is used.
 	AddressOf func(id string) (addr string, ok bool)
 
-	// Vanished reports whether, by the word of a majority of the voters, nothing comes back from a server's machine. It
-	// may take half of HeartbeatTimeout. Without it a leader whose machine is gone is replaced later.
+	// Vanished reports whether a quorum of voters finds a server's host unreachable. It may block for half of
+	// HeartbeatTimeout. If it is nil, failover after the loss of the leader's host takes longer.
 	Vanished func(ctx context.Context, id string) bool
 
-	HeartbeatTimeout time.Duration // a follower that hears nothing for this long asks for an election
-	// a candidate that has not won after this long tries again; not below HeartbeatTimeout
+	HeartbeatTimeout time.Duration // time without contact after which a follower starts an election
+	// ElectionTimeout is the time after which a candidate starts a new election. It is at least HeartbeatTimeout.
 	ElectionTimeout time.Duration
-	// a leader that reaches no majority for this long steps down; not above HeartbeatTimeout
+	// LeaderLease is the time without a quorum after which the leader steps down. It is at most HeartbeatTimeout.
 	LeaderLease    time.Duration
-	CommitTimeout  time.Duration // how soon followers hear what is committed when no entry tells them
-	RPCTimeout     time.Duration // limit of one exchange with another server; snapshots get more by their size
-	ProposeTimeout time.Duration // longest wait of Propose, Barrier, VerifyLeader and membership changes
-	LockTimeout    time.Duration // how long Open waits for another process to let go of the log
+	CommitTimeout  time.Duration // how often followers are sent the commit index when the log is idle
+	RPCTimeout     time.Duration // timeout of one RPC; scaled up with the size of a snapshot
+	ProposeTimeout time.Duration // timeout of Propose, Barrier, VerifyLeader and membership changes
+	LockTimeout    time.Duration // how long Open waits for another process to unlock the log
 
-	SnapshotInterval time.Duration // how often to look whether a snapshot is due
-	// of entries applied since the last snapshot that make one due; each counts for 512 more
+	SnapshotInterval time.Duration // how often to check whether a snapshot is due
+	// SnapshotBytes is the log growth that triggers a snapshot. Each command counts as its size plus 512 bytes.
 	SnapshotBytes int64
-	TrailingLogs  uint64 // entries kept behind a snapshot for followers that are a little late, and at most
-	TrailingBytes int    // so many bytes of them
-	SnapshotsKept int    // snapshot files kept
+	TrailingLogs  uint64 // maximum number of entries retained after a snapshot, for lagging followers
+	TrailingBytes int    // maximum total size of those entries
+	SnapshotsKept int    // number of snapshot files to retain
 
-	// StallAfter is how long one write to the log may hang before the server gives itself up.
+	// StallAfter is how long a write to the log may block before the server stops participating.
 	StallAfter time.Duration
-	// OnStall is called once, with the transport closed already, when a write hung (ErrStalled) or the server could not
-	// save its vote or term. The process must exit: it can neither lead nor follow.
+	// OnStall is called once, after the transport is closed, if a write has stalled (ErrStalled) or the server could
+	// not persist its term or vote. The process must exit, because it can be neither leader nor follower.
 	OnStall func(error)
 
-	// CheckSnapshot reads a snapshot that an operator wants restored and says whether it is whole. Without it a damaged
-	// file takes down every server, because raft cannot refuse a snapshot once it is in the log.
+	// CheckSnapshot validates a snapshot before it is restored. Without it, a corrupt file crashes every server,
+	// because Raft cannot reject a snapshot once the restore has started.
 	CheckSnapshot func(io.Reader) error
 
-	// NoSync leaves flushing the log to the kernel: for tests only, as a power cut then loses acknowledged writes.
+	// NoSync disables fsync of the log. It is for tests only: a power failure then loses acknowledged writes.
 	NoSync bool
+
+	// Deprecated: Attach is never called, because commands no longer share log entries.
+	Attach Attach
 
 	Logger hclog.Logger
 
-	maxAppend   int                     // entries that one write and one message carry
-	compactFrom int64                   // bytes from which a log that is mostly empty is rewritten by Open
-	wrapStore   func(logStore) logStore // tests put a failing disk here
+	maxAppend   int                     // maximum entries in one write or AppendEntries request
+	compactFrom int64                   // minimum file size at which Open compacts the log
+	wrapStore   func(logStore) logStore // lets tests inject disk failures
 }
 
-// DefaultConfig returns the settings of a cluster on a local network. A leader whose process died is replaced within
-// about 0.2 s, one whose machine is gone within about 2 s, and one that is silent otherwise within 1.5 to 4 s.
+// DefaultConfig returns settings for a cluster on a local network. Failover takes about 0.2 s if the leader's process
+// exits, about 2 s if its host is lost, and 1.5 to 4 s if it becomes unresponsive in another way.
 //
-// The lease is as long as the others' patience, and both are long, because a busy host makes everything late: a leader
-// that waits for its turn must not lose its office. See succession for why a dead leader is replaced sooner.
+// The leader lease equals the heartbeat timeout, and both are long, so that a leader on a busy host does not lose
+// leadership to scheduling delays. See fastElection for why a dead leader is replaced sooner.
 func DefaultConfig() Config {
 	return Config{
 		HeartbeatTimeout: 1500 * time.Millisecond,
 		ElectionTimeout:  1500 * time.Millisecond,
 		LeaderLease:      1500 * time.Millisecond,
-		CommitTimeout:    20 * time.Millisecond, // each is a wake-up of an idle leader's processor
+		CommitTimeout:    20 * time.Millisecond, // each tick wakes an idle leader
 		RPCTimeout:       5 * time.Second,
 		ProposeTimeout:   5 * time.Second,
 		LockTimeout:      2 * time.Second,
-		SnapshotInterval: 5 * time.Second, // to look costs nothing
+		SnapshotInterval: 5 * time.Second, // the check is cheap
 		SnapshotBytes:    32 << 20,
 		TrailingLogs:     10240,
 		TrailingBytes:    64 << 20,
@@ -117,7 +118,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// DevConfig returns the settings of a single server on a developer's machine: it leads within about 0.3 s.
+// DevConfig returns settings for a single development server, which becomes leader within about 0.3 s.
 func DevConfig() Config {
 	c := DefaultConfig()
 	c.HeartbeatTimeout = 200 * time.Millisecond
@@ -126,7 +127,7 @@ func DevConfig() Config {
 	return c
 }
 
-// Validate says what is missing or contradictory.
+// Validate returns an error for missing or inconsistent settings.
 func (c Config) Validate() error {
 	var errs []error
 	need := func(ok bool, format string, args ...any) {
@@ -149,17 +150,17 @@ func (c Config) Validate() error {
 		"ProposeTimeout": c.ProposeTimeout, "LockTimeout": c.LockTimeout, "SnapshotInterval": c.SnapshotInterval,
 		"StallAfter": c.StallAfter,
 	} {
-		need(d > 0, "%s must be above 0", name)
+		need(d > 0, "%s must be greater than 0", name)
 	}
-	need(c.SnapshotBytes > 0, "SnapshotBytes must be above 0")
-	need(c.SnapshotsKept > 0, "SnapshotsKept must be above 0")
+	need(c.SnapshotBytes > 0, "SnapshotBytes must be greater than 0")
+	need(c.SnapshotsKept > 0, "SnapshotsKept must be greater than 0")
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("check consensus configuration: %w", err)
 	}
 	return nil
 }
 
-// raftConfig is the library's view of c.
+// raftConfig translates c into the configuration of hashicorp/raft.
 func (c Config) raftConfig() *raft.Config {
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(c.NodeID)
@@ -168,15 +169,15 @@ func (c Config) raftConfig() *raft.Config {
 	rc.LeaderLeaseTimeout = c.LeaderLease
 	rc.CommitTimeout = c.CommitTimeout
 	rc.SnapshotInterval = 24 * time.Hour
-	rc.SnapshotThreshold = math.MaxUint64 // growth tells when
+	rc.SnapshotThreshold = math.MaxUint64 // runSnapshots triggers snapshots instead
 	rc.TrailingLogs = c.TrailingLogs
-	// How many proposals share one write to the disk, and one message to each follower. More of them keep the followers
-	// idle while the leader writes.
+	// This limits how many proposals share one disk write and one request to each follower. Larger batches leave the
+	// followers idle while the leader writes.
 	rc.MaxAppendEntries = c.maxAppend
-	// Proposals wait in a queue of that length, so that those that came meanwhile share the next write. Without it each
-	// is a write.
+	// Buffer proposals, so that those that arrive during a write share the next one. Otherwise each proposal is written
+	// separately.
 	rc.BatchApplyCh = true
-	// A removed server stays up and answers; its agent decides what to do.
+	// A removed server keeps running; its agent decides what to do.
 	rc.ShutdownOnRemove = false
 	rc.NoLegacyTelemetry = true
 	rc.Logger = c.Logger

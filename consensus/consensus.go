@@ -16,44 +16,43 @@ import (
 )
 
 const (
-	// closeTimeout bounds Close when the disk hangs and raft cannot end.
+	// closeTimeout limits Close if a stalled disk prevents Raft from shutting down.
 	closeTimeout = 10 * time.Second
-	// cachedLogs is how many of the newest entries stay in memory, for the followers that are sent them and for
-	// applying them.
+	// cachedLogs is the number of recent entries that are cached in memory for replication and for applying.
 	cachedLogs = 256
-	// answerGrace is how long Close lets raft answer what it was asked.
-	answerGrace = time.Second
+	// drainTimeout is how long Close waits for pending Raft futures before it shuts Raft down.
+	drainTimeout = time.Second
 )
 
-// Consensus is one server's part in the replicated log.
+// Consensus is a Raft server.
 type Consensus struct {
-	cfg     Config
-	log     hclog.Logger
-	current atomic.Pointer[raft.Raft] // replaced by Recover alone
-	machine *machine
-	store   logStore
-	logs    raft.LogStore // store, with the newest entries in memory
-	snaps   *snapshotStore
-	trans   *transport
-	opened  time.Time
-	founded chan struct{} // has something in it after Bootstrap
+	cfg          Config
+	log          hclog.Logger
+	current      atomic.Pointer[raft.Raft] // replaced only by Recover
+	fsm          *fsmAdapter
+	store        logStore
+	logs         raft.LogStore // store behind a cache of recent entries
+	snaps        *snapshotStore
+	trans        *transport
+	opened       time.Time
+	bootstrapped chan struct{} // signaled after Bootstrap
 
-	closing context.Context // ends when Close begins
+	closing context.Context // canceled when Close starts
 	cancel  context.CancelCauseFunc
-	wg      sync.WaitGroup // every goroutine that this type started
+	wg      sync.WaitGroup // background goroutines
 
-	mu     sync.Mutex
-	closed bool
-	ops    sync.WaitGroup // calls into raft that wait for its answer
-	leads  sync.WaitGroup // running WhileLeader
-	subs   map[chan struct{}]struct{}
+	mu          sync.Mutex
+	closed      bool
+	ops         sync.WaitGroup // goroutines that wait for a Raft future
+	leaderWork  sync.WaitGroup // active calls of WhileLeader
+	subscribers map[chan struct{}]struct{}
 
 	stallOnce sync.Once
 }
 
-// Open opens the log and the snapshots under cfg.Dir, restores the newest snapshot into cfg.FSM and starts raft. A
-// server without state waits for Bootstrap or for another server to add it. cfg.Transport is taken over: it is closed
-// by Close, and by Open when it fails.
+// Open opens the log and the snapshots in cfg.Dir, restores the latest snapshot into cfg.FSM and starts Raft. A server
+// without state waits for Bootstrap or for another server to add it. Open takes ownership of cfg.Transport: it is
+// closed by Close, or by Open if it fails.
 func Open(cfg Config) (*Consensus, error) {
 	c, err := open(cfg)
 	if err != nil && cfg.Transport != nil {
@@ -71,12 +70,12 @@ func open(cfg Config) (*Consensus, error) {
 	}
 	log := cfg.Logger.Named("raft")
 	cfg.Logger = log
-	c := &Consensus{cfg: cfg, log: log, machine: &machine{fsm: cfg.FSM}, opened: time.Now(),
-		subs: map[chan struct{}]struct{}{}}
-	c.founded = make(chan struct{}, 1)
+	c := &Consensus{cfg: cfg, log: log, fsm: &fsmAdapter{fsm: cfg.FSM}, opened: time.Now(),
+		subscribers: map[chan struct{}]struct{}{}}
+	c.bootstrapped = make(chan struct{}, 1)
 	c.closing, c.cancel = context.WithCancelCause(context.Background())
 
-	store, err := openStore(cfg, c.stalled)
+	store, err := openStore(cfg, c.onStall)
 	if err != nil {
 		return nil, err
 	}
@@ -94,8 +93,8 @@ func (c *Consensus) start() error {
 		return fmt.Errorf("open raft log: %w", err)
 	}
 	c.logs = logs
-	if err := dropHalfSnapshots(c.cfg.Dir); err != nil {
-		c.log.Warn("cannot remove what is left of an unfinished snapshot", "error", err)
+	if err := removeIncompleteSnapshots(c.cfg.Dir); err != nil {
+		c.log.Warn("cannot remove an incomplete snapshot", "error", err)
 	}
 	files, err := raft.NewFileSnapshotStoreWithLogger(c.cfg.Dir, c.cfg.SnapshotsKept, c.log)
 	if err != nil {
@@ -104,16 +103,16 @@ func (c *Consensus) start() error {
 	c.snaps = &snapshotStore{files}
 	c.trans = newTransport(c.cfg)
 	if err := c.startRaft(); err != nil {
-		return errors.Join(err, c.trans.abandon())
+		return errors.Join(err, c.trans.closeAll())
 	}
-	c.watchSuccession()
-	c.wg.Go(c.watchGrowth)
+	c.startFastElection()
+	c.wg.Go(c.runSnapshots)
 	return nil
 }
 
-// startRaft starts raft on the open store, snapshots and transport.
+// startRaft starts Raft on the open log store, snapshot store and transport.
 func (c *Consensus) startRaft() error {
-	r, err := raft.NewRaft(c.cfg.raftConfig(), c.machine, c.logs, c.store, c.snaps, c.trans)
+	r, err := raft.NewRaft(c.cfg.raftConfig(), c.fsm, c.logs, c.store, c.snaps, c.trans)
 	if err != nil {
 		return fmt.Errorf("start raft in %s: %w", c.cfg.Dir, err)
 	}
@@ -123,10 +122,10 @@ func (c *Consensus) startRaft() error {
 	return nil
 }
 
-// raft is the library's part. It changes when the server is recovered: take it anew for each question.
+// raft returns the current Raft instance. Recover replaces it, so callers must not retain it.
 func (c *Consensus) raft() *raft.Raft { return c.current.Load() }
 
-// Close ends raft, waits for everything it started and closes the transport and the log. Leadership is not handed over
+// Close shuts Raft down, waits for all goroutines and closes the transport and the log. It does not transfer leadership
 // first; see Transfer.
 func (c *Consensus) Close() error {
 	c.mu.Lock()
@@ -140,46 +139,47 @@ func (c *Consensus) Close() error {
 
 	done := make(chan error, 1)
 	var wg sync.WaitGroup
-	wg.Go(func() { done <- c.end() })
+	wg.Go(func() { done <- c.shutdown() })
 	select {
 	case err := <-done:
 		wg.Wait()
 		return errors.Join(err, c.store.Close())
 	case <-time.After(closeTimeout):
-		return fmt.Errorf("close consensus: not ended after %s; the log in %s stays open: %w", closeTimeout, c.cfg.Dir,
+		return fmt.Errorf("close consensus: still running after %s; the log in %s stays open: %w", closeTimeout,
+			c.cfg.Dir,
 			ErrStalled)
 	}
 }
 
-// end stops everything but the store, in order.
-func (c *Consensus) end() error {
-	c.leads.Wait()
+// shutdown stops everything except the store.
+func (c *Consensus) shutdown() error {
+	c.leaderWork.Wait()
 	c.wg.Wait()
-	// A proposal that raft has not looked at when it shuts down is never answered, so it gets a moment to look. It
-	// answers the others itself.
-	answered := make(chan struct{})
+	// A proposal that is still queued when Raft shuts down never completes, so give Raft time to dequeue it. Raft fails
+	// all other pending futures itself.
+	drained := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		c.ops.Wait()
-		close(answered)
+		close(drained)
 	})
 	select {
-	case <-answered:
-	case <-time.After(answerGrace):
+	case <-drained:
+	case <-time.After(drainTimeout):
 	}
-	ended := c.raft().Shutdown()
-	err := c.trans.streams.closeAll() // exchanges with servers that do not answer would hold it up
-	err = errors.Join(err, ended.Error(), c.trans.abandon())
+	future := c.raft().Shutdown()
+	err := c.trans.streams.closeAll() // RPCs to unresponsive servers would delay the shutdown
+	err = errors.Join(err, future.Error(), c.trans.closeAll())
 	wg.Wait()
 	return err
 }
 
-// stalled is the watchdog's bark: this server must stop taking part at once.
-func (c *Consensus) stalled(err error) {
+// onStall handles a stalled or failed log write by disconnecting this server from its peers immediately.
+func (c *Consensus) onStall(err error) {
 	c.stallOnce.Do(func() {
-		c.log.Error("give up: the raft log cannot be written", "error", err)
+		c.log.Error("stopping: cannot write the raft log", "error", err)
 		if c.trans != nil {
-			_ = c.trans.streams.closeAll() // about to exit
+			_ = c.trans.streams.closeAll() // the process is about to exit
 		}
 		if c.cfg.OnStall != nil {
 			c.cfg.OnStall(err)
@@ -187,7 +187,7 @@ func (c *Consensus) stalled(err error) {
 	})
 }
 
-// spawn runs f, which Close waits for with the rest of its group.
+// spawn runs f in a goroutine of group. It returns ErrClosed if Close has been called.
 func (c *Consensus) spawn(group *sync.WaitGroup, f func()) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -198,48 +198,48 @@ func (c *Consensus) spawn(group *sync.WaitGroup, f func()) error {
 	return nil
 }
 
-// ask runs f, which waits for raft's answer, and returns that answer or the end of ctx, whichever comes first.
-func (c *Consensus) ask(ctx context.Context, f func() error) error {
+// await runs f, which blocks on a Raft future, and waits until it returns or ctx is canceled.
+func (c *Consensus) await(ctx context.Context, f func() error) error {
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
-	answer := make(chan error, 1)
-	if err := c.spawn(&c.ops, func() { answer <- f() }); err != nil {
+	done := make(chan error, 1)
+	if err := c.spawn(&c.ops, func() { done <- f() }); err != nil {
 		return err
 	}
 	select {
-	case err := <-answer:
-		return outcome(ctx, err)
+	case err := <-done:
+		return translateError(ctx, err)
 	case <-ctx.Done():
-		return outcome(ctx, ctx.Err())
+		return translateError(ctx, ctx.Err())
 	}
 }
 
-// bounded is ctx with the limit on how long a caller waits.
-func (c *Consensus) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+// withTimeout limits ctx to ProposeTimeout.
+func (c *Consensus) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, c.cfg.ProposeTimeout)
 }
 
-// HasState reports whether this server has a log or a snapshot: whether it belongs to a cluster already.
+// HasState reports whether this server has a log or a snapshot, which means that it already belongs to a cluster.
 func (c *Consensus) HasState() (bool, error) {
 	has, err := raft.HasExistingState(c.store, c.store, c.snaps)
 	if err != nil {
-		return false, fmt.Errorf("look for raft state in %s: %w", c.cfg.Dir, err)
+		return false, fmt.Errorf("check for raft state in %s: %w", c.cfg.Dir, err)
 	}
 	return has, nil
 }
 
-// Term returns the newest term that this server has seen.
+// Term returns the latest term that this server has seen.
 func (c *Consensus) Term() uint64 { return c.raft().CurrentTerm() }
 
-// CommitIndex returns the newest index that this server knows to be committed.
+// CommitIndex returns the highest index that this server knows to be committed.
 func (c *Consensus) CommitIndex() uint64 { return c.raft().CommitIndex() }
 
-// LastIndex returns the newest index in this server's log.
+// LastIndex returns the index of the last entry in this server's log.
 func (c *Consensus) LastIndex() uint64 { return c.raft().LastIndex() }
 
-// LastContact returns how long ago this server heard from the leader: 0 on the leader itself, the time since Open when
-// it never heard from one.
+// LastContact returns the time since the last contact with the leader. It is 0 on the leader, and the time since Open
+// if there has been no contact.
 func (c *Consensus) LastContact() time.Duration {
 	if c.IsLeader() {
 		return 0
@@ -251,7 +251,7 @@ func (c *Consensus) LastContact() time.Duration {
 	return max(0, time.Since(last))
 }
 
-// Stats returns raft's own figures and this package's, as text, for the operator and the metrics.
+// Stats returns the statistics of Raft and of this package, for operators and metrics.
 func (c *Consensus) Stats() map[string]string {
 	s := c.raft().Stats()
 	s["applied_index"] = strconv.FormatUint(c.AppliedIndex(), 10)
@@ -262,7 +262,7 @@ func (c *Consensus) Stats() map[string]string {
 	return s
 }
 
-// StoreError returns why the last write to the log failed (a full disk, an I/O error), or nil when it worked.
+// StoreError returns the error of the last write to the log, such as a full disk, or nil if it succeeded.
 func (c *Consensus) StoreError() error {
 	if w, ok := c.store.(*watchedStore); ok {
 		return w.lastError()

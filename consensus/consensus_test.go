@@ -14,7 +14,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// leader waits for the one server that a majority follows.
+// leader waits for a leader that a quorum confirms.
 func (cl *cluster) leader() *server {
 	cl.t.Helper()
 	for range 6000 {
@@ -32,7 +32,7 @@ func (cl *cluster) leader() *server {
 func TestLeaderKilledUnderLoad(t *testing.T) {
 	for _, n := range []int{3, 5} {
 		for name, manner := range map[string]simnet.Manner{"process died": simnet.Refuse,
-			"machine gone": simnet.Silent} {
+			"host lost": simnet.Silent} {
 			t.Run(fmt.Sprintf("%d servers, %s", n, name), func(t *testing.T) {
 				simtime.Test(t, func(t *testing.T) {
 					cl := bootstrapped(t, n, nil)
@@ -46,9 +46,9 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 					fresh := cl.leader()
 					took := time.Since(start)
 					t.Logf("replaced after %s", took)
-					limit := time.Second // the machine says that nobody listens there
+					limit := time.Second // the host refuses connections
 					if manner == simnet.Silent {
-						limit = DefaultConfig().HeartbeatTimeout + 500*time.Millisecond // see mourn
+						limit = DefaultConfig().HeartbeatTimeout + 500*time.Millisecond // see watchLeaderHost
 					}
 					if took > limit {
 						t.Errorf("leader replaced after %s", took)
@@ -62,7 +62,7 @@ func TestLeaderKilledUnderLoad(t *testing.T) {
 					time.Sleep(time.Second)
 					ld.check()
 					if back.IsLeader() {
-						t.Error("a server that came back took leadership away")
+						t.Error("a restarted server became the leader")
 					}
 				})
 			})
@@ -88,7 +88,7 @@ func TestPartitionAndHeal(t *testing.T) {
 		cl.net.Partition(minority, majority)
 		time.Sleep(20 * time.Second)
 		if old.IsLeader() {
-			t.Error("the leader still leads a minority")
+			t.Error("the old leader is still the leader in a minority partition")
 		}
 		fresh := cl.leader()
 		if !slices.Contains(majority, fresh.host) {
@@ -104,7 +104,7 @@ func TestPartitionAndHeal(t *testing.T) {
 	})
 }
 
-func TestErrorsSayWhatBecameOfAWrite(t *testing.T) {
+func TestProposeErrors(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l, f := cl.leader(), cl.follower()
@@ -122,29 +122,29 @@ func TestErrorsSayWhatBecameOfAWrite(t *testing.T) {
 			t.Errorf("propose above the limit: %v", err)
 		}
 		if r, err := l.Propose(t.Context(), []byte("bad")); err != nil || r.Value.(error).Error() != "bad command" {
-			t.Errorf("propose what the FSM refuses: %+v, %v", r, err)
+			t.Errorf("propose a command that the FSM rejects: %+v, %v", r, err)
 		}
 		done, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, err := l.Propose(done, []byte("x")); !errors.Is(err, context.Canceled) ||
 			errors.Is(err, ErrUnknownOutcome) {
-			t.Errorf("propose with a context that is over: %v", err)
+			t.Errorf("propose with a canceled context: %v", err)
 		}
 		cl.net.Isolate(l.host)
 		start := time.Now()
 		if _, err := l.Propose(t.Context(), []byte("lost")); !errors.Is(err, ErrLeadershipLost) ||
 			!errors.Is(err, ErrUnknownOutcome) {
-			t.Errorf("propose when cut off: %v", err)
+			t.Errorf("propose on an isolated leader: %v", err)
 		}
 		if took := time.Since(start); took > DefaultConfig().LeaderLease+100*time.Millisecond {
-			t.Errorf("that took %s", took)
+			t.Errorf("Propose returned after %s", took)
 		}
 		cl.net.Heal()
 	})
 }
 
-// A caller that gives up early gets ErrTimeout, and the limit holds however slow the others are.
-func TestProposeIsBounded(t *testing.T) {
+// Propose times out after ProposeTimeout or when its context is canceled, however slow the followers are.
+func TestProposeTimeout(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, func(c *Config) {
 			c.LeaderLease = time.Minute
@@ -177,11 +177,11 @@ func TestBootstrapOnce(t *testing.T) {
 		}
 		time.Sleep(time.Minute) // a server without configuration never elects itself
 		if s.IsLeader() || s.Term() != 0 || s.LastContact() < time.Minute {
-			t.Errorf("leads %v in term %d, last contact %s", s.IsLeader(), s.Term(), s.LastContact())
+			t.Errorf("leader = %v in term %d, last contact %s", s.IsLeader(), s.Term(), s.LastContact())
 		}
 		first := []Server{{s.id, s.addr}}
 		if err := s.Bootstrap(nil); err == nil || errors.Is(err, ErrHasState) {
-			t.Errorf("bootstrap with nobody: %v", err)
+			t.Errorf("bootstrap without servers: %v", err)
 		}
 		if err := s.Bootstrap(first); err != nil {
 			t.Fatal(err)
@@ -233,7 +233,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-func TestClosedSaysSo(t *testing.T) {
+func TestCallsAfterClose(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 1, func(c *Config) {
 			d := DevConfig()
@@ -254,7 +254,7 @@ func TestClosedSaysSo(t *testing.T) {
 			t.Errorf("wait after close: %v", err)
 		}
 		if err := s.WhileLeader(t.Context(), nil); !errors.Is(err, ErrClosed) {
-			t.Errorf("lead after close: %v", err)
+			t.Errorf("WhileLeader after close: %v", err)
 		}
 		if _, _, err := s.SaveSnapshot(t.Context()); !errors.Is(err, ErrClosed) {
 			t.Errorf("snapshot after close: %v", err)
@@ -283,7 +283,7 @@ func TestWaitApplied(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := f.WaitApplied(ctx, index+100); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("wait for what does not come: %v", err)
+			t.Errorf("wait for a future index: %v", err)
 		}
 		time.AfterFunc(time.Second, func() { cl.propose(l, "b") })
 		start := time.Now()
@@ -326,7 +326,7 @@ func TestCompactLog(t *testing.T) {
 			cl.propose(s, string(bytes.Repeat([]byte("x"), 100_000)))
 		}
 		cl.propose(s, "last")
-		rc, _, err := s.SaveSnapshot(t.Context()) // trims the log
+		rc, _, err := s.SaveSnapshot(t.Context()) // truncates the log
 		if err != nil {
 			t.Fatal(err)
 		}

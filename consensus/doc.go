@@ -1,24 +1,24 @@
-// Package consensus is one ordered log with one leader at a time: hashicorp/raft over a bbolt file with a write-ahead
-// log before it, its snapshots as plain files, its connections from whoever opens it.
+// Package consensus implements the replicated log with hashicorp/raft. The log is a bbolt file behind a write-ahead
+// log, snapshots are plain files, and the caller provides the connections.
 //
-// It owns: the directory with the log and the snapshots, the raft loops, the membership of the servers, the answer to
-// "am I the leader, and of which term", and the watch over its own disk (a write that hangs for more than five seconds
-// closes the transport and calls Config.OnStall, because a leader with a hung disk is never replaced otherwise).
+// The package manages the Raft directory, server membership and leadership. It also monitors its disk: if a write
+// blocks for more than five seconds, it closes the transport and calls Config.OnStall, because a leader with a stalled
+// disk would otherwise keep sending heartbeats and never be replaced.
 //
-// It refuses: knowing what a command means (bytes go in, FSM.Apply gets them in the same order on every server),
-// finding the other servers (Config.AddressOf answers by ID), deciding who should be a member, listening and dialling.
+// It does not interpret commands, discover servers (see Config.AddressOf), decide who should be a member, or open
+// sockets.
 //
-// All methods of Consensus may be called from any goroutine. FSM.Apply and FSM.Restore are called from one goroutine at
-// a time; FSM.Snapshot may be called at any moment beside them and must cost nothing. The functions of Config are
-// called from raft's own goroutines: they return at once and never call back into Consensus.
+// All methods of Consensus are safe for concurrent use. FSM.Apply and FSM.Restore are called from one goroutine at a
+// time. FSM.Snapshot may be called concurrently with them and must be cheap. The callbacks in Config run on Raft's
+// goroutines: they must return promptly and must not call Consensus.
 //
-// What a write's error says about its outcome:
+// The error of a write determines whether it can be retried:
 //
-//	nil                  committed and applied; Result holds what the FSM returned
-//	ErrNotLeader,        nothing was proposed: safe to send again, to the leader
+//	nil                  committed and applied; Result holds the FSM's result
+//	ErrNotLeader,        not proposed; safe to retry on the leader
 //	ErrBusy, ErrTooLarge
-//	ErrUnknownOutcome    it may be committed now, later or never (ErrTimeout and ErrLeadershipLost are kinds of it)
+//	ErrUnknownOutcome    may or may not be committed (wrapped by ErrTimeout and ErrLeadershipLost)
 //
-// Leadership is a context: WhileLeader compares terms, not booleans, so a leadership lost and regained between two
-// looks still ends the first term's work before the second's begins.
+// WhileLeader represents leadership as a context. It compares terms, so even if leadership is lost and regained between
+// two checks, the work of the first term stops before that of the second starts.
 package consensus

@@ -6,10 +6,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// commands are the commands of an entry. Servers of earlier versions put several into one: Data has them one behind the
-// other and Extensions their sizes, as unsigned varints. An entry without Extensions is one command. One whose sizes
-// are not those of its data is given out whole: it is for the FSM to say that it cannot read it.
-func commands(l *raft.Log) [][]byte {
+// splitCommands returns the commands in a log entry. Earlier versions put several into one entry: Data is their
+// concatenation, and Extensions holds their sizes as unsigned varints. An entry without Extensions is a single command.
+// If the sizes do not match the data, the entry is returned unsplit, so that the FSM reports it as undecodable.
+func splitCommands(l *raft.Log) [][]byte {
 	whole := [][]byte{l.Data}
 	if len(l.Extensions) == 0 {
 		return whole

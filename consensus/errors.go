@@ -8,38 +8,38 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What errors.Is finds in the errors of this package.
+// Errors that this package returns. Use errors.Is to test for them.
 var (
-	// ErrNotLeader: this server does not lead, or is handing over; nothing was proposed.
+	// ErrNotLeader means that this server is not the leader or is transferring leadership. Nothing was proposed.
 	ErrNotLeader = errors.New("not the leader")
-	// ErrBusy: the queue of proposals stayed full; nothing was proposed.
-	ErrBusy = errors.New("too many proposals waiting")
-	// ErrTooLarge: the command exceeds MaxProposal; nothing was proposed.
+	// ErrBusy means that the proposal queue stayed full. Nothing was proposed.
+	ErrBusy = errors.New("too many pending proposals")
+	// ErrTooLarge means that the command exceeds MaxProposal. Nothing was proposed.
 	ErrTooLarge = errors.New("command too large")
-	// ErrUnknownOutcome: the entry may be committed now, later or never.
+	// ErrUnknownOutcome means that the entry may or may not be committed.
 	ErrUnknownOutcome = errors.New("outcome unknown")
-	// ErrTimeout: no answer in time; a kind of ErrUnknownOutcome.
-	ErrTimeout = fmt.Errorf("no answer in time, %w", ErrUnknownOutcome)
-	// ErrLeadershipLost: leadership went while the entry was on its way; a kind of ErrUnknownOutcome.
-	ErrLeadershipLost = fmt.Errorf("leadership lost on the way, %w", ErrUnknownOutcome)
-	// ErrClosed: Close was called.
+	// ErrTimeout means that the operation did not complete in time. It wraps ErrUnknownOutcome.
+	ErrTimeout = fmt.Errorf("timed out, %w", ErrUnknownOutcome)
+	// ErrLeadershipLost means that leadership was lost before the entry was committed. It wraps ErrUnknownOutcome.
+	ErrLeadershipLost = fmt.Errorf("leadership lost before the commit, %w", ErrUnknownOutcome)
+	// ErrClosed means that Close was called.
 	ErrClosed = errors.New("consensus closed")
-	// ErrTermOver is the cause with which WhileLeader ends a term's context.
-	ErrTermOver = errors.New("leadership of this term ended")
-	// ErrBehind: the server to promote has not yet stored what is committed.
+	// ErrTermOver is the cause with which WhileLeader cancels the context of a term.
+	ErrTermOver = errors.New("no longer the leader of this term")
+	// ErrBehind means that the server to promote has not yet replicated the committed entries.
 	ErrBehind = errors.New("server is still catching up")
-	// ErrHasState: Bootstrap on a server that has a log or a snapshot already.
-	ErrHasState = errors.New("server has a log already")
-	// ErrNoSuchServer: the ID is not in the configuration.
+	// ErrHasState means that Bootstrap was called on a server that already has a log or a snapshot.
+	ErrHasState = errors.New("server already has a log")
+	// ErrNoSuchServer means that the ID is not in the Raft configuration.
 	ErrNoSuchServer = errors.New("no such server")
-	// ErrStalled: a write to the log hung for longer than Config.StallAfter.
-	ErrStalled = errors.New("write to the raft log hangs")
-	// ErrLocked: another process has the log open.
+	// ErrStalled means that a write to the log blocked for longer than Config.StallAfter.
+	ErrStalled = errors.New("write to the raft log has stalled")
+	// ErrLocked means that another process has the log open.
 	ErrLocked = errors.New("raft log is locked by another process")
 )
 
-// outcome translates what raft said about an entry, or about a question to the leader.
-func outcome(ctx context.Context, err error) error {
+// translateError maps an error of hashicorp/raft to the errors of this package.
+func translateError(ctx context.Context, err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -53,16 +53,16 @@ func outcome(ctx context.Context, err error) error {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return fmt.Errorf("%w: %w", ErrTimeout, context.Cause(ctx))
 	case errors.Is(err, raft.ErrRaftShutdown):
-		// Raft gives the same error for "not taken" and for "committed while shutting down".
+		// Raft returns the same error for "not accepted" and for "committed while shutting down".
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, ErrClosed)
 	default:
 		return err
 	}
 }
 
-// proposed marks as unknown what raft says about an entry that it had taken already: a failed write of the log, an
-// operator's restore in between.
-func proposed(err error) error {
+// markUnknown wraps ErrUnknownOutcome around errors that can occur after Raft has accepted an entry, such as a failed
+// log write or a concurrent snapshot restore.
+func markUnknown(err error) error {
 	for _, known := range []error{
 		nil, raft.ErrNotLeader, raft.ErrLeadershipTransferInProgress, raft.ErrLeadershipLost, raft.ErrEnqueueTimeout,
 		raft.ErrRaftShutdown,

@@ -11,44 +11,44 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// appliedPoll is how often a waiter looks by itself: entries without a command (a new term's first, barriers) reach no
-// FSM and wake nobody.
+// appliedPoll is the polling interval of WaitApplied. Entries without a command (no-ops and barriers) do not reach the
+// FSM, so they wake no waiter.
 const appliedPoll = 20 * time.Millisecond
 
-// machine puts an FSM behind raft's interface and knows how far it has come: raft's own applied index counts entries
-// that are only queued for it.
-type machine struct {
+// fsmAdapter adapts an FSM to raft.BatchingFSM and tracks the applied index. Raft's own applied index also counts
+// entries that are only queued for the FSM.
+type fsmAdapter struct {
 	fsm     FSM
 	applied atomic.Uint64
-	growth  growth
+	growth  logGrowth
 
 	mu   sync.Mutex
-	wake chan struct{} // closed at the next change of applied; nil while nobody waits
+	wake chan struct{} // closed when applied next changes; nil if there are no waiters
 }
 
-var _ raft.BatchingFSM = (*machine)(nil)
+var _ raft.BatchingFSM = (*fsmAdapter)(nil)
 
-// Apply is raft's way to apply one entry.
-func (m *machine) Apply(l *raft.Log) any {
+// Apply implements raft.FSM.
+func (m *fsmAdapter) Apply(l *raft.Log) any {
 	return m.ApplyBatch([]*raft.Log{l})[0]
 }
 
-// ApplyBatch is raft's way to apply many entries.
-func (m *machine) ApplyBatch(logs []*raft.Log) []any {
+// ApplyBatch implements raft.BatchingFSM.
+func (m *fsmAdapter) ApplyBatch(logs []*raft.Log) []any {
 	results := make([]any, len(logs))
 	entries := make([]Committed, 0, len(logs))
-	counts := make([]int, len(logs)) // of commands
+	counts := make([]int, len(logs)) // number of commands in each entry
 	for i, l := range logs {
 		if l.Type != raft.LogCommand {
 			m.growth.add(len(l.Data))
 			continue
 		}
-		shared := commands(l)
-		for _, data := range shared {
+		commands := splitCommands(l)
+		for _, data := range commands {
 			m.growth.add(len(data))
 			entries = append(entries, Committed{Index: l.Index, Term: l.Term, Data: data})
 		}
-		counts[i] = len(shared)
+		counts[i] = len(commands)
 	}
 	if len(entries) > 0 {
 		applied := m.fsm.Apply(entries)
@@ -64,21 +64,21 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 		}
 	}
 	m.applied.Store(logs[len(logs)-1].Index)
-	m.changed()
+	m.notifyWaiters()
 	return results
 }
 
-// Snapshot takes the state as it is; raft writes it out later, beside Apply.
-func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
-	return &saver{save: m.fsm.Snapshot(), growth: &m.growth, upTo: m.growth.now()}, nil
+// Snapshot captures the current state. Raft persists it later, concurrently with Apply.
+func (m *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
+	return &fsmSnapshot{save: m.fsm.Snapshot(), growth: &m.growth, upTo: m.growth.current()}, nil
 }
 
-// Restore replaces the state.
-func (m *machine) Restore(rc io.ReadCloser) error {
+// Restore implements raft.FSM.
+func (m *fsmAdapter) Restore(rc io.ReadCloser) error {
 	if err := m.fsm.Restore(rc); err != nil {
 		return err
 	}
-	m.growth.restored()
+	m.growth.recordRestore()
 	var inner io.ReadCloser = rc
 	for {
 		w, ok := inner.(raft.ReadCloserWrapper)
@@ -90,11 +90,11 @@ func (m *machine) Restore(rc io.ReadCloser) error {
 	if s, ok := inner.(*indexedSource); ok {
 		m.applied.Store(s.index)
 	}
-	m.changed()
+	m.notifyWaiters()
 	return nil
 }
 
-func (m *machine) changed() {
+func (m *fsmAdapter) notifyWaiters() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.wake != nil {
@@ -103,7 +103,7 @@ func (m *machine) changed() {
 	}
 }
 
-func (m *machine) next() <-chan struct{} {
+func (m *fsmAdapter) nextChange() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.wake == nil {
@@ -112,37 +112,37 @@ func (m *machine) next() <-chan struct{} {
 	return m.wake
 }
 
-// saver writes one snapshot.
-type saver struct {
+// fsmSnapshot implements raft.FSMSnapshot.
+type fsmSnapshot struct {
 	save   func(io.Writer) error
-	growth *growth
-	upTo   int64 // what had been applied when it was taken
+	growth *logGrowth
+	upTo   int64 // growth.total when the snapshot was taken
 }
 
-// Persist writes the snapshot into raft's file.
-func (s *saver) Persist(sink raft.SnapshotSink) error {
-	counted := &counter{w: sink}
+// Persist writes the snapshot to sink.
+func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
+	counted := &countingWriter{w: sink}
 	if err := s.save(counted); err != nil {
 		if cerr := sink.Cancel(); cerr != nil {
-			return fmt.Errorf("write snapshot: %w (and drop it: %w)", err, cerr)
+			return fmt.Errorf("write snapshot: %w (and discard it: %w)", err, cerr)
 		}
 		return fmt.Errorf("write snapshot: %w", err)
 	}
 	if err := sink.Close(); err != nil {
 		return err
 	}
-	s.growth.saved(s.upTo, counted.n)
+	s.growth.recordSnapshot(s.upTo, counted.n)
 	return nil
 }
 
-// Release has nothing to let go of: a snapshot is a value.
-func (s *saver) Release() {}
+// Release does nothing, because the snapshot holds no resources.
+func (s *fsmSnapshot) Release() {}
 
 // AppliedIndex returns the index up to which the FSM has applied every entry.
 func (c *Consensus) AppliedIndex() uint64 {
 	queued := c.raft().AppliedIndex()
-	done := c.machine.applied.Load()
-	// Entries without a command never reach the FSM: those right behind its last one count as done.
+	done := c.fsm.applied.Load()
+	// Entries without a command never reach the FSM. Count those that directly follow its last entry as applied.
 	for done < queued {
 		var l raft.Log
 		if err := c.logs.GetLog(done+1, &l); err != nil || l.Type == raft.LogCommand ||
@@ -159,7 +159,7 @@ func (c *Consensus) WaitApplied(ctx context.Context, index uint64) error {
 	tick := time.NewTicker(appliedPoll)
 	defer tick.Stop()
 	for {
-		next := c.machine.next()
+		next := c.fsm.nextChange()
 		if c.AppliedIndex() >= index {
 			return nil
 		}

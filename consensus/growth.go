@@ -9,55 +9,55 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// entryWeight is what a command counts for beside its bytes: it takes room in the file and time to read, however small
-// it is.
-const entryWeight = 512
+// entryOverhead is added to the size of each command, because even a tiny entry uses disk space and time to replay.
+const entryOverhead = 512
 
-// growth is how much was applied since the last snapshot. It is measured in bytes, because entries have between a
-// hundred bytes and a megabyte. After a start raft applies what is behind the snapshot anew, and so it counts again.
-type growth struct {
-	mu    sync.Mutex
-	sum   int64 // of all entries applied
-	taken int64 // of those that are in the last snapshot
-	size  int64 // bytes of that snapshot, 0 when it is not known
+// logGrowth measures how much has been applied since the last snapshot. It counts bytes, because entries range from a
+// hundred bytes to a megabyte. Entries that Raft replays after a restart are counted again.
+type logGrowth struct {
+	mu           sync.Mutex
+	total        int64 // size of all applied entries
+	snapshotted  int64 // part of total that the last snapshot covers
+	snapshotSize int64 // size of the last snapshot; 0 if unknown
 }
 
-func (g *growth) add(bytes int) {
+func (g *logGrowth) add(bytes int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.sum += int64(bytes) + entryWeight
+	g.total += int64(bytes) + entryOverhead
 }
 
-func (g *growth) now() int64 {
+func (g *logGrowth) current() int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.sum
+	return g.total
 }
 
-// saved notes a snapshot of the state as it was when so much had been applied.
-func (g *growth) saved(upTo, size int64) {
+// recordSnapshot records a snapshot of the given size that was taken when total was upTo.
+func (g *logGrowth) recordSnapshot(upTo, size int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.taken, g.size = max(g.taken, upTo), size
+	g.snapshotted, g.snapshotSize = max(g.snapshotted, upTo), size
 }
 
-// restored notes that the state is that of a snapshot.
-func (g *growth) restored() {
+// recordRestore records that the state was replaced by a snapshot.
+func (g *logGrowth) recordRestore() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.taken = g.sum
+	g.snapshotted = g.total
 }
 
-// due reports whether it is time for a snapshot: the log has grown by least, and by as much as the last snapshot was
-// large, so that a large state is not written again for little.
-func (g *growth) due(least int64) bool {
+// snapshotDue reports whether the log has grown by at least threshold and by at least the size of the last snapshot.
+// The second condition avoids rewriting a large state for few changes.
+func (g *logGrowth) snapshotDue(threshold int64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.sum-g.taken >= max(least, g.size)
+	return g.total-g.snapshotted >= max(threshold, g.snapshotSize)
 }
 
-// watchGrowth takes snapshots when they are due, until Close begins. Applying goes on meanwhile: the state is a value.
-func (c *Consensus) watchGrowth() {
+// runSnapshots takes snapshots when they are due, until Close is called. The state is immutable, so entries continue to
+// be applied during a snapshot.
+func (c *Consensus) runSnapshots() {
 	tick := time.NewTicker(c.cfg.SnapshotInterval)
 	defer tick.Stop()
 	for {
@@ -68,10 +68,10 @@ func (c *Consensus) watchGrowth() {
 		}
 		if w, ok := c.store.(*watchedStore); ok && w.reserve != nil {
 			if err := w.reserve.fill(); err != nil {
-				c.log.Debug("cannot reserve space for the log again", "error", err)
+				c.log.Debug("cannot refill the disk space reserve of the raft log", "error", err)
 			}
 		}
-		if !c.machine.growth.due(c.cfg.SnapshotBytes) {
+		if !c.fsm.growth.snapshotDue(c.cfg.SnapshotBytes) {
 			continue
 		}
 		done := make(chan error, 1)
@@ -81,7 +81,7 @@ func (c *Consensus) watchGrowth() {
 		select {
 		case err := <-done:
 			if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && !errors.Is(err, raft.ErrRaftShutdown) {
-				c.log.Error("take a snapshot", "error", err)
+				c.log.Error("cannot take a snapshot", "error", err)
 			}
 		case <-c.closing.Done():
 			return
@@ -89,39 +89,39 @@ func (c *Consensus) watchGrowth() {
 	}
 }
 
-// snapshot has raft take a snapshot and trim the log behind it.
+// snapshot makes Raft take a snapshot and truncate the log.
 func (c *Consensus) snapshot() raft.SnapshotFuture {
 	r := c.raft()
 	rc := r.ReloadableConfig()
-	rc.TrailingLogs = trailing(c.logs, r.LastIndex(), c.cfg.TrailingLogs, c.cfg.TrailingBytes)
+	rc.TrailingLogs = trailingLogs(c.logs, r.LastIndex(), c.cfg.TrailingLogs, c.cfg.TrailingBytes)
 	if err := r.ReloadConfig(rc); err != nil {
-		c.log.Warn("bound the entries kept behind a snapshot", "error", err)
+		c.log.Warn("cannot limit the entries retained after a snapshot", "error", err)
 	}
 	return r.Snapshot()
 }
 
-// trailing is how many entries at the end of the log, at most limit, have no more than so many bytes.
-func trailing(logs raft.LogStore, last, limit uint64, bytes int) uint64 {
+// trailingLogs returns the number of entries at the end of the log, at most limit, whose total size fits in maxBytes.
+func trailingLogs(logs raft.LogStore, last, limit uint64, maxBytes int) uint64 {
 	n := uint64(0)
 	for l := (raft.Log{}); n < min(limit, last); n++ {
 		if logs.GetLog(last-n, &l) != nil {
-			break // trimmed
+			break // already truncated
 		}
-		if bytes -= len(l.Data); bytes < 0 {
+		if maxBytes -= len(l.Data); maxBytes < 0 {
 			break
 		}
 	}
 	return n
 }
 
-// counter counts what is written.
-type counter struct {
+// countingWriter counts the bytes written to w.
+type countingWriter struct {
 	w io.Writer
 	n int64
 }
 
-// Write writes and counts.
-func (c *counter) Write(b []byte) (int, error) {
+// Write implements io.Writer.
+func (c *countingWriter) Write(b []byte) (int, error) {
 	n, err := c.w.Write(b)
 	c.n += int64(n)
 	return n, err

@@ -10,45 +10,44 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// TestGrowthIsOfBytes: few large entries make a snapshot due as many small ones do, and a large state makes it due
-// later.
-func TestGrowthIsOfBytes(t *testing.T) {
-	var g growth
+// Snapshots are triggered by bytes rather than by the number of entries, and less often for a large state.
+func TestSnapshotDue(t *testing.T) {
+	var g logGrowth
 	apply := func(n, size int) {
 		for range n {
 			g.add(size)
 		}
 	}
-	const least = 1 << 20
+	const threshold = 1 << 20
 	apply(1000, 100)
-	if g.due(least) {
+	if g.snapshotDue(threshold) {
 		t.Error("due after a thousand small entries")
 	}
 	apply(1, 1<<20)
-	if !g.due(least) {
+	if !g.snapshotDue(threshold) {
 		t.Error("not due after a large one")
 	}
-	upTo := g.now()
+	upTo := g.current()
 	apply(10, 100)
-	g.saved(upTo, 12<<20)
-	if g.due(1) {
+	g.recordSnapshot(upTo, 12<<20)
+	if g.snapshotDue(1) {
 		t.Error("due again right after a snapshot of 12 MiB")
 	}
 	apply(11, 1<<20)
-	if g.due(least) {
+	if g.snapshotDue(threshold) {
 		t.Error("due after less than the last snapshot's size")
 	}
 	apply(1, 1<<20)
-	if !g.due(least) {
+	if !g.snapshotDue(threshold) {
 		t.Error("not due after the last snapshot's size")
 	}
-	g.restored()
-	if g.due(least) {
+	g.recordRestore()
+	if g.snapshotDue(threshold) {
 		t.Error("due right after a restore")
 	}
 }
 
-// memoryLog is a log without a disk.
+// memoryLog is an in-memory log store that records deletions.
 type memoryLog struct {
 	*raft.InmemStore
 	deletes [][2]uint64
@@ -61,8 +60,8 @@ func (m *memoryLog) DeleteRange(from, to uint64) error {
 
 func (m *memoryLog) Close() error { return nil }
 
-// TestTrailingIsOfBytes: large entries are kept behind a snapshot in smaller numbers.
-func TestTrailingIsOfBytes(t *testing.T) {
+// Fewer entries are retained after a snapshot if they are large.
+func TestTrailingLogs(t *testing.T) {
 	logs := raft.NewInmemStore()
 	for i := range uint64(3000) {
 		size := 10
@@ -74,17 +73,17 @@ func TestTrailingIsOfBytes(t *testing.T) {
 		}
 	}
 	for want, bytes := range map[uint64]int{0: 999, 1: 1000, 50: 50_500, 1000: 1 << 30} {
-		if got := trailing(logs, 3000, 1000, bytes); got != want {
+		if got := trailingLogs(logs, 3000, 1000, bytes); got != want {
 			t.Errorf("%d entries in %d bytes, want %d", got, bytes, want)
 		}
 	}
-	if got := trailing(logs, 5, 1000, 1<<30); got != 5 {
+	if got := trailingLogs(logs, 5, 1000, 1<<30); got != 5 {
 		t.Errorf("%d entries of a log of 5", got)
 	}
 }
 
-// TestTrimIsInPieces: the beginning of a log goes a piece at a time, its end at once.
-func TestTrimIsInPieces(t *testing.T) {
+// A prefix of the log is deleted in batches, and a suffix in one write.
+func TestDeleteRangeInBatches(t *testing.T) {
 	m := &memoryLog{InmemStore: raft.NewInmemStore()}
 	w := &watchedStore{logStore: struct {
 		*memoryLog
@@ -95,34 +94,34 @@ func TestTrimIsInPieces(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := w.DeleteRange(1, trimAtOnce+10); err != nil {
+	if err := w.DeleteRange(1, truncateBatch+10); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.DeleteRange(600, 2000); err != nil {
 		t.Fatal(err)
 	}
-	want := [][2]uint64{{1, trimAtOnce}, {trimAtOnce + 1, trimAtOnce + 10}, {600, 2000}}
+	want := [][2]uint64{{1, truncateBatch}, {truncateBatch + 1, truncateBatch + 10}, {600, 2000}}
 	if len(m.deletes) != 3 || m.deletes[0] != want[0] || m.deletes[1] != want[1] || m.deletes[2] != want[2] {
 		t.Errorf("deleted %v, want %v", m.deletes, want)
 	}
 }
 
-// TestLargeEntriesTravel: messages are bounded in bytes, and everything arrives.
-func TestLargeEntriesTravel(t *testing.T) {
-	if n := fitting([]*raft.Log{{Data: make([]byte, maxAppendBytes+1)}, {}}); n != 1 {
-		t.Errorf("%d entries in the first message, want the large one alone", n)
+// Large entries are replicated in requests of limited size.
+func TestReplicateLargeEntries(t *testing.T) {
+	if n := entriesThatFit([]*raft.Log{{Data: make([]byte, maxAppendBytes+1)}, {}}); n != 1 {
+		t.Errorf("%d entries in the first request, want only the large one", n)
 	}
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l := cl.leader()
 		f := cl.follower()
-		cl.stop(f) // so that it has a lot to be sent
+		cl.stop(f) // so that it falls behind
 		big := string(bytes.Repeat([]byte("x"), 600_000))
 		for range 40 {
 			cl.propose(l, big)
 		}
 		cl.open(f.id, f.host.IP())
-		if got := cl.same(); len(got) != 40 {
+		if got := cl.converged(); len(got) != 40 {
 			t.Errorf("%d lines, want 40", len(got))
 		}
 	})

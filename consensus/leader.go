@@ -11,10 +11,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// termRetry is the pause before leader work that failed is begun again in the same term.
+// termRetry is the delay before failed leader work is retried in the same term.
 const termRetry = time.Second
 
-// Leader returns the ID and the present address of the leader, both empty when this server knows none.
+// Leader returns the ID and the current address of the leader. Both are empty if this server knows of no leader.
 func (c *Consensus) Leader() (id, addr string) {
 	a, i := c.raft().LeaderWithID()
 	if i == "" {
@@ -23,15 +23,15 @@ func (c *Consensus) Leader() (id, addr string) {
 	return string(i), c.addressOf(string(i), string(a))
 }
 
-// IsLeader reports whether this server believes that it leads. It may be wrong for as long as a leader's lease; see
-// VerifyLeader.
+// IsLeader reports whether this server considers itself the leader. The result can be stale for up to the leader lease;
+// see VerifyLeader.
 func (c *Consensus) IsLeader() bool { return c.raft().State() == raft.Leader }
 
-// leading returns the term that this server leads, 0 when it does not lead.
-func (c *Consensus) leading() uint64 {
+// leaderTerm returns the term in which this server is the leader, or 0 if it is not the leader.
+func (c *Consensus) leaderTerm() uint64 {
 	for {
-		// Raft leaves the state Leader before it raises the term, so a term that was the same before and after the
-		// state was seen as Leader is the term that is led.
+		// Raft leaves the Leader state before it increments the term. So if the term is the same before and after the
+		// state was read as Leader, this server was the leader of that term.
 		term := c.raft().CurrentTerm()
 		if c.raft().State() != raft.Leader {
 			return 0
@@ -42,22 +42,22 @@ func (c *Consensus) leading() uint64 {
 	}
 }
 
-// LeaderChanges returns a channel that has something in it after leadership may have changed: look again. Changes while
-// nobody looks are one. stop ends it.
+// LeaderChanges returns a channel that is signaled when leadership may have changed. Signals are coalesced, so the
+// receiver must read the current state. Call stop to unsubscribe.
 func (c *Consensus) LeaderChanges() (changes <-chan struct{}, stop func()) {
 	ch := make(chan struct{}, 1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.subs[ch] = struct{}{}
+	c.subscribers[ch] = struct{}{}
 	return ch, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.subs, ch)
+		delete(c.subscribers, ch)
 	}
 }
 
-// watchLeadership turns raft's observations into nudges. Observations are dropped while one waits in the channel, which
-// loses nothing: a nudge only says that it is time to look.
+// watchLeadership notifies subscribers of Raft's state and leader observations. Observations are dropped while one is
+// pending, which is safe because subscribers read the current state.
 func (c *Consensus) watchLeadership() {
 	seen := make(chan raft.Observation, 1)
 	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
@@ -74,19 +74,19 @@ func (c *Consensus) watchLeadership() {
 		for {
 			select {
 			case <-seen:
-				c.nudge()
+				c.notifySubscribers()
 			case <-c.closing.Done():
-				c.nudge()
+				c.notifySubscribers()
 				return
 			}
 		}
 	})
 }
 
-func (c *Consensus) nudge() {
+func (c *Consensus) notifySubscribers() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for ch := range c.subs {
+	for ch := range c.subscribers {
 		select {
 		case ch <- struct{}{}:
 		default:
@@ -94,40 +94,41 @@ func (c *Consensus) nudge() {
 	}
 }
 
-// WhileLeader calls fn each time this server begins to lead, with a context that ends when that term's leadership does
-// (cause ErrTermOver), and waits for fn to return before it serves the next term. A leadership that was lost and
-// regained is a new term even when nobody saw the gap. fn that returns nil early is done for its term; after an error
-// it is called again in the same term a second later, so that a leader which leads nothing does not last. WhileLeader
-// returns when ctx ends, with its cause, or with ErrClosed.
+// WhileLeader calls fn each time this server becomes the leader. The context of fn is canceled with the cause
+// ErrTermOver when that leadership ends, and WhileLeader waits for fn to return before it starts the next term.
+// Leadership that was lost and regained is a new term even if the gap was not observed.
+//
+// If fn returns nil, it is not called again in that term. If it returns an error, it is retried after a second, so that
+// the cluster is not left with an idle leader. WhileLeader returns the cause of ctx when ctx is canceled, or ErrClosed.
 func (c *Consensus) WhileLeader(ctx context.Context, fn func(ctx context.Context, term uint64) error) error {
 	wake, stop := c.LeaderChanges()
 	defer stop()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(c.closing, func() { cancel(ErrClosed) })()
-	t := terms{leading: c.leading, wake: wake, log: c.log}
-	over := make(chan error, 1)
-	// Raft stays up until fn has returned: Close waits for what was spawned.
-	if err := c.spawn(&c.leads, func() { over <- t.serve(ctx, fn) }); err != nil {
+	t := termRunner{leaderTerm: c.leaderTerm, wake: wake, log: c.log}
+	done := make(chan error, 1)
+	// Close waits for this goroutine, so Raft keeps running until fn has returned.
+	if err := c.spawn(&c.leaderWork, func() { done <- t.run(ctx, fn) }); err != nil {
 		return fmt.Errorf("serve as leader: %w", err)
 	}
-	return <-over
+	return <-done
 }
 
-// terms runs leader work term by term.
-type terms struct {
-	leading func() uint64   // the term led now, 0 when none
-	wake    <-chan struct{} // look again
-	log     hclog.Logger
+// termRunner runs the leader's work once per term.
+type termRunner struct {
+	leaderTerm func() uint64   // returns the term of the current leadership, or 0
+	wake       <-chan struct{} // signaled when leadership may have changed
+	log        hclog.Logger
 }
 
-func (t terms) serve(ctx context.Context, fn func(context.Context, uint64) error) error {
+func (t termRunner) run(ctx context.Context, fn func(context.Context, uint64) error) error {
 	for served := uint64(0); ; {
-		if term := t.leading(); term != 0 && term != served {
-			t.serveTerm(ctx, term, fn)
+		if term := t.leaderTerm(); term != 0 && term != served {
+			t.runTerm(ctx, term, fn)
 			served = term
 			if ctx.Err() == nil {
-				continue // the next term may have begun meanwhile
+				continue // the next term may already have started
 			}
 		}
 		select {
@@ -138,8 +139,8 @@ func (t terms) serve(ctx context.Context, fn func(context.Context, uint64) error
 	}
 }
 
-// serveTerm runs fn until the term is over and fn has returned.
-func (t terms) serveTerm(ctx context.Context, term uint64, fn func(context.Context, uint64) error) {
+// runTerm runs fn for one term. It returns once the term is over and fn has returned.
+func (t termRunner) runTerm(ctx context.Context, term uint64, fn func(context.Context, uint64) error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -151,7 +152,7 @@ func (t terms) serveTerm(ctx context.Context, term uint64, fn func(context.Conte
 				return
 			}
 			if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrLeadershipLost) {
-				t.log.Error("leader work failed, trying again", "term", term, "error", err)
+				t.log.Error("leader work failed, retrying", "term", term, "error", err)
 			}
 			select {
 			case <-time.After(termRetry):
@@ -160,7 +161,7 @@ func (t terms) serveTerm(ctx context.Context, term uint64, fn func(context.Conte
 			}
 		}
 	})
-	for t.leading() == term {
+	for t.leaderTerm() == term {
 		select {
 		case <-t.wake:
 		case <-ctx.Done():

@@ -16,8 +16,8 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// A leadership that is lost and regained while nobody looks shows as another term, never as nothing.
-func TestTermsServesLostAndRegained(t *testing.T) {
+// Leadership that is lost and regained between two checks is treated as a new term.
+func TestTermRunnerLostAndRegained(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		var term atomic.Uint64
 		wake := make(chan struct{}, 1)
@@ -35,13 +35,13 @@ func TestTermsServesLostAndRegained(t *testing.T) {
 			log = append(log, fmt.Sprintf("start %d", term))
 			<-ctx.Done()
 			if cause := context.Cause(ctx); term != 11 && !errors.Is(cause, ErrTermOver) {
-				t.Errorf("term %d ended by %v", term, cause)
+				t.Errorf("term %d canceled with cause %v", term, cause)
 			}
-			time.Sleep(10 * time.Second) // slow to let go
+			time.Sleep(10 * time.Second) // slow to stop
 			log = append(log, fmt.Sprintf("end %d", term))
 			running--
 			if running != 0 {
-				t.Error("two terms at once")
+				t.Error("the work of two terms overlaps")
 			}
 			return ctx.Err()
 		}
@@ -49,19 +49,19 @@ func TestTermsServesLostAndRegained(t *testing.T) {
 		var wg sync.WaitGroup
 		bye := errors.New("bye")
 		wg.Go(func() {
-			if err := (terms{leading: term.Load, wake: wake, log: hclog.NewNullLogger()}).serve(ctx,
+			if err := (termRunner{leaderTerm: term.Load, wake: wake, log: hclog.NewNullLogger()}).run(ctx,
 				fn); !errors.Is(err, bye) {
-				t.Errorf("ended with %v", err)
+				t.Errorf("returned %v", err)
 			}
 		})
 		synctest.Wait()
 		set(5)
 		synctest.Wait()
 		term.Store(0)
-		set(7) // lost and regained between two looks
+		set(7) // lost and regained between two checks
 		time.Sleep(time.Second)
 		set(0)
-		set(9) // twice more while term 5's work still lets go
+		set(9) // twice more while the work of term 5 is still stopping
 		set(0)
 		set(11)
 		time.Sleep(time.Minute)
@@ -78,7 +78,7 @@ func TestTermsServesLostAndRegained(t *testing.T) {
 	})
 }
 
-func TestTermsRetriesWorkThatFails(t *testing.T) {
+func TestTermRunnerRetries(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
@@ -86,19 +86,19 @@ func TestTermsRetriesWorkThatFails(t *testing.T) {
 		fn := func(context.Context, uint64) error {
 			calls++
 			if calls < 3 {
-				return errors.New("no luck")
+				return errors.New("transient failure")
 			}
 			return nil // done for this term
 		}
-		tt := terms{leading: func() uint64 { return 1 }, wake: make(chan struct{}), log: hclog.NewNullLogger()}
-		if err := tt.serve(ctx, fn); !errors.Is(err, context.DeadlineExceeded) || calls != 3 {
+		tt := termRunner{leaderTerm: func() uint64 { return 1 }, wake: make(chan struct{}), log: hclog.NewNullLogger()}
+		if err := tt.run(ctx, fn); !errors.Is(err, context.DeadlineExceeded) || calls != 3 {
 			t.Errorf("%d calls, %v", calls, err)
 		}
 	})
 }
 
-// watchTerms runs WhileLeader on a server and records what it was given.
-type watchTerms struct {
+// termRecorder runs WhileLeader on a server and records the terms.
+type termRecorder struct {
 	mu      sync.Mutex
 	terms   []uint64
 	running int
@@ -106,7 +106,7 @@ type watchTerms struct {
 	cancel  context.CancelFunc
 }
 
-func (w *watchTerms) run(t *testing.T, s *server, letGo time.Duration) {
+func (w *termRecorder) run(t *testing.T, s *server, stopDelay time.Duration) {
 	ctx, cancel := context.WithCancel(t.Context())
 	w.cancel = cancel
 	w.wg.Go(func() {
@@ -115,7 +115,7 @@ func (w *watchTerms) run(t *testing.T, s *server, letGo time.Duration) {
 			w.terms = append(w.terms, term)
 			w.running++
 			if w.running != 1 {
-				t.Error("two terms at once")
+				t.Error("the work of two terms overlaps")
 			}
 			w.mu.Unlock()
 			if _, err := s.Propose(ctx, []byte(fmt.Sprintf("lead %d", term))); err != nil &&
@@ -123,28 +123,28 @@ func (w *watchTerms) run(t *testing.T, s *server, letGo time.Duration) {
 				t.Errorf("propose in term %d: %v", term, err)
 			}
 			<-ctx.Done()
-			time.Sleep(letGo)
+			time.Sleep(stopDelay)
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			w.running--
 			return nil
 		})
 		if !errors.Is(err, context.Canceled) && !errors.Is(err, ErrClosed) {
-			t.Errorf("ended with %v", err)
+			t.Errorf("returned %v", err)
 		}
 	})
 }
 
-// Leadership moves to another server and straight back, faster than the work lets go: the work still sees two terms.
+// Leadership moves to another server and back before the leader's work has stopped. The work still sees separate terms.
 func TestWhileLeaderSeesEveryTermItCanServe(t *testing.T) {
-	for _, letGo := range []time.Duration{0, 3 * time.Second} {
-		t.Run("letting go takes "+letGo.String(), func(t *testing.T) {
+	for _, stopDelay := range []time.Duration{0, 3 * time.Second} {
+		t.Run("stopping takes "+stopDelay.String(), func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
 				cl := bootstrapped(t, 3, nil)
 				s := cl.leader()
 				first := s.Term()
-				var w watchTerms
-				w.run(t, s, letGo)
+				var w termRecorder
+				w.run(t, s, stopDelay)
 				time.Sleep(time.Second)
 				for range 5 {
 					other := cl.follower()
@@ -160,7 +160,7 @@ func TestWhileLeaderSeesEveryTermItCanServe(t *testing.T) {
 					for !s.IsLeader() {
 						time.Sleep(time.Millisecond)
 					}
-					if letGo == 0 {
+					if stopDelay == 0 {
 						time.Sleep(50 * time.Millisecond)
 					}
 				}
@@ -175,7 +175,7 @@ func TestWhileLeaderSeesEveryTermItCanServe(t *testing.T) {
 				if !slices.IsSorted(got) || got[0] != first || got[len(got)-1] != last {
 					t.Errorf("served terms %d; led from %d to %d", got, first, last)
 				}
-				if want := 6; letGo == 0 && len(got) != want {
+				if want := 6; stopDelay == 0 && len(got) != want {
 					t.Errorf("served terms %d, want %d of them", got, want)
 				}
 				if len(slices.Compact(got)) != len(w.terms) {
@@ -188,14 +188,13 @@ func TestWhileLeaderSeesEveryTermItCanServe(t *testing.T) {
 	}
 }
 
-// All servers run leader work while the network is torn again and again: never two of one term, and no leader without
-// work.
+// Across repeated partitions, no term runs on two servers, and the leader always runs its work.
 func TestWhileLeaderThroughPartitions(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
-		watches := map[string]*watchTerms{}
+		watches := map[string]*termRecorder{}
 		for _, s := range cl.all() {
-			w := &watchTerms{}
+			w := &termRecorder{}
 			watches[s.id] = w
 			w.run(t, s, 100*time.Millisecond)
 		}
@@ -216,14 +215,14 @@ func TestWhileLeaderThroughPartitions(t *testing.T) {
 				seen[term] = id
 			}
 			if want := id == l.id; (w.running == 1) != want {
-				t.Errorf("%s runs %d, leads %v", id, w.running, want)
+				t.Errorf("%s runs %d terms, leader = %v", id, w.running, want)
 			}
 			w.mu.Unlock()
 		}
 		if seen[l.Term()] != l.id || len(seen) < 11 {
 			t.Errorf("terms served: %v; %s leads %d", seen, l.id, l.Term())
 		}
-		// Close ends the work and waits for it.
+		// Close cancels the work and waits for it.
 		for _, s := range cl.all() {
 			cl.stop(s)
 		}
@@ -246,18 +245,18 @@ func TestLeaderChanges(t *testing.T) {
 		time.Sleep(time.Minute)
 		select {
 		case <-changes:
-			t.Error("a change while nothing changed")
+			t.Error("received a signal without a leadership change")
 		default:
 		}
 		if err := l.Transfer(t.Context(), f.id); err != nil {
 			t.Fatal(err)
 		}
-		for range 1000 { // look again after each nudge, as users do
+		for range 1000 { // read the state after each signal, as callers must
 			<-changes
 			if id, addr := f.Leader(); id == f.id && addr == f.addr {
 				return
 			}
 		}
-		t.Error("no nudge led to the new leader")
+		t.Error("the new leader was never signaled")
 	})
 }

@@ -9,34 +9,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Server is a member to be: its ID and its address at this moment.
+// Server identifies a server to add to the configuration.
 type Server struct {
 	ID   string
 	Addr string // host:port of its transport
 }
 
-// Peer is a member of the configuration as this server knows it.
+// Peer is a member of the Raft configuration, as seen by this server.
 type Peer struct {
 	ID     string
-	Addr   string // present address by Config.AddressOf, otherwise the configured one
+	Addr   string // current address from Config.AddressOf, or else the configured one
 	Voter  bool
 	Leader bool
-	// Known on the leader only.
-	LastIndex   uint64        // newest entry in the peer's log at its last answer
-	LastContact time.Duration // since its last answer; the time since Open when there was none
+	// The following fields are set only on the leader.
+	LastIndex   uint64        // last index in the peer's log, as of its last response
+	LastContact time.Duration // time since its last response, or since Open if there was none
 }
 
-// Bootstrap makes servers, all of them voters, the first configuration of a new cluster. Every one of them may call it
-// with the same list. A server with state answers ErrHasState.
+// Bootstrap creates a new cluster whose initial voters are servers. Each of them may call it with the same list. It
+// returns ErrHasState if this server already has state.
 func (c *Consensus) Bootstrap(servers []Server) error {
 	var conf raft.Configuration
 	for _, s := range servers {
 		conf.Servers = append(conf.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.ID),
 			Address: raft.ServerAddress(s.Addr)})
 	}
-	ctx, cancel := c.bounded(context.Background())
+	ctx, cancel := c.withTimeout(context.Background())
 	defer cancel()
-	err := c.ask(ctx, func() error { return c.raft().BootstrapCluster(conf).Error() })
+	err := c.await(ctx, func() error { return c.raft().BootstrapCluster(conf).Error() })
 	switch {
 	case errors.Is(err, raft.ErrCantBootstrap):
 		return fmt.Errorf("bootstrap: %w", ErrHasState)
@@ -44,36 +44,36 @@ func (c *Consensus) Bootstrap(servers []Server) error {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
 	select {
-	case c.founded <- struct{}{}:
+	case c.bootstrapped <- struct{}{}:
 	default:
 	}
 	return nil
 }
 
-// AddNonvoter adds a server that receives the log and has no vote yet; see Promote. An existing voter stays a voter.
+// AddNonvoter adds a server that replicates the log without voting; see Promote. An existing voter stays a voter.
 func (c *Consensus) AddNonvoter(ctx context.Context, id, addr string) error {
-	return c.change(ctx, "add server "+id, func(limit time.Duration) raft.Future {
+	return c.changeMembership(ctx, "add server "+id, func(limit time.Duration) raft.Future {
 		return c.raft().AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, limit)
 	})
 }
 
-// AddVoter adds a server with a vote, or gives one to a non-voter, without asking whether it is caught up. A server
-// that is far behind can stop the cluster from committing: prefer AddNonvoter and Promote.
+// AddVoter adds a voter or promotes a non-voter without checking that it has caught up. A lagging voter can stop the
+// cluster from committing, so prefer AddNonvoter and Promote.
 func (c *Consensus) AddVoter(ctx context.Context, id, addr string) error {
-	return c.change(ctx, "add voter "+id, func(limit time.Duration) raft.Future {
+	return c.changeMembership(ctx, "add voter "+id, func(limit time.Duration) raft.Future {
 		return c.raft().AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, limit)
 	})
 }
 
-// CaughtUp reports whether a server answers within the heartbeat timeout and has stored everything that was committed
-// one heartbeat ago. Only the leader knows.
+// CaughtUp reports whether a server has responded within the heartbeat timeout and has stored everything that was
+// committed one heartbeat ago. It returns false on followers.
 func (c *Consensus) CaughtUp(id string) bool {
 	p := c.trans.progressOf(id)
 	return c.IsLeader() && p.caughtUp && time.Since(p.when) < c.cfg.HeartbeatTimeout
 }
 
-// Promote gives a non-voter its vote. It answers ErrBehind until the server is caught up, because a voter that is not
-// counts for the majority without helping to reach it.
+// Promote makes a non-voter a voter. It returns ErrBehind until the server has caught up, because a lagging voter
+// raises the quorum size without helping to reach it.
 func (c *Consensus) Promote(ctx context.Context, id string) error {
 	s, ok := c.member(id)
 	switch {
@@ -90,7 +90,7 @@ func (c *Consensus) Promote(ctx context.Context, id string) error {
 	return c.AddVoter(ctx, id, string(s.Address))
 }
 
-// PromoteCaughtUp promotes every non-voter that is caught up and returns their IDs: one pass of a leader's loop.
+// PromoteCaughtUp promotes every non-voter that has caught up and returns their IDs. The leader calls it periodically.
 func (c *Consensus) PromoteCaughtUp(ctx context.Context) ([]string, error) {
 	var promoted []string
 	for _, p := range c.Peers() {
@@ -105,7 +105,8 @@ func (c *Consensus) PromoteCaughtUp(ctx context.Context) ([]string, error) {
 	return promoted, nil
 }
 
-// UpdateAddress writes a server's new address into the configuration, for the day when gossip does not know it.
+// UpdateAddress stores a server's new address in the Raft configuration, which is the fallback when gossip does not
+// know the server.
 func (c *Consensus) UpdateAddress(ctx context.Context, id, addr string) error {
 	s, ok := c.member(id)
 	switch {
@@ -120,8 +121,8 @@ func (c *Consensus) UpdateAddress(ctx context.Context, id, addr string) error {
 	}
 }
 
-// RefreshAddress writes the present address, by Config.AddressOf, of one server that current accepts into the
-// configuration, if one differs there. It returns that server's ID.
+// RefreshAddress updates the configured address of at most one server whose address from Config.AddressOf differs, and
+// returns its ID. It considers this server and those for which current returns true.
 func (c *Consensus) RefreshAddress(ctx context.Context, current func(id string) bool) (string, error) {
 	var errs []error
 	for _, s := range c.servers() {
@@ -131,7 +132,7 @@ func (c *Consensus) RefreshAddress(ctx context.Context, current func(id string) 
 			continue
 		}
 		if err := c.UpdateAddress(ctx, id, addr); err != nil {
-			errs = append(errs, err) // another server had this address, and its own entry is not yet changed
+			errs = append(errs, err) // the address still belongs to another server's stale entry
 			continue
 		}
 		return id, nil
@@ -139,18 +140,18 @@ func (c *Consensus) RefreshAddress(ctx context.Context, current func(id string) 
 	return "", errors.Join(errs...)
 }
 
-// Remove takes a server out of the configuration. The last voter cannot be removed. A removed leader steps down.
+// Remove removes a server from the configuration. The last voter cannot be removed. A removed leader steps down.
 func (c *Consensus) Remove(ctx context.Context, id string) error {
 	if _, ok := c.member(id); !ok {
 		return fmt.Errorf("remove server %s: %w", id, ErrNoSuchServer)
 	}
-	return c.change(ctx, "remove server "+id, func(limit time.Duration) raft.Future {
+	return c.changeMembership(ctx, "remove server "+id, func(limit time.Duration) raft.Future {
 		return c.raft().RemoveServer(raft.ServerID(id), 0, limit)
 	})
 }
 
-// Transfer hands leadership to the server with this ID, or to the most up to date one when id is empty, and waits until
-// it is gone from here.
+// Transfer transfers leadership to the server with the given ID, or to the most up-to-date server if id is empty. It
+// waits until this server has stepped down.
 func (c *Consensus) Transfer(ctx context.Context, id string) error {
 	if id == "" {
 		return c.transfer(ctx, "transfer leadership", c.raft().LeadershipTransfer)
@@ -160,28 +161,28 @@ func (c *Consensus) Transfer(ctx context.Context, id string) error {
 		return fmt.Errorf("transfer leadership to %s: %w", id, ErrNoSuchServer)
 	}
 	if s.Suffrage != raft.Voter {
-		return fmt.Errorf("transfer leadership to %s: it has no vote; promote it first", id)
+		return fmt.Errorf("transfer leadership to %s: the server is not a voter; promote it first", id)
 	}
 	return c.transfer(ctx, "transfer leadership to "+id, func() raft.Future {
 		return c.raft().LeadershipTransferToServer(s.ID, s.Address)
 	})
 }
 
-// transfer asks again where a busy server missed its turn: raft gives a transfer one election's time, and nothing has
-// changed when that passes.
-func (c *Consensus) transfer(ctx context.Context, what string, f func() raft.Future) error {
-	ctx, cancel := c.bounded(ctx)
+// transfer retries a leadership transfer. Raft allows one election timeout for it, which a busy server can miss, and a
+// transfer that times out changes nothing.
+func (c *Consensus) transfer(ctx context.Context, op string, f func() raft.Future) error {
+	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
 	var err error
 	for range 10 {
-		if err = c.question(ctx, what, f); err == nil || !c.IsLeader() || ctx.Err() != nil {
+		if err = c.leaderOp(ctx, op, f); err == nil || !c.IsLeader() || ctx.Err() != nil {
 			break
 		}
 	}
 	return err
 }
 
-// Peers returns the members of the newest configuration that this server has, in its order.
+// Peers returns the members of this server's latest configuration, in configuration order.
 func (c *Consensus) Peers() []Peer {
 	_, leader := c.raft().LeaderWithID()
 	leading := c.IsLeader()
@@ -205,9 +206,9 @@ func (c *Consensus) Peers() []Peer {
 	return peers
 }
 
-// change runs one membership change; raft allows one at a time.
-func (c *Consensus) change(ctx context.Context, what string, f func(limit time.Duration) raft.Future) error {
-	return c.question(ctx, what, func() raft.Future { return f(c.cfg.ProposeTimeout) })
+// changeMembership runs a membership change. Raft allows one at a time.
+func (c *Consensus) changeMembership(ctx context.Context, op string, f func(limit time.Duration) raft.Future) error {
+	return c.leaderOp(ctx, op, func() raft.Future { return f(c.cfg.ProposeTimeout) })
 }
 
 func (c *Consensus) servers() []raft.Server {
@@ -223,7 +224,7 @@ func (c *Consensus) member(id string) (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-// addressOf is a server's present address, or the fallback.
+// addressOf returns a server's current address, or fallback if it is unknown.
 func (c *Consensus) addressOf(id, fallback string) string {
 	if id == c.cfg.NodeID {
 		return c.trans.streams.Addr().String()

@@ -19,7 +19,7 @@ func TestJoinPromoteRemove(t *testing.T) {
 			cl.propose(l, fmt.Sprint(i))
 		}
 		if err := l.Promote(t.Context(), "n4"); !errors.Is(err, ErrNoSuchServer) {
-			t.Errorf("promote a stranger: %v", err)
+			t.Errorf("promote an unknown server: %v", err)
 		}
 		n4 := cl.open("n4", "10.0.0.4")
 		cl.net.Isolate(n4.host)
@@ -34,7 +34,7 @@ func TestJoinPromoteRemove(t *testing.T) {
 			t.Errorf("promoted %v, %v", ids, err)
 		}
 		cl.net.Heal()
-		// Under load it is never level with the newest entry, and is promoted all the same.
+		// Under load the server never has the latest entry, but is promoted anyway.
 		ld := cl.load(2, 20*time.Millisecond)
 		var promoted []string
 		for range 30 {
@@ -52,11 +52,11 @@ func TestJoinPromoteRemove(t *testing.T) {
 		}
 		for _, p := range l.Peers() {
 			if !p.Voter || p.Leader != (p.ID == l.id) || p.LastContact > time.Second || p.LastIndex == 0 ||
-				p.Addr != cl.book[p.ID] {
+				p.Addr != cl.addrs[p.ID] {
 				t.Errorf("peer %+v", p)
 			}
 		}
-		cl.same()
+		cl.converged()
 		if err := l.Remove(t.Context(), n4.id); err != nil {
 			t.Fatal(err)
 		}
@@ -66,7 +66,7 @@ func TestJoinPromoteRemove(t *testing.T) {
 		term := l.Term()
 		time.Sleep(30 * time.Second)
 		if l.Term() != term || !l.IsLeader() {
-			t.Error("a removed server unseated the leader")
+			t.Error("a removed server disrupted the leader")
 		}
 		if got := len(l.Peers()); got != 3 {
 			t.Errorf("%d peers", got)
@@ -116,17 +116,17 @@ func TestServerKeepsItsIdentityAtANewAddress(t *testing.T) {
 		cl.propose(cl.leader(), "while away")
 		moved := cl.open(f.id, "10.0.0.77")
 		time.Sleep(10 * time.Second)
-		if got := cl.same(); !slices.Equal(got, []string{"before", "while away"}) {
+		if got := cl.converged(); !slices.Equal(got, []string{"before", "while away"}) {
 			t.Errorf("got %q", got)
 		}
-		// It leads from there, the others find it, and the configuration learns the address when told.
+		// It can be the leader at its new address, and UpdateAddress stores the address in the configuration.
 		if err := cl.leader().Transfer(t.Context(), moved.id); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(3 * time.Second)
 		for _, s := range cl.all() {
 			if id, addr := s.Leader(); id != moved.id || addr != "10.0.0.77:4647" {
-				t.Errorf("%s says the leader is %s at %s", s.id, id, addr)
+				t.Errorf("%s reports leader %s at %s", s.id, id, addr)
 			}
 		}
 		if err := moved.UpdateAddress(t.Context(), moved.id, moved.addr); err != nil {
@@ -136,7 +136,7 @@ func TestServerKeepsItsIdentityAtANewAddress(t *testing.T) {
 			t.Errorf("configured as %+v", m)
 		}
 		if err := moved.UpdateAddress(t.Context(), "n9", "x:1"); !errors.Is(err, ErrNoSuchServer) {
-			t.Errorf("update of a stranger: %v", err)
+			t.Errorf("update an unknown server: %v", err)
 		}
 	})
 }
@@ -152,19 +152,19 @@ func TestTransfer(t *testing.T) {
 			}
 			time.Sleep(500 * time.Millisecond)
 			if got := cl.leader(); got != f {
-				t.Errorf("%s leads, want %s", got.id, f.id)
+				t.Errorf("leader is %s, want %s", got.id, f.id)
 			}
 		}
 		l := cl.leader()
 		if err := l.Transfer(t.Context(), ""); err != nil || l.IsLeader() {
-			t.Errorf("transfer to anybody: %v", err)
+			t.Errorf("transfer to any server: %v", err)
 		}
 		if err := l.Transfer(t.Context(), ""); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("transfer by a follower: %v", err)
 		}
 		time.Sleep(time.Second)
 		if err := cl.leader().Transfer(t.Context(), "n9"); !errors.Is(err, ErrNoSuchServer) {
-			t.Errorf("transfer to a stranger: %v", err)
+			t.Errorf("transfer to an unknown server: %v", err)
 		}
 		ld.check()
 	})

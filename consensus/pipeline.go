@@ -8,23 +8,23 @@ import (
 )
 
 const (
-	// quietFor is how long a follower of an idle leader is told nothing beside heartbeats.
-	quietFor = 250 * time.Millisecond
-	// maxAppendBytes bounds the entries in one message: a follower must read, write and answer it within RPCTimeout.
+	// idleInterval is how long an idle leader may send a follower nothing but heartbeats.
+	idleInterval = 250 * time.Millisecond
+	// maxAppendBytes limits the size of the entries in one request, which a follower must process within RPCTimeout.
 	maxAppendBytes = 4 << 20
 )
 
-// quietPipeline says to a follower only what is new.
+// dedupPipeline drops AppendEntries requests that carry no new information.
 //
-// Raft repeats the commit index every CommitTimeout, in case it moved, which is most of what an idle cluster costs. It
-// waits for no answer to a message that it sends through a pipeline, so one that is not sent is never missed; a
-// follower's silence is noticed by the heartbeats, which go another way.
-type quietPipeline struct {
+// Raft resends the commit index every CommitTimeout, which is most of the cost of an idle cluster. It does not wait for
+// responses to pipelined requests, so dropping one is safe. Unresponsive followers are detected by heartbeats, which do
+// not use the pipeline.
+type dedupPipeline struct {
 	raft.AppendPipeline
 
 	mu           sync.Mutex
 	sent         time.Time
-	commit, prev uint64 // of the last message sent
+	commit, prev uint64 // commit index and previous index of the last request sent
 }
 
 // AppendEntriesPipeline opens a pipeline to another server.
@@ -33,7 +33,7 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	if err != nil {
 		return nil, err
 	}
-	return &quietPipeline{AppendPipeline: closeOnFailure(p)}, nil
+	return &dedupPipeline{AppendPipeline: closeOnFailure(p)}, nil
 }
 
 // failFastPipeline closes its pipeline after the first response that is not a success.
@@ -85,15 +85,15 @@ func (p *failFastPipeline) Close() error {
 	return p.AppendPipeline.Close()
 }
 
-// AppendEntries sends entries, a commit index that moved, or now and then a sign that the pipeline still works.
-func (q *quietPipeline) AppendEntries(
+// AppendEntries sends a request unless it is redundant. It splits requests that exceed maxAppendBytes.
+func (q *dedupPipeline) AppendEntries(
 	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) (raft.AppendFuture, error) {
-	if !q.news(args) {
+	if !q.shouldSend(args) {
 		return nil, nil
 	}
 	for {
-		head, more := split(args)
+		head, more := splitRequest(args)
 		if !more {
 			return q.AppendPipeline.AppendEntries(args, resp)
 		}
@@ -103,10 +103,10 @@ func (q *quietPipeline) AppendEntries(
 	}
 }
 
-// split takes from a message as many entries as one may carry, when it has more. What is left is the message that
-// follows.
-func split(args *raft.AppendEntriesRequest) (head *raft.AppendEntriesRequest, more bool) {
-	n := fitting(args.Entries)
+// splitRequest removes the leading entries that fit in one request from args and returns them as head. If all entries
+// fit, it returns args unchanged and more is false.
+func splitRequest(args *raft.AppendEntriesRequest) (head *raft.AppendEntriesRequest, more bool) {
+	n := entriesThatFit(args.Entries)
 	if n == len(args.Entries) {
 		return args, false
 	}
@@ -118,8 +118,8 @@ func split(args *raft.AppendEntriesRequest) (head *raft.AppendEntriesRequest, mo
 	return &first, true
 }
 
-// fitting is how many of the entries, one at least, one message may carry.
-func fitting(entries []*raft.Log) int {
+// entriesThatFit returns how many of the entries fit in one request. The first entry always fits.
+func entriesThatFit(entries []*raft.Log) int {
 	bytes := 0
 	for i, l := range entries {
 		if bytes += len(l.Data); bytes > maxAppendBytes && i > 0 {
@@ -129,12 +129,13 @@ func fitting(entries []*raft.Log) int {
 	return len(entries)
 }
 
-// news reports whether a message says something new, and notes it as sent.
-func (q *quietPipeline) news(args *raft.AppendEntriesRequest) bool {
+// shouldSend reports whether a request has entries or new indexes, or idleInterval has passed. If so, it records the
+// request as sent.
+func (q *dedupPipeline) shouldSend(args *raft.AppendEntriesRequest) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(args.Entries) == 0 && args.LeaderCommitIndex == q.commit && args.PrevLogEntry == q.prev &&
-		time.Since(q.sent) < quietFor {
+		time.Since(q.sent) < idleInterval {
 		return false
 	}
 	q.sent = time.Now()

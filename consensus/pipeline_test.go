@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// countingPipeline counts what goes out.
+// countingPipeline counts the requests that are sent.
 type countingPipeline struct {
 	raft.AppendPipeline
 	sent int
@@ -23,29 +23,29 @@ func (c *countingPipeline) AppendEntries(
 	return nil, nil
 }
 
-func TestQuietPipeline(t *testing.T) {
+func TestDedupPipeline(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		out := &countingPipeline{}
-		q := &quietPipeline{AppendPipeline: out}
-		send := func(want int, what string, args raft.AppendEntriesRequest) {
+		q := &dedupPipeline{AppendPipeline: out}
+		send := func(want int, op string, args raft.AppendEntriesRequest) {
 			t.Helper()
 			before := out.sent
 			if _, err := q.AppendEntries(&args, nil); err != nil {
 				t.Fatal(err)
 			}
 			if got := out.sent - before; got != want {
-				t.Errorf("%s: sent %d, want %d", what, got, want)
+				t.Errorf("%s: sent %d, want %d", op, got, want)
 			}
 		}
-		send(1, "the first", raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 6})
-		send(0, "the same again", raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 6})
+		send(1, "first request", raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 6})
+		send(0, "duplicate", raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 6})
 		send(1, "committed", raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 7})
 		send(1, "an entry", raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 7,
 			Entries: []*raft.Log{{Index: 8}}})
-		send(1, "behind the entry", raft.AppendEntriesRequest{PrevLogEntry: 8, LeaderCommitIndex: 7})
-		send(0, "the same again", raft.AppendEntriesRequest{PrevLogEntry: 8, LeaderCommitIndex: 7})
-		time.Sleep(quietFor)
-		send(1, "after a while", raft.AppendEntriesRequest{PrevLogEntry: 8, LeaderCommitIndex: 7})
+		send(1, "new previous index", raft.AppendEntriesRequest{PrevLogEntry: 8, LeaderCommitIndex: 7})
+		send(0, "duplicate", raft.AppendEntriesRequest{PrevLogEntry: 8, LeaderCommitIndex: 7})
+		time.Sleep(idleInterval)
+		send(1, "after the idle interval", raft.AppendEntriesRequest{PrevLogEntry: 8, LeaderCommitIndex: 7})
 	})
 }
 

@@ -7,14 +7,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Result is what became of a proposal.
+// Result is the result of a committed proposal.
 type Result struct {
-	Index uint64 // where in the log the entry is
-	Value any    // what FSM.Apply returned on this server; may be an error value
+	Index uint64 // log index of the entry
+	Value any    // result of FSM.Apply on this server; may be an error value
 }
 
-// Propose appends data to the log and waits until it is committed and applied here, at most Config.ProposeTimeout. The
-// error says whether it may be sent again; see the package comment. data must not be changed afterwards.
+// Propose appends data to the log and waits up to Config.ProposeTimeout until it is committed and applied on this
+// server. The package comment lists the errors that are safe to retry. The caller must not modify data afterwards.
 func (c *Consensus) Propose(ctx context.Context, data []byte) (Result, error) {
 	if len(data) > MaxProposal {
 		return Result{}, fmt.Errorf("propose %d bytes, limit %d: %w", len(data), MaxProposal, ErrTooLarge)
@@ -22,13 +22,13 @@ func (c *Consensus) Propose(ctx context.Context, data []byte) (Result, error) {
 	if !c.IsLeader() {
 		return Result{}, fmt.Errorf("propose: %w", ErrNotLeader)
 	}
-	ctx, cancel := c.bounded(ctx)
+	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
 	got := make(chan Result, 1)
-	err := c.ask(ctx, func() error {
+	err := c.await(ctx, func() error {
 		f := c.raft().Apply(data, c.cfg.ProposeTimeout)
 		if err := f.Error(); err != nil {
-			return proposed(err)
+			return markUnknown(err)
 		}
 		got <- Result{Index: f.Index(), Value: f.Response()}
 		return nil
@@ -39,25 +39,26 @@ func (c *Consensus) Propose(ctx context.Context, data []byte) (Result, error) {
 	return <-got, nil
 }
 
-// Barrier waits until everything committed before the call is applied here. Only the leader can.
+// Barrier waits until everything that was committed before the call is applied on this server, which must be the
+// leader.
 func (c *Consensus) Barrier(ctx context.Context) error {
-	return c.question(ctx, "wait for barrier", func() raft.Future { return c.raft().Barrier(c.cfg.ProposeTimeout) })
+	return c.leaderOp(ctx, "wait for barrier", func() raft.Future { return c.raft().Barrier(c.cfg.ProposeTimeout) })
 }
 
-// VerifyLeader asks a majority whether this server still leads, so that what it reads next is not older than the call.
+// VerifyLeader confirms with a quorum that this server is still the leader, so that a subsequent read is not stale.
 func (c *Consensus) VerifyLeader(ctx context.Context) error {
-	return c.question(ctx, "verify leadership", func() raft.Future { return c.raft().VerifyLeader() })
+	return c.leaderOp(ctx, "verify leadership", func() raft.Future { return c.raft().VerifyLeader() })
 }
 
-// question asks raft something that only a leader answers.
-func (c *Consensus) question(ctx context.Context, what string, f func() raft.Future) error {
+// leaderOp runs a Raft operation that requires leadership. It prefixes errors with op.
+func (c *Consensus) leaderOp(ctx context.Context, op string, f func() raft.Future) error {
 	if !c.IsLeader() {
-		return fmt.Errorf("%s: %w", what, ErrNotLeader)
+		return fmt.Errorf("%s: %w", op, ErrNotLeader)
 	}
-	ctx, cancel := c.bounded(ctx)
+	ctx, cancel := c.withTimeout(ctx)
 	defer cancel()
-	if err := c.ask(ctx, func() error { return f().Error() }); err != nil {
-		return fmt.Errorf("%s: %w", what, err)
+	if err := c.await(ctx, func() error { return f().Error() }); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
 	}
 	return nil
 }

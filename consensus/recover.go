@@ -11,20 +11,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrHasLeader: Recover on a server that knows a leader.
-var ErrHasLeader = errors.New("there is a leader")
+// ErrHasLeader means that Recover was called on a server that knows of a leader.
+var ErrHasLeader = errors.New("the cluster has a leader")
 
-// Standing is how far a server's log goes, and how much of it the server knows to be committed.
+// Standing is the log position of a server: its last index and term, and its commit index.
 type Standing struct {
-	Term      uint64 // newest term seen
-	LastIndex uint64 // newest entry in the log or the snapshot
-	// that entry's term: of two servers the one with the higher (LastTerm, LastIndex) has the newer log
+	Term      uint64 // latest term seen
+	LastIndex uint64 // last index in the log or the snapshot
+	// LastTerm is the term of that entry. The server with the higher (LastTerm, LastIndex) has the more recent log.
 	LastTerm uint64
-	Commit   uint64 // newest entry known to be committed; 0 when the server has heard of no leader since it was opened
-	Snapshot uint64 // newest entry in the newest snapshot: all up to here is committed whatever Commit says
+	Commit   uint64 // highest index known to be committed; 0 if no leader has been seen since Open
+	Snapshot uint64 // last index in the latest snapshot; committed regardless of Commit
 }
 
-// Standing returns how this server's log stands.
+// Standing returns the log position of this server.
 func (c *Consensus) Standing() Standing {
 	stats := c.raft().Stats()
 	number := func(name string) uint64 {
@@ -48,7 +48,7 @@ type Entry struct {
 	Data  []byte
 }
 
-// Entries returns the commands in the log with indexes above after, those of at most limit entries.
+// Entries returns the commands of up to limit log entries whose indexes are greater than after.
 func (c *Consensus) Entries(after uint64, limit int) ([]Entry, error) {
 	first, err := c.logs.FirstIndex()
 	if err != nil {
@@ -66,7 +66,7 @@ func (c *Consensus) Entries(after uint64, limit int) ([]Entry, error) {
 		}
 		if l.Type == raft.LogCommand {
 			limit--
-			for _, data := range commands(&l) {
+			for _, data := range splitCommands(&l) {
 				out = append(out, Entry{Index: i, Data: data})
 			}
 		}
@@ -74,17 +74,18 @@ func (c *Consensus) Entries(after uint64, limit int) ([]Entry, error) {
 	return out, nil
 }
 
-// Recover makes this server, alone, the configuration of its cluster: for the day when the majority is gone for good.
-// Everything in its log counts as committed; what other servers had beyond it is lost. The log is replayed into fresh,
-// whose snapshot becomes the beginning of the new log; Config.FSM is then restored from it. Raft is down for that long,
-// and leads a moment later. After an error that is not ErrHasLeader, ErrHasState or ErrClosed raft is not running:
-// close and open again.
+// Recover makes this server the only member of its cluster, after a permanent loss of quorum. Everything in its log is
+// treated as committed, and entries that only other servers had are lost.
+//
+// The log is replayed into fresh, whose snapshot starts the new log, and Config.FSM is restored from that snapshot.
+// Raft is stopped during the recovery and elects this server shortly afterwards. After an error other than
+// ErrHasLeader, ErrHasState or ErrClosed, Raft is not running: close the Consensus and open it again.
 func (c *Consensus) Recover(ctx context.Context, fresh FSM) error {
 	if id, _ := c.Leader(); id != "" {
 		return fmt.Errorf("recover: %w: server %s", ErrHasLeader, id)
 	}
 	done := make(chan error, 1)
-	// Not to be interrupted: half a recovery is none.
+	// A recovery must not be interrupted, so ctx is not observed until it has finished.
 	if err := c.spawn(&c.wg, func() { done <- c.recover(fresh) }); err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
@@ -95,34 +96,35 @@ func (c *Consensus) Recover(ctx context.Context, fresh FSM) error {
 }
 
 func (c *Consensus) recover(fresh FSM) error {
-	if !c.trans.keep.CompareAndSwap(false, true) {
-		return fmt.Errorf("%w: a recovery is under way", ErrBusy)
+	if !c.trans.keepOpen.CompareAndSwap(false, true) {
+		return fmt.Errorf("%w: a recovery is in progress", ErrBusy)
 	}
-	defer c.trans.keep.Store(false)
-	ended := c.raft().Shutdown()
-	c.trans.streams.drop() // exchanges with servers that do not answer would hold it up
-	if err := ended.Error(); err != nil {
+	defer c.trans.keepOpen.Store(false)
+	future := c.raft().Shutdown()
+	c.trans.streams.disconnect() // RPCs to unresponsive servers would delay the shutdown
+	if err := future.Error(); err != nil {
 		return err
 	}
 	c.trans.CloseStreams()
-	alone := raft.Configuration{Servers: []raft.Server{{
+	configuration := raft.Configuration{Servers: []raft.Server{{
 		Suffrage: raft.Voter, ID: raft.ServerID(c.cfg.NodeID),
 		Address: raft.ServerAddress(c.trans.streams.Addr().String()),
 	}}}
-	err := raft.RecoverCluster(c.cfg.raftConfig(), &machine{fsm: fresh}, c.logs, c.store, c.snaps, c.trans, alone)
+	err := raft.RecoverCluster(c.cfg.raftConfig(), &fsmAdapter{fsm: fresh}, c.logs, c.store, c.snaps, c.trans,
+		configuration)
 	if err != nil {
 		err = fmt.Errorf("write the new configuration: %w", err)
 	}
-	// Also after an error: the log is as it was then, and the server goes on waiting for the others.
+	// Restart Raft even after an error: the log is then unchanged, and the server keeps waiting for its peers.
 	if err := errors.Join(err, c.startRaft()); err != nil {
 		return err
 	}
-	c.nudge()
+	c.notifySubscribers()
 	return nil
 }
 
-// Seed gives a server without a log a state to begin with, as the only member of its cluster: what save writes, whose
-// entries have indexes up to index. It is there whole or not at all.
+// Seed initializes an empty Raft directory with a snapshot and with self as the only member. save writes the snapshot,
+// which covers the entries up to index. The snapshot is written atomically.
 func Seed(dir string, self Server, index uint64, save func(io.Writer) error) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create raft directory: %w", err)
@@ -132,8 +134,8 @@ func Seed(dir string, self Server, index uint64, save func(io.Writer) error) err
 		return fmt.Errorf("open raft snapshots in %s: %w", dir, err)
 	}
 	addr, encoder := raft.NewInmemTransport(raft.ServerAddress(self.Addr))
-	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(self.ID), Address: addr}}}
-	sink, err := files.Create(raft.SnapshotVersionMax, index, 1, alone, 1, encoder)
+	configuration := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(self.ID), Address: addr}}}
+	sink, err := files.Create(raft.SnapshotVersionMax, index, 1, configuration, 1, encoder)
 	if err != nil {
 		return fmt.Errorf("write a snapshot to %s: %w", dir, err)
 	}

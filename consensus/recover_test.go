@@ -12,10 +12,10 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// marked is a journal whose snapshot says that it was recovered.
-type marked struct{ journal }
+// markedJournal is a journal that appends a marker to its snapshot.
+type markedJournal struct{ journal }
 
-func (m *marked) Snapshot() func(io.Writer) error {
+func (m *markedJournal) Snapshot() func(io.Writer) error {
 	save := m.journal.Snapshot()
 	return func(w io.Writer) error {
 		if err := save(w); err != nil {
@@ -26,8 +26,8 @@ func (m *marked) Snapshot() func(io.Writer) error {
 	}
 }
 
-// eventually waits in virtual time.
-func eventually(t *testing.T, what string, ok func() bool) {
+// eventually waits in virtual time until ok returns true.
+func eventually(t *testing.T, op string, ok func() bool) {
 	t.Helper()
 	for range 600 {
 		if ok() {
@@ -35,21 +35,20 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	t.Fatal("not within a minute: " + what)
+	t.Fatal("not within a minute: " + op)
 }
 
-// TestRecover: two of three servers lose their disks. The third one goes on alone with all that is in its log, and
-// takes the others in anew.
+// Two of three servers lose their disks. The third recovers with its whole log, and the others rejoin as new servers.
 func TestRecover(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l := cl.leader()
 		cl.propose(l, "a")
-		if err := l.Recover(t.Context(), &marked{}); !errors.Is(err, ErrHasLeader) {
+		if err := l.Recover(t.Context(), &markedJournal{}); !errors.Is(err, ErrHasLeader) {
 			t.Fatalf("recovered a cluster that has a leader: %v", err)
 		}
 		cl.propose(l, "b")
-		cl.same()
+		cl.converged()
 		var lost []*server
 		for _, s := range cl.all() {
 			if s != l {
@@ -58,7 +57,7 @@ func TestRecover(t *testing.T) {
 				lost = append(lost, s)
 			}
 		}
-		// What the leader wrote and nobody acknowledged is in its log alone.
+		// An entry that no follower acknowledged exists only in the leader's log.
 		if _, err := l.Propose(t.Context(), []byte("maybe")); !errors.Is(err, ErrUnknownOutcome) {
 			t.Fatalf("a lone leader acknowledged: %v", err)
 		}
@@ -67,18 +66,18 @@ func TestRecover(t *testing.T) {
 		gap, err := l.Entries(at.Commit, 10)
 		if err != nil || len(gap) != 1 || string(gap[0].Data) != "maybe" || at.LastIndex <= at.Commit ||
 			at.LastTerm == 0 {
-			t.Errorf("standing %+v, in doubt %v, %v", at, gap, err)
+			t.Errorf("position %+v, uncommitted entries %v, %v", at, gap, err)
 		}
-		if err := l.Recover(t.Context(), &marked{}); err != nil {
+		if err := l.Recover(t.Context(), &markedJournal{}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the survivor leads", l.IsLeader)
+		eventually(t, "the survivor becomes the leader", l.IsLeader)
 		cl.propose(l, "c")
 		if got, want := l.fsm.all(), []string{"a", "b", "maybe", "recovered", "c"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 		if now := l.Standing(); now.LastIndex <= at.LastIndex || now.Term <= at.Term {
-			t.Errorf("standing went from %+v to %+v", at, now)
+			t.Errorf("position changed from %+v to %+v", at, now)
 		}
 		for _, s := range lost {
 			if err := os.RemoveAll(s.dir); err != nil {
@@ -95,22 +94,22 @@ func TestRecover(t *testing.T) {
 			})
 		}
 		cl.propose(l, "d")
-		cl.same()
+		cl.converged()
 		if err := l.Transfer(t.Context(), ""); err != nil {
-			t.Errorf("the recovered server cannot hand over: %v", err)
+			t.Errorf("the recovered server cannot transfer leadership: %v", err)
 		}
 		cl.propose(cl.leader(), "e")
-		cl.same()
+		cl.converged()
 	})
 }
 
-// TestRecoverAfterRestart: the survivor was started again, and knows nothing of what is committed.
+// A survivor that has restarted does not know its commit index, but can still recover.
 func TestRecoverAfterRestart(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		f := cl.follower()
 		cl.propose(cl.leader(), "a")
-		cl.same()
+		cl.converged()
 		for _, s := range cl.all() {
 			cl.net.Kill(s.host, simnet.Refuse)
 			cl.stop(s)
@@ -119,12 +118,12 @@ func TestRecoverAfterRestart(t *testing.T) {
 		f = cl.open(f.id, f.host.IP())
 		time.Sleep(3 * time.Second)
 		if at := f.Standing(); at.Commit != 0 || at.LastIndex == 0 {
-			t.Errorf("standing %+v", at)
+			t.Errorf("position %+v", at)
 		}
 		if err := f.Recover(t.Context(), &journal{}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the survivor leads", f.IsLeader)
+		eventually(t, "the survivor becomes the leader", f.IsLeader)
 		cl.propose(f, "b")
 		if got, want := f.fsm.all(), []string{"a", "b"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
@@ -134,10 +133,10 @@ func TestRecoverAfterRestart(t *testing.T) {
 			t.Error("a server without a log was recovered")
 		}
 		cl.stop(f)
-		f = cl.open(f.id, f.host.IP()) // what was written lasts
-		eventually(t, "the survivor leads after another start", f.IsLeader)
+		f = cl.open(f.id, f.host.IP()) // the recovery is durable
+		eventually(t, "the survivor becomes the leader after a restart", f.IsLeader)
 		if got, want := f.fsm.all(), []string{"a", "b"}; !slices.Equal(got, want) {
-			t.Errorf("after another start: got %q, want %q", got, want)
+			t.Errorf("after a restart: got %q, want %q", got, want)
 		}
 	})
 }

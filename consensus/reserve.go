@@ -12,49 +12,48 @@ import (
 )
 
 const (
-	// reserveFile is the name of the reserve in Config.Dir.
+	// reserveFile is the name of the disk space reserve in Config.Dir.
 	reserveFile = "raft.reserve"
-	// reserveBytes is its size, and reserveStep how much of it one write that finds the disk full may have. Whoever
-	// filled the disk takes what is given back too, so it is given in small pieces.
+	// reserveBytes is the size of the reserve, and reserveStep is how much is released for a write that finds the disk
+	// full. The steps are small because the process that filled the disk also consumes the released space.
 	reserveBytes = 4 << 20
 	reserveStep  = 256 << 10
-	// reserveShare is of how much free space the reserve may be one part.
+	// The reserve is allocated only if the free space is at least reserveShare times its size.
 	reserveShare = 16
 )
 
-// reserve is a file that keeps room on the disk for the log. What frees a full disk, such as stopping the job whose
-// output fills it, is an entry of the log too, and so are a term and a vote, without which a server must give itself
-// up.
-type reserve struct {
+// diskReserve is a file that reserves disk space for the log. Freeing a full disk, for example by stopping the job
+// whose output fills it, requires a log entry. A server that cannot persist its term or vote must also exit.
+type diskReserve struct {
 	path string
 
 	mu   sync.Mutex
-	left int64 // its size
+	size int64 // current size of the file
 }
 
-// openReserve finds the reserve as it was left, and fills it.
-func openReserve(dir string) (*reserve, error) {
-	r := &reserve{path: filepath.Join(dir, reserveFile)}
+// openReserve opens or creates the reserve and fills it.
+func openReserve(dir string) (*diskReserve, error) {
+	r := &diskReserve{path: filepath.Join(dir, reserveFile)}
 	info, err := os.Stat(r.path)
 	switch {
 	case err == nil:
-		r.left = info.Size()
+		r.size = info.Size()
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
 	return r, r.fill()
 }
 
-// fill makes the reserve whole again once the disk has plenty of room.
-func (r *reserve) fill() error {
+// fill restores the reserve to its full size if the disk has enough free space.
+func (r *diskReserve) fill() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.left >= reserveBytes {
+	if r.size >= reserveBytes {
 		return nil
 	}
 	var disk unix.Statfs_t
 	if err := unix.Statfs(filepath.Dir(r.path), &disk); err != nil {
-		return fmt.Errorf("ask for the free space of %s: %w", filepath.Dir(r.path), err)
+		return fmt.Errorf("get the free space of %s: %w", filepath.Dir(r.path), err)
 	}
 	if int64(disk.Bavail)*disk.Bsize < reserveShare*reserveBytes {
 		return nil
@@ -64,29 +63,29 @@ func (r *reserve) fill() error {
 		return err
 	}
 	if err = unix.Fallocate(int(file.Fd()), 0, 0, reserveBytes); errors.Is(err, unix.EOPNOTSUPP) {
-		err = writeZeros(file, r.left, reserveBytes)
+		err = writeZeros(file, r.size, reserveBytes)
 	}
 	if err = errors.Join(err, file.Close()); err != nil {
 		return fmt.Errorf("reserve %d MiB in %s: %w", reserveBytes>>20, r.path, err)
 	}
-	r.left = reserveBytes
+	r.size = reserveBytes
 	return nil
 }
 
-// give makes room for a write that found none, and reports whether there was some left to give.
-func (r *reserve) give() bool {
+// release frees reserveStep bytes of disk space. It returns false if the reserve is exhausted.
+func (r *diskReserve) release() bool {
 	if r == nil {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.left == 0 {
+	if r.size == 0 {
 		return false
 	}
-	left := max(0, r.left-reserveStep)
+	left := max(0, r.size-reserveStep)
 	if os.Truncate(r.path, left) != nil {
 		return false
 	}
-	r.left = left
+	r.size = left
 	return true
 }

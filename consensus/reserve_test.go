@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// fullDisk has no room until the reserve has been cut to a size.
+// fullDisk fails with ENOSPC until the reserve has shrunk to a given size.
 type fullDisk struct {
 	logStore
 	reserve string
@@ -25,32 +25,31 @@ func (f *fullDisk) SetUint64([]byte, uint64) error {
 	return nil
 }
 
-// TestReserveMakesRoom: on a full disk terms are saved for as long as the reserve lasts, and a server that opens its
-// log again finds what is left of it, or makes it whole.
-func TestReserveMakesRoom(t *testing.T) {
+// On a full disk, terms are saved until the reserve is exhausted. Reopening the log refills the reserve.
+func TestReserveOnFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	r, err := openReserve(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.left != reserveBytes {
+	if r.size != reserveBytes {
 		t.Skip("this machine's disk is nearly full")
 	}
 	disk := &fullDisk{reserve: filepath.Join(dir, reserveFile), until: reserveBytes - 3*reserveStep}
-	var heard error
-	w := &watchedStore{logStore: disk, limit: time.Second, reserve: r, stalled: func(err error) { heard = err }}
+	var stallErr error
+	w := &watchedStore{logStore: disk, limit: time.Second, reserve: r, onStall: func(err error) { stallErr = err }}
 	save := func() error { return w.SetUint64([]byte("CurrentTerm"), 2) }
-	if err := save(); err != nil || disk.saved != 1 || heard != nil {
-		t.Fatalf("save with a reserve: %v; saved %d times, heard %v", err, disk.saved, heard)
+	if err := save(); err != nil || disk.saved != 1 || stallErr != nil {
+		t.Fatalf("save with a reserve: %v; saved %d times, onStall got %v", err, disk.saved, stallErr)
 	}
-	if want := int64(reserveBytes - 3*reserveStep); r.left != want {
-		t.Errorf("%d bytes are left, want %d: no more than it took", r.left, want)
+	if want := int64(reserveBytes - 3*reserveStep); r.size != want {
+		t.Errorf("%d bytes are left, want %d", r.size, want)
 	}
 	disk.until = -1
-	if err := save(); !errors.Is(err, syscall.ENOSPC) || !errors.Is(heard, syscall.ENOSPC) || r.left != 0 {
-		t.Errorf("save without a reserve: %v; heard %v, %d bytes left", err, heard, r.left)
+	if err := save(); !errors.Is(err, syscall.ENOSPC) || !errors.Is(stallErr, syscall.ENOSPC) || r.size != 0 {
+		t.Errorf("save without a reserve: %v; onStall got %v, %d bytes left", err, stallErr, r.size)
 	}
-	if again, err := openReserve(dir); err != nil || again.left != reserveBytes {
-		t.Errorf("opened again with room on the disk: %+v, %v", again, err)
+	if again, err := openReserve(dir); err != nil || again.size != reserveBytes {
+		t.Errorf("reopen with free disk space: %+v, %v", again, err)
 	}
 }

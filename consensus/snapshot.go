@@ -12,21 +12,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshotStore is raft's file store whose sources know their index, so that the FSM's applied index is right after a
-// restore.
+// snapshotStore wraps Raft's file store so that an open snapshot carries its index. The FSM needs it to set its applied
+// index after a restore.
 type snapshotStore struct{ raft.SnapshotStore }
 
-// dropHalfSnapshots removes the snapshots that a process did not finish: raft never does, and they are as large as
-// whole ones.
-func dropHalfSnapshots(dir string) error {
-	half, err := filepath.Glob(filepath.Join(dir, "snapshots", "*.tmp"))
-	for _, path := range half {
+// removeIncompleteSnapshots removes snapshots that an earlier process did not finish. Raft never removes them, and they
+// can be as large as complete ones.
+func removeIncompleteSnapshots(dir string) error {
+	paths, err := filepath.Glob(filepath.Join(dir, "snapshots", "*.tmp"))
+	for _, path := range paths {
 		err = errors.Join(err, os.RemoveAll(path))
 	}
 	return err
 }
 
-// indexedSource is an open snapshot.
+// indexedSource is an open snapshot with its index.
 type indexedSource struct {
 	io.ReadCloser
 	index uint64
@@ -41,30 +41,30 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return meta, &indexedSource{rc, meta.Index}, nil
 }
 
-// SnapshotInfo says what a snapshot holds.
+// SnapshotInfo describes a snapshot.
 type SnapshotInfo struct {
 	ID    string
-	Index uint64 // newest entry in it
+	Index uint64 // index of the last entry in the snapshot
 	Term  uint64
 	Size  int64 // bytes
 }
 
-// openedSnapshot is the result of a snapshot that somebody may still be waiting for.
+// openedSnapshot is a snapshot that is open for reading.
 type openedSnapshot struct {
 	meta   *raft.SnapshotMeta
 	source io.ReadCloser
 }
 
-// SaveSnapshot writes a snapshot of this server's state to its disk and opens it, for an operator's backup. The caller
-// closes the reader. What a follower gives may be old; ask the leader after VerifyLeader.
+// SaveSnapshot writes a snapshot of this server's state to disk and opens it for a backup. The caller must close the
+// reader. A follower's snapshot may be stale; for a current one, call it on the leader after VerifyLeader.
 func (c *Consensus) SaveSnapshot(ctx context.Context) (io.ReadCloser, SnapshotInfo, error) {
 	got := make(chan openedSnapshot, 1)
-	err := c.ask(ctx, func() error {
+	err := c.await(ctx, func() error {
 		meta, source, err := c.takeSnapshot()
 		if err != nil {
 			return err
 		}
-		if ctx.Err() != nil { // nobody waits any more
+		if ctx.Err() != nil { // the caller has stopped waiting
 			return errors.Join(ctx.Err(), source.Close())
 		}
 		got <- openedSnapshot{meta, source}
@@ -83,7 +83,7 @@ func (c *Consensus) takeSnapshot() (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return nil, nil, err
 	}
 	if len(list) > 0 && list[0].Index >= c.AppliedIndex() {
-		return c.snaps.Open(list[0].ID) // nothing is newer
+		return c.snaps.Open(list[0].ID) // the latest snapshot is current
 	}
 	f := c.snapshot()
 	if err := f.Error(); err != nil {
@@ -92,10 +92,11 @@ func (c *Consensus) takeSnapshot() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return f.Open()
 }
 
-// RestoreSnapshot replaces the state of the whole cluster by what save writes: a file as SaveSnapshot gave it once,
-// whose entries have indexes up to index. Config.CheckSnapshot reads it first. Proposals in flight end with
-// ErrUnknownOutcome. Only the leader can. It returns when a majority has the new state. The log goes on behind the
-// larger of index and its own end.
+// RestoreSnapshot replaces the state of the whole cluster. It must be called on the leader. save writes a snapshot as
+// produced by SaveSnapshot, which covers the entries up to index, and Config.CheckSnapshot validates it first.
+//
+// Proposals in flight fail with ErrUnknownOutcome. RestoreSnapshot returns when a quorum has the new state. The log
+// continues after index or after its own last index, whichever is greater.
 func (c *Consensus) RestoreSnapshot(ctx context.Context, index uint64, save func(io.Writer) error) error {
 	if !c.IsLeader() {
 		return fmt.Errorf("restore snapshot: %w", ErrNotLeader)
@@ -121,7 +122,7 @@ func (c *Consensus) restoreFrom(ctx context.Context, file *os.File, index uint64
 			return fmt.Errorf("restore snapshot: %w", err)
 		}
 		if err := c.cfg.CheckSnapshot(file); err != nil {
-			return fmt.Errorf("restore snapshot: the file is not whole, nothing was changed: %w", err)
+			return fmt.Errorf("restore snapshot: the file is incomplete or corrupt, nothing was changed: %w", err)
 		}
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
@@ -129,17 +130,17 @@ func (c *Consensus) restoreFrom(ctx context.Context, file *os.File, index uint64
 	}
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: index, Size: n}
 	finished := make(chan error, 1)
-	// Not to be interrupted: raft reads the file, and half a restore is none.
-	if err := c.spawn(&c.ops, func() { finished <- c.raft().Restore(meta, file, c.restoreLimit(n)) }); err != nil {
+	// A restore must not be interrupted, and Raft reads the file until it has finished.
+	if err := c.spawn(&c.ops, func() { finished <- c.raft().Restore(meta, file, c.restoreTimeout(n)) }); err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
-	if err := outcome(ctx, <-finished); err != nil {
+	if err := translateError(ctx, <-finished); err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
 	return nil
 }
 
-// restoreLimit is how long a restore may wait for its turn: the usual bound, and a second for every 4 MiB.
-func (c *Consensus) restoreLimit(size int64) time.Duration {
+// restoreTimeout returns how long a restore may wait to start: ProposeTimeout plus one second for every 4 MiB.
+func (c *Consensus) restoreTimeout(size int64) time.Duration {
 	return c.cfg.ProposeTimeout + time.Duration(size>>22)*time.Second
 }

@@ -18,22 +18,22 @@ import (
 // logFile is the name of the log in Config.Dir.
 const logFile = "raft.db"
 
-// stallSteps is in how many steps StallAfter is counted. A process that was frozen or a machine that slept misses steps
-// together and is not mistaken for a hung disk.
+// stallSteps is the number of timer steps in which StallAfter is measured. A suspended process or host misses at most
+// one step, so a suspension is not mistaken for a stalled disk.
 const stallSteps = 5
 
-// trimAtOnce is how many entries one write removes from the beginning of the log.
-const trimAtOnce = 512
+// truncateBatch is the number of entries that one write removes from the start of the log.
+const truncateBatch = 512
 
-// logStore is raft's log and its vote in one file.
+// logStore stores the Raft log, term and vote.
 type logStore interface {
 	raft.LogStore
 	raft.StableStore
 	io.Closer
 }
 
-// openStore opens the log behind its watchdog.
-func openStore(cfg Config, stalled func(error)) (logStore, error) {
+// openStore opens the log store and wraps it in a watchdog.
+func openStore(cfg Config, onStall func(error)) (logStore, error) {
 	path := filepath.Join(cfg.Dir, logFile)
 	if err := compactLog(path, cfg); err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func openStore(cfg Config, stalled func(error)) (logStore, error) {
 	if cfg.wrapStore != nil {
 		s = cfg.wrapStore(s)
 	}
-	w := &watchedStore{logStore: s, limit: cfg.StallAfter, stalled: stalled}
+	w := &watchedStore{logStore: s, limit: cfg.StallAfter, onStall: onStall}
 	if !cfg.NoSync {
 		if w.reserve, err = openReserve(cfg.Dir); err != nil {
 			cfg.Logger.Warn("no space is reserved for the raft log", "error", err)
@@ -63,7 +63,7 @@ func openStore(cfg Config, stalled func(error)) (logStore, error) {
 func openBolt(path string, wait time.Duration, noSync bool) (*raftboltdb.BoltStore, error) {
 	bolt, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: boltOptions(wait), NoSync: noSync})
 	if errors.Is(err, bberrors.ErrTimeout) {
-		return nil, fmt.Errorf("open raft log %s: %w: is an agent running with this data directory?", path, ErrLocked)
+		return nil, fmt.Errorf("open raft log %s: %w: is another agent using this data directory?", path, ErrLocked)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open raft log %s: %w", path, err)
@@ -73,31 +73,31 @@ func openBolt(path string, wait time.Duration, noSync bool) (*raftboltdb.BoltSto
 
 func boltOptions(wait time.Duration) *bbolt.Options {
 	return &bbolt.Options{
-		Timeout: wait, // without it a locked file is waited for for ever
-		// A log that was trimmed has a long list of free pages; writing it with every entry costs ten times the entry.
+		Timeout: wait, // otherwise bbolt waits for a locked file forever
+		// A truncated log has a long freelist, and writing it with every entry costs ten times as much as the entry.
 		NoFreelistSync: true,
 		FreelistType:   bbolt.FreelistMapType,
 	}
 }
 
-// watchedStore notices writes that hang or fail, and makes room for those that find the disk full.
+// watchedStore detects writes that stall or fail, and releases reserved space when the disk is full.
 type watchedStore struct {
 	logStore
 	limit   time.Duration
-	reserve *reserve // nil for none
-	stalled func(error)
+	reserve *diskReserve // nil if there is no reserve
+	onStall func(error)
 
 	mu  sync.Mutex
 	err error
 }
 
-// watch runs one write and barks when it takes longer than the limit.
-func (w *watchedStore) watch(what string, write func() error) error {
-	// The timer's own goroutine barks, because this one hangs.
+// watch runs a write and calls onStall if it takes longer than the limit.
+func (w *watchedStore) watch(op string, write func() error) error {
+	// The timer's goroutine reports the stall, because this one is blocked.
 	var mu sync.Mutex
 	done, steps := false, 0
 	var timer *time.Timer
-	hangs := func() bool {
+	stalled := func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		if done {
@@ -112,14 +112,14 @@ func (w *watchedStore) watch(what string, write func() error) error {
 	}
 	mu.Lock()
 	timer = time.AfterFunc(w.limit/stallSteps, func() {
-		if hangs() {
-			w.stalled(fmt.Errorf("%s: %w: no answer from the disk after %s", what, ErrStalled, w.limit))
+		if stalled() {
+			w.onStall(fmt.Errorf("%s: %w: the disk has not responded for %s", op, ErrStalled, w.limit))
 		}
 	})
 	mu.Unlock()
 
 	err := write()
-	for errors.Is(err, syscall.ENOSPC) && w.reserve.give() {
+	for errors.Is(err, syscall.ENOSPC) && w.reserve.release() {
 		err = write()
 	}
 	timer.Stop()
@@ -148,20 +148,20 @@ func (w *watchedStore) StoreLogs(l []*raft.Log) error {
 	return w.watch("append to raft log", func() error { return w.logStore.StoreLogs(l) })
 }
 
-// DeleteRange trims the log. Its beginning goes a piece at a time, so that new entries do not wait for thousands of old
-// ones; what is left after a crash in between is a log that begins earlier. Its end goes at once: half of that would be
-// a log with a hole.
+// DeleteRange truncates the log. A prefix is removed in batches, so that new entries do not wait for thousands of
+// deletions; a crash between batches leaves a valid log. A suffix is removed in one transaction, because a partial
+// removal would leave a gap.
 func (w *watchedStore) DeleteRange(from, to uint64) error {
 	first, err := w.FirstIndex()
 	if err != nil {
 		return err
 	}
-	for from <= first && to-from >= trimAtOnce {
-		piece := from + trimAtOnce - 1
-		if err := w.deleteRange(from, piece); err != nil {
+	for from <= first && to-from >= truncateBatch {
+		batchEnd := from + truncateBatch - 1
+		if err := w.deleteRange(from, batchEnd); err != nil {
 			return err
 		}
-		from, first = piece+1, piece+1
+		from, first = batchEnd+1, batchEnd+1
 	}
 	return w.deleteRange(from, to)
 }
@@ -170,21 +170,22 @@ func (w *watchedStore) deleteRange(from, to uint64) error {
 	return w.watch("trim raft log", func() error { return w.logStore.DeleteRange(from, to) })
 }
 
-// Set saves a part of the vote.
+// Set persists part of the vote.
 func (w *watchedStore) Set(key, value []byte) error {
-	return w.vote(func() error { return w.logStore.Set(key, value) })
+	return w.persistVote(func() error { return w.logStore.Set(key, value) })
 }
 
-// SetUint64 saves the term or a part of the vote.
+// SetUint64 persists the term or part of the vote.
 func (w *watchedStore) SetUint64(key []byte, value uint64) error {
-	return w.vote(func() error { return w.logStore.SetUint64(key, value) })
+	return w.persistVote(func() error { return w.logStore.SetUint64(key, value) })
 }
 
-// vote saves what raft panics about when it cannot: the agent hears of it first and can exit in order.
-func (w *watchedStore) vote(write func() error) error {
+// persistVote runs a write of the term or vote. Raft panics if such a write fails, so the agent is notified first and
+// can exit cleanly.
+func (w *watchedStore) persistVote(write func() error) error {
 	err := w.watch("save raft term or vote", write)
 	if err != nil {
-		w.stalled(fmt.Errorf("save raft term or vote: %w", err))
+		w.onStall(fmt.Errorf("save raft term or vote: %w", err))
 	}
 	return err
 }

@@ -29,15 +29,15 @@ func size(t *testing.T, s *server) int64 {
 	return fi.Size()
 }
 
-// badDisk hangs or fails on demand.
-type badDisk struct {
+// faultyDisk is a log store that stalls or fails on demand.
+type faultyDisk struct {
 	logStore
-	hang  atomic.Pointer[chan struct{}] // writes wait until it is closed
+	hang  atomic.Pointer[chan struct{}] // writes block until it is closed
 	fault atomic.Pointer[error]
-	slow  atomic.Int64 // how long saving a term or a part of a vote takes
+	slow  atomic.Int64 // duration of a write of the term or vote
 }
 
-func (b *badDisk) StoreLogs(l []*raft.Log) error {
+func (b *faultyDisk) StoreLogs(l []*raft.Log) error {
 	if ch := b.hang.Load(); ch != nil {
 		<-*ch
 	}
@@ -47,12 +47,12 @@ func (b *badDisk) StoreLogs(l []*raft.Log) error {
 	return b.logStore.StoreLogs(l)
 }
 
-func (b *badDisk) Set(key, v []byte) error {
+func (b *faultyDisk) Set(key, v []byte) error {
 	time.Sleep(time.Duration(b.slow.Load()))
 	return b.logStore.Set(key, v)
 }
 
-func (b *badDisk) SetUint64(key []byte, v uint64) error {
+func (b *faultyDisk) SetUint64(key []byte, v uint64) error {
 	time.Sleep(time.Duration(b.slow.Load()))
 	if err := b.fault.Load(); err != nil {
 		return *err
@@ -60,19 +60,19 @@ func (b *badDisk) SetUint64(key []byte, v uint64) error {
 	return b.logStore.SetUint64(key, v)
 }
 
-// badDisks gives every server of a cluster a disk that can go bad, and records the barks.
-type badDisks struct {
+// faultyDisks gives every server a faultyDisk and records the calls of OnStall.
+type faultyDisks struct {
 	mu     sync.Mutex
-	disks  map[string]*badDisk
+	disks  map[string]*faultyDisk
 	stalls map[string][]error
 }
 
-func (b *badDisks) tune(c *Config) {
+func (b *faultyDisks) tune(c *Config) {
 	id := c.NodeID
 	c.wrapStore = func(s logStore) logStore {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.disks[id] = &badDisk{logStore: s}
+		b.disks[id] = &faultyDisk{logStore: s}
 		return b.disks[id]
 	}
 	c.OnStall = func(err error) {
@@ -82,19 +82,19 @@ func (b *badDisks) tune(c *Config) {
 	}
 }
 
-func (b *badDisks) barks(id string) []error {
+func (b *faultyDisks) stallsOf(id string) []error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.stalls[id])
 }
 
-func newBadDisks() *badDisks {
-	return &badDisks{disks: map[string]*badDisk{}, stalls: map[string][]error{}}
+func newFaultyDisks() *faultyDisks {
+	return &faultyDisks{disks: map[string]*faultyDisk{}, stalls: map[string][]error{}}
 }
 
 func TestHungDiskOfTheLeader(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		bad := newBadDisks()
+		bad := newFaultyDisks()
 		cl := bootstrapped(t, 3, bad.tune)
 		old := cl.leader()
 		cl.propose(old, "before")
@@ -105,13 +105,13 @@ func TestHungDiskOfTheLeader(t *testing.T) {
 		if !errors.Is(err, ErrUnknownOutcome) {
 			t.Errorf("propose to a hung disk: %v", err)
 		}
-		for len(bad.barks(old.id)) == 0 && time.Since(start) < time.Minute {
+		for len(bad.stallsOf(old.id)) == 0 && time.Since(start) < time.Minute {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if took := time.Since(start); took < 5*time.Second || took > 6*time.Second {
 			t.Errorf("watchdog after %s", took)
 		}
-		// The transport is closed: the others elect a leader although this one still believes that it leads.
+		// The transport is closed, so the others elect a leader although this server has not stepped down.
 		cl.mu.Lock()
 		delete(cl.servers, old.id)
 		cl.mu.Unlock()
@@ -120,9 +120,9 @@ func TestHungDiskOfTheLeader(t *testing.T) {
 			t.Errorf("new leader after %s", took)
 		}
 		cl.propose(fresh, "after")
-		barks := bad.barks(old.id)
-		if len(barks) != 1 || !errors.Is(barks[0], ErrStalled) {
-			t.Errorf("barks %v", barks)
+		stalls := bad.stallsOf(old.id)
+		if len(stalls) != 1 || !errors.Is(stalls[0], ErrStalled) {
+			t.Errorf("stalls %v", stalls)
 		}
 		if err := old.Close(); !errors.Is(err, ErrStalled) {
 			t.Errorf("close over a hung disk: %v", err)
@@ -134,7 +134,7 @@ func TestHungDiskOfTheLeader(t *testing.T) {
 
 func TestSlowDiskIsNotHung(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		bad := newBadDisks()
+		bad := newFaultyDisks()
 		cl := bootstrapped(t, 1, bad.tune)
 		s := cl.leader()
 		for range 5 {
@@ -147,15 +147,15 @@ func TestSlowDiskIsNotHung(t *testing.T) {
 			cl.propose(s, "slow")
 		}
 		time.Sleep(time.Minute)
-		if barks := bad.barks(s.id); len(barks) != 0 {
-			t.Errorf("barks %v", barks)
+		if stalls := bad.stallsOf(s.id); len(stalls) != 0 {
+			t.Errorf("stalls %v", stalls)
 		}
 	})
 }
 
 func TestFullDiskOfTheLeader(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		bad := newBadDisks()
+		bad := newFaultyDisks()
 		cl := bootstrapped(t, 3, bad.tune)
 		old := cl.leader()
 		full := error(&os.PathError{Op: "write", Path: "raft.db", Err: syscall.ENOSPC})
@@ -171,20 +171,20 @@ func TestFullDiskOfTheLeader(t *testing.T) {
 		bad.disks[old.id].fault.Store(nil) // before it must save a vote
 		time.Sleep(5 * time.Second)
 		cl.propose(cl.leader(), "y")
-		cl.same()
+		cl.converged()
 		if err := old.StoreError(); err != nil {
 			t.Errorf("store error after it works again: %v", err)
 		}
 	})
 }
 
-func TestUnsavedVoteBarks(t *testing.T) {
-	var heard error
-	w := &watchedStore{logStore: &badDisk{}, limit: time.Second, stalled: func(err error) { heard = err }}
+func TestUnsavedVoteCallsOnStall(t *testing.T) {
+	var stallErr error
+	w := &watchedStore{logStore: &faultyDisk{}, limit: time.Second, onStall: func(err error) { stallErr = err }}
 	fault := error(syscall.EIO)
-	w.logStore.(*badDisk).fault.Store(&fault)
-	if err := w.SetUint64([]byte("CurrentTerm"), 2); !errors.Is(err, syscall.EIO) || !errors.Is(heard, syscall.EIO) {
-		t.Errorf("got %v, heard %v", err, heard)
+	w.logStore.(*faultyDisk).fault.Store(&fault)
+	if err := w.SetUint64([]byte("CurrentTerm"), 2); !errors.Is(err, syscall.EIO) || !errors.Is(stallErr, syscall.EIO) {
+		t.Errorf("got %v, onStall got %v", err, stallErr)
 	}
 }
 
@@ -192,7 +192,7 @@ func TestSnapshotRestart(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, func(c *Config) {
 			c.SnapshotInterval = 100 * time.Millisecond
-			c.SnapshotBytes = 20 * entryWeight
+			c.SnapshotBytes = 20 * entryOverhead
 			c.TrailingLogs = 5
 		})
 		l := cl.leader()
@@ -203,8 +203,8 @@ func TestSnapshotRestart(t *testing.T) {
 		if l.Stats()["last_snapshot_index"] == "0" {
 			t.Fatal("no snapshot was taken")
 		}
-		want := cl.same()
-		// A server that comes back restores; one that is new gets the snapshot from the leader.
+		want := cl.converged()
+		// A restarted server restores its own snapshot, and a new server receives the leader's.
 		f := cl.follower()
 		applied := f.AppliedIndex()
 		cl.stop(f)
@@ -217,7 +217,7 @@ func TestSnapshotRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
-		if got := cl.same(); !slices.Equal(got, want) {
+		if got := cl.converged(); !slices.Equal(got, want) {
 			t.Errorf("%d lines, want %d", len(got), len(want))
 		}
 		if back.AppliedIndex() < applied || n4.AppliedIndex() < applied {
@@ -235,7 +235,7 @@ func TestOperatorSavesAndRestores(t *testing.T) {
 		}
 		cl.propose(l, "b")
 		var saved string
-		for range 2 { // the second time there is nothing new
+		for range 2 { // the second call reuses the snapshot
 			rc, info, err := l.SaveSnapshot(t.Context())
 			if err != nil {
 				t.Fatal(err)
@@ -249,23 +249,23 @@ func TestOperatorSavesAndRestores(t *testing.T) {
 			}
 		}
 		index := cl.propose(l, "c")
-		for what, err := range map[string]error{
-			"damaged":  l.RestoreSnapshot(t.Context(), 0, written("damaged\n")),
+		for op, err := range map[string]error{
+			"damaged":  l.RestoreSnapshot(t.Context(), 0, snapshotOf("damaged\n")),
 			"unsaved":  l.RestoreSnapshot(t.Context(), 0, func(io.Writer) error { return io.ErrUnexpectedEOF }),
-			"follower": cl.follower().RestoreSnapshot(t.Context(), 0, written(saved)),
+			"follower": cl.follower().RestoreSnapshot(t.Context(), 0, snapshotOf(saved)),
 		} {
 			if err == nil {
-				t.Errorf("%s: restored", what)
+				t.Errorf("%s: restored", op)
 			}
 		}
-		ahead := index + 5000 // the file is of a cluster whose log was longer
-		if err := l.RestoreSnapshot(t.Context(), ahead, written(saved)); err != nil {
+		ahead := index + 5000 // the snapshot comes from a cluster with a longer log
+		if err := l.RestoreSnapshot(t.Context(), ahead, snapshotOf(saved)); err != nil {
 			t.Fatal(err)
 		}
 		if got := cl.propose(l, "d"); got <= ahead {
 			t.Errorf("index went from %d to %d, want more than the file's %d", index, got, ahead)
 		}
-		if got := cl.same(); !slices.Equal(got, []string{"a", "b", "d"}) {
+		if got := cl.converged(); !slices.Equal(got, []string{"a", "b", "d"}) {
 			t.Errorf("got %q", got)
 		}
 		left, err := filepath.Glob(filepath.Join(l.dir, "restore-*"))
@@ -275,27 +275,27 @@ func TestOperatorSavesAndRestores(t *testing.T) {
 		done, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, _, err := l.SaveSnapshot(done); !errors.Is(err, context.Canceled) {
-			t.Errorf("save with a context that is over: %v", err)
+			t.Errorf("save with a canceled context: %v", err)
 		}
 	})
 }
 
-// written writes a snapshot.
-func written(text string) func(io.Writer) error {
+// snapshotOf returns a function that writes text as a snapshot.
+func snapshotOf(text string) func(io.Writer) error {
 	return func(w io.Writer) error {
 		_, err := io.WriteString(w, text)
 		return err
 	}
 }
 
-// A transport that is no ContextDialer works too, and closing forgets nothing.
+// A transport need not be a ContextDialer, and Close closes every connection.
 func TestStreamsCloseEverything(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := newCluster(t, nil)
 		cfg, s := cl.config("n1", "10.0.0.1")
 		cfg.Transport = struct{ raft.StreamLayer }{cfg.Transport}
 		cfg.Address = "n1.example:4647"
-		st := newStreams(cfg)
+		st := newStreamLayer(cfg)
 		if st.Addr().String() != "n1.example:4647" || st.Addr().Network() != "tcp" {
 			t.Errorf("address %s", st.Addr())
 		}
@@ -309,7 +309,7 @@ func TestStreamsCloseEverything(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := st.Dial("10.0.0.9:4647", time.Second); err == nil {
-			t.Error("dialled nobody")
+			t.Error("dialed an address without a listener")
 		}
 		theirs, err := ln.Accept()
 		if err != nil {

@@ -12,33 +12,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ContextDialer is what a Config.Transport may offer beside raft.StreamLayer, so that Close need not wait for a dial to
-// a machine that does not answer.
+// ContextDialer may be implemented by a Config.Transport, so that Close need not wait for a dial to an unreachable
+// host.
 type ContextDialer interface {
-	// DialContext connects to another server's transport until ctx ends.
+	// DialContext connects to another server's transport.
 	DialContext(ctx context.Context, addr raft.ServerAddress) (net.Conn, error)
 }
 
-// transport is raft's network transport with addresses by ID and a note of how far each server's log is, which raft
-// does not tell.
+// transport extends Raft's network transport. It resolves addresses by server ID and tracks each follower's replication
+// progress, which Raft does not expose.
 type transport struct {
 	*raft.NetworkTransport
 	cfg     Config
-	streams *streams
+	streams *streamLayer
 	raft    atomic.Pointer[raft.Raft] // nil while raft is starting
-	keep    atomic.Bool               // raft is started again on this transport: its end does not close it
-	beating chan struct{}             // full while a heartbeat is handled
+	// set while Raft restarts on this transport, so that its shutdown does not close it
+	keepOpen     atomic.Bool
+	heartbeatSem chan struct{} // semaphore that is held while a heartbeat is handled
 
 	mu    sync.Mutex
 	peers map[raft.ServerID]progress
 }
 
-// progress is what a server's last answer to this leader said.
+// progress is a follower's replication state as of its last response.
 type progress struct {
-	last     uint64    // newest index in its log
-	when     time.Time // of the answer
-	commit   uint64    // committed here when that was asked
-	caughtUp bool      // had everything that was committed one exchange earlier
+	last     uint64    // last index in its log
+	when     time.Time // time of the response
+	commit   uint64    // the leader's commit index when the request was sent
+	caughtUp bool      // it had every entry that was committed at the previous request
 }
 
 var (
@@ -49,46 +50,46 @@ var (
 )
 
 func newTransport(cfg Config) *transport {
-	t := &transport{cfg: cfg, streams: newStreams(cfg), peers: map[raft.ServerID]progress{}}
-	t.beating = make(chan struct{}, 1)
+	t := &transport{cfg: cfg, streams: newStreamLayer(cfg), peers: map[raft.ServerID]progress{}}
+	t.heartbeatSem = make(chan struct{}, 1)
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider: t,
 		Logger:                cfg.Logger.Named("net"),
 		Stream:                t.streams,
-		MaxPool:               keptStreams,
+		MaxPool:               maxPooledConns,
 		Timeout:               cfg.RPCTimeout,
 	})
 	return t
 }
 
-// SetHeartbeatHandler has heartbeats handled where they arrive, beside raft's own goroutines.
+// SetHeartbeatHandler sets the fast path for heartbeats, which runs concurrently with Raft's main goroutine.
 func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		t.beating <- struct{}{}
-		defer func() { <-t.beating }()
+		t.heartbeatSem <- struct{}{}
+		defer func() { <-t.heartbeatSem }()
 		handle(rpc)
 	})
 }
 
-// Close is called by raft when it has ended. Raft ignores heartbeats from then on, but does not wait for one under way,
-// which may still write a term to the store.
+// Close is called by Raft at shutdown. Raft ignores later heartbeats but does not wait for one in progress, which may
+// still write a term to the store, so Close waits for it.
 func (t *transport) Close() error {
-	t.beating <- struct{}{}
-	<-t.beating
-	if t.keep.Load() {
+	t.heartbeatSem <- struct{}{}
+	<-t.heartbeatSem
+	if t.keepOpen.Load() {
 		return nil
 	}
 	return t.NetworkTransport.Close()
 }
 
-// abandon closes the transport, the connections it keeps and those it forgot.
-func (t *transport) abandon() error {
+// closeAll closes the transport and all of its connections, pooled or not.
+func (t *transport) closeAll() error {
 	err := t.NetworkTransport.Close()
 	t.CloseStreams()
 	return errors.Join(err, t.streams.closeAll())
 }
 
-// ServerAddr returns the present address of a server.
+// ServerAddr returns the current address of a server.
 func (t *transport) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if string(id) == t.cfg.NodeID {
 		return raft.ServerAddress(t.streams.Addr().String()), nil
@@ -108,11 +109,11 @@ func (t *transport) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	return "", fmt.Errorf("find address of server %s: %w", id, ErrNoSuchServer)
 }
 
-// AppendEntries sends entries or a heartbeat, and notes what the answer says about the server's log.
+// AppendEntries sends entries or a heartbeat and records the follower's progress.
 func (t *transport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	args.Entries = args.Entries[:fitting(args.Entries)] // raft sees which were sent, and sends the others next
+	args.Entries = args.Entries[:entriesThatFit(args.Entries)] // Raft sees the shorter slice and sends the rest next
 	var commit uint64
 	if r := t.raft.Load(); r != nil {
 		commit = r.CommitIndex()
@@ -126,8 +127,8 @@ func (t *transport) AppendEntries(
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	before := t.peers[id]
-	// Compared with what was committed one exchange earlier: under load the newest entries are always still on their
-	// way.
+	// Compare with the commit index of the previous request, because under load the latest entries are always in
+	// flight.
 	fresh := time.Since(before.when) < t.cfg.HeartbeatTimeout
 	t.peers[id] = progress{
 		last: resp.LastLog, when: time.Now(), commit: commit,
@@ -136,77 +137,77 @@ func (t *transport) AppendEntries(
 	return nil
 }
 
-// progressOf returns what is known of a server's log.
+// progressOf returns the last known replication progress of a server.
 func (t *transport) progressOf(id string) progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.peers[raft.ServerID(id)]
 }
 
-// streams is the caller's stream layer, remembering every open connection: raft's transport forgets those it accepted
-// and those in its pool, and a server that gives itself up must fall silent at once.
-type streams struct {
+// streamLayer wraps the caller's stream layer and tracks every open connection. Raft's transport does not close
+// accepted or pooled connections, but a stalled server must disconnect immediately.
+type streamLayer struct {
 	raft.StreamLayer
-	addr    net.Addr
-	hungUp  chan struct{} // has something in it after a server that had connected to this one hung up
-	closing context.Context
-	cancel  context.CancelFunc
+	addr       net.Addr
+	peerClosed chan struct{} // signaled when a peer closes an inbound connection
+	closing    context.Context
+	cancel     context.CancelFunc
 
-	mu     sync.Mutex
-	conns  map[*stream]struct{}
-	dials  context.Context // ends with drop, too
-	refuse context.CancelFunc
-	once   sync.Once
-	err    error
+	mu          sync.Mutex
+	conns       map[*stream]struct{}
+	dialCtx     context.Context // canceled by closing and by disconnect
+	cancelDials context.CancelFunc
+	once        sync.Once
+	err         error
 }
 
-// address is a host:port that may be a name.
+// address is a net.Addr whose host may be a DNS name.
 type address string
 
 func (address) Network() string  { return "tcp" }
 func (a address) String() string { return string(a) }
 
-func newStreams(cfg Config) *streams {
-	s := &streams{StreamLayer: cfg.Transport, addr: cfg.Transport.Addr(), hungUp: make(chan struct{}, 1),
+func newStreamLayer(cfg Config) *streamLayer {
+	s := &streamLayer{StreamLayer: cfg.Transport, addr: cfg.Transport.Addr(), peerClosed: make(chan struct{}, 1),
 		conns: map[*stream]struct{}{}}
 	if cfg.Address != "" {
 		s.addr = address(cfg.Address)
 	}
 	s.closing, s.cancel = context.WithCancel(context.Background())
-	s.dials, s.refuse = context.WithCancel(s.closing)
+	s.dialCtx, s.cancelDials = context.WithCancel(s.closing)
 	return s
 }
 
-// Addr is where the other servers reach this one.
-func (s *streams) Addr() net.Addr { return s.addr }
+// Addr returns the advertised address of this server.
+func (s *streamLayer) Addr() net.Addr { return s.addr }
 
 // Close stops listening and closes every connection.
-func (s *streams) Close() error { return s.closeAll() }
+func (s *streamLayer) Close() error { return s.closeAll() }
 
-func (s *streams) closeAll() error {
+func (s *streamLayer) closeAll() error {
 	s.once.Do(func() {
 		s.cancel()
 		s.err = s.StreamLayer.Close()
 	})
-	s.drop()
+	s.disconnect()
 	return s.err
 }
 
-// drop closes every connection and gives up every dial, and goes on listening.
-func (s *streams) drop() {
+// disconnect closes every connection and cancels every dial, but keeps listening.
+func (s *streamLayer) disconnect() {
 	s.mu.Lock()
 	open := s.conns
 	s.conns = map[*stream]struct{}{}
-	s.refuse()
-	s.dials, s.refuse = context.WithCancel(s.closing)
+	s.cancelDials()
+	s.dialCtx, s.cancelDials = context.WithCancel(s.closing)
 	s.mu.Unlock()
 	for c := range open {
-		_ = c.Conn.Close() // given up either way
+		_ = c.Conn.Close() // the connection is discarded either way
 	}
 }
 
-// Accept returns the next connection of another server.
-func (s *streams) Accept() (net.Conn, error) {
+// Accept returns the next inbound connection.
+func (s *streamLayer) Accept() (net.Conn, error) {
 	c, err := s.StreamLayer.Accept()
 	if err != nil {
 		return nil, err
@@ -215,11 +216,11 @@ func (s *streams) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &acceptedStream{stream: st, hungUp: s.hungUp}, nil
+	return &acceptedStream{stream: st, peerClosed: s.peerClosed}, nil
 }
 
 // Dial connects to another server.
-func (s *streams) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (s *streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	if s.closing.Err() != nil {
 		return nil, net.ErrClosed
 	}
@@ -234,41 +235,41 @@ func (s *streams) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn
 	return st, nil
 }
 
-func (s *streams) dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (s *streamLayer) dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	d, ok := s.StreamLayer.(ContextDialer)
 	if !ok {
 		return s.StreamLayer.Dial(addr, timeout)
 	}
 	s.mu.Lock()
-	ctx := s.dials
+	ctx := s.dialCtx
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return d.DialContext(ctx, addr)
 }
 
-func (s *streams) track(c net.Conn) (*stream, error) {
-	st := &stream{Conn: c, of: s}
+func (s *streamLayer) track(c net.Conn) (*stream, error) {
+	st := &stream{Conn: c, layer: s}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closing.Err() != nil {
-		_ = c.Close() // given up either way
+		_ = c.Close() // the connection is discarded either way
 		return nil, net.ErrClosed
 	}
 	s.conns[st] = struct{}{}
 	return st, nil
 }
 
-// stream is one remembered connection.
+// stream is a tracked connection.
 type stream struct {
 	net.Conn
-	of *streams
+	layer *streamLayer
 }
 
-// Close closes and forgets the connection.
+// Close closes the connection and stops tracking it.
 func (st *stream) Close() error {
-	st.of.mu.Lock()
-	delete(st.of.conns, st)
-	st.of.mu.Unlock()
+	st.layer.mu.Lock()
+	delete(st.layer.conns, st)
+	st.layer.mu.Unlock()
 	return st.Conn.Close()
 }

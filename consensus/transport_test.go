@@ -10,15 +10,14 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// TestCloseWaitsForAHeartbeat: the store is closed after the transport, and raft panics when a heartbeat of a new term
-// cannot write to it.
+// The store is closed after the transport, and Raft panics if a heartbeat with a new term cannot write to it.
 func TestCloseWaitsForAHeartbeat(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := newCluster(t, nil)
 		open := func(id, ip string) *transport {
 			cfg, _ := cl.config(id, ip)
 			tr := newTransport(cfg)
-			t.Cleanup(func() { _ = tr.abandon() })
+			t.Cleanup(func() { _ = tr.closeAll() })
 			return tr
 		}
 		leader := open("n1", "10.0.0.1")
@@ -37,8 +36,8 @@ func TestCloseWaitsForAHeartbeat(t *testing.T) {
 		}()
 		<-began
 		if err := follower.Close(); err != nil || !handled.Load() {
-			t.Errorf("closed while the heartbeat was under way: %v", err)
+			t.Errorf("closed while a heartbeat was in progress: %v", err)
 		}
-		time.Sleep(time.Minute) // for both ends to give up
+		time.Sleep(time.Minute) // let both ends time out
 	})
 }

@@ -13,58 +13,60 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/internal/atomicfile"
 )
 
 const (
 	// walFile is the name of the write-ahead log in Config.Dir.
 	walFile = "raft.wal"
-	// walBytes is its size.
+	// walBytes is the fixed size of that file.
 	walBytes = 8 << 20
-	// walMost is up to how many bytes are written here first. To write more of them twice takes longer than a
-	// transaction.
-	walMost = 256 << 10
-	// moveBytes of entries go on to the log at once, fewer after moveAfter.
-	moveBytes = 1 << 20
-	moveAfter = 200 * time.Millisecond
+	// walMaxBatch is the largest batch that goes through the write-ahead log. Writing a larger one twice is slower than
+	// a bbolt transaction.
+	walMaxBatch = 256 << 10
+	// Pending entries are flushed to bbolt when they reach flushBytes, and otherwise after flushDelay.
+	flushBytes = 1 << 20
+	flushDelay = 200 * time.Millisecond
 )
 
-// keyTerm is where raft saves its term.
+// keyTerm is the key under which Raft stores its term.
 var keyTerm = []byte("CurrentTerm")
 
-// wal is a write-ahead log before the log in bbolt. An entry is safe after one write and one sync instead of a
-// transaction, and goes on to bbolt a moment later, many at a time. What is still here when a process ends goes on when
-// the next one opens it.
+// wal is a write-ahead log in front of the bbolt log store. An entry is durable after one write and one fdatasync
+// instead of a transaction, and is flushed to bbolt later in a batch. Entries that were not flushed when the process
+// exited are replayed by openWAL.
 //
-// Locks are taken in the order in which they stand here.
+// The mutexes are acquired in the order of their declaration.
 type wal struct {
 	logStore
 	file *os.File
 	size int64
 
-	appending sync.Mutex
-	epoch     uint64 // of the records since the file was last begun anew: what is behind the newest is older
-	at        int64  // where the next record goes
-	buf       []byte
-	doubtful  bool // the last record was refused, and may be there all the same
+	appendMu    sync.Mutex
+	epoch       uint64 // random ID of the current pass over the file; distinguishes stale records
+	offset      int64  // offset of the next record
+	buf         []byte
+	writeFailed bool // the last write failed but may have reached the disk
 
-	moving sync.Mutex // held while entries go on to the log
+	flushMu sync.Mutex // held during a flush
 
 	mu      sync.Mutex
-	last    uint64      // index of the newest entry, 0 for none
-	pending []*raft.Log // those that are not in the log yet, without a gap, up to the newest
-	bytes   int         // of pending
-	err     error       // why they could not go there
+	last    uint64      // index of the last entry; 0 if the log is empty
+	pending []*raft.Log // contiguous entries up to last that are not in bbolt yet
+	bytes   int         // size of pending
+	err     error       // error of the last flush
 
-	more, full chan struct{} // something is pending, and moveBytes are
-	closing    chan struct{}
-	ended      sync.WaitGroup
+	hasPending, full chan struct{} // signaled when entries are pending, and when they reach flushBytes
+	closing          chan struct{}
+	flusher          sync.WaitGroup
 }
 
-// openWAL opens the write-ahead log of a store, a file of so many bytes, and brings what it holds to the store.
+// openWAL opens a write-ahead log of the given size and replays it into store.
 func openWAL(dir string, size int64, store logStore) (*wal, error) {
 	w := &wal{
 		logStore: store, size: size, epoch: rand.Uint64(),
-		more: make(chan struct{}, 1), full: make(chan struct{}, 1), closing: make(chan struct{}),
+		hasPending: make(chan struct{}, 1), full: make(chan struct{}, 1), closing: make(chan struct{}),
 	}
 	var err error
 	if w.file, err = openWALFile(filepath.Join(dir, walFile), size); err != nil {
@@ -73,12 +75,12 @@ func openWAL(dir string, size int64, store logStore) (*wal, error) {
 	if err := w.replay(); err != nil {
 		return nil, errors.Join(fmt.Errorf("replay %s: %w", w.file.Name(), err), w.file.Close())
 	}
-	w.ended.Go(w.keepMoving)
+	w.flusher.Go(w.runFlusher)
 	return w, nil
 }
 
-// openWALFile opens the file. All of it is written when it is made, so that later no sync has to wait for more than
-// data.
+// openWALFile opens or creates the file. It is filled with zeros on creation, so that later syncs need not update
+// metadata.
 func openWALFile(path string, size int64) (*os.File, error) {
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -86,15 +88,15 @@ func openWALFile(path string, size int64) (*os.File, error) {
 	}
 	info, err := file.Stat()
 	if err == nil && info.Size() < size {
-		err = errors.Join(writeZeros(file, info.Size(), size), file.Sync(), syncDir(filepath.Dir(path)))
+		err = errors.Join(writeZeros(file, info.Size(), size), file.Sync(), atomicfile.SyncDir(filepath.Dir(path)))
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("make %s of %d MiB: %w", path, size>>20, err), file.Close())
+		return nil, errors.Join(fmt.Errorf("create %s of %d MiB: %w", path, size>>20, err), file.Close())
 	}
 	return file, nil
 }
 
-// writeZeros fills a part of a file. One large buffer would let the heap of an idle agent grow by as much.
+// writeZeros fills a range of a file with zeros. It uses a small buffer to keep the heap of an idle agent small.
 func writeZeros(w io.WriterAt, from, to int64) error {
 	zeros := make([]byte, 64<<10)
 	for at := from; at < to; at += int64(len(zeros)) {
@@ -105,11 +107,11 @@ func writeZeros(w io.WriterAt, from, to int64) error {
 	return nil
 }
 
-// replay brings to the log what had not got there. Everything up to the log's last index had, or was trimmed. Raft
-// saves a term before its first entry: a log without one is new, in the place of the one that the file belonged to.
+// replay stores the entries that were not flushed. Entries up to the store's last index were flushed or truncated. Raft
+// persists a term before its first entry, so a store without a term is new and the records belong to its predecessor.
 func (w *wal) replay() error {
 	if _, err := w.GetUint64(keyTerm); errors.Is(err, raftboltdb.ErrKeyNotFound) {
-		return w.forget()
+		return w.reset()
 	} else if err != nil {
 		return err
 	}
@@ -121,91 +123,91 @@ func (w *wal) replay() error {
 	if err != nil {
 		return err
 	}
-	var lost []*raft.Log
+	var unflushed []*raft.Log
 	for _, l := range readRecords(data) {
-		if n := len(lost); n > 0 && l.Index != lost[n-1].Index+1 {
-			lost = nil // what was between them was too large for here, and has been trimmed since
+		if n := len(unflushed); n > 0 && l.Index != unflushed[n-1].Index+1 {
+			unflushed = nil // the entries in the gap bypassed the write-ahead log and were truncated since
 		}
 		if l.Index > last {
-			lost = append(lost, l)
+			unflushed = append(unflushed, l)
 		}
 	}
-	if len(lost) == 0 {
+	if len(unflushed) == 0 {
 		w.last = last
 		return nil
 	}
-	w.last = lost[len(lost)-1].Index
-	return w.logStore.StoreLogs(lost)
+	w.last = unflushed[len(unflushed)-1].Index
+	return w.logStore.StoreLogs(unflushed)
 }
 
 // StoreLog writes one entry.
 func (w *wal) StoreLog(l *raft.Log) error { return w.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs writes entries. When it returns they survive a power cut.
+// StoreLogs writes entries. They are durable when it returns.
 func (w *wal) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
-	w.appending.Lock()
-	defer w.appending.Unlock()
+	w.appendMu.Lock()
+	defer w.appendMu.Unlock()
 	size := 0
 	for _, l := range logs {
 		size += len(l.Data) + len(l.Extensions)
 	}
 	w.mu.Lock()
-	follows, err := logs[0].Index == w.last+1, w.err
+	contiguous, err := logs[0].Index == w.last+1, w.err
 	w.mu.Unlock()
-	if err != nil || w.doubtful { // the disk could not be written: that must be over before more is promised
-		if err := w.move(); err != nil {
+	if err != nil || w.writeFailed { // an earlier write failed: the disk must work again before more is acknowledged
+		if err := w.flush(); err != nil {
 			return err
 		}
 	}
-	if w.doubtful { // raft puts others in the place of entries that were refused: those must not come back behind them
-		if err := w.forget(); err != nil {
+	if w.writeFailed { // Raft overwrites entries whose write failed, so they must not be replayed
+		if err := w.reset(); err != nil {
 			return err
 		}
 	}
-	if !follows || size > walMost {
+	if !contiguous || size > walMaxBatch {
 		return w.storeDirectly(logs)
 	}
 	w.buf = appendRecord(w.buf[:0], logs)
-	if w.at+int64(len(w.buf)) > w.size {
-		if err := w.move(); err != nil {
+	if w.offset+int64(len(w.buf)) > w.size {
+		if err := w.flush(); err != nil {
 			return err
 		}
-		w.epoch, w.at = rand.Uint64(), 0
+		w.epoch, w.offset = rand.Uint64(), 0
 	}
-	sealRecord(w.buf, w.epoch)
-	if err := w.write(w.buf, w.at); err != nil {
-		w.doubtful = true
+	finishRecord(w.buf, w.epoch)
+	if err := w.write(w.buf, w.offset); err != nil {
+		w.writeFailed = true
 		return err
 	}
-	w.at += int64(len(w.buf))
+	w.offset += int64(len(w.buf))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.last = logs[len(logs)-1].Index
 	w.pending = append(w.pending, logs...)
 	w.bytes = w.bytes + len(w.buf)
-	wake(w.more)
-	if w.bytes > moveBytes {
+	wake(w.hasPending)
+	if w.bytes > flushBytes {
 		wake(w.full)
 	}
 	return nil
 }
 
-// storeDirectly writes entries to the log, behind all that were before.
+// storeDirectly flushes the pending entries and then writes logs straight to bbolt.
 func (w *wal) storeDirectly(logs []*raft.Log) error {
-	if err := w.move(); err != nil {
+	if err := w.flush(); err != nil {
 		return err
 	}
 	if err := w.logStore.StoreLogs(logs); err != nil {
 		return err
 	}
-	return w.look()
+	return w.reloadLastIndex()
 }
 
-// look notes where the log ends when nothing is pending.
-func (w *wal) look() error {
+// reloadLastIndex reads the last index from bbolt. No entries may be pending.
+func (w *wal) reloadLastIndex() error {
 	last, err := w.logStore.LastIndex()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -223,29 +225,29 @@ func (w *wal) write(data []byte, at int64) error {
 	return nil
 }
 
-// keepMoving brings entries to the log until Close.
-func (w *wal) keepMoving() {
+// runFlusher flushes pending entries until Close is called.
+func (w *wal) runFlusher() {
 	for {
 		select {
 		case <-w.closing:
 			return
-		case <-w.more:
+		case <-w.hasPending:
 		}
-		soon := time.NewTimer(moveAfter)
+		timer := time.NewTimer(flushDelay)
 		select {
 		case <-w.closing:
 		case <-w.full:
-		case <-soon.C:
+		case <-timer.C:
 		}
-		soon.Stop()
-		_ = w.move() // whoever writes next tries again, and hears of it
+		timer.Stop()
+		_ = w.flush() // the next write retries and returns the error
 	}
 }
 
-// move brings what is pending to the log.
-func (w *wal) move() error {
-	w.moving.Lock()
-	defer w.moving.Unlock()
+// flush moves the pending entries to bbolt.
+func (w *wal) flush() error {
+	w.flushMu.Lock()
+	defer w.flushMu.Unlock()
 	w.mu.Lock()
 	logs, bytes := w.pending, w.bytes
 	w.mu.Unlock()
@@ -263,34 +265,34 @@ func (w *wal) move() error {
 	return err
 }
 
-// DeleteRange removes entries at the beginning of the log, or at its end.
+// DeleteRange removes a prefix or a suffix of the log.
 func (w *wal) DeleteRange(from, to uint64) error {
-	if err := w.move(); err != nil {
+	if err := w.flush(); err != nil {
 		return err
 	}
 	if last, _ := w.LastIndex(); to < last {
 		return w.logStore.DeleteRange(from, to)
 	}
-	// They must not come back from here.
-	w.appending.Lock()
-	defer w.appending.Unlock()
-	if err := w.move(); err != nil { // what has come since
+	// A deleted suffix must not be replayed from the write-ahead log.
+	w.appendMu.Lock()
+	defer w.appendMu.Unlock()
+	if err := w.flush(); err != nil { // entries appended since the first flush
 		return err
 	}
-	if err := w.forget(); err != nil {
+	if err := w.reset(); err != nil {
 		return err
 	}
-	return errors.Join(w.logStore.DeleteRange(from, to), w.look())
+	return errors.Join(w.logStore.DeleteRange(from, to), w.reloadLastIndex())
 }
 
-// forget makes sure that no record is read again.
-func (w *wal) forget() error {
-	if err := w.write(make([]byte, recordHead), 0); err != nil {
+// reset invalidates all records in the file.
+func (w *wal) reset() error {
+	if err := w.write(make([]byte, recordHeaderSize), 0); err != nil {
 		return err
 	}
 	w.epoch = rand.Uint64()
-	w.at = 0
-	w.doubtful = false
+	w.offset = 0
+	w.writeFailed = false
 	return nil
 }
 
@@ -306,7 +308,7 @@ func (w *wal) GetLog(index uint64, l *raft.Log) error {
 	return w.logStore.GetLog(index, l)
 }
 
-// FirstIndex is the index of the oldest entry, 0 for none.
+// FirstIndex returns the index of the first entry, or 0 if the log is empty.
 func (w *wal) FirstIndex() (uint64, error) {
 	w.mu.Lock()
 	pending := uint64(0)
@@ -321,18 +323,18 @@ func (w *wal) FirstIndex() (uint64, error) {
 	return first, err
 }
 
-// LastIndex is the index of the newest entry, 0 for none.
+// LastIndex returns the index of the last entry, or 0 if the log is empty.
 func (w *wal) LastIndex() (uint64, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.last, nil
 }
 
-// Close brings everything to the log and closes both.
+// Close flushes the pending entries and closes the file and the store.
 func (w *wal) Close() error {
 	close(w.closing)
-	w.ended.Wait()
-	return errors.Join(w.move(), w.file.Close(), w.logStore.Close())
+	w.flusher.Wait()
+	return errors.Join(w.flush(), w.file.Close(), w.logStore.Close())
 }
 
 func wake(c chan struct{}) {

@@ -8,16 +8,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A record has a head of recordHead bytes: the epoch of the file, the length of what follows and a checksum (CRC-32C)
-// of all but itself, little endian. Behind it are entries, each with its numbers, its data and its extensions as
-// varints and bytes.
-const recordHead = 8 + 4 + 4
+// recordHeaderSize is the size of a record's header: the epoch, the payload length and a CRC-32C of the rest of the
+// record, all little endian. The payload is a sequence of entries, each with its index, term, type, time, data and
+// extensions, encoded as varints and bytes.
+const recordHeaderSize = 8 + 4 + 4
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// appendRecord encodes entries behind a head that sealRecord fills in.
+// appendRecord encodes entries after an empty header, which finishRecord fills in.
 func appendRecord(buf []byte, logs []*raft.Log) []byte {
-	buf = append(buf, make([]byte, recordHead)...)
+	buf = append(buf, make([]byte, recordHeaderSize)...)
 	for _, l := range logs {
 		buf = binary.AppendUvarint(buf, l.Index)
 		buf = binary.AppendUvarint(buf, l.Term)
@@ -35,35 +35,34 @@ func appendRecord(buf []byte, logs []*raft.Log) []byte {
 	return buf
 }
 
-func sealRecord(record []byte, epoch uint64) {
+func finishRecord(record []byte, epoch uint64) {
 	binary.LittleEndian.PutUint64(record, epoch)
-	binary.LittleEndian.PutUint32(record[8:], uint32(len(record)-recordHead))
+	binary.LittleEndian.PutUint32(record[8:], uint32(len(record)-recordHeaderSize))
 	binary.LittleEndian.PutUint32(record[12:], checksum(record))
 }
 
 func checksum(record []byte) uint32 {
-	return crc32.Update(crc32.Checksum(record[:12], castagnoli), castagnoli, record[recordHead:])
+	return crc32.Update(crc32.Checksum(record[:12], castagnoli), castagnoli, record[recordHeaderSize:])
 }
 
-// readRecords reads the entries of a file up to its newest record: behind it is one of another epoch, or none that is
-// whole.
+// readRecords decodes the entries in the file. It stops at the first record that is incomplete or has another epoch.
 func readRecords(data []byte) (logs []*raft.Log) {
-	for first := data; len(data) >= recordHead; {
+	for first := data; len(data) >= recordHeaderSize; {
 		length := uint64(binary.LittleEndian.Uint32(data[8:]))
-		if length == 0 || length > uint64(len(data)-recordHead) || string(data[:8]) != string(first[:8]) {
+		if length == 0 || length > uint64(len(data)-recordHeaderSize) || string(data[:8]) != string(first[:8]) {
 			return logs
 		}
-		record := data[:recordHead+length]
+		record := data[:recordHeaderSize+length]
 		if binary.LittleEndian.Uint32(record[12:]) != checksum(record) {
 			return logs
 		}
-		logs = append(logs, readEntries(record[recordHead:])...)
+		logs = append(logs, readEntries(record[recordHeaderSize:])...)
 		data = data[len(record):]
 	}
 	return logs
 }
 
-// readEntries reads what appendRecord wrote: its checksum was right.
+// readEntries decodes the payload of a record whose checksum has been verified.
 func readEntries(data []byte) (logs []*raft.Log) {
 	number := func() uint64 {
 		v, n := binary.Uvarint(data)

@@ -13,26 +13,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// plainLog is what a log is: the slow twin of a wal and its store.
-type plainLog struct {
+// modelLog is the reference model of a wal and its store.
+type modelLog struct {
 	first   uint64
 	entries []*raft.Log
 }
 
-func (p *plainLog) last() uint64 { return p.first + uint64(len(p.entries)) - 1 }
+func (p *modelLog) last() uint64 { return p.first + uint64(len(p.entries)) - 1 }
 
-// walRig is a wal that loses its power now and then.
-type walRig struct {
-	t    *testing.T
-	rng  *rand.Rand
-	dir  string
-	disk *badDisk
-	wal  *wal
-	twin plainLog
-	term uint64
+// walFixture runs a wal next to its model and simulates power failures.
+type walFixture struct {
+	t     *testing.T
+	rng   *rand.Rand
+	dir   string
+	disk  *faultyDisk
+	wal   *wal
+	model modelLog
+	term  uint64
 }
 
-func (r *walRig) open(dir string) {
+func (r *walFixture) open(dir string) {
 	r.t.Helper()
 	bolt, err := openBolt(filepath.Join(dir, logFile), time.Second, true)
 	if err != nil {
@@ -41,18 +41,18 @@ func (r *walRig) open(dir string) {
 	if err := bolt.SetUint64(keyTerm, 1); err != nil {
 		r.t.Fatal(err)
 	}
-	r.disk = &badDisk{logStore: bolt}
+	r.disk = &faultyDisk{logStore: bolt}
 	if r.wal, err = openWAL(dir, 1<<20, r.disk); err != nil {
 		r.t.Fatal(err)
 	}
 	r.dir = dir
 }
 
-// cut takes the power away: another wal opens the files as they are, with what was being written half there.
-func (r *walRig) cut() {
+// powerFail simulates a power failure: a new wal opens a copy of the files, with a torn record at the end.
+func (r *walFixture) powerFail() {
 	r.t.Helper()
 	next := r.t.TempDir()
-	r.wal.moving.Lock() // what is half in a file of bbolt's is bbolt's affair
+	r.wal.flushMu.Lock() // torn bbolt writes are not under test
 	for _, name := range []string{logFile, walFile} {
 		data, err := os.ReadFile(filepath.Join(r.dir, name))
 		if err != nil {
@@ -62,24 +62,24 @@ func (r *walRig) cut() {
 			half := r.next(3, 100)
 			half[2].Extensions = []byte("its last byte is missing")
 			torn := appendRecord(nil, half)
-			sealRecord(torn, r.wal.epoch)
-			copy(data[r.wal.at:], torn[:r.rng.IntN(len(torn))])
+			finishRecord(torn, r.wal.epoch)
+			copy(data[r.wal.offset:], torn[:r.rng.IntN(len(torn))])
 		}
 		if err := os.WriteFile(filepath.Join(next, name), data, 0o600); err != nil {
 			r.t.Fatal(err)
 		}
 	}
-	r.wal.moving.Unlock()
+	r.wal.flushMu.Unlock()
 	if err := r.wal.Close(); err != nil {
 		r.t.Fatal(err)
 	}
 	r.open(next)
 }
 
-// next makes entries that follow the newest.
-func (r *walRig) next(n, size int) (logs []*raft.Log) {
+// next returns n random entries that follow the last one.
+func (r *walFixture) next(n, size int) (logs []*raft.Log) {
 	for i := range n {
-		l := &raft.Log{Index: r.twin.last() + 1 + uint64(i), Term: r.term, Type: raft.LogType(r.rng.IntN(3)),
+		l := &raft.Log{Index: r.model.last() + 1 + uint64(i), Term: r.term, Type: raft.LogType(r.rng.IntN(3)),
 			Data: make([]byte, r.rng.IntN(size))}
 		for i := range l.Data {
 			l.Data[i] = byte(r.rng.Uint32())
@@ -92,58 +92,58 @@ func (r *walRig) next(n, size int) (logs []*raft.Log) {
 	return logs
 }
 
-func (r *walRig) step() (what string, err error) {
+func (r *walFixture) step() (op string, err error) {
 	switch n := r.rng.IntN(20); {
 	case n < 12:
 		size := 2000
 		if r.rng.IntN(20) == 0 {
-			size = 2 * walMost
+			size = 2 * walMaxBatch
 		}
 		logs := r.next(1+r.rng.IntN(4), size)
-		r.twin.entries = append(r.twin.entries, logs...)
+		r.model.entries = append(r.model.entries, logs...)
 		return fmt.Sprintf("store %d from %d on", len(logs), logs[0].Index), r.wal.StoreLogs(logs)
-	case n < 13 && len(r.twin.entries) > 0: // another leader knows better
+	case n < 13 && len(r.model.entries) > 0: // a new leader overwrites a suffix
 		r.term++
-		keep := r.rng.IntN(len(r.twin.entries))
-		from, to := r.twin.first+uint64(keep), r.twin.last()
-		r.twin.entries = r.twin.entries[:keep:keep]
+		keep := r.rng.IntN(len(r.model.entries))
+		from, to := r.model.first+uint64(keep), r.model.last()
+		r.model.entries = r.model.entries[:keep:keep]
 		return fmt.Sprintf("remove the end from %d on", from), r.wal.DeleteRange(from, to)
-	case n < 15 && len(r.twin.entries) > 0: // a snapshot has them
-		drop := 1 + r.rng.IntN(len(r.twin.entries))
-		from := r.twin.first
-		r.twin.first = from + uint64(drop)
-		r.twin.entries = r.twin.entries[drop:]
-		return fmt.Sprintf("trim %d from %d on", drop, from), r.wal.DeleteRange(from, r.twin.first-1)
-	case n < 16 && len(r.twin.entries) == 0: // a snapshot of the leader's has more
-		r.twin.first += uint64(r.rng.IntN(100))
-		return fmt.Sprintf("go on at %d", r.twin.first), nil
+	case n < 15 && len(r.model.entries) > 0: // a snapshot covers a prefix
+		drop := 1 + r.rng.IntN(len(r.model.entries))
+		from := r.model.first
+		r.model.first = from + uint64(drop)
+		r.model.entries = r.model.entries[drop:]
+		return fmt.Sprintf("trim %d from %d on", drop, from), r.wal.DeleteRange(from, r.model.first-1)
+	case n < 16 && len(r.model.entries) == 0: // the leader's snapshot skips ahead
+		r.model.first += uint64(r.rng.IntN(100))
+		return fmt.Sprintf("continue at %d", r.model.first), nil
 	case n < 18:
-		return "move", r.wal.move()
+		return "move", r.wal.flush()
 	default:
-		r.cut()
-		return "cut the power", nil
+		r.powerFail()
+		return "power failure", nil
 	}
 }
 
-// check compares everything with the twin.
-func (r *walRig) check() error {
+// check compares the wal with the model.
+func (r *walFixture) check() error {
 	first, err1 := r.wal.FirstIndex()
 	last, err2 := r.wal.LastIndex()
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
-	if len(r.twin.entries) == 0 {
+	if len(r.model.entries) == 0 {
 		if first != 0 || last != 0 {
-			return fmt.Errorf("it has %d to %d, want nothing", first, last)
+			return fmt.Errorf("log has %d to %d, want no entries", first, last)
 		}
 		return nil
 	}
-	if first != r.twin.first || last != r.twin.last() {
-		return fmt.Errorf("it has %d to %d, want %d to %d", first, last, r.twin.first, r.twin.last())
+	if first != r.model.first || last != r.model.last() {
+		return fmt.Errorf("log has %d to %d, want %d to %d", first, last, r.model.first, r.model.last())
 	}
-	for i, want := range r.twin.entries {
+	for i, want := range r.model.entries {
 		var got raft.Log
-		if err := r.wal.GetLog(r.twin.first+uint64(i), &got); err != nil {
+		if err := r.wal.GetLog(r.model.first+uint64(i), &got); err != nil {
 			return fmt.Errorf("entry %d: %w", want.Index, err)
 		}
 		if got.Index != want.Index || got.Term != want.Term || got.Type != want.Type ||
@@ -155,16 +155,15 @@ func (r *walRig) check() error {
 	return nil
 }
 
-// TestWALIsALog: whatever is stored, removed and trimmed, and whenever the power is cut, it holds what a plain list
-// would.
-func TestWALIsALog(t *testing.T) {
+// The wal matches the model under random appends, truncations and power failures.
+func TestWALMatchesModel(t *testing.T) {
 	for seed := range uint64(6) {
-		r := &walRig{t: t, rng: rand.New(rand.NewPCG(seed, 0)), twin: plainLog{first: 1}, term: 1}
+		r := &walFixture{t: t, rng: rand.New(rand.NewPCG(seed, 0)), model: modelLog{first: 1}, term: 1}
 		r.open(t.TempDir())
 		var steps []string
 		for range 120 {
-			what, err := r.step()
-			steps = append(steps, what)
+			op, err := r.step()
+			steps = append(steps, op)
 			if err = errors.Join(err, r.check()); err != nil {
 				t.Fatalf("seed %d: %v after %q", seed, err, steps)
 			}
@@ -175,20 +174,20 @@ func TestWALIsALog(t *testing.T) {
 	}
 }
 
-// TestWALBeginsAnew: when the file is full, its beginning is used again, and the records behind it are of the past.
-func TestWALBeginsAnew(t *testing.T) {
-	r := &walRig{t: t, rng: rand.New(rand.NewPCG(1, 1)), twin: plainLog{first: 1}, term: 1}
+// When the file is full, the wal starts again at offset 0 and ignores the stale records that follow.
+func TestWALWrapsAround(t *testing.T) {
+	r := &walFixture{t: t, rng: rand.New(rand.NewPCG(1, 1)), model: modelLog{first: 1}, term: 1}
 	r.open(t.TempDir())
-	for began := 0; began < 2; {
-		before := r.wal.at
-		logs := r.next(2, walMost)
-		r.twin.entries = append(r.twin.entries, logs...)
+	for wraps := 0; wraps < 2; {
+		before := r.wal.offset
+		logs := r.next(2, walMaxBatch)
+		r.model.entries = append(r.model.entries, logs...)
 		if err := r.wal.StoreLogs(logs); err != nil {
 			t.Fatal(err)
 		}
-		if r.wal.at < before {
-			began++
-			r.cut()
+		if r.wal.offset < before {
+			wraps++
+			r.powerFail()
 		}
 	}
 	if err := r.check(); err != nil {
@@ -199,16 +198,15 @@ func TestWALBeginsAnew(t *testing.T) {
 	}
 }
 
-// TestWALSaysThatTheLogIsFull: what was promised stays, and nothing more is promised until the log can be written
-// again.
-func TestWALSaysThatTheLogIsFull(t *testing.T) {
-	r := &walRig{t: t, rng: rand.New(rand.NewPCG(2, 2)), twin: plainLog{first: 1}, term: 1}
+// After a failed flush, acknowledged entries are kept and no more are accepted until the store works again.
+func TestWALReportsFlushError(t *testing.T) {
+	r := &walFixture{t: t, rng: rand.New(rand.NewPCG(2, 2)), model: modelLog{first: 1}, term: 1}
 	r.open(t.TempDir())
 	store := func() error {
 		logs := r.next(1, 100)
 		err := r.wal.StoreLogs(logs)
 		if err == nil {
-			r.twin.entries = append(r.twin.entries, logs...)
+			r.model.entries = append(r.model.entries, logs...)
 		}
 		return err
 	}
@@ -217,7 +215,7 @@ func TestWALSaysThatTheLogIsFull(t *testing.T) {
 	if err := store(); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.wal.move(); !errors.Is(err, full) {
+	if err := r.wal.flush(); !errors.Is(err, full) {
 		t.Errorf("moved: %v", err)
 	}
 	if err := store(); !errors.Is(err, full) {
@@ -232,16 +230,16 @@ func TestWALSaysThatTheLogIsFull(t *testing.T) {
 	}
 }
 
-// TestWALOfAnotherLog: who moves raft.db away begins anew, and nothing comes back.
+// If raft.db is removed, the records of the old log are not replayed into the new one.
 func TestWALOfAnotherLog(t *testing.T) {
-	r := &walRig{t: t, rng: rand.New(rand.NewPCG(3, 3)), twin: plainLog{first: 1}, term: 1}
+	r := &walFixture{t: t, rng: rand.New(rand.NewPCG(3, 3)), model: modelLog{first: 1}, term: 1}
 	dir := t.TempDir()
 	r.open(dir)
 	if err := errors.Join(r.wal.StoreLogs(r.next(3, 100)), r.wal.Close(),
 		os.Remove(filepath.Join(dir, logFile))); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // nor when it has a term, later
+	for range 2 { // not even after the new log has a term
 		bolt, err := openBolt(filepath.Join(dir, logFile), time.Second, true)
 		if err != nil {
 			t.Fatal(err)
@@ -255,20 +253,20 @@ func TestWALOfAnotherLog(t *testing.T) {
 	}
 }
 
-// TestWALForgetsWhatItRefused: a record whose write failed may be on the disk. Once raft has put another entry in the
-// place of its first one, the rest must not follow that after a power cut: it is of an older term.
-func TestWALForgetsWhatItRefused(t *testing.T) {
-	r := &walRig{t: t, rng: rand.New(rand.NewPCG(4, 4)), twin: plainLog{first: 1}, term: 2}
+// A record whose write failed may be on disk. Once Raft has overwritten its first entry, the rest belongs to an older
+// term and must not be replayed after a power failure.
+func TestWALDiscardsFailedWrite(t *testing.T) {
+	r := &walFixture{t: t, rng: rand.New(rand.NewPCG(4, 4)), model: modelLog{first: 1}, term: 2}
 	r.open(t.TempDir())
 	refused := r.next(3, 100)
 	record := appendRecord(nil, refused)
-	sealRecord(record, r.wal.epoch)
+	finishRecord(record, r.wal.epoch)
 	good := r.wal.file
-	bad, err := os.Open(good.Name()) // for reading only
+	bad, err := os.Open(good.Name()) // read-only
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := good.WriteAt(record, r.wal.at); err != nil {
+	if _, err := good.WriteAt(record, r.wal.offset); err != nil {
 		t.Fatal(err)
 	}
 	r.wal.file = bad
@@ -278,13 +276,13 @@ func TestWALForgetsWhatItRefused(t *testing.T) {
 	r.wal.file = good
 	r.term++
 	other := r.next(1, 100)
-	other[0].Data = make([]byte, 2*walMost) // goes to the log at once
-	r.twin.entries = append(r.twin.entries, other...)
+	other[0].Data = make([]byte, 2*walMaxBatch) // bypasses the write-ahead log
+	r.model.entries = append(r.model.entries, other...)
 	if err := errors.Join(bad.Close(), r.wal.StoreLogs(other)); err != nil {
 		t.Fatal(err)
 	}
-	r.wal.at += int64(len(record)) // what is half written when the power goes is behind it, and does not hide it
-	r.cut()
+	r.wal.offset += int64(len(record)) // put the torn record after the failed one, so that it does not overwrite it
+	r.powerFail()
 	if err := errors.Join(r.check(), r.wal.Close()); err != nil {
 		t.Error(err)
 	}

@@ -11,28 +11,37 @@ import (
 	"github.com/drover-io/drover/internal/panics"
 )
 
-// Config says who a member is and where it gossips.
+// Config configures a gossip member.
 type Config struct {
-	Name          string // node ID: the key of a member, unique among live machines
-	BindAddr      string // IP to listen on, UDP and TCP
-	BindPort      int    // 0 picks a free one; see Gossip.Addr
-	AdvertiseAddr string // IP at which others reach this member; default the bound one, or a private one of the machine
-	AdvertisePort int    // default BindPort
+	Name          string // node ID; must be unique among live members
+	BindAddr      string // IP address to listen on, for UDP and TCP
+	BindPort      int    // 0 picks a free port; see Gossip.Addr
+	AdvertiseAddr string // IP address that other members use; defaults to BindAddr or a private address of the host
+	AdvertisePort int    // defaults to BindPort
 
 	Keys Keys
 	Tags Tags
 
-	// Listen opens what carries the packets and streams; nil, or nil from it: UDP and TCP of this machine.
+	// Listen opens the transport. If it is nil or returns nil, the host's UDP and TCP sockets are used.
 	Listen func() (memberlist.Transport, error)
 
-	// how often to look for one of the dead, so that partitions heal however long they lasted
+	// EncryptKey is used as the only key if Keys.List is empty.
+	//
+	// Deprecated: Use Keys.
+	EncryptKey []byte
+	// Transport is used if Listen is nil. Close closes it, so SetKeys cannot enable or disable encryption.
+	//
+	// Deprecated: Use Listen.
+	Transport memberlist.Transport
+
+	// RejoinInterval is how often a dead member is contacted, so that partitions of any duration heal.
 	RejoinInterval time.Duration
-	RememberDead   time.Duration // how long the dead and those that left stay in Members
+	RememberDead   time.Duration // how long Members lists members that are dead or have left
 	Logger         hclog.Logger
-	Panics         *panics.Recorder // records panics in the handling of messages; nil only logs them
+	Panics         *panics.Recorder // records panics in message handlers; if nil, they are only logged
 }
 
-// DefaultConfig returns the settings of a local network: a member that died is noticed within about 10 s.
+// DefaultConfig returns settings for a local network, with which a failed member is detected within about 10 s.
 func DefaultConfig() Config {
 	return Config{
 		BindAddr:       "0.0.0.0",
@@ -42,13 +51,13 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate says what is missing or wrong.
+// Validate returns an error for missing or invalid settings.
 func (c Config) Validate() error {
 	var errs []error
 	if c.Name == "" {
 		errs = append(errs, errors.New("name (node ID) is empty"))
 	}
-	if err := c.Keys.validate(); err != nil {
+	if err := c.withoutDeprecated().Keys.validate(); err != nil {
 		errs = append(errs, err)
 	}
 	if c.Logger == nil || c.RejoinInterval <= 0 || c.RememberDead <= 0 {
@@ -61,4 +70,22 @@ func (c Config) Validate() error {
 		return fmt.Errorf("check gossip configuration: %w", err)
 	}
 	return nil
+}
+
+// withoutDeprecated translates the deprecated fields into their replacements.
+func (c Config) withoutDeprecated() Config {
+	if len(c.Keys.List) == 0 && len(c.EncryptKey) > 0 {
+		c.Keys.List = [][]byte{c.EncryptKey}
+	}
+	if transport := c.Transport; c.Listen == nil && transport != nil {
+		used := false
+		c.Listen = func() (memberlist.Transport, error) {
+			if used {
+				return nil, errors.New("cannot reopen Config.Transport; set Config.Listen instead")
+			}
+			used = true
+			return transport, nil
+		}
+	}
+	return c
 }

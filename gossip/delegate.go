@@ -13,67 +13,67 @@ import (
 // panicHandler is the name under which panics are counted.
 const panicHandler = "gossip"
 
-// delegate is what memberlist calls with data from other members. It recovers from panics, which would end the agent:
-// the message is then dropped, or the member refused.
+// delegate receives memberlist's callbacks with data from other members. It recovers from panics, which would crash the
+// agent; the message is then dropped or the member rejected.
 type delegate struct {
-	*session
+	*eventFilter
 	panics *panics.Recorder
 }
 
 // NotifyJoin implements memberlist.EventDelegate.
 func (d delegate) NotifyJoin(n *memberlist.Node) {
 	defer d.panics.Recover(panicHandler)
-	d.session.NotifyJoin(n)
+	d.eventFilter.NotifyJoin(n)
 }
 
 // NotifyUpdate implements memberlist.EventDelegate.
 func (d delegate) NotifyUpdate(n *memberlist.Node) {
 	defer d.panics.Recover(panicHandler)
-	d.session.NotifyUpdate(n)
+	d.eventFilter.NotifyUpdate(n)
 }
 
 // NotifyLeave implements memberlist.EventDelegate.
 func (d delegate) NotifyLeave(n *memberlist.Node) {
 	defer d.panics.Recover(panicHandler)
-	d.session.NotifyLeave(n)
+	d.eventFilter.NotifyLeave(n)
 }
 
 // NotifyAlive implements memberlist.AliveDelegate.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
-	return d.panics.Do(panicHandler, func() error { return d.session.NotifyAlive(n) })
+	return d.panics.Do(panicHandler, func() error { return d.eventFilter.NotifyAlive(n) })
 }
 
 // NotifyMerge implements memberlist.MergeDelegate.
 func (d delegate) NotifyMerge(peers []*memberlist.Node) error {
-	return d.panics.Do(panicHandler, func() error { return d.session.NotifyMerge(peers) })
+	return d.panics.Do(panicHandler, func() error { return d.eventFilter.NotifyMerge(peers) })
 }
 
 // NotifyConflict implements memberlist.ConflictDelegate.
 func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	defer d.panics.Recover(panicHandler)
-	d.session.NotifyConflict(existing, other)
+	d.eventFilter.NotifyConflict(existing, other)
 }
 
 // NotifyMsg implements memberlist.Delegate.
 func (d delegate) NotifyMsg(b []byte) {
 	defer d.panics.Recover(panicHandler)
-	d.session.NotifyMsg(b)
+	d.eventFilter.NotifyMsg(b)
 }
 
 // MergeRemoteState implements memberlist.Delegate.
 func (d delegate) MergeRemoteState(b []byte, join bool) {
 	defer d.panics.Recover(panicHandler)
-	d.session.MergeRemoteState(b, join)
+	d.eventFilter.MergeRemoteState(b, join)
 }
 
-// memberlistLog passes memberlist's log entries on. Warnings and errors are rate-limited, because memberlist writes one
-// for every packet and connection that it cannot read, whoever sent it.
+// memberlistLog forwards memberlist's log entries to hclog. Warnings and errors are rate-limited, because memberlist
+// logs one for every packet or connection that it cannot decode, regardless of the sender.
 type memberlistLog struct {
 	log              hclog.Logger
 	warnings, errors limit.Log
 }
 
-// Write takes one entry.
+// Write logs one entry.
 func (l *memberlistLog) Write(entry []byte) (int, error) {
 	const maxEntry = 1024
 	text := strings.TrimSpace(string(entry[:min(len(entry), maxEntry)]))

@@ -15,7 +15,7 @@ import (
 )
 
 func TestDelegateRecovers(t *testing.T) {
-	d := delegate{&session{table: newTable(DefaultConfig())}, panics.NewRecorder(func(string, ...any) {})}
+	d := delegate{&eventFilter{table: newTable(DefaultConfig())}, panics.NewRecorder(func(string, ...any) {})}
 	d.NotifyJoin(nil)
 	d.NotifyConflict(nil, nil)
 	if err := d.NotifyMerge([]*memberlist.Node{nil}); !errors.Is(err, panics.ErrPanic) {
@@ -37,8 +37,8 @@ func TestBadPacketsDoNotFloodTheLog(t *testing.T) {
 	}
 }
 
-// FuzzDelegate gives a member any tags and any message. It admits nobody of another cluster, and a message cannot add
-// or remove members.
+// FuzzDelegate feeds a member arbitrary tags and messages. It must not admit a member of another cluster, and a message
+// must not add or remove members.
 func FuzzDelegate(f *testing.F) {
 	f.Add([]byte(`{"i":"x","c":"ours","s":true,"u":"abc"}`), []byte(`{"Left":["abc",""]}`))
 	f.Add([]byte(`{"c":"theirs","l":-1}`), []byte(`null`))
@@ -46,7 +46,7 @@ func FuzzDelegate(f *testing.F) {
 		cfg := DefaultConfig()
 		cfg.Name, cfg.Tags.ClusterID = "self", "ours"
 		recorder := panics.NewRecorder(func(_ string, args ...any) { t.Error(args...) })
-		d := delegate{&session{table: newTable(cfg)}, recorder}
+		d := delegate{&eventFilter{table: newTable(cfg)}, recorder}
 		n := &memberlist.Node{Name: "other", Addr: net.IPv4(192, 0, 2, 1), Meta: meta}
 		refused := d.NotifyAlive(n)
 		if merge := d.NotifyMerge([]*memberlist.Node{n}); (merge == nil) != (refused == nil) {

@@ -1,12 +1,12 @@
-// Package gossip knows who is there: hashicorp/memberlist with the tags of this project.
+// Package gossip tracks cluster membership with hashicorp/memberlist.
 //
-// It owns: the list of members with the tags each one tells about itself (IDs, addresses, version, role), those that
-// died or left a while ago, the refusal of members of another cluster and of a second machine with one node's ID, and
-// the healing of long partitions (memberlist forgets the dead after half a minute and would never look for them again).
+// It maintains the list of members with the tags that each advertises (IDs, addresses, version and roles), including
+// members that recently failed or left. It rejects members of another cluster and duplicate node IDs. It also heals
+// long partitions: memberlist forgets dead members after half a minute and would never contact them again.
 //
-// It refuses: deciding anything by it. Gossip is a hint and an address book; the log is the truth. A member that is
-// suspected and not yet given up counts as alive: memberlist does not tell.
+// Gossip provides only hints and addresses. Decisions are based on the Raft log. A suspected member counts as alive,
+// because memberlist does not expose suspicion.
 //
-// All methods may be called from any goroutine. Changed is for one reader. memberlist calls back under its own lock, so
-// nothing here calls into memberlist from there: callbacks write one map and leave a mark in the channel.
+// All methods are safe for concurrent use, but Changed supports only one receiver. memberlist holds its lock during
+// callbacks, so callbacks never call memberlist: they update a map and signal a channel.
 package gossip

@@ -19,18 +19,18 @@ import (
 	"github.com/drover-io/drover/internal/panics"
 )
 
-// reclaimAfter is how long a member must be dead before a machine at another address may take its ID.
+// reclaimAfter is how long a member must be dead before a member at another address may use its ID.
 const reclaimAfter = 5 * time.Second
 
-// retransmit times ceil(log10(members+1)) is how often each member passes on what it hears. With memberlist's 4, small
-// clusters now and then had a member that missed something until the next full exchange, 30 s later; a farewell that is
-// missed is taken for a death.
-const retransmit = 6
+// retransmitMult times ceil(log10(members+1)) is how often each member retransmits a broadcast. With memberlist's
+// default of 4, a member of a small cluster occasionally misses a message until the next full state sync, 30 s later,
+// and a missed leave message looks like a failure.
+const retransmitMult = 6
 
-// ErrClosed: Close was called.
+// ErrClosed means that Close was called.
 var ErrClosed = errors.New("gossip closed")
 
-// Gossip is this machine among the members.
+// Gossip is the local member of a gossip pool.
 type Gossip struct {
 	cfg    Config
 	log    hclog.Logger
@@ -40,39 +40,40 @@ type Gossip struct {
 	ctx    context.Context
 	wg     sync.WaitGroup
 
-	// Turns, not mutexes: whoever has one may wait for the network, and in a synctest bubble waiting for a mutex stops
-	// time.
-	updating turn // one update or leave at a time
-	joining  turn // one join at a time
-	// of the present memberlist; touched by who has the turn to update
-	session *session
-	ring    *memberlist.Keyring // nil in the clear
-	down    bool                // it could not be opened anew
+	// These are semaphores because the holder may block on the network, and a goroutine that waits for a mutex stops
+	// the clock in a synctest bubble.
+	updating semaphore // serializes updates and Leave
+	joining  semaphore // serializes joins
+	// The following fields describe the current memberlist instance and are guarded by updating.
+	events *eventFilter
+	ring   *memberlist.Keyring // nil if gossip is not encrypted
+	down   bool                // memberlist could not be restarted
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the following fields
 	closed bool
 	left   bool
 }
 
-// turn is held by one at a time.
-type turn chan struct{}
+// semaphore is a lock whose acquisition can be canceled.
+type semaphore chan struct{}
 
-func newTurn() turn { return make(turn, 1) }
+func newSemaphore() semaphore { return make(semaphore, 1) }
 
-// take waits for the turn until ctx ends.
-func (t turn) take(ctx context.Context) error {
+// acquire blocks until it holds the semaphore or ctx is canceled.
+func (s semaphore) acquire(ctx context.Context) error {
 	select {
-	case t <- struct{}{}:
+	case s <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-func (t turn) give() { <-t }
+func (s semaphore) release() { <-s }
 
-// Open starts gossiping, alone until Join.
+// Open starts a member. It has no peers until Join is called or another member joins it.
 func Open(cfg Config) (*Gossip, error) {
+	cfg = cfg.withoutDeprecated()
 	cfg.Tags.ID = cfg.Name
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -80,8 +81,8 @@ func Open(cfg Config) (*Gossip, error) {
 	if cfg.Panics == nil {
 		cfg.Panics = panics.NewRecorder(cfg.Logger.Error)
 	}
-	g := &Gossip{cfg: cfg, log: cfg.Logger.Named("gossip"), table: newTable(cfg), updating: newTurn(),
-		joining: newTurn()}
+	g := &Gossip{cfg: cfg, log: cfg.Logger.Named("gossip"), table: newTable(cfg), updating: newSemaphore(),
+		joining: newSemaphore()}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	if err := g.start(); err != nil {
 		g.cancel()
@@ -97,7 +98,7 @@ func (g *Gossip) memberlistConfig() (*memberlist.Config, error) {
 	mc.BindAddr, mc.BindPort = g.cfg.BindAddr, g.cfg.BindPort
 	mc.AdvertiseAddr = g.cfg.AdvertiseAddr
 	mc.AdvertisePort = g.cfg.AdvertisePort
-	d := delegate{g.session, g.cfg.Panics}
+	d := delegate{g.events, g.cfg.Panics}
 	mc.Delegate = d
 	mc.Events = d
 	mc.Alive = d
@@ -110,7 +111,7 @@ func (g *Gossip) memberlistConfig() (*memberlist.Config, error) {
 	mc.GossipVerifyOutgoing = !g.cfg.Keys.SpeakClear
 	mc.GossipVerifyIncoming = !g.cfg.Keys.HearClear
 	mc.DeadNodeReclaimTime = reclaimAfter
-	mc.RetransmitMult = retransmit
+	mc.RetransmitMult = retransmitMult
 	mc.Logger = log.New(&memberlistLog{log: g.log}, "", 0)
 	if g.cfg.Listen != nil {
 		if mc.Transport, err = g.cfg.Listen(); err != nil {
@@ -131,7 +132,7 @@ func (g *Gossip) memberlistConfig() (*memberlist.Config, error) {
 	return mc, nil
 }
 
-// Close stops gossiping without a word: the others find this member dead. See Leave.
+// Close stops the member without notifying the others, which will mark it as dead. See Leave.
 func (g *Gossip) Close() error {
 	g.mu.Lock()
 	if g.closed {
@@ -146,8 +147,9 @@ func (g *Gossip) Close() error {
 	return err
 }
 
-// Join contacts members at these addresses (host:port) and learns of all others from them. It returns how many
-// answered, and an error only when none did; ErrOtherCluster and ErrNameTaken say that somebody did and refused.
+// Join contacts the members at addrs (host:port) and learns about all others from them. It returns the number of
+// members that responded, and an error only if none did. ErrOtherCluster and ErrNameTaken mean that a member responded
+// but the join was rejected.
 func (g *Gossip) Join(ctx context.Context, addrs []string) (int, error) {
 	type result struct {
 		n   int
@@ -171,10 +173,10 @@ func (g *Gossip) Join(ctx context.Context, addrs []string) (int, error) {
 }
 
 func (g *Gossip) join(ctx context.Context, addrs []string) (int, error) {
-	if err := g.joining.take(ctx); err != nil {
+	if err := g.joining.acquire(ctx); err != nil {
 		return 0, fmt.Errorf("join: %w", err)
 	}
-	defer g.joining.give()
+	defer g.joining.release()
 	n := 0
 	var errs []error
 	for _, addr := range addrs {
@@ -182,18 +184,19 @@ func (g *Gossip) join(ctx context.Context, addrs []string) (int, error) {
 			errs = append(errs, fmt.Errorf("join %s: %w", addr, cmp.Or(context.Cause(ctx), ErrClosed)))
 			break
 		}
-		g.table.takeRefusal()
+		g.table.takeRejection()
 		k, err := g.memberlist().Join([]string{addr})
 		n += k
 		if err == nil {
 			continue
 		}
-		if refusal := g.table.takeRefusal(); refusal != nil {
-			err = fmt.Errorf("join %s: %w", addr, refusal)
-		} else if strings.Contains(err.Error(), "encryption is not configured") { // memberlist has only the text
+		if rejection := g.table.takeRejection(); rejection != nil {
+			err = fmt.Errorf("join %s: %w", addr, rejection)
+			// memberlist has no sentinel error for this
+		} else if strings.Contains(err.Error(), "encryption is not configured") {
 			err = fmt.Errorf("join %s: %w", addr, ErrNoKey)
 		} else if inner := errors.Unwrap(err); inner != nil {
-			err = inner // one error, without the list around it
+			err = inner // strip memberlist's multierror wrapper
 		}
 		errs = append(errs, err)
 	}
@@ -203,25 +206,25 @@ func (g *Gossip) join(ctx context.Context, addrs []string) (int, error) {
 	return 0, errors.Join(errs...)
 }
 
-// Leave tells the others that this member goes on purpose and waits until some have heard, at most timeout. Close
-// follows.
+// Leave announces that this member is leaving gracefully, and waits up to timeout for the broadcast. Call Close
+// afterwards.
 func (g *Gossip) Leave(timeout time.Duration) error {
-	if err := g.updating.take(g.ctx); err != nil {
+	if err := g.updating.acquire(g.ctx); err != nil {
 		return fmt.Errorf("leave: %w", ErrClosed)
 	}
-	defer g.updating.give()
-	if err := g.open(); err != nil {
+	defer g.updating.release()
+	if err := g.checkActive(); err != nil {
 		return fmt.Errorf("leave: %w", err)
 	}
 	g.mu.Lock()
 	g.left = true
 	g.mu.Unlock()
-	// memberlist's own farewell looks like a death to its callbacks, so the tags say it first.
+	// memberlist's callbacks cannot tell a leave from a failure, so announce it in the tags first.
 	g.table.setTags(func(t *Tags) { t.Left = true })
 	g.sendLeaveNotice()
 	start := time.Now()
 	if err := g.memberlist().UpdateNode(timeout / 2); err != nil {
-		g.log.Warn("leave: the others may take this for a death", "error", err)
+		g.log.Warn("leave was not broadcast in time; other members may report a failure", "error", err)
 	}
 	if err := g.memberlist().Leave(max(timeout-time.Since(start), time.Millisecond)); err != nil {
 		return fmt.Errorf("leave: %w", err)
@@ -229,40 +232,40 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 	return nil
 }
 
-// UpdateTags changes what this member tells about itself; the others hear of it within a second or two.
+// UpdateTags changes the tags that this member advertises. Other members receive them within a second or two.
 func (g *Gossip) UpdateTags(t Tags) error {
 	t.ID = g.cfg.Name
 	if _, err := t.encode(); err != nil {
 		return fmt.Errorf("update tags: %w", err)
 	}
-	if err := g.updating.take(g.ctx); err != nil {
+	if err := g.updating.acquire(g.ctx); err != nil {
 		return fmt.Errorf("update tags: %w", ErrClosed)
 	}
-	defer g.updating.give()
-	if err := g.open(); err != nil {
+	defer g.updating.release()
+	if err := g.checkActive(); err != nil {
 		return fmt.Errorf("update tags: %w", err)
 	}
 	g.table.setTags(func(old *Tags) { *old = t })
-	// The broadcast goes out by itself; its error would say no more than that nobody waited for it.
+	// The broadcast is asynchronous. The only possible error is the timeout, which is intended.
 	_ = g.memberlist().UpdateNode(time.Nanosecond)
 	return nil
 }
 
-// Tags returns what this member tells about itself.
+// Tags returns the tags that this member advertises.
 func (g *Gossip) Tags() Tags {
 	g.table.mu.Lock()
 	defer g.table.mu.Unlock()
 	return g.table.tags
 }
 
-// Addr returns the host:port at which the others gossip with this member.
+// Addr returns the advertised gossip address of this member, as host:port.
 func (g *Gossip) Addr() string {
 	m, _ := g.Member(g.cfg.Name)
 	return m.Addr
 }
 
-// Members returns everybody heard of, in order of ID, this member included; the dead and the left for
-// Config.RememberDead.
+// Members returns all known members, including this one, sorted by ID. Members that are dead or have left are listed
+// for Config.RememberDead.
 func (g *Gossip) Members() []Member { return g.table.list() }
 
 // Member returns one member by its ID.
@@ -273,25 +276,25 @@ func (g *Gossip) Member(id string) (Member, bool) {
 	return m, ok
 }
 
-// Forget drops a member that is dead or has left; a live one stays, and one that comes back is known again. It reports
-// whether the member is gone from the list.
+// Forget removes a member that is dead or has left, and reports whether it is no longer listed. Live members are not
+// removed, and a member that rejoins is listed again.
 func (g *Gossip) Forget(id string) bool { return g.table.forget(id) }
 
-// PeerAddr returns the peer address that a member last told, alive or not: raft's address book.
+// PeerAddr returns the last advertised peer address of a member, whether or not it is alive. Raft uses it to resolve
+// server IDs.
 func (g *Gossip) PeerAddr(id string) (string, bool) {
 	m, ok := g.Member(id)
 	return m.PeerAddr, ok && m.PeerAddr != ""
 }
 
-// Conflicts returns the node IDs that two live machines claim, as long as they do.
+// Conflicts returns the node IDs that two live agents currently claim.
 func (g *Gossip) Conflicts() []Conflict { return g.table.conflictList() }
 
-// Changed has something in it after members, tags or conflicts may have changed: look again. Changes while nobody looks
-// are one.
+// Changed returns a channel that is signaled when members, tags or conflicts may have changed. Signals are coalesced.
 func (g *Gossip) Changed() <-chan struct{} { return g.table.changed }
 
-// open says whether the member still takes part.
-func (g *Gossip) open() error {
+// checkActive returns an error if the member is closed or has left.
+func (g *Gossip) checkActive() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -303,7 +306,7 @@ func (g *Gossip) open() error {
 	return nil
 }
 
-// spawn runs f, which Close waits for.
+// spawn runs f in a goroutine that Close waits for.
 func (g *Gossip) spawn(f func()) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -314,7 +317,7 @@ func (g *Gossip) spawn(f func()) error {
 	return nil
 }
 
-// rejoin looks for one of the dead now and then.
+// rejoin periodically contacts a random dead member.
 func (g *Gossip) rejoin() {
 	tick := time.NewTicker(g.cfg.RejoinInterval)
 	defer tick.Stop()
@@ -330,23 +333,23 @@ func (g *Gossip) rejoin() {
 				dead = append(dead, m)
 			}
 		}
-		if len(dead) == 0 || g.open() != nil {
+		if len(dead) == 0 || g.checkActive() != nil {
 			continue
 		}
 		m := dead[rand.IntN(len(dead))]
 		if _, err := g.join(g.ctx, []string{m.Addr}); err != nil {
-			g.log.Debug("look for dead member", "id", m.ID, "addr", m.Addr, "error", err)
+			g.log.Debug("cannot reconnect to dead member", "id", m.ID, "addr", m.Addr, "error", err)
 		}
 	}
 }
 
-// netTransport is memberlist's own transport, whose dials end with the member.
+// netTransport wraps memberlist's transport so that Close cancels its dials.
 type netTransport struct {
 	*memberlist.NetTransport
 	ctx context.Context
 }
 
-// portTries is how often a free port is tried: it must be free for UDP and for TCP.
+// portTries is the number of attempts to find a port that is free for both UDP and TCP.
 const portTries = 10
 
 func openNet(ctx context.Context, cfg Config, logger *log.Logger) (*netTransport, error) {
@@ -363,7 +366,8 @@ func openNet(ctx context.Context, cfg Config, logger *log.Logger) (*netTransport
 			return &netTransport{nt, ctx}, nil
 		}
 	}
-	return nil, fmt.Errorf("listen for gossip on %s port %d: %w; another agent may run here", cfg.BindAddr,
+	return nil, fmt.Errorf("listen for gossip on %s port %d: %w; another agent may be running on this host",
+		cfg.BindAddr,
 		cfg.BindPort, err)
 }
 

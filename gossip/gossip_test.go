@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// testPool is members over a simulated network.
+// testPool is a set of members on a simulated network.
 type testPool struct {
 	t   *testing.T
 	net *simnet.Net
@@ -26,24 +26,24 @@ type testPool struct {
 }
 
 func newTestPool(t *testing.T) *testPool {
-	h := &testPool{t: t, net: simnet.New(simnet.Options{Seed: 2})}
+	p := &testPool{t: t, net: simnet.New(simnet.Options{Seed: 2})}
 	t.Cleanup(func() {
-		for _, g := range h.all {
+		for _, g := range p.all {
 			if err := g.Close(); err != nil {
 				t.Errorf("close: %v", err)
 			}
 		}
-		h.net.Close()
-		time.Sleep(2 * time.Minute) // memberlist's probes end by their own time-outs
+		p.net.Close()
+		time.Sleep(2 * time.Minute) // let memberlist's probes time out
 	})
-	return h
+	return p
 }
 
-func (h *testPool) config(name, ip string) Config {
-	h.t.Helper()
+func (p *testPool) config(name, ip string) Config {
+	p.t.Helper()
 	cfg := DefaultConfig()
 	cfg.Name, cfg.BindPort = name, 7946
-	cfg.Listen = func() (memberlist.Transport, error) { return h.net.Host(ip).GossipTransport(":7946") }
+	cfg.Listen = func() (memberlist.Transport, error) { return p.net.Host(ip).GossipTransport(":7946") }
 	cfg.Tags = Tags{Name: "node-" + name, Server: true, PeerAddr: ip + ":4647"}
 	if os.Getenv("GOSSIP_LOG") != "" {
 		cfg.Logger = hclog.New(&hclog.LoggerOptions{Name: name, Level: hclog.Debug, Output: os.Stderr})
@@ -51,50 +51,50 @@ func (h *testPool) config(name, ip string) Config {
 	return cfg
 }
 
-// open starts a member with its IP's last byte as its number.
-func (h *testPool) open(cfg Config) *Gossip {
-	h.t.Helper()
+// open starts a member that is closed when the test ends.
+func (p *testPool) open(cfg Config) *Gossip {
+	p.t.Helper()
 	g, err := Open(cfg)
 	if err != nil {
-		h.t.Fatal(err)
+		p.t.Fatal(err)
 	}
-	h.all = append(h.all, g)
+	p.all = append(p.all, g)
 	return g
 }
 
-func (h *testPool) join(g *Gossip, addr string) error {
-	ctx, cancel := context.WithTimeout(h.t.Context(), time.Minute)
+func (p *testPool) join(g *Gossip, addr string) error {
+	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
 	defer cancel()
 	_, err := g.Join(ctx, []string{addr})
 	return err
 }
 
-// exchanged is when every member has told another all it knows: what a rumour misses is heard by then.
-const exchanged = 40 * time.Second
+// syncInterval is long enough for every member to complete a full state sync, which repairs missed broadcasts.
+const syncInterval = 40 * time.Second
 
-// joined returns n members who know each other, m1 to mN at 10.0.0.1 and on.
+// joined returns a pool of n joined members, m1 to mN, starting at 10.0.0.1.
 func joined(t *testing.T, n int) *testPool {
 	t.Helper()
-	h := newTestPool(t)
+	p := newTestPool(t)
 	for i := range n {
-		g := h.open(h.config(fmt.Sprintf("m%d", i+1), fmt.Sprintf("10.0.0.%d", i+1)))
+		g := p.open(p.config(fmt.Sprintf("m%d", i+1), fmt.Sprintf("10.0.0.%d", i+1)))
 		if i > 0 {
-			if err := h.join(g, "10.0.0.1:7946"); err != nil {
+			if err := p.join(g, "10.0.0.1:7946"); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	time.Sleep(3 * time.Second)
-	for _, g := range h.all {
+	for _, g := range p.all {
 		// A join that gossip missed spreads by state exchanges with random peers, which may have missed it too.
-		until(t, g, 10*exchanged, "acquaintance", func() bool { return len(g.Members()) == n })
-		h.wantStatus(g, n, Alive)
+		until(t, g, 10*syncInterval, "acquaintance", func() bool { return len(g.Members()) == n })
+		p.wantStatus(g, n, Alive)
 	}
-	return h
+	return p
 }
 
-func (h *testPool) wantStatus(g *Gossip, n int, s Status) {
-	h.t.Helper()
+func (p *testPool) wantStatus(g *Gossip, n int, s Status) {
+	p.t.Helper()
 	var got []string
 	for _, m := range g.Members() {
 		if m.Status == s {
@@ -102,12 +102,12 @@ func (h *testPool) wantStatus(g *Gossip, n int, s Status) {
 		}
 	}
 	if len(got) != n {
-		h.t.Errorf("%s sees %d %s, want %d: %v", g.cfg.Name, len(got), s, n, g.Members())
+		p.t.Errorf("%s sees %d %s, want %d: %v", g.cfg.Name, len(got), s, n, g.Members())
 	}
 }
 
-// until waits for a change after which ok holds, as a user would.
-func until(t *testing.T, g *Gossip, within time.Duration, what string, ok func() bool) time.Duration {
+// until waits until ok returns true, checking after each signal of Changed.
+func until(t *testing.T, g *Gossip, within time.Duration, condition string, ok func() bool) time.Duration {
 	t.Helper()
 	start := time.Now()
 	limit := time.After(within)
@@ -115,7 +115,7 @@ func until(t *testing.T, g *Gossip, within time.Duration, what string, ok func()
 		select {
 		case <-g.Changed():
 		case <-limit:
-			t.Fatalf("%s: not within %s; members %v", what, within, g.Members())
+			t.Fatalf("%s: not within %s; members %v", condition, within, g.Members())
 		}
 	}
 	return time.Since(start)
@@ -126,49 +126,49 @@ func status(g *Gossip, id string) Status {
 	return m.Status
 }
 
-func TestDeathIsNoticed(t *testing.T) {
-	for name, manner := range map[string]simnet.Manner{"process died": simnet.Refuse, "machine gone": simnet.Silent} {
+func TestFailureIsDetected(t *testing.T) {
+	for name, manner := range map[string]simnet.Manner{"process died": simnet.Refuse, "host lost": simnet.Silent} {
 		t.Run(name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
-				h := joined(t, 5)
-				h.net.Kill(h.net.Host("10.0.0.5"), manner)
+				p := joined(t, 5)
+				p.net.Kill(p.net.Host("10.0.0.5"), manner)
 				died := time.Now()
-				took := until(t, h.all[0], 30*time.Second, "death",
-					func() bool { return status(h.all[0], "m5") == Dead })
+				took := until(t, p.all[0], 30*time.Second, "death",
+					func() bool { return status(p.all[0], "m5") == Dead })
 				t.Logf("noticed after %s", took)
 				time.Sleep(5 * time.Second)
-				for _, g := range h.all[:4] {
-					h.wantStatus(g, 4, Alive)
-					h.wantStatus(g, 1, Dead)
+				for _, g := range p.all[:4] {
+					p.wantStatus(g, 4, Alive)
+					p.wantStatus(g, 1, Dead)
 					if m, _ := g.Member("m5"); m.Addr != "10.0.0.5:7946" || m.Name != "node-m5" ||
 						m.Since.Before(died) {
-						t.Errorf("the dead one is %+v", m)
+						t.Errorf("dead member is %+v", m)
 					}
 				}
-				if addr, ok := h.all[0].PeerAddr("m5"); !ok || addr != "10.0.0.5:4647" {
-					t.Errorf("address book: %q, %v", addr, ok)
+				if addr, ok := p.all[0].PeerAddr("m5"); !ok || addr != "10.0.0.5:4647" {
+					t.Errorf("PeerAddr = %q, %v", addr, ok)
 				}
-				if _, ok := h.all[0].PeerAddr("m9"); ok {
-					t.Error("the address book knows a stranger")
+				if _, ok := p.all[0].PeerAddr("m9"); ok {
+					t.Error("PeerAddr knows an unknown member")
 				}
 			})
 		})
 	}
 }
 
-func TestDeadAreForgottenInTheEnd(t *testing.T) {
+func TestDeadMembersExpire(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newTestPool(t)
-		cfg := h.config("m1", "10.0.0.1")
+		p := newTestPool(t)
+		cfg := p.config("m1", "10.0.0.1")
 		cfg.RememberDead = time.Minute
-		a := h.open(cfg)
-		b := h.open(h.config("m2", "10.0.0.2"))
-		if err := h.join(b, a.Addr()); err != nil {
+		a := p.open(cfg)
+		b := p.open(p.config("m2", "10.0.0.2"))
+		if err := p.join(b, a.Addr()); err != nil {
 			t.Fatal(err)
 		}
-		h.net.Kill(h.net.Host("10.0.0.2"), simnet.Silent)
+		p.net.Kill(p.net.Host("10.0.0.2"), simnet.Silent)
 		time.Sleep(50 * time.Second)
-		h.wantStatus(a, 1, Dead)
+		p.wantStatus(a, 1, Dead)
 		time.Sleep(time.Minute)
 		if got := a.Members(); len(got) != 1 {
 			t.Errorf("still %v", got)
@@ -176,10 +176,10 @@ func TestDeadAreForgottenInTheEnd(t *testing.T) {
 	})
 }
 
-func TestLeaveIsNotDeath(t *testing.T) {
+func TestGracefulLeave(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := joined(t, 5)
-		m5 := h.all[4]
+		p := joined(t, 5)
+		m5 := p.all[4]
 		if err := m5.Leave(5 * time.Second); err != nil {
 			t.Fatal(err)
 		}
@@ -190,9 +190,9 @@ func TestLeaveIsNotDeath(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
-		for _, g := range h.all[:4] {
-			h.wantStatus(g, 4, Alive)
-			h.wantStatus(g, 1, Left)
+		for _, g := range p.all[:4] {
+			p.wantStatus(g, 4, Alive)
+			p.wantStatus(g, 1, Left)
 		}
 		if _, err := m5.Join(t.Context(), []string{"10.0.0.1:7946"}); !errors.Is(err, ErrClosed) {
 			t.Errorf("join after close: %v", err)
@@ -200,14 +200,14 @@ func TestLeaveIsNotDeath(t *testing.T) {
 		if err := m5.Leave(time.Second); !errors.Is(err, ErrClosed) {
 			t.Errorf("leave after close: %v", err)
 		}
-		// It may come back, also as another machine.
-		back := h.open(h.config("m5", "10.0.0.50"))
-		if err := h.join(back, "10.0.0.2:7946"); err != nil {
+		// It may rejoin, even from another address.
+		back := p.open(p.config("m5", "10.0.0.50"))
+		if err := p.join(back, "10.0.0.2:7946"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
-		for _, g := range h.all[:4] {
-			h.wantStatus(g, 5, Alive)
+		for _, g := range p.all[:4] {
+			p.wantStatus(g, 5, Alive)
 			if m, _ := g.Member("m5"); m.Addr != "10.0.0.50:7946" || m.Left {
 				t.Errorf("came back as %+v", m)
 			}
@@ -215,19 +215,19 @@ func TestLeaveIsNotDeath(t *testing.T) {
 	})
 }
 
-func TestTagsTravel(t *testing.T) {
+func TestTagsPropagate(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := joined(t, 5)
+		p := joined(t, 5)
 		want := Tags{ID: "m3", Name: "x", Datacenter: "dc1", Region: "eu", ClusterID: "c1", Server: true, Client: true,
 			Version:  "0.1.0",
 			PeerAddr: "10.0.0.3:1", HTTPAddr: "10.0.0.3:2", Level: 3, Expect: 5, Bootstrapped: true}
-		if err := h.all[2].UpdateTags(want); err != nil {
+		if err := p.all[2].UpdateTags(want); err != nil {
 			t.Fatal(err)
 		}
-		for _, g := range h.all {
-			until(t, g, exchanged, "new tags", func() bool { m, _ := g.Member("m3"); return m.Tags == want })
+		for _, g := range p.all {
+			until(t, g, syncInterval, "new tags", func() bool { m, _ := g.Member("m3"); return m.Tags == want })
 		}
-		if got := h.all[2].Tags(); got != want {
+		if got := p.all[2].Tags(); got != want {
 			t.Errorf("own tags %+v", got)
 		}
 	})
@@ -235,19 +235,19 @@ func TestTagsTravel(t *testing.T) {
 
 func TestTagsTooLong(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newTestPool(t)
-		cfg := h.config("m1", "10.0.0.1")
+		p := newTestPool(t)
+		cfg := p.config("m1", "10.0.0.1")
 		cfg.Tags.Datacenter = strings.Repeat("d", 500)
 		if _, err := Open(cfg); !errors.Is(err, ErrTagsTooLong) ||
-			!strings.Contains(err.Error(), "Datacenter with 500") {
+			!strings.Contains(err.Error(), "Datacenter, which has 500") {
 			t.Errorf("open: %v", err)
 		}
 		cfg.Tags.Datacenter = ""
-		g := h.open(cfg)
+		g := p.open(cfg)
 		tags := g.Tags()
 		tags.Version = strings.Repeat("v", 513)
 		if err := g.UpdateTags(tags); !errors.Is(err, ErrTagsTooLong) ||
-			!strings.Contains(err.Error(), "Version with 513") {
+			!strings.Contains(err.Error(), "Version, which has 513") {
 			t.Errorf("update: %v", err)
 		}
 		if g.Tags().Version != "" {
@@ -272,9 +272,9 @@ func TestTagsTooLong(t *testing.T) {
 
 func TestTwoMachinesWithOneID(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := joined(t, 3)
-		second := h.open(h.config("m3", "10.0.0.33"))
-		err := h.join(second, "10.0.0.1:7946")
+		p := joined(t, 3)
+		second := p.open(p.config("m3", "10.0.0.33"))
+		err := p.join(second, "10.0.0.1:7946")
 		if !errors.Is(err, ErrNameTaken) || !strings.Contains(err.Error(), "10.0.0.3:7946") ||
 			!strings.Contains(err.Error(), "10.0.0.33:7946") {
 			t.Errorf("join with an ID that is taken: %v", err)
@@ -292,35 +292,35 @@ func TestTwoMachinesWithOneID(t *testing.T) {
 				t.Errorf("%s: conflict between %v", g.Addr(), addrs)
 			}
 		}
-		until(t, h.all[0], 10*time.Second, "conflict", func() bool { return len(h.all[0].Conflicts()) > 0 })
-		want(h.all[0], false)
+		until(t, p.all[0], 10*time.Second, "conflict", func() bool { return len(p.all[0].Conflicts()) > 0 })
+		want(p.all[0], false)
 		want(second, true)
-		if m, _ := h.all[0].Member("m3"); m.Addr != "10.0.0.3:7946" || m.Status != Alive {
-			t.Errorf("the first one became %+v", m)
+		if m, _ := p.all[0].Member("m3"); m.Addr != "10.0.0.3:7946" || m.Status != Alive {
+			t.Errorf("the first member became %+v", m)
 		}
 		if err := second.Close(); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Minute)
-		if c := h.all[0].Conflicts(); len(c) != 0 {
+		if c := p.all[0].Conflicts(); len(c) != 0 {
 			t.Errorf("conflict outlived the second machine: %+v", c)
 		}
-		h.wantStatus(h.all[0], 3, Alive)
+		p.wantStatus(p.all[0], 3, Alive)
 	})
 }
 
 func TestDeadMachineIsReplaced(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := joined(t, 3)
-		h.net.Kill(h.net.Host("10.0.0.3"), simnet.Silent)
-		until(t, h.all[0], 30*time.Second, "death", func() bool { return status(h.all[0], "m3") == Dead })
+		p := joined(t, 3)
+		p.net.Kill(p.net.Host("10.0.0.3"), simnet.Silent)
+		until(t, p.all[0], 30*time.Second, "death", func() bool { return status(p.all[0], "m3") == Dead })
 		time.Sleep(reclaimAfter + time.Second)
-		moved := h.open(h.config("m3", "10.0.0.33"))
-		if err := h.join(moved, "10.0.0.1:7946"); err != nil {
+		moved := p.open(p.config("m3", "10.0.0.33"))
+		if err := p.join(moved, "10.0.0.1:7946"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
-		for _, g := range h.all[:2] {
+		for _, g := range p.all[:2] {
 			if m, _ := g.Member("m3"); m.Addr != "10.0.0.33:7946" || m.Status != Alive || len(g.Conflicts()) != 0 {
 				t.Errorf("%+v, conflicts %v", m, g.Conflicts())
 			}
@@ -330,137 +330,137 @@ func TestDeadMachineIsReplaced(t *testing.T) {
 
 func TestOtherClusterIsRefused(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newTestPool(t)
+		p := newTestPool(t)
 		open := func(name, ip, cluster string) *Gossip {
-			cfg := h.config(name, ip)
+			cfg := p.config(name, ip)
 			cfg.Tags.ClusterID = cluster
-			return h.open(cfg)
+			return p.open(cfg)
 		}
 		a1 := open("a1", "10.0.0.1", "red")
 		a2 := open("a2", "10.0.0.2", "red")
 		b1 := open("b1", "10.0.1.1", "blue")
 		b2 := open("b2", "10.0.1.2", "blue")
-		if err := errors.Join(h.join(a2, a1.Addr()), h.join(b2, b1.Addr())); err != nil {
+		if err := errors.Join(p.join(a2, a1.Addr()), p.join(b2, b1.Addr())); err != nil {
 			t.Fatal(err)
 		}
 		refused := func(g *Gossip, addr string) {
 			t.Helper()
-			err := h.join(g, addr)
+			err := p.join(g, addr)
 			if !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), "red") ||
 				!strings.Contains(err.Error(), "blue") {
 				t.Errorf("join another cluster: %v", err)
 			}
 		}
 		refused(b2, a1.Addr())
-		// One that has no cluster yet may join either, and then not the other.
+		// A member without a cluster ID may join either cluster, but not both.
 		fresh := open("f", "10.0.2.1", "")
-		if err := h.join(fresh, a1.Addr()); err != nil {
+		if err := p.join(fresh, a1.Addr()); err != nil {
 			t.Fatal(err)
 		}
 		refused(fresh, b1.Addr())
 		time.Sleep(2 * time.Minute)
 		for g, want := range map[*Gossip]int{a1: 3, a2: 3, fresh: 3, b1: 2, b2: 2} {
-			h.wantStatus(g, want, Alive)
+			p.wantStatus(g, want, Alive)
 		}
 	})
 }
 
 func TestEncryptKeys(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newTestPool(t)
+		p := newTestPool(t)
 		open := func(name, ip string, key []byte) *Gossip {
-			cfg := h.config(name, ip)
+			cfg := p.config(name, ip)
 			if key != nil {
 				cfg.Keys.List = [][]byte{key}
 			}
-			return h.open(cfg)
+			return p.open(cfg)
 		}
 		key := bytes.Repeat([]byte{7}, 32)
 		a := open("a", "10.0.0.1", key)
 		b := open("b", "10.0.0.2", key)
 		other := open("c", "10.0.0.3", bytes.Repeat([]byte{8}, 16))
 		none := open("d", "10.0.0.4", nil)
-		if err := h.join(b, a.Addr()); err != nil {
+		if err := p.join(b, a.Addr()); err != nil {
 			t.Fatal(err)
 		}
 		for _, g := range []*Gossip{other, none} {
-			if err := h.join(g, a.Addr()); err == nil {
+			if err := p.join(g, a.Addr()); err == nil {
 				t.Errorf("%s joined with the wrong key", g.Addr())
 			}
 		}
 		time.Sleep(time.Minute)
-		h.wantStatus(a, 2, Alive)
-		h.wantStatus(b, 2, Alive)
-		bad := h.config("e", "10.0.0.5")
+		p.wantStatus(a, 2, Alive)
+		p.wantStatus(b, 2, Alive)
+		bad := p.config("e", "10.0.0.5")
 		bad.Keys.List = [][]byte{[]byte("short")}
-		if _, err := Open(bad); err == nil || !strings.Contains(err.Error(), "5 bytes, need 16, 24 or 32") {
+		if _, err := Open(bad); err == nil || !strings.Contains(err.Error(), "5 bytes; it must have 16, 24 or 32") {
 			t.Errorf("open with a short key: %v", err)
 		}
 	})
 }
 
-// memberlist alone would never find together again after this.
+// memberlist alone does not heal a partition this long.
 func TestLongPartitionHeals(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := joined(t, 5)
+		p := joined(t, 5)
 		var minority []*simnet.Host
 		for _, ip := range []string{"10.0.0.1", "10.0.0.2"} {
-			minority = append(minority, h.net.Host(ip))
+			minority = append(minority, p.net.Host(ip))
 		}
-		h.net.Partition(minority)
+		p.net.Partition(minority)
 		time.Sleep(3 * time.Minute)
-		for i, g := range h.all {
+		for i, g := range p.all {
 			if i < 2 {
-				h.wantStatus(g, 2, Alive)
+				p.wantStatus(g, 2, Alive)
 			} else {
-				h.wantStatus(g, 3, Alive)
+				p.wantStatus(g, 3, Alive)
 			}
 		}
-		h.net.Heal()
+		p.net.Heal()
 		time.Sleep(2 * time.Minute)
-		for _, g := range h.all {
-			h.wantStatus(g, 5, Alive)
+		for _, g := range p.all {
+			p.wantStatus(g, 5, Alive)
 		}
 	})
 }
 
-// Blocked UDP alone kills nobody: memberlist falls back to streams.
-func TestBlockedPacketsAreNotDeath(t *testing.T) {
+// Blocking only UDP marks no member as dead, because memberlist falls back to TCP.
+func TestBlockedUDPIsNotAFailure(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := joined(t, 3)
-		h.net.Isolate(h.net.Host("10.0.0.3"), simnet.GossipPackets)
+		p := joined(t, 3)
+		p.net.Isolate(p.net.Host("10.0.0.3"), simnet.GossipPackets)
 		time.Sleep(2 * time.Minute)
-		for _, g := range h.all {
-			h.wantStatus(g, 3, Alive)
+		for _, g := range p.all {
+			p.wantStatus(g, 3, Alive)
 		}
-		h.net.Heal()
-		h.net.SetLoss(0.2)
+		p.net.Heal()
+		p.net.SetLoss(0.2)
 		time.Sleep(2 * time.Minute)
-		for _, g := range h.all {
-			h.wantStatus(g, 3, Alive)
+		for _, g := range p.all {
+			p.wantStatus(g, 3, Alive)
 		}
 	})
 }
 
 func TestPing(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := joined(t, 2)
-		a := h.all[0]
+		p := joined(t, 2)
+		a := p.all[0]
 		if !a.Ping("m2") || a.Ping("m9") {
-			t.Error("a live member did not answer, or a stranger did")
+			t.Error("a live member did not respond, or an unknown one did")
 		}
-		h.net.Kill(h.net.Host("10.0.0.2"), simnet.Silent)
+		p.net.Kill(p.net.Host("10.0.0.2"), simnet.Silent)
 		start := time.Now()
 		if a.Ping("m2") || time.Since(start) > time.Second {
-			t.Errorf("a dead member answered, or the question took %s", time.Since(start))
+			t.Errorf("a dead member responded, or the ping took %s", time.Since(start))
 		}
 	})
 }
 
-func TestJoinNobody(t *testing.T) {
+func TestJoinUnreachableAddress(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newTestPool(t)
-		g := h.open(h.config("m1", "10.0.0.1"))
+		p := newTestPool(t)
+		g := p.open(p.config("m1", "10.0.0.1"))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		start := time.Now()
@@ -468,8 +468,8 @@ func TestJoinNobody(t *testing.T) {
 			time.Since(start) > time.Second {
 			t.Errorf("%d, %v after %s", n, err, time.Since(start))
 		}
-		if err := h.join(g, "10.0.0.9:gossip"); err == nil || strings.Contains(err.Error(), "\n") {
-			t.Errorf("join nonsense: %q", err)
+		if err := p.join(g, "10.0.0.9:gossip"); err == nil || strings.Contains(err.Error(), "\n") {
+			t.Errorf("join an invalid address: %q", err)
 		}
 		if _, err := Open(Config{}); err == nil {
 			t.Error("opened with an empty configuration")
@@ -477,11 +477,11 @@ func TestJoinNobody(t *testing.T) {
 	})
 }
 
-func TestOnlyTheDeadAreForgotten(t *testing.T) {
+func TestForget(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := newTestPool(t)
-		a := h.open(h.config("a", "10.0.0.1"))
-		b := h.open(h.config("b", "10.0.0.2"))
+		p := newTestPool(t)
+		a := p.open(p.config("a", "10.0.0.1"))
+		b := p.open(p.config("b", "10.0.0.2"))
 		if _, err := b.Join(t.Context(), []string{"10.0.0.1:7946"}); err != nil {
 			t.Fatal(err)
 		}

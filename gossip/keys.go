@@ -10,67 +10,68 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Keys are how gossip is encrypted. Members that have changed their keys in steps understand each other all the while:
-// first all know the new one, then all use it, then the old one goes.
+// Keys configures gossip encryption. Keys can be rotated without an interruption in three steps: every member installs
+// the new key, then every member uses it, and then the old key is removed.
 type Keys struct {
-	// List has keys of 16, 24 or 32 bytes. The first encrypts, all decrypt, and who has none is kept out. Without any,
-	// everything is in the clear.
+	// List holds keys of 16, 24 or 32 bytes. The first key encrypts and all of them decrypt. Members without a valid
+	// key are rejected. If List is empty, gossip is not encrypted.
 	List [][]byte
-	// SpeakClear encrypts nothing yet, and HearClear understands who does not: members get their first key one by one.
+	// SpeakClear sends plaintext and HearClear accepts plaintext. They allow members to enable encryption one at a
+	// time.
 	SpeakClear, HearClear bool
 }
 
 func (k Keys) validate() error {
 	for _, key := range k.List {
 		if err := memberlist.ValidateKey(key); err != nil {
-			return fmt.Errorf("encrypt key has %d bytes, need 16, 24 or 32", len(key))
+			return fmt.Errorf("encryption key has %d bytes; it must have 16, 24 or 32", len(key))
 		}
 	}
 	return nil
 }
 
-// ring is the keys as memberlist takes them; nil for none.
+// ring returns the keys as a memberlist keyring, or nil if there are none.
 func (k Keys) ring() (*memberlist.Keyring, error) {
 	if len(k.List) == 0 {
-		return nil, nil //nolint:nilnil // gossip in the clear has no keyring
+		return nil, nil //nolint:nilnil // plaintext gossip has no keyring
 	}
 	return memberlist.NewKeyring(k.List, k.List[0])
 }
 
 const (
-	// reopenTries is how often the port is tried that was just closed.
+	// reopenTries is the number of attempts to bind the port again after closing it.
 	reopenTries = 20
-	// greet is how many members are asked who is there after gossip was opened anew.
-	greet = 3
+	// rejoinPeers is the number of members to sync with after memberlist is restarted.
+	rejoinPeers = 3
 )
 
-// SetKeys changes the keys. Who was there stays so.
+// SetKeys replaces the encryption keys without losing the member list.
 func (g *Gossip) SetKeys(keys Keys) error {
 	if err := keys.validate(); err != nil {
 		return err
 	}
-	if err := g.updating.take(g.ctx); err != nil {
+	if err := g.updating.acquire(g.ctx); err != nil {
 		return ErrClosed
 	}
-	defer g.updating.give()
-	if err := g.open(); err != nil {
+	defer g.updating.release()
+	if err := g.checkActive(); err != nil {
 		return err
 	}
-	now := g.cfg.Keys
-	if !g.down && len(now.List) > 0 && len(keys.List) > 0 && now.SpeakClear == keys.SpeakClear &&
-		now.HearClear == keys.HearClear {
+	current := g.cfg.Keys
+	if !g.down && len(current.List) > 0 && len(keys.List) > 0 && current.SpeakClear == keys.SpeakClear &&
+		current.HearClear == keys.HearClear {
 		g.cfg.Keys = keys
-		return exchange(g.ring, keys.List)
+		return replaceKeys(g.ring, keys.List)
 	}
-	if !g.down && len(now.List) == 0 && len(keys.List) == 0 {
+	if !g.down && len(current.List) == 0 && len(keys.List) == 0 {
 		return nil
 	}
 	g.cfg.Keys = keys
 	return g.reopen()
 }
 
-// exchange gives a keyring other keys.
-func exchange(ring *memberlist.Keyring, keys [][]byte) error {
+// replaceKeys makes keys the contents of ring.
+func replaceKeys(ring *memberlist.Keyring, keys [][]byte) error {
 	for _, key := range keys {
 		if err := ring.AddKey(key); err != nil {
 			return err
@@ -89,43 +90,43 @@ func exchange(ring *memberlist.Keyring, keys [][]byte) error {
 	return nil
 }
 
-// reopen starts memberlist anew, as it cannot change whether it understands what is in the clear.
+// reopen restarts memberlist, which cannot change at run time whether it sends or accepts plaintext.
 func (g *Gossip) reopen() error {
-	if err := g.joining.take(g.ctx); err != nil {
+	if err := g.joining.acquire(g.ctx); err != nil {
 		return ErrClosed
 	}
-	defer g.joining.give()
+	defer g.joining.release()
 	var others []string
 	for _, m := range g.Members() {
 		if m.Status == Alive && m.ID != g.cfg.Name {
 			others = append(others, m.Addr)
 		}
 	}
-	g.session.over.Store(true)
+	g.events.stopped.Store(true)
 	g.down = true
 	if err := g.memberlist().Shutdown(); err != nil {
-		return fmt.Errorf("open gossip anew: %w", err)
+		return fmt.Errorf("restart gossip: %w", err)
 	}
 	if err := g.restart(); err != nil {
-		return fmt.Errorf("open gossip anew: %w", err)
+		return fmt.Errorf("restart gossip: %w", err)
 	}
 	g.down = false
-	met := 0
+	joined := 0
 	for _, addr := range others {
 		if n, err := g.memberlist().Join([]string{addr}); err == nil {
-			met += n
+			joined += n
 		}
-		if met >= greet || g.ctx.Err() != nil {
+		if joined >= rejoinPeers || g.ctx.Err() != nil {
 			break
 		}
 	}
-	if met > 0 || len(others) == 0 {
-		g.table.settle(g.memberlist().Members())
+	if joined > 0 || len(others) == 0 {
+		g.table.markMissingDead(g.memberlist().Members())
 	}
 	return nil
 }
 
-// restart starts memberlist on the port that it had.
+// restart starts memberlist on its previous port.
 func (g *Gossip) restart() error {
 	for try := 1; ; try++ {
 		err := g.start()
@@ -142,7 +143,7 @@ func (g *Gossip) restart() error {
 
 // start starts memberlist.
 func (g *Gossip) start() error {
-	g.session = &session{table: g.table}
+	g.events = &eventFilter{table: g.table}
 	mc, err := g.memberlistConfig()
 	if err != nil {
 		return err
@@ -158,35 +159,36 @@ func (g *Gossip) start() error {
 
 func (g *Gossip) memberlist() *memberlist.Memberlist { return g.list.Load() }
 
-// session passes on what one memberlist tells, until it is over: timers of one that was shut down still call.
-type session struct {
+// eventFilter forwards the events of one memberlist instance until that is stopped. Its timers can still fire after it
+// has been shut down.
+type eventFilter struct {
 	*table
-	over atomic.Bool
+	stopped atomic.Bool
 }
 
-// NotifyJoin is told that a member appeared or came back.
-func (s *session) NotifyJoin(n *memberlist.Node) {
-	if !s.over.Load() {
+// NotifyJoin implements memberlist.EventDelegate.
+func (s *eventFilter) NotifyJoin(n *memberlist.Node) {
+	if !s.stopped.Load() {
 		s.table.NotifyJoin(n)
 	}
 }
 
-// NotifyUpdate is told that a member's tags changed.
-func (s *session) NotifyUpdate(n *memberlist.Node) {
-	if !s.over.Load() {
+// NotifyUpdate implements memberlist.EventDelegate.
+func (s *eventFilter) NotifyUpdate(n *memberlist.Node) {
+	if !s.stopped.Load() {
 		s.table.NotifyUpdate(n)
 	}
 }
 
-// NotifyLeave is told that a member died or left.
-func (s *session) NotifyLeave(n *memberlist.Node) {
-	if !s.over.Load() {
+// NotifyLeave implements memberlist.EventDelegate.
+func (s *eventFilter) NotifyLeave(n *memberlist.Node) {
+	if !s.stopped.Load() {
 		s.table.NotifyLeave(n)
 	}
 }
 
-// settle finds those dead who are not among the live ones.
-func (t *table) settle(alive []*memberlist.Node) {
+// markMissingDead marks every live member that is not in alive as dead.
+func (t *table) markMissingDead(alive []*memberlist.Node) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, m := range t.members {
@@ -195,5 +197,5 @@ func (t *table) settle(alive []*memberlist.Node) {
 			t.members[id] = m
 		}
 	}
-	t.mark()
+	t.notify()
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// TestKeysTurn: members in the clear get a key and later another one, one member after the other. Nobody is taken for
-// dead at any time, and who slept meanwhile is kept out.
-func TestKeysTurn(t *testing.T) {
+// Members enable encryption and then rotate the key, one member at a time. No member is ever marked as dead, and one
+// that missed the rotation is rejected.
+func TestKeyRotation(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := joined(t, 5)
+		p := joined(t, 5)
 		began := time.Now()
 		a := bytes.Repeat([]byte{1}, 32)
 		b := bytes.Repeat([]byte{2}, 32)
@@ -24,33 +24,58 @@ func TestKeysTurn(t *testing.T) {
 			{List: [][]byte{b, a}},
 			{List: [][]byte{b}},
 		} {
-			for _, g := range h.all {
+			for _, g := range p.all {
 				if err := g.SetKeys(keys); err != nil {
 					t.Fatalf("step %d: %v", i+1, err)
 				}
 				time.Sleep(300 * time.Millisecond)
 			}
 			time.Sleep(10 * time.Second)
-			for _, g := range h.all {
+			for _, g := range p.all {
 				for _, m := range g.Members() {
 					if m.Status != Alive || m.Since.After(began) {
 						t.Errorf("step %d: %s sees %s %s since %s", i+1, g.cfg.Name, m.ID, m.Status, m.Since.Sub(began))
 					}
 				}
-				h.wantStatus(g, 5, Alive)
+				p.wantStatus(g, 5, Alive)
 			}
 		}
-		cfg := h.config("late", "10.0.0.9")
+		cfg := p.config("late", "10.0.0.9")
 		cfg.Keys.List = [][]byte{a}
-		late := h.open(cfg)
-		if h.join(late, h.all[0].Addr()) == nil {
-			t.Error("somebody with an old key joined")
+		late := p.open(cfg)
+		if p.join(late, p.all[0].Addr()) == nil {
+			t.Error("a member with an old key joined")
 		}
 		if err := late.SetKeys(Keys{List: [][]byte{b}}); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.join(late, h.all[0].Addr()); err != nil {
+		if err := p.join(late, p.all[0].Addr()); err != nil {
 			t.Errorf("with the new key: %v", err)
 		}
+	})
+}
+
+// A member that is configured with the deprecated fields joins one that uses their replacements.
+func TestDeprecatedConfigFields(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		p := newTestPool(t)
+		key := bytes.Repeat([]byte{1}, 32)
+		cfg := p.config("a", "10.0.0.1")
+		cfg.Keys.List = [][]byte{key}
+		a := p.open(cfg)
+
+		cfg = p.config("b", "10.0.0.2")
+		transport, err := cfg.Listen()
+		if err != nil {
+			t.Fatal(err)
+		}
+		cfg.Listen = nil
+		cfg.Transport = transport
+		cfg.EncryptKey = key
+		b := p.open(cfg)
+		if err := p.join(b, a.Addr()); err != nil {
+			t.Fatal(err)
+		}
+		p.wantStatus(b, 2, Alive)
 	})
 }

@@ -66,7 +66,7 @@ func (t *table) MergeRemoteState(b []byte, _ bool) {
 			m.Status = Left
 			m.Since = time.Now()
 			t.members[id] = m
-			t.mark()
+			t.notify()
 		}
 	}
 }

@@ -9,13 +9,13 @@ import (
 )
 
 // leave makes a member leave and stop.
-func (h *testPool) leave(g *Gossip) {
-	h.t.Helper()
+func (p *testPool) leave(g *Gossip) {
+	p.t.Helper()
 	if err := g.Leave(3 * time.Second); err != nil {
-		h.t.Fatal(err)
+		p.t.Fatal(err)
 	}
 	if err := g.Close(); err != nil {
-		h.t.Fatal(err)
+		p.t.Fatal(err)
 	}
 }
 
@@ -23,12 +23,12 @@ func (h *testPool) leave(g *Gossip) {
 func TestEveryMemberSeesALeave(t *testing.T) {
 	for range 20 {
 		simtime.Test(t, func(t *testing.T) {
-			h := joined(t, 9)
+			p := joined(t, 9)
 			for i := 8; i >= 4; i-- {
-				h.leave(h.all[i])
+				p.leave(p.all[i])
 				time.Sleep(time.Second)
-				for _, g := range h.all[:i] {
-					h.wantStatus(g, 9-i, Left)
+				for _, g := range p.all[:i] {
+					p.wantStatus(g, 9-i, Left)
 				}
 			}
 		})
@@ -37,15 +37,15 @@ func TestEveryMemberSeesALeave(t *testing.T) {
 
 func TestMissedLeaveIsCorrected(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := joined(t, 5)
-		h.net.Isolate(h.net.Host("10.0.0.1"))
-		h.leave(h.all[4])
-		until(t, h.all[0], time.Minute, "failure", func() bool { return status(h.all[0], "m5") == Dead })
-		h.net.Heal()
-		until(t, h.all[0], 10*time.Minute, "correction", func() bool { return status(h.all[0], "m5") == Left })
+		p := joined(t, 5)
+		p.net.Isolate(p.net.Host("10.0.0.1"))
+		p.leave(p.all[4])
+		until(t, p.all[0], time.Minute, "failure", func() bool { return status(p.all[0], "m5") == Dead })
+		p.net.Heal()
+		until(t, p.all[0], 10*time.Minute, "correction", func() bool { return status(p.all[0], "m5") == Left })
 		time.Sleep(5 * time.Minute)
-		for _, g := range h.all[:4] {
-			h.wantStatus(g, 1, Left)
+		for _, g := range p.all[:4] {
+			p.wantStatus(g, 1, Left)
 		}
 	})
 }
@@ -53,21 +53,21 @@ func TestMissedLeaveIsCorrected(t *testing.T) {
 // m1 misses that m5 rejoins after leaving and then fails. Its outdated record must not hide the failure from others.
 func TestEarlierLeaveDoesNotHideAFailure(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		h := joined(t, 5)
-		h.leave(h.all[4])
+		p := joined(t, 5)
+		p.leave(p.all[4])
 		time.Sleep(5 * time.Second)
-		h.net.Isolate(h.net.Host("10.0.0.1"))
-		if err := h.join(h.open(h.config("m5", "10.0.0.50")), "10.0.0.2:7946"); err != nil {
+		p.net.Isolate(p.net.Host("10.0.0.1"))
+		if err := p.join(p.open(p.config("m5", "10.0.0.50")), "10.0.0.2:7946"); err != nil {
 			t.Fatal(err)
 		}
-		for _, g := range h.all[1:4] {
-			until(t, g, 2*exchanged, "rejoin", func() bool { return status(g, "m5") == Alive })
+		for _, g := range p.all[1:4] {
+			until(t, g, 2*syncInterval, "rejoin", func() bool { return status(g, "m5") == Alive })
 		}
-		h.net.Kill(h.net.Host("10.0.0.50"), simnet.Silent)
+		p.net.Kill(p.net.Host("10.0.0.50"), simnet.Silent)
 		time.Sleep(time.Minute)
-		h.net.Heal()
+		p.net.Heal()
 		time.Sleep(10 * time.Minute)
-		for _, g := range h.all[1:4] {
+		for _, g := range p.all[1:4] {
 			if m1, m5 := status(g, "m1"), status(g, "m5"); m1 != Alive || m5 != Dead {
 				t.Errorf("%s sees m1 %s and m5 %s, want alive and dead", g.cfg.Name, m1, m5)
 			}

@@ -14,66 +14,65 @@ import (
 )
 
 const (
-	// maxMissing bounds how many dead members are remembered.
-	maxMissing = 4096
-	// conflictTTL is how long a conflict is shown after it was last seen. Members tell each other everything every 30
-	// s.
+	// maxDeparted limits the number of dead or left members in the table.
+	maxDeparted = 4096
+	// conflictTTL is how long a conflict is reported after it was last seen. Members sync their full state every 30 s.
 	conflictTTL = 2 * time.Minute
-	// maxConflicts bounds how many are remembered.
+	// maxConflicts limits the number of conflicts in the table.
 	maxConflicts = 64
 )
 
-// What Join's error wraps when members were reached and refused.
+// Errors that Join wraps if members were reached but the join was rejected.
 var (
-	// ErrOtherCluster: they belong to another cluster.
+	// ErrOtherCluster means that the members belong to another cluster.
 	ErrOtherCluster = errors.New("members of another cluster")
-	// ErrNameTaken: a live machine at another address has this node's ID.
+	// ErrNameTaken means that a live agent at another address has this node's ID.
 	ErrNameTaken = errors.New("another live agent has this node's ID")
-	// ErrNoKey: they encrypt, and this member has no key.
-	ErrNoKey = errors.New("they encrypt what they say, and this agent has no key")
+	// ErrNoKey means that the members encrypt gossip and this member has no key.
+	ErrNoKey = errors.New("the cluster encrypts gossip, and this agent has no key")
 )
 
-// Status is what gossip thinks of a member.
+// Status is the gossip status of a member.
 type Status string
 
-// The states of a member.
+// Member statuses.
 const (
-	Alive Status = "alive" // answers, or is suspected and not yet given up
-	Dead  Status = "dead"  // stopped answering without a word
-	Left  Status = "left"  // said that it leaves
+	Alive Status = "alive" // responsive, or suspected but not yet declared dead
+	Dead  Status = "dead"  // failed without leaving
+	Left  Status = "left"  // left gracefully
 )
 
-// Member is one member as last heard of.
+// Member is the last known state of a member.
 type Member struct {
 	Tags
-	Addr   string // host:port of its gossip
+	Addr   string // gossip address, as host:port
 	Status Status
-	Since  time.Time // of the status, on this machine's clock
+	Since  time.Time // local time of the last status change
 
 	instance string // see wireTags
 }
 
-// Conflict is two live machines that claim one node ID.
+// Conflict describes two live agents that claim the same node ID.
 type Conflict struct {
 	Name string    // the node ID
-	Addr string    // gossip address of the one that was there first
-	New  string    // gossip address of the one that is refused
-	Self bool      // the ID is this node's own: one of the two is this machine
+	Addr string    // gossip address of the existing member
+	New  string    // gossip address of the rejected member
+	Self bool      // whether this agent is one of the two
 	Last time.Time // when it was last seen
 }
 
-// table is the members as memberlist's callbacks told. Its methods never block and never call into memberlist.
+// table holds the members that memberlist's callbacks have reported. Its methods never block or call memberlist.
 type table struct {
-	self     string
-	instance string // see wireTags
-	remember time.Duration
-	changed  chan struct{}
+	self      string
+	instance  string // see wireTags
+	retention time.Duration
+	changed   chan struct{}
 
 	mu        sync.Mutex
-	tags      Tags // this node's own
+	tags      Tags // tags of the local member
 	members   map[string]Member
 	conflicts map[string]Conflict
-	refusal   error // why the last merge was refused
+	rejection error // why the last merge was rejected
 }
 
 var (
@@ -86,22 +85,22 @@ var (
 
 func newTable(cfg Config) *table {
 	return &table{
-		self: cfg.Name, remember: cfg.RememberDead, tags: cfg.Tags, changed: make(chan struct{}, 1),
+		self: cfg.Name, retention: cfg.RememberDead, tags: cfg.Tags, changed: make(chan struct{}, 1),
 		members: map[string]Member{}, conflicts: map[string]Conflict{}, instance: rand.Text()[:instanceLen],
 	}
 }
 
-func (t *table) mark() {
+func (t *table) notify() {
 	select {
 	case t.changed <- struct{}{}:
 	default:
 	}
 }
 
-func (t *table) put(n *memberlist.Node, gone bool) {
+func (t *table) put(n *memberlist.Node, departed bool) {
 	tags, err := decodeTags(n.Meta)
 	if err != nil {
-		return // NotifyAlive let nobody in with such tags
+		return // NotifyAlive rejects members with invalid tags
 	}
 	tags.ID = n.Name
 	m := Member{Tags: tags.Tags, Addr: n.Address(), Status: Alive, Since: time.Now(), instance: tags.Instance}
@@ -111,26 +110,26 @@ func (t *table) put(n *memberlist.Node, gone bool) {
 	switch {
 	case m.Left, old.Left && old.instance != "" && old.instance == m.instance: // an instance never rejoins
 		m.Left, m.Status = true, Left
-	case gone:
+	case departed:
 		m.Status = Dead
 	}
 	if old.Status == m.Status {
 		m.Since = old.Since
 	}
 	t.members[n.Name] = m
-	t.mark()
+	t.notify()
 }
 
-// NotifyJoin is told that a member appeared or came back.
+// NotifyJoin records a member that has joined or rejoined.
 func (t *table) NotifyJoin(n *memberlist.Node) { t.put(n, false) }
 
-// NotifyUpdate is told that a member's tags changed.
+// NotifyUpdate records a member's new tags.
 func (t *table) NotifyUpdate(n *memberlist.Node) { t.put(n, false) }
 
-// NotifyLeave is told that a member died or left.
+// NotifyLeave records that a member has failed or left.
 func (t *table) NotifyLeave(n *memberlist.Node) { t.put(n, true) }
 
-// NotifyAlive refuses members of another cluster one by one, also when somebody in the middle passes them on.
+// NotifyAlive rejects a member of another cluster, even if a third member relayed its announcement.
 func (t *table) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == t.self {
 		return nil
@@ -141,29 +140,29 @@ func (t *table) NotifyAlive(n *memberlist.Node) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.sameCluster(n, tags.Tags)
+	return t.checkCluster(n, tags.Tags)
 }
 
-// NotifyMerge refuses a whole exchange with members of another cluster, or with members among whom a live machine at
-// another address has this node's ID.
+// NotifyMerge rejects a state sync that includes members of another cluster, or a live agent at another address with
+// this node's ID.
 func (t *table) NotifyMerge(peers []*memberlist.Node) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.refusal = t.refuse(peers)
-	return t.refusal
+	t.rejection = t.checkMerge(peers)
+	return t.rejection
 }
 
-func (t *table) refuse(peers []*memberlist.Node) error {
+func (t *table) checkMerge(peers []*memberlist.Node) error {
 	for _, n := range peers {
 		if n.State != memberlist.StateAlive {
 			continue
 		}
 		if n.Name == t.self {
-			if mine, ok := t.members[t.self]; ok && mine.Addr != n.Address() {
-				t.conflict(n.Name, n.Address(), mine.Addr)
-				return fmt.Errorf("%w: %s is at %s and at %s (this agent); stop one of them, or give it its own "+
+			if local, ok := t.members[t.self]; ok && local.Addr != n.Address() {
+				t.recordConflict(n.Name, n.Address(), local.Addr)
+				return fmt.Errorf("%w: %s is at %s and at %s (this agent); stop one of them, or give it a separate "+
 					"data directory",
-					ErrNameTaken, n.Name, n.Address(), mine.Addr)
+					ErrNameTaken, n.Name, n.Address(), local.Addr)
 			}
 			continue
 		}
@@ -171,16 +170,16 @@ func (t *table) refuse(peers []*memberlist.Node) error {
 		if err != nil {
 			return fmt.Errorf("member %s at %s: %w", n.Name, n.Address(), err)
 		}
-		if err := t.sameCluster(n, tags.Tags); err != nil {
+		if err := t.checkCluster(n, tags.Tags); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// sameCluster compares clusters when both sides have one. A node that has none yet belongs to that of the members it
-// knows, so that it cannot join two.
-func (t *table) sameCluster(n *memberlist.Node, tags Tags) error {
+// checkCluster returns an error if n belongs to another cluster. A node without a cluster ID uses that of the members
+// it knows, so that it cannot join two clusters.
+func (t *table) checkCluster(n *memberlist.Node, tags Tags) error {
 	ours := t.tags.ClusterID
 	if ours == "" {
 		for name, m := range t.members {
@@ -197,22 +196,22 @@ func (t *table) sameCluster(n *memberlist.Node, tags Tags) error {
 		n.Address(), tags.ClusterID, ours)
 }
 
-// NotifyConflict is told that a second live machine claims a member's ID.
+// NotifyConflict records that a second live agent claims a member's ID.
 func (t *table) NotifyConflict(existing, other *memberlist.Node) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.conflict(existing.Name, existing.Address(), other.Address())
+	t.recordConflict(existing.Name, existing.Address(), other.Address())
 }
 
-func (t *table) conflict(name, first, second string) {
+func (t *table) recordConflict(name, first, second string) {
 	if _, ok := t.conflicts[name]; !ok && len(t.conflicts) >= maxConflicts {
 		return
 	}
 	t.conflicts[name] = Conflict{Name: name, Addr: first, New: second, Self: name == t.self, Last: time.Now()}
-	t.mark()
+	t.notify()
 }
 
-// NodeMeta returns this node's tags for the others; their length was checked when they were set.
+// NodeMeta returns the encoded tags of this member. Their size was validated when they were set.
 func (t *table) NodeMeta(int) []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -226,7 +225,7 @@ func (t *table) NodeMeta(int) []byte {
 	return b
 }
 
-// GetBroadcasts has nothing to send.
+// GetBroadcasts implements memberlist.Delegate. This package queues no broadcasts.
 func (t *table) GetBroadcasts(int, int) [][]byte { return nil }
 
 func (t *table) setTags(change func(*Tags)) {
@@ -235,33 +234,33 @@ func (t *table) setTags(change func(*Tags)) {
 	change(&t.tags)
 }
 
-// takeRefusal returns why the last exchange was refused, once.
-func (t *table) takeRefusal() error {
+// takeRejection returns and clears the reason why the last merge was rejected.
+func (t *table) takeRejection() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	err := t.refusal
-	t.refusal = nil
+	err := t.rejection
+	t.rejection = nil
 	return err
 }
 
-// list returns the members in order of ID and forgets those gone for too long.
+// list returns the members sorted by ID, and prunes those that departed too long ago.
 func (t *table) list() []Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var all, gone []Member
+	var all, departed []Member
 	for id, m := range t.members {
 		if m.Status != Alive && id != t.self {
-			if time.Since(m.Since) > t.remember {
+			if time.Since(m.Since) > t.retention {
 				delete(t.members, id)
 				continue
 			}
-			gone = append(gone, m)
+			departed = append(departed, m)
 		}
 		all = append(all, m)
 	}
-	if len(gone) > maxMissing {
-		slices.SortFunc(gone, func(a, b Member) int { return a.Since.Compare(b.Since) })
-		for _, m := range gone[:len(gone)-maxMissing] {
+	if len(departed) > maxDeparted {
+		slices.SortFunc(departed, func(a, b Member) int { return a.Since.Compare(b.Since) })
+		for _, m := range departed[:len(departed)-maxDeparted] {
 			delete(t.members, m.ID)
 		}
 	}
@@ -277,7 +276,7 @@ func (t *table) forget(id string) bool {
 		return false
 	}
 	delete(t.members, id)
-	t.mark()
+	t.notify()
 	return true
 }
 

@@ -2,8 +2,8 @@ package gossip
 
 import "net"
 
-// Ping asks a member by one packet and reports whether it answered within half a second: a way to a machine that does
-// not need its TCP.
+// Ping sends a UDP probe to a member and reports whether it responded within half a second. It works even if TCP
+// connections to the host fail.
 func (g *Gossip) Ping(id string) bool {
 	m, ok := g.Member(id)
 	if !ok {
@@ -13,7 +13,7 @@ func (g *Gossip) Ping(id string) bool {
 	if err != nil {
 		return false
 	}
-	if g.open() != nil {
+	if g.checkActive() != nil {
 		return false
 	}
 	_, err = g.memberlist().Ping(id, addr)

@@ -7,35 +7,35 @@ import (
 	"reflect"
 )
 
-// MaxTagBytes is how much a member can tell about itself, encoded: memberlist's limit.
+// MaxTagBytes is memberlist's limit on the encoded size of a member's tags.
 const MaxTagBytes = 512
 
-// ErrTagsTooLong is wrapped by what Open and UpdateTags return for tags over MaxTagBytes.
+// ErrTagsTooLong is wrapped by the errors of Open and UpdateTags if the tags exceed MaxTagBytes.
 var ErrTagsTooLong = errors.New("tags too long")
 
-// Tags is what a member tells about itself. The short names on the wire leave room for the values; members ignore names
-// they do not know, so a field can be added while old agents run.
+// Tags is the metadata that a member advertises. The JSON keys are short to save space. Members ignore unknown keys, so
+// fields can be added during a rolling upgrade.
 type Tags struct {
 	ID           string `json:"i,omitempty"` // node ID; always Config.Name
-	Name         string `json:"n,omitempty"` // what people call the node
+	Name         string `json:"n,omitempty"` // node name
 	Datacenter   string `json:"d,omitempty"`
 	Region       string `json:"r,omitempty"`
 	ClusterID    string `json:"c,omitempty"` // empty until the node belongs to a cluster
-	Server       bool   `json:"s,omitempty"` // replicates the state
-	Client       bool   `json:"w,omitempty"` // runs work
-	Version      string `json:"v,omitempty"` // of the agent
+	Server       bool   `json:"s,omitempty"` // has the server role
+	Client       bool   `json:"w,omitempty"` // has the client role
+	Version      string `json:"v,omitempty"` // agent version
 	PeerAddr     string `json:"p,omitempty"` // host:port for other agents
 	HTTPAddr     string `json:"h,omitempty"` // host:port of the API
-	Level        int    `json:"l,omitempty"` // highest cluster level that the agent can apply
-	Expect       int    `json:"e,omitempty"` // servers it waits for before the first bootstrap
-	Bootstrapped bool   `json:"b,omitempty"` // has a log
-	Epoch        string `json:"q,omitempty"` // of a server's state: which beginning of the cluster it is of
-	Generation   uint64 `json:"g,omitempty"` // of a server's state: its restore generation
-	Left         bool   `json:"x,omitempty"` // is about to leave on purpose; set by Leave
-	Full         string `json:"f,omitempty"` // its data directory, while the disk of that is nearly full
+	Level        int    `json:"l,omitempty"` // highest feature level that the agent supports
+	Expect       int    `json:"e,omitempty"` // number of servers to wait for before bootstrapping
+	Bootstrapped bool   `json:"b,omitempty"` // has a Raft log
+	Epoch        string `json:"q,omitempty"` // identifies the bootstrap that a server's state descends from
+	Generation   uint64 `json:"g,omitempty"` // restore generation of a server's state
+	Left         bool   `json:"x,omitempty"` // is leaving gracefully; set by Leave
+	Full         string `json:"f,omitempty"` // path of the data directory while its disk is nearly full
 }
 
-// encode returns the wire form, or an error that names the part that takes the most room.
+// encode returns the tags as JSON. If they are too long, the error names the longest field.
 func (t Tags) encode() ([]byte, error) {
 	b, err := json.Marshal(t)
 	if err != nil {
@@ -45,7 +45,7 @@ func (t Tags) encode() ([]byte, error) {
 		return b, nil
 	}
 	name, size := t.longest()
-	return nil, fmt.Errorf("%w: they take %d bytes of %d; the longest is %s with %d: shorten it", ErrTagsTooLong,
+	return nil, fmt.Errorf("%w: %d bytes, limit %d; shorten %s, which has %d bytes", ErrTagsTooLong,
 		len(b), MaxTagBytes, name, size)
 }
 

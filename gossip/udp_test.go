@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The real transport, on loopback.
+// This test uses the real transport on loopback.
 func TestRealUDP(t *testing.T) {
 	open := func(name string) *Gossip {
 		cfg := DefaultConfig()

@@ -10,9 +10,9 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// TestDeadProcessIsReplacedAtOnce: a leader that was killed is replaced long before its silence would tell, under load
-// and again and again, and nothing acknowledged is lost.
-func TestDeadProcessIsReplacedAtOnce(t *testing.T) {
+// A killed leader is replaced well before the heartbeat timeout, repeatedly and under load, without losing acknowledged
+// writes.
+func TestKilledLeaderIsReplacedQuickly(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		ld := cl.load(4, 5*time.Millisecond)
@@ -23,7 +23,7 @@ func TestDeadProcessIsReplacedAtOnce(t *testing.T) {
 			cl.net.Kill(l.host, simnet.Refuse)
 			start := time.Now()
 			var wg sync.WaitGroup
-			wg.Go(func() { cl.stop(l) }) // it gives raft a second for what was in flight
+			wg.Go(func() { cl.stop(l) }) // Close waits a second for pending proposals
 			synctest.Wait()
 			next := cl.leader()
 			if took := time.Since(start); took > 600*time.Millisecond {
@@ -40,13 +40,13 @@ func TestDeadProcessIsReplacedAtOnce(t *testing.T) {
 	})
 }
 
-// TestSlowVotesAreNotSplit: where the disks take long to save a term and a vote, the second in line must not stand
-// while the first still writes its own vote: neither would win, and both would wait until they are tired.
+// With slow disks, the second-ranked voter must not start an election while the first is still persisting its vote. The
+// vote would be split, and both would wait for the election timeout.
 func TestSlowVotesAreNotSplit(t *testing.T) {
 	late := 0
 	for _, flush := range []time.Duration{20, 40, 60, 80, 120} {
 		simtime.Test(t, func(t *testing.T) {
-			bad := newBadDisks()
+			bad := newFaultyDisks()
 			cl := bootstrapped(t, 3, bad.tune)
 			ld := cl.load(4, 5*time.Millisecond)
 			time.Sleep(2 * time.Second)
@@ -68,13 +68,13 @@ func TestSlowVotesAreNotSplit(t *testing.T) {
 			ld.check()
 		})
 	}
-	if late > 1 { // both may draw the same time to stand for once
+	if late > 1 { // one split vote can happen by chance
 		t.Errorf("%d of 5 leaders were replaced late", late)
 	}
 }
 
-// TestHangingUpIsNoDeath: connections that end are looked into, and a leader that answers is left alone.
-func TestHangingUpIsNoDeath(t *testing.T) {
+// A closed connection does not trigger an election while the leader is responsive.
+func TestDisconnectDoesNotTriggerElection(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 3, nil)
 		l, term := cl.leader(), cl.leader().Term()
@@ -87,20 +87,19 @@ func TestHangingUpIsNoDeath(t *testing.T) {
 				if err := c.Close(); err != nil {
 					t.Fatal(err)
 				}
-				s.trans.streams.drop() // and all others
+				s.trans.streams.disconnect() // close all other connections, too
 			}
 			time.Sleep(300 * time.Millisecond)
 		}
 		if now := cl.leader(); now != l || now.Term() != term {
-			t.Errorf("%s leads in term %d, want %s in term %d", now.id, now.Term(), l.id, term)
+			t.Errorf("%s is the leader in term %d, want %s in term %d", now.id, now.Term(), l.id, term)
 		}
 	})
 }
 
-// TestNewClusterNeedsNoPatience: servers that were founded together have a leader before any of them is tired of
-// waiting, one that is alone leads at once whenever it is opened, and one that comes back to a leader leaves it alone.
-// Several that are opened again wait: their cluster may have gone on without them.
-func TestNewClusterNeedsNoPatience(t *testing.T) {
+// A new cluster elects a leader before the election timeout, and a restarted follower does not disrupt the leader.
+// Servers that restart together wait for the timeout, because their cluster may have continued without them.
+func TestNewClusterElectsQuickly(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		start := time.Now()
 		cl := bootstrapped(t, 3, nil)
@@ -108,7 +107,7 @@ func TestNewClusterNeedsNoPatience(t *testing.T) {
 			t.Errorf("a new cluster has a leader after %s", took)
 		}
 		cl.propose(cl.leader(), "x")
-		cl.same()
+		cl.converged()
 		all := cl.all()
 		for _, s := range all {
 			cl.stop(s)
@@ -119,7 +118,7 @@ func TestNewClusterNeedsNoPatience(t *testing.T) {
 		start = time.Now()
 		l := cl.leader()
 		if took := time.Since(start); took < DefaultConfig().ElectionTimeout {
-			t.Errorf("servers opened again have a leader after %s", took)
+			t.Errorf("restarted servers have a leader after %s", took)
 		}
 		term := l.Term()
 		for range 5 {
@@ -130,12 +129,12 @@ func TestNewClusterNeedsNoPatience(t *testing.T) {
 			time.Sleep(3 * time.Second)
 		}
 		if now := cl.leader(); now.id != l.id || now.Term() != term {
-			t.Errorf("%s leads in term %d, want %s in term %d", now.id, now.Term(), l.id, term)
+			t.Errorf("%s is the leader in term %d, want %s in term %d", now.id, now.Term(), l.id, term)
 		}
 	})
 }
 
-func TestLoneServerNeedsNoPatience(t *testing.T) {
+func TestSingleServerElectsQuickly(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		cl := bootstrapped(t, 1, nil)
 		s := cl.leader()
@@ -144,7 +143,7 @@ func TestLoneServerNeedsNoPatience(t *testing.T) {
 		start := time.Now()
 		cl.leader()
 		if took := time.Since(start); took > time.Second {
-			t.Errorf("it leads after %s", took)
+			t.Errorf("became the leader after %s", took)
 		}
 	})
 }
