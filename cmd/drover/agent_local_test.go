@@ -9,14 +9,16 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
 // runAlone types a command in an environment without addresses.
 func (h *storyCluster) runAlone(args ...string) typed {
 	var out, errOut lockedBuffer
 	a := h.app(strings.NewReader(""), &out, &errOut)
-	a.getenv = func(string) string { return "" }
-	return typed{a.run(h.t.Context(), args), out.String(), errOut.String()}
+	a.Getenv = func(string) string { return "" }
+	return typed{execute(h.t.Context(), a, args), out.String(), errOut.String()}
 }
 
 // TestWhomCommandsAsk goes from the strongest word to the weakest.
@@ -25,43 +27,44 @@ func TestWhomCommandsAsk(t *testing.T) {
 	h := &storyCluster{t: t}
 	a := h.app(nil, nil, nil)
 	vars := map[string]string{"NOMAD_NAMESPACE": "old", "NOMAD_ADDR": "http://nomad", "DROVER_ADDR": "http://drover"}
-	a.getenv = func(name string) string { return vars[name] }
-	a.saved = savedContext{Name: "prod", Address: "http://saved"}
-	a.address = "http://flag"
+	a.Getenv = func(name string) string { return vars[name] }
+	a.Context = cli.SavedContext{Name: "prod", Address: "http://saved"}
+	a.Address = "http://flag"
 	asks := func(url, from string) {
 		t.Helper()
-		if got, err := a.target(); err != nil || got.url != url || got.from != from {
+		if got, err := a.ResolveTarget(); err != nil || got.URL != url || got.Source != from {
 			t.Errorf("%+v, %v; want %s of %s", got, err, url, from)
 		}
 	}
 	asks("http://flag", "--address")
-	a.address = ""
+	a.Address = ""
 	asks("http://drover", "DROVER_ADDR")
 	delete(vars, "DROVER_ADDR")
 	asks("http://nomad", "NOMAD_ADDR")
 	delete(vars, "NOMAD_ADDR")
 	asks("http://saved", `context "prod"`)
-	a.saved = savedContext{Name: "prod", Namespace: "shop"}
+	a.Context = cli.SavedContext{Name: "prod", Namespace: "shop"}
 	asks(h.nobody(), "the default")
-	if a.inNamespace() != "old" {
-		t.Error(a.inNamespace())
+	if a.CurrentNamespace() != "old" {
+		t.Error(a.CurrentNamespace())
 	}
 
 	said := func(socket string) func() string { return func() string { return socket } }
-	first, err := a.announce("http://10.0.0.1:4646", said(""))
+	first, err := a.Announce("http://10.0.0.1:4646", said(""))
 	if err != nil {
 		t.Fatal(err)
 	}
 	asks("http://10.0.0.1:4646", "the agent of this machine")
-	second, err := a.announce("http://[fd06::1]:4646", said("/srv/api.sock"))
+	second, err := a.Announce("http://[fd06::1]:4646", said("/srv/api.sock"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.target(); err == nil || !strings.Contains(err.Error(), "2 agents run on this machine: name one "+
-		"with --address or DROVER_ADDR\n  http://10.0.0.1:4646\n  http://[fd06::1]:4646") {
+	if _, err := a.ResolveTarget(); err == nil ||
+		!strings.Contains(err.Error(), "2 agents run on this machine: name one "+
+			"with --address or DROVER_ADDR\n  http://10.0.0.1:4646\n  http://[fd06::1]:4646") {
 		t.Errorf("two agents: %v", err)
 	}
-	third, err := a.announce(h.nobody(), said(""))
+	third, err := a.Announce(h.nobody(), said(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,13 +132,13 @@ func TestUnreachableAgentIsNamed(t *testing.T) {
 	} {
 		var out lockedBuffer
 		a := h.app(strings.NewReader(""), &out, &out)
-		a.getenv = func(name string) string {
+		a.Getenv = func(name string) string {
 			if name == c.name {
 				return c.value
 			}
 			return ""
 		}
-		code := a.run(t.Context(), []string{"--address", c.flag, "job", "status"})
+		code := execute(t.Context(), a, []string{"--address", c.flag, "job", "status"})
 		if said := out.String(); code != 1 || !strings.Contains(said, c.want) || !strings.Contains(said, c.next) {
 			t.Errorf("%s=%s --address=%s: exit %d\n%s", c.name, c.value, c.flag, code, said)
 		}

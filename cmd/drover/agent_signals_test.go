@@ -44,18 +44,18 @@ func (h *storyCluster) agentProcess(args ...string) *agentProcess {
 		}
 	})
 	a := h.app(strings.NewReader(""), &p.out, &p.out)
-	getenv := a.getenv
-	a.getenv = func(name string) string {
+	getenv := a.Getenv
+	a.Getenv = func(name string) string {
 		if name == "NOTIFY_SOCKET" {
 			return socket
 		}
 		return getenv(name)
 	}
 	took := make(chan chan<- os.Signal, 1)
-	a.notify = func(c chan<- os.Signal, _ ...os.Signal) { took <- c }
+	a.Notify = func(c chan<- os.Signal, _ ...os.Signal) { took <- c }
 	ctx, cancel := context.WithCancel(h.t.Context())
 	p.cancel = cancel
-	p.wg.Go(func() { p.code = a.run(ctx, args) })
+	p.wg.Go(func() { p.code = execute(ctx, a, args) })
 	h.t.Cleanup(func() { p.end() })
 	select {
 	case p.signals = <-took:
@@ -229,8 +229,8 @@ func TestDrainAndLeave(t *testing.T) {
 		return err
 	})
 	h.must("node", "eligibility", "--disable", "n1")
-	h.must("job", "run", "--detach", h.file("web.hcl", job("web", "service", 3, `stdout = "x"`)))
-	h.must("job", "run", "--detach", h.file("stubborn.hcl", job("stubborn", "service", 1, `ignore_term = true`)))
+	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 3, `stdout = "x"`)))
+	h.must("job", "run", "--detach", h.file("stubborn.hcl", jobSpec("stubborn", "service", 1, `ignore_term = true`)))
 	h.waitCopies("web", 3, "running")
 	h.waitCopies("stubborn", 1, "running")
 	if y := h.run("agent", "leave", "--node", "n2"); y.code != 1 ||

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
 // agentArgs are the flags of an agent on ports that nobody uses.
@@ -94,7 +94,7 @@ func TestFailedStartLeavesNothing(t *testing.T) {
 func TestCompletion(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	h.must("job", "run", "--detach", h.file("web.hcl", job("web", "service", 1, `stdout = "x"`)))
+	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
 	h.waitCopies("web", 1, "running")
 	id := h.idOf("web.g[0]")
 	h.must("context", "set", "prod", "--address", "x:1")
@@ -138,7 +138,7 @@ func TestCompletion(t *testing.T) {
 }
 
 func TestSingleDashes(t *testing.T) {
-	root := newRoot(newApp(nil, nil, nil))
+	root := newRoot(cli.NewApp(nil, nil, nil))
 	for _, c := range []struct{ in, want string }{
 		{"job run -detach x", "job run --detach x"},
 		{"job run -var copies=3 x", "job run --var copies=3 x"},
@@ -159,26 +159,9 @@ func TestSingleDashes(t *testing.T) {
 		{"agent -dev -meta a=b", "agent --dev --meta a=b"},
 		{"__complete job run -det", "__complete job run -det"},
 	} {
-		if got := strings.Join(doubleDashes(root, strings.Fields(c.in)), " "); got != c.want {
+		if got := strings.Join(cli.NormalizeArgs(root, strings.Fields(c.in)), " "); got != c.want {
 			t.Errorf("%q: %q, want %q", c.in, got, c.want)
 		}
-	}
-}
-
-// TestEveryAgentFlagIsInTheTable guards the bridge between flags and configuration.
-func TestEveryAgentFlagIsInTheTable(t *testing.T) {
-	cmd := newAgentCommand(newApp(nil, nil, nil))
-	for _, k := range config.Keys() {
-		if k.Flag != "" && cmd.Flags().Lookup(k.Flag) == nil {
-			t.Errorf("--%s is no flag of the agent", k.Flag)
-		}
-	}
-	if err := cmd.ParseFlags([]string{"--retry-join", "a", "--retry-join", "b", "--server", "--node",
-		"n"}); err != nil {
-		t.Fatal(err)
-	}
-	if got := fmt.Sprint(givenKeys(cmd.Flags())); got != "[{node n} {server true} {retry-join a} {retry-join b}]" {
-		t.Error(got)
 	}
 }
 
@@ -189,7 +172,7 @@ func TestInterruptedBeforeAnything(t *testing.T) {
 	h := newStoryCluster(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if x := h.runIn(ctx, "", "job", "status"); x.code != exitInterrupted || x.err != "Interrupted.\n" {
+	if x := h.runIn(ctx, "", "job", "status"); x.code != cli.ExitInterrupted || x.err != "Interrupted.\n" {
 		t.Errorf("exit %d: %s", x.code, x.all())
 	}
 }

@@ -7,13 +7,16 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/host"
 )
 
 // aloneApp is an app in an environment without addresses.
-func aloneApp(t *testing.T) (*app, *lockedBuffer) {
+func aloneApp(t *testing.T) (*cli.App, *lockedBuffer) {
 	var out lockedBuffer
 	a := (&storyCluster{t: t, tmp: t.TempDir()}).app(strings.NewReader(""), &out, &out)
-	a.getenv = func(string) string { return "" }
+	a.Getenv = func(string) string { return "" }
 	return a, &out
 }
 
@@ -21,19 +24,20 @@ func aloneApp(t *testing.T) (*app, *lockedBuffer) {
 func TestBusyAgentIsAwaited(t *testing.T) {
 	t.Parallel()
 	a, out := aloneApp(t)
-	l, err := net.Listen("unix", "@"+a.announced+a.fallback) // accepts nothing yet, like a stopped process
+	l, err := net.Listen("unix", "@"+a.AnnouncePrefix+a.FallbackURL) // accepts nothing yet, like a stopped process
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	a.patience = 300 * time.Millisecond
-	if _, err := a.target(); !errors.Is(err, errAgentSlow) || !strings.Contains(err.Error(), "slow to respond") {
+	a.AgentTimeout = 300 * time.Millisecond
+	if _, err := a.ResolveTarget(); !errors.Is(err, cli.ErrAgentSlow) ||
+		!strings.Contains(err.Error(), "slow to respond") {
 		t.Errorf("an agent that never responds: %v", err)
 	}
 
-	a.patience = agentPatience
-	found := make(chan target)
-	go func() { found <- a.localAgent() }()
+	a.AgentTimeout = cli.DefaultAgentTimeout
+	found := make(chan cli.Target)
+	go func() { found <- a.LocalTarget() }()
 	(&storyCluster{t: t}).waitFor(out, "is running but slow to respond; waiting for up to 2m0s")
 	go func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
@@ -41,7 +45,7 @@ func TestBusyAgentIsAwaited(t *testing.T) {
 			_ = conn.Close()
 		}
 	}()
-	if got := <-found; got.err != nil || got.url != "unix:///srv/api.sock" {
+	if got := <-found; got.Err != nil || got.URL != "unix:///srv/api.sock" {
 		t.Errorf("an agent that responds late: %+v", got)
 	}
 }
@@ -49,18 +53,18 @@ func TestBusyAgentIsAwaited(t *testing.T) {
 func TestStartingAgentIsAwaited(t *testing.T) {
 	t.Parallel()
 	a, out := aloneApp(t)
-	started := a.announceStart()
+	started := a.AnnounceStart()
 	defer started()
-	found := make(chan target)
-	go func() { found <- a.localAgent() }()
+	found := make(chan cli.Target)
+	go func() { found <- a.LocalTarget() }()
 	(&storyCluster{t: t}).waitFor(out, "is still starting; waiting")
-	stop, err := a.announce(a.fallback, func() string { return "/srv/api.sock" })
+	stop, err := a.Announce(a.FallbackURL, func() string { return "/srv/api.sock" })
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = stop() }()
 	started()
-	if got := <-found; got.err != nil || got.url != "unix:///srv/api.sock" {
+	if got := <-found; got.Err != nil || got.URL != "unix:///srv/api.sock" {
 		t.Errorf("%+v", got)
 	}
 }
@@ -68,14 +72,15 @@ func TestStartingAgentIsAwaited(t *testing.T) {
 func TestStoppedAgentIsNamed(t *testing.T) {
 	t.Parallel()
 	for file, want := range map[string]string{
-		usualDataDir + "/trust.json": "is not running: start it with `drover up`",
-		enabledUnit:                  "is not running: start it with `systemctl start drover`",
+		host.DefaultDataDir + "/trust.json": "is not running: start it with `drover up`",
+		host.EnabledUnit:                    "is not running: start it with `systemctl start drover`",
 	} {
 		a, out := aloneApp(t)
-		if err := a.machine.write(file, strings.NewReader("{}"), 0o600); err != nil {
+		if err := a.Machine.WriteFile(file, strings.NewReader("{}"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if code := a.run(t.Context(), []string{"job", "status"}); code != 1 || !strings.Contains(out.String(), want) {
+		if code := execute(t.Context(), a, []string{"job", "status"}); code != 1 ||
+			!strings.Contains(out.String(), want) {
 			t.Errorf("with %s: exit %d\n%s", file, code, out)
 		}
 	}

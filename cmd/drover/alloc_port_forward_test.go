@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
 const portedJob = `job "ported" {
@@ -58,7 +59,7 @@ func TestPortForward(t *testing.T) {
 		var out, errOut lockedBuffer
 		code := make(chan int, 1)
 		wg.Go(func() {
-			code <- h.app(strings.NewReader(""), &out, &errOut).run(ctx, append(name, "ported", "0:http"))
+			code <- execute(ctx, h.app(strings.NewReader(""), &out, &errOut), append(name, "ported", "0:http"))
 		})
 		h.waitFor(&out, "Forwarding ")
 		at := regexp.MustCompile(`Forwarding (\S+) to port "http"`).FindStringSubmatch(out.String())
@@ -77,7 +78,7 @@ func TestPortForward(t *testing.T) {
 		}
 		_ = conn.Close()
 		cancel()
-		if c := <-code; c != 0 && c != exitInterrupted {
+		if c := <-code; c != 0 && c != cli.ExitInterrupted {
 			t.Errorf("exit %d: %s", c, errOut.String())
 		}
 	}

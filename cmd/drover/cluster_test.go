@@ -18,6 +18,9 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/internal/testing/waitfor"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/runtime"
@@ -233,7 +236,7 @@ func (h *storyCluster) waitCopies(job string, n int, status string) {
 		}
 		got := 0
 		for _, x := range allocs {
-			if x.ClientStatus == status && x.DesiredStatus == "run" || status == "ended" && ended(x) {
+			if x.ClientStatus == status && x.DesiredStatus == "run" || status == "ended" && alloc.IsTerminal(x) {
 				got++
 			}
 		}
@@ -258,7 +261,7 @@ func (h *storyCluster) run(args ...string) typed { return h.runIn(h.t.Context(),
 
 func (h *storyCluster) runIn(ctx context.Context, in string, args ...string) typed {
 	var out, errOut lockedBuffer
-	code := h.app(strings.NewReader(in), &out, &errOut).run(ctx, args)
+	code := execute(ctx, h.app(strings.NewReader(in), &out, &errOut), args)
 	return typed{code, out.String(), errOut.String()}
 }
 
@@ -269,18 +272,18 @@ func (h *storyCluster) nobody() string {
 }
 
 // app asks the herd's agent, in an environment that has nothing else.
-func (h *storyCluster) app(in io.Reader, out, errOut io.Writer) *app {
-	a := newApp(in, out, errOut)
-	a.getenv = func(name string) string {
+func (h *storyCluster) app(in io.Reader, out, errOut io.Writer) *cli.App {
+	a := cli.NewApp(in, out, errOut)
+	a.Getenv = func(name string) string {
 		return map[string]string{
 			"DROVER_ADDR": "http://" + h.addr, "DROVER_TOKEN": h.token, "XDG_CONFIG_HOME": h.tmp,
 		}[name]
 	}
-	a.drivers = map[string]runtime.Driver{"fake": fake.New(fake.NewMachine())}
-	a.machine = machine{root: filepath.Join(h.tmp, "machine"), traces: noTraces}
-	a.gather = healthyMachine
-	a.link = filepath.Join(h.tmp, "drover.sock")
-	a.announced, a.fallback = fmt.Sprintf("drover/test/%d/%p/", os.Getpid(), h), h.nobody()
+	a.Drivers = map[string]runtime.Driver{"fake": fake.New(fake.NewMachine())}
+	a.Machine = host.Machine{Root: filepath.Join(h.tmp, "machine"), Traces: noTraces}
+	a.GatherFacts = healthyMachine
+	a.SocketLink = filepath.Join(h.tmp, "drover.sock")
+	a.AnnouncePrefix, a.FallbackURL = fmt.Sprintf("drover/test/%d/%p/", os.Getpid(), h), h.nobody()
 	return a
 }
 

@@ -5,69 +5,80 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/cmd/drover/internal/access"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/cluster"
+	"github.com/drover-io/drover/cmd/drover/internal/daemon"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/cmd/drover/internal/manifest"
+	"github.com/drover-io/drover/cmd/drover/internal/node"
+	"github.com/drover-io/drover/cmd/drover/internal/operator"
+	"github.com/drover-io/drover/cmd/drover/internal/resource"
 )
 
 // commands is the tree: nouns, shortcuts for frequent verbs, and the rest.
-func commands(a *app) []*cobra.Command {
+func commands(a *cli.App) []*cobra.Command {
 	nouns := []*cobra.Command{
-		newUp(a),
-		newJoin(a),
-		newInvite(a),
-		newLogin(a),
-		newAgentCommand(a),
-		newJob(a),
-		newStack(a),
-		newDeployment(a),
-		newAlloc(a),
-		newNode(a),
-		newServer(a),
-		newService(a),
-		newIngress(a),
-		newVolume(a), newVar(a),
-		newImage(a),
-		newNamespace(a),
-		newQuota(a),
-		newACL(a),
-		newOperator(a),
-		newSystem(a),
-		newEvents(a),
-		newAudit(a),
-		newContext(a),
-		noun("config", "Check the configuration of an agent", "  drover config validate /etc/drover.d",
-			newConfigValidate(a)),
+		daemon.NewUpCommand(a),
+		daemon.NewJoinCommand(a),
+		access.NewInviteCommand(a),
+		access.NewLoginCommand(a),
+		daemon.NewAgentCommand(a),
+		job.NewCommand(a),
+		manifest.NewStackCommand(a),
+		job.NewDeploymentCommand(a),
+		alloc.NewCommand(a),
+		node.NewCommand(a),
+		daemon.NewServerCommand(a),
+		resource.NewServiceCommand(a),
+		resource.NewIngressCommand(a),
+		resource.NewVolumeCommand(a), resource.NewVarCommand(a),
+		resource.NewImageCommand(a),
+		resource.NewNamespaceCommand(a),
+		resource.NewQuotaCommand(a),
+		access.NewACLCommand(a),
+		operator.NewOperatorCommand(a),
+		operator.NewSystemCommand(a),
+		cluster.NewEventsCommand(a),
+		access.NewAuditCommand(a),
+		access.NewContextCommand(a),
+		cli.NewGroupCommand("config", "Check the configuration of an agent", "  drover config validate /etc/drover.d",
+			daemon.NewConfigValidateCommand(a)),
 	}
 	short := []*cobra.Command{
-		shortForm("job", newJobInit(a)),
-		shortForm("job", newJobRun(a)),
-		shortForm("job", newJobPlan(a)),
-		shortForm("job", newJobStart(a)),
-		shortForm("job", newJobStop(a)),
-		shortForm("job", newJobScale(a)),
-		shortForm("job", newJobInspect(a)),
-		shortForm("job", newJobValidate(a)),
-		shortForm("alloc", newAllocLogs(a)),
-		shortForm("alloc", newAllocExec(a)),
-		shortForm("alloc", newAllocFS(a)),
-		shortForm("alloc", newAllocCp(a)),
-		shortForm("alloc", newAllocForward(a)),
-		newPs(a),
-		suggestFor(newStatus(a), "get"),
-		newApply(a),
+		shortForm("job", job.NewInitCommand(a)),
+		shortForm("job", job.NewRunCommand(a)),
+		shortForm("job", job.NewPlanCommand(a)),
+		shortForm("job", job.NewStartCommand(a)),
+		shortForm("job", job.NewStopCommand(a)),
+		shortForm("job", job.NewScaleCommand(a)),
+		shortForm("job", job.NewInspectCommand(a)),
+		shortForm("job", job.NewValidateCommand(a)),
+		shortForm("alloc", alloc.NewLogsCommand(a)),
+		shortForm("alloc", alloc.NewExecCommand(a)),
+		shortForm("alloc", alloc.NewFSCommand(a)),
+		shortForm("alloc", alloc.NewCpCommand(a)),
+		shortForm("alloc", alloc.NewPortForwardCommand(a)),
+		job.NewPsCommand(a),
+		cli.SuggestFor(cluster.NewStatusCommand(a), "get"),
+		manifest.NewApplyCommand(a),
 	}
 	other := []*cobra.Command{
-		newHealth(a),
-		newDoctor(a),
-		newTop(a),
-		newExplain(a),
-		newFmt(a),
-		newConvert(a),
-		newMonitor(a),
-		newAgentInfo(a),
+		cluster.NewHealthCommand(a),
+		daemon.NewDoctorCommand(a),
+		cluster.NewTopCommand(a),
+		manifest.NewExplainCommand(a),
+		manifest.NewFmtCommand(a),
+		manifest.NewConvertCommand(a),
+		daemon.NewMonitorCommand(a),
+		daemon.NewAgentInfoCommand(a),
 		newVersionCommand(a),
 		newCompletion(a),
-		newUninstall(a),
+		daemon.NewUninstallCommand(a),
 		newDocs(a),
-		newUI(a),
+		access.NewUICommand(a),
 	}
 	return slices.Concat(inGroup(groupNouns, nouns), inGroup(groupShort, short), inGroup(groupOther, other))
 }
@@ -78,117 +89,6 @@ func inGroup(id string, cmds []*cobra.Command) []*cobra.Command {
 		c.GroupID = id
 	}
 	return cmds
-}
-
-func newJob(a *app) *cobra.Command {
-	return suggestFor(noun("job", "Run and manage jobs", "  drover job run hello.nomad.hcl\n  drover job status hello",
-		newJobInit(a),
-		newJobRun(a),
-		newJobPlan(a),
-		newJobStatus(a),
-		newJobStart(a),
-		newJobStop(a),
-		newJobRestart(a),
-		newJobScale(a),
-		newJobDispatch(a),
-		newJobPeriodic(a),
-		newJobInspect(a),
-		newJobHistory(a),
-		newJobTag(a),
-		newJobPromote(a),
-		newJobRevert(a),
-		newJobAllocs(a),
-		newJobLogs(a),
-		newJobWait(a),
-		newJobValidate(a),
-		newJobWhy(a),
-	), "jobs")
-}
-
-func newAlloc(a *app) *cobra.Command {
-	return suggestFor(noun("alloc", "Inspect and manage allocations",
-		"  drover alloc status 8f3c\n  drover alloc logs -f 8f3c",
-		newAllocStatus(a),
-		newAllocLogs(a),
-		newAllocExec(a),
-		newAllocFS(a),
-		newAllocCp(a),
-		newAllocStats(a),
-		newAllocChecks(a),
-		newAllocSignal(a),
-		newAllocForward(a),
-		newAllocStop(a),
-		newAllocRestart(a),
-		newAllocWhy(a),
-	), "allocs", "allocation", "container", "pod")
-}
-
-func newNode(a *app) *cobra.Command {
-	return suggestFor(noun("node", "Inspect and manage nodes",
-		"  drover node status\n  drover node eligibility --disable 8f3c",
-		newNodeStatus(a),
-		newNodeEligibility(a),
-		newNodeDrain(a),
-		newNodeLost(a),
-		newNodeRemove(a),
-		newNodeWhy(a),
-		newNodeRoom(a),
-		newNodePool(a),
-	), "nodes", "machine")
-}
-
-func newServer(a *app) *cobra.Command {
-	return suggestFor(noun("server", "Manage servers", "  drover server members",
-		newServerMembers(a),
-		newServerJoin(a),
-		newServerForceLeave(a),
-		newServerLeave(a),
-		newServerWanted(a),
-	), "servers")
-}
-
-func newOperator(a *app) *cobra.Command {
-	return noun("operator", "Operate the servers of the cluster",
-		"  drover operator raft list-peers\n  drover operator snapshot save backup.snap",
-		noun("raft", "Manage the Raft configuration", "  drover operator raft list-peers",
-			newRaftPeers(a),
-			newRaftRemove(a),
-			newRaftTransfer(a),
-		),
-		noun("snapshot", "Save and restore the state of the cluster", "  drover operator snapshot save backup.snap",
-			newSnapshotSave(a),
-			newSnapshotRestore(a),
-			newSnapshotInspect(a),
-			newSnapshotList(a),
-		),
-		noun("evictions", "Manage the eviction guard", "  drover operator evictions status",
-			newEvictionsStatus(a),
-			newEvictionsAllow(a),
-		),
-		newSecure(a),
-		newCA(a),
-		newOperatorCertificate(a),
-		noun("keyring", "Manage the keys that seal variables", "  drover operator keyring rotate", newKeyringRotate(a)),
-		newScheduler(a),
-		newOperatorNetwork(a),
-		newOperatorAPI(a),
-		newOperatorMetrics(a),
-		newOperatorDebug(a),
-		newRecover(a),
-		newRecoveryCode(a),
-	)
-}
-
-func newSystem(a *app) *cobra.Command {
-	return noun("system", "Maintain the cluster", "  drover system gc",
-		newSystemGC(a),
-	)
-}
-
-// suggestFor adds words by which users of other tools look for a command.
-func suggestFor(cmd *cobra.Command, words ...string) *cobra.Command {
-	cmd.SuggestFor = append(cmd.SuggestFor, words...)
-	return cmd
 }
 
 // shortForm makes a verb a shortcut at the top level.

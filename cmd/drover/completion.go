@@ -2,18 +2,16 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-func shells() []string { return []string{"bash", "zsh", "fish"} }
-
-func newCompletion(a *app) *cobra.Command {
+func newCompletion(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "completion bash|zsh|fish",
 		Short: "Print a shell completion script",
@@ -23,15 +21,15 @@ and nodes. "drover completion install" puts it in the right place for you.`,
   source <(drover completion bash)    # in ~/.bashrc, with bash-completion installed
   source <(drover completion zsh)     # in ~/.zshrc, after compinit
   drover completion fish > ~/.config/fish/completions/drover.fish`,
-		Annotations: map[string]string{offline: "true"},
-		ValidArgs:   shells(),
-		Args:        arguments(1, 1),
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		ValidArgs:   cli.Shells(),
+		Args:        cli.RangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			script, err := completionScript(cmd.Root(), args[0])
 			if err != nil {
 				return err
 			}
-			_, err = a.out.Write(script)
+			_, err = a.Out.Write(script)
 			return err
 		},
 	}
@@ -51,12 +49,12 @@ func completionScript(root *cobra.Command, shell string) ([]byte, error) {
 	case "fish":
 		err = root.GenFishCompletion(&b, true)
 	default:
-		err = fmt.Errorf("no completion for shell %q, only for %s", shell, joinWords(shells()))
+		err = fmt.Errorf("no completion for shell %q, only for %s", shell, humanize.Join(cli.Shells()))
 	}
 	return b.Bytes(), err
 }
 
-func newCompletionInstall(a *app) *cobra.Command {
+func newCompletionInstall(a *cli.App) *cobra.Command {
 	var remove bool
 	cmd := &cobra.Command{
 		Use:   "install [bash|zsh|fish]",
@@ -67,11 +65,11 @@ adds a line to ~/.zshrc. Run it again to update.`,
 		Example: `  drover completion install
   drover completion install zsh
   drover completion install --remove`,
-		Annotations: map[string]string{offline: "true"},
-		ValidArgs:   shells(),
-		Args:        arguments(0, 1),
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		ValidArgs:   cli.Shells(),
+		Args:        cli.RangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			shell := filepath.Base(a.getenv("SHELL"))
+			shell := filepath.Base(a.Getenv("SHELL"))
 			if len(args) == 1 {
 				shell = args[0]
 			}
@@ -79,48 +77,28 @@ adds a line to ~/.zshrc. Run it again to update.`,
 			if err != nil {
 				return err
 			}
-			path, err := a.completionPath(shell)
+			path, err := a.CompletionPath(shell)
 			if err != nil {
 				return err
 			}
 			if remove {
-				return a.removeCompletion(shell, path)
+				return a.RemoveCompletion(shell, path)
 			}
-			return a.installCompletion(shell, path, script)
+			return installCompletion(a, shell, path, script)
 		},
 	}
 	cmd.Flags().BoolVar(&remove, "remove", false, "uninstall it")
 	return cmd
 }
 
-// completionPath is where the script of a shell belongs.
-func (a *app) completionPath(shell string) (string, error) {
-	home := a.getenv("HOME")
-	if home == "" {
-		return "", errors.New("HOME is not set; print the script with `drover completion " + shell + "` instead")
-	}
-	dir := func(variable, fallback string) string {
-		if d := a.getenv(variable); filepath.IsAbs(d) {
-			return d
-		}
-		return filepath.Join(home, fallback)
-	}
-	switch shell {
-	case "bash":
-		return filepath.Join(dir("XDG_DATA_HOME", ".local/share"), "bash-completion/completions/drover"), nil
-	case "fish":
-		return filepath.Join(dir("XDG_CONFIG_HOME", ".config"), "fish/completions/drover.fish"), nil
-	}
-	return filepath.Join(a.configDir(), "completion.zsh"), nil
-}
-
 // zshLine loads the script in ~/.zshrc.
 func zshLine(path string) string {
-	return fmt.Sprintf("[ -f %s ] && source %s # drover completion", quote(path), quote(path))
+	return fmt.Sprintf("[ -f %s ] && source %s # drover completion", humanize.ShellQuote(path),
+		humanize.ShellQuote(path))
 }
 
-func (a *app) installCompletion(shell, path string, script []byte) error {
-	if err := replaceFile(path, script); err != nil {
+func installCompletion(a *cli.App, shell, path string, script []byte) error {
+	if err := cli.WritePrivateFile(path, script); err != nil {
 		return err
 	}
 	next := "Open a new shell to use it."
@@ -128,62 +106,14 @@ func (a *app) installCompletion(shell, path string, script []byte) error {
 	case "bash":
 		next = "Open a new shell to use it; this needs the package bash-completion."
 	case "zsh":
-		rc := filepath.Join(a.getenv("HOME"), ".zshrc")
-		if err := editLines(rc, func(lines []string) []string {
-			return append(withoutCompletion(lines), zshLine(path))
+		rc := filepath.Join(a.Getenv("HOME"), ".zshrc")
+		if err := cli.EditLines(rc, func(lines []string) []string {
+			return append(cli.StripCompletionLines(lines), zshLine(path))
 		}); err != nil {
 			return err
 		}
 		next = "A new line in ~/.zshrc loads it; keep that line after compinit."
 	}
-	_, err := fmt.Fprintf(a.out, "Wrote %s. %s\n", path, next)
+	_, err := fmt.Fprintf(a.Out, "Wrote %s. %s\n", path, next)
 	return err
-}
-
-func (a *app) removeCompletion(shell, path string) error {
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	if shell == "zsh" {
-		if err := editLines(filepath.Join(a.getenv("HOME"), ".zshrc"), withoutCompletion); err != nil {
-			return err
-		}
-	}
-	_, err := fmt.Fprintf(a.out, "Removed %s.\n", path)
-	return err
-}
-
-func withoutCompletion(lines []string) []string {
-	var out []string
-	for _, l := range lines {
-		if !strings.HasSuffix(l, "# drover completion") {
-			out = append(out, l)
-		}
-	}
-	return out
-}
-
-// editLines edits a file in the user's home directory, and keeps its mode. A missing file has no lines.
-func editLines(path string, edit func([]string) []string) error {
-	data, err := os.ReadFile(path)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	var lines []string
-	if text := strings.TrimSuffix(string(data), "\n"); text != "" {
-		lines = strings.Split(text, "\n")
-	}
-	out := strings.Join(edit(lines), "\n")
-	if out != "" {
-		out += "\n"
-	}
-	if out == string(data) {
-		return nil
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(out)
-	return errors.Join(err, f.Close())
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/drover-io/drover/agent/agenttest"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/clienttls"
 	"github.com/drover-io/drover/state"
 	"github.com/drover-io/drover/trust"
@@ -104,8 +105,9 @@ func TestLongCommandsFailOver(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withRemote(t, func(t *testing.T, r *remote) {
 				l := r.login("10.0.0.1", "")
-				file := l.file("sum.hcl", strings.Replace(job("sum", "batch", 1, "run_for = \"90s\"\nstdout = \"one\""),
-					"  group ", "constraint {\nattribute = \"${node.unique.name}\"\nvalue = \"n4\"\n}\ngroup ", 1))
+				file := l.file("sum.hcl",
+					strings.Replace(jobSpec("sum", "batch", 1, "run_for = \"90s\"\nstdout = \"one\""),
+						"  group ", "constraint {\nattribute = \"${node.unique.name}\"\nvalue = \"n4\"\n}\ngroup ", 1))
 				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 				defer cancel()
 				l.must("job run --detach " + file)
@@ -151,20 +153,6 @@ func appendToLog(t *testing.T, n *agenttest.Node, text string) {
 	}
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func TestLogFollowerSkipsWhatItPrinted(t *testing.T) {
-	var out strings.Builder
-	f := &logFollower{to: &out, printed: 3, req: api.LogsRequest{Origin: api.LogFromEnd}}
-	for _, frame := range []api.StreamFrame{{}, {Offset: 2, Data: []byte("ab")}, {Offset: 5, Data: []byte("cde")}} {
-		if err := f.write(frame); err != nil {
-			t.Fatal(err)
-		}
-	}
-	err := f.write(api.StreamFrame{Offset: 9, Data: []byte("i")})
-	if !errors.Is(err, errLogGap) || out.String() != "de" {
-		t.Errorf("printed %q, then %v", out.String(), err)
 	}
 }
 
@@ -262,38 +250,21 @@ func TestLoginTokensExpire(t *testing.T) {
 	})
 }
 
-func TestPickToken(t *testing.T) {
-	all := []api.ACLTokenView{
-		{AccessorID: "db000000-1", Name: "ci"}, {AccessorID: "11111111-2", Name: "db"},
-		{AccessorID: "22222222-3", Name: "alice"}, {AccessorID: "cd333333-4", Name: "alice"},
-		{AccessorID: "44444444-5", Name: "11111111"},
-	}
-	for word, want := range map[string]string{
-		"ci": "db000000-1", "db": "11111111-2", "db00": "db000000-1", "22222222-3": "22222222-3",
-		"alice": "ambiguous", "11111111": "ambiguous", "cd": "at least 4 characters", "alic": "did you mean alice?",
-	} {
-		if got, err := pickToken(all, word, minTokenPrefix); got.AccessorID != want &&
-			!strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%s: %q, %v; want %s", word, got.AccessorID, err, want)
-		}
-	}
-}
-
 // TestConcurrentContextUpdates: what commands learn never undoes a change by the user, or brings a context back.
 func TestConcurrentContextUpdates(t *testing.T) {
 	dir := t.TempDir()
-	command := func() *app {
-		a := newApp(nil, &lockedBuffer{}, &lockedBuffer{})
-		a.getenv = func(name string) string { return map[string]string{"XDG_CONFIG_HOME": dir}[name] }
+	command := func() *cli.App {
+		a := cli.NewApp(nil, &lockedBuffer{}, &lockedBuffer{})
+		a.Getenv = func(name string) string { return map[string]string{"XDG_CONFIG_HOME": dir}[name] }
 		return a
 	}
 	run := func(line string) {
-		if code := command().run(t.Context(), strings.Fields(line)); code != 0 {
+		if code := execute(t.Context(), command(), strings.Fields(line)); code != 0 {
 			t.Errorf("%s: exit %d", line, code)
 		}
 	}
 	learn := func(addr string) error {
-		return command().updateContext("prod", func(c *savedContext) {
+		return command().UpdateContext("prod", func(c *cli.SavedContext) {
 			c.Servers = append(slices.Clone(c.Servers), addr)
 		})
 	}
@@ -305,12 +276,12 @@ func TestConcurrentContextUpdates(t *testing.T) {
 	}
 	run("context set prod --token new")
 	wg.Wait()
-	if c, err := command().readContext("prod"); errors.Join(append(errs, err)...) != nil || c.Token != "new" ||
+	if c, err := command().ReadContext("prod"); errors.Join(append(errs, err)...) != nil || c.Token != "new" ||
 		len(c.Servers) != len(errs) {
 		t.Errorf("%+v, %v, %v", c, err, errs)
 	}
 	run("context delete prod")
-	if names, _ := command().contextNames(); learn("x") == nil || len(names) > 0 {
+	if names, _ := command().ContextNames(); learn("x") == nil || len(names) > 0 {
 		t.Errorf("a deleted context is back: %q", names)
 	}
 }

@@ -1,21 +1,28 @@
-// Command drover is the whole of Drover in one binary: the agent, the command line that talks to it and, started again
-// by the agent under other names, the embedded containerd, its shim and the first process of exec tasks.
+// Command drover is the single Drover binary. It contains the agent and the command line. The agent also re-executes it
+// as the embedded containerd, as containerd's shim, and as helper processes such as the init process of exec tasks.
 //
-// To add a command, write its constructor in a file that is named after it (job_scale.go) and add a line to the tree in
-// commands.go; a noun whose verbs fit in one file lists them there (node_pool.go). Completion, manual pages and the
-// test that every command has stories follow from the tree.
+// This package assembles the command tree and turns errors into exit codes. The commands live in packages below
+// internal. Each package imports only packages that are listed before it:
 //
-// A command prints to app.out and app.err and returns errors; main turns them into exit codes. Both streams escape
-// control characters (terminal.go). A command is made of:
+//   - humanize: formatting of IDs, times, sizes and lists
+//   - host: installation of the service on a machine
+//   - cli: global flags, the API client, contexts, output formats and queries
+//   - access: acl, audit, context, invite, login, ui
+//   - alloc: alloc
+//   - job: job, deployment, ps
+//   - node: node
+//   - resource: image, ingress, namespace, quota, service, var, volume
+//   - daemon: agent, agent-info, config, doctor, join, monitor, server, uninstall, up
+//   - operator: operator, system
+//   - cluster: events, health, status, top
+//   - manifest: apply, convert, explain, fmt, stack
 //
-//   - app.ask: a RunE with a client. Commands that ask no agent have the annotation offline. target says whom it asks.
-//   - output: -o, --json and -t. printList prints lists by their columns, printNamed one thing.
-//   - query: --stale and --watch. fetch, fetchAll and find read through it.
-//   - monitoring: --detach and --timeout of commands that change a job.
-//   - table, facts and humanize.go: rows, values, times and sizes as people read them.
-//   - app.byteStream: logs and files, which a pipe must get unchanged.
-//   - app.readInput, app.confirm, app.transfer, completeFlag.
+// To add a command, write its constructor in a file named after it, such as internal/job/scale.go, and add it to its
+// parent, such as job.NewCommand. Top-level commands are listed in commands.go. Shell completion, the manual pages and
+// the test that requires stories for every command are all derived from the tree. Package cli describes the parts that
+// a command is built from.
 //
-// Stories are in testdata, told to an agent with a fake driver, and in e2e/cli/testdata, told to a cluster by
-// `make test-cli`.
+// Stories are scripted command line sessions. Those in testdata run against one agent with a fake driver. Those in
+// e2e/cli/testdata run against a real cluster with `make test-cli`. Tests that need an agent or the whole command tree
+// live in this package; unit tests live with their code.
 package main

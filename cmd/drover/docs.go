@@ -9,32 +9,35 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
 // newDocs are commands for packagers and tests.
-func newDocs(a *app) *cobra.Command {
-	cmd := noun("docs", "Generate documentation of the command line", "  drover docs man dist/man",
+func newDocs(a *cli.App) *cobra.Command {
+	cmd := cli.NewGroupCommand("docs", "Generate documentation of the command line", "  drover docs man dist/man",
 		newDocsMan(a), newDocsTree(a))
 	cmd.Hidden = true
 	return cmd
 }
 
-func newDocsMan(a *app) *cobra.Command {
+func newDocsMan(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "man <path>",
 		Short:       "Write a manual page for every command",
 		Example:     "  drover docs man dist/man && man -l dist/man/drover-job-run.1",
-		Annotations: map[string]string{offline: "true"},
-		Args:        arguments(1, 1),
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		Args:        cli.RangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return err
 			}
 			root := cmd.Root()
-			walk(root, asMarkdown)
+			cli.Walk(root, asMarkdown)
 			root.DisableAutoGenTag = true // pages of one version are always the same
 			epoch := time.Unix(0, 0).UTC()
-			header := &doc.GenManHeader{Section: "1", Source: versionLine(), Manual: "Drover", Date: &epoch}
+			header := &doc.GenManHeader{Section: "1", Source: cli.VersionLine(), Manual: "Drover", Date: &epoch}
 			if err := doc.GenManTree(root, header, args[0]); err != nil {
 				return fmt.Errorf("write manual pages: %w", err)
 			}
@@ -42,20 +45,9 @@ func newDocsMan(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(a.out, "Wrote %s to %s.\n", plural(len(pages), "page"), args[0])
+			_, err = fmt.Fprintf(a.Out, "Wrote %s to %s.\n", humanize.Plural(len(pages), "page"), args[0])
 			return err
 		},
-	}
-}
-
-// walk visits a command and all visible ones below it.
-func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
-	if cmd.Hidden {
-		return
-	}
-	visit(cmd)
-	for _, sub := range cmd.Commands() {
-		walk(sub, visit)
 	}
 }
 
@@ -89,34 +81,35 @@ type commandView struct {
 	Holder bool // it only holds other commands
 }
 
-func newDocsTree(a *app) *cobra.Command {
-	s := output{example: "Path"}
+func newDocsTree(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Path"}
 	cmd := &cobra.Command{
 		Use:         "tree",
 		Short:       "List all commands",
 		Example:     "  drover docs tree -o name",
-		Annotations: map[string]string{offline: "true"},
-		Args:        arguments(0, 0),
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		Args:        cli.RangeArgs(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return printList(a.out, s, list[commandView]{
-				items: commandTree(cmd.Root()), name: func(c commandView) string { return c.Path },
-				columns: []column[commandView]{
-					{head: "Command", cell: func(c commandView) string { return c.Path }},
-					{head: "JSON", cell: func(c commandView) string { return yesNo(c.JSON) }},
+			return cli.PrintList(a.Out, s, cli.List[commandView]{
+				Items: commandTree(cmd.Root()), Name: func(c commandView) string { return c.Path },
+				Columns: []cli.Column[commandView]{
+					{Header: "Command", Cell: func(c commandView) string { return c.Path }},
+					{Header: "JSON", Cell: func(c commandView) string { return humanize.YesNo(c.JSON) }},
 				},
 			})
 		},
 	}
-	s.addFlags(cmd)
+	s.AddFlags(cmd)
 	return cmd
 }
 
 // commandTree lists a command and those below it that users are shown.
 func commandTree(cmd *cobra.Command) []commandView {
 	var out []commandView
-	walk(cmd, func(c *cobra.Command) {
+	cli.Walk(cmd, func(c *cobra.Command) {
 		out = append(out, commandView{
-			Path: c.CommandPath(), JSON: c.Flags().Lookup("json") != nil, Holder: c.Annotations[holder] != "",
+			Path: c.CommandPath(), JSON: c.Flags().Lookup("json") != nil,
+			Holder: c.Annotations[cli.AnnotationGroup] != "",
 		})
 	})
 	return out

@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/resource"
 	"github.com/drover-io/drover/internal/testing/story"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
@@ -97,14 +99,14 @@ func TestDocsCommandLines(t *testing.T) {
 // knownCommand reads a command line as the shell and drover would, without running it.
 func knownCommand(line string) error {
 	words := strings.Fields(line)[1:]
-	root := newRoot(newApp(nil, nil, nil))
-	words = doubleDashes(root, words)
+	root := newRoot(cli.NewApp(nil, nil, nil))
+	words = cli.NormalizeArgs(root, words)
 	cmd, args, err := root.Find(words)
 	if err != nil {
 		return err
 	}
 	if cmd.HasSubCommands() && cmd.Runnable() && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		return unknownVerb(cmd, args[0])
+		return cli.UnknownCommandError(cmd, args[0])
 	}
 	cmd.InitDefaultHelpFlag()
 	return cmd.ParseFlags(args)
@@ -155,11 +157,11 @@ func checkNamespaceOrQuota(block string) error {
 	var got, want any
 	var err error
 	if strings.Contains(block, "region_limit") {
-		want = restrictedQuota("shop")
-		got, err = parseQuota("quota", []byte(block))
+		want = resource.RestrictedQuota("shop")
+		got, err = resource.ParseQuota("quota", []byte(block))
 	} else {
 		want = &state.Namespace{Name: "shop", Quota: "shop", Capabilities: state.RestrictedCapabilities()}
-		got, _, err = parseNamespace("namespace", []byte(block))
+		got, _, err = resource.ParseNamespace("namespace", []byte(block))
 	}
 	if diff := cmp.Diff(want, got); err == nil && diff != "" {
 		err = fmt.Errorf("(-want +got):\n%s", diff)

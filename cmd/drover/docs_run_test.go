@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs"
 )
 
@@ -117,14 +118,14 @@ func (h *storyCluster) typeDocs(page, line string) {
 	var out lockedBuffer
 	follows := regexp.MustCompile(`^drover (alloc|job) .* -[fw] `).MatchString(line + " ")
 	done := make(chan int, 1)
-	go func() { done <- h.app(strings.NewReader(""), &out, &out).run(ctx, args) }()
+	go func() { done <- execute(ctx, h.app(strings.NewReader(""), &out, &out), args) }()
 	if follows {
 		h.waitFor(&out, "hello") // all of them speak of the job
 		interrupt()
 	}
 	code := <-done
 	changes := strings.HasPrefix(line, "drover job plan") && code == 1 // something would change
-	if code != 0 && !changes && !(follows && code == exitInterrupted) {
+	if code != 0 && !changes && !(follows && code == cli.ExitInterrupted) {
 		h.t.Errorf("%s: %s: exit code %d\n%s", page, line, code, out.String())
 	}
 }

@@ -9,8 +9,8 @@ func TestFollowingEvents(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	x := h.begin("events", "-f", "--index", "1", "--topic", "Job:late", "--topic", "Allocation:late")
-	h.must("job", "run", "--detach", h.file("early.hcl", job("early", "service", 1, "")))
-	h.must("job", "run", "--detach", h.file("late.hcl", job("late", "batch", 1, `run_for = "10ms"`)))
+	h.must("job", "run", "--detach", h.file("early.hcl", jobSpec("early", "service", 1, "")))
+	h.must("job", "run", "--detach", h.file("late.hcl", jobSpec("late", "batch", 1, `run_for = "10ms"`)))
 	for _, want := range []string{"JobRegistered", "AllocationCreated", "late.g[0] is pending on n1",
 		"late.g[0] is complete on n1"} {
 		x.shows(want)

@@ -4,11 +4,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
 // TestNomadFlags: the flags that users of Nomad type are taken, with a value or without.
 func TestNomadFlags(t *testing.T) {
-	root := newRoot(newApp(nil, nil, nil))
+	root := newRoot(cli.NewApp(nil, nil, nil))
 	for line, flags := range map[string]string{
 		"status": "address= region= namespace= token= no-color force-color ca-cert= ca-path= client-cert= " +
 			"client-key= tls-server-name= tls-skip-verify",
@@ -39,7 +41,7 @@ func TestNomadFlags(t *testing.T) {
 		"node status":   "self stats allocs short verbose quiet json t= filter=",
 	} {
 		cmd := named(root, strings.Fields(line))
-		all := allFlags(root, cmd)
+		all := cli.AllFlags(root, cmd)
 		for _, word := range strings.Fields(flags) {
 			name, value := strings.CutSuffix(word, "=") // -filter= has a value
 			f := cmd.Flags().Lookup(name)
@@ -58,7 +60,7 @@ func TestNomadFlags(t *testing.T) {
 
 // TestTwoMeaningsOfJSON: one dash is the format of a job file, as Nomad has it, two are that of the output.
 func TestTwoMeaningsOfJSON(t *testing.T) {
-	root := newRoot(newApp(nil, nil, nil))
+	root := newRoot(cli.NewApp(nil, nil, nil))
 	for line, want := range map[string]string{
 		"job run -json x.json":      "job run --json-input x.json",
 		"run -json=true x.json":     "run --json-input=true x.json",
@@ -69,7 +71,7 @@ func TestTwoMeaningsOfJSON(t *testing.T) {
 		"job status -json":          "job status --json",
 		"job run -var -json x.json": "job run --var -json x.json",
 	} {
-		if got := doubleDashes(root, strings.Fields(line)); !slices.Equal(got, strings.Fields(want)) {
+		if got := cli.NormalizeArgs(root, strings.Fields(line)); !slices.Equal(got, strings.Fields(want)) {
 			t.Errorf("%s: %s, want %s", line, strings.Join(got, " "), want)
 		}
 	}

@@ -4,13 +4,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
 // TestForeignWords: words of other tools are answered with commands that exist, and none of them is a command here.
 func TestForeignWords(t *testing.T) {
-	root := newRoot(newApp(nil, nil, nil))
-	for word, instead := range foreignWords() {
-		if subCommand(root, word) != nil {
+	root := newRoot(cli.NewApp(nil, nil, nil))
+	for word, instead := range cli.ForeignCommands() {
+		if cli.Subcommand(root, word) != nil {
 			t.Errorf("%s is a command: its line can go", word)
 		}
 		for _, m := range regexp.MustCompile("`(?:[^`|]* \\| )?(drover [^`]*)`").FindAllStringSubmatch(instead, -1) {
@@ -34,9 +36,9 @@ func TestForeignWords(t *testing.T) {
 		"nothing at all":                  "See `drover --help`",
 	} {
 		var out lockedBuffer
-		code := newApp(strings.NewReader(""), &out, &out).run(t.Context(), strings.Fields(line))
-		if code != exitUnknown || !strings.Contains(out.String(), want) {
-			t.Errorf("drover %s: exit %d, want %d and %q\n%s", line, code, exitUnknown, want, out.String())
+		code := execute(t.Context(), cli.NewApp(strings.NewReader(""), &out, &out), strings.Fields(line))
+		if code != cli.ExitUnknownCommand || !strings.Contains(out.String(), want) {
+			t.Errorf("drover %s: exit %d, want %d and %q\n%s", line, code, cli.ExitUnknownCommand, want, out.String())
 		}
 	}
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// job is a job file with one task that obeys a script.
-func job(id, kind string, count int, script string) string {
+// jobSpec is a job file with one task that obeys a script.
+func jobSpec(id, kind string, count int, script string) string {
 	update := ""
 	if kind == "service" { // what runs is healthy, and nothing may fail
 		update = "update {\n      min_healthy_time  = \"0s\"\n      progress_deadline = \"0s\"\n    }\n" +
@@ -60,7 +60,7 @@ func (h *storyCluster) begin(args ...string) *typing {
 	x := &typing{h: h}
 	ctx, cancel := context.WithCancel(h.t.Context())
 	x.cancel = cancel
-	x.wg.Go(func() { x.code = h.app(strings.NewReader(""), &x.out, &x.out).run(ctx, args) })
+	x.wg.Go(func() { x.code = execute(ctx, h.app(strings.NewReader(""), &x.out, &x.out), args) })
 	h.t.Cleanup(func() { x.end() })
 	return x
 }
@@ -84,7 +84,7 @@ func (x *typing) shows(text string) {
 func TestInterruptingDetaches(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	x := h.begin("job", "run", h.file("long.hcl", job("long", "batch", 1, `run_for = "1h"`)))
+	x := h.begin("job", "run", h.file("long.hcl", jobSpec("long", "batch", 1, `run_for = "1h"`)))
 	x.shows("running on n1")
 	if code := x.end(); code != 0 || !strings.Contains(x.out.String(),
 		"Detached. The job keeps running. See: drover job status long") {
@@ -98,7 +98,7 @@ func TestInterruptingDetaches(t *testing.T) {
 		t.Errorf("following logs, interrupted: exit %d:\n%s", code, x.out.String())
 	}
 
-	h.must("job", "run", "--detach", h.file("stubborn.hcl", job("stubborn", "service", 1, `ignore_term = true`)))
+	h.must("job", "run", "--detach", h.file("stubborn.hcl", jobSpec("stubborn", "service", 1, `ignore_term = true`)))
 	h.waitCopies("stubborn", 1, state.ClientRunning)
 	x = h.begin("job", "stop", "stubborn")
 	x.shows("Stopping job")
@@ -112,7 +112,7 @@ func TestFollowingLogsEndsWithTheTask(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	h.must("job", "run", "--detach",
-		h.file("short.hcl", job("short", "batch", 1, "run_for = \"700ms\"\nstdout = \"done soon\"")))
+		h.file("short.hcl", jobSpec("short", "batch", 1, "run_for = \"700ms\"\nstdout = \"done soon\"")))
 	h.waitCopies("short", 1, state.ClientRunning)
 	x := h.begin("alloc", "logs", "-f", "short")
 	if code := x.done(); code != 0 || !strings.Contains(x.out.String(), "done soon\n") {
@@ -124,7 +124,7 @@ func TestFollowingLogsEndsWithTheTask(t *testing.T) {
 func TestApplyWaits(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	out := h.must("apply", "--wait", h.file("a.hcl", job("web", "service", 2, `stdout = "one"`)))
+	out := h.must("apply", "--wait", h.file("a.hcl", jobSpec("web", "service", 2, `stdout = "one"`)))
 	if !strings.Contains(out, "All 2 allocations are running after") {
 		t.Errorf("got %s", out)
 	}
@@ -134,7 +134,7 @@ func TestTheTimeToWaitEnds(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	x := h.run("job", "run", "-timeout", "3s",
-		h.file("slow.hcl", job("slow", "service", 1, `start_block_for = "1h"`)))
+		h.file("slow.hcl", jobSpec("slow", "service", 1, `start_block_for = "1h"`)))
 	if x.code != 1 || !strings.Contains(x.out, "Timed out after 3.") ||
 		!strings.Contains(x.out, "0 of 1 running, 1 starting") {
 		t.Errorf("exit %d:\n%s", x.code, x.all())
@@ -144,9 +144,9 @@ func TestTheTimeToWaitEnds(t *testing.T) {
 func TestARollOutStopsAtWhatFails(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	h.must("job", "run", h.file("a.hcl", job("web", "service", 3, `stdout = "one"`)))
+	h.must("job", "run", h.file("a.hcl", jobSpec("web", "service", 3, `stdout = "one"`)))
 	x := h.run("job", "run", h.file("b.hcl",
-		job("web", "service", 3, "start_error = \"no such image\"\nnot_retryable = true")))
+		jobSpec("web", "service", 3, "start_error = \"no such image\"\nnot_retryable = true")))
 	for _, want := range []string{
 		`Updated job "web" to version 1`, "Version 1 failed after", "no such image",
 		"3 healthy allocations now: 3 of version 0",
@@ -163,7 +163,7 @@ func TestARollOutStopsAtWhatFails(t *testing.T) {
 func TestARestartIsTold(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	text := strings.Replace(job("flaky", "service", 1, "fail_runs = 1\nrun_for = \"1ms\""),
+	text := strings.Replace(jobSpec("flaky", "service", 1, "fail_runs = 1\nrun_for = \"1ms\""),
 		"attempts = 0\n      mode     = \"fail\"",
 		"attempts = 2\n      delay    = \"50ms\"\n      interval = \"10s\"\n      mode = \"fail\"", 1)
 	x := h.run("job", "run", h.file("flaky.hcl", text))
@@ -178,48 +178,12 @@ func TestARestartIsTold(t *testing.T) {
 	}
 }
 
-// TestEveryExitIsTold: a task that ends at once has ended before the word that it runs was written, and a copy that
-// failed may be replaced before anybody looks again.
-func TestEveryExitIsTold(t *testing.T) {
-	var out lockedBuffer
-	h := &storyCluster{t: t}
-	f := newFollower(h.app(strings.NewReader(""), &out, &out), nil, "default", "web")
-	started := state.TaskEvent{Type: "Started", Time: 2000, Message: "task started"}
-	ended := state.TaskEvent{Type: "Terminated", Time: 1000, Message: "exit code 3", ExitCode: 3}
-	look := func(desired, client string, events ...state.TaskEvent) string {
-		was := len(out.String())
-		f.printEvents(api.AllocListItem{ID: "a", Name: "web.g[0]", DesiredStatus: desired, ClientStatus: client,
-			TaskStates: map[string]state.TaskState{"t": {Events: events}}}, false)
-		return out.String()[was:]
-	}
-	if got := look(runs, state.ClientRunning, started); got != "" {
-		t.Errorf("a start is told: %q", got)
-	}
-	if got := look(runs, state.ClientRunning, started, ended); strings.Count(got, "Terminated: exit code 3") != 1 {
-		t.Errorf("an exit that is earlier than the start: %q", got)
-	}
-	if got := look(runs, state.ClientRunning, started, ended); got != "" {
-		t.Errorf("told twice: %q", got)
-	}
-	again := state.TaskEvent{Type: "Terminated", Time: 3000, Message: "exit code 3", ExitCode: 3}
-	if got := look(stops, state.ClientFailed, ended, started, again); strings.Count(got, "Terminated") != 1 {
-		t.Errorf("the next exit, of a copy that was replaced meanwhile: %q", got)
-	}
-	late := state.TaskEvent{Type: "Terminated", Time: 9000, Message: "exit code 4", ExitCode: 4}
-	if got := look(runs, state.ClientRunning, late); strings.Count(got, "exit code 4") != 1 {
-		t.Errorf("what was seen is not among them any more: %q", got)
-	}
-	if got := look(stops, state.ClientComplete, late, ended); got != "" {
-		t.Errorf("the exit of a copy that was to stop is told: %q", got)
-	}
-}
-
 // TestACopyThatItsNodeSuitsNoMore changes a job so that its copies could stay but for a constraint: only the scheduler
 // knows.
 func TestACopyThatItsNodeSuitsNoMore(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	text := job("web", "service", 1, `stdout = "x"`)
+	text := jobSpec("web", "service", 1, `stdout = "x"`)
 	h.must("job", "run", h.file("a.hcl", text))
 	text = strings.Replace(text, `group "g" {`,
 		"group \"g\" {\nconstraint {\nattribute = \"${attr.kernel.name}\"\nvalue = \"plan9\"\n}", 1)
@@ -234,13 +198,13 @@ func TestSomebodyElseComesInBetween(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
 	slow := `start_block_for = "1h"`
-	x := h.begin("job", "run", h.file("a.hcl", job("web", "service", 1, slow)))
+	x := h.begin("job", "run", h.file("a.hcl", jobSpec("web", "service", 1, slow)))
 	x.shows("placed on n1")
-	h.must("job", "run", "--detach", h.file("b.hcl", job("web", "service", 2, slow)))
+	h.must("job", "run", "--detach", h.file("b.hcl", jobSpec("web", "service", 2, slow)))
 	if code := x.done(); code != 1 || !strings.Contains(x.out.String(), "the job was replaced by version 1") {
 		t.Errorf("exit %d:\n%s", code, x.out.String())
 	}
-	x = h.begin("job", "run", h.file("b.hcl", job("web", "service", 2, slow)))
+	x = h.begin("job", "run", h.file("b.hcl", jobSpec("web", "service", 2, slow)))
 	x.shows("unchanged")
 	h.must("job", "stop", "--detach", "web")
 	if code := x.done(); code != 1 || !strings.Contains(x.out.String(), "the job was stopped") {
@@ -251,7 +215,7 @@ func TestSomebodyElseComesInBetween(t *testing.T) {
 func TestManyCopiesGetNoLineEach(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	text := strings.Replace(job("many", "service", 30, `stdout = "hi"`), "config {",
+	text := strings.Replace(jobSpec("many", "service", 30, `stdout = "hi"`), "config {",
 		"resources {\n cpu = 1\n memory = 10\n}\nconfig {", 1)
 	x := h.run("job", "run", h.file("many.hcl", text))
 	if x.code != 0 || !strings.Contains(x.out, "All 30 allocations are running after") ||
@@ -272,7 +236,7 @@ func TestWithoutALeader(t *testing.T) {
 		}
 	}
 	start := time.Now()
-	x := h.run("job", "run", h.file("a.hcl", job("web", "service", 1, `stdout = "x"`)))
+	x := h.run("job", "run", h.file("a.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
 	if x.code != 1 || !strings.HasPrefix(x.err, "Error: no leader: ") {
 		t.Errorf("a write: exit %d\n%s", x.code, x.all())
 	}
@@ -288,7 +252,7 @@ func TestOnATerminal(t *testing.T) {
 	h := newStoryCluster(t).ready()
 	tty, shown := openTerminal(t)
 	a := h.app(strings.NewReader(""), tty, tty)
-	code := a.run(t.Context(), []string{"job", "run", h.file("a.hcl", job("web", "service", 2, `stdout = "x"`))})
+	code := execute(t.Context(), a, []string{"job", "run", h.file("a.hcl", jobSpec("web", "service", 2, `stdout = "x"`))})
 	if err := tty.Close(); err != nil {
 		t.Error(err)
 	}
@@ -304,7 +268,7 @@ func TestOnATerminal(t *testing.T) {
 	}
 	tty, shown = openTerminal(t)
 	a = h.app(strings.NewReader(""), tty, tty)
-	if code := a.run(t.Context(), []string{"job", "validate", "testdata/broken.hcl"}); code != 1 {
+	if code := execute(t.Context(), a, []string{"job", "validate", "testdata/broken.hcl"}); code != 1 {
 		t.Errorf("exit %d", code)
 	}
 	if err := tty.Close(); err != nil {
@@ -423,7 +387,7 @@ func TestLeadershipMoves(t *testing.T) {
 	watcher := herds[number]
 	here := fmt.Sprintf("constraint {\n attribute = \"${node.unique.name}\"\n value = \"n%d\"\n}\ntask \"t\" {",
 		number+1)
-	text := strings.Replace(job("sum", "batch", 2, `run_for = "2s"`), `task "t" {`, here, 1)
+	text := strings.Replace(jobSpec("sum", "batch", 2, `run_for = "2s"`), `task "t" {`, here, 1)
 	x := watcher.begin("job", "run", h.file("sum.hcl", text))
 	x.shows("running on")
 	herds[(from+1)%3].stop()
@@ -432,26 +396,5 @@ func TestLeadershipMoves(t *testing.T) {
 	}
 	if out := watcher.must("operator", "raft", "remove-peer", to.NodeID); !strings.Contains(out, "Removed server") {
 		t.Errorf("%q", out)
-	}
-}
-
-// TestLongMessagesComeOnce: a driver says the same at each attempt, but for ports and durations.
-func TestLongMessagesComeOnce(t *testing.T) {
-	said := spoken{}
-	long := "pull image app:1: " + strings.Repeat("the registry does not answer; ", 8)
-	for _, c := range []struct{ message, want string }{
-		{long + "port 4711", long + "port 4711"},
-		{"exit code 1", "exit code 1"},
-		{long + "port 50123", "the same again"},
-		{"exit code 1", "exit code 1"},
-		{long + "another error", long + "another error"},
-	} {
-		if got := said.once(c.message); got != c.want {
-			t.Errorf("%s: %s", c.message, got)
-		}
-	}
-	if got := said.refer("task \"t\" failed: " + long + "port 4711; no restarts"); got !=
-		"task \"t\" failed: see above; no restarts" {
-		t.Error(got)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
 )
 
 // TestJobRestartWaitsForReady: an allocation whose check does not pass after its restart fails the command, and uses up
@@ -62,29 +62,17 @@ func TestJobRestartNeedsNoReplacement(t *testing.T) {
     task "t" { driver = "fake" }
   }
 }`))
-	r := &restart{c: h.api, job: api.JobListItem{ID: "web", Namespace: api.DefaultNamespace}}
+	r := &job.Restarter{Client: h.api, Job: api.JobListItem{ID: "web", Namespace: api.DefaultNamespace}}
 	stopped := api.AllocListItem{ID: "stopped", JobID: "web", TaskGroup: "g", CreateIndex: math.MaxUint64}
 	for index, what := range []string{"a rolled-back allocation", "a scaled-down allocation"} {
 		stopped.Name = fmt.Sprintf("web.g[%d]", index)
 		stopped.Index = index
-		if why, err := r.awaitsReplacement(t.Context(), stopped); why != "" || err != nil {
+		if why, err := r.PendingReplacement(t.Context(), stopped); why != "" || err != nil {
 			t.Errorf("%s: waits because %q, %v", what, why, err)
 		}
 	}
 	h.must("job", "stop", "web")
-	if _, err := r.awaitsReplacement(t.Context(), stopped); err == nil {
+	if _, err := r.PendingReplacement(t.Context(), stopped); err == nil {
 		t.Error("no error for a job that was stopped")
-	}
-}
-
-// TestVoluntaryRestartIsNoFailure: also after the event that requested it has been dropped.
-func TestVoluntaryRestartIsNoFailure(t *testing.T) {
-	for message, want := range map[string]bool{
-		state.RestartByUser: false, "secrets/env changed": false, "restarting in 15s (restart 1 of 2 within 30m)": true,
-	} {
-		events := []state.TaskEvent{{Type: "Terminated", ExitCode: 143}, {Type: "Restarting", Message: message}}
-		if _, got := failureEvent(state.TaskState{Events: events}); got != want {
-			t.Errorf("%q is a failure: %v, want %v", message, got, want)
-		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/jobspecs/apart"
 	"github.com/drover-io/drover/network/edge"
 	"github.com/drover-io/drover/runtime"
@@ -22,6 +23,8 @@ import (
 var version = "dev"
 
 func main() {
+	cli.Version = version
+
 	// The agent starts this binary again under other names; those must come first and start nothing else.
 	if handled, code := embedded.Main(os.Args); handled {
 		os.Exit(code)
@@ -48,50 +51,31 @@ func main() {
 	os.Exit(code)
 }
 
-// Exit codes that every command may have.
-const (
-	exitError       = 1
-	exitUnknown     = 127 // there is no such command
-	exitInterrupted = 130
-)
-
-// exitCode is an error that only sets the exit code; the message was printed.
-type exitCode int
-
-func (e exitCode) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
-
-// coded is an error with its own exit code.
-type coded struct {
-	error
-	code int
-}
-
-func (c coded) Unwrap() error { return c.error }
-
 // run executes one command line and returns the exit code.
 func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
-	return newApp(in, out, errOut).run(ctx, args)
+	return execute(ctx, cli.NewApp(in, out, errOut), args)
 }
 
-func (a *app) run(ctx context.Context, args []string) int {
-	defer a.escapeOutput()()
+// execute runs one command line with a and returns the exit code.
+func execute(ctx context.Context, a *cli.App, args []string) int {
+	defer a.EscapeOutput()()
 	root := newRoot(a)
-	root.SetArgs(doubleDashes(root, args))
+	root.SetArgs(cli.NormalizeArgs(root, args))
 	err := root.ExecuteContext(ctx)
-	var said exitCode
+	var said cli.ExitCode
 	switch {
 	case err == nil:
 		return 0
 	case errors.As(err, &said):
 		return int(said)
 	case ctx.Err() != nil && errors.Is(err, context.Canceled):
-		fmt.Fprintln(a.err, "Interrupted.")
-		return exitInterrupted
+		fmt.Fprintln(a.Err, "Interrupted.")
+		return cli.ExitInterrupted
 	}
-	fmt.Fprintln(a.err, "Error:", explain(a, err))
-	var c coded
+	fmt.Fprintln(a.Err, "Error:", cli.FormatError(a, err))
+	var c cli.ExitError
 	if errors.As(err, &c) {
-		return c.code
+		return c.Code
 	}
-	return exitError
+	return cli.ExitFailure
 }

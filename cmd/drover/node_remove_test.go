@@ -33,10 +33,10 @@ func TestRemoveOnItself(t *testing.T) {
 	})
 	h.must("health")
 	h.must("node", "eligibility", "--disable", "n1")
-	pinned := strings.Replace(job("pinned", "service", 1, `stdout = "x"`), "group ",
+	pinned := strings.Replace(jobSpec("pinned", "service", 1, `stdout = "x"`), "group ",
 		"constraint {\nattribute = \"${node.unique.name}\"\nvalue = \"n2\"\n}\ngroup ", 1)
 	h.must("job", "run", "--detach", h.file("pinned.hcl", pinned))
-	h.must("job", "run", "--detach", h.file("web.hcl", job("web", "service", 1, `stdout = "x"`)))
+	h.must("job", "run", "--detach", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
 	h.waitCopies("web", 1, "running")
 	h.waitCopies("pinned", 1, "running")
 	h.must("node", "eligibility", "--enable", "n1")

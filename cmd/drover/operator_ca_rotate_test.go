@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
 func TestRotationNamesSkippedNodes(t *testing.T) {
@@ -15,7 +17,8 @@ func TestRotationNamesSkippedNodes(t *testing.T) {
 		_, wait := operator.start(ctx, "operator ca rotate")
 		time.Sleep(20 * time.Second)
 		interrupt()
-		if x := wait(); x.code != exitInterrupted || !strings.Contains(x.out, "waiting for n4; a node is skipped") ||
+		if x := wait(); x.code != cli.ExitInterrupted ||
+			!strings.Contains(x.out, "waiting for n4; a node is skipped") ||
 			!strings.Contains(x.err, "The rotation continues") {
 			t.Errorf("an interrupted rotation: exit %d\n%s", x.code, x.all())
 		}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/cmd/drover/internal/daemon"
+	"github.com/drover-io/drover/cmd/drover/internal/host"
 	"github.com/drover-io/drover/internal/preflight"
 	"github.com/drover-io/drover/trust"
 )
@@ -50,7 +52,7 @@ func TestBusyPortStopsAFirstStart(t *testing.T) {
 	for _, command := range [][]string{{"up"}, {"join", "127.0.0.1:1", "--token", invitation.Token()}} {
 		a, out := aloneApp(t)
 		data := filepath.Join(t.TempDir(), "data")
-		code := a.run(t.Context(), append(append(command, flags...), "--data-dir", data))
+		code := execute(t.Context(), a, append(append(command, flags...), "--data-dir", data))
 		want := fmt.Sprintf("Error: port %d/udp (gossip) is already in use by drover.test (PID %d)\n  Stop that "+
 			"program, or choose another port with --serf-port.\n", port, os.Getpid())
 		if _, err := os.Stat(data); code != 1 || out.String() != want || err == nil {
@@ -64,20 +66,20 @@ func TestUpgradeIgnoresItsOwnPorts(t *testing.T) {
 	t.Parallel()
 	a, out := aloneApp(t)
 	_, file, _ := takenPort(t)
-	if err := a.machine.write(configDir+"/ports.hcl", strings.NewReader(file), 0o600); err != nil {
+	if err := a.Machine.WriteFile(host.ConfigDir+"/ports.hcl", strings.NewReader(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	cfg := config.Default()
-	cfg.Name, cfg.DataDir, cfg.Client.Enabled = "n1", a.machine.path(usualDataDir), true
+	cfg.Name, cfg.DataDir, cfg.Client.Enabled = "n1", a.Machine.Path(host.DefaultDataDir), true
 	if err := agent.Enrol(t.Context(), cfg, agent.Options{Membership: &agent.Membership{}}); err != nil {
 		t.Fatal(err)
 	}
-	stop := a.announceStart()
-	if err := a.checkService(t.Context(), &agent.Membership{}); err != nil || out.String() != "" {
+	stop := a.AnnounceStart()
+	if err := daemon.CheckService(t.Context(), a, &agent.Membership{}); err != nil || out.String() != "" {
 		t.Errorf("while the agent runs: %v\n%s", err, out)
 	}
 	stop()
-	err := a.checkService(t.Context(), &agent.Membership{})
+	err := daemon.CheckService(t.Context(), a, &agent.Membership{})
 	if err != nil || !strings.Contains(out.String(), "Warning: port") {
 		t.Errorf("while it is stopped: %v\n%s", err, out)
 	}
@@ -86,21 +88,21 @@ func TestUpgradeIgnoresItsOwnPorts(t *testing.T) {
 func TestDoctorWithoutAnAgent(t *testing.T) {
 	t.Parallel()
 	a, out := aloneApp(t)
-	a.gather = func(ctx context.Context, s preflight.Spec) preflight.Facts {
+	a.GatherFacts = func(ctx context.Context, s preflight.Spec) preflight.Facts {
 		s.Listeners = nil
 		return healthyMachine(ctx, s)
 	}
 	doctor := func(wantCode int, want string) {
 		t.Helper()
 		before := len(out.String())
-		code := a.run(t.Context(), []string{"doctor"})
+		code := execute(t.Context(), a, []string{"doctor"})
 		if got := out.String()[before:]; code != wantCode || !strings.Contains(got, want) ||
 			!strings.Contains(got, "ok       runc") || !strings.Contains(got, "skipped  reachability") {
 			t.Errorf("exit %d, want %d and %q:\n%s", code, wantCode, want, got)
 		}
 	}
 	doctor(0, "the machine has joined no cluster")
-	if err := a.machine.write(enabledUnit, strings.NewReader(""), 0o600); err != nil {
+	if err := a.Machine.WriteFile(host.EnabledUnit, strings.NewReader(""), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	doctor(1, "Start it with `systemctl start drover`")

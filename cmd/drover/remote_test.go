@@ -14,6 +14,7 @@ import (
 	"github.com/drover-io/drover/agent"
 	"github.com/drover-io/drover/agent/agenttest"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/testing/simnet"
 	"github.com/drover-io/drover/internal/testing/simtime"
 	"github.com/drover-io/drover/state"
@@ -95,16 +96,16 @@ func (r *remote) login(address, inviteFlags string) *laptop {
 func (l *laptop) start(ctx context.Context, line string) (out *lockedBuffer, wait func() typed) {
 	var errOut lockedBuffer
 	out = &lockedBuffer{}
-	a := newApp(strings.NewReader(""), out, &errOut)
-	a.getenv = func(name string) string { return l.env[name] }
-	a.dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
+	a := cli.NewApp(strings.NewReader(""), out, &errOut)
+	a.Getenv = func(name string) string { return l.env[name] }
+	a.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return l.r.host.Dial(ctx, strings.NewReplacer("lb-worker:", "10.0.0.4:", "lb:", "10.0.0.2:").Replace(addr))
 	}
 	done := make(chan int, 1)
 	go func() {
-		code := a.run(ctx, strings.Fields(line))
-		if a.asked != nil {
-			a.asked.Close()
+		code := execute(ctx, a, strings.Fields(line))
+		if a.CachedClient != nil {
+			a.CachedClient.Close()
 		}
 		done <- code
 	}()
@@ -151,7 +152,7 @@ func (l *laptop) within(limit time.Duration, line string) {
 
 func (l *laptop) file(name, text string) string {
 	path := filepath.Join(l.env["XDG_CONFIG_HOME"], name)
-	if err := replaceFile(path, []byte(text)); err != nil {
+	if err := cli.WritePrivateFile(path, []byte(text)); err != nil {
 		l.r.t.Fatal(err)
 	}
 	return path
@@ -161,7 +162,7 @@ func (l *laptop) contextFile() string {
 	return filepath.Join(l.env["XDG_CONFIG_HOME"], "drover/contexts/prod.json")
 }
 
-func (l *laptop) context() (c savedContext) {
+func (l *laptop) context() (c cli.SavedContext) {
 	data, err := os.ReadFile(l.contextFile())
 	if err == nil {
 		err = json.Unmarshal(data, &c)

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
 // Groups of commands in the first help page.
@@ -13,14 +15,8 @@ const (
 	groupOther = "other"
 )
 
-// Annotations of commands.
-const (
-	offline = "offline" // asks no agent, so it has no global flags
-	holder  = "holder"  // only holds other commands
-)
-
 // newRoot builds the command tree.
-func newRoot(a *app) *cobra.Command {
+func newRoot(a *cli.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "drover",
 		Short: "Run containers on a cluster of nodes",
@@ -33,35 +29,35 @@ node dies, its allocations are placed on other nodes.`,
   drover job status hello`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Version:       versionLine(),
+		Version:       cli.VersionLine(),
 		Args:          cobra.ArbitraryArgs,
-		RunE:          helpOrUnknown,
-		Annotations:   map[string]string{holder: "true"},
+		RunE:          cli.RunGroup,
+		Annotations:   map[string]string{cli.AnnotationGroup: "true"},
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			return a.prepare(cmd)
+			return a.Prepare(cmd)
 		},
 	}
-	root.SetOut(a.out)
-	root.SetErr(a.err)
-	root.SetIn(a.in)
+	root.SetOut(a.Out)
+	root.SetErr(a.Err)
+	root.SetIn(a.In)
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.CompletionOptions.DisableDefaultCmd = true
-	root.SetFlagErrorFunc(flagError)
+	root.SetFlagErrorFunc(cli.FlagError)
 	root.SetUsageTemplate(usageTemplate)
-	a.addGlobalFlags(root.PersistentFlags())
-	ignore(root.PersistentFlags(), "client-cert", "client-key", "tls-skip-verify")
+	a.AddGlobalFlags(root.PersistentFlags())
+	cli.AddIgnoredFlags(root.PersistentFlags(), "client-cert", "client-key", "tls-skip-verify")
 	_ = root.RegisterFlagCompletionFunc("context",
 		func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
-			return a.completeContexts(cmd, nil, word)
+			return a.CompleteContexts(cmd, nil, word)
 		})
-	_ = root.RegisterFlagCompletionFunc("namespace", a.completeNamespaces)
+	_ = root.RegisterFlagCompletionFunc("namespace", a.CompleteNamespaceFlag)
 	root.AddGroup(&cobra.Group{ID: groupNouns, Title: "Commands:"}, &cobra.Group{ID: groupShort, Title: "Shortcuts:"},
 		&cobra.Group{ID: groupOther, Title: "Other commands:"})
 	root.AddCommand(commands(a)...)
 	root.SetHelpCommand(newHelp(a))
 	root.InitDefaultHelpCmd()
 	finish(root)
-	addAliases(root)
+	cli.AddAliases(root)
 	return root
 }
 
@@ -110,42 +106,24 @@ Global flags (see "drover --help"):
 Run "{{.CommandPath}} <command> --help" for more about a command.{{end}}
 `
 
-// helpOrUnknown is the RunE of commands that only hold others.
-func helpOrUnknown(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return cmd.Help()
-	}
-	return unknownVerb(cmd, args[0])
-}
-
-func newHelp(a *app) *cobra.Command {
+func newHelp(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "help [command]",
 		Short:       "Show help for a command",
 		Example:     "  drover help job run",
-		Annotations: map[string]string{offline: "true"},
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			about := cmd.Root()
 			for _, word := range args {
-				sub := subCommand(about, word)
+				sub := cli.Subcommand(about, word)
 				if sub == nil {
-					return unknownVerb(about, word)
+					return cli.UnknownCommandError(about, word)
 				}
 				about = sub
 			}
-			about.SetOut(a.out)
+			about.SetOut(a.Out)
 			return about.Help()
 		},
 	}
-}
-
-// noun is a command that only holds others.
-func noun(use, short, example string, verbs ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{
-		Use: use, Short: short, Example: example, Args: cobra.ArbitraryArgs, RunE: helpOrUnknown,
-		Annotations: map[string]string{holder: "true"},
-	}
-	cmd.AddCommand(verbs...)
-	return cmd
 }

@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
 func TestSpellings(t *testing.T) {
-	root := newRoot(newApp(nil, nil, nil))
+	root := newRoot(cli.NewApp(nil, nil, nil))
 	for typed, want := range map[string]string{
 		"ls": "status", "list": "status", "job list": "job status", "job ls": "job status", "job ps": "job allocs",
 		"node list": "node status", "node ls": "node status", "node rm": "node remove", "alloc list": "alloc status",
@@ -22,13 +24,13 @@ func TestSpellings(t *testing.T) {
 			t.Errorf("drover %s is %s %v (%v), want drover %s", typed, cmd.CommandPath(), rest, err, want)
 		}
 	}
-	for path := range spellings() {
+	for path := range cli.Aliases() {
 		if cmd, _, err := root.Find(strings.Fields(path)); err != nil || cmd.CommandPath() != "drover "+path {
 			t.Errorf("%q has aliases and is not a command", path)
 		}
 	}
-	walk(root, func(cmd *cobra.Command) {
-		if cmd.Name() == "list" && subCommand(cmd.Parent(), "ls") != cmd {
+	cli.Walk(root, func(cmd *cobra.Command) {
+		if cmd.Name() == "list" && cli.Subcommand(cmd.Parent(), "ls") != cmd {
 			t.Errorf("%s has no alias ls", cmd.CommandPath())
 		}
 	})
@@ -38,7 +40,7 @@ func TestSpellings(t *testing.T) {
 func TestJobDelete(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	file := h.file("web.hcl", job("web", "service", 1, `stdout = "x"`))
+	file := h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`))
 	for verb, kept := range map[string]bool{"stop": true, "delete": false, "rm": false} {
 		h.must("job", "run", "--detach", file)
 		h.must("job", verb, "web")
@@ -52,7 +54,7 @@ func TestJobDelete(t *testing.T) {
 func TestExecOpensAShell(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	h.must("job", "run", h.file("web.hcl", job("web", "service", 1, `stdout = "x"`)))
+	h.must("job", "run", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "x"`)))
 	for _, args := range [][]string{{"exec", "web"}, {"alloc", "exec", "web", "--"}} {
 		if x := h.runIn(t.Context(), "echo inside\nexit 3\n", args...); x.code != 3 ||
 			!strings.Contains(x.out, "inside") {

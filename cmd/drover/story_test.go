@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/testing/story"
 )
 
@@ -164,7 +165,7 @@ var provenElsewhere = map[string]string{
 // is used wrongly and, where it answers programs, one with --json. Stories that `make test-cli` tells count too; it
 // wants all there.
 func TestEveryCommandIsProven(t *testing.T) {
-	root := newRoot(newApp(nil, nil, nil))
+	root := newRoot(cli.NewApp(nil, nil, nil))
 	proofs := map[string]*story.Proof{}
 	outside, err := filepath.Glob("../../e2e/cli/testdata/*.txt")
 	if err != nil || len(outside) == 0 {
@@ -178,7 +179,7 @@ func TestEveryCommandIsProven(t *testing.T) {
 		story.Prove(proofs, "drover", string(text),
 			func(words []string) string { return named(root, words).CommandPath() })
 	}
-	walk(root, func(cmd *cobra.Command) {
+	cli.Walk(root, func(cmd *cobra.Command) {
 		name := cmd.CommandPath()
 		if cmd.Example == "" || !strings.Contains(cmd.Example, name) {
 			t.Errorf("%s: no example of it", name)
@@ -204,7 +205,7 @@ func TestEveryCommandIsProven(t *testing.T) {
 // TestTemplatesInHelp: the field that the help of --template names is one of the command's answer, or of the items of a
 // list in it.
 func TestTemplatesInHelp(t *testing.T) {
-	root := newRoot(newApp(nil, nil, nil))
+	root := newRoot(cli.NewApp(nil, nil, nil))
 	within := regexp.MustCompile(`\b(Members|Servers|Pools|Files|Counters)\b`) // lists that stand in an answer
 	for _, path := range storyFiles(t) {
 		text, err := os.ReadFile(path)
@@ -237,7 +238,7 @@ func named(root *cobra.Command, args []string) *cobra.Command {
 		if strings.HasPrefix(a, "-") {
 			continue
 		}
-		sub := subCommand(cmd, a)
+		sub := cli.Subcommand(cmd, a)
 		if sub == nil {
 			break
 		}

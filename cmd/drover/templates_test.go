@@ -11,7 +11,7 @@ func TestTemplateLimitFailsOnlyItsTask(t *testing.T) {
 	h := newStoryCluster(t).ready()
 	h.must("var", "put", "app", "port=8080")
 	run := func(id, data string) typed {
-		return h.run("job", "run", h.file(id+".hcl", strings.Replace(job(id, "service", 1, ""), `driver = "fake"`,
+		return h.run("job", "run", h.file(id+".hcl", strings.Replace(jobSpec(id, "service", 1, ""), `driver = "fake"`,
 			"driver = \"fake\"\ntemplate {\ndestination = \"local/out\"\ndata = <<T\n"+data+"\nT\n}", 1)))
 	}
 	run("large", `{{ sprig_repeat 100000 "x" | sprig_repeat 100000 }}`)

@@ -19,6 +19,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/internal/termtext"
 )
 
@@ -33,7 +34,7 @@ const (
 func clusterWithControlChars(t *testing.T) *storyCluster {
 	t.Helper()
 	h := newStoryCluster(t).ready()
-	text := job("odd", "service", 1, `stdout = "`+controlsQuoted+`"`+"\n"+`stderr = "`+controlsQuoted+`"`)
+	text := jobSpec("odd", "service", 1, `stdout = "`+controlsQuoted+`"`+"\n"+`stderr = "`+controlsQuoted+`"`)
 	text = strings.Replace(text, `driver = "fake"`, `driver = "fake"`+"\n"+`meta { note = "`+controlsQuoted+`" }`, 1)
 	h.must("job", "run", h.file("odd.hcl", "# \x1b[2J\n"+text))
 	h.must("var", "put", "odd", "note="+controls)
@@ -63,7 +64,7 @@ func linesToEscape(cmd *cobra.Command, address string) [][]string {
 	lines := [][]string{slices.Concat(words, []string{"--" + controls})}
 	// These change the machine, write files, or print a stream of bytes.
 	skipped := []string{"ui", "debug", "save", "cp", "port-forward", "logs", "exec"}
-	if cmd.Annotations[offline] != "" || cmd.HasSubCommands() || slices.Contains(skipped, cmd.Name()) {
+	if cmd.Annotations[cli.AnnotationOffline] != "" || cmd.HasSubCommands() || slices.Contains(skipped, cmd.Name()) {
 		return lines
 	}
 	words = append(words, "--address", address)
@@ -86,7 +87,7 @@ func TestNoCommandPrintsControlCharacters(t *testing.T) {
 	var wg sync.WaitGroup
 	var shown lockedBuffer
 	running := make(chan struct{}, 8)
-	walk(newRoot(newApp(nil, nil, nil)), func(cmd *cobra.Command) {
+	cli.Walk(newRoot(cli.NewApp(nil, nil, nil)), func(cmd *cobra.Command) {
 		for _, line := range linesToEscape(cmd, address) {
 			running <- struct{}{}
 			wg.Go(func() {
@@ -127,7 +128,7 @@ func TestEscapingKeepsValues(t *testing.T) {
 			t.Errorf("%q writes %q to a pipe", line, got)
 		}
 		tty, shown := openTerminal(t)
-		h.app(strings.NewReader(""), tty, tty).run(t.Context(), line)
+		execute(t.Context(), h.app(strings.NewReader(""), tty, tty), line)
 		if err := tty.Close(); err != nil {
 			t.Error(err)
 		}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -10,8 +9,7 @@ import (
 	"github.com/containerd/console"
 	"github.com/spf13/cobra"
 
-	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
 // typist is a terminal at which somebody has typed an answer.
@@ -36,7 +34,7 @@ func typist(t *testing.T, answer string) *os.File {
 // typeAt runs a command line at a terminal.
 func (h *storyCluster) typeAt(in io.Reader, args ...string) typed {
 	var out, errOut lockedBuffer
-	code := h.app(in, &out, &errOut).run(h.t.Context(), args)
+	code := execute(h.t.Context(), h.app(in, &out, &errOut), args)
 	return typed{code, out.String(), errOut.String()}
 }
 
@@ -44,7 +42,7 @@ func (h *storyCluster) typeAt(in io.Reader, args ...string) typed {
 func TestQuestionsAtATerminal(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	h.must("job", "run", h.file("api.hcl", job("api-gateway", "service", 1, `stdout = "x"`)))
+	h.must("job", "run", h.file("api.hcl", jobSpec("api-gateway", "service", 1, `stdout = "x"`)))
 	backup := h.tmp + "/backup.snap"
 	h.must("operator", "snapshot", "save", backup)
 	for _, c := range []struct{ line, answer, question string }{
@@ -66,28 +64,14 @@ func TestQuestionsAtATerminal(t *testing.T) {
 func TestNameBeforeID(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t).ready()
-	h.must("job", "run", h.file("web.hcl", job("web", "service", 1, `stdout = "web"`)))
+	h.must("job", "run", h.file("web.hcl", jobSpec("web", "service", 1, `stdout = "web"`)))
 	name := h.idOf("web.g[0]")[:4]
 	if out := h.must("alloc", "logs", name); !strings.Contains(out, "web") {
 		t.Errorf("the beginning of an ID: %s", out)
 	}
-	h.must("job", "run", h.file("other.hcl", job(name, "service", 1, `stdout = "other"`)))
+	h.must("job", "run", h.file("other.hcl", jobSpec(name, "service", 1, `stdout = "other"`)))
 	if out := h.must("alloc", "logs", name); !strings.Contains(out, "other") {
 		t.Errorf("the name of a job: %s", out)
-	}
-}
-
-func TestImageMeant(t *testing.T) {
-	const digest = "sha256:4f1c"
-	v := &api.ImageView{Image: &state.Image{Digest: digest, Names: []string{"docker.io/library/shop:1"}}}
-	for word, want := range map[string]string{
-		"shop:1": "docker.io/library/shop:1 true", "sh": "docker.io/library/shop:1 false", "4f": digest + " true",
-		"sha256:4f": digest + " true", "docker.io/library/shop": "docker.io/library/shop:1 false",
-	} {
-		full, whole := meantOf(v, word)
-		if got := fmt.Sprint(full, " ", whole); got != want {
-			t.Errorf("%s: %s, want %s", word, got, want)
-		}
 	}
 }
 
@@ -100,14 +84,14 @@ func TestRetyped(t *testing.T) {
 		"cp x.txt api:/local/":                  "drover cp x.txt api-gateway:/local/",
 		"alloc exec -i=false api -- api --stop": "drover alloc exec --stdin=false api-gateway -- api --stop",
 	} {
-		root := newRoot(newApp(nil, io.Discard, io.Discard))
-		args := doubleDashes(root, strings.Fields(line))
+		root := newRoot(cli.NewApp(nil, io.Discard, io.Discard))
+		args := cli.NormalizeArgs(root, strings.Fields(line))
 		cmd, rest, err := root.Find(args)
 		if err != nil {
 			t.Fatal(err)
 		}
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-			if got := retyped(cmd, "api", "api-gateway"); got != want {
+			if got := cli.RewriteCommandLine(cmd, "api", "api-gateway"); got != want {
 				t.Errorf("%s (%s):\n got %s\nwant %s", line, rest, got, want)
 			}
 			return nil

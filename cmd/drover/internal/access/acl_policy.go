@@ -1,0 +1,193 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/state"
+)
+
+func newACLPolicy(a *cli.App) *cobra.Command {
+	return cli.SuggestFor(cli.NewGroupCommand("policy", "Manage policies: what somebody may do",
+		"  drover acl policy list",
+		newPolicyApply(a),
+		newPolicyList(a),
+		newPolicyInfo(a),
+		newPolicyDelete(a),
+	), "policies")
+}
+
+func newPolicyApply(a *cli.App) *cobra.Command {
+	var description string
+	cmd := &cobra.Command{
+		Use:   "apply <policy> <file>",
+		Short: "Create or update a policy",
+		Long: `Create or update a policy from an HCL or JSON file, or from standard input (-).
+The file is one of Nomad's policies:
+
+  namespace "shop" {
+    policy       = "write"
+    capabilities = ["alloc-exec"]
+    variables {
+      path "*" {
+        capabilities = ["list", "write"]
+      }
+    }
+  }
+  node {
+    policy = "read"
+  }
+
+Running a command in a task of raw_exec, or copying files to its
+allocation, also needs the capability alloc-node-exec, which "write" does not
+include. A variable path that is denied in namespace "*" is denied in every
+namespace that has no rule for an equally long or longer path.`,
+		Example:    "  drover acl policy apply shop-dev shop-dev.hcl",
+		SuggestFor: []string{"create", "update", "put", "write"},
+		Args:       cli.RangeArgs(2, 2),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			p, err := readPolicy(a, args[1])
+			if err != nil {
+				return err
+			}
+			if p.Name != "" && p.Name != args[0] {
+				return fmt.Errorf("the file is of policy %q, not %q\n  Use one name in both places", p.Name, args[0])
+			}
+			p.Name = args[0]
+			p.Description = cmp.Or(description, p.Description)
+			if _, err := c.PutACLPolicy(ctx, p, api.WriteOptions{}); err != nil {
+				return err
+			}
+			fmt.Fprintf(a.Out, "Saved policy %q. Give it to somebody with:\n  drover acl token create --policy=%s\n",
+				p.Name, p.Name)
+			return nil
+		}),
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+			if len(args) == 1 {
+				return nil, cobra.ShellCompDirectiveDefault // a file
+			}
+			return policyNames().complete(a)(cmd, args, word)
+		},
+	}
+	cmd.Flags().StringVar(&description, "description", "", "`text` for people")
+	return cmd
+}
+
+// readPolicy reads a policy's file, "-" for standard input, and prints its warnings and errors.
+func readPolicy(a *cli.App, path string) (*state.ACLPolicy, error) {
+	data, err := a.ReadInput(path, jobspecs.MaxSource)
+	if err != nil {
+		return nil, fmt.Errorf("read the policy: %w\n  `drover acl policy apply --help` shows an example", err)
+	}
+	if path == "-" {
+		path = "<stdin>"
+	}
+	p, diags := jobspecs.ParsePolicy(jobspecs.Source{Name: path, Data: data},
+		cli.Names(api.NamespaceCapabilities(), func(c api.Capability) string { return string(c) }))
+	if err := a.PrintDiagnostics(diags); err != nil {
+		return nil, err
+	}
+	if diags.HasErrors() {
+		return nil, cli.ExitCode(cli.ExitFailure)
+	}
+	return p, nil
+}
+
+func newPolicyList(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Name"}
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:        "list",
+		Short:      "List policies",
+		Example:    "  drover acl policy list",
+		SuggestFor: []string{"ls", "status", "get"},
+		Args:       cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			all, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.ACLPolicies)
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(a.Out, s, cli.List[api.ACLPolicyView]{
+				Items: all, Empty: "No policies. Write one with `drover acl policy apply <policy> <file>`.",
+				Name: func(p api.ACLPolicyView) string { return p.Name },
+				Columns: []cli.Column[api.ACLPolicyView]{
+					{Header: "Name", Cell: func(p api.ACLPolicyView) string { return p.Name }},
+					{Header: "Built In", Cell: func(p api.ACLPolicyView) string { return humanize.YesNo(p.BuiltIn) }},
+					{Header: "Description", Cell: func(p api.ACLPolicyView) string {
+						return humanize.OrDash(p.Description)
+					}},
+				},
+			})
+		}),
+	}
+	s.AddFlags(cmd)
+	r.AddStaleFlag(cmd)
+	return cmd
+}
+
+func newPolicyInfo(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Name"}
+	r := &cli.Query{App: a}
+	var rules bool
+	cmd := &cobra.Command{
+		Use:   "info <policy>",
+		Short: "Show a policy",
+		Example: "  drover acl policy info developer\n" +
+			"  drover acl policy info --rules developer > mine.hcl   # as a file to change",
+		SuggestFor: []string{"describe", "inspect", "show", "read"},
+		Args:       cli.RangeArgs(1, 1),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			p, err := cli.Fetch(r, api.QueryOptions{},
+				func(q api.QueryOptions) (*api.ACLPolicyView, api.QueryMeta, error) {
+					return c.ACLPolicy(ctx, args[0], q)
+				})
+			if err != nil {
+				return err
+			}
+			return s.PrintNamed(a.Out, p, p.Name, func(w io.Writer) error {
+				if !rules {
+					if err := cli.WriteKeyValues(w, "Name", p.Name, "Description", humanize.OrDash(p.Description),
+						"Built In",
+						humanize.YesNo(p.BuiltIn)); err != nil {
+						return err
+					}
+					fmt.Fprint(w, "\nRules\n")
+				}
+				_, err := io.WriteString(w, jobspecs.PolicyText(&p.ACLPolicy))
+				return err
+			})
+		}),
+		ValidArgsFunction: policyNames().complete(a),
+	}
+	s.AddFlags(cmd)
+	r.AddStaleFlag(cmd)
+	cmd.Flags().BoolVar(&rules, "rules", false, "show the rules only, as a file for `drover acl policy apply`")
+	return cmd
+}
+
+func newPolicyDelete(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:               "delete <policy>",
+		Short:             "Delete a policy",
+		Long:              "Delete a policy. Whoever has it loses what it allowed.",
+		Example:           "  drover acl policy delete shop-dev",
+		SuggestFor:        []string{"rm", "remove"},
+		Args:              cli.RangeArgs(1, 1),
+		ValidArgsFunction: policyNames().complete(a),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			if _, err := c.DeleteACLPolicy(ctx, args[0], api.WriteOptions{}); err != nil {
+				return cli.WithHint(err, "list them with `drover acl policy list`")
+			}
+			fmt.Fprintf(a.Out, "Deleted policy %q.\n", args[0])
+			return nil
+		}),
+	}
+}

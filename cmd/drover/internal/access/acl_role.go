@@ -1,0 +1,193 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+func newACLRole(a *cli.App) *cobra.Command {
+	return cli.SuggestFor(cli.NewGroupCommand("role", "Manage roles: names for several policies",
+		"  drover acl role list",
+		newRoleCreate(a),
+		newRoleUpdate(a),
+		newRoleList(a),
+		newRoleInfo(a),
+		newRoleDelete(a),
+	), "roles")
+}
+
+func newRoleCreate(a *cli.App) *cobra.Command {
+	var role state.ACLRole
+	s := cli.Output{ExampleField: "Name"}
+	cmd := &cobra.Command{
+		Use:        "create",
+		Short:      "Create a role",
+		Example:    "  drover acl role create --name=on-call --policy=operator --policy=shop-dev",
+		SuggestFor: []string{"add", "apply", "new"},
+		Args:       cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			switch {
+			case role.Name == "":
+				return errors.New("--name is missing: name the role, for example --name=on-call")
+			case len(role.Policies) == 0:
+				return errors.New("--policy is missing: the role would allow nothing\n" +
+					"  List the policies with `drover acl policy list`")
+			}
+			if _, _, err := c.ACLRole(ctx, role.Name, api.QueryOptions{}); err == nil {
+				return fmt.Errorf("there is a role %q already\n  Change it with `drover acl role update %s`",
+					role.Name, role.Name)
+			} else if !errors.Is(err, api.ErrNotFound) {
+				return err
+			}
+			return saveRole(ctx, a, c, &role, s)
+		}),
+	}
+	cmd.Flags().StringVar(&role.Name, "name", "", "`name` of the role")
+	cmd.Flags().StringVar(&role.Description, "description", "", "`text` for people")
+	policyNames().addFlag(a, cmd, &role.Policies, "policy")
+	s.AddFlags(cmd)
+	return cmd
+}
+
+func saveRole(ctx context.Context, a *cli.App, c *api.Client, role *state.ACLRole, s cli.Output) error {
+	if _, err := c.PutACLRole(ctx, role, api.WriteOptions{}); err != nil {
+		return err
+	}
+	stored, _, err := c.ACLRole(ctx, role.Name, api.QueryOptions{})
+	if err != nil {
+		return err
+	}
+	return s.PrintNamed(a.Out, stored, stored.Name, func(w io.Writer) error { return writeRole(w, stored) })
+}
+
+func writeRole(w io.Writer, r *state.ACLRole) error {
+	return cli.WriteKeyValues(w, "Name", r.Name, "Description", humanize.OrDash(r.Description), "Policies",
+		listed(r.Policies))
+}
+
+func newRoleUpdate(a *cli.App) *cobra.Command {
+	var change state.ACLRole
+	var replace bool
+	s := cli.Output{ExampleField: "Name"}
+	cmd := &cobra.Command{
+		Use:     "update <role>",
+		Short:   "Change a role",
+		Long:    "Change a role. Policies are added to those that it has; --no-merge replaces them.",
+		Example: "  drover acl role update --policy=shop-ops on-call",
+		Args:    cli.RangeArgs(1, 1),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			role, _, err := c.ACLRole(ctx, args[0], api.QueryOptions{})
+			if err != nil {
+				return err
+			}
+			role.Description = cmp.Or(change.Description, role.Description)
+			role.Policies = withMore(role.Policies, change.Policies, replace)
+			return saveRole(ctx, a, c, role, s)
+		}),
+		ValidArgsFunction: roleNames().complete(a),
+	}
+	cmd.Flags().StringVar(&change.Description, "description", "", "`text` for people")
+	policyNames().addFlag(a, cmd, &change.Policies, "policy")
+	cmd.Flags().BoolVar(&replace, "no-merge", false, "leave out the policies that are not named")
+	s.AddFlags(cmd)
+	return cmd
+}
+
+// withMore are the names that somebody has after others were given.
+func withMore(has, given []string, replace bool) []string {
+	if replace {
+		has = nil
+	}
+	all := slices.Concat(has, given)
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func newRoleList(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Name"}
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:        "list",
+		Short:      "List roles",
+		Example:    "  drover acl role list",
+		SuggestFor: []string{"ls", "status", "get"},
+		Args:       cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			all, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.ACLRoles)
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(a.Out, s, cli.List[state.ACLRole]{
+				Items: all, Empty: "No roles. Make one with `drover acl role create`.",
+				Name: func(r state.ACLRole) string { return r.Name },
+				Columns: []cli.Column[state.ACLRole]{
+					{Header: "Name", Cell: func(r state.ACLRole) string { return r.Name }},
+					{Header: "Policies", Cell: func(r state.ACLRole) string { return listed(r.Policies) }},
+					{Header: "Description", Cell: func(r state.ACLRole) string {
+						return humanize.OrDash(r.Description)
+					}},
+				},
+			})
+		}),
+	}
+	s.AddFlags(cmd)
+	r.AddStaleFlag(cmd)
+	return cmd
+}
+
+func newRoleInfo(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Name"}
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:        "info <role>",
+		Short:      "Show a role",
+		Example:    "  drover acl role info on-call",
+		SuggestFor: []string{"describe", "inspect", "show", "read"},
+		Args:       cli.RangeArgs(1, 1),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			role, err := cli.Fetch(r, api.QueryOptions{},
+				func(q api.QueryOptions) (*state.ACLRole, api.QueryMeta, error) {
+					return c.ACLRole(ctx, args[0], q)
+				})
+			if err != nil {
+				return err
+			}
+			return s.PrintNamed(a.Out, role, role.Name, func(w io.Writer) error { return writeRole(w, role) })
+		}),
+		ValidArgsFunction: roleNames().complete(a),
+	}
+	s.AddFlags(cmd)
+	r.AddStaleFlag(cmd)
+	cli.AddIgnoredFlags(cmd.Flags(), "by-name")
+	return cmd
+}
+
+func newRoleDelete(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:               "delete <role>",
+		Short:             "Delete a role",
+		Long:              "Delete a role. Whoever has it loses what it allowed.",
+		Example:           "  drover acl role delete on-call",
+		SuggestFor:        []string{"rm", "remove"},
+		Args:              cli.RangeArgs(1, 1),
+		ValidArgsFunction: roleNames().complete(a),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			if _, err := c.DeleteACLRole(ctx, args[0], api.WriteOptions{}); err != nil {
+				return cli.WithHint(err, "list them with `drover acl role list`")
+			}
+			fmt.Fprintf(a.Out, "Deleted role %q.\n", args[0])
+			return nil
+		}),
+	}
+}

@@ -1,0 +1,90 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/nearest"
+)
+
+const (
+	// minTokenPrefix is the shortest prefix by which a token is changed: a name such as "db" that no token has any more
+	// must not select one whose ID happens to begin with it.
+	minTokenPrefix = 4
+	// shownTokenPrefix is the length of accessor IDs in messages. From it on, a word is as likely an ID as a name.
+	shownTokenPrefix = 8
+)
+
+// tokenFinder returns a function that finds a token by its name, its accessor ID or a prefix of at least minPrefix.
+func tokenFinder(
+	c *api.Client, minPrefix int,
+) func(context.Context, string, api.QueryOptions) (api.ACLTokenView, error) {
+	return func(ctx context.Context, word string, q api.QueryOptions) (api.ACLTokenView, error) {
+		if uuid.Validate(word) == nil {
+			if t, err := c.FindACLToken(ctx, word, q); !cli.IsNotFound(err) {
+				return t, err
+			}
+		}
+		all, _, err := api.All(ctx, c.ACLTokens, q)
+		if err != nil {
+			return api.ACLTokenView{}, err
+		}
+		return pickToken(all, word, minPrefix)
+	}
+}
+
+// pickToken returns the one token that a word means.
+func pickToken(all []api.ACLTokenView, word string, minPrefix int) (api.ACLTokenView, error) {
+	named := slices.ContainsFunc(all, func(t api.ACLTokenView) bool { return t.Name == word })
+	byPrefix := len(word) >= shownTokenPrefix || !named && len(word) >= minPrefix
+	var found []api.ACLTokenView
+	for _, t := range all {
+		if t.AccessorID == word {
+			return t, nil
+		}
+		if t.Name == word || byPrefix && strings.HasPrefix(t.AccessorID, word) {
+			found = append(found, t)
+		}
+	}
+	switch len(found) {
+	case 0:
+		return api.ACLTokenView{}, noToken(all, word)
+	case 1:
+		return found[0], nil
+	}
+	slices.SortStableFunc(found, func(a, b api.ACLTokenView) int { return a.CreateTime.Compare(b.CreateTime) })
+	const most = 10
+	var list strings.Builder
+	for _, t := range found[:min(len(found), most)] {
+		fmt.Fprintf(&list, "\n    %s  %s  created %s  %s", t.AccessorID, cli.OneLine(humanize.OrDash(t.Name)),
+			t.CreateTime.Local().Format(time.RFC3339),
+			cmp.Or(strings.Join(slices.Concat(t.Policies, t.Roles), ","), t.Type))
+	}
+	if len(found) > most {
+		list.WriteString("\n    …")
+	}
+	return api.ACLTokenView{}, api.NewError(api.CodeConflict, "name one by its accessor ID",
+		"%q is ambiguous: it matches %d tokens%s", word, len(found), list.String())
+}
+
+func noToken(all []api.ACLTokenView, word string) error {
+	next := "list them with `drover acl token list`"
+	if slices.ContainsFunc(all, func(t api.ACLTokenView) bool { return strings.HasPrefix(t.AccessorID, word) }) {
+		return api.NewError(api.CodeNotFound,
+			fmt.Sprintf("give at least %d characters of an accessor ID", minTokenPrefix),
+			"no token is named %q", word)
+	}
+	if near := nearest.Name(word, cli.Names(all, func(t api.ACLTokenView) string { return t.Name })); near != "" {
+		next = "did you mean " + near + "?"
+	}
+	return api.NewError(api.CodeNotFound, next, "no token has the name or accessor ID %q", word)
+}

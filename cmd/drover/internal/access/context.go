@@ -1,0 +1,327 @@
+package access
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/clienttls"
+)
+
+// NewContextCommand returns the `context` command.
+func NewContextCommand(a *cli.App) *cobra.Command {
+	cmd := cli.NewGroupCommand("context", "Save and switch between cluster connections",
+		`  drover context set prod --address https://10.0.0.1:4646 --namespace shop
+  drover context use prod
+  drover --context test job status`,
+		newContextList(a), newContextUse(a), newContextSet(a), newContextShow(a), newContextDelete(a))
+	cmd.Long = `Save and switch between cluster connections. A context holds an address and, if
+you like, a token, a namespace and a region. Flags and environment variables take
+precedence over it. It learns the addresses of all servers, and uses another server
+when one fails.
+
+Contexts are files in ~/.config/drover/contexts that only you can read. A token is
+only sent to the servers of its context.`
+	return cli.SuggestFor(cmd, "contexts", "ctx", "config", "cluster", "profile")
+}
+
+// contextView is a context without its token.
+type contextView struct {
+	Name      string
+	Current   bool
+	Address   string
+	Namespace string
+	Region    string
+	HasToken  bool
+	HasCACert bool
+	Servers   []string // learned from the cluster
+}
+
+func viewContext(c cli.SavedContext, current string) contextView {
+	return contextView{
+		Name: c.Name, Current: c.Name == current, Address: c.Address, Namespace: c.Namespace, Region: c.Region,
+		HasToken: c.Token != "", HasCACert: c.Authority != "", Servers: append([]string{}, c.Servers...),
+	}
+}
+
+func newContextList(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Name"}
+	cmd := &cobra.Command{
+		Use:         "list",
+		Short:       "List contexts",
+		Example:     "  drover context list",
+		SuggestFor:  []string{"ls", "status", "get-contexts"},
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		Args:        cli.RangeArgs(0, 0),
+		RunE: func(*cobra.Command, []string) error {
+			names, err := a.ContextNames()
+			if err != nil {
+				return err
+			}
+			current, err := a.ActiveContextName()
+			if err != nil {
+				return err
+			}
+			var views []contextView
+			for _, name := range names {
+				c, err := a.ReadContext(name)
+				if err != nil {
+					return err
+				}
+				views = append(views, viewContext(c, current))
+			}
+			return cli.PrintList(a.Out, s, cli.List[contextView]{
+				Items: views, Name: func(c contextView) string { return c.Name },
+				Empty: "No contexts. Create one with `drover context set <name> --address <URL>`.",
+				Columns: []cli.Column[contextView]{
+					{Header: "Current", Cell: func(c contextView) string { return mark(c.Current) }},
+					{Header: "Name", Cell: func(c contextView) string { return c.Name }},
+					{Header: "Address", Cell: func(c contextView) string { return humanize.OrDash(c.Address) }},
+					{Header: "Namespace", Cell: func(c contextView) string { return humanize.OrDash(c.Namespace) }},
+					{Header: "Region", Cell: func(c contextView) string { return humanize.OrDash(c.Region) }},
+					{Header: "Token", Cell: func(c contextView) string { return humanize.YesNo(c.HasToken) }},
+				},
+			})
+		},
+	}
+	s.AddFlags(cmd)
+	return cmd
+}
+
+func mark(yes bool) string {
+	if yes {
+		return "*"
+	}
+	return ""
+}
+
+func newContextUse(a *cli.App) *cobra.Command {
+	var none bool
+	cmd := &cobra.Command{
+		Use:   "use <context>",
+		Short: "Switch to a context",
+		Example: `  drover context use prod
+  drover context use --none   # back to the local agent`,
+		SuggestFor:  []string{"use-context", "switch", "select"},
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		Args:        cli.RangeArgs(0, 1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if none == (len(args) == 1) {
+				return errors.New("name a context, or use --none\n  `drover context list` lists them")
+			}
+			if none {
+				if err := a.SetCurrentContext(""); err != nil {
+					return err
+				}
+				_, err := fmt.Fprintln(a.Out, "No longer using a context.")
+				return err
+			}
+			c, err := a.ReadContext(args[0])
+			if err != nil {
+				return err
+			}
+			if err := a.SetCurrentContext(c.Name); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(a.Out, "Switched to context %q (%s).\n", c.Name,
+				cmp.Or(c.Address, "the agent of this machine"))
+			return err
+		},
+		ValidArgsFunction: a.CompleteContexts,
+	}
+	cmd.Flags().BoolVar(&none, "none", false, "use no context")
+	return cmd
+}
+
+func newContextSet(a *cli.App) *cobra.Command {
+	var use bool
+	cmd := &cobra.Command{
+		Use:   "set <context>",
+		Short: "Create or change a context",
+		Long: `Create a context, or change it. The flags --address, --namespace, --region, --token,
+--ca-cert and --tls-server-name set its values; an empty value removes one. The CA
+certificate is copied into the context. --token - reads the token from standard
+input, which keeps it out of the process list.`,
+		Example: `  drover context set prod --address https://10.0.0.1:4646
+  drover context set prod --namespace shop --use
+  drover context set prod --token - < token.txt
+  drover context set prod --ca-cert drover-ca.pem`,
+		SuggestFor:  []string{"add", "create", "new", "set-context"},
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		Args:        cli.RangeArgs(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return setContext(a, cmd, args[0], use)
+		},
+		ValidArgsFunction: a.CompleteContexts,
+	}
+	cmd.Flags().BoolVar(&use, "use", false, "switch to the context")
+	return cmd
+}
+
+func setContext(a *cli.App, cmd *cobra.Command, name string, use bool) error {
+	path, err := a.ContextPath(name)
+	if err != nil {
+		return err
+	}
+	if a.Token == "-" {
+		data, err := a.ReadInput("-", cli.MaxContextFileSize)
+		if err != nil {
+			return fmt.Errorf("read the token: %w", err)
+		}
+		a.Token = cli.FirstLine(string(data))
+	}
+	unlock, err := a.LockContexts()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	c := cli.SavedContext{Name: name}
+	if _, err := os.Stat(path); err == nil {
+		if c, err = a.ReadContext(name); err != nil {
+			return err
+		}
+	}
+	changed, err := changeContext(a, cmd, &c)
+	if err != nil {
+		return err
+	}
+	if !changed && !use {
+		return fmt.Errorf("nothing to set: use --address, --namespace, --region, --token or --ca-cert\n"+
+			"  See `%s --help`", cmd.CommandPath())
+	}
+	if err := a.WriteContext(c); err != nil {
+		return fmt.Errorf("write context %s: %w", name, err)
+	}
+	if use {
+		if err := a.SetCurrentContext(name); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintf(a.Out, "Saved context %q.\n", name)
+	if current, err := a.ActiveContextName(); err == nil && current != name {
+		fmt.Fprintf(a.Out, "Switch to it with: drover context use %s\n", name)
+	}
+	return nil
+}
+
+// changeContext applies the flags to a context, and reports whether there were any.
+func changeContext(a *cli.App, cmd *cobra.Command, c *cli.SavedContext) (changed bool, err error) {
+	fs, address := cmd.Flags(), c.Address
+	for flag, field := range map[string]*string{"address": &c.Address, "namespace": &c.Namespace, "region": &c.Region,
+		"token": &c.Token, "tls-server-name": &c.ServerName} {
+		if f := fs.Lookup(flag); f != nil && f.Changed {
+			changed = true
+			*field = f.Value.String()
+		}
+	}
+	if fs.Changed("ca-cert") || fs.Changed("ca-path") {
+		ca, err := a.ExplicitCA(false)
+		if err != nil {
+			return false, err
+		}
+		changed = true
+		c.Authority = clienttls.Encode(ca.Certs)
+		c.ClusterCA = ""
+	}
+	if c.Address != address { // it may be another cluster's
+		c.Servers = nil
+		c.LastServer = ""
+		c.ClusterID = ""
+		c.ClusterCA = ""
+	}
+	if c.Address == "" || strings.HasPrefix(c.Address, "unix://") {
+		_, err = api.New(api.Config{Addr: c.Address})
+		return changed, err
+	}
+	urls, err := cli.ParseAddresses(c.Address, c.Authority != "")
+	if c.Authority != "" {
+		c.Address = strings.Join(urls, ",")
+	}
+	return changed, err
+}
+
+func newContextShow(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Name"}
+	cmd := &cobra.Command{
+		Use:         "show [context]",
+		Short:       "Show a context, by default the current one",
+		Example:     "  drover context show\n  drover context show prod",
+		SuggestFor:  []string{"get", "inspect", "current", "current-context"},
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		Args:        cli.RangeArgs(0, 1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			current, err := a.ActiveContextName()
+			if err != nil {
+				return err
+			}
+			name := current
+			if len(args) == 1 {
+				name = args[0]
+			}
+			if name == "" {
+				return errors.New("no context is in use\n  `drover context list` lists them")
+			}
+			c, err := a.ReadContext(name)
+			if err != nil {
+				return err
+			}
+			v := viewContext(c, current)
+			return s.PrintNamed(a.Out, v, v.Name, func(w io.Writer) error {
+				return cli.WriteKeyValues(w,
+					"Name", v.Name, "In Use", humanize.YesNo(v.Current), "Address", humanize.OrDash(v.Address),
+					"Namespace", humanize.OrDash(v.Namespace), "Region", humanize.OrDash(v.Region), "Token",
+					humanize.YesNo(v.HasToken),
+					"CA Cert", humanize.YesNo(v.HasCACert), "Servers", humanize.OrDash(strings.Join(v.Servers, ", ")),
+				)
+			})
+		},
+		ValidArgsFunction: a.CompleteContexts,
+	}
+	s.AddFlags(cmd)
+	return cmd
+}
+
+func newContextDelete(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:         "delete <context>",
+		Short:       "Delete a context",
+		Example:     "  drover context delete test",
+		SuggestFor:  []string{"rm", "remove", "unset"},
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		Args:        cli.RangeArgs(1, 1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			path, err := a.ContextPath(args[0])
+			if err != nil {
+				return err
+			}
+			unlock, err := a.LockContexts()
+			if err != nil {
+				return err
+			}
+			defer unlock()
+			if err := os.Remove(path); errors.Is(err, os.ErrNotExist) {
+				return a.ContextNotFound(args[0])
+			} else if err != nil {
+				return err
+			}
+			current, err := a.CurrentContext()
+			if err == nil && current == args[0] {
+				err = a.SetCurrentContext("")
+			}
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(a.Out, "Deleted context %q.\n", args[0])
+			return err
+		},
+		ValidArgsFunction: a.CompleteContexts,
+	}
+}

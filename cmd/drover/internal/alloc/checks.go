@@ -1,0 +1,112 @@
+package alloc
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+func newAllocChecks(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "{{range .}}{{.Status}} {{end}}"}
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:   "checks <allocation|job>",
+		Short: "Show the checks of an allocation with their newest output",
+		Example: `  drover alloc checks web
+  drover alloc checks -w 8f3c
+  drover alloc checks -t '{{range .}}{{.Check}} {{.Status}} {{end}}' 8f3c`,
+		SuggestFor: []string{"health", "check"},
+		Args:       cli.RangeArgs(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return showAllocChecks(cmd.Context(), a, s, args[0])
+		},
+		ValidArgsFunction: a.CompleteAllocs,
+	}
+	s.AddJSONFlags(cmd)
+	r.AddWatchFlag(cmd)
+	return cmd
+}
+
+func showAllocChecks(ctx context.Context, a *cli.App, s cli.Output, word string) error {
+	c, err := a.Client()
+	if err != nil {
+		return err
+	}
+	x, err := a.ResolveAlloc(ctx, c, word, false)
+	if err != nil {
+		return err
+	}
+	all, err := c.AllocationChecks(ctx, x.ID)
+	if err != nil {
+		return err
+	}
+	return s.Print(a.Out, all, func(w io.Writer) error {
+		if len(all) == 0 {
+			_, err := fmt.Fprintf(w, "Allocation %s has no checks under way.\n", humanize.ShortID(x.ID, false))
+			return err
+		}
+		list := slices.SortedFunc(maps.Values(all), func(a, b api.CheckStatus) int {
+			m, _ := strconv.Atoi(a.ID)
+			n, _ := strconv.Atoi(b.ID)
+			return m - n
+		})
+		var rows [][]string
+		for _, k := range list {
+			rows = append(rows, []string{k.Check, k.Service, k.Status, humanize.Time(k.Since), outputCell(k.Output)})
+		}
+		return cli.WriteTable(w, "Check|Service|Status|Since|Output", rows)
+	})
+}
+
+// maxCheckCell bounds an output in a table, in characters; --json has all of it.
+const maxCheckCell = 100
+
+// outputCell is an output as a cell of a table.
+func outputCell(s string) string {
+	return humanize.OrDash(cli.Truncate(strings.Join(strings.Fields(s), " "), maxCheckCell))
+}
+
+// writeChecks shows how the checks of a task stand.
+func writeChecks(w io.Writer, checks []state.CheckState) error {
+	if len(checks) == 0 {
+		return nil
+	}
+	var rows [][]string
+	for _, k := range checks {
+		rows = append(rows, []string{k.Name, k.Status, humanize.Time(k.Since), outputCell(k.Output)})
+	}
+	fmt.Fprintln(w)
+	return cli.WriteTable(w, "Check|Status|Since|Output", rows)
+}
+
+// WriteFailingChecks prints the health checks of allocs that are not passing.
+func WriteFailingChecks(w io.Writer, allocs []api.AllocListItem) {
+	said := false
+	for _, x := range allocs {
+		for _, task := range cli.SortedKeys(x.TaskStates) {
+			for _, k := range x.TaskStates[task].Checks {
+				if IsTerminal(x) || k.Status != state.CheckWarning && k.Status != state.CheckCritical {
+					continue
+				}
+				if !said {
+					fmt.Fprintln(w, "\nFailing Checks")
+					said = true
+				}
+				fmt.Fprintf(w, "  %s (%s) on %s: %s is %s: %s\n", x.Name, humanize.ShortID(x.ID, false), x.NodeName,
+					k.Name,
+					k.Status, outputCell(k.Output))
+			}
+		}
+	}
+}

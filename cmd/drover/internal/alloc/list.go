@@ -1,0 +1,75 @@
+package alloc
+
+import (
+	"io"
+	"net"
+	"sort"
+	"strconv"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+)
+
+// NewList returns a list of allocations, newest first. Set jobs if they may belong to several jobs.
+func NewList(allocs []api.AllocListItem, verbose, jobs bool) cli.List[api.AllocListItem] {
+	sort.SliceStable(allocs, func(i, j int) bool {
+		if allocs[i].CreateIndex != allocs[j].CreateIndex {
+			return allocs[i].CreateIndex > allocs[j].CreateIndex
+		}
+		return allocs[i].Index < allocs[j].Index
+	})
+	l := cli.List[api.AllocListItem]{Items: allocs, Name: func(x api.AllocListItem) string { return x.ID }}
+	add := func(head string, spare int, cell func(api.AllocListItem) string) {
+		l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: head, DropOrder: spare, Cell: cell})
+	}
+	addWide := func(head string, cell func(api.AllocListItem) string) {
+		l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: head, Wide: true, Cell: cell})
+	}
+	add("ID", 0, func(x api.AllocListItem) string { return humanize.ShortID(x.ID, verbose) })
+	addWide("Name", func(x api.AllocListItem) string { return x.Name })
+	add("Node ID", 7, func(x api.AllocListItem) string { return humanize.ShortID(x.NodeID, verbose) })
+	add("Node", 0, func(x api.AllocListItem) string { return x.NodeName })
+	if jobs {
+		addWide("Namespace", func(x api.AllocListItem) string { return x.Namespace })
+		add("Job ID", 0, func(x api.AllocListItem) string { return x.JobID })
+	}
+	add("Task Group", 1, func(x api.AllocListItem) string { return x.TaskGroup })
+	add("Version", 4, func(x api.AllocListItem) string { return strconv.FormatUint(x.JobVersion, 10) })
+	add("Desired", 5, func(x api.AllocListItem) string { return x.DesiredStatus })
+	add("Status", 0, func(x api.AllocListItem) string { return x.ClientStatus })
+	addTime := func(head string, spare int, at func(api.AllocListItem) int64) {
+		l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: head, DropOrder: spare, Time: at})
+	}
+	addTime("Created", 2, func(x api.AllocListItem) int64 { return x.CreateTime })
+	addTime("Modified", 6, func(x api.AllocListItem) int64 { return x.ModifyTime })
+	addWide("Address", func(x api.AllocListItem) string { return humanize.OrDash(x.Address) })
+	addWide("Ports", portWords)
+	addWide("Description", func(x api.AllocListItem) string { return humanize.OrDash(x.ClientDescription) })
+	add("Restarts", 3, func(x api.AllocListItem) string { return strconv.Itoa(restartsOf(x)) })
+	return l
+}
+
+// restartsOf is how often the tasks of an allocation were started again on its node.
+func restartsOf(x api.AllocListItem) int {
+	n := 0
+	for _, t := range x.TaskStates {
+		n += t.Restarts
+	}
+	return n
+}
+
+// portWords lists the ports of an allocation: "http=10.0.0.1:20312".
+func portWords(x api.AllocListItem) string {
+	var out []string
+	for _, p := range x.Ports {
+		out = append(out, p.Label+"="+net.JoinHostPort(p.HostIP, strconv.Itoa(p.HostPort)))
+	}
+	return humanize.OrDash(strings.Join(out, " "))
+}
+
+// WriteTable prints a table of allocations as part of a status page.
+func WriteTable(w io.Writer, allocs []api.AllocListItem, verbose, jobs bool) error {
+	return NewList(allocs, verbose, jobs).WriteTable(w, false)
+}

@@ -1,0 +1,128 @@
+package alloc
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+// WriteExplanation prints why the allocations of a job can or cannot be placed.
+func WriteExplanation(w io.Writer, e *state.Explanation) error {
+	for i, g := range e.Groups {
+		if i > 0 {
+			fmt.Fprintln(w)
+		}
+		if err := writeGroupExplanation(w, g); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func writeGroupExplanation(w io.Writer, g state.GroupExplanation) error {
+	fmt.Fprintf(w, "Group %q: %d of %s placed", g.TaskGroup, g.Placed, humanize.Plural(g.Wanted, "allocation"))
+	switch {
+	case g.Unplaced == 0:
+		fmt.Fprintf(w, "; %d of %s could run another\n", g.NodesFeasible, humanize.Plural(g.NodesEvaluated, "node"))
+	case g.NodesEvaluated == 0:
+		_, err := fmt.Fprintf(w, ", %d cannot be placed: the cluster has no nodes\n"+
+			"  Start an agent with --client, or client { enabled = true }. `drover node status` lists the nodes.\n",
+			g.Unplaced)
+		return err
+	default:
+		fmt.Fprintf(w, ", %d cannot be placed: %d of %s could run another\n",
+			g.Unplaced, g.NodesFeasible, humanize.Plural(g.NodesEvaluated, "node"))
+	}
+	writeWaiting(w, g)
+	WritePreempted(w, g)
+	WriteReasons(w, g.Reasons)
+	if m := g.NearestMiss; m != nil && g.Unplaced > 0 {
+		fmt.Fprintf(w, "  closest node: %s (%s)\n", m.NodeName, humanize.ShortID(m.NodeID, false))
+		for _, f := range m.Failed {
+			fmt.Fprintf(w, "    %s\n", f)
+		}
+	}
+	WriteSuggestions(w, g.Suggestions)
+	for _, wish := range g.Wishes {
+		if err := writeWish(w, wish); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeWaiting says why allocations that are missing are not placed although nodes could take them.
+func writeWaiting(w io.Writer, g state.GroupExplanation) {
+	for _, what := range g.Waits {
+		fmt.Fprintf(w, "  %s\n", what)
+	}
+	if g.Delayed > 0 {
+		fmt.Fprintf(w, "  %s failed; the next attempt is due at %s, after the delay of the reschedule policy\n",
+			humanize.Plural(g.Delayed, "allocation"), humanize.Time(g.RetryAt))
+	}
+	if g.GivenUp > 0 {
+		fmt.Fprintf(w, "  %s failed, and the reschedule policy allows no more attempts\n",
+			humanize.Plural(g.GivenUp, "allocation"))
+	}
+	if g.Awaiting > 0 {
+		fmt.Fprintf(w, "  %s will be placed once an earlier one has stopped\n", humanize.Plural(g.Awaiting,
+			"allocation"))
+	}
+}
+
+// WritePreempted prints which jobs preempted allocations that have not been replaced.
+func WritePreempted(w io.Writer, g state.GroupExplanation) {
+	for _, what := range g.Preempted {
+		fmt.Fprintf(w, "  %s\n", what)
+	}
+}
+
+// WriteReasons prints how many nodes each reason excludes.
+func WriteReasons(w io.Writer, reasons []state.Reason) {
+	width := 0
+	for _, r := range reasons {
+		width = max(width, len(humanize.Plural(r.Nodes, "node")))
+	}
+	for _, r := range reasons {
+		detail := r.Detail
+		if !strings.HasPrefix(detail, r.Filter+" ") {
+			detail = r.Filter + ": " + detail
+		}
+		fmt.Fprintf(w, "  %*s  %s\n", width, humanize.Plural(r.Nodes, "node"), detail)
+	}
+}
+
+// WriteSuggestions prints the scheduler's suggestions for making a placement possible.
+func WriteSuggestions(w io.Writer, all []state.Suggestion) {
+	for _, s := range all {
+		fmt.Fprintf(w, "  try: %s (%s would fit)\n", s.Change, humanize.Plural(s.Nodes, "node"))
+	}
+}
+
+// writeWish shows how well an affinity or spread is met.
+func writeWish(w io.Writer, x state.Wish) error {
+	if x.Kind == state.WishAffinity {
+		_, err := fmt.Fprintf(w, "  affinity %q, weight %d: %s on %s\n",
+			x.Text, x.Weight, humanize.Plural(x.Copies, "allocation"),
+			humanize.Plural(x.Nodes, "matching node"))
+		return err
+	}
+	fmt.Fprintf(w, "  spread over %s, weight %d:\n", x.Text, x.Weight)
+	for _, v := range x.Values {
+		name := strconv.Quote(v.Value)
+		if v.Value == "" {
+			name = "nodes without it"
+		}
+		fmt.Fprintf(w, "    %s: %s on %s, target %.4g\n", name, humanize.Plural(v.Copies, "allocation"),
+			humanize.Plural(v.Nodes, "node"),
+			v.Wanted)
+	}
+	if x.More > 0 {
+		fmt.Fprintf(w, "    and %s more\n", humanize.Plural(x.More, "value"))
+	}
+	return nil
+}

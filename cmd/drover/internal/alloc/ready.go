@@ -1,0 +1,92 @@
+package alloc
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+// reportsReadiness reports whether the server evaluated an allocation. One of an older release does not.
+func reportsReadiness(x api.AllocListItem) bool { return x.Ready || x.NotReady != "" }
+
+// IsReady reports whether the server considers an allocation ready.
+func IsReady(x api.AllocListItem) bool {
+	return x.Ready || !reportsReadiness(x) && IsHealthy(x)
+}
+
+// IsHealthy reports whether the server considers an allocation healthy.
+func IsHealthy(x api.AllocListItem) bool {
+	if reportsReadiness(x) {
+		return x.Healthy
+	}
+	return x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientRunning &&
+		(x.Health == state.HealthUnsaid || x.Health == state.HealthHealthy)
+}
+
+// notReady returns the allocations that should be ready and are not. Failed ones and those of batch jobs are left out.
+func notReady(allocs []api.AllocListItem) []api.AllocListItem {
+	return slices.DeleteFunc(slices.Clone(allocs), func(x api.AllocListItem) bool {
+		return x.NotReady == "" || x.DesiredStatus != state.DesiredRun || IsTerminal(x) || state.RunsToEnd(x.JobType)
+	})
+}
+
+// HasCriticalCheck reports whether any health check of an allocation is critical.
+func HasCriticalCheck(x api.AllocListItem) bool {
+	for _, t := range x.TaskStates {
+		if slices.ContainsFunc(t.Checks, func(c state.CheckState) bool { return c.Status == state.CheckCritical }) {
+			return true
+		}
+	}
+	return false
+}
+
+// WriteNotReady prints why allocations are not ready.
+func WriteNotReady(w io.Writer, allocs []api.AllocListItem) {
+	writeAllocNotes(w, "Not Ready", notReady(allocs), func(x api.AllocListItem) string { return x.NotReady })
+}
+
+// WriteStaleVariables prints the allocations that still use an old value of a variable.
+func WriteStaleVariables(w io.Writer, allocs []api.AllocListItem) {
+	stale := slices.DeleteFunc(slices.Clone(allocs), func(x api.AllocListItem) bool {
+		return len(x.StaleVariables) == 0
+	})
+	writeAllocNotes(w, "Stale Variables", stale, func(x api.AllocListItem) string {
+		return "has an old value of " + strings.Join(x.StaleVariables, ", ")
+	})
+}
+
+// writeAllocNotes writes a section with one line for each of the first allocations, by name. It sorts allocs.
+func writeAllocNotes(w io.Writer, title string, allocs []api.AllocListItem, note func(api.AllocListItem) string) {
+	if len(allocs) == 0 {
+		return
+	}
+	slices.SortStableFunc(allocs, func(a, b api.AllocListItem) int { return strings.Compare(a.Name, b.Name) })
+	fmt.Fprintf(w, "\n%s\n", title)
+	for _, x := range allocs[:min(len(allocs), MaxReasons)] {
+		fmt.Fprintf(w, "  %s (%s) on %s: %s\n", x.Name, humanize.ShortID(x.ID, false), x.NodeName, cli.OneLine(note(x)))
+	}
+	if more := len(allocs) - MaxReasons; more > 0 {
+		fmt.Fprintf(w, "  and %s\n", humanize.Plural(more, "other allocation"))
+	}
+}
+
+// readinessFacts are the lines of `alloc status` about readiness and variables.
+func readinessFacts(x *api.AllocView) (pairs []string) {
+	switch {
+	case x.ClientStatus == state.ClientComplete, x.ClientStatus == state.ClientFailed, state.RunsToEnd(x.JobType):
+	case x.Ready:
+		pairs = append(pairs, "Ready", "yes")
+	case x.NotReady != "":
+		pairs = append(pairs, "Ready", "no: "+x.NotReady)
+	}
+	if len(x.StaleVariables) > 0 {
+		pairs = append(pairs, "Stale Variables", strings.Join(x.StaleVariables, ", "))
+	}
+	return pairs
+}

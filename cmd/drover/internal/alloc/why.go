@@ -1,0 +1,128 @@
+package alloc
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+func newAllocWhy(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "AllocID"}
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:   "why <allocation|job>",
+		Short: "Explain why an allocation runs on its node",
+		Long: `Show how the node of an allocation scores for it, how the best other nodes score,
+and why the rest cannot run it. Scores are computed now, as if the allocation
+were yet to be placed; notes tell what has changed since.`,
+		Example:    "  drover alloc why 8f3c\n  drover alloc why --json 8f3c",
+		SuggestFor: []string{"explain"},
+		Args:       cli.RangeArgs(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return showAllocWhy(cmd.Context(), r, args[0], s)
+		},
+		ValidArgsFunction: a.CompleteAllocs,
+	}
+	s.AddFlags(cmd)
+	r.AddFlags(cmd)
+	return cmd
+}
+
+func showAllocWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) error {
+	c, err := r.App.Client()
+	if err != nil {
+		return err
+	}
+	found, err := cli.Find(ctx, r, api.QueryOptions{}, prefix, cli.AllocFinder(c))
+	if err != nil {
+		return err
+	}
+	e, err := cli.Fetch(r, api.QueryOptions{Namespace: found.Namespace},
+		func(q api.QueryOptions) (*state.AllocExplanation, api.QueryMeta, error) {
+			return c.ExplainAllocation(ctx, found.ID, q)
+		})
+	if err != nil {
+		return err
+	}
+	return s.PrintNamed(r.App.Out, e, e.AllocID, func(w io.Writer) error { return writeAllocWhy(w, e) })
+}
+
+func writeAllocWhy(w io.Writer, e *state.AllocExplanation) error {
+	if err := cli.WriteKeyValues(w,
+		"ID", humanize.ShortID(e.AllocID, false), "Name", e.Name, "Job ID", e.JobID,
+		"Job Version", strconv.FormatUint(e.JobVersion, 10), "Node ID", humanize.ShortID(e.Chosen.NodeID, false),
+		"Node Name", e.Chosen.NodeName, "Placed", humanize.Time(e.PlacedAt), "Algorithm", humanize.OrDash(e.Algorithm),
+	); err != nil {
+		return err
+	}
+	fmt.Fprintf(w, "\nFeasible nodes if placed now: %d of %d\n", e.NodesFeasible, e.NodesEvaluated)
+	if err := writeRanks(w, e); err != nil {
+		return err
+	}
+	if len(e.Chosen.Scores) > 0 {
+		fmt.Fprintf(w, "\nNode %s\n", e.Chosen.NodeName)
+		var rows [][]string
+		for _, s := range e.Chosen.Scores {
+			rows = append(rows, []string{s.Name, score(s.Score), s.Detail})
+		}
+		if err := cli.WriteTable(w, "Score|Value|Because", rows); err != nil {
+			return err
+		}
+	}
+	for _, f := range e.Chosen.Failed {
+		fmt.Fprintf(w, "\nNode %s is infeasible: %s\n", e.Chosen.NodeName, f)
+	}
+	if len(e.Reasons) > 0 {
+		fmt.Fprintln(w, "\nExcluded nodes")
+		WriteReasons(w, e.Reasons)
+	}
+	for _, n := range e.Notes {
+		if _, err := fmt.Fprintln(w, "\nNote:", n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeRanks compares the node of the allocation with the best others.
+func writeRanks(w io.Writer, e *state.AllocExplanation) error {
+	nodes := e.RunnersUp
+	if e.Chosen.Rank > 0 {
+		at := 0
+		for at < len(nodes) && nodes[at].Rank < e.Chosen.Rank {
+			at++
+		}
+		nodes = append(append(append([]state.NodeScore{}, nodes[:at]...), e.Chosen), nodes[at:]...)
+	}
+	if len(nodes) == 0 {
+		_, err := fmt.Fprintln(w, "  none")
+		return err
+	}
+	header := "Rank|Node|Score"
+	for _, s := range nodes[0].Scores {
+		header += "|" + s.Name
+	}
+	var rows [][]string
+	for _, n := range nodes {
+		name := n.NodeName
+		if n.NodeID == e.Chosen.NodeID {
+			name += " (current)"
+		}
+		row := []string{strconv.Itoa(n.Rank), name, score(n.Score)}
+		for _, s := range n.Scores {
+			row = append(row, score(s.Score))
+		}
+		rows = append(rows, row)
+	}
+	return cli.WriteTable(w, header, rows)
+}
+
+func score(f float64) string { return strconv.FormatFloat(f, 'f', 3, 64) }

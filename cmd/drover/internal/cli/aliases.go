@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// synonyms are the aliases of a verb under every noun, as users of Nomad, Docker and kubectl type them.
+func synonyms() map[string][]string {
+	return map[string][]string{
+		"list":   {"ls"},
+		"delete": {"rm", "remove"},
+		"remove": {"rm", "delete"},
+		"info":   {"inspect", "describe"},
+		"status": {"describe"},
+	}
+}
+
+// Aliases returns the additional aliases of individual commands.
+func Aliases() map[string][]string {
+	return map[string][]string{
+		"status":                   {"list", "ls"},
+		"job status":               {"list", "ls"},
+		"job allocs":               {"ps"},
+		"job stop":                 {"delete", "rm", "remove"}, // these imply --purge
+		"alloc status":             {"list", "ls", "inspect"},
+		"node status":              {"list", "ls", "inspect"},
+		"server members":           {"list", "ls"},
+		"volume status":            {"inspect"},
+		"var purge":                {"delete", "rm", "remove"},
+		"invite revoke":            {"delete", "rm", "remove"},
+		"context show":             {"inspect"},
+		"acl token delete":         {"revoke"},
+		"operator raft list-peers": {"list", "ls"},
+	}
+}
+
+// AddAliases adds aliases to the commands below parent. An alias never overrides the name of an existing command.
+func AddAliases(parent *cobra.Command) {
+	for _, cmd := range parent.Commands() {
+		_, path, _ := strings.Cut(cmd.CommandPath(), " ")
+		for _, alias := range slices.Concat(Aliases()[path], synonyms()[cmd.Name()]) {
+			if Subcommand(parent, alias) == nil {
+				cmd.Aliases = append(cmd.Aliases, alias)
+			}
+		}
+		AddAliases(cmd)
+	}
+}

@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"sort"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/state"
+)
+
+// JobFlagUsage is the help text of --job, which keeps an argument from being read as an allocation ID prefix.
+const JobFlagUsage = "read the first argument as a job ID only"
+
+// ResolveAlloc finds an allocation by ID, or the newest running allocation of a job. If onlyJob is set, word must
+// be a job ID.
+func (a *App) ResolveAlloc(ctx context.Context, c *api.Client, word string, onlyJob bool) (api.AllocListItem, error) {
+	return allocOf(ctx, c, word, onlyJob, api.QueryOptions{}, func() (api.JobListItem, error) {
+		return c.FindJob(ctx, word, api.QueryOptions{})
+	})
+}
+
+// AllocFinder returns a lookup function for Find that resolves names like ResolveAlloc, but allows stale reads.
+func AllocFinder(c *api.Client) func(context.Context, string, api.QueryOptions) (api.AllocListItem, error) {
+	return func(ctx context.Context, word string, q api.QueryOptions) (api.AllocListItem, error) {
+		return allocOf(ctx, c, word, false, q, func() (api.JobListItem, error) { return c.FindJob(ctx, word, q) })
+	}
+}
+
+// ResolveAllocForWrite is like ResolveAlloc, but requires the full name of a job. Commands that modify an
+// allocation use it.
+func (a *App) ResolveAllocForWrite(ctx context.Context, c *api.Client, word string,
+	onlyJob bool) (api.AllocListItem, error) {
+	return allocOf(ctx, c, word, onlyJob, api.QueryOptions{}, func() (api.JobListItem, error) {
+		return a.ResolveJobForWrite(ctx, c, word)
+	})
+}
+
+func allocOf(
+	ctx context.Context, c *api.Client, word string, onlyJob bool, q api.QueryOptions,
+	findJob func() (api.JobListItem, error),
+) (api.AllocListItem, error) {
+	if !onlyJob {
+		x, err := c.FindAllocation(ctx, word, q)
+		if !IsNotFound(err) && (x.ID == word || !isJob(ctx, c, word, q)) {
+			return x, err
+		}
+	}
+	job, err := findJob()
+	if IsNotFound(err) {
+		return api.AllocListItem{}, api.NewError(api.CodeNotFound,
+			"list them with `drover alloc status` and `drover job status`", "no allocation or job matches %q", word)
+	}
+	if err != nil {
+		return api.AllocListItem{}, err
+	}
+	return newestOf(ctx, c, job, q)
+}
+
+// isJob reports whether a job has this name. A job called "cafe" comes before an ID that begins so.
+func isJob(ctx context.Context, c *api.Client, word string, q api.QueryOptions) bool {
+	job, err := c.FindJob(ctx, word, q)
+	return err == nil && job.ID == word
+}
+
+// newestOf is the newest running allocation of a job, or else the newest.
+func newestOf(
+	ctx context.Context, c *api.Client, job api.JobListItem, q api.QueryOptions,
+) (api.AllocListItem, error) {
+	q.Namespace = job.Namespace
+	allocs, _, err := api.All(ctx, JobAllocs(c, job.ID), q)
+	if err != nil {
+		return api.AllocListItem{}, err
+	}
+	if len(allocs) == 0 {
+		return api.AllocListItem{}, fmt.Errorf("job %q has no allocations; see `drover job why %s`", job.ID, job.ID)
+	}
+	sort.SliceStable(allocs, func(i, j int) bool {
+		ri := allocs[i].ClientStatus == state.ClientRunning
+		rj := allocs[j].ClientStatus == state.ClientRunning
+		if ri != rj {
+			return ri
+		}
+		return allocs[i].CreateIndex > allocs[j].CreateIndex
+	})
+	return allocs[0], nil
+}

@@ -1,0 +1,177 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"time"
+
+	"github.com/mattn/go-isatty"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/term"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/host"
+	"github.com/drover-io/drover/internal/clienttls"
+	"github.com/drover-io/drover/internal/preflight"
+	"github.com/drover-io/drover/runtime"
+)
+
+// App holds the state that all commands share: the standard streams, the global flags and the API client.
+type App struct {
+	In       io.Reader
+	Out, Err io.Writer
+
+	Address       string
+	region        string
+	Namespace     string
+	Token         string
+	useContext    string // --context
+	caCert        string
+	caPath        string
+	ServerName    string // --tls-server-name
+	AllNamespaces bool   // --all-namespaces
+	noColor       bool
+	color         bool // --force-color
+
+	Cmd          *cobra.Command // the running command
+	Context      SavedContext   // the active context, or the zero value if there is none
+	CachedClient *api.Client    // created on first use, see Client
+	Target       Target         // the agent that the client talks to
+	Conn         *Connection    // nil if the client uses a Unix socket
+	answers      *bufio.Reader  // of confirm
+
+	Getenv  func(name string) string
+	Notify  func(c chan<- os.Signal, signals ...os.Signal) // signal.Notify, for `agent`
+	Dial    clienttls.DialFunc                             // for tests; nil means TCP
+	Drivers map[string]runtime.Driver                      // overrides the agent's drivers in tests
+
+	Machine host.Machine // where services are installed
+
+	AnnouncePrefix string // prefix of the names by which local agents are found, see Announce
+	SocketLink     string // path of a convenience link to the local agent's socket
+	FallbackURL    string // used if no local agent is found
+
+	AgentTimeout time.Duration // how long to wait for a local agent that is starting or slow
+
+	GatherFacts func(context.Context, preflight.Spec) preflight.Facts // inspects this machine for preflight checks
+}
+
+// NewApp returns an App that uses the given streams and the environment of the process.
+func NewApp(in io.Reader, out, errOut io.Writer) *App {
+	return &App{In: in, Out: out, Err: errOut, Getenv: os.Getenv, Notify: signal.Notify, Machine: host.Local(),
+		AnnouncePrefix: "drover/agent/", FallbackURL: api.DefaultAddr, SocketLink: "/run/drover.sock",
+		AgentTimeout: DefaultAgentTimeout,
+		GatherFacts:  preflight.Gather}
+}
+
+// Env returns the environment variable DROVER_<name>, falling back to NOMAD_<name>.
+func (a *App) Env(name string) string {
+	return cmp.Or(a.Getenv("DROVER_"+name), a.Getenv("NOMAD_"+name))
+}
+
+// AddGlobalFlags registers the flags of all commands that contact an agent. The environment is read later, so that
+// the help is the same everywhere and never shows a token.
+func (a *App) AddGlobalFlags(fs *pflag.FlagSet) {
+	fs.StringVar(&a.Address, "address", "",
+		"`URL` of the agent, or several with commas (DROVER_ADDR; default the agent of this machine)")
+	fs.StringVar(&a.region, "region", "", "`region` of the request (DROVER_REGION; default that of the agent)")
+	fs.StringVar(&a.Namespace, "namespace", "", "`namespace`, * for all (DROVER_NAMESPACE; default \"default\")")
+	fs.BoolVarP(&a.AllNamespaces, "all-namespaces", "A", false, "all namespaces, same as --namespace '*'")
+	fs.StringVar(&a.Token, "token", "", "access `token` (DROVER_TOKEN)")
+	fs.StringVar(&a.caCert, "ca-cert", "", "`file` with the cluster's CA certificate (DROVER_CACERT)")
+	fs.StringVar(&a.caPath, "ca-path", "", "`directory` of CA certificates (DROVER_CAPATH)")
+	fs.StringVar(&a.ServerName, "tls-server-name", "",
+		"`name` to expect in the agent's certificate (DROVER_TLS_SERVER_NAME)")
+	fs.StringVar(&a.useContext, "context", "", "saved `context` to use (DROVER_CONTEXT; see drover context)")
+	fs.BoolVar(&a.noColor, "no-color", false, "disable colors (DROVER_CLI_NO_COLOR, NO_COLOR)")
+	fs.BoolVar(&a.color, "force-color", false, "use colors even if this is no terminal (DROVER_CLI_FORCE_COLOR)")
+}
+
+// Prepare sets up the screen and, for commands that contact an agent, loads the active context.
+func (a *App) Prepare(cmd *cobra.Command) error {
+	a.Cmd = cmd
+	if _, done := a.Out.(*Screen); !done {
+		s := &Screen{Writer: a.Out, terminal: IsTerminal(a.Out), color: a.colored(a.Out)}
+		if s.terminal {
+			s.Width = a.TerminalWidth()
+		}
+		a.Out = s
+	}
+	a.warnIgnored(cmd)
+	if cmd.Annotations[AnnotationOffline] != "" {
+		return nil
+	}
+	if a.AllNamespaces && a.Namespace != "" && a.Namespace != api.AllNamespaces {
+		return errors.New("use either --all-namespaces or --namespace, not both")
+	}
+	var err error
+	a.Context, err = a.ActiveContext()
+	return err
+}
+
+// CurrentNamespace returns the namespace that the user selected, or "" if there is none.
+func (a *App) CurrentNamespace() string {
+	if a.AllNamespaces {
+		return api.AllNamespaces
+	}
+	return cmp.Or(a.Namespace, cmp.Or(a.Env("NAMESPACE"), a.Context.Namespace))
+}
+
+// WithClient returns a RunE function that calls do with an API client.
+func (a *App) WithClient(
+	do func(ctx context.Context, c *api.Client, args []string) error,
+) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		c, err := a.Client()
+		if err != nil {
+			return err
+		}
+		return do(cmd.Context(), c, args)
+	}
+}
+
+// IsTerminal reports whether a.Out is a terminal.
+func (a *App) IsTerminal() bool { return IsTerminal(a.Out) }
+
+// IsTerminal reports whether stream is a terminal.
+func IsTerminal(stream any) bool {
+	if s, ok := stream.(*Screen); ok {
+		return s.terminal
+	}
+	if w, ok := stream.(io.Writer); ok {
+		stream = RawWriter(w)
+	}
+	f, ok := stream.(*os.File)
+	return ok && isatty.IsTerminal(f.Fd())
+}
+
+// TerminalWidth returns the width of the terminal, or 80 if it is unknown.
+func (a *App) TerminalWidth() int {
+	if f, ok := RawWriter(a.Out).(*os.File); ok {
+		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
+			return width
+		}
+	}
+	return 80
+}
+
+// colored reports whether a stream may have colors.
+func (a *App) colored(stream io.Writer) bool {
+	if a.color || a.Env("CLI_FORCE_COLOR") != "" {
+		return true
+	}
+	return IsTerminal(stream) && !a.noColor && a.Env("CLI_NO_COLOR") == "" && a.Getenv("NO_COLOR") == ""
+}
+
+// marked warns that an answer may be out of date.
+func (a *App) marked(meta api.QueryMeta) {
+	fmt.Fprintf(a.Err, "Warning: the cluster has no leader. This is the state that the agent at %s had %s ago.\n",
+		a.AgentURL(), meta.LastContact.Round(time.Second))
+}

@@ -1,0 +1,131 @@
+package cli
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+)
+
+// completeWait bounds how long the shell waits for an agent after the user pressed tab.
+const completeWait = time.Second
+
+// CompleteFlag registers a fixed set of completions for a flag.
+func CompleteFlag(cmd *cobra.Command, flag string, values []string) {
+	// it exists
+	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+}
+
+// Complete completes the first argument with the names that list returns.
+func (a *App) Complete(
+	cmd *cobra.Command, args []string, list func(context.Context, *api.Client) ([]string, error),
+) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	a.AgentTimeout = completeWait
+	c, err := a.Client()
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), completeWait)
+	defer cancel()
+	names, err := list(ctx, c)
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
+}
+
+// CompleteJobs completes job IDs.
+func (a *App) CompleteJobs(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+	return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
+		jobs, _, err := c.Jobs(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
+		var out []string
+		for _, j := range jobs {
+			out = append(out, j.ID+"\t"+j.Status)
+		}
+		return out, err
+	})
+}
+
+// CompleteAllocs completes allocation IDs.
+func (a *App) CompleteAllocs(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+	return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
+		allocs, _, err := c.Allocations(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
+		var out []string
+		for _, x := range allocs {
+			out = append(out, x.ID+"\t"+x.Name+" "+x.ClientStatus)
+		}
+		return out, err
+	})
+}
+
+// CompleteNodes completes node names and IDs.
+func (a *App) CompleteNodes(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+	return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
+		nodes, _, err := c.Nodes(ctx, api.QueryOptions{Stale: true})
+		var out []string
+		for _, n := range nodes {
+			if strings.HasPrefix(n.Name, word) {
+				out = append(out, n.Name+"\t"+n.Status)
+			} else if strings.HasPrefix(n.ID, word) {
+				out = append(out, n.ID+"\t"+n.Name+" "+n.Status)
+			}
+		}
+		return out, err
+	})
+}
+
+// CompleteTasks completes an allocation ID and then the names of its tasks.
+func (a *App) CompleteTasks(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+	if len(args) != 1 {
+		return a.CompleteAllocs(cmd, args, word)
+	}
+	return a.Complete(cmd, nil, func(ctx context.Context, c *api.Client) ([]string, error) {
+		x, err := c.FindAllocation(ctx, args[0], api.QueryOptions{Stale: true})
+		return SortedKeys(x.TaskStates), err
+	})
+}
+
+// CompleteContexts completes the names of saved contexts.
+func (a *App) CompleteContexts(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	names, err := a.ContextNames()
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
+}
+
+// AppendCompletion appends name and its description to out if name starts with word.
+func AppendCompletion(out []string, word, name, about string) []string {
+	if name == "" || !strings.HasPrefix(name, word) {
+		return out
+	}
+	return append(out, name+"\t"+about)
+}
+
+// CompleteNamespaceFlag completes the value of a flag that names a namespace.
+func (a *App) CompleteNamespaceFlag(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
+	a.Namespace = "" // what is being typed names none yet
+	return a.CompleteNamespaces(cmd, nil, word)
+}
+
+// CompleteNamespaces completes namespace names.
+func (a *App) CompleteNamespaces(
+	cmd *cobra.Command, args []string, word string,
+) ([]string, cobra.ShellCompDirective) {
+	return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
+		all, _, err := c.Namespaces(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
+		return Names(all, func(n api.NamespaceView) string {
+			return n.Name + "\t" + humanize.Plural(n.Jobs, "job")
+		}), err
+	})
+}

@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/internal/clienttls"
+)
+
+// maxCAFile bounds a file of CA certificates, in bytes. A bundle of all public CAs has about 250 KiB.
+const maxCAFile = 4 << 20
+
+// printCAAdvice says where a CA certificate comes from.
+const printCAAdvice = "`sudo drover operator ca cert` on a server prints the cluster's CA certificate"
+
+// TrustedCA is the set of CAs whose certificates a command accepts.
+type TrustedCA struct {
+	Certs    []*x509.Certificate
+	System   bool   // also trust the system's CAs
+	Source   string // for messages: a flag, a variable or a context; "" for the system's CAs alone
+	Explicit bool   // set by a flag or an environment variable
+}
+
+// chooseCA applies the precedence: flags, the environment, the context, this machine's CAs.
+func (a *App) chooseCA(addrs []string) (TrustedCA, error) {
+	secure := slices.ContainsFunc(addrs, func(addr string) bool { return strings.HasPrefix(addr, "https:") })
+	ca, err := a.ExplicitCA(secure)
+	if err != nil || ca.Explicit {
+		return ca, err
+	}
+	text := cmp.Or(a.Context.Authority, a.Context.ClusterCA)
+	if text == "" || !a.contextApplies() {
+		return TrustedCA{System: true}, nil
+	}
+	ca = TrustedCA{System: a.Context.Authority == "", Source: fmt.Sprintf("context %q", a.Context.Name)}
+	if ca.Certs, err = clienttls.Parse([]byte(text)); err != nil {
+		return ca, fmt.Errorf("read the CA certificate of %s: %w\n  Replace it: drover context set %s --ca-cert <file>",
+			ca.Source, err, a.Context.Name)
+	}
+	return ca, nil
+}
+
+// ExplicitCA reads the CA certificates named by a flag or, if env is set, by an environment variable.
+func (a *App) ExplicitCA(env bool) (TrustedCA, error) {
+	type source struct {
+		from, value string
+		dir         bool
+	}
+	sources := []source{{"--ca-cert", a.caCert, false}, {"--ca-path", a.caPath, true}}
+	for _, name := range []string{"DROVER_CACERT", "DROVER_CAPATH", "NOMAD_CACERT", "NOMAD_CAPATH"} {
+		if env {
+			sources = append(sources, source{name, a.Getenv(name), strings.HasSuffix(name, "PATH")})
+		}
+	}
+	for _, s := range sources {
+		if s.value == "" {
+			continue
+		}
+		read := a.readCA
+		if s.dir {
+			read = a.readCADir
+		}
+		certs, err := read(s.value)
+		if err != nil {
+			return TrustedCA{}, fmt.Errorf("%s: %w\n  %s", s.from, err, printCAAdvice)
+		}
+		return TrustedCA{Certs: certs, Source: s.from, Explicit: true}, nil
+	}
+	return TrustedCA{}, nil
+}
+
+// readCA reads the certificates in a file, or in the value itself: CI systems keep them in variables.
+func (a *App) readCA(value string) ([]*x509.Certificate, error) {
+	if clienttls.IsPEM(value) {
+		return clienttls.Parse([]byte(value))
+	}
+	const longestName = 255
+	if len(filepath.Base(value)) > longestName || strings.Contains(value, "\n") {
+		return nil, errors.New("the value is neither a file name nor a certificate in PEM")
+	}
+	data, err := a.ReadInput(value, maxCAFile)
+	var failed *fs.PathError
+	if errors.As(err, &failed) {
+		return nil, fmt.Errorf("cannot read %s: %w", value, failed.Err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	certs, err := clienttls.Parse(data)
+	if err != nil {
+		return nil, fmt.Errorf("cannot use %s: %w", value, err)
+	}
+	return certs, nil
+}
+
+// readCADir reads the certificates in the files of a directory. Other files, such as keys, are skipped.
+func (a *App) readCADir(dir string) ([]*x509.Certificate, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	var all []*x509.Certificate
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		if certs, err := a.readCA(path); err == nil {
+			all = append(all, certs...)
+		}
+	}
+	if len(all) == 0 {
+		return nil, fmt.Errorf("no file in %s contains a certificate", dir)
+	}
+	return all, nil
+}

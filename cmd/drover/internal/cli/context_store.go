@@ -1,0 +1,207 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"sort"
+	"strings"
+
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/nearest"
+)
+
+// SavedContext holds the saved settings for connecting to a cluster.
+type SavedContext struct {
+	Name      string `json:"-"` // of its file
+	Address   string `json:"address,omitempty"`
+	Token     string `json:"token,omitempty"`
+	Namespace string `json:"namespace,omitempty"`
+	Region    string `json:"region,omitempty"`
+	Authority string `json:"authority,omitempty"` // the only CAs that are trusted, as PEM; "" for this machine's
+	// ServerName is expected in the certificate instead of the host of Address.
+	ServerName string `json:"tls_server_name,omitempty"`
+
+	// What commands have learned from the cluster.
+	Servers    []string `json:"servers,omitempty"`
+	LastServer string   `json:"last_server,omitempty"` // is tried first
+	ClusterID  string   `json:"cluster_id,omitempty"`
+	ClusterCA  string   `json:"cluster_ca,omitempty"` // without Authority: trusted in addition to this machine's CAs
+}
+
+// contextName is what a context may be called: the name is that of a file.
+var contextName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+
+const (
+	// contextEnding is the extension of context files.
+	contextEnding = ".json"
+	// MaxContextFileSize limits the size of a context file, in bytes.
+	MaxContextFileSize = 2 * maxCAFile
+)
+
+// ConfigDir returns the user's configuration directory, or "" if the environment does not define one.
+func (a *App) ConfigDir() string {
+	if dir := a.Getenv("XDG_CONFIG_HOME"); filepath.IsAbs(dir) {
+		return filepath.Join(dir, "drover")
+	}
+	if home := a.Getenv("HOME"); home != "" {
+		return filepath.Join(home, ".config", "drover")
+	}
+	return ""
+}
+
+// ContextPath returns the path of the file that stores the named context.
+func (a *App) ContextPath(name string) (string, error) {
+	if !contextName.MatchString(name) {
+		return "", fmt.Errorf("invalid context name %q: use up to 63 letters, digits, '.', '_' and '-'", name)
+	}
+	dir := a.ConfigDir()
+	if dir == "" {
+		return "", errors.New("cannot locate contexts: neither HOME nor XDG_CONFIG_HOME is set")
+	}
+	return filepath.Join(dir, "contexts", name+contextEnding), nil
+}
+
+// ContextNames returns the sorted names of the saved contexts.
+func (a *App) ContextNames() ([]string, error) {
+	if a.ConfigDir() == "" {
+		return nil, nil
+	}
+	entries, err := os.ReadDir(filepath.Join(a.ConfigDir(), "contexts"))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list contexts: %w", err)
+	}
+	var names []string
+	for _, e := range entries {
+		if name, ok := strings.CutSuffix(e.Name(), contextEnding); ok && contextName.MatchString(name) {
+			names = append(names, name)
+		}
+	}
+	sort.Strings(names)
+	return names, nil
+}
+
+// ReadContext loads the named context. If it does not exist, the error suggests alternatives.
+func (a *App) ReadContext(name string) (SavedContext, error) {
+	path, err := a.ContextPath(name)
+	if err != nil {
+		return SavedContext{}, err
+	}
+	c := SavedContext{Name: name}
+	data, err := a.ReadInput(path, MaxContextFileSize)
+	if errors.Is(err, os.ErrNotExist) {
+		return c, a.ContextNotFound(name)
+	}
+	if err != nil {
+		return c, fmt.Errorf("read context %s: %w", name, err)
+	}
+	if err := json.Unmarshal(bytes.TrimPrefix(data, []byte(byteOrderMark)), &c); err != nil {
+		return c, fmt.Errorf("read context %s: %s: %w; fix the file, or delete it with `drover context delete %s`",
+			name, path, err, name)
+	}
+	return c, nil
+}
+
+// ContextNotFound returns the error for a context that does not exist.
+func (a *App) ContextNotFound(name string) error {
+	names, err := a.ContextNames()
+	if err != nil {
+		return err
+	}
+	next := "`drover context list` lists them"
+	switch near := nearest.Name(name, names); {
+	case len(names) == 0:
+		next = fmt.Sprintf("create it with `drover context set %s --address <URL>`", name)
+	case near != "":
+		next = "did you mean " + near + "?"
+	}
+	return fmt.Errorf("there is no context %q\n  %s", name, humanize.UpperFirst(next))
+}
+
+// WriteContext saves a context.
+func (a *App) WriteContext(c SavedContext) error {
+	path, err := a.ContextPath(c.Name)
+	if err != nil {
+		return err
+	}
+	data, err := json.MarshalIndent(c, "", "  ")
+	if err != nil {
+		return err
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil { // a link into a directory of dotfiles stays one
+		path = target
+	}
+	return WritePrivateFile(path, append(data, '\n'))
+}
+
+// WritePrivateFile atomically replaces a file that only its owner may read.
+func WritePrivateFile(path string, data []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), ".new-*") // with mode 0600
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return nil
+}
+
+// CurrentContext returns the name set by `context use`, or "" if there is none.
+func (a *App) CurrentContext() (string, error) {
+	if a.ConfigDir() == "" {
+		return "", nil
+	}
+	data, err := a.ReadInput(filepath.Join(a.ConfigDir(), "current-context"), MaxContextFileSize)
+	if errors.Is(err, os.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("read the current context: %w", err)
+	}
+	return strings.TrimSpace(strings.TrimPrefix(string(data), byteOrderMark)), nil
+}
+
+// SetCurrentContext sets the name that CurrentContext returns.
+func (a *App) SetCurrentContext(name string) error {
+	path := filepath.Join(a.ConfigDir(), "current-context")
+	if name == "" {
+		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		return nil
+	}
+	return WritePrivateFile(path, []byte(name+"\n"))
+}
+
+// ActiveContextName returns the context selected by a flag, the environment or `context use`, or "" if there is
+// none.
+func (a *App) ActiveContextName() (string, error) {
+	if name := cmp.Or(a.useContext, a.Env("CONTEXT")); name != "" {
+		return name, nil
+	}
+	return a.CurrentContext()
+}
+
+// ActiveContext loads the selected context. It returns the zero value if there is none.
+func (a *App) ActiveContext() (SavedContext, error) {
+	name, err := a.ActiveContextName()
+	if err != nil || name == "" {
+		return SavedContext{}, err
+	}
+	return a.ReadContext(name)
+}

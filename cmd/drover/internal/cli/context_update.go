@@ -1,0 +1,137 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/clienttls"
+	"github.com/drover-io/drover/internal/failover"
+	"github.com/drover-io/drover/trust"
+)
+
+// lockWait bounds the wait for another command that is changing a context.
+const lockWait = 2 * time.Second
+
+// LockContexts keeps other commands from changing contexts until unlock is called. Readers need no lock, because
+// files are replaced atomically. On a file system that does not support locks, it proceeds without one.
+func (a *App) LockContexts() (unlock func(), err error) {
+	dir, err := os.Open(filepath.Join(a.ConfigDir(), "contexts"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return func() {}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	unlock = func() { _ = dir.Close() } // only read
+	for began := time.Now(); time.Since(began) < lockWait; time.Sleep(5 * time.Millisecond) {
+		if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
+			return unlock, nil
+		}
+	}
+	unlock()
+	return nil, errors.New("another drover command is changing the contexts; try again")
+}
+
+// UpdateContext applies change to a saved context. It skips a file that is read-only or belongs to another user, as
+// under sudo, because the owner could not read the replacement.
+func (a *App) UpdateContext(name string, change func(*SavedContext)) error {
+	path, err := a.ContextPath(name)
+	if err != nil {
+		return err
+	}
+	unlock, err := a.LockContexts()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	old, err := a.ReadContext(name)
+	if err != nil {
+		return err
+	}
+	c := old
+	change(&c)
+	if reflect.DeepEqual(c, old) {
+		return nil
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	if stat, ok := info.Sys().(*syscall.Stat_t); info.Mode()&0o200 == 0 || ok && int(stat.Uid) != os.Geteuid() {
+		return &fs.PathError{Op: "write", Path: path, Err: fs.ErrPermission}
+	}
+	return a.WriteContext(c)
+}
+
+// contextLearner returns the function that saves the selected server, and what it announced, in the context in use.
+func (a *App) contextLearner(conn *Connection) func(addr string, info *api.AccessInfo) {
+	known := a.Context
+	return func(addr string, info *api.AccessInfo) {
+		learn := func(c *SavedContext) {
+			if c.Address != known.Address || c.Authority != known.Authority {
+				return // another command has changed it
+			}
+			// With another CA from a flag or a variable, the context's own has not verified this server.
+			c.UpdateServers(addr, info)
+			if info != nil && !conn.CA.Explicit {
+				c.UpdateCA(info.CACert)
+			}
+		}
+		now := known
+		learn(&now)
+		if reflect.DeepEqual(now, known) {
+			return
+		}
+		if certs, err := clienttls.Parse([]byte(cmp.Or(now.Authority, now.ClusterCA))); err == nil &&
+			!conn.CA.Explicit {
+			conn.Verifier.Trust(certs, conn.CA.System)
+		}
+		_ = a.UpdateContext(known.Name, learn) // a context that cannot be written works with what it has
+		known = now
+	}
+}
+
+// UpdateServers records the server that responded and, unless info is nil, the servers that it announced.
+func (c *SavedContext) UpdateServers(addr string, info *api.AccessInfo) {
+	c.LastServer = addr
+	if info != nil {
+		c.Servers = failover.Usable(addr, info.Addresses)
+		c.ClusterID = info.ClusterID
+	}
+}
+
+// UpdateCA replaces the cluster's CA certificates in the context. It keeps a CA that the user supplied for
+// operator-provided certificates.
+func (c *SavedContext) UpdateCA(text string) {
+	if _, err := clienttls.Parse([]byte(text)); err != nil {
+		return
+	}
+	if c.Authority == "" {
+		c.ClusterCA = text
+		return
+	}
+	pinned, _ := clienttls.Parse([]byte(c.Authority)) // none if it is damaged
+	if slices.ContainsFunc(pinned, trust.IsAuthority) {
+		c.Authority = clienttls.Encode(slices.DeleteFunc(pinned, trust.IsAuthority)) + text
+	}
+}
+
+// Trusts reports whether the context contains any of the CAs, comparing their public keys.
+func (c *SavedContext) Trusts(cas []*x509.Certificate) bool {
+	own, _ := clienttls.Parse([]byte(cmp.Or(c.Authority, c.ClusterCA))) // none if there is none
+	return slices.ContainsFunc(own, func(x *x509.Certificate) bool {
+		return slices.ContainsFunc(cas, func(y *x509.Certificate) bool {
+			return bytes.Equal(x.RawSubjectPublicKeyInfo, y.RawSubjectPublicKeyInfo)
+		})
+	})
+}

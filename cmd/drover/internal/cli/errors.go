@@ -1,0 +1,160 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/nearest"
+)
+
+// FormatError formats an error for the user, with a hint on how to resolve it.
+func FormatError(a *App, err error) string {
+	var e *api.Error
+	if !errors.As(err, &e) {
+		return exclusive(err.Error())
+	}
+	if text := a.explainConnection(err); text != "" && e.Code == api.CodeUnreachable {
+		return strings.Replace(err.Error(), e.Error(), text, 1)
+	}
+	text := strings.Replace(err.Error(), e.Error(), e.Message, 1) // with what was said around it, without the advice
+	if url := a.Target.URL; url != "" && strings.Contains(e.Message, url) {
+		text = strings.Replace(text, url, fmt.Sprintf("%s (%s)", url, a.Target.Source), 1)
+	}
+	if next := advice(a, e); next != "" {
+		text += "\n  " + humanize.UpperFirst(next)
+	}
+	return text
+}
+
+// exclusive says in fewer words than cobra that flags exclude each other.
+func exclusive(text string) string {
+	_, given, found := strings.Cut(text, "none of the others can be; [")
+	if !found {
+		return text
+	}
+	flags := strings.Fields(strings.TrimSuffix(given, "] were all set"))
+	return "--" + strings.Join(flags, " and --") + " exclude each other"
+}
+
+// advice is what to do about an API error, in terms of commands.
+func advice(a *App, e *api.Error) string {
+	switch {
+	case strings.Contains(e.Message, "HTTP response to HTTPS client"):
+		return "this agent has no TLS: write http:// instead of https://"
+	case e.Code == api.CodeUnreachable && a.Target.URL != "" && strings.Contains(e.Message, a.Target.URL):
+		return cmp.Or(missingPort(a.Target.URL), a.Target.Hint)
+	case fromOlderAgent(e) && (a.Cmd == nil || a.Cmd.CommandPath() != "drover operator api"):
+		return "the agent probably runs an older version than this command, without this feature: upgrade the agent"
+	case e.Code == api.CodeUnknownOutcome:
+		return "check whether it took effect before you try again"
+	case e.Code == api.CodeNotFound && a.CurrentNamespace() != "" && a.CurrentNamespace() != api.AllNamespaces &&
+		!strings.HasSuffix(e.Next, " -A`"): // it says already how to look everywhere
+		return strings.TrimSpace(e.Next + fmt.Sprintf(" (searched namespace %q; use --namespace '*' for all)",
+			a.CurrentNamespace()))
+	}
+	next, _, _ := strings.Cut(e.Next, " or GET /v1/") // who has the command needs no path
+	return next
+}
+
+// UnknownCommandError returns the error for a word that is not a subcommand of cmd.
+func UnknownCommandError(cmd *cobra.Command, word string) error {
+	var names []string
+	means := map[string]string{}
+	for _, sub := range cmd.Commands() {
+		if sub.Hidden {
+			continue
+		}
+		names = append(names, sub.Name())
+		for _, habit := range sub.SuggestFor {
+			means[habit] = sub.Name()
+		}
+	}
+	text := fmt.Sprintf("`%s` has no command %q", cmd.CommandPath(), word)
+	near := means[word]
+	instead := cmp.Or(ForeignCommands()[cmd.Name()+" "+word], ForeignCommands()[word])
+	if near == "" && instead != "" {
+		return ExitError{fmt.Errorf("%s\n  %s", text, humanize.UpperFirst(instead)), ExitUnknownCommand}
+	}
+	if same := namesakes(cmd, word); near == "" && len(same) > 0 {
+		text += fmt.Sprintf("; did you mean %s?", strings.Join(same, " or "))
+	} else if near = cmp.Or(near, nearest.Name(word, names)); near != "" {
+		text += fmt.Sprintf("; did you mean `%s %s`?", cmd.CommandPath(), near)
+	}
+	return ExitError{fmt.Errorf("%s\n  See `%s --help`", text, cmd.CommandPath()), ExitUnknownCommand}
+}
+
+// FlagError explains a flag parsing error and suggests the correct flag.
+func FlagError(cmd *cobra.Command, err error) error {
+	var invalid *pflag.InvalidValueError
+	if errors.As(err, &invalid) {
+		f := invalid.GetFlag()
+		want := map[string]string{
+			"int": "a whole number", "int64": "a whole number", "uint64": "a whole number, 0 or more",
+			"bool":     "true or false",
+			"duration": "a duration such as 30s or 5m",
+		}[f.Value.Type()]
+		if want != "" {
+			return fmt.Errorf("--%s must be %s, not %q\n  See `%s --help`",
+				f.Name, want, invalid.GetValue(), cmd.CommandPath())
+		}
+		err = fmt.Errorf("--%s: %w", f.Name, errors.Unwrap(err))
+	}
+	var unknown *pflag.NotExistError
+	if !errors.As(err, &unknown) {
+		return fmt.Errorf("%w\n  See `%s --help`", err, cmd.CommandPath())
+	}
+	if words := cmd.Flags().Args(); cmd.Annotations[AnnotationGroup] != "" && len(words) > 0 {
+		return UnknownCommandError(cmd, words[0]) // a flag of a command that there is not
+	}
+	name := unknown.GetSpecifiedName()
+	var names []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+	text := fmt.Sprintf("`%s` has no flag --%s", cmd.CommandPath(), name)
+	if unknown.GetSpecifiedShortnames() != "" {
+		text = fmt.Sprintf("`%s` has no flag -%s", cmd.CommandPath(), name)
+	}
+	if near := nearest.Name(name, names); near != "" {
+		text += fmt.Sprintf("; did you mean --%s?", near)
+	}
+	return fmt.Errorf("%s\n  See `%s --help`", text, cmd.CommandPath())
+}
+
+// RangeArgs returns a validator for the number of positional arguments.
+func RangeArgs(least, most int) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) < least:
+			line := strings.TrimSuffix(cmd.UseLine(), " [flags]")
+			return fmt.Errorf("missing argument, usage: %s\n  See `%s --help`", line, cmd.CommandPath())
+		case len(args) > most && most == 0:
+			return fmt.Errorf("`%s` takes no arguments, got %q\n  See `%s --help`",
+				cmd.CommandPath(), args[0], cmd.CommandPath())
+		case len(args) > most:
+			return fmt.Errorf("`%s` takes at most %s, got %q too\n  See `%s --help`",
+				cmd.CommandPath(), humanize.Plural(most, "argument"), args[most], cmd.CommandPath())
+		case len(args) > 0 && args[0] == "": // everything begins with it
+			return fmt.Errorf("the first argument is empty; is a variable of the shell unset?\n  See `%s --help`",
+				cmd.CommandPath())
+		}
+		return nil
+	}
+}
+
+// WithHint adds a suggested next step to an error that has none.
+func WithHint(err error, next string) error {
+	var e *api.Error
+	if !errors.As(err, &e) || e.Next != "" {
+		return err
+	}
+	return api.NewError(e.Code, next, "%s", e.Message)
+}
+
+// IsNotFound reports whether err means that the requested object does not exist.
+func IsNotFound(err error) bool { return errors.Is(err, api.ErrNotFound) }

@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/nearest"
+)
+
+// ResolveJobForWrite finds the job that a command modifies. Unlike read commands it does not accept a prefix, which
+// could match a different job once the intended one is gone.
+func (a *App) ResolveJobForWrite(ctx context.Context, c *api.Client, name string) (api.JobListItem, error) {
+	job, err := c.FindJob(ctx, name, api.QueryOptions{})
+	if IsNotFound(err) {
+		if near, ok := misspelt(ctx, c, name); ok {
+			job, err = near, nil
+		}
+	}
+	if err != nil || job.ID == name {
+		return job, err
+	}
+	return job, a.ConfirmNearMatch("job", name, job.ID)
+}
+
+// misspelt finds the job whose name is almost this one, among the first that the cluster lists.
+func misspelt(ctx context.Context, c *api.Client, name string) (api.JobListItem, bool) {
+	jobs, _, err := c.Jobs(ctx, api.QueryOptions{PerPage: 1000})
+	if err != nil {
+		return api.JobListItem{}, false // the error that there is says enough
+	}
+	var names []string
+	for _, j := range jobs {
+		names = append(names, j.ID)
+	}
+	at := slices.Index(names, nearest.Name(name, names))
+	if at < 0 {
+		return api.JobListItem{}, false
+	}
+	return jobs[at], true
+}
+
+// ConfirmNearMatch asks whether the user meant a near match of a name that does not exist, and fails without a
+// terminal. It ignores --yes, which was given for the typed name only.
+func (a *App) ConfirmNearMatch(kind, typed, near string) error {
+	if IsTerminal(a.In) {
+		return a.Confirm(fmt.Sprintf("There is no %s %q. Did you mean %q?", kind, typed, near))
+	}
+	return fmt.Errorf("there is no %s %q; did you mean %q?\n  To change something, type its whole name: %s",
+		kind, typed, near, RewriteCommandLine(a.Cmd, typed, near))
+}
+
+// RewriteCommandLine returns the command line as typed, with one argument replaced and the token removed.
+func RewriteCommandLine(cmd *cobra.Command, old, now string) string {
+	words := []string{cmd.CommandPath()}
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		values := []string{f.Value.String()}
+		if many, ok := f.Value.(pflag.SliceValue); ok {
+			values = many.GetSlice()
+		}
+		for _, v := range values {
+			switch {
+			case f.Name == "token":
+			case f.Value.Type() == "bool" && v == "true":
+				words = append(words, "--"+f.Name)
+			default:
+				words = append(words, "--"+f.Name+"="+humanize.ShellQuote(v))
+			}
+		}
+	})
+	for _, arg := range cmd.Flags().Args() {
+		if name, path, _ := strings.Cut(arg, ":"); name == old { // api, or api:/local
+			arg, old = strings.TrimSuffix(now+":"+path, ":"), ""
+		}
+		words = append(words, humanize.ShellQuote(arg))
+	}
+	return strings.Join(words, " ")
+}

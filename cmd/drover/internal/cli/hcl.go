@@ -1,0 +1,37 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/gohcl"
+
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+)
+
+// StringAttributes decodes a block whose attributes are all strings.
+func StringAttributes(body hcl.Body) (map[string]string, hcl.Diagnostics) {
+	out := map[string]string{}
+	attributes, diags := body.JustAttributes()
+	for name, attribute := range attributes {
+		var value string
+		diags = append(diags, gohcl.DecodeExpression(attribute.Expr, nil, &value)...)
+		out[name] = value
+	}
+	return out, diags
+}
+
+// DiagnosticsError returns an error that lists the problems in a file with their positions.
+func DiagnosticsError(diags hcl.Diagnostics) error {
+	var lines []string
+	for _, d := range diags {
+		at := ""
+		if d.Subject != nil {
+			at = fmt.Sprintf("%s:%d:%d: ", d.Subject.Filename, d.Subject.Start.Line, d.Subject.Start.Column)
+		}
+		lines = append(lines, strings.TrimSuffix(at+humanize.LowerFirst(d.Summary)+": "+d.Detail, ": "))
+	}
+	return errors.New(strings.Join(lines, "\n"))
+}

@@ -1,0 +1,35 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+)
+
+// byteOrderMark is what some editors begin a file with.
+const byteOrderMark = "\ufeff"
+
+// ReadInput reads at most limit bytes from a file, or from standard input if path is "-".
+func (a *App) ReadInput(path string, limit int64) ([]byte, error) {
+	in, name := a.In, "standard input"
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = f.Close() }() // only read
+		in, name = f, path
+	}
+	data, err := io.ReadAll(io.LimitReader(in, limit+1))
+	if err == nil && int64(len(data)) > limit {
+		err = fmt.Errorf("%s is larger than %d bytes", name, limit)
+	}
+	return data, err
+}
+
+// FirstLine returns the first line of text without surrounding white space.
+func FirstLine(text string) string {
+	line, _, _ := strings.Cut(strings.TrimLeft(text, "\r\n"+byteOrderMark), "\n")
+	return strings.TrimSpace(line)
+}

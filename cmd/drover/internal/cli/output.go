@@ -1,0 +1,293 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"strings"
+	"text/template"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/termtext"
+)
+
+// Output holds the flags that select the format of a command's result. AddFlags registers them; Print and PrintList
+// apply them.
+type Output struct {
+	JSON         bool
+	Format       Format
+	template     goTemplate
+	ExampleField string // shown in the help of --template; "" means ID
+}
+
+// Format is an output format, as selected by -o.
+type Format string
+
+// Values of --output. The zero value selects the table.
+const (
+	formatTable Format = "table"
+	formatWide  Format = "wide"
+	formatJSON  Format = "json"
+	formatYAML  Format = "yaml"
+	FormatName  Format = "name"
+)
+
+func formats() []string {
+	return []string{string(formatTable), string(formatWide), string(formatJSON), string(formatYAML), string(FormatName)}
+}
+
+// Set reads the flag's value.
+func (f *Format) Set(text string) error {
+	if !slices.Contains(formats(), text) {
+		near := nearest.Name(text, formats())
+		if near != "" {
+			near = fmt.Sprintf("; did you mean %s?", near)
+		}
+		return fmt.Errorf("must be one of %s, not %q%s", strings.Join(formats(), ", "), text, near)
+	}
+	*f = Format(text)
+	return nil
+}
+
+// String is the flag's value.
+func (f *Format) String() string { return string(*f) }
+
+// Type is the word for the value in help.
+func (f *Format) Type() string { return "format" }
+
+// goTemplate is the value of --template, parsed with the flags.
+type goTemplate struct {
+	text string
+	t    *template.Template
+}
+
+// Set reads a template.
+func (g *goTemplate) Set(text string) error {
+	t, err := template.New("template").Funcs(template.FuncMap{"json": toJSON, "join": strings.Join}).Parse(text)
+	if err != nil {
+		return err
+	}
+	g.text, g.t = text, t
+	return nil
+}
+
+// String is the template's text.
+func (g *goTemplate) String() string { return g.text }
+
+// Type is the word for the value in help.
+func (g *goTemplate) Type() string { return "template" }
+
+// AddFlags adds -o, --json and -t to cmd.
+func (s *Output) AddFlags(cmd *cobra.Command) {
+	s.AddJSONFlags(cmd)
+	cmd.Flags().VarP(&s.Format, "output", "o", "output `format`: "+strings.Join(formats(), ", "))
+	cmd.MarkFlagsMutuallyExclusive("json", "template", "output")
+	CompleteFlag(cmd, "output", formats())
+}
+
+// AddJSONFlags adds only --json and -t, for results that are neither a list nor a status.
+func (s *Output) AddJSONFlags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&s.JSON, "json", false, "print JSON")
+	example := "{{." + cmp.Or(s.ExampleField, "ID") + "}}"
+	if strings.HasPrefix(s.ExampleField, "{{") {
+		example = s.ExampleField
+	}
+	cmd.Flags().VarP(&s.template, "template", "t", "print with a Go `template`, such as '"+example+"'")
+	cmd.MarkFlagsMutuallyExclusive("json", "template")
+}
+
+// MachineReadable reports whether the flags select a format for scripts.
+func (s Output) MachineReadable() bool {
+	return s.JSON || s.template.t != nil || s.Format == formatJSON || s.Format == formatYAML || s.Format == FormatName
+}
+
+// wide reports whether to show all columns.
+func (s Output) wide() bool { return s.Format == formatWide }
+
+// Print writes v in the selected format. It calls the given function for the human-readable format.
+func (s Output) Print(w io.Writer, v any, people func(io.Writer) error) error {
+	return s.PrintNamed(w, v, "", people)
+}
+
+// PrintNamed is like Print, but also supports -o name.
+func (s Output) PrintNamed(w io.Writer, v any, name string, people func(io.Writer) error) error {
+	switch {
+	case s.JSON || s.Format == formatJSON:
+		return WriteJSON(w, v)
+	case s.Format == formatYAML:
+		return writeYAML(w, v)
+	case s.Format == FormatName && name == "":
+		return fmt.Errorf("-o name is not available here; use -o json")
+	case s.Format == FormatName:
+		_, err := fmt.Fprintln(w, name)
+		return err
+	case s.template.t != nil:
+		return s.fill(w, v, v)
+	}
+	if sc, ok := w.(*Screen); ok && s.wide() {
+		unbounded := *sc
+		unbounded.Width = 0
+		return people(&unbounded)
+	}
+	return people(w)
+}
+
+// fill executes the template on the answer. One that means the fields of an item ('{{.ID}}') and not those of the whole
+// answer is executed on each of the items.
+func (s Output) fill(w io.Writer, answer, items any) error {
+	var text strings.Builder
+	err := s.template.t.Execute(&text, answer)
+	text.WriteByte('\n')
+	each := reflect.ValueOf(items)
+	if err != nil && each.Kind() == reflect.Slice && strings.HasSuffix(err.Error(), fmt.Sprintf("in type %T", answer)) {
+		text.Reset()
+		err = nil
+		for i := 0; i < each.Len() && err == nil; i++ {
+			err = s.template.t.Execute(&text, each.Index(i).Interface())
+			text.WriteByte('\n')
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("--template: %w; --json shows the available fields", err)
+	}
+	_, err = io.WriteString(w, text.String())
+	return err
+}
+
+// List describes how to print a list of items.
+type List[T any] struct {
+	Items    []T
+	Response any                   // printed by --json; nil means Items
+	Empty    string                // printed if there are no items
+	Name     func(T) string        // printed by -o name
+	Columns  []Column[T]           // of the table
+	Footer   func(io.Writer) error // prints additional text below the table
+}
+
+// Column is one column of a List.
+type Column[T any] struct {
+	Header    string
+	Wide      bool // only shown with -o wide
+	DropOrder int  // a narrow terminal drops the highest value first; 0 is never dropped
+	Cell      func(T) string
+	Time      func(T) int64 // replaces Cell with a time in Unix nanoseconds, shown as an age
+}
+
+// PrintList prints a list in the selected format.
+func PrintList[T any](w io.Writer, s Output, l List[T]) error {
+	answer := l.Response
+	if answer == nil {
+		answer = l.Items
+	}
+	if s.Format == FormatName {
+		for _, x := range l.Items {
+			if _, err := fmt.Fprintln(w, l.Name(x)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if s.template.t != nil {
+		return s.fill(w, answer, l.Items)
+	}
+	return s.Print(w, answer, func(w io.Writer) error {
+		if len(l.Items) == 0 && l.Empty != "" {
+			_, err := fmt.Fprintln(w, l.Empty)
+			return err
+		}
+		if err := l.WriteTable(w, s.wide()); err != nil || l.Footer == nil {
+			return err
+		}
+		return l.Footer(w)
+	})
+}
+
+// WriteTable prints the list as a table. Wide columns are included only if wide is set.
+func (l List[T]) WriteTable(w io.Writer, wide bool) error {
+	var heads []string
+	var spare []int
+	for _, c := range l.Columns {
+		if wide || !c.Wide {
+			heads = append(heads, c.Header)
+			spare = append(spare, c.DropOrder)
+		}
+	}
+	var rows [][]string
+	now := time.Now()
+	for _, x := range l.Items {
+		row := make([]string, 0, len(heads))
+		for _, c := range l.Columns {
+			switch {
+			case c.Wide && !wide:
+			case c.Time != nil:
+				row = append(row, Age(w, c.Time(x), now))
+			default:
+				row = append(row, c.Cell(x))
+			}
+		}
+		rows = append(rows, row)
+	}
+	if s, ok := w.(*Screen); ok && s.Width > 0 && !wide {
+		heads, rows = leaveOut(heads, rows, spare, s.Width)
+	}
+	return WriteTable(w, strings.Join(heads, "|"), rows)
+}
+
+// WriteJSON writes v as indented JSON.
+func WriteJSON(w io.Writer, v any) error {
+	if items := reflect.ValueOf(v); items.Kind() == reflect.Slice && items.IsNil() {
+		v = []struct{}{} // an empty list, not null
+	}
+	enc := json.NewEncoder(w)
+	enc.SetEscapeHTML(false)
+	enc.SetIndent("", "  ")
+	return enc.Encode(v)
+}
+
+// writeYAML writes the same as writeJSON, as YAML.
+func writeYAML(w io.Writer, v any) error {
+	var text strings.Builder
+	if err := WriteJSON(&text, v); err != nil {
+		return err
+	}
+	var doc yaml.Node
+	if err := yaml.Unmarshal([]byte(termtext.Escape(text.String())), &doc); err != nil { // JSON is YAML
+		return fmt.Errorf("convert to YAML: %w", err)
+	}
+	plainStyle(&doc)
+	enc := yaml.NewEncoder(w)
+	enc.SetIndent(2)
+	if err := enc.Encode(&doc); err != nil {
+		return err
+	}
+	return enc.Close()
+}
+
+// plainStyle removes the brackets and quotes of JSON where YAML needs none.
+func plainStyle(n *yaml.Node) {
+	n.Style = 0
+	if n.Tag == "!!str" && slices.Contains([]string{"y", "n", "yes", "no", "on", "off"}, strings.ToLower(n.Value)) {
+		n.Style = yaml.DoubleQuotedStyle // older readers take these for true and false
+	}
+	if strings.ContainsFunc(n.Value, termtext.Unsafe) {
+		n.Style = yaml.DoubleQuotedStyle // the only style that has escapes
+	}
+	if len(n.Content) == 0 && (n.Kind == yaml.MappingNode || n.Kind == yaml.SequenceNode) {
+		n.Style = yaml.FlowStyle // {} and []
+	}
+	for _, c := range n.Content {
+		plainStyle(c)
+	}
+}
+
+func toJSON(v any) (string, error) {
+	b, err := json.Marshal(v)
+	return string(b), err
+}

@@ -1,0 +1,121 @@
+package cli
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+)
+
+// Query holds the state of a command that reads from the cluster. If there is no leader, any server may respond and
+// the result is marked as stale. With --watch, the command reads again after each change.
+type Query struct {
+	App      *App
+	Stale    bool
+	Watching bool // --watch
+	filter   string
+	Sort     string
+
+	marked bool
+	Index  uint64 // index of the first read in this round
+	since  uint64 // the next read waits for a newer index; 0: it does not wait
+}
+
+// AddFlags adds --stale and --watch. Call it after setting RunE, which --watch repeats.
+func (r *Query) AddFlags(cmd *cobra.Command) {
+	r.AddStaleFlag(cmd)
+	r.AddWatchFlag(cmd)
+}
+
+// AddWatchFlag adds only --watch.
+func (r *Query) AddWatchFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVarP(&r.Watching, "watch", "w", false, "refresh whenever something changes, until interrupted")
+	show := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if !r.Watching {
+			return show(cmd, args)
+		}
+		return r.watch(cmd.Context(), forPrograms(cmd), func(ctx context.Context) error {
+			cmd.SetContext(ctx)
+			return show(cmd, args)
+		})
+	}
+}
+
+// AddStaleFlag adds only --stale.
+func (r *Query) AddStaleFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&r.Stale, "stale", false, "let any server answer, not only the leader")
+}
+
+// Fetch performs one read, falling back to any server if there is no leader.
+func Fetch[T any](r *Query, q api.QueryOptions, read func(q api.QueryOptions) (T, api.QueryMeta, error)) (T, error) {
+	q.Stale, q.Index = r.Stale, r.since
+	r.since = 0 // only the first read of a round waits
+	out, meta, err := read(q)
+	if errors.Is(err, api.ErrNoLeader) && !r.Stale {
+		r.Stale, q.Stale = true, true // later reads need not wait for a leader again
+		old, oldMeta, serr := read(q)
+		if serr != nil {
+			return out, err // the missing leader is the better explanation
+		}
+		out, meta, err = old, oldMeta, nil
+	}
+	if r.Index == 0 {
+		r.Index = meta.Index
+	}
+	if err == nil && r.Stale && !meta.KnownLeader && !r.marked {
+		r.marked = true
+		r.App.marked(meta)
+	}
+	return out, err
+}
+
+// Find resolves a name or an ID prefix.
+func Find[T any](
+	ctx context.Context, r *Query, q api.QueryOptions, prefix string, one func(context.Context, string,
+		api.QueryOptions) (T, error),
+) (T, error) {
+	since := r.since
+	out, err := Fetch(r, q, func(q api.QueryOptions) (T, api.QueryMeta, error) {
+		q.Index = 0
+		out, err := one(ctx, prefix, q)
+		return out, api.QueryMeta{KnownLeader: true}, err // the next read warns if it is old
+	})
+	r.since = since // the next read waits
+	return out, err
+}
+
+// Pager lists items page by page.
+type Pager[T any] func(context.Context, api.QueryOptions) ([]T, api.QueryMeta, error)
+
+// JobAllocs returns a Pager over the allocations of a job.
+func JobAllocs(c *api.Client, job string) Pager[api.AllocListItem] {
+	return func(ctx context.Context, q api.QueryOptions) ([]api.AllocListItem, api.QueryMeta, error) {
+		return c.JobAllocations(ctx, job, q)
+	}
+}
+
+// JobRuns returns a Pager over the runs of a periodic or parameterized job.
+func JobRuns(c *api.Client, job string) Pager[api.JobListItem] {
+	return func(ctx context.Context, q api.QueryOptions) ([]api.JobListItem, api.QueryMeta, error) {
+		return c.RunsOf(ctx, job, q)
+	}
+}
+
+// FetchAll reads every page of a list.
+func FetchAll[T any](ctx context.Context, r *Query, q api.QueryOptions, list Pager[T]) ([]T, error) {
+	return Fetch(r, q, func(q api.QueryOptions) ([]T, api.QueryMeta, error) {
+		var first uint64 // a change that comes between two pages must wake the next look
+		all, meta, err := api.All(ctx, func(ctx context.Context, q api.QueryOptions) ([]T, api.QueryMeta, error) {
+			page, meta, err := list(ctx, q)
+			if first == 0 {
+				first = meta.Index
+			}
+			return page, meta, err
+		}, q)
+		meta.Index = first
+		return all, meta, err
+	})
+}

@@ -1,0 +1,225 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/google/uuid"
+
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/termtext"
+)
+
+// Screen is a writer for human-readable output that knows the capabilities of the terminal. App.Out is a Screen
+// once the flags are parsed.
+type Screen struct {
+	io.Writer
+	terminal bool
+	Width    int  // columns of the terminal; 0 means no limit
+	color    bool // whether to use colors
+	lasting  bool // lines stay on the screen, so show times instead of ages
+}
+
+// ANSI colors.
+const (
+	colorRed    = "31"
+	colorGreen  = "32"
+	colorYellow = "33"
+	ColorBold   = "1"
+)
+
+// Colorize colors text if w supports colors.
+func Colorize(w io.Writer, code, text string) string {
+	if s, ok := w.(*Screen); !ok || !s.color || code == "" || text == "" {
+		return text
+	}
+	return termtext.Control("\033["+code+"m") + text + termtext.Control("\033[0m")
+}
+
+// statusColumns are the columns whose words are colored.
+const statusColumns = "|Status|State|Client Status|Eligibility|Healthy|Desired|"
+
+// wordColor is the color of a status, "" for none.
+func wordColor(cell string) string {
+	word, _, _ := strings.Cut(cell, " ")
+	switch word {
+	case "running", "ready", "alive", "complete", "successful", "healthy", "leader":
+		return colorGreen
+	case "pending", "initializing", "unknown", "disconnected", "suspect", "ineligible", "blocked", "paused":
+		return colorYellow
+	case "failed", "lost", "down", "dead", "unhealthy":
+		return colorRed
+	}
+	return ""
+}
+
+const (
+	columnGap = 2
+	// leastColumn is the least width of a shortened column.
+	leastColumn = 12
+)
+
+// WriteTable prints rows in aligned columns. The column names in header are separated by "|". On a narrow terminal,
+// the widest columns are truncated.
+func WriteTable(w io.Writer, header string, rows [][]string) error {
+	heads := strings.Split(header, "|")
+	widths := make([]int, len(heads))
+	for i, h := range heads {
+		widths[i] = utf8.RuneCountInString(h)
+	}
+	clean := make([][]string, len(rows))
+	for i, r := range rows {
+		clean[i] = make([]string, len(heads))
+		for j := range heads {
+			if j < len(r) {
+				clean[i][j] = OneLine(r[j])
+				widths[j] = max(widths[j], utf8.RuneCountInString(clean[i][j]))
+			}
+		}
+	}
+	if s, ok := w.(*Screen); ok && s.Width > 0 {
+		narrow(heads, widths, clean, s.Width)
+	}
+	line := func(cells []string, color func(i int) string) error {
+		var b strings.Builder
+		for i, cell := range cells {
+			cell = Truncate(cell, widths[i])
+			gap := widths[i] - utf8.RuneCountInString(cell) + columnGap
+			b.WriteString(Colorize(w, color(i), cell))
+			if i < len(cells)-1 {
+				b.WriteString(strings.Repeat(" ", gap))
+			}
+		}
+		_, err := fmt.Fprintln(w, strings.TrimRight(b.String(), " "))
+		return err
+	}
+	if err := line(heads, func(int) string { return ColorBold }); err != nil {
+		return err
+	}
+	for _, r := range clean {
+		if err := line(r, func(i int) string { return cellColor(heads[i], r[i]) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func cellColor(head, cell string) string {
+	if !strings.Contains(statusColumns, "|"+head+"|") {
+		return ""
+	}
+	return wordColor(cell)
+}
+
+// readableColumn is the width down to which columns are shortened before others are left out.
+const readableColumn = 16
+
+// leaveOut leaves out columns, the most spare first, until the others fit with texts that are still readable.
+func leaveOut(heads []string, rows [][]string, spare []int, limit int) ([]string, [][]string) {
+	for {
+		total, most := -columnGap, 0
+		for i, head := range heads {
+			width := utf8.RuneCountInString(head)
+			for _, r := range rows {
+				width = max(width, shortest(r[i], readableColumn))
+			}
+			total += width + columnGap
+			if spare[i] > spare[most] {
+				most = i
+			}
+		}
+		if total <= limit || spare[most] == 0 {
+			return heads, rows
+		}
+		heads = slices.Delete(heads, most, most+1)
+		spare = slices.Delete(spare, most, most+1)
+		for i := range rows {
+			rows[i] = slices.Delete(rows[i], most, most+1)
+		}
+	}
+}
+
+// narrow shortens the widest columns until the table fits, down to leastColumn. Headers and whole IDs stay whole.
+func narrow(heads []string, widths []int, rows [][]string, limit int) {
+	total := columnGap * (len(widths) - 1)
+	least := make([]int, len(widths))
+	for i, n := range widths {
+		total += n
+		least[i] = utf8.RuneCountInString(heads[i])
+		for _, r := range rows {
+			least[i] = max(least[i], shortest(r[i], leastColumn))
+		}
+	}
+	for total > limit {
+		widest := -1
+		for i, n := range widths {
+			if n > max(least[i], leastColumn) && (widest < 0 || n > widths[widest]) {
+				widest = i
+			}
+		}
+		if widest < 0 {
+			return
+		}
+		widths[widest]--
+		total--
+	}
+}
+
+// shortest is the width down to which a text may be shortened: a whole ID is there to be copied, and half a time says
+// nothing.
+func shortest(cell string, limit int) int {
+	if _, err := time.Parse(time.RFC3339, cell); err == nil || uuid.Validate(cell) == nil {
+		return len(cell)
+	}
+	return min(utf8.RuneCountInString(cell), limit)
+}
+
+// Truncate shortens s to at most width characters.
+func Truncate(s string, width int) string {
+	if utf8.RuneCountInString(s) <= width {
+		return s
+	}
+	return string([]rune(s)[:max(0, width-1)]) + "…"
+}
+
+// OneLine removes control characters, so that text from jobs and tasks cannot break a row or control the terminal.
+func OneLine(s string) string {
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r == '\n' || r == '\t' || r == '\r':
+			return ' '
+		case termtext.Unsafe(r):
+			return unicode.ReplacementChar
+		}
+		return r
+	}, s)
+}
+
+// WriteKeyValues prints aligned "name = value" lines.
+func WriteKeyValues(w io.Writer, pairs ...string) error {
+	width := 0
+	for i := 0; i < len(pairs); i += 2 {
+		width = max(width, len(pairs[i]))
+	}
+	for i := 0; i+1 < len(pairs); i += 2 {
+		value := OneLine(pairs[i+1])
+		if _, err := fmt.Fprintf(w, "%-*s = %s\n",
+			width, pairs[i], Colorize(w, cellColor(pairs[i], value), value)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Age formats a time in Unix nanoseconds relative to now, or as an absolute time if the output stays on the screen.
+func Age(w io.Writer, ns int64, now time.Time) string {
+	if s, ok := w.(*Screen); ok && s.lasting {
+		return humanize.Time(ns)
+	}
+	return humanize.Ago(ns, now)
+}

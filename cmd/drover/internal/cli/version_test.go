@@ -1,0 +1,27 @@
+package cli
+
+import (
+	"runtime/debug"
+	"testing"
+)
+
+// TestVersionOfABinaryThatMakeDidNotBuild: go install and go build leave the version and the commit in the binary.
+func TestVersionOfABinaryThatMakeDidNotBuild(t *testing.T) {
+	const commit = "dc63e9f0123456789abcdef0123456789abcdef0"
+	for _, c := range []struct{ module, revision, name, commit string }{
+		{"v1.2.3", "", "v1.2.3", ""},
+		{"v1.2.3", commit, "v1.2.3", "dc63e9f01234"},
+		{"v0.0.0-20260301100000-dc63e9f01234", "", "v0.0.0-20260301100000-dc63e9f01234", ""},
+		{"v0.0.0-20260301100000-dc63e9f01234+dirty", commit, "v0.0.0-20260301100000-dc63e9f01234+dirty", ""},
+		{"(devel)", commit, "dev", "dc63e9f01234"},
+		{"", "", "dev", ""},
+	} {
+		info := &debug.BuildInfo{Main: debug.Module{Version: c.module}}
+		if c.revision != "" {
+			info.Settings = []debug.BuildSetting{{Key: "vcs", Value: "git"}, {Key: "vcs.revision", Value: c.revision}}
+		}
+		if name, commit := builtAs(info); name != c.name || commit != c.commit {
+			t.Errorf("%+v: %q, %q", c, name, commit)
+		}
+	}
+}

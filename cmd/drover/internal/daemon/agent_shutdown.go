@@ -1,0 +1,56 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/agent"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/host"
+)
+
+func newAgentShutdown(a *cli.App) *cobra.Command {
+	var dataDir string
+	cmd := &cobra.Command{
+		Use:   "shutdown",
+		Short: "Stop this machine's tasks and its agent before a reboot or power-off",
+		Long: `Stop this machine's tasks and then its agent. Each task leaves its services, waits
+for its shutdown_delay, and gets its kill signal and kill_timeout; sidecars stop
+last. The allocations stay on the node and start again with the agent. If the
+agent is not running, the command stops the tasks itself.
+
+Under systemd, drover-shutdown.service runs this command at every system shutdown.
+With another init system, run it before the network goes down.
+
+It does not power the machine off. To move the work to other nodes first, use
+"drover node drain".`,
+		Example:     "  drover agent shutdown",
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		Args:        cli.RangeArgs(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg, err := a.Machine.Config(dataDir)
+			if err != nil {
+				// A mistake in a file that no agent has read yet must not cost the tasks their data.
+				fmt.Fprintf(a.Err, "Warning: using the default configuration: %v\n", err)
+			}
+			log := hclog.New(&hclog.LoggerOptions{Output: a.Err, DisableTime: true})
+			switch err := agent.Shutdown(cmd.Context(), cfg, log); {
+			case errors.Is(err, fs.ErrPermission):
+				return fmt.Errorf("%w\n  Run it as the agent's user: sudo drover agent shutdown", err)
+			case errors.Is(err, fs.ErrNotExist):
+				return fmt.Errorf("%w\n  Name the agent's data directory with --data-dir", err)
+			case err != nil:
+				return err
+			}
+			_, err = fmt.Fprintln(a.Out, "The agent and its tasks have stopped.")
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&dataDir, "data-dir", "",
+		"data `directory` (default that of the service, or "+host.DefaultDataDir+")")
+	return cmd
+}

@@ -1,0 +1,217 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/preflight"
+)
+
+// doctorReport is the result of `drover doctor`.
+type doctorReport struct {
+	Failed   int // findings with that status
+	Findings []api.Finding
+	Probes   []api.PortProbe
+}
+
+// NewDoctorCommand returns the `doctor` command.
+func NewDoctorCommand(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Failed"}
+	var files []string
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check the machines and the connections between nodes",
+		Long: `Check each node's machine (runc, cgroups, ports, clock, firewall), every port
+between the nodes in both directions, and the skew of their clocks. Each problem is
+printed with its fix. The exit code is 1 if a check has failed.
+
+The command needs no leader. If no agent responds, it checks this machine alone, as
+"drover up" and "drover join" do; --config and --data-dir then say how the agent is
+configured. What could not be checked is listed as skipped.`,
+		Example: "  drover doctor\n  drover doctor --json",
+		Args:    cli.RangeArgs(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg, err := doctorConfig(a, files, givenKeys(cmd.Flags()))
+			if err != nil && (len(files) > 0 || len(givenKeys(cmd.Flags())) > 0) {
+				return err
+			}
+			r, err := diagnose(cmd.Context(), a, localSetup{cfg, err})
+			if err != nil {
+				return err
+			}
+			if err := s.Print(a.Out, r, r.write); err != nil || r.Failed == 0 {
+				return err
+			}
+			return cli.ExitCode(1)
+		},
+	}
+	s.AddFlags(cmd)
+	addConfigFlags(cmd.Flags(), &files, func(k config.Key) bool { return k.Flag == "data-dir" })
+	return cmd
+}
+
+// diagnose has the agents check themselves, and checks this machine if its agent cannot.
+func diagnose(ctx context.Context, a *cli.App, local localSetup) (*doctorReport, error) {
+	r := &doctorReport{}
+	a.AgentTimeout = min(a.AgentTimeout, doctorPatience)
+	c, err := a.Client()
+	if err != nil && !errors.Is(err, cli.ErrAgentSlow) {
+		return nil, err
+	}
+	if err == nil {
+		err = agentResponds(ctx, a, c)
+	}
+	if err == nil {
+		err = r.askAgents(ctx, c)
+	}
+	if err != nil {
+		diagnoseWithoutAgent(ctx, a, r, local, err)
+	}
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	r.Probes = append([]api.PortProbe{}, preflight.MergeProbes(r.Probes)...)
+	r.Findings = append(r.Findings, preflight.CheckProbes(r.Probes)...)
+	if err == nil && len(r.Probes) == 0 {
+		r.skip("", preflight.NameReachability, "the agent knows no other node")
+	}
+	slices.SortStableFunc(r.Findings, func(x, y api.Finding) int {
+		return cmp.Or(statusRank(x.Status)-statusRank(y.Status), cmp.Compare(x.Check, y.Check),
+			cmp.Compare(x.Node, y.Node))
+	})
+	r.Failed = r.count(api.FindingFailed)
+	return r, nil
+}
+
+const (
+	// doctorPatience is how long doctor waits for a slow local agent before it reports that.
+	doctorPatience = 30 * time.Second
+	// doctorMaxNodes limits the size of a cluster in which every node probes every other.
+	doctorMaxNodes = 50
+	// doctorAtOnce limits the agents that probe at the same time.
+	doctorAtOnce = 8
+)
+
+// agentResponds fails sooner than a diagnosis would. Where no agent has announced itself, the default port may belong
+// to another program.
+func agentResponds(ctx context.Context, a *cli.App, c *api.Client) error {
+	limit := doctorPatience
+	if a.Target.Source == cli.SourceDefault {
+		limit = 5 * time.Second
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	_, err := c.AgentHealth(ctx)
+	return err
+}
+
+// askAgents has the connected agent probe in both directions, and then every other agent in one.
+func (r *doctorReport) askAgents(ctx context.Context, c *api.Client) error {
+	first, err := c.Diagnose(ctx, api.AgentRef{}, false)
+	if err != nil {
+		return err
+	}
+	r.Findings, r.Probes = first.Findings, first.Probes
+	others := slices.DeleteFunc(slices.Clone(first.Probes), func(p api.PortProbe) bool {
+		return p.FromID != first.NodeID || p.Purpose != api.PurposeRPC
+	})
+	const instead = "run `drover doctor` on the node to check its machine and its connections to the others"
+	if len(others) >= doctorMaxNodes {
+		r.skip("", preflight.NameAgent, fmt.Sprintf("the other %d nodes are too many to ask; %s", len(others), instead))
+		return nil
+	}
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(doctorAtOnce)
+	for _, p := range others {
+		g.Go(func() error {
+			d := &api.Diagnosis{}
+			err := errors.New("its agent is unreachable")
+			if p.Status == api.FindingOK && p.ToID != "" {
+				d, err = c.Diagnose(ctx, api.AgentRef{Node: p.ToID}, true)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				r.skip(p.To, preflight.NameAgent, whyNotDiagnosed(err)+"; "+instead)
+			} else {
+				r.Findings = append(r.Findings, d.Findings...)
+				r.Probes = append(r.Probes, d.Probes...)
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+func whyNotDiagnosed(err error) string {
+	var e *api.Error
+	switch {
+	case !errors.As(err, &e):
+		return err.Error()
+	case e.Code == api.CodeNoRoute:
+		return "the agent runs an older version of Drover"
+	case e.Code == api.CodeForbidden:
+		return "asking another agent needs root on a server, or a token"
+	}
+	return e.Message
+}
+
+func (r *doctorReport) skip(node, check, why string) {
+	r.Findings = append(r.Findings, api.Finding{Node: node, Check: check, Status: api.FindingSkipped, Message: why})
+}
+
+func (r *doctorReport) count(status string) (n int) {
+	for _, f := range r.Findings {
+		if f.Status == status {
+			n++
+		}
+	}
+	return n
+}
+
+// statusRank puts failures last, where they stay on the screen.
+func statusRank(status string) int {
+	return slices.Index([]string{api.FindingOK, api.FindingSkipped, api.FindingWarning, api.FindingFailed}, status)
+}
+
+// write prints findings that several nodes share once.
+func (r *doctorReport) write(w io.Writer) error {
+	const statusWidth, checkWidth = 9, 14
+	text := func(f api.Finding) string {
+		return f.Message + fixText(f, strings.Repeat(" ", statusWidth+checkWidth+2))
+	}
+	for rest := slices.Clone(r.Findings); len(rest) > 0; {
+		f := rest[0]
+		var nodes []string
+		rest = slices.DeleteFunc(rest, func(x api.Finding) bool {
+			same := x.Status == f.Status && x.Check == f.Check && text(x) == text(f)
+			if same && x.Node != "" {
+				nodes = append(nodes, x.Node)
+			}
+			return same
+		})
+		where := ""
+		if len(nodes) > 0 {
+			where = strings.Join(nodes, ", ") + ": "
+		}
+		fmt.Fprintf(w, "%-*s%-*s%s%s\n", statusWidth, f.Status, checkWidth, f.Check, where, text(f))
+	}
+	_, err := fmt.Fprintf(w, "\n%d passed, %d skipped, %s, %d failed.\n", r.count(api.FindingOK),
+		r.count(api.FindingSkipped), humanize.Plural(r.count(api.FindingWarning), "warning"), r.Failed)
+	return err
+}

@@ -1,0 +1,57 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+)
+
+// NewMonitorCommand returns the `monitor` command.
+func NewMonitorCommand(a *cli.App) *cobra.Command {
+	var ref cli.AgentSelector
+	var req api.MonitorRequest
+	var once bool
+	cmd := &cobra.Command{
+		Use:   "monitor",
+		Short: "Stream the log of an agent",
+		Long: `Print the newest log lines of an agent, then follow its log until interrupted.
+Every agent can be reached through the one you are connected to. --log-level
+applies to this command only, not to the agent's own log.`,
+		Example: `  drover monitor
+  drover monitor --log-level debug --node m3
+  drover monitor --server leader --json`,
+		Args: cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			who, err := ref.Ref()
+			if err != nil {
+				return err
+			}
+			req.Follow = !once
+			r, err := c.Monitor(ctx, who, req)
+			if err != nil {
+				return err
+			}
+			defer func() { _ = r.Close() }() // read to its end, or given up
+			_, err = io.Copy(a.Out, r)
+			if ctx.Err() != nil {
+				return nil // interrupted: that is how it ends
+			}
+			if err != nil {
+				return fmt.Errorf("lost the connection to the log: %w; the agent may have stopped", err)
+			}
+			return nil
+		}),
+	}
+	ref.AddFlags(cmd, a)
+	fs := cmd.Flags()
+	fs.StringVar(&req.Level, "log-level", "info", "minimum `level`: trace, debug, info, warn or error")
+	fs.BoolVar(&req.JSON, "json", false, "print one JSON object per line")
+	fs.BoolVar(&once, "once", false, "print the newest lines and exit")
+	cli.CompleteFlag(cmd, "log-level", []string{"trace", "debug", "info", "warn", "error"})
+	return cmd
+}

@@ -1,0 +1,124 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/cmd/drover/internal/node"
+)
+
+func newServerMembers(a *cli.App) *cobra.Command {
+	var s cli.Output
+	var all, verbose bool
+	cmd := &cobra.Command{
+		Use:        "members",
+		SuggestFor: []string{"status", "list", "ls"},
+		Short:      "List servers",
+		Example:    "  drover server members\n  drover server members --all   # include clients",
+		Args:       cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			resp, err := c.AgentMembers(ctx)
+			if err != nil {
+				return err
+			}
+			shown := resp.Members[:0]
+			for _, m := range resp.Members {
+				if m.Server || all {
+					shown = append(shown, m)
+				}
+			}
+			resp.Members = shown
+			l := MemberList(verbose)
+			l.Items, l.Response = shown, resp
+			l.Footer = func(w io.Writer) error { return node.WriteFullDisks(w, shown) }
+			return cli.PrintList(a.Out, s, l)
+		}),
+	}
+	s.AddFlags(cmd)
+	cmd.Flags().BoolVar(&all, "all", false, "list all agents, including clients")
+	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show IDs and API addresses")
+	return cmd
+}
+
+// MemberList returns a printable list of agents.
+func MemberList(verbose bool) cli.List[api.Member] {
+	return cli.List[api.Member]{
+		Empty: "This agent has not found a server yet.",
+		Name:  func(m api.Member) string { return m.Name },
+		Columns: []cli.Column[api.Member]{
+			{Header: "Name", Cell: func(m api.Member) string { return m.Name }},
+			{Header: "ID", Wide: !verbose, Cell: func(m api.Member) string { return m.ID }},
+			{Header: "Address", Cell: func(m api.Member) string { return m.Addr }},
+			{Header: "Port", Cell: func(m api.Member) string { return strconv.Itoa(m.Port) }},
+			{Header: "Status", Cell: func(m api.Member) string { return m.Status }},
+			{Header: "Leader", Cell: func(m api.Member) string { return strconv.FormatBool(m.Leader) }},
+			{Header: "Raft Version", Cell: func(api.Member) string { return "3" }},
+			{Header: "Build", Cell: func(m api.Member) string { return m.Version }},
+			{Header: "Datacenter", Cell: func(m api.Member) string { return m.Datacenter }},
+			{Header: "Region", Cell: func(m api.Member) string { return m.Region }},
+			{Header: "Role", Wide: true, Cell: cli.MemberRole},
+			{Header: "API", Wide: !verbose, Cell: func(m api.Member) string { return m.HTTPAddr }},
+			{Header: "Level", Wide: true, Cell: func(m api.Member) string { return strconv.Itoa(m.Level) }},
+		},
+	}
+}
+
+func newServerJoin(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "join <address>...",
+		Short: "Join the agent to a cluster",
+		Long: `Make the agent you are connected to gossip with the agents at these addresses:
+a host, or host:port if its gossip port is not 4648. Normally retry_join in the
+agent's configuration does this.`,
+		Example: "  drover server join 10.0.0.1\n  drover server join 10.0.0.1:4648 10.0.0.2:4648",
+		Args:    cli.RangeArgs(1, 64),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			n, err := c.JoinAgents(ctx, args)
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(a.Out, "Joined %s.\n", humanize.Plural(n, "agent"))
+			return err
+		}),
+	}
+}
+
+func newServerForceLeave(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "force-leave <agent>",
+		Short: "Remove a dead agent from the member list",
+		Long: `Remove a dead agent from the member list of all servers, where it would otherwise
+stay for a day. Name it by its name, its node ID or a unique prefix. An agent that
+comes back is listed again.` + node.RemoveHelp,
+		Example:    "  drover server force-leave m3",
+		SuggestFor: []string{"remove", "rm", "forget"},
+		Args:       cli.RangeArgs(1, 1),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			if _, err := c.ForceLeave(ctx, args[0], false, api.WriteOptions{}); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(a.Out, "Removed agent %s from the member list.\n", args[0])
+			node.PrintRemoveHint(a, args[0])
+			return err
+		}),
+		ValidArgsFunction: a.CompleteAgents,
+	}
+}
+
+// NewServerCommand returns the `server` command.
+func NewServerCommand(a *cli.App) *cobra.Command {
+	return cli.SuggestFor(cli.NewGroupCommand("server", "Manage servers", "  drover server members",
+		newServerMembers(a),
+		newServerJoin(a),
+		newServerForceLeave(a),
+		newServerLeave(a),
+		newServerWanted(a),
+	), "servers")
+}

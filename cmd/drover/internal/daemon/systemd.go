@@ -1,0 +1,51 @@
+package daemon
+
+import (
+	"fmt"
+	"net"
+
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sys/unix"
+)
+
+// notifier reports the state of the agent to a service manager by sd_notify(3), if NOTIFY_SOCKET is set.
+type notifier struct {
+	socket string
+	log    hclog.Logger
+}
+
+func newNotifier(getenv func(string) string, log hclog.Logger) *notifier {
+	return &notifier{socket: getenv("NOTIFY_SOCKET"), log: log}
+}
+
+// ready reports that the API serves, or that a reload is finished.
+func (n *notifier) ready() { n.tell("READY=1\nSTATUS=serving") }
+
+// reloading reports the start of a reload; ready follows in any case.
+func (n *notifier) reloading() {
+	var now unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &now); err != nil {
+		return // never on Linux
+	}
+	n.tell(fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", now.Nano()/1000))
+}
+
+// stoppingTasks reports that the machine is shutting down. STOPPING=1 would start the unit's stop timeout.
+func (n *notifier) stoppingTasks() { n.tell("STATUS=stopping tasks for a shutdown") }
+
+// stopping reports that the agent is about to exit.
+func (n *notifier) stopping() { n.tell("STOPPING=1\nSTATUS=stopping") }
+
+func (n *notifier) tell(state string) {
+	if n.socket == "" {
+		return
+	}
+	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: n.socket, Net: "unixgram"})
+	if err == nil {
+		_, err = conn.Write([]byte(state))
+		_ = conn.Close() // the datagram was sent
+	}
+	if err != nil {
+		n.log.Warn("cannot tell the service manager", "socket", n.socket, "error", err)
+	}
+}

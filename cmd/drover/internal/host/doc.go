@@ -1,0 +1,2 @@
+// Package host installs the Drover service on a machine and locates its files.
+package host

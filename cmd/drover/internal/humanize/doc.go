@@ -1,0 +1,2 @@
+// Package humanize formats IDs, times, sizes, lists and other values for human-readable output.
+package humanize

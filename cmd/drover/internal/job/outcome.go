@@ -1,0 +1,93 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
+)
+
+// readOutcome reads the job's deployment and failures.
+func (st *jobStatus) readOutcome(ctx context.Context, r *cli.Query, c *api.Client, q api.QueryOptions,
+	short bool) error {
+	var err error
+	if st.Rollout != nil {
+		st.Deployment, err = cli.Fetch(r, q, func(q api.QueryOptions) (*api.DeploymentView, api.QueryMeta, error) {
+			return c.JobDeployment(ctx, st.ID, q)
+		})
+		if err != nil && !cli.IsNotFound(err) {
+			return err
+		}
+	}
+	if short {
+		return nil
+	}
+	failed := failedNow(st.Job, st.Allocations)
+	if st.LastCrash, err = findCrash(ctx, r, c, q, failed); err != nil {
+		return err
+	}
+	st.LastFailure, err = findFailure(ctx, r, c, q, st.Allocations, failed)
+	return err
+}
+
+// outcomeFacts are the ready count and the status of the current deployment.
+func (st jobStatus) outcomeFacts() (pairs []string) {
+	if st.Stop || st.StartsRuns() || state.RunsToEnd(st.Type) {
+		return nil
+	}
+	ready, canaries := map[string]bool{}, 0
+	for _, x := range st.Allocations {
+		if alloc.IsReady(x) && x.Canary {
+			canaries++
+		} else if alloc.IsReady(x) {
+			ready[x.Name] = true // an allocation and its replacement count once
+		}
+	}
+	wanted := summed(st.JobSummary, func(g api.GroupSummary) int { return g.Wanted })
+	count := fmt.Sprintf("%d of %d", len(ready), wanted)
+	switch {
+	case canaries == 1:
+		count += ", and 1 canary"
+	case canaries > 1:
+		count += fmt.Sprintf(", and %d canaries", canaries)
+	}
+	pairs = []string{"Ready", count}
+	if d := st.Deployment; d != nil {
+		words := fmt.Sprintf("version %d, %s", d.JobVersion, d.Status)
+		if more := deploymentWords(d); more != "" {
+			words += ": " + more
+		}
+		pairs = append(pairs, "Deployment", words)
+	}
+	return pairs
+}
+
+// writeDeployment shows the progress of a deployment that replaces an older version and has not succeeded.
+func (st jobStatus) writeDeployment(w io.Writer, a *cli.App) error {
+	d := st.Deployment
+	if d == nil || st.Rollout.Fresh || d.Status == state.RolloutSuccessful || d.Recovered {
+		return nil
+	}
+	fmt.Fprintln(w, "\nLatest Deployment")
+	if err := deploymentTable(w, d); err != nil {
+		return err
+	}
+	if d.Status == state.RolloutRunning && awaitsUser(st.Rollout) {
+		fmt.Fprintf(w, "  Promote the canaries: %s\n", CommandLine(a, "promote", st.Namespace, st.ID))
+	}
+	return nil
+}
+
+// writeProblems shows what keeps the job's allocations from being ready and up to date.
+func (st jobStatus) writeProblems(w io.Writer) {
+	writeFailed(w, failedNow(st.Job, st.Allocations), st.LastCrash)
+	st.LastFailure.Print(w)
+	alloc.WriteFailingChecks(w, st.Allocations)
+	alloc.WriteNotReady(w, slices.DeleteFunc(slices.Clone(st.Allocations), alloc.HasCriticalCheck))
+	alloc.WriteStaleVariables(w, st.Allocations)
+}

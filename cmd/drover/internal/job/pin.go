@@ -1,0 +1,132 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
+)
+
+// PinOptions holds the flags for pinning image tags to digests.
+type PinOptions struct {
+	mode string
+	off  bool
+}
+
+// AddFlags registers the flags on cmd.
+func (p *PinOptions) AddFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&p.mode, "pin", api.PinAuto, "pin image tags to digests: auto, required (or fail) or off")
+	cmd.Flags().BoolVar(&p.off, "no-pin", false, "same as --pin=off")
+	cmd.MarkFlagsMutuallyExclusive("pin", "no-pin")
+	cli.CompleteFlag(cmd, "pin", []string{api.PinAuto, api.PinRequired, api.PinOff})
+}
+
+// arguments are the flags to repeat for pinning the same way.
+func (p *PinOptions) arguments() []string {
+	switch {
+	case p.off:
+		return []string{"-no-pin"}
+	case p.mode != api.PinAuto:
+		return []string{"-pin=" + p.mode}
+	}
+	return nil
+}
+
+// Apply pins the image tags of a job. The cluster knows the digests of imported images, and the agent queries
+// registries for the rest. A tag that cannot be resolved is kept with a warning, unless pinning is required.
+func (p *PinOptions) Apply(
+	ctx context.Context, a *cli.App, c *api.Client, job *state.Job,
+) (mode string, pins []api.ImagePin, err error) {
+	mode = p.mode
+	if p.off {
+		mode = api.PinOff
+	}
+	questions := api.ImageQuestions(job)
+	if len(questions) == 0 {
+		return mode, nil, nil
+	}
+	if mode == api.PinOff {
+		for _, q := range questions {
+			fmt.Fprintf(a.Err, "Image %s is not pinned: each node resolves the tag when a task starts.\n", q.Image)
+		}
+		return mode, nil, nil
+	}
+	answers, err := c.ResolveImagesIn(ctx, job.Namespace, questions)
+	if err != nil {
+		return mode, nil, err
+	}
+	for _, x := range answers {
+		if x.Digest == "" && mode != api.PinRequired {
+			fmt.Fprintf(a.Err, "Warning: image %s is not pinned, cannot resolve its digest: %s\n"+
+				"  If no registry has it: docker save %[1]s | drover image import -\n", x.Image, x.Error)
+		}
+		if x.Digest == "" && mode == api.PinRequired {
+			return mode, nil, fmt.Errorf("cannot resolve the digest of image %s: %s", x.Image, x.Error)
+		}
+	}
+	return mode, api.PinAnswers(job, answers), nil
+}
+
+// register pins and registers a job.
+func (p *PinOptions) register(
+	ctx context.Context, a *cli.App, c *api.Client, req *api.JobRegisterRequest,
+) (*api.JobRegisterResponse, error) {
+	mode, pins, err := p.Apply(ctx, a, c, req.Job)
+	if err != nil {
+		return nil, err
+	}
+	req.Pin = mode
+	resp, err := c.RegisterJob(ctx, req, api.WriteOptions{Namespace: req.Job.Namespace})
+	if cli.IsSubmissionRejected(err) {
+		req.Submission = nil
+		resp, err = c.RegisterJob(ctx, req, api.WriteOptions{Namespace: req.Job.Namespace})
+	}
+	if err == nil {
+		resp.Pins = append(pins, resp.Pins...)
+	}
+	return resp, err
+}
+
+// writePins lists the pinned images, each once.
+func writePins(w io.Writer, pins []api.ImagePin) {
+	said := map[string]bool{}
+	for _, p := range pins {
+		if said[p.Image] {
+			continue
+		}
+		said[p.Image] = true
+		from := "from its registry"
+		if p.Imported {
+			from = "imported"
+		}
+		fmt.Fprintf(w, "Pinned image %s to %s (%s).\n", p.Image, state.ShortDigest(p.Digest), from)
+	}
+}
+
+// imageDiff formats a change of an image with short digests, "" for any other change.
+func imageDiff(d state.DiffLine) string {
+	if !strings.HasSuffix(d.Path, ".config.image") {
+		return ""
+	}
+	oldName, oldDigest, was := strings.Cut(d.Old, "@")
+	newName, newDigest, is := strings.Cut(d.New, "@")
+	switch {
+	case !was && !is:
+		return ""
+	case oldName == newName && was && is:
+		return fmt.Sprintf("%s (%s => %s)", newName, state.ShortDigest(oldDigest), state.ShortDigest(newDigest))
+	}
+	shown := func(name, digest string) string {
+		if digest == "" {
+			return name
+		}
+		return fmt.Sprintf("%s (%s)", name, state.ShortDigest(digest))
+	}
+	return shown(oldName, oldDigest) + " => " + shown(newName, newDigest)
+}

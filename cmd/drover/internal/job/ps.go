@@ -1,0 +1,54 @@
+package job
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+)
+
+// NewPsCommand returns the `ps` command.
+func NewPsCommand(a *cli.App) *cobra.Command {
+	var s cli.Output
+	var all, verbose bool
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:     "ps [job]",
+		Short:   "List running allocations",
+		Example: "  drover ps\n  drover ps --all hello\n  drover ps -w -o wide",
+		Args:    cli.RangeArgs(0, 1),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			ctx = ctx
+			q := api.QueryOptions{}
+			list := c.Allocations
+			if len(args) == 1 {
+				found, err := cli.Find(ctx, r, q, args[0], c.FindJob)
+				if err != nil {
+					return err
+				}
+				q.Namespace = found.Namespace
+				list = cli.JobAllocs(c, found.ID)
+			}
+			allocs, err := cli.FetchAll(ctx, r, q, list)
+			if err != nil {
+				return err
+			}
+			if !all {
+				allocs = slices.DeleteFunc(allocs, alloc.IsTerminal)
+			}
+			l := alloc.NewList(allocs, verbose, len(args) == 0)
+			l.Empty = "No running allocations. `drover ps --all` includes those that ended."
+			return cli.PrintList(a.Out, s, l)
+		}),
+		ValidArgsFunction: a.CompleteJobs,
+	}
+	s.AddFlags(cmd)
+	r.AddFlags(cmd)
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "include allocations that have ended")
+	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show full IDs")
+	return cmd
+}

@@ -1,0 +1,17 @@
+package job
+
+import "testing"
+
+func TestBatchSizes(t *testing.T) {
+	for _, c := range []struct {
+		text string
+		n    int
+		want int // 0: refused
+	}{{"1", 10, 1}, {"25%", 10, 2}, {"1%", 10, 1}, {"100%", 10, 10}, {"0", 10, 0}, {"-1", 10, 0}, {"101%", 10, 0},
+		{"x", 10, 0}} {
+		o := restartOptions{batchSize: c.text}
+		if got, err := o.size(c.n); got != c.want || (err == nil) != (c.want > 0) {
+			t.Errorf("%s of %d: %d, %v", c.text, c.n, got, err)
+		}
+	}
+}

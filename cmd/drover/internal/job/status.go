@@ -1,0 +1,337 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+func newJobStatus(a *cli.App) *cobra.Command {
+	var s cli.Output
+	var o StatusOptions
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:   "status [job]",
+		Short: "List jobs, or show one with its allocations",
+		Example: `  drover job status
+  drover job status hello
+  drover job status -t '{{range .}}{{.ID}} {{end}}'
+  drover job status -w hello`,
+		SuggestFor: []string{"list", "ls", "ps", "get", "describe", "inspect", "allocs"},
+		Args:       cli.RangeArgs(0, 1),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			if len(args) == 0 {
+				return List(ctx, r, c, s)
+			}
+			return ShowStatus(ctx, r, c, args[0], s, o)
+		}),
+		ValidArgsFunction: a.CompleteJobs,
+	}
+	s.AddFlags(cmd)
+	r.AddFlags(cmd)
+	r.AddFilterFlags(cmd)
+	cmd.Flags().BoolVarP(&o.verbose, "verbose", "v", false, "show full IDs")
+	cmd.Flags().BoolVar(&o.all, "all-allocs", false, "include replaced allocations")
+	cmd.Flags().BoolVar(&o.short, "short", false, "leave out the allocations")
+	cli.AddIgnoredFlags(cmd.Flags(), "evals", "ui")
+	return cmd
+}
+
+// StatusOptions selects how much detail ShowStatus prints.
+type StatusOptions struct{ verbose, all, short bool }
+
+// List prints the list of jobs.
+func List(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output) error {
+	jobs, err := cli.FetchAll(ctx, r, r.ListOptions(), c.Jobs)
+	if err != nil {
+		return err
+	}
+	l := jobList(r.App.CurrentNamespace() == api.AllNamespaces)
+	l.Items, l.Empty = jobs, noJobs(r.App.CurrentNamespace())
+	return cli.PrintList(r.App.Out, s, l)
+}
+
+// jobList lists jobs; everywhere says whether they may belong to several namespaces.
+func jobList(everywhere bool) cli.List[api.JobListItem] {
+	return cli.List[api.JobListItem]{
+		Name: func(j api.JobListItem) string { return j.ID },
+		Columns: []cli.Column[api.JobListItem]{
+			{Header: "ID", Cell: func(j api.JobListItem) string { return j.ID }},
+			{Header: "Namespace", Wide: !everywhere, Cell: func(j api.JobListItem) string { return j.Namespace }},
+			{Header: "Type", DropOrder: 1, Cell: jobType},
+			{Header: "Priority", DropOrder: 2, Cell: func(j api.JobListItem) string {
+				return strconv.Itoa(j.Priority)
+			}},
+			{Header: "Status", Cell: func(j api.JobListItem) string {
+				return jobStatusWords(j.Status, j.Stop, queued(j.JobSummary))
+			}},
+			{Header: "Submit Date", Cell: func(j api.JobListItem) string { return humanize.Time(j.SubmitTime) }},
+			{Header: "Version", Wide: true, Cell: func(j api.JobListItem) string {
+				return strconv.FormatUint(j.Version, 10)
+			}},
+			{Header: "Running", Wide: true, Cell: func(j api.JobListItem) string {
+				return strconv.Itoa(running(j.JobSummary))
+			}},
+			{Header: "Node Pool", Wide: true, Cell: func(j api.JobListItem) string { return j.NodePool }},
+			{Header: "Datacenters", Wide: true, Cell: func(j api.JobListItem) string {
+				return strings.Join(j.Datacenters, ",")
+			}},
+			{Header: "Running/Wanted", Cell: func(j api.JobListItem) string {
+				if j.Status == state.JobStatusDead || startsRuns(&j) {
+					return "-"
+				}
+				return fmt.Sprintf("%d/%d", running(j.JobSummary), summed(j.JobSummary, func(g api.GroupSummary) int {
+					return g.Wanted
+				}))
+			}},
+			{Header: "Restarts", Cell: func(j api.JobListItem) string {
+				return strconv.Itoa(summed(j.JobSummary, func(g api.GroupSummary) int { return g.Restarts }))
+			}},
+		},
+	}
+}
+
+func noJobs(namespace string) string {
+	if namespace != "" && namespace != api.AllNamespaces {
+		return fmt.Sprintf("No jobs in namespace %q. `drover job status --namespace '*'` lists all.", namespace)
+	}
+	return "No jobs. `drover job init` writes an example, `drover job run` runs it."
+}
+
+// jobStatusWords adds details to the status of a job.
+func jobStatusWords(status string, stopped bool, unplaced int) string {
+	switch {
+	case stopped:
+		return status + " (stopped)"
+	case unplaced > 0:
+		return fmt.Sprintf("%s (%d not placed)", status, unplaced)
+	}
+	return status
+}
+
+// summed adds a figure of all groups up.
+func summed(s api.JobSummary, of func(api.GroupSummary) int) int {
+	n := 0
+	for _, g := range s.Summary {
+		n += of(g)
+	}
+	return n
+}
+
+func running(s api.JobSummary) int {
+	return summed(s, func(g api.GroupSummary) int { return g.Running })
+}
+
+func queued(s api.JobSummary) int { return summed(s, func(g api.GroupSummary) int { return g.Queued }) }
+
+// maxSuggested bounds the changes that `job status` suggests for a group; `job why` lists them all.
+const maxSuggested = 3
+
+// jobStatus is what `job status` shows of one job.
+type jobStatus struct {
+	*api.JobView
+	Allocations []api.AllocListItem
+	Explanation *state.Explanation `json:",omitempty"` // if allocations cannot be placed
+	LastCrash   *alloc.Crash       `json:",omitempty"` // if allocations failed and are not replaced yet
+	Children    []api.JobListItem  `json:",omitempty"` // the runs of a job that starts some
+
+	Deployment  *api.DeploymentView `json:",omitempty"` // of the current version
+	LastFailure *alloc.Failure      `json:",omitempty"` // of a task that is or was restarted, or has been replaced
+}
+
+// ShowStatus prints the status of the job that matches prefix.
+func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string, s cli.Output, o StatusOptions) error {
+	found, err := cli.Find(ctx, r, api.QueryOptions{}, prefix, c.FindJob)
+	if err != nil {
+		return err
+	}
+	q := api.QueryOptions{Namespace: found.Namespace}
+	job, err := cli.Fetch(r, q, func(q api.QueryOptions) (*api.JobView, api.QueryMeta, error) {
+		return c.Job(ctx, found.ID, q)
+	})
+	if err != nil {
+		return err
+	}
+	allocs, err := cli.FetchAll(ctx, r, q, cli.JobAllocs(c, found.ID))
+	if err != nil {
+		return err
+	}
+	st := jobStatus{JobView: job, Allocations: allocs}
+	if job.Blocked != nil && !o.short {
+		st.Explanation, err = cli.Fetch(r, q, func(q api.QueryOptions) (*state.Explanation, api.QueryMeta, error) {
+			return c.ExplainJob(ctx, found.ID, q)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if st.Children, err = listRuns(ctx, r, c, q, job); err != nil {
+		return err
+	}
+	if !job.Stop && !job.StartsRuns() {
+		if err := st.readOutcome(ctx, r, c, q, o.short); err != nil {
+			return err
+		}
+	}
+	return s.PrintNamed(r.App.Out, st, st.ID, func(w io.Writer) error {
+		if err := st.write(w, r.App, o); err != nil || o.short {
+			return err
+		}
+		if st.StartsRuns() {
+			return st.writeRuns(w, o.all)
+		}
+		return st.writeAllocs(w, o)
+	})
+}
+
+func (st jobStatus) stackFacts() []string {
+	if st.Stack == "" {
+		return nil
+	}
+	return []string{"Stack", st.Stack}
+}
+
+func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
+	if err := cli.WriteKeyValues(w, append([]string{
+		"ID", st.ID, "Name", st.Name, "Namespace", st.Namespace, "Submit Date", humanize.Time(st.SubmitTime),
+		"Type", st.Type, "Priority", strconv.Itoa(st.Priority), "Node Pool", st.NodePool,
+		"Status", jobStatusWords(st.Status, st.Stop, queued(st.JobSummary)),
+		"Version", strconv.FormatUint(st.Version, 10),
+		"Modify Index", strconv.FormatUint(st.JobModifyIndex, 10),
+	}, slices.Concat(st.outcomeFacts(), progressFacts(st.JobSummary), st.stackFacts(), st.scheduleFacts(),
+		submitterFacts(st.Job))...)...); err != nil {
+		return err
+	}
+	if o.short || st.StartsRuns() {
+		return nil
+	}
+	fmt.Fprintln(w, "\nSummary")
+	var rows [][]string
+	for _, name := range cli.SortedKeys(st.JobSummary.Summary) {
+		g := st.JobSummary.Summary[name]
+		row := []string{name}
+		for _, n := range []int{g.Queued, g.Starting, g.Running, g.Failed, g.Complete, g.Lost, g.Unknown, g.Wanted} {
+			row = append(row, strconv.Itoa(n))
+		}
+		rows = append(rows, row)
+	}
+	if err := cli.WriteTable(w, "Task Group|Queued|Starting|Running|Failed|Complete|Lost|Unknown|Wanted",
+		rows); err != nil {
+		return err
+	}
+	if b := st.Blocked; b != nil {
+		fmt.Fprintf(w, "\nNot placed since %s: %s\n", humanize.Time(b.Since), b.Reason)
+		if st.Explanation != nil {
+			for _, g := range st.Explanation.Groups {
+				for _, what := range g.Waits {
+					fmt.Fprintf(w, "  group %q %s\n", g.TaskGroup, what)
+				}
+				alloc.WritePreempted(w, g)
+				alloc.WriteSuggestions(w, g.Suggestions[:min(len(g.Suggestions), maxSuggested)])
+			}
+		}
+		fmt.Fprintf(w, "  See: drover job why %s\n", st.ID)
+	}
+	if st.Stop {
+		return nil
+	}
+	st.writeProblems(w)
+	return st.writeDeployment(w, a)
+}
+
+func (st jobStatus) writeAllocs(w io.Writer, o StatusOptions) error {
+	allocs, left := st.Allocations, 0
+	if !o.all {
+		allocs, left = current(allocs)
+	}
+	if len(allocs) == 0 {
+		_, err := fmt.Fprintln(w, "\nNo allocations.")
+		return err
+	}
+	fmt.Fprintln(w, "\nAllocations")
+	if err := alloc.WriteTable(w, allocs, o.verbose, false); err != nil {
+		return err
+	}
+	if left > 0 {
+		_, err := fmt.Fprintf(w, "%s not shown, see --all-allocs\n", humanize.Plural(left, "replaced allocation"))
+		return err
+	}
+	return nil
+}
+
+// failedNow are the failed allocations without a replacement.
+func failedNow(job *state.Job, allocs []api.AllocListItem) []api.AllocListItem {
+	var out []api.AllocListItem
+	for _, s := range slotsOf(allocs) {
+		x := s.best
+		g := job.Group(x.TaskGroup)
+		wanted := g != nil && (x.Index < g.Count || state.OnEveryNode(job.Type))
+		if wanted && x.ClientStatus == state.ClientFailed {
+			out = append(out, x)
+		}
+	}
+	sort.Slice(out, func(i, j int) bool { return out[i].CreateIndex > out[j].CreateIndex })
+	return out
+}
+
+// writeFailed lists why allocations failed, each reason once, and the last output of the newest.
+func writeFailed(w io.Writer, failed []api.AllocListItem, last *alloc.Crash) {
+	if len(failed) == 0 {
+		return
+	}
+	fmt.Fprintln(w, "\nFailed")
+	alike := map[string][]string{}
+	for _, x := range failed {
+		alike[x.ClientDescription] = append(alike[x.ClientDescription], x.Name)
+	}
+	shown := 0
+	for _, x := range failed {
+		names := alike[x.ClientDescription]
+		if len(names) == 0 { // said before
+			continue
+		}
+		shown++
+		if shown > alloc.MaxReasons {
+			fmt.Fprintf(w, "  and others for %s\n", humanize.Plural(len(alike), "other reason"))
+			break
+		}
+		delete(alike, x.ClientDescription)
+		fmt.Fprintf(w, "  %s (%s) on %s: %s\n",
+			x.Name, humanize.ShortID(x.ID, false), x.NodeName, cmp.Or(x.ClientDescription, "no reason reported"))
+		if others := names[1:]; len(others) > 0 {
+			fmt.Fprintf(w, "    and so did %s\n", humanize.Names(others))
+		}
+	}
+	last.Print(w)
+	id := humanize.ShortID(failed[0].ID, false)
+	fmt.Fprintf(w, "  See: drover alloc status %s\n  Logs: drover alloc logs --stderr %s\n", id, id)
+}
+
+// current leaves out ended allocations that were replaced, and counts them.
+func current(allocs []api.AllocListItem) (out []api.AllocListItem, left int) {
+	last := map[string]uint64{}
+	for _, x := range allocs {
+		last[x.Name] = max(last[x.Name], x.CreateIndex)
+	}
+	for _, x := range allocs {
+		if !alloc.IsTerminal(x) || x.CreateIndex == last[x.Name] {
+			out = append(out, x)
+		} else {
+			left++
+		}
+	}
+	return out, left
+}

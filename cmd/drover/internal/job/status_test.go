@@ -1,0 +1,64 @@
+package job
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+)
+
+// TestListsFitTheTerminal: `ps` and the list of jobs have 80 columns, whatever names are like. Columns that say least
+// are left out first, and all are there where nobody looks.
+func TestListsFitTheTerminal(t *testing.T) {
+	const name = "a-service-with-a-name-that-tells-everything-about-it"
+	x := api.AllocListItem{
+		ID: "0f3c2a10-54d1-4b0e-9f2b-d4a7f0c2e811", NodeID: "8f3c2a10-54d1-4b0e-9f2b-d4a7f0c2e811",
+		NodeName: "ip-10-0-0-12.eu-central-1.compute.internal", JobID: name, TaskGroup: name, DesiredStatus: "run",
+		ClientStatus: "running", CreateTime: 1, ModifyTime: 1}
+	small := x
+	small.NodeName = "n1"
+	small.JobID = "web"
+	small.TaskGroup = "g"
+	draw := func(width int, show func(w io.Writer, wide bool) error) string {
+		t.Helper()
+		var b bytes.Buffer
+		if err := show(&cli.Screen{Writer: &b, Width: width}, false); err != nil {
+			t.Fatal(err)
+		}
+		return b.String()
+	}
+	allocs := func(x api.AllocListItem) func(io.Writer, bool) error {
+		return alloc.NewList([]api.AllocListItem{x}, false, true).WriteTable
+	}
+	jobs := jobList(false)
+	jobs.Items = []api.JobListItem{{ID: name, Type: "service", Priority: 50, Status: "pending", SubmitTime: 1}}
+	for _, c := range []struct {
+		width int
+		show  func(io.Writer, bool) error
+		heads string
+	}{
+		{80, allocs(x), "ID Node Job ID Task Group Status"},
+		{80, allocs(small), "ID Node Job ID Task Group Version Status Created Restarts"},
+		{85, allocs(small), "ID Node Job ID Task Group Version Desired Status Created Restarts"},
+		{80, jobs.WriteTable, "ID Status Submit Date Running/Wanted Restarts"},
+	} {
+		got := draw(c.width, c.show)
+		head, _, _ := strings.Cut(got, "\n")
+		if strings.Join(strings.Fields(head), " ") != c.heads {
+			t.Errorf("got\n%s\nwant %s", got, c.heads)
+		}
+		for line := range strings.Lines(got) {
+			if n := utf8.RuneCountInString(strings.TrimSpace(line)); n > c.width {
+				t.Errorf("%d columns instead of %d: %s", n, c.width, line)
+			}
+		}
+	}
+	if whole := draw(0, allocs(x)); !strings.Contains(whole, "Node ID") || !strings.Contains(whole, name) {
+		t.Errorf("without a terminal:\n%s", whole)
+	}
+}

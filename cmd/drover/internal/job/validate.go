@@ -1,0 +1,86 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+// NewValidateCommand returns the `job validate` command.
+func NewValidateCommand(a *cli.App) *cobra.Command {
+	var f FileOptions
+	var s cli.Output
+	cmd := &cobra.Command{
+		Use:   "validate <file>",
+		Short: "Validate a job file",
+		Long: `Validate a job file. No cluster is needed. If one responds, the command also warns
+about containers that its default network mode would put on the node's network.`,
+		Example: `  drover job validate hello.nomad.hcl
+  cat hello.nomad.hcl | drover job validate -
+  drover job validate --json hello.nomad.hcl   # print the parsed job`,
+		SuggestFor:  []string{"check", "lint"},
+		Annotations: map[string]string{cli.AnnotationOffline: "true"},
+		Args:        cli.RangeArgs(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			job, err := f.Parse(a, args[0])
+			if err != nil {
+				return err
+			}
+			for _, warning := range hostNetworkWarnings(cmd.Context(), a, job) {
+				fmt.Fprintln(a.Err, "Warning:", warning)
+			}
+			return s.Print(a.Out, job, func(w io.Writer) error {
+				groups := humanize.Plural(len(job.TaskGroups), "group")
+				size := humanize.Plural(totalCount(job), "allocation")
+				if state.OnEveryNode(job.Type) {
+					size = "on every node that suits it"
+				}
+				_, err := fmt.Fprintf(w, "Job %q is valid: %s, %s.\n", job.ID, groups, size)
+				return err
+			})
+		},
+	}
+	f.AddFlags(cmd)
+	f.addJSONFlag(cmd, &s)
+	cli.AddIgnoredFlags(cmd.Flags(), "vault-token", "vault-namespace")
+	s.AddFlags(cmd)
+	return cmd
+}
+
+// defaultsTimeout bounds how long validation waits for a cluster, which it does not need.
+const defaultsTimeout = 2 * time.Second
+
+// hostNetworkWarnings returns the job's HostNetworkWarnings if the cluster in use responds and defaults to that mode.
+func hostNetworkWarnings(ctx context.Context, a *cli.App, job *state.Job) []string {
+	warnings := job.HostNetworkWarnings()
+	if len(warnings) == 0 {
+		return nil
+	}
+	var err error
+	if a.Context, err = a.ActiveContext(); err != nil {
+		return nil
+	}
+	a.AgentTimeout = defaultsTimeout
+	c, err := a.Client()
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, defaultsTimeout)
+	defer cancel()
+	q := api.QueryOptions{Stale: true}
+	if job.Namespace != api.DefaultNamespace { // else that of the context
+		q.Namespace = job.Namespace
+	}
+	if got, _, err := c.JobDefaults(ctx, q); err != nil || got.NetworkMode != state.NetworkHost {
+		return nil
+	}
+	return warnings
+}

@@ -1,0 +1,109 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
+)
+
+func newJobWhy(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "JobID"}
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:   "why <job>",
+		Short: "Explain why allocations cannot be placed",
+		Long: `Show, for every task group of a job, how many allocations are placed, why nodes
+are excluded, which node comes closest, and what change to the job would help.
+For placed allocations, show the last failure and why they are not ready.`,
+		Example:    "  drover job why hello\n  drover job why --json hello",
+		SuggestFor: []string{"explain"},
+		Args:       cli.RangeArgs(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return showWhy(cmd.Context(), r, args[0], s)
+		},
+		ValidArgsFunction: a.CompleteJobs,
+	}
+	s.AddFlags(cmd)
+	r.AddFlags(cmd)
+	return cmd
+}
+
+func showWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) error {
+	c, err := r.App.Client()
+	if err != nil {
+		return err
+	}
+	found, err := cli.Find(ctx, r, api.QueryOptions{}, prefix, c.FindJob)
+	if err != nil {
+		return err
+	}
+	q := api.QueryOptions{Namespace: found.Namespace}
+	e, err := cli.Fetch(r, q, func(q api.QueryOptions) (*state.Explanation, api.QueryMeta, error) {
+		return c.ExplainJob(ctx, found.ID, q)
+	})
+	if err != nil {
+		return err
+	}
+	return s.Print(r.App.Out, e, func(w io.Writer) error {
+		if found.Stop {
+			_, err := fmt.Fprintf(w, "Job %q is stopped. Start it with: drover job start %s\n", found.ID, found.ID)
+			return err
+		}
+		if startsRuns(&found) {
+			return whyRuns(ctx, r, c, w, found, e)
+		}
+		if finished(found) {
+			fmt.Fprintf(w, "Job %q has finished. Run it again with: drover job start --force %s\n", found.ID, found.ID)
+		} else if err := alloc.WriteExplanation(w, e); err != nil {
+			return err
+		}
+		for _, text := range e.Warnings {
+			fmt.Fprintln(w, "Warning:", text)
+		}
+		return whyFailed(ctx, r, c, w, q, found.ID)
+	})
+}
+
+// finished reports whether all that a job wanted has ended well.
+func finished(j api.JobListItem) bool {
+	for _, g := range j.JobSummary.Summary {
+		if g.Wanted == 0 || g.Complete < g.Wanted || g.Failed+g.Lost > 0 {
+			return false
+		}
+	}
+	return j.Status == state.JobStatusDead && !j.Stop
+}
+
+// whyFailed adds why placed allocations failed or are not ready.
+func whyFailed(ctx context.Context, r *cli.Query, c *api.Client, w io.Writer, q api.QueryOptions, id string) error {
+	job, err := cli.Fetch(r, q, func(q api.QueryOptions) (*api.JobView, api.QueryMeta, error) {
+		return c.Job(ctx, id, q)
+	})
+	if err != nil {
+		return err
+	}
+	allocs, err := cli.FetchAll(ctx, r, q, cli.JobAllocs(c, id))
+	if err != nil {
+		return err
+	}
+	failed := failedNow(job.Job, allocs)
+	last, err := findCrash(ctx, r, c, q, failed)
+	if err != nil {
+		return err
+	}
+	failure, err := findFailure(ctx, r, c, q, allocs, failed)
+	if err != nil {
+		return err
+	}
+	writeFailed(w, failed, last)
+	failure.Print(w)
+	alloc.WriteNotReady(w, allocs)
+	return nil
+}

@@ -1,0 +1,200 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/state"
+)
+
+// jobSet are jobs to apply together, as the cluster had them when it was asked.
+type jobSet struct {
+	api.ApplyRequest
+	pins  [][]api.ImagePin // of each job
+	prune bool
+}
+
+// set asks the cluster how it has the jobs, and which others are to be stopped.
+func (o *applyOptions) set(ctx context.Context, a *cli.App, c *api.Client, jobs []*state.Job) (*jobSet, error) {
+	s := &jobSet{prune: o.prune, ApplyRequest: api.ApplyRequest{Stack: o.stack}}
+	namespaces := map[string]bool{}
+	for _, j := range jobs {
+		namespaces[j.Namespace] = true
+	}
+	if o.stack != "" {
+		if len(namespaces) > 1 {
+			return nil, fmt.Errorf("a stack has one namespace, these files have several: %s",
+				strings.Join(cli.SortedKeys(namespaces), ", "))
+		}
+		s.Namespace = jobs[0].Namespace
+		k, _, err := c.Stack(ctx, o.stack, api.QueryOptions{Namespace: s.Namespace})
+		switch {
+		case err == nil:
+			s.StackModifyIndex = k.ModifyIndex
+		case !cli.IsNotFound(err):
+			return nil, err
+		}
+	} else if ns := a.CurrentNamespace(); ns != "" && o.prune {
+		namespaces[ns] = true
+	}
+	stored := map[state.JobKey]api.JobListItem{}
+	for _, ns := range cli.SortedKeys(namespaces) {
+		list, _, err := api.All(ctx, c.Jobs, api.QueryOptions{Namespace: ns})
+		if err != nil {
+			return nil, err
+		}
+		for _, j := range list {
+			stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = j
+		}
+		if o.prune {
+			s.stopOthers(list, jobs)
+		}
+	}
+	for _, j := range jobs {
+		mode, pins, err := o.pin.Apply(ctx, a, c, j)
+		if err != nil {
+			return nil, fmt.Errorf("apply job %q: %w", j.ID, err)
+		}
+		s.Pin, s.pins = mode, append(s.pins, pins)
+		at := stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}].JobModifyIndex
+		s.Jobs = append(s.Jobs, api.ApplyJob{Job: j, JobModifyIndex: at, Submission: o.texts[j]})
+	}
+	return s, nil
+}
+
+// stopOthers notes the jobs of a list that have no file. Runs go with the jobs that started them.
+func (s *jobSet) stopOthers(list []api.JobListItem, jobs []*state.Job) {
+	described := map[state.JobKey]bool{}
+	for _, j := range jobs {
+		described[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = true
+	}
+	for _, at := range s.Stops { // of --namespace '*', which has all others
+		described[state.JobKey{Namespace: at.Namespace, ID: at.ID}] = true
+	}
+	for _, j := range list {
+		if !j.Stop && j.Stack == s.Stack && j.ParentID == "" &&
+			!described[state.JobKey{Namespace: j.Namespace, ID: j.ID}] {
+			s.Stops = append(s.Stops, state.JobAt{Namespace: j.Namespace, ID: j.ID, JobModifyIndex: j.JobModifyIndex})
+		}
+	}
+}
+
+// show says what applying the set would do.
+func (s *jobSet) show(ctx context.Context, a *cli.App, c *api.Client) error {
+	plan, err := c.PlanApply(ctx, &s.ApplyRequest)
+	if err != nil {
+		return err
+	}
+	var added, changed, unchanged, unplaced int
+	for i := range plan.Jobs {
+		view, id := &plan.Jobs[i], s.Jobs[i].Job.ID
+		switch {
+		case view.JobModifyIndex == 0:
+			added++
+			fmt.Fprintf(a.Out, "Job %q would be created.\n", id)
+		case len(view.Diff) == 0:
+			unchanged++
+			fmt.Fprintf(a.Out, "Job %q is unchanged.\n", id)
+		default:
+			changed++
+			fmt.Fprintf(a.Out, "Job %q would be updated.\n", id)
+		}
+		for _, g := range view.Groups {
+			fmt.Fprintf(a.Out, "  group %q: %s\n", g.TaskGroup, job.FormatGroupPlan(g))
+			unplaced += g.Unplaced
+		}
+		if e := view.Explanation; e != nil {
+			for _, g := range e.Groups {
+				alloc.WriteReasons(a.Out, g.Reasons)
+			}
+		}
+	}
+	s.sayOthers(a.Out)
+	if len(s.Stops) > 0 {
+		fmt.Fprintf(a.Out, "%s would be stopped.\n", humanize.Plural(len(s.Stops), "job"))
+	}
+	fits := "Everything fits"
+	if unplaced > 0 {
+		fits = humanize.Plural(unplaced, "allocation") + " cannot be placed now"
+	}
+	_, err = fmt.Fprintf(a.Out, "Together: %d new, %d changed, %d unchanged, %d to stop. %s.\n", added, changed,
+		unchanged, len(s.Stops), fits)
+	return err
+}
+
+// sayOthers names the jobs without a file.
+func (s *jobSet) sayOthers(w io.Writer) {
+	if s.prune && len(s.Stops) == 0 {
+		fmt.Fprintln(w, "No jobs to prune.")
+	}
+	for _, j := range s.Stops {
+		fmt.Fprintf(w, "Job %q in namespace %q has no file.\n", j.ID, j.Namespace)
+	}
+}
+
+// commit applies the set, and with --wait monitors its jobs.
+func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
+	started := time.Now()
+	resp, err := c.ApplyJobs(ctx, &s.ApplyRequest, api.WriteOptions{})
+	if cli.IsUpgradePending(err) && s.Stack == "" {
+		resp, err = applyEach(ctx, c, &s.ApplyRequest)
+	}
+	if err != nil {
+		return err
+	}
+	for i := range resp.Jobs {
+		j := &resp.Jobs[i]
+		j.Pins = append(s.pins[i], j.Pins...)
+		for _, w := range o.file.UnreportedWarnings(j.Warnings) {
+			fmt.Fprintln(a.Err, "Warning:", w)
+		}
+	}
+	if o.wait {
+		err = followAll(ctx, a, c, &job.MonitorOptions{Timeout: o.timeout}, resp.Jobs, started)
+	} else {
+		for i := range resp.Jobs {
+			job.WriteRegistration(a.Out, &resp.Jobs[i])
+		}
+	}
+	if o.yes || len(s.Stops) == 0 { // otherwise the plan has said it
+		s.sayOthers(a.Out)
+	}
+	return errors.Join(sayStopped(a.Out, resp.Stopped), err)
+}
+
+func sayStopped(w io.Writer, jobs []state.JobKey) (err error) {
+	for _, j := range jobs {
+		_, err = fmt.Fprintf(w, "Stopping job %q.\n", j.ID)
+	}
+	return err
+}
+
+// applyEach applies a set one job after the other.
+func applyEach(ctx context.Context, c *api.Client, req *api.ApplyRequest) (*api.ApplyResponse, error) {
+	out := &api.ApplyResponse{}
+	for _, a := range req.Jobs {
+		one, err := c.RegisterJob(ctx, &api.JobRegisterRequest{
+			Job: a.Job, Pin: req.Pin, EnforceIndex: true, JobModifyIndex: a.JobModifyIndex,
+		}, api.WriteOptions{})
+		if err != nil {
+			return out, err
+		}
+		out.Jobs = append(out.Jobs, *one)
+	}
+	for _, j := range req.Stops {
+		if _, err := c.StopJob(ctx, j.ID, false, api.WriteOptions{Namespace: j.Namespace}); err != nil {
+			return out, err
+		}
+		out.Stopped = append(out.Stopped, state.JobKey{Namespace: j.Namespace, ID: j.ID})
+	}
+	return out, nil
+}

@@ -1,0 +1,75 @@
+package node
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/runtime"
+)
+
+// nodeResources are the rows of a node's resources: allocated and total.
+func nodeResources(n *api.NodeView) [][]string {
+	r, u := n.Resources, n.Allocated
+	rows := [][]string{
+		{"CPU", fmt.Sprintf("%d MHz", u.CPU), fmt.Sprintf("%d MHz", r.CPU)},
+		{"Memory", fmt.Sprintf("%d MiB", u.MemoryMB), fmt.Sprintf("%d MiB", r.MemoryMB)},
+		{"Disk", fmt.Sprintf("%d MiB", u.DiskMB), fmt.Sprintf("%d MiB", r.DiskMB)},
+	}
+	if len(r.Cores) > 0 {
+		rows = append(rows, []string{"Cores", humanize.OrDash(runtime.FormatCores(u.Cores)),
+			fmt.Sprintf("%s at %d MHz", runtime.FormatCores(r.Cores), r.MHzPerCore)})
+	}
+	return rows
+}
+
+// writeDevices lists the devices of a node.
+func writeDevices(w io.Writer, n *api.NodeView, verbose bool) error {
+	if len(n.Resources.Devices) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w, "\nDevices")
+	var rows [][]string
+	for i := range n.Resources.Devices {
+		d := &n.Resources.Devices[i]
+		var held, sick, all []string
+		for _, in := range d.Instances {
+			all = append(all, in.ID)
+			if !in.Healthy {
+				sick = append(sick, strings.TrimSpace(in.ID+" "+in.HealthDescription))
+			}
+		}
+		for _, u := range n.Allocated.Devices {
+			if u.ID() == d.ID() {
+				held = append(held, u.IDs...)
+			}
+		}
+		slices.Sort(held)
+		of := fmt.Sprintf("%d", len(all))
+		if d.Shared {
+			of = "shared"
+		}
+		row := []string{d.ID(), fmt.Sprintf("%d", len(held)), of, humanize.OrDash(strings.Join(sick, "; "))}
+		if verbose {
+			row = append(row, strings.Join(all, " "), humanize.OrDash(joinPairs(d.Attributes)))
+		}
+		rows = append(rows, row)
+	}
+	head := "Device|Allocated|Of|Unhealthy"
+	if verbose {
+		head += "|Instances|Attributes"
+	}
+	return cli.WriteTable(w, head, rows)
+}
+
+func joinPairs(m map[string]string) string {
+	var out []string
+	for _, k := range cli.SortedKeys(m) {
+		out = append(out, k+"="+m[k])
+	}
+	return strings.Join(out, " ")
+}

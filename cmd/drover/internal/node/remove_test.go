@@ -1,0 +1,50 @@
+package node
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
+)
+
+// TestRemoveWarnsOfOldAgent: a removed agent of level 3 leaves its tasks running, so the plan must not promise more.
+func TestRemoveWarnsOfOldAgent(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		level     int
+		reachable bool
+		want      string
+	}{
+		{3, false, "does NOT stop its tasks"},
+		{3, true, "exits with an error"},
+		{4, false, "Its agent stops its tasks"},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			var answer any = api.NodeView{Node: &state.Node{ID: "id", Level: tc.level}}
+			if strings.HasSuffix(r.URL.Path, "/removal") {
+				answer = api.RemovalPlan{NodeID: "id", Name: "n1", Client: true, Reachable: tc.reachable}
+			}
+			if err := json.NewEncoder(w).Encode(answer); err != nil {
+				t.Error(err)
+			}
+		}))
+		t.Cleanup(server.Close)
+		c, err := api.New(api.Config{Addr: server.URL})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		r := &removing{App: cli.NewApp(nil, &out, io.Discard), c: c, dryRun: true, deadline: time.Hour}
+		if err := r.run(t.Context(), "n1"); err != nil || !strings.Contains(out.String(), tc.want) {
+			t.Errorf("%+v: %v\n%s", tc, err, out.String())
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package node
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+// writePlan says what the removal will do.
+func (r *removing) writePlan(w io.Writer, steps []state.DrainStep) error {
+	p := r.plan
+	if p.Removed {
+		return writeRemoved(w, p, true)
+	}
+	role, status := "worker", "unreachable"
+	if p.Leader {
+		role = "server, the leader"
+	} else if p.Server {
+		role = "server"
+	}
+	if p.Reachable {
+		status = "reachable"
+	}
+	lines := r.allocationLines(steps)
+	if p.Server {
+		lines = append(lines, fmt.Sprintf("It leaves the Raft configuration; voters afterwards: %d of %d wanted.",
+			p.Voters, p.WantedServers))
+	}
+	if p.Secure {
+		lines = append(lines, "Its key is revoked, and the gossip key is rotated.")
+	}
+	lines = append(lines, r.agentLine())
+	lines = append(lines, volumeLines(p)...)
+	_, err := fmt.Fprintf(w, "Removing %s (%s; %s, %s):\n  %s\n", p.Name, humanize.ShortID(p.NodeID, false), role,
+		status,
+		strings.Join(lines, "\n  "))
+	return err
+}
+
+// agentLine says what happens on the machine itself.
+func (r *removing) agentLine() string {
+	switch {
+	case !r.oldAgent:
+		return "Its agent stops its tasks and exits, now or when it next reaches a server."
+	case r.drains():
+		return "Its agent is of an older version, and exits with an error. Run `drover uninstall` there afterwards."
+	}
+	return "Warning: its agent is of an older version and does NOT stop its tasks, which keep running beside their " +
+		"replacements. Power the machine off, or run `drover uninstall` there."
+}
+
+func (r *removing) allocationLines(steps []state.DrainStep) []string {
+	const most = 20
+	p := r.plan
+	switch {
+	case p.Allocations == 0:
+		return nil
+	case !r.drains():
+		return []string{fmt.Sprintf("Without a drain, the cluster gives up its %s and their volume claims. "+
+			"Power it off first if it may still write to a shared volume.", humanize.Plural(p.Allocations,
+			"allocation"))}
+	}
+	lines := []string{fmt.Sprintf("It is drained first, for at most %s:", brieflyFor(r.deadline))}
+	for _, s := range steps[:min(len(steps), most)] {
+		what := drainStepWords(&s)
+		if s.Does == state.DrainNoRoom {
+			what = strings.TrimSpace("cannot be placed elsewhere, and is STOPPED. " + s.Why)
+		}
+		lines = append(lines, "  "+s.Name+" "+what)
+	}
+	if len(steps) > most {
+		lines = append(lines, fmt.Sprintf("  and %d more: drover node drain --dry-run %s", len(steps)-most, p.NodeID))
+	}
+	return lines
+}
+
+// volumeLines warn of the data that the cluster loses with the machine.
+func volumeLines(p *api.RemovalPlan) (lines []string) {
+	n := len(p.Volumes) + p.HiddenVolumes
+	if n == 0 {
+		return nil
+	}
+	lines = append(lines, fmt.Sprintf("Warning: it has the only copy of %s. Jobs that need this data cannot run:",
+		humanize.Plural(n, "volume")))
+	for _, v := range p.Volumes {
+		line := fmt.Sprintf("  %s (namespace %s)", v.Name, v.Namespace)
+		if v.Type == api.VolumeTypeCreated && p.Reachable {
+			line += "; to keep it, move it first with `drover volume move`"
+		}
+		lines = append(lines, line)
+	}
+	if p.HiddenVolumes > 0 {
+		lines = append(lines, fmt.Sprintf("  %d that you may not list", p.HiddenVolumes))
+	}
+	return lines
+}
+
+// writeRemoved reports a complete removal, and what is left for the operator to do.
+func writeRemoved(w io.Writer, p *api.RemovalPlan, repeated bool) error {
+	who := fmt.Sprintf("%s (%s)", p.Name, humanize.ShortID(p.NodeID, false))
+	switch {
+	case repeated:
+		fmt.Fprintf(w, "Node %s is already removed.\n", who)
+	case p.Allocations > 0:
+		fmt.Fprintf(w, "Removed node %s; its allocations will be replaced.\n", who)
+	default:
+		fmt.Fprintf(w, "Removed node %s.\n", who)
+	}
+	if p.Server && p.Voters < p.WantedServers {
+		next := "start another agent with --server"
+		if p.Secure {
+			next = "join a new machine: drover invite"
+		}
+		fmt.Fprintf(w, "The cluster has %d of %d wanted voters. To add one, %s\n", p.Voters, p.WantedServers, next)
+	}
+	writeExposed(w, p)
+	return nil
+}
+
+// writeExposed says what a thief would have found on a machine.
+func writeExposed(w io.Writer, p *api.RemovalPlan) {
+	if p.Server && p.Secure {
+		fmt.Fprint(w, "It was a server. If it was stolen, replace the keys that it had:\n"+
+			"  drover operator ca rotate --distrust\n  drover operator keyring rotate\n"+
+			"  drover operator recovery-code --rotate\n")
+	}
+	if n := len(p.Variables) + p.HiddenVariables; n > 0 {
+		fmt.Fprintf(w, "It could read %s. If it was stolen, put new values:\n", humanize.Plural(n, "variable"))
+	}
+	for _, v := range p.Variables {
+		fmt.Fprintf(w, "  %s (namespace %s)\n", v.Path, v.Namespace)
+	}
+	if p.HiddenVariables > 0 {
+		fmt.Fprintf(w, "  %d that you may not list\n", p.HiddenVariables)
+	}
+}

@@ -1,0 +1,29 @@
+package operator
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestSecretsAreRedacted(t *testing.T) {
+	v := map[string]any{
+		"Env":    map[string]any{"PATH": "/bin", "EMPTY": ""},
+		"Config": map[string]any{"image": "web:1", "auth": map[string]any{"username": "me", "password": "hidden-1"}},
+		"Meta":   map[string]any{"team": "shop", "API_KEY": "hidden-2", "db_secret": []string{"hidden-3"}},
+		"Time":   int64(1795320000123456789), "Name": "web",
+	}
+	data, err := redactedJSON(v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := string(data)
+	for _, want := range []string{`"image": "web:1"`, `"team": "shop"`, "1795320000123456789", `"PATH": "(redacted)"`,
+		`"EMPTY": ""`, `"username": "(redacted)"`} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %s in\n%s", want, text)
+		}
+	}
+	if strings.Contains(text, "hidden") || strings.Contains(text, "/bin") {
+		t.Errorf("a secret stands there:\n%s", text)
+	}
+}

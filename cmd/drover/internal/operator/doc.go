@@ -1,0 +1,2 @@
+// Package operator implements the `drover operator` and `drover system` commands.
+package operator

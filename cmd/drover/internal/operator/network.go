@@ -1,0 +1,132 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
+)
+
+func newOperatorNetwork(a *cli.App) *cobra.Command {
+	return cli.NewGroupCommand("network", "Manage the network configuration",
+		"  drover operator network get-config\n  drover operator network set-config --default-mode bridge",
+		newNetworkGet(a),
+		newNetworkSet(a),
+	)
+}
+
+func newNetworkGet(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "DefaultMode"}
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:     "get-config",
+		Short:   "Show the network configuration",
+		Example: "  drover operator network get-config\n  drover operator network get-config --json",
+		Args:    cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			got, err := cli.Fetch(r, api.QueryOptions{},
+				func(q api.QueryOptions) (*api.NetworkConfig, api.QueryMeta, error) { return c.NetworkConfig(ctx, q) })
+			if err != nil {
+				return err
+			}
+			return s.Print(a.Out, got, func(w io.Writer) error {
+				mtu := "auto"
+				if got.MTU != nil && *got.MTU != 0 {
+					mtu = strconv.Itoa(*got.MTU)
+				}
+				return cli.WriteKeyValues(w, "Default Mode", got.DefaultMode, "Encryption", got.Encryption, "MTU", mtu)
+			})
+		}),
+	}
+	s.AddFlags(cmd)
+	r.AddFlags(cmd)
+	return cmd
+}
+
+const networkSetHelp = `Change the network configuration. Settings that are not given stay as they are.
+
+--default-mode is the network mode of containers whose job names none:
+
+  bridge  each allocation has its own network, and only declared ports are published
+  host    containers use the node's network, where all their ports are reachable
+
+New clusters have bridge, upgraded ones host. Stored jobs stay as they are: a job gets
+the new default when its file is run again, and "drover job plan" shows the change.
+
+--encryption applies to traffic between allocations on different nodes:
+
+  preferred  encrypt between nodes that have WireGuard; a node that has encrypted
+             never falls back to plaintext (the default)
+  required   also block the traffic of nodes that do not encrypt
+  off        encrypt nothing
+
+--mtu is the MTU of allocations' interfaces. With auto, each node uses that of its own
+link less 60 bytes for WireGuard, or 36 without. Running allocations are not restarted.`
+
+func newNetworkSet(a *cli.App) *cobra.Command {
+	var cfg api.NetworkConfig
+	var mtu string
+	cmd := &cobra.Command{
+		Use:   "set-config",
+		Short: "Change the network configuration",
+		Long:  networkSetHelp,
+		Example: "  drover operator network set-config --default-mode bridge\n" +
+			"  drover operator network set-config --encryption required --mtu 1340",
+		Args: cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			if mtu != "" {
+				n, err := strconv.Atoi(mtu)
+				if err != nil && mtu != "auto" {
+					return fmt.Errorf("--mtu takes a number of bytes or auto, got %q", mtu)
+				}
+				cfg.MTU = &n
+			}
+			if cfg == (api.NetworkConfig{}) {
+				return errors.New("nothing to set: use --default-mode bridge or --default-mode host, --encryption " +
+					"or --mtu")
+			}
+			if _, err := c.SetNetworkConfig(ctx, cfg, api.WriteOptions{}); err != nil {
+				return err
+			}
+			writeNetworkChange(a.Out, cfg)
+			return nil
+		}),
+	}
+	cmd.Flags().StringVar(&cfg.DefaultMode, "default-mode", "", "network `mode` of containers: bridge or host")
+	cmd.Flags().StringVar(&cfg.Encryption, "encryption", "", "encryption `mode`: preferred, required or off")
+	cmd.Flags().StringVar(&mtu, "mtu", "", "MTU of allocations in `bytes`, or auto")
+	cli.CompleteFlag(cmd, "default-mode", []string{state.NetworkBridge, state.NetworkHost})
+	cli.CompleteFlag(cmd, "encryption", []string{state.EncryptionPreferred, state.EncryptionRequired,
+		state.EncryptionOff})
+	cli.CompleteFlag(cmd, "mtu", []string{"auto"})
+	return cmd
+}
+
+func writeNetworkChange(w io.Writer, cfg api.NetworkConfig) {
+	if cfg.DefaultMode != "" {
+		fmt.Fprintf(w, "The default network mode is %s. Stored jobs keep their modes until their files are "+
+			"run again.\n", cfg.DefaultMode)
+	}
+	switch cfg.Encryption {
+	case state.EncryptionPreferred:
+		fmt.Fprintln(w, "Encryption is preferred. `drover health` warns of links that are not encrypted.")
+	case state.EncryptionRequired:
+		fmt.Fprintln(w, "Encryption is required. `drover health` names the nodes whose traffic is now blocked.")
+	case state.EncryptionOff:
+		fmt.Fprintln(w, "Encryption is off. Traffic between allocations crosses the network in plaintext.")
+	}
+	switch {
+	case cfg.MTU == nil:
+	case *cfg.MTU == 0:
+		fmt.Fprintln(w, "The MTU follows each node's link, also for running allocations.")
+	default:
+		fmt.Fprintf(w, "The MTU is %d, also for running allocations.\n", *cfg.MTU)
+	}
+}

@@ -1,0 +1,49 @@
+package operator
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+)
+
+// NewOperatorCommand returns the `operator` command.
+func NewOperatorCommand(a *cli.App) *cobra.Command {
+	return cli.NewGroupCommand("operator", "Operate the servers of the cluster",
+		"  drover operator raft list-peers\n  drover operator snapshot save backup.snap",
+		cli.NewGroupCommand("raft", "Manage the Raft configuration", "  drover operator raft list-peers",
+			newRaftPeers(a),
+			newRaftRemove(a),
+			newRaftTransfer(a),
+		),
+		cli.NewGroupCommand("snapshot", "Save and restore the state of the cluster",
+			"  drover operator snapshot save backup.snap",
+			newSnapshotSave(a),
+			newSnapshotRestore(a),
+			newSnapshotInspect(a),
+			newSnapshotList(a),
+		),
+		cli.NewGroupCommand("evictions", "Manage the eviction guard", "  drover operator evictions status",
+			newEvictionsStatus(a),
+			newEvictionsAllow(a),
+		),
+		newSecure(a),
+		newCA(a),
+		newOperatorCertificate(a),
+		cli.NewGroupCommand("keyring", "Manage the keys that seal variables", "  drover operator keyring rotate",
+			newKeyringRotate(a)),
+		newScheduler(a),
+		newOperatorNetwork(a),
+		newOperatorAPI(a),
+		newOperatorMetrics(a),
+		newOperatorDebug(a),
+		newRecover(a),
+		newRecoveryCode(a),
+	)
+}
+
+// NewSystemCommand returns the `system` command.
+func NewSystemCommand(a *cli.App) *cobra.Command {
+	return cli.NewGroupCommand("system", "Maintain the cluster", "  drover system gc",
+		newSystemGC(a),
+	)
+}

@@ -1,0 +1,124 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/job"
+	"github.com/drover-io/drover/state"
+)
+
+func newScheduler(a *cli.App) *cobra.Command {
+	return cli.NewGroupCommand("scheduler", "Manage the scheduler configuration",
+		"  drover operator scheduler get-config\n  drover operator scheduler set-config --scheduler-algorithm spread",
+		newSchedulerGet(a),
+		newSchedulerSet(a),
+	)
+}
+
+func newSchedulerGet(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "SchedulerConfig.SchedulerAlgorithm"}
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:     "get-config",
+		Short:   "Show the scheduler configuration",
+		Example: "  drover operator scheduler get-config\n  drover operator scheduler get-config --json",
+		Args:    cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			got, err := cli.Fetch(r, api.QueryOptions{},
+				func(q api.QueryOptions) (*api.SchedulerConfigResponse, api.QueryMeta, error) {
+					return c.SchedulerConfig(ctx, q)
+				})
+			if err != nil {
+				return err
+			}
+			return s.Print(a.Out, got, func(w io.Writer) error { return writeSchedulerConfig(w, got.SchedulerConfig) })
+		}),
+	}
+	s.AddFlags(cmd)
+	r.AddFlags(cmd)
+	return cmd
+}
+
+func writeSchedulerConfig(w io.Writer, c *state.SchedulerConfig) error {
+	return cli.WriteKeyValues(w,
+		"Scheduler Algorithm", c.SchedulerAlgorithm,
+		"Memory Oversubscription", strconv.FormatBool(c.MemoryOversubscriptionEnabled),
+		"Reject Job Registration", strconv.FormatBool(c.RejectJobRegistration),
+		"Preemption", job.FormatPreemption(c.PreemptionConfig),
+		"Modify Index", strconv.FormatUint(c.ModifyIndex, 10),
+	)
+}
+
+func newSchedulerSet(a *cli.App) *cobra.Command {
+	var req api.SchedulerConfigRequest
+	var check cli.OptionalUint
+	var preempt job.PreemptionFlags
+	cmd := &cobra.Command{
+		Use:   "set-config",
+		Short: "Change the scheduler configuration",
+		Long: `Change the scheduler configuration; settings without a flag stay as they are.
+Running allocations do not move. Node pools can override these settings for their
+jobs, see "drover node pool apply".
+
+  binpack  fills one node after another, which leaves room for large jobs
+  spread   keeps the free resources of all nodes even
+
+With memory oversubscription, tasks may use up to their memory_max.
+
+Jobs that preempt take the room of allocations whose priority is at least 10 lower
+when there is none otherwise. By default only system jobs do.`,
+		Example: `  drover operator scheduler set-config --scheduler-algorithm spread
+  drover operator scheduler set-config --memory-oversubscription=true
+  drover operator scheduler set-config --preempt-service-scheduler=true`,
+		Args: cli.RangeArgs(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			changed := cmd.Flags().Changed
+			if !changed("scheduler-algorithm") && !changed("memory-oversubscription") &&
+				!changed("reject-job-registration") && !preempt.Changed(changed) {
+				return errors.New("nothing to set: use a flag such as --scheduler-algorithm")
+			}
+			c, err := a.Client()
+			if err != nil {
+				return err
+			}
+			got, _, err := c.SchedulerConfig(cmd.Context(), api.QueryOptions{})
+			if err != nil {
+				return err
+			}
+			now := got.SchedulerConfig
+			if !changed("scheduler-algorithm") {
+				req.SchedulerAlgorithm = now.SchedulerAlgorithm
+			}
+			if !changed("memory-oversubscription") {
+				req.MemoryOversubscriptionEnabled = now.MemoryOversubscriptionEnabled
+			}
+			if !changed("reject-job-registration") {
+				req.RejectJobRegistration = now.RejectJobRegistration
+			}
+			req.PreemptionConfig = preempt.Apply(now.PreemptionConfig, changed)
+			cas := check.Or(now.ModifyIndex) // what somebody else sets meanwhile is not undone
+			if _, err := c.SetSchedulerConfig(cmd.Context(), req, &cas, api.WriteOptions{}); err != nil {
+				return err
+			}
+			fmt.Fprintln(a.Out, "Updated the scheduler configuration.")
+			return nil
+		},
+	}
+	fs := cmd.Flags()
+	fs.StringVar(&req.SchedulerAlgorithm, "scheduler-algorithm", "", "`algorithm`: binpack or spread")
+	fs.BoolVar(&req.MemoryOversubscriptionEnabled, "memory-oversubscription", false,
+		"let tasks use up to their memory_max")
+	fs.BoolVar(&req.RejectJobRegistration, "reject-job-registration", false, "reject new and changed jobs")
+	preempt.AddFlags(fs)
+	fs.Var(&check, "check-index", "change only if the configuration has this modify `index`")
+	cli.CompleteFlag(cmd, "scheduler-algorithm", []string{state.AlgorithmBinPack, state.AlgorithmSpread})
+	return cmd
+}

@@ -1,0 +1,98 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+)
+
+// keptSnapshot is a scheduled snapshot and the server that has it.
+type keptSnapshot struct {
+	Server string
+	api.SnapshotFile
+}
+
+func newSnapshotList(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Path"}
+	var server string
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List scheduled snapshots",
+		Long: `List the snapshots that servers took on schedule, newest first. Each server keeps
+its own files. To restore one, run "drover operator snapshot restore" on that server.
+The configuration of a server sets the schedule:
+
+  server { snapshots { interval = "1h" } }`,
+		Example: "  drover operator snapshot list\n  drover operator snapshot list --server s1 --json",
+		Args:    cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			servers := []string{server}
+			if server == "" {
+				var err error
+				if servers, err = liveServers(ctx, c); err != nil {
+					return err
+				}
+			}
+			answer := []*api.SnapshotFiles{}
+			rows := []keptSnapshot(nil)
+			scheduled := false
+			for _, id := range servers {
+				v, err := c.SnapshotFiles(ctx, api.AgentRef{Server: id})
+				if err != nil {
+					return err
+				}
+				answer = append(answer, v)
+				scheduled = scheduled || v.Interval > 0
+				for _, f := range v.Files {
+					rows = append(rows, keptSnapshot{v.Name, f})
+				}
+				if v.LastError != "" {
+					fmt.Fprintf(a.Err, "Warning: the last snapshot on %s failed (%s since the agent started): %s\n",
+						v.Name, humanize.Plural(v.Failures, "failure"), v.LastError)
+				}
+			}
+			empty := "No snapshots yet."
+			if !scheduled {
+				empty = "No snapshots are scheduled. Schedule them with server { snapshots { interval = \"1h\" } }."
+			}
+			return cli.PrintList(a.Out, s, cli.List[keptSnapshot]{
+				Items: rows, Response: answer, Name: func(k keptSnapshot) string { return k.Path }, Empty: empty,
+				Columns: []cli.Column[keptSnapshot]{
+					{Header: "Server", Cell: func(k keptSnapshot) string { return k.Server }},
+					{Header: "Taken", Cell: func(k keptSnapshot) string { return humanize.Time(k.Time) }},
+					{Header: "Unchanged Until", Cell: func(k keptSnapshot) string {
+						return humanize.Time(k.Confirmed)
+					}},
+					{Header: "Index", Cell: func(k keptSnapshot) string { return strconv.FormatUint(k.Index, 10) }},
+					{Header: "Size", Cell: func(k keptSnapshot) string { return fmt.Sprintf("%d bytes", k.Bytes) }},
+					{Header: "File", Cell: func(k keptSnapshot) string { return k.Path }},
+				},
+			})
+		}),
+	}
+	s.AddFlags(cmd)
+	cmd.Flags().StringVar(&server, "server", "", "only this `server`, by name or node ID prefix, or \"leader\"")
+	_ = cmd.RegisterFlagCompletionFunc("server", a.CompleteAgents) // it exists
+	return cmd
+}
+
+// liveServers are the IDs of the reachable servers, sorted by name.
+func liveServers(ctx context.Context, c *api.Client) ([]string, error) {
+	members, err := c.AgentMembers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var out []string
+	for _, m := range members.Members {
+		if m.Server && (m.Status == api.MemberAlive || m.Status == api.MemberSuspect) {
+			out = append(out, m.ID)
+		}
+	}
+	return out, nil
+}

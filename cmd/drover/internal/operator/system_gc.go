@@ -1,0 +1,39 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+)
+
+func newSystemGC(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Jobs"}
+	cmd := &cobra.Command{
+		Use:   "gc",
+		Short: "Garbage-collect finished jobs, allocations and dead nodes",
+		Long: `Garbage-collect finished jobs, allocations and dead nodes now, instead of some
+hours after they ended. Allocations that may still run again are kept, and so is
+the latest result of each allocation that a job still needs.`,
+		Example: "  drover system gc",
+		Args:    cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			v, err := c.CollectGarbage(ctx)
+			if err != nil {
+				return err
+			}
+			return s.Print(a.Out, v, func(w io.Writer) error {
+				_, err := fmt.Fprintf(w, "Removed %s, %s and %s.\n", humanize.Plural(v.Jobs, "job"),
+					humanize.Plural(v.Allocs, "allocation"), humanize.Plural(v.Nodes, "node"))
+				return err
+			})
+		}),
+	}
+	s.AddJSONFlags(cmd)
+	return cmd
+}

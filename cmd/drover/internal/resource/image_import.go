@@ -1,0 +1,194 @@
+package resource
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/state"
+)
+
+const (
+	// copiesLook is how often the number of copies is checked.
+	copiesLook = 300 * time.Millisecond
+)
+
+// importOptions are the flags of `image import`.
+type importOptions struct {
+	name    string
+	node    string
+	copies  int
+	detach  bool
+	timeout time.Duration
+}
+
+func newImageImport(a *cli.App) *cobra.Command {
+	var o importOptions
+	s := cli.Output{ExampleField: "NodeName"}
+	cmd := &cobra.Command{
+		Use:   "import <file>",
+		Short: "Import an image archive into the cluster",
+		Long: `Import images from an archive that "docker save" or "podman save" wrote, or from a
+tar file with an OCI layout, compressed or not; - reads standard input. One node
+receives the archive, and --copies nodes keep a copy. Any other node fetches the
+image from them when a task needs it, so no registry is involved.
+
+Images keep the names they have in the archive unless you pass --name. If a name
+already exists it moves to the new image; jobs submitted before keep the old one.`,
+		Example: `  docker save app:1 | drover image import -
+  drover image import app.tar --name team/app:1
+  drover image import app.tar --node m2 --copies 5`,
+		SuggestFor: []string{"load", "push", "add"},
+		Args:       cli.RangeArgs(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if o.copies < 1 || o.copies > state.MaxImageCopies {
+				return fmt.Errorf("--copies must be 1 to %d, not %d", state.MaxImageCopies, o.copies)
+			}
+			return importImage(cmd.Context(), a, o, s, args[0])
+		},
+	}
+	s.AddJSONFlags(cmd)
+	fs := cmd.Flags()
+	fs.StringVar(&o.name, "name", "", "`name` for the image, such as app:1")
+	fs.StringVar(&o.node, "node", "", "`node` that receives the archive")
+	fs.IntVar(&o.copies, "copies", api.DefaultImageCopies, "`number` of nodes that keep a copy")
+	fs.BoolVar(&o.detach, "detach", false, "exit once the first node has the image")
+	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "how long to wait for the other copies")
+	_ = cmd.RegisterFlagCompletionFunc("node", a.CompleteNodes)
+	return cmd
+}
+
+func importImage(ctx context.Context, a *cli.App, o importOptions, s cli.Output, path string) error {
+	c, err := a.Client()
+	if err != nil {
+		return err
+	}
+	req := api.ImageImportRequest{Name: o.name, Copies: o.copies}
+	if o.node != "" {
+		n, err := c.FindNode(ctx, o.node, api.QueryOptions{})
+		if err != nil {
+			return err
+		}
+		req.NodeID = n.ID
+	}
+	in, size := a.In, int64(-1)
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = f.Close() }() // only read
+		info, err := f.Stat()
+		if err != nil {
+			return err
+		}
+		if !info.Mode().IsRegular() {
+			return fmt.Errorf("%s is not a regular file; to read from a pipe, pass - and redirect it", path)
+		}
+		in = f
+		size = info.Size()
+		req.Source = filepath.Base(path)
+		if size == 0 {
+			return fmt.Errorf("%s is empty", path)
+		}
+	}
+	p := a.NewProgressReader(in, size)
+	res, err := c.ImportImage(ctx, req, p, size)
+	p.Done()
+	if err != nil {
+		return err
+	}
+	if !s.MachineReadable() {
+		for _, img := range res.Images {
+			fmt.Fprintf(a.Out, "Imported %s as %s, %s, on %s.\n",
+				names(img), state.ShortDigest(img.Digest), humanize.Bytes(img.Size), res.NodeName)
+		}
+	}
+	if !o.detach {
+		if err := waitCopies(ctx, a, c, o, res, s.MachineReadable()); err != nil {
+			return err
+		}
+	}
+	if s.MachineReadable() {
+		return s.Print(a.Out, res, nil)
+	}
+	return nil
+}
+
+// names formats the names of an image.
+func names(img *state.Image) string {
+	out := make([]string, len(img.Names))
+	for i, n := range img.Names {
+		out[i] = state.FamiliarImage(n)
+	}
+	return strings.Join(out, ", ")
+}
+
+// waitCopies waits until enough nodes have the image. A timeout is no error: the import succeeded.
+func waitCopies(
+	ctx context.Context, a *cli.App, c *api.Client, o importOptions, res *api.ImageImportResponse, quiet bool,
+) error {
+	deadline := time.Now().Add(o.timeout)
+	for _, img := range res.Images {
+		for {
+			live, want, err := copiesOf(ctx, c, img.Digest)
+			if err != nil && !errors.Is(err, api.ErrNoLeader) && !errors.Is(err, api.ErrUnreachable) {
+				return err
+			}
+			if err == nil && live >= want {
+				if !quiet {
+					fmt.Fprintf(a.Out, "%s is available on %s.\n", names(img), humanize.Plural(live, "node"))
+				}
+				break
+			}
+			if time.Now().After(deadline) {
+				fmt.Fprintf(a.Err, "Warning: after %s only %d of %d nodes have %s. See: drover image info %s\n",
+					o.timeout, live, want, names(img), state.FamiliarImage(img.Names[0]))
+				return nil
+			}
+			if pause.For(ctx, copiesLook) != nil {
+				return ctx.Err()
+			}
+		}
+	}
+	return nil
+}
+
+// copiesOf counts the ready nodes that have an image, and how many should: no more than can.
+func copiesOf(ctx context.Context, c *api.Client, digest string) (live, want int, err error) {
+	v, _, err := c.Image(ctx, digest, api.QueryOptions{})
+	if err != nil {
+		return 0, 0, err
+	}
+	nodes, _, err := api.All(ctx, c.Nodes, api.QueryOptions{})
+	if err != nil {
+		return 0, 0, err
+	}
+	for _, h := range v.HolderNodes {
+		if h.Status == state.NodeStatusReady {
+			live++
+		}
+	}
+	able := live
+	for _, n := range nodes {
+		held := false
+		for _, h := range v.HolderNodes {
+			held = held || h.NodeID == n.ID
+		}
+		if !held && n.Status == state.NodeStatusReady && n.SchedulingEligibility == state.NodeEligible &&
+			api.KeepsImages(&state.Node{Drivers: n.Drivers}) {
+			able++
+		}
+	}
+	return live, min(v.Copies, able), nil
+}

@@ -1,0 +1,203 @@
+package resource
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/internal/rule"
+	"github.com/drover-io/drover/state"
+)
+
+// NewIngressCommand returns the `ingress` command.
+func NewIngressCommand(a *cli.App) *cobra.Command {
+	return cli.SuggestFor(cli.NewGroupCommand("ingress", "See which requests from outside lead where",
+		"  drover ingress list\n  drover ingress test https://shop.example.com/cart",
+		newIngressList(a),
+		newIngressCertificates(a),
+		newIngressRenew(a),
+		newIngressLogs(a),
+		newIngressTest(a),
+	), "ingresses", "routes", "ing")
+}
+
+func newIngressList(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Route.Rule"}
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List routes from outside to services, and what of their tags is ignored",
+		Example: "  drover ingress list\n  drover ingress list -A -o wide\n" +
+			"  drover ingress list --filter 'Serving == 0'",
+		SuggestFor: []string{"ls", "status", "get"},
+		Args:       cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			found, err := cli.FetchAll(ctx, r, r.ListOptions(), c.Ingress)
+			if err != nil {
+				return err
+			}
+			if err := cli.PrintList(a.Out, s, ingressList(a, found)); err != nil || s.MachineReadable() {
+				return err
+			}
+			for _, route := range found {
+				for _, why := range route.Ignored {
+					fmt.Fprintf(a.Out, "Service %s: %s\n", route.ServiceName, why)
+				}
+				for _, why := range slices.Concat(route.Conflicts, route.Notes) {
+					if why != route.Why {
+						fmt.Fprintf(a.Out, "Service %s: %s: %s\n", route.ServiceName,
+							cmp.Or(route.Route.Rule, entryOf(route)), why)
+					}
+				}
+			}
+			return writeAddresses(ctx, a, r, c)
+		}),
+	}
+	s.AddFlags(cmd)
+	r.AddFlags(cmd)
+	r.AddFilterFlags(cmd)
+	return cmd
+}
+
+// writeAddresses says which nodes answer at the addresses that nodes share.
+func writeAddresses(ctx context.Context, a *cli.App, r *cli.Query, c *api.Client) error {
+	found, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.IngressAddresses)
+	for _, addr := range found {
+		if addr.NodeID == "" {
+			fmt.Fprintf(a.Out, "Address %s: no node yet\n", addr.Address)
+			continue
+		}
+		fmt.Fprintf(a.Out, "Address %s: node %s\n", addr.Address, addr.NodeName)
+	}
+	return err
+}
+
+func ingressList(a *cli.App, items []state.IngressRoute) cli.List[state.IngressRoute] {
+	l := cli.List[state.IngressRoute]{
+		Items: items,
+		Empty: "Nothing leads from outside to a service. " +
+			"An ingress block in a service does: drover explain service.ingress",
+		Name: func(r state.IngressRoute) string { return r.ServiceName },
+		Columns: []cli.Column[state.IngressRoute]{
+			{Header: "Service", Cell: func(r state.IngressRoute) string { return r.ServiceName }},
+			{Header: "Entry", Cell: entryOf},
+			{Header: "Serving", Cell: func(r state.IngressRoute) string { return strconv.Itoa(r.Serving) }},
+			{Header: "Rule", Cell: func(r state.IngressRoute) string { return humanize.OrDash(r.Route.Rule) }},
+			{Header: "Priority", Wide: true, Cell: func(r state.IngressRoute) string {
+				return strconv.Itoa(r.Route.Priority)
+			}},
+			{Header: "Gets nothing because", DropOrder: 1, Cell: func(r state.IngressRoute) string {
+				return humanize.OrDash(r.Why)
+			}},
+		},
+	}
+	if a.AllNamespaces || a.Namespace == api.AllNamespaces {
+		l.Columns = slices.Insert(l.Columns, 1, cli.Column[state.IngressRoute]{Header: "Namespace",
+			Cell: func(r state.IngressRoute) string { return r.Namespace }})
+	}
+	return l
+}
+
+func entryOf(r state.IngressRoute) string {
+	switch {
+	case r.TCP != 0:
+		return "tcp " + strconv.Itoa(r.TCP)
+	case r.Route.Rule == "":
+		return "-"
+	case r.Route.Entry == "":
+		return "http, https"
+	}
+	return r.Route.Entry
+}
+
+func newIngressTest(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "{{.URL}}"}
+	r := &cli.Query{App: a}
+	var ask api.IngressQuestion
+	cmd := &cobra.Command{
+		Use:   "test <url>",
+		Short: "Show which allocation would get a request, or why none would",
+		Example: `  drover ingress test https://shop.example.com/cart
+  drover ingress test --method POST shop.example.com/api
+  drover ingress test -H "Accept: text/html" --client 192.0.2.7 shop.example.com`,
+		SuggestFor: []string{"why", "try", "explain", "find"},
+		Args:       cli.RangeArgs(1, 1),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			ask.URL = args[0]
+			found, err := cli.Fetch(r, api.QueryOptions{},
+				func(q api.QueryOptions) (api.IngressTest, api.QueryMeta, error) {
+					return c.TestIngress(ctx, ask, q)
+				})
+			if err != nil {
+				return err
+			}
+			return s.Print(a.Out, found, func(w io.Writer) error { return writeIngressTest(w, &found) })
+		}),
+		ValidArgsFunction: completeHosts(a),
+	}
+	cmd.Flags().StringVar(&ask.Method, "method", "", "method of the request (default GET)")
+	cmd.Flags().StringArrayVarP(&ask.Headers, "header", "H", nil,
+		"a `header` of the request, as \"Name: value\"; may be repeated")
+	cmd.Flags().StringVar(&ask.Client, "client", "", "`address` of the client that asks")
+	s.AddJSONFlags(cmd)
+	r.AddStaleFlag(cmd)
+	return cmd
+}
+
+func writeIngressTest(w io.Writer, t *api.IngressTest) error {
+	if t.Route == nil {
+		_, err := fmt.Fprintf(w, "%s leads nowhere: %s.\n", t.URL, t.Why)
+		return err
+	}
+	fmt.Fprintf(w, "%s leads to service %s in namespace %s, by %s\n", t.URL, t.Route.ServiceName, t.Route.Namespace,
+		t.Route.Route.Rule)
+	for _, m := range t.Route.Route.Middlewares {
+		if m.Redirect != nil && m.Redirect.Scheme != "" && !strings.HasPrefix(t.URL, m.Redirect.Scheme+":") {
+			_, err := fmt.Fprintf(w, "Clients are sent to %s first.\n", m.Redirect.Scheme)
+			return err
+		}
+	}
+	if t.Why != "" {
+		_, err := fmt.Fprintf(w, "Nobody answers: %s.\n", t.Why)
+		return err
+	}
+	var rows [][]string
+	for _, e := range t.Allocations {
+		rows = append(rows, []string{humanize.ShortID(e.AllocID, false), e.AllocName, e.NodeName, placeOf(&e)})
+	}
+	return cli.WriteTable(w, "ID|Allocation|Node|Address", rows)
+}
+
+// completeHosts offers the hosts that lead somewhere.
+func completeHosts(a *cli.App) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+		return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) (out []string, err error) {
+			found, _, err := c.Ingress(ctx, api.QueryOptions{Stale: true, PerPage: 50})
+			for _, r := range found {
+				for _, host := range hostsOf(r.Route.Rule) {
+					if strings.HasPrefix(host, word) {
+						out = append(out, host+"\t"+r.ServiceName)
+					}
+				}
+			}
+			return out, err
+		})
+	}
+}
+
+func hostsOf(text string) []string {
+	r, err := rule.Parse(text)
+	if err != nil {
+		return nil
+	}
+	return r.Hosts()
+}

@@ -1,0 +1,177 @@
+package resource
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+// NewNamespaceCommand returns the `namespace` command.
+func NewNamespaceCommand(a *cli.App) *cobra.Command {
+	return cli.SuggestFor(cli.NewGroupCommand("namespace", "Manage namespaces",
+		"  drover namespace list\n  drover namespace apply shop",
+		newNamespaceApply(a),
+		newNamespaceList(a),
+		newNamespaceStatus(a),
+		newNamespaceInspect(a),
+		newNamespaceDelete(a),
+	), "namespaces", "ns", "project")
+}
+
+func newNamespaceList(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Name"}
+	r := &cli.Query{App: a}
+	cmd := &cobra.Command{
+		Use:        "list",
+		Short:      "List namespaces",
+		Example:    "  drover namespace list",
+		SuggestFor: []string{"ls", "get"},
+		Args:       cli.RangeArgs(0, 0),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
+			all, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.Namespaces)
+			if err != nil {
+				return err
+			}
+			return cli.PrintList(a.Out, s, cli.List[api.NamespaceView]{
+				Items: all, Empty: "No namespaces in which you may list jobs.",
+				Name: func(n api.NamespaceView) string { return n.Name },
+				Columns: []cli.Column[api.NamespaceView]{
+					{Header: "Name", Cell: func(n api.NamespaceView) string { return n.Name }},
+					{Header: "Jobs", Cell: func(n api.NamespaceView) string { return strconv.Itoa(n.Jobs) }},
+					{Header: "Description", Cell: func(n api.NamespaceView) string {
+						return humanize.OrDash(n.Description)
+					}},
+				},
+			})
+		}),
+	}
+	s.AddFlags(cmd)
+	r.AddStaleFlag(cmd)
+	return cmd
+}
+
+func newNamespaceStatus(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Name"}
+	cmd := &cobra.Command{
+		Use:        "status <namespace>",
+		Short:      "Show a namespace",
+		Example:    "  drover namespace status shop",
+		SuggestFor: []string{"info", "describe", "show"},
+	}
+	readsNamespace(a, cmd, func(n *api.NamespaceView) error {
+		return s.PrintNamed(a.Out, n, n.Name, func(w io.Writer) error { return writeNamespace(w, n) })
+	})
+	s.AddFlags(cmd)
+	return cmd
+}
+
+func newNamespaceInspect(a *cli.App) *cobra.Command {
+	s := cli.Output{ExampleField: "Name"}
+	cmd := &cobra.Command{
+		Use:     "inspect <namespace>",
+		Short:   "Show a namespace as JSON",
+		Example: "  drover namespace inspect shop",
+	}
+	readsNamespace(a, cmd, func(n *api.NamespaceView) error {
+		return s.Print(a.Out, n, func(w io.Writer) error { return cli.WriteJSON(w, n) })
+	})
+	s.AddJSONFlags(cmd)
+	return cmd
+}
+
+// readsNamespace makes a command show one namespace.
+func readsNamespace(a *cli.App, cmd *cobra.Command, show func(n *api.NamespaceView) error) {
+	r := &cli.Query{App: a}
+	cmd.Args = cli.RangeArgs(1, 1)
+	cmd.ValidArgsFunction = a.CompleteNamespaces
+	cmd.RunE = a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+		n, err := cli.Fetch(r, api.QueryOptions{}, func(q api.QueryOptions) (*api.NamespaceView, api.QueryMeta, error) {
+			return c.Namespace(ctx, args[0], q)
+		})
+		if err != nil {
+			return err
+		}
+		return show(n)
+	})
+	r.AddStaleFlag(cmd)
+}
+
+func writeNamespace(w io.Writer, n *api.NamespaceView) error {
+	err := cli.WriteKeyValues(w, append([]string{"Name", n.Name, "Description", humanize.OrDash(n.Description), "Jobs",
+		strconv.Itoa(n.Jobs)},
+		namespaceLimits(n)...)...)
+	for _, v := range n.Warnings {
+		fmt.Fprintf(w, "Warning: %s.\n", cli.OneLine(v))
+	}
+	if err != nil || len(n.Meta) == 0 {
+		return err
+	}
+	fmt.Fprintln(w, "\nMeta")
+	for _, name := range cli.SortedKeys(n.Meta) {
+		fmt.Fprintf(w, "%s = %s\n", name, cli.OneLine(n.Meta[name]))
+	}
+	return nil
+}
+
+// namespaceLimits are labels and values of what a namespace's jobs may use.
+func namespaceLimits(n *api.NamespaceView) (pairs []string) {
+	list := func(label string, names []string) {
+		if names != nil {
+			pairs = append(pairs, label, cmp.Or(strings.Join(names, ", "), "no others"))
+		}
+	}
+	if n.Quota != "" {
+		pairs = append(pairs, "Quota", n.Quota)
+	}
+	if c := n.Capabilities; c != nil {
+		list("Enabled drivers", c.EnabledTaskDrivers)
+		list("Disabled drivers", c.DisabledTaskDrivers)
+		list("Enabled networks", c.EnabledNetworkModes)
+		list("Disabled networks", c.DisabledNetworkModes)
+		if c.StaticPorts != nil {
+			pairs = append(pairs, "Static ports", cmp.Or(strings.Join(c.StaticPorts, ", "), "none"))
+		}
+		if c.MaxPriority != 0 {
+			pairs = append(pairs, "Maximum priority", strconv.Itoa(c.MaxPriority))
+		}
+		if c.DisableHostAccess {
+			pairs = append(pairs, "Host access", "no")
+		}
+	}
+	if p := n.NodePoolConfiguration; p != nil {
+		pairs = append(pairs, "Default pool", state.PoolOf(p.Default))
+		list("Allowed pools", p.Allowed)
+		list("Denied pools", p.Denied)
+	}
+	return append(pairs, ingressFacts(n.Ingress)...)
+}
+
+func newNamespaceDelete(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "delete <namespace>",
+		Short: "Delete a namespace without jobs",
+		Long: `Delete a namespace without jobs, volumes and variables. Tokens, roles and
+invitations lose their policies for it, such as developer@shop.`,
+		Example:           "  drover namespace delete shop",
+		SuggestFor:        []string{"rm", "remove"},
+		Args:              cli.RangeArgs(1, 1),
+		ValidArgsFunction: a.CompleteNamespaces,
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			if _, err := c.DeleteNamespace(ctx, args[0], api.WriteOptions{}); err != nil {
+				return cli.WithHint(err, "list them with `drover namespace list`")
+			}
+			fmt.Fprintf(a.Out, "Deleted namespace %q.\n", args[0])
+			return nil
+		}),
+	}
+}

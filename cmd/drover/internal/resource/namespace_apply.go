@@ -1,0 +1,176 @@
+package resource
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/state"
+)
+
+const namespaceApplyHelp = `Create or update a namespace, by its name or from an HCL or JSON file, or from
+standard input (-). A job file may name one that does not exist yet: running the job
+creates it.
+
+--restricted prepares it for a team that is not trusted with the nodes: containers only,
+without host access, the host network or static ports, at most priority 50, and with a
+quota. A file replaces all settings, and can choose each limit:
+
+  name  = "shop"
+  quota = "shop"
+  capabilities {
+    enabled_task_drivers  = ["docker"]     # or disabled_task_drivers
+    enabled_network_modes = ["bridge"]     # or disabled_network_modes
+    static_ports          = ["8000-8099"]  # [] for none
+    max_priority          = 50
+    host_access           = false
+  }
+  node_pool_config {
+    default = "shop"                       # takes the place of the pool default
+    allowed = ["gpu-*"]                    # or denied
+  }
+  ingress {
+    hosts = ["*.shop.example.com"]         # no other namespace gets their traffic
+    ports = [5432]
+  }
+
+Limits apply to jobs that are registered from now on.`
+
+// namespaceApply are the flags of namespace apply.
+type namespaceApply struct {
+	description string
+	quota       *string // nil if the flag is not given
+	restricted  bool
+	ingress     namespaceIngress
+}
+
+func newNamespaceApply(a *cli.App) *cobra.Command {
+	var f namespaceApply
+	cmd := &cobra.Command{
+		Use:   "apply <name|file>",
+		Short: "Create or update a namespace",
+		Long:  namespaceApplyHelp,
+		Example: "  drover namespace apply --description=\"the web shop\" shop\n" +
+			"  drover namespace apply --restricted shop\n  drover namespace apply shop.hcl",
+		SuggestFor: []string{"create", "add", "update", "new"},
+		Args:       cli.RangeArgs(1, 1),
+		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
+			return applyNamespace(ctx, a, c, args[0], &f)
+		}),
+	}
+	cmd.Flags().StringVar(&f.description, "description", "", "`text` for people")
+	cmd.Flags().Func("quota", "`name` of the quota that limits it; \"\" for none", func(name string) error {
+		f.quota = &name
+		return nil
+	})
+	cmd.Flags().BoolVar(&f.restricted, "restricted", false, "set the limits for an untrusted team")
+	f.ingress.addFlags(cmd)
+	return cmd
+}
+
+func applyNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string, f *namespaceApply) error {
+	n, notes, err := describeNamespace(ctx, a, c, arg)
+	if err != nil {
+		return err
+	}
+	n.Description, n.Ingress = cmp.Or(f.description, n.Description), f.ingress.replace(n.Ingress)
+	if f.quota != nil {
+		n.Quota = *f.quota
+	}
+	if f.restricted {
+		restrict(n, f.quota == nil)
+	}
+	if err := n.Validate(); err != nil {
+		return fmt.Errorf("namespace %.100q: %w", n.Name, err)
+	}
+	if err := prepareQuota(ctx, a, c, n, f); err != nil {
+		return err
+	}
+	old, _, _ := c.Namespace(ctx, n.Name, api.QueryOptions{}) // only for warnings
+	if _, err := c.PutNamespace(ctx, n, api.WriteOptions{}); err != nil {
+		return err
+	}
+	fmt.Fprintf(a.Out, "Saved namespace %q.\n", n.Name)
+	notes = append(notes, liftedLimits(old, n)...)
+	if saved, _, err := c.Namespace(ctx, n.Name, api.QueryOptions{}); err == nil {
+		notes = append(notes, saved.Warnings...)
+	}
+	for _, note := range notes {
+		fmt.Fprintf(a.Err, "Warning: %s.\n", note)
+	}
+	if f.restricted {
+		fmt.Fprintf(a.Out, "Give somebody access to it alone: drover invite --user <name> --namespace %s\n", n.Name)
+	}
+	return nil
+}
+
+// restrict sets the limits of a restricted namespace. Static ports and a maximum priority that were chosen stay.
+func restrict(n *state.Namespace, needsQuota bool) {
+	c := state.RestrictedCapabilities()
+	if old := n.Capabilities; old != nil {
+		c.DisabledTaskDrivers = old.DisabledTaskDrivers
+		c.DisabledNetworkModes = old.DisabledNetworkModes
+		if old.StaticPorts != nil {
+			c.StaticPorts = old.StaticPorts
+		}
+		if old.MaxPriority != 0 {
+			c.MaxPriority = old.MaxPriority
+		}
+	}
+	n.Capabilities = c
+	if n.Quota == "" && needsQuota {
+		n.Quota = n.Name
+	}
+}
+
+// prepareQuota checks that the namespace's quota exists, and creates that of a restricted namespace. A file may name
+// a quota that is applied later.
+func prepareQuota(ctx context.Context, a *cli.App, c *api.Client, n *state.Namespace, f *namespaceApply) error {
+	if n.Quota == "" || f.quota == nil && !f.restricted {
+		return nil
+	}
+	if _, _, err := c.Quota(ctx, n.Quota, api.QueryOptions{}); !errors.Is(err, api.ErrNotFound) {
+		return err
+	}
+	if f.quota != nil {
+		return fmt.Errorf("there is no quota %q; create it first with `drover quota apply`", n.Quota)
+	}
+	if _, err := c.PutQuota(ctx, RestrictedQuota(n.Quota), api.WriteOptions{}); err != nil {
+		return err
+	}
+	fmt.Fprintf(a.Out, "Created quota %q: see `drover quota status %s`.\n", n.Quota, n.Quota)
+	return nil
+}
+
+// RestrictedQuota returns the initial quota of a restricted namespace.
+func RestrictedQuota(name string) *state.Quota {
+	return &state.Quota{Name: name, Limits: []state.QuotaLimit{{RegionLimit: state.QuotaResources{
+		CPU: 4000, MemoryMB: 4096, DiskMB: 10240, Allocations: 20,
+		Storage: state.QuotaStorage{VariablesMB: 10, HostVolumesMB: 10240},
+	}}}}
+}
+
+// liftedLimits warns when a namespace loses the limits that make it a boundary, as when a file omits them.
+func liftedLimits(old *api.NamespaceView, n *state.Namespace) []string {
+	if old == nil {
+		return nil
+	}
+	confined := func(c *state.NamespaceCapabilities) bool { return c != nil && c.DisableHostAccess }
+	var lifted []string
+	if confined(old.Capabilities) && !confined(n.Capabilities) {
+		lifted = append(lifted, "its jobs may use host access now")
+	}
+	if old.Quota != "" && n.Quota == "" {
+		lifted = append(lifted, fmt.Sprintf("quota %q no longer limits it", old.Quota))
+	}
+	if len(lifted) == 0 {
+		return nil
+	}
+	return []string{strings.Join(lifted, ", and ")}
+}

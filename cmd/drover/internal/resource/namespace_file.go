@@ -1,0 +1,159 @@
+package resource
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/gohcl"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/state"
+)
+
+// maxNamespaceFile bounds a namespace's file.
+const maxNamespaceFile = 64 << 10
+
+// namespaceFile is what a namespace's file may hold: Nomad's specification.
+type namespaceFile struct {
+	Name        string            `hcl:"name"`
+	Description string            `hcl:"description,optional"`
+	Quota       string            `hcl:"quota,optional"`
+	MetaMap     map[string]string `hcl:"meta,optional"`
+	Meta        *struct {
+		Rest hcl.Body `hcl:",remain"`
+	} `hcl:"meta,block"`
+	Capabilities *struct {
+		Enabled       []string `hcl:"enabled_task_drivers,optional"`
+		Disabled      []string `hcl:"disabled_task_drivers,optional"`
+		EnabledModes  []string `hcl:"enabled_network_modes,optional"`
+		DisabledModes []string `hcl:"disabled_network_modes,optional"`
+		StaticPorts   []string `hcl:"static_ports,optional"`
+		MaxPriority   int      `hcl:"max_priority,optional"`
+		HostAccess    *bool    `hcl:"host_access,optional"`
+	} `hcl:"capabilities,block"`
+	NodePools *struct {
+		Default string   `hcl:"default,optional"`
+		Allowed []string `hcl:"allowed,optional"`
+		Denied  []string `hcl:"denied,optional"`
+	} `hcl:"node_pool_config,block"`
+	Ingress *namespaceIngress `hcl:"ingress,block"`
+	Vault   *anyBody          `hcl:"vault,block"`
+	Consul  *anyBody          `hcl:"consul,block"`
+}
+
+// anyBody is a block whose content does not count.
+type anyBody struct {
+	Rest hcl.Body `hcl:",remain"`
+}
+
+// describeNamespace reads a namespace from a file, or takes the one of that name. notes are what will be otherwise than
+// somebody may expect.
+func describeNamespace(ctx context.Context, a *cli.App, c *api.Client, arg string) (*state.Namespace, []string, error) {
+	if info, err := os.Stat(arg); arg != "-" && (err != nil || info.IsDir()) {
+		if strings.ContainsAny(arg, "/.") {
+			return nil, nil, fmt.Errorf("there is no file %s, and it cannot be the name of a namespace", arg)
+		}
+		n, _, err := c.Namespace(ctx, arg, api.QueryOptions{})
+		if errors.Is(err, api.ErrNotFound) {
+			return &state.Namespace{Name: arg}, nil, nil
+		} else if err != nil {
+			return nil, nil, err
+		}
+		return &state.Namespace{Name: arg, Description: n.Description, Meta: n.Meta, Quota: n.Quota,
+			Capabilities: n.Capabilities, NodePoolConfiguration: n.NodePoolConfiguration, Ingress: n.Ingress}, nil, nil
+	}
+	data, err := a.ReadInput(arg, maxNamespaceFile)
+	if err != nil {
+		return nil, nil, fmt.Errorf("read the namespace: %w", err)
+	}
+	n, notes, err := ParseNamespace(arg, data)
+	if err == nil {
+		err = n.Validate()
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("read the namespace: %w\n"+
+			"  A name needs no file: drover namespace apply shop", err)
+	}
+	return n, notes, nil
+}
+
+// ParseNamespace parses a namespace specification and returns it with any warnings.
+func ParseNamespace(name string, data []byte) (*state.Namespace, []string, error) {
+	f := hcltext.File{Name: name, What: "a namespace's file", Help: `Write name = "shop" and what else there is to say.`}
+	text, diags := f.Decode(data)
+	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+		in := struct { // what `drover namespace inspect` writes
+			*state.Namespace
+			Jobs     int
+			Warnings []string
+		}{Namespace: &state.Namespace{}}
+		dec := json.NewDecoder(bytes.NewReader(text))
+		dec.DisallowUnknownFields()
+		err := dec.Decode(&in)
+		in.CreateIndex, in.ModifyIndex = 0, 0
+		return in.Namespace, nil, err
+	}
+	var file namespaceFile
+	diags = decodeFile(f, text, diags, &file)
+	n := file.namespace()
+	if file.Meta != nil && !diags.HasErrors() {
+		n.Meta, diags = cli.StringAttributes(file.Meta.Rest)
+	}
+	if diags.HasErrors() {
+		return nil, nil, cli.DiagnosticsError(diags)
+	}
+	return n, file.ignored(), nil
+}
+
+// decodeFile decodes HCL into a struct unless diags has errors. It recognizes a file of another kind.
+func decodeFile(f hcltext.File, text []byte, diags hcl.Diagnostics, into any) hcl.Diagnostics {
+	if diags.HasErrors() {
+		return diags
+	}
+	body, diags := f.Parse(text)
+	if diags.HasErrors() {
+		return diags
+	}
+	if what := hcltext.KindOf(body); what != "" && what != f.What {
+		return f.Is(what)
+	}
+	return gohcl.DecodeBody(body, nil, into)
+}
+
+// namespace is what the file says, but for a meta block.
+func (f *namespaceFile) namespace() *state.Namespace {
+	n := &state.Namespace{Name: f.Name, Description: f.Description, Meta: f.MetaMap, Quota: f.Quota,
+		Ingress: f.Ingress.listed()}
+	if c := f.Capabilities; c != nil {
+		n.Capabilities = &state.NamespaceCapabilities{
+			EnabledTaskDrivers: c.Enabled, DisabledTaskDrivers: c.Disabled,
+			EnabledNetworkModes: c.EnabledModes, DisabledNetworkModes: c.DisabledModes,
+			StaticPorts: c.StaticPorts, MaxPriority: c.MaxPriority,
+			DisableHostAccess: c.HostAccess != nil && !*c.HostAccess,
+		}
+	}
+	if p := f.NodePools; p != nil {
+		n.NodePoolConfiguration = &state.NamespaceNodePools{Default: p.Default, Allowed: p.Allowed, Denied: p.Denied}
+	}
+	return n
+}
+
+// ignored says what the file asks for that there is not.
+func (f *namespaceFile) ignored() []string {
+	var notes []string
+	if f.Vault != nil {
+		notes = append(notes, "vault has no effect: jobs do not use Vault")
+	}
+	if f.Consul != nil {
+		notes = append(notes, "consul has no effect: jobs do not use Consul")
+	}
+	return notes
+}
