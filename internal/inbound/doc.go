@@ -1,8 +1,6 @@
-// Package inbound normalizes HTTP requests that arrive at the ingress, so that a route is chosen for the same request
-// that the service receives. The proxy and `drover ingress test` both use it.
+// Package inbound normalizes HTTP requests that arrive at the ingress, so that the route is chosen for the same request
+// that the service receives. Both the proxy and `drover ingress test` use it.
 //
-// It owns: the normal form of a path, path rewrites, the check for paths that services interpret differently, and the
-// list of headers that clients may not set.
-//
-// It refuses: to choose a route, and any I/O.
+// It defines the normal form of a path, applies path rewrites, rejects paths that services interpret ambiguously, and
+// removes the headers that clients may not set. It does not choose routes and performs no I/O.
 package inbound

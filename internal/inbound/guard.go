@@ -35,13 +35,13 @@ func NewGuard(r *state.Route) (*Guard, error) {
 
 // Check returns an error if a normalized request that matches the guard's route must be rejected. find returns the
 // route of a request, or nil.
-func (g *Guard) Check(q *http.Request, find func(*http.Request) *state.Route) error {
-	others, err := g.equivalents(q.URL.EscapedPath())
+func (g *Guard) Check(req *http.Request, find func(*http.Request) *state.Route) error {
+	others, err := g.equivalents(req.URL.EscapedPath())
 	if err != nil {
 		return err
 	}
 	for _, path := range others {
-		other, u := *q, *q.URL
+		other, u := *req, *req.URL
 		SetPath(&u, path)
 		other.URL = &u
 		if g.bypasses(find(&other)) {
@@ -51,7 +51,7 @@ func (g *Guard) Check(q *http.Request, find func(*http.Request) *state.Route) er
 	return nil
 }
 
-// equivalents returns the other request paths that the service may treat like path.
+// equivalents returns the other request paths that the service may treat as equal to path.
 func (g *Guard) equivalents(path string) ([]string, error) {
 	all, err := variants(path)
 	if err != nil {
@@ -64,11 +64,11 @@ func (g *Guard) equivalents(path string) ([]string, error) {
 			continue
 		}
 		if split, ok := splitAt(path, raw); ok {
-			more, err := variants(split)
+			splitVariants, err := variants(split)
 			if err != nil {
 				return nil, err
 			}
-			all = append(append(all, split), more...)
+			all = append(append(all, split), splitVariants...)
 		}
 		if current, _, err = r.Apply(current); err != nil {
 			return nil, err
@@ -92,7 +92,7 @@ func (g *Guard) bypasses(other *state.Route) bool {
 	})
 }
 
-// restricts reports whether a middleware may keep a request from the service. Unknown kinds do.
+// restricts reports whether a middleware may block a request. Unknown kinds are assumed to.
 func restricts(m *state.Middleware) bool {
 	return len(m.StripPrefix) == 0 && m.AddPrefix == "" && m.Headers == nil && !m.Compress
 }

@@ -37,7 +37,7 @@ func CleanHeaders(h http.Header, trusted bool) {
 	}
 }
 
-// DeleteHeader removes a header in every spelling that a service may take for it.
+// DeleteHeader removes a header in every spelling that a service may treat as the same name.
 func DeleteHeader(h http.Header, name string) {
 	want := standardName(name)
 	for other := range h {
@@ -47,8 +47,8 @@ func DeleteHeader(h http.Header, name string) {
 	}
 }
 
-// standardName returns the canonical name with hyphens as separators. CGI, WSGI and PHP give X_User, X.User and X-User
-// the same variable.
+// standardName returns the canonical name with hyphens as separators. CGI, WSGI and PHP map X_User, X.User and X-User
+// to the same variable.
 func standardName(name string) string {
 	return http.CanonicalHeaderKey(strings.Map(func(r rune) rune {
 		if r < 0x80 && alphanumeric(byte(r)) {

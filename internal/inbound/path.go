@@ -56,8 +56,8 @@ func alphanumeric(c byte) bool {
 
 func delimiter(c byte) bool { return strings.IndexByte(delimiters, c) >= 0 }
 
-// next returns the first byte that a non-empty escaped path stands for, and its length in the path: 1 or 3.
-func next(path string) (c byte, size int) {
+// nextByte decodes the first byte of a non-empty escaped path, and returns its encoded length: 1 or 3.
+func nextByte(path string) (c byte, size int) {
 	if path[0] == '%' && len(path) >= 3 {
 		if n, err := strconv.ParseUint(path[1:3], 16, 8); err == nil {
 			return byte(n), 3
@@ -70,7 +70,7 @@ func next(path string) (c byte, size int) {
 func normalizeEscapes(path string) string {
 	out := make([]byte, 0, len(path))
 	for path != "" {
-		c, size := next(path)
+		c, size := nextByte(path)
 		switch {
 		case unreserved(c):
 			out = append(out, c)
@@ -89,26 +89,27 @@ func clean(path string) string {
 	if strings.HasPrefix(path, "/") && !strings.Contains(path, "//") && !strings.Contains(path, "/.") {
 		return path
 	}
-	var kept []string
+	var segments []string
 	directory := false
 	for segment := range strings.SplitSeq(path, "/") {
 		directory = segment == "" || segment == "." || segment == ".."
 		if !directory {
-			kept = append(kept, segment)
-		} else if segment == ".." && len(kept) > 0 {
-			kept = kept[:len(kept)-1]
+			segments = append(segments, segment)
+		} else if segment == ".." && len(segments) > 0 {
+			segments = segments[:len(segments)-1]
 		}
 	}
 	if directory {
-		kept = append(kept, "")
+		segments = append(segments, "")
 	}
-	return "/" + strings.Join(kept, "/")
+	return "/" + strings.Join(segments, "/")
 }
 
 func hasParent(path string) bool { return strings.Contains(path+"/", "/../") }
 
-// variants returns the other paths that a service may take a normalized path for. Services decode delimiters (nginx),
-// treat a backslash as a slash (IIS) or drop path parameters (Tomcat), and a chain of them does so in any order.
+// variants returns the other paths that a service may interpret a normalized path as. Services decode delimiters
+// (nginx), treat a backslash as a slash (IIS) or drop path parameters (Tomcat), and a chain of services can do so in
+// any order.
 //
 // It returns an error if that uncovers a ".." segment, because services disagree on what such a segment removes.
 func variants(path string) ([]string, error) {
@@ -133,7 +134,7 @@ func variants(path string) ([]string, error) {
 func decodeDelimiters(path string) string {
 	out := make([]byte, 0, len(path))
 	for path != "" {
-		c, size := next(path)
+		c, size := nextByte(path)
 		if delimiter(c) {
 			out = append(out, c)
 		} else {

@@ -14,12 +14,12 @@ var errRewrittenParent = errors.New(`the path has a ".." segment after the route
 
 // Rewrite is a middleware that changes the path.
 type Rewrite struct {
-	// Header is the request header that tells the service about the change; "" if there is none.
+	// Header is the request header that reports the change to the service, or "" if there is none.
 	Header string
 
-	apply   func(path string) (to, header string, applies bool)
-	fits    func(path string) bool // the result is not too long; nil if it never is
-	parents bool                   // the middleware's own text has ".."
+	apply       func(path string) (to, header string, applies bool)
+	fits        func(path string) bool // reports whether the result is short enough; nil if it always is
+	allowParent bool                   // the middleware's configuration itself contains ".."
 }
 
 // NewRewrite returns the rewrite of a middleware, or nil if the middleware does not change the path.
@@ -36,17 +36,17 @@ func NewRewrite(m *state.Middleware) (*Rewrite, error) {
 		}}, nil
 	case m.AddPrefix != "":
 		prefix := (&url.URL{Path: m.AddPrefix}).EscapedPath()
-		return &Rewrite{parents: hasParent(prefix), apply: func(path string) (string, string, bool) {
+		return &Rewrite{allowParent: hasParent(prefix), apply: func(path string) (string, string, bool) {
 			return prefix + path, "", true
 		}}, nil
 	case m.ReplacePath != nil:
 		r := m.ReplacePath
 		expr, err := rule.Regexp(r.Regex)
 		if err != nil {
-			return nil, fmt.Errorf("replaces paths by %q: %w", r.Regex, err)
+			return nil, fmt.Errorf("has an invalid path pattern %q: %w", r.Regex, err)
 		}
 		fits := func(path string) bool { return rule.CanReplace(expr, path, r.Replacement) }
-		return &Rewrite{Header: "X-Replaced-Path", parents: hasParent(r.Replacement), fits: fits,
+		return &Rewrite{Header: "X-Replaced-Path", allowParent: hasParent(r.Replacement), fits: fits,
 			apply: func(path string) (string, string, bool) {
 				if !fits(path) {
 					return path, "", false // Apply rejects it
@@ -66,7 +66,7 @@ func cutPrefix(path, prefix string) (rest string, found bool) {
 		if path == "" {
 			return "", false
 		}
-		c, size := next(path)
+		c, size := nextByte(path)
 		if c != prefix[i] || c == '/' && size > 1 {
 			return "", false
 		}
@@ -86,7 +86,7 @@ func (r *Rewrite) Apply(path string) (to, header string, err error) {
 		return path, "", nil
 	}
 	// Replacing "/img" by "/static/" must not turn "/img../secret" into "/secret".
-	if !r.parents && hasParent(strings.TrimPrefix(raw, "/..")) {
+	if !r.allowParent && hasParent(strings.TrimPrefix(raw, "/..")) {
 		return "", "", errRewrittenParent
 	}
 	to = clean(raw)

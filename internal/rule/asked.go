@@ -7,20 +7,20 @@ import (
 	"strings"
 )
 
-// asked is a request as matchers see it. What costs something is worked out when a matcher wants it.
-type asked struct {
+// request is an HTTP request as matchers see it. Expensive fields are computed on first use.
+type request struct {
 	*http.Request
-	host  string // in lower case, without a port and a dot at its end
+	host  string // in lower case, without a port or a trailing dot
 	path  string
 	query url.Values
 }
 
-func newAsked(q *http.Request) *asked {
-	return &asked{Request: q, host: hostOf(q.Host), path: pathOf(q.URL)}
+func newRequest(req *http.Request) *request {
+	return &request{Request: req, host: normalizeHost(req.Host), path: matchPath(req.URL)}
 }
 
-// hostOf takes the port off a host.
-func hostOf(host string) string {
+// normalizeHost returns a host in lower case, without its port, brackets and trailing dot.
+func normalizeHost(host string) string {
 	colon := strings.LastIndexByte(host, ':')
 	if colon > 0 && (host[colon-1] == ']' || strings.IndexByte(host, ':') == colon) {
 		host = host[:colon]
@@ -29,9 +29,9 @@ func hostOf(host string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// pathOf is a path as rules write it: decoded, but for characters that mean something in addresses. So %2F is no
-// separator, as it is none for most programs.
-func pathOf(u *url.URL) string {
+// matchPath returns the path that rules are matched against. It is decoded except for reserved characters, so %2F is
+// not a separator, as in most programs.
+func matchPath(u *url.URL) string {
 	escaped := u.EscapedPath()
 	if !strings.Contains(escaped, "%") {
 		return escaped
@@ -53,18 +53,18 @@ func pathOf(u *url.URL) string {
 	return b.String()
 }
 
-func (a *asked) values(key string) []string {
-	if a.query == nil {
-		a.query = a.URL.Query()
+func (r *request) queryValues(key string) []string {
+	if r.query == nil {
+		r.query = r.URL.Query()
 	}
-	return a.query[key]
+	return r.query[key]
 }
 
-// client is where the request comes from; not valid where that is no address.
-func (a *asked) client() netip.Addr {
-	addr, err := netip.ParseAddrPort(a.RemoteAddr)
+// clientAddr returns the client's IP address, which is invalid if RemoteAddr cannot be parsed.
+func (r *request) clientAddr() netip.Addr {
+	addr, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
-		ip, _ := netip.ParseAddr(a.RemoteAddr)
+		ip, _ := netip.ParseAddr(r.RemoteAddr)
 		return ip.WithZone("").Unmap()
 	}
 	return addr.Addr().WithZone("").Unmap()

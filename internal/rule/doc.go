@@ -1,13 +1,13 @@
-// Package rule reads the rules by which Traefik's users say which requests lead where, and finds the one for a request:
+// Package rule parses Traefik's routing rules and finds the rule that matches a request:
 //
 //	Host(`shop.example.com`) && (PathPrefix(`/api`) || Method(`POST`))
 //
-// It takes the language of Traefik 3 and that of Traefik 2, told apart by how a matcher is written: several values
-// stand for "one of them", and {name:regexp} in hosts and paths for what the expression matches.
+// It accepts the syntax of both Traefik 3 and Traefik 2, and distinguishes them by how a matcher is written. In Traefik
+// 2, several values mean "any of these", and {name:regexp} in a host or path matches the expression.
 //
-// Paths are matched as they are asked for. A caller whose endpoints resolve /a/../b cleans them before it asks here, or
-// a rule that guards /b is walked around.
+// Paths are matched as they appear in the request. If the backends resolve paths such as /a/../b, the caller must
+// normalize them first, or a rule that protects /b can be bypassed.
 //
-// It is a leaf that every room may import, and owns neither priorities nor what happens to a request. To add a matcher,
-// add it to matchers.go.
+// Any package may import this one. It does not assign priorities or decide how a request is handled. New matchers
+// belong in matchers.go.
 package rule

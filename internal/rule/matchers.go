@@ -13,49 +13,49 @@ import (
 	"golang.org/x/net/idna"
 )
 
-// matcher is a word of the language.
+// matcher is a function of the rule language, such as Host.
 type matcher struct {
-	name  string // Traefik takes it in any case
-	build func(values []string, room *int) (*node, error)
+	name  string // case-insensitive, as in Traefik
+	build func(values []string, budget *int) (*node, error)
 }
 
-// matchers are those of Traefik 3, and below them those that only Traefik 2 has.
+// matchers returns the matchers of Traefik 3, followed by those that only Traefik 2 has.
 func matchers() []matcher {
 	return []matcher{
-		{"Host", host},
-		{"HostRegexp", hostRegexp},
-		{"Path", path("$", func(asked, want string) bool { return asked == want })},
-		{"PathPrefix", path("", strings.HasPrefix)},
-		{"PathRegexp", pattern(`[^/]+`, func(a *asked) string { return a.path })},
-		{"Method", method},
-		{"Header", pairs(exactly, header)},
-		{"HeaderRegexp", pairs(compile, header)},
-		{"Query", query(exactly)},
-		{"QueryRegexp", query(compile)},
-		{"ClientIP", clientIP},
+		{"Host", buildHost},
+		{"HostRegexp", buildHostRegexp},
+		{"Path", pathMatcher("$", func(actual, want string) bool { return actual == want })},
+		{"PathPrefix", pathMatcher("", strings.HasPrefix)},
+		{"PathRegexp", patternMatcher(`[^/]+`, func(r *request) string { return r.path })},
+		{"Method", buildMethod},
+		{"Header", pairMatcher(equalTo, headerValues)},
+		{"HeaderRegexp", pairMatcher(compile, headerValues)},
+		{"Query", queryMatcher(equalTo)},
+		{"QueryRegexp", queryMatcher(compile)},
+		{"ClientIP", buildClientIP},
 
-		{"HostHeader", host},
-		{"Headers", pairs(exactly, header)},
-		{"HeadersRegexp", pairs(compile, header)},
+		{"HostHeader", buildHost},
+		{"Headers", pairMatcher(equalTo, headerValues)},
+		{"HeadersRegexp", pairMatcher(compile, headerValues)},
 	}
 }
 
-func find(name string) (matcher, error) {
+func findMatcher(name string) (matcher, error) {
 	all := matchers()
 	if i := slices.IndexFunc(all, func(m matcher) bool { return strings.EqualFold(m.name, name) }); i >= 0 {
 		return all[i], nil
 	}
 	if strings.HasPrefix(strings.ToLower(name), "hostsni") {
-		return matcher{}, fmt.Errorf("%s is for TCP, and this is a rule for HTTP: write Host", name)
+		return matcher{}, fmt.Errorf("%s is a TCP matcher, but this is an HTTP rule: use Host", name)
 	}
 	var names []string
 	for _, m := range all {
 		names = append(names, m.name)
 	}
-	return matcher{}, fmt.Errorf("there is no matcher %s; there are %s", name, strings.Join(names, ", "))
+	return matcher{}, fmt.Errorf("unknown matcher %s; the supported matchers are %s", name, strings.Join(names, ", "))
 }
 
-func host(values []string, _ *int) (*node, error) {
+func buildHost(values []string, _ *int) (*node, error) {
 	n := &node{}
 	for _, name := range values {
 		name, err := Host(name)
@@ -64,25 +64,26 @@ func host(values []string, _ *int) (*node, error) {
 		}
 		n.hosts = append(n.hosts, name)
 	}
-	n.match = func(a *asked) bool {
-		return slices.ContainsFunc(n.hosts, func(name string) bool { return isHost(a.host, name) })
+	n.match = func(r *request) bool {
+		return slices.ContainsFunc(n.hosts, func(name string) bool { return matchHost(r.host, name) })
 	}
-	return n, some(values)
+	return n, requireValues(values)
 }
 
-// Host is a name that may be asked for, also *.example.com, as requests write it.
-func Host(written string) (string, error) {
-	name := hostOf(written)
+// Host validates a host name or a wildcard such as *.example.com, and returns it in the form that requests are matched
+// against.
+func Host(text string) (string, error) {
+	name := normalizeHost(text)
 	plain := strings.TrimLeft(name, "*")
 	switch stars := len(name) - len(plain); {
 	case stars > 2 || stars > 0 && (len(plain) < 2 || plain[0] != '.') || strings.Contains(plain, "*"):
-		return "", fmt.Errorf("%s: * stands in front of a name, as in *.example.com", written)
+		return "", fmt.Errorf("%s: * is allowed only as the first label, as in *.example.com", text)
 	case name == "" || strings.ContainsAny(name, "/ {"):
-		return "", fmt.Errorf("%q is not a host name, such as www.example.com", written)
+		return "", fmt.Errorf("%q is not a host name, such as www.example.com", text)
 	case strings.ContainsFunc(name, func(r rune) bool { return r > 127 }):
 		ascii, err := idna.Lookup.ToASCII(strings.TrimPrefix(plain, "."))
 		if err != nil {
-			return "", fmt.Errorf("%q is not a host name: %w", written, err)
+			return "", fmt.Errorf("%q is not a host name: %w", text, err)
 		}
 		name = ascii
 		if stars > 0 {
@@ -92,29 +93,30 @@ func Host(written string) (string, error) {
 	return name, nil
 }
 
-// isHost compares with a name, or with what *. (one word) or **. (one or more) stands for.
-func isHost(asked, name string) bool {
+// matchHost reports whether a request's host matches a name. In the name, "*." matches one label and "**." matches one
+// or more.
+func matchHost(actual, name string) bool {
 	stars := strings.IndexByte(name, '.')
 	if name[0] != '*' {
-		return asked == name
+		return actual == name
 	}
-	front, found := strings.CutSuffix(asked, name[stars:])
+	front, found := strings.CutSuffix(actual, name[stars:])
 	return found && front != "" && (stars == 2 || !strings.Contains(front, "."))
 }
 
-func hostRegexp(values []string, room *int) (*node, error) {
+func buildHostRegexp(values []string, budget *int) (*node, error) {
 	const label = `[^.]+`
-	n, err := pattern(label, func(a *asked) string { return a.host })(values, room)
+	n, err := patternMatcher(label, func(r *request) string { return r.host })(values, budget)
 	if err == nil {
 		n.hostRegexps = expressions(values, label)
 	}
 	return n, err
 }
 
-// expressions are the regular expressions that the values of a pattern stand for.
-func expressions(values []string, anything string) (all []string) {
+// expressions returns the regular expressions for the values of a pattern matcher.
+func expressions(values []string, defaultExpr string) (all []string) {
 	for _, value := range values {
-		if expanded, found := expand(value, anything); found || len(values) > 1 {
+		if expanded, found := expand(value, defaultExpr); found || len(values) > 1 {
 			value = "^" + expanded + "$"
 		}
 		all = append(all, value)
@@ -122,104 +124,107 @@ func expressions(values []string, anything string) (all []string) {
 	return all
 }
 
-// pattern reads an expression, or texts with {name:expression} in them. Only Traefik 2 has several.
-func pattern(anything string, of func(*asked) string) func([]string, *int) (*node, error) {
-	return func(values []string, room *int) (*node, error) {
+// patternMatcher returns a builder that accepts a regular expression, or texts that contain {name:expression}. Only
+// Traefik 2 allows several values.
+func patternMatcher(defaultExpr string, field func(*request) string) func([]string, *int) (*node, error) {
+	return func(values []string, budget *int) (*node, error) {
 		var tests []func(string) bool
-		for _, value := range expressions(values, anything) {
-			test, err := compile(value, room)
+		for _, value := range expressions(values, defaultExpr) {
+			test, err := compile(value, budget)
 			if err != nil {
 				return nil, err
 			}
 			tests = append(tests, test)
 		}
-		return &node{match: func(a *asked) bool { return anyOf(tests, of(a)) }}, some(values)
+		return &node{match: func(r *request) bool { return anyOf(tests, field(r)) }}, requireValues(values)
 	}
 }
 
-// path reads plain paths, and those with {name:expression} in them.
-func path(end string, equal func(asked, want string) bool) func([]string, *int) (*node, error) {
-	return func(values []string, room *int) (*node, error) {
+// pathMatcher returns a builder that accepts literal paths, and paths that contain {name:expression}.
+func pathMatcher(end string, equal func(actual, want string) bool) func([]string, *int) (*node, error) {
+	return func(values []string, budget *int) (*node, error) {
 		var tests []func(string) bool
 		for _, value := range values {
 			if !strings.HasPrefix(value, "/") {
-				return nil, fmt.Errorf("%s: a path begins with /", value)
+				return nil, fmt.Errorf("%s: a path must start with /", value)
 			}
-			test := func(asked string) bool { return equal(asked, value) }
+			test := func(actual string) bool { return equal(actual, value) }
 			if expanded, found := expand(value, `[^/]+`); found {
 				var err error
-				if test, err = compile("^"+expanded+end, room); err != nil {
+				if test, err = compile("^"+expanded+end, budget); err != nil {
 					return nil, err
 				}
 			}
 			tests = append(tests, test)
 		}
-		return &node{match: func(a *asked) bool { return anyOf(tests, a.path) }}, some(values)
+		return &node{match: func(r *request) bool { return anyOf(tests, r.path) }}, requireValues(values)
 	}
 }
 
-func method(values []string, _ *int) (*node, error) {
-	return &node{match: func(a *asked) bool {
-		return slices.ContainsFunc(values, func(m string) bool { return strings.EqualFold(m, a.Method) })
-	}}, some(values)
+func buildMethod(values []string, _ *int) (*node, error) {
+	return &node{match: func(r *request) bool {
+		return slices.ContainsFunc(values, func(m string) bool { return strings.EqualFold(m, r.Method) })
+	}}, requireValues(values)
 }
 
-// test makes a comparison of what is written.
-type test func(value string, room *int) (func(string) bool, error)
+// predicateBuilder returns the predicate for a value in a rule.
+type predicateBuilder func(value string, budget *int) (func(string) bool, error)
 
-func exactly(want string, _ *int) (func(string) bool, error) {
+func equalTo(want string, _ *int) (func(string) bool, error) {
 	return func(value string) bool { return value == want }, nil
 }
 
-func header(a *asked, name string) []string { return a.Header[http.CanonicalHeaderKey(name)] }
+func headerValues(r *request, name string) []string { return r.Header[http.CanonicalHeaderKey(name)] }
 
-// pairs reads names each with a value, all of which a request must have. An empty value stands for any.
-func pairs(t test, of func(*asked, string) []string) func([]string, *int) (*node, error) {
-	return func(values []string, room *int) (*node, error) {
+// pairMatcher returns a builder that accepts pairs of a name and a value, all of which a request must have. An empty
+// value matches any value.
+func pairMatcher(t predicateBuilder, field func(*request, string) []string) func([]string, *int) (*node, error) {
+	return func(values []string, budget *int) (*node, error) {
 		if len(values) == 0 || len(values)%2 != 0 {
-			return nil, errors.New("write a name and a value: (`name`, `value`)")
+			return nil, errors.New("expected a name and a value: (`name`, `value`)")
 		}
 		all := &node{op: '&'}
 		for pair := range slices.Chunk(values, 2) {
-			equal, err := t(pair[1], room)
+			equal, err := t(pair[1], budget)
 			if err != nil {
 				return nil, err
 			}
 			if pair[1] == "" {
 				equal = func(string) bool { return true }
 			}
-			all.parts = append(all.parts, &node{match: func(a *asked) bool {
-				return slices.ContainsFunc(of(a, pair[0]), equal)
+			all.operands = append(all.operands, &node{match: func(r *request) bool {
+				return slices.ContainsFunc(field(r, pair[0]), equal)
 			}})
 		}
 		return all, nil
 	}
 }
 
-// query reads (`name`, `value`), or (`name=value`, `name=value`) as Traefik 2 has it, where all must be there.
-func query(t test) func([]string, *int) (*node, error) {
-	return func(values []string, room *int) (*node, error) {
+// queryMatcher returns a builder that accepts (`name`, `value`), or Traefik 2's (`name=value`, `name=value`), in which
+// all pairs must match.
+func queryMatcher(t predicateBuilder) func([]string, *int) (*node, error) {
+	return func(values []string, budget *int) (*node, error) {
 		switch {
 		case len(values) > 0 && strings.Contains(values[0], "="):
-			var both []string
+			var flattened []string
 			for _, value := range values {
 				name, value, _ := strings.Cut(value, "=")
-				both = append(both, name, value)
+				flattened = append(flattened, name, value)
 			}
-			values = both
+			values = flattened
 			for i := 1; i < len(values); i += 2 {
 				if expanded, found := expand(values[i], `.*`); found {
 					t, values[i] = compile, "^"+expanded+"$"
 				}
 			}
 		case len(values) == 1:
-			t, values = exactly, []string{values[0], ""}
+			t, values = equalTo, []string{values[0], ""}
 		}
-		return pairs(t, (*asked).values)(values, room)
+		return pairMatcher(t, (*request).queryValues)(values, budget)
 	}
 }
 
-func clientIP(values []string, _ *int) (*node, error) {
+func buildClientIP(values []string, _ *int) (*node, error) {
 	var nets []netip.Prefix
 	for _, value := range values {
 		p, err := netip.ParsePrefix(value)
@@ -232,13 +237,13 @@ func clientIP(values []string, _ *int) (*node, error) {
 		}
 		nets = append(nets, p)
 	}
-	return &node{match: func(a *asked) bool {
-		ip := a.client()
+	return &node{match: func(r *request) bool {
+		ip := r.clientAddr()
 		return slices.ContainsFunc(nets, func(p netip.Prefix) bool { return p.Contains(ip) })
-	}}, some(values)
+	}}, requireValues(values)
 }
 
-func some(values []string) error {
+func requireValues(values []string) error {
 	if len(values) == 0 {
 		return errors.New("a value is missing")
 	}
@@ -249,12 +254,13 @@ func anyOf(tests []func(string) bool, text string) bool {
 	return slices.ContainsFunc(tests, func(test func(string) bool) bool { return test(text) })
 }
 
-// compile makes the test of a regular expression, if there is room for it.
-func compile(text string, room *int) (func(string) bool, error) {
-	if err := fits(text, room); err != nil {
+// compile returns the predicate for a regular expression, and deducts its size from budget.
+func compile(text string, budget *int) (func(string) bool, error) {
+	if err := chargeBudget(text, budget); err != nil {
 		return nil, err
 	}
-	// Servers parse rules and never match them. Compile fails only where Parse does, which fits has called.
+	// Compile lazily, because servers parse rules but never match them. Compile fails only if Parse does, which
+	// chargeBudget has already called.
 	re := sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(text) })
 	return func(value string) bool { return re().MatchString(value) }, nil
 }

@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// RequestHost is the value of a Host header as rules see it: in lower case, without a port or a trailing dot.
-func RequestHost(header string) string { return hostOf(header) }
+// RequestHost returns the value of a Host header as rules see it: in lower case, without a port or a trailing dot.
+func RequestHost(header string) string { return normalizeHost(header) }
 
 // Exact returns the only host names that the rule can match, or nil if it also matches others.
 func (r *Rule) Exact() []string {
-	hosts := r.root.only()
+	hosts := r.root.requiredHosts()
 	if slices.ContainsFunc(hosts, func(host string) bool { return host[0] == '*' }) {
 		return nil
 	}
 	return hosts
 }
 
-// Patterns returns the names and wildcards that the rule's HostRegexp matchers are another spelling of, such as
-// **.example.com for ^.+\.example\.com$, or two names for ^(www|m)\.example\.com$. Other expressions are left out.
+// Patterns returns the names and wildcards that are equivalent to the rule's HostRegexp matchers, such as
+// **.example.com for ^.+\.example\.com$, or two names for ^(www|m)\.example\.com$. Other expressions are omitted.
 func (r *Rule) Patterns() []string { return r.root.patterns() }
 
 func (n *node) patterns() (all []string) {
@@ -28,26 +28,26 @@ func (n *node) patterns() (all []string) {
 		if err != nil {
 			continue
 		}
-		for _, name := range spellings(re) {
+		for _, name := range enumerate(re) {
 			if host, err := Host(name); err == nil && name[0] != '.' {
 				all = append(all, host)
 			}
 		}
 	}
 	if n.op != '!' {
-		for _, part := range n.parts {
+		for _, part := range n.operands {
 			all = append(all, part.patterns()...)
 		}
 	}
 	return all
 }
 
-// maxSpellings bounds the alternatives of one expression.
-const maxSpellings = 32
+// maxExpansions limits the alternatives of one expression.
+const maxExpansions = 32
 
-// spellings returns all texts that an expression matches, with stars for a repeated character class, or nil if there
-// are too many or they cannot be written so. A dot that is not escaped is taken for a dot.
-func spellings(re *syntax.Regexp) (all []string) {
+// enumerate returns all strings that an expression matches, with stars for a repeated character class. It returns nil
+// if there are too many or they cannot be written that way. An unescaped dot is treated as a literal dot.
+func enumerate(re *syntax.Regexp) (all []string) {
 	switch re.Op {
 	case syntax.OpBeginText, syntax.OpEndText, syntax.OpEmptyMatch:
 		return []string{""}
@@ -60,7 +60,7 @@ func spellings(re *syntax.Regexp) (all []string) {
 	case syntax.OpCharClass:
 		return characters(re.Rune)
 	case syntax.OpPlus, syntax.OpStar:
-		return []string{stars(re.Sub[0])}
+		return []string{wildcardFor(re.Sub[0])}
 	case syntax.OpQuest:
 		return alternatives(re.Sub[0], &syntax.Regexp{Op: syntax.OpEmptyMatch})
 	case syntax.OpAlternate:
@@ -74,7 +74,7 @@ func spellings(re *syntax.Regexp) (all []string) {
 func characters(ranges []rune) (all []string) {
 	for i := 0; i < len(ranges); i += 2 {
 		for r := ranges[i]; r <= ranges[i+1]; r++ {
-			if all = append(all, string(r)); r == '*' || len(all) > maxSpellings {
+			if all = append(all, string(r)); r == '*' || len(all) > maxExpansions {
 				return nil
 			}
 		}
@@ -84,8 +84,8 @@ func characters(ranges []rune) (all []string) {
 
 func alternatives(subs ...*syntax.Regexp) (all []string) {
 	for _, sub := range subs {
-		some := spellings(sub)
-		if all = append(all, some...); some == nil || len(all) > maxSpellings {
+		expanded := enumerate(sub)
+		if all = append(all, expanded...); expanded == nil || len(all) > maxExpansions {
 			return nil
 		}
 	}
@@ -93,20 +93,20 @@ func alternatives(subs ...*syntax.Regexp) (all []string) {
 }
 
 func sequences(subs []*syntax.Regexp) []string {
-	const longest = 255 // of a DNS name with stars
+	const longest = 255 // a DNS name with stars
 	all := []string{""}
 	for _, sub := range subs {
 		var longer []string
-		ends := spellings(sub)
-		if len(all)*len(ends) > maxSpellings {
+		suffixes := enumerate(sub)
+		if len(all)*len(suffixes) > maxExpansions {
 			return nil
 		}
-		for _, start := range all {
-			for _, end := range ends {
-				if len(start)+len(end) > longest {
+		for _, prefix := range all {
+			for _, suffix := range suffixes {
+				if len(prefix)+len(suffix) > longest {
 					return nil
 				}
-				longer = append(longer, start+end)
+				longer = append(longer, prefix+suffix)
 			}
 		}
 		all = longer
@@ -114,8 +114,8 @@ func sequences(subs []*syntax.Regexp) []string {
 	return all
 }
 
-// stars is ** for a character class that includes the dot, and * otherwise.
-func stars(class *syntax.Regexp) string {
+// wildcardFor returns ** for a character class that includes the dot, and * otherwise.
+func wildcardFor(class *syntax.Regexp) string {
 	if class.Op == syntax.OpAnyChar || class.Op == syntax.OpAnyCharNotNL {
 		return "**"
 	}
@@ -127,9 +127,9 @@ func stars(class *syntax.Regexp) string {
 	return "*"
 }
 
-// Covering returns a name or wildcard followed by the wildcards that match all it matches, the most specific first.
+// Covering returns a name or wildcard, followed by the wildcards that cover it, the most specific first.
 func Covering(name string) []string {
-	const longest = 253 // of a DNS name; the labels before that are skipped
+	const longest = 253 // of a DNS name; longer suffixes are skipped
 	all := []string{name}
 	rest := strings.TrimLeft(name, "*")
 	for first := rest == name; ; first = false {

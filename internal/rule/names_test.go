@@ -50,7 +50,7 @@ func TestRulesThatAreSlowToParse(t *testing.T) {
 	}
 }
 
-func TestRepeatedReplacementIsBounded(t *testing.T) {
+func TestRepeatedReplacementIsLimited(t *testing.T) {
 	re, err := Regexp("(.+)")
 	if err != nil {
 		t.Fatal(err)

@@ -8,33 +8,33 @@ import (
 	"strings"
 )
 
-// MaxLength bounds a rule in bytes: enough for some hundred hosts.
+// MaxLength is the maximum length of a rule in bytes, which is enough for a few hundred hosts.
 const MaxLength = 8 << 10
 
 const (
-	maxDepth  = 50  // parentheses in each other
-	maxBraces = 200 // opening ones: finding placeholders takes quadratic time in their number
-	maxShown  = 20  // bytes of a rule that an error repeats
+	maxDepth  = 50  // nested parentheses
+	maxBraces = 200 // opening braces; finding placeholders takes quadratic time in their number
+	maxShown  = 20  // bytes of a rule that an error quotes
 )
 
-// Rule says which requests are meant. It may be used by any goroutine.
+// Rule is a parsed routing rule. It is safe for concurrent use.
 type Rule struct {
 	text  string
 	root  *node
-	steps int // of its regular expressions
+	steps int // the size of its regular expressions
 }
 
-// node is a part of a rule: a matcher, or others with an operator.
+// node is a node of a rule's syntax tree: a matcher, or an operator with its operands.
 type node struct {
-	op    byte // '&', '|' and '!'; 0 is a matcher
-	parts []*node
-	match func(*asked) bool
-	hosts []string // the matcher accepts no others
+	op       byte // '&', '|' or '!'; 0 for a matcher
+	operands []*node
+	match    func(*request) bool
+	hosts    []string // if set, the matcher accepts only these hosts
 
 	hostRegexps []string // of a HostRegexp matcher
 }
 
-// Parse reads a rule. An error says what is wrong at which place of it.
+// Parse parses a rule. An error includes the position of the mistake.
 func Parse(text string) (*Rule, error) {
 	if len(text) > MaxLength {
 		return nil, fmt.Errorf("the rule has %d bytes, at most %d are allowed", len(text), MaxLength)
@@ -42,196 +42,196 @@ func Parse(text string) (*Rule, error) {
 	if strings.Count(text, "{") > maxBraces {
 		return nil, fmt.Errorf("the rule has more than %d braces", maxBraces)
 	}
-	p := &parser{text: text, room: maxProgram}
-	p.skip()
-	if p.at == len(text) {
-		return nil, errors.New("the rule is empty: write Host(`www.example.com`), for example")
+	p := &parser{text: text, budget: maxProgram}
+	p.skipSpace()
+	if p.pos == len(text) {
+		return nil, errors.New("the rule is empty: use Host(`www.example.com`), for example")
 	}
-	root, err := p.either()
-	if err == nil && p.at < len(text) {
+	root, err := p.parseOr()
+	if err == nil && p.pos < len(text) {
 		err = p.unexpected("&& or ||")
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &Rule{text, root, maxProgram - p.room}, nil
+	return &Rule{text, root, maxProgram - p.budget}, nil
 }
 
-// Steps is about how many instructions the rule's regular expressions compile to.
+// Steps returns the approximate number of instructions that the rule's regular expressions compile to.
 func (r *Rule) Steps() int { return r.steps }
 
-// String is the rule as it was written.
+// String returns the rule as it was written.
 func (r *Rule) String() string { return r.text }
 
-// Match reports whether the rule means a request.
-func (r *Rule) Match(q *http.Request) bool { return r.root.matches(newAsked(q)) }
+// Match reports whether the rule matches a request.
+func (r *Rule) Match(req *http.Request) bool { return r.root.matches(newRequest(req)) }
 
-func (n *node) matches(a *asked) bool {
+func (n *node) matches(r *request) bool {
 	switch n.op {
 	case '&':
-		for _, part := range n.parts {
-			if !part.matches(a) {
+		for _, part := range n.operands {
+			if !part.matches(r) {
 				return false
 			}
 		}
 		return true
 	case '|':
-		for _, part := range n.parts {
-			if part.matches(a) {
+		for _, part := range n.operands {
+			if part.matches(r) {
 				return true
 			}
 		}
 		return false
 	case '!':
-		return !n.parts[0].matches(a)
+		return !n.operands[0].matches(r)
 	}
-	return n.match(a)
+	return n.match(r)
 }
 
-// parser reads a rule from left to right.
+// parser is a recursive descent parser for rules.
 type parser struct {
-	text  string
-	at    int
-	depth int
-	room  int // for regular expressions: see compile
+	text   string
+	pos    int
+	depth  int
+	budget int // the remaining steps for regular expressions; see compile
 }
 
-func (p *parser) either() (*node, error) { return p.chain("||", p.both) }
+func (p *parser) parseOr() (*node, error) { return p.parseChain("||", p.parseAnd) }
 
-func (p *parser) both() (*node, error) { return p.chain("&&", p.single) }
+func (p *parser) parseAnd() (*node, error) { return p.parseChain("&&", p.parseUnary) }
 
-// chain reads parts with an operator between them.
-func (p *parser) chain(operator string, part func() (*node, error)) (*node, error) {
+// parseChain parses operands that are separated by an operator.
+func (p *parser) parseChain(operator string, part func() (*node, error)) (*node, error) {
 	first, err := part()
-	if err != nil || !p.take(operator) {
+	if err != nil || !p.accept(operator) {
 		return first, err
 	}
-	n := &node{op: operator[0], parts: []*node{first}}
+	n := &node{op: operator[0], operands: []*node{first}}
 	for {
 		next, err := part()
 		if err != nil {
 			return nil, err
 		}
-		n.parts = append(n.parts, next)
-		if !p.take(operator) {
+		n.operands = append(n.operands, next)
+		if !p.accept(operator) {
 			return n, nil
 		}
 	}
 }
 
-// single reads a matcher, or what is in parentheses or turned round.
-func (p *parser) single() (*node, error) {
+// parseUnary parses a matcher, a negation or an expression in parentheses.
+func (p *parser) parseUnary() (*node, error) {
 	p.depth++
 	if p.depth > maxDepth {
-		return nil, p.wrong("more than %d parentheses in each other", maxDepth)
+		return nil, p.errorf("parentheses are nested more than %d levels deep", maxDepth)
 	}
 	defer func() { p.depth-- }()
 	switch {
-	case p.take("!"):
-		part, err := p.single()
-		return &node{op: '!', parts: []*node{part}}, err
-	case p.take("("):
-		n, err := p.either()
-		if err == nil && !p.take(")") {
+	case p.accept("!"):
+		part, err := p.parseUnary()
+		return &node{op: '!', operands: []*node{part}}, err
+	case p.accept("("):
+		n, err := p.parseOr()
+		if err == nil && !p.accept(")") {
 			err = p.unexpected("&&, || or )")
 		}
 		return n, err
 	}
-	return p.matcher()
+	return p.parseMatcher()
 }
 
-// matcher reads Name(`value`, `value`).
-func (p *parser) matcher() (*node, error) {
-	start := p.at
-	for p.at < len(p.text) && isLetter(p.text[p.at]) {
-		p.at++
+// parseMatcher parses Name(`value`, `value`).
+func (p *parser) parseMatcher() (*node, error) {
+	start := p.pos
+	for p.pos < len(p.text) && isLetter(p.text[p.pos]) {
+		p.pos++
 	}
-	name := p.text[start:p.at]
+	name := p.text[start:p.pos]
 	if name == "" {
 		return nil, p.unexpected("a matcher such as Host(`www.example.com`)")
 	}
-	m, err := find(name)
+	m, err := findMatcher(name)
 	if err != nil {
-		p.at = start
-		return nil, p.wrong("%w", err)
+		p.pos = start
+		return nil, p.errorf("%w", err)
 	}
-	p.skip()
-	if !p.take("(") {
+	p.skipSpace()
+	if !p.accept("(") {
 		return nil, p.unexpected("(`value`) after " + m.name)
 	}
 	var values []string
-	for !p.take(")") {
-		value, err := p.value()
+	for !p.accept(")") {
+		value, err := p.parseValue()
 		if err != nil {
 			return nil, err
 		}
 		values = append(values, value)
-		if !p.take(",") && !strings.HasPrefix(p.text[p.at:], ")") {
+		if !p.accept(",") && !strings.HasPrefix(p.text[p.pos:], ")") {
 			return nil, p.unexpected(", or )")
 		}
 	}
-	n, err := m.build(values, &p.room)
+	n, err := m.build(values, &p.budget)
 	if err != nil {
-		p.at = start
-		return nil, p.wrong("%s: %w", m.name, err)
+		p.pos = start
+		return nil, p.errorf("%s: %w", m.name, err)
 	}
-	p.skip()
+	p.skipSpace()
 	return n, nil
 }
 
-// value reads a text in backticks or double quotes, as Go writes them.
-func (p *parser) value() (string, error) {
-	rest := p.text[p.at:]
+// parseValue parses a Go string literal in backticks or double quotes.
+func (p *parser) parseValue() (string, error) {
+	rest := p.text[p.pos:]
 	quoted, err := strconv.QuotedPrefix(rest)
 	switch {
 	case rest == "":
 		return "", p.unexpected("a value in backticks")
 	case rest[0] != '`' && rest[0] != '"':
-		return "", p.wrong("values stand in backticks or double quotes: `value`")
+		return "", p.errorf("values must be in backticks or double quotes: `value`")
 	case err != nil && strings.Count(rest, rest[:1]) == 1:
-		return "", p.wrong("the %c is never closed", rest[0])
+		return "", p.errorf("the %c is never closed", rest[0])
 	case err != nil:
-		return "", p.wrong(`in double quotes \ begins an escape: write \\, or use backticks`)
+		return "", p.errorf(`in double quotes, \ starts an escape sequence: write \\, or use backticks`)
 	}
-	p.at += len(quoted)
-	p.skip()
+	p.pos += len(quoted)
+	p.skipSpace()
 	value, err := strconv.Unquote(quoted)
 	if err != nil {
-		return "", p.wrong("%w", err)
+		return "", p.errorf("%w", err)
 	}
 	return value, nil
 }
 
-// take goes past a word and the space behind it, if it is next.
-func (p *parser) take(word string) bool {
-	if !strings.HasPrefix(p.text[p.at:], word) {
+// accept consumes a token and the whitespace after it, and reports whether the token was next.
+func (p *parser) accept(token string) bool {
+	if !strings.HasPrefix(p.text[p.pos:], token) {
 		return false
 	}
-	p.at += len(word)
-	p.skip()
+	p.pos += len(token)
+	p.skipSpace()
 	return true
 }
 
-func (p *parser) skip() {
-	for p.at < len(p.text) && strings.IndexByte(" \t\r\n", p.text[p.at]) >= 0 {
-		p.at++
+func (p *parser) skipSpace() {
+	for p.pos < len(p.text) && strings.IndexByte(" \t\r\n", p.text[p.pos]) >= 0 {
+		p.pos++
 	}
 }
 
 func (p *parser) unexpected(want string) error {
-	if p.at == len(p.text) {
-		return fmt.Errorf("the rule ends where %s is missing", want)
+	if p.pos == len(p.text) {
+		return fmt.Errorf("unexpected end of the rule: expected %s", want)
 	}
-	return p.wrong("expected %s", want)
+	return p.errorf("expected %s", want)
 }
 
-// wrong names the place that has been reached.
-func (p *parser) wrong(format string, args ...any) error {
-	rest := p.text[p.at:]
+// errorf returns an error that includes the current position.
+func (p *parser) errorf(format string, args ...any) error {
+	rest := p.text[p.pos:]
 	if len(rest) > maxShown {
 		rest = strings.ToValidUTF8(rest[:maxShown], "") + "…"
 	}
-	return fmt.Errorf("at character %d, %s: %w", p.at+1, rest, fmt.Errorf(format, args...))
+	return fmt.Errorf("at character %d, %s: %w", p.pos+1, rest, fmt.Errorf(format, args...))
 }
 
 func isLetter(c byte) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' }

@@ -8,28 +8,28 @@ import (
 	"strings"
 )
 
-// maxProgram bounds the steps of all regular expressions of a rule: each byte of a request may cost as many. Those that
-// people write have less than a hundred.
+// maxProgram limits the total steps of a rule's regular expressions, because each byte of a request may cost that many.
+// Typical expressions have fewer than a hundred.
 const maxProgram = 2000
 
-// Regexp compiles an expression as a rule of its own would: within a bound.
+// Regexp compiles an expression, subject to the same size limit as a rule.
 func Regexp(text string) (*regexp.Regexp, error) {
-	room := maxProgram
-	if err := fits(text, &room); err != nil {
+	budget := maxProgram
+	if err := chargeBudget(text, &budget); err != nil {
 		return nil, err
 	}
 	return regexp.Compile(text)
 }
 
-// Steps checks an expression as Regexp does, and returns about how many instructions it compiles to.
+// Steps checks an expression as Regexp does, and returns the approximate number of instructions that it compiles to.
 func Steps(text string) (int, error) {
-	room := maxProgram
-	err := fits(text, &room)
-	return maxProgram - room, err
+	budget := maxProgram
+	err := chargeBudget(text, &budget)
+	return maxProgram - budget, err
 }
 
-// CanReplace reports whether re.ReplaceAllString(text, replacement) is sure to be cheap and short. A few replacements
-// in a row that each double a path would otherwise exhaust memory.
+// CanReplace reports whether re.ReplaceAllString(text, replacement) is guaranteed to be cheap and to have a short
+// result. Otherwise a few consecutive replacements that each double a path could exhaust memory.
 func CanReplace(re *regexp.Regexp, text, replacement string) bool {
 	const maxMatches, maxResult = 256, 256 << 10
 	matches := re.FindAllStringIndex(text, maxMatches+1)
@@ -44,14 +44,14 @@ func CanReplace(re *regexp.Regexp, text, replacement string) bool {
 // Classes counts the Unicode classes in a text, each of which takes as long to parse as hundreds of other bytes.
 func Classes(text string) int { return strings.Count(text, `\p`) + strings.Count(text, `\P`) }
 
-// The parser visits every code point of a range that ignores case: milliseconds for each wide one.
+// The parser visits every code point of a case-insensitive range, which takes milliseconds for a wide one.
 var (
 	ignoresCase = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
 	wideRange   = regexp.MustCompile(`-(\\x\{|[\x{530}-\x{10ffff}])`)
 )
 
-// parsable refuses an expression that would take long to parse.
-func parsable(text string) error {
+// checkParseCost returns an error for an expression that would be slow to parse.
+func checkParseCost(text string) error {
 	const maxClasses = 50
 	switch {
 	case len(text) > 2*MaxLength || Classes(text) > maxClasses:
@@ -62,22 +62,23 @@ func parsable(text string) error {
 	return nil
 }
 
-// fits takes the size of an expression from the room that is left, before anything of that size is made.
-func fits(text string, room *int) error {
-	if err := parsable(text); err != nil {
+// chargeBudget deducts the size of an expression from budget before it is compiled. It returns an error if the
+// expression is invalid or exceeds the budget.
+func chargeBudget(text string, budget *int) error {
+	if err := checkParseCost(text); err != nil {
 		return err
 	}
 	re, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {
 		return fmt.Errorf("%s is not a regular expression: %w", text, err)
 	}
-	if *room -= steps(re); *room < 0 {
+	if *budget -= steps(re); *budget < 0 {
 		return fmt.Errorf("the regular expressions are too large: they have more than %d steps", maxProgram)
 	}
 	return nil
 }
 
-// steps is about how many instructions an expression compiles to, never much fewer.
+// steps estimates the number of instructions that an expression compiles to. It never underestimates by much.
 func steps(re *syntax.Regexp) int {
 	n := 1 + len(re.Rune)
 	if re.Op == syntax.OpCharClass {
@@ -92,9 +93,9 @@ func steps(re *syntax.Regexp) int {
 	return min(n, maxProgram+1)
 }
 
-// expand turns a text with {name:expression} or {name} in it into a regular expression; found is false for a text
-// without them, such as an expression with {2,3}.
-func expand(text, anything string) (expression string, found bool) {
+// expand converts a text that contains {name:expression} or {name} to a regular expression. found is false if the text
+// has no such placeholder, as in an expression with {2,3}.
+func expand(text, defaultExpr string) (expression string, found bool) {
 	var b strings.Builder
 	for {
 		start, name, end := placeholder(text)
@@ -106,18 +107,19 @@ func expand(text, anything string) (expression string, found bool) {
 		b.WriteString(regexp.QuoteMeta(text[:start]))
 		inner := text[start+1+name : end]
 		if inner = strings.TrimPrefix(inner, ":"); inner == "" {
-			inner = anything
+			inner = defaultExpr
 		}
 		b.WriteString("(?:" + inner + ")")
 		text = text[end+1:]
 	}
 }
 
-// placeholder finds the first: where it begins, how long its name is, and where its closing brace is, 0 for none.
+// placeholder finds the first placeholder in text. It returns its start, the length of its name and the index of its
+// closing brace, which is 0 if there is no placeholder.
 func placeholder(text string) (start, name, end int) {
 	for start = range len(text) {
 		if text[start] != '{' || start > 1 && text[start-2] == '\\' && strings.IndexByte("pPx", text[start-1]) >= 0 {
-			continue // \p{Greek} and \x{1F600} are expressions of their own
+			continue // \p{Greek} and \x{1F600} are regular expression syntax
 		}
 		rest := text[start+1:]
 		name = strings.IndexAny(rest, ":}")

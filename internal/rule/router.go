@@ -7,49 +7,49 @@ import (
 	"strings"
 )
 
-// Entry is a rule with what it leads to.
+// Entry associates a rule with a value.
 type Entry[T any] struct {
 	Rule     *Rule
-	Priority int // of the entries whose rules match, the highest; of equal ones the first
+	Priority int // the matching entry with the highest priority wins; on a tie, the first
 	Value    T
 }
 
-// Router finds the entry of a request. It may be used by any goroutine. A request is compared with the rules that ask
-// for its host and those that ask for none, however many others there are.
+// Router finds the entry that matches a request. It is safe for concurrent use. A request is compared only with the
+// rules that name its host and the rules that accept any host.
 type Router[T any] struct {
-	entries []Entry[T]       // the best first
-	byHost  map[string][]int // places in entries, ascending; hosts may begin with *.
-	others  []int            // that any host may lead to
+	entries []Entry[T]       // by descending priority
+	byHost  map[string][]int // ascending indexes into entries; a host may start with *.
+	anyHost []int            // the entries that may match any host
 }
 
-// NewRouter makes a router. The entries stay as they are.
+// NewRouter returns a router for the entries. It does not modify the slice.
 func NewRouter[T any](entries []Entry[T]) *Router[T] {
 	r := &Router[T]{entries: slices.Clone(entries), byHost: map[string][]int{}}
-	slices.SortStableFunc(r.entries, func(a, b Entry[T]) int { return cmp.Compare(b.Priority, a.Priority) })
+	slices.SortStableFunc(r.entries, func(r, b Entry[T]) int { return cmp.Compare(b.Priority, r.Priority) })
 	for i := range r.entries {
-		hosts := r.entries[i].Rule.root.only()
+		hosts := r.entries[i].Rule.root.requiredHosts()
 		if len(hosts) == 0 || slices.ContainsFunc(hosts, func(h string) bool { return strings.HasPrefix(h, "**") }) {
-			r.others = append(r.others, i)
+			r.anyHost = append(r.anyHost, i)
 			continue
 		}
 		for _, host := range hosts {
-			if at := r.byHost[host]; len(at) == 0 || at[len(at)-1] != i {
-				r.byHost[host] = append(at, i)
+			if indexes := r.byHost[host]; len(indexes) == 0 || indexes[len(indexes)-1] != i {
+				r.byHost[host] = append(indexes, i)
 			}
 		}
 	}
 	return r
 }
 
-// Find is what a request leads to; false when no rule means it.
-func (r *Router[T]) Find(q *http.Request) (value T, found bool) { return r.FindAmong(q, nil) }
+// Find returns the value of the best entry that matches a request. found is false if none matches.
+func (r *Router[T]) Find(req *http.Request) (value T, found bool) { return r.FindAmong(req, nil) }
 
-// FindAmong is Find among the entries that admit accepts; nil accepts all. The rules of others are not evaluated.
-func (r *Router[T]) FindAmong(q *http.Request, admit func(T) bool) (value T, found bool) {
-	a := newAsked(q)
-	lists := [3][]int{r.byHost[a.host], nil, r.others}
-	if dot := strings.IndexByte(a.host, '.'); dot > 0 {
-		lists[1] = r.byHost["*"+a.host[dot:]]
+// FindAmong is like Find, but evaluates only the entries that admit accepts. A nil admit accepts all.
+func (r *Router[T]) FindAmong(req *http.Request, admit func(T) bool) (value T, found bool) {
+	prepared := newRequest(req)
+	lists := [3][]int{r.byHost[prepared.host], nil, r.anyHost}
+	if dot := strings.IndexByte(prepared.host, '.'); dot > 0 {
+		lists[1] = r.byHost["*"+prepared.host[dot:]]
 	}
 	for {
 		best := -1
@@ -61,28 +61,28 @@ func (r *Router[T]) FindAmong(q *http.Request, admit func(T) bool) (value T, fou
 		if best < 0 {
 			return value, false
 		}
-		if e := &r.entries[lists[best][0]]; (admit == nil || admit(e.Value)) && e.Rule.root.matches(a) {
+		if e := &r.entries[lists[best][0]]; (admit == nil || admit(e.Value)) && e.Rule.root.matches(prepared) {
 			return e.Value, true
 		}
 		lists[best] = lists[best][1:]
 	}
 }
 
-// only are the hosts without one of which no request is meant; none when it may have any.
-func (n *node) only() []string {
+// requiredHosts returns the hosts of which a request must have one to match, or nil if any host can match.
+func (n *node) requiredHosts() []string {
 	switch n.op {
 	case 0:
 		return n.hosts
 	case '&':
-		for _, part := range n.parts {
-			if hosts := part.only(); len(hosts) > 0 {
+		for _, part := range n.operands {
+			if hosts := part.requiredHosts(); len(hosts) > 0 {
 				return hosts
 			}
 		}
 	case '|':
 		var all []string
-		for _, part := range n.parts {
-			hosts := part.only()
+		for _, part := range n.operands {
+			hosts := part.requiredHosts()
 			if len(hosts) == 0 {
 				return nil
 			}
@@ -93,11 +93,11 @@ func (n *node) only() []string {
 	return nil
 }
 
-// Hosts are the names that the rule asks for, in its order, for certificates and lists. *.example.com may be among
-// them, what a HostRegexp matches is not.
+// Hosts returns the host names in the rule, in order, for certificates and listings. They include wildcards such as
+// *.example.com, but not the names that a HostRegexp matches.
 func (r *Rule) Hosts() []string {
 	var all []string
-	for _, host := range r.root.named() {
+	for _, host := range r.root.namedHosts() {
 		if !slices.Contains(all, host) {
 			all = append(all, host)
 		}
@@ -105,11 +105,11 @@ func (r *Rule) Hosts() []string {
 	return all
 }
 
-func (n *node) named() []string {
+func (n *node) namedHosts() []string {
 	all := slices.Clone(n.hosts)
 	if n.op != '!' {
-		for _, part := range n.parts {
-			all = append(all, part.named()...)
+		for _, part := range n.operands {
+			all = append(all, part.namedHosts()...)
 		}
 	}
 	return all

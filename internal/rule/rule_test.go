@@ -9,10 +9,11 @@ import (
 	"testing"
 )
 
-// ask makes a request of "POST https://host/path X-Header=value from=10.0.0.1". Only the address must be there.
-func ask(t testing.TB, text string) *http.Request {
+// parseRequest builds a request from text such as "POST https://host/path X-Header=value from=10.0.0.1". Only the URL
+// is required.
+func parseRequest(t testing.TB, text string) *http.Request {
 	t.Helper()
-	q := &http.Request{Method: http.MethodGet, Header: http.Header{}, RemoteAddr: "192.0.2.7:4711"}
+	req := &http.Request{Method: http.MethodGet, Header: http.Header{}, RemoteAddr: "192.0.2.7:4711"}
 	for _, word := range strings.Fields(text) {
 		name, value, pair := strings.Cut(word, "=")
 		switch {
@@ -21,23 +22,23 @@ func ask(t testing.TB, text string) *http.Request {
 			if err != nil {
 				t.Fatal(err)
 			}
-			q.URL, q.Host = u, u.Host
+			req.URL, req.Host = u, u.Host
 			if u.Scheme == "https" {
-				q.TLS = &tls.ConnectionState{}
+				req.TLS = &tls.ConnectionState{}
 			}
 		case name == "from":
-			q.RemoteAddr = value
+			req.RemoteAddr = value
 		case pair:
-			q.Header.Add(name, value)
+			req.Header.Add(name, value)
 		default:
-			q.Method = word
+			req.Method = word
 		}
 	}
-	return q
+	return req
 }
 
 func TestMatch(t *testing.T) {
-	for _, c := range []struct{ rule, yes, no string }{ // requests, one a line
+	for _, c := range []struct{ rule, yes, no string }{ // one request per line
 		{"Host(`shop.example`)", "http://shop.example/\nhttps://SHOP.example:8443/a?b\nhttp://shop.example./",
 			"http://example/\nhttp://a.shop.example/"},
 		{`Host("a.example", "B.example")`, "http://a.example/\nhttp://b.example/", "http://c.example/"},
@@ -86,8 +87,8 @@ func TestMatch(t *testing.T) {
 		}
 		for want, requests := range map[bool]string{true: c.yes, false: c.no} {
 			for line := range strings.Lines(requests) {
-				if got := r.Match(ask(t, line)); got != want {
-					t.Errorf("%s: %s: matches is %v, want %v", c.rule, strings.TrimSpace(line), got, want)
+				if got := r.Match(parseRequest(t, line)); got != want {
+					t.Errorf("%s: %s: Match returned %v, want %v", c.rule, strings.TrimSpace(line), got, want)
 				}
 			}
 		}
@@ -96,36 +97,37 @@ func TestMatch(t *testing.T) {
 
 func TestErrors(t *testing.T) {
 	for rule, want := range map[string]string{
-		"":                      "the rule is empty: write Host(`www.example.com`), for example",
+		"":                      "the rule is empty: use Host(`www.example.com`), for example",
 		"Host(`a`) & Path(`b`)": "at character 11, & Path(`b`): expected && or ||",
-		"Host(`a`) &&":          "the rule ends where a matcher such as Host(`www.example.com`) is missing",
-		"(Host(`a`)":            "the rule ends where &&, || or ) is missing",
-		"Host(`a`":              "the rule ends where , or ) is missing",
+		"Host(`a`) &&":          "unexpected end of the rule: expected a matcher such as Host(`www.example.com`)",
+		"(Host(`a`)":            "unexpected end of the rule: expected &&, || or )",
+		"Host(`a`":              "unexpected end of the rule: expected , or )",
 		"Host(`a)":              "at character 6, `a): the ` is never closed",
-		"Host(a.com)":           "at character 6, a.com): values stand in backticks or double quotes: `value`",
-		"Host('a.com')":         "at character 6, 'a.com'): values stand in backticks or double quotes: `value`",
-		`Path("\.png")`: `at character 6, "\.png"): in double quotes \ begins an escape: write \\, ` +
+		"Host(a.com)":           "at character 6, a.com): values must be in backticks or double quotes: `value`",
+		"Host('a.com')":         "at character 6, 'a.com'): values must be in backticks or double quotes: `value`",
+		`Path("\.png")`: `at character 6, "\.png"): in double quotes, \ starts an escape sequence: write \\, ` +
 			"or use backticks",
 		"Host:a.com": "at character 5, :a.com: expected (`value`) after Host",
 		"Host()":     "at character 1, Host(): Host: a value is missing",
 		"Host(`a b`)": "at character 1, Host(`a b`): Host: \"a b\" is not a host name, such as " +
 			"www.example.com",
-		"Host(`.`)":   "at character 1, Host(`.`): Host: \".\" is not a host name, such as www.example.com",
-		"Host(`a*`)":  "at character 1, Host(`a*`): Host: a*: * stands in front of a name, as in *.example.com",
-		"Path(`a`)":   "at character 1, Path(`a`): Path: a: a path begins with /",
-		"Header(`a`)": "at character 1, Header(`a`): Header: write a name and a value: (`name`, `value`)",
+		"Host(`.`)": "at character 1, Host(`.`): Host: \".\" is not a host name, such as www.example.com",
+		"Host(`a*`)": "at character 1, Host(`a*`): Host: a*: * is allowed only as the first label, as in " +
+			"*.example.com",
+		"Path(`a`)":   "at character 1, Path(`a`): Path: a: a path must start with /",
+		"Header(`a`)": "at character 1, Header(`a`): Header: expected a name and a value: (`name`, `value`)",
 		"ClientIP(`a`)": "at character 1, ClientIP(`a`): ClientIP: a is neither an address nor a network, such as " +
 			"10.0.0.0/8",
-		"HostSNI(`*`)": "at character 1, HostSNI(`*`): HostSNI is for TCP, and this is a rule for HTTP: write Host",
-		"PathStrip(`/a`)": "at character 1, PathStrip(`/a`): there is no matcher PathStrip; there are Host, " +
-			"HostRegexp, Path, PathPrefix, PathRegexp, Method, Header, HeaderRegexp, Query, QueryRegexp, ClientIP, " +
-			"HostHeader, Headers, HeadersRegexp",
+		"HostSNI(`*`)": "at character 1, HostSNI(`*`): HostSNI is a TCP matcher, but this is an HTTP rule: use Host",
+		"PathStrip(`/a`)": "at character 1, PathStrip(`/a`): unknown matcher PathStrip; the supported matchers are " +
+			"Host, HostRegexp, Path, PathPrefix, PathRegexp, Method, Header, HeaderRegexp, Query, QueryRegexp, " +
+			"ClientIP, HostHeader, Headers, HeadersRegexp",
 		"Host(`a`) && PathRegexp(`(`)": "at character 14, PathRegexp(`(`): PathRegexp: ( is not a regular " +
 			"expression: error parsing regexp: missing closing ): `(`",
 		"PathRegexp(`a{999}b{999}c{9}`)": "at character 1, PathRegexp(`a{999}b{…: PathRegexp: the regular " +
 			"expressions are too large: they have more than 2000 steps",
-		strings.Repeat("!", 55) + "Path(`/`)": "at character 51, !!!!!Path(`/`): more than 50 parentheses in " +
-			"each other",
+		strings.Repeat("!", 55) +
+			"Path(`/`)": "at character 51, !!!!!Path(`/`): parentheses are nested more than 50 levels deep",
 		strings.Repeat(" ", 9000): "the rule has 9000 bytes, at most 8192 are allowed",
 	} {
 		if _, err := Parse(rule); err == nil || err.Error() != want {
@@ -150,8 +152,8 @@ func TestHosts(t *testing.T) {
 	}
 }
 
-// some rules of which several match most requests
-func mixed() []string {
+// overlappingRules returns rules of which several match most requests.
+func overlappingRules() []string {
 	return []string{
 		"Host(`a.example`)", "Host(`*.example`)", "Host(`**.example`)", "PathPrefix(`/a`)", "!Host(`a.example`)",
 		"Host(`a.example`, `b.example`) && Path(`/a`)", "HostRegexp(`^b`) && Host(`b.example`)",
@@ -161,7 +163,7 @@ func mixed() []string {
 }
 
 func FuzzParse(f *testing.F) {
-	for _, rule := range mixed() {
+	for _, rule := range overlappingRules() {
 		f.Add(rule, "http://a.example/a", 3)
 		f.Add(rule, "http://b.example:80/b?c=d", 99)
 		f.Add(rule, "http://c.d.example/", 12345)
@@ -172,20 +174,20 @@ func FuzzParse(f *testing.F) {
 		if err != nil || badURL != nil {
 			return
 		}
-		q := &http.Request{Method: http.MethodGet, URL: u, Host: u.Host}
+		req := &http.Request{Method: http.MethodGet, URL: u, Host: u.Host}
 		entries := []Entry[string]{{r, order & 7, text}}
-		for i, text := range mixed() {
+		for i, text := range overlappingRules() {
 			r, err := Parse(text)
 			if err != nil {
 				t.Fatal(err)
 			}
 			entries = append(entries, Entry[string]{r, order >> i & 7, text})
 		}
-		got, found := NewRouter(entries).Find(q)
+		got, found := NewRouter(entries).Find(req)
 		slices.SortStableFunc(entries, func(a, b Entry[string]) int { return b.Priority - a.Priority })
-		i := slices.IndexFunc(entries, func(e Entry[string]) bool { return e.Rule.Match(q) })
+		i := slices.IndexFunc(entries, func(e Entry[string]) bool { return e.Rule.Match(req) })
 		if found != (i >= 0) || found && got != entries[i].Value {
-			t.Errorf("%s: the router found %q, comparing one by one finds place %d of %v", address, got, i, entries)
+			t.Errorf("%s: the router found %q, but a linear search found index %d of %v", address, got, i, entries)
 		}
 	})
 }
@@ -202,10 +204,10 @@ func BenchmarkRouter(b *testing.B) {
 		entries = append(entries, Entry[int]{r, len(name), i})
 	}
 	router := NewRouter(entries)
-	q := ask(b, "http://"+entries[5000].Rule.Hosts()[0]+"/api/v1")
+	req := parseRequest(b, "http://"+entries[5000].Rule.Hosts()[0]+"/api/v1")
 	b.ReportAllocs()
 	for b.Loop() {
-		if v, ok := router.Find(q); !ok || v != 5000 {
+		if v, ok := router.Find(req); !ok || v != 5000 {
 			b.Fatal(v, ok)
 		}
 	}
