@@ -11,45 +11,45 @@ import (
 	"github.com/drover-io/drover/internal/rule"
 )
 
-// Ordered is what a proxy knows of the certificates that its cluster orders by ACME, both by host.
+// Ordered holds the cluster's ACME certificates and the data for pending challenges, both by host.
 type Ordered struct {
 	Pairs       map[string]Pair
-	Thumbprints map[string]string // of the account that orders
+	Thumbprints map[string]string // of the ACME account that places the order
 }
 
-// ordered reads each of them when a client first asks for it: there may be thousands.
-type ordered struct {
+// acmeCerts parses each certificate when a client first requests it, because there may be thousands.
+type acmeCerts struct {
 	*Ordered
 	certs map[string]func() (tls.Certificate, error)
 }
 
-// SetOrdered has the proxy answer with other ordered certificates, which must not be changed afterwards.
+// SetOrdered replaces the proxy's ACME certificates. The caller must not modify o afterwards.
 func (p *Proxy) SetOrdered(o *Ordered) {
-	if was := p.ordered.Load(); o == nil || was != nil && was.Ordered == o {
+	if current := p.acme.Load(); o == nil || current != nil && current.Ordered == o {
 		return
 	}
-	next := &ordered{Ordered: o, certs: map[string]func() (tls.Certificate, error){}}
+	next := &acmeCerts{Ordered: o, certs: map[string]func() (tls.Certificate, error){}}
 	for host, pair := range o.Pairs {
 		next.certs[host] = sync.OnceValues(pair.Parse)
 	}
-	p.ordered.Store(next)
+	p.acme.Store(next)
 }
 
-// challengeToken keeps strangers from having the proxy say what they like.
+// challengeToken restricts tokens, so that clients cannot make the proxy echo arbitrary text.
 var challengeToken = regexp.MustCompile(`^[A-Za-z0-9_-]{22,256}$`)
 
 // AnswerChallenge responds to an HTTP-01 challenge for one of the hosts, and reports whether the request was one. The
-// proxy calls it before any route can redirect the request or ask for a password.
-func (o *Ordered) AnswerChallenge(w http.ResponseWriter, q *http.Request) bool {
-	token, asks := strings.CutPrefix(q.URL.Path, "/.well-known/acme-challenge/")
-	if !asks || !challengeToken.MatchString(token) {
+// proxy calls it before any route can redirect the request or require a password.
+func (o *Ordered) AnswerChallenge(w http.ResponseWriter, req *http.Request) bool {
+	token, isChallenge := strings.CutPrefix(req.URL.Path, "/.well-known/acme-challenge/")
+	if !isChallenge || !challengeToken.MatchString(token) {
 		return false
 	}
-	host, err := rule.Host(q.Host)
+	host, err := rule.Host(req.Host)
 	if err != nil || o.Thumbprints[host] == "" {
-		return false // a service may order for itself
+		return false // a service may run its own ACME client
 	}
 	w.Header().Set("Content-Type", "text/plain")
-	_, _ = io.WriteString(w, token+"."+o.Thumbprints[host]) // the client has gone
+	_, _ = io.WriteString(w, token+"."+o.Thumbprints[host]) // fails only if the client is gone
 	return true
 }

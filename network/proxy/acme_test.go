@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// TestChallenges: only well-formed ones, and only those for hosts that the cluster orders for, are answered here.
+// The proxy responds only to well-formed challenges for hosts whose certificates the cluster orders.
 func TestChallenges(t *testing.T) {
 	const token = "LoqXcYV8q5ONbJQxbmR7SCTNo3tiAXDfowyjxAjEuX0"
-	o := &ordered{Ordered: &Ordered{Thumbprints: map[string]string{"shop.test": "print"}}}
+	o := &acmeCerts{Ordered: &Ordered{Thumbprints: map[string]string{"shop.test": "print"}}}
 	for url, want := range map[string]string{
 		"http://Shop.test:80/.well-known/acme-challenge/" + token:  token + ".print",
 		"http://other.test/.well-known/acme-challenge/" + token:    "",
@@ -17,8 +17,8 @@ func TestChallenges(t *testing.T) {
 		"http://shop.test/" + token:                                "",
 	} {
 		w := httptest.NewRecorder()
-		answered := o.AnswerChallenge(w, httptest.NewRequest(http.MethodGet, url, nil))
-		if answered != (want != "") || w.Body.String() != want {
+		handled := o.AnswerChallenge(w, httptest.NewRequest(http.MethodGet, url, nil))
+		if handled != (want != "") || w.Body.String() != want {
 			t.Errorf("%s: %q, want %q", url, w.Body, want)
 		}
 	}

@@ -22,13 +22,13 @@ import (
 )
 
 const (
-	// maxLogins is how many good passwords are remembered, as salted hashes: checking one is slow on purpose, and
-	// browsers send it with every request.
-	maxLogins = 1024
+	// maxCachedLogins is how many valid credentials are cached, as salted hashes. Verifying a password is deliberately
+	// slow, and browsers send it with every request.
+	maxCachedLogins = 1024
 	// maxLoginCost limits the estimated time of one attempt, which cannot be interrupted. It admits bcrypt with cost
 	// 17, the highest that htpasswd writes.
 	maxLoginCost = 10 * time.Second
-	// slowLoginCost separates the attempts that have their own queue, so that ordinary ones never wait for them.
+	// Attempts that cost more than slowLoginCost have a separate queue, so that ordinary attempts never wait for them.
 	slowLoginCost = 300 * time.Millisecond
 	// loginWait is how long an attempt may wait in the queues.
 	loginWait = 10 * time.Second
@@ -38,7 +38,7 @@ const (
 // attempts of its client, then of its middleware, then of its namespace.
 type loginQueues struct {
 	limit.Queue[loginQueue]
-	slots int // of a namespace
+	slots int // concurrent attempts per queue
 }
 
 // loginQueue identifies a queue.
@@ -51,12 +51,12 @@ type loginQueue struct {
 
 func newLoginQueues() *loginQueues { return &loginQueues{slots: max(1, runtime.GOMAXPROCS(0)/4)} }
 
-// run calls verify when it is the attempt's turn. It returns an error if the wait is too long.
-func (l *loginQueues) run(q *http.Request, users *userList, namespace string, verify func()) error {
-	ctx, cancel := context.WithTimeout(q.Context(), loginWait)
+// run calls verify when the attempt reaches the front of all its queues. It returns an error if the wait is too long.
+func (l *loginQueues) run(req *http.Request, users *userList, namespace string, verify func()) error {
+	ctx, cancel := context.WithTimeout(req.Context(), loginWait)
 	defer cancel()
 	for _, queue := range []loginQueue{
-		{users: users, client: "client " + limit.Client(q.RemoteAddr)},
+		{users: users, client: "client " + limit.Client(req.RemoteAddr)},
 		{users: users},
 		{namespace: namespace, slow: users.cost > slowLoginCost},
 	} {
@@ -70,13 +70,13 @@ func (l *loginQueues) run(q *http.Request, users *userList, namespace string, ve
 	return nil
 }
 
-// userList is the users of a basicauth middleware.
+// userList holds the users of a basicauth middleware.
 type userList struct {
-	hashes  map[string]passwordHash    // by name
-	classes map[hashClass]passwordHash // one hash of each class
-	cost    time.Duration              // of a failed attempt
-	salt    string
-	good    *lru.Cache[[sha256.Size]byte, struct{}]
+	hashes   map[string]passwordHash    // by name
+	classes  map[hashClass]passwordHash // one hash of each class
+	cost     time.Duration              // of a failed attempt
+	salt     string
+	verified *lru.Cache[[sha256.Size]byte, struct{}]
 }
 
 func newUserList(entries []string) (*userList, error) {
@@ -85,7 +85,7 @@ func newUserList(entries []string) (*userList, error) {
 		name, text, _ := strings.Cut(strings.TrimSpace(entry), ":")
 		hash, ok := parseHash(text)
 		if !ok {
-			return nil, fmt.Errorf("has a password of user %q that is no hash of htpasswd's", name)
+			return nil, fmt.Errorf("has a password for user %q that is not an htpasswd hash", name)
 		}
 		u.hashes[name] = hash
 		if _, seen := u.classes[hash.class]; !seen {
@@ -98,22 +98,22 @@ func newUserList(entries []string) (*userList, error) {
 		}
 	}
 	if len(u.hashes) == 0 {
-		return nil, errors.New("asks for a password and has no users")
+		return nil, errors.New("requires a password but has no users")
 	}
 	var err error
-	u.good, err = lru.New[[sha256.Size]byte, struct{}](maxLogins)
+	u.verified, err = lru.New[[sha256.Size]byte, struct{}](maxCachedLogins)
 	return u, err
 }
 
 // verify checks a password. Every failure verifies one hash of each class, so its duration does not reveal whether the
 // user exists.
 func (u *userList) verify(name, password string) bool {
-	own, exists := u.hashes[name]
-	if exists && own.verify(password) {
+	userHash, exists := u.hashes[name]
+	if exists && userHash.verify(password) {
 		return true
 	}
 	for class, hash := range u.classes {
-		if !exists || class != own.class {
+		if !exists || class != userHash.class {
 			hash.verify(password)
 		}
 	}
@@ -121,25 +121,25 @@ func (u *userList) verify(name, password string) bool {
 }
 
 // authenticate reports whether a request has valid credentials. It returns an error if there are too many attempts.
-func (u *userList) authenticate(v *visit, q *http.Request) (name string, valid bool, err error) {
-	name, password, sent := q.BasicAuth()
+func (u *userList) authenticate(r *request, req *http.Request) (name string, valid bool, err error) {
+	name, password, sent := req.BasicAuth()
 	if !sent {
 		return "", false, nil
 	}
 	key := sha256.Sum256([]byte(u.salt + strconv.Quote(name) + password))
-	if _, known := u.good.Get(key); known {
+	if _, known := u.verified.Get(key); known {
 		return name, true, nil
 	}
-	err = v.proxy.logins.run(q, u, v.route.service.Namespace, func() {
+	err = r.proxy.logins.run(req, u, r.route.service.Namespace, func() {
 		// A request that was ahead in the queue may have had the same credentials.
-		if valid = u.good.Contains(key) || u.verify(name, password); valid {
-			u.good.Add(key, struct{}{})
+		if valid = u.verified.Contains(key) || u.verify(name, password); valid {
+			u.verified.Add(key, struct{}{})
 		}
 	})
 	return name, valid, err
 }
 
-// basicAuth requires a user name and its password.
+// basicAuth returns a middleware that requires HTTP basic authentication.
 func basicAuth(a *state.RouteBasicAuth) (middleware, error) {
 	users, err := newUserList(a.Users)
 	if err != nil {
@@ -147,32 +147,32 @@ func basicAuth(a *state.RouteBasicAuth) (middleware, error) {
 	}
 	realm := strconv.Quote(cmp.Or(a.Realm, "restricted"))
 	return func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-			name, valid, err := users.authenticate(visitOf(w), q)
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			name, valid, err := users.authenticate(requestOf(w), req)
 			if err != nil {
 				w.Header().Set("Retry-After", "5")
-				explain(w, http.StatusTooManyRequests, "too many login attempts are waiting; try again later")
+				writeStatus(w, http.StatusTooManyRequests, "too many login attempts are waiting; try again later")
 				return
 			}
 			if !valid {
 				w.Header().Set("WWW-Authenticate", "Basic realm="+realm)
-				explain(w, http.StatusUnauthorized, "this page asks for a name and a password")
+				writeStatus(w, http.StatusUnauthorized, "a user name and password are required")
 				return
 			}
 			if a.RemoveHeader {
-				q.Header.Del("Authorization")
+				req.Header.Del("Authorization")
 			}
 			if a.HeaderField != "" {
-				inbound.DeleteHeader(q.Header, a.HeaderField)
-				q.Header.Set(a.HeaderField, name)
+				inbound.DeleteHeader(req.Header, a.HeaderField)
+				req.Header.Set(a.HeaderField, name)
 			}
-			next.ServeHTTP(w, q)
+			next.ServeHTTP(w, req)
 		})
 	}, nil
 }
 
-// identityHeaders returns the headers in which any of the routes tells the service the authenticated user. The service
-// cannot tell which route a request took, so no route may forward them from a client.
+// identityHeaders returns the headers in which any of the routes passes the authenticated user to the service. The
+// service cannot tell which route a request took, so no route may forward them from a client.
 func identityHeaders(routes []state.Route) (names []string) {
 	for i := range routes {
 		for _, m := range routes[i].Middlewares {

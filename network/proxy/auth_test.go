@@ -61,10 +61,10 @@ func TestLoginFloodDelaysOthersLittle(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		queues := &loginQueues{slots: 1}
 		attempt := func(client string, users *userList, namespace string) (time.Duration, error) {
-			q := httptest.NewRequest(http.MethodGet, "/", nil)
+			req := httptest.NewRequest(http.MethodGet, "/", nil)
 			start := time.Now()
-			q.RemoteAddr = client + ":1"
-			err := queues.run(q, users, namespace, func() { time.Sleep(users.cost) })
+			req.RemoteAddr = client + ":1"
+			err := queues.run(req, users, namespace, func() { time.Sleep(users.cost) })
 			return time.Since(start), err
 		}
 		flooded := &userList{cost: 100 * time.Millisecond}

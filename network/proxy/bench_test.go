@@ -13,7 +13,7 @@ import (
 // BenchmarkRequest includes the client and the endpoint. `make bench-ingress` measures the proxy alone.
 func BenchmarkRequest(b *testing.B) {
 	s := newSite(b, state.Route{})
-	s.lead(s.endpoint("a", says("a page of some bytes\n")))
+	s.setEndpoints(s.endpoint("a", respondWith("a page of some bytes\n")))
 	b.RunParallel(func(pb *testing.PB) {
 		c, err := net.Dial("tcp", s.http)
 		if err != nil {

@@ -13,14 +13,14 @@ import (
 	"time"
 )
 
-// Pair is a certificate, with those that vouch for it, and its key, both in PEM.
+// Pair is a certificate chain and its private key, both PEM-encoded.
 type Pair struct{ Cert, Key []byte }
 
-// Parse says what is wrong with a pair.
+// Parse returns the pair as a TLS certificate, or an error if it is invalid.
 func (p Pair) Parse() (tls.Certificate, error) { return tls.X509KeyPair(p.Cert, p.Key) }
 
-// SetCerts has the proxy answer with other certificates: with the first that a client takes for the name that it asks
-// for, else with an ordered one, else with the first of all, else with one that only encrypts.
+// SetCerts replaces the proxy's certificates. A client gets the first one that it supports for the requested name. If
+// there is none, it gets the ACME certificate for that name, else the first certificate, else a self-signed one.
 func (p *Proxy) SetCerts(pairs []Pair) error {
 	var all []tls.Certificate
 	var errs []error
@@ -32,11 +32,11 @@ func (p *Proxy) SetCerts(pairs []Pair) error {
 		}
 	}
 	if len(all) == 0 {
-		own, err := selfSigned()
+		fallback, err := selfSigned()
 		if err != nil {
 			return errors.Join(append(errs, err)...)
 		}
-		all = append(all, own)
+		all = append(all, fallback)
 	}
 	p.certs.Store(&all)
 	return errors.Join(errs...)
@@ -50,8 +50,8 @@ func (p *Proxy) tlsConfig() *tls.Config {
 				return &all[i], nil
 			}
 		}
-		if read := p.ordered.Load().certs[strings.ToLower(h.ServerName)]; read != nil {
-			c, err := read()
+		if parse := p.acme.Load().certs[strings.ToLower(h.ServerName)]; parse != nil {
+			c, err := parse()
 			return &c, err
 		}
 		return &all[0], nil
@@ -59,7 +59,7 @@ func (p *Proxy) tlsConfig() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: choose}
 }
 
-// selfSigned makes a certificate for names that nobody trusts.
+// selfSigned returns a self-signed certificate for the given names.
 func selfSigned(names ...string) (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

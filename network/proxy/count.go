@@ -9,101 +9,102 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxCounted bounds the services that are counted by name; the others are counted together.
+// maxCounted limits the number of services that have their own metrics. The others share one set.
 const maxCounted = 1000
 
-// bounds are those of the latencies that are told apart.
-var bounds = [...]time.Duration{5 * time.Millisecond, 25 * time.Millisecond, 100 * time.Millisecond,
+// latencyBuckets are the upper bounds of the latency histogram.
+var latencyBuckets = [...]time.Duration{5 * time.Millisecond, 25 * time.Millisecond, 100 * time.Millisecond,
 	250 * time.Millisecond, time.Second, 5 * time.Second}
 
-// Buckets are the bounds of a Count's latencies, in seconds.
+// Buckets returns the upper bounds of the latency histogram in Count, in seconds.
 func Buckets() (seconds []float64) {
-	for _, b := range bounds {
+	for _, b := range latencyBuckets {
 		seconds = append(seconds, b.Seconds())
 	}
 	return seconds
 }
 
-// Count is what happened to the requests for a service since this proxy began.
+// Count holds the request metrics of a service since the proxy started.
 type Count struct {
 	Namespace string
-	Service   string    // "" for all that are too many to be counted by name
-	Codes     [5]uint64 // answers from 100, 200 … 500 on; who went without one is among the 400s
-	// Within are the answers that began within each of Buckets but not within the one before, and later ones.
-	Within  [len(bounds) + 1]uint64
-	Seconds float64 // until they began, in all
+	Service   string    // "" for the services beyond the limit, which are counted together
+	Codes     [5]uint64 // responses by status class, 1xx to 5xx; a client that disconnects counts as 4xx
+	// Within is the non-cumulative histogram of the time until the response started. It has one element for each of
+	// Buckets, and one for slower responses.
+	Within  [len(latencyBuckets) + 1]uint64
+	Seconds float64 // the sum of those times
 }
 
-// counting counts by service.
-type counting struct {
-	mu     sync.Mutex
-	by     map[state.ServiceKey]*counts
-	others counts
+// metrics holds the counters of all services.
+type metrics struct {
+	mu        sync.Mutex
+	byService map[state.ServiceKey]*counters
+	others    counters
 }
 
-type counts struct {
-	codes  [5]atomic.Uint64
-	within [len(bounds) + 1]atomic.Uint64
-	nanos  atomic.Int64
+type counters struct {
+	codes   [5]atomic.Uint64
+	buckets [len(latencyBuckets) + 1]atomic.Uint64
+	nanos   atomic.Int64
 }
 
-// of is where requests for a service are counted.
-func (c *counting) of(k state.ServiceKey) *counts {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if one := c.by[k]; one != nil {
-		return one
+// forService returns the counters of a service.
+func (m *metrics) forService(k state.ServiceKey) *counters {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if existing := m.byService[k]; existing != nil {
+		return existing
 	}
-	if len(c.by) >= maxCounted {
-		return &c.others
+	if len(m.byService) >= maxCounted {
+		return &m.others
 	}
-	if c.by == nil {
-		c.by = map[state.ServiceKey]*counts{}
+	if m.byService == nil {
+		m.byService = map[state.ServiceKey]*counters{}
 	}
-	c.by[k] = new(counts)
-	return c.by[k]
+	m.byService[k] = new(counters)
+	return m.byService[k]
 }
 
-// keep forgets services that have no route any more.
-func (c *counting) keep(services map[state.ServiceKey]*service) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for k := range c.by {
+// retain drops the counters of services that no longer have a route.
+func (m *metrics) retain(services map[state.ServiceKey]*service) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for k := range m.byService {
 		if services[k] == nil {
-			delete(c.by, k)
+			delete(m.byService, k)
 		}
 	}
 }
 
-// add counts a request: its status, and how long it took until the answer began.
-func (c *counts) add(status int, took time.Duration) {
+// add counts a request with its status and the time until its response started.
+func (c *counters) add(status int, latency time.Duration) {
 	c.codes[min(max(status/100, 1), 5)-1].Add(1)
-	at, _ := slices.BinarySearch(bounds[:], took)
-	c.within[at].Add(1)
-	c.nanos.Add(int64(took))
+	bucket, _ := slices.BinarySearch(latencyBuckets[:], latency)
+	c.buckets[bucket].Add(1)
+	c.nanos.Add(int64(latency))
 }
 
-// Counts are all requests so far, by service.
+// Counts returns the request metrics of each service.
 func (p *Proxy) Counts() []Count {
-	p.counting.mu.Lock()
-	defer p.counting.mu.Unlock()
+	p.metrics.mu.Lock()
+	defer p.metrics.mu.Unlock()
 	var out []Count
-	for k, c := range p.counting.by {
-		out = append(out, c.read(k))
+	for k, c := range p.metrics.byService {
+		out = append(out, c.snapshot(k))
 	}
-	if o := p.counting.others.read(state.ServiceKey{}); o.Codes != [5]uint64{} {
+	if o := p.metrics.others.snapshot(state.ServiceKey{}); o.Codes != [5]uint64{} {
 		out = append(out, o)
 	}
 	return out
 }
 
-func (c *counts) read(k state.ServiceKey) Count {
+func (c *counters) snapshot(k state.ServiceKey) Count {
 	out := Count{Namespace: k.Namespace, Service: k.Name, Seconds: time.Duration(c.nanos.Load()).Seconds()}
 	for i := range out.Codes {
 		out.Codes[i] = c.codes[i].Load()
 	}
 	for i := range out.Within {
-		out.Within[i] = c.within[i].Load()
+		out.Within[i] = c.buckets[i].Load()
 	}
 	return out
 }

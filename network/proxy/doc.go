@@ -1,7 +1,8 @@
-// Package proxy leads HTTP requests from outside to the allocations that serve them, by the routes of a state.NetTable.
+// Package proxy is the reverse proxy of the ingress. It forwards HTTP requests to allocations according to the routes
+// of a state.NetTable.
 //
-// It owns: which endpoint gets a request and who gets it next when that one is unreachable (pick.go, forward.go), the
-// middlewares, certificates, the access log and the counters. Proxy.Serve answers at sockets that it is given.
+// It implements load balancing and retries (balancer.go, forward.go), middlewares, certificate selection, the access
+// log and request metrics. Proxy.Serve serves on sockets that the caller provides.
 //
-// It refuses: to know the cluster, to read files, and to decide what a rule matches, which is internal/rule's.
+// The package does not contact the cluster or open files. Rules are matched by internal/rule.
 package proxy

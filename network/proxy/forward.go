@@ -22,117 +22,121 @@ import (
 )
 
 const (
-	// dialWithin bounds how long an endpoint may take to accept a connection, one lost packet included.
-	dialWithin = 1500 * time.Millisecond
-	// silentFor is how long a machine may leave packets unanswered before a request goes to another one.
-	silentFor = 3 * time.Second
-	maxTries  = 5
-	// maxHarmed is how many endpoints may break off one request: it could be what harms them.
-	maxHarmed = 2
-	// idleFor is less than the 5 s after which Node.js and Apache hang up: a request could meet that.
-	idleFor   = 4 * time.Second
-	copyBytes = 32 << 10
+	// dialTimeout limits the time for a backend to accept a connection. It allows for one lost packet.
+	dialTimeout = 1500 * time.Millisecond
+	// unreachableTimeout is how long a node may leave packets unacknowledged before the request goes to another
+	// backend.
+	unreachableTimeout = 3 * time.Second
+	maxAttempts        = 5
+	// maxAborts is how many backends may abort one request, which could be what makes them crash.
+	maxAborts = 2
+	// backendIdleTimeout is less than the 5 seconds after which Node.js and Apache close idle connections, so that a
+	// request does not race with that.
+	backendIdleTimeout = 4 * time.Second
+	copyBufferSize     = 32 << 10
 )
 
 var (
-	errNobody = errors.New("no allocation serves now")
-	errSlow   = errors.New("no answer within the route's timeout")
+	errNoBackend       = errors.New("no allocation is ready")
+	errResponseTimeout = errors.New("no response within the route's timeout")
 )
 
-// roads are the ways to endpoints. Connections are kept by address, for all routes.
-type roads struct {
-	// calls carry requests without a body, and are given up when the endpoint's machine falls silent. Others are not:
-	// an endpoint may take its time to read.
-	calls, streams *http.Transport
-	h2c            *http.Transport
-	buffers        sync.Pool
+// transports holds the HTTP transports to backends. Connections are pooled by address and shared by all routes.
+type transports struct {
+	// bodiless carries requests without a body, and gives up if the backend's node becomes unreachable. streaming has
+	// no such timeout, because a backend may be slow to read a body.
+	bodiless, streaming *http.Transport
+	h2c                 *http.Transport
+	buffers             sync.Pool
 }
 
-func newRoads() *roads {
-	h2c := newTransport(silentFor)
+func newTransports() *transports {
+	h2c := newTransport(unreachableTimeout)
 	h2c.Protocols = new(http.Protocols)
 	h2c.Protocols.SetUnencryptedHTTP2(true)
-	r := &roads{calls: newTransport(silentFor), streams: newTransport(0), h2c: h2c}
-	r.buffers.New = func() any { return new([copyBytes]byte) }
-	return r
+	t := &transports{bodiless: newTransport(unreachableTimeout), streaming: newTransport(0), h2c: h2c}
+	t.buffers.New = func() any { return new([copyBufferSize]byte) }
+	return t
 }
 
-func newTransport(silence time.Duration) *http.Transport {
-	d := &net.Dialer{Timeout: dialWithin,
-		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: silentFor, Interval: time.Second, Count: 3}}
-	if silence > 0 {
+func newTransport(userTimeout time.Duration) *http.Transport {
+	d := &net.Dialer{Timeout: dialTimeout,
+		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: unreachableTimeout, Interval: time.Second, Count: 3}}
+	if userTimeout > 0 {
 		d.Control = func(_, _ string, c syscall.RawConn) error {
 			return c.Control(func(fd uintptr) {
-				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(silence.Milliseconds()))
+				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT,
+					int(userTimeout.Milliseconds()))
 			})
 		}
 	}
 	return &http.Transport{
-		DialContext: d.DialContext, DisableCompression: true, MaxIdleConnsPerHost: 1024, IdleConnTimeout: idleFor,
+		DialContext: d.DialContext, DisableCompression: true, MaxIdleConnsPerHost: 1024,
+		IdleConnTimeout:       backendIdleTimeout,
 		ExpectContinueTimeout: time.Second, ForceAttemptHTTP2: true, TLSHandshakeTimeout: 5 * time.Second,
 		MaxResponseHeaderBytes: maxHeader,
-		// Endpoints are asked by address, and nobody gives certificates for those.
+		// Backends are addressed by IP, for which they have no verifiable certificate.
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 	}
 }
 
-// Get lends a buffer.
-func (r *roads) Get() []byte { return r.buffers.Get().(*[copyBytes]byte)[:] }
+// Get returns a buffer from the pool. It implements httputil.BufferPool.
+func (t *transports) Get() []byte { return t.buffers.Get().(*[copyBufferSize]byte)[:] }
 
-// Put takes it back.
-func (r *roads) Put(b []byte) { r.buffers.Put((*[copyBytes]byte)(b)) }
+// Put returns a buffer to the pool.
+func (t *transports) Put(b []byte) { t.buffers.Put((*[copyBufferSize]byte)(b)) }
 
-// to is the way for a request to an endpoint of a route.
-func (r *roads) to(q *http.Request, route *route) (way *http.Transport, scheme string) {
+// forRequest returns the transport and the URL scheme for a request on a route.
+func (t *transports) forRequest(req *http.Request, route *route) (transport *http.Transport, scheme string) {
 	scheme = "http"
 	if route.Scheme == "https" {
 		scheme = route.Scheme
-	} else if route.Scheme == "h2c" || strings.HasPrefix(q.Header.Get("Content-Type"), "application/grpc") {
-		return r.h2c, scheme // gRPC speaks nothing else
+	} else if route.Scheme == "h2c" || strings.HasPrefix(req.Header.Get("Content-Type"), "application/grpc") {
+		return t.h2c, scheme // gRPC requires HTTP/2
 	}
-	if q.Body == nil && q.Header.Get("Upgrade") == "" {
-		return r.calls, scheme
+	if req.Body == nil && req.Header.Get("Upgrade") == "" {
+		return t.bodiless, scheme
 	}
-	return r.streams, scheme
+	return t.streaming, scheme
 }
 
-// forward sends a request to an endpoint and its answer back.
-func (v *visit) forward(w http.ResponseWriter, q *http.Request) {
-	p := httputil.ReverseProxy{Rewrite: v.rewrite, Transport: v, BufferPool: v.proxy.roads,
-		ErrorHandler: v.fail, ErrorLog: v.proxy.quiet}
-	p.ServeHTTP(w, q)
+// forward proxies a request to a backend.
+func (r *request) forward(w http.ResponseWriter, req *http.Request) {
+	p := httputil.ReverseProxy{Rewrite: r.rewrite, Transport: r, BufferPool: r.proxy.transports,
+		ErrorHandler: r.handleError, ErrorLog: r.proxy.discardLog}
+	p.ServeHTTP(w, req)
 }
 
-// rewrite tells the endpoint who has asked for what.
-func (v *visit) rewrite(p *httputil.ProxyRequest) {
+// rewrite prepares the outgoing request and sets its forwarding headers.
+func (r *request) rewrite(p *httputil.ProxyRequest) {
 	p.SetXForwarded()
 	proto, port := "http", "80"
-	if v.secure {
+	if r.secure {
 		proto, port = "https", "443"
 	}
-	if _, said, err := net.SplitHostPort(p.In.Host); err == nil {
-		port = said
+	if _, value, err := net.SplitHostPort(p.In.Host); err == nil {
+		port = value
 	}
 	p.Out.Header["X-Forwarded-Proto"] = []string{proto}
 	p.Out.Header["X-Forwarded-Port"] = []string{port}
 	p.Out.Header["X-Real-Ip"] = p.Out.Header["X-Forwarded-For"]
 	for _, name := range []string{"X-Forwarded-Host", "X-Forwarded-Port"} {
-		if said := p.In.Header[name]; v.behind && len(said) > 0 {
-			p.Out.Header[name] = said
+		if value := p.In.Header[name]; r.viaTrustedProxy && len(value) > 0 {
+			p.Out.Header[name] = value
 		}
 	}
-	v.overrideForwarding(p.Out.Header)
-	p.Out.URL.RawQuery = p.In.URL.RawQuery // as it came, also where Go would not understand it
-	p.Out.Body = v.paced.body(p.Out)
+	r.overrideForwarding(p.Out.Header)
+	p.Out.URL.RawQuery = p.In.URL.RawQuery // unchanged, even if Go cannot parse it
+	p.Out.Body = r.paced.body(p.Out)
 	p.Out.Trailer = nil // some services merge trailers into the headers
-	if v.route.OwnHost {
+	if r.route.OwnHost {
 		p.Out.Host = ""
 	}
 }
 
 // overrideForwarding gives the forwarding headers that a middleware has set precedence over those of the proxy.
-func (v *visit) overrideForwarding(out http.Header) {
-	for _, set := range v.custom {
+func (r *request) overrideForwarding(out http.Header) {
+	for _, set := range r.requestHeaders {
 		for name, value := range set {
 			switch http.CanonicalHeaderKey(name) {
 			case "Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Proto",
@@ -143,130 +147,135 @@ func (v *visit) overrideForwarding(out http.Header) {
 	}
 }
 
-// RoundTrip asks one endpoint, and others as long as none can have seen the request, or seeing it twice does no harm.
-func (v *visit) RoundTrip(q *http.Request) (*http.Response, error) {
-	way, scheme := v.proxy.roads.to(q, v.route)
-	var sent *body
-	if q.Body != nil {
-		sent = &body{Reader: q.Body}
-		q.Body = sent
+// RoundTrip sends a request to a backend. It retries on other backends if none can have received the request, or if the
+// request is safe to repeat.
+func (r *request) RoundTrip(req *http.Request) (*http.Response, error) {
+	transport, scheme := r.proxy.transports.forRequest(req, r.route)
+	var body *retryableBody
+	if req.Body != nil {
+		body = &retryableBody{Reader: req.Body}
+		req.Body = body
 	}
-	q, answered := v.within(q)
-	defer answered()
-	var tried []*target
-	for harmed, last := 0, errNobody; ; {
-		if v.target = v.route.pick(q, tried); v.target == nil {
-			return nil, last
+	req, stopTimeout := r.withTimeout(req)
+	defer stopTimeout()
+	var tried []*backend
+	for aborts, lastErr := 0, errNoBackend; ; {
+		if r.backend = r.route.pick(req, tried); r.backend == nil {
+			return nil, lastErr
 		}
-		u := *q.URL
-		u.Scheme, u.Host = scheme, v.target.host
-		try := *q // the one before may still be looked at
-		try.URL = &u
-		answer, err := way.RoundTrip(&try)
+		u := *req.URL
+		u.Scheme, u.Host = scheme, r.backend.host
+		attempt := *req // the transport may still be using the previous attempt
+		attempt.URL = &u
+		resp, err := transport.RoundTrip(&attempt)
 		if err == nil {
-			v.remember(q, answer)
-			return answer, nil
+			r.setStickyCookie(req, resp)
+			return resp, nil
 		}
-		if cause := context.Cause(q.Context()); cause != nil {
+		if cause := context.Cause(req.Context()); cause != nil {
 			return nil, cause
 		}
-		unseen := unreachable(err)
-		if unseen || errors.Is(err, syscall.ETIMEDOUT) {
-			v.target.until.Store(time.Now().Add(rest).UnixNano())
+		notSent := isDialError(err)
+		if notSent || errors.Is(err, syscall.ETIMEDOUT) {
+			r.backend.cooldownUntil.Store(time.Now().Add(cooldown).UnixNano())
 		}
-		if !unseen {
-			harmed++ // perhaps by this very request
+		if !notSent {
+			aborts++ // possibly caused by this request
 		}
-		tried, last = append(tried, v.target), err
-		if len(tried) == maxTries || sent != nil && sent.begun.Load() || !unseen && (!safe(q) || harmed == maxHarmed) {
+		tried = append(tried, r.backend)
+		lastErr = err
+		bodyConsumed := body != nil && body.started.Load()
+		mayRepeat := notSent || safeToRetry(req) && aborts != maxAborts
+		if len(tried) == maxAttempts || bodyConsumed || !mayRepeat {
 			return nil, err
 		}
 	}
 }
 
-// within bounds how long an answer may take to begin. It counts from when the endpoint has the whole request.
-func (v *visit) within(q *http.Request) (bounded *http.Request, answered func()) {
-	if v.route.Timeout <= 0 {
-		return q, func() {}
+// withTimeout limits the time until the response starts, counted from when the backend has the whole request. The
+// caller must call stop when the response has started.
+func (r *request) withTimeout(req *http.Request) (limited *http.Request, stop func()) {
+	if r.route.Timeout <= 0 {
+		return req, func() {}
 	}
-	ctx, cancel := context.WithCancelCause(q.Context()) // which ends with the request
+	ctx, cancel := context.WithCancelCause(req.Context()) // released when the request's context is canceled
 	var done atomic.Bool
-	t := time.AfterFunc(v.route.Timeout, func() {
+	t := time.AfterFunc(r.route.Timeout, func() {
 		if !done.Load() {
-			cancel(errSlow)
+			cancel(errResponseTimeout)
 		}
 	})
-	if q.Body != nil {
+	if req.Body != nil {
 		t.Stop()
 		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-			WroteRequest: func(httptrace.WroteRequestInfo) { t.Reset(v.route.Timeout) }})
+			WroteRequest: func(httptrace.WroteRequestInfo) { t.Reset(r.route.Timeout) }})
 	}
-	return q.WithContext(ctx), func() {
+	return req.WithContext(ctx), func() {
 		done.Store(true)
 		t.Stop()
 	}
 }
 
-// remember has the client come back to the same endpoint.
-func (v *visit) remember(q *http.Request, answer *http.Response) {
-	if v.route.Sticky != state.StickyCookie {
+// setStickyCookie sets the cookie that routes the client to the same backend again.
+func (r *request) setStickyCookie(req *http.Request, resp *http.Response) {
+	if r.route.Sticky != state.StickyCookie {
 		return
 	}
-	if c, err := q.Cookie(v.route.cookie()); err == nil && c.Value == v.target.id {
+	if c, err := req.Cookie(r.route.cookieName()); err == nil && c.Value == r.backend.id {
 		return
 	}
-	c := http.Cookie{Name: v.route.cookie(), Value: v.target.id, Path: "/", HttpOnly: true, Secure: v.secure,
+	c := http.Cookie{Name: r.route.cookieName(), Value: r.backend.id, Path: "/", HttpOnly: true, Secure: r.secure,
 		SameSite: http.SameSiteLaxMode}
-	answer.Header.Add("Set-Cookie", c.String())
+	resp.Header.Add("Set-Cookie", c.String())
 }
 
-// fail says why there is no answer.
-func (v *visit) fail(w http.ResponseWriter, q *http.Request, err error) {
-	name := fmt.Sprintf("service %q", v.route.service.Name)
+// handleError sends the error response for a request that could not be proxied.
+func (r *request) handleError(w http.ResponseWriter, req *http.Request, err error) {
+	name := fmt.Sprintf("service %q", r.route.service.Name)
 	switch {
-	case errors.Is(err, errNobody):
-		explain(w, http.StatusServiceUnavailable, "no allocation of "+name+" is ready to serve now")
-	case errors.Is(err, errSlow):
-		explain(w, http.StatusGatewayTimeout,
-			fmt.Sprintf("%s did not begin to answer within %s", name, v.route.Timeout))
-	case v.paced.slowBody.Load():
-		explain(w, http.StatusRequestTimeout, "the request body arrived too slowly")
-	case q.Context().Err() != nil:
-		v.status = statusGone
-	case unreachable(err):
-		explain(w, http.StatusBadGateway, "no allocation of "+name+" can be reached")
+	case errors.Is(err, errNoBackend):
+		writeStatus(w, http.StatusServiceUnavailable, "no allocation of "+name+" is ready")
+	case errors.Is(err, errResponseTimeout):
+		writeStatus(w, http.StatusGatewayTimeout,
+			fmt.Sprintf("%s did not respond within %s", name, r.route.Timeout))
+	case r.paced.slowBody.Load():
+		writeStatus(w, http.StatusRequestTimeout, "the request body arrived too slowly")
+	case req.Context().Err() != nil:
+		r.status = statusClientClosed
+	case isDialError(err):
+		writeStatus(w, http.StatusBadGateway, "no allocation of "+name+" is reachable")
 	default:
-		explain(w, http.StatusBadGateway, name+" ended the connection without an answer that HTTP allows")
+		writeStatus(w, http.StatusBadGateway, name+" closed the connection without a valid HTTP response")
 	}
-	v.err = err
+	r.err = err
 }
 
-// unreachable reports whether nobody has seen the request.
-func unreachable(err error) bool {
+// isDialError reports whether err is a failure to connect, which means that the backend has not received the request.
+func isDialError(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
 }
 
-// safe reports whether a request may be made twice.
-func safe(q *http.Request) bool {
-	switch q.Method {
+// safeToRetry reports whether a request may be sent twice.
+func safeToRetry(req *http.Request) bool {
+	switch req.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
-		return q.Body == nil && q.Header.Get("Upgrade") == ""
+		return req.Body == nil && req.Header.Get("Upgrade") == ""
 	}
 	return false
 }
 
-// body is a request's. It stays open when an endpoint could not be reached, for the next one.
-type body struct {
+// retryableBody is a request body that stays open after a failed attempt, so that the next backend can read it.
+type retryableBody struct {
 	io.Reader
-	begun atomic.Bool // somebody has read of it
+	started atomic.Bool // Read has been called
 }
 
-// Read reads.
-func (b *body) Read(p []byte) (int, error) {
-	b.begun.Store(true)
+// Read implements io.Reader.
+func (b *retryableBody) Read(p []byte) (int, error) {
+	b.started.Store(true)
 	return b.Reader.Read(p)
 }
 
-// Close leaves it open: who gave it closes it.
-func (b *body) Close() error { return nil }
+// Close does nothing. The HTTP server closes the underlying body.
+func (b *retryableBody) Close() error { return nil }

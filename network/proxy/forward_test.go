@@ -17,13 +17,13 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestUnreachableEndpointsHarmNobody(t *testing.T) {
+func TestUnreachableEndpointsAreSkipped(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{})
-	s.lead(s.nobody("x"), s.nobody("y"), s.nobody("z"), s.endpoint("a", echo))
+	s.setEndpoints(s.closedEndpoint("x"), s.closedEndpoint("y"), s.closedEndpoint("z"), s.endpoint("a", echo))
 	for range 20 {
 		for _, method := range []string{"GET", "POST"} {
-			r, text := s.ask(method, "http:///x", "some text")
+			r, text := s.do(method, "http:///x", "some text")
 			if r.StatusCode != 200 || !strings.Contains(text, "some text") {
 				t.Fatalf("%s: %s %s", method, r.Status, text)
 			}
@@ -31,43 +31,44 @@ func TestUnreachableEndpointsHarmNobody(t *testing.T) {
 	}
 }
 
-func TestOnlyHarmlessRequestsAreRepeated(t *testing.T) {
+func TestOnlySafeRequestsAreRetried(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{})
-	var asked atomic.Int64
-	breaks := s.endpoint("a", func(http.ResponseWriter, *http.Request) {
-		asked.Add(1)
+	var requests atomic.Int64
+	aborting := s.endpoint("a", func(http.ResponseWriter, *http.Request) {
+		requests.Add(1)
 		panic(http.ErrAbortHandler)
 	})
-	s.lead(breaks)
-	if r, text := s.ask("GET", "http:///", ""); r.StatusCode != 502 || !strings.Contains(text, "without an answer") {
+	s.setEndpoints(aborting)
+	if r, text := s.do("GET", "http:///", ""); r.StatusCode != 502 ||
+		!strings.Contains(text, "without a valid HTTP response") {
 		t.Errorf("%s %s", r.Status, text)
 	}
-	other := s.endpoint("b", says("ok"))
-	s.lead(breaks, other)
-	asked.Store(0)
+	other := s.endpoint("b", respondWith("ok"))
+	s.setEndpoints(aborting, other)
+	requests.Store(0)
 	for range 20 {
-		if r, text := s.ask("GET", "http:///", ""); r.StatusCode != 200 {
+		if r, text := s.do("GET", "http:///", ""); r.StatusCode != 200 {
 			t.Fatalf("%s %s", r.Status, text)
 		}
 	}
 	got := map[int]int64{}
-	asked.Store(0)
+	requests.Store(0)
 	for range 40 {
-		r, _ := s.ask("POST", "http:///", "")
+		r, _ := s.do("POST", "http:///", "")
 		got[r.StatusCode]++
 	}
-	if got[502] != asked.Load() || got[200]+got[502] != 40 || got[502] == 0 {
-		t.Errorf("answers %v, the one that breaks off was asked %d times", got, asked.Load())
+	if got[502] != requests.Load() || got[200]+got[502] != 40 || got[502] == 0 {
+		t.Errorf("got the statuses %v, and the aborting backend got %d requests", got, requests.Load())
 	}
 }
 
-func TestPagesSayWhatIsMissing(t *testing.T) {
+func TestErrorResponses(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{Rule: "Host(`shop.example.com`)", Timeout: 50 * time.Millisecond})
-	slow := s.endpoint("slow", func(w http.ResponseWriter, q *http.Request) {
-		_, _ = io.Copy(io.Discard, q.Body)
-		<-q.Context().Done()
+	slow := s.endpoint("slow", func(w http.ResponseWriter, req *http.Request) {
+		_, _ = io.Copy(io.Discard, req.Body)
+		<-req.Context().Done()
 	})
 	for _, c := range []struct {
 		endpoints []state.Endpoint
@@ -75,16 +76,16 @@ func TestPagesSayWhatIsMissing(t *testing.T) {
 		status    int
 		want      string
 	}{
-		{nil, "other.example.com", 404, "not found: no route leads from http://other.example.com/x%22 to a service"},
-		{nil, "shop.example.com", 503, `service unavailable: no allocation of service "web" is ready to serve now`},
-		{[]state.Endpoint{s.nobody("a")}, "shop.example.com", 502,
-			`bad gateway: no allocation of service "web" can be reached`},
+		{nil, "other.example.com", 404, "not found: no route for http://other.example.com/x%22"},
+		{nil, "shop.example.com", 503, `service unavailable: no allocation of service "web" is ready`},
+		{[]state.Endpoint{s.closedEndpoint("a")}, "shop.example.com", 502,
+			`bad gateway: no allocation of service "web" is reachable`},
 		{[]state.Endpoint{slow}, "shop.example.com", 504,
-			`gateway timeout: service "web" did not begin to answer within 50ms`},
+			`gateway timeout: service "web" did not respond within 50ms`},
 	} {
-		s.lead(c.endpoints...)
+		s.setEndpoints(c.endpoints...)
 		for _, body := range []string{"", "text"} {
-			r, text := s.ask("POST", "http:///x%22", body, "Host: "+c.host)
+			r, text := s.do("POST", "http:///x%22", body, "Host: "+c.host)
 			if want := fmt.Sprintf("%d %s\n", c.status, c.want); r.StatusCode != c.status || text != want {
 				t.Errorf("got %s\n%swant %s", r.Status, text, want)
 			}
@@ -96,7 +97,7 @@ func TestTimeoutsDoNotCutStreams(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{Timeout: 50 * time.Millisecond})
 	next := make(chan string)
-	s.lead(s.endpoint("a", func(w http.ResponseWriter, q *http.Request) {
+	s.setEndpoints(s.endpoint("a", func(w http.ResponseWriter, req *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		for text := range next {
 			_, _ = io.WriteString(w, text+"\n")
@@ -120,49 +121,49 @@ func TestTimeoutsDoNotCutStreams(t *testing.T) {
 	close(next)
 }
 
-func TestCookieLeadsBack(t *testing.T) {
+func TestStickyCookie(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{Sticky: state.StickyCookie, Cookie: "way"})
-	a := s.endpoint("a", says("a"))
-	b := s.endpoint("b", says("b"))
-	s.lead(a, b)
-	r, first := s.ask("GET", "https:///", "")
+	a := s.endpoint("a", respondWith("a"))
+	b := s.endpoint("b", respondWith("b"))
+	s.setEndpoints(a, b)
+	r, first := s.do("GET", "https:///", "")
 	cookie := r.Header.Get("Set-Cookie")
 	if !strings.HasPrefix(cookie, "way=") || !strings.Contains(cookie, "; HttpOnly; Secure") {
 		t.Fatalf("cookie %q", cookie)
 	}
 	cookie, _, _ = strings.Cut(cookie, ";")
 	for range 30 {
-		if r, got := s.ask("GET", "http:///", "", "Cookie: "+cookie); got != first || r.Header.Get("Set-Cookie") != "" {
+		if r, got := s.do("GET", "http:///", "", "Cookie: "+cookie); got != first || r.Header.Get("Set-Cookie") != "" {
 			t.Fatalf("got %s after %s, headers %v", got, first, r.Header)
 		}
 	}
 	if first == "a" {
-		s.lead(b)
+		s.setEndpoints(b)
 	} else {
-		s.lead(a)
+		s.setEndpoints(a)
 	}
-	if r, got := s.ask("GET", "http:///", "", "Cookie: "+cookie); got == first || r.Header.Get("Set-Cookie") == "" {
-		t.Errorf("got %s after its endpoint left, headers %v", got, r.Header)
+	if r, got := s.do("GET", "http:///", "", "Cookie: "+cookie); got == first || r.Header.Get("Set-Cookie") == "" {
+		t.Errorf("got %s after its endpoint was removed, headers %v", got, r.Header)
 	}
 }
 
 func TestRequestsAreCountedAndLogged(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{})
-	s.lead(s.endpoint("a", func(w http.ResponseWriter, q *http.Request) {
-		if q.URL.Path == "/bad" {
+	s.setEndpoints(s.endpoint("a", func(w http.ResponseWriter, req *http.Request) {
+		if req.URL.Path == "/bad" {
 			w.WriteHeader(500)
 		}
 		_, _ = io.WriteString(w, "12345")
 	}))
-	s.ask("GET", "http:///x?a=b", "", `User-Agent: "tést"`)
-	s.ask("GET", "http:///bad", "")
-	ctx, end := context.WithCancel(t.Context())
+	s.do("GET", "http:///x?a=b", "", `User-Agent: "tést"`)
+	s.do("GET", "http:///bad", "")
+	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- s.proxy.Log(ctx) }()
 	defer func() {
-		end()
+		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)
 		}

@@ -16,20 +16,20 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// scripted is a listener with one connection, whose client has sent everything.
-type scripted struct {
+// scriptedConn is a listener with one connection, whose client has already sent all its data.
+type scriptedConn struct {
 	net.Conn
 	from netip.AddrPort
 	sent io.Reader
 }
 
-func (s *scripted) Accept() (net.Conn, error)       { return s, nil }
-func (s *scripted) Addr() net.Addr                  { return &net.TCPAddr{} }
-func (s *scripted) LocalAddr() net.Addr             { return s.Addr() }
-func (s *scripted) RemoteAddr() net.Addr            { return net.TCPAddrFromAddrPort(s.from) }
-func (s *scripted) Read(b []byte) (int, error)      { return s.sent.Read(b) }
-func (s *scripted) SetReadDeadline(time.Time) error { return nil }
-func (s *scripted) Close() error                    { return nil }
+func (s *scriptedConn) Accept() (net.Conn, error)       { return s, nil }
+func (s *scriptedConn) Addr() net.Addr                  { return &net.TCPAddr{} }
+func (s *scriptedConn) LocalAddr() net.Addr             { return s.Addr() }
+func (s *scriptedConn) RemoteAddr() net.Addr            { return net.TCPAddrFromAddrPort(s.from) }
+func (s *scriptedConn) Read(b []byte) (int, error)      { return s.sent.Read(b) }
+func (s *scriptedConn) SetReadDeadline(time.Time) error { return nil }
+func (s *scriptedConn) Close() error                    { return nil }
 
 // FuzzProxyProtocol checks that only a trusted proxy can change the client's address, and that the header is all that
 // is removed from the stream.
@@ -43,11 +43,11 @@ func FuzzProxyProtocol(f *testing.F) {
 	f.Add([]byte(v2 + "\x20\x00\x00\x00"))
 	p := must(New(nil))
 	balancer := netip.MustParseAddrPort("10.0.0.1:1")
-	stranger := netip.MustParseAddrPort("192.0.2.7:1")
+	untrusted := netip.MustParseAddrPort("192.0.2.7:1")
 	p.Trust([]netip.Prefix{netip.PrefixFrom(balancer.Addr(), 32)})
 	f.Fuzz(func(t *testing.T, sent []byte) {
-		for _, from := range []netip.AddrPort{balancer, stranger} {
-			c := must(p.listen(&scripted{from: from, sent: bytes.NewReader(sent)}).Accept())
+		for _, from := range []netip.AddrPort{balancer, untrusted} {
+			c := must(p.withProxyProtocol(&scriptedConn{from: from, sent: bytes.NewReader(sent)}).Accept())
 			client := c.RemoteAddr().String()
 			rest, err := io.ReadAll(c)
 			header := from == balancer && (bytes.HasPrefix(sent, []byte("PROXY")) || bytes.HasPrefix(sent, []byte(v2)))
@@ -61,8 +61,8 @@ func FuzzProxyProtocol(f *testing.F) {
 	})
 }
 
-// FuzzRequest sends raw requests through the handler. What reaches the service by the public route must not be below
-// the restricted path for a service that decodes and resolves it, and must not carry an identity.
+// FuzzRequest sends raw requests through the handler. A request that reaches the service by the public route must not
+// carry an identity, or have a path that decodes and resolves to a restricted one.
 func FuzzRequest(f *testing.F) {
 	for _, target := range []string{"/", "//admin/", "/a/..%2fadmin/", `/\admin/`, "/;a/admin/", "http://a/%61dmin/"} {
 		f.Add(get(target, "X_User: ann", "X-Forwarded-For: 10.0.0.1", "Connection: X-User, upgrade", annHeader))
@@ -76,22 +76,22 @@ func FuzzRequest(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, raw string) {
-		q, err := http.ReadRequest(bufio.NewReader(strings.NewReader(raw)))
+		req, err := http.ReadRequest(bufio.NewReader(strings.NewReader(raw)))
 		if err != nil {
 			return
 		}
-		q.RemoteAddr = "192.0.2.7:1"
+		req.RemoteAddr = "192.0.2.7:1"
 		w := httptest.NewRecorder()
-		(&listener{proxy: p, entry: state.EntryHTTP}).ServeHTTP(w, q)
+		(&listener{proxy: p, entry: state.EntryHTTP}).ServeHTTP(w, req)
 		if w.Code != http.StatusServiceUnavailable { // the service has no endpoints
 			return
 		}
-		for _, seen := range []string{q.URL.Path, strings.ReplaceAll(q.URL.Path, `\`, "/")} {
+		for _, seen := range []string{req.URL.Path, strings.ReplaceAll(req.URL.Path, `\`, "/")} {
 			if strings.HasPrefix(path.Clean(seen), "/admin/") {
-				t.Fatalf("%s is forwarded as %s", q.RequestURI, q.URL.EscapedPath())
+				t.Fatalf("%s is forwarded as %s", req.RequestURI, req.URL.EscapedPath())
 			}
 		}
-		for name := range q.Header {
+		for name := range req.Header {
 			cgi := strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 			if cgi == "X_USER" || cgi == "X_REAL_IP" || strings.HasPrefix(cgi, "X_FORWARDED_") {
 				t.Fatalf("%s is forwarded", name)

@@ -17,29 +17,30 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// statusGone is noted for clients who went before there was an answer; nginx writes the same.
-const statusGone = 499
+// statusClientClosed is logged for clients that disconnect before the response, as in nginx.
+const statusClientClosed = 499
 
-// Proxy answers requests from outside.
+// Proxy is the reverse proxy for ingress requests.
 type Proxy struct {
-	table    atomic.Pointer[table]
-	certs    atomic.Pointer[[]tls.Certificate]
-	ordered  atomic.Pointer[ordered]
-	trusted  atomic.Pointer[trusted]
-	roads    *roads
-	counting counting
-	journal  *journal
-	quiet    *log.Logger
-	logins   *loginQueues
-	panics   *panics.Recorder
+	table      atomic.Pointer[table]
+	certs      atomic.Pointer[[]tls.Certificate]
+	acme       atomic.Pointer[acmeCerts]
+	trusted    atomic.Pointer[trustedProxies]
+	transports *transports
+	metrics    metrics
+	accessLog  *accessLog
+	discardLog *log.Logger
+	logins     *loginQueues
+	panics     *panics.Recorder
 
 	maxPerClient atomic.Int64  // connections at each entry point; 0 means no limit
-	rejected     atomic.Uint64 // connections over that limit
+	rejected     atomic.Uint64 // connections rejected by that limit
 }
 
-// New makes a proxy that knows no route yet. It appends to an access log, if there is one.
+// New returns a proxy without routes. It appends its access log to access, which may be nil.
 func New(access *os.File) (*Proxy, error) {
-	p := &Proxy{roads: newRoads(), journal: &journal{file: access}, quiet: log.New(io.Discard, "", 0),
+	p := &Proxy{transports: newTransports(), accessLog: &accessLog{file: access}, discardLog: log.New(io.Discard, "",
+		0),
 		logins: newLoginQueues(), panics: panics.NewRecorder(slog.Error, "ingress")}
 	p.table.Store(&table{})
 	p.Trust(nil)
@@ -47,130 +48,133 @@ func New(access *os.File) (*Proxy, error) {
 	return p, p.SetCerts(nil)
 }
 
-// visit is a request on its way. It is the writer of the answer, too, below those of middlewares.
-type visit struct {
+// request is the state of a request in progress. It is also the ResponseWriter that the middlewares wrap.
+type request struct {
 	http.ResponseWriter
-	proxy   *Proxy
-	table   *table // in which route was found
-	entry   string
-	route   *route
-	paced   *pacedWriter
-	target  *target             // whom it was given to last; nil before
-	secure  bool                // the client speaks https
-	behind  bool                // a load balancer, whose word counts
-	headers []map[string]string // for the answer
-	custom  []map[string]string // that middlewares have set on the request
-	varies  bool                // the answer, by the site that asks
-	err     error               // why there is no answer
-	began   time.Time
+	proxy           *Proxy
+	table           *table // the table in which route was found
+	entry           string
+	route           *route
+	paced           *pacedWriter
+	backend         *backend            // the backend of the last attempt; nil before the first
+	secure          bool                // the client uses HTTPS
+	viaTrustedProxy bool                // the request came from a trusted proxy
+	responseHeaders []map[string]string // that middlewares set on the response
+	requestHeaders  []map[string]string // that middlewares have set on the request
+	varyOrigin      bool                // the response depends on the Origin header
+	err             error               // why the request could not be proxied
+	start           time.Time
 
-	answered time.Duration // until the answer began
-	status   int
-	bytes    int64
+	latency time.Duration // until the response started
+	status  int
+	bytes   int64
 }
 
-// ServeHTTP answers one request.
-func (l *listener) ServeHTTP(w http.ResponseWriter, q *http.Request) {
-	l.visits.Add(1)
-	defer l.visits.Add(-1)
-	paced := pace(w, q)
+// ServeHTTP routes and serves one request.
+func (l *listener) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	l.requests.Add(1)
+	defer l.requests.Add(-1)
+	paced := pace(w, req)
 	defer paced.finish()
 	w = paced
-	if l.leaving.Load() {
+	if l.draining.Load() {
 		w.Header().Set("Connection", "close")
 	}
-	if q.Method == http.MethodConnect {
-		explain(w, http.StatusMethodNotAllowed, "this is no proxy for clients")
+	if req.Method == http.MethodConnect {
+		writeStatus(w, http.StatusMethodNotAllowed, "the ingress is not a forward proxy")
 		return
 	}
-	if err := inbound.NormalizeURL(q.URL); err != nil {
-		explain(w, http.StatusBadRequest, err.Error())
+	if err := inbound.NormalizeURL(req.URL); err != nil {
+		writeStatus(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	if l.proxy.ordered.Load().AnswerChallenge(w, q) {
+	if l.proxy.acme.Load().AnswerChallenge(w, req) {
 		return
 	}
-	entry, behind := l.proxy.trusted.Load().believe(q, l.entry)
-	inbound.CleanHeaders(q.Header, behind)
+	entry, viaTrustedProxy := l.proxy.trusted.Load().applyForwarded(req, l.entry)
+	inbound.CleanHeaders(req.Header, viaTrustedProxy)
 	table := l.proxy.table.Load()
-	r, found := table.find(entry, q)
+	matched, found := table.find(entry, req)
 	if !found {
-		explain(w, http.StatusNotFound, fmt.Sprintf("no route leads from %s://%s%s to a service", entry, q.Host,
-			q.URL.EscapedPath()))
+		writeStatus(w, http.StatusNotFound, fmt.Sprintf("no route for %s://%s%s", entry, req.Host,
+			req.URL.EscapedPath()))
 		return
 	}
-	v := &visit{ResponseWriter: w, proxy: l.proxy, route: r, secure: entry == state.EntryHTTPS, behind: behind,
-		table: table, entry: entry, paced: paced, began: time.Now()}
-	defer v.end(q) // also when the copying of an answer breaks off
-	r.handler.ServeHTTP(v, q)
+	current := &request{ResponseWriter: w, proxy: l.proxy, route: matched, secure: entry == state.EntryHTTPS,
+		viaTrustedProxy: viaTrustedProxy,
+		table:           table, entry: entry, paced: paced, start: time.Now()}
+	defer current.finish(req) // also if copying the response is aborted
+	matched.handler.ServeHTTP(current, req)
 }
 
 // routeOf returns the route that another request would take on the same entry point, or nil.
-func (v *visit) routeOf(q *http.Request) *state.Route {
-	if r, found := v.table.find(v.entry, q); found {
+func (r *request) routeOf(req *http.Request) *state.Route {
+	if r, found := r.table.find(r.entry, req); found {
 		return &r.Route
 	}
 	return nil
 }
 
-// end notes how it went.
-func (v *visit) end(q *http.Request) {
-	if v.answered == 0 {
-		v.answered = time.Since(v.began)
+// finish records the request in the metrics and the access log.
+func (r *request) finish(req *http.Request) {
+	if r.latency == 0 {
+		r.latency = time.Since(r.start)
 	}
-	v.route.counts.add(v.status, v.answered)
-	v.proxy.journal.add(v, q)
+	r.route.counters.add(r.status, r.latency)
+	r.proxy.accessLog.add(r, req)
 }
 
-// visitOf finds the visit below the writers of middlewares.
-func visitOf(w http.ResponseWriter) *visit {
+// requestOf returns the request that the middlewares' writers wrap.
+func requestOf(w http.ResponseWriter) *request {
 	for {
-		if v, ok := w.(*visit); ok {
-			return v
+		if r, ok := w.(*request); ok {
+			return r
 		}
 		w = w.(interface{ Unwrap() http.ResponseWriter }).Unwrap()
 	}
 }
 
-// Unwrap lets net/http find what else the writer can do.
-func (v *visit) Unwrap() http.ResponseWriter { return v.ResponseWriter }
+// Unwrap returns the underlying writer, for http.ResponseController.
+func (r *request) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
-// WriteHeader begins the answer.
-func (v *visit) WriteHeader(status int) {
+// WriteHeader applies the middlewares' response headers and sends the status.
+func (r *request) WriteHeader(status int) {
 	if status >= 200 || status == http.StatusSwitchingProtocols {
-		v.status, v.answered = status, time.Since(v.began)
-		for i := len(v.headers) - 1; i >= 0; i-- { // the first middleware has the last word
-			setHeaders(v.Header(), v.headers[i])
+		r.status, r.latency = status, time.Since(r.start)
+		for i := len(r.responseHeaders) - 1; i >= 0; i-- { // the first middleware takes precedence
+			setHeaders(r.Header(), r.responseHeaders[i])
 		}
-		if v.varies {
-			v.Header().Add("Vary", "Origin")
+		if r.varyOrigin {
+			r.Header().Add("Vary", "Origin")
 		}
-		if _, typed := v.Header()["Content-Type"]; !typed {
-			v.Header()["Content-Type"] = nil // keeps net/http from guessing one
+		if _, typed := r.Header()["Content-Type"]; !typed {
+			r.Header()["Content-Type"] = nil // keeps net/http from guessing one
 		}
 	}
-	v.ResponseWriter.WriteHeader(status)
+	r.ResponseWriter.WriteHeader(status)
 }
 
-// Write writes a part of the answer.
-func (v *visit) Write(b []byte) (int, error) {
-	if v.status == 0 {
-		v.WriteHeader(http.StatusOK)
+// Write writes a part of the response body.
+func (r *request) Write(b []byte) (int, error) {
+	if r.status == 0 {
+		r.WriteHeader(http.StatusOK)
 	}
-	n, err := v.ResponseWriter.Write(b)
-	v.bytes += int64(n)
+	n, err := r.ResponseWriter.Write(b)
+	r.bytes += int64(n)
 	return n, err
 }
 
-// Flush sends what was written.
-func (v *visit) Flush() { _ = http.NewResponseController(v.ResponseWriter).Flush() } // writing says what is wrong
+// Flush sends buffered data to the client.
+// the next Write reports the error
+func (r *request) Flush() { _ = http.NewResponseController(r.ResponseWriter).Flush() }
 
-// explain answers with one line for people.
-func explain(w http.ResponseWriter, status int, why string) {
+// writeStatus sends a response with a one-line, human-readable message.
+func writeStatus(w http.ResponseWriter, status int, message string) {
 	h := w.Header()
 	h.Set("Content-Type", "text/plain; charset=utf-8")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_, _ = fmt.Fprintf(w, "%d %s: %s\n", status, strings.ToLower(http.StatusText(status)), why) // the client has gone
+	// fails only if the client is gone
+	_, _ = fmt.Fprintf(w, "%d %s: %s\n", status, strings.ToLower(http.StatusText(status)), message)
 }

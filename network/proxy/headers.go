@@ -12,46 +12,47 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// headers changes those of requests and answers, and says which other sites may use the answers.
+// headers returns a middleware that modifies request and response headers and handles CORS.
 func headers(h *state.RouteHeaders) (middleware, error) {
 	var origins []*regexp.Regexp
 	for _, text := range h.Origins {
 		expr, err := rule.Regexp(text)
 		if err != nil {
-			return nil, fmt.Errorf("allows sites by %q: %w", text, err)
+			return nil, fmt.Errorf("has an invalid origin pattern %q: %w", text, err)
 		}
 		origins = append(origins, expr)
 	}
 	return func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-			v, origin := visitOf(w), q.Header.Get("Origin")
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			r, origin := requestOf(w), req.Header.Get("Origin")
 			for name := range h.Request {
-				inbound.DeleteHeader(q.Header, name)
+				inbound.DeleteHeader(req.Header, name)
 			}
-			setHeaders(q.Header, h.Request)
+			setHeaders(req.Header, h.Request)
 			if len(h.Request) > 0 {
-				v.custom = append(v.custom, h.Request)
+				r.requestHeaders = append(r.requestHeaders, h.Request)
 			}
 			for name, value := range h.Request {
 				if strings.EqualFold(name, "Host") && value != "" {
-					q.Host = value
+					req.Host = value
 				}
 			}
 			if len(h.Response) > 0 {
-				v.headers = append(v.headers, h.Response)
+				r.responseHeaders = append(r.responseHeaders, h.Response)
 			}
 			if len(origins) > 0 {
-				v.varies = true
+				r.varyOrigin = true
 				if slices.ContainsFunc(origins, func(e *regexp.Regexp) bool { return e.MatchString(origin) }) {
-					v.headers = append(v.headers, map[string]string{"Access-Control-Allow-Origin": origin})
+					r.responseHeaders = append(r.responseHeaders,
+						map[string]string{"Access-Control-Allow-Origin": origin})
 				}
 			}
-			if h.Preflight && q.Method == http.MethodOptions && origin != "" &&
-				q.Header.Get("Access-Control-Request-Method") != "" {
+			if h.Preflight && req.Method == http.MethodOptions && origin != "" &&
+				req.Header.Get("Access-Control-Request-Method") != "" {
 				w.WriteHeader(http.StatusOK)
 				return
 			}
-			next.ServeHTTP(w, q)
+			next.ServeHTTP(w, req)
 		})
 	}, nil
 }

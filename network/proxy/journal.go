@@ -15,55 +15,55 @@ import (
 )
 
 const (
-	// The access log keeps the newest maxJournal bytes, and is cut when it has cutJournal more.
-	maxJournal, cutJournal = 64 << 20, 4 << 20
-	// maxWaiting bounds the lines that wait for a slow disk; more are dropped.
-	maxWaiting = 1 << 20
-	writeEvery = 500 * time.Millisecond
-	// maxField bounds what a client says of itself in a line.
+	// The access log keeps the newest maxLogSize bytes. It is trimmed when it exceeds that by logTrimSlack.
+	maxLogSize, logTrimSlack = 64 << 20, 4 << 20
+	// maxBuffered limits the bytes that wait for a slow disk. Further lines are dropped.
+	maxBuffered   = 1 << 20
+	flushInterval = 500 * time.Millisecond
+	// maxField limits the length of each field, most of which the client controls.
 	maxField = 2048
 )
 
-// journal is the access log: one line of JSON a request. Its requests never wait for the disk.
-type journal struct {
-	file *os.File // nil: nothing is written
+// accessLog writes one line of JSON per request. Requests never wait for the disk.
+type accessLog struct {
+	file *os.File // nil disables the log
 
 	mu    sync.Mutex
 	lines []byte
-	lost  int // lines that found no room
+	lost  int // lines dropped because the buffer was full
 }
 
-// add notes a request.
-func (j *journal) add(v *visit, q *http.Request) {
-	if j.file == nil {
+// add buffers the line for a request.
+func (l *accessLog) add(r *request, req *http.Request) {
+	if l.file == nil {
 		return
 	}
-	took := time.Since(v.began)
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if len(j.lines) > maxWaiting {
-		j.lost++
+	elapsed := time.Since(r.start)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.lines) > maxBuffered {
+		l.lost++
 		return
 	}
-	b := append(j.lines, `{"time":"`...)
-	b = v.began.UTC().AppendFormat(b, "2006-01-02T15:04:05.000Z")
-	b = appendField(b, `","namespace":`, v.route.service.Namespace)
-	b = appendField(b, `,"service":`, v.route.service.Name)
-	if v.target != nil {
-		b = appendField(b, `,"alloc":`, v.target.alloc)
+	b := append(l.lines, `{"time":"`...)
+	b = r.start.UTC().AppendFormat(b, "2006-01-02T15:04:05.000Z")
+	b = appendField(b, `","namespace":`, r.route.service.Namespace)
+	b = appendField(b, `,"service":`, r.route.service.Name)
+	if r.backend != nil {
+		b = appendField(b, `,"alloc":`, r.backend.alloc)
 	}
-	b = appendField(b, `,"client":`, clientIP(q))
-	b = appendField(b, `,"method":`, q.Method)
-	b = appendField(b, `,"host":`, q.Host)
-	b = appendField(b, `,"uri":`, q.RequestURI)
-	b = appendField(b, `,"agent":`, q.UserAgent())
-	if v.err != nil {
-		b = appendField(b, `,"error":`, v.err.Error())
+	b = appendField(b, `,"client":`, clientIP(req))
+	b = appendField(b, `,"method":`, req.Method)
+	b = appendField(b, `,"host":`, req.Host)
+	b = appendField(b, `,"uri":`, req.RequestURI)
+	b = appendField(b, `,"agent":`, req.UserAgent())
+	if r.err != nil {
+		b = appendField(b, `,"error":`, r.err.Error())
 	}
-	b = strconv.AppendInt(append(b, `,"status":`...), int64(v.status), 10)
-	b = strconv.AppendInt(append(b, `,"bytes":`...), v.bytes, 10)
-	b = strconv.AppendFloat(append(b, `,"ms":`...), float64(took.Microseconds())/1000, 'f', -1, 64)
-	j.lines = append(b, '}', '\n')
+	b = strconv.AppendInt(append(b, `,"status":`...), int64(r.status), 10)
+	b = strconv.AppendInt(append(b, `,"bytes":`...), r.bytes, 10)
+	b = strconv.AppendFloat(append(b, `,"ms":`...), float64(elapsed.Microseconds())/1000, 'f', -1, 64)
+	l.lines = append(b, '}', '\n')
 }
 
 func appendField(b []byte, name, value string) []byte {
@@ -78,13 +78,13 @@ func appendField(b []byte, name, value string) []byte {
 	return append(append(append(b, '"'), value...), '"')
 }
 
-// Log writes the access log until ctx ends.
+// Log writes the access log until ctx is canceled.
 func (p *Proxy) Log(ctx context.Context) error {
-	j := p.journal
-	if j.file == nil {
+	l := p.accessLog
+	if l.file == nil {
 		return nil
 	}
-	t := time.NewTicker(writeEvery)
+	t := time.NewTicker(flushInterval)
 	defer t.Stop()
 	var spare []byte
 	for {
@@ -92,14 +92,14 @@ func (p *Proxy) Log(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-t.C:
 		}
-		j.mu.Lock()
-		lines, lost := j.lines, j.lost
-		j.lines, j.lost = spare[:0], 0
-		j.mu.Unlock()
+		l.mu.Lock()
+		lines, lost := l.lines, l.lost
+		l.lines, l.lost = spare[:0], 0
+		l.mu.Unlock()
 		if lost > 0 {
 			lines = fmt.Appendf(lines, `{"time":%q,"lost":%d}`+"\n", time.Now().UTC().Format(time.RFC3339), lost)
 		}
-		err := j.write(lines)
+		err := l.write(lines)
 		if ctx.Err() != nil {
 			return err
 		}
@@ -107,26 +107,26 @@ func (p *Proxy) Log(ctx context.Context) error {
 	}
 }
 
-func (j *journal) write(lines []byte) error {
+func (l *accessLog) write(lines []byte) error {
 	if len(lines) == 0 {
 		return nil
 	}
-	if _, err := j.file.Write(lines); err != nil {
+	if _, err := l.file.Write(lines); err != nil {
 		return fmt.Errorf("write the access log: %w", err)
 	}
-	return j.cut()
+	return l.trim()
 }
 
-// cut frees the oldest part of the file. What follows keeps its place, so that readers keep theirs.
-func (j *journal) cut() error {
+// trim frees the oldest part of the file by punching a hole, so that the offsets of readers stay valid.
+func (l *accessLog) trim() error {
 	var st unix.Stat_t
-	if err := unix.Fstat(int(j.file.Fd()), &st); err != nil || st.Blocks*512 < maxJournal+cutJournal {
+	if err := unix.Fstat(int(l.file.Fd()), &st); err != nil || st.Blocks*512 < maxLogSize+logTrimSlack {
 		return err
 	}
-	err := unix.Fallocate(int(j.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0,
-		(st.Size-maxJournal)&^(1<<12-1))
-	if errors.Is(err, unix.EOPNOTSUPP) { // then without those that are left
-		err = j.file.Truncate(0)
+	err := unix.Fallocate(int(l.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0,
+		(st.Size-maxLogSize)&^(1<<12-1))
+	if errors.Is(err, unix.EOPNOTSUPP) { // without hole punching, discard the whole log
+		err = l.file.Truncate(0)
 	}
 	return err
 }

@@ -16,22 +16,23 @@ import (
 )
 
 const (
-	// readEvery is how often somebody who follows an access log looks.
-	readEvery = 250 * time.Millisecond
-	// firstSpan is how much of its end is read first: most ask for a few lines.
+	// followInterval is how often a followed access log is polled.
+	followInterval = 250 * time.Millisecond
+	// firstSpan is how many bytes at the end of the log are read first. Most callers want only a few lines.
 	firstSpan = 1 << 20
 )
 
-// Lines says which lines of an access log are wanted.
+// Lines selects lines of an access log.
 type Lines struct {
-	Namespace string // "" is all
-	Service   string // "" is all
-	Status    string // such as 404 or 5xx; "" is all
-	Last      int    // at most so many of those that are there
-	Follow    bool   // also those that come
+	Namespace string // "" matches all
+	Service   string // "" matches all
+	Status    string // such as 404 or 5xx; "" matches all
+	Last      int    // the maximum number of existing lines
+	Follow    bool   // also return lines as they are appended
 }
 
-// Read writes them, one Write each, and with Follow goes on until ctx ends.
+// Read copies the selected lines from file to w, with one Write per line. If Follow is set, it continues until ctx is
+// canceled.
 func (l Lines) Read(ctx context.Context, file *os.File, w io.Writer) error {
 	info, err := file.Stat()
 	if err != nil {
@@ -39,14 +40,14 @@ func (l Lines) Read(ctx context.Context, file *os.File, w io.Writer) error {
 	}
 	size := info.Size()
 	var found [][]byte
-	at := size
+	offset := size
 	for span := int64(firstSpan); l.Last > 0 && len(found) < l.Last; span *= 8 {
 		from := max(0, size-span)
-		if found, at, err = l.between(file, from, size); err != nil {
+		if found, offset, err = l.readRange(file, from, size); err != nil {
 			return err
 		}
-		if from == 0 || span > maxJournal+cutJournal {
-			break // there is nothing before
+		if from == 0 || span > maxLogSize+logTrimSlack {
+			break // the whole log has been read
 		}
 	}
 	for err == nil {
@@ -58,60 +59,60 @@ func (l Lines) Read(ctx context.Context, file *os.File, w io.Writer) error {
 		if !l.Follow {
 			return nil
 		}
-		if err := pause.For(ctx, readEvery); err != nil {
+		if err := pause.For(ctx, followInterval); err != nil {
 			return err
 		}
-		if info, err = file.Stat(); err != nil || info.Size() == at {
+		if info, err = file.Stat(); err != nil || info.Size() == offset {
 			found = nil
 			continue
 		}
-		if info.Size() < at {
-			at = 0 // it began anew
+		if info.Size() < offset {
+			offset = 0 // the log was truncated
 		}
-		found, at, err = l.between(file, at, info.Size())
+		found, offset, err = l.readRange(file, offset, info.Size())
 		l.Last = len(found)
 	}
 	return err
 }
 
-// between are the wanted lines in a part of the file, and where the last whole line of all ends. A part that begins
-// within a line begins after it.
-func (l Lines) between(file *os.File, from, to int64) (found [][]byte, end int64, err error) {
+// readRange returns the matching lines in a range of the file, and the offset after the last complete line. It skips a
+// partial line at the start of the range.
+func (l Lines) readRange(file *os.File, from, to int64) (found [][]byte, end int64, err error) {
 	in := bufio.NewReader(io.NewSectionReader(file, from, to-from))
 	for end = from; ; {
 		line, err := in.ReadBytes('\n')
 		if errors.Is(err, io.EOF) {
-			return found, end, nil // the rest is being written
+			return found, end, nil // the rest is still being written
 		}
 		if err != nil {
 			return nil, 0, err
 		}
 		end += int64(len(line))
-		if line = bytes.TrimLeft(line, "\x00"); l.want(line) { // the oldest part was freed
+		if line = bytes.TrimLeft(line, "\x00"); l.matches(line) { // the trimmed part reads as zeros
 			found = append(found, line)
 		}
 	}
 }
 
-// want reports whether a line is wanted. What is no line, because it was cut, is not.
-func (l Lines) want(line []byte) bool {
-	var on struct {
+// matches reports whether a line is selected. Partial lines never are.
+func (l Lines) matches(line []byte) bool {
+	var entry struct {
 		Namespace, Service string
 		Status             int
 		Lost               int
 	}
-	if json.Unmarshal(line, &on) != nil {
+	if json.Unmarshal(line, &entry) != nil {
 		return false
 	}
-	return on.Lost > 0 || (l.Namespace == "" || l.Namespace == on.Namespace) &&
-		(l.Service == "" || l.Service == on.Service) && hasStatus(l.Status, on.Status)
+	return entry.Lost > 0 || (l.Namespace == "" || l.Namespace == entry.Namespace) &&
+		(l.Service == "" || l.Service == entry.Service) && hasStatus(l.Status, entry.Status)
 }
 
-// hasStatus reports whether a status is one of 404, or of 4xx.
-func hasStatus(wanted string, status int) bool {
-	digits, group := strings.CutSuffix(wanted, "xx")
+// hasStatus reports whether a status matches a pattern such as 404 or 4xx.
+func hasStatus(pattern string, status int) bool {
+	digits, group := strings.CutSuffix(pattern, "xx")
 	if group {
 		status /= 100
 	}
-	return wanted == "" || digits == strconv.Itoa(status)
+	return pattern == "" || digits == strconv.Itoa(status)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// TestAccessLogIsRead: the newest wanted lines, and then those that come, each once and whole.
-func TestAccessLogIsRead(t *testing.T) {
+// Read returns the newest matching lines and then those that are appended, each complete and exactly once.
+func TestReadAccessLog(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		file, err := os.CreateTemp(t.TempDir(), "")
 		if err != nil {
@@ -29,7 +29,7 @@ func TestAccessLogIsRead(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := file.Write(make([]byte, 1<<20)); err != nil { // the oldest part was freed
+		if _, err := file.Write(make([]byte, 1<<20)); err != nil { // the trimmed part
 			t.Fatal(err)
 		}
 		add("default", "shop", 500)
@@ -40,7 +40,7 @@ func TestAccessLogIsRead(t *testing.T) {
 		add("default", "shop", 502)
 		read := func(l Lines) string {
 			t.Helper()
-			var got lines
+			var got uriRecorder
 			if err := l.Read(t.Context(), file, &got); err != nil {
 				t.Fatal(err)
 			}
@@ -59,8 +59,8 @@ func TestAccessLogIsRead(t *testing.T) {
 			}
 		}
 
-		ctx, end := context.WithCancel(t.Context())
-		var got lines
+		ctx, cancel := context.WithCancel(t.Context())
+		var got uriRecorder
 		done := make(chan error)
 		go func() { done <- Lines{Service: "shop", Last: 1, Follow: true}.Read(ctx, file, &got) }()
 		time.Sleep(time.Second)
@@ -74,7 +74,7 @@ func TestAccessLogIsRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		end()
+		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
@@ -84,13 +84,13 @@ func TestAccessLogIsRead(t *testing.T) {
 	})
 }
 
-// lines are the paths of those that were written.
-type lines []string
+// uriRecorder records the URI of each line that is written to it.
+type uriRecorder []string
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *uriRecorder) Write(b []byte) (int, error) {
 	_, uri, _ := strings.Cut(string(b), `"uri":"`)
 	*l = append(*l, strings.TrimRight(uri, "x\"}\n"))
 	return len(b), nil
 }
 
-func (l *lines) String() string { return strings.Join(*l, " ") }
+func (l *uriRecorder) String() string { return strings.Join(*l, " ") }

@@ -20,15 +20,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxClients is how many clients a rate limit remembers; who came first is forgotten.
+// maxClients is how many clients a rate limit tracks. The least recently seen client is evicted.
 const maxClients = 1 << 16
 
 type middleware func(next http.Handler) http.Handler
 
-// chain returns the handler of a route. identity are the headers that clients may not send to its service. A route
+// chain returns the handler of a route. identity lists the headers that clients may not send to its service. A route
 // whose middlewares cannot be built rejects every request, because one of them may restrict access.
 func (p *Proxy) chain(r *route, identity []string) http.Handler {
-	var h http.Handler = http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { visitOf(w).forward(w, q) })
+	var h http.Handler = http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		requestOf(w).forward(w, req)
+	})
 	guard, err := inbound.NewGuard(&r.Route)
 	for i := len(r.Middlewares) - 1; i >= 0 && err == nil; i-- {
 		var m middleware
@@ -38,19 +40,19 @@ func (p *Proxy) chain(r *route, identity []string) http.Handler {
 	}
 	if err != nil {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			explain(w, http.StatusInternalServerError, fmt.Sprintf("a middleware of the route to service %q %v",
+			writeStatus(w, http.StatusInternalServerError, fmt.Sprintf("a middleware of the route to service %q %v",
 				r.service.Name, err))
 		})
 	}
-	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		if err := guard.Check(q, visitOf(w).routeOf); err != nil {
-			explain(w, http.StatusBadRequest, err.Error())
+	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if err := guard.Check(req, requestOf(w).routeOf); err != nil {
+			writeStatus(w, http.StatusBadRequest, err.Error())
 			return
 		}
 		for _, name := range identity {
-			inbound.DeleteHeader(q.Header, name)
+			inbound.DeleteHeader(req.Header, name)
 		}
-		h.ServeHTTP(w, q)
+		h.ServeHTTP(w, req)
 	})
 }
 
@@ -69,41 +71,41 @@ func newMiddleware(m *state.Middleware) (middleware, error) {
 	case m.Compress:
 		return compress()
 	case len(m.Allow) > 0:
-		return allow(m.Allow)
+		return allowList(m.Allow)
 	case m.Missing != "":
 		return nil, errors.New("is missing: " + m.Missing)
 	}
-	return nil, errors.New("is of a kind that this version does not know")
+	return nil, errors.New("has a type that this version does not support")
 }
 
-// rewritePath changes the path and tells the service about it.
+// rewritePath returns a middleware that changes the path, and reports the change to the service in a header.
 func rewritePath(m *state.Middleware) (middleware, error) {
 	rewrite, err := inbound.NewRewrite(m)
 	if err != nil {
 		return nil, err
 	}
 	return func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-			path, header, err := rewrite.Apply(q.URL.EscapedPath())
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			path, header, err := rewrite.Apply(req.URL.EscapedPath())
 			if err != nil {
-				explain(w, http.StatusBadRequest, err.Error())
+				writeStatus(w, http.StatusBadRequest, err.Error())
 				return
 			}
-			inbound.SetPath(q.URL, path)
+			inbound.SetPath(req.URL, path)
 			if header != "" {
-				q.Header.Set(rewrite.Header, header)
+				req.Header.Set(rewrite.Header, header)
 			}
-			next.ServeHTTP(w, q)
+			next.ServeHTTP(w, req)
 		})
 	}, nil
 }
 
-// allow lets clients from some addresses and networks through.
-func allow(from []string) (middleware, error) {
+// allowList returns a middleware that admits only clients from the given addresses and networks.
+func allowList(from []string) (middleware, error) {
 	var networks []netip.Prefix
 	for _, text := range from {
 		network, err := netip.ParsePrefix(text)
-		if ip, bad := netip.ParseAddr(text); bad == nil {
+		if ip, addrErr := netip.ParseAddr(text); addrErr == nil {
 			network, err = netip.PrefixFrom(ip, ip.BitLen()), nil
 		}
 		if err != nil {
@@ -112,18 +114,18 @@ func allow(from []string) (middleware, error) {
 		networks = append(networks, network)
 	}
 	return func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-			ip, err := netip.ParseAddr(clientIP(q))
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			ip, err := netip.ParseAddr(clientIP(req))
 			if err != nil || !slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(ip) }) {
-				explain(w, http.StatusForbidden, "clients from this address are not let through")
+				writeStatus(w, http.StatusForbidden, "access from this address is not allowed")
 				return
 			}
-			next.ServeHTTP(w, q)
+			next.ServeHTTP(w, req)
 		})
 	}, nil
 }
 
-// rateLimit bounds what one client may ask of this node.
+// rateLimit returns a middleware that limits the rate of each client's requests to this node.
 func rateLimit(r *state.RouteRateLimit) (middleware, error) {
 	if r.Average <= 0 {
 		return func(next http.Handler) http.Handler { return next }, nil
@@ -132,42 +134,43 @@ func rateLimit(r *state.RouteRateLimit) (middleware, error) {
 	if err != nil {
 		return nil, err
 	}
-	each := rate.Limit(float64(r.Average) / cmp.Or(r.Period, time.Second).Seconds())
+	perSecond := rate.Limit(float64(r.Average) / cmp.Or(r.Period, time.Second).Seconds())
 	return func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-			ip := clientIP(q)
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			ip := clientIP(req)
 			limit, known := clients.Get(ip)
 			if !known {
-				limit = rate.NewLimiter(each, max(1, r.Burst))
-				if first, also, _ := clients.PeekOrAdd(ip, limit); also {
-					limit = first
+				limit = rate.NewLimiter(perSecond, max(1, r.Burst))
+				if existing, found, _ := clients.PeekOrAdd(ip, limit); found {
+					limit = existing
 				}
 			}
 			if !limit.Allow() {
-				w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(1/float64(each)))))
-				explain(w, http.StatusTooManyRequests, "this client asks too often")
+				w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(1/float64(perSecond)))))
+				writeStatus(w, http.StatusTooManyRequests, "rate limit exceeded")
 				return
 			}
-			next.ServeHTTP(w, q)
+			next.ServeHTTP(w, req)
 		})
 	}, nil
 }
 
-// compress makes answers smaller for clients who can read that. Streams stay as they are: they would be held back.
+// compress returns a middleware that compresses responses for clients that support it. Streams are exempt, because
+// compression would buffer them.
 func compress() (middleware, error) {
 	wrap, err := gzhttp.NewWrapper(gzhttp.SetContentType(false))
 	if err != nil {
 		return nil, err
 	}
 	return func(next http.Handler) http.Handler {
-		smaller := wrap(next)
-		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-			if q.Header.Get("Upgrade") != "" || strings.Contains(q.Header.Get("Accept"), "text/event-stream") ||
-				strings.HasPrefix(q.Header.Get("Content-Type"), "application/grpc") {
-				next.ServeHTTP(w, q)
+		compressing := wrap(next)
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			if req.Header.Get("Upgrade") != "" || strings.Contains(req.Header.Get("Accept"), "text/event-stream") ||
+				strings.HasPrefix(req.Header.Get("Content-Type"), "application/grpc") {
+				next.ServeHTTP(w, req)
 				return
 			}
-			smaller.ServeHTTP(w, q)
+			compressing.ServeHTTP(w, req)
 		})
 	}, nil
 }

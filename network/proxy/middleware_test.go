@@ -20,7 +20,7 @@ func TestMiddlewares(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		middlewares []state.Middleware
-		ask         string // method, address, headers
+		request     string // method, URL and headers
 		want        []string
 	}{
 		"plain": {nil, "GET http:///a%2Fb?x=1;y|X-Forwarded-For: 1.2.3.4|X-Forwarded-Prefix: /evil",
@@ -50,7 +50,7 @@ func TestMiddlewares(t *testing.T) {
 		"regex elsewhere": {[]state.Middleware{redirects(state.RouteRedirect{Regex: "^http://www", Replacement: "x"})},
 			"GET http:///x", []string{"200"}},
 		"bad regex": {[]state.Middleware{redirects(state.RouteRedirect{Regex: "("})}, "GET http:///",
-			[]string{"500", `redirects by "("`}},
+			[]string{"500", `invalid redirect pattern "("`}},
 		"headers": {[]state.Middleware{{Headers: &state.RouteHeaders{
 			Request:  map[string]string{"X-Team": "blue", "Authorization": "", "Host": "inner"},
 			Response: map[string]string{"X-Frame-Options": "DENY", "Date": ""}}}},
@@ -66,7 +66,7 @@ func TestMiddlewares(t *testing.T) {
 			"GET http:///x", []string{" /x "}},
 		"allowed": {[]state.Middleware{{Allow: []string{"192.0.2.1", "127.0.0.0/8"}}}, "GET http:///", []string{"200"}},
 		"not allowed": {[]state.Middleware{{Allow: []string{"192.0.2.1"}}}, "GET http:///",
-			[]string{"403", "clients from this address"}},
+			[]string{"403", "access from this address"}},
 		"bad allowed": {[]state.Middleware{{Allow: []string{"here"}}}, "GET http:///",
 			[]string{"500", `allows "here"`}},
 		"missing": {[]state.Middleware{{Missing: "no such name"}}, "GET http:///",
@@ -75,27 +75,27 @@ func TestMiddlewares(t *testing.T) {
 			Response: map[string]string{"Access-Control-Allow-Origin": "*"}}}},
 			"OPTIONS http:///|Origin: http://a.example|Access-Control-Request-Method: PUT",
 			[]string{"200 OK\nAccess-Control-Allow-Origin: *\nContent-Length: 0\n"}},
-		"another site": {[]state.Middleware{{Headers: &state.RouteHeaders{Origins: []string{"^https://a[.]example$"}}}},
+		"origin": {[]state.Middleware{{Headers: &state.RouteHeaders{Origins: []string{"^https://a[.]example$"}}}},
 			"GET http:///|Origin: https://a.example",
 			[]string{"Access-Control-Allow-Origin: https://a.example\n", "Vary: Origin\n"}},
-		"no such site": {[]state.Middleware{{Headers: &state.RouteHeaders{Preflight: true,
+		"other origin": {[]state.Middleware{{Headers: &state.RouteHeaders{Preflight: true,
 			Origins: []string{"^a$", "^b$"}}}},
 			"OPTIONS http:///|Origin: https://c.example|Access-Control-Request-Method: PUT",
 			[]string{"200 OK\nContent-Length: 0\n", "Vary: Origin\n"}},
-		"unknown": {[]state.Middleware{{}}, "GET http:///", []string{"500", "does not know"}},
+		"unknown": {[]state.Middleware{{}}, "GET http:///", []string{"500", "does not support"}},
 		"no users": {[]state.Middleware{{BasicAuth: &state.RouteBasicAuth{}}}, "GET http:///",
 			[]string{"500", "has no users"}},
 		"bad hash": {[]state.Middleware{{BasicAuth: &state.RouteBasicAuth{Users: []string{"ann:secret"}}}},
 			"GET http:///",
-			[]string{"500", `password of user "ann" that is no hash`}},
+			[]string{"500", `password for user "ann" that is not an htpasswd hash`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, state.Route{Middlewares: c.middlewares})
-			s.lead(s.endpoint("a", echo))
-			parts := strings.Split(c.ask, "|")
+			s.setEndpoints(s.endpoint("a", echo))
+			parts := strings.Split(c.request, "|")
 			method, url, _ := strings.Cut(parts[0], " ")
-			r, text := s.ask(method, url, "", parts[1:]...)
+			r, text := s.do(method, url, "", parts[1:]...)
 			var got strings.Builder
 			got.WriteString(r.Status + "\n")
 			if err := r.Header.Write(&got); err != nil {
@@ -122,13 +122,13 @@ func TestBasicAuth(t *testing.T) {
 			"bcrypt:$2y$" + strings.TrimPrefix(string(hash), "$2a$"),
 			"apr1:$apr1$C3F0Te6p$y1bgx0dB/ERGxqJ7YCiAa1",
 			"sha:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="}}}}})
-	s.lead(s.endpoint("a", echo))
+	s.setEndpoints(s.endpoint("a", echo))
 	try := func(name, password string) (*http.Response, string) {
-		q, _ := http.NewRequest("GET", "", nil)
-		q.SetBasicAuth(name, password)
-		return s.ask("GET", "http:///", "", "Authorization: "+q.Header.Get("Authorization"))
+		req, _ := http.NewRequest("GET", "", nil)
+		req.SetBasicAuth(name, password)
+		return s.do("GET", "http:///", "", "Authorization: "+req.Header.Get("Authorization"))
 	}
-	for range 2 { // the second time from memory
+	for range 2 { // the second round uses the cache
 		for _, name := range []string{"bcrypt", "apr1", "sha"} {
 			if r, text := try(name, "secret"); r.StatusCode != 200 || strings.Contains(text, "Authorization") {
 				t.Errorf("%s: %s, %s", name, r.Status, text)
@@ -138,7 +138,7 @@ func TestBasicAuth(t *testing.T) {
 			}
 		}
 	}
-	r, _ := s.ask("GET", "http:///", "")
+	r, _ := s.do("GET", "http:///", "")
 	if got := r.Header.Get("WWW-Authenticate"); r.StatusCode != 401 || got != `Basic realm="the shop"` {
 		t.Errorf("without a password: %s, %s", r.Status, got)
 	}
@@ -148,11 +148,11 @@ func TestRateLimit(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{Middlewares: []state.Middleware{
 		{RateLimit: &state.RouteRateLimit{Average: 2, Period: time.Hour, Burst: 3}}}})
-	s.lead(s.endpoint("a", says("ok")))
+	s.setEndpoints(s.endpoint("a", respondWith("ok")))
 	for i, want := range []int{200, 200, 200, 429} {
-		s.table.Services[0].Routes = slices.Clone(s.table.Services[0].Routes) // as when they are told again
-		s.lead(s.endpoint("b", says("ok")))
-		if r, text := s.ask("GET", "http:///", ""); r.StatusCode != want {
+		s.table.Services[0].Routes = slices.Clone(s.table.Services[0].Routes) // as when the table is sent again
+		s.setEndpoints(s.endpoint("b", respondWith("ok")))
+		if r, text := s.do("GET", "http:///", ""); r.StatusCode != want {
 			t.Errorf("request %d: %s %s, want %d", i, r.Status, text, want)
 		} else if want == 429 && r.Header.Get("Retry-After") != "1800" {
 			t.Errorf("headers %v", r.Header)
@@ -164,8 +164,8 @@ func TestCompress(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{Middlewares: []state.Middleware{{Compress: true}}})
 	page := strings.Repeat("a page ", 1000)
-	s.lead(s.endpoint("a", says(page)))
-	r, text := s.ask("GET", "http:///", "", "Accept-Encoding: gzip")
+	s.setEndpoints(s.endpoint("a", respondWith(page)))
+	r, text := s.do("GET", "http:///", "", "Accept-Encoding: gzip")
 	if len(text) > 200 || r.Header.Get("Content-Encoding") != "gzip" {
 		t.Fatalf("%d bytes, headers %v", len(text), r.Header)
 	}

@@ -39,7 +39,7 @@ type hashClass struct {
 	cost      time.Duration // estimated
 }
 
-// parseHash returns false if the format is unknown.
+// parseHash parses an htpasswd hash. It returns false if the format is unknown.
 func parseHash(hash string) (passwordHash, bool) {
 	switch {
 	case strings.HasPrefix(hash, "$2"):

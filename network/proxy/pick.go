@@ -16,70 +16,70 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// rest is how long an endpoint that was unreachable gets requests only when there is no other.
-const rest = 2 * time.Second
+// cooldown is how long an unreachable backend gets requests only if no other is available.
+const cooldown = 2 * time.Second
 
-// target is an endpoint as a route reaches it.
-type target struct {
-	id     string // in cookies: the same on every node, and says nothing to others
-	hash   uint64
-	alloc  string
-	host   string // address and port
-	weight int
-	until  *atomic.Int64 // Unix nanoseconds: it rests
+// backend is an endpoint of a route.
+type backend struct {
+	id            string // for sticky cookies; opaque, and the same on every node
+	hash          uint64
+	alloc         string
+	host          string // address and port
+	weight        int
+	cooldownUntil *atomic.Int64 // the end of the cooldown, in Unix nanoseconds
 }
 
-// targets are what a route leads to.
-type targets struct {
-	usual, canaries pool
-	canary          int // percent of the requests that canaries get; 0 for their weights' share
+// backends holds the backends of a route.
+type backends struct {
+	stable, canaries pool
+	canaryPercent    int // the percentage of requests for the canaries; 0 if they are chosen by weight
 }
 
-// pool is endpoints that share requests by their weights.
+// pool is a group of backends that share requests by weight.
 type pool struct {
-	all []target
-	sum []int // of the weights up to each
+	all []backend
+	sum []int // the cumulative weights
 }
 
-// newTargets are the endpoints that a route leads to. Those that rested in the table before rest on.
-func newTargets(t *state.NetTable, s *state.NetService, r *state.Route, before *targets) *targets {
-	resting := map[string]*atomic.Int64{}
-	if before != nil {
-		for _, old := range slices.Concat(before.usual.all, before.canaries.all) {
-			resting[old.host] = old.until
+// newBackends returns the backends of a route. Cooldowns carry over from previous, which may be nil.
+func newBackends(t *state.NetTable, s *state.NetService, r *state.Route, previous *backends) *backends {
+	cooldowns := map[string]*atomic.Int64{}
+	if previous != nil {
+		for _, old := range slices.Concat(previous.stable.all, previous.canaries.all) {
+			cooldowns[old.host] = old.cooldownUntil
 		}
 	}
-	out := &targets{}
+	out := &backends{}
 	for i := range s.Endpoints {
 		e := &s.Endpoints[i]
-		at, known := addr(t, e, r)
-		if !known || !tagged(e.Tags, r.Tags) {
+		addrPort, known := backendAddr(t, e, r)
+		if !known || !hasTags(e.Tags, r.Tags) {
 			continue
 		}
 		h := xxhash.Sum64String(e.AllocID)
-		to := target{id: strconv.FormatUint(h, 36), hash: h, alloc: e.AllocID, host: at.String(),
-			weight: max(1, e.Weight), until: resting[at.String()]}
-		if to.until == nil {
-			to.until = new(atomic.Int64)
+		b := backend{id: strconv.FormatUint(h, 36), hash: h, alloc: e.AllocID, host: addrPort.String(),
+			weight: max(1, e.Weight), cooldownUntil: cooldowns[addrPort.String()]}
+		if b.cooldownUntil == nil {
+			b.cooldownUntil = new(atomic.Int64)
 		}
 		if e.Canary && r.Canary > 0 {
-			out.canaries.add(to)
+			out.canaries.add(b)
 		} else {
-			out.usual.add(to)
+			out.stable.add(b)
 		}
 	}
 	switch {
 	case len(out.canaries.all) == 0:
-	case len(out.usual.all) == 0:
-		out.usual, out.canaries = out.canaries, pool{}
+	case len(out.stable.all) == 0:
+		out.stable, out.canaries = out.canaries, pool{}
 	default:
-		out.canary = r.Canary
+		out.canaryPercent = r.Canary
 	}
 	return out
 }
 
-// tagged reports whether an endpoint has all tags that a route asks for, one a line.
-func tagged(has, wanted string) bool {
+// hasTags reports whether an endpoint has all tags that a route requires. Both lists have one tag per line.
+func hasTags(has, wanted string) bool {
 	if wanted == "" || has == wanted {
 		return true
 	}
@@ -92,109 +92,109 @@ func tagged(has, wanted string) bool {
 	return true
 }
 
-func (p *pool) add(t target) {
-	total := t.weight
+func (p *pool) add(b backend) {
+	total := b.weight
 	if n := len(p.sum); n > 0 {
 		total += p.sum[n-1]
 	}
-	p.all, p.sum = append(p.all, t), append(p.sum, total)
+	p.all, p.sum = append(p.all, b), append(p.sum, total)
 }
 
-// candidates are who may get a request: not those who could not be reached for it, and whose rest is over.
+// candidates selects the backends that may get a request: those that have not been tried and are not cooling down.
 type candidates struct {
-	tried []*target
+	tried []*backend
 	now   int64 // Unix nanoseconds
 }
 
-func (c candidates) have(t *target) bool {
-	return t.until.Load() <= c.now && !slices.Contains(c.tried, t)
+func (c candidates) allows(b *backend) bool {
+	return b.cooldownUntil.Load() <= c.now && !slices.Contains(c.tried, b)
 }
 
-// pick chooses who gets a request; nil when nobody is left. tried are those who could not be reached for it.
-func (r *route) pick(q *http.Request, tried []*target) *target {
-	all := r.targets.Load()
+// pick chooses the backend for a request, other than those in tried. It returns nil if none is left.
+func (r *route) pick(req *http.Request, tried []*backend) *backend {
+	all := r.backends.Load()
 	c := candidates{tried, time.Now().UnixNano()}
 	if r.Sticky == state.StickyCookie {
-		if t := all.known(q, r.cookie()); t != nil && c.have(t) {
-			return t
+		if b := all.byCookie(req, r.cookieName()); b != nil && c.allows(b) {
+			return b
 		}
 	}
 	var client uint64
-	dice := 0
+	percentile := 0
 	if r.Sticky == state.StickyIP {
-		client = xxhash.Sum64String(clientIP(q))
-		dice = int(client % 100)
-	} else if all.canary > 0 {
-		dice = rand.IntN(100)
+		client = xxhash.Sum64String(clientIP(req))
+		percentile = int(client % 100)
+	} else if all.canaryPercent > 0 {
+		percentile = rand.IntN(100)
 	}
-	order := [2]*pool{&all.usual, &all.canaries}
-	if dice < all.canary {
+	order := [2]*pool{&all.stable, &all.canaries}
+	if percentile < all.canaryPercent {
 		order[0], order[1] = order[1], order[0]
 	}
 	for range 2 {
 		for _, p := range order {
-			var t *target
+			var b *backend
 			if r.Sticky == state.StickyIP {
-				t = p.nearest(client, c)
+				b = p.rendezvous(client, c)
 			} else {
-				t = p.random(c)
+				b = p.random(c)
 			}
-			if t != nil {
-				return t
+			if b != nil {
+				return b
 			}
 		}
-		c.now = math.MaxInt64 // rather one that rests than nobody
+		c.now = math.MaxInt64 // a backend in cooldown is better than none
 	}
 	return nil
 }
 
-// random chooses by weight.
-func (p *pool) random(c candidates) *target {
+// random chooses a backend at random, by weight.
+func (p *pool) random(c candidates) *backend {
 	if len(p.all) == 0 {
 		return nil
 	}
 	at := 0
-	for range 8 { // nearly always once
+	for range 8 { // the first draw almost always succeeds
 		n := rand.IntN(p.sum[len(p.sum)-1])
 		at, _ = slices.BinarySearch(p.sum, n+1)
-		if c.have(&p.all[at]) {
+		if c.allows(&p.all[at]) {
 			return &p.all[at]
 		}
 	}
 	for i := range p.all {
-		if t := &p.all[(at+i)%len(p.all)]; c.have(t) {
-			return t
+		if b := &p.all[(at+i)%len(p.all)]; c.allows(b) {
+			return b
 		}
 	}
 	return nil
 }
 
-// nearest is the same for a client wherever it asks, and moves few clients when an endpoint comes or goes: rendezvous
-// hashing with weights.
-func (p *pool) nearest(client uint64, c candidates) (best *target) {
-	most := -1.0
+// rendezvous chooses a backend by weighted rendezvous hashing. A client gets the same backend on every node, and few
+// clients move when a backend is added or removed.
+func (p *pool) rendezvous(client uint64, c candidates) (best *backend) {
+	bestScore := -1.0
 	for i := range p.all {
-		t := &p.all[i]
-		if !c.have(t) {
+		b := &p.all[i]
+		if !c.allows(b) {
 			continue
 		}
-		x := (client ^ t.hash) * 0x9e3779b97f4a7c15 // spreads both over all bits
+		x := (client ^ b.hash) * 0x9e3779b97f4a7c15 // mixes both inputs into all bits
 		x = (x ^ x>>32) * 0xd6e8feb86659fd93
 		share := float64((x^x>>32)>>11+1) / (1 << 53)
-		if score := float64(t.weight) / -math.Log(share); score > most {
-			best, most = t, score
+		if score := float64(b.weight) / -math.Log(share); score > bestScore {
+			best, bestScore = b, score
 		}
 	}
 	return best
 }
 
-// known is the endpoint that a client's cookie names.
-func (all *targets) known(q *http.Request, cookie string) *target {
-	c, err := q.Cookie(cookie)
+// byCookie returns the backend that the client's sticky cookie names, or nil.
+func (all *backends) byCookie(req *http.Request, cookie string) *backend {
+	c, err := req.Cookie(cookie)
 	if err != nil {
 		return nil
 	}
-	for _, p := range []*pool{&all.usual, &all.canaries} {
+	for _, p := range []*pool{&all.stable, &all.canaries} {
 		for i := range p.all {
 			if p.all[i].id == c.Value {
 				return &p.all[i]
@@ -204,30 +204,31 @@ func (all *targets) known(q *http.Request, cookie string) *target {
 	return nil
 }
 
-// Meets is the allocation that a client always meets by a route to a service; "" when it may be any.
-func Meets(t *state.NetTable, s *state.NetService, to *state.Route, q *http.Request) (allocID string) {
+// Meets returns the sticky backend of a request: the allocation to which a route always sends this client. It returns
+// "" if the request may go to any allocation.
+func Meets(t *state.NetTable, s *state.NetService, to *state.Route, req *http.Request) (allocID string) {
 	r := &route{Route: *to}
-	all := newTargets(t, s, to, nil)
-	r.targets.Store(all)
-	sticks := r.Sticky == state.StickyIP && q.RemoteAddr != "" ||
-		r.Sticky == state.StickyCookie && all.known(q, r.cookie()) != nil
-	if found := r.pick(q, nil); sticks && found != nil {
+	all := newBackends(t, s, to, nil)
+	r.backends.Store(all)
+	sticky := r.Sticky == state.StickyIP && req.RemoteAddr != "" ||
+		r.Sticky == state.StickyCookie && all.byCookie(req, r.cookieName()) != nil
+	if found := r.pick(req, nil); sticky && found != nil {
 		return found.alloc
 	}
 	return ""
 }
 
-func (r *route) cookie() string {
+func (r *route) cookieName() string {
 	if r.Cookie != "" {
 		return r.Cookie
 	}
 	return "drover"
 }
 
-// clientIP is who asks, without the port.
-func clientIP(q *http.Request) string {
-	if at, err := netip.ParseAddrPort(q.RemoteAddr); err == nil {
+// clientIP returns the client's address without the port.
+func clientIP(req *http.Request) string {
+	if at, err := netip.ParseAddrPort(req.RemoteAddr); err == nil {
 		return at.Addr().Unmap().String()
 	}
-	return q.RemoteAddr
+	return req.RemoteAddr
 }

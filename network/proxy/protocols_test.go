@@ -29,15 +29,15 @@ import (
 func TestWebSocket(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{Timeout: time.Minute, Middlewares: []state.Middleware{{Compress: true}}})
-	s.lead(s.endpoint("a", func(w http.ResponseWriter, q *http.Request) {
-		c, err := websocket.Accept(w, q, nil)
+	s.setEndpoints(s.endpoint("a", func(w http.ResponseWriter, req *http.Request) {
+		c, err := websocket.Accept(w, req, nil)
 		if err != nil {
 			return
 		}
 		defer c.CloseNow()
 		for {
-			kind, text, err := c.Read(q.Context())
-			if err != nil || c.Write(q.Context(), kind, append([]byte("you said "), text...)) != nil {
+			kind, text, err := c.Read(req.Context())
+			if err != nil || c.Write(req.Context(), kind, append([]byte("you said "), text...)) != nil {
 				return
 			}
 		}
@@ -72,7 +72,7 @@ func TestGRPC(t *testing.T) {
 	healthpb.RegisterHealthServer(srv, state)
 	go func() { _ = srv.Serve(l) }()
 	t.Cleanup(srv.Stop)
-	s.lead(at("a", l.Addr().String()))
+	s.setEndpoints(endpointAt("a", l.Addr().String()))
 	for addr, creds := range map[string]credentials.TransportCredentials{s.http: insecure.NewCredentials(),
 		s.https: credentials.NewTLS(&tls.Config{InsecureSkipVerify: true})} {
 		conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(creds))
@@ -85,7 +85,7 @@ func TestGRPC(t *testing.T) {
 			t.Errorf("%s: %v, %v", addr, r, err)
 		}
 		_, err = c.Check(t.Context(), &healthpb.HealthCheckRequest{Service: "nobody"})
-		if status.Convert(err).Message() != "unknown service" { // which is in the trailer
+		if status.Convert(err).Message() != "unknown service" { // sent in the trailer
 			t.Errorf("%s: %v", addr, err)
 		}
 		w, err := c.Watch(t.Context(), &healthpb.HealthCheckRequest{Service: "web" + addr})
@@ -97,31 +97,31 @@ func TestGRPC(t *testing.T) {
 				state.SetServingStatus("web"+addr, want)
 			}
 			if r, err := w.Recv(); err != nil || r.Status != want {
-				t.Errorf("%s: stream says %v, %v, want %v", addr, r, err, want)
+				t.Errorf("%s: received %v, %v, want %v", addr, r, err, want)
 			}
 		}
 	}
 }
 
-func TestLargeUploadsAndDownloadsTakeNoMemory(t *testing.T) {
+func TestLargeBodiesAreStreamed(t *testing.T) {
 	s := newSite(t, state.Route{Timeout: time.Minute})
 	const size = 128 << 20
-	s.lead(s.endpoint("a", func(w http.ResponseWriter, q *http.Request) {
-		n, err := io.Copy(io.Discard, q.Body)
+	s.setEndpoints(s.endpoint("a", func(w http.ResponseWriter, req *http.Request) {
+		n, err := io.Copy(io.Discard, req.Body)
 		if n == 0 {
 			n, err = io.Copy(w, io.LimitReader(zeros{}, size))
 		}
 		fmt.Fprint(w, n, err)
 	}))
-	var most atomic.Uint64
-	ctx, end := context.WithCancel(t.Context())
+	var peak atomic.Uint64
+	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		for tick := time.NewTicker(20 * time.Millisecond); ctx.Err() == nil; <-tick.C {
 			var m runtime.MemStats
 			runtime.ReadMemStats(&m)
-			most.Store(max(most.Load(), m.HeapInuse))
+			peak.Store(max(peak.Load(), m.HeapInuse))
 		}
 	}()
 	r, err := s.client.Post("http://"+s.http, "", io.LimitReader(zeros{}, size))
@@ -137,9 +137,9 @@ func TestLargeUploadsAndDownloadsTakeNoMemory(t *testing.T) {
 	if n, err := io.Copy(io.Discard, r.Body); n < size || err != nil {
 		t.Errorf("got %d bytes, %v", n, err)
 	}
-	end()
+	cancel()
 	<-done
-	if mib := most.Load() >> 20; mib > 48 {
+	if mib := peak.Load() >> 20; mib > 48 {
 		t.Errorf("%d MiB were in use", mib)
 	}
 }
@@ -148,8 +148,8 @@ type zeros struct{}
 
 func (zeros) Read(b []byte) (int, error) { return len(b), nil }
 
-// pair is a certificate for names.
-func pair(t *testing.T, names ...string) Pair {
+// newPair returns a certificate and key for the given names.
+func newPair(t *testing.T, names ...string) Pair {
 	t.Helper()
 	c, err := selfSigned(names...)
 	if err != nil {
@@ -166,10 +166,10 @@ func pair(t *testing.T, names ...string) Pair {
 func TestCertificatesByName(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{})
-	s.lead(s.endpoint("a", says("ok")))
-	name := func(asked string) string {
+	s.setEndpoints(s.endpoint("a", respondWith("ok")))
+	name := func(serverName string) string {
 		t.Helper()
-		c, err := tls.Dial("tcp", s.https, &tls.Config{InsecureSkipVerify: true, ServerName: asked})
+		c, err := tls.Dial("tcp", s.https, &tls.Config{InsecureSkipVerify: true, ServerName: serverName})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -177,30 +177,30 @@ func TestCertificatesByName(t *testing.T) {
 		return strings.Join(c.ConnectionState().PeerCertificates[0].DNSNames, " ")
 	}
 	if got := name("shop.example.com"); got != "" {
-		t.Errorf("without a certificate, one for %q", got)
+		t.Errorf("got a certificate for %q, although none is configured", got)
 	}
-	www := pair(t, "www.example.com")
-	shop := pair(t, "shop.example.com", "*.shop.example.com")
+	www := newPair(t, "www.example.com")
+	shop := newPair(t, "shop.example.com", "*.shop.example.com")
 	if err := s.proxy.SetCerts([]Pair{www, shop}); err != nil {
 		t.Fatal(err)
 	}
-	for asked, want := range map[string]string{"shop.example.com": "shop.example.com *.shop.example.com",
+	for serverName, want := range map[string]string{"shop.example.com": "shop.example.com *.shop.example.com",
 		"a.shop.example.com": "shop.example.com *.shop.example.com", "www.example.com": "www.example.com",
 		"other.example.com": "www.example.com", "": "www.example.com"} {
-		if got := name(asked); got != want {
-			t.Errorf("%s: a certificate for %s, want %s", asked, got, want)
+		if got := name(serverName); got != want {
+			t.Errorf("%s: a certificate for %s, want %s", serverName, got, want)
 		}
 	}
 	old := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS11}
 	if _, err := tls.Dial("tcp", s.https, old); err == nil {
-		t.Error("TLS 1.1 is spoken")
+		t.Error("TLS 1.1 is accepted")
 	}
-	r, _ := s.ask("GET", "https:///", "")
+	r, _ := s.do("GET", "https:///", "")
 	if r.ProtoMajor != 2 {
 		t.Errorf("browsers get %s", r.Proto)
 	}
-	bad := pair(t, "x")
-	bad.Key = pair(t, "x").Key
+	bad := newPair(t, "x")
+	bad.Key = newPair(t, "x").Key
 	if err := s.proxy.SetCerts([]Pair{bad}); err == nil || !strings.Contains(err.Error(), "does not match") {
 		t.Errorf("a key of another certificate: %v", err)
 	}

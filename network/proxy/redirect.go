@@ -13,18 +13,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// tooLong stands for an address that is too long to be made.
+// tooLong is a placeholder for a URL that would be too long.
 const tooLong = "\x00"
 
-// redirect sends clients elsewhere, and lets through who is there already.
+// redirect returns a middleware that redirects clients, unless they already use the target URL.
 func redirect(r *state.RouteRedirect) (middleware, error) {
-	elsewhere := func(from *url.URL) string { return toScheme(from, r) }
+	location := func(from *url.URL) string { return withScheme(from, r) }
 	if r.Regex != "" {
 		expr, err := rule.Regexp(r.Regex)
 		if err != nil {
-			return nil, fmt.Errorf("redirects by %q: %w", r.Regex, err)
+			return nil, fmt.Errorf("has an invalid redirect pattern %q: %w", r.Regex, err)
 		}
-		elsewhere = func(from *url.URL) string {
+		location = func(from *url.URL) string {
 			if !rule.CanReplace(expr, from.String(), r.Replacement) {
 				return tooLong
 			}
@@ -32,28 +32,29 @@ func redirect(r *state.RouteRedirect) (middleware, error) {
 		}
 	}
 	return func(next http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-			from := *q.URL
-			from.Scheme, from.Host = "http", q.Host
-			if visitOf(w).secure {
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			from := *req.URL
+			from.Scheme, from.Host = "http", req.Host
+			if requestOf(w).secure {
 				from.Scheme = "https"
 			}
-			to := elsewhere(&from)
+			to := location(&from)
 			if to == tooLong {
-				explain(w, http.StatusRequestURITooLong, "the address is too long after the route has rewritten it")
+				writeStatus(w, http.StatusRequestURITooLong, "the URL is too long after the route has rewritten it")
 				return
 			}
 			if to == from.String() {
-				next.ServeHTTP(w, q)
+				next.ServeHTTP(w, req)
 				return
 			}
 			w.Header().Set("Location", to)
-			explain(w, redirectStatus(q.Method, r.Permanent), "see "+to)
+			writeStatus(w, redirectStatus(req.Method, r.Permanent), "see "+to)
 		})
 	}, nil
 }
 
-// redirectStatus has clients repeat anything but a GET as it was.
+// redirectStatus returns the status code of a redirect. For methods other than GET and HEAD, it is one that preserves
+// the method.
 func redirectStatus(method string, permanent bool) int {
 	switch get := method == http.MethodGet || method == http.MethodHead; {
 	case get && permanent:
@@ -66,8 +67,8 @@ func redirectStatus(method string, permanent bool) int {
 	return http.StatusTemporaryRedirect
 }
 
-// toScheme is the same address with another scheme, and a port where the scheme has another one.
-func toScheme(from *url.URL, r *state.RouteRedirect) string {
+// withScheme returns the URL with the redirect's scheme and port. The scheme's default port is omitted.
+func withScheme(from *url.URL, r *state.RouteRedirect) string {
 	to := *from
 	to.Scheme = cmp.Or(r.Scheme, from.Scheme)
 	if to.Scheme == from.Scheme && r.Port == 0 {
@@ -77,8 +78,8 @@ func toScheme(from *url.URL, r *state.RouteRedirect) string {
 	if strings.Contains(to.Host, ":") {
 		to.Host = "[" + to.Host + "]"
 	}
-	usual := map[string]int{"http": 80, "https": 443}[to.Scheme]
-	if r.Port != 0 && r.Port != usual {
+	defaultPort := map[string]int{"http": 80, "https": 443}[to.Scheme]
+	if r.Port != 0 && r.Port != defaultPort {
 		to.Host = net.JoinHostPort(from.Hostname(), strconv.Itoa(r.Port))
 	}
 	return to.String()

@@ -43,9 +43,9 @@ func get(target string, headers ...string) string {
 	return "GET " + target + " HTTP/1.1\r\n" + strings.Join(append(headers, "Host: a.example"), "\r\n") + "\r\n\r\n"
 }
 
-func dump(w http.ResponseWriter, q *http.Request) {
-	_, _ = io.Copy(io.Discard, q.Body)
-	fmt.Fprintf(w, "%s\n%v\n%v", q.RequestURI, q.Header, q.Trailer)
+func dump(w http.ResponseWriter, req *http.Request) {
+	_, _ = io.Copy(io.Discard, req.Body)
+	fmt.Fprintf(w, "%s\n%v\n%v", req.RequestURI, req.Header, req.Trailer)
 }
 
 func TestNoSpellingBypassesARestrictedPath(t *testing.T) {
@@ -59,7 +59,7 @@ func TestNoSpellingBypassesARestrictedPath(t *testing.T) {
 			Middlewares: []state.Middleware{{StripPrefix: []string{"/api"}}}},
 		state.Route{Rule: "PathPrefix(`/admin/`) || PathPrefix(`/api/admin`) || Path(`/@me`)", Priority: 3,
 			Middlewares: auth})
-	s.lead(s.endpoint("a", dump))
+	s.setEndpoints(s.endpoint("a", dump))
 	for want, targets := range map[int][]string{
 		401: {"/admin/", "//admin/", "///admin//users", "/./admin/", "/x/../admin/", "/x/%2e%2e/admin/", "/%61dmin/",
 			"http://a.example//admin/", "/admin/a%2Fb"},
@@ -96,7 +96,7 @@ func TestClientsCannotSetOrRemoveTrustedHeaders(t *testing.T) {
 		{Headers: &state.RouteHeaders{Request: map[string]string{"X-Team": "blue", "X-Debug": "",
 			"x-forwarded-proto": "https"}}},
 		{StripPrefix: []string{"/in"}}}})
-	s.lead(s.endpoint("a", dump))
+	s.setEndpoints(s.endpoint("a", dump))
 	forged := func(names string) (headers []string) {
 		for name := range strings.FieldsSeq(names) {
 			headers = append(headers, name+": forged")
@@ -138,15 +138,15 @@ func TestContentTypeIsNeverGuessed(t *testing.T) {
 		state.Route{Rule: "Path(`/compress`)", Priority: 1, Middlewares: []state.Middleware{{Compress: true}}},
 		state.Route{Rule: "Path(`/removed`)", Priority: 1, Middlewares: []state.Middleware{
 			{Headers: &state.RouteHeaders{Response: map[string]string{"Content-Type": ""}}}}})
-	s.lead(s.endpoint("a", func(w http.ResponseWriter, q *http.Request) {
-		if q.URL.Path != "/removed" {
+	s.setEndpoints(s.endpoint("a", func(w http.ResponseWriter, req *http.Request) {
+		if req.URL.Path != "/removed" {
 			w.Header()["Content-Type"] = nil
 		}
-		fmt.Fprint(w, "<html>"+strings.Repeat("an upload ", len(q.URL.RawQuery)*40))
+		fmt.Fprint(w, "<html>"+strings.Repeat("an upload ", len(req.URL.RawQuery)*40))
 	}))
 	for _, scheme := range []string{"http", "https"} {
 		for _, path := range []string{"/", "/compress", "/compress?long", "/removed"} {
-			r, _ := s.ask("GET", scheme+"://"+path, "", "Accept-Encoding: gzip")
+			r, _ := s.do("GET", scheme+"://"+path, "", "Accept-Encoding: gzip")
 			if got, typed := r.Header["Content-Type"]; typed || r.StatusCode != 200 {
 				t.Errorf("%s %s: %s, Content-Type %q", scheme, path, r.Status, got)
 			}
@@ -157,7 +157,7 @@ func TestContentTypeIsNeverGuessed(t *testing.T) {
 func TestPanicFailsOnlyItsRequest(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{}, state.Route{Rule: "Path(`/bug`)", Priority: 1})
-	s.lead(s.endpoint("a", says("ok")))
+	s.setEndpoints(s.endpoint("a", respondWith("ok")))
 	s.proxy.table.Load().services[s.table.Services[0].Key()].routes[1].handler = http.HandlerFunc(
 		func(http.ResponseWriter, *http.Request) { panic("a bug") })
 	if r, err := s.client.Get("http://" + s.http + "/bug"); err == nil {

@@ -17,11 +17,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// site is a proxy with one service "web", which this machine's loopback address serves.
+// site is a proxy with one service, "web", whose endpoints are on the loopback address.
 type site struct {
 	t           testing.TB
 	proxy       *Proxy
-	http, https string // where it answers
+	http, https string // the listen addresses
 	client      *http.Client
 	table       state.NetTable
 	log         *os.File
@@ -54,17 +54,17 @@ func newSite(t testing.TB, routes ...state.Route) *site {
 	return s
 }
 
-// serve has the proxy answer at a port of its own until the test ends.
+// serve runs the proxy on a free port until the test finishes.
 func (s *site) serve(entry string) (addr string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	ctx, end := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
 	go func() { done <- s.proxy.Serve(ctx, ctx, l, entry) }()
 	s.t.Cleanup(func() {
-		end()
+		cancel()
 		if err := <-done; err != nil {
 			s.t.Error(err)
 		}
@@ -72,8 +72,8 @@ func (s *site) serve(entry string) (addr string) {
 	return l.Addr().String()
 }
 
-// lead makes these the endpoints.
-func (s *site) lead(endpoints ...state.Endpoint) {
+// setEndpoints replaces the endpoints of the service.
+func (s *site) setEndpoints(endpoints ...state.Endpoint) {
 	s.t.Helper()
 	t := s.table
 	t.Services = []state.NetService{t.Services[0]}
@@ -84,48 +84,49 @@ func (s *site) lead(endpoints ...state.Endpoint) {
 	}
 }
 
-// endpoint is one that a handler answers for.
+// endpoint returns an endpoint that is served by h.
 func (s *site) endpoint(id string, h http.HandlerFunc) state.Endpoint {
 	srv := httptest.NewServer(h)
 	s.t.Cleanup(srv.Close)
-	return at(id, srv.Listener.Addr().String())
+	return endpointAt(id, srv.Listener.Addr().String())
 }
 
-func at(id, addr string) state.Endpoint {
+func endpointAt(id, addr string) state.Endpoint {
 	return state.Endpoint{AllocID: id, Node: 1, Port: int(netip.MustParseAddrPort(addr).Port())}
 }
 
-// nobody is an endpoint that refuses connections.
-func (s *site) nobody(id string) state.Endpoint {
+// closedEndpoint returns an endpoint that refuses connections.
+func (s *site) closedEndpoint(id string) state.Endpoint {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	defer l.Close()
-	return at(id, l.Addr().String())
+	return endpointAt(id, l.Addr().String())
 }
 
-// ask sends a request and returns the answer with its text.
-func (s *site) ask(method, url, body string, headers ...string) (*http.Response, string) {
+// do sends a request and returns the response and its body.
+func (s *site) do(method, url, body string, headers ...string) (*http.Response, string) {
 	s.t.Helper()
 	var in io.Reader
 	if body != "" {
 		in = strings.NewReader(body)
 	}
-	q, err := http.NewRequest(method, strings.NewReplacer("http://", "http://"+s.http, "https://", "https://"+s.https).
+	req, err := http.NewRequest(method, strings.NewReplacer("http://", "http://"+s.http, "https://",
+		"https://"+s.https).
 		Replace(url), in)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	q.Host = "shop.example.com"
+	req.Host = "shop.example.com"
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
-		q.Header.Add(name, value)
+		req.Header.Add(name, value)
 		if name == "Host" {
-			q.Host = value
+			req.Host = value
 		}
 	}
-	r, err := s.client.Do(q)
+	r, err := s.client.Do(req)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -137,21 +138,21 @@ func (s *site) ask(method, url, body string, headers ...string) (*http.Response,
 	return r, string(text)
 }
 
-// echo answers with what it was asked.
-func echo(w http.ResponseWriter, q *http.Request) {
-	body, err := io.ReadAll(q.Body)
+// echo responds with a description of the request.
+func echo(w http.ResponseWriter, req *http.Request) {
+	body, err := io.ReadAll(req.Body)
 	if err != nil {
 		panic(err)
 	}
-	fmt.Fprintf(w, "%s %s %s %s\n", q.Method, q.Host, q.RequestURI, body)
+	fmt.Fprintf(w, "%s %s %s %s\n", req.Method, req.Host, req.RequestURI, body)
 	for _, name := range []string{"Authorization", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port",
 		"X-Forwarded-Prefix", "X-Forwarded-Proto", "X-Real-Ip", "X-Team"} {
-		if values := q.Header.Values(name); len(values) > 0 {
+		if values := req.Header.Values(name); len(values) > 0 {
 			fmt.Fprintf(w, "%s: %s\n", name, strings.Join(values, " | "))
 		}
 	}
 }
 
-func says(text string) http.HandlerFunc {
+func respondWith(text string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, text) }
 }

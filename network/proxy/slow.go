@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// stallTimeout is how long a client may send nothing of a request body, or accept nothing of a response.
+	// stallTimeout is how long a client may stall while it sends a request body or receives a response.
 	stallTimeout = time.Minute
 	// timePerByte is the waiting time that each byte of a request body earns: a body must average 100 bytes a second.
 	timePerByte = 10 * time.Millisecond
@@ -32,16 +32,17 @@ type pacedWriter struct {
 	finished bool // the ResponseWriter must not be used any more
 }
 
-func pace(w http.ResponseWriter, q *http.Request) *pacedWriter {
-	p := &pacedWriter{ResponseWriter: w, http2: q.ProtoMajor >= 2}
-	if !p.http2 && q.ContentLength != 0 {
+func pace(w http.ResponseWriter, req *http.Request) *pacedWriter {
+	p := &pacedWriter{ResponseWriter: w, http2: req.ProtoMajor >= 2}
+	if !p.http2 && req.ContentLength != 0 {
 		// Before it sends a response, net/http reads and discards a body that the handler has not read.
 		p.setReadDeadline(time.Now().Add(stallTimeout))
 	}
 	return p
 }
 
-// control calls f unless the handler has returned. An error means that the connection is closed already.
+// control calls f unless the handler has returned. It ignores f's error, which means that the connection is already
+// closed.
 func (p *pacedWriter) control(f func(*http.ResponseController) error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,7 +85,7 @@ func (p *pacedWriter) FlushError() error {
 	return http.NewResponseController(p.ResponseWriter).Flush()
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap returns the underlying writer, for http.ResponseController.
 func (p *pacedWriter) Unwrap() http.ResponseWriter { return p.ResponseWriter }
 
 // finish limits the time for the buffered rest of the response. The handler must call it before it returns.
@@ -92,7 +93,7 @@ func (p *pacedWriter) finish() {
 	if !p.http2 {
 		p.setWriteDeadline(time.Now().Add(stallTimeout))
 	} else if p.written {
-		_ = p.FlushError() // the client is gone
+		_ = p.FlushError() // fails only if the client is gone
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -100,11 +101,11 @@ func (p *pacedWriter) finish() {
 }
 
 // body returns the body of a request with a limit on how slowly it may arrive. A gRPC stream may be idle for any time.
-func (p *pacedWriter) body(q *http.Request) io.ReadCloser {
-	if q.Body == nil || p.http2 && strings.HasPrefix(q.Header.Get("Content-Type"), "application/grpc") {
-		return q.Body
+func (p *pacedWriter) body(req *http.Request) io.ReadCloser {
+	if req.Body == nil || p.http2 && strings.HasPrefix(req.Header.Get("Content-Type"), "application/grpc") {
+		return req.Body
 	}
-	return &pacedBody{ReadCloser: q.Body, w: p, credit: stallTimeout}
+	return &pacedBody{ReadCloser: req.Body, w: p, credit: stallTimeout}
 }
 
 type pacedBody struct {

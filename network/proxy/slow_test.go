@@ -37,8 +37,11 @@ func must[T any](v T, err error) T {
 func newSimSite(t *testing.T, service http.HandlerFunc) *simSite {
 	s := &simSite{t: t, net: simnet.New(simnet.Options{}), proxy: must(New(nil))}
 	node := s.net.Host("10.0.0.1")
-	for _, way := range []*http.Transport{s.proxy.roads.calls, s.proxy.roads.streams, s.proxy.roads.h2c} {
-		way.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return node.Dial(ctx, addr) }
+	for _, transport := range []*http.Transport{s.proxy.transports.bodiless, s.proxy.transports.streaming,
+		s.proxy.transports.h2c} {
+		transport.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+			return node.Dial(ctx, addr)
+		}
 	}
 	if err := s.proxy.Set(&state.NetTable{Nodes: []state.NetNode{{Number: 1, HostIP: netip.MustParseAddr("10.0.0.1")}},
 		Services: []state.NetService{{Namespace: "default", Name: "web", Routes: []state.Route{{Rule: "Path(`/`)"}},
@@ -66,11 +69,11 @@ func (s *simSite) dial(from string) net.Conn {
 }
 
 func (s *simSite) client(http2 bool) *http.Client {
-	way := &http.Transport{Protocols: new(http.Protocols),
+	transport := &http.Transport{Protocols: new(http.Protocols),
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return s.dial("192.0.2.1"), nil }}
-	way.Protocols.SetHTTP1(!http2)
-	way.Protocols.SetUnencryptedHTTP2(http2)
-	return &http.Client{Transport: way}
+	transport.Protocols.SetHTTP1(!http2)
+	transport.Protocols.SetUnencryptedHTTP2(http2)
+	return &http.Client{Transport: transport}
 }
 
 // trickle is a body that arrives in parts with a pause before each.
@@ -113,9 +116,9 @@ func TestSlowBodies(t *testing.T) {
 		"trickling":   {trickle{parts: 100, size: 1, pause: 5 * time.Second}, "text/plain", 408},
 	} {
 		bothVersions(t, name, func(t *testing.T, http2 bool) {
-			s := newSimSite(t, func(w http.ResponseWriter, q *http.Request) {
-				if n, err := io.Copy(io.Discard, q.Body); err == nil {
-					time.Sleep(10 * time.Minute) // the service may take its time
+			s := newSimSite(t, func(w http.ResponseWriter, req *http.Request) {
+				if n, err := io.Copy(io.Discard, req.Body); err == nil {
+					time.Sleep(10 * time.Minute) // the service may be slow
 					fmt.Fprint(w, n)
 				}
 			})
@@ -134,9 +137,9 @@ func TestSlowBodies(t *testing.T) {
 	}
 }
 
-func TestBodyThatNobodyReadsCannotHoldAConnection(t *testing.T) {
+func TestUnreadBodyCannotHoldAConnection(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		c := newSimSite(t, says("ok")).dial("192.0.2.1")
+		c := newSimSite(t, respondWith("ok")).dial("192.0.2.1")
 		fmt.Fprint(c, "POST /no-route HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\n\r\n")
 		_ = c.SetReadDeadline(time.Now().Add(2 * stallTimeout))
 		if _, err := io.ReadAll(c); err != nil {
@@ -200,7 +203,7 @@ func TestIdleWebSocketStaysOpen(t *testing.T) {
 
 func TestConnectionsPerClient(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		s := newSimSite(t, says("ok"))
+		s := newSimSite(t, respondWith("ok"))
 		s.proxy.SetMaxConnsPerClient(2)
 		s.proxy.Trust([]netip.Prefix{netip.MustParsePrefix("192.0.2.9/32")})
 		open := func(from string, n int) (served []net.Conn) {

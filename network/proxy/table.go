@@ -13,97 +13,98 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// entries are the kinds of socket that requests come in by.
-var entries = [...]string{state.EntryHTTP, state.EntryHTTPS}
+// entryPoints lists the entry points on which requests arrive.
+var entryPoints = [...]string{state.EntryHTTP, state.EntryHTTPS}
 
-// table is which request leads where. Only the endpoints of its routes change.
+// table is the routing table. It is immutable except for the backends of its routes.
 type table struct {
-	from     *state.NetTable
+	source   *state.NetTable
 	services map[state.ServiceKey]*service
-	routers  map[string]*rule.Router[*route] // by entry
+	routers  map[string]*rule.Router[*route] // by entry point
 }
 
 // service is a service with routes.
 type service struct {
-	from   *state.NetService
+	source *state.NetService
 	routes []*route
 }
 
-// route is a state.Route that answers.
+// route is a state.Route with its parsed rule, handler and backends.
 type route struct {
 	state.Route
-	service state.ServiceKey
-	rule    *rule.Rule
-	handler http.Handler // the middlewares and what is behind them
-	targets atomic.Pointer[targets]
-	counts  *counts
+	service  state.ServiceKey
+	rule     *rule.Rule
+	handler  http.Handler // the middlewares, followed by forwarding
+	backends atomic.Pointer[backends]
+	counters *counters
 }
 
-// Set has the proxy lead requests by another table, which must not be changed afterwards. What has not changed in it is
-// what shares its memory with the table before. It returns what of it cannot be obeyed.
+// Set replaces the routing table. The caller must not modify t afterwards. Slices that t shares with the previous table
+// are assumed to be unchanged. Set applies all valid routes, and returns an error if any route is invalid.
 func (p *Proxy) Set(t *state.NetTable) error {
-	was := p.table.Load()
-	next := &table{from: t, services: map[state.ServiceKey]*service{}}
-	sameNodes := was.from != nil && was.from.Range == t.Range && sameArray(was.from.Nodes, t.Nodes)
-	rerouted := was.from == nil
+	prev := p.table.Load()
+	next := &table{source: t, services: map[state.ServiceKey]*service{}}
+	sameNodes := prev.source != nil && prev.source.Range == t.Range && sameArray(prev.source.Nodes, t.Nodes)
+	routesChanged := prev.source == nil
 	for i := range t.Services {
 		s := &t.Services[i]
 		if len(s.Routes) == 0 {
 			continue
 		}
-		old := was.services[s.Key()]
-		if old == nil || !sameArray(old.from.Routes, s.Routes) && !reflect.DeepEqual(old.from.Routes, s.Routes) {
-			old, rerouted = p.open(s), true
-			old.lead(t, s)
-		} else if !sameNodes || !sameArray(old.from.Endpoints, s.Endpoints) {
-			old.lead(t, s)
+		old := prev.services[s.Key()]
+		if old == nil || !sameArray(old.source.Routes, s.Routes) && !reflect.DeepEqual(old.source.Routes, s.Routes) {
+			old, routesChanged = p.buildService(s), true
+			old.setBackends(t, s)
+		} else if !sameNodes || !sameArray(old.source.Endpoints, s.Endpoints) {
+			old.setBackends(t, s)
 		}
-		next.services[s.Key()] = &service{from: s, routes: old.routes}
+		next.services[s.Key()] = &service{source: s, routes: old.routes}
 	}
-	next.routers = was.routers
-	if rerouted || len(next.services) != len(was.services) {
-		next.routers = routers(next.services)
-		p.counting.keep(next.services)
+	next.routers = prev.routers
+	if routesChanged || len(next.services) != len(prev.services) {
+		next.routers = buildRouters(next.services)
+		p.metrics.retain(next.services)
 	}
 	p.table.Store(next)
-	return next.trouble()
+	return next.checkRules()
 }
 
-// find is the route of a request that came in by an entry.
-func (t *table) find(entry string, q *http.Request) (r *route, ok bool) {
+// find returns the route for a request on an entry point.
+func (t *table) find(entry string, req *http.Request) (r *route, ok bool) {
 	if t.routers == nil {
 		return nil, false
 	}
-	// Who owns the host is decided before any rule is compared, so no priority or pattern crosses a namespace.
-	owner := t.from.Owners.Of(rule.RequestHost(q.Host))
-	return t.routers[entry].FindAmong(q, func(r *route) bool { return owner.Admits(r.service.Namespace, &r.Route) })
+	// The host's owner is determined before any rule is matched, so that no priority or pattern can take traffic from
+	// another namespace.
+	owner := t.source.Owners.Of(rule.RequestHost(req.Host))
+	return t.routers[entry].FindAmong(req, func(r *route) bool { return owner.Admits(r.service.Namespace, &r.Route) })
 }
 
 func sameArray[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
 
-// open makes the routes of a service.
-func (p *Proxy) open(from *state.NetService) *service {
-	s := &service{from: from}
-	identity := identityHeaders(from.Routes)
-	for _, r := range from.Routes {
-		out := &route{Route: r, service: from.Key(), counts: p.counting.of(from.Key())}
-		out.rule, _ = rule.Parse(r.Rule) // trouble names it
+// buildService builds the routes of a service.
+func (p *Proxy) buildService(source *state.NetService) *service {
+	s := &service{source: source}
+	identity := identityHeaders(source.Routes)
+	for _, r := range source.Routes {
+		out := &route{Route: r, service: source.Key(), counters: p.metrics.forService(source.Key())}
+		out.rule, _ = rule.Parse(r.Rule) // checkRules reports the error
 		out.handler = p.chain(out, identity)
 		s.routes = append(s.routes, out)
 	}
 	return s
 }
 
-// lead has the routes of a service lead to the endpoints that it has now.
-func (s *service) lead(t *state.NetTable, now *state.NetService) {
+// setBackends points the routes of a service at its current endpoints.
+func (s *service) setBackends(t *state.NetTable, current *state.NetService) {
 	for _, r := range s.routes {
-		r.targets.Store(newTargets(t, now, &r.Route, r.targets.Load()))
+		r.backends.Store(newBackends(t, current, &r.Route, r.backends.Load()))
 	}
 }
 
-func routers(services map[state.ServiceKey]*service) map[string]*rule.Router[*route] {
+func buildRouters(services map[state.ServiceKey]*service) map[string]*rule.Router[*route] {
 	out := map[string]*rule.Router[*route]{}
-	for _, entry := range entries {
+	for _, entry := range entryPoints {
 		var rules []rule.Entry[*route]
 		for _, s := range services {
 			for _, r := range s.routes {
@@ -120,15 +121,15 @@ func routers(services map[state.ServiceKey]*service) map[string]*rule.Router[*ro
 	return out
 }
 
-// trouble names a route whose rule is not understood. Those who registered the job were warned.
-func (t *table) trouble() error {
+// checkRules returns an error for a route whose rule cannot be parsed. The user was warned when the job was registered.
+func (t *table) checkRules() error {
 	for _, s := range t.services {
 		for _, r := range s.routes {
 			if r.rule != nil {
 				continue
 			}
 			if _, err := rule.Parse(r.Rule); err != nil {
-				return fmt.Errorf("a route of service %q in namespace %q leads nowhere: %w", r.service.Name,
+				return fmt.Errorf("a route of service %q in namespace %q has an invalid rule: %w", r.service.Name,
 					r.service.Namespace, err)
 			}
 		}
@@ -136,8 +137,9 @@ func (t *table) trouble() error {
 	return nil
 }
 
-// addr is where an endpoint is reached through a route; false when its node is unknown.
-func addr(t *state.NetTable, e *state.Endpoint, r *state.Route) (netip.AddrPort, bool) {
+// backendAddr returns the address at which a route reaches an endpoint. It returns false if the endpoint's node is
+// unknown.
+func backendAddr(t *state.NetTable, e *state.Endpoint, r *state.Route) (netip.AddrPort, bool) {
 	port := e.Port
 	if r.Port != 0 {
 		port = r.Port

@@ -12,54 +12,56 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// trusted are the networks of load balancers in front of the nodes, whose word on their clients counts.
-type trusted []netip.Prefix
+// trustedProxies lists the networks of the load balancers in front of the nodes, which may report their clients'
+// addresses.
+type trustedProxies []netip.Prefix
 
-// Trust has the proxy believe load balancers at some addresses: X-Forwarded headers and the PROXY protocol.
+// Trust sets the networks from which the proxy accepts X-Forwarded headers and the PROXY protocol.
 func (p *Proxy) Trust(networks []netip.Prefix) {
-	t := trusted(networks)
+	t := trustedProxies(networks)
 	p.trusted.Store(&t)
 }
 
-func (t trusted) has(ip netip.Addr) bool {
+func (t trustedProxies) contains(ip netip.Addr) bool {
 	ip = ip.Unmap()
 	return slices.ContainsFunc(t, func(n netip.Prefix) bool { return n.Contains(ip) })
 }
 
-// listen reads what load balancers say of a connection by the PROXY protocol; that of others is no HTTP.
-func (p *Proxy) listen(socket net.Listener) net.Listener {
-	return &proxyproto.Listener{Listener: socket, ReadHeaderTimeout: headerWithin,
+// withProxyProtocol returns a listener that reads the PROXY protocol header on connections from trusted proxies. From
+// any other client, such a header is invalid HTTP.
+func (p *Proxy) withProxyProtocol(socket net.Listener) net.Listener {
+	return &proxyproto.Listener{Listener: socket, ReadHeaderTimeout: headerTimeout,
 		ConnPolicy: func(o proxyproto.ConnPolicyOptions) (proxyproto.Policy, error) {
-			if a, err := netip.ParseAddrPort(o.Upstream.String()); err == nil && p.trusted.Load().has(a.Addr()) {
+			if a, err := netip.ParseAddrPort(o.Upstream.String()); err == nil && p.trusted.Load().contains(a.Addr()) {
 				return proxyproto.USE, nil
 			}
 			return proxyproto.SKIP, nil
 		}}
 }
 
-// believe takes over who asked a load balancer, and by which entry: everybody after it sees the client. said is false
-// for requests that come from clients themselves.
-func (t trusted) believe(q *http.Request, entry string) (asked string, said bool) {
-	from, err := netip.ParseAddrPort(q.RemoteAddr)
-	if err != nil || !t.has(from.Addr()) {
+// applyForwarded replaces the remote address of a request from a trusted proxy with the client's, and returns the entry
+// point that the client used. trusted is false if the request does not come from a trusted proxy.
+func (t trustedProxies) applyForwarded(req *http.Request, entry string) (clientEntry string, trusted bool) {
+	from, err := netip.ParseAddrPort(req.RemoteAddr)
+	if err != nil || !t.contains(from.Addr()) {
 		return entry, false
 	}
-	hops := strings.Split(strings.Join(q.Header["X-Forwarded-For"], ","), ",")
+	hops := strings.Split(strings.Join(req.Header["X-Forwarded-For"], ","), ",")
 	if len(hops) == 1 && hops[0] == "" {
-		hops[0] = q.Header.Get("X-Real-Ip")
+		hops[0] = req.Header.Get("X-Real-Ip")
 	}
 	client := from.Addr()
-	for i := len(hops) - 1; i >= 0 && t.has(client); i-- { // each names who came to it
-		next, ok := hopOf(strings.TrimSpace(hops[i]))
+	for i := len(hops) - 1; i >= 0 && t.contains(client); i-- { // each hop appends the address of its client
+		next, ok := parseHop(strings.TrimSpace(hops[i]))
 		if !ok {
 			break
 		}
 		client = next
 	}
 	if client != from.Addr() {
-		q.RemoteAddr = netip.AddrPortFrom(client, 0).String()
+		req.RemoteAddr = netip.AddrPortFrom(client, 0).String()
 	}
-	switch proto, _, _ := strings.Cut(strings.ToLower(q.Header.Get("X-Forwarded-Proto")), ","); proto {
+	switch proto, _, _ := strings.Cut(strings.ToLower(req.Header.Get("X-Forwarded-Proto")), ","); proto {
 	case "https", "wss":
 		entry = state.EntryHTTPS
 	case "http", "ws":
@@ -68,8 +70,8 @@ func (t trusted) believe(q *http.Request, entry string) (asked string, said bool
 	return entry, true
 }
 
-// hopOf reads an address, which some write with a port.
-func hopOf(text string) (netip.Addr, bool) {
+// parseHop parses an X-Forwarded-For entry, which may include a port.
+func parseHop(text string) (netip.Addr, bool) {
 	if a, err := netip.ParseAddrPort(text); err == nil {
 		return a.Addr().Unmap(), true
 	}

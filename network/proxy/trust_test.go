@@ -12,11 +12,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestLoadBalancersSayWhoAsks: what those that are trusted say of a client counts, and nobody else's word.
-func TestLoadBalancersSayWhoAsks(t *testing.T) {
+// Forwarding headers are accepted from trusted proxies and from no other client.
+func TestTrustedProxyHeaders(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{Middlewares: []state.Middleware{{Allow: []string{"203.0.113.0/24", "127.0.0.0/8"}}}})
-	s.lead(s.endpoint("a", echo))
+	s.setEndpoints(s.endpoint("a", echo))
 	const fromProxy, plain = "X-Forwarded-For: 127.0.0.1\n", "X-Forwarded-Proto: http\n"
 	for _, c := range []struct{ trusted, headers, want string }{
 		{"192.0.2.0/24", "X-Forwarded-For: 203.0.113.9|X-Forwarded-Proto: https", fromProxy},
@@ -36,17 +36,17 @@ func TestLoadBalancersSayWhoAsks(t *testing.T) {
 		if c.headers != "" {
 			headers = strings.Split(c.headers, "|")
 		}
-		if r, text := s.ask("GET", "http:///", "", headers...); !strings.Contains(text, c.want) {
+		if r, text := s.do("GET", "http:///", "", headers...); !strings.Contains(text, c.want) {
 			t.Errorf("trusting %s, %s: %s, no %q in\n%s", c.trusted, c.headers, r.Status, c.want, text)
 		}
 	}
 }
 
-// TestProxyProtocol: load balancers that pass on connections say who asks before the first byte of those.
+// A trusted TCP load balancer reports the client's address in a PROXY protocol header.
 func TestProxyProtocol(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, state.Route{})
-	s.lead(s.endpoint("a", echo))
+	s.setEndpoints(s.endpoint("a", echo))
 	for trusted, want := range map[string]int{"127.0.0.0/8": http.StatusOK, "192.0.2.0/24": http.StatusBadRequest} {
 		s.proxy.Trust([]netip.Prefix{netip.MustParsePrefix(trusted)})
 		c, err := net.Dial("tcp", s.http)
@@ -60,9 +60,9 @@ func TestProxyProtocol(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := make([]byte, 200)
-		n, _ := r.Body.Read(text) // what it holds says more
-		if said := strings.Contains(string(text[:n]), "X-Real-Ip: 203.0.113.9\n"); r.StatusCode != want ||
-			said != (want == http.StatusOK) {
+		n, _ := r.Body.Read(text) // the check below covers errors
+		if forwarded := strings.Contains(string(text[:n]), "X-Real-Ip: 203.0.113.9\n"); r.StatusCode != want ||
+			forwarded != (want == http.StatusOK) {
 			t.Errorf("trusting %s: %s, %s", trusted, r.Status, text[:n])
 		}
 	}
