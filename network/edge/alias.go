@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// aliasKey is an alias, in lower case, with the job whose tasks can resolve it.
+// aliasKey identifies a lower-case alias within the job whose tasks can resolve it.
 type aliasKey struct{ namespace, job, name string }
 
 func indexAliases(table *state.NetTable) map[aliasKey][]*state.NetAliases {
@@ -29,8 +29,8 @@ func indexAliases(table *state.NetTable) map[aliasKey][]*state.NetAliases {
 }
 
 // answerAlias answers a query from an allocation of a job if the name is one of that job's aliases. The answer has the
-// addresses of the ready allocations, or of the unready ones if there are none. A client that is one of them
-// always finds its own address.
+// addresses of the ready allocations, or of the unready ones if none is ready. A client that is one of these
+// allocations always gets its own address.
 func (z *Zone) answerAlias(q dns.Question, from netip.Addr, namespace, job string) (a Answer, found bool) {
 	name := strings.TrimSuffix(strings.ToLower(q.Name), ".")
 	name = strings.TrimSuffix(name, "."+strings.ToLower(namespace)+"."+Domain) // the search domain
@@ -52,7 +52,7 @@ func (z *Zone) answerAlias(q dns.Question, from netip.Addr, namespace, job strin
 	}
 	if q.Qtype == dns.TypeA || q.Qtype == dns.TypeANY {
 		for _, addr := range addrs {
-			a.Records = append(a.Records, address(q.Name, q.Qtype, addr, podTTL)...)
+			a.Records = append(a.Records, addressRecord(q.Name, q.Qtype, addr, podTTL)...)
 		}
 	}
 	return a, true

@@ -18,7 +18,7 @@ func TestAliases(t *testing.T) {
 		}
 		return out
 	}
-	table := shop()
+	table := testTable()
 	table.Services[0].Aliases = []state.NetAliases{
 		{Job: "a", Names: []string{"db", "My_DB.local"}, Ready: pods(10, 11), Unready: pods(12)},
 		{Job: "b", Names: []string{"db"}, Unready: pods(20)},
@@ -38,14 +38,14 @@ func TestAliases(t *testing.T) {
 		view := View{Table: table, Pods: map[netip.Addr]string{from: c.namespace}}
 		view.Jobs = map[netip.Addr]string{from: c.job}
 		var s server
-		s.known.Store(View{}.after(diff(View{}, view)).known())
-		m := s.answer(new(dns.Msg).SetQuestion(c.name, dns.TypeA), from, false)
+		s.snapshot.Store(View{}.apply(diff(View{}, view)).snapshot())
+		m := s.respond(new(dns.Msg).SetQuestion(c.name, dns.TypeA), from, false)
 		shuffled := m.Answer
 		if len(shuffled) > 0 && shuffled[0].(*dns.A).A.String() == c.from {
 			shuffled = shuffled[1:]
 		}
 		slices.SortFunc(shuffled, func(a, b dns.RR) int { return strings.Compare(a.String(), b.String()) })
-		if got := say(Answer{Rcode: m.Rcode, Records: m.Answer}, true); got != c.want {
+		if got := formatAnswer(Answer{Rcode: m.Rcode, Records: m.Answer}, true); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}

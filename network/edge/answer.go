@@ -11,97 +11,98 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Domain is below what every name of the cluster is: SERVICE.NAMESPACE.drover.internal. The domain .internal belongs to
-// private networks for good.
+// Domain is the DNS domain of the cluster. Services are named SERVICE.NAMESPACE.drover.internal. The top-level domain
+// .internal is permanently reserved for private networks.
 const Domain = "drover.internal"
 
-// Seconds that answers may be kept. A service's address is its own for good, its pods come and go, and a name that is
-// not there yet may be there in a moment.
+// TTLs in seconds. A service's address never changes, whereas its pods change often and a missing name may be
+// registered at any moment.
 const (
-	serviceTTL = 5
-	podTTL     = 1
-	noneTTL    = 1
+	serviceTTL  = 5
+	podTTL      = 1
+	negativeTTL = 1
 )
 
 const defaultNamespace = "default"
 
-// otherDomains are those under which programs written for Nomad and Consul ask.
-var otherDomains = []string{".service.consul", ".service.nomad"}
+// compatDomains are the domains that programs written for Consul and Nomad query.
+var compatDomains = []string{".service.consul", ".service.nomad"}
 
-// nodeDomain is where Consul has the names of machines. There are none here, and who asks further waits for nothing.
+// nodeDomain is Consul's domain for nodes. Queries for it get NXDOMAIN immediately, because forwarding them would only
+// add delay.
 const nodeDomain = ".node.consul"
 
-// Zone answers questions for the cluster's names from one table. Nothing in it changes.
+// Zone answers DNS queries for the cluster's names from one table. It is immutable.
 type Zone struct {
-	table    *state.NetTable
-	direct   bool
-	services map[string]*state.NetService // by name.namespace in lower case
-	spaces   map[string]bool              // the namespaces that have services
-	aliases  map[aliasKey][]*state.NetAliases
+	table      *state.NetTable
+	direct     bool
+	services   map[string]*state.NetService // by lower-case name.namespace
+	namespaces map[string]bool              // the namespaces that have services
+	aliases    map[aliasKey][]*state.NetAliases
 }
 
-// NewZone reads a table. direct says that this node's kernel leads no connections to services and pods: names then mean
-// the nodes where allocations serve at the node's own address.
+// NewZone returns the zone of a table. direct means that this node has no pod network. Names then resolve to the
+// addresses of the nodes on which allocations use the host network.
 func NewZone(table *state.NetTable, direct bool) *Zone {
 	z := &Zone{table: table, direct: direct, services: make(map[string]*state.NetService, len(table.Services)),
-		spaces: map[string]bool{}, aliases: indexAliases(table)}
+		namespaces: map[string]bool{}, aliases: indexAliases(table)}
 	for i := range table.Services {
 		s := &table.Services[i]
 		z.services[strings.ToLower(s.Name+"."+s.Namespace)] = s
-		z.spaces[strings.ToLower(s.Namespace)] = true
+		z.namespaces[strings.ToLower(s.Namespace)] = true
 	}
 	return z
 }
 
-// Answer is what there is to say to a question.
+// Answer is the result of a DNS query.
 type Answer struct {
-	Rcode   int // dns.RcodeSuccess without Records: the name exists, but has none of the type
+	Rcode   int // dns.RcodeSuccess without Records means that the name has no records of this type
 	Records []dns.RR
 	Extra   []dns.RR // addresses of the names in Records
 }
 
-// Answer answers somebody in a namespace; "" is somebody of whom that is not known. ours is false for names that the
-// machine's own resolvers may know.
-func (z *Zone) Answer(q dns.Question, namespace string) (a Answer, ours bool) {
+// Answer answers a query from a client in the given namespace, which is "" if it is unknown. authoritative is false if
+// the query should be forwarded to the machine's resolvers.
+func (z *Zone) Answer(q dns.Question, namespace string) (a Answer, authoritative bool) {
 	name := strings.TrimSuffix(strings.ToLower(q.Name), ".")
-	if addr, ok := reversed(name); ok && z.table.Range.Contains(addr) {
-		return z.whose(q, addr), true
+	if addr, ok := parseReverseName(name); ok && z.table.Range.Contains(addr) {
+		return z.reverseLookup(q, addr), true
 	}
 	if namespace == "" {
 		namespace = defaultNamespace
 	}
 	namespace = strings.ToLower(namespace)
-	if t, found := z.target(name, namespace); found {
+	if t, found := z.lookup(name, namespace); found {
 		return z.records(q, t), true
 	}
-	inner, ours := cutDomain(name)
-	if !ours {
+	inner, authoritative := cutDomain(name)
+	if !authoritative {
 		return Answer{Rcode: dns.RcodeNameError}, strings.HasSuffix(name, nodeDomain)
 	}
-	inner, space := cutLast(inner)
-	if inner == "" && (space == "" || z.spaces[space]) { // there are names below, which "no such name" would deny
+	inner, ns := cutLastLabel(inner)
+	if inner == "" && (ns == "" || z.namespaces[ns]) { // NXDOMAIN would also deny the names below this one
 		return Answer{}, true
 	}
 	return Answer{Rcode: dns.RcodeNameError}, true
 }
 
-// cutDomain takes our domain off a name.
-func cutDomain(name string) (inner string, ours bool) {
+// cutDomain removes the cluster's domain from a name, and reports whether the name was in that domain.
+func cutDomain(name string) (inner string, found bool) {
 	if name == Domain {
 		return "", true
 	}
 	return strings.CutSuffix(name, "."+Domain)
 }
 
-// cutLast takes the last label off a name.
-func cutLast(name string) (rest, last string) {
+// cutLastLabel splits the last label off a name.
+func cutLastLabel(name string) (rest, last string) {
 	i := strings.LastIndexByte(name, '.')
 	return name[:max(i, 0)], name[i+1:]
 }
 
-// withoutOther takes Nomad's or Consul's domain off a name. other is false for a name without.
-func withoutOther(name string) (inner string, other bool) {
-	for _, d := range otherDomains {
+// cutCompatDomain removes Consul's or Nomad's domain from a name, and reports whether the name was in one of them.
+func cutCompatDomain(name string) (inner string, found bool) {
+	for _, d := range compatDomains {
 		if inner, ok := strings.CutSuffix(name, d); ok {
 			return inner, true
 		}
@@ -109,30 +110,33 @@ func withoutOther(name string) (inner string, other bool) {
 	return name, false
 }
 
-// target is what a name means.
+// target is what a name resolves to.
 type target struct {
 	service *state.NetService
-	pods    []state.Endpoint // instead of the service's own address
+	pods    []state.Endpoint // if not nil, used instead of the service's address
 }
 
-// target finds what a name means to somebody in a namespace.
-func (z *Zone) target(name, namespace string) (target, bool) {
-	inner, ours := cutDomain(name)
-	if !ours {
-		return z.foreign(name, namespace)
+// lookup resolves a name for a client in the given namespace.
+func (z *Zone) lookup(name, namespace string) (target, bool) {
+	inner, inDomain := cutDomain(name)
+	if !inDomain {
+		return z.lookupOutsideDomain(name, namespace)
 	}
-	inner, space := cutLast(inner)
-	if inner, other := withoutOther(inner); other {
-		return z.findTagged(inner, space)
+	inner, ns := cutLastLabel(inner)
+	if inner, compat := cutCompatDomain(inner); compat {
+		return z.findTagged(inner, ns)
 	}
-	return z.find(inner, space)
+	return z.find(inner, ns)
 }
 
-// foreign finds names that others may have, too; what we do not know is theirs. Consul has no namespaces, so programs
-// written for it mean all: we look in the asker's first. Short names are for programs that do not look into search
-// domains, and for musl, which looks there only for names without a dot.
-func (z *Zone) foreign(name, namespace string) (target, bool) {
-	if inner, other := withoutOther(name); other {
+// lookupOutsideDomain resolves names outside the cluster's domain. Names that it does not find belong to other
+// resolvers.
+//
+// Consul has no namespaces, so its names are looked up in the client's namespace and then in the default namespace.
+// Short names are supported for programs that ignore search domains, and for musl, which applies them only to names
+// without a dot.
+func (z *Zone) lookupOutsideDomain(name, namespace string) (target, bool) {
+	if inner, compat := cutCompatDomain(name); compat {
 		t, found := z.findTagged(inner, namespace)
 		if !found {
 			t, found = z.findTagged(inner, defaultNamespace)
@@ -142,18 +146,19 @@ func (z *Zone) foreign(name, namespace string) (target, bool) {
 	if t, found := z.find(name, namespace); found {
 		return t, true
 	}
-	inner, space := cutLast(name)
-	return z.find(inner, space)
+	inner, ns := cutLastLabel(name)
+	return z.find(inner, ns)
 }
 
-// findTagged looks for what find does, and for primary.db and _db._primary: the allocations of db that have the tag
-// primary. Only Consul's names say tags: web.prod is the service of a namespace.
+// findTagged is like find, but also resolves primary.db and _db._primary to the allocations of db that have the tag
+// primary. Only Consul-style names can contain tags, because elsewhere web.prod means the service web in the namespace
+// prod.
 func (z *Zone) findTagged(name, namespace string) (target, bool) {
 	if t, found := z.find(name, namespace); found {
 		return t, true
 	}
-	tag, service := cutLast(name)
-	if first, second, both := strings.Cut(name, "._"); both && strings.HasPrefix(first, "_") {
+	tag, service := cutLastLabel(name)
+	if first, second, found := strings.Cut(name, "._"); found && strings.HasPrefix(first, "_") {
 		tag, service = second, first[1:]
 	}
 	s := z.services[service+"."+namespace]
@@ -169,7 +174,7 @@ func (z *Zone) findTagged(name, namespace string) (target, bool) {
 	return target{s, pods}, true
 }
 
-// find looks for web, pods.web, 0.web, 10-64-2-1.web and _web._tcp in a namespace.
+// find resolves names of the forms web, pods.web, 0.web, 10-64-2-1.web and _web._tcp in a namespace.
 func (z *Zone) find(name, namespace string) (target, bool) {
 	if strings.HasPrefix(name, "_") { // RFC 2782
 		for _, proto := range []string{"._tcp", "._udp"} {
@@ -180,39 +185,39 @@ func (z *Zone) find(name, namespace string) (target, bool) {
 	if s := z.services[name+"."+namespace]; s != nil {
 		return target{service: s}, true
 	}
-	which, name, _ := strings.Cut(name, ".")
+	label, name, _ := strings.Cut(name, ".")
 	s := z.services[name+"."+namespace]
 	if s == nil {
 		return target{}, false
 	}
-	if which == "pods" {
+	if label == "pods" {
 		return target{s, append([]state.Endpoint{}, s.Endpoints...)}, true
 	}
 	var pods []state.Endpoint
-	addr := undashed(which)
+	addr := labelToAddr(label)
 	for _, e := range s.Endpoints {
-		if addr.IsValid() && z.addr(e) == addr || which == strconv.Itoa(e.Index) {
+		if addr.IsValid() && z.addr(e) == addr || label == strconv.Itoa(e.Index) {
 			pods = append(pods, e)
 		}
 	}
 	return target{s, pods}, pods != nil
 }
 
-// records are those of a target that a question wants.
+// records returns the records of a target that have the queried type.
 func (z *Zone) records(q dns.Question, t target) Answer {
 	switch q.Qtype {
 	case dns.TypeA, dns.TypeAAAA, dns.TypeANY:
 		return Answer{Records: z.addresses(q.Name, q.Qtype, t)}
 	case dns.TypeSRV:
-		return z.places(q.Name, t)
+		return z.srvRecords(q.Name, t)
 	}
 	return Answer{}
 }
 
-// addresses are the service's own, or those of pods.
-func (z *Zone) addresses(name string, kind uint16, t target) (rrs []dns.RR) {
+// addresses returns the A and AAAA records of a service or of its pods.
+func (z *Zone) addresses(name string, qtype uint16, t target) (rrs []dns.RR) {
 	if t.pods == nil && !z.direct {
-		return address(name, kind, z.serviceAddr(t.service), serviceTTL)
+		return addressRecord(name, qtype, z.serviceAddr(t.service), serviceTTL)
 	}
 	if t.pods == nil {
 		t.pods = t.service.Endpoints
@@ -221,19 +226,19 @@ func (z *Zone) addresses(name string, kind uint16, t target) (rrs []dns.RR) {
 	for _, e := range t.pods {
 		if addr := z.addr(e); addr.IsValid() && !slices.Contains(seen, addr) {
 			seen = append(seen, addr)
-			rrs = append(rrs, address(name, kind, addr, podTTL)...)
+			rrs = append(rrs, addressRecord(name, qtype, addr, podTTL)...)
 		}
 	}
 	return rrs
 }
 
-// places say at which ports a service, or each of its pods, is.
-func (z *Zone) places(name string, t target) (a Answer) {
+// srvRecords returns the SRV records of a service or of its pods.
+func (z *Zone) srvRecords(name string, t target) (a Answer) {
 	host := t.service.Name + "." + t.service.Namespace + "." + Domain + "."
 	add := func(host string, port, weight int, addr netip.Addr, ttl uint32) {
 		a.Records = append(a.Records, &dns.SRV{Hdr: header(name, dns.TypeSRV, ttl), Port: uint16(port),
 			Priority: 1, Weight: uint16(weight), Target: host})
-		a.Extra = append(a.Extra, address(host, dns.TypeANY, addr, ttl)...)
+		a.Extra = append(a.Extra, addressRecord(host, dns.TypeANY, addr, ttl)...)
 	}
 	if t.pods == nil && !z.direct {
 		var ports []int
@@ -250,7 +255,7 @@ func (z *Zone) places(name string, t target) (a Answer) {
 	}
 	for _, e := range t.pods {
 		if addr := z.addr(e); addr.IsValid() {
-			add(dashed(addr)+"."+host, e.Port, max(e.Weight, 1), addr, podTTL)
+			add(addrToLabel(addr)+"."+host, e.Port, max(e.Weight, 1), addr, podTTL)
 		}
 	}
 	return a
@@ -260,7 +265,7 @@ func (z *Zone) serviceAddr(s *state.NetService) netip.Addr {
 	return state.ServiceAddr(z.table.Range, s.Number)
 }
 
-// addr is where an endpoint is reached from this node; the zero Addr for nowhere.
+// addr returns the address at which this node reaches an endpoint, or the zero Addr if it cannot.
 func (z *Zone) addr(e state.Endpoint) netip.Addr {
 	if e.Slot > 0 {
 		if z.direct {
@@ -277,9 +282,9 @@ func (z *Zone) addr(e state.Endpoint) netip.Addr {
 	return z.table.Nodes[i].HostIP
 }
 
-// whose names the owner of an address of the range, for programs that log or check who connects. They would wait for
-// the machine's resolvers otherwise.
-func (z *Zone) whose(q dns.Question, addr netip.Addr) Answer {
+// reverseLookup answers a PTR query for an address in the range. Programs that log or check their clients' names would
+// otherwise wait for the machine's resolvers.
+func (z *Zone) reverseLookup(q dns.Question, addr netip.Addr) Answer {
 	for i := range z.table.Services {
 		s := &z.table.Services[i]
 		name := s.Name + "." + s.Namespace + "." + Domain + "."
@@ -298,8 +303,8 @@ func (z *Zone) whose(q dns.Question, addr netip.Addr) Answer {
 	return Answer{Rcode: dns.RcodeNameError}
 }
 
-// reversed reads 1.2.64.10.in-addr.arpa.
-func reversed(name string) (netip.Addr, bool) {
+// parseReverseName parses a name such as 1.2.64.10.in-addr.arpa.
+func parseReverseName(name string) (netip.Addr, bool) {
 	text, ok := strings.CutSuffix(name, ".in-addr.arpa")
 	if !ok {
 		return netip.Addr{}, false
@@ -310,13 +315,13 @@ func reversed(name string) (netip.Addr, bool) {
 	return addr, err == nil && addr.Is4()
 }
 
-// dashed is an address as a label of a name.
-func dashed(addr netip.Addr) string {
+// addrToLabel formats an address as a DNS label.
+func addrToLabel(addr netip.Addr) string {
 	return strings.NewReplacer(".", "-", ":", "-").Replace(addr.String())
 }
 
-// undashed reads what dashed wrote; the zero Addr is anything else.
-func undashed(label string) netip.Addr {
+// labelToAddr is the inverse of addrToLabel. It returns the zero Addr for any other label.
+func labelToAddr(label string) netip.Addr {
 	for _, dot := range []string{".", ":"} {
 		if addr, err := netip.ParseAddr(strings.ReplaceAll(label, "-", dot)); err == nil {
 			return addr
@@ -325,23 +330,23 @@ func undashed(label string) netip.Addr {
 	return netip.Addr{}
 }
 
-func header(name string, kind uint16, ttl uint32) dns.RR_Header {
-	return dns.RR_Header{Name: name, Rrtype: kind, Class: dns.ClassINET, Ttl: ttl}
+func header(name string, qtype uint16, ttl uint32) dns.RR_Header {
+	return dns.RR_Header{Name: name, Rrtype: qtype, Class: dns.ClassINET, Ttl: ttl}
 }
 
-// address is the record of an address, if it is of a kind.
-func address(name string, kind uint16, addr netip.Addr, ttl uint32) []dns.RR {
+// addressRecord returns the A or AAAA record for addr, or nil if addr does not match the query type.
+func addressRecord(name string, qtype uint16, addr netip.Addr, ttl uint32) []dns.RR {
 	switch {
-	case addr.Is4() && kind != dns.TypeAAAA:
+	case addr.Is4() && qtype != dns.TypeAAAA:
 		return []dns.RR{&dns.A{Hdr: header(name, dns.TypeA, ttl), A: addr.AsSlice()}}
-	case addr.Is6() && kind != dns.TypeA:
+	case addr.Is6() && qtype != dns.TypeA:
 		return []dns.RR{&dns.AAAA{Hdr: header(name, dns.TypeAAAA, ttl), AAAA: addr.AsSlice()}}
 	}
 	return nil
 }
 
-// denial says how long "there is none" may be kept, which programs and other resolvers want to know.
-func denial() dns.RR {
-	return &dns.SOA{Hdr: header(Domain+".", dns.TypeSOA, noneTTL), Ns: "ns." + Domain + ".",
-		Mbox: "root." + Domain + ".", Serial: 1, Refresh: 60, Retry: 60, Expire: 60, Minttl: noneTTL}
+// negativeSOA returns the SOA record that tells resolvers how long they may cache a negative response.
+func negativeSOA() dns.RR {
+	return &dns.SOA{Hdr: header(Domain+".", dns.TypeSOA, negativeTTL), Ns: "ns." + Domain + ".",
+		Mbox: "root." + Domain + ".", Serial: 1, Refresh: 60, Retry: 60, Expire: 60, Minttl: negativeTTL}
 }

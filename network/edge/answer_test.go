@@ -11,8 +11,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// shop is a table with two namespaces that both have a service web.
-func shop() *state.NetTable {
+// testTable returns a table with two namespaces that both have a service web.
+func testTable() *state.NetTable {
 	pod := func(index, node, slot int) state.Endpoint {
 		return state.Endpoint{Index: index, Node: node, Slot: slot, Listen: 80, Port: 8080}
 	}
@@ -34,10 +34,10 @@ func shop() *state.NetTable {
 	}
 }
 
-// say is an answer in one line.
-func say(a Answer, ours bool) string {
-	if !ours {
-		return "not ours"
+// formatAnswer formats an answer on one line.
+func formatAnswer(a Answer, authoritative bool) string {
+	if !authoritative {
+		return "forwarded"
 	}
 	words := []string{dns.RcodeToString[a.Rcode]}
 	for _, rr := range append(a.Records, a.Extra...) {
@@ -50,8 +50,8 @@ func say(a Answer, ours bool) string {
 
 func TestAnswer(t *testing.T) {
 	for _, c := range []struct {
-		kind, name, from, want string
-		direct                 bool
+		qtype, name, from, want string
+		direct                  bool
 	}{
 		{"A", "web.default.drover.internal.", "", "NOERROR A:10.127.0.1", false},
 		{"A", "web.prod.drover.internal.", "default", "NOERROR A:10.127.0.2", false},
@@ -59,32 +59,32 @@ func TestAnswer(t *testing.T) {
 		{"A", "web.v2.prod.drover.internal.", "", "NOERROR A:10.127.0.3", false},
 		{"A", "idle.default.drover.internal.", "", "NOERROR A:10.127.0.5", false}, // its address refuses connections
 
-		// Names without our domain, as programs ask that do not look into search domains
+		// Names without the cluster's domain, from programs that ignore search domains
 		{"A", "web.", "prod", "NOERROR A:10.127.0.2", false},
 		{"A", "web.", "", "NOERROR A:10.127.0.1", false},
-		{"A", "cache.", "prod", "not ours", false},
+		{"A", "cache.", "prod", "forwarded", false},
 		{"A", "web.prod.", "default", "NOERROR A:10.127.0.2", false},
 		{"A", "0.web.prod.", "default", "NOERROR A:10.64.6.9", false},
 		{"A", "1.web.", "default", "NOERROR A:10.64.6.1", false},
-		{"A", "example.com.", "prod", "not ours", false},
-		{"A", ".", "prod", "not ours", false},
-		{"NS", "com.", "prod", "not ours", false},
+		{"A", "example.com.", "prod", "forwarded", false},
+		{"A", ".", "prod", "forwarded", false},
+		{"NS", "com.", "prod", "forwarded", false},
 
-		// Consul's and Nomad's
+		// Consul's and Nomad's domains
 		{"A", "web.service.consul.", "prod", "NOERROR A:10.127.0.2", false},
 		{"A", "web.service.nomad.", "", "NOERROR A:10.127.0.1", false},
 		{"A", "cache.service.consul.", "prod", "NOERROR A:10.127.0.4", false},
 		{"A", "web.service.consul.prod.drover.internal.", "", "NOERROR A:10.127.0.2", false},
-		{"A", "vault.service.consul.", "prod", "not ours", false}, // the machine's resolvers may know a Consul
+		{"A", "vault.service.consul.", "prod", "forwarded", false}, // the machine's resolvers may forward to Consul
 		{"SRV", "_web._tcp.service.consul.", "", "NOERROR SRV:1,1,80,web.default.drover.internal. A:10.127.0.1", false},
 
-		// Consul's tags, and its machines
+		// Consul's tags and nodes
 		{"A", "primary.db.service.consul.", "prod", "NOERROR A:10.64.2.5", false},
 		{"A", "v1.2.db.service.consul.", "", "NOERROR A:10.64.2.5", false},
 		{"A", "replica.db.service.consul.default.drover.internal.", "", "NOERROR A:10.64.6.6", false},
 		{"A", "gone.db.service.consul.", "", "NOERROR", false},
-		{"A", "primary.db.", "", "not ours", false},
-		{"A", "primary.vault.service.consul.", "", "not ours", false},
+		{"A", "primary.db.", "", "forwarded", false},
+		{"A", "primary.vault.service.consul.", "", "forwarded", false},
 		{"SRV", "_db._tcp.service.consul.", "", "NOERROR SRV:1,1,5432,db.default.drover.internal. A:10.127.0.6", false},
 		{"SRV", "_db._primary.service.consul.", "",
 			"NOERROR SRV:1,1,5432,10-64-2-5.db.default.drover.internal. A:10.64.2.5", false},
@@ -102,7 +102,7 @@ func TestAnswer(t *testing.T) {
 		{"A", "pods.cache.default.drover.internal.", "", "NOERROR A:192.0.2.1", false},
 		{"AAAA", "pods.cache.default.drover.internal.", "", "NOERROR AAAA:2001:db8::3", false},
 
-		// Where something is, and at which port
+		// SRV records
 		{"SRV", "web.default.drover.internal.", "",
 			"NOERROR SRV:1,1,80,web.default.drover.internal. A:10.127.0.1", false},
 		{"SRV", "_web._tcp.prod.drover.internal.", "",
@@ -111,7 +111,7 @@ func TestAnswer(t *testing.T) {
 			"NOERROR SRV:1,1,8080,10-64-6-9.web.prod.drover.internal. A:10.64.6.9", false},
 		{"SRV", "idle.default.drover.internal.", "", "NOERROR", false},
 
-		// The name exists, the record does not: musl gives up on a name of which one answer says that it does not exist
+		// The name exists but has no such record. This must not be NXDOMAIN, or musl would give up on the name.
 		{"AAAA", "web.default.drover.internal.", "", "NOERROR", false},
 		{"HTTPS", "web.default.drover.internal.", "", "NOERROR", false},
 		{"A", "prod.drover.internal.", "", "NOERROR", false},
@@ -119,27 +119,27 @@ func TestAnswer(t *testing.T) {
 		{"A", "nobody.drover.internal.", "", "NXDOMAIN", false},
 		{"A", "db.prod.drover.internal.", "", "NXDOMAIN", false},
 		{"AAAA", "db.prod.drover.internal.", "", "NXDOMAIN", false},
-		{"A", "web.prod.default.drover.internal.", "", "NXDOMAIN", false}, // on the way through the search domains
+		{"A", "web.prod.default.drover.internal.", "", "NXDOMAIN", false}, // tried while walking the search domains
 		{"A", "example.com.default.drover.internal.", "", "NXDOMAIN", false},
 
-		// Whose address is it?
+		// Reverse lookups
 		{"PTR", "2.0.127.10.in-addr.arpa.", "", "NOERROR PTR:web.prod.drover.internal.", false},
 		{"PTR", "9.6.64.10.in-addr.arpa.", "", "NOERROR PTR:0.web.prod.drover.internal.", false},
 		{"A", "9.6.64.10.in-addr.arpa.", "", "NOERROR", false},
 		{"PTR", "77.6.64.10.in-addr.arpa.", "", "NXDOMAIN", false},
-		{"PTR", "1.2.0.192.in-addr.arpa.", "", "not ours", false},
+		{"PTR", "1.2.0.192.in-addr.arpa.", "", "forwarded", false},
 
-		// A kernel that leads nowhere: the nodes' addresses, and ports only where somebody asks for them
+		// Without a pod network, names resolve to the nodes' addresses, and only SRV records have the ports
 		{"A", "cache.default.drover.internal.", "", "NOERROR A:192.0.2.1", true},
 		{"SRV", "cache.default.drover.internal.", "", "NOERROR SRV:1,1,20001,192-0-2-1.cache.default.drover.internal." +
 			" SRV:1,3,20002,2001-db8--3.cache.default.drover.internal. A:192.0.2.1 AAAA:2001:db8::3", true},
 		{"AAAA", "2001-db8--3.cache.default.drover.internal.", "", "NOERROR AAAA:2001:db8::3", true},
 		{"A", "web.default.drover.internal.", "", "NOERROR", true},
 	} {
-		z := NewZone(shop(), c.direct)
-		q := dns.Question{Name: c.name, Qtype: dns.StringToType[c.kind], Qclass: dns.ClassINET}
-		if got := say(z.Answer(q, c.from)); got != c.want {
-			t.Errorf("%s %s from %q (direct: %t):\n got %s\nwant %s", c.kind, c.name, c.from, c.direct, got, c.want)
+		z := NewZone(testTable(), c.direct)
+		q := dns.Question{Name: c.name, Qtype: dns.StringToType[c.qtype], Qclass: dns.ClassINET}
+		if got := formatAnswer(z.Answer(q, c.from)); got != c.want {
+			t.Errorf("%s %s from %q (direct: %t):\n got %s\nwant %s", c.qtype, c.name, c.from, c.direct, got, c.want)
 		}
 	}
 }

@@ -9,46 +9,46 @@ import (
 )
 
 const (
-	maxCached = 2048
-	// maxAge bounds how long an answer is kept whatever it says: nobody empties this cache.
+	maxCacheEntries = 2048
+	// maxAge limits how long a response is cached regardless of its TTL, because the cache cannot be flushed manually.
 	maxAge = time.Minute
-	// maxKept is how long an answer may be to be kept.
-	maxKept = 4096
+	// maxCachedSize is the size in bytes of the largest response that is cached.
+	maxCachedSize = 4096
 )
 
-// cache keeps answers of other resolvers for as long as they say.
+// cache holds responses of upstream resolvers until their TTL expires.
 type cache struct {
 	mu      sync.Mutex
 	max     int
-	entries map[cacheKey]cached
+	entries map[cacheKey]cacheEntry
 }
 
 type cacheKey struct {
-	name     string
-	kind     uint16
-	secured  bool // asked with DO: the answer has signatures
-	checking bool // asked with CD: the answer may be forged
+	name             string
+	qtype            uint16
+	dnssecOK         bool // the DO bit: the response includes signatures
+	checkingDisabled bool // the CD bit: the response may be unvalidated
 }
 
-type cached struct {
-	msg           *dns.Msg
-	stored, until time.Time
+type cacheEntry struct {
+	msg             *dns.Msg
+	stored, expires time.Time
 }
 
-func newCache(size int) *cache { return &cache{max: size, entries: map[cacheKey]cached{}} }
+func newCache(size int) *cache { return &cache{max: size, entries: map[cacheKey]cacheEntry{}} }
 
 func keyOf(r *dns.Msg) cacheKey {
 	opt := r.IsEdns0()
-	return cacheKey{name: strings.ToLower(r.Question[0].Name), kind: r.Question[0].Qtype,
-		secured: opt != nil && opt.Do(), checking: r.CheckingDisabled}
+	return cacheKey{name: strings.ToLower(r.Question[0].Name), qtype: r.Question[0].Qtype,
+		dnssecOK: opt != nil && opt.Do(), checkingDisabled: r.CheckingDisabled}
 }
 
-// get is the answer to a question as it is now, nil when there is none.
+// get returns the cached response to a query with its TTLs reduced, or nil if there is none.
 func (c *cache) get(r *dns.Msg, now time.Time) *dns.Msg {
 	c.mu.Lock()
 	e, ok := c.entries[keyOf(r)]
 	c.mu.Unlock()
-	if !ok || !now.Before(e.until) {
+	if !ok || !now.Before(e.expires) {
 		return nil
 	}
 	m := e.msg.Copy()
@@ -67,10 +67,10 @@ func (c *cache) get(r *dns.Msg, now time.Time) *dns.Msg {
 	return m
 }
 
-// put keeps an answer if it may be kept.
+// put stores a response if it is cacheable.
 func (c *cache) put(r, m *dns.Msg, now time.Time) {
 	age := lifetime(m)
-	if age <= 0 || m.Len() > maxKept {
+	if age <= 0 || m.Len() > maxCachedSize {
 		return
 	}
 	m = m.Copy()
@@ -78,9 +78,9 @@ func (c *cache) put(r, m *dns.Msg, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.entries) >= c.max {
-		c.makeRoom(now)
+		c.evict(now)
 	}
-	c.entries[keyOf(r)] = cached{msg: m, stored: now, until: now.Add(min(age, maxAge))}
+	c.entries[keyOf(r)] = cacheEntry{msg: m, stored: now, expires: now.Add(min(age, maxAge))}
 }
 
 func (c *cache) clear() {
@@ -89,10 +89,10 @@ func (c *cache) clear() {
 	clear(c.entries)
 }
 
-// makeRoom removes what is too old, or else an eighth of all, whichever comes. c.mu is held.
-func (c *cache) makeRoom(now time.Time) {
+// evict removes the expired entries, and then arbitrary ones until an eighth of the cache is free. c.mu must be held.
+func (c *cache) evict(now time.Time) {
 	for k, e := range c.entries {
-		if !now.Before(e.until) {
+		if !now.Before(e.expires) {
 			delete(c.entries, k)
 		}
 	}
@@ -104,24 +104,24 @@ func (c *cache) makeRoom(now time.Time) {
 	}
 }
 
-// lifetime is how long an answer says that it holds. "There is none" says so in an SOA record (RFC 2308).
+// lifetime returns how long a response may be cached. A negative response specifies this in its SOA record (RFC 2308).
 func lifetime(m *dns.Msg) time.Duration {
 	if m.Truncated || m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError {
 		return 0
 	}
-	least, said := uint32(maxAge/time.Second), false
+	minTTL, hasTTL := uint32(maxAge/time.Second), false
 	for _, rr := range m.Answer {
-		least, said = min(least, rr.Header().Ttl), true
+		minTTL, hasTTL = min(minTTL, rr.Header().Ttl), true
 	}
 	for _, rr := range m.Ns {
 		if soa, ok := rr.(*dns.SOA); ok {
-			least, said = min(least, soa.Hdr.Ttl, soa.Minttl), true
+			minTTL, hasTTL = min(minTTL, soa.Hdr.Ttl, soa.Minttl), true
 		}
 	}
-	if !said {
+	if !hasTTL {
 		return 0
 	}
-	return time.Duration(least) * time.Second
+	return time.Duration(minTTL) * time.Second
 }
 
 func withoutOpt(rrs []dns.RR) (out []dns.RR) {

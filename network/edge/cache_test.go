@@ -12,8 +12,8 @@ import (
 
 func question(name string) *dns.Msg { return new(dns.Msg).SetQuestion(name, dns.TypeA) }
 
-// answered is an answer to a question with a record in its answer or its authority section.
-func answered(t *testing.T, r *dns.Msg, rcode int, answer, authority string) *dns.Msg {
+// responseTo returns a response to a query, with a record in its answer or authority section.
+func responseTo(t *testing.T, r *dns.Msg, rcode int, answer, authority string) *dns.Msg {
 	t.Helper()
 	m := new(dns.Msg).SetRcode(r, rcode)
 	for text, section := range map[string]*[]dns.RR{answer: &m.Answer, authority: &m.Ns} {
@@ -29,63 +29,63 @@ func answered(t *testing.T, r *dns.Msg, rcode int, answer, authority string) *dn
 	return m
 }
 
-func TestCacheKeepsAsLongAsAnswersSay(t *testing.T) {
+func TestCacheHonorsTTL(t *testing.T) {
 	const soa = "example.com. 30 IN SOA ns. root. 1 60 60 60 20"
 	for _, c := range []struct {
 		what, answer, authority string
 		rcode                   int
-		kept                    time.Duration
+		cachedFor               time.Duration
 	}{
 		{"a record", "example.com. 10 IN A 192.0.2.1", "", dns.RcodeSuccess, 10 * time.Second},
-		{"a record for a day", "example.com. 86400 IN A 192.0.2.1", "", dns.RcodeSuccess, maxAge},
-		{"a record for no time", "example.com. 0 IN A 192.0.2.1", "", dns.RcodeSuccess, 0},
+		{"a TTL of one day", "example.com. 86400 IN A 192.0.2.1", "", dns.RcodeSuccess, maxAge},
+		{"a TTL of zero", "example.com. 0 IN A 192.0.2.1", "", dns.RcodeSuccess, 0},
 		{"no such name", "", soa, dns.RcodeNameError, 20 * time.Second},
-		{"an alias of what has no address", "example.com. 60 IN CNAME x.", soa, dns.RcodeSuccess, 20 * time.Second},
-		{"no such name, and nothing to say how long", "", "", dns.RcodeNameError, 0},
+		{"a CNAME whose target has no address", "example.com. 60 IN CNAME x.", soa, dns.RcodeSuccess, 20 * time.Second},
+		{"no such name, without an SOA record", "", "", dns.RcodeNameError, 0},
 		{"a failure", "", soa, dns.RcodeServerFailure, 0},
 	} {
 		simtime.Test(t, func(t *testing.T) {
 			cache, r := newCache(8), question("Example.com.")
-			cache.put(r, answered(t, r, c.rcode, c.answer, c.authority), time.Now())
+			cache.put(r, responseTo(t, r, c.rcode, c.answer, c.authority), time.Now())
 			again := question("example.COM.")
-			var kept time.Duration
+			var cachedFor time.Duration
 			for cache.get(again, time.Now()) != nil {
 				time.Sleep(time.Second)
-				kept += time.Second
+				cachedFor += time.Second
 			}
-			if kept != c.kept {
-				t.Errorf("%s was kept for %s, want %s", c.what, kept, c.kept)
+			if cachedFor != c.cachedFor {
+				t.Errorf("%s: cached for %s, want %s", c.what, cachedFor, c.cachedFor)
 			}
 		})
 	}
 }
 
-func TestCacheAnswersWhoAsks(t *testing.T) {
+func TestCachedResponseMatchesQuery(t *testing.T) {
 	cache := newCache(8)
 	r := question("example.com.")
 	now := time.Now()
-	cache.put(r, answered(t, r, dns.RcodeSuccess, "example.com. 30 IN A 192.0.2.1", ""), now)
+	cache.put(r, responseTo(t, r, dns.RcodeSuccess, "example.com. 30 IN A 192.0.2.1", ""), now)
 	again := question("EXAMPLE.com.")
 	m := cache.get(again, now.Add(12*time.Second))
 	if m == nil || m.Id != again.Id || m.Question[0] != again.Question[0] || m.Answer[0].Header().Ttl != 18 {
-		t.Errorf("got %v, want an answer to %v that may be kept for 18 s", m, again)
+		t.Errorf("got %v, want a response to %v with a TTL of 18 s", m, again)
 	}
 	again.CheckingDisabled = true
 	if m := cache.get(again, now); m != nil {
-		t.Errorf("who wants unchecked answers got %v", m)
+		t.Errorf("a query with the CD bit got %v", m)
 	}
 }
 
-func TestCacheIsBounded(t *testing.T) {
+func TestCacheSizeIsLimited(t *testing.T) {
 	cache, now := newCache(64), time.Now()
 	for i := range 1000 {
 		r := question(fmt.Sprintf("%d.example.com.", i))
-		cache.put(r, answered(t, r, dns.RcodeSuccess, "example.com. 30 IN A 192.0.2.1", ""), now)
+		cache.put(r, responseTo(t, r, dns.RcodeSuccess, "example.com. 30 IN A 192.0.2.1", ""), now)
 		if cache.get(r, now) == nil {
-			t.Fatalf("answer %d was not kept", i)
+			t.Fatalf("response %d was not cached", i)
 		}
 		if len(cache.entries) > 64 {
-			t.Fatalf("%d answers are kept, want 64 at most", len(cache.entries))
+			t.Fatalf("%d responses are cached, want at most 64", len(cache.entries))
 		}
 	}
 }

@@ -20,11 +20,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// lookup finds a name as some programs do, and says how long the quickest of some lookups took.
-type lookup func(name string) (took time.Duration, addrs []string, err error)
+// lookupFunc resolves a name with one resolver library, and returns the duration of the fastest of several attempts.
+type lookupFunc func(name string) (took time.Duration, addrs []string, err error)
 
-// compiled looks names up with a C library.
-func compiled(t *testing.T, compiler string, flags ...string) lookup {
+// libcLookup returns a lookupFunc that uses a C library.
+func libcLookup(t *testing.T, compiler string, flags ...string) lookupFunc {
 	t.Helper()
 	bin := filepath.Join(t.TempDir(), "lookup")
 	out, err := exec.Command(compiler, append(flags, "-o", bin, "testdata/lookup.c")...).CombinedOutput()
@@ -42,30 +42,30 @@ func compiled(t *testing.T, compiler string, flags ...string) lookup {
 	}
 }
 
-func inGo(name string) (took time.Duration, addrs []string, err error) {
+func goLookup(name string) (took time.Duration, addrs []string, err error) {
 	took = time.Hour
 	for range 5 {
-		began := time.Now()
+		start := time.Now()
 		addrs, err = (&net.Resolver{PreferGo: true}).LookupHost(context.Background(), name)
 		if err != nil {
 			return 0, nil, err
 		}
-		took = min(took, time.Since(began))
+		took = min(took, time.Since(start))
 	}
 	return took, addrs, nil
 }
 
-func TestEveryLibraryFindsEveryName(t *testing.T) {
-	up := newMock(t, "127.0.1.7", func(name string) (int, []string) {
+func TestResolverLibraries(t *testing.T) {
+	up := newMockResolver(t, "127.0.1.7", func(name string) (int, []string) {
 		if name == "example.com." {
 			return dns.RcodeSuccess, []string{"0 IN A 192.0.2.80"}
 		}
 		return dns.RcodeNameError, nil
 	})
 	at := netip.AddrPortFrom(netip.MustParseAddr(state.ResolverAddr), 53)
-	s := run(t, up.addr)
-	s.own = at.Addr()
-	if err := claim(at.Addr()); err != nil {
+	s := startServer(t, up.addr)
+	s.self = at.Addr()
+	if err := addLoopbackAddr(at.Addr()); err != nil {
 		t.Fatal(err)
 	}
 	udp, tcp := listen(t, at.String())
@@ -78,7 +78,7 @@ func TestEveryLibraryFindsEveryName(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	s.known.Store(View{Table: shop(), Pods: map[netip.Addr]string{at.Addr(): "prod"}}.known())
+	s.snapshot.Store(View{Table: testTable(), Pods: map[netip.Addr]string{at.Addr(): "prod"}}.snapshot())
 	file := filepath.Join(t.TempDir(), "resolv.conf")
 	if err := os.WriteFile(file, []byte(ResolvConf("nameserver "+up.addr+"\n", "prod")), 0o644); err != nil {
 		t.Fatal(err)
@@ -91,13 +91,13 @@ func TestEveryLibraryFindsEveryName(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	libraries := map[string]lookup{"Go": inGo}
+	libraries := map[string]lookupFunc{"Go": goLookup}
 	for name, compiler := range map[string][]string{"glibc": {"gcc"}, "musl": {"musl-gcc", "-static"}} {
 		if _, err := exec.LookPath(compiler[0]); err != nil {
-			t.Logf("%s is not tried: there is no %s", name, compiler[0])
+			t.Logf("skipping %s: %s is not installed", name, compiler[0])
 			continue
 		}
-		libraries[name] = compiled(t, compiler[0], compiler[1:]...)
+		libraries[name] = libcLookup(t, compiler[0], compiler[1:]...)
 	}
 	for name, want := range map[string]string{
 		"web": "10.127.0.2", "web.prod": "10.127.0.2", "web.default": "10.127.0.1", "idle.default": "10.127.0.5",
@@ -110,15 +110,15 @@ func TestEveryLibraryFindsEveryName(t *testing.T) {
 			took, got, err := find(name)
 			slices.Sort(got)
 			if err != nil || strings.Join(got, " ") != want {
-				t.Errorf("%s finds %s at %v, %v, want %s", library, name, got, err, want)
+				t.Errorf("%s resolved %s to %v, %v, want %s", library, name, got, err, want)
 			} else if took > time.Second {
-				t.Errorf("%s finds %s after %s: a library that waits for an answer takes seconds", library, name, took)
+				t.Errorf("%s resolved %s after %s, which suggests that a query timed out", library, name, took)
 			}
 		}
 	}
 	for library, find := range libraries {
 		if _, got, err := find("nobody"); err == nil {
-			t.Errorf("%s finds nobody at %v", library, got)
+			t.Errorf("%s resolved a name that does not exist to %v", library, got)
 		}
 	}
 }

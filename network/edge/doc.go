@@ -1,9 +1,10 @@
-// Package edge answers the names of the cluster's services and pods on every node, and passes other questions on to
-// the machine's own resolvers. Requests from outside come in here, too; package network/proxy leads them on.
+// Package edge runs the DNS server and the ingress of a node. The DNS server resolves the names of the cluster's
+// services and pods, and forwards other queries to the machine's resolvers. Ingress requests are handled by package
+// network/proxy.
 //
-// It owns: what a name means (answer.go, a pure function of a state.NetTable), the server, and the process that both
-// run in: what reads strangers' packets has no rights, and lives on while agents are killed and upgraded. The agent
-// opens its sockets (doors.go, open.go) and says what it has to know (view.go, link.go).
+// Both parse untrusted packets, so they run in a separate, unprivileged process, the edge, which keeps serving while
+// the agent is restarted or upgraded. The agent opens the sockets (sockets.go, process_sockets.go) and sends the edge
+// its configuration (view.go, control_conn.go). Name resolution is a pure function of a state.NetTable (zone.go).
 //
-// It refuses: to know the cluster. The agent tells it the table, and it answers from the last one that it was told.
+// The edge never contacts the cluster. It serves from the last table that the agent sent.
 package edge

@@ -13,43 +13,47 @@ import (
 )
 
 const (
-	namesPort, httpPort, httpsPort = 53, 80, 443
-	// maxDoors is how many sockets an edge may hand over.
-	maxDoors = 16
+	dnsPort, httpPort, httpsPort = 53, 80, 443
+	// maxSockets is the number of sockets that one message can hand over.
+	maxSockets = 16
 )
 
-// door is where questions or requests come in. The agent opens them, because low ports take rights that who reads
-// strangers' packets must not have, and keeps them: what comes while an edge is replaced waits in them.
-type door struct {
+// listenAddr identifies a socket on which DNS queries or ingress requests arrive. The agent opens these sockets,
+// because low ports require privileges that the edge must not have. It also keeps them open, so that traffic queues in
+// them while the edge is replaced.
+type listenAddr struct {
 	network string
-	at      netip.AddrPort // of no address when it is open at all of the machine's
+	addr    netip.AddrPort // the IP is invalid if the socket listens on all addresses
 }
 
-// String is how agent and edge name it to each other.
-func (d door) String() string { return fmt.Sprintf("%s %s %d", d.network, d.at.Addr(), d.at.Port()) }
+// String returns the socket's name in the control protocol. Agents and edges of different versions compare it, so the
+// format must not change.
+func (a listenAddr) String() string {
+	return fmt.Sprintf("%s %s %d", a.network, a.addr.Addr(), a.addr.Port())
+}
 
-// doors are open sockets.
-type doors map[door]*os.File
+// socketSet is a set of open sockets.
+type socketSet map[listenAddr]*os.File
 
-// open listens. It gives the machine the address of names if it has not.
-func (d door) open() (*os.File, error) {
-	if d.at.Port() == namesPort {
-		if err := claim(d.at.Addr()); err != nil {
+// open creates the socket. For a DNS socket, it first adds the address to the machine if necessary.
+func (a listenAddr) open() (*os.File, error) {
+	if a.addr.Port() == dnsPort {
+		if err := addLoopbackAddr(a.addr.Addr()); err != nil {
 			return nil, err
 		}
 	}
 	var conn syscall.Conn
 	var closer interface{ Close() error }
-	if d.network == "udp" {
-		udp, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(d.at))
+	if a.network == "udp" {
+		udp, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(a.addr))
 		if err != nil {
-			return nil, taken(err, d.at)
+			return nil, describePortConflict(err, a.addr)
 		}
 		conn, closer = udp, udp
 	} else {
-		tcp, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(d.at))
+		tcp, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(a.addr))
 		if err != nil {
-			return nil, taken(err, d.at)
+			return nil, describePortConflict(err, a.addr)
 		}
 		conn, closer = tcp, tcp
 	}
@@ -57,8 +61,9 @@ func (d door) open() (*os.File, error) {
 	return f, errors.Join(err, closer.Close())
 }
 
-// claim gives the loopback link an address. It stays: whoever has it in a resolv.conf must not ask strangers.
-func claim(addr netip.Addr) error {
+// addLoopbackAddr adds an address to the loopback link. The address is never removed, so that programs that still have
+// it in their resolv.conf do not send queries to another host.
+func addLoopbackAddr(addr netip.Addr) error {
 	if addr.IsLoopback() {
 		return nil
 	}
@@ -68,76 +73,77 @@ func claim(addr netip.Addr) error {
 			IPNet: &net.IPNet{IP: addr.AsSlice(), Mask: net.CIDRMask(addr.BitLen(), addr.BitLen())}})
 	}
 	if err != nil && !errors.Is(err, unix.EEXIST) {
-		return fmt.Errorf("give this node the address %s: %w", addr, err)
+		return fmt.Errorf("add the address %s to the loopback link: %w", addr, err)
 	}
 	return nil
 }
 
-// duplicate is another descriptor of a socket. That of conn.File would make the socket block, for every process that
-// has it.
+// duplicate returns a new descriptor for a socket. It avoids conn.File, which would put the socket into blocking mode
+// for every process that shares it.
 func duplicate(conn syscall.Conn) (*os.File, error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return nil, err
 	}
-	fd, failed := -1, error(nil)
-	if err := raw.Control(func(s uintptr) { fd, failed = unix.FcntlInt(s, unix.F_DUPFD_CLOEXEC, 0) }); err != nil {
+	fd, dupErr := -1, error(nil)
+	if err := raw.Control(func(s uintptr) { fd, dupErr = unix.FcntlInt(s, unix.F_DUPFD_CLOEXEC, 0) }); err != nil {
 		return nil, err
 	}
-	if failed != nil {
-		return nil, fmt.Errorf("duplicate a socket: %w", failed)
+	if dupErr != nil {
+		return nil, fmt.Errorf("duplicate a socket: %w", dupErr)
 	}
 	return os.NewFile(uintptr(fd), "socket"), nil
 }
 
-// doorOf asks the kernel what a socket is: who handed it over reads strangers' packets.
-func doorOf(f *os.File) (d door, err error) {
-	kind, err := unix.GetsockoptInt(int(f.Fd()), unix.SOL_SOCKET, unix.SO_TYPE)
+// socketAddr returns the address of a socket. It queries the kernel, because the edge that sent the socket is not
+// trusted.
+func socketAddr(f *os.File) (addr listenAddr, err error) {
+	sockType, err := unix.GetsockoptInt(int(f.Fd()), unix.SOL_SOCKET, unix.SO_TYPE)
 	if err != nil {
-		return d, err
+		return addr, err
 	}
-	d.network = "tcp"
-	if kind == unix.SOCK_DGRAM {
-		d.network = "udp"
+	addr.network = "tcp"
+	if sockType == unix.SOCK_DGRAM {
+		addr.network = "udp"
 	}
 	name, err := unix.Getsockname(int(f.Fd()))
 	switch a := name.(type) {
 	case *unix.SockaddrInet4:
-		d.at = netip.AddrPortFrom(netip.AddrFrom4(a.Addr), uint16(a.Port))
+		addr.addr = netip.AddrPortFrom(netip.AddrFrom4(a.Addr), uint16(a.Port))
 	case *unix.SockaddrInet6:
-		d.at = netip.AddrPortFrom(netip.AddrFrom16(a.Addr).Unmap(), uint16(a.Port))
+		addr.addr = netip.AddrPortFrom(netip.AddrFrom16(a.Addr).Unmap(), uint16(a.Port))
 	}
-	if d.at.Addr().IsUnspecified() {
-		d.at = netip.AddrPortFrom(netip.Addr{}, d.at.Port())
+	if addr.addr.Addr().IsUnspecified() {
+		addr.addr = netip.AddrPortFrom(netip.Addr{}, addr.addr.Port())
 	}
-	return d, err
+	return addr, err
 }
 
-// take adds sockets that somebody sent; those that are there already are closed.
-func (s doors) take(files []*os.File) (added []door, err error) {
+// addAll adds received sockets to the set, and closes those whose address is already in it.
+func (s socketSet) addAll(files []*os.File) (added []listenAddr, err error) {
 	for _, f := range files {
-		d, failed := doorOf(f)
-		if failed != nil || s[d] != nil {
-			err = errors.Join(err, failed, f.Close())
+		addr, addrErr := socketAddr(f)
+		if addrErr != nil || s[addr] != nil {
+			err = errors.Join(err, addrErr, f.Close())
 			continue
 		}
-		s[d] = f
-		added = append(added, d)
+		s[addr] = f
+		added = append(added, addr)
 	}
 	return added, err
 }
 
-// Close lets go of them. Who else has them is not disturbed.
-func (s doors) Close() error {
+// Close closes this process's descriptors. Other processes that share the sockets are not affected.
+func (s socketSet) Close() error {
 	var errs []error
-	for d, f := range s {
+	for addr, f := range s {
 		errs = append(errs, f.Close())
-		delete(s, d)
+		delete(s, addr)
 	}
 	return errors.Join(errs...)
 }
 
-// sendFiles hands files to who is at the other end, with one byte that JSON skips.
+// sendFiles passes file descriptors over a Unix socket, along with a space that the JSON decoder skips.
 func sendFiles(to *net.UnixConn, files []*os.File) error {
 	var fds []int
 	for _, f := range files {
@@ -151,33 +157,34 @@ func sendFiles(to *net.UnixConn, files []*os.File) error {
 	return err
 }
 
-// mail reads what comes by a connection, and keeps the files that come with it.
-type mail struct {
+// fdReader reads from a Unix socket and collects the file descriptors that arrive with the data.
+type fdReader struct {
 	*net.UnixConn
 	files []*os.File
 }
 
-// Read reads text.
-func (m *mail) Read(b []byte) (int, error) {
-	oob := make([]byte, unix.CmsgSpace(maxDoors*4))
-	n, size, _, _, err := m.ReadMsgUnix(b, oob)
+// Read implements io.Reader.
+func (r *fdReader) Read(b []byte) (int, error) {
+	oob := make([]byte, unix.CmsgSpace(maxSockets*4))
+	n, size, _, _, err := r.ReadMsgUnix(b, oob)
 	if err != nil || size == 0 {
 		return max(0, n), err
 	}
 	messages, err := unix.ParseSocketControlMessage(oob[:size])
 	for _, message := range messages {
-		fds, _ := unix.ParseUnixRights(&message) // other messages hold none
+		fds, _ := unix.ParseUnixRights(&message) // other control messages contain no descriptors
 		for _, fd := range fds {
-			m.files = append(m.files, os.NewFile(uintptr(fd), "socket"))
+			r.files = append(r.files, os.NewFile(uintptr(fd), "socket"))
 		}
 	}
 	return n, err
 }
 
-// collect takes the oldest files that came. Those of the next message may be here before this one was looked at.
-func (m *mail) collect(most int) []*os.File {
-	n := max(0, min(most, len(m.files)))
-	files := m.files[:n:n]
-	m.files = m.files[n:]
+// takeFiles removes and returns up to limit of the oldest files. The files of the next message may arrive before the
+// current one is processed.
+func (r *fdReader) takeFiles(limit int) []*os.File {
+	n := max(0, min(limit, len(r.files)))
+	files := r.files[:n:n]
+	r.files = r.files[n:]
 	return files
 }

@@ -11,58 +11,59 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Explain says what a name means to somebody in a namespace, and then by which other names they find the same service.
-// nil is a name that no service has.
+// Explain returns what a name resolves to for a client in the given namespace, followed by the other names under which
+// that client can find the same service. It returns nil if the name does not belong to a service.
 func (z *Zone) Explain(name, namespace string) []state.NameMeaning {
 	name = strings.TrimSuffix(strings.ToLower(name), ".")
 	namespace = strings.ToLower(namespace)
-	t, found := z.target(name, namespace)
+	t, found := z.lookup(name, namespace)
 	if !found {
 		return nil
 	}
-	out := []state.NameMeaning{z.meaning(name, t)}
-	for _, other := range forms(t.service, namespace) {
-		o, found := z.target(other, namespace)
+	out := []state.NameMeaning{z.describe(name, t)}
+	for _, other := range candidateNames(t.service, namespace) {
+		o, found := z.lookup(other, namespace)
 		if found && o.service == t.service && other != name {
-			out = append(out, z.meaning(other, o))
+			out = append(out, z.describe(other, o))
 		}
 	}
 	return out
 }
 
-// forms are names that a service may have. Which of them mean it depends on who asks.
-func forms(s *state.NetService, namespace string) []string {
+// candidateNames returns the names that a service may have. Which of them resolve to it depends on the client's
+// namespace.
+func candidateNames(s *state.NetService, namespace string) []string {
 	name := strings.ToLower(s.Name)
-	space := strings.ToLower(s.Namespace)
+	ns := strings.ToLower(s.Namespace)
 	short := name
-	if space != namespace {
-		short += "." + space
+	if ns != namespace {
+		short += "." + ns
 	}
-	out := []string{name, name + "." + space, name + "." + space + "." + Domain}
-	for _, d := range otherDomains {
+	out := []string{name, name + "." + ns, name + "." + ns + "." + Domain}
+	for _, d := range compatDomains {
 		out = append(out, name+d)
 	}
 	out = append(out, "pods."+short)
-	var each []int
+	var indexes []int
 	for _, e := range s.Endpoints {
-		each = append(each, e.Index)
+		indexes = append(indexes, e.Index)
 	}
-	slices.Sort(each)
-	for _, index := range slices.Compact(each) {
+	slices.Sort(indexes)
+	for _, index := range slices.Compact(indexes) {
 		out = append(out, strconv.Itoa(index)+"."+short)
 	}
 	return out
 }
 
-func (z *Zone) meaning(name string, t target) state.NameMeaning {
+func (z *Zone) describe(name string, t target) state.NameMeaning {
 	m := state.NameMeaning{Name: name, Addresses: []string{}, Places: []string{}, Namespace: t.service.Namespace}
 	for _, rr := range z.addresses(name, dns.TypeANY, t) {
 		m.Addresses = append(m.Addresses, addressOf(rr))
 	}
-	places := z.places(name, t)
-	for i, rr := range places.Records { // each has its address in Extra
+	srv := z.srvRecords(name, t)
+	for i, rr := range srv.Records { // each record has its address at the same index of Extra
 		port := strconv.Itoa(int(rr.(*dns.SRV).Port))
-		m.Places = append(m.Places, net.JoinHostPort(addressOf(places.Extra[i]), port))
+		m.Places = append(m.Places, net.JoinHostPort(addressOf(srv.Extra[i]), port))
 	}
 	return m
 }

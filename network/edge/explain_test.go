@@ -21,7 +21,7 @@ func TestExplain(t *testing.T) {
 			"0.web = 10.64.2.2, 10.64.2.2:8080",
 			"1.web = 10.64.6.1, 10.64.6.1:8080",
 		}},
-		{"0.Web.Prod.", "default", []string{ // web and web.service.consul are others here
+		{"0.Web.Prod.", "default", []string{ // web and web.service.consul resolve to another service here
 			"0.web.prod = 10.64.6.9, 10.64.6.9:8080",
 			"web.prod = 10.127.0.2, 10.127.0.2:80",
 			"web.prod.drover.internal = 10.127.0.2, 10.127.0.2:80",
@@ -40,7 +40,7 @@ func TestExplain(t *testing.T) {
 		{"example.com", "default", nil},
 	} {
 		var got []string
-		for _, m := range NewZone(shop(), false).Explain(c.name, c.from) {
+		for _, m := range NewZone(testTable(), false).Explain(c.name, c.from) {
 			got = append(got, fmt.Sprintf("%s = %s, %s", m.Name, strings.Join(m.Addresses, " "),
 				strings.Join(m.Places, " ")))
 		}

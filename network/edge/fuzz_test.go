@@ -17,19 +17,19 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// headerOnly announces one question and has none.
+// headerOnly is a message whose header announces a question that is missing.
 var headerOnly = []byte{0x12, 0x34, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0}
 
-// recorded is the client of a DNS handler.
-type recorded struct {
+// recordingWriter is a dns.ResponseWriter that records the responses.
+type recordingWriter struct {
 	dns.ResponseWriter
 	from      net.Addr
 	responses []*dns.Msg
 }
 
-func (r *recorded) RemoteAddr() net.Addr { return r.from }
+func (r *recordingWriter) RemoteAddr() net.Addr { return r.from }
 
-func (r *recorded) WriteMsg(m *dns.Msg) error {
+func (r *recordingWriter) WriteMsg(m *dns.Msg) error {
 	r.responses = append(r.responses, m)
 	return nil
 }
@@ -38,14 +38,14 @@ func (r *recorded) WriteMsg(m *dns.Msg) error {
 // can be sent, and none causes a panic.
 func FuzzAnswer(f *testing.F) {
 	for _, q := range []struct {
-		name string
-		kind uint16
+		name  string
+		qtype uint16
 	}{
 		{"web.", dns.TypeA}, {"pods.web.prod.drover.internal.", dns.TypeSRV},
 		{"_web._tcp.service.consul.", dns.TypeSRV}, {"9.6.64.10.in-addr.arpa.", dns.TypePTR},
 		{"10-64-6-1.web.", dns.TypeANY}, {"example.com.", dns.TypeMX},
 	} {
-		m := new(dns.Msg).SetQuestion(q.name, q.kind)
+		m := new(dns.Msg).SetQuestion(q.name, q.qtype)
 		m.SetEdns0(1232, true)
 		data, err := m.Pack()
 		if err != nil {
@@ -54,19 +54,19 @@ func FuzzAnswer(f *testing.F) {
 		f.Add(data)
 	}
 	own := netip.MustParseAddr("169.254.53.53")
-	s := &server{own: own, up: newUpstream(filepath.Join(f.TempDir(), "none"), "53", own, func(string) {})}
-	s.known.Store(View{Table: shop(), Pods: map[netip.Addr]string{own: "prod"}}.known())
+	s := &server{self: own, upstream: newUpstream(filepath.Join(f.TempDir(), "none"), "53", own, func(string) {})}
+	s.snapshot.Store(View{Table: testTable(), Pods: map[netip.Addr]string{own: "prod"}}.snapshot())
 	f.Add(headerOnly)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s.panics = failOnPanic(t)
 		for _, from := range []net.Addr{&net.UDPAddr{IP: own.AsSlice()}, &net.TCPAddr{IP: own.AsSlice()}} {
-			r, w := new(dns.Msg), &recorded{from: from}
+			r, w := new(dns.Msg), &recordingWriter{from: from}
 			if r.Unpack(data) != nil {
 				return
 			}
-			most := dns.MaxMsgSize
+			maxSize := dns.MaxMsgSize
 			if from.Network() == "udp" {
-				most = size(r)
+				maxSize = udpSize(r)
 			}
 			s.ServeDNS(w, r)
 			if len(w.responses) != 1 {
@@ -75,10 +75,10 @@ func FuzzAnswer(f *testing.F) {
 			m := w.responses[0]
 			packed, err := m.Pack()
 			if err != nil {
-				t.Fatalf("the answer to %v cannot be sent: %v", r, err)
+				t.Fatalf("cannot pack the response to %v: %v", r, err)
 			}
-			if !m.Response || m.Id != r.Id || len(packed) > most {
-				t.Fatalf("%d bytes answer %v, who takes %d: %v", len(packed), r, most, m)
+			if !m.Response || m.Id != r.Id || len(packed) > maxSize {
+				t.Fatalf("got %d bytes in response to %v, whose limit is %d: %v", len(packed), r, maxSize, m)
 			}
 		}
 	})
@@ -88,10 +88,11 @@ func failOnPanic(t *testing.T) *panics.Recorder {
 	return panics.NewRecorder(func(msg string, args ...any) { t.Error(msg, args) })
 }
 
-// FuzzCache stores any response of a resolver. What is served from the cache matches the query and expires in time.
+// FuzzCache stores arbitrary responses. A response from the cache must match the query and expire in time.
 func FuzzCache(f *testing.F) {
 	query := new(dns.Msg).SetQuestion("example.com.", dns.TypeA)
-	for _, a := range []Answer{{}, {Records: address("example.com.", dns.TypeA, netip.MustParseAddr("192.0.2.1"), 9)}} {
+	for _, a := range []Answer{{}, {Records: addressRecord("example.com.", dns.TypeA, netip.MustParseAddr("192.0.2.1"),
+		9)}} {
 		data, err := reply(query, a).Pack()
 		if err != nil {
 			f.Fatal(err)
@@ -111,7 +112,7 @@ func FuzzCache(f *testing.F) {
 			t.Fatalf("served %v", got)
 		}
 		if c.get(query, now.Add(maxAge)) != nil {
-			t.Fatalf("%v is kept too long", m)
+			t.Fatalf("%v is cached too long", m)
 		}
 	})
 }
@@ -119,9 +120,11 @@ func FuzzCache(f *testing.F) {
 // FuzzChanges gives the edge any sequence of messages from its agent. It applies them without a panic, and a new edge
 // that is sent the resulting view has the same services.
 func FuzzChanges(f *testing.F) {
-	routed := shop()
-	routed.Services[2].Routes = []state.Route{{Rule: "Host(`a`)", Middlewares: []state.Middleware{{AddPrefix: "/a"}}}}
-	views := []View{{}, {Table: shop()}, {Table: routed, Certs: []proxy.Pair{{}}, Ordered: &proxy.Ordered{}}, {}}
+	withRoutes := testTable()
+	withRoutes.Services[2].Routes = []state.Route{{Rule: "Host(`a`)",
+		Middlewares: []state.Middleware{{AddPrefix: "/a"}}}}
+	views := []View{{}, {Table: testTable()}, {Table: withRoutes, Certs: []proxy.Pair{{}}, Ordered: &proxy.Ordered{}},
+		{}}
 	var stream bytes.Buffer
 	for i := range views[1:] {
 		if err := json.NewEncoder(&stream).Encode(diff(views[i], views[i+1])); err != nil {
@@ -131,21 +134,21 @@ func FuzzChanges(f *testing.F) {
 	}
 	f.Add([]byte(`{"Files": -1, "Rest": {}, "Services": [{"Routes": [{}], "Endpoints": [{"Slot": 1}]}]}`))
 	f.Fuzz(func(t *testing.T, stream []byte) {
-		p := &inside{server: &server{}, panics: failOnPanic(t)}
+		p := &child{server: &server{}, panics: failOnPanic(t)}
 		var err error
 		if p.proxy, err = proxy.New(nil); err != nil {
 			t.Fatal(err)
 		}
 		var v View
 		for in := json.NewDecoder(bytes.NewReader(stream)); ; {
-			var c change
+			var c update
 			if in.Decode(&c) != nil {
 				return
 			}
-			v = v.after(c)
-			p.know(v)
-			new(mail).collect(c.Files)
-			again := View{}.after(diff(View{}, v))
+			v = v.apply(c)
+			p.applyView(v)
+			new(fdReader).takeFiles(c.Files)
+			again := View{}.apply(diff(View{}, v))
 			if v.Table != nil && len(again.Table.Services) != len(v.Table.Services) {
 				t.Fatalf("a new edge has %v, not %v", again.Table, v.Table)
 			}

@@ -15,33 +15,36 @@ import (
 	"syscall"
 )
 
-var errOtherAgent = errors.New("a machine has one such address: run one agent on each machine, or this one in a " +
-	"network namespace of its own")
+var errOtherAgent = errors.New("a machine has only one DNS address: run one agent per machine, or run this agent in " +
+	"a separate network namespace")
 
-// taken says in whose way we are when an address cannot be listened at.
-func taken(err error, at netip.AddrPort) error {
+// describePortConflict replaces an "address in use" error with one that names the process that uses the port.
+func describePortConflict(err error, addr netip.AddrPort) error {
 	var op *net.OpError
 	if !errors.As(err, &op) || !errors.Is(err, syscall.EADDRINUSE) {
 		return err
 	}
-	who := holder(op.Net, at)
-	if at.Port() != namesPort {
-		who = strings.Replace(who, processName, processName+" of another agent", 1)
-		return fmt.Errorf("%s has port %d (%s): stop it, or give it another port", cmp.Or(who, "a program"), at.Port(),
+	process := findListener(op.Net, addr)
+	if addr.Port() != dnsPort {
+		process = strings.Replace(process, processName, processName+" of another agent", 1)
+		return fmt.Errorf("%s is using port %d (%s): stop it, or configure it to use another port",
+			cmp.Or(process, "another program"), addr.Port(),
 			op.Net)
 	}
-	if strings.HasPrefix(who, processName) {
-		return fmt.Errorf("%s of another agent answers names at %s already, and %w", who, at.Addr(), errOtherAgent)
+	if strings.HasPrefix(process, processName) {
+		return fmt.Errorf("%s of another agent already serves DNS at %s, and %w", process, addr.Addr(), errOtherAgent)
 	}
-	if who == "" {
-		who = "a program"
+	if process == "" {
+		process = "another program"
 	}
-	return fmt.Errorf("%s has port %d of %s (%s): stop it, or have it listen at its own addresses alone", who,
-		at.Port(), at.Addr(), op.Net)
+	return fmt.Errorf("%s is using port %d of %s (%s): stop it, or configure it to listen only on specific addresses",
+		process,
+		addr.Port(), addr.Addr(), op.Net)
 }
 
-// holder names the program that listens at an address, or at all; "" when it cannot be found.
-func holder(network string, at netip.AddrPort) string {
+// findListener describes the process that listens on an address or on the wildcard address. It returns "" if the
+// process cannot be found.
+func findListener(network string, at netip.AddrPort) string {
 	for _, table := range []string{network, network + "6"} {
 		text, err := os.ReadFile("/proc/self/net/" + table)
 		if err != nil {
@@ -53,10 +56,10 @@ func holder(network string, at netip.AddrPort) string {
 			if len(f) < 10 || network == "tcp" && f[3] != "0A" {
 				continue
 			}
-			if local, ok := kernelAddr(f[1]); ok && local.Port() == at.Port() &&
+			if local, ok := parseProcAddr(f[1]); ok && local.Port() == at.Port() &&
 				(local.Addr() == at.Addr() || local.Addr().IsUnspecified() || !at.Addr().IsValid()) {
-				if who := owner(f[9]); who != "" {
-					return who
+				if process := socketOwner(f[9]); process != "" {
+					return process
 				}
 			}
 		}
@@ -64,8 +67,8 @@ func holder(network string, at netip.AddrPort) string {
 	return ""
 }
 
-// kernelAddr reads an address as the kernel prints it: 32-bit words in hexadecimal, in the machine's byte order.
-func kernelAddr(text string) (netip.AddrPort, bool) {
+// parseProcAddr parses an address in /proc/net: hexadecimal 32-bit words in native byte order.
+func parseProcAddr(text string) (netip.AddrPort, bool) {
 	host, port, _ := strings.Cut(text, ":")
 	var raw []byte
 	for i := 0; i+8 <= len(host); i += 8 {
@@ -80,9 +83,9 @@ func kernelAddr(text string) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(addr.Unmap(), uint16(n)), ok && err == nil
 }
 
-// owner names the process that has a socket: the edge where an agent has it, too.
-func owner(inode string) (who string) {
-	fds, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is good
+// socketOwner describes the process that has a socket open. If both an agent and its edge do, it describes the edge.
+func socketOwner(inode string) (process string) {
+	fds, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is valid
 	for _, fd := range fds {
 		if to, err := os.Readlink(fd); err != nil || to != "socket:["+inode+"]" {
 			continue
@@ -92,10 +95,10 @@ func owner(inode string) (who string) {
 		if err != nil {
 			continue
 		}
-		who = fmt.Sprintf("%s (process %s)", strings.TrimSpace(string(name)), filepath.Base(dir))
-		if strings.HasPrefix(who, processName) {
+		process = fmt.Sprintf("%s (process %s)", strings.TrimSpace(string(name)), filepath.Base(dir))
+		if strings.HasPrefix(process, processName) {
 			break
 		}
 	}
-	return who
+	return process
 }

@@ -24,112 +24,114 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Command is the word by which the agent's program is told to call Main.
+// Command is the subcommand that makes the agent's binary call Main.
 const Command = "edge"
 
-// processName is what lists of processes show.
+// processName is the name that process listings show.
 const processName = "drover-edge"
 
-// What the agent gives the process: files from descriptor 3 on.
+// The file descriptors that the edge inherits from the agent.
 const (
-	controlFD = 3 + iota // listens for agents
-	dirFD                // where its place is
-	accessFD             // notes the requests from outside
+	controlFD = 3 + iota // the control socket, on which agents connect
+	dirFD                // the directory of the control socket
+	accessFD             // the access log
 )
 
 const (
-	lookEvery = 500 * time.Millisecond // at its place
-	// unwanted is how long an edge that nobody has put in its place waits for its agent to return, and unmet how long
-	// for the first connection, which takes a while on a starved machine.
-	unwanted, unmet = 2 * time.Second, time.Minute
-	// lingers is how long an edge that was replaced serves those who had begun, such as WebSockets, and endsWithin how
-	// long one does that is to end.
-	lingers, endsWithin = time.Hour, 3 * time.Second
+	socketCheckInterval = 500 * time.Millisecond // how often the edge checks its socket file
+	// An edge that has not been activated waits reconnectTimeout for its agent to reconnect. It waits
+	// firstConnectTimeout for the first connection, which can take long on an overloaded machine.
+	reconnectTimeout, firstConnectTimeout = 2 * time.Second, time.Minute
+	// An edge that was replaced serves its open connections, such as WebSockets, for up to replacedDrainTimeout. An
+	// edge that is stopped serves them for up to stopDrainTimeout.
+	replacedDrainTimeout, stopDrainTimeout = time.Hour, 3 * time.Second
 )
 
-// said is what an edge says to its agent after each change, and when something befalls it.
-type said struct {
-	Trouble string        `json:",omitempty"` // why names that are not the cluster's do not resolve
-	Web     string        `json:",omitempty"` // why some requests from outside are not answered
-	Doors   []string      `json:",omitempty"` // sockets that it has
-	Heard   int           `json:",omitempty"` // the number of what it was told last
-	Counts  []proxy.Count `json:",omitempty"` // nil where it was not asked
+// childStatus is the message that the edge sends to its agent after each update and when its status changes. Agents and
+// edges of different versions exchange it as JSON, so the field names must not change.
+type childStatus struct {
+	Trouble string        `json:",omitempty"` // why names outside the cluster do not resolve
+	Web     string        `json:",omitempty"` // why some ingress requests are not served
+	Doors   []string      `json:",omitempty"` // the sockets that the edge has open
+	Heard   int           `json:",omitempty"` // the sequence number of the last update
+	Counts  []proxy.Count `json:",omitempty"` // nil unless the agent requested them
 
 	Panics   map[string]uint64 `json:",omitempty"` // recovered since the edge started, by handler
-	Rejected map[string]uint64 `json:",omitempty"` // connections over a limit since then, by listener
+	Rejected map[string]uint64 `json:",omitempty"` // connections rejected by a limit since then, by listener
 }
 
-// Main is the process. args are the words after Command: the file that names the machine's resolvers, and the
-// address at which it answers names. It returns the exit code.
+// Main runs the edge process and returns its exit code. args are the arguments after Command: the path of the machine's
+// resolv.conf, and the address of the DNS server.
 func Main(args []string) int {
 	control, err := net.FileListener(os.NewFile(controlFD, "control"))
 	agents, ok := control.(*net.UnixListener)
 	if err != nil || !ok || len(args) != 2 {
 		fmt.Fprintln(os.Stderr,
-			"drover edge answers names of services and requests from outside; the agent starts it by itself")
+			"drover edge serves DNS and ingress traffic; the agent starts it automatically")
 		return 1
 	}
-	// From /proc/self/exe, the process would be called "exe". Nobody is harmed if it is.
+	// A process started from /proc/self/exe would be named "exe". A failure is harmless.
 	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0)
-	// Works in the release, which is linked without libc; it has no program to start anyway.
+	// This works only in release builds, which do not link libc. The edge executes no programs anyway.
 	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	if err := runInside(ctx, agents, args[0], args[1]); err != nil {
+	if err := runChild(ctx, agents, args[0], args[1]); err != nil {
 		fmt.Fprintln(os.Stderr, time.Now().UTC().Format(time.RFC3339), err)
 		return 1
 	}
 	return 0
 }
 
-// inside is an edge in its own process.
-type inside struct {
-	server  *server
-	proxy   *proxy.Proxy
-	serving *serving
-	panics  *panics.Recorder
+// child is the state of the edge process.
+type child struct {
+	server    *server
+	proxy     *proxy.Proxy
+	listeners *listenerSet
+	panics    *panics.Recorder
 
-	mu     sync.Mutex
-	agents map[*net.UnixConn]bool // whether they have told something
-	met    bool                   // an agent has connected
-	certs  []proxy.Pair
-	table  *state.NetTable
-	said   said
+	mu        sync.Mutex
+	agents    map[*net.UnixConn]bool // true once the agent has sent an update
+	agentSeen bool                   // an agent has connected
+	certs     []proxy.Pair
+	table     *state.NetTable
+	status    childStatus
 }
 
 var (
-	errReplaced = errors.New("another edge has taken over")
-	errGone     = errors.New("the agent's directory has gone")
+	errReplaced   = errors.New("another edge process has taken over")
+	errDirRemoved = errors.New("the agent's directory was removed")
 )
 
-func runInside(ctx context.Context, agents *net.UnixListener, resolvConf, addr string) error {
-	// Again, for the kernel to tell agents who it is that listens.
+func runChild(ctx context.Context, agents *net.UnixListener, resolvConf, addr string) error {
+	// Listen again, so that SO_PEERCRED gives agents the PID of this process.
 	if err := unix.Listen(controlFD, unix.SOMAXCONN); err != nil {
 		return fmt.Errorf("listen for agents: %w", err)
 	}
-	at, err := findPlace(os.NewFile(dirFD, "directory"))
+	socket, err := findSocketFile(os.NewFile(dirFD, "directory"))
 	if err != nil {
 		return err
 	}
-	own, err := netip.ParseAddr(addr)
+	dnsAddr, err := netip.ParseAddr(addr)
 	if err != nil {
 		return err
 	}
-	p := &inside{agents: map[*net.UnixConn]bool{}, panics: panics.NewRecorder(slog.Error, "dns", "edge")}
-	if p.proxy, err = proxy.New(os.NewFile(accessFD, "access log")); err != nil {
+	c := &child{agents: map[*net.UnixConn]bool{}, panics: panics.NewRecorder(slog.Error, "dns", "edge")}
+	if c.proxy, err = proxy.New(os.NewFile(accessFD, "access log")); err != nil {
 		return err
 	}
-	p.server = &server{own: own, up: newUpstream(resolvConf, "53", own, p.note), panics: p.panics}
-	p.server.known.Store(&known{})
-	p.server.up.look()
+	c.server = &server{self: dnsAddr, upstream: newUpstream(resolvConf, "53", dnsAddr, c.reportUpstreamProblem),
+		panics: c.panics}
+	c.server.snapshot.Store(&snapshot{})
+	c.server.upstream.checkConfig()
 	g, ctx := errgroup.WithContext(ctx)
-	p.serving = newServing(ctx, g, p.server, p.proxy)
-	g.Go(func() error { return p.watch(ctx, at) })
+	c.listeners = newListenerSet(ctx, g, c.server, c.proxy)
+	g.Go(func() error { return c.watchSocketFile(ctx, socket) })
 	g.Go(func() error {
 		<-ctx.Done()
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		for conn := range p.agents {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		for conn := range c.agents {
 			_ = conn.Close()
 		}
 		return agents.Close()
@@ -141,12 +143,12 @@ func runInside(ctx context.Context, agents *net.UnixListener, resolvConf, addr s
 				return ignoreClosed(err)
 			}
 			g.Go(func() error {
-				p.hear(conn)
+				c.serveAgent(conn)
 				return nil
 			})
 		}
 	})
-	if err := g.Wait(); !errors.Is(err, errReplaced) && !errors.Is(err, errGone) {
+	if err := g.Wait(); !errors.Is(err, errReplaced) && !errors.Is(err, errDirRemoved) {
 		return err
 	}
 	return nil
@@ -159,125 +161,128 @@ func ignoreClosed(err error) error {
 	return err
 }
 
-// watch ends the process when it is the edge no more, or does not become it.
-func (p *inside) watch(ctx context.Context, at place) error {
-	t := time.NewTicker(lookEvery)
+// watchSocketFile returns an error, which stops the process, when this edge has been replaced or removed or is not
+// activated in time.
+func (c *child) watchSocketFile(ctx context.Context, socket socketFile) error {
+	t := time.NewTicker(socketCheckInterval)
 	defer t.Stop()
-	was, since := false, time.Now()
+	wasActive, since := false, time.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-t.C:
 		}
-		held := at.held()
-		p.mu.Lock()
-		if held || len(p.agents) > 0 && !was {
+		active := socket.active()
+		c.mu.Lock()
+		if active || len(c.agents) > 0 && !wasActive {
 			since = time.Now()
 		}
-		limit := unmet
-		if p.met {
-			limit = unwanted
+		limit := firstConnectTimeout
+		if c.agentSeen {
+			limit = reconnectTimeout
 		}
-		p.mu.Unlock()
-		if !held && (was || time.Since(since) > limit) {
-			return at.lost()
+		c.mu.Unlock()
+		if !active && (wasActive || time.Since(since) > limit) {
+			return socket.inactiveReason()
 		}
-		was = was || held
+		wasActive = wasActive || active
 	}
 }
 
-// hear takes what an agent tells until it goes. It gets the sockets first: it keeps them for the next edge.
-func (p *inside) hear(conn *net.UnixConn) {
+// serveAgent applies an agent's updates until it disconnects. It first sends the agent its sockets, which the agent
+// keeps for the next edge.
+func (c *child) serveAgent(conn *net.UnixConn) {
 	defer conn.Close()
-	defer p.panics.Recover("edge")
-	if err := sendFiles(conn, p.serving.files()); err != nil {
+	defer c.panics.Recover("edge")
+	if err := sendFiles(conn, c.listeners.files()); err != nil {
 		return
 	}
-	p.mu.Lock()
-	p.agents[conn], p.met = false, true
-	p.mu.Unlock()
+	c.mu.Lock()
+	c.agents[conn], c.agentSeen = false, true
+	c.mu.Unlock()
 	defer func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		delete(p.agents, conn)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.agents, conn)
 	}()
 	var v View
-	from := &mail{UnixConn: conn}
-	for in := json.NewDecoder(from); ; {
-		var c change
-		if err := in.Decode(&c); err != nil {
+	reader := &fdReader{UnixConn: conn}
+	for decoder := json.NewDecoder(reader); ; {
+		var u update
+		if err := decoder.Decode(&u); err != nil {
 			return
 		}
-		v = v.after(c)
-		p.know(v)
-		if err := p.serving.set(from.collect(c.Files), c.Doors); err != nil {
+		v = v.apply(u)
+		c.applyView(v)
+		if err := c.listeners.update(reader.takeFiles(u.Files), u.Doors); err != nil {
 			fmt.Fprintln(os.Stderr, time.Now().UTC().Format(time.RFC3339), err)
 		}
-		p.acknowledge(conn, &c)
+		c.acknowledge(conn, &u)
 	}
 }
 
-// acknowledge responds to a change that has been applied.
-func (p *inside) acknowledge(conn *net.UnixConn, c *change) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.agents[conn] = true
-	p.said.Doors, p.said.Heard = p.serving.has(), c.Number
-	p.said.Panics = p.proxy.Panics()
-	maps.Copy(p.said.Panics, p.panics.Counts())
-	p.said.Rejected = map[string]uint64{"ingress": p.proxy.RejectedConns(), "dns": p.server.rejected.Load()}
-	if c.Count {
-		p.said.Counts = p.proxy.Counts()
+// acknowledge responds to an update that has been applied.
+func (c *child) acknowledge(conn *net.UnixConn, u *update) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.agents[conn] = true
+	c.status.Doors, c.status.Heard = c.listeners.addrs(), u.Number
+	c.status.Panics = c.proxy.Panics()
+	maps.Copy(c.status.Panics, c.panics.Counts())
+	c.status.Rejected = map[string]uint64{"ingress": c.proxy.RejectedConns(), "dns": c.server.rejected.Load()}
+	if u.Count {
+		c.status.Counts = c.proxy.Counts()
 	}
-	p.say(conn)
-	p.said.Counts = nil
+	c.sendStatus(conn)
+	c.status.Counts = nil
 }
 
-// know has names and requests answered from a newer View. One without a table leaves the one before in force.
-func (p *inside) know(v View) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+// applyView makes the DNS server and the proxy use a new View. If the View has no table, the previous table stays in
+// effect.
+func (c *child) applyView(v View) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	var errs []error
 	if v.Table != nil {
-		p.table = v.Table
-		errs = append(errs, p.panics.Do("edge", func() error { return p.proxy.Set(v.Table) }))
+		c.table = v.Table
+		errs = append(errs, c.panics.Do("edge", func() error { return c.proxy.Set(v.Table) }))
 	}
-	v.Table = p.table
-	p.server.known.Store(v.known())
-	p.proxy.Trust(v.Trust)
-	p.proxy.SetMaxConnsPerClient(v.MaxConnsPerClient)
-	p.proxy.SetOrdered(v.Ordered)
-	if !reflect.DeepEqual(p.certs, v.Certs) {
-		p.certs = v.Certs
-		errs = append(errs, p.proxy.SetCerts(v.Certs))
+	v.Table = c.table
+	c.server.snapshot.Store(v.snapshot())
+	c.proxy.Trust(v.Trust)
+	c.proxy.SetMaxConnsPerClient(v.MaxConnsPerClient)
+	c.proxy.SetOrdered(v.Ordered)
+	if !reflect.DeepEqual(c.certs, v.Certs) {
+		c.certs = v.Certs
+		errs = append(errs, c.proxy.SetCerts(v.Certs))
 	}
-	p.said.Web = ""
+	c.status.Web = ""
 	if err := errors.Join(errs...); err != nil {
-		p.said.Web = err.Error()
+		c.status.Web = err.Error()
 	}
 }
 
-// note takes trouble to every agent.
-func (p *inside) note(trouble string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.said.Trouble = trouble
-	for conn, listens := range p.agents {
-		if listens {
-			p.say(conn)
+// reportUpstreamProblem sends the state of the upstream resolvers to all agents.
+func (c *child) reportUpstreamProblem(problem string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.status.Trouble = problem
+	for conn, ready := range c.agents {
+		if ready {
+			c.sendStatus(conn)
 		}
 	}
 }
 
-// say tells an agent how things are. p.mu is held.
-func (p *inside) say(conn *net.UnixConn) {
-	message, err := json.Marshal(p.said)
+// sendStatus sends the current status to an agent. c.mu must be held.
+func (c *child) sendStatus(conn *net.UnixConn) {
+	message, err := json.Marshal(c.status)
 	if err == nil {
 		message = append(message, '\n')
-		// A starved process may not run between setting the deadline and writing, so it tries twice.
+		// A starved process may not be scheduled between setting the deadline and writing, so try twice.
 		for range 2 {
-			_ = conn.SetWriteDeadline(time.Now().Add(time.Second)) // Write fails too
+			_ = conn.SetWriteDeadline(time.Now().Add(time.Second)) // if this fails, so does Write
 			var n int
 			if n, err = conn.Write(message); !errors.Is(err, os.ErrDeadlineExceeded) {
 				break
@@ -286,6 +291,6 @@ func (p *inside) say(conn *net.UnixConn) {
 		}
 	}
 	if err != nil {
-		_ = conn.Close() // the agent comes again
+		_ = conn.Close() // the agent will reconnect
 	}
 }

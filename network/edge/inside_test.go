@@ -15,8 +15,8 @@ import (
 	"github.com/drover-io/drover/network/proxy"
 )
 
-// A busy edge reads a message together with the next one's sockets. It must not take them for the first one's, which
-// does not name them: nobody would answer there, and who connects would wait for ever.
+// A busy edge may read an update together with the sockets of the next one. It must not attribute them to the first
+// update, which does not list them. They would be closed, and their clients would wait forever.
 func TestSocketsBelongToTheirMessage(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "s")
@@ -29,44 +29,44 @@ func TestSocketsBelongToTheirMessage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := door{"tcp", netip.MustParseAddrPort("127.80.0.15:80")}
+	d := listenAddr{"tcp", netip.MustParseAddrPort("127.80.0.15:80")}
 	f, err := d.open()
 	if err != nil {
 		t.Fatal(err)
 	}
-	open := doors{d: f}
+	open := socketSet{d: f}
 	defer open.Close()
-	for i, has := range []doors{nil, open} {
-		if err := l.tell(View{Table: site(t)}, has, i+1, false); err != nil {
+	for i, has := range []socketSet{nil, open} {
+		if err := l.sendUpdate(View{Table: ingressTable(t)}, has, i+1, false); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	p := &inside{agents: map[*net.UnixConn]bool{}, server: &server{}, panics: failOnPanic(t)}
+	p := &child{agents: map[*net.UnixConn]bool{}, server: &server{}, panics: failOnPanic(t)}
 	if p.proxy, err = proxy.New(nil); err != nil {
 		t.Fatal(err)
 	}
-	ctx, end := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(t.Context())
 	g, ctx := errgroup.WithContext(ctx)
-	p.serving = newServing(ctx, g, p.server, p.proxy)
+	p.listeners = newListenerSet(ctx, g, p.server, p.proxy)
 	conn, err := agents.AcceptUnix()
 	if err != nil {
 		t.Fatal(err)
 	}
 	g.Go(func() error {
-		p.hear(conn)
+		p.serveAgent(conn)
 		return nil
 	})
-	if _, err := l.greet(); err != nil {
+	if _, err := l.receiveSockets(); err != nil {
 		t.Fatal(err)
 	}
 	for i, want := range [][]string{nil, {d.String()}} {
-		if s, err := l.hear(); err != nil || !slices.Equal(s.Doors, want) || s.Heard != i+1 {
+		if s, err := l.readStatus(); err != nil || !slices.Equal(s.Doors, want) || s.Heard != i+1 {
 			t.Errorf("after message %d, the edge listens at %q, want %q (%v)", s.Heard, s.Doors, want, err)
 		}
 	}
-	end()
-	if err := errors.Join(l.Close(), g.Wait(), p.serving.doors.Close()); err != nil {
+	cancel()
+	if err := errors.Join(l.Close(), g.Wait(), p.listeners.sockets.Close()); err != nil {
 		t.Error(err)
 	}
 }

@@ -16,7 +16,7 @@ const (
 	maxConns             = 4096
 	maxConnsPerNamespace = 1024
 	maxConnsPerClient    = 256
-	// The limits on queries that wait for the node's resolvers. All programs on the host network are one client.
+	// The limits on queries that wait for the node's resolvers. All programs on the host network count as one client.
 	maxForwarded             = 4096
 	maxForwardedPerNamespace = 1024
 	maxForwardedPerClient    = 512
@@ -24,8 +24,8 @@ const (
 	writeTimeout = 5 * time.Second
 )
 
-// forwarding counts the queries that wait for the node's resolvers.
-type forwarding struct {
+// forwardLimiter counts the queries that wait for the node's resolvers.
+type forwardLimiter struct {
 	byClient    limit.Counter[netip.Addr]
 	byNamespace limit.Counter[string]
 	total       limit.Counter[struct{}]
@@ -38,7 +38,7 @@ type client struct {
 }
 
 // acquire counts a query until release is called, or returns an error if that exceeds a limit.
-func (f *forwarding) acquire(c client) (release func(), err error) {
+func (f *forwardLimiter) acquire(c client) (release func(), err error) {
 	if !f.byClient.Acquire(c.addr, maxForwardedPerClient) {
 		return nil, fmt.Errorf("%d queries of this client are waiting for the node's resolvers", maxForwardedPerClient)
 	}
@@ -59,13 +59,13 @@ func (f *forwarding) acquire(c client) (release func(), err error) {
 	}, nil
 }
 
-// limited applies the limits on connections to a listener.
-func (s *server) limited(l net.Listener) net.Listener {
+// limitListener applies the connection limits to a listener.
+func (s *server) limitListener(l net.Listener) net.Listener {
 	rejected := func(string) { s.rejected.Add(1) }
 	l = &limit.Listener{Listener: netutil.LimitListener(l, maxConns), Rejected: rejected,
 		Limit: func(c net.Conn) (string, int) { return limit.Client(c.RemoteAddr().String()), maxConnsPerClient }}
 	return timeoutListener{&limit.Listener{Listener: l, Rejected: rejected, Limit: func(c net.Conn) (string, int) {
-		return s.known.Load().pods[addrOf(c.RemoteAddr())], maxConnsPerNamespace
+		return s.snapshot.Load().pods[addrOf(c.RemoteAddr())], maxConnsPerNamespace
 	}}}
 }
 
@@ -76,7 +76,7 @@ func addrOf(a net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// timeoutListener gives writes a deadline, which dns.Server does only for reads.
+// timeoutListener sets a deadline on writes, which dns.Server does only for reads.
 type timeoutListener struct{ net.Listener }
 
 // Accept returns the next connection.
@@ -96,7 +96,7 @@ func (c timeoutConn) Write(b []byte) (n int, err error) {
 		n, err = c.Conn.Write(b)
 	}
 	if err != nil {
-		_ = c.Close() // a part of a response may have been sent
+		_ = c.Close() // a partial response may have been sent
 	}
 	return n, err
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func TestHeaderWithoutAQuestion(t *testing.T) {
-	s := run(t)
+	s := startServer(t)
 	for _, network := range []string{"udp", "tcp"} {
 		c, err := dns.Dial(network, s.addr)
 		if err != nil {
@@ -29,23 +29,23 @@ func TestHeaderWithoutAQuestion(t *testing.T) {
 }
 
 func TestPanicFailsOnlyItsQuery(t *testing.T) {
-	s := run(t)
-	good := s.known.Load()
-	s.known.Store(&known{zone: &Zone{}}) // it has no table
+	s := startServer(t)
+	valid := s.snapshot.Load()
+	s.snapshot.Store(&snapshot{zone: &Zone{}}) // a zone without a table panics
 	for _, network := range []string{"udp", "tcp"} {
-		if got := gist(s.ask(t, network, "", "1.0.64.10.in-addr.arpa.", dns.TypePTR, 0)); got != "SERVFAIL" {
+		if got := summarize(s.query(t, network, "", "1.0.64.10.in-addr.arpa.", dns.TypePTR, 0)); got != "SERVFAIL" {
 			t.Errorf("%s: got %s", network, got)
 		}
 	}
-	s.known.Store(good)
-	got := gist(s.ask(t, "udp", "", "web.", dns.TypeA, 0))
+	s.snapshot.Store(valid)
+	got := summarize(s.query(t, "udp", "", "web.", dns.TypeA, 0))
 	if n := s.panics.Counts()["dns"]; got != "NOERROR 10.127.0.1" || n != 2 {
 		t.Errorf("got %s after %d panics", got, n)
 	}
 }
 
 func TestDNSConnectionsPerClient(t *testing.T) {
-	s := run(t)
+	s := startServer(t)
 	query := func(from string) error {
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 		c, err := d.Dial("tcp", s.addr)
@@ -68,7 +68,7 @@ func TestDNSConnectionsPerClient(t *testing.T) {
 }
 
 func TestForwardingIsSharedFairly(t *testing.T) {
-	var f forwarding
+	var f forwardLimiter
 	var releases []func()
 	flood := func(addr, namespace string) (admitted int) {
 		for ; ; admitted++ {
@@ -95,12 +95,12 @@ func TestForwardingIsSharedFairly(t *testing.T) {
 func TestEdgeAppliesAndReportsTheIngressLimit(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 41)
-	table := site(t)
-	p, end := n.agent(table)
-	defer end()
-	n.until("a page answers", n.get("http"))
+	table := ingressTable(t)
+	p, stopAgent := n.startAgent(table)
+	defer stopAgent()
+	n.waitFor("the ingress serves a page", n.get("http"))
 	p.Tell(View{Table: table, MaxConnsPerClient: 1})
-	n.until("a connection is rejected", func() error {
+	n.waitFor("a connection is rejected", func() error {
 		c, err := net.Dial("tcp", netip.AddrPortFrom(n.cfg.Web, httpPort).String())
 		if err != nil {
 			return err

@@ -12,159 +12,165 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// link is a connection to an edge.
-type link struct {
-	conn *net.UnixConn
-	pid  int
-	fd   int // of the process: its number may be another's later
-	in   *json.Decoder
-	sent View
-	has  map[door]bool // sockets that it has
-	ran  bool          // before this agent, and knows a table
+// controlConn is the agent's connection to an edge.
+type controlConn struct {
+	conn    *net.UnixConn
+	pid     int
+	pidfd   int // a pidfd, because the PID may be reused
+	decoder *json.Decoder
+	sent    View
+	sockets map[listenAddr]bool // the sockets that the edge has
+	adopted bool                // the edge was already running before this agent, so it has a table
 
-	unwatch func()      // stops the watchdog and waits for it; nil without one
-	hung    atomic.Bool // the watchdog has killed the edge
+	stopWatchdog func()      // stops the watchdog and waits for it; nil without one
+	hung         atomic.Bool // the watchdog has killed the edge
 
 	mu        sync.Mutex
-	asked     bool // a greeting or a response is due
-	writing   bool // a message is being written, which lasts until the edge reads it
+	awaiting  bool // a greeting or a response is outstanding
+	writing   bool // a write is in progress, which blocks until the edge reads
 	responses int
 }
 
-func dial(path string, pid int) (*link, error) {
+func dial(path string, pid int) (*controlConn, error) {
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Net: "unix", Name: path})
 	if err != nil {
 		return nil, err
 	}
-	l := &link{conn: conn, pid: pid, fd: -1, in: json.NewDecoder(conn), has: map[door]bool{}, asked: true}
+	c := &controlConn{conn: conn, pid: pid, pidfd: -1, decoder: json.NewDecoder(conn), sockets: map[listenAddr]bool{},
+		awaiting: true}
 	if pid == 0 {
-		l.pid, err = listener(conn)
+		c.pid, err = peerPID(conn)
 	}
 	if err == nil {
-		l.fd, err = unix.PidfdOpen(l.pid, 0)
+		c.pidfd, err = unix.PidfdOpen(c.pid, 0)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("find out who listens at %s: %w", path, err), l.Close())
+		return nil, errors.Join(fmt.Errorf("identify the process that listens at %s: %w", path, err), c.Close())
 	}
-	return l, nil
+	return c, nil
 }
 
-// listener asks the kernel which process listens at the other end.
-func listener(conn *net.UnixConn) (pid int, err error) {
+// peerPID returns the PID of the process that listens at the other end.
+func peerPID(conn *net.UnixConn) (pid int, err error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return 0, err
 	}
 	var cred *unix.Ucred
-	var failed error
+	var credErr error
 	if err := raw.Control(func(fd uintptr) {
-		cred, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+		cred, credErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
 	}); err != nil {
 		return 0, err
 	}
-	if failed != nil {
-		return 0, failed
+	if credErr != nil {
+		return 0, credErr
 	}
 	return int(cred.Pid), nil
 }
 
-// runs reports whether the edge is a program.
-func (l *link) runs(exe string) bool {
+// runsBinary reports whether the edge is running the given executable.
+func (c *controlConn) runsBinary(exe string) bool {
 	want, err := os.Stat(exe)
-	its, gone := os.Stat(fmt.Sprintf("/proc/%d/exe", l.pid))
-	return err == nil && gone == nil && os.SameFile(want, its)
+	running, runningErr := os.Stat(fmt.Sprintf("/proc/%d/exe", c.pid))
+	return err == nil && runningErr == nil && os.SameFile(want, running)
 }
 
-// tell says what has changed since it was last told something, and which sockets the edge is to have. An answer is due
-// then.
-func (l *link) tell(v View, open doors, number int, count bool) error {
-	if l.ran && v.Old {
+// sendUpdate sends the changes since the last update, and the sockets that the edge should have. The edge must respond
+// to it.
+func (c *controlConn) sendUpdate(v View, open socketSet, seq int, wantCounts bool) error {
+	if c.adopted && v.Old {
 		v.Table = nil
 	}
-	c := diff(l.sent, v)
-	c.Number, c.Count = number, count
+	u := diff(c.sent, v)
+	u.Number, u.Count = seq, wantCounts
 	var files []*os.File
-	for d, f := range open {
-		c.Doors = append(c.Doors, d.String())
-		if !l.has[d] {
+	for addr, f := range open {
+		u.Doors = append(u.Doors, addr.String())
+		if !c.sockets[addr] {
 			files = append(files, f)
 		}
 	}
-	c.Files = len(files)
-	message, err := json.Marshal(c) // first, because the time that it takes is not the edge's
+	u.Files = len(files)
+	message, err := json.Marshal(u) // before the watchdog starts counting, because this time is not the edge's
 	if err != nil {
 		return err
 	}
-	l.update(func() { l.asked, l.writing = true, true })
-	defer l.update(func() { l.writing = false })
-	if c.Files > 0 {
-		if err := sendFiles(l.conn, files); err != nil {
-			return fmt.Errorf("hand sockets over: %w", l.explain(err))
+	c.withLock(func() { c.awaiting, c.writing = true, true })
+	defer c.withLock(func() { c.writing = false })
+	if u.Files > 0 {
+		if err := sendFiles(c.conn, files); err != nil {
+			return fmt.Errorf("hand over sockets: %w", c.mapError(err))
 		}
 	}
-	clear(l.has)
-	for d := range open {
-		l.has[d] = true
+	clear(c.sockets)
+	for addr := range open {
+		c.sockets[addr] = true
 	}
-	l.sent = v
-	_, err = l.conn.Write(append(message, '\n'))
-	return l.explain(err)
+	c.sent = v
+	_, err = c.conn.Write(append(message, '\n'))
+	return c.mapError(err)
 }
 
-// greet takes the sockets that the edge has.
-func (l *link) greet() ([]*os.File, error) {
-	m := &mail{UnixConn: l.conn}
-	_, err := m.Read(make([]byte, 1))
-	l.responded()
-	return m.collect(maxDoors), l.explain(err)
+// receiveSockets reads the edge's greeting, which carries its sockets.
+func (c *controlConn) receiveSockets() ([]*os.File, error) {
+	reader := &fdReader{UnixConn: c.conn}
+	_, err := reader.Read(make([]byte, 1))
+	c.responded()
+	return reader.takeFiles(maxSockets), c.mapError(err)
 }
 
-func (l *link) hear() (s said, err error) {
-	err = l.in.Decode(&s)
-	l.responded()
-	return s, l.explain(err)
+func (c *controlConn) readStatus() (s childStatus, err error) {
+	err = c.decoder.Decode(&s)
+	c.responded()
+	return s, c.mapError(err)
 }
 
-func (l *link) responded() { l.update(func() { l.asked, l.responses = false, l.responses+1 }) }
-
-func (l *link) update(change func()) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	change()
+func (c *controlConn) responded() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.awaiting = false
+	c.responses++
 }
 
-// due reports whether the agent is waiting for the edge, and how often the edge has responded.
-func (l *link) due() (waiting bool, responses int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.asked || l.writing, l.responses
+func (c *controlConn) withLock(fn func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	fn()
 }
 
-// explain replaces an error of the connection that the watchdog has caused.
-func (l *link) explain(err error) error {
-	if err != nil && l.hung.Load() {
+// pending reports whether the agent is waiting for the edge, and how many responses the edge has sent.
+func (c *controlConn) pending() (waiting bool, responses int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.awaiting || c.writing, c.responses
+}
+
+// mapError returns errHung instead of a connection error that the watchdog has caused.
+func (c *controlConn) mapError(err error) error {
+	if err != nil && c.hung.Load() {
 		return errHung
 	}
 	return err
 }
 
-func (l *link) signalKill() error {
-	if err := unix.PidfdSendSignal(l.fd, unix.SIGKILL, nil, 0); !errors.Is(err, unix.ESRCH) {
+func (c *controlConn) signalKill() error {
+	if err := unix.PidfdSendSignal(c.pidfd, unix.SIGKILL, nil, 0); !errors.Is(err, unix.ESRCH) {
 		return err
 	}
 	return nil
 }
 
-func (l *link) kill() error { return errors.Join(l.signalKill(), l.Close()) }
+func (c *controlConn) kill() error { return errors.Join(c.signalKill(), c.Close()) }
 
-// Close hangs up.
-func (l *link) Close() error {
-	if l.unwatch != nil {
-		l.unwatch()
+// Close closes the connection and leaves the edge running.
+func (c *controlConn) Close() error {
+	if c.stopWatchdog != nil {
+		c.stopWatchdog()
 	}
-	if l.fd >= 0 {
-		_ = unix.Close(l.fd)
-		l.fd = -1
+	if c.pidfd >= 0 {
+		_ = unix.Close(c.pidfd)
+		c.pidfd = -1
 	}
-	return ignoreClosed(l.conn.Close())
+	return ignoreClosed(c.conn.Close())
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/ownnet"
 )
 
-// TestMain makes the test binary its own edge.
+// TestMain lets the test binary also run as the edge.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == Command {
 		os.Exit(Main(os.Args[2:]))

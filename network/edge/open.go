@@ -9,111 +9,115 @@ import (
 	"time"
 )
 
-// openAgain is how soon a door is tried again that another program had.
-const openAgain = 5 * time.Second
+// listenRetryInterval is how long to wait before retrying a port that another program was using.
+const listenRetryInterval = 5 * time.Second
 
-// shut is a door that could not be opened.
-type shut struct {
-	err   error
-	again time.Time
+// listenFailure records why a socket could not be opened.
+type listenFailure struct {
+	err     error
+	retryAt time.Time
 }
 
-// names are the doors for questions.
-func (c *Config) names() []door { return []door{{"udp", c.Addr}, {"tcp", c.Addr}} }
+// dnsAddrs returns the addresses of the DNS sockets.
+func (c *Config) dnsAddrs() []listenAddr { return []listenAddr{{"udp", c.Addr}, {"tcp", c.Addr}} }
 
-// web is the door for requests at a port.
-func (c *Config) web(port int) door { return door{"tcp", netip.AddrPortFrom(c.Web, uint16(port))} }
+// ingressAddr returns the address of the ingress socket on a port.
+func (c *Config) ingressAddr(port int) listenAddr {
+	return listenAddr{"tcp", netip.AddrPortFrom(c.Web, uint16(port))}
+}
 
-// doors are those that a View asks for. Those for requests are open from the first route on, unless an allocation of
-// this node has the port.
-func (c *Config) doors(v View, open doors) []door {
-	wanted := c.names()
+// desiredSockets returns the sockets that a View requires. An ingress socket is required once any route exists, unless
+// an allocation on this node uses its port.
+func (c *Config) desiredSockets(v View, open socketSet) []listenAddr {
+	wanted := c.dnsAddrs()
 	for _, port := range []int{httpPort, httpsPort} {
-		d := c.web(port)
-		unsure := v.Table == nil || v.Old // whether there is a route: an open door stays
-		if (v.routed() || unsure && open[d] != nil) && !slices.Contains(v.Taken, port) {
-			wanted = append(wanted, d)
+		addr := c.ingressAddr(port)
+		routesUnknown := v.Table == nil || v.Old // the routes are unknown, so an open socket stays open
+		if (v.hasRoutes() || routesUnknown && open[addr] != nil) && !slices.Contains(v.Taken, port) {
+			wanted = append(wanted, addr)
 		}
 	}
 	return wanted
 }
 
-// openDoors opens and closes what the newest View asks for.
-func (p *Process) openDoors() {
-	wanted := p.cfg.doors(p.current(), p.kept)
-	for d, f := range p.kept {
-		if !slices.Contains(wanted, d) {
+// syncSockets opens and closes sockets to match the latest View.
+func (p *Process) syncSockets() {
+	wanted := p.cfg.desiredSockets(p.currentView(), p.sockets)
+	for addr, f := range p.sockets {
+		if !slices.Contains(wanted, addr) {
 			_ = f.Close()
-			delete(p.kept, d)
+			delete(p.sockets, addr)
 		}
 	}
-	for d := range p.shut {
-		if !slices.Contains(wanted, d) {
-			delete(p.shut, d)
+	for addr := range p.listenFailures {
+		if !slices.Contains(wanted, addr) {
+			delete(p.listenFailures, addr)
 		}
 	}
 	now := time.Now()
-	for _, d := range wanted {
-		if p.kept[d] != nil || now.Before(p.shut[d].again) {
+	for _, addr := range wanted {
+		if p.sockets[addr] != nil || now.Before(p.listenFailures[addr].retryAt) {
 			continue
 		}
-		letting := p.lets(d) // asked first: the edge may let go, and say so, while the attempt fails
-		if f, err := d.open(); err != nil {
-			p.shut[d] = shut{err: err}
-			if !letting { // else the edge is about to, and says so
-				p.shut[d] = shut{err, now.Add(openAgain)}
+		stillHeld := p.childHolds(addr) // checked first, because the edge may release it while the attempt fails
+		if f, err := addr.open(); err != nil {
+			p.listenFailures[addr] = listenFailure{err: err}
+			if !stillHeld { // otherwise the edge's next status triggers a retry
+				p.listenFailures[addr] = listenFailure{err, now.Add(listenRetryInterval)}
 			}
 		} else {
-			p.kept[d] = f
-			delete(p.shut, d)
+			p.sockets[addr] = f
+			delete(p.listenFailures, addr)
 		}
 	}
-	p.noteDoors(wanted)
+	p.publishSockets(wanted)
 }
 
-// noteDoors publishes which sockets are open. It also restores the DNS address, which a network manager may have
-// removed: the sockets that are bound to it then work again.
-func (p *Process) noteDoors(wanted []door) {
-	var lost error
-	if p.kept[p.cfg.names()[0]] != nil {
-		lost = claim(p.cfg.Addr.Addr())
+// publishSockets records which sockets are open. It also restores the DNS address, which a network manager may have
+// removed, so that the sockets bound to it work again.
+func (p *Process) publishSockets(wanted []listenAddr) {
+	var addrErr error
+	if p.sockets[p.cfg.dnsAddrs()[0]] != nil {
+		addrErr = addLoopbackAddr(p.cfg.Addr.Addr())
 	}
-	p.settle(func(s *status) {
+	p.updateStatus(func(s *status) {
 		s.open = nil
-		s.names = ""
-		s.web = ""
-		s.shared = false
-		if lost != nil {
-			s.names = lost.Error()
+		s.dnsErr = ""
+		s.ingressErr = ""
+		s.otherAgent = false
+		if addrErr != nil {
+			s.dnsErr = addrErr.Error()
 		}
-		for d := range p.kept {
-			s.open = append(s.open, d.String())
+		for addr := range p.sockets {
+			s.open = append(s.open, addr.String())
 		}
-		for _, d := range wanted {
-			if err := p.shut[d].err; err != nil && d.at.Port() == namesPort {
-				s.names = err.Error()
-				s.shared = errors.Is(err, errOtherAgent)
+		for _, addr := range wanted {
+			if err := p.listenFailures[addr].err; err != nil && addr.addr.Port() == dnsPort {
+				s.dnsErr = err.Error()
+				s.otherAgent = errors.Is(err, errOtherAgent)
 			} else if err != nil {
-				s.web = strings.TrimPrefix(s.web+"; "+err.Error(), "; ")
+				s.ingressErr = strings.TrimPrefix(s.ingressErr+"; "+err.Error(), "; ")
 			}
 		}
 	})
 }
 
-// adopt keeps sockets of an edge that another agent opened, and returns which the edge has. Others are closed.
-func (p *Process) adopt(files []*os.File) (has []door) {
-	got := doors{}
-	_, _ = got.take(files) // what is no socket is not kept
-	for d, f := range got {
-		ours := slices.Contains(p.cfg.names(), d) || d == p.cfg.web(httpPort) || d == p.cfg.web(httpsPort)
-		if ours {
-			has = append(has, d)
+// adoptSockets keeps the sockets that an edge has handed over, and returns their addresses. It closes sockets with
+// unexpected addresses.
+func (p *Process) adoptSockets(files []*os.File) (addrs []listenAddr) {
+	received := socketSet{}
+	_, _ = received.addAll(files) // files that are not sockets are dropped
+	for addr, f := range received {
+		expected := slices.Contains(p.cfg.dnsAddrs(), addr) || addr == p.cfg.ingressAddr(httpPort) ||
+			addr == p.cfg.ingressAddr(httpsPort)
+		if expected {
+			addrs = append(addrs, addr)
 		}
-		if !ours || p.kept[d] != nil {
+		if !expected || p.sockets[addr] != nil {
 			_ = f.Close()
 			continue
 		}
-		p.kept[d] = f
+		p.sockets[addr] = f
 	}
-	return has
+	return addrs
 }

@@ -9,68 +9,69 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The socket by which an agent finds its edge is a file in the agent's data directory. Whoever answers there is the
-// edge: one whose file is replaced, removed or moved, alone or with the whole directory, ends by itself.
+// An agent finds its edge through a control socket in its data directory. The process that listens on that socket is
+// the active edge. An edge exits when its socket file is replaced, removed or moved, alone or with the directory.
+// Agents and edges of all versions rely on these names.
 const (
-	placeName = "edge.sock"
-	nextName  = "edge.sock.next" // of an edge that has not yet shown that it works
+	socketName     = "edge.sock"
+	nextSocketName = "edge.sock.next" // for a new edge, until it has responded
 )
 
-// within is a path to a file of an open directory that is short, as those of sockets must be, and needs no right to the
-// directories above.
-func within(dir *os.File, name string) string {
+// procPath returns a path to a file in an open directory. The path is short enough for a Unix socket, and requires no
+// access to the parent directories.
+func procPath(dir *os.File, name string) string {
 	return fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), name)
 }
 
-// place is what an edge looks at to see whether it still is the edge.
-type place struct {
+// socketFile identifies an edge's control socket, so that the edge can check whether it is still the active one.
+type socketFile struct {
 	dir  *os.File
-	path string // of dir when the edge started
-	file unix.Stat_t
+	path string // the path of dir when the edge started
+	stat unix.Stat_t
 }
 
-// pathOf is where an open directory is now; "" if the kernel does not say.
-func pathOf(dir *os.File) string {
+// currentPath returns the current path of an open directory, or "" if it is unknown.
+func currentPath(dir *os.File) string {
 	path, _ := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", dir.Fd()))
 	return path
 }
 
-// moved reports whether the directory was renamed: the next agent would not find this edge, nor get its ports.
-func (p place) moved() bool {
-	now := pathOf(p.dir)
-	return now != "" && p.path != "" && now != p.path
+// moved reports whether the directory was renamed. The next agent would then neither find this edge nor get its ports.
+func (f socketFile) moved() bool {
+	now := currentPath(f.dir)
+	return now != "" && f.path != "" && now != f.path
 }
 
-func findPlace(dir *os.File) (place, error) {
-	p := place{dir: dir, path: pathOf(dir)}
-	if err := unix.Fstatat(int(dir.Fd()), nextName, &p.file, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-		return p, fmt.Errorf("look for %s: %w", nextName, err)
+func findSocketFile(dir *os.File) (socketFile, error) {
+	f := socketFile{dir: dir, path: currentPath(dir)}
+	if err := unix.Fstatat(int(dir.Fd()), nextSocketName, &f.stat, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		return f, fmt.Errorf("stat %s: %w", nextSocketName, err)
 	}
-	return p, nil
+	return f, nil
 }
 
-// held reports whether the file is where agents look.
-func (p place) held() bool {
+// active reports whether the file is at the path where agents look for the edge.
+func (f socketFile) active() bool {
 	var now unix.Stat_t
-	err := unix.Fstatat(int(p.dir.Fd()), placeName, &now, unix.AT_SYMLINK_NOFOLLOW)
-	return err == nil && !p.moved() && now.Ino == p.file.Ino && now.Mtim == p.file.Mtim // numbers are used again
+	err := unix.Fstatat(int(f.dir.Fd()), socketName, &now, unix.AT_SYMLINK_NOFOLLOW)
+	return err == nil && !f.moved() && now.Ino == f.stat.Ino && now.Mtim == f.stat.Mtim // inode numbers are reused
 }
 
-// lost is why a place is held no more.
-func (p place) lost() error {
+// inactiveReason returns why the file is no longer the active socket.
+func (f socketFile) inactiveReason() error {
 	var now unix.Stat_t
-	if unix.Fstatat(int(p.dir.Fd()), placeName, &now, unix.AT_SYMLINK_NOFOLLOW) == nil && !p.moved() {
+	if unix.Fstatat(int(f.dir.Fd()), socketName, &now, unix.AT_SYMLINK_NOFOLLOW) == nil && !f.moved() {
 		return errReplaced
 	}
-	return errGone
+	return errDirRemoved
 }
 
-// listenNext makes the socket of the next edge.
+// listenNext creates the control socket for a new edge.
 func listenNext(dir *os.File) (*net.UnixListener, error) {
-	if err := os.Remove(filepath.Join(dir.Name(), nextName)); err != nil && !os.IsNotExist(err) {
+	if err := os.Remove(filepath.Join(dir.Name(), nextSocketName)); err != nil && !os.IsNotExist(err) {
 		return nil, err
 	}
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: within(dir, nextName)})
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: procPath(dir, nextSocketName)})
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +79,7 @@ func listenNext(dir *os.File) (*net.UnixListener, error) {
 	return l, nil
 }
 
-// takePlace makes the next edge the edge.
-func takePlace(dir *os.File) error {
-	return os.Rename(filepath.Join(dir.Name(), nextName), filepath.Join(dir.Name(), placeName))
+// activateNext makes the new edge the active one.
+func activateNext(dir *os.File) error {
+	return os.Rename(filepath.Join(dir.Name(), nextSocketName), filepath.Join(dir.Name(), socketName))
 }

@@ -17,55 +17,57 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/drover-io/drover/internal/limit"
+	"github.com/drover-io/drover/internal/pause"
 )
 
-// User is whom an edge runs as: one that nobody else is, from the numbers that systemd's list of them leaves free.
+// User is the UID and GID that an edge runs as. It is from a range that systemd's allocation of UIDs leaves unused.
 const User = 0x70000053
 
 const (
-	askEvery = 2 * time.Second
-	// An edge that fails is started again at once, and when it fails again and again, more and more rarely.
-	firstWait, maxWait = 50 * time.Millisecond, 10 * time.Second
-	maxLog             = 1 << 20
+	statusInterval = 2 * time.Second
+	// A failed edge is restarted almost immediately, and with exponential backoff if it keeps failing.
+	minRestartDelay, maxRestartDelay = 50 * time.Millisecond, 10 * time.Second
+	maxLogSize                       = 1 << 20
 )
 
-// Config says how to run an edge.
+// Config configures an edge process.
 type Config struct {
-	Exe        string         // the agent's program, which is the edge's, too
-	Dir        string         // for its socket and its log: the edge ends when this is removed
-	Addr       netip.AddrPort // where it answers names
-	Web        netip.Addr     // where it answers requests from outside; none for all addresses of the machine
-	Access     string         // the file that notes these requests; "" for none
-	ResolvConf string         // the file that names the machine's resolvers
-	User       uint32         // whom it runs as; 0 for the same user
+	Exe        string         // the agent's binary, which the edge also runs
+	Dir        string         // holds the control socket and the log; the edge exits if it is removed
+	Addr       netip.AddrPort // the address of the DNS server
+	Web        netip.Addr     // the address of the ingress; the zero value means all addresses
+	Access     string         // the path of the access log; "" for none
+	ResolvConf string         // the path of the machine's resolv.conf
+	User       uint32         // the UID to run as; 0 for the agent's own
 	Log        hclog.Logger
-	Changed    func() // called when Problem or WebProblem says something else; may be nil
+	Changed    func() // called when the result of Problem or WebProblem changes; may be nil
 }
 
-// Process is an edge as its agent sees it: a process that outlives the agent. The next agent finds it; one that is
-// another program than the agent hands its sockets over to a new one, and no question is lost.
+// Process is the agent's handle on the edge process, which outlives the agent. The next agent reconnects to the edge.
+// If the edge runs a different binary, it hands its sockets over to a new edge without losing any query.
 type Process struct {
 	cfg      Config
-	fresh    chan struct{} // capacity 1: there is something to tell
+	wakeup   chan struct{} // signals that an update is due; capacity 1
 	warnings limit.Log
 
 	mu     sync.Mutex
 	view   *View
 	status status
 
-	// Run's own
-	dir  *os.File
-	kept doors // as long as the agent lives: who asks while there is no edge waits in them
-	shut map[door]shut
+	// The following fields are used only by Run.
+	dir            *os.File
+	sockets        socketSet // open as long as the agent runs, so that traffic queues while no edge is running
+	listenFailures map[listenAddr]listenFailure
 }
 
-// New describes an edge; nothing is started.
+// New returns a Process. It does not start the edge.
 func New(cfg Config) *Process {
-	return &Process{cfg: cfg, fresh: make(chan struct{}, 1), kept: doors{}, shut: map[door]shut{},
-		status: status{decided: make(chan struct{}), moved: make(chan struct{})}}
+	return &Process{cfg: cfg, wakeup: make(chan struct{}, 1), sockets: socketSet{},
+		listenFailures: map[listenAddr]listenFailure{},
+		status:         status{initialized: make(chan struct{}), changed: make(chan struct{})}}
 }
 
-// Tell has the edge answer from a newer view, which must not be changed afterwards.
+// Tell updates the view that the edge serves from. The caller must not modify v afterwards.
 func (p *Process) Tell(v View) {
 	p.mu.Lock()
 	p.view = &v
@@ -73,80 +75,83 @@ func (p *Process) Tell(v View) {
 	p.wake()
 }
 
-// wake has Run look again at which doors are wanted, and tell the edge.
+// wake makes Run reconcile the sockets and send the edge an update.
 func (p *Process) wake() {
 	select {
-	case p.fresh <- struct{}{}:
+	case p.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// Run keeps an edge running from the first Tell on, until ctx ends. The edge lives on.
+// Run keeps an edge running from the first call of Tell until ctx is canceled. The edge keeps running after Run
+// returns.
 func (p *Process) Run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-p.fresh:
+	case <-p.wakeup:
 	}
-	defer func() { _ = p.kept.Close() }()
-	for wait := firstWait; ; wait = min(2*wait, maxWait) {
-		began := time.Now()
-		err := p.attend(ctx)
+	defer func() { _ = p.sockets.Close() }()
+	backoff := pause.Backoff{Initial: minRestartDelay, Max: maxRestartDelay}
+	for {
+		start := time.Now()
+		err := p.supervise(ctx)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		p.fail(err)
-		if time.Since(began) > maxWait {
-			wait = firstWait
+		p.recordFailure(err)
+		if time.Since(start) > maxRestartDelay {
+			backoff.Reset()
 		}
-		if err := p.rest(ctx, wait); err != nil {
+		if err := p.waitForRestart(ctx, backoff.Next()); err != nil {
 			return err
 		}
 	}
 }
 
-// rest waits before an edge is started again. Ports that others need are free meanwhile.
-func (p *Process) rest(ctx context.Context, wait time.Duration) error {
+// waitForRestart waits before the edge is restarted. In the meantime it releases the ports that allocations need.
+func (p *Process) waitForRestart(ctx context.Context, wait time.Duration) error {
 	t := time.NewTimer(wait)
 	defer t.Stop()
 	for {
-		p.openDoors()
+		p.syncSockets()
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-t.C:
 			return nil
-		case <-p.fresh:
+		case <-p.wakeup:
 		}
 	}
 }
 
-// attend finds or starts an edge and tells it what it has to know, until one of them ends.
-func (p *Process) attend(ctx context.Context) error {
+// supervise finds or starts an edge and sends it updates, until the edge exits or ctx is canceled.
+func (p *Process) supervise(ctx context.Context) error {
 	if err := p.openDir(); err != nil {
 		return fmt.Errorf("open the directory of drover edge: %w", err)
 	}
 	defer p.dir.Close()
-	l, err := p.find(ctx)
+	ctl, err := p.findRunning(ctx)
 	if err != nil {
 		return err
 	}
-	if l != nil && !l.runs(p.cfg.Exe) {
-		p.cfg.Log.Info("another version answers names: replacing it", "process", l.pid)
-		err, l = l.Close(), nil // it ends when the new one has its place
+	if ctl != nil && !ctl.runsBinary(p.cfg.Exe) {
+		p.cfg.Log.Info("drover edge is running another version; replacing it", "process", ctl.pid)
+		err = ctl.Close() // the old edge exits when the new one is activated
+		ctl = nil
 	}
-	if l == nil && err == nil {
-		l, err = p.start(ctx)
+	if ctl == nil && err == nil {
+		ctl, err = p.start(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("start drover edge: %w", err)
 	}
-	defer l.Close()
-	return p.tell(ctx, l)
+	defer ctl.Close()
+	return p.streamUpdates(ctx, ctl)
 }
 
-// openDir makes the directory. The edge's user looks for its place in there; nobody else gets through the directory
-// above.
+// openDir creates and opens the directory. The edge's user must be able to stat the control socket in it. The parent
+// directory keeps other users out.
 func (p *Process) openDir() error {
 	err := errors.Join(os.MkdirAll(p.cfg.Dir, 0o711), os.Chmod(p.cfg.Dir, 0o711))
 	if err == nil {
@@ -155,46 +160,47 @@ func (p *Process) openDir() error {
 	return err
 }
 
-// find connects to the edge that runs; nil when there is none.
-func (p *Process) find(ctx context.Context) (*link, error) {
-	l, err := p.connect(ctx, placeName, 0)
+// findRunning connects to the active edge. It returns nil if none is running.
+func (p *Process) findRunning(ctx context.Context) (*controlConn, error) {
+	ctl, err := p.connect(ctx, socketName, 0)
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT) {
 		return nil, nil
 	}
 	if err == nil {
-		l.ran = true
+		ctl.adopted = true
 	}
-	return l, err
+	return ctl, err
 }
 
-// connect connects to an edge and takes its sockets. pid is 0 for whoever listens.
-func (p *Process) connect(ctx context.Context, name string, pid int) (*link, error) {
-	l, err := dial(within(p.dir, name), pid)
+// connect connects to an edge and adopts its sockets. If pid is 0, it is taken from the connection.
+func (p *Process) connect(ctx context.Context, name string, pid int) (*controlConn, error) {
+	ctl, err := dial(procPath(p.dir, name), pid)
 	if err != nil {
 		return nil, err
 	}
 	watched, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
-	watching.Go(func() { p.watch(watched, l) })
-	l.unwatch = func() {
+	watching.Go(func() { p.runWatchdog(watched, ctl) })
+	ctl.stopWatchdog = func() {
 		stop()
 		watching.Wait()
 	}
-	files, err := l.greet()
-	if err != nil && ctx.Err() != nil { // the agent stops, and the edge may only be slow
-		return nil, errors.Join(ctx.Err(), l.Close())
+	files, err := ctl.receiveSockets()
+	if err != nil && ctx.Err() != nil { // the agent is stopping, and the edge may only be slow
+		return nil, errors.Join(ctx.Err(), ctl.Close())
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("drover edge (process %d) does not answer: %w; its log is %s", l.pid, err,
-			p.logFile()), l.kill())
+		return nil, errors.Join(fmt.Errorf("drover edge (process %d) does not respond: %w; its log is %s", ctl.pid,
+			err,
+			p.logFile()), ctl.kill())
 	}
-	for _, d := range p.adopt(files) {
-		l.has[d] = true
+	for _, addr := range p.adoptSockets(files) {
+		ctl.sockets[addr] = true
 	}
-	return l, nil
+	return ctl, nil
 }
 
-func (p *Process) current() View {
+func (p *Process) currentView() View {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return *p.view
@@ -202,33 +208,33 @@ func (p *Process) current() View {
 
 func (p *Process) logFile() string { return filepath.Join(p.cfg.Dir, "edge.log") }
 
-// start starts an edge, and puts it in its place once it answers.
-func (p *Process) start(ctx context.Context) (*link, error) {
-	p.openDoors()
-	if len(p.kept) == 0 {
-		return nil, p.shut[p.cfg.names()[0]].err
+// start starts an edge, and activates it once it has responded.
+func (p *Process) start(ctx context.Context) (*controlConn, error) {
+	p.syncSockets()
+	if len(p.sockets) == 0 {
+		return nil, p.listenFailures[p.cfg.dnsAddrs()[0]].err
 	}
 	pid, err := p.launch()
 	if err != nil {
 		return nil, err
 	}
-	l, err := p.connect(ctx, nextName, pid)
+	ctl, err := p.connect(ctx, nextSocketName, pid)
 	if err != nil {
 		return nil, err
 	}
-	if err = l.tell(p.current(), p.kept, p.next(), true); err == nil {
-		var s said
-		if s, err = l.hear(); err == nil {
-			p.heard(s)
+	if err = ctl.sendUpdate(p.currentView(), p.sockets, p.nextSeq(), true); err == nil {
+		var s childStatus
+		if s, err = ctl.readStatus(); err == nil {
+			p.handleChildStatus(s)
 		}
 	}
 	if err == nil {
-		err = takePlace(p.dir)
+		err = activateNext(p.dir)
 	}
 	if err != nil {
-		return nil, errors.Join(err, l.kill())
+		return nil, errors.Join(err, ctl.kill())
 	}
-	return l, nil
+	return ctl, nil
 }
 
 // launch starts the process.
@@ -267,68 +273,70 @@ func (p *Process) launch() (pid int, err error) {
 	if err := cmd.Start(); err != nil {
 		return 0, err
 	}
-	p.cfg.Log.Info("started drover edge, which answers names and requests", "process", cmd.Process.Pid)
-	var reaped sync.WaitGroup // which nobody waits on: it ends with the edge or the agent
+	p.cfg.Log.Info("started drover edge, which serves DNS and ingress traffic", "process", cmd.Process.Pid)
+	var reaped sync.WaitGroup // never waited for: the goroutine finishes when the edge or the agent exits
 	reaped.Go(func() { _ = cmd.Wait() })
 	return cmd.Process.Pid, nil
 }
 
-// openLog starts the log anew when it has grown.
+// openLog opens the edge's log, and truncates it if it is too large.
 func (p *Process) openLog() (*os.File, error) {
 	flags := os.O_CREATE | os.O_APPEND | os.O_WRONLY
-	if fi, err := os.Stat(p.logFile()); err == nil && fi.Size() > maxLog {
+	if fi, err := os.Stat(p.logFile()); err == nil && fi.Size() > maxLogSize {
 		flags |= os.O_TRUNC
 	}
 	return os.OpenFile(p.logFile(), flags, 0o600)
 }
 
-// tell tells an edge of every new view until ctx or the edge ends.
-func (p *Process) tell(ctx context.Context, l *link) error {
+// streamUpdates sends each new view to the edge and reads its responses, until ctx is canceled or the edge exits.
+func (p *Process) streamUpdates(ctx context.Context, ctl *controlConn) error {
 	g, ctx := errgroup.WithContext(ctx)
-	defer context.AfterFunc(ctx, func() { _ = l.conn.Close() })()
+	defer context.AfterFunc(ctx, func() { _ = ctl.conn.Close() })()
 	g.Go(func() error {
 		for {
-			s, err := l.hear()
+			s, err := ctl.readStatus()
 			if errors.Is(err, errHung) {
-				return fmt.Errorf("drover edge (process %d) hung and was replaced; its log is %s", l.pid, p.logFile())
+				return fmt.Errorf("drover edge (process %d) hung and was replaced; its log is %s", ctl.pid,
+					p.logFile())
 			}
 			if err != nil {
-				return fmt.Errorf("drover edge (process %d) has ended: %w; its log is %s", l.pid, err, p.logFile())
+				return fmt.Errorf("drover edge (process %d) has exited: %w; its log is %s", ctl.pid, err, p.logFile())
 			}
-			p.heard(s)
+			p.handleChildStatus(s)
 		}
 	})
 	g.Go(func() error {
-		t := time.NewTicker(askEvery)
+		t := time.NewTicker(statusInterval)
 		defer t.Stop()
-		for count := true; ; {
-			p.openDoors()
-			if err := l.tell(p.current(), p.kept, p.next(), count); err != nil {
-				return fmt.Errorf("tell drover edge (process %d) which services there are: %w", l.pid, err)
+		for wantCounts := true; ; {
+			p.syncSockets()
+			if err := ctl.sendUpdate(p.currentView(), p.sockets, p.nextSeq(), wantCounts); err != nil {
+				return fmt.Errorf("send the service table to drover edge (process %d): %w", ctl.pid, err)
 			}
 			select {
 			case <-ctx.Done():
 				return ctx.Err()
-			case <-p.fresh:
-				count = false
+			case <-p.wakeup:
+				wantCounts = false
 			case <-t.C:
-				count = true
+				wantCounts = true
 			}
 		}
 	})
 	return g.Wait()
 }
 
-// Stop ends the edge once Run has ended: nothing answers names on this node then.
+// Stop makes the edge exit, which leaves this node without DNS. It must not be called before Run has returned.
 func (p *Process) Stop() error {
-	if err := os.Remove(filepath.Join(p.cfg.Dir, placeName)); err != nil && !os.IsNotExist(err) {
-		return fmt.Errorf("end drover edge: %w", err)
+	if err := os.Remove(filepath.Join(p.cfg.Dir, socketName)); err != nil && !os.IsNotExist(err) {
+		return fmt.Errorf("stop drover edge: %w", err)
 	}
 	return nil
 }
 
-// Placed reports whether there is an edge, or was one that nobody has stopped.
+// Placed reports whether the control socket exists, which means that an edge was started and Stop has not been called
+// since.
 func (p *Process) Placed() bool {
-	_, err := os.Lstat(filepath.Join(p.cfg.Dir, placeName))
+	_, err := os.Lstat(filepath.Join(p.cfg.Dir, socketName))
 	return err == nil
 }

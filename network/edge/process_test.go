@@ -24,9 +24,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const soon = 20 * time.Second
+const waitTimeout = 20 * time.Second
 
-// node is a machine with an edge, which agents look after one after the other.
+// node is a machine with an edge that successive agents manage.
 type node struct {
 	t   *testing.T
 	cfg Config
@@ -34,7 +34,7 @@ type node struct {
 
 func newNode(t *testing.T, last byte) *node {
 	t.Helper()
-	dir := openDir(t)
+	dir := readableDir(t)
 	conf := filepath.Join(dir, "resolv.conf")
 	if err := os.WriteFile(conf, []byte("nameserver 127.0.1.9\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -52,14 +52,14 @@ func newNode(t *testing.T, last byte) *node {
 			t.Error(err)
 		}
 		if pid != 0 {
-			n.until("the edge ends", func() error { return alive(pid, false) })
+			n.waitFor("the edge exits", func() error { return alive(pid, false) })
 		}
 	})
 	return n
 }
 
-// openDir is a directory whose files the edge's user may read.
-func openDir(t *testing.T) string {
+// readableDir returns a directory whose files the edge's user may read.
+func readableDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o755)); err != nil {
@@ -68,69 +68,69 @@ func openDir(t *testing.T) string {
 	return dir
 }
 
-// agent starts an agent's part; what it returns ends that.
-func (n *node) agent(table *state.NetTable) (p *Process, end func()) {
+// startAgent runs a Process as an agent would, until stop is called.
+func (n *node) startAgent(table *state.NetTable) (p *Process, stop func()) {
 	n.t.Helper()
-	return n.agentOf(View{Table: table})
+	return n.startAgentWithView(View{Table: table})
 }
 
-func (n *node) agentOf(v View) (p *Process, end func()) {
+func (n *node) startAgentWithView(v View) (p *Process, stop func()) {
 	n.t.Helper()
 	p = New(n.cfg)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
 	go func() { done <- p.Run(ctx) }()
-	end = sync.OnceFunc(func() {
+	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) && err != nil {
 			n.t.Errorf("run: %v", err)
 		}
 	})
-	n.t.Cleanup(end)
+	n.t.Cleanup(stop)
 	p.Tell(v)
-	return p, end
+	return p, stop
 }
 
-func (n *node) until(what string, check func() error) {
+func (n *node) waitFor(condition string, check func() error) {
 	n.t.Helper()
-	if _, err := waitfor.True(context.Background(), soon, 5*time.Millisecond, func(context.Context) error {
+	if _, err := waitfor.True(context.Background(), waitTimeout, 5*time.Millisecond, func(context.Context) error {
 		return check()
 	}); err != nil {
 		log, _ := os.ReadFile(filepath.Join(n.cfg.Dir, "edge.log"))
-		n.t.Fatalf("%s: %v\nlog of the edge: %s", what, err, log)
+		n.t.Fatalf("%s: %v\nlog of the edge: %s", condition, err, log)
 	}
 }
 
-// edge waits until the node has an edge that is not the process before, and returns its process.
-func (n *node) edge(before int) (pid int) {
+// awaitEdge waits until the active edge is a process other than before, and returns its PID.
+func (n *node) awaitEdge(before int) (pid int) {
 	n.t.Helper()
-	n.until("there is another edge", func() error {
+	n.waitFor("a new edge is active", func() error {
 		if pid = n.pid(); pid == before || pid == 0 {
-			return fmt.Errorf("process %d answers", pid)
+			return fmt.Errorf("the active edge is process %d", pid)
 		}
 		return nil
 	})
 	return pid
 }
 
-// pid is the process that is the node's edge, 0 for none.
+// pid returns the PID of the active edge, or 0 if there is none.
 func (n *node) pid() int {
 	dir, err := os.Open(n.cfg.Dir)
 	if err != nil {
 		return 0
 	}
 	defer dir.Close()
-	l, err := dial(within(dir, placeName), 0)
+	conn, err := dial(procPath(dir, socketName), 0)
 	if err != nil {
 		return 0
 	}
-	defer l.Close()
-	return l.pid
+	defer conn.Close()
+	return conn.pid
 }
 
 func alive(pid int, want bool) error {
 	if got := syscall.Kill(pid, 0) == nil; got != want {
-		return fmt.Errorf("process %d lives: %t", pid, got)
+		return fmt.Errorf("process %d is alive: %t", pid, got)
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (n *node) lookUp(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return gist(m), nil
+	return summarize(m), nil
 }
 
 func (n *node) resolves(name, want string) func() error {
@@ -154,65 +154,65 @@ func (n *node) resolves(name, want string) func() error {
 	}
 }
 
-// ask looks a name up again and again, over UDP and TCP, until the returned function is called, which says how often
-// that went well and reports every failure.
-func (n *node) ask(name, want string) (stop func() int64) {
-	var over atomic.Bool
-	var good atomic.Int64
+// queryContinuously resolves a name repeatedly over UDP and TCP, and reports every failure. The returned function stops
+// it and returns the number of successful queries.
+func (n *node) queryContinuously(name, want string) (stop func() int64) {
+	var stopped atomic.Bool
+	var succeeded atomic.Int64
 	var wg sync.WaitGroup
 	for _, network := range []string{"udp", "udp", "tcp"} {
 		wg.Go(func() {
 			c := &dns.Client{Net: network, Timeout: 5 * time.Second}
-			for !over.Load() {
+			for !stopped.Load() {
 				m, _, err := c.Exchange(new(dns.Msg).SetQuestion(name, dns.TypeA), n.cfg.Addr.String())
 				if err != nil {
 					n.t.Errorf("%s over %s: %v", name, network, err)
-				} else if got := gist(m); got != want {
+				} else if got := summarize(m); got != want {
 					n.t.Errorf("%s over %s: %s, want %s", name, network, got, want)
 				} else {
-					good.Add(1)
+					succeeded.Add(1)
 				}
 			}
 		})
 	}
 	return func() int64 {
-		over.Store(true)
+		stopped.Store(true)
 		wg.Wait()
-		return good.Load()
+		return succeeded.Load()
 	}
 }
 
 func TestEdgeOutlivesItsAgents(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1)
-	p, end := n.agent(shop())
-	n.until("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
-	n.until("nothing is wrong", func() error {
+	p, stopAgent := n.startAgent(testTable())
+	n.waitFor("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
+	n.waitFor("no problem is reported", func() error {
 		if s := p.Problem(); s != "" {
 			return errors.New(s)
 		}
 		return nil
 	})
-	first := n.edge(0)
-	stop := n.ask("web.prod.", "NOERROR 10.127.0.2")
-	end()
-	newer := shop()
+	first := n.awaitEdge(0)
+	stop := n.queryContinuously("web.prod.", "NOERROR 10.127.0.2")
+	stopAgent()
+	newer := testTable()
 	newer.Services = newer.Services[1:]
 	newer.Service(state.ServiceKey{Namespace: "default", Name: "web"}).Number = 77
-	_, end = n.agent(newer)
-	n.until("the next agent's table counts", n.resolves("web.", "NOERROR 10.127.0.77"))
+	_, stopAgent = n.startAgent(newer)
+	n.waitFor("the next agent's table is used", n.resolves("web.", "NOERROR 10.127.0.77"))
 	if now := n.pid(); now != first {
-		t.Errorf("process %d answers, want %d as before", now, first)
+		t.Errorf("the active edge is process %d, want %d as before", now, first)
 	}
 
-	// A newer program takes over.
-	end()
+	// An agent with a newer binary replaces the edge.
+	stopAgent()
 	n.cfg.Exe = copyOf(t, "/proc/self/exe")
-	n.agent(newer)
-	n.edge(first)
-	n.until("the old one ends", func() error { return alive(first, false) })
+	n.startAgent(newer)
+	n.awaitEdge(first)
+	n.waitFor("the old edge exits", func() error { return alive(first, false) })
 	if stop() == 0 {
-		t.Error("no name was looked up meanwhile")
+		t.Error("no query succeeded during the test")
 	}
 }
 
@@ -223,7 +223,7 @@ func copyOf(t *testing.T, exe string) string {
 		t.Fatal(err)
 	}
 	defer from.Close()
-	to, err := os.OpenFile(filepath.Join(openDir(t), "newer"), os.O_CREATE|os.O_WRONLY, 0o755)
+	to, err := os.OpenFile(filepath.Join(readableDir(t), "newer"), os.O_CREATE|os.O_WRONLY, 0o755)
 	if err == nil {
 		_, err = io.Copy(to, from)
 	}
@@ -236,68 +236,70 @@ func copyOf(t *testing.T, exe string) string {
 func TestKilledEdgeIsReplaced(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 2)
-	n.agent(shop())
-	n.until("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
-	old := n.edge(0)
+	n.startAgent(testTable())
+	n.waitFor("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
+	old := n.awaitEdge(0)
 	for range 3 {
-		// Sent before it dies or while there is none: what waits in the socket is answered by the next.
+		// The query waits in the socket until the next edge responds to it.
 		if err := syscall.Kill(old, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		began := time.Now()
+		start := time.Now()
 		if got, err := n.lookUp("web."); err != nil || got != "NOERROR 10.127.0.1" {
 			t.Fatalf("got %s, %v", got, err)
 		}
-		t.Logf("answered %s after the kill", time.Since(began))
-		old = n.edge(old)
+		t.Logf("got a response %s after the kill", time.Since(start))
+		old = n.awaitEdge(old)
 	}
 }
 
-// An edge that hangs is replaced within ten seconds, and a question that waited meanwhile is answered.
+// A hung edge is replaced within ten seconds, and a query that was waiting gets its response.
 func TestHungEdgeIsReplaced(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 5)
-	n.agent(shop())
-	n.until("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
-	hung := n.edge(0)
+	n.startAgent(testTable())
+	n.waitFor("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
+	hung := n.awaitEdge(0)
 	if err := syscall.Kill(hung, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
-	c := &dns.Client{Timeout: soon}
+	start := time.Now()
+	c := &dns.Client{Timeout: waitTimeout}
 	m, _, err := c.Exchange(new(dns.Msg).SetQuestion("web.", dns.TypeA), n.cfg.Addr.String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if took := time.Since(began); gist(m) != "NOERROR 10.127.0.1" || took > 10*time.Second {
-		t.Errorf("got %s after %s", gist(m), took)
+	if took := time.Since(start); summarize(m) != "NOERROR 10.127.0.1" || took > 10*time.Second {
+		t.Errorf("got %s after %s", summarize(m), took)
 	}
-	n.edge(hung)
-	n.until("the hung one has ended", func() error { return alive(hung, false) })
+	n.awaitEdge(hung)
+	n.waitFor("the hung edge exits", func() error { return alive(hung, false) })
 }
 
-// Two agents in one network have one address for names between them: the second says so, and goes on when it is free.
+// Two agents in one network namespace share the DNS address. The second reports the conflict, and takes over when the
+// address is free.
 func TestTwoAgentsOnOneMachine(t *testing.T) {
 	t.Parallel()
 	first, second := newNode(t, 6), newNode(t, 6)
-	_, end := first.agent(shop())
-	first.until("a name resolves", first.resolves("web.", "NOERROR 10.127.0.1"))
-	p, _ := second.agent(shop())
-	want := fmt.Sprintf("drover-edge (process %d) of another agent answers names at 169.254.53.6", first.edge(0))
-	second.until("it names the other agent's", func() error {
+	_, stopAgent := first.startAgent(testTable())
+	first.waitFor("a name resolves", first.resolves("web.", "NOERROR 10.127.0.1"))
+	p, _ := second.startAgent(testTable())
+	want := fmt.Sprintf("drover-edge (process %d) of another agent already serves DNS at 169.254.53.6",
+		first.awaitEdge(0))
+	second.waitFor("the problem names the other agent's edge", func() error {
 		if s := p.Problem(); !strings.Contains(s, want) {
 			return fmt.Errorf("the problem is %q, want %q in it", s, want)
 		}
 		return nil
 	})
 	if p.Answers() {
-		t.Error("containers of the second agent would be sent to the first one's names")
+		t.Error("containers of the second agent would use the first agent's DNS server")
 	}
-	end()
+	stopAgent()
 	if err := New(first.cfg).Stop(); err != nil {
 		t.Fatal(err)
 	}
-	second.until("the second takes over", func() error {
+	second.waitFor("the second takes over", func() error {
 		if s := p.Problem(); s != "" {
 			return errors.New(s)
 		}
@@ -305,44 +307,44 @@ func TestTwoAgentsOnOneMachine(t *testing.T) {
 	})
 }
 
-func TestEdgeEndsWithTheDataDirectory(t *testing.T) {
+func TestEdgeExitsWhenTheDataDirectoryIsRemoved(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 3)
-	_, end := n.agent(shop())
-	n.until("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
-	pid := n.edge(0)
-	end()
+	_, stopAgent := n.startAgent(testTable())
+	n.waitFor("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
+	pid := n.awaitEdge(0)
+	stopAgent()
 	if err := os.RemoveAll(n.cfg.Dir); err != nil {
 		t.Fatal(err)
 	}
-	n.until("the edge ends", func() error { return alive(pid, false) })
+	n.waitFor("the edge exits", func() error { return alive(pid, false) })
 }
 
-func TestEdgeEndsWhenTheDataDirectoryIsMoved(t *testing.T) {
+func TestEdgeExitsWhenTheDataDirectoryIsMoved(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 31)
-	_, end := n.agent(shop())
-	n.until("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
-	pid := n.edge(0)
-	end()
+	_, stopAgent := n.startAgent(testTable())
+	n.waitFor("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
+	pid := n.awaitEdge(0)
+	stopAgent()
 	if err := os.Rename(n.cfg.Dir, n.cfg.Dir+".old"); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(n.cfg.Dir + ".old") })
-	n.until("the edge ends", func() error { return alive(pid, false) })
+	n.waitFor("the edge exits", func() error { return alive(pid, false) })
 }
 
-func TestPortTakenByAnother(t *testing.T) {
+func TestDNSPortConflict(t *testing.T) {
 	n := newNode(t, 4)
 	var other net.PacketConn
-	n.until("the edges of other tests have ended", func() (err error) {
+	n.waitFor("the edges of other tests have exited", func() (err error) {
 		other, err = net.ListenPacket("udp4", "0.0.0.0:53")
 		return err
 	})
 	defer other.Close()
-	p, _ := n.agent(shop())
-	want := fmt.Sprintf("(process %d) has port 53 of 169.254.53.4 (udp)", os.Getpid())
-	n.until("the program is named", func() error {
+	p, _ := n.startAgent(testTable())
+	want := fmt.Sprintf("(process %d) is using port 53 of 169.254.53.4 (udp)", os.Getpid())
+	n.waitFor("the problem names the program", func() error {
 		if s := p.Problem(); !strings.Contains(s, want) {
 			return fmt.Errorf("the problem is %q, want %q in it", s, want)
 		}
@@ -351,14 +353,14 @@ func TestPortTakenByAnother(t *testing.T) {
 	if err := other.Close(); err != nil {
 		t.Fatal(err)
 	}
-	n.until("a name resolves once the port is free", n.resolves("web.", "NOERROR 10.127.0.1"))
+	n.waitFor("a name resolves once the port is free", n.resolves("web.", "NOERROR 10.127.0.1"))
 }
 
 func TestRemovedDNSAddressIsRestored(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 21)
-	n.agent(shop())
-	n.until("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
+	n.startAgent(testTable())
+	n.waitFor("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
 	lo, err := netlink.LinkByName("lo")
 	if err == nil {
 		err = netlink.AddrDel(lo, &netlink.Addr{IPNet: netlink.NewIPNet(n.cfg.Addr.Addr().AsSlice())})
@@ -366,5 +368,5 @@ func TestRemovedDNSAddressIsRestored(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.until("it resolves again", n.resolves("web.", "NOERROR 10.127.0.1"))
+	n.waitFor("it resolves again", n.resolves("web.", "NOERROR 10.127.0.1"))
 }

@@ -7,10 +7,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ResolvConf is the resolv.conf(5) of containers in a namespace, made of their node's own. The edge is the only
-// resolver: it asks the node's, and who has several may ask any. The domains of services come first. Options stay as
-// they are: with a larger ndots, github.com would be looked up in the node's own domains first, and found where those
-// have a record for every name.
+// ResolvConf returns the resolv.conf(5) for containers in a namespace, derived from the node's file.
+//
+// The edge is the only nameserver, because it forwards to the node's resolvers and a client that has several may query
+// any of them. The service domains come first in the search list. Options are unchanged: with a larger ndots,
+// github.com would be looked up in the node's search domains first, and would match a wildcard record there.
 func ResolvConf(node, namespace string) string {
 	search := []string{namespace + "." + Domain, Domain}
 	var rest, options []string
@@ -20,7 +21,7 @@ func ResolvConf(node, namespace string) string {
 			continue
 		}
 		switch f[0] {
-		case "search", "domain": // the last one counts
+		case "search", "domain": // the last one wins
 			rest = slices.DeleteFunc(f[1:], func(s string) bool { return s == "." || slices.Contains(search, s) })
 		case "options":
 			options = append(options, f[1:]...)

@@ -18,75 +18,75 @@ import (
 )
 
 const (
-	// maxUDP is how much an answer over UDP may hold, whatever the asker takes: it fits into every packet on the way.
+	// maxUDP limits the size of a UDP response regardless of the client's buffer, to avoid fragmentation.
 	maxUDP = 1232
-	// lastWords is how long a connection that was accepted just now has to ask before a server that stops hangs up.
-	lastWords = 300 * time.Millisecond
+	// shutdownGrace is how long a newly accepted connection has to send its query before a stopping server closes it.
+	shutdownGrace = 300 * time.Millisecond
 )
 
-// known is what a server answers from. Nothing in it changes.
-type known struct {
-	zone *Zone // nil before there is a table
-	pods map[netip.Addr]string
-	jobs map[netip.Addr]string
-	near netip.Prefix // where pods ask from; the zero Prefix when that is not known
+// snapshot is the immutable data that a server responds from.
+type snapshot struct {
+	zone     *Zone // nil until there is a table
+	pods     map[netip.Addr]string
+	jobs     map[netip.Addr]string
+	podRange netip.Prefix // the range that pods send queries from; the zero Prefix if it is unknown
 }
 
-// server answers questions for names.
+// server is the DNS server.
 type server struct {
-	own   netip.Addr // what the node itself asks comes from there, too
-	known atomic.Pointer[known]
-	up    *upstream
+	self     netip.Addr // also the source address of the node's own queries
+	snapshot atomic.Pointer[snapshot]
+	upstream *upstream
 
 	panics   *panics.Recorder
-	rejected atomic.Uint64 // connections over a limit
+	rejected atomic.Uint64 // connections rejected by a limit
 }
 
 var _ dns.Handler = (*server)(nil)
 
-// serve answers at two sockets until ctx ends; whoever has asked by then gets an answer. The sockets may be another
-// server's, too, which takes over who asks later.
+// serve responds to queries on both sockets until ctx is canceled, and finishes the queries in progress. The sockets
+// may be shared with another server, which handles later queries.
 func (s *server) serve(ctx context.Context, udp net.PacketConn, tcp net.Listener) error {
-	packets := &dns.Server{PacketConn: udp, Handler: s, UDPSize: maxUDP}
-	streams := &dns.Server{Listener: s.limited(tcp), Handler: s}
+	udpServer := &dns.Server{PacketConn: udp, Handler: s, UDPSize: maxUDP}
+	tcpServer := &dns.Server{Listener: s.limitListener(tcp), Handler: s}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var errs [2]error
-	var started, ended sync.WaitGroup
-	for i, srv := range []*dns.Server{packets, streams} {
+	var started, stopped sync.WaitGroup
+	for i, srv := range []*dns.Server{udpServer, tcpServer} {
 		started.Add(1)
-		begun := sync.OnceFunc(started.Done)
-		srv.NotifyStartedFunc = begun
-		ended.Go(func() {
+		markStarted := sync.OnceFunc(started.Done)
+		srv.NotifyStartedFunc = markStarted
+		stopped.Go(func() {
 			errs[i] = srv.ActivateAndServe()
-			begun()
-			cancel() // one alone would be half a server
+			markStarted()
+			cancel() // stop the other protocol too
 		})
 	}
 	started.Wait()
 	<-ctx.Done()
 	_ = tcp.Close()
-	_ = packets.Shutdown() // when it has ended already, errs says why
-	_ = pause.For(context.WithoutCancel(ctx), lastWords)
-	_ = streams.Shutdown()
-	ended.Wait()
+	_ = udpServer.Shutdown() // if it has already stopped, errs has the reason
+	_ = pause.For(context.WithoutCancel(ctx), shutdownGrace)
+	_ = tcpServer.Shutdown()
+	stopped.Wait()
 	if errors.Is(errs[1], net.ErrClosed) {
 		errs[1] = nil
 	}
 	return errors.Join(errs[:]...)
 }
 
-// ServeDNS answers one question.
+// ServeDNS responds to one query.
 func (s *server) ServeDNS(w dns.ResponseWriter, r *dns.Msg) {
 	_, tcp := w.RemoteAddr().(*net.TCPAddr)
 	err := s.panics.Do("dns", func() error {
-		m := s.answer(r, addrOf(w.RemoteAddr()), tcp)
+		m := s.respond(r, addrOf(w.RemoteAddr()), tcp)
 		if tcp {
 			m.Truncate(dns.MaxMsgSize)
 		} else {
-			m.Truncate(size(r))
+			m.Truncate(udpSize(r))
 		}
-		_ = w.WriteMsg(m) // the asker has gone
+		_ = w.WriteMsg(m) // fails only if the client is gone
 		return nil
 	})
 	if err != nil {
@@ -95,54 +95,54 @@ func (s *server) ServeDNS(w dns.ResponseWriter, r *dns.Msg) {
 	}
 }
 
-// size is how long an answer over UDP may be.
-func size(r *dns.Msg) int {
+// udpSize returns the size limit for a UDP response to r.
+func udpSize(r *dns.Msg) int {
 	if opt := r.IsEdns0(); opt != nil {
 		return max(dns.MinMsgSize, min(int(opt.UDPSize()), maxUDP))
 	}
 	return dns.MinMsgSize
 }
 
-func (s *server) answer(r *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
+func (s *server) respond(r *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 	if len(r.Question) != 1 { // the library checks only the count in the header
-		return refuse(r, dns.RcodeFormatError, "a query must have exactly one question")
+		return errorResponse(r, dns.RcodeFormatError, "a query must have exactly one question")
 	}
-	q, k := r.Question[0], s.known.Load()
+	q, snap := r.Question[0], s.snapshot.Load()
 	switch {
 	case r.Opcode != dns.OpcodeQuery:
-		return refuse(r, dns.RcodeNotImplemented, "only queries are answered")
-	case k.near.IsValid() && from != s.own && !from.IsLoopback() && !k.near.Contains(from):
-		// Neighbours on a link could ask, too, as they reach every address of a machine.
-		return refuse(r, dns.RcodeRefused, "only programs on this node are answered")
+		return errorResponse(r, dns.RcodeNotImplemented, "only standard queries are supported")
+	case snap.podRange.IsValid() && from != s.self && !from.IsLoopback() && !snap.podRange.Contains(from):
+		// Hosts on the same link can reach every address of this machine, including this one.
+		return errorResponse(r, dns.RcodeRefused, "only queries from this node are allowed")
 	case q.Qclass != dns.ClassINET, q.Qtype == dns.TypeAXFR, q.Qtype == dns.TypeIXFR:
-		return refuse(r, dns.RcodeRefused, "only single records of class IN are answered")
-	case k.zone == nil && dns.IsSubDomain(Domain+".", strings.ToLower(q.Name)):
-		return refuse(r, dns.RcodeServerFailure, "this node has not yet heard which services there are")
+		return errorResponse(r, dns.RcodeRefused, "zone transfers and classes other than IN are not supported")
+	case snap.zone == nil && dns.IsSubDomain(Domain+".", strings.ToLower(q.Name)):
+		return errorResponse(r, dns.RcodeServerFailure, "this node has not received the service table yet")
 	}
-	if k.zone != nil {
-		if a, found := k.zone.answerAlias(q, from, k.pods[from], k.jobs[from]); found {
+	if snap.zone != nil {
+		if a, found := snap.zone.answerAlias(q, from, snap.pods[from], snap.jobs[from]); found {
 			return ownAddressFirst(reply(r, a), from)
 		}
-		if a, ours := k.zone.Answer(q, k.pods[from]); ours {
+		if a, authoritative := snap.zone.Answer(q, snap.pods[from]); authoritative {
 			return reply(r, a)
 		}
 	}
-	m, err := s.up.ask(r, client{from, k.pods[from]}, tcp)
+	m, err := s.upstream.forward(r, client{from, snap.pods[from]}, tcp)
 	if err != nil {
-		return refuse(r, dns.RcodeServerFailure, err.Error())
+		return errorResponse(r, dns.RcodeServerFailure, err.Error())
 	}
 	return m
 }
 
-// reply makes a message of an answer.
+// reply returns the response message for an answer.
 func reply(r *dns.Msg, a Answer) *dns.Msg {
 	m := new(dns.Msg).SetRcode(r, a.Rcode)
 	m.Authoritative, m.RecursionAvailable = true, true
 	m.Answer, m.Extra = a.Records, a.Extra
-	// Many programs take the first.
+	// Many clients use only the first record.
 	rand.Shuffle(len(m.Answer), func(i, j int) { m.Answer[i], m.Answer[j] = m.Answer[j], m.Answer[i] })
 	if len(a.Records) == 0 {
-		m.Ns = []dns.RR{denial()}
+		m.Ns = []dns.RR{negativeSOA()}
 	}
 	if r.IsEdns0() != nil {
 		m.SetEdns0(maxUDP, false)
@@ -150,14 +150,15 @@ func reply(r *dns.Msg, a Answer) *dns.Msg {
 	return m
 }
 
-// refuse says no, and to those who can read it (dig can) why.
-func refuse(r *dns.Msg, code int, why string) *dns.Msg {
+// errorResponse returns a response with an error code. If the client supports EDNS, as dig does, the reason is included
+// as an extended DNS error.
+func errorResponse(r *dns.Msg, code int, reason string) *dns.Msg {
 	m := new(dns.Msg).SetRcode(r, code)
 	m.RecursionAvailable = true
 	if r.IsEdns0() != nil {
 		m.SetEdns0(maxUDP, false)
 		opt := m.IsEdns0()
-		opt.Option = append(opt.Option, &dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeOther, ExtraText: why})
+		opt.Option = append(opt.Option, &dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeOther, ExtraText: reason})
 	}
 	return m
 }

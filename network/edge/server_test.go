@@ -34,31 +34,31 @@ func listen(t *testing.T, addr string) (net.PacketConn, net.Listener) {
 	return udp, tcp
 }
 
-// running is a server under test.
-type running struct {
+// testServer is a DNS server under test.
+type testServer struct {
 	*server
 	addr string
 	file string // its machine's resolv.conf
 
-	mu      sync.Mutex
-	trouble []string // that it told of
+	mu       sync.Mutex
+	problems []string // the problems that it has reported
 }
 
-// run starts a server at 127.0.0.53 whose machine has the resolvers. It answers from the table of shop.
-func run(t *testing.T, resolvers ...string) *running {
+// startServer starts a server at 127.0.0.53 that has the given upstream resolvers and serves testTable.
+func startServer(t *testing.T, resolvers ...string) *testServer {
 	t.Helper()
-	s := &running{file: filepath.Join(t.TempDir(), "resolv.conf")}
-	s.resolvers(t, resolvers...)
+	s := &testServer{file: filepath.Join(t.TempDir(), "resolv.conf")}
+	s.setResolvers(t, resolvers...)
 	own := netip.MustParseAddr("127.0.0.53")
 	udp, tcp := listen(t, "127.0.0.53:0")
 	s.addr = udp.LocalAddr().String()
-	s.server = &server{own: own, up: newUpstream(s.file, "53", own, func(trouble string) {
+	s.server = &server{self: own, upstream: newUpstream(s.file, "53", own, func(problem string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.trouble = append(s.trouble, trouble)
+		s.problems = append(s.problems, problem)
 	}), panics: panics.NewRecorder(func(string, ...any) {})}
-	table := shop()
-	s.known.Store(&known{zone: NewZone(table, false), near: table.Range,
+	table := testTable()
+	s.snapshot.Store(&snapshot{zone: NewZone(table, false), podRange: table.Range,
 		pods: map[netip.Addr]string{netip.MustParseAddr("127.0.0.9"): "prod"}})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
@@ -72,7 +72,7 @@ func run(t *testing.T, resolvers ...string) *running {
 	return s
 }
 
-func (s *running) resolvers(t *testing.T, addrs ...string) {
+func (s *testServer) setResolvers(t *testing.T, addrs ...string) {
 	t.Helper()
 	text := "search example.net\n"
 	for _, a := range addrs {
@@ -83,26 +83,26 @@ func (s *running) resolvers(t *testing.T, addrs ...string) {
 	}
 }
 
-// ask asks as a program at an address does; "" is any.
-func (s *running) ask(t *testing.T, network, from, name string, kind uint16, size uint16) *dns.Msg {
+// query sends a query from the address from, or from any address if from is empty.
+func (s *testServer) query(t *testing.T, network, from, name string, qtype uint16, size uint16) *dns.Msg {
 	t.Helper()
 	c := &dns.Client{Net: network, Timeout: 10 * time.Second, Dialer: &net.Dialer{}}
 	if from != "" {
 		c.Dialer.LocalAddr = &net.UDPAddr{IP: net.ParseIP(from)}
 	}
-	q := new(dns.Msg).SetQuestion(name, kind)
+	q := new(dns.Msg).SetQuestion(name, qtype)
 	if size > 0 {
 		q.SetEdns0(size, false)
 	}
 	m, _, err := c.Exchange(q, s.addr)
 	if err != nil {
-		t.Fatalf("ask for %s: %v", name, err)
+		t.Fatalf("query %s: %v", name, err)
 	}
 	return m
 }
 
-// gist is a message in one line.
-func gist(m *dns.Msg) string {
+// summarize formats a message on one line.
+func summarize(m *dns.Msg) string {
 	words := []string{dns.RcodeToString[m.Rcode]}
 	for _, rr := range m.Answer {
 		words = append(words, strings.TrimPrefix(rr.String(), rr.Header().String()))
@@ -117,19 +117,19 @@ func gist(m *dns.Msg) string {
 	return strings.Join(words, " ")
 }
 
-// mock is a resolver that somebody's network has.
-type mock struct {
-	addr  string
-	asked atomic.Int64
+// mockResolver is a fake upstream resolver.
+type mockResolver struct {
+	addr    string
+	queries atomic.Int64
 }
 
-// resolver starts a mock at port 53 of an address. answer gets the question's name; no records is silence.
-func newMock(t *testing.T, addr string, answer func(name string) (rcode int, records []string)) *mock {
+// newMockResolver starts a resolver on port 53 of an address. It does not respond if answer returns a negative rcode.
+func newMockResolver(t *testing.T, addr string, answer func(name string) (rcode int, records []string)) *mockResolver {
 	t.Helper()
-	m := &mock{addr: addr}
+	m := &mockResolver{addr: addr}
 	udp, tcp := listen(t, addr+":53")
 	h := dns.HandlerFunc(func(w dns.ResponseWriter, r *dns.Msg) {
-		m.asked.Add(1)
+		m.queries.Add(1)
 		rcode, records := answer(r.Question[0].Name)
 		if rcode < 0 {
 			return
@@ -171,22 +171,22 @@ func newMock(t *testing.T, addr string, answer func(name string) (rcode int, rec
 	return m
 }
 
-func TestServerKnowsWhoAsks(t *testing.T) {
-	s := run(t)
+func TestServerUsesClientNamespace(t *testing.T) {
+	s := startServer(t)
 	for _, c := range []struct{ network, from, name, want string }{
 		{"udp", "", "web.", "NOERROR 10.127.0.1"},
 		{"tcp", "", "web.prod.drover.internal.", "NOERROR 10.127.0.2"},
 		{"udp", "127.0.0.9", "web.", "NOERROR 10.127.0.2"},
 		{"udp", "", "nobody.default.drover.internal.", "NXDOMAIN"},
 	} {
-		if got := gist(s.ask(t, c.network, c.from, c.name, dns.TypeA, 0)); got != c.want {
+		if got := summarize(s.query(t, c.network, c.from, c.name, dns.TypeA, 0)); got != c.want {
 			t.Errorf("%s from %q over %s: %s, want %s", c.name, c.from, c.network, got, c.want)
 		}
 	}
 }
 
-func TestServerPassesOtherNamesOn(t *testing.T) {
-	up := newMock(t, "127.0.1.1", func(name string) (int, []string) {
+func TestServerForwardsOtherNames(t *testing.T) {
+	up := newMockResolver(t, "127.0.1.1", func(name string) (int, []string) {
 		switch name {
 		case "example.com.":
 			return dns.RcodeSuccess, []string{"300 IN A 192.0.2.80"}
@@ -199,94 +199,97 @@ func TestServerPassesOtherNamesOn(t *testing.T) {
 		}
 		return dns.RcodeNameError, nil
 	})
-	s := run(t, up.addr)
+	s := startServer(t, up.addr)
 	for range 3 {
-		if got, want := gist(s.ask(t, "udp", "", "example.com.", dns.TypeA, 0)), "NOERROR 192.0.2.80"; got != want {
+		if got, want := summarize(s.query(t, "udp", "", "example.com.", dns.TypeA,
+			0)), "NOERROR 192.0.2.80"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	if n := up.asked.Load(); n != 1 {
-		t.Errorf("the resolver was asked %d times for one name, want once", n)
+	if n := up.queries.Load(); n != 1 {
+		t.Errorf("the resolver got %d queries for one name, want 1", n)
 	}
-	if got, want := gist(s.ask(t, "udp", "", "none.example.com.", dns.TypeA, 0)), "NXDOMAIN"; got != want {
+	if got, want := summarize(s.query(t, "udp", "", "none.example.com.", dns.TypeA, 0)), "NXDOMAIN"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	// What does not fit is asked again over TCP; kept answers are cut for who takes less.
+	// A truncated response is retried over TCP. Cached responses are truncated to each client's limit.
 	for _, c := range []struct {
 		network string
 		size    uint16
 		whole   bool
 	}{{"udp", 0, false}, {"tcp", 0, true}, {"udp", 0, false}, {"udp", 1232, false}, {"udp", 65535, false}} {
-		m := s.ask(t, c.network, "", "many.example.com.", dns.TypeA, c.size)
+		m := s.query(t, c.network, "", "many.example.com.", dns.TypeA, c.size)
 		if m.Truncated == c.whole || (len(m.Answer) == 200) != c.whole {
-			t.Errorf("over %s to who takes %d bytes: %d of 200 records, truncated: %t", c.network, c.size,
+			t.Errorf("%s with a limit of %d bytes: %d of 200 records, truncated: %t", c.network, c.size,
 				len(m.Answer), m.Truncated)
 		}
 	}
 }
 
-func TestServerAsksTheNextResolver(t *testing.T) {
-	silent := newMock(t, "127.0.1.2", func(string) (int, []string) { return -1, nil })
-	unable := newMock(t, "127.0.1.3", func(string) (int, []string) { return dns.RcodeServerFailure, nil })
-	able := newMock(t, "127.0.1.4", func(string) (int, []string) {
+func TestServerFailsOverToNextResolver(t *testing.T) {
+	unreachable := newMockResolver(t, "127.0.1.2", func(string) (int, []string) { return -1, nil })
+	failing := newMockResolver(t, "127.0.1.3", func(string) (int, []string) { return dns.RcodeServerFailure, nil })
+	working := newMockResolver(t, "127.0.1.4", func(string) (int, []string) {
 		return dns.RcodeSuccess, []string{"0 IN A 192.0.2.80"}
 	})
-	// The first address is the server's own: asking it would go round for ever.
-	s := run(t, "127.0.0.53", unable.addr, silent.addr, able.addr)
+	// The first address is the server's own, and forwarding to it would loop.
+	s := startServer(t, "127.0.0.53", failing.addr, unreachable.addr, working.addr)
 	for range 5 {
-		if got, want := gist(s.ask(t, "udp", "", "example.com.", dns.TypeA, 0)), "NOERROR 192.0.2.80"; got != want {
+		if got, want := summarize(s.query(t, "udp", "", "example.com.", dns.TypeA,
+			0)), "NOERROR 192.0.2.80"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	if n := silent.asked.Load(); n != maxSilent {
-		t.Errorf("a silent resolver was waited for %d times, want %d", n, maxSilent)
+	if n := unreachable.queries.Load(); n != maxFailures {
+		t.Errorf("the unreachable resolver got %d queries, want %d", n, maxFailures)
 	}
 }
 
 func TestServerWithoutResolvers(t *testing.T) {
-	s := run(t)
-	none := "SERVFAIL (this node has no resolvers: " + s.file + " names none)"
-	if got := gist(s.ask(t, "udp", "", "example.com.", dns.TypeA, 1232)); got != none {
+	s := startServer(t)
+	none := "SERVFAIL (this node has no resolvers: " + s.file + " lists none)"
+	if got := summarize(s.query(t, "udp", "", "example.com.", dns.TypeA, 1232)); got != none {
 		t.Errorf("got %s, want %s", got, none)
 	}
-	if got, want := gist(s.ask(t, "udp", "", "web.", dns.TypeA, 0)), "NOERROR 10.127.0.1"; got != want {
+	if got, want := summarize(s.query(t, "udp", "", "web.", dns.TypeA, 0)), "NOERROR 10.127.0.1"; got != want {
 		t.Errorf("the cluster's names: got %s, want %s", got, want)
 	}
-	// The machine gets a network.
-	up := newMock(t, "127.0.1.5", func(string) (int, []string) {
+	// The machine gets a resolver.
+	up := newMockResolver(t, "127.0.1.5", func(string) (int, []string) {
 		return dns.RcodeSuccess, []string{"0 IN A 192.0.2.80"}
 	})
-	s.resolvers(t, up.addr)
-	if got, want := gist(s.ask(t, "udp", "", "example.com.", dns.TypeA, 1232)), "NOERROR 192.0.2.80"; got != want {
+	s.setResolvers(t, up.addr)
+	if got, want := summarize(s.query(t, "udp", "", "example.com.", dns.TypeA,
+		1232)), "NOERROR 192.0.2.80"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if want := []string{"this node has no resolvers: " + s.file + " names none", ""}; !slices.Equal(s.trouble, want) {
-		t.Errorf("it told of %q, want %q", s.trouble, want)
+	if want := []string{"this node has no resolvers: " + s.file + " lists none", ""}; !slices.Equal(s.problems, want) {
+		t.Errorf("reported problems %q, want %q", s.problems, want)
 	}
 }
 
 func TestServerRefuses(t *testing.T) {
-	s := run(t)
-	s.known.Store(&known{near: netip.MustParsePrefix(state.DefaultPodRange)})
+	s := startServer(t)
+	s.snapshot.Store(&snapshot{podRange: netip.MustParsePrefix(state.DefaultPodRange)})
 	for _, c := range []struct {
-		name string
-		kind uint16
-		want string
+		name  string
+		qtype uint16
+		want  string
 	}{
 		{"web.default.drover.internal.", dns.TypeA,
-			"SERVFAIL (this node has not yet heard which services there are)"},
-		{"example.com.", dns.TypeAXFR, "REFUSED (only single records of class IN are answered)"},
+			"SERVFAIL (this node has not received the service table yet)"},
+		{"example.com.", dns.TypeAXFR, "REFUSED (zone transfers and classes other than IN are not supported)"},
 	} {
-		if got := gist(s.ask(t, "udp", "", c.name, c.kind, 1232)); got != c.want {
+		if got := summarize(s.query(t, "udp", "", c.name, c.qtype, 1232)); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
 	q := new(dns.Msg).SetQuestion("web.", dns.TypeA)
 	q.SetEdns0(1232, false)
-	got := gist(s.answer(q, netip.MustParseAddr("192.0.2.7"), false))
-	if want := "REFUSED (only programs on this node are answered)"; got != want {
-		t.Errorf("a neighbour got %s, want %s", got, want)
+	got := summarize(s.respond(q, netip.MustParseAddr("192.0.2.7"), false))
+	if want := "REFUSED (only queries from this node are allowed)"; got != want {
+		t.Errorf("a neighbor got %s, want %s", got, want)
 	}
 }

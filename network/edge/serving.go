@@ -16,130 +16,131 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// serving is what an edge does at its doors.
-type serving struct {
-	names *server
-	proxy *proxy.Proxy
-	group *errgroup.Group
-	ctx   context.Context // who asks until it ends is answered
-	life  context.Context // and what has begun goes on until this ends
-	end   func()          // life
+// listenerSet runs the DNS server and the proxy on the edge's sockets.
+type listenerSet struct {
+	dnsServer *server
+	proxy     *proxy.Proxy
+	group     *errgroup.Group
+	ctx       context.Context // new connections are accepted until it is canceled
+	drainCtx  context.Context // open connections are served until it is canceled
+	stopDrain func()          // cancels drainCtx
 
-	mu    sync.Mutex
-	doors doors
-	stops map[door]func()
-	busy  sync.WaitGroup // with requests from outside
+	mu      sync.Mutex
+	sockets socketSet
+	stops   map[listenAddr]func()
+	active  sync.WaitGroup // ingress listeners that are serving or draining
 }
 
-func newServing(ctx context.Context, g *errgroup.Group, names *server, p *proxy.Proxy) *serving {
-	s := &serving{names: names, proxy: p, group: g, ctx: ctx, doors: doors{}, stops: map[door]func(){}}
-	s.life, s.end = context.WithCancel(context.WithoutCancel(ctx))
-	g.Go(func() error { return p.Log(s.life) })
+func newListenerSet(ctx context.Context, g *errgroup.Group, dnsServer *server, p *proxy.Proxy) *listenerSet {
+	s := &listenerSet{dnsServer: dnsServer, proxy: p, group: g, ctx: ctx, sockets: socketSet{},
+		stops: map[listenAddr]func(){}}
+	s.drainCtx, s.stopDrain = context.WithCancel(context.WithoutCancel(ctx))
+	g.Go(func() error { return p.Log(s.drainCtx) })
 	g.Go(func() error {
 		<-ctx.Done()
-		rest := endsWithin
+		timeout := stopDrainTimeout
 		if errors.Is(context.Cause(ctx), errReplaced) {
-			rest = lingers
+			timeout = replacedDrainTimeout
 		}
-		defer time.AfterFunc(rest, s.end).Stop()
-		s.busy.Wait()
-		s.end()
+		defer time.AfterFunc(timeout, s.stopDrain).Stop()
+		s.active.Wait()
+		s.stopDrain()
 		return nil
 	})
 	return s
 }
 
-// set has the edge listen at the doors that its agent names, and at no others once it returns. New ones come as files.
-func (s *serving) set(files []*os.File, wanted []string) error {
+// update adds the sockets in files, and closes the ingress sockets that are not in wanted before it returns.
+func (s *listenerSet) update(files []*os.File, wanted []string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	added, err := s.doors.take(files)
-	for d, f := range s.doors {
-		if d.at.Port() != namesPort && !slices.Contains(wanted, d.String()) {
-			if stop := s.stops[d]; stop != nil {
+	added, err := s.sockets.addAll(files)
+	for addr, f := range s.sockets {
+		if addr.addr.Port() != dnsPort && !slices.Contains(wanted, addr.String()) {
+			if stop := s.stops[addr]; stop != nil {
 				stop()
 			}
 			err = errors.Join(err, f.Close())
-			delete(s.doors, d)
+			delete(s.sockets, addr)
 		}
 	}
-	named := false
-	for _, d := range added {
-		if f := s.doors[d]; f == nil || s.ctx.Err() != nil {
+	addedDNS := false
+	for _, addr := range added {
+		if f := s.sockets[addr]; f == nil || s.ctx.Err() != nil {
 			continue
-		} else if d.at.Port() == namesPort {
-			named = true
+		} else if addr.addr.Port() == dnsPort {
+			addedDNS = true
 		} else {
-			err = errors.Join(err, s.answer(d, f))
+			err = errors.Join(err, s.serveIngress(addr, f))
 		}
 	}
-	if named {
-		err = errors.Join(err, s.resolve())
+	if addedDNS {
+		err = errors.Join(err, s.serveDNS())
 	}
 	return err
 }
 
-// answer answers requests from outside.
-func (s *serving) answer(d door, f *os.File) error {
+// serveIngress starts the proxy on a socket.
+func (s *listenerSet) serveIngress(addr listenAddr, f *os.File) error {
 	l, err := net.FileListener(f)
 	if err != nil {
-		return fmt.Errorf("listen for requests: %w", err)
+		return fmt.Errorf("listen for ingress requests: %w", err)
 	}
 	entry := state.EntryHTTP
-	if d.at.Port() == httpsPort {
+	if addr.addr.Port() == httpsPort {
 		entry = state.EntryHTTPS
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
-	s.stops[d] = func() {
+	s.stops[addr] = func() {
 		cancel()
-		_ = l.Close() // before this returns: somebody else is to have the port
+		_ = l.Close() // synchronously, because another process needs the port
 	}
-	s.busy.Add(1)
+	s.active.Add(1)
 	s.group.Go(func() error {
-		defer s.busy.Done()
-		return s.proxy.Serve(ctx, s.life, l, entry)
+		defer s.active.Done()
+		return s.proxy.Serve(ctx, s.drainCtx, l, entry)
 	})
 	return nil
 }
 
-// resolve answers names once both sockets are there.
-func (s *serving) resolve() error {
+// serveDNS starts the DNS server if both of its sockets are present.
+func (s *listenerSet) serveDNS() error {
 	var udp net.PacketConn
 	var tcp net.Listener
 	var err error
-	for d, f := range s.doors {
+	for addr, f := range s.sockets {
 		switch {
-		case d.at.Port() != namesPort || err != nil:
-		case d.network == "udp":
+		case addr.addr.Port() != dnsPort || err != nil:
+		case addr.network == "udp":
 			udp, err = net.FilePacketConn(f)
 		default:
 			tcp, err = net.FileListener(f)
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("listen for questions: %w", err)
+		return fmt.Errorf("listen for DNS queries: %w", err)
 	}
 	if udp != nil && tcp != nil {
-		s.group.Go(func() error { return s.names.serve(s.ctx, udp, tcp) })
+		s.group.Go(func() error { return s.dnsServer.serve(s.ctx, udp, tcp) })
 	}
 	return nil
 }
 
-// has are the doors where the edge listens.
-func (s *serving) has() (names []string) {
+// addrs returns the addresses of the open sockets.
+func (s *listenerSet) addrs() (names []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for d := range s.doors {
-		names = append(names, d.String())
+	for addr := range s.sockets {
+		names = append(names, addr.String())
 	}
 	return names
 }
 
-// files are their sockets.
-func (s *serving) files() (files []*os.File) {
+// files returns the open sockets.
+func (s *listenerSet) files() (files []*os.File) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, f := range s.doors {
+	for _, f := range s.sockets {
 		files = append(files, f)
 	}
 	return files

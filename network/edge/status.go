@@ -10,185 +10,188 @@ import (
 	"github.com/drover-io/drover/network/proxy"
 )
 
-// status is how a node's edge does. Process.mu guards it.
+// status is the agent's view of the edge's health. It is guarded by Process.mu.
 type status struct {
-	open       []string // sockets that the agent has
-	names, web string   // why others could not be opened, for names and for requests
-	shared     bool     // names is set because another agent on this machine has the DNS address
-	fails      string   // why there is no edge
-	slow       string   // why the edge, which is running, may not be serving
-	said       said     // by the edge, last
-	told       int      // how often the edge was told something
+	open               []string    // the sockets that the agent has open
+	dnsErr, ingressErr string      // why a DNS or ingress socket could not be opened
+	otherAgent         bool        // dnsErr is set because another agent on this machine has the DNS address
+	failure            string      // why no edge is running
+	slow               string      // why the running edge may not be serving
+	child              childStatus // the last status that the edge sent
+	seq                int         // the sequence number of the last update
 
-	listens bool          // questions reach an edge, now or once it is started again
-	decided chan struct{} // closed when listens says something
-	moved   chan struct{} // closed when open or said has changed
+	listening   bool          // DNS queries reach an edge, now or after its restart
+	initialized chan struct{} // closed once listening is valid
+	changed     chan struct{} // closed and replaced on every change
 }
 
-// namesProblem says why names do not resolve.
-func (s *status) namesProblem() string { return cmp.Or(s.names, s.slow, s.fails, s.said.Trouble) }
+// dnsProblem returns why names do not resolve, or "".
+func (s *status) dnsProblem() string { return cmp.Or(s.dnsErr, s.slow, s.failure, s.child.Trouble) }
 
-// webProblem says why requests from outside are not answered.
-func (s *status) webProblem(routed bool) string {
-	if !routed {
+// ingressProblem returns why ingress requests are not served, or "".
+func (s *status) ingressProblem(hasRoutes bool) string {
+	if !hasRoutes {
 		return ""
 	}
-	return cmp.Or(s.web, s.slow, s.fails, s.said.Web)
+	return cmp.Or(s.ingressErr, s.slow, s.failure, s.child.Web)
 }
 
-// settle changes the status, and tells who waits for it and who reads the log.
-func (p *Process) settle(change func(*status)) {
+// updateStatus applies a change to the status, wakes the goroutines that wait for it, and logs new problems.
+func (p *Process) updateStatus(change func(*status)) {
 	p.mu.Lock()
-	s, routed := &p.status, p.view.routed()
-	names, web := s.namesProblem(), s.webProblem(routed)
+	s, hasRoutes := &p.status, p.view.hasRoutes()
+	oldDNS, oldIngress := s.dnsProblem(), s.ingressProblem(hasRoutes)
 	change(s)
-	s.listens = !slices.ContainsFunc(p.cfg.names(), func(d door) bool { return !slices.Contains(s.open, d.String()) })
-	// A slow edge of an earlier agent has the sockets, and has not handed them over yet.
-	s.listens = s.listens || s.slow != "" && s.names == ""
+	s.listening = !slices.ContainsFunc(p.cfg.dnsAddrs(), func(addr listenAddr) bool {
+		return !slices.Contains(s.open, addr.String())
+	})
+	// A slow edge of an earlier agent has the sockets, but has not handed them over yet.
+	s.listening = s.listening || s.slow != "" && s.dnsErr == ""
 	select {
-	case <-s.decided:
+	case <-s.initialized:
 	default:
-		close(s.decided)
+		close(s.initialized)
 	}
-	close(s.moved)
-	s.moved = make(chan struct{})
-	namesNow, webNow := s.namesProblem(), s.webProblem(routed)
+	close(s.changed)
+	s.changed = make(chan struct{})
+	newDNS, newIngress := s.dnsProblem(), s.ingressProblem(hasRoutes)
 	p.mu.Unlock()
-	if (namesNow != names || webNow != web) && p.cfg.Changed != nil {
+	if (newDNS != oldDNS || newIngress != oldIngress) && p.cfg.Changed != nil {
 		p.cfg.Changed()
 	}
-	if namesNow != names && namesNow != "" {
-		// A client can make this alternate with each query.
-		p.warnings.Write(p.cfg.Log, hclog.Warn, "names do not resolve on this node as they should", "reason", namesNow)
+	if newDNS != oldDNS && newDNS != "" {
+		// Rate-limited, because a client can make the problem come and go with each query.
+		p.warnings.Write(p.cfg.Log, hclog.Warn, "DNS is not working properly on this node", "reason", newDNS)
 	}
-	if webNow != web && webNow != "" {
-		p.cfg.Log.Warn("requests from outside are not answered on this node as they should", "reason", webNow)
+	if newIngress != oldIngress && newIngress != "" {
+		p.cfg.Log.Warn("the ingress is not working properly on this node", "reason", newIngress)
 	}
 }
 
-// heard takes over what the edge says. A door that it has let go may be wanted again.
-func (p *Process) heard(said said) {
+// handleChildStatus records a status from the edge. If the edge has released a socket, it wakes Run, which may need to
+// reopen it.
+func (p *Process) handleChildStatus(latest childStatus) {
 	p.mu.Lock()
-	less := len(said.Doors) < len(p.status.said.Doors)
-	before := p.status.said.Panics
+	released := len(latest.Doors) < len(p.status.child.Doors)
+	before := p.status.child.Panics
 	p.mu.Unlock()
-	for handler, count := range said.Panics {
+	for handler, count := range latest.Panics {
 		if count > before[handler] {
 			p.warnings.Write(p.cfg.Log, hclog.Error, "drover edge recovered from a panic", "handler", handler,
 				"count", count, "log", p.logFile())
 		}
 	}
-	if less {
+	if released {
 		p.wake()
 	}
-	p.settle(func(s *status) {
-		if said.Counts == nil {
-			said.Counts = s.said.Counts
+	p.updateStatus(func(s *status) {
+		if latest.Counts == nil {
+			latest.Counts = s.child.Counts
 		}
-		s.said, s.fails = said, ""
+		s.child, s.failure = latest, ""
 	})
 }
 
-// lets reports whether the edge still has a door that the agent has closed.
-func (p *Process) lets(d door) bool {
+// childHolds reports whether the edge still has a socket open.
+func (p *Process) childHolds(addr listenAddr) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Contains(p.status.said.Doors, d.String())
+	return slices.Contains(p.status.child.Doors, addr.String())
 }
 
-// next numbers what the edge is told.
-func (p *Process) next() int {
+// nextSeq returns the sequence number for the next update.
+func (p *Process) nextSeq() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.status.told++
-	return p.status.told
+	p.status.seq++
+	return p.status.seq
 }
 
-// fail notes why there is no edge.
-func (p *Process) fail(err error) {
-	p.settle(func(s *status) { s.said.Doors, s.said.Heard, s.fails = nil, s.told, err.Error() })
+// recordFailure records why no edge is running.
+func (p *Process) recordFailure(err error) {
+	p.updateStatus(func(s *status) { s.child.Doors, s.child.Heard, s.failure = nil, s.seq, err.Error() })
 }
 
-// Problem says why names do not resolve on this node, or not all; "" when they do.
+// Problem returns why some or all names do not resolve on this node, or "" if they do.
 func (p *Process) Problem() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.status.namesProblem()
+	return p.status.dnsProblem()
 }
 
-// Fault returns why service names do not resolve on this node although they should, or "". Unlike Problem, it leaves
-// out the machine's upstream resolvers, and a machine that runs several agents.
+// Fault returns why service names do not resolve on this node although they should, or "". Unlike Problem, it ignores
+// failures of the upstream resolvers and conflicts with another agent on the same machine.
 func (p *Process) Fault() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.status.shared {
+	if p.status.otherAgent {
 		return ""
 	}
-	return cmp.Or(p.status.names, p.status.slow, p.status.fails)
+	return cmp.Or(p.status.dnsErr, p.status.slow, p.status.failure)
 }
 
-// WebProblem says why this node does not answer requests from outside, or not all; "" when it does, or there is no
-// route for any.
+// WebProblem returns why this node does not serve some or all ingress requests. It returns "" if the node serves them
+// or no route exists.
 func (p *Process) WebProblem() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.status.webProblem(p.view.routed())
+	return p.status.ingressProblem(p.view.hasRoutes())
 }
 
-// Counts are the requests since the edge began, by service.
+// Counts returns the request metrics of each service since the edge started.
 func (p *Process) Counts() []proxy.Count {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.status.said.Counts
+	return p.status.child.Counts
 }
 
 // Panics returns how many panics the edge has recovered from since it started, by handler.
 func (p *Process) Panics() map[string]uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.status.said.Panics
+	return p.status.child.Panics
 }
 
 // RejectedConns returns how many connections the edge has closed because their client had too many, by listener.
 func (p *Process) RejectedConns() map[string]uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.status.said.Rejected
+	return p.status.child.Rejected
 }
 
-// Await returns once Answers says something, which is soon after the first Tell.
+// Await blocks until the result of Answers is valid, which is shortly after the first call of Tell.
 func (p *Process) Await(ctx context.Context) error {
 	select {
-	case <-p.status.decided:
+	case <-p.status.initialized:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// Answers reports whether names are answered on this node. An edge that is just being started again answers.
+// Answers reports whether this node serves DNS. An edge that is being restarted counts as serving.
 func (p *Process) Answers() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.status.listens
+	return p.status.listening
 }
 
-// Free returns once a port that a View says is taken can be opened by others.
+// Free blocks until a port in View.Taken has been released, so that an allocation can listen on it.
 func (p *Process) Free(ctx context.Context, port int) error {
 	if port != httpPort && port != httpsPort {
-		return nil // however slow the edge is
+		return nil // without waiting for the edge, which may be slow
 	}
 	for {
 		p.mu.Lock()
-		d, moved := p.cfg.web(port).String(), p.status.moved
-		free := !slices.Contains(p.status.open, d) && !slices.Contains(p.status.said.Doors, d) &&
-			p.status.said.Heard == p.status.told
+		addr, changed := p.cfg.ingressAddr(port).String(), p.status.changed
+		free := !slices.Contains(p.status.open, addr) && !slices.Contains(p.status.child.Doors, addr) &&
+			p.status.child.Heard == p.status.seq
 		p.mu.Unlock()
 		if free {
 			return nil
 		}
 		select {
-		case <-moved:
+		case <-changed:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

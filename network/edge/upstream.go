@@ -16,100 +16,104 @@ import (
 )
 
 const (
-	// patience is how long outside names may take: programs ask again after 5 s.
-	patience = 4500 * time.Millisecond
-	maxTry   = 2 * time.Second
-	// A resolver that was silent so many times in a row is asked last for a while. Once proves nothing: nobody answers
-	// for some domains, and the next resolver may not know this network's names.
-	maxSilent  = 3
-	askedLater = 10 * time.Second
+	// forwardTimeout limits the time for a forwarded query. It is below the 5 seconds after which clients retry.
+	forwardTimeout    = 4500 * time.Millisecond
+	maxAttemptTimeout = 2 * time.Second
+	// A resolver that fails maxFailures times in a row is tried last for demotionPeriod. One failure is not enough,
+	// because some domains never get a response, and the next resolver may not know this network's names.
+	maxFailures    = 3
+	demotionPeriod = 10 * time.Second
 )
 
-// upstream asks the machine's own resolvers, from the machine's own network: many are not to be reached from a pod.
+// upstream forwards queries to the machine's resolvers. It sends them from the host network, because many resolvers are
+// unreachable from a pod.
 type upstream struct {
-	file    string     // resolv.conf(5)
-	port    string     // of the resolvers
-	own     netip.Addr // never asked: it is this server
-	waiting forwarding
-	cache   *cache
-	told    func(trouble string) // hears when the resolvers stop answering, and "" when they answer again
+	file      string     // the path of resolv.conf(5)
+	port      string     // the resolvers' port
+	self      netip.Addr // this server's address, which is never used as a resolver
+	limiter   forwardLimiter
+	cache     *cache
+	onProblem func(problem string) // called when the resolvers start failing, and with "" when they recover
 
 	mu        sync.Mutex
-	stamp     time.Time // of the file as it was read
+	modTime   time.Time // of the file when it was last read
 	resolvers []*resolver
-	trouble   bool
+	failing   bool
 }
 
-// resolver is one of the machine's. upstream.mu guards it.
+// resolver is one of the machine's resolvers. It is guarded by upstream.mu.
 type resolver struct {
-	addr   string
-	silent int // times in a row
-	later  time.Time
+	addr         string
+	failures     int // consecutive
+	demotedUntil time.Time
 }
 
-func newUpstream(file, port string, own netip.Addr, told func(string)) *upstream {
-	return &upstream{file: file, port: port, own: own, told: told, cache: newCache(maxCached)}
+func newUpstream(file, port string, self netip.Addr, onProblem func(string)) *upstream {
+	return &upstream{file: file, port: port, self: self, onProblem: onProblem, cache: newCache(maxCacheEntries)}
 }
 
-// ask has a question answered, over TCP if it came that way: then the asker takes long answers.
-func (u *upstream) ask(r *dns.Msg, from client, tcp bool) (*dns.Msg, error) {
-	resolvers, err := u.order()
+// forward resolves a query from the cache or through the resolvers. It uses TCP if the client did, because such a
+// client accepts large responses.
+func (u *upstream) forward(r *dns.Msg, from client, tcp bool) (*dns.Msg, error) {
+	resolvers, err := u.orderedResolvers()
 	if err != nil {
-		u.note(err)
+		u.setProblem(err)
 		return nil, err
 	}
 	if m := u.cache.get(r, time.Now()); m != nil {
 		return m, nil
 	}
-	release, err := u.waiting.acquire(from)
+	release, err := u.limiter.acquire(from)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	m, err := u.try(r, resolvers, tcp)
+	m, err := u.queryResolvers(r, resolvers, tcp)
 	if err != nil {
-		err = fmt.Errorf("this node's resolvers, see %s, do not answer for %s: %w", u.file, r.Question[0].Name, err)
-		u.note(err)
+		err = fmt.Errorf("this node's resolvers (see %s) did not respond to a query for %s: %w", u.file,
+			r.Question[0].Name, err)
+		u.setProblem(err)
 		return nil, err
 	}
-	u.note(nil)
+	u.setProblem(nil)
 	u.cache.put(r, m, time.Now())
 	return m, nil
 }
 
-// try asks one resolver after the other, twice, as the C library does: the next one only when one cannot say.
-func (u *upstream) try(r *dns.Msg, resolvers []*resolver, tcp bool) (*dns.Msg, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// queryResolvers tries the resolvers in order, in up to two rounds, as the C library does. It moves on to the next
+// resolver only if one fails.
+func (u *upstream) queryResolvers(r *dns.Msg, resolvers []*resolver, tcp bool) (*dns.Msg, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
 	defer cancel()
-	c := &dns.Client{Net: "udp", Timeout: min(maxTry, patience/time.Duration(2*len(resolvers)))}
+	c := &dns.Client{Net: "udp", Timeout: min(maxAttemptTimeout, forwardTimeout/time.Duration(2*len(resolvers)))}
 	if tcp {
 		c.Net = "tcp"
 	}
-	var unable *dns.Msg
-	var last error
+	var failureResponse *dns.Msg
+	var lastErr error
 	for range 2 {
-		for _, to := range resolvers {
-			m, err := exchange(ctx, c, r, net.JoinHostPort(to.addr, u.port))
-			u.heard(to, err == nil)
+		for _, res := range resolvers {
+			m, err := exchange(ctx, c, r, net.JoinHostPort(res.addr, u.port))
+			u.recordResult(res, err == nil)
 			if err != nil {
-				last = err
+				lastErr = err
 				continue
 			}
 			switch m.Rcode {
 			case dns.RcodeServerFailure, dns.RcodeRefused, dns.RcodeNotImplemented:
-				unable = m
+				failureResponse = m
 			default:
 				return m, nil
 			}
 		}
-		if unable != nil {
-			return unable, nil
+		if failureResponse != nil {
+			return failureResponse, nil
 		}
 	}
-	return nil, last
+	return nil, lastErr
 }
 
-// exchange asks under an ID of its own, so that nobody who knows the asker's can answer.
+// exchange sends a query with a new ID, so that knowing the client's ID does not help to forge a response.
 func exchange(ctx context.Context, c *dns.Client, r *dns.Msg, server string) (*dns.Msg, error) {
 	q := r.Copy()
 	q.Id = dns.Id()
@@ -119,85 +123,88 @@ func exchange(ctx context.Context, c *dns.Client, r *dns.Msg, server string) (*d
 	}
 	if len(m.Question) != 1 || !strings.EqualFold(m.Question[0].Name, q.Question[0].Name) ||
 		m.Question[0].Qtype != q.Question[0].Qtype {
-		return nil, fmt.Errorf("%s answered another question", server)
+		return nil, fmt.Errorf("the response from %s does not match the query", server)
 	}
 	m.Id, m.Question = r.Id, r.Question
 	return m, nil
 }
 
-// heard notes whether a resolver has answered.
-func (u *upstream) heard(from *resolver, answered bool) {
+// recordResult records whether a resolver has responded.
+func (u *upstream) recordResult(res *resolver, responded bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if answered {
-		from.silent = 0
-	} else if from.silent++; from.silent >= maxSilent {
-		from.later = time.Now().Add(askedLater)
+	if responded {
+		res.failures = 0
+		return
+	}
+	res.failures++
+	if res.failures >= maxFailures {
+		res.demotedUntil = time.Now().Add(demotionPeriod)
 	}
 }
 
-// order are the resolvers in the order in which to ask them.
-func (u *upstream) order() (order []*resolver, err error) {
+// orderedResolvers returns the resolvers in the order in which to try them.
+func (u *upstream) orderedResolvers() (order []*resolver, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if err := u.read(); err != nil {
+	if err := u.reload(); err != nil {
 		return nil, err
 	}
-	var later []*resolver
+	var demoted []*resolver
 	for _, r := range u.resolvers {
-		if r.silent >= maxSilent && time.Now().Before(r.later) {
-			later = append(later, r)
+		if r.failures >= maxFailures && time.Now().Before(r.demotedUntil) {
+			demoted = append(demoted, r)
 		} else {
 			order = append(order, r)
 		}
 	}
-	return append(order, later...), nil
+	return append(order, demoted...), nil
 }
 
-// read reads the file again when it has changed. u.mu is held.
-func (u *upstream) read() error {
+// reload reads the file again if it has changed. u.mu must be held.
+func (u *upstream) reload() error {
 	fi, err := os.Stat(u.file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("this node has no resolvers: there is no %s", u.file)
+		return fmt.Errorf("this node has no resolvers: %s does not exist", u.file)
 	}
 	if err != nil {
 		return fmt.Errorf("read this node's resolvers: %w", err)
 	}
-	if !fi.ModTime().Equal(u.stamp) {
+	if !fi.ModTime().Equal(u.modTime) {
 		conf, err := dns.ClientConfigFromFile(u.file)
 		if err != nil {
 			return fmt.Errorf("read this node's resolvers: %w", err)
 		}
-		u.stamp, u.resolvers = fi.ModTime(), nil
+		u.modTime, u.resolvers = fi.ModTime(), nil
 		for _, addr := range conf.Servers {
-			if addr != u.own.String() {
+			if addr != u.self.String() {
 				u.resolvers = append(u.resolvers, &resolver{addr: addr})
 			}
 		}
-		u.cache.clear() // another network may have other names
+		u.cache.clear() // the new resolvers may know other names
 	}
 	if len(u.resolvers) == 0 {
-		return fmt.Errorf("this node has no resolvers: %s names none", u.file)
+		return fmt.Errorf("this node has no resolvers: %s lists none", u.file)
 	}
 	return nil
 }
 
-// look tells of trouble that can be seen without a question.
-func (u *upstream) look() {
-	_, err := u.order()
-	u.note(err)
+// checkConfig reports problems that are visible without sending a query.
+func (u *upstream) checkConfig() {
+	_, err := u.orderedResolvers()
+	u.setProblem(err)
 }
 
-// note tells of trouble that begins or ends.
-func (u *upstream) note(err error) {
+// setProblem calls onProblem when the resolvers start failing or recover.
+func (u *upstream) setProblem(err error) {
 	u.mu.Lock()
-	changed := u.trouble != (err != nil)
-	u.trouble = err != nil
+	changed := u.failing != (err != nil)
+	u.failing = err != nil
 	u.mu.Unlock()
 	switch {
 	case changed && err != nil:
-		u.told(err.Error())
+		u.onProblem(err.Error())
 	case changed:
-		u.told("")
+		u.onProblem("")
 	}
 }

@@ -10,93 +10,95 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// View is what an edge answers from.
+// View is the configuration that an edge serves from.
 type View struct {
-	Table   *state.NetTable       // nil before the node has heard of one
-	Pods    map[netip.Addr]string // the namespaces of the node's pods
-	Direct  bool                  // the node's kernel leads no connections to services and pods
-	Taken   []int                 // ports that the node's allocations have
-	Certs   []proxy.Pair          // for requests from outside
-	Ordered *proxy.Ordered        // by the cluster; replaced, never changed
-	Trust   []netip.Prefix        // load balancers that say who asks
-	Old     bool                  // Table is from before this agent: an edge that runs knows a newer one
-	Jobs    map[netip.Addr]string // the job IDs of the node's pods
+	Table   *state.NetTable       // nil until the node has received one
+	Pods    map[netip.Addr]string // the namespace of each pod on the node
+	Direct  bool                  // the node has no pod network; see NewZone
+	Taken   []int                 // the ports that the node's allocations use
+	Certs   []proxy.Pair          // the TLS certificates of the ingress
+	Ordered *proxy.Ordered        // the ACME certificates; replaced, never modified
+	Trust   []netip.Prefix        // the trusted proxies, which may report the client's address
+	Old     bool                  // Table was saved by an earlier agent, so a running edge has a newer one
+	Jobs    map[netip.Addr]string // the job ID of each pod on the node
 
 	MaxConnsPerClient int // at each port of the ingress; 0 means no limit
 }
 
-// routed reports whether a request from outside leads anywhere.
-func (v *View) routed() bool {
+// hasRoutes reports whether any service has an ingress route.
+func (v *View) hasRoutes() bool {
 	return v != nil && v.Table != nil && slices.ContainsFunc(v.Table.Services,
 		func(s state.NetService) bool { return len(s.Routes) > 0 })
 }
 
-// change turns one View into the next. A table is large and changes a little, often.
-type change struct {
-	Rest      *state.NetTable       `json:",omitempty"` // the table without services; nil when there is none
-	SameNodes bool                  `json:",omitempty"` // Rest leaves them out
-	Services  []state.NetService    `json:",omitempty"` // that are new or have changed
-	Gone      []string              `json:",omitempty"` // services, see serviceKey
+// update is the difference between two Views, which the agent sends because the table is large and changes often but
+// only slightly. Agents and edges of different versions exchange it as JSON, so the field names must not change.
+type update struct {
+	Rest      *state.NetTable       `json:",omitempty"` // the table without its services; nil if there is no table
+	SameNodes bool                  `json:",omitempty"` // Rest omits the unchanged nodes
+	Services  []state.NetService    `json:",omitempty"` // new and changed services
+	Gone      []string              `json:",omitempty"` // removed services; see serviceKey
 	Pods      map[netip.Addr]string `json:",omitempty"`
 	Jobs      map[netip.Addr]string `json:",omitempty"`
 	Direct    bool                  `json:",omitempty"`
 	NewCerts  bool                  `json:",omitempty"`
 	Certs     []proxy.Pair          `json:",omitempty"`
-	Ordered   *proxy.Ordered        `json:",omitempty"` // nil: as before
+	Ordered   *proxy.Ordered        `json:",omitempty"` // nil if unchanged
 	Trust     []netip.Prefix        `json:",omitempty"`
 	MaxConns  int                   `json:",omitempty"` // View.MaxConnsPerClient
-	Doors     []string              `json:",omitempty"` // sockets that the edge is to have; new ones come with this
-	Count     bool                  `json:",omitempty"` // say how many requests there were
-	Number    int                   `json:",omitempty"` // of what the edge is told; it says it back
-	Files     int                   `json:",omitempty"` // sockets that came with this
+	Doors     []string              `json:",omitempty"` // the sockets that the edge should have
+	Count     bool                  `json:",omitempty"` // requests the metrics
+	Number    int                   `json:",omitempty"` // the sequence number, which the response echoes
+	Files     int                   `json:",omitempty"` // the number of new sockets sent with this update
 
-	SameOwners bool `json:",omitempty"` // Rest leaves them out
+	SameOwners bool `json:",omitempty"` // Rest omits the unchanged owners
 }
 
 func serviceKey(s state.NetService) string { return s.Namespace + "/" + s.Name }
 
-// diff is what has to be said to who knows was.
-func diff(was, is View) change {
-	c := change{Pods: is.Pods, Direct: is.Direct, Trust: is.Trust, NewCerts: !reflect.DeepEqual(was.Certs, is.Certs),
-		MaxConns: is.MaxConnsPerClient, Jobs: is.Jobs}
-	if c.NewCerts {
-		c.Certs = is.Certs
+// diff returns the update that turns prev into next.
+func diff(prev, next View) update {
+	u := update{Pods: next.Pods, Direct: next.Direct, Trust: next.Trust, NewCerts: !reflect.DeepEqual(prev.Certs,
+		next.Certs),
+		MaxConns: next.MaxConnsPerClient, Jobs: next.Jobs}
+	if u.NewCerts {
+		u.Certs = next.Certs
 	}
-	if was.Ordered != is.Ordered {
-		c.Ordered = is.Ordered
+	if prev.Ordered != next.Ordered {
+		u.Ordered = next.Ordered
 	}
-	if is.Table == nil {
-		return c
+	if next.Table == nil {
+		return u
 	}
-	rest := *is.Table
+	rest := *next.Table
 	rest.Services = nil
-	c.Rest = &rest
+	u.Rest = &rest
 	old := map[string]state.NetService{}
-	if was.Table != nil {
-		if c.SameNodes = slices.Equal(was.Table.Nodes, rest.Nodes); c.SameNodes {
+	if prev.Table != nil {
+		if u.SameNodes = slices.Equal(prev.Table.Nodes, rest.Nodes); u.SameNodes {
 			rest.Nodes = nil
 		}
-		if c.SameOwners = was.Table.Owners == rest.Owners; c.SameOwners {
+		if u.SameOwners = prev.Table.Owners == rest.Owners; u.SameOwners {
 			rest.Owners = nil
 		}
-		for _, s := range was.Table.Services {
+		for _, s := range prev.Table.Services {
 			old[serviceKey(s)] = s
 		}
 	}
-	for _, s := range is.Table.Services {
-		if before, ok := old[serviceKey(s)]; !ok || !same(before, s) {
-			c.Services = append(c.Services, s)
+	for _, s := range next.Table.Services {
+		if before, ok := old[serviceKey(s)]; !ok || !equalServices(before, s) {
+			u.Services = append(u.Services, s)
 		}
 		delete(old, serviceKey(s))
 	}
 	for key := range old {
-		c.Gone = append(c.Gone, key)
+		u.Gone = append(u.Gone, key)
 	}
-	slices.Sort(c.Gone)
-	return c
+	slices.Sort(u.Gone)
+	return u
 }
 
-func same(a, b state.NetService) bool {
+func equalServices(a, b state.NetService) bool {
 	if !slices.Equal(a.Endpoints, b.Endpoints) {
 		return false
 	}
@@ -104,30 +106,30 @@ func same(a, b state.NetService) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// after is the View that follows v.
-func (v View) after(c change) View {
-	next := View{Pods: c.Pods, Direct: c.Direct, Certs: c.Certs, Trust: c.Trust, Ordered: cmp.Or(c.Ordered, v.Ordered),
-		MaxConnsPerClient: c.MaxConns, Jobs: c.Jobs}
-	if !c.NewCerts {
+// apply returns the View that results from applying an update to v.
+func (v View) apply(u update) View {
+	next := View{Pods: u.Pods, Direct: u.Direct, Certs: u.Certs, Trust: u.Trust, Ordered: cmp.Or(u.Ordered, v.Ordered),
+		MaxConnsPerClient: u.MaxConns, Jobs: u.Jobs}
+	if !u.NewCerts {
 		next.Certs = v.Certs
 	}
-	if c.Rest == nil {
+	if u.Rest == nil {
 		return next
 	}
-	t := *c.Rest
+	t := *u.Rest
 	next.Table = &t
 	if v.Table != nil {
-		if c.SameNodes {
+		if u.SameNodes {
 			t.Nodes = v.Table.Nodes
 		}
-		if c.SameOwners {
+		if u.SameOwners {
 			t.Owners = v.Table.Owners
 		}
 		stale := map[string]bool{}
-		for _, key := range c.Gone {
+		for _, key := range u.Gone {
 			stale[key] = true
 		}
-		for _, s := range c.Services {
+		for _, s := range u.Services {
 			stale[serviceKey(s)] = true
 		}
 		for _, s := range v.Table.Services {
@@ -136,18 +138,18 @@ func (v View) after(c change) View {
 			}
 		}
 	}
-	t.Services = append(t.Services, c.Services...)
+	t.Services = append(t.Services, u.Services...)
 	slices.SortFunc(t.Services, func(a, b state.NetService) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
 	return next
 }
 
-// known is the View as a server looks at it.
-func (v View) known() *known {
-	k := &known{pods: v.Pods, jobs: v.Jobs}
+// snapshot returns the parts of the View that the DNS server uses.
+func (v View) snapshot() *snapshot {
+	snap := &snapshot{pods: v.Pods, jobs: v.Jobs}
 	if v.Table != nil {
-		k.zone, k.near = NewZone(v.Table, v.Direct), v.Table.Range
+		snap.zone, snap.podRange = NewZone(v.Table, v.Direct), v.Table.Range
 	}
-	return k
+	return snap
 }

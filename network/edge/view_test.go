@@ -14,8 +14,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// anyView draws a view of few services, so that two of them have some in common.
-func anyView(t *rapid.T) View {
+// drawView generates a view with few services, so that two views are likely to have some in common.
+func drawView(t *rapid.T) View {
 	v := View{Direct: rapid.Bool().Draw(t, "direct")}
 	if rapid.Bool().Draw(t, "pods") {
 		v.Pods = map[netip.Addr]string{netip.MustParseAddr("10.64.2.1"): "prod"}
@@ -23,7 +23,7 @@ func anyView(t *rapid.T) View {
 	if rapid.IntRange(0, 9).Draw(t, "table") == 0 {
 		return v
 	}
-	v.Table = &state.NetTable{Index: rapid.Uint64().Draw(t, "index"), Range: shop().Range}
+	v.Table = &state.NetTable{Index: rapid.Uint64().Draw(t, "index"), Range: testTable().Range}
 	for i := range rapid.IntRange(0, 2).Draw(t, "nodes") {
 		v.Table.Nodes = append(v.Table.Nodes, state.NetNode{Number: i + 1, HostIP: netip.MustParseAddr("192.0.2.1")})
 	}
@@ -41,34 +41,34 @@ func anyView(t *rapid.T) View {
 	return v
 }
 
-func TestChangesLeadFromViewToView(t *testing.T) {
+func TestDiffAndApplyRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		was, is := anyView(t), anyView(t)
-		said, err := json.Marshal(diff(was, is))
+		prev, next := drawView(t), drawView(t)
+		encoded, err := json.Marshal(diff(prev, next))
 		if err != nil {
 			t.Fatal(err)
 		}
-		var c change
-		if err := json.Unmarshal(said, &c); err != nil {
+		var c update
+		if err := json.Unmarshal(encoded, &c); err != nil {
 			t.Fatal(err)
 		}
-		if d := cmp.Diff(is, was.after(c), cmp.Comparer(func(a, b netip.Addr) bool { return a == b }),
+		if d := cmp.Diff(next, prev.apply(c), cmp.Comparer(func(a, b netip.Addr) bool { return a == b }),
 			cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); d != "" {
-			t.Fatalf("the view after %s differs (-want +got):\n%s", said, d)
+			t.Fatalf("the view after %s differs (-want +got):\n%s", encoded, d)
 		}
 	})
 }
 
-func TestSmallChangesAreSmall(t *testing.T) {
-	was := View{Table: shop()}
-	is := View{Table: shop()}
-	idle := is.Table.Service(state.ServiceKey{Namespace: "default", Name: "idle"})
-	idle.Endpoints = slices.Clone(is.Table.Services[0].Endpoints)
-	said, err := json.Marshal(diff(was, is))
+func TestDiffOmitsUnchangedServices(t *testing.T) {
+	prev := View{Table: testTable()}
+	next := View{Table: testTable()}
+	idle := next.Table.Service(state.ServiceKey{Namespace: "default", Name: "idle"})
+	idle.Endpoints = slices.Clone(next.Table.Services[0].Endpoints)
+	encoded, err := json.Marshal(diff(prev, next))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if strings.Contains(string(said), "cache") || !strings.Contains(string(said), "idle") {
-		t.Errorf("where only the service idle has changed, this is said: %s", said)
+	if strings.Contains(string(encoded), "cache") || !strings.Contains(string(encoded), "idle") {
+		t.Errorf("only the service idle has changed, but the update is %s", encoded)
 	}
 }

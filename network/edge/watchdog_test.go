@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/internal/procstate"
 )
 
-func TestWhenASilentEdgeIsKilled(t *testing.T) {
+func TestWatchdogLimits(t *testing.T) {
 	cpu := func(perTick time.Duration) func(int) procstate.Sample {
 		return func(tick int) procstate.Sample { return procstate.Sample{CPU: time.Duration(tick) * perTick} }
 	}
@@ -28,7 +28,7 @@ func TestWhenASilentEdgeIsKilled(t *testing.T) {
 		"spins":            {cpu(time.Second), 61},
 		"loads 32 CPUs":    {cpu(32 * time.Second), 60},
 	} {
-		var s silence
+		var s stall
 		for !s.hung() {
 			s.add(c.sample(s.ticks))
 		}
@@ -38,8 +38,9 @@ func TestWhenASilentEdgeIsKilled(t *testing.T) {
 	}
 }
 
-// starve keeps a process from running until the returned function is called. The freezer of cgroup v1 shows it as
-// waiting for a disk. That of cgroup v2 shows it as sleeping, and a CPU quota leaves it enough time to respond.
+// starve keeps a process from running until the returned function is called. It uses the freezer of cgroup v1, which
+// shows the process as waiting for a disk. The freezer of cgroup v2 would show it as sleeping, and a CPU quota would
+// leave it enough time to respond.
 func starve(t *testing.T, pid int) (release func()) {
 	t.Helper()
 	const root, file, limit, free = "/sys/fs/cgroup/freezer", "freezer.state", "FROZEN", "THAWED"
@@ -64,9 +65,9 @@ func starve(t *testing.T, pid int) (release func()) {
 func TestStarvedEdgeIsReportedAndNotKilled(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 22)
-	p, end := n.agent(shop())
-	n.until("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
-	pid := n.edge(0)
+	p, stopAgent := n.startAgent(testTable())
+	n.waitFor("a name resolves", n.resolves("web.", "NOERROR 10.127.0.1"))
+	pid := n.awaitEdge(0)
 	release := starve(t, pid)
 	fault := func(want string) func() error {
 		return func() error {
@@ -76,20 +77,20 @@ func TestStarvedEdgeIsReportedAndNotKilled(t *testing.T) {
 			return nil
 		}
 	}
-	n.until("it is reported", fault("does not respond"))
+	n.waitFor("the slow edge is reported", fault("does not respond"))
 	if err := p.Free(t.Context(), 20000); err != nil {
-		t.Errorf("an allocation does not get a port that the edge never has: %v", err)
+		t.Errorf("Free failed for a port that the edge never uses: %v", err)
 	}
 
-	end() // the next agent waits for it too
-	p, _ = n.agent(shop())
-	n.until("the next agent reports it", fault("does not respond"))
+	stopAgent() // the next agent waits for it too
+	p, _ = n.startAgent(testTable())
+	n.waitFor("the next agent reports it", fault("does not respond"))
 	if !p.Answers() {
 		t.Error("containers that start now would never use the cluster's DNS")
 	}
 	release()
-	n.until("the report ends", fault(""))
-	n.until("a name resolves again", n.resolves("web.", "NOERROR 10.127.0.1"))
+	n.waitFor("the fault is cleared", fault(""))
+	n.waitFor("a name resolves again", n.resolves("web.", "NOERROR 10.127.0.1"))
 	if now := n.pid(); now != pid {
 		t.Errorf("process %d responds, want %d as before", now, pid)
 	}

@@ -23,8 +23,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// site is a table with one service that a server of this test serves.
-func site(t *testing.T) *state.NetTable {
+// ingressTable returns a table with one routed service, which a server in this test serves.
+func ingressTable(t *testing.T) *state.NetTable {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "ok")
@@ -40,8 +40,8 @@ func site(t *testing.T) *state.NetTable {
 
 func (n *node) get(scheme string) func() error {
 	return func() error {
-		c := http.Client{Timeout: soon,
-			Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: trusting()}}
+		c := http.Client{Timeout: waitTimeout,
+			Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: insecureTLS()}}
 		r, err := c.Get(scheme + "://" + n.cfg.Web.String())
 		if err != nil {
 			return err
@@ -54,18 +54,18 @@ func (n *node) get(scheme string) func() error {
 	}
 }
 
-// post sends requests that no client repeats by itself, over new connections and old ones, until the returned function
-// is called, which says how many went well and reports every failure.
-func (n *node) post(scheme string) (stop func() int64) {
-	var over atomic.Bool
-	var good atomic.Int64
+// postContinuously sends requests that clients do not retry automatically, over new and reused connections, and reports
+// every failure. The returned function stops it and returns the number of requests.
+func (n *node) postContinuously(scheme string) (stop func() int64) {
+	var stopped atomic.Bool
+	var succeeded atomic.Int64
 	var wg sync.WaitGroup
 	for i := range 4 {
-		c := http.Client{Timeout: soon, Transport: &http.Transport{DisableKeepAlives: i%2 == 0,
-			TLSClientConfig: trusting(), ForceAttemptHTTP2: i == 3}}
+		c := http.Client{Timeout: waitTimeout, Transport: &http.Transport{DisableKeepAlives: i%2 == 0,
+			TLSClientConfig: insecureTLS(), ForceAttemptHTTP2: i == 3}}
 		wg.Go(func() {
 			defer c.CloseIdleConnections()
-			for !over.Load() {
+			for !stopped.Load() {
 				r, err := c.Post(scheme+"://"+n.cfg.Web.String(), "text/plain", strings.NewReader("x"))
 				if err != nil {
 					n.t.Errorf("post: %v", err)
@@ -74,106 +74,106 @@ func (n *node) post(scheme string) (stop func() int64) {
 				if _, err := io.Copy(io.Discard, r.Body); err != nil || r.Body.Close() != nil || r.StatusCode != 200 {
 					n.t.Errorf("post: %s, %v", r.Status, err)
 				}
-				good.Add(1)
+				succeeded.Add(1)
 			}
 		})
 	}
 	return func() int64 {
-		over.Store(true)
+		stopped.Store(true)
 		wg.Wait()
-		return good.Load()
+		return succeeded.Load()
 	}
 }
 
-// No request is lost when the agent ends, when it comes back, and when a newer program takes over.
+// No request is lost when the agent stops, when it restarts, or when a newer binary replaces the edge.
 func TestRequestsOutliveAgentAndEdge(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 11)
-	table := site(t)
-	_, end := n.agent(table)
-	n.until("a page answers", n.get("http"))
-	n.edge(0) // it serves a moment before the agent has installed it, and until then exits with the agent
-	stops := []func() int64{n.post("http"), n.post("https")}
-	end()
+	table := ingressTable(t)
+	_, stopAgent := n.startAgent(table)
+	n.waitFor("the ingress serves a page", n.get("http"))
+	n.awaitEdge(0) // an edge serves shortly before it is activated, and until then exits with the agent
+	stops := []func() int64{n.postContinuously("http"), n.postContinuously("https")}
+	stopAgent()
 	for range 2 {
-		first := n.edge(0)
+		first := n.awaitEdge(0)
 		n.cfg.Exe = copyOf(t, "/proc/self/exe")
-		_, end = n.agent(table)
-		n.edge(first)
-		n.until("the old one ends", func() error { return alive(first, false) })
-		end()
+		_, stopAgent = n.startAgent(table)
+		n.awaitEdge(first)
+		n.waitFor("the old edge exits", func() error { return alive(first, false) })
+		stopAgent()
 	}
 	for _, stop := range stops {
 		if done := stop(); done == 0 {
-			t.Error("nothing was asked meanwhile")
+			t.Error("no request was sent during the test")
 		} else {
 			t.Logf("%d requests", done)
 		}
 	}
 }
 
-// The table that an agent kept may be older than the first route. The edge has a newer one, and goes on with it.
+// The table that an agent has saved may predate the first route. The edge has a newer one and keeps using it.
 func TestOldTableClosesNoPort(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 16)
-	table := site(t)
-	_, end := n.agent(table)
-	n.until("a page answers", n.get("http"))
-	n.edge(0)
-	stop := n.post("http")
+	table := ingressTable(t)
+	_, stopAgent := n.startAgent(table)
+	n.waitFor("the ingress serves a page", n.get("http"))
+	n.awaitEdge(0)
+	stop := n.postContinuously("http")
 	t.Cleanup(func() { stop() })
-	end()
+	stopAgent()
 	old := *table
 	old.Services = nil
-	p, _ := n.agentOf(View{Table: &old, Old: true})
-	heard := func() error {
+	p, _ := n.startAgentWithView(View{Table: &old, Old: true})
+	acknowledged := func() error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if s := &p.status; s.told == 0 || s.said.Heard < s.told {
-			return fmt.Errorf("the edge has heard %d of %d messages", s.said.Heard, s.told)
+		if s := &p.status; s.seq == 0 || s.child.Heard < s.seq {
+			return fmt.Errorf("the edge has acknowledged %d of %d updates", s.child.Heard, s.seq)
 		}
 		return nil
 	}
-	n.until("the edge has heard the next agent", heard)
+	n.waitFor("the edge acknowledges the next agent", acknowledged)
 	if err := n.get("http")(); err != nil {
 		t.Error(err)
 	}
-	n.until("names resolve", n.resolves("web.", "NOERROR 10.127.0.1"))
+	n.waitFor("names resolve", n.resolves("web.", "NOERROR 10.127.0.1"))
 	p.Tell(View{Table: table})
-	n.until("the edge has heard the newer table", heard)
+	n.waitFor("the edge acknowledges the newer table", acknowledged)
 	if stop() == 0 {
-		t.Error("nothing was asked meanwhile")
+		t.Error("no request was sent during the test")
 	}
 }
 
-// Who connects while there is no edge waits for the next.
+// A client that connects while no edge is running waits for the next edge.
 func TestKilledEdgeKeepsItsPorts(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 12)
-	n.agent(site(t))
-	n.until("a page answers", n.get("http"))
+	n.startAgent(ingressTable(t))
+	n.waitFor("the ingress serves a page", n.get("http"))
 	for range 3 {
-		old := n.edge(0)
+		old := n.awaitEdge(0)
 		if err := syscall.Kill(old, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		n.until("the edge has ended", func() error { return alive(old, false) })
+		n.waitFor("the edge has exited", func() error { return alive(old, false) })
 		if err := n.get("http")(); err != nil {
 			t.Fatal(err)
 		}
-		n.edge(old)
+		n.awaitEdge(old)
 	}
 }
 
-// An allocation that has a port of its own gets it, and afterwards requests do.
-func TestPortsOfAllocations(t *testing.T) {
+// The ingress releases a port that an allocation needs, and takes it back afterwards.
+func TestIngressReleasesPortsToAllocations(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 13)
-	table := site(t)
-	p, _ := n.agent(table)
-	n.until("a page answers", n.get("http"))
+	table := ingressTable(t)
+	p, _ := n.startAgent(table)
+	n.waitFor("the ingress serves a page", n.get("http"))
 	p.Tell(View{Table: table, Taken: []int{80}})
-	ctx, cancel := context.WithTimeout(t.Context(), soon)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := p.Free(ctx, 80); err != nil {
 		t.Fatal(err)
@@ -182,7 +182,7 @@ func TestPortsOfAllocations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.until("the other port answers", n.get("https"))
+	n.waitFor("the other port is served", n.get("https"))
 	if s := p.WebProblem(); s != "" {
 		t.Errorf("the problem is %q", s)
 	}
@@ -190,34 +190,34 @@ func TestPortsOfAllocations(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.Tell(View{Table: table})
-	n.until("a page answers again", n.get("http"))
+	n.waitFor("the ingress serves a page again", n.get("http"))
 	none := *table
 	none.Services = nil
 	p.Tell(View{Table: &none})
-	n.until("without a route, nobody listens", func() error {
+	n.waitFor("the port is closed without a route", func() error {
 		if c, err := net.Dial("tcp", n.cfg.Web.String()+":443"); err == nil {
-			return errors.Join(errors.New("somebody does"), c.Close())
+			return errors.Join(errors.New("the port is open"), c.Close())
 		}
 		return nil
 	})
 }
 
-// A route that comes while the edge is still to let the ports of the last one go is answered as soon as it has.
-func TestRouteComesWhileTheEdgeIsBusy(t *testing.T) {
+// A route that is added while the edge has yet to release the ports of the previous one is served as soon as it has.
+func TestRouteAddedWhileTheEdgeIsBusy(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 17)
-	table := site(t)
-	p, _ := n.agent(table)
-	n.until("a page answers", n.get("http"))
-	busy := n.edge(0)
+	table := ingressTable(t)
+	p, _ := n.startAgent(table)
+	n.waitFor("the ingress serves a page", n.get("http"))
+	busy := n.awaitEdge(0)
 	if err := syscall.Kill(busy, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	n.until("the edge stands still", func() error { // the signal reaches one thread after the other
+	n.waitFor("the edge is stopped", func() error { // the signal stops the threads one by one
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", busy))
 		for _, path := range threads {
 			if text, err := os.ReadFile(path); err == nil && !strings.Contains(string(text), "(stopped)") {
-				return fmt.Errorf("%s: it runs", path)
+				return fmt.Errorf("%s: the thread is running", path)
 			}
 		}
 		return nil
@@ -228,61 +228,61 @@ func TestRouteComesWhileTheEdgeIsBusy(t *testing.T) {
 		return func() error {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			if got := slices.Contains(p.status.open, p.cfg.web(httpPort).String()); got != want {
+			if got := slices.Contains(p.status.open, p.cfg.ingressAddr(httpPort).String()); got != want {
 				return fmt.Errorf("the agent has port 80: %t", got)
 			}
 			return nil
 		}
 	}
 	p.Tell(View{Table: &none})
-	n.until("the agent closes the port", open(false))
+	n.waitFor("the agent closes the port", open(false))
 	p.Tell(View{Table: table})
-	n.until("it cannot open it again", func() error {
+	n.waitFor("the agent cannot reopen the port", func() error {
 		if p.WebProblem() == "" {
-			return errors.New("nothing is wrong")
+			return errors.New("no problem is reported")
 		}
 		return nil
 	})
 	if err := syscall.Kill(busy, syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
-	n.until("a page answers again", n.get("http"))
-	if took := time.Since(began); took > openAgain/2 {
+	start := time.Now()
+	n.waitFor("the ingress serves a page again", n.get("http"))
+	if took := time.Since(start); took > listenRetryInterval/2 {
 		t.Errorf("it took %s", took)
 	}
 }
 
-func TestPort80TakenByAnother(t *testing.T) {
+func TestIngressPortConflict(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 14)
 	other, err := net.Listen("tcp", n.cfg.Web.String()+":80")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, _ := n.agent(site(t))
-	want := fmt.Sprintf("(process %d) has port 80 (tcp): stop it", os.Getpid())
-	n.until("the program is named", func() error {
+	p, _ := n.startAgent(ingressTable(t))
+	want := fmt.Sprintf("(process %d) is using port 80 (tcp): stop it", os.Getpid())
+	n.waitFor("the problem names the program", func() error {
 		if s := p.WebProblem(); !strings.Contains(s, want) {
 			return fmt.Errorf("the problem is %q, want %q in it", s, want)
 		}
 		return nil
 	})
-	n.until("the other port answers", n.get("https"))
+	n.waitFor("the other port is served", n.get("https"))
 	if p.Problem() != "" {
-		t.Errorf("names have a problem: %s", p.Problem())
+		t.Errorf("DNS has a problem: %s", p.Problem())
 	}
 	if err := other.Close(); err != nil {
 		t.Fatal(err)
 	}
-	n.until("a page answers once the port is free", n.get("http"))
-	n.until("nothing is wrong", func() error {
+	n.waitFor("the ingress serves a page once the port is free", n.get("http"))
+	n.waitFor("no problem is reported", func() error {
 		if s := p.WebProblem(); s != "" {
 			return errors.New(s)
 		}
 		return nil
 	})
-	n.until("requests are counted", func() error {
+	n.waitFor("requests are counted", func() error {
 		if c := p.Counts(); len(c) != 1 || c[0].Codes[1] < 2 {
 			return fmt.Errorf("%+v", c)
 		}
@@ -290,4 +290,4 @@ func TestPort80TakenByAnother(t *testing.T) {
 	})
 }
 
-func trusting() *tls.Config { return &tls.Config{InsecureSkipVerify: true} }
+func insecureTLS() *tls.Config { return &tls.Config{InsecureSkipVerify: true} }

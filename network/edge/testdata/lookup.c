@@ -1,5 +1,5 @@
-// lookup NAME: how the C library that it is linked with finds a name: its IPv4 addresses, and the microseconds of the
-// quickest of some lookups.
+// lookup NAME resolves a name with the C library that it is linked with. It prints the duration of the fastest of five
+// lookups in microseconds, followed by the addresses.
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <stdio.h>
