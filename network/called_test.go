@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestCalled: there are callers until a program has answered them all.
+// Connections are pending until the process has responded on all of them.
 func TestCalled(t *testing.T) {
 	for _, addr := range []string{"127.0.0.1:0", "[::]:0"} {
 		ln, err := net.Listen("tcp", addr)
@@ -20,7 +20,7 @@ func TestCalled(t *testing.T) {
 		want := func(want bool) {
 			t.Helper()
 			if got, err := Called("", []int{1, port}); err != nil || got != want {
-				t.Errorf("at %s somebody waits: %t (%v), want %t", addr, got, err, want)
+				t.Errorf("%s: Called returned %t, %v, want %t", addr, got, err, want)
 			}
 		}
 		want(false)
@@ -62,6 +62,6 @@ func TestCalled(t *testing.T) {
 		}
 	}
 	if _, err := Called("/run/drover/none", nil); err == nil {
-		t.Error("there is no such namespace, and nothing was said")
+		t.Error("got no error for a namespace that does not exist")
 	}
 }

@@ -12,9 +12,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// claim makes this the only pod network of the machine: two agents would undo each other's work. The name is one that
-// network namespaces have for themselves, and goes when the process ends.
-func claim() (net.Listener, error) {
+// lockMachine ensures that this is the only pod network on the machine, because two agents would undo each other's
+// changes. The lock is an abstract socket, which is scoped to the network namespace and released when the process
+// exits.
+func lockMachine() (net.Listener, error) {
 	l, err := net.Listen("unix", "@drover/network")
 	if errors.Is(err, unix.EADDRINUSE) {
 		return nil, ErrClaimed
@@ -22,8 +23,8 @@ func claim() (net.Listener, error) {
 	return l, err
 }
 
-// FreeRange is a range for a new cluster of which this machine reaches no part elsewhere: the usual one if it can be,
-// and also when none is free, so that the nodes say why.
+// FreeRange returns an address range for a new cluster that does not overlap any network this machine has a route to.
+// It prefers the default range, and also returns it if no range is free, so that the nodes report the conflict.
 func FreeRange(routed bool) string {
 	for _, pods := range []string{state.DefaultPodRange, "10.192.0.0/10", "172.20.0.0/14", "198.18.0.0/15"} {
 		if checkRange(&netlink.Handle{}, netip.MustParsePrefix(pods), routed) == nil {
@@ -33,37 +34,36 @@ func FreeRange(routed bool) string {
 	return state.DefaultPodRange
 }
 
-// checkRange refuses a range of which the machine reaches a part elsewhere already. Where the network between the nodes
-// knows the ways to pods, this machine may have some, too: only the addresses that its own links have count.
+// checkRange returns an error if the machine already routes a part of the range elsewhere. With the routed transport
+// the machine may legitimately have routes to pods, so only the subnets of its own links count.
 func checkRange(host *netlink.Handle, pods netip.Prefix, routed bool) error {
 	routes, err := host.RouteList(nil, netlink.FAMILY_V4)
 	if err != nil {
 		return fmt.Errorf("read the machine's routes: %w", err)
 	}
-	own := map[int]bool{} // links that were looked up: the overlay has a route for each node
+	droverLinks := map[int]bool{} // caches link lookups, because the overlay has a route for each node
 	for _, r := range routes {
 		dst := destination(r)
-		if own[r.LinkIndex] || !conflicts(dst, pods) || routed && r.Protocol != unix.RTPROT_KERNEL {
+		if droverLinks[r.LinkIndex] || !conflicts(dst, pods) || routed && r.Protocol != unix.RTPROT_KERNEL {
 			continue
 		}
-		by := "a route without a single link" // multipath, blackhole or unreachable
+		via := "a multipath, blackhole or unreachable route"
 		if r.LinkIndex != 0 {
 			link, err := host.LinkByIndex(r.LinkIndex)
 			if errors.As(err, new(netlink.LinkNotFoundError)) {
-				continue // it was deleted since, and its routes with it
+				continue // the link was deleted in the meantime, along with its routes
 			}
 			if err != nil {
 				return fmt.Errorf("read the link of the machine's route to %s: %w", dst, err)
 			}
-			own[r.LinkIndex] = ownLink(link.Attrs().Name)
-			if own[r.LinkIndex] || link.Attrs().Name == "lo" && isEnd(r) {
+			droverLinks[r.LinkIndex] = isDroverLink(link.Attrs().Name)
+			if droverLinks[r.LinkIndex] || link.Attrs().Name == "lo" && isRejectRoute(r) {
 				continue
 			}
-			by = "link " + link.Attrs().Name
+			via = "link " + link.Attrs().Name
 		}
-		return fmt.Errorf("the pod network's range %s has addresses of another network that this machine reaches: "+
-			"%s by %s; remove that route, or create the cluster with another range: "+
-			"network { range = … }", pods, dst, by)
+		return fmt.Errorf("the pod network's range %s overlaps another network that this machine reaches: %s via %s; "+
+			"remove that route, or create the cluster with another range: network { range = … }", pods, dst, via)
 	}
 	return nil
 }
@@ -74,21 +74,21 @@ func conflicts(dst, pods netip.Prefix) bool {
 	return dst.Bits() > 1 && dst != pods && dst.Overlaps(pods)
 }
 
-// ownLink reports whether an agent of any release creates links of this name.
-func ownLink(name string) bool {
-	return name == overlayLink || name == sealedLink || podLinkName.MatchString(name)
+// isDroverLink reports whether an agent of any release creates links with this name.
+func isDroverLink(name string) bool {
+	return name == overlayLink || name == wireguardLink || podLinkName.MatchString(name)
 }
 
-// isEnd reports whether a route through lo is one that refuseOthers adds, for any range, node number or transport.
-// Released agents do not mark these routes, so they are recognized by their form: ip-route(8) would give such a route
-// the scope "link".
-func isEnd(r netlink.Route) bool {
+// isRejectRoute reports whether a route through lo is one that addRejectRoutes adds, for any range, node number or
+// transport. Released agents do not mark these routes, so they are recognized by their form: ip-route(8) would give
+// such a route the scope "link".
+func isRejectRoute(r netlink.Route) bool {
 	bits := destination(r).Bits()
 	return r.Gw == nil && r.Src != nil && r.Scope == netlink.SCOPE_UNIVERSE && r.Type == unix.RTN_UNICAST &&
 		(bits >= 8 && bits <= 16 || bits == 32-state.PodBits)
 }
 
-// destination is the destination of an IPv4 route. It is invalid if the route has none.
+// destination returns the destination of an IPv4 route, or an invalid prefix if the route has none.
 func destination(r netlink.Route) netip.Prefix {
 	if r.Dst == nil {
 		return netip.Prefix{}

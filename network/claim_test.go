@@ -13,15 +13,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestOneNetworkAMachine(t *testing.T) {
+func TestOneNetworkPerMachine(t *testing.T) {
 	cfg := testConfig(t)
 	open(t, cfg)
 	if _, err := Open(cfg); err == nil || !strings.Contains(err.Error(), "another agent on this machine") {
-		t.Errorf("the second agent of a machine hears %v", err)
+		t.Errorf("second Open on the machine: got error %v", err)
 	}
 }
 
-// A range that the machine reaches elsewhere would cut it off from there.
+// A range that the machine already routes elsewhere would cut it off from that network.
 func TestRangeInUse(t *testing.T) {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
@@ -38,28 +38,29 @@ func TestRangeInUse(t *testing.T) {
 		}
 	})
 	cfg := testConfig(t)
-	const want = "the pod network's range 10.64.0.0/10 has addresses of another network that this machine reaches: " +
-		"10.80.0.0/16 by link lo; remove that route, or create the cluster with another range: network { range = … }"
+	const want = "the pod network's range 10.64.0.0/10 overlaps another network that this machine reaches: " +
+		"10.80.0.0/16 via link lo; remove that route, or create the cluster with another range: network { range = … }"
 	if _, err := Open(cfg); err == nil || err.Error() != want {
 		t.Errorf("got the error %v, want %s", err, want)
 	}
 	if cfg.Range = netip.MustParsePrefix(FreeRange(false)); cfg.Range.String() != "10.192.0.0/10" {
-		t.Errorf("a new cluster takes %s, want 10.192.0.0/10", cfg.Range)
+		t.Errorf("FreeRange returned %s, want 10.192.0.0/10", cfg.Range)
 	}
 	open(t, cfg)
 }
 
-// What an earlier agent has left is not another network, whichever range, node number and transport it had.
+// The routes of an earlier agent are not a conflict, regardless of its range, node number and transport.
 func TestOwnRoutesAreNotForeign(t *testing.T) {
 	m := lan(t, 1500, 1500)[0]
 	m.serve(t, Pod{AllocID: "db", Slot: 5})
 	t.Cleanup(func() { m.in(t, func() error { return Remove(m.Netns("db")) }) })
 	m.in(t, func() error { // a route to a peer through a link with the name of the WireGuard link
-		link := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: sealedLink, Flags: net.FlagUp}}
+		link := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: wireguardLink, Flags: net.FlagUp}}
 		if err := netlink.LinkAdd(link); err != nil {
 			return err
 		}
-		err := netlink.RouteAdd(&netlink.Route{LinkIndex: link.Index, Dst: network(state.PodPrefix(m.cfg.Range, 7))})
+		err := netlink.RouteAdd(&netlink.Route{LinkIndex: link.Index,
+			Dst: prefixToIPNet(state.PodPrefix(m.cfg.Range, 7))})
 		return errors.Join(err, checkRange(m.host, m.cfg.Range, false), netlink.LinkDel(link))
 	})
 	for _, c := range []struct {
@@ -71,7 +72,7 @@ func TestOwnRoutesAreNotForeign(t *testing.T) {
 	} {
 		m.in(t, func() (err error) {
 			if got := FreeRange(false); got != state.DefaultPodRange {
-				t.Errorf("before %v: a new cluster takes %s, want the default range", c, got)
+				t.Errorf("before %v: FreeRange returned %s, want the default range", c, got)
 			}
 			cfg := m.cfg
 			cfg.Range = netip.MustParsePrefix(c.pods)
@@ -88,8 +89,8 @@ func TestOwnRoutesAreNotForeign(t *testing.T) {
 			for _, r := range routes {
 				got = append(got, destination(r))
 			}
-			if !slices.Equal(got, cfg.ends()) {
-				t.Errorf("%v: lo has routes to %v, want %v", c, got, cfg.ends())
+			if !slices.Equal(got, cfg.rejectPrefixes()) {
+				t.Errorf("%v: lo has routes to %v, want %v", c, got, cfg.rejectPrefixes())
 			}
 			return err
 		})
@@ -101,28 +102,28 @@ func TestRunningPodsKeepTheirNetworkDespiteAConflict(t *testing.T) {
 	cfg := testConfig(t)
 	n := open(t, cfg)
 	cfg.Pods = []Pod{{AllocID: "web", Slot: 1}, {AllocID: "client", Slot: 2}}
-	vpn := &netlink.Route{LinkIndex: 1, Dst: network(netip.MustParsePrefix("10.100.0.0/24"))}
+	vpn := &netlink.Route{LinkIndex: 1, Dst: prefixToIPNet(netip.MustParsePrefix("10.100.0.0/24"))}
 	if err := errors.Join(n.AddPod(t.Context(), cfg.Pods[0]), n.AddPod(t.Context(), cfg.Pods[1]), n.Close(),
 		netlink.RouteAdd(vpn)); err != nil {
 		t.Fatal(err)
 	}
-	again, err := Open(cfg)
+	reopened, err := Open(cfg)
 	if err != nil {
 		t.Fatal(errors.Join(err, netlink.RouteDel(vpn)))
 	}
-	n.kernel = again.kernel
-	n.host = again.host
-	n.claim = again.claim
-	greet(t, again, cfg.Pods[0], cfg.Pods[1])
-	again.inspect(t.Context())
-	if !strings.Contains(again.Condition().Fault, "10.100.0.0/24") {
-		t.Errorf("the condition is %+v, want the conflict", again.Condition())
+	n.ruleset = reopened.ruleset
+	n.host = reopened.host
+	n.machineLock = reopened.machineLock
+	connectPods(t, reopened, cfg.Pods[0], cfg.Pods[1])
+	reopened.inspect(t.Context())
+	if !strings.Contains(reopened.Condition().Fault, "10.100.0.0/24") {
+		t.Errorf("the condition is %+v, want the conflict", reopened.Condition())
 	}
 	if err := netlink.RouteDel(vpn); err != nil {
 		t.Fatal(err)
 	}
-	again.inspect(t.Context())
-	if again.Condition().Fault != "" {
-		t.Errorf("without the route the condition is %+v", again.Condition())
+	reopened.inspect(t.Context())
+	if reopened.Condition().Fault != "" {
+		t.Errorf("without the route the condition is %+v", reopened.Condition())
 	}
 }

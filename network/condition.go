@@ -5,17 +5,18 @@ import (
 	"reflect"
 )
 
-// ErrClaimed is the error of Open on a machine that runs several agents.
-var ErrClaimed = errors.New("another agent on this machine has its pod network: one machine can have one")
+// ErrClaimed is returned by Open if another agent on the machine already manages the pod network.
+var ErrClaimed = errors.New("another agent on this machine already manages the pod network; only one agent per " +
+	"machine can")
 
-// Condition is what is wrong with a pod network that is open. The zero value means that nothing is.
+// Condition describes the problems of an open pod network. The zero value means that it is healthy.
 type Condition struct {
 	Fault       string // the reasons, with their fixes
 	Down        bool   // no pod is reachable
 	Unreachable []int  // slots of the pods whose links are broken
 }
 
-// Condition returns the result of the last inspection. It does not wait for a change of the kernel in progress.
+// Condition returns the result of the last inspection. It does not wait for a kernel update that is in progress.
 func (n *Network) Condition() Condition {
 	if c := n.condition.Load(); c != nil {
 		return *c
@@ -23,8 +24,8 @@ func (n *Network) Condition() Condition {
 	return Condition{}
 }
 
-// report publishes the result of an inspection. n.mu is held.
-func (n *Network) report(c Condition) {
+// publishCondition publishes the result of an inspection. n.mu must be held.
+func (n *Network) publishCondition(c Condition) {
 	if reflect.DeepEqual(c, n.Condition()) {
 		return
 	}

@@ -1,10 +1,12 @@
-// Package network gives the allocations of a node addresses of their own, and makes the kernel lead to them: from
-// other nodes, from the node's published ports, and from the addresses of services.
+// Package network gives each allocation of a node its own IP address, and configures the kernel to route traffic to it
+// from other nodes, from the node's published ports and from service addresses. An allocation with its own address is
+// called a pod.
 //
-// It owns: the network namespaces of allocations, and the links, routes and nftables rules of the pod network. It
-// refuses: who has which address (the state says), what a service is (the table says), and what runs in a namespace.
+// The package manages the network namespaces of allocations and the links, routes and nftables rules of the pod
+// network. It does not assign addresses (package state does), define services (the NetTable does) or run anything in a
+// namespace.
 //
-// Everything that the kernel holds follows from three things: the node's Config, the NetTable that the servers send,
-// and the allocations that AddPod named. Nothing is kept beside it: the kernel is read and compared at start
-// and every second, and established connections are never touched.
+// The desired kernel state is a function of the node's Config, the NetTable that the servers send, and the allocations
+// passed to AddPod. Nothing else is stored. The kernel's state is read and reconciled at startup and every second,
+// without disrupting established connections.
 package network

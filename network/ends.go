@@ -13,10 +13,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ends are the parts of the range that have no way on from this node but to its own pods. Where the network between the
-// nodes knows the way to the pods of others, they are its own part, the services, and
-// what pods call at their localhost.
-func (c Config) ends() []netip.Prefix {
+// rejectPrefixes returns the parts of the range that have no next hop from this node, other than its local pods. That
+// is the whole range, except with the routed transport, where the underlying network routes to the pods of other nodes.
+// There it is the upstream addresses, the node's own subnet and the service addresses.
+func (c Config) rejectPrefixes() []netip.Prefix {
 	if c.Routed {
 		return []netip.Prefix{state.PodPrefix(c.Range, 0), state.PodPrefix(c.Range, c.Number),
 			netip.PrefixFrom(state.ServiceAddr(c.Range, 0), 16)}
@@ -24,15 +24,16 @@ func (c Config) ends() []netip.Prefix {
 	return []netip.Prefix{c.Range}
 }
 
-// refuseOthers leads what is nobody's there to lo, where the rules refuse it: see Config.chains. Without it, packets to
-// services would have no way from a node without a default route, and leave by it from others.
-func (n *Network) refuseOthers() error {
+// addRejectRoutes routes unassigned addresses of the range to lo, where the rules reject them (see Config.chains).
+// Without these routes, packets to services would be unroutable on a node without a default route, and would leave
+// through the default route on other nodes.
+func (n *Network) addRejectRoutes() error {
 	lo, err := n.host.LinkByName("lo")
 	if err != nil {
 		return err
 	}
-	for _, p := range n.cfg.ends() {
-		route := &netlink.Route{Dst: network(p), LinkIndex: lo.Attrs().Index, Src: n.cfg.HostIP.AsSlice()}
+	for _, p := range n.cfg.rejectPrefixes() {
+		route := &netlink.Route{Dst: prefixToIPNet(p), LinkIndex: lo.Attrs().Index, Src: n.cfg.HostIP.AsSlice()}
 		if err := n.host.RouteReplace(route); err != nil {
 			return fmt.Errorf("route %s: %w", p, err)
 		}
@@ -40,9 +41,9 @@ func (n *Network) refuseOthers() error {
 	return nil
 }
 
-// changeTransport removes what an agent with another transport, range or node number has left: it would hide the
-// routes of this one.
-func (n *Network) changeTransport() error {
+// removeStaleTransport removes the routes and the overlay link left by an agent with another transport, range or node
+// number. They would shadow this agent's routes.
+func (n *Network) removeStaleTransport() error {
 	lo, err := n.host.LinkByName("lo")
 	if err != nil {
 		return err
@@ -53,7 +54,7 @@ func (n *Network) changeTransport() error {
 	}
 	for _, r := range routes {
 		dst := destination(r)
-		if !isEnd(r) || !dst.Overlaps(n.cfg.Range) || slices.Contains(n.cfg.ends(), dst) {
+		if !isRejectRoute(r) || !dst.Overlaps(n.cfg.Range) || slices.Contains(n.cfg.rejectPrefixes(), dst) {
 			continue
 		}
 		if err := n.host.RouteDel(&r); err != nil && !errors.Is(err, unix.ESRCH) {
@@ -73,6 +74,6 @@ func (n *Network) changeTransport() error {
 	return n.host.LinkDel(l)
 }
 
-func network(p netip.Prefix) *net.IPNet {
+func prefixToIPNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }

@@ -9,40 +9,41 @@ import (
 	"time"
 )
 
-// Whatever others do to the rules, the service answers again within a second, and an event says who it was.
-func TestOthersRules(t *testing.T) {
-	told := make(chan string, 16)
+// After another program changes the rules, the service works again and an event names the program.
+func TestRulesAreRestoredAfterForeignChanges(t *testing.T) {
+	events := make(chan string, 16)
 	cfg := testConfig(t)
-	cfg.Event = func(_, message string) { told <- message }
+	cfg.Event = func(_, message string) { events <- message }
 	n := open(t, cfg)
 	a := serve(t, n, Pod{AllocID: "a", Slot: 1})
 	if err := n.AddPod(t.Context(), Pod{AllocID: "client", Slot: 9}); err != nil {
 		t.Fatal(err)
 	}
-	lead(t, n, []*server{a})
-	defer nftProgram(t, "flush", "ruleset") // of the tests' own namespace
+	setEndpoints(t, n, []*server{a})
+	defer runNft(t, "flush", "ruleset") // in the test's own namespace
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	others, err := n.kernel.conn.Watch(ctx)
+	commits, err := n.ruleset.conn.Watch(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	go n.guard(others)
+	go n.watchRules(commits)
 
-	for _, c := range []struct{ name, script, says string }{
+	for _, c := range []struct{ name, script, wantEvent string }{
 		{"everything is flushed", "nft flush ruleset", "nft (process "},
-		{"one of our chains is emptied", "nft flush chain ip drover lead", "changed the rules of the pod network"},
-		{"an element is missing", "nft flush map ip drover slots", "changed the rules of the pod network"},
-		{"Docker drops what it does not know", "iptables -P FORWARD DROP", "in chain FORWARD of table filter"},
-		{"a firewall refuses the rest", `nft -f - <<-END
+		{"one of our chains is emptied", "nft flush chain ip drover lead",
+			"changed the nftables rules of the pod network"},
+		{"an element is missing", "nft flush map ip drover slots", "changed the nftables rules of the pod network"},
+		{"Docker drops unknown traffic", "iptables -P FORWARD DROP", "to chain FORWARD of table filter"},
+		{"a firewall rejects other traffic", `nft -f - <<-END
 			table inet firewalld {
 				chain forward { type filter hook forward priority 10; ct state established accept; reject with icmpx admin-prohibited; }
 			}
-		END`, "in chain forward of table firewalld"},
+		END`, "to chain forward of table firewalld"},
 	} {
 		program, _, _ := strings.Cut(c.script, " ")
 		if _, err := exec.LookPath(program); err != nil {
-			t.Logf("skipped, as there is no %s: %s", program, c.name)
+			t.Logf("%s is not installed; skipping: %s", program, c.name)
 			continue
 		}
 		cmd := exec.Command("bash", "-c", c.script)
@@ -51,16 +52,16 @@ func TestOthersRules(t *testing.T) {
 			t.Fatalf("%s: %v", c.name, err)
 		}
 		select {
-		case e := <-told:
-			if !strings.Contains(e, c.says) {
-				t.Errorf("%s: the event says %q", c.name, e)
+		case e := <-events:
+			if !strings.Contains(e, c.wantEvent) {
+				t.Errorf("%s: got event %q", c.name, e)
 			}
 		case <-time.After(10 * time.Second):
 			t.Fatalf("%s: no event", c.name)
 		}
-		within(t, n.Netns("client"), func() error {
-			if got, err := call(web); got != "a 10.64.6.9" {
-				t.Errorf("%s, and then the service says %q, %v", c.name, got, err)
+		inNetns(t, n.Netns("client"), func() error {
+			if got, err := fetch(web); got != "a 10.64.6.9" {
+				t.Errorf("%s: the service responded %q, %v", c.name, got, err)
 			}
 			return nil
 		})
@@ -68,7 +69,7 @@ func TestOthersRules(t *testing.T) {
 	if _, err := exec.LookPath("iptables"); err == nil {
 		out, err := exec.Command("iptables", "-S", "FORWARD").CombinedOutput()
 		if want := `--mark 0x1000/0x1000 -m comment --comment "drover: pods" -j ACCEPT`; !strings.Contains(string(out), want) {
-			t.Errorf("iptables cannot read the rule in front: %s, %v", out, err)
+			t.Errorf("iptables does not list the pass rule: %s, %v", out, err)
 		}
 	}
 }

@@ -5,16 +5,16 @@ import (
 	"os"
 )
 
-// forward has the kernel pass packets on between its links, as every router does.
-func forward() error {
-	if err := turnOn("ip_forward"); err != nil {
-		return fmt.Errorf("have the kernel forward packets between pods: %w", err)
+// enableForwarding turns on IPv4 forwarding.
+func enableForwarding() error {
+	if err := enableSysctl("ip_forward"); err != nil {
+		return fmt.Errorf("enable IP forwarding: %w", err)
 	}
 	return nil
 }
 
-// turnOn turns on a setting of the kernel's IPv4.
-func turnOn(setting string) error {
+// enableSysctl sets a sysctl below net.ipv4 to 1.
+func enableSysctl(setting string) error {
 	path := "/proc/sys/net/ipv4/" + setting
 	if b, err := os.ReadFile(path); err == nil && len(b) > 0 && b[0] == '1' {
 		return nil

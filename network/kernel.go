@@ -14,245 +14,247 @@ import (
 	"github.com/drover-io/drover/network/nft"
 )
 
-// kernel makes the node's packet filter equal to what is wanted. It writes differences only, in one transaction:
-// connections live through restarts and repairs.
-type kernel struct {
-	cfg  Config
-	conn *nft.Conn
-	have *held // what the packet filter holds; nil: to be read
+// ruleset keeps the node's nftables table equal to the desired state. It writes only the differences, in one
+// transaction, so that connections survive restarts and repairs.
+type ruleset struct {
+	cfg     Config
+	conn    *nft.Conn
+	current *rulesetState // nil if the kernel's table must be read again
 }
 
-type held struct {
-	services map[hostPort]served
-	picks    map[pick]bool
-	sets     map[string][]member
+// rulesetState mirrors the dynamic part of the nftables table.
+type rulesetState struct {
+	services  map[hostPort]installedService
+	selectors map[selector]bool
+	sets      map[string][]setKey
 }
 
-type served struct {
-	pick   pick
-	slots  []hostPort // in the kernel's order
-	wanted []hostPort // the order that they were wanted in
+type installedService struct {
+	selector selector
+	slots    []hostPort // in the kernel's order
+	desired  []hostPort // in the order of the desired state
 }
 
-func openKernel(cfg Config) (*kernel, error) {
+func openRuleset(cfg Config) (*ruleset, error) {
 	conn, err := nft.Open()
 	if err != nil {
-		return nil, fmt.Errorf("speak with the kernel's packet filter: %w", err)
+		return nil, fmt.Errorf("connect to nftables: %w", err)
 	}
-	return &kernel{cfg: cfg, conn: conn}, nil
+	return &ruleset{cfg: cfg, conn: conn}, nil
 }
 
-// apply makes the kernel equal to w.
-func (k *kernel) apply(w wanted) error {
-	known := k.have != nil
-	changed, err := k.write(w)
-	if err != nil && known { // somebody has changed it, and the word of that is still on its way
-		k.have = nil
-		changed, err = k.write(w)
+// apply updates the nftables table to match desired, and deletes the conntrack entries of UDP flows whose backend has
+// changed.
+func (r *ruleset) apply(desired desiredState) error {
+	cached := r.current != nil
+	changed, err := r.write(desired)
+	if err != nil && cached { // another program may have changed the table, and the notification has not arrived yet
+		r.current = nil
+		changed, err = r.write(desired)
 	}
 	if err != nil {
-		k.have = nil
+		r.current = nil
 		return fmt.Errorf("write the pod network's rules: %w", err)
 	}
 	if len(changed) == 0 {
 		return nil
 	}
-	err = k.conn.ForgetUDP(func(f nft.Flow) bool {
-		asked := at(f.Asked.Addr(), int(f.Asked.Port()))
-		answered := at(f.Answered.Addr(), int(f.Answered.Port()))
-		if _, host := slices.BinarySearch(w.sets[setHostUDP], member(asked.bytes())); host {
-			return answered != asked
+	err = r.conn.ForgetUDP(func(f nft.Flow) bool {
+		original := newHostPort(f.Asked.Addr(), int(f.Asked.Port()))
+		backend := newHostPort(f.Answered.Addr(), int(f.Answered.Port()))
+		if _, host := slices.BinarySearch(desired.sets[setHostUDP], setKey(original.bytes())); host {
+			return backend != original
 		}
-		return changed[asked] && !slices.Contains(w.services[asked].slots, answered)
+		return changed[original] && !slices.Contains(desired.services[original].slots, backend)
 	})
 	if err != nil {
-		return fmt.Errorf("lead UDP clients to new endpoints: %w", err)
+		return fmt.Errorf("move UDP clients to new endpoints: %w", err)
 	}
 	return nil
 }
 
-// write says which services have changed.
-func (k *kernel) write(w wanted) (map[hostPort]bool, error) {
-	var first, last []nft.Change
-	anew := k.have == nil
-	if anew {
-		unknown, err := k.read()
+// write commits the differences between the table and desired, and returns the service addresses that changed.
+func (r *ruleset) write(desired desiredState) (map[hostPort]bool, error) {
+	var setup, cleanup []nft.Change
+	reload := r.current == nil
+	if reload {
+		unknown, err := r.read()
 		if err != nil {
-			return nil, fmt.Errorf("read them: %w", err)
+			return nil, fmt.Errorf("read the current rules: %w", err)
 		}
-		first = k.rules()
+		setup = r.staticRules()
 		for _, chain := range unknown {
-			last = append(last, table.DeleteChain(chain))
+			cleanup = append(cleanup, table.DeleteChain(chain))
 		}
 	}
-	have, picks := k.have, map[pick]bool{}
-	for _, b := range w.services {
-		picks[b.pick()] = true
+	current, selectors := r.current, map[selector]bool{}
+	for _, b := range desired.services {
+		selectors[b.selector()] = true
 	}
-	for _, p := range slices.SortedFunc(maps.Keys(picks), pick.compare) {
-		if anew || !have.picks[p] {
-			first = append(first, p.write()...)
+	for _, p := range slices.SortedFunc(maps.Keys(selectors), selector.compare) {
+		if reload || !current.selectors[p] {
+			setup = append(setup, p.changes()...)
 		}
 	}
-	for p := range have.picks {
-		if !picks[p] {
-			last = append(last, table.DeleteChain(p.String()))
+	for p := range current.selectors {
+		if !selectors[p] {
+			cleanup = append(cleanup, table.DeleteChain(p.String()))
 		}
 	}
-	var d difference
-	for from, b := range w.services {
-		if old := have.services[from]; old.pick != b.pick() || !slices.Equal(old.wanted, b.slots) {
-			now := served{b.pick(), b.after(old.slots), b.slots}
-			d.service(from, old, now)
-			have.services[from] = now
+	var d elementDiff
+	for addr, b := range desired.services {
+		if old := current.services[addr]; old.selector != b.selector() || !slices.Equal(old.desired, b.slots) {
+			updated := installedService{b.selector(), b.stableOrder(old.slots), b.slots}
+			d.diffService(addr, old, updated)
+			current.services[addr] = updated
 		}
 	}
-	for from, old := range have.services {
-		if _, ok := w.services[from]; !ok {
-			d.service(from, old, served{})
-			delete(have.services, from)
+	for addr, old := range current.services {
+		if _, ok := desired.services[addr]; !ok {
+			d.diffService(addr, old, installedService{})
+			delete(current.services, addr)
 		}
 	}
-	d.members(have.sets, w.sets)
-	have.picks, have.sets = picks, w.sets
-	return d.changed, k.conn.Commit(slices.Concat(first, d.changes(), last)...)
+	d.diffSets(current.sets, desired.sets)
+	current.selectors, current.sets = selectors, desired.sets
+	return d.changed, r.conn.Commit(slices.Concat(setup, d.changes(), cleanup)...)
 }
 
-// difference is what elements of sets go and come.
-type difference struct {
-	gone, new map[string][]nft.Element // by set
-	changed   map[hostPort]bool
+// elementDiff collects the set elements to remove and to add.
+type elementDiff struct {
+	removed, added map[string][]nft.Element // by set
+	changed        map[hostPort]bool
 }
 
-func (d *difference) replace(set string, gone, new nft.Element) {
-	if d.gone == nil {
-		d.gone = map[string][]nft.Element{}
-		d.new = map[string][]nft.Element{}
+func (d *elementDiff) replace(set string, removed, added nft.Element) {
+	if d.removed == nil {
+		d.removed = map[string][]nft.Element{}
+		d.added = map[string][]nft.Element{}
 		d.changed = map[hostPort]bool{}
 	}
-	if gone.Key != nil {
-		d.gone[set] = append(d.gone[set], gone)
+	if removed.Key != nil {
+		d.removed[set] = append(d.removed[set], removed)
 	}
-	if new.Key != nil {
-		d.new[set] = append(d.new[set], new)
+	if added.Key != nil {
+		d.added[set] = append(d.added[set], added)
 	}
 }
 
-func (d *difference) service(from hostPort, old, now served) {
-	element := func(s served) (e nft.Element) {
-		if s.pick != (pick{}) {
-			e = nft.Element{Key: from.bytes(), Chain: s.pick.String()}
+func (d *elementDiff) diffService(addr hostPort, old, updated installedService) {
+	element := func(s installedService) (e nft.Element) {
+		if s.selector != (selector{}) {
+			e = nft.Element{Key: addr.bytes(), Chain: s.selector.String()}
 		}
 		return e
 	}
-	if old.pick != now.pick {
-		d.replace("services", element(old), element(now))
+	if old.selector != updated.selector {
+		d.replace("services", element(old), element(updated))
 	}
-	slot := func(s served, i int) (e nft.Element) {
+	slot := func(s installedService, i int) (e nft.Element) {
 		if i < len(s.slots) && s.slots[i] != (hostPort{}) {
-			e = nft.Element{Key: binary.NativeEndian.AppendUint32(from.bytes(), uint32(i)), Value: s.slots[i].bytes()}
+			e = nft.Element{Key: binary.NativeEndian.AppendUint32(addr.bytes(), uint32(i)), Value: s.slots[i].bytes()}
 		}
 		return e
 	}
-	for i := range max(len(old.slots), len(now.slots)) {
-		if o, n := slot(old, i), slot(now, i); string(o.Value) != string(n.Value) {
+	for i := range max(len(old.slots), len(updated.slots)) {
+		if o, n := slot(old, i), slot(updated, i); string(o.Value) != string(n.Value) {
 			d.replace("slots", o, n)
-			d.changed[from] = true
+			d.changed[addr] = true
 		}
 	}
 }
 
-// members compares sets that are in order.
-func (d *difference) members(have, want map[string][]member) {
+// diffSets records the differences between two groups of sorted sets.
+func (d *elementDiff) diffSets(current, want map[string][]setKey) {
 	for _, set := range sets() {
-		old, now := have[set.Name], want[set.Name]
-		if slices.Equal(old, now) {
+		old, updated := current[set.Name], want[set.Name]
+		if slices.Equal(old, updated) {
 			continue
 		}
 		for _, m := range old {
-			if _, ok := slices.BinarySearch(now, m); !ok {
+			if _, ok := slices.BinarySearch(updated, m); !ok {
 				d.replace(set.Name, nft.Element{Key: []byte(m)}, nft.Element{})
-				d.moved(set.Name, m)
+				d.markHostPortChanged(set.Name, m)
 			}
 		}
-		for _, m := range now {
+		for _, m := range updated {
 			if _, ok := slices.BinarySearch(old, m); !ok {
 				d.replace(set.Name, nft.Element{}, nft.Element{Key: []byte(m)})
-				d.moved(set.Name, m)
+				d.markHostPortChanged(set.Name, m)
 			}
 		}
 	}
 }
 
-// moved notes a UDP port that has gone to a host process, or has come back from one.
-func (d *difference) moved(set string, m member) {
+// markHostPortChanged records that a host process has taken or released a UDP port.
+func (d *elementDiff) markHostPortChanged(set string, m setKey) {
 	if set == setHostUDP {
-		d.changed[hostPortOf([]byte(m))] = true
+		d.changed[decodeHostPort([]byte(m))] = true
 	}
 }
 
-func (d *difference) changes() []nft.Change {
+func (d *elementDiff) changes() []nft.Change {
 	var out []nft.Change
 	for _, set := range sets() {
-		out = append(out, table.DeleteElements(set.Name, d.gone[set.Name])...)
+		out = append(out, table.DeleteElements(set.Name, d.removed[set.Name])...)
 	}
-	for _, set := range sets() { // slots come before services that lead there
-		out = append(out, table.AddElements(set.Name, d.new[set.Name])...)
+	for _, set := range sets() { // slots are added before the services that refer to them
+		out = append(out, table.AddElements(set.Name, d.added[set.Name])...)
 	}
 	return out
 }
 
-// pick is a way to choose a slot, with a chain for it.
-type pick struct {
+// selector is a method of choosing one of a service's slots. Each selector has its own chain.
+type selector struct {
 	slots  int
 	sticky bool
 }
 
-func (b balance) pick() pick { return pick{len(b.slots), b.sticky} }
+func (b backends) selector() selector { return selector{len(b.slots), b.sticky} }
 
 const pickChain, stickChain = "pick-", "stick-"
 
-func (p pick) String() string {
-	if p.sticky {
-		return fmt.Sprint(stickChain, p.slots)
+func (s selector) String() string {
+	if s.sticky {
+		return fmt.Sprint(stickChain, s.slots)
 	}
-	return fmt.Sprint(pickChain, p.slots)
+	return fmt.Sprint(pickChain, s.slots)
 }
 
-func (p pick) compare(q pick) int { return strings.Compare(p.String(), q.String()) }
+func (s selector) compare(other selector) int { return strings.Compare(s.String(), other.String()) }
 
-// pickOf is the way that a chain stands for; ok is false for other chains.
-func pickOf(chain string) (p pick, ok bool) {
+// parseSelector returns the selector that a chain name stands for. ok is false for other chains.
+func parseSelector(chain string) (s selector, ok bool) {
 	n, ok := strings.CutPrefix(chain, pickChain)
 	if !ok {
-		n, p.sticky = strings.CutPrefix(chain, stickChain)
+		n, s.sticky = strings.CutPrefix(chain, stickChain)
 	}
 	var err error
-	p.slots, err = strconv.Atoi(n)
-	return p, err == nil && p.String() == chain
+	s.slots, err = strconv.Atoi(n)
+	return s, err == nil && s.String() == chain
 }
 
-func (p pick) write() []nft.Change {
-	c := ruled{Chain: nft.Chain{Name: p.String()}}
+func (s selector) changes() []nft.Change {
+	c := chainSpec{Chain: nft.Chain{Name: s.String()}}
 	for _, protocol := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
-		c.rules = append(c.rules, nft.Join(nft.Protocol(protocol), nft.Pick("slots", p.slots, p.sticky)))
+		c.rules = append(c.rules, nft.Join(nft.Protocol(protocol), nft.Pick("slots", s.slots, s.sticky)))
 	}
-	return c.write()
+	return c.changes()
 }
 
-// rules are the fixed part, written anew as a whole.
-func (k *kernel) rules() []nft.Change {
+// staticRules returns the changes that create the table and its sets, and rewrite all static chains.
+func (r *ruleset) staticRules() []nft.Change {
 	changes := []nft.Change{table.Add()}
 	for _, s := range sets() {
 		changes = append(changes, table.AddSet(s))
 	}
-	for _, c := range k.cfg.chains() {
-		changes = append(changes, c.write()...)
+	for _, c := range r.cfg.chains() {
+		changes = append(changes, c.changes()...)
 	}
 	return changes
 }
 
-func (c ruled) write() []nft.Change {
+func (c chainSpec) changes() []nft.Change {
 	changes := []nft.Change{table.AddChain(c.Chain), table.Flush(c.Name)}
 	for _, r := range c.rules {
 		changes = append(changes, table.AddRule(c.Name, r))
@@ -260,67 +262,67 @@ func (c ruled) write() []nft.Change {
 	return changes
 }
 
-// read fills k.have, and names the chains that this version does not know.
-func (k *kernel) read() (unknown []string, err error) {
-	have := &held{map[hostPort]served{}, map[pick]bool{}, map[string][]member{}}
-	all, err := k.conn.Chains()
+// read loads the kernel's table into r.current, and returns the chains that this version does not know.
+func (r *ruleset) read() (unknown []string, err error) {
+	current := &rulesetState{map[hostPort]installedService{}, map[selector]bool{}, map[string][]setKey{}}
+	all, err := r.conn.Chains()
 	if err != nil {
 		return nil, err
 	}
-	fixed := k.cfg.chains()
+	static := r.cfg.chains()
 	for _, p := range all {
-		if p.Table != table || slices.ContainsFunc(fixed, func(c ruled) bool { return c.Name == p.Chain.Name }) {
+		if p.Table != table || slices.ContainsFunc(static, func(c chainSpec) bool { return c.Name == p.Chain.Name }) {
 			continue
 		}
-		if pick, ok := pickOf(p.Chain.Name); ok {
-			have.picks[pick] = true
+		if sel, ok := parseSelector(p.Chain.Name); ok {
+			current.selectors[sel] = true
 		} else {
 			unknown = append(unknown, p.Chain.Name)
 		}
 	}
 	for _, set := range sets() {
-		for e, err := range k.conn.Elements(table, set.Name) {
+		for e, err := range r.conn.Elements(table, set.Name) {
 			if errors.Is(err, unix.ENOENT) {
-				break // there is no such set yet
+				break // the set does not exist yet
 			}
 			if err != nil {
 				return nil, err
 			}
-			have.take(set.Name, e)
+			current.addElement(set.Name, e)
 		}
 	}
-	for from, s := range have.services {
-		s.wanted = s.slots
-		have.services[from] = s
+	for addr, s := range current.services {
+		s.desired = s.slots
+		current.services[addr] = s
 	}
-	order(have.sets)
-	k.have = have
+	sortSets(current.sets)
+	r.current = current
 	return unknown, nil
 }
 
-// take takes over an element that the kernel has.
-func (h *held) take(set string, e nft.Element) {
+// addElement records a set element that was read from the kernel.
+func (state *rulesetState) addElement(set string, e nft.Element) {
 	switch set {
 	case "services":
-		s := h.services[hostPortOf(e.Key)]
-		s.pick, _ = pickOf(e.Chain)
-		h.services[hostPortOf(e.Key)] = s
+		s := state.services[decodeHostPort(e.Key)]
+		s.selector, _ = parseSelector(e.Chain)
+		state.services[decodeHostPort(e.Key)] = s
 	case "slots":
-		s := h.services[hostPortOf(e.Key)]
+		s := state.services[decodeHostPort(e.Key)]
 		i := int(binary.NativeEndian.Uint32(e.Key[8:]))
 		if i >= len(s.slots) {
 			s.slots = append(s.slots, make([]hostPort, i+1-len(s.slots))...)
 		}
-		s.slots[i] = hostPortOf(e.Value)
-		h.services[hostPortOf(e.Key)] = s
+		s.slots[i] = decodeHostPort(e.Value)
+		state.services[decodeHostPort(e.Key)] = s
 	default:
-		h.sets[set] = append(h.sets[set], member(e.Key))
+		state.sets[set] = append(state.sets[set], setKey(e.Key))
 	}
 }
 
-// bytes is how the kernel has it in keys and values, where each part fills up four bytes.
+// bytes returns the encoding of h in nftables keys and values, where each field is padded to four bytes.
 func (h hostPort) bytes() []byte {
 	return append(binary.BigEndian.AppendUint16(h.ip[:], h.port), 0, 0)
 }
 
-func hostPortOf(b []byte) hostPort { return hostPort{[4]byte(b), binary.BigEndian.Uint16(b[4:])} }
+func decodeHostPort(b []byte) hostPort { return hostPort{[4]byte(b), binary.BigEndian.Uint16(b[4:])} }

@@ -13,8 +13,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// nftProgram is Debian's; people look at rules with it, and save them.
-func nftProgram(t *testing.T, args ...string) string {
+// runNft runs the nft program, with which operators inspect and save rules.
+func runNft(t *testing.T, args ...string) string {
 	t.Helper()
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs the nft program: apt-get install nftables")
@@ -26,31 +26,31 @@ func nftProgram(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-func testKernel(t *testing.T) *kernel {
+func testRuleset(t *testing.T) *ruleset {
 	t.Helper()
-	k, err := openKernel(nodeOne)
+	r, err := openRuleset(nodeOne)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := k.conn.Commit(table.Add(), table.Delete()); err != nil {
+		if err := r.conn.Commit(table.Add(), table.Delete()); err != nil {
 			t.Error(err)
 		}
-		if err := k.conn.Close(); err != nil {
+		if err := r.conn.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	return k
+	return r
 }
 
-func apply(t *testing.T, k *kernel, table *state.NetTable, pods ...Pod) {
+func apply(t *testing.T, r *ruleset, table *state.NetTable, pods ...Pod) {
 	t.Helper()
-	if err := k.apply(want(k.cfg, table, pods)); err != nil {
+	if err := r.apply(computeDesired(r.cfg, table, pods)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func shop(endpoints ...state.Endpoint) *state.NetTable {
+func testTable(endpoints ...state.Endpoint) *state.NetTable {
 	return &state.NetTable{
 		Nodes: []state.NetNode{{Number: 1, HostIP: nodeOne.HostIP},
 			{Number: 2, HostIP: netip.MustParseAddr("192.168.0.2")}},
@@ -60,40 +60,40 @@ func shop(endpoints ...state.Endpoint) *state.NetTable {
 	}
 }
 
-// What nft prints is what the file shows, and it loads again as it is.
+// The output of nft matches the golden file, and can be loaded again unchanged.
 func TestRules(t *testing.T) {
-	k := testKernel(t)
-	table := shop(state.Endpoint{Node: 1, Slot: 5, Listen: 80, Port: 8080},
+	r := testRuleset(t)
+	table := testTable(state.Endpoint{Node: 1, Slot: 5, Listen: 80, Port: 8080},
 		state.Endpoint{Node: 2, Slot: 7, Listen: 80, Port: 8080})
-	apply(t, k, table, Pod{Slot: 5, Ports: []state.AllocPort{{HostPort: 20000, To: 8080}}})
-	saved := nftProgram(t, "list", "ruleset")
-	wrote := *k.have
+	apply(t, r, table, Pod{Slot: 5, Ports: []state.AllocPort{{HostPort: 20000, To: 8080}}})
+	saved := runNft(t, "list", "ruleset")
+	written := *r.current
 
 	file := filepath.Join(t.TempDir(), "saved.nft")
 	if err := os.WriteFile(file, []byte("flush ruleset\n"+saved), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	nftProgram(t, "-f", file)
-	if unknown, err := k.read(); err != nil || len(unknown) > 0 {
+	runNft(t, "-f", file)
+	if unknown, err := r.read(); err != nil || len(unknown) > 0 {
 		t.Fatalf("read the loaded rules: %v, unknown chains %v", err, unknown)
 	}
-	k.have.picks = wrote.picks
-	if !reflect.DeepEqual(*k.have, wrote) {
-		t.Errorf("loaded again, the kernel has %v instead of %v", *k.have, wrote)
+	r.current.selectors = written.selectors
+	if !reflect.DeepEqual(*r.current, written) {
+		t.Errorf("after reloading, the kernel has %v, want %v", *r.current, written)
 	}
 
-	const shown = "testdata/rules.nft"
-	fixed := regexp.MustCompile(`(?s)\t\telements = \{.*?\}\n`).ReplaceAllString(nftProgram(t, "list", "ruleset"), "")
+	const golden = "testdata/rules.nft"
+	static := regexp.MustCompile(`(?s)\t\telements = \{.*?\}\n`).ReplaceAllString(runNft(t, "list", "ruleset"), "")
 	if *rewrite {
-		if err := os.WriteFile(shown, []byte(fixed), 0o644); err != nil {
+		if err := os.WriteFile(golden, []byte(static), 0o644); err != nil {
 			t.Fatal(err)
 		}
-	} else if b, err := os.ReadFile(shown); err != nil || string(b) != fixed {
-		t.Errorf("the rules are others than in %s (accept with -rewrite, %v):\n%s", shown, err, fixed)
+	} else if b, err := os.ReadFile(golden); err != nil || string(b) != static {
+		t.Errorf("the rules differ from %s (accept with -rewrite, %v):\n%s", golden, err, static)
 	}
 }
 
-func TestThisMachineCanHavePods(t *testing.T) {
+func TestPreflightPasses(t *testing.T) {
 	if err := Trouble(); err != nil {
 		t.Error(err)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// server is a program in a pod that tells callers, at port 80, who it is and by which address it knows them.
+// server is a server on port 80 of a pod. It responds with its name and the client's address.
 type server struct {
 	Pod
 	calls atomic.Int64
@@ -30,16 +30,16 @@ func serve(t *testing.T, n *Network, p Pod) *server {
 	if err := n.AddPod(t.Context(), p); err != nil {
 		t.Fatal(err)
 	}
-	return answer(t, n, p)
+	return startServer(t, n, p)
 }
 
-// answer starts the program in a pod that is there.
-func answer(t *testing.T, n *Network, p Pod) *server {
+// startServer starts a server in an existing pod.
+func startServer(t *testing.T, n *Network, p Pod) *server {
 	t.Helper()
 	s := &server{Pod: p}
 	var tcp net.Listener
 	var udp net.PacketConn
-	within(t, n.Netns(p.AllocID), func() (err error) {
+	inNetns(t, n.Netns(p.AllocID), func() (err error) {
 		if tcp, err = net.Listen("tcp4", ":80"); err != nil {
 			return err
 		}
@@ -70,8 +70,8 @@ func answer(t *testing.T, n *Network, p Pod) *server {
 	return s
 }
 
-// call gives the answer of what is at an address.
-func call(to string) (string, error) {
+// fetch connects to an address and returns the response.
+func fetch(to string) (string, error) {
 	c, err := net.DialTimeout("tcp4", to, 10*time.Second)
 	if err != nil {
 		return "", err
@@ -83,8 +83,8 @@ func call(to string) (string, error) {
 
 const web = "10.127.0.1:80"
 
-// lead has the service web answered for by the servers. weights may be fewer.
-func lead(t *testing.T, n *Network, servers []*server, weights ...int) {
+// setEndpoints makes the servers the endpoints of the service web. weights may be shorter than servers.
+func setEndpoints(t *testing.T, n *Network, servers []*server, weights ...int) {
 	t.Helper()
 	s := state.NetService{Name: "web", Number: 1}
 	for i, p := range servers {
@@ -94,21 +94,21 @@ func lead(t *testing.T, n *Network, servers []*server, weights ...int) {
 		}
 		s.Endpoints = append(s.Endpoints, e)
 	}
-	follow(t, n, s)
+	setService(t, n, s)
 }
 
-func follow(t *testing.T, n *Network, s state.NetService) {
+func setService(t *testing.T, n *Network, s state.NetService) {
 	t.Helper()
 	n.SetTable(&state.NetTable{Range: n.cfg.Range, Services: []state.NetService{s},
 		Nodes: []state.NetNode{{Number: n.cfg.Number, HostIP: n.cfg.HostIP}}})
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if err := n.settle(); err != nil {
+	if err := n.sync(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestConnectionsAreShared(t *testing.T) {
+func TestConnectionsAreBalanced(t *testing.T) {
 	n := open(t, testConfig(t))
 	var servers []*server
 	for i, name := range []string{"a", "b", "c", "d"} {
@@ -125,14 +125,14 @@ func TestConnectionsAreShared(t *testing.T) {
 		{servers, nil, []float64{0.25, 0.25, 0.25, 0.25}},
 		{servers[:2], []int{10, 30}, []float64{0.25, 0.75}},
 	} {
-		lead(t, n, c.servers, c.weights...)
+		setEndpoints(t, n, c.servers, c.weights...)
 		for _, s := range servers {
 			s.calls.Store(0)
 		}
 		const calls = 5000
-		within(t, n.Netns("client"), func() error {
+		inNetns(t, n.Netns("client"), func() error {
 			for range calls {
-				if _, err := call(web); err != nil {
+				if _, err := fetch(web); err != nil {
 					return err
 				}
 			}
@@ -140,15 +140,16 @@ func TestConnectionsAreShared(t *testing.T) {
 		})
 		for i, s := range c.servers {
 			if got := float64(s.calls.Load()) / calls; math.Abs(got-c.want[i]) > 0.03 {
-				t.Errorf("of %d servers with weights %v, %s had %.3f of the connections", len(c.servers), c.weights,
+				t.Errorf("%d servers with weights %v: %s got %.3f of the connections", len(c.servers), c.weights,
 					s.AllocID, got)
 			}
 		}
 	}
 }
 
-// A service answers its own pods, other pods and the node, and refuses at once when nothing is behind it.
-func TestServiceAnswersEverybody(t *testing.T) {
+// A service is reachable from its own pods, other pods and the node. Without endpoints, it rejects connections
+// immediately.
+func TestServiceIsReachableFromPodsAndNode(t *testing.T) {
 	n := open(t, testConfig(t))
 	a := serve(t, n, Pod{AllocID: "a", Slot: 1})
 	if err := n.AddPod(t.Context(), Pod{AllocID: "client", Slot: 9}); err != nil {
@@ -156,29 +157,31 @@ func TestServiceAnswersEverybody(t *testing.T) {
 	}
 	for _, from := range []struct{ netns, want string }{
 		{n.Netns("client"), "a 10.64.6.9"},
-		{n.Netns("a"), "a 10.64.6.0"}, // it cannot see itself on the other end
+		{n.Netns("a"), "a 10.64.6.0"}, // hairpin traffic has the node's address
 		{"/proc/self/ns/net", "a 172.30.0.3"},
 	} {
-		lead(t, n, []*server{a})
-		within(t, from.netns, func() error {
-			if got, err := call(web); err != nil || got != from.want {
+		setEndpoints(t, n, []*server{a})
+		inNetns(t, from.netns, func() error {
+			if got, err := fetch(web); err != nil || got != from.want {
 				t.Errorf("from %s: %q, %v, want %q", from.netns, got, err, from.want)
 			}
 			return nil
 		})
-		lead(t, n, nil)
-		within(t, from.netns, func() error {
+		setEndpoints(t, n, nil)
+		inNetns(t, from.netns, func() error {
 			start := time.Now()
-			if _, err := call(web); !errors.Is(err, unix.ECONNREFUSED) {
-				t.Errorf("from %s, without endpoints: %v after %v, not refused", from.netns, err, time.Since(start))
+			if _, err := fetch(web); !errors.Is(err, unix.ECONNREFUSED) {
+				t.Errorf("from %s, without endpoints: got %v after %v, want connection refused", from.netns, err,
+					time.Since(start))
 			}
 			return nil
 		})
 	}
 }
 
-// A UDP client that goes on from one socket meets another pod as soon as its own is out, the last one too.
-func TestUDPClientsMoveOn(t *testing.T) {
+// A UDP client that keeps its socket moves to another pod as soon as its endpoint is removed, even if that was the last
+// one.
+func TestUDPClientsFollowEndpointChanges(t *testing.T) {
 	n := open(t, testConfig(t))
 	a := serve(t, n, Pod{AllocID: "a", Slot: 1})
 	b := serve(t, n, Pod{AllocID: "b", Slot: 2})
@@ -186,69 +189,69 @@ func TestUDPClientsMoveOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	var c net.Conn
-	within(t, n.Netns("client"), func() (err error) {
+	inNetns(t, n.Netns("client"), func() (err error) {
 		c, err = net.Dial("udp4", web)
 		return err
 	})
 	defer c.Close()
-	ask := func() string {
-		answer := make([]byte, 16)
+	query := func() string {
+		buf := make([]byte, 16)
 		_ = c.SetDeadline(time.Now().Add(10 * time.Second))
 		if _, err := c.Write([]byte("?")); err != nil {
 			return err.Error()
 		}
-		size, err := c.Read(answer)
+		size, err := c.Read(buf)
 		if err != nil {
 			return err.Error()
 		}
-		return string(answer[:size])
+		return string(buf[:size])
 	}
 	for _, s := range []*server{a, b, a} {
-		lead(t, n, []*server{s})
-		if got := ask(); got != s.AllocID {
-			t.Errorf("%s serves, and the client hears: %s", s.AllocID, got)
+		setEndpoints(t, n, []*server{s})
+		if got := query(); got != s.AllocID {
+			t.Errorf("the endpoint is %s, but the client got %s", s.AllocID, got)
 		}
 	}
-	lead(t, n, nil)
-	_ = ask() // refused
-	lead(t, n, []*server{b})
-	if got := ask(); got != "b" {
-		t.Errorf("b serves after nobody did, and the client hears: %s", got)
+	setEndpoints(t, n, nil)
+	_ = query() // refused
+	setEndpoints(t, n, []*server{b})
+	if got := query(); got != "b" {
+		t.Errorf("b was added to an empty service, but the client got %s", got)
 	}
 }
 
-func TestStickyClientsMeetTheSamePod(t *testing.T) {
+func TestStickyClientsReachTheSamePod(t *testing.T) {
 	n := open(t, testConfig(t))
 	s := state.NetService{Name: "web", Number: 1, Sticky: true}
 	for i, name := range []string{"a", "b", "c"} {
 		p := serve(t, n, Pod{AllocID: name, Slot: i + 1})
 		s.Endpoints = append(s.Endpoints, state.Endpoint{Node: 3, Slot: p.Slot, Listen: 80, Port: 80})
 	}
-	follow(t, n, s)
-	met := map[string]bool{}
+	setService(t, n, s)
+	reached := map[string]bool{}
 	for slot := 10; slot < 20; slot++ {
 		client := Pod{AllocID: fmt.Sprint("client", slot), Slot: slot}
 		if err := n.AddPod(t.Context(), client); err != nil {
 			t.Fatal(err)
 		}
-		within(t, n.Netns(client.AllocID), func() error {
-			first, err := call(web)
+		inNetns(t, n.Netns(client.AllocID), func() error {
+			first, err := fetch(web)
 			for range 100 {
-				if again, err := call(web); err != nil || again != first {
-					return fmt.Errorf("%s met %q first and then %q, %w", client.AllocID, first, again, err)
+				if next, err := fetch(web); err != nil || next != first {
+					return fmt.Errorf("%s reached %q first and then %q, %w", client.AllocID, first, next, err)
 				}
 			}
-			met[first[:1]] = true
+			reached[first[:1]] = true
 			return err
 		})
 	}
-	if len(met) < 2 {
-		t.Errorf("10 clients all met %v", met)
+	if len(reached) < 2 {
+		t.Errorf("all 10 clients reached %v", reached)
 	}
 }
 
-// outside makes a machine beside the node, linked by a network of their own: the node is 10.9.9.1 there.
-func outside(t *testing.T, n *Network) (netnsPath string) {
+// externalHost creates a host that is linked to the node by a separate network, in which the node is 10.9.9.1.
+func externalHost(t *testing.T, n *Network) (netnsPath string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "outside")
 	if err := pin(path); err != nil {
@@ -287,9 +290,9 @@ func outside(t *testing.T, n *Network) (netnsPath string) {
 		PeerNamespace: netlink.NsFd(int(ns))}); err != nil {
 		t.Fatal(err)
 	}
-	here := link(n.host, "outside", "10.9.9.1/24")
+	hostEnd := link(n.host, "outside", "10.9.9.1/24")
 	eth := link(inside, "eth0", "10.9.9.9/24")
-	if err := errors.Join(carries(t.Context(), n.host, here), carries(t.Context(), inside, eth)); err != nil {
+	if err := errors.Join(waitLinkUp(t.Context(), n.host, hostEnd), waitLinkUp(t.Context(), inside, eth)); err != nil {
 		t.Fatal(err)
 	}
 	gateway := &netlink.Route{LinkIndex: eth.Attrs().Index, Gw: net.IPv4(10, 9, 9, 1)}
@@ -299,8 +302,7 @@ func outside(t *testing.T, n *Network) (netnsPath string) {
 	return path
 }
 
-// Published ports answer on the address that they are published on, with the client's address kept, and on the node's
-// loopback, where pods have no way to.
+// A published port is reachable on its host address, with the client's address preserved, and on the node's loopback.
 func TestPublishedPorts(t *testing.T) {
 	n := open(t, testConfig(t))
 	serve(t, n, Pod{AllocID: "a", Slot: 1, Ports: []state.AllocPort{
@@ -308,12 +310,12 @@ func TestPublishedPorts(t *testing.T) {
 	if err := n.AddPod(t.Context(), Pod{AllocID: "client", Slot: 9}); err != nil {
 		t.Fatal(err)
 	}
-	out := outside(t, n)
+	out := externalHost(t, n)
 	const node = "/proc/self/ns/net"
 	for _, c := range []struct{ from, to, want string }{
 		{out, "172.30.0.3:20000", "a 10.9.9.9"},
 		{out, "10.9.9.1:20001", "a 10.9.9.9"},
-		{out, "10.9.9.1:20000", ""}, // published elsewhere
+		{out, "10.9.9.1:20000", ""}, // published on another address
 		{out, "172.30.0.3:20001", ""},
 		{node, "172.30.0.3:20000", "a 172.30.0.3"},
 		{node, "127.0.0.1:20000", "a 10.64.6.0"},
@@ -321,8 +323,8 @@ func TestPublishedPorts(t *testing.T) {
 		{n.Netns("client"), "172.30.0.3:20000", "a 10.64.6.9"},
 		{n.Netns("a"), "172.30.0.3:20000", "a 10.64.6.0"},
 	} {
-		within(t, c.from, func() error {
-			got, err := call(c.to)
+		inNetns(t, c.from, func() error {
+			got, err := fetch(c.to)
 			if got != c.want || (c.want == "") != errors.Is(err, unix.ECONNREFUSED) {
 				t.Errorf("%s from %s: %q, %v, want %q", c.to, filepath.Base(c.from), got, err, c.want)
 			}
@@ -332,16 +334,16 @@ func TestPublishedPorts(t *testing.T) {
 	if err := n.RemovePod(context.Background(), "a"); err != nil {
 		t.Fatal(err)
 	}
-	within(t, out, func() error {
-		if got, err := call("172.30.0.3:20000"); !errors.Is(err, unix.ECONNREFUSED) {
-			t.Errorf("the pod is gone, and its port says %q, %v", got, err)
+	inNetns(t, out, func() error {
+		if got, err := fetch("172.30.0.3:20000"); !errors.Is(err, unix.ECONNREFUSED) {
+			t.Errorf("the port of a removed pod responded %q, %v", got, err)
 		}
 		return nil
 	})
 }
 
-// A pod whose own loopback is down has a way to 127/8 by its link; what listens there on the node must not answer.
-func TestLoopbackIsTheNodesOwn(t *testing.T) {
+// A pod whose loopback is down routes 127/8 through its link. It must not reach listeners on the node's loopback.
+func TestPodsCannotReachNodeLoopback(t *testing.T) {
 	n := open(t, testConfig(t))
 	if err := n.AddPod(t.Context(), Pod{AllocID: "client", Slot: 9}); err != nil {
 		t.Fatal(err)
@@ -351,12 +353,12 @@ func TestLoopbackIsTheNodesOwn(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	within(t, n.Netns("client"), func() error {
+	inNetns(t, n.Netns("client"), func() error {
 		lo, err := netlink.LinkByName("lo")
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(netlink.LinkSetDown(lo), turnOn("conf/eth0/route_localnet")); err != nil {
+		if err := errors.Join(netlink.LinkSetDown(lo), enableSysctl("conf/eth0/route_localnet")); err != nil {
 			return err
 		}
 		c, err := net.DialTimeout("tcp4", l.Addr().String(), 300*time.Millisecond)
@@ -368,8 +370,8 @@ func TestLoopbackIsTheNodesOwn(t *testing.T) {
 	})
 }
 
-// Who is connected stays so while the agent starts again, another program flushes the rules, and the endpoint leaves.
-func TestConnectionsLiveOn(t *testing.T) {
+// An established connection survives an agent restart, a flush of the rules, and the removal of its endpoint.
+func TestEstablishedConnectionsSurvive(t *testing.T) {
 	cfg := testConfig(t)
 	n := open(t, cfg)
 	a := Pod{AllocID: "a", Slot: 1}
@@ -387,9 +389,9 @@ func TestConnectionsLiveOn(t *testing.T) {
 			_, _ = io.Copy(c, c)
 		}
 	}()
-	lead(t, n, []*server{{Pod: a}})
+	setEndpoints(t, n, []*server{{Pod: a}})
 	var c net.Conn
-	within(t, n.Netns("client"), func() (err error) {
+	inNetns(t, n.Netns("client"), func() (err error) {
 		c, err = net.Dial("tcp4", web)
 		return err
 	})
@@ -399,35 +401,35 @@ func TestConnectionsLiveOn(t *testing.T) {
 		do   func()
 	}{
 		{"nothing", func() {}},
-		{"the agent starts again", func() {
+		{"the agent restarts", func() {
 			if err := n.Close(); err != nil {
 				t.Fatal(err)
 			}
-			cfg.Table, cfg.Pods = n.table, n.local()
-			again, err := Open(cfg)
+			cfg.Table, cfg.Pods = n.table, n.localPods()
+			reopened, err := Open(cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
-			n.kernel = again.kernel
-			n.host = again.host
-			n.claim = again.claim
+			n.ruleset = reopened.ruleset
+			n.host = reopened.host
+			n.machineLock = reopened.machineLock
 		}},
 		{"the rules are flushed", func() {
-			if err := n.kernel.conn.Commit(table.Delete()); err != nil {
+			if err := n.ruleset.conn.Commit(table.Delete()); err != nil {
 				t.Fatal(err)
 			}
-			n.kernel.have = nil
-			lead(t, n, []*server{{Pod: a}})
+			n.ruleset.current = nil
+			setEndpoints(t, n, []*server{{Pod: a}})
 		}},
-		{"the endpoint leaves", func() { lead(t, n, nil) }},
+		{"the endpoint is removed", func() { setEndpoints(t, n, nil) }},
 	} {
 		s.do()
 		_ = c.SetDeadline(time.Now().Add(10 * time.Second))
 		if _, err := c.Write([]byte("?")); err != nil {
-			t.Fatalf("after this, the connection has ended: %s: %v", s.name, err)
+			t.Fatalf("%s: the connection broke: %v", s.name, err)
 		}
 		if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
-			t.Fatalf("after this, the connection has ended: %s: %v", s.name, err)
+			t.Fatalf("%s: the connection broke: %v", s.name, err)
 		}
 	}
 }

@@ -15,89 +15,90 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Packets to pods of other nodes go through one link, each wrapped into one between the nodes (VXLAN-GPE: plain IP
-// packets, so that there are no hardware addresses to know). To which node is part of the route.
+// Packets to pods on other nodes go through a single VXLAN-GPE link. It carries plain IP packets, so there are no MAC
+// addresses to learn. Each route specifies the remote node.
 
 const (
 	overlayLink = "drover0"
-	overlayID   = 88 // of the pod network, should other wrapped packets come in at overlayPort
+	overlayID   = 88 // the VNI, which distinguishes the pod network from other VXLAN traffic on overlayPort
 )
 
-// way is how the pods of another node are reached.
-type way struct {
-	host   netip.Addr
-	mtu    int // of packets that arrive whole
-	sealed bool
+// peerRoute describes how the pods of another node are reached.
+type peerRoute struct {
+	host      netip.Addr
+	mtu       int // the largest packet that is not fragmented
+	encrypted bool
 }
 
-// ways are the ways to other nodes, each by the first address of the node's pods. A node that may not get plaintext and
-// cannot get ciphertext has none, so connections to it are refused.
-func ways(cfg Config, table *state.NetTable, seals bool) map[netip.Addr]way {
-	out := make(map[netip.Addr]way, len(table.Nodes))
+// desiredPeerRoutes returns the routes to other nodes, keyed by the first address of each node's subnet. A node that
+// can be sent neither plaintext nor encrypted packets gets no route, so connections to it are rejected.
+func desiredPeerRoutes(cfg Config, table *state.NetTable, canEncrypt bool) map[netip.Addr]peerRoute {
+	routes := make(map[netip.Addr]peerRoute, len(table.Nodes))
 	for _, n := range table.Nodes {
 		if cfg.Routed || n.Number == cfg.Number {
 			continue
 		}
 		switch pods := state.PodAddr(cfg.Range, n.Number, 0); {
 		case cfg.plaintextWith(table, &n):
-			out[pods] = way{host: n.HostIP, mtu: cfg.mtuTo(&n, state.OverlayOverhead)}
-		case seals && n.Key != "":
-			out[pods] = way{mtu: cfg.mtuTo(&n, state.EncryptionOverhead), sealed: true} // the link knows the host
+			routes[pods] = peerRoute{host: n.HostIP, mtu: cfg.mtuTo(&n, state.OverlayOverhead)}
+		case canEncrypt && n.Key != "":
+			// WireGuard knows the host
+			routes[pods] = peerRoute{mtu: cfg.mtuTo(&n, state.EncryptionOverhead), encrypted: true}
 		}
 	}
-	return out
+	return routes
 }
 
-// reach makes the routes to other nodes equal to what the table says. n.mu is held.
-func (n *Network) reach() error {
-	if n.ways == nil {
-		have, err := n.openOverlay()
+// syncPeerRoutes updates the routes to other nodes to match the table. n.mu must be held.
+func (n *Network) syncPeerRoutes() error {
+	if n.peerRoutes == nil {
+		installed, err := n.openOverlay()
 		if err != nil {
-			return fmt.Errorf("open the link to other nodes: %w", err)
+			return fmt.Errorf("open the overlay link: %w", err)
 		}
-		n.ways = have
+		n.peerRoutes = installed
 	}
-	if n.sealed != nil {
-		if err := n.sealed.meet(n.cfg, n.table); err != nil {
+	if n.wg != nil {
+		if err := n.wg.syncPeers(n.cfg, n.table); err != nil {
 			return err
 		}
 	}
-	want := ways(n.cfg, n.table, n.sealed != nil)
-	for pods, w := range want {
-		if n.ways[pods] == w {
+	want := desiredPeerRoutes(n.cfg, n.table, n.wg != nil)
+	for pods, route := range want {
+		if n.peerRoutes[pods] == route {
 			continue
 		}
-		if err := n.host.RouteReplace(n.route(pods, w)); err != nil {
-			return fmt.Errorf("route to the pods of another node at %s: %w", pods, err)
+		if err := n.host.RouteReplace(n.netlinkRoute(pods, route)); err != nil {
+			return fmt.Errorf("add the route to the pods of another node at %s: %w", pods, err)
 		}
-		n.ways[pods] = w
+		n.peerRoutes[pods] = route
 	}
-	for pods, w := range n.ways {
+	for pods, route := range n.peerRoutes {
 		if _, ok := want[pods]; ok {
 			continue
 		}
-		if err := n.host.RouteDel(n.route(pods, w)); err != nil && !errors.Is(err, unix.ESRCH) {
+		if err := n.host.RouteDel(n.netlinkRoute(pods, route)); err != nil && !errors.Is(err, unix.ESRCH) {
 			return fmt.Errorf("remove the route to the pods of another node at %s: %w", pods, err)
 		}
-		delete(n.ways, pods)
+		delete(n.peerRoutes, pods)
 	}
 	return nil
 }
 
-func (n *Network) route(pods netip.Addr, w way) *netlink.Route {
-	r := &netlink.Route{LinkIndex: n.overlay, Scope: netlink.SCOPE_LINK, MTU: w.mtu, Dst: n.cfg.podsOf(pods)}
-	if w.sealed {
-		r.LinkIndex = n.sealed.link
+func (n *Network) netlinkRoute(pods netip.Addr, route peerRoute) *netlink.Route {
+	r := &netlink.Route{LinkIndex: n.overlay, Scope: netlink.SCOPE_LINK, MTU: route.mtu, Dst: n.cfg.subnetAt(pods)}
+	if route.encrypted {
+		r.LinkIndex = n.wg.link
 	} else {
-		r.Encap = &wrapping{id: overlayID, from: n.cfg.HostIP, to: w.host}
+		r.Encap = &ipEncap{id: overlayID, from: n.cfg.HostIP, to: route.host}
 	}
 	return r
 }
 
-// openOverlay makes the link, or finds it with its routes.
-func (n *Network) openOverlay() (map[netip.Addr]way, error) {
+// openOverlay creates the overlay link if it does not exist, and returns the existing routes to other nodes.
+func (n *Network) openOverlay() (map[netip.Addr]peerRoute, error) {
 	if n.cfg.Routed {
-		return map[netip.Addr]way{}, nil
+		return map[netip.Addr]peerRoute{}, nil
 	}
 	if err := addOverlay(n.cfg.podMTU()); err != nil && !errors.Is(err, unix.EEXIST) {
 		return nil, err
@@ -110,16 +111,16 @@ func (n *Network) openOverlay() (map[netip.Addr]way, error) {
 		return nil, err
 	}
 	n.overlay = l.Attrs().Index
-	have, err := readWays(n.overlay, false)
-	if err != nil || n.sealed == nil {
-		return have, err
+	routes, err := readPeerRoutes(n.overlay, false)
+	if err != nil || n.wg == nil {
+		return routes, err
 	}
-	others, err := readWays(n.sealed.link, true)
-	maps.Copy(have, others)
-	return have, err
+	encrypted, err := readPeerRoutes(n.wg.link, true)
+	maps.Copy(routes, encrypted)
+	return routes, err
 }
 
-// addOverlay makes the link; the library has no word for plain IP packets.
+// addOverlay creates the overlay link. It builds the request itself because the netlink library does not support GPE.
 func addOverlay(mtu int) error {
 	req := nl.NewNetlinkRequest(unix.RTM_NEWLINK, unix.NLM_F_CREATE|unix.NLM_F_EXCL|unix.NLM_F_ACK)
 	req.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
@@ -137,15 +138,16 @@ func addOverlay(mtu int) error {
 	return err
 }
 
-// readWays reads the routes of the link; the library skips what they wrap packets into.
-func readWays(link int, sealed bool) (map[netip.Addr]way, error) {
+// readPeerRoutes returns the routes through a link. It parses them itself because the netlink library skips the
+// encapsulation attribute.
+func readPeerRoutes(link int, encrypted bool) (map[netip.Addr]peerRoute, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
 	req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: unix.AF_INET}})
 	routes, err := req.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWROUTE)
 	if err != nil {
 		return nil, err
 	}
-	have := map[netip.Addr]way{}
+	found := map[netip.Addr]peerRoute{}
 	for _, r := range routes {
 		a, err := attributes(r[unix.SizeofRtMsg:])
 		if err != nil {
@@ -158,20 +160,20 @@ func readWays(link int, sealed bool) (map[netip.Addr]way, error) {
 		if err != nil {
 			return nil, err
 		}
-		wrap, err := attributes(a[unix.RTA_ENCAP])
+		encap, err := attributes(a[unix.RTA_ENCAP])
 		if err != nil {
 			return nil, err
 		}
-		w := way{sealed: sealed}
-		w.host, _ = netip.AddrFromSlice(wrap[wrapTo])
+		route := peerRoute{encrypted: encrypted}
+		route.host, _ = netip.AddrFromSlice(encap[encapAttrDst])
 		if mtu := metrics[unix.RTAX_MTU]; len(mtu) == 4 {
-			w.mtu = int(binary.NativeEndian.Uint32(mtu))
+			route.mtu = int(binary.NativeEndian.Uint32(mtu))
 		}
 		if pods, ok := netip.AddrFromSlice(a[unix.RTA_DST]); ok {
-			have[pods] = w
+			found[pods] = route
 		}
 	}
-	return have, nil
+	return found, nil
 }
 
 func attributes(b []byte) (map[uint16][]byte, error) {
@@ -183,37 +185,37 @@ func attributes(b []byte) (map[uint16][]byte, error) {
 	return out, err
 }
 
-// wrapping is how a route sends packets through the link.
-type wrapping struct {
+// ipEncap is the tunnel encapsulation of a route through the overlay link. It implements netlink.Encap.
+type ipEncap struct {
 	id       uint64
 	from, to netip.Addr
 }
 
-const wrapID, wrapTo, wrapFrom = 1, 2, 3 // LWTUNNEL_IP_…
+const encapAttrID, encapAttrDst, encapAttrSrc = 1, 2, 3 // LWTUNNEL_IP_…
 
-// Type is that of encapsulation into IP.
-func (w *wrapping) Type() int { return nl.LWTUNNEL_ENCAP_IP }
+// Type returns the type of IP encapsulation.
+func (e *ipEncap) Type() int { return nl.LWTUNNEL_ENCAP_IP }
 
-// Encode writes it for the kernel.
-func (w *wrapping) Encode() ([]byte, error) {
+// Encode returns the netlink attributes of the encapsulation.
+func (e *ipEncap) Encode() ([]byte, error) {
 	var out []byte
 	for _, a := range []*nl.RtAttr{
-		nl.NewRtAttr(wrapID, binary.BigEndian.AppendUint64(nil, w.id)),
-		nl.NewRtAttr(wrapTo, w.to.AsSlice()), nl.NewRtAttr(wrapFrom, w.from.AsSlice()),
+		nl.NewRtAttr(encapAttrID, binary.BigEndian.AppendUint64(nil, e.id)),
+		nl.NewRtAttr(encapAttrDst, e.to.AsSlice()), nl.NewRtAttr(encapAttrSrc, e.from.AsSlice()),
 	} {
 		out = append(out, a.Serialize()...)
 	}
 	return out, nil
 }
 
-// Decode is never asked: see readWays.
-func (w *wrapping) Decode([]byte) error { return errors.ErrUnsupported }
+// Decode is not supported. Routes are read by readPeerRoutes instead.
+func (e *ipEncap) Decode([]byte) error { return errors.ErrUnsupported }
 
-// String says where packets go.
-func (w *wrapping) String() string { return fmt.Sprintf("wrapped to %s", w.to) }
+// String describes the tunnel's destination.
+func (e *ipEncap) String() string { return fmt.Sprintf("tunnel to %s", e.to) }
 
-// Equal compares.
-func (w *wrapping) Equal(e netlink.Encap) bool {
-	o, ok := e.(*wrapping)
-	return ok && *o == *w
+// Equal reports whether other is the same encapsulation.
+func (e *ipEncap) Equal(other netlink.Encap) bool {
+	o, ok := other.(*ipEncap)
+	return ok && *o == *e
 }

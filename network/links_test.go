@@ -22,27 +22,27 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// machine is a node in a namespace of its own.
+// machine is a node in a separate network namespace.
 type machine struct {
 	*Network
 	ns string
 }
 
-// in runs fn in the machine's namespace, where all that a Network does belongs.
+// in runs fn in the machine's namespace, as all calls to its Network must be.
 func (m *machine) in(t *testing.T, fn func() error) {
 	t.Helper()
-	within(t, m.ns, fn)
+	inNetns(t, m.ns, fn)
 }
 
-// lan makes machines on one switch, 172.31.0.1 and so on, whose links take packets of the sizes given. The test is at
+// lan creates machines with the given MTUs on one switch. Their addresses start at 172.31.0.1, and the test's is
 // 172.31.0.100.
 func lan(t *testing.T, mtus ...int) []*machine {
 	t.Helper()
-	return lanOf(t, false, mtus...)
+	return lanWithTransport(t, false, mtus...)
 }
 
-// lanOf may have a router instead, the test, that knows where the pods of each machine are.
-func lanOf(t *testing.T, routed bool, mtus ...int) []*machine {
+// lanWithTransport is like lan. If routed is set, the test acts as a router that has routes to each machine's pods.
+func lanWithTransport(t *testing.T, routed bool, mtus ...int) []*machine {
 	t.Helper()
 	sw := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "lan"}}
 	if err := netlink.LinkAdd(sw); err != nil {
@@ -90,35 +90,35 @@ func lanOf(t *testing.T, routed bool, mtus ...int) []*machine {
 			}
 		})
 		if routed {
-			pods := &netlink.Route{Dst: network(state.PodPrefix(table.Range, i+1)), Gw: ip.AsSlice()}
-			if err := errors.Join(forward(), netlink.RouteAdd(pods)); err != nil {
+			pods := &netlink.Route{Dst: prefixToIPNet(state.PodPrefix(table.Range, i+1)), Gw: ip.AsSlice()}
+			if err := errors.Join(enableForwarding(), netlink.RouteAdd(pods)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		table.Nodes = append(table.Nodes, state.NetNode{Number: i + 1, HostIP: ip, MTU: mtu})
 		all = append(all, m)
 	}
-	tellAll(t, all, table)
+	setTableOnAll(t, all, table)
 	return all
 }
 
-func tellAll(t *testing.T, all []*machine, table *state.NetTable) {
+func setTableOnAll(t *testing.T, all []*machine, table *state.NetTable) {
 	t.Helper()
 	for _, m := range all {
 		m.SetTable(table)
-		m.in(t, m.settle)
+		m.in(t, m.sync)
 	}
 }
 
-// plug makes a namespace with the other end of a link.
+// plug creates a namespace that holds the peer of a veth link.
 func plug(path string, port *netlink.Veth, ip netip.Addr) error {
-	there, err := enter(path)
+	ns, err := openNamespace(path)
 	if err != nil {
 		return err
 	}
-	defer there.leave()
-	inside := there.Handle
-	port.PeerNamespace = netlink.NsFd(int(there.ns))
+	defer ns.close()
+	inside := ns.Handle
+	port.PeerNamespace = netlink.NsFd(int(ns.ns))
 	if err := netlink.LinkAdd(port); err != nil {
 		return err
 	}
@@ -127,26 +127,27 @@ func plug(path string, port *netlink.Veth, ip netip.Addr) error {
 		return err
 	}
 	addr := &netlink.Addr{IPNet: &net.IPNet{IP: ip.AsSlice(), Mask: net.CIDRMask(24, 32)}}
-	return errors.Join(up(inside, "lo"), inside.AddrAdd(eth, addr), inside.LinkSetUp(eth),
-		carries(context.Background(), inside, eth))
+	return errors.Join(setLinkUp(inside, "lo"), inside.AddrAdd(eth, addr), inside.LinkSetUp(eth),
+		waitLinkUp(context.Background(), inside, eth))
 }
 
 func (m *machine) serve(t *testing.T, p Pod) (s *server) {
 	t.Helper()
 	m.in(t, func() error { return m.AddPod(t.Context(), p) })
-	return answer(t, m.Network, p)
+	return startServer(t, m.Network, p)
 }
 
-// TestNodeIsNoRouterForOthers has a neighbor on the LAN route the range through a node.
-func TestNodeIsNoRouterForOthers(t *testing.T) {
+// A neighbor on the LAN that routes the range through a node does not reach its pods.
+func TestNodeDoesNotRouteForNeighbors(t *testing.T) {
 	m := lan(t, 1500)[0]
 	m.serve(t, Pod{AllocID: "db", Slot: 5})
-	if err := netlink.RouteAdd(&netlink.Route{Dst: network(m.cfg.Range), Gw: m.cfg.HostIP.AsSlice()}); err != nil {
+	if err := netlink.RouteAdd(&netlink.Route{Dst: prefixToIPNet(m.cfg.Range),
+		Gw: m.cfg.HostIP.AsSlice()}); err != nil {
 		t.Fatal(err)
 	}
 	pod := netip.AddrPortFrom(m.cfg.podAddr(5), 80).String()
 	m.in(t, func() error {
-		_, err := call(pod)
+		_, err := fetch(pod)
 		return err
 	})
 	if c, err := net.DialTimeout("tcp", pod, 300*time.Millisecond); err == nil {
@@ -154,42 +155,42 @@ func TestNodeIsNoRouterForOthers(t *testing.T) {
 	}
 }
 
-func TestNodesTogether(t *testing.T) {
+func TestOverlayAcrossNodes(t *testing.T) {
 	nodes := lan(t, 1500, 1500, 1400)
 	var servers []*server
 	for i, m := range nodes {
 		servers = append(servers, m.serve(t, Pod{AllocID: fmt.Sprint("pod", i+1), Slot: 5}))
 	}
-	ask := func(ns, to, want string) {
+	expect := func(ns, to, want string) {
 		t.Helper()
-		within(t, ns, func() error {
-			if got, err := call(to); got != want || err != nil {
+		inNetns(t, ns, func() error {
+			if got, err := fetch(to); got != want || err != nil {
 				t.Errorf("%s from %s: %q, %v, want %q", to, ns, got, err, want)
 			}
 			return nil
 		})
 	}
 	for i, from := range nodes {
-		for k, to := range nodes {
-			ask(from.Netns(fmt.Sprint("pod", i+1)), netip.AddrPortFrom(to.cfg.podAddr(5), 80).String(),
-				fmt.Sprint("pod", k+1, " ", from.cfg.podAddr(5)))
+		for j, to := range nodes {
+			expect(from.Netns(fmt.Sprint("pod", i+1)), netip.AddrPortFrom(to.cfg.podAddr(5), 80).String(),
+				fmt.Sprint("pod", j+1, " ", from.cfg.podAddr(5)))
 		}
 	}
 	first, last := nodes[0], nodes[2]
-	first.in(t, func() error { // as an agent finds it that starts again
-		have, err := readWays(first.overlay, false)
-		if want := ways(first.cfg, first.table, false); !maps.Equal(have, want) {
-			t.Errorf("the kernel has the ways %v, want %v", have, want)
+	first.in(t, func() error { // a restarted agent reads the same routes
+		have, err := readPeerRoutes(first.overlay, false)
+		if want := desiredPeerRoutes(first.cfg, first.table, false); !maps.Equal(have, want) {
+			t.Errorf("the kernel has the routes %v, want %v", have, want)
 		}
 		return err
 	})
 
-	// Both directions carry more than the smallest link takes in one packet.
+	// Transfers in both directions work across the link with the smallest MTU.
 	const size = 20 << 20
-	within(t, first.Netns("pod1"), func() error {
+	inNetns(t, first.Netns("pod1"), func() error {
 		sent, err := exchange(last.Netns("pod3"), netip.AddrPortFrom(last.cfg.podAddr(5), 81).String(), size)
 		if sent != size {
-			t.Errorf("%d of %d bytes went to the node with small packets and back", sent, size)
+			t.Errorf("%d of %d bytes were echoed by the node with the small MTU", sent, size)
 		}
 		return err
 	})
@@ -205,77 +206,77 @@ func TestNodesTogether(t *testing.T) {
 			_ = c.Close()
 		}
 	}()
-	ask(first.Netns("pod1"), "172.31.0.100:80", "172.31.0.1")
+	expect(first.Netns("pod1"), "172.31.0.100:80", "172.31.0.1")
 
 	service := state.NetService{Name: "web", Number: 1, Endpoints: []state.Endpoint{
 		{Node: 3, Slot: servers[2].Slot, Listen: 80, Port: 80}}}
 	table := *first.table
 	table.Services = []state.NetService{service}
-	tellAll(t, nodes, &table)
-	ask(first.Netns("pod1"), web, "pod3 10.64.2.5")
-	ask(first.ns, web, "pod3 10.64.2.0") // the node itself: answers must come back through the overlay
-	ask(last.ns, web, "pod3 172.31.0.3")
+	setTableOnAll(t, nodes, &table)
+	expect(first.Netns("pod1"), web, "pod3 10.64.2.5")
+	expect(first.ns, web, "pod3 10.64.2.0") // from the node itself, replies must return through the overlay
+	expect(last.ns, web, "pod3 172.31.0.3")
 
-	// A client beside the nodes meets the same pod through whichever it goes.
+	// An external client of a sticky service reaches the same pod through every node.
 	service.Sticky = true
 	service.TCP = []state.NetPort{{Port: 5432, Listen: 80}}
 	for _, m := range nodes[:2] {
 		service.Endpoints = append(service.Endpoints, state.Endpoint{Node: m.cfg.Number, Slot: 5, Listen: 80, Port: 80})
 	}
 	table.Services = []state.NetService{service}
-	tellAll(t, nodes, &table)
-	met := map[string]int{}
+	setTableOnAll(t, nodes, &table)
+	reached := map[string]int{}
 	for _, m := range nodes {
 		for range 100 {
-			got, err := call(netip.AddrPortFrom(m.cfg.HostIP, 5432).String())
+			got, err := fetch(netip.AddrPortFrom(m.cfg.HostIP, 5432).String())
 			if err != nil {
 				t.Fatal(err)
 			}
 			name, _, _ := strings.Cut(got, " ")
-			met[name]++
+			reached[name]++
 		}
 	}
-	if len(met) != 1 {
-		t.Errorf("one client of a sticky service met %v", met)
+	if len(reached) != 1 {
+		t.Errorf("one client of a sticky service reached %v", reached)
 	}
 }
 
-// A network that knows where pods are gets their packets as they are.
+// With the routed transport, pod packets cross the network without encapsulation.
 func TestRoutedNetwork(t *testing.T) {
-	nodes := lanOf(t, true, 1500, 1400)
+	nodes := lanWithTransport(t, true, 1500, 1400)
 	first, last := nodes[0], nodes[1]
 	first.serve(t, Pod{AllocID: "pod1", Slot: 5})
 	last.serve(t, Pod{AllocID: "pod2", Slot: 5})
 	table := *first.table
 	table.Services = []state.NetService{
 		{Name: "web", Number: 1, Endpoints: []state.Endpoint{{Node: 2, Slot: 5, Listen: 80, Port: 80}}}}
-	tellAll(t, nodes, &table)
+	setTableOnAll(t, nodes, &table)
 	for _, c := range []struct{ from, to, want string }{
 		{first.Netns("pod1"), "10.64.4.5:80", "pod2 10.64.2.5"},
 		{last.Netns("pod2"), "10.64.2.5:80", "pod1 10.64.4.5"},
 		{first.Netns("pod1"), web, "pod2 10.64.2.5"},
 		{first.ns, web, "pod2 10.64.2.0"},
-		{first.Netns("pod1"), "10.64.4.6:80", ""}, // nobody's
+		{first.Netns("pod1"), "10.64.4.6:80", ""}, // unassigned
 		{first.Netns("pod1"), "10.127.0.2:80", ""},
 	} {
-		within(t, c.from, func() error {
-			if got, err := call(c.to); got != c.want || (c.want == "") != errors.Is(err, unix.ECONNREFUSED) {
+		inNetns(t, c.from, func() error {
+			if got, err := fetch(c.to); got != c.want || (c.want == "") != errors.Is(err, unix.ECONNREFUSED) {
 				t.Errorf("%s from %s: %q, %v, want %q", c.to, c.from, got, err, c.want)
 			}
 			return nil
 		})
 	}
-	within(t, first.Netns("pod1"), func() error {
+	inNetns(t, first.Netns("pod1"), func() error {
 		const size = 5 << 20
 		sent, err := exchange(last.Netns("pod2"), "10.64.4.5:81", size)
 		if sent != size {
-			t.Errorf("%d of %d bytes went to the node with small packets and back", sent, size)
+			t.Errorf("%d of %d bytes were echoed by the node with the small MTU", sent, size)
 		}
 		return err
 	})
 }
 
-// Who changes the transport need not reboot: nothing of the other one is in the way.
+// Changing the transport needs no reboot, because the previous transport is cleaned up.
 func TestTransportChanges(t *testing.T) {
 	cfg := testConfig(t)
 	n := open(t, cfg)
@@ -284,17 +285,17 @@ func TestTransportChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 		cfg.Routed = routed
-		again, err := Open(cfg)
+		reopened, err := Open(cfg)
 		if err != nil {
 			t.Fatalf("routed %t: %v", routed, err)
 		}
-		n.kernel = again.kernel
-		n.host = again.host
-		n.claim = again.claim
+		n.ruleset = reopened.ruleset
+		n.host = reopened.host
+		n.machineLock = reopened.machineLock
 		if _, err := netlink.LinkByName(overlayLink); (err != nil) != routed {
-			t.Errorf("routed %t, and the link to other nodes says %v", routed, err)
+			t.Errorf("routed %t: looking up the overlay link returned %v", routed, err)
 		}
-		routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Dst: network(cfg.Range)},
+		routes, err := netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Dst: prefixToIPNet(cfg.Range)},
 			netlink.RT_FILTER_DST)
 		if err != nil || (len(routes) == 0) != routed {
 			t.Errorf("routed %t, and the whole range has the routes %v, %v", routed, routes, err)
@@ -302,7 +303,7 @@ func TestTransportChanges(t *testing.T) {
 	}
 }
 
-// exchange sends bytes to a program in another namespace that sends them back.
+// exchange sends size bytes to an echo server in another namespace, and returns how many came back.
 func exchange(ns, addr string, size int64) (int64, error) {
 	l, err := listenIn(ns, addr)
 	if err != nil {

@@ -20,67 +20,68 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listenersEvery is how often the host's listening sockets are read while any port of the node is redirected. The
-// kernel does not announce new ones.
-const listenersEvery = 250 * time.Millisecond
+// listenerPollInterval is how often the host's listening sockets are read while any port of the node is redirected. The
+// kernel sends no notification for new sockets.
+const listenerPollInterval = 250 * time.Millisecond
 
-// listener is a socket of a host process. Its address is unspecified if it listens on all.
+// listener is a listening socket of a host process. Its address is unspecified if it listens on all addresses.
 type listener struct {
 	protocol string // "tcp" or "udp"
-	at       netip.AddrPort
+	addr     netip.AddrPort
 }
 
-// exempt keeps the ports that host processes listen on from being redirected, and returns them as "22/tcp". A process
-// that listens only on the loopback keeps that address, and is not returned: the port is served to everybody else.
-func (w *wanted) exempt(cfg Config, listeners []listener) (busy []string) {
-	for _, port := range cfg.AgentPorts { // also while the agent starts
-		at := netip.AddrPortFrom(netip.IPv4Unspecified(), uint16(port))
-		listeners = append(listeners, listener{"tcp", at}, listener{"udp", at})
+// exemptHostPorts excludes the ports that host processes listen on from redirection, and returns them in the form
+// "22/tcp". A process that listens only on the loopback keeps that address. Its port is not returned, because it is
+// still redirected for all other clients.
+func (d *desiredState) exemptHostPorts(cfg Config, listeners []listener) (busy []string) {
+	for _, port := range cfg.AgentPorts { // even before the agent listens on them
+		wildcard := netip.AddrPortFrom(netip.IPv4Unspecified(), uint16(port))
+		listeners = append(listeners, listener{"tcp", wildcard}, listener{"udp", wildcard})
 	}
 	found := map[string]bool{}
 	for _, l := range listeners {
-		for _, ip := range w.opened[l.at.Port()] {
-			if !l.at.Addr().IsUnspecified() && l.at.Addr() != ip {
+		for _, ip := range d.redirected[l.addr.Port()] {
+			if !l.addr.Addr().IsUnspecified() && l.addr.Addr() != ip {
 				continue
 			}
 			set := setHostPrefix + l.protocol
-			w.sets[set] = append(w.sets[set], member(at(ip, int(l.at.Port())).bytes()))
+			d.sets[set] = append(d.sets[set], setKey(newHostPort(ip, int(l.addr.Port())).bytes()))
 			if !ip.IsLoopback() || ip == cfg.HostIP {
-				found[fmt.Sprintf("%d/%s", l.at.Port(), l.protocol)] = true
+				found[fmt.Sprintf("%d/%s", l.addr.Port(), l.protocol)] = true
 			}
 		}
 	}
-	order(w.sets)
+	sortSets(d.sets)
 	return slices.Sorted(maps.Keys(found))
 }
 
-// hostListeners returns the listeners at some ports in the node's own network namespace, in a stable order.
+// hostListeners returns the listeners on the given ports in the node's network namespace, in a stable order.
 func hostListeners(ports map[uint16][]netip.Addr) (all []listener, err error) {
 	if len(ports) == 0 {
 		return nil, nil
 	}
 	for _, protocol := range []string{"tcp", "udp"} {
 		found, err := diagListeners(protocol)
-		if err != nil { // the kernel lacks the module; the files list every connection, too, and are slower
+		if err != nil { // the kernel lacks the module; /proc is slower because it also lists every connection
 			found, err = procListeners(protocol)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("list the host's %s sockets: %w", protocol, err)
 		}
-		for _, at := range found {
-			if ports[at.Port()] != nil {
-				all = append(all, listener{protocol, netip.AddrPortFrom(at.Addr().Unmap(), at.Port())})
+		for _, addr := range found {
+			if ports[addr.Port()] != nil {
+				all = append(all, listener{protocol, netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port())})
 			}
 		}
 	}
 	slices.SortFunc(all, func(a, b listener) int {
-		return cmp.Or(cmp.Compare(a.protocol, b.protocol), a.at.Compare(b.at))
+		return cmp.Or(cmp.Compare(a.protocol, b.protocol), a.addr.Compare(b.addr))
 	})
 	return slices.Compact(all), nil
 }
 
-// listening returns the number of a protocol, and the state of its sockets that accept packets from anybody.
-func listening(protocol string) (number byte, state int) {
+// listenState returns the number of a protocol and the state of its listening sockets.
+func listenState(protocol string) (number byte, state int) {
 	const unconnected = 7
 	if protocol == "udp" {
 		return unix.IPPROTO_UDP, unconnected
@@ -89,14 +90,14 @@ func listening(protocol string) (number byte, state int) {
 }
 
 func diagListeners(protocol string) (all []netip.AddrPort, err error) {
-	number, state := listening(protocol)
+	number, state := listenState(protocol)
 	for family, size := range map[byte]int{unix.AF_INET: 4, unix.AF_INET6: 16} {
 		body := make([]byte, 56) // inet_diag_req_v2
 		body[0], body[1] = family, number
 		binary.NativeEndian.PutUint32(body[4:], 1<<state)
-		q := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
-		q.AddRawData(body)
-		found, err := q.Execute(unix.NETLINK_INET_DIAG, 0)
+		req := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
+		req.AddRawData(body)
+		found, err := req.Execute(unix.NETLINK_INET_DIAG, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -109,7 +110,7 @@ func diagListeners(protocol string) (all []netip.AddrPort, err error) {
 }
 
 func procListeners(protocol string) (all []netip.AddrPort, err error) {
-	_, state := listening(protocol)
+	_, state := listenState(protocol)
 	for _, name := range []string{protocol, protocol + "6"} {
 		f, err := os.Open("/proc/thread-self/net/" + name)
 		if name != protocol && errors.Is(err, fs.ErrNotExist) {
@@ -120,7 +121,7 @@ func procListeners(protocol string) (all []netip.AddrPort, err error) {
 		lines := bufio.NewScanner(f)
 		for lines.Scan() {
 			if fields := strings.Fields(lines.Text()); len(fields) > 3 && fields[3] == fmt.Sprintf("%02X", state) {
-				all = append(all, procAddress(fields[1]))
+				all = append(all, parseProcAddr(fields[1]))
 			}
 		}
 		if err := errors.Join(lines.Err(), f.Close()); err != nil {
@@ -130,8 +131,8 @@ func procListeners(protocol string) (all []netip.AddrPort, err error) {
 	return all, nil
 }
 
-// procAddress reads 0100007F:0016, whose address is in 32-bit words of the machine's byte order.
-func procAddress(text string) netip.AddrPort {
+// parseProcAddr parses an address such as 0100007F:0016, whose IP consists of 32-bit words in native byte order.
+func parseProcAddr(text string) netip.AddrPort {
 	address, port, _ := strings.Cut(text, ":")
 	b, _ := hex.DecodeString(address)
 	for i := 0; i+4 <= len(b); i += 4 {
@@ -142,17 +143,17 @@ func procAddress(text string) netip.AddrPort {
 	return netip.AddrPortFrom(ip, uint16(n))
 }
 
-// listenersChanged reports whether a host process has begun or ceased to listen on a port that is redirected.
+// listenersChanged reports whether a host process has started or stopped listening on a redirected port.
 func (n *Network) listenersChanged() bool {
 	n.mu.Lock()
-	ports, was := n.opened, n.listeners
+	ports, previous := n.redirected, n.listeners
 	n.mu.Unlock()
-	now, err := hostListeners(ports)
-	return err != nil || !slices.Equal(was, now)
+	current, err := hostListeners(ports)
+	return err != nil || !slices.Equal(previous, current)
 }
 
-// BusyPorts are the ingress ports and published ports that are not redirected because a host process listens on them,
-// such as "22/tcp".
+// BusyPorts returns the ingress ports and published ports that are not redirected because a host process listens on
+// them, such as "22/tcp".
 func (n *Network) BusyPorts() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

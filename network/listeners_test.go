@@ -14,7 +14,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// hostProcess answers "host" at a TCP address until the listener is closed.
+// hostProcess responds with "host" on a TCP address until the listener is closed.
 func hostProcess(t *testing.T, addr string) net.Listener {
 	t.Helper()
 	l, err := net.Listen("tcp", addr)
@@ -42,10 +42,10 @@ func TestHostListenersAreNotRedirected(t *testing.T) {
 	running.Go(func() { n.Run(ctx) })
 	defer running.Wait()
 	defer cancel()
-	is := func(addr, want string) {
+	expect := func(addr, want string) {
 		t.Helper()
-		if got, err := call(addr); !strings.HasPrefix(got, want) {
-			t.Errorf("%s is answered by %q (%v), want %s", addr, got, err, want)
+		if got, err := fetch(addr); !strings.HasPrefix(got, want) {
+			t.Errorf("%s responded %q (%v), want %s", addr, got, err, want)
 		}
 	}
 	await := func(busy string) {
@@ -63,16 +63,16 @@ func TestHostListenersAreNotRedirected(t *testing.T) {
 	hostProcess(t, "127.0.0.1:5432")
 	pod := Pod{AllocID: "pod", Slot: 5, Ports: []state.AllocPort{{HostPort: 8080, To: 80}}}
 	serve(t, n, pod)
-	follow(t, n, state.NetService{Name: "web", Number: 1,
+	setService(t, n, state.NetService{Name: "web", Number: 1,
 		TCP:       []state.NetPort{{Port: 22, Listen: 80}, {Port: 4646, Listen: 80}, {Port: 5432, Listen: 80}},
 		Endpoints: []state.Endpoint{{Node: cfg.Number, Slot: pod.Slot, Listen: 80, Port: 80}}})
-	is("172.30.0.3:22", "host")
-	is("127.0.0.1:22", "host")
-	is("127.0.0.1:5432", "host")
-	is("172.30.0.3:5432", "pod")
-	is("172.30.0.3:8080", "pod")
-	if got, err := call("127.0.0.1:4646"); err == nil {
-		t.Errorf("the port of an agent that is starting is answered by %q", got)
+	expect("172.30.0.3:22", "host")
+	expect("127.0.0.1:22", "host")
+	expect("127.0.0.1:5432", "host")
+	expect("172.30.0.3:5432", "pod")
+	expect("172.30.0.3:8080", "pod")
+	if got, err := fetch("127.0.0.1:4646"); err == nil {
+		t.Errorf("the port of a starting agent responded %q", got)
 	}
 
 	client, err := net.Dial("udp4", "172.30.0.3:8080")
@@ -90,16 +90,16 @@ func TestHostListenersAreNotRedirected(t *testing.T) {
 	_, _ = client.Write([]byte("to the host"))
 	_ = udp.SetDeadline(time.Now().Add(30 * time.Second))
 	if _, _, err := udp.ReadFrom(make([]byte, 16)); err != nil {
-		t.Errorf("a UDP client that was redirected stays so: %v", err)
+		t.Errorf("a UDP client is still redirected: %v", err)
 	}
-	is("172.30.0.3:8080", "pod")
+	expect("172.30.0.3:8080", "pod")
 
 	later := hostProcess(t, "172.30.0.3:8080")
 	await("22/tcp 4646/tcp 4646/udp 8080/tcp 8080/udp")
-	is("172.30.0.3:8080", "host")
+	expect("172.30.0.3:8080", "host")
 	_ = later.Close()
 	await("22/tcp 4646/tcp 4646/udp 8080/udp")
-	is("172.30.0.3:8080", "pod")
+	expect("172.30.0.3:8080", "pod")
 
 	all, err := procListeners("tcp")
 	if err != nil || !slices.Contains(all, netip.MustParseAddrPort("127.0.0.1:5432")) {

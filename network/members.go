@@ -8,70 +8,71 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// The sets of addresses that the rules ask.
+// The names of the nftables sets that the rules look up.
 const (
-	setPods    = "pods"    // of this node, each twice: a pod with itself
-	setNodes   = "nodes"   // the others, whose pods' packets arrive here
-	setGuarded = "guarded" // pods of this node that not everybody reaches
-	setAllowed = "allowed" // who reaches one of them, and that; one with itself: everybody outside
+	setPods    = "pods"    // each local pod paired with itself, to match hairpin traffic
+	setNodes   = "nodes"   // the other nodes from which unencrypted overlay packets are accepted
+	setGuarded = "guarded" // the local pods that have a network policy
+	setAllowed = "allowed" // allowed source and pod pairs; a pod paired with itself allows ingress
 
-	// Addresses and ports of the node that are not redirected, because a host process listens there.
+	// The node's addresses and ports that are not redirected because a host process listens on them.
 	setHostPrefix = "host-"
 	setHostTCP    = setHostPrefix + "tcp"
 	setHostUDP    = setHostPrefix + "udp"
 )
 
-// member is one or two addresses, or an address and a port, as the kernel has them.
-type member string
+// setKey is an element of an nftables set in the kernel's encoding: one address, two addresses, or an address and a
+// port.
+type setKey string
 
-func (m member) String() string {
+func (k setKey) String() string {
 	var out []string
-	for b := range slices.Chunk([]byte(m), 4) {
+	for b := range slices.Chunk([]byte(k), 4) {
 		a, _ := netip.AddrFromSlice(b)
 		out = append(out, a.String())
 	}
 	return strings.Join(out, ">")
 }
 
-// add puts addresses into a set.
-func (w *wanted) add(set string, addrs ...netip.Addr) {
+// add adds the concatenation of addrs to a set.
+func (d *desiredState) add(set string, addrs ...netip.Addr) {
 	var m []byte
 	for _, a := range addrs {
 		m = append(m, a.AsSlice()...)
 	}
-	w.sets[set] = append(w.sets[set], member(m))
+	d.sets[set] = append(d.sets[set], setKey(m))
 }
 
-// order sorts sets and drops what is twice in one.
-func order(sets map[string][]member) {
+// sortSets sorts each set and removes its duplicates.
+func sortSets(sets map[string][]setKey) {
 	for name, set := range sets {
 		slices.Sort(set)
 		sets[name] = slices.Compact(set)
 	}
 }
 
-// guard closes a pod to all but its callers. Nodes reach it always: see Config.chains.
-func (w *wanted) guard(cfg Config, p Pod, table *state.NetTable) {
+// addNetworkPolicy restricts a pod to its allowed callers. Nodes can always reach it (see Config.chains).
+func (d *desiredState) addNetworkPolicy(cfg Config, p Pod, table *state.NetTable) {
 	if p.Callers == nil {
 		return
 	}
 	pod := cfg.podAddr(p.Slot)
-	w.add(setGuarded, pod)
+	d.add(setGuarded, pod)
 	if p.Callers.Outside {
-		w.add(setAllowed, pod, pod)
+		d.add(setAllowed, pod, pod)
 	}
-	for _, k := range p.Callers.Services {
-		s := table.Service(k)
+	for _, key := range p.Callers.Services {
+		s := table.Service(key)
 		if s == nil {
 			continue
 		}
 		for _, e := range s.Endpoints {
 			if e.Slot > 0 {
-				w.add(setAllowed, state.PodAddr(cfg.Range, e.Node, e.Slot), pod)
+				d.add(setAllowed, state.PodAddr(cfg.Range, e.Node, e.Slot), pod)
 			}
 		}
 		for _, c := range s.Others {
-			w.add(setAllowed, state.PodAddr(cfg.Range, c.Node, c.Slot), pod)
+			d.add(setAllowed, state.PodAddr(cfg.Range, c.Node, c.Slot), pod)
 		}
 	}
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/drover-io/drover/internal/thread"
 )
 
-// pin makes a network namespace that lives at path, without any process in it. One that is there already stays.
+// pin creates a network namespace and bind-mounts it at path, so that it exists without a process. It does nothing if a
+// namespace is already mounted there.
 func pin(path string) error {
 	if pinned(path) {
 		return nil
@@ -29,7 +30,7 @@ func pin(path string) error {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return
 		}
-		// Programs need no rights to listen at port 80 there, as with Docker.
+		// As in Docker, tasks need no privileges to listen on low ports.
 		if err = os.WriteFile("/proc/sys/net/ipv4/ip_unprivileged_port_start", []byte("0"), 0); err == nil {
 			err = unix.Mount("/proc/thread-self/ns/net", path, "", unix.MS_BIND, "")
 		}
@@ -40,7 +41,7 @@ func pin(path string) error {
 	return nil
 }
 
-// unpin lets a namespace go once its last process has ended, and its links with it.
+// unpin unmounts a namespace. The kernel destroys it and its links when its last process exits.
 func unpin(path string) error {
 	err := unix.Unmount(path, unix.MNT_DETACH)
 	if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
@@ -52,30 +53,31 @@ func unpin(path string) error {
 	return nil
 }
 
-// pinned reports whether a namespace lives at path: after a reboot only the file is left.
+// pinned reports whether a namespace is mounted at path. After a reboot only the file remains.
 func pinned(path string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(path, &st) == nil && st.Type == unix.NSFS_MAGIC
 }
 
-// MakeAlone makes a namespace at path with a loopback interface and nothing else. One that is there already stays.
+// MakeAlone creates an isolated network namespace at path that has only a loopback interface. An existing namespace is
+// reused.
 func MakeAlone(path string) error {
-	ns, err := enter(path)
+	ns, err := openNamespace(path)
 	if err != nil {
 		return err
 	}
-	defer ns.leave()
-	return up(ns.Handle, "lo")
+	defer ns.close()
+	return setLinkUp(ns.Handle, "lo")
 }
 
-// namespace is an open network namespace with what changes its links.
+// namespace is an open network namespace with a netlink handle for it.
 type namespace struct {
 	ns netns.NsHandle
 	*netlink.Handle
 }
 
-// enter opens the namespace at path, which it makes where there is none.
-func enter(path string) (*namespace, error) {
+// openNamespace opens the network namespace at path, and creates it if it does not exist.
+func openNamespace(path string) (*namespace, error) {
 	if err := pin(path); err != nil {
 		return nil, fmt.Errorf("pin a network namespace at %s: %w", path, err)
 	}
@@ -83,43 +85,43 @@ func enter(path string) (*namespace, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the network namespace at %s: %w", path, err)
 	}
-	inside, err := netlink.NewHandleAt(ns)
+	handle, err := netlink.NewHandleAt(ns)
 	if err != nil {
-		_ = ns.Close() // nothing was changed there
-		return nil, fmt.Errorf("ask for the links of %s: %w", path, err)
+		_ = ns.Close() // nothing was changed
+		return nil, fmt.Errorf("open a netlink connection in %s: %w", path, err)
 	}
-	return &namespace{ns, inside}, nil
+	return &namespace{ns, handle}, nil
 }
 
-func (n *namespace) leave() {
+func (n *namespace) close() {
 	n.Handle.Close()
-	_ = n.ns.Close() // the file keeps the namespace
+	_ = n.ns.Close() // the mount keeps the namespace alive
 }
 
-// Remove removes a namespace that nobody needs any more, with what is in it.
+// Remove deletes the network namespace at path and its link.
 func Remove(path string) error {
 	if pinned(path) {
-		if err := unplug(path); err != nil {
+		if err := deletePodLink(path); err != nil {
 			return err
 		}
 	}
 	return unpin(path)
 }
 
-// unplug removes a pod's link. A closed connection whose peer is dead keeps the namespace for minutes, and with it
-// the link and the pod's address.
-func unplug(path string) error {
-	inside, err := enter(path)
+// deletePodLink removes a pod's link. Otherwise a closed connection whose peer is dead would keep the namespace alive
+// for minutes, and with it the link and the pod's address.
+func deletePodLink(path string) error {
+	ns, err := openNamespace(path)
 	if err != nil {
 		return err
 	}
-	defer inside.leave()
-	link, err := inside.LinkByName("eth0")
+	defer ns.close()
+	link, err := ns.LinkByName("eth0")
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return inside.LinkDel(link)
+	return ns.LinkDel(link)
 }

@@ -21,57 +21,57 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Config is what a node's network is made of.
+// Config configures the pod network of a node.
 type Config struct {
-	Range  netip.Prefix // of all pods and services, the same on every node
-	Number int          // which part of the range is this node's
-	HostIP netip.Addr   // where other nodes reach this one, and where ports are published
-	MTU    int          // of the link that HostIP is on
-	Routed bool         // the network between the nodes routes pod addresses itself: no overlay
-	// KeyFile has the node's private key, which is made when it is missing: what pods say to those of other nodes is
-	// encrypted. "" for a cluster whose agents do not know each other.
+	Range  netip.Prefix // the addresses of all pods and services; the same on every node
+	Number int          // selects this node's subnet of the range
+	HostIP netip.Addr   // the address that other nodes connect to and that ports are published on
+	MTU    int          // the MTU of the link that has HostIP
+	Routed bool         // the underlying network routes pod addresses, so there is no overlay
+	// KeyFile holds the node's WireGuard private key, which is generated if it is missing. Traffic to pods on other
+	// nodes is encrypted with it. It is empty in an open cluster, whose agents do not authenticate each other.
 	KeyFile string
-	Dir     string          // where the namespaces of pods are pinned: one file an allocation
-	Pods    []Pod           // that are on this machine already: what others left behind is removed
-	Table   *state.NetTable // what the node knew last; nil: nothing yet
+	Dir     string          // where network namespaces are mounted, one file per allocation
+	Pods    []Pod           // the pods that already exist on this machine
+	Table   *state.NetTable // the last table that the node received; may be nil
 	Log     hclog.Logger
-	Event   func(kind, message string) // tells users of what befell the network
+	Event   func(kind, message string) // emits a node event
 
-	AgentPorts []int  // are never redirected
-	Busy       func() // is called when BusyPorts, Condition or Transport has changed, and must not block; may be nil
+	AgentPorts []int  // ports that are never redirected
+	Busy       func() // called when BusyPorts, Condition or Transport changes; must not block; may be nil
 
-	policy     policy
-	sealedLink string // another name than the usual one, for tests
+	policy            policy
+	testWireguardLink string // overrides the name of the WireGuard link in tests
 }
 
-// Pod is an allocation with an address of its own on this node.
+// Pod is an allocation on this node that has its own IP address.
 type Pod struct {
 	AllocID string
-	Slot    int               // its address is state.PodAddr of it
-	Ports   []state.AllocPort // published for TCP and UDP: HostIP:HostPort leads to To at the pod's address
+	Slot    int               // determines the address; see state.PodAddr
+	Ports   []state.AllocPort // published for TCP and UDP: HostIP:HostPort is forwarded to port To of the pod
 
-	Upstreams []Upstream     // that it calls at its own localhost
-	Callers   *state.Callers // who reaches it, beside the nodes; nil: everybody
+	Upstreams []Upstream     // the services that the pod reaches through localhost
+	Callers   *state.Callers // the network policy, which never blocks nodes; nil allows all callers
 }
 
-// Network is the pod network of one node. Its methods may be called from any goroutine.
+// Network is the pod network of one node. It is safe for concurrent use.
 type Network struct {
-	cfg    Config
-	host   *netlink.Handle // of the node's own namespace
-	kernel *kernel
-	claim  io.Closer // of the machine
+	cfg         Config
+	host        *netlink.Handle // for the node's network namespace
+	ruleset     *ruleset
+	machineLock io.Closer // see lockMachine
 
-	mu      sync.Mutex         // one change of the kernel at a time
-	overlay int                // the link to other nodes
-	ways    map[netip.Addr]way // that it has; nil: to be read
-	narrow  narrowPath
-	table   *state.NetTable
-	pods    map[string]Pod
-	changed chan struct{} // capacity 1: Run looks again
+	mu         sync.Mutex               // serializes changes to the kernel
+	overlay    int                      // the index of the overlay link
+	peerRoutes map[netip.Addr]peerRoute // as installed; nil if they must be read again
+	narrow     narrowPath
+	table      *state.NetTable
+	pods       map[string]Pod
+	changed    chan struct{} // wakes Run; capacity 1
 
-	opened    map[uint16][]netip.Addr // as last wanted; replaced, never changed
-	listeners []listener              // of host processes at those ports
-	busy      []string
+	redirected map[uint16][]netip.Addr // as of the last sync; replaced, never modified
+	listeners  []listener              // the host processes on those ports
+	busy       []string
 
 	encryption
 	transport atomic.Pointer[Transport]
@@ -80,8 +80,8 @@ type Network struct {
 	condition atomic.Pointer[Condition]
 }
 
-// Open takes over what is on the machine. The pods of cfg are served from the first moment on. An error says why this
-// machine cannot have the network.
+// Open sets up the pod network, adopting the kernel state that already exists. Traffic to the pods in cfg is not
+// interrupted. It returns an error if the machine cannot run the network.
 func Open(cfg Config) (*Network, error) {
 	n := &Network{cfg: cfg, table: cmp.Or(cfg.Table, &state.NetTable{Range: cfg.Range}), pods: map[string]Pod{},
 		changed: make(chan struct{}, 1)}
@@ -96,26 +96,26 @@ func Open(cfg Config) (*Network, error) {
 }
 
 func (n *Network) open() (err error) {
-	if n.claim, err = claim(); err != nil {
+	if n.machineLock, err = lockMachine(); err != nil {
 		return err
 	}
 	if n.host, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
-		return fmt.Errorf("ask the kernel for its links: %w", err)
+		return fmt.Errorf("open a netlink connection: %w", err)
 	}
-	if err := n.changeTransport(); err != nil {
-		return fmt.Errorf("remove what the node's other transport has left: %w", err)
+	if err := n.removeStaleTransport(); err != nil {
+		return fmt.Errorf("clean up the node's previous transport: %w", err)
 	}
 	// Allocations that are already running keep their network, and Run reports the conflict.
 	if err := checkRange(n.host, n.cfg.Range, n.cfg.Routed); err != nil && len(n.pods) == 0 {
 		return err
 	}
-	if err := forward(); err != nil {
+	if err := enableForwarding(); err != nil {
 		return err
 	}
 	if err := n.startEncryption(); err != nil {
-		return fmt.Errorf("encrypt what pods say to those of other nodes: %w", err)
+		return fmt.Errorf("set up encryption of traffic between nodes: %w", err)
 	}
-	if n.kernel, err = openKernel(n.cfg); err != nil {
+	if n.ruleset, err = openRuleset(n.cfg); err != nil {
 		return err
 	}
 	n.mu.Lock()
@@ -125,40 +125,42 @@ func (n *Network) open() (err error) {
 			n.cfg.Log.Error("cannot change the MTU of an allocation", "alloc", p.AllocID, "error", err)
 		}
 	}
-	return n.settle()
+	return n.sync()
 }
 
-// Close leaves the machine to the next agent, with all that is there. Run has ended.
+// Close releases the network's resources and leaves the kernel state in place for the next agent. It must not be called
+// before Run has returned.
 func (n *Network) Close() error {
 	if n.host != nil {
 		n.host.Close()
 	}
 	var errs []error
-	if n.kernel != nil {
-		errs = append(errs, n.kernel.conn.Close())
+	if n.ruleset != nil {
+		errs = append(errs, n.ruleset.conn.Close())
 	}
-	if n.sealed != nil {
-		errs = append(errs, n.sealed.client.Close())
+	if n.wg != nil {
+		errs = append(errs, n.wg.client.Close())
 	}
-	if n.claim != nil {
-		errs = append(errs, n.claim.Close())
+	if n.machineLock != nil {
+		errs = append(errs, n.machineLock.Close())
 	}
 	return errors.Join(errs...)
 }
 
-// Run keeps the kernel as it should be until ctx ends. What is there stays: pods live on without the agent.
+// Run reconciles the kernel's state until ctx is canceled. It leaves that state in place, so pods stay reachable
+// without the agent.
 func (n *Network) Run(ctx context.Context) {
-	if others, err := n.kernel.conn.Watch(ctx); err != nil {
-		n.cfg.Log.Error("the pod network's rules are not watched: others may change them", "error", err)
+	if commits, err := n.ruleset.conn.Watch(ctx); err != nil {
+		n.cfg.Log.Error("cannot watch the pod network's nftables rules for changes by other programs", "error", err)
 	} else {
-		var guard sync.WaitGroup
-		defer guard.Wait()
-		guard.Go(func() { n.guard(others) })
+		var watching sync.WaitGroup
+		defer watching.Wait()
+		watching.Go(func() { n.watchRules(commits) })
 	}
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	probing.Go(func() { n.probePaths(ctx) })
-	poll := time.NewTicker(listenersEvery)
+	poll := time.NewTicker(listenerPollInterval)
 	defer poll.Stop()
 	inspect := time.NewTimer(0)
 	defer inspect.Stop()
@@ -171,20 +173,20 @@ func (n *Network) Run(ctx context.Context) {
 			inspect.Reset(n.inspect(ctx))
 			continue
 		case <-poll.C:
-			if n.failing() || !n.listenersChanged() {
+			if n.syncFailed() || !n.listenersChanged() {
 				continue
 			}
 		}
 		n.mu.Lock()
-		err := n.settle()
+		err := n.sync()
 		n.mu.Unlock()
 		if err != nil {
-			n.cfg.Log.Debug("cannot update the pod network; the next inspection retries", "error", err)
+			n.cfg.Log.Debug("cannot update the pod network; the next inspection will retry", "error", err)
 		}
 	}
 }
 
-// SetTable takes over a newer table. Run makes the kernel follow.
+// SetTable replaces the table. Run applies it to the kernel asynchronously.
 func (n *Network) SetTable(t *state.NetTable) {
 	n.mu.Lock()
 	n.table = t
@@ -195,79 +197,79 @@ func (n *Network) SetTable(t *state.NetTable) {
 	}
 }
 
-// AddPod makes the pod's namespace and what leads to it; both stand when it returns. Again is no error.
+// AddPod creates the pod's namespace, link, routes and rules, which are all in place when it returns. It is idempotent.
 func (n *Network) AddPod(ctx context.Context, p Pod) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := n.makePod(ctx, p); err != nil {
-		return fmt.Errorf("make the network of allocation %s: %w", p.AllocID, err)
+	if err := n.ensurePod(ctx, p); err != nil {
+		return fmt.Errorf("create the network of allocation %s: %w", p.AllocID, err)
 	}
 	n.pods[p.AllocID] = p
-	return n.settle()
+	return n.sync()
 }
 
-// RemovePod removes what AddPod made. Without such a pod it does nothing.
+// RemovePod removes everything that AddPod created. It does nothing if the pod does not exist.
 func (n *Network) RemovePod(_ context.Context, allocID string) error {
-	if err := n.forgetPod(allocID); err != nil {
+	if err := n.unregisterPod(allocID); err != nil {
 		return err
 	}
-	if err := Remove(n.Netns(allocID)); err != nil { // takes the kernel a while, in which other pods may come
+	if err := Remove(n.Netns(allocID)); err != nil { // slow, so it runs without the lock
 		return fmt.Errorf("remove the network of allocation %s: %w", allocID, err)
 	}
 	return nil
 }
 
-// forgetPod has nothing lead to a pod any more.
-func (n *Network) forgetPod(allocID string) error {
+// unregisterPod removes the rules and the conntrack entries of a pod.
+func (n *Network) unregisterPod(allocID string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	pod, found := n.pods[allocID]
 	delete(n.pods, allocID)
-	if err := n.settle(); err != nil {
+	if err := n.sync(); err != nil {
 		return err
 	}
-	if found { // its callers hear that it has gone, and who has the address next is not mistaken for it
-		return n.kernel.conn.ForgetHost(n.cfg.podAddr(pod.Slot))
+	if found { // its clients get a reset, and the next pod with this address does not inherit its connections
+		return n.ruleset.conn.ForgetHost(n.cfg.podAddr(pod.Slot))
 	}
 	return nil
 }
 
-// Netns is the path of the namespace that a pod's tasks join.
+// Netns returns the path of the network namespace that a pod's tasks join.
 func (n *Network) Netns(allocID string) string { return filepath.Join(n.cfg.Dir, allocID) }
 
-// settle makes the kernel equal to the table and the pods. n.mu is held.
-func (n *Network) settle() (err error) {
-	defer func() { n.unsettled = err }()
-	defer n.reportTransport()
-	if err := n.refuseOthers(); err != nil {
+// sync updates the kernel's routes and rules to match the table and the pods. n.mu must be held.
+func (n *Network) sync() (err error) {
+	defer func() { n.syncErr = err }()
+	defer n.publishTransport()
+	if err := n.addRejectRoutes(); err != nil {
 		return err
 	}
-	if err := n.reach(); err != nil {
+	if err := n.syncPeerRoutes(); err != nil {
 		return err
 	}
-	w := want(n.cfg, n.table, n.local())
-	listeners, err := hostListeners(w.opened)
+	desired := computeDesired(n.cfg, n.table, n.localPods())
+	listeners, err := hostListeners(desired.redirected)
 	if err != nil {
 		return err
 	}
-	busy := w.exempt(n.cfg, listeners)
-	if err := n.kernel.apply(w); err != nil {
+	busy := desired.exemptHostPorts(n.cfg, listeners)
+	if err := n.ruleset.apply(desired); err != nil {
 		return err
 	}
 	if !slices.Equal(busy, n.busy) && n.cfg.Busy != nil {
 		n.cfg.Busy()
 	}
-	n.opened = w.opened
+	n.redirected = desired.redirected
 	n.listeners = listeners
 	n.busy = busy
 	return nil
 }
 
-// local are the node's pods by ID. n.mu is held.
-func (n *Network) local() []Pod {
+// localPods returns the node's pods, sorted by allocation ID. n.mu must be held.
+func (n *Network) localPods() []Pod {
 	pods := make([]Pod, 0, len(n.pods))
 	for _, p := range n.pods {
 		pods = append(pods, p)

@@ -12,13 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// observed is the part of the kernel's state that the pod network depends on. It is read every second and may have
-// thousands of routes, so it is parsed here: the library allocates several kilobytes for each link and route.
+// observed is the part of the kernel's state that the pod network depends on. It is read every second and may include
+// thousands of routes, so it is parsed by hand: the netlink library allocates several kilobytes for each link and
+// route.
 type observed struct {
 	links     map[string]linkState
-	routes    map[netip.Prefix]routeState // of the main table, in the range, without a metric
+	routes    map[netip.Prefix]routeState // those in the main table and in the range that have no metric
 	neighbors map[neighborKey]bool        // permanent entries that have the MAC address of the pod
-	uplink    int                         // the link that has the node's address; 0 if none has
+	uplink    int                         // the link that has the node's address; 0 if there is none
 	overlaps  bool                        // a route in the range may belong to another network
 }
 
@@ -46,16 +47,16 @@ const confForwarding, confRouteLocalnet = 0, 25
 func observe(cfg Config, routes int) (*observed, error) {
 	o := &observed{links: map[string]linkState{}, routes: make(map[netip.Prefix]routeState, routes),
 		neighbors: map[neighborKey]bool{}}
-	own := map[int]bool{}
+	droverLinks := map[int]bool{}
 	const skipStats = 1 << 3 // RTEXT_FILTER_SKIP_STATS
 	err := dump(unix.RTM_GETLINK, func(m []byte) {
 		name, l := parseLink(m)
-		o.links[name], own[l.index] = l, ownLink(name)
+		o.links[name], droverLinks[l.index] = l, isDroverLink(name)
 	}, nl.NewIfInfomsg(unix.AF_UNSPEC), nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(skipStats)))
-	ends := cfg.ends()
-	ipv4 := &nl.RtMsg{RtMsg: unix.RtMsg{Family: unix.AF_INET}} // all three headers begin with the family
+	rejectPrefixes := cfg.rejectPrefixes()
+	ipv4 := &nl.RtMsg{RtMsg: unix.RtMsg{Family: unix.AF_INET}} // all three headers start with the family
 	err = errors.Join(err,
-		dump(unix.RTM_GETROUTE, func(m []byte) { o.addRoute(cfg, ends, own, m) }, ipv4),
+		dump(unix.RTM_GETROUTE, func(m []byte) { o.addRoute(cfg, rejectPrefixes, droverLinks, m) }, ipv4),
 		dump(unix.RTM_GETNEIGH, o.addNeighbor, ipv4),
 		dump(unix.RTM_GETADDR, func(m []byte) {
 			if addrOf(attribute(m[unix.SizeofIfAddrmsg:], unix.IFA_LOCAL)) == cfg.HostIP {
@@ -68,14 +69,14 @@ func observe(cfg Config, routes int) (*observed, error) {
 	return o, nil
 }
 
-// dump passes each message of a netlink dump to a function.
-func dump(kind int, each func([]byte), request ...nl.NetlinkRequestData) error {
+// dump calls fn for each message of a netlink dump.
+func dump(kind int, fn func([]byte), request ...nl.NetlinkRequestData) error {
 	req := nl.NewNetlinkRequest(kind, unix.NLM_F_DUMP)
 	for _, data := range request {
 		req.AddData(data)
 	}
 	return req.ExecuteIter(unix.NETLINK_ROUTE, 0, func(m []byte) bool {
-		each(m)
+		fn(m)
 		return true
 	})
 }
@@ -93,7 +94,7 @@ func parseLink(m []byte) (name string, l linkState) {
 	}
 }
 
-func (o *observed) addRoute(cfg Config, ends []netip.Prefix, own map[int]bool, m []byte) {
+func (o *observed) addRoute(cfg Config, rejectPrefixes []netip.Prefix, droverLinks map[int]bool, m []byte) {
 	head, attrs := nl.DeserializeRtMsg(m), m[unix.SizeofRtMsg:]
 	if head.Table != unix.RT_TABLE_MAIN || head.Flags&unix.RTM_F_CLONED != 0 {
 		return
@@ -103,11 +104,11 @@ func (o *observed) addRoute(cfg Config, ends []netip.Prefix, own map[int]bool, m
 		return
 	}
 	r := routeState{link: int(uint32Of(attribute(attrs, unix.RTA_OIF))),
-		host: addrOf(attribute(attribute(attrs, unix.RTA_ENCAP), wrapTo))}
+		host: addrOf(attribute(attribute(attrs, unix.RTA_ENCAP), encapAttrDst))}
 	if _, shadowed := o.routes[dst]; !shadowed && uint32Of(attribute(attrs, unix.RTA_PRIORITY)) == 0 {
 		o.routes[dst] = r
 	}
-	if !own[r.link] && conflicts(dst, cfg.Range) && !slices.Contains(ends, dst) &&
+	if !droverLinks[r.link] && conflicts(dst, cfg.Range) && !slices.Contains(rejectPrefixes, dst) &&
 		(!cfg.Routed || head.Protocol == unix.RTPROT_KERNEL) {
 		o.overlaps = true
 	}

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// A node probes the paths to peersPerRound peers every probeEvery, whatever the size of the cluster. An intact path
-	// costs two echo requests.
-	probeEvery    = 15 * time.Second
-	firstProbe    = 3 * time.Second
-	peersPerRound = 3
-	// probeAttempts is how often a large packet must be lost, each time directly before a small one that is not.
+	// A node probes the paths to peersPerRound peers every probeInterval, regardless of the size of the cluster. An
+	// intact path costs two echo requests.
+	probeInterval   = 15 * time.Second
+	firstProbeDelay = 3 * time.Second
+	peersPerRound   = 3
+	// probeAttempts is how many times a large packet must be lost while the small packet right after it arrives.
 	probeAttempts = 5
 )
 
@@ -24,10 +24,11 @@ type narrowPath struct {
 	mtu  int // the largest packet that arrives
 }
 
-// echoPair sends an echo request of a size and then a small one, and reports which were answered.
+// echoPair sends an echo request of the given size followed by a small one, and reports which of them got a reply.
 type echoPair func(size int) (large, small bool)
 
-// arrives reports whether packets of a size cross a path. ok is false if the peer is dead or slow or the path is lossy.
+// arrives reports whether packets of the given size cross a path. ok is false if the peer is dead or slow or the path
+// is lossy.
 func (send echoPair) arrives(size int) (arrives, ok bool) {
 	for range probeAttempts {
 		if large, small := send(size); large || !small {
@@ -64,7 +65,7 @@ func (send echoPair) largestPacket(full, last int) int {
 	return works
 }
 
-// isLimit reports whether packets of a size arrive and those with one byte more do not.
+// isLimit reports whether packets of the given size arrive and packets that are one byte larger do not.
 func (send echoPair) isLimit(size int) bool {
 	if arrives, _ := send.arrives(size); !arrives {
 		return false
@@ -73,10 +74,10 @@ func (send echoPair) isLimit(size int) bool {
 	return ok && !arrives
 }
 
-// probePaths looks for paths that drop full-size packets until ctx ends.
+// probePaths periodically looks for paths that drop full-size packets, until ctx is canceled.
 func (n *Network) probePaths(ctx context.Context) {
 	next := rand.IntN(1 << 20)
-	timer := time.NewTimer(firstProbe + rand.N(firstProbe))
+	timer := time.NewTimer(firstProbeDelay + rand.N(firstProbeDelay))
 	defer timer.Stop()
 	for {
 		select {
@@ -85,12 +86,12 @@ func (n *Network) probePaths(ctx context.Context) {
 		case <-timer.C:
 		}
 		next = n.probeRound(ctx, next)
-		timer.Reset(probeEvery)
+		timer.Reset(probeInterval)
 	}
 }
 
-// probeRound probes the path that is known to be narrow, and the peers from a position in the table on. It keeps the
-// narrowest path and returns the next position.
+// probeRound probes the path that is known to be narrow, and a few peers starting at position next in the table. It
+// records the narrowest path and returns the position for the next round.
 func (n *Network) probeRound(ctx context.Context, next int) int {
 	n.mu.Lock()
 	table, known := n.table, n.narrow
@@ -120,15 +121,15 @@ func (n *Network) probeRound(ctx context.Context, next int) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.narrow = found
-	n.reportTransport()
+	n.publishTransport()
 	return next
 }
 
-// probePath is largestPacket for the pods of a peer. The probes take the same route and tunnel as their traffic.
+// probePath runs largestPacket against the subnet of a peer. The probes use the same route and tunnel as pod traffic.
 func (n *Network) probePath(ctx context.Context, peer *state.NetNode, last int) int {
 	addr := state.PodAddr(n.cfg.Range, peer.Number, 0)
 	n.mu.Lock()
-	full := min(n.ways[addr].mtu, n.cfg.podMTU())
+	full := min(n.peerRoutes[addr].mtu, n.cfg.podMTU())
 	if !n.cfg.confined() {
 		full = n.cfg.mtuTo(peer, 0)
 	}

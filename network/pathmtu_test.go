@@ -7,7 +7,7 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-func TestLossIsNoMTUFault(t *testing.T) {
+func TestPacketLossIsNotReportedAsMTULimit(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, loss := range []float64{0, 0.1, 0.3, 0.5, 0.9, 1} {
 		for _, limit := range []int{1440, 1439, 1300, 576} {
@@ -17,22 +17,22 @@ func TestLossIsNoMTUFault(t *testing.T) {
 			for range 2000 {
 				got := send.largestPacket(1440, []int{0, 1300}[r.IntN(2)])
 				if limit == 1440 && got != 0 || got > limit || loss == 0 && got != limit%1440 {
-					t.Fatalf("a path for %d bytes with a loss of %v measures %d", limit, loss, got)
+					t.Fatalf("limit %d, loss %v: measured %d", limit, loss, got)
 				}
 			}
 		}
 	}
 }
 
-// A switch port drops what the nodes' own links would carry.
+// A switch port drops packets that fit the nodes' own links.
 func TestPathDropsLargePackets(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		// The port takes 1400 bytes, and on some kernels 4 more for a VLAN tag. WireGuard pads to 16 bytes.
+		// The port accepts 1400 bytes, and on some kernels 4 more for a VLAN tag. WireGuard pads to 16 bytes.
 		least, most int
 	}{{"overlay", 1364, 1368}, {"routed", 1400, 1404}, {"encrypted", 1328, 1344}} {
 		t.Run(c.name, func(t *testing.T) {
-			all := lanOf(t, c.name == "routed", 1500, 1500)
+			all := lanWithTransport(t, c.name == "routed", 1500, 1500)
 			m := all[0]
 			port := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "port2"}}
 			if c.name == "encrypted" {
@@ -54,13 +54,13 @@ func TestPathDropsLargePackets(t *testing.T) {
 				}
 				return got
 			}
-			must(say(t, m, all[1], podOf(0), podOf(1), "hello"))
+			must(sendText(t, m, all[1], podOf(0), podOf(1), "hello"))
 			expect("intact", 0, 0)
 			must(netlink.LinkSetMTU(port, 1400))
 			if c.name == "routed" { // the test is the router, and must not report the limit
 				m.in(t, func() error {
 					peer := all[1].cfg
-					direct := &netlink.Route{Dst: peer.podsOf(peer.podAddr(0)), Gw: peer.HostIP.AsSlice()}
+					direct := &netlink.Route{Dst: peer.subnetAt(peer.podAddr(0)), Gw: peer.HostIP.AsSlice()}
 					return netlink.RouteAdd(direct)
 				})
 			}
@@ -72,13 +72,13 @@ func TestPathDropsLargePackets(t *testing.T) {
 				m.reopen(t, &fixed, nil)
 			}
 			expect("with the setting", 0, 0)
-			within(t, m.Netns(podOf(0)), func() error {
+			inNetns(t, m.Netns(podOf(0)), func() error {
 				if eth, err := netlink.LinkByName("eth0"); err != nil || eth.Attrs().MTU != works {
 					t.Errorf("the running pod has %+v, %v", eth, err)
 				}
 				sent, err := exchange(all[1].Netns(podOf(1)), all[1].cfg.podAddr(1).String()+":81", 1<<20)
 				if sent != 1<<20 {
-					t.Errorf("%d bytes went there and back", sent)
+					t.Errorf("only %d bytes were echoed", sent)
 				}
 				return err
 			})

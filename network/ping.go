@@ -19,20 +19,20 @@ const (
 	echoHeaders = ipv4.HeaderLen + 8
 	// echoTimeout is how long the reply to a small request may take.
 	echoTimeout = 2 * time.Second
-	// A large reply may follow the small one by minReorder plus the round-trip time.
+	// A large reply may arrive after the small one by up to minReorder plus the round-trip time.
 	minReorder = 50 * time.Millisecond
 )
 
-// pinger sends ICMP echo requests that must not be fragmented to one address.
+// pinger sends ICMP echo requests with the don't-fragment bit to one address.
 type pinger struct {
-	conn     *net.IPConn
-	stop     func() bool
-	id, seq  int
-	answered map[int]bool // by size; late replies count, too
-	buf      []byte
+	conn    *net.IPConn
+	stop    func() bool
+	id, seq int
+	replied map[int]bool // by packet size, including late replies
+	buf     []byte
 }
 
-// openPinger returns a pinger that gets no more replies once ctx ends.
+// openPinger returns a pinger that stops receiving replies when ctx is canceled.
 func openPinger(ctx context.Context, to netip.Addr) (*pinger, error) {
 	d := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) (err error) {
 		controlErr := raw.Control(func(fd uintptr) {
@@ -45,7 +45,7 @@ func openPinger(ctx context.Context, to netip.Addr) (*pinger, error) {
 		return nil, err
 	}
 	return &pinger{conn: conn, stop: context.AfterFunc(ctx, func() { _ = conn.Close() }), id: rand.IntN(1 << 16),
-		answered: map[int]bool{}}, nil
+		replied: map[int]bool{}}, nil
 }
 
 func (p *pinger) close() {
@@ -53,26 +53,26 @@ func (p *pinger) close() {
 	_ = p.conn.Close() // nothing is buffered
 }
 
-// pair is an echoPair. A packet that is refused as too large counts as answered: senders learn of that limit by path
-// MTU discovery, so it makes no connection hang.
+// pair implements echoPair. A packet that is rejected as too large counts as delivered: senders learn that limit
+// through path MTU discovery, so it does not make connections hang.
 func (p *pinger) pair(size int) (large, small bool) {
 	if len(p.buf) < size {
 		p.buf = make([]byte, size)
 	}
-	began := time.Now()
-	err := errors.Join(p.send(size), p.send(echoHeaders), p.conn.SetReadDeadline(began.Add(echoTimeout)))
-	for err == nil && !p.answered[size] {
+	start := time.Now()
+	err := errors.Join(p.send(size), p.send(echoHeaders), p.conn.SetReadDeadline(start.Add(echoTimeout)))
+	for err == nil && !p.replied[size] {
 		var reply *icmp.Echo
 		if reply, err = p.receive(); reply == nil {
 			continue
 		}
-		p.answered[echoHeaders+len(reply.Data)] = true
+		p.replied[echoHeaders+len(reply.Data)] = true
 		if reply.Seq == p.seq {
 			small = true
-			err = p.conn.SetReadDeadline(time.Now().Add(minReorder + time.Since(began)))
+			err = p.conn.SetReadDeadline(time.Now().Add(minReorder + time.Since(start)))
 		}
 	}
-	return p.answered[size] || errors.Is(err, unix.EMSGSIZE), small && errors.Is(err, os.ErrDeadlineExceeded)
+	return p.replied[size] || errors.Is(err, unix.EMSGSIZE), small && errors.Is(err, os.ErrDeadlineExceeded)
 }
 
 func (p *pinger) send(size int) error {
@@ -85,7 +85,7 @@ func (p *pinger) send(size int) error {
 	return err
 }
 
-// receive reads one packet. It returns nil if that is no reply to this pinger.
+// receive reads one packet. It returns nil if the packet is not a reply to this pinger.
 func (p *pinger) receive() (*icmp.Echo, error) {
 	n, _, err := p.conn.ReadFrom(p.buf)
 	if err != nil {

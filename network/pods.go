@@ -16,43 +16,44 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// linkWithin is how long a new link may take to send. It takes a millisecond, or seconds on a starved machine.
-const linkWithin = 30 * time.Second
+// linkUpTimeout is how long a new link may take to become operational. That usually takes a millisecond, but can take
+// seconds on an overloaded machine.
+const linkUpTimeout = 30 * time.Second
 
-// A pod's eth0 has its address alone, as a /32. All else is behind gateway, an address that no machine has: the link's
-// other end, on the node, answers for it.
+// A pod's eth0 has a /32 address. All other addresses are routed through gateway, which no machine has: a permanent
+// neighbor entry maps it to the host end of the link.
 var (
 	gateway    = netip.MustParseAddr("169.254.1.1")
 	gatewayMAC = net.HardwareAddr{0x0a, 0x58, 0, 0, 0, 1}
 )
 
-// podLink is the name of the node's end of a pod's link.
+// podLink returns the name of the host end of a pod's link.
 func (c Config) podLink(slot int) string { return fmt.Sprintf("dr%d-%d", c.Number, slot) }
 
 var podLinkName = regexp.MustCompile(`^dr\d+-\d+$`)
 
 func (c Config) podAddr(slot int) netip.Addr { return state.PodAddr(c.Range, c.Number, slot) }
 
-// makePod makes what is missing of a pod's namespace, link, address and routes.
-func (n *Network) makePod(ctx context.Context, p Pod) error {
-	there, err := enter(n.Netns(p.AllocID))
+// ensurePod creates the missing parts of a pod's namespace, link, address and routes.
+func (n *Network) ensurePod(ctx context.Context, p Pod) error {
+	podNS, err := openNamespace(n.Netns(p.AllocID))
 	if err != nil {
 		return err
 	}
-	defer there.leave()
-	inside := there.Handle
-	outer, inner, err := n.podLinks(p, there.ns, inside)
+	defer podNS.close()
+	inside := podNS.Handle
+	outer, inner, err := n.ensureVeth(p, podNS.ns, inside)
 	if err != nil {
 		return fmt.Errorf("link %s: %w", n.cfg.podLink(p.Slot), err)
 	}
 	addr := n.cfg.podAddr(p.Slot)
 	for _, step := range []func() error{
-		func() error { return up(inside, "lo") },
+		func() error { return setLinkUp(inside, "lo") },
 		func() error { return inside.LinkSetUp(inner) },
-		func() error { return inside.AddrReplace(inner, &netlink.Addr{IPNet: host(addr)}) },
-		func() error { return inside.NeighSet(neighbour(inner, gateway, gatewayMAC)) },
+		func() error { return inside.AddrReplace(inner, &netlink.Addr{IPNet: singleIPNet(addr)}) },
+		func() error { return inside.NeighSet(permanentNeighbor(inner, gateway, gatewayMAC)) },
 		func() error {
-			return inside.RouteReplace(&netlink.Route{LinkIndex: inner.Attrs().Index, Dst: host(gateway),
+			return inside.RouteReplace(&netlink.Route{LinkIndex: inner.Attrs().Index, Dst: singleIPNet(gateway),
 				Scope: netlink.SCOPE_LINK})
 		},
 		func() error {
@@ -64,26 +65,27 @@ func (n *Network) makePod(ctx context.Context, p Pod) error {
 			return fmt.Errorf("set up %s: %w", addr, err)
 		}
 	}
-	if err := n.leadInside(p, there.ns); err != nil {
-		return fmt.Errorf("lead the localhost of %s to services: %w", addr, err)
+	if err := n.writeUpstreamRules(p, podNS.ns); err != nil {
+		return fmt.Errorf("forward the localhost ports of %s to its upstreams: %w", addr, err)
 	}
-	return errors.Join(carries(ctx, n.host, outer), carries(ctx, inside, inner))
+	return errors.Join(waitLinkUp(ctx, n.host, outer), waitLinkUp(ctx, inside, inner))
 }
 
-// connectHost sets up the node's end of a pod's link.
+// connectHost sets up the host end of a pod's link.
 func (n *Network) connectHost(outer netlink.Link, addr netip.Addr) error {
 	conf := "conf/" + outer.Attrs().Name
 	return errors.Join(
 		n.host.LinkSetUp(outer),
-		n.host.NeighSet(neighbour(outer, addr, podMAC(addr))),
-		turnOn(conf+"/forwarding"),
-		// The node's loopback has the pod's published ports; the rules keep the pod itself out of there.
-		turnOn(conf+"/route_localnet"),
-		n.host.RouteReplace(&netlink.Route{LinkIndex: outer.Attrs().Index, Dst: host(addr), Scope: netlink.SCOPE_LINK}),
+		n.host.NeighSet(permanentNeighbor(outer, addr, podMAC(addr))),
+		enableSysctl(conf+"/forwarding"),
+		// Published ports also work on the node's loopback. The rules keep the pod itself from reaching it.
+		enableSysctl(conf+"/route_localnet"),
+		n.host.RouteReplace(&netlink.Route{LinkIndex: outer.Attrs().Index, Dst: singleIPNet(addr),
+			Scope: netlink.SCOPE_LINK}),
 	)
 }
 
-// resizePod gives the link of a running pod the current MTU.
+// resizePod sets the link of a running pod to the current MTU.
 func (n *Network) resizePod(p Pod) error {
 	mtu := n.cfg.podMTU()
 	outer, err := n.host.LinkByName(n.cfg.podLink(p.Slot))
@@ -93,39 +95,39 @@ func (n *Network) resizePod(p Pod) error {
 	if err != nil || outer.Attrs().MTU == mtu {
 		return err
 	}
-	there, err := enter(n.Netns(p.AllocID))
+	podNS, err := openNamespace(n.Netns(p.AllocID))
 	if err != nil {
 		return err
 	}
-	defer there.leave()
-	inner, err := there.LinkByName("eth0")
+	defer podNS.close()
+	inner, err := podNS.LinkByName("eth0")
 	if err != nil {
 		return err
 	}
-	if err := there.LinkSetMTU(inner, mtu); err != nil {
+	if err := podNS.LinkSetMTU(inner, mtu); err != nil {
 		return err
 	}
-	return n.host.LinkSetMTU(outer, mtu) // last, because it tells the next agent that the pod is done
+	return n.host.LinkSetMTU(outer, mtu) // last, because the next agent checks only this end
 }
 
-// carries waits until a link sends. The kernel turns it on a moment after its other end, and drops packets till then:
-// a pod's first connection would take a second.
-func carries(ctx context.Context, h *netlink.Handle, l netlink.Link) error {
-	wait, cancel := context.WithTimeout(ctx, linkWithin)
+// waitLinkUp waits until a link is operational. The kernel activates it shortly after its peer and drops packets until
+// then, which would delay a pod's first connection by a second.
+func waitLinkUp(ctx context.Context, h *netlink.Handle, l netlink.Link) error {
+	wait, cancel := context.WithTimeout(ctx, linkUpTimeout)
 	defer cancel()
 	for {
-		now, err := h.LinkByIndex(l.Attrs().Index)
-		if err != nil || now.Attrs().OperState == netlink.OperUp {
+		current, err := h.LinkByIndex(l.Attrs().Index)
+		if err != nil || current.Attrs().OperState == netlink.OperUp {
 			return err
 		}
 		if err := pause.For(wait, time.Millisecond); err != nil {
-			return fmt.Errorf("link %s is still %s: %w", l.Attrs().Name, now.Attrs().OperState, err)
+			return fmt.Errorf("link %s is still %s: %w", l.Attrs().Name, current.Attrs().OperState, err)
 		}
 	}
 }
 
-// podLinks finds or makes both ends of a pod's link.
-func (n *Network) podLinks(p Pod, ns netns.NsHandle, inside *netlink.Handle) (outer, inner netlink.Link, err error) {
+// ensureVeth returns both ends of a pod's link, and creates the link if necessary.
+func (n *Network) ensureVeth(p Pod, ns netns.NsHandle, inside *netlink.Handle) (outer, inner netlink.Link, err error) {
 	name := n.cfg.podLink(p.Slot)
 	var missing netlink.LinkNotFoundError
 	outer, err = n.host.LinkByName(name)
@@ -134,7 +136,7 @@ func (n *Network) podLinks(p Pod, ns netns.NsHandle, inside *netlink.Handle) (ou
 		if err == nil && inner.Attrs().ParentIndex == outer.Attrs().Index {
 			return outer, inner, nil
 		}
-		if err := n.host.LinkDel(outer); err != nil { // of an allocation that had the slot before
+		if err := n.host.LinkDel(outer); err != nil { // left by an earlier allocation in this slot
 			return nil, nil, err
 		}
 	} else if !errors.As(err, &missing) {
@@ -155,7 +157,7 @@ func (n *Network) podLinks(p Pod, ns netns.NsHandle, inside *netlink.Handle) (ou
 	return outer, inner, err
 }
 
-func up(h *netlink.Handle, name string) error {
+func setLinkUp(h *netlink.Handle, name string) error {
 	l, err := h.LinkByName(name)
 	if err != nil {
 		return err
@@ -163,8 +165,8 @@ func up(h *netlink.Handle, name string) error {
 	return h.LinkSetUp(l)
 }
 
-// host is the network of one address.
-func host(a netip.Addr) *net.IPNet {
+// singleIPNet returns the network that contains only a.
+func singleIPNet(a netip.Addr) *net.IPNet {
 	return &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
 }
 
@@ -172,6 +174,6 @@ func podMAC(a netip.Addr) net.HardwareAddr {
 	return append(net.HardwareAddr{0x0a, 0x58}, a.AsSlice()...)
 }
 
-func neighbour(l netlink.Link, a netip.Addr, mac net.HardwareAddr) *netlink.Neigh {
+func permanentNeighbor(l netlink.Link, a netip.Addr, mac net.HardwareAddr) *netlink.Neigh {
 	return &netlink.Neigh{LinkIndex: l.Attrs().Index, State: netlink.NUD_PERMANENT, IP: a.AsSlice(), HardwareAddr: mac}
 }

@@ -31,7 +31,7 @@ func open(t *testing.T, cfg Config) *Network {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := netlink.AddrReplace(lo, &netlink.Addr{IPNet: host(cfg.HostIP)}); err != nil {
+	if err := netlink.AddrReplace(lo, &netlink.Addr{IPNet: singleIPNet(cfg.HostIP)}); err != nil {
 		t.Fatal(err)
 	}
 	n, err := Open(cfg)
@@ -44,13 +44,13 @@ func open(t *testing.T, cfg Config) *Network {
 				t.Error(err)
 			}
 		}
-		// The next test finds a machine without a pod network.
+		// Leave the machine without a pod network for the next test.
 		l, err := netlink.LinkByName(overlayLink)
 		if err == nil {
 			err = netlink.LinkDel(l)
 		}
-		err = errors.Join(err, netlink.RouteDel(&netlink.Route{Dst: network(cfg.Range)}),
-			n.kernel.conn.Commit(table.Delete()), n.Close())
+		err = errors.Join(err, netlink.RouteDel(&netlink.Route{Dst: prefixToIPNet(cfg.Range)}),
+			n.ruleset.conn.Commit(table.Delete()), n.Close())
 		if err != nil {
 			t.Error(err)
 		}
@@ -58,8 +58,8 @@ func open(t *testing.T, cfg Config) *Network {
 	return n
 }
 
-// within runs fn in a pod's namespace.
-func within(t *testing.T, path string, fn func() error) {
+// inNetns runs fn in the network namespace at path.
+func inNetns(t *testing.T, path string, fn func() error) {
 	t.Helper()
 	var err error
 	thread.Own(func() {
@@ -76,11 +76,11 @@ func within(t *testing.T, path string, fn func() error) {
 	}
 }
 
-// greet has a server in one pod tell a client in another how it sees it.
-func greet(t *testing.T, n *Network, server, client Pod) (seen string) {
+// connectPods connects from one pod to another, and returns the client's address as the server sees it.
+func connectPods(t *testing.T, n *Network, server, client Pod) (seen string) {
 	t.Helper()
 	var l net.Listener
-	within(t, n.Netns(server.AllocID), func() (err error) {
+	inNetns(t, n.Netns(server.AllocID), func() (err error) {
 		l, err = net.Listen("tcp4", ":80")
 		return err
 	})
@@ -91,7 +91,7 @@ func greet(t *testing.T, n *Network, server, client Pod) (seen string) {
 			_ = c.Close()
 		}
 	}()
-	within(t, n.Netns(client.AllocID), func() error {
+	inNetns(t, n.Netns(client.AllocID), func() error {
 		c, err := net.Dial("tcp4", netip.AddrPortFrom(n.cfg.podAddr(server.Slot), 80).String())
 		if err != nil {
 			return err
@@ -108,34 +108,34 @@ func TestPodsOfANodeReachEachOther(t *testing.T) {
 	n := open(t, testConfig(t))
 	web := Pod{AllocID: "web", Slot: 1}
 	client := Pod{AllocID: "client", Slot: 510}
-	for _, p := range []Pod{web, client, web} { // again is no error
+	for _, p := range []Pod{web, client, web} { // AddPod is idempotent
 		if err := n.AddPod(t.Context(), p); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if seen := greet(t, n, web, client); seen != "10.64.7.254" {
-		t.Errorf("the server sees its client as %q, not by the client's own address", seen)
+	if seen := connectPods(t, n, web, client); seen != "10.64.7.254" {
+		t.Errorf("the server sees its client as %q, want the client's own address", seen)
 	}
 	if err := n.RemovePod(t.Context(), "web"); err != nil {
 		t.Fatal(err)
 	}
 	if pinned(n.Netns("web")) {
-		t.Error("the namespace of a removed pod is still there")
+		t.Error("the namespace of a removed pod still exists")
 	}
 	if err := n.RemovePod(t.Context(), "web"); err != nil {
-		t.Errorf("remove a pod that is gone: %v", err)
+		t.Errorf("remove a pod twice: %v", err)
 	}
 	next := Pod{AllocID: "next", Slot: 1}
 	if err := n.AddPod(t.Context(), next); err != nil {
-		t.Fatalf("an allocation takes over an address: %v", err)
+		t.Fatalf("add a pod that reuses an address: %v", err)
 	}
-	if seen := greet(t, n, next, client); seen != "10.64.7.254" {
+	if seen := connectPods(t, n, next, client); seen != "10.64.7.254" {
 		t.Errorf("the next server sees its client as %q", seen)
 	}
 }
 
-// Questions for names leave no trace in the kernel's memory of connections, which others may have filled.
-func TestNamesAreNotTracked(t *testing.T) {
+// DNS queries create no conntrack entries, because other traffic may have filled the table.
+func TestDNSBypassesConntrack(t *testing.T) {
 	n := open(t, testConfig(t))
 	client := Pod{AllocID: "client", Slot: 9}
 	if err := n.AddPod(t.Context(), client); err != nil {
@@ -145,7 +145,7 @@ func TestNamesAreNotTracked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	resolver := &netlink.Addr{IPNet: host(netip.MustParseAddr(state.ResolverAddr))}
+	resolver := &netlink.Addr{IPNet: singleIPNet(netip.MustParseAddr(state.ResolverAddr))}
 	if err := netlink.AddrAdd(lo, resolver); err != nil {
 		t.Fatal(err)
 	}
@@ -154,8 +154,8 @@ func TestNamesAreNotTracked(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	var asked, other net.PacketConn
-	for at, conn := range map[string]*net.PacketConn{state.ResolverAddr + ":53": &asked, "172.30.0.3:53": &other} {
+	var dnsConn, other net.PacketConn
+	for at, conn := range map[string]*net.PacketConn{state.ResolverAddr + ":53": &dnsConn, "172.30.0.3:53": &other} {
 		if *conn, err = net.ListenPacket("udp4", at); err != nil {
 			t.Fatal(err)
 		}
@@ -170,25 +170,25 @@ func TestNamesAreNotTracked(t *testing.T) {
 			}
 		}()
 		for _, from := range []string{n.Netns(client.AllocID), "/proc/self/ns/net"} {
-			within(t, from, func() error { return echo(at) })
+			inNetns(t, from, func() error { return echo(at) })
 		}
 	}
 	tracked := map[netip.AddrPort]int{}
-	if err := n.kernel.conn.ForgetUDP(func(f nft.Flow) bool {
+	if err := n.ruleset.conn.ForgetUDP(func(f nft.Flow) bool {
 		tracked[f.Asked]++
 		return false
 	}); err != nil {
 		t.Fatal(err)
 	}
 	if tracked[netip.MustParseAddrPort("172.30.0.3:53")] == 0 {
-		t.Error("the kernel remembers no connection at all")
+		t.Error("conntrack has no entry for the control traffic")
 	}
 	if got := tracked[netip.AddrPortFrom(netip.MustParseAddr(state.ResolverAddr), 53)]; got > 0 {
-		t.Errorf("the kernel remembers %d questions for names", got)
+		t.Errorf("conntrack has %d entries for DNS queries", got)
 	}
 }
 
-// echo sends a word and waits for it to come back.
+// echo sends a datagram and waits for the reply.
 func echo(at string) error {
 	c, err := net.Dial("udp4", at)
 	if err != nil {
@@ -203,8 +203,8 @@ func echo(at string) error {
 	return err
 }
 
-// Who waits for a link that never comes up is let go with the order.
-func TestWaitingForALinkEnds(t *testing.T) {
+// Waiting for a link that never comes up stops when the context is canceled.
+func TestWaitLinkUpIsCanceled(t *testing.T) {
 	half := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "half", Flags: net.FlagUp}, PeerName: "down"}
 	if err := netlink.LinkAdd(half); err != nil {
 		t.Fatal(err)
@@ -221,14 +221,14 @@ func TestWaitingForALinkEnds(t *testing.T) {
 	defer h.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(20*time.Millisecond, cancel)
-	began := time.Now()
-	if err := carries(ctx, h, half); !errors.Is(err, context.Canceled) || time.Since(began) > linkWithin/2 {
-		t.Errorf("after %s: %v", time.Since(began), err)
+	start := time.Now()
+	if err := waitLinkUp(ctx, h, half); !errors.Is(err, context.Canceled) || time.Since(start) > linkUpTimeout/2 {
+		t.Errorf("after %s: %v", time.Since(start), err)
 	}
 }
 
-// TestLinkGoesWithItsPod: also while something keeps the namespace, as a closed connection to a dead node does.
-func TestLinkGoesWithItsPod(t *testing.T) {
+// A pod's link is removed even if something keeps the namespace alive, as a closed connection to a dead node does.
+func TestLinkIsRemovedWithItsPod(t *testing.T) {
 	n := open(t, testConfig(t))
 	if err := n.AddPod(t.Context(), Pod{AllocID: "web", Slot: 1}); err != nil {
 		t.Fatal(err)
@@ -242,6 +242,6 @@ func TestLinkGoesWithItsPod(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := netlink.LinkByName("dr3-1"); !errors.As(err, new(netlink.LinkNotFoundError)) {
-		t.Errorf("its link is still there: %v", err)
+		t.Errorf("the pod's link still exists: %v", err)
 	}
 }

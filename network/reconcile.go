@@ -16,41 +16,41 @@ import (
 )
 
 const (
-	// The kernel's state is compared with the desired state every minInspect, or less often where that would take more
-	// than one part in inspectShare of a CPU.
-	minInspect, maxInspect = time.Second, 30 * time.Second
-	inspectShare           = 100
-	// failuresToReport is how many repairs in a row must fail before the node reports it.
+	// The kernel's state is compared with the desired state every minInspectInterval, or less often if that would use
+	// more than 1/inspectShare of a CPU.
+	minInspectInterval, maxInspectInterval = time.Second, 30 * time.Second
+	inspectShare                           = 100
+	// failuresToReport is how many consecutive inspections must fail before the node reports a problem.
 	failuresToReport = 3
-	// repairEventEvery limits the events about repairs while another program keeps undoing them.
-	repairEventEvery = time.Minute
-	// maxListed bounds the parts that a message names.
+	// repairEventInterval limits the rate of repair events while another program keeps undoing the repairs.
+	repairEventInterval = time.Minute
+	// maxListed limits the number of objects that a message lists.
 	maxListed = 4
 )
 
-// reconciler is what inspections remember. Network.mu guards it.
+// reconciler holds the state that persists between inspections. It is guarded by Network.mu.
 type reconciler struct {
-	foreign   uint32 // transactions of other programs on the packet filter that have been dealt with
-	unsettled error  // the result of the last settle
-	failures  int    // inspections in a row that left something broken
-	lastEvent time.Time
+	foreignCommits uint32 // nftables transactions of other programs that have been handled
+	syncErr        error  // the result of the last sync
+	failures       int    // consecutive inspections that left something broken
+	lastEvent      time.Time
 }
 
-// inspect compares the kernel's state with the desired state, repairs the differences and reports what remains. It
-// depends on no notification. It returns when the next inspection is due.
+// inspect compares the kernel's state with the desired state, repairs the differences and reports those that remain. It
+// does not rely on notifications. It returns the delay until the next inspection.
 func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.retrySealed(ctx)
+	n.retryWireguard(ctx)
 	var o *observed
 	var found []drift
 	var err error
 	cost := cpuTime(func() {
-		if o, err = observe(n.cfg, len(n.ways)); err == nil {
+		if o, err = observe(n.cfg, len(n.peerRoutes)); err == nil {
 			found = n.drifts(o)
 		}
 	})
-	next = min(max(minInspect, cost*inspectShare), maxInspect)
+	next = min(max(minInspectInterval, cost*inspectShare), maxInspectInterval)
 	if errors.Is(err, nl.ErrDumpInterrupted) { // links are being added or removed
 		return next
 	}
@@ -72,38 +72,39 @@ func (n *Network) inspect(ctx context.Context) (next time.Duration) {
 			c.Fault = err.Error()
 		}
 	}
-	n.report(c)
+	n.publishCondition(c)
 	return next
 }
 
-// repairDrifts repairs differences, and returns the condition that those leave which cannot be repaired.
+// repairDrifts repairs the differences, and returns the condition caused by those that cannot be repaired.
 func (n *Network) repairDrifts(ctx context.Context, found []drift) (c Condition) {
 	var repaired, broken []string
-	var first error
+	var firstErr error
 	for _, d := range found {
 		err := d.repair(ctx)
 		if err == nil {
-			repaired = append(repaired, d.what)
+			repaired = append(repaired, d.object)
 			continue
 		}
-		broken = append(broken, d.what)
-		if first == nil {
-			first = err
+		broken = append(broken, d.object)
+		if firstErr == nil {
+			firstErr = err
 		}
 	}
-	if len(repaired) > 0 && time.Since(n.lastEvent) >= repairEventEvery {
+	if len(repaired) > 0 && time.Since(n.lastEvent) >= repairEventInterval {
 		n.lastEvent = time.Now()
-		n.cfg.Event("Network Repaired", "Another program changed the pod network. Restored: "+list(repaired)+".")
+		n.cfg.Event("Network Repaired", "Another program changed the pod network. Restored: "+abbreviatedList(repaired)+
+			".")
 	}
-	if first == nil {
+	if firstErr == nil {
 		return c
 	}
 	c.Fault = fmt.Sprintf("cannot restore %s: %s; stop the program that changes the links named drover* and dr*, "+
-		"or configure it to ignore them", list(broken), oneLine(first))
-	// Traffic is withdrawn only for what is seen to be broken: a repair may have failed after its essential step.
-	if o, err := observe(n.cfg, len(n.ways)); err == nil {
+		"or configure it to ignore them", abbreviatedList(broken), oneLine(firstErr))
+	// Only what is observed to be broken loses its traffic, because a repair may have failed after its essential step.
+	if o, err := observe(n.cfg, len(n.peerRoutes)); err == nil {
 		for _, d := range n.drifts(o) {
-			c.Down = c.Down || d.vital
+			c.Down = c.Down || d.critical
 			if d.slot > 0 {
 				c.Unreachable = append(c.Unreachable, d.slot)
 			}
@@ -112,32 +113,32 @@ func (n *Network) repairDrifts(ctx context.Context, found []drift) (c Condition)
 	return c
 }
 
-// reconcileRules rewrites the rules if the packet filter had a transaction that guard has not dealt with, or if the
+// reconcileRules rewrites the rules if there was an nftables transaction that watchRules has not handled, or if the
 // last attempt to write them failed.
 func (n *Network) reconcileRules() error {
-	foreign, err := n.kernel.conn.ForeignCommits()
+	foreign, err := n.ruleset.conn.ForeignCommits()
 	if err != nil {
 		return fmt.Errorf("read the generation of the nftables rules: %w", err)
 	}
-	if foreign != n.foreign {
+	if foreign != n.foreignCommits {
 		if err := n.restoreRules(nft.Foreign{}); err != nil {
 			return err
 		}
-		n.foreign = foreign
+		n.foreignCommits = foreign
 	}
-	if n.unsettled != nil {
-		return n.settle()
+	if n.syncErr != nil {
+		return n.sync()
 	}
 	return nil
 }
 
-// rulesMissing reports whether the packet filter is known to lack the pod network's chains.
+// rulesMissing reports whether nftables is known to lack the pod network's chains.
 func (n *Network) rulesMissing() bool {
-	chains, err := n.kernel.conn.Chains()
+	chains, err := n.ruleset.conn.Chains()
 	return err == nil && !slices.ContainsFunc(chains, func(p nft.Place) bool { return p.Table == table })
 }
 
-// cpuTime returns the CPU time that a function uses, which unlike its duration does not grow with the machine's load.
+// cpuTime returns the CPU time that f uses. Unlike its duration, this does not grow with the machine's load.
 func cpuTime(f func()) time.Duration {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -150,18 +151,18 @@ func cpuTime(f func()) time.Duration {
 	return time.Duration(after.Nano() - before.Nano())
 }
 
-func list(parts []string) string {
-	if more := len(parts) - maxListed; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(parts[:maxListed], ", "), more)
+func abbreviatedList(parts []string) string {
+	if omitted := len(parts) - maxListed; omitted > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(parts[:maxListed], ", "), omitted)
 	}
 	return strings.Join(parts, ", ")
 }
 
 func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
 
-// failing reports whether the last change of the kernel failed. Inspections retry it.
-func (n *Network) failing() bool {
+// syncFailed reports whether the last sync failed. Inspections retry it.
+func (n *Network) syncFailed() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.unsettled != nil
+	return n.syncErr != nil
 }

@@ -35,7 +35,7 @@ func (m *machine) shell(t *testing.T, script string) {
 	})
 }
 
-// inspections inspects the machine some times, and returns the differences that are left.
+// inspections inspects the machine the given number of times, and returns the remaining differences.
 func (m *machine) inspections(t *testing.T, times int) (left []string) {
 	t.Helper()
 	m.in(t, func() error {
@@ -45,7 +45,7 @@ func (m *machine) inspections(t *testing.T, times int) (left []string) {
 		o, err := observe(m.cfg, 0)
 		if err == nil {
 			for _, d := range m.drifts(o) {
-				left = append(left, d.what)
+				left = append(left, d.object)
 			}
 		}
 		return err
@@ -56,13 +56,13 @@ func (m *machine) inspections(t *testing.T, times int) (left []string) {
 // servingPair returns two machines with a pod each. The pod of the first is the endpoint of a service.
 func servingPair(t *testing.T, routed bool) (first, second *machine) {
 	t.Helper()
-	nodes := lanOf(t, routed, 1500, 1500)
+	nodes := lanWithTransport(t, routed, 1500, 1500)
 	nodes[0].serve(t, Pod{AllocID: "pod1", Slot: 5})
 	nodes[1].serve(t, Pod{AllocID: "pod2", Slot: 5})
 	table := *nodes[0].table
 	table.Services = []state.NetService{
 		{Name: "web", Number: 1, Endpoints: []state.Endpoint{{Node: 1, Slot: 5, Listen: 80, Port: 80}}}}
-	tellAll(t, nodes, &table)
+	setTableOnAll(t, nodes, &table)
 	return nodes[0], nodes[1]
 }
 
@@ -73,8 +73,8 @@ func expectTraffic(t *testing.T, when string, first, second *machine) {
 		{first.Netns("pod1"), web, "pod1 10.64.2.0"},
 		{first.Netns("pod1"), "10.64.4.5:80", "pod2 10.64.2.5"},
 	} {
-		within(t, c.from, func() error {
-			if got, err := call(c.to); got != c.want {
+		inNetns(t, c.from, func() error {
+			if got, err := fetch(c.to); got != c.want {
 				t.Errorf("%s: %s responds %q, %v, want %q", when, c.to, got, err, c.want)
 			}
 			return nil
@@ -82,8 +82,8 @@ func expectTraffic(t *testing.T, when string, first, second *machine) {
 	}
 }
 
-// No notification is read here: one inspection alone restores everything.
-func TestInspectionRestoresWhatOthersRemove(t *testing.T) {
+// A single inspection restores everything, without any notification.
+func TestInspectionRepairsForeignChanges(t *testing.T) {
 	for _, routed := range []bool{false, true} {
 		t.Run(fmt.Sprint("routed=", routed), func(t *testing.T) {
 			first, second := servingPair(t, routed)
@@ -115,7 +115,7 @@ func TestInspectionRestoresWhatOthersRemove(t *testing.T) {
 				}
 				first.shell(t, script)
 				if !strings.HasPrefix(script, "nft") && len(first.inspections(t, 0)) == 0 {
-					t.Errorf("%s is not noticed", script)
+					t.Errorf("%s is not detected", script)
 				}
 				if left := first.inspections(t, 1); len(left) > 0 || first.Condition().Fault != "" {
 					t.Errorf("after %s, %v still differ, and the condition is %+v", script, left, first.Condition())
@@ -129,31 +129,31 @@ func TestInspectionRestoresWhatOthersRemove(t *testing.T) {
 func TestInspectionRestoresTheWireGuardLink(t *testing.T) {
 	first, second := servingPair(t, false)
 	encrypt(t, []*machine{first, second})
-	name := first.sealed.name
-	for what, damage := range map[string]func(){
+	name := first.wg.name
+	for name, damage := range map[string]func(){
 		"its routes are flushed": func() { first.shell(t, "ip route flush dev "+name) },
 		"it is set down":         func() { first.shell(t, "ip link set "+name+" down") },
 		"its peers are removed": func() {
-			if err := first.sealed.client.ConfigureDevice(name, wgtypes.Config{ReplacePeers: true}); err != nil {
+			if err := first.wg.client.ConfigureDevice(name, wgtypes.Config{ReplacePeers: true}); err != nil {
 				t.Fatal(err)
 			}
 		},
 	} {
 		damage()
 		if before, after := first.inspections(t, 0), first.inspections(t, 1); len(before) == 0 || len(after) > 0 {
-			t.Errorf("%s: %v differ before the inspection and %v after it", what, before, after)
+			t.Errorf("%s: %v differ before the inspection and %v after it", name, before, after)
 		}
-		within(t, first.Netns("pod1"), func() error { // a new handshake may take a retransmission
+		inNetns(t, first.Netns("pod1"), func() error { // a new handshake may take a retransmission
 			c, err := net.DialTimeout("tcp4", "10.64.4.5:80", 30*time.Second)
 			if err != nil {
-				return fmt.Errorf("%s: %w", what, err)
+				return fmt.Errorf("%s: %w", name, err)
 			}
 			return c.Close()
 		})
 	}
 }
 
-func TestWhatCannotBeRestoredIsReported(t *testing.T) {
+func TestFailedRepairIsReported(t *testing.T) {
 	first, second := servingPair(t, false)
 	first.shell(t, "ip link set drover0 down")
 	var other net.PacketConn
@@ -207,7 +207,7 @@ func TestRunRestoresALink(t *testing.T) {
 	done := make(chan struct{})
 	go func() { n.Run(ctx); close(done) }()
 	defer func() { stop(); <-done }()
-	for range 2 { // the second time not by the inspection at the start
+	for range 2 { // the second repair cannot come from the initial inspection
 		l, err := netlink.LinkByName(cfg.podLink(web.Slot))
 		if err := errors.Join(err, netlink.LinkDel(l)); err != nil {
 			t.Fatal(err)
@@ -220,7 +220,7 @@ func TestRunRestoresALink(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		greet(t, n, web, client)
+		connectPods(t, n, web, client)
 	}
 	if len(events) != 1 || !strings.Contains(<-events, "link dr3-1") {
 		t.Error("want one event that names the link")
@@ -236,10 +236,10 @@ func TestIdleInspectionIsCheapAndChangesNothing(t *testing.T) {
 		table.Nodes = append(table.Nodes, state.NetNode{Number: i, MTU: 1500,
 			HostIP: netip.AddrFrom4([4]byte{172, 29, byte(i >> 8), byte(i)})})
 	}
-	tellAll(t, []*machine{m}, &table)
+	setTableOnAll(t, []*machine{m}, &table)
 	m.inspections(t, 1)
 	m.cfg.Event = func(_, message string) { t.Errorf("an idle inspection reports %q", message) }
-	rules := m.kernel.have
+	rules := m.ruleset.current
 	m.in(t, func() error {
 		t.Logf("an inspection of %d routes takes %s of CPU time", nodes, cpuTime(func() { m.inspect(t.Context()) }))
 		if allocs := testing.AllocsPerRun(3, func() { m.inspect(t.Context()) }); allocs > nodes/2 {
@@ -247,7 +247,7 @@ func TestIdleInspectionIsCheapAndChangesNothing(t *testing.T) {
 		}
 		return nil
 	})
-	if m.kernel.have != rules {
+	if m.ruleset.current != rules {
 		t.Error("an idle inspection reads the rules again")
 	}
 	m.cfg.Event = func(string, string) {}

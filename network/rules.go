@@ -9,24 +9,24 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// table is Drover's own part of the kernel's packet filter; `nft list table ip drover` prints it.
+// table is Drover's nftables table. `nft list table ip drover` prints it.
 var table = nft.Table{Family: unix.NFPROTO_IPV4, Name: "drover"}
 
-// passMark is on packets that must pass the rules of other programs, too.
+// passMark marks the packets that the chains of other programs must accept.
 const passMark = 0x1000
 
 const (
-	overlayPort = state.OverlayPort // where nodes take packets of each other's pods
-	dnsPort     = 53                // where pods ask for names
+	overlayPort = state.OverlayPort // the UDP port of the VXLAN overlay
+	dnsPort     = 53
 )
 
-// ruled is a chain with its rules.
-type ruled struct {
+// chainSpec is a chain with its rules.
+type chainSpec struct {
 	nft.Chain
 	rules []nft.Rule
 }
 
-// sets are what the rules look things up in; want says what is in them.
+// sets returns the sets and maps that the rules look up. computeDesired determines their elements.
 func sets() []nft.Set {
 	addressAndPort := nft.Type(nft.TypeAddress, nft.TypePort)
 	return []nft.Set{
@@ -41,56 +41,57 @@ func sets() []nft.Set {
 	}
 }
 
-// chains are the fixed rules, the same for any number of services and pods. The kernel cannot change a chain's hook or
-// priority: a chain that needs others needs another name.
-func (c Config) chains() []ruled {
-	own := state.PodPrefix(c.Range, c.Number)
+// chains returns the static chains, which do not depend on the number of services and pods. The kernel cannot change
+// the hook or priority of a chain, so such a change requires a new name. Otherwise the names must stay the same,
+// because an upgraded agent adopts the existing table.
+func (c Config) chains() []chainSpec {
+	subnet := state.PodPrefix(c.Range, c.Number)
 	self := state.PodAddr(c.Range, c.Number, 0)
 	loopback := netip.MustParsePrefix("127.0.0.0/8")
 	tcp := nft.Protocol(unix.IPPROTO_TCP)
 	udp := nft.Protocol(unix.IPPROTO_UDP)
 	ping := nft.Join(nft.Protocol(unix.IPPROTO_ICMP), nft.In(nft.Source, c.Range))
 	overlay := nft.Join(udp, nft.To(overlayPort))
-	sealed := nft.Join(udp, nft.To(sealedPort))
-	// Questions for names and their answers need no memory of a connection: what there is none of cannot be full.
+	encrypted := nft.Join(udp, nft.To(wireguardPort))
+	// DNS queries and responses bypass conntrack, so they cannot fill its table or be dropped when it is full.
 	resolver := netip.PrefixFrom(netip.MustParseAddr(state.ResolverAddr), 32)
-	ask := nft.In(nft.Destination, resolver)
-	answer := nft.In(nft.Source, resolver)
+	dnsQuery := nft.In(nft.Destination, resolver)
+	dnsResponse := nft.In(nft.Source, resolver)
 
-	// What has an address of the range and is nobody's is routed to lo: services that nothing answers for, pods that
-	// are gone. Callers hear of it at once.
-	refuse := []nft.Rule{
+	// Unassigned addresses of the range, such as services without endpoints and deleted pods, are routed to lo. They
+	// are rejected there so that clients fail immediately.
+	reject := []nft.Rule{
 		nft.Join(nft.OutBy("lo"), nft.In(nft.Destination, c.Range), tcp, nft.Reset),
 		nft.Join(nft.OutBy("lo"), nft.In(nft.Destination, c.Range), nft.Unreachable),
 	}
-	lead := []nft.Rule{nft.Join(tcp, nft.NotTo(setHostTCP), nft.Ask("services")),
+	dnat := []nft.Rule{nft.Join(tcp, nft.NotTo(setHostTCP), nft.Ask("services")),
 		nft.Join(udp, nft.NotTo(setHostUDP), nft.Ask("services"))}
-	return []ruled{
+	return []chainSpec{
 		{nft.Chain{Name: "arrive", Kind: "filter", Hook: unix.NF_INET_PRE_ROUTING, Priority: -300}, append([]nft.Rule{
-			// Published ports answer on the node's loopback, so the kernel takes its addresses from pods' links.
+			// Pod links have route_localnet for published ports, so the kernel would accept loopback addresses on them.
 			nft.Join(nft.NotInBy("lo"), nft.In(nft.Destination, loopback), nft.Drop),
 			nft.Join(overlay, nft.NoTrack),
-			nft.Join(sealed, nft.NoTrack),
-			nft.Join(ask, nft.NoTrack),
-			nft.Join(answer, nft.NoTrack),
-		}, append(c.private(), c.confineIncoming()...)...)},
+			nft.Join(encrypted, nft.NoTrack),
+			nft.Join(dnsQuery, nft.NoTrack),
+			nft.Join(dnsResponse, nft.NoTrack),
+		}, append(c.privateRangeRules(), c.confineIncoming()...)...)},
 		{nft.Chain{Name: "depart", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: -300}, []nft.Rule{
 			nft.Join(overlay, nft.NoTrack),
-			nft.Join(sealed, nft.NoTrack),
-			nft.Join(ask, nft.NoTrack),
-			nft.Join(answer, nft.NoTrack),
+			nft.Join(encrypted, nft.NoTrack),
+			nft.Join(dnsQuery, nft.NoTrack),
+			nft.Join(dnsResponse, nft.NoTrack),
 		}},
 		{nft.Chain{Name: "lead", Kind: "nat", Hook: unix.NF_INET_PRE_ROUTING, Priority: -100},
-			// The kernel answers pings to the node's address in the range: see probePath.
+			// The kernel responds to pings to the node's address in the range (see probePath).
 			append([]nft.Rule{nft.Join(ping, nft.In(nft.Destination, netip.PrefixFrom(self, 32)), nft.Lead(c.HostIP))},
-				lead...)},
-		{nft.Chain{Name: "lead-own", Kind: "nat", Hook: unix.NF_INET_LOCAL_OUT, Priority: -100}, lead},
+				dnat...)},
+		{nft.Chain{Name: "lead-own", Kind: "nat", Hook: unix.NF_INET_LOCAL_OUT, Priority: -100}, dnat},
 		{nft.Chain{Name: "refuse-own", Kind: "filter", Hook: unix.NF_INET_LOCAL_OUT, Priority: 0},
-			// The link is still that of the address that was asked.
-			append([]nft.Rule{nft.Join(nft.Led, nft.Return)}, refuse...)},
-		{nft.Chain{Name: "guard", Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -160}, c.guard()},
-		{nft.Chain{Name: "pass", Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -150}, append(refuse,
-			// A pod cannot pretend to be a node.
+			// After DNAT, the output link is still the one for the original destination.
+			append([]nft.Rule{nft.Join(nft.Led, nft.Return)}, reject...)},
+		{nft.Chain{Name: "guard", Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -160}, c.networkPolicyRules()},
+		{nft.Chain{Name: "pass", Kind: "filter", Hook: unix.NF_INET_FORWARD, Priority: -150}, append(reject,
+			// A pod must not impersonate a node.
 			nft.Join(nft.In(nft.Source, c.Range), overlay, nft.Drop),
 			nft.Join(nft.In(nft.Source, c.Range), nft.Clamp),
 			nft.Join(nft.In(nft.Destination, c.Range), nft.Clamp),
@@ -100,34 +101,35 @@ func (c Config) chains() []ruled {
 		{nft.Chain{Name: "receive", Kind: "filter", Hook: unix.NF_INET_LOCAL_IN, Priority: -150}, []nft.Rule{
 			nft.Join(overlay, nft.Unknown(setNodes, nft.Source), nft.Drop),
 			nft.Join(overlay, nft.Mark(passMark)),
-			nft.Join(sealed, nft.Mark(passMark)),
+			nft.Join(encrypted, nft.Mark(passMark)),
 			nft.Join(ping, nft.Led, nft.Mark(passMark)),
-			nft.Join(nft.In(nft.Source, own), udp, nft.To(dnsPort), nft.Mark(passMark)),
-			nft.Join(nft.In(nft.Source, own), tcp, nft.To(dnsPort), nft.Mark(passMark)),
-			// The node's own, which rules of others that ask for known connections would refuse.
-			nft.Join(answer, nft.Mark(passMark)),
+			nft.Join(nft.In(nft.Source, subnet), udp, nft.To(dnsPort), nft.Mark(passMark)),
+			nft.Join(nft.In(nft.Source, subnet), tcp, nft.To(dnsPort), nft.Mark(passMark)),
+			// The node's own DNS responses are untracked, so other programs' conntrack rules would reject them.
+			nft.Join(dnsResponse, nft.Mark(passMark)),
 		}},
-		{nft.Chain{Name: "leave", Kind: "nat", Hook: unix.NF_INET_POST_ROUTING, Priority: 100}, c.leave()},
+		{nft.Chain{Name: "leave", Kind: "nat", Hook: unix.NF_INET_POST_ROUTING, Priority: 100}, c.snatRules()},
 		{nft.Chain{Name: "confine", Kind: "filter", Hook: unix.NF_INET_POST_ROUTING, Priority: 200},
 			c.confineOutgoing()},
 	}
 }
 
-// leave translates source addresses. Answers must come back the way that the packets went: to a pod that asks itself,
-// to the node's loopback, and from pods of other nodes to who is no pod. Elsewhere pods see who is asking.
-func (c Config) leave() []nft.Rule {
-	own := state.PodPrefix(c.Range, c.Number)
+// snatRules returns the rules that translate source addresses where replies would otherwise not return along the same
+// path: for a pod that connects to itself, for the node's loopback, and for a client that is not a pod and connects to
+// a pod on another node. In all other cases pods see the client's address.
+func (c Config) snatRules() []nft.Rule {
+	subnet := state.PodPrefix(c.Range, c.Number)
 	self := state.PodAddr(c.Range, c.Number, 0)
 	loopback := netip.MustParsePrefix("127.0.0.0/8")
-	toOthers := nft.Join(nft.NotIn(nft.Source, c.Range), nft.In(nft.Destination, c.Range),
-		nft.NotIn(nft.Destination, own))
+	toRemotePods := nft.Join(nft.NotIn(nft.Source, c.Range), nft.In(nft.Destination, c.Range),
+		nft.NotIn(nft.Destination, subnet))
 	return []nft.Rule{
 		nft.Join(nft.Known(setPods, nft.Source, nft.Destination), nft.From(self)),
-		nft.Join(nft.In(nft.Source, loopback), nft.In(nft.Destination, own), nft.From(self)),
-		// Who is no node either must not look like one.
-		nft.Join(toOthers, nft.Marked(passMark), nft.From(c.podAddr(outsiders))),
-		nft.Join(toOthers, nft.From(self)),
-		nft.Join(nft.In(nft.Source, own), nft.NotIn(nft.Destination, c.Range), nft.Masquerade),
+		nft.Join(nft.In(nft.Source, loopback), nft.In(nft.Destination, subnet), nft.From(self)),
+		// External clients must not look like the node.
+		nft.Join(toRemotePods, nft.Marked(passMark), nft.From(c.podAddr(externalSlot))),
+		nft.Join(toRemotePods, nft.From(self)),
+		nft.Join(nft.In(nft.Source, subnet), nft.NotIn(nft.Destination, c.Range), nft.Masquerade),
 	}
 }
 
@@ -137,10 +139,11 @@ func (c Config) confineOutgoing() []nft.Rule {
 	if !c.confined() {
 		return nil
 	}
-	own := state.PodPrefix(c.Range, c.Number)
-	toOthers := nft.Join(nft.In(nft.Source, own), nft.In(nft.Destination, c.Range), nft.NotIn(nft.Destination, own))
-	return []nft.Rule{nft.Join(toOthers,
-		nft.NotOutBy("lo"), nft.NotOutBy(overlayLink), nft.NotOutBy(c.sealedName()), nft.Drop)}
+	subnet := state.PodPrefix(c.Range, c.Number)
+	toRemotePods := nft.Join(nft.In(nft.Source, subnet), nft.In(nft.Destination, c.Range), nft.NotIn(nft.Destination,
+		subnet))
+	return []nft.Rule{nft.Join(toRemotePods,
+		nft.NotOutBy("lo"), nft.NotOutBy(overlayLink), nft.NotOutBy(c.wireguardName()), nft.Drop)}
 }
 
 // confineIncoming drops packets of other nodes' pods that arrive outside the tunnels.
@@ -148,19 +151,20 @@ func (c Config) confineIncoming() []nft.Rule {
 	if !c.confined() {
 		return nil
 	}
-	own := state.PodPrefix(c.Range, c.Number)
+	subnet := state.PodPrefix(c.Range, c.Number)
 	services := netip.PrefixFrom(state.ServiceAddr(c.Range, 0), 16)
-	outside := nft.Join(nft.In(nft.Source, c.Range), nft.NotIn(nft.Source, own),
-		nft.NotInBy("lo"), nft.NotInBy(overlayLink), nft.NotInBy(c.sealedName()))
+	outside := nft.Join(nft.In(nft.Source, c.Range), nft.NotIn(nft.Source, subnet),
+		nft.NotInBy("lo"), nft.NotInBy(overlayLink), nft.NotInBy(c.wireguardName()))
 	return []nft.Rule{
-		nft.Join(outside, nft.In(nft.Destination, own), nft.Drop),
+		nft.Join(outside, nft.In(nft.Destination, subnet), nft.Drop),
 		nft.Join(outside, nft.In(nft.Destination, services), nft.Drop),
 	}
 }
 
-// private drops packets that other hosts address to a pod or a service by using the node as a router. Published ports
-// are not affected: their address is translated later. A network that routes the range does its own filtering.
-func (c Config) private() []nft.Rule {
+// privateRangeRules returns the rules that drop packets that other hosts send to a pod or a service by using the node
+// as a router. Published ports are not affected, because their address is translated later. With the routed transport,
+// filtering is left to the underlying network.
+func (c Config) privateRangeRules() []nft.Rule {
 	if c.Routed {
 		return nil
 	}
@@ -169,24 +173,25 @@ func (c Config) private() []nft.Rule {
 	}
 }
 
-// outsiders is the slot that callers from outside seem to have where a node leads them to another one's pod. Slot 0 is
-// the node itself, which has no pod either.
-const outsiders = state.MaxSlot + 1
+// externalSlot is the slot whose address external clients appear to have when a node forwards them to a pod on another
+// node. Like slot 0, which stands for the node itself, it never has a pod.
+const externalSlot = state.MaxSlot + 1
 
-// guard refuses who may not call a pod. What is connected stays: being wrong for a moment harms nobody.
-func (c Config) guard() []nft.Rule {
-	slot := func(is uint32) nft.Rule {
-		return nft.Join(nft.In(nft.Source, c.Range), nft.HostPart(nft.Source, state.PodBits, is))
+// networkPolicyRules returns the rules that reject callers that a pod's network policy does not allow. Established
+// connections are exempt, so a briefly outdated policy does not break them.
+func (c Config) networkPolicyRules() []nft.Rule {
+	slot := func(number uint32) nft.Rule {
+		return nft.Join(nft.In(nft.Source, c.Range), nft.HostPart(nft.Source, state.PodBits, number))
 	}
-	open := nft.Known(setAllowed, nft.Destination, nft.Destination)
+	allowsIngress := nft.Known(setAllowed, nft.Destination, nft.Destination)
 	return []nft.Rule{
 		nft.Join(nft.Unknown(setGuarded, nft.Destination), nft.Return),
 		nft.Join(nft.Begun, nft.Return),
-		nft.Join(nft.Known(setPods, nft.Source, nft.Destination), nft.Return), // itself
+		nft.Join(nft.Known(setPods, nft.Source, nft.Destination), nft.Return), // the pod itself
 		nft.Join(nft.Known(setAllowed, nft.Source, nft.Destination), nft.Return),
 		nft.Join(slot(0), nft.Return), // a node
-		nft.Join(slot(outsiders), open, nft.Return),
-		nft.Join(nft.NotIn(nft.Source, c.Range), open, nft.Return),
+		nft.Join(slot(externalSlot), allowsIngress, nft.Return),
+		nft.Join(nft.NotIn(nft.Source, c.Range), allowsIngress, nft.Return),
 		nft.Join(nft.Protocol(unix.IPPROTO_TCP), nft.Reset),
 		nft.Unreachable,
 	}

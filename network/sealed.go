@@ -20,46 +20,46 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Between nodes that both have a key, packets to pods go through a link of their own, which encrypts them (WireGuard).
-// Each node takes there only what comes from another node's own part of the range.
+// Between two nodes that both have a key, pod traffic goes through a WireGuard link. A node accepts from each peer only
+// packets with a source address in that peer's subnet.
 
 const (
-	sealedLink = "drover1"
-	sealedPort = state.EncryptedOverlayPort // where nodes take encrypted packets
-	// sealedAgain is how often a node that has lost the link tries to create it.
-	sealedAgain = 2 * time.Second
+	wireguardLink = "drover1"
+	wireguardPort = state.EncryptedOverlayPort
+	// wireguardRetryInterval is how often a node that has lost the link tries to create it again.
+	wireguardRetryInterval = 2 * time.Second
 )
 
-var errNoWireGuard = errors.New("the kernel has no WireGuard: install the module wireguard")
+var errNoWireGuard = errors.New("the kernel does not support WireGuard: install the wireguard module")
 
-// encryption is the state of the node's encryption. Network.mu guards it.
+// encryption is the state of the node's encryption. It is guarded by Network.mu.
 type encryption struct {
-	sealed      *sealed   // nil while the node does not encrypt
-	unencrypted string    // why
-	publicKey   string    // "" if the node has never encrypted
-	capable     bool      // the link worked when the network was opened; never changes
-	lastAttempt time.Time // to create the link
+	wg          *wireguard // nil while the node does not encrypt
+	unencrypted string     // the reason why it does not
+	publicKey   string     // "" if the node has never encrypted
+	capable     bool       // the link worked when the network was opened; never changes
+	lastAttempt time.Time  // when the link was last created, successfully or not
 }
 
-// sealed is the link that encrypts. A nil one is that of a node that does not.
-type sealed struct {
+// wireguard is the WireGuard link to other nodes.
+type wireguard struct {
 	client *wgctrl.Client
-	name   string // of the link
+	name   string // the link's name
 	link   int
-	key    wgtypes.Key // public
+	key    wgtypes.Key // the public key
 	peers  map[netip.Addr]peer
 }
 
-// peer is a node at the other end, by the first address of its pods.
+// peer is a WireGuard peer. Peers are keyed by the first address of their subnet.
 type peer struct {
 	key  string
 	host netip.Addr
 }
 
-// PublicKey is the key by which other nodes encrypt what they send to this one; "" if it has never encrypted.
+// PublicKey returns the node's WireGuard public key, or "" if the node has never encrypted.
 func (n *Network) PublicKey() string { return n.Transport().Key }
 
-func (c Config) sealedName() string { return cmp.Or(c.sealedLink, sealedLink) }
+func (c Config) wireguardName() string { return cmp.Or(c.testWireguardLink, wireguardLink) }
 
 // startEncryption decides whether the node encrypts, and clears KeyFile if it does not. A node that has encrypted
 // before keeps its key even without a link, and so neither sends nor accepts plaintext in its place.
@@ -72,12 +72,12 @@ func (n *Network) startEncryption() error {
 	case n.cfg.KeyFile == "":
 		n.unencrypted = "the cluster is open, and only secure clusters encrypt"
 	default:
-		err := n.openSealed()
+		err := n.openWireguard()
 		if n.capable = err == nil; n.capable {
 			return nil
 		}
 		if n.cfg.policy.keyed {
-			n.loseSealed(err)
+			n.recordWireguardError(err)
 			return nil
 		}
 		if !errors.Is(err, errNoWireGuard) {
@@ -87,24 +87,24 @@ func (n *Network) startEncryption() error {
 		n.cfg.Log.Warn("packets between allocations are not encrypted", "reason", n.unencrypted)
 	}
 	n.cfg.KeyFile, n.publicKey = "", ""
-	return n.removeSealed()
+	return n.removeWireguard()
 }
 
-// openSealed makes the link, or finds it with those at its other end.
-func (n *Network) openSealed() error {
+// openWireguard creates the WireGuard link, or adopts the existing link and its peers.
+func (n *Network) openWireguard() error {
 	n.lastAttempt = time.Now()
 	key, err := n.privateKey()
 	if err != nil {
 		return fmt.Errorf("the WireGuard key is not available: %w", err)
 	}
 	n.publicKey = key.PublicKey().String()
-	name := n.cfg.sealedName()
+	name := n.cfg.wireguardName()
 	err = n.host.LinkAdd(&netlink.Wireguard{LinkAttrs: netlink.LinkAttrs{Name: name}})
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		return errNoWireGuard
 	}
 	if err == nil || errors.Is(err, unix.EEXIST) {
-		err = n.configureSealed(name, key)
+		err = n.configureWireguard(name, key)
 	}
 	if err != nil {
 		return fmt.Errorf("the WireGuard link %s cannot be set up: %s", name, oneLine(err))
@@ -112,7 +112,7 @@ func (n *Network) openSealed() error {
 	return nil
 }
 
-func (n *Network) configureSealed(name string, key wgtypes.Key) error {
+func (n *Network) configureWireguard(name string, key wgtypes.Key) error {
 	l, err := n.host.LinkByName(name)
 	if err != nil {
 		return err
@@ -121,57 +121,58 @@ func (n *Network) configureSealed(name string, key wgtypes.Key) error {
 	if err != nil {
 		return err
 	}
-	s := &sealed{client: client, name: name, link: l.Attrs().Index, key: key.PublicKey()}
-	err = errors.Join(client.ConfigureDevice(name, wgtypes.Config{PrivateKey: &key, ListenPort: new(sealedPort)}),
+	wg := &wireguard{client: client, name: name, link: l.Attrs().Index, key: key.PublicKey()}
+	err = errors.Join(client.ConfigureDevice(name, wgtypes.Config{PrivateKey: &key, ListenPort: new(wireguardPort)}),
 		n.host.LinkSetMTU(l, n.cfg.podMTU()), n.host.LinkSetUp(l))
 	if err == nil {
-		s.peers, err = s.read()
+		wg.peers, err = wg.readPeers()
 	}
 	if err != nil {
 		return errors.Join(err, client.Close())
 	}
-	n.sealed, n.unencrypted = s, ""
+	n.wg, n.unencrypted = wg, ""
 	return nil
 }
 
-// loseSealed records why a node that must encrypt has no link.
-func (n *Network) loseSealed(why error) {
-	if n.unencrypted != why.Error() {
-		n.cfg.Log.Error("cannot encrypt; traffic to and from nodes that encrypt is blocked", "reason", why)
+// recordWireguardError records why a node that must encrypt has no link.
+func (n *Network) recordWireguardError(err error) {
+	if n.unencrypted != err.Error() {
+		n.cfg.Log.Error("cannot encrypt; traffic to and from nodes that encrypt is blocked", "reason", err)
 	}
-	n.unencrypted = why.Error()
+	n.unencrypted = err.Error()
 }
 
-// reopenSealed creates and configures the link again. If that fails, the routes through it are removed. n.mu is held.
-func (n *Network) reopenSealed(context.Context) error {
-	if n.sealed != nil {
-		_ = n.sealed.client.Close() // it buffers nothing
+// reopenWireguard creates and configures the link again. If that fails, it removes the routes through the link. n.mu
+// must be held.
+func (n *Network) reopenWireguard(context.Context) error {
+	if n.wg != nil {
+		_ = n.wg.client.Close() // it buffers nothing
 	}
-	had := n.sealed != nil
-	n.sealed = nil
-	err := n.openSealed()
+	wasOpen := n.wg != nil
+	n.wg = nil
+	err := n.openWireguard()
 	if err != nil {
-		n.loseSealed(err)
+		n.recordWireguardError(err)
 	}
-	if had || err == nil {
-		n.ways = nil
-		err = errors.Join(err, n.settle())
+	if wasOpen || err == nil {
+		n.peerRoutes = nil
+		err = errors.Join(err, n.sync())
 	}
 	return err
 }
 
-// retrySealed tries to get back a link that was lost. n.mu is held.
-func (n *Network) retrySealed(ctx context.Context) {
-	if n.sealed == nil && n.cfg.KeyFile != "" && time.Since(n.lastAttempt) >= sealedAgain &&
-		n.reopenSealed(ctx) == nil {
+// retryWireguard tries to restore a lost link. n.mu must be held.
+func (n *Network) retryWireguard(ctx context.Context) {
+	if n.wg == nil && n.cfg.KeyFile != "" && time.Since(n.lastAttempt) >= wireguardRetryInterval &&
+		n.reopenWireguard(ctx) == nil {
 		n.cfg.Log.Info("the pod network is encrypted again")
 	}
 }
 
-// removeSealed removes the link that an earlier agent has left. That of a userspace implementation is only set down,
+// removeWireguard removes the link left by an earlier agent. The link of a userspace implementation is only set down,
 // because the agent could not create it again.
-func (n *Network) removeSealed() error {
-	l, err := n.host.LinkByName(n.cfg.sealedName())
+func (n *Network) removeWireguard() error {
+	l, err := n.host.LinkByName(n.cfg.wireguardName())
 	switch {
 	case errors.As(err, new(netlink.LinkNotFoundError)):
 		return nil
@@ -183,7 +184,7 @@ func (n *Network) removeSealed() error {
 	return n.host.LinkDel(l)
 }
 
-// privateKey reads the node's key. One that is missing or damaged is replaced; peers learn the new one.
+// privateKey reads the node's key. A missing or damaged key is replaced, and the peers learn the new one.
 func (n *Network) privateKey() (wgtypes.Key, error) {
 	file := n.cfg.KeyFile
 	text, err := os.ReadFile(file)
@@ -203,25 +204,25 @@ func (n *Network) privateKey() (wgtypes.Key, error) {
 	return key, err
 }
 
-func (s *sealed) read() (map[netip.Addr]peer, error) {
-	d, err := s.client.Device(s.name)
+func (wg *wireguard) readPeers() (map[netip.Addr]peer, error) {
+	d, err := wg.client.Device(wg.name)
 	if err != nil {
 		return nil, err
 	}
-	have := make(map[netip.Addr]peer, len(d.Peers))
+	peers := make(map[netip.Addr]peer, len(d.Peers))
 	for _, p := range d.Peers {
 		if len(p.AllowedIPs) != 1 || p.Endpoint == nil {
 			continue
 		}
 		pods, _ := netip.AddrFromSlice(p.AllowedIPs[0].IP.To4())
 		host, _ := netip.AddrFromSlice(p.Endpoint.IP.To4())
-		have[pods] = peer{p.PublicKey.String(), host}
+		peers[pods] = peer{p.PublicKey.String(), host}
 	}
-	return have, nil
+	return peers, nil
 }
 
-// meet makes those at the other end equal to what the table says.
-func (s *sealed) meet(cfg Config, table *state.NetTable) error {
+// syncPeers updates the link's peers to match the table.
+func (wg *wireguard) syncPeers(cfg Config, table *state.NetTable) error {
 	want := map[netip.Addr]peer{}
 	for _, n := range table.Nodes {
 		if n.Number != cfg.Number && n.Key != "" {
@@ -229,8 +230,8 @@ func (s *sealed) meet(cfg Config, table *state.NetTable) error {
 		}
 	}
 	var changed []wgtypes.PeerConfig
-	for pods, p := range s.peers {
-		if now := want[pods]; now.key != p.key {
+	for pods, p := range wg.peers {
+		if desired := want[pods]; desired.key != p.key {
 			key, err := wgtypes.ParseKey(p.key)
 			if err != nil {
 				return err
@@ -239,45 +240,46 @@ func (s *sealed) meet(cfg Config, table *state.NetTable) error {
 		}
 	}
 	for pods, p := range want {
-		if s.peers[pods] == p {
+		if wg.peers[pods] == p {
 			continue
 		}
 		key, err := wgtypes.ParseKey(p.key)
 		if err != nil {
-			return fmt.Errorf("the key of node %s: %w", p.host, err)
+			return fmt.Errorf("parse the WireGuard key of node %s: %w", p.host, err)
 		}
 		changed = append(changed, wgtypes.PeerConfig{PublicKey: key, ReplaceAllowedIPs: true,
-			Endpoint: &net.UDPAddr{IP: p.host.AsSlice(), Port: sealedPort}, AllowedIPs: []net.IPNet{*cfg.podsOf(pods)}})
+			Endpoint:   &net.UDPAddr{IP: p.host.AsSlice(), Port: wireguardPort},
+			AllowedIPs: []net.IPNet{*cfg.subnetAt(pods)}})
 	}
 	if len(changed) == 0 {
 		return nil
 	}
-	if err := s.client.ConfigureDevice(s.name, wgtypes.Config{Peers: changed}); err != nil {
-		return fmt.Errorf("tell the encrypting link of other nodes: %w", err)
+	if err := wg.client.ConfigureDevice(wg.name, wgtypes.Config{Peers: changed}); err != nil {
+		return fmt.Errorf("configure the WireGuard peers: %w", err)
 	}
-	fresh := len(s.peers) == 0
-	s.peers = want
+	fresh := len(wg.peers) == 0
+	wg.peers = want
 	if fresh && policyOf(table, cfg.Number).keyed {
-		return s.handshake(changed)
+		return wg.handshake(changed)
 	}
 	return nil
 }
 
-// handshake starts new sessions with peers. After a reboot they still have the old ones, and would send into those for
-// 15 seconds. Turning keepalives on sends one at once.
-func (s *sealed) handshake(peers []wgtypes.PeerConfig) error {
+// handshake starts new sessions with peers. After this node reboots, the peers still have the old sessions and would
+// use them for 15 seconds. Turning keepalives on sends one immediately, which triggers the handshake.
+func (wg *wireguard) handshake(peers []wgtypes.PeerConfig) error {
 	for _, interval := range []time.Duration{time.Minute, 0} {
 		for i, p := range peers {
 			peers[i] = wgtypes.PeerConfig{PublicKey: p.PublicKey, PersistentKeepaliveInterval: &interval}
 		}
-		if err := s.client.ConfigureDevice(s.name, wgtypes.Config{Peers: peers}); err != nil {
+		if err := wg.client.ConfigureDevice(wg.name, wgtypes.Config{Peers: peers}); err != nil {
 			return fmt.Errorf("start WireGuard handshakes: %w", err)
 		}
 	}
 	return nil
 }
 
-// podsOf is the part of the range that begins with an address.
-func (c Config) podsOf(first netip.Addr) *net.IPNet {
+// subnetAt returns the node subnet that starts at the given address.
+func (c Config) subnetAt(first netip.Addr) *net.IPNet {
 	return &net.IPNet{IP: first.AsSlice(), Mask: net.CIDRMask(state.PodPrefix(c.Range, 1).Bits(), 32)}
 }

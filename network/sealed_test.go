@@ -19,27 +19,26 @@ import (
 	"github.com/drover-io/drover/internal/thread"
 )
 
-// wireguard makes the link that a kernel with WireGuard would make, in this process: not every machine that runs the
-// tests has such a kernel.
-func wireguard(t *testing.T, ns, name string) error {
+// startUserspaceWireguard creates a WireGuard link in this process, because not every test machine has kernel support.
+func startUserspaceWireguard(t *testing.T, ns, name string) error {
 	link, err := tun.CreateTUN(name, device.DefaultMTU)
 	if err != nil {
 		return err
 	}
-	d := device.NewDevice(link, bindIn{conn.NewDefaultBind(), ns}, device.NewLogger(device.LogLevelSilent, ""))
+	d := device.NewDevice(link, netnsBind{conn.NewDefaultBind(), ns}, device.NewLogger(device.LogLevelSilent, ""))
 	t.Cleanup(d.Close)
 	file, err := ipc.UAPIOpen(name)
 	if err != nil {
 		return err
 	}
-	asked, err := ipc.UAPIListen(name, file)
+	uapi, err := ipc.UAPIListen(name, file)
 	if err != nil {
 		return err
 	}
-	t.Cleanup(func() { _ = asked.Close() })
+	t.Cleanup(func() { _ = uapi.Close() })
 	go func() {
 		for {
-			c, err := asked.Accept()
+			c, err := uapi.Accept()
 			if err != nil {
 				return
 			}
@@ -49,14 +48,14 @@ func wireguard(t *testing.T, ns, name string) error {
 	return nil
 }
 
-// bindIn opens the sockets of a link in a namespace.
-type bindIn struct {
+// netnsBind opens the sockets of a WireGuard link in a namespace.
+type netnsBind struct {
 	conn.Bind
 	ns string
 }
 
-// Open opens them.
-func (b bindIn) Open(port uint16) (read []conn.ReceiveFunc, at uint16, err error) {
+// Open implements conn.Bind.
+func (b netnsBind) Open(port uint16) (read []conn.ReceiveFunc, at uint16, err error) {
 	thread.Own(func() {
 		var ns netns.NsHandle
 		if ns, err = netns.GetFromPath(b.ns); err != nil {
@@ -70,11 +69,10 @@ func (b bindIn) Open(port uint16) (read []conn.ReceiveFunc, at uint16, err error
 	return read, at, err
 }
 
-// TestSealed: what pods say to those of other nodes cannot be read between the nodes, and a node that does not encrypt
-// is reached, too.
-func TestSealed(t *testing.T) {
+// Traffic between pods cannot be read on the wire, and a node that does not encrypt is still reachable.
+func TestWireGuardEncryptsPodTraffic(t *testing.T) {
 	all := lan(t, 1500, 1500, 1500)
-	tellAll(t, all, encrypt(t, all[:2]))
+	setTableOnAll(t, all, encrypt(t, all[:2]))
 	addPods(t, all)
 	for _, c := range []struct {
 		from, to int
@@ -82,7 +80,7 @@ func TestSealed(t *testing.T) {
 	}{{0, 1, false}, {1, 0, false}, {0, 2, true}, {2, 1, true}} {
 		text := fmt.Sprintf("from %d to %d", c.from, c.to)
 		seen := tap(t, text)
-		if err := say(t, all[c.from], all[c.to], podOf(c.from), podOf(c.to), text); err != nil {
+		if err := sendText(t, all[c.from], all[c.to], podOf(c.from), podOf(c.to), text); err != nil {
 			t.Errorf("%s: %v", text, err)
 		}
 		if got := seen(); got != c.readable {
@@ -93,28 +91,28 @@ func TestSealed(t *testing.T) {
 
 func podOf(node int) string { return fmt.Sprint("pod", node) }
 
-// say has a pod of one node send a text to that of another one, which must hear it.
-func say(t *testing.T, from, to *machine, caller, called, text string) error {
+// sendText sends a text between pods on two nodes, and returns an error unless it arrives.
+func sendText(t *testing.T, from, to *machine, caller, callee, text string) error {
 	t.Helper()
 	addr := net.TCPAddr{IP: to.cfg.podAddr(1).AsSlice(), Port: 7000}
 	var l net.Listener
-	within(t, to.Netns(called), func() (err error) {
+	inNetns(t, to.Netns(callee), func() (err error) {
 		l, err = net.Listen("tcp", addr.String())
 		return err
 	})
 	defer func() { _ = l.Close() }()
-	heard := make(chan string, 1)
+	received := make(chan string, 1)
 	go func() {
 		c, err := l.Accept()
 		if err != nil {
-			heard <- err.Error()
+			received <- err.Error()
 			return
 		}
 		data, _ := io.ReadAll(c)
 		_ = c.Close()
-		heard <- string(data)
+		received <- string(data)
 	}()
-	within(t, from.Netns(caller), func() error {
+	inNetns(t, from.Netns(caller), func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
 		c, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr.String())
@@ -126,17 +124,17 @@ func say(t *testing.T, from, to *machine, caller, called, text string) error {
 		}
 		return c.Close()
 	})
-	if got := <-heard; got != text {
-		return fmt.Errorf("heard %q", got)
+	if got := <-received; got != text {
+		return fmt.Errorf("received %q", got)
 	}
 	return nil
 }
 
-// tap says whether a text can be read on the links between the nodes until it is ended.
+// tap starts capturing packets. The returned function stops the capture and reports whether text appeared in it.
 func tap(t *testing.T, text string) (seen func() bool) {
 	t.Helper()
-	every := uint16(unix.ETH_P_ALL)
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW, int(every<<8|every>>8))
+	allProtocols := uint16(unix.ETH_P_ALL)
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW, int(allProtocols<<8|allProtocols>>8))
 	if err == nil {
 		err = unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Usec: 50_000})
 	}
@@ -149,7 +147,7 @@ func tap(t *testing.T, text string) (seen func() bool) {
 		for {
 			n, _, err := unix.Recvfrom(fd, buf, 0)
 			if err != nil {
-				return found // all has been read
+				return found // no more packets
 			}
 			found = found || bytes.Contains(buf[:n], []byte(text))
 		}

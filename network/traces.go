@@ -12,14 +12,14 @@ import (
 	"github.com/drover-io/drover/network/nft"
 )
 
-// Trace is a part of the pod network on this machine.
+// Trace is a kernel object of the pod network that uninstalling must remove.
 type Trace struct {
-	Kind, Name string // "network link", "drover0"
+	Kind, Name string // such as "network link" and "drover0"
 	Remove     func() error
 }
 
-// Traces are all parts of the pod network on this machine, for who takes Drover off it. The range is that of pods and
-// services; the zero value for none.
+// Traces returns all kernel objects of the pod network on this machine, so that they can be uninstalled. pods is the
+// range of pods and services, or the zero value if it is unknown.
 func Traces(pods netip.Prefix) ([]Trace, error) {
 	var out []Trace
 	links, err := netlink.LinkList()
@@ -31,7 +31,7 @@ func Traces(pods netip.Prefix) ([]Trace, error) {
 		switch name := l.Attrs().Name; {
 		case name == "lo":
 			lo = l.Attrs().Index
-		case ownLink(name):
+		case isDroverLink(name):
 			out = append(out, Trace{"network link", name, func() error { return removeLink(l) }})
 		}
 	}
@@ -41,11 +41,11 @@ func Traces(pods netip.Prefix) ([]Trace, error) {
 	}
 	for _, r := range routes {
 		// Without the range, Drover's links are the evidence that routes of this form are its own.
-		if isEnd(r) && (pods.Contains(destination(r).Addr()) || !pods.IsValid() && len(out) > 0) {
+		if isRejectRoute(r) && (pods.Contains(destination(r).Addr()) || !pods.IsValid() && len(out) > 0) {
 			out = append(out, Trace{"route", r.Dst.String(), func() error { return netlink.RouteDel(&r) }})
 		}
 	}
-	filters, err := filterTraces()
+	filters, err := nftablesTraces()
 	return append(out, filters...), err
 }
 
@@ -57,16 +57,17 @@ func removeLink(l netlink.Link) error {
 	return nil
 }
 
-// filterTraces are Drover's table, and its rules in those of others. A kernel without nftables has none.
-func filterTraces() ([]Trace, error) {
+// nftablesTraces returns Drover's table and its rules in other programs' tables. It returns nothing if the kernel lacks
+// nftables.
+func nftablesTraces() ([]Trace, error) {
 	conn, err := nft.Open()
 	if err != nil {
 		return nil, nil
 	}
-	defer func() { _ = conn.Close() }() // only read
+	defer func() { _ = conn.Close() }() // nothing was written
 	chains, err := conn.Chains()
 	if err != nil {
-		return nil, fmt.Errorf("read the tables of nftables: %w", err)
+		return nil, fmt.Errorf("read the nftables tables: %w", err)
 	}
 	seen := map[nft.Table]bool{}
 	var out []Trace
@@ -77,7 +78,7 @@ func filterTraces() ([]Trace, error) {
 		}
 		seen[t] = true
 		if t == table {
-			out = append(out, Trace{"nftables table", t.Name, func() error { return change(t.Delete()) }})
+			out = append(out, Trace{"nftables table", t.Name, func() error { return commitChange(t.Delete()) }})
 			continue
 		}
 		if t.Family != unix.NFPROTO_IPV4 && t.Family != unix.NFPROTO_INET {
@@ -90,14 +91,14 @@ func filterTraces() ([]Trace, error) {
 		for _, r := range rules {
 			if r.Comment == passComment {
 				out = append(out, Trace{"nftables rule", "in " + t.Name + " " + r.Chain,
-					func() error { return change(t.DeleteRule(r)) }})
+					func() error { return commitChange(t.DeleteRule(r)) }})
 			}
 		}
 	}
 	return out, nil
 }
 
-func change(c nft.Change) error {
+func commitChange(c nft.Change) error {
 	conn, err := nft.Open()
 	if err != nil {
 		return err
@@ -105,7 +106,7 @@ func change(c nft.Change) error {
 	return errors.Join(conn.Commit(c), conn.Close())
 }
 
-// HasPodLinks reports whether the machine has the link of any pod, or cannot tell.
+// HasPodLinks reports whether the machine has the link of any pod. It returns true if the links cannot be listed.
 func (n *Network) HasPodLinks() bool {
 	links, err := n.host.LinkList()
 	return err != nil || slices.ContainsFunc(links, func(l netlink.Link) bool {
@@ -113,14 +114,14 @@ func (n *Network) HasPodLinks() bool {
 	})
 }
 
-// ForeignVirtualLinks names the bridges and tunnels of other programs, which probably need IP forwarding. A machine's
-// only link with an address does not count.
+// ForeignVirtualLinks returns the names of other programs' bridges and tunnels, which probably need IP forwarding. A
+// machine's only link with an address does not count.
 func ForeignVirtualLinks() (names []string) {
-	links, _ := netlink.LinkList() // what was read before an error still counts
+	links, _ := netlink.LinkList() // a partial result is still useful
 	addressed := 0
 	for _, l := range links {
 		name := l.Attrs().Name
-		if addrs, _ := netlink.AddrList(l, netlink.FAMILY_V4); len(addrs) == 0 || name == "lo" || ownLink(name) {
+		if addrs, _ := netlink.AddrList(l, netlink.FAMILY_V4); len(addrs) == 0 || name == "lo" || isDroverLink(name) {
 			continue
 		}
 		addressed++

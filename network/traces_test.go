@@ -7,12 +7,12 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// TestTraces: everything that a pod network makes is found, and can be removed.
+// Traces finds every object that a pod network creates, and each can be removed.
 func TestTraces(t *testing.T) {
 	cfg := testConfig(t)
 	lo, err := netlink.LinkByName("lo")
 	if err == nil {
-		err = netlink.AddrReplace(lo, &netlink.Addr{IPNet: host(cfg.HostIP)})
+		err = netlink.AddrReplace(lo, &netlink.Addr{IPNet: singleIPNet(cfg.HostIP)})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -21,7 +21,7 @@ func TestTraces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = n.Close() }() // what it made is gone
+	defer func() { _ = n.Close() }() // its objects have already been removed
 	if err := n.AddPod(t.Context(), Pod{AllocID: "a1", Slot: 7}); err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestTraces(t *testing.T) {
 	for _, want := range []string{"network link drover0", "network link dr3-7", "nftables table drover",
 		"route " + cfg.Range.String()} {
 		if !slices.Contains(kinds, want) {
-			t.Errorf("%q lack %s", kinds, want)
+			t.Errorf("%q does not include %s", kinds, want)
 		}
 	}
 	for _, x := range found {

@@ -7,10 +7,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// policy is the part of the table that the links, their MTU and the fixed rules depend on. It is set by Open.
+// policy is the part of the table that the links, their MTU and the static rules depend on. It is set by Open.
 type policy struct {
 	state.NetworkSettings
-	keyed bool // the cluster has a key of this node, so the node has encrypted before
+	keyed bool // the cluster has a key for this node, so the node has encrypted before
 }
 
 func policyOf(table *state.NetTable, number int) policy {
@@ -18,11 +18,11 @@ func policyOf(table *state.NetTable, number int) policy {
 	return policy{table.Settings, self != nil && self.Key != "" && table.Settings.Encryption != state.EncryptionOff}
 }
 
-// Outdated reports whether the network must be opened again to follow a table. It sends no forbidden plaintext to
-// other nodes through the overlay in the meantime.
+// Outdated reports whether the network must be reopened to apply a table. Until then, it sends no forbidden plaintext
+// to other nodes through the overlay.
 func (n *Network) Outdated(table *state.NetTable) bool {
-	now := policyOf(table, n.cfg.Number)
-	return now.NetworkSettings != n.cfg.policy.NetworkSettings || !n.capable && now.keyed != n.cfg.policy.keyed
+	latest := policyOf(table, n.cfg.Number)
+	return latest.NetworkSettings != n.cfg.policy.NetworkSettings || !n.capable && latest.keyed != n.cfg.policy.keyed
 }
 
 // plaintextWith reports whether unencrypted packets may be sent to a peer and accepted from it. That never depends on
@@ -36,21 +36,21 @@ func (c Config) plaintextWith(table *state.NetTable, peer *state.NetNode) bool {
 	case c.KeyFile == "" && !p.keyed:
 		return true
 	}
-	return peer.Key == "" && peer.MTU > 0 // a peer without a pod network has yet to say whether it encrypts
+	return peer.Key == "" && peer.MTU > 0 // a peer without a pod network has not yet reported whether it encrypts
 }
 
-// confined reports whether packets of the pod network may cross only the tunnels. The routed transport has none, and
-// is cut off where plaintext is forbidden.
+// confined reports whether pod traffic between nodes is restricted to the tunnels. The routed transport has no tunnels,
+// so it is cut off if plaintext is forbidden.
 func (c Config) confined() bool {
 	return !c.Routed || c.policy.keyed || c.policy.Encryption == state.EncryptionRequired
 }
 
-// mtuTo is the largest packet for a peer's pods, on a transport that adds some bytes.
+// mtuTo returns the size of the largest packet for a peer's pods, on a transport with the given overhead in bytes.
 func (c Config) mtuTo(peer *state.NetNode, overhead int) int {
 	return c.limitMTU(min(cmp.Or(peer.MTU, c.MTU), c.MTU) - overhead)
 }
 
-// podMTU is what a pod's link takes, so that its packets fit between nodes.
+// podMTU returns the MTU of a pod's link, which is chosen so that its packets fit on the path between nodes.
 func (c Config) podMTU() int {
 	switch {
 	case c.Routed:
@@ -65,9 +65,9 @@ func (c Config) limitMTU(mtu int) int { return min(mtu, cmp.Or(c.policy.MTU, mtu
 
 // Transport is the state of a node's links to other nodes.
 type Transport struct {
-	Key         string // the public key; a node that has encrypted keeps it while it cannot
+	Key         string // the public key; a node that has encrypted keeps it even while it cannot encrypt
 	Unencrypted string // why the node does not encrypt; "" if it does
-	Isolated    bool   // it does not encrypt, and a node that does refuses its plaintext
+	Isolated    bool   // the node does not encrypt, and a node that does rejects its plaintext
 	PathMTU     int    // the largest packet that reaches PathPeer, if full-size ones are dropped; otherwise 0
 	PathPeer    string // the name of a node
 }
@@ -80,10 +80,10 @@ func (n *Network) Transport() Transport {
 	return Transport{}
 }
 
-// reportTransport publishes the state of the links to other nodes. n.mu is held.
-func (n *Network) reportTransport() {
+// publishTransport publishes the state of the links to other nodes. n.mu must be held.
+func (n *Network) publishTransport() {
 	t := Transport{Key: n.publicKey, Unencrypted: n.unencrypted, PathMTU: n.narrow.mtu, PathPeer: n.narrow.peer.Name}
-	t.Isolated = n.sealed == nil && slices.ContainsFunc(n.table.Nodes, func(peer state.NetNode) bool {
+	t.Isolated = n.wg == nil && slices.ContainsFunc(n.table.Nodes, func(peer state.NetNode) bool {
 		return peer.Number != n.cfg.Number && peer.Key != "" && !n.cfg.plaintextWith(n.table, &peer)
 	})
 	if t == n.Transport() {

@@ -16,7 +16,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestWhoGetsPlaintext(t *testing.T) {
+func TestPlaintextPolicy(t *testing.T) {
 	for _, c := range []struct {
 		mode, keyFile, ownKey, peerKey string
 		peerMTU                        int
@@ -36,20 +36,20 @@ func TestWhoGetsPlaintext(t *testing.T) {
 		table := &state.NetTable{Settings: state.NetworkSettings{Encryption: c.mode}, Nodes: []state.NetNode{
 			{Number: 1, HostIP: netip.MustParseAddr("172.30.0.1"), MTU: c.peerMTU, Key: c.peerKey},
 			{Number: cfg.Number, Key: c.ownKey}}}
-		sends := len(ways(cfg, table, false)) > 0
-		accepts := len(want(cfg, table, nil).sets[setNodes]) > 0
+		sends := len(desiredPeerRoutes(cfg, table, false)) > 0
+		accepts := len(computeDesired(cfg, table, nil).sets[setNodes]) > 0
 		if sends != c.want || accepts != c.want {
 			t.Errorf("%+v: sends plaintext: %t, accepts it: %t", c, sends, accepts)
 		}
 	}
 }
 
-// reopen does what a restarted agent does.
+// reopen simulates an agent restart.
 func (m *machine) reopen(t *testing.T, table *state.NetTable, change func(*Config)) {
 	t.Helper()
 	m.in(t, func() (err error) {
 		cfg := m.cfg
-		cfg.Table, cfg.Pods = table, m.local()
+		cfg.Table, cfg.Pods = table, m.localPods()
 		if change != nil {
 			change(&cfg)
 		}
@@ -61,18 +61,21 @@ func (m *machine) reopen(t *testing.T, table *state.NetTable, change func(*Confi
 	})
 }
 
-// encrypt gives machines WireGuard, and returns the table with their keys.
+// encrypt enables WireGuard on the machines, and returns the table with their keys.
 func encrypt(t *testing.T, all []*machine) *state.NetTable {
 	t.Helper()
 	table := *all[0].table
 	table.Nodes = slices.Clone(table.Nodes)
 	for i, m := range all {
-		name := fmt.Sprintf("dr%d-%d", os.Getpid(), i) // unique on the host, which has the sockets, and an ownLink
-		m.in(t, func() error { return wireguard(t, m.ns, name) })
-		m.reopen(t, m.table, func(c *Config) { c.sealedLink, c.KeyFile = name, filepath.Join(t.TempDir(), "key") })
+		// unique on the host, which has the sockets; matches isDroverLink
+		name := fmt.Sprintf("dr%d-%d", os.Getpid(), i)
+		m.in(t, func() error { return startUserspaceWireguard(t, m.ns, name) })
+		m.reopen(t, m.table, func(c *Config) {
+			c.testWireguardLink, c.KeyFile = name, filepath.Join(t.TempDir(), "key")
+		})
 		table.Nodes[i].Key = m.PublicKey()
 	}
-	tellAll(t, all, &table)
+	setTableOnAll(t, all, &table)
 	return &table
 }
 
@@ -83,13 +86,13 @@ func delivered(t *testing.T, all []*machine, from, to int) (arrived, readable bo
 	const text = "a secret of the pods"
 	addr := &net.UDPAddr{IP: all[to].cfg.podAddr(1).AsSlice(), Port: 7000}
 	var l *net.UDPConn
-	within(t, all[to].Netns(podOf(to)), func() (err error) {
+	inNetns(t, all[to].Netns(podOf(to)), func() (err error) {
 		l, err = net.ListenUDP("udp4", addr)
 		return err
 	})
 	defer l.Close()
 	seen := tap(t, text)
-	within(t, all[from].Netns(podOf(from)), func() error {
+	inNetns(t, all[from].Netns(podOf(from)), func() error {
 		c, err := net.DialUDP("udp4", nil, addr)
 		if err != nil {
 			return err
@@ -119,16 +122,16 @@ func TestNoFallbackToPlaintext(t *testing.T) {
 		}
 	}
 	m.reopen(t, table, nil)
-	if err := say(t, m, all[0], podOf(1), podOf(0), "after a restart"); err != nil {
+	if err := sendText(t, m, all[0], podOf(1), podOf(0), "after a restart"); err != nil {
 		t.Error(err)
 	}
 
-	name := m.cfg.sealedLink
+	name := m.cfg.testWireguardLink
 	m.in(t, func() error { // a link of another kind takes the name, so that no kernel can create it again
 		return errors.Join(netlink.LinkDel(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: name}}),
 			os.Remove("/var/run/wireguard/"+name+".sock"),
 			netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}}),
-			netlink.RouteDel(&netlink.Route{Dst: network(m.cfg.Range)}))
+			netlink.RouteDel(&netlink.Route{Dst: prefixToIPNet(m.cfg.Range)}))
 	})
 	expect("without the link and the routes", false, false)
 	m.in(t, func() error { m.inspect(t.Context()); return nil })
@@ -140,15 +143,15 @@ func TestNoFallbackToPlaintext(t *testing.T) {
 		t.Errorf("the node reports %+v, and before its restart %+v", got, before)
 	}
 
-	// As agents of level 3 do without WireGuard: the receiver must drop it.
-	forgetful := *table
-	forgetful.Nodes = []state.NetNode{table.Nodes[0], {Number: 2, HostIP: m.cfg.HostIP, MTU: 1500}}
-	m.reopen(t, &forgetful, func(c *Config) { c.KeyFile = "" })
+	// Agents of feature level 3 send plaintext if they lack WireGuard. The receiver must drop it.
+	keyless := *table
+	keyless.Nodes = []state.NetNode{table.Nodes[0], {Number: 2, HostIP: m.cfg.HostIP, MTU: 1500}}
+	m.reopen(t, &keyless, func(c *Config) { c.KeyFile = "" })
 	expect("plaintext through the overlay", false, true)
-	m.reopen(t, &forgetful, func(c *Config) { c.Routed = true })
+	m.reopen(t, &keyless, func(c *Config) { c.Routed = true })
 	m.in(t, func() error {
 		peer := all[0].cfg
-		return netlink.RouteAdd(&netlink.Route{Dst: peer.podsOf(peer.podAddr(0)), Gw: peer.HostIP.AsSlice()})
+		return netlink.RouteAdd(&netlink.Route{Dst: peer.subnetAt(peer.podAddr(0)), Gw: peer.HostIP.AsSlice()})
 	})
 	expect("plaintext without a tunnel", false, true)
 
@@ -166,7 +169,7 @@ func TestNoFallbackToPlaintext(t *testing.T) {
 func TestRequiredEncryptionBlocksPlaintext(t *testing.T) {
 	for _, routed := range []bool{false, true} {
 		t.Run(fmt.Sprint("routed ", routed), func(t *testing.T) {
-			all := lanOf(t, routed, 1500, 1500)
+			all := lanWithTransport(t, routed, 1500, 1500)
 			addPods(t, all)
 			if arrived, readable := delivered(t, all, 1, 0); !arrived || !readable {
 				t.Errorf("by default: arrived: %t, readable: %t", arrived, readable)

@@ -7,66 +7,67 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// wanted is what the kernel is to do with new connections. A published port is a service whose address is the node's
-// own.
-type wanted struct {
-	services map[hostPort]balance // by where callers connect to
-	sets     map[string][]member
-	shared   []netip.Addr            // that one of the nodes holds
-	opened   map[uint16][]netip.Addr // addresses of the node, by the ports that are redirected there
+// desiredState describes how the kernel should handle new connections. A published port is treated as a service at the
+// node's address.
+type desiredState struct {
+	services    map[hostPort]backends // by the address that clients connect to
+	sets        map[string][]setKey
+	floatingIPs []netip.Addr            // the floating IPs of the cluster
+	redirected  map[uint16][]netip.Addr // the node's addresses, by the port that is redirected on them
 }
 
-// balance says who answers: each slot gets as many connections as any other.
-type balance struct {
+// backends lists the endpoints of a service address. Each slot gets an equal share of the connections.
+type backends struct {
 	slots  []hostPort
-	sticky bool // the client's address decides on the slot, not chance
+	sticky bool // the slot is chosen by the client's address instead of randomly
 }
 
-// hostPort is an address and a port. It is small, as there may be a hundred thousand.
+// hostPort is an IPv4 address and a port. It is compact because there may be a hundred thousand of them.
 type hostPort struct {
 	ip   [4]byte
 	port uint16
 }
 
-func at(ip netip.Addr, port int) hostPort { return hostPort{ip.Unmap().As4(), uint16(port)} }
+func newHostPort(ip netip.Addr, port int) hostPort { return hostPort{ip.Unmap().As4(), uint16(port)} }
 
 func (h hostPort) String() string { return netip.AddrPortFrom(netip.AddrFrom4(h.ip), h.port).String() }
 
-// want says what follows from what the servers know and from the pods of this node.
-func want(cfg Config, table *state.NetTable, pods []Pod) wanted {
-	w := wanted{services: make(map[hostPort]balance, len(table.Services)+2*len(pods)), sets: map[string][]member{},
-		opened: map[uint16][]netip.Addr{}}
+// computeDesired returns the desired state for the given table and local pods.
+func computeDesired(cfg Config, table *state.NetTable, pods []Pod) desiredState {
+	d := desiredState{services: make(map[hostPort]backends, len(table.Services)+2*len(pods)),
+		sets:       map[string][]setKey{},
+		redirected: map[uint16][]netip.Addr{}}
 	hosts := make(map[int]netip.Addr, len(table.Nodes))
 	for _, n := range table.Nodes {
 		hosts[n.Number] = n.HostIP
 		if n.Holds.IsValid() {
-			w.shared = append(w.shared, n.Holds)
+			d.floatingIPs = append(d.floatingIPs, n.Holds)
 		}
 		if n.Number != cfg.Number && cfg.plaintextWith(table, &n) {
-			w.add(setNodes, n.HostIP)
+			d.add(setNodes, n.HostIP)
 		}
 	}
 	for _, s := range table.Services {
-		w.serve(cfg, s, hosts)
+		d.addService(cfg, s, hosts)
 	}
 	for _, p := range pods {
-		w.add(setPods, cfg.podAddr(p.Slot), cfg.podAddr(p.Slot))
-		w.guard(cfg, p, table)
-		w.publish(cfg, p)
-		w.upstreams(cfg, p, table, hosts)
+		d.add(setPods, cfg.podAddr(p.Slot), cfg.podAddr(p.Slot))
+		d.addNetworkPolicy(cfg, p, table)
+		d.publish(cfg, p)
+		d.addUpstreams(cfg, p, table, hosts)
 	}
-	order(w.sets)
-	return w
+	sortSets(d.sets)
+	return d
 }
 
-// serve leads each port of a service's address to the endpoints that listen there. A service without a port has a name
-// only.
-func (w *wanted) serve(cfg Config, s state.NetService, hosts map[int]netip.Addr) {
+// addService forwards each port of a service's address, and each of its TCP ingress ports, to the matching endpoints. A
+// service without a port has only a DNS name.
+func (d *desiredState) addService(cfg Config, s state.NetService, hosts map[int]netip.Addr) {
 	for _, p := range s.TCP {
-		if b := behind(cfg, &s, p.Listen, hosts); len(b.slots) > 0 {
-			w.open(cfg, cfg.HostIP, p.Port, b)
-			for _, a := range w.shared {
-				w.open(cfg, a, p.Port, b)
+		if b := serviceBackends(cfg, &s, p.Listen, hosts); len(b.slots) > 0 {
+			d.redirect(cfg, cfg.HostIP, p.Port, b)
+			for _, a := range d.floatingIPs {
+				d.redirect(cfg, a, p.Port, b)
 			}
 		}
 	}
@@ -76,18 +77,18 @@ func (w *wanted) serve(cfg Config, s state.NetService, hosts map[int]netip.Addr)
 			continue
 		}
 		done = append(done, e.Listen)
-		if b := behind(cfg, &s, e.Listen, hosts); len(b.slots) > 0 {
-			w.services[at(state.ServiceAddr(cfg.Range, s.Number), e.Listen)] = b
+		if b := serviceBackends(cfg, &s, e.Listen, hosts); len(b.slots) > 0 {
+			d.services[newHostPort(state.ServiceAddr(cfg.Range, s.Number), e.Listen)] = b
 		}
 	}
 }
 
-// anyPort is that of each endpoint.
+// anyPort selects the endpoints on all ports.
 const anyPort = 0
 
-// behind is who answers at a port of a service.
-func behind(cfg Config, s *state.NetService, port int, hosts map[int]netip.Addr) balance {
-	of := make([]hostPort, 0, len(s.Endpoints))
+// serviceBackends returns the backends for one port of a service.
+func serviceBackends(cfg Config, s *state.NetService, port int, hosts map[int]netip.Addr) backends {
+	endpoints := make([]hostPort, 0, len(s.Endpoints))
 	weights := make([]int, 0, len(s.Endpoints))
 	weighted := false
 	for _, e := range s.Endpoints {
@@ -96,74 +97,76 @@ func behind(cfg Config, s *state.NetService, port int, hosts map[int]netip.Addr)
 			ip = state.PodAddr(cfg.Range, e.Node, e.Slot)
 		}
 		if (e.Listen == port || port == anyPort && e.Port != 0) && ip.IsValid() {
-			of = append(of, at(ip, e.Port))
+			endpoints = append(endpoints, newHostPort(ip, e.Port))
 			weights = append(weights, max(1, e.Weight))
 			weighted = weighted || e.Weight > 1
 		}
 	}
 	if weighted {
-		of = spread(of, shares(weights))
+		endpoints = weightedSlots(endpoints, shares(weights))
 	}
-	if s.Sticky && len(of) > 1 {
-		return balance{slots: stick(of), sticky: true}
+	if s.Sticky && len(endpoints) > 1 {
+		return backends{slots: stickySlots(endpoints), sticky: true}
 	}
-	return balance{slots: of}
+	return backends{slots: endpoints}
 }
 
-// publish leads the ports that a pod has on the node's addresses to the pod, whoever else wants them. Those of the
-// node's own address answer on its loopback too, where people try them.
-func (w *wanted) publish(cfg Config, p Pod) {
+// publish forwards a pod's published ports to the pod, overriding any other use of them. Ports on the node's address
+// are also published on its loopback, where users tend to test them.
+func (d *desiredState) publish(cfg Config, p Pod) {
 	for _, port := range p.Ports {
 		ip, err := netip.ParseAddr(port.HostIP)
 		if err != nil || !ip.Unmap().Is4() {
 			ip = cfg.HostIP
 		}
-		w.open(cfg, ip, port.HostPort, balance{slots: []hostPort{at(cfg.podAddr(p.Slot), port.To)}})
+		d.redirect(cfg, ip, port.HostPort, backends{slots: []hostPort{newHostPort(cfg.podAddr(p.Slot), port.To)}})
 	}
 }
 
-// open leads a port of the node on.
-func (w *wanted) open(cfg Config, ip netip.Addr, port int, to balance) {
+// redirect forwards a port of the node to the given backends.
+func (d *desiredState) redirect(cfg Config, ip netip.Addr, port int, to backends) {
 	addrs := []netip.Addr{ip.Unmap()}
 	if ip == cfg.HostIP {
 		addrs = append(addrs, netip.AddrFrom4([4]byte{127, 0, 0, 1}))
 	}
 	for _, a := range addrs {
-		w.services[at(a, port)] = to
+		d.services[newHostPort(a, port)] = to
 	}
-	w.opened[uint16(port)] = append(w.opened[uint16(port)], addrs...)
+	d.redirected[uint16(port)] = append(d.redirected[uint16(port)], addrs...)
 }
 
-// mostSlots bounds what weights may cost: beyond it they are rounded.
-const mostSlots = 1024
+// maxSlots limits the number of slots that weights can produce. Beyond it, the weights are rounded.
+const maxSlots = 1024
 
-// shares are the smallest whole numbers in the proportion of weights.
+// shares returns the smallest integers that are proportional to weights.
 func shares(weights []int) []int {
 	divisor, sum := 0, 0
 	for _, w := range weights {
 		sum += w
-		for a, b := w, divisor; ; a, b = b, a%b {
-			if b == 0 {
-				divisor = a
-				break
-			}
-		}
+		divisor = gcd(w, divisor)
 	}
-	most := max(mostSlots, len(weights))
+	limit := max(maxSlots, len(weights))
 	out := make([]int, len(weights))
 	for i, w := range weights {
 		out[i] = w / divisor
-		if sum/divisor > most {
-			out[i] = max(1, (w*most+sum/2)/sum)
+		if sum/divisor > limit {
+			out[i] = max(1, (w*limit+sum/2)/sum)
 		}
 	}
 	return out
 }
 
-// spread gives each endpoint its share of slots.
-func spread(of []hostPort, shares []int) []hostPort {
-	out := make([]hostPort, 0, len(of))
-	for i, e := range of {
+func gcd(a, b int) int {
+	for b != 0 {
+		a, b = b, a%b
+	}
+	return a
+}
+
+// weightedSlots repeats each endpoint according to its share.
+func weightedSlots(endpoints []hostPort, shares []int) []hostPort {
+	out := make([]hostPort, 0, len(endpoints))
+	for i, e := range endpoints {
 		for range shares[i] {
 			out = append(out, e)
 		}
@@ -171,36 +174,37 @@ func spread(of []hostPort, shares []int) []hostPort {
 	return out
 }
 
-// stick gives slots to endpoints so that every node comes to the same result, and one endpoint more or less moves only
-// the clients that it gets or had: each slot belongs to the endpoint that draws highest for it. There are ten times as
-// many slots as endpoints, so that everybody gets some; only where their number grows tenfold do all clients move.
-func stick(of []hostPort) []hostPort {
+// stickySlots assigns slots to endpoints by rendezvous hashing. Every node computes the same result, and adding or
+// removing an endpoint moves only the clients that it gains or loses. There are at least ten times as many slots as
+// endpoints, so that each endpoint gets some. All clients move only when the number of slots grows tenfold.
+func stickySlots(endpoints []hostPort) []hostPort {
 	n := 240
-	for n < 10*len(of) {
+	for n < 10*len(endpoints) {
 		n *= 10
 	}
 	out := make([]hostPort, n)
-	draws := make([]uint64, len(of))
-	for i, e := range of {
-		copies := 0 // of an endpoint with weight: it draws once for each
-		for ; copies < i && of[i-copies-1] == e; copies++ {
+	hashes := make([]uint64, len(endpoints))
+	for i, e := range endpoints {
+		repeats := 0 // a weighted endpoint is listed repeatedly, with a different hash each time
+		for repeats < i && endpoints[i-repeats-1] == e {
+			repeats++
 		}
 		ip := e.ip
-		draws[i] = mix(uint64(ip[0])<<56 | uint64(ip[1])<<48 | uint64(ip[2])<<40 | uint64(ip[3])<<32 |
-			uint64(e.port)<<16 | uint64(copies))
+		hashes[i] = mix(uint64(ip[0])<<56 | uint64(ip[1])<<48 | uint64(ip[2])<<40 | uint64(ip[3])<<32 |
+			uint64(e.port)<<16 | uint64(repeats))
 	}
 	for slot := range out {
 		best := uint64(0)
-		for i, draw := range draws {
-			if d := mix(draw + uint64(slot)); d >= best {
-				best, out[slot] = d, of[i]
+		for i, hash := range hashes {
+			if d := mix(hash + uint64(slot)); d >= best {
+				best, out[slot] = d, endpoints[i]
 			}
 		}
 	}
 	return out
 }
 
-// mix makes numbers that look like chance of numbers that do not (splitmix64).
+// mix is the splitmix64 hash function.
 func mix(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -208,28 +212,29 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// after puts the slots of b into the order that costs the kernel least: who is in have stays in place.
-func (b balance) after(have []hostPort) []hostPort {
+// stableOrder returns the slots of b in the order that requires the fewest kernel updates: endpoints that are in
+// current keep their position.
+func (b backends) stableOrder(current []hostPort) []hostPort {
 	if b.sticky {
 		return b.slots
 	}
-	left := make(map[hostPort]int, len(b.slots))
+	remaining := make(map[hostPort]int, len(b.slots))
 	for _, e := range b.slots {
-		left[e]++
+		remaining[e]++
 	}
 	out := make([]hostPort, len(b.slots))
 	var free []int
 	for i := range out {
-		if i < len(have) && left[have[i]] > 0 {
-			left[have[i]]--
-			out[i] = have[i]
+		if i < len(current) && remaining[current[i]] > 0 {
+			remaining[current[i]]--
+			out[i] = current[i]
 		} else {
 			free = append(free, i)
 		}
 	}
 	for _, e := range b.slots {
-		if left[e] > 0 {
-			left[e]--
+		if remaining[e] > 0 {
+			remaining[e]--
 			out[free[0]], free = e, free[1:]
 		}
 	}

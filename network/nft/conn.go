@@ -10,18 +10,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Conn is a connection to the packet filter of the network namespace that it was opened in. The kernel has answered
-// when a request returns, so that nothing here waits.
+// Conn is a netlink connection to nftables in the network namespace in which it was opened. The kernel queues its
+// response before the send call returns, so reads never block.
 type Conn struct {
-	fd   int
-	port uint32 // how the kernel names this connection to others
-	room int    // the largest transaction
-	buf  []byte
+	fd           int
+	port         uint32 // the netlink port ID, which identifies this connection in notifications
+	maxBatchSize int    // the size in bytes of the largest transaction
+	buf          []byte
 
 	commits uint32 // transactions that succeeded
 }
 
-// Open connects.
+// Open returns a connection to nftables in the current network namespace.
 func Open() (*Conn, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)
 	if err != nil {
@@ -35,7 +35,7 @@ func Open() (*Conn, error) {
 }
 
 func (c *Conn) prepare() error {
-	// Only root of the machine may have more room than the system's limit; without it, transactions are smaller.
+	// Only real root may exceed the system's limit on buffer sizes. For other users, transactions are smaller.
 	for option, force := range map[int]int{unix.SO_SNDBUF: unix.SO_SNDBUFFORCE, unix.SO_RCVBUF: unix.SO_RCVBUFFORCE} {
 		if unix.SetsockoptInt(c.fd, unix.SOL_SOCKET, force, 64<<20) != nil {
 			if err := unix.SetsockoptInt(c.fd, unix.SOL_SOCKET, option, 64<<20); err != nil {
@@ -43,15 +43,15 @@ func (c *Conn) prepare() error {
 			}
 		}
 	}
-	// Errors come without the request that they are about.
+	// Do not echo the failed request in error messages.
 	if err := unix.SetsockoptInt(c.fd, unix.SOL_NETLINK, unix.NETLINK_CAP_ACK, 1); err != nil {
 		return os.NewSyscallError("setsockopt", err)
 	}
-	room, err := unix.GetsockoptInt(c.fd, unix.SOL_SOCKET, unix.SO_SNDBUF)
+	bufferSize, err := unix.GetsockoptInt(c.fd, unix.SOL_SOCKET, unix.SO_SNDBUF)
 	if err != nil {
 		return os.NewSyscallError("getsockopt", err)
 	}
-	c.room = room/2 - 4096
+	c.maxBatchSize = bufferSize/2 - 4096
 	if err := unix.Bind(c.fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return os.NewSyscallError("bind", err)
 	}
@@ -63,13 +63,13 @@ func (c *Conn) prepare() error {
 	return nil
 }
 
-// Close disconnects.
+// Close closes the connection.
 func (c *Conn) Close() error { return unix.Close(c.fd) }
 
-// headerSize is that of a netlink message and of netfilter's own.
+// headerSize is the combined size of the netlink and netfilter headers.
 const headerSize = 20
 
-// message asks for one thing.
+// message encodes a netlink request.
 func message(kind, flags int, family byte, attrs ...[]byte) []byte {
 	m := make([]byte, headerSize, 256)
 	binary.NativeEndian.PutUint16(m[4:], uint16(kind))
@@ -82,7 +82,7 @@ func message(kind, flags int, family byte, attrs ...[]byte) []byte {
 	return m
 }
 
-// attr is an attribute: its length, its type and its value, filled up to four bytes.
+// attr encodes a netlink attribute: its length, type and value, padded to four bytes.
 func attr(kind int, value ...[]byte) []byte {
 	a := make([]byte, 4, 64)
 	for _, v := range value {
@@ -95,27 +95,27 @@ func attr(kind int, value ...[]byte) []byte {
 
 func nest(kind int, attrs ...[]byte) []byte { return attr(kind|unix.NLA_F_NESTED, attrs...) }
 
-func text(kind int, s string) []byte { return attr(kind, append([]byte(s), 0)) }
+func stringAttr(kind int, s string) []byte { return attr(kind, append([]byte(s), 0)) }
 
-func num(kind int, n uint32) []byte { return attr(kind, binary.BigEndian.AppendUint32(nil, n)) }
+func uint32Attr(kind int, n uint32) []byte { return attr(kind, binary.BigEndian.AppendUint32(nil, n)) }
 
-// Commit carries changes out, all or none; only more than the connection has room for go in several steps.
+// Commit applies the changes atomically. If they exceed the socket's buffer, it splits them into several transactions.
 func (c *Conn) Commit(changes ...Change) error {
 	for len(changes) > 0 {
 		n, size := 0, 0
-		for n < len(changes) && (n == 0 || size+len(changes[n]) < c.room) {
+		for n < len(changes) && (n == 0 || size+len(changes[n]) < c.maxBatchSize) {
 			size += len(changes[n])
 			n++
 		}
 		all := append(make([]byte, 0, size+2*headerSize), batch(unix.NFNL_MSG_BATCH_BEGIN)...)
 		for i, m := range changes[:n] {
-			binary.NativeEndian.PutUint32(m[8:], uint32(i)) // errors name it
+			binary.NativeEndian.PutUint32(m[8:], uint32(i)) // the sequence number, which errors refer to
 			all = append(all, m...)
 		}
 		if err := c.send(append(all, batch(unix.NFNL_MSG_BATCH_END)...)); err != nil {
 			return err
 		}
-		for _, err := range c.answers() {
+		for _, err := range c.responses() {
 			if err != nil {
 				return err
 			}
@@ -132,29 +132,29 @@ func batch(kind int) []byte {
 	return m
 }
 
-// ask sends a request and gives each thing in the answer. No other request may begin meanwhile.
-func (c *Conn) ask(m []byte) iter.Seq2[received, error] {
-	return func(yield func(received, error) bool) {
+// query sends a request and yields each message of the response. No other request may be sent during the iteration.
+func (c *Conn) query(m []byte) iter.Seq2[response, error] {
+	return func(yield func(response, error) bool) {
 		if err := c.send(m); err != nil {
-			yield(received{}, err)
+			yield(response{}, err)
 			return
 		}
-		c.answers()(yield)
+		c.responses()(yield)
 	}
 }
 
 func (c *Conn) send(b []byte) error {
-	for range c.answers() { // what is left of a request that was given up
+	for range c.responses() { // discard the rest of an abandoned response
 	}
 	return os.NewSyscallError("sendto", unix.Sendto(c.fd, b, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}))
 }
 
-// ErrChanged says that what was being read changed meanwhile.
+// ErrChanged is returned if the ruleset changed during a dump.
 var ErrChanged = errors.New("another program changed the rules while they were being read")
 
-// answers are what the kernel has said by now.
-func (c *Conn) answers() iter.Seq2[received, error] {
-	return func(yield func(received, error) bool) {
+// responses yields the messages that the kernel has queued.
+func (c *Conn) responses() iter.Seq2[response, error] {
+	return func(yield func(response, error) bool) {
 		for {
 			n, _, err := unix.Recvfrom(c.fd, c.buf, unix.MSG_DONTWAIT)
 			switch {
@@ -163,10 +163,10 @@ func (c *Conn) answers() iter.Seq2[received, error] {
 			case errors.Is(err, unix.EINTR):
 				continue
 			case err != nil:
-				yield(received{}, os.NewSyscallError("recvfrom", err))
+				yield(response{}, os.NewSyscallError("recvfrom", err))
 				return
 			}
-			for m, err := range messages(c.buf[:n]) {
+			for m, err := range parseMessages(c.buf[:n]) {
 				if err == nil && m.flags&unix.NLM_F_DUMP_INTR != 0 {
 					err = ErrChanged
 				}
@@ -178,28 +178,28 @@ func (c *Conn) answers() iter.Seq2[received, error] {
 	}
 }
 
-type received struct {
+type response struct {
 	kind, flags uint16
-	port        uint32 // of the connection that caused it
+	port        uint32 // the port ID of the connection that caused the message
 	family      byte
 	attrs       []byte
 }
 
-// messages are those of a datagram.
-func messages(b []byte) iter.Seq2[received, error] {
-	return func(yield func(received, error) bool) {
+// parseMessages yields the netlink messages in a datagram.
+func parseMessages(b []byte) iter.Seq2[response, error] {
+	return func(yield func(response, error) bool) {
 		for len(b) >= headerSize {
 			size := int(binary.NativeEndian.Uint32(b))
 			if size < headerSize || size > len(b) {
-				yield(received{}, fmt.Errorf("the kernel's answer breaks off: %d bytes of %d", len(b), size))
+				yield(response{}, fmt.Errorf("the kernel's response is truncated: got %d of %d bytes", len(b), size))
 				return
 			}
-			m := received{kind: binary.NativeEndian.Uint16(b[4:]), flags: binary.NativeEndian.Uint16(b[6:]),
+			m := response{kind: binary.NativeEndian.Uint16(b[4:]), flags: binary.NativeEndian.Uint16(b[6:]),
 				port: binary.NativeEndian.Uint32(b[12:]), family: b[16], attrs: b[headerSize:size]}
 			var err error
 			if m.kind == unix.NLMSG_ERROR {
-				if no := -int32(binary.NativeEndian.Uint32(b[16:])); no != 0 {
-					err = unix.Errno(no)
+				if errno := -int32(binary.NativeEndian.Uint32(b[16:])); errno != 0 {
+					err = unix.Errno(errno)
 				}
 			}
 			if !yield(m, err) {
@@ -210,7 +210,7 @@ func messages(b []byte) iter.Seq2[received, error] {
 	}
 }
 
-// attributes are those in b by type.
+// attributes yields the type and value of each attribute in b.
 func attributes(b []byte) iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
 		for len(b) >= 4 {
@@ -223,8 +223,8 @@ func attributes(b []byte) iter.Seq2[int, []byte] {
 	}
 }
 
-// find follows types into nested attributes; nil is none.
-func find(b []byte, kinds ...int) []byte {
+// findAttr returns the value at a path of nested attribute types, or nil if it does not exist.
+func findAttr(b []byte, kinds ...int) []byte {
 next:
 	for _, want := range kinds {
 		for kind, value := range attributes(b) {
@@ -238,8 +238,8 @@ next:
 	return b
 }
 
-// name is a string's attribute without its final zero.
-func name(b []byte) string {
+// parseString returns the value of a string attribute without its terminating zero.
+func parseString(b []byte) string {
 	if len(b) > 0 {
 		b = b[:len(b)-1]
 	}

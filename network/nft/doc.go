@@ -1,8 +1,8 @@
-// Package nft speaks with the kernel's packet filter, nftables, and with its memory of connections.
+// Package nft is a netlink client for nftables and conntrack.
 //
-// It owns the form of messages, rules and sets. It refuses what rules are good for: package network says that.
+// It encodes messages, rules and sets. Package network decides which rules to write.
 //
-// What Go libraries there are cannot declare maps that the nft program can read, nor read maps of verdicts. Rules are
-// written as the kernel sees them: expressions that load, compare and act. `nft --debug=netlink list ruleset` prints
-// them.
+// Existing Go libraries can neither declare maps that the nft program can read, nor read verdict maps. Rules are built
+// as the kernel sees them, from expressions that load, compare and act. `nft --debug=netlink list ruleset` prints them
+// in that form.
 package nft

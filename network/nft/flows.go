@@ -8,63 +8,65 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The numbers of netfilter's memory of connections that package unix lacks.
+// Conntrack constants that package unix lacks.
 const (
-	connections      = 1 // the subsystem
+	subsysConntrack  = 1 // NFNL_SUBSYS_CTNETLINK
 	getConnection    = 1
 	deleteConnection = 2
 
-	attrTuple, attrAnswer, attrFilter = 1, 2, 25
-	tupleIP, tupleProto               = 1, 2
-	ipSource, ipDestination           = 1, 2
-	protoNumber                       = 1
-	protoSource, protoDestination     = 2, 3
-	bySource, byProtocol              = 1 << 0, 1 << 3
+	attrTupleOrig, attrTupleReply, attrFilter = 1, 2, 25
+	tupleIP, tupleProto                       = 1, 2
+	ipSource, ipDestination                   = 1, 2
+	protoNumber                               = 1
+	protoSource, protoDestination             = 2, 3
+	bySource, byProtocol                      = 1 << 0, 1 << 3
 )
 
-// Flow is a connection that the kernel remembers, so that its packets go on the way that the first one took.
+// Flow is a conntrack entry, which makes all packets of a connection take the same path as the first.
 type Flow struct {
-	Asked    netip.AddrPort // where the client connected to
-	Answered netip.AddrPort // who answers
+	Asked    netip.AddrPort // the original destination
+	Answered netip.AddrPort // the source of the replies, which is the destination after DNAT
 }
 
-// ForgetUDP forgets what gone says: the next packet from there finds its way anew. UDP needs that, since a client that
-// keeps sending would keep sending to nobody.
-func (c *Conn) ForgetUDP(gone func(Flow) bool) error {
+// ForgetUDP deletes the UDP conntrack entries for which stale returns true, so that their next packet is translated
+// again. Otherwise a client that keeps sending would stay bound to an endpoint that no longer exists.
+func (c *Conn) ForgetUDP(stale func(Flow) bool) error {
 	udp := nest(tupleProto, attr(protoNumber, []byte{unix.IPPROTO_UDP}))
-	return c.forget(attrTuple, byProtocol, udp, gone)
+	return c.deleteFlows(attrTupleOrig, byProtocol, udp, stale)
 }
 
-// ForgetHost forgets all that an address has to do with.
+// ForgetHost deletes all conntrack entries that involve an address.
 func (c *Conn) ForgetHost(a netip.Addr) error {
 	from := nest(tupleIP, attr(ipSource, a.AsSlice()))
 	all := func(Flow) bool { return true }
-	return errors.Join(c.forget(attrTuple, bySource, from, all), c.forget(attrAnswer, bySource, from, all))
+	return errors.Join(c.deleteFlows(attrTupleOrig, bySource, from, all), c.deleteFlows(attrTupleReply, bySource, from,
+		all))
 }
 
-// forget has the kernel choose by one part of one direction, since it may remember hundreds of thousands.
-func (c *Conn) forget(direction int, by uint32, part []byte, gone func(Flow) bool) error {
+// deleteFlows deletes the matching entries for which stale returns true. The kernel filters them by one field of one
+// direction, because there may be hundreds of thousands.
+func (c *Conn) deleteFlows(direction int, by uint32, part []byte, stale func(Flow) bool) error {
 	var flags [2]uint32
 	flags[direction-1] = by
 	var deletions [][]byte
-	chosen := nest(attrFilter, attr(1, native(flags[0])), attr(2, native(flags[1])))
-	request := message(connections<<8|getConnection, unix.NLM_F_DUMP, unix.AF_INET, nest(direction, part), chosen)
-	for m, err := range c.ask(request) {
+	filter := nest(attrFilter, attr(1, native(flags[0])), attr(2, native(flags[1])))
+	request := message(subsysConntrack<<8|getConnection, unix.NLM_F_DUMP, unix.AF_INET, nest(direction, part), filter)
+	for m, err := range c.query(request) {
 		if err != nil {
 			return err
 		}
-		tuple := find(m.attrs, attrTuple)
-		if gone(Flow{
-			Asked:    end(tuple, ipDestination, protoDestination),
-			Answered: end(find(m.attrs, attrAnswer), ipSource, protoSource),
+		tuple := findAttr(m.attrs, attrTupleOrig)
+		if stale(Flow{
+			Asked:    tupleAddr(tuple, ipDestination, protoDestination),
+			Answered: tupleAddr(findAttr(m.attrs, attrTupleReply), ipSource, protoSource),
 		}) {
 			deletions = append(deletions,
-				message(connections<<8|deleteConnection, 0, unix.AF_INET, nest(attrTuple, tuple)))
+				message(subsysConntrack<<8|deleteConnection, 0, unix.AF_INET, nest(attrTupleOrig, tuple)))
 		}
 	}
 	for _, d := range deletions {
-		for _, err := range c.ask(d) {
-			if err != nil && !errors.Is(err, unix.ENOENT) { // it has ended by itself
+		for _, err := range c.query(d) {
+			if err != nil && !errors.Is(err, unix.ENOENT) { // the entry has already expired
 				return err
 			}
 		}
@@ -72,10 +74,10 @@ func (c *Conn) forget(direction int, by uint32, part []byte, gone func(Flow) boo
 	return nil
 }
 
-func end(tuple []byte, ip, port int) netip.AddrPort {
-	a, _ := netip.AddrFromSlice(find(tuple, tupleIP, ip))
+func tupleAddr(tuple []byte, ip, port int) netip.AddrPort {
+	a, _ := netip.AddrFromSlice(findAttr(tuple, tupleIP, ip))
 	var p uint16
-	if b := find(tuple, tupleProto, port); len(b) == 2 {
+	if b := findAttr(tuple, tupleProto, port); len(b) == 2 {
 		p = binary.BigEndian.Uint16(b)
 	}
 	return netip.AddrPortFrom(a, p)

@@ -7,128 +7,130 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Change is one of those that Commit carries out together.
+// Change is one operation of a transaction. See Conn.Commit.
 type Change []byte
 
 // Table holds chains and sets.
 type Table struct {
-	Family byte // of packets: unix.NFPROTO_IPV4, or NFPROTO_INET for both
+	Family byte // unix.NFPROTO_IPV4, or NFPROTO_INET for both IPv4 and IPv6
 	Name   string
 }
 
-// Chain is a list of rules. Without a Kind it is asked only when a rule or a map leads there.
+// Chain is a list of rules. A chain without a Kind is evaluated only when a rule or a map jumps to it.
 type Chain struct {
 	Name     string
-	Kind     string // filter, or nat: asked only for the first packet of a connection
-	Hook     uint32 // where on their way packets meet it
-	Priority int32  // lower ones are asked first
-	Drops    bool   // what no rule decides on
+	Kind     string // "filter", or "nat", which sees only the first packet of a connection
+	Hook     uint32 // the netfilter hook
+	Priority int32  // lower values are evaluated first
+	Drops    bool   // the chain's policy is drop
 }
 
 // Set is a set of keys, or a map.
 type Set struct {
 	Name      string
-	KeyType   uint32 // how nft prints keys and values
+	KeyType   uint32 // determines how nft prints keys
 	KeySize   uint32
 	ValueType uint32
-	ValueSize uint32 // 0: a set
-	Types     []byte // see TypeOf
+	ValueSize uint32 // 0 for a set
+	Types     []byte // user data that describes the types to nft; see Slots
 }
 
-func (t Table) ask(kind, flags int, attrs ...[]byte) Change {
-	return message(unix.NFNL_SUBSYS_NFTABLES<<8|kind, flags, t.Family, append([][]byte{text(1, t.Name)}, attrs...)...)
+func (t Table) request(kind, flags int, attrs ...[]byte) Change {
+	return message(unix.NFNL_SUBSYS_NFTABLES<<8|kind, flags, t.Family, append([][]byte{stringAttr(1, t.Name)},
+		attrs...)...)
 }
 
-// Add makes the table; as with all that is added, it may be there already.
-func (t Table) Add() Change { return t.ask(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE) }
+// Add creates the table. As with chains and sets, it is not an error if the table exists.
+func (t Table) Add() Change { return t.request(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE) }
 
-// Delete removes the table with all that is in it.
-func (t Table) Delete() Change { return t.ask(unix.NFT_MSG_DELTABLE, 0) }
+// Delete removes the table and its contents.
+func (t Table) Delete() Change { return t.request(unix.NFT_MSG_DELTABLE, 0) }
 
-// AddChain makes a chain.
+// AddChain creates a chain.
 func (t Table) AddChain(c Chain) Change {
 	if c.Kind == "" {
-		return t.ask(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, text(unix.NFTA_CHAIN_NAME, c.Name))
+		return t.request(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, stringAttr(unix.NFTA_CHAIN_NAME, c.Name))
 	}
-	return t.ask(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, text(unix.NFTA_CHAIN_NAME, c.Name),
-		text(unix.NFTA_CHAIN_TYPE, c.Kind), nest(unix.NFTA_CHAIN_HOOK, num(unix.NFTA_HOOK_HOOKNUM, c.Hook),
-			num(unix.NFTA_HOOK_PRIORITY, uint32(c.Priority))))
+	return t.request(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, stringAttr(unix.NFTA_CHAIN_NAME, c.Name),
+		stringAttr(unix.NFTA_CHAIN_TYPE, c.Kind), nest(unix.NFTA_CHAIN_HOOK, uint32Attr(unix.NFTA_HOOK_HOOKNUM, c.Hook),
+			uint32Attr(unix.NFTA_HOOK_PRIORITY, uint32(c.Priority))))
 }
 
-// DeleteChain removes one that nothing leads to, with its rules.
+// DeleteChain removes a chain and its rules. Nothing may refer to the chain.
 func (t Table) DeleteChain(chain string) Change {
-	return t.ask(unix.NFT_MSG_DELCHAIN, 0, text(unix.NFTA_CHAIN_NAME, chain))
+	return t.request(unix.NFT_MSG_DELCHAIN, 0, stringAttr(unix.NFTA_CHAIN_NAME, chain))
 }
 
 // Flush removes a chain's rules.
 func (t Table) Flush(chain string) Change {
-	return t.ask(unix.NFT_MSG_DELRULE, 0, text(unix.NFTA_RULE_CHAIN, chain))
+	return t.request(unix.NFT_MSG_DELRULE, 0, stringAttr(unix.NFTA_RULE_CHAIN, chain))
 }
 
-// AddRule puts a rule behind the others of a chain.
+// AddRule appends a rule to a chain.
 func (t Table) AddRule(chain string, r Rule) Change {
-	return t.ask(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE|unix.NLM_F_APPEND, text(unix.NFTA_RULE_CHAIN, chain),
+	return t.request(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE|unix.NLM_F_APPEND, stringAttr(unix.NFTA_RULE_CHAIN, chain),
 		nest(unix.NFTA_RULE_EXPRESSIONS, r))
 }
 
-// InsertRule puts a rule before the others of a chain. nft and iptables print the comment.
+// InsertRule inserts a rule at the start of a chain. nft and iptables print the comment.
 func (t Table) InsertRule(chain, comment string, r Rule) Change {
-	return t.ask(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE, text(unix.NFTA_RULE_CHAIN, chain),
+	return t.request(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE, stringAttr(unix.NFTA_RULE_CHAIN, chain),
 		nest(unix.NFTA_RULE_EXPRESSIONS, r),
 		attr(unix.NFTA_RULE_USERDATA, []byte{0, byte(len(comment) + 1)}, []byte(comment), []byte{0}))
 }
 
-// AddSet makes a set or a map.
+// AddSet creates a set or a map.
 func (t Table) AddSet(s Set) Change {
-	attrs := [][]byte{text(unix.NFTA_SET_NAME, s.Name), num(unix.NFTA_SET_KEY_TYPE, s.KeyType),
-		num(unix.NFTA_SET_KEY_LEN, s.KeySize), num(unix.NFTA_SET_ID, 1)}
+	attrs := [][]byte{stringAttr(unix.NFTA_SET_NAME, s.Name), uint32Attr(unix.NFTA_SET_KEY_TYPE, s.KeyType),
+		uint32Attr(unix.NFTA_SET_KEY_LEN, s.KeySize), uint32Attr(unix.NFTA_SET_ID, 1)}
 	if s.ValueSize > 0 {
-		attrs = append(attrs, num(unix.NFTA_SET_FLAGS, unix.NFT_SET_MAP), num(unix.NFTA_SET_DATA_TYPE, s.ValueType),
-			num(unix.NFTA_SET_DATA_LEN, s.ValueSize))
+		attrs = append(attrs, uint32Attr(unix.NFTA_SET_FLAGS, unix.NFT_SET_MAP), uint32Attr(unix.NFTA_SET_DATA_TYPE,
+			s.ValueType),
+			uint32Attr(unix.NFTA_SET_DATA_LEN, s.ValueSize))
 	}
 	if len(s.Types) > 0 {
 		attrs = append(attrs, attr(unix.NFTA_SET_USERDATA, s.Types))
 	}
-	return t.ask(unix.NFT_MSG_NEWSET, unix.NLM_F_CREATE, attrs...)
+	return t.request(unix.NFT_MSG_NEWSET, unix.NLM_F_CREATE, attrs...)
 }
 
 // Element is a member of a set, or an entry of a map.
 type Element struct {
 	Key   []byte
 	Value []byte
-	Chain string // the value in a map of verdicts: where to go on
+	Chain string // in a verdict map, the chain to go to
 }
 
-// AddElements adds to a set. An entry that has another value makes the transaction fail.
-func (t Table) AddElements(set string, of []Element) []Change {
-	return t.elements(unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE, set, of)
+// AddElements adds elements to a set. The transaction fails if a key exists with another value.
+func (t Table) AddElements(set string, elements []Element) []Change {
+	return t.elements(unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE, set, elements)
 }
 
-// DeleteElements removes from a set; what is not there makes the transaction fail.
-func (t Table) DeleteElements(set string, of []Element) []Change {
-	return t.elements(unix.NFT_MSG_DELSETELEM, 0, set, of)
+// DeleteElements removes elements from a set. The transaction fails if one does not exist.
+func (t Table) DeleteElements(set string, elements []Element) []Change {
+	return t.elements(unix.NFT_MSG_DELSETELEM, 0, set, elements)
 }
 
-func (t Table) elements(kind, flags int, set string, of []Element) []Change {
+func (t Table) elements(kind, flags int, set string, elements []Element) []Change {
 	var changes []Change
 	var list []byte
 	flush := func() {
 		if len(list) > 0 {
-			changes = append(changes, t.ask(kind, flags, text(unix.NFTA_SET_ELEM_LIST_SET, set),
+			changes = append(changes, t.request(kind, flags, stringAttr(unix.NFTA_SET_ELEM_LIST_SET, set),
 				nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, list)))
 		}
 		list = nil
 	}
-	for _, e := range of {
-		parts := [][]byte{value(unix.NFTA_SET_ELEM_KEY, e.Key)}
+	for _, e := range elements {
+		parts := [][]byte{dataAttr(unix.NFTA_SET_ELEM_KEY, e.Key)}
 		if len(e.Value) > 0 {
-			parts = append(parts, value(unix.NFTA_SET_ELEM_DATA, e.Value))
+			parts = append(parts, dataAttr(unix.NFTA_SET_ELEM_DATA, e.Value))
 		} else if e.Chain != "" {
 			parts = append(parts, nest(unix.NFTA_SET_ELEM_DATA, nest(unix.NFTA_DATA_VERDICT,
-				num(unix.NFTA_VERDICT_CODE, goTo), text(unix.NFTA_VERDICT_CHAIN, e.Chain))))
+				uint32Attr(unix.NFTA_VERDICT_CODE, verdictGoto), stringAttr(unix.NFTA_VERDICT_CHAIN, e.Chain))))
 		}
 		list = append(list, nest(unix.NFTA_LIST_ELEM, parts...)...)
-		if len(list) > 60_000 { // an attribute's limit is 65,535
+		if len(list) > 60_000 { // an attribute holds at most 65,535 bytes
 			flush()
 		}
 	}
@@ -136,20 +138,21 @@ func (t Table) elements(kind, flags int, set string, of []Element) []Change {
 	return changes
 }
 
-// Elements reads a set.
+// Elements yields the elements of a set.
 func (c *Conn) Elements(t Table, set string) iter.Seq2[Element, error] {
 	return func(yield func(Element, error) bool) {
-		request := t.ask(unix.NFT_MSG_GETSETELEM, unix.NLM_F_DUMP, text(unix.NFTA_SET_ELEM_LIST_SET, set))
-		for b, err := range c.ask(request) {
+		request := t.request(unix.NFT_MSG_GETSETELEM, unix.NLM_F_DUMP, stringAttr(unix.NFTA_SET_ELEM_LIST_SET, set))
+		for b, err := range c.query(request) {
 			if err != nil {
 				yield(Element{}, err)
 				return
 			}
-			for _, b := range attributes(find(b.attrs, unix.NFTA_SET_ELEM_LIST_ELEMENTS)) {
+			for _, b := range attributes(findAttr(b.attrs, unix.NFTA_SET_ELEM_LIST_ELEMENTS)) {
 				if !yield(Element{
-					Key:   find(b, unix.NFTA_SET_ELEM_KEY, unix.NFTA_DATA_VALUE),
-					Value: find(b, unix.NFTA_SET_ELEM_DATA, unix.NFTA_DATA_VALUE),
-					Chain: name(find(b, unix.NFTA_SET_ELEM_DATA, unix.NFTA_DATA_VERDICT, unix.NFTA_VERDICT_CHAIN)),
+					Key:   findAttr(b, unix.NFTA_SET_ELEM_KEY, unix.NFTA_DATA_VALUE),
+					Value: findAttr(b, unix.NFTA_SET_ELEM_DATA, unix.NFTA_DATA_VALUE),
+					Chain: parseString(findAttr(b, unix.NFTA_SET_ELEM_DATA, unix.NFTA_DATA_VERDICT,
+						unix.NFTA_VERDICT_CHAIN)),
 				}, nil) {
 					return
 				}
@@ -158,77 +161,79 @@ func (c *Conn) Elements(t Table, set string) iter.Seq2[Element, error] {
 	}
 }
 
-// Chains reads the chains of all tables.
+// Chains returns the chains of all tables.
 func (c *Conn) Chains() ([]Place, error) {
 	var out []Place
-	for b, err := range c.ask(message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETCHAIN, unix.NLM_F_DUMP, 0)) {
+	for b, err := range c.query(message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETCHAIN, unix.NLM_F_DUMP, 0)) {
 		if err != nil {
 			return nil, err
 		}
-		policy := find(b.attrs, unix.NFTA_CHAIN_POLICY)
+		policy := findAttr(b.attrs, unix.NFTA_CHAIN_POLICY)
 		out = append(out, Place{
-			Table: Table{Family: b.family, Name: name(find(b.attrs, unix.NFTA_CHAIN_TABLE))},
+			Table: Table{Family: b.family, Name: parseString(findAttr(b.attrs, unix.NFTA_CHAIN_TABLE))},
 			Chain: Chain{
-				Name:     name(find(b.attrs, unix.NFTA_CHAIN_NAME)),
-				Kind:     name(find(b.attrs, unix.NFTA_CHAIN_TYPE)),
-				Hook:     number(find(b.attrs, unix.NFTA_CHAIN_HOOK, unix.NFTA_HOOK_HOOKNUM)),
-				Priority: int32(number(find(b.attrs, unix.NFTA_CHAIN_HOOK, unix.NFTA_HOOK_PRIORITY))),
-				Drops:    len(policy) == 4 && number(policy) == 0,
+				Name:     parseString(findAttr(b.attrs, unix.NFTA_CHAIN_NAME)),
+				Kind:     parseString(findAttr(b.attrs, unix.NFTA_CHAIN_TYPE)),
+				Hook:     parseUint32(findAttr(b.attrs, unix.NFTA_CHAIN_HOOK, unix.NFTA_HOOK_HOOKNUM)),
+				Priority: int32(parseUint32(findAttr(b.attrs, unix.NFTA_CHAIN_HOOK, unix.NFTA_HOOK_PRIORITY))),
+				Drops:    len(policy) == 4 && parseUint32(policy) == 0,
 			},
 		})
 	}
 	return out, nil
 }
 
-// Place is a chain of a table.
+// Place is a chain along with its table.
 type Place struct {
 	Table Table
 	Chain Chain
 }
 
-// Rules reads the rules of a table, all chains' after each other.
+// Rules returns the rules of all chains of a table.
 func (c *Conn) Rules(t Table) ([]Written, error) {
 	var out []Written
-	for b, err := range c.ask(t.ask(unix.NFT_MSG_GETRULE, unix.NLM_F_DUMP)) {
+	for b, err := range c.query(t.request(unix.NFT_MSG_GETRULE, unix.NLM_F_DUMP)) {
 		if err != nil {
 			return nil, err
 		}
-		comment := find(b.attrs, unix.NFTA_RULE_USERDATA)
+		comment := findAttr(b.attrs, unix.NFTA_RULE_USERDATA)
 		if len(comment) > 2 && comment[0] == 0 && int(comment[1]) == len(comment)-2 {
 			comment = comment[2:]
 		}
-		out = append(out, Written{Chain: name(find(b.attrs, unix.NFTA_RULE_CHAIN)), Comment: name(comment),
-			handle:  find(b.attrs, unix.NFTA_RULE_HANDLE),
-			Refuses: refuses(find(b.attrs, unix.NFTA_RULE_EXPRESSIONS))})
+		out = append(out, Written{Chain: parseString(findAttr(b.attrs, unix.NFTA_RULE_CHAIN)),
+			Comment: parseString(comment),
+			handle:  findAttr(b.attrs, unix.NFTA_RULE_HANDLE),
+			Refuses: dropsOrRejects(findAttr(b.attrs, unix.NFTA_RULE_EXPRESSIONS))})
 	}
 	return out, nil
 }
 
-// Written is a rule that somebody wrote.
+// Written describes an existing rule.
 type Written struct {
 	Chain, Comment string
-	Refuses        bool // packets that it holds for
+	Refuses        bool // the rule drops or rejects the packets that it matches
 	handle         []byte
 }
 
-// DeleteRule removes a rule that Rules has read.
+// DeleteRule removes a rule that Rules has returned.
 func (t Table) DeleteRule(r Written) Change {
-	return t.ask(unix.NFT_MSG_DELRULE, 0, text(unix.NFTA_RULE_CHAIN, r.Chain), attr(unix.NFTA_RULE_HANDLE, r.handle))
+	return t.request(unix.NFT_MSG_DELRULE, 0, stringAttr(unix.NFTA_RULE_CHAIN, r.Chain), attr(unix.NFTA_RULE_HANDLE,
+		r.handle))
 }
 
-func refuses(rule []byte) bool {
+func dropsOrRejects(rule []byte) bool {
 	for _, e := range attributes(rule) {
-		data := find(e, unix.NFTA_EXPR_DATA)
-		switch name(find(e, unix.NFTA_EXPR_NAME)) {
+		data := findAttr(e, unix.NFTA_EXPR_DATA)
+		switch parseString(findAttr(e, unix.NFTA_EXPR_NAME)) {
 		case "reject":
 			return true
 		case "immediate":
-			code := find(data, unix.NFTA_IMMEDIATE_DATA, unix.NFTA_DATA_VERDICT, unix.NFTA_VERDICT_CODE)
-			if len(code) == 4 && number(code) == 0 {
+			code := findAttr(data, unix.NFTA_IMMEDIATE_DATA, unix.NFTA_DATA_VERDICT, unix.NFTA_VERDICT_CODE)
+			if len(code) == 4 && parseUint32(code) == 0 {
 				return true
 			}
-		case "target": // of iptables
-			if t := name(find(data, unix.NFTA_TARGET_NAME)); t == "REJECT" || t == "DROP" {
+		case "target": // an iptables target
+			if t := parseString(findAttr(data, unix.NFTA_TARGET_NAME)); t == "REJECT" || t == "DROP" {
 				return true
 			}
 		}
@@ -236,7 +241,7 @@ func refuses(rule []byte) bool {
 	return false
 }
 
-func number(b []byte) uint32 {
+func parseUint32(b []byte) uint32 {
 	if len(b) != 4 {
 		return 0
 	}

@@ -5,24 +5,24 @@ import (
 	"slices"
 )
 
-// The nft program reads from a map's user data of what its keys and values are made. The kernel never looks at it, but
-// without it nft cannot print keys that have a plain number in them, and a saved ruleset does not load again.
+// The nft program reads the types of a map's keys and values from the map's user data. The kernel ignores that data,
+// but without it nft cannot print keys that contain a plain number, and a saved ruleset does not load again.
 
-// Numbers that nft gives to types, to expressions and to fields.
+// The numbers that nft assigns to types, expressions and fields.
 const (
 	TypeAddress = 7
 	TypePort    = 13
 	Verdict     = 0xffffff00
 	typeNumber  = 4
-	typeBits    = 6 // keys of several parts: one after the other
+	typeBits    = 6 // the width of each part of a concatenated type
 
-	ofConcat, ofField, ofNumgen    = 13, 7, 23
-	headerTransport, headerIP      = 11, 12
-	fieldPort, fieldDestination    = 2, 12
-	userKeyTypeof, userValueTypeof = 3, 4
+	exprConcat, exprPayload, exprNumgen = 13, 7, 23
+	headerTransport, headerIP           = 11, 12
+	fieldPort, fieldDestination         = 2, 12
+	userKeyTypeof, userValueTypeof      = 3, 4
 )
 
-// Type is that of keys, or values, of several parts.
+// Type returns the type of a concatenated key or value.
 func Type(parts ...uint32) uint32 {
 	var t uint32
 	for _, p := range parts {
@@ -31,34 +31,35 @@ func Type(parts ...uint32) uint32 {
 	return t
 }
 
-// Slots is a map for Pick: `typeof ip daddr . th dport . numgen random mod 1 : ip daddr . th dport`.
+// Slots returns a map for Pick: `typeof ip daddr . th dport . numgen random mod 1 : ip daddr . th dport`.
 func Slots(name string) Set {
 	address := field(headerIP, fieldDestination)
 	port := field(headerTransport, fieldPort)
-	number := user(ofNumgen, entry(0, native(1)), entry(1, native(1)), entry(2, native(0))) // random, mod 1, from 0
+	// random, mod 1, from 0
+	number := userExpr(exprNumgen, userAttr(0, native(1)), userAttr(1, native(1)), userAttr(2, native(0)))
 	return Set{Name: name, KeyType: Type(TypeAddress, TypePort, typeNumber), KeySize: 12,
 		ValueType: Type(TypeAddress, TypePort), ValueSize: 8,
-		Types: slices.Concat(entry(userKeyTypeof, concat(address, port, number)),
-			entry(userValueTypeof, concat(address, port)))}
+		Types: slices.Concat(userAttr(userKeyTypeof, concat(address, port, number)),
+			userAttr(userValueTypeof, concat(address, port)))}
 }
 
 func field(header, field uint32) []byte {
-	return user(ofField, entry(0, native(header)), entry(1, native(field)))
+	return userExpr(exprPayload, userAttr(0, native(header)), userAttr(1, native(field)))
 }
 
 func concat(parts ...[]byte) []byte {
 	for i, p := range parts {
-		parts[i] = entry(i, p)
+		parts[i] = userAttr(i, p)
 	}
-	return user(ofConcat, parts...)
+	return userExpr(exprConcat, parts...)
 }
 
-// user is one of nft's expressions: what it is, and its parts.
-func user(expression uint32, parts ...[]byte) []byte {
-	return slices.Concat(entry(0, native(expression)), entry(1, parts...))
+// userExpr encodes an nft expression as user data: its kind, followed by its parts.
+func userExpr(expression uint32, parts ...[]byte) []byte {
+	return slices.Concat(userAttr(0, native(expression)), userAttr(1, parts...))
 }
 
-func entry(kind int, value ...[]byte) []byte {
+func userAttr(kind int, value ...[]byte) []byte {
 	v := slices.Concat(value...)
 	return append([]byte{byte(kind), byte(len(v))}, v...)
 }

@@ -10,14 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Foreign is a transaction of another program.
+// Foreign describes a transaction of another program.
 type Foreign struct {
-	Program string // "": too much happened at once for the kernel to say what
+	Program string // "" if notifications were lost
 	PID     int
-	Tables  []string // that it changed
+	Tables  []string // the tables that it changed
 }
 
-// String names the program.
+// String describes the program.
 func (f Foreign) String() string {
 	if f.Program == "" {
 		return "another program"
@@ -25,14 +25,14 @@ func (f Foreign) String() string {
 	return fmt.Sprintf("%s (process %d)", f.Program, f.PID)
 }
 
-// Watch is the transactions of others than c from now on, until ctx ends.
+// Watch yields the transactions of all other connections from now on, until ctx is canceled.
 func (c *Conn) Watch(ctx context.Context) (iter.Seq[Foreign], error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_NETFILTER)
 	if err != nil {
 		return nil, os.NewSyscallError("socket", err)
 	}
 	events := os.NewFile(uintptr(fd), "nftables events")
-	// Where it is not to be had, more transactions are told without their program.
+	// If this fails, notifications are lost more often, and those transactions are reported without a program.
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 8<<20)
 	group := &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: 1 << (unix.NFNLGRP_NFTABLES - 1)}
 	if err := unix.Bind(fd, group); err != nil {
@@ -41,11 +41,11 @@ func (c *Conn) Watch(ctx context.Context) (iter.Seq[Foreign], error) {
 	context.AfterFunc(ctx, func() { _ = events.Close() })
 	return func(yield func(Foreign) bool) {
 		buf := make([]byte, 1<<16)
-		var now Foreign
+		var commit Foreign
 		for ctx.Err() == nil {
 			n, err := events.Read(buf)
 			if errors.Is(err, unix.ENOBUFS) {
-				now = Foreign{}
+				commit = Foreign{}
 				if !yield(Foreign{}) {
 					return
 				}
@@ -54,32 +54,33 @@ func (c *Conn) Watch(ctx context.Context) (iter.Seq[Foreign], error) {
 			if err != nil {
 				return
 			}
-			for m, err := range messages(buf[:n]) {
+			for m, err := range parseMessages(buf[:n]) {
 				if err != nil || m.port == c.port {
 					continue
 				}
 				if m.kind != unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWGEN {
-					if table := name(find(m.attrs, 1)); len(now.Tables) == 0 || now.Tables[len(now.Tables)-1] != table {
-						now.Tables = append(now.Tables, table)
+					if table := parseString(findAttr(m.attrs, 1)); len(commit.Tables) == 0 ||
+						commit.Tables[len(commit.Tables)-1] != table {
+						commit.Tables = append(commit.Tables, table)
 					}
 					continue
 				}
-				now.PID = int(number(find(m.attrs, unix.NFTA_GEN_PROC_PID)))
-				now.Program = name(find(m.attrs, unix.NFTA_GEN_PROC_NAME))
-				if len(now.Tables) > 0 && !yield(now) {
+				commit.PID = int(parseUint32(findAttr(m.attrs, unix.NFTA_GEN_PROC_PID)))
+				commit.Program = parseString(findAttr(m.attrs, unix.NFTA_GEN_PROC_NAME))
+				if len(commit.Tables) > 0 && !yield(commit) {
 					return
 				}
-				now = Foreign{}
+				commit = Foreign{}
 			}
 		}
 	}, nil
 }
 
-// ForeignCommits returns a number that rises by one with each transaction of others than c. It costs one request, and
-// unlike Watch it cannot miss any.
+// ForeignCommits returns a number that increases by one with each transaction of another connection. It costs one
+// request, and unlike Watch it cannot miss any.
 func (c *Conn) ForeignCommits() (uint32, error) {
-	for m, err := range c.ask(message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETGEN, 0, 0)) {
-		return number(find(m.attrs, unix.NFTA_GEN_ID)) - c.commits, err
+	for m, err := range c.query(message(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETGEN, 0, 0)) {
+		return parseUint32(findAttr(m.attrs, unix.NFTA_GEN_ID)) - c.commits, err
 	}
 	return 0, errors.New("the kernel did not respond")
 }
