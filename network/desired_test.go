@@ -24,7 +24,7 @@ var nodeOne = Config{Range: netip.MustParsePrefix(state.DefaultPodRange), Number
 // desired state, and lines that start with "> " are the expected output. `go test ./network -run TestDesiredState
 // -rewrite` updates them.
 func TestDesiredState(t *testing.T) {
-	const file = "testdata/want.txt"
+	const file = "testdata/desired.txt"
 	script, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
