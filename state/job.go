@@ -276,3 +276,87 @@ type LogConfig struct {
 	MaxFileSizeMB int // MiB per file
 	Disabled      bool
 }
+
+// Affinity is a wish: nodes for which "LTarget Operand RTarget" holds are liked more, or less where the weight is
+// negative.
+type Affinity struct {
+	LTarget string
+	RTarget string
+	Operand string // one of the Operand constants but distinct_hosts and distinct_property
+	Weight  int    // -100..100, not 0
+}
+
+// Constraint is the affinity's condition without its weight.
+func (a *Affinity) Constraint() Constraint {
+	return Constraint{LTarget: a.LTarget, RTarget: a.RTarget, Operand: a.Operand}
+}
+
+// Spread asks for a group's allocations to be spread over the values that nodes have for an attribute: by the targets'
+// percentages, or evenly where there are none.
+type Spread struct {
+	Attribute string // such as ${node.datacenter}
+	// 1..100, against the group's other spreads; together they are one score, whatever their sum
+	Weight       int
+	SpreadTarget []SpreadTarget `json:",omitempty"`
+}
+
+// SpreadTarget is the part of the allocations that nodes with one value are to have. What the targets leave of 100 %
+// belongs to the values that no target names.
+type SpreadTarget struct {
+	Value   string
+	Percent int // 0..100, together at most 100
+}
+
+// Group returns the group of that name, or nil.
+func (j *Job) Group(name string) *TaskGroup {
+	for i := range j.TaskGroups {
+		if j.TaskGroups[i].Name == name {
+			return &j.TaskGroups[i]
+		}
+	}
+	return nil
+}
+
+// Task returns the task of that name, or nil.
+func (g *TaskGroup) Task(name string) *Task {
+	for i := range g.Tasks {
+		if g.Tasks[i].Name == name {
+			return &g.Tasks[i]
+		}
+	}
+	return nil
+}
+
+// spec is the job without what the cluster adds to it.
+func (j *Job) spec() *Job {
+	s := *j
+	s.Stop = false
+	s.Purge = false
+	s.Blocked = nil
+	s.Version, s.SubmitTime = 0, 0
+	s.CreateIndex = 0
+	s.ModifyIndex = 0
+	s.JobModifyIndex = 0
+	s.Rollout = nil
+	s.Reason = ""
+	s.VersionTag = nil
+	s.Runs = nil
+	s.StartIndex = 0
+	s.Stack = ""
+	s.SubmittedBy = ""
+	return &s
+}
+
+// SpecEqual reports whether two jobs ask for the same, whatever the cluster has added to them.
+func (j *Job) SpecEqual(o *Job) bool { return sameJSON(j.spec(), o.spec()) }
+
+// DriverOf is the name of the driver that runs a task: the key of Node.Drivers for the name that the job file uses.
+func DriverOf(t *Task) string {
+	switch t.Driver {
+	case "docker", "podman":
+		return "containerd"
+	case "raw_exec":
+		return "exec"
+	}
+	return t.Driver
+}

@@ -2,114 +2,172 @@ package state
 
 import (
 	"fmt"
-	"slices"
-	"strconv"
-	"strings"
+	"iter"
 )
 
-// HostVolume is a directory of a node that jobs may mount by its name.
-type HostVolume struct {
-	Path     string
-	ReadOnly bool `json:",omitempty"` // no job may write to it
-	Shared   bool `json:",omitempty"` // other nodes see the same files: they are on a network file system
-	// Of a Volume, not of the agent's configuration.
-	Made     bool   `json:",omitempty"`
-	MovingTo string `json:",omitempty"` // the node that it is being copied to: nobody may use it
+// Volume is a directory that an agent made for data, on the word of an operator. There is one of its key in the
+// cluster, on one node: while it is copied to another it belongs to the old one. From level 3 on.
+type Volume struct {
+	Name        string
+	NodeID      string      `json:",omitempty"` // that has it; "" until it is made
+	Path        string      `json:",omitempty"` // there
+	Capacity    int64       `json:",omitempty"` // bytes of the file system that it is on
+	AccessModes []string    `json:",omitempty"` // that jobs may ask for; empty for any
+	Mode        string      `json:",omitempty"` // of the directory when it is made: "0750"
+	UID         int         `json:",omitempty"` // its owner then
+	GID         int         `json:",omitempty"`
+	Dir         string      `json:",omitempty"` // that holds it, by a name that no other has
+	Copy        *VolumeCopy `json:",omitempty"` // that is being made: the first, or one on another node
+	Old         []VolumeDir `json:",omitempty"` // what is to be removed
+	Deleted     bool        `json:",omitempty"` // it goes with the last of them
+	Problem     string      `json:",omitempty"` // why the last copy was not made
+	CreateIndex uint64
+	ModifyIndex uint64
+
+	Namespace string `json:",omitempty"` // that owns it; from level 4 on
+	// The size that was requested for it, which counts against the namespace's quota; from level 4 on.
+	CapacityMinMB int64 `json:",omitempty"`
+	CapacityMaxMB int64 `json:",omitempty"`
+	// Scoped is set if its key includes the namespace, see VolumeOwner; from level 4 on.
+	Scoped bool `json:",omitempty"`
 }
 
-// Types of volumes.
-const (
-	VolumeTypeHost  = "host"  // a directory of its node
-	volumeTypeNamed = "named" // one that a container makes if its node has none; no job file says so
-)
-
-// exclusiveWriter is the access mode of a volume to which one allocation writes at a time.
-const exclusiveWriter = "single-node-single-writer"
-
-// VolumeRequest is a volume that a group's tasks can mount.
-type VolumeRequest struct {
-	Name           string
-	Type           string // VolumeTypeHost
-	Source         string // the volume's name on the node
-	ReadOnly       bool   `json:",omitempty"`
-	Sticky         bool   `json:",omitempty"` // an allocation stays with it even where nodes share the files
-	PerAlloc       bool   `json:",omitempty"` // allocation 2 mounts Source[2]
-	AccessMode     string `json:",omitempty"` // "multi-node-…": nodes share the files
-	AttachmentMode string `json:",omitempty"`
-}
-
-// VolumeMount is where a task sees a volume of its group.
-type VolumeMount struct {
-	Volume          string // name of the VolumeRequest
-	Destination     string // in the task
-	ReadOnly        bool   `json:",omitempty"`
-	PropagationMode string `json:",omitempty"` // a Propagation constant; "" means private
-}
-
-// What mounts that are made below a volume later are seen by.
-const (
-	PropagationPrivate = "private"       // nobody else
-	PropagationToTask  = "host-to-task"  // the task, when the node makes them
-	PropagationBoth    = "bidirectional" // the node too, when the task makes them
-)
-
-// SourceOf is the name of the volume that an allocation mounts.
-func (v *VolumeRequest) SourceOf(index int) string {
-	if v.PerAlloc && v.Named() {
-		return strings.ReplaceAll(v.Source, indexPlaceholder, strconv.Itoa(index))
+// Key identifies the volume in the cluster and on its node.
+func (v *Volume) Key() string {
+	if v.Scoped {
+		return v.Namespace + "/" + v.Name
 	}
-	if v.PerAlloc {
-		return fmt.Sprintf("%s[%d]", v.Source, index)
+	return v.Name
+}
+
+// RequestedMB is the capacity that the volume counts for: the larger of its two requests.
+func (v *Volume) RequestedMB() int64 { return max(v.CapacityMinMB, v.CapacityMaxMB) }
+
+// VolumeDir is a directory of a node that holds a volume, or did.
+type VolumeDir struct {
+	NodeID string
+	Dir    string
+}
+
+// namedDirPrefix begins the Dir of a volume that containers have created; the ID of its node follows.
+const namedDirPrefix = "named:"
+
+// Named reports whether containers created the directory, so that the volume's key locates it.
+func (d VolumeDir) Named() bool { return d.Dir == namedDirPrefix+d.NodeID }
+
+// VolumeCopy is a directory that is to hold a volume.
+type VolumeCopy struct {
+	NodeID string
+	Dir    string
+	Copied int64 `json:",omitempty"` // bytes
+	Total  int64 `json:",omitempty"`
+}
+
+func volumeTable() kind[Volume] {
+	return kind[Volume]{
+		name: "volumes", key: (*Volume).Key,
+		indexes: func(v *Volume) (*uint64, *uint64) { return &v.CreateIndex, &v.ModifyIndex },
+		commands: []commandKind{
+			command[CreateVolume](), command[MoveVolume](), command[DeleteVolume](), command[TendVolume](),
+		},
+		topic: TopicVolume, payload: func(v *Volume) EventPayload { return EventPayload{Volume: v} },
+		names: func(v *Volume) []string { return []string{v.NodeID} },
 	}
-	return v.Source
 }
 
-// Writes reports whether a task of the group may write to one of its volumes.
-func (g *TaskGroup) Writes(volume string) bool {
-	writes := func(m VolumeMount) bool { return m.Volume == volume && !m.ReadOnly }
-	return !g.Volumes[volume].ReadOnly && slices.ContainsFunc(g.Tasks, func(t Task) bool {
-		return slices.ContainsFunc(t.VolumeMounts, writes)
-	})
-}
+// KeyVolumes changes with every volume that operators made.
+func KeyVolumes() Key { return KeyTopic(TopicVolume) }
 
-// KeptOn lists the volumes on a node, by name, in which an allocation keeps data that no other node has.
-func (g *TaskGroup) KeptOn(n *Node, index int) []string {
-	var out []string
-	for _, name := range sortedKeys(g.Volumes) {
-		v := g.Volumes[name]
-		there, has := n.HostVolumes[v.SourceOf(index)]
-		shared := there.Shared || strings.HasPrefix(v.AccessMode, "multi-node-")
-		if has && !there.ReadOnly && g.Writes(name) && (v.Sticky || !shared) {
-			out = append(out, v.SourceOf(index))
+// Volume returns the created volume with a key, see VolumeKey.
+func (s *Snapshot) Volume(key string) *Volume { return tableOf[Volume](s).get(key) }
+
+// Volumes yields them in order of their keys.
+func (s *Snapshot) Volumes() iter.Seq[*Volume] { return tableOf[Volume](s).all() }
+
+// VolumesIndex is the Raft index at which one last changed, or a later one.
+func (s *Snapshot) VolumesIndex() uint64 { return max(changedAt[Volume](s), changedAt[VolumeOwner](s)) }
+
+// VolumeUsers are the allocations that hold a volume: until their node confirms that they have stopped, or an
+// operator declares it lost.
+func (s *Snapshot) VolumeUsers(v *Volume) (users []*Alloc) { return s.VolumeUsersOn(v.Key(), v.NodeID) }
+
+// use finds how an allocation uses a volume of its node.
+func (s *Snapshot) use(a *Alloc, volume string) (r VolumeRequest, uses bool) {
+	for _, r := range s.volumeRequests(a) {
+		if s.keyOf(a, &r) == volume {
+			return r, true
 		}
 	}
-	for _, v := range g.namedVolumes() {
-		if !v.ReadOnly {
-			out = append(out, v.Source)
+	return r, false
+}
+
+// HasVolume reports whether a node is known to have a volume, which keeps its row.
+func (s *Snapshot) HasVolume(nodeID string) bool {
+	for v := range s.Volumes() {
+		if v.NodeID == nodeID {
+			return true
 		}
 	}
-	return out
+	return false
 }
 
-// VolumeRequests are the volumes that tasks of the group use, those that containers make included.
-func (g *TaskGroup) VolumeRequests() []VolumeRequest {
-	return append(g.declaredVolumes(), g.namedVolumes()...)
-}
-
-// declaredVolumes are the group's volume blocks, each read-only unless a task may write to it.
-func (g *TaskGroup) declaredVolumes() []VolumeRequest {
-	var out []VolumeRequest
-	for _, name := range sortedKeys(g.Volumes) {
-		v := g.Volumes[name]
-		v.ReadOnly = !g.Writes(name)
-		out = append(out, v)
+// offerVolumes tells a node's row which volumes it has: jobs that wait for one look at nodes that change.
+func (t *tx) offerVolumes(n *Node) {
+	offered := map[string]HostVolume{}
+	for name, v := range n.HostVolumes {
+		if !v.Made {
+			offered[name] = v
+		}
 	}
-	return out
+	for v := range t.next.Volumes() {
+		if v.NodeID != n.ID {
+			continue
+		}
+		there := HostVolume{Path: v.Path, Made: true}
+		if v.Copy != nil {
+			there.MovingTo = t.next.nodeName(v.Copy.NodeID)
+		}
+		offered[v.Key()] = there
+	}
+	n.HostVolumes = offered
+	if len(offered) == 0 {
+		n.HostVolumes = nil
+	}
 }
 
-// hasVolumes reports whether a group mounts volumes, which needs level 3.
-func (j *Job) hasVolumes() bool {
-	return slices.ContainsFunc(j.TaskGroups, func(g TaskGroup) bool {
-		return len(g.Volumes) > 0 || slices.ContainsFunc(g.Tasks, func(t Task) bool { return len(t.VolumeMounts) > 0 })
-	})
+func (s *Snapshot) nodeName(id string) string {
+	if n := s.Node(id); n != nil {
+		return n.Name
+	}
+	return id
+}
+
+// putVolume stores a volume, or removes one of which nothing is left, and tells the nodes that have or had it.
+func (t *tx) putVolume(v *Volume, nodes ...string) {
+	if v.Deleted && len(v.Old) == 0 {
+		tableOf[Volume](t.next).remove(t, v.Key())
+		t.releaseKey(v.Key())
+	} else {
+		tableOf[Volume](t.next).put(t, v)
+	}
+	for _, id := range nodes {
+		if old := t.next.Node(id); old != nil {
+			n := *old
+			t.offerVolumes(&n)
+			if !sameJSON(&n, old) {
+				t.putNode(&n)
+			}
+		}
+	}
+}
+
+// checkVolumeNode says why a node cannot be given a volume.
+func (t *tx) checkVolumeNode(id string) error {
+	switch n := t.next.Node(id); {
+	case n == nil:
+		return fmt.Errorf("there is no node %q: %w", truncate(id, maxNameBytes), ErrNotFound)
+	case n.Status != NodeStatusReady:
+		return fmt.Errorf("node %s is %s: %w", n.Name, n.Status, ErrConflict)
+	}
+	return nil
 }

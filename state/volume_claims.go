@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // claimsLevel is the cluster level from which allocations on a down node keep their volumes.
@@ -127,4 +128,146 @@ func (s *Snapshot) writtenBy(namespace, volume string, a *Alloc) *VolumeTrouble 
 func releaseAdvice(n *Node) string {
 	return fmt.Sprintf("bring node %s back or, once it is powered off, release its volumes: drover node lost %[1]s",
 		n.Name)
+}
+
+// VolumeTrouble is why a node cannot give an allocation a volume now, and what would help.
+type VolumeTrouble struct{ Text, Remedy string }
+
+// VolumeTrouble finds what is wrong with a volume that an allocation of a job's group asks a node for; nil is nothing.
+// Whether the node's configuration has it is not asked here. The referee asks again what the planner asked. What ends
+// before does not count.
+func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *VolumeRequest,
+	ends ...*Alloc) *VolumeTrouble {
+	name := r.SourceOf(index)
+	key := s.VolumeKey(k.Namespace, name, r.Named())
+	if no := s.keyTrouble(n, k.Namespace, key, r); no != nil {
+		return no
+	}
+	v := s.Volume(key)
+	if v == nil || v.Deleted {
+		v = &Volume{NodeID: n.ID}
+	}
+	switch {
+	case v.NodeID != "" && v.Copy != nil:
+		return &VolumeTrouble{fmt.Sprintf("volume %q is being copied to node %s", name, s.nodeName(v.Copy.NodeID)),
+			"wait until it is there: drover volume status " + name}
+	case v.NodeID != n.ID:
+		return s.volumeAway(v)
+	}
+	mode := r.accessTo(v)
+	switch {
+	case mode != "" && len(v.AccessModes) > 0 && !slices.Contains(v.AccessModes, mode):
+		return &VolumeTrouble{fmt.Sprintf("volume %q does not allow %s", name, mode),
+			"set access_mode to " + strings.Join(v.AccessModes, " or ")}
+	case strings.HasSuffix(mode, "-reader-only") && !r.ReadOnly:
+		return &VolumeTrouble{fmt.Sprintf("volume %q is for reading only", name), "set read_only = true"}
+	case r.ReadOnly:
+		return nil
+	}
+	return s.otherWriter(n, key, mode == exclusiveWriter, k, slot{group, index}, ends)
+}
+
+// keyTrouble says why a node cannot mount what a name means in a namespace.
+func (s *Snapshot) keyTrouble(n *Node, namespace, key string, r *VolumeRequest) *VolumeTrouble {
+	if s.meta.Level < ownersLevel {
+		return nil
+	}
+	name, v := volumeName(key), s.Volume(key)
+	there, offered := n.HostVolumes[name]
+	switch {
+	case v == nil && key != name && offered && !there.Made && !r.Named():
+		return &VolumeTrouble{fmt.Sprintf("host volume %q is not shared with namespace %q", name, namespace),
+			fmt.Sprintf("have its owner run: drover volume share %s --with %s", name, namespace)}
+	case v != nil && slices.Contains(v.Old, VolumeDir{n.ID, namedDirPrefix + n.ID}):
+		return &VolumeTrouble{fmt.Sprintf("volume %q is being deleted", name), "wait until it is gone"}
+	case n.Level < ownersLevel && r.Named() && s.needsScope(namespace, key, r):
+		return &VolumeTrouble{fmt.Sprintf("the agent is too old to keep volume %q apart from other namespaces", name),
+			"upgrade the agent"}
+	}
+	return nil
+}
+
+// otherWriter says which allocation on a node excludes one more writer of a volume.
+func (s *Snapshot) otherWriter(n *Node, name string, exclusive bool, k JobKey, own slot, ends []*Alloc) *VolumeTrouble {
+	_, offered := n.HostVolumes[name] // otherwise containers create it, and they cannot ask for an access mode
+	switch {
+	case s.meta.Level >= claimsLevel && offered:
+		return s.WriterTrouble(k.Namespace, name, exclusive, s.localWriters(n.ID, name), ends...)
+	case s.meta.Level < claimsLevel && exclusive:
+		if a := s.writer(n.ID, name, k, own, ends); a != nil {
+			return s.writtenBy(k.Namespace, name, a)
+		}
+	}
+	return nil
+}
+
+// writer is an allocation that may write to a volume of a node, other than one in a job's slot and those that end. It
+// is the rule below claimsLevel.
+func (s *Snapshot) writer(nodeID, volume string, k JobKey, own slot, ends []*Alloc) *Alloc {
+	for a := range s.AllocsByNode(nodeID) {
+		if !s.Holds(a) || k == (JobKey{a.Namespace, a.JobID}) && own == (slot{a.TaskGroup, a.Index}) ||
+			isAmong(ends, a) {
+			continue
+		}
+		if r, uses := s.use(a, volume); uses && !r.ReadOnly {
+			return a
+		}
+	}
+	return nil
+}
+
+// accessTo is the access mode of a request to a volume: the only one that the volume has, where the job names none.
+func (r *VolumeRequest) accessTo(v *Volume) string {
+	if r.AccessMode == "" && len(v.AccessModes) == 1 {
+		return v.AccessModes[0]
+	}
+	return r.AccessMode
+}
+
+// volumeAway says where a volume is.
+func (s *Snapshot) volumeAway(v *Volume) *VolumeTrouble {
+	if v.NodeID == "" {
+		return &VolumeTrouble{fmt.Sprintf("volume %q is not made yet", v.Name), "see drover volume status " + v.Name}
+	}
+	text := fmt.Sprintf("volume %q is on node %s", v.Name, s.nodeName(v.NodeID))
+	remedy := "make room there"
+	if n := s.Node(v.NodeID); n != nil && n.Status != NodeStatusReady {
+		return &VolumeTrouble{text + ", which is " + n.Status, "bring node " + n.Name + " back"}
+	} else if n != nil && n.Eligibility != NodeEligible {
+		text += ", which takes no new work"
+	}
+	return &VolumeTrouble{text, remedy + ", or move it: drover volume move " + v.Name + " --to NODE"}
+}
+
+// checkVolumes asks the same of every volume of an allocation that is to be placed.
+func (r *referee) checkVolumes(n *Node, index int, ends []*Alloc) string {
+	k := JobKey{r.job.Namespace, r.job.ID}
+	for i := range r.volumes {
+		if no := r.tx.next.VolumeTrouble(n, k, r.group.Name, index, &r.volumes[i], ends...); no != nil {
+			return no.Text
+		}
+		if no := r.checkShared(n, index, &r.volumes[i], ends); no != nil {
+			return no.Text
+		}
+	}
+	return ""
+}
+
+// checkShared looks for writers of a shared volume on other nodes.
+func (r *referee) checkShared(n *Node, index int, v *VolumeRequest, ends []*Alloc) *VolumeTrouble {
+	s := r.tx.next
+	name := s.VolumeKey(r.job.Namespace, v.SourceOf(index), v.Named())
+	if v.ReadOnly || !n.HostVolumes[name].Shared {
+		return nil
+	}
+	// Only an exclusive writer is excluded by the allocations that its own record has placed.
+	writers, known := r.writers[name]
+	if !known || v.SingleWriter() {
+		writers = s.SharedWriters(name)
+		if r.writers == nil {
+			r.writers = map[string][]VolumeWriter{}
+		}
+		r.writers[name] = writers
+	}
+	return s.WriterTrouble(r.job.Namespace, name, v.SingleWriter(), writers, ends...)
 }

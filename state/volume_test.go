@@ -1,31 +1,129 @@
 package state
 
-import (
-	"slices"
-	"testing"
-)
+import "testing"
 
-// TestKeptOn: what only one node has, and only if it is written to.
-func TestKeptOn(t *testing.T) {
-	g := &TaskGroup{
-		Volumes: map[string]VolumeRequest{"a": {Source: "pg"}, "ro": {Source: "pg", ReadOnly: true},
-			"nfs": {Source: "nfs"}, "held": {Source: "nfs", Sticky: true},
-			"all": {Source: "san",
-				AccessMode: "multi-node-multi-writer"}, "each": {Source: "s", PerAlloc: true},
-			"idle": {Source: "idle"}},
-		Tasks: []Task{{Driver: "docker", Config: map[string]any{
-			"mount": []any{map[string]any{"type": "volume", "source": "db"},
-				map[string]any{"type": "bind", "source": "b"},
-				map[string]any{"source": "seen", "readonly": true}},
-			"mounts": map[string]any{"source": "more"},
-		}}, {Driver: "exec", Config: map[string]any{"mounts": []any{map[string]any{"source": "none"}}}}},
+// made creates a volume on a node that is there at once.
+func (h *testStore) made(name, node string) {
+	h.t.Helper()
+	h.must(CreateVolume{Volume: &Volume{Name: name, Copy: &VolumeCopy{NodeID: node, Dir: name + "-" + node}}})
+	h.must(TendVolume{Term: h.snap().LeadTerm(), Name: name, Dir: name + "-" + node, Path: "/" + name, Capacity: 9})
+}
+
+// TestNodeKeepsItsVolumes: what an agent says of its machine takes no volume away, nor does garbage collection.
+func TestNodeKeepsItsVolumes(t *testing.T) {
+	h := newTestStore(t).raise()
+	n := testNode("n1")
+	n.HostVolumes = map[string]HostVolume{"certs": {Path: "/certs"}, "forged": {Path: "/", Made: true}}
+	h.must(RegisterNode{Node: n})
+	h.made("pg", "n1")
+	h.refuse(CreateVolume{Volume: &Volume{Name: "certs", Copy: &VolumeCopy{NodeID: "n1", Dir: "d"}}}, ErrConflict)
+	h.refuse(CreateVolume{Volume: &Volume{Name: "pg", Copy: &VolumeCopy{NodeID: "n1", Dir: "d"}}}, ErrConflict)
+	h.refuse(CreateVolume{Volume: &Volume{Name: "new", Copy: &VolumeCopy{NodeID: "n2", Dir: "d"}}}, ErrNotFound)
+	again := *n
+	again.Boot++
+	h.must(RegisterNode{Node: &again})
+	if got := h.snap().Node("n1").HostVolumes; len(got) != 2 || got["pg"].Path != "/pg" || got["certs"].Made {
+		t.Errorf("the node has %+v", got)
 	}
-	for _, name := range []string{"a", "ro", "nfs", "held", "all", "each"} {
-		g.Tasks[0].VolumeMounts = append(g.Tasks[0].VolumeMounts, VolumeMount{Volume: name})
+	h.must(DeclareNodeLost{NodeID: "n1"})
+	h.must(CollectGarbage{Term: h.snap().LeadTerm(), Nodes: []string{"n1"}})
+	if h.snap().Node("n1") == nil {
+		t.Fatal("a node with a volume was collected")
 	}
-	n := &Node{HostVolumes: map[string]HostVolume{"pg": {}, "nfs": {Shared: true}, "san": {}, "s[2]": {}, "idle": {}}}
-	want := []string{"pg", "s[2]", "nfs", "db", "more"}
-	if got := g.KeptOn(n, 2); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+	h.refuse(DeleteVolume{Name: "pg"}, ErrConflict)
+	h.must(DeleteVolume{Name: "pg", Force: true})
+	h.must(CollectGarbage{Term: h.snap().LeadTerm(), Nodes: []string{"n1"}})
+	if h.snap().Node("n1") != nil || h.snap().Volume("pg") != nil {
+		t.Error("a volume that was deleted keeps its node")
+	}
+}
+
+// TestVolumeHasOneHome: whatever is said of copies that are not wanted any more, the volume is where it was, and what
+// is left of them is removed.
+func TestVolumeHasOneHome(t *testing.T) {
+	h := newTestStore(t).raise()
+	for _, id := range []string{"n1", "n2", "n3"} {
+		h.must(RegisterNode{Node: testNode(id)})
+	}
+	h.made("pg", "n1")
+	tend := func(dir string, c TendVolume) {
+		c.Term = h.snap().LeadTerm()
+		c.Name = "pg"
+		c.Dir = dir
+		h.must(c)
+	}
+	home := func(want string, old int) {
+		t.Helper()
+		v := h.snap().Volume("pg")
+		if v.NodeID != want || len(v.Old) != old {
+			t.Errorf("the volume is %+v, want it on %s with %d to remove", v, want, old)
+		}
+		for n := range h.snap().Nodes() {
+			if _, has := n.HostVolumes["pg"]; has != (n.ID == want) {
+				t.Errorf("node %s says that it has the volume: %t", n.ID, has)
+			}
+		}
+	}
+	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n2", "pg-2"}})
+	tend("pg-2", TendVolume{Copied: 5, Total: 10})
+	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n3", "pg-3"}})
+	tend("pg-2", TendVolume{Path: "/late"})
+	home("n1", 1)
+	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n1", "pg-4"}}) // it is to stay
+	tend("pg-3", TendVolume{Path: "/late"})
+	home("n1", 2)
+	tend("pg-2", TendVolume{Gone: true})
+	tend("pg-3", TendVolume{Gone: true})
+	h.must(MoveVolume{Name: "pg", To: VolumeDir{"n2", "pg-5"}})
+	tend("pg-5", TendVolume{Path: "/there"})
+	home("n2", 1)
+	h.must(DeleteVolume{Name: "pg"})
+	tend("pg-5", TendVolume{Gone: true})
+	if v := h.snap().Volume("pg"); v == nil || len(v.Old) != 1 {
+		t.Errorf("the row is %+v; one directory is left", v)
+	}
+	tend("pg-n1", TendVolume{Gone: true})
+	if v := h.snap().Volume("pg"); v != nil {
+		t.Errorf("nothing is left of the volume, but %+v", v)
+	}
+}
+
+// TestClaimSurvivesGarbageCollection: the state machine keeps a claim whatever the leader proposes. Below level 4 it
+// applies the same commands as older servers do.
+func TestClaimSurvivesGarbageCollection(t *testing.T) {
+	for level, kept := range map[int]bool{3: false, 4: true} {
+		h := newTestStore(t)
+		h.must(RaiseLevel{Term: testTerm, Level: level})
+		h.must(RegisterNode{Node: testNode("n1")})
+		h.made("pg", "n1")
+		j := testJob("db", 1)
+		group(j).Volumes = map[string]VolumeRequest{"v": {Name: "v", Type: VolumeTypeHost, Source: "pg"}}
+		task(j).VolumeMounts = []VolumeMount{{Volume: "v", Destination: "/v"}}
+		h.must(RegisterJob{Job: j})
+		plan := func(rec PlanRecord) {
+			rec.Namespace = j.Namespace
+			rec.JobID = j.ID
+			rec.TaskGroup = group(j).Name
+			rec.JobModifyIndex = h.snap().Job(j.Namespace, j.ID).JobModifyIndex
+			nodes := []NodeRef{{ID: "n1", Generation: h.snap().Node("n1").Generation}}
+			h.must(ApplyPlan{Term: testTerm, Nodes: nodes, Records: []PlanRecord{rec}})
+		}
+		plan(PlanRecord{Index: []int{0}, Node: []int{0}})
+		a := h.snap().VolumeUsers(h.snap().Volume("pg"))[0]
+		down := NodeStatusChange{NodeID: "n1", Boot: h.snap().Node("n1").Boot, Status: NodeStatusDown}
+		h.must(SetNodeStatus{Term: testTerm, Changes: []NodeStatusChange{down}})
+		h.must(StopJob{Namespace: j.Namespace, JobID: j.ID, Purge: true})
+		stop := StopRef{AllocID: a.ID, ModifyIndex: a.ModifyIndex, Desired: DesiredStop}
+		plan(PlanRecord{Index: []int{-1}, Node: []int{-1}, Stop: []StopRef{stop}})
+		collect := CollectGarbage{Term: testTerm, Allocs: []string{a.ID}}
+		h.must(collect)
+		if s := h.snap(); s.Job(j.Namespace, j.ID) != nil || (s.Alloc(a.ID) != nil) != kept {
+			t.Errorf("level %d: the job is %v, its allocation %v", level, s.Job(j.Namespace, j.ID), s.Alloc(a.ID))
+		}
+		h.must(DeclareNodeLost{NodeID: "n1"})
+		h.must(collect)
+		if h.snap().Alloc(a.ID) != nil {
+			t.Errorf("level %d: the claim outlives the loss of its node", level)
+		}
 	}
 }

@@ -1,0 +1,194 @@
+package state
+
+import (
+	"encoding/json"
+	"math"
+	"regexp"
+	"regexp/syntax"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	version "github.com/hashicorp/go-version"
+)
+
+// constraints checks operators and what they compare with. What is interpolated is known on the node only.
+func (v validation) constraints(cs []Constraint) {
+	v.atMost("constraint", len(cs), maxGroups)
+	for i := range cs[:min(len(cs), maxGroups)] {
+		v.constraint(&cs[i])
+	}
+}
+
+func (v validation) constraint(c *Constraint) { v.condition("constraint", c) }
+
+// condition checks what a constraint and an affinity have in common. field is the block that it is written in.
+func (v validation) condition(field string, c *Constraint) {
+	if len(c.LTarget) > maxMetaBytes || len(c.RTarget) > maxMetaBytes {
+		v.refuse(field, "attribute and value must be at most %d bytes", maxMetaBytes)
+		return
+	}
+	if c.LTarget == "" && c.Operand != OperandDistinctHosts {
+		v.refuse(field, "operator %q needs an attribute", c.Operand)
+	}
+	interpolated := strings.Contains(c.RTarget, "${")
+	switch c.Operand {
+	case OperandEqual, OperandNotEqual, OperandLess, OperandLessOrEqual, OperandGreater, OperandGreaterOrEqual:
+	case OperandIsSet, OperandIsNotSet:
+	case OperandSetContains, OperandSetContainsAny:
+		if c.RTarget == "" {
+			v.refuse(field, "operator %q needs a value", c.Operand)
+		}
+	case OperandRegexp:
+		v.regexp(field, c.RTarget, interpolated)
+	case OperandVersion, OperandSemver:
+		if _, err := version.NewConstraint(c.RTarget); err != nil && !interpolated {
+			v.refuse(field, "%q is not a version constraint, such as \">= 1.2, < 2.0\": %v", c.RTarget, err)
+		}
+	case OperandDistinctHosts, OperandDistinctProperty:
+		v.distinct(field, c)
+	default:
+		v.refuse(field, "operator %q is not known", c.Operand)
+	}
+}
+
+func (v validation) regexp(field, expr string, interpolated bool) {
+	if len(expr) > maxRegexpBytes {
+		v.refuse(field, "a regular expression must be at most %d bytes, is %d", maxRegexpBytes, len(expr))
+		return
+	}
+	if _, err := regexp.Compile(expr); err != nil && !interpolated {
+		v.refuse(field, "%q is not a regular expression: %v", expr, err)
+	}
+}
+
+func (v validation) distinct(field string, c *Constraint) {
+	if v.task != "" {
+		v.refuse(field, "operator %q belongs to a job or a group, not to a task", c.Operand)
+	}
+	if c.Operand == OperandDistinctHosts || c.RTarget == "" {
+		return
+	}
+	if n, err := strconv.Atoi(c.RTarget); err != nil || n < 1 {
+		v.refuse(field, "distinct_property needs a number of at least 1, not %q", c.RTarget)
+	}
+}
+
+// config accepts what survives JSON, no deeper than maxNesting.
+func (v validation) config(m map[string]any) {
+	for _, k := range sortedKeys(m) {
+		if problem := checkJSON(m[k], 1); problem != "" {
+			v.refuse("config."+k, "%s", problem)
+		}
+	}
+}
+
+func checkJSON(value any, depth int) string {
+	if depth > maxNesting {
+		return "is nested deeper than " + strconv.Itoa(maxNesting) + " levels"
+	}
+	switch x := value.(type) {
+	case nil, bool, string, int, int64, json.Number, []string, map[string]string:
+		return ""
+	case float64:
+		if math.IsNaN(x) || math.IsInf(x, 0) {
+			return "is not a finite number"
+		}
+		return ""
+	case []any:
+		for _, e := range x {
+			if problem := checkJSON(e, depth+1); problem != "" {
+				return problem
+			}
+		}
+		return ""
+	case map[string]any:
+		for _, k := range sortedKeys(x) {
+			if problem := checkJSON(x[k], depth+1); problem != "" {
+				return problem
+			}
+		}
+		return ""
+	case []map[string]any:
+		for _, e := range x {
+			if problem := checkJSON(e, depth+1); problem != "" {
+				return problem
+			}
+		}
+		return ""
+	}
+	return "is not a JSON value"
+}
+
+// maxConditionCost bounds the work of testing all constraints and affinities of a job against one node. A unit is
+// about one step of a regular expression; a usual constraint costs between a hundred and a few thousand.
+const maxConditionCost = 10_000_000
+
+// conditionsFit reports whether the job's constraints and affinities stay within maxConditionCost. Each has limits of
+// its own, but a job may have thousands, and the leader tests them while it schedules for all namespaces.
+func (j *Job) conditionsFit() bool {
+	left := maxConditionCost
+	charge := func(times int, constraints []Constraint, affinities []Affinity) {
+		all := slices.Clone(constraints)
+		for i := range affinities {
+			all = append(all, affinities[i].Constraint())
+		}
+		for i := 0; i < len(all) && left >= 0; i++ {
+			left -= times * all[i].cost()
+		}
+	}
+	charge(max(1, min(len(j.TaskGroups), maxGroups)), j.Constraints, j.Affinities)
+	for _, g := range j.TaskGroups {
+		charge(1, g.Constraints, g.Affinities)
+		for _, t := range g.Tasks {
+			charge(1, t.Constraints, t.Affinities)
+			for _, d := range t.Resources.Devices {
+				charge(1, d.Constraints, d.Affinities)
+			}
+		}
+	}
+	return left >= 0
+}
+
+func (c *Constraint) cost() int {
+	const (
+		valueSize   = 32 // assumed for a value of the node
+		versionByte = 50 // versions are parsed with regular expressions
+	)
+	size := func(target string) int { return 1 + len(target) + valueSize*strings.Count(target, "${") }
+	switch {
+	case c.Operand == OperandVersion, c.Operand == OperandSemver:
+		return versionByte * (size(c.LTarget) + size(c.RTarget))
+	case c.Operand == OperandRegexp && len(c.RTarget) <= maxRegexpBytes:
+		return regexpCost(c.RTarget, valueSize+size(c.LTarget))
+	}
+	return size(c.LTarget) + size(c.RTarget)
+}
+
+// regexpCost is the cost of compiling a pattern and matching so many bytes.
+func regexpCost(pattern string, bytes int) int {
+	const (
+		classCost = 20_000  // of a Unicode class
+		foldCost  = 500_000 // of a range beyond ASCII that may ignore case: the parser visits each character
+	)
+	cost := classCost * strings.Count(strings.ToLower(pattern), `\p`)
+	wide := strings.Contains(pattern, `\x{`) ||
+		strings.ContainsFunc(pattern, func(r rune) bool { return r > unicode.MaxASCII })
+	if wide && strings.Contains(pattern, "(?") {
+		cost += foldCost * strings.Count(pattern, "-")
+	}
+	// A value of the node must not turn a pattern that cannot be parsed here into an expensive one.
+	steps := len(pattern) * (1 + 1000*min(1, strings.Count(pattern, "{")-strings.Count(pattern, "${")))
+	if re, err := syntax.Parse(pattern, syntax.Perl); err == nil {
+		if program, err := syntax.Compile(re.Simplify()); err == nil {
+			steps = len(program.Inst)
+		}
+	} else if !strings.Contains(pattern, "${") {
+		steps = len(pattern) // it is refused anyway
+	}
+	if strings.Contains(strings.ToLower(pattern), `\p`) {
+		bytes += classCost / 10 // the compiler may copy the class for each step
+	}
+	return cost + steps*bytes
+}
