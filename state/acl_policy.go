@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// ACLPolicy says what those may do who have it. Its fields are those of Nomad's policy files.
+// ACLPolicy is a named set of permissions. Its fields match those of Nomad's policy files.
 type ACLPolicy struct {
 	Name        string
 	Description string          `json:",omitempty"`
 	Namespaces  []NamespaceRule `json:",omitempty"`
-	Node        string          `json:",omitempty"` // an Access constant, and so are the following
+	Node        string          `json:",omitempty"` // an Access constant, like the next four fields
 	Agent       string          `json:",omitempty"`
 	Operator    string          `json:",omitempty"`
 	Image       string          `json:",omitempty"`
@@ -21,40 +21,40 @@ type ACLPolicy struct {
 	CreateIndex uint64
 	ModifyIndex uint64
 
-	// ExplicitNodeExec is set by the cluster on what it stores from level 4 on; see WithNodeExec. The API omits it.
+	// ExplicitNodeExec is set on every policy stored from level 4 on; see WithNodeExec. The API omits it.
 	ExplicitNodeExec bool             `json:",omitempty"`
 	HostVolumes      []HostVolumeRule `json:",omitempty"` // from level 4 on
 }
 
-// HostVolumeRule says how the jobs that a token submits may mount volumes of any kind.
+// HostVolumeRule controls how the jobs that a token submits may mount volumes of any kind.
 type HostVolumeRule struct {
-	Name   string // with * for any text; of several that match, the most specific one counts
+	Name   string // a glob with *; the most specific match wins
 	Access string // AccessRead for read-only mounts, AccessWrite or AccessDeny
 }
 
-// NamespaceRule is what a policy allows in namespaces.
+// NamespaceRule lists the permissions that a policy grants in the matching namespaces.
 type NamespaceRule struct {
-	Name         string         // with * for any text; of several that match, the most specific one counts
-	Access       string         `json:",omitempty"` // an Access constant: a set of capabilities
-	Capabilities []string       `json:",omitempty"` // in addition; "deny" takes them all
+	Name         string         // a glob with *; the most specific match wins
+	Access       string         `json:",omitempty"` // an Access constant, which stands for a set of capabilities
+	Capabilities []string       `json:",omitempty"` // added to Access; "deny" revokes all of them
 	Variables    []VariableRule `json:",omitempty"`
 }
 
-// VariableRule is what a policy allows with variables.
+// VariableRule lists the permissions that a policy grants on the matching variables.
 type VariableRule struct {
-	Path         string   // with * for any text
+	Path         string   // a glob with *
 	Capabilities []string // VariableList, VariableRead, VariableWrite, VariableDestroy or VariableDeny
 }
 
-// What policies say of an area.
+// Access levels that a policy can grant.
 const (
 	AccessRead  = "read"
 	AccessWrite = "write"
-	AccessScale = "scale" // of a namespace: read and scale jobs
+	AccessScale = "scale" // namespaces only: read and scale jobs
 	AccessDeny  = "deny"
 )
 
-// Rights to variables. To write includes to list; to read one, its values.
+// Capabilities on variables. Write implies list, and read gives access to the values.
 const (
 	VariableList    = "list"
 	VariableRead    = "read"
@@ -63,11 +63,11 @@ const (
 	VariableDeny    = "deny"
 )
 
-// PolicyAnonymous is the policy of everybody without a token. Clusters that are open have none and allow everything.
+// PolicyAnonymous is the name of the policy for requests without a token. An open cluster has no such policy and allows
+// everything.
 const PolicyAnonymous = "anonymous"
 
-// AllowAll is a policy that allows everything but to say who may do what. A cluster without secrets gives it the name
-// PolicyAnonymous.
+// AllowAll returns a policy that allows everything except managing ACLs. An open cluster uses it as PolicyAnonymous.
 func AllowAll(name string) *ACLPolicy {
 	return &ACLPolicy{
 		Name: name, Node: AccessWrite, Agent: AccessWrite, Operator: AccessWrite, Image: AccessWrite,
@@ -79,45 +79,45 @@ func AllowAll(name string) *ACLPolicy {
 }
 
 const (
-	maxPolicies        = 10_000
-	maxNamespaceRules  = 1000
-	maxRuleWords       = 100
-	maxVariableRules   = 1000
-	maxPatternBytes    = 256
-	maxPoliciesOfToken = 100
+	maxPolicies         = 10_000
+	maxNamespaceRules   = 1000
+	maxRuleCapabilities = 100
+	maxVariableRules    = 1000
+	maxPatternBytes     = 256
+	maxPoliciesPerToken = 100
 )
 
-func aclPolicyTable() kind[ACLPolicy] {
-	return kind[ACLPolicy]{
+func aclPolicyTable() tableSpec[ACLPolicy] {
+	return tableSpec[ACLPolicy]{
 		name: "acl-policies", key: func(p *ACLPolicy) string { return p.Name },
 		indexes:  func(p *ACLPolicy) (*uint64, *uint64) { return &p.CreateIndex, &p.ModifyIndex },
 		commands: []commandKind{command[PutACLPolicy](), command[DeleteACLPolicy]()},
 	}
 }
 
-// ACLPolicy is a policy that somebody wrote, nil for none. Built-in ones are no rows.
+// ACLPolicy returns the user-defined policy with the given name, or nil. Built-in policies are not stored.
 func (s *Snapshot) ACLPolicy(name string) *ACLPolicy { return tableOf[ACLPolicy](s).get(name) }
 
-// ACLPolicies yields those that somebody wrote, in order of their names.
+// ACLPolicies yields the user-defined policies, sorted by name.
 func (s *Snapshot) ACLPolicies() iter.Seq[*ACLPolicy] { return tableOf[ACLPolicy](s).all() }
 
-// ACLIndex is the Raft index at which a policy, a role or a token last changed, or a later one.
+// ACLIndex returns an upper bound on the Raft index at which a policy, role or token last changed.
 func (s *Snapshot) ACLIndex() uint64 {
 	return max(changedAt[ACLPolicy](s), changedAt[ACLRole](s), changedAt[ACLToken](s), changedAt[Keyring](s),
-		changedAt[Namespace](s)) // a policy that is limited to a namespace exists only with it
+		changedAt[Namespace](s)) // a scoped policy exists only while its namespace does
 }
 
-// Validate checks everything about a policy that can be said without knowing what capabilities there are.
+// Validate checks the policy. It does not check the names of namespace capabilities, which this package does not know.
 func (p *ACLPolicy) Validate() error {
 	var errs []error
 	v := validation{errs: &errs}
 	v.name("name", p.Name)
 	if len(p.Description) > maxTextBytes {
-		v.refuse("description", "must be at most %d bytes, is %d", maxTextBytes, len(p.Description))
+		v.refuse("description", "must be at most %d bytes, got %d", maxTextBytes, len(p.Description))
 	}
-	for field, word := range map[string]string{"node": p.Node, "agent": p.Agent, "operator": p.Operator,
+	for field, access := range map[string]string{"node": p.Node, "agent": p.Agent, "operator": p.Operator,
 		"image": p.Image, "volume": p.Volume} {
-		v.oneOf(field+".policy", word, "", AccessRead, AccessWrite, AccessDeny)
+		v.oneOf(field+".policy", access, "", AccessRead, AccessWrite, AccessDeny)
 	}
 	v.atMost("host_volume", len(p.HostVolumes), maxNamespaceRules)
 	for _, r := range p.HostVolumes[:min(len(p.HostVolumes), maxNamespaceRules)] {
@@ -136,33 +136,34 @@ func (v validation) namespaceRule(r *NamespaceRule) {
 	at := fmt.Sprintf("namespace %q", truncate(r.Name, maxNameBytes))
 	v.pattern(at, r.Name)
 	v.oneOf(at+".policy", r.Access, "", AccessRead, AccessWrite, AccessScale, AccessDeny)
-	v.atMost(at+".capabilities", len(r.Capabilities), maxRuleWords)
+	v.atMost(at+".capabilities", len(r.Capabilities), maxRuleCapabilities)
 	v.atMost(at+".variables", len(r.Variables), maxVariableRules)
 	for _, x := range r.Variables[:min(len(r.Variables), maxVariableRules)] {
 		at := fmt.Sprintf("%s.variables.path %q", at, truncate(x.Path, maxNameBytes))
 		v.pattern(at, x.Path)
-		v.atMost(at+".capabilities", len(x.Capabilities), maxRuleWords)
-		for _, word := range x.Capabilities[:min(len(x.Capabilities), maxRuleWords)] {
-			v.oneOf(at+".capabilities", word, VariableList, VariableRead, VariableWrite, VariableDestroy, VariableDeny)
+		v.atMost(at+".capabilities", len(x.Capabilities), maxRuleCapabilities)
+		for _, capability := range x.Capabilities[:min(len(x.Capabilities), maxRuleCapabilities)] {
+			v.oneOf(at+".capabilities", capability, VariableList, VariableRead, VariableWrite, VariableDestroy,
+				VariableDeny)
 		}
 	}
 }
 
 func (v validation) pattern(at, pattern string) {
 	if pattern == "" || len(pattern) > maxPatternBytes {
-		v.refuse(at, "must have 1 to %d bytes; * stands for any text", maxPatternBytes)
+		v.refuse(at, "must be 1 to %d bytes long; * matches any text", maxPatternBytes)
 	}
 }
 
-// PutACLPolicy creates a policy, or replaces one.
+// PutACLPolicy creates or replaces a policy.
 type PutACLPolicy struct {
 	RequestID string
 	Policy    *ACLPolicy
 	Time      int64
 }
 
-func (c PutACLPolicy) stamp() stamp {
-	s := stamp{kind: "PutACLPolicy", level: 3, at: c.Time, request: c.RequestID}
+func (c PutACLPolicy) info() commandInfo {
+	s := commandInfo{kind: "PutACLPolicy", level: 3, at: c.Time, request: c.RequestID}
 	if c.Policy != nil {
 		s.object = "policy " + c.Policy.Name
 		if c.Policy.ExplicitNodeExec {
@@ -177,7 +178,7 @@ func (c PutACLPolicy) stamp() stamp {
 
 func (c PutACLPolicy) validate() error {
 	if c.Policy == nil {
-		return fmt.Errorf("write a policy: there is none: %w", ErrInvalid)
+		return fmt.Errorf("write policy: the request contains no policy: %w", ErrInvalid)
 	}
 	if err := c.Policy.Validate(); err != nil {
 		return fmt.Errorf("write policy %q: %w: %w", truncate(c.Policy.Name, maxNameBytes), err, ErrInvalid)
@@ -187,25 +188,26 @@ func (c PutACLPolicy) validate() error {
 
 func (c PutACLPolicy) apply(t *tx) (any, error) {
 	if c.Policy == nil || checkName(c.Policy.Name) != nil {
-		return nil, fmt.Errorf("write a policy: it has no name: %w", ErrInvalid)
+		return nil, fmt.Errorf("write policy: the name is missing or invalid: %w", ErrInvalid)
 	}
 	if t.next.ACLPolicy(c.Policy.Name) == nil && tableOf[ACLPolicy](t.next).count() >= maxPolicies {
-		return nil, fmt.Errorf("write policy %q: there are %d: %w", c.Policy.Name, maxPolicies, ErrLimit)
+		return nil, fmt.Errorf("write policy %q: the cluster already has %d policies: %w", c.Policy.Name, maxPolicies,
+			ErrLimit)
 	}
 	p := *c.Policy
 	p.ExplicitNodeExec = t.next.meta.Level >= nodeExecLevel
 	return upsert(t, &p)
 }
 
-// DeleteACLPolicy removes a policy. Whoever has it loses what it allowed.
+// DeleteACLPolicy deletes a policy. Tokens and roles that refer to it lose its permissions.
 type DeleteACLPolicy struct {
 	RequestID string
 	Name      string
 	Time      int64
 }
 
-func (c DeleteACLPolicy) stamp() stamp {
-	return stamp{kind: "DeleteACLPolicy", level: 3, at: c.Time, request: c.RequestID, object: "policy " + c.Name}
+func (c DeleteACLPolicy) info() commandInfo {
+	return commandInfo{kind: "DeleteACLPolicy", level: 3, at: c.Time, request: c.RequestID, object: "policy " + c.Name}
 }
 
 func (c DeleteACLPolicy) apply(t *tx) (any, error) {
@@ -216,27 +218,27 @@ func (c DeleteACLPolicy) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// ACLRole is a name for several policies.
+// ACLRole is a named set of policies.
 type ACLRole struct {
 	Name        string
 	Description string   `json:",omitempty"`
-	Policies    []string // names
+	Policies    []string // policy names
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-func aclRoleTable() kind[ACLRole] {
-	return kind[ACLRole]{
+func aclRoleTable() tableSpec[ACLRole] {
+	return tableSpec[ACLRole]{
 		name: "acl-roles", key: func(r *ACLRole) string { return r.Name },
 		indexes:  func(r *ACLRole) (*uint64, *uint64) { return &r.CreateIndex, &r.ModifyIndex },
 		commands: []commandKind{command[PutACLRole](), command[DeleteACLRole]()},
 	}
 }
 
-// ACLRole is a role, nil for none.
+// ACLRole returns the role with the given name, or nil.
 func (s *Snapshot) ACLRole(name string) *ACLRole { return tableOf[ACLRole](s).get(name) }
 
-// ACLRoles yields the roles in order of their names.
+// ACLRoles yields the roles, sorted by name.
 func (s *Snapshot) ACLRoles() iter.Seq[*ACLRole] { return tableOf[ACLRole](s).all() }
 
 // Validate checks a role.
@@ -245,15 +247,15 @@ func (r *ACLRole) Validate() error {
 	v := validation{errs: &errs}
 	v.name("name", r.Name)
 	if len(r.Description) > maxTextBytes {
-		v.refuse("description", "must be at most %d bytes, is %d", maxTextBytes, len(r.Description))
+		v.refuse("description", "must be at most %d bytes, got %d", maxTextBytes, len(r.Description))
 	}
 	v.policyNames(r.Policies)
 	return errors.Join(errs...)
 }
 
 func (v validation) policyNames(names []string) {
-	v.atMost("policies", len(names), maxPoliciesOfToken)
-	for _, name := range names[:min(len(names), maxPoliciesOfToken)] {
+	v.atMost("policies", len(names), maxPoliciesPerToken)
+	for _, name := range names[:min(len(names), maxPoliciesPerToken)] {
 		policy, namespace, scoped := strings.Cut(name, "@")
 		v.name("policies", policy)
 		if scoped {
@@ -262,15 +264,15 @@ func (v validation) policyNames(names []string) {
 	}
 }
 
-// PutACLRole creates a role, or replaces one.
+// PutACLRole creates or replaces a role.
 type PutACLRole struct {
 	RequestID string
 	Role      *ACLRole
 	Time      int64
 }
 
-func (c PutACLRole) stamp() stamp {
-	s := stamp{kind: "PutACLRole", level: 3, at: c.Time, request: c.RequestID}
+func (c PutACLRole) info() commandInfo {
+	s := commandInfo{kind: "PutACLRole", level: 3, at: c.Time, request: c.RequestID}
 	if c.Role != nil {
 		s.object = "role " + c.Role.Name
 	}
@@ -279,7 +281,7 @@ func (c PutACLRole) stamp() stamp {
 
 func (c PutACLRole) validate() error {
 	if c.Role == nil {
-		return fmt.Errorf("write a role: there is none: %w", ErrInvalid)
+		return fmt.Errorf("write role: the request contains no role: %w", ErrInvalid)
 	}
 	if err := c.Role.Validate(); err != nil {
 		return fmt.Errorf("write role %q: %w: %w", truncate(c.Role.Name, maxNameBytes), err, ErrInvalid)
@@ -289,25 +291,26 @@ func (c PutACLRole) validate() error {
 
 func (c PutACLRole) apply(t *tx) (any, error) {
 	if c.Role == nil || checkName(c.Role.Name) != nil {
-		return nil, fmt.Errorf("write a role: it has no name: %w", ErrInvalid)
+		return nil, fmt.Errorf("write role: the name is missing or invalid: %w", ErrInvalid)
 	}
 	if t.next.ACLRole(c.Role.Name) == nil && tableOf[ACLRole](t.next).count() >= maxPolicies {
-		return nil, fmt.Errorf("write role %q: there are %d: %w", c.Role.Name, maxPolicies, ErrLimit)
+		return nil, fmt.Errorf("write role %q: the cluster already has %d roles: %w", c.Role.Name, maxPolicies,
+			ErrLimit)
 	}
 	role := *c.Role
 	role.Policies = slices.Clone(role.Policies)
 	return upsert(t, &role)
 }
 
-// DeleteACLRole removes a role. Whoever has it loses what it allowed.
+// DeleteACLRole deletes a role. Tokens that refer to it lose its permissions.
 type DeleteACLRole struct {
 	RequestID string
 	Name      string
 	Time      int64
 }
 
-func (c DeleteACLRole) stamp() stamp {
-	return stamp{kind: "DeleteACLRole", level: 3, at: c.Time, request: c.RequestID, object: "role " + c.Name}
+func (c DeleteACLRole) info() commandInfo {
+	return commandInfo{kind: "DeleteACLRole", level: 3, at: c.Time, request: c.RequestID, object: "role " + c.Name}
 }
 
 func (c DeleteACLRole) apply(t *tx) (any, error) {
@@ -323,9 +326,9 @@ const nodeExecLevel = 4
 
 const capExec, capNodeExec = "alloc-exec", "alloc-node-exec"
 
-// WithNodeExec returns a policy that was written below level 4 with alloc-node-exec added to each rule that allows
-// exec, and any other policy as it is. The policy itself says which it is, not the cluster's level: restoring an old
-// snapshot lowers the level for a moment, but keeps the cluster's policies.
+// WithNodeExec upgrades a policy that was written below level 4: it returns a copy with alloc-node-exec added to each
+// rule that allows exec. Newer policies are returned unchanged. The decision depends on the policy and not on the
+// cluster's level, because restoring an old snapshot briefly lowers the level but keeps the cluster's policies.
 func (p *ACLPolicy) WithNodeExec() *ACLPolicy {
 	if p.ExplicitNodeExec {
 		return p
@@ -352,7 +355,8 @@ func (t *tx) migrateNodeExec() {
 	}
 }
 
-// Isolated reports whether a task of an allocation, or with "" each of its tasks, has another driver than raw_exec.
+// Isolated reports whether a task of an allocation uses a driver other than raw_exec. If task is empty, this must hold
+// for every task.
 func (s *Snapshot) Isolated(a *Alloc, task string) bool {
 	j := s.JobVersion(a.Namespace, a.JobID, a.JobVersion)
 	if j == nil || j.Group(a.TaskGroup) == nil {

@@ -58,7 +58,7 @@ func TestTokenLifetimesNeedLevel4(t *testing.T) {
 		{PutACLToken{Token: &ACLToken{TTL: time.Hour}}, 3}, {PutACLToken{Token: &ACLToken{Period: time.Hour}}, 4},
 		{RenewACLToken{}, 4},
 	} {
-		if got := c.cmd.stamp().level; got != c.want {
+		if got := c.cmd.info().level; got != c.want {
 			t.Errorf("%d: %T needs level %d, want %d", i, c.cmd, got, c.want)
 		}
 	}

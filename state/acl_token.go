@@ -9,37 +9,37 @@ import (
 	"time"
 )
 
-// ACLToken is who somebody is, and what they may do. Its secret is only with its owner.
+// ACLToken identifies a caller and lists its permissions. Only a hash of the secret is stored.
 type ACLToken struct {
-	AccessorID  string // which names it in lists
+	AccessorID  string // public identifier
 	SecretHash  string
-	Name        string        `json:",omitempty"` // of a person or a program, for people: "alice"
+	Name        string        `json:",omitempty"` // name of the user or program, such as "alice"
 	Type        string        // TokenClient or TokenManagement
-	Policies    []string      `json:",omitempty"` // names
-	Roles       []string      `json:",omitempty"` // names
-	Time        int64         // when it was made, cluster time
-	TTL         time.Duration `json:",omitempty"` // 0 for ever
+	Policies    []string      `json:",omitempty"` // policy names
+	Roles       []string      `json:",omitempty"` // role names
+	Time        int64         // creation time, in cluster time
+	TTL         time.Duration `json:",omitempty"` // 0 means no expiry
 	CreateIndex uint64
 	ModifyIndex uint64
-	Owner       *TokenOwner `json:",omitempty"` // of a login link or a session; from level 4 on
+	Owner       *TokenOwner `json:",omitempty"` // set for login links and sessions; from level 4 on
 	// Period is the lifetime that each renewal grants; 0 for a token that cannot be renewed. From level 4 on.
 	Period time.Duration `json:",omitempty"`
 }
 
-// Types of tokens, and those that a caller without one has.
+// Token types.
 const (
-	TokenClient     = "client"     // may do what its policies and roles allow
-	TokenManagement = "management" // may do everything
+	TokenClient     = "client"     // has the permissions of its policies and roles
+	TokenManagement = "management" // has all permissions
 )
 
-// maxTokens bounds those that still count.
+// maxTokens limits the number of unexpired tokens.
 const maxTokens = 100_000
 
-// Expired reports whether a token counts no more, at a cluster time.
+// Expired reports whether the token has expired at the given cluster time.
 func (t *ACLToken) Expired(now int64) bool { return t.TTL > 0 && t.Time+int64(t.TTL) <= now }
 
-func aclTokenTable() kind[ACLToken] {
-	return kind[ACLToken]{
+func aclTokenTable() tableSpec[ACLToken] {
+	return tableSpec[ACLToken]{
 		name: "acl-tokens", key: func(t *ACLToken) string { return t.SecretHash },
 		indexes: func(t *ACLToken) (*uint64, *uint64) { return &t.CreateIndex, &t.ModifyIndex },
 		commands: []commandKind{command[PutACLToken](), command[DeleteACLToken](), command[ExchangeACLToken](),
@@ -49,13 +49,13 @@ func aclTokenTable() kind[ACLToken] {
 	}
 }
 
-// ACLToken is the token with a secret of that hash, nil for none. It may have expired.
+// ACLToken returns the token with the given secret hash, or nil. The token may have expired.
 func (s *Snapshot) ACLToken(secretHash string) *ACLToken { return tableOf[ACLToken](s).get(secretHash) }
 
-// ACLTokens yields the tokens in no order that means anything. Some may have expired.
+// ACLTokens yields all tokens, including expired ones, in unspecified order.
 func (s *Snapshot) ACLTokens() iter.Seq[*ACLToken] { return tableOf[ACLToken](s).all() }
 
-// ACLTokenOf is the token with that accessor ID, nil for none.
+// ACLTokenOf returns the token with the given accessor ID, or nil.
 func (s *Snapshot) ACLTokenOf(accessorID string) *ACLToken {
 	for t := range s.ACLTokens() {
 		if t.AccessorID == accessorID {
@@ -71,14 +71,14 @@ func (t *ACLToken) Validate() error {
 	v := validation{errs: &errs}
 	v.name("accessor ID", t.AccessorID)
 	if len(t.Name) > maxNameBytes {
-		v.refuse("name", "must be at most %d bytes, is %d", maxNameBytes, len(t.Name))
+		v.refuse("name", "must be at most %d bytes, got %d", maxNameBytes, len(t.Name))
 	}
 	v.oneOf("type", t.Type, TokenClient, TokenManagement, TokenOneTime)
-	switch few := len(t.Policies) == 0 && len(t.Roles) == 0; {
-	case t.Type != TokenClient && !few:
-		v.refuse("policies", "a management token may do everything: give it no policies and roles")
-	case t.Type == TokenClient && few:
-		v.refuse("policies", "name a policy or a role: the token would allow nothing")
+	switch noGrants := len(t.Policies) == 0 && len(t.Roles) == 0; {
+	case t.Type != TokenClient && !noGrants:
+		v.refuse("policies", "a management token has all permissions and must not have policies or roles")
+	case t.Type == TokenClient && noGrants:
+		v.refuse("policies", "a client token needs at least one policy or role")
 	}
 	v.policyNames(t.Policies)
 	v.policyNames(t.Roles)
@@ -86,20 +86,20 @@ func (t *ACLToken) Validate() error {
 	case t.TTL < 0:
 		v.refuse("ttl", "must not be negative")
 	case t.Type == TokenOneTime && (t.TTL == 0 || t.TTL > maxOneTimeTTL):
-		v.refuse("ttl", "a one-time token lasts at most %s", maxOneTimeTTL)
+		v.refuse("ttl", "must be set and at most %s for a one-time token", maxOneTimeTTL)
 	}
 	return errors.Join(errs...)
 }
 
-// PutACLToken stores a new token, or changes one, and forgets those that have expired.
+// PutACLToken creates or updates a token. Creating a token also deletes the expired ones.
 type PutACLToken struct {
 	RequestID string
-	Token     *ACLToken // SecretHash, Time, TTL and Period of one that exists are not taken from it
+	Token     *ACLToken // an update ignores SecretHash, Time, TTL and Period
 	Time      int64
 }
 
-func (c PutACLToken) stamp() stamp {
-	s := stamp{kind: "PutACLToken", level: 3, at: c.Time, request: c.RequestID}
+func (c PutACLToken) info() commandInfo {
+	s := commandInfo{kind: "PutACLToken", level: 3, at: c.Time, request: c.RequestID}
 	if c.Token != nil {
 		s.object = "token " + c.Token.AccessorID
 		if c.Token.Period != 0 {
@@ -111,7 +111,7 @@ func (c PutACLToken) stamp() stamp {
 
 func (c PutACLToken) validate() error {
 	if c.Token == nil {
-		return fmt.Errorf("write a token: there is none: %w", ErrInvalid)
+		return fmt.Errorf("write token: the request contains no token: %w", ErrInvalid)
 	}
 	if err := c.Token.Validate(); err != nil {
 		return fmt.Errorf("write token %q: %w: %w", truncate(c.Token.AccessorID, maxNameBytes), err, ErrInvalid)
@@ -121,14 +121,16 @@ func (c PutACLToken) validate() error {
 
 func (c PutACLToken) apply(t *tx) (any, error) {
 	if c.Token == nil || checkName(c.Token.AccessorID) != nil {
-		return nil, fmt.Errorf("write a token: it has no ID: %w", ErrInvalid)
+		return nil, fmt.Errorf("write token: the accessor ID is missing or invalid: %w", ErrInvalid)
 	}
 	row, all := *c.Token, tableOf[ACLToken](t.next)
 	row.CreateIndex, row.Time = 0, t.now
 	if old := t.next.ACLTokenOf(row.AccessorID); old != nil {
 		if old.Owner != nil {
-			return nil, fmt.Errorf("change token %q: a session has the policies of its user: %w", row.AccessorID,
-				ErrConflict)
+			return nil,
+				fmt.Errorf("update token %q: a session inherits the policies of its user and cannot be changed: %w",
+					row.AccessorID,
+					ErrConflict)
 		}
 		row.SecretHash = old.SecretHash
 		row.Time = old.Time
@@ -139,7 +141,7 @@ func (c PutACLToken) apply(t *tx) (any, error) {
 		return Done{Index: t.index}, nil
 	}
 	if row.SecretHash == "" || len(row.SecretHash) > maxNameBytes {
-		return nil, fmt.Errorf("change token %q: %w", truncate(row.AccessorID, maxNameBytes), ErrNotFound)
+		return nil, fmt.Errorf("update token %q: %w", truncate(row.AccessorID, maxNameBytes), ErrNotFound)
 	}
 	for _, old := range slices.Collect(t.next.ACLTokens()) {
 		if old.Expired(t.now) {
@@ -147,7 +149,7 @@ func (c PutACLToken) apply(t *tx) (any, error) {
 		}
 	}
 	if all.count() >= maxTokens {
-		return nil, fmt.Errorf("make a token: there are %d: %w", maxTokens, ErrLimit)
+		return nil, fmt.Errorf("create token: the cluster already has %d tokens: %w", maxTokens, ErrLimit)
 	}
 	all.put(t, &row)
 	return Done{Index: t.index}, nil
@@ -160,8 +162,9 @@ type DeleteACLToken struct {
 	Time       int64
 }
 
-func (c DeleteACLToken) stamp() stamp {
-	return stamp{kind: "DeleteACLToken", level: 3, at: c.Time, request: c.RequestID, object: "token " + c.AccessorID}
+func (c DeleteACLToken) info() commandInfo {
+	return commandInfo{kind: "DeleteACLToken", level: 3, at: c.Time, request: c.RequestID,
+		object: "token " + c.AccessorID}
 }
 
 func (c DeleteACLToken) apply(t *tx) (any, error) {
@@ -173,33 +176,34 @@ func (c DeleteACLToken) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// TokenOneTime is the type of the token in a login link. It allows nothing but to be exchanged, once: for a session of
-// its owner or, if it has none, for a management token.
+// TokenOneTime is the type of the token in a login link. It can only be exchanged, and only once: for a session of its
+// owner or, if it has no owner, for a management token.
 const TokenOneTime = "one-time"
 
 const (
 	maxOneTimeTTL = 10 * time.Minute
-	// sessionTTL is how long a token lasts that was made of a one-time one.
+	// sessionTTL is the lifetime of a token obtained in exchange for a one-time token.
 	sessionTTL = 12 * time.Hour
 )
 
-// ExchangeACLToken replaces a one-time token with the token that it stands for.
+// ExchangeACLToken replaces a one-time token with a session or management token.
 type ExchangeACLToken struct {
 	RequestID  string
-	OneTime    string // the hash of its secret
-	AccessorID string // of the new one, and so is the hash
+	OneTime    string // secret hash of the one-time token
+	AccessorID string // AccessorID and SecretHash identify the new token
 	SecretHash string
 	Time       int64
 }
 
-func (c ExchangeACLToken) stamp() stamp {
-	return stamp{kind: "ExchangeACLToken", level: 3, at: c.Time, request: c.RequestID, object: "token " + c.AccessorID}
+func (c ExchangeACLToken) info() commandInfo {
+	return commandInfo{kind: "ExchangeACLToken", level: 3, at: c.Time, request: c.RequestID,
+		object: "token " + c.AccessorID}
 }
 
 func (c ExchangeACLToken) apply(t *tx) (any, error) {
 	old := t.next.ACLToken(c.OneTime)
 	if old == nil || old.Type != TokenOneTime || old.Expired(t.now) {
-		return nil, fmt.Errorf("exchange a one-time token: it was used, or has expired: %w", ErrNotFound)
+		return nil, fmt.Errorf("exchange one-time token: the token was already used or has expired: %w", ErrNotFound)
 	}
 	tableOf[ACLToken](t.next).remove(t, old.SecretHash)
 	if old.Owner != nil {
@@ -213,7 +217,7 @@ func (c ExchangeACLToken) apply(t *tx) (any, error) {
 // RenewalLevel is the cluster level from which login tokens expire and can be renewed.
 const RenewalLevel = 4
 
-// MaxTokenPeriod bounds the lifetime of a login token.
+// MaxTokenPeriod limits the lifetime of a login token.
 const MaxTokenPeriod = 10 * 366 * 24 * time.Hour
 
 // RenewACLToken moves the expiry of a renewable token to one Period from now. The secret stays the same.
@@ -222,8 +226,8 @@ type RenewACLToken struct {
 	Time       int64
 }
 
-func (c RenewACLToken) stamp() stamp {
-	return stamp{kind: "RenewACLToken", level: RenewalLevel, at: c.Time, object: "token " + c.AccessorID}
+func (c RenewACLToken) info() commandInfo {
+	return commandInfo{kind: "RenewACLToken", level: RenewalLevel, at: c.Time, object: "token " + c.AccessorID}
 }
 
 func (c RenewACLToken) apply(t *tx) (any, error) {
@@ -232,7 +236,7 @@ func (c RenewACLToken) apply(t *tx) (any, error) {
 	case old == nil || old.Expired(t.now):
 		return nil, fmt.Errorf("renew token %q: %w", truncate(c.AccessorID, maxNameBytes), ErrNotFound)
 	case old.Period <= 0:
-		return nil, fmt.Errorf("renew token %q: it is not renewable: %w", old.AccessorID, ErrConflict)
+		return nil, fmt.Errorf("renew token %q: the token is not renewable: %w", old.AccessorID, ErrConflict)
 	}
 	row := *old
 	row.TTL = time.Duration(t.now-row.Time) + row.Period
@@ -251,16 +255,16 @@ const (
 	maxOwned = 16
 )
 
-// TokenOwner is the user for whom a login link or a session stands: the holder of a token, or root of a node.
+// TokenOwner identifies the user behind a login link or a session: either a token or the root user of a node.
 type TokenOwner struct {
 	AccessorID string `json:",omitempty"`
 	SecretHash string `json:",omitempty"`
 	NodeID     string `json:",omitempty"`
 }
 
-// EffectiveToken returns the token by which requests with t are authorized, or nil if t is not valid at a cluster
-// time. That is t itself unless it has an owner. Otherwise it is a copy with the owner's current name and policies,
-// which expires no later than the owner does.
+// EffectiveToken returns the token that authorizes requests made with t, or nil if t is not valid at the given cluster
+// time. For a token without an owner, that is t itself. Otherwise it is a copy with the owner's current name and
+// policies, which expires no later than the owner does.
 func (s *Snapshot) EffectiveToken(t *ACLToken, now int64) *ACLToken {
 	switch {
 	case t == nil || t.Expired(now):
@@ -295,13 +299,14 @@ type CreateLoginLink struct {
 	RequestID  string
 	AccessorID string
 	SecretHash string
-	Name       string `json:",omitempty"` // only for root of a node
+	Name       string `json:",omitempty"` // set only for the root user of a node
 	Owner      TokenOwner
 	Time       int64
 }
 
-func (c CreateLoginLink) stamp() stamp {
-	return stamp{kind: "CreateLoginLink", level: 4, at: c.Time, request: c.RequestID, object: "token " + c.AccessorID}
+func (c CreateLoginLink) info() commandInfo {
+	return commandInfo{kind: "CreateLoginLink", level: 4, at: c.Time, request: c.RequestID,
+		object: "token " + c.AccessorID}
 }
 
 func (c CreateLoginLink) apply(t *tx) (any, error) {
@@ -309,7 +314,8 @@ func (c CreateLoginLink) apply(t *tx) (any, error) {
 		Name: truncate(c.Name, maxNameBytes), Type: TokenOneTime, TTL: LoginLinkTTL, Owner: &c.Owner})
 }
 
-// putOwnedToken stores a login link or a session. It replaces the owner's oldest one if there are maxOwned.
+// putOwnedToken stores a login link or a session. If the owner already has maxOwned of that type, the oldest is
+// deleted.
 func (t *tx) putOwnedToken(row *ACLToken) (any, error) {
 	row.Time, row.CreateIndex = t.now, t.index
 	if t.next.EffectiveToken(row, t.now) == nil {

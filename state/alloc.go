@@ -1,14 +1,14 @@
 package state
 
-// Desired statuses of an allocation: the leader's word.
+// Desired statuses of an allocation. The leader sets them.
 const (
 	DesiredRun   = "run"
 	DesiredStop  = "stop"
-	DesiredEvict = "evict" // stopped for a job of higher priority
+	DesiredEvict = "evict" // preempted by a job of higher priority
 )
 
-// Client statuses of an allocation. Pending to failed are the owning node's word; lost and unknown are never stored,
-// they are derived from the node's status by Snapshot.ClientStatus.
+// Client statuses of an allocation. The node reports pending, running, complete and failed. Lost and unknown are never
+// stored; Snapshot.ClientStatus derives them from the status of the node.
 const (
 	ClientPending  = "pending"
 	ClientRunning  = "running"
@@ -18,8 +18,8 @@ const (
 	ClientUnknown  = "unknown" // derived: a live allocation on a node that is disconnected
 )
 
-// Alloc is one promise: allocation Index of a task group on one node. There may be a million: what many have in common
-// they share, and neither part may be changed through one of them. Every row has both parts.
+// Alloc is an allocation: one instance of a task group, placed on one node. A cluster may have a million of them, so
+// they share their AllocGroup and AllocNode. Both are always set and must not be modified.
 type Alloc struct {
 	ID string // UUIDv8 derived from the plan's seed and the allocation's ordinal, see AllocID
 	*AllocGroup
@@ -31,11 +31,12 @@ type Alloc struct {
 
 	DesiredStatus      string
 	DesiredDescription string `json:",omitempty"`
-	Migrate            bool   `json:",omitempty"` // a user asked for this allocation to be stopped and placed again
-	Health             Health `json:",omitempty"` // its node's word, or a user's; here it costs a million rows nothing
-	// a user wants its end to wait for no shutdown_delay; from level 3 on
+	Migrate            bool   `json:",omitempty"` // a user requested that the allocation be replaced
+	Health             Health `json:",omitempty"` // set by the node or a user; fits in padding here
+	// NoShutdownDelay is set if a user requested a stop that skips shutdown_delay. From level 3 on.
 	NoShutdownDelay bool `json:",omitempty"`
-	// which address of its node it has for itself, see PodAddr; 0 for none; from level 3 on
+	// Slot selects the allocation's IP address in its node's pod prefix, see PodAddr. It is 0 if the allocation has no
+	// address. From level 3 on.
 	Slot uint16 `json:",omitempty"`
 
 	ClientStatus      string
@@ -53,65 +54,66 @@ type Alloc struct {
 	CreateIndex uint64
 	ModifyIndex uint64
 
-	*Preemption // nil for nearly all
+	*Preemption // nil unless involved in a preemption
 
-	// DesiredTime is the cluster time at which the allocation was told to stop or last updated in place, and
-	// RestartTime the one at which its node last reported a restart. Status reports measure grace periods from them.
-	// From level 4 on.
+	// DesiredTime is the cluster time at which the allocation was marked for stopping or last updated in place.
+	// RestartTime is the cluster time at which its node last reported a restart. Status reports measure grace periods
+	// from them. From level 4 on.
 	DesiredTime int64 `json:",omitempty"`
 	RestartTime int64 `json:",omitempty"`
 }
 
-// AllocGroup is what an allocation is a copy of, and what it holds on its node: the same for the copies of one group
-// that were placed together, unless they hold something by name.
+// AllocGroup describes the task group of an allocation and the resources that it uses. Allocations that were placed
+// together share one AllocGroup, unless they reserve cores or devices.
 type AllocGroup struct {
 	Namespace  string
 	JobID      string
-	JobVersion uint64 // the job's specification is JobVersions[Namespace, JobID, JobVersion]
+	JobVersion uint64 // see Snapshot.JobVersion
 	JobType    string
 	TaskGroup  string
 	Priority   int
 	Resources  AllocResources
-	// an allocation of a new version beside the old ones, until that is promoted; from level 3 on
+	// Canary marks an allocation that runs alongside the old ones until its version is promoted. From level 3 on.
 	Canary bool `json:",omitempty"`
-	// Raft index at which it took over JobVersion while it ran; 0 where it was placed with it. From level 3 on.
+	// InPlace is the Raft index of the allocation's last in-place update, or 0 if it had none. From level 3 on.
 	InPlace uint64 `json:",omitempty"`
-	// Raft index as of which it reads variables; 0 where that is its CreateIndex. From level 3 on. From level 4 on,
-	// raising it is also the leader's grant for the restarts that are pending, see RenewVariables.
+	// VariablesIndex is the Raft index as of which the allocation reads variables; 0 means its CreateIndex. From level
+	// 3 on. From level 4 on, the leader also raises it to permit pending restarts, see RenewVariables.
 	VariablesIndex uint64 `json:",omitempty"`
 }
 
-// ReadsAt is the Raft index as of which an allocation reads variables.
+// ReadsAt returns the Raft index as of which the allocation reads variables.
 func (a *Alloc) ReadsAt() uint64 { return max(a.CreateIndex, a.VariablesIndex) }
 
-// Told is the Raft index of what its node has to know of the row: when it was created, or last changed in place.
+// Told returns the Raft index of the last change that the node must know about: the allocation's creation or its last
+// in-place update.
 func (a *Alloc) Told() uint64 { return max(a.CreateIndex, a.InPlace) }
 
-// AllocNode is where an allocation is.
+// AllocNode identifies the node of an allocation.
 type AllocNode struct {
 	NodeID   string
 	NodeName string
 }
 
-// Whole reports whether a row has all its parts: one that was read from outside may not.
+// Whole reports whether the allocation has both shared parts. One decoded from external input may lack them.
 func (a *Alloc) Whole() bool { return a != nil && a.AllocGroup != nil && a.AllocNode != nil }
 
-// AllocPort is one port given to an allocation.
+// AllocPort is a port assigned to an allocation.
 type AllocPort struct {
 	Label    string
 	HostIP   string
 	HostPort int
-	AllocIP  string `json:",omitempty"` // the allocation's own address, when the port leads there
-	// the port to bind inside the allocation; equals HostPort unless the job says otherwise
+	AllocIP  string `json:",omitempty"` // the allocation's IP address, if the port is forwarded to it
+	// To is the port to bind inside the allocation. It equals HostPort unless the job sets it.
 	To int
 }
 
-// RescheduleEvent remembers one replacement of a failed allocation.
+// RescheduleEvent records the replacement of a failed allocation.
 type RescheduleEvent struct {
 	Time        int64 // cluster time, nanoseconds since the Unix epoch
 	PrevAllocID string
 	PrevNodeID  string
-	Delay       int64 // nanoseconds waited before it
+	Delay       int64 // nanoseconds waited before rescheduling
 }
 
 // Task states.
@@ -121,18 +123,18 @@ const (
 	TaskDead    = "dead"
 )
 
-// TaskState is how one task of an allocation stands, by its node's word.
+// TaskState is the state of one task, as reported by its node.
 type TaskState struct {
 	State      string // TaskPending, TaskRunning or TaskDead
 	Failed     bool
 	Restarts   int
-	StartedAt  int64       `json:",omitempty"` // the node's wall clock, nanoseconds; shown, never compared
-	FinishedAt int64       `json:",omitempty"` // the node's wall clock, nanoseconds; shown, never compared
+	StartedAt  int64       `json:",omitempty"` // node's wall clock in nanoseconds; for display only
+	FinishedAt int64       `json:",omitempty"` // node's wall clock in nanoseconds; for display only
 	Events     []TaskEvent `json:",omitempty"` // oldest first, at most MaxTaskEvents
-	// of its last run that failed, from level 2 on; of the tasks that failed last only
+	// Crash describes the task's last failed run. Only the most recently failed tasks keep it. From level 2 on.
 	Crash *CrashTail `json:",omitempty"`
-	// how the checks of its services stand, from level 3 on; those of a group's service that names no task are the
-	// first task's
+	// Checks holds the results of the health checks of the task's services. Checks of a group service that names no
+	// task are reported with the first task. From level 3 on.
 	Checks []CheckState `json:",omitempty"`
 
 	// The remaining fields exist from level 4 on.
@@ -147,26 +149,25 @@ type TaskState struct {
 	Restarting bool `json:",omitempty"`
 }
 
-// MaxTaskEvents bounds TaskState.Events.
+// MaxTaskEvents limits the length of TaskState.Events.
 const MaxTaskEvents = 10
 
-// TaskEvent is one thing that happened to a task.
+// TaskEvent is an event in the lifecycle of a task.
 type TaskEvent struct {
-	// Received, Task Setup, Downloading Image, Started, Terminated, Restarting, Not Restarting, Killing, Killed, Driver
-	// Failure, Setup Failure, Re-attached, Rebooted, Leader Task Dead …
+	// Type is one of the TaskEvent constants.
 	Type     string
 	Time     int64 // the node's wall clock, nanoseconds
 	Message  string
-	ExitCode int  `json:",omitempty"` // of a Terminated event
+	ExitCode int  `json:",omitempty"` // set for TaskEventTerminated
 	Signal   int  `json:",omitempty"`
 	OOM      bool `json:",omitempty"`
 	Unknown  bool `json:",omitempty"` // the exit code was lost
 }
 
-// TerminalClient reports whether the owning node says that the allocation has ended. It absorbs.
+// TerminalClient reports whether the node has reported the allocation as complete or failed. These states are final.
 func (a *Alloc) TerminalClient() bool {
 	return a.ClientStatus == ClientComplete || a.ClientStatus == ClientFailed
 }
 
-// TerminalDesired reports whether the leader wants the allocation ended.
+// TerminalDesired reports whether the leader has marked the allocation for stopping.
 func (a *Alloc) TerminalDesired() bool { return a.DesiredStatus != DesiredRun }

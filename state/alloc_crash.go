@@ -8,38 +8,38 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of a CrashTail. What is longer is cut, like all that nodes report.
+// Limits of a CrashTail. Longer data is truncated, like everything that nodes report.
 const (
-	MaxCrashLines = 20      // of both streams together
-	MaxCrashBytes = 2 << 10 // of both streams together, each line with its end
-	MaxCrashTails = 4       // of the tasks of one allocation: those that failed last
+	MaxCrashLines = 20      // for stdout and stderr combined
+	MaxCrashBytes = 2 << 10 // for stdout and stderr combined, including newlines
+	MaxCrashTails = 4       // per allocation; the most recent failures are kept
 
 	maxCrashLine   = 512 // bytes
 	maxCrashReason = 256 // bytes
 )
 
-// CrashTail is how a task ended when it last failed, with the end of what that run wrote. It stays with the allocation
-// when the task is started again, and when its node and its log files are gone.
+// CrashTail records how a task last failed and the last output of that run. It stays with the allocation when the task
+// restarts, and outlives the node and its log files.
 type CrashTail struct {
-	Time     int64 // of the end, the node's wall clock, nanoseconds; shown, never compared
+	Time     int64 // exit time on the node's wall clock, in nanoseconds; for display only
 	Reason   string
 	ExitCode int  `json:",omitempty"`
 	Signal   int  `json:",omitempty"`
 	OOM      bool `json:",omitempty"`
 	Unknown  bool `json:",omitempty"` // the exit code was lost
-	// its last lines, oldest first, as text that a terminal shows and does not obey
+	// Stderr and Stdout hold the last lines of output, oldest first, without terminal control sequences.
 	Stderr []string `json:",omitempty"`
 	Stdout []string `json:",omitempty"`
 }
 
-// Bound is the tail within its bounds. Of the lines the last ones are kept; where there is more than room for, standard
-// error has three quarters of it. What is bounded once stays as it is.
+// Bound returns a copy of the tail that is truncated to the limits. It keeps the last lines. If both streams exceed
+// their share, stderr gets three quarters of the space. Bound is idempotent.
 func (c *CrashTail) Bound() *CrashTail {
 	if c == nil {
 		return nil
 	}
 	out := *c
-	out.Reason = truncate(harmless(c.Reason), maxCrashReason)
+	out.Reason = truncate(sanitize(c.Reason), maxCrashReason)
 	lines, size := MaxCrashLines, MaxCrashBytes
 	if len(c.Stdout) > 0 {
 		_, spareLines, spareBytes := lastLines(c.Stdout, MaxCrashLines/4, MaxCrashBytes/4)
@@ -53,11 +53,11 @@ func (c *CrashTail) Bound() *CrashTail {
 	return &out
 }
 
-// lastLines are the last of some lines, each bounded and harmless, that fit into so many lines and bytes, and what room
-// is left.
+// lastLines sanitizes and truncates each line, and returns the last ones that fit into the given number of lines and
+// bytes. It also returns the unused part of both limits.
 func lastLines(in []string, lines, size int) (out []string, restLines, restBytes int) {
 	for _, line := range slices.Backward(in) {
-		line = cutLine(harmless(line), maxCrashLine)
+		line = truncateLine(sanitize(line), maxCrashLine)
 		if lines == 0 || len(line)+1 > size {
 			break
 		}
@@ -68,40 +68,39 @@ func lastLines(in []string, lines, size int) (out []string, restLines, restBytes
 	return out, lines, size
 }
 
-// cutLine cuts a line and marks that it was longer.
-func cutLine(s string, most int) string {
-	const more = "…"
-	if len(s) <= most {
+// truncateLine shortens a line to limit bytes and marks the cut with an ellipsis.
+func truncateLine(s string, limit int) string {
+	const ellipsis = "…"
+	if len(s) <= limit {
 		return s
 	}
-	return truncate(s, most-len(more)) + more
+	return truncate(s, limit-len(ellipsis)) + ellipsis
 }
 
-// PlainText is text that a terminal shows and does not obey, line by line, at most so many bytes of it.
-func PlainText(s string, most int) string {
-	lines := strings.Split(strings.ReplaceAll(truncate(s, most), "\r\n", "\n"), "\n")
+// PlainText returns s without terminal control sequences, truncated to limit bytes. Line breaks are preserved.
+func PlainText(s string, limit int) string {
+	lines := strings.Split(strings.ReplaceAll(truncate(s, limit), "\r\n", "\n"), "\n")
 	for i, line := range lines {
-		lines[i] = harmless(line)
+		lines[i] = sanitize(line)
 	}
-	return truncate(strings.Join(lines, "\n"), most) // U+FFFD is longer than what it stands for
+	return truncate(strings.Join(lines, "\n"), limit) // U+FFFD may be longer than what it replaces
 }
 
-// harmless is text without what a terminal would obey: colours and other sequences of control characters are left out,
-// other control characters, those that turn the direction of writing or cannot be seen, and what is not UTF-8 become
-// U+FFFD. The characters are listed here, not in a table of the library that grows with its version: every server must
-// store the same.
-func harmless(s string) string {
-	if !strings.ContainsFunc(s, isHarmful) && utf8.ValidString(s) {
+// sanitize makes text safe to print on a terminal. It removes escape sequences, and replaces invalid UTF-8 and control,
+// bidirectional and invisible characters with U+FFFD. The characters are listed here because the tables of package
+// unicode change between Go versions, and every server must store the same bytes.
+func sanitize(s string) string {
+	if !strings.ContainsFunc(s, isUnsafeRune) && utf8.ValidString(s) {
 		return s
 	}
 	var b strings.Builder
 	for len(s) > 0 {
-		if n := sequence(s); n > 0 {
+		if n := escapeSequenceLen(s); n > 0 {
 			s = s[n:]
 			continue
 		}
 		r, n := utf8.DecodeRuneInString(s)
-		if isHarmful(r) {
+		if isUnsafeRune(r) {
 			r = utf8.RuneError
 		}
 		b.WriteRune(r)
@@ -110,7 +109,7 @@ func harmless(s string) string {
 	return b.String()
 }
 
-func isHarmful(r rune) bool {
+func isUnsafeRune(r rune) bool {
 	switch {
 	case r == '\t':
 		return false
@@ -124,9 +123,9 @@ func isHarmful(r rune) bool {
 	return false
 }
 
-// sequence is the length of the control sequence of a terminal with which a text begins, see ECMA-48: ESC [ parameters
-// and a letter, or ESC ] text and its end. 0: it begins with none.
-func sequence(s string) int {
+// escapeSequenceLen returns the length of the ECMA-48 control sequence at the start of s, or 0 if there is none. It
+// recognizes CSI (ESC [) and OSC (ESC ]) sequences.
+func escapeSequenceLen(s string) int {
 	if len(s) < 2 || s[0] != 0x1b {
 		return 0
 	}
@@ -154,8 +153,8 @@ func sequence(s string) int {
 	return 0
 }
 
-// BoundCrashTails keeps, in a map that nobody else has, the tails of those tasks that failed last, at most
-// MaxCrashTails, each within its bounds.
+// BoundCrashTails keeps the MaxCrashTails most recent crash tails and truncates each to its limits. It modifies the map
+// in place, so the map must not be shared.
 func BoundCrashTails(tasks map[string]TaskState) {
 	var names []string
 	for name, ts := range tasks {
@@ -178,7 +177,7 @@ func BoundCrashTails(tasks map[string]TaskState) {
 	}
 }
 
-// WithoutCrashTails are the same task states without the tails: a copy, unless there are none.
+// WithoutCrashTails returns a copy of the task states without crash tails, or the map itself if it has none.
 func WithoutCrashTails(tasks map[string]TaskState) map[string]TaskState {
 	var out map[string]TaskState
 	for name, ts := range tasks {
@@ -197,14 +196,14 @@ func WithoutCrashTails(tasks map[string]TaskState) map[string]TaskState {
 	return out
 }
 
-// AtLevel is the report without what a cluster of a level cannot store yet.
+// AtLevel returns the report without the fields that a cluster at the given level cannot store.
 func (r NodeReport) AtLevel(level int) NodeReport {
 	if level < 4 && r.needsLevel4() {
 		r = r.withoutLevel4()
 	}
 	if level < 3 && r.needsLevel3() {
 		if slices.ContainsFunc(r.Runs, func(run ReportRun) bool { return haveChecks(run.Tasks) }) {
-			r = r.Unpacked() // their times are in the columns
+			r = r.Unpacked() // the Times column includes the times of checks
 		}
 		r.Runs = slices.Clone(r.Runs)
 		r.Allocs = slices.Clone(r.Allocs)

@@ -21,12 +21,12 @@ func checkCrash(t fataler, c *CrashTail) {
 	lines, size := 0, 0
 	for _, line := range slices.Concat(c.Stderr, c.Stdout) {
 		lines, size = lines+1, size+len(line)+1
-		if !utf8.ValidString(line) || strings.ContainsFunc(line, isHarmful) || len(line) > maxCrashLine {
+		if !utf8.ValidString(line) || strings.ContainsFunc(line, isUnsafeRune) || len(line) > maxCrashLine {
 			t.Fatalf("line %q", line)
 		}
 	}
 	if lines > MaxCrashLines || size > MaxCrashBytes || len(c.Reason) > maxCrashReason || strings.ContainsFunc(c.Reason,
-		isHarmful) {
+		isUnsafeRune) {
 		t.Fatalf("%d lines, %d bytes, reason %q", lines, size, c.Reason)
 	}
 	if diff := cmp.Diff(c, c.Bound()); diff != "" {

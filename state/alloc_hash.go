@@ -6,10 +6,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// hash hashes every field of the row, XXH64 over their values one behind the other. It serves to find servers that
-// diverged. The row is not written as JSON for it, as others are: there may be a million.
+// hash returns the XXH64 hash of all fields, which is used to detect diverged servers. Unlike other rows, allocations
+// are not encoded as JSON first, because there may be a million of them.
 func (a *Alloc) hash() uint64 {
-	var stack [1024]byte // not on the heap: what is appended to is handed from call to call
+	var stack [1024]byte // the helpers return the slice, so it stays on the stack
 	b := hashText(stack[:0], a.ID)
 	b = hashGroup(b, a.AllocGroup)
 	b = hashText(b, a.NodeID, a.NodeName)
@@ -86,7 +86,7 @@ func hashGroup(b []byte, g *AllocGroup) []byte {
 	return b
 }
 
-// hashText adds texts, each behind its length, so that none runs into the next.
+// hashText appends length-prefixed strings, so that adjacent values cannot be confused.
 func hashText(b []byte, texts ...string) []byte {
 	for _, s := range texts {
 		b = append(binary.LittleEndian.AppendUint32(b, uint32(len(s))), s...)

@@ -7,48 +7,48 @@ import (
 	"time"
 )
 
-// Health is whether an allocation serves, by its node's word: a level, that may change back. From level 3 on.
+// Health is the health of an allocation, as reported by its node. It can change in both directions. From level 3 on.
 type Health uint8
 
 // The values of Health.
 const (
-	HealthUnsaid    Health = iota // by an agent or for a job that does not measure it: what runs counts as healthy
-	HealthStarting                // not yet, or not for long enough
-	HealthHealthy                 // its tasks run and its checks pass, uninterrupted since min_healthy_time
-	HealthUnhealthy               // healthy_deadline passed, or what was healthy is no more
+	HealthUnsaid    Health = iota // not measured by the agent or job; running counts as healthy
+	HealthStarting                // not ready yet, or not for long enough
+	HealthHealthy                 // tasks running and checks passing for min_healthy_time
+	HealthUnhealthy               // healthy_deadline has passed, or no longer healthy
 )
 
-func healthWords() []string { return []string{"", "starting", "healthy", "unhealthy"} }
+func healthNames() []string { return []string{"", "starting", "healthy", "unhealthy"} }
 
-// String is "starting", "healthy", "unhealthy", or "" while nothing was said.
+// String returns "starting", "healthy" or "unhealthy", or "" if no health was reported.
 func (h Health) String() string {
-	if words := healthWords(); int(h) < len(words) {
-		return words[h]
+	if names := healthNames(); int(h) < len(names) {
+		return names[h]
 	}
 	return fmt.Sprintf("health %d", uint8(h))
 }
 
-// MarshalText writes String.
+// MarshalText implements encoding.TextMarshaler.
 func (h Health) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
 
-// UnmarshalText reads what MarshalText writes.
+// UnmarshalText implements encoding.TextUnmarshaler.
 func (h *Health) UnmarshalText(text []byte) error {
-	for i, word := range healthWords() {
-		if word == string(text) {
+	for i, name := range healthNames() {
+		if name == string(text) {
 			*h = Health(i)
 			return nil
 		}
 	}
-	return fmt.Errorf("health %q is not known", truncate(string(text), maxNameBytes))
+	return fmt.Errorf("unknown health %q", truncate(string(text), maxNameBytes))
 }
 
-// Serves reports whether an allocation is to run and serves, as far as its node could say.
+// Serves reports whether the allocation should run, is running, and is healthy or has no reported health.
 func (a *Alloc) Serves() bool {
 	return a.IsToRun() && a.ClientStatus == ClientRunning && (a.Health == HealthHealthy || a.Health == HealthUnsaid)
 }
 
-// Works reports whether an allocation serves, or runs without a fault so far: nobody has waited for long enough to call
-// it healthy. g is its group in the version that it runs.
+// Works reports whether the allocation is serving, or is still within min_healthy_time and has had no failure so far. g
+// is its group in the job version that it runs.
 func (a *Alloc) Works(g *TaskGroup) bool {
 	if a.Health != HealthStarting || !a.IsToRun() || a.ClientStatus != ClientRunning {
 		return a.Serves()
@@ -62,24 +62,24 @@ func (a *Alloc) Works(g *TaskGroup) bool {
 	return true
 }
 
-// AllocsServing is how many of a job's allocations serve, see Alloc.Serves. It reads none of them.
+// AllocsServing returns the number of a job's allocations for which Alloc.Serves is true. It does not scan them.
 func (s *Snapshot) AllocsServing(k JobKey) int {
-	if o := s.allocs.byJob.of(rowKey(k.Namespace, k.ID)); o != nil {
-		return o.side.serving
+	if o := s.allocs.byJob.get(rowKey(k.Namespace, k.ID)); o != nil {
+		return o.stats.serving
 	}
 	return 0
 }
 
-// AllocsRestarted is how many of a job's allocations serve and have a task that was started again.
+// AllocsRestarted returns the number of a job's serving allocations that have a restarted task.
 func (s *Snapshot) AllocsRestarted(k JobKey) int {
-	if o := s.allocs.byJob.of(rowKey(k.Namespace, k.ID)); o != nil {
-		return o.side.restarted
+	if o := s.allocs.byJob.get(rowKey(k.Namespace, k.ID)); o != nil {
+		return o.stats.restarted
 	}
 	return 0
 }
 
-// MarshalJSON writes a strategy that measures health with all its times, also those of 0: who reads it again must not
-// take them for unset.
+// MarshalJSON implements json.Marshaler. If the strategy measures health, zero durations are written too, so that a
+// reader does not take them for unset.
 func (u UpdateStrategy) MarshalJSON() ([]byte, error) {
 	if u.HealthCheck != "" {
 		return marshal(measuredUpdate(u)), nil
@@ -88,7 +88,7 @@ func (u UpdateStrategy) MarshalJSON() ([]byte, error) {
 	return marshal(plain(u)), nil
 }
 
-// MarshalJSON does the same.
+// MarshalJSON implements json.Marshaler like UpdateStrategy.MarshalJSON.
 func (m MigrateStrategy) MarshalJSON() ([]byte, error) {
 	if m.HealthCheck != "" {
 		return marshal(measuredMigrate(m)), nil
@@ -97,7 +97,7 @@ func (m MigrateStrategy) MarshalJSON() ([]byte, error) {
 	return marshal(plain(m)), nil
 }
 
-// measuredUpdate has the fields of an UpdateStrategy.
+// measuredUpdate is an UpdateStrategy whose zero durations are encoded.
 type measuredUpdate struct {
 	MaxParallel      int
 	HealthCheck      string
@@ -111,7 +111,7 @@ type measuredUpdate struct {
 	MaxSurge         *int          `json:",omitempty"`
 }
 
-// measuredMigrate has the fields of a MigrateStrategy.
+// measuredMigrate is a MigrateStrategy whose zero durations are encoded.
 type measuredMigrate struct {
 	MaxParallel     int
 	HealthCheck     string
@@ -126,19 +126,19 @@ func (s *Snapshot) Ready(a *Alloc) bool { return s.NotReady(a) == "" }
 
 // NotReady returns the reason why an allocation is not ready, or "" if it is.
 func (s *Snapshot) NotReady(a *Alloc) string {
-	if why := s.notRunning(a); why != "" {
-		return why
+	if reason := s.notRunning(a); reason != "" {
+		return reason
 	}
-	of := s.offeredBy(a)
-	if of.group == nil {
+	offer := s.offeredBy(a)
+	if offer.group == nil {
 		return ""
 	}
-	if why := tasksNotReady(a, of.group, ""); why != "" {
-		return why
+	if reason := tasksNotReady(a, offer.group, ""); reason != "" {
+		return reason
 	}
-	for i := range of.services {
-		if why := serviceNotReady(a, of.group, &of.services[i], of.checks); why != "" {
-			return why
+	for i := range offer.services {
+		if reason := serviceNotReady(a, offer.group, &offer.services[i], offer.checks); reason != "" {
+			return reason
 		}
 	}
 	return ""
@@ -159,7 +159,7 @@ func (s *Snapshot) ReadyServices(a *Alloc) (names []string) {
 // measures that time, and leaves out the checks that update.health_check and on_update exclude. Where health is not
 // measured, a ready allocation is healthy.
 func (s *Snapshot) Healthy(a *Alloc) bool {
-	if !a.Serves() || !s.nodeLives(a.NodeID) || s.Updating(a) {
+	if !a.Serves() || !s.nodeMayBeUp(a.NodeID) || s.Updating(a) {
 		return false
 	}
 	return a.Health == HealthHealthy || s.Ready(a)
@@ -186,8 +186,8 @@ func (s *Snapshot) notRunning(a *Alloc) string {
 
 // serviceNotReady returns the reason why a running allocation is not ready for one of its services, or "".
 func serviceNotReady(a *Alloc, g *TaskGroup, service *Service, checks []GroupCheck) string {
-	if why := tasksNotReady(a, g, g.behind(service, nil)); why != "" {
-		return why
+	if reason := tasksNotReady(a, g, g.behind(service, nil)); reason != "" {
+		return reason
 	}
 	for i := range checks {
 		c := &checks[i]
@@ -214,7 +214,7 @@ func tasksNotReady(a *Alloc, g *TaskGroup, name string) string {
 		if name != "" && task.Name != name || name == "" && task.OneShot() {
 			continue
 		}
-		switch t := a.TaskStates.timeless(task.Name); {
+		switch t := a.TaskStates.withoutTimes(task.Name); {
 		case t == nil:
 		case t.Restarting:
 			return fmt.Sprintf("its task %q is restarting", task.Name)

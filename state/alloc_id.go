@@ -8,9 +8,9 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// AllocID is the ID of the allocation that stands at position n among all allocations of the plan with this seed, those
-// that are only stopped included, in the layout of a UUID version 8 (RFC 9562 §5.8): everybody who knows the plan knows
-// its IDs before it is applied. The first eight digits count, the others are the same for all allocations of a plan.
+// AllocID returns the ID of the allocation at position n in the plan with the given seed. Entries that only stop an
+// allocation count as positions too. The ID is a version 8 UUID (RFC 9562 §5.8) and is known before the plan is
+// applied. Its first eight digits are a counter; the rest is the same for all allocations of the plan.
 func AllocID(seed [16]byte, n int) string { return firstID(seed).plus(n).String() }
 
 func firstID(seed [16]byte) idKey {
@@ -20,79 +20,79 @@ func firstID(seed [16]byte) idKey {
 	return idKey{binary.BigEndian.Uint64(id[:]), binary.BigEndian.Uint64(id[8:])}
 }
 
-// idRun is IDs that count in their first eight digits, of rows whose serials count along: mostly those of a plan.
+// idRun is a run of IDs whose prefixes and serials are both consecutive, typically the allocations of one plan.
 type idRun struct {
 	first  idKey
 	count  int
 	serial uint64
 }
 
-// idRuns knows the IDs of all rows. No two have the same first eight digits, so these name an allocation.
+// idRuns maps allocation IDs to serials. The prefix of an ID, its first eight digits, is unique in the table.
 type idRuns struct {
-	byLead *btree.Map[uint32, idRun] // by the first eight digits of the first ID
+	byPrefix *btree.Map[uint32, idRun] // keyed by the prefix of the run's first ID
 }
 
 func newIDRuns() idRuns { return idRuns{btree.NewMap[uint32, idRun](treeDegree)} }
 
-func (x idRuns) clone() idRuns { return idRuns{x.byLead.Copy()} }
+func (x idRuns) clone() idRuns { return idRuns{x.byPrefix.Copy()} }
 
-// lead is the first eight digits.
-func (id idKey) lead() uint32 { return uint32(id.hi >> 32) }
+// prefix returns the first eight digits of the ID.
+func (id idKey) prefix() uint32 { return uint32(id.hi >> 32) }
 
-// plus is the ID that is n further on in a run.
+// plus returns the ID that is n positions later in a run.
 func (id idKey) plus(n int) idKey { return idKey{id.hi + uint64(n)<<32, id.lo} }
 
-// last is the run with the greatest lead up to this one; one of no IDs when there is none.
-func (x idRuns) last(lead uint32) (run idRun) {
-	x.byLead.Descend(lead, func(_ uint32, r idRun) bool {
+// floor returns the last run that starts at or before prefix, or an empty run if there is none.
+func (x idRuns) floor(prefix uint32) (run idRun) {
+	x.byPrefix.Descend(prefix, func(_ uint32, r idRun) bool {
 		run = r
 		return false
 	})
 	return run
 }
 
-// of is the run that has an ID, and where. ok is false when none has it.
-func (x idRuns) of(id idKey) (run idRun, at int, ok bool) {
-	run = x.last(id.lead())
-	at = int(id.lead() - run.first.lead())
+// find returns the run that contains id and the offset of id in it. ok is false if no run contains it.
+func (x idRuns) find(id idKey) (run idRun, at int, ok bool) {
+	run = x.floor(id.prefix())
+	at = int(id.prefix() - run.first.prefix())
 	return run, at, at < run.count && run.first.plus(at) == id
 }
 
-// serial is that of an ID, 0 when it is in no run.
+// serial returns the serial of id, or 0 if the ID is unknown.
 func (x idRuns) serial(id idKey) uint64 {
-	if run, at, ok := x.of(id); ok {
+	if run, at, ok := x.find(id); ok {
 		return run.serial + uint64(at)
 	}
 	return 0
 }
 
-// free reports whether no ID begins with the same eight digits as one of these, which count from the first.
-func (x idRuns) free(first idKey, count int) bool {
-	if count > math.MaxUint32-int(first.lead()) {
+// isFree reports whether the prefixes of count consecutive IDs, starting at first, are all unused.
+func (x idRuns) isFree(first idKey, count int) bool {
+	if count > math.MaxUint32-int(first.prefix()) {
 		return false
 	}
-	run := x.last(first.lead() + uint32(count) - 1)
-	return int(run.first.lead())+run.count <= int(first.lead())
+	run := x.floor(first.prefix() + uint32(count) - 1)
+	return int(run.first.prefix())+run.count <= int(first.prefix())
 }
 
-// add adds an ID, which must be free.
+// add inserts an ID, which must be free.
 func (x idRuns) add(id idKey, serial uint64) {
-	run := x.last(id.lead())
+	run := x.floor(id.prefix())
 	if run.count == 0 || !run.precedes(id, serial) {
 		run = idRun{first: id, serial: serial}
 	}
 	run.count++
-	x.byLead.Set(run.first.lead(), run)
+	x.byPrefix.Set(run.first.prefix(), run)
 }
 
-// precedes reports whether an ID is the next one of the run.
+// precedes reports whether id and serial continue the run.
 func (r idRun) precedes(id idKey, serial uint64) bool {
-	return r.first.plus(r.count) == id && r.first.lead() < id.lead() && r.serial+uint64(r.count) == serial
+	return r.first.plus(r.count) == id && r.first.prefix() < id.prefix() && r.serial+uint64(r.count) == serial
 }
 
-// remove forgets an ID and returns its serial, 0 when it is not there.
+// remove deletes an ID and returns its serial, or 0 if the ID is unknown.
 func (x idRuns) remove(id idKey) (serial uint64) {
-	run, at, ok := x.of(id)
+	run, at, ok := x.find(id)
 	if !ok {
 		return 0
 	}
@@ -101,12 +101,12 @@ func (x idRuns) remove(id idKey) (serial uint64) {
 	after := idRun{first: run.first.plus(at + 1), count: run.count - at - 1, serial: serial + 1}
 	before.count = at
 	if at == 0 {
-		x.byLead.Delete(run.first.lead())
+		x.byPrefix.Delete(run.first.prefix())
 	} else {
-		x.byLead.Set(before.first.lead(), before)
+		x.byPrefix.Set(before.first.prefix(), before)
 	}
 	if after.count > 0 {
-		x.byLead.Set(after.first.lead(), after)
+		x.byPrefix.Set(after.first.prefix(), after)
 	}
 	return serial
 }

@@ -7,85 +7,88 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// lineage names snapshots of which each followed from the one before. Of such snapshots a later one may write behind
-// the end of a list that an earlier one sees. A dry run begins a lineage of its own.
-type lineage struct{ _ byte }
+// branchID identifies a linear sequence of snapshots. Within a branch, a later snapshot may append to the backing array
+// of a list that an earlier one still reads. A dry run starts a new branch.
+type branchID struct{ _ byte }
 
-// draft names the one snapshot that may change what was made for it in place. A snapshot that is copied is no draft any
-// more.
-type draft struct{ _ byte }
+// txnID identifies the snapshot that may modify a value in place. Cloning a snapshot gives both the original and the
+// clone a new txnID.
+type txnID struct{ _ byte }
 
-// tail is a list that grows at its end. Snapshots of one lineage share its array.
-type tail[E any] struct {
-	lineage *lineage
-	list    []E
+// appendList is an append-only list. Snapshots on the same branch share its backing array.
+type appendList[E any] struct {
+	branch *branchID
+	list   []E
 }
 
-// with is the list with one element more, for a snapshot of a lineage.
-func (t tail[E]) with(l *lineage, e E) tail[E] {
-	if t.lineage != l {
-		t = tail[E]{l, slices.Clone(t.list)}
+// with returns the list with e appended. It copies the list first if it belongs to another branch.
+func (t appendList[E]) with(l *branchID, e E) appendList[E] {
+	if t.branch != l {
+		t = appendList[E]{l, slices.Clone(t.list)}
 	}
 	t.list = append(t.list, e)
 	return t
 }
 
-// owner is what is kept beside the rows of one job or of one node: its allocations and a side of its own.
-type owner[S any] struct {
-	draft   *draft
-	serials tail[uint64] // of its allocations, ascending
-	cut     bool         // the draft has the list for itself
-	side    S
+// allocIndex lists the allocations of one job or one node, together with statistics of type S about them.
+type allocIndex[S any] struct {
+	txn      *txnID
+	serials  appendList[uint64] // ascending
+	ownsList bool               // serials is private to this transaction
+	stats    S
 }
 
-// owners are the jobs, or the nodes, that have allocations.
-type owners[S any] struct {
-	lineage *lineage
-	draft   *draft
-	byKey   *btree.Map[string, *owner[S]]
+// allocIndexes holds the allocIndex of every job, or of every node, that has allocations.
+type allocIndexes[S any] struct {
+	branch *branchID
+	txn    *txnID
+	byKey  *btree.Map[string, *allocIndex[S]]
 }
 
-func newOwners[S any]() owners[S] {
-	return owners[S]{lineage: new(lineage), draft: new(draft), byKey: btree.NewMap[string, *owner[S]](treeDegree)}
+func newAllocIndexes[S any]() allocIndexes[S] {
+	return allocIndexes[S]{branch: new(branchID), txn: new(txnID),
+		byKey: btree.NewMap[string, *allocIndex[S]](treeDegree)}
 }
 
-// clone returns owners that may be written while x is read.
-func (x *owners[S]) clone() owners[S] {
-	x.draft = new(draft)
-	return owners[S]{lineage: x.lineage, draft: new(draft), byKey: x.byKey.Copy()}
+// clone returns a copy that may be written while x is read.
+func (x *allocIndexes[S]) clone() allocIndexes[S] {
+	x.txn = new(txnID)
+	return allocIndexes[S]{branch: x.branch, txn: new(txnID), byKey: x.byKey.Copy()}
 }
 
-// of is an owner, to be read; nil for one that has nothing.
-func (x *owners[S]) of(key string) *owner[S] {
+// get returns the index for key, or nil if there is none. The result is read-only.
+func (x *allocIndexes[S]) get(key string) *allocIndex[S] {
 	o, _ := x.byKey.Get(key)
 	return o
 }
 
-// edit is an owner, to be changed until the snapshot is copied.
-func (x *owners[S]) edit(key string) *owner[S] {
-	old := x.of(key)
-	if old != nil && old.draft == x.draft {
+// edit returns a writable index for key, creating it if needed. It stays writable until the snapshot is cloned.
+func (x *allocIndexes[S]) edit(key string) *allocIndex[S] {
+	old := x.get(key)
+	if old != nil && old.txn == x.txn {
 		return old
 	}
-	o := &owner[S]{draft: x.draft}
+	o := &allocIndex[S]{txn: x.txn}
 	if old == nil {
 		key = strings.Clone(key)
 	} else {
 		*o = *old
-		o.draft, o.cut = x.draft, false
+		o.txn, o.ownsList = x.txn, false
 	}
 	x.byKey.Set(key, o)
 	return o
 }
 
-func (x *owners[S]) add(o *owner[S], serial uint64) { o.serials = o.serials.with(x.lineage, serial) }
+func (x *allocIndexes[S]) add(o *allocIndex[S], serial uint64) {
+	o.serials = o.serials.with(x.branch, serial)
+}
 
-// remove takes an allocation from an owner and returns it.
-func (x *owners[S]) remove(key string, serial uint64) *owner[S] {
+// remove deletes a serial from the index for key and returns that index.
+func (x *allocIndexes[S]) remove(key string, serial uint64) *allocIndex[S] {
 	o := x.edit(key)
-	if !o.cut {
-		o.serials = tail[uint64]{x.lineage, slices.Clone(o.serials.list)}
-		o.cut = true
+	if !o.ownsList {
+		o.serials = appendList[uint64]{x.branch, slices.Clone(o.serials.list)}
+		o.ownsList = true
 	}
 	if i, found := slices.BinarySearch(o.serials.list, serial); found {
 		o.serials.list = slices.Delete(o.serials.list, i, i+1)
@@ -93,39 +96,39 @@ func (x *owners[S]) remove(key string, serial uint64) *owner[S] {
 	return o
 }
 
-// listed are the serials of an owner's allocations.
-func (x *owners[S]) listed(key string) []uint64 {
-	if o := x.of(key); o != nil {
+// serialsOf returns the serials of the allocations indexed under key.
+func (x *allocIndexes[S]) serialsOf(key string) []uint64 {
+	if o := x.get(key); o != nil {
 		return o.serials.list
 	}
 	return nil
 }
 
-// groupKey names a task group.
+// groupKey identifies a task group.
 type groupKey struct {
 	job   JobKey
 	group string
 }
 
-// wanted are the serials of a group's allocations that are to run and have not ended, oldest first, by their index.
-type wanted map[int][]uint64
+// activeAllocs maps each allocation index of a group to the serials of its non-terminal allocations, oldest first.
+type activeAllocs map[int][]uint64
 
-// wanting is what is wanted of the group being judged.
-func (r *referee) wanting(job JobKey, group string) wanted {
+// activeAllocsOf returns the non-terminal allocations of a group. The result is cached for the duration of the plan.
+func (v *planVerifier) activeAllocsOf(job JobKey, group string) activeAllocs {
 	k := groupKey{job, group}
-	if w := r.groups[k]; w != nil {
+	if w := v.groups[k]; w != nil {
 		return w
 	}
-	w := wanted{}
-	for _, serial := range r.tx.next.allocs.byJob.listed(rowKey(job.Namespace, job.ID)) {
-		if a := r.tx.next.allocs.at(serial); a.TaskGroup == group && !a.TerminalClient() && !a.TerminalDesired() {
+	w := activeAllocs{}
+	for _, serial := range v.tx.next.allocs.byJob.serialsOf(rowKey(job.Namespace, job.ID)) {
+		if a := v.tx.next.allocs.at(serial); a.TaskGroup == group && !a.TerminalClient() && !a.TerminalDesired() {
 			w[a.Index] = append(w[a.Index], serial)
 		}
 	}
-	r.groups[k] = w
+	v.groups[k] = w
 	return w
 }
 
-func (w wanted) drop(index int, serial uint64) {
+func (w activeAllocs) drop(index int, serial uint64) {
 	w[index] = slices.DeleteFunc(w[index], func(s uint64) bool { return s == serial })
 }

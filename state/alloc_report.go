@@ -11,24 +11,23 @@ import (
 // idBytes is the size of an ID in a ReportRun.
 const idBytes = 16
 
-// ReportRun is what nodes say of allocations that stand alike but for the times of their tasks: a record of columns
-// instead of a record each. From level 2 on.
+// ReportRun is a columnar report on several allocations whose states differ only in their timestamps. From level 2 on.
 type ReportRun struct {
 	Status      string
 	Description string               `json:",omitempty"`
-	Tasks       map[string]TaskState `json:",omitempty"` // of all
+	Tasks       map[string]TaskState `json:",omitempty"` // shared by all allocations
 	IDs         []byte               // 16 bytes each, the allocations' UUIDs
-	// whose they are: positions in Report.Nodes; none in a run of one node
+	// Nodes holds each allocation's node as a position in Report.Nodes. It is empty in the report of a single node.
 	Nodes []int `json:",omitempty"`
-	// Times are the times of each allocation, in the order of the tasks' names; of a task StartedAt, FinishedAt, those
-	// of its events, that of its crash, as far as they are not 0. Nanoseconds: how much later each is than the same
-	// time of the allocation before, for the first than in Tasks, and that against the difference of the time before
-	// it, since what moves mostly moves together.
+	// Times holds the non-zero timestamps of each allocation, sorted by task name and then in the order of
+	// TaskState.eachTime. Values are nanoseconds and are delta-encoded twice. The first delta is against the same
+	// timestamp of the previous allocation, or of Tasks for the first allocation. The second is against the delta of
+	// the preceding timestamp, because timestamps tend to shift together.
 	Times  []int64 `json:",omitempty"`
-	Health Health  `json:",omitempty"` // of all; from level 3 on
+	Health Health  `json:",omitempty"` // shared by all allocations; from level 3 on
 }
 
-// ids are the IDs of a run; ok is false when its columns do not belong together.
+// ids returns the allocation IDs of the run. ok is false if the lengths of its columns are inconsistent.
 func (r *ReportRun) ids() (ids []idKey, ok bool) {
 	ids = make([]idKey, len(r.IDs)/idBytes)
 	for i := range ids {
@@ -39,39 +38,39 @@ func (r *ReportRun) ids() (ids []idKey, ok bool) {
 	for _, ts := range r.Tasks {
 		ts.eachTime(func(*int64) { times++ })
 	}
-	return ids, len(r.IDs)%idBytes == 0 && len(r.Times) == times*len(ids) && columnOf(len(ids), len(r.Nodes))
+	return ids, len(r.IDs)%idBytes == 0 && len(r.Times) == times*len(ids) && validColumnLen(len(ids), len(r.Nodes))
 }
 
-// later moves times to those of the i-th allocation of the run, which stand behind those of the one before it.
-func (r *ReportRun) later(times []int64, i int) {
-	var by int64
+// advanceTimes updates times from the timestamps of allocation i-1 to those of allocation i.
+func (r *ReportRun) advanceTimes(times []int64, i int) {
+	var delta int64
 	for k := range times {
-		by += r.Times[i*len(times)+k]
-		times[k] += by
+		delta += r.Times[i*len(times)+k]
+		times[k] += delta
 	}
 }
 
-// add adds an allocation; last are the times of the one before it and become its.
+// add appends an allocation. last holds the timestamps of the previous allocation and is overwritten with times.
 func (r *ReportRun) add(id idKey, times, last []int64) {
 	r.IDs = id.append(r.IDs)
-	var by int64
+	var delta int64
 	for k, at := range times {
-		r.Times = append(r.Times, at-last[k]-by)
-		by, last[k] = at-last[k], at
+		r.Times = append(r.Times, at-last[k]-delta)
+		delta, last[k] = at-last[k], at
 	}
 }
 
-// unpack is the run as reports of single allocations; none when it is not whole.
+// unpack returns one report per allocation, or nil if the run is malformed.
 func (r *ReportRun) unpack() []AllocReport {
 	ids, ok := r.ids()
 	if !ok {
 		return nil
 	}
 	out := make([]AllocReport, len(ids))
-	tasks, times := timeless(r.Tasks)
-	states := TaskStates{shape: (*shapes)(nil).share(tasks, len(times)), times: times}
+	tasks, times := splitTimes(r.Tasks)
+	states := TaskStates{shape: (*shapeCache)(nil).intern(tasks, len(times)), times: times}
 	for i, id := range ids {
-		r.later(times, i)
+		r.advanceTimes(times, i)
 		out[i] = AllocReport{ID: id.String(), Status: r.Status, Description: r.Description, Health: r.Health}
 		if len(tasks) > 0 {
 			out[i].Tasks = states.Map()
@@ -80,13 +79,13 @@ func (r *ReportRun) unpack() []AllocReport {
 	return out
 }
 
-// String is the UUID's text.
+// String returns the ID in UUID format.
 func (id idKey) String() string {
 	text := id.text()
 	return string(text[:])
 }
 
-// text is the UUID's text.
+// text returns the ID in UUID format without allocating.
 func (id idKey) text() (out [len(lowestID)]byte) {
 	var b [idBytes]byte
 	id.append(b[:0])
@@ -102,71 +101,70 @@ func (id idKey) text() (out [len(lowestID)]byte) {
 	return out
 }
 
-// append adds the ID's 16 bytes.
+// append appends the 16 bytes of the ID to b.
 func (id idKey) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, id.hi), id.lo)
 }
 
-// packer gathers allocations that stand alike into runs.
-type packer struct {
-	groups map[string]*packed
-	order  []*packed
+// runPacker groups allocation reports with equal states into runs.
+type runPacker struct {
+	groups map[string]*pendingRun
+	order  []*pendingRun
 }
 
-// packed is a run in the making.
-type packed struct {
-	run  ReportRun
-	last []int64     // times of the allocation before
-	one  AllocReport // the first
+// pendingRun is a run under construction.
+type pendingRun struct {
+	run   ReportRun
+	last  []int64     // timestamps of the previous allocation
+	first AllocReport // the run's first report
 }
 
-// group is the run of allocations that stand so, and their times.
-func (p *packer) group(like ReportRun) (g *packed, times []int64) {
-	tasks, times := timeless(like.Tasks)
-	key := like.Status + "\x00" + like.Description + "\x00" + like.Health.String() + string(marshal(tasks))
+// runFor returns the run for allocations in the given state, creating it if needed, and the state's timestamps.
+func (p *runPacker) runFor(base ReportRun) (g *pendingRun, times []int64) {
+	tasks, times := splitTimes(base.Tasks)
+	key := base.Status + "\x00" + base.Description + "\x00" + base.Health.String() + string(marshal(tasks))
 	g = p.groups[key]
 	if g == nil {
 		if p.groups == nil {
-			p.groups = map[string]*packed{}
+			p.groups = map[string]*pendingRun{}
 		}
-		g = &packed{run: like, last: slices.Clone(times)}
+		g = &pendingRun{run: base, last: slices.Clone(times)}
 		p.groups[key], p.order = g, append(p.order, g)
 	}
 	return g, times
 }
 
-// take adds an allocation to the run of those that stand as it does.
-func (p *packer) take(a *AllocReport, id idKey) *packed {
-	g, times := p.group(ReportRun{Status: a.Status, Description: a.Description, Tasks: a.Tasks, Health: a.Health})
+// addAlloc adds an allocation to the run that matches its state.
+func (p *runPacker) addAlloc(a *AllocReport, id idKey) *pendingRun {
+	g, times := p.runFor(ReportRun{Status: a.Status, Description: a.Description, Tasks: a.Tasks, Health: a.Health})
 	if len(g.run.IDs) == 0 {
-		g.one = *a
+		g.first = *a
 	}
 	g.run.add(id, times, g.last)
 	return g
 }
 
-// takeRun adds a run of the node at a position.
-func (p *packer) takeRun(r *ReportRun, node int) {
+// addRun adds all allocations of a run. node is the position of the reporting node.
+func (p *runPacker) addRun(r *ReportRun, node int) {
 	ids, ok := r.ids()
-	if !ok { // NewsIn refuses a report with such a run before it gets here
+	if !ok { // NewsIn has already rejected malformed runs
 		return
 	}
-	g, times := p.group(ReportRun{Status: r.Status, Description: r.Description, Tasks: r.Tasks, Health: r.Health})
+	g, times := p.runFor(ReportRun{Status: r.Status, Description: r.Description, Tasks: r.Tasks, Health: r.Health})
 	for i, id := range ids {
-		r.later(times, i)
+		r.advanceTimes(times, i)
 		g.run.add(id, times, g.last)
 		g.run.Nodes = append(g.run.Nodes, node)
 	}
 }
 
-// Packed is the report with its allocations in runs of those that stand alike, where there are several. An allocation
-// is in it once.
+// Packed returns the report with allocations in equal states combined into runs. Each allocation appears once.
 func (r NodeReport) Packed() NodeReport {
-	var p packer
-	var single []AllocReport // mostly none
+	var p runPacker
+	var single []AllocReport // usually empty
 	for i := range r.Allocs {
 		if id, ok := parseID(r.Allocs[i].ID); ok {
-			p.take(&r.Allocs[i], id)
+			p.addAlloc(&r.Allocs[i], id)
 		} else {
 			single = append(single, r.Allocs[i])
 		}
@@ -176,26 +174,27 @@ func (r NodeReport) Packed() NodeReport {
 		if len(g.run.IDs) > idBytes {
 			r.Runs = append(r.Runs, g.run)
 		} else {
-			single = append(single, g.one)
+			single = append(single, g.first)
 		}
 	}
 	r.Allocs = single
 	return r
 }
 
-// PackReports is one entry for the reports of many nodes, in runs over all of them. Each node has one report in it.
+// PackReports combines the reports of several nodes into one command, with runs that span nodes. Each node must appear
+// at most once.
 func PackReports(nodes []NodeReport, at int64) Report {
-	var p packer
+	var p runPacker
 	out := Report{Nodes: make([]NodeReport, len(nodes)), Time: at}
 	for n := range nodes {
 		all := &nodes[n]
 		out.Nodes[n] = NodeReport{NodeID: all.NodeID, Boot: all.Boot, Seq: all.Seq}
 		for i := range all.Runs {
-			p.takeRun(&all.Runs[i], n)
+			p.addRun(&all.Runs[i], n)
 		}
 		for i := range all.Allocs {
 			if id, ok := parseID(all.Allocs[i].ID); ok {
-				g := p.take(&all.Allocs[i], id)
+				g := p.addAlloc(&all.Allocs[i], id)
 				g.run.Nodes = append(g.run.Nodes, n)
 			} else {
 				out.Nodes[n].Allocs = append(out.Nodes[n].Allocs, all.Allocs[i])
@@ -208,7 +207,7 @@ func PackReports(nodes []NodeReport, at int64) Report {
 	return out
 }
 
-// Unpacked is the report without runs.
+// Unpacked returns the report with its runs expanded into single allocations.
 func (r NodeReport) Unpacked() NodeReport {
 	if len(r.Runs) == 0 {
 		return r
@@ -221,9 +220,9 @@ func (r NodeReport) Unpacked() NodeReport {
 	return r
 }
 
-// Size is about how many bytes the report takes in the log.
+// Size estimates the encoded size of the report in bytes.
 func (r *NodeReport) Size() int {
-	const header, id, time, status = 128, 22, 8, 128 // most times move with the one before them
+	const header, id, time, status = 128, 22, 8, 128 // most time deltas are small
 	size := header
 	if len(r.Allocs) > 0 {
 		size += len(marshal(r.Allocs))
@@ -236,7 +235,7 @@ func (r *NodeReport) Size() int {
 	return size
 }
 
-// Len is how many allocations the report is about.
+// Len returns the number of allocations in the report.
 func (r *NodeReport) Len() int {
 	n := len(r.Allocs)
 	for i := range r.Runs {
@@ -245,44 +244,45 @@ func (r *NodeReport) Len() int {
 	return n
 }
 
-// NewsIn is a report without the allocations that the state knows to have ended, or an error when it is not whole.
+// NewsIn returns the report without the allocations that are already terminal in the snapshot. It returns an error if
+// the report is malformed.
 func (s *Snapshot) NewsIn(r NodeReport) (NodeReport, error) {
 	if err := (Report{Nodes: []NodeReport{r}}).validate(); err != nil {
 		return r, err
 	}
 	if slices.ContainsFunc(r.Runs, func(run ReportRun) bool {
 		if run.Status != ClientComplete && run.Status != ClientFailed {
-			return false // that is not repeated
+			return false // only terminal states are reported repeatedly
 		}
 		ids, _ := run.ids()
-		return slices.ContainsFunc(ids, s.ended)
+		return slices.ContainsFunc(ids, s.isTerminal)
 	}) {
 		r = r.Unpacked()
 	}
 	r.Allocs = slices.DeleteFunc(slices.Clone(r.Allocs), func(a AllocReport) bool {
 		id, ok := parseID(a.ID)
-		return ok && s.ended(id)
+		return ok && s.isTerminal(id)
 	})
 	return r, nil
 }
 
-// ended reports whether an allocation is known to have ended.
-func (s *Snapshot) ended(id idKey) bool {
+// isTerminal reports whether the allocation exists and is complete or failed.
+func (s *Snapshot) isTerminal(id idKey) bool {
 	_, row := s.allocs.find(id)
 	return row != nil && row.TerminalClient()
 }
 
-// validate refuses runs whose columns do not belong together: applying would ignore them.
+// validate rejects malformed runs, which apply would silently ignore.
 func (c Report) validate() error {
 	for i := range c.Runs {
-		if _, ok := c.Runs[i].ids(); !ok || !c.Runs[i].of(len(c.Nodes)) {
-			return fmt.Errorf("run %d of the report: columns do not belong together: %w", i, ErrInvalid)
+		if _, ok := c.Runs[i].ids(); !ok || !c.Runs[i].hasValidNodes(len(c.Nodes)) {
+			return fmt.Errorf("run %d of the report has inconsistent columns: %w", i, ErrInvalid)
 		}
 	}
 	for i := range c.Nodes {
 		for k := range c.Nodes[i].Runs {
 			if _, ok := c.Nodes[i].Runs[k].ids(); !ok {
-				return fmt.Errorf("run %d of the report of node %q: columns do not belong together: %w",
+				return fmt.Errorf("run %d of the report from node %q has inconsistent columns: %w",
 					k, truncate(c.Nodes[i].NodeID, maxNameBytes), ErrInvalid)
 			}
 		}
@@ -290,8 +290,8 @@ func (c Report) validate() error {
 	return nil
 }
 
-// of reports whether a run over several nodes says of each allocation which of them it is of.
-func (r *ReportRun) of(nodes int) bool {
+// hasValidNodes reports whether the run has a Nodes column and all its entries are positions below nodes.
+func (r *ReportRun) hasValidNodes(nodes int) bool {
 	return len(r.Nodes) > 0 && !slices.ContainsFunc(r.Nodes, func(n int) bool { return n < 0 || n >= nodes })
 }
 

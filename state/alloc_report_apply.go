@@ -7,40 +7,40 @@ import (
 	"unicode/utf8"
 )
 
-// Report is what nodes say of their allocations, several nodes in one entry. See PackReports.
+// Report is the command that stores the allocation states reported by one or more nodes. See PackReports.
 type Report struct {
 	Nodes []NodeReport
 	Runs  []ReportRun `json:",omitempty"` // from level 2 on
 	Time  int64
 }
 
-func (c Report) stamp() stamp {
+func (c Report) info() commandInfo {
 	level := levelIf(len(c.Runs) > 0 || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel2),
 		slices.ContainsFunc(c.Runs, ReportRun.needsLevel3) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel3),
 		slices.ContainsFunc(c.Runs, ReportRun.needsLevel4) || slices.ContainsFunc(c.Nodes, NodeReport.needsLevel4))
-	return stamp{kind: "Report", level: level, at: c.Time}
+	return commandInfo{kind: "Report", level: level, at: c.Time}
 }
 
-// NodeReport is one node's part of a Report. Reports with an older (Boot, Seq) than the allocation has, about unknown
-// allocations or other nodes' allocations, and anything after a terminal state are ignored.
+// NodeReport is one node's part of a Report. An entry is ignored if its allocation is unknown, belongs to another node,
+// is already terminal, or has a newer (Boot, Seq).
 type NodeReport struct {
 	NodeID string
 	Boot   uint64
 	Seq    uint64
 	Allocs []AllocReport `json:",omitempty"`
-	Runs   []ReportRun   `json:",omitempty"` // allocations that stand alike, see Packed
+	Runs   []ReportRun   `json:",omitempty"` // allocations in equal states, see Packed
 }
 
-// AllocReport is what a node says of one allocation.
+// AllocReport is the reported state of one allocation.
 type AllocReport struct {
 	ID          string
 	Status      string               // ClientPending, ClientRunning, ClientComplete or ClientFailed
 	Description string               `json:",omitempty"`
 	Tasks       map[string]TaskState `json:",omitempty"`
-	Health      Health               `json:",omitempty"` // unsaid: as before; from level 3 on
+	Health      Health               `json:",omitempty"` // HealthUnsaid means unchanged; from level 3 on
 }
 
-// Calm reports whether nothing is said but that the allocation starts or runs: nobody has to do anything about it.
+// Calm reports whether the allocation is starting or running normally, so that the report requires no action.
 func (r *AllocReport) Calm() bool {
 	if r.Status != ClientPending && r.Status != ClientRunning || r.Health == HealthUnhealthy {
 		return false
@@ -53,14 +53,14 @@ func (r *AllocReport) Calm() bool {
 	return true
 }
 
-// ReportResult is the answer to Report.
+// ReportResult is the result of Report.
 type ReportResult struct {
 	Applied int // allocations whose row changed
-	Ignored int // older, unknown, another node's, ended already, or nothing new
+	Ignored int // stale, unknown, from another node, already terminal, or unchanged
 }
 
-// Bounds of what nodes report; what is longer is cut, because a report must never be refused for its length: the node's
-// word that an allocation has ended frees its resources.
+// Limits on reported data. Longer values are truncated and never rejected, because the report that an allocation has
+// finished is what frees its resources.
 const (
 	maxTextBytes     = 1024
 	maxReportedTasks = maxTasks
@@ -79,7 +79,7 @@ func (c Report) apply(t *tx) (any, error) {
 	}
 	for k := range c.Runs {
 		run := &c.Runs[k]
-		if !run.of(len(c.Nodes)) {
+		if !run.hasValidNodes(len(c.Nodes)) {
 			result.Ignored += len(run.IDs) / idBytes
 			continue
 		}
@@ -101,22 +101,23 @@ func (t *tx) applyReport(nr *NodeReport, r *AllocReport) bool {
 	if !ok {
 		return false
 	}
-	said := said{status: statusWord(r.Status), description: truncate(r.Description, maxTextBytes), health: r.Health}
+	reported := reportedState{status: canonicalStatus(r.Status), description: truncate(r.Description, maxTextBytes),
+		health: r.Health}
 	if len(r.Tasks) > 0 {
-		said.tasks = t.next.shapes.pack(boundTasks(r.Tasks))
+		reported.tasks = t.next.shapes.pack(truncateTasks(r.Tasks))
 	}
-	return t.applySaid(nr, id, said)
+	return t.applyReportedState(nr, id, reported)
 }
 
-// said is what a node says of one allocation, within its bounds.
-type said struct {
+// reportedState is the reported state of one allocation, truncated to the limits.
+type reportedState struct {
 	status, description string
-	tasks               TaskStates // zero: as before
-	health              Health     // unsaid: as before
+	tasks               TaskStates // the zero value means unchanged
+	health              Health     // HealthUnsaid means unchanged
 }
 
-// statusWord is one of the statuses that a node may report, "" for any other word.
-func statusWord(s string) string {
+// canonicalStatus returns the constant for a status that nodes may report, or "" for any other string.
+func canonicalStatus(s string) string {
 	for _, known := range [...]string{ClientPending, ClientRunning, ClientComplete, ClientFailed} {
 		if s == known {
 			return known
@@ -125,8 +126,8 @@ func statusWord(s string) string {
 	return ""
 }
 
-// applySaid takes a node's word on one of its allocations, unless it is old or nothing new.
-func (t *tx) applySaid(nr *NodeReport, id idKey, s said) bool {
+// applyReportedState updates an allocation unless the report is stale or changes nothing. It reports whether it did.
+func (t *tx) applyReportedState(nr *NodeReport, id idKey, s reportedState) bool {
 	serial, old := t.next.allocs.find(id)
 	if old == nil || s.status == "" {
 		return false
@@ -152,72 +153,78 @@ func (t *tx) applySaid(nr *NodeReport, id idKey, s said) bool {
 	a.ReportBoot = nr.Boot
 	a.ReportSeq = nr.Seq
 	a.ClientModifyTime = t.now
-	if t.bygone(old, &a) {
+	if t.stoppedBeforeRestore(old, &a) {
 		a.DesiredStatus = DesiredStop
+		// This text is stored and hashed, so it must not change.
 		a.DesiredDescription = "had ended before the cluster's state was restored"
 	}
 	t.replaceAlloc(serial, old, &a)
 	return true
 }
 
-// bygoneFor is how long after a restore nodes may still tell for the first time what ended before it.
-const bygoneFor = int64(5 * time.Minute)
+// restoreGracePeriod is how long after a restore a first terminal report is attributed to the time before the restore.
+const restoreGracePeriod = int64(5 * time.Minute)
 
-// bygone reports whether an allocation ended in the history that a restore took back: it was told to stop, or had
-// failed and was replaced. The restored state wants it as it was, so another one takes its place at once: what the
-// leader's word was then, its node remembers. A batch job's work that was done by then need not be done again.
-func (t *tx) bygone(old, a *Alloc) bool {
+// stoppedBeforeRestore reports whether an allocation terminated in the history that a restore discarded, because it was
+// stopped or had failed and was replaced. The restored state still expects it to run, so it is replaced immediately.
+// Batch allocations that had completed their work are not run again.
+func (t *tx) stoppedBeforeRestore(old, a *Alloc) bool {
 	at := t.next.meta.RestoredAt
-	return at != 0 && t.now-at < bygoneFor && max(old.CreateTime, old.ClientModifyTime) <= at && a.TerminalClient() &&
-		a.DesiredStatus == DesiredRun && (a.ClientStatus == ClientFailed || !RunsToEnd(a.JobType) || a.cutShort())
+	recentRestore := at != 0 && t.now-at < restoreGracePeriod
+	firstReport := max(old.CreateTime, old.ClientModifyTime) <= at
+	if !recentRestore || !firstReport || !a.TerminalClient() || a.DesiredStatus != DesiredRun {
+		return false
+	}
+	return a.ClientStatus == ClientFailed || !RunsToEnd(a.JobType) || a.wasInterrupted()
 }
 
-// cutShort reports whether an allocation that is complete was told to stop before its tasks had done their work.
-func (a *Alloc) cutShort() bool {
+// wasInterrupted reports whether a complete allocation was stopped before its tasks had finished their work.
+func (a *Alloc) wasInterrupted() bool {
 	tasks := a.TaskStates.Map()
 	for _, t := range tasks {
 		has := func(kind string) bool {
 			return slices.ContainsFunc(t.Events, func(e TaskEvent) bool { return e.Type == kind })
 		}
-		if has("Killed") && !has("Leader Task Dead") {
+		if has(TaskEventKilled) && !has(TaskEventLeaderDead) {
 			return true
 		}
 	}
 	return len(tasks) == 0 // it never started
 }
 
-// applyRun takes the word of nodes, or of one, on allocations that stand alike. A run that is not whole is not taken.
+// applyRun applies a run reported by one or more nodes. A malformed run is ignored.
 func (t *tx) applyRun(nodes []NodeReport, r *ReportRun, result *ReportResult) {
 	ids, ok := r.ids()
 	if !ok {
 		result.Ignored += len(ids)
 		return
 	}
-	of := func(i int) *NodeReport {
+	reportOf := func(i int) *NodeReport {
 		if len(r.Nodes) == 0 || len(nodes) == 1 {
 			return &nodes[0]
 		}
 		return &nodes[r.Nodes[i]]
 	}
-	if bounded := boundTasks(r.Tasks); !sameJSON(bounded, r.Tasks) && len(r.Tasks) > 0 {
-		for i, one := range r.unpack() { // each within its bounds, which may leave times out
-			result.count(t.applyReport(of(i), &one))
+	if bounded := truncateTasks(r.Tasks); !sameJSON(bounded, r.Tasks) && len(r.Tasks) > 0 {
+		for i, report := range r.unpack() { // truncate each one, which may drop timestamps
+			result.count(t.applyReport(reportOf(i), &report))
 		}
 		return
 	}
-	s := said{status: statusWord(r.Status), description: truncate(r.Description, maxTextBytes), health: r.Health}
-	tasks, times := timeless(r.Tasks)
+	s := reportedState{status: canonicalStatus(r.Status), description: truncate(r.Description, maxTextBytes),
+		health: r.Health}
+	tasks, times := splitTimes(r.Tasks)
 	var shape *taskShape
 	if len(tasks) > 0 {
-		shape = t.next.shapes.share(tasks, len(times))
+		shape = t.next.shapes.intern(tasks, len(times))
 	}
 	for i, id := range ids {
-		r.later(times, i)
+		r.advanceTimes(times, i)
 		s.tasks = TaskStates{shape: shape, times: slices.Clone(times)}
-		if slices.Contains(times, 0) { // no time, which is another shape
+		if slices.Contains(times, 0) { // a zero timestamp changes the shape
 			s.tasks = t.next.shapes.pack(s.tasks.Map())
 		}
-		result.count(t.applySaid(of(i), id, s))
+		result.count(t.applyReportedState(reportOf(i), id, s))
 	}
 }
 
@@ -228,8 +235,9 @@ func newerReport(nr *NodeReport, a *Alloc) bool {
 	return nr.Seq > a.ReportSeq
 }
 
-// boundTasks copies task states within their bounds: the first tasks by name, their latest events.
-func boundTasks(in map[string]TaskState) map[string]TaskState {
+// truncateTasks returns a copy of the task states within the limits. It keeps the first tasks by name and their latest
+// events.
+func truncateTasks(in map[string]TaskState) map[string]TaskState {
 	out := make(map[string]TaskState, min(len(in), maxReportedTasks))
 	for _, name := range slices.Sorted(maps.Keys(in)) {
 		if len(out) == maxReportedTasks {
@@ -262,7 +270,7 @@ func lastOf[E any](s []E, n int) []E {
 	return s
 }
 
-// truncate cuts s to at most n bytes, at the start of a character.
+// truncate shortens s to at most n bytes without splitting a character.
 func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s

@@ -1,6 +1,7 @@
 package state
 
-// RestartByUser is the TaskState.RestartPending of a restart that a user has requested.
+// RestartByUser is the TaskState.RestartPending of a restart that a user has requested. Agents report this text and
+// servers compare it, so it must not change.
 const RestartByUser = "restart requested by a user"
 
 // RestartPending returns the reason for a restart that is waiting for the group's disruption budget, or "". A
@@ -34,18 +35,18 @@ func (s *Snapshot) reportsReads(a *Alloc) bool {
 	return n != nil && n.Level >= 4
 }
 
-// RestartsPending returns the number of a job's allocations that have a RestartPending. It reads none of them.
+// RestartsPending returns the number of a job's allocations that have a RestartPending. It does not scan them.
 func (s *Snapshot) RestartsPending(k JobKey) int {
-	if o := s.allocs.byJob.of(rowKey(k.Namespace, k.ID)); o != nil {
-		return o.side.pending
+	if o := s.allocs.byJob.get(rowKey(k.Namespace, k.ID)); o != nil {
+		return o.stats.pending
 	}
 	return 0
 }
 
-// restarting reports whether only a voluntary restart keeps an allocation from being ready for a service. That ends at
-// its healthy_deadline.
+// restarting reports whether only a voluntary restart keeps an allocation from being ready for a service. It returns
+// false once the allocation's healthy_deadline has passed.
 func (s *Snapshot) restarting(o *Offer) bool {
-	if !o.IsToRun() || !s.nodeLives(o.NodeID) || o.Health == HealthUnhealthy {
+	if !o.IsToRun() || !s.nodeMayBeUp(o.NodeID) || o.Health == HealthUnhealthy {
 		return false
 	}
 	restarts, up := o.tasksRestarting()
@@ -56,7 +57,7 @@ func (s *Snapshot) restarting(o *Offer) bool {
 		if !c.of(o.Service) {
 			continue
 		}
-		switch now := c.StateIn(o.TaskStates.timeless(c.Home).Checks); {
+		switch now := c.StateIn(o.TaskStates.withoutTimes(c.Home).Checks); {
 		case now != nil && now.Restarting:
 			restarts = true
 		case now == nil || now.Status != CheckPassing && now.Status != CheckWarning:
@@ -72,7 +73,7 @@ func (o *Offer) tasksRestarting() (restarts, up bool) {
 	behind := o.Group.behind(o.Service, nil)
 	for i := range o.Group.Tasks {
 		task := &o.Group.Tasks[i]
-		switch t := o.TaskStates.timeless(task.Name); {
+		switch t := o.TaskStates.withoutTimes(task.Name); {
 		case t == nil:
 			return false, false
 		case t.Restarting:

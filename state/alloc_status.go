@@ -1,22 +1,22 @@
 package state
 
-// nodeLives reports whether what is assigned to the node may still be running there.
-func (s *Snapshot) nodeLives(id string) bool {
+// nodeMayBeUp reports whether the node exists and is not down, so that its allocations may still be running.
+func (s *Snapshot) nodeMayBeUp(id string) bool {
 	n := s.nodes.get(id)
 	return n != nil && n.Status != NodeStatusDown
 }
 
-// ClientStatus is the allocation's status as shown: its node's word, or ClientLost and ClientUnknown when the node
-// cannot say.
+// ClientStatus returns the status to display for an allocation: the reported status, or ClientLost or ClientUnknown if
+// its node is down or disconnected.
 func (s *Snapshot) ClientStatus(a *Alloc) string {
 	if a.TerminalClient() {
 		return a.ClientStatus
 	}
-	return a.shownOn(s.nodes.get(a.NodeID))
+	return a.statusOn(s.nodes.get(a.NodeID))
 }
 
-// shownOn is Snapshot.ClientStatus of an allocation whose node is n, nil for one that is gone.
-func (a *Alloc) shownOn(n *Node) string {
+// statusOn returns Snapshot.ClientStatus for an allocation on node n. n is nil if the node no longer exists.
+func (a *Alloc) statusOn(n *Node) string {
 	switch {
 	case a.TerminalClient():
 		return a.ClientStatus
@@ -28,46 +28,46 @@ func (a *Alloc) shownOn(n *Node) string {
 	return a.ClientStatus
 }
 
-// CountByStatus counts the allocations by their status as shown. It reads every row, but each node's only once.
+// CountByStatus counts the allocations by ClientStatus. It scans all allocations but looks up each node only once.
 func (s *Snapshot) CountByStatus() map[string]int {
 	counts := map[string]int{}
-	nodes := map[*AllocNode]*Node{} // allocations of one node share what names it
-	for a := range s.allocs.created() {
+	nodes := map[*AllocNode]*Node{} // allocations on one node share their AllocNode
+	for a := range s.allocs.inCreationOrder() {
 		n, seen := nodes[a.AllocNode]
 		if !seen {
 			n = s.nodes.get(a.NodeID)
 			nodes[a.AllocNode] = n
 		}
-		counts[a.shownOn(n)]++
+		counts[a.statusOn(n)]++
 	}
 	return counts
 }
 
-// Holds reports whether the allocation still holds its resources and ports: until its node says that it has ended, or
-// is down, also when stop is desired.
-func (s *Snapshot) Holds(a *Alloc) bool { return !a.TerminalClient() && s.nodeLives(a.NodeID) }
+// Holds reports whether the allocation still occupies its resources and ports. It does so until its node reports it as
+// terminal or goes down, even if it is marked for stopping.
+func (s *Snapshot) Holds(a *Alloc) bool { return !a.TerminalClient() && s.nodeMayBeUp(a.NodeID) }
 
-// Live reports whether the allocation counts for its slot (job, group, index).
+// Live reports whether the allocation fills its slot (job, group, index).
 func (s *Snapshot) Live(a *Alloc) bool { return a.DesiredStatus == DesiredRun && s.Holds(a) }
 
 // jobAlive reports whether an allocation of the job may still run, or would run again if its node came back.
 func (s *Snapshot) jobAlive(j *Job) bool {
 	for a := range s.AllocsByJob(j.Namespace, j.ID) {
-		if !a.TerminalClient() && (a.DesiredStatus == DesiredRun || s.nodeLives(a.NodeID)) {
+		if !a.TerminalClient() && (a.DesiredStatus == DesiredRun || s.nodeMayBeUp(a.NodeID)) {
 			return true
 		}
 	}
 	return false
 }
 
-// slot names one allocation of a job.
+// slot identifies an allocation's position within a job.
 type slot struct {
 	group string
 	index int
 }
 
-// lastWords returns the newest allocation of every slot of a job.
-func (s *Snapshot) lastWords(namespace, id string) map[slot]*Alloc {
+// latestBySlot returns the newest allocation in every slot of a job.
+func (s *Snapshot) latestBySlot(namespace, id string) map[slot]*Alloc {
 	last := map[slot]*Alloc{}
 	for a := range s.AllocsByJob(namespace, id) {
 		k := slot{a.TaskGroup, a.Index}
@@ -78,9 +78,9 @@ func (s *Snapshot) lastWords(namespace, id string) map[slot]*Alloc {
 	return last
 }
 
-// JobStatus is the job's status as shown: running while an allocation is live; dead when it is stopped, wants no
-// allocations, or every allocation has ended for good; pending otherwise. One that starts runs is running until it is
-// stopped.
+// JobStatus returns the status to display for a job. A job is running while an allocation is live. It is dead if it is
+// stopped, needs no allocations, or all its allocations have finished permanently. Otherwise it is pending. A periodic
+// or parameterized job is running until it is stopped.
 func (s *Snapshot) JobStatus(j *Job) string {
 	if j.StartsRuns() && !j.Stop {
 		return JobStatusRunning
@@ -90,19 +90,19 @@ func (s *Snapshot) JobStatus(j *Job) string {
 			return JobStatusRunning
 		}
 	}
-	if j.Stop || s.jobEnded(j) {
+	if j.Stop || s.allSlotsFinished(j) {
 		return JobStatusDead
 	}
 	return JobStatusPending
 }
 
-func (s *Snapshot) jobEnded(j *Job) bool {
-	last := s.lastWords(j.Namespace, j.ID)
+func (s *Snapshot) allSlotsFinished(j *Job) bool {
+	last := s.latestBySlot(j.Namespace, j.ID)
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
-		over := s.overIn(j, g)
+		finished := s.slotFinishedFunc(j, g)
 		for index := range s.everyIndex(j, g, last) {
-			if !over(last[slot{g.Name, index}]) {
+			if !finished(last[slot{g.Name, index}]) {
 				return false
 			}
 		}
@@ -110,31 +110,31 @@ func (s *Snapshot) jobEnded(j *Job) bool {
 	return true
 }
 
-// overIn returns what tells whether the last allocation of a slot, nil for none, will not be followed by another one
-// while the job stays as it is.
-func (s *Snapshot) overIn(j *Job, g *TaskGroup) func(a *Alloc) bool {
-	same := map[uint64]bool{j.Version: true} // versions whose allocations stand for the current one
+// slotFinishedFunc returns a function that reports whether a slot is finished: its latest allocation, which may be nil,
+// will not be replaced unless the job changes.
+func (s *Snapshot) slotFinishedFunc(j *Job, g *TaskGroup) func(a *Alloc) bool {
+	same := map[uint64]bool{j.Version: true} // versions that are equivalent to the current one
 	return func(a *Alloc) bool {
-		if a == nil || !endedForGood(j, g, a) {
+		if a == nil || !finishedPermanently(j, g, a) {
 			return false
 		}
 		if _, known := same[a.JobVersion]; !known {
-			then := s.JobVersion(j.Namespace, j.ID, a.JobVersion)
-			same[a.JobVersion] = then != nil && SameWork(then, j, g.Name)
+			placed := s.JobVersion(j.Namespace, j.ID, a.JobVersion)
+			same[a.JobVersion] = placed != nil && SameWork(placed, j, g.Name)
 		}
 		return same[a.JobVersion]
 	}
 }
 
-// JobFinished is when the last allocation of a job ended for good, in cluster time: of a batch job that is complete, or
-// any whose failed allocations are not followed by others. 0 is for jobs that run, will run, were stopped or want no
+// JobFinished returns the cluster time at which the job's last allocation finished permanently, either by completing or
+// by failing without being rescheduled. It returns 0 for a job that is running, pending or stopped, or needs no
 // allocations.
 func (s *Snapshot) JobFinished(j *Job) int64 {
 	if j.Stop || s.JobStatus(j) != JobStatusDead {
 		return 0
 	}
 	var at int64
-	for _, a := range s.lastWords(j.Namespace, j.ID) {
+	for _, a := range s.latestBySlot(j.Namespace, j.ID) {
 		if s.WantsSlot(j, a) {
 			at = max(at, a.ClientModifyTime)
 		}
@@ -142,9 +142,8 @@ func (s *Snapshot) JobFinished(j *Job) int64 {
 	return at
 }
 
-// endedForGood reports whether the last allocation of a slot will not be followed by another one while the job stays as
-// it is.
-func endedForGood(j *Job, g *TaskGroup, a *Alloc) bool {
+// finishedPermanently reports whether the latest allocation of a slot will not be replaced unless the job changes.
+func finishedPermanently(j *Job, g *TaskGroup, a *Alloc) bool {
 	switch {
 	case a.DesiredStatus != DesiredRun || !a.TerminalClient():
 		return false

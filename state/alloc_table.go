@@ -8,53 +8,52 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// allocTable is the table of allocations, the one table that may have a million rows. A row stands under a serial
-// number that nobody outside sees, given in the order of creation, so that the allocations of one plan stand together;
-// the indexes hold serials and not rows, so that a row that changes touches one tree. Serials are in no file: rows are
-// saved in their order.
+// allocTable is the table of allocations, the only table that may have a million rows. Rows are keyed by an internal
+// serial number in creation order, so the allocations of a plan are adjacent. The indexes hold serials instead of rows,
+// so an update touches only one tree. Serials are not saved; snapshot files store the rows in serial order.
 type allocTable struct {
 	rows   *btree.Map[uint64, entry[Alloc]]
-	hashes uint64 // their sum
-	last   uint64 // serial given last
+	hashes uint64 // sum of the row hashes
+	last   uint64 // last serial assigned
 
 	ids    idRuns
-	byJob  owners[jobSide]  // by rowKey
-	byNode owners[nodeSide] // a node stays, also without allocations
+	byJob  allocIndexes[jobAllocStats]  // by rowKey
+	byNode allocIndexes[nodeAllocStats] // a node's entry outlives its allocations
 }
 
-// jobSide is what is kept beside the rows of a job's allocations.
-type jobSide struct {
-	over      int // allocations that ended or are to end: all that may be garbage
-	serving   int // allocations that serve, see Alloc.Serves
-	restarted int // of these, those with a task that was started again
+// jobAllocStats holds running counts of a job's allocations.
+type jobAllocStats struct {
+	terminal  int // terminal or stopping allocations; candidates for garbage collection
+	serving   int // see Alloc.Serves
+	restarted int // serving allocations with a restarted task
 	unsettled int // see Snapshot.AllocsUnsettled
 	pending   int // allocations with a restart that is waiting for the disruption budget
 }
 
-// nodeSide is what is kept beside the rows of a node's allocations.
-type nodeSide struct {
-	held  Held
-	named *AllocNode // that its allocations share
+// nodeAllocStats holds the data that is derived from a node's allocations.
+type nodeAllocStats struct {
+	held      Held
+	allocNode *AllocNode // shared by the node's allocations
 }
 
-// idKey is an ID that is a UUID, in two halves whose order is that of the text.
+// idKey is a UUID as two integers, which sort in the same order as its text.
 type idKey struct{ hi, lo uint64 }
 
 func newAllocTable() *allocTable {
 	return &allocTable{
 		rows: btree.NewMap[uint64, entry[Alloc]](treeDegree), ids: newIDRuns(),
-		byJob: newOwners[jobSide](), byNode: newOwners[nodeSide](),
+		byJob: newAllocIndexes[jobAllocStats](), byNode: newAllocIndexes[nodeAllocStats](),
 	}
 }
 
-func (t *allocTable) about() about {
-	return about{name: "allocs", topic: TopicAllocation, commands: []commandKind{
-		{name: ApplyPlan{}.stamp().kind, decode: decodePlan},
+func (t *allocTable) info() tableInfo {
+	return tableInfo{name: "allocs", topic: TopicAllocation, commands: []commandKind{
+		{name: ApplyPlan{}.info().kind, decode: decodePlan},
 		command[Report](), command[StopAlloc](), command[CollectGarbage](),
 	}}
 }
 
-func (t *allocTable) clone() rows { return t.copy() }
+func (t *allocTable) clone() anyTable { return t.copy() }
 
 func (t *allocTable) copy() *allocTable {
 	c := *t
@@ -66,19 +65,19 @@ func (t *allocTable) copy() *allocTable {
 func (t *allocTable) count() int  { return t.rows.Len() }
 func (t *allocTable) sum() uint64 { return t.hashes }
 
-func (t *allocTable) newest(see func(index uint64, times ...int64)) {
-	for a := range t.created() {
-		see(a.ModifyIndex, a.CreateTime, a.ClientModifyTime, a.DesiredTime, a.RestartTime)
+func (t *allocTable) visitStamps(visit func(index uint64, times ...int64)) {
+	for a := range t.inCreationOrder() {
+		visit(a.ModifyIndex, a.CreateTime, a.ClientModifyTime, a.DesiredTime, a.RestartTime)
 		for _, e := range a.RescheduleEvents {
-			see(0, e.Time)
+			visit(0, e.Time)
 		}
 	}
 }
 
-// tell does nothing: events of allocations come after those of all tables, see step.events.
-func (t *allocTable) tell(*eventBuilder, rows, string) {}
+// addEvent does nothing. Allocation events follow those of all other tables, see applyStep.events.
+func (t *allocTable) addEvent(*eventBuilder, anyTable, string) {}
 
-// find is the serial and the row of an ID; nil when there is none.
+// find returns the serial and the row for id. The row is nil if the ID is unknown.
 func (t *allocTable) find(id idKey) (serial uint64, row *Alloc) {
 	if serial = t.ids.serial(id); serial == 0 {
 		return 0, nil
@@ -100,8 +99,9 @@ func (t *allocTable) get(id string) *Alloc {
 	return row
 }
 
-// add puts a row whose ID is free. job and node are its owners.
-func (t *allocTable) add(id idKey, a *Alloc, job *owner[jobSide], node *owner[nodeSide]) (serial uint64) {
+// add inserts a row whose ID is free, and adds it to the given job and node indexes.
+func (t *allocTable) add(id idKey, a *Alloc, job *allocIndex[jobAllocStats],
+	node *allocIndex[nodeAllocStats]) (serial uint64) {
 	t.last++
 	t.ids.add(id, t.last)
 	t.byJob.add(job, t.last)
@@ -110,7 +110,7 @@ func (t *allocTable) add(id idKey, a *Alloc, job *owner[jobSide], node *owner[no
 	return t.last
 }
 
-// put puts a row in the place of another of the same ID, job and node.
+// put stores a row under serial. A row that it replaces must have the same ID, job and node.
 func (t *allocTable) put(serial uint64, a *Alloc) {
 	h := a.hash()
 	old, _ := t.rows.Set(serial, entry[Alloc]{row: a, hash: h})
@@ -131,8 +131,8 @@ func (t *allocTable) remove(a *Alloc) {
 	}
 }
 
-// these yields the rows of serials.
-func (t *allocTable) these(serials []uint64) iter.Seq[*Alloc] {
+// forward yields the rows with the given serials.
+func (t *allocTable) forward(serials []uint64) iter.Seq[*Alloc] {
 	return func(yield func(*Alloc) bool) {
 		for _, serial := range serials {
 			if !yield(t.at(serial)) {
@@ -142,7 +142,7 @@ func (t *allocTable) these(serials []uint64) iter.Seq[*Alloc] {
 	}
 }
 
-// backward yields the rows of serials, the last first.
+// backward yields the rows with the given serials in reverse order.
 func (t *allocTable) backward(serials []uint64) iter.Seq[*Alloc] {
 	return func(yield func(*Alloc) bool) {
 		for _, serial := range slices.Backward(serials) {
@@ -153,23 +153,24 @@ func (t *allocTable) backward(serials []uint64) iter.Seq[*Alloc] {
 	}
 }
 
-// all yields every row in the order of the IDs.
+// all yields every row in ID order.
 func (t *allocTable) all() iter.Seq[*Alloc] { return t.prefixed("") }
 
-// created yields every row in the order of creation.
-func (t *allocTable) created() iter.Seq[*Alloc] {
+// inCreationOrder yields every row, oldest first.
+func (t *allocTable) inCreationOrder() iter.Seq[*Alloc] {
 	return func(yield func(*Alloc) bool) {
 		t.rows.Scan(func(_ uint64, e entry[Alloc]) bool { return yield(e.row) })
 	}
 }
 
-// lowestID is the UUID of which a prefix of one is completed to the lowest there is.
+// lowestID is the smallest UUID. It is used to pad an ID prefix to the first ID that can match.
 const lowestID = "00000000-0000-0000-0000-000000000000"
 
-// prefixed yields the rows whose ID starts with prefix, in the order of the IDs.
+// prefixed yields the rows whose ID starts with prefix, in ID order.
 func (t *allocTable) prefixed(prefix string) iter.Seq[*Alloc] { return t.prefixedFrom(prefix, "") }
 
-// prefixedFrom is prefixed from an ID on; one that is none is left to the caller to compare.
+// prefixedFrom is like prefixed, but starts at the ID first. If first is not a valid ID, it is ignored and the caller
+// must filter.
 func (t *allocTable) prefixedFrom(prefix, first string) iter.Seq[*Alloc] {
 	return func(yield func(*Alloc) bool) {
 		if len(prefix) > len(lowestID) {
@@ -183,7 +184,7 @@ func (t *allocTable) prefixedFrom(prefix, first string) iter.Seq[*Alloc] {
 		if !ok {
 			return
 		}
-		for a := range t.leading(id.lead()) {
+		for a := range t.ascend(id.prefix()) {
 			if a.ID >= from && (!strings.HasPrefix(a.ID, prefix) || !yield(a)) {
 				return
 			}
@@ -191,16 +192,16 @@ func (t *allocTable) prefixedFrom(prefix, first string) iter.Seq[*Alloc] {
 	}
 }
 
-// leading yields the rows whose IDs begin with these eight digits or greater ones, in the order of the IDs.
-func (t *allocTable) leading(lead uint32) iter.Seq[*Alloc] {
+// ascend yields the rows whose first eight digits are at least prefix, in ID order.
+func (t *allocTable) ascend(prefix uint32) iter.Seq[*Alloc] {
 	return func(yield func(*Alloc) bool) {
-		begin := lead
-		if run := t.ids.last(lead); run.count > 0 {
-			begin = run.first.lead()
+		begin := prefix
+		if run := t.ids.floor(prefix); run.count > 0 {
+			begin = run.first.prefix()
 		}
-		t.ids.byLead.Ascend(begin, func(at uint32, run idRun) (more bool) {
+		t.ids.byPrefix.Ascend(begin, func(at uint32, run idRun) (more bool) {
 			more = true
-			t.rows.Ascend(run.serial+uint64(max(lead, at)-at), func(serial uint64, e entry[Alloc]) bool {
+			t.rows.Ascend(run.serial+uint64(max(prefix, at)-at), func(serial uint64, e entry[Alloc]) bool {
 				if serial >= run.serial+uint64(run.count) {
 					return false
 				}
@@ -212,7 +213,7 @@ func (t *allocTable) leading(lead uint32) iter.Seq[*Alloc] {
 	}
 }
 
-// parseID reads a UUID as AllocID writes it: 36 characters in lower case.
+// parseID parses a UUID in the format of AllocID: 36 characters in lower case.
 func parseID(s string) (id idKey, ok bool) {
 	if len(s) != len(lowestID) {
 		return id, false

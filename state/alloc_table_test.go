@@ -134,8 +134,8 @@ func TestAllocTable(t *testing.T) {
 		var sums []uint64
 		var lists []string
 		listed := func(t *allocTable) string {
-			return fmt.Sprint(t.byJob.listed(rowKey("", "a")),
-				t.byNode.listed("x"))
+			return fmt.Sprint(t.byJob.serialsOf(rowKey("", "a")),
+				t.byNode.serialsOf("x"))
 		}
 		for step := range rapid.IntRange(1, 60).Draw(t, "steps") {
 			switch pick := rapid.IntRange(0, 6).Draw(t, "what"); {
@@ -143,7 +143,8 @@ func TestAllocTable(t *testing.T) {
 				r := row{id: idKey{uint64(step) * 0x9e3779b97f4a7c15, uint64(step)},
 					job:  rapid.SampledFrom([]string{"a", "b"}).Draw(t, "job"),
 					node: rapid.SampledFrom([]string{"x", "y", "z"}).Draw(t, "node")}
-				if n := len(plain); n > 0 && rapid.Bool().Draw(t, "next") && table.ids.free(plain[n-1].id.plus(1), 1) {
+				if n := len(plain); n > 0 && rapid.Bool().Draw(t, "next") && table.ids.isFree(plain[n-1].id.plus(1),
+					1) {
 					r.id = plain[n-1].id.plus(1)
 				}
 				plain = append(plain, r)
@@ -159,8 +160,8 @@ func TestAllocTable(t *testing.T) {
 				table.put(serial, alloc(plain[i]))
 			case pick == 5: // another lineage, of which nothing stays
 				dry := table.copy()
-				l := new(lineage)
-				dry.byJob.lineage, dry.byNode.lineage = l, l
+				l := new(branchID)
+				dry.byJob.branch, dry.byNode.branch = l, l
 				id := idKey{1<<40 | uint64(step)<<32, 1}
 				dry.add(id, alloc(row{id, "a", "x", 1}), dry.byJob.edit(rowKey("", "a")), dry.byNode.edit("x"))
 			default:
@@ -179,16 +180,16 @@ func TestAllocTable(t *testing.T) {
 				t.Fatalf("%s: %v, want %v", name, got, want)
 			}
 		}
-		check("created", slices.Collect(table.created()), func(row) bool { return true })
+		check("created", slices.Collect(table.inCreationOrder()), func(row) bool { return true })
 		for _, job := range []string{"a", "b", "c"} {
-			check("job "+job, slices.Collect(table.these(table.byJob.listed(rowKey("", job)))),
+			check("job "+job, slices.Collect(table.forward(table.byJob.serialsOf(rowKey("", job)))),
 				func(r row) bool { return r.job == job })
 		}
 		for _, node := range []string{"x", "y", "z"} {
-			last := slices.Collect(table.backward(table.byNode.listed(node)))
+			last := slices.Collect(table.backward(table.byNode.serialsOf(node)))
 			slices.Reverse(last)
 			check("newest of "+node, last, func(r row) bool { return r.node == node })
-			check("node "+node, slices.Collect(table.these(table.byNode.listed(node))),
+			check("node "+node, slices.Collect(table.forward(table.byNode.serialsOf(node))),
 				func(r row) bool { return r.node == node })
 		}
 		var sum uint64
@@ -207,11 +208,11 @@ func TestAllocTable(t *testing.T) {
 				table.hashes, sum)
 		}
 		for i := range old {
-			var was uint64
+			var before uint64
 			for a := range old[i].all() {
-				was += a.hash()
+				before += a.hash()
 			}
-			if was != sums[i] || listed(old[i]) != lists[i] {
+			if before != sums[i] || listed(old[i]) != lists[i] {
 				t.Fatal("a table that was copied has changed")
 			}
 		}
@@ -219,7 +220,7 @@ func TestAllocTable(t *testing.T) {
 }
 
 func idsIn(x idRuns) (n int) {
-	for _, run := range x.byLead.Scan {
+	for _, run := range x.byPrefix.Scan {
 		n += run.count
 	}
 	return n
@@ -229,20 +230,20 @@ func idsIn(x idRuns) (n int) {
 func TestIDRuns(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		plain, runs := map[idKey]uint64{}, newIDRuns()
-		lead := func(name string) uint64 {
+		prefix := func(name string) uint64 {
 			return rapid.Uint64Range(0, 20).Draw(t, name) + rapid.SampledFrom([]uint64{0, 1<<32 - 21}).Draw(t, "end")
 		}
 		for serial := uint64(1); serial <= 60; serial++ {
-			id := idKey{lead("lead") << 32, rapid.Uint64Range(0, 1).Draw(t, "plan")}
+			id := idKey{prefix("lead") << 32, rapid.Uint64Range(0, 1).Draw(t, "plan")}
 			count := rapid.IntRange(1, 4).Draw(t, "count")
-			free := id.lead()+uint32(count-1) >= id.lead()
+			free := id.prefix()+uint32(count-1) >= id.prefix()
 			for n := range count {
 				_, a := plain[idKey{id.plus(n).hi, 0}]
 				_, b := plain[idKey{id.plus(n).hi, 1}]
 				free = free && !a && !b
 			}
 			// one less at the end
-			if got := runs.free(id, count); got != free && uint64(id.lead())+uint64(count) < 1<<32 {
+			if got := runs.isFree(id, count); got != free && uint64(id.prefix())+uint64(count) < 1<<32 {
 				t.Fatalf("%d from %s are free: %v, want %v", count, id, got, free)
 			} else if got {
 				for n := range count {
@@ -251,7 +252,7 @@ func TestIDRuns(t *testing.T) {
 					serial++
 				}
 			}
-			gone := idKey{lead("gone") << 32, rapid.Uint64Range(0, 1).Draw(t, "its plan")}
+			gone := idKey{prefix("gone") << 32, rapid.Uint64Range(0, 1).Draw(t, "its plan")}
 			if got := runs.remove(gone); got != plain[gone] {
 				t.Fatalf("%s was %d, want %d", gone, got, plain[gone])
 			}

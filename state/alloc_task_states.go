@@ -9,27 +9,26 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// TaskStates is how the tasks of an allocation stand, by name. The zero value has none. It never changes. Allocations
-// whose tasks stand alike share all but the times, which is most of it: a report of "running" costs an allocation its
-// times.
+// TaskStates is an immutable map from task name to TaskState. The zero value is empty. Allocations whose tasks are in
+// the same state share everything but the timestamps, which keeps a running allocation small.
 type TaskStates struct {
 	shape *taskShape
-	times []int64 // those of the tasks, in the order of eachTime, task by task in the order of their names
+	times []int64 // sorted by task name, then in the order of eachTime
 }
 
-// taskShape is task states with someTime for every time.
+// taskShape is a set of task states with every timestamp replaced by placeholderTime.
 type taskShape struct {
 	names []string // ascending
 	tasks []TaskState
-	times int    // how many times it has
-	key   string // two shapes are the same if their keys are
-	hash  uint64 // of the key
+	times int    // number of timestamps
+	key   string // shapes with equal keys are equal
+	hash  uint64 // hash of key
 }
 
-// MakeTaskStates packs task states. It keeps nothing of the map.
-func MakeTaskStates(tasks map[string]TaskState) TaskStates { return (*shapes)(nil).pack(tasks) }
+// MakeTaskStates packs task states. It does not retain the map.
+func MakeTaskStates(tasks map[string]TaskState) TaskStates { return (*shapeCache)(nil).pack(tasks) }
 
-// Map unpacks the task states, into a map that is the caller's; nil when there are none.
+// Map unpacks the task states into a new map. It returns nil if there are none.
 func (t TaskStates) Map() map[string]TaskState {
 	if t.shape == nil {
 		return nil
@@ -44,11 +43,12 @@ func (t TaskStates) Map() map[string]TaskState {
 	return out
 }
 
-// Get unpacks one task's state; the zero value for a task that there is not.
+// Get returns the state of the named task, or the zero value if the task does not exist.
 func (t TaskStates) Get(name string) TaskState { return t.Map()[name] }
 
-// timeless is one task's state, whose times are not its own; nil for a task that there is not. It unpacks nothing.
-func (t TaskStates) timeless(name string) *TaskState {
+// withoutTimes returns the shared state of the named task, whose timestamps are placeholders, or nil if the task does
+// not exist. It does not allocate.
+func (t TaskStates) withoutTimes(name string) *TaskState {
 	if i, known := slices.BinarySearch(t.Names(), name); known {
 		return &t.shape.tasks[i]
 	}
@@ -65,7 +65,7 @@ func (t TaskStates) any(f func(*TaskState) bool) bool {
 	return false
 }
 
-// Names are the names of the tasks, ascending. They are not the caller's.
+// Names returns the sorted task names. The caller must not modify the result.
 func (t TaskStates) Names() []string {
 	if t.shape == nil {
 		return nil
@@ -73,10 +73,10 @@ func (t TaskStates) Names() []string {
 	return t.shape.names
 }
 
-// Len is the number of tasks.
+// Len returns the number of tasks.
 func (t TaskStates) Len() int { return len(t.Names()) }
 
-// Restarts is how often the tasks were started again.
+// Restarts returns the total number of task restarts.
 func (t TaskStates) Restarts() int {
 	n := 0
 	if t.shape != nil {
@@ -87,10 +87,10 @@ func (t TaskStates) Restarts() int {
 	return n
 }
 
-// IsZero reports whether there are none.
+// IsZero reports whether t has no tasks.
 func (t TaskStates) IsZero() bool { return t.shape == nil }
 
-// Equal reports whether both say the same.
+// Equal reports whether t and o hold the same states.
 func (t TaskStates) Equal(o TaskStates) bool {
 	if t.shape == nil || o.shape == nil {
 		return t.shape == o.shape
@@ -98,10 +98,10 @@ func (t TaskStates) Equal(o TaskStates) bool {
 	return (t.shape == o.shape || t.shape.key == o.shape.key) && slices.Equal(t.times, o.times)
 }
 
-// MarshalJSON writes an object of TaskState by name.
+// MarshalJSON encodes the states as an object keyed by task name.
 func (t TaskStates) MarshalJSON() ([]byte, error) { return marshal(t.Map()), nil }
 
-// UnmarshalJSON reads what MarshalJSON writes.
+// UnmarshalJSON implements json.Unmarshaler.
 func (t *TaskStates) UnmarshalJSON(data []byte) error {
 	var m map[string]TaskState
 	if err := json.Unmarshal(data, &m); err != nil {
@@ -111,30 +111,30 @@ func (t *TaskStates) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// someTime stands in a shape for a time; 0 for none.
-const someTime = 1
+// placeholderTime replaces each non-zero timestamp in a shape.
+const placeholderTime = 1
 
-// eachTime visits the times of a task's state that are not 0, always in the same order.
+// eachTime calls visit for each non-zero timestamp, in a fixed order.
 func (ts *TaskState) eachTime(visit func(*int64)) {
-	some := func(at *int64) {
+	visitNonZero := func(at *int64) {
 		if *at != 0 {
 			visit(at)
 		}
 	}
-	some(&ts.StartedAt)
-	some(&ts.FinishedAt)
+	visitNonZero(&ts.StartedAt)
+	visitNonZero(&ts.FinishedAt)
 	for i := range ts.Events {
-		some(&ts.Events[i].Time)
+		visitNonZero(&ts.Events[i].Time)
 	}
 	if ts.Crash != nil {
-		some(&ts.Crash.Time)
+		visitNonZero(&ts.Crash.Time)
 	}
 	for i := range ts.Checks {
-		some(&ts.Checks[i].Since)
+		visitNonZero(&ts.Checks[i].Since)
 	}
 }
 
-// clone is a copy whose times may be changed.
+// clone returns a copy whose timestamps may be modified.
 func (ts *TaskState) clone() TaskState {
 	c := *ts
 	c.Events = slices.Clone(ts.Events)
@@ -147,15 +147,15 @@ func (ts *TaskState) clone() TaskState {
 	return c
 }
 
-// timeless takes the times out of task states, in the order of the tasks' names.
-func timeless(in map[string]TaskState) (tasks map[string]TaskState, times []int64) {
+// splitTimes returns the task states with placeholder timestamps, and the real timestamps sorted by task name.
+func splitTimes(in map[string]TaskState) (tasks map[string]TaskState, times []int64) {
 	tasks = make(map[string]TaskState, len(in))
 	for _, name := range slices.Sorted(maps.Keys(in)) {
 		ts := in[name]
 		ts = ts.clone()
 		ts.eachTime(func(at *int64) {
 			times = append(times, *at)
-			*at = someTime
+			*at = placeholderTime
 		})
 		tasks[name] = ts
 	}
@@ -163,29 +163,29 @@ func timeless(in map[string]TaskState) (tasks map[string]TaskState, times []int6
 }
 
 const (
-	// maxShapes bounds the shapes that are remembered, to be shared.
+	// maxShapes limits the number of cached shapes.
 	maxShapes = 1024
-	// maxSharedKey bounds the size of one: what tasks wrote before they crashed is nobody else's.
+	// maxSharedKey limits the size of a cached shape. Larger ones contain crash output and are unlikely to be shared.
 	maxSharedKey = 2048
 )
 
-// shapes remembers shapes so that allocations share them. Nothing that apply decides depends on it.
-type shapes struct {
+// shapeCache interns shapes so that allocations can share them. It has no effect on the result of a command.
+type shapeCache struct {
 	mu    sync.Mutex
 	byKey map[string]*taskShape
 }
 
-// pack packs task states.
-func (s *shapes) pack(in map[string]TaskState) TaskStates {
+// pack converts task states to TaskStates, reusing a cached shape if possible. s may be nil.
+func (s *shapeCache) pack(in map[string]TaskState) TaskStates {
 	if len(in) == 0 {
 		return TaskStates{}
 	}
-	tasks, times := timeless(in)
-	return TaskStates{shape: s.share(tasks, len(times)), times: times}
+	tasks, times := splitTimes(in)
+	return TaskStates{shape: s.intern(tasks, len(times)), times: times}
 }
 
-// share is the shape of task states that have no times in them. It keeps them.
-func (s *shapes) share(tasks map[string]TaskState, times int) *taskShape {
+// intern returns the shape for task states whose timestamps are placeholders. It retains the states.
+func (s *shapeCache) intern(tasks map[string]TaskState, times int) *taskShape {
 	key := marshal(tasks)
 	if s != nil {
 		s.mu.Lock()

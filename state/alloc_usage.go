@@ -1,58 +1,60 @@
 package state
 
-// Held is what allocations hold on a node until the node says that they have ended, also those that are to stop. It
-// follows from the rows and is kept beside them, so that neither the planner nor the referee adds them up.
+// Held is the resource usage of a node: what its allocations occupy until the node reports them as terminal, including
+// allocations that are stopping. It is updated with every row, so the planner and the plan verifier need not add it up.
 type Held struct {
-	Allocs   int      // that hold anything
+	Allocs   int      // non-terminal allocations
 	CPU      int      // MHz
 	MemoryMB int      // MiB
 	DiskMB   int      // MiB
-	MaxMB    int      // MiB of memory that they may grow to, of those that may grow
-	Ports    *PortSet // by the host's numbers
-	Slots    *PortSet // of those with addresses of their own
-	Named    int      // allocations that hold cores or devices; which ones, their rows say
-	Orders   Orders   // what the node is to be told
-	// allocations that were promised what others had: ports may be held twice until these have ended
+	MaxMB    int      // MiB; sum of the allocations' memory_max
+	Ports    *PortSet // host ports
+	Slots    *PortSet // see Alloc.Slot
+	Named    int      // allocations with reserved cores or devices
+	Orders   Orders   // the node's assignments
+	// Promised counts allocations that wait for the resources of others. Until those have stopped, a port may be held
+	// twice.
 	Promised int
 }
 
-// HeldOn is what allocations hold on a node, provided that it is not down: nothing is held on a node that is.
+// HeldOn returns the resource usage of a node. The result applies only if the node is not down, because a down node
+// holds nothing.
 func (s *Snapshot) HeldOn(nodeID string) Held {
-	if o := s.allocs.byNode.of(nodeID); o != nil {
-		return o.side.held
+	if o := s.allocs.byNode.get(nodeID); o != nil {
+		return o.stats.held
 	}
 	return Held{}
 }
 
-// account notes that a row of an allocation takes the place of another; nil is none. What an allocation holds does not
-// change while it lives, nor does its node. What was kept stays as long as the node: what it was told is remembered
-// when nothing is left.
-func (s *Snapshot) account(old, row *Alloc) {
-	one := row
+// updateAllocStats updates the job and node statistics when row replaces old. Either may be nil. An allocation's
+// resources and node never change. A node's statistics, including its Orders, remain after its last allocation is
+// removed.
+func (s *Snapshot) updateAllocStats(old, row *Alloc) {
+	a := row
 	if row == nil {
-		one = old
+		a = old
 	}
-	if was, is := sideOf(old), sideOf(row); was != is {
-		s.allocs.byJob.edit(rowKey(one.Namespace, one.JobID)).side.change(was, is)
+	if before, after := statsOf(old), statsOf(row); before != after {
+		s.allocs.byJob.edit(rowKey(a.Namespace, a.JobID)).stats.update(before, after)
 	}
-	if old != nil && row != nil && sameToNode(old, row) {
+	if old != nil && row != nil && sameForNode(old, row) {
 		return
 	}
-	h := &s.allocs.byNode.edit(one.NodeID).side.held
-	twice := h.Promised > 0 && len(one.Ports) > 0 && (row == nil || row.TerminalClient())
-	*h = h.moved(s.index, old, row)
-	if twice { // others may still hold its ports
-		h.Ports = s.portsBeside(one.NodeID, []*Alloc{one})
+	h := &s.allocs.byNode.edit(a.NodeID).stats.held
+	mayShare := h.Promised > 0 && len(a.Ports) > 0 && (row == nil || row.TerminalClient())
+	*h = h.afterChange(s.index, old, row)
+	if mayShare { // other allocations may still hold the same ports
+		h.Ports = s.portsWithout(a.NodeID, []*Alloc{a})
 	}
 }
 
-// sideOf is what one allocation adds beside those of its job; nil is none.
-func sideOf(a *Alloc) (n jobSide) {
+// statsOf returns an allocation's contribution to the statistics of its job. a may be nil.
+func statsOf(a *Alloc) (n jobAllocStats) {
 	if a == nil {
 		return n
 	}
 	if !a.IsToRun() {
-		n.over = 1
+		n.terminal = 1
 	}
 	if a.IsToRun() && a.RestartPending() != "" {
 		n.pending = 1
@@ -66,52 +68,52 @@ func sideOf(a *Alloc) (n jobSide) {
 	return n
 }
 
-// change notes that an allocation adds something else than before.
-func (n *jobSide) change(was, is jobSide) {
-	n.over += is.over - was.over
-	n.serving += is.serving - was.serving
-	n.pending += is.pending - was.pending
-	n.restarted += is.restarted - was.restarted
-	n.unsettled += is.unsettled - was.unsettled
+// update replaces an allocation's contribution to the counts.
+func (n *jobAllocStats) update(before, after jobAllocStats) {
+	n.terminal += after.terminal - before.terminal
+	n.serving += after.serving - before.serving
+	n.pending += after.pending - before.pending
+	n.restarted += after.restarted - before.restarted
+	n.unsettled += after.unsettled - before.unsettled
 }
 
-// sameToNode reports whether two rows of an allocation hold and order the same.
-func sameToNode(a, b *Alloc) bool {
+// sameForNode reports whether two versions of an allocation have the same effect on the node's Held.
+func sameForNode(a, b *Alloc) bool {
 	return a.TerminalClient() == b.TerminalClient() && a.IsToRun() == b.IsToRun() && a.InPlace == b.InPlace &&
-		a.isToRush() == b.isToRush()
+		a.skipsShutdownDelay() == b.skipsShutdownDelay()
 }
 
-// moved is Held once a row of an allocation has taken the place of another.
-func (h Held) moved(index uint64, old, row *Alloc) Held {
+// afterChange returns the usage after row replaces old. Either may be nil.
+func (h Held) afterChange(index uint64, old, row *Alloc) Held {
 	switch held, holds := old != nil && !old.TerminalClient(), row != nil && !row.TerminalClient(); {
 	case holds && !held:
 		h = h.with(row, 1)
 	case held && !holds:
 		h = h.with(old, -1)
 	}
-	h.Orders = h.Orders.order(index, old, row)
+	h.Orders = h.Orders.afterChange(index, old, row)
 	return h
 }
 
-// with is Held with one allocation more (1) or less (-1).
-func (h Held) with(a *Alloc, by int) Held {
-	h.Allocs += by
-	h.CPU += by * a.Resources.CPU
-	h.MemoryMB += by * a.Resources.MemoryMB
-	h.DiskMB += by * a.Resources.DiskMB
-	h.MaxMB += by * a.Resources.MemoryMaxMB
+// with returns the usage with an allocation added (delta 1) or removed (delta -1).
+func (h Held) with(a *Alloc, delta int) Held {
+	h.Allocs += delta
+	h.CPU += delta * a.Resources.CPU
+	h.MemoryMB += delta * a.Resources.MemoryMB
+	h.DiskMB += delta * a.Resources.DiskMB
+	h.MaxMB += delta * a.Resources.MemoryMaxMB
 	if len(a.Resources.Cores) > 0 || len(a.Resources.Devices) > 0 {
-		h.Named += by
+		h.Named += delta
 	}
-	if a.Slot > 0 && by > 0 {
+	if a.Slot > 0 && delta > 0 {
 		h.Slots = h.Slots.With(int(a.Slot))
 	} else if a.Slot > 0 {
 		h.Slots = h.Slots.Without(int(a.Slot))
 	}
 	if len(a.After()) > 0 {
-		h.Promised += by
+		h.Promised += delta
 	}
-	if by > 0 {
+	if delta > 0 {
 		h.Ports = h.Ports.With(hostPorts(a)...)
 	} else {
 		h.Ports = h.Ports.Without(hostPorts(a)...)

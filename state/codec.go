@@ -14,10 +14,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// MaxCommandBytes is the largest encoded command: one Raft entry.
+// MaxCommandBytes limits the size of an encoded command, which must fit in one Raft entry.
 const MaxCommandBytes = 1 << 20
 
-// envelope is a command as it stands in the log.
+// envelope is the JSON form of a command in the Raft log.
 type envelope struct {
 	Kind  string
 	Level int // the level that the command needs
@@ -25,9 +25,9 @@ type envelope struct {
 	Actor string `json:",omitempty"` // see By
 }
 
-// EncodeFor is Encode for the log of a cluster of a level: in the shortest form that its servers can read.
+// EncodeFor is like Encode, but uses the most compact form that a cluster at the given level can read.
 func EncodeFor(cmd Command, level int) ([]byte, error) {
-	actor, cmd := apart(cmd)
+	actor, cmd := splitActor(cmd)
 	if level < 3 {
 		actor = ""
 	}
@@ -42,47 +42,49 @@ func EncodeFor(cmd Command, level int) ([]byte, error) {
 	}
 	switch c := cmd.(type) {
 	case ApplyPlan:
-		return Encode(c.columnar())
+		return Encode(c.toColumns())
 	case RegisterJob:
 		return encodePacked(actor, c)
 	case ApplyJobs:
 		return encodeDeflated(actor, c)
 	}
-	return Encode(sentBy(actor, cmd))
+	return Encode(withActor(actor, cmd))
 }
 
-// Encode writes a command for the log, as JSON. It is the door before every proposal: it validates the job or the node
-// in the command (ErrInvalid, with every *FieldError) and refuses one larger than MaxCommandBytes (ErrLimit).
+// Encode encodes a command as JSON for the Raft log. Every proposal passes through it. It returns ErrInvalid, with
+// every *FieldError, if the command fails validation, and ErrLimit if the result exceeds MaxCommandBytes.
 func Encode(cmd Command) ([]byte, error) { return encodeJSON(cmd, MaxCommandBytes) }
 
 func encodeJSON(cmd Command, limit int) ([]byte, error) {
-	actor, bare := apart(cmd)
+	actor, bare := splitActor(cmd)
 	if bare == nil {
-		return nil, fmt.Errorf("encode nothing: %w", ErrInvalid)
+		return nil, fmt.Errorf("encode nil command: %w", ErrInvalid)
 	}
 	if v, ok := bare.(validated); ok {
 		if err := v.validate(); err != nil {
 			return nil, err
 		}
 	}
-	st, body := bare.stamp(), marshal(bare)
+	info, body := bare.info(), marshal(bare)
 	if actor != "" {
-		st.level = max(st.level, 3)
+		info.level = max(info.level, 3)
 	}
 	if string(body) == unencodable {
-		return nil, fmt.Errorf("encode %s: it holds what JSON cannot: %w", st.kind, ErrInvalid)
+		return nil, fmt.Errorf("encode %s: a value cannot be represented as JSON: %w", info.kind, ErrInvalid)
 	}
-	data := marshal(envelope{Kind: st.kind, Level: st.level, Body: body, Actor: actor})
+	data := marshal(envelope{Kind: info.kind, Level: info.level, Body: body, Actor: actor})
 	if len(data) > limit {
-		return nil, fmt.Errorf("encode %s: %d bytes, at most %d: %w", st.kind, len(data), limit, ErrLimit)
+		return nil, fmt.Errorf("encode %s: %d bytes exceed the maximum of %d: %w", info.kind, len(data), limit,
+			ErrLimit)
 	}
 	return data, nil
 }
 
-// Decode reads a command from the log. What it does not know (a kind, a field, a level) it refuses.
+// Decode decodes a command from the Raft log. It rejects unknown kinds, fields and levels.
 func Decode(data []byte) (Command, error) {
 	if len(data) > MaxCommandBytes {
-		return nil, fmt.Errorf("command of %d bytes, at most %d: %w", len(data), MaxCommandBytes, ErrLimit)
+		return nil, fmt.Errorf("command of %d bytes exceeds the maximum of %d: %w", len(data), MaxCommandBytes,
+			ErrLimit)
 	}
 	if isPacked(data) {
 		return decodePacked(data)
@@ -95,49 +97,51 @@ func Decode(data []byte) (Command, error) {
 		data = text
 	}
 	var env envelope
-	if err := strict(data, &env); err != nil {
-		return nil, fmt.Errorf("read the command: %w: %w", err, ErrInvalid)
+	if err := unmarshalStrict(data, &env); err != nil {
+		return nil, fmt.Errorf("decode command: %w: %w", err, ErrInvalid)
 	}
 	if env.Level > MaxLevel {
-		return nil, fmt.Errorf("command %s needs level %d, this version knows %d: %w",
+		// Released clients match on "needs level", so that text must not change.
+		return nil, fmt.Errorf("command %s needs level %d, but this version supports only %d: %w",
 			env.Kind, env.Level, MaxLevel, ErrLevel)
 	}
 	if env.Level < 1 {
-		return nil, fmt.Errorf("command %s has level %d: %w", env.Kind, env.Level, ErrInvalid)
+		return nil, fmt.Errorf("command %s has feature level %d: %w", env.Kind, env.Level, ErrInvalid)
 	}
 	cmd, err := decodeBody(env.Kind, env.Body)
 	if err != nil {
-		return nil, fmt.Errorf("read command %s: %w: %w", env.Kind, err, ErrInvalid)
+		return nil, fmt.Errorf("decode command %s: %w: %w", env.Kind, err, ErrInvalid)
 	}
-	return sentBy(env.Actor, cmd), nil
+	return withActor(env.Actor, cmd), nil
 }
 
 func decodeBody(kind string, body []byte) (Command, error) {
 	decode := decoders()[kind]
 	if decode == nil {
-		return nil, fmt.Errorf("kind %q is not known", kind)
+		return nil, fmt.Errorf("unknown kind %q", kind)
 	}
 	return decode(body)
 }
 
-// decoders are the kinds of commands that may stand in the log.
+// decoders returns the decoder for each kind of command.
 var decoders = sync.OnceValue(func() map[string]func([]byte) (Command, error) {
 	all := map[string]func([]byte) (Command, error){}
 	for _, t := range tables() {
-		for _, c := range t.about().commands {
+		for _, c := range t.info().commands {
 			all[c.name] = c.decode
 		}
 	}
 	return all
 })
 
-// KindOf is the kind of an encoded command, "" when data is none. It does not decode the command: it is for counting.
+// KindOf returns the kind of an encoded command, or "" if data is not a command. It does not decode the body, so it is
+// cheap enough for metrics.
 func KindOf(data []byte) string {
 	if isPacked(data) {
-		return RegisterJob{}.stamp().kind
+		return RegisterJob{}.info().kind
 	}
 	if isDeflated(data) {
-		return ApplyJobs{}.stamp().kind
+		return ApplyJobs{}.info().kind
 	}
 	rest, ok := bytes.CutPrefix(data, []byte(`{"Kind":"`))
 	kind, _, closed := bytes.Cut(rest, []byte(`"`))
@@ -147,35 +151,35 @@ func KindOf(data []byte) string {
 	return string(kind)
 }
 
-// Kinds are the names of every kind of command that may stand in the log.
+// Kinds returns the names of all kinds of commands.
 func Kinds() []string { return slices.Collect(maps.Keys(decoders())) }
 
-// hashRow hashes a row's JSON. It serves to find servers that diverged, not to resist an attacker.
-func hashRow(row any) uint64 { return xxhash.Sum64(lineOf(row)) }
+// hashRow hashes a row's JSON to detect diverged servers. The hash is not cryptographic.
+func hashRow(row any) uint64 { return xxhash.Sum64(marshalLine(row)) }
 
-// marshal is the one encoding of rows and commands: JSON with sorted map keys and no HTML escapes.
-func marshal(v any) []byte { return bytes.TrimSuffix(lineOf(v), []byte("\n")) }
+// marshal returns the canonical encoding of a row or command: JSON with sorted map keys and no HTML escapes.
+func marshal(v any) []byte { return bytes.TrimSuffix(marshalLine(v), []byte("\n")) }
 
 func sameJSON(a, b any) bool { return bytes.Equal(marshal(a), marshal(b)) }
 
-// strict decodes one JSON value with no unknown field and nothing after it.
-func strict(data []byte, into any) error {
+// unmarshalStrict decodes one JSON value and rejects unknown fields and trailing data.
+func unmarshalStrict(data []byte, into any) error {
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(into); err != nil {
 		return err
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("something follows the value")
+		return errors.New("unexpected data after the JSON value")
 	}
 	return nil
 }
 
-// unencodable is written for what does not encode, so that every server does the same. Validated rows always encode.
+// unencodable replaces a value that cannot be encoded, so that all servers behave alike. Validated rows always encode.
 const unencodable = "null"
 
-// lineOf is marshal with the end of the line.
-func lineOf(v any) []byte {
+// marshalLine is like marshal, but keeps the trailing newline.
+func marshalLine(v any) []byte {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
@@ -185,19 +189,19 @@ func lineOf(v any) []byte {
 	return b.Bytes()
 }
 
-// Applies hold many jobs that are alike, so they stand compressed in the log: hundreds of jobs in a few kilobytes.
+// An ApplyJobs command holds many similar jobs, so it is compressed in the log. Hundreds of jobs take a few kilobytes.
 
 // deflatedMark is the first byte of a compressed ApplyJobs, the only command that is compressed.
 const deflatedMark = 0x02
 
-// MaxAppliedBytes bounds the JSON of an ApplyJobs: some 4000 plain jobs.
+// MaxAppliedBytes limits the uncompressed JSON of an ApplyJobs command, which allows about 4000 simple jobs.
 const MaxAppliedBytes = 8 * MaxCommandBytes
 
 func isDeflated(data []byte) bool { return len(data) > 0 && data[0] == deflatedMark }
 
-// encodeDeflated is Encode, compressed.
+// encodeDeflated is like Encode, but compresses the result.
 func encodeDeflated(actor string, c ApplyJobs) ([]byte, error) {
-	text, err := encodeJSON(sentBy(actor, c), MaxAppliedBytes)
+	text, err := encodeJSON(withActor(actor, c), MaxAppliedBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -213,20 +217,20 @@ func encodeDeflated(actor string, c ApplyJobs) ([]byte, error) {
 		return nil, err
 	}
 	if out.Len() > MaxCommandBytes {
-		return nil, fmt.Errorf("encode %s: %d bytes when compressed, at most %d: %w", c.stamp().kind, out.Len(),
+		return nil, fmt.Errorf("encode %s: %d compressed bytes exceed the maximum of %d: %w", c.info().kind, out.Len(),
 			MaxCommandBytes, ErrLimit)
 	}
 	return out.Bytes(), nil
 }
 
-// inflate reads what encodeDeflated wrote, as JSON.
+// inflate returns the JSON that encodeDeflated compressed.
 func inflate(data []byte) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(data[1:])), MaxAppliedBytes+1))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("read a compressed command: %w: %w", err, ErrInvalid)
+		return nil, fmt.Errorf("decompress command: %w: %w", err, ErrInvalid)
 	case len(text) > MaxAppliedBytes:
-		return nil, fmt.Errorf("compressed command of more than %d bytes: %w", MaxAppliedBytes, ErrLimit)
+		return nil, fmt.Errorf("decompressed command exceeds %d bytes: %w", MaxAppliedBytes, ErrLimit)
 	}
 	return text, nil
 }

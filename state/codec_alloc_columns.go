@@ -7,21 +7,22 @@ import (
 	"strings"
 )
 
-// recordCopies follows the record of an allocation: allocations that are like it, in columns. A million rows written
-// whole take a minute to read; what tells allocations of one group apart is an ID, a node, an index and some times.
-const recordCopies = "copies"
+// recordAllocColumns is the kind of the record that stores, in columns, allocations similar to the preceding one.
+// Reading a million full rows would take a minute, and the allocations of a group differ only in ID, node, index and
+// timestamps. The value is part of the file format.
+const recordAllocColumns = "copies"
 
-// maxCopies bounds the rows of one such record.
-const maxCopies = 1023
+// maxColumnRows limits the number of rows in one allocColumns record.
+const maxColumnRows = 1023
 
-// copies are allocations that were created behind one another. Numbers are differences to the row before, the
-// first one's to the row that was written whole; a column that is all zero is left out.
-type copies struct {
+// allocColumns stores consecutively created allocations. Each number is a delta against the previous row; the first
+// row's is against the preceding full row. Columns that are all zero are omitted.
+type allocColumns struct {
 	Count int
-	IDs   string // one behind the other, without anything in between
-	// machines that no allocation before was on; they are numbered through the file from 0
+	IDs   string // concatenated without separators
+	// Nodes lists the nodes that first appear in this record. Nodes are numbered from 0 across the file.
 	Nodes []AllocNode `json:",omitempty"`
-	Node  []int       // which machine each is on
+	Node  []int       // node number of each allocation
 	Index []int64     `json:",omitempty"`
 
 	ReportBoot       []int64   `json:",omitempty"`
@@ -31,26 +32,26 @@ type copies struct {
 	CreateIndex      []int64   `json:",omitempty"`
 	ModifyIndex      []int64   `json:",omitempty"`
 	Slot             []int64   `json:",omitempty"`
-	Times            [][]int64 `json:",omitempty"` // of the tasks' states, in their order; one left out is empty
+	Times            [][]int64 `json:",omitempty"` // one column per task timestamp; empty if all zero
 }
 
-// numbers are the columns and what they are of.
-func (c *copies) numbers() []*[]int64 {
+// numbers returns pointers to the numeric columns.
+func (c *allocColumns) numbers() []*[]int64 {
 	return []*[]int64{&c.Index, &c.ReportBoot, &c.ReportSeq, &c.ClientModifyTime, &c.CreateTime, &c.CreateIndex,
 		&c.ModifyIndex, &c.Slot}
 }
 
-const numbersOfCopy = 8
+const numericColumns = 8
 
-// numbersOf are a row's numbers, in the order of the columns.
-func numbersOf(a *Alloc) [numbersOfCopy]int64 {
-	return [numbersOfCopy]int64{
+// numbersOf returns a row's numeric fields in column order.
+func numbersOf(a *Alloc) [numericColumns]int64 {
+	return [numericColumns]int64{
 		int64(a.Index), int64(a.ReportBoot), int64(a.ReportSeq), a.ClientModifyTime, a.CreateTime, int64(a.CreateIndex),
 		int64(a.ModifyIndex), int64(a.Slot),
 	}
 }
 
-func (a *Alloc) setNumbers(n [numbersOfCopy]int64) {
+func (a *Alloc) setNumbers(n [numericColumns]int64) {
 	a.Index = int(n[0])
 	a.ReportBoot = uint64(n[1])
 	a.ReportSeq = uint64(n[2])
@@ -61,8 +62,8 @@ func (a *Alloc) setNumbers(n [numbersOfCopy]int64) {
 	a.Slot = uint16(n[7])
 }
 
-// ordinary reports whether a row has nothing that an allocation in columns cannot have.
-func ordinary(a *Alloc) bool {
+// fitsColumns reports whether all of the row's individual fields can be stored in allocColumns.
+func fitsColumns(a *Alloc) bool {
 	rest, ok := strings.CutPrefix(a.Name, a.JobID)
 	if ok {
 		rest, ok = strings.CutPrefix(rest, "."+a.TaskGroup+"[")
@@ -72,8 +73,8 @@ func ordinary(a *Alloc) bool {
 		len(a.Resources.Cores) == 0 && len(a.Resources.Devices) == 0
 }
 
-// alike reports whether two ordinary rows differ in nothing but what the columns hold.
-func alike(a, b *Alloc) bool {
+// sameOutsideColumns reports whether two rows that fit in columns differ only in the fields that the columns store.
+func sameOutsideColumns(a, b *Alloc) bool {
 	sameShape := a.TaskStates.shape == b.TaskStates.shape ||
 		a.TaskStates.shape != nil && b.TaskStates.shape != nil && a.TaskStates.shape.key == b.TaskStates.shape.key
 	return sameShape && sameGroup(a.AllocGroup, b.AllocGroup) && a.Health == b.Health &&
@@ -82,7 +83,7 @@ func alike(a, b *Alloc) bool {
 		a.ClientStatus == b.ClientStatus && a.ClientDescription == b.ClientDescription
 }
 
-// sameGroup reports whether two groups of allocations that hold nothing by name say the same.
+// sameGroup reports whether two AllocGroups without reserved cores or devices are equal.
 func sameGroup(a, b *AllocGroup) bool {
 	if a == b {
 		return true
@@ -96,36 +97,36 @@ func sameGroup(a, b *AllocGroup) bool {
 	return reflect.DeepEqual(g, h)
 }
 
-// copiesWriter writes allocations.
-type copiesWriter struct {
-	f     *frameWriter
-	nodes map[AllocNode]int // machines seen so far, numbered
-	whole *Alloc            // the row last written whole; nil when nothing can follow it in columns
-	last  *Alloc            // the row before
-	c     copies
-	ids   strings.Builder
+// allocWriter writes allocations to a snapshot file, in columns where possible.
+type allocWriter struct {
+	f       *frameWriter
+	nodes   map[AllocNode]int // numbers of the nodes seen so far
+	base    *Alloc            // the last full row; nil if no columns may follow it
+	last    *Alloc            // the previous row
+	columns allocColumns
+	ids     strings.Builder
 }
 
-// write writes one row, now or with those that are like it.
-func (w *copiesWriter) write(a *Alloc) bool {
-	plain := ordinary(a)
-	if plain && w.whole != nil && w.c.Count < maxCopies && alike(w.whole, a) {
+// write writes a row, or buffers it in the current columns. It reports whether it succeeded.
+func (w *allocWriter) write(a *Alloc) bool {
+	fits := fitsColumns(a)
+	if fits && w.base != nil && w.columns.Count < maxColumnRows && sameOutsideColumns(w.base, a) {
 		w.add(a)
 		return true
 	}
 	if !w.flush() || !w.f.write(TableAllocs.String(), a) {
 		return false
 	}
-	w.number(*a.AllocNode)
-	w.whole, w.last = nil, a
-	if plain {
-		w.whole = a
+	w.nodeNumber(*a.AllocNode)
+	w.base, w.last = nil, a
+	if fits {
+		w.base = a
 	}
 	return true
 }
 
-// number is a node's number, and whether it is a new one.
-func (w *copiesWriter) number(n AllocNode) (number int, fresh bool) {
+// nodeNumber returns the number of a node and whether the number was newly assigned.
+func (w *allocWriter) nodeNumber(n AllocNode) (number int, fresh bool) {
 	number, known := w.nodes[n]
 	if !known {
 		number = len(w.nodes)
@@ -134,46 +135,46 @@ func (w *copiesWriter) number(n AllocNode) (number int, fresh bool) {
 	return number, !known
 }
 
-func (w *copiesWriter) add(a *Alloc) {
-	w.c.Count++
+func (w *allocWriter) add(a *Alloc) {
+	w.columns.Count++
 	w.ids.WriteString(a.ID)
-	number, fresh := w.number(*a.AllocNode)
+	number, fresh := w.nodeNumber(*a.AllocNode)
 	if fresh {
-		w.c.Nodes = append(w.c.Nodes, *a.AllocNode)
+		w.columns.Nodes = append(w.columns.Nodes, *a.AllocNode)
 	}
-	w.c.Node = append(w.c.Node, number)
-	now, was := numbersOf(a), numbersOf(w.last)
-	for i, column := range w.c.numbers() {
-		*column = append(*column, now[i]-was[i])
+	w.columns.Node = append(w.columns.Node, number)
+	now, before := numbersOf(a), numbersOf(w.last)
+	for i, column := range w.columns.numbers() {
+		*column = append(*column, now[i]-before[i])
 	}
 	for k, at := range a.TaskStates.times {
-		if len(w.c.Times) <= k {
-			w.c.Times = append(w.c.Times, nil)
+		if len(w.columns.Times) <= k {
+			w.columns.Times = append(w.columns.Times, nil)
 		}
-		w.c.Times[k] = append(w.c.Times[k], at-w.last.TaskStates.times[k])
+		w.columns.Times[k] = append(w.columns.Times[k], at-w.last.TaskStates.times[k])
 	}
 	w.last = a
 }
 
-// flush writes the rows that are in columns.
-func (w *copiesWriter) flush() bool {
-	if w.c.Count == 0 {
+// flush writes the buffered columns.
+func (w *allocWriter) flush() bool {
+	if w.columns.Count == 0 {
 		return w.f.err == nil
 	}
-	w.c.IDs = w.ids.String()
-	for _, column := range w.c.numbers() {
-		*column = unlessZero(*column)
+	w.columns.IDs = w.ids.String()
+	for _, column := range w.columns.numbers() {
+		*column = nilIfAllZero(*column)
 	}
-	for k := range w.c.Times {
-		w.c.Times[k] = unlessZero(w.c.Times[k])
+	for k := range w.columns.Times {
+		w.columns.Times[k] = nilIfAllZero(w.columns.Times[k])
 	}
-	ok := w.f.write(recordCopies, &w.c)
-	w.c, w.whole = copies{}, nil
+	ok := w.f.write(recordAllocColumns, &w.columns)
+	w.columns, w.base = allocColumns{}, nil
 	w.ids.Reset()
 	return ok
 }
 
-func unlessZero(column []int64) []int64 {
+func nilIfAllZero(column []int64) []int64 {
 	for _, n := range column {
 		if n != 0 {
 			return column
@@ -182,18 +183,18 @@ func unlessZero(column []int64) []int64 {
 	return nil
 }
 
-// wrong says what is wrong with the columns, "" when nothing is.
-func (c *copies) wrong(like *Alloc, nodes int) string {
-	times := len(like.TaskStates.times)
+// check returns a description of the first inconsistency in the columns, or "" if they are valid.
+func (c *allocColumns) check(base *Alloc, nodes int) string {
+	times := len(base.TaskStates.times)
 	switch {
-	case c.Count < 1 || c.Count > maxCopies:
-		return "the number of rows"
+	case c.Count < 1 || c.Count > maxColumnRows:
+		return "invalid row count"
 	case len(c.IDs) != c.Count*len(lowestID):
-		return "the IDs"
+		return "wrong length of the ID column"
 	case len(c.Node) != c.Count || len(c.Nodes) > c.Count:
-		return "the nodes"
+		return "wrong length of the node columns"
 	case len(c.Times) != times:
-		return "the tasks' times"
+		return "wrong number of task timestamps"
 	}
 	columns := slices.Clone(c.Times)
 	for _, column := range c.numbers() {
@@ -201,25 +202,25 @@ func (c *copies) wrong(like *Alloc, nodes int) string {
 	}
 	for _, column := range columns {
 		if len(column) != 0 && len(column) != c.Count {
-			return "a column's length"
+			return "wrong column length"
 		}
 	}
 	for _, n := range c.Node {
 		if n < 0 || n >= nodes+len(c.Nodes) {
-			return "a node's number"
+			return "node number out of range"
 		}
 	}
 	return ""
 }
 
-// rows are the allocations behind the one that they are like. nodes are the machines by number.
-func (c *copies) rows(like *Alloc, nodes []*AllocNode) []*Alloc {
+// rows expands the columns into allocations. base is the preceding full row, and nodes is indexed by node number.
+func (c *allocColumns) rows(base *Alloc, nodes []*AllocNode) []*Alloc {
 	out := make([]*Alloc, c.Count)
-	name := like.JobID + "." + like.TaskGroup + "["
-	numbers, times := numbersOf(like), like.TaskStates.times
+	name := base.JobID + "." + base.TaskGroup + "["
+	numbers, times := numbersOf(base), base.TaskStates.times
 	columns := c.numbers()
 	for i := range out {
-		a := *like
+		a := *base
 		a.ID = strings.Clone(c.IDs[i*len(lowestID) : (i+1)*len(lowestID)])
 		a.AllocNode = nodes[c.Node[i]]
 		for k, column := range columns {

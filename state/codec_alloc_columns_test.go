@@ -48,16 +48,16 @@ func TestCopiesInColumns(t *testing.T) {
 		}
 		tr := &tx{next: h.snap().clone(), index: h.index}
 		tr.putAlloc(&c)
-		h.store.publish([]step{{prev: h.snap(), next: tr.next, changes: tr.changes}})
+		h.store.publish([]applyStep{{prev: h.snap(), next: tr.next, changes: tr.changes}})
 	}
 	checkColumns(t, h.snap(), 1000)
 }
 
-func checkColumns(t *testing.T, s *Snapshot, most int) {
+func checkColumns(t *testing.T, s *Snapshot, limit int) {
 	t.Helper()
 	data := saved(t, s)
-	if per := len(data) / s.AllocCount(); per > most {
-		t.Errorf("%d bytes an allocation, want %d at most", per, most)
+	if per := len(data) / s.AllocCount(); per > limit {
+		t.Errorf("%d bytes an allocation, want %d at most", per, limit)
 	}
 	records, err := CountRecords(bytes.NewReader(data))
 	if err != nil {
@@ -115,36 +115,36 @@ func TestForgedCopiesAreRefused(t *testing.T) {
 	if err := NewStore().Restore(bytes.NewReader(forged(records...))); err != nil {
 		t.Fatal(err)
 	}
-	var good struct{ Row copies }
+	var good struct{ Row allocColumns }
 	for name, tc := range map[string]struct {
-		spoil func(*copies)
+		spoil func(*allocColumns)
 		says  string
 	}{
-		"none":              {func(c *copies) { *c = copies{} }, "number of rows"},
-		"too many":          {func(c *copies) { c.Count = maxCopies + 1 }, "number of rows"},
-		"one more":          {func(c *copies) { c.Count++ }, "IDs"},
-		"a short column":    {func(c *copies) { c.Index = c.Index[1:] }, "column"},
-		"a short time":      {func(c *copies) { c.Times[0] = c.Times[0][1:] }, "column"},
-		"a time missing":    {func(c *copies) { c.Times = c.Times[1:] }, "times"},
-		"no such node":      {func(c *copies) { c.Node[0] = 9 }, "node"},
-		"a negative node":   {func(c *copies) { c.Node[0] = -1 }, "node"},
-		"a node twice":      {func(c *copies) { c.Nodes = append(c.Nodes, c.Nodes[0]) }, "named before"},
-		"an ID that is not": {func(c *copies) { c.IDs = "x" + c.IDs[1:] }, "ID"},
-		"an ID twice":       {func(c *copies) { c.IDs = c.IDs[36:72] + c.IDs[36:] }, "twice"},
+		"none":              {func(c *allocColumns) { *c = allocColumns{} }, "invalid row count"},
+		"too many":          {func(c *allocColumns) { c.Count = maxColumnRows + 1 }, "invalid row count"},
+		"one more":          {func(c *allocColumns) { c.Count++ }, "ID column"},
+		"a short column":    {func(c *allocColumns) { c.Index = c.Index[1:] }, "column"},
+		"a short time":      {func(c *allocColumns) { c.Times[0] = c.Times[0][1:] }, "column"},
+		"a time missing":    {func(c *allocColumns) { c.Times = c.Times[1:] }, "times"},
+		"no such node":      {func(c *allocColumns) { c.Node[0] = 9 }, "node"},
+		"a negative node":   {func(c *allocColumns) { c.Node[0] = -1 }, "node"},
+		"a node twice":      {func(c *allocColumns) { c.Nodes = append(c.Nodes, c.Nodes[0]) }, "duplicate node"},
+		"an ID that is not": {func(c *allocColumns) { c.IDs = "x" + c.IDs[1:] }, "ID"},
+		"an ID twice":       {func(c *allocColumns) { c.IDs = c.IDs[36:72] + c.IDs[36:] }, "duplicate row"},
 	} {
 		if err := json.Unmarshal([]byte(records[at]), &good); err != nil {
 			t.Fatal(err)
 		}
 		tc.spoil(&good.Row)
 		spoilt := append([]string{}, records...)
-		spoilt[at] = string(marshal(outRecord{Kind: recordCopies, Row: &good.Row}))
+		spoilt[at] = string(marshal(outRecord{Kind: recordAllocColumns, Row: &good.Row}))
 		refused(name, tc.says, spoilt...)
-		good.Row = copies{}
+		good.Row = allocColumns{}
 	}
-	refused("twice", "follow no row", append(append(append([]string{}, records[:at+1]...), records[at]),
+	refused("twice", "no preceding full row", append(append(append([]string{}, records[:at+1]...), records[at]),
 		records[at+1:]...)...)
 	refused("behind no row", "out of order", append(append([]string{}, records[:2]...), records[at])...)
 	odd := append([]string{}, records...)
 	odd[at-1] = strings.Replace(odd[at-1], `[0]"`, `[7]"`, 1)
-	refused("behind a row that is not ordinary", "follow no row", odd...)
+	refused("behind a row that is not ordinary", "no preceding full row", odd...)
 }

@@ -83,7 +83,7 @@ func releasedEntry(t *testing.T, line []byte) []byte {
 		t.Fatalf("read %s: %v", line, err)
 	}
 	if c, ok := cmd.(ApplyPlan); ok && bytes.Contains(data, []byte(`"Columns"`)) {
-		cmd = c.columnar()
+		cmd = c.toColumns()
 	}
 	if again, err := encode(cmd); err != nil || !bytes.Equal(data, again) {
 		t.Errorf("an entry is written as\n%s\nthe released version wrote\n%s\n%v", again, data, err)

@@ -12,78 +12,80 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Packed is the short form of registrations, which come by the thousand a second and are read by every server.
+// The packed encoding is a compact binary form of job registrations, which can arrive by the thousand per second and
+// are decoded by every server.
 //
-// A struct is its fields that say something, each as its number and its value, and a 0. Numbers count from 1 in the
-// order of the declaration, so a new field goes to the end: TestPackedFieldsStay knows the order. What a field says
-// nothing with is left out as encoding/json leaves it out, and the zero value of the others. Numbers are varints,
-// strings and lists have their length in front, maps are sorted by their keys, and what may be anything is JSON.
+// A struct is a sequence of field numbers and values, terminated by 0. Fields are numbered from 1 in declaration order,
+// so new fields must be added at the end; a test pins the order. Zero values are omitted, as are empty slices and maps
+// that encoding/json would omit. Integers are varints, strings and slices are length-prefixed, maps are sorted by key,
+// and untyped values are JSON.
 
-// The first byte of a packed RegisterJob, the only command that is packed. No JSON begins with one of these.
+// The first byte of a packed RegisterJob, the only command that is packed. JSON never starts with these bytes.
 const (
-	packedMark = 0x01
-	sentMark   = 0x03 // its actor comes first; from level 3 on
+	packedMark      = 0x01
+	packedActorMark = 0x03 // followed by the actor; from level 3 on
 )
 
-// maxPacked bounds what is packed. Larger registrations stay JSON, of which there may be no more than MaxCommandBytes:
-// what is packed well could be too large for a record of a snapshot.
+// maxPacked limits the size of a packed command. Larger registrations are encoded as JSON and limited to
+// MaxCommandBytes, because a job that packs well could otherwise be too large for a snapshot record.
 const maxPacked = MaxCommandBytes / 32
 
 func isPacked(data []byte) bool {
-	return len(data) > 0 && (data[0] == packedMark || data[0] == sentMark)
+	return len(data) > 0 && (data[0] == packedMark || data[0] == packedActorMark)
 }
 
-// encodePacked is Encode in the short form.
+// encodePacked is like Encode, but uses the packed encoding if possible.
 func encodePacked(actor string, c RegisterJob) ([]byte, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	p := packWriter{out: append(make([]byte, 0, packedAhead), packedMark)}
+	p := packWriter{out: append(make([]byte, 0, packBufferSize), packedMark)}
 	if actor != "" {
-		p.out[0] = sentMark
+		p.out[0] = packedActorMark
 		p.text(actor)
 	}
-	registrationPacking().pack(&p, reflect.ValueOf(&c).Elem())
+	registrationCodec().pack(&p, reflect.ValueOf(&c).Elem())
 	if p.err != nil || len(p.out) > maxPacked {
-		return Encode(sentBy(actor, c))
+		return Encode(withActor(actor, c))
 	}
 	return p.out, nil
 }
 
-// decodePacked reads what encodePacked wrote.
+// decodePacked decodes the output of encodePacked.
 func decodePacked(data []byte) (Command, error) {
 	if len(data) > maxPacked {
-		return nil, fmt.Errorf("packed command of %d bytes, at most %d: %w", len(data), maxPacked, ErrLimit)
+		return nil, fmt.Errorf("packed command of %d bytes exceeds the maximum of %d: %w", len(data), maxPacked,
+			ErrLimit)
 	}
 	u := newPackReader(data[1:])
 	actor := ""
-	if data[0] == sentMark {
+	if data[0] == packedActorMark {
 		actor = u.text()
 	}
 	var c RegisterJob
-	if err := registrationPacking().read(u, reflect.ValueOf(&c).Elem()); err != nil {
-		return nil, fmt.Errorf("read packed command %s: %w: %w", c.stamp().kind, err, ErrInvalid)
+	if err := registrationCodec().read(u, reflect.ValueOf(&c).Elem()); err != nil {
+		return nil, fmt.Errorf("decode packed command %s: %w: %w", c.info().kind, err, ErrInvalid)
 	}
-	return sentBy(actor, c), nil
+	return withActor(actor, c), nil
 }
 
-// hash hashes every field of the row. It serves to find servers that diverged, not to resist an attacker.
+// hash hashes all fields of the job to detect diverged servers. The hash is not cryptographic.
 func (j *Job) hash() uint64 {
-	p := packWriter{out: make([]byte, 0, packedAhead)}
-	jobPacking().pack(&p, reflect.ValueOf(j).Elem())
+	p := packWriter{out: make([]byte, 0, packBufferSize)}
+	jobCodec().pack(&p, reflect.ValueOf(j).Elem())
 	return xxhash.Sum64(p.out)
 }
 
-// packedAhead is how much memory is taken for what is to be packed: most jobs fit.
-const packedAhead = 512
+// packBufferSize is the initial capacity of a pack buffer. Most jobs fit.
+const packBufferSize = 512
 
-// packing is how the values of a type are packed and unpacked.
-type packing struct {
+// packCodec packs and unpacks the values of one type.
+type packCodec struct {
 	pack   func(p *packWriter, v reflect.Value)
 	unpack func(u *packReader, v reflect.Value)
 }
 
-// packWriter takes what is packed.
+// packWriter accumulates packed output.
 type packWriter struct {
 	out []byte
 	err error
@@ -93,42 +95,42 @@ func (p *packWriter) number(n uint64) { p.out = binary.AppendUvarint(p.out, n) }
 
 func (p *packWriter) text(s string) {
 	if !utf8.ValidString(s) {
-		p.err = fmt.Errorf("it holds text that is not UTF-8: %w", ErrInvalid) // JSON would change it
+		p.err = fmt.Errorf("string is not valid UTF-8: %w", ErrInvalid) // JSON would change it
 	}
 	p.number(uint64(len(s)))
 	p.out = append(p.out, s...)
 }
 
-// The types that are packed.
+// Codecs for the types that are packed.
 var (
-	registrationPacking = sync.OnceValue(func() packing { return packingOf(reflect.TypeFor[RegisterJob]()) })
-	jobPacking          = sync.OnceValue(func() packing { return packingOf(reflect.TypeFor[Job]()) })
+	registrationCodec = sync.OnceValue(func() packCodec { return codecOf(reflect.TypeFor[RegisterJob]()) })
+	jobCodec          = sync.OnceValue(func() packCodec { return codecOf(reflect.TypeFor[Job]()) })
 )
 
-// packingOf is the packing of a type. It panics on types that no command has.
-func packingOf(t reflect.Type) packing {
+// codecOf returns the codec for a type. It panics on kinds of types that no command uses.
+func codecOf(t reflect.Type) packCodec {
 	switch t.Kind() {
 	case reflect.Bool:
-		return packing{packBool, unpackBool}
+		return packCodec{packBool, unpackBool}
 	case reflect.Int, reflect.Int64:
-		return packing{packInt, unpackInt}
+		return packCodec{packInt, unpackInt}
 	case reflect.Uint64:
-		return packing{packUint, unpackUint}
+		return packCodec{packUint, unpackUint}
 	case reflect.String:
-		return packing{packString, unpackString}
+		return packCodec{packString, unpackString}
 	case reflect.Pointer:
-		return pointerPacking(t)
+		return pointerCodec(t)
 	case reflect.Slice:
-		return slicePacking(t)
+		return sliceCodec(t)
 	case reflect.Map:
 		if k := t.Elem().Kind(); k == reflect.Interface || k == reflect.Slice {
-			return packing{packAny, unpackAny}
+			return packCodec{packAny, unpackAny}
 		}
-		return mapPacking(t)
+		return mapCodec(t)
 	case reflect.Struct:
-		return structPacking(t)
+		return structCodec(t)
 	}
-	panic(fmt.Sprintf("a %s cannot be packed", t))
+	panic(fmt.Sprintf("cannot pack type %s", t))
 }
 
 func packBool(p *packWriter, v reflect.Value) {
@@ -146,14 +148,14 @@ func packString(p *packWriter, v reflect.Value) { p.text(v.String()) }
 func packAny(p *packWriter, v reflect.Value) {
 	text := marshal(v.Interface())
 	if string(text) == unencodable && !v.IsNil() {
-		p.err = fmt.Errorf("it holds what JSON cannot: %w", ErrInvalid)
+		p.err = fmt.Errorf("value cannot be represented as JSON: %w", ErrInvalid)
 	}
 	p.text(string(text))
 }
 
-func pointerPacking(t reflect.Type) packing {
-	elem := packingOf(t.Elem())
-	return packing{
+func pointerCodec(t reflect.Type) packCodec {
+	elem := codecOf(t.Elem())
+	return packCodec{
 		pack: func(p *packWriter, v reflect.Value) { elem.pack(p, v.Elem()) },
 		unpack: func(u *packReader, v reflect.Value) {
 			v.Set(reflect.New(t.Elem()))
@@ -162,9 +164,9 @@ func pointerPacking(t reflect.Type) packing {
 	}
 }
 
-func slicePacking(t reflect.Type) packing {
-	elem := packingOf(t.Elem())
-	return packing{
+func sliceCodec(t reflect.Type) packCodec {
+	elem := codecOf(t.Elem())
+	return packCodec{
 		pack: func(p *packWriter, v reflect.Value) {
 			n := v.Len()
 			p.number(uint64(n))
@@ -174,7 +176,7 @@ func slicePacking(t reflect.Type) packing {
 		},
 		unpack: func(u *packReader, v reflect.Value) {
 			n := u.length()
-			v.Set(reflect.MakeSlice(t, 0, min(n, maxUnpackedAhead)))
+			v.Set(reflect.MakeSlice(t, 0, min(n, maxPrealloc)))
 			for i := 0; i < n && u.err == nil; i++ {
 				if i == v.Cap() {
 					v.Grow(1)
@@ -186,9 +188,9 @@ func slicePacking(t reflect.Type) packing {
 	}
 }
 
-func mapPacking(t reflect.Type) packing {
-	elem := packingOf(t.Elem())
-	return packing{
+func mapCodec(t reflect.Type) packCodec {
+	elem := codecOf(t.Elem())
+	return packCodec{
 		pack: func(p *packWriter, v reflect.Value) {
 			keys := v.MapKeys()
 			slices.SortFunc(keys, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
@@ -200,7 +202,7 @@ func mapPacking(t reflect.Type) packing {
 		},
 		unpack: func(u *packReader, v reflect.Value) {
 			n := u.length()
-			v.Set(reflect.MakeMapWithSize(t, min(n, maxUnpackedAhead)))
+			v.Set(reflect.MakeMapWithSize(t, min(n, maxPrealloc)))
 			for i := 0; i < n && u.err == nil; i++ {
 				key := reflect.New(t.Key()).Elem()
 				value := reflect.New(t.Elem()).Elem()
@@ -212,42 +214,42 @@ func mapPacking(t reflect.Type) packing {
 	}
 }
 
-// packedField is a field of a struct.
+// packedField is the codec of a struct field.
 type packedField struct {
-	packing
-	lists bool // it says nothing when it is empty
-	holds bool // it is a struct: it says nothing when none of its fields does
+	packCodec
+	omitEmpty bool // a slice or map that is omitted when empty
+	isStruct  bool // a struct, which is omitted when all its fields are
 }
 
 func packedFieldOf(f reflect.StructField) packedField {
 	kind := f.Type.Kind()
 	return packedField{
-		packing: packingOf(f.Type),
-		lists:   f.Tag.Get("json") == ",omitempty" && (kind == reflect.Slice || kind == reflect.Map),
-		holds:   kind == reflect.Struct,
+		packCodec: codecOf(f.Type),
+		omitEmpty: f.Tag.Get("json") == ",omitempty" && (kind == reflect.Slice || kind == reflect.Map),
+		isStruct:  kind == reflect.Struct,
 	}
 }
 
-// put packs the field and its number, unless it says nothing.
+// put packs the field's number and value, unless the field is omitted.
 func (f *packedField) put(p *packWriter, number int, v reflect.Value) {
-	if f.lists && v.Len() == 0 || !f.holds && v.IsZero() {
+	if f.omitEmpty && v.Len() == 0 || !f.isStruct && v.IsZero() {
 		return
 	}
 	before := len(p.out)
 	p.number(uint64(number))
 	value := len(p.out)
 	f.pack(p, v)
-	if f.holds && len(p.out) == value+1 {
+	if f.isStruct && len(p.out) == value+1 {
 		p.out = p.out[:before]
 	}
 }
 
-func structPacking(t reflect.Type) packing {
+func structCodec(t reflect.Type) packCodec {
 	fields := make([]packedField, t.NumField())
 	for i := range fields {
 		fields[i] = packedFieldOf(t.Field(i))
 	}
-	return packing{
+	return packCodec{
 		pack: func(p *packWriter, v reflect.Value) {
 			for i := range fields {
 				fields[i].put(p, i+1, v.Field(i))
@@ -271,31 +273,31 @@ func structPacking(t reflect.Type) packing {
 	}
 }
 
-// maxUnpackedAhead is up to how many elements memory is taken for before they are read.
-const maxUnpackedAhead = 64
+// maxPrealloc limits how many elements are allocated before they have been read.
+const maxPrealloc = 64
 
-// packReader reads what was packed. After an error it reads nothing more.
+// packReader reads packed data. After the first error, all reads return zero values.
 type packReader struct {
 	data []byte
-	all  string // the same bytes: every string is a part of it
-	at   int
+	str  string // data as a string; decoded strings are slices of it
+	pos  int
 	err  error
 }
 
-func newPackReader(data []byte) *packReader { return &packReader{data: data, all: string(data)} }
+func newPackReader(data []byte) *packReader { return &packReader{data: data, str: string(data)} }
 
-// read reads v, which must be settable and zero, from all that is left.
-func (how packing) read(u *packReader, v reflect.Value) error {
-	how.unpack(u, v)
-	if u.err == nil && u.at < len(u.data) {
-		u.fail("there is more behind it")
+// read unpacks all remaining data into v, which must be settable and zero.
+func (codec packCodec) read(u *packReader, v reflect.Value) error {
+	codec.unpack(u, v)
+	if u.err == nil && u.pos < len(u.data) {
+		u.fail("unexpected trailing data")
 	}
 	return u.err
 }
 
 func (u *packReader) fail(format string, args ...any) {
 	if u.err == nil {
-		u.err = fmt.Errorf("byte %d: %s", u.at, fmt.Sprintf(format, args...))
+		u.err = fmt.Errorf("byte %d: %s", u.pos, fmt.Sprintf(format, args...))
 	}
 }
 
@@ -303,20 +305,20 @@ func (u *packReader) number() uint64 {
 	if u.err != nil {
 		return 0
 	}
-	n, size := binary.Uvarint(u.data[u.at:])
+	n, size := binary.Uvarint(u.data[u.pos:])
 	if size <= 0 {
-		u.fail("a number is cut off or too large")
+		u.fail("varint is truncated or overflows")
 		return 0
 	}
-	u.at += size
+	u.pos += size
 	return n
 }
 
-// length reads how many bytes or elements follow, of which each has a byte or more.
+// length reads a count of bytes or elements. Each element takes at least one byte, which limits the count.
 func (u *packReader) length() int {
 	n := u.number()
-	if left := len(u.data) - u.at; n > uint64(left) {
-		u.fail("%d follow in %d bytes", n, left)
+	if left := len(u.data) - u.pos; n > uint64(left) {
+		u.fail("length %d exceeds the remaining %d bytes", n, left)
 		return 0
 	}
 	return int(n)
@@ -324,15 +326,15 @@ func (u *packReader) length() int {
 
 func (u *packReader) text() string {
 	n := u.length()
-	s := u.all[u.at : u.at+n]
-	u.at += n
+	s := u.str[u.pos : u.pos+n]
+	u.pos += n
 	return s
 }
 
 func unpackBool(u *packReader, v reflect.Value) {
 	n := u.number()
 	if n > 1 {
-		u.fail("%d is neither true nor false", n)
+		u.fail("invalid boolean %d", n)
 	}
 	v.SetBool(n == 1)
 }
@@ -348,7 +350,7 @@ func unpackString(u *packReader, v reflect.Value) { v.SetString(u.text()) }
 func unpackAny(u *packReader, v reflect.Value) {
 	text := u.text()
 	if u.err == nil {
-		if err := strict([]byte(text), v.Addr().Interface()); err != nil {
+		if err := unmarshalStrict([]byte(text), v.Addr().Interface()); err != nil {
 			u.fail("%s", err)
 		}
 	}

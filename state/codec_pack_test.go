@@ -58,10 +58,10 @@ func fill(t *rapid.T, v reflect.Value, depth int) {
 	}
 }
 
-func pack(t testing.TB, how packing, v reflect.Value) []byte {
+func pack(t testing.TB, codec packCodec, v reflect.Value) []byte {
 	t.Helper()
 	var p packWriter
-	how.pack(&p, v)
+	codec.pack(&p, v)
 	if p.err != nil {
 		t.Fatal(p.err)
 	}
@@ -74,11 +74,11 @@ func TestPackedIsJSON(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		var c, packed, read RegisterJob
 		fill(rt, reflect.ValueOf(&c).Elem(), 0)
-		data := pack(t, registrationPacking(), reflect.ValueOf(c))
-		if err := registrationPacking().read(newPackReader(data), reflect.ValueOf(&packed).Elem()); err != nil {
+		data := pack(t, registrationCodec(), reflect.ValueOf(c))
+		if err := registrationCodec().read(newPackReader(data), reflect.ValueOf(&packed).Elem()); err != nil {
 			rt.Fatal(err)
 		}
-		if err := strict(marshal(c), &read); err != nil {
+		if err := unmarshalStrict(marshal(c), &read); err != nil {
 			rt.Fatal(err)
 		}
 		if diff := cmp.Diff(read, packed); diff != "" {
@@ -87,7 +87,7 @@ func TestPackedIsJSON(t *testing.T) {
 		if c.Job.hash() != read.Job.hash() || c.Job.hash() != packed.Job.hash() {
 			rt.Fatal("hashes differ")
 		}
-		again := pack(t, registrationPacking(), reflect.ValueOf(packed))
+		again := pack(t, registrationCodec(), reflect.ValueOf(packed))
 		if !bytes.Equal(again, data) {
 			rt.Fatal("packed again it has other bytes")
 		}
@@ -117,7 +117,7 @@ func TestEncodeFor(t *testing.T) {
 			t.Fatalf("level %d: %.40q, %v", level, data, err)
 		}
 		got, err := Decode(data)
-		if err != nil || KindOf(data) != c.stamp().kind {
+		if err != nil || KindOf(data) != c.info().kind {
 			t.Fatalf("level %d: of kind %q, %v", level, KindOf(data), err)
 		}
 		if diff := cmp.Diff(Command(c), got); diff != "" {
@@ -138,13 +138,13 @@ func TestEncodeFor(t *testing.T) {
 	}
 	long := c
 	long.Job = testJob("b", 1)
-	for i := range 3 * maxUnpackedAhead {
+	for i := range 3 * maxPrealloc {
 		long.Job.Datacenters = append(long.Job.Datacenters, fmt.Sprint("dc", i))
 		long.Job.Constraints = append(long.Job.Constraints, Constraint{LTarget: "${node.class}",
 			RTarget: fmt.Sprint(i)})
 	}
 	var read RegisterJob
-	if err := registrationPacking().read(newPackReader(pack(t, registrationPacking(), reflect.ValueOf(long))),
+	if err := registrationCodec().read(newPackReader(pack(t, registrationCodec(), reflect.ValueOf(long))),
 		reflect.ValueOf(&read).Elem()); err != nil {
 		t.Error(err)
 	}

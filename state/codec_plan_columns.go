@@ -6,15 +6,15 @@ import (
 	"slices"
 )
 
-// NodeColumns are the nodes of a plan in less than half of the bytes. From level 2 on. The columns Index and Node of
-// the plan's records are then written as runs, see runsOf.
+// NodeColumns stores the nodes of a plan in less than half the space of NodeRefs. When it is used, the Index and Node
+// columns of the plan's records are run-length encoded, see encodeRuns. From level 2 on.
 type NodeColumns struct {
 	IDs         []byte  // 16 bytes each: UUIDs
-	Generations []int64 // how much greater each is than the one before
+	Generations []int64 // each a delta against the previous one
 }
 
-// columnar is the plan with its nodes in columns, or as it is when a node's ID is no UUID.
-func (c ApplyPlan) columnar() ApplyPlan {
+// toColumns returns the plan with its nodes in columns, or unchanged if a node ID is not a UUID.
+func (c ApplyPlan) toColumns() ApplyPlan {
 	if len(c.Nodes) == 0 || c.Columns != nil {
 		return c
 	}
@@ -31,7 +31,7 @@ func (c ApplyPlan) columnar() ApplyPlan {
 	}
 	records := make([]PlanRecord, len(c.Records))
 	for i, rec := range c.Records {
-		rec.Index, rec.Node = runsOf(rec.Index), runsOf(rec.Node)
+		rec.Index, rec.Node = encodeRuns(rec.Index), encodeRuns(rec.Node)
 		records[i] = rec
 	}
 	c.Nodes = nil
@@ -40,15 +40,15 @@ func (c ApplyPlan) columnar() ApplyPlan {
 	return c
 }
 
-// rows is the plan without columns.
-func (c ApplyPlan) rows() (ApplyPlan, error) {
+// fromColumns reverses toColumns.
+func (c ApplyPlan) fromColumns() (ApplyPlan, error) {
 	from := c.Columns
 	if from == nil {
 		return c, nil
 	}
 	n := len(from.Generations)
 	if len(c.Nodes) > 0 || len(from.IDs) != n*idBytes {
-		return c, fmt.Errorf("columns of the plan's nodes do not belong together")
+		return c, fmt.Errorf("the plan's node columns are inconsistent")
 	}
 	texts := make([]byte, 0, n*len(lowestID))
 	for i := range n {
@@ -62,22 +62,22 @@ func (c ApplyPlan) rows() (ApplyPlan, error) {
 		generation += uint64(from.Generations[i])
 		c.Nodes[i] = NodeRef{ID: all[i*len(lowestID) : (i+1)*len(lowestID)], Generation: generation}
 	}
-	room := maxPlanNumbers
+	limit := maxPlanNumbers
 	for i := range c.Records {
 		for _, column := range []*[]int{&c.Records[i].Index, &c.Records[i].Node} {
-			numbers, err := numbersIn(*column, room)
+			numbers, err := decodeRuns(*column, limit)
 			if err != nil {
 				return c, fmt.Errorf("record %d of the plan: %w", i, err)
 			}
-			*column, room = numbers, room-len(numbers)
+			*column, limit = numbers, limit-len(numbers)
 		}
 	}
 	return c, nil
 }
 
-// runsOf writes numbers that are at least -1 as runs: each one higher, and -n for n numbers that count on from the one
-// before.
-func runsOf(numbers []int) []int {
+// encodeRuns run-length encodes numbers that are at least -1. A literal n is written as n+1, and -k stands for k
+// numbers that each exceed their predecessor by one.
+func encodeRuns(numbers []int) []int {
 	var out []int
 	for i, n := range numbers {
 		switch last := len(out) - 1; {
@@ -92,20 +92,20 @@ func runsOf(numbers []int) []int {
 	return out
 }
 
-// maxPlanNumbers bounds the numbers in the columns of a plan that are written as runs: what they could be in
-// MaxCommandBytes without.
+// maxPlanNumbers limits how many numbers the runs of a plan may expand to. It is the most that would fit in
+// MaxCommandBytes without run-length encoding.
 const maxPlanNumbers = MaxCommandBytes / 2
 
-// numbersIn are the numbers that runs stand for, at most so many.
-func numbersIn(runs []int, room int) (out []int, err error) {
+// decodeRuns reverses encodeRuns. It fails if a run would extend the result beyond limit numbers.
+func decodeRuns(runs []int, limit int) (out []int, err error) {
 	out = make([]int, 0, len(runs))
 	for _, r := range runs {
 		if r >= 0 {
 			out = append(out, r-1)
 			continue
 		}
-		if len(out) == 0 || r < len(out)-room {
-			return nil, fmt.Errorf("a run of %d after %d copies", r, len(out))
+		if len(out) == 0 || r < len(out)-limit {
+			return nil, fmt.Errorf("invalid run of %d after %d entries", r, len(out))
 		}
 		out = slices.Grow(out, -r)
 		for n := out[len(out)-1]; r < 0; r++ {
@@ -118,8 +118,8 @@ func numbersIn(runs []int, room int) (out []int, err error) {
 
 func decodePlan(body []byte) (Command, error) {
 	var c ApplyPlan
-	if err := strict(body, &c); err != nil {
+	if err := unmarshalStrict(body, &c); err != nil {
 		return nil, err
 	}
-	return c.rows()
+	return c.fromColumns()
 }

@@ -22,7 +22,7 @@ func TestColumnarPlans(t *testing.T) {
 			c.Records = append(c.Records, PlanRecord{JobID: "a", Index: column.Draw(t, "index"),
 				Node: column.Draw(t, "node")})
 		}
-		packed := c.columnar()
+		packed := c.toColumns()
 		if data, err := EncodeFor(c, 1); err != nil || bytes.Contains(data, []byte("Columns")) || levelOf(packed) != 2 {
 			t.Fatal("level 1 does not know columns")
 		}
@@ -40,7 +40,7 @@ func TestColumnarPlans(t *testing.T) {
 	})
 	h := newTestStore(t)
 	h.node("n1")
-	if c := h.planCommand(record(h.job(testJob("a", 1)), []int{0}, []int{0}), "n1"); c.columnar().Columns != nil {
+	if c := h.planCommand(record(h.job(testJob("a", 1)), []int{0}, []int{0}), "n1"); c.toColumns().Columns != nil {
 		t.Error("n1 is no UUID")
 	}
 }

@@ -17,18 +17,18 @@ type inRecord struct {
 	Row  json.RawMessage
 }
 
-// frameReader reads records and refuses what Save would not have written.
+// frameReader reads the records of a snapshot file and rejects anything that Save would not have written.
 type frameReader struct {
 	r     *bufio.Reader
-	crc   uint32 // of all lines before the last one read
-	next  uint32 // of all lines read
+	crc   uint32 // checksum of all lines before the last one read
+	next  uint32 // checksum of all lines read
 	count uint64 // records read
 }
 
 func (f *frameReader) read() (*inRecord, error) {
 	var head [9]byte
 	if _, err := io.ReadFull(f.r, head[:]); err != nil {
-		return nil, f.corrupt("cut off: %v", err)
+		return nil, f.corrupt("truncated: %v", err)
 	}
 	size, digits, err := f.readLength()
 	if err != nil {
@@ -36,7 +36,7 @@ func (f *frameReader) read() (*inRecord, error) {
 	}
 	rest := make([]byte, size+1)
 	if _, err := io.ReadFull(f.r, rest); err != nil {
-		return nil, f.corrupt("cut off: %v", err)
+		return nil, f.corrupt("truncated: %v", err)
 	}
 	data := rest[:size]
 	if string(head[:]) != fmt.Sprintf("%08x ", crc32.Checksum(data, castagnoli())) || rest[size] != '\n' {
@@ -47,19 +47,19 @@ func (f *frameReader) read() (*inRecord, error) {
 		f.next = crc32.Update(f.next, castagnoli(), part)
 	}
 	var rec inRecord
-	if err := strict(data, &rec); err != nil {
+	if err := unmarshalStrict(data, &rec); err != nil {
 		return nil, f.corrupt("%v", err)
 	}
 	f.count++
 	return &rec, nil
 }
 
-// readLength reads a decimal number and the space after it, written as Save does.
+// readLength reads a record's length, a canonical decimal number followed by a space.
 func (f *frameReader) readLength() (size int, digits []byte, err error) {
 	for len(digits) <= 8 {
 		c, err := f.r.ReadByte()
 		if err != nil {
-			return 0, nil, f.corrupt("cut off: %v", err)
+			return 0, nil, f.corrupt("truncated: %v", err)
 		}
 		if c == ' ' {
 			break
@@ -68,7 +68,7 @@ func (f *frameReader) readLength() (size int, digits []byte, err error) {
 	}
 	size, err = strconv.Atoi(string(digits))
 	if err != nil || strconv.Itoa(size) != string(digits) || size <= 0 || size > maxRecordBytes {
-		return 0, nil, f.corrupt("%q is not a length", digits)
+		return 0, nil, f.corrupt("invalid length %q", digits)
 	}
 	return size, digits, nil
 }
@@ -84,26 +84,27 @@ func (f *frameReader) readHeader() (Header, error) {
 		return h, err
 	}
 	if rec.Kind != recordHeader {
-		return h, f.corrupt("is %q, not a header", rec.Kind)
+		return h, f.corrupt("expected a header, got %q", rec.Kind)
 	}
 	var format struct{ Format int }
 	if err := json.Unmarshal(rec.Row, &format); err != nil {
 		return h, f.corrupt("%v", err)
 	}
 	if format.Format != FormatVersion {
-		return h, fmt.Errorf("snapshot has format %d, this version reads %d: %w",
+		return h, fmt.Errorf("snapshot has format %d, but this version reads format %d: %w",
 			format.Format, FormatVersion, ErrCorrupt)
 	}
-	if err := strict(rec.Row, &h); err != nil {
+	if err := unmarshalStrict(rec.Row, &h); err != nil {
 		return h, f.corrupt("%v", err)
 	}
 	if h.Level > MaxLevel {
-		return h, fmt.Errorf("snapshot is of level %d, this version knows %d: %w", h.Level, MaxLevel, ErrLevel)
+		return h, fmt.Errorf("snapshot has feature level %d, but this version supports only %d: %w", h.Level, MaxLevel,
+			ErrLevel)
 	}
 	return h, nil
 }
 
-// ReadHeader reads the first record of a snapshot file: what it is of, not whether it is whole.
+// ReadHeader reads the first record of a snapshot file. It does not verify the rest of the file.
 func ReadHeader(r io.Reader) (Header, error) {
 	h, err := (&frameReader{r: bufio.NewReader(r)}).readHeader()
 	if err != nil {
@@ -112,9 +113,8 @@ func ReadHeader(r io.Reader) (Header, error) {
 	return h, nil
 }
 
-// RewriteGeneration copies a snapshot file, sets its restore generation, and forgets who led: the file can be restored
-// into a cluster whose terms are younger or older. It is for an operator's restore; generation must be above the
-// file's.
+// RewriteGeneration copies a snapshot file, sets its restore generation and clears its leader, so that an operator can
+// restore it into a cluster with any Raft term. generation must be higher than the file's.
 func RewriteGeneration(r io.Reader, w io.Writer, generation uint64) error {
 	s, err := readSnapshot(r)
 	if err != nil {
@@ -131,30 +131,30 @@ func RewriteGeneration(r io.Reader, w io.Writer, generation uint64) error {
 	return s.Save(w)
 }
 
-// readSnapshot builds a fresh snapshot from a file, or says why it cannot.
+// readSnapshot builds a new snapshot from a file.
 func readSnapshot(r io.Reader) (*Snapshot, error) {
-	b := &builder{s: newSnapshot(), f: frameReader{r: bufio.NewReaderSize(r, 1<<16)}, table: -1}
+	b := &snapshotLoader{s: newSnapshot(), f: frameReader{r: bufio.NewReaderSize(r, 1<<16)}, table: -1}
 	if err := b.read(); err != nil {
 		return nil, fmt.Errorf("restore the state: %w", err)
 	}
 	return b.s, nil
 }
 
-// builder fills a snapshot from records.
-type builder struct {
+// snapshotLoader fills a snapshot from the records of a file.
+type snapshotLoader struct {
 	s      *Snapshot
 	f      frameReader
-	table  Table // of the last record
-	allocs *loader
+	table  Table // table of the last record
+	allocs *allocLoader
 }
 
-func (b *builder) read() error {
+func (b *snapshotLoader) read() error {
 	header, err := b.f.readHeader()
 	if err != nil {
 		return err
 	}
 	b.s.index = header.Index
-	b.allocs = newLoader(b.s)
+	b.allocs = newAllocLoader(b.s)
 	for {
 		rec, err := b.f.read()
 		if err != nil {
@@ -169,13 +169,13 @@ func (b *builder) read() error {
 	}
 }
 
-// add adds a row to the table that its record names. Tables come in their order.
-func (b *builder) add(rec *inRecord) error {
-	if rec.Kind == recordCopies {
-		return b.addCopies(rec)
+// add adds a row to the table that its record names. Tables must appear in order.
+func (b *snapshotLoader) add(rec *inRecord) error {
+	if rec.Kind == recordAllocColumns {
+		return b.addAllocColumns(rec)
 	}
 	for i, t := range b.s.tables {
-		if t.about().name != rec.Kind {
+		if t.info().name != rec.Kind {
 			continue
 		}
 		if Table(i) < b.table && Table(i) != TableMeta || b.table < TableMeta && Table(i) != TableMeta {
@@ -185,54 +185,54 @@ func (b *builder) add(rec *inRecord) error {
 		b.table = Table(i)
 		return err
 	}
-	return b.f.corrupt("kind %q is not known", rec.Kind)
+	return b.f.corrupt("unknown kind %q", rec.Kind)
 }
 
-// load adds an allocation. Allocations stand in the order of their creation.
-func (t *allocTable) load(b *builder, rec *inRecord) error {
+// load adds an allocation. Allocations are stored in creation order.
+func (t *allocTable) load(b *snapshotLoader, rec *inRecord) error {
 	a := new(Alloc)
-	if err := strict(rec.Row, a); err != nil {
+	if err := unmarshalStrict(rec.Row, a); err != nil {
 		return b.f.corrupt("%v", err)
 	}
-	if !b.allocs.whole(a) {
+	if !b.allocs.addRow(a) {
 		return b.f.corrupt("row %q is not an allocation", truncate(a.ID, maxNameBytes))
 	}
 	return nil
 }
 
-// addCopies adds the allocations that are like the one before.
-func (b *builder) addCopies(rec *inRecord) error {
-	c := new(copies)
-	if err := strict(rec.Row, c); err != nil {
+// addAllocColumns adds the allocations of an allocColumns record.
+func (b *snapshotLoader) addAllocColumns(rec *inRecord) error {
+	c := new(allocColumns)
+	if err := unmarshalStrict(rec.Row, c); err != nil {
 		return b.f.corrupt("%v", err)
 	}
 	if b.table != TableAllocs {
-		return b.f.corrupt("%s are out of order", recordCopies)
+		return b.f.corrupt("%s record is out of order", recordAllocColumns)
 	}
-	if wrong := b.allocs.copies(c); wrong != "" {
-		return b.f.corrupt("%s are not right: %s", recordCopies, wrong)
+	if problem := b.allocs.addColumns(c); problem != "" {
+		return b.f.corrupt("invalid %s record: %s", recordAllocColumns, problem)
 	}
 	return nil
 }
 
-// finish compares the trailer with what was read.
-func (b *builder) finish(header Header, rec *inRecord) error {
+// finish verifies the trailer and builds the remaining indexes.
+func (b *snapshotLoader) finish(header Header, rec *inRecord) error {
 	var t trailer
-	if err := strict(rec.Row, &t); err != nil {
+	if err := unmarshalStrict(rec.Row, &t); err != nil {
 		return b.f.corrupt("%v", err)
 	}
 	switch {
 	case t.Records != b.f.count-1:
-		return b.f.corrupt("file should have %d records, has %d", t.Records, b.f.count-1)
+		return b.f.corrupt("expected %d records, got %d", t.Records, b.f.count-1)
 	case t.CRC != fmt.Sprintf("%08x", b.f.crc):
 		return b.f.corrupt("checksum of the file does not match")
 	case b.s.header() != header:
 		return b.f.corrupt("header and meta row differ")
 	case !b.allocs.finish():
-		return b.f.corrupt("a row of %s is there twice", TableAllocs)
+		return b.f.corrupt("duplicate row in %s", TableAllocs)
 	}
 	if _, err := b.f.r.ReadByte(); !errors.Is(err, io.EOF) {
-		return b.f.corrupt("something follows the trailer")
+		return b.f.corrupt("unexpected data after the trailer")
 	}
 	for r := range b.s.requests.all() {
 		b.s.requestsByAge.Set(r)
@@ -240,12 +240,12 @@ func (b *builder) finish(header Header, rec *inRecord) error {
 	return nil
 }
 
-// settleDirty marks everything as changed at an index: whoever looked last before it starts from scratch.
-func (s *Snapshot) settleDirty(index uint64) {
+// markAllDirty marks everything as changed at index, so that readers with an older index start from scratch.
+func (s *Snapshot) markAllDirty(index uint64) {
 	for j := range s.Jobs() {
 		s.jobsDirty.mark(rowKey(j.Namespace, j.ID), index)
 	}
-	for key := range s.allocs.byJob.byKey.Scan { // also of jobs whose rows are gone
+	for key := range s.allocs.byJob.byKey.Scan { // includes jobs whose rows were removed
 		s.jobsDirty.mark(key, index)
 	}
 	ids := s.allocs.byNode.byKey.Keys()
@@ -254,30 +254,30 @@ func (s *Snapshot) settleDirty(index uint64) {
 	}
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
-		s.nodesDirty.note(mark{index, id})
+		s.nodesDirty.add(mark{index, id})
 	}
 	s.jobsDirty.floor, s.nodesDirty.floor = index, index
 	s.restoredAt = index
 }
 
-// loader gathers the allocations of a snapshot file and puts them into their trees at the end, each in its order: a
-// server with a million of them starts sooner.
-type loader struct {
+// allocLoader loads the allocations of a snapshot file. It bulk-loads the trees in key order, which shortens the start
+// of a server with a million allocations.
+type allocLoader struct {
 	s      *Snapshot
-	like   *Alloc               // the row that copies may follow; nil when none may
-	nodes  []*AllocNode         // machines by number
-	byNode map[AllocNode]uint64 // their numbers
-	group  *AllocGroup          // of the row before
+	base   *Alloc               // the row that columns may follow, or nil
+	nodes  []*AllocNode         // indexed by node number
+	byNode map[AllocNode]uint64 // node numbers
+	group  *AllocGroup          // group of the previous row
 	ids    []idRun
-	job    *owner[jobSide] // its job
+	job    *allocIndex[jobAllocStats] // index of the previous row's job
 }
 
-func newLoader(s *Snapshot) *loader {
-	return &loader{s: s, byNode: map[AllocNode]uint64{}}
+func newAllocLoader(s *Snapshot) *allocLoader {
+	return &allocLoader{s: s, byNode: map[AllocNode]uint64{}}
 }
 
-// whole adds a row that was written whole. It reports false when the row is no allocation.
-func (l *loader) whole(a *Alloc) bool {
+// addRow adds a full row. It returns false if the row is not a valid allocation.
+func (l *allocLoader) addRow(a *Alloc) bool {
 	if !a.Whole() {
 		return false
 	}
@@ -286,52 +286,52 @@ func (l *loader) whole(a *Alloc) bool {
 		a.AllocGroup = l.group
 	}
 	if sh := a.TaskStates.shape; sh != nil {
-		a.TaskStates.shape = l.s.shapes.known(sh)
+		a.TaskStates.shape = l.s.shapes.internShape(sh)
 	}
 	number, known := l.byNode[*a.AllocNode]
 	if !known {
-		number = l.machine(*a.AllocNode)
+		number = l.addNode(*a.AllocNode)
 	}
 	a.AllocNode = l.nodes[number]
-	l.like = nil
-	if ordinary(a) {
-		l.like = a
+	l.base = nil
+	if fitsColumns(a) {
+		l.base = a
 	}
 	return l.put(a)
 }
 
-// machine numbers a machine that was not seen before.
-func (l *loader) machine(n AllocNode) uint64 {
+// addNode assigns the next number to a node that has not been seen before.
+func (l *allocLoader) addNode(n AllocNode) uint64 {
 	number := uint64(len(l.nodes))
 	l.nodes = append(l.nodes, &n)
 	l.byNode[n] = number
 	return number
 }
 
-// copies adds the rows that follow one that was written whole, and says what is wrong with them, "" when nothing is.
-func (l *loader) copies(c *copies) string {
-	if l.like == nil {
-		return "they follow no row"
+// addColumns adds the rows that follow a full row. It returns a description of the problem, or "" on success.
+func (l *allocLoader) addColumns(c *allocColumns) string {
+	if l.base == nil {
+		return "no preceding full row"
 	}
-	if wrong := c.wrong(l.like, len(l.nodes)); wrong != "" {
-		return wrong
+	if problem := c.check(l.base, len(l.nodes)); problem != "" {
+		return problem
 	}
 	for _, n := range c.Nodes {
 		if _, known := l.byNode[n]; known {
-			return "a node that was named before"
+			return "duplicate node"
 		}
-		l.machine(n)
+		l.addNode(n)
 	}
-	for _, a := range c.rows(l.like, l.nodes) {
+	for _, a := range c.rows(l.base, l.nodes) {
 		if !l.put(a) {
-			return "an ID"
+			return "invalid ID"
 		}
 	}
-	l.like = nil
+	l.base = nil
 	return ""
 }
 
-func (l *loader) put(a *Alloc) bool {
+func (l *allocLoader) put(a *Alloc) bool {
 	id, isUUID := parseID(a.ID)
 	if !isUUID {
 		return false
@@ -341,22 +341,22 @@ func (l *loader) put(a *Alloc) bool {
 	h := a.hash()
 	t.rows.Load(t.last, entry[Alloc]{row: a, hash: h})
 	t.hashes += h
-	l.number(id, t.last)
+	l.addID(id, t.last)
 	if l.job == nil || l.group != a.AllocGroup {
 		l.job = t.byJob.edit(rowKey(a.Namespace, a.JobID))
 		l.group = a.AllocGroup
 	}
-	l.job.side.change(jobSide{}, sideOf(a))
+	l.job.stats.update(jobAllocStats{}, statsOf(a))
 	t.byJob.add(l.job, t.last)
 	node := t.byNode.edit(a.NodeID)
-	node.side.named = a.AllocNode
-	node.side.held = node.side.held.moved(l.s.index, nil, a)
+	node.stats.allocNode = a.AllocNode
+	node.stats.held = node.stats.held.afterChange(l.s.index, nil, a)
 	t.byNode.add(node, t.last)
 	return true
 }
 
-// number adds the ID of a row to the run of those before it, if it is the next one.
-func (l *loader) number(id idKey, serial uint64) {
+// addID extends the last run with an ID, or starts a new run.
+func (l *allocLoader) addID(id idKey, serial uint64) {
 	if n := len(l.ids); n > 0 {
 		if run := &l.ids[n-1]; run.precedes(id, serial) {
 			run.count++
@@ -366,25 +366,25 @@ func (l *loader) number(id idKey, serial uint64) {
 	l.ids = append(l.ids, idRun{id, 1, serial})
 }
 
-// finish puts the IDs in their place. It reports false when one is there twice, or two begin alike.
-func (l *loader) finish() bool {
+// finish builds the ID index. It returns false if two IDs have the same prefix.
+func (l *allocLoader) finish() bool {
 	ids := l.s.allocs.ids
-	slices.SortFunc(l.ids, func(a, b idRun) int { return cmp.Compare(a.first.lead(), b.first.lead()) })
+	slices.SortFunc(l.ids, func(a, b idRun) int { return cmp.Compare(a.first.prefix(), b.first.prefix()) })
 	for i, run := range l.ids {
-		if i > 0 && l.ids[i-1].first.lead()+uint32(l.ids[i-1].count)-1 >= run.first.lead() {
+		if i > 0 && l.ids[i-1].first.prefix()+uint32(l.ids[i-1].count)-1 >= run.first.prefix() {
 			return false
 		}
-		ids.byLead.Load(run.first.lead(), run)
+		ids.byPrefix.Load(run.first.prefix(), run)
 	}
 	return true
 }
 
-// known is a shape that says the same and is shared already, or this one, which is from now on.
-func (s *shapes) known(sh *taskShape) *taskShape {
+// internShape returns the cached shape that equals sh. If there is none, it returns sh and caches it if it fits.
+func (s *shapeCache) internShape(sh *taskShape) *taskShape {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if was := s.byKey[sh.key]; was != nil {
-		return was
+	if before := s.byKey[sh.key]; before != nil {
+		return before
 	}
 	if len(sh.key) <= maxSharedKey && len(s.byKey) < maxShapes {
 		if s.byKey == nil {

@@ -7,20 +7,21 @@ import (
 	"io"
 )
 
-// A snapshot file is text, one record a line:
+// A snapshot file is text with one record per line:
 //
 //	crc32c length {"Kind":…,"Row":…}
 //
-// crc32c are eight hexadecimal digits over the JSON that follows, length its decimal number of bytes. The first record
-// is the header, the last one counts the records before it and holds the checksum of all bytes before it. Tables come
-// in the order of the function tables, rows in the order of their keys, allocations in that of their creation. Behind
-// an allocation may stand a record of "copies": those that follow and are like it, in columns. There is no time in it:
-// saving the same state again gives the same bytes.
+// crc32c is the checksum of the JSON as eight hexadecimal digits, and length is its size in bytes. The first record is
+// the header. The last record holds the number of preceding records and the checksum of all preceding bytes.
+//
+// Tables appear in the order of the function tables, and rows in key order. Allocations appear in creation order, and
+// each may be followed by an allocColumns record. The file has no timestamp, so saving the same state again produces
+// the same bytes.
 
 // FormatVersion is the version of the snapshot file's format.
 const FormatVersion = 1
 
-// maxRecordBytes bounds one record of a snapshot file. A row cannot grow beyond a few commands.
+// maxRecordBytes limits one record of a snapshot file. A row cannot grow beyond the size of a few commands.
 const maxRecordBytes = 8 * MaxCommandBytes
 
 const (
@@ -47,7 +48,7 @@ type outRecord struct {
 	Row  any
 }
 
-// frameWriter writes records and keeps the checksum of everything written.
+// frameWriter writes records and maintains a checksum of all output.
 type frameWriter struct {
 	w     *bufio.Writer
 	crc   uint32
@@ -63,7 +64,8 @@ func (f *frameWriter) write(kind string, row any) bool {
 	}
 	data := marshal(outRecord{Kind: kind, Row: row})
 	if len(data) > maxRecordBytes {
-		f.err = fmt.Errorf("save a row of %s: %d bytes, at most %d: %w", kind, len(data), maxRecordBytes, ErrLimit)
+		f.err = fmt.Errorf("save a row of %s: %d bytes exceed the maximum of %d: %w", kind, len(data), maxRecordBytes,
+			ErrLimit)
 		return false
 	}
 	line := fmt.Appendf(nil, "%08x %d %s\n", crc32.Checksum(data, castagnoli()), len(data), data)
@@ -73,10 +75,10 @@ func (f *frameWriter) write(kind string, row any) bool {
 	return f.err == nil
 }
 
-// save writes the allocations in the order of their creation.
+// save writes the allocations in creation order.
 func (t *allocTable) save(f *frameWriter) {
-	w := &copiesWriter{f: f, nodes: map[AllocNode]int{}}
-	for a := range t.created() {
+	w := &allocWriter{f: f, nodes: map[AllocNode]int{}}
+	for a := range t.inCreationOrder() {
 		if !w.write(a) {
 			return
 		}
@@ -84,7 +86,7 @@ func (t *allocTable) save(f *frameWriter) {
 	w.flush()
 }
 
-// Save writes the whole state. It reads an immutable value: nothing stops meanwhile.
+// Save writes the snapshot to w. Because the snapshot is immutable, Save does not block the store.
 func (s *Snapshot) Save(w io.Writer) error {
 	f := &frameWriter{w: bufio.NewWriterSize(w, 1<<16)}
 	f.write(recordHeader, s.header())

@@ -100,7 +100,7 @@ func TestRestoredStoreGoesOn(t *testing.T) {
 		a := h.store.Apply(index, testTerm, data)
 		b := other.Apply(index, testTerm, data)
 		if fmt.Sprint(a) != fmt.Sprint(b) {
-			t.Errorf("%s: %v here, %v on the restored store", cmd.stamp().kind, a, b)
+			t.Errorf("%s: %v here, %v on the restored store", cmd.info().kind, a, b)
 		}
 	}
 	if !bytes.Equal(saved(t, h.snap()), saved(t, other.Snapshot())) {
@@ -187,15 +187,15 @@ func TestForgedSnapshotIsRefused(t *testing.T) {
 		target  error
 		says    string
 	}{
-		{"no header", []string{meta}, ErrCorrupt, "not a header"},
-		{"unknown record", []string{header, meta, `{"Kind":"pods","Row":{}}`}, ErrCorrupt, `"pods" is not known`},
+		{"no header", []string{meta}, ErrCorrupt, "expected a header"},
+		{"unknown record", []string{header, meta, `{"Kind":"pods","Row":{}}`}, ErrCorrupt, `unknown kind "pods"`},
 		{"unknown field", []string{header, meta, `{"Kind":"nodes","Row":{"Colour":"red"}}`}, ErrCorrupt, "Colour"},
 		{"unknown format", []string{strings.Replace(header, `"Format":1`, `"Format":2`, 1), meta}, ErrCorrupt,
 			"format 2"},
 		{"later format with other fields", []string{`{"Kind":"header","Row":{"Format":3,"New":1}}`}, ErrCorrupt,
 			"format 3"},
 		{"later level", []string{strings.Replace(header, `"Level":1`, `"Level":9`, 1), meta}, ErrLevel, "level 9"},
-		{"meta twice", []string{header, meta, meta}, ErrCorrupt, "second meta"},
+		{"meta twice", []string{header, meta, meta}, ErrCorrupt, "duplicate meta"},
 		{"no meta", []string{header, node}, ErrCorrupt, "out of order"},
 		{"tables out of order", []string{header, meta, node, `{"Kind":"jobs","Row":{}}`}, ErrCorrupt, "out of order"},
 		{"row twice", []string{header, meta, node, node}, ErrCorrupt, "out of order"},

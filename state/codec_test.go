@@ -62,18 +62,18 @@ func TestEncodeDecode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := `{"Kind":"` + cmd.stamp().kind + `","Level":` + strconv.Itoa(levelOf(cmd)) + `,`
+		want := `{"Kind":"` + cmd.info().kind + `","Level":` + strconv.Itoa(levelOf(cmd)) + `,`
 		if !strings.HasPrefix(string(data), want) {
-			t.Errorf("%s starts with %.60s, want %s", cmd.stamp().kind, data, want)
+			t.Errorf("%s starts with %.60s, want %s", cmd.info().kind, data, want)
 		}
 		got, err := Decode(data)
 		if err != nil {
 			t.Fatalf("decode %s: %v", data, err)
 		}
 		if diff := cmp.Diff(cmd, got); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", cmd.stamp().kind, diff)
+			t.Errorf("%s (-want +got):\n%s", cmd.info().kind, diff)
 		}
-		if got, want := reflect.ValueOf(cmd).Type().Name(), cmd.stamp().kind; got != want {
+		if got, want := reflect.ValueOf(cmd).Type().Name(), cmd.info().kind; got != want {
 			t.Errorf("kind %q of %s", want, got)
 		}
 	}
@@ -136,7 +136,7 @@ func TestDecodeTakesEnvelopes(t *testing.T) {
 		`{"Kind":"Lead","Level":1,"Body":{"Node":"s"}}`:                 false,
 	} {
 		cmd, err := Decode([]byte(text))
-		if lead, ok := cmd.(Lead); (err == nil) != want || want && (!ok || lead.NodeID != "s") {
+		if prefix, ok := cmd.(Lead); (err == nil) != want || want && (!ok || prefix.NodeID != "s") {
 			t.Errorf("%s: %+v, %v", text, cmd, err)
 		}
 	}

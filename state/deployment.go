@@ -207,15 +207,15 @@ func (t *tx) beginRollout(old, j *Job, scales bool) {
 
 // nextRollout is the part of a group that the version before has too. goesOn says that it is taken over.
 func (t *tx) nextRollout(old, j *Job, g *TaskGroup, scales bool) (next GroupRollout, goesOn bool) {
-	was := old.Group(g.Name)
+	before := old.Group(g.Name)
 	next = old.Rollout.Groups[g.Name]
 	goesOn = t.next.Equivalent(old, j, g.Name) &&
 		(scales && old.Rollout.Status == RolloutFailed || old.Rollout.takesOver(next))
 	if !goesOn {
-		next = GroupRollout{Since: t.now, Count: old.CountInForce(was)}
+		next = GroupRollout{Since: t.now, Count: old.CountInForce(before)}
 		t.planCanaries(old, j, g, &next)
 	}
-	if scales && was.Count != g.Count || goesOn && old.Rollout.succeeded() {
+	if scales && before.Count != g.Count || goesOn && old.Rollout.succeeded() {
 		next.Count = g.Count
 	}
 	return next, goesOn

@@ -28,8 +28,8 @@ type SteerRollout struct {
 	Time       int64
 }
 
-func (c SteerRollout) stamp() stamp {
-	return stamp{
+func (c SteerRollout) info() commandInfo {
+	return commandInfo{
 		kind: "SteerRollout", level: 3, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("%s the roll-out of version %d of job %s/%s", c.Do, c.JobVersion, c.Namespace, c.JobID),
 	}

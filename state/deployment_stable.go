@@ -79,8 +79,8 @@ func (r *Rollout) canarying() bool {
 
 // isAbout reports whether a group is part of the roll-out; "" always is.
 func (r *Rollout) isAbout(group string) bool {
-	_, is := r.Groups[group]
-	return is || group == ""
+	_, after := r.Groups[group]
+	return after || group == ""
 }
 
 // proves reports whether a group ("" means any) had a healthy allocation. A count of 0 proves nothing.
@@ -178,13 +178,13 @@ func (t *tx) provenRollout(j *Job) *Rollout {
 func (s *Snapshot) runsVersion(j *Job, group string) func(*Alloc) bool {
 	same := map[uint64]bool{j.Version: true}
 	return func(a *Alloc) bool {
-		is, known := same[a.JobVersion]
+		after, known := same[a.JobVersion]
 		if !known {
 			then := s.JobVersion(j.Namespace, j.ID, a.JobVersion)
-			is = then != nil && s.Equivalent(then, j, group)
-			same[a.JobVersion] = is
+			after = then != nil && s.Equivalent(then, j, group)
+			same[a.JobVersion] = after
 		}
-		return is
+		return after
 	}
 }
 

@@ -233,7 +233,7 @@ func TestSurge(t *testing.T) {
 		name     string
 		config   map[string]any
 		surge    *int
-		most     int
+		limit    int
 		promised bool
 		alone    bool
 	}{
@@ -248,8 +248,8 @@ func TestSurge(t *testing.T) {
 		g.Update.MaxParallel = 2
 		g.Update.MaxSurge = c.surge
 		g.Tasks[0].Config = c.config
-		if most, promised := g.Surge(); most != c.most || promised != c.promised || g.Alone() != c.alone {
-			t.Errorf("%s: %d, promised %v, alone %v", c.name, most, promised, g.Alone())
+		if limit, promised := g.Surge(); limit != c.limit || promised != c.promised || g.Alone() != c.alone {
+			t.Errorf("%s: %d, promised %v, alone %v", c.name, limit, promised, g.Alone())
 		}
 	}
 }

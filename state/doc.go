@@ -1,37 +1,48 @@
-// Package state holds what the cluster knows: the rows (Job, Node, Alloc …), the commands that change them, the
-// immutable Snapshot of every table at one Raft index, and the Store that swaps one snapshot for the next.
+// Package state implements the cluster's replicated state machine. It defines the rows (Job, Node, Alloc and others),
+// the commands that change them, the immutable Snapshot of all tables at one Raft index, and the Store that replaces
+// one snapshot with the next.
 //
-// It owns: the rows, their names on the wire, validation of a row, the total and deterministic application of commands,
-// the referee that keeps any plan from over-committing a node, keyed watches, events, and the snapshot file.
+// The package is responsible for the wire format and validation of rows, the deterministic application of commands, the
+// plan verifier that prevents a plan from overcommitting a node, watches, events and the snapshot file.
 //
-// It refuses: clocks, randomness, I/O other than the reader and writer it is handed, logging, and imports of any other
-// room.
+// It does not read clocks, use randomness, log, or import other packages of this module. Its only I/O is through the
+// readers and writers that callers pass in.
 //
-// Snapshots may be read by any goroutine without locks for as long as it likes. Rows are immutable once stored: change
-// = copy, modify, put. The only writer is the finite state machine that calls Store.Apply, one goroutine at a time.
+// Any goroutine may read a Snapshot without locking and keep it indefinitely. Stored rows are immutable: to change one,
+// copy it, modify the copy and put it. The only writer is the Raft state machine, which calls Store.Apply from one
+// goroutine at a time.
 //
-// # Servers of two versions
+// File names start with their subject, such as job_, alloc_ or store_. The view_ files define results that are computed
+// on demand and never stored.
 //
-// Whatever apply calls is frozen for a cluster level; to change it, branch on the level. A field added to a row or a
-// command carries omitempty, so that rows that do not use it keep their bytes, and with them the hashes that servers of
-// different versions compare, and it stands at the end of its struct, because packed commands know fields by their
-// number. A time in a row is cluster time: its table lists it, and dates.go translates it for readers. Encode
-// validates, once, before an entry exists; Validate may change with any version.
+// # Mixed-version clusters
 //
-// # To add a kind of row
+// Servers of different versions compare hashes of their tables, so the behavior of apply is frozen for each feature
+// level. That includes every string that apply stores in a row. To change the behavior, branch on the level.
 //
-// Node pools are the example to copy. A kind has four files of its own; each file has a line in one list beside it:
+// A new field of a row or command must have omitempty, so that rows that do not use it keep their bytes and hashes. It
+// must also be the last field of its struct, because packed commands identify fields by position.
 //
-//	state/pool.go              the row, its table, its commands       state/tables.go: tables and EventPayload
-//	api/nodepools.go           answers, routes, the client's calls    api/route.go: Routes
-//	api/server/nodepools.go    handlers                               api/server/handler.go: routes
-//	cmd/drover/node_pool.go    the command line                       cmd/drover/commands.go: commands
+// Timestamps in rows are cluster time. Each table lists them, and store_time.go converts them to wall-clock time for
+// readers.
 //
-// Its commands need a new cluster level: raise MaxLevel, in state/tables.go too, unless it rose since the last release.
+// Encode validates a command once, before it enters the log, so the Validate methods may change in any version.
 //
-// Its tests are state/pool_test.go, api/server/nodepools_test.go, which has a request for every route, and a story in
-// cmd/drover/testdata, in which every command succeeds, is used wrongly and, where it can, answers with --json. The
-// page docs/reference/routes.md is written by go test ./api/server -run RoutesPage -rewrite.
+// # Adding a kind of row
 //
-// Everything else goes over the list of tables: snapshots and backups, hashes, watches and events.
+// Use node pools as the example. A kind has four files, and each is registered in one list:
+//
+//	state/node_pool.go                  row, table, commands       state/store_tables.go: tables, EventPayload
+//	api/nodepools.go                    responses, routes, client  api/route.go: Routes
+//	api/server/nodepools.go             handlers                   api/server/handler.go: routes
+//	cmd/drover/internal/node/pool.go    CLI commands               cmd/drover/commands.go: commands
+//
+// The new commands need a new feature level. Raise MaxLevel in state/store_tables.go, unless it has already been raised
+// since the last release.
+//
+// The tests are state/node_pool_test.go, api/server/nodepools_test.go with a request for every route, and a story in
+// cmd/drover/testdata that runs every command successfully, with wrong usage and, where supported, with --json.
+// Regenerate docs/reference/routes.md with go test ./api/server -run RoutesPage -rewrite.
+//
+// Snapshots, backups, hashes, watches and events iterate over the list of tables and need no changes.
 package state

@@ -9,39 +9,39 @@ import (
 
 // Errors that commands and decoders return. They are wrapped with the object's name; test with errors.Is.
 var (
-	// ErrNotFound says that the job, node or allocation named does not exist.
+	// ErrNotFound is returned when the named object does not exist.
 	ErrNotFound = errors.New("not found")
-	// ErrConflict says that the command contradicts what is stored.
+	// ErrConflict is returned when a command conflicts with the stored state.
 	ErrConflict = errors.New("conflict")
-	// ErrIndexMismatch says that the row has changed since the caller read it. It is an ErrConflict.
+	// ErrIndexMismatch is returned when a row has changed since the caller read it. It wraps ErrConflict.
 	ErrIndexMismatch = fmt.Errorf("index does not match (%w)", ErrConflict)
-	// ErrStaleTerm says that the command comes from a leader of another term than the one that leads.
+	// ErrStaleTerm is returned for a command from the leader of a term other than the current one.
 	ErrStaleTerm = errors.New("stale term")
-	// ErrInvalid says that the command, or the row in it, is malformed.
+	// ErrInvalid is returned when a command, or the row in it, is malformed.
 	ErrInvalid = errors.New("invalid")
-	// ErrLimit says that something is larger than its documented limit. It is an ErrInvalid.
+	// ErrLimit is returned when a documented limit is exceeded. It wraps ErrInvalid.
 	ErrLimit = fmt.Errorf("limit exceeded (%w)", ErrInvalid)
-	// ErrLevel says that a command or a node does not fit the cluster's level.
+	// ErrLevel is returned when a command or node is incompatible with the cluster's feature level.
 	ErrLevel = errors.New("level")
-	// ErrOutgrown says that the cluster was raised to a level that this binary cannot apply: the agent must exit, its
-	// state is behind from here on.
+	// ErrOutgrown is returned when the cluster is raised to a feature level that this binary does not support. The
+	// agent must exit, because its state falls behind from that entry on.
 	ErrOutgrown = errors.New("cluster has outgrown this version")
-	// ErrCorrupt says that a snapshot file is cut, altered, or of another format.
+	// ErrCorrupt is returned when a snapshot file is truncated, altered or in another format.
 	ErrCorrupt = errors.New("corrupt snapshot")
 )
 
-// mention is the part of an error that names jobs, which the reader may have no right to see. Wrap it with %w.
-type mention struct {
-	namespaces    []string // of the jobs
-	text, neutral string
+// jobMention is the part of an error that names jobs, which the caller may not be allowed to see. Wrap it with %w.
+type jobMention struct {
+	namespaces     []string // namespaces of the named jobs
+	text, redacted string
 }
 
-// Error is the text with the names.
-func (m *mention) Error() string { return m.text }
+// Error returns the unredacted text.
+func (m *jobMention) Error() string { return m.text }
 
-// mentionJobs names a few jobs.
+// mentionJobs returns a jobMention that names up to three jobs.
 func mentionJobs(keys ...JobKey) error {
-	m := &mention{neutral: "a job of another namespace"}
+	m := &jobMention{redacted: "a job of another namespace"}
 	var names []string
 	for _, k := range keys[:min(len(keys), 3)] {
 		names = append(names, fmt.Sprintf("job %q in namespace %q", k.ID, k.Namespace))
@@ -54,23 +54,25 @@ func mentionJobs(keys ...JobKey) error {
 	return m
 }
 
-// mentionAlloc names an allocation. Every reader gets the text that follows, and only those who see it the advice.
-func mentionAlloc(a *Alloc, follows, advice string) error {
-	return &mention{[]string{a.Namespace}, fmt.Sprintf("allocation %s (%.8s)%s%s", a.Name, a.ID, follows, advice),
-		a.nameFor("") + follows}
+// mentionAlloc returns a jobMention that names an allocation. All callers see suffix; only those who may see the
+// allocation also get the advice.
+func mentionAlloc(a *Alloc, suffix, advice string) error {
+	return &jobMention{[]string{a.Namespace}, fmt.Sprintf("allocation %s (%.8s)%s%s", a.Name, a.ID, suffix, advice),
+		a.nameFor("") + suffix}
 }
 
-// HideJobs returns a message that was made from the error of a command, without the names of jobs in namespaces that
-// its reader does not see.
-func HideJobs(message string, err error, sees func(namespace string) bool) string {
-	var m *mention
-	if errors.As(err, &m) && slices.ContainsFunc(m.namespaces, func(name string) bool { return !sees(name) }) {
-		return strings.ReplaceAll(message, m.text, m.neutral)
+// HideJobs redacts a message that was built from a command's error. It removes the names of jobs in namespaces for
+// which canSee returns false.
+func HideJobs(message string, err error, canSee func(namespace string) bool) string {
+	var m *jobMention
+	if errors.As(err, &m) && slices.ContainsFunc(m.namespaces, func(name string) bool { return !canSee(name) }) {
+		return strings.ReplaceAll(message, m.text, m.redacted)
 	}
 	return message
 }
 
-// nameFor is how a text that is stored in a namespace names an allocation. Anyone who may see both can look the ID up.
+// nameFor returns how to refer to the allocation in text that is stored in the given namespace. A user with access to
+// both namespaces can look up the ID. The result is stored in rows, so its wording must not change.
 func (a *Alloc) nameFor(namespace string) string {
 	if a.Namespace == namespace {
 		return a.Name

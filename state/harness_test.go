@@ -49,7 +49,7 @@ func (h *testStore) must(cmd Command) any {
 	h.t.Helper()
 	result := h.try(cmd)
 	if err, bad := result.(error); bad {
-		h.t.Fatalf("apply %s: %v", cmd.stamp().kind, err)
+		h.t.Fatalf("apply %s: %v", cmd.info().kind, err)
 	}
 	return result
 }
@@ -60,13 +60,13 @@ func (h *testStore) refuse(cmd Command, target error) {
 	before := h.snap().Hash()
 	err, _ := h.try(cmd).(error)
 	if !errors.Is(err, target) {
-		h.t.Fatalf("apply %s: got %v, want %v", cmd.stamp().kind, err, target)
+		h.t.Fatalf("apply %s: got %v, want %v", cmd.info().kind, err, target)
 	}
 	if diff := before.Diff(h.snap().Hash()); len(diff) > 0 {
-		h.t.Fatalf("refused %s changed %v", cmd.stamp().kind, diff)
+		h.t.Fatalf("refused %s changed %v", cmd.info().kind, diff)
 	}
 	if got, want := h.snap().Index(), h.index; got != want {
-		h.t.Fatalf("refused %s left the index at %d, want %d", cmd.stamp().kind, got, want)
+		h.t.Fatalf("refused %s left the index at %d, want %d", cmd.info().kind, got, want)
 	}
 }
 

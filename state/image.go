@@ -330,8 +330,8 @@ type inheritedImages struct {
 	ModifyIndex uint64
 }
 
-func inheritedImagesTable() kind[inheritedImages] {
-	return kind[inheritedImages]{
+func inheritedImagesTable() tableSpec[inheritedImages] {
+	return tableSpec[inheritedImages]{
 		name: "inherited-images", key: func(i *inheritedImages) string { return i.Namespace },
 		indexes: func(i *inheritedImages) (*uint64, *uint64) { return &i.CreateIndex, &i.ModifyIndex },
 	}

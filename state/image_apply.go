@@ -14,8 +14,8 @@ type UpsertImage struct {
 	Time      int64
 }
 
-func (c UpsertImage) stamp() stamp {
-	s := stamp{kind: "UpsertImage", level: 2, at: c.Time, request: c.RequestID}
+func (c UpsertImage) info() commandInfo {
+	s := commandInfo{kind: "UpsertImage", level: 2, at: c.Time, request: c.RequestID}
 	if c.Image != nil {
 		s.object = "image " + c.Image.Digest
 	}
@@ -30,8 +30,8 @@ type RemoveImage struct {
 	Time      int64
 }
 
-func (c RemoveImage) stamp() stamp {
-	return stamp{
+func (c RemoveImage) info() commandInfo {
+	return commandInfo{
 		kind: "RemoveImage", level: 2, at: c.Time, request: c.RequestID,
 		object: "image " + c.Ref.Name + "@" + c.Ref.Digest,
 	}
@@ -45,7 +45,7 @@ type HoldImages struct {
 	Time    int64
 }
 
-func (c HoldImages) stamp() stamp { return stamp{kind: "HoldImages", level: 2, at: c.Time} }
+func (c HoldImages) info() commandInfo { return commandInfo{kind: "HoldImages", level: 2, at: c.Time} }
 
 func (c UpsertImage) validate() error {
 	if c.Image == nil {
@@ -57,15 +57,15 @@ func (c UpsertImage) validate() error {
 	return nil
 }
 
-func imageTable() kind[Image] {
-	return kind[Image]{
+func imageTable() tableSpec[Image] {
+	return tableSpec[Image]{
 		name: "images", key: func(img *Image) string { return img.Digest },
 		indexes:  func(img *Image) (*uint64, *uint64) { return &img.CreateIndex, &img.ModifyIndex },
 		commands: []commandKind{command[UpsertImage](), command[RemoveImage](), command[HoldImages]()},
 		topic:    TopicImage, payload: func(img *Image) EventPayload { return EventPayload{Image: img} },
-		names: func(img *Image) []string { return img.Names },
-		verb: func(_, is *Image) string {
-			if is == nil {
+		filterKeys: func(img *Image) []string { return img.Names },
+		eventType: func(_, after *Image) string {
+			if after == nil {
 				return EventImageRemoved
 			}
 			return EventImageUpserted
@@ -260,7 +260,7 @@ func (t *tx) addHolder(old *Image, nodeID string) {
 	img := *old
 	img.Holders = sortedSet(append(slices.Clone(old.Holders), nodeID))
 	if len(img.Holders) > MaxImageHolders {
-		down := slices.IndexFunc(img.Holders, func(id string) bool { return !t.next.nodeLives(id) })
+		down := slices.IndexFunc(img.Holders, func(id string) bool { return !t.next.nodeMayBeUp(id) })
 		if down < 0 {
 			return
 		}

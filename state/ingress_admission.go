@@ -66,12 +66,12 @@ func (s *Snapshot) agentPortName(name, namespace string) bool {
 
 // CheckIngress refuses a job that wants a host name or a port that another job or namespace has.
 func (s *Snapshot) CheckIngress(j *Job) error {
-	why := s.heldByJob(j)
-	if why == "" && s.meta.Level >= 4 {
-		why = s.notOwned(j)
+	reason := s.heldByJob(j)
+	if reason == "" && s.meta.Level >= 4 {
+		reason = s.notOwned(j)
 	}
-	if why != "" {
-		return fmt.Errorf("register job %q: %s: %w", j.ID, why, ErrConflict)
+	if reason != "" {
+		return fmt.Errorf("register job %q: %s: %w", j.ID, reason, ErrConflict)
 	}
 	return nil
 }
@@ -134,8 +134,8 @@ func (s *Snapshot) notOwned(j *Job) string {
 		static = slices.DeleteFunc(static, func(port int) bool { return inSortedPorts(kept, port) })
 	}
 	names := slices.DeleteFunc(sortedKeys(want), func(name string) bool { return !want[name] })
-	if why := s.portNotFree(j, names, static); why != "" {
-		return why
+	if reason := s.portNotFree(j, names, static); reason != "" {
+		return reason
 	}
 	for _, port := range static {
 		names = append(names, portName(port))
@@ -229,14 +229,14 @@ func (s *Snapshot) othersRoute(namespace string) bool {
 	return false
 }
 
-func (j *Job) routesHTTP() (yes bool) {
+func (j *Job) routesHTTP() (found bool) {
 	j.eachService(func(_ *TaskGroup, def *Service) {
-		if yes = yes || def.Ingress != nil && def.Ingress.Port == 0; !yes && (len(def.Tags) > 0 ||
+		if found = found || def.Ingress != nil && def.Ingress.Port == 0; !found && (len(def.Tags) > 0 ||
 			len(def.CanaryTags) > 0) {
-			yes = readTags(def.Name, def.Tags) != nil || readTags(def.Name, def.CanaryTags) != nil
+			found = readTags(def.Name, def.Tags) != nil || readTags(def.Name, def.CanaryTags) != nil
 		}
 	})
-	return yes
+	return found
 }
 
 // staticPorts are those of all groups in all host networks, ascending.

@@ -60,8 +60,8 @@ type ACMEAccount struct {
 // MaxCertificates bounds the host names that certificates are ordered for.
 const MaxCertificates = 5000
 
-func certificateTable() kind[Certificate] {
-	return kind[Certificate]{
+func certificateTable() tableSpec[Certificate] {
+	return tableSpec[Certificate]{
 		name: "certificates", key: func(c *Certificate) string { return c.Host },
 		indexes: func(c *Certificate) (*uint64, *uint64) { return &c.CreateIndex, &c.ModifyIndex },
 		commands: []commandKind{command[WantCertificates](), command[NoteOrder](), command[RenewCertificate](),
@@ -69,8 +69,8 @@ func certificateTable() kind[Certificate] {
 	}
 }
 
-func acmeAccountTable() kind[ACMEAccount] {
-	return kind[ACMEAccount]{
+func acmeAccountTable() tableSpec[ACMEAccount] {
+	return tableSpec[ACMEAccount]{
 		name: "acme-account", key: func(*ACMEAccount) string { return "" },
 		indexes:  func(a *ACMEAccount) (*uint64, *uint64) { return &a.CreateIndex, &a.ModifyIndex },
 		commands: []commandKind{command[PutACMEAccount]()},
@@ -112,12 +112,12 @@ const firstOrderPause, lastOrderPause = 15 * time.Second, 6 * time.Hour
 
 // NextOrder is the date from which on another certificate is to be ordered: after two thirds of its life.
 func (s *Snapshot) NextOrder(c *Certificate) int64 {
-	switch is := s.Usable(c); {
+	switch after := s.Usable(c); {
 	case c.Renew:
 	case c.Failures > 0:
 		return c.Tried + int64(min(firstOrderPause<<(2*min(c.Failures-1, 8)), lastOrderPause))
-	case is != nil: // not at once again, however wrong a clock is
-		return max(is.NotBefore+(is.NotAfter-is.NotBefore)/3*2, c.Tried+int64(time.Minute))
+	case after != nil: // not at once again, however wrong a clock is
+		return max(after.NotBefore+(after.NotAfter-after.NotBefore)/3*2, c.Tried+int64(time.Minute))
 	}
 	return 0
 }
@@ -130,8 +130,8 @@ type WantCertificates struct {
 	Time   int64
 }
 
-func (c WantCertificates) stamp() stamp {
-	return stamp{kind: "WantCertificates", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c WantCertificates) info() commandInfo {
+	return commandInfo{kind: "WantCertificates", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c WantCertificates) apply(t *tx) (any, error) {
@@ -165,8 +165,8 @@ type NoteOrder struct {
 	Time    int64
 }
 
-func (c NoteOrder) stamp() stamp {
-	return stamp{kind: "NoteOrder", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c NoteOrder) info() commandInfo {
+	return commandInfo{kind: "NoteOrder", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c NoteOrder) apply(t *tx) (any, error) {
@@ -188,8 +188,9 @@ type RenewCertificate struct {
 	Time      int64
 }
 
-func (c RenewCertificate) stamp() stamp {
-	return stamp{kind: "RenewCertificate", level: 3, at: c.Time, request: c.RequestID, object: "certificate " + c.Host}
+func (c RenewCertificate) info() commandInfo {
+	return commandInfo{kind: "RenewCertificate", level: 3, at: c.Time, request: c.RequestID,
+		object: "certificate " + c.Host}
 }
 
 func (c RenewCertificate) apply(t *tx) (any, error) {
@@ -215,8 +216,8 @@ type PutACMEAccount struct {
 	Time    int64
 }
 
-func (c PutACMEAccount) stamp() stamp {
-	return stamp{kind: "PutACMEAccount", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c PutACMEAccount) info() commandInfo {
+	return commandInfo{kind: "PutACMEAccount", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c PutACMEAccount) apply(t *tx) (any, error) {
@@ -257,8 +258,9 @@ type AddAPICertificate struct {
 	Time      int64
 }
 
-func (c AddAPICertificate) stamp() stamp {
-	return stamp{kind: "AddAPICertificate", level: 4, at: c.Time, request: c.RequestID, object: "certificate " + c.Host}
+func (c AddAPICertificate) info() commandInfo {
+	return commandInfo{kind: "AddAPICertificate", level: 4, at: c.Time, request: c.RequestID,
+		object: "certificate " + c.Host}
 }
 
 func (c AddAPICertificate) validate() error {
@@ -296,8 +298,8 @@ type RemoveAPICertificate struct {
 	Time      int64
 }
 
-func (c RemoveAPICertificate) stamp() stamp {
-	return stamp{kind: "RemoveAPICertificate", level: 4, at: c.Time, request: c.RequestID,
+func (c RemoveAPICertificate) info() commandInfo {
+	return commandInfo{kind: "RemoveAPICertificate", level: 4, at: c.Time, request: c.RequestID,
 		object: "certificate " + c.Host}
 }
 

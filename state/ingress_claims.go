@@ -26,8 +26,8 @@ type ingressClaim struct {
 	ModifyIndex uint64
 }
 
-func ingressClaimTable() kind[ingressClaim] {
-	return kind[ingressClaim]{
+func ingressClaimTable() tableSpec[ingressClaim] {
+	return tableSpec[ingressClaim]{
 		name: "ingress-claims", key: func(c *ingressClaim) string { return rowKey(c.Namespace, c.JobID) },
 		indexes: func(c *ingressClaim) (*uint64, *uint64) { return &c.CreateIndex, &c.ModifyIndex },
 	}
@@ -189,7 +189,7 @@ func (t *tx) putClaim(row *ingressClaim) {
 	default:
 		claims.put(t, row)
 	}
-	t.markJobQuietly(key) // the ports of its services follow from the claim
+	t.markJobDirty(key) // the ports of its services follow from the claim
 }
 
 func (t *tx) releaseClaims(j *Job) {
@@ -199,8 +199,8 @@ func (t *tx) releaseClaims(j *Job) {
 }
 
 // followListed brings the claims in line with the lists of the namespaces, after one has changed from was to is.
-func (t *tx) followListed(was, is *NamespaceIngress) {
-	if t.next.meta.Level < 4 || sameJSON(was, is) {
+func (t *tx) followListed(before, after *NamespaceIngress) {
+	if t.next.meta.Level < 4 || sameJSON(before, after) {
 		return
 	}
 	t.reviewClaims()
@@ -250,7 +250,7 @@ func (t *tx) adoptRoutes() {
 		})
 		row.OldNames = row.Names
 		t.putClaim(row)
-		t.markJobQuietly(rowKey(j.Namespace, j.ID))
+		t.markJobDirty(rowKey(j.Namespace, j.ID))
 	}
 }
 

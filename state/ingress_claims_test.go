@@ -46,11 +46,11 @@ func (h *testStore) owns(name string, namespaces ...string) {
 }
 
 // denies expects a refusal that does not name the namespace bank.
-func (h *testStore) denies(j *Job, why string) {
+func (h *testStore) denies(j *Job, reason string) {
 	h.t.Helper()
 	err, _ := h.try(RegisterJob{Job: j}).(error)
-	if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), why) || strings.Contains(err.Error(), `"bank"`) {
-		h.t.Errorf("%+v: got %v, want %s", group(j).Services, err, why)
+	if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), reason) || strings.Contains(err.Error(), `"bank"`) {
+		h.t.Errorf("%+v: got %v, want %s", group(j).Services, err, reason)
 	}
 }
 
@@ -88,13 +88,13 @@ func TestFirstClaimOwnsHost(t *testing.T) {
 	h.job(site("bank", "web", "traefik.enable=true"))
 	j := h.job(site("shop", "web", "traefik.enable=true"))
 	h.owns("web", "bank")
-	const why = "web belongs to another namespace"
-	if got := fmt.Sprint(h.snap().IngressWarnings(j)); !strings.Contains(got, why) {
+	const reason = "web belongs to another namespace"
+	if got := fmt.Sprint(h.snap().IngressWarnings(j)); !strings.Contains(got, reason) {
 		t.Errorf("warnings: %s", got)
 	}
 	all := h.snap().Routing(nil, func(namespace string) bool { return namespace == "shop" }).List()
 	i := slices.IndexFunc(all, func(r IngressRoute) bool { return r.Namespace == "shop" && r.ServiceName == "web" })
-	if all[i].Why != why || h.snap().IngressRoutes()[i].Why != "web belongs to namespace bank" {
+	if all[i].Why != reason || h.snap().IngressRoutes()[i].Why != "web belongs to namespace bank" {
 		t.Errorf("the list says %q to shop, and %q to an operator", all[i].Why, h.snap().IngressRoutes()[i].Why)
 	}
 

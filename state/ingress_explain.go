@@ -153,10 +153,10 @@ func (r *Routing) routeWarnings(j *Job) (out []string) {
 			_, said := tagContext{budget: new(share)}.routes(def.Name, tags)
 			tagged, _ := r.tagContext(j, new(false)).routes(def.Name, tags)
 			for _, route := range tagged {
-				why := route.Closed()
-				if why != "" && !slices.Contains(said, refused(why)) && !strings.HasSuffix(why, undefined) &&
-					!strings.Contains(why, "${") {
-					out = append(out, fmt.Sprintf("service %q: %s", def.Name, refused(why)))
+				reason := route.Closed()
+				if reason != "" && !slices.Contains(said, refused(reason)) && !strings.HasSuffix(reason, undefined) &&
+					!strings.Contains(reason, "${") {
+					out = append(out, fmt.Sprintf("service %q: %s", def.Name, refused(reason)))
 				}
 			}
 			routes = append(routes, tagged...)

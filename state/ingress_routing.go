@@ -70,21 +70,21 @@ func (r *Routing) routes(row *ServiceName, offers []Offer) (out serviceRoutes) {
 		service string
 		port    int
 	}
-	why := map[target]string{}
+	reason := map[target]string{}
 	for i := range out.routes {
 		route := &out.routes[i]
 		k, behind := target{route.to, route.Port}, offers
-		if _, known := why[k]; !known {
+		if _, known := reason[k]; !known {
 			if route.to != "" {
 				behind = r.offersOf(row.Namespace, route.to)
 			}
-			why[k] = r.snap.unreachable(behind, route.Port)
+			reason[k] = r.snap.unreachable(behind, route.Port)
 			if route.to != "" && closed(behind) {
-				why[k] = fmt.Sprintf("network.allow_from of service %q lets nobody in from outside", route.to)
+				reason[k] = fmt.Sprintf("network.allow_from of service %q lets nobody in from outside", route.to)
 			}
 		}
-		if why[k] != "" {
-			route.Middlewares = append([]Middleware{{Missing: why[k]}}, route.Middlewares...)
+		if reason[k] != "" {
+			route.Middlewares = append([]Middleware{{Missing: reason[k]}}, route.Middlewares...)
 		}
 	}
 	slices.Sort(out.ignored)

@@ -204,8 +204,8 @@ func set(all map[string]*tagged, written, option, tag, value string) {
 	}
 }
 
-func (t *traefik) ignore(tag, why string) {
-	t.ignored = append(t.ignored, fmt.Sprintf("tag %q is ignored: %s", truncate(tag, maxTextBytes), why))
+func (t *traefik) ignore(tag, reason string) {
+	t.ignored = append(t.ignored, fmt.Sprintf("tag %q is ignored: %s", truncate(tag, maxTextBytes), reason))
 }
 
 // router makes the routes of a router. The tag with its rule says which endpoints they lead to, so that they stay the

@@ -62,11 +62,11 @@ const undefined = "the tags of no service say what it does"
 
 func nobodyDefines(name string) string { return fmt.Sprintf("middleware %q: %s", name, undefined) }
 
-func refused(why string) string { return why + "; requests that need it are refused" }
+func refused(reason string) string { return reason + "; requests that need it are refused" }
 
-func (t *traefik) missing(why string) Middleware {
-	t.ignored = append(t.ignored, refused(why))
-	return Middleware{Missing: why}
+func (t *traefik) missing(reason string) Middleware {
+	t.ignored = append(t.ignored, refused(reason))
+	return Middleware{Missing: reason}
 }
 
 // middleware makes those of one name: mostly one, but for kinds that are written side by side.
@@ -140,8 +140,8 @@ func middlewareKinds() map[string]func(*tagged) (Middleware, error) {
 	}
 }
 
-func needs(there bool, option string) error {
-	if there {
+func needs(exists bool, option string) error {
+	if exists {
 		return nil
 	}
 	return fmt.Errorf("it has no %s", option)

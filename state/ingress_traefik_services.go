@@ -20,8 +20,9 @@ type backend struct {
 func (t *traefik) behind(g *tagged, r *serviceRoute) bool {
 	written := g.get("service")
 	name, provider, _ := strings.Cut(strings.ToLower(written), "@")
-	closeRoute := func(why string) {
-		r.Middlewares = append(r.Middlewares, t.missing(fmt.Sprintf("router %q: service %q %s", g.name, written, why)))
+	closeRoute := func(reason string) {
+		r.Middlewares = append(r.Middlewares, t.missing(fmt.Sprintf("router %q: service %q %s", g.name, written,
+			reason)))
 	}
 	switch {
 	case provider == "internal" && name == "noop":

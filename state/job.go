@@ -49,7 +49,7 @@ type Job struct {
 	// VersionTag is the name that a user gave this version. It stands in the version's row only.
 	VersionTag *VersionTag `json:",omitempty"`
 
-	// From level 3 on: see periodic.go.
+	// From level 3 on: see job_periodic.go.
 	Periodic                 *Periodic         `json:",omitempty"`
 	ParameterizedJob         *ParameterizedJob `json:",omitempty"`
 	ParentID                 string            `json:",omitempty"` // the job that started this one as a run
@@ -350,13 +350,17 @@ func (j *Job) spec() *Job {
 // SpecEqual reports whether two jobs ask for the same, whatever the cluster has added to them.
 func (j *Job) SpecEqual(o *Job) bool { return sameJSON(j.spec(), o.spec()) }
 
-// DriverOf is the name of the driver that runs a task: the key of Node.Drivers for the name that the job file uses.
-func DriverOf(t *Task) string {
-	switch t.Driver {
+// DriverOf returns the name of the driver that runs a task, which is its key in Node.Drivers.
+func DriverOf(t *Task) string { return CanonicalDriver(t.Driver) }
+
+// CanonicalDriver maps a driver name in a job file to the driver that implements it: docker and podman to containerd,
+// and raw_exec to exec. Other names are returned unchanged.
+func CanonicalDriver(name string) string {
+	switch name {
 	case "docker", "podman":
 		return "containerd"
 	case "raw_exec":
 		return "exec"
 	}
-	return t.Driver
+	return name
 }

@@ -18,8 +18,8 @@ type RegisterJob struct {
 	Submission *Submission `json:",omitempty"`
 }
 
-func (c RegisterJob) stamp() stamp {
-	s := stamp{kind: "RegisterJob", level: 1, at: c.Time, request: c.RequestID}
+func (c RegisterJob) info() commandInfo {
+	s := commandInfo{kind: "RegisterJob", level: 1, at: c.Time, request: c.RequestID}
 	if c.Job != nil {
 		s.level = levelIf(c.Job.needsLevel2(), c.Job.needsLevel3() || c.Job.hasWideNames() || c.Job.usesTemplates() ||
 			c.Job.hasVolumes() || c.Scales || c.Submission != nil, c.Job.hasAliases())
@@ -48,8 +48,8 @@ type StopJob struct {
 	NoShutdownDelay bool `json:",omitempty"`
 }
 
-func (c StopJob) stamp() stamp {
-	return stamp{
+func (c StopJob) info() commandInfo {
+	return commandInfo{
 		kind: "StopJob", level: levelIf(false, c.NoShutdownDelay), at: c.Time, request: c.RequestID,
 		object: "job " + c.Namespace + "/" + c.JobID,
 	}
@@ -64,8 +64,8 @@ type StopAlloc struct {
 	NoShutdownDelay bool `json:",omitempty"`
 }
 
-func (c StopAlloc) stamp() stamp {
-	return stamp{kind: "StopAlloc", level: levelIf(false, c.NoShutdownDelay), at: c.Time, request: c.RequestID,
+func (c StopAlloc) info() commandInfo {
+	return commandInfo{kind: "StopAlloc", level: levelIf(false, c.NoShutdownDelay), at: c.Time, request: c.RequestID,
 		object: "alloc " + c.AllocID}
 }
 
@@ -75,8 +75,8 @@ type JobKey struct {
 	ID        string
 }
 
-func jobTable() kind[Job] {
-	return kind[Job]{
+func jobTable() tableSpec[Job] {
+	return tableSpec[Job]{
 		name: "jobs", key: func(j *Job) string { return rowKey(j.Namespace, j.ID) },
 		indexes: (*Job).indexes, hash: (*Job).hash, times: (*Job).times,
 		commands: []commandKind{
@@ -85,13 +85,13 @@ func jobTable() kind[Job] {
 			command[LaunchJobs](), command[DispatchJob](),
 		},
 		topic: TopicJob, payload: func(j *Job) EventPayload { return EventPayload{Job: j} },
-		verb: func(was, is *Job) string {
+		eventType: func(before, after *Job) string {
 			switch {
-			case is == nil:
+			case after == nil:
 				return EventJobRemoved
-			case was != nil && was.JobModifyIndex == is.JobModifyIndex:
+			case before != nil && before.JobModifyIndex == after.JobModifyIndex:
 				return EventJobUpdated
-			case is.Stop:
+			case after.Stop:
 				return EventJobDeregistered
 			}
 			return EventJobRegistered
@@ -100,8 +100,8 @@ func jobTable() kind[Job] {
 }
 
 // jobVersionTable has jobs as they were registered. It has no topic: each version was the job's row once.
-func jobVersionTable() kind[Job] {
-	return kind[Job]{
+func jobVersionTable() tableSpec[Job] {
+	return tableSpec[Job]{
 		name: "job-versions", key: func(j *Job) string { return versionKey(j.Namespace, j.ID, j.Version) },
 		indexes: (*Job).indexes, hash: (*Job).hash, times: (*Job).times,
 	}
@@ -201,8 +201,8 @@ func (t *tx) registerVersion(old, spec *Job, scales bool) RegisterJobResult {
 	j.Runs = t.runsOf(old, &j)
 	t.beginRollout(old, &j, scales)
 	if old != nil {
-		was := *old
-		t.endRollout(&was, RolloutCancelled, fmt.Sprintf("version %d was registered", j.Version))
+		before := *old
+		t.endRollout(&before, RolloutCancelled, fmt.Sprintf("version %d was registered", j.Version))
 	}
 	t.putJob(&j)
 	t.wantNamespace(j.Namespace)
@@ -229,7 +229,7 @@ func (t *tx) mayChange(j *Job, scalesDown bool) error {
 	if !scalesDown {
 		refused = t.next.CheckNamespace(j)
 	}
-	if err := errors.Join(refused, t.mayDepend(j), t.mayOffer(j), t.next.CheckIngress(j)); err != nil {
+	if err := errors.Join(refused, t.mayDepend(j), t.checkServices(j), t.next.CheckIngress(j)); err != nil {
 		return err
 	}
 	return t.checkPool(j)

@@ -33,9 +33,9 @@ type JobAt struct {
 	JobModifyIndex uint64
 }
 
-func (c ApplyJobs) stamp() stamp {
+func (c ApplyJobs) info() commandInfo {
 	aliases := slices.ContainsFunc(c.Jobs, func(a AppliedJob) bool { return a.Job.hasAliases() })
-	return stamp{
+	return commandInfo{
 		kind: "ApplyJobs", level: levelIf(true, true, aliases), at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("%d jobs of stack %q", len(c.Jobs)+len(c.Stops), truncate(c.Stack, maxNameBytes)),
 	}
@@ -118,9 +118,9 @@ func (c ApplyJobs) apply(t *tx) (any, error) {
 
 // registerAll registers the jobs of a stack, "" for none.
 func (t *tx) registerAll(stack string, jobs []AppliedJob) error {
-	t.coming = map[JobKey]*Job{}
+	t.incoming = map[JobKey]*Job{}
 	for _, a := range jobs {
-		t.coming[JobKey{a.Job.Namespace, a.Job.ID}] = a.Job
+		t.incoming[JobKey{a.Job.Namespace, a.Job.ID}] = a.Job
 	}
 	for _, a := range jobs {
 		if err := t.registerIn(stack, a); err != nil {
@@ -159,16 +159,16 @@ func (c ApplyJobs) checkIndexes(s *Snapshot) error {
 			changes = append(changes, fmt.Sprintf("stack %q was applied by somebody else", c.Stack))
 		}
 	}
-	see := func(k JobKey, seen uint64) {
+	visit := func(k JobKey, seen uint64) {
 		if change := s.changeSince(k, seen); change != "" {
 			changes = append(changes, change)
 		}
 	}
 	for _, a := range c.Jobs {
-		see(JobKey{a.Job.Namespace, a.Job.ID}, a.JobModifyIndex)
+		visit(JobKey{a.Job.Namespace, a.Job.ID}, a.JobModifyIndex)
 	}
 	for _, j := range c.Stops {
-		see(JobKey{j.Namespace, j.ID}, j.JobModifyIndex)
+		visit(JobKey{j.Namespace, j.ID}, j.JobModifyIndex)
 	}
 	if len(changes) == 0 {
 		return nil
@@ -206,8 +206,8 @@ type RevertStack struct {
 	Time      int64
 }
 
-func (c RevertStack) stamp() stamp {
-	return stamp{
+func (c RevertStack) info() commandInfo {
+	return commandInfo{
 		kind: "RevertStack", level: 3, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("stack %s/%s to version %d", c.Namespace, c.Name, c.Version),
 	}

@@ -196,7 +196,7 @@ func TestSharedEntryIsSeenWhole(t *testing.T) {
 		}
 		entries = append(entries, Entry{Index: index, Term: testTerm, Data: data})
 	}
-	steps, results := base.applyTogether(entries)
+	steps, results := base.applyBatch(entries)
 	if h.snap() != base {
 		t.Fatal("a part of it is seen")
 	}
@@ -221,8 +221,8 @@ func TestShareKey(t *testing.T) {
 		t.Errorf("keys %q and %q", a, b)
 	}
 	for _, cmd := range everyCommand() {
-		if key := ShareKey(cmd, 2); (key == "") != (cmd.stamp().kind != "RegisterJob") {
-			t.Errorf("%s shares as %q", cmd.stamp().kind, key)
+		if key := ShareKey(cmd, 2); (key == "") != (cmd.info().kind != "RegisterJob") {
+			t.Errorf("%s shares as %q", cmd.info().kind, key)
 		}
 	}
 	if key := ShareKey(RegisterJob{}, 2) + ShareKey(RegisterJob{Job: testJob("a", 1)}, 1); key != "" {

@@ -9,7 +9,7 @@ import (
 func TestArtifactsNeedLevel3(t *testing.T) {
 	j := testJob("a", 1)
 	task(j).Artifacts = []Artifact{{GetterSource: "https://e.org/a", GetterMode: ArtifactAny, RelativeDest: "local/"}}
-	if got := (RegisterJob{Job: j}).stamp().level; got != 3 {
+	if got := (RegisterJob{Job: j}).info().level; got != 3 {
 		t.Errorf("level %d, want 3", got)
 	}
 	changed := testJob("a", 1)

@@ -51,10 +51,10 @@ func (s *Snapshot) Progress(j *Job) map[string]Progress {
 		return nil
 	}
 	out := map[string]Progress{}
-	last := s.lastWords(j.Namespace, j.ID)
+	last := s.latestBySlot(j.Namespace, j.ID)
 	for i := range j.TaskGroups {
 		g, p := &j.TaskGroups[i], Progress{}
-		over := s.overIn(j, g)
+		over := s.slotFinishedFunc(j, g)
 		for index := range g.Count {
 			switch a := last[slot{g.Name, index}]; {
 			case over(a) && a.ClientStatus == ClientComplete:

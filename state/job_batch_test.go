@@ -10,7 +10,7 @@ import (
 func TestMaxRunDurationIsValidated(t *testing.T) {
 	for _, c := range []struct {
 		kind, want string
-		most       time.Duration
+		limit      time.Duration
 	}{
 		{JobTypeBatch, "", time.Second},
 		{JobTypeBatch, "must be at least 1s, is 3.6µs", 3600},
@@ -18,10 +18,10 @@ func TestMaxRunDurationIsValidated(t *testing.T) {
 		{JobTypeService, "only for jobs that end", time.Hour},
 	} {
 		j := testJob("a", 1)
-		j.Type, j.TaskGroups[0].MaxRunDuration = c.kind, c.most
+		j.Type, j.TaskGroups[0].MaxRunDuration = c.kind, c.limit
 		err := j.Validate()
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%s with %s: %v, want %q", c.kind, c.most, err, c.want)
+			t.Errorf("%s with %s: %v, want %q", c.kind, c.limit, err, c.want)
 		}
 	}
 }
@@ -41,7 +41,7 @@ func TestMaxRunDurationIsNoOtherWork(t *testing.T) {
 func TestMaxParallelIsValidated(t *testing.T) {
 	for _, c := range []struct {
 		kind, want string
-		most       int
+		limit      int
 		together   bool
 	}{
 		{JobTypeBatch, "<nil>", 1, false},
@@ -53,10 +53,10 @@ func TestMaxParallelIsValidated(t *testing.T) {
 	} {
 		j := testJob("a", 1)
 		j.Type = c.kind
-		j.TaskGroups[0].MaxParallel = c.most
+		j.TaskGroups[0].MaxParallel = c.limit
 		j.AllAtOnce = c.together
 		if err := fmt.Sprint(j.Validate()); !strings.Contains(err, c.want) {
-			t.Errorf("%s with %d: %s, want %q", c.kind, c.most, err, c.want)
+			t.Errorf("%s with %d: %s, want %q", c.kind, c.limit, err, c.want)
 		}
 	}
 }

@@ -81,7 +81,7 @@ func (c *GroupCheck) StateIn(reported []CheckState) *CheckState {
 
 // statusIn returns the status of the check in an allocation.
 func (c *GroupCheck) statusIn(a *Alloc) (status, output string) {
-	if t := a.TaskStates.timeless(c.Home); t != nil {
+	if t := a.TaskStates.withoutTimes(c.Home); t != nil {
 		if s := c.StateIn(t.Checks); s != nil {
 			return s.Status, s.Output
 		}

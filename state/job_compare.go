@@ -15,11 +15,11 @@ func SameWork(a, b *Job, group string) bool {
 		return true
 	}
 	ga, gb := a.Group(group), b.Group(group)
-	return ga != nil && gb != nil && sameJSON(workOf(a, ga), workOf(b, gb))
+	return ga != nil && gb != nil && sameJSON(restartFieldsOf(a, ga), restartFieldsOf(b, gb))
 }
 
-// work is what a node is told to do.
-type work struct {
+// restartFields holds the fields of a job whose change replaces the allocations of a group.
+type restartFields struct {
 	Name, Type, Region string
 	Meta               map[string]string `json:",omitempty"`
 	Group              TaskGroup
@@ -33,11 +33,11 @@ type work struct {
 // the new version in place.
 func SameWatch(a, b *Job, group string) bool {
 	ga, gb := a.Group(group), b.Group(group)
-	return ga != nil && gb != nil && sameJSON(watchOf(ga), watchOf(gb))
+	return ga != nil && gb != nil && sameJSON(inPlaceFieldsOf(ga), inPlaceFieldsOf(gb))
 }
 
-// watch is what a node looks at while tasks run.
-type watch struct {
+// inPlaceFields holds the fields of a group that a node applies without restarting tasks.
+type inPlaceFields struct {
 	Services []Service
 	Update   UpdateStrategy
 	Migrate  MigrateStrategy
@@ -45,16 +45,16 @@ type watch struct {
 	MaxRunDuration time.Duration `json:",omitempty"`
 }
 
-func watchOf(g *TaskGroup) watch {
-	return watch{
+func inPlaceFieldsOf(g *TaskGroup) inPlaceFields {
+	return inPlaceFields{
 		Services: g.AllServices(), Migrate: g.Migrate, MaxRunDuration: g.MaxRunDuration,
 		Update: UpdateStrategy{HealthCheck: g.Update.HealthCheck, MinHealthyTime: g.Update.MinHealthyTime,
 			HealthyDeadline: g.Update.HealthyDeadline},
 	}
 }
 
-func workOf(j *Job, g *TaskGroup) work {
-	w := work{j.Name, j.Type, j.Region, j.Meta, *g, j.ParentID, j.Payload, g.Upstreams()}
+func restartFieldsOf(j *Job, g *TaskGroup) restartFields {
+	w := restartFields{j.Name, j.Type, j.Region, j.Meta, *g, j.ParentID, j.Payload, g.Upstreams()}
 	w.Group.Count = 0
 	w.Group.Constraints = nil
 	w.Group.Affinities = nil

@@ -157,7 +157,7 @@ func (t *tx) startOf(old, j *Job) uint64 {
 // mayDepend refuses a job that closes a circle of jobs that wait for each other.
 func (t *tx) mayDepend(j *Job) error {
 	cycle := j.dependencyCycle(func(id string) *Job {
-		if coming := t.coming[JobKey{j.Namespace, id}]; coming != nil {
+		if coming := t.incoming[JobKey{j.Namespace, id}]; coming != nil {
 			return coming
 		}
 		return t.next.Job(j.Namespace, id)

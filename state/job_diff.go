@@ -145,9 +145,9 @@ func (f flatJob) scalar(path, key string, t reflect.Type, value any, optional bo
 func (f flatJob) element(path, key string, t reflect.Type, value any) {
 	object, _ := value.(map[string]any)
 	take := func(name string) string {
-		v, there := object[name]
+		v, exists := object[name]
 		delete(object, name)
-		if !there {
+		if !exists {
 			return ""
 		}
 		return compact(v)
@@ -201,8 +201,8 @@ func join(path, name string) string {
 	if path == "" {
 		return name
 	}
-	const most, kept = 512, 240 // each field repeats the labels above it
-	if path += "." + name; len(path) <= most {
+	const limit, kept = 512, 240 // each field repeats the labels above it
+	if path += "." + name; len(path) <= limit {
 		return path
 	}
 	sum := sha256.Sum256([]byte(path))

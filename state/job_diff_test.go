@@ -116,21 +116,22 @@ func TestGroupResources(t *testing.T) {
 
 func TestDirtyIndexForgetsOldRemovals(t *testing.T) {
 	d := newDirtyIndex()
-	for i := range uint64(maxGone + 10) {
+	for i := range uint64(maxRemovedKeys + 10) {
 		key := time.Duration(i).String()
 		d.mark(key, i+1)
 		d.retire(key, i+1)
 	}
-	if d.gone.Len() != maxGone || d.floor != 10 || d.byKey.Len() != 0 || len(d.marks.list) > maxGone+1 ||
+	if d.removed.Len() != maxRemovedKeys || d.floor != 10 || d.byKey.Len() != 0 ||
+		len(d.marks.list) > maxRemovedKeys+1 ||
 		d.changed("0s", 0) || !d.changed("20ns", 0) {
-		t.Errorf("%d remembered, floor %d", d.gone.Len(), d.floor)
+		t.Errorf("%d remembered, floor %d", d.removed.Len(), d.floor)
 	}
 	n := 0
 	for range d.since(d.floor) {
 		n++
 	}
-	if n != maxGone {
-		t.Errorf("%d since the floor, want %d", n, maxGone)
+	if n != maxRemovedKeys {
+		t.Errorf("%d since the floor, want %d", n, maxRemovedKeys)
 	}
 	for range d.since(1<<64 - 1) {
 		t.Error("nothing can be later")

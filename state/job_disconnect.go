@@ -41,8 +41,8 @@ func (v validation) disconnect(d *Disconnect) {
 }
 
 // isAwaited reports whether an allocation's node is away and may bring it back to its slot, beside what is there now.
-func (r *referee) isAwaited(a *Alloc) bool {
-	n := r.tx.next.Node(a.NodeID)
-	return r.job.Group(a.TaskGroup).Disconnect.Awaits() && n != nil &&
+func (v *planVerifier) isAwaited(a *Alloc) bool {
+	n := v.tx.next.Node(a.NodeID)
+	return v.job.Group(a.TaskGroup).Disconnect.Awaits() && n != nil &&
 		(n.Status == NodeStatusDisconnected || n.Status == NodeStatusDown)
 }

@@ -154,10 +154,10 @@ func (g *history) plan(at int64) Command {
 func (g *history) record(s *Snapshot, nodes int) PlanRecord {
 	rec := PlanRecord{Namespace: "default", JobID: g.jobID(), TaskGroup: "web", Atomic: g.int("atomic", 0, 3) == 0}
 	j := s.Job("default", rec.JobID)
-	var w columns
+	var w columnWidths
 	if j != nil {
 		rec.JobModifyIndex = j.JobModifyIndex
-		w = columnsOf(&j.TaskGroups[0])
+		w = columnWidthsOf(&j.TaskGroups[0])
 	}
 	copies := g.int("copies", 1, 4)
 	if g.bool("stops") {

@@ -24,8 +24,8 @@ type Launch struct {
 	Slot           int64 // when it is due, in seconds since the Unix epoch
 }
 
-func (c LaunchJobs) stamp() stamp {
-	return stamp{kind: "LaunchJobs", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c LaunchJobs) info() commandInfo {
+	return commandInfo{kind: "LaunchJobs", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
 // LaunchResult is the answer to LaunchJobs.
@@ -119,8 +119,8 @@ type DispatchJob struct {
 	Time             int64
 }
 
-func (c DispatchJob) stamp() stamp {
-	return stamp{
+func (c DispatchJob) info() commandInfo {
+	return commandInfo{
 		kind: "DispatchJob", level: 3, at: c.Time, request: c.RequestID, object: "job " + c.Namespace + "/" + c.JobID,
 	}
 }
@@ -206,8 +206,9 @@ func (j *Job) startsLike(old *Job) error {
 		}
 		return "neither periodic nor parameterized"
 	}
-	if was, is := kind(old), kind(j); was != is {
-		return fmt.Errorf("register job %q: it is %s, the new version %s; stop it with purge first: %w", j.ID, was, is,
+	if before, after := kind(old), kind(j); before != after {
+		return fmt.Errorf("register job %q: it is %s, the new version %s; stop it with purge first: %w", j.ID, before,
+			after,
 			ErrConflict)
 	}
 	return nil

@@ -62,8 +62,8 @@ func (s *Snapshot) Outcome(a *Alloc) Outcome {
 // AllocsUnsettled returns how many of a job's allocations a status report has to inspect: those that are wanted or have
 // not stopped yet, except the ones that are healthy, pass their checks and were never restarted. It reads none of them.
 func (s *Snapshot) AllocsUnsettled(k JobKey) int {
-	if o := s.allocs.byJob.of(rowKey(k.Namespace, k.ID)); o != nil {
-		return o.side.unsettled
+	if o := s.allocs.byJob.get(rowKey(k.Namespace, k.ID)); o != nil {
+		return o.stats.unsettled
 	}
 	return 0
 }
@@ -107,12 +107,12 @@ func (t TaskStates) running() (n int) {
 // CheckRestart reports whether the event begins a restart that a check_restart block caused. Unlike the other signaled
 // restarts, it is a failure of the task.
 func (e TaskEvent) CheckRestart() bool {
-	return e.Type == "Restart Signaled" && strings.HasPrefix(e.Message, `check "`)
+	return e.Type == TaskEventRestartSignaled && strings.HasPrefix(e.Message, `check "`)
 }
 
 // VoluntaryRestart reports whether the event is a restart that a user or a template requested. The event that began it
 // may have been dropped, so this goes by the message: a restart policy always announces its delay.
 func (e TaskEvent) VoluntaryRestart() bool {
-	return e.Type == "Restarting" && (strings.HasPrefix(e.Message, RestartByUser) ||
+	return e.Type == TaskEventRestarting && (strings.HasPrefix(e.Message, RestartByUser) ||
 		!strings.HasPrefix(e.Message, "restarting in ") && strings.HasSuffix(e.Message, " changed"))
 }

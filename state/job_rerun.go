@@ -14,8 +14,8 @@ type RunAgain struct {
 	Time           int64
 }
 
-func (c RunAgain) stamp() stamp {
-	return stamp{
+func (c RunAgain) info() commandInfo {
+	return commandInfo{
 		kind: "RunAgain", level: 3, at: c.Time, request: c.RequestID, object: "job " + c.Namespace + "/" + c.JobID,
 	}
 }
@@ -32,7 +32,9 @@ func (c RunAgain) apply(t *tx) (any, error) {
 		return nil, err
 	}
 	j := *old
-	j.Stop, j.Purge, j.JobModifyIndex, j.Runs = false, false, t.index, t.runsOf(old, old)
+	j.Stop, j.Purge = false, false
+	j.JobModifyIndex = t.index
+	j.Runs = t.runsOf(old, old)
 	if j.hasDependencies() {
 		j.StartIndex = t.index
 	}

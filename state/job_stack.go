@@ -38,8 +38,8 @@ type StackJob struct {
 	Version uint64
 }
 
-func stackTable() kind[Stack] {
-	return kind[Stack]{
+func stackTable() tableSpec[Stack] {
+	return tableSpec[Stack]{
 		name: "stacks", key: func(s *Stack) string { return rowKey(s.Namespace, s.Name) },
 		indexes:  func(s *Stack) (*uint64, *uint64) { return &s.CreateIndex, &s.ModifyIndex },
 		commands: []commandKind{command[ApplyJobs](), command[RevertStack]()},

@@ -24,13 +24,13 @@ func knownType(jobType string) bool {
 
 // checkAlone refuses a second allocation of a system job's group on a node: a plan that was thought lost may have given
 // the node another index.
-func (r *referee) checkAlone(k slot, n *Node, victim *Alloc) string {
-	if !OnEveryNode(r.job.Type) {
+func (v *planVerifier) checkAlone(k slot, n *Node, victim *Alloc) string {
+	if !OnEveryNode(v.job.Type) {
 		return ""
 	}
-	for a := range r.tx.next.AllocsByNode(n.ID) {
-		if a != victim && a.JobID == r.job.ID && a.Namespace == r.job.Namespace && a.TaskGroup == k.group &&
-			r.tx.next.Live(a) {
+	for a := range v.tx.next.AllocsByNode(n.ID) {
+		if a != victim && a.JobID == v.job.ID && a.Namespace == v.job.Namespace && a.TaskGroup == k.group &&
+			v.tx.next.Live(a) {
 			return "node has an allocation of the group, " + a.ID
 		}
 	}

@@ -247,10 +247,10 @@ func KnownSignal(name string) bool {
 }
 
 // isRealTime accepts the signals without names of their own, such as RTMIN+3, by which systemd halts.
-func isRealTime(short, base, sign string, most int) bool {
+func isRealTime(short, base, sign string, limit int) bool {
 	rest, ok := strings.CutPrefix(short, base)
 	n, err := strconv.Atoi(strings.TrimPrefix(rest, sign))
-	return ok && (rest == "" || err == nil && n >= 1 && n <= most && rest == sign+strconv.Itoa(n))
+	return ok && (rest == "" || err == nil && n >= 1 && n <= limit && rest == sign+strconv.Itoa(n))
 }
 
 // updates checks how a group's allocations are replaced and moved.

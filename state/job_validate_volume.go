@@ -63,7 +63,7 @@ func (v validation) volumeMounts(mounts []VolumeMount, g *TaskGroup) {
 	seen := map[string]bool{}
 	for _, m := range mounts[:min(len(mounts), maxVolumes)] {
 		field := "volume_mount." + truncate(m.Volume, maxNameBytes)
-		if _, there := g.Volumes[m.Volume]; !there && len(g.Volumes) <= maxVolumes {
+		if _, exists := g.Volumes[m.Volume]; !exists && len(g.Volumes) <= maxVolumes {
 			v.refuse(field+".volume", "the group has no volume %q%s", truncate(m.Volume, maxNameBytes),
 				among(sortedKeys(g.Volumes)))
 		}

@@ -34,8 +34,8 @@ type VersionSubmission struct {
 	ModifyIndex uint64
 }
 
-func submissionTable() kind[VersionSubmission] {
-	return kind[VersionSubmission]{
+func submissionTable() tableSpec[VersionSubmission] {
+	return tableSpec[VersionSubmission]{
 		name:    "submissions",
 		key:     func(s *VersionSubmission) string { return versionKey(s.Namespace, s.JobID, s.Version) },
 		indexes: func(s *VersionSubmission) (*uint64, *uint64) { return &s.CreateIndex, &s.ModifyIndex },
@@ -121,15 +121,15 @@ type UntagVersion struct {
 	Time      int64
 }
 
-func (c TagVersion) stamp() stamp {
-	return stamp{
+func (c TagVersion) info() commandInfo {
+	return commandInfo{
 		kind: "TagVersion", level: 3, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("tag %q of job %s/%s", truncate(c.Name, maxNameBytes), c.Namespace, c.JobID),
 	}
 }
 
-func (c UntagVersion) stamp() stamp {
-	return stamp{
+func (c UntagVersion) info() commandInfo {
+	return commandInfo{
 		kind: "UntagVersion", level: 3, at: c.Time, request: c.RequestID,
 		object: fmt.Sprintf("removal of tag %q of job %s/%s", truncate(c.Name, maxNameBytes), c.Namespace, c.JobID),
 	}

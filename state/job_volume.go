@@ -77,9 +77,9 @@ func (g *TaskGroup) KeptOn(n *Node, index int) []string {
 	var out []string
 	for _, name := range sortedKeys(g.Volumes) {
 		v := g.Volumes[name]
-		there, has := n.HostVolumes[v.SourceOf(index)]
-		shared := there.Shared || strings.HasPrefix(v.AccessMode, "multi-node-")
-		if has && !there.ReadOnly && g.Writes(name) && (v.Sticky || !shared) {
+		exists, has := n.HostVolumes[v.SourceOf(index)]
+		shared := exists.Shared || strings.HasPrefix(v.AccessMode, "multi-node-")
+		if has && !exists.ReadOnly && g.Writes(name) && (v.Sticky || !shared) {
 			out = append(out, v.SourceOf(index))
 		}
 	}
@@ -128,13 +128,13 @@ func (g *TaskGroup) namedVolumes() []VolumeRequest {
 		if len(t.Config) == 0 || DriverOf(t) != "containerd" {
 			continue
 		}
-		for _, entry := range elements(t.Config["volumes"]) {
+		for _, entry := range configList(t.Config["volumes"]) {
 			if text, _ := entry.(string); !t.renders(DockerVolume(text)) {
-				add(DockerVolume(text), writesTo(text))
+				add(DockerVolume(text), isWritableMount(text))
 			}
 		}
 		for _, key := range []string{"mount", "mounts"} {
-			for _, m := range elements(t.Config[key]) {
+			for _, m := range configList(t.Config[key]) {
 				if m, _ := m.(map[string]any); m["type"] == nil || m["type"] == "volume" {
 					name, _ := m["source"].(string)
 					add(name, fmt.Sprint(m["readonly"]) != "true")

@@ -29,8 +29,8 @@ type Namespace struct {
 	Quota string `json:",omitempty"`
 }
 
-func namespaceTable() kind[Namespace] {
-	return kind[Namespace]{
+func namespaceTable() tableSpec[Namespace] {
+	return tableSpec[Namespace]{
 		name: "namespaces", key: func(n *Namespace) string { return n.Name },
 		indexes:  func(n *Namespace) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
 		commands: []commandKind{command[PutNamespace](), command[DeleteNamespace]()},
@@ -76,8 +76,8 @@ type PutNamespace struct {
 	Time      int64
 }
 
-func (c PutNamespace) stamp() stamp {
-	s := stamp{kind: "PutNamespace", level: 3, at: c.Time, request: c.RequestID}
+func (c PutNamespace) info() commandInfo {
+	s := commandInfo{kind: "PutNamespace", level: 3, at: c.Time, request: c.RequestID}
 	if c.Namespace != nil {
 		s.object = "namespace " + c.Namespace.Name
 		if c.Namespace.needsLevel4() {
@@ -114,8 +114,9 @@ type DeleteNamespace struct {
 	Time      int64
 }
 
-func (c DeleteNamespace) stamp() stamp {
-	return stamp{kind: "DeleteNamespace", level: 3, at: c.Time, request: c.RequestID, object: "namespace " + c.Name}
+func (c DeleteNamespace) info() commandInfo {
+	return commandInfo{kind: "DeleteNamespace", level: 3, at: c.Time, request: c.RequestID,
+		object: "namespace " + c.Name}
 }
 
 func (c DeleteNamespace) apply(t *tx) (any, error) {
@@ -128,7 +129,7 @@ func (c DeleteNamespace) apply(t *tx) (any, error) {
 	}
 	for j := range t.next.JobsByPrefix(c.Name, "") {
 		return nil, fmt.Errorf("delete namespace %q: %w is in it; purge its jobs first: %w", name,
-			&mention{[]string{j.Namespace}, fmt.Sprintf("job %q", j.ID), "a job"}, ErrConflict)
+			&jobMention{[]string{j.Namespace}, fmt.Sprintf("job %q", j.ID), "a job"}, ErrConflict)
 	}
 	if err := t.checkNoVariables(c.Name); err != nil {
 		return nil, fmt.Errorf("delete namespace %q: %w", name, err)
@@ -167,8 +168,8 @@ func (t *tx) adoptNamespaces() {
 // that it names; here that would lift the limits for whoever still has access. From level 4 on.
 type deletedNamespace struct{ Namespace }
 
-func deletedNamespaceTable() kind[deletedNamespace] {
-	return kind[deletedNamespace]{
+func deletedNamespaceTable() tableSpec[deletedNamespace] {
+	return tableSpec[deletedNamespace]{
 		name: "deleted-namespaces", key: func(n *deletedNamespace) string { return n.Name },
 		indexes: func(n *deletedNamespace) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
 	}

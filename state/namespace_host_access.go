@@ -23,7 +23,7 @@ func (t *Task) hostAccess() (uses []string) {
 		return []string{fmt.Sprintf("driver %q", t.Driver)}
 	}
 	for _, key := range sortedKeys(t.Config) {
-		for _, v := range elements(t.Config[key]) {
+		for _, v := range configList(t.Config[key]) {
 			if !confined(key, v) {
 				uses = append(uses, describeOption(key, v))
 			}

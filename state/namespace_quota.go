@@ -57,8 +57,8 @@ const (
 	maxQuotaAmount  = 1 << 40
 )
 
-func quotaTable() kind[Quota] {
-	return kind[Quota]{
+func quotaTable() tableSpec[Quota] {
+	return tableSpec[Quota]{
 		name: "quotas", key: func(q *Quota) string { return q.Name },
 		indexes:  func(q *Quota) (*uint64, *uint64) { return &q.CreateIndex, &q.ModifyIndex },
 		commands: []commandKind{command[PutQuota](), command[DeleteQuota]()},
@@ -162,8 +162,8 @@ type PutQuota struct {
 	Time      int64
 }
 
-func (c PutQuota) stamp() stamp {
-	s := stamp{kind: "PutQuota", level: 4, at: c.Time, request: c.RequestID}
+func (c PutQuota) info() commandInfo {
+	s := commandInfo{kind: "PutQuota", level: 4, at: c.Time, request: c.RequestID}
 	if c.Quota != nil {
 		s.object = "quota " + c.Quota.Name
 	}
@@ -198,8 +198,8 @@ type DeleteQuota struct {
 	Time      int64
 }
 
-func (c DeleteQuota) stamp() stamp {
-	return stamp{kind: "DeleteQuota", level: 4, at: c.Time, request: c.RequestID, object: "quota " + c.Name}
+func (c DeleteQuota) info() commandInfo {
+	return commandInfo{kind: "DeleteQuota", level: 4, at: c.Time, request: c.RequestID, object: "quota " + c.Name}
 }
 
 func (c DeleteQuota) apply(t *tx) (any, error) {

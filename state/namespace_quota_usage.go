@@ -69,7 +69,7 @@ func (s *Snapshot) QuotaJobs(q *Quota) iter.Seq[JobKey] {
 		more := true
 		for _, namespace := range s.QuotaNamespaces(q.Name) {
 			prefix := rowKey(namespace, "")
-			s.allocs.byJob.byKey.Ascend(prefix, func(key string, _ *owner[jobSide]) bool {
+			s.allocs.byJob.byKey.Ascend(prefix, func(key string, _ *allocIndex[jobAllocStats]) bool {
 				if !strings.HasPrefix(key, prefix) {
 					return false
 				}
@@ -139,25 +139,25 @@ func (u *QuotaUsage) Exceeded(amount QuotaAmount) int {
 }
 
 // quotaUsage returns the usage of the quota of the job being judged, or nil if it has none.
-func (r *referee) quotaUsage() *QuotaUsage {
-	q := r.tx.next.QuotaOf(r.job.Namespace)
+func (v *planVerifier) quotaUsage() *QuotaUsage {
+	q := v.tx.next.QuotaOf(v.job.Namespace)
 	if q == nil {
 		return nil
 	}
-	if r.quotas[q.Name] == nil {
-		r.quotas[q.Name] = r.tx.next.QuotaUsage(q)
+	if v.quotas[q.Name] == nil {
+		v.quotas[q.Name] = v.tx.next.QuotaUsage(q)
 	}
-	return r.quotas[q.Name]
+	return v.quotas[q.Name]
 }
 
 // checkQuota returns why the quota does not allow an allocation, or "".
-func (r *referee) checkQuota(holds *AllocResources) string {
-	if r.quota == nil {
+func (v *planVerifier) checkQuota(holds *AllocResources) string {
+	if v.quota == nil {
 		return ""
 	}
-	amount := r.quota.AmountOf(holds)
-	if i := r.quota.Exceeded(amount); i >= 0 {
-		return fmt.Sprintf("quota %q: %s", r.quota.Quota.Name, r.quota.Lines[i].Shortage(amount[i]))
+	amount := v.quota.AmountOf(holds)
+	if i := v.quota.Exceeded(amount); i >= 0 {
+		return fmt.Sprintf("quota %q: %s", v.quota.Quota.Name, v.quota.Lines[i].Shortage(amount[i]))
 	}
 	return ""
 }

@@ -58,7 +58,7 @@ func (s *Snapshot) netAliases(row *ServiceName, offers []Offer) (out []NetAliase
 	}
 	for i := range offers {
 		o := &offers[i]
-		if len(o.Service.Aliases) == 0 || o.Slot == 0 || o.TerminalDesired() || !s.nodeLives(o.NodeID) ||
+		if len(o.Service.Aliases) == 0 || o.Slot == 0 || o.TerminalDesired() || !s.nodeMayBeUp(o.NodeID) ||
 			!o.Group.ListensInside(o.Service.TaskName) {
 			continue
 		}

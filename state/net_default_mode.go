@@ -17,8 +17,9 @@ type SetNetworkDefault struct {
 	MTU        *int   `json:",omitempty"` // see NetworkSettings
 }
 
-func (c SetNetworkDefault) stamp() stamp {
-	return stamp{kind: "SetNetworkDefault", level: 4, at: c.Time, request: c.RequestID, object: "network configuration"}
+func (c SetNetworkDefault) info() commandInfo {
+	return commandInfo{kind: "SetNetworkDefault", level: 4, at: c.Time, request: c.RequestID,
+		object: "network configuration"}
 }
 
 func (c SetNetworkDefault) apply(t *tx) (any, error) {
@@ -181,8 +182,8 @@ func (s *Snapshot) storedOnHost(j *Job, g *TaskGroup) bool {
 	if read == nil || read.CreateIndex != j.CreateIndex {
 		return false
 	}
-	was := read.Group(g.Name)
-	return was != nil && slices.ContainsFunc(was.Tasks, func(t Task) bool { return was.takesDefault(&t) })
+	before := read.Group(g.Name)
+	return before != nil && slices.ContainsFunc(before.Tasks, func(t Task) bool { return before.takesDefault(&t) })
 }
 
 // makePrivate moves the containers that name no mode into the allocation's network. If other tasks need the node's

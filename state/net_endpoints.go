@@ -81,7 +81,7 @@ func (s *Snapshot) offeredBy(a *Alloc) (of offered) {
 }
 
 func (s *Snapshot) offers(a *Alloc, of offered) (out []Offer) {
-	if a.TerminalClient() || a.TerminalDesired() && !s.nodeLives(a.NodeID) {
+	if a.TerminalClient() || a.TerminalDesired() && !s.nodeMayBeUp(a.NodeID) {
 		return nil // it has ended, or will never serve again
 	}
 	for i := range of.services {

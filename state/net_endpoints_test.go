@@ -170,8 +170,8 @@ func TestServiceKeepsItsNumber(t *testing.T) {
 	at := func(after time.Duration) int64 { return int64(after) + 10 }
 	first := served("shop", 1)
 	h.must(RegisterJob{Job: first, Time: at(0)})
-	was := number("shop")
-	if was == 0 {
+	before := number("shop")
+	if before == 0 {
 		t.Fatal("the service has no number")
 	}
 	more := served("shop", 3)
@@ -184,12 +184,12 @@ func TestServiceKeepsItsNumber(t *testing.T) {
 	for _, id := range []string{"shop", "shop2"} {
 		h.must(StopJob{Namespace: "default", JobID: id, Purge: true, Time: at(time.Minute)})
 	}
-	if names := slices.Collect(h.snap().ServiceNames("default", "")); len(names) != 0 || number("shop") != was {
-		t.Errorf("without jobs there are %v, number %d, want %d", names, number("shop"), was)
+	if names := slices.Collect(h.snap().ServiceNames("default", "")); len(names) != 0 || number("shop") != before {
+		t.Errorf("without jobs there are %v, number %d, want %d", names, number("shop"), before)
 	}
 	h.must(RegisterJob{Job: served("again", 1), Time: at(30 * time.Minute)})
-	if got := number("shop"); got != was || number("admin") == 0 {
-		t.Errorf("within an hour the number went from %d to %d", was, got)
+	if got := number("shop"); got != before || number("admin") == 0 {
+		t.Errorf("within an hour the number went from %d to %d", before, got)
 	}
 	late := served("late", 1)
 	late.TaskGroups[0].Services[0].Name = "other"

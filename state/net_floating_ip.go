@@ -22,8 +22,8 @@ type YieldAddress struct {
 	Time    int64
 }
 
-func (c YieldAddress) stamp() stamp {
-	return stamp{kind: "YieldAddress", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c YieldAddress) info() commandInfo {
+	return commandInfo{kind: "YieldAddress", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c YieldAddress) apply(t *tx) (any, error) {

@@ -131,7 +131,7 @@ func (n *Node) HasPods() bool { return n.Number > 0 && n.MTU > 0 }
 
 // nextSlot is which address of its node a new allocation gets: the first free one after that given last, so that none
 // is soon another's. 0 means that all are taken.
-func (s *Snapshot) nextSlot(at *owner[nodeSide]) int {
+func (s *Snapshot) nextSlot(at *allocIndex[nodeAllocStats]) int {
 	last := 0
 	for a := range s.allocs.backward(at.serials.list) {
 		if a.Slot > 0 {
@@ -140,7 +140,7 @@ func (s *Snapshot) nextSlot(at *owner[nodeSide]) int {
 		}
 	}
 	for i := range MaxSlot {
-		if slot := (last+i)%MaxSlot + 1; !at.side.held.Slots.Has(slot) {
+		if slot := (last+i)%MaxSlot + 1; !at.stats.held.Slots.Has(slot) {
 			return slot
 		}
 	}
@@ -148,23 +148,23 @@ func (s *Snapshot) nextSlot(at *owner[nodeSide]) int {
 }
 
 // connect picks the address that an allocation of the group gets on a node, if it needs one, and gives it its ports.
-func (r *referee) connect(at *planNode, dynamic []int) (slot int, ports []AllocPort, reason string) {
-	for _, name := range r.group.HostNetworks() {
+func (v *planVerifier) connect(at *planNode, dynamic []int) (slot int, ports []AllocPort, reason string) {
+	for _, name := range v.group.HostNetworks() {
 		if at.row.AddressIn(name) == "" {
 			return 0, nil, fmt.Sprintf("node has no address in host network %q", name)
 		}
 	}
-	pods := r.tx.next.PodRange()
-	if !pods.IsValid() || !r.group.HasAddress() {
-		return 0, assignPorts(r.group, at.row, dynamic, ""), ""
+	pods := v.tx.next.PodRange()
+	if !pods.IsValid() || !v.group.HasAddress() {
+		return 0, assignPorts(v.group, at.row, dynamic, ""), ""
 	}
 	if !at.row.HasPods() {
 		return 0, nil, "node has no pod network"
 	}
-	if slot = r.tx.next.nextSlot(at.owner); slot == 0 {
+	if slot = v.tx.next.nextSlot(at.allocs); slot == 0 {
 		return 0, nil, fmt.Sprintf("all %d addresses of the node are in use", MaxSlot)
 	}
-	return slot, assignPorts(r.group, at.row, dynamic, PodAddr(pods, at.row.Number, slot).String()), ""
+	return slot, assignPorts(v.group, at.row, dynamic, PodAddr(pods, at.row.Number, slot).String()), ""
 }
 
 // FreeAddresses is how many more allocations of a node can have addresses of their own.
@@ -176,15 +176,15 @@ func (t *tx) numberNode(n *Node) {
 	if t.next.meta.Level < 3 || n.Number > 0 {
 		return
 	}
-	most := MaxNodeNumber(t.next.PodRange())
-	taken, last := make([]bool, most+1), 0
+	limit := MaxNodeNumber(t.next.PodRange())
+	taken, last := make([]bool, limit+1), 0
 	for other := range t.next.Nodes() {
 		if other.Number > 0 {
 			taken[other.Number], last = true, max(last, other.Number)
 		}
 	}
-	for i := range most {
-		if number := (last+i)%most + 1; !taken[number] {
+	for i := range limit {
+		if number := (last+i)%limit + 1; !taken[number] {
 			n.Number = number
 			return
 		}
@@ -193,9 +193,9 @@ func (t *tx) numberNode(n *Node) {
 
 // numberNodes gives the nodes of a cluster that had no pod network their parts of it: none has one yet.
 func (t *tx) numberNodes() {
-	most := MaxNodeNumber(t.next.PodRange())
+	limit := MaxNodeNumber(t.next.PodRange())
 	for i, old := range slices.Collect(t.next.Nodes()) {
-		if i == most {
+		if i == limit {
 			return
 		}
 		n := *old

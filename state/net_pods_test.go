@@ -43,7 +43,7 @@ func TestAddressesAreReusedLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range []*Snapshot{h.snap(), restored.Snapshot()} {
-		if slot := s.nextSlot(s.allocs.byNode.of("n2")); slot != 3 {
+		if slot := s.nextSlot(s.allocs.byNode.get("n2")); slot != 3 {
 			t.Errorf("the next copy gets slot %d", slot)
 		}
 	}

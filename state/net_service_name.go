@@ -29,8 +29,8 @@ const (
 	serviceKept = int64(time.Hour)
 )
 
-func serviceTable() kind[ServiceName] {
-	return kind[ServiceName]{
+func serviceTable() tableSpec[ServiceName] {
+	return tableSpec[ServiceName]{
 		name: "services", key: func(s *ServiceName) string { return rowKey(s.Namespace, s.Name) },
 		indexes: func(s *ServiceName) (*uint64, *uint64) { return &s.CreateIndex, &s.ModifyIndex },
 		times:   func(s *ServiceName) []int64 { return []int64{s.UnusedSince} },
@@ -74,8 +74,8 @@ func (j *Job) serviceNames() (names []string) {
 	return slices.Compact(names)
 }
 
-// mayOffer refuses a job whose services would get no address.
-func (t *tx) mayOffer(j *Job) error {
+// checkServices refuses a job whose services would get no address.
+func (t *tx) checkServices(j *Job) error {
 	names, taken := j.serviceNames(), 0
 	if table := tableOf[ServiceName](t.next); len(names) == 0 || table.count()+len(names) <= MaxServices {
 		return nil

@@ -29,7 +29,7 @@ func TestServicesNeedLevel3(t *testing.T) {
 	for name, give := range of {
 		j := testJob("a", 1)
 		give(j)
-		if got := (RegisterJob{Job: j}).stamp().level; got != 3 {
+		if got := (RegisterJob{Job: j}).info().level; got != 3 {
 			t.Errorf("the service of a %s needs level %d", name, got)
 		}
 	}

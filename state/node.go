@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Node statuses. The leader's decisions; a node never writes them.
+// Node statuses. Only the leader sets them.
 const (
 	NodeStatusInit         = "initializing"
 	NodeStatusReady        = "ready"
@@ -20,7 +20,7 @@ const (
 	NodeIneligible = "ineligible"
 )
 
-// Node is one machine: what it is, what it has, and how it stands.
+// Node is a machine in the cluster, with its identity, resources and status.
 type Node struct {
 	ID         string // UUID, kept in the node's data directory
 	Name       string
@@ -36,15 +36,15 @@ type Node struct {
 	Attributes map[string]string     // fingerprint, keys without the "attr." prefix: "kernel.name"
 	Meta       map[string]string     `json:",omitempty"`
 	Drivers    map[string]DriverInfo // keys: "containerd", "exec", "fake"
-	Resources  NodeResources         // what jobs may use in all
-	Level      int                   // highest cluster level this agent can apply
+	Resources  NodeResources         // total available to jobs
+	Level      int                   // highest feature level that the agent supports
 
-	Boot       uint64 // the agent's boot counter: raised at each start of the agent, persisted on the node
-	BootID     string // the kernel's boot ID: changes when the node was rebooted
-	Generation uint64 // raised by apply whenever the node comes back from down or is registered anew; plans name it
+	Boot       uint64 // incremented each time the agent starts; persisted on the node
+	BootID     string // the kernel's boot ID, which changes on reboot
+	Generation uint64 // raised when the node returns from down or its agent restarts; plans refer to it
 
 	Status            string  // a NodeStatus constant
-	StatusDescription string  // one sentence for a human
+	StatusDescription string  // human-readable reason for the status
 	StatusUpdatedAt   int64   // cluster time, nanoseconds since the Unix epoch
 	Returns           []int64 `json:",omitempty"` // cluster times of the latest down → ready changes, at most 4
 	Eligibility       string  `json:"SchedulingEligibility"`
@@ -52,38 +52,40 @@ type Node struct {
 	CreateIndex uint64
 	ModifyIndex uint64
 
-	HostVolumes map[string]HostVolume `json:",omitempty"` // what jobs may mount, by name; from level 3 on
-	// Drain is set while the node is to be emptied; from level 3 on.
+	HostVolumes map[string]HostVolume `json:",omitempty"` // volumes that jobs may mount, by name; from level 3 on
+	// Drain is set while the node is draining. From level 3 on.
 	Drain *Drain `json:"DrainStrategy,omitempty"`
-	// which part of the pod network is the node's, see PodPrefix; given by the cluster; from level 3 on
+	// Number selects the node's part of the pod network, see PodPrefix. The cluster assigns it. From level 3 on.
 	Number int `json:",omitempty"`
-	// of the link to other nodes; 0 where allocations cannot have addresses of their own; from level 3 on
+	// MTU is the MTU of the link to other nodes, or 0 if the node has no pod network. From level 3 on.
 	MTU int `json:",omitempty"`
-	// its addresses in networks that ports may be opened on, by the networks' names; from level 3 on
+	// HostNetworks maps the name of each host network to the node's address in it. From level 3 on.
 	HostNetworks map[string]string `json:",omitempty"`
-	// at which it last lined up for the address that it shares, see Snapshot.Holders; from level 3 on
+	// SharedIndex is the Raft index at which the node last queued for its floating IP, see Snapshot.Holders. From level
+	// 3 on.
 	SharedIndex uint64 `json:",omitempty"`
-	// by which others encrypt what they send to its allocations (WireGuard); from level 3 on
+	// NetKey is the WireGuard public key that encrypts traffic to the node's allocations. From level 3 on.
 	NetKey string `json:",omitempty"`
-	// keys of the volumes that containers have created; in registrations only, see VolumeOwner; from level 4 on
+	// NamedVolumes lists the keys of the volumes that containers have created. It is set only in registrations, see
+	// VolumeOwner. From level 4 on.
 	NamedVolumes []string `json:",omitempty"`
 }
 
-// Drain says how a node is to be emptied. Its allocations move as their groups' MigrateStrategy says.
+// Drain configures a node drain. Allocations migrate according to their group's MigrateStrategy.
 type Drain struct {
-	Deadline         int64             `json:"ForceDeadline,omitempty"` // what is left then is stopped; 0 for never
-	IgnoreSystemJobs bool              `json:",omitempty"`              // their allocations stay
+	Deadline         int64             `json:"ForceDeadline,omitempty"` // when remaining allocations are stopped; 0 for never
+	IgnoreSystemJobs bool              `json:",omitempty"`              // leave system jobs running
 	StartedAt        int64             `json:",omitempty"`
-	Meta             map[string]string `json:",omitempty"` // a user's words; "message" is shown
+	Meta             map[string]string `json:",omitempty"` // set by the user; "message" is displayed
 }
 
 // TakesWork reports whether new allocations may be placed on the node.
 func (n *Node) TakesWork() bool { return n.Status == NodeStatusReady && n.Eligibility == NodeEligible }
 
-// Spares reports whether an allocation stays on a node that is drained.
+// Spares reports whether the drain leaves an allocation running.
 func (d *Drain) Spares(a *Alloc) bool { return d.IgnoreSystemJobs && a.JobType == JobTypeSystem }
 
-// Emptied reports whether nothing is left on a node that is drained: every allocation has reported its end.
+// Emptied reports whether a node is draining and all allocations that the drain affects are terminal.
 func (s *Snapshot) Emptied(n *Node) bool {
 	for a := range s.AllocsByNode(n.ID) {
 		if !a.TerminalClient() && !(n.Drain != nil && n.Drain.Spares(a)) {
@@ -93,7 +95,7 @@ func (s *Snapshot) Emptied(n *Node) bool {
 	return n.Drain != nil
 }
 
-// DriverInfo is what a node's fingerprint says of one driver.
+// DriverInfo is the fingerprint of one task driver on a node.
 type DriverInfo struct {
 	Detected          bool
 	Healthy           bool
@@ -103,11 +105,12 @@ type DriverInfo struct {
 // Attributes by which a node reports that a part of its network should work and does not. AttrNoPods and AttrNoNames
 // alone may describe a deliberate configuration, such as an agent that is not root.
 const (
-	// AttrPodsFault is what is wrong with the pod network. Without AttrNoPods, the network is still in service.
+	// AttrPodsFault describes a failure of the pod network. Unless AttrNoPods is also set, the network is still in
+	// service.
 	AttrPodsFault = "network.pods.fault"
 	// AttrPodsUnreachable lists, separated by commas, the slots of allocations whose links cannot be repaired.
 	AttrPodsUnreachable = "network.pods.unreachable"
-	// AttrNamesFault is why the node's DNS server does not resolve service names.
+	// AttrNamesFault describes why the node's DNS server does not resolve service names.
 	AttrNamesFault = "network.names.fault"
 )
 

@@ -2,67 +2,67 @@ package state
 
 import "fmt"
 
-// RegisterNode stores what an agent says of its machine. Status, Generation, Eligibility and Returns are the cluster's
-// and are not taken from it. The result is a RegisterNodeResult.
+// RegisterNode stores the node that an agent reports. The cluster manages Status, Generation, Eligibility and Returns,
+// and ignores the submitted values. The result is a RegisterNodeResult.
 type RegisterNode struct {
 	Node  *Node
-	Moved bool `json:",omitempty"` // the leader found nobody of this ID at the old address: it is another one now
+	Moved bool `json:",omitempty"` // the leader verified that the node has left its old address
 	Time  int64
 }
 
-func (c RegisterNode) stamp() stamp {
+func (c RegisterNode) info() commandInfo {
 	level := levelIf(c.Moved || c.Node != nil && c.Node.Resources.needsLevel2(),
 		c.Node != nil && c.Node.needsLevel3(), c.Node != nil && len(c.Node.NamedVolumes) > 0)
-	return stamp{kind: "RegisterNode", level: level, at: c.Time}
+	return commandInfo{kind: "RegisterNode", level: level, at: c.Time}
 }
 
-// RegisterNodeResult is the answer to RegisterNode.
+// RegisterNodeResult is the result of RegisterNode.
 type RegisterNodeResult struct {
 	Generation uint64
-	// Boot is the boot counter that the cluster knows the agent by. It is higher than the agent's own after its data
-	// directory was wiped: the agent then takes it over, or its reports would look older than those it made before.
+	// Boot is the boot counter that the cluster has stored. It is higher than the agent's if the data directory was
+	// wiped. The agent must then adopt it, or its new reports would look older than its earlier ones.
 	Boot uint64
 }
 
-// SetNodeStatus is the leader's judgement of some nodes.
+// SetNodeStatus stores the status changes that the leader's failure detector has decided.
 type SetNodeStatus struct {
 	Term    uint64
 	Changes []NodeStatusChange
 	Time    int64
 }
 
-func (c SetNodeStatus) stamp() stamp {
-	return stamp{kind: "SetNodeStatus", level: 1, at: c.Time, leader: true, term: c.Term}
+func (c SetNodeStatus) info() commandInfo {
+	return commandInfo{kind: "SetNodeStatus", level: 1, at: c.Time, leader: true, term: c.Term}
 }
 
 // NodeStatusChange is one row of SetNodeStatus.
 type NodeStatusChange struct {
 	NodeID      string
-	Boot        uint64 // the boot counter that the judgement was made of; another one drops the row
+	Boot        uint64 // the boot counter observed; the change is dropped if it differs
 	Status      string
 	Description string
 }
 
-// SetNodeStatusResult is the answer to SetNodeStatus.
+// SetNodeStatusResult is the result of SetNodeStatus.
 type SetNodeStatusResult struct {
 	Changed int
-	Dropped int // unknown nodes, and nodes that have started anew since they were judged
+	Dropped int // nodes that are unknown, removed or have restarted since
 }
 
-// DeclareNodeLost is an operator's word that a machine is gone. From level 4 on it also releases the volumes that
-// allocations on the node claim, whether or not the node was down already.
+// DeclareNodeLost marks a node as down at an operator's request. From level 4 on it also releases the volumes that
+// allocations on the node claim, even if the node was already down.
 type DeclareNodeLost struct {
 	RequestID string
 	NodeID    string
 	Time      int64
 }
 
-func (c DeclareNodeLost) stamp() stamp {
-	return stamp{kind: "DeclareNodeLost", level: 1, at: c.Time, request: c.RequestID, object: "node " + c.NodeID}
+func (c DeclareNodeLost) info() commandInfo {
+	return commandInfo{kind: "DeclareNodeLost", level: 1, at: c.Time, request: c.RequestID, object: "node " + c.NodeID}
 }
 
-// SetEligibility lets a node take new work or not. From level 4 on, NodeEligible also lifts the hold on a flapping
-// node.
+// SetEligibility sets whether a node accepts new allocations. From level 4 on, NodeEligible also lifts the hold on a
+// flapping node.
 type SetEligibility struct {
 	RequestID   string
 	NodeID      string
@@ -70,39 +70,39 @@ type SetEligibility struct {
 	Time        int64
 }
 
-func (c SetEligibility) stamp() stamp {
-	return stamp{kind: "SetEligibility", level: 1, at: c.Time, request: c.RequestID, object: "node " + c.NodeID}
+func (c SetEligibility) info() commandInfo {
+	return commandInfo{kind: "SetEligibility", level: 1, at: c.Time, request: c.RequestID, object: "node " + c.NodeID}
 }
 
-// SetDrain has a node be emptied, or, without Drain, ends that and lets it take new work again.
+// SetDrain starts or updates a drain. If Drain is nil, it cancels the drain and makes the node eligible again.
 type SetDrain struct {
 	RequestID      string
 	NodeID         string
 	Drain          *Drain `json:",omitempty"`
 	Time           int64
-	KeepIneligible bool `json:",omitempty"` // without Drain: it takes no new work all the same
+	KeepIneligible bool `json:",omitempty"` // leave the node ineligible when canceling
 }
 
-func (c SetDrain) stamp() stamp {
-	return stamp{kind: "SetDrain", level: 3, at: c.Time, request: c.RequestID, object: "node " + c.NodeID}
+func (c SetDrain) info() commandInfo {
+	return commandInfo{kind: "SetDrain", level: 3, at: c.Time, request: c.RequestID, object: "node " + c.NodeID}
 }
 
-// EndDrains notes that drained nodes are empty. They stay ineligible.
+// EndDrains completes the drains of nodes that are empty. The nodes stay ineligible.
 type EndDrains struct {
 	Term    uint64
 	NodeIDs []string
 	Time    int64
 }
 
-func (c EndDrains) stamp() stamp {
-	return stamp{kind: "EndDrains", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c EndDrains) info() commandInfo {
+	return commandInfo{kind: "EndDrains", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
-func nodeTable() kind[Node] {
-	return kind[Node]{
+func nodeTable() tableSpec[Node] {
+	return tableSpec[Node]{
 		name: "nodes", key: func(n *Node) string { return n.ID },
 		indexes: func(n *Node) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
-		times: func(n *Node) []int64 { // without a drain's deadline, which is to come
+		times: func(n *Node) []int64 { // omits the drain deadline, which is in the future
 			at := append([]int64{n.StatusUpdatedAt}, n.Returns...)
 			if n.Drain != nil {
 				at = append(at, n.Drain.StartedAt)
@@ -114,17 +114,17 @@ func nodeTable() kind[Node] {
 			command[SetDrain](), command[EndDrains](), command[YieldAddress](),
 		},
 		topic: TopicNode, payload: func(n *Node) EventPayload { return EventPayload{Node: n} },
-		names: func(n *Node) []string { return []string{n.Name} },
-		verb: func(was, is *Node) string {
+		filterKeys: func(n *Node) []string { return []string{n.Name} },
+		eventType: func(before, after *Node) string {
 			switch {
-			case is == nil:
+			case after == nil:
 				return EventNodeDeregistration
-			case was == nil:
-			case was.Status != is.Status:
+			case before == nil:
+			case before.Status != after.Status:
 				return EventNodeStatus
-			case (was.Drain == nil) != (is.Drain == nil):
+			case (before.Drain == nil) != (after.Drain == nil):
 				return EventNodeDrain
-			case was.Eligibility != is.Eligibility:
+			case before.Eligibility != after.Eligibility:
 				return EventNodeEligibility
 			}
 			return EventNodeRegistration
@@ -132,27 +132,28 @@ func nodeTable() kind[Node] {
 	}
 }
 
-// maxReturns bounds Node.Returns.
+// maxReturns limits the length of Node.Returns.
 const maxReturns = 4
 
-// lostByOperator is the description of a node whose machine an operator has declared gone. It is stored and
-// compared, so its text must not change.
+// lostByOperator is the status description of a node that an operator has declared lost. It is stored and compared, so
+// its text must not change.
 const lostByOperator = "declared lost by an operator"
 
 func (c RegisterNode) apply(t *tx) (any, error) {
 	if c.Node == nil {
-		return nil, fmt.Errorf("register a node: there is none: %w", ErrInvalid)
+		return nil, fmt.Errorf("register node: the request contains no node: %w", ErrInvalid)
 	}
 	if err := c.Node.admissible(); err != nil {
 		return nil, fmt.Errorf("register node %q: %w: %w", truncate(c.Node.ID, maxNameBytes), err, ErrInvalid)
 	}
 	if level := t.next.meta.Level; c.Node.Level < min(level, oldestNodeLevel) {
-		return nil, fmt.Errorf("register node %s (%s): its agent knows level %d, the cluster is at %d; upgrade the "+
-			"agent: %w",
+		return nil, fmt.Errorf("register node %s (%s): its agent supports feature level %d, but the cluster is at "+
+			"%d; upgrade the agent: %w",
 			c.Node.Name, c.Node.ID, c.Node.Level, level, ErrLevel)
 	}
 	if t.next.RemovedNode(c.Node.ID) != nil {
-		return nil, fmt.Errorf("register node %s (%s): it was removed from the cluster: %w", c.Node.Name, c.Node.ID,
+		return nil, fmt.Errorf("register node %s (%s): the node was removed from the cluster: %w", c.Node.Name,
+			c.Node.ID,
 			ErrNotInvited)
 	}
 	n := *c.Node
@@ -160,19 +161,19 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 	t.offerVolumes(&n)
 	old := t.next.Node(n.ID)
 	if old == nil {
-		t.wantPool(n.NodePool)
+		t.ensurePool(n.NodePool)
 		t.admitNode(&n)
 		t.noteNamedVolumes(&n, c.Node.NamedVolumes)
 		return RegisterNodeResult{Generation: n.Generation, Boot: n.Boot}, nil
 	}
 	if old.Status != NodeStatusDown && old.PeerAddr != n.PeerAddr && !c.Moved {
-		return nil, fmt.Errorf("register node %s (%s) at %s: node %s at %s has this ID and is %s; "+
-			"give this node an ID of its own, "+
-			"or declare the other one lost: %w", n.Name, n.ID, n.PeerAddr, old.Name, old.PeerAddr, old.Status,
+		return nil, fmt.Errorf("register node %s (%s) at %s: node %s at %s has this ID and is %s; give this node a "+
+			"different ID, or declare the other node lost: %w", n.Name, n.ID, n.PeerAddr, old.Name, old.PeerAddr,
+			old.Status,
 			ErrConflict)
 	}
-	t.wantPool(n.NodePool)
-	t.takeBack(old, &n)
+	t.ensurePool(n.NodePool)
+	t.mergeRegistration(old, &n)
 	t.noteNamedVolumes(&n, c.Node.NamedVolumes)
 	if n.Boot == old.Boot && n.Status == old.Status && sameJSON(&n, old) {
 		return RegisterNodeResult{Generation: old.Generation, Boot: old.Boot}, nil
@@ -181,8 +182,8 @@ func (c RegisterNode) apply(t *tx) (any, error) {
 	return RegisterNodeResult{Generation: n.Generation, Boot: n.Boot}, nil
 }
 
-// admitNode stores a machine that the cluster has not seen before. A generation is the index at which it began, so that
-// a node that was removed and comes back never has an old one again.
+// admitNode stores a new node. The generation is the Raft index, so a node that is removed and registers again never
+// reuses one.
 func (t *tx) admitNode(n *Node) {
 	n.Boot = max(n.Boot, 1)
 	n.Generation = t.index
@@ -197,10 +198,10 @@ func (t *tx) admitNode(n *Node) {
 	t.putNode(n)
 }
 
-// takeBack fills in what is the cluster's on a node that it knows. The agent's boot counter is taken as it is when it
-// is higher than, or the same as, the one known. Another one belongs to an agent that lost its data directory: it gets
-// the next one, because its reports must be newer than those it made before.
-func (t *tx) takeBack(old, n *Node) {
+// mergeRegistration copies the fields that the cluster manages from old to n, and marks the node ready. A boot counter
+// that is lower than the stored one, or equal with another boot ID, means that the agent lost its data directory. The
+// agent then gets the next counter, because its reports must sort after its earlier ones.
+func (t *tx) mergeRegistration(old, n *Node) {
 	if n.Boot < old.Boot || n.Boot == old.Boot && n.BootID != old.BootID {
 		n.Boot = old.Boot + 1
 	}
@@ -222,11 +223,11 @@ func (t *tx) takeBack(old, n *Node) {
 	if n.Boot != old.Boot {
 		n.Generation = t.index
 	}
-	t.judge(n, NodeStatusReady, "")
+	t.setNodeStatus(n, NodeStatusReady, "")
 }
 
-// judge sets the status of a private copy of a node, and reports whether that changed anything.
-func (t *tx) judge(n *Node, status, description string) bool {
+// setNodeStatus sets the status of n, which must be a private copy, and reports whether the status changed.
+func (t *tx) setNodeStatus(n *Node, status, description string) bool {
 	if n.Status == status {
 		return false
 	}
@@ -257,7 +258,7 @@ func (c SetNodeStatus) apply(t *tx) (any, error) {
 			continue
 		}
 		n := *old
-		if t.judge(&n, ch.Status, ch.Description) {
+		if t.setNodeStatus(&n, ch.Status, ch.Description) {
 			t.putNode(&n)
 			result.Changed++
 		}
@@ -271,7 +272,7 @@ func (c DeclareNodeLost) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("declare node %q lost: %w", c.NodeID, ErrNotFound)
 	}
 	n := *old
-	if t.judge(&n, NodeStatusDown, lostByOperator) || t.next.meta.Level >= claimsLevel && !n.declaredLost() {
+	if t.setNodeStatus(&n, NodeStatusDown, lostByOperator) || t.next.meta.Level >= claimsLevel && !n.declaredLost() {
 		n.StatusDescription = lostByOperator
 		t.putNode(&n)
 	}
@@ -280,7 +281,7 @@ func (c DeclareNodeLost) apply(t *tx) (any, error) {
 
 func (c SetEligibility) apply(t *tx) (any, error) {
 	if c.Eligibility != NodeEligible && c.Eligibility != NodeIneligible {
-		return nil, fmt.Errorf("set the eligibility of node %q to %q: it is %q or %q: %w",
+		return nil, fmt.Errorf("set the eligibility of node %q to %q: must be %q or %q: %w",
 			c.NodeID, c.Eligibility, NodeEligible, NodeIneligible, ErrInvalid)
 	}
 	old := t.next.Node(c.NodeID)
@@ -288,8 +289,8 @@ func (c SetEligibility) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("set the eligibility of node %q: %w", c.NodeID, ErrNotFound)
 	}
 	if old.Drain != nil && c.Eligibility == NodeEligible {
-		return nil, fmt.Errorf("make node %s eligible: it is drained; end that first "+
-			"(`drover node drain --disable`): %w", old.Name, ErrConflict)
+		return nil, fmt.Errorf("make node %s eligible: the node is draining; cancel the drain first (`drover node "+
+			"drain --disable`): %w", old.Name, ErrConflict)
 	}
 	liftsHold := c.Eligibility == NodeEligible && len(old.Returns) > 0 && t.next.meta.Level >= 4
 	if old.Eligibility != c.Eligibility || liftsHold {
@@ -314,7 +315,7 @@ func (c SetDrain) apply(t *tx) (any, error) {
 	case c.Drain != nil:
 		drain := *c.Drain
 		drain.StartedAt = t.now
-		if old.Drain != nil { // it goes on, with other settings
+		if old.Drain != nil { // the drain continues with new settings
 			drain.StartedAt = old.Drain.StartedAt
 		}
 		n.Drain = &drain
@@ -327,7 +328,7 @@ func (c SetDrain) apply(t *tx) (any, error) {
 
 func (c EndDrains) apply(t *tx) (any, error) {
 	for _, id := range c.NodeIDs {
-		if old := t.next.Node(id); old != nil && t.next.Emptied(old) { // another drain may have begun since
+		if old := t.next.Node(id); old != nil && t.next.Emptied(old) { // another drain may have started since
 			n := *old
 			n.Drain = nil
 			t.putNode(&n)

@@ -6,48 +6,49 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Digest tells two sets of allocations apart without naming them: how many they are, and the sum of a hash of each ID.
-// It does not depend on the order in which they came, so that both sides keep theirs as the sets change. It serves to
-// find differences, not to resist an attacker. The zero value is the digest of nothing.
+// Digest summarizes a set of allocations as their count and the sum of their ID hashes. It is independent of order, so
+// the server and the node can each update theirs incrementally. The hash is not cryptographic. The zero value is the
+// digest of the empty set.
 type Digest struct {
 	Count int
 	Sum   uint64
 }
 
-// With is the digest of the set with one allocation more.
+// With returns the digest with an allocation added.
 func (d Digest) With(allocID string) Digest {
 	return Digest{Count: d.Count + 1, Sum: d.Sum + xxhash.Sum64String(allocID)}
 }
 
-// Without is the digest of the set with one allocation less.
+// Without returns the digest with an allocation removed.
 func (d Digest) Without(allocID string) Digest {
 	return Digest{Count: d.Count - 1, Sum: d.Sum - xxhash.Sum64String(allocID)}
 }
 
-// Orders is what a node is to be told, in short. Like Held it follows from the rows and is kept beside them; the
-// indexes are those that this server has seen, neither saved nor compared.
+// Orders summarizes a node's assignments. Like Held, it is derived from the rows. Its indexes are local to this server
+// and are neither saved nor compared.
 type Orders struct {
-	Run     Digest // the allocations that are to run there, see Alloc.IsToRun
-	At      uint64 // Raft index at which the node was last to be told something: one more is to run, or one no longer
-	Stopped uint64 // Raft index at which one was last to run no longer
-	// Raft index at which one of Run last ended by the node's own word, which it need not be told at once
+	Run     Digest // the allocations that should run, see Alloc.IsToRun
+	At      uint64 // Raft index of the last change that must be sent to the node
+	Stopped uint64 // Raft index at which an allocation was last stopped
+	// Ended is the Raft index at which the node last reported a member of Run as terminal. That change need not be sent
+	// to the node immediately.
 	Ended uint64
-	Moved uint64 // Raft index at which one of Run last took over another version of its job in place
+	Moved uint64 // Raft index of the last in-place update of a member of Run
 }
 
-// IsToRun reports whether the leader wants the allocation to run and its node has not said that it has ended.
+// IsToRun reports whether the allocation should be running: its desired status is run and it is not terminal.
 func (a *Alloc) IsToRun() bool { return a.DesiredStatus == DesiredRun && !a.TerminalClient() }
 
-// isToRush reports whether an allocation is to end without its shutdown_delay.
-func (a *Alloc) isToRush() bool {
+// skipsShutdownDelay reports whether the allocation is stopping without its shutdown_delay.
+func (a *Alloc) skipsShutdownDelay() bool {
 	return a != nil && a.NoShutdownDelay && !a.IsToRun() && !a.TerminalClient()
 }
 
-// OrdersOf is what a node is to be told, in short, also while it is down.
+// OrdersOf returns the summary of a node's assignments, even if the node is down.
 func (s *Snapshot) OrdersOf(nodeID string) Orders { return s.HeldOn(nodeID).Orders }
 
-// order notes that a row of an allocation takes the place of another; nil is none.
-func (o Orders) order(index uint64, old, row *Alloc) Orders {
+// afterChange returns the summary after row replaces old. Either may be nil.
+func (o Orders) afterChange(index uint64, old, row *Alloc) Orders {
 	ran := old != nil && old.IsToRun()
 	runs := row != nil && row.IsToRun()
 	if runs {
@@ -65,13 +66,13 @@ func (o Orders) order(index uint64, old, row *Alloc) Orders {
 		} else {
 			o.At, o.Stopped = index, index
 		}
-	case row.isToRush() && !old.isToRush(): // also one that was told to stop before
+	case row.skipsShutdownDelay() && !old.skipsShutdownDelay(): // even if it was already stopping
 		o.At, o.Stopped = index, index
 	}
 	return o
 }
 
-// CopyName is the name of allocation index of a job's group.
+// CopyName returns the name of the allocation with the given index in a job's group.
 func CopyName(jobID, group string, index int) string {
 	return jobID + "." + group + "[" + strconv.Itoa(index) + "]"
 }

@@ -10,28 +10,28 @@ import (
 
 // Node pools that exist in every cluster and cannot be changed.
 const (
-	NodePoolDefault = "default" // of nodes and jobs that name none
-	NodePoolAll     = "all"     // every node; jobs may name it, nodes may not
+	NodePoolDefault = "default" // for nodes and jobs that specify no pool
+	NodePoolAll     = "all"     // all nodes; valid in jobs but not on nodes
 )
 
-// NodePool is a set of nodes that jobs name.
+// NodePool is a named set of nodes that jobs can target.
 type NodePool struct {
 	Name                   string
 	Description            string                   `json:",omitempty"`
 	Meta                   map[string]string        `json:",omitempty"`
-	SchedulerConfiguration *NodePoolSchedulerConfig `json:",omitempty"` // nil: the cluster's
+	SchedulerConfiguration *NodePoolSchedulerConfig `json:",omitempty"` // nil inherits from the cluster
 	CreateIndex            uint64
 	ModifyIndex            uint64
 }
 
-// NodePoolSchedulerConfig is what a pool's jobs are placed by instead of the cluster's SchedulerConfig.
+// NodePoolSchedulerConfig overrides the cluster's SchedulerConfig for the jobs of a pool.
 type NodePoolSchedulerConfig struct {
-	SchedulerAlgorithm            string `json:",omitempty"` // "": the cluster's
-	MemoryOversubscriptionEnabled *bool  `json:",omitempty"` // nil: the cluster's
+	SchedulerAlgorithm            string `json:",omitempty"` // "" inherits from the cluster
+	MemoryOversubscriptionEnabled *bool  `json:",omitempty"` // nil inherits from the cluster
 }
 
-func nodePoolTable() kind[NodePool] {
-	return kind[NodePool]{
+func nodePoolTable() tableSpec[NodePool] {
+	return tableSpec[NodePool]{
 		name: "node-pools", key: func(p *NodePool) string { return p.Name },
 		indexes:  func(p *NodePool) (*uint64, *uint64) { return &p.CreateIndex, &p.ModifyIndex },
 		commands: []commandKind{command[UpsertNodePool](), command[DeleteNodePool]()},
@@ -42,7 +42,7 @@ func nodePoolTable() kind[NodePool] {
 // BuiltIn reports whether the pool exists in every cluster and cannot be changed.
 func (p *NodePool) BuiltIn() bool { return p.Name == NodePoolDefault || p.Name == NodePoolAll }
 
-// PoolOf is the node pool that a job's or a node's name of it means.
+// PoolOf returns name, or NodePoolDefault if name is empty.
 func PoolOf(name string) string {
 	if name == "" {
 		return NodePoolDefault
@@ -53,14 +53,14 @@ func PoolOf(name string) string {
 func builtInPool(name string) *NodePool {
 	switch name {
 	case NodePoolDefault:
-		return &NodePool{Name: name, Description: "nodes and jobs that name no pool"}
+		return &NodePool{Name: name, Description: "nodes and jobs that specify no pool"}
 	case NodePoolAll:
 		return &NodePool{Name: name, Description: "every node of the cluster"}
 	}
 	return nil
 }
 
-// NodePool returns a node pool, also a built-in one.
+// NodePool returns the named node pool, which may be built in, or nil.
 func (s *Snapshot) NodePool(name string) *NodePool {
 	if p := builtInPool(name); p != nil {
 		return p
@@ -68,7 +68,7 @@ func (s *Snapshot) NodePool(name string) *NodePool {
 	return tableOf[NodePool](s).get(name)
 }
 
-// NodePools yields every node pool in order of its name.
+// NodePools yields all node pools, sorted by name.
 func (s *Snapshot) NodePools() iter.Seq[*NodePool] {
 	all := slices.Collect(tableOf[NodePool](s).all())
 	all = append(all, builtInPool(NodePoolAll), builtInPool(NodePoolDefault))
@@ -76,24 +76,22 @@ func (s *Snapshot) NodePools() iter.Seq[*NodePool] {
 	return slices.Values(all)
 }
 
-// KeyNodePools changes with every node pool. The built-in ones never change.
+// KeyNodePools returns the watch key for all node pools. The built-in pools never change.
 func KeyNodePools() Key { return KeyTopic(TopicNodePool) }
 
-// KeyNodePool changes with one node pool.
+// KeyNodePool returns the watch key for one node pool.
 func KeyNodePool(name string) Key { return keyOf(TopicNodePool, name) }
 
-// NodePoolsIndex is the Raft index at which a node pool last came, changed or went, or a later one: that of the last
-// restore.
+// NodePoolsIndex returns the Raft index of the last change to a node pool, or of the last restore if that is later.
 func (s *Snapshot) NodePoolsIndex() uint64 { return changedAt[NodePool](s) }
 
-// Validate checks everything about a node pool that can be said without a cluster. The error joins one problem per
-// line.
+// Validate runs the checks that need no cluster state. The error lists one problem per line.
 func (p *NodePool) Validate() error {
 	var errs []error
 	v := validation{errs: &errs}
 	v.name("name", p.Name)
 	if len(p.Description) > maxTextBytes {
-		v.refuse("description", "must be at most %d bytes, is %d", maxTextBytes, len(p.Description))
+		v.refuse("description", "must be at most %d bytes, got %d", maxTextBytes, len(p.Description))
 	}
 	v.pairs("meta", p.Meta, maxMetaBytes)
 	if c := p.SchedulerConfiguration; c != nil && c.SchedulerAlgorithm != "" {
@@ -104,15 +102,15 @@ func (p *NodePool) Validate() error {
 	return errors.Join(errs...)
 }
 
-// UpsertNodePool creates a node pool, or replaces one. The built-in ones cannot be changed.
+// UpsertNodePool creates or replaces a node pool. The built-in pools cannot be changed.
 type UpsertNodePool struct {
 	RequestID string
-	Pool      *NodePool // its indexes are the cluster's and are not taken from it
+	Pool      *NodePool // its Raft indexes are ignored
 	Time      int64
 }
 
-func (c UpsertNodePool) stamp() stamp {
-	s := stamp{kind: "UpsertNodePool", level: 2, at: c.Time, request: c.RequestID}
+func (c UpsertNodePool) info() commandInfo {
+	s := commandInfo{kind: "UpsertNodePool", level: 2, at: c.Time, request: c.RequestID}
 	if c.Pool != nil {
 		s.object = "node pool " + c.Pool.Name
 	}
@@ -126,13 +124,14 @@ type DeleteNodePool struct {
 	Time      int64
 }
 
-func (c DeleteNodePool) stamp() stamp {
-	return stamp{kind: "DeleteNodePool", level: 2, at: c.Time, request: c.RequestID, object: "node pool " + c.Name}
+func (c DeleteNodePool) info() commandInfo {
+	return commandInfo{kind: "DeleteNodePool", level: 2, at: c.Time, request: c.RequestID,
+		object: "node pool " + c.Name}
 }
 
 func (c UpsertNodePool) validate() error {
 	if c.Pool == nil {
-		return fmt.Errorf("write a node pool: there is none: %w", ErrInvalid)
+		return fmt.Errorf("write node pool: the request contains no pool: %w", ErrInvalid)
 	}
 	if err := c.Pool.Validate(); err != nil {
 		return fmt.Errorf("write node pool %q: %w: %w", truncate(c.Pool.Name, maxNameBytes), err, ErrInvalid)
@@ -142,14 +141,14 @@ func (c UpsertNodePool) validate() error {
 
 func (c UpsertNodePool) apply(t *tx) (any, error) {
 	if c.Pool == nil {
-		return nil, fmt.Errorf("write a node pool: there is none: %w", ErrInvalid)
+		return nil, fmt.Errorf("write node pool: the request contains no pool: %w", ErrInvalid)
 	}
 	name := truncate(c.Pool.Name, maxNameBytes)
 	if err := checkName(c.Pool.Name); err != nil {
 		return nil, fmt.Errorf("write node pool %q: %w: %w", name, err, ErrInvalid)
 	}
 	if c.Pool.BuiltIn() {
-		return nil, fmt.Errorf("write node pool %q: it is built in and cannot be changed: %w", name, ErrConflict)
+		return nil, fmt.Errorf("write node pool %q: a built-in pool cannot be changed: %w", name, ErrConflict)
 	}
 	return upsert(t, c.Pool)
 }
@@ -161,18 +160,18 @@ func (c DeleteNodePool) apply(t *tx) (any, error) {
 	case p == nil:
 		return nil, fmt.Errorf("delete node pool %q: %w", name, ErrNotFound)
 	case p.BuiltIn():
-		return nil, fmt.Errorf("delete node pool %q: it is built in: %w", name, ErrConflict)
+		return nil, fmt.Errorf("delete node pool %q: a built-in pool cannot be deleted: %w", name, ErrConflict)
 	}
 	for n := range t.next.PresentNodes() {
 		if n.NodePool == c.Name {
-			return nil, fmt.Errorf("delete node pool %q: node %s (%s) is in it; "+
-				"give it another pool, or wait until it is collected: %w",
+			return nil, fmt.Errorf("delete node pool %q: node %s (%s) is in the pool; move the node to another pool, "+
+				"or wait until it is garbage collected: %w",
 				name, n.Name, n.ID, ErrConflict)
 		}
 	}
 	for j := range t.next.Jobs() {
 		if j.NodePool == c.Name && t.next.JobStatus(j) != JobStatusDead {
-			return nil, fmt.Errorf("delete node pool %q: %w uses it; stop it or give it another pool: %w",
+			return nil, fmt.Errorf("delete node pool %q: %w uses the pool; stop the job or move it to another pool: %w",
 				name, mentionJobs(JobKey{j.Namespace, j.ID}), ErrConflict)
 		}
 	}
@@ -180,27 +179,25 @@ func (c DeleteNodePool) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// wantPool creates the pool that a node belongs to when nobody has: the machine's own configuration decides where it
-// belongs.
-func (t *tx) wantPool(name string) {
+// ensurePool creates a node pool if it does not exist. A node's configuration decides which pool it belongs to.
+func (t *tx) ensurePool(name string) {
 	if name == "" || t.next.meta.Level < 2 || t.next.NodePool(name) != nil {
 		return
 	}
 	tableOf[NodePool](t.next).put(t, &NodePool{Name: name})
 }
 
-// adoptPools creates the pools that nodes and jobs of a level-1 cluster named without there being any.
+// adoptPools creates the pools that nodes and jobs referred to at level 1, which had no pool table.
 func (t *tx) adoptPools() {
 	for n := range t.next.Nodes() {
-		t.wantPool(n.NodePool)
+		t.ensurePool(n.NodePool)
 	}
 	for j := range t.next.Jobs() {
-		t.wantPool(j.NodePool)
+		t.ensurePool(j.NodePool)
 	}
 }
 
-// checkPool refuses a job in a pool that does not exist: it would wait for ever for a node, most likely because of a
-// typing error.
+// checkPool rejects a job whose pool does not exist. The name is most likely a typo, and the job would never be placed.
 func (t *tx) checkPool(j *Job) error {
 	if t.next.meta.Level < 2 || t.next.NodePool(PoolOf(j.NodePool)) != nil {
 		return nil

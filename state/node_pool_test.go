@@ -150,7 +150,7 @@ func TestNodePoolLimits(t *testing.T) {
 		}
 	}
 	bad := &NodePool{Name: "gpu", SchedulerConfiguration: &NodePoolSchedulerConfig{SchedulerAlgorithm: "best"}}
-	if got, want := fmt.Sprint(bad.Validate()), `scheduler_config.scheduler_algorithm: must be "binpack" or "spread", is "best"`; got != want {
+	if got, want := fmt.Sprint(bad.Validate()), `scheduler_config.scheduler_algorithm: must be "binpack" or "spread", got "best"`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -3,19 +3,19 @@ package state
 import "math/bits"
 
 const (
-	portPages    = 16   // of portsPerPage ports each: all 65536
+	portPages    = 16   // enough pages for all 65536 ports
 	portsPerPage = 4096 // one bit per port
 )
 
-// PortSet is the host ports in use on one node, as a bitmap whose pages exist only where a port is taken. A PortSet
-// that has been handed out is never changed: With returns another one that shares its other pages.
+// PortSet is an immutable set of the host ports in use on a node. It is a bitmap whose pages are allocated on demand.
+// With and Without return new sets that share the unchanged pages.
 type PortSet struct {
 	pages [portPages]*portPage
 }
 
 type portPage [portsPerPage / 64]uint64
 
-// Has reports whether a port is taken, or is no port.
+// Has reports whether a port is in use. It also returns true for an invalid port number.
 func (s *PortSet) Has(port int) bool {
 	if port <= 0 || port > 65535 {
 		return true
@@ -27,10 +27,10 @@ func (s *PortSet) Has(port int) bool {
 	return p != nil && p[port%portsPerPage/64]>>(port%64)&1 == 1
 }
 
-// With returns the set with more ports taken.
+// With returns the set with the given ports added.
 func (s *PortSet) With(ports ...int) *PortSet { return s.edited(ports, true) }
 
-// Without returns the set with some ports free.
+// Without returns the set with the given ports removed.
 func (s *PortSet) Without(ports ...int) *PortSet { return s.edited(ports, false) }
 
 func (s *PortSet) edited(ports []int, taken bool) *PortSet {
@@ -66,7 +66,7 @@ func (s *PortSet) edited(ports []int, taken bool) *PortSet {
 	return next
 }
 
-// Covers reports whether every port of t is taken in s too.
+// Covers reports whether s is a superset of t.
 func (s *PortSet) Covers(t *PortSet) bool {
 	if t == nil || s == t {
 		return true
@@ -108,8 +108,8 @@ func (s *PortSet) TakenBetween(lo, hi int) int {
 	return n
 }
 
-// Pick returns n free ports of a range, looking from a start that moves with seed, so that a port that was just given
-// back is not given away at once. It returns nil when there are not as many.
+// Pick returns n free ports from lo to hi, or nil if there are not enough. The search starts at an offset derived from
+// seed, so that a port that was just released is not reused immediately.
 func (s *PortSet) Pick(lo, hi, n int, seed uint64, static []Port) []int {
 	size := hi - lo + 1
 	if n == 0 || size < n {

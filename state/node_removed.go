@@ -7,25 +7,25 @@ import (
 	"slices"
 )
 
-// RemovedNode is the tombstone of a machine that an operator has removed. The cluster refuses its ID until it joins by
-// a newer invitation. From level 4 on.
+// RemovedNode is the tombstone of a node that an operator has removed. The cluster rejects its ID until it joins with a
+// newer invitation. From level 4 on.
 type RemovedNode struct {
 	NodeID      string
 	Name        string
 	Server      bool  `json:",omitempty"`
-	Time        int64 // of the removal, cluster time
+	Time        int64 // removal time, in cluster time
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// maxRemovedNodes bounds the tombstones; the oldest goes first.
+// maxRemovedNodes limits the number of tombstones. The oldest is deleted first.
 const maxRemovedNodes = 10_000
 
 // removedByOperator is the description of a removed node. It is stored and compared, so its text must not change.
 const removedByOperator = "removed by an operator"
 
-func removedNodeTable() kind[RemovedNode] {
-	return kind[RemovedNode]{
+func removedNodeTable() tableSpec[RemovedNode] {
+	return tableSpec[RemovedNode]{
 		name: "removed-nodes", key: func(n *RemovedNode) string { return n.NodeID },
 		indexes:  func(n *RemovedNode) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
 		commands: []commandKind{command[RemoveNode]()},
@@ -33,13 +33,13 @@ func removedNodeTable() kind[RemovedNode] {
 	}
 }
 
-// RemovedNode returns the tombstone of a machine, nil for none.
+// RemovedNode returns the tombstone of a node, or nil.
 func (s *Snapshot) RemovedNode(id string) *RemovedNode { return tableOf[RemovedNode](s).get(id) }
 
-// RemovedNodes yields the tombstones in order of their IDs.
+// RemovedNodes yields the tombstones in ID order.
 func (s *Snapshot) RemovedNodes() iter.Seq[*RemovedNode] { return tableOf[RemovedNode](s).all() }
 
-// RemovalsIndex is the Raft index at which a tombstone last changed, or a later one; 0 while there is none.
+// RemovalsIndex returns an upper bound on the Raft index at which a tombstone last changed, or 0 if there are none.
 func (s *Snapshot) RemovalsIndex() uint64 {
 	if tableOf[RemovedNode](s).count() == 0 {
 		return 0
@@ -47,8 +47,8 @@ func (s *Snapshot) RemovalsIndex() uint64 {
 	return changedAt[RemovedNode](s)
 }
 
-// WasRemoved reports whether an operator has removed a machine. A removal below level 4 leaves no tombstone, only a
-// node that is declared lost and has no keys.
+// WasRemoved reports whether an operator has removed a node. A removal below level 4 leaves no tombstone, only a node
+// that is declared lost and has no keys.
 func (s *Snapshot) WasRemoved(id string) bool {
 	if s.RemovedNode(id) != nil {
 		return true
@@ -57,8 +57,8 @@ func (s *Snapshot) WasRemoved(id string) bool {
 	return n != nil && n.declaredLost() && s.Secured() && s.TrustedNode(id) == nil
 }
 
-// Removed reports whether this is the row of a removed machine. It stays until garbage collection because allocations
-// and volumes refer to it: a job whose data is on the machine must not start empty on another.
+// Removed reports whether the node was removed. Its row stays until garbage collection because allocations and volumes
+// refer to it: a job whose data is on this node must not start without that data on another.
 func (n *Node) Removed() bool {
 	return n.Status == NodeStatusDown && n.StatusDescription == removedByOperator
 }
@@ -66,7 +66,7 @@ func (n *Node) Removed() bool {
 // PresentNodes yields the nodes that were not removed, in ID order.
 func (s *Snapshot) PresentNodes() iter.Seq[*Node] { return withoutRemoved(s.Nodes()) }
 
-// PresentNodesByPrefix yields those of PresentNodes whose ID starts with prefix.
+// PresentNodesByPrefix is like PresentNodes, but yields only the nodes whose ID starts with prefix.
 func (s *Snapshot) PresentNodesByPrefix(prefix string) iter.Seq[*Node] {
 	return withoutRemoved(s.NodesByPrefix(prefix))
 }
@@ -81,19 +81,20 @@ func withoutRemoved(nodes iter.Seq[*Node]) iter.Seq[*Node] {
 	}
 }
 
-// RemoveNode removes a machine permanently: it revokes its key, releases its allocations and their volume claims, and
-// leaves a tombstone. Repeating it changes nothing.
+// RemoveNode removes a node permanently. It revokes the node's key, releases its allocations and their volume claims,
+// and leaves a tombstone. It is idempotent.
 type RemoveNode struct {
 	RequestID string
 	NodeID    string
-	// Name and Server are what Raft and gossip know. A server of an open cluster that runs no work has no rows.
+	// Name and Server come from Raft and gossip, because a server of an open cluster that runs no allocations has no
+	// rows.
 	Name   string
 	Server bool
 	Time   int64
 }
 
-func (c RemoveNode) stamp() stamp {
-	return stamp{kind: "RemoveNode", level: 4, at: c.Time, request: c.RequestID, object: "node " + c.NodeID}
+func (c RemoveNode) info() commandInfo {
+	return commandInfo{kind: "RemoveNode", level: 4, at: c.Time, request: c.RequestID, object: "node " + c.NodeID}
 }
 
 func (c RemoveNode) apply(t *tx) (any, error) {
@@ -112,7 +113,7 @@ func (c RemoveNode) apply(t *tx) (any, error) {
 		n.StatusUpdatedAt = t.now
 		n.Drain = nil
 		n.Eligibility = NodeEligible
-		n.Returns = nil // if it joins again, it takes work like a new node
+		n.Returns = nil // if it rejoins, it is eligible like a new node
 		t.putNode(&n)
 	}
 	if t.next.RemovedNode(c.NodeID) == nil {
@@ -133,15 +134,15 @@ func (t *tx) putTombstone(n *RemovedNode) {
 	all.put(t, n)
 }
 
-// readmit lets a removed machine in again, but not by an invitation that it may still have from before.
+// readmit deletes the tombstone of a node that rejoins. It rejects an invitation that predates the removal.
 func (t *tx) readmit(nodeID string, inv *Invitation) error {
-	gone := t.next.RemovedNode(nodeID)
-	if gone == nil {
+	tombstone := t.next.RemovedNode(nodeID)
+	if tombstone == nil {
 		return nil
 	}
-	if inv.CreateIndex < gone.CreateIndex {
+	if inv.CreateIndex < tombstone.CreateIndex {
 		return notInvited("node %s was removed after this invitation was created; create another with `drover invite`",
-			gone.Name)
+			tombstone.Name)
 	}
 	tableOf[RemovedNode](t.next).remove(t, nodeID)
 	return nil

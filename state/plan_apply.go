@@ -5,65 +5,65 @@ import (
 	"slices"
 )
 
-// ApplyPlan is what one scheduling pass changes. The referee judges each allocation (each whole record when Atomic)
-// from stored facts; what it refuses is dropped with its reason and makes the job dirty. The result is a PlanResult.
+// ApplyPlan commits the result of one scheduling pass. The plan verifier checks each allocation, or each Atomic record
+// as a whole, against the stored state. Rejected entries are dropped with a reason and mark their job dirty. The result
+// is a PlanResult.
 type ApplyPlan struct {
 	Term    uint64
-	Seed    [16]byte     // alloc IDs derive from it, see AllocID
-	Nodes   []NodeRef    // the nodes that the records name by position
-	Columns *NodeColumns `json:",omitempty"` // instead of Nodes, in the log only
+	Seed    [16]byte     // source of the allocation IDs, see AllocID
+	Nodes   []NodeRef    // records refer to these by position
+	Columns *NodeColumns `json:",omitempty"` // replaces Nodes in the Raft log
 	Records []PlanRecord
 	Blocked []BlockedChange
 	Time    int64
-	// Rollouts are how roll-outs stand, written before the records are judged. From level 3 on.
+	// Rollouts are deployment status updates, which are written before the records are verified. From level 3 on.
 	Rollouts []RolloutChange `json:",omitempty"`
 	// Updates are the steps of deployments that change only checks. From level 4 on.
 	Updates []AllocUpdate `json:",omitempty"`
 }
 
-func (c ApplyPlan) stamp() stamp {
-	names := func(r PlanRecord) bool { return len(r.Cores) > 0 || len(r.Devices) > 0 }
-	steps := func(r PlanRecord) bool {
+func (c ApplyPlan) info() commandInfo {
+	needsLevel2 := func(r PlanRecord) bool { return len(r.Cores) > 0 || len(r.Devices) > 0 }
+	needsLevel3 := func(r PlanRecord) bool {
 		return r.JobVersion != nil || r.Canary || len(r.Beside) > 0 || len(r.Evict) > 0
 	}
-	level := levelIf(c.Columns != nil || slices.ContainsFunc(c.Records, names),
-		len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, steps),
+	level := levelIf(c.Columns != nil || slices.ContainsFunc(c.Records, needsLevel2),
+		len(c.Rollouts) > 0 || slices.ContainsFunc(c.Records, needsLevel3),
 		len(c.Updates) > 0 || slices.ContainsFunc(c.Rollouts, RolloutChange.needsLevel4))
-	return stamp{kind: "ApplyPlan", level: level, at: c.Time, leader: true, term: c.Term}
+	return commandInfo{kind: "ApplyPlan", level: level, at: c.Time, leader: true, term: c.Term}
 }
 
-// NodeRef names a node as the plan saw it.
+// NodeRef identifies a node and the generation that the planner saw.
 type NodeRef struct {
 	ID         string
 	Generation uint64
 }
 
-// PlanRecord is a run of changes of one task group, in columns: entry i of every non-empty column belongs to allocation
-// i.
+// PlanRecord holds changes to one task group in columns. Entry i of every non-empty column belongs to allocation i.
 type PlanRecord struct {
 	Namespace      string
 	JobID          string
 	JobModifyIndex uint64
 	TaskGroup      string
-	Atomic         bool              // applied whole or dropped whole
-	Index          []int             // the slot of the allocation placed; -1 where an allocation is only stopped
-	Node           []int             // position in ApplyPlan.Nodes; -1 where an allocation is only stopped
-	Ports          []int             `json:",omitempty"` // dynamic host ports, as many for each as the group has
-	Cores          []int             `json:",omitempty"` // reserved cores, as many for each as the group has
-	Devices        []string          `json:",omitempty"` // instances, as many for each as DeviceRequests asks for
-	Stop           []StopRef         `json:",omitempty"` // what is stopped together with it; the zero value is nothing
-	Reschedule     []RescheduleEvent `json:",omitempty"` // for those that replace a failed one; the zero value is none
-	// From level 3 on.
-	JobVersion *uint64 `json:",omitempty"` // of the allocations placed; nil means the current one, else a stable one
-	Canary     bool    `json:",omitempty"` // they are canaries
-	// the live allocations of their slots that they may stand beside; "" is none
+	Atomic         bool              // apply all entries or none
+	Index          []int             // index of the new allocation; -1 for a stop only
+	Node           []int             // position in ApplyPlan.Nodes; -1 for a stop only
+	Ports          []int             `json:",omitempty"` // dynamic host ports, concatenated per placement
+	Cores          []int             `json:",omitempty"` // reserved cores, concatenated per placement
+	Devices        []string          `json:",omitempty"` // device instances, in the order of DeviceRequests
+	Stop           []StopRef         `json:",omitempty"` // allocation to stop; the zero value means none
+	Reschedule     []RescheduleEvent `json:",omitempty"` // set when replacing a failed allocation
+	// The remaining fields exist from level 3 on.
+	JobVersion *uint64 `json:",omitempty"` // a stable version to place; nil means the current one
+	Canary     bool    `json:",omitempty"` // the new allocations are canaries
+	// Beside names the live allocation in the same slot that each new allocation may run alongside, or "" for none.
 	Beside []string `json:",omitempty"`
-	// Allocations that preempt, each with the allocations that end for it, if any. They start once all that is ending
-	// on their nodes has ended, and have its room.
+	// Evict is set for allocations that preempt, and lists the victims of each, if any. Such an allocation starts once
+	// all stopping allocations on its node have stopped, and takes over their resources.
 	Evict [][]StopRef `json:",omitempty"`
 }
 
-// StopRef names an allocation to stop as the plan saw it.
+// StopRef identifies an allocation to stop and the ModifyIndex that the planner saw.
 type StopRef struct {
 	AllocID     string
 	ModifyIndex uint64
@@ -79,14 +79,14 @@ type BlockedChange struct {
 	Blocked        *Blocked
 }
 
-// PlanResult is the answer to ApplyPlan.
+// PlanResult is the result of ApplyPlan.
 type PlanResult struct {
 	Placed  int
 	Stopped int
 	Dropped []PlanDrop
 }
 
-// PlanDrop is one allocation that the referee refused.
+// PlanDrop describes an allocation that the plan verifier rejected.
 type PlanDrop struct {
 	Record int // position in ApplyPlan.Records
 	Copy   int // position in its columns; -1 for an Atomic record
@@ -95,14 +95,14 @@ type PlanDrop struct {
 
 func (c ApplyPlan) apply(t *tx) (any, error) {
 	for i := range c.Rollouts {
-		if ch := &c.Rollouts[i]; !t.setRollout(ch) && t.anyLeft(ch.Namespace, ch.JobID) {
-			t.markJob(rowKey(ch.Namespace, ch.JobID)) // it is judged again
+		if ch := &c.Rollouts[i]; !t.setRollout(ch) && t.hasJobOrAllocs(ch.Namespace, ch.JobID) {
+			t.markJob(rowKey(ch.Namespace, ch.JobID)) // reconcile the job again
 		}
 	}
-	r := newReferee(t, &c)
+	v := newPlanVerifier(t, &c)
 	for i := range c.Records {
-		r.judgeRecord(i)
-		r.first += len(c.Records[i].Index)
+		v.verifyRecord(i)
+		v.offset += len(c.Records[i].Index)
 	}
 	for _, u := range c.Updates {
 		t.updateAlloc(u)
@@ -110,11 +110,11 @@ func (c ApplyPlan) apply(t *tx) (any, error) {
 	for i := range c.Blocked {
 		t.setBlocked(&c.Blocked[i])
 	}
-	t.notePlan(&c, r.result)
-	return r.result, nil
+	t.recordPlan(&c, v.result)
+	return v.result, nil
 }
 
-// setBlocked writes why allocations of a job cannot be placed, unless the job has changed since or says so already.
+// setBlocked stores why a job's allocations cannot be placed, unless the job has changed since it was planned.
 func (t *tx) setBlocked(c *BlockedChange) {
 	old := t.next.Job(c.Namespace, c.JobID)
 	if old == nil || old.JobModifyIndex != c.JobModifyIndex || sameJSON(old.Blocked, c.Blocked) {
@@ -130,56 +130,57 @@ func (t *tx) setBlocked(c *BlockedChange) {
 	t.putJob(&j)
 }
 
-// judgeRecord applies the allocations of a record that pass, each for itself, or all of an Atomic one.
-func (r *referee) judgeRecord(i int) {
-	rec := &r.plan.Records[i]
-	if reason := r.openRecord(i); reason != "" {
-		r.drop(rec, PlanDrop{Record: i, Copy: -1, Reason: reason}, len(rec.Index))
+// verifyRecord applies each allocation of a record that passes verification. An Atomic record is applied entirely or
+// not at all.
+func (v *planVerifier) verifyRecord(i int) {
+	rec := &v.plan.Records[i]
+	if reason := v.openRecord(i); reason != "" {
+		v.drop(rec, PlanDrop{Record: i, Copy: -1, Reason: reason}, len(rec.Index))
 		return
 	}
 	if rec.Atomic {
-		r.judgeAtomic(i)
+		v.verifyAtomic(i)
 		return
 	}
 	for c := range rec.Index {
-		if reason := r.judgeCopy(i, c); reason != "" {
-			r.drop(rec, PlanDrop{Record: i, Copy: c, Reason: reason}, 1)
+		if reason := v.verifyAlloc(i, c); reason != "" {
+			v.drop(rec, PlanDrop{Record: i, Copy: c, Reason: reason}, 1)
 		}
 	}
 }
 
-// judgeAtomic tries all of them on a copy of the state, and goes back to it at the first that does not pass.
-func (r *referee) judgeAtomic(i int) {
-	rec := &r.plan.Records[i]
-	before := r.tx.next.clone()
-	result := r.result
-	changed := len(r.tx.changes.allocs)
+// verifyAtomic applies all allocations of a record, and rolls back if one of them is rejected.
+func (v *planVerifier) verifyAtomic(i int) {
+	rec := &v.plan.Records[i]
+	before := v.tx.next.clone()
+	result := v.result
+	changed := len(v.tx.changes.allocs)
 	for c := range rec.Index {
-		reason := r.judgeCopy(i, c)
+		reason := v.verifyAlloc(i, c)
 		if reason == "" {
 			continue
 		}
-		r.tx.next, r.result = before, result
-		r.tx.changes.allocs = r.tx.changes.allocs[:changed]
-		r.groups = map[groupKey]wanted{}
-		r.quotas = map[string]*QuotaUsage{} // they remember what was undone
-		r.drop(rec, PlanDrop{Record: i, Copy: -1, Reason: fmt.Sprintf("allocation %d: %s", c, reason)}, len(rec.Index))
+		v.tx.next, v.result = before, result
+		v.tx.changes.allocs = v.tx.changes.allocs[:changed]
+		v.groups = map[groupKey]activeAllocs{}
+		v.quotas = map[string]*QuotaUsage{} // both caches include the rolled-back changes
+		v.drop(rec, PlanDrop{Record: i, Copy: -1, Reason: fmt.Sprintf("allocation %d: %s", c, reason)}, len(rec.Index))
 		return
 	}
 }
 
-// drop notes a refusal and makes the job dirty, so that it is planned again. A record that is refused whole although it
-// is not Atomic is noted allocation by allocation, as its reader expects.
-func (r *referee) drop(rec *PlanRecord, d PlanDrop, copies int) {
+// drop records a rejection and marks the job dirty, so that it is planned again. If a record that is not Atomic is
+// rejected as a whole, each of its allocations gets a PlanDrop, as the planner expects.
+func (v *planVerifier) drop(rec *PlanRecord, d PlanDrop, entries int) {
 	if d.Copy < 0 && !rec.Atomic {
-		for c := range copies {
-			r.result.Dropped = append(r.result.Dropped, PlanDrop{Record: d.Record, Copy: c, Reason: d.Reason})
+		for c := range entries {
+			v.result.Dropped = append(v.result.Dropped, PlanDrop{Record: d.Record, Copy: c, Reason: d.Reason})
 		}
 	} else {
-		r.result.Dropped = append(r.result.Dropped, d)
+		v.result.Dropped = append(v.result.Dropped, d)
 	}
-	if r.tx.anyLeft(rec.Namespace, rec.JobID) {
-		r.tx.markJob(rowKey(rec.Namespace, rec.JobID))
+	if v.tx.hasJobOrAllocs(rec.Namespace, rec.JobID) {
+		v.tx.markJob(rowKey(rec.Namespace, rec.JobID))
 	}
-	r.tx.changes.dirty = true
+	v.tx.changes.dirty = true
 }

@@ -2,34 +2,34 @@ package state
 
 import "fmt"
 
-// Placement algorithms: which of several fitting nodes is the best.
+// Placement algorithms, which rank the feasible nodes.
 const (
-	AlgorithmBinPack = "binpack" // fill nodes one after the other, so that large asks still find room
-	AlgorithmSpread  = "spread"  // keep all nodes equally free
+	AlgorithmBinPack = "binpack" // fill nodes in turn, leaving capacity for large allocations
+	AlgorithmSpread  = "spread"  // balance usage across nodes
 )
 
-// SchedulerConfig is how the cluster places, set by an operator. JSON names are those of Nomad's API.
+// SchedulerConfig is the operator's scheduler configuration. The JSON names match Nomad's API.
 type SchedulerConfig struct {
 	SchedulerAlgorithm            string // AlgorithmBinPack or AlgorithmSpread
 	MemoryOversubscriptionEnabled bool   // grants tasks their memory_max
-	RejectJobRegistration         bool   // refuses new and changed jobs
-	CreateIndex                   uint64 // Raft index of the first setting
-	ModifyIndex                   uint64 // Raft index of the last one; what --check-index compares
-	// which types of jobs may preempt; nil in a command leaves it as it is. From level 3 on.
+	RejectJobRegistration         bool   // rejects new and changed jobs
+	CreateIndex                   uint64 // Raft index of the first update
+	ModifyIndex                   uint64 // Raft index of the last update; see --check-index
+	// PreemptionConfig selects the job types that may preempt. In a command, nil means unchanged. From level 3 on.
 	PreemptionConfig *PreemptionConfig `json:",omitempty"`
 }
 
-// SetSchedulerConfig sets how the cluster places.
+// SetSchedulerConfig updates the scheduler configuration.
 type SetSchedulerConfig struct {
 	RequestID    string
-	Config       SchedulerConfig // its indexes are the cluster's and are not taken from it
+	Config       SchedulerConfig // its Raft indexes are ignored
 	EnforceIndex bool            // the stored ModifyIndex must equal the field below, 0 for "never set"
 	ModifyIndex  uint64
 	Time         int64
 }
 
-func (c SetSchedulerConfig) stamp() stamp {
-	return stamp{
+func (c SetSchedulerConfig) info() commandInfo {
+	return commandInfo{
 		kind: "SetSchedulerConfig", level: levelIf(true, c.Config.PreemptionConfig != nil), at: c.Time,
 		request: c.RequestID, object: "scheduler configuration",
 	}
@@ -45,8 +45,8 @@ func (c SetSchedulerConfig) apply(t *tx) (any, error) {
 		old = *meta.Scheduler
 	}
 	if c.EnforceIndex && c.ModifyIndex != old.ModifyIndex {
-		return nil, fmt.Errorf("set the scheduler configuration: check index is %d, its modify index %d; "+
-			"read it again: %w",
+		return nil, fmt.Errorf("set the scheduler configuration: check index is %d, but the modify index is %d; read "+
+			"the configuration again: %w",
 			c.ModifyIndex, old.ModifyIndex, ErrIndexMismatch)
 	}
 	next := c.Config
@@ -66,18 +66,18 @@ func (c SetSchedulerConfig) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// checkAlgorithm reports why the state machine cannot store an algorithm.
+// checkAlgorithm returns an error if name is not a known placement algorithm.
 func checkAlgorithm(name string) error {
 	if name != AlgorithmBinPack && name != AlgorithmSpread {
-		return fmt.Errorf("must be %q or %q, is %q", AlgorithmBinPack, AlgorithmSpread, truncate(name, maxNameBytes))
+		return fmt.Errorf("must be %q or %q, got %q", AlgorithmBinPack, AlgorithmSpread, truncate(name, maxNameBytes))
 	}
 	return nil
 }
 
-// SchedulerConfig is how an operator told the cluster to place, nil until then.
+// SchedulerConfig returns the operator's scheduler configuration, or nil if none has been set.
 func (s *Snapshot) SchedulerConfig() *SchedulerConfig { return s.meta.Scheduler }
 
-// poolConfig is what a pool says itself; nothing when there is no such pool.
+// poolConfig returns a pool's scheduler overrides, or the zero value if the pool does not exist.
 func (s *Snapshot) poolConfig(pool string) NodePoolSchedulerConfig {
 	if p := tableOf[NodePool](s).get(pool); p != nil && p.SchedulerConfiguration != nil {
 		return *p.SchedulerConfiguration
@@ -85,7 +85,7 @@ func (s *Snapshot) poolConfig(pool string) NodePoolSchedulerConfig {
 	return NodePoolSchedulerConfig{}
 }
 
-// SchedulerAlgorithm is the algorithm that jobs of a pool are placed by: the pool's, else the cluster's, else fallback.
+// SchedulerAlgorithm returns the placement algorithm for a pool: the pool's if set, then the cluster's, then fallback.
 func (s *Snapshot) SchedulerAlgorithm(pool, fallback string) string {
 	if c := s.poolConfig(pool); c.SchedulerAlgorithm != "" {
 		return c.SchedulerAlgorithm

@@ -5,52 +5,57 @@ import (
 	"slices"
 )
 
-// maxPlans bounds the applied plans that a snapshot remembers.
+// maxPlans limits the number of recent plans that a snapshot keeps.
 const maxPlans = 64
 
-// AppliedPlan is what a snapshot remembers of a plan.
+// AppliedPlan summarizes a plan that was applied.
 type AppliedPlan struct {
 	Index  uint64
 	Seed   [16]byte
-	Whole  bool // nothing of it was dropped
-	Placed int  // copies
+	Whole  bool // no entry was dropped
+	Placed int  // number of allocations placed
 }
 
-// news is what has changed that whoever knows all plans could not foresee: less than what is dirty. An allocation that
-// a plan placed is no news, nor is that it runs. Bookkeeping like the dirty indexes.
-type news struct {
+// unplannedChanges tracks the changes that a planner cannot predict from its own plans. They are a subset of the dirty
+// indexes: placing an allocation and reporting it as running are excluded. Like the dirty indexes, it is neither hashed
+// nor saved.
+type unplannedChanges struct {
 	jobs, nodes dirtyIndex
-	plans       []AppliedPlan // the latest, oldest first; never changed once it is here
+	plans       []AppliedPlan // recent plans, oldest first; copied on write
 }
 
-func newNews() news { return news{jobs: newDirtyIndex(), nodes: newDirtyIndex()} }
+func newUnplannedChanges() unplannedChanges {
+	return unplannedChanges{jobs: newDirtyIndex(), nodes: newDirtyIndex()}
+}
 
-func (n news) clone() news { return news{jobs: n.jobs.clone(), nodes: n.nodes.clone(), plans: n.plans} }
+func (n unplannedChanges) clone() unplannedChanges {
+	return unplannedChanges{jobs: n.jobs.clone(), nodes: n.nodes.clone(), plans: n.plans}
+}
 
-// noteAlloc notes a change of an allocation, unless its node only says that it runs, or how.
-func (t *tx) noteAlloc(old, a *Alloc) {
+// trackAllocChange records an unplanned change, unless the update only reports on a running allocation.
+func (t *tx) trackAllocChange(old, a *Alloc) {
 	if !old.TerminalClient() && !a.TerminalClient() && old.DesiredStatus == a.DesiredStatus &&
 		old.Migrate == a.Migrate {
 		return
 	}
-	t.next.news.jobs.mark(rowKey(a.Namespace, a.JobID), t.index)
-	t.next.news.nodes.mark(a.NodeID, t.index)
+	t.next.unplanned.jobs.mark(rowKey(a.Namespace, a.JobID), t.index)
+	t.next.unplanned.nodes.mark(a.NodeID, t.index)
 }
 
-// notePlan remembers a plan that was applied.
-func (t *tx) notePlan(c *ApplyPlan, r PlanResult) {
-	plans := t.next.news.plans
+// recordPlan adds an applied plan to the history.
+func (t *tx) recordPlan(c *ApplyPlan, r PlanResult) {
+	plans := t.next.unplanned.plans
 	plans = plans[max(0, len(plans)+1-maxPlans):]
-	t.next.news.plans = append(slices.Clone(plans), AppliedPlan{Index: t.index, Seed: c.Seed,
+	t.next.unplanned.plans = append(slices.Clone(plans), AppliedPlan{Index: t.index, Seed: c.Seed,
 		Whole: len(r.Dropped) == 0, Placed: r.Placed})
 }
 
-// Plans are the plans applied last, oldest first; none when this server has applied none. They are not the caller's.
-func (s *Snapshot) Plans() []AppliedPlan { return s.news.plans }
+// Plans returns the plans that this server applied most recently, oldest first. The caller must not modify the result.
+func (s *Snapshot) Plans() []AppliedPlan { return s.unplanned.plans }
 
-// PlansSince returns the plans applied after index, oldest first, and whether these are all.
+// PlansSince returns the plans applied after index, oldest first, and whether the list is complete.
 func (s *Snapshot) PlansSince(index uint64) (plans []AppliedPlan, all bool) {
-	known := s.news.plans
+	known := s.unplanned.plans
 	i := len(known)
 	for i > 0 && known[i-1].Index > index {
 		i--
@@ -58,11 +63,11 @@ func (s *Snapshot) PlansSince(index uint64) (plans []AppliedPlan, all bool) {
 	return known[i:], i > 0 || len(known) < maxPlans
 }
 
-// JobsNewsSince yields those of JobsDirtySince of which more has changed than that plans placed allocations of them and
-// that their allocations run.
+// JobsNewsSince yields the jobs with unplanned changes: those of JobsDirtySince, except jobs whose only changes are
+// placements and reports of running allocations.
 func (s *Snapshot) JobsNewsSince(index uint64) iter.Seq[JobKey] {
 	return func(yield func(JobKey) bool) {
-		for key := range s.news.jobs.since(index) {
+		for key := range s.unplanned.jobs.since(index) {
 			if !yield(splitKey(key)) {
 				return
 			}
@@ -70,6 +75,8 @@ func (s *Snapshot) JobsNewsSince(index uint64) iter.Seq[JobKey] {
 	}
 }
 
-// NodesNewsSince yields those of NodesDirtySince of which more has changed than that plans placed allocations there and
-// that their allocations run.
-func (s *Snapshot) NodesNewsSince(index uint64) iter.Seq[string] { return s.news.nodes.since(index) }
+// NodesNewsSince yields the nodes with unplanned changes: those of NodesDirtySince, except nodes whose only changes are
+// placements and reports of running allocations.
+func (s *Snapshot) NodesNewsSince(index uint64) iter.Seq[string] {
+	return s.unplanned.nodes.since(index)
+}

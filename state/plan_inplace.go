@@ -1,30 +1,30 @@
 package state
 
-// updateInPlace has running allocations take over a new version of their job where it asks for the same work: their
-// nodes learn of changed checks and times without a restart. What only the leader reads they need not know.
+// updateInPlace moves running allocations to a new job version that has the same tasks, so that their nodes apply
+// changed checks and timeouts without a restart. Changes that only the leader reads need no update.
 func (t *tx) updateInPlace(j *Job) {
 	if t.next.meta.Level < 3 {
 		return
 	}
-	takesOver := map[groupVersion]bool{}
-	var moves []*Alloc
+	inPlace := map[groupVersion]bool{}
+	var updated []*Alloc
 	for a := range t.next.AllocsByJob(j.Namespace, j.ID) {
 		if !a.IsToRun() || a.JobVersion == j.Version {
 			continue
 		}
 		k := groupVersion{a.TaskGroup, a.JobVersion}
-		takes, known := takesOver[k]
+		update, known := inPlace[k]
 		if !known {
-			then := t.next.JobVersion(j.Namespace, j.ID, a.JobVersion)
-			takes = then != nil && SameWork(then, j, a.TaskGroup) && !SameWatch(then, j, a.TaskGroup) &&
-				!t.rollsOutChecks(then, j, a.TaskGroup)
-			takesOver[k] = takes
+			placed := t.next.JobVersion(j.Namespace, j.ID, a.JobVersion)
+			update = placed != nil && SameWork(placed, j, a.TaskGroup) && !SameWatch(placed, j, a.TaskGroup) &&
+				!t.rollsOutChecks(placed, j, a.TaskGroup)
+			inPlace[k] = update
 		}
-		if takes {
-			moves = append(moves, a)
+		if update {
+			updated = append(updated, a)
 		}
 	}
-	t.changeInPlace(moves, func(g *AllocGroup) { g.JobVersion = j.Version })
+	t.changeInPlace(updated, func(g *AllocGroup) { g.JobVersion = j.Version })
 }
 
 // rollsOutChecks reports whether a deployment, and not the registration, updates the allocations of a group: a new or
@@ -40,8 +40,8 @@ type AllocUpdate struct {
 	JobVersion  uint64
 }
 
-// updateAlloc applies an AllocUpdate, unless the allocation has changed since it was planned. Like a restart, the
-// update is a grant: the allocation has to become healthy again.
+// updateAlloc applies an AllocUpdate, unless the allocation has changed since it was planned. As after a restart, the
+// allocation has to become healthy again.
 func (t *tx) updateAlloc(u AllocUpdate) {
 	a := t.next.Alloc(u.AllocID)
 	if a == nil {
@@ -50,7 +50,7 @@ func (t *tx) updateAlloc(u AllocUpdate) {
 	from := t.next.JobVersion(a.Namespace, a.JobID, a.JobVersion)
 	to := t.next.JobVersion(a.Namespace, a.JobID, u.JobVersion)
 	if a.ModifyIndex != u.ModifyIndex || !a.IsToRun() || from == nil || to == nil || !SameWork(from, to, a.TaskGroup) {
-		t.markJob(rowKey(a.Namespace, a.JobID)) // it is planned again
+		t.markJob(rowKey(a.Namespace, a.JobID)) // plan the job again
 		return
 	}
 	t.changeInPlace([]*Alloc{t.withHealthReset(a)}, func(g *AllocGroup) {
@@ -70,17 +70,17 @@ func (t *tx) withHealthReset(old *Alloc) *Alloc {
 	return &a
 }
 
-// groupVersion is a group of one version of a job.
+// groupVersion identifies a task group in one version of a job.
 type groupVersion struct {
 	group   string
 	version uint64
 }
 
-// changeInPlace changes what allocations share, and has their nodes told. Those that shared it before share it
-// afterwards.
-func (t *tx) changeInPlace(copies []*Alloc, change func(*AllocGroup)) {
+// changeInPlace modifies the AllocGroup of the allocations and notifies their nodes. Allocations that shared an
+// AllocGroup still share one afterwards.
+func (t *tx) changeInPlace(allocs []*Alloc, change func(*AllocGroup)) {
 	shared := map[*AllocGroup]*AllocGroup{}
-	for _, old := range copies {
+	for _, old := range allocs {
 		g := shared[old.AllocGroup]
 		if g == nil {
 			c := *old.AllocGroup

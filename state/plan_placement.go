@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// assignPorts gives an allocation the group's static ports and the planned dynamic ones. addr is its own address, if
-// any.
+// assignPorts returns an allocation's ports: the group's static ports and the planned dynamic ones. addr is the
+// allocation's IP address, if it has one.
 func assignPorts(g *TaskGroup, n *Node, dynamic []int, addr string) []AllocPort {
 	static, wanted := staticPorts(g), dynamicPorts(g)
 	if len(static) == 0 && len(wanted) == 0 {
@@ -33,17 +33,17 @@ func assignPorts(g *TaskGroup, n *Node, dynamic []int, addr string) []AllocPort 
 	return out
 }
 
-// previous returns the allocation that a new one follows: the one that it stops, when that is of its slot, or
-// the one whose failure it answers. The latter may have been collected since.
-func (r *referee) previous(k slot, victim *Alloc, event RescheduleEvent) (prev *Alloc, reason string) {
+// previousAlloc returns the predecessor of a new allocation: the failed allocation that it reschedules, or else the
+// allocation that it stops in the same slot. The failed allocation may have been garbage collected.
+func (v *planVerifier) previousAlloc(k slot, victim *Alloc, event RescheduleEvent) (prev *Alloc, reason string) {
 	sameSlot := func(a *Alloc) bool {
-		return a != nil && a.Namespace == r.job.Namespace && a.JobID == r.job.ID && a.TaskGroup == k.group &&
+		return a != nil && a.Namespace == v.job.Namespace && a.JobID == v.job.ID && a.TaskGroup == k.group &&
 			a.Index == k.index
 	}
 	if event.PrevAllocID != "" {
-		failed := r.tx.next.Alloc(event.PrevAllocID)
+		failed := v.tx.next.Alloc(event.PrevAllocID)
 		if failed != nil && !sameSlot(failed) {
-			return nil, "rescheduled allocation is of another slot"
+			return nil, "rescheduled allocation belongs to another slot"
 		}
 		return failed, ""
 	}
@@ -53,7 +53,8 @@ func (r *referee) previous(k slot, victim *Alloc, event RescheduleEvent) (prev *
 	return nil, ""
 }
 
-// rescheduleEvents carries the history of a slot along while the job's version stays, so that its attempts are counted.
+// rescheduleEvents returns the reschedule history of a new allocation. The history carries over within a job version,
+// so that attempts can be counted.
 func rescheduleEvents(prev *Alloc, event RescheduleEvent, a *Alloc) []RescheduleEvent {
 	var out []RescheduleEvent
 	if prev != nil && prev.JobVersion == a.JobVersion {
@@ -65,54 +66,57 @@ func rescheduleEvents(prev *Alloc, event RescheduleEvent, a *Alloc) []Reschedule
 	return lastOf(out, maxRescheduleEvents)
 }
 
-// promise makes the row of a new allocation.
-func (r *referee) promise(id idKey, k slot, at *planNode, holds AllocResources, ports []AllocPort, addr int) *Alloc {
+// newAlloc builds the row of a new allocation.
+func (v *planVerifier) newAlloc(id idKey, k slot, at *planNode, resources AllocResources, ports []AllocPort,
+	addr int) *Alloc {
 	return &Alloc{
 		ID:            id.String(),
-		AllocGroup:    r.groupOf(holds),
-		AllocNode:     at.named(),
+		AllocGroup:    v.allocGroup(resources),
+		AllocNode:     at.allocNode(),
 		Index:         k.index,
-		Name:          CopyName(r.job.ID, r.group.Name, k.index),
+		Name:          CopyName(v.job.ID, v.group.Name, k.index),
 		Ports:         ports,
 		DesiredStatus: DesiredRun,
 		ClientStatus:  ClientPending,
-		Health:        firstHealth(r.group, at.row),
+		Health:        initialHealth(v.group, at.row),
 		Slot:          uint16(addr),
-		CreateTime:    r.tx.now,
+		CreateTime:    v.tx.now,
 	}
 }
 
-// firstHealth is what is known of an allocation before its node says anything. An older agent will never say it: there
-// what runs counts as healthy.
-func firstHealth(g *TaskGroup, n *Node) Health {
+// initialHealth returns the health of an allocation before its first report. Older agents never report health, so on
+// their nodes a running allocation counts as healthy.
+func initialHealth(g *TaskGroup, n *Node) Health {
 	if g.Update.HealthCheck == "" || n.Level < 3 && g.Update.HealthCheck != HealthManual {
 		return HealthUnsaid
 	}
 	return HealthStarting
 }
 
-// groupOf is what an allocation has in common with the one placed before it, or a part of its own.
-func (r *referee) groupOf(holds AllocResources) *AllocGroup {
-	if g := r.shared; g != nil && len(holds.Cores) == 0 && len(holds.Devices) == 0 && g.Resources.Same(&holds) {
+// allocGroup returns the AllocGroup for a new allocation, reusing that of the previous one if possible.
+func (v *planVerifier) allocGroup(resources AllocResources) *AllocGroup {
+	if g := v.lastGroup; g != nil && len(resources.Cores) == 0 && len(resources.Devices) == 0 &&
+		g.Resources.Same(&resources) {
 		return g
 	}
 	g := &AllocGroup{
-		Namespace: r.job.Namespace, JobID: r.job.ID, JobVersion: r.spec.Version, JobType: r.job.Type,
-		TaskGroup: r.group.Name, Priority: r.spec.Priority, Resources: holds, Canary: r.canary,
+		Namespace: v.job.Namespace, JobID: v.job.ID, JobVersion: v.spec.Version, JobType: v.job.Type,
+		TaskGroup: v.group.Name, Priority: v.spec.Priority, Resources: resources, Canary: v.canary,
 	}
-	r.shared = g
+	v.lastGroup = g
 	return g
 }
 
-// commit writes an allocation that has passed: what it stops, what it follows, and itself.
-func (r *referee) commit(id idKey, a *Alloc, at *planNode, rec *PlanRecord, c int, victim, prev *Alloc,
+// commit stores a verified allocation, stops the allocations that it replaces and links it to its predecessor. The
+// description of a superseded allocation is stored, so its text must not change.
+func (v *planVerifier) commit(id idKey, a *Alloc, at *planNode, rec *PlanRecord, c int, victim, prev *Alloc,
 	superseded []*Alloc) {
 	for _, s := range superseded {
 		next := ""
 		if s == prev {
 			next = a.ID
 		}
-		r.stop(s, StopRef{Desired: DesiredStop, Description: fmt.Sprintf("replaced by %s while its node was lost",
+		v.stop(s, StopRef{Desired: DesiredStop, Description: fmt.Sprintf("replaced by %s while its node was lost",
 			a.ID)}, next)
 	}
 	if victim != nil {
@@ -120,25 +124,25 @@ func (r *referee) commit(id idKey, a *Alloc, at *planNode, rec *PlanRecord, c in
 		if victim == prev {
 			next = a.ID
 		}
-		r.stop(victim, rec.Stop[c], next)
+		v.stop(victim, rec.Stop[c], next)
 	}
 	if prev != nil && prev != victim && !slices.Contains(superseded, prev) {
 		p := *prev
 		p.NextAllocation = a.ID
-		r.tx.putAlloc(&p)
+		v.tx.putAlloc(&p)
 	}
-	if r.owner == nil {
-		r.owner = r.tx.next.allocs.byJob.edit(rowKey(a.Namespace, a.JobID))
+	if v.jobIndex == nil {
+		v.jobIndex = v.tx.next.allocs.byJob.edit(rowKey(a.Namespace, a.JobID))
 	}
-	r.wanted[a.Index] = append(r.wanted[a.Index], r.tx.addAlloc(id, a, r.owner, at.owner))
-	if r.quota != nil {
-		r.quota.Add(r.quota.AmountOf(&a.Resources), 1)
+	v.active[a.Index] = append(v.active[a.Index], v.tx.addAlloc(id, a, v.jobIndex, at.allocs))
+	if v.quota != nil {
+		v.quota.Add(v.quota.AmountOf(&a.Resources), 1)
 	}
-	r.result.Placed++
+	v.result.Placed++
 }
 
-// stop writes that an allocation is to end. One that is to end already keeps its first reason.
-func (r *referee) stop(victim *Alloc, ref StopRef, next string) {
+// stop marks an allocation for stopping. An allocation that is already stopping keeps its original reason.
+func (v *planVerifier) stop(victim *Alloc, ref StopRef, next string) {
 	a := *victim
 	if next != "" {
 		a.NextAllocation = next
@@ -146,11 +150,11 @@ func (r *referee) stop(victim *Alloc, ref StopRef, next string) {
 	if !victim.TerminalDesired() {
 		a.DesiredStatus = ref.Desired
 		a.DesiredDescription = truncate(ref.Description, maxTextBytes)
-		r.result.Stopped++
-		if w := r.groups[groupKey{JobKey{a.Namespace, a.JobID}, a.TaskGroup}]; w != nil {
+		v.result.Stopped++
+		if w := v.groups[groupKey{JobKey{a.Namespace, a.JobID}, a.TaskGroup}]; w != nil {
 			id, _ := parseID(a.ID)
-			w.drop(a.Index, r.tx.next.allocs.ids.serial(id))
+			w.drop(a.Index, v.tx.next.allocs.ids.serial(id))
 		}
 	}
-	r.tx.putAlloc(&a)
+	v.tx.putAlloc(&a)
 }

@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// PreemptionLead is how much higher the priority of a job must be than that of what ends for it.
+// PreemptionLead is the minimum amount by which a job's priority must exceed that of the allocations it preempts.
 const PreemptionLead = 10
 
-// PreemptionConfig says which types of jobs may end allocations of lower priority where there is no room otherwise.
-// JSON names are those of Nomad's API.
+// PreemptionConfig selects the job types that may preempt lower-priority allocations when capacity is short. The JSON
+// names match Nomad's API.
 type PreemptionConfig struct {
 	SystemSchedulerEnabled   bool
 	SysBatchSchedulerEnabled bool
@@ -30,10 +30,11 @@ func (c PreemptionConfig) Allows(jobType string) bool {
 	return c.ServiceSchedulerEnabled
 }
 
-// DefaultPreemption lets system jobs preempt: what serves a node is worth nothing elsewhere.
+// DefaultPreemption returns the default configuration. Only system jobs preempt, because they cannot use another node
+// instead.
 func DefaultPreemption() PreemptionConfig { return PreemptionConfig{SystemSchedulerEnabled: true} }
 
-// Preemption is which types of jobs may preempt, by default until an operator says otherwise.
+// Preemption returns the preemption configuration in effect.
 func (s *Snapshot) Preemption() PreemptionConfig {
 	switch c := s.meta.Scheduler; {
 	case s.meta.Level < 3:
@@ -45,15 +46,15 @@ func (s *Snapshot) Preemption() PreemptionConfig {
 	}
 }
 
-// Preemption is the part of an allocation that preempted others, or was preempted. From level 3 on.
+// Preemption records an allocation's part in a preemption, as preemptor or victim. From level 3 on.
 type Preemption struct {
-	PreemptedAllocations  []string `json:",omitempty"` // ended for it
-	PreemptedByAllocation string   `json:",omitempty"` // it ended for that one
-	// what was ending on its node anyway, whose room it counts on
+	PreemptedAllocations  []string `json:",omitempty"` // victims of this allocation
+	PreemptedByAllocation string   `json:",omitempty"` // the allocation that preempted this one
+	// AwaitedAllocations were already stopping on the node, and this allocation relies on their resources.
 	AwaitedAllocations []string `json:",omitempty"`
 }
 
-// After lists the allocations that must have ended before this one starts.
+// After returns the allocations that must stop before this one starts.
 func (p *Preemption) After() []string {
 	if p == nil || len(p.PreemptedAllocations) == 0 && len(p.AwaitedAllocations) == 0 {
 		return nil
@@ -61,7 +62,7 @@ func (p *Preemption) After() []string {
 	return slices.Concat(p.PreemptedAllocations, p.AwaitedAllocations)
 }
 
-// PreemptedFor is the allocation for which this one ended, "" for none.
+// PreemptedFor returns the ID of the allocation that preempted this one, or "".
 func (p *Preemption) PreemptedFor() string {
 	if p == nil {
 		return ""
@@ -69,8 +70,8 @@ func (p *Preemption) PreemptedFor() string {
 	return p.PreemptedByAllocation
 }
 
-// PriorityOf is the priority of a job's allocations: that which the job has now, whatever they were placed with, and
-// less than any where nobody wants the job any more.
+// PriorityOf returns the priority of a job's allocations, which is the job's current priority. It returns 0, which is
+// below any valid priority, if the job is stopped or does not exist.
 func (s *Snapshot) PriorityOf(k JobKey) int {
 	if j := s.Job(k.Namespace, k.ID); j != nil && !j.Stop {
 		return j.Priority
@@ -78,94 +79,97 @@ func (s *Snapshot) PriorityOf(k JobKey) int {
 	return 0
 }
 
-// IsEnding reports whether an allocation is to end and still holds its room.
+// IsEnding reports whether an allocation is stopping and still holds its resources.
 func (s *Snapshot) IsEnding(a *Alloc) bool { return a.TerminalDesired() && s.Holds(a) }
 
-// clearing is what ends on a node before an allocation starts there that preempts.
-type clearing struct {
-	victims []*Alloc // for this allocation
-	others  []*Alloc // in any case
+// evictions lists the allocations that must stop on a node before a preempting allocation starts.
+type evictions struct {
+	victims  []*Alloc // preempted by this allocation
+	stopping []*Alloc // already stopping
 }
 
-func (c *clearing) ends() []*Alloc {
+func (c *evictions) all() []*Alloc {
 	if c == nil {
 		return nil
 	}
-	return slices.Concat(c.victims, c.others)
+	return slices.Concat(c.victims, c.stopping)
 }
 
-// clear finds what makes way for an allocation, nil for one that finds its room free. What ends may do so for this type
-// of job, this priority and on this node only.
-func (r *referee) clear(rec *PlanRecord, c int, n *Node) (*clearing, string) {
+// checkEvictions returns the evictions for an allocation, or nil if it does not preempt. It verifies that the job type
+// may preempt and that each victim is on the node and has a low enough priority.
+func (v *planVerifier) checkEvictions(rec *PlanRecord, c int, n *Node) (*evictions, string) {
 	if len(rec.Evict) == 0 {
 		return nil, ""
 	}
-	s, out := r.tx.next, &clearing{}
+	s, out := v.tx.next, &evictions{}
 	switch {
-	case !s.Preemption().Allows(r.job.Type):
-		return nil, fmt.Sprintf("%s jobs may not preempt", r.job.Type)
+	case !s.Preemption().Allows(v.job.Type):
+		return nil, fmt.Sprintf("%s jobs may not preempt", v.job.Type)
 	case n.Level < 3:
-		return nil, "the node's agent does not know preemption"
+		return nil, "the node's agent does not support preemption"
 	}
 	for _, ref := range rec.Evict[c] {
-		a, reason := r.checkStop(ref)
+		a, reason := v.checkStop(ref)
 		switch {
 		case reason != "":
 			return nil, reason
 		case a == nil || a.NodeID != n.ID:
 			return nil, "allocation to preempt is not on the node"
-		case isAmong(out.victims, a):
+		case containsAlloc(out.victims, a):
 			return nil, "allocation to preempt is named twice"
 		case !s.Live(a):
-			return nil, "allocation to preempt is ending"
+			return nil, "allocation to preempt is already stopping"
 		}
-		if p := s.PriorityOf(JobKey{a.Namespace, a.JobID}); p+PreemptionLead > r.job.Priority {
-			return nil, fmt.Sprintf("allocation to preempt has priority %d, the job %d", p, r.job.Priority)
+		if p := s.PriorityOf(JobKey{a.Namespace, a.JobID}); p+PreemptionLead > v.job.Priority {
+			return nil, fmt.Sprintf("allocation to preempt has priority %d, and the job has %d", p, v.job.Priority)
 		}
 		out.victims = append(out.victims, a)
 	}
 	for a := range s.AllocsByNode(n.ID) {
 		if s.IsEnding(a) {
-			out.others = append(out.others, a)
+			out.stopping = append(out.stopping, a)
 		}
 	}
 	return out, ""
 }
 
-// checkNeed refuses an allocation for which more would end than has to.
-func (r *referee) checkNeed(at *planNode, index int, ask *AllocResources, given []AllocPort, dynamic []int,
-	way *clearing) string {
-	if way == nil {
+// checkMinimalEvictions rejects an allocation that would also fit with one of its victims left running.
+func (v *planVerifier) checkMinimalEvictions(at *planNode, index int, request *AllocResources, given []AllocPort,
+	dynamic []int,
+	evict *evictions) string {
+	if evict == nil {
 		return ""
 	}
-	for i, a := range way.victims {
-		ends := slices.Concat(way.victims[:i], way.victims[i+1:], way.others)
-		if r.checkVolumes(at.row, index, ends) == "" && r.checkRoom(at, ask, given, dynamic, ends) == "" {
-			return fmt.Sprintf("%s would end without need", a.ID)
+	for i, a := range evict.victims {
+		stopping := slices.Concat(evict.victims[:i], evict.victims[i+1:], evict.stopping)
+		if v.checkVolumes(at.row, index, stopping) == "" && v.checkCapacity(at, request, given, dynamic,
+			stopping) == "" {
+			return fmt.Sprintf("%s would be preempted unnecessarily", a.ID)
 		}
 	}
 	return ""
 }
 
-// preempt ends what makes way for an allocation, and notes on both sides what for.
-func (r *referee) preempt(a *Alloc, c *clearing) {
-	if c == nil || len(c.victims) == 0 && len(c.others) == 0 {
+// preempt stops the victims of an allocation and records the preemption on both sides. The victims' description is
+// stored, so its text must not change.
+func (v *planVerifier) preempt(a *Alloc, c *evictions) {
+	if c == nil || len(c.victims) == 0 && len(c.stopping) == 0 {
 		return
 	}
-	a.Preemption = &Preemption{PreemptedAllocations: idsOf(c.victims), AwaitedAllocations: idsOf(c.others)}
+	a.Preemption = &Preemption{PreemptedAllocations: idsOf(c.victims), AwaitedAllocations: idsOf(c.stopping)}
 	for _, victim := range c.victims {
-		v, p := *victim, Preemption{}
-		if v.Preemption != nil { // it may have preempted others itself
-			p = *v.Preemption
+		evicted, p := *victim, Preemption{}
+		if evicted.Preemption != nil { // it may have preempted others itself
+			p = *evicted.Preemption
 		}
 		p.PreemptedByAllocation = a.ID
-		v.Preemption = &p
+		evicted.Preemption = &p
 		by := a.Name
-		if r.tx.next.meta.Level >= 4 {
-			by = a.nameFor(v.Namespace)
+		if v.tx.next.meta.Level >= 4 {
+			by = a.nameFor(evicted.Namespace)
 		}
-		why := fmt.Sprintf("preempted by %s, which has priority %d", by, r.job.Priority)
-		r.stop(&v, StopRef{Desired: DesiredEvict, Description: why}, "")
+		reason := fmt.Sprintf("preempted by %s, which has priority %d", by, v.job.Priority)
+		v.stop(&evicted, StopRef{Desired: DesiredEvict, Description: reason}, "")
 	}
 }
 
@@ -177,29 +181,30 @@ func idsOf(allocs []*Alloc) []string {
 	return out
 }
 
-// heldBeside is what is held on a node but by some allocations that end.
-func (s *Snapshot) heldBeside(nodeID string, held Held, ends []*Alloc) Held {
-	if len(ends) == 0 {
+// heldWithout returns a node's usage without the given stopping allocations.
+func (s *Snapshot) heldWithout(nodeID string, held Held, stopping []*Alloc) Held {
+	if len(stopping) == 0 {
 		return held
 	}
-	for _, a := range ends {
+	for _, a := range stopping {
 		held = held.with(a, -1)
 	}
-	held.Ports = s.portsBeside(nodeID, ends)
+	held.Ports = s.portsWithout(nodeID, stopping)
 	return held
 }
 
-// portsBeside are the ports of a node's allocations but some: one that preempts holds ports that others still have.
-func (s *Snapshot) portsBeside(nodeID string, ends []*Alloc) *PortSet {
+// portsWithout returns the ports of a node's allocations except the given ones. It recomputes the set, because a
+// preempting allocation may hold the same port as another.
+func (s *Snapshot) portsWithout(nodeID string, stopping []*Alloc) *PortSet {
 	var ports []int
 	for a := range s.AllocsByNode(nodeID) {
-		if !a.TerminalClient() && !isAmong(ends, a) {
+		if !a.TerminalClient() && !containsAlloc(stopping, a) {
 			ports = append(ports, hostPorts(a)...)
 		}
 	}
 	return (*PortSet)(nil).With(ports...)
 }
 
-func isAmong(some []*Alloc, a *Alloc) bool {
-	return slices.ContainsFunc(some, func(b *Alloc) bool { return a.ID == b.ID })
+func containsAlloc(allocs []*Alloc, a *Alloc) bool {
+	return slices.ContainsFunc(allocs, func(b *Alloc) bool { return a.ID == b.ID })
 }

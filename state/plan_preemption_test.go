@@ -63,17 +63,17 @@ func TestLatePreemption(t *testing.T) {
 		{"it has ended", func(h *testStore, low []*Alloc, _ *ApplyPlan) { h.report(low[1], 1, ClientFailed) },
 			"allocation to stop was modified"},
 		{"another has ended", func(h *testStore, low []*Alloc, _ *ApplyPlan) { h.report(low[0], 1, ClientFailed) },
-			"ID would end without need"},
+			"ID would be preempted unnecessarily"},
 		{"too many", func(_ *testStore, low []*Alloc, c *ApplyPlan) {
 			c.Records[0].Evict[0] = append(c.Records[0].Evict[0], evictRef(low[0]))
-		}, "ID would end without need"},
+		}, "ID would be preempted unnecessarily"},
 		{"too few", func(_ *testStore, _ []*Alloc, c *ApplyPlan) { c.Records[0].Evict[0] = nil },
-			"cpu: asks 2000 MHz, 0 of 4000 free"},
+			"cpu: requires 2000 MHz, 0 of 4000 free"},
 		{"it became important", func(h *testStore, _ []*Alloc, _ *ApplyPlan) {
 			j := *h.snap().Job("default", "low")
 			j.Priority = 51
 			h.must(RegisterJob{Job: &j})
-		}, "allocation to preempt has priority 51, the job 60"},
+		}, "allocation to preempt has priority 51, and the job has 60"},
 		{"switched off", func(h *testStore, _ []*Alloc, _ *ApplyPlan) {
 			h.must(SetSchedulerConfig{Config: SchedulerConfig{SchedulerAlgorithm: AlgorithmBinPack,
 				PreemptionConfig: &PreemptionConfig{}}})

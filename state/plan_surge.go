@@ -2,10 +2,10 @@ package state
 
 import "strings"
 
-// Surge is how many allocations beyond its count a group may start before old ones stop, and whether that is promised:
-// an old allocation then never stops first. Without a word in the job it is as many as are replaced at a time, where
-// there is room for them, and none where two allocations would share data.
-func (g *TaskGroup) Surge() (most int, promised bool) {
+// Surge returns how many allocations beyond its count the group may start before old ones stop. If guaranteed is true,
+// an old allocation never stops first. By default the surge is the update's max_parallel, capacity permitting, and 0 if
+// two allocations would share data.
+func (g *TaskGroup) Surge() (limit int, guaranteed bool) {
 	switch u := &g.Update; {
 	case u.MaxSurge != nil:
 		return *u.MaxSurge, *u.MaxSurge > 0
@@ -16,15 +16,15 @@ func (g *TaskGroup) Surge() (most int, promised bool) {
 	}
 }
 
-// Alone reports whether an allocation of the group starts only once the one before it in its slot has ended.
+// Alone reports whether an allocation of the group may start only after its predecessor has stopped.
 func (g *TaskGroup) Alone() bool {
-	if most := g.Update.MaxSurge; most != nil {
-		return *most == 0
+	if limit := g.Update.MaxSurge; limit != nil {
+		return *limit == 0
 	}
 	return g.KeepsData() || g.MaxParallel > 0
 }
 
-// KeepsData reports whether an allocation writes to its node what outlives it.
+// KeepsData reports whether the group's allocations write persistent data to their node.
 func (g *TaskGroup) KeepsData() bool {
 	if g.EphemeralDisk.Sticky {
 		return true
@@ -36,8 +36,8 @@ func (g *TaskGroup) KeepsData() bool {
 	}
 	for i := range g.Tasks {
 		for _, key := range []string{"volumes", "mounts", "mount"} {
-			for _, m := range elements(g.Tasks[i].Config[key]) {
-				if writesTo(m) {
+			for _, m := range configList(g.Tasks[i].Config[key]) {
+				if isWritableMount(m) {
 					return true
 				}
 			}
@@ -46,8 +46,8 @@ func (g *TaskGroup) KeepsData() bool {
 	return false
 }
 
-// elements are those of a list in a driver's configuration, or the one value that stands for a list.
-func elements(v any) (out []any) {
+// configList converts a value of a driver configuration to a list. A single value becomes a list of one element.
+func configList(v any) (out []any) {
 	switch v := v.(type) {
 	case nil:
 	case []any:
@@ -66,8 +66,9 @@ func elements(v any) (out []any) {
 	return out
 }
 
-// writesTo reports whether a mount lets the task write to the node: "data:/var/lib", or a block with type and readonly.
-func writesTo(mount any) bool {
+// isWritableMount reports whether a mount lets the task write to the node. A mount is a string such as "data:/var/lib",
+// or a block with type and readonly.
+func isWritableMount(mount any) bool {
 	switch m := mount.(type) {
 	case string:
 		parts := strings.Split(m, ":")

@@ -66,7 +66,7 @@ var refereeCases = []struct {
 		c.Records[0].Node[0] = 1
 	}, "record names no node of the plan"},
 	{"node generation", func(_ *testStore, c *ApplyPlan) { c.Nodes[0].Generation-- },
-		"node has come back since the plan was made"},
+		"node has reconnected or restarted since the plan was made"},
 	{"node down", func(h *testStore, _ *ApplyPlan) { h.down("n1") }, "node is down"},
 	{"node not eligible", func(h *testStore, _ *ApplyPlan) {
 		h.must(SetEligibility{NodeID: "n1", Eligibility: NodeIneligible})
@@ -91,7 +91,7 @@ var refereeCases = []struct {
 		ref := stopRef(h.firstAlloc())
 		ref.Desired = DesiredRun
 		c.Records[0].Stop = []StopRef{ref}
-	}, `desired status "run" of the allocation to stop is not known`},
+	}, `unknown desired status "run" for the allocation to stop`},
 	{"neither", func(_ *testStore, c *ApplyPlan) {
 		c.Records[0].Index[0] = -1
 		c.Records[0].Node[0] = -1
@@ -99,7 +99,7 @@ var refereeCases = []struct {
 	}, "allocation is neither placed nor stopped"},
 	{"reschedules another slot", func(h *testStore, c *ApplyPlan) {
 		c.Records[0].Reschedule = []RescheduleEvent{{PrevAllocID: h.firstAlloc().ID}}
-	}, "rescheduled allocation is of another slot"},
+	}, "rescheduled allocation belongs to another slot"},
 }
 
 func (h *testStore) firstAlloc() *Alloc {
@@ -153,9 +153,9 @@ func TestReferee(t *testing.T) {
 
 func TestRefereeKeepsCapacity(t *testing.T) {
 	for name, alter := range map[string]func(*Task, *TaskGroup){
-		"cpu: asks 2000 MHz, 0 of 4000 free":    func(task *Task, _ *TaskGroup) { task.Resources.CPU = 2000 },
-		"memory: asks 2048 MiB, 0 of 4096 free": func(task *Task, _ *TaskGroup) { task.Resources.MemoryMB = 2048 },
-		"disk: asks 5000 MiB, 0 of 10000 free":  func(_ *Task, g *TaskGroup) { g.EphemeralDisk.SizeMB = 5000 },
+		"cpu: requires 2000 MHz, 0 of 4000 free":    func(task *Task, _ *TaskGroup) { task.Resources.CPU = 2000 },
+		"memory: requires 2048 MiB, 0 of 4096 free": func(task *Task, _ *TaskGroup) { task.Resources.MemoryMB = 2048 },
+		"disk: requires 5000 MiB, 0 of 10000 free":  func(_ *Task, g *TaskGroup) { g.EphemeralDisk.SizeMB = 5000 },
 	} {
 		h := newTestStore(t)
 		h.node("n1")
@@ -212,7 +212,7 @@ func TestRefereeKeepsPortsApart(t *testing.T) {
 	}
 	two := h.job(withPorts(testJob("two", 2), nil, 2))
 	if got := reasons(h.plan(record(two, []int{0}, []int{0}, 20000, 20000), "n1")); !slices.Equal(got,
-		[]string{"port 20000 is given twice"}) {
+		[]string{"port 20000 is assigned twice"}) {
 		t.Errorf("port twice: %v", got)
 	}
 	// The second copy's ports are its own although the first is dropped.
@@ -319,7 +319,7 @@ func TestAtomicRecord(t *testing.T) {
 	rec.Stop[0].Desired = DesiredEvict
 	before := h.snap().Hash()
 	got := h.plan(rec, "n1")
-	want := PlanResult{Dropped: []PlanDrop{{Copy: -1, Reason: "allocation 8: cpu: asks 500 MHz, 0 of 4000 free"}}}
+	want := PlanResult{Dropped: []PlanDrop{{Copy: -1, Reason: "allocation 8: cpu: requires 500 MHz, 0 of 4000 free"}}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Fatalf("(-want +got):\n%s", diff)
 	}

@@ -6,64 +6,64 @@ import (
 	"slices"
 )
 
-// maxRescheduleEvents bounds Alloc.RescheduleEvents.
+// maxRescheduleEvents limits the length of Alloc.RescheduleEvents.
 const maxRescheduleEvents = 8
 
-// referee judges the allocations of a plan by stored facts only. It is small and frozen: constraints and scores are the
-// planner's.
-type referee struct {
+// planVerifier checks the allocations of a plan against the stored state and applies those that pass. It is part of the
+// state machine, so it is kept small: constraints and scores are left to the planner.
+type planVerifier struct {
 	tx     *tx
 	plan   *ApplyPlan
 	result PlanResult
 
-	ids    idKey               // of the plan's first allocation
-	used   bool                // IDs of the plan are there already
-	groups map[groupKey]wanted // that this plan has looked at
-	nodes  []planNode          // of plan.Nodes, once they were looked up
+	firstID  idKey                     // ID of the plan's first allocation
+	idsTaken bool                      // some of the plan's IDs already exist
+	groups   map[groupKey]activeAllocs // cache of activeAllocsOf
+	nodes    []planNode                // parallel to plan.Nodes; filled on demand
 
-	quotas map[string]*QuotaUsage // that this plan has looked at, with what it has placed
+	quotas map[string]*QuotaUsage // cached usage, including this plan's placements
 
-	// of the record being judged
-	first   int // position of its first allocation among those of the plan
-	job     *Job
-	spec    *Job            // the version of it that is placed
-	group   *TaskGroup      // of spec
-	canary  bool            // they are canaries
-	volumes []VolumeRequest // of the group
-	slots   int             // allocations that the group may have, of the record's kind
-	owner   *owner[jobSide] // the job
-	wanted  wanted          // of the group
-	judged  int             // allocations placed so far, of those that passed and those that did not
-	quota   *QuotaUsage     // of its namespace; nil for none
-	shared  *AllocGroup     // of the allocation placed last
+	// The remaining fields describe the current record.
+	offset    int // position of its first allocation in the plan
+	job       *Job
+	spec      *Job                       // the job version being placed
+	group     *TaskGroup                 // the group in spec
+	canary    bool                       // the record places canaries
+	volumes   []VolumeRequest            // the group's volumes
+	slots     int                        // maximum number of allocations, or of canaries
+	jobIndex  *allocIndex[jobAllocStats] // the job's allocation index
+	active    activeAllocs               // the group's non-terminal allocations
+	verified  int                        // placements verified so far, including rejected ones
+	quota     *QuotaUsage                // the namespace's usage; nil without a quota
+	lastGroup *AllocGroup                // AllocGroup of the previous placement
 
-	writers map[string][]VolumeWriter // of the shared volumes that the record has asked for
+	writers map[string][]VolumeWriter // writers of the shared volumes looked up so far
 }
 
-func newReferee(t *tx, plan *ApplyPlan) *referee {
-	copies := 0
+func newPlanVerifier(t *tx, plan *ApplyPlan) *planVerifier {
+	entries := 0
 	for i := range plan.Records {
-		copies += len(plan.Records[i].Index)
+		entries += len(plan.Records[i].Index)
 	}
-	r := &referee{
-		tx: t, plan: plan, ids: firstID(plan.Seed), groups: map[groupKey]wanted{},
+	v := &planVerifier{
+		tx: t, plan: plan, firstID: firstID(plan.Seed), groups: map[groupKey]activeAllocs{},
 		nodes: make([]planNode, len(plan.Nodes)), quotas: map[string]*QuotaUsage{},
 	}
-	r.used = !t.next.allocs.ids.free(r.ids, copies)
-	return r
+	v.idsTaken = !t.next.allocs.ids.isFree(v.firstID, entries)
+	return v
 }
 
-// openRecord checks what concerns all allocations of a record, and returns why it is refused.
-func (r *referee) openRecord(i int) string {
-	rec := &r.plan.Records[i]
+// openRecord runs the checks that apply to a whole record. It returns the reason for rejecting it, or "".
+func (v *planVerifier) openRecord(i int) string {
+	rec := &v.plan.Records[i]
 	n := len(rec.Index)
-	r.job = r.tx.next.Job(rec.Namespace, rec.JobID)
-	r.group = nil
-	r.owner = nil
-	r.judged = 0
-	r.shared = nil
-	if len(rec.Node) != n || !columnOf(n, len(rec.Stop)) || !columnOf(n, len(rec.Reschedule)) ||
-		!columnOf(n, len(rec.Beside)) || !columnOf(n, len(rec.Evict)) {
+	v.job = v.tx.next.Job(rec.Namespace, rec.JobID)
+	v.group = nil
+	v.jobIndex = nil
+	v.verified = 0
+	v.lastGroup = nil
+	if len(rec.Node) != n || !validColumnLen(n, len(rec.Stop)) || !validColumnLen(n, len(rec.Reschedule)) ||
+		!validColumnLen(n, len(rec.Beside)) || !validColumnLen(n, len(rec.Evict)) {
 		return "columns of the record differ in length"
 	}
 	placed := 0
@@ -73,7 +73,7 @@ func (r *referee) openRecord(i int) string {
 		}
 	}
 	if placed == 0 {
-		if r.job != nil && r.job.JobModifyIndex != rec.JobModifyIndex {
+		if v.job != nil && v.job.JobModifyIndex != rec.JobModifyIndex {
 			return "job was modified"
 		}
 		if len(rec.Ports) > 0 || len(rec.Cores) > 0 || len(rec.Devices) > 0 {
@@ -81,46 +81,48 @@ func (r *referee) openRecord(i int) string {
 		}
 		return ""
 	}
-	return r.openPlacement(rec, placed)
+	return v.openPlacement(rec, placed)
 }
 
-func columnOf(n, length int) bool { return length == 0 || length == n }
+func validColumnLen(n, length int) bool { return length == 0 || length == n }
 
-func (r *referee) openPlacement(rec *PlanRecord, placed int) string {
+func (v *planVerifier) openPlacement(rec *PlanRecord, placed int) string {
 	switch {
-	case r.job == nil:
+	case v.job == nil:
 		return "job does not exist"
-	case r.job.JobModifyIndex != rec.JobModifyIndex:
+	case v.job.JobModifyIndex != rec.JobModifyIndex:
 		return "job was modified"
-	case r.job.Stop:
+	case v.job.Stop:
 		return "job is stopped"
 	}
-	if reason := r.openVersion(rec); reason != "" {
+	if reason := v.openVersion(rec); reason != "" {
 		return reason
 	}
-	r.wanted = r.wanting(JobKey{rec.Namespace, rec.JobID}, rec.TaskGroup)
-	r.volumes, r.writers, r.quota = r.tx.next.VolumeRequests(r.job, r.group), nil, r.quotaUsage()
-	return columnsOf(r.group).check(rec, placed)
+	v.active = v.activeAllocsOf(JobKey{rec.Namespace, rec.JobID}, rec.TaskGroup)
+	v.volumes, v.writers, v.quota = v.tx.next.VolumeRequests(v.job, v.group), nil, v.quotaUsage()
+	return columnWidthsOf(v.group).check(rec, placed)
 }
 
-// openVersion finds the version that a record places: the current one, or a stable one while that is unproven.
-func (r *referee) openVersion(rec *PlanRecord) string {
-	now := r.job.Group(rec.TaskGroup)
-	if now == nil {
+// openVersion resolves the job version that a record places: the current one, or the stable fallback while the current
+// one is unproven.
+func (v *planVerifier) openVersion(rec *PlanRecord) string {
+	current := v.job.Group(rec.TaskGroup)
+	if current == nil {
 		return fmt.Sprintf("job has no group %q", rec.TaskGroup)
 	}
-	r.spec, r.group, r.slots = r.job, now, r.job.CountInForce(now)
-	if rec.JobVersion != nil && *rec.JobVersion != r.job.Version {
-		r.spec = r.tx.next.FallbackVersion(r.job, rec.TaskGroup)
-		if r.spec == nil || r.spec.Version != *rec.JobVersion {
+	v.spec, v.group, v.slots = v.job, current, v.job.CountInForce(current)
+	if rec.JobVersion != nil && *rec.JobVersion != v.job.Version {
+		v.spec = v.tx.next.FallbackVersion(v.job, rec.TaskGroup)
+		if v.spec == nil || v.spec.Version != *rec.JobVersion {
 			return fmt.Sprintf("version %d of the job is neither current nor stable", *rec.JobVersion)
 		}
-		r.group = r.spec.Group(rec.TaskGroup)
+		v.group = v.spec.Group(rec.TaskGroup)
 	}
-	if r.canary = rec.Canary; r.canary {
-		r.slots = 0
-		if r.job.Rollout != nil && r.job.Rollout.Groups[rec.TaskGroup].Canarying() && r.spec == r.job {
-			r.slots = r.job.Rollout.Groups[rec.TaskGroup].Canaries
+	v.canary = rec.Canary
+	if v.canary {
+		v.slots = 0
+		if v.job.Rollout != nil && v.job.Rollout.Groups[rec.TaskGroup].Canarying() && v.spec == v.job {
+			v.slots = v.job.Rollout.Groups[rec.TaskGroup].Canaries
 		}
 	}
 	return ""
@@ -140,19 +142,19 @@ func staticPorts(g *TaskGroup) []Port {
 	return g.Networks[0].ReservedPorts
 }
 
-// judgeCopy checks one allocation and, when nothing speaks against it, applies it. It returns the reason otherwise.
-func (r *referee) judgeCopy(i, c int) string {
-	rec := &r.plan.Records[i]
+// verifyAlloc checks one entry of a record and applies it if it passes. It returns the reason for rejecting it, or "".
+func (v *planVerifier) verifyAlloc(i, c int) string {
+	rec := &v.plan.Records[i]
 	place := rec.Node[c] >= 0
-	var given granted
+	var given assignment
 	if place {
-		given = r.next(rec)
+		given = v.nextAssignment(rec)
 	}
 	var stop StopRef
 	if len(rec.Stop) > 0 {
 		stop = rec.Stop[c]
 	}
-	victim, reason := r.checkStop(stop)
+	victim, reason := v.checkStop(stop)
 	switch {
 	case reason != "":
 		return reason
@@ -161,52 +163,52 @@ func (r *referee) judgeCopy(i, c int) string {
 	case !place && rec.Index[c] >= 0:
 		return "allocation has a slot and no node"
 	case !place:
-		r.stop(victim, stop, "")
+		v.stop(victim, stop, "")
 		return ""
 	}
-	return r.judgePlacement(i, c, victim, given)
+	return v.verifyPlacement(i, c, victim, given)
 }
 
-// checkStop returns the allocation that a new one stops, if any, provided that it is as the plan saw it.
-func (r *referee) checkStop(ref StopRef) (victim *Alloc, reason string) {
+// checkStop returns the allocation to stop, if any, and verifies that it has not changed since it was planned.
+func (v *planVerifier) checkStop(ref StopRef) (victim *Alloc, reason string) {
 	if ref.AllocID == "" {
 		return nil, ""
 	}
-	a := r.tx.next.Alloc(ref.AllocID)
+	a := v.tx.next.Alloc(ref.AllocID)
 	switch {
 	case a == nil:
 		return nil, "allocation to stop does not exist"
 	case a.ModifyIndex != ref.ModifyIndex:
 		return nil, "allocation to stop was modified"
 	case ref.Desired != DesiredStop && ref.Desired != DesiredEvict:
-		return nil, fmt.Sprintf("desired status %q of the allocation to stop is not known", ref.Desired)
+		return nil, fmt.Sprintf("unknown desired status %q for the allocation to stop", ref.Desired)
 	}
 	return a, ""
 }
 
-func (r *referee) judgePlacement(i, c int, victim *Alloc, g granted) string {
-	rec := &r.plan.Records[i]
+func (v *planVerifier) verifyPlacement(i, c int, victim *Alloc, g assignment) string {
+	rec := &v.plan.Records[i]
 	k := slot{rec.TaskGroup, rec.Index[c]}
-	if k.index < 0 || k.index >= r.slots && !OnEveryNode(r.job.Type) {
-		return fmt.Sprintf("index %d is outside the group's count of %d", k.index, r.slots)
+	if k.index < 0 || k.index >= v.slots && !OnEveryNode(v.job.Type) {
+		return fmt.Sprintf("index %d is outside the group's count of %d", k.index, v.slots)
 	}
-	superseded, old, reason := r.checkSlot(k, victim, rec, c)
+	superseded, old, reason := v.checkSlot(k, victim, rec, c)
 	if reason != "" {
 		return reason
 	}
-	if rec.Node[c] >= len(r.plan.Nodes) {
+	if rec.Node[c] >= len(v.plan.Nodes) {
 		return "record names no node of the plan"
 	}
-	at := r.node(rec.Node[c])
+	at := v.node(rec.Node[c])
 	n := at.row
-	if reason := cmp.Or(checkNode(n, r.plan.Nodes[rec.Node[c]]), r.checkAlone(k, n, victim)); reason != "" {
+	if reason := cmp.Or(checkNode(n, v.plan.Nodes[rec.Node[c]]), v.checkAlone(k, n, victim)); reason != "" {
 		return reason
 	}
-	way, reason := r.clear(rec, c, n)
+	evict, reason := v.checkEvictions(rec, c, n)
 	if reason != "" {
 		return reason
 	}
-	got, reason := r.fit(at, k.index, g, way)
+	got, reason := v.fit(at, k.index, g, evict)
 	if reason != "" {
 		return reason
 	}
@@ -214,15 +216,15 @@ func (r *referee) judgePlacement(i, c int, victim *Alloc, g granted) string {
 	if len(rec.Reschedule) > 0 {
 		event = rec.Reschedule[c]
 	}
-	prev, reason := r.previous(k, victim, event)
+	prev, reason := v.previousAlloc(k, victim, event)
 	if reason != "" {
 		return reason
 	}
-	if r.used {
+	if v.idsTaken {
 		return "allocation ID exists, the seed was used before"
 	}
-	id := r.ids.plus(r.first + c)
-	a := r.promise(id, k, at, got.holds, got.ports, got.slot)
+	id := v.firstID.plus(v.offset + c)
+	a := v.newAlloc(id, k, at, got.resources, got.ports, got.slot)
 	if prev == nil {
 		prev = old
 	}
@@ -230,57 +232,57 @@ func (r *referee) judgePlacement(i, c int, victim *Alloc, g granted) string {
 	if prev != nil {
 		a.PreviousAllocation = prev.ID
 	}
-	r.preempt(a, way)
-	r.commit(id, a, at, rec, c, victim, prev, superseded)
+	v.preempt(a, evict)
+	v.commit(id, a, at, rec, c, victim, prev, superseded)
 	return ""
 }
 
-// fitted is what an allocation gets on its node.
-type fitted struct {
-	holds AllocResources
-	slot  int
-	ports []AllocPort
+// fitResult holds the resources assigned to an allocation on its node.
+type fitResult struct {
+	resources AllocResources
+	slot      int
+	ports     []AllocPort
 }
 
-// fit is what an allocation gets on a node once others have made way, or why it does not fit.
-func (r *referee) fit(at *planNode, index int, g granted, way *clearing) (got fitted, reason string) {
-	ends := way.ends()
-	if reason = r.checkVolumes(at.row, index, ends); reason != "" {
+// fit returns the resources that an allocation gets on a node after the evictions, or the reason why it does not fit.
+func (v *planVerifier) fit(at *planNode, index int, g assignment, evict *evictions) (got fitResult, reason string) {
+	stopping := evict.all()
+	if reason = v.checkVolumes(at.row, index, stopping); reason != "" {
 		return got, reason
 	}
-	if got.slot, got.ports, reason = r.connect(at, g.ports); reason != "" {
+	if got.slot, got.ports, reason = v.connect(at, g.ports); reason != "" {
 		return got, reason
 	}
-	if got.holds, reason = r.askOf(at.row, g); reason != "" {
+	if got.resources, reason = v.resourcesOn(at.row, g); reason != "" {
 		return got, reason
 	}
-	if reason = r.checkQuota(&got.holds); reason != "" {
+	if reason = v.checkQuota(&got.resources); reason != "" {
 		return got, reason
 	}
-	if reason = r.checkRoom(at, &got.holds, got.ports, g.ports, ends); reason != "" {
+	if reason = v.checkCapacity(at, &got.resources, got.ports, g.ports, stopping); reason != "" {
 		return got, reason
 	}
-	return got, r.checkNeed(at, index, &got.holds, got.ports, g.ports, way)
+	return got, v.checkMinimalEvictions(at, index, &got.resources, got.ports, g.ports, evict)
 }
 
-// checkSlot refuses a second allocation in a slot, but beside the one that it is to follow; a canary has a place of its
-// own. Allocations that are lost do not count, but they would run again if their node came back: they are returned, to
-// be stopped together with their replacement. old is the one that the new allocation follows, if any.
-func (r *referee) checkSlot(k slot, victim *Alloc, rec *PlanRecord, c int) (superseded []*Alloc, old *Alloc,
+// checkSlot rejects a second live allocation in a slot, unless the record's Beside column names the first. Canaries
+// have separate slots. Lost allocations do not block the slot, but would run again if their node returned, so they are
+// returned as superseded and must be stopped. old is the new allocation's predecessor, if any.
+func (v *planVerifier) checkSlot(k slot, victim *Alloc, rec *PlanRecord, c int) (superseded []*Alloc, old *Alloc,
 	reason string) {
 	beside := ""
 	if len(rec.Beside) > 0 {
 		beside = rec.Beside[c]
 	}
-	for _, serial := range r.wanted[k.index] {
-		a := r.tx.next.allocs.at(serial)
+	for _, serial := range v.active[k.index] {
+		a := v.tx.next.allocs.at(serial)
 		switch {
 		case a == victim || a.Canary != rec.Canary:
-		case r.isAwaited(a):
+		case v.isAwaited(a):
 			if a.ID == beside {
 				old = a
 			}
-		case !r.tx.next.Live(a):
+		case !v.tx.next.Live(a):
 			superseded = append(superseded, a)
 		case a.ID == beside:
 			old = a
@@ -294,31 +296,31 @@ func (r *referee) checkSlot(k slot, victim *Alloc, rec *PlanRecord, c int) (supe
 	return superseded, old, ""
 }
 
-// planNode is a node of the plan. A plan changes no node.
+// planNode caches the lookup of a node. A plan never changes nodes.
 type planNode struct {
-	row   *Node
-	owner *owner[nodeSide] // nil while there is no row
+	row    *Node
+	allocs *allocIndex[nodeAllocStats] // nil if the node does not exist
 }
 
-func (r *referee) node(at int) *planNode {
-	n, s := &r.nodes[at], r.tx.next
-	if n.owner != nil && n.owner.draft == s.allocs.byNode.draft {
+func (v *planVerifier) node(at int) *planNode {
+	n, s := &v.nodes[at], v.tx.next
+	if n.allocs != nil && n.allocs.txn == s.allocs.byNode.txn {
 		return n
 	}
-	id := r.plan.Nodes[at].ID
+	id := v.plan.Nodes[at].ID
 	if n.row = s.Node(id); n.row != nil {
-		n.owner = s.allocs.byNode.edit(id)
+		n.allocs = s.allocs.byNode.edit(id)
 	}
 	return n
 }
 
-// named is what allocations on the node share.
-func (n *planNode) named() *AllocNode {
-	side := &n.owner.side
-	if side.named == nil || side.named.NodeName != n.row.Name {
-		side.named = &AllocNode{NodeID: n.row.ID, NodeName: n.row.Name}
+// allocNode returns the AllocNode that the node's allocations share.
+func (n *planNode) allocNode() *AllocNode {
+	stats := &n.allocs.stats
+	if stats.allocNode == nil || stats.allocNode.NodeName != n.row.Name {
+		stats.allocNode = &AllocNode{NodeID: n.row.ID, NodeName: n.row.Name}
 	}
-	return side.named
+	return stats.allocNode
 }
 
 func checkNode(n *Node, ref NodeRef) string {
@@ -330,57 +332,60 @@ func checkNode(n *Node, ref NodeRef) string {
 	case n.Eligibility != NodeEligible:
 		return "node is not eligible"
 	case n.Generation != ref.Generation:
-		return "node has come back since the plan was made"
+		return "node has reconnected or restarted since the plan was made"
 	}
 	return ""
 }
 
-// checkRoom asks whether the group's resources and the ports fit on the node beside what is held there, but by what
-// ends before.
-func (r *referee) checkRoom(at *planNode, ask *AllocResources, given []AllocPort, dynamic []int, ends []*Alloc) string {
-	n, has := at.row, &at.row.Resources
-	held := r.tx.next.heldBeside(n.ID, at.owner.side.held, ends)
+// checkCapacity verifies that the resources and ports fit on the node once the stopping allocations have stopped.
+func (v *planVerifier) checkCapacity(at *planNode, request *AllocResources, given []AllocPort, dynamic []int,
+	stopping []*Alloc) string {
+	n, total := at.row, &at.row.Resources
+	held := v.tx.next.heldWithout(n.ID, at.allocs.stats.held, stopping)
 	switch {
-	case held.CPU+ask.CPU > has.CPU:
-		return fmt.Sprintf("cpu: asks %d MHz, %d of %d free", ask.CPU, has.CPU-held.CPU, has.CPU)
-	case held.MemoryMB+ask.MemoryMB > has.MemoryMB:
-		return fmt.Sprintf("memory: asks %d MiB, %d of %d free", ask.MemoryMB, has.MemoryMB-held.MemoryMB, has.MemoryMB)
-	case held.DiskMB+ask.DiskMB > has.DiskMB:
-		return fmt.Sprintf("disk: asks %d MiB, %d of %d free", ask.DiskMB, has.DiskMB-held.DiskMB, has.DiskMB)
+	case held.CPU+request.CPU > total.CPU:
+		return fmt.Sprintf("cpu: requires %d MHz, %d of %d free", request.CPU, total.CPU-held.CPU, total.CPU)
+	case held.MemoryMB+request.MemoryMB > total.MemoryMB:
+		return fmt.Sprintf("memory: requires %d MiB, %d of %d free", request.MemoryMB, total.MemoryMB-held.MemoryMB,
+			total.MemoryMB)
+	case held.DiskMB+request.DiskMB > total.DiskMB:
+		return fmt.Sprintf("disk: requires %d MiB, %d of %d free", request.DiskMB, total.DiskMB-held.DiskMB,
+			total.DiskMB)
 	}
-	if reason := r.checkReserved(n, ask, ends); reason != "" {
+	if reason := v.checkReserved(n, request, stopping); reason != "" {
 		return reason
 	}
-	return r.checkPorts(n, held.Ports, given, dynamic)
+	return v.checkPorts(n, held.Ports, given, dynamic)
 }
 
-// checkPorts asks whether the ports are free, and the dynamic ones in the node's range.
-func (r *referee) checkPorts(n *Node, taken *PortSet, given []AllocPort, dynamic []int) string {
-	has := &n.Resources
+// checkPorts verifies that the ports are free and that the dynamic ones are in the node's range.
+func (v *planVerifier) checkPorts(n *Node, taken *PortSet, given []AllocPort, dynamic []int) string {
+	resources := &n.Resources
 	for _, p := range dynamic {
-		if p < has.MinDynamicPort || p > has.MaxDynamicPort {
+		if p < resources.MinDynamicPort || p > resources.MaxDynamicPort {
 			return fmt.Sprintf("port %d is outside the node's dynamic range %d-%d",
-				p, has.MinDynamicPort, has.MaxDynamicPort)
+				p, resources.MinDynamicPort, resources.MaxDynamicPort)
 		}
 	}
 	for i, p := range given {
 		if taken.Has(p.HostPort) {
-			return fmt.Sprintf("port %d is held by %s", p.HostPort, r.portHolder(n.ID, p.HostPort))
+			return fmt.Sprintf("port %d is held by %s", p.HostPort, v.portHolder(n.ID, p.HostPort))
 		}
-		if slices.Contains(has.ReservedPorts, p.HostPort) {
+		if slices.Contains(resources.ReservedPorts, p.HostPort) {
 			return fmt.Sprintf("port %d is reserved on the node", p.HostPort)
 		}
 		if slices.ContainsFunc(given[:i], func(q AllocPort) bool { return q.HostPort == p.HostPort }) {
-			return fmt.Sprintf("port %d is given twice", p.HostPort)
+			return fmt.Sprintf("port %d is assigned twice", p.HostPort)
 		}
 	}
 	return ""
 }
 
-// portHolder is the allocation that holds a port of a node, the last one by ID where a restore left several.
-func (r *referee) portHolder(nodeID string, port int) (id string) {
-	for a := range r.tx.next.AllocsByNode(nodeID) {
-		if r.tx.next.Holds(a) && slices.ContainsFunc(a.Ports, func(p AllocPort) bool { return p.HostPort == port }) {
+// portHolder returns the ID of the allocation that holds a port on a node. If a restore left several, it returns the
+// last one.
+func (v *planVerifier) portHolder(nodeID string, port int) (id string) {
+	for a := range v.tx.next.AllocsByNode(nodeID) {
+		if v.tx.next.Holds(a) && slices.ContainsFunc(a.Ports, func(p AllocPort) bool { return p.HostPort == port }) {
 			id = a.ID
 		}
 	}

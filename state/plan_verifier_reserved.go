@@ -5,22 +5,22 @@ import (
 	"slices"
 )
 
-// granted is what a plan gives one allocation by name.
-type granted struct {
+// assignment lists the specific ports, cores and devices that a plan assigns to one allocation.
+type assignment struct {
 	ports   []int
 	cores   []int
 	devices []string
 }
 
-// columns says how much of each column one allocation of a record takes.
-type columns struct{ ports, cores, devices int }
+// columnWidths is the number of entries that one allocation takes in each column of a record.
+type columnWidths struct{ ports, cores, devices int }
 
-func columnsOf(g *TaskGroup) columns {
-	return columns{ports: len(dynamicPorts(g)), cores: g.CoreCount(), devices: g.DeviceCount()}
+func columnWidthsOf(g *TaskGroup) columnWidths {
+	return columnWidths{ports: len(dynamicPorts(g)), cores: g.CoreCount(), devices: g.DeviceCount()}
 }
 
-// check compares the lengths of a record's columns with what its group asks for.
-func (w columns) check(rec *PlanRecord, placed int) string {
+// check verifies that the lengths of a record's columns match what its group requests.
+func (w columnWidths) check(rec *PlanRecord, placed int) string {
 	switch {
 	case len(rec.Ports) != placed*w.ports:
 		return "dynamic ports do not match the group"
@@ -32,48 +32,48 @@ func (w columns) check(rec *PlanRecord, placed int) string {
 	return ""
 }
 
-// next returns what the next placed allocation of a record is given.
-func (r *referee) next(rec *PlanRecord) granted {
-	w, n := columnsOf(r.group), r.judged
-	r.judged++
-	return granted{
+// nextAssignment returns the assignment of the record's next placement.
+func (v *planVerifier) nextAssignment(rec *PlanRecord) assignment {
+	w, n := columnWidthsOf(v.group), v.verified
+	v.verified++
+	return assignment{
 		ports:   rec.Ports[n*w.ports : (n+1)*w.ports],
 		cores:   rec.Cores[n*w.cores : (n+1)*w.cores],
 		devices: rec.Devices[n*w.devices : (n+1)*w.devices],
 	}
 }
 
-// askOf is what an allocation of the group being judged will hold on a node.
-func (r *referee) askOf(n *Node, g granted) (ask AllocResources, reason string) {
-	if n.Resources.MHzPerCore <= 0 && r.group.CountsCores() {
-		return ask, "cpu: asks for cores, the node does not say how fast its cores are"
+// resourcesOn returns the resources that an allocation of the current group will hold on a node.
+func (v *planVerifier) resourcesOn(n *Node, g assignment) (request AllocResources, reason string) {
+	if n.Resources.MHzPerCore <= 0 && v.group.CountsCores() {
+		return request, "cpu: requires cores, but the node does not report their speed"
 	}
-	ask = r.group.ResourcesOn(&n.Resources)
-	if !r.tx.next.MemoryOversubscription(PoolOf(r.job.NodePool)) {
-		ask.MemoryMaxMB = 0
+	request = v.group.ResourcesOn(&n.Resources)
+	if !v.tx.next.MemoryOversubscription(PoolOf(v.job.NodePool)) {
+		request.MemoryMaxMB = 0
 	}
 	if len(g.cores) > 0 {
-		ask.Cores = slices.Clone(g.cores)
+		request.Cores = slices.Clone(g.cores)
 	}
 	from := 0
-	for _, rq := range r.group.DeviceRequests() {
+	for _, rq := range v.group.DeviceRequests() {
 		ids := g.devices[from : from+rq.Count]
 		from += rq.Count
-		d, reason := chosen(&n.Resources, rq, ids)
+		d, reason := matchDevice(&n.Resources, rq, ids)
 		if reason != "" {
-			return ask, reason
+			return request, reason
 		}
-		ask.Devices = append(ask.Devices, AllocDevice{Vendor: d.Vendor, Type: d.Type, Name: d.Name,
+		request.Devices = append(request.Devices, AllocDevice{Vendor: d.Vendor, Type: d.Type, Name: d.Name,
 			IDs: slices.Clone(ids)})
 	}
-	return ask, ""
+	return request, ""
 }
 
-// chosen is the node's device that the instances given for a request are of.
-func chosen(has *NodeResources, rq RequestedDevice, ids []string) (*NodeDevice, string) {
+// matchDevice returns the node's device that the instances assigned to a request belong to.
+func matchDevice(resources *NodeResources, rq RequestedDevice, ids []string) (*NodeDevice, string) {
 	var kind *NodeDevice
 	for _, id := range ids {
-		d, instance := has.Device(id)
+		d, instance := resources.Device(id)
 		switch {
 		case d == nil:
 			return nil, fmt.Sprintf("device %q is not on the node", truncate(id, maxNameBytes))
@@ -88,39 +88,39 @@ func chosen(has *NodeResources, rq RequestedDevice, ids []string) (*NodeDevice, 
 		kind = d
 	}
 	if kind == nil {
-		return nil, fmt.Sprintf("device %q is asked for without a count", rq.Name)
+		return nil, fmt.Sprintf("device %q is requested without a count", rq.Name)
 	}
 	return kind, ""
 }
 
-// checkReserved asks whether the cores and devices of an allocation are the node's and free.
-func (r *referee) checkReserved(n *Node, ask *AllocResources, ends []*Alloc) string {
-	if len(ask.Cores) == 0 && len(ask.Devices) == 0 {
+// checkReserved verifies that an allocation's cores and devices exist on the node and are free.
+func (v *planVerifier) checkReserved(n *Node, request *AllocResources, stopping []*Alloc) string {
+	if len(request.Cores) == 0 && len(request.Devices) == 0 {
 		return ""
 	}
-	has, taken := &n.Resources, r.reservedOn(n.ID, ends)
-	for i, core := range ask.Cores {
-		if _, ok := slices.BinarySearch(has.Cores, core); !ok {
-			return fmt.Sprintf("core %d is not one that the node lets reserve", core)
+	resources, taken := &n.Resources, v.reservedOn(n.ID, stopping)
+	for i, core := range request.Cores {
+		if _, ok := slices.BinarySearch(resources.Cores, core); !ok {
+			return fmt.Sprintf("core %d is not reservable on the node", core)
 		}
 		if holder, taken := taken.cores[core]; taken {
 			return fmt.Sprintf("core %d is held by %s", core, holder)
 		}
-		if slices.Contains(ask.Cores[:i], core) {
-			return fmt.Sprintf("core %d is given twice", core)
+		if slices.Contains(request.Cores[:i], core) {
+			return fmt.Sprintf("core %d is assigned twice", core)
 		}
 	}
 	seen := map[string]bool{}
-	for _, d := range ask.Devices {
+	for _, d := range request.Devices {
 		for _, id := range d.IDs {
-			if kind, _ := has.Device(id); kind.Shared {
+			if kind, _ := resources.Device(id); kind.Shared {
 				continue
 			}
 			if holder, taken := taken.devices[id]; taken {
 				return fmt.Sprintf("device %q is held by %s", id, holder)
 			}
 			if seen[id] {
-				return fmt.Sprintf("device %q is given twice", id)
+				return fmt.Sprintf("device %q is assigned twice", id)
 			}
 			seen[id] = true
 		}
@@ -128,19 +128,19 @@ func (r *referee) checkReserved(n *Node, ask *AllocResources, ends []*Alloc) str
 	return ""
 }
 
-// reserved is the cores and devices of a node that are held.
-type reserved struct {
-	cores   map[int]string    // → who holds it
-	devices map[string]string // instance → who holds it, or one of those who do
+// reservations lists the cores and devices in use on a node.
+type reservations struct {
+	cores   map[int]string    // core → allocation ID
+	devices map[string]string // instance → ID of one allocation that uses it
 }
 
-func (r *referee) reservedOn(nodeID string, ends []*Alloc) reserved {
-	out := reserved{cores: map[int]string{}, devices: map[string]string{}}
-	if r.tx.next.HeldOn(nodeID).Named == 0 {
+func (v *planVerifier) reservedOn(nodeID string, stopping []*Alloc) reservations {
+	out := reservations{cores: map[int]string{}, devices: map[string]string{}}
+	if v.tx.next.HeldOn(nodeID).Named == 0 {
 		return out
 	}
-	for a := range r.tx.next.AllocsByNode(nodeID) {
-		if !r.tx.next.Holds(a) || isAmong(ends, a) {
+	for a := range v.tx.next.AllocsByNode(nodeID) {
+		if !v.tx.next.Holds(a) || containsAlloc(stopping, a) {
 			continue
 		}
 		for _, core := range a.Resources.Cores {

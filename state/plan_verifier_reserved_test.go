@@ -49,7 +49,7 @@ func TestReservedCoresAndDevices(t *testing.T) {
 	}{
 		{"as asked", []int{1}, []string{"g1", "/dev/kvm"}, nil, ""},
 		{"core held", []int{0}, []string{"g1", "/dev/kvm"}, nil, "core 0 is held by ID"},
-		{"no such core", []int{4}, []string{"g1", "/dev/kvm"}, nil, "core 4 is not one that the node lets reserve"},
+		{"no such core", []int{4}, []string{"g1", "/dev/kvm"}, nil, "core 4 is not reservable on the node"},
 		{"too few cores", nil, []string{"g1", "/dev/kvm"}, nil, "cores do not match the group"},
 		{"too many cores", []int{1, 2}, []string{"g1", "/dev/kvm"}, nil, "cores do not match the group"},
 		{"device held", []int{1}, []string{"g0", "/dev/kvm"}, nil, `device "g0" is held by ID`},
@@ -62,11 +62,11 @@ func TestReservedCoresAndDevices(t *testing.T) {
 		{"cores of no speed", []int{1}, []string{"g1", "/dev/kvm"}, func(h *testStore, n *Node) {
 			n.Resources.MHzPerCore = 0
 			h.must(RegisterNode{Node: n})
-		}, "cpu: asks for cores, the node does not say how fast its cores are"},
+		}, "cpu: requires cores, but the node does not report their speed"},
 		{"cores are cpu too", []int{1}, []string{"g1", "/dev/kvm"}, func(h *testStore, n *Node) {
 			n.Resources.CPU = 1999
 			h.must(RegisterNode{Node: n})
-		}, "cpu: asks 1000 MHz, 999 of 1999 free"},
+		}, "cpu: requires 1000 MHz, 999 of 1999 free"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			h := newTestStore(t).raise()
@@ -117,10 +117,10 @@ func TestGivenTwiceToOneCopy(t *testing.T) {
 		c.Records[0].Cores, c.Records[0].Devices = cores, ids
 		return reasons(h.must(c).(PlanResult))
 	}
-	if got := try([]int{1, 1}, "g0", "g1"); !slices.Equal(got, []string{"core 1 is given twice"}) {
+	if got := try([]int{1, 1}, "g0", "g1"); !slices.Equal(got, []string{"core 1 is assigned twice"}) {
 		t.Errorf("cores: %v", got)
 	}
-	if got := try([]int{1, 2}, "g0", "g0"); !slices.Equal(got, []string{`device "g0" is given twice`}) {
+	if got := try([]int{1, 2}, "g0", "g0"); !slices.Equal(got, []string{`device "g0" is assigned twice`}) {
 		t.Errorf("devices: %v", got)
 	}
 	if got := try([]int{1, 2}, "g0", "t0"); len(got) != 1 {
@@ -199,7 +199,7 @@ func TestMemoryMax(t *testing.T) {
 		t.Errorf("granted %+v", got)
 	}
 	if got := reasons(h.plan(record(j, []int{2}, []int{0}), "n1")); !slices.Equal(got,
-		[]string{"memory: asks 2048 MiB, 0 of 4096 free"}) {
+		[]string{"memory: requires 2048 MiB, 0 of 4096 free"}) {
 		t.Errorf("a third copy: %v", got)
 	}
 	off := false

@@ -8,34 +8,32 @@ import (
 	"sync/atomic"
 )
 
-// Entry is a command of the Raft log. Commands that follow each other may share an entry of the log: then they have its
-// index.
+// Entry is one command in the Raft log. Consecutive commands may share a log entry, and then have the same index.
 type Entry struct {
 	Index uint64
 	Term  uint64
 	Data  []byte // an encoded command
 }
 
-// ShareKey names what a command changes when, in a cluster of a level, it may share an entry of the log with commands
-// of other names; "" when it needs an index of its own. What a plan was made for, and what a user has seen, is told by
-// index: of one job two registrations must not have the same.
+// ShareKey returns a key for the object that a command changes. At the given feature level, commands with different
+// keys may share a log entry. It returns "" if the command needs its own index. Plans and users identify a job's
+// revision by index, so two registrations of one job must not share one.
 func ShareKey(cmd Command, level int) string {
-	_, cmd = apart(cmd)
+	_, cmd = splitActor(cmd)
 	if c, ok := cmd.(RegisterJob); ok && c.Job != nil && level >= 2 {
 		return rowKey(c.Job.Namespace, c.Job.ID)
 	}
 	return ""
 }
 
-// Store holds the current Snapshot and swaps it for the next. Snapshot, Watch and Wait may be called from any
-// goroutine; Apply, ApplyCommand and Restore are for the finite state machine, one goroutine at a time (a lock keeps
-// mistakes harmless).
+// Store holds the current Snapshot. Snapshot, Watch and Wait are safe for concurrent use. Apply, ApplyCommand and
+// Restore are meant for the Raft state machine, which calls them one at a time; a mutex serializes them anyway.
 type Store struct {
 	writing sync.Mutex
 	current atomic.Pointer[Snapshot]
 	watches watchers
 	events  eventLog
-	witness func([]Deed)
+	audit   func([]Deed)
 }
 
 // NewStore returns an empty store at level 1.
@@ -46,21 +44,20 @@ func NewStore() *Store {
 	return s
 }
 
-// Witness has what users did told to see, in the order of the log and before anybody learns the results. Call it before
-// the first entry is applied.
-func (s *Store) Witness(see func([]Deed)) { s.witness = see }
+// Witness registers a callback for the audit records of user commands. The callback runs in log order, before the
+// results are returned. Call Witness before the first entry is applied.
+func (s *Store) Witness(record func([]Deed)) { s.audit = record }
 
 // Snapshot returns the current state. It is an atomic load.
 func (s *Store) Snapshot() *Snapshot { return s.current.Load() }
 
-// Apply decodes one Raft entry, applies it and returns the command's result, or an error that says why nothing was
-// changed. The index advances in both cases. ErrOutgrown means that this server cannot go on.
+// Apply decodes and applies one Raft entry. It returns the command's result, or an error if the command changed
+// nothing. The index advances in both cases. After ErrOutgrown, the server must exit.
 func (s *Store) Apply(index, term uint64, data []byte) any {
 	return s.ApplyAll([]Entry{{Index: index, Term: term, Data: data}})[0]
 }
 
-// ApplyAll applies entries in their order and returns their results. Nobody sees the state between two commands of one
-// index.
+// ApplyAll applies entries in order and returns their results. Commands with the same index become visible atomically.
 func (s *Store) ApplyAll(entries []Entry) []any {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -70,98 +67,98 @@ func (s *Store) ApplyAll(entries []Entry) []any {
 		for n < len(entries) && entries[n].Index == entries[0].Index {
 			n++
 		}
-		steps, answers := s.Snapshot().applyTogether(entries[:n])
+		steps, batchResults := s.Snapshot().applyBatch(entries[:n])
 		s.publish(steps)
-		results, entries = append(results, answers...), entries[n:]
+		results, entries = append(results, batchResults...), entries[n:]
 	}
 	return results
 }
 
-// ApplyCommand is Apply without decoding, for tests and simulations. The store keeps what cmd refers to: do not change
-// it afterwards.
+// ApplyCommand is like Apply, but takes a decoded command. It is for tests and simulations. The store retains the data
+// that cmd refers to, so the caller must not modify it afterwards.
 func (s *Store) ApplyCommand(index, term uint64, cmd Command) any {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	done, result := s.Snapshot().apply(index, term, cmd)
-	s.publish([]step{done})
+	step, result := s.Snapshot().apply(index, term, cmd)
+	s.publish([]applyStep{step})
 	return result
 }
 
-// With returns the snapshot that applying cmd would lead to, and the command's result. The receiver does not change;
-// nothing is stored. It is how a dry run looks ahead.
+// With performs a dry run. It returns the snapshot and the result that applying cmd would produce, and leaves s and the
+// store unchanged.
 func (s *Snapshot) With(index, term uint64, cmd Command) (*Snapshot, any) {
 	branch := s.clone()
-	branch.branchOff()
-	done, result := branch.apply(index, term, cmd)
-	return done.next, result
+	branch.startBranch()
+	step, result := branch.apply(index, term, cmd)
+	return step.next, result
 }
 
-// step is what one command led to.
-type step struct {
+// applyStep is the effect of one command.
+type applyStep struct {
 	prev, next *Snapshot
 	changes    changes
-	deed       *Deed // nil for what no user sent
+	audit      *Deed // nil unless a user sent the command
 }
 
-// apply is the whole of the finite state machine: a function of a snapshot and an entry.
-func (s *Snapshot) apply(index, term uint64, cmd Command) (step, any) {
+// apply is the state machine's transition function. Its result depends only on the snapshot and the entry.
+func (s *Snapshot) apply(index, term uint64, cmd Command) (applyStep, any) {
 	t := &tx{next: s.clone(), index: index, term: term}
 	t.next.index = index
 	result, err := t.run(cmd)
-	deed := t.deed(cmd, err)
+	audit := t.auditRecord(cmd, err)
 	if err != nil {
-		return step{prev: s, next: s.at(index), deed: deed}, err
+		return applyStep{prev: s, next: s.at(index), audit: audit}, err
 	}
 	t.changes.orders = func(nodeID string) bool { return t.next.OrdersOf(nodeID).At == index }
-	if s.meta.announced() != t.next.meta.announced() {
-		t.changes.rows = append(t.changes.rows, rowName{TopicCluster, ""})
+	if s.meta.eventFields() != t.next.meta.eventFields() {
+		t.changes.rows = append(t.changes.rows, rowRef{TopicCluster, ""})
 	}
-	return step{prev: s, next: t.next, changes: t.changes, deed: deed}, result
+	return applyStep{prev: s, next: t.next, changes: t.changes, audit: audit}, result
 }
 
-// applyTogether applies the commands of one index.
-func (s *Snapshot) applyTogether(entries []Entry) (steps []step, results []any) {
+// applyBatch applies the commands that share one index.
+func (s *Snapshot) applyBatch(entries []Entry) (steps []applyStep, results []any) {
 	next := s
 	for _, e := range entries {
-		var done step
+		var step applyStep
 		var result any
 		if cmd, err := Decode(e.Data); err != nil {
-			done = step{prev: next, next: next.at(e.Index)}
+			step = applyStep{prev: next, next: next.at(e.Index)}
 			result = fmt.Errorf("decode entry %d: %w", e.Index, err)
 		} else {
-			done, result = next.apply(e.Index, e.Term, cmd)
+			step, result = next.apply(e.Index, e.Term, cmd)
 		}
-		next = done.next
-		steps = append(steps, done)
+		next = step.next
+		steps = append(steps, step)
 		results = append(results, result)
 	}
 	return steps, results
 }
 
-// at returns the same state at a later index: an entry was read and changed nothing.
+// at returns the same state at a later index, for an entry that changed nothing.
 func (s *Snapshot) at(index uint64) *Snapshot {
 	next := s.clone()
 	next.index = index
 	return next
 }
 
-// publish makes the last step the current state.
-func (s *Store) publish(steps []step) {
+// publish makes the last step the current state, records its events and wakes the watches.
+func (s *Store) publish(steps []applyStep) {
 	s.current.Store(steps[len(steps)-1].next)
 	s.events.record(steps)
-	var deeds []Deed
+	var records []Deed
 	for i := range steps {
 		s.watches.wake(&steps[i].changes)
-		if steps[i].deed != nil {
-			deeds = append(deeds, *steps[i].deed)
+		if steps[i].audit != nil {
+			records = append(records, *steps[i].audit)
 		}
 	}
-	if len(deeds) > 0 && s.witness != nil {
-		s.witness(deeds)
+	if len(records) > 0 && s.audit != nil {
+		s.audit(records)
 	}
 }
 
-// Restore replaces the whole state by what Save wrote, or leaves it as it is and says why.
+// Restore replaces the state with a snapshot that Save wrote. On error, the state is unchanged.
 func (s *Store) Restore(r io.Reader) error {
 	next, err := readSnapshot(r)
 	if err != nil {
@@ -169,9 +166,9 @@ func (s *Store) Restore(r io.Reader) error {
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	// An operator's restore may take the index back: what was seen of the state before must not look up to date.
-	next.settleDirty(max(next.index, s.Snapshot().index+1))
-	s.events.restart(s.current.Swap(next), next)
+	// An operator's restore may lower the index. Readers of the previous state must still see everything as changed.
+	next.markAllDirty(max(next.index, s.Snapshot().index+1))
+	s.events.reset(s.current.Swap(next), next)
 	s.watches.wakeAll()
 	return nil
 }

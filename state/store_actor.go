@@ -1,20 +1,20 @@
 package state
 
-// By is a command with who sent it, as people read it: a token's name and the beginning of its accessor ID,
-// "root@node", or "anonymous". What the cluster does by itself has no actor. From level 3 on.
+// By wraps a command with the name of its sender for display: a token's name and accessor ID prefix, "root@node" or
+// "anonymous". Commands that the cluster issues automatically have no actor. From level 3 on.
 type By struct {
 	Actor string
 	Command
 }
 
 func (c By) apply(t *tx) (any, error) {
-	if c.Actor != PolicyAnonymous { // which says nothing in a row
+	if c.Actor != PolicyAnonymous { // not worth storing in a row
 		t.actor = truncate(c.Actor, maxNameBytes)
 	}
 	return c.Command.apply(t)
 }
 
-// Actor is who has the token, as people read it. A session acts as the token that it belongs to.
+// Actor returns the display name of the token's holder. A session acts as the token that owns it.
 func (t *ACLToken) Actor() string {
 	id := t.AccessorID
 	if t.Owner != nil && t.Owner.AccessorID != "" {
@@ -27,39 +27,39 @@ func (t *ACLToken) Actor() string {
 	return t.Name + " (" + id + ")"
 }
 
-// apart returns a command and its actor, "" for none.
-func apart(cmd Command) (actor string, bare Command) {
+// splitActor unwraps a By. The actor is "" for any other command.
+func splitActor(cmd Command) (actor string, bare Command) {
 	if by, ok := cmd.(By); ok {
 		return by.Actor, by.Command
 	}
 	return "", cmd
 }
 
-// sentBy puts them together again.
-func sentBy(actor string, bare Command) Command {
+// withActor wraps a command in a By, unless actor is empty.
+func withActor(actor string, bare Command) Command {
 	if actor == "" {
 		return bare
 	}
 	return By{Actor: actor, Command: bare}
 }
 
-// Deed is what became of a user's command. It is the same on every server.
+// Deed is the audit record of a user's command. It is the same on every server.
 type Deed struct {
 	Index  uint64
-	Time   int64 // a date, nanoseconds since the Unix epoch
+	Time   int64 // wall-clock time, nanoseconds since the Unix epoch
 	Actor  string
-	Kind   string // of the command
+	Kind   string // kind of the command
 	Object string // "job default/web"
-	Err    error  // why nothing was changed
+	Err    error  // set if the command failed
 }
 
-// deed says what became of a command, nil for what no user sent. A retry is no new one.
-func (t *tx) deed(cmd Command, err error) *Deed {
-	actor, bare := apart(cmd)
-	if actor == "" || t.again {
+// auditRecord returns the audit record of a command. It returns nil for a retry and for a command without an actor.
+func (t *tx) auditRecord(cmd Command, err error) *Deed {
+	actor, bare := splitActor(cmd)
+	if actor == "" || t.isRetry {
 		return nil
 	}
-	st := bare.stamp()
+	info := bare.info()
 	return &Deed{Index: t.index, Time: t.next.Date(t.next.meta.LatestTime), Actor: truncate(actor, maxNameBytes),
-		Kind: st.kind, Object: truncate(st.object, maxTextBytes), Err: err}
+		Kind: info.kind, Object: truncate(info.object, maxTextBytes), Err: err}
 }

@@ -16,7 +16,7 @@ func TestActors(t *testing.T) {
 		RegisterJob{Job: job, Time: 1}, ApplyJobs{Jobs: []AppliedJob{{Job: job}}, Time: 1},
 		StopJob{Namespace: "default", JobID: "a", Time: 1},
 	} {
-		kind := cmd.stamp().kind
+		kind := cmd.info().kind
 		for level := 2; level <= MaxLevel; level++ {
 			data, err := EncodeFor(By{"alice", cmd}, level)
 			if err != nil {

@@ -126,14 +126,14 @@ type tally struct {
 }
 
 func (t *tally) add(copies int, apply func() time.Duration) {
-	var was, is runtime.MemStats
-	runtime.ReadMemStats(&was)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
 	t.cpu += apply()
-	runtime.ReadMemStats(&is)
+	runtime.ReadMemStats(&after)
 	t.copies = t.copies + copies
-	t.mallocs = t.mallocs + is.Mallocs - was.Mallocs
+	t.mallocs = t.mallocs + after.Mallocs - before.Mallocs
 	t.bytes = t.bytes +
-		is.TotalAlloc - was.TotalAlloc
+		after.TotalAlloc - before.TotalAlloc
 }
 
 func (t *tally) report(b *testing.B, name string) {

@@ -377,9 +377,9 @@ func TestPurgeOfManyAllocations(t *testing.T) {
 	n.Resources.MemoryMB = 1 << 30
 	n.Resources.DiskMB = 1 << 30
 	h.must(RegisterNode{Node: n})
-	j := h.job(testJob("a", purgedAtOnce+10))
-	index := make([]int, purgedAtOnce+10)
-	node := make([]int, purgedAtOnce+10)
+	j := h.job(testJob("a", maxPurgedAllocs+10))
+	index := make([]int, maxPurgedAllocs+10)
+	node := make([]int, maxPurgedAllocs+10)
 	for i := range index {
 		index[i] = i
 	}

@@ -8,12 +8,12 @@ import (
 	"slices"
 )
 
-// Backup writes the state as an operator keeps it: everything that the cluster knows, its keys and rights sealed, and
-// nothing of how its log came there. Term, restore generation and epoch are left out, index and cluster time are those
-// of the newest row. So the file of a cluster that was restored from a file is the same, byte for byte.
+// Backup writes the state for an operator to keep. Keys and ACLs are encrypted. The term, restore generation and epoch
+// are omitted, and the index and cluster time are those of the newest row. A backup of a restored cluster is therefore
+// byte-identical to the file that was restored.
 func (s *Snapshot) Backup(w io.Writer) error {
 	c := s.clone()
-	if err := c.sealTrust(); err != nil {
+	if err := c.encryptTrustTables(); err != nil {
 		return err
 	}
 	c.meta.LeadTerm = 0
@@ -26,10 +26,10 @@ func (s *Snapshot) Backup(w io.Writer) error {
 	return c.Save(w)
 }
 
-// newest is the largest index and the largest cluster time in any row.
+// newest returns the highest index and the latest cluster time in any row.
 func (s *Snapshot) newest() (index uint64, at int64) {
 	for _, t := range s.tables {
-		t.newest(func(i uint64, times ...int64) {
+		t.visitStamps(func(i uint64, times ...int64) {
 			index = max(index, i)
 			for _, t := range times {
 				at = max(at, t)
@@ -39,30 +39,30 @@ func (s *Snapshot) newest() (index uint64, at int64) {
 	return index, at
 }
 
-// ReadSnapshot reads a whole snapshot file into a state of its own, or says why it is refused.
+// ReadSnapshot reads and verifies a snapshot file. The result is independent of any Store.
 func ReadSnapshot(r io.Reader) (*Snapshot, error) { return readSnapshot(r) }
 
-// maxRestoredIndex keeps a forged file from using up the log's indexes.
+// maxRestoredIndex prevents a forged file from exhausting the Raft index space.
 const maxRestoredIndex = uint64(1) << 62
 
-// foreignNode is the description of a machine of another cluster, known only from its backup.
+// foreignNode is the status description of a node that is known only from another cluster's backup. It is stored in the
+// node's row.
 const foreignNode = "belongs to cluster %s, whose backup was restored here; this cluster never speaks to it"
 
-// Adopt returns the state that a cluster, whose state now is s, has after an operator restored a backup as generation,
-// which must be above both. The cluster stays who it is: its name, its epoch, its members with their keys, and its
-// time, which never goes back.
+// Adopt returns the state that results from restoring backup into the cluster whose current state is s. generation must
+// exceed that of both. The cluster keeps its ID, its epoch, its members and their keys, and its time never goes back.
 //
-// A backup of this cluster's is taken as it is. One of another cluster brings that cluster's jobs and the record of
-// where they ran; its machines stay its own. They are down here for good, nobody here has their addresses, and the
-// machines of this cluster are the ones to run the jobs.
+// A backup of the same cluster is restored as it is. A backup of another cluster contributes its jobs and allocation
+// history. Its nodes are permanently marked down and lose their addresses, so the jobs run on the nodes of this
+// cluster.
 func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error) {
 	switch {
 	case generation <= s.meta.Generation || generation <= backup.meta.Generation:
 		return nil, fmt.Errorf("restore the backup: generation %d is not above the cluster's %d and the file's %d: %w",
 			generation, s.meta.Generation, backup.meta.Generation, ErrInvalid)
 	case backup.meta.Level > s.meta.Level:
-		return nil, fmt.Errorf("restore the backup: it is of level %d, this cluster is at level %d, which rises "+
-			"once every server runs a newer version: %w",
+		return nil, fmt.Errorf("restore the backup: the backup has feature level %d, but this cluster is at level "+
+			"%d; the level rises once every server runs a newer version: %w",
 			backup.meta.Level, s.meta.Level, ErrLevel)
 	case backup.index > maxRestoredIndex || backup.meta.LatestTime > maxTime || backup.meta.LatestTime < 0:
 		return nil, fmt.Errorf("restore the backup: index %d or time %d is out of range: %w",
@@ -70,29 +70,29 @@ func (s *Snapshot) Adopt(backup *Snapshot, generation uint64) (*Snapshot, error)
 	}
 	next := backup.clone()
 	if backup.meta.ClusterID != s.meta.ClusterID {
-		next.takeOver(s, backup.meta.ClusterID)
+		next.adoptNodes(s, backup.meta.ClusterID)
 	}
-	next.takeTrust(s) // no file brings back a member that was removed, or a right that was taken
-	// The level is the file's: raising it anew does what belongs to it.
+	next.copyTrustTables(s) // a backup must not bring back removed members or revoked permissions
+	// Keep the backup's level, so that raising it again runs the migrations.
 	next.meta.ClusterID = s.meta.ClusterID
 	next.meta.Epoch = s.meta.Epoch
 	next.meta.Generation = generation
-	// Nobody has led this state: the leader begins its term anew.
+	// Clear the leader, which then commits a new Lead entry.
 	next.meta.LeadTerm = 0
 	next.meta.LeadIndex = 0
 	next.meta.LeadNode = ""
 	next.meta.LatestTime = max(backup.meta.LatestTime, s.meta.LatestTime)
 	now := next.meta.LatestTime
-	if ahead := s.meta.Dates.ahead(now); ahead != next.meta.Dates.ahead(now) {
-		next.meta.Dates = next.meta.Dates.with(dateNote{now, ahead})
+	if ahead := s.meta.Dates.offsetAt(now); ahead != next.meta.Dates.offsetAt(now) {
+		next.meta.Dates = next.meta.Dates.with(clockOffset{now, ahead})
 	}
-	next.beginAnew(s.meta.Level)
+	next.markRestored(s.meta.Level)
 	return next, nil
 }
 
-// takeOver puts the machines of a cluster in the place of those of another one, whose backup the receiver is. Node
-// pools that the machines are in stay.
-func (s *Snapshot) takeOver(from *Snapshot, owner string) {
+// adoptNodes marks the nodes of s, which is a backup of another cluster, as foreign. It then adds the nodes of from and
+// their node pools.
+func (s *Snapshot) adoptNodes(from *Snapshot, owner string) {
 	at := max(s.meta.LatestTime, from.meta.LatestTime)
 	for _, n := range slices.Collect(s.nodes.all()) {
 		f := *n
@@ -107,7 +107,7 @@ func (s *Snapshot) takeOver(from *Snapshot, owner string) {
 		s.nodes.insert(&f)
 	}
 	for n := range from.nodes.all() {
-		if s.meta.Dates != nil || from.meta.Dates != nil { // their times would become other dates here
+		if s.meta.Dates != nil || from.meta.Dates != nil { // their timestamps would convert to other dates here
 			m := *n
 			m.StatusUpdatedAt, n = at, &m
 		}
@@ -122,9 +122,9 @@ func (s *Snapshot) takeOver(from *Snapshot, owner string) {
 	s.meta.EvictionsAllowedAt = from.meta.EvictionsAllowedAt
 }
 
-// Recovered is the state as the beginning of a new history: its log was cut off from the servers that replicated it,
-// and may lack what they had. Nodes learn by the generation, which must be above the state's, that they may know more
-// than it does; servers with a log of the old history learn by the epoch that theirs is over.
+// Recovered returns the state as the start of a new history, after its log was separated from the other servers and may
+// lack entries. The generation, which must exceed the current one, tells nodes that they may be ahead of the state. The
+// epoch tells servers that their log belongs to the old history.
 func (s *Snapshot) Recovered(epoch string, generation uint64) *Snapshot {
 	c := s.clone()
 	c.meta.Generation = generation
@@ -134,25 +134,25 @@ func (s *Snapshot) Recovered(epoch string, generation uint64) *Snapshot {
 	c.meta.LeadTerm = 0
 	c.meta.LeadIndex = 0
 	c.meta.LeadNode = ""
-	c.beginAnew(c.meta.Level)
+	c.markRestored(c.meta.Level)
 	return c
 }
 
-// beginAnew notes when an older state became the cluster's, if its servers, which are at a level, can read that.
-func (s *Snapshot) beginAnew(level int) {
+// markRestored records the time of a restore, if servers at the given level support the field.
+func (s *Snapshot) markRestored(level int) {
 	if level >= 3 {
 		s.meta.RestoredAt = s.meta.LatestTime
 	}
 }
 
-// Describe says in a few words what an entry of the log does, for a human who must decide about it.
+// Describe returns a short description of a log entry, for an operator who must decide whether to keep it.
 func Describe(data []byte) string {
 	cmd, err := Decode(data)
 	if err != nil {
 		return "an entry that this version cannot read"
 	}
-	text := cmd.stamp().kind
-	if object := cmd.stamp().object; object != "" {
+	text := cmd.info().kind
+	if object := cmd.info().object; object != "" {
 		text += " of " + object
 	}
 	switch c := cmd.(type) {
@@ -168,15 +168,15 @@ func Describe(data []byte) string {
 	return text
 }
 
-// RecordCount is how much of a snapshot file the rows of one kind take.
+// RecordCount is the number and size of the rows of one kind in a snapshot file.
 type RecordCount struct {
 	Kind  string
 	Count int
 	Bytes int64
 }
 
-// CountRecords says what a snapshot file is made of, kind by kind in the order of the file. It refuses what is cut or
-// altered; that the rows are right only ReadSnapshot says.
+// CountRecords summarizes a snapshot file by kind of record, in file order. It rejects truncated or altered records,
+// but only ReadSnapshot validates the rows.
 func CountRecords(r io.Reader) ([]RecordCount, error) {
 	f := frameReader{r: bufio.NewReaderSize(r, 1<<16)}
 	var out []RecordCount
@@ -186,7 +186,7 @@ func CountRecords(r io.Reader) ([]RecordCount, error) {
 			return nil, fmt.Errorf("read the snapshot: %w", err)
 		}
 		kind, count := rec.Kind, 1
-		if kind == recordCopies {
+		if kind == recordAllocColumns {
 			var c struct{ Count int }
 			if err := json.Unmarshal(rec.Row, &c); err != nil {
 				return nil, fmt.Errorf("read the snapshot: %w", f.corrupt("%v", err))

@@ -10,16 +10,16 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// maxGone bounds how many removed jobs, and removed nodes, a dirty index remembers.
-const maxGone = 1024
+// maxRemovedKeys limits how many removed jobs or nodes a change log remembers.
+const maxRemovedKeys = 1024
 
-// changeLog remembers which keys changed, in the order in which they did, so that "what changed since" costs only what
-// changed. It is bookkeeping beside the tables: neither hashed nor saved, and nothing that apply decides depends on it.
+// changeLog records keys in the order in which they changed, so that listing the changes since an index takes time
+// proportional to their number. It is neither hashed nor saved, and has no effect on the result of a command.
 type changeLog struct {
-	lineage *lineage
-	marks   tail[mark]          // ascending
-	gone    *btree.BTreeG[mark] // keys that exist no more, at most maxGone
-	floor   uint64              // marks of gone keys up to here may have been forgotten
+	branch  *branchID
+	marks   appendList[mark]    // ascending
+	removed *btree.BTreeG[mark] // removed keys, at most maxRemovedKeys
+	floor   uint64              // removals up to this index may have been dropped
 }
 
 // mark is a key and the Raft index at which it changed.
@@ -34,28 +34,28 @@ func compareMarks(a, b mark) int {
 
 func newChangeLog() changeLog {
 	less := func(a, b mark) bool { return compareMarks(a, b) < 0 }
-	gone := btree.NewBTreeGOptions(less, btree.Options{NoLocks: true, Degree: treeDegree})
-	return changeLog{lineage: new(lineage), gone: gone}
+	removed := btree.NewBTreeGOptions(less, btree.Options{NoLocks: true, Degree: treeDegree})
+	return changeLog{branch: new(branchID), removed: removed}
 }
 
 func (l changeLog) clone() changeLog {
-	l.gone = l.gone.Copy()
+	l.removed = l.removed.Copy()
 	return l
 }
 
-// note adds a mark, not below those before.
-func (l *changeLog) note(m mark) { l.marks = l.marks.with(l.lineage, m) }
+// add appends a mark, whose index must not be lower than the previous one.
+func (l *changeLog) add(m mark) { l.marks = l.marks.with(l.branch, m) }
 
-// retire moves key to the bounded list of what exists no more.
+// retire records that key was removed.
 func (l *changeLog) retire(key string, index uint64) {
-	l.gone.Set(mark{index, key})
-	for l.gone.Len() > maxGone {
-		oldest, _ := l.gone.PopMin()
+	l.removed.Set(mark{index, key})
+	for l.removed.Len() > maxRemovedKeys {
+		oldest, _ := l.removed.PopMin()
 		l.floor = max(l.floor, oldest.index)
 	}
 }
 
-// after are the marks of what changed after index.
+// after returns the marks with a higher index.
 func (l *changeLog) after(index uint64) []mark {
 	at, _ := slices.BinarySearchFunc(l.marks.list, index, func(m mark, index uint64) int {
 		if m.index > index {
@@ -66,17 +66,17 @@ func (l *changeLog) after(index uint64) []mark {
 	return l.marks.list[at:]
 }
 
-// goneSince yields the keys that went after index.
-func (l *changeLog) goneSince(index uint64, yield func(string) bool) {
+// removedSince yields the keys that were removed after index.
+func (l *changeLog) removedSince(index uint64, yield func(string) bool) {
 	if index < math.MaxUint64 {
-		l.gone.Ascend(mark{index: index + 1}, func(m mark) bool { return yield(m.key) })
+		l.removed.Ascend(mark{index: index + 1}, func(m mark) bool { return yield(m.key) })
 	}
 }
 
-// dirtyIndex knows of each key the index at which it last changed.
+// dirtyIndex tracks the index at which each key last changed.
 type dirtyIndex struct {
-	changeLog        // a mark counts when its key has not changed since
-	from      uint64 // marks up to here may have been dropped
+	changeLog        // only a key's latest mark counts
+	from      uint64 // marks up to this index may have been dropped
 	byKey     *btree.Map[string, uint64]
 }
 
@@ -92,12 +92,12 @@ func (d *dirtyIndex) mark(key string, index uint64) {
 	if old, known := d.byKey.Set(key, index); known && old == index {
 		return
 	}
-	if marks := d.marks.list; len(marks) > 2*d.byKey.Len()+maxGone {
+	if marks := d.marks.list; len(marks) > 2*d.byKey.Len()+maxRemovedKeys {
 		half := len(marks) / 2
 		d.from = marks[half-1].index
-		d.marks = tail[mark]{d.lineage, slices.Clone(marks[half:])}
+		d.marks = appendList[mark]{d.branch, slices.Clone(marks[half:])}
 	}
-	d.note(mark{index, key})
+	d.add(mark{index, key})
 }
 
 func (d *dirtyIndex) retire(key string, index uint64) {
@@ -105,8 +105,8 @@ func (d *dirtyIndex) retire(key string, index uint64) {
 	d.changeLog.retire(key, index)
 }
 
-// since yields the keys changed after index, oldest change first, then those that exist no more. A key that went and
-// came back may be yielded twice.
+// since yields the keys that changed after index, oldest change first, and then the removed keys. A key that was
+// removed and added again may be yielded twice.
 func (d *dirtyIndex) since(index uint64) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, m := range d.marksSince(index) {
@@ -114,11 +114,11 @@ func (d *dirtyIndex) since(index uint64) iter.Seq[string] {
 				return
 			}
 		}
-		d.goneSince(index, yield)
+		d.removedSince(index, yield)
 	}
 }
 
-// marksSince has every key that changed after index, with its last mark.
+// marksSince returns marks that include the latest one of every key that changed after index.
 func (d *dirtyIndex) marksSince(index uint64) (marks []mark) {
 	if index >= d.from {
 		return d.after(index)
@@ -132,48 +132,48 @@ func (d *dirtyIndex) marksSince(index uint64) (marks []mark) {
 	return marks
 }
 
-// changed reports whether a key is one that since would yield.
-func (d *dirtyIndex) changed(key string, index uint64) (yes bool) {
+// changed reports whether since would yield key.
+func (d *dirtyIndex) changed(key string, index uint64) (found bool) {
 	if last, known := d.byKey.Get(key); known {
 		return last > index
 	}
-	d.goneSince(index, func(gone string) bool {
-		yes = gone == key
-		return !yes
+	d.removedSince(index, func(removed string) bool {
+		found = removed == key
+		return !found
 	})
-	return yes
+	return found
 }
 
-// nodeLog is a changeLog of keys that are few and change all the time: nodes. A mark costs next to nothing.
+// nodeLog is a changeLog for nodes, which are few but change constantly. Adding a mark is only an append.
 type nodeLog struct{ changeLog }
 
 func (l nodeLog) clone() nodeLog { return nodeLog{l.changeLog.clone()} }
 
-// mark notes a change of one of so many keys. There tells which exist.
-func (l *nodeLog) mark(key string, index uint64, keys int, there func(string) bool) {
-	if len(l.marks.list) > 4*(keys+maxGone) {
-		l.shrink(keys, there)
+// mark records a change of key. keys is the total number of keys, and exists reports whether a key still exists.
+func (l *nodeLog) mark(key string, index uint64, keys int, exists func(string) bool) {
+	if len(l.marks.list) > 4*(keys+maxRemovedKeys) {
+		l.compact(keys, exists)
 	}
-	l.note(mark{index, key})
+	l.add(mark{index, key})
 }
 
-// shrink leaves the last mark of each key.
-func (l *nodeLog) shrink(keys int, there func(string) bool) {
+// compact keeps only the latest mark of each existing key.
+func (l *nodeLog) compact(keys int, exists func(string) bool) {
 	seen := make(map[string]struct{}, keys)
-	last := make([]mark, 0, 2*(keys+maxGone))
+	last := make([]mark, 0, 2*(keys+maxRemovedKeys))
 	for _, m := range slices.Backward(l.marks.list) {
 		if _, known := seen[m.key]; !known {
 			seen[m.key] = struct{}{}
-			if there(m.key) {
+			if exists(m.key) {
 				last = append(last, m)
 			}
 		}
 	}
 	slices.Reverse(last)
-	l.marks = tail[mark]{l.lineage, last}
+	l.marks = appendList[mark]{l.branch, last}
 }
 
-// since yields the keys changed after index, then those that exist no more. One that is gone may be yielded twice.
+// since yields the keys that changed after index, and then the removed keys. A removed key may be yielded twice.
 func (l *nodeLog) since(index uint64) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		seen := map[string]struct{}{}
@@ -186,30 +186,30 @@ func (l *nodeLog) since(index uint64) iter.Seq[string] {
 				return
 			}
 		}
-		l.goneSince(index, yield)
+		l.removedSince(index, yield)
 	}
 }
 
-// changed reports whether a key is one that since would yield.
-func (l *nodeLog) changed(key string, index uint64) (yes bool) {
+// changed reports whether since would yield key.
+func (l *nodeLog) changed(key string, index uint64) (found bool) {
 	same := func(other string) bool {
-		yes = other == key
-		return !yes
+		found = other == key
+		return !found
 	}
 	for _, m := range slices.Backward(l.after(index)) {
 		if !same(m.key) {
 			return true
 		}
 	}
-	l.goneSince(index, same)
-	return yes
+	l.removedSince(index, same)
+	return found
 }
 
-// markNode notes that something of a node changed.
+// markNode marks a node as dirty.
 func (t *tx) markNode(id string) {
 	s := t.next
 	s.nodesDirty.mark(id, t.index, s.nodes.rows.Len(), func(id string) bool {
 		return s.nodes.get(id) != nil ||
-			s.allocs.byNode.of(id) != nil
+			s.allocs.byNode.get(id) != nil
 	})
 }

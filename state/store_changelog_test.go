@@ -14,7 +14,7 @@ func TestDirtyIndexes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		plain := map[string]uint64{}
 		some, nodes := newDirtyIndex(), nodeLog{newChangeLog()}
-		there := func(key string) bool { _, known := plain[key]; return known }
+		exists := func(key string) bool { _, known := plain[key]; return known }
 		index := uint64(0)
 		keys := rapid.IntRange(1, 700).Draw(t, "keys")
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
@@ -30,7 +30,7 @@ func TestDirtyIndexes(t *testing.T) {
 				old, oldNodes := some.clone(), nodes.clone()
 				before := slices.Collect(old.since(0))
 				some.mark("new", index)
-				nodes.mark("new", index, len(plain), there)
+				nodes.mark("new", index, len(plain), exists)
 				plain["new"] = index
 				if !slices.Equal(before, slices.Collect(old.since(0))) || oldNodes.changed("new", index-1) {
 					t.Fatal("what was copied has changed")
@@ -39,7 +39,7 @@ func TestDirtyIndexes(t *testing.T) {
 				for i := range rapid.IntRange(1, 900).Draw(t, "changes") {
 					key := fmt.Sprint((first + i) % keys)
 					some.mark(key, index)
-					nodes.mark(key, index, len(plain), there)
+					nodes.mark(key, index, len(plain), exists)
 					plain[key] = index
 				}
 			}
@@ -55,7 +55,7 @@ func TestDirtyIndexes(t *testing.T) {
 			"log": slices.Collect(nodes.since(since))} {
 			here := map[string]bool{}
 			for _, key := range got {
-				if there(key) {
+				if exists(key) {
 					here[key] = true
 				}
 			}

@@ -1,49 +1,50 @@
 package state
 
-// Command is one change of the cluster's state, the content of a Raft entry or a part of it. It carries its own times
-// and IDs, or the seed that they derive from, so that apply needs neither clock nor randomness. The set is closed: each
-// is listed with the table that it changes.
+// Command is a change to the cluster state, carried by a Raft entry. It contains its timestamps and its IDs or their
+// seed, so applying it needs neither a clock nor randomness. The set of commands is closed: each is registered with the
+// table that it changes.
 type Command interface {
-	stamp() stamp
-	// apply changes tx or returns an error that says why nothing was changed. It is total and deterministic.
+	info() commandInfo
+	// apply modifies tx, or returns an error that discards the transaction. It must be deterministic and handle any
+	// input.
 	apply(tx *tx) (any, error)
 }
 
-// stamp is what must be known of a command before it is applied.
-type stamp struct {
-	kind  string // its name in the log, which is that of its type
-	level int    // that the cluster must have reached
+// commandInfo is the metadata of a command that is needed before it is applied.
+type commandInfo struct {
+	kind  string // name in the log, equal to the type name
+	level int    // minimum feature level of the cluster
 	at    int64  // cluster time, nanoseconds since the Unix epoch
 
-	// A user's command is remembered by its request ID, if it has one: a retry returns the first result.
+	// request is the request ID of a user's command, if any. A retry with the same ID returns the first result.
 	request string
-	object  string // what it is about, for people
+	object  string // the target; stored and compared on retries, so its text must not change
 
-	// A leader's own command is refused from any other term than its.
+	// leader is set for commands that only the leader issues. They are rejected unless term is the current term.
 	leader bool
 	term   uint64
 }
 
-// Done is the result of a user's command that has nothing else to say.
+// Done is the result of a command that returns no other data.
 type Done struct {
-	Index uint64 // the Raft index at which it was done; an earlier one for a retry
+	Index uint64 // Raft index of the command; for a retry, of the original
 }
 
-// commandKind reads the commands of a kind from the log.
+// commandKind pairs the name of a command with its decoder.
 type commandKind struct {
 	name   string
 	decode func([]byte) (Command, error)
 }
 
-// command registers a command: by its zero value, whose stamp must not panic.
+// command returns the commandKind of C. The info method must not panic on the zero value of C.
 func command[C Command]() commandKind {
 	var c C
-	return commandKind{name: c.stamp().kind, decode: decodeAs[C]}
+	return commandKind{name: c.info().kind, decode: decodeAs[C]}
 }
 
 func decodeAs[C Command](body []byte) (Command, error) {
 	var c C
-	if err := strict(body, &c); err != nil {
+	if err := unmarshalStrict(body, &c); err != nil {
 		return nil, err
 	}
 	return c, nil

@@ -6,57 +6,58 @@ import (
 	"sync"
 )
 
-// eventLog keeps the newest events, for readers that come later or were away for a moment. It is not part of the state:
-// each server keeps what it has applied since it started, and what is the same on two servers is the same event.
+// eventLog buffers recent events for subscribers that start late or reconnect. It is not replicated: each server
+// buffers what it has applied since it started, and all servers produce the same events for an entry.
 type eventLog struct {
 	mu      sync.Mutex
-	batches []EventBatch // ascending; not more than maxEvents in all, unless one batch alone has more
-	count   int          // of events
+	batches []EventBatch // ascending; at most maxEvents in total, unless a single batch has more
+	count   int          // total number of events
 	floor   uint64       // events up to this index may be missing
-	epoch   uint64       // raised when the whole state was replaced
+	epoch   uint64       // incremented when the state is replaced
 }
 
-// EventCursor is a reader's place in the events. Make one with Store.EventCursor.
+// EventCursor is a reader's position in the event stream. Create one with Store.EventCursor.
 type EventCursor struct {
 	next  uint64 // index of the next event to read
 	epoch uint64
 }
 
-// EventGap says that events are missing: whoever keeps a copy of the state reads it anew.
+// EventGap reports that events were missed. A reader that caches state must read it again.
 type EventGap struct {
-	From     uint64 // the first index that was asked for
-	To       uint64 // the last index of which events may be missing
-	Replaced bool   // a saved state was put in place of the old one; otherwise the events were too many to keep
+	From     uint64 // the first index requested
+	To       uint64 // the last index whose events may be missing
+	Replaced bool   // the state was restored; otherwise the buffer overflowed
 }
 
-// EventCursor begins at the events of index; with 0 at those of the next entry.
+// EventCursor returns a cursor that starts at index, or at the next entry if index is 0.
 func (s *Store) EventCursor(index uint64) EventCursor {
 	l := &s.events
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if index == 0 {
-		index = l.end(s.Snapshot()) + 1
+		index = l.lastIndex(s.Snapshot()) + 1
 	}
 	return EventCursor{next: index, epoch: l.epoch}
 }
 
-// OldestEvent is the lowest index from which every event is kept.
+// OldestEvent returns the lowest index from which all events are buffered.
 func (s *Store) OldestEvent() uint64 {
 	s.events.mu.Lock()
 	defer s.events.mu.Unlock()
 	return s.events.floor + 1
 }
 
-// end is the index of the last entry whose events are in: the snapshot is swapped before.
-func (l *eventLog) end(snap *Snapshot) uint64 {
+// lastIndex returns the index of the last entry whose events are buffered. The snapshot may be ahead of it, because it
+// is published first.
+func (l *eventLog) lastIndex(snap *Snapshot) uint64 {
 	if n := len(l.batches); n > 0 {
 		return max(l.floor, l.batches[n-1].Index)
 	}
 	return max(l.floor, snap.index)
 }
 
-// Events returns what there is from the cursor on, at most some hundred batches, and the cursor for what follows. A gap
-// says what is missing before them. To wait for more, watch KeyAll first, then read, then wait.
+// Events returns up to maxBatchesPerRead batches starting at the cursor, and the cursor for the next call. A non-nil
+// gap describes events that are missing before them. To wait for more, watch KeyAll, then read, then wait.
 func (s *Store) Events(c EventCursor) ([]EventBatch, EventCursor, *EventGap) {
 	l := &s.events
 	l.mu.Lock()
@@ -77,8 +78,8 @@ func (s *Store) Events(c EventCursor) ([]EventBatch, EventCursor, *EventGap) {
 	return out, c, gap
 }
 
-// record notes what the commands of one entry changed, and drops the oldest events.
-func (l *eventLog) record(steps []step) {
+// record appends the events of one entry and evicts the oldest batches.
+func (l *eventLog) record(steps []applyStep) {
 	batch := EventBatch{Index: steps[0].next.index}
 	for i := range steps {
 		if events := steps[i].events(); len(events) > 0 {
@@ -97,16 +98,16 @@ func (l *eventLog) record(steps []step) {
 		oldest := &l.batches[0]
 		l.count -= len(oldest.Events)
 		l.floor = oldest.Index
-		*oldest = EventBatch{} // the array lives on for a while; the rows need not
+		*oldest = EventBatch{} // release the rows while the backing array is still in use
 		l.batches = l.batches[1:]
 	}
 }
 
-// restart forgets everything: the state was replaced, by one that may be of an earlier index.
-func (l *eventLog) restart(prev, next *Snapshot) {
+// reset clears the buffer after a restore, which may have lowered the index.
+func (l *eventLog) reset(prev, next *Snapshot) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.batches, l.count = nil, 0
-	l.floor = max(l.floor, next.index, prev.index+1) // the restore itself has an index that no entry has
+	l.floor = max(l.floor, next.index, prev.index+1) // the restore takes an index that no entry has
 	l.epoch++
 }

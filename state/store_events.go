@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Topics of events: which table a row is of. Each row of a topic is one event per entry that changed it. Those of a
-// service are of no table: see eventBuilder.services.
+// Event topics, which name the table of the changed row. An entry produces one event for each row that it changes.
+// Service events have no table, see eventBuilder.serviceEvents.
 const (
 	TopicAllocation = "Allocation"
 	TopicCluster    = "Cluster"
@@ -19,78 +19,77 @@ const (
 	TopicVolume     = "Volume"
 )
 
-// Types of events: what happened to the row.
+// Event types.
 const (
-	EventJobRegistered      = "JobRegistered"   // new, a new version, or started again
-	EventJobUpdated         = "JobUpdated"      // the leader's word on it: blocked, or no longer
+	EventJobRegistered      = "JobRegistered"   // created, updated to a new version, or restarted
+	EventJobUpdated         = "JobUpdated"      // the leader marked it as blocked or unblocked
 	EventJobDeregistered    = "JobDeregistered" // stopped by a user
-	EventJobRemoved         = "JobRemoved"      // purged or collected; the payload is what it was
+	EventJobRemoved         = "JobRemoved"      // purged or garbage collected; the payload is the last state
 	EventNodeRegistration   = "NodeRegistration"
 	EventNodeStatus         = "NodeStatus"
 	EventNodeEligibility    = "NodeEligibility"
-	EventNodeDrain          = "NodeDrain"          // began or ended
-	EventNodeDeregistration = "NodeDeregistration" // the payload is what it was
+	EventNodeDrain          = "NodeDrain"          // a drain started or finished
+	EventNodeDeregistration = "NodeDeregistration" // the payload is the last state
 	EventAllocCreated       = "AllocationCreated"
-	EventAllocUpdated       = "AllocationUpdated" // what its node says of it, or whether its node can say anything
+	EventAllocUpdated       = "AllocationUpdated" // its reported state or its node's status changed
 	EventAllocDesired       = "AllocationUpdateDesiredStatus"
-	EventAllocRemoved       = "AllocationRemoved" // collected; the payload is what it was
+	EventAllocRemoved       = "AllocationRemoved" // garbage collected; the payload is the last state
 	EventNodePoolUpserted   = "NodePoolUpserted"
-	EventNodePoolDeleted    = "NodePoolDeleted" // the payload is what it was
-	EventImageUpserted      = "ImageUpserted"   // imported, named, or held by another set of nodes
-	EventImageRemoved       = "ImageRemoved"    // the payload is what it was
-	// an allocation serves from now on, or otherwise than before
+	EventNodePoolDeleted    = "NodePoolDeleted" // the payload is the last state
+	EventImageUpserted      = "ImageUpserted"   // imported, tagged, or now on other nodes
+	EventImageRemoved       = "ImageRemoved"    // the payload is the last state
+	// EventServiceRegistration reports a new or changed service instance.
 	EventServiceRegistration   = "ServiceRegistration"
-	EventServiceDeregistration = "ServiceDeregistration" // it serves no more; the payload is what it was
-	EventVolumeUpserted        = "VolumeUpserted"        // made, being copied, or moved
-	EventVolumeDeleted         = "VolumeDeleted"         // the payload is what it was
+	EventServiceDeregistration = "ServiceDeregistration" // the payload is the last state
+	EventVolumeUpserted        = "VolumeUpserted"        // created, being copied, or moved
+	EventVolumeDeleted         = "VolumeDeleted"         // the payload is the last state
 	EventClusterLeader         = "LeaderElected"
-	EventClusterUpdated        = "ClusterUpdated" // its level, its restore generation, the eviction guard
+	EventClusterUpdated        = "ClusterUpdated" // feature level, restore generation or eviction guard
 )
 
 const (
-	maxEvents         = 10_000 // that a server keeps
+	maxEvents         = 10_000 // buffered per server
 	maxBatchesPerRead = 256
 )
 
-// Event is one row that one entry changed, as the entry left it.
+// Event describes a row that an entry changed, in its state after the entry.
 type Event struct {
 	Topic      string
 	Type       string
 	Key        string   // the row's ID or name
 	Namespace  string   // "" for rows that have none
-	FilterKeys []string // other names by which a topic may be narrowed: an allocation's job and node, a node's name
+	FilterKeys []string // additional filter keys, such as an allocation's job and node
 	Index      uint64   // Raft index of the entry
 	Payload    EventPayload
 }
 
-// EventBatch is every event of one entry. A batch is never divided: whoever has read one has seen all that the entry
-// changed.
+// EventBatch holds all events of one entry. A batch is never split, so a reader sees each entry's changes atomically.
 type EventBatch struct {
 	Index  uint64
 	Time   int64 // cluster time of the entry, nanoseconds since the Unix epoch
 	Events []Event
 }
 
-// rowName names a row of a table that has a topic.
-type rowName struct{ topic, key string }
+// rowRef identifies a row in a table that has a topic.
+type rowRef struct{ topic, key string }
 
-// events is what a command changed, table by table: rows in the order of their first change, each once.
-func (done *step) events() []Event {
-	c := &done.changes
-	b := eventBuilder{prev: done.prev, next: done.next, seen: map[rowName]bool{}, events: make([]Event, 0, c.count())}
-	for i, t := range done.next.tables {
+// events returns the events of a command, grouped by table. Each row appears once, in the order of its first change.
+func (step *applyStep) events() []Event {
+	c := &step.changes
+	b := eventBuilder{prev: step.prev, next: step.next, seen: map[rowRef]bool{}, events: make([]Event, 0, c.count())}
+	for i, t := range step.next.tables {
 		for _, row := range c.rows {
-			if row.topic == t.about().topic {
-				t.tell(&b, done.prev.tables[i], row.key)
+			if row.topic == t.info().topic {
+				t.addEvent(&b, step.prev.tables[i], row.key)
 			}
 		}
 	}
 	for _, a := range c.allocs {
-		b.alloc(a.ID)
+		b.allocEvents(a.ID)
 	}
 	for _, row := range c.rows {
 		if row.topic == TopicNode {
-			b.shown(row.key)
+			b.nodeAllocEvents(row.key)
 		}
 	}
 	return b.events
@@ -98,7 +97,7 @@ func (done *step) events() []Event {
 
 type eventBuilder struct {
 	prev, next *Snapshot
-	seen       map[rowName]bool
+	seen       map[rowRef]bool
 	events     []Event
 	offered    map[*AllocGroup]offered
 }
@@ -108,62 +107,64 @@ func (b *eventBuilder) add(e Event) {
 	b.events = append(b.events, e)
 }
 
-// first is false for a row that has an event of this entry already.
-func (b *eventBuilder) first(row rowName) bool {
-	again := b.seen[row]
+// firstEvent marks a row as seen and reports whether it had no event yet.
+func (b *eventBuilder) firstEvent(row rowRef) bool {
+	seen := b.seen[row]
 	b.seen[row] = true
-	return !again
+	return !seen
 }
 
-func (b *eventBuilder) alloc(id string) {
-	was, is := b.prev.Alloc(id), b.next.Alloc(id)
-	if was == is || !b.first(rowName{TopicAllocation, id}) {
+func (b *eventBuilder) allocEvents(id string) {
+	before, after := b.prev.Alloc(id), b.next.Alloc(id)
+	if before == after || !b.firstEvent(rowRef{TopicAllocation, id}) {
 		return
 	}
-	verb := EventAllocUpdated
-	row := is
+	eventType := EventAllocUpdated
+	row := after
 	s := b.next
 	switch {
-	case is == nil:
-		verb = EventAllocRemoved
-		row = was
+	case after == nil:
+		eventType = EventAllocRemoved
+		row = before
 		s = b.prev
-	case was == nil:
-		verb = EventAllocCreated
-	case was.DesiredStatus != is.DesiredStatus:
-		verb = EventAllocDesired
+	case before == nil:
+		eventType = EventAllocCreated
+	case before.DesiredStatus != after.DesiredStatus:
+		eventType = EventAllocDesired
 	}
-	b.addAlloc(verb, s.asShown(row))
-	b.services(was, is)
+	b.addAlloc(eventType, s.withDerivedStatus(row))
+	b.serviceEvents(before, after)
 }
 
-func (b *eventBuilder) addAlloc(verb string, a *Alloc) {
+func (b *eventBuilder) addAlloc(eventType string, a *Alloc) {
 	b.add(Event{
-		Topic: TopicAllocation, Type: verb, Key: a.ID, Namespace: a.Namespace, FilterKeys: []string{a.JobID, a.NodeID},
+		Topic: TopicAllocation, Type: eventType, Key: a.ID, Namespace: a.Namespace, FilterKeys: []string{a.JobID,
+			a.NodeID},
 		Payload: EventPayload{Allocation: a},
 	})
 }
 
-// shown tells of allocations that became lost, unknown, or what they were, because their node's status changed, and of
-// what they serve with the node as it is now.
-func (b *eventBuilder) shown(nodeID string) {
+// nodeAllocEvents adds the events that a node's change causes for its allocations: changes to their services and to
+// their derived status, such as lost or unknown.
+func (b *eventBuilder) nodeAllocEvents(nodeID string) {
 	for a := range b.next.AllocsByNode(nodeID) {
-		b.services(b.prev.Alloc(a.ID), a)
+		b.serviceEvents(b.prev.Alloc(a.ID), a)
 	}
-	was, is := b.prev.Node(nodeID), b.next.Node(nodeID)
-	if was != nil && is != nil && was.Status == is.Status {
+	before, after := b.prev.Node(nodeID), b.next.Node(nodeID)
+	if before != nil && after != nil && before.Status == after.Status {
 		return
 	}
 	for a := range b.next.AllocsByNode(nodeID) {
 		old := b.prev.Alloc(a.ID)
-		if old != nil && b.prev.ClientStatus(old) != b.next.ClientStatus(a) && b.first(rowName{TopicAllocation, a.ID}) {
-			b.addAlloc(EventAllocUpdated, b.next.asShown(a))
+		if old != nil && b.prev.ClientStatus(old) != b.next.ClientStatus(a) &&
+			b.firstEvent(rowRef{TopicAllocation, a.ID}) {
+			b.addAlloc(EventAllocUpdated, b.next.withDerivedStatus(a))
 		}
 	}
 }
 
-// asShown is an allocation's row with its status derived.
-func (s *Snapshot) asShown(a *Alloc) *Alloc {
+// withDerivedStatus returns the allocation with its status set to Snapshot.ClientStatus.
+func (s *Snapshot) withDerivedStatus(a *Alloc) *Alloc {
 	status := s.ClientStatus(a)
 	if status == a.ClientStatus {
 		return a
@@ -173,65 +174,64 @@ func (s *Snapshot) asShown(a *Alloc) *Alloc {
 	return &c
 }
 
-// Is reports whether the event's row has this name.
+// Is reports whether key matches the event's Key or one of its FilterKeys.
 func (e *Event) Is(key string) bool { return e.Key == key || slices.Contains(e.FilterKeys, key) }
 
-// services tells of what an allocation serves from now on, or at another place or with other tags, and of what it does
-// not any more. Like endpoints, registrations are no rows: they follow from those of the allocation, its job and its
-// node.
-func (b *eventBuilder) services(before, after *Alloc) {
-	was := b.served(b.prev, before)
-	is := b.served(b.next, after)
-	if len(was) == 0 && len(is) == 0 || !b.first(rowName{TopicService, cmp.Or(after, before).ID}) {
+// serviceEvents adds events for the service registrations that an allocation gained, changed or lost. Registrations are
+// not stored; they are derived from the allocation, its job and its node.
+func (b *eventBuilder) serviceEvents(before, after *Alloc) {
+	oldRegs := b.registrations(b.prev, before)
+	newRegs := b.registrations(b.next, after)
+	if len(oldRegs) == 0 && len(newRegs) == 0 || !b.firstEvent(rowRef{TopicService, cmp.Or(after, before).ID}) {
 		return
 	}
-	left := map[string]*ServiceRegistration{}
-	for i := range was {
-		left[was[i].ID] = &was[i]
+	remaining := map[string]*ServiceRegistration{}
+	for i := range oldRegs {
+		remaining[oldRegs[i].ID] = &oldRegs[i]
 	}
-	for i := range is {
-		old := left[is[i].ID]
-		delete(left, is[i].ID)
+	for i := range newRegs {
+		old := remaining[newRegs[i].ID]
+		delete(remaining, newRegs[i].ID)
 		if old != nil {
-			same := is[i]
+			same := newRegs[i]
 			same.ModifyIndex = old.ModifyIndex
 			if reflect.DeepEqual(same, *old) {
 				continue
 			}
 		}
-		b.addService(EventServiceRegistration, &is[i])
+		b.addService(EventServiceRegistration, &newRegs[i])
 	}
-	for i := range was {
-		if left[was[i].ID] != nil {
-			b.addService(EventServiceDeregistration, &was[i])
+	for i := range oldRegs {
+		if remaining[oldRegs[i].ID] != nil {
+			b.addService(EventServiceDeregistration, &oldRegs[i])
 		}
 	}
 }
 
-func (b *eventBuilder) addService(verb string, r *ServiceRegistration) {
+func (b *eventBuilder) addService(eventType string, r *ServiceRegistration) {
 	b.add(Event{
-		Topic: TopicService, Type: verb, Key: r.ID, Namespace: r.Namespace,
+		Topic: TopicService, Type: eventType, Key: r.ID, Namespace: r.Namespace,
 		FilterKeys: []string{r.JobID, r.ServiceName}, Payload: EventPayload{Service: r},
 	})
 }
 
-// served are the services that an allocation serves in a snapshot.
-func (b *eventBuilder) served(s *Snapshot, a *Alloc) (out []ServiceRegistration) {
+// registrations returns the services for which an allocation is ready in a snapshot.
+func (b *eventBuilder) registrations(s *Snapshot, a *Alloc) (out []ServiceRegistration) {
 	if a == nil || a.ClientStatus != ClientRunning {
 		return nil
 	}
-	of, known := b.offered[a.AllocGroup]
+	offer, known := b.offered[a.AllocGroup]
 	if !known {
 		if b.offered == nil {
 			b.offered = map[*AllocGroup]offered{}
 		}
-		of = s.offeredBy(a)
-		b.offered[a.AllocGroup] = of
+		offer = s.offeredBy(a)
+		b.offered[a.AllocGroup] = offer
 	}
-	if len(of.services) == 0 {
+	if len(offer.services) == 0 {
 		return nil
 	}
-	for _, o := range s.offers(a, of) {
+	for _, o := range s.offers(a, offer) {
 		if o.Why == "" {
 			out = append(out, s.Registration(&o))
 		}

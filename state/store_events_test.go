@@ -66,7 +66,7 @@ func mirrorOf(s *Snapshot) map[string]any {
 		rows["Node//"+n.ID] = *n
 	}
 	for a := range s.Allocs() {
-		rows["Allocation/"+a.Namespace+"/"+a.ID] = *s.asShown(a)
+		rows["Allocation/"+a.Namespace+"/"+a.ID] = *s.withDerivedStatus(a)
 	}
 	for i := range s.Images() {
 		rows["Image//"+i.Digest] = *i
@@ -121,7 +121,7 @@ func TestEveryTableHasATopic(t *testing.T) {
 		"quotas":             "their usage changes with every allocation",
 		"certificates":       "they hold keys; the overview tells of those that fail"}
 	for _, table := range tables() {
-		if a := table.about(); (a.topic == "") != (without[a.name] != "") {
+		if a := table.info(); (a.topic == "") != (without[a.name] != "") {
 			t.Errorf("table %s: topic %q", a.name, a.topic)
 		}
 	}
@@ -265,7 +265,7 @@ func BenchmarkRecordEvents1000(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		var l eventLog
-		l.record([]step{done})
+		l.record([]applyStep{done})
 	}
 	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N)/1000, "µs/copy")
 }

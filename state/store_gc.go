@@ -2,36 +2,36 @@ package state
 
 import "slices"
 
-// CollectGarbage removes rows that nothing refers to any more. Rows that are alive again are kept.
+// CollectGarbage deletes rows that are no longer needed. Rows that have come back into use are skipped.
 type CollectGarbage struct {
 	Term   uint64
 	Allocs []string
 	Jobs   []JobKey
 	Nodes  []string
 	Time   int64
-	Any    bool `json:",omitempty"` // whatever KeepFor says; from level 3 on
+	Any    bool `json:",omitempty"` // ignore KeepFor; from level 3 on
 }
 
-func (c CollectGarbage) stamp() stamp {
-	return stamp{kind: "CollectGarbage", level: levelIf(false, c.Any), at: c.Time, leader: true, term: c.Term}
+func (c CollectGarbage) info() commandInfo {
+	return commandInfo{kind: "CollectGarbage", level: levelIf(false, c.Any), at: c.Time, leader: true, term: c.Term}
 }
 
-// CollectGarbageResult is the answer to CollectGarbage: what was removed.
+// CollectGarbageResult is the result of CollectGarbage. It counts the deleted rows.
 type CollectGarbageResult struct {
 	Allocs int
 	Jobs   int
 	Nodes  int
 }
 
-// apply removes jobs first, so that the allocations of a job that goes can go with it, and nodes last, because a node
-// stays while an allocation names it.
+// apply deletes jobs first, so that their allocations can be deleted too. It deletes nodes last, because a node stays
+// while an allocation refers to it.
 func (c CollectGarbage) apply(t *tx) (any, error) {
 	var result CollectGarbageResult
 	jobs := slices.DeleteFunc(slices.Clone(c.Jobs), func(k JobKey) bool {
 		j := t.next.Job(k.Namespace, k.ID)
 		return j == nil || !t.next.jobCollectable(j) || !c.Any && j.keptAt(c.Time)
 	})
-	if t.next.meta.Level >= 4 { // a dependent may have been registered since the leader looked
+	if t.next.meta.Level >= 4 { // a dependent may have been registered since the leader checked
 		jobs = t.next.Dispensable(jobs)
 	}
 	for _, k := range jobs {
@@ -75,7 +75,7 @@ func (t *tx) collectAllocs(ids []string) int {
 		}
 		k := JobKey{a.Namespace, a.JobID}
 		if last[k] == nil {
-			last[k] = t.next.lastWords(a.Namespace, a.JobID)
+			last[k] = t.next.latestBySlot(a.Namespace, a.JobID)
 		}
 		if t.allocNeeded(a, last[k]) {
 			continue
@@ -93,11 +93,10 @@ func (t *tx) collectAllocs(ids []string) int {
 	return removed
 }
 
-// allocNeeded reports whether the row must stay: the allocation runs, may run again or claims a volume, or it is the
-// last word on a slot that the job still wants. Without that word a batch allocation that is complete would be run a
-// second time.
+// allocNeeded reports whether an allocation must be kept: it is running, may run again, claims a volume, or is the
+// latest in a slot that the job still needs. Without the latest row, a completed batch allocation would run again.
 func (t *tx) allocNeeded(a *Alloc, last map[slot]*Alloc) bool {
-	if !a.TerminalClient() && (a.DesiredStatus == DesiredRun || t.next.nodeLives(a.NodeID)) ||
+	if !a.TerminalClient() && (a.DesiredStatus == DesiredRun || t.next.nodeMayBeUp(a.NodeID)) ||
 		t.next.ClaimsVolume(a) {
 		return true
 	}

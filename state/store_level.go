@@ -5,11 +5,10 @@ import (
 	"time"
 )
 
-// levelIf is the level that a command needs. came says of each level from 2 on whether the command sets something that
-// came with it.
-func levelIf(came ...bool) int {
-	for i, sets := range slices.Backward(came) {
-		if sets {
+// levelIf returns the feature level that a command needs. uses[i] is true if the command uses a feature of level i+2.
+func levelIf(uses ...bool) int {
+	for i, used := range slices.Backward(uses) {
+		if used {
 			return i + 2
 		}
 	}
@@ -53,7 +52,8 @@ func (n *Network) needsLevel3() bool {
 		slices.ContainsFunc(n.ReservedPorts, named) || slices.ContainsFunc(n.DynamicPorts, named)
 }
 
-// Strategies that say no more than the defaults of a job file, which is how servers of level 2 read them.
+// defaultUpdate returns the update strategy that a job file has by default. Servers of level 2 assume this strategy and
+// that of defaultMigrate, so AtLevel can omit both.
 func defaultUpdate(parallel int) UpdateStrategy {
 	return UpdateStrategy{
 		MaxParallel: parallel, HealthCheck: HealthChecks, MinHealthyTime: 10 * time.Second,
@@ -67,8 +67,8 @@ func defaultMigrate() MigrateStrategy {
 	}
 }
 
-// AtLevel is the job without what a cluster of a level cannot store yet and would not do otherwise: what a user did not
-// ask for in so many words.
+// AtLevel returns the job without the defaults and bookkeeping that a cluster at the given level cannot store. Settings
+// that the user chose explicitly remain.
 func (j *Job) AtLevel(level int) *Job {
 	if level >= 3 || !j.needsLevel3() {
 		return j
@@ -97,8 +97,8 @@ func (n *Node) needsLevel3() bool {
 	return len(n.HostVolumes)+len(n.HostNetworks)+n.MTU+len(n.NetKey) > 0
 }
 
-// AtLevel is the node without what a cluster of a level cannot store yet. A leader registers a newer agent's node so
-// until the cluster's level is raised; the agent then registers again.
+// AtLevel returns the node without the fields that a cluster at the given level cannot store. The leader registers
+// newer agents in this form, and they register again once the level is raised.
 func (n *Node) AtLevel(level int) *Node {
 	if level < ownersLevel && len(n.NamedVolumes) > 0 {
 		old := *n

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func levelOf(cmd Command) int { return cmd.stamp().level }
+func levelOf(cmd Command) int { return cmd.info().level }
 
 // TestLevelOfFields: a command that sets something of level 2 needs level 2; the same command without it keeps its
 // bytes.
@@ -38,7 +38,7 @@ func TestLevelOfFields(t *testing.T) {
 		data, _ := Encode(cmd)
 		for _, word := range []string{"Affinit", "Spread", "Cores", "MemoryMax", "Device", "MHzPerCore"} {
 			if levelOf(cmd) != 1 || bytes.Contains(data, []byte(word)) {
-				t.Errorf("%s of level %d says %q: %s", cmd.stamp().kind, levelOf(cmd), word, data)
+				t.Errorf("%s of level %d says %q: %s", cmd.info().kind, levelOf(cmd), word, data)
 			}
 		}
 	}

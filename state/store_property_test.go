@@ -99,8 +99,8 @@ func checkHeld(t rapid.TB, s *Snapshot) {
 				restarted[k])
 		}
 	}
-	s.allocs.byNode.byKey.Scan(func(id string, o *owner[nodeSide]) bool {
-		h := o.side.held
+	s.allocs.byNode.byKey.Scan(func(id string, o *allocIndex[nodeAllocStats]) bool {
+		h := o.stats.held
 		if _, some := want[id]; !some && (h.Allocs != 0 || s.Node(id) == nil) {
 			t.Fatalf("of node %s, which holds nothing, is kept %+v", id, h)
 		}
@@ -377,7 +377,7 @@ func (g *history) apply(cmd Command) any {
 	a := g.store.Apply(g.index, testTerm, data)
 	b := g.twin.Apply(g.index, testTerm, data)
 	if fmt.Sprint(a) != fmt.Sprint(b) {
-		g.Fatalf("%s: %v on one store, %v on the other", cmd.stamp().kind, a, b)
+		g.Fatalf("%s: %v on one store, %v on the other", cmd.info().kind, a, b)
 	}
 	if g.index%7 == 0 { // the twin falls behind and catches up from a snapshot
 		twin := NewStore()
@@ -414,7 +414,7 @@ func (g *history) dropped(result any) map[JobKey]bool {
 	for _, d := range r.Dropped {
 		rec := g.last.(ApplyPlan).Records[d.Record]
 		t := tx{next: g.store.Snapshot()}
-		if t.anyLeft(rec.Namespace, rec.JobID) {
+		if t.hasJobOrAllocs(rec.Namespace, rec.JobID) {
 			out[JobKey{rec.Namespace, rec.JobID}] = true
 		}
 	}

@@ -7,11 +7,11 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// maxRequests bounds the table of request results; the oldest goes first.
+// maxRequests limits the number of stored request results. The oldest is deleted first.
 const maxRequests = 4096
 
-// requestRow remembers what became of a user's command, so that a retry after an unknown outcome does not do it twice.
-// Only successes are remembered: a refused command changed nothing and may be tried again.
+// requestRow stores the result of a user's command, so that a retry after an unknown outcome is not applied twice. Only
+// successes are stored, because a failed command changed nothing and is safe to retry.
 type requestRow struct {
 	ID       string
 	Kind     string
@@ -20,8 +20,8 @@ type requestRow struct {
 	Register *RegisterJobResult `json:",omitempty"`
 }
 
-func requestTable() kind[requestRow] {
-	return kind[requestRow]{
+func requestTable() tableSpec[requestRow] {
+	return tableSpec[requestRow]{
 		name: "requests", hash: (*requestRow).hash, key: func(r *requestRow) string { return r.ID },
 		indexes: func(r *requestRow) (*uint64, *uint64) { return &r.Index, &r.Index },
 	}
@@ -34,29 +34,31 @@ func lessByAge(a, b *requestRow) bool {
 	return a.ID < b.ID
 }
 
-// recall returns the remembered result of a request.
-func (t *tx) recall(st *stamp) (result any, known bool, err error) {
-	if st.request == "" {
+// lookupResult returns the stored result of a request, if any.
+func (t *tx) lookupResult(info *commandInfo) (result any, known bool, err error) {
+	if info.request == "" {
 		return nil, false, nil
 	}
-	if len(st.request) > maxNameBytes {
-		return nil, false, fmt.Errorf("request ID of %d bytes, at most %d: %w", len(st.request), maxNameBytes, ErrLimit)
+	if len(info.request) > maxNameBytes {
+		return nil, false, fmt.Errorf("request ID of %d bytes exceeds the maximum of %d: %w", len(info.request),
+			maxNameBytes, ErrLimit)
 	}
-	row := t.next.requests.get(st.request)
+	row := t.next.requests.get(info.request)
 	switch {
 	case row == nil:
 		return nil, false, nil
-	case row.Kind != st.kind || row.Object != st.object:
-		return nil, true, fmt.Errorf("request %s was %s of %s, it is now %s of %s; use a new request ID: %w",
-			st.request, row.Kind, row.Object, st.kind, st.object, ErrConflict)
+	case row.Kind != info.kind || row.Object != info.object:
+		return nil, true,
+			fmt.Errorf("request ID %s was used for %s of %s and cannot be reused for %s of %s; use a new request "+
+				"ID: %w",
+				info.request, row.Kind, row.Object, info.kind, info.object, ErrConflict)
 	case row.Register != nil:
 		return *row.Register, true, nil
 	}
 	return Done{Index: row.Index}, true, nil
 }
 
-// Registered is what a registration with that request ID answered, while it is remembered; ok is false when there was
-// none.
+// Registered returns the stored result of the job registration with the given request ID. ok is false if there is none.
 func (s *Snapshot) Registered(requestID string) (result RegisterJobResult, ok bool) {
 	row := s.requests.get(requestID)
 	if row == nil || row.Register == nil {
@@ -65,12 +67,12 @@ func (s *Snapshot) Registered(requestID string) (result RegisterJobResult, ok bo
 	return *row.Register, true
 }
 
-func (t *tx) remember(st *stamp, result any) {
-	if st.request == "" {
+func (t *tx) storeResult(info *commandInfo, result any) {
+	if info.request == "" {
 		return
 	}
-	// The ID is cloned: it must not keep the text that the command was read from.
-	row := &requestRow{ID: strings.Clone(st.request), Kind: st.kind, Object: st.object, Index: t.index}
+	// Clone the ID so that it does not retain the buffer that the command was decoded from.
+	row := &requestRow{ID: strings.Clone(info.request), Kind: info.kind, Object: info.object, Index: t.index}
 	if r, ok := result.(RegisterJobResult); ok {
 		r.Namespace = strings.Clone(r.Namespace)
 		r.JobID = strings.Clone(r.JobID)
@@ -84,7 +86,7 @@ func (t *tx) remember(st *stamp, result any) {
 	}
 }
 
-// hash hashes every field of the row, as that of an allocation does.
+// hash hashes all fields of the row, in the same way as Alloc.hash.
 func (r *requestRow) hash() uint64 {
 	var stack [512]byte
 	b := hashText(stack[:0], r.ID, r.Kind, r.Object)
@@ -96,7 +98,7 @@ func (r *requestRow) hash() uint64 {
 	return xxhash.Sum64(b)
 }
 
-// Answered returns the Raft index of the command that was applied for a request, if it is still remembered.
+// Answered returns the Raft index of the command that was applied for a request, if its result is still stored.
 func (s *Snapshot) Answered(requestID string) (index uint64, ok bool) {
 	if row := s.requests.get(requestID); row != nil {
 		return row.Index, true

@@ -8,27 +8,27 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Snapshot is every table at one Raft index. It never changes: read it from any goroutine, without locks, for as long
-// as you like. Rows that it hands out belong to it and must not be changed. Readers that find nothing return nil.
+// Snapshot is an immutable view of all tables at one Raft index. Any goroutine may read it without locking and keep it
+// indefinitely. Callers must not modify the rows that it returns. Lookups return nil if the row does not exist.
 type Snapshot struct {
 	index  uint64
-	tables []rows // in the order of the function of that name
+	tables []anyTable // in the order of the tables function
 
-	// Tables by name, for those who need more of them than reading and writing rows.
+	// Typed references to the tables that are accessed most.
 	meta           *metaRow
 	jobs, versions *table[Job]
 	nodes          *table[Node]
 	allocs         *allocTable
 	requests       *table[requestRow]
 
-	// What follows is bookkeeping: neither hashed nor saved.
+	// The remaining fields are neither hashed nor saved.
 	restoredAt    uint64 // Raft index of the last restore
 	requestsByAge *btree.BTreeG[*requestRow]
 	jobsDirty     dirtyIndex
 	nodesDirty    nodeLog
-	news          news
-	shapes        *shapes     // of task states, shared with every other snapshot
-	cloning       *sync.Mutex // taken while the trees are copied: a copy writes to bookkeeping of its original
+	unplanned     unplannedChanges
+	shapes        *shapeCache // shared by all snapshots
+	cloning       *sync.Mutex // held while cloning, because copying a tree writes to the original
 }
 
 func newSnapshot() *Snapshot {
@@ -37,16 +37,16 @@ func newSnapshot() *Snapshot {
 		requestsByAge: btree.NewBTreeGOptions(lessByAge, btree.Options{NoLocks: true, Degree: treeDegree}),
 		jobsDirty:     newDirtyIndex(),
 		nodesDirty:    nodeLog{newChangeLog()},
-		news:          newNews(),
-		shapes:        new(shapes),
+		unplanned:     newUnplannedChanges(),
+		shapes:        new(shapeCache),
 		cloning:       new(sync.Mutex),
 	}
-	s.name()
+	s.bindTables()
 	return s
 }
 
-// name finds the tables that have names.
-func (s *Snapshot) name() {
+// bindTables sets the typed references from s.tables.
+func (s *Snapshot) bindTables() {
 	s.meta = s.tables[TableMeta].(*metaRow)
 	s.jobs = s.tables[TableJobs].(*table[Job])
 	s.versions = s.tables[TableJobVersions].(*table[Job])
@@ -55,45 +55,45 @@ func (s *Snapshot) name() {
 	s.requests = s.tables[TableRequests].(*table[requestRow])
 }
 
-// clone returns a snapshot that a transaction may write. It costs little whatever the size of the tables.
+// clone returns a copy that a transaction may write. Its cost does not depend on the size of the tables.
 func (s *Snapshot) clone() *Snapshot {
 	s.cloning.Lock()
 	defer s.cloning.Unlock()
 	c := *s
-	c.tables = make([]rows, len(s.tables))
+	c.tables = make([]anyTable, len(s.tables))
 	for i, t := range s.tables {
 		c.tables[i] = t.clone()
 	}
-	c.name()
+	c.bindTables()
 	c.requestsByAge = s.requestsByAge.Copy()
-	c.jobsDirty, c.nodesDirty, c.news = s.jobsDirty.clone(), s.nodesDirty.clone(), s.news.clone()
+	c.jobsDirty, c.nodesDirty, c.unplanned = s.jobsDirty.clone(), s.nodesDirty.clone(), s.unplanned.clone()
 	c.cloning = new(sync.Mutex)
 	return &c
 }
 
-// branchOff tells a copy of a snapshot from the one that the store goes on with.
-func (s *Snapshot) branchOff() {
-	l := new(lineage)
-	s.allocs.byJob.lineage, s.allocs.byNode.lineage = l, l
-	s.jobsDirty.lineage = l
-	s.nodesDirty.lineage = l
-	s.news.jobs.lineage = l
-	s.news.nodes.lineage = l
+// startBranch moves a clone to a new branch, so that it does not append to lists that the store's snapshots share.
+func (s *Snapshot) startBranch() {
+	l := new(branchID)
+	s.allocs.byJob.branch, s.allocs.byNode.branch = l, l
+	s.jobsDirty.branch = l
+	s.nodesDirty.branch = l
+	s.unplanned.jobs.branch = l
+	s.unplanned.nodes.branch = l
 }
 
-// Index is the Raft index of the last entry applied.
+// Index returns the Raft index of the last entry applied.
 func (s *Snapshot) Index() uint64 { return s.index }
 
 // Job returns a job's current row.
 func (s *Snapshot) Job(namespace, id string) *Job { return s.jobs.get(rowKey(namespace, id)) }
 
-// JobVersion returns a job as it was registered at a version. Versions stay while an allocation refers to them, also
-// when the job's own row is gone.
+// JobVersion returns a job as it was registered at a version. A version is kept while an allocation refers to it, even
+// after the job is deleted.
 func (s *Snapshot) JobVersion(namespace, id string, version uint64) *Job {
 	return s.versions.get(versionKey(namespace, id, version))
 }
 
-// JobVersions returns the versions of a job that are kept, newest first.
+// JobVersions returns the stored versions of a job, newest first.
 func (s *Snapshot) JobVersions(namespace, id string) []*Job {
 	var out []*Job
 	prefix := rowKey(namespace, id) + "\x00"
@@ -124,7 +124,7 @@ func (s *Snapshot) JobsByPrefix(namespace, prefix string) iter.Seq[*Job] {
 	}
 }
 
-// JobCount is the number of jobs.
+// JobCount returns the number of jobs.
 func (s *Snapshot) JobCount() int { return s.jobs.rows.Len() }
 
 // Node returns a node.
@@ -136,10 +136,10 @@ func (s *Snapshot) Nodes() iter.Seq[*Node] { return s.nodes.all() }
 // NodesByPrefix yields the nodes whose ID starts with prefix.
 func (s *Snapshot) NodesByPrefix(prefix string) iter.Seq[*Node] { return s.nodes.prefixed(prefix) }
 
-// NodesIndex is the Raft index at which a node's row last changed.
+// NodesIndex returns the Raft index at which a node last changed.
 func (s *Snapshot) NodesIndex() uint64 { return changedAt[Node](s) }
 
-// NodeCount is the number of nodes.
+// NodeCount returns the number of nodes.
 func (s *Snapshot) NodeCount() int { return s.nodes.rows.Len() }
 
 // Alloc returns an allocation.
@@ -151,48 +151,48 @@ func (s *Snapshot) Allocs() iter.Seq[*Alloc] { return s.allocs.all() }
 // AllocsByPrefix yields the allocations whose ID starts with prefix.
 func (s *Snapshot) AllocsByPrefix(prefix string) iter.Seq[*Alloc] { return s.allocs.prefixed(prefix) }
 
-// AllocsByPrefixFrom is AllocsByPrefix without the IDs before one, which a reader of pages has seen.
+// AllocsByPrefixFrom is like AllocsByPrefix, but starts at the given ID. It is used for pagination.
 func (s *Snapshot) AllocsByPrefixFrom(prefix, id string) iter.Seq[*Alloc] {
 	return s.allocs.prefixedFrom(prefix, id)
 }
 
-// AllocCount is the number of allocations.
+// AllocCount returns the number of allocations.
 func (s *Snapshot) AllocCount() int { return s.allocs.rows.Len() }
 
-// AllocsByJob yields a job's allocations in the order in which they were placed, also those of a job whose row is gone.
+// AllocsByJob yields a job's allocations in placement order, even if the job has been deleted.
 func (s *Snapshot) AllocsByJob(namespace, id string) iter.Seq[*Alloc] {
-	return s.allocs.these(s.allocs.byJob.listed(rowKey(namespace, id)))
+	return s.allocs.forward(s.allocs.byJob.serialsOf(rowKey(namespace, id)))
 }
 
-// AllocsOver is how many of a job's allocations have ended or are to end, also of a job whose row is gone: those that
-// may be garbage.
+// AllocsOver returns the number of a job's allocations that are terminal or stopping, and so may be garbage collected.
+// The job may have been deleted.
 func (s *Snapshot) AllocsOver(k JobKey) int {
-	if o := s.allocs.byJob.of(rowKey(k.Namespace, k.ID)); o != nil {
-		return o.side.over
+	if o := s.allocs.byJob.get(rowKey(k.Namespace, k.ID)); o != nil {
+		return o.stats.terminal
 	}
 	return 0
 }
 
-// JobsOfAllocs yields the jobs that have allocations, also those whose row is gone, in the order of their keys.
+// JobsOfAllocs yields the keys of all jobs that have allocations, including deleted jobs, in key order.
 func (s *Snapshot) JobsOfAllocs() iter.Seq[JobKey] {
 	return func(yield func(JobKey) bool) {
-		s.allocs.byJob.byKey.Scan(func(key string, _ *owner[jobSide]) bool { return yield(splitKey(key)) })
+		s.allocs.byJob.byKey.Scan(func(key string, _ *allocIndex[jobAllocStats]) bool { return yield(splitKey(key)) })
 	}
 }
 
-// AllocsByNode yields a node's allocations in the order in which they were placed.
+// AllocsByNode yields a node's allocations in placement order.
 func (s *Snapshot) AllocsByNode(id string) iter.Seq[*Alloc] {
-	return s.allocs.these(s.allocs.byNode.listed(id))
+	return s.allocs.forward(s.allocs.byNode.serialsOf(id))
 }
 
-// NewestByNode yields a node's allocations, the one placed last first.
+// NewestByNode yields a node's allocations, newest first.
 func (s *Snapshot) NewestByNode(id string) iter.Seq[*Alloc] {
-	return s.allocs.backward(s.allocs.byNode.listed(id))
+	return s.allocs.backward(s.allocs.byNode.serialsOf(id))
 }
 
-// JobsDirtySince yields the jobs whose row, allocations or allocations' nodes changed after index, or that a dropped
-// allocation of a plan touched. Jobs that are gone come last; a job may come twice. It is complete for an index not
-// below DirtyFloor.
+// JobsDirtySince yields the jobs whose row, allocations or allocations' nodes changed after index, and those with a
+// dropped plan entry. Deleted jobs come last, and a job may appear twice. The result is complete if index is at least
+// DirtyFloor.
 func (s *Snapshot) JobsDirtySince(index uint64) iter.Seq[JobKey] {
 	return func(yield func(JobKey) bool) {
 		for key := range s.jobsDirty.since(index) {
@@ -203,8 +203,8 @@ func (s *Snapshot) JobsDirtySince(index uint64) iter.Seq[JobKey] {
 	}
 }
 
-// NodesDirtySince yields the nodes whose row or allocations changed after index. Nodes that are gone come last; a node
-// may come twice. It is complete for an index not below DirtyFloor.
+// NodesDirtySince yields the nodes whose row or allocations changed after index. Deleted nodes come last, and a node
+// may appear twice. The result is complete if index is at least DirtyFloor.
 func (s *Snapshot) NodesDirtySince(index uint64) iter.Seq[string] {
 	return s.nodesDirty.since(index)
 }
@@ -219,8 +219,8 @@ func (s *Snapshot) NodeChangedSince(id string, index uint64) bool {
 	return s.nodesDirty.changed(id, index)
 }
 
-// DirtyFloor is the oldest index that JobsDirtySince and NodesDirtySince answer completely: whoever looked last at an
-// older one starts from scratch. It rises when a snapshot is restored and when many rows are removed.
+// DirtyFloor returns the oldest index for which JobsDirtySince and NodesDirtySince are complete. A reader with an older
+// index must start from scratch. The floor rises when a snapshot is restored and when many rows are deleted.
 func (s *Snapshot) DirtyFloor() uint64 {
-	return max(s.jobsDirty.floor, s.nodesDirty.floor, s.news.jobs.floor, s.news.nodes.floor)
+	return max(s.jobsDirty.floor, s.nodesDirty.floor, s.unplanned.jobs.floor, s.unplanned.nodes.floor)
 }

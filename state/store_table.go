@@ -7,48 +7,47 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// kind declares a table of rows of a type: all that the state must know of them. The fields that end in ? may be left
-// out.
-type kind[R any] struct {
-	name     string                               // of the table, in snapshot files and messages: "node-pools"
-	key      func(*R) string                      // unique, and the order in which rows are saved; see rowKey
+// tableSpec declares a table with rows of type R.
+type tableSpec[R any] struct {
+	name     string                               // used in snapshot files and messages, such as "node-pools"
+	key      func(*R) string                      // unique key, which also orders the rows; see rowKey
 	indexes  func(*R) (created, modified *uint64) // the row's Raft indexes, which put sets
-	commands []commandKind                        // that change the table
-	hash     func(*R) uint64                      // ? otherwise that of the row's JSON
-	times    func(*R) []int64                     // ? cluster times that the row holds
+	commands []commandKind                        // the commands that change the table
+	hash     func(*R) uint64                      // optional; defaults to hashing the row's JSON
+	times    func(*R) []int64                     // optional; the cluster times in the row
 
-	topic   string                  // ? of the events that tell of changes: "NodePool"
-	payload func(*R) EventPayload   // of an event
-	verb    func(was, is *R) string // ? type of an event; otherwise NodePoolUpserted or …Deleted
-	names   func(*R) []string       // ? Event.FilterKeys
+	topic      string                        // optional event topic, such as "NodePool"
+	payload    func(*R) EventPayload         // the event payload; required with a topic
+	eventType  func(before, after *R) string // optional; defaults to topic + "Upserted" or "Deleted"
+	filterKeys func(*R) []string             // optional; see Event.FilterKeys
 }
 
-// rows is a table as those see it who go over all of them.
-type rows interface {
-	about() about
-	clone() rows // may be written while the original is read
+// anyTable is the interface for code that iterates over all tables.
+type anyTable interface {
+	info() tableInfo
+	clone() anyTable // may be written while the original is read
 	count() int
-	sum() uint64 // of the rows' hashes, so that it does not depend on their order
+	sum() uint64 // sum of the row hashes, which is independent of order
 	save(f *frameWriter)
-	load(b *builder, rec *inRecord) error
-	// newest calls see with the indexes and cluster times of every row.
-	newest(see func(index uint64, times ...int64))
-	// tell adds the event of a row that changed; prev is the table before.
-	tell(b *eventBuilder, prev rows, key string)
+	load(b *snapshotLoader, rec *inRecord) error
+	// visitStamps calls visit with the Raft indexes and cluster times of every row.
+	visitStamps(visit func(index uint64, times ...int64))
+	// addEvent adds the event for a changed row. prev is the table before the change.
+	addEvent(b *eventBuilder, prev anyTable, key string)
 }
 
-// about is what a table is called, and what changes it.
-type about struct {
+// tableInfo holds a table's name, its event topic and the commands that change it.
+type tableInfo struct {
 	name, topic string
 	commands    []commandKind
 }
 
 // table is a copy-on-write tree of immutable rows.
 type table[R any] struct {
-	*kind[R]
-	rows   *btree.Map[string, entry[R]]
-	hashes uint64 // their sum
-	at     uint64 // Raft index at which a row last changed
+	*tableSpec[R]
+	rows        *btree.Map[string, entry[R]]
+	hashes      uint64 // sum of the row hashes
+	modifyIndex uint64 // Raft index at which a row last changed
 }
 
 type entry[R any] struct {
@@ -56,32 +55,32 @@ type entry[R any] struct {
 	hash uint64
 }
 
-// treeDegree is half of how many items a node of a tree has. It is small because each entry copies the nodes that it
+// treeDegree is half the number of items in a B-tree node. It is small because every entry copies the nodes that it
 // changes.
 const treeDegree = 16
 
-func newTable[R any](k kind[R]) *table[R] {
-	return &table[R]{kind: &k, rows: btree.NewMap[string, entry[R]](treeDegree)}
+func newTable[R any](k tableSpec[R]) *table[R] {
+	return &table[R]{tableSpec: &k, rows: btree.NewMap[string, entry[R]](treeDegree)}
 }
 
-// tableOf is the table of a type of rows.
+// tableOf returns the table with rows of type R.
 func tableOf[R any](s *Snapshot) *table[R] {
 	for _, t := range s.tables {
 		if t, found := t.(*table[R]); found {
 			return t
 		}
 	}
-	panic("state: a type of rows has no table")
+	panic("state: no table for this row type")
 }
 
-// changedAt is the Raft index at which a row of a type last changed, or a later one: that of the last restore.
-func changedAt[R any](s *Snapshot) uint64 { return max(tableOf[R](s).at, s.restoredAt) }
+// changedAt returns the Raft index of the last change to a row of type R, or of the last restore if that is later.
+func changedAt[R any](s *Snapshot) uint64 { return max(tableOf[R](s).modifyIndex, s.restoredAt) }
 
-func (t *table[R]) about() about { return about{t.name, t.topic, t.commands} }
-func (t *table[R]) count() int   { return t.rows.Len() }
-func (t *table[R]) sum() uint64  { return t.hashes }
+func (t *table[R]) info() tableInfo { return tableInfo{t.name, t.topic, t.commands} }
+func (t *table[R]) count() int      { return t.rows.Len() }
+func (t *table[R]) sum() uint64     { return t.hashes }
 
-func (t *table[R]) clone() rows {
+func (t *table[R]) clone() anyTable {
 	c := *t
 	c.rows = t.rows.Copy()
 	return &c
@@ -92,7 +91,7 @@ func (t *table[R]) get(key string) *R {
 	return e.row
 }
 
-// put stores a row that x has made: what is stored is never changed.
+// put sets the Raft indexes of a row and stores it. The row must not be modified afterwards.
 func (t *table[R]) put(x *tx, row *R) {
 	created, modified := t.indexes(row)
 	*modified = x.index
@@ -103,7 +102,7 @@ func (t *table[R]) put(x *tx, row *R) {
 	t.changed(x, t.key(row))
 }
 
-// upsert stores a row that a user gave, unless it is there already. Its indexes are not taken from it.
+// upsert stores a copy of a user-supplied row, unless an equal row exists. It ignores the row's Raft indexes.
 func upsert[R any](x *tx, given *R) (any, error) {
 	t, row := tableOf[R](x.next), *given
 	created, modified := t.indexes(&row)
@@ -126,13 +125,13 @@ func (t *table[R]) remove(x *tx, key string) {
 }
 
 func (t *table[R]) changed(x *tx, key string) {
-	t.at = x.index
+	t.modifyIndex = x.index
 	if t.topic != "" {
-		x.changes.rows = append(x.changes.rows, rowName{t.topic, key})
+		x.changes.rows = append(x.changes.rows, rowRef{t.topic, key})
 	}
 }
 
-// insert stores a row as it is.
+// insert stores a row without setting its indexes or recording a change.
 func (t *table[R]) insert(row *R) {
 	hash := t.hashOf(row)
 	old, _ := t.rows.Set(t.key(row), entry[R]{row: row, hash: hash})
@@ -164,54 +163,55 @@ func (t *table[R]) save(f *frameWriter) {
 	}
 }
 
-// load puts one row. Rows must come in order: then none is there twice and saving again gives the same bytes.
-func (t *table[R]) load(b *builder, rec *inRecord) error {
+// load adds one row from a snapshot file. Rows must be in key order, which rules out duplicates and ensures that saving
+// again produces the same bytes.
+func (t *table[R]) load(b *snapshotLoader, rec *inRecord) error {
 	row := new(R)
-	if err := strict(rec.Row, row); err != nil {
+	if err := unmarshalStrict(rec.Row, row); err != nil {
 		return b.f.corrupt("%v", err)
 	}
 	key := t.key(row)
-	if last, _, some := t.rows.Max(); some && key <= last {
+	if last, _, ok := t.rows.Max(); ok && key <= last {
 		return b.f.corrupt("row %q of %s is out of order", key, t.name)
 	}
 	t.insert(row)
 	return nil
 }
 
-func (t *table[R]) newest(see func(index uint64, times ...int64)) {
+func (t *table[R]) visitStamps(visit func(index uint64, times ...int64)) {
 	for row := range t.all() {
 		created, modified := t.indexes(row)
-		see(max(*created, *modified))
+		visit(max(*created, *modified))
 		if t.times != nil {
-			see(0, t.times(row)...)
+			visit(0, t.times(row)...)
 		}
 	}
 }
 
-func (t *table[R]) tell(b *eventBuilder, prev rows, key string) {
-	was, is := prev.(*table[R]).get(key), t.get(key)
-	if was == is || !b.first(rowName{t.topic, key}) {
+func (t *table[R]) addEvent(b *eventBuilder, prev anyTable, key string) {
+	before, after := prev.(*table[R]).get(key), t.get(key)
+	if before == after || !b.firstEvent(rowRef{t.topic, key}) {
 		return
 	}
-	row, verb := is, t.topic+"Upserted"
-	if is == nil {
-		row, verb = was, t.topic+"Deleted"
+	row, eventType := after, t.topic+"Upserted"
+	if after == nil {
+		row, eventType = before, t.topic+"Deleted"
 	}
-	if t.verb != nil {
-		verb = t.verb(was, is)
+	if t.eventType != nil {
+		eventType = t.eventType(before, after)
 	}
-	e := Event{Topic: t.topic, Type: verb, Key: key, FilterKeys: []string{}, Payload: t.payload(row)}
+	e := Event{Topic: t.topic, Type: eventType, Key: key, FilterKeys: []string{}, Payload: t.payload(row)}
 	if namespace, id, both := strings.Cut(key, "\x00"); both {
 		e.Namespace, e.Key = namespace, id
 	}
-	if t.names != nil {
-		e.FilterKeys = append(e.FilterKeys, t.names(row)...)
+	if t.filterKeys != nil {
+		e.FilterKeys = append(e.FilterKeys, t.filterKeys(row)...)
 	}
 	b.add(e)
 }
 
-// rowKey is the key of a (Namespace, ID) row. Validated names hold no NUL, so keys sort by namespace, then ID, and a
-// name with a NUL finds nothing.
+// rowKey returns the key of a namespaced row. Valid names contain no NUL, so keys sort by namespace and then ID, and a
+// name with a NUL matches nothing.
 func rowKey(namespace, id string) string { return namespace + "\x00" + id }
 
 func splitKey(key string) JobKey {

@@ -2,38 +2,42 @@ package state
 
 import "slices"
 
-// MaxLevel is the highest cluster level that this version can apply. A new field or a new kind of command is a new
+// MaxLevel is the highest feature level that this version supports. A new field or kind of command requires a new
 // level.
 //
-// Level 1 is the first release. Level 2 adds affinities, spreads, reserved cores, thousandths of a core, memory_max and
-// devices to jobs, nodes, plans and allocations; the scheduler's configuration, node pools and images; the cluster's
-// epoch and nodes that change their address; what tasks wrote last before they failed; reports, and the nodes of plans,
-// in columns; packed registrations, and those of several jobs in one entry; and holds a leader's command against the
-// term of its own entry.
+// Level 1 is the first release.
 //
-// Level 3 adds names of jobs, groups and tasks in any language, and what an update that cannot take a service down
-// needs: see the fields that say so.
+// Level 2 adds:
+//   - affinities, spreads, reserved cores, millicores, memory_max and devices
+//   - the scheduler configuration, node pools and images
+//   - the cluster's epoch, and nodes that change their address
+//   - the last output of failed tasks
+//   - columnar reports and plans, packed registrations, and several registrations in one entry
+//   - the check of a leader's command against the term of its own entry
 //
-// Level 4 adds the identity of checks, what templates have read, restarts within the disruption budget, and check
-// updates that roll out in place: see the fields that say so.
+// Level 3 adds Unicode names for jobs, groups and tasks, and the fields that zero-downtime updates need. Those fields
+// are marked "from level 3 on".
 //
-// From level 4 on, host names and ingress ports belong to namespaces (ingress_claims.go).
+// Level 4 adds the fields marked "from level 4 on", and:
+//   - check IDs, template dependencies, and in-place rollouts of check updates
+//   - restarts within the disruption budget
+//   - ownership of host names, ingress ports and volumes by namespaces (ingress_claims.go, volume_owner.go)
+//   - tombstones for removed nodes (node_removed.go)
+//   - the replacement of a failed server by a joining machine (store_meta.go)
+//   - web UI logins for all users, and login tokens that expire and can be renewed (acl_token.go)
+//   - ACME certificates for the API (ingress_certificate.go)
 //
-// It also changes how existing commands apply: allocations on a down node keep their volumes (volume_claims.go),
-// garbage collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping.
-// Volumes belong to namespaces (volume_owner.go). Removed machines leave tombstones (removed.go), and a joining
-// machine takes the place of a failed server (wanted_servers.go).
-// Any user can log in to the web UI (acl_session.go), and the API can have ACME certificates (certificate_api.go).
-// Login tokens expire and can be renewed (acl_renew.go).
+// Level 4 also changes existing commands: allocations on a down node keep their volumes (volume_claims.go), garbage
+// collection keeps jobs that others depend on, and enabling a node lifts its hold for flapping.
 const MaxLevel = 4
 
 // oldestNodeLevel is the lowest level of an agent that can run the allocations of a cluster at any later level.
 const oldestNodeLevel = 3
 
-// tables are all tables, empty, in the order of hashes and snapshot files. A new one goes to the end, without a name
-// below.
-func tables() []rows {
-	return []rows{
+// tables returns all tables, empty, in the order used for hashes and snapshot files. Add new tables at the end; they
+// need no Table constant.
+func tables() []anyTable {
+	return []anyTable{
 		TableMeta:        &metaRow{Level: 1},
 		TableJobs:        newTable(jobTable()),
 		TableJobVersions: newTable(jobVersionTable()),
@@ -67,9 +71,9 @@ func tables() []rows {
 	}
 }
 
-// EventPayload is the row that an event is about: the field of its topic is set.
+// EventPayload holds the row of an event. Only the field for the event's topic is set.
 type EventPayload struct {
-	Allocation *Alloc        `json:",omitempty"` // with its status as shown: lost and unknown derived
+	Allocation *Alloc        `json:",omitempty"` // with its derived status, such as lost or unknown
 	Cluster    *ClusterState `json:",omitempty"`
 	Image      *Image        `json:",omitempty"`
 	Job        *Job          `json:",omitempty"`
@@ -80,10 +84,10 @@ type EventPayload struct {
 	Service *ServiceRegistration `json:",omitempty"`
 }
 
-// Table is a table's place in Hashes.
+// Table is the position of a table in Hashes.
 type Table int
 
-// Tables that other code names.
+// Tables that other code refers to by name.
 const (
 	TableMeta Table = iota
 	TableJobs
@@ -95,14 +99,14 @@ const (
 	TableImages
 )
 
-// String is the table's name in a snapshot file and in messages.
-func (t Table) String() string { return tables()[t].about().name }
+// String returns the table's name, as used in snapshot files and messages.
+func (t Table) String() string { return tables()[t].info().name }
 
-// Hashes is one commutative hash per table, with room for tables to come. Two servers that applied the same entries
-// have equal ones.
+// Hashes holds one order-independent hash per table, with spare entries for future tables. Servers that have applied
+// the same entries have equal hashes.
 type Hashes [32]uint64
 
-// Diff names the tables whose hashes differ, in order.
+// Diff returns the tables whose hashes differ, in order.
 func (h Hashes) Diff(o Hashes) []Table {
 	var out []Table
 	for i := range h {
@@ -113,14 +117,14 @@ func (h Hashes) Diff(o Hashes) []Table {
 	return out
 }
 
-// TableState is how one table of a Snapshot stands.
+// TableState summarizes one table of a Snapshot.
 type TableState struct {
 	Table Table
 	Rows  int
-	Hash  uint64 // commutative, of all rows
+	Hash  uint64 // order-independent hash of all rows
 }
 
-// Tables says of every table how many rows it has and what they hash to. It costs the same however many rows there are.
+// Tables returns the row count and hash of every table. Its cost does not depend on the number of rows.
 func (s *Snapshot) Tables() []TableState {
 	var out []TableState
 	for i, t := range s.tables {
@@ -129,7 +133,7 @@ func (s *Snapshot) Tables() []TableState {
 	return out
 }
 
-// Hash is the running hash of every table.
+// Hash returns the running hash of every table.
 func (s *Snapshot) Hash() (h Hashes) {
 	for i, t := range s.tables {
 		h[i] = t.sum()
@@ -141,7 +145,7 @@ func (s *Snapshot) Hash() (h Hashes) {
 func Topics() []string {
 	out := []string{TopicService}
 	for _, t := range tables() {
-		if topic := t.about().topic; topic != "" {
+		if topic := t.info().topic; topic != "" {
 			out = append(out, topic)
 		}
 	}

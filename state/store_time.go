@@ -7,31 +7,32 @@ import (
 	"time"
 )
 
-// Cluster time stands still while nobody leads, so that no deadline passes unseen; what people read are dates. A leader
-// notes by how much its wall clock is ahead of cluster time whenever that has changed, and each time in a row becomes a
-// date by the note that counted when it was written. A date once shown stays, whatever clocks do later.
+// Cluster time pauses while there is no leader, so that no deadline passes unobserved. Users are shown wall-clock
+// times, called dates. The leader records the offset of its wall clock from cluster time whenever the offset changes. A
+// timestamp is converted with the offset that was in effect when it was written, so later clock changes do not alter a
+// date.
 
-// dates are the notes of a cluster, oldest first. What is stored never changes.
-type dates []dateNote
+// clockOffsets is the history of offsets, oldest first. A stored value is never modified.
+type clockOffsets []clockOffset
 
-// dateNote says how far wall clocks were ahead of cluster time.
-type dateNote struct {
-	From  int64         // cluster time since when it counts
-	Ahead time.Duration // negative when they were behind
+// clockOffset is the difference between the wall clock and cluster time during one period.
+type clockOffset struct {
+	From  int64         // cluster time at which the period starts
+	Ahead time.Duration // negative if the wall clock is behind
 }
 
-// maxDateNotes bounds the notes: one for each leader that was elected after a pause.
-const maxDateNotes = 256
+// maxClockOffsets limits the history, which grows by one for each leader elected after a pause.
+const maxClockOffsets = 256
 
-// SetDates notes by how much the leader's wall clock is ahead of cluster time. From level 3 on.
+// SetDates records how far the leader's wall clock is ahead of cluster time. From level 3 on.
 type SetDates struct {
 	Term  uint64
 	Ahead time.Duration
 	Time  int64
 }
 
-func (c SetDates) stamp() stamp {
-	return stamp{kind: "SetDates", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c SetDates) info() commandInfo {
+	return commandInfo{kind: "SetDates", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c SetDates) apply(t *tx) (any, error) {
@@ -39,22 +40,22 @@ func (c SetDates) apply(t *tx) (any, error) {
 		return nil, fmt.Errorf("set dates ahead of cluster time by %s: %w", c.Ahead, ErrInvalid)
 	}
 	meta := t.next.meta
-	meta.Dates = meta.Dates.with(dateNote{t.now, c.Ahead})
+	meta.Dates = meta.Dates.with(clockOffset{t.now, c.Ahead})
 	return Done{Index: t.index}, nil
 }
 
-// with is the notes with one more. Of too many, the one that changed least goes.
-func (d *dates) with(n dateNote) *dates {
-	var all dates
+// with returns the history with an offset appended. If the history is full, it drops the smallest change.
+func (d *clockOffsets) with(n clockOffset) *clockOffsets {
+	var all clockOffsets
 	if d != nil {
 		all = slices.Clone(*d)
 	}
 	all = append(all, n)
-	if len(all) > maxDateNotes {
-		least, by := 0, all[0].Ahead.Abs()
+	if len(all) > maxClockOffsets {
+		least, smallest := 0, all[0].Ahead.Abs()
 		for i := 1; i < len(all)-1; i++ {
-			if change := (all[i].Ahead - all[i-1].Ahead).Abs(); change < by {
-				least, by = i, change
+			if change := (all[i].Ahead - all[i-1].Ahead).Abs(); change < smallest {
+				least, smallest = i, change
 			}
 		}
 		all = slices.Delete(all, least, least+1)
@@ -62,8 +63,8 @@ func (d *dates) with(n dateNote) *dates {
 	return &all
 }
 
-// ahead is by how much wall clocks were ahead at a cluster time.
-func (d *dates) ahead(at int64) time.Duration {
+// offsetAt returns the offset in effect at a cluster time.
+func (d *clockOffsets) offsetAt(at int64) time.Duration {
 	if d == nil {
 		return 0
 	}
@@ -74,8 +75,8 @@ func (d *dates) ahead(at int64) time.Duration {
 	return (*d)[i-1].Ahead
 }
 
-// until is the notes that count for times up to one.
-func (d *dates) until(at int64) *dates {
+// until returns the offsets that start no later than the given cluster time.
+func (d *clockOffsets) until(at int64) *clockOffsets {
 	if d == nil || len(*d) == 0 || (*d)[0].From > at {
 		return nil
 	}
@@ -84,16 +85,17 @@ func (d *dates) until(at int64) *dates {
 	return &early
 }
 
-// Date is the date of a cluster time: what the leader's wall clock showed, in nanoseconds since the Unix epoch. 0,
-// which means never, stays.
+// Date converts a cluster time to the leader's wall-clock time, in nanoseconds since the Unix epoch. It returns 0,
+// which means never, unchanged.
 func (s *Snapshot) Date(at int64) int64 {
 	if at == 0 {
 		return 0
 	}
-	return at + int64(s.meta.Dates.ahead(at))
+	return at + int64(s.meta.Dates.offsetAt(at))
 }
 
-// DatedJob is a job's row with dates for its times. Like the others it is the row itself where they are the same.
+// DatedJob returns the job with its timestamps converted by Date. Like the other Dated methods, it returns the row
+// itself if the cluster has no offsets.
 func (s *Snapshot) DatedJob(j *Job) *Job {
 	if s.meta.Dates == nil || j == nil {
 		return j
@@ -125,7 +127,7 @@ func (s *Snapshot) DatedJob(j *Job) *Job {
 	return &d
 }
 
-// DatedAlloc is an allocation's row with dates for its times.
+// DatedAlloc returns the allocation with its timestamps converted by Date.
 func (s *Snapshot) DatedAlloc(a *Alloc) *Alloc {
 	if s.meta.Dates == nil || a == nil {
 		return a
@@ -140,7 +142,7 @@ func (s *Snapshot) DatedAlloc(a *Alloc) *Alloc {
 	return &d
 }
 
-// DatedNode is a node's row with dates for its times.
+// DatedNode returns the node with its timestamps converted by Date.
 func (s *Snapshot) DatedNode(n *Node) *Node {
 	if s.meta.Dates == nil || n == nil {
 		return n
@@ -159,7 +161,7 @@ func (s *Snapshot) DatedNode(n *Node) *Node {
 	return &d
 }
 
-// DatedImage is an image's row with dates for its times.
+// DatedImage returns the image with its timestamps converted by Date.
 func (s *Snapshot) DatedImage(i *Image) *Image {
 	if s.meta.Dates == nil || i == nil {
 		return i
@@ -169,10 +171,12 @@ func (s *Snapshot) DatedImage(i *Image) *Image {
 	return &d
 }
 
-// Dated is what an event tells, with dates for its times.
+// Dated returns an event payload with its timestamps converted by Date.
 func (s *Snapshot) Dated(p EventPayload) EventPayload {
-	p.Job, p.Allocation, p.Node, p.Image = s.DatedJob(p.Job), s.DatedAlloc(p.Allocation), s.DatedNode(p.Node),
-		s.DatedImage(p.Image)
+	p.Job = s.DatedJob(p.Job)
+	p.Allocation = s.DatedAlloc(p.Allocation)
+	p.Node = s.DatedNode(p.Node)
+	p.Image = s.DatedImage(p.Image)
 	if p.Cluster != nil && s.meta.Dates != nil {
 		c := *p.Cluster
 		c.EvictionsAllowedAt = s.Date(c.EvictionsAllowedAt)
@@ -181,32 +185,32 @@ func (s *Snapshot) Dated(p EventPayload) EventPayload {
 	return p
 }
 
-// NextExpiry is the cluster time at which the next token or invitation expires that the log still counts; 0 for none.
+// NextExpiry returns the earliest future cluster time at which a token or invitation expires, or 0 if there is none.
 func (s *Snapshot) NextExpiry() (next int64) {
-	see := func(at int64) {
+	visit := func(at int64) {
 		if at > s.meta.LatestTime && (next == 0 || at < next) {
 			next = at
 		}
 	}
 	for t := range s.ACLTokens() {
-		see(t.Time + int64(t.TTL))
+		visit(t.Time + int64(t.TTL))
 	}
 	for i := range s.Invitations() {
-		if i.TTL <= MaxInvitation { // those of founders last
-			see(i.Until())
+		if i.TTL <= MaxInvitation { // bootstrap invitations do not expire
+			visit(i.Until())
 		}
 	}
 	return next
 }
 
-// NoteTime moves cluster time on, and does nothing else.
+// NoteTime advances cluster time and has no other effect.
 type NoteTime struct {
 	Term uint64
 	Time int64
 }
 
-func (c NoteTime) stamp() stamp {
-	return stamp{kind: "NoteTime", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c NoteTime) info() commandInfo {
+	return commandInfo{kind: "NoteTime", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c NoteTime) apply(t *tx) (any, error) { return Done{Index: t.index}, nil }

@@ -37,10 +37,10 @@ func TestDates(t *testing.T) {
 		t.Errorf("never became %d", got)
 	}
 	h.must(SetDates{Term: testTerm, Ahead: 2 * time.Hour, Time: 6000})
-	for i := range 2 * maxDateNotes {
+	for i := range 2 * maxClockOffsets {
 		h.must(SetDates{Term: testTerm, Ahead: 2*time.Hour + time.Duration(i%2), Time: int64(10_000 + i)})
 	}
-	if n := len(*h.snap().meta.Dates); n > maxDateNotes {
+	if n := len(*h.snap().meta.Dates); n > maxClockOffsets {
 		t.Errorf("%d notes are kept", n)
 	}
 	for at, want := range map[int64]time.Duration{1000: 0, 3000: time.Hour, 5000: time.Minute, 9000: 2 * time.Hour} {
@@ -132,7 +132,8 @@ func TestEveryTimeBecomesADate(t *testing.T) {
 		} {
 			for k, at := range times[0] {
 				if got := times[1][k]; got != s.Date(at) {
-					t.Fatalf("time %d of a %s, %d, is shown as %d, want %d: translate it in dates.go", k, kind, at, got,
+					t.Fatalf("time %d of a %s, %d, is shown as %d, want %d: translate it in store_time.go", k, kind, at,
+						got,
 						s.Date(at))
 				}
 			}

@@ -5,66 +5,69 @@ import (
 	"slices"
 )
 
-// tx is one entry being applied to a private copy of the snapshot. All writes go through its put and remove methods,
-// which keep indexes, hashes and dirty marks in step.
+// tx applies one command to a private copy of the snapshot. All writes go through its put and remove methods, which
+// keep indexes, hashes and dirty marks consistent.
 type tx struct {
-	next    *Snapshot
-	index   uint64
-	term    uint64
-	now     int64               // cluster time of the entry: never before an earlier entry's
-	purging map[string]struct{} // purged jobs of which this entry touched something
-	changes changes
-	coming  map[JobKey]*Job // that this entry registers together: what they are until now does not count
-	actor   string          // see By
-	again   bool            // it was done before: see recall
+	next     *Snapshot
+	index    uint64
+	term     uint64
+	now      int64               // cluster time of the entry; never decreases
+	purging  map[string]struct{} // keys of the purged jobs that this entry touched
+	changes  changes
+	incoming map[JobKey]*Job // jobs that this entry registers together; they shadow the stored ones
+	actor    string          // see By
+	isRetry  bool            // the command was already applied, see lookupResult
 }
 
-// maxTime keeps a mad clock from poisoning cluster time for ever: the year 2116.
+// maxTime, in the year 2116, prevents a faulty clock from permanently corrupting cluster time.
 const maxTime = int64(1) << 62
 
-// run applies cmd. After an error the transaction is thrown away.
+// run applies cmd. On error, the caller must discard the transaction.
 func (t *tx) run(cmd Command) (any, error) {
 	if cmd == nil {
-		return nil, fmt.Errorf("apply nothing: %w", ErrInvalid)
+		return nil, fmt.Errorf("apply nil command: %w", ErrInvalid)
 	}
-	st := cmd.stamp()
-	if err := t.admit(&st); err != nil {
-		return nil, fmt.Errorf("apply %s: %w", st.kind, err)
+	info := cmd.info()
+	if err := t.admit(&info); err != nil {
+		return nil, fmt.Errorf("apply %s: %w", info.kind, err)
 	}
-	if result, known, err := t.recall(&st); known || err != nil {
-		t.again = known && err == nil
+	if result, known, err := t.lookupResult(&info); known || err != nil {
+		t.isRetry = known && err == nil
 		return result, err
 	}
 	result, err := cmd.apply(t)
 	if err != nil {
 		return nil, err
 	}
-	t.remember(&st, result)
+	t.storeResult(&info, result)
 	t.settleClaims()
-	t.settlePurged()
+	t.finishPurges()
 	return result, nil
 }
 
-// admit checks what all commands have in common, and moves cluster time.
-func (t *tx) admit(st *stamp) error {
+// admit runs the checks common to all commands and advances cluster time. Released clients match on "needs level" in
+// the error, so that text must not change.
+func (t *tx) admit(info *commandInfo) error {
 	meta := t.next.meta
-	if st.level > meta.Level {
-		return fmt.Errorf("needs level %d, the cluster is at %d: %w", st.level, meta.Level, ErrLevel)
+	if info.level > meta.Level {
+		return fmt.Errorf("needs level %d, the cluster is at %d: %w", info.level, meta.Level, ErrLevel)
 	}
-	if st.leader {
-		if st.term != meta.LeadTerm {
-			return fmt.Errorf("sent by the leader of term %d, term %d leads: %w", st.term, meta.LeadTerm, ErrStaleTerm)
+	if info.leader {
+		if info.term != meta.LeadTerm {
+			return fmt.Errorf("sent by the leader of term %d, but the current term is %d: %w", info.term, meta.LeadTerm,
+				ErrStaleTerm)
 		}
-		// A server that lost the lead and won it again may still propose what it decided before. The servers of level 1
-		// applied that.
-		if meta.Level >= 2 && st.term != t.term {
-			return fmt.Errorf("sent by the leader of term %d in an entry of term %d: %w", st.term, t.term, ErrStaleTerm)
+		// A server that lost and regained leadership may still propose decisions from its earlier term. Servers of
+		// level 1 applied those.
+		if meta.Level >= 2 && info.term != t.term {
+			return fmt.Errorf("sent by the leader of term %d in an entry of term %d: %w", info.term, t.term,
+				ErrStaleTerm)
 		}
 	}
-	if st.at < 0 || st.at > maxTime {
-		return fmt.Errorf("time %d is out of range: %w", st.at, ErrInvalid)
+	if info.at < 0 || info.at > maxTime {
+		return fmt.Errorf("time %d is out of range: %w", info.at, ErrInvalid)
 	}
-	t.now = max(st.at, meta.LatestTime)
+	t.now = max(info.at, meta.LatestTime)
 	meta.LatestTime = t.now
 	return nil
 }
@@ -83,19 +86,19 @@ func (t *tx) removeJob(j *Job) {
 	t.pruneVersions(j.Namespace, j.ID)
 }
 
-// touchJob marks a job dirty, or forgets it when nothing of it is left.
+// touchJob marks a job dirty, or records its removal if it has neither a row nor allocations.
 func (t *tx) touchJob(namespace, id string) {
 	key := rowKey(namespace, id)
-	if t.anyLeft(namespace, id) {
+	if t.hasJobOrAllocs(namespace, id) {
 		t.markJob(key)
 	} else {
 		t.next.jobsDirty.retire(key, t.index)
-		t.next.news.jobs.retire(key, t.index)
+		t.next.unplanned.jobs.retire(key, t.index)
 	}
 }
 
-// anyLeft reports whether a job has a row or allocations.
-func (t *tx) anyLeft(namespace, id string) bool {
+// hasJobOrAllocs reports whether a job has a row or allocations.
+func (t *tx) hasJobOrAllocs(namespace, id string) bool {
 	if t.next.Job(namespace, id) != nil {
 		return true
 	}
@@ -106,12 +109,12 @@ func (t *tx) anyLeft(namespace, id string) bool {
 }
 
 func (t *tx) markJob(key string) {
-	t.next.news.jobs.mark(key, t.index)
-	t.markJobQuietly(key)
+	t.next.unplanned.jobs.mark(key, t.index)
+	t.markJobDirty(key)
 }
 
-// markJobQuietly is markJob for a change that may be no news.
-func (t *tx) markJobQuietly(key string) {
+// markJobDirty is like markJob, but does not record an unplanned change.
+func (t *tx) markJobDirty(key string) {
 	t.next.jobsDirty.mark(key, t.index)
 	if j := t.next.jobs.get(key); j != nil && j.Purge {
 		if t.purging == nil {
@@ -124,7 +127,7 @@ func (t *tx) markJobQuietly(key string) {
 func (t *tx) putNode(n *Node) {
 	t.next.nodes.put(t, n)
 	t.markNode(n.ID)
-	t.next.news.nodes.mark(n.ID, t.index)
+	t.next.unplanned.nodes.mark(n.ID, t.index)
 	for a := range t.next.AllocsByNode(n.ID) {
 		t.markJob(rowKey(a.Namespace, a.JobID))
 	}
@@ -135,73 +138,75 @@ func (t *tx) removeNode(n *Node) {
 	t.hold(n.ID, nil)
 	t.next.allocs.byNode.byKey.Delete(n.ID)
 	t.next.nodesDirty.retire(n.ID, t.index)
-	t.next.news.nodes.retire(n.ID, t.index)
+	t.next.unplanned.nodes.retire(n.ID, t.index)
 }
 
-// putAlloc puts a changed copy of an allocation's row.
+// putAlloc stores a modified copy of an allocation.
 func (t *tx) putAlloc(a *Alloc) {
 	id, _ := parseID(a.ID)
 	serial, old := t.next.allocs.find(id)
 	t.replaceAlloc(serial, old, a)
 }
 
-// replaceAlloc is putAlloc for those who know the row's serial and the row.
+// replaceAlloc is like putAlloc, for callers that already have the serial and the old row.
 func (t *tx) replaceAlloc(serial uint64, old, a *Alloc) {
 	a.ModifyIndex = t.index
 	t.stampTransitions(old, a)
-	t.next.account(old, a)
+	t.next.updateAllocStats(old, a)
 	t.next.allocs.put(serial, a)
 	t.changedAlloc(a)
-	t.noteAlloc(old, a)
+	t.trackAllocChange(old, a)
 }
 
-// addAlloc puts the row of a new allocation, whose ID is free. job and node are its owners.
-func (t *tx) addAlloc(id idKey, a *Alloc, job *owner[jobSide], node *owner[nodeSide]) (serial uint64) {
+// addAlloc stores a new allocation, whose ID must be free, and adds it to the given job and node indexes.
+func (t *tx) addAlloc(id idKey, a *Alloc, job *allocIndex[jobAllocStats],
+	node *allocIndex[nodeAllocStats]) (serial uint64) {
 	a.CreateIndex, a.ModifyIndex = t.index, t.index
-	node.side.held = node.side.held.moved(t.index, nil, a)
-	job.side.change(jobSide{}, sideOf(a))
+	node.stats.held = node.stats.held.afterChange(t.index, nil, a)
+	job.stats.update(jobAllocStats{}, statsOf(a))
 	serial = t.next.allocs.add(id, a, job, node)
 	t.changedAlloc(a)
 	return serial
 }
 
-// changedAlloc marks what a change of an allocation makes dirty.
+// changedAlloc records a changed allocation and marks its job and node dirty.
 func (t *tx) changedAlloc(a *Alloc) {
 	t.changes.allocs = append(t.changes.allocs, a)
-	t.markJobQuietly(rowKey(a.Namespace, a.JobID))
+	t.markJobDirty(rowKey(a.Namespace, a.JobID))
 	t.markNode(a.NodeID)
 }
 
 func (t *tx) removeAlloc(a *Alloc) {
-	t.next.account(a, nil)
+	t.next.updateAllocStats(a, nil)
 	t.next.allocs.remove(a)
 	t.markNode(a.NodeID)
-	t.next.news.nodes.mark(a.NodeID, t.index)
+	t.next.unplanned.nodes.mark(a.NodeID, t.index)
 	t.touchJob(a.Namespace, a.JobID)
 	t.changes.allocs = append(t.changes.allocs, a)
 }
 
-// settlePurged removes the rows of purged jobs of which nothing is alive any more, among those that this entry touched.
-func (t *tx) settlePurged() {
+// finishPurges deletes the purged jobs that this entry touched, if none of their allocations can still run.
+func (t *tx) finishPurges() {
 	for _, key := range sortedKeys(t.purging) {
-		if j := t.next.jobs.get(key); j != nil && j.Purge && !t.next.jobAlive(j) && t.removeEnded(j) {
+		if j := t.next.jobs.get(key); j != nil && j.Purge && !t.next.jobAlive(j) && t.removePurgedAllocs(j) {
 			t.removeJob(j)
 		}
 	}
 }
 
-// purgedAtOnce bounds the allocations that go with a purged job in one entry. Of more, the leader collects some first.
-const purgedAtOnce = 2000
+// maxPurgedAllocs limits how many allocations one entry deletes with a purged job. If the job has more, the leader
+// garbage collects some first.
+const maxPurgedAllocs = 2000
 
-// removeEnded removes the allocations of a purged job, of which nothing is alive: with them go the versions that they
-// refer to, and a job that is registered under this name later starts fresh. Those that claim a volume stay. It is
-// false while there are too many.
-func (t *tx) removeEnded(j *Job) bool {
+// removePurgedAllocs deletes the allocations of a purged job, except those that claim a volume. That releases the job's
+// versions, so a later job with the same name starts fresh. It returns false, and deletes nothing, if there are too
+// many.
+func (t *tx) removePurgedAllocs(j *Job) bool {
 	if t.next.meta.Level < 3 {
 		return true
 	}
 	rows := slices.DeleteFunc(slices.Collect(t.next.AllocsByJob(j.Namespace, j.ID)), t.next.ClaimsVolume)
-	if len(rows) > purgedAtOnce {
+	if len(rows) > maxPurgedAllocs {
 		return false
 	}
 	for _, a := range rows {

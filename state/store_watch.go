@@ -2,10 +2,10 @@ package state
 
 import "sync"
 
-// Key names something that can be watched: a table, a row, one node's allocations. Make one with the Key functions.
+// Key identifies something to watch, such as a table, a row or a node's allocations. Create one with the Key functions.
 type Key struct {
 	kind  keyKind
-	topic string // of a table or a row
+	topic string // set for a table or a row
 	name  string // key of a row, a node or a job
 }
 
@@ -22,79 +22,79 @@ const (
 	keyKeyring
 )
 
-// KeyTopic changes with every row of the table of a topic.
+// KeyTopic returns the watch key for all rows of a topic.
 func KeyTopic(topic string) Key { return Key{kind: keyTable, topic: topic} }
 
 func keyOf(topic, key string) Key { return Key{kind: keyRow, topic: topic, name: key} }
 
-// KeyIndex changes with every entry, also with those that change nothing.
+// KeyIndex returns a watch key that fires on every entry, even one that changes nothing.
 func KeyIndex() Key { return Key{kind: keyIndex} }
 
-// KeyAll changes with every row, and when an allocation of a plan is dropped.
+// KeyAll returns a watch key that fires when any row changes or a plan entry is dropped.
 func KeyAll() Key { return Key{kind: keyAll} }
 
-// KeyMeta changes with everything that the cluster knows of itself but its time: leader, level, generation, evictions,
-// the scheduler's configuration.
+// KeyMeta returns the watch key for the cluster metadata, such as the leader, feature level, generation and scheduler
+// configuration. It does not fire when only cluster time changes.
 func KeyMeta() Key { return KeyTopic(TopicCluster) }
 
-// KeyJobs changes with every job.
+// KeyJobs returns the watch key for all jobs.
 func KeyJobs() Key { return KeyTopic(TopicJob) }
 
-// KeyJob changes with one job's row.
+// KeyJob returns the watch key for one job.
 func KeyJob(namespace, id string) Key { return keyOf(TopicJob, rowKey(namespace, id)) }
 
-// KeyNodes changes with every node.
+// KeyNodes returns the watch key for all nodes.
 func KeyNodes() Key { return KeyTopic(TopicNode) }
 
-// KeyNode changes with one node's row.
+// KeyNode returns the watch key for one node.
 func KeyNode(id string) Key { return keyOf(TopicNode, id) }
 
-// KeyAllocs changes with every allocation.
+// KeyAllocs returns the watch key for all allocations.
 func KeyAllocs() Key { return KeyTopic(TopicAllocation) }
 
-// KeyAlloc changes with one allocation.
+// KeyAlloc returns the watch key for one allocation.
 func KeyAlloc(id string) Key { return keyOf(TopicAllocation, id) }
 
-// KeyNodeAllocs changes with every allocation of one node.
+// KeyNodeAllocs returns the watch key for the allocations of one node.
 func KeyNodeAllocs(nodeID string) Key { return Key{kind: keyNodeAllocs, name: nodeID} }
 
-// KeyNodeOrders changes when a node is to be told something about its allocations: one more is to run there, or one no
-// longer. What the node itself says does not change it.
+// KeyNodeOrders returns the watch key for a node's assignments. It fires when an allocation is added, stopped or
+// updated in place, but not on the node's own reports.
 func KeyNodeOrders(nodeID string) Key { return Key{kind: keyNodeOrders, name: nodeID} }
 
-// KeyJobAllocs changes with every allocation of one job.
+// KeyJobAllocs returns the watch key for the allocations of one job.
 func KeyJobAllocs(namespace, id string) Key {
 	return Key{kind: keyJobAllocs, name: rowKey(namespace, id)}
 }
 
-// KeyKeyring changes with the keys by which agents know each other, and when a member is removed.
+// KeyKeyring returns the watch key for the cluster's keyring. It also fires when a member is removed.
 func KeyKeyring() Key { return Key{kind: keyKeyring} }
 
-// Watch fires once, at the first commit after Store.Watch that changes one of its keys. To miss nothing, watch first,
-// then load the snapshot, then wait.
+// Watch fires once, at the first commit after Store.Watch that changes one of its keys. To avoid missing a change,
+// create the watch, then load the snapshot, then wait.
 type Watch struct {
 	c    chan struct{}
 	keys []Key
 	from *watchers
 }
 
-// C is closed when the watch fires.
+// C returns a channel that is closed when the watch fires.
 func (w *Watch) C() <-chan struct{} { return w.c }
 
-// Stop forgets the watch. It need not be called after the watch has fired; calling it again does nothing.
+// Stop cancels the watch. It is idempotent, and is not needed after the watch has fired.
 func (w *Watch) Stop() {
 	w.from.mu.Lock()
 	defer w.from.mu.Unlock()
-	w.from.forget(w)
+	w.from.remove(w)
 }
 
-// watchers holds the watches by key, so that a commit looks only at those whose key changed and idle ones cost nothing.
+// watchers indexes watches by key, so that a commit visits only the watches of the keys that it changed.
 type watchers struct {
 	mu    sync.Mutex
 	byKey map[Key]map[*Watch]struct{}
 }
 
-// Watch waits for the next change of any of keys.
+// Watch returns a watch that fires at the next change to any of keys.
 func (s *Store) Watch(keys ...Key) *Watch {
 	w := &Watch{c: make(chan struct{}), keys: keys, from: &s.watches}
 	s.watches.mu.Lock()
@@ -108,7 +108,7 @@ func (s *Store) Watch(keys ...Key) *Watch {
 	return w
 }
 
-func (ws *watchers) forget(w *Watch) {
+func (ws *watchers) remove(w *Watch) {
 	for _, k := range w.keys {
 		delete(ws.byKey[k], w)
 		if len(ws.byKey[k]) == 0 {
@@ -120,22 +120,22 @@ func (ws *watchers) forget(w *Watch) {
 func (ws *watchers) fire(k Key) {
 	for w := range ws.byKey[k] {
 		close(w.c)
-		ws.forget(w)
+		ws.remove(w)
 	}
 }
 
-// changes is what one transaction changed.
+// changes records what one transaction changed.
 type changes struct {
-	dirty  bool // a dropped allocation made a job dirty
-	keys   bool // the keyring
-	rows   []rowName
+	dirty  bool // a job needs reconciling although no watched row changed
+	keys   bool // the keyring changed
+	rows   []rowRef
 	allocs []*Alloc
-	orders func(nodeID string) bool // reports whether the node's Orders changed; asked about nodes of allocs only
+	orders func(nodeID string) bool // reports whether a node's Orders changed; called only for the nodes in allocs
 }
 
 func (c *changes) any() bool { return c.dirty || c.count() > 0 }
 
-// count is how many rows changed: each counts as often as it changed.
+// count returns the number of row changes. A row that changed twice counts twice.
 func (c *changes) count() int { return len(c.rows) + len(c.allocs) }
 
 func (ws *watchers) wake(c *changes) {

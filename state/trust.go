@@ -5,45 +5,49 @@ import (
 	"iter"
 )
 
-// Keyring is the keys of a cluster whose agents know each other: one row, none in clusters that are open. Nothing but
-// the log and snapshots ever holds it.
+// Keyring holds the CA and gossip keys of a secure cluster. It is a single row, and an open cluster has none. It is
+// stored only in the Raft log and in snapshots.
 type Keyring struct {
-	Certificate []byte // of the authority that signs for members, DER
-	Key         []byte // its private key, PKCS #8
+	Certificate []byte // CA certificate, DER
+	Key         []byte // CA private key, PKCS #8
 	GossipKey   []byte
 	CreateIndex uint64
 	ModifyIndex uint64
 
-	Turn *KeyTurn `json:",omitempty"` // while keys are replaced
-	// authorities of before, the newest first: members that were off since then have their signatures
+	Turn *KeyTurn `json:",omitempty"` // set during a key rotation
+	// Former holds the previous CA certificates, newest first. Members that were offline during a rotation still have
+	// certificates signed by them.
 	Former [][]byte `json:",omitempty"`
-	// certificates of the newer ones, each signed by the one before it: such members recognize the servers by them
+	// Links holds each newer CA certificate cross-signed by its predecessor, which lets such members verify the
+	// servers.
 	Links [][]byte `json:",omitempty"`
-	// Raft index at which a member was last removed, until the gossip key that it has is replaced
+	// Expelled is the Raft index at which a member was last removed. It is cleared when the gossip key is rotated.
 	Expelled uint64 `json:",omitempty"`
 }
 
-// TrustedNode is a member of such a cluster. Who has no row does not belong, whatever its certificate says.
+// TrustedNode is a member of a secure cluster. A node without this row is not a member, even if its certificate is
+// valid.
 type TrustedNode struct {
 	NodeID      string
 	Name        string
 	Key         string // fingerprint of its public key
 	Server      bool   // may replicate the state
-	Invitation  string `json:",omitempty"` // by which it came; "" for the founder
-	Time        int64  // when it joined, cluster time
+	Invitation  string `json:",omitempty"` // ID of the invitation used; "" for the bootstrap server
+	Time        int64  // join time, in cluster time
 	CreateIndex uint64
 	ModifyIndex uint64
-	Keys        uint64 `json:",omitempty"` // ModifyIndex of the newest Keyring of which it has its part
-	// Pool is the node pool that it joined. A worker that could change it would attract the secrets of other pools.
+	Keys        uint64 `json:",omitempty"` // ModifyIndex of the newest Keyring that it has received
+	// Pool is the node pool that the node joined. A worker that could change pools could obtain the secrets of other
+	// pools.
 	Pool     string `json:",omitempty"`
-	PeerAddr string `json:",omitempty"` // when it last took keys: a server that runs no work has no Node
+	PeerAddr string `json:",omitempty"` // as of its last key fetch; a server without a client has no Node row
 }
 
-// keyringKey is the key of the one Keyring.
+// keyringKey is the key of the single Keyring row.
 const keyringKey = "keyring"
 
-func keyringTable() kind[Keyring] {
-	return kind[Keyring]{
+func keyringTable() tableSpec[Keyring] {
+	return tableSpec[Keyring]{
 		name: "keyring", key: func(*Keyring) string { return keyringKey },
 		indexes: func(k *Keyring) (*uint64, *uint64) { return &k.CreateIndex, &k.ModifyIndex },
 		commands: []commandKind{command[FoundTrust](), command[SecureCluster](), command[TurnKeys](),
@@ -51,8 +55,8 @@ func keyringTable() kind[Keyring] {
 	}
 }
 
-func trustedNodeTable() kind[TrustedNode] {
-	return kind[TrustedNode]{
+func trustedNodeTable() tableSpec[TrustedNode] {
+	return tableSpec[TrustedNode]{
 		name: "trusted-nodes", key: func(n *TrustedNode) string { return n.NodeID },
 		indexes:  func(n *TrustedNode) (*uint64, *uint64) { return &n.CreateIndex, &n.ModifyIndex },
 		commands: []commandKind{command[Enrol](), command[Expel](), command[NoteKeys]()},
@@ -60,27 +64,27 @@ func trustedNodeTable() kind[TrustedNode] {
 	}
 }
 
-// Keyring is the cluster's keys; nil while it is open to everybody.
+// Keyring returns the cluster's keys, or nil if the cluster is open.
 func (s *Snapshot) Keyring() *Keyring { return tableOf[Keyring](s).get(keyringKey) }
 
-// TrustedNode is the member with that ID, nil for none.
+// TrustedNode returns the member with the given ID, or nil.
 func (s *Snapshot) TrustedNode(id string) *TrustedNode { return tableOf[TrustedNode](s).get(id) }
 
-// TrustedNodes yields the members in order of their IDs.
+// TrustedNodes yields the members in ID order.
 func (s *Snapshot) TrustedNodes() iter.Seq[*TrustedNode] { return tableOf[TrustedNode](s).all() }
 
-// TrustIndex is the Raft index at which a member last came or went, or a later one.
+// TrustIndex returns an upper bound on the Raft index at which the membership last changed.
 func (s *Snapshot) TrustIndex() uint64 { return changedAt[TrustedNode](s) }
 
-// Secured reports whether only members count, and speak encrypted. A cluster that is being secured is open until all
-// its agents have their keys.
+// Secured reports whether the cluster admits only members and encrypts their traffic. A cluster that is being secured
+// stays open until all its agents have their keys.
 func (s *Snapshot) Secured() bool {
 	r := s.Keyring()
 	return r != nil && (r.Turn == nil || !r.Turn.First)
 }
 
-// Trusts reports whether the node with that public key belongs to the cluster, in that role. Until the cluster is
-// secure its state has nothing to say: certificates alone count.
+// Trusts reports whether the node with the given public key is a member in the given role. Until the cluster is secure
+// it returns true, and only certificates are checked.
 func (s *Snapshot) Trusts(nodeID, key string, server bool) bool {
 	if !s.Secured() {
 		return true
@@ -89,25 +93,25 @@ func (s *Snapshot) Trusts(nodeID, key string, server bool) bool {
 	return n != nil && n.Key == key && (n.Server || !server)
 }
 
-// MayServe reports whether a node may be a server: not one that was removed and, in a secure cluster, only one that
+// MayServe reports whether a node may be a server. It must not have been removed and, in a secure cluster, must have
 // joined as a server.
 func (s *Snapshot) MayServe(nodeID string) bool {
 	n := s.TrustedNode(nodeID)
 	return s.RemovedNode(nodeID) == nil && (!s.Secured() || n != nil && n.Server)
 }
 
-// FoundTrust gives a new cluster the keys of its first leader. Only the first word is taken.
+// FoundTrust bootstraps a new cluster with the keys of its first leader. It has no effect if a keyring exists.
 type FoundTrust struct {
 	Term    uint64
 	Keyring Keyring
 	Founder TrustedNode
 	Time    int64
 
-	Invitations []Invitation `json:",omitempty"` // by which the others come, where several servers found the cluster
+	Invitations []Invitation `json:",omitempty"` // for the other servers, when several bootstrap together
 }
 
-func (c FoundTrust) stamp() stamp {
-	return stamp{kind: "FoundTrust", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c FoundTrust) info() commandInfo {
+	return commandInfo{kind: "FoundTrust", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c FoundTrust) apply(t *tx) (any, error) {
@@ -115,7 +119,7 @@ func (c FoundTrust) apply(t *tx) (any, error) {
 		return Done{Index: t.index}, nil
 	}
 	if len(c.Keyring.Certificate) == 0 || len(c.Keyring.Key) == 0 || c.Founder.NodeID == "" || c.Founder.Key == "" {
-		return nil, fmt.Errorf("found the cluster's trust: keys are missing: %w", ErrInvalid)
+		return nil, fmt.Errorf("bootstrap the cluster's keyring: keys are missing: %w", ErrInvalid)
 	}
 	ring, founder := c.Keyring, c.Founder
 	ring.CreateIndex = 0
@@ -139,15 +143,15 @@ func (t *tx) trustedServers() (n int) {
 	return n
 }
 
-// Expel takes a member's keys out of the cluster: it gets in no more, unless it is invited again.
+// Expel revokes a node's membership. The node cannot connect again without a new invitation.
 type Expel struct {
 	RequestID string
 	NodeID    string
 	Time      int64
 }
 
-func (c Expel) stamp() stamp {
-	return stamp{kind: "Expel", level: 3, at: c.Time, request: c.RequestID, object: "node " + c.NodeID}
+func (c Expel) info() commandInfo {
+	return commandInfo{kind: "Expel", level: 3, at: c.Time, request: c.RequestID, object: "node " + c.NodeID}
 }
 
 func (c Expel) apply(t *tx) (any, error) {

@@ -10,39 +10,40 @@ import (
 	"time"
 )
 
-// Roles that an invitation is for, and that a newcomer may ask for.
+// Roles that an invitation grants and that a joining machine may request.
 const (
 	RoleAny    = ""       // a server while there are fewer than Snapshot.WantedServers, then a worker
-	RoleServer = "server" // also runs work
+	RoleServer = "server" // also runs allocations
 	RoleWorker = "worker"
-	RoleUser   = "user" // of an invitation: not for a machine
+	RoleUser   = "user" // invitations only: for a user instead of a machine
 )
 
-// Enrol takes an invited node in. The same node with the same key may ask again: an answer may have been lost.
+// Enrol adds an invited node to the cluster. The same node may repeat it with the same key, in case the response was
+// lost.
 type Enrol struct {
-	Invitation string // its ID
+	Invitation string // invitation ID
 	SecretHash string
 	NodeID     string
 	Name       string
-	Key        string // fingerprint of its public key
-	Role       string // that it asks for
+	Key        string // fingerprint of the node's public key
+	Role       string // the requested role
 	Time       int64
-	Pool       string `json:",omitempty"` // that it asks for; "" for the invitation's, or the default one
-	// Failed are the IDs of the servers that the leader cannot reach, separated by spaces so that the
-	// command stays comparable; from level 4 on.
+	Pool       string `json:",omitempty"` // the requested pool; "" for the invitation's or the default pool
+	// Failed lists the IDs of the servers that the leader cannot reach. They are separated by spaces, so that the
+	// command stays comparable. From level 4 on.
 	Failed string `json:",omitempty"`
 }
 
-func (c Enrol) stamp() stamp {
-	return stamp{kind: "Enrol", level: levelIf(true, true, c.Failed != ""), at: c.Time}
+func (c Enrol) info() commandInfo {
+	return commandInfo{kind: "Enrol", level: levelIf(true, true, c.Failed != ""), at: c.Time}
 }
 
-// ErrNotInvited: the invitation is unknown, used up or expired, or does not go as far.
+// ErrNotInvited is returned when an invitation is unknown, used up or expired, or does not permit the request.
 var ErrNotInvited = errors.New("not invited")
 
 func (c Enrol) apply(t *tx) (any, error) {
 	if checkName(c.NodeID) != nil || c.Key == "" || max(len(c.Key), len(c.Name), len(c.Pool)) > maxNameBytes {
-		return nil, fmt.Errorf("join the cluster: bad node ID, name or key: %w", ErrInvalid)
+		return nil, fmt.Errorf("join the cluster: invalid node ID, name or key: %w", ErrInvalid)
 	}
 	inv, err := t.next.Invited(c.Invitation, c.SecretHash)
 	if err != nil {
@@ -55,21 +56,22 @@ func (c Enrol) apply(t *tx) (any, error) {
 	if old != nil && old.Key == c.Key && old.Pool == node.Pool && (c.Role == RoleAny || old.Invitation == inv.ID) {
 		return old, nil
 	}
-	if err := inv.admits(c.Role, t.now); err != nil {
+	if err := inv.checkUsable(c.Role, t.now); err != nil {
 		return nil, err
 	}
-	if err := inv.covers(node, old); err != nil {
+	if err := inv.checkScope(node, old); err != nil {
 		return nil, err
 	}
 	if err := t.readmit(c.NodeID, inv); err != nil {
 		return nil, err
 	}
 	tableOf[TrustedNode](t.next).put(t, node)
-	t.useUp(inv)
+	t.consumeInvitation(inv)
 	return node, nil
 }
 
-// joinsAsServer reports whether a role makes a server. A member that comes again stays what it was.
+// joinsAsServer reports whether a node that joins with the given role becomes a server. With RoleAny, a member that
+// rejoins keeps its role.
 func (t *tx) joinsAsServer(role string, old *TrustedNode, failed []string) bool {
 	switch {
 	case role != RoleAny:
@@ -80,7 +82,7 @@ func (t *tx) joinsAsServer(role string, old *TrustedNode, failed []string) bool 
 	return t.lacksServer(failed)
 }
 
-// pool is the only node pool that an invitation is for; "" for any.
+// pool returns the node pool that the invitation is restricted to, or "" for any.
 func (i *Invitation) pool() string {
 	if i.Pool == NodePoolAll {
 		return ""
@@ -88,36 +90,36 @@ func (i *Invitation) pool() string {
 	return i.Pool
 }
 
-// covers says why an invitation does not go as far as a node wants. One that lost its key takes the place of the member
-// that it was, old, and with it that member's work.
-func (i *Invitation) covers(node, old *TrustedNode) error {
+// checkScope returns an error if the invitation does not permit node to join. old is the member with the same ID, if
+// any: a node that lost its key replaces that member and takes over its allocations.
+func (i *Invitation) checkScope(node, old *TrustedNode) error {
 	switch only := i.pool(); {
 	case only != "" && node.Pool != only:
-		return notInvited("the invitation is for node pool %q; make one with `drover invite --pool %s`", only,
+		return notInvited("the invitation is for node pool %q; create one with `drover invite --pool %s`", only,
 			node.Pool)
 	case old == nil:
 	case old.Server && i.Role == RoleWorker:
-		return notInvited("node %s is a server, and the invitation is for workers; remove it first with `drover node "+
-			"remove`, or make one with `drover invite --server`", old.Name)
+		return notInvited("node %s is a server, and the invitation is for workers; remove the node first with "+
+			"`drover node remove`, or create an invitation with `drover invite --server`", old.Name)
 	case old.Key != node.Key && only != "" && old.Pool != only:
-		return notInvited("node %s is in node pool %q, and the invitation is for %q; remove it first with `drover "+
-			"node remove`", old.Name, old.Pool, only)
+		return notInvited("node %s is in node pool %q, and the invitation is for %q; remove the node first with "+
+			"`drover node remove`", old.Name, old.Pool, only)
 	}
 	return nil
 }
 
-// CheckPool refuses a worker that names another node pool than it has joined.
+// CheckPool returns an error if a worker registers with a node pool other than the one it joined.
 func (s *Snapshot) CheckPool(n *Node) error {
 	m := s.TrustedNode(n.ID)
 	if m == nil || m.Server || m.Pool == "" || m.Pool == n.NodePool {
 		return nil
 	}
-	return fmt.Errorf("node %s has joined node pool %q and cannot move itself to %q; join it again by `drover invite "+
-		"--pool %s`: %w", n.Name, m.Pool, n.NodePool, n.NodePool, ErrNotInvited)
+	return fmt.Errorf("node %s has joined node pool %q and cannot move itself to %q; rejoin with an invitation from "+
+		"`drover invite --pool %s`: %w", n.Name, m.Pool, n.NodePool, n.NodePool, ErrNotInvited)
 }
 
-// useUp notes that somebody came by an invitation.
-func (t *tx) useUp(inv *Invitation) {
+// consumeInvitation decrements the remaining uses of an invitation.
+func (t *tx) consumeInvitation(inv *Invitation) {
 	if inv.Uses > 0 {
 		used := *inv
 		used.Uses--
@@ -125,18 +127,18 @@ func (t *tx) useUp(inv *Invitation) {
 	}
 }
 
-// admits says why an invitation does not let a newcomer in now; nil when it does.
-func (i *Invitation) admits(role string, now int64) error {
+// checkUsable returns an error if the invitation has expired, is used up or does not grant the role.
+func (i *Invitation) checkUsable(role string, now int64) error {
 	switch {
 	case i.Until() <= now:
-		return notInvited("the invitation expired %s ago; make another with `drover invite`",
+		return notInvited("the invitation expired %s ago; create another with `drover invite`",
 			time.Duration(now-i.Until()).Round(time.Second))
 	case i.Uses == 0:
-		return notInvited("the invitation is used up; make another with `drover invite`")
+		return notInvited("the invitation is used up; create another with `drover invite`")
 	case i.Role == RoleUser && role != RoleUser:
-		return notInvited("the invitation is for a person: use it with `drover login`")
+		return notInvited("the invitation is for a user: use it with `drover login`")
 	case i.Role == RoleWorker && role == RoleServer:
-		return notInvited("the invitation is for workers; make one with `drover invite --server`")
+		return notInvited("the invitation is for workers; create one with `drover invite --server`")
 	}
 	return nil
 }
@@ -145,7 +147,7 @@ func notInvited(format string, args ...any) error {
 	return fmt.Errorf("join the cluster: %s: %w", fmt.Sprintf(format, args...), ErrNotInvited)
 }
 
-// poolOf is the node pool of a node; "" for one that has not registered.
+// poolOf returns the pool of a node, or "" if the node has not registered.
 func (s *Snapshot) poolOf(nodeID string) string {
 	if n := s.Node(nodeID); n != nil {
 		return n.NodePool
@@ -153,36 +155,36 @@ func (s *Snapshot) poolOf(nodeID string) string {
 	return ""
 }
 
-// Invitation lets machines join, or a person in. Its secret is only in the token that somebody was given.
+// Invitation lets machines join the cluster, or a user log in. Only a hash of its secret is stored.
 type Invitation struct {
 	ID          string
 	SecretHash  string
 	Role        string `json:",omitempty"` // RoleAny, RoleServer, RoleWorker or RoleUser
-	Uses        int    // that are left; -1 for any number
-	Time        int64  // when it was made, cluster time
+	Uses        int    // remaining uses; -1 for unlimited
+	Time        int64  // creation time, in cluster time
 	TTL         time.Duration
 	CreateIndex uint64
 	ModifyIndex uint64
-	User        string   `json:",omitempty"` // for whom it is, with RoleUser, and the policies that this person gets
+	User        string   `json:",omitempty"` // with RoleUser: the invited user, who gets Policies
 	Policies    []string `json:",omitempty"`
-	Pool        string   `json:",omitempty"` // the node pool of who comes by it; NodePoolAll or "" leaves the choice to them
-	// TokenTTL is the lifetime of the person's token, 0 for no expiry. The token is renewable unless FixedExpiry is
-	// set. Both from level 4 on.
+	Pool        string   `json:",omitempty"` // pool for joining nodes; NodePoolAll or "" lets them choose
+	// TokenTTL is the lifetime of the user's token, or 0 for no expiry. The token is renewable unless FixedExpiry is
+	// set. Both exist from level 4 on.
 	TokenTTL    time.Duration `json:",omitempty"`
 	FixedExpiry bool          `json:",omitempty"`
 }
 
-// Until is the cluster time at which it expires.
+// Until returns the cluster time at which the invitation expires.
 func (i *Invitation) Until() int64 { return i.Time + int64(i.TTL) }
 
-// maxInvitations bounds those that still count.
+// maxInvitations limits the number of unexpired invitations.
 const maxInvitations = 10_000
 
-// MaxInvitation is how long an invitation may last.
+// MaxInvitation is the maximum lifetime of an invitation.
 const MaxInvitation = 366 * 24 * time.Hour
 
-func invitationTable() kind[Invitation] {
-	return kind[Invitation]{
+func invitationTable() tableSpec[Invitation] {
+	return tableSpec[Invitation]{
 		name: "invitations", key: func(i *Invitation) string { return i.ID },
 		indexes:  func(i *Invitation) (*uint64, *uint64) { return &i.CreateIndex, &i.ModifyIndex },
 		commands: []commandKind{command[Invite](), command[RevokeInvitation](), command[Login]()},
@@ -190,37 +192,39 @@ func invitationTable() kind[Invitation] {
 	}
 }
 
-// Invitations yields the invitations that were not revoked, in order of their IDs. Some may have expired.
+// Invitations yields the invitations that were not revoked, in ID order. Some may have expired.
 func (s *Snapshot) Invitations() iter.Seq[*Invitation] { return tableOf[Invitation](s).all() }
 
-// Invited is the invitation whose secret somebody knows. It may have expired, or be used up.
+// Invited returns the invitation with the given ID and secret hash. It may be expired or used up.
 func (s *Snapshot) Invited(id, secretHash string) (*Invitation, error) {
 	if i := tableOf[Invitation](s).get(id); i != nil && i.SecretHash == secretHash {
 		return i, nil
 	}
-	return nil, notInvited("the cluster knows no such invitation; make one with `drover invite`")
+	return nil, notInvited("the invitation does not exist; create one with `drover invite`")
 }
 
-// Invite stores an invitation, and forgets those that have expired.
+// Invite stores an invitation and deletes the expired ones.
 type Invite struct {
 	Invitation Invitation
 	Time       int64
 }
 
-func (c Invite) stamp() stamp {
+func (c Invite) info() commandInfo {
 	expires := c.Invitation.TokenTTL != 0 || c.Invitation.FixedExpiry
-	return stamp{kind: "Invite", level: levelIf(false, true, expires), at: c.Time}
+	return commandInfo{kind: "Invite", level: levelIf(false, true, expires), at: c.Time}
 }
 
 func (c Invite) apply(t *tx) (any, error) {
 	if !t.next.Secured() {
-		return nil, fmt.Errorf("invite: this cluster is open: whoever reaches it joins it: %w", ErrConflict)
+		return nil, fmt.Errorf("invite: this cluster is open, so any machine can join without an invitation: %w",
+			ErrConflict)
 	}
 	i := c.Invitation
 	roles := []string{RoleAny, RoleServer, RoleWorker, RoleUser}
-	if checkName(i.ID) != nil || i.SecretHash == "" || len(i.SecretHash) > maxNameBytes || i.Uses == 0 || i.Uses < -1 ||
-		i.TTL <= 0 || i.TTL > MaxInvitation || !slices.Contains(roles, i.Role) ||
-		len(i.User) > maxNameBytes || (i.Role == RoleUser) != (len(i.Policies) > 0) {
+	validID := checkName(i.ID) == nil && i.SecretHash != "" && len(i.SecretHash) <= maxNameBytes
+	validLimits := (i.Uses > 0 || i.Uses == -1) && i.TTL > 0 && i.TTL <= MaxInvitation
+	validUser := len(i.User) <= maxNameBytes && (i.Role == RoleUser) == (len(i.Policies) > 0)
+	if !validID || !validLimits || !validUser || !slices.Contains(roles, i.Role) {
 		return nil, fmt.Errorf("invite: %w", ErrInvalid)
 	}
 	all := tableOf[Invitation](t.next)
@@ -230,22 +234,23 @@ func (c Invite) apply(t *tx) (any, error) {
 		}
 	}
 	if all.count() >= maxInvitations {
-		return nil, fmt.Errorf("invite: there are %d invitations: %w", maxInvitations, ErrLimit)
+		return nil, fmt.Errorf("invite: the cluster already has %d invitations: %w", maxInvitations, ErrLimit)
 	}
 	i.CreateIndex, i.Time = 0, t.now
 	all.put(t, &i)
 	return Done{Index: t.index}, nil
 }
 
-// RevokeInvitation ends an invitation. Who came by it stays.
+// RevokeInvitation deletes an invitation. Nodes and users that have already used it are not affected.
 type RevokeInvitation struct {
 	RequestID string
 	ID        string
 	Time      int64
 }
 
-func (c RevokeInvitation) stamp() stamp {
-	return stamp{kind: "RevokeInvitation", level: 3, at: c.Time, request: c.RequestID, object: "invitation " + c.ID}
+func (c RevokeInvitation) info() commandInfo {
+	return commandInfo{kind: "RevokeInvitation", level: 3, at: c.Time, request: c.RequestID,
+		object: "invitation " + c.ID}
 }
 
 func (c RevokeInvitation) apply(t *tx) (any, error) {
@@ -257,17 +262,17 @@ func (c RevokeInvitation) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// Login gives an invited person a token. The same one may be asked for again: an answer may have been lost.
+// Login creates a token for an invited user. It may be repeated with the same token, in case the response was lost.
 type Login struct {
-	Invitation string // its ID
+	Invitation string // invitation ID
 	SecretHash string
-	AccessorID string // of the token
-	TokenHash  string // of its secret
+	AccessorID string // of the new token
+	TokenHash  string // hash of the new token's secret
 	Time       int64
 }
 
-func (c Login) stamp() stamp {
-	return stamp{kind: "Login", level: 3, at: c.Time, object: "invitation " + c.Invitation}
+func (c Login) info() commandInfo {
+	return commandInfo{kind: "Login", level: 3, at: c.Time, object: "invitation " + c.Invitation}
 }
 
 func (c Login) apply(t *tx) (any, error) {
@@ -281,7 +286,7 @@ func (c Login) apply(t *tx) (any, error) {
 	if inv.Role != RoleUser {
 		return nil, notInvited("the invitation is for machines: use it with `drover join`")
 	}
-	if err := inv.admits(RoleUser, t.now); err != nil {
+	if err := inv.checkUsable(RoleUser, t.now); err != nil {
 		return nil, err
 	}
 	put := PutACLToken{Token: &ACLToken{
@@ -294,6 +299,6 @@ func (c Login) apply(t *tx) (any, error) {
 	if _, err := put.apply(t); err != nil {
 		return nil, err
 	}
-	t.useUp(inv)
+	t.consumeInvitation(inv)
 	return t.next.ACLToken(c.TokenHash), nil
 }

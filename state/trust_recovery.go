@@ -13,13 +13,13 @@ import (
 	"strings"
 )
 
-// Recovery is how a backup carries the cluster's keys, members and rights without giving them away. A cluster has one
-// row from its first key on, with a Secret; its backups have rows of what is Sealed under that instead.
+// Recovery lets a backup include the cluster's keys, members and ACLs without exposing them. Once a cluster has a key,
+// it has one row with a Secret. Its backups instead have rows with the Sealed data that is encrypted with that secret.
 type Recovery struct {
-	Origin      string // the same for as long as the cluster keeps its state; no secret
+	Origin      string // identifies the cluster's state for its lifetime; not secret
 	Secret      []byte `json:",omitempty"`
-	Part        int    `json:",omitempty"` // of what is sealed, from 0
-	Sealed      []byte `json:",omitempty"` // nonce and AES-256-GCM of a snapshot file with those tables alone
+	Part        int    `json:",omitempty"` // position of this chunk of the ciphertext, from 0
+	Sealed      []byte `json:",omitempty"` // nonce and AES-256-GCM ciphertext of a snapshot of the secret tables
 	CreateIndex uint64
 	ModifyIndex uint64
 }
@@ -28,21 +28,21 @@ const (
 	// RecoverySecretSize is the size of Recovery.Secret, in bytes.
 	RecoverySecretSize = 20
 	recoveryPrefix     = "dr1-"
-	sealedPartBytes    = 256 << 10
+	encryptedPartBytes = 256 << 10
 )
 
-// ErrRecoveryCode says that a code does not open a backup. It is an ErrInvalid.
-var ErrRecoveryCode = fmt.Errorf("the recovery code is not that of this snapshot: %w", ErrInvalid)
+// ErrRecoveryCode is returned when a recovery code does not decrypt a backup. It wraps ErrInvalid.
+var ErrRecoveryCode = fmt.Errorf("the recovery code does not match this snapshot: %w", ErrInvalid)
 
-func recoveryTable() kind[Recovery] {
-	return kind[Recovery]{
+func recoveryTable() tableSpec[Recovery] {
+	return tableSpec[Recovery]{
 		name: "recovery", key: func(r *Recovery) string { return fmt.Sprintf("%08d", r.Part) },
 		indexes:  func(r *Recovery) (*uint64, *uint64) { return &r.CreateIndex, &r.ModifyIndex },
 		commands: []commandKind{command[TurnRecoveryCode]()},
 	}
 }
 
-// recovery is the first row; an empty one where there is none.
+// recovery returns the first Recovery row, or the zero value if there is none.
 func (s *Snapshot) recovery() Recovery {
 	for r := range tableOf[Recovery](s).all() {
 		return *r
@@ -50,7 +50,7 @@ func (s *Snapshot) recovery() Recovery {
 	return Recovery{}
 }
 
-// RecoveryCode is the secret as people keep it; "" while the cluster has no keys.
+// RecoveryCode returns the recovery secret formatted for users, or "" if the cluster has no keys.
 func (s *Snapshot) RecoveryCode() string {
 	secret := s.recovery().Secret
 	if secret == nil {
@@ -60,7 +60,7 @@ func (s *Snapshot) RecoveryCode() string {
 	return recoveryPrefix + string(bytes.Join(slices.Collect(slices.Chunk([]byte(text), 8)), []byte("-")))
 }
 
-// parseRecoveryCode reads a code as people type it.
+// parseRecoveryCode parses a recovery code, ignoring case and white space.
 func parseRecoveryCode(code string) ([]byte, error) {
 	text, ok := strings.CutPrefix(strings.ToLower(strings.Join(strings.Fields(code), "")), recoveryPrefix)
 	secret, err := base32.StdEncoding.DecodeString(strings.ToUpper(strings.ReplaceAll(text, "-", "")))
@@ -71,8 +71,9 @@ func parseRecoveryCode(code string) ([]byte, error) {
 	return secret, nil
 }
 
-// wantRecovery gives the cluster its secret with its first key, so that no backup is ever without the keys.
-func (t *tx) wantRecovery(key []byte) {
+// ensureRecovery derives the recovery secret from the cluster's first key, so that every backup can include the keys.
+// The derivation labels must not change.
+func (t *tx) ensureRecovery(key []byte) {
 	if all := tableOf[Recovery](t.next); all.count() == 0 {
 		all.put(t, &Recovery{
 			Secret: derive(key, "recovery code")[:RecoverySecretSize],
@@ -87,61 +88,62 @@ func derive(key []byte, purpose string) []byte {
 	return mac.Sum(nil)
 }
 
-// TurnRecoveryCode has backups sealed under another secret from now on.
+// TurnRecoveryCode rotates the secret that encrypts future backups.
 type TurnRecoveryCode struct {
 	RequestID string
 	Secret    []byte
 	Time      int64
 }
 
-func (c TurnRecoveryCode) stamp() stamp {
-	return stamp{kind: "TurnRecoveryCode", level: 3, at: c.Time, request: c.RequestID, object: "the recovery code"}
+func (c TurnRecoveryCode) info() commandInfo {
+	return commandInfo{kind: "TurnRecoveryCode", level: 3, at: c.Time, request: c.RequestID,
+		object: "the recovery code"}
 }
 
 func (c TurnRecoveryCode) apply(t *tx) (any, error) {
 	if len(c.Secret) != RecoverySecretSize {
-		return nil, fmt.Errorf("replace the recovery code: %w", ErrInvalid)
+		return nil, fmt.Errorf("rotate the recovery code: %w", ErrInvalid)
 	}
-	t.wantRecovery(c.Secret)
+	t.ensureRecovery(c.Secret)
 	row := t.next.recovery()
 	row.Secret = c.Secret
 	tableOf[Recovery](t.next).put(t, &row)
 	if ring := t.next.Keyring(); ring != nil {
-		t.putKeyring(*ring) // servers fetch their keys again, and the code with them
+		t.putKeyring(*ring) // makes the servers fetch their keys again, including the code
 	}
 	return Done{Index: t.index}, nil
 }
 
-// takeTrust replaces the keys, and all that says who may do what, by those of another state.
-func (s *Snapshot) takeTrust(from *Snapshot) {
+// copyTrustTables replaces the key, membership and ACL tables with those of another snapshot.
+func (s *Snapshot) copyTrustTables(from *Snapshot) {
 	for i, t := range from.tables {
 		switch t.(type) {
 		case *table[Keyring], *table[TrustedNode], *table[Invitation], *table[RemovedNode],
 			*table[ACLPolicy], *table[ACLRole], *table[ACLToken], *table[DataKey], *table[Recovery]:
 			s.tables[i] = t.clone()
-			t.newest(func(index uint64, _ ...int64) { s.index = max(s.index, index) })
+			t.visitStamps(func(index uint64, _ ...int64) { s.index = max(s.index, index) })
 		}
 	}
 }
 
-// sealTrust takes those tables out of a clone, and leaves them there sealed. The nonce follows from the text, so that
-// two backups of one state are the same file.
-func (s *Snapshot) sealTrust() error {
+// encryptTrustTables replaces the key, membership and ACL tables of a clone with their ciphertext. The nonce is derived
+// from the plaintext, so two backups of the same state are identical.
+func (s *Snapshot) encryptTrustTables() error {
 	own, inner := s.recovery(), newSnapshot()
 	inner.meta.Level = s.meta.Level
-	inner.takeTrust(s)
-	s.takeTrust(newSnapshot())
+	inner.copyTrustTables(s)
+	s.copyTrustTables(newSnapshot())
 	if own.Secret == nil {
 		return nil
 	}
-	var text bytes.Buffer
+	var plaintext bytes.Buffer
 	aead, err := recoveryCipher(own.Secret)
-	if err := errors.Join(err, inner.Save(&text)); err != nil {
-		return fmt.Errorf("seal the cluster's keys: %w", err)
+	if err := errors.Join(err, inner.Save(&plaintext)); err != nil {
+		return fmt.Errorf("encrypt the cluster's keys: %w", err)
 	}
-	nonce := derive(derive(own.Secret, "nonce"), text.String())[:aead.NonceSize()]
+	nonce := derive(derive(own.Secret, "nonce"), plaintext.String())[:aead.NonceSize()]
 	all := tableOf[Recovery](s)
-	for part := range slices.Chunk(aead.Seal(slices.Clone(nonce), nonce, text.Bytes(), nil), sealedPartBytes) {
+	for part := range slices.Chunk(aead.Seal(slices.Clone(nonce), nonce, plaintext.Bytes(), nil), encryptedPartBytes) {
 		all.insert(&Recovery{Origin: own.Origin, Part: all.count(), Sealed: part})
 	}
 	return nil
@@ -155,10 +157,10 @@ func recoveryCipher(secret []byte) (cipher.AEAD, error) {
 	return cipher.NewGCM(block)
 }
 
-// HasSealedKeys reports whether a backup has something that a recovery code opens.
+// HasSealedKeys reports whether a backup contains encrypted keys that a recovery code can decrypt.
 func (s *Snapshot) HasSealedKeys() bool { return s.recovery().Sealed != nil }
 
-// Unsealed is a backup with the keys, members and rights that its cluster had.
+// Unsealed returns the backup with its keys, members and ACLs decrypted.
 func (s *Snapshot) Unsealed(code string) (*Snapshot, error) {
 	secret, err := parseRecoveryCode(code)
 	if err != nil {
@@ -168,61 +170,62 @@ func (s *Snapshot) Unsealed(code string) (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	var sealed []byte
+	var ciphertext []byte
 	for r := range tableOf[Recovery](s).all() {
-		sealed = append(sealed, r.Sealed...)
+		ciphertext = append(ciphertext, r.Sealed...)
 	}
-	if len(sealed) < aead.NonceSize() {
+	if len(ciphertext) < aead.NonceSize() {
 		return nil, fmt.Errorf("the snapshot has no keys: restore it without a recovery code: %w", ErrInvalid)
 	}
-	text, err := aead.Open(nil, sealed[:aead.NonceSize()], sealed[aead.NonceSize():], nil)
+	plaintext, err := aead.Open(nil, ciphertext[:aead.NonceSize()], ciphertext[aead.NonceSize():], nil)
 	if err != nil {
 		return nil, ErrRecoveryCode
 	}
-	inner, err := readSnapshot(bytes.NewReader(text))
+	inner, err := readSnapshot(bytes.NewReader(plaintext))
 	if err != nil {
 		return nil, err
 	}
 	c := s.clone()
-	c.takeTrust(inner)
+	c.copyTrustTables(inner)
 	return c, nil
 }
 
-// Inherit adds to a state that Adopt has made what only the unsealed backup has: the keys of its variables, and for a
-// cluster that has begun anew its policies, roles and tokens. A backup of the cluster's own brings back no right.
+// Inherit adds data from a decrypted backup to the result of Adopt: the data keys of its variables and, for a newly
+// created cluster without tokens, its policies, roles and tokens. Restoring a cluster's own backup never brings back
+// revoked permissions.
 func (s *Snapshot) Inherit(backup *Snapshot) {
 	if s.Keyring() == nil && backup.Keyring() != nil && s.meta.ClusterID == backup.meta.ClusterID {
-		s.takeTrust(backup) // its agents still have their certificates: the servers have lost only their logs
+		s.copyTrustTables(backup) // only the logs were lost; the agents still have their certificates
 		return
 	}
 	newest := s.NewestDataKey()
 	inherit[DataKey](s, backup)
-	if newest != nil && newest != s.NewestDataKey() { // what is sealed here later is none of that cluster's business
+	if newest != nil && newest != s.NewestDataKey() { // the other cluster must not be able to decrypt future variables
 		own := *newest
 		own.CreateIndex, own.ModifyIndex = s.index+1, s.index+1
 		tableOf[DataKey](s).insert(&own)
 		s.index++
 	}
 	if s.recovery().Origin != backup.recovery().Origin && tableOf[ACLToken](s).count() == 0 {
-		inherit[ACLPolicy](s, backup, PolicyAnonymous) // no file opens a cluster to everybody
+		inherit[ACLPolicy](s, backup, PolicyAnonymous) // a backup must not enable anonymous access
 		inherit[ACLRole](s, backup)
 		inherit[ACLToken](s, backup)
 	}
 	inherit[Recovery](s, backup)
 }
 
-// inherit adds the rows of a type that a state does not have, but for those with the keys that are named.
-func inherit[R any](s, from *Snapshot, but ...string) {
+// inherit copies the rows of type R that s lacks, except those with the given keys.
+func inherit[R any](s, from *Snapshot, except ...string) {
 	t := tableOf[R](s)
 	for row := range tableOf[R](from).all() {
-		if key := t.key(row); t.get(key) == nil && !slices.Contains(but, key) {
+		if key := t.key(row); t.get(key) == nil && !slices.Contains(except, key) {
 			t.insert(row)
 		}
 	}
 }
 
-// Refounded is an unsealed backup as the beginning of a new history of its cluster, with one server that may be new.
-// date is the wall clock: tokens and invitations that have expired since the backup stay so.
+// Refounded returns a decrypted backup as the start of a new history of its cluster, with one server, which may be new.
+// date is the wall-clock time; tokens and invitations that have expired since the backup stay expired.
 func (s *Snapshot) Refounded(server TrustedNode, epoch string, generation uint64, date int64) *Snapshot {
 	c := s.clone()
 	c.meta.LatestTime += max(0, date-s.Date(s.meta.LatestTime))

@@ -26,9 +26,9 @@ func TestSealedKeys(t *testing.T) {
 		t.Fatal("the backup is not sealed")
 	}
 	h.must(TurnRecoveryCode{Secret: key[:RecoverySecretSize]})
-	for wrong, want := range map[string]error{h.snap().RecoveryCode(): ErrRecoveryCode, code[:20]: ErrInvalid} {
-		if _, err := backup.Unsealed(wrong); !errors.Is(err, want) {
-			t.Errorf("%q: %v", wrong, err)
+	for problem, want := range map[string]error{h.snap().RecoveryCode(): ErrRecoveryCode, code[:20]: ErrInvalid} {
+		if _, err := backup.Unsealed(problem); !errors.Is(err, want) {
+			t.Errorf("%q: %v", problem, err)
 		}
 	}
 	open, err := backup.Unsealed(" " + strings.ToUpper(code) + "\r\n")

@@ -6,28 +6,28 @@ import (
 	"slices"
 )
 
-// KeyTurn is keys being replaced without shutting anybody out, in two steps: first all agents learn the next keys, then
-// they use them and still know the former ones, which go at the end. Each step waits until every node that is there has
-// its part of the one before.
+// KeyTurn is a key rotation in progress. It has two steps, so that no node is locked out. First all agents learn the
+// new keys. Then they use the new keys and still accept the old ones, which are dropped at the end. Each step waits
+// until every reachable node has completed the previous one.
 type KeyTurn struct {
-	// First: the cluster was open. Its first keys are the keyring's own from the beginning; what goes at the end is
-	// talk in the clear.
+	// First is set when an open cluster is being secured. The keyring has the new keys from the start, and the last
+	// step disables plaintext traffic.
 	First bool `json:",omitempty"`
-	// Founding: several servers have just begun the cluster, and never spoke in the clear.
+	// Founding is set when several servers have just bootstrapped the cluster and never used plaintext.
 	Founding    bool   `json:",omitempty"`
-	Used        bool   `json:",omitempty"` // the second step: what follows are the former keys, before they are the next
-	Certificate []byte `json:",omitempty"` // of the authority; nil where that stays
+	Used        bool   `json:",omitempty"` // in the second step; the next fields then hold the old keys, not the new
+	Certificate []byte `json:",omitempty"` // CA certificate; nil if the CA is not rotated
 	Key         []byte `json:",omitempty"`
 	GossipKey   []byte `json:",omitempty"`
-	Link        []byte `json:",omitempty"` // the next authority's certificate, signed by the present one
-	// Distrust: the present authority's key is stolen. Members that are off must be invited again.
+	Link        []byte `json:",omitempty"` // the new CA certificate, cross-signed by the current CA
+	// Distrust is set when the current CA key is compromised. Members that are offline must be invited again.
 	Distrust bool `json:",omitempty"`
 }
 
-// maxFormer is how many authorities of before still count for members that were off since then.
-const maxFormer = 16
+// maxFormerCAs limits how many previous CAs are still accepted from members that were offline.
+const maxFormerCAs = 16
 
-// KeysStep says in a word how far the keys are being replaced; "" when they are not.
+// KeysStep returns the current step of the key rotation, or "" if none is in progress.
 func (s *Snapshot) KeysStep() string {
 	switch r := s.Keyring(); {
 	case r == nil || r.Turn == nil:
@@ -38,27 +38,27 @@ func (s *Snapshot) KeysStep() string {
 	return KeysLearn
 }
 
-// Steps of a turn of keys.
+// Steps of a key rotation.
 const (
-	KeysLearn = "learn" // agents get the next keys
-	KeysUse   = "use"   // agents use them, and still know the former ones
+	KeysLearn = "learn" // agents receive the new keys
+	KeysUse   = "use"   // agents use the new keys and still accept the old ones
 )
 
 func (t *tx) putKeyring(ring Keyring) {
 	tableOf[Keyring](t.next).put(t, &ring)
 	t.changes.keys = true
-	t.wantRecovery(ring.Key)
+	t.ensureRecovery(ring.Key)
 }
 
-// SecureCluster gives an open cluster its first keys. One that has some stays as it is.
+// SecureCluster gives an open cluster its first keys. It has no effect if a keyring exists.
 type SecureCluster struct {
 	RequestID string
 	Keyring   Keyring
 	Time      int64
 }
 
-func (c SecureCluster) stamp() stamp {
-	return stamp{kind: "SecureCluster", level: 3, at: c.Time, request: c.RequestID, object: "the cluster"}
+func (c SecureCluster) info() commandInfo {
+	return commandInfo{kind: "SecureCluster", level: 3, at: c.Time, request: c.RequestID, object: "the cluster"}
 }
 
 func (c SecureCluster) apply(t *tx) (any, error) {
@@ -73,26 +73,26 @@ func (c SecureCluster) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// TurnKeys begins to replace the gossip key, and with a Certificate also the authority.
+// TurnKeys starts a rotation of the gossip key and, if Next has a Certificate, of the CA.
 type TurnKeys struct {
 	RequestID string
 	Next      KeyTurn
 	Time      int64
 }
 
-func (c TurnKeys) stamp() stamp {
-	return stamp{kind: "TurnKeys", level: 3, at: c.Time, request: c.RequestID, object: "the cluster's keys"}
+func (c TurnKeys) info() commandInfo {
+	return commandInfo{kind: "TurnKeys", level: 3, at: c.Time, request: c.RequestID, object: "the cluster's keys"}
 }
 
 func (c TurnKeys) apply(t *tx) (any, error) {
 	old := t.next.Keyring()
 	switch {
 	case old == nil:
-		return nil, fmt.Errorf("replace the cluster's keys: it is open and has none: %w", ErrConflict)
+		return nil, fmt.Errorf("rotate the cluster's keys: the cluster is open and has no keys: %w", ErrConflict)
 	case old.Turn != nil:
-		return nil, fmt.Errorf("replace the cluster's keys: they are being replaced already: %w", ErrConflict)
+		return nil, fmt.Errorf("rotate the cluster's keys: a rotation is already in progress: %w", ErrConflict)
 	case len(c.Next.GossipKey) == 0, (len(c.Next.Certificate) == 0) != (len(c.Next.Key) == 0):
-		return nil, fmt.Errorf("replace the cluster's keys: some are missing: %w", ErrInvalid)
+		return nil, fmt.Errorf("rotate the cluster's keys: keys are missing: %w", ErrInvalid)
 	}
 	ring, next := *old, c.Next
 	next.First, next.Used = false, false
@@ -101,15 +101,15 @@ func (c TurnKeys) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// StepKeys does the next step of a turn of keys, unless the keyring is another one than the leader saw.
+// StepKeys advances a key rotation by one step, unless the keyring has changed since the leader read it.
 type StepKeys struct {
 	Term uint64
 	Seen uint64 // ModifyIndex of the keyring
 	Time int64
 }
 
-func (c StepKeys) stamp() stamp {
-	return stamp{kind: "StepKeys", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c StepKeys) info() commandInfo {
+	return commandInfo{kind: "StepKeys", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c StepKeys) apply(t *tx) (any, error) {
@@ -120,52 +120,53 @@ func (c StepKeys) apply(t *tx) (any, error) {
 	ring := *old
 	ring.Turn = nil
 	if !old.Turn.Used {
-		ring.use(*old.Turn)
+		ring.activate(*old.Turn)
 	}
 	t.putKeyring(ring)
 	return Done{Index: t.index}, nil
 }
 
-// use exchanges the present keys for the next ones.
-func (k *Keyring) use(turn KeyTurn) {
-	turn.Used = true
-	k.Turn = &turn
-	if !turn.First {
-		k.GossipKey, turn.GossipKey = turn.GossipKey, k.GossipKey
+// activate swaps the current keys with the new ones.
+func (k *Keyring) activate(rotation KeyTurn) {
+	rotation.Used = true
+	k.Turn = &rotation
+	if !rotation.First {
+		k.GossipKey, rotation.GossipKey = rotation.GossipKey, k.GossipKey
 	}
-	if len(turn.Certificate) == 0 {
+	if len(rotation.Certificate) == 0 {
 		return
 	}
-	k.Former = bounded(k.Former, k.Certificate)
-	k.Links = bounded(k.Links, turn.Link)
-	if turn.Distrust {
+	k.Former = prependCA(k.Former, k.Certificate)
+	k.Links = prependCA(k.Links, rotation.Link)
+	if rotation.Distrust {
 		k.Former, k.Links = nil, nil
 	}
-	k.Certificate, turn.Certificate = turn.Certificate, k.Certificate
-	k.Key, turn.Key = turn.Key, nil // nobody signs by it any more
+	k.Certificate, rotation.Certificate = rotation.Certificate, k.Certificate
+	k.Key, rotation.Key = rotation.Key, nil // the old CA no longer signs
 }
 
-// bounded puts the newest in front.
-func bounded(list [][]byte, newest []byte) [][]byte {
-	return append([][]byte{newest}, list[:min(len(list), maxFormer-1)]...)
+// prependCA puts a certificate at the front of a list and limits the list to maxFormerCAs.
+func prependCA(list [][]byte, newest []byte) [][]byte {
+	return append([][]byte{newest}, list[:min(len(list), maxFormerCAs-1)]...)
 }
 
-// NoteKeys notes that a node has its part of a keyring. While a cluster is being secured its nodes become members so.
+// NoteKeys records that a node has received its keys from a keyring. While a cluster is being secured, this also makes
+// the node a member.
 type NoteKeys struct {
 	NodeID   string
 	Name     string
-	Key      string // fingerprint of its public key
+	Key      string // fingerprint of the node's public key
 	Server   bool
 	Keys     uint64 // ModifyIndex of the Keyring; 0 for a node that has none yet
 	Time     int64
 	PeerAddr string `json:",omitempty"`
 }
 
-func (c NoteKeys) stamp() stamp { return stamp{kind: "NoteKeys", level: 3, at: c.Time} }
+func (c NoteKeys) info() commandInfo { return commandInfo{kind: "NoteKeys", level: 3, at: c.Time} }
 
 func (c NoteKeys) apply(t *tx) (any, error) {
 	if checkName(c.NodeID) != nil || c.Key == "" || max(len(c.Key), len(c.Name)) > maxNameBytes {
-		return nil, fmt.Errorf("take keys: bad node ID, name or key: %w", ErrInvalid)
+		return nil, fmt.Errorf("record the node's keys: invalid node ID, name or key: %w", ErrInvalid)
 	}
 	ring, old := t.next.Keyring(), t.next.TrustedNode(c.NodeID)
 	first := ring != nil && ring.Turn != nil && ring.Turn.First
@@ -177,8 +178,8 @@ func (c NoteKeys) apply(t *tx) (any, error) {
 	case old != nil && old.Key == c.Key:
 		node = *old
 	case !first || old != nil && old.Keys > 0:
-		return nil, notInvited("the cluster does not know this node's key; make an invitation with `drover invite`")
-	case old != nil: // it lost the answer, and the key with it
+		return nil, notInvited("the cluster does not know this node's key; create an invitation with `drover invite`")
+	case old != nil: // the node lost the response, and its key with it
 		node.CreateIndex = old.CreateIndex
 	}
 	node.Keys = max(node.Keys, c.Keys)
@@ -189,8 +190,8 @@ func (c NoteKeys) apply(t *tx) (any, error) {
 	return &node, nil
 }
 
-// WithoutKeys are the IDs of the members that do not have their part of the present keyring, in order. While the
-// cluster is being secured, all nodes are to become members.
+// WithoutKeys returns the sorted IDs of the members that have not received the current keyring. While the cluster is
+// being secured, it includes the nodes that are not members yet.
 func (s *Snapshot) WithoutKeys() []string {
 	ring := s.Keyring()
 	if ring == nil {
@@ -209,7 +210,7 @@ func (s *Snapshot) WithoutKeys() []string {
 	return out
 }
 
-// Strangers are the IDs of the nodes that are no members, in order.
+// Strangers returns the sorted IDs of the nodes that are not members.
 func (s *Snapshot) Strangers() []string {
 	var out []string
 	for n := range s.PresentNodes() {

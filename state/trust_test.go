@@ -52,16 +52,16 @@ func TestInvitedRoles(t *testing.T) {
 func TestInvitationsEnd(t *testing.T) {
 	h := storeWithInvitation(t, Invitation{Role: RoleWorker, Uses: 1, TTL: time.Hour})
 	enrol := Enrol{Invitation: "i", SecretHash: "h", NodeID: "b", Key: "kb", Time: 101}
-	refuse := func(why string, change func(*Enrol)) {
+	refuse := func(reason string, change func(*Enrol)) {
 		t.Helper()
 		c := enrol
 		change(&c)
-		if err, _ := h.try(c).(error); err == nil || !strings.Contains(err.Error(), why) {
-			t.Errorf("%+v: %v, want %q", c, err, why)
+		if err, _ := h.try(c).(error); err == nil || !strings.Contains(err.Error(), reason) {
+			t.Errorf("%+v: %v, want %q", c, err, reason)
 		}
 	}
-	refuse("no such invitation", func(c *Enrol) { c.SecretHash = "x" })
-	refuse("no such invitation", func(c *Enrol) { c.Invitation = "x" })
+	refuse("invitation does not exist", func(c *Enrol) { c.SecretHash = "x" })
+	refuse("invitation does not exist", func(c *Enrol) { c.Invitation = "x" })
 	refuse("for workers", func(c *Enrol) { c.Role = RoleServer })
 	h.must(enrol)
 	h.must(enrol)
@@ -72,7 +72,7 @@ func TestInvitationsEnd(t *testing.T) {
 	enrol.NodeID, enrol.Invitation = "d", "j"
 	refuse("expired", func(c *Enrol) { c.Time = 201 + int64(time.Hour) })
 	h.must(RevokeInvitation{ID: "j"})
-	refuse("no such invitation", func(*Enrol) {})
+	refuse("invitation does not exist", func(*Enrol) {})
 	h.refuse(RevokeInvitation{ID: "j"}, ErrNotFound)
 }
 

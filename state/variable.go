@@ -7,34 +7,34 @@ import (
 	"strings"
 )
 
-// Variable is one version of a variable. What it says is sealed: servers open it for those who may read it, so that
-// neither the log nor anything else that shows rows tells it.
+// Variable is one version of a cluster variable. Its value is encrypted, and servers decrypt it only for authorized
+// readers, so it does not appear in the Raft log or wherever rows are shown.
 type Variable struct {
 	Namespace   string
 	Path        string // "app/db"
 	Version     uint64 // from 1
 	Sealed      []byte
-	DataKey     string // ID of the DataKey that opens it
-	CreateTime  int64  // of the first version, cluster time
-	ModifyTime  int64  // of this one
+	DataKey     string // ID of the DataKey that decrypts Sealed
+	CreateTime  int64  // cluster time of the first version
+	ModifyTime  int64  // cluster time of this version
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// Bounds of variables.
+// Limits on variables.
 const (
-	MaxVariableBytes    = 64 << 10 // of all names and values of one
-	MaxVariableVersions = 10       // that are kept of one
+	MaxVariableBytes    = 64 << 10 // total size of a variable's keys and values
+	MaxVariableVersions = 10       // versions kept per variable
 	maxVariableRows     = 500_000
-	maxSealedBytes      = 8 * MaxVariableBytes // JSON may write one byte as six
+	maxEncryptedBytes   = 8 * MaxVariableBytes // JSON may write one byte as six
 	maxVariablePath     = 512
 )
 
-// ErrOvertaken says that another version was written since this one was sealed. It is an ErrConflict.
-var ErrOvertaken = fmt.Errorf("written by somebody else meanwhile (%w)", ErrConflict)
+// ErrOvertaken is returned when another version was written after this one was encrypted. It wraps ErrConflict.
+var ErrOvertaken = fmt.Errorf("modified concurrently (%w)", ErrConflict)
 
-func variableTable() kind[Variable] {
-	return kind[Variable]{
+func variableTable() tableSpec[Variable] {
+	return tableSpec[Variable]{
 		name: "variables", key: func(v *Variable) string { return versionKey(v.Namespace, v.Path, v.Version) },
 		indexes:  func(v *Variable) (*uint64, *uint64) { return &v.CreateIndex, &v.ModifyIndex },
 		commands: []commandKind{command[PutVariable](), command[DeleteVariable](), command[RenewVariables]()},
@@ -42,7 +42,7 @@ func variableTable() kind[Variable] {
 	}
 }
 
-// Variable is the newest version of a variable, nil for none.
+// Variable returns the newest version of a variable, or nil.
 func (s *Snapshot) Variable(namespace, path string) *Variable {
 	for v := range s.VariableVersions(namespace, path) {
 		return v
@@ -50,7 +50,8 @@ func (s *Snapshot) Variable(namespace, path string) *Variable {
 	return nil
 }
 
-// VariableAt is a variable as it was at an index: the oldest version that is kept where that is newer.
+// VariableAt returns the version of a variable that was current at index. If all stored versions are newer, it returns
+// the oldest.
 func (s *Snapshot) VariableAt(namespace, path string, index uint64) (at *Variable) {
 	for at = range s.VariableVersions(namespace, path) {
 		if at.ModifyIndex <= index {
@@ -60,7 +61,7 @@ func (s *Snapshot) VariableAt(namespace, path string, index uint64) (at *Variabl
 	return at
 }
 
-// VariableVersions yields the versions of a variable that are kept, newest first.
+// VariableVersions yields the stored versions of a variable, newest first.
 func (s *Snapshot) VariableVersions(namespace, path string) iter.Seq[*Variable] {
 	return func(yield func(*Variable) bool) {
 		prefix := rowKey(namespace, path) + "\x00"
@@ -70,8 +71,8 @@ func (s *Snapshot) VariableVersions(namespace, path string) iter.Seq[*Variable] 
 	}
 }
 
-// Variables yields the newest version of each variable of a namespace ("*" means all) whose path starts with prefix, in
-// their order.
+// Variables yields the newest version of each variable in a namespace ("*" means all) whose path starts with prefix,
+// sorted by namespace and path.
 func (s *Snapshot) Variables(namespace, prefix string) iter.Seq[*Variable] {
 	from := rowKey(namespace, prefix)
 	if namespace == "*" {
@@ -94,19 +95,19 @@ func (s *Snapshot) Variables(namespace, prefix string) iter.Seq[*Variable] {
 	}
 }
 
-// VariablesIndex is the Raft index at which a variable was last written or removed, or a later one; 0 while there never
-// was one.
+// VariablesIndex returns an upper bound on the Raft index at which a variable was last written or deleted, or 0 if
+// there has never been one.
 func (s *Snapshot) VariablesIndex() uint64 {
-	if t := tableOf[Variable](s); t.at > 0 || t.count() > 0 {
+	if t := tableOf[Variable](s); t.modifyIndex > 0 || t.count() > 0 {
 		return changedAt[Variable](s)
 	}
 	return 0
 }
 
-// CheckVariablePath refuses what cannot be the path of a variable.
+// CheckVariablePath returns an error if path is not a valid variable path.
 func CheckVariablePath(path string) error {
 	if path == "" || len(path) > maxVariablePath {
-		return fmt.Errorf("the path of a variable must have 1 to %d bytes: %w", maxVariablePath, ErrInvalid)
+		return fmt.Errorf("the path of a variable must be 1 to %d bytes long: %w", maxVariablePath, ErrInvalid)
 	}
 	for part := range strings.SplitSeq(path, "/") {
 		if err := checkWideName(part, "*"); err != nil {
@@ -120,13 +121,13 @@ func CheckVariablePath(path string) error {
 // PutVariable writes the next version of a variable.
 type PutVariable struct {
 	RequestID  string
-	Variable   *Variable // its indexes and times are the cluster's
-	CheckIndex *uint64   `json:",omitempty"` // ModifyIndex that it must have, 0 for none yet; nil for any
+	Variable   *Variable // its Raft indexes and timestamps are ignored
+	CheckIndex *uint64   `json:",omitempty"` // required ModifyIndex; 0 if it must not exist, nil for any
 	Time       int64
 }
 
-func (c PutVariable) stamp() stamp {
-	s := stamp{kind: "PutVariable", level: 3, at: c.Time, request: c.RequestID}
+func (c PutVariable) info() commandInfo {
+	s := commandInfo{kind: "PutVariable", level: 3, at: c.Time, request: c.RequestID}
 	if c.Variable != nil {
 		s.object = "variable " + c.Variable.Path
 	}
@@ -135,8 +136,8 @@ func (c PutVariable) stamp() stamp {
 
 func (c PutVariable) apply(t *tx) (any, error) {
 	if c.Variable == nil || checkName(c.Variable.Namespace) != nil || len(c.Variable.Sealed) == 0 ||
-		len(c.Variable.Sealed) > maxSealedBytes || tableOf[DataKey](t.next).get(c.Variable.DataKey) == nil {
-		return nil, fmt.Errorf("write a variable: it is not sealed, or has no namespace: %w", ErrInvalid)
+		len(c.Variable.Sealed) > maxEncryptedBytes || tableOf[DataKey](t.next).get(c.Variable.DataKey) == nil {
+		return nil, fmt.Errorf("write variable: the value is not encrypted or the namespace is invalid: %w", ErrInvalid)
 	}
 	if err := CheckVariablePath(c.Variable.Path); err != nil {
 		return nil, err
@@ -155,14 +156,14 @@ func (c PutVariable) apply(t *tx) (any, error) {
 		v.CreateTime = old.CreateTime
 		last = old.Version
 	}
-	switch err := old.check(v.Path, c.CheckIndex); {
+	switch err := old.checkIndex(v.Path, c.CheckIndex); {
 	case err != nil:
 		return nil, err
 	case v.Version != last+1:
 		return nil, fmt.Errorf("write variable %q: %w", v.Path, ErrOvertaken)
 	case all.count() >= maxVariableRows:
-		return nil, fmt.Errorf("write variable %q: the cluster has %d versions of variables, which is all it keeps; "+
-			"purge some: %w", v.Path, maxVariableRows, ErrLimit)
+		return nil, fmt.Errorf("write variable %q: the cluster already stores the maximum of %d variable versions; "+
+			"purge unused variables: %w", v.Path, maxVariableRows, ErrLimit)
 	}
 	dropped := t.next.versionDroppedBy(&v)
 	if err := t.next.checkVariableQuota(&v, dropped); err != nil {
@@ -173,7 +174,7 @@ func (c PutVariable) apply(t *tx) (any, error) {
 		all.remove(t, all.key(dropped))
 	}
 	t.wantNamespace(v.Namespace)
-	t.changes.dirty = true // jobs that read it are looked at
+	t.changes.dirty = true // reconcile the jobs that read it
 	return Done{Index: t.index}, nil
 }
 
@@ -185,28 +186,29 @@ func (s *Snapshot) versionDroppedBy(v *Variable) *Variable {
 	return tableOf[Variable](s).get(versionKey(v.Namespace, v.Path, v.Version-MaxVariableVersions))
 }
 
-// check compares a variable, nil for none, with the index that its writer has seen.
-func (v *Variable) check(path string, seen *uint64) error {
+// checkIndex implements check-and-set. It returns ErrIndexMismatch unless expected is nil or equals the variable's
+// ModifyIndex. v may be nil, which counts as index 0.
+func (v *Variable) checkIndex(path string, expected *uint64) error {
 	index := uint64(0)
 	if v != nil {
 		index = v.ModifyIndex
 	}
-	if seen == nil || *seen == index {
+	if expected == nil || *expected == index {
 		return nil
 	}
-	return fmt.Errorf("variable %q: it is at index %d, not %d: %w", path, index, *seen, ErrIndexMismatch)
+	return fmt.Errorf("variable %q is at index %d, not %d: %w", path, index, *expected, ErrIndexMismatch)
 }
 
 // DeleteVariable removes a variable with all its versions.
 type DeleteVariable struct {
 	RequestID       string
 	Namespace, Path string
-	CheckIndex      *uint64 `json:",omitempty"` // as of PutVariable
+	CheckIndex      *uint64 `json:",omitempty"` // see PutVariable
 	Time            int64
 }
 
-func (c DeleteVariable) stamp() stamp {
-	return stamp{kind: "DeleteVariable", level: 3, at: c.Time, request: c.RequestID, object: "variable " + c.Path}
+func (c DeleteVariable) info() commandInfo {
+	return commandInfo{kind: "DeleteVariable", level: 3, at: c.Time, request: c.RequestID, object: "variable " + c.Path}
 }
 
 func (c DeleteVariable) apply(t *tx) (any, error) {
@@ -214,7 +216,7 @@ func (c DeleteVariable) apply(t *tx) (any, error) {
 	if newest == nil {
 		return nil, fmt.Errorf("purge variable %q: %w", truncate(c.Path, maxNameBytes), ErrNotFound)
 	}
-	if err := newest.check(c.Path, c.CheckIndex); err != nil {
+	if err := newest.checkIndex(c.Path, c.CheckIndex); err != nil {
 		return nil, err
 	}
 	all := tableOf[Variable](t.next)
@@ -227,44 +229,44 @@ func (c DeleteVariable) apply(t *tx) (any, error) {
 	return Done{Index: t.index}, nil
 }
 
-// RenewVariables is the leader's grant to running allocations: they read their variables as they are now and, from
-// level 4 on, carry out their pending restarts.
+// RenewVariables permits running allocations to read the current values of their variables and, from level 4 on, to
+// carry out their pending restarts.
 type RenewVariables struct {
 	Term   uint64
 	Allocs []string
 	Time   int64
 }
 
-func (c RenewVariables) stamp() stamp {
-	return stamp{kind: "RenewVariables", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c RenewVariables) info() commandInfo {
+	return commandInfo{kind: "RenewVariables", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
 func (c RenewVariables) apply(t *tx) (any, error) {
-	var told []*Alloc
+	var renewed []*Alloc
 	for _, id := range c.Allocs {
 		if old := t.next.Alloc(id); old != nil && old.IsToRun() {
-			told = append(told, t.withHealthReset(old))
+			renewed = append(renewed, t.withHealthReset(old))
 		}
 	}
-	t.changeInPlace(told, func(g *AllocGroup) { g.VariablesIndex = t.index })
+	t.changeInPlace(renewed, func(g *AllocGroup) { g.VariablesIndex = t.index })
 	return Done{Index: t.index}, nil
 }
 
-// DataKey seals variables. The newest one does, the others open what they have sealed. Nothing but the log and its
-// snapshots ever holds one.
+// DataKey is an encryption key for variables. The newest key encrypts new versions, and older keys only decrypt. Keys
+// are stored only in the Raft log and in snapshots.
 type DataKey struct {
-	ID          string // says nothing of the key
+	ID          string // reveals nothing about the key
 	Key         []byte
-	Time        int64 // when it came, cluster time
+	Time        int64 // creation time, in cluster time
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// maxDataKeys bounds how often the key may turn.
+// maxDataKeys limits the number of key rotations.
 const maxDataKeys = 1000
 
-func dataKeyTable() kind[DataKey] {
-	return kind[DataKey]{
+func dataKeyTable() tableSpec[DataKey] {
+	return tableSpec[DataKey]{
 		name: "data-keys", key: func(k *DataKey) string { return k.ID },
 		indexes:  func(k *DataKey) (*uint64, *uint64) { return &k.CreateIndex, &k.ModifyIndex },
 		commands: []commandKind{command[TurnDataKey]()},
@@ -272,10 +274,10 @@ func dataKeyTable() kind[DataKey] {
 	}
 }
 
-// DataKey is the key with that ID, nil for none: a backup of another cluster comes without its keys.
+// DataKey returns the key with the given ID, or nil. A key can be missing after a restore of another cluster's backup.
 func (s *Snapshot) DataKey(id string) *DataKey { return tableOf[DataKey](s).get(id) }
 
-// NewestDataKey is the key that seals, nil before the first variable.
+// NewestDataKey returns the active encryption key, or nil before the first variable is written.
 func (s *Snapshot) NewestDataKey() (newest *DataKey) {
 	for k := range tableOf[DataKey](s).all() {
 		if newest == nil || k.CreateIndex > newest.CreateIndex {
@@ -285,17 +287,17 @@ func (s *Snapshot) NewestDataKey() (newest *DataKey) {
 	return newest
 }
 
-// TurnDataKey has another key seal from now on. Of two that follow the same one the first counts.
+// TurnDataKey rotates the data key. If two commands name the same predecessor, only the first has an effect.
 type TurnDataKey struct {
 	RequestID string
-	After     string // ID of the key that sealed until now, "" for none
+	After     string // ID of the current key, or "" if there is none
 	ID        string
 	Key       []byte
 	Time      int64
 }
 
-func (c TurnDataKey) stamp() stamp {
-	return stamp{kind: "TurnDataKey", level: 3, at: c.Time, request: c.RequestID, object: "the data key"}
+func (c TurnDataKey) info() commandInfo {
+	return commandInfo{kind: "TurnDataKey", level: 3, at: c.Time, request: c.RequestID, object: "the data key"}
 }
 
 func (c TurnDataKey) apply(t *tx) (any, error) {
@@ -306,13 +308,13 @@ func (c TurnDataKey) apply(t *tx) (any, error) {
 	all := tableOf[DataKey](t.next)
 	switch {
 	case checkName(c.ID) != nil || len(c.Key) != 32 || all.get(c.ID) != nil:
-		return nil, fmt.Errorf("turn the data key: %w", errors.Join(errors.New("bad ID or key"), ErrInvalid))
+		return nil, fmt.Errorf("rotate the data key: %w", errors.Join(errors.New("invalid ID or key"), ErrInvalid))
 	case last != c.After:
 		return Done{Index: t.index}, nil
 	case all.count() >= maxDataKeys:
-		return nil, fmt.Errorf("turn the data key: there are %d: %w", maxDataKeys, ErrLimit)
+		return nil, fmt.Errorf("rotate the data key: the cluster already has %d keys: %w", maxDataKeys, ErrLimit)
 	}
 	all.put(t, &DataKey{ID: c.ID, Key: c.Key, Time: t.now})
-	t.wantRecovery(c.Key)
+	t.ensureRecovery(c.Key)
 	return Done{Index: t.index}, nil
 }

@@ -7,30 +7,30 @@ import (
 	"strings"
 )
 
-// SecretPrefix begins the names by which a task's configuration has the items of its secrets: "secret.db.password". An
-// environment file that has them gives them to nothing else.
+// SecretPrefix starts the names under which a task's configuration refers to secrets, such as "secret.db.password".
+// Such names in an environment file are available only to the configuration.
 const SecretPrefix = "secret."
 
-// JobVariables is the path below which variables are called after jobs.
+// JobVariables is the path prefix of the variables that are named after jobs.
 const JobVariables = "nomad/jobs"
 
-// ReadsVariable reports whether a task may read a variable of its namespace: nomad/jobs, those that are called after
-// its job, its group and itself below that, and what its templates name.
+// ReadsVariable reports whether a task may read a variable in its namespace. A task may read nomad/jobs, the paths
+// below it that are named after its job, group and task, and the paths that its templates refer to.
 func (j *Job) ReadsVariable(g *TaskGroup, t *Task, name string) bool {
-	return slices.ContainsFunc(j.readable(g, t), func(n variableName) bool { return n.means(name) })
+	return slices.ContainsFunc(j.readableVariables(g, t), func(n variablePattern) bool { return n.matches(name) })
 }
 
-func (j *Job) readable(g *TaskGroup, t *Task) []variableName {
-	names, own := j.variables(g, t), JobVariables
+func (j *Job) readableVariables(g *TaskGroup, t *Task) []variablePattern {
+	patterns, own := j.templateVariables(g, t), JobVariables
 	for _, part := range []string{"", j.ID, g.Name, t.Name} {
 		own = strings.TrimSuffix(own+"/"+part, "/")
-		names = append(names, variableName{path: own, exact: true})
+		patterns = append(patterns, variablePattern{path: own, exact: true})
 	}
-	return names
+	return patterns
 }
 
-// VariablesOn are the variables that a node could read, in order: those of the allocations that it is known to have
-// had, and all for a server.
+// VariablesOn returns the variables that a node could have read, in order: those of its known allocations, or all of
+// them for a server.
 func (s *Snapshot) VariablesOn(nodeID string) []*Variable {
 	all := slices.Collect(s.Variables("*", ""))
 	if m := s.TrustedNode(nodeID); m != nil && m.Server {
@@ -44,80 +44,80 @@ func (s *Snapshot) VariablesOn(nodeID string) []*Variable {
 		}
 		g := j.Group(a.TaskGroup)
 		for i := range g.Tasks {
-			s.eachVariable(j.Namespace, j.readable(g, &g.Tasks[i]), func(v *Variable) { read[v] = true })
+			s.eachVariable(j.Namespace, j.readableVariables(g, &g.Tasks[i]), func(v *Variable) { read[v] = true })
 		}
 	}
 	return slices.DeleteFunc(all, func(v *Variable) bool { return !read[v] })
 }
 
-// variableName is how a task names variables.
-type variableName struct {
+// variablePattern matches variable paths.
+type variablePattern struct {
 	path  string
-	exact bool // else what is below it is meant, too
+	exact bool // if false, paths below it match too
 }
 
-func (n variableName) means(path string) bool {
+func (n variablePattern) matches(path string) bool {
 	return n.path == path || !n.exact && strings.HasPrefix(path, n.path+"/")
 }
 
-// variables are the names by which a task's templates may read variables: all that stands in quotes there, and the
-// values of meta and env, which templates read. What is no name of a variable means none.
-func (j *Job) variables(g *TaskGroup, t *Task) (names []variableName) {
+// templateVariables returns patterns for the variables that a task's templates may read. The candidates are all quoted
+// strings in the templates and the values of meta and env, which templates can read. Strings that are not valid paths
+// are skipped.
+func (j *Job) templateVariables(g *TaskGroup, t *Task) (patterns []variablePattern) {
 	if len(t.Templates) == 0 {
 		return nil
 	}
-	var words []string
+	var candidates []string
 	for _, tpl := range t.Templates {
 		quote := func(r rune) bool { return r == '"' || r == '`' }
-		words = append(words, strings.FieldsFunc(tpl.EmbeddedTmpl, quote)...)
+		candidates = append(candidates, strings.FieldsFunc(tpl.EmbeddedTmpl, quote)...)
 	}
 	for _, values := range []map[string]string{j.Meta, g.Meta, t.Meta, t.Env} {
-		words = slices.AppendSeq(words, maps.Values(values))
+		candidates = slices.AppendSeq(candidates, maps.Values(values))
 	}
-	for _, word := range words {
-		word, _, _ = strings.Cut(word, "@") // a namespace
-		word, _, _ = strings.Cut(word, "%") // of printf
-		if word = strings.Trim(word, "/"); CheckVariablePath(word) != nil {
+	for _, candidate := range candidates {
+		candidate, _, _ = strings.Cut(candidate, "@") // strip a namespace
+		candidate, _, _ = strings.Cut(candidate, "%") // strip a printf verb
+		if candidate = strings.Trim(candidate, "/"); CheckVariablePath(candidate) != nil {
 			continue
 		}
-		names = append(names, variableName{path: word})
-		if dir := path.Dir(word); dir != "." { // key "app/db/password" is an item of app/db
-			names = append(names, variableName{path: dir, exact: true})
+		patterns = append(patterns, variablePattern{path: candidate})
+		if dir := path.Dir(candidate); dir != "." { // key "app/db/password" is an item of app/db
+			patterns = append(patterns, variablePattern{path: dir, exact: true})
 		}
-		if short := strings.Replace(word, "/data/", "/", 1); short != word { // of Vault's second version
-			names = append(names, variableName{path: short})
+		if short := strings.Replace(candidate, "/data/", "/", 1); short != candidate { // a Vault KV version 2 path
+			patterns = append(patterns, variablePattern{path: short})
 		}
 	}
-	return names
+	return patterns
 }
 
-// VariablesAt is the Raft index at which a variable was last written that a group's templates read; 0 for none.
+// VariablesAt returns the highest ModifyIndex of the variables that a group's templates read, or 0 if there are none.
 func (s *Snapshot) VariablesAt(j *Job, g *TaskGroup) (at uint64) {
 	for i := range g.Tasks {
-		s.eachVariable(j.Namespace, j.variables(g, &g.Tasks[i]), func(v *Variable) { at = max(at, v.ModifyIndex) })
+		s.eachVariable(j.Namespace, j.templateVariables(g, &g.Tasks[i]), func(v *Variable) {
+			at = max(at, v.ModifyIndex)
+		})
 	}
 	return at
 }
 
-// eachVariable calls see with the newest version of what the names mean.
-func (s *Snapshot) eachVariable(namespace string, names []variableName, see func(*Variable)) {
-	for _, n := range names {
+// eachVariable calls visit with the newest version of each variable that the patterns match.
+func (s *Snapshot) eachVariable(namespace string, patterns []variablePattern, visit func(*Variable)) {
+	for _, n := range patterns {
 		if v := s.Variable(namespace, n.path); v != nil {
-			see(v)
+			visit(v)
 		}
 		if n.exact {
 			continue
 		}
 		for v := range s.Variables(namespace, n.path+"/") {
-			see(v)
+			visit(v)
 		}
 	}
 }
 
-// TaskEventMissing is the type of the event of a task that waits for a variable.
-const TaskEventMissing = "Missing Variable"
-
-// WaitsForVariable reports whether a task cannot start before somebody writes a variable.
+// WaitsForVariable reports whether a task is waiting for a variable that does not exist yet.
 func (a *Alloc) WaitsForVariable() bool {
 	for _, t := range a.TaskStates.Map() {
 		if n := len(t.Events); n > 0 && t.Events[n-1].Type == TaskEventMissing {
@@ -141,7 +141,7 @@ type VariableDependency struct {
 }
 
 const (
-	// maxVariableReadBytes bounds the size of one task's reads in a report.
+	// maxVariableReadBytes limits the size of one task's reads in a report.
 	maxVariableReadBytes = 16 << 10
 	// tooManyReads is the Count of the single read that replaces a longer list.
 	tooManyReads = -1
@@ -161,8 +161,8 @@ func BoundDependencies(reads []VariableDependency) []VariableDependency {
 	return slices.Clone(reads)
 }
 
-// UnlistedDependencies stands for more reads than a report can hold. The leader then follows every variable that the
-// task is allowed to read.
+// UnlistedDependencies returns the placeholder for more reads than a report can hold. The leader then tracks every
+// variable that the task is allowed to read.
 func UnlistedDependencies() []VariableDependency {
 	return []VariableDependency{{Prefix: true, Count: tooManyReads}}
 }
@@ -183,9 +183,9 @@ func (s *Snapshot) StaleVariables(a *Alloc) []string {
 
 // VariablesChanged reports whether a variable was written or purged since the allocation's templates last read it.
 // Unlike StaleVariables, it leaves out values that were read but could not be rendered.
-func (s *Snapshot) VariablesChanged(a *Alloc) (yes bool) {
-	s.eachStaleRead(a, func(_ VariableDependency, changed bool) { yes = yes || changed })
-	return yes
+func (s *Snapshot) VariablesChanged(a *Alloc) (found bool) {
+	s.eachStaleRead(a, func(_ VariableDependency, changed bool) { found = found || changed })
+	return found
 }
 
 // eachStaleRead calls visit for each read of an allocation that has failed or whose result has changed.
@@ -209,17 +209,17 @@ func (s *Snapshot) eachStaleRead(a *Alloc, visit func(r VariableDependency, chan
 		if len(task.Templates) == 0 {
 			continue
 		}
-		if !exact { // an older agent: assume that it reads what its templates name
-			s.eachVariable(j.Namespace, j.variables(g, task), newer)
+		if !exact { // an older agent: assume that it reads every path in its templates
+			s.eachVariable(j.Namespace, j.templateVariables(g, task), newer)
 			continue
 		}
-		t := a.TaskStates.timeless(task.Name)
+		t := a.TaskStates.withoutTimes(task.Name)
 		if t == nil {
 			continue
 		}
 		for _, r := range t.Variables {
 			if r.Count == tooManyReads {
-				s.eachVariable(j.Namespace, j.readable(g, task), newer)
+				s.eachVariable(j.Namespace, j.readableVariables(g, task), newer)
 			} else if changed := s.readChanged(j, g, task, r); changed || r.Failed {
 				visit(r, changed)
 			}
@@ -239,9 +239,9 @@ func (s *Snapshot) readChanged(j *Job, g *TaskGroup, t *Task, r VariableDependen
 		}
 		return index != r.Index || count != r.Count
 	}
-	allowed := j.readable(g, t)
+	allowed := j.readableVariables(g, t)
 	for v := range s.Variables(j.Namespace, r.Path) {
-		if slices.ContainsFunc(allowed, func(n variableName) bool { return n.means(v.Path) }) {
+		if slices.ContainsFunc(allowed, func(n variablePattern) bool { return n.matches(v.Path) }) {
 			index, count = max(index, v.ModifyIndex), count+1
 		}
 	}

@@ -2,59 +2,60 @@ package state
 
 import "slices"
 
-// Explanation answers why allocations of a group can or cannot be placed: what each filter excludes, the nearest miss,
-// and what would help. It is computed on demand by package sched and never stored.
+// Explanation describes why a job's allocations can or cannot be placed: which filters exclude nodes, the closest fit,
+// and what would help. Package sched computes it on demand; it is never stored.
 type Explanation struct {
 	Namespace string
 	JobID     string
 	Groups    []GroupExplanation
-	Warnings  []string `json:",omitempty"` // what the job asks for and does not get, in sentences
+	Warnings  []string `json:",omitempty"` // requested features that the job does not get
 }
 
 // GroupExplanation explains one task group.
 type GroupExplanation struct {
 	TaskGroup      string
-	Wanted         int // allocations the job asks for
+	Wanted         int // desired allocations
 	Placed         int // live allocations
 	Unplaced       int // allocations that cannot be placed now
 	NodesEvaluated int
-	NodesFeasible  int          // nodes that could take one more allocation now
+	NodesFeasible  int          // nodes that can fit another allocation now
 	Reasons        []Reason     // most nodes first
 	NearestMiss    *Miss        `json:",omitempty"`
 	Suggestions    []Suggestion `json:",omitempty"` // most nodes first
-	// the group's affinities and spreads, and how far they are fulfilled
+	// Wishes lists the group's affinities and spreads, and how well they are satisfied.
 	Wishes []Wish `json:",omitempty"`
 
-	// Why wanted allocations are not there although nodes could take them.
-	Delayed  int   `json:",omitempty"` // failed, and are placed again after the delay of the reschedule policy
-	RetryAt  int64 `json:",omitempty"` // when the first of these is, nanoseconds since the Unix epoch
-	GivenUp  int   `json:",omitempty"` // failed, and the reschedule policy allows no more attempts
-	Awaiting int   `json:",omitempty"` // wait for the place of an allocation that is ending
+	// The next fields count allocations that are missing although nodes could fit them.
+	Delayed  int   `json:",omitempty"` // failed and waiting for the reschedule delay
+	RetryAt  int64 `json:",omitempty"` // time of the first reschedule, nanoseconds since the Unix epoch
+	GivenUp  int   `json:",omitempty"` // failed with no reschedule attempts left
+	Awaiting int   `json:",omitempty"` // waiting for another allocation to stop
 
-	// of a job that runs on every node: allocations that stay on nodes that get no new ones; Wanted does not count them
+	// Left lists the allocations of a system job that remain on nodes that get no new ones. Wanted does not count them.
 	Left []string `json:",omitempty"`
-	// what holds allocations back: "waits for job db to be healthy: 0 of 1"
+	// Waits lists the unmet dependencies that hold allocations back, as sentences.
 	Waits []string `json:",omitempty"`
-	// wait for others of the group to end: only so many run at once
+	// Queued counts the allocations that are waiting because of the group's limit on concurrent allocations.
 	Queued int `json:",omitempty"`
-	// Allocations that ended for others and are not back: "web.web[0] was preempted by db.db[0], which has priority 80"
+	// Preempted describes the allocations that were preempted and have not been replaced, as sentences.
 	Preempted []string `json:",omitempty"`
 }
 
-// Reason is one filter that said no.
+// Reason describes a filter that excluded nodes.
 type Reason struct {
-	// "constraint", "driver", "datacenter", "node pool", "status", "eligibility", "memory", "cpu", "cores", "device",
-	// "disk", "port", "distinct_hosts", "distinct_property", "flapping", "volume", "quota", "one per node"
+	// Filter is one of "constraint", "driver", "datacenter", "node pool", "status", "eligibility", "memory", "cpu",
+	// "cores", "device", "disk", "port", "distinct_hosts", "distinct_property", "flapping", "volume", "quota" and "one
+	// per node".
 	Filter string
 	Detail string // a sentence: `constraint "${attr.kernel.name} = plan9" is false`
-	Nodes  int    // nodes it excludes
+	Nodes  int    // number of nodes excluded
 }
 
-// Miss is the node that failed the fewest filters.
+// Miss is the closest fit: the node that failed the fewest filters.
 type Miss struct {
 	NodeID   string
 	NodeName string
-	Failed   []string // sentences: "memory: asks 4096 MiB, 1024 MiB free of 2048 MiB"
+	Failed   []string // one sentence per failed filter
 }
 
 // Suggestion is a change that would make nodes fit.
@@ -63,21 +64,21 @@ type Suggestion struct {
 	Nodes  int    // nodes that would fit then
 }
 
-// PlanView is what a job's registration would do: the answer of a dry run, one row per task group.
+// PlanView is the result of a dry run of a job registration, with one GroupPlan per task group.
 type PlanView struct {
-	JobModifyIndex uint64 // what to pass to --check-index
+	JobModifyIndex uint64 // the value for --check-index
 	Diff           []DiffLine
 	Groups         []GroupPlan
 	Placements     []PlannedCopy
 	Stops          []PlannedCopy
 	Explanation    *Explanation `json:",omitempty"` // set when something could not be placed
 
-	Later []PlannedCopy `json:",omitempty"` // allocations that the next steps of the roll-out replace
+	Later []PlannedCopy `json:",omitempty"` // allocations that later steps of the rollout replace
 
-	Preemptions []PreemptedCopy `json:",omitempty"` // allocations of other jobs that make room for those placed
+	Preemptions []PreemptedCopy `json:",omitempty"` // allocations of other jobs that would be preempted
 }
 
-// PreemptedCopy is an allocation of a job of lower priority that would end to make room.
+// PreemptedCopy is a lower-priority allocation that would be preempted.
 type PreemptedCopy struct {
 	Namespace string
 	JobID     string
@@ -87,33 +88,34 @@ type PreemptedCopy struct {
 	AllocID   string
 	NodeID    string
 	NodeName  string
-	Priority  int            // of its job
-	Resources AllocResources // that it frees
-	For       string         // the name of the allocation that is placed there
+	Priority  int            // its job's priority
+	Resources AllocResources // the resources freed
+	For       string         // name of the preempting allocation
 }
 
-// Changes reports whether allocations would be placed or stopped, now or in later steps, or would be if they fitted.
+// Changes reports whether the plan would place or stop allocations, now or later, including ones that do not fit yet.
 func (v *PlanView) Changes() bool {
 	return slices.ContainsFunc(v.Groups, func(g GroupPlan) bool {
 		return g.Place+g.Stop+g.Replace+g.Unplaced+g.Held > 0
 	})
 }
 
-// GroupPlan counts what happens to one group.
+// GroupPlan counts the planned changes to one group.
 type GroupPlan struct {
 	TaskGroup string
 	Place     int
 	Stop      int
-	Replace   int // destructive updates, now and by later steps of the roll-out
+	Replace   int // destructive updates, including later steps of the rollout
 	Ignore    int
 	Unplaced  int
-	Rollout   string `json:",omitempty"` // how those to replace are replaced, in words
-	InPlace   int    `json:",omitempty"` // take over the new version without a restart
-	// allocations that are placed later, and what they wait for: what the group depends on, or others of it to end
+	Rollout   string `json:",omitempty"` // description of the update strategy
+	InPlace   int    `json:",omitempty"` // updated without a restart
+	// Held counts the allocations that will be placed later. Waits lists what they are waiting for: a dependency, or
+	// other allocations of the group to finish.
 	Held  int      `json:",omitempty"`
 	Waits []string `json:",omitempty"`
 
-	Preempt int `json:",omitempty"` // allocations of other jobs that end for it
+	Preempt int `json:",omitempty"` // allocations of other jobs that are preempted
 }
 
 // PlannedCopy is one allocation that would be placed or stopped.
@@ -132,52 +134,51 @@ type DiffLine struct {
 	New  string // "" when removed
 }
 
-// Kinds of wishes.
+// Kinds of placement preferences.
 const (
 	WishAffinity = "affinity"
 	WishSpread   = "spread"
 )
 
-// Wish is an affinity or a spread of a group and how far it is fulfilled.
+// Wish is a placement preference of a group, an affinity or a spread, and how well it is satisfied.
 type Wish struct {
 	Kind   string        // a Wish constant
 	Text   string        // "${meta.disk} = ssd", or the spread's attribute
-	Weight int           // as the job has it
-	Nodes  int           // of an affinity: nodes that fulfil it, of those that may run the group
-	Copies int           // of an affinity: live allocations on such nodes
-	Values []SpreadValue `json:",omitempty"` // of a spread: those with the most allocations wanted first
-	More   int           `json:",omitempty"` // values that are not listed
+	Weight int           // as specified in the job
+	Nodes  int           // affinity: feasible nodes that match
+	Copies int           // affinity: live allocations on matching nodes
+	Values []SpreadValue `json:",omitempty"` // spread: sorted by Wanted, highest first
+	More   int           `json:",omitempty"` // number of values omitted
 }
 
-// SpreadValue is how the allocations of a group are spread on nodes with one value.
+// SpreadValue describes a group's allocations on the nodes that have one value of the spread attribute.
 type SpreadValue struct {
 	Value  string  // "" for nodes that do not have the attribute
-	Nodes  int     // that may run the group
-	Wanted float64 // allocations that should be there
-	Copies int     // live allocations that are
+	Nodes  int     // feasible nodes
+	Wanted float64 // target number of allocations
+	Copies int     // live allocations
 }
 
-// Score is what one of the placement's scorers says of a node.
+// Score is the result of one scorer for a node.
 type Score struct {
-	// "binpack" or "spread", "job-anti-affinity", "node-affinity", "allocation-spread", "devices",
-	// "node-reschedule-penalty"
+	// Name is one of "binpack", "spread", "job-anti-affinity", "node-affinity", "allocation-spread", "devices" and
+	// "node-reschedule-penalty".
 	Name   string
-	Score  float64 // from -1, as bad as can be, to 1; the penalty is -2
-	Detail string  // a few words: "2 of 5 allocations are there"
+	Score  float64 // from -1 (worst) to 1 (best); the reschedule penalty is -2
+	Detail string  // a short explanation
 }
 
-// NodeScore is how good a node is for one more allocation of a group.
+// NodeScore rates a node for one more allocation of a group.
 type NodeScore struct {
 	NodeID   string
 	NodeName string
-	Rank     int      `json:",omitempty"` // 1 for the best of those that fit, 0 for one that does not
+	Rank     int      `json:",omitempty"` // 1 for the best feasible node; 0 if the node is infeasible
 	Score    float64  // the mean of Scores
 	Scores   []Score  `json:",omitempty"`
-	Failed   []string `json:",omitempty"` // why it does not fit, in sentences
+	Failed   []string `json:",omitempty"` // why the node is infeasible
 }
 
-// AllocExplanation answers why an allocation is on its node: how the nodes score for it now, as if it were to be
-// placed.
+// AllocExplanation describes why an allocation is on its node, by scoring the nodes as if it were being placed now.
 type AllocExplanation struct {
 	AllocID    string
 	Namespace  string
@@ -190,31 +191,31 @@ type AllocExplanation struct {
 	EvaluatedAt int64 // cluster time of this evaluation
 	Algorithm   string
 	Chosen      NodeScore
-	RunnersUp   []NodeScore `json:",omitempty"` // the best others, best first
-	Notes       []string    `json:",omitempty"` // what has changed since it was placed, in sentences
+	RunnersUp   []NodeScore `json:",omitempty"` // the next best nodes, best first
+	Notes       []string    `json:",omitempty"` // what has changed since the placement
 
 	NodesEvaluated int
 	NodesFeasible  int
-	Reasons        []Reason `json:",omitempty"` // why the others cannot have it, most nodes first
+	Reasons        []Reason `json:",omitempty"` // why other nodes are infeasible, most nodes first
 }
 
-// NodeExplanation answers what could still fit on a node.
+// NodeExplanation describes what could still fit on a node.
 type NodeExplanation struct {
 	NodeID                string
 	NodeName              string
 	Status                string
 	SchedulingEligibility string
-	Problems              []string `json:",omitempty"` // why it takes no new work at all, in sentences
+	Problems              []string `json:",omitempty"` // why the node accepts no new allocations
 	Total                 NodeRoom
 	Free                  NodeRoom
-	// groups with allocations that cannot be placed, most important first
+	// Blocked lists the groups with allocations that cannot be placed, highest priority first.
 	Blocked []NodeFit `json:",omitempty"`
 	Groups  []NodeFit `json:",omitempty"` // all other groups
-	// groups that were not looked at: the work of one answer is bounded
+	// LeftOut counts the groups that were skipped to limit the cost of the request.
 	LeftOut int `json:",omitempty"`
 }
 
-// NodeRoom is an amount of everything that placement counts.
+// NodeRoom is an amount of each resource that placement accounts for.
 type NodeRoom struct {
 	CPU          int // MHz
 	MemoryMB     int
@@ -227,18 +228,18 @@ type NodeRoom struct {
 // DeviceRoom is a number of instances of one kind of device.
 type DeviceRoom struct {
 	ID        string // "vendor/type/name"
-	Instances int    // healthy ones; of shared devices any number of allocations may have one
+	Instances int    // healthy instances; a shared one serves any number of allocations
 	Shared    bool   `json:",omitempty"`
 }
 
-// NodeFit is how one group fits on a node.
+// NodeFit describes how one group fits on a node.
 type NodeFit struct {
 	Namespace string
 	JobID     string
 	TaskGroup string
 	Unplaced  int      `json:",omitempty"` // allocations that cannot be placed anywhere
 	Here      int      // live allocations on the node
-	More      int      // allocations that would fit beside what is there, whatever the group's count
-	LimitedBy string   `json:",omitempty"` // the filter that ends it: "memory"
-	Failed    []string `json:",omitempty"` // why not one more fits, in sentences
+	More      int      // additional allocations that would fit, regardless of the group's count
+	LimitedBy string   `json:",omitempty"` // the limiting filter, such as "memory"
+	Failed    []string `json:",omitempty"` // why no further allocation fits
 }

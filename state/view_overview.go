@@ -1,44 +1,44 @@
 package state
 
-// Overview says in one answer whether a cluster is well, and what is not.
+// Overview summarizes the health of a cluster and lists its problems.
 type Overview struct {
-	Index    uint64 // Raft index of the state that it was made from
-	Now      int64  // date of that, nanoseconds since the Unix epoch; so are the other times
+	Index    uint64 // Raft index of the underlying snapshot
+	Now      int64  // wall-clock time in Unix nanoseconds, like all times here
 	Cluster  ClusterHealth
 	Nodes    NodeCounts
-	Jobs     int // that are not stopped
+	Jobs     int // jobs that are not stopped
 	Allocs   AllocCounts
 	Room     RoomCounts
-	Problems []Problem // what needs a person, or did until it heals, worst first
-	More     int       `json:",omitempty"` // problems left out
-	Rollouts []JobRef  // jobs of which a version is being rolled out
-	// Namespaces are those that have jobs, in order.
+	Problems []Problem // most severe first
+	More     int       `json:",omitempty"` // number of problems omitted
+	Rollouts []JobRef  // jobs with a rollout in progress
+	// Namespaces lists the namespaces that have jobs, sorted by name.
 	Namespaces []string
-	// Warnings are risks that an operator should know of while everything works. They do not make a cluster unhealthy.
+	// Warnings are risks that an operator should know about. They do not make the cluster unhealthy.
 	Warnings []Problem `json:",omitempty"`
 }
 
-// ClusterHealth is how the servers stand, as one of them sees it.
+// ClusterHealth is the state of the servers, as seen by one of them.
 type ClusterHealth struct {
-	Name    string         // of the cluster's region
+	Name    string         // the cluster's region
 	Leader  string         // name of the leader; "" while there is none
-	Servers []ServerHealth // by name
-	Voters  int            // that make decisions together
-	MayFail int            // voters that may fail before no decision is possible
-	Held    []string       `json:",omitempty"` // why no node is declared down, while much of a pool is silent
-	// WantedServers is the number of voters that the cluster keeps.
+	Servers []ServerHealth // sorted by name
+	Voters  int            // number of Raft voters
+	MayFail int            // failure tolerance: voters that can fail without losing quorum
+	Held    []string       `json:",omitempty"` // why the eviction guard is not marking unreachable nodes down
+	// WantedServers is the target number of voters.
 	WantedServers int `json:",omitempty"`
 }
 
-// ServerHealth is one server.
+// ServerHealth is the state of one server.
 type ServerHealth struct {
 	ID       string
 	Name     string
 	Alive    bool
 	Voter    bool
 	Leader   bool
-	HTTPAddr string // of its API
-	Full     string `json:",omitempty"` // its data directory, while the disk of that is nearly full
+	HTTPAddr string // API address
+	Full     string `json:",omitempty"` // the data directory, if its disk is nearly full
 	// GossipAddr is where a new agent of an open cluster joins it.
 	GossipAddr string `json:",omitempty"`
 }
@@ -46,39 +46,39 @@ type ServerHealth struct {
 // NodeCounts counts nodes.
 type NodeCounts struct {
 	Total      int
-	Ready      int // also those that get no new work
-	Silent     int // that do not answer, and may come back
+	Ready      int // includes ineligible nodes
+	Silent     int // unreachable, but not yet down
 	Down       int
 	Draining   int
-	Ineligible int // get no new work
+	Ineligible int // accept no new allocations
 }
 
-// AllocCounts counts the allocations that are wanted.
+// AllocCounts counts the desired allocations by state.
 type AllocCounts struct {
 	Wanted  int
-	Running int // ready; of a batch job, running
+	Running int // ready, or running for a batch job
 	Pending int // starting
 	Failed  int // failed, crash looping, or not ready after the start-up grace period
-	Missing int // without a place, or on a node that does not answer
+	Missing int // cannot be placed, or on an unreachable node
 }
 
-// RoomCounts is what the ready nodes have, and what of it is taken.
+// RoomCounts is the total and used capacity of the ready nodes.
 type RoomCounts struct {
 	CPU      Amount // MHz
 	MemoryMB Amount // MiB
 	DiskMB   Amount // MiB
-	// MayFail is how many more nodes may fail, the largest first, so that the others have the memory for what runs.
-	// Constraints and large allocations may ask for more.
+	// MayFail is the number of nodes, largest first, that can fail while the rest still have enough memory for the
+	// running allocations. Constraints and large allocations may lower the real number.
 	MayFail int
 }
 
-// Amount is an amount of something.
+// Amount is the total and used quantity of a resource.
 type Amount struct {
 	Total int
 	Used  int
 }
 
-// JobRef names a job.
+// JobRef identifies a job.
 type JobRef struct {
 	Namespace string
 	ID        string
@@ -86,18 +86,18 @@ type JobRef struct {
 
 // Kinds of problems.
 const (
-	ProblemNoLeader    = "no-leader"   // no decision is possible
-	ProblemServer      = "server"      // a server does not answer, or its disk is nearly full
-	ProblemVoters      = "voters"      // the cluster has two voters, or fewer than it wants
-	ProblemHeld        = "held"        // much of a pool is silent: nothing moves until it returns or somebody decides
-	ProblemUnplaced    = "unplaced"    // allocations have no place
+	ProblemNoLeader    = "no-leader"   // the cluster has no leader
+	ProblemServer      = "server"      // a server is unreachable, or its disk is nearly full
+	ProblemVoters      = "voters"      // the cluster has two voters, or fewer than its target
+	ProblemHeld        = "held"        // many nodes of a pool are unreachable, so rescheduling is paused
+	ProblemUnplaced    = "unplaced"    // allocations cannot be placed
 	ProblemFailing     = "failing"     // allocations crash, have failed or are not ready
 	ProblemRollout     = "rollout"     // a deployment failed or is paused
-	ProblemPromote     = "promote"     // canaries wait for a person's word
-	ProblemCertificate = "certificate" // an order failed
-	ProblemNode        = "node"        // a node is down or does not answer
+	ProblemPromote     = "promote"     // canaries are waiting for manual promotion
+	ProblemCertificate = "certificate" // an ACME order failed
+	ProblemNode        = "node"        // a node is down or unreachable
 	ProblemService     = "service"     // a service has no endpoint, or a route or port is not served
-	ProblemStop        = "stop"        // allocations were told to stop and are still running
+	ProblemStop        = "stop"        // allocations were stopped but are still running
 	ProblemVariable    = "variable"    // a changed variable is not reaching allocations
 	ProblemDriver      = "driver"      // a node's task driver is unhealthy
 	ProblemEncryption  = "encryption"  // traffic between allocations is unencrypted, or blocked because it would be
@@ -106,20 +106,20 @@ const (
 	ProblemDNS         = "dns"         // a node's DNS server does not resolve service names
 )
 
-// Problem is something that is not well.
+// Problem describes something that needs an operator's attention.
 type Problem struct {
 	Kind        string // a Problem constant
 	Subject     Subject
-	What        string      // goes on after the subject's name: "4 of 12 allocations have no place"
-	Count       int         `json:",omitempty"` // allocations that it is about
-	Why         string      // sentences
+	What        string      // short summary, displayed after the subject's name
+	Count       int         `json:",omitempty"` // number of affected allocations
+	Why         string      // the cause, in sentences
 	Since       int64       `json:",omitempty"`
-	Tail        []string    `json:",omitempty"` // what a failed task wrote last
-	AllocID     string      `json:",omitempty"` // an allocation that shows it
+	Tail        []string    `json:",omitempty"` // last output of a failed task
+	AllocID     string      `json:",omitempty"` // an affected allocation
 	Suggestions []Suggested `json:",omitempty"`
 }
 
-// Subject is what a problem is about.
+// Subject identifies the object that has a problem.
 type Subject struct {
 	Type      string // "job", "service", "node", "server", "certificate" or "cluster"
 	ID        string
@@ -127,16 +127,16 @@ type Subject struct {
 	Namespace string `json:",omitempty"`
 }
 
-// Suggested is something that would help.
+// Suggested is a suggested fix for a problem.
 type Suggested struct {
 	Text    string
-	Command string // that does or explains it
+	Command string // a command that applies the fix or shows details
 }
 
-// NameMeaning is what the nodes' resolvers say about a name.
+// NameMeaning is the result of resolving a name with the cluster's DNS.
 type NameMeaning struct {
 	Name      string
 	Addresses []string
-	Places    []string // addresses with ports: the answer to a question for SRV records
-	Namespace string   `json:"-"` // of the service
+	Places    []string // addresses with ports, as returned for an SRV query
+	Namespace string   `json:"-"` // the service's namespace
 }

@@ -2,11 +2,11 @@ package state
 
 import "slices"
 
-// RoomAsk says what room is wanted for: allocations that are all alike. What is left out is not asked for.
+// RoomAsk is a capacity query for a number of identical allocations. Unset fields impose no requirement.
 type RoomAsk struct {
 	Count       int               `json:",omitempty"` // allocations; 0 means 1
-	CPU         int               `json:",omitempty"` // MHz that each holds
-	Cores       int               `json:",omitempty"` // whole cores that each has for itself
+	CPU         int               `json:",omitempty"` // MHz per allocation
+	Cores       int               `json:",omitempty"` // reserved cores per allocation
 	MemoryMB    int               `json:",omitempty"`
 	DiskMB      int               `json:",omitempty"`
 	Devices     []RequestedDevice `json:",omitempty"`
@@ -14,82 +14,83 @@ type RoomAsk struct {
 	Datacenters []string          `json:",omitempty"` // globs
 	NodePool    string            `json:",omitempty"` // "" is "default", as for jobs
 	Constraints []Constraint      `json:",omitempty"`
-	MaxNodes    int               `json:",omitempty"` // that the answer names; 0 means 20
+	MaxNodes    int               `json:",omitempty"` // maximum number of nodes to list; 0 means 20
 }
 
-// Room says how many allocations fit now beside what is there, and where. It is computed on demand and never stored.
+// Room is the result of a capacity query: how many allocations fit now, and where. It is computed on demand and never
+// stored.
 type Room struct {
 	Index          uint64
-	Count          int      // that were asked for
-	Fit            int      // that would fit in all
-	NodesEvaluated int      // all there are
-	NodesFeasible  int      // with room for one or more
-	Nodes          []RoomOn // of these, those with room for the most first
+	Count          int      // allocations requested
+	Fit            int      // allocations that would fit in total
+	NodesEvaluated int      // all nodes
+	NodesFeasible  int      // nodes that fit at least one
+	Nodes          []RoomOn // feasible nodes, highest Fit first
 
-	// Where fewer fit than were asked for: why there is no room for one more once the others are there.
+	// If fewer allocations fit than were requested, the remaining fields explain why the next one does not.
 	Reasons     []Reason     `json:",omitempty"` // most nodes first
 	NearestMiss *Miss        `json:",omitempty"`
 	Suggestions []Suggestion `json:",omitempty"` // most nodes first
 }
 
-// RoomOn is the room on one node.
+// RoomOn is the free capacity of one node, in allocations.
 type RoomOn struct {
 	NodeID    string
 	NodeName  string
 	Fit       int
-	LimitedBy string // the filter that ends it: "memory"
+	LimitedBy string // the limiting filter, such as "memory"
 }
 
-// DrainPlan says what a drain would do to the allocations of a node. It is computed on demand and never stored.
+// DrainPlan describes what a drain would do to a node's allocations. It is computed on demand and never stored.
 type DrainPlan struct {
 	NodeID   string
 	NodeName string
-	Allocs   []DrainStep // those without a place first, then as they are
+	Allocs   []DrainStep // those that cannot be placed come first
 }
 
-// What a drain does to an allocation.
+// Effects of a drain on an allocation.
 const (
-	DrainMoves  = "moves"   // another one takes over on another node
-	DrainNoRoom = "no room" // no other node can take it: it stays until the deadline
-	DrainEnds   = "ends"    // it runs to its end, or until the deadline
-	DrainStops  = "stops"   // of a job on every node: it stops last, and nothing replaces it
-	DrainStays  = "stays"   // it is spared
+	DrainMoves  = "moves"   // replaced on another node
+	DrainNoRoom = "no room" // cannot be placed elsewhere; runs until the deadline
+	DrainEnds   = "ends"    // runs to completion or until the deadline
+	DrainStops  = "stops"   // a system job: stops last and is not replaced
+	DrainStays  = "stays"   // not affected
 )
 
-// DrainStep is what happens to one allocation.
+// DrainStep describes the effect of a drain on one allocation.
 type DrainStep struct {
 	AllocID   string
 	Name      string
 	Namespace string
 	JobID     string
 	Does      string // a Drain constant
-	ToID      string `json:",omitempty"` // the node that would take over now
+	ToID      string `json:",omitempty"` // the node that would get the replacement now
 	ToName    string `json:",omitempty"`
-	Why       string `json:",omitempty"` // no node can take it, in a sentence
+	Why       string `json:",omitempty"` // why the replacement cannot be placed
 }
 
-// Standing is how a job stands, in a word.
+// Standing is a one-word summary of a job's status.
 type Standing string
 
-// Standings, those that need a person first.
+// Values of Standing, most urgent first.
 const (
-	StandingUnplaced  Standing = "unplaced"  // allocations have no place
-	StandingFailing   Standing = "failing"   // allocations fail or are not healthy, or a roll-out failed
-	StandingMissing   Standing = "missing"   // allocations are on nodes that do not answer
-	StandingPromote   Standing = "promote"   // canaries wait for a person's word
-	StandingRollout   Standing = "rollout"   // a new version is rolled out
+	StandingUnplaced  Standing = "unplaced"  // allocations cannot be placed
+	StandingFailing   Standing = "failing"   // allocations are failing or unhealthy, or a deployment failed
+	StandingMissing   Standing = "missing"   // allocations are on unreachable nodes
+	StandingPromote   Standing = "promote"   // canaries are waiting for manual promotion
+	StandingRollout   Standing = "rollout"   // a new version is rolling out
 	StandingStarting  Standing = "starting"  // allocations are starting
-	StandingRunning   Standing = "running"   // everything runs
-	StandingScheduled Standing = "scheduled" // it starts runs, at times or when dispatched
-	StandingComplete  Standing = "complete"  // everything has ended well
-	StandingStopped   Standing = "stopped"   // by a person
+	StandingRunning   Standing = "running"   // all allocations are running
+	StandingScheduled Standing = "scheduled" // a periodic or parameterized job
+	StandingComplete  Standing = "complete"  // all allocations finished successfully
+	StandingStopped   Standing = "stopped"   // stopped by a user
 )
 
-// Standings are all of them, in order.
+// Standings returns all values of Standing, most urgent first.
 func Standings() []Standing {
 	return []Standing{StandingUnplaced, StandingFailing, StandingMissing, StandingPromote, StandingRollout,
 		StandingStarting, StandingRunning, StandingScheduled, StandingComplete, StandingStopped}
 }
 
-// Rank sorts those that need a person first.
+// Rank returns the position of s in Standings, for sorting.
 func (s Standing) Rank() int { return slices.Index(Standings(), s) }

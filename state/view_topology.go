@@ -1,43 +1,43 @@
 package state
 
-// Topology is every node with what is on it, in columns: small enough for thousands of nodes to be drawn at once.
+// Topology lists all nodes and their allocations in columns, which is compact enough to draw thousands of nodes.
 type Topology struct {
-	Index  uint64         // Raft index of the state that it was made from
-	Words  []string       // datacenters, pools, classes and states: columns have their places here
-	Jobs   []JobRef       // that have allocations; so these are known
-	Nodes  TopologyNodes  // item i of each column is about the same node; in the order of their IDs
-	Allocs TopologyAllocs // item i of each column is about the same allocation; those of a node follow each other
+	Index  uint64         // Raft index of the underlying snapshot
+	Words  []string       // string table for datacenters, pools, classes and states
+	Jobs   []JobRef       // the jobs that have allocations
+	Nodes  TopologyNodes  // entry i of each column describes node i, in ID order
+	Allocs TopologyAllocs // entry i of each column describes allocation i, grouped by node
 }
 
-// TopologyNodes are the columns of the nodes.
+// TopologyNodes holds the node columns of a Topology.
 type TopologyNodes struct {
 	ID         []string
 	Name       []string
-	Datacenter []int // place in Words
-	Pool       []int // place in Words
-	Class      []int // place in Words
-	State      []int // place in Words: a NodeIs constant
-	CPU        []int // MHz that jobs may use
+	Datacenter []int // index into Words
+	Pool       []int // index into Words
+	Class      []int // index into Words
+	State      []int // index into Words; see Node.Stands
+	CPU        []int // MHz available to jobs
 	FreeCPU    []int
-	MemoryMB   []int // that jobs may use
+	MemoryMB   []int // available to jobs
 	FreeMB     []int
-	Allocs     []int // that hold resources on the node: so many items of the other columns are its own
+	Allocs     []int // number of entries in TopologyAllocs that belong to the node
 }
 
-// TopologyAllocs are the columns of the allocations.
+// TopologyAllocs holds the allocation columns of a Topology.
 type TopologyAllocs struct {
-	Job      []int // place in Jobs
-	State    []int // place in Words: an AllocIs constant
-	MemoryMB []int // that it holds
+	Job      []int // index into Jobs
+	State    []int // index into Words; an AllocIs constant
+	MemoryMB []int // reserved memory
 }
 
-// How a node stands, in a word: its status, or why it takes no new work although it is ready.
+// Display states of a node that is ready but accepts no new allocations.
 const (
 	NodeIsDraining   = "draining"
 	NodeIsIneligible = "ineligible"
 )
 
-// Stands is how a node stands, in a word: a NodeStatus or NodeIs constant.
+// Stands returns the node's display state: a NodeStatus or NodeIs constant.
 func (n *Node) Stands() string {
 	switch {
 	case n.Status != NodeStatusReady:
@@ -50,11 +50,11 @@ func (n *Node) Stands() string {
 	return n.Status
 }
 
-// How an allocation is, in a word.
+// Display states of an allocation.
 const (
 	AllocIsRunning  = "running"
 	AllocIsStarting = "starting"
-	AllocIsFailing  = "failing" // failed, crashes again and again, or is not healthy
-	AllocIsSilent   = "silent"  // its node does not answer
+	AllocIsFailing  = "failing" // failed, crash looping or unhealthy
+	AllocIsSilent   = "silent"  // its node is unreachable
 	AllocIsStopping = "stopping"
 )

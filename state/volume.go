@@ -63,15 +63,15 @@ type VolumeCopy struct {
 	Total  int64 `json:",omitempty"`
 }
 
-func volumeTable() kind[Volume] {
-	return kind[Volume]{
+func volumeTable() tableSpec[Volume] {
+	return tableSpec[Volume]{
 		name: "volumes", key: (*Volume).Key,
 		indexes: func(v *Volume) (*uint64, *uint64) { return &v.CreateIndex, &v.ModifyIndex },
 		commands: []commandKind{
 			command[CreateVolume](), command[MoveVolume](), command[DeleteVolume](), command[TendVolume](),
 		},
 		topic: TopicVolume, payload: func(v *Volume) EventPayload { return EventPayload{Volume: v} },
-		names: func(v *Volume) []string { return []string{v.NodeID} },
+		filterKeys: func(v *Volume) []string { return []string{v.NodeID} },
 	}
 }
 
@@ -123,11 +123,11 @@ func (t *tx) offerVolumes(n *Node) {
 		if v.NodeID != n.ID {
 			continue
 		}
-		there := HostVolume{Path: v.Path, Made: true}
+		exists := HostVolume{Path: v.Path, Made: true}
 		if v.Copy != nil {
-			there.MovingTo = t.next.nodeName(v.Copy.NodeID)
+			exists.MovingTo = t.next.nodeName(v.Copy.NodeID)
 		}
-		offered[v.Key()] = there
+		offered[v.Key()] = exists
 	}
 	n.HostVolumes = offered
 	if len(offered) == 0 {

@@ -16,8 +16,8 @@ type CreateVolume struct {
 	Time      int64
 }
 
-func (c CreateVolume) stamp() stamp {
-	s := stamp{kind: "CreateVolume", level: 3, at: c.Time, request: c.RequestID}
+func (c CreateVolume) info() commandInfo {
+	s := commandInfo{kind: "CreateVolume", level: 3, at: c.Time, request: c.RequestID}
 	if c.Volume != nil {
 		s.object = "volume " + c.Volume.Name
 		if c.Volume.Namespace != "" || c.Volume.RequestedMB() != 0 {
@@ -35,8 +35,8 @@ type MoveVolume struct {
 	Time      int64
 }
 
-func (c MoveVolume) stamp() stamp {
-	return stamp{kind: "MoveVolume", level: 3, at: c.Time, request: c.RequestID, object: "volume " + c.Name}
+func (c MoveVolume) info() commandInfo {
+	return commandInfo{kind: "MoveVolume", level: 3, at: c.Time, request: c.RequestID, object: "volume " + c.Name}
 }
 
 // DeleteVolume removes a volume that nobody uses, with its data.
@@ -47,8 +47,8 @@ type DeleteVolume struct {
 	Time      int64
 }
 
-func (c DeleteVolume) stamp() stamp {
-	return stamp{kind: "DeleteVolume", level: 3, at: c.Time, request: c.RequestID, object: "volume " + c.Name}
+func (c DeleteVolume) info() commandInfo {
+	return commandInfo{kind: "DeleteVolume", level: 3, at: c.Time, request: c.RequestID, object: "volume " + c.Name}
 }
 
 // TendVolume is what the leader heard from a node of one of a volume's directories: how far it is, that it is whole,
@@ -66,8 +66,8 @@ type TendVolume struct {
 	Time     int64
 }
 
-func (c TendVolume) stamp() stamp {
-	return stamp{kind: "TendVolume", level: 3, at: c.Time, leader: true, term: c.Term}
+func (c TendVolume) info() commandInfo {
+	return commandInfo{kind: "TendVolume", level: 3, at: c.Time, leader: true, term: c.Term}
 }
 
 // Validate checks everything about a volume that can be said without a cluster.

@@ -93,10 +93,10 @@ func (s *Snapshot) SharedWriters(volume string) (writers []VolumeWriter) {
 // WriterTrouble says which of a volume's writers excludes one more; nil if none does. exclusive is set if the new
 // writer must be the only one. Allocations in ends are taken to have stopped. The text is for a namespace.
 func (s *Snapshot) WriterTrouble(
-	namespace, volume string, exclusive bool, writers []VolumeWriter, ends ...*Alloc,
+	namespace, volume string, exclusive bool, writers []VolumeWriter, stopping ...*Alloc,
 ) *VolumeTrouble {
 	for _, w := range writers {
-		if (exclusive || w.Exclusive) && !isAmong(ends, w.Alloc) {
+		if (exclusive || w.Exclusive) && !containsAlloc(stopping, w.Alloc) {
 			return s.writtenBy(namespace, volumeName(volume), w.Alloc)
 		}
 	}
@@ -137,7 +137,7 @@ type VolumeTrouble struct{ Text, Remedy string }
 // Whether the node's configuration has it is not asked here. The referee asks again what the planner asked. What ends
 // before does not count.
 func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *VolumeRequest,
-	ends ...*Alloc) *VolumeTrouble {
+	stopping ...*Alloc) *VolumeTrouble {
 	name := r.SourceOf(index)
 	key := s.VolumeKey(k.Namespace, name, r.Named())
 	if no := s.keyTrouble(n, k.Namespace, key, r); no != nil {
@@ -164,7 +164,7 @@ func (s *Snapshot) VolumeTrouble(n *Node, k JobKey, group string, index int, r *
 	case r.ReadOnly:
 		return nil
 	}
-	return s.otherWriter(n, key, mode == exclusiveWriter, k, slot{group, index}, ends)
+	return s.otherWriter(n, key, mode == exclusiveWriter, k, slot{group, index}, stopping)
 }
 
 // keyTrouble says why a node cannot mount what a name means in a namespace.
@@ -173,9 +173,9 @@ func (s *Snapshot) keyTrouble(n *Node, namespace, key string, r *VolumeRequest) 
 		return nil
 	}
 	name, v := volumeName(key), s.Volume(key)
-	there, offered := n.HostVolumes[name]
+	exists, offered := n.HostVolumes[name]
 	switch {
-	case v == nil && key != name && offered && !there.Made && !r.Named():
+	case v == nil && key != name && offered && !exists.Made && !r.Named():
 		return &VolumeTrouble{fmt.Sprintf("host volume %q is not shared with namespace %q", name, namespace),
 			fmt.Sprintf("have its owner run: drover volume share %s --with %s", name, namespace)}
 	case v != nil && slices.Contains(v.Old, VolumeDir{n.ID, namedDirPrefix + n.ID}):
@@ -188,13 +188,14 @@ func (s *Snapshot) keyTrouble(n *Node, namespace, key string, r *VolumeRequest) 
 }
 
 // otherWriter says which allocation on a node excludes one more writer of a volume.
-func (s *Snapshot) otherWriter(n *Node, name string, exclusive bool, k JobKey, own slot, ends []*Alloc) *VolumeTrouble {
+func (s *Snapshot) otherWriter(n *Node, name string, exclusive bool, k JobKey, own slot,
+	stopping []*Alloc) *VolumeTrouble {
 	_, offered := n.HostVolumes[name] // otherwise containers create it, and they cannot ask for an access mode
 	switch {
 	case s.meta.Level >= claimsLevel && offered:
-		return s.WriterTrouble(k.Namespace, name, exclusive, s.localWriters(n.ID, name), ends...)
+		return s.WriterTrouble(k.Namespace, name, exclusive, s.localWriters(n.ID, name), stopping...)
 	case s.meta.Level < claimsLevel && exclusive:
-		if a := s.writer(n.ID, name, k, own, ends); a != nil {
+		if a := s.writer(n.ID, name, k, own, stopping); a != nil {
 			return s.writtenBy(k.Namespace, name, a)
 		}
 	}
@@ -203,10 +204,10 @@ func (s *Snapshot) otherWriter(n *Node, name string, exclusive bool, k JobKey, o
 
 // writer is an allocation that may write to a volume of a node, other than one in a job's slot and those that end. It
 // is the rule below claimsLevel.
-func (s *Snapshot) writer(nodeID, volume string, k JobKey, own slot, ends []*Alloc) *Alloc {
+func (s *Snapshot) writer(nodeID, volume string, k JobKey, own slot, stopping []*Alloc) *Alloc {
 	for a := range s.AllocsByNode(nodeID) {
 		if !s.Holds(a) || k == (JobKey{a.Namespace, a.JobID}) && own == (slot{a.TaskGroup, a.Index}) ||
-			isAmong(ends, a) {
+			containsAlloc(stopping, a) {
 			continue
 		}
 		if r, uses := s.use(a, volume); uses && !r.ReadOnly {
@@ -240,13 +241,13 @@ func (s *Snapshot) volumeAway(v *Volume) *VolumeTrouble {
 }
 
 // checkVolumes asks the same of every volume of an allocation that is to be placed.
-func (r *referee) checkVolumes(n *Node, index int, ends []*Alloc) string {
-	k := JobKey{r.job.Namespace, r.job.ID}
-	for i := range r.volumes {
-		if no := r.tx.next.VolumeTrouble(n, k, r.group.Name, index, &r.volumes[i], ends...); no != nil {
+func (v *planVerifier) checkVolumes(n *Node, index int, stopping []*Alloc) string {
+	k := JobKey{v.job.Namespace, v.job.ID}
+	for i := range v.volumes {
+		if no := v.tx.next.VolumeTrouble(n, k, v.group.Name, index, &v.volumes[i], stopping...); no != nil {
 			return no.Text
 		}
-		if no := r.checkShared(n, index, &r.volumes[i], ends); no != nil {
+		if no := v.checkShared(n, index, &v.volumes[i], stopping); no != nil {
 			return no.Text
 		}
 	}
@@ -254,20 +255,20 @@ func (r *referee) checkVolumes(n *Node, index int, ends []*Alloc) string {
 }
 
 // checkShared looks for writers of a shared volume on other nodes.
-func (r *referee) checkShared(n *Node, index int, v *VolumeRequest, ends []*Alloc) *VolumeTrouble {
-	s := r.tx.next
-	name := s.VolumeKey(r.job.Namespace, v.SourceOf(index), v.Named())
-	if v.ReadOnly || !n.HostVolumes[name].Shared {
+func (v *planVerifier) checkShared(n *Node, index int, request *VolumeRequest, stopping []*Alloc) *VolumeTrouble {
+	s := v.tx.next
+	name := s.VolumeKey(v.job.Namespace, request.SourceOf(index), request.Named())
+	if request.ReadOnly || !n.HostVolumes[name].Shared {
 		return nil
 	}
 	// Only an exclusive writer is excluded by the allocations that its own record has placed.
-	writers, known := r.writers[name]
-	if !known || v.SingleWriter() {
+	writers, known := v.writers[name]
+	if !known || request.SingleWriter() {
 		writers = s.SharedWriters(name)
-		if r.writers == nil {
-			r.writers = map[string][]VolumeWriter{}
+		if v.writers == nil {
+			v.writers = map[string][]VolumeWriter{}
 		}
-		r.writers[name] = writers
+		v.writers[name] = writers
 	}
-	return s.WriterTrouble(r.job.Namespace, name, v.SingleWriter(), writers, ends...)
+	return s.WriterTrouble(v.job.Namespace, name, request.SingleWriter(), writers, stopping...)
 }

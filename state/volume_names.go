@@ -73,14 +73,14 @@ func (x taskVariables) namedVolumes() (out []VolumeRequest) {
 			PerAlloc: strings.Contains(name, indexPlaceholder)})
 	}
 	sample := strings.NewReplacer(indexPlaceholder, "0", anyPlaceholder, "0")
-	for _, entry := range elements(x.task.Config["volumes"]) {
+	for _, entry := range configList(x.task.Config["volumes"]) {
 		text, _ := entry.(string)
 		text = x.expand(text, true)
 		if name, _, _ := strings.Cut(text, ":"); DockerVolume(sample.Replace(name)) != "" && !x.task.renders(name) {
-			add(name, writesTo(text))
+			add(name, isWritableMount(text))
 		}
 	}
-	for _, m := range slices.Concat(elements(x.task.Config["mount"]), elements(x.task.Config["mounts"])) {
+	for _, m := range slices.Concat(configList(x.task.Config["mount"]), configList(x.task.Config["mounts"])) {
 		m, _ := m.(map[string]any)
 		kind, _ := m["type"].(string)
 		name, _ := m["source"].(string)
@@ -117,7 +117,7 @@ func (x taskVariables) value(name string, withEnv bool) string {
 		return x.expand(v, false)
 	}
 	for _, prefix := range []string{"NOMAD_", "DROVER_"} {
-		if builtin, is := strings.CutPrefix(name, prefix); is {
+		if builtin, after := strings.CutPrefix(name, prefix); after {
 			return x.builtin(builtin)
 		}
 	}
@@ -128,7 +128,7 @@ func (x taskVariables) value(name string, withEnv bool) string {
 }
 
 func (x taskVariables) builtin(name string) string {
-	if key, is := strings.CutPrefix(name, "META_"); is {
+	if key, after := strings.CutPrefix(name, "META_"); after {
 		return x.meta(key)
 	}
 	if v, known := map[string]string{

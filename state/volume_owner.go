@@ -28,8 +28,8 @@ type VolumeOwner struct {
 	ModifyIndex uint64
 }
 
-func volumeOwnerTable() kind[VolumeOwner] {
-	return kind[VolumeOwner]{
+func volumeOwnerTable() tableSpec[VolumeOwner] {
+	return tableSpec[VolumeOwner]{
 		name: "volume-owners", key: (*VolumeOwner).rowKey,
 		indexes:  func(o *VolumeOwner) (*uint64, *uint64) { return &o.CreateIndex, &o.ModifyIndex },
 		commands: []commandKind{command[ClaimVolumes](), command[ShareVolume](), command[AssignVolume]()},
@@ -190,7 +190,7 @@ func (s *Snapshot) OffersHostVolume(name string) bool { return s.offering(name) 
 
 func (s *Snapshot) offering(name string) *Node {
 	for n := range s.Nodes() {
-		if there, offers := n.HostVolumes[name]; offers && !there.Made {
+		if exists, offers := n.HostVolumes[name]; offers && !exists.Made {
 			return n
 		}
 	}

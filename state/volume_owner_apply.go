@@ -13,8 +13,9 @@ type ClaimVolumes struct {
 	Time      int64
 }
 
-func (c ClaimVolumes) stamp() stamp {
-	return stamp{kind: "ClaimVolumes", level: ownersLevel, at: c.Time, object: "volumes of namespace " + c.Namespace}
+func (c ClaimVolumes) info() commandInfo {
+	return commandInfo{kind: "ClaimVolumes", level: ownersLevel, at: c.Time, object: "volumes of namespace " +
+		c.Namespace}
 }
 
 func (c ClaimVolumes) apply(t *tx) (any, error) {
@@ -43,8 +44,9 @@ type ShareVolume struct {
 	Time       int64
 }
 
-func (c ShareVolume) stamp() stamp {
-	return stamp{kind: "ShareVolume", level: ownersLevel, at: c.Time, request: c.RequestID, object: "volume " + c.Key}
+func (c ShareVolume) info() commandInfo {
+	return commandInfo{kind: "ShareVolume", level: ownersLevel, at: c.Time, request: c.RequestID,
+		object: "volume " + c.Key}
 }
 
 func (c ShareVolume) apply(t *tx) (any, error) {
@@ -88,22 +90,23 @@ type AssignVolume struct {
 	Time      int64
 }
 
-func (c AssignVolume) stamp() stamp {
-	return stamp{kind: "AssignVolume", level: ownersLevel, at: c.Time, request: c.RequestID, object: "volume " + c.Key}
+func (c AssignVolume) info() commandInfo {
+	return commandInfo{kind: "AssignVolume", level: ownersLevel, at: c.Time, request: c.RequestID,
+		object: "volume " + c.Key}
 }
 
 func (c AssignVolume) apply(t *tx) (any, error) {
 	o := *t.next.VolumeOwner(c.Key)
 	var err error
-	switch was := o.Namespaces()[0]; {
+	switch before := o.Namespaces()[0]; {
 	case !t.next.VolumeExists(c.Key):
 		err = ErrNotFound
-	case was == c.Namespace:
+	case before == c.Namespace:
 	case o.Key != o.Name:
-		err = fmt.Errorf("it was created in namespace %q and stays there; use `drover volume share`: %w", was,
+		err = fmt.Errorf("it was created in namespace %q and stays there; use `drover volume share`: %w", before,
 			ErrConflict)
 	default:
-		err = cmp.Or(t.mayJoin(&o, c.Namespace), t.mayLeave(&o, was), t.mayAfford(o.Key, c.Namespace))
+		err = cmp.Or(t.mayJoin(&o, c.Namespace), t.mayLeave(&o, before), t.mayAfford(o.Key, c.Namespace))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("assign volume %q: %w", truncate(o.Name, maxNameBytes), err)
@@ -140,7 +143,7 @@ func (t *tx) mayAfford(key, namespace string) error {
 func (t *tx) mayLeave(o *VolumeOwner, namespace string) error {
 	if a := t.next.userIn(namespace, o.Key); a != nil {
 		return fmt.Errorf("%w of namespace %q uses it; stop it first: %w",
-			&mention{[]string{namespace}, "allocation " + a.Name, "an allocation"}, namespace, ErrConflict)
+			&jobMention{[]string{namespace}, "allocation " + a.Name, "an allocation"}, namespace, ErrConflict)
 	}
 	return nil
 }
