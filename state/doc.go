@@ -5,8 +5,8 @@
 // The package is responsible for the wire format and validation of rows, the deterministic application of commands, the
 // plan verifier that prevents a plan from overcommitting a node, watches, events and the snapshot file.
 //
-// It does not read clocks, use randomness, log, or import other packages of this module. Its only I/O is through the
-// readers and writers that callers pass in.
+// It does not read clocks, use randomness or log, and it imports no other top-level package of this module. Its only
+// I/O is through the readers and writers that callers pass in.
 //
 // Any goroutine may read a Snapshot without locking and keep it indefinitely. Stored rows are immutable: to change one,
 // copy it, modify the copy and put it. The only writer is the Raft state machine, which calls Store.Apply from one

@@ -58,7 +58,7 @@ func (c tagContext) routes(service string, tags []string) (routes []serviceRoute
 }
 
 // allRouters are the routers by name, or the one that a service has by being enabled.
-func (t *traefik) allRouters() (all []*tagged) {
+func (t *tagParser) allRouters() (all []*tagged) {
 	for _, name := range sortedKeys(t.routers) {
 		all = append(all, t.routers[name])
 	}
@@ -68,13 +68,13 @@ func (t *traefik) allRouters() (all []*tagged) {
 	return all
 }
 
-func (t *traefik) ruleOf(g *tagged) string { return cmp.Or(g.get("rule"), "Host(`"+t.service+"`)") }
+func (t *tagParser) ruleOf(g *tagged) string { return cmp.Or(g.get("rule"), "Host(`"+t.service+"`)") }
 
 // lastPriority is that of routes which send browsers on where nobody else wants the request.
 const lastPriority = math.MinInt32
 
-// traefik is what the tags of a service say to Traefik. Its words are in lower case.
-type traefik struct {
+// tagParser is what the tags of a service say to Traefik. Its words are in lower case.
+type tagParser struct {
 	service     string
 	enable      string // the tag that says so
 	enabled     bool
@@ -132,7 +132,7 @@ func (g *tagged) below(word string) map[string]string {
 }
 
 // readTags sorts tags by what they are about; nil when Traefik would not look at the service.
-func readTags(service string, tags []string) *traefik {
+func readTags(service string, tags []string) *tagParser {
 	t := sortTags(service, tags)
 	if t.enable != "" && !t.enabled || t.enable == "" && len(t.routers) == 0 && !t.other {
 		return nil
@@ -140,8 +140,8 @@ func readTags(service string, tags []string) *traefik {
 	return t
 }
 
-func sortTags(service string, tags []string) *traefik {
-	t := &traefik{service: service, routers: map[string]*tagged{}, services: map[string]*tagged{},
+func sortTags(service string, tags []string) *tagParser {
+	t := &tagParser{service: service, routers: map[string]*tagged{}, services: map[string]*tagged{},
 		middlewares: map[string]*tagged{}}
 	for _, tag := range tags {
 		key, value, _ := strings.Cut(tag, "=")
@@ -158,7 +158,7 @@ func sortTags(service string, tags []string) *traefik {
 }
 
 // read notes one tag, whose name has the words.
-func (t *traefik) read(tag string, words []string, value string) {
+func (t *tagParser) read(tag string, words []string, value string) {
 	kind := strings.ToLower(words[1])
 	switch {
 	case kind == "enable":
@@ -176,7 +176,7 @@ func (t *traefik) read(tag string, words []string, value string) {
 }
 
 // readHTTP notes an option: routers, its name, and the words of the option.
-func (t *traefik) readHTTP(tag string, words []string, value string) {
+func (t *tagParser) readHTTP(tag string, words []string, value string) {
 	all := map[string]map[string]*tagged{"routers": t.routers, "services": t.services,
 		"middlewares": t.middlewares}[strings.ToLower(words[0])]
 	if all == nil {
@@ -204,13 +204,13 @@ func set(all map[string]*tagged, written, option, tag, value string) {
 	}
 }
 
-func (t *traefik) ignore(tag, reason string) {
+func (t *tagParser) ignore(tag, reason string) {
 	t.ignored = append(t.ignored, fmt.Sprintf("tag %q is ignored: %s", truncate(tag, maxTextBytes), reason))
 }
 
 // router makes the routes of a router. The tag with its rule says which endpoints they lead to, so that they stay the
 // same while allocations with other tags come and go.
-func (t *traefik) router(g *tagged) []serviceRoute {
+func (t *tagParser) router(g *tagged) []serviceRoute {
 	r := serviceRoute{Route: Route{Name: g.name, Tags: g.tag, Rule: t.ruleOf(g)}}
 	if !t.budget.spend(2 * (routeCost + len(g.name) + len(g.tag))) {
 		return nil
@@ -243,7 +243,7 @@ func (t *traefik) router(g *tagged) []serviceRoute {
 
 // entry is where the router listens; false when that is nowhere. Traefik's configuration names entry points: one that
 // is not known may be for a private network, so it does not become a public one here.
-func (t *traefik) entry(g *tagged) (entry string, known bool) {
+func (t *tagParser) entry(g *tagged) (entry string, known bool) {
 	more := g.below("tls") // who makes certificates is up to the agents' configuration
 	secure := g.yes("tls") || len(more) > 0
 	names := g.list("entrypoints")
@@ -271,7 +271,7 @@ func (t *traefik) entry(g *tagged) (entry string, known bool) {
 }
 
 // leftover names the options that nobody asked for. Those that only tune what is here anyway are left out.
-func (t *traefik) leftover() {
+func (t *tagParser) leftover() {
 	quiet := []string{"rulesyntax", "observability", "loadbalancer.responseforwarding", "loadbalancer.strategy"}
 	for _, all := range []map[string]*tagged{t.routers, t.services, t.middlewares} {
 		for _, name := range sortedKeys(all) {

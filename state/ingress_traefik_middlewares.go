@@ -20,7 +20,7 @@ const (
 
 // chain makes the middlewares that a router names. One that is not to be had is there as Missing: it may have been what
 // keeps strangers out.
-func (t *traefik) chain(names []string, depth int) (out []Middleware) {
+func (t *tagParser) chain(names []string, depth int) (out []Middleware) {
 	for _, written := range names {
 		t.visits++
 		if t.visits > maxVisits+1 {
@@ -50,7 +50,7 @@ func (t *traefik) chain(names []string, depth int) (out []Middleware) {
 }
 
 // find is the middleware of a name: that of the service itself, or what others lend.
-func (t *traefik) find(written string) *tagged {
+func (t *tagParser) find(written string) *tagged {
 	name, _, _ := strings.Cut(strings.ToLower(written), "@") // what follows says where Traefik would look
 	if g := t.middlewares[name]; g != nil {
 		return g
@@ -64,13 +64,13 @@ func nobodyDefines(name string) string { return fmt.Sprintf("middleware %q: %s",
 
 func refused(reason string) string { return reason + "; requests that need it are refused" }
 
-func (t *traefik) missing(reason string) Middleware {
+func (t *tagParser) missing(reason string) Middleware {
 	t.ignored = append(t.ignored, refused(reason))
 	return Middleware{Missing: reason}
 }
 
 // middleware makes those of one name: mostly one, but for kinds that are written side by side.
-func (t *traefik) middleware(g *tagged, depth int) (out []Middleware) {
+func (t *tagParser) middleware(g *tagged, depth int) (out []Middleware) {
 	kinds := map[string]bool{}
 	for option := range g.options {
 		kind, _, _ := strings.Cut(option, ".")

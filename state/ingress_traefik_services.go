@@ -17,7 +17,7 @@ type backend struct {
 }
 
 // behind has a route lead to the service that the router names, or the only one; false when there is none.
-func (t *traefik) behind(g *tagged, r *serviceRoute) bool {
+func (t *tagParser) behind(g *tagged, r *serviceRoute) bool {
 	written := g.get("service")
 	name, provider, _ := strings.Cut(strings.ToLower(written), "@")
 	closeRoute := func(reason string) {
@@ -49,7 +49,7 @@ func (t *traefik) behind(g *tagged, r *serviceRoute) bool {
 }
 
 // serviceOptions are those of a name, or of the only service in the tags for ""; nil for none.
-func (t *traefik) serviceOptions(name string) *tagged {
+func (t *tagParser) serviceOptions(name string) *tagged {
 	if name == "" && len(t.services) == 1 {
 		name = sortedKeys(t.services)[0]
 	}
@@ -57,7 +57,7 @@ func (t *traefik) serviceOptions(name string) *tagged {
 }
 
 // balance gives a route the options of a service, which may be nil; false when it leads nowhere.
-func (t *traefik) balance(g, s *tagged, r *serviceRoute) bool {
+func (t *tagParser) balance(g, s *tagged, r *serviceRoute) bool {
 	if s == nil || !t.budget.spend(s.size()) {
 		return true
 	}

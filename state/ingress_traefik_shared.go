@@ -131,7 +131,7 @@ func (s *Snapshot) Unlent(j *Job) (out []string) {
 }
 
 // names are the middlewares that tags refer to, as far as that is known before anything runs.
-func (t *traefik) names() (out []string) {
+func (t *tagParser) names() (out []string) {
 	for _, g := range t.routers {
 		out = append(out, g.list("middlewares")...)
 	}

@@ -1,37 +1,17 @@
 package state
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/drover-io/drover/state/internal/traefik"
+)
 
 // Traefik 1 had one rule for each service, which also said what happens to paths, and options beside it. They come down
 // to a router, a service and middlewares of today, all named after the service.
 
-// oldOptions are its options, with those of today.
-func oldOptions() map[string]string {
-	return map[string]string{
-		"port":                            "services loadbalancer.server.port",
-		"protocol":                        "services loadbalancer.server.scheme",
-		"backend.loadbalancer.sticky":     "services loadbalancer.sticky",
-		"backend.loadbalancer.stickiness": "services loadbalancer.sticky",
-		"backend.loadbalancer.stickiness.cookiename": "services loadbalancer.sticky.cookie.name",
-		"frontend.passhostheader":                    "services loadbalancer.passhostheader",
-		"frontend.priority":                          "routers priority",
-		"frontend.entrypoints":                       "routers entrypoints",
-		"frontend.auth.basic":                        "middlewares basicauth.users",
-		"frontend.auth.basic.users":                  "middlewares basicauth.users",
-		"frontend.auth.basic.removeheader":           "middlewares basicauth.removeheader",
-		"frontend.auth.headerfield":                  "middlewares basicauth.headerfield",
-		"frontend.whitelist.sourcerange":             "middlewares ipallowlist.sourcerange",
-		"frontend.whitelistsourcerange":              "middlewares ipallowlist.sourcerange",
-		"frontend.redirect.entrypoint":               "middlewares redirectscheme.scheme",
-		"frontend.redirect.regex":                    "middlewares redirectregex.regex",
-		"frontend.redirect.replacement":              "middlewares redirectregex.replacement",
-		"frontend.redirect.permanent":                "middlewares redirectregex.permanent",
-	}
-}
-
 // readOld notes a tag for Traefik 1.
-func (t *traefik) readOld(tag, option, value string) {
-	kind, now, known := strings.Cut(oldOptions()[option], " ")
+func (t *tagParser) readOld(tag, option, value string) {
+	kind, now, known := traefik.TranslateV1(option)
 	switch {
 	case option == "frontend.rule":
 		t.readOldRule(tag, value)
@@ -51,7 +31,7 @@ func (t *traefik) readOld(tag, option, value string) {
 
 // guard gives the service's router a middleware. Who may come is asked first, and prefixes are taken off before others
 // are added.
-func (t *traefik) guard(tag, option, value string) {
+func (t *tagParser) guard(tag, option, value string) {
 	kind, _, _ := strings.Cut(option, ".")
 	set(t.middlewares, t.service+"-"+kind, option, tag, value)
 	var names []string
@@ -65,7 +45,7 @@ func (t *traefik) guard(tag, option, value string) {
 }
 
 // readOldRule reads Host:a.com,b.com;PathPrefixStrip:/x.
-func (t *traefik) readOldRule(tag, text string) {
+func (t *tagParser) readOldRule(tag, text string) {
 	var matchers []string
 	for part := range strings.SplitSeq(text, ";") {
 		name, values, _ := strings.Cut(strings.TrimSpace(part), ":")
