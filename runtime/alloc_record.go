@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/state"
 )
 
@@ -273,40 +274,7 @@ func writeRecord(dir string, rec *record, sync bool) error {
 	if err != nil {
 		return fmt.Errorf("encode record: %w", err)
 	}
-	return writeFile(filepath.Join(dir, recordName), append(data, '\n'), sync)
-}
-
-// writeFile replaces a file atomically: temporary file, sync, rename, sync of the directory.
-func writeFile(path string, data []byte, sync bool) error {
-	tmp := path + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err == nil && sync {
-		err = f.Sync()
-	}
-	err = errors.Join(err, f.Close())
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		_ = os.Remove(tmp) // the error that counts is the one above; the file is overwritten next time
-		return err
-	}
-	if !sync {
-		return nil
-	}
-	return syncDir(filepath.Dir(path))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return atomicfile.Write(filepath.Join(dir, recordName), append(data, '\n'), atomicfile.Options{Sync: sync})
 }
 
 // scanAllocs lists the allocation directories and reads their records. A record that cannot be believed is moved aside,

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -258,7 +259,7 @@ func (a *alloc) sweepDriver(ctx context.Context, l *inventory) error {
 // erase removes the directory of an ended allocation and forgets it.
 func (a *alloc) erase(ctx context.Context) {
 	ok := a.retry(ctx, "cannot remove the allocation's directory", func(context.Context) error {
-		return removeTree(a.dir)
+		return safefs.RemoveTree(a.dir)
 	})
 	if ok {
 		a.r.forget(a)

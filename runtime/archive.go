@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/drover-io/drover/runtime/internal/safefs"
 )
 
 const (
@@ -81,7 +83,7 @@ func (p *packer) dir(s *spot, prefix string, depth int) error {
 }
 
 func (p *packer) sub(s *spot, name, inside string, info FileInfo, depth int) error {
-	fd, err := openat(s.top(), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	fd, err := safefs.Openat(s.top(), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}
@@ -261,7 +263,7 @@ func (u *unpacker) descend(parts []string) (*spot, error) {
 			}
 			made = err == nil
 		}
-		fd, err := openat(at.top(), part, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+		fd, err := safefs.Openat(at.top(), part, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 		if err != nil {
 			return fail(err)
 		}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/sources"
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -192,16 +193,16 @@ func handOver(root, rel string, uid, gid int) error {
 func (a *alloc) settle(dir, to string) error {
 	parts := strings.Split(to, "/")
 	for i := range parts[1:] {
-		if err := mkdirBeneath(a.dir, path.Join(parts[:i+1]...), 0o755); err != nil {
+		if err := safefs.Mkdir(a.dir, path.Join(parts[:i+1]...), 0o755); err != nil {
 			return err
 		}
 	}
-	parent, base, err := openParent(a.dir, to)
+	parent, base, err := safefs.OpenParent(a.dir, to)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(parent)
-	from, err := openat(unix.AT_FDCWD, dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	from, err := safefs.Openat(unix.AT_FDCWD, dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return err
 	}
@@ -232,13 +233,13 @@ func move(from int, name string, to int, as string) error {
 // merge moves what is in one directory into another.
 func merge(from int, name string, to int, as string) error {
 	const flags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW
-	source, err := openat(from, name, flags, 0)
+	source, err := safefs.Openat(from, name, flags, 0)
 	if err != nil {
 		return err
 	}
 	dir := os.NewFile(uintptr(source), name)
 	defer dir.Close()
-	target, err := openat(to, as, flags, 0)
+	target, err := safefs.Openat(to, as, flags, 0)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -70,7 +71,7 @@ func (t *task) awaitOutput(ctx context.Context, most time.Duration) {
 
 // lastLines are the last lines of a log file from an offset on, without empty ones.
 func lastLines(dir, rel string, from int64) ([]string, error) {
-	f, err := openBeneath(dir, rel, unix.O_RDONLY, 0)
+	f, err := safefs.Open(dir, rel, unix.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil // its output is not kept
 	}

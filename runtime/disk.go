@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -132,7 +133,7 @@ func (a *alloc) readDisk(ctx context.Context) (u DiskUsage, err error) {
 
 // diskUsage is what the files below a directory take on its disk, in bytes. What is mounted there is elsewhere.
 func diskUsage(ctx context.Context, dir string) (used int64, err error) {
-	mounts, err := mountsBelow(dir)
+	mounts, err := safefs.MountsBelow(dir)
 	if err != nil {
 		return 0, err
 	}

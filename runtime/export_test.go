@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drover-io/drover/runtime/internal/cgroup"
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -46,11 +48,11 @@ func ExpandConfig(env map[string]string, config map[string]any) (map[string]any,
 // MakeTaskDirs and the others expose the handling of directories.
 func MakeTaskDirs(dir string, tasks []state.Task) error { return makeTaskDirs(dir, tasks) }
 func MakeLogs(dir string, spec TaskSpec) error          { return makeLogs(dir, spec) }
-func RemoveTree(path string) error                      { return removeTree(path) }
+func RemoveTree(path string) error                      { return safefs.RemoveTree(path) }
 
 // CpusetsAt are cpusets of a tree of plain files.
 func CpusetsAt(mount, dir string, cores []int) *Cpusets {
-	return &Cpusets{root: filepath.Join(mount, dir), cores: cores}
+	return &Cpusets{sets: cgroup.Cpusets{Root: filepath.Join(mount, dir), Cores: cores}}
 }
 
 // LastLines are the last lines of a file from an offset on, as a crash tail has them.

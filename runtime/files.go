@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -103,7 +104,7 @@ func (f *Files) find(path string, last bool) (*spot, error) {
 	if err != nil {
 		return nil, err
 	}
-	root, err := openat(unix.AT_FDCWD, f.dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	root, err := safefs.Openat(unix.AT_FDCWD, f.dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return nil, explainFile(path, err)
 	}
@@ -175,7 +176,7 @@ func (s *spot) step(part string, final, last bool) (target string, err error) {
 		s.base = part
 		return "", nil
 	}
-	fd, err := openat(s.top(), part, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	fd, err := safefs.Openat(s.top(), part, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return "", err
 	}
@@ -333,7 +334,7 @@ func (f *Files) List(path string) ([]FileInfo, error) {
 
 // names are those of the spot's directory that may be seen.
 func (s *spot) names() ([]string, error) {
-	fd, err := openat(s.top(), ".", unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	fd, err := safefs.Openat(s.top(), ".", unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -370,7 +371,7 @@ func (f *Files) Open(path string) (*os.File, error) {
 
 // open opens a regular file in the spot's directory.
 func (s *spot) open(name string, flags int, mode uint32) (*os.File, error) {
-	fd, err := openat(s.top(), name, flags|unix.O_NOFOLLOW|unix.O_NONBLOCK, mode)
+	fd, err := safefs.Openat(s.top(), name, flags|unix.O_NOFOLLOW|unix.O_NONBLOCK, mode)
 	if err != nil {
 		return nil, err
 	}

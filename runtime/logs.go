@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -219,7 +220,7 @@ func (l *LogReader) drain(ctx context.Context, offset, until int64, emit func(in
 }
 
 func (l *LogReader) open() (*os.File, error) {
-	f, err := openBeneath(l.dir, l.rel, unix.O_RDONLY, 0)
+	f, err := safefs.Open(l.dir, l.rel, unix.O_RDONLY, 0)
 	if err != nil {
 		return nil, fmt.Errorf("read log: %w", err)
 	}

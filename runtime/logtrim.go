@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/pause"
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -104,7 +105,7 @@ func trimFile(dir, rel string, bound logBound, punch func(f *os.File, from, to i
 	if info.Mode().IsRegular() && info.Size() <= bound.keep {
 		return info.Size(), nil
 	}
-	f, err := openBeneath(dir, rel, unix.O_RDWR|unix.O_APPEND, 0)
+	f, err := safefs.Open(dir, rel, unix.O_RDWR|unix.O_APPEND, 0)
 	if err != nil {
 		return 0, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -36,12 +37,12 @@ func writePayload(dir string, to *state.DispatchPayload, payload string) error {
 	}
 	for i, c := range path {
 		if c == '/' {
-			if err := mkdirBeneath(dir, path[:i], 0o777); err != nil {
+			if err := safefs.Mkdir(dir, path[:i], 0o777); err != nil {
 				return fmt.Errorf("make directory %s: %w", path[:i], err)
 			}
 		}
 	}
-	f, err := openBeneath(dir, path, unix.O_CREAT|unix.O_WRONLY|unix.O_TRUNC, 0o644)
+	f, err := safefs.Open(dir, path, unix.O_CREAT|unix.O_WRONLY|unix.O_TRUNC, 0o644)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}

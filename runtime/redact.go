@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/redact"
 	"github.com/drover-io/drover/internal/templates"
 	"github.com/drover-io/drover/state"
@@ -72,7 +73,7 @@ func (s *secretValues) save(dir string, inMemory bool) error {
 	if err != nil {
 		return err
 	}
-	return writeFile(path, data, false)
+	return atomicfile.Write(path, data, atomicfile.Options{})
 }
 
 // load takes over what the agent saved before it restarted, if anything.

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -67,12 +68,12 @@ const secretsSize = 64 << 20
 // holdSecrets has a task's secrets directory be in memory, so that no disk keeps what it holds. One with files is left
 // as it is: those are of a task that an older agent started.
 func holdSecrets(dir, task string) error {
-	parent, base, err := openParent(dir, filepath.Join(task, secretsName))
+	parent, base, err := safefs.OpenParent(dir, filepath.Join(task, secretsName))
 	if err != nil {
 		return err
 	}
 	defer unix.Close(parent)
-	fd, err := openat(parent, base, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	fd, err := safefs.Openat(parent, base, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}
@@ -103,7 +104,7 @@ func rename(from int, name string, to int, as string) error {
 	if !errors.Is(err, unix.EXDEV) {
 		return err
 	}
-	source, err := openat(from, name, unix.O_RDONLY|unix.O_NOFOLLOW, 0)
+	source, err := safefs.Openat(from, name, unix.O_RDONLY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}
@@ -119,7 +120,7 @@ func rename(from int, name string, to int, as string) error {
 	if err := unix.Unlinkat(to, as, 0); err != nil && !errors.Is(err, unix.ENOENT) {
 		return err
 	}
-	fd, err := openat(to, as, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_NOFOLLOW, uint32(info.Mode().Perm()))
+	fd, err := safefs.Openat(to, as, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_NOFOLLOW, uint32(info.Mode().Perm()))
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -37,19 +38,19 @@ func TestHoldSecrets(t *testing.T) {
 			}
 		}
 	}
-	if mounts, err := mountsBelow(dir); err != nil || len(mounts) != 1 || mounts[0] != secrets("new", "") {
+	if mounts, err := safefs.MountsBelow(dir); err != nil || len(mounts) != 1 || mounts[0] != secrets("new", "") {
 		t.Errorf("mounted: %q, %v", mounts, err)
 	}
 	if _, err := os.Stat(secrets("old", "token")); err != nil {
 		t.Error(err)
 	}
 	// an artifact comes from the disk
-	from, err := openat(unix.AT_FDCWD, dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	from, err := safefs.Openat(unix.AT_FDCWD, dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer unix.Close(from)
-	to, err := openat(unix.AT_FDCWD, secrets("new", ""), unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	to, err := safefs.Openat(unix.AT_FDCWD, secrets("new", ""), unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +77,7 @@ func TestHoldSecrets(t *testing.T) {
 	if err := removeSecrets(dir, tasks); err != nil {
 		t.Fatal(err)
 	}
-	if mounts, err := mountsBelow(dir); err != nil || len(mounts) != 0 {
+	if mounts, err := safefs.MountsBelow(dir); err != nil || len(mounts) != 0 {
 		t.Errorf("still mounted: %q, %v", mounts, err)
 	}
 }

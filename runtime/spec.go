@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/drover-io/drover/runtime/internal/cgroup"
 	"github.com/drover-io/drover/state"
 )
 
@@ -94,7 +95,7 @@ func cpuShares(node *state.Node, mhz int) int64 {
 	total, _ := strconv.Atoi(node.Attributes["cpu.totalcompute"])
 	cores, _ := strconv.Atoi(node.Attributes["cpu.numcores"])
 	if total <= 0 || cores <= 0 {
-		return max(minShares, int64(mhz))
+		return max(cgroup.MinShares, int64(mhz))
 	}
-	return max(minShares, int64(mhz)*1024*int64(cores)/int64(total))
+	return max(cgroup.MinShares, int64(mhz)*1024*int64(cores)/int64(total))
 }

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -58,7 +59,7 @@ func mountSources(config map[string]any) (sources []string) {
 // overwrite changes the file in place, because a bind mount would stay on the old inode after a rename. A file that is
 // missing, or that has other hard links, is replaced instead.
 func (f TaskFile) overwrite(text []byte, mode uint32) error {
-	file, err := openBeneath(f.Root, f.Path, unix.O_WRONLY, 0)
+	file, err := safefs.Open(f.Root, f.Path, unix.O_WRONLY, 0)
 	if err != nil {
 		return f.write(text, mode)
 	}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/drover-io/drover/internal/templates"
+	"github.com/drover-io/drover/runtime/internal/safefs"
 	"github.com/drover-io/drover/state"
 )
 
@@ -125,7 +126,7 @@ func readEnv(text []byte, name string) (map[string]string, error) {
 }
 
 func (f TaskFile) read() ([]byte, error) {
-	file, err := openBeneath(f.Root, f.Path, unix.O_RDONLY, 0)
+	file, err := safefs.Open(f.Root, f.Path, unix.O_RDONLY, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -148,17 +149,17 @@ func (f TaskFile) holds(text []byte) bool {
 func (f TaskFile) write(text []byte, mode uint32) error {
 	parts := strings.Split(path.Dir(f.Path), "/")
 	for i := range parts {
-		if err := mkdirBeneath(f.Root, path.Join(parts[:i+1]...), 0o755); err != nil {
+		if err := safefs.Mkdir(f.Root, path.Join(parts[:i+1]...), 0o755); err != nil {
 			return fmt.Errorf("make directory for %s: %w", f.Path, err)
 		}
 	}
-	parent, base, err := openParent(f.Root, f.Path)
+	parent, base, err := safefs.OpenParent(f.Root, f.Path)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(parent)
 	tmp := fmt.Sprintf(".%.200s.%x.tmp", base, rand.Uint32())
-	fd, err := openat(parent, tmp, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_NOFOLLOW, 0o600)
+	fd, err := safefs.Openat(parent, tmp, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return &fs.PathError{Op: "create", Path: filepath.Join(f.Root, f.Path), Err: err}
 	}
@@ -233,7 +234,7 @@ func (f TaskFile) give(uid, gid int) error {
 	if f.downloaded {
 		return handOver(f.Root, f.Path, uid, gid)
 	}
-	file, err := openBeneath(f.Root, f.Path, unix.O_RDONLY, 0)
+	file, err := safefs.Open(f.Root, f.Path, unix.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package runtime
+package host
 
 import (
 	"context"
@@ -13,29 +13,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// HostRoot is where the node's files are.
-const HostRoot = "/"
-
 // cpuSample is how long the use of the cores is measured.
 const cpuSample = 100 * time.Millisecond
 
-// HostUse is how a node is used at a moment.
-type HostUse struct {
+// Usage is the utilization of a host. It converts to runtime.HostUse, which documents the fields.
+type Usage struct {
 	Uptime     time.Duration
-	CPUPercent float64 // of all cores together, 0..100, over cpuSample
+	CPUPercent float64
 	Cores      int
-	Load       [3]float64 // averages over 1, 5 and 15 minutes
-	MemTotal   uint64     // bytes
-	MemUsed    uint64     // bytes: what is not available
-	DiskTotal  uint64     // bytes of the file system of dir
+	Load       [3]float64
+	MemTotal   uint64
+	MemUsed    uint64
+	DiskTotal  uint64
 	DiskUsed   uint64
-	RSS        uint64 // bytes of the process
+	RSS        uint64
 }
 
-// MeasureHost measures the node whose /proc is below root, the file system that dir is on, and a process. It takes
+// Measure measures the node whose /proc is below root, the file system that dir is on, and a process. It takes
 // cpuSample.
-func MeasureHost(ctx context.Context, root, dir string, pid int) (HostUse, error) {
-	u := HostUse{Cores: runtime.NumCPU()}
+func Measure(ctx context.Context, root, dir string, pid int) (Usage, error) {
+	u := Usage{Cores: runtime.NumCPU()}
 	proc := func(name string) ([]string, error) {
 		data, err := os.ReadFile(filepath.Join(root, "proc", name))
 		return strings.Fields(string(data)), err
@@ -80,7 +77,7 @@ func number(fields []string, i int) float64 {
 	return n
 }
 
-func (u *HostUse) memory(root string) error {
+func (u *Usage) memory(root string) error {
 	data, err := os.ReadFile(filepath.Join(root, "proc/meminfo"))
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package runtime
+package cgroup
 
 import (
 	"errors"
@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// minShares and maxShares bound the weights that the kernel takes with cgroup v1.
-	minShares = 2
+	// MinShares and maxShares bound the weights that the kernel takes with cgroup v1.
+	MinShares = 2
 	maxShares = 1 << 18
 )
 
@@ -32,11 +32,11 @@ type AllocGroups struct {
 }
 
 // OpenAllocGroups takes the mount of the cgroup file systems, "/sys/fs/cgroup".
-func OpenAllocGroups(mount string) *AllocGroups {
+func OpenAllocGroups(mount string) AllocGroups {
 	if _, err := os.Stat(filepath.Join(mount, "cgroup.controllers")); err == nil {
-		return &AllocGroups{root: mount, v2: true}
+		return AllocGroups{root: mount, v2: true}
 	}
-	return &AllocGroups{root: filepath.Join(mount, "cpu")}
+	return AllocGroups{root: filepath.Join(mount, "cpu")}
 }
 
 // Weigh has the group of an allocation, "/drover/<node>/<alloc>", weigh so much against others, 1024 per core, and with
@@ -51,7 +51,7 @@ func (g *AllocGroups) Weigh(path string, shares int64) error {
 		return g.protect(filepath.Dir(dir), false)
 	}
 	file := "cpu.shares"
-	weight := min(max(shares, minShares), maxShares)
+	weight := min(max(shares, MinShares), maxShares)
 	if g.v2 {
 		file, weight = "cpu.weight", CPUWeight(shares)
 	}
@@ -111,23 +111,6 @@ func memoryLow(dir string) (uint64, error) {
 		return strconv.ParseUint(s, 10, 63)
 	}
 	return math.MaxInt64, nil
-}
-
-// weigh has the allocation's control group bear the weight of its cpu, or, once it has ended, none.
-func (a *alloc) weigh() {
-	rec := a.record()
-	if a.r.cfg.Weigh == nil || a.r.cfg.Cgroup == "" || rec == nil || rec.Job == nil {
-		return
-	}
-	shares := int64(0)
-	if !rec.Ended {
-		node := a.r.cfg.Node()
-		shares = cpuShares(node, rec.group().ResourcesOn(&node.Resources).CPU)
-	}
-	err := a.r.cfg.Weigh(filepath.Join(a.r.cfg.Cgroup, a.id), shares)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // otherwise its tasks have ended
-		a.log.Warn("cannot weigh an allocation's control group; it gets as much as any other", "error", err)
-	}
 }
 
 // checkGroup refuses what is no path of a control group.

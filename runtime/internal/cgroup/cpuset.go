@@ -1,4 +1,4 @@
-package runtime
+package cgroup
 
 import (
 	"errors"
@@ -12,26 +12,26 @@ import (
 
 // Cpusets keeps groups of processes on cores of their own, by the kernel's cpuset controller.
 type Cpusets struct {
-	root  string // where a group's directory is made: the controller's with cgroup v1, the only one with v2
-	cores []int  // that there are to give
+	Root  string // where a group's directory is made: the controller's with cgroup v1, the only one with v2
+	Cores []int  // that there are to give
 }
 
 // OpenCpusets finds the cpuset controller below a mount of the cgroup file systems, "/sys/fs/cgroup", and tries it. An
 // error says why cores cannot be kept apart on this node.
 func OpenCpusets(mount string) (*Cpusets, error) {
-	c := &Cpusets{root: filepath.Join(mount, "cpuset")}
+	c := &Cpusets{Root: filepath.Join(mount, "cpuset")}
 	file := "cpuset.cpus"
 	if _, err := os.Stat(filepath.Join(mount, "cgroup.controllers")); err == nil {
-		c.root, file = mount, "cpuset.cpus.effective"
+		c.Root, file = mount, "cpuset.cpus.effective"
 		if err := writeControl(filepath.Join(mount, "cgroup.subtree_control"), "+cpuset"); err != nil {
 			return nil, fmt.Errorf("delegate the cpuset controller: %w", err)
 		}
 	}
-	text, err := os.ReadFile(filepath.Join(c.root, file))
+	text, err := os.ReadFile(filepath.Join(c.Root, file))
 	if err != nil {
 		return nil, fmt.Errorf("find the cpuset controller: %w", err)
 	}
-	if c.cores, err = ParseCores(string(text)); err != nil || len(c.cores) == 0 {
+	if c.Cores, err = ParseCores(string(text)); err != nil || len(c.Cores) == 0 {
 		return nil, fmt.Errorf("read %s: %w", file, errors.Join(err, errors.New("there are no cores")))
 	}
 	if err := c.try(); err != nil {
@@ -42,15 +42,12 @@ func OpenCpusets(mount string) (*Cpusets, error) {
 
 // try makes a group, gives it a core and removes it.
 func (c *Cpusets) try() error {
-	dir, err := os.MkdirTemp(c.root, "drover-probe-")
+	dir, err := os.MkdirTemp(c.Root, "drover-probe-")
 	if err != nil {
 		return err
 	}
-	return errors.Join(writeControl(filepath.Join(dir, "cpuset.cpus"), FormatCores(c.cores[:1])), os.Remove(dir))
+	return errors.Join(writeControl(filepath.Join(dir, "cpuset.cpus"), FormatCores(c.Cores[:1])), os.Remove(dir))
 }
-
-// Cores are those that this node lets its processes have, ascending.
-func (c *Cpusets) Cores() []int { return c.cores }
 
 // Pin keeps a group at path ("/drover/<node>/<alloc>/<task>") on cores. The error is fs.ErrNotExist when there is no
 // such group. Groups that the task has made within its own follow with cgroup v2; with v1 the kernel refuses to take
@@ -59,7 +56,7 @@ func (c *Cpusets) Pin(path string, cores []int) error {
 	if err := checkGroup(path); err != nil {
 		return err
 	}
-	if err := writeControl(filepath.Join(c.root, path, "cpuset.cpus"), FormatCores(cores)); err != nil {
+	if err := writeControl(filepath.Join(c.Root, path, "cpuset.cpus"), FormatCores(cores)); err != nil {
 		return fmt.Errorf("pin to cores %s: %w", FormatCores(cores), err)
 	}
 	return nil

@@ -1,4 +1,4 @@
-package runtime
+package cgroup
 
 import (
 	"math"
@@ -11,9 +11,24 @@ import (
 // noLimit is from where on a limit of memory is none: version 1 says the largest number of pages.
 const noLimit = math.MaxInt64 &^ 0xFFFF
 
-// CgroupUsage reads what the processes in a cgroup use, and have used. at is its directory below a controller; with
+// Usage is the resource usage of a cgroup. It converts to runtime.Usage, which documents the fields.
+type Usage struct {
+	CPUNanos    uint64
+	MemoryBytes uint64
+	MemoryRSS   uint64
+	MemoryCache uint64
+	MemoryLimit uint64
+	Pids        uint64
+
+	ThrottledPeriods uint64
+	ThrottledNanos   uint64
+
+	DiskRead, DiskWritten uint64
+}
+
+// ReadUsage reads what the processes in a cgroup use, and have used. at is its directory below a controller; with
 // version 2 there is one, and the controller "". What cannot be read is 0.
-func CgroupUsage(v2 bool, at func(controller string) string) Usage {
+func ReadUsage(v2 bool, at func(controller string) string) Usage {
 	if v2 {
 		dir := at("")
 		cpu := readPairs(dir, "cpu.stat")

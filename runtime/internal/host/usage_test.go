@@ -1,4 +1,4 @@
-package runtime
+package host
 
 import (
 	"os"
@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestMeasureHost(t *testing.T) {
+func TestMeasure(t *testing.T) {
 	root := t.TempDir()
 	for name, text := range map[string]string{
 		"uptime": "3600.50 7000.00\n", "loadavg": "0.50 1.25 2.00 1/100 4242\n",
@@ -22,7 +22,7 @@ func TestMeasureHost(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	u, err := MeasureHost(t.Context(), root, root, 7)
+	u, err := Measure(t.Context(), root, root, 7)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestMeasureHost(t *testing.T) {
 	if err != nil || work != 20 || all != 100 {
 		t.Errorf("%v of %v, %v", work, all, err)
 	}
-	if _, err := MeasureHost(t.Context(), filepath.Join(root, "nowhere"), root, 7); !os.IsNotExist(err) {
+	if _, err := Measure(t.Context(), filepath.Join(root, "nowhere"), root, 7); !os.IsNotExist(err) {
 		t.Error(err)
 	}
 }

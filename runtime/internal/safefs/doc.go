@@ -1,0 +1,5 @@
+// Package safefs opens, creates and removes files in directories that a task can write to.
+//
+// The agent runs as root, and a task can replace any file in its directories with a symbolic link. The functions of
+// this package therefore resolve a path one component at a time and never follow a link below the trusted directory.
+package safefs

@@ -1,0 +1,89 @@
+package safefs
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Open opens a file below dir and follows no symbolic link on the way from there.
+func Open(dir, rel string, flags int, mode uint32) (*os.File, error) {
+	parent, base, err := OpenParent(dir, rel)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(parent)
+	fd, err := Openat(parent, base, flags|unix.O_NOFOLLOW|unix.O_NONBLOCK, mode)
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: filepath.Join(dir, rel), Err: err}
+	}
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		unix.Close(fd)
+		return nil, &fs.PathError{Op: "stat", Path: filepath.Join(dir, rel), Err: err}
+	}
+	if kind := st.Mode & unix.S_IFMT; kind != unix.S_IFREG && kind != unix.S_IFDIR {
+		unix.Close(fd)
+		return nil, &fs.PathError{Op: "open", Path: filepath.Join(dir, rel), Err: errors.New("not a regular file")}
+	}
+	return os.NewFile(uintptr(fd), filepath.Join(dir, rel)), nil
+}
+
+// Mkdir makes a directory below dir with exactly this mode; one that exists is left as it is.
+func Mkdir(dir, rel string, mode uint32) error {
+	parent, base, err := OpenParent(dir, rel)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(parent)
+	made := true
+	if err := unix.Mkdirat(parent, base, 0o700); errors.Is(err, unix.EEXIST) {
+		made = false
+	} else if err != nil {
+		return err
+	}
+	fd, err := Openat(parent, base, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return err // something else has taken its name
+	}
+	defer unix.Close(fd)
+	if !made {
+		return nil
+	}
+	return unix.Fchmod(fd, mode)
+}
+
+// OpenParent opens the directory that holds rel, component by component.
+func OpenParent(dir, rel string) (fd int, base string, err error) {
+	if !filepath.IsLocal(rel) || rel == "." {
+		return -1, "", fmt.Errorf("path %q leads out of %s", rel, dir)
+	}
+	parts := strings.Split(filepath.Clean(rel), "/")
+	const flags = unix.O_RDONLY | unix.O_DIRECTORY
+	if fd, err = Openat(unix.AT_FDCWD, dir, flags, 0); err != nil {
+		return -1, "", &fs.PathError{Op: "open", Path: dir, Err: err}
+	}
+	for _, part := range parts[:len(parts)-1] {
+		next, err := Openat(fd, part, flags|unix.O_NOFOLLOW, 0)
+		unix.Close(fd)
+		if err != nil {
+			return -1, "", &fs.PathError{Op: "open", Path: filepath.Join(dir, part), Err: err}
+		}
+		fd = next
+	}
+	return fd, parts[len(parts)-1], nil
+}
+
+func Openat(fd int, path string, flags int, mode uint32) (int, error) {
+	for {
+		got, err := unix.Openat(fd, path, flags|unix.O_CLOEXEC, mode)
+		if !errors.Is(err, unix.EINTR) {
+			return got, err
+		}
+	}
+}

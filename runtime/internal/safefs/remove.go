@@ -1,0 +1,68 @@
+package safefs
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// RemoveTree removes a directory that is ours. What is still mounted below it is unmounted, not emptied: it may be the
+// host's.
+func RemoveTree(path string) error {
+	mounts, err := MountsBelow(path)
+	if err != nil {
+		return err
+	}
+	for _, m := range mounts {
+		if err := unix.Unmount(m, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil {
+			return fmt.Errorf("unmount %s: %w", m, err)
+		}
+	}
+	if len(mounts) > 0 {
+		if mounts, err = MountsBelow(path); err != nil {
+			return err
+		}
+		if len(mounts) > 0 {
+			return fmt.Errorf("remove %s: %s is still mounted", path, mounts[0])
+		}
+	}
+	return os.RemoveAll(path) // relative to open directories, follows no links
+}
+
+// MountsBelow lists what is mounted at or below path, innermost first.
+func MountsBelow(path string) ([]string, error) {
+	f, err := os.Open("/proc/self/mountinfo")
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	var out []string
+	lines := bufio.NewScanner(f)
+	lines.Buffer(nil, 1<<20)
+	for lines.Scan() {
+		fields := strings.Fields(lines.Text())
+		if len(fields) < 5 {
+			continue
+		}
+		at := unescapeMount(fields[4])
+		if at == path || strings.HasPrefix(at, path+"/") {
+			out = append(out, at)
+		}
+	}
+	slices.Reverse(out)
+	return out, lines.Err()
+}
+
+// unescapeMount undoes the octal escapes of mountinfo, see proc(5).
+func unescapeMount(s string) string {
+	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(s)
+}
