@@ -3,7 +3,9 @@ package runtime
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"slices"
 
 	"github.com/drover-io/drover/state"
 )
@@ -83,3 +85,23 @@ type ImageSource interface {
 
 // MaxImageBytes bounds one archive, and each piece of an image.
 const MaxImageBytes = 64 << 30
+
+// ImageUser says on whose behalf a task uses its image. The zero value may use every cached image.
+type ImageUser struct {
+	// Tenant identifies the namespace; a namespace that is deleted and created again is another tenant.
+	Tenant string
+	// Inherited is set if the namespace used the image before nodes recorded who had pulled what.
+	Inherited bool
+}
+
+func (r *record) imageUser(t *state.Task) ImageUser {
+	if r.Images == nil {
+		return ImageUser{Tenant: r.Alloc.Namespace, Inherited: true}
+	}
+	image, _ := t.Config["image"].(string)
+	user := ImageUser{Tenant: r.Alloc.Namespace, Inherited: slices.Contains(r.Images.Inherited, image)}
+	if r.Images.NamespaceIndex != 0 {
+		user.Tenant = fmt.Sprintf("%s/%d", user.Tenant, r.Images.NamespaceIndex)
+	}
+	return user
+}

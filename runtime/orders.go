@@ -167,3 +167,51 @@ func validName(s string) error {
 	}
 	return nil
 }
+
+// Local is an allocation of which something may still be on this node, as the leader described it.
+type Local struct {
+	*state.Alloc
+	Group *state.TaskGroup // in the version that it runs
+}
+
+// Assigned are the allocations of this node.
+func (r *Runner) Assigned() []Local {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var out []Local
+	for _, a := range r.allocs {
+		if rec := a.record(); rec != nil && !rec.Ended {
+			out = append(out, Local{rec.Alloc, rec.group()})
+		}
+	}
+	return out
+}
+
+// Remark adds an event to all tasks of an allocation, if it is on this node.
+func (r *Runner) Remark(allocID, kind, message string) {
+	if a, err := r.alloc(allocID); err == nil && a.record() != nil {
+		a.tell("", kind, message)
+	}
+}
+
+// CutOff ends the allocations that are not to run for so long without contact to the servers.
+func (r *Runner) CutOff(silent time.Duration) {
+	for _, a := range r.lasting() {
+		rule := a.record().group().Disconnect
+		if rule == nil || rule.StopOnClientAfter <= 0 || silent < rule.StopOnClientAfter {
+			continue
+		}
+		a.note(func(rec *record) {
+			rec.Fault = fault{EventCutOff, "stopped by its node, which had no contact to the servers for " +
+				short(rule.StopOnClientAfter)}
+		})
+	}
+}
+
+// NeedsContact reports whether an allocation on this node has stop_on_client_after.
+func (r *Runner) NeedsContact() bool {
+	return slices.ContainsFunc(r.lasting(), func(a *alloc) bool {
+		rule := a.record().group().Disconnect
+		return rule != nil && rule.StopOnClientAfter > 0
+	})
+}
