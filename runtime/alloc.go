@@ -17,89 +17,89 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// want is what the leader wants of an allocation. It only grows.
-type want int
+// desiredState is the state that the leader has requested for an allocation. It only ever increases.
+type desiredState int
 
 const (
-	wantRun want = iota
-	wantStop
-	wantGone
+	desiredRun desiredState = iota
+	desiredStop
+	desiredRemove
 )
 
-// saveTries bounds the tries to write a record, about a minute in all, before it counts as a failure of the task's
-// set-up.
-const saveTries = 6
+// maxSaveAttempts limits the attempts to write a record, about a minute in total, before the task's setup fails.
+const maxSaveAttempts = 6
 
-// alloc is one allocation on this node.
+// alloc manages one allocation on this node.
 type alloc struct {
 	r   *Runner
 	id  string
 	dir string
 	log hclog.Logger
 
-	stop      chan struct{} // closed when want leaves wantRun
-	confirmed chan struct{} // closed when the leader has named it to run in this life of the agent
-	wake      chan struct{} // capacity 1: next is set
-	moved     chan struct{} // capacity 1: its record has changed
-	ensuring  chan struct{} // capacity 1: held while the allocation's own steps are ensured
-	hurry     chan struct{} // closed when nobody is to wait for a shutdown_delay
-	restored  bool          // it was on the node when the Runner was opened
+	stop      chan struct{} // closed when desired leaves desiredRun
+	confirmed chan struct{} // closed once the leader has told this agent process to run the allocation
+	updated   chan struct{} // capacity 1; signals that pendingUpdate is set
+	wakeCh    chan struct{} // capacity 1; signals that the record has changed
+	setupLock chan struct{} // capacity 1; held while the allocation-wide steps run
+	skipDelay chan struct{} // closed to skip any shutdown_delay
+	restored  bool          // the allocation was already on the node when the Runner was opened
 
 	// Guarded by Runner.mu.
-	busy    bool // has a goroutine
-	waits   bool // for others to end
-	want    want
-	next    *Assigned // rows to take over
-	changed uint64    // stamp of the outbox
-	touched time.Time // when it was stamped
+	busy          bool // a goroutine is running the allocation
+	waiting       bool // waiting for other allocations to stop
+	desired       desiredState
+	pendingUpdate *Assigned // allocation and job that are not applied yet
+	changeSeq     uint64    // outbox sequence number of the latest change
+	changedAt     time.Time // time of the latest change
 
-	disk     atomic.Pointer[DiskUsage] // the last measurement
-	secrets  secretValues
-	recorded broadcast // its record has changed
+	disk          atomic.Pointer[DiskUsage] // latest measurement
+	secrets       secretValues
+	recordChanged broadcast // notified when the record changes
 
-	saving  sync.Mutex // one change of the record at a time; before mu
-	mu      sync.Mutex
-	rec     *record // nil while there is none
-	health  measuredHealth
-	trouble string                 // what keeps it from moving on, for humans
-	tasks   map[string]*task       // while they have goroutines
-	probed  map[string]probeOutput // by check ID
-	marks   map[string]*logMarks
+	saveMu       sync.Mutex // serializes record changes; acquired before mu
+	mu           sync.Mutex
+	rec          *record // nil until the record is created, or if it is unreadable
+	health       measuredHealth
+	lastError    string                 // error that blocks progress, shown to users
+	tasks        map[string]*task       // set while the task goroutines run
+	probeOutputs map[string]probeOutput // by check ID
+	logIndexes   map[string]*logIndex
 }
 
 func newAlloc(r *Runner, id string) *alloc {
 	a := &alloc{
 		r: r, id: id, dir: filepath.Join(r.allocsDir(), id),
-		stop: make(chan struct{}), confirmed: make(chan struct{}), hurry: make(chan struct{}),
-		wake: make(chan struct{}, 1), moved: make(chan struct{}, 1), ensuring: make(chan struct{}, 1),
+		stop: make(chan struct{}), confirmed: make(chan struct{}), skipDelay: make(chan struct{}),
+		updated: make(chan struct{}, 1), wakeCh: make(chan struct{}, 1), setupLock: make(chan struct{}, 1),
 	}
 	a.log = redact.Logger(r.log.With("alloc", id), a.secrets.hide)
 	return a
 }
 
-// restore takes over what an earlier life of the agent left; rec is nil when it cannot be read.
+// restore loads the state that a previous agent process left. rec is nil if the record is unreadable.
 func (a *alloc) restore(rec *record) {
 	if rec != nil && a.r.cfg.Probe != nil {
 		rec = rec.withAdoptedChecks()
 	}
 	a.restored, a.rec = true, rec
 	if err := a.secrets.load(a.dir, a.r.cfg.HoldSecrets); err != nil {
-		a.log.Warn("crash reports may show values of variables that were read before the restart", "error", err)
+		a.log.Warn("cannot load redaction values; crash reports may show variables that were read before the restart",
+			"error", err)
 	}
 	if rec != nil && rec.Stop != "" {
-		a.end(wantStop)
+		a.setDesired(desiredStop)
 	}
 }
 
-// end raises what is wanted. Runner.mu is held, or nobody else knows the allocation yet.
-func (a *alloc) end(w want) {
-	if a.want == wantRun {
+// setDesired raises the desired state. The caller must hold Runner.mu unless the allocation is not shared yet.
+func (a *alloc) setDesired(w desiredState) {
+	if a.desired == desiredRun {
 		close(a.stop)
 	}
-	a.want = max(a.want, w)
+	a.desired = max(a.desired, w)
 }
 
-// confirm notes that the leader wants it to run. Runner.mu is held.
+// confirm records that the leader wants the allocation to run. The caller must hold Runner.mu.
 func (a *alloc) confirm() {
 	if !a.isConfirmed() {
 		close(a.confirmed)
@@ -117,42 +117,42 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// rush has its end wait for no shutdown_delay. Runner.mu is held.
-func (a *alloc) rush() {
-	if !isClosed(a.hurry) {
-		close(a.hurry)
+// skipShutdownDelay makes the allocation stop without waiting for a shutdown_delay. The caller must hold Runner.mu.
+func (a *alloc) skipShutdownDelay() {
+	if !isClosed(a.skipDelay) {
+		close(a.skipDelay)
 	}
 }
 
-// hasWork reports whether it needs a goroutine. Runner.mu is held.
+// hasWork reports whether the allocation needs a goroutine. The caller must hold Runner.mu.
 func (a *alloc) hasWork() bool {
 	rec := a.record()
 	switch {
-	case a.want == wantGone:
+	case a.desired == desiredRemove:
 		return true
 	case rec == nil:
-		return a.next != nil || a.want == wantStop
+		return a.pendingUpdate != nil || a.desired == desiredStop
 	}
 	return !rec.Ended
 }
 
-func (a *alloc) wanted() want {
+func (a *alloc) desiredState() desiredState {
 	a.r.mu.Lock()
 	defer a.r.mu.Unlock()
-	return a.want
+	return a.desired
 }
 
-func (a *alloc) takeNext() *Assigned {
+func (a *alloc) takeUpdate() *Assigned {
 	a.r.mu.Lock()
 	defer a.r.mu.Unlock()
-	next := a.next
-	a.next = nil
+	next := a.pendingUpdate
+	a.pendingUpdate = nil
 	return next
 }
 
-func (a *alloc) poke() {
+func (a *alloc) signalUpdate() {
 	select {
-	case a.wake <- struct{}{}:
+	case a.updated <- struct{}{}:
 	default:
 	}
 }
@@ -163,53 +163,53 @@ func (a *alloc) record() *record {
 	return a.rec
 }
 
-// live is the life of an allocation, from wherever it stands. It returns when there is nothing to do until the next
-// order, or when ctx ends.
-func (a *alloc) live(ctx context.Context) {
-	a.admit(ctx)
+// run drives the allocation through its lifecycle, starting from the recorded state. It returns when nothing remains to
+// do until the next order, or when ctx is canceled.
+func (a *alloc) run(ctx context.Context) {
+	a.initRecord(ctx)
 	if ctx.Err() != nil {
 		return
 	}
 	switch rec := a.record(); {
 	case rec == nil:
-		if !a.sweep(ctx) {
+		if !a.stopOrphans(ctx) {
 			return
 		}
 	case !rec.Ended:
-		if rec.Final == "" && !(a.awaitRoom(ctx) && a.runTasks(ctx)) {
+		if rec.Final == "" && !(a.awaitPredecessors(ctx) && a.runTasks(ctx)) {
 			return
 		}
-		if !a.clean(ctx) {
+		if !a.cleanup(ctx) {
 			return
 		}
 	}
-	if a.wanted() == wantGone {
-		a.erase(ctx)
+	if a.desiredState() == desiredRemove {
+		a.destroy(ctx)
 	}
 }
 
-// admit makes the record of an allocation that was just assigned. When that fails for a while the allocation has
-// failed: the leader places it on a node that can write.
-func (a *alloc) admit(ctx context.Context) {
-	if a.record() != nil || a.wanted() != wantRun {
+// initRecord creates the record of a newly assigned allocation. If writing keeps failing, the allocation fails, so that
+// the leader reschedules it on another node.
+func (a *alloc) initRecord(ctx context.Context) {
+	if a.record() != nil || a.desiredState() != desiredRun {
 		return
 	}
-	next := a.takeNext()
+	next := a.takeUpdate()
 	if next == nil {
 		return
 	}
 	rec := newRecord(*next, a.r.cfg.BootID)
 	var err error
-	for try := range saveTries {
+	for attempt := range maxSaveAttempts {
 		if err = a.makeDir(); err == nil {
 			err = a.put(rec, false)
 		}
 		if err == nil {
 			return
 		}
-		a.setTrouble("cannot write its record, retrying: %v", err)
-		a.touch()
-		if pause.For(ctx, backoff(try)) != nil || a.wanted() != wantRun {
+		a.setLastError("cannot write the allocation's record, retrying: %v", err)
+		a.markDirty()
+		if pause.For(ctx, retryDelay(attempt)) != nil || a.desiredState() != desiredRun {
 			break
 		}
 	}
@@ -217,20 +217,20 @@ func (a *alloc) admit(ctx context.Context) {
 		return
 	}
 	rec.Final = state.ClientFailed
-	rec.Reason = fmt.Sprintf("cannot write its record: %v", err)
+	rec.Reason = fmt.Sprintf("cannot write the allocation's record: %v", err)
 	for name := range rec.Tasks {
 		rec.setTask(name, func(t *taskRecord) {
 			t.Phase, t.State.Failed = phaseDead, true
-			t.State.Events = addEvents(t.State.Events, event(EventSetupFailure, "%s", rec.Reason))
+			t.State.Events = addEvents(t.State.Events, newEvent(EventSetupFailure, "%s", rec.Reason))
 		})
 	}
-	_ = a.put(rec, true) // known to fail; it holds in memory
+	_ = a.put(rec, true) // expected to fail; the record is kept in memory
 }
 
-// refresh applies changed rows. A new VariablesIndex is the leader's grant for the restarts that are pending.
-func (a *alloc) refresh(ctx context.Context, h *health) {
-	next, rec := a.takeNext(), a.record()
-	if next == nil || rec.sameRows(*next) {
+// applyUpdate applies a changed allocation or job. A new VariablesIndex is the leader's grant for pending restarts.
+func (a *alloc) applyUpdate(ctx context.Context, h *healthTracker) {
+	next, rec := a.takeUpdate(), a.record()
+	if next == nil || rec.matches(*next) {
 		return
 	}
 	granted := next.Alloc.VariablesIndex != rec.Alloc.VariablesIndex
@@ -243,7 +243,7 @@ func (a *alloc) refresh(ctx context.Context, h *health) {
 			rec.grantRestarts()
 		}
 	}
-	if !a.settleRecord(ctx, change) {
+	if !a.saveOrKeepInMemory(ctx, change) {
 		return
 	}
 	if rec.Job != nil && !state.SameWatch(rec.Job, next.Job, next.Alloc.TaskGroup) {
@@ -251,80 +251,81 @@ func (a *alloc) refresh(ctx context.Context, h *health) {
 	}
 }
 
-// save records a change before the act that it announces. It tries again while the disk refuses; an error means that
-// nothing has changed: ctx has ended, or the tries are used up.
-func (a *alloc) save(ctx context.Context, change func(*record)) error {
-	for try := 0; ; try++ {
+// saveOrFail persists a change before the caller acts on it, retrying on disk errors. If ctx is canceled or all
+// attempts fail, it returns an error and the change is not applied.
+func (a *alloc) saveOrFail(ctx context.Context, change func(*record)) error {
+	for attempt := 0; ; attempt++ {
 		err := a.write(change, false)
 		if err == nil {
 			return nil
 		}
-		if try == 0 {
-			a.remember(func(rec *record) { rec.remark(err) })
+		if attempt == 0 {
+			a.updateInMemory(func(rec *record) { rec.addSaveFailureEvents(err) })
 		}
-		a.setTrouble("cannot write its record, retrying: %v", err)
-		if try == saveTries-1 {
+		a.setLastError("cannot write the allocation's record, retrying: %v", err)
+		if attempt == maxSaveAttempts-1 {
 			return fmt.Errorf("write the allocation's record: %w", err)
 		}
-		if err := pause.For(ctx, backoff(try)); err != nil {
+		if err := pause.For(ctx, retryDelay(attempt)); err != nil {
 			return err
 		}
 	}
 }
 
-// remark has the tasks that wait for the record say so.
-func (r *record) remark(err error) {
+// addSaveFailureEvents adds an event to each task whose start is blocked because the record cannot be written.
+func (r *record) addSaveFailureEvents(err error) {
 	for name, t := range r.Tasks {
 		if t.Phase == phasePending || t.Phase == phaseStarting {
 			r.setTask(name, func(t *taskRecord) {
-				t.State.Events = addEvents(t.State.Events, event(EventSetupFailure,
+				t.State.Events = addEvents(t.State.Events, newEvent(EventSetupFailure,
 					"cannot write the allocation's record, retrying: %v", err))
 			})
 		}
 	}
 }
 
-// note changes the record, on disk if that works, and in memory in any case: for what must not wait for a disk.
-func (a *alloc) note(change func(*record)) {
+// saveBestEffort applies a change in memory and tries once to persist it. It is for changes that must not wait for the
+// disk.
+func (a *alloc) saveBestEffort(change func(*record)) {
 	if err := a.write(change, true); err != nil {
-		a.log.Warn("cannot write the allocation's record, going on without", "error", err)
-		a.setTrouble("cannot write its record: %v", err)
+		a.log.Warn("cannot write the allocation's record; keeping the change in memory", "error", err)
+		a.setLastError("cannot write the allocation's record: %v", err)
 	}
 }
 
-// remember changes the record in memory only: for what may be lost.
-func (a *alloc) remember(change func(*record)) {
-	a.saving.Lock()
+// updateInMemory applies a change without persisting it. It is for changes that may be lost.
+func (a *alloc) updateInMemory(change func(*record)) {
+	a.saveMu.Lock()
 	rec := a.changedRecord(change)
 	a.mu.Lock()
 	a.rec = rec
 	a.mu.Unlock()
-	a.saving.Unlock()
-	a.touch()
+	a.saveMu.Unlock()
+	a.markDirty()
 }
 
-func (a *alloc) write(change func(*record), anyway bool) error {
-	a.saving.Lock()
+func (a *alloc) write(change func(*record), keepOnError bool) error {
+	a.saveMu.Lock()
 	rec := a.changedRecord(change)
-	err := a.putLocked(rec, anyway)
-	a.saving.Unlock()
-	if err == nil || anyway {
-		a.touch()
+	err := a.putLocked(rec, keepOnError)
+	a.saveMu.Unlock()
+	if err == nil || keepOnError {
+		a.markDirty()
 	}
 	return err
 }
 
-func (a *alloc) put(rec *record, anyway bool) error {
-	a.saving.Lock()
-	err := a.putLocked(rec, anyway)
-	a.saving.Unlock()
-	if err == nil || anyway {
-		a.touch()
+func (a *alloc) put(rec *record, keepOnError bool) error {
+	a.saveMu.Lock()
+	err := a.putLocked(rec, keepOnError)
+	a.saveMu.Unlock()
+	if err == nil || keepOnError {
+		a.markDirty()
 	}
 	return err
 }
 
-func (a *alloc) putLocked(rec *record, anyway bool) error {
+func (a *alloc) putLocked(rec *record, keepOnError bool) error {
 	var err error
 	if a.r.cfg.fault != nil {
 		err = a.r.cfg.fault("save")
@@ -335,70 +336,70 @@ func (a *alloc) putLocked(rec *record, anyway bool) error {
 	if err == nil && a.r.cfg.fault != nil {
 		err = a.r.cfg.fault("saved")
 	}
-	if err != nil && !anyway {
-		return explainDisk(err)
+	if err != nil && !keepOnError {
+		return wrapDiskFull(err)
 	}
 	a.mu.Lock()
 	a.rec = rec
 	if err == nil {
-		a.trouble = ""
+		a.lastError = ""
 	}
 	a.mu.Unlock()
-	return explainDisk(err)
+	return wrapDiskFull(err)
 }
 
-// explainDisk says what to do about a full disk.
-func explainDisk(err error) error {
+// wrapDiskFull adds a suggested fix to an error caused by a full disk. It returns other errors unchanged.
+func wrapDiskFull(err error) error {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w (the disk of the data directory is full: free some space)", err)
 	}
 	return err
 }
 
-// touch has the allocation reported.
-func (a *alloc) touch() {
+// markDirty queues the allocation for the next report and wakes everything that waits for its record.
+func (a *alloc) markDirty() {
 	a.r.mu.Lock()
-	a.r.outbox.touch(a)
+	a.r.outbox.add(a)
 	a.r.mu.Unlock()
-	a.r.notify()
-	a.recorded.notify()
-	a.nudge()
+	a.r.signalReport()
+	a.recordChanged.notify()
+	a.wake()
 }
 
-// nudge has the allocation's goroutine look again.
-func (a *alloc) nudge() {
+// wake makes the allocation's goroutine reevaluate its state.
+func (a *alloc) wake() {
 	select {
-	case a.moved <- struct{}{}:
+	case a.wakeCh <- struct{}{}:
 	default:
 	}
 }
 
-func (a *alloc) setTrouble(format string, args ...any) {
-	trouble := a.secrets.hide(fmt.Sprintf(format, args...))
+func (a *alloc) setLastError(format string, args ...any) {
+	lastError := a.secrets.hide(fmt.Sprintf(format, args...))
 	a.mu.Lock()
-	a.trouble = trouble
+	a.lastError = lastError
 	a.mu.Unlock()
 	if a.record() != nil {
-		a.touch()
+		a.markDirty()
 	}
 }
 
-// retry repeats what has to work in the end. It returns false when ctx ended first.
-func (a *alloc) retry(ctx context.Context, what string, do func(context.Context) error) bool {
-	for try := 0; ; try++ {
+// retry calls fn with backoff until it succeeds. It returns false if ctx is canceled first.
+func (a *alloc) retry(ctx context.Context, description string, fn func(context.Context) error) bool {
+	for attempt := 0; ; attempt++ {
 		if ctx.Err() != nil {
 			return false
 		}
-		err := do(ctx)
+		err := fn(ctx)
 		if err == nil {
 			return true
 		}
 		if ctx.Err() != nil {
 			return false
 		}
-		a.log.Warn("retrying", "what", what, "error", err)
-		a.setTrouble("%s, retrying: %v", what, err)
-		if pause.For(ctx, backoff(try)) != nil {
+		a.log.Warn("retrying", "what", description, "error", err)
+		a.setLastError("%s, retrying: %v", description, err)
+		if pause.For(ctx, retryDelay(attempt)) != nil {
 			return false
 		}
 	}

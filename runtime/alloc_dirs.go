@@ -14,19 +14,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Names below an allocation's directory. A task's own directories are below its name.
+// Names within an allocation's directory. Each task's directories are in a subdirectory named after the task.
 const (
 	sharedName  = "alloc"
 	logsName    = "alloc/logs"
 	localName   = "local"
 	secretsName = "secrets"
 	tmpName     = "tmp"
-	marksName   = ".marks" // no task is called so
+	marksName   = ".marks" // task names cannot start with a dot
 	redactName  = ".redact"
 )
 
-// makeDir makes the allocation's own directory. Others may pass through it, to what is opened to them, but not look
-// around.
+// makeDir creates the allocation's directory. Other users can traverse it but cannot list it.
 func (a *alloc) makeDir() error {
 	if err := os.Mkdir(a.dir, 0o711); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
@@ -37,9 +36,9 @@ func (a *alloc) makeDir() error {
 	return atomicfile.SyncDir(filepath.Dir(a.dir))
 }
 
-// makeTaskDirs makes the shared directories and those of each task. Tasks may be root inside their containers and
-// exchange whatever is below the shared directory: no symbolic link is followed there. Whoever a task runs as can use
-// all of them; its secrets are given to it by the driver, see GiveSecrets.
+// makeTaskDirs creates the shared directories and those of each task. It follows no symbolic links, because a task can
+// be root in its container and replace anything below the shared directory. The directories are usable by any task
+// user, except for the secrets directory, whose owner the driver sets with GiveSecrets.
 func makeTaskDirs(dir string, tasks []state.Task) error {
 	type entry struct {
 		path string
@@ -54,13 +53,13 @@ func makeTaskDirs(dir string, tasks []state.Task) error {
 	}
 	for _, e := range entries {
 		if err := safefs.Mkdir(dir, e.path, e.mode); err != nil {
-			return fmt.Errorf("make directory %s: %w", e.path, err)
+			return fmt.Errorf("create directory %s: %w", e.path, err)
 		}
 	}
 	return nil
 }
 
-// makeLogs makes the files that a task's output is appended to.
+// makeLogs creates the files that a task's output is appended to.
 func makeLogs(dir string, spec TaskSpec) error {
 	for _, path := range []string{spec.Stdout, spec.Stderr} {
 		rel, err := filepath.Rel(dir, path)
@@ -69,7 +68,7 @@ func makeLogs(dir string, spec TaskSpec) error {
 		}
 		f, err := safefs.Open(dir, rel, unix.O_CREAT|unix.O_WRONLY|unix.O_APPEND, 0o640)
 		if err != nil {
-			return fmt.Errorf("make log file %s: %w", rel, explainDisk(err))
+			return fmt.Errorf("create log file %s: %w", rel, wrapDiskFull(err))
 		}
 		if err := f.Close(); err != nil {
 			return err
@@ -78,7 +77,7 @@ func makeLogs(dir string, spec TaskSpec) error {
 	return nil
 }
 
-// removeSecrets removes what must not outlive the tasks.
+// removeSecrets removes the secrets and temporary files, which must not outlive the tasks.
 func removeSecrets(dir string, tasks []state.Task) error {
 	paths := []string{filepath.Join(dir, "alloc/tmp"), filepath.Join(dir, redactName)}
 	for _, t := range tasks {

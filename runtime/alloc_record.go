@@ -22,32 +22,33 @@ const (
 	recordFormat = 1
 )
 
-// phase is where a task stands in its life. It is recorded before the act that it announces.
+// phase is a task's position in its lifecycle. Each phase is recorded before the corresponding action is taken.
 type phase string
 
 const (
-	phasePending  phase = "pending"  // to be started when due; what an earlier run left is removed first
-	phaseStarting phase = "starting" // may or may not run: the driver knows
-	phaseRunning  phase = "running"  // was started; how it ended is the driver's to say
-	phaseDead     phase = "dead"     // absorbs
+	phasePending  phase = "pending"  // starts when due, after any earlier run is removed
+	phaseStarting phase = "starting" // may or may not be running; only the driver knows
+	phaseRunning  phase = "running"  // has been started; the driver reports its exit
+	phaseDead     phase = "dead"     // terminal
 )
 
-// record is all that the node must remember of one allocation beyond what the drivers know. Stored values are
-// immutable: clone, change, put.
+// record is the persistent state of an allocation that the drivers do not hold. It is stored as JSON, so its field
+// names and those of its parts must not change. A published record is immutable: clone it, change the clone and store
+// that.
 type record struct {
 	Format  int
-	Alloc   *state.Alloc // as assigned, without what this node says of it
-	Job     *state.Job   // with the allocation's group only
-	BootID  string       // of the node, when tasks were last known to run
+	Alloc   *state.Alloc // as assigned, without the status that this node reports
+	Job     *state.Job   // contains only the allocation's group
+	BootID  string       // the node's boot ID when the tasks were last known to run
 	Tasks   map[string]taskRecord
-	BegunAt int64  `json:",omitempty"` // when it came to the node; the node's wall clock, nanoseconds
-	Late    string `json:",omitempty"` // that its max_run_duration is over; "" while it is not
-	Stop    string `json:",omitempty"` // why it is being stopped; "" while it is not
-	Final   string `json:",omitempty"` // ClientComplete or ClientFailed once decided; absorbs
-	Reason  string `json:",omitempty"` // of Final, one sentence
-	Ended   bool   `json:",omitempty"` // nothing is left on the node but the directory
-	EndedAt int64  `json:",omitempty"` // the node's wall clock, nanoseconds
-	Fault   fault  `json:",omitzero"`  // why the node itself ends it: it has failed
+	BegunAt int64  `json:",omitempty"` // arrival on the node; Unix nanoseconds by the node's clock
+	Late    string `json:",omitempty"` // message that max_run_duration is exceeded, or ""
+	Stop    string `json:",omitempty"` // reason why the allocation is being stopped, or ""
+	Final   string `json:",omitempty"` // ClientComplete or ClientFailed; never changes once set
+	Reason  string `json:",omitempty"` // one-sentence reason for Final
+	Ended   bool   `json:",omitempty"` // cleanup is complete; only the directory remains
+	EndedAt int64  `json:",omitempty"` // Unix nanoseconds by the node's clock
+	Fault   fault  `json:",omitzero"`  // set if the node itself has failed the allocation
 
 	Checks map[string]checkResult `json:",omitempty"` // by state.GroupCheck.ID
 
@@ -55,23 +56,23 @@ type record struct {
 	Images  *state.ImageScope  `json:",omitempty"`
 }
 
-// fault is why a node ends an allocation that nobody stops.
+// fault is the event type and message with which the node fails an allocation that the leader has not stopped.
 type fault struct{ Event, Text string }
 
-// taskRecord is one task's part of a record.
+// taskRecord is the persistent state of one task.
 type taskRecord struct {
 	Phase  phase
-	Runs   int           // starts that were tried
-	Window restartWindow // of the restart policy
-	DueAt  int64         `json:",omitempty"` // not started before this; the node's wall clock, nanoseconds
-	LeftAt int64         `json:",omitempty"` // when its shutdown_delay began; the node's wall clock, nanoseconds
-	Why    string        `json:",omitempty"` // it failed
+	Runs   int           // number of start attempts
+	Window restartWindow // state of the restart policy
+	DueAt  int64         `json:",omitempty"` // earliest next start; Unix nanoseconds by the node's clock
+	LeftAt int64         `json:",omitempty"` // start of the shutdown_delay; Unix nanoseconds by the node's clock
+	Why    string        `json:",omitempty"` // reason why the task failed
 	State  state.TaskState
 
-	Rendered []string `json:",omitempty"` // digests of its templates as the files are, in their order
-	Changed  []int    `json:",omitempty"` // templates that changed, of which the task has not been told yet
-	Fetched  int      `json:",omitempty"` // artifacts that are where they belong, in their order
-	ReadAt   uint64   `json:",omitempty"` // Alloc.VariablesIndex as of which its templates were rendered
+	Rendered []string `json:",omitempty"` // digest of each template's file, in job order
+	Changed  []int    `json:",omitempty"` // changed templates that the task has not been notified of
+	Fetched  int      `json:",omitempty"` // number of artifacts that are installed, in job order
+	ReadAt   uint64   `json:",omitempty"` // Alloc.VariablesIndex at which the templates were rendered
 
 	Reads [][]state.VariableDependency `json:",omitempty"` // the variables that each template has read
 
@@ -83,19 +84,19 @@ type taskRecord struct {
 	VoluntaryRestarts int            `json:",omitempty"`
 }
 
-// sealed is the file's content: a flipped bit must not pass for a record.
-type sealed struct {
+// recordEnvelope is the content of a record file. The checksum detects corruption.
+type recordEnvelope struct {
 	Sum    string // CRC-32C of Record, hexadecimal
 	Record json.RawMessage
 }
 
 var errRecordCorrupt = errors.New("record is corrupt")
 
-func castagnoli(b []byte) string {
+func checksum(b []byte) string {
 	return fmt.Sprintf("%08x", crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// newRecord makes the record of an allocation that was just assigned.
+// newRecord returns the record of a newly assigned allocation.
 func newRecord(as Assigned, bootID string) *record {
 	rec := &record{Format: recordFormat, BootID: bootID, Tasks: map[string]taskRecord{},
 		BegunAt: time.Now().UnixNano(), Volumes: as.Volumes, Images: as.Images}
@@ -103,7 +104,7 @@ func newRecord(as Assigned, bootID string) *record {
 	return rec
 }
 
-// assign takes over the rows of an order and gives tasks that are new their first state.
+// assign copies the allocation and job into the record and initializes the state of new tasks.
 func (r *record) assign(as Assigned) {
 	r.Alloc = assignedRow(as.Alloc)
 	r.Job = trimJob(as.Job, as.Alloc.TaskGroup)
@@ -112,13 +113,14 @@ func (r *record) assign(as Assigned) {
 		if _, ok := r.Tasks[t.Name]; !ok {
 			r.Tasks[t.Name] = taskRecord{Phase: phasePending, State: state.TaskState{
 				State:  state.TaskPending,
-				Events: []state.TaskEvent{event(EventReceived, "received by node")},
+				Events: []state.TaskEvent{newEvent(EventReceived, "received by node")},
 			}}
 		}
 	}
 }
 
-// assignedRow is the leader's part of an allocation, without indexes that change with every report.
+// assignedRow returns a copy of the allocation with only the fields that the leader controls. It clears the status and
+// the indexes that change with every report.
 func assignedRow(a *state.Alloc) *state.Alloc {
 	row := *a
 	row.ClientStatus = ""
@@ -132,7 +134,7 @@ func assignedRow(a *state.Alloc) *state.Alloc {
 	return &row
 }
 
-// trimJob leaves the job's own fields and one group.
+// trimJob returns a copy of the job that contains only the given group and no scheduling status.
 func trimJob(j *state.Job, group string) *state.Job {
 	t := *j
 	t.Blocked, t.Rollout = nil, nil
@@ -146,15 +148,15 @@ func trimJob(j *state.Job, group string) *state.Job {
 	return &t
 }
 
-// sameRows reports whether an order says what the record has already.
-func (r *record) sameRows(as Assigned) bool {
+// matches reports whether the record already holds the assigned allocation and job version.
+func (r *record) matches(as Assigned) bool {
 	if r.Job == nil || r.Job.Version != as.Job.Version || r.Job.CreateIndex != as.Job.CreateIndex {
-		return false // a version of a job never changes, its row's indexes do
+		return false // a job version is immutable, so its other indexes are not compared
 	}
 	return reflect.DeepEqual(r.Alloc, assignedRow(as.Alloc))
 }
 
-// group is the allocation's task group; empty for a record made of an allocation that nobody described.
+// group returns the allocation's task group. The group is empty if the record has no job.
 func (r *record) group() *state.TaskGroup {
 	if r.Job == nil || len(r.Job.TaskGroups) == 0 {
 		return &state.TaskGroup{}
@@ -162,7 +164,7 @@ func (r *record) group() *state.TaskGroup {
 	return &r.Job.TaskGroups[0]
 }
 
-// task finds one task's specification.
+// task returns the specification of the named task, or nil.
 func (r *record) task(name string) *state.Task {
 	g := r.group()
 	for i := range g.Tasks {
@@ -179,12 +181,12 @@ func (r *record) clone() *record {
 	return &c
 }
 
-// setTask changes one task of a cloned record.
+// setTask applies a change to one task and updates its derived state. The record must be a clone.
 func (r *record) setTask(name string, change func(*taskRecord)) {
 	t := r.Tasks[name]
-	was := t.Phase
+	previous := t.Phase
 	change(&t)
-	if t.Phase == phaseDead || was == phaseStarting && t.Phase != phaseStarting {
+	if t.Phase == phaseDead || previous == phaseStarting && t.Phase != phaseStarting {
 		t.Restart, t.NoShutdownDelay = "", false
 	}
 	switch t.Phase {
@@ -204,15 +206,15 @@ func (r *record) setTask(name string, change func(*taskRecord)) {
 	r.Tasks[name] = t
 }
 
-// status is the allocation's client status and a sentence about it. Terminal only when nothing is left on the node:
-// until then the leader must not give its resources and ports to others.
+// status returns the allocation's client status and its description. The status is terminal only after cleanup, because
+// until then the leader must not reuse the allocation's resources and ports.
 func (r *record) status() (status, description string) {
 	if r.Ended {
 		return r.Final, r.Reason
 	}
 	running := 0
 	dead := 0
-	begun := r.begun()
+	begun := r.mainTaskStarted()
 	for _, t := range r.group().Tasks {
 		switch r.Tasks[t.Name].Phase {
 		case phaseRunning:
@@ -222,63 +224,65 @@ func (r *record) status() (status, description string) {
 		}
 	}
 	switch {
-	case !begun && r.Final != "": // a roll-out must not take for running what never ran
-		return state.ClientPending, "nothing of it ran, cleaning up"
+	case !begun && r.Final != "": // a deployment must not count it as running
+		return state.ClientPending, "no main task started, cleaning up"
 	case !begun && running > 0:
 		return state.ClientPending, "the main tasks have not started"
 	case !begun:
-		return state.ClientPending, "tasks are being started"
+		return state.ClientPending, "tasks are starting"
 	case r.Final != "" || dead == len(r.Tasks):
-		return state.ClientRunning, "its tasks have ended, cleaning up"
-	case r.over() != nil:
+		return state.ClientRunning, "all tasks have exited, cleaning up"
+	case r.stopReason() != nil:
 		return state.ClientRunning, "stopping"
 	case running > 0:
 		return state.ClientRunning, "tasks are running"
 	case r.stoppedForShutdown():
 		return state.ClientPending, "stopped because " + shutdownReason
 	}
-	return state.ClientPending, "tasks are being started"
+	return state.ClientPending, "tasks are starting"
 }
 
-// readRecord reads an allocation's record. errRecordCorrupt: it cannot be believed. fs.ErrNotExist: there is none.
+// readRecord reads an allocation's record. It returns errRecordCorrupt if the record is invalid and fs.ErrNotExist if
+// it is missing.
 func readRecord(dir string) (*record, error) {
 	data, err := os.ReadFile(filepath.Join(dir, recordName))
 	if err != nil {
 		return nil, err
 	}
-	var s sealed
+	var s recordEnvelope
 	if err := json.Unmarshal(data, &s); err != nil {
 		return nil, fmt.Errorf("%w: %w", errRecordCorrupt, err)
 	}
-	if castagnoli(s.Record) != s.Sum {
-		return nil, fmt.Errorf("%w: its checksum is wrong", errRecordCorrupt)
+	if checksum(s.Record) != s.Sum {
+		return nil, fmt.Errorf("%w: checksum mismatch", errRecordCorrupt)
 	}
 	var rec record
 	if err := json.Unmarshal(s.Record, &rec); err != nil {
 		return nil, fmt.Errorf("%w: %w", errRecordCorrupt, err)
 	}
 	if rec.Format != recordFormat || !rec.Alloc.Whole() || rec.Alloc.ID != filepath.Base(dir) {
-		return nil, fmt.Errorf("%w: format %d is not %d, or it is another allocation's", errRecordCorrupt, rec.Format,
+		return nil, fmt.Errorf("%w: format %d is not %d, or the record belongs to another allocation", errRecordCorrupt,
+			rec.Format,
 			recordFormat)
 	}
 	return &rec, nil
 }
 
-// writeRecord replaces an allocation's record. After a crash there is the old one or the new one.
+// writeRecord atomically replaces an allocation's record.
 func writeRecord(dir string, rec *record, sync bool) error {
 	body, err := json.Marshal(rec)
 	if err != nil {
 		return fmt.Errorf("encode record: %w", err)
 	}
-	data, err := json.Marshal(sealed{Sum: castagnoli(body), Record: body})
+	data, err := json.Marshal(recordEnvelope{Sum: checksum(body), Record: body})
 	if err != nil {
 		return fmt.Errorf("encode record: %w", err)
 	}
 	return atomicfile.Write(filepath.Join(dir, recordName), append(data, '\n'), atomicfile.Options{Sync: sync})
 }
 
-// scanAllocs lists the allocation directories and reads their records. A record that cannot be believed is moved aside,
-// and its allocation is found without one.
+// scanAllocs reads the records in all allocation directories. An allocation whose record is unreadable maps to nil, and
+// a corrupt record is renamed.
 func scanAllocs(dir string, warn func(id string, err error)) (map[string]*record, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -12,25 +12,26 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// sweepTimeout is how long a task of which nothing is known may take to end.
-const sweepTimeout = 5 * time.Second
+// orphanKillTimeout is the kill timeout of a task whose specification is unknown.
+const orphanKillTimeout = 5 * time.Second
 
-// runTasks runs the tasks until all are dead and decides how the allocation ended. It returns false when ctx ended
-// first.
+// runTasks runs the tasks until all are dead and records the allocation's final status. It returns false if ctx is
+// canceled first.
 func (a *alloc) runTasks(ctx context.Context) bool {
-	if !a.noticeReboot(ctx) {
+	if !a.handleReboot(ctx) {
 		return false
 	}
 	tasks := a.makeTasks(ctx)
 	defer a.dropTasks()
-	a.followShutdown()
-	h, l := newHealth(a), &timeLimit{a: a, tasks: tasks}
+	a.handleNodeShutdown()
+	h := newHealthTracker(a)
+	limit := &timeLimit{a: a, tasks: tasks}
 	h.update()
-	a.direct(tasks, h.passes)
+	a.applyDirectives(tasks, h.passes)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer h.stop()
-	defer l.stop()
+	defer limit.stop()
 	ended := make(chan struct{}, len(tasks))
 	for _, t := range tasks {
 		wg.Go(func() {
@@ -38,8 +39,8 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 			ended <- struct{}{}
 		})
 	}
-	l.look()
-	a.nudge()
+	limit.enforce()
+	a.wake()
 	stop := a.stop
 	for left := len(tasks); left > 0; {
 		select {
@@ -49,53 +50,54 @@ func (a *alloc) runTasks(ctx context.Context) bool {
 			left--
 		case <-stop:
 			stop = nil
-			a.noteStop()
-		case <-a.wake:
-			a.refresh(ctx, h)
-		case <-a.moved:
+			a.recordStop()
+		case <-a.updated:
+			a.applyUpdate(ctx, h)
+		case <-a.wakeCh:
 		case result := <-h.checks.results:
 			h.checks.observe(result)
 		case <-h.checks.timer.C:
 		case <-h.external.changed():
 		case <-h.timer.C:
-		case <-l.due():
+		case <-limit.due():
 		}
-		a.followShutdown()
-		l.look()
+		a.handleNodeShutdown()
+		limit.enforce()
 		h.checks.sync()
-		a.direct(tasks, h.passes)
+		a.applyDirectives(tasks, h.passes)
 		h.update()
 		h.checks.startProbes(ctx)
 	}
-	return ctx.Err() == nil && a.conclude(ctx)
+	return ctx.Err() == nil && a.recordFinalStatus(ctx)
 }
 
-func (a *alloc) noteStop() {
-	a.note(func(rec *record) { rec.Stop = "stopped by the cluster" })
+func (a *alloc) recordStop() {
+	a.saveBestEffort(func(rec *record) { rec.Stop = "stopped by the cluster" })
 }
 
-// noticeReboot has tasks that ran when the node went down started again. That is nobody's failure.
-func (a *alloc) noticeReboot(ctx context.Context) bool {
+// handleReboot schedules a new start for the tasks that were running when the node went down. A reboot does not count
+// as a task failure. It returns false if ctx is canceled.
+func (a *alloc) handleReboot(ctx context.Context) bool {
 	boot := a.r.cfg.BootID
 	if rec := a.record(); boot == "" || rec.BootID == boot {
 		return true
 	}
-	err := a.save(ctx, func(rec *record) {
+	err := a.saveOrFail(ctx, func(rec *record) {
 		rec.BootID = boot
-		rec.beginAnew()
+		rec.resetOneShotTasks()
 		for name := range rec.Tasks {
-			rec.setTask(name, func(t *taskRecord) { t.rebooted(rec.task(name)) })
+			rec.setTask(name, func(t *taskRecord) { t.resetAfterReboot(rec.task(name)) })
 		}
 	})
 	if err != nil && ctx.Err() == nil {
-		a.log.Warn("cannot record a reboot", "error", err) // the tasks will be missed: exit code unknown
+		a.log.Warn("cannot record a reboot", "error", err) // the tasks will be reported with an unknown exit code
 	}
 	return ctx.Err() == nil
 }
 
-// rebooted updates the record of a task whose process and secrets directory a reboot has removed.
-func (t *taskRecord) rebooted(spec *state.Task) {
-	if t.Phase != phaseDead && fetchesSecrets(spec) {
+// resetAfterReboot updates the record of a task whose process and secrets directory were lost in a reboot.
+func (t *taskRecord) resetAfterReboot(spec *state.Task) {
+	if t.Phase != phaseDead && hasSecretArtifacts(spec) {
 		t.Fetched = 0
 	}
 	if t.Phase != phaseStarting && t.Phase != phaseRunning && t.Restart != shutdownReason {
@@ -105,7 +107,7 @@ func (t *taskRecord) rebooted(spec *state.Task) {
 		t.Restart = ""
 	}
 	t.Phase, t.DueAt = phasePending, 0
-	t.State.Events = addEvents(t.State.Events, event(EventRebooted, "the node rebooted; starting the task again"))
+	t.State.Events = addEvents(t.State.Events, newEvent(EventRebooted, "the node rebooted; restarting the task"))
 }
 
 func (a *alloc) makeTasks(ctx context.Context) []*task {
@@ -128,8 +130,8 @@ func (a *alloc) dropTasks() {
 	a.tasks = nil
 }
 
-// conclude decides how the allocation ended, once, before anything is cleaned up.
-func (a *alloc) conclude(ctx context.Context) bool {
+// recordFinalStatus decides the allocation's final status. It runs once, before cleanup.
+func (a *alloc) recordFinalStatus(ctx context.Context) bool {
 	change := func(rec *record) {
 		rec.Final = state.ClientComplete
 		rec.Reason = "all tasks completed"
@@ -148,34 +150,35 @@ func (a *alloc) conclude(ctx context.Context) bool {
 		case rec.Fault.Text != "":
 			rec.Final, rec.Reason = state.ClientFailed, rec.Fault.Text
 		case rec.Late != "":
-			rec.Final, rec.Reason = state.ClientComplete, rec.Late // trying it again would take as long
+			rec.Final, rec.Reason = state.ClientComplete, rec.Late // a retry would time out too
 		}
 	}
-	return a.settleRecord(ctx, change)
+	return a.saveOrKeepInMemory(ctx, change)
 }
 
-// settleRecord records a change that happens even when the disk refuses: the leader, who is told, remembers it then.
-func (a *alloc) settleRecord(ctx context.Context, change func(*record)) bool {
-	soon, cancel := context.WithTimeout(ctx, 5*time.Second)
+// saveOrKeepInMemory retries a write for a few seconds and then applies the change in memory, relying on the leader to
+// remember it from the report. It returns false if ctx is canceled.
+func (a *alloc) saveOrKeepInMemory(ctx context.Context, change func(*record)) bool {
+	saveCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if err := a.save(soon, change); err != nil && ctx.Err() == nil {
-		a.note(change)
+	if err := a.saveOrFail(saveCtx, change); err != nil && ctx.Err() == nil {
+		a.saveBestEffort(change)
 	}
 	return ctx.Err() == nil
 }
 
-// clean removes everything of an ended allocation but its directory, in reverse order. Only then it is reported as
-// ended: its resources and ports are free. It returns false when ctx ended first.
-func (a *alloc) clean(ctx context.Context) bool {
+// cleanup removes everything of a finished allocation except its directory, in reverse order of creation. Only then is
+// the allocation reported as terminal, which frees its resources and ports. It returns false if ctx is canceled first.
+func (a *alloc) cleanup(ctx context.Context) bool {
 	rec := a.record()
 	for _, t := range slices.Backward(rec.group().Tasks) {
-		l := a.r.drivers[CanonicalDriver(t.Driver)]
-		if l == nil {
+		inv := a.r.drivers[CanonicalDriver(t.Driver)]
+		if inv == nil {
 			continue
 		}
 		id := TaskID{AllocID: a.id, Task: t.Name}
 		ok := a.retry(ctx, fmt.Sprintf("cannot remove task %q", t.Name), func(ctx context.Context) error {
-			return l.remove(ctx, id)
+			return inv.remove(ctx, id)
 		})
 		if !ok {
 			return false
@@ -189,30 +192,30 @@ func (a *alloc) clean(ctx context.Context) bool {
 			return false
 		}
 	}
-	a.trim(func(string, int64, logBound) {}) // for the last time
-	ok := a.settleRecord(ctx, func(rec *record) { rec.Ended, rec.EndedAt = true, time.Now().UnixNano() })
+	a.trimLogs(func(string, int64, logLimit) {}) // final trim
+	ok := a.saveOrKeepInMemory(ctx, func(rec *record) { rec.Ended, rec.EndedAt = true, time.Now().UnixNano() })
 	if ok && rec.group().CoreCount() > 0 {
-		a.r.pinTasks() // its cores are everybody's again
+		a.r.pinTasks() // its cores return to the shared pool
 	}
-	a.weigh()
+	a.updateCPUWeight()
 	return ok
 }
 
-// sweep ends the tasks of an allocation of which there is no record, as far as drivers know any. It returns false when
-// ctx ended first.
-func (a *alloc) sweep(ctx context.Context) bool {
-	if a.wanted() == wantRun {
-		return false // no order, or rows that could not be taken over
+// stopOrphans stops the tasks that the drivers hold for an allocation without a record. It returns false if the
+// allocation should not stop or ctx is canceled first.
+func (a *alloc) stopOrphans(ctx context.Context) bool {
+	if a.desiredState() == desiredRun {
+		return false // no order yet, or the assignment could not be applied
 	}
-	for name, l := range a.r.drivers {
-		ok := a.retry(ctx, "cannot end what is left with driver "+name, func(ctx context.Context) error {
-			return a.sweepDriver(ctx, l)
+	for name, inv := range a.r.drivers {
+		ok := a.retry(ctx, "cannot remove leftover tasks of driver "+name, func(ctx context.Context) error {
+			return a.stopDriverOrphans(ctx, inv)
 		})
 		if !ok {
 			return false
 		}
 	}
-	if a.wanted() == wantGone {
+	if a.desiredState() == desiredRemove {
 		return true
 	}
 	rec := &record{
@@ -221,43 +224,43 @@ func (a *alloc) sweep(ctx context.Context) bool {
 		Final: state.ClientComplete, Reason: "stopped by the cluster; this node had no record of it",
 		Ended: true, EndedAt: time.Now().UnixNano(),
 	}
-	if next := a.takeNext(); next != nil {
+	if next := a.takeUpdate(); next != nil {
 		rec.Alloc = assignedRow(next.Alloc)
 		rec.Reason = "stopped before it started"
 	}
-	_ = a.put(rec, true) // without a directory it holds in memory only; who asks again is told again
+	_ = a.put(rec, true) // without a directory the record stays in memory, for repeated orders
 	return true
 }
 
-func (a *alloc) sweepDriver(ctx context.Context, l *inventory) error {
-	if err := l.list(ctx); err != nil {
-		if !l.driver.Fingerprint(ctx).Info.Detected {
-			return nil // there is no such thing here; should it come back with tasks, they are found and asked about
+func (a *alloc) stopDriverOrphans(ctx context.Context, inv *inventory) error {
+	if err := inv.list(ctx); err != nil {
+		if !inv.driver.Fingerprint(ctx).Info.Detected {
+			return nil // the driver is absent; if it returns with tasks, Found reports them
 		}
 		return err
 	}
-	for _, f := range l.ofAlloc(a.id) {
+	for _, f := range inv.allocTasks(a.id) {
 		if f.Running {
-			sig, err := l.stopSignal(ctx, f.ID)
+			sig, err := inv.stopSignal(ctx, f.ID)
 			if err == nil {
-				err = l.driver.Signal(ctx, f.ID, sig)
+				err = inv.driver.Signal(ctx, f.ID, sig)
 			}
 			if err != nil && !errors.Is(err, ErrNotFound) {
 				return err
 			}
-			grace, cancel := context.WithTimeout(ctx, sweepTimeout)
-			_, _ = l.driver.Wait(grace, f.ID) // removal follows in any case
+			grace, cancel := context.WithTimeout(ctx, orphanKillTimeout)
+			_, _ = inv.driver.Wait(grace, f.ID) // the task is removed in any case
 			cancel()
 		}
-		if err := l.remove(ctx, f.ID); err != nil {
+		if err := inv.remove(ctx, f.ID); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// erase removes the directory of an ended allocation and forgets it.
-func (a *alloc) erase(ctx context.Context) {
+// destroy removes the directory of a finished allocation and drops the allocation from the Runner.
+func (a *alloc) destroy(ctx context.Context) {
 	ok := a.retry(ctx, "cannot remove the allocation's directory", func(context.Context) error {
 		return safefs.RemoveTree(a.dir)
 	})
@@ -266,8 +269,8 @@ func (a *alloc) erase(ctx context.Context) {
 	}
 }
 
-// living finds one task of a running allocation, or all of them when name is "".
-func (a *alloc) living(name string) ([]*task, error) {
+// activeTasks returns the named task of a running allocation, or all tasks if name is "".
+func (a *alloc) activeTasks(name string) ([]*task, error) {
 	a.mu.Lock()
 	var tasks []*task
 	for _, t := range a.tasks {
@@ -278,12 +281,12 @@ func (a *alloc) living(name string) ([]*task, error) {
 	living := a.tasks != nil
 	a.mu.Unlock()
 	switch {
-	case !living || a.wanted() != wantRun:
-		return nil, errors.New("it is not running")
+	case !living || a.desiredState() != desiredRun:
+		return nil, errors.New("the allocation is not running")
 	case len(tasks) == 0:
-		return nil, fmt.Errorf("it has no task %q: %w", name, ErrNotFound)
-	case name != "" && tasks[0].record().Phase == phasePending && tasks[0].gate.closed() != "":
-		return nil, fmt.Errorf("task %q does not run: it %s", name, tasks[0].gate.closed())
+		return nil, fmt.Errorf("the allocation has no task %q: %w", name, ErrNotFound)
+	case name != "" && tasks[0].record().Phase == phasePending && tasks[0].gate.blockedBy() != "":
+		return nil, fmt.Errorf("task %q is not running: %s", name, tasks[0].gate.blockedBy())
 	}
 	return tasks, nil
 }

@@ -13,63 +13,63 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Step is one thing that must be there before tasks start: a directory, a cgroup, a network namespace. Both functions
-// are idempotent, are called again after crashes, and undo themselves as far as they got when ctx ends. What they make
-// on the host is named by the allocation.
+// Step sets up one prerequisite of the tasks, such as a directory, a cgroup or a network namespace. Both functions must
+// be idempotent, because they are called again after a crash, and must undo partial work if ctx is canceled. Host
+// resources that a step creates are named after the allocation.
 type Step struct {
 	Name   string
-	Task   string                          // only this task needs it; "" means all
-	Ensure func(ctx context.Context) error // called before every start of a task; nil means nothing to do
-	Remove func(ctx context.Context) error // no error when there is nothing; nil means nothing to do
+	Task   string                          // the task that needs the step; "" means all tasks
+	Ensure func(ctx context.Context) error // called before every task start; may be nil
+	Remove func(ctx context.Context) error // succeeds if there is nothing to remove; may be nil
 }
 
-// StepInput is what steps are made from.
+// StepInput describes the allocation to the callbacks in Config.
 type StepInput struct {
 	Alloc *state.Alloc
-	Job   *state.Job // with the allocation's group only
+	Job   *state.Job // contains only the allocation's group
 	Group *state.TaskGroup
 	Dir   string // the allocation's directory
-	// Spec is a task's specification as it will be started, without what Config.Complete adds.
+	// Spec returns the specification that a task will start with, before Config.Complete is applied.
 	Spec func(task string) (TaskSpec, error)
-	// Expand replaces the expressions in all strings of a JSON value as in the config block of a task.
+	// Expand interpolates all strings in a JSON value, as in the task's config block.
 	Expand func(task string, value any) (any, error)
-	// Checks are how the checks of a task stood when the agent was last here; none when it has been started since.
+	// Checks returns the recorded check states of a task. They are cleared when the task starts again.
 	Checks func(task string) []state.CheckState
-	// Event adds an event to a task, "" means to all of them.
+	// Event adds an event to a task, or to all tasks if task is "".
 	Event func(task, kind, message string)
 }
 
-// stepInput makes the input of steps from a record.
+// stepInput returns the StepInput for a record.
 func (a *alloc) stepInput(rec *record) StepInput {
 	return StepInput{
 		Alloc: rec.Alloc, Job: rec.Job, Group: rec.group(), Dir: a.dir,
-		Spec: func(task string) (TaskSpec, error) { return a.bareSpec(rec, task) },
+		Spec: func(task string) (TaskSpec, error) { return a.baseSpec(rec, task) },
 		Expand: func(task string, value any) (any, error) {
-			spec, err := a.bareSpec(rec, task)
+			spec, err := a.baseSpec(rec, task)
 			if err != nil {
 				return nil, err
 			}
 			return newScope(a.r.cfg.Node(), spec.Env).expandAll(value, "value")
 		},
 		Checks: func(task string) []state.CheckState { return rec.Tasks[task].State.Checks },
-		Event:  a.tell,
+		Event:  a.emitEvent,
 	}
 }
 
-// tell adds an event to a task, "" means to all of them.
-func (a *alloc) tell(task, kind, message string) {
-	a.note(func(rec *record) {
+// emitEvent adds an event to a task, or to all tasks if task is "".
+func (a *alloc) emitEvent(task, kind, message string) {
+	a.saveBestEffort(func(rec *record) {
 		for name := range rec.Tasks {
 			if task == "" || name == task {
 				rec.setTask(name, func(t *taskRecord) {
-					t.State.Events = addEvents(t.State.Events, event(kind, "%s", message))
+					t.State.Events = addEvents(t.State.Events, newEvent(kind, "%s", message))
 				})
 			}
 		}
 	})
 }
 
-// steps lists the allocation's steps in order: those of the whole allocation first.
+// steps returns the allocation's steps in execution order, with allocation-wide steps first.
 func (a *alloc) steps(rec *record) []Step {
 	steps := []Step{a.dirStep(rec)}
 	if rec.Job != nil {
@@ -90,16 +90,16 @@ func (a *alloc) steps(rec *record) []Step {
 	return steps
 }
 
-// ensure does the steps of the whole allocation, one task at a time, then those of one task.
+// ensure runs the allocation-wide steps, which are serialized between tasks, and then the steps of one task.
 func (a *alloc) ensure(ctx context.Context, task string) error {
 	steps := a.steps(a.record())
-	select { // not a mutex: steps may take long, and a killed task must not wait for its sibling's
-	case a.ensuring <- struct{}{}:
+	select { // not a mutex: steps can be slow, and a killed task must not wait for another task's setup
+	case a.setupLock <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	err := ensureSteps(ctx, steps, "")
-	<-a.ensuring
+	<-a.setupLock
 	if err != nil {
 		return err
 	}
@@ -112,14 +112,14 @@ func ensureSteps(ctx context.Context, steps []Step, task string) error {
 			continue
 		}
 		if err := s.Ensure(ctx); err != nil {
-			return fmt.Errorf("%s: %w", s.Name, explainDisk(err))
+			return fmt.Errorf("%s: %w", s.Name, wrapDiskFull(err))
 		}
 	}
 	return nil
 }
 
-// dirStep is the allocation's directories. When it ends, its files and logs stay for those who want to know why, and go
-// with the directory.
+// dirStep returns the step that creates the allocation's directories. Files and logs remain after the allocation
+// finishes, for debugging, until the whole directory is removed.
 func (a *alloc) dirStep(rec *record) Step {
 	return Step{
 		Name: "directories",
@@ -127,7 +127,7 @@ func (a *alloc) dirStep(rec *record) Step {
 			err := makeTaskDirs(a.dir, rec.group().Tasks)
 			for _, t := range rec.group().Tasks {
 				if err == nil && a.r.cfg.HoldSecrets {
-					err = holdSecrets(a.dir, t.Name)
+					err = mountSecrets(a.dir, t.Name)
 				}
 			}
 			return err
@@ -138,13 +138,13 @@ func (a *alloc) dirStep(rec *record) Step {
 	}
 }
 
-// payloadSteps write the payload of a dispatch where its tasks want it: anew for each start, whatever the
-// last one left.
+// payloadSteps returns the steps that write a dispatch payload for the tasks that request it. The file is rewritten
+// before every start.
 func payloadSteps(dir string, job *state.Job, tasks []state.Task) []Step {
 	var out []Step
 	for _, t := range tasks {
 		if t.DispatchPayload != nil && job.Payload != "" {
-			out = append(out, Step{Name: "payload of the dispatch", Task: t.Name, Ensure: func(context.Context) error {
+			out = append(out, Step{Name: "dispatch payload", Task: t.Name, Ensure: func(context.Context) error {
 				return writePayload(filepath.Join(dir, t.Name, localName), t.DispatchPayload, job.Payload)
 			}})
 		}
@@ -164,7 +164,7 @@ func writePayload(dir string, to *state.DispatchPayload, payload string) error {
 	for i, c := range path {
 		if c == '/' {
 			if err := safefs.Mkdir(dir, path[:i], 0o777); err != nil {
-				return fmt.Errorf("make directory %s: %w", path[:i], err)
+				return fmt.Errorf("create directory %s: %w", path[:i], err)
 			}
 		}
 	}
@@ -173,7 +173,7 @@ func writePayload(dir string, to *state.DispatchPayload, payload string) error {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	if _, err := f.Write(data); err != nil {
-		_ = f.Close() // the first error counts
+		_ = f.Close() // the write error takes precedence
 		return err
 	}
 	return f.Close()

@@ -18,62 +18,65 @@ import (
 )
 
 const (
-	maxDepth   = 100       // directories in each other in an archive
-	maxEntries = 1_000_000 // of an archive
+	maxDepth   = 100       // directory nesting in an archive
+	maxEntries = 1_000_000 // entries in an archive
 )
 
-// Pack writes a file, or all that is in a directory, as a tar archive. Links are kept as they are; sockets, pipes and
-// devices are left out. A file that is written to meanwhile is taken as long as it was when its turn came.
+// Pack writes a file or the contents of a directory to w as a tar archive. It preserves symbolic links and skips
+// sockets, pipes and devices. A file that changes concurrently is archived with the size that it had when it was
+// opened.
 func (f *Files) Pack(ctx context.Context, path string, w io.Writer) error {
-	s, err := f.find(path, true)
+	c, err := f.resolve(path, true)
 	if err != nil {
 		return err
 	}
-	defer s.close()
+	defer c.close()
 	p := packer{ctx: ctx, w: tar.NewWriter(w)}
-	if s.base != "" {
-		err = p.file(s, s.base, s.base)
+	if c.base != "" {
+		err = p.file(c, c.base, c.base)
 	} else {
-		err = p.dir(s, "", 0)
+		err = p.dir(c, "", 0)
 	}
 	if err != nil {
-		return explainFile(path, err)
+		return wrapPathError(path, err)
 	}
 	return p.w.Close()
 }
 
 type packer struct {
-	ctx     context.Context // ends with Pack
+	ctx     context.Context // the context of the Pack call
 	w       *tar.Writer
 	entries int
 }
 
-// dir packs what is in the spot's directory under the name prefix.
-func (p *packer) dir(s *spot, prefix string, depth int) error {
+// dir archives the contents of the cursor's directory under prefix.
+func (p *packer) dir(c *cursor, prefix string, depth int) error {
 	if depth > maxDepth {
-		return fmt.Errorf("%s: directories are nested deeper than %d: %w", s.where(), maxDepth, ErrBadPath)
+		return fmt.Errorf("%s: directories are nested more than %d levels deep: %w", c.displayPath(), maxDepth,
+			ErrBadPath)
 	}
-	names, err := s.names()
+	names, err := c.names()
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		info, err := s.info(name)
+		info, err := c.info(name)
 		if errors.Is(err, unix.ENOENT) {
-			continue // gone meanwhile
+			continue // deleted concurrently
 		}
 		if err != nil {
 			return err
 		}
-		inside := filepath.Join(prefix, name)
+		entryName := filepath.Join(prefix, name)
 		switch {
 		case info.Mode.IsRegular():
-			err = p.file(s, name, inside)
+			err = p.file(c, name, entryName)
 		case info.Mode&fs.ModeSymlink != 0:
-			err = p.head(tar.Header{Typeflag: tar.TypeSymlink, Name: inside, Linkname: info.Link, ModTime: info.ModTime,
-				Mode: 0o777})
+			err = p.writeHeader(tar.Header{Typeflag: tar.TypeSymlink, Name: entryName, Linkname: info.Link,
+				ModTime: info.ModTime,
+				Mode:    0o777})
 		case info.Mode.IsDir():
-			err = p.sub(s, name, inside, info, depth)
+			err = p.subdir(c, name, entryName, info, depth)
 		}
 		if err != nil && !errors.Is(err, unix.ENOENT) {
 			return err
@@ -82,25 +85,26 @@ func (p *packer) dir(s *spot, prefix string, depth int) error {
 	return nil
 }
 
-func (p *packer) sub(s *spot, name, inside string, info FileInfo, depth int) error {
-	fd, err := safefs.Openat(s.top(), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+func (p *packer) subdir(c *cursor, name, entryName string, info FileInfo, depth int) error {
+	fd, err := safefs.Openat(c.top(), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
-	if err := p.head(tar.Header{Typeflag: tar.TypeDir, Name: inside + "/", Mode: int64(info.Mode.Perm()),
+	if err := p.writeHeader(tar.Header{Typeflag: tar.TypeDir, Name: entryName + "/", Mode: int64(info.Mode.Perm()),
 		ModTime: info.ModTime}); err != nil {
 		return err
 	}
-	below := &spot{f: s.f, fds: append(s.fds[:len(s.fds):len(s.fds)], fd), way: append(s.way[:len(s.way):len(s.way)],
-		name)}
-	return p.dir(below, inside, depth+1)
+	below := &cursor{f: c.f, fds: append(c.fds[:len(c.fds):len(c.fds)], fd),
+		dirNames: append(c.dirNames[:len(c.dirNames):len(c.dirNames)],
+			name)}
+	return p.dir(below, entryName, depth+1)
 }
 
-func (p *packer) head(h tar.Header) error {
+func (p *packer) writeHeader(h tar.Header) error {
 	p.entries++
 	if p.entries > maxEntries {
-		return fmt.Errorf("there are more than %d files: %w", maxEntries, ErrBadPath)
+		return fmt.Errorf("more than %d files: %w", maxEntries, ErrBadPath)
 	}
 	if err := p.ctx.Err(); err != nil {
 		return context.Cause(p.ctx)
@@ -108,8 +112,8 @@ func (p *packer) head(h tar.Header) error {
 	return p.w.WriteHeader(&h)
 }
 
-func (p *packer) file(s *spot, name, inside string) error {
-	file, err := s.open(name, unix.O_RDONLY, 0)
+func (p *packer) file(c *cursor, name, entryName string) error {
+	file, err := c.open(name, unix.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}
@@ -118,16 +122,16 @@ func (p *packer) file(s *spot, name, inside string) error {
 	if err != nil {
 		return err
 	}
-	h := tar.Header{Typeflag: tar.TypeReg, Name: inside, Size: info.Size(), Mode: int64(info.Mode().Perm()),
+	h := tar.Header{Typeflag: tar.TypeReg, Name: entryName, Size: info.Size(), Mode: int64(info.Mode().Perm()),
 		ModTime: info.ModTime()}
-	if err := p.head(h); err != nil {
+	if err := p.writeHeader(h); err != nil {
 		return err
 	}
 	n, err := io.Copy(p.w, io.LimitReader(file, h.Size))
 	if err != nil {
 		return err
 	}
-	_, err = io.CopyN(p.w, zeros{}, h.Size-n) // it was cut while it was read
+	_, err = io.CopyN(p.w, zeros{}, h.Size-n) // pad a file that was truncated while it was read
 	return err
 }
 
@@ -138,22 +142,22 @@ func (zeros) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Unpack writes the files of a tar archive below a directory, which must be one that tasks write to. Files that are
-// there are overwritten, and no link on the way is followed. What is made belongs to the owner of the directory.
+// Unpack extracts a tar archive into a directory, which must be one that tasks can write to. It overwrites existing
+// files and follows no symbolic links below the directory. New files get the owner of the directory.
 func (f *Files) Unpack(ctx context.Context, path string, r io.Reader) error {
-	s, err := f.find(path, true)
+	c, err := f.resolve(path, true)
 	if err != nil {
 		return err
 	}
-	defer s.close()
-	if s.base != "" {
+	defer c.close()
+	if c.base != "" {
 		return fmt.Errorf("%s is not a directory: %w", path, ErrBadPath)
 	}
 	var st unix.Stat_t
-	if err := unix.Fstat(s.top(), &st); err != nil {
-		return explainFile(path, err)
+	if err := unix.Fstat(c.top(), &st); err != nil {
+		return wrapPathError(path, err)
 	}
-	u := unpacker{s: s, uid: int(st.Uid), gid: int(st.Gid)}
+	u := unpacker{root: c, uid: int(st.Uid), gid: int(st.Gid)}
 	tr := tar.NewReader(r)
 	for n := 0; ; n++ {
 		h, err := tr.Next()
@@ -170,58 +174,58 @@ func (f *Files) Unpack(ctx context.Context, path string, r io.Reader) error {
 			return fmt.Errorf("the archive has more than %d files: %w", maxEntries, ErrBadPath)
 		}
 		if err := u.entry(h, tr); err != nil {
-			return fmt.Errorf("unpack %.200q: %w", h.Name, explainEntry(err))
+			return fmt.Errorf("unpack %.200q: %w", h.Name, classifyUnpackError(err))
 		}
 	}
 }
 
-// explainEntry tells what is wrong with an archive, or with what is where it is to go, from what is wrong with the
-// node.
-func explainEntry(err error) error {
+// classifyUnpackError distinguishes errors caused by the archive or its destination from errors of the node.
+func classifyUnpackError(err error) error {
 	switch {
 	case errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP):
-		return fmt.Errorf("a part of its path is a file or a link, which is not followed: %w", ErrBadPath)
+		return fmt.Errorf("a parent in the path is a file or a symbolic link, which is not followed: %w", ErrBadPath)
 	case errors.Is(err, unix.ENOENT):
-		return fmt.Errorf("nothing can be created there; write below alloc/data, or a task's local or tmp: %w",
+		return fmt.Errorf("the destination is not writable; write below alloc/data, or a task's local or tmp "+
+			"directory: %w",
 			ErrForbidden)
 	case errors.Is(err, unix.EISDIR):
-		return fmt.Errorf("a directory has its name: %w", ErrBadPath)
+		return fmt.Errorf("a directory with this name exists: %w", ErrBadPath)
 	case errors.Is(err, unix.ENXIO), errors.Is(err, unix.ENAMETOOLONG):
 		return fmt.Errorf("%w: %w", err, ErrBadPath)
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("the archive ends in it: %w", ErrBadPath)
+		return fmt.Errorf("the archive is truncated: %w", ErrBadPath)
 	}
-	return explainDisk(err)
+	return wrapDiskFull(err)
 }
 
 type unpacker struct {
-	s        *spot
+	root     *cursor
 	uid, gid int
 }
 
-// entry makes one entry of an archive.
+// entry extracts one archive entry.
 func (u *unpacker) entry(h *tar.Header, r io.Reader) error {
 	name := filepath.Clean(h.Name)
 	if name == "." {
 		return nil
 	}
 	if !filepath.IsLocal(name) || len(name) > maxPath || strings.Count(name, "/") > maxDepth {
-		return fmt.Errorf("its name leads elsewhere: %w", ErrBadPath)
+		return fmt.Errorf("the path is outside the destination or too long: %w", ErrBadPath)
 	}
 	parts := strings.Split(name, "/")
 	if h.Typeflag != tar.TypeDir {
 		parts = parts[:len(parts)-1]
 	}
-	at, err := u.descend(parts)
+	dir, err := u.descend(parts)
 	if err != nil {
 		return err
 	}
 	defer func() {
-		for _, fd := range at.fds[len(u.s.fds):] {
-			_ = unix.Close(fd) // what is in it was written
+		for _, fd := range dir.fds[len(u.root.fds):] {
+			_ = unix.Close(fd) // directory descriptors have nothing to flush
 		}
 	}()
-	if err := at.writable(); err != nil {
+	if err := dir.checkWritable(); err != nil {
 		return err
 	}
 	base := filepath.Base(name)
@@ -229,90 +233,92 @@ func (u *unpacker) entry(h *tar.Header, r io.Reader) error {
 	case tar.TypeDir:
 		return nil
 	case tar.TypeReg:
-		if err := at.allowed(base); err != nil {
+		if err := dir.checkVisible(base); err != nil {
 			return err
 		}
-		return u.file(at, base, h, r)
+		return u.file(dir, base, h, r)
 	case tar.TypeSymlink:
 		if !filepath.IsLocal(filepath.Join(filepath.Dir(name), h.Linkname)) || filepath.IsAbs(h.Linkname) {
-			return fmt.Errorf("the link leads elsewhere, to %s: %w", h.Linkname, ErrBadPath)
+			return fmt.Errorf("the link target %s is outside the destination: %w", h.Linkname, ErrBadPath)
 		}
-		return u.link(at, base, h.Linkname)
+		return u.link(dir, base, h.Linkname)
 	}
-	return fmt.Errorf("it is neither a file, a directory nor a symbolic link: %w", ErrBadPath)
+	return fmt.Errorf("the entry is not a file, directory or symbolic link: %w", ErrBadPath)
 }
 
-// descend goes down to a directory and makes what is missing.
-func (u *unpacker) descend(parts []string) (*spot, error) {
-	at := &spot{f: u.s.f, fds: u.s.fds[:len(u.s.fds):len(u.s.fds)], way: u.s.way[:len(u.s.way):len(u.s.way)]}
-	fail := func(err error) (*spot, error) {
-		for _, fd := range at.fds[len(u.s.fds):] {
-			_ = unix.Close(fd) // nothing was written
+// descend returns a cursor for a subdirectory, creating missing directories.
+func (u *unpacker) descend(parts []string) (*cursor, error) {
+	dir := &cursor{f: u.root.f, fds: u.root.fds[:len(u.root.fds):len(u.root.fds)],
+		dirNames: u.root.dirNames[:len(u.root.dirNames):len(u.root.dirNames)]}
+	fail := func(err error) (*cursor, error) {
+		for _, fd := range dir.fds[len(u.root.fds):] {
+			_ = unix.Close(fd) // directory descriptors have nothing to flush
 		}
 		return nil, err
 	}
 	for _, part := range parts {
-		if err := at.allowed(part); err != nil {
+		if err := dir.checkVisible(part); err != nil {
 			return fail(err)
 		}
-		made := false
-		if err := at.writable(); err == nil {
-			err = unix.Mkdirat(at.top(), part, 0o755)
+		created := false
+		if err := dir.checkWritable(); err == nil {
+			err = unix.Mkdirat(dir.top(), part, 0o755)
 			if err != nil && !errors.Is(err, unix.EEXIST) {
 				return fail(err)
 			}
-			made = err == nil
+			created = err == nil
 		}
-		fd, err := safefs.Openat(at.top(), part, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+		fd, err := safefs.Openat(dir.top(), part, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 		if err != nil {
 			return fail(err)
 		}
-		at.fds, at.way = append(at.fds, fd), append(at.way, part)
-		if made && os.Geteuid() == 0 {
+		dir.fds, dir.dirNames = append(dir.fds, fd), append(dir.dirNames, part)
+		if created && os.Geteuid() == 0 {
 			if err := unix.Fchown(fd, u.uid, u.gid); err != nil {
 				return fail(err)
 			}
 		}
 	}
-	return at, nil
+	return dir, nil
 }
 
-// writable refuses the directories that tasks do not write to themselves.
-func (s *spot) writable() error {
-	way := s.way[1:]
+// checkWritable returns ErrForbidden unless tasks can write to the cursor's directory.
+func (c *cursor) checkWritable() error {
+	way := c.dirNames[1:]
 	if len(way) >= 2 && way[0] == sharedName && way[1] != filepath.Base(logsName) {
 		return nil
 	}
 	if len(way) >= 2 && way[0] != sharedName && (way[1] == localName || way[1] == tmpName) {
 		return nil
 	}
-	return fmt.Errorf("nothing can be written to %s; write below alloc/data, or a task's local or tmp: %w", s.where(),
+	return fmt.Errorf("%s is not writable; write below alloc/data, or a task's local or tmp directory: %w",
+		c.displayPath(),
 		ErrForbidden)
 }
 
-// link makes a symbolic link, in the place of a file or a link of that name.
-func (u *unpacker) link(at *spot, base, target string) error {
-	err := unix.Symlinkat(target, at.top(), base)
+// link creates a symbolic link, replacing an existing file or link.
+func (u *unpacker) link(dir *cursor, base, target string) error {
+	err := unix.Symlinkat(target, dir.top(), base)
 	if errors.Is(err, unix.EEXIST) {
-		if err = unix.Unlinkat(at.top(), base, 0); err == nil {
-			err = unix.Symlinkat(target, at.top(), base)
+		if err = unix.Unlinkat(dir.top(), base, 0); err == nil {
+			err = unix.Symlinkat(target, dir.top(), base)
 		}
 	}
 	return err
 }
 
-// file writes a file: into the one that is there, whose holders see it change, or in the place of a link, which is not
-// followed.
-func (u *unpacker) file(at *spot, base string, h *tar.Header, r io.Reader) error {
+// file extracts a regular file. An existing file is overwritten in place, so processes that have it open see the
+// change. An existing symbolic link is replaced, not followed.
+func (u *unpacker) file(dir *cursor, base string, h *tar.Header, r io.Reader) error {
 	for key := range h.PAXRecords {
-		if strings.HasPrefix(key, "GNU.sparse.") { // a few bytes may stand for more than a disk holds
-			return fmt.Errorf("it is stored as a sparse file: %w", ErrBadPath)
+		if strings.HasPrefix(key, "GNU.sparse.") { // a small sparse entry could fill the disk
+			return fmt.Errorf("sparse files are not supported: %w", ErrBadPath)
 		}
 	}
-	file, err := at.open(base, unix.O_WRONLY|unix.O_CREAT, 0o600)
+	file, err := dir.open(base, unix.O_WRONLY|unix.O_CREAT, 0o600)
 	if errors.Is(err, unix.ELOOP) {
-		if err = unix.Unlinkat(at.top(), base, 0); err == nil {
-			file, err = at.open(base, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, 0o600)
+		if err = unix.Unlinkat(dir.top(), base, 0); err == nil {
+			file, err = dir.open(base, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, 0o600)
 		}
 	}
 	if err != nil {

@@ -114,8 +114,8 @@ func TestPackAndUnpack(t *testing.T) {
 	}
 	var got []string
 	for _, line := range y.tree() {
-		if rest, ok := strings.CutPrefix(line, "web/local/"); ok {
-			got = append(got, rest)
+		if stopWatchers, ok := strings.CutPrefix(line, "web/local/"); ok {
+			got = append(got, stopWatchers)
 		}
 	}
 	want := []string{

@@ -19,15 +19,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// DownloadUser is who fetches artifacts where the agent is root: nobody.
+// DownloadUser is the UID (nobody) that downloads artifacts when the agent runs as root.
 const DownloadUser = 65534
 
-// Fetched is the name of a fetched artifact in its directory.
+// Fetched is the name of a downloaded artifact within its download directory.
 const Fetched = "fetched"
 
-const artifactsName = ".artifacts" // below an allocation's directory; no task is called so
+const artifactsName = ".artifacts" // in the allocation's directory; task names cannot start with a dot
 
-// Download is an artifact to fetch, without expressions.
+// Download describes an artifact to download, after interpolation.
 type Download struct {
 	Source   string
 	Options  map[string]string
@@ -35,21 +35,21 @@ type Download struct {
 	Mode     string // one of the state.Artifact constants
 	Insecure bool
 
-	LocalFiles *LocalFiles // that it may come from
+	LocalFiles *LocalFiles // node files that are allowed as the source
 }
 
-// fetchArtifacts fetches what the task has not got yet. Each artifact appears at its destination whole, and is then
-// recorded: whatever ends the agent, none is missing and none is fetched for nothing but the one that was under way.
+// fetchArtifacts downloads the artifacts that the task does not have yet. Each artifact is moved to its destination
+// when it is complete and is then recorded, so after a crash only the download in progress is repeated.
 func (t *task) fetchArtifacts(ctx context.Context) error {
 	rec := t.a.record()
-	all := rec.task(t.name).Artifacts
-	if t.record().Fetched >= len(all) {
+	artifacts := rec.task(t.name).Artifacts
+	if t.record().Fetched >= len(artifacts) {
 		return nil
 	}
 	if t.a.r.cfg.Download == nil {
-		return fmt.Errorf("this node cannot fetch artifacts: %w", ErrNotRetryable)
+		return fmt.Errorf("this node cannot download artifacts: %w", ErrNotRetryable)
 	}
-	in, err := t.a.input(rec, t.name)
+	in, err := t.a.envInput(rec, t.name)
 	if err != nil {
 		return err
 	}
@@ -58,11 +58,11 @@ func (t *task) fetchArtifacts(ctx context.Context) error {
 		return err
 	}
 	s := newScope(in.node, env)
-	for i := t.record().Fetched; i < len(all); i++ {
-		if err := t.fetchArtifact(ctx, in, s, &all[i]); err != nil {
+	for i := t.record().Fetched; i < len(artifacts); i++ {
+		if err := t.fetchArtifact(ctx, in, s, &artifacts[i]); err != nil {
 			return err
 		}
-		if err := t.a.save(ctx, t.change(func(tr *taskRecord) { tr.Fetched = i + 1 })); err != nil {
+		if err := t.a.saveOrFail(ctx, t.change(func(tr *taskRecord) { tr.Fetched = i + 1 })); err != nil {
 			return err
 		}
 	}
@@ -75,33 +75,33 @@ func (t *task) fetchArtifact(ctx context.Context, in envInput, s scope, a *state
 		return err
 	}
 	shown := sources.Hide(d.Source)
-	t.a.note(t.change(nil, event(EventArtifacts, "downloading %s", shown)))
+	t.a.saveBestEffort(t.change(nil, newEvent(EventArtifacts, "downloading %s", shown)))
 	dir, err := t.downloadDir()
 	if err != nil {
-		return fmt.Errorf("make a directory for %s: %w", shown, explainDisk(err))
+		return fmt.Errorf("create a download directory for %s: %w", shown, wrapDiskFull(err))
 	}
 	defer func() {
-		if err := os.RemoveAll(dir); err != nil { // goes with the allocation at the latest
-			t.a.log.Warn("cannot remove a download", "task", t.name, "error", err)
+		if err := os.RemoveAll(dir); err != nil { // otherwise it is removed with the allocation
+			t.a.log.Warn("cannot remove a download directory", "task", t.name, "error", err)
 		}
 	}()
 	if err := t.a.r.cfg.Download(ctx, dir, d); err != nil {
 		return fmt.Errorf("%s: %w", shown, err)
 	}
 	if !a.Chown {
-		if err := handOver(dir, Fetched, 0, 0); err != nil {
+		if err := chownDownloaded(dir, Fetched, 0, 0); err != nil {
 			return fmt.Errorf("%s: %w", shown, err)
 		}
 	}
-	if err := t.a.settle(dir, to); err != nil {
-		return fmt.Errorf("%s: move it to %s: %w", shown, a.RelativeDest, explainDisk(err))
+	if err := t.a.installArtifact(dir, to); err != nil {
+		return fmt.Errorf("%s: move to %s: %w", shown, a.RelativeDest, wrapDiskFull(err))
 	}
 	return nil
 }
 
-// download fills in an artifact's expressions. to is where it goes, below the allocation's directory.
+// download interpolates an artifact and returns its destination relative to the allocation's directory.
 func (in envInput) download(s scope, a *state.Artifact) (d Download, to string, err error) {
-	if to, err = in.place(s, a.RelativeDest, a.Place); err != nil {
+	if to, err = in.resolvePath(s, a.RelativeDest, a.Place); err != nil {
 		return d, "", fmt.Errorf("destination %w", err)
 	}
 	d = Download{Mode: a.GetterMode, Insecure: a.GetterInsecure, LocalFiles: in.spec.LocalFiles}
@@ -118,12 +118,12 @@ func (in envInput) download(s scope, a *state.Artifact) (d Download, to string, 
 	return d, to, err
 }
 
-// downloadDir makes an empty directory for one download, which nobody else uses: the process of an agent that was
-// killed may be about to end.
+// downloadDir creates an empty directory for one download. The name is unique because a download process of a killed
+// agent may still be running.
 func (t *task) downloadDir() (string, error) {
 	own := filepath.Join(t.a.dir, artifactsName, t.name)
 	if err := os.RemoveAll(own); err != nil {
-		t.a.log.Warn("cannot remove an old download", "task", t.name, "error", err)
+		t.a.log.Warn("cannot remove an old download directory", "task", t.name, "error", err)
 	}
 	if err := os.MkdirAll(own, 0o711); err != nil {
 		return "", err
@@ -135,8 +135,9 @@ func (t *task) downloadDir() (string, error) {
 	return dir, err
 }
 
-// owned are the artifacts that the task's user is to own: until the task has started, when it may have its own wishes.
-func (in *envInput) owned(root string, started bool) error {
+// addChownArtifacts adds the artifacts that the task's user should own to the specification. It does so only before the
+// first start, because the task may change the ownership afterwards.
+func (in *envInput) addChownArtifacts(root string, started bool) error {
 	if started || !slices.ContainsFunc(in.task.Artifacts, func(a state.Artifact) bool { return a.Chown }) {
 		return nil
 	}
@@ -150,7 +151,7 @@ func (in *envInput) owned(root string, started bool) error {
 		if !a.Chown {
 			continue
 		}
-		to, err := in.place(s, a.RelativeDest, a.Place)
+		to, err := in.resolvePath(s, a.RelativeDest, a.Place)
 		if err != nil {
 			return err
 		}
@@ -159,13 +160,13 @@ func (in *envInput) owned(root string, started bool) error {
 	return nil
 }
 
-// handOver gives what the download's user has at or below a path to another one. Files of others are left alone: a task
-// may have put them there.
-func handOver(root, rel string, uid, gid int) error {
+// chownDownloaded changes the owner of the files at or below a path that belong to DownloadUser. It skips other files,
+// which a task may have created.
+func chownDownloaded(root, rel string, uid, gid int) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
-	dir, err := os.OpenRoot(root) // no link leads out of it
+	dir, err := os.OpenRoot(root) // prevents links from escaping
 	if err != nil {
 		return err
 	}
@@ -188,9 +189,9 @@ func handOver(root, rel string, uid, gid int) error {
 	})
 }
 
-// settle moves what was fetched to its place. Directories that are there take it in, files are replaced, and links on
-// the way are not followed.
-func (a *alloc) settle(dir, to string) error {
+// installArtifact moves a download to its destination. It merges into existing directories, replaces existing files and
+// follows no symbolic links.
+func (a *alloc) installArtifact(dir, to string) error {
 	parts := strings.Split(to, "/")
 	for i := range parts[1:] {
 		if err := safefs.Mkdir(a.dir, path.Join(parts[:i+1]...), 0o755); err != nil {
@@ -207,31 +208,32 @@ func (a *alloc) settle(dir, to string) error {
 		return err
 	}
 	defer unix.Close(from)
-	return move(from, Fetched, parent, base)
+	return moveEntry(from, Fetched, parent, base)
 }
 
-func move(from int, name string, to int, as string) error {
-	var old, fresh unix.Stat_t
+func moveEntry(from int, name string, to int, as string) error {
+	var old, source unix.Stat_t
 	err := unix.Fstatat(to, as, &old, unix.AT_SYMLINK_NOFOLLOW)
 	if err == nil {
-		err = unix.Fstatat(from, name, &fresh, unix.AT_SYMLINK_NOFOLLOW)
+		err = unix.Fstatat(from, name, &source, unix.AT_SYMLINK_NOFOLLOW)
 	}
-	isDir := fresh.Mode&unix.S_IFMT == unix.S_IFDIR
+	isDir := source.Mode&unix.S_IFMT == unix.S_IFDIR
 	switch {
 	case errors.Is(err, unix.ENOENT):
-		return rename(from, name, to, as)
+		return renameOrCopy(from, name, to, as)
 	case err != nil:
 		return err
 	case isDir != (old.Mode&unix.S_IFMT == unix.S_IFDIR):
-		return fmt.Errorf("%s is there already, and one of the two is a directory: %w", as, ErrNotRetryable)
+		return fmt.Errorf("%s already exists, and a file and a directory cannot replace each other: %w", as,
+			ErrNotRetryable)
 	case !isDir:
-		return rename(from, name, to, as)
+		return renameOrCopy(from, name, to, as)
 	}
-	return merge(from, name, to, as)
+	return mergeDir(from, name, to, as)
 }
 
-// merge moves what is in one directory into another.
-func merge(from int, name string, to int, as string) error {
+// mergeDir moves the contents of one directory into another.
+func mergeDir(from int, name string, to int, as string) error {
 	const flags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW
 	source, err := safefs.Openat(from, name, flags, 0)
 	if err != nil {
@@ -249,18 +251,19 @@ func merge(from int, name string, to int, as string) error {
 		return err
 	}
 	for _, name := range names {
-		if err := move(source, name, target, name); err != nil {
+		if err := moveEntry(source, name, target, name); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	return nil
 }
 
-// LocalFiles says which files of a node a job may name as the source of an artifact or an image. nil allows all.
+// LocalFiles specifies which files of a node a job may use as the source of an artifact or an image. nil allows all.
 type LocalFiles = sources.Local
 
-// localFiles is what a task may read of the node's files. Only the data directory is withheld from a task that sees
-// those files anyway, and from an allocation that was placed before the cluster had such a limit.
+// localFiles returns the node files that a task may use as sources. A task outside a container can read the node's
+// files anyway, so only the data directory is denied to it. The same applies to an allocation that was placed before
+// the cluster enforced this limit.
 func (a *alloc) localFiles(rec *record, inContainer bool) *LocalFiles {
 	files := a.r.cfg.LocalFiles
 	switch {
@@ -272,8 +275,8 @@ func (a *alloc) localFiles(rec *record, inContainer bool) *LocalFiles {
 	return &LocalFiles{Allowed: []string{"/"}, DataDir: files.DataDir}
 }
 
-// inheritedFiles are the paths that the allocation's namespace named before file sources needed the node's permission.
-// Its stored jobs must still be able to replace their allocations.
+// inheritedFiles returns the paths that the allocation's namespace used before file sources required the node's
+// permission. They stay allowed so that existing jobs can still replace their allocations.
 func (r *record) inheritedFiles() (paths []string) {
 	if r.Images == nil {
 		return nil

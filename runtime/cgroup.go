@@ -64,8 +64,9 @@ func CgroupUsage(v2 bool, at func(controller string) string) Usage {
 	return Usage(cgroup.ReadUsage(v2, at))
 }
 
-// weigh has the allocation's control group bear the weight of its cpu, or, once it has ended, none.
-func (a *alloc) weigh() {
+// updateCPUWeight sets the weight of the allocation's cgroup from its CPU reservation, or releases it once the
+// allocation has finished.
+func (a *alloc) updateCPUWeight() {
 	rec := a.record()
 	if a.r.cfg.Weigh == nil || a.r.cfg.Cgroup == "" || rec == nil || rec.Job == nil {
 		return
@@ -76,7 +77,7 @@ func (a *alloc) weigh() {
 		shares = cpuShares(node, rec.group().ResourcesOn(&node.Resources).CPU)
 	}
 	err := a.r.cfg.Weigh(filepath.Join(a.r.cfg.Cgroup, a.id), shares)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // otherwise its tasks have ended
-		a.log.Warn("cannot weigh an allocation's control group; it gets as much as any other", "error", err)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the cgroup is removed with the last task
+		a.log.Warn("cannot set the CPU weight of the allocation's cgroup; using the default weight", "error", err)
 	}
 }

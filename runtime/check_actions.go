@@ -8,9 +8,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ExecCheck runs the command of a check in a task, until it or ctx has ended. Both outputs go to out.
+// ExecCheck runs a script check's command in a task until it exits or ctx is canceled, and returns the exit code. Both
+// stdout and stderr are written to out.
 func (r *Runner) ExecCheck(ctx context.Context, allocID, task string, command []string, out io.Writer) (int, error) {
-	a, t, err := r.running(allocID, task)
+	a, t, err := r.runningTask(allocID, task)
 	if err != nil {
 		return -1, err
 	}
@@ -26,15 +27,15 @@ func (r *Runner) ExecCheck(ctx context.Context, allocID, task string, command []
 	return driver.Exec(ctx, spec, Command{Args: command, Stdout: out, Stderr: out})
 }
 
-// RestartUnwell has a task stopped that does not work, and started again by its restart policy; "" means all tasks of
-// the allocation. It does not wait.
-func (r *Runner) RestartUnwell(allocID, task, why string) {
+// RestartUnwell stops an unhealthy task and leaves the restart to its restart policy. An empty task means all tasks of
+// the allocation. It does not block.
+func (r *Runner) RestartUnwell(allocID, task, reason string) {
 	if a, err := r.alloc(allocID); err == nil {
-		a.restartUnhealthy(task, why)
+		a.restartUnhealthy(task, reason)
 	}
 }
 
-func (a *alloc) restartUnhealthy(task, why string) {
+func (a *alloc) restartUnhealthy(task, reason string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for name, t := range a.tasks {
@@ -42,51 +43,51 @@ func (a *alloc) restartUnhealthy(task, why string) {
 			continue
 		}
 		select {
-		case t.unwell <- why:
-		default: // it is asked already
+		case t.unhealthy <- reason:
+		default: // a restart is already requested
 		}
 	}
 }
 
-// heed passes on that a running task does not work.
-func (t *task) heed(ctx context.Context, requests chan<- stopRequest) {
+// forwardUnhealthy turns a failed health check of the current run into a stopRequest.
+func (t *task) forwardUnhealthy(ctx context.Context, requests chan<- stopRequest) {
 	select {
-	case <-t.unwell: // that was the run before
+	case <-t.unhealthy: // discard a request for the previous run
 	default:
 	}
 	select {
-	case why := <-t.unwell:
-		requests <- stopRequest{why: why}
+	case reason := <-t.unhealthy:
+		requests <- stopRequest{reason: reason}
 	case <-ctx.Done():
 	}
 }
 
 // stopRequest stops a running task because of its checks or its templates.
 type stopRequest struct {
-	why    string
+	reason string
 	failed bool // the task has failed permanently; otherwise its restart policy decides
 }
 
-// stopFor carries out a stopRequest.
-func (t *task) stopFor(ctx context.Context, result <-chan waited, req stopRequest) {
+// handleStopRequest terminates the task and records the outcome.
+func (t *task) handleStopRequest(ctx context.Context, result <-chan waitResult, req stopRequest) {
 	var events []state.TaskEvent
 	if !req.failed {
-		events = append(events, event(EventRestartSignaled, "%s", req.why))
+		events = append(events, newEvent(EventRestartSignaled, "%s", req.reason))
 	}
-	x, ok := t.terminate(ctx, result, req.why, events...)
+	x, ok := t.terminate(ctx, result, req.reason, events...)
 	ended := exitEvent(x)
 	switch {
 	case !ok:
 	case req.failed:
-		t.set(ctx, func(tr *taskRecord) {
+		t.persist(ctx, func(tr *taskRecord) {
 			tr.Phase = phaseDead
 			tr.State.FinishedAt = ended.Time
 			tr.State.Failed = true
-			tr.Why = req.why
-		}, ended, event(EventNotRestarting, "fail_on_error is set for its change_script"))
+			tr.Why = req.reason
+		}, ended, newEvent(EventNotRestarting, "fail_on_error is set for its change_script"))
 	case t.killed() != nil:
-		t.exited(ctx, x, t.killed(), req.why)
+		t.recordExit(ctx, x, t.killed(), req.reason)
 	default:
-		t.again(ctx, req.why, func(tr *taskRecord) { tr.State.FinishedAt = ended.Time }, ended)
+		t.applyRestartPolicy(ctx, req.reason, func(tr *taskRecord) { tr.State.FinishedAt = ended.Time }, ended)
 	}
 }

@@ -6,17 +6,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// This file serves programs that run checks themselves and set Config.Checks. The agent sets Config.Probe instead.
+// This file supports programs that run checks themselves and set Config.Checks. The agent sets Config.Probe instead.
 
 // Checker watches the checks of one allocation while its tasks run.
 type Checker interface {
-	// Passing reports whether all checks of a task pass now, and otherwise what does not; "" means all tasks.
-	Passing(task string) (ok bool, why string)
+	// Passing reports whether all checks of a task are passing, and otherwise describes a failing one. An empty task
+	// means all tasks.
+	Passing(task string) (ok bool, reason string)
 	// Known reports whether every check has had a result since its task was started.
 	Known() bool
 	// Changed signals that Passing may return another result. Signals may be coalesced.
 	Changed() <-chan struct{}
-	// Stop ends the checks.
+	// Stop stops the checks.
 	Stop()
 }
 
@@ -49,32 +50,32 @@ func (e *externalChecks) failing(task string) string {
 	if e.checker == nil {
 		return ""
 	}
-	ok, why := e.checker.Passing(task)
-	if !ok && why == "" {
-		return "a check does not pass"
+	ok, reason := e.checker.Passing(task)
+	if !ok && reason == "" {
+		return "a check is failing"
 	} else if ok {
 		return ""
 	}
-	return why
+	return reason
 }
 
 // replaceChecker starts a new Checker for another version of the job.
-func (h *health) replaceChecker() {
+func (h *healthTracker) replaceChecker() {
 	if h.a.r.cfg.Checks == nil {
 		return
 	}
 	h.external.stop()
-	h.a.remember(func(rec *record) {
+	h.a.updateInMemory(func(rec *record) {
 		for name := range rec.Tasks {
 			rec.setTask(name, func(t *taskRecord) { t.State.Checks = nil })
 		}
 	})
 	h.external.start(h.a)
-	h.keep = true
+	h.keepReported = true
 }
 
-// Runs returns how often a task was started, or 0 while it is not running. An empty name means all long-running tasks
-// of the allocation: the sum, or 0 while one is not running.
+// Runs returns the number of times that a task has been started, or 0 if it is not running. For an empty name it
+// returns the sum over all long-running tasks, or 0 if any of them is not running.
 func (r *Runner) Runs(allocID, task string) int {
 	a, err := r.alloc(allocID)
 	if err != nil {
@@ -102,21 +103,21 @@ func (r *Runner) Runs(allocID, task string) int {
 func (r *Runner) NoteChecks(allocID, task string, checks []state.CheckState, kind, message string) {
 	a, err := r.alloc(allocID)
 	if err != nil || a.record() == nil {
-		return // it has ended meanwhile
+		return // the allocation is no longer on the node
 	}
 	checks = slices.Clone(checks)
 	message = a.secrets.hide(message)
 	for i := range checks {
 		checks[i].Output = state.PlainText(a.secrets.hide(checks[i].Output), state.MaxCheckOutput)
 	}
-	a.note(func(rec *record) {
+	a.saveBestEffort(func(rec *record) {
 		if _, ok := rec.Tasks[task]; !ok {
 			return
 		}
 		rec.setTask(task, func(t *taskRecord) {
 			t.State.Checks = checks
 			if kind != "" {
-				t.State.Events = addEvents(t.State.Events, event(kind, "%s", message))
+				t.State.Events = addEvents(t.State.Events, newEvent(kind, "%s", message))
 			}
 		})
 	})

@@ -11,8 +11,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Probe runs one check once and returns state.CheckPassing, CheckWarning or CheckCritical with its output. It returns
-// when ctx ends.
+// Probe runs one check once and returns state.CheckPassing, CheckWarning or CheckCritical with the output. It must
+// return when ctx is canceled.
 type Probe func(ctx context.Context) (status, output string)
 
 // CheckStatus is the current status of one check, with the output of its latest probe.
@@ -20,15 +20,15 @@ type CheckStatus struct {
 	Check  state.GroupCheck
 	Status string
 	Output string
-	Since  int64 // when the status last changed; the node's wall clock, nanoseconds
-	At     int64 // of the latest probe; 0 if there has been none in this run
+	Since  int64 // time of the last status change; Unix nanoseconds by the node's clock
+	At     int64 // time of the latest probe; 0 if there has been none in this run
 }
 
 // checkMonitor schedules the probes of an allocation and records their results. It belongs to the allocation's
 // goroutine: probes only send it results.
 type checkMonitor struct {
 	a       *alloc
-	job     *state.Job // the version that checks is taken from
+	job     *state.Job // the job version that checks was built from
 	checks  []state.GroupCheck
 	active  map[string]*activeCheck // by ID, for checks whose tasks are running
 	results chan probeResult
@@ -36,17 +36,17 @@ type checkMonitor struct {
 	probes  sync.WaitGroup
 }
 
-// activeCheck is one check during one run.
+// activeCheck is the state of one check during one run of its task.
 type activeCheck struct {
 	state.GroupCheck
-	run      runID
-	restarts int // voluntary restarts before that run
-	began    time.Time
-	tracker  *checkstatus.Tracker
-	probe    Probe
-	next     time.Time          // when the next probe is due
-	cancel   context.CancelFunc // of the probe in flight; nil if there is none
-	last     probeResult
+	run       runID
+	restarts  int // voluntary restarts before that run
+	startedAt time.Time
+	tracker   *checkstatus.Tracker
+	probe     Probe
+	next      time.Time          // when the next probe is due
+	cancel    context.CancelFunc // cancels the probe in flight; nil if there is none
+	last      probeResult
 }
 
 type probeResult struct {
@@ -109,7 +109,7 @@ func (m *checkMonitor) reconfigure(rec *record) {
 }
 
 func (m *checkMonitor) activate(rec *record, def state.GroupCheck, run runID) {
-	c := &activeCheck{GroupCheck: def, run: run, began: time.Now(), tracker: checkstatus.New(def.ServiceCheck)}
+	c := &activeCheck{GroupCheck: def, run: run, startedAt: time.Now(), tracker: checkstatus.New(def.ServiceCheck)}
 	c.restarts = rec.voluntaryRestarts(def.Task)
 	c.probe = m.a.r.cfg.Probe(m.a.stepInput(rec), def)
 	if result, ok := rec.resultOf(m.a.r.cfg.BootID, &def); ok { // the agent has restarted, the task has not
@@ -159,7 +159,7 @@ func (m *checkMonitor) start(ctx context.Context, c *activeCheck) {
 	})
 }
 
-// observe applies the result of a probe, unless its run has ended meanwhile.
+// observe applies the result of a probe, unless the probed run has finished in the meantime.
 func (m *checkMonitor) observe(r probeResult) {
 	m.sync()
 	c := r.check
@@ -170,10 +170,10 @@ func (m *checkMonitor) observe(r probeResult) {
 	c.cancel = nil
 	r.output = m.a.secrets.hide(r.output)
 	held := c.tracker.Held()
-	restart := c.tracker.Observe(r.status, r.output, time.Since(c.began))
+	restart := c.tracker.Observe(r.status, r.output, time.Since(c.startedAt))
 	c.last, c.next = r, time.Now().Add(c.tracker.Next())
 	r.output = c.tracker.Output()
-	m.a.noteProbe(c.ID, c.run, r.output)
+	m.a.setProbeOutput(c.ID, c.run, r.output)
 
 	before, known := m.a.record().resultOf(m.a.r.cfg.BootID, &c.GroupCheck)
 	if c.tracker.Decided() && (!known || before.Status != c.tracker.Status() || c.tracker.Held() && !held) {
@@ -186,18 +186,18 @@ func (m *checkMonitor) observe(r probeResult) {
 }
 
 // record writes a check's new status, with an event unless it passes at the first attempt.
-func (m *checkMonitor) record(c *activeCheck, was string, known bool) {
+func (m *checkMonitor) record(c *activeCheck, previous string, known bool) {
 	result := checkResult{Run: c.run, Status: c.tracker.Status(), Since: time.Now().UnixNano()}
 	result.Restarts = c.restarts
 	var events []state.TaskEvent
 	switch {
 	case result.Status != state.CheckPassing:
 		result.Output = state.PlainText(c.tracker.Output(), state.MaxCheckOutput)
-		events = append(events, event(EventCheckFailing, "%s", describeCheck(c.Name, result.Status, result.Output)))
-	case known && was != state.CheckPassing:
-		events = append(events, event(EventCheckPassing, "check %q passes again", c.Name))
+		events = append(events, newEvent(EventCheckFailing, "%s", describeCheck(c.Name, result.Status, result.Output)))
+	case known && previous != state.CheckPassing:
+		events = append(events, newEvent(EventCheckPassing, "check %q is passing again", c.Name))
 	}
-	m.a.note(func(rec *record) {
+	m.a.saveBestEffort(func(rec *record) {
 		result.Restarting = result.Status == state.CheckCritical && rec.restarting(m.a.r.cfg.BootID, &c.GroupCheck)
 		rec.setResult(c.ID, result)
 		rec.setTask(c.Home, func(t *taskRecord) { t.State.Events = addEvents(t.State.Events, events...) })
@@ -227,13 +227,13 @@ type probeOutput struct {
 	at   int64
 }
 
-func (a *alloc) noteProbe(id string, run runID, output string) {
+func (a *alloc) setProbeOutput(id string, run runID, output string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.probed == nil {
-		a.probed = map[string]probeOutput{}
+	if a.probeOutputs == nil {
+		a.probeOutputs = map[string]probeOutput{}
 	}
-	a.probed[id] = probeOutput{run: run, text: output, at: time.Now().UnixNano()}
+	a.probeOutputs[id] = probeOutput{run: run, text: output, at: time.Now().UnixNano()}
 }
 
 // Checks returns the status of an allocation's checks, in the order of the job file. An allocation that has stopped has
@@ -252,8 +252,8 @@ func (r *Runner) Checks(allocID string) ([]CheckStatus, error) {
 	for _, c := range a.rec.group().Checks() {
 		result, _ := a.rec.resultOf(r.cfg.BootID, &c)
 		s := CheckStatus{Check: c, Status: result.Status, Output: result.Output, Since: result.Since}
-		if run, running := a.rec.currentRun(r.cfg.BootID, c.Task); running && a.probed[c.ID].run == run {
-			s.Output, s.At = a.probed[c.ID].text, a.probed[c.ID].at
+		if run, running := a.rec.currentRun(r.cfg.BootID, c.Task); running && a.probeOutputs[c.ID].run == run {
+			s.Output, s.At = a.probeOutputs[c.ID].text, a.probeOutputs[c.ID].at
 		}
 		if s.Since == 0 {
 			s.Since = a.rec.Tasks[c.Home].State.StartedAt

@@ -19,14 +19,14 @@ type runID struct {
 type checkResult struct {
 	Run    runID
 	Status string
-	Output string `json:",omitempty"` // of the probe that led to the status, unless that is passing
-	Since  int64  // the node's wall clock, nanoseconds
+	Output string `json:",omitempty"` // output of the probe that caused the status; empty if passing
+	Since  int64  // Unix nanoseconds by the node's clock
 
 	Restarts   int  `json:",omitempty"` // voluntary restarts of the checked tasks before that run
 	Restarting bool `json:",omitempty"` // see state.CheckState
 }
 
-// voluntaryRestarts counts those of a task, or of all tasks if name is empty.
+// voluntaryRestarts returns the number of voluntary restarts of a task, or of all tasks if name is empty.
 func (r *record) voluntaryRestarts(name string) (n int) {
 	for task, tr := range r.Tasks {
 		if name == "" || task == name {
@@ -46,7 +46,7 @@ func (r *record) restarting(boot string, c *state.GroupCheck) bool {
 	return ok && passed && last.Run.Boot == boot && last.Restarts < r.voluntaryRestarts(c.Task)
 }
 
-// firstRun reports whether a task, or with an empty name any long-running task, has never been started again.
+// firstRun reports whether a task has never been restarted. An empty name means all long-running tasks.
 func (r *record) firstRun(name string) bool {
 	return !slices.ContainsFunc(r.group().Tasks, func(t state.Task) bool {
 		return (t.Name == name || name == "" && !t.OneShot()) && r.Tasks[t.Name].Runs > 1
@@ -72,7 +72,7 @@ func (r *record) currentRun(boot, name string) (id runID, running bool) {
 		case tr.Phase == phaseRunning:
 			id.Starts += tr.Runs
 			running = true
-		case name == "" && r.did(t):
+		case name == "" && r.succeeded(t):
 			id.Starts += tr.Runs
 		default:
 			return id, false

@@ -10,46 +10,47 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// pins remembers which task was last kept on which cores.
-type pins struct {
-	mu   sync.Mutex // held while they are set: one look at the node at a time
+// corePins tracks the cores that each task was last pinned to.
+type corePins struct {
+	mu   sync.Mutex // held for the whole of pinTasks
 	last map[TaskID]string
 }
 
-// sharedCores are the node's cores that no living allocation has for itself: where all other tasks run.
+// sharedCores returns the cores that no active allocation has reserved. Tasks without reserved cores run on them.
 func (r *Runner) sharedCores() []int {
 	all := r.cfg.Node().Resources.Cores
 	held := map[int]bool{}
 	r.mu.Lock()
 	for _, a := range r.allocs {
-		for _, core := range a.heldCores() {
+		for _, core := range a.reservedCores() {
 			held[core] = true
 		}
 	}
 	r.mu.Unlock()
 	shared := slices.DeleteFunc(slices.Clone(all), func(core int) bool { return held[core] })
-	if len(shared) == 0 { // the node has shrunk: better together than nowhere
+	if len(shared) == 0 { // the node has lost cores; sharing them is better than not running
 		return all
 	}
 	return shared
 }
 
-// heldCores are the cores that the allocation has for itself until nothing of it is left. Runner.mu is held.
-func (a *alloc) heldCores() []int {
+// reservedCores returns the cores that the allocation reserves until its cleanup is complete. The caller must hold
+// Runner.mu.
+func (a *alloc) reservedCores() []int {
 	if rec := a.record(); rec != nil {
 		if rec.Ended || rec.Alloc == nil {
 			return nil
 		}
 		return rec.Alloc.Resources.Cores
 	}
-	if a.next != nil {
-		return a.next.Alloc.Resources.Cores
+	if a.pendingUpdate != nil {
+		return a.pendingUpdate.Alloc.Resources.Cores
 	}
 	return nil
 }
 
-// coresOf are the cores that a task is to run on; nil where cores are not kept apart.
-func (r *Runner) coresOf(rec *record, task string, shared func() []int) []int {
+// taskCores returns the cores that a task should run on, or nil if the node does not pin tasks.
+func (r *Runner) taskCores(rec *record, task string, shared func() []int) []int {
 	if r.cfg.Pin == nil || len(r.cfg.Node().Resources.Cores) == 0 || rec.Alloc == nil {
 		return nil
 	}
@@ -59,8 +60,8 @@ func (r *Runner) coresOf(rec *record, task string, shared func() []int) []int {
 	return shared()
 }
 
-// pinTasks keeps every running task on its cores: those of its own, or those that nobody has. It is called whenever
-// that may have changed, and again later where it did not work.
+// pinTasks pins every running task to its reserved cores or to the shared cores. It is called whenever the assignment
+// may have changed, and periodically to retry failures.
 func (r *Runner) pinTasks() {
 	if r.cfg.Pin == nil || r.cfg.Cgroup == "" || len(r.cfg.Node().Resources.Cores) == 0 {
 		return
@@ -69,14 +70,14 @@ func (r *Runner) pinTasks() {
 	defer r.pins.mu.Unlock()
 	shared := sync.OnceValue(r.sharedCores)
 	running := map[TaskID]string{}
-	for _, a := range r.living() {
+	for _, a := range r.activeAllocs() {
 		rec := a.record()
 		for name, t := range rec.Tasks {
 			if t.Phase != phaseStarting && t.Phase != phaseRunning {
 				continue
 			}
 			id := TaskID{AllocID: a.id, Task: name}
-			cores := r.coresOf(rec, name, shared)
+			cores := r.taskCores(rec, name, shared)
 			want := FormatCores(cores)
 			if r.pins.last[id] == want {
 				running[id] = want
@@ -85,16 +86,17 @@ func (r *Runner) pinTasks() {
 			switch err := r.cfg.Pin(filepath.Join(r.cfg.Cgroup, a.id, name), cores); {
 			case err == nil:
 				running[id] = want
-			case !errors.Is(err, fs.ErrNotExist): // otherwise it is about to start, on the right ones, or has ended
-				a.log.Warn("cannot keep a task on its cores, trying again", "task", name, "cores", want, "error", err)
+			// without a cgroup, the task has exited or is about to start on the right cores
+			case !errors.Is(err, fs.ErrNotExist):
+				a.log.Warn("cannot pin a task to its cores, retrying", "task", name, "cores", want, "error", err)
 			}
 		}
 	}
 	r.pins.last = running
 }
 
-// living lists the allocations that have a record and have not ended.
-func (r *Runner) living() []*alloc {
+// activeAllocs returns the allocations that have a record and have not been cleaned up.
+func (r *Runner) activeAllocs() []*alloc {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []*alloc
@@ -106,20 +108,20 @@ func (r *Runner) living() []*alloc {
 	return out
 }
 
-// limits are what the task may use on this node.
+// limits returns the resource limits of a task on this node.
 func (a *alloc) limits(rec *record, t *state.Task) Limits {
 	node := a.r.cfg.Node()
 	l := Limits{
 		CPUShares: cpuShares(node, t.Resources.CPUOn(&node.Resources)), MemoryMB: int64(t.Resources.MemoryMB),
-		Cores: a.r.coresOf(rec, t.Name, a.r.sharedCores),
+		Cores: a.r.taskCores(rec, t.Name, a.r.sharedCores),
 	}
-	most := t.Resources.MemoryMaxMB
+	limit := t.Resources.MemoryMaxMB
 	if has := node.Resources.MemoryMB; has > 0 {
-		most = min(most, has)
+		limit = min(limit, has)
 	}
 	granted := rec.Alloc != nil && rec.Alloc.Resources.MemoryMaxMB > 0
-	if granted && most > t.Resources.MemoryMB {
-		l.MemoryMB, l.MemorySoftMB = int64(most), int64(t.Resources.MemoryMB)
+	if granted && limit > t.Resources.MemoryMB {
+		l.MemoryMB, l.MemorySoftMB = int64(limit), int64(t.Resources.MemoryMB)
 	}
 	return l
 }

@@ -119,10 +119,10 @@ func (d *desk) has(alloc, task string) string {
 }
 
 // change alters the desk while the runner may write at it.
-func (d *desk) change(how func()) {
+func (d *desk) change(flag func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	how()
+	flag()
 }
 
 func (d *desk) wrote() int {
@@ -238,10 +238,10 @@ func TestAllCoresHeld(t *testing.T) {
 
 func TestMemoryThatMayGrow(t *testing.T) {
 	for _, c := range []struct {
-		asked   int
-		granted bool
-		want    runtime.Limits
-		env     string
+		requested int
+		granted   bool
+		want      runtime.Limits
+		env       string
 	}{
 		{400, false, runtime.Limits{MemoryMB: 100}, ""},
 		{400, true, runtime.Limits{MemoryMB: 400, MemorySoftMB: 100}, "400"},
@@ -255,10 +255,10 @@ func TestMemoryThatMayGrow(t *testing.T) {
 			}
 			g.reopen()
 			a := task("a", nil)
-			a.Resources = state.Resources{CPU: 100, MemoryMB: 100, MemoryMaxMB: c.asked}
+			a.Resources = state.Resources{CPU: 100, MemoryMB: 100, MemoryMaxMB: c.requested}
 			as := service(a)
 			if c.granted {
-				as.Alloc.Resources.MemoryMaxMB = c.asked
+				as.Alloc.Resources.MemoryMaxMB = c.requested
 			}
 			g.run(as)
 			got := g.limits(allocID, "a")

@@ -17,33 +17,33 @@ import (
 )
 
 const (
-	// crashTailRead is how much of the end of a log file is looked at: more than a CrashTail can hold.
+	// crashTailRead is how many bytes are read from the end of a log file. It exceeds what a CrashTail can hold.
 	crashTailRead = 8 << 10
-	// outputQuiet is how long the log files of a task that ended must not have grown to count as complete.
+	// outputQuiet is how long an exited task's log files must stay the same size to be considered complete.
 	outputQuiet = 100 * time.Millisecond
 )
 
-// OutputCopier is what a driver implements whose tasks do not write into their log files themselves: what copies their
-// output may lag behind their end.
+// OutputCopier is implemented by drivers that copy task output to the log files, so that output can arrive after the
+// task has exited.
 type OutputCopier interface {
-	// OutputLag bounds how long after a task's end something may still come.
+	// OutputLag returns the longest time after a task's exit at which output can still arrive.
 	OutputLag() time.Duration
 }
 
-// crash is how a run that failed is remembered: how it ended, and the end of what it wrote. The log files are on the
-// node, so that it does not matter whether this agent has seen the run.
-func (t *task) crash(ctx context.Context, x Exit) *state.CrashTail {
+// crashTail returns the exit status and the last output of a failed run. It reads the log files, so it also works for a
+// run that this agent process did not observe.
+func (t *task) crashTail(ctx context.Context, x Exit) *state.CrashTail {
 	if c, ok := t.driver.driver.(OutputCopier); ok {
 		t.awaitOutput(ctx, c.OutputLag())
 	}
-	from := t.a.marksOf(t.name).begin(t.record().Runs)
+	from := t.a.logIndex(t.name).runStart(t.record().Runs)
 	e := exitEvent(x)
 	tail := state.CrashTail{Time: e.Time, Reason: e.Message, ExitCode: x.Code, Signal: x.Signal, OOM: x.OOM,
 		Unknown: x.Unknown}
 	for i, kind := range []LogKind{Stdout, Stderr} {
 		lines, err := lastLines(t.a.dir, logPath(t.name, kind), from[i])
 		if err != nil {
-			t.a.log.Warn("cannot read what a task wrote last", "task", t.name, "stream", kind, "error", err)
+			t.a.log.Warn("cannot read the last output of a task", "task", t.name, "stream", kind, "error", err)
 		}
 		for n, line := range lines {
 			lines[n] = t.a.secrets.hide(line)
@@ -57,10 +57,10 @@ func (t *task) crash(ctx context.Context, x Exit) *state.CrashTail {
 	return tail.Bound()
 }
 
-// awaitOutput waits until the log files of a task that has ended grow no more, for at most so long.
-func (t *task) awaitOutput(ctx context.Context, most time.Duration) {
+// awaitOutput waits until the log files of an exited task stop growing, for at most limit.
+func (t *task) awaitOutput(ctx context.Context, limit time.Duration) {
 	sizes := t.a.logSizes(t.name)
-	for waited := time.Duration(0); waited < most && pause.For(ctx, outputQuiet) == nil; waited += outputQuiet {
+	for waited := time.Duration(0); waited < limit && pause.For(ctx, outputQuiet) == nil; waited += outputQuiet {
 		now := t.a.logSizes(t.name)
 		if now == sizes {
 			return
@@ -69,22 +69,22 @@ func (t *task) awaitOutput(ctx context.Context, most time.Duration) {
 	}
 }
 
-// lastLines are the last lines of a log file from an offset on, without empty ones.
+// lastLines returns the last non-empty lines of a log file that follow the offset from.
 func lastLines(dir, rel string, from int64) ([]string, error) {
 	f, err := safefs.Open(dir, rel, unix.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil // its output is not kept
+		return nil, nil // logging is disabled
 	}
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	first, end, err := keptRange(f)
+	first, end, err := retainedRange(f)
 	if err != nil {
 		return nil, err
 	}
 	if from > end {
-		from = 0 // its file system frees no heads: offsets began anew
+		from = 0 // the file was truncated because its file system cannot punch holes
 	}
 	begin := max(first, from)
 	at := max(begin, end-crashTailRead)
@@ -94,7 +94,7 @@ func lastLines(dir, rel string, from int64) ([]string, error) {
 		return nil, err
 	}
 	data = data[:n]
-	if at > begin { // in the middle of a line
+	if at > begin { // skip the partial first line
 		if i := bytes.IndexByte(data, '\n'); i >= 0 {
 			data = data[i+1:]
 		}
@@ -102,7 +102,7 @@ func lastLines(dir, rel string, from int64) ([]string, error) {
 	var lines []string
 	for line := range strings.Lines(string(data)) {
 		line = strings.TrimRight(line, "\r\n")
-		line = line[strings.LastIndexByte(line, '\r')+1:] // progress is written over itself
+		line = line[strings.LastIndexByte(line, '\r')+1:] // progress output overwrites itself
 		if strings.TrimSpace(line) != "" {
 			lines = append(lines, line)
 		}

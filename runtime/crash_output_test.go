@@ -211,10 +211,10 @@ func TestReportOfALargeAllocation(t *testing.T) {
 	for name, message := range map[string]string{"plain": strings.Repeat("x", 1000), "markup": strings.Repeat("<",
 		1000), "few": "no"} {
 		in := large(message)
-		got, size, most := runtime.BoundReport(in)
-		if size > most || got.Status != in.Status || len(got.Tasks) != 20 || !got.Tasks["task-7"].Failed ||
+		got, size, limit := runtime.BoundReport(in)
+		if size > limit || got.Status != in.Status || len(got.Tasks) != 20 || !got.Tasks["task-7"].Failed ||
 			len(got.Tasks["task-7"].Events) < 3 {
-			t.Errorf("%s: %d bytes, at most %d; %d tasks, %+v", name, size, most, len(got.Tasks), got.Tasks["task-7"])
+			t.Errorf("%s: %d bytes, at most %d; %d tasks, %+v", name, size, limit, len(got.Tasks), got.Tasks["task-7"])
 		}
 		if whole := cmp.Equal(got, in); whole != (name == "few") {
 			t.Errorf("%s: left as it was: %v", name, whole)

@@ -12,49 +12,49 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// HostDevice is a kind of device of this node, and what a task needs to use it.
+// HostDevice describes a device model on this node and what a task needs to use it.
 type HostDevice struct {
 	state.NodeDevice
-	Paths     []string            // device nodes that every task with one of the instances gets: /dev/nvidiactl
-	InstPaths map[string][]string // by instance: device nodes that come with it
-	// for every task with one of the instances; "{ids}" stands for them, separated by commas
+	Paths     []string            // device nodes that all instances require, such as /dev/nvidiactl
+	InstPaths map[string][]string // device nodes by instance ID
+	// Env is set for every task that has an instance. "{ids}" expands to the comma-separated instance IDs.
 	Env map[string]string
 }
 
-// DeviceNode is a device of the host that a task gets at the same path.
+// DeviceNode is a host device that is exposed to a task at the same path.
 type DeviceNode struct {
 	Path        string
-	Permissions string // of "r", "w" and "m"
+	Permissions string // any of "r", "w" and "m"
 }
 
-// devices are what the plan gave a task: device nodes, and environment without prefixes.
+// devices returns the device nodes and environment variables for the devices that were allocated to a task.
 func (a *alloc) devices(rec *record, task string) ([]DeviceNode, map[string]string, error) {
 	if rec.Alloc == nil {
 		return nil, nil, nil
 	}
-	held := rec.group().TaskDevices(&rec.Alloc.Resources, task)
-	if len(held) == 0 {
+	allocated := rec.group().TaskDevices(&rec.Alloc.Resources, task)
+	if len(allocated) == 0 {
 		return nil, nil, nil
 	}
-	var here []HostDevice
+	var available []HostDevice
 	if a.r.cfg.Devices != nil {
-		here = a.r.cfg.Devices()
+		available = a.r.cfg.Devices()
 	}
 	var nodes []DeviceNode
 	env, ids := map[string]string{}, map[string][]string{}
-	for i := range held {
-		d := &held[i]
-		k := slices.IndexFunc(here, func(h HostDevice) bool { return h.ID() == d.ID() })
+	for i := range allocated {
+		d := &allocated[i]
+		k := slices.IndexFunc(available, func(h HostDevice) bool { return h.ID() == d.ID() })
 		if k < 0 {
 			return nil, nil, fmt.Errorf("device %s is no longer on this node: %w", d.ID(), ErrNotRetryable)
 		}
-		for _, path := range here[k].pathsOf(d.IDs) {
+		for _, path := range available[k].pathsOf(d.IDs) {
 			if node := (DeviceNode{Path: path, Permissions: "rwm"}); !slices.Contains(nodes, node) {
 				nodes = append(nodes, node)
 			}
 		}
 		ids[d.Type] = append(ids[d.Type], d.IDs...)
-		for name, v := range here[k].Env {
+		for name, v := range available[k].Env {
 			if v = strings.ReplaceAll(v, "{ids}", strings.Join(d.IDs, ",")); env[name] != "" && env[name] != v {
 				v = env[name] + "," + v // two models of one vendor
 			}
@@ -63,13 +63,13 @@ func (a *alloc) devices(rec *record, task string) ([]DeviceNode, map[string]stri
 	}
 	for kind, list := range ids {
 		for _, prefix := range envPrefixes {
-			env[prefix+"DEVICE_"+strings.ToUpper(cleanName(kind))] = strings.Join(list, ",")
+			env[prefix+"DEVICE_"+strings.ToUpper(sanitizeEnvName(kind))] = strings.Join(list, ",")
 		}
 	}
 	return nodes, env, nil
 }
 
-// pathsOf are the device nodes that come with some of the instances.
+// pathsOf returns the device nodes that the given instances require.
 func (h *HostDevice) pathsOf(ids []string) []string {
 	paths := slices.Clone(h.Paths)
 	for _, id := range ids {
@@ -78,7 +78,7 @@ func (h *HostDevice) pathsOf(ids []string) []string {
 	return paths
 }
 
-// NodeDevices is the part of devices that the cluster knows.
+// NodeDevices returns the parts of devices that are reported to the cluster.
 func NodeDevices(devices []HostDevice) []state.NodeDevice {
 	var out []state.NodeDevice
 	for _, d := range devices {
@@ -87,8 +87,8 @@ func NodeDevices(devices []HostDevice) []state.NodeDevice {
 	return out
 }
 
-// MergeDevices adds what was found on the machine to what its configuration names. A device node that the configuration
-// mentions, and an instance of a name that is taken, are not offered a second time.
+// MergeDevices adds the detected devices to the configured ones. It skips detected instances whose ID or device node is
+// already configured.
 func MergeDevices(configured, found []HostDevice) []HostDevice {
 	taken := map[string]bool{}
 	out := slices.Clone(configured)
@@ -108,7 +108,7 @@ func MergeDevices(configured, found []HostDevice) []HostDevice {
 		})
 		if k := slices.IndexFunc(out, func(o HostDevice) bool { return o.ID() == d.ID() }); k >= 0 ||
 			len(d.Instances) == 0 {
-			continue // the configuration says what such a device is
+			continue // a configured model takes precedence
 		}
 		d.InstPaths = maps.Clone(d.InstPaths)
 		out = append(out, d)
@@ -117,7 +117,8 @@ func MergeDevices(configured, found []HostDevice) []HostDevice {
 	return out
 }
 
-// CheckDevices calls instances unhealthy whose device nodes are not there. root is "/".
+// CheckDevices returns a copy of devices in which instances with a missing device node are unhealthy. root is normally
+// "/".
 func CheckDevices(root string, devices []HostDevice) []HostDevice {
 	out := slices.Clone(devices)
 	for i := range out {
@@ -128,7 +129,7 @@ func CheckDevices(root string, devices []HostDevice) []HostDevice {
 			for _, path := range d.pathsOf([]string{in.ID}) {
 				if _, err := os.Stat(filepath.Join(root, path)); err != nil {
 					in.Healthy = false
-					in.HealthDescription = fmt.Sprintf("%s is not there", path)
+					in.HealthDescription = fmt.Sprintf("%s does not exist", path)
 				}
 			}
 		}
@@ -136,8 +137,8 @@ func CheckDevices(root string, devices []HostDevice) []HostDevice {
 	return out
 }
 
-// FindDevices looks for devices that can be told without a vendor's program: GPUs of Nvidia by their driver, other GPUs
-// by the kernel's render nodes, and the device nodes that virtual machines, FUSE and tunnels need. root is "/".
+// FindDevices detects the devices that need no vendor tool: Nvidia GPUs through their kernel driver, other GPUs through
+// their render nodes, and the device nodes for KVM, FUSE, TUN and vhost-net. root is normally "/".
 func FindDevices(root string) []HostDevice {
 	var devices []HostDevice
 	for _, d := range host.FindDevices(root) {

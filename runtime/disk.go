@@ -17,13 +17,14 @@ import (
 )
 
 const (
-	// diskEvery is the time between looks at what allocations have on disk.
-	diskEvery = 30 * time.Second
-	// diskShare bounds the part of the time that is spent on looking, where there are very many files.
-	diskShare = 20
-	// A request for stats repeats a measurement that is older than diskFresh, if that takes less than diskWait.
-	diskFresh = 5 * time.Second
-	diskWait  = 500 * time.Millisecond
+	// diskInterval is the minimum time between disk usage scans.
+	diskInterval = 30 * time.Second
+	// diskPauseFactor is the minimum ratio of the pause between scans to the duration of a scan. It limits the cost on
+	// nodes with many files.
+	diskPauseFactor = 20
+	// A stats request repeats a measurement that is older than diskMaxAge, if that takes less than diskRefreshTimeout.
+	diskMaxAge         = 5 * time.Second
+	diskRefreshTimeout = 500 * time.Millisecond
 	// layerTimeout keeps a daemon that hangs from delaying the measurement of other allocations indefinitely.
 	layerTimeout = 2 * time.Minute
 )
@@ -45,11 +46,11 @@ func (r *Runner) DiskUsage(ctx context.Context, allocID string) (u DiskUsage, ok
 	}
 	last := a.disk.Load()
 	if last != nil {
-		if time.Since(last.at) < diskFresh {
+		if time.Since(last.at) < diskMaxAge {
 			return *last, true
 		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, diskWait)
+		ctx, cancel = context.WithTimeout(ctx, diskRefreshTimeout)
 		defer cancel()
 	}
 	if u, err = a.readDisk(ctx); err != nil && last != nil {
@@ -58,31 +59,31 @@ func (r *Runner) DiskUsage(ctx context.Context, allocID string) (u DiskUsage, ok
 	return u, err == nil
 }
 
-// tendDisks ends allocations that fill more disk than they may, until ctx ends.
-func (r *Runner) tendDisks(ctx context.Context) {
-	for wait := diskEvery; pause.For(ctx, wait) == nil; {
-		began := time.Now()
+// enforceDiskLimits periodically fails allocations that exceed their disk limit, until ctx is canceled.
+func (r *Runner) enforceDiskLimits(ctx context.Context) {
+	for wait := diskInterval; pause.For(ctx, wait) == nil; {
+		start := time.Now()
 		r.measureDisks(ctx)
-		wait = max(diskEvery, diskShare*time.Since(began))
+		wait = max(diskInterval, diskPauseFactor*time.Since(start))
 	}
 }
 
-// measureDisks looks once at the disk of each allocation that runs.
+// measureDisks measures the disk usage of each running allocation once.
 func (r *Runner) measureDisks(ctx context.Context) {
-	for _, a := range r.lasting() {
+	for _, a := range r.nonStoppingAllocs() {
 		if err := a.measureDisk(ctx); err != nil && ctx.Err() == nil {
-			a.log.Warn("cannot measure what is on its disk", "error", err)
+			a.log.Warn("cannot measure the allocation's disk usage", "error", err)
 		}
 	}
 }
 
-// lasting are the allocations that run and are not about to end.
-func (r *Runner) lasting() []*alloc {
+// nonStoppingAllocs returns the allocations that are neither finished nor stopping.
+func (r *Runner) nonStoppingAllocs() []*alloc {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []*alloc
 	for _, a := range r.allocs {
-		if rec := a.record(); rec != nil && !rec.Ended && rec.Final == "" && rec.over() == nil {
+		if rec := a.record(); rec != nil && !rec.Ended && rec.Final == "" && rec.stopReason() == nil {
 			out = append(out, a)
 		}
 	}
@@ -93,19 +94,21 @@ func (r *Runner) lasting() []*alloc {
 func (a *alloc) measureDisk(ctx context.Context) error {
 	u, err := a.readDisk(ctx)
 	if u.Limit > 0 && u.Directory+u.Layers > u.Limit {
-		a.note(func(rec *record) { rec.Fault = fault{EventDiskExceeded, u.exceeded(rec.group().Name)} })
+		a.saveBestEffort(func(rec *record) {
+			rec.Fault = fault{EventDiskExceeded, u.exceededMessage(rec.group().Name)}
+		})
 	}
 	return err
 }
 
-// exceeded explains the failure of an allocation of a group.
-func (u DiskUsage) exceeded(group string) string {
+// exceededMessage returns the failure message for an allocation of the group that is over its limit.
+func (u DiskUsage) exceededMessage(group string) string {
 	const mib = 1 << 20
 	layers := ""
 	if u.Layers >= mib {
 		layers = fmt.Sprintf(" (%d MiB in the writable layers of its containers)", u.Layers/mib)
 	}
-	return fmt.Sprintf("uses %d MiB of disk%s, and may use %d: raise ephemeral_disk.size of group %q",
+	return fmt.Sprintf("disk usage of %d MiB%s exceeds the limit of %d MiB: raise ephemeral_disk.size of group %q",
 		(u.Directory+u.Layers+mib-1)/mib, layers, u.Limit/mib, group)
 }
 
@@ -131,20 +134,20 @@ func (a *alloc) readDisk(ctx context.Context) (u DiskUsage, err error) {
 	return u, err
 }
 
-// diskUsage is what the files below a directory take on its disk, in bytes. What is mounted there is elsewhere.
+// diskUsage returns the bytes that the files below dir occupy on disk. It skips mount points.
 func diskUsage(ctx context.Context, dir string) (used int64, err error) {
 	mounts, err := safefs.MountsBelow(dir)
 	if err != nil {
 		return 0, err
 	}
 	type inode struct{ dev, ino uint64 }
-	linked := map[inode]bool{} // files with several names
+	linked := map[inode]bool{} // hard-linked files that are already counted
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil // gone meanwhile
+			return nil // deleted concurrently
 		}
 		if err != nil {
 			return err
@@ -163,22 +166,22 @@ func diskUsage(ctx context.Context, dir string) (used int64, err error) {
 		if !ok {
 			return nil
 		}
-		id := (inode{uint64(st.Dev), st.Ino})
+		id := inode{uint64(st.Dev), st.Ino}
 		if st.Nlink > 1 && !d.IsDir() {
 			if linked[id] {
 				return nil
 			}
 			linked[id] = true
 		}
-		used += st.Blocks * 512 // not its size: logs have holes
+		used += st.Blocks * 512 // not the file size, because logs are sparse
 		return nil
 	})
 	return used, err
 }
 
-// keepsDisk reports whether the directory of an ended allocation holds what the next one is to find. The leader says
-// when it may go.
-func (a *alloc) keepsDisk(rec *record) bool {
+// hasStickyDisk reports whether a finished allocation's directory holds data for its replacement. Such a directory is
+// only removed on the leader's order.
+func (a *alloc) hasStickyDisk(rec *record) bool {
 	if !rec.group().EphemeralDisk.Sticky {
 		return false
 	}

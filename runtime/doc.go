@@ -1,28 +1,26 @@
-// Package runtime makes the containers of one node equal to the allocations that the leader assigned to it.
+// Package runtime runs the allocations that the leader has assigned to one node.
 //
-// It owns: the Runner with one goroutine per allocation, the directories and the record file of each allocation,
-// restart policies, check results and health, task states and their events, the environment of tasks and the
-// interpolation of their configuration, templates, log files and their bounds, the fingerprint of the host, and Driver,
-// the interface between all that and what runs tasks (runtime/containerd, runtime/exec, runtime/fake).
+// The Runner has one goroutine per allocation. It manages allocation directories and records, restart policies, checks
+// and health, task states and events, the task environment and interpolation, templates, and log files. The package
+// also fingerprints the host and defines Driver, which runtime/containerd, runtime/exec and runtime/fake implement.
 //
-// It refuses: deciding what should run (Obey is told), removing what nobody said may go (Found tells, the leader
-// answers), the network (orders come and reports go through the agent), and a database: the record of what runs is the
-// machine itself, the containers' labels and one small file per allocation for what labels cannot hold.
+// The package does not decide what runs: the agent passes the leader's orders to Runner.Obey, and unknown allocations
+// are listed by Runner.Found for the leader to decide. It does not talk to the servers, and it has no database. Its
+// state consists of container labels and one small record file per allocation.
 //
-// The laws:
+// Invariants:
 //
-//   - Level, not edge. Orders name allocations to run, to stop, and to forget. Only the last two end something; an
-//     allocation that is in no list is left alone, so an empty or short list never ends anything.
-//   - Recorded before done. What the next life of the agent must know is on disk before the act it belongs to, so the
-//     agent may be killed anywhere and started again: it re-attaches to what runs, reports the exits it missed (a lost
-//     exit code is a failure, never a success) and goes on with what it was doing.
-//   - Reports are derived. Every report is computed from the allocation's record when it is sent, and a check result
-//     counts only in the run of the task that it was measured in.
-//   - Terminal states absorb. An allocation that has ended is never started again, and is reported ended only when
-//     nothing of it is left on the machine but its directory, which stays until the leader says that it is gone.
-//   - What was found not running when the Runner was opened (the machine rebooted, a task ended meanwhile) is started
-//     again only after the leader has named it once: it may have been placed elsewhere.
+//   - Orders are level-triggered. They list allocations to run, stop or remove. An allocation that is in no list is
+//     left alone, so an empty or incomplete order never stops anything.
+//   - State is persisted before it is acted on, so the agent can be killed at any point. After a restart it reattaches
+//     to running tasks, reports the exits that it missed and resumes its work. A lost exit code counts as a failure.
+//   - Reports are derived from the allocation's record when they are sent. A check result is valid only for the run of
+//     the task in which it was measured.
+//   - Terminal states are final. A finished allocation never restarts. It is reported as terminal only when nothing but
+//     its directory remains, and the directory stays until the leader orders its removal.
+//   - A task that is not running when the Runner is opened, for example after a reboot, restarts only after the leader
+//     has confirmed its allocation, which may have been rescheduled in the meantime.
 //
-// Open does no harm: it reads. Run does the work until its context ends, and leaves the tasks running. All other
-// methods of Runner may be called from any goroutine, before, during and after Run.
+// Open starts and stops nothing. Run does the work until its context is canceled, and leaves the tasks running. All
+// other methods of Runner are safe for concurrent use before, during and after Run.
 package runtime

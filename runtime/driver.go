@@ -10,139 +10,141 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Errors of drivers. They are wrapped with the object's name; test with errors.Is.
+// Errors that drivers return. They are wrapped with the name of the object; test for them with errors.Is.
 var (
-	// ErrNotFound says that the driver knows no such task.
+	// ErrNotFound means that the task does not exist.
 	ErrNotFound = errors.New("task not found")
-	// ErrUnavailable says that the driver's daemon cannot be reached now; the task itself may run on. Try again.
+	// ErrUnavailable means that the driver's daemon is temporarily unreachable. The task may still be running, and the
+	// caller should retry.
 	ErrUnavailable = errors.New("driver unavailable")
-	// ErrNotRetryable says that starting again on this node cannot help: a missing image file, a bad configuration.
+	// ErrNotRetryable means that a restart on this node cannot succeed, for example because an image file is missing or
+	// the configuration is invalid.
 	ErrNotRetryable = errors.New("not retryable")
 )
 
-// Driver is the narrow waist between the node and what runs tasks. Its methods may be called from any goroutine; all
-// are idempotent where they can be. A task is named by TaskID; everything a driver makes on the host carries that name.
+// Driver runs tasks. Its methods are safe for concurrent use and are idempotent where possible. Everything that a
+// driver creates on the host is named after the TaskID.
 type Driver interface {
-	// Name is the driver's name: "containerd", "exec", "fake".
+	// Name returns the driver's name: "containerd", "exec" or "fake".
 	Name() string
-	// Fingerprint says whether the driver works here, and with which attributes ("driver.exec",
-	// "driver.containerd.version").
+	// Fingerprint reports whether the driver works on this node, and returns its attributes, such as "driver.exec" or
+	// "driver.containerd.version".
 	Fingerprint(ctx context.Context) Fingerprint
-	// Start makes the task and starts it. On an error nothing of it is left behind. Start of a task that exists already
-	// (the agent died between start and record) re-attaches to it when it runs.
+	// Start creates and starts the task. On error it leaves nothing behind. If the task is already running, because the
+	// agent died before it recorded the start, Start reattaches to it.
 	Start(ctx context.Context, spec TaskSpec) (Started, error)
-	// Wait blocks until the task has ended and says how. ErrNotFound: there is no such task (after a reboot). It
-	// survives restarts of the driver's daemon by itself: it returns an error only for ErrNotFound and a dead ctx.
+	// Wait blocks until the task exits and returns the result. It survives restarts of the driver's daemon, and fails
+	// only if ctx is canceled or, with ErrNotFound, if the task does not exist, as after a reboot.
 	Wait(ctx context.Context, id TaskID) (Exit, error)
-	// Signal sends a signal to the task's first process. ErrNotFound when it has ended.
+	// Signal sends a signal to the task's main process. It returns ErrNotFound if the task has exited.
 	Signal(ctx context.Context, id TaskID, sig syscall.Signal) error
-	// Remove kills what is left of the task and deletes everything of it: container, snapshot, shim, cgroup, state
-	// files. No error when there is nothing.
+	// Remove kills the task's remaining processes and deletes its container, snapshot, shim, cgroup and state files. It
+	// succeeds if the task does not exist.
 	Remove(ctx context.Context, id TaskID) error
-	// List finds every task of this cluster's node on the machine, running or not.
+	// List returns all tasks on the machine that belong to this cluster and node, whether or not they are running.
 	List(ctx context.Context) ([]Found, error)
 }
 
-// ImagePuller is what a driver implements that fetches images: the Runner calls it before Start, so that a long
-// download shows as an event of its own. Start fetches what is missing, so calling it is never necessary.
+// ImagePuller is implemented by drivers that pull images. The Runner calls it before Start, so that a long download
+// gets its own task event. Calling it is optional, because Start also pulls a missing image.
 type ImagePuller interface {
-	// EnsureImage makes the image that spec.Config names present on the node and returns the name it has there.
-	// Concurrent calls for one image share the download. Errors wrap ErrNotRetryable and ErrUnavailable as Start's do.
+	// EnsureImage pulls the image in spec.Config if necessary and returns its local name. Concurrent calls for one
+	// image share the download. Errors wrap ErrNotRetryable and ErrUnavailable, like those of Start.
 	EnsureImage(ctx context.Context, spec TaskSpec) (ref string, err error)
 }
 
-// PullWatcher is what an ImagePuller implements that can say how far a download is.
+// PullWatcher is implemented by an ImagePuller that can report download progress.
 type PullWatcher interface {
-	// PullProgress says how many bytes of spec's image are here and how many it has, as far as is known. ok is false
-	// while nothing is.
+	// PullProgress returns the downloaded bytes and the known total size of spec's image. ok is false until progress is
+	// available.
 	PullProgress(ctx context.Context, spec TaskSpec) (done, total int64, ok bool)
 }
 
-// Tidier is what a driver implements that keeps things which nobody may need any more, such as images.
+// Tidier is implemented by drivers that garbage collect unused resources, such as images.
 type Tidier interface {
-	// Tidy removes what its configuration says may go. It is called now and then.
+	// Tidy removes the unused resources that the driver's configuration allows it to. It is called periodically.
 	Tidy(ctx context.Context) error
 }
 
-// Confiner is what a driver implements whose tasks see their directories at /alloc, /local and /secrets. Tasks of the
-// others see the host's paths.
+// Confiner is implemented by drivers whose tasks see their directories at /alloc, /local and /secrets. Tasks of other
+// drivers see host paths.
 type Confiner interface {
 	InContainer() bool
 }
 
-// StopSignaler is what a driver implements whose tasks may say how they want to be stopped, as an image does.
+// StopSignaler is implemented by drivers whose tasks can define their own stop signal, as an image does.
 type StopSignaler interface {
-	// StopSignal is the signal for a task whose job names none; 0 means that the task does not say either.
+	// StopSignal returns the signal for a task whose job sets no kill_signal, or 0 if the task defines none either.
 	StopSignal(ctx context.Context, id TaskID) (syscall.Signal, error)
 }
 
-// StatsReader is what a driver implements that can tell what a task uses.
+// StatsReader is implemented by drivers that can report a task's resource usage.
 type StatsReader interface {
-	// Stats reads the task's counters. ErrNotFound when it does not run.
+	// Stats returns the task's counters, or ErrNotFound if the task is not running.
 	Stats(ctx context.Context, id TaskID) (Usage, error)
 }
 
-// LayerSizer is what a driver implements whose tasks can write outside the allocation's directory.
+// LayerSizer is implemented by drivers whose tasks can write outside the allocation's directory.
 type LayerSizer interface {
-	// LayerBytes is the disk space that the task's writable layer takes. It is 0 if there is none.
+	// LayerBytes returns the disk space that the task's writable layer occupies, or 0 if it has none.
 	LayerBytes(ctx context.Context, id TaskID) (int64, error)
 }
 
-// Usage is what a task has used and uses.
+// Usage is the current and cumulative resource usage of a task.
 type Usage struct {
-	CPUNanos    uint64 // CPU time since its start, nanoseconds
-	MemoryBytes uint64 // in use now, without the part of the page cache that can be dropped
-	MemoryRSS   uint64 // anonymous memory, bytes; 0 where it is not told apart
-	MemoryCache uint64 // page cache, bytes; 0 where it is not told apart
-	MemoryLimit uint64 // bytes; 0 means none
+	CPUNanos    uint64 // CPU time since the task started
+	MemoryBytes uint64 // current usage, excluding reclaimable page cache
+	MemoryRSS   uint64 // anonymous memory in bytes; 0 if unavailable
+	MemoryCache uint64 // page cache in bytes; 0 if unavailable
+	MemoryLimit uint64 // bytes; 0 means unlimited
 	Pids        uint64 // processes and threads
 
-	ThrottledPeriods uint64 // periods in which a hard limit of CPU time held it back
-	ThrottledNanos   uint64 // how long, nanoseconds
+	ThrottledPeriods uint64 // periods in which a hard CPU limit throttled the task
+	ThrottledNanos   uint64 // total time throttled
 
-	DiskRead, DiskWritten uint64 // bytes since its start; 0 where they are not counted
+	DiskRead, DiskWritten uint64 // bytes since the task started; 0 if unavailable
 }
 
-// TaskID names one task of one allocation.
+// TaskID identifies one task of one allocation.
 type TaskID struct {
 	AllocID string
 	Task    string
 }
 
-// Started is what Start says of a running task.
+// Started is the result of Driver.Start.
 type Started struct {
-	PID       int       // of the task's first process, in the host's PID namespace; 0 when the driver has none
-	StartedAt time.Time // the node's wall clock
-	Attached  bool      // it ran already
+	PID       int       // main process in the host's PID namespace; 0 if the driver has none
+	StartedAt time.Time // by the node's clock
+	Attached  bool      // the task was already running
 }
 
-// Exit says how a task ended.
+// Exit describes how a task exited.
 type Exit struct {
 	Code    int
-	Signal  int  // 0 when it exited by itself
-	OOM     bool // the kernel killed a process of it for memory, not necessarily the first
-	Unknown bool // it ended while nobody watched and the code was lost: a failure, never a success
+	Signal  int  // 0 if the task was not killed by a signal
+	OOM     bool // the OOM killer killed one of its processes, not necessarily the main one
+	Unknown bool // the exit code was lost while the task was unobserved; counts as a failure
 	At      time.Time
 }
 
-// Success reports whether the task ended well. Its exit code decides, whatever became of other processes in its cgroup.
+// Success reports whether the task exited with code 0, regardless of other processes in its cgroup.
 func (e Exit) Success() bool { return e.Code == 0 && e.Signal == 0 && !e.Unknown }
 
-// OutOfMemory reports whether the task ended because the kernel killed it for memory, itself or through a shell that
-// hands the code of its last command on.
+// OutOfMemory reports whether the task exited because of an OOM kill, either of its main process or of a command whose
+// exit code a shell passed on.
 func (e Exit) OutOfMemory() bool {
 	return e.OOM && (e.Unknown || e.Signal == int(syscall.SIGKILL) || e.Code == 128+int(syscall.SIGKILL))
 }
 
-// Found is a task that a driver found on the node.
+// Found describes a task that Driver.List found on the node.
 type Found struct {
 	ID      TaskID
 	Running bool
 	PID     int
-	Labels  map[string]string // cluster, node, alloc, task: the Label constants
+	Labels  map[string]string // keyed by the Label constants
 }
 
-// Labels on every container (and in the state file of every process).
+// Labels that are set on every container and stored in the state file of every native process.
 const (
 	LabelCluster = "drover.cluster"
 	LabelNode    = "drover.node"
@@ -151,51 +153,51 @@ const (
 	LabelJob     = "drover.job"
 )
 
-// TaskSpec is all that a driver needs to start a task. Interpolation is done.
+// TaskSpec holds everything that a driver needs to start a task, after interpolation.
 type TaskSpec struct {
 	ID         TaskID
 	Labels     map[string]string
 	Config     map[string]any    // the job's config block, interpolated
-	Env        map[string]string // the whole environment
-	User       string            // "" means the image's, or the agent's
+	Env        map[string]string // the complete environment
+	User       string            // "" means the image's user or the agent's
 	Dirs       TaskDirs
-	Stdout     string // file that the task's output is appended to; exists already
+	Stdout     string // existing file that the task's output is appended to
 	Stderr     string
 	NetNS      string // path of the network namespace to join; "" means the agent's own
-	Address    string // of the task in there: what its own name means; "" means the node's
-	ResolvConf string // what a task finds names by, see resolv.conf(5); "" means the node's own
-	Cgroup     string // path below the cgroup root, "/drover/<node>/<alloc>/<task>"; "" where there are none
-	Group      string // the allocation: drivers with helper processes share them within a group
+	Address    string // the task's IP in NetNS, which its host name resolves to; "" means the node's
+	ResolvConf string // the task's DNS configuration, see resolv.conf(5); "" means the node's
+	Cgroup     string // path below the cgroup root, "/drover/<node>/<alloc>/<task>"; "" without cgroups
+	Group      string // the allocation ID; tasks of one group share a driver's helper processes
 	Limits     Limits
-	Devices    []DeviceNode // of the host, that the task gets in its container
+	Devices    []DeviceNode // host devices to expose in the container
 	Volumes    []VolumeMount
 	KillSignal syscall.Signal
-	Files      []TaskFile // rendered for the task; drivers pass them to Give
-	Secret     bool       // Env and Config have what templates say: no disk may keep them
+	Files      []TaskFile // rendered templates and artifacts; drivers pass them to Give
+	Secret     bool       // Env and Config contain template output and must not be written to disk
 
-	Namespace   string // of its job
+	Namespace   string // the job's namespace
 	VolumeNames VolumeNames
 	ImageUser   ImageUser
-	LocalFiles  *LocalFiles // that its image may come from
+	LocalFiles  *LocalFiles // node files that are allowed as the image source
 }
 
 // TaskDirs are the directories of a task on the host.
 type TaskDirs struct {
-	Alloc   string // shared by the group, /alloc inside
-	Local   string // the task's own, /local inside
-	Secrets string // the task's own, /secrets inside
+	Alloc   string // shared by the group; /alloc in a container
+	Local   string // private to the task; /local in a container
+	Secrets string // private to the task; /secrets in a container
 }
 
-// Limits bound what a task may use.
+// Limits are the resource limits of a task.
 type Limits struct {
-	CPUShares    int64 // relative weight, 1024 per core; CPUWeight says what that is with cgroup v2
-	Cores        []int // to run on; nil means all
-	MemoryMB     int64 // MiB, hard, and no swap beside it; 0 means none
-	MemorySoftMB int64 // MiB that the task is sure of when memory is short; 0 means all that it has
+	CPUShares    int64 // relative weight, 1024 per core; CPUWeight converts it for cgroup v2
+	Cores        []int // cores to run on; nil means all
+	MemoryMB     int64 // hard limit in MiB, with no additional swap; 0 means unlimited
+	MemorySoftMB int64 // MiB guaranteed under memory pressure; 0 means the same as MemoryMB
 	Pids         int64 // 0 means the driver's default
 }
 
-// Fingerprint is what a driver, or the host, says of itself.
+// Fingerprint holds the status and attributes of a driver or the host.
 type Fingerprint struct {
 	Info       state.DriverInfo
 	Attributes map[string]string
@@ -213,16 +215,16 @@ func CanonicalDriver(name string) string {
 	return name
 }
 
-// ConfigProblem is one thing that a driver has to say about a task's config block.
+// ConfigProblem is a driver's error or warning about a task's config block.
 type ConfigProblem struct {
-	Key  string // "ports"; "mount[1]" for the second of several
+	Key  string // such as "ports", or "mount[1]" for the second mount block
 	Text string
 }
 
-// Error reads "config.ports: must be a list of strings, not true".
+// Error returns a message such as "config.ports: must be a list of strings, not true".
 func (p ConfigProblem) Error() string { return "config." + p.Key + ": " + p.Text }
 
-// Option is the name in the config block: "mount".
+// Option returns the key without its index, such as "mount".
 func (p ConfigProblem) Option() string {
 	name, _, _ := strings.Cut(p.Key, "[")
 	return name

@@ -12,27 +12,27 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// envPrefixes are the prefixes of what tasks find in their environment. Both are set: images and templates that people
-// have already depend on the first.
+// envPrefixes are the prefixes of the built-in environment variables. Both are set, because existing images and
+// templates depend on NOMAD_.
 var envPrefixes = [...]string{"NOMAD_", "DROVER_"}
 
-// envInput is what a task's environment and configuration are made from.
+// envInput holds the inputs for a task's environment and configuration.
 type envInput struct {
-	alloc  *state.Alloc
-	job    *state.Job
-	group  *state.TaskGroup
-	task   *state.Task
-	node   *state.Node
-	spec   TaskSpec
-	inside bool              // the task sees its directories at /alloc, /local, /secrets
-	base   map[string]string // what it inherits
+	alloc       *state.Alloc
+	job         *state.Job
+	group       *state.TaskGroup
+	task        *state.Task
+	node        *state.Node
+	spec        TaskSpec
+	inContainer bool              // the task sees its directories at /alloc, /local and /secrets
+	base        map[string]string // inherited from the host
 
-	devices map[string]string // what comes with its devices, whole names
+	devices map[string]string // device variables, with full names
 
-	rendered map[string]string // what its templates say
+	rendered map[string]string // variables from templates with env = true
 }
 
-// environment is the task's whole environment.
+// environment returns the task's complete environment.
 func (in envInput) environment() (map[string]string, error) {
 	env := map[string]string{}
 	maps.Copy(env, in.base)
@@ -64,8 +64,8 @@ func (in envInput) environment() (map[string]string, error) {
 	return env, nil
 }
 
-// fill completes the specification: environment first, then what refers to it.
-func (in envInput) fill() (TaskSpec, error) {
+// buildSpec completes the specification. It builds the environment first, because the other fields can refer to it.
+func (in envInput) buildSpec() (TaskSpec, error) {
 	spec := in.spec
 	env, err := in.environment()
 	if err != nil {
@@ -89,7 +89,7 @@ func (in envInput) fill() (TaskSpec, error) {
 	return spec, nil
 }
 
-// builtin is the environment that every task has, without prefixes.
+// builtin returns the variables that every task gets, without prefixes.
 func (in envInput) builtin() map[string]string {
 	a := in.alloc
 	env := map[string]string{
@@ -113,7 +113,7 @@ func (in envInput) builtin() map[string]string {
 	if in.job.ParentID != "" {
 		env["JOB_PARENT_ID"] = in.job.ParentID
 	}
-	if in.inside {
+	if in.inContainer {
 		env["ALLOC_DIR"] = "/alloc"
 		env["TASK_DIR"] = "/local"
 		env["SECRETS_DIR"] = "/secrets"
@@ -127,13 +127,13 @@ func (in envInput) builtin() map[string]string {
 	if in.spec.Cgroup != "" {
 		env["PARENT_CGROUP"] = filepath.Dir(in.spec.Cgroup)
 	}
-	in.network(env)
-	in.metadata(env)
+	in.addNetwork(env)
+	in.addMeta(env)
 	return env
 }
 
-// network adds the allocation's ports, and the services that it reaches at its localhost.
-func (in envInput) network(env map[string]string) {
+// addNetwork adds the variables for the allocation's ports and upstreams.
+func (in envInput) addNetwork(env map[string]string) {
 	for _, p := range in.alloc.Ports {
 		to := p.To
 		if to <= 0 {
@@ -143,7 +143,7 @@ func (in envInput) network(env map[string]string) {
 		if inner == "" {
 			inner = p.HostIP
 		}
-		label := cleanName(p.Label)
+		label := sanitizeEnvName(p.Label)
 		host := strconv.Itoa(p.HostPort)
 		bind := strconv.Itoa(to)
 		env["IP_"+label] = p.HostIP
@@ -157,7 +157,7 @@ func (in envInput) network(env map[string]string) {
 		env["ALLOC_ADDR_"+label] = net.JoinHostPort(inner, bind)
 	}
 	for _, u := range in.group.Upstreams() {
-		name := cleanName(u.DestinationName)
+		name := sanitizeEnvName(u.DestinationName)
 		port := strconv.Itoa(u.LocalBindPort)
 		env["UPSTREAM_IP_"+name] = u.Address()
 		env["UPSTREAM_PORT_"+name] = port
@@ -165,9 +165,10 @@ func (in envInput) network(env map[string]string) {
 	}
 }
 
-// metadata adds the job's, the group's and the task's meta, the inner winning: each by its name with its dots, by the
-// one that shells take, and both in capitals. A key's own name goes before what is made of another.
-func (in envInput) metadata(env map[string]string) {
+// addMeta adds the meta of the job, group and task, where the innermost wins. Each key is set with its dots and in a
+// shell-safe form, and both also in upper case. A key's exact name takes precedence over a name derived from another
+// key.
+func (in envInput) addMeta(env map[string]string) {
 	all := map[string]string{}
 	maps.Copy(all, in.job.Meta)
 	maps.Copy(all, in.group.Meta)
@@ -175,21 +176,21 @@ func (in envInput) metadata(env map[string]string) {
 	keys := slices.Sorted(maps.Keys(all))
 	for _, change := range []func(string) string{strings.ToUpper, strings.Clone} {
 		for _, key := range keys {
-			env["META_"+change(cleanName(key))] = all[key]
+			env["META_"+change(sanitizeEnvName(key))] = all[key]
 		}
 		for _, key := range keys {
-			env["META_"+change(cleanBut(key, '.'))] = all[key]
+			env["META_"+change(sanitizeEnvNameExcept(key, '.'))] = all[key]
 		}
 	}
 }
 
-// cleanName makes a name of an environment variable: what shells do not take becomes an underscore.
-func cleanName(s string) string { return cleanBut(s, '_') }
+// sanitizeEnvName replaces each character that is invalid in a shell variable name with an underscore.
+func sanitizeEnvName(s string) string { return sanitizeEnvNameExcept(s, '_') }
 
-// cleanBut is cleanName that keeps one more character.
-func cleanBut(s string, kept rune) string {
+// sanitizeEnvNameExcept is like sanitizeEnvName but allows one additional character.
+func sanitizeEnvNameExcept(s string, allowed rune) string {
 	return strings.Map(func(r rune) rune {
-		if r == '_' || r == kept || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
+		if r == '_' || r == allowed || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
 			return r
 		}
 		return '_'

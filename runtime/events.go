@@ -47,25 +47,27 @@ const (
 	EventCutOff           = "Disconnected"
 )
 
-// event makes a task event of now.
-func event(kind, format string, args ...any) state.TaskEvent {
-	return state.TaskEvent{Type: kind, Time: time.Now().UnixNano(), Message: cutMessage(fmt.Sprintf(format, args...),
-		maxMessage)}
+// newEvent returns a task event with the current time.
+func newEvent(kind, format string, args ...any) state.TaskEvent {
+	return state.TaskEvent{Type: kind, Time: time.Now().UnixNano(),
+		Message: truncateMessage(fmt.Sprintf(format, args...),
+			maxMessage)}
 }
 
-// cutMessage cuts a message to about so many bytes.
-func cutMessage(message string, most int) string {
-	message = strings.ReplaceAll(strings.TrimSpace(message), "\n", "; ") // of joined errors: it stands in tables
-	if len(message) <= most {
+// truncateMessage puts a message on one line and truncates it to about limit bytes.
+func truncateMessage(message string, limit int) string {
+	message = strings.ReplaceAll(strings.TrimSpace(message), "\n", "; ") // joined errors must fit in a table cell
+	if len(message) <= limit {
 		return message
 	}
-	return strings.ToValidUTF8(message[:most], "") + " …"
+	return strings.ToValidUTF8(message[:limit], "") + " …"
 }
 
-// maxMessage bounds the message of an event in bytes: a report has many.
+// maxMessage limits an event message in bytes, because a report contains many.
 const maxMessage = 1000
 
-// addEvents appends events, keeps the newest MaxTaskEvents, and leaves out one that only repeats the last.
+// addEvents returns old with the events appended, limited to the newest MaxTaskEvents. It drops an event that repeats
+// the previous one, except for exits.
 func addEvents(old []state.TaskEvent, added ...state.TaskEvent) []state.TaskEvent {
 	out := append([]state.TaskEvent(nil), old...)
 	for _, e := range added {
@@ -81,7 +83,7 @@ func addEvents(old []state.TaskEvent, added ...state.TaskEvent) []state.TaskEven
 	return out
 }
 
-// exitEvent tells how a task ended.
+// exitEvent returns the event for a task's exit.
 func exitEvent(x Exit) state.TaskEvent {
 	at := x.At
 	if at.IsZero() {
@@ -93,38 +95,38 @@ func exitEvent(x Exit) state.TaskEvent {
 	}
 }
 
-// exitMessage says how a task ended in a few words.
+// exitMessage returns a short description of an exit. Scripts match its prefix "exit code ".
 func exitMessage(x Exit) string {
 	code := fmt.Sprintf("exit code %d", x.Code)
 	switch {
 	case x.Unknown && x.OOM:
 		return "exit code unknown: out of memory, killed at its memory limit"
 	case x.Unknown:
-		return "exit code unknown: it ended while the agent was not watching"
+		return "exit code unknown: the task exited while the agent was not watching it"
 	case x.OutOfMemory():
 		return code + ": out of memory, killed at its memory limit"
 	case x.Signal != 0:
 		code += ", signal " + signalName(syscall.Signal(x.Signal))
 	}
 	if x.OOM {
-		code += "; another process of it had been killed at its memory limit"
+		code += "; another process of the task was killed at the memory limit"
 	}
 	return code
 }
 
-// signalName is the signal's usual name.
+// signalName returns the conventional name of a signal.
 func signalName(s syscall.Signal) string {
 	if n := unix.SignalName(s); n != "" {
 		return n
 	}
-	if s >= firstRealTime {
-		return fmt.Sprintf("SIGRTMIN+%d", int(s)-firstRealTime)
+	if s >= sigRTMin {
+		return fmt.Sprintf("SIGRTMIN+%d", int(s)-sigRTMin)
 	}
 	return fmt.Sprintf("signal %d", int(s))
 }
 
-// parseSignal reads a kill_signal. Empty means SIGTERM.
-func parseSignal(name string) (syscall.Signal, error) {
+// parseKillSignal parses a kill_signal. An empty name means SIGTERM.
+func parseKillSignal(name string) (syscall.Signal, error) {
 	if name == "" {
 		return syscall.SIGTERM, nil
 	}
@@ -135,13 +137,13 @@ func parseSignal(name string) (syscall.Signal, error) {
 	return s, nil
 }
 
-// firstRealTime is SIGRTMIN, as programs know it: the C library keeps the kernel's first two.
-const firstRealTime = 34
+// sigRTMin is SIGRTMIN as programs see it. The C library reserves the kernel's first two real-time signals.
+const sigRTMin = 34
 
-// ParseSignal reads "SIGTERM", "TERM", "sigterm", "15" or "SIGRTMIN+3".
+// ParseSignal parses a signal such as "SIGTERM", "TERM", "sigterm", "15" or "SIGRTMIN+3".
 func ParseSignal(name string) (syscall.Signal, error) {
 	if s, err := signal.ParseSignal(name); err == nil && s > 0 && s <= 64 {
 		return s, nil
 	}
-	return 0, fmt.Errorf("%q is not a signal of this system: %w", name, ErrNotRetryable)
+	return 0, fmt.Errorf("%q is not a valid signal: %w", name, ErrNotRetryable)
 }

@@ -51,14 +51,14 @@ func wantExits(t *testing.T, g *harness, a state.AllocReport) {
 		if slices.Contains(g.m.Running(), id) {
 			over--
 		}
-		told := 0
+		reported := 0
 		for _, e := range ts.Events {
 			if e.Type == runtime.EventTerminated {
-				told++
+				reported++
 			}
 		}
-		if told != over && len(ts.Events) < state.MaxTaskEvents {
-			t.Errorf("task %s ended %d times, told %d times\n%s", name, over, told, describe(a))
+		if reported != over && len(ts.Events) < state.MaxTaskEvents {
+			t.Errorf("task %s ended %d times, told %d times\n%s", name, over, reported, describe(a))
 		}
 	}
 }

@@ -19,52 +19,51 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Errors of commands inside tasks; test with errors.Is.
+// Errors of commands that run inside tasks; test for them with errors.Is.
 var (
-	// ErrNoCommand says that the program does not exist in the task.
+	// ErrNoCommand means that the program does not exist in the task.
 	ErrNoCommand = errors.New("no such program")
-	// ErrBadCommand says that the program exists and cannot be executed.
+	// ErrBadCommand means that the program exists but cannot be executed.
 	ErrBadCommand = errors.New("the program cannot be executed")
-	// ErrBusy says that so much is done on this node already that no more is begun.
+	// ErrBusy means that the node has reached its limit of concurrent operations.
 	ErrBusy = errors.New("too many are running already")
-	// ErrNotRunning says that the task does not run.
+	// ErrNotRunning means that the task is not running.
 	ErrNotRunning = errors.New("the task is not running")
 )
 
-// MaxCommands bounds the commands that run inside the tasks of a node at a time.
+// MaxCommands limits the commands that run concurrently inside the tasks of a node.
 const MaxCommands = 16
 
-// Execer is what a driver implements that can run a further command inside a running task.
+// Execer is implemented by drivers that can run an additional command inside a running task.
 type Execer interface {
-	// Exec runs a command in the namespaces, under the limits and as the user of the task, until it has ended or ctx
-	// has, which kills it and all that came of it. spec is the task's. Everything that the command wrote has been
-	// handed out when Exec returns. ErrNotFound: the task does not run. ErrNoCommand and ErrBadCommand: the command
-	// could not be started.
+	// Exec runs a command with the namespaces, limits and user of the task that spec describes. Canceling ctx kills the
+	// command and its descendants. All output has been written when Exec returns. It returns ErrNotFound if the task is
+	// not running, and ErrNoCommand or ErrBadCommand if the command cannot start.
 	Exec(ctx context.Context, spec TaskSpec, cmd Command) (exitCode int, err error)
 }
 
 // Command is a command to run inside a task.
 type Command struct {
 	Args   []string
-	TTY    bool          // with a terminal of its own; what it writes all goes to Stdout then
-	Stdin  io.ReadCloser // nil is an empty one. Exec closes it and waits for a Read that is under way
+	TTY    bool          // allocate a terminal; all output then goes to Stdout
+	Stdin  io.ReadCloser // nil means empty; Exec closes it and waits for a pending Read
 	Stdout io.Writer
 	Stderr io.Writer
-	Size   TTYSize        // of the terminal when the command starts; zero if unknown
-	Resize <-chan TTYSize // its later sizes
+	Size   TTYSize        // initial terminal size; zero if unknown
+	Resize <-chan TTYSize // terminal size changes
 }
 
 // TTYSize is the size of a terminal in characters.
 type TTYSize struct{ Rows, Columns int }
 
-// CommandMark begins the entry of a command's environment by which what came of it is found and ended. The node's ID
-// and the session's stand behind it, with a slash between them.
+// CommandMark is the prefix of the environment entry that identifies a command's descendants, so that they can be
+// killed. It is followed by "<node ID>/<session ID>".
 const CommandMark = "DROVER_COMMAND="
 
-// Exec checks that a command can be run inside a task; task may be "" when the allocation has only one. The function
-// that is returned runs it. At most MaxCommands run on the node at a time: ErrBusy.
+// Exec checks that a command can run inside a task and returns a function that runs it. task may be "" if the
+// allocation has only one. The function returns ErrBusy if MaxCommands are already running on the node.
 func (r *Runner) Exec(allocID, task string, cmd Command) (func(context.Context, Command) (int, error), error) {
-	a, t, err := r.running(allocID, task)
+	a, t, err := r.runningTask(allocID, task)
 	if err != nil {
 		return nil, fmt.Errorf("run a command in allocation %s: %w", allocID, err)
 	}
@@ -76,24 +75,24 @@ func (r *Runner) Exec(allocID, task string, cmd Command) (func(context.Context, 
 	if len(cmd.Args) == 0 || cmd.Args[0] == "" {
 		return nil, fmt.Errorf("run a command in allocation %s: no command given: %w", allocID, ErrNotRetryable)
 	}
-	return func(ctx context.Context, io Command) (int, error) {
-		if !r.commands.enter(MaxCommands) {
+	return func(ctx context.Context, streams Command) (int, error) {
+		if !r.commands.acquire(MaxCommands) {
 			return -1, fmt.Errorf("%d commands are running in the tasks of this node: %w", MaxCommands, ErrBusy)
 		}
-		defer r.commands.leave()
+		defer r.commands.release()
 		spec, err := a.spec(t.name)
 		if err != nil {
 			return -1, err
 		}
-		io.Args, io.TTY = cmd.Args, cmd.TTY
-		if io.Stdout == nil {
-			io.Stdout = discard{}
+		streams.Args, streams.TTY = cmd.Args, cmd.TTY
+		if streams.Stdout == nil {
+			streams.Stdout = discard{}
 		}
-		if io.Stderr == nil {
-			io.Stderr = discard{}
+		if streams.Stderr == nil {
+			streams.Stderr = discard{}
 		}
-		a.log.Info("a command runs inside a task", "task", t.name, "program", cmd.Args[0], "tty", cmd.TTY)
-		return driver.Exec(ctx, spec, io)
+		a.log.Info("running a command in a task", "task", t.name, "program", cmd.Args[0], "tty", cmd.TTY)
+		return driver.Exec(ctx, spec, streams)
 	}, nil
 }
 
@@ -101,21 +100,21 @@ type discard struct{}
 
 func (discard) Write(p []byte) (int, error) { return len(p), nil }
 
-// counter counts what is under way.
-type counter struct{ n atomic.Int64 }
+// limiter limits the number of concurrent operations.
+type limiter struct{ n atomic.Int64 }
 
-func (c *counter) enter(most int64) bool {
-	if c.n.Add(1) > most {
-		c.n.Add(-1)
+func (l *limiter) acquire(limit int64) bool {
+	if l.n.Add(1) > limit {
+		l.n.Add(-1)
 		return false
 	}
 	return true
 }
 
-func (c *counter) leave() { c.n.Add(-1) }
+func (l *limiter) release() { l.n.Add(-1) }
 
-// running finds a task that runs; name may be "" when the allocation has only one.
-func (r *Runner) running(allocID, name string) (*alloc, *task, error) {
+// runningTask returns a running task. name may be "" if the allocation has only one task.
+func (r *Runner) runningTask(allocID, name string) (*alloc, *task, error) {
 	a, err := r.alloc(allocID)
 	if err != nil {
 		return nil, nil, err
@@ -127,12 +126,13 @@ func (r *Runner) running(allocID, name string) (*alloc, *task, error) {
 	if name == "" {
 		tasks := rec.group().Tasks
 		if len(tasks) != 1 {
-			return nil, nil, fmt.Errorf("specify one of its tasks: %s: %w", taskNames(tasks), ErrNotRetryable)
+			return nil, nil, fmt.Errorf("specify one of the tasks %s: %w", taskNames(tasks), ErrNotRetryable)
 		}
 		name = tasks[0].Name
 	}
 	if rec.task(name) == nil {
-		return nil, nil, fmt.Errorf("it has no task %q, it has %s: %w", name, taskNames(rec.group().Tasks), ErrNotFound)
+		return nil, nil, fmt.Errorf("task %q does not exist (tasks: %s): %w", name, taskNames(rec.group().Tasks),
+			ErrNotFound)
 	}
 	a.mu.Lock()
 	t := a.tasks[name]
@@ -145,7 +145,7 @@ func (r *Runner) running(allocID, name string) (*alloc, *task, error) {
 
 func taskNames(tasks []state.Task) string { return strings.Join(namesOf(tasks), ", ") }
 
-// SignalTask sends a signal, by name or number, to one task, to all that run when name is "".
+// SignalTask sends a signal, given by name or number, to one task, or to all running tasks if name is "".
 func (r *Runner) SignalTask(ctx context.Context, allocID, name, signal string) error {
 	sig, err := ParseSignal(signal)
 	if err != nil {
@@ -162,22 +162,22 @@ func (r *Runner) SignalTask(ctx context.Context, allocID, name, signal string) e
 		}
 	}
 	for _, name := range names {
-		a, t, err := r.running(allocID, name)
+		a, t, err := r.runningTask(allocID, name)
 		if err == nil {
 			err = t.driver.driver.Signal(ctx, t.id, sig)
 		}
 		if errors.Is(err, ErrNotFound) && a != nil {
-			err = fmt.Errorf("task %q has just ended: %w", t.name, ErrNotRunning)
+			err = fmt.Errorf("task %q has just exited: %w", t.name, ErrNotRunning)
 		}
 		if err != nil {
 			return fmt.Errorf("signal allocation %s: %w", allocID, err)
 		}
-		a.note(t.change(nil, event(EventSignaling, "user sent %s", signalName(sig))))
+		a.saveBestEffort(t.change(nil, newEvent(EventSignaling, "user sent %s", signalName(sig))))
 	}
 	return nil
 }
 
-// runningTasks are the names of the tasks that run, in the order of the job.
+// runningTasks returns the names of the running tasks, in job order.
 func (a *alloc) runningTasks() []string {
 	rec := a.record()
 	if rec == nil {
@@ -192,17 +192,17 @@ func (a *alloc) runningTasks() []string {
 	return names
 }
 
-// killMarkedFor bounds how long processes are waited for that were sent SIGKILL: one that hangs in the kernel dies
-// later.
-const killMarkedFor = 10 * time.Second
+// killMarkedTimeout limits the wait for processes after SIGKILL. A process that is blocked in the kernel exits later.
+const killMarkedTimeout = 10 * time.Second
 
-// KillMarked kills the processes whose environment has an entry that begins with mark, as far as they can be seen,
-// until there are none. It finds those that have left their parents, sessions and terminals; only a program that writes
-// over its own environment is not found.
+// KillMarked kills all visible processes that have an environment entry starting with mark, and waits until none
+// remain. It also finds processes that have detached from their parent, session or terminal. It misses only those that
+// overwrite their own environment.
 func KillMarked(ctx context.Context, mark string) error {
-	ctx, cancel := context.WithTimeout(ctx, killMarkedFor)
+	ctx, cancel := context.WithTimeout(ctx, killMarkedTimeout)
 	defer cancel()
-	for wait := time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
+	backoff := pause.Backoff{Initial: time.Millisecond, Max: 100 * time.Millisecond}
+	for {
 		left := 0
 		for _, pid := range allProcesses() {
 			if pid != os.Getpid() && killIfMarked(pid, mark) {
@@ -212,14 +212,14 @@ func KillMarked(ctx context.Context, mark string) error {
 		if left == 0 {
 			return nil
 		}
-		if err := pause.For(ctx, wait); err != nil {
-			return fmt.Errorf("%d processes marked %s do not exit: %w", left, mark, err)
+		if err := backoff.Wait(ctx); err != nil {
+			return fmt.Errorf("%d processes marked %s did not exit: %w", left, mark, err)
 		}
 	}
 }
 
-// killIfMarked kills the process when it is marked, and reports whether it was. It is looked at through a handle that
-// another process of the same number cannot take.
+// killIfMarked kills the process if it is marked, and reports whether it was. It uses a pidfd to guard against PID
+// reuse.
 func killIfMarked(pid int, mark string) bool {
 	if !isMarked(pid, mark) {
 		return false
@@ -230,11 +230,11 @@ func killIfMarked(pid int, mark string) bool {
 		return true
 	}
 	if err != nil {
-		return false // it has ended
+		return false // the process has exited
 	}
 	defer unix.Close(fd)
 	if isMarked(pid, mark) {
-		_ = unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0) // ended already is as good
+		_ = unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0) // the process may already have exited
 	}
 	return true
 }
@@ -253,7 +253,7 @@ func allProcesses() []int {
 		return nil
 	}
 	defer dir.Close()
-	names, _ := dir.Readdirnames(-1) // what was read is looked at; the next look finds the others
+	names, _ := dir.Readdirnames(-1) // a partial list is fine; the next scan finds the rest
 	var pids []int
 	for _, name := range names {
 		if pid, err := strconv.Atoi(name); err == nil {

@@ -20,18 +20,18 @@ func TrimFile(dir, rel string, keep, cut int64, holes bool) (int64, error) {
 	if !holes {
 		punch = func(*os.File, int64, int64) error { return errNoHoles }
 	}
-	return trimFile(dir, rel, logBound{keep: keep, cut: cut}, punch)
+	return trimFile(dir, rel, logLimit{maxSize: keep, extra: cut}, punch)
 }
 
 // FileReader reads a file as if it were a task's output.
 func FileReader(dir, rel string, over func() bool) *LogReader {
-	return &LogReader{dir: dir, rel: rel, over: over}
+	return &LogReader{dir: dir, rel: rel, finished: over}
 }
 
 // JudgeRestart exposes the restart policy.
 func JudgeRestart(p state.RestartPolicy, since time.Time, count int, now time.Time, id TaskID, run int) (restart bool,
 	delay time.Duration, reason string, left int) {
-	v := judgeRestart(p, restartWindow{Since: since.UnixNano(), Count: count}, now, id, run)
+	v := decideRestart(p, restartWindow{Since: since.UnixNano(), Count: count}, now, id, run)
 	return v.restart, v.delay, v.reason, v.window.Count
 }
 
@@ -59,9 +59,9 @@ func CpusetsAt(mount, dir string, cores []int) *Cpusets {
 func LastLines(dir, rel string, from int64) ([]string, error) { return lastLines(dir, rel, from) }
 
 // BoundReport bounds the report of one allocation, and says how large it is and may be.
-func BoundReport(r state.AllocReport) (out state.AllocReport, size, most int) {
-	out = bounded(r)
-	return out, sizeOf(out), maxReportBytes
+func BoundReport(r state.AllocReport) (out state.AllocReport, size, limit int) {
+	out = shrinkReport(r)
+	return out, reportSize(out), maxReportBytes
 }
 
 // FilesAt are the files of an allocation's directory with these tasks.
@@ -74,7 +74,7 @@ type Meter struct{ m meter[string] }
 
 // Note takes readings and returns the keys without a rate, sorted.
 func (m *Meter) Note(at time.Time, counts map[string]uint64) []string {
-	return slices.Sorted(slices.Values(m.m.note(at, counts)))
+	return slices.Sorted(slices.Values(m.m.observe(at, counts)))
 }
 
 // Rate is a rate in per cent.

@@ -16,28 +16,27 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Errors of an allocation's files; test with errors.Is.
+// Errors of access to an allocation's files; test for them with errors.Is.
 var (
-	// ErrForbidden says that a file is not for those who look from outside: it is secret, or outside of the allocation.
+	// ErrForbidden means that a file is secret or is outside the allocation.
 	ErrForbidden = errors.New("access denied")
-	// ErrBadPath says that a path, or what it leads to, is not what is wanted.
+	// ErrBadPath means that a path is invalid or refers to the wrong type of file.
 	ErrBadPath = errors.New("bad path")
 )
 
 const (
-	maxLinks  = 40     // followed on the way to one file
+	maxLinks  = 40     // symbolic links followed to resolve one path
 	maxPath   = 4096   // bytes
-	maxListed = 10_000 // entries of one directory
+	maxListed = 10_000 // entries in one directory
 )
 
-// Files are the files of an allocation as its users may see them: the shared directory and those of its tasks, but not
-// their secrets. Tasks may be root inside their containers and put there what they like, so that every step of a path
-// is taken from the directory reached before, and links are followed by hand, which never leave the allocation. Methods
-// may be called from any goroutine.
+// Files gives users access to an allocation's shared directory and task directories, except for secrets. A task can be
+// root in its container and create any file there, so each path component is opened relative to the previous one, and
+// symbolic links are resolved manually and never leave the allocation. Files is safe for concurrent use.
 type Files struct {
 	dir   string
 	tasks []string
-	task  string // whose directories are meant by /local and /tmp; "" when that is not clear
+	task  string // the task that /local and /tmp refer to; "" if ambiguous
 }
 
 // FileInfo describes a file.
@@ -46,10 +45,11 @@ type FileInfo struct {
 	Mode    fs.FileMode
 	Size    int64
 	ModTime time.Time
-	Link    string // where a symbolic link leads to
+	Link    string // target of a symbolic link
 }
 
-// Files gives access to an allocation's files; task may be "". ErrNotFound: there is no such allocation or task here.
+// Files returns access to an allocation's files. task may be "". It returns ErrNotFound if the allocation or task is
+// not on this node.
 func (r *Runner) Files(allocID, task string) (*Files, error) {
 	a, err := r.alloc(allocID)
 	if err != nil {
@@ -76,60 +76,60 @@ func namesOf(tasks []state.Task) []string {
 	return names
 }
 
-// spot is a place in the allocation: a directory, reached from its own on, and a name in it.
-type spot struct {
-	f    *Files
-	fds  []int    // of the directories on the way, the allocation's own first
-	way  []string // their names, that of the first is ""
-	base string   // "" means the directory itself
+// cursor is a resolved location in the allocation: a chain of open directories and a name in the last one.
+type cursor struct {
+	f        *Files
+	fds      []int    // open directories, starting with the allocation's
+	dirNames []string // names of those directories; the first is ""
+	base     string   // "" means the directory itself
 }
 
-func (s *spot) close() {
-	for _, fd := range s.fds {
-		_ = unix.Close(fd) // only looked at
+func (c *cursor) close() {
+	for _, fd := range c.fds {
+		_ = unix.Close(fd) // opened read-only
 	}
-	s.fds = nil
+	c.fds = nil
 }
 
-func (s *spot) top() int { return s.fds[len(s.fds)-1] }
+func (c *cursor) top() int { return c.fds[len(c.fds)-1] }
 
-// where is the spot's path, for people.
-func (s *spot) where() string {
-	return "/" + filepath.Join(append(slices.Clone(s.way[1:]), s.base)...)
+// displayPath returns the cursor's path for messages.
+func (c *cursor) displayPath() string {
+	return "/" + filepath.Join(append(slices.Clone(c.dirNames[1:]), c.base)...)
 }
 
-// find goes the way of a path. last says whether a link at its end is followed.
-func (f *Files) find(path string, last bool) (*spot, error) {
+// resolve walks a path and returns its cursor. followLast specifies whether a final symbolic link is followed.
+func (f *Files) resolve(path string, followLast bool) (*cursor, error) {
 	parts, err := f.split(path)
 	if err != nil {
 		return nil, err
 	}
 	root, err := safefs.Openat(unix.AT_FDCWD, f.dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
-		return nil, explainFile(path, err)
+		return nil, wrapPathError(path, err)
 	}
-	s := &spot{f: f, fds: []int{root}, way: []string{""}}
+	c := &cursor{f: f, fds: []int{root}, dirNames: []string{""}}
 	for links := 0; len(parts) > 0; {
 		part := parts[0]
 		parts = parts[1:]
-		target, err := s.step(part, len(parts) == 0, last)
+		target, err := c.step(part, len(parts) == 0, followLast)
 		if err == nil && target != "" {
 			links++
 			if links > maxLinks {
 				err = unix.ELOOP
 			} else {
-				parts, err = s.follow(target, parts)
+				parts, err = c.follow(target, parts)
 			}
 		}
 		if err != nil {
-			s.close()
-			return nil, explainFile(path, err)
+			c.close()
+			return nil, wrapPathError(path, err)
 		}
 	}
-	return s, nil
+	return c, nil
 }
 
-// split cuts a path into its parts. A path such as /local/x, as a task sees it, is its task's.
+// split splits a path into components. A path as a task sees it, such as /local/x, maps to that task's directory.
 func (f *Files) split(path string) ([]string, error) {
 	if len(path) > maxPath || strings.ContainsRune(path, 0) {
 		return nil, fmt.Errorf("path of %d bytes: %w", len(path), ErrBadPath)
@@ -149,70 +149,72 @@ func (f *Files) split(path string) ([]string, error) {
 	return parts, nil
 }
 
-// step goes to one part of a path. target is where a link leads that is to be followed.
-func (s *spot) step(part string, final, last bool) (target string, err error) {
+// step advances the cursor by one path component. If the component is a symbolic link to follow, it returns the target
+// instead.
+func (c *cursor) step(part string, final, followLast bool) (target string, err error) {
 	switch {
 	case part == "" || part == ".":
 		return "", nil
-	case part == ".." && len(s.fds) == 1:
-		return "", fmt.Errorf("it is outside the allocation: %w", ErrForbidden)
+	case part == ".." && len(c.fds) == 1:
+		return "", fmt.Errorf("the path is outside the allocation: %w", ErrForbidden)
 	case part == "..":
-		_ = unix.Close(s.top()) // only looked at
-		s.fds, s.way = s.fds[:len(s.fds)-1], s.way[:len(s.way)-1]
+		_ = unix.Close(c.top()) // opened read-only
+		c.fds, c.dirNames = c.fds[:len(c.fds)-1], c.dirNames[:len(c.dirNames)-1]
 		return "", nil
 	}
-	if err := s.allowed(part); err != nil {
+	if err := c.checkVisible(part); err != nil {
 		return "", err
 	}
 	var st unix.Stat_t
-	if err := unix.Fstatat(s.top(), part, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+	if err := unix.Fstatat(c.top(), part, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return "", err
 	}
 	kind := st.Mode & unix.S_IFMT
-	if kind == unix.S_IFLNK && (last || !final) {
-		return readlinkat(s.top(), part)
+	if kind == unix.S_IFLNK && (followLast || !final) {
+		return readlinkat(c.top(), part)
 	}
 	if final && kind != unix.S_IFDIR {
-		s.base = part
+		c.base = part
 		return "", nil
 	}
-	fd, err := safefs.Openat(s.top(), part, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	fd, err := safefs.Openat(c.top(), part, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return "", err
 	}
-	s.fds, s.way = append(s.fds, fd), append(s.way, part)
+	c.fds, c.dirNames = append(c.fds, fd), append(c.dirNames, part)
 	return "", nil
 }
 
-// allowed refuses what is not for those who look from outside.
-func (s *spot) allowed(part string) error {
+// checkVisible returns an error if users must not see the given entry of the cursor's directory.
+func (c *cursor) checkVisible(part string) error {
 	switch {
-	case len(s.way) == 1 && part != sharedName && !slices.Contains(s.f.tasks, part):
+	case len(c.dirNames) == 1 && part != sharedName && !slices.Contains(c.f.tasks, part):
 		return unix.ENOENT // the agent's own files
-	case len(s.way) == 2 && part == secretsName && s.way[1] != sharedName:
-		return fmt.Errorf("secrets are for the task alone: %w", ErrForbidden)
+	case len(c.dirNames) == 2 && part == secretsName && c.dirNames[1] != sharedName:
+		return fmt.Errorf("the secrets directory is only accessible to its task: %w", ErrForbidden)
 	}
 	return nil
 }
 
-// follow is the way that is left after a link. Absolute ones are meant as the task sees them.
-func (s *spot) follow(target string, rest []string) ([]string, error) {
+// follow returns the components that remain to be resolved after a symbolic link. It interprets an absolute target as
+// the task would.
+func (c *cursor) follow(target string, stopWatchers []string) ([]string, error) {
 	if !filepath.IsAbs(target) {
-		return append(strings.Split(target, "/"), rest...), nil
+		return append(strings.Split(target, "/"), stopWatchers...), nil
 	}
-	inside := &Files{tasks: s.f.tasks, task: s.f.task}
-	if len(s.way) > 1 && s.way[1] != sharedName {
-		inside.task = s.way[1]
+	inside := &Files{tasks: c.f.tasks, task: c.f.task}
+	if len(c.dirNames) > 1 && c.dirNames[1] != sharedName {
+		inside.task = c.dirNames[1]
 	}
 	parts, err := inside.split(target)
 	if err != nil || len(parts) == 0 || len(parts) > 0 && parts[0] != sharedName && parts[0] != inside.task {
-		return nil, fmt.Errorf("a link leads out of the allocation, to %s: %w", target, ErrForbidden)
+		return nil, fmt.Errorf("the link target %s is outside the allocation: %w", target, ErrForbidden)
 	}
-	for _, fd := range s.fds[1:] {
-		_ = unix.Close(fd) // only looked at
+	for _, fd := range c.fds[1:] {
+		_ = unix.Close(fd) // opened read-only
 	}
-	s.fds, s.way = s.fds[:1], s.way[:1]
-	return append(parts, rest...), nil
+	c.fds, c.dirNames = c.fds[:1], c.dirNames[:1]
+	return append(parts, stopWatchers...), nil
 }
 
 func readlinkat(fd int, name string) (string, error) {
@@ -227,58 +229,58 @@ func readlinkat(fd int, name string) (string, error) {
 	return string(buf[:n]), nil
 }
 
-// explainFile says what went wrong with a path, in the words of this package.
-func explainFile(path string, err error) error {
+// wrapPathError converts a system error for a path to an error of this package.
+func wrapPathError(path string, err error) error {
 	switch {
 	case errors.Is(err, unix.ENOENT):
-		return fmt.Errorf("no file %s in the allocation: %w", path, ErrNotFound)
+		return fmt.Errorf("file %s does not exist in the allocation: %w", path, ErrNotFound)
 	case errors.Is(err, unix.ENOTDIR):
-		return fmt.Errorf("%s: a part of the path is not a directory: %w", path, ErrBadPath)
+		return fmt.Errorf("%s: a path component is not a directory: %w", path, ErrBadPath)
 	case errors.Is(err, unix.ENAMETOOLONG):
-		return fmt.Errorf("%.100s…: a part of the path is too long: %w", path, ErrBadPath)
+		return fmt.Errorf("%.100s…: a path component is too long: %w", path, ErrBadPath)
 	case errors.Is(err, unix.ELOOP):
-		return fmt.Errorf("%s: too many links follow each other: %w", path, ErrBadPath)
+		return fmt.Errorf("%s: too many levels of symbolic links: %w", path, ErrBadPath)
 	}
-	return fmt.Errorf("%s: %w", path, explainDisk(err))
+	return fmt.Errorf("%s: %w", path, wrapDiskFull(err))
 }
 
-// Stat describes a file; a link at the end of the path is followed.
+// Stat describes a file. It follows a final symbolic link.
 func (f *Files) Stat(path string) (FileInfo, error) {
-	s, err := f.find(path, true)
+	c, err := f.resolve(path, true)
 	if err != nil {
 		return FileInfo{}, err
 	}
-	defer s.close()
-	info, err := s.info(s.base)
+	defer c.close()
+	info, err := c.info(c.base)
 	if err != nil {
-		return info, explainFile(path, err)
+		return info, wrapPathError(path, err)
 	}
-	if s.base == "" {
-		info.Name = s.way[len(s.way)-1]
+	if c.base == "" {
+		info.Name = c.dirNames[len(c.dirNames)-1]
 	}
 	return info, nil
 }
 
-// info describes one entry of the spot's directory, "" the directory itself.
-func (s *spot) info(name string) (FileInfo, error) {
+// info describes an entry of the cursor's directory, or the directory itself if name is "".
+func (c *cursor) info(name string) (FileInfo, error) {
 	var st unix.Stat_t
 	var err error
 	if name == "" {
-		err = unix.Fstat(s.top(), &st)
+		err = unix.Fstat(c.top(), &st)
 	} else {
-		err = unix.Fstatat(s.top(), name, &st, unix.AT_SYMLINK_NOFOLLOW)
+		err = unix.Fstatat(c.top(), name, &st, unix.AT_SYMLINK_NOFOLLOW)
 	}
 	if err != nil {
 		return FileInfo{}, err
 	}
 	info := FileInfo{Name: name, Mode: modeOf(st.Mode), Size: st.Size, ModTime: time.Unix(st.Mtim.Unix())}
 	if info.Mode&fs.ModeSymlink != 0 {
-		info.Link, err = readlinkat(s.top(), name)
+		info.Link, err = readlinkat(c.top(), name)
 	}
 	return info, err
 }
 
-// modeOf is a mode of the kernel's as Go has it.
+// modeOf converts a Unix file mode to an fs.FileMode.
 func modeOf(mode uint32) fs.FileMode {
 	m := fs.FileMode(mode & 0o777)
 	for bit, flag := range map[uint32]fs.FileMode{unix.S_ISUID: fs.ModeSetuid, unix.S_ISGID: fs.ModeSetgid,
@@ -304,85 +306,86 @@ func modeOf(mode uint32) fs.FileMode {
 	return m
 }
 
-// List lists a directory, in the order of names.
+// List returns the entries of a directory, sorted by name.
 func (f *Files) List(path string) ([]FileInfo, error) {
-	s, err := f.find(path, true)
+	c, err := f.resolve(path, true)
 	if err != nil {
 		return nil, err
 	}
-	defer s.close()
-	if s.base != "" {
+	defer c.close()
+	if c.base != "" {
 		return nil, fmt.Errorf("%s is not a directory: %w", path, ErrBadPath)
 	}
-	names, err := s.names()
+	names, err := c.names()
 	if err != nil {
-		return nil, explainFile(path, err)
+		return nil, wrapPathError(path, err)
 	}
 	list := make([]FileInfo, 0, len(names))
 	for _, name := range names {
-		info, err := s.info(name)
+		info, err := c.info(name)
 		if errors.Is(err, unix.ENOENT) {
-			continue // gone meanwhile
+			continue // deleted concurrently
 		}
 		if err != nil {
-			return nil, explainFile(filepath.Join(path, name), err)
+			return nil, wrapPathError(filepath.Join(path, name), err)
 		}
 		list = append(list, info)
 	}
 	return list, nil
 }
 
-// names are those of the spot's directory that may be seen.
-func (s *spot) names() ([]string, error) {
-	fd, err := safefs.Openat(s.top(), ".", unix.O_RDONLY|unix.O_DIRECTORY, 0)
+// names returns the visible entries of the cursor's directory, sorted.
+func (c *cursor) names() ([]string, error) {
+	fd, err := safefs.Openat(c.top(), ".", unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return nil, err
 	}
-	dir := os.NewFile(uintptr(fd), s.where())
+	dir := os.NewFile(uintptr(fd), c.displayPath())
 	defer dir.Close()
 	names, err := dir.Readdirnames(maxListed + 1)
 	if len(names) > maxListed {
-		return nil, fmt.Errorf("there are more than %d files: list them with a command in the task: %w", maxListed,
+		return nil, fmt.Errorf("the directory has more than %d files; list them with a command in the task: %w",
+			maxListed,
 			ErrBadPath)
 	}
 	if err != nil && len(names) > 0 || errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	slices.Sort(names)
-	return slices.DeleteFunc(names, func(name string) bool { return s.allowed(name) != nil }), nil
+	return slices.DeleteFunc(names, func(name string) bool { return c.checkVisible(name) != nil }), nil
 }
 
-// Open opens a regular file to be read.
+// Open opens a regular file for reading.
 func (f *Files) Open(path string) (*os.File, error) {
-	s, err := f.find(path, true)
+	c, err := f.resolve(path, true)
 	if err != nil {
 		return nil, err
 	}
-	defer s.close()
-	if s.base == "" {
+	defer c.close()
+	if c.base == "" {
 		return nil, fmt.Errorf("%s is a directory: %w", path, ErrBadPath)
 	}
-	file, err := s.open(s.base, unix.O_RDONLY, 0)
+	file, err := c.open(c.base, unix.O_RDONLY, 0)
 	if err != nil {
-		return nil, explainFile(path, err)
+		return nil, wrapPathError(path, err)
 	}
 	return file, nil
 }
 
-// open opens a regular file in the spot's directory.
-func (s *spot) open(name string, flags int, mode uint32) (*os.File, error) {
-	fd, err := safefs.Openat(s.top(), name, flags|unix.O_NOFOLLOW|unix.O_NONBLOCK, mode)
+// open opens a regular file in the cursor's directory.
+func (c *cursor) open(name string, flags int, mode uint32) (*os.File, error) {
+	fd, err := safefs.Openat(c.top(), name, flags|unix.O_NOFOLLOW|unix.O_NONBLOCK, mode)
 	if err != nil {
 		return nil, err
 	}
 	var st unix.Stat_t
 	err = unix.Fstat(fd, &st)
 	if err == nil && st.Mode&unix.S_IFMT != unix.S_IFREG {
-		err = fmt.Errorf("it is not a regular file: %w", ErrBadPath)
+		err = fmt.Errorf("not a regular file: %w", ErrBadPath)
 	}
 	if err != nil {
-		_ = unix.Close(fd) // only opened
+		_ = unix.Close(fd) // nothing was written
 		return nil, err
 	}
-	return os.NewFile(uintptr(fd), s.where()), nil
+	return os.NewFile(uintptr(fd), c.displayPath()), nil
 }

@@ -95,14 +95,14 @@ func TestHealthByChecks(t *testing.T) {
 		g.sleep(30 * time.Second)
 		g.wantHealth(state.HealthStarting)
 		for _, step := range []struct {
-			why  string
-			wait time.Duration
-			want state.Health
+			reason string
+			wait   time.Duration
+			want   state.Health
 		}{
 			{"", 11 * time.Second, state.HealthHealthy}, {"500", time.Second, state.HealthStarting},
 			{"500", time.Minute, state.HealthUnhealthy}, {"", 11 * time.Second, state.HealthHealthy},
 		} {
-			c.why = step.why
+			c.why = step.reason
 			c.changed <- struct{}{}
 			g.sleep(step.wait)
 			g.wantHealth(step.want)
@@ -132,8 +132,8 @@ func TestChecksChangeInPlace(t *testing.T) {
 				return now
 			}
 		}
-		say := func(why string, wait time.Duration) {
-			now.why = why
+		say := func(reason string, wait time.Duration) {
+			now.why = reason
 			now.changed <- struct{}{}
 			g.sleep(wait)
 		}

@@ -10,40 +10,40 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// HostRoot is where the node's files are.
+// HostRoot is the root of the node's file system.
 const HostRoot = "/"
 
-// HostConfig says what to look at and what to keep for others. DefaultHostConfig gives the figures.
+// HostConfig configures FingerprintHost. DefaultHostConfig returns the defaults.
 type HostConfig struct {
-	Root           string // "/"; another one in tests
-	DataDir        string // its file system is what allocations fill
-	Version        string // of this program
-	NomadVersion   string // whose job files are understood: for constraints on attr.nomad.version
+	Root           string // "/" except in tests
+	DataDir        string // its file system provides the disk space for allocations
+	Version        string // Drover's version
+	NomadVersion   string // the compatible Nomad version, for constraints on attr.nomad.version
 	HostIP         string // the address that host-mode ports are bound to
-	Hostname       string // "" means the kernel's
+	Hostname       string // "" means the kernel's host name
 	MinDynamicPort int
 	MaxDynamicPort int
-	Cores          []int // that tasks may have for themselves, see Cpusets; nil where cores cannot be kept apart
+	Cores          []int // cores that tasks can reserve, see Cpusets; nil if pinning is unavailable
 	Reserved       Reserved
-	Overrides      state.NodeResources // fields that are not zero replace what was found
+	Overrides      state.NodeResources // non-zero fields replace the detected values
 }
 
-// Reserved is kept from allocations.
+// Reserved lists the resources that are withheld from allocations.
 type Reserved struct {
-	CPU      int   // MHz, beside those of the cores below
-	Cores    []int // that no task runs on
+	CPU      int   // MHz, in addition to Cores
+	Cores    []int // cores that no task runs on
 	MemoryMB int   // MiB
 	DiskMB   int   // MiB
 	Ports    []int
 }
 
-// DefaultHostConfig has the figures that documents promise.
+// DefaultHostConfig returns the documented defaults.
 func DefaultHostConfig() HostConfig {
 	return HostConfig{Root: "/", Version: "0.0.0", NomadVersion: "1.10.0", MinDynamicPort: 20000, MaxDynamicPort: 32000}
 }
 
-// FingerprintHost says what this node is and what it has to give. Facts that cannot be found are left out; an error
-// means that memory or disk could not be, without which nothing can be placed here.
+// FingerprintHost returns the node's attributes and allocatable resources. It omits attributes that it cannot detect,
+// and fails only if the memory or disk size is unknown, because nothing can be placed without them.
 func FingerprintHost(cfg HostConfig) (map[string]string, state.NodeResources, error) {
 	info, err := host.Fingerprint(host.Config{
 		Root: cfg.Root, DataDir: cfg.DataDir, Version: cfg.Version, NomadVersion: cfg.NomadVersion,
@@ -79,17 +79,17 @@ func FingerprintHost(cfg HostConfig) (map[string]string, state.NodeResources, er
 	return info.Attributes, res, nil
 }
 
-// HostUse is how a node is used at a moment.
+// HostUse is a snapshot of a node's utilization.
 type HostUse struct {
 	Uptime     time.Duration
-	CPUPercent float64 // of all cores together, 0..100, over 100 ms
+	CPUPercent float64 // 0 to 100 across all cores, sampled over 100 ms
 	Cores      int
 	Load       [3]float64 // averages over 1, 5 and 15 minutes
 	MemTotal   uint64     // bytes
-	MemUsed    uint64     // bytes: what is not available
-	DiskTotal  uint64     // bytes of the file system of dir
+	MemUsed    uint64     // total minus available bytes
+	DiskTotal  uint64     // size of the measured file system in bytes
 	DiskUsed   uint64
-	RSS        uint64 // bytes of the process
+	RSS        uint64 // resident memory of the measured process in bytes
 }
 
 // MeasureHost measures the utilization of the host whose /proc is below root, of the file system that holds dir, and of

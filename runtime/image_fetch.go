@@ -17,57 +17,57 @@ import (
 )
 
 const (
-	// blobIdle is how long a holder may pause within a blob: of a node that is gone nothing ever comes.
-	blobIdle = 10 * time.Second
-	// fetchFirst and fetchMax bound the pause after a round in which no holder gave anything.
-	fetchFirst = 500 * time.Millisecond
-	fetchMax   = 10 * time.Second
-	// fetchChunk is how much is read at a time.
+	// blobIdleTimeout is how long a holder may stall within a blob. It detects dead nodes.
+	blobIdleTimeout = 10 * time.Second
+	// fetchRetryInitial and fetchRetryMax limit the delay after a round in which all holders failed.
+	fetchRetryInitial = 500 * time.Millisecond
+	fetchRetryMax     = 10 * time.Second
+	// fetchChunk is the size of one read.
 	fetchChunk = 256 << 10
 )
 
-// BlobSink is where a blob is written to. What was written stays when a source is cut off, so that the next one goes on
-// there.
+// BlobSink receives the content of a blob. It keeps partial content, so that an interrupted transfer can resume from
+// another source.
 type BlobSink interface {
 	io.Writer
-	// Offset is how many bytes have been written.
+	// Offset returns the number of bytes written.
 	Offset() (int64, error)
-	// Reset forgets what was written.
+	// Reset discards the written bytes.
 	Reset(ctx context.Context) error
-	// Commit finishes the blob, once all of it is written. ErrBadImage: it is not what its digest says.
+	// Commit finalizes a completely written blob. It returns ErrBadImage if the content does not match the digest.
 	Commit(ctx context.Context) error
 }
 
 // sinkError is a failure of this node, not of a holder.
 type sinkError struct{ error }
 
-// Unwrap is the failure.
+// Unwrap returns the underlying error.
 func (e sinkError) Unwrap() error { return e.error }
 
-// ImageFetch copies the content of one image from its holders. One that gives nothing, breaks off or lies is followed
-// by the next; what has arrived is kept. Blob may be called from several goroutines.
+// ImageFetch copies the content of one image from the nodes that hold it. If a holder fails, disconnects or sends
+// corrupt data, the fetch continues with the next one. Blob is safe for concurrent use.
 type ImageFetch struct {
 	Source ImageSource
 	Image  *ClusterImage
-	Stall  time.Duration   // give up when no byte arrives for so long
-	Moved  func(bytes int) // bytes that arrived; may be nil
-	Logger hclog.Logger    // nil means none
+	Stall  time.Duration   // fail when no data arrives for this long
+	Moved  func(bytes int) // called with the size of each received chunk; may be nil
+	Logger hclog.Logger    // may be nil
 
-	mu     sync.Mutex
-	from   []ImageHolder
-	failed map[string]time.Time // node ID → when it last failed
-	liars  map[string]bool      // node ID and digest that gave other content than asked for
-	alive  time.Time            // when a byte last arrived
+	mu         sync.Mutex
+	holders    []ImageHolder
+	failed     map[string]time.Time // time of the last failure, by node ID
+	corrupt    map[string]bool      // node ID plus digest for which the node sent corrupt data
+	lastDataAt time.Time            // when data last arrived
 }
 
 // Blob copies one blob of size bytes.
 func (f *ImageFetch) Blob(ctx context.Context, digest string, size int64, to BlobSink) error {
-	f.begin()
-	wait := fetchFirst
+	f.init()
+	backoff := pause.Backoff{Initial: fetchRetryInitial, Max: fetchRetryMax}
 	for {
 		var failures []string
-		for _, h := range f.order(digest) {
-			before := f.lastByte()
+		for _, h := range f.rankHolders(digest) {
+			before := f.lastData()
 			err := f.copyFrom(ctx, h, digest, size, to)
 			if err == nil {
 				return nil
@@ -78,51 +78,51 @@ func (f *ImageFetch) Blob(ctx context.Context, digest string, size int64, to Blo
 			if errors.As(err, new(sinkError)) {
 				return fmt.Errorf("fetch %s of image %s: %w", state.ShortDigest(digest), f.name(), err)
 			}
-			if f.lastByte().After(before) {
-				wait = fetchFirst
+			if f.lastData().After(before) {
+				backoff.Reset()
 			}
-			f.note(h, err)
+			f.recordFailure(h, err)
 			if f.Logger != nil {
-				f.Logger.Debug("a node does not serve a part of an image", "image", f.name(), "part", digest, "node",
+				f.Logger.Debug("cannot fetch an image blob from a node", "image", f.name(), "part", digest, "node",
 					h.Name, "error", err)
 			}
 			failures = append(failures, fmt.Sprintf("%s: %v", h.Name, err))
 		}
-		if since := time.Since(f.lastByte()); since >= f.Stall {
+		if since := time.Since(f.lastData()); since >= f.Stall {
 			return fmt.Errorf("fetch %s of image %s: no data for %s: %s", state.ShortDigest(digest), f.name(),
-				since.Round(time.Second), f.why(failures))
+				since.Round(time.Second), f.describeFailures(failures))
 		}
-		if pause.For(ctx, wait/2+rand.N(wait)) != nil { // not all who wait come back at the same time
+		wait := backoff.Next()
+		if pause.For(ctx, wait/2+rand.N(wait)) != nil { // jitter spreads out the retries
 			return context.Cause(ctx)
 		}
-		wait = min(2*wait, fetchMax)
 		if err := f.refresh(ctx); err != nil {
 			return err
 		}
 	}
 }
 
-func (f *ImageFetch) begin() {
+func (f *ImageFetch) init() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.alive.IsZero() {
-		f.alive, f.from = time.Now(), f.Image.From
+	if f.lastDataAt.IsZero() {
+		f.lastDataAt, f.holders = time.Now(), f.Image.From
 		f.failed = map[string]time.Time{}
-		f.liars = map[string]bool{}
+		f.corrupt = map[string]bool{}
 	}
 }
 
-// order is whom to ask: nodes that are up before those that the cluster calls down, those that just failed last, and
-// among equals by chance, so that the load is spread.
-func (f *ImageFetch) order(digest string) []ImageHolder {
+// rankHolders returns the holders in the order to try: nodes that are up, then those that recently failed, then those
+// that are down. The order within a rank is random, to spread the load.
+func (f *ImageFetch) rankHolders(digest string) []ImageHolder {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var ranks [3][]ImageHolder
-	for _, i := range rand.Perm(len(f.from)) {
-		h := f.from[i]
+	for _, i := range rand.Perm(len(f.holders)) {
+		h := f.holders[i]
 		rank := 0
 		switch {
-		case f.liars[h.NodeID+digest]:
+		case f.corrupt[h.NodeID+digest]:
 			continue
 		case !h.Up:
 			rank = 2
@@ -134,14 +134,14 @@ func (f *ImageFetch) order(digest string) []ImageHolder {
 	return append(append(ranks[0], ranks[1]...), ranks[2]...)
 }
 
-func (f *ImageFetch) lastByte() time.Time {
+func (f *ImageFetch) lastData() time.Time {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.alive
+	return f.lastDataAt
 }
 
-// note remembers who failed. One that is busy did nothing wrong.
-func (f *ImageFetch) note(h ImageHolder, err error) {
+// recordFailure records that a holder has failed. Being busy does not count as a failure.
+func (f *ImageFetch) recordFailure(h ImageHolder, err error) {
 	if errors.Is(err, ErrHolderBusy) {
 		return
 	}
@@ -150,20 +150,20 @@ func (f *ImageFetch) note(h ImageHolder, err error) {
 	f.failed[h.NodeID] = time.Now()
 }
 
-// refresh asks the cluster who has the image now: others may have got it meanwhile.
+// refresh updates the list of holders, because more nodes may have fetched the image in the meantime.
 func (f *ImageFetch) refresh(ctx context.Context) error {
 	img, err := f.Source.FindImage(ctx, f.Image.Digest)
 	if err != nil {
-		return nil // the old list will do
+		return nil // keep using the old list
 	}
 	if img == nil {
-		return fmt.Errorf("fetch image %s: it was removed from the cluster: %w", f.name(), ErrNotRetryable)
+		return fmt.Errorf("fetch image %s: the image was removed from the cluster: %w", f.name(), ErrNotRetryable)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.from = img.From
+	f.holders = img.From
 	for id, at := range f.failed {
-		if time.Since(at) > fetchMax {
+		if time.Since(at) > fetchRetryMax {
 			delete(f.failed, id)
 		}
 	}
@@ -177,15 +177,15 @@ func (f *ImageFetch) name() string {
 	return state.ShortDigest(f.Image.Digest)
 }
 
-// why is what the last round met.
-func (f *ImageFetch) why(failures []string) string {
+// describeFailures summarizes the failures of the last round.
+func (f *ImageFetch) describeFailures(failures []string) string {
 	if len(failures) == 0 {
-		return "no node that has it is left"
+		return "no remaining node has the image"
 	}
 	return strings.Join(failures, "; ")
 }
 
-// copyFrom copies what is missing of a blob from one holder, and finishes the blob when that was all.
+// copyFrom copies the missing part of a blob from one holder and commits the blob once it is complete.
 func (f *ImageFetch) copyFrom(ctx context.Context, h ImageHolder, digest string, size int64, to BlobSink) error {
 	offset, err := to.Offset()
 	if err == nil && offset > size {
@@ -202,7 +202,7 @@ func (f *ImageFetch) copyFrom(ctx context.Context, h ImageHolder, digest string,
 	err = to.Commit(ctx)
 	switch {
 	case errors.Is(err, ErrBadImage):
-		f.lied(h, digest, offset)
+		f.markCorrupt(h, digest, offset)
 		if failed := to.Reset(ctx); failed != nil {
 			return sinkError{failed}
 		}
@@ -213,39 +213,39 @@ func (f *ImageFetch) copyFrom(ctx context.Context, h ImageHolder, digest string,
 	return nil
 }
 
-// lied keeps a holder from being asked for the blob again. When others gave the beginning nobody can tell whose fault
-// it is.
-func (f *ImageFetch) lied(h ImageHolder, digest string, offset int64) {
+// markCorrupt excludes a holder from further attempts for the blob. It does nothing if the transfer was resumed,
+// because another holder may have sent the corrupt part.
+func (f *ImageFetch) markCorrupt(h ImageHolder, digest string, offset int64) {
 	if offset > 0 {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.liars[h.NodeID+digest] = true
+	f.corrupt[h.NodeID+digest] = true
 }
 
-// read copies from offset to the end. A holder that pauses for too long is given up.
+// read copies the blob from offset to its end. It fails if the holder stalls for blobIdleTimeout.
 func (f *ImageFetch) read(ctx context.Context, h ImageHolder, digest string, offset, size int64, to BlobSink) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	idle := time.AfterFunc(blobIdle, func() { cancel(fmt.Errorf("no data for %s", blobIdle)) })
+	idle := time.AfterFunc(blobIdleTimeout, func() { cancel(fmt.Errorf("no data for %s", blobIdleTimeout)) })
 	defer idle.Stop()
 	body, err := f.Source.ReadBlob(ctx, h, digest, offset)
 	if err != nil {
 		return causeOf(ctx, err)
 	}
-	defer func() { _ = body.Close() }() // what it gave was read
+	defer func() { _ = body.Close() }() // only read from
 	buf := make([]byte, fetchChunk)
 	for offset < size {
-		idle.Reset(blobIdle)
+		idle.Reset(blobIdleTimeout)
 		n, err := body.Read(buf[:min(int64(len(buf)), size-offset)])
 		if n > 0 {
-			idle.Stop() // writing is this node's own business
+			idle.Stop() // a slow local write is not the holder's fault
 			if _, err := to.Write(buf[:n]); err != nil {
 				return sinkError{err}
 			}
 			offset += int64(n)
-			f.moved(n)
+			f.recordProgress(n)
 		}
 		if err != nil && offset < size {
 			if errors.Is(err, io.EOF) {
@@ -257,7 +257,7 @@ func (f *ImageFetch) read(ctx context.Context, h ImageHolder, digest string, off
 	return nil
 }
 
-// causeOf is why ctx ended, or err.
+// causeOf returns the cause of ctx if it is canceled, and err otherwise.
 func causeOf(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -265,9 +265,9 @@ func causeOf(ctx context.Context, err error) error {
 	return err
 }
 
-func (f *ImageFetch) moved(n int) {
+func (f *ImageFetch) recordProgress(n int) {
 	f.mu.Lock()
-	f.alive = time.Now()
+	f.lastDataAt = time.Now()
 	f.mu.Unlock()
 	if f.Moved != nil {
 		f.Moved(n)

@@ -10,83 +10,83 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Errors of images that travel between nodes. They are wrapped with the image's name; test with errors.Is.
+// Errors of image transfers between nodes. They are wrapped with the image's name; test for them with errors.Is.
 var (
-	// ErrBadImage says that an archive is no image, is cut off or damaged, or holds what cannot be taken in.
+	// ErrBadImage means that an archive is not an image, is truncated or corrupt, or has unsupported content.
 	ErrBadImage = errors.New("not a usable image")
-	// ErrNoContent says that a node does not have, or does not give away, the content asked for.
-	ErrNoContent = errors.New("content not there")
-	// ErrHolderBusy says that a holder serves as many as it may already. Another one, or a moment later, may do.
+	// ErrNoContent means that a node does not have the requested content or does not serve it.
+	ErrNoContent = errors.New("content not found")
+	// ErrHolderBusy means that a holder has reached its limit of concurrent transfers. Try another holder or retry
+	// later.
 	ErrHolderBusy = errors.New("holder busy")
 )
 
-// ImageStore is what a driver implements that keeps images which were imported into the cluster, and gives them to
-// other nodes. Its methods may be called from any goroutine.
+// ImageStore is implemented by drivers that store imported images and serve them to other nodes. It is safe for
+// concurrent use.
 type ImageStore interface {
-	// UseImages hands in the way to the rest of the cluster: from then on an image that the cluster knows is fetched
-	// from its holders. It is called once, before any task starts.
+	// UseImages connects the store to the cluster, so that imported images are fetched from their holders. It is called
+	// once, before any task starts.
 	UseImages(src ImageSource)
-	// ImportImage reads an archive to its end and keeps the images in it under the name, or, when that is "", the names
-	// that the archive has. On an error nothing of it is left. ErrBadImage: the archive's fault. The rows have no
-	// holders yet.
+	// ImportImage reads a whole archive and stores its images under name, or under the names in the archive if name is
+	// "". On error it leaves nothing behind. It returns ErrBadImage if the archive is invalid. The returned images have
+	// no holders yet.
 	ImportImage(ctx context.Context, archive io.Reader, name string) ([]state.Image, error)
-	// NoteImage keeps with an image what the cluster says of it, so that it is known again when the cluster has
-	// forgotten it.
+	// NoteImage stores the cluster's metadata with an image, so that the image can be registered again if the cluster
+	// loses it.
 	NoteImage(ctx context.Context, img state.Image) error
-	// HeldImages lists the images that are whole on this node, as they were last noted.
+	// HeldImages returns the last stored metadata of the images that are complete on this node.
 	HeldImages(ctx context.Context) ([]state.Image, error)
-	// FetchImage makes an image whole on this node, from its holders. Who asks for the same image meanwhile shares
-	// the work.
+	// FetchImage downloads an image from its holders. Concurrent calls for one image share the download.
 	FetchImage(ctx context.Context, img *ClusterImage) error
-	// DropImage removes an image; what runs from it runs on. No error when it is not there.
+	// DropImage removes an image. Tasks that use it keep running. It succeeds if the image does not exist.
 	DropImage(ctx context.Context, digest string) error
-	// OpenBlob opens a part of an image that is whole on this node. ErrNoContent for anything else.
+	// OpenBlob opens a blob of an image that is complete on this node. It returns ErrNoContent for any other digest.
 	OpenBlob(ctx context.Context, digest string) (Blob, error)
 }
 
-// ImageResolver is what a driver implements that can ask a registry what a tag means now.
+// ImageResolver is implemented by drivers that can resolve an image tag at a registry.
 type ImageResolver interface {
-	// ResolveImage is the digest of the image that a task's configuration names, by the registry's word.
+	// ResolveImage returns the digest that the registry currently has for the image in a task's configuration.
 	ResolveImage(ctx context.Context, config map[string]any) (digest string, err error)
 }
 
-// Blob is one piece of content.
+// Blob is a readable part of an image.
 type Blob interface {
 	io.ReaderAt
 	io.Closer
 	Size() int64
 }
 
-// ClusterImage is an image as the cluster knows it, and where to get it.
+// ClusterImage is an imported image and the nodes that hold it.
 type ClusterImage struct {
 	state.Image
 	From []ImageHolder
 }
 
-// ImageHolder is a node that has all of an image.
+// ImageHolder is a node that has a complete copy of an image.
 type ImageHolder struct {
 	NodeID string
 	Name   string
-	Addr   string // of its agent's peer listener
-	Up     bool   // by the cluster's word
+	Addr   string // address of the agent's peer listener
+	Up     bool   // according to the cluster state
 }
 
-// ImageSource is the rest of the cluster, as a driver sees it: the agent implements it.
+// ImageSource gives a driver access to the images in the cluster. The agent implements it.
 type ImageSource interface {
-	// FindImage asks the cluster what a name or a digest of an image means; nil when it knows no such image. An error
-	// says that the cluster could not be asked.
+	// FindImage looks up an image by name or digest. It returns nil if the image does not exist, and an error if the
+	// cluster cannot be queried.
 	FindImage(ctx context.Context, ref string) (*ClusterImage, error)
-	// ReadBlob opens content on a holder from an offset to its end. It ends with ctx. ErrNoContent, ErrHolderBusy, or
-	// any other error when the holder cannot be reached.
+	// ReadBlob streams a blob from a holder, starting at offset, until ctx is canceled. It returns ErrNoContent,
+	// ErrHolderBusy, or another error if the holder is unreachable.
 	ReadBlob(ctx context.Context, from ImageHolder, digest string, offset int64) (io.ReadCloser, error)
-	// Stored says that an image has become whole on this node. It does not block.
+	// Stored reports that an image is now complete on this node. It does not block.
 	Stored(digest string)
 }
 
-// MaxImageBytes bounds one archive, and each piece of an image.
+// MaxImageBytes limits the size of an archive and of each blob of an image.
 const MaxImageBytes = 64 << 30
 
-// ImageUser says on whose behalf a task uses its image. The zero value may use every cached image.
+// ImageUser identifies on whose behalf a task uses its image. The zero value may use every cached image.
 type ImageUser struct {
 	// Tenant identifies the namespace; a namespace that is deleted and created again is another tenant.
 	Tenant string

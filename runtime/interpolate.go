@@ -13,12 +13,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// expression is ${name}, ${root.name} or ${root["name"]}; two dollars in front keep it as it is, without the first.
-// What looks otherwise, such as the shell's ${NAME:-default}, is no expression of ours.
+// expression matches ${name}, ${root.name} and ${root["name"]}. A doubled dollar sign escapes an expression. Other
+// forms, such as the shell's ${NAME:-default}, are not interpolated.
 var expression = regexp.MustCompile(`\$?\$\{\s*([A-Za-z_][A-Za-z0-9_.\-]*)\s*(?:\[\s*"([^"\]]*)"\s*\])?\s*\}`)
 
-// scope is what expressions can refer to, by full name: "attr.cpu.arch", "node.unique.name", "meta.rack", "env.PATH",
-// "NOMAD_PORT_http".
+// scope maps full names, such as "attr.cpu.arch", "node.unique.name", "meta.rack", "env.PATH" or "NOMAD_PORT_http", to
+// the values that expressions can use.
 type scope map[string]string
 
 func newScope(node *state.Node, env map[string]string) scope {
@@ -38,38 +38,38 @@ func newScope(node *state.Node, env map[string]string) scope {
 	}
 	for k, v := range env {
 		s["env."+k] = v
-		if ours(k) {
+		if isBuiltinEnv(k) {
 			s[k] = v
 		}
 	}
 	return s
 }
 
-// ours reports whether a variable is one that we set.
-func ours(name string) bool {
+// isBuiltinEnv reports whether name has the prefix of a built-in environment variable.
+func isBuiltinEnv(name string) bool {
 	return strings.HasPrefix(name, envPrefixes[0]) || strings.HasPrefix(name, envPrefixes[1])
 }
 
-// known reports whether a name begins like something that must resolve. Anything else is left to the program it is
-// meant for.
-func known(name string) bool {
+// mustResolve reports whether name is in a namespace that Drover interpolates. Other unresolved names are left for the
+// task's program.
+func mustResolve(name string) bool {
 	root, _, dotted := strings.Cut(name, ".")
 	switch root {
 	case "node", "attr", "meta", "env":
 		return dotted
 	}
-	return ours(name)
+	return isBuiltinEnv(name)
 }
 
-// expand replaces the expressions in a string. An expression that should resolve and does not is an error that names it
-// and the nearest name there is: starting again here cannot help.
+// expand interpolates a string. If a name must resolve but does not, it returns ErrNotRetryable and suggests the
+// closest known name.
 func (s scope) expand(in string) (string, error) { return s.expansion().replace(in, false) }
 
-// maxExpanded bounds the bytes that expressions insert into one block. Without it, a config that repeats an env that
+// maxExpanded limits the bytes that expressions insert into one block. Without it, a config that repeats an env that
 // repeats a meta value multiplies their sizes.
 const maxExpanded = 8 << 20
 
-// expansion replaces expressions in any number of strings, within maxExpanded.
+// expansion interpolates any number of strings within a shared budget of maxExpanded bytes.
 type expansion struct {
 	scope
 	left       int
@@ -80,8 +80,8 @@ func (s scope) expansion() *expansion {
 	return &expansion{scope: s, left: maxExpanded, hasSecrets: sync.OnceValue(s.hasSecrets)}
 }
 
-// replace is expand. A script's variables are for its shell, which knows what to do with spaces and quotes in them;
-// elsewhere a name alone is one of the environment, if that has it.
+// replace interpolates one string. A bare name resolves to the environment variable, if that is set. In a script it is
+// left to the shell instead, which handles spaces and quotes correctly.
 func (x *expansion) replace(in string, script bool) (string, error) {
 	if !strings.Contains(in, "${") {
 		return in, nil
@@ -93,7 +93,7 @@ func (x *expansion) replace(in string, script bool) (string, error) {
 		}
 		v, err := x.value(m, script)
 		if x.left -= len(v); err == nil && x.left < 0 {
-			err = fmt.Errorf("its expressions expand to more than %d MiB: %w", maxExpanded>>20, ErrNotRetryable)
+			err = fmt.Errorf("interpolation produces more than %d MiB: %w", maxExpanded>>20, ErrNotRetryable)
 		}
 		failed = err
 		if err != nil {
@@ -104,7 +104,7 @@ func (x *expansion) replace(in string, script bool) (string, error) {
 	return out, failed
 }
 
-// value is what one expression stands for.
+// value returns the replacement for one expression.
 func (x *expansion) value(m string, script bool) (string, error) {
 	parts := expression.FindStringSubmatch(m)
 	name := parts[1]
@@ -112,7 +112,7 @@ func (x *expansion) value(m string, script bool) (string, error) {
 		name += "." + parts[2]
 	}
 	escaped := strings.HasPrefix(m, "$$")
-	if !known(name) {
+	if !mustResolve(name) {
 		v, ok := x.scope["env."+name]
 		secret := strings.HasPrefix(name, state.SecretPrefix)
 		if ok && !escaped && (secret || !script) {
@@ -132,7 +132,7 @@ func (x *expansion) value(m string, script bool) (string, error) {
 	return m, x.unresolved(name)
 }
 
-// hasSecrets reports whether the items of the task's secrets are known, as they are once they were rendered.
+// hasSecrets reports whether the scope contains the items of the task's secrets, which it does once they are rendered.
 func (s scope) hasSecrets() bool {
 	for name := range s {
 		if strings.HasPrefix(name, "env."+state.SecretPrefix) {
@@ -142,20 +142,20 @@ func (s scope) hasSecrets() bool {
 	return false
 }
 
-// lookup finds a value; labels and keys may be written as in the job or as in the environment.
+// lookup returns the value of a name. Port labels and meta keys can be spelled as in the job or as in the environment.
 func (s scope) lookup(name string) (string, bool) {
 	v, ok := s[name]
-	if !ok && ours(name) {
-		v, ok = s[cleanName(name)]
+	if !ok && isBuiltinEnv(name) {
+		v, ok = s[sanitizeEnvName(name)]
 	}
 	return v, ok
 }
 
 func (s scope) unresolved(name string) error {
 	if near := nearest.Name(name, slices.Sorted(maps.Keys(s))); near != "" {
-		return fmt.Errorf("${%s} is not known on this node, did you mean ${%s}: %w", name, near, ErrNotRetryable)
+		return fmt.Errorf("${%s} is not defined on this node, did you mean ${%s}: %w", name, near, ErrNotRetryable)
 	}
-	return fmt.Errorf("${%s} is not known on this node: %w", name, ErrNotRetryable)
+	return fmt.Errorf("${%s} is not defined on this node: %w", name, ErrNotRetryable)
 }
 
 // expandConfig replaces the expressions in a task's config block.
@@ -173,25 +173,25 @@ func (s scope) expandConfig(config map[string]any) (map[string]any, error) {
 	return out, nil
 }
 
-// scriptFlag announces a script to a shell: -c, -ec.
+// scriptFlag matches the shell flags that introduce a script, such as -c and -ec.
 var scriptFlag = regexp.MustCompile(`^-[a-z]*c$`)
 
-// hasScript reports whether words run a shell with a script among them.
+// hasScript reports whether an argument list passes a script to a shell.
 func hasScript(words any) bool {
 	list, _ := values.List(words)
 	return slices.ContainsFunc(list, scriptFlag.MatchString)
 }
 
-// expandAll replaces the expressions in all strings of a JSON value; at names the place in errors.
-func (s scope) expandAll(v any, at string) (any, error) {
+// expandAll interpolates all strings in a JSON value. Errors are prefixed with location.
+func (s scope) expandAll(v any, location string) (any, error) {
 	out, err := s.expansion().replaceAll(v, hasScript(v))
 	if err != nil {
-		return nil, fmt.Errorf("%s%w", at, err)
+		return nil, fmt.Errorf("%s%w", location, err)
 	}
 	return out, nil
 }
 
-// replaceAll returns errors that begin with the place below v, such as ".args[1]: ".
+// replaceAll interpolates v recursively. Its errors start with the location within v, such as ".args[1]: ".
 func (x *expansion) replaceAll(v any, script bool) (any, error) {
 	switch v := v.(type) {
 	case string:

@@ -9,65 +9,65 @@ import (
 	"time"
 )
 
-// inventory is a driver with what it was last seen to have.
+// inventory wraps a driver and caches the tasks that it last listed.
 type inventory struct {
 	driver Driver
 
-	mu    sync.Mutex
-	known bool // a List has succeeded
-	tasks map[TaskID]Found
+	mu     sync.Mutex
+	listed bool // a List has succeeded
+	tasks  map[TaskID]Found
 }
 
-// listAll looks at what the drivers have. A driver that cannot say keeps its last answer.
+// listAll refreshes the task lists of all drivers. A driver that fails keeps its previous list.
 func (r *Runner) listAll(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for name, l := range r.drivers {
+	for name, inv := range r.drivers {
 		wg.Go(func() {
-			if err := l.list(ctx); err != nil && ctx.Err() == nil {
+			if err := inv.list(ctx); err != nil && ctx.Err() == nil {
 				r.log.Debug("cannot list tasks", "driver", name, "error", err)
 			}
 		})
 	}
 }
 
-func (l *inventory) list(ctx context.Context) error {
-	found, err := l.driver.List(ctx)
+func (inv *inventory) list(ctx context.Context) error {
+	found, err := inv.driver.List(ctx)
 	if err != nil {
-		return fmt.Errorf("list tasks of driver %s: %w", l.driver.Name(), err)
+		return fmt.Errorf("list tasks of driver %s: %w", inv.driver.Name(), err)
 	}
 	tasks := make(map[TaskID]Found, len(found))
 	for _, f := range found {
 		tasks[f.ID] = f
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.known, l.tasks = true, tasks
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	inv.listed, inv.tasks = true, tasks
 	return nil
 }
 
-// find says what the driver had of a task when it was last asked. It asks when it was never answered: a task must not
-// be started, nor be called lost, while nobody knows whether it runs.
-func (l *inventory) find(ctx context.Context, id TaskID) (f Found, there bool, err error) {
-	l.mu.Lock()
-	known := l.known
-	l.mu.Unlock()
+// find returns a task from the cached list. If no list has succeeded yet, it queries the driver first: a task must not
+// be started or declared lost while its state is unknown.
+func (inv *inventory) find(ctx context.Context, id TaskID) (f Found, exists bool, err error) {
+	inv.mu.Lock()
+	known := inv.listed
+	inv.mu.Unlock()
 	if !known {
-		if err := l.list(ctx); err != nil {
+		if err := inv.list(ctx); err != nil {
 			return Found{}, false, err
 		}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	f, there = l.tasks[id]
-	return f, there, nil
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	f, exists = inv.tasks[id]
+	return f, exists, nil
 }
 
-// stopSignal is the signal that ends a task whose job does not say which.
-func (l *inventory) stopSignal(ctx context.Context, id TaskID) (syscall.Signal, error) {
-	if d, ok := l.driver.(StopSignaler); ok {
+// stopSignal returns the stop signal of a task whose job sets no kill_signal.
+func (inv *inventory) stopSignal(ctx context.Context, id TaskID) (syscall.Signal, error) {
+	if d, ok := inv.driver.(StopSignaler); ok {
 		if sig, err := d.StopSignal(ctx, id); err != nil || sig != 0 {
 			return sig, err
 		}
@@ -75,23 +75,23 @@ func (l *inventory) stopSignal(ctx context.Context, id TaskID) (syscall.Signal, 
 	return syscall.SIGTERM, nil
 }
 
-// remove deletes everything of a task.
-func (l *inventory) remove(ctx context.Context, id TaskID) error {
-	if err := l.driver.Remove(ctx, id); err != nil && !errors.Is(err, ErrNotFound) {
+// remove deletes a task from the driver and the cache.
+func (inv *inventory) remove(ctx context.Context, id TaskID) error {
+	if err := inv.driver.Remove(ctx, id); err != nil && !errors.Is(err, ErrNotFound) {
 		return err
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.tasks, id)
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	delete(inv.tasks, id)
 	return nil
 }
 
-// ofAlloc lists an allocation's tasks.
-func (l *inventory) ofAlloc(allocID string) []Found {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// allocTasks returns the cached tasks of an allocation.
+func (inv *inventory) allocTasks(allocID string) []Found {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	var out []Found
-	for id, f := range l.tasks {
+	for id, f := range inv.tasks {
 		if id.AllocID == allocID {
 			out = append(out, f)
 		}
@@ -99,12 +99,12 @@ func (l *inventory) ofAlloc(allocID string) []Found {
 	return out
 }
 
-func (l *inventory) hasAlloc(allocID string) bool { return len(l.ofAlloc(allocID)) > 0 }
+func (inv *inventory) hasAlloc(allocID string) bool { return len(inv.allocTasks(allocID)) > 0 }
 
-func (l *inventory) addAllocs(ids map[string]struct{}) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for id := range l.tasks {
+func (inv *inventory) addAllocs(ids map[string]struct{}) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	for id := range inv.tasks {
 		ids[id.AllocID] = struct{}{}
 	}
 }

@@ -10,26 +10,26 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// turn is what the order of an allocation's tasks says of one of them.
-type turn struct {
-	waits string      // for what, before it may start; "" when it may
-	end   *killReason // why it is to end; nil while it may live
+// directive tells one task whether it may start or must stop, according to the lifecycle order.
+type directive struct {
+	blocker string      // what the task is waiting for; "" if it may start
+	stop    *killReason // why the task must stop; nil if it may run
 }
 
-// turns gives every task its turn. It looks at states only, so that it says the same in the next life of the agent.
-// well says of a task that runs whether its checks pass.
-func (r *record) turns(well func(task string) bool) map[string]turn {
-	why, out := r.over(), map[string]turn{}
+// directives returns the directive for each task. It depends only on recorded state, so the result is the same after an
+// agent restart. healthy reports whether the checks of a running task pass.
+func (r *record) directives(healthy func(task string) bool) map[string]directive {
+	reason, out := r.stopReason(), map[string]directive{}
 	tasks := r.group().Tasks
 	for i := range tasks {
 		t := &tasks[i]
-		out[t.Name] = turn{waits: r.awaits(t, why, well), end: r.endOf(t, why)}
+		out[t.Name] = directive{blocker: r.startBlocker(t, reason, healthy), stop: r.taskStopReason(t, reason)}
 	}
 	return out
 }
 
-// over says why an allocation is to end; nil while it is to run. It absorbs.
-func (r *record) over() *killReason {
+// stopReason returns why the allocation must stop, or nil if it should run. Once non-nil, it stays so.
+func (r *record) stopReason() *killReason {
 	if r.Stop != "" {
 		return &killReason{message: r.Stop}
 	}
@@ -47,22 +47,22 @@ func (r *record) over() *killReason {
 		case tr.State.Failed:
 			return &killReason{kind: EventSiblingFailed, message: fmt.Sprintf("task %q failed", t.Name)}
 		case t.Leader:
-			return &killReason{kind: EventLeaderDead, message: fmt.Sprintf("leader task %q ended", t.Name)}
+			return &killReason{kind: EventLeaderDead, message: fmt.Sprintf("leader task %q exited", t.Name)}
 		}
 	}
 	if working {
 		return nil
 	}
-	return &killReason{kind: EventMainDead, message: "the main tasks have ended"}
+	return &killReason{kind: EventMainDead, message: "all main tasks have exited"}
 }
 
-// finishes reports whether a task goes on although its allocation is over: what runs once runs to its end when the main
-// tasks did, and what cleans up does unless the time is over.
-func finishes(t *state.Task, why *killReason) bool {
-	return t.Hook() == state.HookPoststop && why.kind != EventTimedOut || why.kind == EventMainDead && t.OneShot()
+// runsToCompletion reports whether a task continues although its allocation is stopping. One-shot tasks continue if the
+// main tasks exited on their own, and poststop tasks continue unless the allocation timed out.
+func runsToCompletion(t *state.Task, reason *killReason) bool {
+	return t.Hook() == state.HookPoststop && reason.kind != EventTimedOut || reason.kind == EventMainDead && t.OneShot()
 }
 
-// stopRank orders the ends of tasks: each waits for those of a lower rank.
+// stopRank returns a task's position in the stop order. A task stops after all tasks of a lower rank.
 func stopRank(t *state.Task) int {
 	switch {
 	case t.Leader:
@@ -75,66 +75,68 @@ func stopRank(t *state.Task) int {
 	return 1
 }
 
-// endOf says why a task is to end now.
-func (r *record) endOf(t *state.Task, why *killReason) *killReason {
+// taskStopReason returns why a task must stop now, or nil.
+func (r *record) taskStopReason(t *state.Task, reason *killReason) *killReason {
 	rank := stopRank(t)
 	ended := func(o state.Task) bool { return stopRank(&o) >= rank || r.Tasks[o.Name].Phase == phaseDead }
 	switch {
-	case why == nil || firstNot(r.group().Tasks, ended) >= 0:
+	case reason == nil || firstNot(r.group().Tasks, ended) >= 0:
 		return nil
-	case !finishes(t, why):
-		return why
-	case t.Hook() == state.HookPoststop && !r.ran():
-		return &killReason{message: "nothing of the allocation had started"}
+	case !runsToCompletion(t, reason):
+		return reason
+	case t.Hook() == state.HookPoststop && !r.anyTaskStarted():
+		return &killReason{message: "no task of the allocation had started"}
 	}
 	return nil
 }
 
-// ran reports whether a task has ever been started.
-func (r *record) ran() bool {
+// anyTaskStarted reports whether any task has ever started.
+func (r *record) anyTaskStarted() bool {
 	return slices.ContainsFunc(r.group().Tasks, func(t state.Task) bool { return r.Tasks[t.Name].State.StartedAt != 0 })
 }
 
-// begun reports whether a main task has ever been started.
-func (r *record) begun() bool {
+// mainTaskStarted reports whether a main task has ever started.
+func (r *record) mainTaskStarted() bool {
 	return slices.ContainsFunc(r.group().Tasks, func(t state.Task) bool {
 		return t.Hook() == "" && r.Tasks[t.Name].State.StartedAt != 0
 	})
 }
 
-// awaits says what a task has to wait for before it starts, also when it starts again.
-func (r *record) awaits(t *state.Task, why *killReason, well func(task string) bool) string {
-	if why != nil && !finishes(t, why) {
-		return "its allocation is ending"
+// startBlocker describes what a task must wait for before it starts or restarts, or returns "".
+func (r *record) startBlocker(t *state.Task, reason *killReason, healthy func(task string) bool) string {
+	if reason != nil && !runsToCompletion(t, reason) {
+		return "the allocation is stopping"
 	}
 	tasks := r.group().Tasks
 	switch t.Hook() {
 	case state.HookPrestart:
 		return ""
 	case state.HookPoststart:
-		runs := func(o state.Task) bool { return o.Hook() != "" || r.Tasks[o.Name].Phase == phaseRunning || r.did(&o) }
+		runs := func(o state.Task) bool {
+			return o.Hook() != "" || r.Tasks[o.Name].Phase == phaseRunning || r.succeeded(&o)
+		}
 		if i := firstNot(tasks, runs); i >= 0 {
-			return fmt.Sprintf("waits for main task %q to run", tasks[i].Name)
+			return fmt.Sprintf("waiting for main task %q to start", tasks[i].Name)
 		}
 	case state.HookPoststop:
 		ended := func(o state.Task) bool {
 			return o.Hook() == state.HookPoststop || r.Tasks[o.Name].Phase == phaseDead
 		}
 		if firstNot(tasks, ended) >= 0 {
-			return "waits for all other tasks to end"
+			return "waiting for all other tasks to exit"
 		}
 	default:
-		return r.unprepared(t, well)
+		return r.prestartBlocker(t, healthy)
 	}
 	return ""
 }
 
-// unprepared says which prestart task a main task waits for; "" when it may start.
-func (r *record) unprepared(main *state.Task, well func(task string) bool) string {
+// prestartBlocker describes the prestart task that a main task is waiting for, or returns "".
+func (r *record) prestartBlocker(main *state.Task, healthy func(task string) bool) string {
 	tasks := r.group().Tasks
-	did := func(o state.Task) bool { return o.Hook() != state.HookPrestart || o.Sidecar() || r.did(&o) }
+	did := func(o state.Task) bool { return o.Hook() != state.HookPrestart || o.Sidecar() || r.succeeded(&o) }
 	if i := firstNot(tasks, did); i >= 0 {
-		return fmt.Sprintf("waits for prestart task %q", tasks[i].Name)
+		return fmt.Sprintf("waiting for prestart task %q", tasks[i].Name)
 	}
 	serves := func(o state.Task) bool {
 		if o.Hook() != state.HookPrestart || o.OneShot() {
@@ -142,28 +144,28 @@ func (r *record) unprepared(main *state.Task, well func(task string) bool) strin
 		}
 		tr := r.Tasks[o.Name]
 		mayFollow := r.Tasks[main.Name].Restart != "" && r.appliedIndex(&o) != r.Alloc.VariablesIndex
-		return tr.Phase == phaseRunning && tr.Restart == "" && !mayFollow && well(o.Name)
+		return tr.Phase == phaseRunning && tr.Restart == "" && !mayFollow && healthy(o.Name)
 	}
 	if i := firstNot(tasks, serves); i >= 0 {
-		return fmt.Sprintf("waits for sidecar %q to be healthy", tasks[i].Name)
+		return fmt.Sprintf("waiting for sidecar %q to become healthy", tasks[i].Name)
 	}
 	return ""
 }
 
-// did reports whether a task has ended well.
-func (r *record) did(t *state.Task) bool {
+// succeeded reports whether a task is dead and has not failed.
+func (r *record) succeeded(t *state.Task) bool {
 	tr := r.Tasks[t.Name]
 	return tr.Phase == phaseDead && !tr.State.Failed
 }
 
-// firstNot is the first task that is not as it should be; -1 when all are.
-func firstNot(tasks []state.Task, is func(state.Task) bool) int {
-	return slices.IndexFunc(tasks, func(t state.Task) bool { return !is(t) })
+// firstNot returns the index of the first task that does not satisfy cond, or -1.
+func firstNot(tasks []state.Task, cond func(state.Task) bool) int {
+	return slices.IndexFunc(tasks, func(t state.Task) bool { return !cond(t) })
 }
 
-// beginAnew has what prepared the main tasks run again with them: a reboot may have undone it.
-func (r *record) beginAnew() {
-	if r.over() != nil {
+// resetOneShotTasks makes finished one-shot tasks run again, because a reboot may have undone their work.
+func (r *record) resetOneShotTasks() {
+	if r.stopReason() != nil {
 		return
 	}
 	for _, t := range r.group().Tasks {
@@ -177,67 +179,67 @@ func (r *record) beginAnew() {
 	}
 }
 
-// repeats reports whether a task is started again when it has ended well.
-func (r *record) repeats(name string) bool {
+// restartsOnSuccess reports whether a task is restarted after it exits successfully.
+func (r *record) restartsOnSuccess(name string) bool {
 	t := r.task(name)
 	return t != nil && !t.OneShot() && (t.Sidecar() || !state.RunsToEnd(r.Job.Type))
 }
 
-// gate keeps a task from starting before its turn.
+// gate blocks the start of a task until the lifecycle order allows it.
 type gate struct {
-	mu    sync.Mutex
-	waits string
-	moved chan struct{} // capacity 1: waits has changed
+	mu      sync.Mutex
+	blocker string
+	changed chan struct{} // capacity 1; signals that blocker has changed
 }
 
-func (g *gate) set(waits string) {
+func (g *gate) set(blocker string) {
 	g.mu.Lock()
-	changed := g.waits != waits
-	g.waits = waits
+	changed := g.blocker != blocker
+	g.blocker = blocker
 	g.mu.Unlock()
 	if changed {
 		select {
-		case g.moved <- struct{}{}:
+		case g.changed <- struct{}{}:
 		default:
 		}
 	}
 }
 
-func (g *gate) closed() (waits string) {
+func (g *gate) blockedBy() (blocker string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.waits
+	return g.blocker
 }
 
-// direct tells the tasks whose turn it is.
-func (a *alloc) direct(tasks []*task, well func(task string) bool) {
-	turns := a.record().turns(well)
+// applyDirectives stops, blocks or releases each task according to the lifecycle order.
+func (a *alloc) applyDirectives(tasks []*task, healthy func(task string) bool) {
+	turns := a.record().directives(healthy)
 	for _, t := range tasks {
 		now := turns[t.name]
-		if now.end != nil {
-			t.cancel(now.end)
+		if now.stop != nil {
+			t.cancel(now.stop)
 		}
-		t.gate.set(now.waits)
+		t.gate.set(now.blocker)
 	}
 }
 
-// await waits for the task's turn, or until it is killed.
-func (t *task) await() {
-	for t.work.Err() == nil {
-		waits := t.gate.closed()
-		if waits == "" {
+// awaitGate waits until the lifecycle order allows the task to start, or the task is killed.
+func (t *task) awaitGate() {
+	for t.killCtx.Err() == nil {
+		blocker := t.gate.blockedBy()
+		if blocker == "" {
 			return
 		}
-		t.a.note(t.change(nil, event(EventWaiting, "%s", waits)))
+		t.a.saveBestEffort(t.change(nil, newEvent(EventWaiting, "%s", blocker)))
 		select {
-		case <-t.gate.moved:
-		case <-t.work.Done():
+		case <-t.gate.changed:
+		case <-t.killCtx.Done():
 		}
 	}
 }
 
-// isPoststop reports whether the task runs after all others. An allocation cannot stop before such a task has ended, so
-// it is never retried without a limit.
+// isPoststop reports whether the task runs after all others. An allocation cannot stop before such a task has finished,
+// so it is never retried without a limit.
 func (t *task) isPoststop() bool {
 	spec := t.a.record().task(t.name)
 	return spec != nil && spec.Hook() == state.HookPoststop
@@ -246,31 +248,32 @@ func (t *task) isPoststop() bool {
 // startRetryDelay returns how long to wait before retrying a start that failed for a temporary reason. It returns false
 // for a poststop task that has been trying for its kill_timeout.
 func (t *task) startRetryDelay() (time.Duration, bool) {
-	if t.tries == 0 {
-		t.firstTry = time.Now()
+	if t.startRetries == 0 {
+		t.firstRetryAt = time.Now()
 	}
-	delay := backoff(t.tries)
-	t.tries++
+	delay := retryDelay(t.startRetries)
+	t.startRetries++
 	if !t.isPoststop() {
 		return delay, true
 	}
-	_, timeout := t.killWith()
-	left := timeout - time.Since(t.firstTry)
+	_, timeout := t.killSettings()
+	left := timeout - time.Since(t.firstRetryAt)
 	return min(delay, left), left > 0
 }
 
-// skip gives up on a poststop task that cannot start.
-func (t *task) skip(ctx context.Context, cause state.TaskEvent) {
-	_, timeout := t.killWith()
-	t.set(ctx, func(tr *taskRecord) { tr.Phase = phaseDead }, cause,
-		event(EventNotRestarting, "skipped: the poststop task could not start within its kill_timeout of %s",
-			short(timeout)))
+// skipPoststop gives up on a poststop task that cannot start.
+func (t *task) skipPoststop(ctx context.Context, cause state.TaskEvent) {
+	_, timeout := t.killSettings()
+	t.persist(ctx, func(tr *taskRecord) { tr.Phase = phaseDead }, cause,
+		newEvent(EventNotRestarting, "skipped: the poststop task could not start within its kill_timeout of %s",
+			formatDuration(timeout)))
 }
 
 // limitPoststop overrules a restart policy that would retry a poststop task forever.
-func limitPoststop(v verdict, p state.RestartPolicy, runs int) verdict {
+func limitPoststop(v restartDecision, p state.RestartPolicy, runs int) restartDecision {
 	if v.restart && runs > p.Attempts {
-		return verdict{window: v.window, reason: "a poststop task is not restarted after its attempts are used up"}
+		return restartDecision{window: v.window,
+			reason: "a poststop task is not restarted after its attempts are exhausted"}
 	}
 	return v
 }

@@ -269,13 +269,13 @@ func TestCallersAreHeardFirst(t *testing.T) {
 			g.sleep(time.Second)
 			g.wantRunning(1)
 			g.stop(allocID)
-			began := time.Now()
+			start := time.Now()
 			time.AfterFunc(accepted, func() { callers.Store(false) })
 			for g.view(allocID).Status == state.ClientRunning {
 				g.sleep(10 * time.Millisecond)
 			}
 			want := max(time.Second, min(accepted, 6*time.Second))
-			if took := time.Since(began); took < want || took > want+100*time.Millisecond {
+			if took := time.Since(start); took < want || took > want+100*time.Millisecond {
 				t.Errorf("with callers for %s it ended after %s, want %s", accepted, took, want)
 			}
 			g.gone(allocID)

@@ -16,47 +16,47 @@ import (
 )
 
 const (
-	// markEvery is how often growing log files are looked at: how exactly it is known when a line was written.
-	markEvery = time.Second
-	// maxMarks bounds the marks of one task. Older ones become sparser.
+	// markInterval is how often the size of a growing log file is sampled. It is the precision of log timestamps.
+	markInterval = time.Second
+	// maxMarks limits the marks of one task. Older marks are thinned out.
 	maxMarks = 512
-	// maxRunMarks is of how many runs the beginning is kept.
+	// maxRunMarks is the number of runs whose start offsets are kept.
 	maxRunMarks = 16
 )
 
-// logMark says how long a task's log files were at a time. Log files have no times of their own; what lies behind a
-// mark was written after it.
+// logMark records the sizes of a task's log files at a point in time. Log files contain no timestamps, but data past a
+// mark's offset was written after the mark's time.
 type logMark struct {
-	At    int64    // the node's wall clock, nanoseconds
-	Sizes [2]int64 // of stdout and stderr
-	Run   int      // the run that began here; 0 for a mark that is only one of time
+	At    int64    // Unix nanoseconds by the node's clock
+	Sizes [2]int64 // stdout and stderr
+	Run   int      // the run that started here; 0 for a periodic mark
 }
 
-// logMarks are the marks of one task, oldest first, kept in a file beside the allocation's record.
-type logMarks struct {
+// logIndex holds the marks of one task, oldest first. It is persisted in a file next to the allocation's record.
+type logIndex struct {
 	path string
 
-	mu    sync.Mutex
-	known bool // the file was read
-	marks []logMark
+	mu     sync.Mutex
+	loaded bool // the file has been read
+	marks  []logMark
 }
 
-// marksOf are a task's marks.
-func (a *alloc) marksOf(task string) *logMarks {
+// logIndex returns the log index of a task, creating it if necessary.
+func (a *alloc) logIndex(task string) *logIndex {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.marks == nil {
-		a.marks = map[string]*logMarks{}
+	if a.logIndexes == nil {
+		a.logIndexes = map[string]*logIndex{}
 	}
-	m := a.marks[task]
+	m := a.logIndexes[task]
 	if m == nil {
-		m = &logMarks{path: filepath.Join(a.dir, marksName, task)}
-		a.marks[task] = m
+		m = &logIndex{path: filepath.Join(a.dir, marksName, task)}
+		a.logIndexes[task] = m
 	}
 	return m
 }
 
-// logSizes are the sizes of a task's log files now.
+// logSizes returns the current sizes of a task's log files.
 func (a *alloc) logSizes(task string) [2]int64 {
 	var sizes [2]int64
 	for i, kind := range []LogKind{Stdout, Stderr} {
@@ -67,61 +67,61 @@ func (a *alloc) logSizes(task string) [2]int64 {
 	return sizes
 }
 
-// note adds a mark. One that says nothing new only moves the last one on in time. A file that cannot be written costs
-// the marks after a restart of the agent, nothing else.
-func (m *logMarks) note(mark logMark) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.load()
-	if n := len(m.marks); n > 0 {
-		last := &m.marks[n-1]
+// add appends a mark. If the sizes are unchanged, it only advances the time of the last mark. Write errors are ignored,
+// because they only lose the marks after an agent restart.
+func (x *logIndex) add(mark logMark) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.load()
+	if n := len(x.marks); n > 0 {
+		last := &x.marks[n-1]
 		switch {
-		// its file system frees no heads: offsets began anew
+		// The log was truncated because its file system cannot punch holes, so the old offsets are invalid.
 		case mark.Sizes[0] < last.Sizes[0] || mark.Sizes[1] < last.Sizes[1]:
-			m.marks = nil
-			_ = os.Remove(m.path) // overwritten below in any case
+			x.marks = nil
+			_ = os.Remove(x.path) // rewritten below in any case
 		case mark.Run == 0 && mark.Sizes == last.Sizes:
 			last.At = mark.At
 			return
 		}
 	}
-	if mark.Run > 0 && m.begun(mark) {
+	if mark.Run > 0 && x.mergeRunStart(mark) {
 		return
 	}
-	m.marks = append(m.marks, mark)
-	if len(m.marks) > maxMarks {
-		m.thin()
-		_ = m.write(m.marks, os.O_TRUNC)
+	x.marks = append(x.marks, mark)
+	if len(x.marks) > maxMarks {
+		x.thin()
+		_ = x.write(x.marks, os.O_TRUNC)
 		return
 	}
-	_ = m.write(m.marks[len(m.marks)-1:], os.O_APPEND)
+	_ = x.write(x.marks[len(x.marks)-1:], os.O_APPEND)
 }
 
-// begun reports whether the beginning of a run is marked already: it is attached to, or what was started before it
-// wrote nothing.
-func (m *logMarks) begun(mark logMark) bool {
-	for i, k := range slices.Backward(m.marks) {
+// mergeRunStart reports whether the start of mark's run is already marked. That is the case after a reattach, or if the
+// previous run wrote nothing, in which case its mark is reused.
+func (x *logIndex) mergeRunStart(mark logMark) bool {
+	for i, k := range slices.Backward(x.marks) {
 		if k.Run == 0 {
 			continue
 		}
 		if k.Sizes == mark.Sizes {
-			m.marks[i].Run = mark.Run
+			x.marks[i].Run = mark.Run
 		}
 		return k.Run == mark.Run || k.Sizes == mark.Sizes
 	}
 	return false
 }
 
-// thin keeps every second mark of time in the older half, and the beginnings of the latest runs.
-func (m *logMarks) thin() {
+// thin drops every second periodic mark in the older half, and the start marks of all but the latest runs.
+func (x *logIndex) thin() {
 	runs := 0
-	for _, k := range m.marks {
+	for _, k := range x.marks {
 		if k.Run > 0 {
 			runs++
 		}
 	}
-	n, half := 0, len(m.marks)/2
-	m.marks = slices.DeleteFunc(m.marks, func(k logMark) bool {
+	n, half := 0, len(x.marks)/2
+	x.marks = slices.DeleteFunc(x.marks, func(k logMark) bool {
 		n++
 		if k.Run > 0 {
 			runs--
@@ -131,11 +131,11 @@ func (m *logMarks) thin() {
 	})
 }
 
-func (m *logMarks) write(marks []logMark, how int) error {
-	if err := os.Mkdir(filepath.Dir(m.path), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+func (x *logIndex) write(marks []logMark, flag int) error {
+	if err := os.Mkdir(filepath.Dir(x.path), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	f, err := os.OpenFile(m.path, os.O_WRONLY|os.O_CREATE|unix.O_NOFOLLOW|how, 0o600)
+	f, err := os.OpenFile(x.path, os.O_WRONLY|os.O_CREATE|unix.O_NOFOLLOW|flag, 0o600)
 	if err != nil {
 		return err
 	}
@@ -147,33 +147,33 @@ func (m *logMarks) write(marks []logMark, how int) error {
 	return errors.Join(err, f.Close())
 }
 
-// load reads what an earlier life of the agent left. A line that is torn or makes no sense ends it.
-func (m *logMarks) load() {
-	if m.known {
+// load reads the marks that a previous agent process wrote. It stops at the first truncated or invalid line.
+func (x *logIndex) load() {
+	if x.loaded {
 		return
 	}
-	m.known = true
-	f, err := os.Open(m.path)
+	x.loaded = true
+	f, err := os.Open(x.path)
 	if err != nil {
 		return
 	}
 	defer f.Close()
-	for lines := bufio.NewScanner(f); lines.Scan() && len(m.marks) < 2*maxMarks; {
+	for lines := bufio.NewScanner(f); lines.Scan() && len(x.marks) < 2*maxMarks; {
 		var k logMark
 		n, err := fmt.Sscan(lines.Text(), &k.At, &k.Sizes[0], &k.Sizes[1], &k.Run)
 		if err != nil || n != 4 || k.Sizes[0] < 0 || k.Sizes[1] < 0 {
 			return
 		}
-		m.marks = append(m.marks, k)
+		x.marks = append(x.marks, k)
 	}
 }
 
-// before is the last mark at or before a time.
-func (m *logMarks) before(at int64) (logMark, bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.load()
-	for _, k := range slices.Backward(m.marks) {
+// before returns the last mark at or before the given time.
+func (x *logIndex) before(at int64) (logMark, bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.load()
+	for _, k := range slices.Backward(x.marks) {
 		if k.At <= at {
 			return k, true
 		}
@@ -181,26 +181,26 @@ func (m *logMarks) before(at int64) (logMark, bool) {
 	return logMark{}, false
 }
 
-// begin is how long the log files were when a run began; zero when that is not known any more.
-func (m *logMarks) begin(run int) [2]int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.load()
-	for _, k := range slices.Backward(m.marks) {
-		if k.Run > 0 && k.Run <= run { // an earlier run that wrote nothing began at the same place
+// runStart returns the sizes of the log files when a run started, or zeros if they are no longer known.
+func (x *logIndex) runStart(run int) [2]int64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.load()
+	for _, k := range slices.Backward(x.marks) {
+		if k.Run > 0 && k.Run <= run { // a run shares its offset with an earlier run that wrote nothing
 			return k.Sizes
 		}
 	}
 	return [2]int64{}
 }
 
-// previous are the marks at which the run before the latest began and ended.
-func (m *logMarks) previous() (from, to logMark, ok bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.load()
+// previousRun returns the marks at the start and the end of the run before the latest.
+func (x *logIndex) previousRun() (from, to logMark, ok bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.load()
 	found := 0
-	for _, k := range slices.Backward(m.marks) {
+	for _, k := range slices.Backward(x.marks) {
 		if k.Run == 0 {
 			continue
 		}
@@ -214,8 +214,8 @@ func (m *logMarks) previous() (from, to logMark, ok bool) {
 	return from, to, false
 }
 
-// Since is an offset behind which everything lies that was written since a time, and at most what was written a moment
-// before. When nothing was, it is the end.
+// Since returns an offset after which lies all output written since the given time, and possibly some from just before
+// it. If there is no such output, it returns the end of the file.
 func (l *LogReader) Since(at time.Time) (int64, error) {
 	f, err := l.open()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -232,26 +232,27 @@ func (l *LogReader) Since(at time.Time) (int64, error) {
 	if info.ModTime().Before(at) {
 		return info.Size(), nil
 	}
-	mark, ok := l.marks.before(at.UnixNano())
-	first, end, err := keptRange(f)
+	mark, ok := l.index.before(at.UnixNano())
+	first, end, err := retainedRange(f)
 	if err != nil || !ok {
 		return first, err
 	}
 	return min(max(first, mark.Sizes[l.stream()]), end), nil
 }
 
-// Previous is what the run of the task before the latest has written. ErrNotFound: there was none, or it is not known
-// any more.
+// Previous returns the offsets of the output of the run before the latest. It returns ErrNotFound if there was no such
+// run or its offsets are no longer known.
 func (l *LogReader) Previous() (from, to int64, err error) {
-	a, b, ok := l.marks.previous()
+	a, b, ok := l.index.previousRun()
 	if !ok {
-		return 0, 0, fmt.Errorf("read logs: the task has not been restarted on this node, or that is no longer "+
-			"known: %w", ErrNotFound)
+		return 0, 0,
+			fmt.Errorf("read logs: the task has not restarted on this node, or its previous run is no longer known: %w",
+				ErrNotFound)
 	}
 	return a.Sizes[l.stream()], b.Sizes[l.stream()], nil
 }
 
-// stream is the position of the reader's stream in logMark.Sizes.
+// stream returns the index of the reader's stream in logMark.Sizes.
 func (l *LogReader) stream() int {
 	if strings.HasSuffix(l.rel, string(Stderr)) {
 		return 1

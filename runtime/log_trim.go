@@ -17,24 +17,24 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// minTrimPause bounds how often a flood of output has log files looked at.
+// minTrimPause is the shortest interval between log trims, even under heavy output.
 const minTrimPause = 200 * time.Millisecond
 
-// logBound is what a log file may keep, and how much less is kept when it is cut: as if the oldest of MaxFiles files
-// were dropped.
-type logBound struct {
-	keep int64
-	cut  int64
+// logLimit holds the maximum size of a log file and the additional bytes that are freed when it is exceeded. This
+// mimics dropping the oldest of MaxFiles rotated files.
+type logLimit struct {
+	maxSize int64
+	extra   int64
 }
 
-func boundOf(c state.LogConfig) logBound {
+func logLimitOf(c state.LogConfig) logLimit {
 	file := int64(max(c.MaxFileSizeMB, 1)) << 20
 	keep := int64(max(c.MaxFiles, 1)) * file
-	return logBound{keep: keep, cut: min(file, keep/2)}
+	return logLimit{maxSize: keep, extra: min(file, keep/2)}
 }
 
-// tendLogs keeps log files within their bounds until ctx ends. It looks often when they grow fast.
-func (r *Runner) tendLogs(ctx context.Context) {
+// trimLogsLoop keeps log files within their limits until ctx is canceled. It runs more often when they grow fast.
+func (r *Runner) trimLogsLoop(ctx context.Context) {
 	sizes, last := map[string]int64{}, time.Now()
 	wait := r.cfg.TrimEvery
 	for pause.For(ctx, wait) == nil {
@@ -44,8 +44,8 @@ func (r *Runner) tendLogs(ctx context.Context) {
 	}
 }
 
-// trimAll looks at every log file once. It returns their sizes and when to look again: before any can double what it
-// may keep.
+// trimAll trims every log file once. It returns their sizes and the delay until the next pass, which is short enough
+// that no file can reach twice its limit.
 func (r *Runner) trimAll(old map[string]int64, since time.Duration) (map[string]int64, time.Duration) {
 	r.mu.Lock()
 	allocs := make([]*alloc, 0, len(r.allocs))
@@ -58,51 +58,51 @@ func (r *Runner) trimAll(old map[string]int64, since time.Duration) (map[string]
 		if rec := a.record(); rec == nil || rec.Ended {
 			continue
 		}
-		a.trim(func(path string, size int64, bound logBound) {
+		a.trimLogs(func(path string, size int64, limit logLimit) {
 			sizes[path] = size
 			if grown := size - old[path]; grown > 0 && since > 0 {
-				wait = min(wait, markEvery)
-				wait = min(wait, time.Duration(float64(since)*float64(bound.keep)/float64(grown)/2))
+				wait = min(wait, markInterval)
+				wait = min(wait, time.Duration(float64(since)*float64(limit.maxSize)/float64(grown)/2))
 			}
 		})
 	}
 	return sizes, max(wait, minTrimPause)
 }
 
-// trim bounds the log files of one allocation.
-func (a *alloc) trim(seen func(path string, size int64, bound logBound)) {
+// trimLogs trims the log files of one allocation and calls visit for each.
+func (a *alloc) trimLogs(seen func(path string, size int64, limit logLimit)) {
 	rec := a.record()
 	for _, t := range rec.group().Tasks {
 		if rec.Tasks[t.Name].Runs == 0 || t.LogConfig.Disabled {
 			continue
 		}
-		bound := boundOf(t.LogConfig)
+		limit := logLimitOf(t.LogConfig)
 		var sizes [2]int64
 		for i, kind := range []LogKind{Stdout, Stderr} {
 			rel := logPath(t.Name, kind)
 			path := filepath.Join(a.dir, rel)
-			size, err := trimFile(a.dir, rel, bound, punchHole)
+			size, err := trimFile(a.dir, rel, limit, punchHole)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				a.log.Warn("cannot trim log file", "file", path, "error", err)
 			}
 			sizes[i] = size
-			seen(path, size, bound)
+			seen(path, size, limit)
 		}
-		a.marksOf(t.Name).note(logMark{At: time.Now().UnixNano(), Sizes: sizes})
+		a.logIndex(t.Name).add(logMark{At: time.Now().UnixNano(), Sizes: sizes})
 	}
 }
 
-// errNoHoles says that a file system cannot free the head of a file.
-var errNoHoles = errors.New("the file system cannot free parts of a file")
+// errNoHoles means that the file system cannot punch holes.
+var errNoHoles = errors.New("the file system does not support hole punching")
 
-// trimFile frees the head of a log file that is beyond its bound and returns the file's size. What writes appends,
-// whatever happens at the head, so that no line at the end is lost.
-func trimFile(dir, rel string, bound logBound, punch func(f *os.File, from, to int64) error) (int64, error) {
-	info, err := os.Lstat(filepath.Join(dir, rel)) // cheap, for the many that are small; a link is found out below
+// trimFile frees the start of a log file that exceeds its limit, and returns the file's size. Writers append
+// independently, so no new output is lost.
+func trimFile(dir, rel string, limit logLimit, punch func(f *os.File, from, to int64) error) (int64, error) {
+	info, err := os.Lstat(filepath.Join(dir, rel)) // fast path for small files; Open below rejects symbolic links
 	if err != nil {
 		return 0, err
 	}
-	if info.Mode().IsRegular() && info.Size() <= bound.keep {
+	if info.Mode().IsRegular() && info.Size() <= limit.maxSize {
 		return info.Size(), nil
 	}
 	f, err := safefs.Open(dir, rel, unix.O_RDWR|unix.O_APPEND, 0)
@@ -114,21 +114,21 @@ func trimFile(dir, rel string, bound logBound, punch func(f *os.File, from, to i
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
 		return 0, err
 	}
-	if st.Size <= bound.keep {
+	if st.Size <= limit.maxSize {
 		return st.Size, nil
 	}
 	first, err := firstData(f, st.Size)
-	if err != nil || st.Size-first <= bound.keep {
+	if err != nil || st.Size-first <= limit.maxSize {
 		return st.Size, err
 	}
 	block := max(int64(st.Blksize), 4096)
-	to := (st.Size - bound.keep + bound.cut) / block * block
+	to := (st.Size - limit.maxSize + limit.extra) / block * block
 	if to <= first {
 		return st.Size, nil
 	}
 	err = punch(f, first, to)
 	if errors.Is(err, errNoHoles) {
-		return 0, errors.Join(fmt.Errorf("%w: copied its tail", err), copyTail(f, to))
+		return 0, errors.Join(fmt.Errorf("%w: rewrote the file with its last part", err), copyTail(f, to))
 	}
 	return st.Size, err
 }
@@ -140,13 +140,13 @@ func punchHole(f *os.File, from, to int64) error {
 		return errNoHoles
 	}
 	if err != nil {
-		return fmt.Errorf("free the head of the file: %w", err)
+		return fmt.Errorf("free the start of the file: %w", err)
 	}
 	return nil
 }
 
-// copyTail is for file systems without holes: the tail is kept in memory while the file is emptied, and appended again.
-// Lines written meanwhile come before it, offsets start over.
+// copyTail is the fallback for file systems without holes. It reads the tail into memory, truncates the file and
+// appends the tail again. Lines that are written concurrently precede the tail, and offsets restart at 0.
 func copyTail(f *os.File, from int64) error {
 	tail, err := io.ReadAll(io.NewSectionReader(f, from, 1<<62))
 	if err != nil {

@@ -23,34 +23,34 @@ import (
 // LogKind is one of a task's two output streams.
 type LogKind string
 
-// The streams.
+// The output streams of a task.
 const (
 	Stdout LogKind = "stdout"
 	Stderr LogKind = "stderr"
 )
 
 const (
-	maxLine    = 64 << 10               // longer lines are handed out in pieces
-	followPoll = 200 * time.Millisecond // between looks at a file that is followed
+	maxLine    = 64 << 10               // longer lines are split
+	followPoll = 200 * time.Millisecond // poll interval when following a file
 )
 
-// logPath is a stream's file, relative to the allocation's directory.
+// logPath returns the path of a stream's file, relative to the allocation's directory.
 func logPath(task string, kind LogKind) string {
 	return filepath.Join(logsName, task+"."+string(kind))
 }
 
-// LogReader reads one stream of one task. The file grows at its end while its head is freed, and offsets never change,
-// so that readers can go on where they were. Methods may be called from any goroutine.
+// LogReader reads one output stream of one task. The file grows at its end while its start is freed. Offsets never
+// change, so a reader can resume where it stopped. LogReader is safe for concurrent use.
 type LogReader struct {
-	dir  string
-	rel  string
-	over func() bool // nothing more will be written
+	dir      string
+	rel      string
+	finished func() bool // reports whether the task has stopped writing permanently
 
-	marks *logMarks
+	index *logIndex
 }
 
-// OpenLog gives access to a task's output. ErrNotFound: there is no such allocation or task here. The file itself need
-// not exist yet.
+// OpenLog returns a reader for a task's output. The file need not exist yet. It returns ErrNotFound if the allocation
+// or task is not on this node.
 func (r *Runner) OpenLog(allocID, task string, kind LogKind) (*LogReader, error) {
 	a, err := r.alloc(allocID)
 	if err != nil {
@@ -62,11 +62,14 @@ func (r *Runner) OpenLog(allocID, task string, kind LogKind) (*LogReader, error)
 	if rec := a.record(); rec == nil || rec.task(task) == nil {
 		return nil, fmt.Errorf("read logs: allocation %s has no task %q: %w", allocID, task, ErrNotFound)
 	}
-	return &LogReader{dir: a.dir, rel: logPath(task, kind), over: func() bool { return r.taskOver(allocID, task) },
-		marks: a.marksOf(task)}, nil
+	return &LogReader{dir: a.dir, rel: logPath(task, kind), finished: func() bool {
+		return r.taskFinished(allocID, task)
+	},
+		index: a.logIndex(task)}, nil
 }
 
-// Logs is the file of a task's output. Readers are better served by OpenLog: the head of the file may have been freed.
+// Logs returns the path of a task's log file. Prefer OpenLog for reading, because the start of the file may have been
+// freed.
 func (r *Runner) Logs(allocID, task string, kind LogKind) (path string, err error) {
 	l, err := r.OpenLog(allocID, task, kind)
 	if err != nil {
@@ -75,8 +78,8 @@ func (r *Runner) Logs(allocID, task string, kind LogKind) (path string, err erro
 	return filepath.Join(l.dir, l.rel), nil
 }
 
-// taskOver reports whether a task will not write any more.
-func (r *Runner) taskOver(allocID, task string) bool {
+// taskFinished reports whether a task will write no more output.
+func (r *Runner) taskFinished(allocID, task string) bool {
 	a, err := r.alloc(allocID)
 	if err != nil {
 		return true
@@ -85,8 +88,7 @@ func (r *Runner) taskOver(allocID, task string) bool {
 	return rec == nil || rec.Ended || rec.Tasks[task].State.State == state.TaskDead
 }
 
-// Range says which offsets can be read: first is where the first whole line begins that was kept, end is behind the
-// last byte.
+// Range returns the readable offsets: the start of the first complete line that is retained, and the end of the file.
 func (l *LogReader) Range() (first, end int64, err error) {
 	f, err := l.open()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -96,13 +98,13 @@ func (l *LogReader) Range() (first, end int64, err error) {
 		return 0, 0, err
 	}
 	defer f.Close()
-	return keptRange(f)
+	return retainedRange(f)
 }
 
-// Tail is the offset where the last n lines begin.
+// Tail returns the offset at which the last n lines start.
 func (l *LogReader) Tail(n int) (int64, error) { return l.TailBefore(1<<62, n) }
 
-// TailBefore is the offset where the last n lines before an offset begin.
+// TailBefore returns the offset at which the last n lines before until start.
 func (l *LogReader) TailBefore(until int64, n int) (int64, error) {
 	f, err := l.open()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -112,13 +114,13 @@ func (l *LogReader) TailBefore(until int64, n int) (int64, error) {
 		return 0, err
 	}
 	defer f.Close()
-	first, end, err := keptRange(f)
+	first, end, err := retainedRange(f)
 	end = min(end, until)
 	if err != nil || n <= 0 {
 		return end, err
 	}
 	buf := make([]byte, maxLine)
-	left := n + 1 // the newline before the first of them
+	left := n + 1 // n lines are preceded by one more newline
 	for at := end; at > first; {
 		size := min(int64(len(buf)), at-first)
 		at -= size
@@ -130,7 +132,7 @@ func (l *LogReader) TailBefore(until int64, n int) (int64, error) {
 				continue
 			}
 			if at+i == end-1 {
-				continue // ends the last line
+				continue // terminates the last line
 			}
 			left--
 			if left == 1 {
@@ -141,21 +143,21 @@ func (l *LogReader) TailBefore(until int64, n int) (int64, error) {
 	return first, nil
 }
 
-// Read hands out what there is from offset on, in pieces of at most 64 KiB that end at a line's end where that is
-// possible. An offset before what was kept, or behind the end, moves to the first line kept. With follow it goes on
-// until ctx ends or the task is dead and all was read. emit gets the piece's offset; an error from it ends the reading
-// and is returned. The end of ctx is no error.
+// Read passes the output from offset on to emit, with the offset of each chunk. Chunks have at most 64 KiB and end at a
+// newline where possible. An offset outside the retained range moves to the first retained line. With follow, Read
+// continues until ctx is canceled, or the task is dead and all output has been read. It returns the first error from
+// emit. Cancellation is not an error.
 func (l *LogReader) Read(ctx context.Context, offset int64, follow bool,
 	emit func(offset int64, p []byte) error) error {
 	return l.ReadUntil(ctx, offset, 1<<62, follow, emit)
 }
 
-// ReadUntil is Read that hands out nothing from until on.
+// ReadUntil is like Read but stops at the offset until.
 func (l *LogReader) ReadUntil(ctx context.Context, offset, until int64, follow bool,
 	emit func(offset int64, p []byte) error) error {
-	quiet := 0 // looks in a row that found nothing after the task was dead: what copies its output may lag behind
+	quiet := 0 // consecutive empty polls since the task died; its output may lag behind
 	for {
-		over := l.over()
+		finished := l.finished()
 		next, err := l.drain(ctx, offset, until, emit)
 		if err != nil {
 			return err
@@ -165,7 +167,7 @@ func (l *LogReader) ReadUntil(ctx context.Context, offset, until int64, follow b
 		}
 		if next != offset {
 			quiet = 0
-		} else if over {
+		} else if finished {
 			quiet++
 			if quiet > 2 {
 				return nil
@@ -178,7 +180,7 @@ func (l *LogReader) ReadUntil(ctx context.Context, offset, until int64, follow b
 	}
 }
 
-// drain hands out everything from offset to the end, or to until, and returns where that is.
+// drain emits everything from offset to the end of the file or to until, and returns the next offset.
 func (l *LogReader) drain(ctx context.Context, offset, until int64, emit func(int64, []byte) error) (int64, error) {
 	f, err := l.open()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -190,7 +192,7 @@ func (l *LogReader) drain(ctx context.Context, offset, until int64, emit func(in
 	defer f.Close()
 	buf := make([]byte, maxLine)
 	for ctx.Err() == nil {
-		first, end, err := keptRange(f)
+		first, end, err := retainedRange(f)
 		if err != nil {
 			return offset, err
 		}
@@ -207,7 +209,7 @@ func (l *LogReader) drain(ctx context.Context, offset, until int64, emit func(in
 		if freed, err := isFreed(f, offset); err != nil {
 			return offset, err
 		} else if freed {
-			continue // while it was being read: what was read may be zeros
+			continue // freed during the read, so buf may contain zeros
 		}
 		p := buf[:n]
 		if i := bytes.LastIndexByte(p, '\n'); n == len(buf) && i >= 0 {
@@ -229,9 +231,9 @@ func (l *LogReader) open() (*os.File, error) {
 	return f, nil
 }
 
-// keptRange finds the first line that was kept, and the end. The head is freed in whole blocks, so that the first line
-// left may be a piece; it is skipped.
-func keptRange(f *os.File) (first, end int64, err error) {
+// retainedRange returns the offsets of the first retained line and the end of the file. Whole blocks are freed, so the
+// first line may be partial and is skipped.
+func retainedRange(f *os.File) (first, end int64, err error) {
 	info, err := f.Stat()
 	if err != nil {
 		return 0, 0, fmt.Errorf("read log: %w", err)
@@ -246,7 +248,7 @@ func keptRange(f *os.File) (first, end int64, err error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return 0, 0, fmt.Errorf("read log: %w", err)
 	}
-	zeros := 0 // where the file system frees larger blocks than it says
+	zeros := 0 // the file system may free larger blocks than it reports
 	for zeros < n && buf[zeros] == 0 {
 		zeros++
 	}
@@ -256,14 +258,14 @@ func keptRange(f *os.File) (first, end int64, err error) {
 	return data + int64(zeros), end, nil
 }
 
-// firstData is the offset of the first byte that was not freed; end when there is none.
+// firstData returns the offset of the first byte that has not been freed, or end if there is none.
 func firstData(f *os.File, end int64) (int64, error) {
 	at, err := unix.Seek(int(f.Fd()), 0, unix.SEEK_DATA)
 	switch {
 	case errors.Is(err, unix.ENXIO):
 		return end, nil
 	case errors.Is(err, unix.EINVAL), errors.Is(err, unix.EOPNOTSUPP):
-		return 0, nil // the file system knows no holes
+		return 0, nil // the file system does not support holes
 	case err != nil:
 		return 0, fmt.Errorf("read log: find first data: %w", err)
 	}
@@ -286,57 +288,57 @@ func isFreed(f *os.File, offset int64) (bool, error) {
 
 // LogLine is a line of a task's output.
 type LogLine struct {
-	Text []byte // without its end
-	End  int64  // the offset behind it
-	// When it was written, after a silence up to Config.TrimEvery early; the node's wall clock, nanoseconds. 0 where
-	// that is not known.
+	Text []byte // without the line terminator
+	End  int64  // offset after the line
+	// Time is when the line was written, in Unix nanoseconds by the node's clock, or 0 if unknown. After a period
+	// without output it can be up to Config.TrimEvery too early.
 	Time int64
 }
 
-var errOnePiece = errors.New("one piece is enough")
+var errStopReading = errors.New("stop after the first chunk")
 
-// Lines reads lines from offset on, at most 64 KiB of them and nothing from until on, and says where to go on. A last
-// line that is not ended yet is left for later, unless ended says that nothing more comes.
+// Lines returns up to 64 KiB of lines between offset and until, and the next offset. It holds back an unterminated last
+// line unless ended is set.
 func (l *LogReader) Lines(ctx context.Context, offset, until int64, ended bool) ([]LogLine, int64, error) {
-	var piece []byte
+	var chunk []byte
 	next, err := l.drain(ctx, offset, until, func(_ int64, p []byte) error {
-		piece = p
-		return errOnePiece
+		chunk = p
+		return errStopReading
 	})
-	if err != nil && !errors.Is(err, errOnePiece) {
+	if err != nil && !errors.Is(err, errStopReading) {
 		return nil, next, err
 	}
-	whole := ended || len(piece) == maxLine || next+int64(len(piece)) >= until
+	whole := ended || len(chunk) == maxLine || next+int64(len(chunk)) >= until
 	var lines []LogLine
-	for len(piece) > 0 {
-		size := bytes.IndexByte(piece, '\n') + 1
+	for len(chunk) > 0 {
+		size := bytes.IndexByte(chunk, '\n') + 1
 		if size == 0 {
 			if !whole {
 				break
 			}
-			size = len(piece)
+			size = len(chunk)
 		}
-		line := LogLine{Text: bytes.TrimRight(piece[:size], "\r\n"), End: next + int64(size)}
-		line.Time = l.marks.written(l.stream(), next)
+		line := LogLine{Text: bytes.TrimRight(chunk[:size], "\r\n"), End: next + int64(size)}
+		line.Time = l.index.writtenAt(l.stream(), next)
 		lines = append(lines, line)
-		piece = piece[size:]
+		chunk = chunk[size:]
 		next = line.End
 	}
 	return lines, next, nil
 }
 
-// Over reports whether the task writes nothing more. What copies its output may lag a moment behind.
-func (l *LogReader) Over() bool { return l.over() }
+// Over reports whether the task has stopped writing permanently. Its last output may still arrive shortly afterwards.
+func (l *LogReader) Over() bool { return l.finished() }
 
-// written is the last time at which a stream was known to end at an offset or before.
-func (m *logMarks) written(stream int, offset int64) int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.load()
-	at, _ := slices.BinarySearchFunc(m.marks, offset+1,
+// writtenAt returns the last time at which a stream was known to be at most offset bytes long, or 0.
+func (x *logIndex) writtenAt(stream int, offset int64) int64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.load()
+	at, _ := slices.BinarySearchFunc(x.marks, offset+1,
 		func(k logMark, end int64) int { return cmp.Compare(k.Sizes[stream], end) })
 	if at == 0 {
 		return 0
 	}
-	return m.marks[at-1].At
+	return x.marks[at-1].At
 }

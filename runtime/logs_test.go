@@ -98,27 +98,28 @@ func TestTrimWhileItIsWritten(t *testing.T) {
 		}
 	})
 	wg.Go(func() { // follows; may be overtaken by the trimming, but never sees anything but lines
-		var rest []byte
+		var stopWatchers []byte
 		var next int64
 		err := runtime.FileReader(dir, rel, over).Read(context.Background(), 0, true, func(at int64, p []byte) error {
 			if at != next {
-				rest = nil // overtaken
+				stopWatchers = nil // overtaken
 			}
 			next = at + int64(len(p))
 			if bytes.IndexByte(p, 0) >= 0 {
 				return errors.New("zeros were read")
 			}
-			rest = append(rest, p...)
+			stopWatchers = append(stopWatchers, p...)
 			for {
-				i := bytes.IndexByte(rest, '\n')
+				i := bytes.IndexByte(stopWatchers, '\n')
 				if i < 0 {
 					return nil
 				}
 				var n int
-				if _, err := fmt.Sscanf(string(rest[:i]), "line %d", &n); err != nil || string(rest[:i+1]) != line(n) {
-					return fmt.Errorf("not a line: %.80q", rest[:i])
+				if _, err := fmt.Sscanf(string(stopWatchers[:i]), "line %d", &n); err != nil ||
+					string(stopWatchers[:i+1]) != line(n) {
+					return fmt.Errorf("not a line: %.80q", stopWatchers[:i])
 				}
-				rest = rest[i+1:]
+				stopWatchers = stopWatchers[i+1:]
 			}
 		})
 		if err != nil {
@@ -312,7 +313,7 @@ func TestLogsAreBoundedByTheRunner(t *testing.T) {
 		}
 		defer f.Close()
 		chunk := bytes.Repeat([]byte(strings.Repeat("f", 1023)+"\n"), 256)
-		var most int64
+		var limit int64
 		for range 120 { // 30 MiB in a minute
 			if _, err := f.Write(chunk); err != nil {
 				t.Fatal(err)
@@ -322,10 +323,10 @@ func TestLogsAreBoundedByTheRunner(t *testing.T) {
 			if err := unix.Stat(path, &st); err != nil {
 				t.Fatal(err)
 			}
-			most = max(most, st.Blocks*512)
+			limit = max(limit, st.Blocks*512)
 		}
-		if most > 8<<20 {
-			t.Errorf("%d MiB on disk at most, the bound is 2 MiB", most>>20)
+		if limit > 8<<20 {
+			t.Errorf("%d MiB on disk at most, the bound is 2 MiB", limit>>20)
 		}
 		g.sleep(time.Minute)
 		var st unix.Stat_t

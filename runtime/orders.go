@@ -10,58 +10,59 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Orders is the leader's word on allocations of this node. What is in no list is left alone.
+// Orders is the leader's desired state for allocations of this node. Allocations that are in no list are left alone.
 type Orders struct {
-	Run  []Assigned // start, or keep
-	Stop []string   // end, keep the directory, report
-	Gone []string   // end and remove everything: nobody will ask for it again
-	Rush []string   // of Stop: without their shutdown_delay
+	Run  []Assigned // start or keep running
+	Stop []string   // stop and report, but keep the directory
+	Gone []string   // stop and remove everything permanently
+	Rush []string   // subset of Stop that skips its shutdown_delay
 }
 
 // Assigned is an allocation with the version of the job that it runs.
 type Assigned struct {
 	Alloc *state.Alloc
 	Job   *state.Job
-	// Volumes says what volume names mean to it. The first order counts; nil is from a cluster below level 4.
+	// Volumes determines how volume names resolve. The value in the first order is kept. It is nil in a cluster below
+	// feature level 4.
 	Volumes *state.VolumeScope
-	Images  *state.ImageScope // likewise, for the use of cached images
+	Images  *state.ImageScope // likewise, determines which cached images may be used
 }
 
-// again is how long an ended allocation that the leader names again is not reported again.
-const again = 30 * time.Second
+// reportAgainInterval is the minimum time between repeated reports of a finished allocation.
+const reportAgainInterval = 30 * time.Second
 
-// Obey takes orders. It returns at once; the work is done by Run. Orders only add up: stop and gone are never taken
-// back.
+// Obey applies the leader's orders. It returns immediately, and Run does the work. Orders accumulate: a stop or removal
+// cannot be revoked.
 func (r *Runner) Obey(o Orders) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, as := range o.Run {
 		if err := as.validate(); err != nil {
-			r.log.Error("refuse to run an allocation", "error", err)
+			r.log.Error("refusing to run an invalid allocation", "error", err)
 			continue
 		}
 		r.assign(as)
 	}
 	for _, id := range o.Stop {
-		r.endByOrder(id, wantStop)
+		r.stopAlloc(id, desiredStop)
 	}
 	for _, id := range o.Gone {
-		r.endByOrder(id, wantGone)
+		r.stopAlloc(id, desiredRemove)
 	}
 	for _, id := range o.Rush {
 		if a, ok := r.allocs[id]; ok {
-			a.rush()
+			a.skipShutdownDelay()
 		}
 	}
-	r.kick()
+	r.wake()
 }
 
 func (r *Runner) assign(as Assigned) {
 	if as.Alloc.TerminalClient() {
-		return // by our own word; the leader has it
+		return // this node has already reported it as terminal
 	}
 	if as.Alloc.NodeID != r.cfg.NodeID {
-		r.log.Error("refuse to run an allocation of another node", "alloc", as.Alloc.ID, "node", as.Alloc.NodeID)
+		r.log.Error("refusing to run an allocation of another node", "alloc", as.Alloc.ID, "node", as.Alloc.NodeID)
 		return
 	}
 	a, ok := r.allocs[as.Alloc.ID]
@@ -69,51 +70,51 @@ func (r *Runner) assign(as Assigned) {
 		a = newAlloc(r, as.Alloc.ID)
 		r.allocs[a.id] = a
 	}
-	if a.want != wantRun {
+	if a.desired != desiredRun {
 		return
 	}
 	rec := a.record()
 	if rec != nil && rec.Ended {
-		r.reportAgain(a) // the leader does not know, or forgot: its state was restored from an older one
+		r.reportAgain(a) // the leader missed the report or was restored from an older snapshot
 		return
 	}
 	a.confirm()
-	if rec == nil || !rec.sameRows(as) {
-		a.next = &as
-		a.poke()
+	if rec == nil || !rec.matches(as) {
+		a.pendingUpdate = &as
+		a.signalUpdate()
 	}
 }
 
-func (r *Runner) endByOrder(id string, w want) {
-	if validName(id) != nil {
+func (r *Runner) stopAlloc(id string, w desiredState) {
+	if validateDirName(id) != nil {
 		return
 	}
 	a, ok := r.allocs[id]
 	if !ok {
-		if w == wantGone && !r.driversHave(id) {
+		if w == desiredRemove && !r.driversHave(id) {
 			return
 		}
 		a = newAlloc(r, id)
 		r.allocs[id] = a
 	}
-	if rec := a.record(); rec != nil && rec.Ended && w == wantStop {
+	if rec := a.record(); rec != nil && rec.Ended && w == desiredStop {
 		r.reportAgain(a)
 		return
 	}
-	a.end(w)
+	a.setDesired(w)
 }
 
-// reportAgain repeats the report of an ended allocation that the leader asks for although it confirmed it, but not at
-// each poll: the order may just have crossed the report.
+// reportAgain repeats the acknowledged report of a finished allocation that the leader still lists. It is rate limited,
+// because the order may just have crossed the report.
 func (r *Runner) reportAgain(a *alloc) {
-	if !r.outbox.owes(a) && time.Since(a.touched) >= again {
-		r.outbox.touch(a)
-		r.notify()
+	if !r.outbox.isDirty(a) && time.Since(a.changedAt) >= reportAgainInterval {
+		r.outbox.add(a)
+		r.signalReport()
 	}
 }
 
-// Found lists every allocation on the node, in directories and in drivers, also those that nobody here knows. The
-// leader says what is to become of each.
+// Found returns the IDs of all allocations that have a directory or a driver task on the node, including those without
+// a record. The leader decides what happens to each.
 func (r *Runner) Found() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -121,27 +122,27 @@ func (r *Runner) Found() []string {
 	for id := range r.allocs {
 		ids[id] = struct{}{}
 	}
-	for _, l := range r.drivers {
-		l.addAllocs(ids)
+	for _, inv := range r.drivers {
+		inv.addAllocs(ids)
 	}
 	return slices.Sorted(maps.Keys(ids))
 }
 
 func (r *Runner) driversHave(id string) bool {
-	for _, l := range r.drivers {
-		if l.hasAlloc(id) {
+	for _, inv := range r.drivers {
+		if inv.hasAlloc(id) {
 			return true
 		}
 	}
 	return false
 }
 
-// validate refuses what could not be run, or whose names would lead out of the allocation's directory.
+// validate rejects an assignment that cannot run, or whose names would escape the allocation's directory.
 func (as Assigned) validate() error {
 	if as.Alloc == nil || as.Job == nil {
 		return fmt.Errorf("the order has no allocation or no job")
 	}
-	if err := validName(as.Alloc.ID); err != nil {
+	if err := validateDirName(as.Alloc.ID); err != nil {
 		return fmt.Errorf("allocation ID: %w", err)
 	}
 	for _, g := range as.Job.TaskGroups {
@@ -149,8 +150,8 @@ func (as Assigned) validate() error {
 			continue
 		}
 		for _, t := range g.Tasks {
-			if err := validName(t.Name); err != nil || t.Name == sharedName {
-				return fmt.Errorf("allocation %s: task name %q cannot name a directory", as.Alloc.ID, t.Name)
+			if err := validateDirName(t.Name); err != nil || t.Name == sharedName {
+				return fmt.Errorf("allocation %s: task name %q is not a valid directory name", as.Alloc.ID, t.Name)
 			}
 		}
 		if len(g.Tasks) > 0 {
@@ -161,20 +162,20 @@ func (as Assigned) validate() error {
 		as.Job.Version, as.Alloc.TaskGroup)
 }
 
-func validName(s string) error {
+func validateDirName(s string) error {
 	if s == "" || strings.HasPrefix(s, ".") || strings.ContainsAny(s, "/\x00") || len(s) > 128 {
-		return fmt.Errorf("name %q cannot name a directory", s)
+		return fmt.Errorf("%q is not a valid directory name", s)
 	}
 	return nil
 }
 
-// Local is an allocation of which something may still be on this node, as the leader described it.
+// Local is an allocation that has not been cleaned up on this node, as the leader assigned it.
 type Local struct {
 	*state.Alloc
-	Group *state.TaskGroup // in the version that it runs
+	Group *state.TaskGroup // from the job version that the allocation runs
 }
 
-// Assigned are the allocations of this node.
+// Assigned returns the allocations on this node that have not been cleaned up.
 func (r *Runner) Assigned() []Local {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -190,27 +191,28 @@ func (r *Runner) Assigned() []Local {
 // Remark adds an event to all tasks of an allocation, if it is on this node.
 func (r *Runner) Remark(allocID, kind, message string) {
 	if a, err := r.alloc(allocID); err == nil && a.record() != nil {
-		a.tell("", kind, message)
+		a.emitEvent("", kind, message)
 	}
 }
 
-// CutOff ends the allocations that are not to run for so long without contact to the servers.
-func (r *Runner) CutOff(silent time.Duration) {
-	for _, a := range r.lasting() {
+// CutOff fails the allocations whose stop_on_client_after has elapsed, given how long the node has been disconnected
+// from the servers.
+func (r *Runner) CutOff(disconnected time.Duration) {
+	for _, a := range r.nonStoppingAllocs() {
 		rule := a.record().group().Disconnect
-		if rule == nil || rule.StopOnClientAfter <= 0 || silent < rule.StopOnClientAfter {
+		if rule == nil || rule.StopOnClientAfter <= 0 || disconnected < rule.StopOnClientAfter {
 			continue
 		}
-		a.note(func(rec *record) {
-			rec.Fault = fault{EventCutOff, "stopped by its node, which had no contact to the servers for " +
-				short(rule.StopOnClientAfter)}
+		a.saveBestEffort(func(rec *record) {
+			rec.Fault = fault{EventCutOff, "stopped because the node could not reach the servers for " +
+				formatDuration(rule.StopOnClientAfter)}
 		})
 	}
 }
 
 // NeedsContact reports whether an allocation on this node has stop_on_client_after.
 func (r *Runner) NeedsContact() bool {
-	return slices.ContainsFunc(r.lasting(), func(a *alloc) bool {
+	return slices.ContainsFunc(r.nonStoppingAllocs(), func(a *alloc) bool {
 		rule := a.record().group().Disconnect
 		return rule != nil && rule.StopOnClientAfter > 0
 	})

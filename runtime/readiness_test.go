@@ -236,12 +236,12 @@ func TestRestartKeepsTaskOrder(t *testing.T) {
 		proxy := task("proxy", conf{"kill_after": "1s"})
 		proxy.Lifecycle = &state.Lifecycle{Hook: state.HookPrestart, Sidecar: true}
 		g.run(service(proxy, task("a", conf{"kill_after": "4s"})))
-		began := time.Now()
+		start := time.Now()
 		if err := g.r.RestartAlloc(t.Context(), allocID, ""); err != nil {
 			t.Fatal(err)
 		}
 		tasks := g.view(allocID).Tasks
-		for what, step := range map[string]struct {
+		for description, step := range map[string]struct {
 			at   int64
 			want time.Duration
 		}{
@@ -249,8 +249,8 @@ func TestRestartKeepsTaskOrder(t *testing.T) {
 			"the sidecar stopped":   {tasks["proxy"].FinishedAt, 5 * time.Second},
 			"the main task started": {tasks["a"].StartedAt, 5 * time.Second},
 		} {
-			if got := time.Unix(0, step.at).Sub(began); got != step.want {
-				t.Errorf("%s after %s, want %s", what, got, step.want)
+			if got := time.Unix(0, step.at).Sub(start); got != step.want {
+				t.Errorf("%s after %s, want %s", description, got, step.want)
 			}
 		}
 	})

@@ -24,19 +24,19 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// redactFile keeps the values across restarts of the agent. It is in memory like a task's secrets, or encrypted.
+// redactFile stores the secret values across agent restarts. It is either on an in-memory file system or encrypted.
 const redactFile = redactName + "/" + secretsName + "/values"
 
-// secretValues are the values of the variables that an allocation has read, also earlier ones: a task may still have
-// them. They are kept out of what the node reports and logs.
+// secretValues holds the values of all variables that an allocation has read, including old values that a task may
+// still have. They are redacted from the node's reports and logs.
 type secretValues struct {
 	set    redact.Set
-	saving sync.Mutex
-	lost   bool // the agent found the allocation without saved values, as after a reboot
+	saveMu sync.Mutex
+	lost   bool // the saved values were lost, as after a reboot
 }
 
-// learnSecrets has the values of variables redacted from now on.
-func (a *alloc) learnSecrets(variables []templates.Variable) {
+// addSecrets adds the values of variables to the set that is redacted.
+func (a *alloc) addSecrets(variables []templates.Variable) {
 	grown := false
 	for _, v := range variables {
 		for _, value := range v.Items {
@@ -48,21 +48,22 @@ func (a *alloc) learnSecrets(variables []templates.Variable) {
 		return
 	}
 	if err := a.secrets.save(a.dir, a.r.cfg.HoldSecrets); err != nil {
-		a.log.Warn("after a restart of the agent, crash reports may show values of variables", "error", err)
+		a.log.Warn("cannot save redaction values; crash reports may show variables after the agent restarts", "error",
+			err)
 	}
 }
 
-// relearnSecrets reads the variables of a template that is not rendered again, if their values were lost.
-func (r *renderer) relearnSecrets(ctx context.Context, i int) {
+// reloadSecrets reads the variables of a template that is not rendered again, if their values were lost.
+func (r *renderer) reloadSecrets(ctx context.Context, i int) {
 	if r.a.secrets.lost {
-		_, _ = r.render(ctx, i) // the task starts with the file that it has
+		_, _ = r.render(ctx, i) // the task starts with the existing file
 	}
 }
 
-// save puts the values where load finds them, below the directory of their allocation.
+// save stores the values in the allocation's directory.
 func (s *secretValues) save(dir string, inMemory bool) error {
-	s.saving.Lock()
-	defer s.saving.Unlock()
+	s.saveMu.Lock()
+	defer s.saveMu.Unlock()
 	path := filepath.Join(dir, redactFile)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -72,9 +73,9 @@ func (s *secretValues) save(dir string, inMemory bool) error {
 		return err
 	}
 	if inMemory {
-		err = holdSecrets(dir, redactName)
+		err = mountSecrets(dir, redactName)
 	} else {
-		data, err = seal(data)
+		data, err = encrypt(data)
 	}
 	if err != nil {
 		return err
@@ -82,7 +83,7 @@ func (s *secretValues) save(dir string, inMemory bool) error {
 	return atomicfile.Write(path, data, atomicfile.Options{})
 }
 
-// load takes over what the agent saved before it restarted, if anything.
+// load restores the values that a previous agent process saved, if any.
 func (s *secretValues) load(dir string, inMemory bool) error {
 	data, err := os.ReadFile(filepath.Join(dir, redactFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -91,7 +92,7 @@ func (s *secretValues) load(dir string, inMemory bool) error {
 		return nil
 	}
 	if err == nil && !inMemory {
-		data, err = unseal(data)
+		data, err = decrypt(data)
 	}
 	var texts []string
 	if err == nil {
@@ -115,8 +116,8 @@ func (r *Runner) Redact(text string) string {
 	return text
 }
 
-// changedRecord returns a copy of the record with a change applied, and with the texts that the change added redacted.
-// Every change passes here, so no event or reason reaches the disk or the servers with a secret.
+// changedRecord returns a copy of the record with a change applied and its new texts redacted. Every change passes
+// through here, so no event or reason reaches the disk or the servers with a secret.
 func (a *alloc) changedRecord(change func(*record)) *record {
 	old := a.record()
 	rec := old.clone()
@@ -132,7 +133,7 @@ func (a *alloc) changedRecord(change func(*record)) *record {
 		before := old.Tasks[name]
 		hideNew(&t.Why, before.Why)
 		for i, e := range t.State.Events {
-			if quotesOthers(e) && !slices.Contains(before.State.Events, e) {
+			if needsRedaction(e) && !slices.Contains(before.State.Events, e) {
 				t.State.Events = slices.Clone(t.State.Events)
 				t.State.Events[i].Message = a.secrets.hide(e.Message)
 			}
@@ -142,40 +143,40 @@ func (a *alloc) changedRecord(change func(*record)) *record {
 	return rec
 }
 
-// quotesOthers reports whether an event may have text from a driver, a task or an interpolated value. The others are
-// fixed sentences with names from the job, which stay readable even if a variable has the same value.
-func quotesOthers(e state.TaskEvent) bool {
+// needsRedaction reports whether an event may contain text from a driver, a task or an interpolated value. Other events
+// are fixed sentences with names from the job, which stay readable even if a variable has the same value.
+func needsRedaction(e state.TaskEvent) bool {
 	switch e.Type {
 	case EventReceived, EventSetup, EventStarted, EventReattached, EventTerminated, EventSignaling, EventCheckPassing,
 		state.TaskEventMissing:
 		return false
-	case EventTemplate:
+	case EventTemplate: // the prefix is shared with prepareFiles and notify
 		return !strings.HasPrefix(e.Message, "rendered ")
 	}
 	return true
 }
 
-// redacted is an error that says less than what it wraps.
-type redacted struct {
+// redactedError wraps an error and replaces its message with a redacted one.
+type redactedError struct {
 	error
 	text string
 }
 
-// Error is the text without secrets.
-func (r redacted) Error() string { return r.text }
+// Error returns the redacted message.
+func (e redactedError) Error() string { return e.text }
 
-// Unwrap tells what kind of error it is.
-func (r redacted) Unwrap() error { return r.error }
+// Unwrap returns the original error.
+func (e redactedError) Unwrap() error { return e.error }
 
-// redact takes the values of variables out of an error: functions quote what they cannot use, and errors become events.
+// redact removes variable values from an error. Template functions quote invalid arguments, and errors become events.
 func (a *alloc) redact(err error) error {
 	if err == nil || errors.Is(err, templates.ErrMissing) {
 		return err
 	}
-	return redacted{err, a.secrets.hide(err.Error())}
+	return redactedError{err, a.secrets.hide(err.Error())}
 }
 
-func seal(data []byte) ([]byte, error) {
+func encrypt(data []byte) ([]byte, error) {
 	c, err := bootCipher()
 	if err != nil {
 		return nil, err
@@ -183,19 +184,19 @@ func seal(data []byte) ([]byte, error) {
 	return c.Seal(nil, nil, data, nil), nil
 }
 
-func unseal(data []byte) ([]byte, error) {
+func decrypt(data []byte) ([]byte, error) {
 	c, err := bootCipher()
 	if err != nil {
 		return nil, err
 	}
 	if data, err = c.Open(nil, nil, data, nil); err != nil {
-		return nil, fmt.Errorf("decrypt the values, whose key ends with a reboot: %w", err)
+		return nil, fmt.Errorf("decrypt the values (the key does not survive a reboot): %w", err)
 	}
 	return data, nil
 }
 
-// bootCipher encrypts what an agent that cannot mount a tmpfs must keep across its restarts. The key is in shared
-// memory, one for each user, so the disk alone reveals nothing and a reboot ends it.
+// bootCipher returns the cipher for data that an agent which cannot mount a tmpfs keeps across restarts. Each user has
+// one key in shared memory, so the disk alone reveals nothing and a reboot destroys the key.
 func bootCipher() (cipher.AEAD, error) {
 	path := fmt.Sprintf("/dev/shm/drover-%d.key", os.Geteuid())
 	key := make([]byte, 32)
@@ -232,7 +233,7 @@ func readKey(path string, key []byte) error {
 	return err
 }
 
-// createKey makes a complete key appear at path, unless another agent is faster.
+// createKey atomically creates a key file at path. It succeeds if another agent creates the file first.
 func createKey(path string, size int) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "drover-")
 	if err != nil {

@@ -10,82 +10,83 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// MaxReport bounds the allocations in one report, so that a report fits in one log entry together with others.
+// MaxReport limits the allocations in one report, so that several reports fit in one Raft log entry.
 const MaxReport = 100
 
-// maxReportBytes bounds its size: several reports share one log entry of 1 MiB.
+// maxReportBytes limits the size of a report, because several reports share one log entry of 1 MiB.
 const maxReportBytes = 256 << 10
 
-// shortMessage is to what the messages of an allocation's events are cut when it would be too large otherwise, in
-// bytes.
+// shortMessage is the length in bytes to which event messages are truncated if a report is too large.
 const shortMessage = 200
 
-// outbox remembers which allocations the leader has not confirmed. One counter stamps changes and reports alike, so
-// that a change that a report missed is always newer than it. Guarded by Runner.mu.
+// outbox tracks the allocations with changes that the leader has not acknowledged. Changes and reports are numbered by
+// one counter, so a change that a report missed always has a higher number. It is guarded by Runner.mu.
 type outbox struct {
-	clock uint64
-	owed  map[string]*alloc // changed since the last confirmed report
-	last  uint64            // sequence of the latest report
-	upto  uint64            // newest change in it
+	clock      uint64
+	dirty      map[string]*alloc // changed since the last acknowledged report
+	lastSeq    uint64            // sequence number of the latest report
+	lastChange uint64            // newest change in that report
 }
 
-// touch notes that an allocation has changed.
-func (l *outbox) touch(a *alloc) {
-	if l.owed == nil {
-		l.owed = map[string]*alloc{}
+// add records that an allocation has changed.
+func (o *outbox) add(a *alloc) {
+	if o.dirty == nil {
+		o.dirty = map[string]*alloc{}
 	}
-	l.clock++
-	a.changed, a.touched = l.clock, time.Now()
-	l.owed[a.id] = a
+	o.clock++
+	a.changeSeq, a.changedAt = o.clock, time.Now()
+	o.dirty[a.id] = a
 }
 
-func (l *outbox) drop(a *alloc) { delete(l.owed, a.id) }
+func (o *outbox) remove(a *alloc) { delete(o.dirty, a.id) }
 
-func (l *outbox) owes(a *alloc) bool {
-	_, ok := l.owed[a.id]
+func (o *outbox) isDirty(a *alloc) bool {
+	_, ok := o.dirty[a.id]
 	return ok
 }
 
-// take picks what goes into the next report, oldest changes first.
-func (l *outbox) take() (seq uint64, allocs []*alloc, stamps []uint64) {
-	if len(l.owed) == 0 {
+// take selects the allocations for the next report, oldest change first.
+func (o *outbox) take() (seq uint64, allocs []*alloc, stamps []uint64) {
+	if len(o.dirty) == 0 {
 		return 0, nil, nil
 	}
-	allocs = slices.SortedFunc(maps.Values(l.owed), func(x, y *alloc) int { return cmp.Compare(x.changed, y.changed) })
+	allocs = slices.SortedFunc(maps.Values(o.dirty), func(x, y *alloc) int {
+		return cmp.Compare(x.changeSeq, y.changeSeq)
+	})
 	allocs = allocs[:min(len(allocs), MaxReport)]
-	l.clock++
-	l.last, l.upto = l.clock, allocs[len(allocs)-1].changed
+	o.clock++
+	o.lastSeq, o.lastChange = o.clock, allocs[len(allocs)-1].changeSeq
 	for _, a := range allocs {
-		stamps = append(stamps, a.changed)
+		stamps = append(stamps, a.changeSeq)
 	}
-	return l.last, allocs, stamps
+	return o.lastSeq, allocs, stamps
 }
 
-// cut says that the report with this sequence ends with the change last: what was to follow did not fit.
-func (l *outbox) cut(seq, last uint64) {
-	if seq == l.last {
-		l.upto = last
+// truncate records that report seq includes only the changes up to lastChange, because the rest did not fit.
+func (o *outbox) truncate(seq, lastChange uint64) {
+	if seq == o.lastSeq {
+		o.lastChange = lastChange
 	}
 }
 
-// ack confirms the latest report. Confirmations of older ones are ignored: what they had is in the latest too.
-func (l *outbox) ack(seq uint64) {
-	if seq != l.last || seq == 0 {
+// ack acknowledges the latest report. It ignores older reports, whose content the latest one includes.
+func (o *outbox) ack(seq uint64) {
+	if seq != o.lastSeq || seq == 0 {
 		return
 	}
-	for id, a := range l.owed {
-		if a.changed <= l.upto {
-			delete(l.owed, id)
+	for id, a := range o.dirty {
+		if a.changeSeq <= o.lastChange {
+			delete(o.dirty, id)
 		}
 	}
 }
 
-// Reports tells that there is something to report. Many changes may come as one.
+// Reports returns a channel that signals when there is something to report. Signals are coalesced.
 func (r *Runner) Reports() <-chan struct{} { return r.reports }
 
-// TakeReport returns the allocations that changed since the last confirmed report, at most 100 (call again after
-// AckReport: Reports tells), and the report's sequence number, which grows within a boot of the agent. A report that is
-// not confirmed is contained in the next. Sequence 0: there is nothing to report.
+// TakeReport returns up to MaxReport allocations that changed since the last acknowledged report, and a sequence number
+// that increases within one run of the agent. If more remain, Reports signals again after AckReport. An unacknowledged
+// report is included in the next one. The sequence number is 0 if there is nothing to report.
 func (r *Runner) TakeReport() (seq uint64, allocs []state.AllocReport) {
 	r.mu.Lock()
 	seq, due, stamps := r.outbox.take()
@@ -93,9 +94,9 @@ func (r *Runner) TakeReport() (seq uint64, allocs []state.AllocReport) {
 	size := 0
 	for i, a := range due {
 		report := a.report()
-		if size += sizeOf(report); size > maxReportBytes && i > 0 {
+		if size += reportSize(report); size > maxReportBytes && i > 0 {
 			r.mu.Lock()
-			r.outbox.cut(seq, stamps[i-1])
+			r.outbox.truncate(seq, stamps[i-1])
 			r.mu.Unlock()
 			break
 		}
@@ -104,24 +105,24 @@ func (r *Runner) TakeReport() (seq uint64, allocs []state.AllocReport) {
 	return seq, allocs
 }
 
-// sizeOf is how many bytes a report of one allocation takes.
-func sizeOf(r state.AllocReport) int {
+// reportSize returns the encoded size of an allocation's report.
+func reportSize(r state.AllocReport) int {
 	data, err := json.Marshal(r)
 	if err != nil {
-		return maxReportBytes // never: it is plain data
+		return maxReportBytes // unreachable: a report is plain data
 	}
 	return len(data)
 }
 
-// bounded is a report that fits into a report of its own, whatever drivers and tasks said: messages are shortened, then
-// the ends of outputs left out, then the older events. The node's word of how an allocation stands must never be too
-// long to be taken.
-func bounded(r state.AllocReport) state.AllocReport {
-	r.Description = cutMessage(r.Description, maxMessage)
-	for _, lighten := range []func(*state.TaskState){
+// shrinkReport reduces an allocation's report until it fits in maxReportBytes, so that long driver or task output never
+// blocks a status update. In order, it shortens messages, drops crash output, drops older events and drops the list of
+// variables.
+func shrinkReport(r state.AllocReport) state.AllocReport {
+	r.Description = truncateMessage(r.Description, maxMessage)
+	for _, shrink := range []func(*state.TaskState){
 		func(t *state.TaskState) {
 			for i := range t.Events {
-				t.Events[i].Message = cutMessage(t.Events[i].Message, shortMessage)
+				t.Events[i].Message = truncateMessage(t.Events[i].Message, shortMessage)
 			}
 		},
 		func(t *state.TaskState) { t.Crash = nil },
@@ -132,84 +133,84 @@ func bounded(r state.AllocReport) state.AllocReport {
 			}
 		},
 	} {
-		if sizeOf(r) <= maxReportBytes {
+		if reportSize(r) <= maxReportBytes {
 			return r
 		}
 		for name, t := range r.Tasks {
-			lighten(&t)
+			shrink(&t)
 			r.Tasks[name] = t
 		}
 	}
 	return r
 }
 
-// NodeReport is TakeReport in the form that goes into the log. Seq 0: there is nothing to report.
+// NodeReport is like TakeReport but returns the form that is written to the Raft log.
 func (r *Runner) NodeReport() state.NodeReport {
 	seq, allocs := r.TakeReport()
 	return state.NodeReport{NodeID: r.cfg.NodeID, Boot: r.cfg.Boot, Seq: seq, Allocs: allocs}
 }
 
-// AckReport confirms that the leader has the report with this sequence number.
+// AckReport records that the leader has received the report with this sequence number.
 func (r *Runner) AckReport(seq uint64) {
 	r.mu.Lock()
 	r.outbox.ack(seq)
-	more := len(r.outbox.owed) > 0
+	pending := len(r.outbox.dirty) > 0
 	r.mu.Unlock()
 	r.acked.notify()
-	if more {
-		r.notify()
+	if pending {
+		r.signalReport()
 		return
 	}
-	r.kick() // ended allocations may be collected now
+	r.wake() // finished allocations can now be garbage collected
 }
 
-// ReportAll has every allocation reported again: the leader's state was restored from an older one.
+// ReportAll reports every allocation again. Call it after the leader's state was restored from an older snapshot.
 func (r *Runner) ReportAll() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range r.allocs {
 		if a.record() != nil {
-			r.outbox.touch(a)
+			r.outbox.add(a)
 		}
 	}
-	r.notify()
+	r.signalReport()
 }
 
-// notify never blocks: one signal stands for many.
-func (r *Runner) notify() {
+// signalReport signals the Reports channel without blocking.
+func (r *Runner) signalReport() {
 	select {
 	case r.reports <- struct{}{}:
 	default:
 	}
 }
 
-// report derives what the leader is told of the allocation from its current state.
+// report derives the allocation's report from its current state.
 func (a *alloc) report() state.AllocReport {
 	a.mu.Lock()
 	rec := a.rec
-	trouble := a.trouble
+	lastError := a.lastError
 	measured := a.health
 	a.mu.Unlock()
-	rep := state.AllocReport{ID: a.id, Status: state.ClientPending, Description: trouble, Health: measured.health}
+	rep := state.AllocReport{ID: a.id, Status: state.ClientPending, Description: lastError, Health: measured.health}
 	if rec == nil {
 		return rep
 	}
-	if rep.Health == state.HealthHealthy { // the record may have changed since
-		if why, runs := a.notWell(rec); why != "" || runs != measured.runs {
+	if rep.Health == state.HealthHealthy { // the record may have changed since the measurement
+		if reason, runs := a.notReadyReason(rec); reason != "" || runs != measured.runs {
 			rep.Health = state.HealthStarting
 		}
 	}
 	rep.Status, rep.Description = rec.status()
 	switch {
 	case rec.Ended:
-	case trouble != "":
-		rep.Description = trouble
-	case measured.why != "" && rec.Stop == "":
-		rep.Description = measured.why
+	case lastError != "":
+		rep.Description = lastError
+	case measured.reason != "" && rec.Stop == "":
+		rep.Description = measured.reason
 	}
 	rep.Tasks = a.taskStates(rec)
 	state.BoundCrashTails(rep.Tasks)
-	return bounded(rep)
+	return shrinkReport(rep)
 }
 
 func (a *alloc) taskStates(rec *record) map[string]state.TaskState {

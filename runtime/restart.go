@@ -27,16 +27,16 @@ type RestartOptions struct {
 
 // restartRequest is a user's restart that is waiting for the leader's grant.
 type restartRequest struct {
-	Until           int64 // when it expires; the node's wall clock, nanoseconds
+	Until           int64 // expiry; Unix nanoseconds by the node's clock
 	NoShutdownDelay bool  `json:",omitempty"`
 }
 
 func (q restartRequest) valid() bool { return time.Now().UnixNano() < q.Until }
 
 const (
-	// maxDeregisterWait bounds the wait for the leader to learn that a task is restarting.
+	// maxDeregisterWait limits the wait for the leader to learn that a task is restarting.
 	maxDeregisterWait = 3 * time.Second
-	// maxUndecidedWait bounds the wait for other tasks to find out whether a grant restarts them too.
+	// maxUndecidedWait limits the wait for other tasks to find out whether a grant restarts them too.
 	maxUndecidedWait = 30 * time.Second
 )
 
@@ -57,15 +57,15 @@ func (r *Runner) Restart(ctx context.Context, allocID, task string, o RestartOpt
 func (r *Runner) budgeted() bool { return r.cfg.Budgeted != nil && r.cfg.Budgeted() }
 
 func (a *alloc) restart(ctx context.Context, name string, o RestartOptions) error {
-	tasks, err := a.living(name)
+	tasks, err := a.activeTasks(name)
 	if err != nil {
 		return err
 	}
 	if name != "" && tasks[0].record().Phase == phaseDead {
-		return fmt.Errorf("task %q has ended", name)
+		return fmt.Errorf("task %q has already finished", name)
 	}
 	queue := o.Queue > 0 && a.r.budgeted()
-	a.note(func(rec *record) {
+	a.saveBestEffort(func(rec *record) {
 		for _, t := range tasks {
 			rec.setTask(t.name, func(tr *taskRecord) {
 				if queue && tr.Phase == phaseRunning && tr.Restart == "" {
@@ -87,16 +87,16 @@ func (a *alloc) restart(ctx context.Context, name string, o RestartOptions) erro
 	return nil
 }
 
-// awaitRestart waits until a voluntary restart of the task is over.
+// awaitRestart waits until a voluntary restart of the task is complete.
 func (t *task) awaitRestart(ctx context.Context) error {
 	for {
-		changed := t.a.recorded.wait()
+		changed := t.a.recordChanged.wait()
 		if t.record().Restart == "" {
 			return nil
 		}
 		select {
 		case <-changed:
-		case <-t.ended:
+		case <-t.done:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
@@ -104,8 +104,8 @@ func (t *task) awaitRestart(ctx context.Context) error {
 	}
 }
 
-// beginRestart starts the procedure for a running task, and ends the delay of one that is waiting to be restarted. Any
-// other task is about to start anyway, or has ended.
+// beginRestart starts the procedure for a running task, and cancels the delay of one that is waiting to be restarted.
+// Any other task is about to start anyway, or has finished.
 func (tr *taskRecord) beginRestart(reason string, noDelay bool) {
 	if tr.Phase != phaseRunning && (tr.Phase != phasePending || tr.DueAt == 0) {
 		return
@@ -144,21 +144,21 @@ func (tr *taskRecord) pendingRestart() string {
 	return ""
 }
 
-// restart stops a running task whose voluntary restart has begun.
-func (t *task) restart(ctx context.Context, result <-chan waited) {
+// handleRestart stops a running task whose voluntary restart has begun.
+func (t *task) handleRestart(ctx context.Context, result <-chan waitResult) {
 	tr := t.record()
-	why := &killReason{kind: EventRestartSignaled, message: tr.Restart}
+	reason := &killReason{kind: EventRestartSignaled, message: tr.Restart}
 	if tr.Restart == shutdownReason {
-		why.kind = EventNodeShutdown
+		reason.kind = EventNodeShutdown
 	}
 	if !tr.NoShutdownDelay && tr.LeftAt == 0 {
 		t.awaitDeregistration()
 	}
 	if !t.awaitStopOrder() {
-		return // it is stopped instead, or the agent is
+		return // the task was killed, or the agent is stopping
 	}
-	if x, ok := t.shutDown(ctx, result, why, tr.NoShutdownDelay); ok {
-		t.exited(ctx, x, t.killed(), tr.Restart)
+	if x, ok := t.shutDown(ctx, result, reason, tr.NoShutdownDelay); ok {
+		t.recordExit(ctx, x, t.killed(), tr.Restart)
 	}
 }
 
@@ -167,16 +167,16 @@ func (t *task) restart(ctx context.Context, result <-chan waited) {
 func (t *task) awaitStopOrder() bool {
 	undecided := time.NewTimer(maxUndecidedWait)
 	defer undecided.Stop()
-	for patient := true; ; {
-		changed := t.a.recorded.wait()
-		if !t.a.record().stopsAfterOthers(t.name, patient) {
+	for waitForUndecided := true; ; {
+		changed := t.a.recordChanged.wait()
+		if !t.a.record().stopsAfterOthers(t.name, waitForUndecided) {
 			return true
 		}
 		select {
 		case <-changed:
 		case <-undecided.C:
-			patient = false
-		case <-t.work.Done():
+			waitForUndecided = false
+		case <-t.killCtx.Done():
 			return false
 		}
 	}
@@ -201,12 +201,12 @@ func (t *task) awaitDeregistration() {
 	if t.a.r.cfg.Linger == nil || len(t.a.record().group().AllServices()) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(t.work, maxDeregisterWait)
+	ctx, cancel := context.WithTimeout(t.killCtx, maxDeregisterWait)
 	defer cancel()
-	t.a.touch() // the change may be recorded and not yet marked for reporting
+	t.a.markDirty() // the change may be recorded and not yet marked for reporting
 	for {
 		acked := t.a.r.acked.wait()
-		if t.a.r.reported(t.a) {
+		if t.a.r.isAcked(t.a) {
 			return
 		}
 		select {
@@ -217,9 +217,9 @@ func (t *task) awaitDeregistration() {
 	}
 }
 
-// reported reports whether the leader has confirmed the allocation's latest change.
-func (r *Runner) reported(a *alloc) bool {
+// isAcked reports whether the leader has acknowledged the allocation's latest change.
+func (r *Runner) isAcked(a *alloc) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.outbox.owes(a)
+	return !r.outbox.isDirty(a)
 }

@@ -9,50 +9,53 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// restartWindow counts the restarts of the current interval of a restart policy.
+// restartWindow counts the restarts in the current interval of a restart policy.
 type restartWindow struct {
-	Since int64 `json:",omitempty"` // begin of the interval; the node's wall clock, nanoseconds
-	Count int   `json:",omitempty"` // restarts since
+	Since int64 `json:",omitempty"` // start of the interval; Unix nanoseconds by the node's clock
+	Count int   `json:",omitempty"` // restarts in the interval
 }
 
-// verdict is what a restart policy says of a task that has ended.
-type verdict struct {
+// restartDecision is the result of applying a restart policy to a task that has exited.
+type restartDecision struct {
 	restart bool
-	delay   time.Duration // before the restart
+	delay   time.Duration // wait before the restart
 	reason  string
-	window  restartWindow // to be remembered
+	window  restartWindow // new state for the caller to record
 }
 
-// judgeRestart decides whether a task that ended is started again. It is pure: the jitter comes from who and how often.
-func judgeRestart(p state.RestartPolicy, w restartWindow, now time.Time, id TaskID, run int) verdict {
+// decideRestart decides whether a task that exited is restarted. It is deterministic, because the jitter derives from
+// the task ID and the run. The prefix "restarting in " must stay: state.TaskEvent.VoluntaryRestart matches it.
+func decideRestart(p state.RestartPolicy, w restartWindow, now time.Time, id TaskID, run int) restartDecision {
 	since := time.Unix(0, w.Since)
-	if w.Since == 0 || now.Before(since) || now.Sub(since) >= p.Interval { // before: somebody set the clock back
+	if w.Since == 0 || now.Before(since) || now.Sub(since) >= p.Interval { // Before: the clock was set back
 		w = restartWindow{Since: now.UnixNano()}
 		since = now
 	}
 	delay := p.Delay + jitter(p.Delay, id, run)
 	if w.Count < p.Attempts {
 		w.Count++
-		return verdict{restart: true, delay: delay, window: w,
-			reason: fmt.Sprintf("restarting in %s (restart %d of %d within %s)", short(delay), w.Count, p.Attempts,
-				short(p.Interval))}
+		return restartDecision{restart: true, delay: delay, window: w,
+			reason: fmt.Sprintf("restarting in %s (restart %d of %d within %s)", formatDuration(delay), w.Count,
+				p.Attempts,
+				formatDuration(p.Interval))}
 	}
 	if p.Mode == state.RestartModeDelay {
 		next := since.Add(p.Interval)
-		return verdict{restart: true, delay: next.Sub(now) + delay, window: restartWindow{Since: next.UnixNano(),
-			Count: 1},
-			reason: fmt.Sprintf("restarting in %s, in the next interval; all %d restarts within %s are used up",
-				short(next.Sub(now)+delay), p.Attempts, short(p.Interval))}
+		return restartDecision{restart: true, delay: next.Sub(now) + delay,
+			window: restartWindow{Since: next.UnixNano(),
+				Count: 1},
+			reason: fmt.Sprintf("restarting in %s, in the next interval; all %d restarts within %s are exhausted",
+				formatDuration(next.Sub(now)+delay), p.Attempts, formatDuration(p.Interval))}
 	}
 	if p.Attempts == 0 {
-		return verdict{window: w, reason: `the restart policy allows no restarts (attempts = 0, mode = "fail")`}
+		return restartDecision{window: w, reason: `the restart policy allows no restarts (attempts = 0, mode = "fail")`}
 	}
-	return verdict{window: w,
-		reason: fmt.Sprintf(`all %d restarts within %s are used up and mode is "fail"`, p.Attempts, short(p.Interval))}
+	return restartDecision{window: w,
+		reason: fmt.Sprintf(`all %d restarts within %s are exhausted and mode is "fail"`, p.Attempts, formatDuration(p.Interval))}
 }
 
-// jitter is up to a quarter of d, the same for the same run of the same task, so that allocations that fail together do
-// not start together.
+// jitter returns up to a quarter of d, so that allocations that fail together do not restart together. The result is
+// the same for the same run of the same task.
 func jitter(d time.Duration, id TaskID, run int) time.Duration {
 	if d < 4 {
 		return 0
@@ -63,8 +66,8 @@ func jitter(d time.Duration, id TaskID, run int) time.Duration {
 	return time.Duration(sum % uint64(d/4+1))
 }
 
-// short prints a duration without needless digits.
-func short(d time.Duration) string {
+// formatDuration formats a duration without needless digits.
+func formatDuration(d time.Duration) string {
 	if d > time.Second {
 		d = d.Round(100 * time.Millisecond)
 	}
@@ -77,7 +80,8 @@ func short(d time.Duration) string {
 	return s
 }
 
-// backoff is the wait before try n (from 0) of something that is not counted: 1 s, doubled, at most 30 s.
-func backoff(n int) time.Duration {
+// retryDelay returns the delay before retry n, counted from 0, of an operation that no restart policy governs. It
+// starts at 1 s and doubles up to 30 s.
+func retryDelay(n int) time.Duration {
 	return min(time.Second<<min(n, 5), 30*time.Second)
 }

@@ -19,80 +19,80 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Config is what a Runner needs to know. DefaultConfig gives the figures.
+// Config configures a Runner. DefaultConfig returns the defaults.
 type Config struct {
 	NodeID    string
-	Dir       string            // <data>/client; allocations live in allocs/ below it
+	Dir       string            // <data>/client; allocations are in its allocs subdirectory
 	Drivers   map[string]Driver // by canonical name
-	ClusterID func() string     // "" while it is not known; nil means always
+	ClusterID func() string     // returns "" while the ID is unknown; may be nil
 	Node      func() *state.Node
-	Boot      uint64 // the agent's boot counter; reports are of this boot
-	BootID    string // the kernel's boot ID; "" means that a reboot is never noticed
+	Boot      uint64 // the agent's boot counter, included in reports
+	BootID    string // the kernel's boot ID; "" disables reboot detection
 
-	// Steps gives what an allocation needs before its tasks start besides its directories; nil means nothing. It is
-	// called often and must be cheap; the work is in the steps.
+	// Steps returns the setup steps of an allocation in addition to its directories. It is called often and must be
+	// cheap; the steps do the work. It may be nil.
 	Steps func(StepInput) []Step
 	// Probe returns the function that probes one check during the current run of its task; nil means that checks are
 	// not run.
 	Probe func(StepInput, state.GroupCheck) Probe
 	// Checks is an alternative to Probe for programs that schedule checks themselves. It may return nil.
 	Checks func(StepInput) Checker
-	// Complete changes a task's specification before it starts: what steps made, such as NetNS. nil means nothing.
+	// Complete adds the results of the steps, such as NetNS, to a task's specification before it starts. It may be nil.
 	Complete func(StepInput, *TaskSpec)
 
-	Cgroup  string // parent of the tasks' cgroups below the root, "/drover/<node>"; "" means none are asked for
-	Cgroups string // where the cgroup file systems are mounted, to read what tasks use; "" means that drivers are asked
-	// Pin keeps a cgroup on some cores, see Cpusets; nil means that cores are not kept apart.
+	Cgroup  string // parent of the tasks' cgroups, "/drover/<node>"; "" disables cgroups
+	Cgroups string // the cgroup mount, for reading usage; "" means that drivers are queried instead
+	// Pin restricts a cgroup to cores, see Cpusets. nil disables pinning.
 	Pin func(cgroup string, cores []int) error
-	// Weigh has an allocation's cgroup bear its weight, see AllocGroups; nil means that all weigh the same.
+	// Weigh sets the CPU weight of an allocation's cgroup, see AllocGroups. nil gives all allocations the same weight.
 	Weigh func(cgroup string, shares int64) error
-	// Volume is where the node has a volume that an operator made, "" where there is none; nil means that none is.
+	// Volume returns the path of a volume that an operator created on this node, or "". It may be nil.
 	Volume func(name string) string
-	// Devices are those of this node that tasks may get; nil means none.
+	// Devices returns the devices that tasks can use. It may be nil.
 	Devices func() []HostDevice
 
-	// Download fetches an artifact into an empty directory, as Fetched below it. It ends with ctx, and its errors hold
-	// no credentials. nil means that tasks with artifacts fail.
+	// Download downloads an artifact into an empty directory under the name Fetched. It must return when ctx is
+	// canceled, and its errors must not contain credentials. If it is nil, tasks with artifacts fail.
 	Download func(ctx context.Context, dir string, d Download) error
-	// LocalFiles are the files of this node that containers may name as the source of an artifact or an image.
+	// LocalFiles are the files of this node that containers may use as the source of an artifact or an image.
 	LocalFiles *LocalFiles
 
-	// Values answer what templates read; nil means what Node and Services say. NodeChanged and ServicesChanged tell of
-	// changes then.
+	// Values provides the data that templates read. If it is nil, the data comes from Node and Services, and the caller
+	// signals changes with NodeChanged and ServicesChanged.
 	Values Values
-	// Services is what the node knows of services; nil, or a nil answer, means nothing yet.
+	// Services returns the node's service table, or nil if it has none yet. It may be nil.
 	Services func() *state.NetTable
-	// Variables reads a variable of the cluster for a task, as of the index that its allocation's row says, or with
-	// below all whose paths begin so. ErrUnavailable: try again. nil means that there are none.
+	// Variables reads a cluster variable for a task as of the allocation's VariablesIndex. With below, it reads all
+	// variables that have path as a prefix. ErrUnavailable causes a retry. If it is nil, there are no variables.
 	Variables func(ctx context.Context, a *state.Alloc, task, path string, below bool) ([]templates.Variable, error)
 	// Budgeted reports whether the leader grants restarts within a disruption budget; nil means that it does not, and
 	// that tasks restart without waiting.
 	Budgeted func() bool
-	// Linger is how long others may still call an allocation that has left its services, until all nodes know it. Its
-	// tasks get their kill signal after that. nil means not at all.
+	// Linger returns how long a deregistered allocation can still receive traffic, until all nodes know of the change.
+	// Its tasks get their kill signal after that time. nil means no delay.
 	Linger func() time.Duration
-	// Called reports whether an allocation has callers whom its programs have not heard yet: they would be turned
-	// away when those end. nil means that it never has.
+	// Called reports whether an allocation has connections that its tasks have not accepted yet, and that would be
+	// refused if the tasks stopped. It may be nil.
 	Called func(*state.Alloc) bool
 
 	// ConfineTemplates renders templates in child processes with hard limits, see TemplateCommand. Without it they are
 	// rendered in this process, whose memory a hostile template can exhaust.
 	ConfineTemplates bool
 
-	HoldSecrets    bool              // secrets directories are in memory; needs root
+	HoldSecrets    bool              // keep secrets directories in memory; requires root
 	HostEnv        map[string]string // environment that tasks outside containers inherit
-	MaxKillTimeout time.Duration     // cap of a task's kill_timeout
-	MaxEnded       int               // ended allocations whose directories are kept without the leader's word
-	ListEvery      time.Duration     // between looks at what the drivers have
-	TrimEvery      time.Duration     // longest time between looks at the sizes of log files
-	TidyEvery      time.Duration     // between requests to the drivers to tidy up; 0 means never
-	NoSync         bool              // records are not synced to disk: for simulations
+	MaxKillTimeout time.Duration     // upper limit for a task's kill_timeout
+	MaxEnded       int               // finished allocations to keep before the oldest are garbage collected
+	ListEvery      time.Duration     // interval for listing the drivers' tasks
+	TrimEvery      time.Duration     // longest interval between log trims
+	TidyEvery      time.Duration     // interval for the drivers' garbage collection; 0 disables it
+	NoSync         bool              // do not sync records to disk; for simulations
 	Logger         hclog.Logger
 
-	fault func(op string) error // tests: called before each write of a record, "save <phase of what>"
+	fault func(op string) error // test hook: called with "save" before and "saved" after each record write
 }
 
-// DefaultConfig has the figures that documents promise.
+// DefaultConfig returns the documented defaults.
 func DefaultConfig() Config {
 	env := map[string]string{}
 	for _, name := range []string{"PATH", "LANG", "TZ"} {
@@ -114,26 +114,27 @@ func DefaultConfig() Config {
 func (c Config) Validate() error {
 	var errs []error
 	if c.NodeID == "" {
-		errs = append(errs, errors.New("no node ID"))
+		errs = append(errs, errors.New("the node ID is required"))
 	}
 	if !filepath.IsAbs(c.Dir) {
 		errs = append(errs, fmt.Errorf("directory %q is not absolute", c.Dir))
 	}
 	if c.MaxKillTimeout <= 0 || c.ListEvery <= 0 || c.TrimEvery <= 0 {
-		errs = append(errs, errors.New("a duration is not positive, start from DefaultConfig"))
+		errs = append(errs,
+			errors.New("MaxKillTimeout, ListEvery and TrimEvery must be positive; start from DefaultConfig"))
 	}
 	return errors.Join(errs...)
 }
 
-// Runner makes this machine's tasks equal to the node's allocations.
+// Runner reconciles the tasks on this machine with the allocations that are assigned to the node.
 type Runner struct {
 	cfg     Config
 	log     hclog.Logger
 	drivers map[string]*inventory
-	kicked  chan struct{} // capacity 1: look again
-	reports chan struct{} // capacity 1: something to report
+	wakeCh  chan struct{} // capacity 1; wakes the dispatch loop
+	reports chan struct{} // capacity 1; signals that there is something to report
 
-	mu     sync.Mutex // before any alloc.mu
+	mu     sync.Mutex // acquired before any alloc.mu
 	allocs map[string]*alloc
 	outbox outbox
 
@@ -141,16 +142,16 @@ type Runner struct {
 	values          Values
 	node            *nodeValues
 	servicesChanged broadcast
-	acked           broadcast // the leader has confirmed a report
+	acked           broadcast // notified when the leader acknowledges a report
 
 	shuttingDown atomic.Bool // see Shutdown
 
-	pins      pins
-	commands  counter // that run inside tasks by a user's wish
+	pins      corePins
+	commands  limiter // user commands that are running inside tasks
 	taskMeter meter[TaskID]
 }
 
-// Open reads the allocation directories and asks the drivers what they have. It starts and stops nothing.
+// Open reads the allocation directories and lists the drivers' tasks. It starts and stops nothing.
 func Open(cfg Config) (*Runner, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("open runner: %w", err)
@@ -167,7 +168,7 @@ func Open(cfg Config) (*Runner, error) {
 	r := &Runner{
 		cfg: cfg, log: cfg.Logger.Named("runner"),
 		drivers: map[string]*inventory{}, allocs: map[string]*alloc{},
-		kicked: make(chan struct{}, 1), reports: make(chan struct{}, 1),
+		wakeCh: make(chan struct{}, 1), reports: make(chan struct{}, 1),
 	}
 	r.node, r.values = &nodeValues{node: cfg.Node}, cfg.Values
 	if r.values == nil {
@@ -192,25 +193,25 @@ func Open(cfg Config) (*Runner, error) {
 		a.restore(records[id])
 		r.allocs[id] = a
 		if records[id] != nil {
-			r.outbox.touch(a)
+			r.outbox.add(a)
 		}
 	}
 	for name, d := range cfg.Drivers {
 		r.drivers[name] = &inventory{driver: d, tasks: map[TaskID]Found{}}
 	}
 	r.listAll(context.Background(), 5*time.Second)
-	r.notify()
+	r.signalReport()
 	return r, nil
 }
 
-// Run does the work until ctx ends and everything it started has returned. Tasks run on.
+// Run manages the allocations until ctx is canceled and all its goroutines have returned. The tasks keep running.
 func (r *Runner) Run(ctx context.Context) error {
 	defer r.templates.Close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { r.tendLogs(ctx) })
-	wg.Go(func() { r.tendDisks(ctx) })
-	wg.Go(func() { r.tidyUp(ctx) })
+	wg.Go(func() { r.trimLogsLoop(ctx) })
+	wg.Go(func() { r.enforceDiskLimits(ctx) })
+	wg.Go(func() { r.tidyLoop(ctx) })
 	list := time.NewTicker(r.cfg.ListEvery)
 	defer list.Stop()
 	r.pinTasks()
@@ -219,46 +220,47 @@ func (r *Runner) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-r.kicked:
+		case <-r.wakeCh:
 		case <-list.C:
 			wg.Go(func() { r.listAll(ctx, r.cfg.ListEvery/2) })
-			r.pinTasks() // the node may have other cores now, and the kernel may have refused some
+			r.pinTasks() // the node's cores may have changed, or an earlier attempt may have failed
 		}
 	}
 	return nil
 }
 
-// dispatch gives a goroutine to every allocation that has something to do and has none.
+// dispatch starts a goroutine for every allocation that has work and is not running one.
 func (r *Runner) dispatch(ctx context.Context, wg *sync.WaitGroup) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.collectEnded()
+	r.collectFinished()
 	for _, a := range r.allocs {
-		if a.waits {
-			a.nudge()
+		if a.waiting {
+			a.wake()
 		}
 		if a.busy || !a.hasWork() {
 			continue
 		}
 		a.busy = true
 		wg.Go(func() {
-			a.live(ctx)
+			a.run(ctx)
 			r.mu.Lock()
 			a.busy = false
 			r.mu.Unlock()
-			r.kick()
+			r.wake()
 		})
 	}
 }
 
-// collectEnded bounds the directories of ended allocations: the oldest go that the leader knows to have ended.
-func (r *Runner) collectEnded() {
+// collectFinished removes the oldest finished allocations in excess of MaxEnded. It considers only those whose final
+// report the leader has acknowledged.
+func (r *Runner) collectFinished() {
 	if len(r.allocs) <= r.cfg.MaxEnded {
 		return
 	}
 	var ended []*alloc
 	for _, a := range r.allocs {
-		if rec := a.record(); rec != nil && rec.Ended && !r.outbox.owes(a) && !a.keepsDisk(rec) {
+		if rec := a.record(); rec != nil && rec.Ended && !r.outbox.isDirty(a) && !a.hasStickyDisk(rec) {
 			ended = append(ended, a)
 		}
 	}
@@ -269,17 +271,17 @@ func (r *Runner) collectEnded() {
 		return int(min(max(x.record().EndedAt-y.record().EndedAt, -1), 1))
 	})
 	for _, a := range ended[:len(ended)-r.cfg.MaxEnded] {
-		a.end(wantGone)
+		a.setDesired(desiredRemove)
 	}
 }
 
-// RestartAlloc stops one task of a running allocation, or all of them when task is "", and starts it again without
-// counting it as a restart of its policy. It returns when the new runs have started or failed to, or ctx has ended.
+// RestartAlloc restarts one task of a running allocation, or all tasks if task is "". The restart does not count
+// against the restart policy. It returns when the new runs have started or failed to start, or ctx is canceled.
 func (r *Runner) RestartAlloc(ctx context.Context, allocID, task string) error {
 	return r.Restart(ctx, allocID, task, RestartOptions{})
 }
 
-// Tasks gives the states of an allocation's tasks. ErrNotFound: the allocation is not on this node.
+// Tasks returns the states of an allocation's tasks, or ErrNotFound if the allocation is not on this node.
 func (r *Runner) Tasks(allocID string) (map[string]state.TaskState, error) {
 	a, err := r.alloc(allocID)
 	if err != nil {
@@ -288,7 +290,7 @@ func (r *Runner) Tasks(allocID string) (map[string]state.TaskState, error) {
 	return a.report().Tasks, nil
 }
 
-// AllocDir is the directory of an allocation. ErrNotFound: the allocation is not on this node.
+// AllocDir returns the directory of an allocation, or ErrNotFound if the allocation is not on this node.
 func (r *Runner) AllocDir(allocID string) (string, error) {
 	a, err := r.alloc(allocID)
 	if err != nil {
@@ -297,7 +299,7 @@ func (r *Runner) AllocDir(allocID string) (string, error) {
 	return a.dir, nil
 }
 
-// Ports are the ports given to an allocation. ErrNotFound: the allocation is not on this node.
+// Ports returns the ports of an allocation, or ErrNotFound if the allocation is not on this node.
 func (r *Runner) Ports(allocID string) ([]state.AllocPort, error) {
 	a, err := r.alloc(allocID)
 	if err != nil {
@@ -310,7 +312,7 @@ func (r *Runner) Ports(allocID string) ([]state.AllocPort, error) {
 	return slices.Clone(rec.Alloc.Ports), nil
 }
 
-// Stats reads what the running tasks of an allocation use. Tasks whose driver cannot tell are left out.
+// Stats returns the resource usage of an allocation's running tasks. It omits tasks whose driver is not a StatsReader.
 func (r *Runner) Stats(ctx context.Context, allocID string) (map[string]Usage, error) {
 	a, err := r.alloc(allocID)
 	if err != nil {
@@ -347,17 +349,17 @@ func (r *Runner) alloc(id string) (*alloc, error) {
 	return nil, fmt.Errorf("allocation %s is not on this node: %w", id, ErrNotFound)
 }
 
-// forget drops an allocation of which nothing is left.
+// forget drops an allocation that has been removed completely.
 func (r *Runner) forget(a *alloc) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.allocs, a.id)
-	r.outbox.drop(a)
+	r.outbox.remove(a)
 }
 
-func (r *Runner) kick() {
+func (r *Runner) wake() {
 	select {
-	case r.kicked <- struct{}{}:
+	case r.wakeCh <- struct{}{}:
 	default:
 	}
 }

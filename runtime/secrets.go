@@ -16,20 +16,19 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxSecrets bounds the files that are looked at below a task's secrets.
+// maxSecrets limits the files that are visited in a task's secrets directory.
 const maxSecrets = 10_000
 
-// GiveSecrets gives a task's secrets directory, and what the agent has put there, to the user that the task runs as.
-// Drivers call it before every start: only they know what a user's name means, on the node or in an image. Nobody
-// else may look into it. What belongs to another user than root already is left alone. An agent that is not root runs
-// tasks as its own user, who has the directory already.
+// GiveSecrets changes the owner of a task's secrets directory, and of the root-owned files in it, to the task's user,
+// and denies access to other users. Drivers call it before every start, because only they can resolve a user name on
+// the node or in an image. It does nothing if the agent is not root, because tasks then run as the agent's user.
 func GiveSecrets(dir string, uid, gid int) error {
 	if dir == "" || os.Geteuid() != 0 {
 		return nil
 	}
-	root, err := os.OpenRoot(dir) // links below it do not lead out of it, and are not followed
+	root, err := os.OpenRoot(dir) // prevents links from escaping
 	if err != nil {
-		return fmt.Errorf("give the secrets directory to user %d: %w", uid, err)
+		return fmt.Errorf("change the owner of the secrets directory to user %d: %w", uid, err)
 	}
 	defer root.Close()
 	seen := 0
@@ -57,17 +56,17 @@ func GiveSecrets(dir string, uid, gid int) error {
 		err = root.Chmod(".", 0o700)
 	}
 	if err != nil {
-		return fmt.Errorf("give the secrets directory to user %d: %w", uid, err)
+		return fmt.Errorf("change the owner of the secrets directory to user %d: %w", uid, err)
 	}
 	return nil
 }
 
-// secretsSize bounds what a task keeps in its secrets directory.
+// secretsSize limits the size of a task's secrets directory.
 const secretsSize = 64 << 20
 
-// holdSecrets has a task's secrets directory be in memory, so that no disk keeps what it holds. One with files is left
-// as it is: those are of a task that an older agent started.
-func holdSecrets(dir, task string) error {
+// mountSecrets mounts an in-memory file system on a task's secrets directory, so that secrets never reach a disk. It
+// leaves a non-empty directory unchanged, because its task was started by an older agent.
+func mountSecrets(dir, task string) error {
 	parent, base, err := safefs.OpenParent(dir, filepath.Join(task, secretsName))
 	if err != nil {
 		return err
@@ -77,29 +76,31 @@ func holdSecrets(dir, task string) error {
 	if err != nil {
 		return err
 	}
-	own := os.NewFile(uintptr(fd), secretsName)
-	defer own.Close()
-	var above, here unix.Stat_t
-	if err := errors.Join(unix.Fstat(parent, &above), unix.Fstat(fd, &here)); err != nil || above.Dev != here.Dev {
-		return err // it is there already
+	secrets := os.NewFile(uintptr(fd), secretsName)
+	defer secrets.Close()
+	var parentStat, dirStat unix.Stat_t
+	if err := errors.Join(unix.Fstat(parent, &parentStat), unix.Fstat(fd, &dirStat)); err != nil ||
+		parentStat.Dev != dirStat.Dev {
+		return err // already mounted
 	}
-	if _, err := own.Readdirnames(1); !errors.Is(err, io.EOF) {
+	if _, err := secrets.Readdirnames(1); !errors.Is(err, io.EOF) {
 		return err
 	}
-	at := fmt.Sprintf("/proc/self/fd/%d", fd) // no link that a task has put there leads elsewhere
+	target := fmt.Sprintf("/proc/self/fd/%d", fd) // unlike a path, this cannot be redirected by a task's symbolic link
 	const flags = unix.MS_NOSUID | unix.MS_NODEV
-	err = unix.Mount("tmpfs", at, "tmpfs", flags, fmt.Sprintf("noswap,mode=0700,size=%d", secretsSize))
-	if errors.Is(err, unix.EINVAL) { // before Linux 6.4; ramfs has no size, but what a task writes counts as its memory
-		err = unix.Mount("ramfs", at, "ramfs", flags, "mode=0700")
+	err = unix.Mount("tmpfs", target, "tmpfs", flags, fmt.Sprintf("noswap,mode=0700,size=%d", secretsSize))
+	if errors.Is(err, unix.EINVAL) { // before Linux 6.4; ramfs has no size limit, but writes count as the task's memory
+		err = unix.Mount("ramfs", target, "ramfs", flags, "mode=0700")
 	}
 	if err != nil {
-		return fmt.Errorf("keep the secrets of task %q in memory: %w", task, err)
+		return fmt.Errorf("mount an in-memory secrets directory for task %q: %w", task, err)
 	}
 	return nil
 }
 
-// rename moves a file or a directory to a name that is free or a file's, also into the memory of secrets.
-func rename(from int, name string, to int, as string) error {
+// renameOrCopy moves a file or directory to a name that is unused or refers to a file. It copies across file systems,
+// such as into a mounted secrets directory.
+func renameOrCopy(from int, name string, to int, as string) error {
 	err := unix.Renameat(from, name, to, as)
 	if !errors.Is(err, unix.EXDEV) {
 		return err
@@ -129,8 +130,8 @@ func rename(from int, name string, to int, as string) error {
 	return errors.Join(err, target.Close())
 }
 
-// fetchesSecrets reports whether a task has artifacts in its secrets directory.
-func fetchesSecrets(t *state.Task) bool {
+// hasSecretArtifacts reports whether a task has artifacts in its secrets directory.
+func hasSecretArtifacts(t *state.Task) bool {
 	return t != nil && slices.ContainsFunc(t.Artifacts, func(a state.Artifact) bool {
 		dir, _, err := a.Place(a.RelativeDest)
 		return err == nil && dir == secretsName

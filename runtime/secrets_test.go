@@ -33,7 +33,7 @@ func TestHoldSecrets(t *testing.T) {
 	}
 	for range 2 { // as before each start
 		for _, task := range tasks {
-			if err := holdSecrets(dir, task.Name); err != nil {
+			if err := mountSecrets(dir, task.Name); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -63,7 +63,7 @@ func TestHoldSecrets(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"file", "dir"} {
-		if err := rename(from, name, to, name); err != nil {
+		if err := renameOrCopy(from, name, to, name); err != nil {
 			t.Error(err)
 		}
 	}

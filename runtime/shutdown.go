@@ -17,7 +17,8 @@ import (
 // A node shutdown is a voluntary restart of every task whose last step, the start, is left to the next agent. The
 // allocations stay assigned to the node, so poststop tasks do not run and nothing counts as a failure.
 
-// shutdownReason is taskRecord.Restart of a task that stops because its node shuts down.
+// shutdownReason is taskRecord.Restart of a task that stops because its node shuts down. The text must not change,
+// because it is compared with records that earlier versions wrote.
 const shutdownReason = "the node is shutting down"
 
 const (
@@ -34,37 +35,38 @@ const (
 // not stop in time.
 func (r *Runner) Shutdown(ctx context.Context) error {
 	r.shuttingDown.Store(true)
-	for _, a := range r.recorded() {
-		a.nudge()
+	for _, a := range r.recordedAllocs() {
+		a.wake()
 	}
-	began := time.Now()
+	start := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, ShutdownTimeout(r.cfg))
 	defer cancel()
 	for {
 		var running []string
-		for _, a := range r.recorded() {
-			if time.Since(began) >= maxShutdownDelay {
+		for _, a := range r.recordedAllocs() {
+			if time.Since(start) >= maxShutdownDelay {
 				r.mu.Lock()
-				a.rush()
+				a.skipShutdownDelay()
 				r.mu.Unlock()
 			}
-			running = append(running, a.mayRun()...)
+			running = append(running, a.possiblyRunningTasks()...)
 		}
 		if len(running) == 0 {
 			return nil
 		}
 		if pause.For(ctx, shutdownPoll) != nil {
 			slices.Sort(running)
-			return fmt.Errorf("tasks still running after %s: %s", short(time.Since(began)), strings.Join(running, ", "))
+			return fmt.Errorf("tasks still running after %s: %s", formatDuration(time.Since(start)),
+				strings.Join(running, ", "))
 		}
 	}
 }
 
-// AwaitReported waits until the leader has confirmed every change of the allocations, or ctx ends.
+// AwaitReported waits until the leader has acknowledged every change of the allocations, or ctx is canceled.
 func (r *Runner) AwaitReported(ctx context.Context) {
 	for {
 		acked := r.acked.wait()
-		if !slices.ContainsFunc(r.recorded(), func(a *alloc) bool { return !r.reported(a) }) {
+		if !slices.ContainsFunc(r.recordedAllocs(), func(a *alloc) bool { return !r.isAcked(a) }) {
 			return
 		}
 		select {
@@ -143,8 +145,8 @@ func (r *record) stoppedForShutdown() bool {
 	})
 }
 
-// recorded returns the allocations that have a record.
-func (r *Runner) recorded() (all []*alloc) {
+// recordedAllocs returns the allocations that have a record.
+func (r *Runner) recordedAllocs() (all []*alloc) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range r.allocs {
@@ -155,7 +157,7 @@ func (r *Runner) recorded() (all []*alloc) {
 	return all
 }
 
-// shutdownTime is the longest that the allocation's tasks may take to stop one after another.
+// shutdownTime returns the longest time that the allocation's tasks may take to stop one after another.
 func (r *record) shutdownTime(maxKillTimeout time.Duration) time.Duration {
 	delay, kill := r.group().ShutdownDelay, time.Duration(0)
 	for _, t := range r.group().Tasks {
@@ -167,8 +169,8 @@ func (r *record) shutdownTime(maxKillTimeout time.Duration) time.Duration {
 	return min(delay, maxShutdownDelay) + kill
 }
 
-// mayRun names the allocation's tasks that have a process, or may have one.
-func (a *alloc) mayRun() (names []string) {
+// possiblyRunningTasks describes the allocation's tasks that have a process, or may have one.
+func (a *alloc) possiblyRunningTasks() (names []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.rec.BootID != a.r.cfg.BootID && a.r.cfg.BootID != "" && a.tasks == nil {
@@ -176,7 +178,7 @@ func (a *alloc) mayRun() (names []string) {
 	}
 	for name, tr := range a.rec.Tasks {
 		t := a.tasks[name]
-		starting := tr.Phase == phaseStarting && (t == nil || !t.known.Load() || t.launching.Load())
+		starting := tr.Phase == phaseStarting && (t == nil || !t.stateKnown.Load() || t.launching.Load())
 		if tr.Phase == phaseRunning || starting {
 			names = append(names, fmt.Sprintf("%s of allocation %.8s", name, a.id))
 		}
@@ -184,17 +186,20 @@ func (a *alloc) mayRun() (names []string) {
 	return names
 }
 
-// followShutdown begins to stop the running tasks once the node is shutting down.
-func (a *alloc) followShutdown() {
+// handleNodeShutdown begins to stop the running tasks once the node is shutting down.
+func (a *alloc) handleNodeShutdown() {
 	if !a.r.shuttingDown.Load() {
 		return
 	}
 	rec := a.record()
-	due := func(t state.Task) bool { tr := rec.Tasks[t.Name]; return tr.Phase == phaseRunning && tr.Restart == "" }
+	due := func(t state.Task) bool {
+		tr := rec.Tasks[t.Name]
+		return tr.Phase == phaseRunning && tr.Restart == ""
+	}
 	if !slices.ContainsFunc(rec.group().Tasks, due) {
 		return
 	}
-	a.note(func(rec *record) {
+	a.saveBestEffort(func(rec *record) {
 		for name, tr := range rec.Tasks {
 			if tr.Phase == phaseRunning {
 				rec.setTask(name, func(tr *taskRecord) { tr.beginRestart(shutdownReason, false) })

@@ -23,11 +23,11 @@ func database() runtime.Assigned {
 // shutdown runs Shutdown and checks how long it takes.
 func (g *harness) shutdown(want time.Duration) {
 	g.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	if err := g.r.Shutdown(g.t.Context()); err != nil {
 		g.t.Fatal(err)
 	}
-	if took := time.Since(began).Truncate(time.Second); took != want {
+	if took := time.Since(start).Truncate(time.Second); took != want {
 		g.t.Errorf("the shutdown took %s, want %s", took, want)
 	}
 	g.wantRunning(0)

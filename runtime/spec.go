@@ -11,37 +11,37 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// spec makes a task's specification.
+// spec builds a task's specification.
 func (a *alloc) spec(task string) (TaskSpec, error) {
 	rec := a.record()
-	spec, err := a.bareSpec(rec, task)
+	spec, err := a.baseSpec(rec, task)
 	if err == nil && a.r.cfg.Complete != nil {
 		a.r.cfg.Complete(a.stepInput(rec), &spec)
 	}
 	return spec, err
 }
 
-func (a *alloc) bareSpec(rec *record, name string) (TaskSpec, error) {
-	in, err := a.input(rec, name)
+func (a *alloc) baseSpec(rec *record, name string) (TaskSpec, error) {
+	in, err := a.envInput(rec, name)
 	if err == nil {
 		err = in.readTemplates(a.dir)
 	}
 	if err == nil {
-		err = in.owned(a.dir, rec.Tasks[name].State.StartedAt != 0)
+		err = in.addChownArtifacts(a.dir, rec.Tasks[name].State.StartedAt != 0)
 	}
 	if err != nil {
 		return TaskSpec{}, err
 	}
-	return in.fill()
+	return in.buildSpec()
 }
 
-// input is what a task's specification is made from.
-func (a *alloc) input(rec *record, name string) (envInput, error) {
+// envInput collects the inputs for a task's specification.
+func (a *alloc) envInput(rec *record, name string) (envInput, error) {
 	t := rec.task(name)
 	if t == nil {
 		return envInput{}, fmt.Errorf("task %q: %w", name, ErrNotFound)
 	}
-	sig, err := parseSignal(t.KillSignal)
+	sig, err := parseKillSignal(t.KillSignal)
 	if err != nil {
 		return envInput{}, err
 	}
@@ -83,14 +83,14 @@ func (a *alloc) input(rec *record, name string) (envInput, error) {
 	}
 	in := envInput{alloc: rec.Alloc, job: rec.Job, group: rec.group(), task: t, node: node, spec: s, devices: deviceEnv}
 	driver, _ := a.r.cfg.Drivers[CanonicalDriver(t.Driver)].(Confiner)
-	if in.inside = driver != nil && driver.InContainer(); !in.inside {
+	if in.inContainer = driver != nil && driver.InContainer(); !in.inContainer {
 		in.base = maps.Clone(a.r.cfg.HostEnv)
 	}
-	in.spec.LocalFiles = a.localFiles(rec, in.inside)
+	in.spec.LocalFiles = a.localFiles(rec, in.inContainer)
 	return in, nil
 }
 
-// cpuShares turns MHz into a weight of 1024 per core, by the node's own MHz per core.
+// cpuShares converts MHz to CPU shares, at 1024 per core of this node.
 func cpuShares(node *state.Node, mhz int) int64 {
 	total, _ := strconv.Atoi(node.Attributes["cpu.totalcompute"])
 	cores, _ := strconv.Atoi(node.Attributes["cpu.numcores"])

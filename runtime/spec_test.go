@@ -209,11 +209,11 @@ func TestVolumes(t *testing.T) {
 
 func TestFindVolumes(t *testing.T) {
 	dir := t.TempDir()
-	there, missing := runtime.FindVolumes(map[string]state.HostVolume{"a": {Path: dir}, "b": {Path: dir + "/b"},
+	exists, missing := runtime.FindVolumes(map[string]state.HostVolume{"a": {Path: dir}, "b": {Path: dir + "/b"},
 		"c": {Path: "/etc/passwd"}})
-	if len(there) != 1 || there["a"] != (state.HostVolume{Path: dir}) || len(missing) != 2 ||
+	if len(exists) != 1 || exists["a"] != (state.HostVolume{Path: dir}) || len(missing) != 2 ||
 		missing[1] != "c at /etc/passwd" {
-		t.Errorf("found %v, missing %v", there, missing)
+		t.Errorf("found %v, missing %v", exists, missing)
 	}
 }
 

@@ -13,29 +13,30 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxStartLag is how much later a driver may say that a task was started than that it ended: it learns of the start
-// from a daemon.
+// maxStartLag is how far a reported start time may lie after the exit time, because the driver learns of the start from
+// a daemon.
 const maxStartLag = 10 * time.Second
 
-// task is one task of a living allocation. All but cancel, ended, unwell and gate belongs to its goroutine.
+// task runs one task of an active allocation. Only cancel, done, unhealthy, gate and the atomic fields are used outside
+// its goroutine.
 type task struct {
 	a      *alloc
 	name   string
 	id     TaskID
-	driver *inventory // nil: not on this node
+	driver *inventory // nil if the driver is not available on this node
 
-	// ends when the task is killed, with a *killReason as its cause, or the Runner's context ends
-	work     context.Context
-	cancel   context.CancelCauseFunc
-	ended    chan struct{} // closed when the goroutine returns
-	unwell   chan string   // capacity 1: why it is to be restarted although it runs
-	gate     gate          // its turn among the tasks of the allocation
-	gated    bool          // must not start before the leader has confirmed the allocation
-	tries    int           // failures in a row that are not counted
-	firstTry time.Time     // of those failures
-	known    atomic.Bool   // how it stands after an earlier life of the agent
+	// killCtx is canceled with a *killReason when the task is killed, and when the Runner's context is canceled.
+	killCtx           context.Context
+	cancel            context.CancelCauseFunc
+	done              chan struct{} // closed when the goroutine returns
+	unhealthy         chan string   // capacity 1; the reason to restart the running task
+	gate              gate          // enforces the lifecycle order
+	needsConfirmation bool          // must not start before the leader has confirmed the allocation
+	startRetries      int           // consecutive start failures that the restart policy does not count
+	firstRetryAt      time.Time     // time of the first of those failures
+	stateKnown        atomic.Bool   // the task's actual state has been determined since the agent started
 
-	launching atomic.Bool // the driver is starting it
+	launching atomic.Bool // the driver is starting the task
 
 	variables variableReader
 	services  serviceReader
@@ -44,17 +45,17 @@ type task struct {
 func newTask(ctx context.Context, a *alloc, name string, driver *inventory) *task {
 	t := &task{
 		a: a, name: name, id: TaskID{AllocID: a.id, Task: name}, driver: driver,
-		ended: make(chan struct{}), unwell: make(chan string, 1), gate: gate{moved: make(chan struct{}, 1)},
+		done: make(chan struct{}), unhealthy: make(chan string, 1), gate: gate{changed: make(chan struct{}, 1)},
 		variables: variableReader{a: a, task: name}, services: serviceReader{table: a.r.cfg.Services},
 	}
-	t.work, t.cancel = context.WithCancelCause(ctx)
+	t.killCtx, t.cancel = context.WithCancelCause(ctx)
 	return t
 }
 
-// run leads the task from wherever it stands to its death, or returns when ctx ends. Each turn does what the recorded
-// phase says and records the next one.
+// run drives the task from its recorded phase until it is dead or ctx is canceled. Each iteration handles one phase and
+// records the next.
 func (t *task) run(ctx context.Context) {
-	defer close(t.ended)
+	defer close(t.done)
 	defer t.cancel(nil)
 	t.reattach(ctx)
 	for ctx.Err() == nil {
@@ -74,7 +75,7 @@ func (t *task) run(ctx context.Context) {
 
 func (t *task) record() taskRecord { return t.a.record().Tasks[t.name] }
 
-// change is a change of this task as a change of the record.
+// change returns a record change that applies f to this task and adds events.
 func (t *task) change(f func(*taskRecord), events ...state.TaskEvent) func(*record) {
 	return func(rec *record) {
 		rec.setTask(t.name, func(tr *taskRecord) {
@@ -86,121 +87,122 @@ func (t *task) change(f func(*taskRecord), events ...state.TaskEvent) func(*reco
 	}
 }
 
-// set records a change; when the disk refuses for long, or the task is killed meanwhile, it holds in memory only.
-func (t *task) set(ctx context.Context, f func(*taskRecord), events ...state.TaskEvent) {
+// persist saves a change. If the disk keeps failing or the task is killed in the meantime, the change is applied in
+// memory.
+func (t *task) persist(ctx context.Context, f func(*taskRecord), events ...state.TaskEvent) {
 	change := t.change(f, events...)
-	if err := t.a.save(t.work, change); err != nil && ctx.Err() == nil {
-		t.a.note(change)
+	if err := t.a.saveOrFail(t.killCtx, change); err != nil && ctx.Err() == nil {
+		t.a.saveBestEffort(change)
 	}
 }
 
-// reattach adjusts the recorded phase to what is on the node, once per life of the agent.
+// reattach reconciles the recorded phase with the driver's state. It runs once per agent process.
 func (t *task) reattach(ctx context.Context) {
 	tr := t.record()
 	if tr.Phase == phaseDead || t.driver == nil {
-		t.learned()
+		t.markStateKnown()
 		return
 	}
-	asking := t.work
+	queryCtx := t.killCtx
 	if tr.Phase == phaseStarting {
-		asking = ctx // it may run: also who wants it stopped has to know, or it would not get its chance to end well
+		queryCtx = ctx // the task may be running, so query even if it was killed, to stop it gracefully
 	}
 	var f Found
-	var there bool
-	ok := t.a.retry(asking, "cannot ask what runs", func(ctx context.Context) (err error) {
-		f, there, err = t.driver.find(ctx, t.id)
+	var exists bool
+	ok := t.a.retry(queryCtx, "cannot list the driver's tasks", func(ctx context.Context) (err error) {
+		f, exists, err = t.driver.find(ctx, t.id)
 		return err
 	})
 	if !ok {
-		return // killed, or the agent ends
+		return // the task was killed, or the agent is stopping
 	}
-	// what cleans up is for this node, whatever became of the allocation
-	t.gated = t.a.restored && !f.Running && t.a.record().task(t.name).Hook() != state.HookPoststop
+	// A poststop task cleans up on this node, so it runs even if the allocation was rescheduled.
+	t.needsConfirmation = t.a.restored && !f.Running && t.a.record().task(t.name).Hook() != state.HookPoststop
 	switch {
-	case tr.Phase == phaseStarting && !there:
-		t.a.remember(t.change(func(tr *taskRecord) { tr.Phase = phasePending }))
-	case tr.Phase == phasePending && (!there || tr.Runs > 0):
-		// new, or waiting to be started again: the old run is removed before that
+	case tr.Phase == phaseStarting && !exists:
+		t.a.updateInMemory(t.change(func(tr *taskRecord) { tr.Phase = phasePending }))
+	case tr.Phase == phasePending && (!exists || tr.Runs > 0):
+		// The task is new or waiting for a restart. prepare removes any old run.
 	case f.Running:
-		t.set(ctx, func(tr *taskRecord) {
+		t.persist(ctx, func(tr *taskRecord) {
 			tr.Phase = phaseRunning
 			if tr.State.StartedAt == 0 {
 				tr.State.StartedAt = time.Now().UnixNano()
 			}
 			tr.Runs = max(tr.Runs, 1)
-		}, event(EventReattached, "still running after the agent restarted"))
-		t.a.weigh() // the agent that started it may have been an older one
-	default: // it ended meanwhile; the driver says how, or that it is lost
-		t.set(ctx, func(tr *taskRecord) { tr.Phase, tr.Runs = phaseRunning, max(tr.Runs, 1) })
+		}, newEvent(EventReattached, "still running after the agent restarted"))
+		t.a.updateCPUWeight() // an older agent may have started the task without a weight
+	default: // the task exited in the meantime; Wait returns the result or reports it as lost
+		t.persist(ctx, func(tr *taskRecord) { tr.Phase, tr.Runs = phaseRunning, max(tr.Runs, 1) })
 		return
 	}
-	t.learned()
+	t.markStateKnown()
 }
 
-// prepare waits until the task may start, clears away its last run, and records that it is about to start.
+// prepare waits until the task may start, removes its previous run, and records that it is starting.
 func (t *task) prepare(ctx context.Context) {
-	if !t.hold(ctx) {
+	if !t.awaitStart(ctx) {
 		return
 	}
-	if why := t.killed(); why != nil {
-		t.die(ctx, why)
+	if reason := t.killed(); reason != nil {
+		t.markDead(ctx, reason)
 		return
 	}
 	tr := t.record()
-	if tr.Runs > 0 && !t.remove(t.work) {
+	if tr.Runs > 0 && !t.remove(t.killCtx) {
 		return
 	}
 	var events []state.TaskEvent
 	if tr.Runs == 0 {
-		events = append(events, event(EventSetup, "preparing directories, image and limits"))
+		events = append(events, newEvent(EventSetup, "preparing directories, image and limits"))
 	}
-	err := t.a.save(t.work, t.change(func(tr *taskRecord) {
+	err := t.a.saveOrFail(t.killCtx, t.change(func(tr *taskRecord) {
 		tr.Phase = phaseStarting
 		tr.DueAt = 0
-		tr.Runs = tr.Runs + 1
+		tr.Runs++
 		tr.LeftAt = 0
 		tr.Requested = restartRequest{}
 		tr.TemplateRestart = ""
-		tr.State.Checks = nil // those that a Checker noted for the run before
+		tr.State.Checks = nil // results that a Checker recorded for the previous run
 	}, events...))
-	if err != nil && t.work.Err() == nil {
-		t.failed(ctx, EventSetupFailure, err)
+	if err != nil && t.killCtx.Err() == nil {
+		t.handleStartFailure(ctx, EventSetupFailure, err)
 	}
 }
 
-// hold waits until the task is due, it is its turn, and it is confirmed, or until it is killed. It returns false when
-// ctx ended.
-func (t *task) hold(ctx context.Context) bool {
+// awaitStart waits for the restart delay, the lifecycle order and the leader's confirmation, or until the task is
+// killed. It returns false if ctx is canceled.
+func (t *task) awaitStart(ctx context.Context) bool {
 	wait := time.Until(time.Unix(0, t.record().DueAt))
 	if p := t.policy(); wait > p.Interval+2*p.Delay {
-		wait = p.Delay // somebody set the clock back
+		wait = p.Delay // the clock was set back
 	}
 	if wait > 0 {
-		t.delay(wait)
+		t.awaitRestartDelay(wait)
 	}
 	if !t.a.r.shuttingDown.Load() {
-		t.await()
+		t.awaitGate()
 	}
 	if t.a.r.shuttingDown.Load() {
-		<-t.work.Done()
+		<-t.killCtx.Done()
 	}
-	if t.gated && !t.a.isConfirmed() && t.work.Err() == nil {
-		t.a.note(t.change(nil, event(EventWaitingForLeader,
+	if t.needsConfirmation && !t.a.isConfirmed() && t.killCtx.Err() == nil {
+		t.a.saveBestEffort(t.change(nil, newEvent(EventWaitingForLeader,
 			"not running; waiting for the cluster to confirm that it should start")))
 		select {
 		case <-t.a.confirmed:
-		case <-t.work.Done():
+		case <-t.killCtx.Done():
 		}
 	}
 	return ctx.Err() == nil
 }
 
-// delay waits for the restart policy's delay, unless the task is killed or a user restarts it.
-func (t *task) delay(wait time.Duration) {
+// awaitRestartDelay waits for the restart policy's delay, unless the task is killed or a user restarts it.
+func (t *task) awaitRestartDelay(wait time.Duration) {
 	due := time.NewTimer(wait)
 	defer due.Stop()
 	for {
-		changed := t.a.recorded.wait()
+		changed := t.a.recordChanged.wait()
 		if t.record().DueAt == 0 {
 			return
 		}
@@ -208,58 +210,58 @@ func (t *task) delay(wait time.Duration) {
 		case <-changed:
 		case <-due.C:
 			return
-		case <-t.work.Done():
+		case <-t.killCtx.Done():
 			return
 		}
 	}
 }
 
-// start starts the task.
+// start makes one attempt to start the task and records the outcome.
 func (t *task) start(ctx context.Context) {
-	if why := t.killed(); why != nil {
-		t.die(ctx, why)
+	if reason := t.killed(); reason != nil {
+		t.markDead(ctx, reason)
 		return
 	}
 	defer t.launching.Store(false)
 	index := t.a.record().Alloc.VariablesIndex
-	started, kind, err := t.launch(t.work)
+	started, kind, err := t.launch(t.killCtx)
 	switch {
 	case err == nil && ctx.Err() == nil:
-		t.tries, t.gated = 0, false
+		t.startRetries, t.needsConfirmation = 0, false
 		at := started.StartedAt
 		if at.IsZero() {
 			at = time.Now()
 		}
-		e := event(EventStarted, "task started")
-		e.Time = at.UnixNano() // not now: a task that ends at once has ended by now
+		e := newEvent(EventStarted, "task started")
+		e.Time = at.UnixNano() // not the current time, which may be after the exit of a short task
 		if started.Attached {
-			e = event(EventReattached, "already running")
+			e = newEvent(EventReattached, "already running")
 		}
-		t.set(ctx, func(tr *taskRecord) { tr.Phase, tr.State.StartedAt = phaseRunning, at.UnixNano() }, e)
-		t.a.r.pinTasks() // others may have taken or given back cores since its specification was made
-		t.a.weigh()      // its driver has made the group, perhaps anew
-	case t.work.Err() != nil: // killed: the next turn sees it; or the agent ends
+		t.persist(ctx, func(tr *taskRecord) { tr.Phase, tr.State.StartedAt = phaseRunning, at.UnixNano() }, e)
+		t.a.r.pinTasks()      // the shared cores may have changed since the specification was built
+		t.a.updateCPUWeight() // the driver may have recreated the cgroup
+	case t.killCtx.Err() != nil: // the agent is stopping, or the next iteration handles the kill
 	case errors.Is(err, ErrUnavailable):
 		t.retryStart(ctx, kind, t.a.redact(err), index)
 	default:
-		t.failed(ctx, kind, t.a.redact(err))
+		t.handleStartFailure(ctx, kind, t.a.redact(err))
 	}
 }
 
 // retryStart records a start that failed for a temporary reason and waits for the next attempt. A task that is missing
 // a variable is retried as soon as the leader raises the allocation's VariablesIndex above index.
 func (t *task) retryStart(ctx context.Context, kind string, err error, index uint64) {
-	e := event(kind, "%v; retrying", err)
+	e := newEvent(kind, "%v; retrying", err)
 	missing := errors.Is(err, templates.ErrMissing)
 	if missing {
-		e = event(state.TaskEventMissing, "%s", strings.TrimSuffix(err.Error(), ": "+ErrUnavailable.Error()))
+		e = newEvent(state.TaskEventMissing, "%s", strings.TrimSuffix(err.Error(), ": "+ErrUnavailable.Error()))
 	}
 	delay, retry := t.startRetryDelay()
 	if !retry {
-		t.skip(ctx, e)
+		t.skipPoststop(ctx, e)
 		return
 	}
-	t.a.note(t.change(func(tr *taskRecord) {
+	t.a.saveBestEffort(t.change(func(tr *taskRecord) {
 		if missing {
 			tr.Restart = "" // the leader grants nothing to a task that is restarting
 		}
@@ -267,7 +269,7 @@ func (t *task) retryStart(ctx context.Context, kind string, err error, index uin
 	t.awaitGrant(index, delay)
 }
 
-// launch does what has to be done for the task to run. On an error it says which kind of event that is.
+// launch sets up the task and starts it with its driver. With an error, it also returns the event type to report.
 func (t *task) launch(ctx context.Context) (Started, string, error) {
 	if t.driver == nil {
 		d := t.a.record().task(t.name).Driver
@@ -291,18 +293,18 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 		return Started{}, EventSetupFailure, err
 	}
 	if p, ok := t.driver.driver.(ImagePuller); ok {
-		if err := t.fetch(ctx, p, spec); err != nil {
+		if err := t.pullImage(ctx, p, spec); err != nil {
 			return Started{}, EventDriverFailure, err
 		}
 	}
 	if t.a.record().group().CoreCount() > 0 {
-		t.a.r.pinTasks() // the others make room first
+		t.a.r.pinTasks() // move other tasks off the reserved cores first
 	}
 	if !t.mayLaunch() {
-		<-t.work.Done()
-		return Started{}, "", t.work.Err()
+		<-t.killCtx.Done()
+		return Started{}, "", t.killCtx.Err()
 	}
-	t.a.marksOf(t.name).note(logMark{At: time.Now().UnixNano(), Sizes: t.a.logSizes(t.name), Run: t.record().Runs})
+	t.a.logIndex(t.name).add(logMark{At: time.Now().UnixNano(), Sizes: t.a.logSizes(t.name), Run: t.record().Runs})
 	started, err := t.driver.driver.Start(ctx, spec)
 	if err != nil {
 		t.launching.Store(false) // now, because a retry waits first
@@ -310,7 +312,7 @@ func (t *task) launch(ctx context.Context) (Started, string, error) {
 	return started, EventDriverFailure, err
 }
 
-// policy is the task's restart policy.
+// policy returns the task's restart policy.
 func (t *task) policy() state.RestartPolicy {
 	if spec := t.a.record().task(t.name); spec != nil {
 		return spec.RestartPolicy
@@ -318,82 +320,96 @@ func (t *task) policy() state.RestartPolicy {
 	return state.RestartPolicy{}
 }
 
-// failed deals with a start that did not work.
-func (t *task) failed(ctx context.Context, kind string, err error) {
-	happened := event(kind, "%v", err)
+// handleStartFailure fails the task permanently or applies its restart policy, depending on the error.
+func (t *task) handleStartFailure(ctx context.Context, kind string, err error) {
+	failure := newEvent(kind, "%v", err)
 	if errors.Is(err, ErrNotRetryable) {
-		t.set(ctx, func(tr *taskRecord) { tr.Phase, tr.State.Failed, tr.Why = phaseDead, true, err.Error() },
-			happened, event(EventNotRestarting, "restarting it on this node would not help"))
+		t.persist(ctx, func(tr *taskRecord) { tr.Phase, tr.State.Failed, tr.Why = phaseDead, true, err.Error() },
+			failure, newEvent(EventNotRestarting, "the error is not recoverable on this node"))
 		return
 	}
-	t.again(ctx, err.Error(), func(*taskRecord) {}, happened)
+	t.applyRestartPolicy(ctx, err.Error(), func(*taskRecord) {}, failure)
 }
 
-// again asks the restart policy what is to become of a task that ended for the given reason, and records that with
-// finish.
-func (t *task) again(ctx context.Context, why string, finish func(*taskRecord), happened ...state.TaskEvent) {
+// applyRestartPolicy schedules a restart or fails the task after it stopped for the given reason. It records the
+// decision together with finish and events.
+func (t *task) applyRestartPolicy(ctx context.Context, reason string, finish func(*taskRecord),
+	events ...state.TaskEvent) {
 	tr := t.record()
 	if tr.Window.Since == 0 {
 		tr.Window.Since = tr.State.StartedAt // the first interval begins when the task first starts
 	}
-	v := judgeRestart(t.policy(), tr.Window, time.Now(), t.id, tr.Runs)
+	decision := decideRestart(t.policy(), tr.Window, time.Now(), t.id, tr.Runs)
 	if t.isPoststop() {
-		v = limitPoststop(v, t.policy(), tr.Runs)
+		decision = limitPoststop(decision, t.policy(), tr.Runs)
 	}
-	if !v.restart {
-		t.set(ctx, func(tr *taskRecord) {
+	if !decision.restart {
+		t.persist(ctx, func(tr *taskRecord) {
 			finish(tr)
 			tr.Phase = phaseDead
-			tr.Window = v.window
+			tr.Window = decision.window
 			tr.State.Failed = true
-			tr.Why = why + "; " + v.reason
-		}, append(happened, event(EventNotRestarting, "%s", v.reason))...)
+			tr.Why = reason + "; " + decision.reason
+		}, append(events, newEvent(EventNotRestarting, "%s", decision.reason))...)
 		return
 	}
-	t.set(ctx, func(tr *taskRecord) {
+	t.persist(ctx, func(tr *taskRecord) {
 		finish(tr)
-		tr.Phase, tr.Window, tr.DueAt = phasePending, v.window, time.Now().Add(v.delay).UnixNano()
+		tr.Phase, tr.Window, tr.DueAt = phasePending, decision.window, time.Now().Add(decision.delay).UnixNano()
 		tr.State.Restarts++
-	}, append(happened, event(EventRestarting, "%s", v.reason))...)
+	}, append(events, newEvent(EventRestarting, "%s", decision.reason))...)
 }
 
-// exited records how the task ended and what follows from it. why is set when it was killed, over says why it
-// is to start over.
-func (t *task) exited(ctx context.Context, x Exit, why *killReason, over string) {
-	defer t.learned()
-	if begun := time.Unix(0, t.record().State.StartedAt); x.At.Before(begun) && begun.Sub(x.At) < maxStartLag {
-		x.At = begun
+// recordExit records an exit and the task's next phase. kill is set if the task was killed, and restartReason if it was
+// stopped for a voluntary restart.
+func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restartReason string) {
+	defer t.markStateKnown()
+	if startedAt := time.Unix(0, t.record().State.StartedAt); x.At.Before(startedAt) &&
+		startedAt.Sub(x.At) < maxStartLag {
+		x.At = startedAt
 	}
 	ended := exitEvent(x)
 	finish := func(tr *taskRecord) {
 		tr.State.FinishedAt = ended.Time
-		if tr.State.StartedAt == 0 { // the agent did not live to see it start
+		if tr.State.StartedAt == 0 { // the agent died before it recorded the start
 			tr.State.StartedAt = ended.Time
 		}
 	}
+	markDead := func(tr *taskRecord) {
+		finish(tr)
+		tr.Phase = phaseDead
+	}
+	markPending := func(tr *taskRecord) {
+		finish(tr)
+		tr.Phase, tr.DueAt = phasePending, 0
+	}
 	switch {
-	case why != nil:
-		t.set(ctx, func(tr *taskRecord) { finish(tr); tr.Phase = phaseDead }, ended,
-			event(EventKilled, "%s", why.message))
-	case over == shutdownReason:
-		t.set(ctx, func(tr *taskRecord) { finish(tr); tr.Phase, tr.DueAt = phasePending, 0 }, ended)
-	case over != "":
-		t.set(ctx, func(tr *taskRecord) { finish(tr); tr.Phase, tr.DueAt = phasePending, 0; tr.State.Restarts++ },
-			ended, event(EventRestarting, "%s", over))
-	case x.Success() && !t.a.record().repeats(t.name):
-		t.set(ctx, func(tr *taskRecord) { finish(tr); tr.Phase = phaseDead }, ended)
+	case kill != nil:
+		t.persist(ctx, markDead, ended, newEvent(EventKilled, "%s", kill.message))
+	case restartReason == shutdownReason:
+		t.persist(ctx, markPending, ended)
+	case restartReason != "":
+		t.persist(ctx, func(tr *taskRecord) {
+			markPending(tr)
+			tr.State.Restarts++
+		}, ended, newEvent(EventRestarting, "%s", restartReason))
+	case x.Success() && !t.a.record().restartsOnSuccess(t.name):
+		t.persist(ctx, markDead, ended)
 	case x.Success():
-		t.again(ctx, exitMessage(x), finish, ended)
-	case t.isPoststop() && x.Signal == int(syscall.SIGKILL) && !x.OOM: // how a user ends one that hangs
-		t.set(ctx, func(tr *taskRecord) { finish(tr); tr.Phase = phaseDead }, ended,
-			event(EventNotRestarting, "a poststop task that was killed is not restarted"))
+		t.applyRestartPolicy(ctx, exitMessage(x), finish, ended)
+	case t.isPoststop() && x.Signal == int(syscall.SIGKILL) && !x.OOM: // a user has killed a hanging poststop task
+		t.persist(ctx, markDead, ended, newEvent(EventNotRestarting,
+			"a poststop task that was killed is not restarted"))
 	default:
-		crash := t.crash(ctx, x)
-		t.again(ctx, exitMessage(x), func(tr *taskRecord) { finish(tr); tr.State.Crash = crash }, ended)
+		crash := t.crashTail(ctx, x)
+		t.applyRestartPolicy(ctx, exitMessage(x), func(tr *taskRecord) {
+			finish(tr)
+			tr.State.Crash = crash
+		}, ended)
 	}
 }
 
-// remove deletes the task's run from the driver. It returns false when ctx ended first.
+// remove deletes the task's run from the driver. It returns false if ctx is canceled first.
 func (t *task) remove(ctx context.Context) bool {
 	if t.driver == nil {
 		return true

@@ -12,17 +12,16 @@ import (
 )
 
 const (
-	// imageNotice is how long fetching an image takes before it is worth an event.
-	imageNotice = 300 * time.Millisecond
-	// imageLook is how often it is asked how far a download is.
-	imageLook = 2 * time.Second
-	// imageStep is the part of an image, in percent, after which the event is written anew: each time costs the cluster
-	// an entry of its log.
-	imageStep = 10
+	// pullEventDelay is how long an image pull must take before it gets an event.
+	pullEventDelay = 300 * time.Millisecond
+	// pullPollInterval is how often the progress of a pull is queried.
+	pullPollInterval = 2 * time.Second
+	// pullProgressStep is the progress in percent after which the event is updated. Each update costs a Raft log entry.
+	pullProgressStep = 10
 )
 
-// fetch makes the image present, and says so when that takes a while. However long it takes, it is one event.
-func (t *task) fetch(ctx context.Context, p ImagePuller, spec TaskSpec) error {
+// pullImage makes the task's image available. A slow pull gets a single event, which is updated with the progress.
+func (t *task) pullImage(ctx context.Context, p ImagePuller, spec TaskSpec) error {
 	done := make(chan error, 1)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -30,58 +29,60 @@ func (t *task) fetch(ctx context.Context, p ImagePuller, spec TaskSpec) error {
 		_, err := p.EnsureImage(ctx, spec)
 		done <- err
 	})
-	began := time.Now()
-	notice := time.NewTimer(imageNotice)
+	start := time.Now()
+	notice := time.NewTimer(pullEventDelay)
 	defer notice.Stop()
 	select {
 	case err := <-done:
 		return err
 	case <-notice.C:
 	}
-	t.a.note(t.change(nil, event(EventDownloading, "downloading image %v", spec.Config["image"])))
-	shown, total := t.follow(ctx, p, spec, done)
+	t.a.saveBestEffort(t.change(nil, newEvent(EventDownloading, "downloading image %v", spec.Config["image"])))
+	shown, total := t.reportPullProgress(ctx, p, spec, done)
 	err := <-done
 	if err == nil && shown >= 0 {
-		t.a.remember(t.change(retell(event(EventDownloading, "downloaded image %v, %s in %s",
-			spec.Config["image"], megabytes(total), time.Since(began).Round(time.Second)))))
+		t.a.updateInMemory(t.change(updateLastEvent(newEvent(EventDownloading, "downloaded image %v, %s in %s",
+			spec.Config["image"], megabytes(total), time.Since(start).Round(time.Second)))))
 	}
 	return err
 }
 
-// follow tells how far the download is until it is done, and leaves the outcome in done. shown is the last percentage
-// told, -1 when none was.
-func (t *task) follow(ctx context.Context, p ImagePuller, spec TaskSpec, done chan error) (shown, total int64) {
+// reportPullProgress updates the download event until the pull finishes, and leaves the result in done. shown is the
+// last reported percentage, or -1 if there was none.
+func (t *task) reportPullProgress(ctx context.Context, p ImagePuller, spec TaskSpec,
+	done chan error) (shown, total int64) {
 	shown = -1
 	watcher, ok := p.(PullWatcher)
 	if !ok {
 		return shown, 0
 	}
-	look := time.NewTicker(imageLook)
-	defer look.Stop()
+	ticker := time.NewTicker(pullPollInterval)
+	defer ticker.Stop()
 	for {
 		select {
 		case err := <-done:
 			done <- err
 			return shown, total
-		case <-look.C:
+		case <-ticker.C:
 		}
-		here, of, ok := watcher.PullProgress(ctx, spec)
-		if !ok || of <= 0 {
+		downloaded, size, ok := watcher.PullProgress(ctx, spec)
+		if !ok || size <= 0 {
 			continue
 		}
-		total = of
-		if percent := min(here, of) * 100 / of; percent >= shown+imageStep || shown < 0 {
+		total = size
+		if percent := min(downloaded, size) * 100 / size; percent >= shown+pullProgressStep || shown < 0 {
 			shown = percent
-			t.a.remember(t.change(retell(event(EventDownloading, "downloading image %v: %d of %s",
-				spec.Config["image"], here/1e6, megabytes(of)))))
+			t.a.updateInMemory(t.change(updateLastEvent(newEvent(EventDownloading, "downloading image %v: %d of %s",
+				spec.Config["image"], downloaded/1e6, megabytes(size)))))
 		}
 	}
 }
 
 func megabytes(n int64) string { return fmt.Sprintf("%d MB", (n+5e5)/1e6) }
 
-// retell replaces the message of the last event when it is of the same type, and keeps when it began.
-func retell(e state.TaskEvent) func(*taskRecord) {
+// updateLastEvent returns a change that replaces the last event with e, keeping its time, if both have the same type.
+// Otherwise it appends e.
+func updateLastEvent(e state.TaskEvent) func(*taskRecord) {
 	return func(tr *taskRecord) {
 		events := slices.Clone(tr.State.Events)
 		if n := len(events); n > 0 && events[n-1].Type == e.Type {
@@ -92,8 +93,8 @@ func retell(e state.TaskEvent) func(*taskRecord) {
 	}
 }
 
-// tidyUp asks the drivers now and then to remove what nobody needs any more.
-func (r *Runner) tidyUp(ctx context.Context) {
+// tidyLoop periodically runs the drivers' garbage collection.
+func (r *Runner) tidyLoop(ctx context.Context) {
 	if r.cfg.TidyEvery <= 0 {
 		return
 	}

@@ -12,166 +12,171 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// killGrace is how long the kernel, and a driver, get to end a task after SIGKILL.
+// killGrace is how long the kernel and the driver get to stop a task after SIGKILL.
 const killGrace = 5 * time.Second
 
-// killReason is the cause with which a task's context ends when it is killed. The first one counts.
+// killReason is the cause with which a task's context is canceled when it is killed. The first reason wins.
 type killReason struct {
-	kind    string // type of an event that says why; "" for none
+	kind    string // type of the event that reports the reason; "" for no event
 	message string
 }
 
 func (k *killReason) Error() string { return k.message }
 
-// killed says why the task is to end, nil when it is not.
+// killed returns why the task was killed, or nil.
 func (t *task) killed() *killReason {
 	var k *killReason
-	if errors.As(context.Cause(t.work), &k) {
+	if errors.As(context.Cause(t.killCtx), &k) {
 		return k
 	}
 	return nil
 }
 
-// die ends a task that does not run.
-func (t *task) die(ctx context.Context, why *killReason) {
+// markDead records the kill of a task that is not running.
+func (t *task) markDead(ctx context.Context, reason *killReason) {
 	var events []state.TaskEvent
-	if why.kind != "" {
-		events = append(events, event(why.kind, "%s", why.message))
+	if reason.kind != "" {
+		events = append(events, newEvent(reason.kind, "%s", reason.message))
 	}
-	t.set(ctx, func(tr *taskRecord) { tr.Phase = phaseDead }, append(events, event(EventKilled,
-		"killed before it started: %s", why.message))...)
+	t.persist(ctx, func(tr *taskRecord) { tr.Phase = phaseDead }, append(events, newEvent(EventKilled,
+		"killed before it started: %s", reason.message))...)
 }
 
-// waited is what Driver.Wait returned.
-type waited struct {
+// waitResult is the result of Driver.Wait.
+type waitResult struct {
 	exit Exit
 	err  error
 }
 
-// watch waits until the task has ended, or is to end, and records how it did.
+// watch waits until the task exits or must stop, and records the outcome.
 func (t *task) watch(ctx context.Context) {
 	if t.driver == nil {
-		t.a.setTrouble("driver of task %q is not on this node any more", t.name)
-		<-t.work.Done()
-		if why := t.killed(); why != nil {
-			t.die(ctx, why)
+		t.a.setLastError("the driver of task %q is no longer available on this node", t.name)
+		<-t.killCtx.Done()
+		if reason := t.killed(); reason != nil {
+			t.markDead(ctx, reason)
 		}
 		return
 	}
 	wctx, cancel := context.WithCancel(ctx)
-	tending, rest := context.WithCancel(wctx)
-	result := make(chan waited, 1)
+	watchCtx, stopWatchers := context.WithCancel(wctx)
+	result := make(chan waitResult, 1)
 	requests := make(chan stopRequest, 2)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() {
 		x, err := t.driver.driver.Wait(wctx, t.id)
-		result <- waited{exit: x, err: err}
+		result <- waitResult{exit: x, err: err}
 	})
 	if t.record().Restart == "" {
-		wg.Go(func() { t.watchTemplates(tending, requests) })
-		wg.Go(func() { t.heed(tending, requests) })
+		wg.Go(func() { t.watchTemplates(watchCtx, requests) })
+		wg.Go(func() { t.forwardUnhealthy(watchCtx, requests) })
 	}
-	defer rest()
+	defer stopWatchers()
 	for {
-		changed := t.a.recorded.wait()
-		if t.record().Restart != "" && t.work.Err() == nil {
-			rest()
-			t.restart(ctx, result)
+		changed := t.a.recordChanged.wait()
+		if t.record().Restart != "" && t.killCtx.Err() == nil {
+			stopWatchers()
+			t.handleRestart(ctx, result)
 			return
 		}
 		select {
 		case <-changed:
 			continue
 		case w := <-result:
-			t.finished(ctx, w)
-		case <-t.work.Done():
-			rest()
-			if why := t.killed(); why != nil {
-				t.end(ctx, result, why)
+			t.handleWaitResult(ctx, w)
+		case <-t.killCtx.Done():
+			stopWatchers()
+			if reason := t.killed(); reason != nil {
+				t.stop(ctx, result, reason)
 			}
 		case req := <-requests:
-			rest()
-			t.stopFor(ctx, result, req)
+			stopWatchers()
+			t.handleStopRequest(ctx, result, req)
 		}
 		return
 	}
 }
 
-// finished records a task that has exited on its own. If the driver could not tell, it records nothing, and the caller
+// handleWaitResult records a task that has exited on its own. If the driver failed, it records nothing, and the caller
 // watches the task again.
-func (t *task) finished(ctx context.Context, w waited) {
+func (t *task) handleWaitResult(ctx context.Context, w waitResult) {
 	if w.err == nil || errors.Is(w.err, ErrNotFound) {
-		t.exited(ctx, w.known(), nil, t.record().Restart)
+		t.recordExit(ctx, w.exitOrUnknown(), nil, t.record().Restart)
 	} else if ctx.Err() == nil {
-		t.a.log.Warn("cannot wait for task, trying again", "task", t.name, "error", w.err)
-		_ = pause.For(ctx, backoff(0))
+		t.a.log.Warn("cannot wait for task, retrying", "task", t.name, "error", w.err)
+		_ = pause.For(ctx, retryDelay(0))
 	}
 }
 
-// known is the exit, unknown when the driver has no such task any more.
-func (w waited) known() Exit {
+// exitOrUnknown returns the exit, or an unknown exit if the driver no longer has the task.
+func (w waitResult) exitOrUnknown() Exit {
 	if w.err != nil {
 		return Exit{Unknown: true, At: time.Now()}
 	}
 	return w.exit
 }
 
-// killed is the exit of a task that was sent SIGKILL: it did not end of what the kernel had killed for memory before.
-func (w waited) killed() Exit {
-	x := w.known()
+// exitAfterKill returns the exit of a task that was sent SIGKILL. It clears OOM, because an earlier OOM kill did not
+// cause this exit.
+func (w waitResult) exitAfterKill() Exit {
+	x := w.exitOrUnknown()
 	x.OOM = false
 	return x
 }
 
-// terminate ends a running task: its kill signal, after its kill timeout SIGKILL, and what survives that is removed. It
-// returns false when ctx ended first: the next life of the agent goes on.
-func (t *task) terminate(ctx context.Context, result <-chan waited, why string, events ...state.TaskEvent) (Exit,
+// terminate sends the task its kill signal, then SIGKILL after the kill timeout, and finally removes the task if it is
+// still running. It returns false if ctx is canceled first, in which case the next agent process continues.
+func (t *task) terminate(ctx context.Context, result <-chan waitResult, reason string, events ...state.TaskEvent) (Exit,
 	bool) {
-	sig, timeout := t.killWith()
+	sig, timeout := t.killSettings()
 	if sig == 0 {
-		ask := func() (err error) { sig, err = t.driver.stopSignal(ctx, t.id); return err }
-		if w, ok := t.insist(ctx, result, ask); ok || ctx.Err() != nil {
-			return w.known(), ctx.Err() == nil
+		query := func() (err error) {
+			sig, err = t.driver.stopSignal(ctx, t.id)
+			return err
+		}
+		if w, ok := t.retryWhileUnavailable(ctx, result, query); ok || ctx.Err() != nil {
+			return w.exitOrUnknown(), ctx.Err() == nil
 		}
 		sig = cmp.Or(sig, syscall.SIGTERM)
 	}
-	t.a.note(t.change(nil, append(events, event(EventKilling, "sent %s, SIGKILL follows after %s: %s", signalName(sig),
-		short(timeout), why))...))
+	t.a.saveBestEffort(t.change(nil, append(events, newEvent(EventKilling, "sent %s, SIGKILL follows after %s: %s",
+		signalName(sig),
+		formatDuration(timeout), reason))...))
 	if w, ok := t.signal(ctx, sig, result); ok {
-		return w.known(), ctx.Err() == nil
+		return w.exitOrUnknown(), ctx.Err() == nil
 	}
-	if w, ok := receive(ctx, result, timeout); ok {
-		return w.known(), ctx.Err() == nil
+	if w, ok := awaitExit(ctx, result, timeout); ok {
+		return w.exitOrUnknown(), ctx.Err() == nil
 	}
 	if ctx.Err() != nil {
 		return Exit{}, false
 	}
 	if w, ok := t.signal(ctx, syscall.SIGKILL, result); ok {
-		return w.killed(), ctx.Err() == nil
+		return w.exitAfterKill(), ctx.Err() == nil
 	}
-	if w, ok := receive(ctx, result, killGrace); ok {
-		return w.killed(), ctx.Err() == nil
+	if w, ok := awaitExit(ctx, result, killGrace); ok {
+		return w.exitAfterKill(), ctx.Err() == nil
 	}
 	if !t.remove(ctx) {
 		return Exit{}, false
 	}
-	if w, ok := receive(ctx, result, killGrace); ok {
-		return w.killed(), ctx.Err() == nil
+	if w, ok := awaitExit(ctx, result, killGrace); ok {
+		return w.exitAfterKill(), ctx.Err() == nil
 	}
 	return Exit{Unknown: true, At: time.Now()}, ctx.Err() == nil
 }
 
-// killWith is the task's kill signal and timeout; 0 means that its job leaves the signal to the task.
-func (t *task) killWith() (syscall.Signal, time.Duration) {
+// killSettings returns the task's kill signal and timeout. The signal is 0 if the job does not set one.
+func (t *task) killSettings() (syscall.Signal, time.Duration) {
 	spec := t.a.record().task(t.name)
 	if spec == nil {
-		return 0, sweepTimeout
+		return 0, orphanKillTimeout
 	}
-	sig, err := parseSignal(spec.KillSignal)
+	sig, err := parseKillSignal(spec.KillSignal)
 	if err != nil {
-		sig = syscall.SIGTERM // it could not have started with that; the rows have changed since
+		sig = syscall.SIGTERM // the job was updated after the task started
 	}
 	if spec.KillSignal == "" {
 		sig = 0
@@ -179,33 +184,33 @@ func (t *task) killWith() (syscall.Signal, time.Duration) {
 	return sig, max(0, min(spec.KillTimeout, t.a.r.cfg.MaxKillTimeout))
 }
 
-// signal sends a signal.
-func (t *task) signal(ctx context.Context, sig syscall.Signal, result <-chan waited) (waited, bool) {
-	return t.insist(ctx, result, func() error { return t.driver.driver.Signal(ctx, t.id, sig) })
+// signal sends a signal, retrying as described for retryWhileUnavailable.
+func (t *task) signal(ctx context.Context, sig syscall.Signal, result <-chan waitResult) (waitResult, bool) {
+	return t.retryWhileUnavailable(ctx, result, func() error { return t.driver.driver.Signal(ctx, t.id, sig) })
 }
 
-// insist does a part of stopping the task, again and again while the driver is not available: the task must not lose
-// its chance to end well because a daemon is being restarted. It returns what Wait said, when it said something
-// meanwhile.
-func (t *task) insist(ctx context.Context, result <-chan waited, do func() error) (waited, bool) {
-	for try := 0; ; try++ {
-		err := do()
+// retryWhileUnavailable repeats a step of stopping the task while the driver is unavailable, so that a daemon restart
+// does not prevent a graceful stop. If Wait returns in the meantime, it returns that result and true.
+func (t *task) retryWhileUnavailable(ctx context.Context, result <-chan waitResult,
+	fn func() error) (waitResult, bool) {
+	for attempt := 0; ; attempt++ {
+		err := fn()
 		if err == nil || errors.Is(err, ErrNotFound) || ctx.Err() != nil {
-			return waited{}, false
+			return waitResult{}, false
 		}
 		t.a.log.Warn("cannot signal task", "task", t.name, "error", err)
 		if !errors.Is(err, ErrUnavailable) {
-			return waited{}, false
+			return waitResult{}, false
 		}
-		t.a.setTrouble("cannot stop task %q, retrying: %v", t.name, err)
-		if w, ok := receive(ctx, result, backoff(try)); ok {
+		t.a.setLastError("cannot stop task %q, retrying: %v", t.name, err)
+		if w, ok := awaitExit(ctx, result, retryDelay(attempt)); ok {
 			return w, true
 		}
 	}
 }
 
-// receive waits for a result for at most d.
-func receive(ctx context.Context, result <-chan waited, d time.Duration) (waited, bool) {
+// awaitExit waits up to d for the result of Wait.
+func awaitExit(ctx context.Context, result <-chan waitResult, d time.Duration) (waitResult, bool) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -214,5 +219,5 @@ func receive(ctx context.Context, result <-chan waited, d time.Duration) (waited
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return waited{}, false
+	return waitResult{}, false
 }

@@ -7,36 +7,37 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// end ends a running task that is killed, and records how it did.
-func (t *task) end(ctx context.Context, result <-chan waited, why *killReason) {
-	if x, ok := t.shutDown(ctx, result, why, false); ok {
-		t.exited(ctx, x, why, "")
+// stop stops a running task that was killed, and records its exit.
+func (t *task) stop(ctx context.Context, result <-chan waitResult, reason *killReason) {
+	if x, ok := t.shutDown(ctx, result, reason, false); ok {
+		t.recordExit(ctx, x, reason, "")
 	}
 }
 
-// shutDown waits for the shutdown_delay of a task that is deregistered, and then terminates it. Stops and voluntary
-// restarts share it. It returns false when ctx ended first.
-func (t *task) shutDown(ctx context.Context, result <-chan waited, why *killReason, noDelay bool) (Exit, bool) {
+// shutDown waits for the shutdown_delay of a deregistered task and then terminates it. It is used for both stops and
+// voluntary restarts. It returns false if ctx is canceled first.
+func (t *task) shutDown(ctx context.Context, result <-chan waitResult, reason *killReason, noDelay bool) (Exit, bool) {
 	var events []state.TaskEvent
-	if why.kind != "" {
-		events = append(events, event(why.kind, "%s", why.message))
+	if reason.kind != "" {
+		events = append(events, newEvent(reason.kind, "%s", reason.message))
 	}
-	if group, own := t.shutdownDelay(why); group+own > 0 && !noDelay && !isClosed(t.a.hurry) {
-		if w, ok := t.leave(ctx, result, why, group, own, events); ok {
-			return w.known(), ctx.Err() == nil
+	if group, own := t.shutdownDelay(reason); group+own > 0 && !noDelay && !isClosed(t.a.skipDelay) {
+		if w, ok := t.awaitShutdownDelay(ctx, result, reason, group, own, events); ok {
+			return w.exitOrUnknown(), ctx.Err() == nil
 		}
 		events = nil
 	}
 	if ctx.Err() != nil {
 		return Exit{}, false
 	}
-	return t.terminate(ctx, result, why.message, events...)
+	return t.terminate(ctx, result, reason.message, events...)
 }
 
-// shutdownDelay is how long the task runs on without its services: as long as its group wants it, then as itself does.
-func (t *task) shutdownDelay(why *killReason) (group, own time.Duration) {
+// shutdownDelay returns the group's and the task's delay between deregistration and the kill signal. They apply in that
+// order.
+func (t *task) shutdownDelay(reason *killReason) (group, own time.Duration) {
 	rec := t.a.record()
-	if why.kind != EventMainDead { // else whom the group's services were for has ended
+	if reason.kind != EventMainDead { // otherwise the tasks behind the group's services have already exited
 		group = rec.group().ShutdownDelay
 		if t.a.r.cfg.Linger != nil && len(rec.group().AllServices()) > 0 {
 			group += t.a.r.cfg.Linger()
@@ -46,48 +47,52 @@ func (t *task) shutdownDelay(why *killReason) (group, own time.Duration) {
 }
 
 const (
-	// calledEvery is how often a task is looked at that has left its services and still has callers to hear, and
-	// calledMost how often in all: a program that hangs hears none.
-	calledEvery = 50 * time.Millisecond
-	calledMost  = 100
+	// After its shutdown delay, a task with unaccepted connections is polled every pendingConnsInterval. The polls are
+	// limited to maxPendingConnsPolls, because a hung task never accepts them.
+	pendingConnsInterval = 50 * time.Millisecond
+	maxPendingConnsPolls = 100
 )
 
-// leave gives a task time to answer who still comes to it, before it is told to end. The next life of the agent waits
-// for what is left of that. It returns what Wait said, when the task ended meanwhile.
-func (t *task) leave(ctx context.Context, result <-chan waited, why *killReason, group, own time.Duration,
-	events []state.TaskEvent) (waited, bool) {
+// awaitShutdownDelay gives a deregistered task time to serve its remaining requests. After an agent restart it waits
+// for the rest of the delay. If the task exits in the meantime, it returns the result and true.
+func (t *task) awaitShutdownDelay(ctx context.Context, result <-chan waitResult, reason *killReason,
+	group, own time.Duration,
+	events []state.TaskEvent) (waitResult, bool) {
 	if t.record().LeftAt == 0 {
-		t.a.note(func(rec *record) {
+		t.a.saveBestEffort(func(rec *record) {
 			now := time.Now()
 			rec.setTask(t.name, func(tr *taskRecord) { tr.LeftAt = now.UnixNano() })
-			if d := rec.lingers(t.name, group, own, now); d > 0 {
-				events = append(events, event(EventWaiting, "left its services, the kill signal follows after %s: %s",
-					short(d), why.message))
+			if d := rec.remainingShutdownDelay(t.name, group, own, now); d > 0 {
+				events = append(events,
+					newEvent(EventWaiting, "deregistered from its services, sending the kill signal in %s: %s",
+						formatDuration(d), reason.message))
 			}
 			t.change(nil, events...)(rec)
 		})
 	}
-	timer := time.NewTimer(t.a.record().lingers(t.name, group, own, time.Now()))
+	timer := time.NewTimer(t.a.record().remainingShutdownDelay(t.name, group, own, time.Now()))
 	defer timer.Stop()
-	for looks := 0; ; looks++ {
+	for polls := 0; ; polls++ {
 		select {
 		case w := <-result:
 			return w, true
 		case <-timer.C:
-		case <-t.a.hurry:
-			return waited{}, false
+		case <-t.a.skipDelay:
+			return waitResult{}, false
 		case <-ctx.Done():
-			return waited{}, false
+			return waitResult{}, false
 		}
-		if looks == calledMost || group == 0 || t.a.r.cfg.Called == nil || !t.a.r.cfg.Called(t.a.record().Alloc) {
-			return waited{}, false
+		if polls == maxPendingConnsPolls || group == 0 || t.a.r.cfg.Called == nil ||
+			!t.a.r.cfg.Called(t.a.record().Alloc) {
+			return waitResult{}, false
 		}
-		timer.Reset(calledEvery)
+		timer.Reset(pendingConnsInterval)
 	}
 }
 
-// lingers is how much longer a task is to run. The group's delay counts from when the first of its tasks left.
-func (r *record) lingers(task string, group, own time.Duration, now time.Time) time.Duration {
+// remainingShutdownDelay returns how much longer a task should keep running. The group's delay counts from the
+// deregistration of its first task.
+func (r *record) remainingShutdownDelay(task string, group, own time.Duration, now time.Time) time.Duration {
 	left := r.Tasks[task].LeftAt
 	first := left
 	for _, t := range r.Tasks {
@@ -96,5 +101,5 @@ func (r *record) lingers(task string, group, own time.Duration, now time.Time) t
 		}
 	}
 	until := time.Unix(0, max(first+int64(group), left)).Add(own)
-	return min(until.Sub(now), group+own) // or somebody set the clock back
+	return min(until.Sub(now), group+own) // capped in case the clock was set back
 }

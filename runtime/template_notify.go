@@ -15,8 +15,8 @@ import (
 // scriptError is the failure of a change_script that has fail_on_error set.
 type scriptError struct{ error }
 
-// splayOf returns a random delay up to the longest splay of the changed templates, so that tasks which see a change at
-// the same time do not all react at once.
+// splayOf returns a random delay up to the longest splay of the changed templates, so that tasks which see the same
+// change do not all react simultaneously.
 func splayOf(spec *state.Task, changed []int) time.Duration {
 	var splay time.Duration
 	for _, i := range changed {
@@ -30,7 +30,8 @@ func splayOf(spec *state.Task, changed []int) time.Duration {
 	return rand.N(splay)
 }
 
-// restartReason names the changed templates and reports whether one of them restarts the task.
+// restartReason names the changed templates and reports whether one of them restarts the task. The suffix " changed"
+// must stay: state.TaskEvent.VoluntaryRestart matches it.
 func restartReason(spec *state.Task, changed []int) (reason string, restarts bool) {
 	var names []string
 	for _, i := range changed {
@@ -43,57 +44,58 @@ func restartReason(spec *state.Task, changed []int) (reason string, restarts boo
 // notify sends the signals of changed templates, each signal once, and runs their scripts.
 func (t *task) notify(ctx context.Context, spec *state.Task, changed []int) error {
 	sent := map[string]bool{}
-	var silent []string
+	var noop []string
 	for _, i := range changed {
 		tpl := &spec.Templates[i]
 		switch {
 		case tpl.ChangeMode == state.ChangeNoop:
-			silent = append(silent, tpl.DestPath)
+			noop = append(noop, tpl.DestPath)
 		case tpl.ChangeMode == state.ChangeSignal && !sent[tpl.ChangeSignal]:
 			sent[tpl.ChangeSignal] = true
-			if err := t.hint(ctx, tpl); err != nil {
+			if err := t.sendChangeSignal(ctx, tpl); err != nil {
 				return err
 			}
 		case tpl.ChangeMode == state.ChangeScript:
-			if err := t.script(ctx, tpl); err != nil && ctx.Err() == nil && tpl.ChangeScript.FailOnError {
+			if err := t.runChangeScript(ctx, tpl); err != nil && ctx.Err() == nil && tpl.ChangeScript.FailOnError {
 				return &scriptError{err}
 			}
 		}
 	}
-	if len(silent) > 0 && len(silent) == len(changed) {
-		t.a.note(t.change(nil, event(EventTemplate, "rendered %s again; the task is not told",
-			strings.Join(silent, ", "))))
+	if len(noop) > 0 && len(noop) == len(changed) {
+		t.a.saveBestEffort(t.change(nil, newEvent(EventTemplate, "rendered %s again; the task is not notified",
+			strings.Join(noop, ", "))))
 	}
 	return ctx.Err()
 }
 
-// hint sends the signal of a template that changed.
-func (t *task) hint(ctx context.Context, tpl *state.Template) error {
-	sig, err := parseSignal(tpl.ChangeSignal)
+// sendChangeSignal sends the change_signal of a template.
+func (t *task) sendChangeSignal(ctx context.Context, tpl *state.Template) error {
+	sig, err := parseKillSignal(tpl.ChangeSignal)
 	if err == nil {
 		err = t.driver.driver.Signal(ctx, t.id, sig)
 	}
 	if errors.Is(err, ErrNotFound) {
-		return nil // it has ended, and finds the new file when it starts again
+		return nil // the task has exited and reads the new file when it restarts
 	}
 	if err != nil {
 		return fmt.Errorf("%s changed, but the task cannot be signaled: %w", tpl.DestPath, err)
 	}
-	t.a.note(t.change(nil, event(EventSignaling, "%s changed, sent %s", tpl.DestPath, signalName(sig))))
+	t.a.saveBestEffort(t.change(nil, newEvent(EventSignaling, "%s changed, sent %s", tpl.DestPath, signalName(sig))))
 	return nil
 }
 
-// script runs the command of a template that changed.
-func (t *task) script(ctx context.Context, tpl *state.Template) error {
+// runChangeScript runs the change_script of a template.
+func (t *task) runChangeScript(ctx context.Context, tpl *state.Template) error {
 	s := tpl.ChangeScript
-	ctx, cancel := context.WithTimeoutCause(ctx, s.Timeout, fmt.Errorf("it took longer than %s", short(s.Timeout)))
+	ctx, cancel := context.WithTimeoutCause(ctx, s.Timeout, fmt.Errorf("timed out after %s", formatDuration(s.Timeout)))
 	defer cancel()
 	output := capped.Tail(4 << 10)
-	code, err := -1, error(nil)
+	code := -1
+	var err error
 	if driver, ok := t.driver.driver.(Execer); !ok {
 		err = fmt.Errorf("the %s driver cannot run commands in tasks", t.driver.driver.Name())
-	} else if spec, bad := t.a.spec(t.name); bad != nil {
-		err = bad
+	} else if spec, specErr := t.a.spec(t.name); specErr != nil {
+		err = specErr
 	} else {
 		code, err = driver.Exec(ctx, spec, Command{Args: append([]string{s.Command}, s.Args...), Stdout: output,
 			Stderr: output})
@@ -102,15 +104,15 @@ func (t *task) script(ctx context.Context, tpl *state.Template) error {
 		err = context.Cause(ctx)
 	}
 	if err == nil && code != 0 {
-		err = fmt.Errorf("it exited with %d", code)
+		err = fmt.Errorf("exit code %d", code)
 	}
 	if err != nil {
 		err = fmt.Errorf("%s changed, but its change_script %s failed: %w%s", tpl.DestPath, s.Command, err,
 			t.scriptOutput(output))
-		t.a.note(t.change(nil, event(EventTemplate, "%v", err)))
+		t.a.saveBestEffort(t.change(nil, newEvent(EventTemplate, "%v", err)))
 		return err
 	}
-	t.a.note(t.change(nil, event(EventTemplate, "%s changed, ran %s", tpl.DestPath, s.Command)))
+	t.a.saveBestEffort(t.change(nil, newEvent(EventTemplate, "%s changed, ran %s", tpl.DestPath, s.Command)))
 	return nil
 }
 
@@ -121,5 +123,5 @@ func (t *task) scriptOutput(output *capped.Buffer) string {
 	if text == "" {
 		return ""
 	}
-	return "; it said: " + strings.ToValidUTF8(text[max(0, len(text)-shown):], "")
+	return "; output: " + strings.ToValidUTF8(text[max(0, len(text)-shown):], "")
 }

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	maxReadable = 1 << 20  // bytes of a file that a template reads
-	maxRendered = 32 << 20 // bytes of all templates of a task
+	maxReadable = 1 << 20  // size limit of a file that a template reads
+	maxRendered = 32 << 20 // size limit of all rendered templates of a task
 )
 
 // rendering is the result of rendering one template, and what was read for it. A rendering that failed has the reads up
@@ -24,15 +24,15 @@ type rendering struct {
 	templates.Rendered
 	reads         []state.VariableDependency
 	readsServices bool
-	refused       bool // it failed because a server refused to read a variable
+	refused       bool // a server refused to read a variable
 }
 
-// isTemporary reports whether a rendering failed for a reason that passes without any change to what it reads.
+// isTemporary reports whether a rendering error can resolve without any change to the template's inputs.
 func isTemporary(err error) bool {
 	return errors.Is(err, ErrUnavailable) && !errors.Is(err, templates.ErrMissing)
 }
 
-// renderer renders the templates of one task as they are now.
+// renderer renders the templates of one task from a snapshot of its record.
 type renderer struct {
 	a     *alloc
 	t     *task
@@ -47,7 +47,7 @@ type renderer struct {
 
 func (t *task) renderer() (*renderer, error) {
 	rec := t.a.record()
-	in, err := t.a.input(rec, t.name)
+	in, err := t.a.envInput(rec, t.name)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (t *task) renderer() (*renderer, error) {
 		return nil, err
 	}
 	r.scope = newScope(in.node, r.env)
-	r.files, err = in.files(t.a.dir, r.scope)
+	r.files, err = in.templateFiles(t.a.dir, r.scope)
 	return r, err
 }
 
@@ -78,7 +78,7 @@ func (r *renderer) render(ctx context.Context, i int) (out rendering, err error)
 		})
 	if r.size += len(out.Text); err == nil && r.size > maxRendered {
 		out.Text = nil
-		err = fmt.Errorf("the templates of the task write more than %d MiB together", maxRendered>>20)
+		err = fmt.Errorf("the task's templates render more than %d MiB in total", maxRendered>>20)
 	}
 	if err == nil && t.Envvars {
 		_, err = readEnv(out.Text, t.DestPath)
@@ -95,8 +95,8 @@ func (r *renderer) render(ctx context.Context, i int) (out rendering, err error)
 	return out, err
 }
 
-// read answers what a template asks for: of the task what is the task's, anything else of Values. It notes in out
-// what was read.
+// read implements the template functions that read data, and records the dependencies in out. It resolves task-specific
+// data itself and delegates the rest to Values.
 func (r *renderer) read(ctx context.Context, t *state.Template, out *rendering, function string,
 	args []string) (any, error) {
 	switch function {
@@ -104,7 +104,7 @@ func (r *renderer) read(ctx context.Context, t *state.Template, out *rendering, 
 		if v, ok := r.env[args[0]]; ok {
 			return v, nil
 		}
-		if ours(args[0]) {
+		if isBuiltinEnv(args[0]) {
 			if v, ok := r.scope.lookup(args[0]); ok {
 				return v, nil
 			}
@@ -143,13 +143,13 @@ func (r *renderer) readVariables(ctx context.Context, out *rendering, q variable
 }
 
 func (r *renderer) readFile(written string) (string, error) {
-	rel, err := r.in.place(r.scope, written, state.TaskPath)
+	rel, err := r.in.resolvePath(r.scope, written, state.TaskPath)
 	if err != nil {
 		return "", err
 	}
 	text, err := TaskFile{Root: r.a.dir, Path: rel}.read()
 	if err == nil && len(text) > maxReadable {
-		err = fmt.Errorf("%s has more than %d MiB", written, maxReadable>>20)
+		err = fmt.Errorf("%s is larger than %d MiB", written, maxReadable>>20)
 	}
 	return string(text), err
 }
@@ -160,13 +160,13 @@ func (r *renderer) write(i int, text []byte) error {
 	if err != nil {
 		return err
 	}
-	if mountedAlone(r.rec.group(), r.scope, r.files[i]) {
+	if mayBeBindMounted(r.rec.group(), r.scope, r.files[i]) {
 		return r.files[i].overwrite(text, mode)
 	}
 	return r.files[i].write(text, mode)
 }
 
-// digests are those of a task's templates, "" for what has not been rendered.
+// digests returns a copy of the digests of a task's n templates, with "" for those that are not rendered yet.
 func (tr taskRecord) digests(n int) []string {
 	all := make([]string, n)
 	copy(all, tr.Rendered)
@@ -203,13 +203,13 @@ func (t *task) prepareFiles(ctx context.Context) error {
 	}
 	var events []state.TaskEvent
 	if len(written) > 0 {
-		events = append(events, event(EventTemplate, "rendered %s", strings.Join(written, ", ")))
+		events = append(events, newEvent(EventTemplate, "rendered %s", strings.Join(written, ", ")))
 	}
 	scripts := firstRenderScripts(r.task, tr, digests)
 	if len(written) == 0 && slices.Equal(scripts, tr.Changed) && tr.ReadAt == index && sameReads(reads, tr.Reads) {
 		return failure
 	}
-	err = t.a.save(ctx, t.change(func(tr *taskRecord) {
+	err = t.a.saveOrFail(ctx, t.change(func(tr *taskRecord) {
 		tr.Rendered = digests
 		tr.Reads = reads
 		tr.Changed = scripts
@@ -221,14 +221,14 @@ func (t *task) prepareFiles(ctx context.Context) error {
 	return err
 }
 
-// prepareFile renders one template for a start and updates its digest and reads. It writes the file if that is missing
-// or out of date, with force in any case, and with verify also if it differs from what its digest says.
+// prepareFile renders one template for a start and updates its digest and reads. It writes the file if it is missing or
+// outdated, or if force is set. With verify, it also compares the file's actual content.
 func (r *renderer) prepareFile(ctx context.Context, i int, digest *string, reads *[]state.VariableDependency,
 	force, verify bool) (wrote bool, err error) {
 	tpl := &r.task.Templates[i]
 	usable := *digest != "" && r.readable(i)
 	if usable && tpl.Once {
-		r.relearnSecrets(ctx, i)
+		r.reloadSecrets(ctx, i)
 		return false, nil
 	}
 	out, err := r.render(ctx, i)
@@ -237,11 +237,11 @@ func (r *renderer) prepareFile(ctx context.Context, i int, digest *string, reads
 			*reads = markFailed(out.reads, *reads)
 		}
 		if usable {
-			return false, nil // it starts with the file that it has; its templateWatcher reports the error
+			return false, nil // start with the existing file; the templateWatcher reports the error
 		}
 		return false, err
 	}
-	if wrote = !usable || force || out.Digest != *digest || verify && !r.files[i].holds(out.Text); wrote {
+	if wrote = !usable || force || out.Digest != *digest || verify && !r.files[i].hasContent(out.Text); wrote {
 		if err := r.write(i, out.Text); err != nil {
 			return false, err
 		}
@@ -280,15 +280,15 @@ func firstRenderScripts(spec *state.Task, tr taskRecord, digests []string) (scri
 // Config.ConfineTemplates is set. The program must then call TemplateMain and nothing else.
 const TemplateCommand = templates.Command
 
-// renderTimeout bounds a rendering in the agent's own process, and each read of a rendering in another.
+// renderTimeout limits a rendering in the agent's process, and each read of a rendering in a child process.
 const renderTimeout = 30 * time.Second
 
-// TemplateMain is the process that renders templates. It returns the exit code.
+// TemplateMain is the entry point of the child process that renders templates. It returns the exit code.
 func TemplateMain() int {
 	return templates.Main(reflect.TypeFor[[]ServiceInstance](), reflect.TypeFor[[]ServiceEntry]())
 }
 
-// renderTemplate renders a template of an allocation. ErrUnavailable: try again.
+// renderTemplate renders a template of an allocation. It returns ErrUnavailable if the caller should retry.
 func (r *Runner) renderTemplate(ctx context.Context, a *state.Alloc, t templates.Template,
 	read func(ctx context.Context, function string, args []string) (any, error),
 ) (templates.Rendered, error) {

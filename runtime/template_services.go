@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ServiceInstance is an allocation that serves, as templates see it.
+// ServiceInstance is a ready instance of a service, as templates see it.
 type ServiceInstance struct {
 	ID, Name, Namespace string
 	Address             string
@@ -22,7 +22,7 @@ type ServiceInstance struct {
 	AllocID             string
 }
 
-// ServiceEntry is a service of a list.
+// ServiceEntry is an element of the service list that templates see.
 type ServiceEntry struct {
 	Name string
 	Tags []string
@@ -31,8 +31,9 @@ type ServiceEntry struct {
 // serviceReader reads services for the templates of one task, and remembers which ones it has read.
 type serviceReader struct {
 	table func() *state.NetTable
-	seen  map[state.ServiceKey]uint64            // the digest of each when it was read; the zero key is the whole list
-	own   map[state.ServiceKey][]ServiceInstance // each service when it last included the allocation itself
+	// digest of each service when it was read; the zero key is the whole list
+	seen map[state.ServiceKey]uint64
+	own  map[state.ServiceKey][]ServiceInstance // each service when it last included the allocation itself
 }
 
 func isServiceFunction(function string) bool {
@@ -52,24 +53,25 @@ func (s *serviceReader) current() *state.NetTable {
 func (s *serviceReader) read(a *state.Alloc, function string, args []string, restarting bool) (any, error) {
 	table := s.current()
 	if table == nil {
-		return nil, fmt.Errorf("this node knows nothing of services yet: %w", ErrUnavailable)
+		return nil, fmt.Errorf("this node has not received the service table yet: %w", ErrUnavailable)
 	}
 	if function == "services" || function == "nomadServices" {
-		s.note(table, state.ServiceKey{})
-		return entries(table, a.Namespace, restarting), nil
+		s.markRead(table, state.ServiceKey{})
+		return serviceEntries(table, a.Namespace, restarting), nil
 	}
 	count, key := 0, ""
 	if len(args) == 3 {
 		var err error
 		if count, err = strconv.Atoi(args[0]); err != nil || count < 1 {
-			return nil, fmt.Errorf("%s %s: want a number, a key and a service", function, strings.Join(args, " "))
+			return nil, fmt.Errorf("%s %s: expected a count, a key and a service name", function,
+				strings.Join(args, " "))
 		}
 		key, args = args[1], args[2:]
 	}
 	if len(args) != 1 {
-		return nil, fmt.Errorf("%s takes the name of a service, or a number, a key and the name", function)
+		return nil, fmt.Errorf("%s takes a service name, or a count, a key and a service name", function)
 	}
-	name, _, _ := strings.Cut(args[0], "|") // only those that pass are there
+	name, _, _ := strings.Cut(args[0], "|") // ignore the health filter; only passing instances are listed
 	name, _, _ = strings.Cut(name, "@")
 	tag, tagged := "", false
 	if i := strings.LastIndexByte(name, '.'); i >= 0 {
@@ -78,8 +80,8 @@ func (s *serviceReader) read(a *state.Alloc, function string, args []string, res
 		tagged = true
 	}
 	k := state.ServiceKey{Namespace: a.Namespace, Name: name}
-	s.note(table, k)
-	all := s.withOwn(a.ID, k, instances(table, k, restarting))
+	s.markRead(table, k)
+	all := s.withOwn(a.ID, k, serviceInstances(table, k, restarting))
 	if tagged {
 		all = slices.DeleteFunc(all, func(i ServiceInstance) bool { return !slices.Contains(i.Tags, tag) })
 	}
@@ -91,8 +93,8 @@ func (s *serviceReader) read(a *state.Alloc, function string, args []string, res
 	return all, nil
 }
 
-// note records that a service was read. The first digest stays, so that a change between two reads is not missed.
-func (s *serviceReader) note(t *state.NetTable, k state.ServiceKey) {
+// markRead records that a service was read. The first digest stays, so that a change between two reads is not missed.
+func (s *serviceReader) markRead(t *state.NetTable, k state.ServiceKey) {
 	if s.seen == nil {
 		s.seen = map[state.ServiceKey]uint64{}
 	}
@@ -125,7 +127,7 @@ func (s *serviceReader) withOwn(allocID string, k state.ServiceKey, all []Servic
 	return all
 }
 
-// serviceDigest is the digest of a service, or 0 if it does not exist.
+// serviceDigest returns the digest of a service, or 0 if it does not exist.
 func serviceDigest(t *state.NetTable, k state.ServiceKey) uint64 {
 	if k == (state.ServiceKey{}) {
 		return t.Digest + t.RestartDigest()
@@ -142,8 +144,8 @@ func (s *serviceReader) changed() bool {
 		return false
 	}
 	table := s.current()
-	for k, was := range s.seen {
-		if table != nil && serviceDigest(table, k) != was {
+	for k, previous := range s.seen {
+		if table != nil && serviceDigest(table, k) != previous {
 			return true
 		}
 	}
@@ -157,7 +159,7 @@ func endpointsOf(v *state.NetService, restarting bool) []state.Endpoint {
 	return v.Endpoints
 }
 
-func instances(t *state.NetTable, k state.ServiceKey, restarting bool) []ServiceInstance {
+func serviceInstances(t *state.NetTable, k state.ServiceKey, restarting bool) []ServiceInstance {
 	all := []ServiceInstance{}
 	v := t.Service(k)
 	if v == nil {
@@ -187,7 +189,7 @@ func tagsOf(e *state.Endpoint) []string {
 	return strings.Split(e.Tags, "\n")
 }
 
-func entries(t *state.NetTable, namespace string, restarting bool) []ServiceEntry {
+func serviceEntries(t *state.NetTable, namespace string, restarting bool) []ServiceEntry {
 	all := []ServiceEntry{}
 	for _, v := range t.Services {
 		if v.Namespace != namespace {
@@ -204,5 +206,5 @@ func entries(t *state.NetTable, namespace string, restarting bool) []ServiceEntr
 	return all
 }
 
-// ServicesChanged has every task check whether a service that its templates read has changed.
+// ServicesChanged makes every task check whether a service that its templates read has changed.
 func (r *Runner) ServicesChanged() { r.servicesChanged.notify() }

@@ -15,7 +15,7 @@ const (
 	// defaultWaitMin and defaultWaitMax debounce changes of services for templates without a wait block, as in Nomad.
 	defaultWaitMin = 5 * time.Second
 	defaultWaitMax = 4 * time.Minute
-	// budgetRecheck is how often a task that waits for a grant checks whether the cluster gives any.
+	// budgetRecheck is how often a task that waits for a grant checks whether the cluster still uses grants.
 	budgetRecheck = 5 * time.Second
 	// refusedRetry is how often a read that a server has refused is tried again.
 	refusedRetry = 10 * time.Second
@@ -27,27 +27,27 @@ const (
 type templateWatcher struct {
 	t        *task
 	index    uint64            // the allocation's VariablesIndex at the latest update
-	due      time.Time         // when to update although nothing changes; zero for never
+	due      time.Time         // time of the next scheduled update; zero for none
 	debounce map[int]*debounce // by template, while it has a change that is not applied
 	failures map[int]string    // by template: the error that was last reported
 
-	unsettled int // updates in a row that have written files
+	consecutiveWrites int // consecutive updates that have written files
 }
 
 // debounce delays a change until the rendered result has stopped changing.
 type debounce struct {
 	digest      string
 	first, last time.Time
-	over        bool
+	elapsed     bool
 }
 
-// watchTemplates runs a templateWatcher until ctx ends or the task has to stop.
+// watchTemplates runs a templateWatcher until ctx is canceled or the task has to stop.
 func (t *task) watchTemplates(ctx context.Context, failures chan<- stopRequest) {
 	if spec := t.a.record().task(t.name); spec == nil || len(spec.Templates) == 0 {
 		return
 	}
 	w := &templateWatcher{t: t, debounce: map[int]*debounce{}, failures: map[int]string{}}
-	for try := 0; ; {
+	for attempt := 0; ; {
 		values := t.a.r.values.Changed()
 		err := w.update(ctx)
 		var script *scriptError
@@ -55,15 +55,15 @@ func (t *task) watchTemplates(ctx context.Context, failures chan<- stopRequest) 
 		case ctx.Err() != nil, t.record().Restart != "":
 			return
 		case errors.As(err, &script):
-			failures <- stopRequest{why: script.Error(), failed: true}
+			failures <- stopRequest{reason: script.Error(), failed: true}
 			return
 		case err != nil:
 			w.report(-1, err)
-			w.dueBy(time.Now().Add(backoff(try)))
-			try++
+			w.dueBy(time.Now().Add(retryDelay(attempt)))
+			attempt++
 		default:
 			delete(w.failures, -1)
-			try = 0
+			attempt = 0
 		}
 		w.wait(ctx, values)
 	}
@@ -79,7 +79,7 @@ func (w *templateWatcher) wait(ctx context.Context, values <-chan struct{}) {
 	}
 	a := w.t.a
 	for {
-		recorded := a.recorded.wait()
+		recorded := a.recordChanged.wait()
 		services := a.r.servicesChanged.wait()
 		if a.record().Alloc.VariablesIndex != w.index || w.t.services.changed() {
 			return
@@ -112,10 +112,11 @@ func (w *templateWatcher) report(i int, err error) {
 		return
 	}
 	w.failures[i] = err.Error()
-	w.t.a.note(w.t.change(nil, event(EventTemplate, "not rendered again, its files stay as they are: %v", err)))
+	w.t.a.saveBestEffort(w.t.change(nil, newEvent(EventTemplate, "cannot re-render, keeping the existing files: %v",
+		err)))
 }
 
-// templateUpdate is what one update does.
+// templateUpdate collects the results of one update.
 type templateUpdate struct {
 	granted bool // the leader has granted a change that the task has not applied
 	digests []string
@@ -163,13 +164,13 @@ func (w *templateWatcher) update(ctx context.Context) error {
 // followUp schedules an update after files were written: templates may read them, or their environment variables. A
 // chain of n templates settles within n updates. Templates that never settle are slowed down.
 func (w *templateWatcher) followUp(wrote bool, n int) {
-	switch w.unsettled++; {
+	switch w.consecutiveWrites++; {
 	case !wrote:
-		w.unsettled = 0
-	case w.unsettled <= n:
+		w.consecutiveWrites = 0
+	case w.consecutiveWrites <= n:
 		w.dueBy(time.Now())
 	default:
-		w.dueBy(time.Now().Add(backoff(w.unsettled - n)))
+		w.dueBy(time.Now().Add(retryDelay(w.consecutiveWrites - n)))
 	}
 }
 
@@ -194,7 +195,7 @@ func (w *templateWatcher) plan(ctx context.Context, r *renderer, i int, u *templ
 	}
 	delete(w.failures, i)
 	begun := slices.Contains(u.changed, i)
-	if out.Digest == u.digests[i] && !begun || r.files[i].holds(out.Text) {
+	if out.Digest == u.digests[i] && !begun || r.files[i].hasContent(out.Text) {
 		u.digests[i], u.reads[i] = out.Digest, out.reads
 		delete(w.debounce, i)
 		return nil
@@ -218,7 +219,7 @@ func (w *templateWatcher) mayApply(i int, tpl *state.Template, out rendering, u 
 	if u.granted && !slices.Equal(out.reads, u.reads[i]) {
 		return true
 	}
-	if !w.settled(i, tpl, out) {
+	if !w.debounceElapsed(i, tpl, out) {
 		return false
 	}
 	if tpl.ChangeMode == state.ChangeRestart && !u.granted && w.t.a.r.budgeted() {
@@ -229,16 +230,17 @@ func (w *templateWatcher) mayApply(i int, tpl *state.Template, out rendering, u 
 	return true
 }
 
-// settled reports whether a changed template has kept its result for its wait's min, or has been changing for its max.
-func (w *templateWatcher) settled(i int, tpl *state.Template, out rendering) bool {
-	least, most := time.Duration(0), time.Duration(0)
+// debounceElapsed reports whether a changed template has had the same result for its wait's min, or has been changing
+// for its max.
+func (w *templateWatcher) debounceElapsed(i int, tpl *state.Template, out rendering) bool {
+	minWait, limit := time.Duration(0), time.Duration(0)
 	switch wait := tpl.Wait; {
 	case wait != nil && wait.Max == 0:
-		least, most = wait.Min, 4*wait.Min
+		minWait, limit = wait.Min, 4*wait.Min
 	case wait != nil:
-		least, most = wait.Min, wait.Max
+		minWait, limit = wait.Min, wait.Max
 	case out.readsServices:
-		least, most = defaultWaitMin, defaultWaitMax
+		minWait, limit = defaultWaitMin, defaultWaitMax
 	}
 	now, d := time.Now(), w.debounce[i]
 	if d == nil {
@@ -248,18 +250,18 @@ func (w *templateWatcher) settled(i int, tpl *state.Template, out rendering) boo
 	if d.digest != out.Digest {
 		d.digest, d.last = out.Digest, now
 	}
-	left := min(least-now.Sub(d.last), most-now.Sub(d.first))
-	if d.over = d.over || left <= 0; !d.over {
+	left := min(minWait-now.Sub(d.last), limit-now.Sub(d.first))
+	if d.elapsed = d.elapsed || left <= 0; !d.elapsed {
 		w.dueBy(now.Add(left))
 	}
-	return d.over
+	return d.elapsed
 }
 
 // apply writes the changed files, notifies the task, and records the VariablesIndex that it has now applied.
 func (w *templateWatcher) apply(ctx context.Context, r *renderer, u *templateUpdate, applied uint64) error {
 	t, tr := w.t, r.rec.Tasks[w.t.name]
 	if len(u.texts) > 0 {
-		err := t.a.save(ctx, t.change(func(tr *taskRecord) { tr.Rendered, tr.Changed = u.digests, u.changed }))
+		err := t.a.saveOrFail(ctx, t.change(func(tr *taskRecord) { tr.Rendered, tr.Changed = u.digests, u.changed }))
 		if err != nil {
 			return err
 		}
@@ -275,7 +277,7 @@ func (w *templateWatcher) apply(ctx context.Context, r *renderer, u *templateUpd
 		}
 	}
 	if reason, restarts := restartReason(r.task, u.changed); restarts {
-		return t.a.save(ctx, t.change(func(tr *taskRecord) { tr.beginRestart(reason, false) }))
+		return t.a.saveOrFail(ctx, t.change(func(tr *taskRecord) { tr.beginRestart(reason, false) }))
 	}
 	if err := t.notify(ctx, r.task, u.changed); err != nil {
 		return err
@@ -288,7 +290,7 @@ func (w *templateWatcher) apply(ctx context.Context, r *renderer, u *templateUpd
 		slices.Equal(u.digests, tr.Rendered) && sameReads(u.reads, tr.Reads) {
 		return nil
 	}
-	return t.a.save(ctx, t.change(func(tr *taskRecord) {
+	return t.a.saveOrFail(ctx, t.change(func(tr *taskRecord) {
 		tr.Rendered = u.digests
 		tr.Reads = u.reads
 		tr.Changed = nil

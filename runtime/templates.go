@@ -20,47 +20,48 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TaskFile is a file that was rendered for a task.
+// TaskFile is a rendered template or an artifact of a task.
 type TaskFile struct {
 	Root     string // the allocation's directory
-	Path     string // below Root
-	UID, GID int    // of its owner; -1 is the user that the task runs as
+	Path     string // relative to Root
+	UID, GID int    // owner; -1 means the task's user
 
-	downloaded bool // it is an artifact, perhaps a directory
+	downloaded bool // an artifact, which may be a directory
 }
 
-// place is where a path of a job file leads, below the allocation's directory.
-func (in envInput) place(s scope, written string, read func(string) (dir, rest string, err error)) (string, error) {
-	dir, rest := "", ""
-	short, err := s.expand(written)
-	if err == nil && len(short) > unix.PathMax {
-		err = fmt.Errorf("the path has more than %d bytes", unix.PathMax)
+// resolvePath interpolates a path from a job file and returns it relative to the allocation's directory.
+func (in envInput) resolvePath(s scope, written string,
+	read func(string) (dir, stopWatchers string, err error)) (string, error) {
+	dir, stopWatchers := "", ""
+	expanded, err := s.expand(written)
+	if err == nil && len(expanded) > unix.PathMax {
+		err = fmt.Errorf("the path is longer than %d bytes", unix.PathMax)
 	}
 	if err == nil {
 		for _, d := range [][2]string{{in.spec.Dirs.Local, localName}, {in.spec.Dirs.Secrets, secretsName},
-			{in.spec.Dirs.Alloc, sharedName}} { // as tasks outside containers see them
-			if below, ok := strings.CutPrefix(short, d[0]+"/"); ok {
-				short = d[1] + "/" + below
+			{in.spec.Dirs.Alloc, sharedName}} { // tasks outside containers use host paths
+			if below, ok := strings.CutPrefix(expanded, d[0]+"/"); ok {
+				expanded = d[1] + "/" + below
 				break
 			}
 		}
-		dir, rest, err = read(short)
+		dir, stopWatchers, err = read(expanded)
 	}
 	if err != nil {
 		return "", fmt.Errorf("%s: %w: %w", written, err, ErrNotRetryable)
 	}
 	if dir == sharedName {
-		return path.Join(dir, rest), nil
+		return path.Join(dir, stopWatchers), nil
 	}
-	return path.Join(in.task.Name, dir, rest), nil
+	return path.Join(in.task.Name, dir, stopWatchers), nil
 }
 
-// files are those that templates make for the task, in the order of the templates.
-func (in envInput) files(root string, s scope) ([]TaskFile, error) {
+// templateFiles returns the destination of each of the task's templates, in job order.
+func (in envInput) templateFiles(root string, s scope) ([]TaskFile, error) {
 	files := make([]TaskFile, len(in.task.Templates))
 	for i := range in.task.Templates {
 		t := &in.task.Templates[i]
-		rel, err := in.place(s, t.DestPath, state.TaskPath)
+		rel, err := in.resolvePath(s, t.DestPath, state.TaskPath)
 		if err != nil {
 			return nil, fmt.Errorf("template: destination %w", err)
 		}
@@ -76,7 +77,7 @@ func idOf(id *int) int {
 	return *id
 }
 
-// readTemplates adds what templates have made for the task, as far as they have been rendered.
+// readTemplates adds the task's template files, and the environment variables of those that are already rendered.
 func (in *envInput) readTemplates(root string) error {
 	if len(in.task.Templates) == 0 {
 		return nil
@@ -85,7 +86,7 @@ func (in *envInput) readTemplates(root string) error {
 	if err != nil {
 		return err
 	}
-	files, err := in.files(root, newScope(in.node, env))
+	files, err := in.templateFiles(root, newScope(in.node, env))
 	if err != nil {
 		return err
 	}
@@ -97,13 +98,13 @@ func (in *envInput) readTemplates(root string) error {
 		}
 		text, err := files[i].read()
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // it is about to be
+			continue // not rendered yet
 		}
 		if err != nil {
 			return err
 		}
-		if size += len(text); size > templates.MaxOutput { // the task may have written them
-			return fmt.Errorf("the files of its templates with env = true have more than %d MiB together: %w",
+		if size += len(text); size > templates.MaxOutput { // the task may have modified the files
+			return fmt.Errorf("the templates with env = true exceed %d MiB in total: %w",
 				templates.MaxOutput>>20, ErrNotRetryable)
 		}
 		own, err := readEnv(text, files[i].Path)
@@ -115,11 +116,12 @@ func (in *envInput) readTemplates(root string) error {
 	return nil
 }
 
-// readEnv reads lines of NAME=value.
+// readEnv parses lines of NAME=value.
 func readEnv(text []byte, name string) (map[string]string, error) {
 	env, err := envparse.Parse(bytes.NewReader(text))
 	if err != nil {
-		return nil, fmt.Errorf("%s: its lines must be NAME=value, toJSON quotes any value: %w: %w", name, err,
+		return nil, fmt.Errorf("%s: lines must have the form NAME=value (use toJSON to quote a value): %w: %w", name,
+			err,
 			ErrNotRetryable)
 	}
 	return env, nil
@@ -133,24 +135,24 @@ func (f TaskFile) read() ([]byte, error) {
 	defer file.Close()
 	text, err := io.ReadAll(io.LimitReader(file, templates.MaxOutput+1))
 	if err == nil && len(text) > templates.MaxOutput {
-		err = fmt.Errorf("%s has more than %d MiB", f.Path, templates.MaxOutput>>20)
+		err = fmt.Errorf("%s is larger than %d MiB", f.Path, templates.MaxOutput>>20)
 	}
 	return text, err
 }
 
-// holds reports whether the file has exactly this content.
-func (f TaskFile) holds(text []byte) bool {
+// hasContent reports whether the file has exactly this content.
+func (f TaskFile) hasContent(text []byte) bool {
 	old, err := f.read()
 	return err == nil && bytes.Equal(old, text)
 }
 
-// write replaces the file at once: who reads it sees the old text or the new one. Links that a task has put there are
-// not followed. A file without an owner of its own keeps the one that it has: the task's user.
+// write replaces the file atomically, without following symbolic links. Unless the template sets an owner, the file
+// keeps its current one, which is the task's user.
 func (f TaskFile) write(text []byte, mode uint32) error {
 	parts := strings.Split(path.Dir(f.Path), "/")
 	for i := range parts {
 		if err := safefs.Mkdir(f.Root, path.Join(parts[:i+1]...), 0o755); err != nil {
-			return fmt.Errorf("make directory for %s: %w", f.Path, err)
+			return fmt.Errorf("create directory for %s: %w", f.Path, err)
 		}
 	}
 	parent, base, err := safefs.OpenParent(f.Root, f.Path)
@@ -176,13 +178,13 @@ func (f TaskFile) write(text []byte, mode uint32) error {
 		err = unix.Renameat(parent, tmp, parent, base)
 	}
 	if err != nil {
-		_ = unix.Unlinkat(parent, tmp, 0) // the error that counts is the one above
-		return fmt.Errorf("write %s: %w", f.Path, explainDisk(err))
+		_ = unix.Unlinkat(parent, tmp, 0) // best effort; err takes precedence
+		return fmt.Errorf("write %s: %w", f.Path, wrapDiskFull(err))
 	}
 	return nil
 }
 
-// owner is who a new file belongs to; -1 is the agent's user.
+// owner returns the owner for a new version of the file. -1 means the agent's user.
 func (f TaskFile) owner(parent int, base string) (uid, gid int) {
 	uid, gid = f.UID, f.GID
 	var old unix.Stat_t
@@ -209,22 +211,21 @@ func writeAll(fd int, text []byte) error {
 	return nil
 }
 
-// Give gives a task what is its own to the user that it runs as: its secrets, see GiveSecrets, and the files that were
-// rendered for it.
+// Give changes the owner of a task's secrets (see GiveSecrets) and of spec.Files to the task's user.
 func Give(spec TaskSpec, uid, gid int) error {
 	if err := GiveSecrets(spec.Dirs.Secrets, uid, gid); err != nil || unix.Geteuid() != 0 {
 		return err
 	}
 	for _, f := range spec.Files {
-		if err := f.give(uid, gid); err != nil {
-			return fmt.Errorf("give %s to user %d: %w", f.Path, uid, err)
+		if err := f.chown(uid, gid); err != nil {
+			return fmt.Errorf("change the owner of %s to user %d: %w", f.Path, uid, err)
 		}
 	}
 	return nil
 }
 
-// give gives a rendered file to its owner.
-func (f TaskFile) give(uid, gid int) error {
+// chown changes the file's owner to the configured one, or else to uid and gid.
+func (f TaskFile) chown(uid, gid int) error {
 	if f.UID >= 0 {
 		uid = f.UID
 	}
@@ -232,7 +233,7 @@ func (f TaskFile) give(uid, gid int) error {
 		gid = f.GID
 	}
 	if f.downloaded {
-		return handOver(f.Root, f.Path, uid, gid)
+		return chownDownloaded(f.Root, f.Path, uid, gid)
 	}
 	file, err := safefs.Open(f.Root, f.Path, unix.O_RDONLY, 0)
 	if err != nil {
@@ -243,17 +244,17 @@ func (f TaskFile) give(uid, gid int) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(file.Chown(uid, gid), file.Chmod(info.Mode())) // giving it away drops some bits
+	return errors.Join(file.Chown(uid, gid), file.Chmod(info.Mode())) // chown clears the setuid and setgid bits
 }
 
-// mountedAlone reports whether a task of the group may have the file as the source of a bind mount. It compares base
-// names only: a false positive costs no more than the atomic replacement of the file.
-func mountedAlone(g *state.TaskGroup, s scope, f TaskFile) bool {
+// mayBeBindMounted reports whether a task of the group may have the file as the source of a bind mount. It compares
+// base names only, because a false positive merely makes the write non-atomic.
+func mayBeBindMounted(g *state.TaskGroup, s scope, f TaskFile) bool {
 	for i := range g.Tasks {
 		for _, source := range mountSources(g.Tasks[i].Config) {
 			expanded, err := s.expand(source)
 			if err != nil {
-				return true // it uses a variable of another task, and may be any file
+				return true // the source uses a variable of another task and may be any file
 			}
 			if expanded, _, _ = strings.Cut(expanded, ":"); path.Base(expanded) == path.Base(f.Path) {
 				return true
@@ -309,7 +310,7 @@ func (f TaskFile) overwrite(text []byte, mode uint32) error {
 		err = unix.Fchmod(int(file.Fd()), mode)
 	}
 	if err = errors.Join(err, file.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", f.Path, explainDisk(err))
+		return fmt.Errorf("write %s: %w", f.Path, wrapDiskFull(err))
 	}
 	return nil
 }

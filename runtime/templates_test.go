@@ -156,7 +156,7 @@ func TestTemplateFails(t *testing.T) {
 
 // TestTemplateChanges: a running task is told of a change in the way that its template says, once.
 func TestTemplateChanges(t *testing.T) {
-	const text, began = `{{ env "a" }} {{ sprig_uuidv4 }}`, "Started: task started"
+	const text, start = `{{ env "a" }} {{ sprig_uuidv4 }}`, "Started: task started"
 	script := template("local/f", text, "script")
 	script.ChangeScript = &state.TemplateScript{Command: "echo", Args: []string{"hi"}, Timeout: time.Second}
 	broken := template("local/f", text, "script")
@@ -174,15 +174,15 @@ func TestTemplateChanges(t *testing.T) {
 		starts       int
 		same         bool
 	}{
-		"restart": {template("local/f", text, "restart"), began, began, 2, false},
-		"signal":  {template("local/f", text, "signal"), began, "Signaling: local/f changed, sent SIGHUP", 1, false},
-		"noop": {template("local/f", text, "noop"), began, "Template: rendered local/f again; the task is not told", 1,
+		"restart": {template("local/f", text, "restart"), start, start, 2, false},
+		"signal":  {template("local/f", text, "signal"), start, "Signaling: local/f changed, sent SIGHUP", 1, false},
+		"noop": {template("local/f", text, "noop"), start, "Template: rendered local/f again; the task is not told", 1,
 			false},
-		"once":   {once, began, began, 1, true},
-		"script": {script, began, "Template: local/f changed, ran echo", 1, false},
-		"bad script": {broken, began, "Template: local/f changed, but its change_script exit failed: it exited with 3",
+		"once":   {once, start, start, 1, true},
+		"script": {script, start, "Template: local/f changed, ran echo", 1, false},
+		"bad script": {broken, start, "Template: local/f changed, but its change_script exit failed: it exited with 3",
 			1, false},
-		"fatal script": {fatal, began, "Not Restarting: fail_on_error is set for its change_script", 1, false},
+		"fatal script": {fatal, start, "Not Restarting: fail_on_error is set for its change_script", 1, false},
 		"first script": {first, "Template: local/f changed, ran echo", "Template: local/f changed, ran echo", 1, false},
 	} {
 		t.Run(name, func(t *testing.T) {

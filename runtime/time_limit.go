@@ -8,16 +8,16 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// timeLimit ends an allocation that has run for as long as its group allows. It belongs to the allocation's goroutine.
+// timeLimit stops an allocation that exceeds its group's max_run_duration. It belongs to the allocation's goroutine.
 type timeLimit struct {
-	a     *alloc
-	tasks []*task
-	most  time.Duration // what until was made of
-	until time.Time     // by the monotonic clock: nobody sets that
-	timer *time.Timer   // nil while there is no limit, or nothing has started
+	a        *alloc
+	tasks    []*task
+	limit    time.Duration // the max_run_duration that deadline was computed from
+	deadline time.Time     // by the monotonic clock
+	timer    *time.Timer   // nil if there is no limit or nothing has started
 }
 
-// due tells when to look again although nothing changes.
+// due returns a channel that fires at the deadline, or nil.
 func (l *timeLimit) due() <-chan time.Time {
 	if l.timer == nil {
 		return nil
@@ -32,40 +32,40 @@ func (l *timeLimit) stop() {
 	l.timer = nil
 }
 
-// look has the allocation end when its time is over. Tasks that ended while no agent watched are heard before: they may
-// have been in time.
-func (l *timeLimit) look() {
+// enforce stops the allocation if its deadline has passed. It first waits until the state of every task is known,
+// because a task may have finished in time while the agent was down.
+func (l *timeLimit) enforce() {
 	rec := l.a.record()
-	if rec.BegunAt == 0 || rec.over() != nil {
+	if rec.BegunAt == 0 || rec.stopReason() != nil {
 		return
 	}
-	if most := rec.group().MaxRunDuration; most != l.most {
+	if limit := rec.group().MaxRunDuration; limit != l.limit {
 		l.stop()
-		l.most = most
-		if most > 0 {
-			left := min(rec.mayRun(time.Now()), most) // or somebody set the clock back
-			l.until = time.Now().Add(left)
+		l.limit = limit
+		if limit > 0 {
+			left := min(rec.remainingRunTime(time.Now()), limit) // capped in case the clock was set back
+			l.deadline = time.Now().Add(left)
 			l.timer = time.NewTimer(left)
 		}
 	}
-	if l.most == 0 || time.Now().Before(l.until) ||
-		slices.ContainsFunc(l.tasks, func(t *task) bool { return !t.known.Load() }) {
+	if l.limit == 0 || time.Now().Before(l.deadline) ||
+		slices.ContainsFunc(l.tasks, func(t *task) bool { return !t.stateKnown.Load() }) {
 		return
 	}
-	l.a.note(func(rec *record) {
-		rec.Late = fmt.Sprintf("%s, %s", state.ExceededRunDuration, short(l.most))
+	l.a.saveBestEffort(func(rec *record) {
+		rec.Late = fmt.Sprintf("%s, %s", state.ExceededRunDuration, formatDuration(l.limit))
 	})
 }
 
-// mayRun is how much longer an allocation may run since it came to the node: also an image that never arrives takes its
-// time.
-func (r *record) mayRun(now time.Time) time.Duration {
+// remainingRunTime returns how much longer the allocation may run. The time counts from its arrival on the node, so it
+// includes image pulls.
+func (r *record) remainingRunTime(now time.Time) time.Duration {
 	return time.Unix(0, r.BegunAt).Add(r.group().MaxRunDuration).Sub(now)
 }
 
-// learned notes that it is known how the task stands, and has its allocation look again.
-func (t *task) learned() {
-	if !t.known.Swap(true) {
-		t.a.nudge()
+// markStateKnown records that the task's actual state is known and wakes its allocation.
+func (t *task) markStateKnown() {
+	if !t.stateKnown.Swap(true) {
+		t.a.wake()
 	}
 }

@@ -44,11 +44,11 @@ func TestMaxRunDuration(t *testing.T) {
 				if a.Description != overdue {
 					t.Errorf("the allocation says %q", a.Description)
 				}
-				told := false
+				reported := false
 				for _, e := range a.Tasks["main"].Events {
-					told = told || e.Type == runtime.EventTimedOut && e.Message == overdue
+					reported = reported || e.Type == runtime.EventTimedOut && e.Message == overdue
 				}
-				if !told {
+				if !reported {
 					t.Errorf("no event tells why: %s", describe(a))
 				}
 				starts := g.m.Starts(runtime.TaskID{AllocID: allocID, Task: "main"})

@@ -16,52 +16,52 @@ import (
 )
 
 const (
-	// meterShort is the least time between two readings that a rate is made of.
-	meterShort = 250 * time.Millisecond
-	// meterLong is the most: what is older says nothing of now.
-	meterLong = 30 * time.Second
+	// meterMinInterval is the shortest time between two readings from which a rate is computed.
+	meterMinInterval = 250 * time.Millisecond
+	// meterMaxAge is the age at which a reading is discarded as stale.
+	meterMaxAge = 30 * time.Second
 )
 
-// TaskUsage is what a task uses now.
+// TaskUsage is the current resource usage of a task.
 type TaskUsage struct {
 	Usage
-	CPUPercent float64 // of one core, since the reading before
+	CPUPercent float64 // percent of one core since the previous reading
 	At         time.Time
 }
 
-// meter makes rates of counters. It remembers the last reading of each, so that who asks now and then gets the rate
-// since, and who asks for the first time waits a moment for a second one.
+// meter converts counters to rates. It keeps the last reading of each counter, so a periodic caller gets the rate since
+// its previous call. A first-time caller must take a second reading.
 type meter[K comparable] struct {
 	mu   sync.Mutex
-	last map[K]metered
+	last map[K]reading
 }
 
-type metered struct {
-	at    time.Time
-	count uint64  // nanoseconds of work
-	rate  float64 // since the reading before, in per cent of the time
-	rated bool
+type reading struct {
+	at      time.Time
+	count   uint64  // CPU nanoseconds
+	rate    float64 // percent of the time since the previous reading
+	hasRate bool
 }
 
-// note takes readings and returns the keys whose rate is not known yet.
-func (m *meter[K]) note(at time.Time, counts map[K]uint64) (unrated []K) {
+// observe adds readings and returns the keys whose rate is not known yet.
+func (m *meter[K]) observe(at time.Time, counts map[K]uint64) (unrated []K) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.last == nil {
-		m.last = map[K]metered{}
+		m.last = map[K]reading{}
 	}
-	maps.DeleteFunc(m.last, func(_ K, r metered) bool { return at.Sub(r.at) > meterLong })
+	maps.DeleteFunc(m.last, func(_ K, r reading) bool { return at.Sub(r.at) > meterMaxAge })
 	for k, count := range counts {
 		old, known := m.last[k]
 		passed := at.Sub(old.at)
 		switch {
-		case !known || count < old.count: // another run of the task
-			m.last[k] = metered{at: at, count: count}
-		case passed >= meterShort:
-			m.last[k] = metered{at: at, count: count, rated: true,
+		case !known || count < old.count: // a lower count means that the task has restarted
+			m.last[k] = reading{at: at, count: count}
+		case passed >= meterMinInterval:
+			m.last[k] = reading{at: at, count: count, hasRate: true,
 				rate: 100 * float64(count-old.count) / float64(passed)}
 		}
-		if !m.last[k].rated {
+		if !m.last[k].hasRate {
 			unrated = append(unrated, k)
 		}
 	}
@@ -74,21 +74,21 @@ func (m *meter[K]) rate(k K) float64 {
 	return m.last[k].rate
 }
 
-// Usage reads what the running tasks of some allocations use. Tasks whose driver cannot tell are left out, and so are
-// allocations that are not on this node.
+// Usage returns the resource usage of the running tasks of the given allocations. It omits tasks whose driver is not a
+// StatsReader and allocations that are not on this node.
 func (r *Runner) Usage(ctx context.Context, allocIDs []string) (map[TaskID]TaskUsage, error) {
 	used, counts, err := r.readUsage(ctx, allocIDs)
 	if err != nil {
 		return nil, err
 	}
-	if len(r.taskMeter.note(time.Now(), counts)) > 0 {
-		if pause.For(ctx, meterShort+meterShort/10) != nil {
+	if len(r.taskMeter.observe(time.Now(), counts)) > 0 {
+		if pause.For(ctx, meterMinInterval+meterMinInterval/10) != nil {
 			return nil, context.Cause(ctx)
 		}
 		if used, counts, err = r.readUsage(ctx, allocIDs); err != nil {
 			return nil, err
 		}
-		r.taskMeter.note(time.Now(), counts)
+		r.taskMeter.observe(time.Now(), counts)
 	}
 	for id, u := range used {
 		u.CPUPercent = r.taskMeter.rate(id)
@@ -116,19 +116,19 @@ func (r *Runner) readUsage(ctx context.Context, allocIDs []string) (map[TaskID]T
 	return used, counts, nil
 }
 
-// Idle reports whether every allocation here has ended: nothing runs, and nothing is to be started again.
+// Idle reports whether every allocation on the node has finished, so that no task is running or waiting to restart.
 func (r *Runner) Idle() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range r.allocs {
-		if rec := a.record(); rec == nil || !rec.Ended { // nil: nobody knows what there was
+		if rec := a.record(); rec == nil || !rec.Ended { // without a record the state is unknown
 			return false
 		}
 	}
 	return true
 }
 
-// Running lists the allocations that have running tasks.
+// Running returns the sorted IDs of the allocations that have running tasks.
 func (r *Runner) Running() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -142,14 +142,14 @@ func (r *Runner) Running() []string {
 	return ids
 }
 
-// Sample is what a task has used up to a moment.
+// Sample is a reading of a task's resource counters.
 type Sample struct {
 	Usage
-	NetIn, NetOut uint64 // bytes of the allocation, told of its first task; 0 where it shares its node's network
+	NetIn, NetOut uint64 // the allocation's bytes, set on its first task; 0 with host networking
 }
 
-// Samples reads the counters of all tasks that run here. It is called often, so that it reads the files of cgroups
-// where there are some: asking containerd takes a hundred times as long.
+// Samples returns the counters of all running tasks. It is called often, so it reads cgroup files where possible:
+// querying containerd takes a hundred times as long.
 func (r *Runner) Samples(ctx context.Context) (map[TaskID]Sample, error) {
 	all := map[TaskID]Sample{}
 	for _, id := range r.Running() {
@@ -161,11 +161,11 @@ func (r *Runner) Samples(ctx context.Context) (map[TaskID]Sample, error) {
 			return nil, err
 		}
 		for i, task := range a.runningTasks() {
-			s, some := r.cgroupSample(filepath.Join(r.cfg.Cgroup, id, task), i == 0)
-			if !some {
-				s, some = r.driverSample(ctx, a, TaskID{AllocID: id, Task: task})
+			s, found := r.cgroupSample(filepath.Join(r.cfg.Cgroup, id, task), i == 0)
+			if !found {
+				s, found = r.driverSample(ctx, a, TaskID{AllocID: id, Task: task})
 			}
-			if some {
+			if found {
 				all[TaskID{AllocID: id, Task: task}] = s
 			}
 		}
@@ -174,7 +174,7 @@ func (r *Runner) Samples(ctx context.Context) (map[TaskID]Sample, error) {
 }
 
 // cgroupSample reads a task's cgroup, if it has one.
-func (r *Runner) cgroupSample(path string, net bool) (s Sample, some bool) {
+func (r *Runner) cgroupSample(path string, net bool) (s Sample, found bool) {
 	if r.cfg.Cgroups == "" || r.cfg.Cgroup == "" {
 		return s, false
 	}
@@ -187,7 +187,7 @@ func (r *Runner) cgroupSample(path string, net bool) (s Sample, some bool) {
 	processes, err := os.ReadFile(filepath.Join(at(first), "cgroup.procs"))
 	pid, _, _ := strings.Cut(string(processes), "\n")
 	if err != nil || pid == "" {
-		return s, false // none, or its driver has the processes elsewhere
+		return s, false // the cgroup is missing, or the driver runs the processes elsewhere
 	}
 	s.Usage = CgroupUsage(v2, at)
 	if net {
@@ -196,7 +196,7 @@ func (r *Runner) cgroupSample(path string, net bool) (s Sample, some bool) {
 	return s, true
 }
 
-// driverSample asks the task's driver.
+// driverSample queries the task's driver.
 func (r *Runner) driverSample(ctx context.Context, a *alloc, id TaskID) (Sample, bool) {
 	a.mu.Lock()
 	t := a.tasks[id.Task]
@@ -204,25 +204,25 @@ func (r *Runner) driverSample(ctx context.Context, a *alloc, id TaskID) (Sample,
 	if t == nil || t.driver == nil {
 		return Sample{}, false
 	}
-	reader, able := t.driver.driver.(StatsReader)
-	if !able {
+	reader, ok := t.driver.driver.(StatsReader)
+	if !ok {
 		return Sample{}, false
 	}
 	u, err := reader.Stats(ctx, id)
-	return Sample{Usage: u}, err == nil // it has ended, or the next sample has it again
+	return Sample{Usage: u}, err == nil // on error, the task has exited or is retried in the next sample
 }
 
-// netBytes is what the interfaces that a process sees have received and sent; nothing when they are the node's own.
+// netBytes returns the bytes received and sent in a process's network namespace, or zeros if that is the node's.
 func netBytes(pid string) (in, out uint64) {
 	own, err := os.Readlink("/proc/self/ns/net")
-	if its, err2 := os.Readlink("/proc/" + pid + "/ns/net"); err != nil || err2 != nil || its == own {
+	if theirs, err2 := os.Readlink("/proc/" + pid + "/ns/net"); err != nil || err2 != nil || theirs == own {
 		return 0, 0
 	}
-	data, _ := os.ReadFile("/proc/" + pid + "/net/dev") // gone with the task
+	data, _ := os.ReadFile("/proc/" + pid + "/net/dev") // removed when the task exits
 	for line := range strings.Lines(string(data)) {
-		name, counts, isOne := strings.Cut(line, ":")
+		name, counts, isInterface := strings.Cut(line, ":")
 		f := strings.Fields(counts)
-		if !isOne || strings.TrimSpace(name) == "lo" || len(f) < 9 {
+		if !isInterface || strings.TrimSpace(name) == "lo" || len(f) < 9 {
 			continue
 		}
 		received, _ := strconv.ParseUint(f[0], 10, 64)

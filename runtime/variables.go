@@ -14,23 +14,23 @@ import (
 )
 
 const (
-	// latestIndex reads variables as they are now.
+	// latestIndex selects the current values of variables.
 	latestIndex = math.MaxUint64
 	// fallbackAfter is how long a starting task waits for current values when it has earlier ones.
 	fallbackAfter = 2 * time.Second
-	// maxKeptVariables bounds the results that a task keeps, in bytes.
-	maxKeptVariables = 32 << 20
+	// maxCachedVariables limits the results that a task caches, in bytes.
+	maxCachedVariables = 32 << 20
 )
 
-// variableReader reads the variables of one task. It keeps the results, in memory only, until the leader grants a
-// change or the task starts again: a running task's values change only within its group's disruption budget.
+// variableReader reads the variables of one task. It caches the results, in memory only, until the leader grants a
+// change or the task restarts: a running task's values change only within its group's disruption budget.
 type variableReader struct {
 	a    *alloc
 	task string
 
 	index    uint64 // the allocation's VariablesIndex that results belong to
 	asOf     uint64 // the Raft index as of which further variables are read
-	size     int    // of results, in bytes
+	size     int    // size of results in bytes
 	results  map[variableQuery][]templates.Variable
 	fallback map[variableQuery][]templates.Variable // for a start while no server responds
 }
@@ -50,8 +50,8 @@ func (v *variableReader) useLatest(rec *record) {
 	v.results = nil
 }
 
-// useGranted makes further reads return the values that the leader has granted to a running task. It never goes back
-// behind values that the task got when it started.
+// useGranted makes further reads return the values that the leader has granted to a running task. They are never older
+// than the values that the task started with.
 func (v *variableReader) useGranted(rec *record) {
 	if v.index != rec.Alloc.VariablesIndex {
 		v.index, v.results = rec.Alloc.VariablesIndex, nil
@@ -68,7 +68,7 @@ func (v *variableReader) read(ctx context.Context, row *state.Alloc, q variableQ
 		return found, nil
 	}
 	if v.a.r.cfg.Variables == nil {
-		return nil, fmt.Errorf("this node has no variables: %w", ErrNotRetryable)
+		return nil, fmt.Errorf("variables are not available on this node: %w", ErrNotRetryable)
 	}
 	earlier, hasEarlier := v.fallback[q]
 	if hasEarlier {
@@ -83,19 +83,19 @@ func (v *variableReader) read(ctx context.Context, row *state.Alloc, q variableQ
 	if err != nil {
 		return nil, fmt.Errorf("read variable %s: %w", q.path, err)
 	}
-	v.a.learnSecrets(found)
+	v.a.addSecrets(found)
 	if v.results == nil {
 		v.results = map[variableQuery][]templates.Variable{}
 		v.size = 0
 	}
-	if v.size += q.size(found); v.size > maxKeptVariables {
-		return nil, fmt.Errorf("the task reads more than %d MiB of variables", maxKeptVariables>>20)
+	if v.size += q.size(found); v.size > maxCachedVariables {
+		return nil, fmt.Errorf("the task reads more than %d MiB of variables", maxCachedVariables>>20)
 	}
 	v.results[q] = found
 	return found, nil
 }
 
-// size is about how much memory a query takes with its result.
+// size returns the approximate memory that a query and its result occupy.
 func (q variableQuery) size(found []templates.Variable) int {
 	const overhead = 64
 	size := overhead + len(q.path)
@@ -179,7 +179,7 @@ func (t *task) awaitGrant(index uint64, limit time.Duration) {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	for {
-		changed := t.a.recorded.wait()
+		changed := t.a.recordChanged.wait()
 		if t.a.record().Alloc.VariablesIndex != index {
 			return
 		}
@@ -187,23 +187,23 @@ func (t *task) awaitGrant(index uint64, limit time.Duration) {
 		case <-changed:
 		case <-timer.C:
 			return
-		case <-t.work.Done():
+		case <-t.killCtx.Done():
 			return
 		}
 	}
 }
 
-// Values answer what templates read beyond their task's environment and files. What a function reads that is yet to
-// come, such as variables of the cluster, is answered here; see package internal/templates.
+// Values provides the data that templates read in addition to their task's environment, files and variables. See
+// package internal/templates.
 type Values interface {
-	// Read answers a call of a function in a template of an allocation: "env" with the name of a node's value
-	// ("attr.cpu.arch", "meta.rack"). What does not exist is nil. ErrUnavailable: try again.
+	// Read evaluates a function call in a template of an allocation, such as "env" with "attr.cpu.arch" or "meta.rack".
+	// It returns nil if the value does not exist, and ErrUnavailable if the caller should retry.
 	Read(ctx context.Context, a *state.Alloc, function string, args ...string) (any, error)
-	// Changed is closed when an answer may have changed since it was called.
+	// Changed returns a channel that is closed when a result of Read may have changed.
 	Changed() <-chan struct{}
 }
 
-// nodeValues are what the node says of itself.
+// nodeValues is the default Values. It provides the node's attributes and metadata.
 type nodeValues struct {
 	node    func() *state.Node
 	changed broadcast
@@ -220,11 +220,11 @@ func (v *nodeValues) Read(_ context.Context, _ *state.Alloc, function string, ar
 	case "sockaddr":
 		return templates.Sockaddr(strings.Join(args, " "))
 	}
-	return nil, fmt.Errorf("nothing on this node answers %s: %w", function, ErrNotRetryable)
+	return nil, fmt.Errorf("function %s is not supported on this node: %w", function, ErrNotRetryable)
 }
 
-// Changed is closed by the next call of NodeChanged.
+// Changed returns a channel that the next call of NodeChanged closes.
 func (v *nodeValues) Changed() <-chan struct{} { return v.changed.wait() }
 
-// NodeChanged has templates looked at again that read what the node says of itself.
+// NodeChanged re-renders the templates that read the node's attributes or metadata.
 func (r *Runner) NodeChanged() { r.node.changed.notify() }

@@ -10,35 +10,35 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// VolumeMount is a directory of the node that a task sees.
+// VolumeMount is a directory of the node that is mounted in a task.
 type VolumeMount struct {
-	Name        string // of the volume, for messages
-	Source      string // on the node
-	Destination string // in the task; below its directory where it is not absolute
+	Name        string // the volume's name, for messages
+	Source      string // path on the node
+	Destination string // path in the task; a relative path is below the task's directory
 	ReadOnly    bool
 	Propagation string // a state.Propagation constant
 }
 
-// FindVolumes tells the volumes of a configuration that are there from those that are not, and says which of them are
-// on file systems that other nodes see as well. Those are not touched: their server may be silent.
-func FindVolumes(asked map[string]state.HostVolume) (there map[string]state.HostVolume, missing []string) {
-	for name, v := range asked {
+// FindVolumes splits the configured volumes into existing and missing ones, and marks those on network file systems as
+// shared. It does not access shared volumes, because their server may be unreachable.
+func FindVolumes(configured map[string]state.HostVolume) (found map[string]state.HostVolume, missing []string) {
+	for name, v := range configured {
 		v.Shared = isShared(v.Path)
-		if fi, err := stat(v); err != nil || !fi {
+		if exists, err := volumeExists(v); err != nil || !exists {
 			missing = append(missing, fmt.Sprintf("%s at %s", name, v.Path))
 			continue
 		}
-		if there == nil {
-			there = map[string]state.HostVolume{}
+		if found == nil {
+			found = map[string]state.HostVolume{}
 		}
-		there[name] = v
+		found[name] = v
 	}
 	slices.Sort(missing)
-	return there, missing
+	return found, missing
 }
 
-// stat reports whether a volume is a directory, as far as that is asked.
-func stat(v state.HostVolume) (bool, error) {
+// volumeExists reports whether a volume's path is a directory. Shared volumes are assumed to exist.
+func volumeExists(v state.HostVolume) (bool, error) {
 	if v.Shared {
 		return true, nil
 	}
@@ -53,7 +53,7 @@ func isShared(path string) bool {
 		return false
 	}
 	var on *mountinfo.Info
-	for _, m := range mounts { // the last one at a path covers those before
+	for _, m := range mounts { // a later mount at the same path hides earlier ones
 		if on == nil || len(m.Mountpoint) >= len(on.Mountpoint) {
 			on = m
 		}
@@ -69,26 +69,26 @@ func networkFileSystems() []string {
 	}
 }
 
-// volumes are what a task mounts of its node's volumes.
+// volumes returns the volume mounts of a task.
 func (a *alloc) volumes(rec *record, t *state.Task) ([]VolumeMount, error) {
 	var out []VolumeMount
 	for _, m := range t.VolumeMounts {
-		asked := rec.group().Volumes[m.Volume]
-		name := asked.SourceOf(rec.Alloc.Index)
-		key := rec.volumeKey(&asked)
-		there, has := a.r.cfg.Node().HostVolumes[key]
+		requested := rec.group().Volumes[m.Volume]
+		name := requested.SourceOf(rec.Alloc.Index)
+		key := rec.volumeKey(&requested)
+		volume, exists := a.r.cfg.Node().HostVolumes[key]
 		if a.r.cfg.Volume != nil {
 			if path := a.r.cfg.Volume(key); path != "" {
-				there, has = state.HostVolume{Path: path}, true
+				volume, exists = state.HostVolume{Path: path}, true
 			}
 		}
-		if !has {
-			return nil, fmt.Errorf("volume %q is not on this node any more: see `drover volume status %s`, or "+
-				"host_volume in its agent's configuration", name, name)
+		if !exists {
+			return nil, fmt.Errorf("volume %q is no longer on this node: see `drover volume status %s`, or "+
+				"host_volume in the agent's configuration", name, name)
 		}
 		out = append(out, VolumeMount{
-			Name: name, Source: there.Path, Destination: m.Destination,
-			ReadOnly: m.ReadOnly || asked.ReadOnly || there.ReadOnly, Propagation: m.PropagationMode,
+			Name: name, Source: volume.Path, Destination: m.Destination,
+			ReadOnly: m.ReadOnly || requested.ReadOnly || volume.ReadOnly, Propagation: m.PropagationMode,
 		})
 	}
 	return out, nil
@@ -97,7 +97,7 @@ func (a *alloc) volumes(rec *record, t *state.Task) ([]VolumeMount, error) {
 // VolumeNames maps the names of Docker volumes in a task's config to the keys that identify them on the node.
 type VolumeNames struct {
 	Scope *state.VolumeScope // nil means that every name is its own key
-	// Claimed has the keys of the volumes that the servers know the allocation to use, and whether it may write.
+	// Claimed has the keys of the volumes that the servers know the allocation uses. The value is true if it may write.
 	Claimed map[string]bool
 }
 
@@ -108,12 +108,12 @@ func (v VolumeNames) Unclaimed(key string, writes bool) bool {
 	return v.Scope != nil && (!claimed || writes && !mayWrite)
 }
 
-// volumeKey is the key of the volume that the allocation mounts for a request.
+// volumeKey returns the key of the volume that the allocation mounts for a request.
 func (r *record) volumeKey(v *state.VolumeRequest) string {
 	return r.Volumes.Key(r.Alloc.Namespace, v.SourceOf(r.Alloc.Index), v.Named())
 }
 
-// volumeRequests are the allocation's volumes whose names its job determines.
+// volumeRequests returns the allocation's volume requests whose names are fixed by the job.
 func (r *record) volumeRequests() (known []state.VolumeRequest) {
 	if r.Job == nil {
 		return nil
@@ -138,8 +138,9 @@ func (r *record) volumeNames() VolumeNames {
 	return names
 }
 
-// writes lists the keys of the volumes that the allocation writes to, and whether it must be their only writer.
-func (r *record) writes() map[string]bool {
+// writtenVolumes returns the keys of the volumes that the allocation writes to. The value is true if it must be the
+// only writer.
+func (r *record) writtenVolumes() map[string]bool {
 	volumes := map[string]bool{}
 	for _, v := range r.volumeRequests() {
 		name := r.volumeKey(&v)
@@ -150,8 +151,8 @@ func (r *record) writes() map[string]bool {
 	return volumes
 }
 
-// everStarted reports whether a task of the allocation has been started.
-func (r *record) everStarted() bool {
+// startAttempted reports whether any task of the allocation has left the pending phase.
+func (r *record) startAttempted() bool {
 	for _, t := range r.Tasks {
 		if t.Phase != phasePending || t.State.StartedAt != 0 {
 			return true
@@ -160,22 +161,22 @@ func (r *record) everStarted() bool {
 	return false
 }
 
-// mayWaitForWriters reports whether the allocation is yet to start, and has data that another one may be writing.
+// mayWaitForWriters reports whether the allocation has not started yet and has data that another one may be writing.
 func (r *record) mayWaitForWriters() bool {
-	return !r.everStarted() && (r.group().KeepsData() || r.group().Alone())
+	return !r.startAttempted() && (r.group().KeepsData() || r.group().Alone())
 }
 
-// follows reports whether the allocation must not start before another one on the node has ended. The servers prevent
-// two writers among the allocations that they know. They do not know a forgotten one: after a restore, or after its
-// node was declared lost.
-func (r *record) follows(other *record, forgotten bool) bool {
+// mustWaitFor reports whether the allocation must not start before another one on the node has stopped. The servers
+// prevent two writers among the allocations that they know. They do not know a forgotten one: after a restore, or after
+// its node was declared lost.
+func (r *record) mustWaitFor(other *record, forgotten bool) bool {
 	job := func(a *state.Alloc) state.JobKey { return state.JobKey{Namespace: a.Namespace, ID: a.JobID} }
 	if forgotten && job(r.Alloc) == job(other.Alloc) {
 		return true
 	}
-	first := other.everStarted() || other.Alloc.CreateIndex < r.Alloc.CreateIndex
-	theirs := other.writes()
-	for name, exclusive := range r.writes() {
+	first := other.startAttempted() || other.Alloc.CreateIndex < r.Alloc.CreateIndex
+	theirs := other.writtenVolumes()
+	for name, exclusive := range r.writtenVolumes() {
 		if excludes, both := theirs[name]; both && (forgotten || first && (exclusive || excludes)) {
 			return true
 		}
@@ -183,26 +184,27 @@ func (r *record) follows(other *record, forgotten bool) bool {
 	return false
 }
 
-// earlierWriters lists the allocations that must end before one may start.
+// earlierWriters returns the allocations that must stop before rec's allocation may start.
 func (r *Runner) earlierWriters(rec *record) (ids []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, a := range r.allocs {
 		other := a.record()
-		if id != rec.Alloc.ID && other != nil && !other.Ended && rec.follows(other, a.want == wantGone) {
+		if id != rec.Alloc.ID && other != nil && !other.Ended && rec.mustWaitFor(other, a.desired == desiredRemove) {
 			ids = append(ids, id)
 		}
 	}
 	return ids
 }
 
-// WrittenVolumes lists the keys of the volumes that allocations on this node may be writing to, also stopping ones.
+// WrittenVolumes returns the keys of the volumes that allocations on this node, including stopping ones, may be writing
+// to.
 func (r *Runner) WrittenVolumes() (names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range r.allocs {
 		if rec := a.record(); rec != nil && !rec.Ended {
-			for name := range rec.writes() {
+			for name := range rec.writtenVolumes() {
 				names = append(names, name)
 			}
 		}

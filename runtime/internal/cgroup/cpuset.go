@@ -10,14 +10,13 @@ import (
 	"strings"
 )
 
-// Cpusets keeps groups of processes on cores of their own, by the kernel's cpuset controller.
+// Cpusets pins cgroups to CPU cores with the kernel's cpuset controller.
 type Cpusets struct {
-	Root  string // where a group's directory is made: the controller's with cgroup v1, the only one with v2
-	Cores []int  // that there are to give
+	Root  string // the cpuset hierarchy with cgroup v1, the unified one with v2
+	Cores []int  // available cores, in ascending order
 }
 
-// OpenCpusets finds the cpuset controller below a mount of the cgroup file systems, "/sys/fs/cgroup", and tries it. An
-// error says why cores cannot be kept apart on this node.
+// OpenCpusets finds the cpuset controller below the cgroup mount and checks that it works.
 func OpenCpusets(mount string) (*Cpusets, error) {
 	c := &Cpusets{Root: filepath.Join(mount, "cpuset")}
 	file := "cpuset.cpus"
@@ -32,16 +31,16 @@ func OpenCpusets(mount string) (*Cpusets, error) {
 		return nil, fmt.Errorf("find the cpuset controller: %w", err)
 	}
 	if c.Cores, err = ParseCores(string(text)); err != nil || len(c.Cores) == 0 {
-		return nil, fmt.Errorf("read %s: %w", file, errors.Join(err, errors.New("there are no cores")))
+		return nil, fmt.Errorf("read %s: %w", file, errors.Join(err, errors.New("no cores are available")))
 	}
-	if err := c.try(); err != nil {
-		return nil, fmt.Errorf("try the cpuset controller: %w", err)
+	if err := c.probe(); err != nil {
+		return nil, fmt.Errorf("test the cpuset controller: %w", err)
 	}
 	return c, nil
 }
 
-// try makes a group, gives it a core and removes it.
-func (c *Cpusets) try() error {
+// probe creates a cgroup, assigns it a core and removes it.
+func (c *Cpusets) probe() error {
 	dir, err := os.MkdirTemp(c.Root, "drover-probe-")
 	if err != nil {
 		return err
@@ -49,11 +48,9 @@ func (c *Cpusets) try() error {
 	return errors.Join(writeControl(filepath.Join(dir, "cpuset.cpus"), FormatCores(c.Cores[:1])), os.Remove(dir))
 }
 
-// Pin keeps a group at path ("/drover/<node>/<alloc>/<task>") on cores. The error is fs.ErrNotExist when there is no
-// such group. Groups that the task has made within its own follow with cgroup v2; with v1 the kernel refuses to take
-// away a core that one of them has.
+// Pin restricts the cgroup at path to cores. It returns fs.ErrNotExist if the cgroup does not exist.
 func (c *Cpusets) Pin(path string, cores []int) error {
-	if err := checkGroup(path); err != nil {
+	if err := validatePath(path); err != nil {
 		return err
 	}
 	if err := writeControl(filepath.Join(c.Root, path, "cpuset.cpus"), FormatCores(cores)); err != nil {
@@ -62,7 +59,7 @@ func (c *Cpusets) Pin(path string, cores []int) error {
 	return nil
 }
 
-// writeControl writes to a file of the kernel's. It creates none.
+// writeControl writes to an existing cgroup control file.
 func writeControl(file, text string) error {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_TRUNC, 0)
 	if err != nil {
@@ -72,10 +69,10 @@ func writeControl(file, text string) error {
 	return errors.Join(err, f.Close())
 }
 
-// maxCore bounds the numbers of cores, so that a short list cannot ask for much memory.
+// maxCore limits core numbers, so that a short range cannot exhaust memory.
 const maxCore = 1 << 16
 
-// FormatCores writes cores as the kernel does: "0-2,5".
+// FormatCores formats cores in the kernel's list format, such as "0-2,5".
 func FormatCores(cores []int) string {
 	sorted := slices.Compact(slices.Sorted(slices.Values(cores)))
 	var parts []string
@@ -94,7 +91,7 @@ func FormatCores(cores []int) string {
 	return strings.Join(parts, ",")
 }
 
-// ParseCores reads the kernel's "0-2,5". The result is ascending, each core once.
+// ParseCores parses the kernel's list format. The result is sorted and has no duplicates.
 func ParseCores(text string) ([]int, error) {
 	var cores []int
 	for _, part := range strings.Split(strings.TrimSpace(text), ",") {

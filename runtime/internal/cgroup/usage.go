@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// noLimit is from where on a limit of memory is none: version 1 says the largest number of pages.
+// noLimit is the smallest memory limit that means unlimited. Cgroup v1 reports the largest multiple of the page size.
 const noLimit = math.MaxInt64 &^ 0xFFFF
 
 // Usage is the resource usage of a cgroup. It converts to runtime.Usage, which documents the fields.
@@ -26,8 +26,8 @@ type Usage struct {
 	DiskRead, DiskWritten uint64
 }
 
-// ReadUsage reads what the processes in a cgroup use, and have used. at is its directory below a controller; with
-// version 2 there is one, and the controller "". What cannot be read is 0.
+// ReadUsage returns the resource usage of a cgroup. at returns the cgroup's directory for a controller, which is ""
+// with cgroup v2. Values that cannot be read are 0.
 func ReadUsage(v2 bool, at func(controller string) string) Usage {
 	if v2 {
 		dir := at("")
@@ -61,16 +61,16 @@ func ReadUsage(v2 bool, at func(controller string) string) Usage {
 	return u
 }
 
-// readNumber reads a file of one number; 0 for "max" and for what cannot be read.
+// readNumber returns the number in a file, or 0 if the file is unreadable or contains "max".
 func readNumber(dir, file string) uint64 {
-	data, _ := os.ReadFile(filepath.Join(dir, file)) // gone with the task
+	data, _ := os.ReadFile(filepath.Join(dir, file)) // removed when the task exits
 	n, _ := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 64)
 	return n
 }
 
 // readPairs reads a file of "name number" lines.
 func readPairs(dir, file string) map[string]uint64 {
-	data, _ := os.ReadFile(filepath.Join(dir, file)) // gone with the task
+	data, _ := os.ReadFile(filepath.Join(dir, file)) // removed when the task exits
 	out := map[string]uint64{}
 	for line := range strings.Lines(string(data)) {
 		if f := strings.Fields(line); len(f) == 2 {
@@ -80,9 +80,10 @@ func readPairs(dir, file string) map[string]uint64 {
 	return out
 }
 
-// diskBytes sums up what was read from and written to all disks: "8:0 rbytes=1 wbytes=2 …" or "8:0 Read 1".
+// diskBytes returns the bytes read and written across all disks. It parses both "8:0 rbytes=1 wbytes=2 …" and "8:0 Read
+// 1".
 func diskBytes(dir, file string) (read, written uint64) {
-	data, _ := os.ReadFile(filepath.Join(dir, file)) // gone with the task
+	data, _ := os.ReadFile(filepath.Join(dir, file)) // removed when the task exits
 	for line := range strings.Lines(strings.ReplaceAll(string(data), "=", " ")) {
 		f := strings.Fields(line)
 		for i := 1; i+1 < len(f); i++ {

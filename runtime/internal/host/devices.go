@@ -21,12 +21,12 @@ type Device struct {
 // FindDevices returns the devices that can be detected from the files below root, sorted by ID.
 func FindDevices(root string) []Device {
 	f := finder{root: root}
-	f.nvidia()
-	f.render()
-	f.single("kvm", "dev/kvm")
-	f.single("fuse", "dev/fuse")
-	f.single("tun", "dev/net/tun")
-	f.single("vhost-net", "dev/vhost-net")
+	f.findNvidia()
+	f.findRenderNodes()
+	f.findShared("kvm", "dev/kvm")
+	f.findShared("fuse", "dev/fuse")
+	f.findShared("tun", "dev/net/tun")
+	f.findShared("vhost-net", "dev/vhost-net")
 	slices.SortFunc(f.found, func(a, b Device) int { return strings.Compare(a.ID(), b.ID()) })
 	return f.found
 }
@@ -38,7 +38,7 @@ type finder struct {
 
 func (f *finder) path(p string) string { return filepath.Join(f.root, p) }
 
-// glob lists what matches, sorted, without the root.
+// glob returns the sorted matches of pattern, with the root removed.
 func (f *finder) glob(pattern string) []string {
 	files, err := filepath.Glob(f.path(pattern))
 	if err != nil {
@@ -58,41 +58,41 @@ func (f *finder) read(p string) string {
 	return strings.TrimSpace(string(b))
 }
 
-// exists reports whether there is a device node; in tests a file will do.
+// exists reports whether a device node exists. It also accepts regular files, for tests.
 func (f *finder) exists(p string) bool {
 	fi, err := os.Stat(f.path(p))
 	return err == nil && !fi.IsDir() && fi.Mode()&fs.ModeSymlink == 0
 }
 
-// add puts an instance to its kind.
-func (f *finder) add(vendor, kind, name, id string, paths []string, about Device) {
+// add adds an instance to its device model, creating the model from template if necessary.
+func (f *finder) add(vendor, kind, name, id string, paths []string, template Device) {
 	in := state.DeviceInstance{ID: id, Healthy: true}
 	i := slices.IndexFunc(f.found, func(d Device) bool {
 		return d.Vendor == vendor && d.Type == kind &&
 			d.Name == name
 	})
 	if i < 0 {
-		about.Vendor = vendor
-		about.Type = kind
-		about.Name = name
-		about.InstPaths = map[string][]string{}
-		f.found = append(f.found, about)
+		template.Vendor = vendor
+		template.Type = kind
+		template.Name = name
+		template.InstPaths = map[string][]string{}
+		f.found = append(f.found, template)
 		i = len(f.found) - 1
 	}
 	f.found[i].Instances = append(f.found[i].Instances, in)
 	f.found[i].InstPaths[id] = paths
 }
 
-// single adds a device node that any number of tasks may use at a time.
-func (f *finder) single(kind, path string) {
+// findShared adds a device node that any number of tasks can use concurrently, if it exists.
+func (f *finder) findShared(kind, path string) {
 	if f.exists(path) {
 		f.add("linux", kind, kind, "/"+path, []string{"/" + path},
 			Device{NodeDevice: state.NodeDevice{Shared: true}})
 	}
 }
 
-// nvidia reads what Nvidia's kernel driver says of its GPUs.
-func (f *finder) nvidia() {
+// findNvidia adds the GPUs that Nvidia's kernel driver lists.
+func (f *finder) findNvidia() {
 	var common []string
 	for _, p := range []string{"dev/nvidiactl", "dev/nvidia-uvm", "dev/nvidia-uvm-tools", "dev/nvidia-modeset"} {
 		if f.exists(p) {
@@ -110,20 +110,19 @@ func (f *finder) nvidia() {
 			continue
 		}
 		id := fields["GPU UUID"]
-		if id == "" || strings.Contains(id, "?") { // not known before the first use
+		if id == "" || strings.Contains(id, "?") { // the UUID is unknown until the GPU is first used
 			id = node
 		}
 		f.add("nvidia", "gpu", deviceName(fields["Model"]), id, []string{node}, Device{
 			Paths: common, Env: map[string]string{"NVIDIA_VISIBLE_DEVICES": "{ids}"},
-			NodeDevice: state.NodeDevice{Attributes: attributesOf(map[string]string{
+			NodeDevice: state.NodeDevice{Attributes: dropEmpty(map[string]string{
 				"model": fields["Model"], "driver_version": f.nvidiaVersion(),
 			})},
 		})
 	}
 }
 
-// nvidiaVersion is the third last word of "NVRM version: NVIDIA UNIX x86_64 Kernel Module  550.54.14  Thu …": the first
-// with dots.
+// nvidiaVersion returns the first dotted number in "NVRM version: NVIDIA UNIX x86_64 Kernel Module 550.54.14 Thu …".
 func (f *finder) nvidiaVersion() string {
 	for _, word := range strings.Fields(f.read("proc/driver/nvidia/version")) {
 		if strings.Count(word, ".") >= 1 && strings.Trim(word, "0123456789.") == "" {
@@ -133,15 +132,15 @@ func (f *finder) nvidiaVersion() string {
 	return ""
 }
 
-// render finds the GPUs whose drivers are the kernel's own.
-func (f *finder) render() {
+// findRenderNodes adds the GPUs that use in-kernel drivers.
+func (f *finder) findRenderNodes() {
 	for _, node := range f.glob("dev/dri/renderD*") {
-		about := "sys/class/drm/" + filepath.Base(node) + "/device/"
-		vendor := f.read(about + "vendor")
-		model := f.read(about + "device")
+		sysDir := "sys/class/drm/" + filepath.Base(node) + "/device/"
+		vendor := f.read(sysDir + "vendor")
+		model := f.read(sysDir + "device")
 		switch vendor {
 		case "0x10de":
-			continue // see nvidia; the kernel's own driver for these is of no use for computing
+			continue // handled by findNvidia; the in-kernel driver cannot run compute workloads
 		case "0x8086":
 			vendor = "intel"
 		case "0x1002":
@@ -159,7 +158,7 @@ func (f *finder) render() {
 	}
 }
 
-// deviceName makes a name that a job file can write.
+// deviceName converts a model name to a name that is valid in a job file.
 func deviceName(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r == '/' || r < ' ' || r == 0x7f {
@@ -173,7 +172,7 @@ func deviceName(s string) string {
 	return s[:min(len(s), 128)]
 }
 
-func attributesOf(m map[string]string) map[string]string {
+func dropEmpty(m map[string]string) map[string]string {
 	for k, v := range m {
 		if v == "" {
 			delete(m, k)

@@ -17,10 +17,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// defaultMHz is what a core counts for where the node does not say how fast it is.
+// defaultMHz is the assumed core frequency if the host reports none.
 const defaultMHz = 1000
 
-// maxWalk bounds the files that are counted to find what allocations occupy.
+// maxWalk limits the files that are visited to measure the disk usage of allocations.
 const maxWalk = 200_000
 
 // Config tells Fingerprint where to look and which configured values to report. See runtime.HostConfig.
@@ -83,7 +83,7 @@ func (f *fingerprinter) read(p string) string {
 	return strings.TrimSpace(string(b))
 }
 
-// system is the kernel, the distribution, names, addresses and versions.
+// system sets the attributes for the kernel, distribution, host name, address and versions.
 func (f *fingerprinter) system() {
 	var u unix.Utsname
 	if unix.Uname(&u) == nil {
@@ -109,7 +109,7 @@ func (f *fingerprinter) system() {
 	}
 }
 
-// pairs reads a file of "name<sep>value" lines; the first of a name counts.
+// pairs parses a file of "name<sep>value" lines. The first value of a name wins.
 func (f *fingerprinter) pairs(path, sep string) map[string]string {
 	out := map[string]string{}
 	lines := bufio.NewScanner(strings.NewReader(f.read(path)))
@@ -122,8 +122,8 @@ func (f *fingerprinter) pairs(path, sep string) map[string]string {
 	return out
 }
 
-// cpu finds cores and their frequency, and returns their product in MHz, and the frequency: the highest that a core has
-// without boost where the kernel says so.
+// cpu sets the CPU attributes and returns the total and per-core frequency in MHz. It prefers the base frequency, which
+// excludes boost.
 func (f *fingerprinter) cpu() (total, perCore int) {
 	info := f.read("proc/cpuinfo")
 	cores := 0
@@ -165,8 +165,8 @@ func (f *fingerprinter) memory() (int64, error) {
 	return kb << 10, nil
 }
 
-// disk is what allocations may fill: what is free, and what they occupy already. Otherwise a node with work would
-// shrink whenever its agent starts.
+// disk returns the disk space for allocations: the free space plus what they already occupy. Otherwise a busy node
+// would lose capacity whenever its agent starts.
 func (f *fingerprinter) disk() (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(f.cfg.DataDir, &st); err != nil {
@@ -176,11 +176,11 @@ func (f *fingerprinter) disk() (int64, error) {
 	f.set("unique.storage.volume", f.cfg.DataDir)
 	f.set("unique.storage.bytestotal", strconv.FormatInt(int64(st.Blocks)*st.Bsize, 10))
 	f.set("unique.storage.bytesfree", strconv.FormatInt(free, 10))
-	return free + occupied(filepath.Join(f.cfg.DataDir, "client", "allocs")), nil
+	return free + occupiedBytes(filepath.Join(f.cfg.DataDir, "client", "allocs")), nil
 }
 
-// occupied counts the bytes on disk below a directory.
-func occupied(dir string) int64 {
+// occupiedBytes returns the bytes on disk below dir. The result is incomplete if the walk takes too long.
+func occupiedBytes(dir string) int64 {
 	var sum int64
 	files, deadline := 0, time.Now().Add(2*time.Second)
 	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
@@ -189,7 +189,7 @@ func occupied(dir string) int64 {
 			return errors.New("enough")
 		}
 		if err != nil {
-			return nil // gone meanwhile
+			return nil // deleted concurrently
 		}
 		if info, err := e.Info(); err == nil {
 			if st, ok := info.Sys().(*syscall.Stat_t); ok {

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cpuSample is how long the use of the cores is measured.
+// cpuSample is the interval over which CPU utilization is measured.
 const cpuSample = 100 * time.Millisecond
 
 // Usage is the utilization of a host. It converts to runtime.HostUse, which documents the fields.
@@ -29,8 +29,8 @@ type Usage struct {
 	RSS        uint64
 }
 
-// Measure measures the node whose /proc is below root, the file system that dir is on, and a process. It takes
-// cpuSample.
+// Measure returns the utilization of the host whose /proc is below root, of the file system that holds dir, and of the
+// process pid. It blocks for cpuSample.
 func Measure(ctx context.Context, root, dir string, pid int) (Usage, error) {
 	u := Usage{Cores: runtime.NumCPU()}
 	proc := func(name string) ([]string, error) {
@@ -41,19 +41,19 @@ func Measure(ctx context.Context, root, dir string, pid int) (Usage, error) {
 	if err != nil {
 		return u, err
 	}
-	u.Uptime = time.Duration(number(uptime, 0) * float64(time.Second))
+	u.Uptime = time.Duration(parseField(uptime, 0) * float64(time.Second))
 	load, err := proc("loadavg")
 	if err != nil {
 		return u, err
 	}
 	for i := range u.Load {
-		u.Load[i] = number(load, i)
+		u.Load[i] = parseField(load, i)
 	}
 	if err := u.memory(root); err != nil {
 		return u, err
 	}
 	if statm, err := proc(strconv.Itoa(pid) + "/statm"); err == nil {
-		u.RSS = uint64(number(statm, 1)) * uint64(os.Getpagesize())
+		u.RSS = uint64(parseField(statm, 1)) * uint64(os.Getpagesize())
 	}
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
@@ -61,12 +61,12 @@ func Measure(ctx context.Context, root, dir string, pid int) (Usage, error) {
 	}
 	u.DiskTotal = st.Blocks * uint64(st.Bsize)
 	u.DiskUsed = u.DiskTotal - st.Bfree*uint64(st.Bsize)
-	u.CPUPercent, err = busy(ctx, root)
+	u.CPUPercent, err = cpuPercent(ctx, root)
 	return u, err
 }
 
-// number is the i-th field as a number, 0 where there is none.
-func number(fields []string, i int) float64 {
+// parseField returns fields[i] as a number, or 0 if it is missing or invalid.
+func parseField(fields []string, i int) float64 {
 	if i >= len(fields) {
 		return 0
 	}
@@ -88,7 +88,7 @@ func (u *Usage) memory(root string) error {
 		if len(fields) < 2 {
 			continue
 		}
-		switch n := uint64(number(fields, 1)) << 10; fields[0] {
+		switch n := uint64(parseField(fields, 1)) << 10; fields[0] {
 		case "MemTotal:":
 			u.MemTotal = n
 		case "MemAvailable:":
@@ -99,9 +99,9 @@ func (u *Usage) memory(root string) error {
 	return nil
 }
 
-// busy measures how much of the cores' time is used.
-func busy(ctx context.Context, root string) (float64, error) {
-	work0, all0, err := cpuTimes(root)
+// cpuPercent measures the utilization of all cores over cpuSample.
+func cpuPercent(ctx context.Context, root string) (float64, error) {
+	busy0, total0, err := cpuTimes(root)
 	if err != nil {
 		return 0, err
 	}
@@ -112,15 +112,15 @@ func busy(ctx context.Context, root string) (float64, error) {
 		return 0, ctx.Err()
 	case <-t.C:
 	}
-	work1, all1, err := cpuTimes(root)
-	if err != nil || all1 <= all0 {
+	busy1, total1, err := cpuTimes(root)
+	if err != nil || total1 <= total0 {
 		return 0, err
 	}
-	return 100 * min(1, max(0, (work1-work0)/(all1-all0))), nil
+	return 100 * min(1, max(0, (busy1-busy0)/(total1-total0))), nil
 }
 
-// cpuTimes are the ticks that all cores together have worked, and that have passed for them.
-func cpuTimes(root string) (work, all float64, err error) {
+// cpuTimes returns the busy and total ticks, summed over all cores.
+func cpuTimes(root string) (busy, total float64, err error) {
 	data, err := os.ReadFile(filepath.Join(root, "proc/stat"))
 	if err != nil {
 		return 0, 0, err
@@ -128,11 +128,11 @@ func cpuTimes(root string) (work, all float64, err error) {
 	first, _, _ := strings.Cut(string(data), "\n")
 	fields := strings.Fields(first)
 	for i := 1; i < len(fields) && i <= 8; i++ { // guest time is counted in user time
-		n := number(fields, i)
-		all += n
-		if i != 4 && i != 5 { // idle and waiting for disks
-			work += n
+		n := parseField(fields, i)
+		total += n
+		if i != 4 && i != 5 { // idle and iowait
+			busy += n
 		}
 	}
-	return work, all, nil
+	return busy, total, nil
 }

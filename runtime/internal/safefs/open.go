@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Open opens a file below dir and follows no symbolic link on the way from there.
+// Open opens a regular file or directory below dir without following symbolic links.
 func Open(dir, rel string, flags int, mode uint32) (*os.File, error) {
 	parent, base, err := OpenParent(dir, rel)
 	if err != nil {
@@ -34,34 +34,36 @@ func Open(dir, rel string, flags int, mode uint32) (*os.File, error) {
 	return os.NewFile(uintptr(fd), filepath.Join(dir, rel)), nil
 }
 
-// Mkdir makes a directory below dir with exactly this mode; one that exists is left as it is.
+// Mkdir creates a directory below dir with the given mode, regardless of the umask. It leaves an existing directory
+// unchanged.
 func Mkdir(dir, rel string, mode uint32) error {
 	parent, base, err := OpenParent(dir, rel)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(parent)
-	made := true
+	created := true
 	if err := unix.Mkdirat(parent, base, 0o700); errors.Is(err, unix.EEXIST) {
-		made = false
+		created = false
 	} else if err != nil {
 		return err
 	}
 	fd, err := Openat(parent, base, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
-		return err // something else has taken its name
+		return err // the name exists but is not a directory
 	}
 	defer unix.Close(fd)
-	if !made {
+	if !created {
 		return nil
 	}
 	return unix.Fchmod(fd, mode)
 }
 
-// OpenParent opens the directory that holds rel, component by component.
+// OpenParent opens the directory that contains rel without following symbolic links. It returns the descriptor, which
+// the caller must close, and the base name of rel.
 func OpenParent(dir, rel string) (fd int, base string, err error) {
 	if !filepath.IsLocal(rel) || rel == "." {
-		return -1, "", fmt.Errorf("path %q leads out of %s", rel, dir)
+		return -1, "", fmt.Errorf("path %q is outside %s", rel, dir)
 	}
 	parts := strings.Split(filepath.Clean(rel), "/")
 	const flags = unix.O_RDONLY | unix.O_DIRECTORY
@@ -79,6 +81,7 @@ func OpenParent(dir, rel string) (fd int, base string, err error) {
 	return fd, parts[len(parts)-1], nil
 }
 
+// Openat calls openat(2) with O_CLOEXEC and retries on EINTR. It follows symbolic links unless flags has O_NOFOLLOW.
 func Openat(fd int, path string, flags int, mode uint32) (int, error) {
 	for {
 		got, err := unix.Openat(fd, path, flags|unix.O_CLOEXEC, mode)

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// RemoveTree removes a directory that is ours. What is still mounted below it is unmounted, not emptied: it may be the
-// host's.
+// RemoveTree removes a directory tree. It unmounts anything that is still mounted below it instead of deleting the
+// contents, which may belong to the host.
 func RemoveTree(path string) error {
 	mounts, err := MountsBelow(path)
 	if err != nil {
@@ -32,10 +32,10 @@ func RemoveTree(path string) error {
 			return fmt.Errorf("remove %s: %s is still mounted", path, mounts[0])
 		}
 	}
-	return os.RemoveAll(path) // relative to open directories, follows no links
+	return os.RemoveAll(path) // follows no symbolic links
 }
 
-// MountsBelow lists what is mounted at or below path, innermost first.
+// MountsBelow returns the mount points at or below path, innermost first.
 func MountsBelow(path string) ([]string, error) {
 	f, err := os.Open("/proc/self/mountinfo")
 	if errors.Is(err, fs.ErrNotExist) {
@@ -53,9 +53,9 @@ func MountsBelow(path string) ([]string, error) {
 		if len(fields) < 5 {
 			continue
 		}
-		at := unescapeMount(fields[4])
-		if at == path || strings.HasPrefix(at, path+"/") {
-			out = append(out, at)
+		mountPoint := unescapeMount(fields[4])
+		if mountPoint == path || strings.HasPrefix(mountPoint, path+"/") {
+			out = append(out, mountPoint)
 		}
 	}
 	slices.Reverse(out)
