@@ -214,7 +214,7 @@ func (r *record) status() (status, description string) {
 	}
 	running := 0
 	dead := 0
-	begun := r.mainTaskStarted()
+	mainStarted := r.mainTaskStarted()
 	for _, t := range r.group().Tasks {
 		switch r.Tasks[t.Name].Phase {
 		case phaseRunning:
@@ -224,11 +224,11 @@ func (r *record) status() (status, description string) {
 		}
 	}
 	switch {
-	case !begun && r.Final != "": // a deployment must not count it as running
+	case !mainStarted && r.Final != "": // a deployment must not count it as running
 		return state.ClientPending, "no main task started, cleaning up"
-	case !begun && running > 0:
+	case !mainStarted && running > 0:
 		return state.ClientPending, "the main tasks have not started"
-	case !begun:
+	case !mainStarted:
 		return state.ClientPending, "tasks are starting"
 	case r.Final != "" || dead == len(r.Tasks):
 		return state.ClientRunning, "all tasks have exited, cleaning up"

@@ -278,10 +278,10 @@ func (a *alloc) activeTasks(name string) ([]*task, error) {
 			tasks = append(tasks, t)
 		}
 	}
-	living := a.tasks != nil
+	active := a.tasks != nil
 	a.mu.Unlock()
 	switch {
-	case !living || a.desiredState() != desiredRun:
+	case !active || a.desiredState() != desiredRun:
 		return nil, errors.New("the allocation is not running")
 	case len(tasks) == 0:
 		return nil, fmt.Errorf("the allocation has no task %q: %w", name, ErrNotFound)

@@ -11,50 +11,51 @@ import (
 
 const nextID = "a1b2c3d4-0000-8000-8000-000000000002"
 
-// after is an allocation that starts once another one has ended.
-func after(other string) runtime.Assigned {
+// preemptor returns an allocation that must wait for another one to stop.
+func preemptor(other string) runtime.Assigned {
 	as := service(task("b", nil))
 	as.Alloc.ID, as.Alloc.Name = nextID, "next.g[0]"
 	as.Alloc.Preemption = &state.Preemption{PreemptedAllocations: []string{other}}
 	return as
 }
 
-// TestPreemptorWaits: what preempts starts when its room is free, also when the agent is killed meanwhile.
+// TestPreemptorWaits checks that a preempting allocation starts only after its victim has stopped, even if the agent is
+// killed in between.
 func TestPreemptorWaits(t *testing.T) {
 	for _, killed := range []bool{false, true} {
-		bubble(t, func(t *testing.T, g *harness) {
-			g.run(service(task("a", conf{"kill_after": "3s"})))
-			g.r.Obey(runtime.Orders{Run: []runtime.Assigned{after(allocID)}, Stop: []string{allocID}})
-			g.sleep(2 * time.Second)
+		withHarness(t, func(t *testing.T, h *harness) {
+			h.run(service(task("a", conf{"kill_after": "3s"})))
+			h.runner.Obey(runtime.Orders{Run: []runtime.Assigned{preemptor(allocID)}, Stop: []string{allocID}})
+			h.sleep(2 * time.Second)
 			if killed {
-				g.reopen()
-				g.run(after(allocID))
+				h.reopen()
+				h.run(preemptor(allocID))
 			}
-			if n := g.m.Starts(runtime.TaskID{AllocID: nextID, Task: "b"}); n != 0 {
-				t.Fatal("it starts beside what is to end for it")
+			if n := h.machine.Starts(runtime.TaskID{AllocID: nextID, Task: "b"}); n != 0 {
+				t.Fatal("the preemptor started before its victim stopped")
 			}
-			events := g.wantEvents(nextID, "b", runtime.EventReceived, runtime.EventWaiting)
-			if !strings.Contains(events[1].Message, "waits for another allocation on this node to end") {
-				t.Errorf("it says %q", events[1].Message)
+			events := h.wantEvents(nextID, "b", runtime.EventReceived, runtime.EventWaiting)
+			if !strings.Contains(events[1].Message, "waiting for another allocation on this node to stop") {
+				t.Errorf("event message = %q", events[1].Message)
 			}
-			g.sleep(8 * time.Second)
-			g.wantStatus(allocID, state.ClientComplete)
-			g.wantStatus(nextID, state.ClientRunning)
+			h.sleep(8 * time.Second)
+			h.wantStatus(allocID, state.ClientComplete)
+			h.wantStatus(nextID, state.ClientRunning)
 		})
 	}
 }
 
-// TestPreemptorEndsWaiting: one that is to end before it had its room never starts.
-func TestPreemptorEndsWaiting(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", nil)))
-		g.run(after(allocID))
-		g.wantStatus(nextID, state.ClientPending)
-		g.stop(nextID)
-		g.wantStatus(nextID, state.ClientComplete)
-		if n := g.m.Starts(runtime.TaskID{AllocID: nextID, Task: "b"}); n != 0 {
-			t.Errorf("it was started %d times", n)
+// TestPreemptorStoppedWhileWaiting checks that an allocation that is stopped while it waits never starts.
+func TestPreemptorStoppedWhileWaiting(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		h.run(preemptor(allocID))
+		h.wantStatus(nextID, state.ClientPending)
+		h.stop(nextID)
+		h.wantStatus(nextID, state.ClientComplete)
+		if n := h.machine.Starts(runtime.TaskID{AllocID: nextID, Task: "b"}); n != 0 {
+			t.Errorf("the task started %d times", n)
 		}
-		g.wantRunning(1)
+		h.wantRunning(1)
 	})
 }

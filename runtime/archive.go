@@ -284,11 +284,11 @@ func (u *unpacker) descend(parts []string) (*cursor, error) {
 
 // checkWritable returns ErrForbidden unless tasks can write to the cursor's directory.
 func (c *cursor) checkWritable() error {
-	way := c.dirNames[1:]
-	if len(way) >= 2 && way[0] == sharedName && way[1] != filepath.Base(logsName) {
+	dirs := c.dirNames[1:]
+	if len(dirs) >= 2 && dirs[0] == sharedName && dirs[1] != filepath.Base(logsName) {
 		return nil
 	}
-	if len(way) >= 2 && way[0] != sharedName && (way[1] == localName || way[1] == tmpName) {
+	if len(dirs) >= 2 && dirs[0] != sharedName && (dirs[1] == localName || dirs[1] == tmpName) {
 		return nil
 	}
 	return fmt.Errorf("%s is not writable; write below alloc/data, or a task's local or tmp directory: %w",

@@ -212,18 +212,18 @@ func (a *alloc) installArtifact(dir, to string) error {
 }
 
 func moveEntry(from int, name string, to int, as string) error {
-	var old, source unix.Stat_t
-	err := unix.Fstatat(to, as, &old, unix.AT_SYMLINK_NOFOLLOW)
+	var dstStat, srcStat unix.Stat_t
+	err := unix.Fstatat(to, as, &dstStat, unix.AT_SYMLINK_NOFOLLOW)
 	if err == nil {
-		err = unix.Fstatat(from, name, &source, unix.AT_SYMLINK_NOFOLLOW)
+		err = unix.Fstatat(from, name, &srcStat, unix.AT_SYMLINK_NOFOLLOW)
 	}
-	isDir := source.Mode&unix.S_IFMT == unix.S_IFDIR
+	isDir := srcStat.Mode&unix.S_IFMT == unix.S_IFDIR
 	switch {
 	case errors.Is(err, unix.ENOENT):
 		return renameOrCopy(from, name, to, as)
 	case err != nil:
 		return err
-	case isDir != (old.Mode&unix.S_IFMT == unix.S_IFDIR):
+	case isDir != (dstStat.Mode&unix.S_IFMT == unix.S_IFDIR):
 		return fmt.Errorf("%s already exists, and a file and a directory cannot replace each other: %w", as,
 			ErrNotRetryable)
 	case !isDir:

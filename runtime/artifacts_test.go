@@ -18,18 +18,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// internet has files by their sources; a name with a slash at its end stands for a directory with a file "in".
-type internet struct {
-	mu    sync.Mutex
-	asked []runtime.Download
-	fails map[string]error
-	hangs bool
+// fakeDownloader implements Config.Download. It records requests and writes the source URL as the file's content.
+type fakeDownloader struct {
+	mu       sync.Mutex
+	requests []runtime.Download
+	errs     map[string]error
+	hangs    bool
 }
 
-func (n *internet) get(ctx context.Context, dir string, d runtime.Download) error {
+func (n *fakeDownloader) get(ctx context.Context, dir string, d runtime.Download) error {
 	n.mu.Lock()
-	n.asked = append(n.asked, d)
-	err, hangs := n.fails[d.Source], n.hangs
+	n.requests = append(n.requests, d)
+	err, hangs := n.errs[d.Source], n.hangs
 	n.mu.Unlock()
 	if hangs {
 		<-ctx.Done()
@@ -50,21 +50,21 @@ func (n *internet) get(ctx context.Context, dir string, d runtime.Download) erro
 	return err
 }
 
-func (n *internet) count() int {
+func (n *fakeDownloader) count() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return len(n.asked)
+	return len(n.requests)
 }
 
-func online(t *testing.T, test func(t *testing.T, g *harness, n *internet)) {
+func withDownloader(t *testing.T, test func(t *testing.T, h *harness, n *fakeDownloader)) {
 	t.Helper()
 	simtime.Test(t, func(t *testing.T) {
-		n := &internet{fails: map[string]error{}}
-		g := newHarness(t)
-		g.change = func(c *runtime.Config) { c.Download = n.get }
-		g.open()
-		defer func() { g.end() }()
-		test(t, g, n)
+		n := &fakeDownloader{errs: map[string]error{}}
+		h := newHarness(t)
+		h.configure = func(c *runtime.Config) { c.Download = n.get }
+		h.open()
+		defer func() { h.stopRunner() }()
+		test(t, h, n)
 	})
 }
 
@@ -78,22 +78,22 @@ func withArtifacts(all ...state.Artifact) state.Task {
 	return t
 }
 
-func TestArtifactsAreThereBeforeTheTask(t *testing.T) {
-	online(t, func(t *testing.T, g *harness, n *internet) {
+func TestArtifactsAreInstalledBeforeStart(t *testing.T) {
+	withDownloader(t, func(t *testing.T, h *harness, n *fakeDownloader) {
 		file := artifact("https://me:s3cret@e.org/${attr.kernel.name}?key=s3cret", "secrets/sub/key")
 		file.GetterMode = state.ArtifactFile
 		file.GetterHeaders = map[string]string{"X-Rack": "${meta.rack}"}
-		g.run(service(withArtifacts(artifact("https://e.org/a", "local/"), artifact("https://e.org/b", "local"),
+		h.run(service(withArtifacts(artifact("https://e.org/a", "local/"), artifact("https://e.org/b", "local"),
 			artifact("https://e.org/c", "${NOMAD_ALLOC_DIR}/data/new/${NOMAD_TASK_NAME}"), file)))
-		events := g.wantEvents(allocID, "t", runtime.EventReceived, runtime.EventSetup, runtime.EventArtifacts,
+		events := h.wantEvents(allocID, "t", runtime.EventReceived, runtime.EventSetup, runtime.EventArtifacts,
 			runtime.EventArtifacts, runtime.EventArtifacts, runtime.EventArtifacts, runtime.EventStarted)
 		if got := events[5].Message; got != "downloading https://e.org/linux?…" {
-			t.Errorf("the event says %q", got)
+			t.Errorf("event message = %q", got)
 		}
-		if got := n.asked[3].Headers["X-Rack"]; got != "r7" {
+		if got := n.requests[3].Headers["X-Rack"]; got != "r7" {
 			t.Errorf("header %q, want the node's rack", got)
 		}
-		dir := filepath.Join(g.dir, "allocs", allocID)
+		dir := filepath.Join(h.dir, "allocs", allocID)
 		for path, want := range map[string]string{"t/local/a": "https://e.org/a", "t/local/b": "https://e.org/b",
 			"alloc/data/new/t/c": "https://e.org/c", "t/secrets/sub/key": "https://me:s3cret@e.org/linux?key=s3cret"} {
 			if got, err := os.ReadFile(filepath.Join(dir, path)); err != nil || string(got) != want {
@@ -103,11 +103,11 @@ func TestArtifactsAreThereBeforeTheTask(t *testing.T) {
 		if left, err := os.ReadDir(filepath.Join(dir, ".artifacts", "t")); err != nil || len(left) > 0 {
 			t.Errorf("left behind: %v, %v", left, err)
 		}
-		if err := g.r.RestartAlloc(t.Context(), allocID, ""); err != nil {
+		if err := h.runner.RestartAlloc(t.Context(), allocID, ""); err != nil {
 			t.Fatal(err)
 		}
-		g.reopen()
-		g.run(service(withArtifacts()))
+		h.reopen()
+		h.run(service(withArtifacts()))
 		if n.count() != 4 {
 			t.Errorf("%d downloads after a restart of the task and of the agent, want 4", n.count())
 		}
@@ -115,94 +115,94 @@ func TestArtifactsAreThereBeforeTheTask(t *testing.T) {
 }
 
 func TestUnfinishedArtifactIsFetchedByTheNextAgent(t *testing.T) {
-	online(t, func(t *testing.T, g *harness, n *internet) {
+	withDownloader(t, func(t *testing.T, h *harness, n *fakeDownloader) {
 		as := service(withArtifacts(artifact("https://e.org/a", "local/"), artifact("https://e.org/b", "local/")))
-		n.fails["https://e.org/b"] = errors.New("broken pipe")
-		g.run(as)
+		n.errs["https://e.org/b"] = errors.New("broken pipe")
+		h.run(as)
 		n.mu.Lock()
 		n.hangs = true
 		n.mu.Unlock()
-		g.sleep(20 * time.Second)
+		h.sleep(20 * time.Second)
 		if n.count() != 3 { // a, b, and b again
-			t.Fatalf("%d downloads: %v", n.count(), n.asked)
+			t.Fatalf("%d downloads: %v", n.count(), n.requests)
 		}
-		g.reopen()
+		h.reopen()
 		n.mu.Lock()
-		n.hangs, n.fails = false, nil
+		n.hangs, n.errs = false, nil
 		n.mu.Unlock()
-		g.reopen()
-		g.run(as)
-		g.wantStatus(allocID, state.ClientRunning)
-		if last := n.asked[len(n.asked)-1].Source; last != "https://e.org/b" {
+		h.reopen()
+		h.run(as)
+		h.wantStatus(allocID, state.ClientRunning)
+		if last := n.requests[len(n.requests)-1].Source; last != "https://e.org/b" {
 			t.Errorf("the last download was %s", last)
 		}
-		for _, d := range n.asked[1:] {
+		for _, d := range n.requests[1:] {
 			if d.Source == "https://e.org/a" {
-				t.Error("what was there was fetched again")
+				t.Error("an installed artifact was downloaded again")
 			}
 		}
 	})
 }
 
 func TestFailedArtifactFollowsTheRestartPolicy(t *testing.T) {
-	online(t, func(t *testing.T, g *harness, n *internet) {
-		n.fails["https://e.org/a"] = errors.New("e.org answers 404 Not Found")
-		g.run(service(withArtifacts(artifact("https://e.org/a", "local/"))))
-		g.wantEvents(allocID, "t", runtime.EventReceived, runtime.EventSetup, runtime.EventArtifacts,
+	withDownloader(t, func(t *testing.T, h *harness, n *fakeDownloader) {
+		n.errs["https://e.org/a"] = errors.New("e.org returned 404 Not Found")
+		h.run(service(withArtifacts(artifact("https://e.org/a", "local/"))))
+		h.wantEvents(allocID, "t", runtime.EventReceived, runtime.EventSetup, runtime.EventArtifacts,
 			runtime.EventArtifactFailure, runtime.EventRestarting)
-		g.sleep(time.Minute)
-		a := g.wantStatus(allocID, state.ClientFailed)
-		if n.count() != 3 || !strings.Contains(a.Description, "https://e.org/a: e.org answers 404 Not Found") {
+		h.sleep(time.Minute)
+		a := h.wantStatus(allocID, state.ClientFailed)
+		if n.count() != 3 || !strings.Contains(a.Description, "https://e.org/a: e.org returned 404 Not Found") {
 			t.Errorf("%d downloads, want 3; %s", n.count(), a.Description)
 		}
 	})
-	online(t, func(t *testing.T, g *harness, n *internet) {
-		n.fails["https://e.org/a"] = fmt.Errorf("it leads out: %w", runtime.ErrNotRetryable)
-		g.run(service(withArtifacts(artifact("https://e.org/a", "local/"))))
-		g.sleep(time.Minute)
-		g.wantStatus(allocID, state.ClientFailed)
+	withDownloader(t, func(t *testing.T, h *harness, n *fakeDownloader) {
+		n.errs["https://e.org/a"] = fmt.Errorf("path escapes the destination: %w", runtime.ErrNotRetryable)
+		h.run(service(withArtifacts(artifact("https://e.org/a", "local/"))))
+		h.sleep(time.Minute)
+		h.wantStatus(allocID, state.ClientFailed)
 		if n.count() != 1 {
 			t.Errorf("%d downloads, want 1", n.count())
 		}
 	})
 }
 
-func TestDownloadEndsWithItsAllocation(t *testing.T) {
-	online(t, func(t *testing.T, g *harness, n *internet) {
+func TestStopCancelsDownload(t *testing.T) {
+	withDownloader(t, func(t *testing.T, h *harness, n *fakeDownloader) {
 		n.hangs = true
-		g.run(service(withArtifacts(artifact("https://e.org/a", "local/"))))
-		g.stop(allocID)
-		g.wantStatus(allocID, state.ClientComplete)
+		h.run(service(withArtifacts(artifact("https://e.org/a", "local/"))))
+		h.stop(allocID)
+		h.wantStatus(allocID, state.ClientComplete)
 	})
 }
 
-// TestArtifactsDoNotFollowLinks: a task that shares its directory must not lead the agent elsewhere.
+// TestArtifactsDoNotFollowLinks checks that a task's symbolic link cannot redirect the agent's writes.
 func TestArtifactsDoNotFollowLinks(t *testing.T) {
-	online(t, func(t *testing.T, g *harness, n *internet) {
+	withDownloader(t, func(t *testing.T, h *harness, n *fakeDownloader) {
 		outside := t.TempDir()
-		dir := filepath.Join(g.dir, "allocs", allocID, "alloc", "data")
+		dir := filepath.Join(h.dir, "allocs", allocID, "alloc", "data")
 		if err := errors.Join(os.MkdirAll(dir, 0o755), os.Symlink(outside, filepath.Join(dir, "out"))); err != nil {
 			t.Fatal(err)
 		}
-		g.run(service(withArtifacts(artifact("https://e.org/a", "alloc/data/out/x"))))
+		h.run(service(withArtifacts(artifact("https://e.org/a", "alloc/data/out/x"))))
 		if left, err := os.ReadDir(outside); err != nil || len(left) > 0 {
 			t.Errorf("%v, %v were written outside", left, err)
 		}
-		g.wantEvents(allocID, "t", runtime.EventReceived, runtime.EventSetup, runtime.EventArtifacts,
+		h.wantEvents(allocID, "t", runtime.EventReceived, runtime.EventSetup, runtime.EventArtifacts,
 			runtime.EventArtifactFailure, runtime.EventRestarting)
 	})
 }
 
 func TestOwnersOfArtifacts(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("needs root: without, all belongs to the agent's user")
+		t.Skip("requires root to change file owners")
 	}
-	online(t, func(t *testing.T, g *harness, n *internet) {
+	withDownloader(t, func(t *testing.T, h *harness, n *fakeDownloader) {
 		own := artifact("https://e.org/own", "local/")
 		own.Chown = true
-		g.run(service(withArtifacts(own, artifact("https://e.org/other", "local/"))))
-		dir := filepath.Join(g.dir, "allocs", allocID, "t", "local")
-		spec, _ := g.m.Spec(runtime.TaskID{AllocID: allocID, Task: "t"})
+		h.run(service(withArtifacts(own, artifact("https://e.org/other", "local/"))))
+		dir := filepath.Join(h.dir, "allocs", allocID, "t", "local")
+		spec, _ := h.machine.Spec(runtime.TaskID{AllocID: allocID, Task: "t"})
 		if err := runtime.Give(spec, 1000, 1001); err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestCPUWeight: what jobs ask for keeps its proportions with cgroup v2.
+// TestCPUWeight checks that cgroup v2 weights preserve the ratios between reservations.
 func TestCPUWeight(t *testing.T) {
 	for shares, want := range map[int64]int64{0: 1, 2: 1, 51: 5, 512: 50, 972: 95, 1024: 100, 1 << 18: 10_000} {
 		if got := runtime.CPUWeight(shares); got != want {
@@ -20,16 +20,16 @@ func TestCPUWeight(t *testing.T) {
 	}
 }
 
-// TestAllocationsWeighWhatTheyAskFor: the kernel shares out the processor among the groups of allocations first.
-func TestAllocationsWeighWhatTheyAskFor(t *testing.T) {
+// TestAllocCPUWeights checks the weights of allocation cgroups, among which the kernel divides the CPU first.
+func TestAllocCPUWeights(t *testing.T) {
 	const (
 		small = "a1b2c3d4-0000-8000-8000-00000000000a"
 		large = "a1b2c3d4-0000-8000-8000-00000000000b"
 	)
-	bubble(t, func(t *testing.T, g *harness) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		var mu sync.Mutex
 		weights := map[string]int64{}
-		g.change = func(c *runtime.Config) {
+		h.configure = func(c *runtime.Config) {
 			c.Cgroup = "/drover/node-1"
 			c.Weigh = func(group string, shares int64) error {
 				mu.Lock()
@@ -38,7 +38,7 @@ func TestAllocationsWeighWhatTheyAskFor(t *testing.T) {
 				return nil
 			}
 		}
-		g.reopen()
+		h.reopen()
 		want := func(when string, a, b int64) {
 			t.Helper()
 			mu.Lock()
@@ -56,23 +56,23 @@ func TestAllocationsWeighWhatTheyAskFor(t *testing.T) {
 			}
 			as := service(tasks...)
 			as.Alloc.ID = id
-			g.run(as)
+			h.run(as)
 		}
-		want("running", 51, 972) // of 2000 MHz a core
+		want("running", 51, 972) // at 2000 MHz per core
 
-		g.kill()
+		h.kill()
 		clear(weights)
-		g.open()
-		g.sleep(0)
+		h.open()
+		h.sleep(0)
 		want("after a restart of the agent", 51, 972)
 
-		g.stop(large)
-		want("after one has ended", 51, 0)
+		h.stop(large)
+		want("after one allocation stopped", 51, 0)
 	})
 }
 
-// TestAllocGroupFiles: what is written where. With cgroup v2 the kernel keeps no more memory for a group than for the
-// one above it.
+// TestAllocGroupFiles checks the control files that Weigh writes. With cgroup v2, memory.low must propagate to the
+// ancestors.
 func TestAllocGroupFiles(t *testing.T) {
 	mount := t.TempDir()
 	writeTree(t, mount, map[string]string{"cpu/drover/n/a/cpu.shares": "1024\n"})
@@ -110,7 +110,7 @@ func TestAllocGroupFiles(t *testing.T) {
 	}
 	wantFiles(t, mount, map[string]string{"drover/n/memory.low": "0", "drover/memory.low": "7"})
 	if err := v2.Weigh("/drover/../x", 1); err == nil {
-		t.Error("a path that leads elsewhere was taken")
+		t.Error("Weigh accepted a path with ..")
 	}
 }
 

@@ -75,19 +75,19 @@ func (t *task) handleStopRequest(ctx context.Context, result <-chan waitResult, 
 		events = append(events, newEvent(EventRestartSignaled, "%s", req.reason))
 	}
 	x, ok := t.terminate(ctx, result, req.reason, events...)
-	ended := exitEvent(x)
+	exited := exitEvent(x)
 	switch {
 	case !ok:
 	case req.failed:
 		t.persist(ctx, func(tr *taskRecord) {
 			tr.Phase = phaseDead
-			tr.State.FinishedAt = ended.Time
+			tr.State.FinishedAt = exited.Time
 			tr.State.Failed = true
 			tr.Why = req.reason
-		}, ended, newEvent(EventNotRestarting, "fail_on_error is set for its change_script"))
+		}, exited, newEvent(EventNotRestarting, "fail_on_error is set for its change_script"))
 	case t.killed() != nil:
 		t.recordExit(ctx, x, t.killed(), req.reason)
 	default:
-		t.applyRestartPolicy(ctx, req.reason, func(tr *taskRecord) { tr.State.FinishedAt = ended.Time }, ended)
+		t.applyRestartPolicy(ctx, req.reason, func(tr *taskRecord) { tr.State.FinishedAt = exited.Time }, exited)
 	}
 }

@@ -115,13 +115,13 @@ func (a *alloc) limits(rec *record, t *state.Task) Limits {
 		CPUShares: cpuShares(node, t.Resources.CPUOn(&node.Resources)), MemoryMB: int64(t.Resources.MemoryMB),
 		Cores: a.r.taskCores(rec, t.Name, a.r.sharedCores),
 	}
-	limit := t.Resources.MemoryMaxMB
-	if has := node.Resources.MemoryMB; has > 0 {
-		limit = min(limit, has)
+	maxMB := t.Resources.MemoryMaxMB
+	if nodeMB := node.Resources.MemoryMB; nodeMB > 0 {
+		maxMB = min(maxMB, nodeMB)
 	}
 	granted := rec.Alloc != nil && rec.Alloc.Resources.MemoryMaxMB > 0
-	if granted && limit > t.Resources.MemoryMB {
-		l.MemoryMB, l.MemorySoftMB = int64(limit), int64(t.Resources.MemoryMB)
+	if granted && maxMB > t.Resources.MemoryMB {
+		l.MemoryMB, l.MemorySoftMB = int64(maxMB), int64(t.Resources.MemoryMB)
 	}
 	return l
 }

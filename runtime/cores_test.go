@@ -29,7 +29,7 @@ func TestCoreLists(t *testing.T) {
 	}
 	for _, bad := range []string{"a", "1-", "-1", "3-1", "0-99999999999", "1;2", "0-70000"} {
 		if cores, err := runtime.ParseCores(bad); err == nil {
-			t.Errorf("%q is taken as %v", bad, cores)
+			t.Errorf("ParseCores(%q) = %v, want an error", bad, cores)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func TestCpusetFiles(t *testing.T) {
 			t.Errorf("%s: the group has cores %q", name, got)
 		}
 		if err := c.Pin("/drover/n/a/gone", []int{1}); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("%s: a group that is not there: %v", name, err)
+			t.Errorf("%s: missing cgroup: %v", name, err)
 		}
 		for _, path := range []string{"", "/", "drover", "/drover/../x"} {
 			if err := c.Pin(path, []int{1}); err == nil || errors.Is(err, fs.ErrNotExist) {
@@ -79,32 +79,32 @@ func TestCpusetFiles(t *testing.T) {
 	}
 }
 
-// TestCpusetsOfThisMachine tries the kernel's own.
+// TestCpusetsOfThisMachine uses the real cpuset controller.
 func TestCpusetsOfThisMachine(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
 	c, err := runtime.OpenCpusets("/sys/fs/cgroup")
 	if err != nil {
-		t.Skip("cores cannot be kept apart here:", err)
+		t.Skip("cpusets are unavailable:", err)
 	}
 	if len(c.Cores()) == 0 || !slices.IsSorted(c.Cores()) {
 		t.Errorf("cores %v", c.Cores())
 	}
 }
 
-// desk is what keeps tasks on cores in a simulation.
-type desk struct {
-	mu     sync.Mutex
-	groups map[string]string
-	refuse bool
-	writes int
+// fakeCpusets implements Config.Pin and records the cores of each cgroup.
+type fakeCpusets struct {
+	mu      sync.Mutex
+	groups  map[string]string
+	failing bool
+	writes  int
 }
 
-func (d *desk) pin(path string, cores []int) error {
+func (d *fakeCpusets) pin(path string, cores []int) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.refuse {
+	if d.failing {
 		return errors.New("busy")
 	}
 	d.writes++
@@ -112,36 +112,36 @@ func (d *desk) pin(path string, cores []int) error {
 	return nil
 }
 
-func (d *desk) has(alloc, task string) string {
+func (d *fakeCpusets) coresOf(alloc, task string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.groups["/drover/node-1/"+alloc+"/"+task]
 }
 
-// change alters the desk while the runner may write at it.
-func (d *desk) change(flag func()) {
+// update calls fn with the lock held, because the Runner may be pinning concurrently.
+func (d *fakeCpusets) update(fn func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	flag()
+	fn()
 }
 
-func (d *desk) wrote() int {
+func (d *fakeCpusets) writeCount() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.writes
 }
 
-// fourCores lets a harness have cores 0 to 3 of 2000 MHz.
-func (g *harness) fourCores() *desk {
-	d := &desk{groups: map[string]string{}}
-	g.change = func(c *runtime.Config) {
+// fourCores reopens the Runner on a node with cores 0 to 3 at 2000 MHz.
+func (h *harness) fourCores() *fakeCpusets {
+	d := &fakeCpusets{groups: map[string]string{}}
+	h.configure = func(c *runtime.Config) {
 		node := *c.Node()
 		node.Resources.Cores = []int{0, 1, 2, 3}
 		node.Resources.MHzPerCore = 2000
 		c.Node = func() *state.Node { return &node }
 		c.Cgroup, c.Pin = "/drover/node-1", d.pin
 	}
-	g.reopen()
+	h.reopen()
 	return d
 }
 
@@ -153,31 +153,31 @@ func withCores(id string, cores ...int) runtime.Assigned {
 	return as
 }
 
-// TestCoresOfTheirOwn: tasks with reserved cores run on them, all others on the rest, whoever came first, and on all
-// again when the reservation ends.
-func TestCoresOfTheirOwn(t *testing.T) {
+// TestReservedCores checks that tasks run on their reserved cores and all others on the remaining ones, regardless of
+// start order, and that released cores are shared again.
+func TestReservedCores(t *testing.T) {
 	const (
 		first  = "a1b2c3d4-0000-8000-8000-00000000000a"
 		second = "a1b2c3d4-0000-8000-8000-00000000000b"
 		third  = "a1b2c3d4-0000-8000-8000-00000000000c"
 	)
-	bubble(t, func(t *testing.T, g *harness) {
-		d := g.fourCores()
+	withHarness(t, func(t *testing.T, h *harness) {
+		d := h.fourCores()
 		plain := service(task("a", nil))
 		plain.Alloc.ID = first
-		g.run(plain)
-		if got, want := g.limits(first, "a").Cores, []int{0, 1, 2, 3}; !slices.Equal(got, want) {
-			t.Errorf("alone it starts on %v, want %v", got, want)
+		h.run(plain)
+		if got, want := h.limits(first, "a").Cores, []int{0, 1, 2, 3}; !slices.Equal(got, want) {
+			t.Errorf("the only task starts on %v, want %v", got, want)
 		}
-		g.run(withCores(second, 3, 1))
-		if got := d.has(first, "a"); got != "0,2" {
+		h.run(withCores(second, 3, 1))
+		if got := d.coresOf(first, "a"); got != "0,2" {
 			t.Errorf("the first is on cores %q, want 0,2", got)
 		}
-		if own, sibling := g.limits(second, "a").Cores, g.limits(second, "b").Cores; !slices.Equal(own, []int{3, 1}) ||
+		if own, sibling := h.limits(second, "a").Cores, h.limits(second, "b").Cores; !slices.Equal(own, []int{3, 1}) ||
 			!slices.Equal(sibling, []int{0, 2}) {
 			t.Errorf("the second starts on %v, its sibling on %v", own, sibling)
 		}
-		spec, _ := g.m.Spec(runtime.TaskID{AllocID: second, Task: "a"})
+		spec, _ := h.machine.Spec(runtime.TaskID{AllocID: second, Task: "a"})
 		if spec.Env["NOMAD_CPU_CORES"] != "1,3" || spec.Env["DROVER_CPU_CORES"] != "1,3" ||
 			spec.Env["NOMAD_CPU_LIMIT"] != "4000" {
 			t.Errorf("environment: cores %q, limit %q", spec.Env["NOMAD_CPU_CORES"], spec.Env["NOMAD_CPU_LIMIT"])
@@ -187,56 +187,56 @@ func TestCoresOfTheirOwn(t *testing.T) {
 		}
 		last := service(task("a", nil))
 		last.Alloc.ID = third
-		g.run(last)
-		if got := g.limits(third, "a").Cores; !slices.Equal(got, []int{0, 2}) {
+		h.run(last)
+		if got := h.limits(third, "a").Cores; !slices.Equal(got, []int{0, 2}) {
 			t.Errorf("the third starts on %v", got)
 		}
 
-		g.kill() // the next life of the agent knows nothing of what it wrote
-		d.change(func() { d.groups = map[string]string{} })
-		g.open()
+		h.kill() // the restarted agent does not know what was pinned
+		d.update(func() { d.groups = map[string]string{} })
+		h.open()
 		synctest.Wait()
-		if d.has(first, "a") != "0,2" || d.has(second, "a") != "1,3" || d.has(second, "b") != "0,2" {
+		if d.coresOf(first, "a") != "0,2" || d.coresOf(second, "a") != "1,3" || d.coresOf(second, "b") != "0,2" {
 			t.Errorf("after a restart: %v", d.groups)
 		}
-		writes := d.wrote()
-		g.sleep(5 * time.Minute)
-		if now := d.wrote(); now != writes {
+		writes := d.writeCount()
+		h.sleep(5 * time.Minute)
+		if now := d.writeCount(); now != writes {
 			t.Errorf("%d writes although nothing changed", now-writes)
 		}
 
-		d.change(func() { d.refuse = true })
-		g.stop(second)
-		g.sleep(time.Minute)
-		d.change(func() { d.refuse = false })
-		g.sleep(2 * time.Minute)
-		if d.has(first, "a") != "0-3" || d.has(third, "a") != "0-3" {
+		d.update(func() { d.failing = true })
+		h.stop(second)
+		h.sleep(time.Minute)
+		d.update(func() { d.failing = false })
+		h.sleep(2 * time.Minute)
+		if d.coresOf(first, "a") != "0-3" || d.coresOf(third, "a") != "0-3" {
 			t.Errorf("after the reservation ended: %v", d.groups)
 		}
 	})
 }
 
-func (g *harness) limits(alloc, task string) runtime.Limits {
-	g.t.Helper()
-	spec, ok := g.m.Spec(runtime.TaskID{AllocID: alloc, Task: task})
+func (h *harness) limits(alloc, task string) runtime.Limits {
+	h.t.Helper()
+	spec, ok := h.machine.Spec(runtime.TaskID{AllocID: alloc, Task: task})
 	if !ok {
-		g.t.Fatalf("task %s of %s does not run: %s", task, alloc, describe(g.view(alloc)))
+		h.t.Fatalf("task %s of %s is not running: %s", task, alloc, describe(h.view(alloc)))
 	}
 	return spec.Limits
 }
 
-// TestAllCoresHeld: a node that shrank leaves nobody without a core.
-func TestAllCoresHeld(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.fourCores()
-		g.run(withCores(allocID, 0, 1, 2, 3))
-		if got := g.limits(allocID, "b").Cores; !slices.Equal(got, []int{0, 1, 2, 3}) {
-			t.Errorf("the task without cores of its own starts on %v", got)
+// TestAllCoresReserved checks that a task still gets cores when no shared ones remain.
+func TestAllCoresReserved(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.fourCores()
+		h.run(withCores(allocID, 0, 1, 2, 3))
+		if got := h.limits(allocID, "b").Cores; !slices.Equal(got, []int{0, 1, 2, 3}) {
+			t.Errorf("the task without reserved cores starts on %v", got)
 		}
 	})
 }
 
-func TestMemoryThatMayGrow(t *testing.T) {
+func TestMemoryOversubscription(t *testing.T) {
 	for _, c := range []struct {
 		requested int
 		granted   bool
@@ -245,27 +245,28 @@ func TestMemoryThatMayGrow(t *testing.T) {
 	}{
 		{400, false, runtime.Limits{MemoryMB: 100}, ""},
 		{400, true, runtime.Limits{MemoryMB: 400, MemorySoftMB: 100}, "400"},
-		{state.AllMemoryMB, true, runtime.Limits{MemoryMB: 5000, MemorySoftMB: 100}, "5000"}, // all that the node has
+		// capped at the node's memory
+		{state.AllMemoryMB, true, runtime.Limits{MemoryMB: 5000, MemorySoftMB: 100}, "5000"},
 	} {
-		bubble(t, func(t *testing.T, g *harness) {
-			g.change = func(c *runtime.Config) {
+		withHarness(t, func(t *testing.T, h *harness) {
+			h.configure = func(c *runtime.Config) {
 				node := *c.Node()
 				node.Resources.MemoryMB = 5000
 				c.Node = func() *state.Node { return &node }
 			}
-			g.reopen()
+			h.reopen()
 			a := task("a", nil)
 			a.Resources = state.Resources{CPU: 100, MemoryMB: 100, MemoryMaxMB: c.requested}
 			as := service(a)
 			if c.granted {
 				as.Alloc.Resources.MemoryMaxMB = c.requested
 			}
-			g.run(as)
-			got := g.limits(allocID, "a")
+			h.run(as)
+			got := h.limits(allocID, "a")
 			if got.MemoryMB != c.want.MemoryMB || got.MemorySoftMB != c.want.MemorySoftMB {
 				t.Errorf("%+v: limits %+v", c, got)
 			}
-			spec, _ := g.m.Spec(taskA)
+			spec, _ := h.machine.Spec(taskA)
 			if v := spec.Env["NOMAD_MEMORY_MAX_LIMIT"]; v != c.env || spec.Env["NOMAD_MEMORY_LIMIT"] != "100" {
 				t.Errorf("%+v: max %q, limit %q", c, v, spec.Env["NOMAD_MEMORY_LIMIT"])
 			}
@@ -288,10 +289,10 @@ func gpus() []runtime.HostDevice {
 }
 
 func TestDevicesOfATask(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		devices := gpus()
-		g.change = func(c *runtime.Config) { c.Devices = func() []runtime.HostDevice { return devices } }
-		g.reopen()
+		h.configure = func(c *runtime.Config) { c.Devices = func() []runtime.HostDevice { return devices } }
+		h.reopen()
 		a := task("a", nil)
 		a.Resources.Devices = []state.RequestedDevice{{Name: "gpu", Count: 2}, {Name: "vhost-net", Count: 1}}
 		as := service(task("z", nil), a)
@@ -299,8 +300,8 @@ func TestDevicesOfATask(t *testing.T) {
 			{Vendor: "nvidia", Type: "gpu", Name: "t4", IDs: []string{"GPU-2", "GPU-1"}},
 			{Vendor: "linux", Type: "vhost-net", Name: "vhost-net", IDs: []string{"/dev/vhost-net"}},
 		}
-		g.run(as)
-		spec, _ := g.m.Spec(taskA)
+		h.run(as)
+		spec, _ := h.machine.Spec(taskA)
 		if got, want := fmt.Sprint(spec.Devices), "[{/dev/nvidiactl rwm} {/dev/nvidia1 rwm} {/dev/nvidia0 rwm} "+
 			"{/dev/vhost-net rwm}]"; got != want {
 			t.Errorf("devices %s, want %s", got, want)
@@ -313,14 +314,14 @@ func TestDevicesOfATask(t *testing.T) {
 				t.Errorf("%s is %q, want %q", name, spec.Env[name], want)
 			}
 		}
-		other, _ := g.m.Spec(runtime.TaskID{AllocID: allocID, Task: "z"})
+		other, _ := h.machine.Spec(runtime.TaskID{AllocID: allocID, Task: "z"})
 		if len(other.Devices) > 0 || other.Env["NVIDIA_VISIBLE_DEVICES"] != "" {
 			t.Errorf("the other task has %v", other.Devices)
 		}
 		devices = nil
 		as.Alloc.ID = "a1b2c3d4-0000-8000-8000-00000000000b"
-		g.run(as)
-		rep := g.wantStatus(as.Alloc.ID, state.ClientFailed)
+		h.run(as)
+		rep := h.wantStatus(as.Alloc.ID, state.ClientFailed)
 		if text := describe(rep); !strings.Contains(text, "device nvidia/gpu/t4 is no longer on this node") {
 			t.Errorf("%s", text)
 		}
@@ -345,12 +346,12 @@ func TestMergeDevices(t *testing.T) {
 		t.Errorf("got %v, want %s", got, want)
 	}
 	if len(found[0].Instances) != 2 {
-		t.Error("what was found was changed")
+		t.Error("MergeDevices modified its argument")
 	}
 	configured[0].NodeDevice = state.NodeDevice{Vendor: "nvidia", Type: "gpu", Name: "t4",
 		Instances: []state.DeviceInstance{{ID: "mine", Healthy: true}}}
 	if got := runtime.MergeDevices(configured, found); len(got) != 2 || got[1].Instances[0].ID != "mine" {
-		t.Errorf("the configuration's word does not count: %+v", got)
+		t.Errorf("the configured device did not take precedence: %+v", got)
 	}
 }
 
@@ -402,6 +403,6 @@ func TestFindDevices(t *testing.T) {
 	n := state.Node{ID: "n", Name: "n", Datacenter: "d", NodePool: "default"}
 	n.Resources.Devices = runtime.NodeDevices(runtime.FindDevices(root))
 	if err := n.Validate(); err != nil {
-		t.Errorf("the cluster does not take them: %v", err)
+		t.Errorf("the detected devices are invalid: %v", err)
 	}
 }

@@ -19,131 +19,131 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// wantCrash compares a task's crash tail, its time aside.
-func (g *harness) wantCrash(name string, want *state.CrashTail) {
-	g.t.Helper()
-	got := g.view(allocID).Tasks[name].Crash
+// wantCrash compares a task's crash tail, ignoring its time.
+func (h *harness) wantCrash(name string, want *state.CrashTail) {
+	h.t.Helper()
+	got := h.view(allocID).Tasks[name].Crash
 	if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(state.CrashTail{}, "Time")); diff != "" {
-		g.t.Fatalf("crash tail of task %s (-want +got):\n%s", name, diff)
+		h.t.Fatalf("crash tail of task %s (-want +got):\n%s", name, diff)
 	}
 	if got != nil && got.Time == 0 {
-		g.t.Error("it has no time")
+		h.t.Error("the crash tail has no time")
 	}
 }
 
 // write appends to a task's log file, as the task would.
-func (g *harness) write(name string, kind runtime.LogKind, text string) {
-	g.t.Helper()
-	f, err := os.OpenFile(filepath.Join(g.dir, "allocs", allocID, "alloc/logs", name+"."+string(kind)),
+func (h *harness) write(name string, kind runtime.LogKind, text string) {
+	h.t.Helper()
+	f, err := os.OpenFile(filepath.Join(h.dir, "allocs", allocID, "alloc/logs", name+"."+string(kind)),
 		os.O_APPEND|os.O_WRONLY, 0)
 	if err == nil {
 		_, err = f.WriteString(text)
 	}
 	if err != nil {
-		g.t.Fatal(err)
+		h.t.Fatal(err)
 	}
 	_ = f.Close()
 }
 
-func (g *harness) exit(name string, x runtime.Exit) {
-	g.t.Helper()
-	if err := g.m.Exit(runtime.TaskID{AllocID: allocID, Task: name}, x); err != nil {
-		g.t.Fatal(err)
+func (h *harness) exit(name string, x runtime.Exit) {
+	h.t.Helper()
+	if err := h.machine.Exit(runtime.TaskID{AllocID: allocID, Task: name}, x); err != nil {
+		h.t.Fatal(err)
 	}
 	synctest.Wait()
 }
 
-// TestCrashTail: of each run that fails its end is kept, with the last of what that run wrote and nothing of the runs
-// before. A run that ends well, or by order, leaves what was known.
+// TestCrashTail checks that a failed run records its exit and only its own last output. A run that succeeds or is
+// stopped keeps the previous crash tail.
 func TestCrashTail(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		as := service(task("a", conf{"stdout": "begun"}), task("b", nil))
 		as.Job.TaskGroups[1].Tasks[0].RestartPolicy = state.RestartPolicy{Attempts: 9, Interval: time.Hour,
 			Delay: time.Second, Mode: state.RestartModeFail}
-		g.run(as)
-		g.wantCrash("a", nil)
-		g.write("a", runtime.Stderr, "\x1b[31mwarning\x1b[0m\r\n\n10%\r20%\nno \xffluck\n")
-		g.exit("a", runtime.Exit{Code: 3})
+		h.run(as)
+		h.wantCrash("a", nil)
+		h.write("a", runtime.Stderr, "\x1b[31mwarning\x1b[0m\r\n\n10%\r20%\nno \xffluck\n")
+		h.exit("a", runtime.Exit{Code: 3})
 		first := &state.CrashTail{Reason: "exit code 3", ExitCode: 3, Stderr: []string{"warning", "20%",
 			"no \ufffdluck"}, Stdout: []string{"begun"}}
-		g.wantCrash("a", first)
-		g.wantCrash("b", nil)
+		h.wantCrash("a", first)
+		h.wantCrash("b", nil)
 
-		g.sleep(5 * time.Second)
-		g.wantRunning(2)
-		g.wantCrash("a", first)
-		g.exit("a", runtime.Exit{})
-		g.wantCrash("a", first)
+		h.sleep(5 * time.Second)
+		h.wantRunning(2)
+		h.wantCrash("a", first)
+		h.exit("a", runtime.Exit{})
+		h.wantCrash("a", first)
 
-		g.sleep(5 * time.Second)
-		g.write("a", runtime.Stdout, strings.Repeat("line\n", 5000)+"the end")
-		g.exit("a", runtime.Exit{Code: 137, Signal: 9, OOM: true})
+		h.sleep(5 * time.Second)
+		h.write("a", runtime.Stdout, strings.Repeat("line\n", 5000)+"the end")
+		h.exit("a", runtime.Exit{Code: 137, Signal: 9, OOM: true})
 		lines := append(slices.Repeat([]string{"line"}, state.MaxCrashLines-1), "the end")
 		oom := &state.CrashTail{Reason: "exit code 137: out of memory, killed at its memory limit", ExitCode: 137,
 			Signal: 9, OOM: true, Stdout: lines}
-		g.wantCrash("a", oom)
+		h.wantCrash("a", oom)
 
-		g.sleep(5 * time.Second)
-		g.stop(allocID)
-		g.wantStatus(allocID, state.ClientComplete)
-		g.wantCrash("a", oom)
-		g.wantCrash("b", nil)
+		h.sleep(5 * time.Second)
+		h.stop(allocID)
+		h.wantStatus(allocID, state.ClientComplete)
+		h.wantCrash("a", oom)
+		h.wantCrash("b", nil)
 	})
 }
 
-// TestCrashTailOfWhatNobodySaw: a task fails while the agent is away, after a run that wrote something else and one
-// that was silent.
-func TestCrashTailOfWhatNobodySaw(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+// TestCrashTailWhileAgentIsDown checks a failure that happens while the agent is down, after one run with other output
+// and one with none.
+func TestCrashTailWhileAgentIsDown(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		as := batch(task("a", nil))
 		as.Job.TaskGroups[1].Tasks[0].RestartPolicy = state.RestartPolicy{Attempts: 2, Interval: time.Hour,
 			Delay: time.Second, Mode: state.RestartModeFail}
-		g.run(as)
-		g.write("a", runtime.Stderr, "of the first run\n")
-		g.exit("a", runtime.Exit{Code: 1})
-		g.sleep(5 * time.Second)
-		g.exit("a", runtime.Exit{Code: 2})
-		g.wantCrash("a", &state.CrashTail{Reason: "exit code 2", ExitCode: 2})
-		g.sleep(5 * time.Second)
-		g.kill()
-		g.write("a", runtime.Stderr, "alone\n")
-		g.exit("a", runtime.Exit{Code: 143, Signal: 15})
-		g.open()
-		g.sleep(time.Second)
-		g.wantStatus(allocID, state.ClientFailed)
+		h.run(as)
+		h.write("a", runtime.Stderr, "of the first run\n")
+		h.exit("a", runtime.Exit{Code: 1})
+		h.sleep(5 * time.Second)
+		h.exit("a", runtime.Exit{Code: 2})
+		h.wantCrash("a", &state.CrashTail{Reason: "exit code 2", ExitCode: 2})
+		h.sleep(5 * time.Second)
+		h.kill()
+		h.write("a", runtime.Stderr, "alone\n")
+		h.exit("a", runtime.Exit{Code: 143, Signal: 15})
+		h.open()
+		h.sleep(time.Second)
+		h.wantStatus(allocID, state.ClientFailed)
 		want := &state.CrashTail{Reason: "exit code 143, signal SIGTERM", ExitCode: 143, Signal: 15,
 			Stderr: []string{"alone"}}
-		g.wantCrash("a", want)
-		g.reopen()
-		g.wantCrash("a", want)
+		h.wantCrash("a", want)
+		h.reopen()
+		h.wantCrash("a", want)
 	})
 }
 
-// lagging is a driver whose tasks' output is copied by somebody else.
-type lagging struct{ *fake.Driver }
+// laggingDriver is a driver whose task output arrives with a delay.
+type laggingDriver struct{ *fake.Driver }
 
-func (lagging) OutputLag() time.Duration { return time.Second }
+func (laggingDriver) OutputLag() time.Duration { return time.Second }
 
-// TestCrashTailWaitsForTheCopier: what copies a task's output may write on after its end.
-func TestCrashTailWaitsForTheCopier(t *testing.T) {
+// TestCrashTailWaitsForOutput checks that the crash tail includes output that arrives after the exit.
+func TestCrashTailWaitsForOutput(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		g := newHarness(t)
-		g.change = func(c *runtime.Config) { c.Drivers = map[string]runtime.Driver{"fake": lagging{g.d}} }
-		g.open()
-		defer func() { g.end() }()
-		g.run(batch(task("a", nil)))
+		h := newHarness(t)
+		h.configure = func(c *runtime.Config) { c.Drivers = map[string]runtime.Driver{"fake": laggingDriver{h.driver}} }
+		h.open()
+		defer func() { h.stopRunner() }()
+		h.run(batch(task("a", nil)))
 		begin := time.Now()
-		g.exit("a", runtime.Exit{Code: 1})
-		g.write("a", runtime.Stderr, "late,\n")
-		g.sleep(150 * time.Millisecond)
-		g.write("a", runtime.Stderr, "later\n")
-		for g.view(allocID).Tasks["a"].Crash == nil {
-			g.sleep(10 * time.Millisecond)
+		h.exit("a", runtime.Exit{Code: 1})
+		h.write("a", runtime.Stderr, "late,\n")
+		h.sleep(150 * time.Millisecond)
+		h.write("a", runtime.Stderr, "later\n")
+		for h.view(allocID).Tasks["a"].Crash == nil {
+			h.sleep(10 * time.Millisecond)
 		}
 		if took := time.Since(begin); took > time.Second {
-			t.Errorf("it took %s", took)
+			t.Errorf("the crash tail took %s", took)
 		}
-		g.wantCrash("a", &state.CrashTail{Reason: "exit code 1", ExitCode: 1, Stderr: []string{"late,", "later"}})
+		h.wantCrash("a", &state.CrashTail{Reason: "exit code 1", ExitCode: 1, Stderr: []string{"late,", "later"}})
 	})
 }
 
@@ -155,14 +155,14 @@ func TestLastLines(t *testing.T) {
 		from    int64
 		want    []string
 	}{
-		"empty":                    {"", 0, nil},
-		"no end of line":           {"a\nb", 0, []string{"a", "b"}},
-		"from the middle":          {"a\nb\n", 2, []string{"b"}},
-		"behind the end":           {"a\nb\n", 99, []string{"a", "b"}},
-		"only blank ones":          {"\n \r\n\t\n", 0, nil},
-		"one that is too long":     {long, 0, []string{long[:8<<10]}},
-		"begins in a line":         {long + "\nb\n", 0, []string{"b"}},
-		"written over by progress": {"1 %\r2 %\r3 %\r\n", 0, []string{"3 %"}},
+		"empty":               {"", 0, nil},
+		"no end of line":      {"a\nb", 0, []string{"a", "b"}},
+		"from the middle":     {"a\nb\n", 2, []string{"b"}},
+		"offset past the end": {"a\nb\n", 99, []string{"a", "b"}},
+		"only blank lines":    {"\n \r\n\t\n", 0, nil},
+		"overlong line":       {long, 0, []string{long[:8<<10]}},
+		"partial first line":  {long + "\nb\n", 0, []string{"b"}},
+		"progress output":     {"1 %\r2 %\r3 %\r\n", 0, []string{"3 %"}},
 	} {
 		if err := os.WriteFile(filepath.Join(dir, "out"), []byte(tc.content), 0o600); err != nil {
 			t.Fatal(err)
@@ -180,20 +180,21 @@ func TestLastLines(t *testing.T) {
 	}
 	if got, err := runtime.LastLines(dir, "out", 0); err != nil || len(got) < 1000 ||
 		slices.ContainsFunc(got, func(s string) bool { return s != "0123456" }) {
-		t.Errorf("of a file whose head was freed: %d lines, %v", len(got), err)
+		t.Errorf("trimmed file: %d lines, %v", len(got), err)
 	}
 	if got, err := runtime.LastLines(dir, "none", 0); got != nil || err != nil {
-		t.Errorf("of no file: %q, %v", got, err)
+		t.Errorf("missing file: %q, %v", got, err)
 	}
 	if err := os.Symlink("/etc/passwd", filepath.Join(dir, "link")); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := runtime.LastLines(dir, "link", 0); got != nil || err == nil {
-		t.Errorf("through a link that the task made: %q", got)
+		t.Errorf("followed a symbolic link: %q", got)
 	}
 }
 
-// TestReportOfALargeAllocation: however much its tasks have to say, what says how it stands fits into a report.
+// TestReportOfALargeAllocation checks that an allocation's status fits in a report regardless of the size of its events
+// and output.
 func TestReportOfALargeAllocation(t *testing.T) {
 	large := func(message string) state.AllocReport {
 		r := state.AllocReport{ID: allocID, Status: state.ClientFailed, Description: strings.Repeat(message, 100),
@@ -211,13 +212,13 @@ func TestReportOfALargeAllocation(t *testing.T) {
 	for name, message := range map[string]string{"plain": strings.Repeat("x", 1000), "markup": strings.Repeat("<",
 		1000), "few": "no"} {
 		in := large(message)
-		got, size, limit := runtime.BoundReport(in)
+		got, size, limit := runtime.ShrinkReport(in)
 		if size > limit || got.Status != in.Status || len(got.Tasks) != 20 || !got.Tasks["task-7"].Failed ||
 			len(got.Tasks["task-7"].Events) < 3 {
 			t.Errorf("%s: %d bytes, at most %d; %d tasks, %+v", name, size, limit, len(got.Tasks), got.Tasks["task-7"])
 		}
 		if whole := cmp.Equal(got, in); whole != (name == "few") {
-			t.Errorf("%s: left as it was: %v", name, whole)
+			t.Errorf("%s: unchanged = %v", name, whole)
 		}
 	}
 }

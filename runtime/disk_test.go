@@ -11,15 +11,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestFullDiskFails: an allocation that fills more disk than it may fails and says so; files with holes, and those that
-// have two names, take what they take.
-func TestFullDiskFails(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		as := service(quick("main", nil), quick("side", nil))
+// TestDiskLimitExceeded checks that an allocation over its disk limit fails with an explanation. Sparse and hard-linked
+// files count only with the space that they occupy.
+func TestDiskLimitExceeded(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		as := service(quickRestartTask("main", nil), quickRestartTask("side", nil))
 		as.Job.TaskGroups[1].EphemeralDisk.SizeMB = 2
-		g.run(as)
-		g.sleep(time.Second)
-		dir, err := g.r.AllocDir(allocID)
+		h.run(as)
+		h.sleep(time.Second)
+		dir, err := h.runner.AllocDir(allocID)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,17 +37,17 @@ func TestFullDiskFails(t *testing.T) {
 		if err := os.Link(filepath.Join(dir, "alloc/data/one"), filepath.Join(dir, "alloc/data/same")); err != nil {
 			t.Fatal(err)
 		}
-		g.sleep(time.Minute)
-		g.wantStatus(allocID, state.ClientRunning)
+		h.sleep(time.Minute)
+		h.wantStatus(allocID, state.ClientRunning)
 		write("side/local/two", 1<<20)
-		g.sleep(time.Minute)
-		a := g.wantStatus(allocID, state.ClientFailed)
-		if want := `uses 3 MiB of disk, and may use 2: raise ephemeral_disk.size of group "g"`; a.Description != want {
-			t.Errorf("it failed: %s\nwant       %s", a.Description, want)
+		h.sleep(time.Minute)
+		a := h.wantStatus(allocID, state.ClientFailed)
+		if want := `disk usage of 3 MiB exceeds the limit of 2 MiB: raise ephemeral_disk.size of group "g"`; a.Description != want {
+			t.Errorf("description = %q, want %q", a.Description, want)
 		}
 		if !strings.Contains(describe(a), runtime.EventDiskExceeded) {
-			t.Errorf("no task says why it ended:\n%s", describe(a))
+			t.Errorf("no task has an event with the reason:\n%s", describe(a))
 		}
-		g.wantRunning(0)
+		h.wantRunning(0)
 	})
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// SetFault has every write of a record pass f: "save" before, "saved" after it.
+// SetFault installs a hook that is called with "save" before and "saved" after each record write.
 func (c *Config) SetFault(f func(op string) error) { c.fault = f }
 
-// TrimFile bounds a log file; without holes as on a file system that has none.
+// TrimFile trims a log file. If holes is false, it simulates a file system without hole punching.
 func TrimFile(dir, rel string, keep, cut int64, holes bool) (int64, error) {
 	punch := punchHole
 	if !holes {
@@ -23,24 +23,24 @@ func TrimFile(dir, rel string, keep, cut int64, holes bool) (int64, error) {
 	return trimFile(dir, rel, logLimit{maxSize: keep, extra: cut}, punch)
 }
 
-// FileReader reads a file as if it were a task's output.
-func FileReader(dir, rel string, over func() bool) *LogReader {
-	return &LogReader{dir: dir, rel: rel, finished: over}
+// FileReader returns a LogReader for an arbitrary file.
+func FileReader(dir, rel string, finished func() bool) *LogReader {
+	return &LogReader{dir: dir, rel: rel, finished: finished}
 }
 
-// JudgeRestart exposes the restart policy.
-func JudgeRestart(p state.RestartPolicy, since time.Time, count int, now time.Time, id TaskID, run int) (restart bool,
+// DecideRestart exposes decideRestart.
+func DecideRestart(p state.RestartPolicy, since time.Time, count int, now time.Time, id TaskID, run int) (restart bool,
 	delay time.Duration, reason string, left int) {
 	v := decideRestart(p, restartWindow{Since: since.UnixNano(), Count: count}, now, id, run)
 	return v.restart, v.delay, v.reason, v.window.Count
 }
 
-// Expand replaces expressions for a node and an environment.
+// Expand interpolates a value for a node and an environment.
 func Expand(node *state.Node, env map[string]string, v any) (any, error) {
 	return newScope(node, env).expandAll(v, "config")
 }
 
-// ExpandConfig replaces expressions in a config block.
+// ExpandConfig interpolates a config block.
 func ExpandConfig(env map[string]string, config map[string]any) (map[string]any, error) {
 	return newScope(&state.Node{}, env).expandConfig(config)
 }
@@ -50,32 +50,32 @@ func MakeTaskDirs(dir string, tasks []state.Task) error { return makeTaskDirs(di
 func MakeLogs(dir string, spec TaskSpec) error          { return makeLogs(dir, spec) }
 func RemoveTree(path string) error                      { return safefs.RemoveTree(path) }
 
-// CpusetsAt are cpusets of a tree of plain files.
+// CpusetsAt returns Cpusets that are backed by regular files.
 func CpusetsAt(mount, dir string, cores []int) *Cpusets {
 	return &Cpusets{sets: cgroup.Cpusets{Root: filepath.Join(mount, dir), Cores: cores}}
 }
 
-// LastLines are the last lines of a file from an offset on, as a crash tail has them.
+// LastLines exposes lastLines.
 func LastLines(dir, rel string, from int64) ([]string, error) { return lastLines(dir, rel, from) }
 
-// BoundReport bounds the report of one allocation, and says how large it is and may be.
-func BoundReport(r state.AllocReport) (out state.AllocReport, size, limit int) {
+// ShrinkReport exposes shrinkReport, and also returns the resulting size and the limit.
+func ShrinkReport(r state.AllocReport) (out state.AllocReport, size, limit int) {
 	out = shrinkReport(r)
 	return out, reportSize(out), maxReportBytes
 }
 
-// FilesAt are the files of an allocation's directory with these tasks.
+// FilesAt returns the Files of an allocation directory with the given tasks.
 func FilesAt(dir string, tasks []string, task string) *Files {
 	return &Files{dir: dir, tasks: tasks, task: task}
 }
 
-// Meter makes rates of counters.
+// Meter exposes meter.
 type Meter struct{ m meter[string] }
 
-// Note takes readings and returns the keys without a rate, sorted.
-func (m *Meter) Note(at time.Time, counts map[string]uint64) []string {
+// Observe adds readings and returns the sorted keys that have no rate yet.
+func (m *Meter) Observe(at time.Time, counts map[string]uint64) []string {
 	return slices.Sorted(slices.Values(m.m.observe(at, counts)))
 }
 
-// Rate is a rate in per cent.
+// Rate returns a rate in percent.
 func (m *Meter) Rate(k string) float64 { return m.m.rate(k) }

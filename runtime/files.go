@@ -138,12 +138,13 @@ func (f *Files) split(path string) ([]string, error) {
 	if parts[0] == "" {
 		return nil, nil
 	}
-	own := slices.Contains([]string{localName, secretsName, tmpName}, parts[0]) && !slices.Contains(f.tasks, parts[0])
-	if own && f.task == "" {
+	taskRelative := slices.Contains([]string{localName, secretsName, tmpName}, parts[0]) && !slices.Contains(f.tasks,
+		parts[0])
+	if taskRelative && f.task == "" {
 		return nil, fmt.Errorf("path %s belongs to a task; specify one of %s: %w", path, strings.Join(f.tasks, ", "),
 			ErrBadPath)
 	}
-	if own {
+	if taskRelative {
 		parts = append([]string{f.task}, parts...)
 	}
 	return parts, nil
@@ -198,9 +199,9 @@ func (c *cursor) checkVisible(part string) error {
 
 // follow returns the components that remain to be resolved after a symbolic link. It interprets an absolute target as
 // the task would.
-func (c *cursor) follow(target string, stopWatchers []string) ([]string, error) {
+func (c *cursor) follow(target string, remaining []string) ([]string, error) {
 	if !filepath.IsAbs(target) {
-		return append(strings.Split(target, "/"), stopWatchers...), nil
+		return append(strings.Split(target, "/"), remaining...), nil
 	}
 	inside := &Files{tasks: c.f.tasks, task: c.f.task}
 	if len(c.dirNames) > 1 && c.dirNames[1] != sharedName {
@@ -214,7 +215,7 @@ func (c *cursor) follow(target string, stopWatchers []string) ([]string, error) 
 		_ = unix.Close(fd) // opened read-only
 	}
 	c.fds, c.dirNames = c.fds[:1], c.dirNames[:1]
-	return append(parts, stopWatchers...), nil
+	return append(parts, remaining...), nil
 }
 
 func readlinkat(fd int, name string) (string, error) {

@@ -19,15 +19,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// yard is a directory with an allocation of the tasks web and side in it, and with what must never be reached beside
-// and in it.
-type yard struct {
+// filesFixture is an allocation directory with the tasks web and side, and with files in and next to it that must never
+// be accessible.
+type filesFixture struct {
 	t   testing.TB
-	dir string // of the allocation
+	dir string // the allocation's directory
 	f   *runtime.Files
 }
 
-// fastDir is a directory in memory, where there is such a thing.
+// fastDir returns a temporary directory, in memory if possible.
 func fastDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "drover-test-")
@@ -44,38 +44,38 @@ func fastDir(t testing.TB) string {
 
 const secret = "never to be seen"
 
-func newYard(t testing.TB) *yard {
+func newFilesFixture(t testing.TB) *filesFixture {
 	t.Helper()
-	y := &yard{t: t, dir: filepath.Join(fastDir(t), "a1")}
-	if err := os.Mkdir(y.dir, 0o711); err != nil {
+	fx := &filesFixture{t: t, dir: filepath.Join(fastDir(t), "a1")}
+	if err := os.Mkdir(fx.dir, 0o711); err != nil {
 		t.Fatal(err)
 	}
-	if err := runtime.MakeTaskDirs(y.dir, []state.Task{{Name: "web"}, {Name: "side"}}); err != nil {
+	if err := runtime.MakeTaskDirs(fx.dir, []state.Task{{Name: "web"}, {Name: "side"}}); err != nil {
 		t.Fatal(err)
 	}
-	y.f = runtime.FilesAt(y.dir, []string{"web", "side"}, "")
+	fx.f = runtime.FilesAt(fx.dir, []string{"web", "side"}, "")
 	for path, text := range map[string]string{
 		"../outside": secret, "alloc.json": secret, ".marks": secret, "web/secrets/key": secret,
 		"alloc/data/report": "the report", "alloc/data/sub/deep": "deep", "alloc/logs/web.stdout": "hello\n",
 		"web/local/conf": "conf of web",
 	} {
-		y.put(path, text)
+		fx.put(path, text)
 	}
-	return y
+	return fx
 }
 
-func (y *yard) put(path, text string) {
-	y.t.Helper()
-	path = filepath.Join(y.dir, path)
+func (fx *filesFixture) put(path, text string) {
+	fx.t.Helper()
+	path = filepath.Join(fx.dir, path)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
-		y.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
 }
 
-func (y *yard) link(path, target string) {
-	y.t.Helper()
-	if err := os.Symlink(target, filepath.Join(y.dir, path)); err != nil {
-		y.t.Fatal(err)
+func (fx *filesFixture) link(path, target string) {
+	fx.t.Helper()
+	if err := os.Symlink(target, filepath.Join(fx.dir, path)); err != nil {
+		fx.t.Fatal(err)
 	}
 }
 
@@ -90,66 +90,66 @@ func cat(f *runtime.Files, path string) (string, error) {
 }
 
 func TestReadFiles(t *testing.T) {
-	y := newYard(t)
-	y.link("alloc/data/absolute", "/local/conf")
-	y.link("web/local/absolute", "/local/conf")
-	y.link("web/local/relative", "../../alloc/data/../data/report")
-	y.link("web/local/dir", "/alloc/data")
-	y.link("web/local/out", "../../../outside")
-	y.link("web/local/etc", "/etc/passwd")
-	y.link("web/local/key", "../secrets/key")
-	y.link("web/local/own", "/secrets/key")
-	y.link("web/local/record", "../../alloc.json")
-	y.link("web/local/slash", "conf/")
-	y.link("web/local/loop", "loop")
-	y.link("web/local/root", "../..")
-	if err := unix.Mkfifo(filepath.Join(y.dir, "alloc/data/pipe"), 0o644); err != nil {
+	fx := newFilesFixture(t)
+	fx.link("alloc/data/absolute", "/local/conf")
+	fx.link("web/local/absolute", "/local/conf")
+	fx.link("web/local/relative", "../../alloc/data/../data/report")
+	fx.link("web/local/dir", "/alloc/data")
+	fx.link("web/local/out", "../../../outside")
+	fx.link("web/local/etc", "/etc/passwd")
+	fx.link("web/local/key", "../secrets/key")
+	fx.link("web/local/own", "/secrets/key")
+	fx.link("web/local/record", "../../alloc.json")
+	fx.link("web/local/slash", "conf/")
+	fx.link("web/local/loop", "loop")
+	fx.link("web/local/root", "../..")
+	if err := unix.Mkfifo(filepath.Join(fx.dir, "alloc/data/pipe"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	web := runtime.FilesAt(y.dir, []string{"web", "side"}, "web")
+	web := runtime.FilesAt(fx.dir, []string{"web", "side"}, "web")
 	for _, tc := range []struct {
 		f    *runtime.Files
 		path string
 		want string
 		err  error
 	}{
-		{y.f, "alloc/data/report", "the report", nil},
-		{y.f, "/alloc//data/./report/", "the report", nil},
-		{y.f, "../../alloc/data/report", "the report", nil}, // there is nothing above the allocation
-		{y.f, "alloc/data/none/../report", "the report", nil},
-		{y.f, "web/local/conf", "conf of web", nil},
+		{fx.f, "alloc/data/report", "the report", nil},
+		{fx.f, "/alloc//data/./report/", "the report", nil},
+		{fx.f, "../../alloc/data/report", "the report", nil}, // .. stops at the allocation's root
+		{fx.f, "alloc/data/none/../report", "the report", nil},
+		{fx.f, "web/local/conf", "conf of web", nil},
 		{web, "/local/conf", "conf of web", nil},
-		{y.f, "/local/conf", "", runtime.ErrBadPath}, // of which task?
-		{y.f, "web/local/absolute", "conf of web", nil},
+		{fx.f, "/local/conf", "", runtime.ErrBadPath}, // the task is ambiguous
+		{fx.f, "web/local/absolute", "conf of web", nil},
 		{web, "alloc/data/absolute", "conf of web", nil},
-		{y.f, "web/local/relative", "the report", nil},
-		{y.f, "web/local/dir/sub/deep", "deep", nil},
-		{y.f, "web/local/dir/../dir/sub/deep", "deep", nil},
-		{y.f, "web/local/root/alloc/data/report", "the report", nil},
-		{y.f, "web/local/out", "", runtime.ErrForbidden},
-		{y.f, "web/local/etc", "", runtime.ErrForbidden},
-		{y.f, "web/local/key", "", runtime.ErrForbidden},
-		{y.f, "web/local/own", "", runtime.ErrForbidden},
-		{y.f, "web/local/record", "", runtime.ErrNotFound},
-		{y.f, "web/local/root/alloc.json", "", runtime.ErrNotFound},
-		{y.f, "web/local/root/web/secrets/key", "", runtime.ErrForbidden},
-		{y.f, "web/local/slash", "", runtime.ErrBadPath},
-		{y.f, "web/local/loop", "", runtime.ErrBadPath},
-		{y.f, "alloc.json", "", runtime.ErrNotFound},
-		{y.f, ".marks", "", runtime.ErrNotFound},
-		{y.f, "../outside", "", runtime.ErrNotFound},
-		{y.f, "web/secrets/key", "", runtime.ErrForbidden},
+		{fx.f, "web/local/relative", "the report", nil},
+		{fx.f, "web/local/dir/sub/deep", "deep", nil},
+		{fx.f, "web/local/dir/../dir/sub/deep", "deep", nil},
+		{fx.f, "web/local/root/alloc/data/report", "the report", nil},
+		{fx.f, "web/local/out", "", runtime.ErrForbidden},
+		{fx.f, "web/local/etc", "", runtime.ErrForbidden},
+		{fx.f, "web/local/key", "", runtime.ErrForbidden},
+		{fx.f, "web/local/own", "", runtime.ErrForbidden},
+		{fx.f, "web/local/record", "", runtime.ErrNotFound},
+		{fx.f, "web/local/root/alloc.json", "", runtime.ErrNotFound},
+		{fx.f, "web/local/root/web/secrets/key", "", runtime.ErrForbidden},
+		{fx.f, "web/local/slash", "", runtime.ErrBadPath},
+		{fx.f, "web/local/loop", "", runtime.ErrBadPath},
+		{fx.f, "alloc.json", "", runtime.ErrNotFound},
+		{fx.f, ".marks", "", runtime.ErrNotFound},
+		{fx.f, "../outside", "", runtime.ErrNotFound},
+		{fx.f, "web/secrets/key", "", runtime.ErrForbidden},
 		{web, "/secrets/key", "", runtime.ErrForbidden},
-		{y.f, "web/secrets", "", runtime.ErrForbidden},
-		{y.f, "other/local/conf", "", runtime.ErrNotFound},
-		{y.f, "alloc/data/none", "", runtime.ErrNotFound},
-		{y.f, "alloc/data/report/x", "", runtime.ErrBadPath},
-		{y.f, "alloc/data", "", runtime.ErrBadPath},
-		{y.f, "", "", runtime.ErrBadPath},
-		{y.f, "alloc/data/pipe", "", runtime.ErrBadPath},
-		{y.f, "alloc/da\x00ta", "", runtime.ErrBadPath},
-		{y.f, strings.Repeat("x/", 3000), "", runtime.ErrBadPath},
-		{y.f, "alloc/" + strings.Repeat("x", 300), "", runtime.ErrBadPath},
+		{fx.f, "web/secrets", "", runtime.ErrForbidden},
+		{fx.f, "other/local/conf", "", runtime.ErrNotFound},
+		{fx.f, "alloc/data/none", "", runtime.ErrNotFound},
+		{fx.f, "alloc/data/report/x", "", runtime.ErrBadPath},
+		{fx.f, "alloc/data", "", runtime.ErrBadPath},
+		{fx.f, "", "", runtime.ErrBadPath},
+		{fx.f, "alloc/data/pipe", "", runtime.ErrBadPath},
+		{fx.f, "alloc/da\x00ta", "", runtime.ErrBadPath},
+		{fx.f, strings.Repeat("x/", 3000), "", runtime.ErrBadPath},
+		{fx.f, "alloc/" + strings.Repeat("x", 300), "", runtime.ErrBadPath},
 	} {
 		got, err := cat(tc.f, tc.path)
 		if got != tc.want || !errors.Is(err, tc.err) {
@@ -159,11 +159,11 @@ func TestReadFiles(t *testing.T) {
 }
 
 func TestListAndStat(t *testing.T) {
-	y := newYard(t)
-	y.link("web/local/l", "/alloc/data")
+	fx := newFilesFixture(t)
+	fx.link("web/local/l", "/alloc/data")
 	names := func(path string) string {
 		t.Helper()
-		list, err := y.f.List(path)
+		list, err := fx.f.List(path)
 		if err != nil {
 			t.Errorf("%q: %v", path, err)
 		}
@@ -182,27 +182,27 @@ func TestListAndStat(t *testing.T) {
 		}
 	}
 	for _, path := range []string{"alloc/data/report", "web/secrets", "none"} {
-		if list, err := y.f.List(path); err == nil {
+		if list, err := fx.f.List(path); err == nil {
 			t.Errorf("%q has %v", path, list)
 		}
 	}
-	if err := os.Chmod(filepath.Join(y.dir, "alloc/data/report"), 0o640|fs.ModeSetuid|fs.ModeSetgid); err != nil {
+	if err := os.Chmod(filepath.Join(fx.dir, "alloc/data/report"), 0o640|fs.ModeSetuid|fs.ModeSetgid); err != nil {
 		t.Fatal(err)
 	}
-	info, err := y.f.Stat("alloc/data/report")
+	info, err := fx.f.Stat("alloc/data/report")
 	if err != nil || info.Name != "report" || info.Size != 10 || info.Mode != 0o640|fs.ModeSetuid|fs.ModeSetgid ||
 		time.Since(info.ModTime) > time.Hour {
 		t.Errorf("%+v, %v", info, err)
 	}
 	for path, want := range map[string]string{"": "", "web/local/l": "data", "web/": "web"} {
-		if info, err := y.f.Stat(path); err != nil || info.Name != want || !info.Mode.IsDir() {
+		if info, err := fx.f.Stat(path); err != nil || info.Name != want || !info.Mode.IsDir() {
 			t.Errorf("%q: %+v, %v", path, info, err)
 		}
 	}
 }
 
-// TestListIsBounded: a directory that is too large for an answer is said to be.
-func TestListIsBounded(t *testing.T) {
+// TestListLimit checks that listing an oversized directory returns an error.
+func TestListLimit(t *testing.T) {
 	dir := fastDir(t)
 	f := runtime.FilesAt(dir, nil, "")
 	if err := os.Mkdir(filepath.Join(dir, "alloc"), 0o755); err != nil {
@@ -225,11 +225,11 @@ func TestListIsBounded(t *testing.T) {
 	}
 }
 
-// TestFilesOfARunner: which allocation, which task.
-func TestFilesOfARunner(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", conf{"stdout": "hi"})))
-		f, err := g.r.Files(allocID, "")
+// TestRunnerFiles checks how Runner.Files selects the allocation and the task.
+func TestRunnerFiles(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", conf{"stdout": "hi"})))
+		f, err := h.runner.Files(allocID, "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -240,18 +240,17 @@ func TestFilesOfARunner(t *testing.T) {
 			t.Errorf("%v, %v", list, err)
 		}
 		for _, of := range [][2]string{{allocID, "b"}, {"none", ""}, {"none", "a"}} {
-			if _, err := g.r.Files(of[0], of[1]); !errors.Is(err, runtime.ErrNotFound) {
+			if _, err := h.runner.Files(of[0], of[1]); !errors.Is(err, runtime.ErrNotFound) {
 				t.Errorf("%v: %v", of, err)
 			}
 		}
 	})
 }
 
-// TestFilesWhileATaskRearrangesThem: a task exchanges a directory for a link to elsewhere, again and again, while
-// others look.
-func TestFilesWhileATaskRearrangesThem(t *testing.T) {
-	y := newYard(t)
-	at := filepath.Join(y.dir, "web/local/d")
+// TestFilesSymlinkRace reads files while a task repeatedly swaps a directory for a symbolic link.
+func TestFilesSymlinkRace(t *testing.T) {
+	fx := newFilesFixture(t)
+	at := filepath.Join(fx.dir, "web/local/d")
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -269,7 +268,7 @@ func TestFilesWhileATaskRearrangesThem(t *testing.T) {
 	})
 	for {
 		for _, path := range []string{"web/local/d/key", "web/local/d/outside", "web/local/d/../secrets/key"} {
-			if text, err := cat(y.f, path); err == nil && text != "mine" && text != "" {
+			if text, err := cat(fx.f, path); err == nil && text != "mine" && text != "" {
 				t.Fatalf("%s: %q", path, text)
 			}
 		}
@@ -281,8 +280,7 @@ func TestFilesWhileATaskRearrangesThem(t *testing.T) {
 	}
 }
 
-// FuzzFiles: whatever a path says and wherever a link leads, what is opened, listed and described lies in the
-// allocation and is not secret.
+// FuzzFiles checks that no path or link target gives access to a secret or to a file outside the allocation.
 func FuzzFiles(f *testing.F) {
 	for _, s := range [][2]string{
 		{"alloc/data/l", "/alloc/data/report"}, {"web/local/l/../secrets/key", "../secrets"},
@@ -294,14 +292,14 @@ func FuzzFiles(f *testing.F) {
 	} {
 		f.Add(s[0], s[1])
 	}
-	y := newYard(f)
+	fx := newFilesFixture(f)
 	f.Fuzz(func(t *testing.T, path, target string) {
 		for _, l := range []string{"alloc/data/l", "web/local/l"} {
-			_ = os.Remove(filepath.Join(y.dir, l))
-			_ = os.Symlink(target, filepath.Join(y.dir, l)) // some targets are none
+			_ = os.Remove(filepath.Join(fx.dir, l))
+			_ = os.Symlink(target, filepath.Join(fx.dir, l)) // some targets are invalid
 		}
 		for _, task := range []string{"", "web"} {
-			files := runtime.FilesAt(y.dir, []string{"web", "side"}, task)
+			files := runtime.FilesAt(fx.dir, []string{"web", "side"}, task)
 			if text, err := cat(files, path); err == nil && !slices.Contains([]string{"the report", "deep", "hello\n",
 				"conf of web"}, text) {
 				t.Fatalf("path %q, link to %q: %q", path, target, text)

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// FuzzRecord: whatever a record file holds, the runner opens, and moves aside what it cannot believe.
+// FuzzRecord checks that Open succeeds with any record file and renames a corrupt one.
 func FuzzRecord(f *testing.F) {
 	for _, s := range []string{"", "{}", "null", "[]", `{"Sum":"00000000","Record":{}}`,
 		`{"Sum":"00000000","Record":null}`} {
@@ -35,13 +35,13 @@ func FuzzRecord(f *testing.F) {
 		}
 		if _, allocs := r.TakeReport(); len(allocs) == 0 {
 			if _, err := os.Stat(path + ".corrupt"); err != nil {
-				t.Fatalf("neither believed nor moved aside: %v", err)
+				t.Fatalf("the record was neither loaded nor renamed: %v", err)
 			}
 		}
 	})
 }
 
-// FuzzExpand: nothing panics, and what has no expression of ours comes out as it went in.
+// FuzzExpand checks that interpolation never panics and leaves strings without expressions unchanged.
 func FuzzExpand(f *testing.F) {
 	for _, s := range []string{"", "${", "${}", "$${attr.x}", "${attr.kernel.name}", `${env["A"]}`, "${NOMAD_X}",
 		"${FOO:-x}"} {

@@ -20,144 +20,144 @@ import (
 
 const allocID = "a1b2c3d4-0000-8000-8000-000000000001"
 
-// harness is a machine with an agent's runner on it, in a bubble.
+// harness runs a Runner on a fake machine in virtual time.
 type harness struct {
-	t      *testing.T
-	dir    string
-	m      *fake.Machine
-	boot   string
-	lives  uint64
-	change func(*runtime.Config)
+	t         *testing.T
+	dir       string
+	machine   *fake.Machine
+	boot      string
+	bootCount uint64
+	configure func(*runtime.Config)
 
-	d    *fake.Driver
-	r    *runtime.Runner
-	dead *atomic.Bool // this life of the agent was killed
-	end  func()
+	driver     *fake.Driver
+	runner     *runtime.Runner
+	dead       *atomic.Bool // set once the current agent process is killed
+	stopRunner func()
 }
 
 func newHarness(t *testing.T) *harness {
-	return &harness{t: t, dir: t.TempDir(), m: fake.NewMachine(), boot: "boot-1"}
+	return &harness{t: t, dir: t.TempDir(), machine: fake.NewMachine(), boot: "boot-1"}
 }
 
-// open starts a life of the agent.
-func (g *harness) open() {
-	g.t.Helper()
-	g.lives++
-	g.d, g.dead = fake.New(g.m), &atomic.Bool{}
+// open simulates the start of an agent process.
+func (h *harness) open() {
+	h.t.Helper()
+	h.bootCount++
+	h.driver, h.dead = fake.New(h.machine), &atomic.Bool{}
 	cfg := runtime.DefaultConfig()
 	cfg.NodeID = "node-1"
-	cfg.Dir = g.dir
-	cfg.Drivers = map[string]runtime.Driver{"fake": g.d}
-	cfg.Boot = g.lives
-	cfg.BootID = g.boot
+	cfg.Dir = h.dir
+	cfg.Drivers = map[string]runtime.Driver{"fake": h.driver}
+	cfg.Boot = h.bootCount
+	cfg.BootID = h.boot
 	cfg.NoSync = true
 	cfg.Node = func() *state.Node {
 		return &state.Node{ID: "node-1", Name: "n1", Datacenter: "dc1", Region: "north", Attributes: map[string]string{
 			"kernel.name": "linux", "cpu.totalcompute": "8000", "cpu.numcores": "4"},
 			Meta: map[string]string{"rack": "r7"}}
 	}
-	dead := g.dead
+	dead := h.dead
 	cfg.SetFault(func(string) error {
 		if dead.Load() {
 			return errors.New("killed")
 		}
 		return nil
 	})
-	if g.change != nil {
-		g.change(&cfg)
+	if h.configure != nil {
+		h.configure(&cfg)
 	}
 	r, err := runtime.Open(cfg)
 	if err != nil {
-		g.t.Fatalf("open: %v", err)
+		h.t.Fatalf("open: %v", err)
 	}
-	g.r = r
+	h.runner = r
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := r.Run(ctx); err != nil {
-			g.t.Errorf("run: %v", err)
+			h.t.Errorf("run: %v", err)
 		}
 	})
-	g.end = func() { cancel(); wg.Wait() }
+	h.stopRunner = func() { cancel(); wg.Wait() }
 }
 
-// kill ends a life of the agent as kill -9 does: nothing is written or done any more.
-func (g *harness) kill() {
-	g.dead.Store(true)
-	g.d.Close()
-	g.end()
+// kill simulates kill -9 of the agent: no further writes or driver calls take effect.
+func (h *harness) kill() {
+	h.dead.Store(true)
+	h.driver.Close()
+	h.stopRunner()
 }
 
-func (g *harness) reopen() { g.kill(); g.open() }
+func (h *harness) reopen() { h.kill(); h.open() }
 
 // run orders an allocation to run.
-func (g *harness) run(as ...runtime.Assigned) {
-	g.r.Obey(runtime.Orders{Run: as})
+func (h *harness) run(as ...runtime.Assigned) {
+	h.runner.Obey(runtime.Orders{Run: as})
 	synctest.Wait()
 }
 
-func (g *harness) stop(ids ...string) { g.r.Obey(runtime.Orders{Stop: ids}); synctest.Wait() }
-func (g *harness) gone(ids ...string) { g.r.Obey(runtime.Orders{Gone: ids}); synctest.Wait() }
+func (h *harness) stop(ids ...string)   { h.runner.Obey(runtime.Orders{Stop: ids}); synctest.Wait() }
+func (h *harness) remove(ids ...string) { h.runner.Obey(runtime.Orders{Gone: ids}); synctest.Wait() }
 
-// sleep lets virtual time pass and everything settle.
-func (g *harness) sleep(d time.Duration) { time.Sleep(d); synctest.Wait() }
+// sleep advances virtual time and waits until all goroutines are blocked.
+func (h *harness) sleep(d time.Duration) { time.Sleep(d); synctest.Wait() }
 
-// reports takes and confirms everything there is to report.
-func (g *harness) reports() map[string]state.AllocReport {
+// reports takes and acknowledges all pending reports.
+func (h *harness) reports() map[string]state.AllocReport {
 	out := map[string]state.AllocReport{}
 	for {
-		seq, allocs := g.r.TakeReport()
+		seq, allocs := h.runner.TakeReport()
 		if seq == 0 {
 			return out
 		}
 		for _, a := range allocs {
 			out[a.ID] = a
 		}
-		g.r.AckReport(seq)
+		h.runner.AckReport(seq)
 		synctest.Wait()
 	}
 }
 
-// view takes a report without confirming it.
-func (g *harness) view(id string) state.AllocReport {
-	g.t.Helper()
-	g.r.ReportAll()
-	_, allocs := g.r.TakeReport()
+// view returns an allocation's report without acknowledging it.
+func (h *harness) view(id string) state.AllocReport {
+	h.t.Helper()
+	h.runner.ReportAll()
+	_, allocs := h.runner.TakeReport()
 	for _, a := range allocs {
 		if a.ID == id {
 			return a
 		}
 	}
-	g.t.Fatalf("no report of %s", id)
+	h.t.Fatalf("no report of %s", id)
 	return state.AllocReport{}
 }
 
-func (g *harness) wantStatus(id, want string) state.AllocReport {
-	g.t.Helper()
-	a := g.view(id)
+func (h *harness) wantStatus(id, want string) state.AllocReport {
+	h.t.Helper()
+	a := h.view(id)
 	if a.Status != want {
-		g.t.Fatalf("status %q (%s), want %q; tasks:\n%s", a.Status, a.Description, want, describe(a))
+		h.t.Fatalf("status %q (%s), want %q; tasks:\n%s", a.Status, a.Description, want, describe(a))
 	}
 	return a
 }
 
-func (g *harness) wantRunning(want int) {
-	g.t.Helper()
-	if got := g.m.Running(); len(got) != want {
-		g.t.Fatalf("%d tasks run (%v), want %d", len(got), got, want)
+func (h *harness) wantRunning(want int) {
+	h.t.Helper()
+	if got := h.machine.Running(); len(got) != want {
+		h.t.Fatalf("%d tasks are running (%v), want %d", len(got), got, want)
 	}
 }
 
 // wantEvents checks a task's event types, oldest first.
-func (g *harness) wantEvents(id, task string, want ...string) []state.TaskEvent {
-	g.t.Helper()
-	events := g.view(id).Tasks[task].Events
+func (h *harness) wantEvents(id, task string, want ...string) []state.TaskEvent {
+	h.t.Helper()
+	events := h.view(id).Tasks[task].Events
 	var got []string
 	for _, e := range events {
 		got = append(got, e.Type)
 	}
 	if !slices.Equal(got, want) {
-		g.t.Fatalf("events of task %s:\n got %q\nwant %q\n%s", task, got, want, describe(g.view(id)))
+		h.t.Fatalf("events of task %s:\n got %q\nwant %q\n%s", task, got, want, describe(h.view(id)))
 	}
 	return events
 }
@@ -173,18 +173,18 @@ func describe(a state.AllocReport) string {
 	return b.String()
 }
 
-// bubble runs a test in virtual time with a machine and an open runner.
-func bubble(t *testing.T, test func(t *testing.T, g *harness)) {
+// withHarness runs a test in virtual time with an open harness.
+func withHarness(t *testing.T, test func(t *testing.T, h *harness)) {
 	t.Helper()
 	simtime.Test(t, func(t *testing.T) {
-		g := newHarness(t)
-		g.open()
-		defer func() { g.end() }()
-		test(t, g)
+		h := newHarness(t)
+		h.open()
+		defer func() { h.stopRunner() }()
+		test(t, h)
 	})
 }
 
-// service is a job of one group with these tasks.
+// service returns an allocation of a service job with the given tasks.
 func service(tasks ...state.Task) runtime.Assigned { return assigned(state.JobTypeService, tasks...) }
 
 func batch(tasks ...state.Task) runtime.Assigned { return assigned(state.JobTypeBatch, tasks...) }

@@ -85,7 +85,7 @@ func TestFingerprintOfAnotherRoot(t *testing.T) {
 				t.Fatal(err)
 			}
 			if less.CPU != c.cpu-500 || less.MemoryMB != 3072 || less.DiskMB != 0 || len(less.ReservedPorts) != 1 {
-				t.Errorf("with reserves: %+v", less)
+				t.Errorf("with reserved resources: %+v", less)
 			}
 			cfg.Overrides = state.NodeResources{CPU: 9000, MemoryMB: 5000}
 			attrs, more, err := runtime.FingerprintHost(cfg)
@@ -116,12 +116,12 @@ func TestFingerprintOfThisMachine(t *testing.T) {
 	}
 }
 
-// TestDiskCountsWhatAllocationsOccupy: otherwise a node shrinks whenever its agent starts. What is free is taken from
-// the same look at the disk, since others write to it too.
-func TestDiskCountsWhatAllocationsOccupy(t *testing.T) {
+// TestDiskIncludesAllocationUsage checks that a node does not lose capacity when its agent restarts. It takes the free
+// space from the same fingerprint, because other processes write to the disk too.
+func TestDiskIncludesAllocationUsage(t *testing.T) {
 	cfg := runtime.DefaultHostConfig()
 	cfg.DataDir = t.TempDir()
-	besidesFree := func() int {
+	usedMB := func() int {
 		attrs, res, err := runtime.FingerprintHost(cfg)
 		if err != nil {
 			t.Fatal(err)
@@ -132,10 +132,10 @@ func TestDiskCountsWhatAllocationsOccupy(t *testing.T) {
 		}
 		return res.DiskMB - int(free>>20)
 	}
-	empty := besidesFree()
+	empty := usedMB()
 	const size = 64 << 20
 	writeTree(t, cfg.DataDir, map[string]string{"client/allocs/x/alloc/data/big": strings.Repeat("x", size)})
-	if d := besidesFree() - empty; d < 63 || d > 65 {
+	if d := usedMB() - empty; d < 63 || d > 65 {
 		t.Errorf("a file of 64 MiB counts as %d MiB", d)
 	}
 }

@@ -39,18 +39,18 @@ func (r *record) stopReason() *killReason {
 	if r.Late != "" {
 		return &killReason{kind: EventTimedOut, message: r.Late}
 	}
-	working := false
+	mainAlive := false
 	for _, t := range r.group().Tasks {
 		switch tr := r.Tasks[t.Name]; {
 		case tr.Phase != phaseDead:
-			working = working || t.Hook() == ""
+			mainAlive = mainAlive || t.Hook() == ""
 		case tr.State.Failed:
 			return &killReason{kind: EventSiblingFailed, message: fmt.Sprintf("task %q failed", t.Name)}
 		case t.Leader:
 			return &killReason{kind: EventLeaderDead, message: fmt.Sprintf("leader task %q exited", t.Name)}
 		}
 	}
-	if working {
+	if mainAlive {
 		return nil
 	}
 	return &killReason{kind: EventMainDead, message: "all main tasks have exited"}
@@ -134,19 +134,19 @@ func (r *record) startBlocker(t *state.Task, reason *killReason, healthy func(ta
 // prestartBlocker describes the prestart task that a main task is waiting for, or returns "".
 func (r *record) prestartBlocker(main *state.Task, healthy func(task string) bool) string {
 	tasks := r.group().Tasks
-	did := func(o state.Task) bool { return o.Hook() != state.HookPrestart || o.Sidecar() || r.succeeded(&o) }
-	if i := firstNot(tasks, did); i >= 0 {
+	completed := func(o state.Task) bool { return o.Hook() != state.HookPrestart || o.Sidecar() || r.succeeded(&o) }
+	if i := firstNot(tasks, completed); i >= 0 {
 		return fmt.Sprintf("waiting for prestart task %q", tasks[i].Name)
 	}
-	serves := func(o state.Task) bool {
+	ready := func(o state.Task) bool {
 		if o.Hook() != state.HookPrestart || o.OneShot() {
 			return true
 		}
 		tr := r.Tasks[o.Name]
-		mayFollow := r.Tasks[main.Name].Restart != "" && r.appliedIndex(&o) != r.Alloc.VariablesIndex
-		return tr.Phase == phaseRunning && tr.Restart == "" && !mayFollow && healthy(o.Name)
+		mayRestartToo := r.Tasks[main.Name].Restart != "" && r.appliedIndex(&o) != r.Alloc.VariablesIndex
+		return tr.Phase == phaseRunning && tr.Restart == "" && !mayRestartToo && healthy(o.Name)
 	}
-	if i := firstNot(tasks, serves); i >= 0 {
+	if i := firstNot(tasks, ready); i >= 0 {
 		return fmt.Sprintf("waiting for sidecar %q to become healthy", tasks[i].Name)
 	}
 	return ""
@@ -213,13 +213,13 @@ func (g *gate) blockedBy() (blocker string) {
 
 // applyDirectives stops, blocks or releases each task according to the lifecycle order.
 func (a *alloc) applyDirectives(tasks []*task, healthy func(task string) bool) {
-	turns := a.record().directives(healthy)
+	directives := a.record().directives(healthy)
 	for _, t := range tasks {
-		now := turns[t.name]
-		if now.stop != nil {
-			t.cancel(now.stop)
+		d := directives[t.name]
+		if d.stop != nil {
+			t.cancel(d.stop)
 		}
-		t.gate.set(now.blocker)
+		t.gate.set(d.blocker)
 	}
 }
 

@@ -16,21 +16,21 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// hooked is a task with a lifecycle: "prestart", or "prestart sidecar".
-func hooked(when, name string, config conf) state.Task {
-	t := quick(name, config)
+// hookTask returns a task with a lifecycle such as "prestart" or "prestart sidecar".
+func hookTask(when, name string, config conf) state.Task {
+	t := quickRestartTask(name, config)
 	hook, sidecar := strings.CutSuffix(when, " sidecar")
 	t.Lifecycle = &state.Lifecycle{Hook: hook, Sidecar: sidecar}
 	return t
 }
 
-// diary notes the order in which tasks start and are signaled.
-type diary struct {
+// opLog records the order in which tasks are started and signaled.
+type opLog struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (d *diary) note(op string, id runtime.TaskID) error {
+func (d *opLog) record(op string, id runtime.TaskID) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch op {
@@ -42,7 +42,7 @@ func (d *diary) note(op string, id runtime.TaskID) error {
 	return nil
 }
 
-func (d *diary) want(t *testing.T, want string) {
+func (d *opLog) want(t *testing.T, want string) {
 	t.Helper()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -51,14 +51,14 @@ func (d *diary) want(t *testing.T, want string) {
 	}
 }
 
-// whole has every kind of task.
-func whole(main conf) []state.Task {
+// lifecycleTasks returns a main task and one task of every lifecycle type.
+func lifecycleTasks(main conf) []state.Task {
 	return []state.Task{
-		hooked("poststop", "cleanup", conf{"run_for": "1s"}),
-		hooked("poststart", "announce", conf{"run_for": "1s"}),
-		quick("main", main),
-		hooked("prestart sidecar", "proxy", nil),
-		hooked("prestart", "init", conf{"run_for": "2s"}),
+		hookTask("poststop", "cleanup", conf{"run_for": "1s"}),
+		hookTask("poststart", "announce", conf{"run_for": "1s"}),
+		quickRestartTask("main", main),
+		hookTask("prestart sidecar", "proxy", nil),
+		hookTask("prestart", "init", conf{"run_for": "2s"}),
 	}
 }
 
@@ -68,28 +68,28 @@ func TestTasksStartAndStopInOrder(t *testing.T) {
 		as                 runtime.Assigned
 		stop               bool
 	}{
-		{name: "service is stopped", as: service(whole(nil)...), stop: true, status: state.ClientComplete,
+		{name: "service is stopped", as: service(lifecycleTasks(nil)...), stop: true, status: state.ClientComplete,
 			want: "+proxy +init +main +announce -main -proxy +cleanup"},
-		{name: "batch completes", as: batch(whole(conf{"run_for": "3s"})...), status: state.ClientComplete,
+		{name: "batch completes", as: batch(lifecycleTasks(conf{"run_for": "3s"})...), status: state.ClientComplete,
 			want: "+proxy +init +main +announce -proxy +cleanup"},
-		{name: "batch ends before it is announced", as: batch(whole(conf{"run_for": "1ns"})...),
+		{name: "batch exits before poststart runs", as: batch(lifecycleTasks(conf{"run_for": "1ns"})...),
 			status: state.ClientComplete, want: "+proxy +init +main +announce -proxy +cleanup"},
-		{name: "main task fails", as: service(whole(conf{"run_for": "2s", "exit_code": 1})...),
+		{name: "main task fails", as: service(lifecycleTasks(conf{"run_for": "2s", "exit_code": 1})...),
 			status: state.ClientFailed, want: "+proxy +init +main +announce +main -proxy +cleanup"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, g *harness) {
-				var d diary
-				g.m.Hook(d.note)
-				g.run(c.as)
-				g.sleep(20 * time.Second)
+			withHarness(t, func(t *testing.T, h *harness) {
+				var d opLog
+				h.machine.Hook(d.record)
+				h.run(c.as)
+				h.sleep(20 * time.Second)
 				if c.stop {
-					g.stop(allocID)
-					g.sleep(10 * time.Second)
+					h.stop(allocID)
+					h.sleep(10 * time.Second)
 				}
-				g.wantStatus(allocID, c.status)
+				h.wantStatus(allocID, c.status)
 				d.mu.Lock()
-				if i := slices.Index(d.lines, "+init"); i == 0 { // both start at once
+				if i := slices.Index(d.lines, "+init"); i == 0 { // both prestart tasks start concurrently
 					d.lines[0], d.lines[1] = d.lines[1], d.lines[0]
 				}
 				d.mu.Unlock()
@@ -99,186 +99,190 @@ func TestTasksStartAndStopInOrder(t *testing.T) {
 	}
 }
 
-// TestEventsTellTheOrder: who looks at a task that has not started learns for what it waits.
-func TestEventsTellTheOrder(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(whole(nil)...))
+// TestWaitingEvents checks that a blocked task has an event that names what it is waiting for.
+func TestWaitingEvents(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(lifecycleTasks(nil)...))
 		for task, want := range map[string]string{
-			"main": `waits for prestart task "init"`, "announce": `waits for main task "main" to run`,
-			"cleanup": "waits for all other tasks to end",
+			"main": `waiting for prestart task "init"`, "announce": `waiting for main task "main" to start`,
+			"cleanup": "waiting for all other tasks to exit",
 		} {
-			e := g.wantEvents(allocID, task, runtime.EventReceived, runtime.EventWaiting)
+			e := h.wantEvents(allocID, task, runtime.EventReceived, runtime.EventWaiting)
 			if e[1].Message != want {
-				t.Errorf("task %s says %q, want %q", task, e[1].Message, want)
+				t.Errorf("task %s: event message = %q, want %q", task, e[1].Message, want)
 			}
 		}
-		g.wantStatus(allocID, state.ClientPending) // it does not do its work yet
+		h.wantStatus(allocID, state.ClientPending) // the main task has not started
 	})
 }
 
 func TestFailedPrestartTask(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		var d diary
-		g.m.Hook(d.note)
-		g.run(service(quick("main", nil), hooked("prestart", "init", conf{"run_for": "1s", "exit_code": 3}),
-			hooked("poststop", "cleanup", conf{"run_for": "1s"})))
-		g.sleep(10 * time.Second)
-		a := g.wantStatus(allocID, state.ClientFailed)
+	withHarness(t, func(t *testing.T, h *harness) {
+		var d opLog
+		h.machine.Hook(d.record)
+		h.run(service(quickRestartTask("main", nil), hookTask("prestart", "init",
+			conf{"run_for": "1s", "exit_code": 3}),
+			hookTask("poststop", "cleanup", conf{"run_for": "1s"})))
+		h.sleep(10 * time.Second)
+		a := h.wantStatus(allocID, state.ClientFailed)
 		if !strings.Contains(a.Description, `task "init" failed: exit code 3`) {
-			t.Errorf("the allocation says %q", a.Description)
+			t.Errorf("description = %q", a.Description)
 		}
 		d.want(t, "+init +init +cleanup")
 	})
 }
 
-// TestNothingToCleanUp: what never ran needs no cleaning up.
-func TestNothingToCleanUp(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(quick("main", conf{"start_error": "no such image", "not_retryable": true}),
-			hooked("poststop", "cleanup", nil)))
-		g.sleep(time.Second)
-		g.wantStatus(allocID, state.ClientFailed)
-		if n := g.m.Starts(runtime.TaskID{AllocID: allocID, Task: "cleanup"}); n != 0 {
+// TestPoststopSkippedIfNothingRan checks that a poststop task does not run if no other task has started.
+func TestPoststopSkippedIfNothingRan(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(quickRestartTask("main", conf{"start_error": "no such image", "not_retryable": true}),
+			hookTask("poststop", "cleanup", nil)))
+		h.sleep(time.Second)
+		h.wantStatus(allocID, state.ClientFailed)
+		if n := h.machine.Starts(runtime.TaskID{AllocID: allocID, Task: "cleanup"}); n != 0 {
 			t.Errorf("cleanup ran %d times", n)
 		}
 	})
 }
 
-// TestMainWaitsForHealthySidecar: running is not enough where it has checks.
+// TestMainWaitsForHealthySidecar checks that a sidecar's checks must pass before the main task starts.
 func TestMainWaitsForHealthySidecar(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		g := newHarness(t)
-		c := &checks{why: `check "ready" is pending`, changed: make(chan struct{}, 1)}
-		g.change = func(cfg *runtime.Config) { cfg.Checks = func(runtime.StepInput) runtime.Checker { return c } }
-		g.open()
-		defer func() { g.end() }()
-		g.run(service(quick("main", nil), hooked("prestart sidecar", "proxy", nil)))
-		g.sleep(time.Minute)
-		g.wantRunning(1)
-		if e := g.view(allocID).Tasks["main"].Events; e[len(e)-1].Message != `waits for sidecar "proxy" to be healthy` {
-			t.Errorf("main says %q", e[len(e)-1].Message)
+		h := newHarness(t)
+		c := &fakeChecker{reason: `check "ready" is pending`, changed: make(chan struct{}, 1)}
+		h.configure = func(cfg *runtime.Config) { cfg.Checks = func(runtime.StepInput) runtime.Checker { return c } }
+		h.open()
+		defer func() { h.stopRunner() }()
+		h.run(service(quickRestartTask("main", nil), hookTask("prestart sidecar", "proxy", nil)))
+		h.sleep(time.Minute)
+		h.wantRunning(1)
+		if e := h.view(allocID).Tasks["main"].Events; e[len(e)-1].Message != `waiting for sidecar "proxy" to become healthy` {
+			t.Errorf("event message = %q", e[len(e)-1].Message)
 		}
-		c.why = ""
+		c.reason = ""
 		c.changed <- struct{}{}
 		synctest.Wait()
-		g.wantRunning(2)
+		h.wantRunning(2)
 	})
 }
 
-// TestHealthOfOneShots: an allocation is healthy when what runs once has ended well and all else runs.
+// TestHealthOfOneShots checks that an allocation is healthy when its one-shot tasks have succeeded and the others are
+// running.
 func TestHealthOfOneShots(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(measured(whole(nil)...))
-		g.sleep(12 * time.Second) // 2 s init, 1 s announce, 10 s min_healthy_time
-		g.wantHealth(state.HealthStarting)
-		g.sleep(time.Second)
-		g.wantHealth(state.HealthHealthy)
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(withHealth(lifecycleTasks(nil)...))
+		h.sleep(12 * time.Second) // 2 s init, 1 s announce, 10 s min_healthy_time
+		h.wantHealth(state.HealthStarting)
+		h.sleep(time.Second)
+		h.wantHealth(state.HealthHealthy)
 	})
 }
 
-// TestPrestartRunsAgainAfterReboot: what it prepared may be gone.
+// TestPrestartRunsAgainAfterReboot checks that a prestart task reruns, because a reboot may have undone its work.
 func TestPrestartRunsAgainAfterReboot(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		var d diary
-		g.run(service(quick("main", nil), hooked("prestart", "init", conf{"run_for": "2s"})))
-		g.sleep(5 * time.Second)
-		g.m.Hook(d.note)
-		g.kill()
-		g.m.Reboot()
-		g.boot = "boot-2"
-		g.open()
-		g.run(service(quick("main", nil), hooked("prestart", "init", conf{"run_for": "2s"})))
-		g.sleep(5 * time.Second)
+	withHarness(t, func(t *testing.T, h *harness) {
+		var d opLog
+		h.run(service(quickRestartTask("main", nil), hookTask("prestart", "init", conf{"run_for": "2s"})))
+		h.sleep(5 * time.Second)
+		h.machine.Hook(d.record)
+		h.kill()
+		h.machine.Reboot()
+		h.boot = "boot-2"
+		h.open()
+		h.run(service(quickRestartTask("main", nil), hookTask("prestart", "init", conf{"run_for": "2s"})))
+		h.sleep(5 * time.Second)
 		d.want(t, "+init +main")
-		g.wantStatus(allocID, state.ClientRunning)
+		h.wantStatus(allocID, state.ClientRunning)
 	})
 }
 
-// TestRestartOfTasksInOrder: a user's restart is one of what runs.
+// TestRestartOfTasksInOrder checks that a user's restart affects only running tasks.
 func TestRestartOfTasksInOrder(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(whole(nil)...))
-		g.sleep(10 * time.Second)
-		if err := g.r.RestartAlloc(t.Context(), allocID, ""); err != nil {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(lifecycleTasks(nil)...))
+		h.sleep(10 * time.Second)
+		if err := h.runner.RestartAlloc(t.Context(), allocID, ""); err != nil {
 			t.Fatal(err)
 		}
-		g.wantRunning(2)
+		h.wantRunning(2)
 		for task, want := range map[string]int{"main": 2, "proxy": 2, "init": 1, "announce": 1, "cleanup": 0} {
-			if n := g.m.Starts(runtime.TaskID{AllocID: allocID, Task: task}); n != want {
+			if n := h.machine.Starts(runtime.TaskID{AllocID: allocID, Task: task}); n != want {
 				t.Errorf("task %s was started %d times, want %d", task, n, want)
 			}
 		}
-		for task, want := range map[string]string{"cleanup": "waits for all other tasks to end", "init": "has ended"} {
-			if err := g.r.RestartAlloc(t.Context(), allocID, task); !strings.Contains(fmt.Sprint(err), want) {
+		for task, want := range map[string]string{"cleanup": "waiting for all other tasks to exit",
+			"init": "has already finished"} {
+			if err := h.runner.RestartAlloc(t.Context(), allocID, task); !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("restart of %s: %v, want %q", task, err, want)
 			}
 		}
 	})
 }
 
-// TestShutdownDelay: a task runs on for a while once its services are gone. The group's delay counts once, the agent
-// may die in between, and who is in a hurry does not wait.
+// TestShutdownDelay checks that a task keeps running after it is deregistered. The group's delay applies once and
+// survives an agent restart, and Orders.Rush skips it.
 func TestShutdownDelay(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		main := quick("main", nil)
-		side := hooked("prestart sidecar", "side", nil)
+	withHarness(t, func(t *testing.T, h *harness) {
+		main := quickRestartTask("main", nil)
+		side := hookTask("prestart sidecar", "side", nil)
 		main.ShutdownDelay = 10 * time.Second
 		as := service(main, side)
 		as.Job.TaskGroups[1].ShutdownDelay = 20 * time.Second
-		begin := func() { g.run(as); g.sleep(time.Second); g.wantRunning(2) }
+		begin := func() { h.run(as); h.sleep(time.Second); h.wantRunning(2) }
 		begin()
-		g.stop(allocID)
-		events := g.view(allocID).Tasks["main"].Events
-		if got := events[len(events)-1].Message; got != "left its services, the kill signal follows after 30s: "+
-			"stopped by the cluster" {
-			t.Errorf("main says %q", got)
+		h.stop(allocID)
+		events := h.view(allocID).Tasks["main"].Events
+		if got := events[len(events)-1].Message; got != "deregistered from its services, sending the kill signal in "+
+			"30s: stopped by the cluster" {
+			t.Errorf("event message = %q", got)
 		}
-		g.sleep(15 * time.Second)
-		g.reopen()
-		g.stop(allocID)
-		g.sleep(14 * time.Second)
-		g.wantRunning(2)
-		g.sleep(time.Second)
-		g.wantStatus(allocID, state.ClientComplete) // the sidecar has no delay of its own
-		g.gone(allocID)
+		h.sleep(15 * time.Second)
+		h.reopen()
+		h.stop(allocID)
+		h.sleep(14 * time.Second)
+		h.wantRunning(2)
+		h.sleep(time.Second)
+		h.wantStatus(allocID, state.ClientComplete) // the sidecar has no shutdown_delay
+		h.remove(allocID)
 
 		begin()
-		g.stop(allocID)
-		g.sleep(time.Second)
-		g.wantRunning(2)
-		g.r.Obey(runtime.Orders{Stop: []string{allocID}, Rush: []string{allocID}})
-		g.sleep(0)
-		g.wantStatus(allocID, state.ClientComplete)
+		h.stop(allocID)
+		h.sleep(time.Second)
+		h.wantRunning(2)
+		h.runner.Obey(runtime.Orders{Stop: []string{allocID}, Rush: []string{allocID}})
+		h.sleep(0)
+		h.wantStatus(allocID, state.ClientComplete)
 	})
 }
 
-// TestCallersAreHeardFirst: a task that has left its services ends when it has heard everybody, or hangs.
-func TestCallersAreHeardFirst(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+// TestStopWaitsForPendingConnections checks that a deregistered task is stopped once it has accepted all connections,
+// or after a limit.
+func TestStopWaitsForPendingConnections(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		callers := atomic.Bool{}
-		g.change = func(cfg *runtime.Config) {
+		h.configure = func(cfg *runtime.Config) {
 			cfg.Linger = func() time.Duration { return time.Second }
 			cfg.Called = func(*state.Alloc) bool { return callers.Load() }
 		}
-		g.reopen()
-		as := service(quick("main", nil))
+		h.reopen()
+		as := service(quickRestartTask("main", nil))
 		as.Job.TaskGroups[1].Services = []state.Service{{Name: "web"}}
 		for _, accepted := range []time.Duration{0, 2 * time.Second, time.Minute} {
 			callers.Store(accepted > 0)
-			g.run(as)
-			g.sleep(time.Second)
-			g.wantRunning(1)
-			g.stop(allocID)
+			h.run(as)
+			h.sleep(time.Second)
+			h.wantRunning(1)
+			h.stop(allocID)
 			start := time.Now()
 			time.AfterFunc(accepted, func() { callers.Store(false) })
-			for g.view(allocID).Status == state.ClientRunning {
-				g.sleep(10 * time.Millisecond)
+			for h.view(allocID).Status == state.ClientRunning {
+				h.sleep(10 * time.Millisecond)
 			}
 			want := max(time.Second, min(accepted, 6*time.Second))
 			if took := time.Since(start); took < want || took > want+100*time.Millisecond {
-				t.Errorf("with callers for %s it ended after %s, want %s", accepted, took, want)
+				t.Errorf("with connections pending for %s, the task stopped after %s, want %s", accepted, took, want)
 			}
-			g.gone(allocID)
+			h.remove(allocID)
 		}
 	})
 }

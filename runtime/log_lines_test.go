@@ -10,15 +10,14 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// TestLines: lines come whole and with about the time at which they were written, also those before the agent was
-// restarted; one that is not ended yet is left for later.
+// TestLines checks that lines are complete and have approximate timestamps, and that an unterminated line is held back.
 func TestLines(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", nil)))
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
 		begin, offset := time.Now(), int64(0)
 		lines := func(ended bool) string {
 			t.Helper()
-			got, next, err := g.log().Lines(context.Background(), offset, 1<<62, ended)
+			got, next, err := h.log().Lines(context.Background(), offset, 1<<62, ended)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -30,10 +29,10 @@ func TestLines(t *testing.T) {
 			return strings.Join(out, ", ")
 		}
 		for i := range 4 {
-			g.write("a", runtime.Stderr, fmt.Sprintf("line %d\r\n", i))
-			g.sleep(time.Minute)
+			h.write("a", runtime.Stderr, fmt.Sprintf("line %d\r\n", i))
+			h.sleep(time.Minute)
 		}
-		g.write("a", runtime.Stderr, "half")
+		h.write("a", runtime.Stderr, "half")
 		steps := []struct{ write, want string }{
 			{"", "line 0 at 0 min, line 1 at 1 min, line 2 at 2 min, line 3 at 3 min"},
 			{"", ""},
@@ -41,7 +40,7 @@ func TestLines(t *testing.T) {
 		}
 		for _, s := range steps {
 			if s.write != "" {
-				g.write("a", runtime.Stderr, s.write)
+				h.write("a", runtime.Stderr, s.write)
 			}
 			if got := lines(false); got != s.want {
 				t.Errorf("got %q, want %q", got, s.want)

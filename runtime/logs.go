@@ -308,12 +308,12 @@ func (l *LogReader) Lines(ctx context.Context, offset, until int64, ended bool) 
 	if err != nil && !errors.Is(err, errStopReading) {
 		return nil, next, err
 	}
-	whole := ended || len(chunk) == maxLine || next+int64(len(chunk)) >= until
+	flushPartial := ended || len(chunk) == maxLine || next+int64(len(chunk)) >= until
 	var lines []LogLine
 	for len(chunk) > 0 {
 		size := bytes.IndexByte(chunk, '\n') + 1
 		if size == 0 {
-			if !whole {
+			if !flushPartial {
 				break
 			}
 			size = len(chunk)

@@ -30,7 +30,7 @@ func collect(t *testing.T, l *runtime.LogReader, offset int64) (first int64, tex
 			first = at
 		}
 		if len(p) > 64<<10 {
-			t.Errorf("a piece of %d bytes", len(p))
+			t.Errorf("chunk of %d bytes", len(p))
 		}
 		b.Write(p)
 		return nil
@@ -41,7 +41,7 @@ func collect(t *testing.T, l *runtime.LogReader, offset int64) (first int64, tex
 	return first, b.String()
 }
 
-// wantLines checks that text is whole lines with consecutive numbers, the last being last.
+// wantLines checks that text consists of complete, consecutively numbered lines that end with line last.
 func wantLines(t *testing.T, text string, last int) (lines int) {
 	t.Helper()
 	n := -1
@@ -62,9 +62,9 @@ func wantLines(t *testing.T, text string, last int) (lines int) {
 	return lines
 }
 
-// TestTrimWhileItIsWritten: a writer appends, a reader follows, and the head is freed again and again. No line among
-// those kept is lost, and offsets stay what they were.
-func TestTrimWhileItIsWritten(t *testing.T) {
+// TestTrimConcurrently trims a log while it is written and followed. No retained line may be lost, and offsets must not
+// change.
+func TestTrimConcurrently(t *testing.T) {
 	dir := t.TempDir()
 	const rel, lines, keep = "out", 60000, 512 << 10
 	w, err := os.OpenFile(filepath.Join(dir, rel), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
@@ -79,7 +79,7 @@ func TestTrimWhileItIsWritten(t *testing.T) {
 		total += int64(len(line(i)))
 	}
 	done := make(chan struct{})
-	over := func() bool {
+	finished := func() bool {
 		select {
 		case <-done:
 			return true
@@ -97,37 +97,38 @@ func TestTrimWhileItIsWritten(t *testing.T) {
 			}
 		}
 	})
-	wg.Go(func() { // follows; may be overtaken by the trimming, but never sees anything but lines
-		var stopWatchers []byte
+	wg.Go(func() { // the trimming may overtake the follower, but it must only see complete lines
+		var pending []byte
 		var next int64
-		err := runtime.FileReader(dir, rel, over).Read(context.Background(), 0, true, func(at int64, p []byte) error {
-			if at != next {
-				stopWatchers = nil // overtaken
-			}
-			next = at + int64(len(p))
-			if bytes.IndexByte(p, 0) >= 0 {
-				return errors.New("zeros were read")
-			}
-			stopWatchers = append(stopWatchers, p...)
-			for {
-				i := bytes.IndexByte(stopWatchers, '\n')
-				if i < 0 {
-					return nil
+		err := runtime.FileReader(dir, rel, finished).Read(context.Background(), 0, true,
+			func(at int64, p []byte) error {
+				if at != next {
+					pending = nil // overtaken
 				}
-				var n int
-				if _, err := fmt.Sscanf(string(stopWatchers[:i]), "line %d", &n); err != nil ||
-					string(stopWatchers[:i+1]) != line(n) {
-					return fmt.Errorf("not a line: %.80q", stopWatchers[:i])
+				next = at + int64(len(p))
+				if bytes.IndexByte(p, 0) >= 0 {
+					return errors.New("zeros were read")
 				}
-				stopWatchers = stopWatchers[i+1:]
-			}
-		})
+				pending = append(pending, p...)
+				for {
+					i := bytes.IndexByte(pending, '\n')
+					if i < 0 {
+						return nil
+					}
+					var n int
+					if _, err := fmt.Sscanf(string(pending[:i]), "line %d", &n); err != nil ||
+						string(pending[:i+1]) != line(n) {
+						return fmt.Errorf("not a line: %.80q", pending[:i])
+					}
+					pending = pending[i+1:]
+				}
+			})
 		if err != nil {
 			t.Error(err)
 		}
 	})
 	trims := 0
-	for !over() {
+	for !finished() {
 		if _, err := runtime.TrimFile(dir, rel, keep, keep/4, true); err != nil {
 			t.Fatal(err)
 		}
@@ -152,14 +153,14 @@ func TestTrimWhileItIsWritten(t *testing.T) {
 	if onDisk := st.Blocks * 512; onDisk > keep+64<<10 {
 		t.Errorf("%d bytes on disk, want at most %d", onDisk, keep)
 	}
-	l := runtime.FileReader(dir, rel, over)
+	l := runtime.FileReader(dir, rel, finished)
 	first, text := collect(t, l, 0)
 	n := wantLines(t, text, lines-1)
 	if offsets[lines-n] != first {
 		t.Errorf("line %d is at offset %d, want %d", lines-n, first, offsets[lines-n])
 	}
-	if kept := total - first; kept < keep/2 {
-		t.Errorf("only %d bytes were kept of %d", kept, keep)
+	if retained := total - first; retained < keep/2 {
+		t.Errorf("only %d bytes were kept of %d", retained, keep)
 	}
 	if at, err := l.Tail(10); err != nil || at != offsets[lines-10] {
 		t.Errorf("the last 10 lines begin at %d, %v, want %d", at, err, offsets[lines-10])
@@ -167,7 +168,7 @@ func TestTrimWhileItIsWritten(t *testing.T) {
 	if at, err := l.Tail(lines); err != nil || at != first {
 		t.Errorf("more lines than were kept begin at %d, %v, want %d", at, err, first)
 	}
-	t.Logf("%d bytes written, %d lines kept, looked %d times", total, n, trims)
+	t.Logf("%d bytes written, %d lines retained, %d trims", total, n, trims)
 }
 
 func TestTrimWithoutHoles(t *testing.T) {
@@ -183,7 +184,7 @@ func TestTrimWithoutHoles(t *testing.T) {
 		}
 	}
 	if _, err := runtime.TrimFile(dir, "out", 64<<10, 16<<10, false); err == nil || !strings.Contains(err.Error(),
-		"copied its tail") {
+		"rewrote the file with its last part") {
 		t.Errorf("no warning: %v", err)
 	}
 	if _, err := w.WriteString(line(5000)); err != nil {
@@ -193,12 +194,12 @@ func TestTrimWithoutHoles(t *testing.T) {
 	if err != nil || info.Size() > 70<<10 {
 		t.Fatalf("size %d, %v", info.Size(), err)
 	}
-	_, text := collect(t, runtime.FileReader(dir, "out", nil2), 1<<40) // an offset of before: behind the end
+	_, text := collect(t, runtime.FileReader(dir, "out", alwaysFinished), 1<<40) // a stale offset past the end
 	_, text, _ = strings.Cut(text, "\n")
 	wantLines(t, text, 5000)
 }
 
-func nil2() bool { return true }
+func alwaysFinished() bool { return true }
 
 func TestTail(t *testing.T) {
 	dir := t.TempDir()
@@ -220,7 +221,7 @@ func TestTail(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "out"), []byte(c.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		l := runtime.FileReader(dir, "out", nil2)
+		l := runtime.FileReader(dir, "out", alwaysFinished)
 		at, err := l.Tail(c.n)
 		if err != nil {
 			t.Fatal(err)
@@ -234,10 +235,10 @@ func TestTail(t *testing.T) {
 	}
 }
 
-func TestFollowEndsWithTheTask(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(batch(task("a", conf{"run_for": "5s", "stdout": "hello"})))
-		l, err := g.r.OpenLog(allocID, "a", runtime.Stdout)
+func TestFollowStopsWithTask(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(batch(task("a", conf{"run_for": "5s", "stdout": "hello"})))
+		l, err := h.runner.OpenLog(allocID, "a", runtime.Stdout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -251,7 +252,7 @@ func TestFollowEndsWithTheTask(t *testing.T) {
 			}
 		})
 		time.Sleep(2 * time.Second)
-		f, err := os.OpenFile(filepath.Join(g.dir, "allocs", allocID, "alloc/logs/a.stdout"), os.O_APPEND|os.O_WRONLY,
+		f, err := os.OpenFile(filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout"), os.O_APPEND|os.O_WRONLY,
 			0)
 		if err != nil {
 			t.Fatal(err)
@@ -265,24 +266,24 @@ func TestFollowEndsWithTheTask(t *testing.T) {
 			t.Errorf("followed %q, want %q", got.String(), want)
 		}
 		if took := time.Since(begin); took < 5*time.Second || took > 7*time.Second {
-			t.Errorf("the end came after %s", took)
+			t.Errorf("Read returned after %s", took)
 		}
-		if _, err := g.r.OpenLog(allocID, "zzz", runtime.Stdout); !errors.Is(err, runtime.ErrNotFound) {
+		if _, err := h.runner.OpenLog(allocID, "zzz", runtime.Stdout); !errors.Is(err, runtime.ErrNotFound) {
 			t.Errorf("unknown task: %v", err)
 		}
-		if _, err := g.r.OpenLog("zzz", "a", runtime.Stdout); !errors.Is(err, runtime.ErrNotFound) {
+		if _, err := h.runner.OpenLog("zzz", "a", runtime.Stdout); !errors.Is(err, runtime.ErrNotFound) {
 			t.Errorf("unknown allocation: %v", err)
 		}
-		if _, err := g.r.OpenLog(allocID, "a", "stdin"); err == nil {
-			t.Error("there is no stdin to read")
+		if _, err := h.runner.OpenLog(allocID, "a", "stdin"); err == nil {
+			t.Error("OpenLog accepted stdin")
 		}
 	})
 }
 
-func TestFollowEndsWithItsContext(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", conf{"stdout": "hello"})))
-		l, err := g.r.OpenLog(allocID, "a", runtime.Stdout)
+func TestFollowStopsWithContext(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", conf{"stdout": "hello"})))
+		l, err := h.runner.OpenLog(allocID, "a", runtime.Stdout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -299,42 +300,42 @@ func TestFollowEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// TestLogsAreBoundedByTheRunner: the runner looks by itself, and looks often while a task floods.
-func TestLogsAreBoundedByTheRunner(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+// TestRunnerTrimsLogs checks that the Runner trims logs automatically, and often enough under heavy output.
+func TestRunnerTrimsLogs(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		a := service(task("a", nil))
 		a.Job.TaskGroups[1].Tasks[0].LogConfig.MaxFiles = 2
 		a.Job.TaskGroups[1].Tasks[0].LogConfig.MaxFileSizeMB = 1
-		g.run(a)
-		path := filepath.Join(g.dir, "allocs", allocID, "alloc/logs/a.stdout")
+		h.run(a)
+		path := filepath.Join(h.dir, "allocs", allocID, "alloc/logs/a.stdout")
 		f, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer f.Close()
 		chunk := bytes.Repeat([]byte(strings.Repeat("f", 1023)+"\n"), 256)
-		var limit int64
+		var peak int64
 		for range 120 { // 30 MiB in a minute
 			if _, err := f.Write(chunk); err != nil {
 				t.Fatal(err)
 			}
-			g.sleep(500 * time.Millisecond)
+			h.sleep(500 * time.Millisecond)
 			var st unix.Stat_t
 			if err := unix.Stat(path, &st); err != nil {
 				t.Fatal(err)
 			}
-			limit = max(limit, st.Blocks*512)
+			peak = max(peak, st.Blocks*512)
 		}
-		if limit > 8<<20 {
-			t.Errorf("%d MiB on disk at most, the bound is 2 MiB", limit>>20)
+		if peak > 8<<20 {
+			t.Errorf("peak of %d MiB on disk, the limit is 2 MiB", peak>>20)
 		}
-		g.sleep(time.Minute)
+		h.sleep(time.Minute)
 		var st unix.Stat_t
 		if err := unix.Stat(path, &st); err != nil {
 			t.Fatal(err)
 		}
-		if kept := st.Blocks * 512; kept > 2<<20+64<<10 || kept < 1<<20 {
-			t.Errorf("%d KiB on disk, the bound is 2 MiB", kept>>10)
+		if onDisk := st.Blocks * 512; onDisk > 2<<20+64<<10 || onDisk < 1<<20 {
+			t.Errorf("%d KiB on disk, the limit is 2 MiB", onDisk>>10)
 		}
 		synctest.Wait()
 	})

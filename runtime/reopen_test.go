@@ -22,23 +22,23 @@ import (
 var taskA = runtime.TaskID{AllocID: allocID, Task: "a"}
 
 func TestReattach(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", nil)))
-		started := g.view(allocID).Tasks["a"].StartedAt
-		g.sleep(time.Minute)
-		g.reopen()
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		started := h.view(allocID).Tasks["a"].StartedAt
+		h.sleep(time.Minute)
+		h.reopen()
 		synctest.Wait()
-		a := g.wantStatus(allocID, state.ClientRunning) // also without the leader
-		g.wantEvents(allocID, "a", runtime.EventReceived, runtime.EventSetup, runtime.EventStarted,
+		a := h.wantStatus(allocID, state.ClientRunning) // even without the leader
+		h.wantEvents(allocID, "a", runtime.EventReceived, runtime.EventSetup, runtime.EventStarted,
 			runtime.EventReattached)
-		if a.Tasks["a"].StartedAt != started || a.Tasks["a"].Restarts != 0 || g.m.Starts(taskA) != 1 {
-			t.Errorf("%d starts: %s", g.m.Starts(taskA), describe(a))
+		if a.Tasks["a"].StartedAt != started || a.Tasks["a"].Restarts != 0 || h.machine.Starts(taskA) != 1 {
+			t.Errorf("%d starts: %s", h.machine.Starts(taskA), describe(a))
 		}
-		if err := g.m.Exit(taskA, runtime.Exit{Code: 4}); err != nil {
+		if err := h.machine.Exit(taskA, runtime.Exit{Code: 4}); err != nil {
 			t.Fatal(err)
 		}
-		g.sleep(20 * time.Second)
-		g.wantRunning(1) // restarts go on without the leader: it ran when the agent came
+		h.sleep(20 * time.Second)
+		h.wantRunning(1) // no confirmation is needed, because the task was running when the agent started
 	})
 }
 
@@ -46,32 +46,32 @@ func TestMissedExits(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		kind   string
-		exit   *runtime.Exit // nil: lost
+		exit   *runtime.Exit // nil means that the exit is lost
 		want   string
 		code   int
 		unsure bool
 	}{
-		{"batch ended well", state.JobTypeBatch, &runtime.Exit{}, state.ClientComplete, 0, false},
+		{"batch succeeded", state.JobTypeBatch, &runtime.Exit{}, state.ClientComplete, 0, false},
 		{"batch failed", state.JobTypeBatch, &runtime.Exit{Code: 9}, state.ClientFailed, 9, false},
 		{"batch lost is a failure", state.JobTypeBatch, nil, state.ClientFailed, 0, true},
 		{"service failed", state.JobTypeService, &runtime.Exit{Code: 9}, state.ClientFailed, 9, false},
 		{"service lost is a failure", state.JobTypeService, nil, state.ClientFailed, 0, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, g *harness) {
+			withHarness(t, func(t *testing.T, h *harness) {
 				a := task("a", nil)
 				a.RestartPolicy = state.RestartPolicy{Interval: time.Minute, Mode: state.RestartModeFail}
-				g.run(assigned(c.kind, a))
-				g.kill()
+				h.run(assigned(c.kind, a))
+				h.kill()
 				if c.exit == nil {
-					g.m.Lose(taskA)
-				} else if err := g.m.Exit(taskA, *c.exit); err != nil {
+					h.machine.Lose(taskA)
+				} else if err := h.machine.Exit(taskA, *c.exit); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(time.Hour)
-				g.open()
+				h.open()
 				synctest.Wait()
-				rep := g.wantStatus(allocID, c.want)
+				rep := h.wantStatus(allocID, c.want)
 				i := slices.IndexFunc(rep.Tasks["a"].Events,
 					func(e state.TaskEvent) bool { return e.Type == runtime.EventTerminated })
 				if i < 0 {
@@ -85,46 +85,46 @@ func TestMissedExits(t *testing.T) {
 	}
 }
 
-func TestMissedExitIsNotRestartedBeforeTheLeaderSaysSo(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", nil)))
-		g.kill()
-		if err := g.m.Exit(taskA, runtime.Exit{Code: 1}); err != nil {
+func TestMissedExitWaitsForLeader(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		h.kill()
+		if err := h.machine.Exit(taskA, runtime.Exit{Code: 1}); err != nil {
 			t.Fatal(err)
 		}
-		g.open()
-		g.sleep(time.Hour)
-		g.wantRunning(0) // its place may have been given to another node
-		a := g.wantStatus(allocID, state.ClientPending)
+		h.open()
+		h.sleep(time.Hour)
+		h.wantRunning(0) // the allocation may have been rescheduled
+		a := h.wantStatus(allocID, state.ClientPending)
 		if events := a.Tasks["a"].Events; events[len(events)-1].Type != runtime.EventWaitingForLeader {
 			t.Errorf("%s", describe(a))
 		}
-		g.run(service(task("a", nil)))
-		g.wantRunning(1)
-		if got := g.view(allocID).Tasks["a"].Restarts; got != 1 {
+		h.run(service(task("a", nil)))
+		h.wantRunning(1)
+		if got := h.view(allocID).Tasks["a"].Restarts; got != 1 {
 			t.Errorf("%d restarts, want 1", got)
 		}
 	})
 }
 
 func TestReboot(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		a := task("a", nil)
 		a.RestartPolicy = state.RestartPolicy{Attempts: 0, Interval: time.Minute, Mode: state.RestartModeFail}
 		done := task("done", conf{"run_for": "1s"})
-		g.run(batch(a, done))
-		g.sleep(2 * time.Second)
-		g.kill()
-		g.m.Reboot()
-		g.boot = "boot-2"
-		g.open()
-		g.sleep(time.Minute)
-		g.wantRunning(0) // not before the leader has said so
-		g.run(batch(a, done))
-		g.wantRunning(1)
-		rep := g.wantStatus(allocID, state.ClientRunning)
+		h.run(batch(a, done))
+		h.sleep(2 * time.Second)
+		h.kill()
+		h.machine.Reboot()
+		h.boot = "boot-2"
+		h.open()
+		h.sleep(time.Minute)
+		h.wantRunning(0) // not before the leader confirms the allocation
+		h.run(batch(a, done))
+		h.wantRunning(1)
+		rep := h.wantStatus(allocID, state.ClientRunning)
 		if rep.Tasks["a"].Restarts != 0 || rep.Tasks["a"].Failed {
-			t.Errorf("a reboot is nobody's failure: %s", describe(rep))
+			t.Errorf("the reboot counted as a failure: %s", describe(rep))
 		}
 		n := 0
 		for _, e := range rep.Tasks["a"].Events {
@@ -138,14 +138,14 @@ func TestReboot(t *testing.T) {
 		if n != 1 {
 			t.Errorf("%d events of a reboot: %s", n, describe(rep))
 		}
-		if n := g.m.Starts(runtime.TaskID{AllocID: allocID, Task: "done"}); n != 1 {
+		if n := h.machine.Starts(runtime.TaskID{AllocID: allocID, Task: "done"}); n != 1 {
 			t.Errorf("a task that was done was started %d times", n)
 		}
-		g.reopen() // the same boot: nothing happens
+		h.reopen() // the same boot: nothing happens
 		synctest.Wait()
-		g.wantRunning(1)
-		g.stop(allocID)
-		g.wantStatus(allocID, state.ClientComplete)
+		h.wantRunning(1)
+		h.stop(allocID)
+		h.wantStatus(allocID, state.ClientComplete)
 	})
 }
 
@@ -158,10 +158,10 @@ func TestCorruptRecord(t *testing.T) {
 		"empty":     func([]byte) []byte { return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, g *harness) {
-				g.run(service(task("a", nil)))
-				g.kill()
-				path := filepath.Join(g.dir, "allocs", allocID, "alloc.json")
+			withHarness(t, func(t *testing.T, h *harness) {
+				h.run(service(task("a", nil)))
+				h.kill()
+				path := filepath.Join(h.dir, "allocs", allocID, "alloc.json")
 				data, err := os.ReadFile(path)
 				if err != nil {
 					t.Fatal(err)
@@ -169,167 +169,167 @@ func TestCorruptRecord(t *testing.T) {
 				if err := os.WriteFile(path, spoil(data), 0o600); err != nil {
 					t.Fatal(err)
 				}
-				g.open()
-				g.sleep(time.Hour)
-				g.wantRunning(1) // nobody has said that it may go
-				if found := g.r.Found(); !slices.Equal(found, []string{allocID}) {
+				h.open()
+				h.sleep(time.Hour)
+				h.wantRunning(1) // the leader has not ordered a stop
+				if found := h.runner.Found(); !slices.Equal(found, []string{allocID}) {
 					t.Fatalf("found %v", found)
 				}
 				if _, err := os.Stat(path + ".corrupt"); err != nil {
-					t.Errorf("the record was not kept aside: %v", err)
+					t.Errorf("the corrupt record was not renamed: %v", err)
 				}
-				g.run(service(task("a", nil)))
-				g.wantStatus(allocID, state.ClientRunning)
-				g.wantEvents(allocID, "a", runtime.EventReceived, runtime.EventReattached)
-				if n := g.m.Starts(taskA); n != 1 {
+				h.run(service(task("a", nil)))
+				h.wantStatus(allocID, state.ClientRunning)
+				h.wantEvents(allocID, "a", runtime.EventReceived, runtime.EventReattached)
+				if n := h.machine.Starts(taskA); n != 1 {
 					t.Errorf("%d starts", n)
 				}
-				g.gone(allocID)
-				g.wantRunning(0)
+				h.remove(allocID)
+				h.wantRunning(0)
 			})
 		})
 	}
 }
 
 func TestStopOfACorruptRecord(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", conf{"ignore_term": true})))
-		g.kill()
-		path := filepath.Join(g.dir, "allocs", allocID, "alloc.json")
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", conf{"ignore_term": true})))
+		h.kill()
+		path := filepath.Join(h.dir, "allocs", allocID, "alloc.json")
 		if err := os.WriteFile(path, []byte("{"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		g.open()
-		g.stop(allocID)
-		g.sleep(10 * time.Second)
-		g.wantRunning(0)
-		g.wantStatus(allocID, state.ClientComplete)
-		g.reopen()
-		g.wantStatus(allocID, state.ClientComplete) // and stays so
-		g.run(service(task("a", nil)))
-		g.wantRunning(0)
+		h.open()
+		h.stop(allocID)
+		h.sleep(10 * time.Second)
+		h.wantRunning(0)
+		h.wantStatus(allocID, state.ClientComplete)
+		h.reopen()
+		h.wantStatus(allocID, state.ClientComplete) // the status is persisted
+		h.run(service(task("a", nil)))
+		h.wantRunning(0)
 	})
 }
 
-// TestWipedDirectory: labels alone are enough to find and take back what runs.
+// TestWipedDirectory checks that labels alone are enough to find and reattach to running tasks.
 func TestWipedDirectory(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", nil)))
-		g.kill()
-		if err := os.RemoveAll(filepath.Join(g.dir, "allocs")); err != nil {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		h.kill()
+		if err := os.RemoveAll(filepath.Join(h.dir, "allocs")); err != nil {
 			t.Fatal(err)
 		}
-		g.open()
-		if found := g.r.Found(); !slices.Equal(found, []string{allocID}) {
+		h.open()
+		if found := h.runner.Found(); !slices.Equal(found, []string{allocID}) {
 			t.Fatalf("found %v", found)
 		}
-		g.run(service(task("a", nil)))
-		g.wantStatus(allocID, state.ClientRunning)
-		if n := g.m.Starts(taskA); n != 1 {
+		h.run(service(task("a", nil)))
+		h.wantStatus(allocID, state.ClientRunning)
+		if n := h.machine.Starts(taskA); n != 1 {
 			t.Errorf("%d starts", n)
 		}
 	})
 }
 
-func TestDriverAwayWhenTheAgentComesBack(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", nil)))
-		g.kill()
-		g.change = func(c *runtime.Config) {
-			g.d.Fail(fake.OpList, runtime.ErrUnavailable, 4)
+func TestDriverUnavailableAfterAgentRestart(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
+		h.kill()
+		h.configure = func(c *runtime.Config) {
+			h.driver.Fail(fake.OpList, runtime.ErrUnavailable, 4)
 		}
-		g.open()
+		h.open()
 		synctest.Wait()
-		g.run(service(task("a", nil)))
-		a := g.wantStatus(allocID, state.ClientRunning) // as far as is known
-		if !strings.Contains(a.Description, "cannot ask what runs") {
+		h.run(service(task("a", nil)))
+		a := h.wantStatus(allocID, state.ClientRunning) // the last known status
+		if !strings.Contains(a.Description, "cannot list the driver's tasks") {
 			t.Errorf("description %q", a.Description)
 		}
-		g.sleep(time.Minute)
-		g.wantEvents(allocID, "a", runtime.EventReceived, runtime.EventSetup, runtime.EventStarted,
+		h.sleep(time.Minute)
+		h.wantEvents(allocID, "a", runtime.EventReceived, runtime.EventSetup, runtime.EventStarted,
 			runtime.EventReattached)
-		if n := g.m.Starts(taskA); n != 1 {
+		if n := h.machine.Starts(taskA); n != 1 {
 			t.Errorf("%d starts", n)
 		}
 	})
 }
 
-func TestStopGoesOnAfterAKill(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", conf{"ignore_term": true})))
-		g.stop(allocID)
-		g.reopen() // in the middle of the kill timeout
-		g.sleep(10 * time.Second)
-		g.wantRunning(0)
-		g.wantStatus(allocID, state.ClientComplete)
+func TestStopResumesAfterAgentRestart(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", conf{"ignore_term": true})))
+		h.stop(allocID)
+		h.reopen() // in the middle of the kill timeout
+		h.sleep(10 * time.Second)
+		h.wantRunning(0)
+		h.wantStatus(allocID, state.ClientComplete)
 	})
 }
 
 func TestReports(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", nil)))
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
 		select {
-		case <-g.r.Reports():
+		case <-h.runner.Reports():
 		default:
-			t.Fatal("no word of a report")
+			t.Fatal("Reports did not signal")
 		}
-		one, allocs := g.r.TakeReport()
+		seq1, allocs := h.runner.TakeReport()
 		if len(allocs) != 1 || allocs[0].Status != state.ClientRunning {
-			t.Fatalf("report %d: %+v", one, allocs)
+			t.Fatalf("report %d: %+v", seq1, allocs)
 		}
-		two, allocs := g.r.TakeReport() // not confirmed: again
-		if two <= one || len(allocs) != 1 {
-			t.Fatalf("report %d after %d: %+v", two, one, allocs)
+		seq2, allocs := h.runner.TakeReport() // repeated, because it is not acknowledged
+		if seq2 <= seq1 || len(allocs) != 1 {
+			t.Fatalf("report %d after %d: %+v", seq2, seq1, allocs)
 		}
-		g.r.AckReport(one) // late
-		if seq, _ := g.r.TakeReport(); seq <= two {
-			t.Fatalf("a late confirmation was believed: %d after %d", seq, two)
+		h.runner.AckReport(seq1) // late
+		if seq, _ := h.runner.TakeReport(); seq <= seq2 {
+			t.Fatalf("a stale acknowledgment was accepted: %d after %d", seq, seq2)
 		}
-		three, _ := g.r.TakeReport()
-		g.stop(allocID) // changes after the report was taken
-		g.r.AckReport(three)
-		four, allocs := g.r.TakeReport()
-		if four <= three || len(allocs) != 1 || allocs[0].Status != state.ClientComplete {
-			t.Fatalf("report %d: %+v", four, allocs)
+		seq3, _ := h.runner.TakeReport()
+		h.stop(allocID) // changes after the report was taken
+		h.runner.AckReport(seq3)
+		seq4, allocs := h.runner.TakeReport()
+		if seq4 <= seq3 || len(allocs) != 1 || allocs[0].Status != state.ClientComplete {
+			t.Fatalf("report %d: %+v", seq4, allocs)
 		}
-		g.r.AckReport(four)
-		if seq, allocs := g.r.TakeReport(); seq != 0 || allocs != nil {
-			t.Fatalf("report %d of nothing: %+v", seq, allocs)
+		h.runner.AckReport(seq4)
+		if seq, allocs := h.runner.TakeReport(); seq != 0 || allocs != nil {
+			t.Fatalf("unexpected report %d: %+v", seq, allocs)
 		}
-		g.stop(allocID) // the leader asks again at once: the order crossed the report
-		if seq, _ := g.r.TakeReport(); seq != 0 {
+		h.stop(allocID) // the order crossed the report
+		if seq, _ := h.runner.TakeReport(); seq != 0 {
 			t.Error("reported at each poll")
 		}
-		g.sleep(time.Minute)
-		g.stop(allocID) // it forgot: restored from an older state
-		if seq, _ := g.r.TakeReport(); seq == 0 {
+		h.sleep(time.Minute)
+		h.stop(allocID) // the leader was restored from an older snapshot
+		if seq, _ := h.runner.TakeReport(); seq == 0 {
 			t.Error("not reported again")
 		}
-		g.reopen() // another boot: everything again
-		if _, allocs := g.r.TakeReport(); len(allocs) != 1 || allocs[0].Status != state.ClientComplete {
+		h.reopen() // a restarted agent reports everything again
+		if _, allocs := h.runner.TakeReport(); len(allocs) != 1 || allocs[0].Status != state.ClientComplete {
 			t.Errorf("after a restart of the agent: %+v", allocs)
 		}
 	})
 }
 
-func TestReportsAreBounded(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+func TestReportSizeLimit(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		for i := range 120 {
 			as := service(task("a", nil))
 			as.Alloc.ID = "alloc-" + string(rune('a'+i%26)) + "-" + string(rune('a'+i/26))
-			g.r.Obey(runtime.Orders{Run: []runtime.Assigned{as}})
+			h.runner.Obey(runtime.Orders{Run: []runtime.Assigned{as}})
 		}
 		synctest.Wait()
 		seen, rounds := map[string]bool{}, 0
-		for range g.r.Reports() {
-			seq, allocs := g.r.TakeReport()
+		for range h.runner.Reports() {
+			seq, allocs := h.runner.TakeReport()
 			if len(allocs) > 100 {
 				t.Fatalf("%d allocations in a report", len(allocs))
 			}
 			for _, a := range allocs {
 				seen[a.ID] = true
 			}
-			g.r.AckReport(seq)
+			h.runner.AckReport(seq)
 			rounds++
 			if len(seen) == 120 || rounds > 10 {
 				break
@@ -343,10 +343,10 @@ func TestReportsAreBounded(t *testing.T) {
 
 func TestFullDisk(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		g := newHarness(t)
+		h := newHarness(t)
 		var full atomic.Bool
 		full.Store(true)
-		g.change = func(c *runtime.Config) {
+		h.configure = func(c *runtime.Config) {
 			c.SetFault(func(op string) error {
 				if full.Load() && op == "save" {
 					return &os.PathError{Op: "write", Path: "alloc.json", Err: syscall.ENOSPC}
@@ -354,28 +354,28 @@ func TestFullDisk(t *testing.T) {
 				return nil
 			})
 		}
-		g.open()
-		defer func() { g.end() }()
-		g.run(service(task("a", nil)))
-		g.sleep(5 * time.Second)
-		g.wantRunning(0) // not before its record is written
+		h.open()
+		defer func() { h.stopRunner() }()
+		h.run(service(task("a", nil)))
+		h.sleep(5 * time.Second)
+		h.wantRunning(0) // not before its record is written
 		full.Store(false)
-		g.sleep(30 * time.Second)
-		g.wantStatus(allocID, state.ClientRunning)
+		h.sleep(30 * time.Second)
+		h.wantStatus(allocID, state.ClientRunning)
 
 		full.Store(true) // a stop does not wait for a disk
-		g.stop(allocID)
-		g.sleep(10 * time.Second)
-		g.wantRunning(0)
-		g.wantStatus(allocID, state.ClientComplete)
-		g.gone(allocID)
-		if found := g.r.Found(); len(found) != 0 {
+		h.stop(allocID)
+		h.sleep(10 * time.Second)
+		h.wantRunning(0)
+		h.wantStatus(allocID, state.ClientComplete)
+		h.remove(allocID)
+		if found := h.runner.Found(); len(found) != 0 {
 			t.Errorf("found %v", found)
 		}
 
-		g.run(service(task("a", nil))) // and one that never can be written fails, to be placed elsewhere
-		g.sleep(5 * time.Minute)
-		a := g.wantStatus(allocID, state.ClientFailed)
+		h.run(service(task("a", nil))) // if the record can never be written, the allocation fails and is rescheduled
+		h.sleep(5 * time.Minute)
+		a := h.wantStatus(allocID, state.ClientFailed)
 		if !strings.Contains(a.Description, "disk of the data directory is full") {
 			t.Errorf("description %q", a.Description)
 		}
@@ -384,9 +384,9 @@ func TestFullDisk(t *testing.T) {
 
 func TestDiskFillsBeforeARestart(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		g := newHarness(t)
+		h := newHarness(t)
 		var full atomic.Bool
-		g.change = func(c *runtime.Config) {
+		h.configure = func(c *runtime.Config) {
 			c.SetFault(func(op string) error {
 				if full.Load() && op == "save" {
 					return syscall.ENOSPC
@@ -394,77 +394,78 @@ func TestDiskFillsBeforeARestart(t *testing.T) {
 				return nil
 			})
 		}
-		g.open()
-		defer func() { g.end() }()
-		g.run(service(task("a", conf{"run_for": "10s", "exit_code": 1})))
+		h.open()
+		defer func() { h.stopRunner() }()
+		h.run(service(task("a", conf{"run_for": "10s", "exit_code": 1})))
 		full.Store(true)
-		g.sleep(30 * time.Second)
-		g.wantRunning(0)
-		if a := g.view(allocID); !strings.Contains(a.Description, "disk of the data directory is full") {
+		h.sleep(30 * time.Second)
+		h.wantRunning(0)
+		if a := h.view(allocID); !strings.Contains(a.Description, "disk of the data directory is full") {
 			t.Errorf("description %q", a.Description)
 		}
 		full.Store(false)
-		g.sleep(3 * time.Minute)
-		if n := g.m.Starts(taskA); n < 2 {
+		h.sleep(3 * time.Minute)
+		if n := h.machine.Starts(taskA); n < 2 {
 			t.Errorf("%d starts", n)
 		}
 	})
 }
 
-func TestUpdatedRowsAreKept(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", nil)))
+func TestJobUpdateIsPersisted(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil)))
 		as := service(task("a", nil))
 		as.Job.Version, as.Alloc.JobVersion = 1, 1
 		as.Job.Meta = map[string]string{"color": "red"}
-		g.run(as)
-		g.reopen()
+		h.run(as)
+		h.reopen()
 		synctest.Wait()
-		if n := g.m.Starts(taskA); n > 1 {
+		if n := h.machine.Starts(taskA); n > 1 {
 			t.Errorf("%d starts", n)
 		}
-		g.run(as)
-		g.sleep(time.Second)
-		if err := g.m.Exit(taskA, runtime.Exit{Code: 1}); err != nil && !errors.Is(err, runtime.ErrNotFound) {
+		h.run(as)
+		h.sleep(time.Second)
+		if err := h.machine.Exit(taskA, runtime.Exit{Code: 1}); err != nil && !errors.Is(err, runtime.ErrNotFound) {
 			t.Fatal(err)
 		}
-		g.sleep(30 * time.Second)
-		spec, ok := g.m.Spec(taskA)
+		h.sleep(30 * time.Second)
+		spec, ok := h.machine.Spec(taskA)
 		if !ok || spec.Env["NOMAD_META_color"] != "red" {
 			t.Errorf("the next run does not see the new version: %v", spec.Env["NOMAD_META_color"])
 		}
 	})
 }
 
-// TestKilledBetweenStartAndRecord: the driver knows what the record does not.
+// TestKilledBetweenStartAndRecord checks that the agent reattaches to a task whose start it did not record.
 func TestKilledBetweenStartAndRecord(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		dead := g.dead
-		g.m.Hook(func(op string, _ runtime.TaskID) error {
+	withHarness(t, func(t *testing.T, h *harness) {
+		dead := h.dead
+		h.machine.Hook(func(op string, _ runtime.TaskID) error {
 			if op == "after Start" {
 				dead.Store(true)
 				return errCrash
 			}
 			return nil
 		})
-		g.run(service(task("a", nil)))
-		g.m.Hook(nil)
-		g.reopen()
+		h.run(service(task("a", nil)))
+		h.machine.Hook(nil)
+		h.reopen()
 		synctest.Wait()
-		g.wantStatus(allocID, state.ClientRunning)
-		g.wantEvents(allocID, "a", runtime.EventReceived, runtime.EventSetup, runtime.EventReattached)
-		if n := g.m.Starts(taskA); n != 1 {
+		h.wantStatus(allocID, state.ClientRunning)
+		h.wantEvents(allocID, "a", runtime.EventReceived, runtime.EventSetup, runtime.EventReattached)
+		if n := h.machine.Starts(taskA); n != 1 {
 			t.Errorf("%d starts", n)
 		}
 	})
 }
 
-// TestNotEndedBeforeItIsClean: the leader gives resources and ports to others once it hears of the end.
-func TestNotEndedBeforeItIsClean(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+// TestNotTerminalBeforeCleanup checks that an allocation is terminal only after cleanup, because the leader then reuses
+// its resources and ports.
+func TestNotTerminalBeforeCleanup(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		var busy atomic.Bool
 		busy.Store(true)
-		g.change = func(c *runtime.Config) {
+		h.configure = func(c *runtime.Config) {
 			c.Steps = func(runtime.StepInput) []runtime.Step {
 				return []runtime.Step{{Name: "network", Remove: func(context.Context) error {
 					if busy.Load() {
@@ -474,39 +475,39 @@ func TestNotEndedBeforeItIsClean(t *testing.T) {
 				}}}
 			}
 		}
-		g.reopen()
-		g.run(batch(task("a", conf{"run_for": "1s"})))
-		g.sleep(time.Minute)
-		if a := g.wantStatus(allocID, state.ClientRunning); !strings.Contains(a.Description,
+		h.reopen()
+		h.run(batch(task("a", conf{"run_for": "1s"})))
+		h.sleep(time.Minute)
+		if a := h.wantStatus(allocID, state.ClientRunning); !strings.Contains(a.Description,
 			"cannot clean up (network), retrying: address is in use") {
 			t.Errorf("description %q", a.Description)
 		}
-		g.reopen() // and a new life of the agent goes on with it
-		g.sleep(time.Minute)
-		g.wantStatus(allocID, state.ClientRunning)
+		h.reopen() // a restarted agent continues the cleanup
+		h.sleep(time.Minute)
+		h.wantStatus(allocID, state.ClientRunning)
 		busy.Store(false)
-		g.sleep(time.Minute)
-		g.wantStatus(allocID, state.ClientComplete)
-		if n := g.m.Starts(taskA); n != 1 {
+		h.sleep(time.Minute)
+		h.wantStatus(allocID, state.ClientComplete)
+		if n := h.machine.Starts(taskA); n != 1 {
 			t.Errorf("%d starts", n)
 		}
 	})
 }
 
-// TestRecordsAreSynced is the whole way with records that are synced to the disk.
+// TestRecordsAreSynced runs a whole lifecycle with records that are synced to disk.
 func TestRecordsAreSynced(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.change = func(c *runtime.Config) { c.NoSync = false }
-		g.reopen()
-		g.run(service(task("a", nil)))
-		g.reopen()
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.configure = func(c *runtime.Config) { c.NoSync = false }
+		h.reopen()
+		h.run(service(task("a", nil)))
+		h.reopen()
 		synctest.Wait()
-		g.wantStatus(allocID, state.ClientRunning)
-		g.stop(allocID)
-		g.reopen()
-		g.wantStatus(allocID, state.ClientComplete)
-		g.gone(allocID)
-		if found := g.r.Found(); len(found) != 0 {
+		h.wantStatus(allocID, state.ClientRunning)
+		h.stop(allocID)
+		h.reopen()
+		h.wantStatus(allocID, state.ClientComplete)
+		h.remove(allocID)
+		if found := h.runner.Found(); len(found) != 0 {
 			t.Errorf("found %v", found)
 		}
 	})

@@ -11,9 +11,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestHoldSecrets: what a task has in its secrets is in memory and goes with the allocation; files of a task that an
-// older agent started stay where they are.
-func TestHoldSecrets(t *testing.T) {
+// TestMountSecrets checks that a secrets directory is in memory and is removed with the allocation, and that the files
+// of a task started by an older agent stay in place.
+func TestMountSecrets(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("mounting needs root")
 	}
@@ -44,7 +44,7 @@ func TestHoldSecrets(t *testing.T) {
 	if _, err := os.Stat(secrets("old", "token")); err != nil {
 		t.Error(err)
 	}
-	// an artifact comes from the disk
+	// Artifacts are moved in from the disk.
 	from, err := safefs.Openat(unix.AT_FDCWD, dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		t.Fatal(err)

@@ -12,54 +12,55 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// database has every kind of task. Its main task has a shutdown_delay of 3 s and needs 8 s to save.
+// database returns an allocation with every lifecycle type. Its main task has a shutdown_delay of 3 s and takes 8 s to
+// exit.
 func database() runtime.Assigned {
-	tasks := whole(conf{"kill_after": "8s"})
+	tasks := lifecycleTasks(conf{"kill_after": "8s"})
 	tasks[2].KillTimeout = 30 * time.Second
 	tasks[2].ShutdownDelay = 3 * time.Second
 	return service(tasks...)
 }
 
 // shutdown runs Shutdown and checks how long it takes.
-func (g *harness) shutdown(want time.Duration) {
-	g.t.Helper()
+func (h *harness) shutdown(want time.Duration) {
+	h.t.Helper()
 	start := time.Now()
-	if err := g.r.Shutdown(g.t.Context()); err != nil {
-		g.t.Fatal(err)
+	if err := h.runner.Shutdown(h.t.Context()); err != nil {
+		h.t.Fatal(err)
 	}
 	if took := time.Since(start).Truncate(time.Second); took != want {
-		g.t.Errorf("the shutdown took %s, want %s", took, want)
+		h.t.Errorf("the shutdown took %s, want %s", took, want)
 	}
-	g.wantRunning(0)
+	h.wantRunning(0)
 }
 
-func (g *harness) reboot() {
-	g.m.Reboot()
-	g.boot += "+"
-	g.open()
+func (h *harness) reboot() {
+	h.machine.Reboot()
+	h.boot += "+"
+	h.open()
 }
 
 func TestShutdownStopsTasksInOrder(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(database())
-		g.sleep(10 * time.Second)
-		var d diary
-		g.m.Hook(d.note)
-		g.shutdown(11 * time.Second)
-		g.run(database())
-		g.sleep(10 * time.Minute)
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(database())
+		h.sleep(10 * time.Second)
+		var d opLog
+		h.machine.Hook(d.record)
+		h.shutdown(11 * time.Second)
+		h.run(database())
+		h.sleep(10 * time.Minute)
 		d.want(t, "-main -proxy") // one signal each, no poststop task, and no restart
-		stopped := g.wantStatus(allocID, state.ClientPending)
+		stopped := h.wantStatus(allocID, state.ClientPending)
 		if want := "stopped because the node is shutting down"; stopped.Description != want {
 			t.Errorf("the description is %q, want %q", stopped.Description, want)
 		}
 
-		g.kill()
-		g.reboot()
-		g.run(database())
-		g.sleep(10 * time.Second)
-		g.wantRunning(2)
-		main := g.wantStatus(allocID, state.ClientRunning).Tasks["main"]
+		h.kill()
+		h.reboot()
+		h.run(database())
+		h.sleep(10 * time.Second)
+		h.wantRunning(2)
+		main := h.wantStatus(allocID, state.ClientRunning).Tasks["main"]
 		var events []string
 		for _, e := range main.Events {
 			events = append(events, e.Type)
@@ -71,97 +72,97 @@ func TestShutdownStopsTasksInOrder(t *testing.T) {
 	})
 }
 
-// TestShutdownDoesNotCompleteABatchTask: it exits because of the signal, so its work is not done.
+// TestShutdownDoesNotCompleteABatchTask checks that a batch task that exits on the shutdown signal runs again.
 func TestShutdownDoesNotCompleteABatchTask(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		as := batch(quick("main", conf{"run_for": "1m"}))
-		g.run(as)
-		g.sleep(time.Second)
-		g.shutdown(0)
-		g.reopen() // the machine was not rebooted after all
-		g.run(as)
-		g.sleep(59 * time.Second)
-		g.wantStatus(allocID, state.ClientRunning)
-		g.sleep(2 * time.Second)
-		g.wantStatus(allocID, state.ClientComplete)
+	withHarness(t, func(t *testing.T, h *harness) {
+		as := batch(quickRestartTask("main", conf{"run_for": "1m"}))
+		h.run(as)
+		h.sleep(time.Second)
+		h.shutdown(0)
+		h.reopen() // the machine was not rebooted after all
+		h.run(as)
+		h.sleep(59 * time.Second)
+		h.wantStatus(allocID, state.ClientRunning)
+		h.sleep(2 * time.Second)
+		h.wantStatus(allocID, state.ClientComplete)
 	})
 }
 
-func TestShutdownIsBounded(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		main := quick("main", conf{"ignore_term": true})
+func TestShutdownTimeLimit(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		main := quickRestartTask("main", conf{"ignore_term": true})
 		main.ShutdownDelay, main.KillTimeout = time.Hour, time.Hour
-		g.run(service(main))
-		g.sleep(time.Second)
-		g.shutdown(2*time.Minute + 30*time.Second)
+		h.run(service(main))
+		h.sleep(time.Second)
+		h.shutdown(2*time.Minute + 30*time.Second)
 	})
 }
 
 func TestShutdownWaitsForAStartingTask(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		var d diary
-		g.m.Hook(d.note)
-		g.run(service(quick("main", conf{"start_block_for": "4s"})))
-		g.shutdown(4 * time.Second)
+	withHarness(t, func(t *testing.T, h *harness) {
+		var d opLog
+		h.machine.Hook(d.record)
+		h.run(service(quickRestartTask("main", conf{"start_block_for": "4s"})))
+		h.shutdown(4 * time.Second)
 		d.want(t, "+main -main")
 	})
 }
 
-// TestShutdownDuringAStop: the task is not signaled again, and the poststop task runs after the reboot.
+// TestShutdownDuringAStop checks that the task is not signaled again and the poststop task runs after the reboot.
 func TestShutdownDuringAStop(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(database())
-		g.sleep(10 * time.Second)
-		var d diary
-		g.m.Hook(d.note)
-		g.stop(allocID)
-		g.sleep(5 * time.Second)
-		g.shutdown(6 * time.Second)
-		g.kill()
-		g.reboot()
-		g.sleep(time.Minute)
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(database())
+		h.sleep(10 * time.Second)
+		var d opLog
+		h.machine.Hook(d.record)
+		h.stop(allocID)
+		h.sleep(5 * time.Second)
+		h.shutdown(6 * time.Second)
+		h.kill()
+		h.reboot()
+		h.sleep(time.Minute)
 		d.want(t, "-main -proxy +cleanup")
-		g.wantStatus(allocID, state.ClientComplete)
+		h.wantStatus(allocID, state.ClientComplete)
 	})
 }
 
 func TestShutdownNamesTasksThatDoNotStop(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(quick("main", nil)))
-		g.sleep(time.Second)
-		g.m.Hook(func(op string, _ runtime.TaskID) error {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(quickRestartTask("main", nil)))
+		h.sleep(time.Second)
+		h.machine.Hook(func(op string, _ runtime.TaskID) error {
 			if op == fake.OpSignal {
 				return runtime.ErrUnavailable
 			}
 			return nil
 		})
-		if err := g.r.Shutdown(t.Context()); !strings.HasSuffix(fmt.Sprint(err), ": main of allocation a1b2c3d4") {
+		if err := h.runner.Shutdown(t.Context()); !strings.HasSuffix(fmt.Sprint(err), ": main of allocation a1b2c3d4") {
 			t.Errorf("Shutdown returned %v, want the task's name", err)
 		}
 	})
 }
 
 func TestStopTasksWithoutARunner(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(database())
-		g.sleep(10 * time.Second)
-		g.kill()
-		var d diary
-		g.m.Hook(d.note)
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(database())
+		h.sleep(10 * time.Second)
+		h.kill()
+		var d opLog
+		h.machine.Hook(d.record)
 		cfg := runtime.DefaultConfig()
 		cfg.NodeID = "node-1"
-		cfg.Dir = g.dir
-		cfg.BootID = g.boot
-		cfg.Drivers = map[string]runtime.Driver{"fake": fake.New(g.m)}
+		cfg.Dir = h.dir
+		cfg.BootID = h.boot
+		cfg.Drivers = map[string]runtime.Driver{"fake": fake.New(h.machine)}
 		for _, want := range []int{2, 0} {
 			if n, err := runtime.StopTasks(context.Background(), cfg); n != want || err != nil {
 				t.Errorf("StopTasks = %d, %v; want %d", n, err, want)
 			}
 		}
 		d.want(t, "-main -proxy")
-		g.reboot()
-		g.run(database())
-		g.sleep(10 * time.Second)
-		g.wantRunning(2)
+		h.reboot()
+		h.run(database())
+		h.sleep(10 * time.Second)
+		h.wantRunning(2)
 	})
 }

@@ -45,8 +45,8 @@ func TestInterpolation(t *testing.T) {
 		`${env["PATH"]}:${env.A}`:                "/bin:1",
 		`${ env["PATH"] }`:                       "/bin",
 		"app:${A} ${PATH}":                       "app:1 /bin",
-		"${FOO}":                                 "${FOO}",                 // the shell's
-		"${NOMAD_PORT_http:-80}":                 "${NOMAD_PORT_http:-80}", // the shell's too
+		"${FOO}":                                 "${FOO}",                 // left for the shell
+		"${NOMAD_PORT_http:-80}":                 "${NOMAD_PORT_http:-80}", // left for the shell
 		"$HOME $${FOO} ${}":                      "$HOME $${FOO} ${}",
 		"$${attr.kernel.name}":                   "${attr.kernel.name}",
 		"${other.thing}":                         "${other.thing}",
@@ -59,10 +59,10 @@ func TestInterpolation(t *testing.T) {
 		}
 	}
 	for in, want := range map[string]string{
-		"${attr.kernel.nam}":  "${attr.kernel.nam} is not known on this node, did you mean ${attr.kernel.name}",
+		"${attr.kernel.nam}":  "${attr.kernel.nam} is not defined on this node, did you mean ${attr.kernel.name}",
 		"${NOMAD_PORT_htp}":   "did you mean ${NOMAD_PORT_http}",
 		"${meta.rak}":         "did you mean ${meta.rack}",
-		`${env["NO_SUCH"]}`:   "${env.NO_SUCH} is not known on this node",
+		`${env["NO_SUCH"]}`:   "${env.NO_SUCH} is not defined on this node",
 		"a ${node.unique.ip}": "did you mean ${node.unique.id}",
 	} {
 		_, err := runtime.Expand(testNode, env, in)
@@ -99,11 +99,11 @@ func TestInterpolationOfConfig(t *testing.T) {
 	}
 	_, err = runtime.Expand(testNode, nil, map[string]any{"args": []any{"x", "${meta.nope}"}})
 	if err == nil || !strings.HasPrefix(err.Error(), "config.args[1]: ") {
-		t.Errorf("the error does not say where: %v", err)
+		t.Errorf("the error has no location: %v", err)
 	}
 }
 
-// TestVariablesInConfig: a name alone is a variable of the task, but in a script it is the shell's.
+// TestVariablesInConfig checks that a bare name resolves to the task's environment, except in a shell script.
 func TestVariablesInConfig(t *testing.T) {
 	env := map[string]string{"TAG": "v2", "TOKEN": `a"b $c`, "NOMAD_TASK_DIR": "/local"}
 	for _, c := range []struct{ in, want map[string]any }{
@@ -122,7 +122,7 @@ func TestVariablesInConfig(t *testing.T) {
 }
 
 func TestEnvironment(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		a := task("a", conf{"stdout": "${NOMAD_ADDR_http} ${GREETING} ${env[\"GREETING\"]}"})
 		a.Env = map[string]string{"GREETING": "from ${node.unique.name}", "FOR_SHELL": "${HOME}"}
 		a.Meta = map[string]string{"color": "red", "with-dash": "x", "app.name": "dotted", "app_port": "own",
@@ -136,17 +136,17 @@ func TestEnvironment(t *testing.T) {
 			{Label: "admin-ui", HostIP: "fd00::5", HostPort: 21001, To: 21001},
 		}
 		as.Alloc.Index = 2
-		g.change = func(c *runtime.Config) { c.Cgroup = "/drover/node-1" }
-		g.reopen()
-		g.run(as)
-		spec, ok := g.m.Spec(taskA)
+		h.configure = func(c *runtime.Config) { c.Cgroup = "/drover/node-1" }
+		h.reopen()
+		h.run(as)
+		spec, ok := h.machine.Spec(taskA)
 		if !ok {
-			t.Fatalf("%s", describe(g.view(allocID)))
+			t.Fatalf("%s", describe(h.view(allocID)))
 		}
 		for name, want := range map[string]string{
 			"ALLOC_ID": allocID, "SHORT_ALLOC_ID": "a1b2c3d4", "ALLOC_NAME": "web.g[0]", "ALLOC_INDEX": "2",
 			"TASK_NAME": "a", "GROUP_NAME": "g", "JOB_ID": "web", "JOB_NAME": "web", "NAMESPACE": "default",
-			"REGION": "north", // the node's: the job may say another
+			"REGION": "north", // the node's region, not the job's
 			"DC":     "dc1", "ALLOC_DIR": "/alloc", "TASK_DIR": "/local", "SECRETS_DIR": "/secrets",
 			"CPU_LIMIT": "500", "MEMORY_LIMIT": "256", "PARENT_CGROUP": "/drover/node-1/" + allocID,
 			"IP_http": "10.0.0.5", "PORT_http": "8080", "ADDR_http": "10.0.0.5:21000",
@@ -182,14 +182,15 @@ func TestEnvironment(t *testing.T) {
 	})
 }
 
-// TestVolumes: a task gets the volume of its node and its index, as strictly as the job, the task or the node say.
+// TestVolumes checks that a task gets the volume for its node and index, read-only if the job, the task or the node
+// specifies it.
 func TestVolumes(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		node := *testNode
 		node.HostVolumes = map[string]state.HostVolume{"pg[1]": {Path: "/srv/pg1"},
 			"certs": {Path: "/c", ReadOnly: true}}
-		g.change = func(c *runtime.Config) { c.Node = func() *state.Node { return &node } }
-		g.reopen()
+		h.configure = func(c *runtime.Config) { c.Node = func() *state.Node { return &node } }
+		h.reopen()
 		a := task("a", nil)
 		a.VolumeMounts = []state.VolumeMount{{Volume: "data", Destination: "/data/${NOMAD_ALLOC_INDEX}"},
 			{Volume: "certs", Destination: "/certs", PropagationMode: "host-to-task"}}
@@ -197,8 +198,8 @@ func TestVolumes(t *testing.T) {
 		as.Alloc.Index = 1
 		as.Job.TaskGroups[1].Volumes = map[string]state.VolumeRequest{"data": {Source: "pg", PerAlloc: true},
 			"certs": {Source: "certs"}}
-		g.run(as)
-		spec, _ := g.m.Spec(taskA)
+		h.run(as)
+		spec, _ := h.machine.Spec(taskA)
 		want := []runtime.VolumeMount{{Name: "pg[1]", Source: "/srv/pg1", Destination: "/data/1"},
 			{Name: "certs", Source: "/c", Destination: "/certs", ReadOnly: true, Propagation: "host-to-task"}}
 		if diff := cmp.Diff(want, spec.Volumes); diff != "" {
@@ -209,32 +210,32 @@ func TestVolumes(t *testing.T) {
 
 func TestFindVolumes(t *testing.T) {
 	dir := t.TempDir()
-	exists, missing := runtime.FindVolumes(map[string]state.HostVolume{"a": {Path: dir}, "b": {Path: dir + "/b"},
+	found, missing := runtime.FindVolumes(map[string]state.HostVolume{"a": {Path: dir}, "b": {Path: dir + "/b"},
 		"c": {Path: "/etc/passwd"}})
-	if len(exists) != 1 || exists["a"] != (state.HostVolume{Path: dir}) || len(missing) != 2 ||
+	if len(found) != 1 || found["a"] != (state.HostVolume{Path: dir}) || len(missing) != 2 ||
 		missing[1] != "c at /etc/passwd" {
-		t.Errorf("found %v, missing %v", exists, missing)
+		t.Errorf("found %v, missing %v", found, missing)
 	}
 }
 
-// outside is a driver whose tasks see the host's paths.
-type outside struct{ *fake.Driver }
+// nativeDriver is a driver whose tasks see host paths.
+type nativeDriver struct{ *fake.Driver }
 
-func (outside) InContainer() bool { return false }
+func (nativeDriver) InContainer() bool { return false }
 
 func TestEnvironmentOutsideContainers(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.change = func(c *runtime.Config) {
-			c.Drivers = map[string]runtime.Driver{"exec": outside{g.d}}
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.configure = func(c *runtime.Config) {
+			c.Drivers = map[string]runtime.Driver{"exec": nativeDriver{h.driver}}
 			c.HostEnv = map[string]string{"PATH": "/usr/bin"}
 		}
-		g.reopen()
+		h.reopen()
 		a := task("a", nil)
 		a.Driver = "raw_exec"
 		a.LogConfig.Disabled = true
-		g.run(service(a))
-		spec, _ := g.m.Spec(taskA)
-		want := filepath.Join(g.dir, "allocs", allocID)
+		h.run(service(a))
+		spec, _ := h.machine.Spec(taskA)
+		want := filepath.Join(h.dir, "allocs", allocID)
 		if spec.Env["NOMAD_ALLOC_DIR"] != want+"/alloc" || spec.Env["NOMAD_TASK_DIR"] != want+"/a/local" ||
 			spec.Env["NOMAD_SECRETS_DIR"] != want+"/a/secrets" || spec.Env["PATH"] != "/usr/bin" {
 			t.Errorf("%v", spec.Env)
@@ -243,10 +244,10 @@ func TestEnvironmentOutsideContainers(t *testing.T) {
 }
 
 func TestUnresolvedIsASetupFailure(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", conf{"stdout": "${attr.kernel.nam}"})))
-		a := g.wantStatus(allocID, state.ClientFailed)
-		g.wantEvents(allocID, "a", runtime.EventReceived, runtime.EventSetup, runtime.EventSetupFailure,
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", conf{"stdout": "${attr.kernel.nam}"})))
+		a := h.wantStatus(allocID, state.ClientFailed)
+		h.wantEvents(allocID, "a", runtime.EventReceived, runtime.EventSetup, runtime.EventSetupFailure,
 			runtime.EventNotRestarting)
 		if !strings.Contains(a.Description, "did you mean ${attr.kernel.name}") {
 			t.Errorf("%s", a.Description)
@@ -254,7 +255,7 @@ func TestUnresolvedIsASetupFailure(t *testing.T) {
 	})
 }
 
-func TestJudgeRestart(t *testing.T) {
+func TestDecideRestart(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	fail := state.RestartPolicy{Attempts: 2, Interval: time.Minute, Delay: 8 * time.Second, Mode: state.RestartModeFail}
 	delay := fail
@@ -271,27 +272,28 @@ func TestJudgeRestart(t *testing.T) {
 	}{
 		{"first", fail, 0, 0, true, 8 * time.Second, 1},
 		{"second", fail, 30 * time.Second, 1, true, 8 * time.Second, 2},
-		{"used up", fail, 30 * time.Second, 2, false, 0, 2},
-		{"used up at the end of the interval", fail, 59 * time.Second, 2, false, 0, 2},
+		{"exhausted", fail, 30 * time.Second, 2, false, 0, 2},
+		{"exhausted at the end of the interval", fail, 59 * time.Second, 2, false, 0, 2},
 		{"a new interval", fail, 60 * time.Second, 2, true, 8 * time.Second, 1},
 		{"a clock that was set back", fail, -time.Hour, 2, true, 8 * time.Second, 1},
-		{"used up, mode delay", delay, 45 * time.Second, 2, true, 23 * time.Second, 1},
+		{"exhausted, mode delay", delay, 45 * time.Second, 2, true, 23 * time.Second, 1},
 		{"no attempts", never, 0, 0, false, 0, 0},
 	} {
-		restart, d, reason, left := runtime.JudgeRestart(c.policy, now.Add(-c.since), c.count, now, taskA, 1)
+		restart, d, reason, left := runtime.DecideRestart(c.policy, now.Add(-c.since), c.count, now, taskA, 1)
 		if restart != c.restart || left != c.left || reason == "" {
 			t.Errorf("%s: restart %v, count %d (%s), want %v, %d", c.name, restart, left, reason, c.restart, c.left)
 		}
 		if restart && (d < c.min || d > c.min+c.policy.Delay/4) {
 			t.Errorf("%s: delay %s, want %s and up to a quarter of %s", c.name, d, c.min, c.policy.Delay)
 		}
-		if _, again, _, _ := runtime.JudgeRestart(c.policy, now.Add(-c.since), c.count, now, taskA, 1); again != d {
-			t.Errorf("%s: delay %s, then %s", c.name, d, again)
+		if _, repeated, _, _ := runtime.DecideRestart(c.policy, now.Add(-c.since), c.count, now, taskA,
+			1); repeated != d {
+			t.Errorf("%s: delay %s, then %s", c.name, d, repeated)
 		}
 	}
 	low, high := time.Duration(math.MaxInt64), time.Duration(0)
 	for run := range 200 {
-		_, d, _, _ := runtime.JudgeRestart(fail, now, 0, now, taskA, run)
+		_, d, _, _ := runtime.DecideRestart(fail, now, 0, now, taskA, run)
 		low, high = min(low, d), max(high, d)
 	}
 	if low > 8100*time.Millisecond || high < 9900*time.Millisecond || high > 10*time.Second {
@@ -300,7 +302,7 @@ func TestJudgeRestart(t *testing.T) {
 }
 
 func TestDirectories(t *testing.T) {
-	old := unix.Umask(0o077) // modes do not depend on it
+	old := unix.Umask(0o077) // the modes must not depend on the umask
 	defer unix.Umask(old)
 	dir := t.TempDir()
 	tasks := []state.Task{{Name: "web"}, {Name: "db", User: "1000:1001"}}
@@ -323,10 +325,10 @@ func TestDirectories(t *testing.T) {
 	}
 }
 
-// TestGiveSecrets: the directory and what the agent put there belong to the task's user, nothing else does.
+// TestGiveSecrets checks that only the directory and its root-owned files change their owner.
 func TestGiveSecrets(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("needs root to give files away")
+		t.Skip("requires root to change file owners")
 	}
 	dir := filepath.Join(t.TempDir(), "secrets")
 	outside := filepath.Join(t.TempDir(), "outside")
@@ -355,11 +357,11 @@ func TestGiveSecrets(t *testing.T) {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
 	if err := runtime.GiveSecrets(filepath.Join(dir, "nothere"), 1, 1); err == nil {
-		t.Error("a directory that is not there was given away")
+		t.Error("GiveSecrets succeeded for a missing directory")
 	}
 }
 
-// TestHostileLinks: a task is root in its container and may replace what is below /alloc.
+// TestHostileLinks covers a task that is root in its container and replaces files below /alloc with symbolic links.
 func TestHostileLinks(t *testing.T) {
 	dir, host := t.TempDir(), t.TempDir()
 	tasks := []state.Task{{Name: "web"}}
@@ -379,7 +381,7 @@ func TestHostileLinks(t *testing.T) {
 	if err := runtime.MakeLogs(dir, spec); err == nil {
 		t.Error("a link as log file was followed")
 	}
-	if err := runtime.FileReader(dir, "alloc/logs/web.stdout", nil2).Read(t.Context(), 0, false,
+	if err := runtime.FileReader(dir, "alloc/logs/web.stdout", alwaysFinished).Read(t.Context(), 0, false,
 		func(int64, []byte) error {
 			t.Error("read through a link")
 			return nil
@@ -429,18 +431,19 @@ func TestRemoveUnmounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(victim); err != nil {
-		t.Errorf("what was mounted was emptied: %v", err)
+		t.Errorf("the contents of a mount were deleted: %v", err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the directory is still there: %v", err)
 	}
 }
 
-func TestExpansionIsBounded(t *testing.T) {
+func TestExpansionLimit(t *testing.T) {
 	env := map[string]string{"A": strings.Repeat("x", 1<<20)}
 	for _, args := range [][]string{{strings.Repeat("${A}", 100_000)}, slices.Repeat([]string{"${A}"}, 100_000)} {
 		_, err := runtime.ExpandConfig(env, map[string]any{"args": args})
-		if !errors.Is(err, runtime.ErrNotRetryable) || !strings.Contains(err.Error(), "expand to more than 8 MiB") {
+		if !errors.Is(err, runtime.ErrNotRetryable) ||
+			!strings.Contains(err.Error(), "interpolation produces more than 8 MiB") {
 			t.Errorf("%d arguments: %v", len(args), err)
 		}
 	}

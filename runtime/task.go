@@ -199,8 +199,8 @@ func (t *task) awaitStart(ctx context.Context) bool {
 
 // awaitRestartDelay waits for the restart policy's delay, unless the task is killed or a user restarts it.
 func (t *task) awaitRestartDelay(wait time.Duration) {
-	due := time.NewTimer(wait)
-	defer due.Stop()
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
 	for {
 		changed := t.a.recordChanged.wait()
 		if t.record().DueAt == 0 {
@@ -208,7 +208,7 @@ func (t *task) awaitRestartDelay(wait time.Duration) {
 		}
 		select {
 		case <-changed:
-		case <-due.C:
+		case <-timer.C:
 			return
 		case <-t.killCtx.Done():
 			return
@@ -368,11 +368,11 @@ func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restart
 		startedAt.Sub(x.At) < maxStartLag {
 		x.At = startedAt
 	}
-	ended := exitEvent(x)
+	exited := exitEvent(x)
 	finish := func(tr *taskRecord) {
-		tr.State.FinishedAt = ended.Time
+		tr.State.FinishedAt = exited.Time
 		if tr.State.StartedAt == 0 { // the agent died before it recorded the start
-			tr.State.StartedAt = ended.Time
+			tr.State.StartedAt = exited.Time
 		}
 	}
 	markDead := func(tr *taskRecord) {
@@ -385,27 +385,27 @@ func (t *task) recordExit(ctx context.Context, x Exit, kill *killReason, restart
 	}
 	switch {
 	case kill != nil:
-		t.persist(ctx, markDead, ended, newEvent(EventKilled, "%s", kill.message))
+		t.persist(ctx, markDead, exited, newEvent(EventKilled, "%s", kill.message))
 	case restartReason == shutdownReason:
-		t.persist(ctx, markPending, ended)
+		t.persist(ctx, markPending, exited)
 	case restartReason != "":
 		t.persist(ctx, func(tr *taskRecord) {
 			markPending(tr)
 			tr.State.Restarts++
-		}, ended, newEvent(EventRestarting, "%s", restartReason))
+		}, exited, newEvent(EventRestarting, "%s", restartReason))
 	case x.Success() && !t.a.record().restartsOnSuccess(t.name):
-		t.persist(ctx, markDead, ended)
+		t.persist(ctx, markDead, exited)
 	case x.Success():
-		t.applyRestartPolicy(ctx, exitMessage(x), finish, ended)
+		t.applyRestartPolicy(ctx, exitMessage(x), finish, exited)
 	case t.isPoststop() && x.Signal == int(syscall.SIGKILL) && !x.OOM: // a user has killed a hanging poststop task
-		t.persist(ctx, markDead, ended, newEvent(EventNotRestarting,
+		t.persist(ctx, markDead, exited, newEvent(EventNotRestarting,
 			"a poststop task that was killed is not restarted"))
 	default:
 		crash := t.crashTail(ctx, x)
 		t.applyRestartPolicy(ctx, exitMessage(x), func(tr *taskRecord) {
 			finish(tr)
 			tr.State.Crash = crash
-		}, ended)
+		}, exited)
 	}
 }
 

@@ -15,21 +15,21 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// slowPeer is a machine that has one image and gives it away a little at a time.
+// slowPeer is a node that has one image and serves it slowly.
 type slowPeer struct {
-	has   *fake.Driver
+	store *fake.Driver
 	image *runtime.ClusterImage
 	pause time.Duration // before each read
 }
 
 func newSlowPeer(t *testing.T, size int, pause time.Duration) *slowPeer {
 	t.Helper()
-	p := &slowPeer{has: fake.New(fake.NewMachine()), pause: pause}
+	p := &slowPeer{store: fake.New(fake.NewMachine()), pause: pause}
 	data := make([]byte, size)
 	for i := range data {
-		data[i] = byte(i >> (16 + 8*(i%2))) // no two parts are the same
+		data[i] = byte(i >> (16 + 8*(i%2))) // make every blob distinct
 	}
-	got, err := p.has.ImportImage(t.Context(), bytes.NewReader(data), "app:1")
+	got, err := p.store.ImportImage(t.Context(), bytes.NewReader(data), "app:1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func (p *slowPeer) FindImage(context.Context, string) (*runtime.ClusterImage, er
 
 func (p *slowPeer) ReadBlob(ctx context.Context, _ runtime.ImageHolder, digest string, offset int64) (io.ReadCloser,
 	error) {
-	b, err := p.has.OpenBlob(ctx, digest)
+	b, err := p.store.OpenBlob(ctx, digest)
 	if err != nil {
 		return nil, err
 	}
@@ -59,16 +59,17 @@ type slowReader struct {
 }
 
 func (r *slowReader) Read(b []byte) (int, error) {
-	time.Sleep(r.pause) // in a bubble
+	time.Sleep(r.pause) // virtual time
 	return r.Reader.Read(b)
 }
 
-// downloads are the messages that a download left, in the order in which they were seen, looking every half second.
-func downloads(t *testing.T, g *harness, until string) (seen []string) {
+// downloadMessages polls every half second until the allocation has the given status, and returns the distinct download
+// messages in order.
+func downloadMessages(t *testing.T, h *harness, until string) (seen []string) {
 	t.Helper()
 	for range 1000 {
-		g.sleep(time.Second / 2)
-		a := g.view(allocID)
+		h.sleep(time.Second / 2)
+		a := h.view(allocID)
 		n := 0
 		for _, e := range a.Tasks["a"].Events {
 			if e.Type != runtime.EventDownloading {
@@ -80,7 +81,7 @@ func downloads(t *testing.T, g *harness, until string) (seen []string) {
 			}
 		}
 		if n > 1 {
-			t.Fatalf("a download is %d events: %s", n, describe(a))
+			t.Fatalf("one download produced %d events: %s", n, describe(a))
 		}
 		if a.Status == until {
 			return seen
@@ -90,12 +91,12 @@ func downloads(t *testing.T, g *harness, until string) (seen []string) {
 	return nil
 }
 
-// TestDownloadShowsHowFarItIs: bytes of total, as one event that is told anew a bounded number of times.
-func TestDownloadShowsHowFarItIs(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.d.UseImages(newSlowPeer(t, 30<<20, time.Second/8)) // 480 parts: a minute
-		g.run(service(task("a", conf{"image": "app:1"})))
-		seen := downloads(t, g, "running")
+// TestDownloadProgress checks that progress is a single event that is updated a limited number of times.
+func TestDownloadProgress(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.driver.UseImages(newSlowPeer(t, 30<<20, time.Second/8)) // 480 blobs take a minute
+		h.run(service(task("a", conf{"image": "app:1"})))
+		seen := downloadMessages(t, h, "running")
 		if len(seen) < 6 || len(seen) > 13 {
 			t.Errorf("%d messages: %q", len(seen), seen)
 		}
@@ -106,37 +107,37 @@ func TestDownloadShowsHowFarItIs(t *testing.T) {
 		} else if i := slices.IndexFunc(seen[1:n-1], func(m string) bool { return !middle.MatchString(m) }); i >= 0 {
 			t.Errorf("between: %q", seen)
 		}
-		if events := g.view(allocID).Tasks["a"].Events; events[len(events)-1].Type != runtime.EventStarted {
+		if events := h.view(allocID).Tasks["a"].Events; events[len(events)-1].Type != runtime.EventStarted {
 			t.Errorf("last event %+v", events[len(events)-1])
 		}
 	})
 }
 
-// TestQuickDownloadIsNoEvent: what is there at once is not worth a line.
-func TestQuickDownloadIsNoEvent(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.d.UseImages(newSlowPeer(t, 1<<20, time.Millisecond))
-		g.run(service(task("a", conf{"image": "app:1"})))
-		if seen := downloads(t, g, "running"); len(seen) != 0 {
-			t.Errorf("told: %q", seen)
+// TestQuickDownloadHasNoEvent checks that a fast pull adds no event.
+func TestQuickDownloadHasNoEvent(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.driver.UseImages(newSlowPeer(t, 1<<20, time.Millisecond))
+		h.run(service(task("a", conf{"image": "app:1"})))
+		if seen := downloadMessages(t, h, "running"); len(seen) != 0 {
+			t.Errorf("download events: %q", seen)
 		}
 	})
 }
 
-// TestDownloadThatFails: the event stays, and the reason comes after it.
-func TestDownloadThatFails(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+// TestDownloadFailure checks that the download event stays and is followed by the error.
+func TestDownloadFailure(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		p := newSlowPeer(t, 1<<20, time.Second)
 		p.image.From = nil
-		g.d.UseImages(p)
-		g.run(service(task("a", conf{"image": "app:1"})))
-		g.sleep(6 * time.Minute)
-		a := g.view(allocID)
+		h.driver.UseImages(p)
+		h.run(service(task("a", conf{"image": "app:1"})))
+		h.sleep(6 * time.Minute)
+		a := h.view(allocID)
 		events := a.Tasks["a"].Events
 		i := slices.IndexFunc(events, func(e state.TaskEvent) bool { return e.Type == runtime.EventDownloading })
 		j := slices.IndexFunc(events, func(e state.TaskEvent) bool {
 			return strings.Contains(e.Message,
-				"no node that has it is left")
+				"no remaining node has the image")
 		})
 		if i < 0 || j < i {
 			t.Errorf("events: %s", describe(a))

@@ -115,13 +115,13 @@ func (s *serviceReader) withOwn(allocID string, k state.ServiceKey, all []Servic
 		return all
 	}
 	// Each own instance goes back behind the instances that preceded it, so that the order does not change either.
-	at := 0
+	pos := 0
 	for _, before := range s.own[k] {
 		if isOwn(before) {
-			all = slices.Insert(all, at, before)
-			at++
+			all = slices.Insert(all, pos, before)
+			pos++
 		} else if i := slices.IndexFunc(all, func(i ServiceInstance) bool { return i.ID == before.ID }); i >= 0 {
-			at = i + 1
+			pos = i + 1
 		}
 	}
 	return all

@@ -10,7 +10,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestTemplatesFindServices: templates read who serves, and only a change of what they read has them looked at again.
+// TestTemplatesFindServices checks that templates list ready instances and re-render only when a service that they read
+// changes.
 func TestTemplatesFindServices(t *testing.T) {
 	web := state.NetService{Namespace: "default", Name: "web", Number: 1, Endpoints: []state.Endpoint{
 		{AllocID: "a", Node: 1, Port: 20001, Tags: "blue\nfast"},
@@ -22,41 +23,41 @@ func TestTemplatesFindServices(t *testing.T) {
 	v := &serviceReader{table: func() *state.NetTable { return table }}
 	alloc := &state.Alloc{AllocGroup: &state.AllocGroup{Namespace: "default"}}
 	if _, err := v.read(alloc, "service", []string{"web"}, false); !errors.Is(err, ErrUnavailable) {
-		t.Errorf("before the servers said anything: %v", err)
+		t.Errorf("without a service table: %v", err)
 	}
 	table, _ = table.With(update)
-	for question, want := range map[string]string{
+	for call, want := range map[string]string{
 		"service web":             "10.0.0.1:20001 10.64.2.2:80",
 		"service fast.web|any":    "10.0.0.1:20001",
 		"nomadService green.web":  "10.64.2.2:80",
 		"nomadService 5 key web":  "10.0.0.1:20001 10.64.2.2:80",
 		"nomadService 1 key none": "",
 	} {
-		words := strings.Fields(question)
+		words := strings.Fields(call)
 		got, err := v.read(alloc, words[0], words[1:], false)
 		found, _ := got.([]ServiceInstance)
-		var places []string
+		var addrs []string
 		for _, i := range found {
 			text, _ := json.Marshal(i.Port)
-			places = append(places, i.Address+":"+string(text))
+			addrs = append(addrs, i.Address+":"+string(text))
 		}
-		if len(places) == 2 && places[0] > places[1] { // the order is that of the key
-			places[0], places[1] = places[1], places[0]
+		if len(addrs) == 2 && addrs[0] > addrs[1] { // the order depends on the key
+			addrs[0], addrs[1] = addrs[1], addrs[0]
 		}
-		if strings.Join(places, " ") != want || err != nil {
-			t.Errorf("%s: %v, %v, want %s", question, places, err, want)
+		if strings.Join(addrs, " ") != want || err != nil {
+			t.Errorf("%s: %v, %v, want %s", call, addrs, err, want)
 		}
 	}
 	if v.changed() {
-		t.Error("nothing has changed")
+		t.Error("changed() = true without a change")
 	}
 	table, _ = table.With(&state.NetUpdate{Services: []state.NetService{{Namespace: "default", Name: "other"}}})
 	if v.changed() {
-		t.Error("nobody asked for what has changed")
+		t.Error("changed() = true for a service that was not read")
 	}
 	web.Endpoints = web.Endpoints[:1]
 	table, _ = table.With(&state.NetUpdate{Services: []state.NetService{web}})
 	if !v.changed() {
-		t.Error("an allocation has left, and templates are not told")
+		t.Error("changed() = false after an instance was removed")
 	}
 }

@@ -194,13 +194,13 @@ func (w *templateWatcher) plan(ctx context.Context, r *renderer, i int, u *templ
 		return nil
 	}
 	delete(w.failures, i)
-	begun := slices.Contains(u.changed, i)
-	if out.Digest == u.digests[i] && !begun || r.files[i].hasContent(out.Text) {
+	inProgress := slices.Contains(u.changed, i)
+	if out.Digest == u.digests[i] && !inProgress || r.files[i].hasContent(out.Text) {
 		u.digests[i], u.reads[i] = out.Digest, out.reads
 		delete(w.debounce, i)
 		return nil
 	}
-	if !begun {
+	if !inProgress {
 		if !w.mayApply(i, tpl, out, u) {
 			return nil
 		}
@@ -233,14 +233,14 @@ func (w *templateWatcher) mayApply(i int, tpl *state.Template, out rendering, u 
 // debounceElapsed reports whether a changed template has had the same result for its wait's min, or has been changing
 // for its max.
 func (w *templateWatcher) debounceElapsed(i int, tpl *state.Template, out rendering) bool {
-	minWait, limit := time.Duration(0), time.Duration(0)
+	minWait, maxWait := time.Duration(0), time.Duration(0)
 	switch wait := tpl.Wait; {
 	case wait != nil && wait.Max == 0:
-		minWait, limit = wait.Min, 4*wait.Min
+		minWait, maxWait = wait.Min, 4*wait.Min
 	case wait != nil:
-		minWait, limit = wait.Min, wait.Max
+		minWait, maxWait = wait.Min, wait.Max
 	case out.readsServices:
-		minWait, limit = defaultWaitMin, defaultWaitMax
+		minWait, maxWait = defaultWaitMin, defaultWaitMax
 	}
 	now, d := time.Now(), w.debounce[i]
 	if d == nil {
@@ -250,7 +250,7 @@ func (w *templateWatcher) debounceElapsed(i int, tpl *state.Template, out render
 	if d.digest != out.Digest {
 		d.digest, d.last = out.Digest, now
 	}
-	left := min(minWait-now.Sub(d.last), limit-now.Sub(d.first))
+	left := min(minWait-now.Sub(d.last), maxWait-now.Sub(d.first))
 	if d.elapsed = d.elapsed || left <= 0; !d.elapsed {
 		w.dueBy(now.Add(left))
 	}

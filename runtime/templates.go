@@ -31,8 +31,8 @@ type TaskFile struct {
 
 // resolvePath interpolates a path from a job file and returns it relative to the allocation's directory.
 func (in envInput) resolvePath(s scope, written string,
-	read func(string) (dir, stopWatchers string, err error)) (string, error) {
-	dir, stopWatchers := "", ""
+	read func(string) (dir, rest string, err error)) (string, error) {
+	dir, rest := "", ""
 	expanded, err := s.expand(written)
 	if err == nil && len(expanded) > unix.PathMax {
 		err = fmt.Errorf("the path is longer than %d bytes", unix.PathMax)
@@ -45,15 +45,15 @@ func (in envInput) resolvePath(s scope, written string,
 				break
 			}
 		}
-		dir, stopWatchers, err = read(expanded)
+		dir, rest, err = read(expanded)
 	}
 	if err != nil {
 		return "", fmt.Errorf("%s: %w: %w", written, err, ErrNotRetryable)
 	}
 	if dir == sharedName {
-		return path.Join(dir, stopWatchers), nil
+		return path.Join(dir, rest), nil
 	}
-	return path.Join(in.task.Name, dir, stopWatchers), nil
+	return path.Join(in.task.Name, dir, rest), nil
 }
 
 // templateFiles returns the destination of each of the task's templates, in job order.

@@ -10,80 +10,82 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// limited is a batch allocation that may run for an hour.
-func limited(tasks ...state.Task) runtime.Assigned {
+// withTimeLimit returns a batch allocation with a max_run_duration of one hour.
+func withTimeLimit(tasks ...state.Task) runtime.Assigned {
 	as := batch(tasks...)
 	as.Job.TaskGroups[1].MaxRunDuration = time.Hour
 	return as
 }
 
-const overdue = "allocation exceeded max_run_duration, 1h"
+const timedOutMessage = "allocation exceeded max_run_duration, 1h"
 
-// TestMaxRunDuration: the time counts from when the allocation came to the node, whatever restarts or never starts, and
-// what is ended is complete, and not restarted or cleaned up after.
+// TestMaxRunDuration checks that the time counts from the allocation's arrival on the node, regardless of restarts. An
+// allocation that times out is complete, and starts no further task.
 func TestMaxRunDuration(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		as   runtime.Assigned
 	}{
-		{"hangs", limited(quick("main", nil))},
-		{"a prestart task hangs", limited(hooked("prestart", "main", nil), quick("late", nil))},
-		{"was restarted", limited(quick("main", conf{"run_for": "40m", "exit_code": 1}))},
-		{"what cleans up is not started", limited(quick("main", nil), hooked("poststop", "late", nil))},
-		{"does not listen", limited(quick("main", conf{"ignore_term": true}))},
+		{"hangs", withTimeLimit(quickRestartTask("main", nil))},
+		{"a prestart task hangs", withTimeLimit(hookTask("prestart", "main", nil), quickRestartTask("late", nil))},
+		{"was restarted", withTimeLimit(quickRestartTask("main", conf{"run_for": "40m", "exit_code": 1}))},
+		{"poststop task is not started", withTimeLimit(quickRestartTask("main", nil), hookTask("poststop", "late",
+			nil))},
+		{"ignores SIGTERM", withTimeLimit(quickRestartTask("main", conf{"ignore_term": true}))},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, g *harness) {
-				g.run(c.as)
-				g.sleep(time.Hour - time.Second)
-				if is := g.view(allocID).Status; is != state.ClientRunning && is != state.ClientPending {
-					t.Errorf("it is %s a second before its time is over", is)
+			withHarness(t, func(t *testing.T, h *harness) {
+				h.run(c.as)
+				h.sleep(time.Hour - time.Second)
+				if status := h.view(allocID).Status; status != state.ClientRunning && status != state.ClientPending {
+					t.Errorf("status is %s one second before the deadline", status)
 				}
-				g.sleep(12 * time.Second)
-				a := g.wantStatus(allocID, state.ClientComplete)
-				if a.Description != overdue {
-					t.Errorf("the allocation says %q", a.Description)
+				h.sleep(12 * time.Second)
+				a := h.wantStatus(allocID, state.ClientComplete)
+				if a.Description != timedOutMessage {
+					t.Errorf("description = %q", a.Description)
 				}
 				reported := false
 				for _, e := range a.Tasks["main"].Events {
-					reported = reported || e.Type == runtime.EventTimedOut && e.Message == overdue
+					reported = reported || e.Type == runtime.EventTimedOut && e.Message == timedOutMessage
 				}
 				if !reported {
-					t.Errorf("no event tells why: %s", describe(a))
+					t.Errorf("no Timed Out event: %s", describe(a))
 				}
-				starts := g.m.Starts(runtime.TaskID{AllocID: allocID, Task: "main"})
-				g.sleep(time.Hour)
-				if n := g.m.Starts(runtime.TaskID{AllocID: allocID, Task: "main"}); n != starts {
-					t.Errorf("it was started again")
+				starts := h.machine.Starts(runtime.TaskID{AllocID: allocID, Task: "main"})
+				h.sleep(time.Hour)
+				if n := h.machine.Starts(runtime.TaskID{AllocID: allocID, Task: "main"}); n != starts {
+					t.Errorf("the task was restarted")
 				}
-				if g.m.Starts(runtime.TaskID{AllocID: allocID, Task: "late"}) > 0 {
-					t.Errorf("a task was started when the time was over")
+				if h.machine.Starts(runtime.TaskID{AllocID: allocID, Task: "late"}) > 0 {
+					t.Errorf("a task started after the deadline")
 				}
 			})
 		})
 	}
 }
 
-// TestMaxRunDurationOfWhatNeverStarts: waiting for an image, a registry or a driver takes time, too.
-func TestMaxRunDurationOfWhatNeverStarts(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.m.Hook(func(op string, _ runtime.TaskID) error {
+// TestMaxRunDurationWhilePending checks that waiting for an image, a registry or a driver counts towards the limit.
+func TestMaxRunDurationWhilePending(t *testing.T) {
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.machine.Hook(func(op string, _ runtime.TaskID) error {
 			if op == fake.OpStart {
 				return runtime.ErrUnavailable
 			}
 			return nil
 		})
-		g.run(limited(quick("main", nil)))
-		g.sleep(time.Hour - time.Second)
-		g.wantStatus(allocID, state.ClientPending)
-		g.sleep(12 * time.Second)
-		if a := g.wantStatus(allocID, state.ClientComplete); a.Description != overdue {
-			t.Errorf("the allocation says %q", a.Description)
+		h.run(withTimeLimit(quickRestartTask("main", nil)))
+		h.sleep(time.Hour - time.Second)
+		h.wantStatus(allocID, state.ClientPending)
+		h.sleep(12 * time.Second)
+		if a := h.wantStatus(allocID, state.ClientComplete); a.Description != timedOutMessage {
+			t.Errorf("description = %q", a.Description)
 		}
 	})
 }
 
-// TestMaxRunDurationWithoutAgent: time passes while no agent runs, and what ended well meanwhile has ended well.
+// TestMaxRunDurationWithoutAgent checks that the time also counts while the agent is down, and that a task that
+// succeeded in the meantime does not time out.
 func TestMaxRunDurationWithoutAgent(t *testing.T) {
 	for _, c := range []struct {
 		name       string
@@ -91,49 +93,50 @@ func TestMaxRunDurationWithoutAgent(t *testing.T) {
 		away, then time.Duration
 		status     string
 	}{
-		{"back in time", "", 30 * time.Minute, 20*time.Minute - time.Second, state.ClientRunning},
-		{"back in time, and it is over", "", 30 * time.Minute, 20*time.Minute + 6*time.Second, state.ClientComplete},
+		{"back before the deadline", "", 30 * time.Minute, 20*time.Minute - time.Second, state.ClientRunning},
+		{"back before the deadline, then times out", "", 30 * time.Minute, 20*time.Minute + 6*time.Second,
+			state.ClientComplete},
 		{"back too late", "", 2 * time.Hour, 6 * time.Second, state.ClientComplete},
 		{"completed in time", "50m", 2 * time.Hour, 6 * time.Second, state.ClientComplete},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, g *harness) {
+			withHarness(t, func(t *testing.T, h *harness) {
 				config := conf{}
 				if c.runs != "" {
 					config["run_for"] = c.runs
 				}
-				as := limited(quick("main", config))
-				g.run(as)
-				g.sleep(10 * time.Minute)
-				g.kill()
+				as := withTimeLimit(quickRestartTask("main", config))
+				h.run(as)
+				h.sleep(10 * time.Minute)
+				h.kill()
 				time.Sleep(c.away)
-				g.open()
-				g.run(as)
-				g.sleep(c.then)
-				a := g.wantStatus(allocID, c.status)
+				h.open()
+				h.run(as)
+				h.sleep(c.then)
+				a := h.wantStatus(allocID, c.status)
 				late := c.status == state.ClientComplete && c.runs == ""
-				if late != strings.Contains(a.Description, overdue) {
-					t.Errorf("the allocation says %q", a.Description)
+				if late != strings.Contains(a.Description, timedOutMessage) {
+					t.Errorf("description = %q", a.Description)
 				}
 			})
 		})
 	}
 }
 
-// TestMaxRunDurationChanges: a running allocation takes over another limit.
+// TestMaxRunDurationChanges checks that a running allocation picks up a new limit.
 func TestMaxRunDurationChanges(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		as := limited(quick("main", nil))
-		g.run(as)
-		g.sleep(30 * time.Minute)
+	withHarness(t, func(t *testing.T, h *harness) {
+		as := withTimeLimit(quickRestartTask("main", nil))
+		h.run(as)
+		h.sleep(30 * time.Minute)
 		job := *as.Job
 		job.Version++
 		job.TaskGroups = []state.TaskGroup{as.Job.TaskGroups[1]}
 		job.TaskGroups[0].MaxRunDuration = 2 * time.Hour
-		g.run(runtime.Assigned{Job: &job, Alloc: as.Alloc})
-		g.sleep(90*time.Minute - time.Second)
-		g.wantStatus(allocID, state.ClientRunning)
-		g.sleep(7 * time.Second)
-		g.wantStatus(allocID, state.ClientComplete)
+		h.run(runtime.Assigned{Job: &job, Alloc: as.Alloc})
+		h.sleep(90*time.Minute - time.Second)
+		h.wantStatus(allocID, state.ClientRunning)
+		h.sleep(7 * time.Second)
+		h.wantStatus(allocID, state.ClientComplete)
 	})
 }

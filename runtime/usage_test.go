@@ -26,17 +26,17 @@ func TestMeter(t *testing.T) {
 		{100 * time.Millisecond, map[string]uint64{"a": second, "b": 7 * second}, []string{"a", "b"}, nil},
 		{900 * time.Millisecond, map[string]uint64{"a": second / 2, "b": 9 * second}, nil, map[string]float64{"a": 50,
 			"b": 200}},
-		// still that
+		// the previous rate still applies
 		{100 * time.Millisecond, map[string]uint64{"a": second, "b": 9 * second}, nil, map[string]float64{"a": 50,
 			"b": 200}},
-		// another run
+		// the task restarted
 		{900 * time.Millisecond, map[string]uint64{"a": second / 10}, []string{"a"}, map[string]float64{"a": 0,
 			"b": 200}},
 		{time.Minute, map[string]uint64{"a": second, "b": 9 * second}, []string{"a", "b"}, map[string]float64{"a": 0,
 			"b": 0}},
 	} {
 		at = at.Add(step.passed)
-		if got := m.Note(at, step.counts); !slices.Equal(got, step.unrated) {
+		if got := m.Observe(at, step.counts); !slices.Equal(got, step.unrated) {
 			t.Errorf("step %d: without a rate: %v, want %v", i, got, step.unrated)
 		}
 		for k, want := range step.rates {
@@ -47,18 +47,18 @@ func TestMeter(t *testing.T) {
 	}
 }
 
-// TestUsage: who asks first waits a moment for a rate; who asks again gets that since.
+// TestUsage checks that the first call waits for a second reading, and later calls return immediately.
 func TestUsage(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
-		g.run(service(task("a", nil), task("b", nil)))
-		g.sleep(time.Second)
+	withHarness(t, func(t *testing.T, h *harness) {
+		h.run(service(task("a", nil), task("b", nil)))
+		h.sleep(time.Second)
 		ids := []string{allocID, "none"}
-		if got := g.r.Running(); !slices.Equal(got, ids[:1]) {
+		if got := h.runner.Running(); !slices.Equal(got, ids[:1]) {
 			t.Errorf("running: %v", got)
 		}
 		for _, wait := range []time.Duration{275 * time.Millisecond, 0} {
 			begin := time.Now()
-			used, err := g.r.Usage(t.Context(), ids)
+			used, err := h.runner.Usage(t.Context(), ids)
 			if err != nil || len(used) != 2 || time.Since(begin) != wait {
 				t.Fatalf("%v, %v, after %s", used, err, time.Since(begin))
 			}
@@ -66,18 +66,18 @@ func TestUsage(t *testing.T) {
 				u.At.IsZero() {
 				t.Errorf("%+v", u)
 			}
-			g.sleep(2 * time.Second)
+			h.sleep(2 * time.Second)
 		}
-		ended, cancel := context.WithCancelCause(t.Context())
+		canceled, cancel := context.WithCancelCause(t.Context())
 		cancel(errClosing)
-		g.sleep(time.Minute)
-		if used, err := g.r.Usage(ended, ids); !errors.Is(err, errClosing) {
-			t.Errorf("for nobody: %v, %v", used, err)
+		h.sleep(time.Minute)
+		if used, err := h.runner.Usage(canceled, ids); !errors.Is(err, errClosing) {
+			t.Errorf("Usage with a canceled context: %v, %v", used, err)
 		}
-		g.stop(allocID)
-		g.sleep(time.Second)
-		if used, err := g.r.Usage(t.Context(), ids); err != nil || len(used) != 0 || len(g.r.Running()) != 0 {
-			t.Errorf("of what has ended: %v, %v", used, err)
+		h.stop(allocID)
+		h.sleep(time.Second)
+		if used, err := h.runner.Usage(t.Context(), ids); err != nil || len(used) != 0 || len(h.runner.Running()) != 0 {
+			t.Errorf("Usage of a stopped allocation: %v, %v", used, err)
 		}
 	})
 }

@@ -11,27 +11,27 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestPayload: each start of a task finds the payload of its dispatch, whatever the last one did to it.
+// TestPayload checks that the dispatch payload is restored before every start.
 func TestPayload(t *testing.T) {
-	bubble(t, func(t *testing.T, g *harness) {
+	withHarness(t, func(t *testing.T, h *harness) {
 		one := task("a", map[string]any{"run_for": "10s", "exit_code": 1})
 		one.DispatchPayload = &state.DispatchPayload{File: "in/picture"}
 		a := batch(one, task("b", nil))
 		a.Job.ParentID, a.Job.Payload = "convert", base64.StdEncoding.EncodeToString([]byte("pixels\x00"))
-		g.run(a)
-		if got := g.file("a/local/in/picture"); got != "pixels\x00" {
+		h.run(a)
+		if got := h.file("a/local/in/picture"); got != "pixels\x00" {
 			t.Fatalf("the payload is %q", got)
 		}
-		spec, _ := g.m.Spec(runtime.TaskID{AllocID: allocID, Task: "a"})
+		spec, _ := h.machine.Spec(runtime.TaskID{AllocID: allocID, Task: "a"})
 		if got := spec.Env["NOMAD_JOB_PARENT_ID"]; got != "convert" {
 			t.Errorf("the parent is %q", got)
 		}
-		path := filepath.Join(g.dir, "allocs", allocID, "a/local/in/picture")
+		path := filepath.Join(h.dir, "allocs", allocID, "a/local/in/picture")
 		if err := os.WriteFile(path, []byte("eaten"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		g.sleep(time.Minute)
-		if got := g.file("a/local/in/picture"); got != "pixels\x00" {
+		h.sleep(time.Minute)
+		if got := h.file("a/local/in/picture"); got != "pixels\x00" {
 			t.Errorf("after a restart the payload is %q", got)
 		}
 	})
