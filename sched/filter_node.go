@@ -155,7 +155,7 @@ type constraintFilter struct{}
 
 func (constraintFilter) terms(a *ask) (out []string) {
 	for _, c := range a.checks {
-		out = append(out, c.constraint.LTarget, c.constraint.Operand, c.constraint.RTarget)
+		out = append(out, c.Constraint.LTarget, c.Constraint.Operand, c.Constraint.RTarget)
 	}
 	return out
 }
@@ -167,38 +167,38 @@ type uniqueFilter struct{}
 
 func (uniqueFilter) rejects(a *ask, n *site) []reason { return failedChecks(a.uniques, n.node) }
 
-func failedChecks(checks []*check, n *state.Node) (out []reason) {
+func failedChecks(checks []*constraint.Check, n *state.Node) (out []reason) {
 	if len(checks) == 0 {
 		return nil
 	}
-	look := nodeLook(n)
+	look := constraint.NodeLook(n)
 	for _, c := range checks {
-		if !c.passes(look) {
+		if !c.Passes(look) {
 			out = append(out, failedConstraint{c})
 		}
 	}
 	return out
 }
 
-type failedConstraint struct{ *check }
+type failedConstraint struct{ *constraint.Check }
 
 func (failedConstraint) filter() string                { return filterConstraint }
-func (r failedConstraint) text(*ask) string            { return fmt.Sprintf("constraint %q is not met", r.check) }
-func (r failedConstraint) here(_ *ask, n *site) string { return r.describe(n.node) }
+func (r failedConstraint) text(*ask) string            { return fmt.Sprintf("constraint %q is not met", r.Check) }
+func (r failedConstraint) here(_ *ask, n *site) string { return r.Describe(n.node) }
 func (r failedConstraint) remedy(a *ask, nodes []*site) (string, int) {
-	return fmt.Sprintf("remove constraint %q from group %s", r.check, a.group.Name), len(nodes)
+	return fmt.Sprintf("remove constraint %q from group %s", r.Check, a.group.Name), len(nodes)
 }
 
 // label is what an operator could write into the configuration of nodes that fail a constraint about their meta, "" for
 // others.
 func (r failedConstraint) label() string {
-	c := r.constraint
+	c := r.Constraint
 	key, isMeta := strings.CutPrefix(strings.TrimSpace(c.LTarget), "${meta.")
 	key, closed := strings.CutSuffix(key, "}")
 	if !isMeta || !closed || strings.Contains(c.RTarget, "${") {
 		return ""
 	}
-	switch operand(c.Operand) {
+	switch constraint.Operand(c.Operand) {
 	case state.OperandEqual:
 		return fmt.Sprintf("set %s = %q in the client meta of nodes", key, c.RTarget)
 	case state.OperandIsSet:

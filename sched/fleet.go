@@ -231,8 +231,8 @@ func excess(n *state.Node, live []*state.Alloc) []string {
 		free = minus(free, heldBy(&a.Resources))
 	}
 	slices.SortFunc(live, func(a, b *state.Alloc) int {
-		return cmp.Or(sign(lostPieces(&n.Resources, &a.Resources), lostPieces(&n.Resources, &b.Resources)),
-			cmp.Compare(a.Priority, b.Priority), sign(newer(a, b), newer(b, a)))
+		return cmp.Or(constraint.Sign(lostPieces(&n.Resources, &a.Resources), lostPieces(&n.Resources, &b.Resources)),
+			cmp.Compare(a.Priority, b.Priority), constraint.Sign(newer(a, b), newer(b, a)))
 	})
 	var out []string
 	for _, a := range live {

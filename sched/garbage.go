@@ -129,7 +129,8 @@ func (c *collector) expiredJobs() {
 	jobs := c.snap.Dispensable(c.expired)
 	// If not all fit into one command, dependents go first.
 	slices.SortStableFunc(jobs, func(a, b state.JobKey) int {
-		return sign(c.dependsOnOthers(a) && !c.dependsOnOthers(b), c.dependsOnOthers(b) && !c.dependsOnOthers(a))
+		return constraint.Sign(c.dependsOnOthers(a) && !c.dependsOnOthers(b), c.dependsOnOthers(b) &&
+			!c.dependsOnOthers(a))
 	})
 	n := 0
 	for rows := len(c.out.Allocs); n < len(jobs) && rows < garbageBatch; n++ {

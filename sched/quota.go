@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/drover-io/drover/state"
@@ -210,4 +212,107 @@ func (a agenda) eachWaitingForQuota(snap *state.Snapshot, since uint64, yield fu
 			a.eachWaitingFor(quotaKey(q), yield)
 		}
 	}
+}
+
+// makeQuotaRoom stops the old allocation of a slot whose canary does not fit into the quota beside it. The last
+// allocation that serves never stops for a canary. It reports whether the canary will fit.
+func (p *pass) makeQuotaRoom(out *outcome, g *groupOutcome, r request) bool {
+	q := out.presence.quota
+	if q == nil || g.every != nil {
+		return false
+	}
+	s := &g.slots[r.index]
+	if s.leaving != nil && q.blocks(r.ask, s.leaving) {
+		fits := g.fitsInstead(r.ask, s.leaving, p.salt)
+		if fits {
+			g.waits = append(g.waits, r)
+		}
+		return fits
+	}
+	limit := min(g.ro.Canaries, len(g.slots)-1)
+	if len(s.live) != 1 || g.ro.Canaries > limit || out.diff.away[s.live[0]] || !q.blocks(r.ask, s.live[0]) {
+		return false
+	}
+	old := s.live[0]
+	if g.isReplacing(old) || !g.mayStop(out.diff, s, old, limit) || !g.fitsInstead(r.ask, old, p.salt) {
+		return false
+	}
+	g.disrupt(out.diff, s, old)
+	r.beside = old
+	r.description = fmt.Sprintf("stopped to fit a canary into quota %q", q.quota.Name)
+	g.first = append(g.first, r)
+	p.draft.stop(out.diff.job, []stop{{old, r.description}})
+	return true
+}
+
+// isReplacing reports whether the pass may stop an allocation for another reason than a canary.
+func (g *groupDiff) isReplacing(a *state.Alloc) bool {
+	return slices.ContainsFunc(g.movers, func(m mover) bool { return m.old == a }) ||
+		slices.ContainsFunc(g.requests, func(r request) bool { return r.stop == a })
+}
+
+// fitsInstead reports whether some node takes an allocation once another has ended, and keeps the quota for it.
+func (g *groupOutcome) fitsInstead(a *ask, old *state.Alloc, salt uint64) bool {
+	s := g.searchFor(a)
+	s.ends, s.replaces = []*state.Alloc{old}, old
+	placed, _ := s.place([]request{{index: old.Index, ask: a}}, salt)
+	s.ends, s.replaces = nil, nil
+	for _, there := range placed {
+		g.giveBack(there)
+		s.presence.quota.keep(a, s.fleet.nodes[there.pos].node, old)
+	}
+	return len(placed) > 0
+}
+
+// waitsForQuota reports whether only a change of the quota or its usage can help the unplaced requests of a version.
+func (g *groupOutcome) waitsForQuota(a *ask) bool {
+	replaces := func(r request) bool { return r.kind != missing || r.canary || cmp.Or(r.leaving, r.beside) != nil }
+	return len(g.waits) == 0 && g.search.presence.quota.exhausted(a, nil) && !slices.ContainsFunc(g.unplaced, replaces)
+}
+
+// surplus returns the allocations of a job that count against its quota, are stopping, and will not be replaced.
+func (p *pass) surplus(d *jobDiff) (out []*state.Alloc) {
+	if d.endingKnown {
+		return d.ending
+	}
+	stops := map[*state.Alloc]bool{}
+	for _, s := range d.stops {
+		stops[s.alloc] = true
+	}
+	for a := range p.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
+		if p.snap.Holds(a) && (a.DesiredStatus == state.DesiredStop || stops[a]) && !p.snap.WantsSlot(d.job, a) {
+			out = append(out, a)
+		}
+	}
+	d.ending, d.endingKnown = out, true
+	return out
+}
+
+// awaitsSurplus reports whether an allocation that its quota blocks fits once the job's surplus allocations have ended,
+// and keeps the quota for it. old is the allocation that it replaces, or nil.
+func (p *pass) awaitsSurplus(out *outcome, g *groupOutcome, r request, old *state.Alloc) bool {
+	q := out.presence.quota
+	if q == nil || g.every != nil || len(p.surplus(out.diff)) == 0 {
+		return false
+	}
+	if _, short := q.shortage(r.ask, nil, old); !short {
+		return false
+	}
+	u := q.usage()
+	var freed state.QuotaAmount
+	for _, a := range p.surplus(out.diff) {
+		freed = sumOf(freed, u.AmountOf(&a.Resources))
+	}
+	u.Add(freed, -1)
+	defer u.Add(freed, 1)
+	if old != nil {
+		return g.fitsInstead(r.ask, old, p.salt)
+	}
+	s := g.searchFor(r.ask)
+	placed, _ := s.place([]request{{index: r.index, ask: r.ask}}, p.salt)
+	for _, there := range placed {
+		g.giveBack(there)
+		q.kept = sumOf(q.kept, q.amount(r.ask, s.fleet.nodes[there.pos].node))
+	}
+	return len(placed) > 0
 }

@@ -254,7 +254,7 @@ func (w *world) copies(name string) []*state.Alloc {
 			out = append(out, a)
 		}
 	}
-	slices.SortFunc(out, func(a, b *state.Alloc) int { return sign(newer(b, a), newer(a, b)) })
+	slices.SortFunc(out, func(a, b *state.Alloc) int { return constraint.Sign(newer(b, a), newer(a, b)) })
 	return out
 }
 

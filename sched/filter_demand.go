@@ -15,16 +15,16 @@ type ask struct {
 	byNode     bool // it counts in cores: what that is in MHz depends on the node
 	cores      int  // whole cores that an allocation has for itself
 	devices    []deviceAsk
-	namedBytes int      // that naming the cores and devices of an allocation takes in a plan at most
-	static     []int    // ports by number
-	dynamic    int      // ports that the scheduler picks
-	drivers    []string // sorted, each once
-	checks     []*check // the same for all nodes of a class
-	uniques    []*check // asked of every node
-	terms      string   // names what is asked of a class: asks of equal terms get equal answers
-	limits     []*limit // distinct_hosts and distinct_property
-	apart      bool     // its job wants all of its allocations on different hosts
-	alone      bool     // an allocation starts only once the one before it in its slot has ended
+	namedBytes int                 // that naming the cores and devices of an allocation takes in a plan at most
+	static     []int               // ports by number
+	dynamic    int                 // ports that the scheduler picks
+	drivers    []string            // sorted, each once
+	checks     []*constraint.Check // the same for all nodes of a class
+	uniques    []*constraint.Check // asked of every node
+	terms      string              // names what is asked of a class: asks of equal terms get equal answers
+	limits     []*limit            // distinct_hosts and distinct_property
+	apart      bool                // its job wants all of its allocations on different hosts
+	alone      bool                // an allocation starts only once the one before it in its slot has ended
 	volumes    []state.VolumeRequest
 	owners     *state.Snapshot // says what the names of the volumes mean; nil where that does not matter
 	address    bool            // an allocation has an address of its own
@@ -79,7 +79,7 @@ func (a *ask) addChecks(cs []state.Constraint) {
 		if isLimit(c) {
 			continue
 		}
-		if k := compile(c); k.unique {
+		if k := constraint.Compile(c); k.Unique {
 			a.uniques = append(a.uniques, k)
 		} else {
 			a.checks = append(a.checks, k)

@@ -82,7 +82,7 @@ func randomSpread(t *rapid.T) state.Spread {
 func (s *search) slowScore(r request, pos int) float64 {
 	a, n := s.ask, s.fleet.nodes[pos].node
 	sum := fitnessOf(s.algorithm, a.on(n), &n.Resources, a.fitWeight()).of(powersOf(s.free[pos].room, &n.Resources))
-	sum += a.besideScore(float64(s.beside[pos])) + a.likes.score(nodeLook(n))
+	sum += a.besideScore(float64(s.beside[pos])) + a.likes.score(constraint.NodeLook(n))
 	if likedBy(a.devices) > 0 {
 		_, liked, _ := findDevices(a.devices, &n.Resources, s.free[pos].claims)
 		sum += liked

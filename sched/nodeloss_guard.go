@@ -100,7 +100,7 @@ func (g Guard) admit(j *judgement, allowedAt int64) Guard {
 		p := j.pools[name]
 		slices.SortFunc(p.suspects, func(a, b suspect) int {
 			if a.since != b.since {
-				return sign(a.since < b.since, a.since > b.since)
+				return constraint.Sign(a.since < b.since, a.since > b.since)
 			}
 			return strings.Compare(a.node.ID, b.node.ID)
 		})

@@ -25,7 +25,7 @@ func Warnings(snap *state.Snapshot, job *state.Job) []string {
 		a := newAsk(job, g)
 		if a.likes != nil {
 			for _, w := range a.likes.list {
-				unknown[w.check.constraint.LTarget] = true
+				unknown[w.check.Constraint.LTarget] = true
 			}
 		}
 		for _, s := range a.spreads {
@@ -41,7 +41,7 @@ func Warnings(snap *state.Snapshot, job *state.Job) []string {
 func unknownTo(snap *state.Snapshot, targets map[string]bool) []string {
 	for n := range snap.Nodes() {
 		for t := range targets {
-			if _, has := interpolate(t, nodeLook(n)); has {
+			if _, has := constraint.Interpolate(t, constraint.NodeLook(n)); has {
 				delete(targets, t)
 			}
 		}

@@ -164,12 +164,12 @@ func (affinityScorer) name(*search) string    { return "node-affinity" }
 func (affinityScorer) matters(s *search) bool { return s.ask.likes != nil }
 func (affinityScorer) score(s *search, pos int) float64 {
 	if s.ask.likes.unique {
-		return s.ask.likes.score(nodeLook(s.fleet.nodes[pos].node))
+		return s.ask.likes.score(constraint.NodeLook(s.fleet.nodes[pos].node))
 	}
 	return s.class(pos).affinity
 }
 func (affinityScorer) detail(s *search, pos int) string {
-	return s.ask.likes.detail(nodeLook(s.fleet.nodes[pos].node))
+	return s.ask.likes.detail(constraint.NodeLook(s.fleet.nodes[pos].node))
 }
 
 // spreadScorer says what the job's spreads say of the node's values.

@@ -16,7 +16,7 @@ const maxDeviceTries = 256
 // deviceAsk is a request for devices, ready to be held against those of many nodes.
 type deviceAsk struct {
 	state.RequestedDevice
-	checks []*check
+	checks []*constraint.Check
 	likes  *affinities
 	named  map[string]bool // the only instances that will do; nil for any
 }
@@ -26,7 +26,7 @@ func newDeviceAsks(g *state.TaskGroup) []deviceAsk {
 	for _, r := range g.DeviceRequests() {
 		d := deviceAsk{RequestedDevice: r, likes: newAffinities(r.Affinities)}
 		for _, c := range r.Constraints {
-			d.checks = append(d.checks, compile(c))
+			d.checks = append(d.checks, constraint.Compile(c))
 			d.name(c)
 		}
 		out = append(out, d)
@@ -39,14 +39,14 @@ func (d *deviceAsk) name(c state.Constraint) {
 	if strings.ReplaceAll(c.LTarget, " ", "") != "${device.ids}" {
 		return
 	}
-	switch operand(c.Operand) {
+	switch constraint.Operand(c.Operand) {
 	case state.OperandEqual, state.OperandSetContains, state.OperandSetContainsAny:
-		d.named = elements(c.RTarget)
+		d.named = constraint.Elements(c.RTarget)
 	}
 }
 
 // look finds what a kind of device has under a name such as device.attr.memory.
-func deviceLook(d *state.NodeDevice) lookup {
+func deviceLook(d *state.NodeDevice) constraint.Lookup {
 	return func(name string) (string, bool) {
 		if key, ok := strings.CutPrefix(name, "device.attr."); ok {
 			v, has := d.Attributes[key]
@@ -76,10 +76,10 @@ func (d *deviceAsk) suits(kind *state.NodeDevice) bool {
 }
 
 // failed is the first constraint that a kind of device does not pass, or nil.
-func (d *deviceAsk) failed(kind *state.NodeDevice) *check {
+func (d *deviceAsk) failed(kind *state.NodeDevice) *constraint.Check {
 	look := deviceLook(kind)
 	for _, c := range d.checks {
-		if !c.passes(look) {
+		if !c.Passes(look) {
 			return c
 		}
 	}
@@ -176,7 +176,7 @@ func (s *deviceSearch) assign(i int, taken *claims) bool {
 
 // trouble says why a node cannot give the devices of a request, "" when it can, as far as this request alone goes.
 func (d *deviceAsk) trouble(of *state.NodeResources, taken *claims) string {
-	var failed *check
+	var failed *constraint.Check
 	matched := false
 	suited := false
 	most := 0

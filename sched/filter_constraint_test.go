@@ -70,11 +70,11 @@ func TestOperators(t *testing.T) {
 		{"${attr.unclosed", "=", "${attr.unclosed", false},
 		{"${attr.kernel.name}", "resembles", "linux", false},
 	} {
-		k := compile(state.Constraint{LTarget: c.left, Operand: c.op, RTarget: c.right})
-		if got := k.passes(nodeLook(n)); got != c.want {
+		k := constraint.Compile(state.Constraint{LTarget: c.left, Operand: c.op, RTarget: c.right})
+		if got := k.Passes(constraint.NodeLook(n)); got != c.want {
 			t.Errorf("%s %s %s: got %v, want %v", c.left, c.op, c.right, got, c.want)
 		}
-		if !c.want && k.describe(n) == "" {
+		if !c.want && k.Describe(n) == "" {
 			t.Errorf("%s %s %s: nothing is said of the node", c.left, c.op, c.right)
 		}
 	}
@@ -89,7 +89,8 @@ func TestUniqueAttributesAreAskedOfEveryNode(t *testing.T) {
 		{"${attr.unique.network.ip-address}", true},
 		{"${attr.kernel.name}", false}, {"${meta.rack}", false}, {"${node.datacenter}", false},
 	} {
-		if got := compile(state.Constraint{LTarget: c.target, Operand: "=", RTarget: "x"}).unique; got != c.want {
+		if got := constraint.Compile(state.Constraint{LTarget: c.target, Operand: "=",
+			RTarget: "x"}).Unique; got != c.want {
 			t.Errorf("%s: got %v, want %v", c.target, got, c.want)
 		}
 	}

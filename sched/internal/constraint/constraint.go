@@ -1,4 +1,4 @@
-package sched
+package constraint
 
 import (
 	"fmt"
@@ -11,38 +11,38 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// check is a constraint ready to be asked of many nodes.
-type check struct {
-	constraint state.Constraint
-	unique     bool // names something that differs from node to node: it is asked of every node, not once per class
+// Check is a constraint ready to be asked of many nodes.
+type Check struct {
+	Constraint state.Constraint
+	Unique     bool // names something that differs from node to node: it is asked of every node, not once per class
 	holds      func(left string, hasLeft bool, right string, hasRight bool) bool
 }
 
-// compile readies a constraint. distinct_hosts and distinct_property are not about one node and are not compiled here.
-func compile(c state.Constraint) *check {
-	return &check{
-		constraint: c,
-		unique:     namesUnique(c.LTarget) || namesUnique(c.RTarget),
+// Compile readies a constraint. distinct_hosts and distinct_property are not about one node and are not compiled here.
+func Compile(c state.Constraint) *Check {
+	return &Check{
+		Constraint: c,
+		Unique:     NamesUnique(c.LTarget) || NamesUnique(c.RTarget),
 		holds:      operation(c),
 	}
 }
 
-// lookup is what a node, or a device, has under a name such as attr.kernel.name. It reports false when it lacks it.
-type lookup func(name string) (string, bool)
+// Lookup is what a node, or a device, has under a name such as attr.kernel.name. It reports false when it lacks it.
+type Lookup func(name string) (string, bool)
 
-// passes asks a node, or a device.
-func (c *check) passes(look lookup) bool {
-	left, hasLeft := interpolate(c.constraint.LTarget, look)
-	right, hasRight := interpolate(c.constraint.RTarget, look)
+// Passes asks a node, or a device.
+func (c *Check) Passes(look Lookup) bool {
+	left, hasLeft := Interpolate(c.Constraint.LTarget, look)
+	right, hasRight := Interpolate(c.Constraint.RTarget, look)
 	return c.holds(left, hasLeft, right, hasRight)
 }
 
 // String is the constraint as a user would say it: ${attr.kernel.name} = linux.
-func (c *check) String() string { return constraintText(c.constraint) }
+func (c *Check) String() string { return constraintText(c.Constraint) }
 
 func constraintText(c state.Constraint) string {
 	parts := make([]string, 0, 3)
-	for _, s := range []string{c.LTarget, operand(c.Operand), c.RTarget} {
+	for _, s := range []string{c.LTarget, Operand(c.Operand), c.RTarget} {
 		if s != "" {
 			parts = append(parts, s)
 		}
@@ -50,8 +50,8 @@ func constraintText(c state.Constraint) string {
 	return strings.Join(parts, " ")
 }
 
-// operand maps the other spellings of an operator to its constant.
-func operand(s string) string {
+// Operand maps the other spellings of an operator to its constant.
+func Operand(s string) string {
 	switch s {
 	case "", "==", "is":
 		return state.OperandEqual
@@ -72,7 +72,7 @@ func both(f func(left, right string) bool) func(string, bool, string, bool) bool
 
 // operation is the meaning of a constraint's operator. An operator that is not known is true of no node.
 func operation(c state.Constraint) func(left string, hasLeft bool, right string, hasRight bool) bool {
-	switch operand(c.Operand) {
+	switch Operand(c.Operand) {
 	case state.OperandEqual:
 		return both(same)
 	case state.OperandNotEqual: // a node without the attribute does not have that value
@@ -110,17 +110,17 @@ func compare(l, r string) int {
 	}
 	if a, err := strconv.ParseInt(l, 10, 64); err == nil {
 		if b, err := strconv.ParseInt(r, 10, 64); err == nil {
-			return sign(a < b, a > b)
+			return Sign(a < b, a > b)
 		}
 	}
 	if a, err := strconv.ParseFloat(l, 64); err == nil {
 		if b, err := strconv.ParseFloat(r, 64); err == nil {
-			return sign(a < b, a > b)
+			return Sign(a < b, a > b)
 		}
 	}
 	if a, ok := parseAmount(l); ok {
 		if b, ok := parseAmount(r); ok && a.kind == b.kind {
-			return sign(a.n < b.n, a.n > b.n)
+			return Sign(a.n < b.n, a.n > b.n)
 		}
 	}
 	return strings.Compare(l, r)
@@ -142,7 +142,7 @@ func same(l, r string) bool {
 	return isAmount && a == b
 }
 
-func sign(less, greater bool) int {
+func Sign(less, greater bool) int {
 	switch {
 	case less:
 		return -1
@@ -221,7 +221,7 @@ func ordered(c int, op string) bool {
 	return false
 }
 
-func elements(list string) map[string]bool {
+func Elements(list string) map[string]bool {
 	out := map[string]bool{}
 	for e := range strings.SplitSeq(list, ",") {
 		out[strings.TrimSpace(e)] = true
@@ -230,8 +230,8 @@ func elements(list string) map[string]bool {
 }
 
 func containsAll(left, right string) bool {
-	have := elements(left)
-	for want := range elements(right) {
+	have := Elements(left)
+	for want := range Elements(right) {
 		if !have[want] {
 			return false
 		}
@@ -240,8 +240,8 @@ func containsAll(left, right string) bool {
 }
 
 func containsAny(left, right string) bool {
-	have := elements(left)
-	for want := range elements(right) {
+	have := Elements(left)
+	for want := range Elements(right) {
 		if have[want] {
 			return true
 		}
@@ -249,8 +249,8 @@ func containsAny(left, right string) bool {
 	return false
 }
 
-// interpolate replaces every ${…} of a target by what look finds there. It reports false when it lacks one.
-func interpolate(target string, look lookup) (string, bool) {
+// Interpolate replaces every ${…} of a target by what look finds there. It reports false when it lacks one.
+func Interpolate(target string, look Lookup) (string, bool) {
 	if !strings.Contains(target, "${") {
 		return target, true
 	}
@@ -274,8 +274,8 @@ func interpolate(target string, look lookup) (string, bool) {
 	}
 }
 
-// nodeLook finds what a node has under a name such as attr.kernel.name, meta.rack or node.datacenter.
-func nodeLook(n *state.Node) lookup {
+// NodeLook finds what a node has under a name such as attr.kernel.name, meta.rack or node.datacenter.
+func NodeLook(n *state.Node) Lookup {
 	return func(name string) (string, bool) { return nodeValue(n, name) }
 }
 
@@ -305,18 +305,18 @@ func nodeValue(n *state.Node, name string) (string, bool) {
 	return "", false
 }
 
-// namesUnique reports whether a target names something that is not part of a node's class.
-func namesUnique(target string) bool {
+// NamesUnique reports whether a target names something that is not part of a node's class.
+func NamesUnique(target string) bool {
 	return strings.Contains(target, "unique.")
 }
 
-// describe says what a node answers to a constraint that it does not pass.
-func (c *check) describe(n *state.Node) string {
+// Describe says what a node answers to a constraint that it does not pass.
+func (c *Check) Describe(n *state.Node) string {
 	text := fmt.Sprintf("constraint %q is not met", c.String())
-	if !strings.Contains(c.constraint.LTarget, "${") {
+	if !strings.Contains(c.Constraint.LTarget, "${") {
 		return text
 	}
-	if left, has := interpolate(c.constraint.LTarget, nodeLook(n)); has {
+	if left, has := Interpolate(c.Constraint.LTarget, NodeLook(n)); has {
 		return fmt.Sprintf("%s: the value is %q", text, left)
 	}
 	return text + ": not set on the node"

@@ -17,7 +17,7 @@ type affinities struct {
 }
 
 type affinity struct {
-	check  *check
+	check  *constraint.Check
 	weight int
 }
 
@@ -25,10 +25,10 @@ func newAffinities(lists ...[]state.Affinity) *affinities {
 	as := &affinities{}
 	for _, list := range lists {
 		for i := range list {
-			k := compile(list[i].Constraint())
+			k := constraint.Compile(list[i].Constraint())
 			as.list = append(as.list, affinity{k, list[i].Weight})
 			as.total += math.Abs(float64(list[i].Weight))
-			as.unique = as.unique || k.unique
+			as.unique = as.unique || k.Unique
 		}
 	}
 	if as.total == 0 {
@@ -38,13 +38,13 @@ func newAffinities(lists ...[]state.Affinity) *affinities {
 }
 
 // score is the sum of the weights that match, from -1 to 1: 1 when all that is preferred is there and nothing else.
-func (as *affinities) score(look lookup) float64 {
+func (as *affinities) score(look constraint.Lookup) float64 {
 	if as == nil {
 		return 0
 	}
 	sum := 0.0
 	for _, w := range as.list {
-		if w.check.passes(look) {
+		if w.check.Passes(look) {
 			sum += float64(w.weight)
 		}
 	}
@@ -116,10 +116,10 @@ func spreadScore(value string, has int, wanted float64, count int) float64 {
 }
 
 // detail says which affinities a node matches.
-func (as *affinities) detail(look lookup) string {
+func (as *affinities) detail(look constraint.Lookup) string {
 	var held []string
 	for _, w := range as.list {
-		if w.check.passes(look) {
+		if w.check.Passes(look) {
 			held = append(held, fmt.Sprintf("%s (%d)", w.check, w.weight))
 		}
 	}
@@ -127,4 +127,88 @@ func (as *affinities) detail(look lookup) string {
 		return "matches no affinity"
 	}
 	return strings.Join(held, ", ")
+}
+
+// presence counts where a job's allocations are, for the limits and scores that look at them. What counts together
+// is a scope: the name of a group, or "" for all of the job.
+type presence struct {
+	fleet  *fleet
+	nodes  map[string]map[int]int      // by scope: allocations by the node's place in the fleet
+	values map[valueKey]map[string]int // allocations by the value that their nodes have for an attribute
+	keys   map[string][]valueKey       // what an allocation of a group counts for in values
+	snap   *state.Snapshot             // that says where volumes are; nil where that does not matter
+	homes  map[string]map[int]dataHome // by group and index: where an allocation must stay, with its data
+	every  map[string]*everywhere      // of groups that run on every node
+	disks  map[string]map[int]string   // by group and index: the node with what a sticky disk holds
+	quota  *jobQuota                   // nil for a job without one
+
+	writers map[string][]state.VolumeWriter // of the shared volumes that were asked for, by name
+}
+
+// valueKey names a count by value.
+type valueKey struct {
+	scope  string
+	target string // such as ${meta.rack}
+}
+
+// newPresence is that of a job without allocations.
+func newPresence(f *fleet, asks []*ask) *presence {
+	p := &presence{
+		fleet: f, nodes: map[string]map[int]int{"": {}}, values: map[valueKey]map[string]int{},
+		keys: map[string][]valueKey{},
+	}
+	for _, a := range asks {
+		group := a.group.Name
+		p.nodes[group] = map[int]int{}
+		count := func(k valueKey) {
+			if !slices.Contains(p.keys[group], k) {
+				p.keys[group] = append(p.keys[group], k)
+			}
+			if p.values[k] == nil {
+				p.values[k] = map[string]int{}
+			}
+		}
+		for _, l := range a.limits {
+			if !l.hosts {
+				count(valueKey{l.scope, l.target})
+			}
+		}
+		for _, s := range a.spreads {
+			count(valueKey{group, s.attribute})
+		}
+	}
+	return p
+}
+
+// add counts so many more (or, negative, fewer) allocations of a group on a node, if both are there.
+func (p *presence) add(group string, pos, by int) {
+	if pos < 0 || p.nodes[group] == nil {
+		return
+	}
+	p.nodes[group][pos] += by
+	p.nodes[""][pos] += by
+	for _, k := range p.keys[group] {
+		p.values[k][valueOn(p.fleet.nodes[pos].node, k.target)] += by
+	}
+}
+
+// unset is the value of a node that does not have an attribute. No attribute's value can hold it.
+const unset = "\x00unset"
+
+// valueOn is what a node has for a target.
+func valueOn(n *state.Node, target string) string {
+	v, has := constraint.Interpolate(target, constraint.NodeLook(n))
+	if !has || strings.Contains(v, "\x00") {
+		return unset
+	}
+	return v
+}
+
+// counted is how many allocations count for a limit at a node. It reports false when the node lacks the property.
+func (p *presence) counted(l *limit, pos int) (n int, known bool) {
+	if l.hosts {
+		return p.nodes[l.scope][pos], true
+	}
+	v := valueOn(p.fleet.nodes[pos].node, l.target)
+	return p.values[valueKey{l.scope, l.target}][v], v != unset
 }

@@ -87,7 +87,7 @@ func (s *search) askClass(pos int) *classView {
 	c.asked, c.suits, c.want = true, s.ask.suits(n), s.ask.on(n.node)
 	c.fitness = fitnessOf(s.algorithm, c.want, &n.node.Resources, s.ask.fitWeight())
 	if s.ask.likes != nil && !s.ask.likes.unique {
-		c.affinity = s.ask.likes.score(nodeLook(n.node))
+		c.affinity = s.ask.likes.score(constraint.NodeLook(n.node))
 	}
 	return c
 }
@@ -173,7 +173,7 @@ func (s *search) peersOf(pos int) *peers {
 	unique := false
 	for _, sp := range s.ask.spreads {
 		values = append(values, valueOn(s.fleet.nodes[pos].node, sp.attribute))
-		unique = unique || namesUnique(sp.attribute)
+		unique = unique || constraint.NamesUnique(sp.attribute)
 	}
 	key := strings.Join(values, "\x00,")
 	p := s.byValue[key]

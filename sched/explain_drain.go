@@ -34,7 +34,7 @@ func (o Options) PlanDrain(snap *state.Snapshot, id string, how state.Drain, now
 	}
 	slices.SortStableFunc(out.Allocs, func(a, b state.DrainStep) int {
 		stuck := func(s *state.DrainStep) bool { return s.Does == state.DrainNoRoom }
-		return cmp.Or(sign(stuck(&a), stuck(&b)), strings.Compare(a.Name, b.Name))
+		return cmp.Or(constraint.Sign(stuck(&a), stuck(&b)), strings.Compare(a.Name, b.Name))
 	})
 	return out
 }
@@ -105,4 +105,21 @@ func (d *drainPlan) searchFor(a *state.Alloc) *search {
 	}
 	d.searches[k] = s
 	return s
+}
+
+// EndDrains says which drained nodes are empty. It looks at those that the last pass of Reconcile knew of.
+func (c Cursor) EndDrains(snap *state.Snapshot, now int64) []state.Command {
+	if c.fleet == nil {
+		return nil
+	}
+	var empty []string
+	for _, pos := range c.fleet.drained {
+		if n := snap.Node(c.fleet.nodes[pos].node.ID); n != nil && snap.Emptied(n) {
+			empty = append(empty, n.ID)
+		}
+	}
+	if len(empty) == 0 {
+		return nil
+	}
+	return []state.Command{state.EndDrains{Term: snap.LeadTerm(), NodeIDs: empty, Time: now}}
 }
