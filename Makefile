@@ -61,8 +61,8 @@ race-core: deps-test ## the same for the packages with most goroutines of their 
 	  ./consensus ./gossip ./runtime ./runtime/artifacts ./runtime/fake ./network ./network/edge ./volumes ./usage \
 	  ./agent/peers ./agent/alerts ./checks ./agent/node ./agent/server ./api/server ./network/proxy
 
-properties: ## check the planner's laws on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200) in virtual time
-	$(GO) test -timeout 60m ./sched -run 'TestTheLaw|TestAnyRollout|TestBestIsBest|TestTheAgendaForgetsNobody|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)
+properties: ## check the scheduler's invariants on CASES (default 10000) random histories each, kill leaders 50 times, soak SEEDS (default 200) in virtual time
+	$(GO) test -timeout 60m ./sched -run 'TestInvariants|TestAnyRollout|TestSearchFindsBestNode|TestRequeueSetMatchesReference|TestSpreadMeetsItsTargets' -rapid.checks=$(or $(CASES),10000)
 	$(GO) test -timeout 60m ./agent/agenttest -run 'TestLeaderKilled|TestLeadersDie' -kills 50
 	$(GO) test -timeout 120m ./agent/agenttest -run 'TestSoak$$' -soak.seeds $(or $(SEEDS),200)
 

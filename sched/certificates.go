@@ -9,36 +9,37 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// CertificateWishes is what has changed in which hosts want certificates, by the routes of a table. resolvers says
-// whether Traefik's certresolver tags count; left is how many hosts there is no room for.
+// CertificateWishes returns the command that updates the set of hosts that need certificates to match the routes in
+// table. If resolvers is set, Traefik's certresolver tags count as requests. left is the number of hosts omitted
+// because of state.MaxCertificates.
 func CertificateWishes(
 	snap *state.Snapshot, table *state.NetTable, resolvers bool, date int64,
 ) (cmd state.WantCertificates, left int) {
 	wanted := wantedHosts(table, resolvers)
-	room := state.MaxCertificates
+	remaining := state.MaxCertificates
 	for c := range snap.Certificates() {
-		w, still := wanted[c.Host]
+		w, stillWanted := wanted[c.Host]
 		delete(wanted, c.Host)
 		if c.API {
 			continue
 		}
-		if !still {
-			if is := snap.Usable(c); is == nil || is.NotAfter < date {
+		if !stillWanted {
+			if issued := snap.Usable(c); issued == nil || issued.NotAfter < date {
 				cmd.Forget = append(cmd.Forget, c.Host)
 				continue
 			}
 			w = state.CertificateWish{Host: c.Host, Namespace: c.Namespace}
 		}
-		room--
+		remaining--
 		if w != c.CertificateWish {
 			cmd.Wishes = append(cmd.Wishes, w)
 		}
 	}
-	room = max(0, min(room, len(wanted)))
-	for _, host := range slices.Sorted(maps.Keys(wanted))[:room] {
+	remaining = max(0, min(remaining, len(wanted)))
+	for _, host := range slices.Sorted(maps.Keys(wanted))[:remaining] {
 		cmd.Wishes = append(cmd.Wishes, wanted[host])
 	}
-	return cmd, len(wanted) - room
+	return cmd, len(wanted) - remaining
 }
 
 func wantedHosts(table *state.NetTable, resolvers bool) map[string]state.CertificateWish {
@@ -51,7 +52,7 @@ func wantedHosts(table *state.NetTable, resolvers bool) map[string]state.Certifi
 			}
 			parsed, err := rule.Parse(r.Rule)
 			if err != nil {
-				continue // who registered the job was told
+				continue // already reported when the job was registered
 			}
 			for _, host := range parsed.Hosts() {
 				if _, known := wanted[host]; !known && state.Certifiable(host) &&
@@ -64,8 +65,9 @@ func wantedHosts(table *state.NetTable, resolvers bool) map[string]state.Certifi
 	return wanted
 }
 
-// DueCertificates are the hosts to order certificates for now, those that have failed least first. That of another
-// authority than directory is replaced: people try with one that no browser believes.
+// DueCertificates returns the hosts whose certificates should be ordered now, those with the fewest failures first. A
+// certificate from a CA other than directory is replaced, because users often start with a staging CA that browsers do
+// not trust.
 func DueCertificates(snap *state.Snapshot, directory string, date int64) (hosts []string) {
 	for c := range snap.Certificates() {
 		moved := c.Failures == 0 && c.Issued != nil && c.Issued.Directory != directory
@@ -79,26 +81,28 @@ func DueCertificates(snap *state.Snapshot, directory string, date int64) (hosts 
 	return hosts
 }
 
-// certificates finds the hosts whose last order failed.
-func (o *overview) certificates() {
+// checkCertificates reports the hosts whose last certificate order failed.
+func (o *overview) checkCertificates() {
 	for c := range o.snap.Certificates() {
-		if c.Problem == "" || !c.Wanted() || !o.sees(c.Namespace) {
+		if c.Problem == "" || !c.Wanted() || !o.visible(c.Namespace) {
 			continue
 		}
 		p := state.Problem{
 			Kind:    state.ProblemCertificate,
 			Subject: state.Subject{Type: "certificate", ID: c.Host, Name: c.Host, Namespace: c.Namespace},
 			What:    "has no certificate", Why: c.Problem,
-			Suggestions: []state.Suggested{{Text: "Order again, once the name leads to port 80 of a node",
+			Suggestions: []state.Suggested{{Text: "Make sure that the name resolves to a node that is reachable on " +
+				"port 80, then retry",
 				Command: "drover ingress renew --namespace " + c.Namespace + " " + c.Host}},
 		}
 		if c.API {
-			p.Suggestions = []state.Suggested{{Text: "Order again, once the name resolves to port 80 of the servers",
+			p.Suggestions = []state.Suggested{{Text: "Make sure that the name resolves to the servers and port 80 is " +
+				"reachable, then retry",
 				Command: "drover operator certificate add " + c.Host}}
 		}
-		if is := o.snap.Usable(c); is != nil {
-			p.What = "has a certificate until " + time.Unix(0, is.NotAfter).UTC().Format(time.DateOnly) +
-				", and gets no new one"
+		if issued := o.snap.Usable(c); issued != nil {
+			p.What = "certificate cannot be renewed and expires on " +
+				time.Unix(0, issued.NotAfter).UTC().Format(time.DateOnly)
 		}
 		o.add(p)
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestLifeOfACertificate: it is ordered at once, again after growing pauses and after two thirds of its life, and kept
-// until it ends when nobody wants it.
-func TestLifeOfACertificate(t *testing.T) {
+// TestCertificateLifecycle checks that a certificate is ordered immediately, retried with backoff, renewed after two
+// thirds of its lifetime, and kept until it expires once no route needs it.
+func TestCertificateLifecycle(t *testing.T) {
 	const day, host = 24 * time.Hour, "shop.test"
 	w := newWorld(t, Options{})
 	table := &state.NetTable{Services: []state.NetService{{Namespace: "default", Name: "web", Routes: []state.Route{
@@ -28,7 +28,7 @@ func TestLifeOfACertificate(t *testing.T) {
 		w.must(cmd)
 		if again, _ := CertificateWishes(w.snap(), table, false, int64(at)); len(again.Wishes) > 0 ||
 			len(again.Forget) > 0 {
-			t.Errorf("at %s there is more to note: %+v", at, again)
+			t.Errorf("at %s: the command is not idempotent: %+v", at, again)
 		}
 		if got := DueCertificates(w.snap(), directory, int64(at)); !slices.Equal(got, want) {
 			t.Errorf("due at %s: %q, want %q", at, got, want)
@@ -42,7 +42,7 @@ func TestLifeOfACertificate(t *testing.T) {
 	}
 	w.must(state.NoteOrder{Term: term, Host: host, Issued: &state.IssuedCertificate{
 		Directory: "ca", NotAfter: int64(90 * day), Key: state.SealedKey{DataKey: "k"}}})
-	due(day, "ca", host) // its key is of another cluster
+	due(day, "ca", host) // its key belongs to another cluster
 	w.must(state.TurnDataKey{ID: "k", Key: make([]byte, 32)})
 	due(59*day, "ca")
 	due(day, "another", host)
@@ -50,16 +50,16 @@ func TestLifeOfACertificate(t *testing.T) {
 
 	w.must(state.NoteOrder{Term: term, Host: host, Problem: "no", Date: int64(60 * day)})
 	got := Overview(w.snap(), state.ClusterHealth{Leader: "a"}, func(string) bool { return true }, 0).Problems
-	if len(got) != 1 || got[0].What != "has a certificate until 1970-04-01, and gets no new one" {
+	if len(got) != 1 || got[0].What != "certificate cannot be renewed and expires on 1970-04-01" {
 		t.Errorf("%+v", got)
 	}
 	table.Services = nil
 	due(89*day, "ca")
 	if w.snap().Certificate(host) == nil {
-		t.Error("a certificate that still counts is forgotten")
+		t.Error("a valid certificate was removed")
 	}
 	due(91*day, "ca")
 	if w.snap().Certificate(host) != nil {
-		t.Error("one that has ended is kept")
+		t.Error("an expired certificate was kept")
 	}
 }

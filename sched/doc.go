@@ -1,48 +1,51 @@
-// Package sched is the only place that decides. A decider is a pure function of a snapshot and a time: it returns the
-// commands that move the cluster one step towards what is wanted, and when to look again.
+// Package sched makes all scheduling decisions. Each decider is a pure function of a snapshot and a time. It returns
+// the commands that move the cluster one step towards the desired state, and the time at which to run it again.
 //
-//	NodeLoss   judges nodes by what was observed of them, behind the eviction guard
-//	Launches   has periodic jobs start the runs that are due
-//	Reconcile  compares jobs with their allocations, stops what must go and places what is missing
-//	RenewVariables  has allocations take over changed variables, a few at a time
-//	Garbage    removes rows that nobody needs any more
+//	NodeLoss        marks nodes as disconnected or down, subject to the eviction guard
+//	Launches        starts the runs of periodic jobs that are due
+//	Reconcile       compares jobs with their allocations, and stops and places allocations
+//	RenewVariables  delivers changed variables to allocations, a few at a time
+//	Garbage         removes rows that are no longer needed
 //
-// The leader runs them in this order, each on the snapshot that the commands of those before led to. Explain,
-// ExplainAlloc, ExplainNode, DryRun and Warnings answer questions and change nothing.
+// The leader runs the deciders in this order, each on the snapshot that results from the previous one's commands.
+// Explain, ExplainAlloc, ExplainNode, DryRun, Warnings and Overview are read-only.
 //
-// The parts of Reconcile:
+// Reconcile consists of these parts:
 //
-//	Cursor   which jobs to look at: those that changed, and those on the agenda     cursor.go, agenda.go
-//	jobDiff  what separates a job's allocations from what is wanted, slot by slot   diff.go, slots.go
-//	judge    how its roll-out stands: progress, promotion, success, failure         rollout.go
-//	replace  the next allocations of outdated and moving ones, within the budget    replace.go, budget.go
-//	fleet    all nodes with what is free on them                                    fleet.go, capacity.go
-//	search   the best node for each allocation that needs one                       candidates.go
-//	jobQuota what the quota of the job's namespace leaves                           quota.go
-//	draft    the plan in the making                                                 plan.go
+//	Cursor       selects the jobs to evaluate             reconcile_cursor.go, reconcile_requeue.go
+//	jobDiff      compares a job with its allocations      reconcile_diff.go, reconcile_slots.go
+//	rollouts     track progress, promotion and failure    reconcile_rollout.go
+//	replace      replaces allocations within the budget   reconcile_replace.go, reconcile_budget.go
+//	fleet        caches the free resources of all nodes   fleet.go, fleet_capacity.go
+//	search       finds the best node for an allocation    search.go, filter*.go, score*.go
+//	preemptor    evicts allocations of lower priority     preempt*.go
+//	jobQuota     enforces the namespace's quota           quota.go
+//	planBuilder  builds the plan within its size limits   reconcile_plan.go
 //
-// The rules for a slot (group, index):
+// A slot is one index of a task group. Reconcile applies these rules to each slot:
 //
-//   - It has one allocation that serves, and while that is replaced the one that is to follow; a canary stands beside
-//     them. A stopped job, a removed group, a lower count and a duplicate stop allocations.
-//   - An allocation is outdated when what its node is told to do has changed (state.SameWork), or when the node no
-//     longer passes the changed job's constraints. One whose checks have changed is updated in place, within the same
-//     budget. After any other change it stays.
-//   - An outdated one makes way once the next one serves. Where they do not fit side by side, or share data, it
-//     stops first, if the budget allows: no voluntary stop, for a roll-out, a drain or a node that shrank, leaves more
-//     slots without an allocation that serves than the group's strategy says. What serves nobody may go.
-//   - A version that has never served takes no more slots than MaxParallel, and what dies meanwhile returns as the last
-//     version that did (state.StableVersion). Failure ends a roll-out, never the healing.
-//   - A failed allocation is replaced as its ReschedulePolicy says, one on a down node at once, a complete one of a
-//     batch job never. One on a disconnected node is kept: it may be running. A group's disconnect block changes both.
+//   - A slot has one allocation, or two during a replacement, plus an optional canary. Allocations are stopped if the
+//     job is stopped, the group is removed, the count is lowered, or they are duplicates.
+//   - An allocation is outdated if its tasks have changed (state.SameWork), or if its node does not satisfy the new
+//     version's constraints. If only its health checks have changed, it is updated in place within the same disruption
+//     budget. Any other change leaves it alone.
+//   - An outdated allocation stops once its replacement is healthy. If the two do not fit at the same time or share
+//     data, the old allocation stops first, provided that the budget allows it. No voluntary stop (for a rollout, a
+//     drain or a node that lost capacity) makes more slots unavailable than the group's strategy allows. An allocation
+//     that receives no traffic may always be stopped.
+//   - A version that has never been healthy occupies at most MaxParallel slots. Allocations that fail in the meantime
+//     are replaced with the last stable version (state.StableVersion). A failed rollout does not stop rescheduling.
+//   - A failed allocation is replaced according to its ReschedulePolicy, and an allocation on a down node immediately.
+//     A completed batch allocation is never replaced. An allocation on a disconnected node is kept, because it may
+//     still be running. A group's disconnect block overrides the rules for down and disconnected nodes.
 //
-// How to add
+// To extend the scheduler, add a file and register its content:
 //
-//   - a filter, which keeps allocations off nodes: write it in a file of its own and list it in classFilters or
-//     nodeFilters (filters.go). Placement, explanations and suggestions then know it.
-//   - a score, which ranks nodes: write it in a file of its own and list it in scorers (scores.go).
-//   - a decider: write it in a file of its own and list it in steps (agent/server/decide.go). What it stops by
-//     choice goes through mayStop, and what it restarts through restartBudget.
+//   - A filter excludes nodes. List it in classFilters or nodeFilters (filter.go). Placement, explanations and
+//     suggestions all use these lists.
+//   - A scorer ranks nodes. List it in scorers (score.go).
+//   - A decider is listed in the steps of the leader's loop in agent/server. Its voluntary stops must go through
+//     mayStop, and its restarts through restartBudget.
 //
-// The package has no clock, randomness, goroutines, I/O or logging. All functions may be called from any goroutine.
+// The package uses no clock, randomness, goroutines, I/O or logging. All functions may be called from any goroutine.
 package sched

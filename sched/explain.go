@@ -9,26 +9,26 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// tally is what all filters say of all nodes.
-type tally struct {
-	sites    []*site
-	reasons  [][]reason // by node: why it is rejected
-	feasible int
-	order    []reason         // each once, in the order of first sight
-	nodes    map[reason]int   // that are rejected for it
-	only     map[reason][]int // the nodes that are rejected for it alone
+// filterResults holds the result of running every filter on every node.
+type filterResults struct {
+	candidates []*candidateNode
+	reasons    [][]reason // rejection reasons, by node position
+	feasible   int
+	order      []reason         // distinct reasons, in order of first occurrence
+	nodeCount  map[reason]int   // number of nodes rejected for each reason
+	soleReason map[reason][]int // nodes that are rejected for a single reason
 }
 
-// tally asks every filter about every node.
-func (s *search) tally() *tally {
-	t := &tally{nodes: map[reason]int{}, only: map[reason][]int{}}
+// runFilters runs every filter on every node.
+func (s *search) runFilters() *filterResults {
+	t := &filterResults{nodeCount: map[reason]int{}, soleReason: map[reason][]int{}}
 	for pos := range s.free {
-		n := *s.site(pos)
-		rs := s.ask.rejections(&n)
-		t.sites = append(t.sites, &n)
-		if e := s.presence.every[s.ask.group.Name]; e != nil && !e.lacking[pos] { // nothing is missing there
+		n := *s.candidateAt(pos)
+		rs := s.spec.rejections(&n)
+		t.candidates = append(t.candidates, &n)
+		if e := s.layout.system[s.spec.group.Name]; e != nil && !e.unplacedOn[pos] { // the node needs no allocation
 			t.reasons = append(t.reasons, nil)
-			t.count(s.whyNoOther(pos, rs))
+			t.count(s.systemNodeReasons(pos, rs))
 			continue
 		}
 		t.reasons = append(t.reasons, rs)
@@ -36,74 +36,77 @@ func (s *search) tally() *tally {
 		case 0:
 			t.feasible++
 		case 1:
-			t.only[rs[0]] = append(t.only[rs[0]], pos)
+			t.soleReason[rs[0]] = append(t.soleReason[rs[0]], pos)
 		}
 		t.count(rs)
 	}
 	return t
 }
 
-// count counts a node that is rejected.
-func (t *tally) count(rs []reason) {
+// count records the reasons for rejecting one node.
+func (fr *filterResults) count(rs []reason) {
 	for _, r := range rs {
-		if t.nodes[r] == 0 {
-			t.order = append(t.order, r)
+		if fr.nodeCount[r] == 0 {
+			fr.order = append(fr.order, r)
 		}
-		t.nodes[r]++
+		fr.nodeCount[r]++
 	}
 }
 
-// view lists the reasons, those of most nodes first.
-func (t *tally) view(a *ask) []state.Reason {
+// view returns the reasons, ordered by the number of nodes that they reject.
+func (fr *filterResults) view(spec *groupSpec) []state.Reason {
 	var out []state.Reason
-	for _, r := range t.order {
-		out = append(out, state.Reason{Filter: r.filter(), Detail: r.text(a), Nodes: t.nodes[r]})
+	for _, r := range fr.order {
+		out = append(out, state.Reason{Filter: r.filter(), Detail: r.text(spec), Nodes: fr.nodeCount[r]})
 	}
-	slices.SortStableFunc(out, func(a, b state.Reason) int { return cmp.Compare(b.Nodes, a.Nodes) })
+	slices.SortStableFunc(out, func(spec, b state.Reason) int { return cmp.Compare(b.Nodes, spec.Nodes) })
 	return out
 }
 
-// sentences say why a node is rejected.
-func (t *tally) sentences(a *ask, pos int) []string {
+// describeNode returns the reasons why the node at pos is rejected.
+func (fr *filterResults) describeNode(spec *groupSpec, pos int) []string {
 	var out []string
-	for _, r := range t.reasons[pos] {
-		out = append(out, sentence(r, a, t.sites[pos]))
+	for _, r := range fr.reasons[pos] {
+		out = append(out, describeReason(r, spec, fr.candidates[pos]))
 	}
 	return out
 }
 
-// nearest is the node that is rejected for the fewest reasons and, of those, lacks the smallest share of what is asked;
-// -1 when none is rejected.
-func (t *tally) nearest(a *ask) int {
+// closestFit returns the position of the rejected node with the fewest reasons, breaking ties by the smallest
+// shortfall. It returns -1 if no node is rejected.
+func (fr *filterResults) closestFit(spec *groupSpec) int {
 	best := -1
-	for pos, rs := range t.reasons {
+	for pos, rs := range fr.reasons {
 		switch {
 		case len(rs) == 0:
-		case best < 0 || len(rs) < len(t.reasons[best]):
+		case best < 0 || len(rs) < len(fr.reasons[best]):
 			best = pos
-		case len(rs) == len(t.reasons[best]) && a.lacks(t.sites[pos]) < a.lacks(t.sites[best]):
+		case len(rs) == len(fr.reasons[best]) &&
+			spec.shortfall(fr.candidates[pos]) < spec.shortfall(fr.candidates[best]):
 			best = pos
 		}
 	}
 	return best
 }
 
-// lacks is the share of what is asked that a node does not have, summed over the resources.
-func (a *ask) lacks(n *site) float64 {
+// shortfall returns the fraction of the required resources that a node lacks, summed over all resources.
+func (spec *groupSpec) shortfall(n *candidateNode) float64 {
 	of := func(want, free int) float64 {
 		if want <= free {
 			return 0
 		}
 		return float64(want-free) / float64(want)
 	}
-	want := a.on(n.node)
-	return of(want.CPU, n.room.CPU) + of(want.MemoryMB, n.room.MemoryMB) + of(want.DiskMB, n.room.DiskMB) +
-		of(a.cores, len(n.claims.freeCores(&n.node.Resources)))
+	want := spec.resourcesOn(n.node)
+	return of(want.CPU, n.available.CPU) + of(want.MemoryMB, n.available.MemoryMB) + of(want.DiskMB,
+		n.available.DiskMB) +
+		of(spec.cores, len(n.claims.freeCores(&n.node.Resources)))
 }
 
-// suggest names changes that would make nodes fit, those for most nodes first. Each is the one thing that such a node
-// lacks; only when no node lacks just one thing, what the nearest node lacks is named together.
-func (t *tally) suggest(a *ask) []state.Suggestion {
+// suggest returns changes that would make nodes feasible, ordered by the number of nodes that they help. Each change
+// addresses the only reason for rejecting those nodes. If every node is rejected for several reasons, suggest combines
+// the changes for the closest fit.
+func (fr *filterResults) suggest(spec *groupSpec) []state.Suggestion {
 	var out []state.Suggestion
 	add := func(change string, nodes int) {
 		if i := slices.IndexFunc(out, func(s state.Suggestion) bool { return s.Change == change }); i >= 0 {
@@ -112,113 +115,113 @@ func (t *tally) suggest(a *ask) []state.Suggestion {
 		}
 		out = append(out, state.Suggestion{Change: change, Nodes: nodes})
 	}
-	for _, r := range t.order {
-		var nodes []*site
-		for _, pos := range t.only[r] {
-			nodes = append(nodes, t.sites[pos])
+	for _, r := range fr.order {
+		var nodes []*candidateNode
+		for _, pos := range fr.soleReason[r] {
+			nodes = append(nodes, fr.candidates[pos])
 		}
 		if len(nodes) == 0 {
 			continue
 		}
-		add(r.remedy(a, nodes))
-		if c, ok := r.(failedConstraint); ok && c.label() != "" {
-			add(c.label(), len(nodes))
+		add(r.remedy(spec, nodes))
+		if c, ok := r.(failedConstraint); ok && c.metaRemedy() != "" {
+			add(c.metaRemedy(), len(nodes))
 		}
 	}
-	if near := t.nearest(a); len(out) == 0 && near >= 0 {
+	if closest := fr.closestFit(spec); len(out) == 0 && closest >= 0 {
 		var all []string
-		for _, r := range t.reasons[near] {
-			change, _ := r.remedy(a, t.sites[near:near+1])
+		for _, r := range fr.reasons[closest] {
+			change, _ := r.remedy(spec, fr.candidates[closest:closest+1])
 			all = append(all, change)
 		}
 		add(strings.Join(all, "; and "), 1)
 	}
-	slices.SortStableFunc(out, func(a, b state.Suggestion) int { return cmp.Compare(b.Nodes, a.Nodes) })
+	slices.SortStableFunc(out, func(spec, b state.Suggestion) int { return cmp.Compare(b.Nodes, spec.Nodes) })
 	return out
 }
 
-// firstReason is one sentence for a group that is blocked. It holds no count, so that it changes only when the reason
+// blockedReason summarizes why a group is blocked. The text contains no counts, so it changes only when the reason
 // does.
-func (g *groupOutcome) firstReason() string {
-	if len(g.holds) > 0 {
-		return fmt.Sprintf("group %q %s", g.ask.group.Name, g.holds[0].what)
+func (g *groupOutcome) blockedReason() string {
+	if len(g.unmet) > 0 {
+		return fmt.Sprintf("group %q %s", g.spec.group.Name, g.unmet[0].summary)
 	}
-	s := g.searched()
-	a, t := s.ask, s.tally()
+	s := g.searchToExplain()
+	spec, results := s.spec, s.runFilters()
 	switch {
-	case len(t.sites) == 0:
-		return fmt.Sprintf("group %q: the cluster has no nodes", a.group.Name)
-	case t.feasible > 0: // of an all_at_once group
-		return fmt.Sprintf("group %q: its allocations do not all fit at once", a.group.Name)
+	case len(results.candidates) == 0:
+		return fmt.Sprintf("group %q: the cluster has no nodes", spec.group.Name)
+	case results.feasible > 0: // only possible with all_at_once
+		return fmt.Sprintf("group %q: all_at_once is set, and not all allocations fit", spec.group.Name)
 	}
-	first := t.reasons[t.nearest(a)][0]
-	for _, r := range t.order { // better what most nodes lack alone
-		if len(t.only[r]) > len(t.only[first]) {
+	first := results.reasons[results.closestFit(spec)][0]
+	for _, r := range results.order { // prefer the sole reason of the most nodes
+		if len(results.soleReason[r]) > len(results.soleReason[first]) {
 			first = r
 		}
 	}
-	for _, r := range t.order { // it also says what is the matter with the node that is waited for
+	for _, r := range results.order { // these reasons are the most specific
 		switch r.(type) {
 		case dataElsewhere, quotaShortage:
 			first = r
 		}
 	}
-	return fmt.Sprintf("group %q: %s", a.group.Name, withName(first, a))
+	return fmt.Sprintf("group %q: %s", spec.group.Name, withFilterName(first, spec))
 }
 
-// searched is the search of what found no node, or that of the wanted version.
-func (g *groupOutcome) searched() *search {
-	if g.every != nil {
-		g.every.lacking = map[int]bool{}
+// searchToExplain returns the search for the first unplaced request or, if there is none, for the desired version.
+func (g *groupOutcome) searchToExplain() *search {
+	if g.system != nil {
+		g.system.unplacedOn = map[int]bool{}
 		for _, r := range g.unplaced {
-			if r.ask == g.unplaced[0].ask { // an explanation is about one version
-				g.every.lacking[g.every.at[r.index]] = true
+			if r.spec == g.unplaced[0].spec { // an explanation covers one version
+				g.system.unplacedOn[g.system.positions[r.index]] = true
 			}
 		}
 	}
 	if len(g.unplaced) == 0 {
 		return g.search
 	}
-	s := g.searchFor(g.unplaced[0].ask)
+	s := g.searchFor(g.unplaced[0].spec)
 	s.slot = g.unplaced[0].index + 1
 	return s
 }
 
-// Explain answers why allocations of a job can or cannot be placed now, group by group. It returns nil when there is no
-// such job.
+// Explain reports for each group of a job why its allocations can or cannot be placed now. It returns nil if the job
+// does not exist.
 func Explain(snap *state.Snapshot, namespace, jobID string, now int64) *state.Explanation {
 	job := snap.Job(namespace, jobID)
 	if job == nil {
 		return nil
 	}
-	p := alone(snap, now, BinPack)
-	out := p.decide(job)
+	p := newDryPass(snap, now, BinPack)
+	out := p.planJob(job)
 	return p.explanation(&out)
 }
 
-// outline is Explain on the fleet of the snapshot, without the advice that takes a look at every allocation.
-func outline(f *fleet, snap *state.Snapshot, job *state.Job, now int64) *state.Explanation {
-	p := aloneOn(f, snap, now, BinPack)
+// explainBriefly is like Explain, but reuses a fleet and omits suggestions that require reading every allocation.
+func explainBriefly(f *fleet, snap *state.Snapshot, job *state.Job, now int64) *state.Explanation {
+	p := newDryPassOn(f, snap, now, BinPack)
 	p.brief = true
-	out := p.decide(job)
+	out := p.planJob(job)
 	return p.explanation(&out)
 }
 
-// alone is a pass for one job that nobody will carry out: without bounds, over a fleet of its own.
-func alone(snap *state.Snapshot, now int64, fallback Algorithm) *pass {
-	return aloneOn(newFleet(snap), snap, now, fallback)
+// newDryPass returns a pass whose plan is never applied. It has no size limit and uses a private fleet.
+func newDryPass(snap *state.Snapshot, now int64, fallback Algorithm) *pass {
+	return newDryPassOn(newFleet(snap), snap, now, fallback)
 }
 
-func aloneOn(f *fleet, snap *state.Snapshot, now int64, fallback Algorithm) *pass {
+func newDryPassOn(f *fleet, snap *state.Snapshot, now int64, fallback Algorithm) *pass {
 	seed := Cursor{cluster: snap.ClusterID(), index: snap.Index(), now: now}.seed()
 	return &pass{
-		snap: snap, now: now, salt: salt(seed), leaving: f.leaving(), algorithm: fallback,
-		capacity: newCapacity(f, now), draft: &draft{unbounded: true},
+		snap: snap, now: now, salt: salt(seed), evacuations: f.evacuations(), algorithm: fallback,
+		capacity: newCapacity(f, now), builder: &planBuilder{unlimited: true},
 	}
 }
 
-// explanation describes an outcome. Allocations that found a node have taken their room: what is counted is what the
-// first one that found none saw.
+// explanation describes an outcome. Placed allocations have already consumed their resources, so the result shows the
+// cluster as the first unplaced allocation saw it.
 func (p *pass) explanation(out *outcome) *state.Explanation {
 	e := &state.Explanation{Namespace: out.diff.job.Namespace, JobID: out.diff.job.ID}
 	for i := range out.groups {
@@ -229,40 +232,41 @@ func (p *pass) explanation(out *outcome) *state.Explanation {
 
 func (p *pass) explainGroup(out *outcome, g *groupOutcome) state.GroupExplanation {
 	if out.diff.job.AllAtOnce && len(g.unplaced) > 0 {
-		// Show what the allocations that do fit leave to the others, also those that wait for one that ends, and so are
-		// not unplaced.
-		g.search.place(g.ofTurn(g.requests, 0), p.salt)
+		// Place the allocations that do fit, to show what remains for the others. This includes allocations that are
+		// waiting for a predecessor to stop and therefore do not count as unplaced.
+		g.search.place(g.leadingBatch(g.requests, 0), p.salt)
 	}
-	s := g.searched()
-	a, t := s.ask, s.tally()
+	s := g.searchToExplain()
+	a, results := s.spec, s.runFilters()
 	e := state.GroupExplanation{
-		TaskGroup: a.group.Name, Wanted: g.wanted(), Unplaced: len(g.unplaced),
-		NodesEvaluated: len(t.sites), NodesFeasible: t.feasible, Reasons: t.view(a), Wishes: s.preferences(),
-		Delayed: g.waiting, RetryAt: g.due, GivenUp: g.givenUp, Awaiting: len(g.waits) + len(g.first),
+		TaskGroup: a.group.Name, Wanted: g.desiredCount(), Unplaced: len(g.unplaced),
+		NodesEvaluated: len(results.candidates), NodesFeasible: results.feasible, Reasons: results.view(a),
+		Wishes:  s.preferences(),
+		Delayed: g.delayed, RetryAt: g.due, GivenUp: g.givenUp, Awaiting: len(g.awaitingStop) + len(g.stopFirst),
 	}
-	for _, h := range g.holds {
+	for _, h := range g.unmet {
 		e.Waits = append(e.Waits, h.String())
 	}
-	if e.Queued = g.turns.queued; e.Queued > 0 {
-		e.Waits = append(e.Waits, g.held())
+	if e.Queued = g.batchLimit.queued; e.Queued > 0 {
+		e.Waits = append(e.Waits, g.queueReason())
 	}
 	for _, a := range out.diff.live {
 		if a.TaskGroup == e.TaskGroup {
 			e.Placed++
 		}
 	}
-	g.setLeft(&e)
+	g.explainSlotless(&e)
 	e.Preempted = out.diff.preempted(e.TaskGroup)
-	if len(g.unplaced) == 0 || t.feasible > 0 {
+	if len(g.unplaced) == 0 || results.feasible > 0 {
 		return e
 	}
-	if near := t.nearest(a); near >= 0 {
-		n := t.sites[near].node
-		e.NearestMiss = &state.Miss{NodeID: n.ID, NodeName: n.Name, Failed: t.sentences(a, near)}
+	if closest := results.closestFit(a); closest >= 0 {
+		n := results.candidates[closest].node
+		e.NearestMiss = &state.Miss{NodeID: n.ID, NodeName: n.Name, Failed: results.describeNode(a, closest)}
 	}
-	e.Suggestions = t.suggest(a)
+	e.Suggestions = results.suggest(a)
 	if !p.brief {
-		e.Suggestions = append(e.Suggestions, p.wouldPreempt(g)...)
+		e.Suggestions = append(e.Suggestions, p.suggestPreemption(g)...)
 	}
 	return e
 }

@@ -7,17 +7,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
 
-// maxRunnersUp bounds the nodes that an explanation shows beside the chosen one.
+// maxRunnersUp limits the number of alternative nodes in an explanation.
 const maxRunnersUp = 5
 
-// ExplainAlloc answers why an allocation is on its node: how every node scores for it, by the job version that it was
-// placed with, as if it were to be placed now. It returns nil when there is no such allocation.
+// ExplainAlloc explains why an allocation is on its node. It scores every node as if the allocation were placed now,
+// using the job version that it was placed with. It returns nil if the allocation does not exist.
 //
-// Scores are worked out again, because storing them would make every allocation several times larger. Notes say what
-// has changed since.
+// Scores are recomputed, because storing them would make every allocation several times larger. The notes list what has
+// changed since the placement.
 func (o Options) ExplainAlloc(snap *state.Snapshot, id string, now int64) *state.AllocExplanation {
 	a := snap.Alloc(id)
 	if a == nil {
@@ -27,88 +28,89 @@ func (o Options) ExplainAlloc(snap *state.Snapshot, id string, now int64) *state
 		AllocID: a.ID, Namespace: a.Namespace, JobID: a.JobID, JobVersion: a.JobVersion, TaskGroup: a.TaskGroup,
 		Name: a.Name, PlacedAt: a.CreateTime, EvaluatedAt: now,
 		Chosen: state.NodeScore{NodeID: a.NodeID, NodeName: a.NodeName},
-		Notes:  notesOn(snap, a),
+		Notes:  changesSincePlacement(snap, a),
 	}
 	job := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
 	if job == nil || job.Group(a.TaskGroup) == nil {
-		e.Notes = append(e.Notes, "the job version it was placed with is no longer kept: nodes cannot be scored")
+		e.Notes = append(e.Notes, "nodes cannot be scored: the allocation's job version no longer exists")
 		return e
 	}
 	if state.OnEveryNode(job.Type) {
-		e.Notes = append(e.Notes, fmt.Sprintf("a %s job runs on every node that suits it: none was chosen", job.Type))
+		e.Notes = append(e.Notes, fmt.Sprintf("no node was chosen: a %s job runs on every matching node", job.Type))
 		return e
 	}
-	p := alone(snap, now, o.orDefault().Algorithm)
+	p := newDryPass(snap, now, o.orDefault().Algorithm)
 	s := p.searchWithout(job, a)
-	t := s.tally()
-	e.Algorithm, e.Reasons = string(s.algorithm), t.view(s.ask)
-	e.NodesEvaluated = len(t.sites)
-	e.NodesFeasible = t.feasible
-	s.rank(e, t, s.fleet.position(a.NodeID))
+	results := s.runFilters()
+	e.Algorithm, e.Reasons = string(s.algorithm), results.view(s.spec)
+	e.NodesEvaluated = len(results.candidates)
+	e.NodesFeasible = results.feasible
+	s.rank(e, results, s.fleet.position(a.NodeID))
 	return e
 }
 
-// notesOn says what has changed since an allocation was placed, as far as its row tells.
-func notesOn(snap *state.Snapshot, a *state.Alloc) []string {
+// changesSincePlacement describes the changes since an allocation was placed, as far as its row shows them.
+func changesSincePlacement(snap *state.Snapshot, a *state.Alloc) []string {
 	var out []string
 	if a.TerminalClient() {
-		out = append(out, fmt.Sprintf("the allocation has ended: %s", a.ClientStatus))
+		out = append(out, fmt.Sprintf("the allocation is no longer running: %s", a.ClientStatus))
 	} else if a.TerminalDesired() {
 		out = append(out, "the allocation is being stopped: "+a.DesiredDescription)
 	}
 	if job := snap.Job(a.Namespace, a.JobID); job != nil && job.Version != a.JobVersion {
-		const note = "placed with job version %d, the job is now at version %d"
+		const note = "placed with job version %d; the job is now at version %d"
 		out = append(out, fmt.Sprintf(note, a.JobVersion, job.Version))
 	}
 	return out
 }
 
-// searchWithout looks for a node for an allocation as if it were not there: its room is free and it counts nowhere.
+// searchWithout scores nodes for an allocation as if it did not exist: its resources are free and it is not counted.
 func (p *pass) searchWithout(job *state.Job, a *state.Alloc) *search {
-	s := p.searchBeside(job, a.TaskGroup, func(other *state.Alloc) bool { return other.ID != a.ID })
+	s := p.searchForGroup(job, a.TaskGroup, func(other *state.Alloc) bool { return other.ID != a.ID })
 	if pos := s.fleet.position(a.NodeID); pos >= 0 && p.snap.Holds(a) {
-		s.change(pos, heldBy(&a.Resources))
+		s.addFree(pos, allocResources(&a.Resources))
 		s.free[pos].ports = s.free[pos].ports.Without(portsOf(a)...)
-		s.free[pos].claims = s.free[pos].claims.without(piecesOf(&a.Resources))
+		s.free[pos].claims = s.free[pos].claims.without(coresAndDevicesOf(&a.Resources))
 	}
-	s.slot, s.ends = a.Index+1, []*state.Alloc{a}
+	s.slot, s.stopped = a.Index+1, []*state.Alloc{a}
 	for _, e := range a.RescheduleEvents {
 		s.avoid = append(s.avoid, e.PrevNodeID)
 	}
-	s.look()
+	s.scan()
 	return s
 }
 
-// searchBeside looks for nodes for a group of a version of a job, beside those of its live allocations that count.
-func (p *pass) searchBeside(job *state.Job, group string, counts func(*state.Alloc) bool) *search {
-	var asks []*ask
-	var mine *ask
+// searchForGroup returns a search for one group of a job version. It takes into account the live allocations for which
+// include returns true.
+func (p *pass) searchForGroup(job *state.Job, group string, include func(*state.Alloc) bool) *search {
+	var specs []*groupSpec
+	var target *groupSpec
 	for i := range job.TaskGroups {
-		k := newAsk(job, &job.TaskGroups[i]).in(p.snap)
-		asks = append(asks, k)
-		if k.group.Name == group {
-			mine = k
+		spec := newGroupSpec(job, &job.TaskGroups[i]).withVolumes(p.snap)
+		specs = append(specs, spec)
+		if spec.group.Name == group {
+			target = spec
 		}
 	}
-	there := newPresence(p.capacity.fleet, asks)
-	there.bind(p.snap, job)
+	layout := newJobLayout(p.capacity.fleet, specs)
+	layout.pinToData(p.snap, job)
 	for a := range p.snap.AllocsByJob(job.Namespace, job.ID) {
-		if counts(a) && p.snap.Live(a) && !a.TerminalDesired() {
-			there.add(a.TaskGroup, p.capacity.fleet.position(a.NodeID), 1)
+		if include(a) && p.snap.Live(a) && !a.TerminalDesired() {
+			layout.add(a.TaskGroup, p.capacity.fleet.position(a.NodeID), 1)
 		}
 	}
-	return p.capacity.newSearch(mine, there, p.algorithmFor(job))
+	return p.capacity.newSearch(target, layout, p.algorithmFor(job))
 }
 
-// rank orders the nodes that fit and describes the best and the chosen one.
-func (s *search) rank(e *state.AllocExplanation, t *tally, chosen int) {
-	var order []candidate
-	for pos, reasons := range t.reasons {
+// rank orders the feasible nodes and adds the chosen node and the runners-up to e.
+func (s *search) rank(e *state.AllocExplanation, results *filterResults, chosen int) {
+	var order []scoredNode
+	for pos, reasons := range results.reasons {
 		if len(reasons) == 0 {
-			order = append(order, candidate{pos: pos, score: s.score(pos) + s.peersOf(pos).score})
+			order = append(order, scoredNode{pos: pos, score: s.score(pos) + s.peersOf(pos).score})
 		}
 	}
-	slices.SortFunc(order, func(a, b candidate) int {
+	slices.SortFunc(order, func(a, b scoredNode) int {
 		return cmp.Or(cmp.Compare(b.score, a.score), cmp.Compare(a.pos, b.pos))
 	})
 	best := ""
@@ -116,7 +118,7 @@ func (s *search) rank(e *state.AllocExplanation, t *tally, chosen int) {
 		if i >= maxRunnersUp && c.pos != chosen && len(e.RunnersUp) >= maxRunnersUp {
 			continue
 		}
-		n := s.describe(c.pos)
+		n := s.nodeScore(c.pos)
 		n.Rank = i + 1
 		if c.pos == chosen {
 			e.Chosen = n
@@ -131,24 +133,24 @@ func (s *search) rank(e *state.AllocExplanation, t *tally, chosen int) {
 	}
 	switch {
 	case chosen < 0:
-		e.Notes = append(e.Notes, "its node has been removed from the cluster")
+		e.Notes = append(e.Notes, "the node has been removed from the cluster")
 	case e.Chosen.Rank == 0:
-		e.Chosen.Failed = t.sentences(s.ask, chosen)
-		e.Notes = append(e.Notes, "its node could not take it now")
+		e.Chosen.Failed = results.describeNode(s.spec, chosen)
+		e.Notes = append(e.Notes, "the allocation could not be placed on this node now")
 	case e.Chosen.Rank > 1:
-		note := fmt.Sprintf("node %s scores higher now; running allocations are not moved for that", best)
+		note := fmt.Sprintf("node %s now scores higher, but running allocations are not rebalanced", best)
 		e.Notes = append(e.Notes, note)
 	}
 }
 
-// describe is a node with its scores by name.
-func (s *search) describe(pos int) state.NodeScore {
+// nodeScore returns the individual scores of a node.
+func (s *search) nodeScore(pos int) state.NodeScore {
 	n := s.fleet.nodes[pos].node
 	out := state.NodeScore{NodeID: n.ID, NodeName: n.Name}
 	for _, sc := range s.scorers {
 		score := sc.score(s, pos)
 		if ps, ok := sc.(peerScorer); ok {
-			score += ps.shared(s, s.peersOf(pos))
+			score += ps.sharedScore(s, s.peersOf(pos))
 		}
 		out.Scores = append(out.Scores, state.Score{Name: sc.name(s), Score: round(score), Detail: sc.detail(s, pos)})
 		out.Score += round(score)
@@ -157,21 +159,21 @@ func (s *search) describe(pos int) state.NodeScore {
 	return out
 }
 
-// round keeps three digits: what an explanation shows need not be exact, and must not differ by the order of a sum.
+// round rounds to three decimal places, so that displayed scores do not depend on the order of summation.
 func round(f float64) float64 { return math.Round(f*1000) / 1000 }
 
-// maxSpreadValues bounds the values of a spread that an explanation lists.
+// maxSpreadValues limits the number of values that an explanation lists for a spread.
 const maxSpreadValues = 20
 
-// preferences says how far the group's affinities and spreads are fulfilled by the allocations that it has.
+// preferences reports how well the group's allocations satisfy its affinities and spreads.
 func (s *search) preferences() []state.Wish {
 	var out []state.Wish
-	if s.ask.likes != nil {
-		for _, l := range s.ask.likes.list {
+	if s.spec.affinities != nil {
+		for _, l := range s.spec.affinities.list {
 			out = append(out, s.affinityView(l))
 		}
 	}
-	for _, sp := range s.ask.spreads {
+	for _, sp := range s.spec.spreads {
 		out = append(out, s.spreadView(sp))
 	}
 	return out
@@ -180,13 +182,13 @@ func (s *search) preferences() []state.Wish {
 func (s *search) affinityView(l affinity) state.Wish {
 	out := state.Wish{Kind: state.WishAffinity, Text: l.check.String(), Weight: l.weight}
 	for pos, n := range s.fleet.nodes {
-		open := s.open(pos)
-		there := s.presence.nodes[s.ask.group.Name][pos]
-		if (!open && there == 0) || !l.check.Passes(constraint.NodeLook(n.node)) {
+		eligible := s.eligible(pos)
+		count := s.layout.nodes[s.spec.group.Name][pos]
+		if (!eligible && count == 0) || !l.check.Passes(constraint.NodeLookup(n.node)) {
 			continue
 		}
-		out.Copies += there
-		if open {
+		out.Copies += count
+		if eligible {
 			out.Nodes++
 		}
 	}
@@ -195,9 +197,9 @@ func (s *search) affinityView(l affinity) state.Wish {
 
 func (s *search) spreadView(sp *spread) state.Wish {
 	out := state.Wish{Kind: state.WishSpread, Text: sp.attribute, Weight: sp.weight}
-	nodes, allocs := map[string]int{}, s.spreadOver(sp)
+	nodes, allocs := map[string]int{}, s.spreadCounts(sp)
 	for pos, n := range s.fleet.nodes {
-		if s.open(pos) {
+		if s.eligible(pos) {
 			nodes[valueOn(n.node, sp.attribute)]++
 		}
 	}
@@ -216,7 +218,7 @@ func (s *search) spreadView(sp *spread) state.Wish {
 	}
 	for v, listed := range values {
 		if listed {
-			wanted := math.Round(100*sp.wanted(v, s.ask.group.Count, unnamed)) / 100
+			wanted := math.Round(100*sp.target(v, s.spec.group.Count, unnamed)) / 100
 			out.Values = append(out.Values, state.SpreadValue{
 				Value: strings.TrimSuffix(v, unset), Nodes: nodes[v], Wanted: wanted, Copies: allocs[v],
 			})

@@ -10,9 +10,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestRoomAgreesWithWhy asks for room, then registers a job that asks for the same: as many allocations are placed, and
-// the others lack the same.
-func TestRoomAgreesWithWhy(t *testing.T) {
+// TestRoomMatchesExplain runs a capacity query and then registers an equivalent job. The number of placed allocations
+// and the reasons for the rest must match.
+func TestRoomMatchesExplain(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t, Options{})
 		for i := range rapid.IntRange(1, 4).Draw(t, "nodes") {
@@ -23,28 +23,29 @@ func TestRoomAgreesWithWhy(t *testing.T) {
 			})
 		}
 		w.register(job("web", func(j *state.Job) { j.TaskGroups[0].Count = rapid.IntRange(0, 5).Draw(t, "there") }))
-		w.settle()
-		ask := state.RoomAsk{
+		w.converge()
+		query := state.RoomAsk{
 			Count: rapid.IntRange(1, 12).Draw(t, "count"), CPU: 500 * rapid.IntRange(1, 4).Draw(t, "CPU"),
 			MemoryMB: 700 * rapid.IntRange(1, 4).Draw(t, "MemoryMB"), DiskMB: 300, Driver: "fake",
 			Datacenters: []string{rapid.SampledFrom([]string{"*", "dc1"}).Draw(t, "datacenters")},
 		}
-		room := Room(w.snap(), &ask, w.now)
+		capacity := Room(w.snap(), &query, w.now)
 
-		w.register(job(roomName, func(j *state.Job) {
+		w.register(job(probeName, func(j *state.Job) {
 			g := &j.TaskGroups[0]
-			j.Datacenters, g.Count = ask.Datacenters, ask.Count
-			g.Tasks[0].Resources = state.Resources{CPU: ask.CPU, MemoryMB: ask.MemoryMB}
+			j.Datacenters, g.Count = query.Datacenters, query.Count
+			g.Tasks[0].Resources = state.Resources{CPU: query.CPU, MemoryMB: query.MemoryMB}
 		}))
-		w.settle()
-		why := Explain(w.snap(), "default", roomName, w.now).Groups[0]
-		if why.Placed != min(ask.Count, room.Fit) {
-			t.Fatalf("%d of %d were placed, there was room for %d", why.Placed, ask.Count, room.Fit)
+		w.converge()
+		explained := Explain(w.snap(), "default", probeName, w.now).Groups[0]
+		if explained.Placed != min(query.Count, capacity.Fit) {
+			t.Fatalf("placed %d of %d, but the query reported capacity for %d", explained.Placed, query.Count,
+				capacity.Fit)
 		}
-		if diff := cmp.Diff(why.NearestMiss, room.NearestMiss); diff != "" {
+		if diff := cmp.Diff(explained.NearestMiss, capacity.NearestMiss); diff != "" {
 			t.Fatal(diff)
 		}
-		if diff := cmp.Diff(why.Reasons, room.Reasons); diff != "" && why.Unplaced > 0 {
+		if diff := cmp.Diff(explained.Reasons, capacity.Reasons); diff != "" && explained.Unplaced > 0 {
 			t.Fatal(diff)
 		}
 	})

@@ -9,16 +9,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// PlanDrain says what a drain would do to each allocation of a node, as the cluster is now. It returns nil when there
-// is no such node.
-func (o Options) PlanDrain(snap *state.Snapshot, id string, how state.Drain, now int64) *state.DrainPlan {
+// PlanDrain predicts what a drain would do to each allocation on a node. It returns nil if the node does not exist.
+func (o Options) PlanDrain(snap *state.Snapshot, id string, drain state.Drain, now int64) *state.DrainPlan {
 	n := snap.Node(id)
 	if n == nil {
 		return nil
 	}
-	how.Deadline = 0 // what would be left then is what has no room
-	next, _ := snap.With(snap.Index()+1, snap.LeadTerm(), state.SetDrain{NodeID: id, Drain: &how, Time: now})
-	d := drainPlan{pass: alone(next, now, o.orDefault().Algorithm), searches: map[drainedGroup]*search{}}
+	drain.Deadline = 0 // only allocations that cannot be placed would reach the deadline
+	next, _ := snap.With(snap.Index()+1, snap.LeadTerm(), state.SetDrain{NodeID: id, Drain: &drain, Time: now})
+	d := drainPlanner{pass: newDryPass(next, now, o.orDefault().Algorithm), searches: map[drainedGroup]*search{}}
 	out := &state.DrainPlan{NodeID: n.ID, NodeName: n.Name, Allocs: []state.DrainStep{}}
 	var live []*state.Alloc
 	for a := range next.AllocsByNode(id) {
@@ -26,36 +25,36 @@ func (o Options) PlanDrain(snap *state.Snapshot, id string, how state.Drain, now
 			live = append(live, a)
 		}
 	}
-	slices.SortStableFunc(live, func(a, b *state.Alloc) int { // what is hard to place comes first
+	slices.SortStableFunc(live, func(a, b *state.Alloc) int { // hardest to place first
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(b.Resources.MemoryMB, a.Resources.MemoryMB))
 	})
 	for _, a := range live {
-		out.Allocs = append(out.Allocs, d.step(a, &how))
+		out.Allocs = append(out.Allocs, d.step(a, &drain))
 	}
 	slices.SortStableFunc(out.Allocs, func(a, b state.DrainStep) int {
 		stuck := func(s *state.DrainStep) bool { return s.Does == state.DrainNoRoom }
-		return cmp.Or(constraint.Sign(stuck(&a), stuck(&b)), strings.Compare(a.Name, b.Name))
+		return cmp.Or(sign(stuck(&a), stuck(&b)), strings.Compare(a.Name, b.Name))
 	})
 	return out
 }
 
-// drainPlan is one answer in the making. What one allocation takes elsewhere is not free for the next.
-type drainPlan struct {
+// drainPlanner holds the state of PlanDrain. Resources assigned to one allocation are unavailable to the next.
+type drainPlanner struct {
 	*pass
 	searches map[drainedGroup]*search
 }
 
-// drainedGroup names allocations that are searched for alike.
+// drainedGroup identifies allocations that can share a search.
 type drainedGroup struct {
 	state.JobKey
 	version uint64
 	group   string
 }
 
-func (d *drainPlan) step(a *state.Alloc, how *state.Drain) state.DrainStep {
+func (d *drainPlanner) step(a *state.Alloc, drain *state.Drain) state.DrainStep {
 	out := state.DrainStep{AllocID: a.ID, Name: a.Name, Namespace: a.Namespace, JobID: a.JobID}
 	switch {
-	case how.Spares(a):
+	case drain.Spares(a):
 		out.Does = state.DrainStays
 	case state.RunsToEnd(a.JobType):
 		out.Does = state.DrainEnds
@@ -67,15 +66,15 @@ func (d *drainPlan) step(a *state.Alloc, how *state.Drain) state.DrainStep {
 	return out
 }
 
-// move looks for the node that would take over.
-func (d *drainPlan) move(a *state.Alloc, out *state.DrainStep) {
+// move finds the node that an allocation would migrate to.
+func (d *drainPlanner) move(a *state.Alloc, out *state.DrainStep) {
 	out.Does = state.DrainNoRoom
 	s := d.searchFor(a)
 	if s == nil {
-		out.Why = "The job version that it runs is no longer kept."
+		out.Why = "The allocation's job version no longer exists."
 		return
 	}
-	placed, _ := s.place([]request{{index: a.Index, ask: s.ask, kind: outdated, stop: a}}, d.salt)
+	placed, _ := s.place([]request{{index: a.Index, spec: s.spec, kind: requestOutdated, stop: a}}, d.salt)
 	if len(placed) > 0 {
 		n := s.fleet.nodes[placed[0].pos].node
 		out.Does = state.DrainMoves
@@ -83,37 +82,38 @@ func (d *drainPlan) move(a *state.Alloc, out *state.DrainStep) {
 		out.ToName = n.Name
 		return
 	}
-	t := s.tally()
-	t.reasons[s.fleet.position(a.NodeID)] = nil // it is not asked
-	if near := t.nearest(s.ask); near >= 0 {
-		out.Why = fmt.Sprintf("%s comes nearest to having room. %s", t.sites[near].node.Name,
-			sentenceOf(strings.Join(t.sentences(s.ask, near), "; ")))
+	results := s.runFilters()
+	results.reasons[s.fleet.position(a.NodeID)] = nil // ignore the draining node
+	if closest := results.closestFit(s.spec); closest >= 0 {
+		out.Why = fmt.Sprintf("Closest fit: %s. %s", results.candidates[closest].node.Name,
+			toSentence(strings.Join(results.describeNode(s.spec, closest), "; ")))
 	} else {
-		out.Why = "There is no other node."
+		out.Why = "The cluster has no other node."
 	}
 }
 
-// searchFor is the search for nodes for what an allocation runs.
-func (d *drainPlan) searchFor(a *state.Alloc) *search {
+// searchFor returns the search for an allocation's group and version, or nil if that version no longer exists.
+func (d *drainPlanner) searchFor(a *state.Alloc) *search {
 	k := drainedGroup{jobOf(a), a.JobVersion, a.TaskGroup}
 	s, known := d.searches[k]
 	if known {
 		return s
 	}
 	if job := d.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); job != nil && job.Group(a.TaskGroup) != nil {
-		s = d.searchBeside(job, a.TaskGroup, func(*state.Alloc) bool { return true })
+		s = d.searchForGroup(job, a.TaskGroup, func(*state.Alloc) bool { return true })
 	}
 	d.searches[k] = s
 	return s
 }
 
-// EndDrains says which drained nodes are empty. It looks at those that the last pass of Reconcile knew of.
+// EndDrains returns the command that completes the drains of empty nodes. It considers only the draining nodes that the
+// last pass of Reconcile saw.
 func (c Cursor) EndDrains(snap *state.Snapshot, now int64) []state.Command {
 	if c.fleet == nil {
 		return nil
 	}
 	var empty []string
-	for _, pos := range c.fleet.drained {
+	for _, pos := range c.fleet.draining {
 		if n := snap.Node(c.fleet.nodes[pos].node.ID); n != nil && snap.Emptied(n) {
 			empty = append(empty, n.ID)
 		}

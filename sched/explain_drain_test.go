@@ -19,17 +19,17 @@ func TestPlanDrain(t *testing.T) {
 	} {
 		w.register(job(id, change))
 	}
-	w.settle()
-	w.obey()
+	w.converge()
+	w.syncNodes()
 	w.node("n2", func(n *state.Node) { n.Resources.MemoryMB = 1000 })
 
-	plan := func(how state.Drain) (out []string) {
-		for _, s := range DefaultOptions().PlanDrain(w.snap(), "n1", how, w.now).Allocs {
+	plan := func(drain state.Drain) (out []string) {
+		for _, s := range DefaultOptions().PlanDrain(w.snap(), "n1", drain, w.now).Allocs {
 			out = append(out, s.Name+" "+s.Does+" "+s.ToName+s.Why)
 		}
 		return out
 	}
-	noRoom := "n2 comes nearest to having room. Memory: needs 2000 MiB, 1000 MiB of 1000 MiB free."
+	noRoom := "Closest fit: n2. Memory: needs 2000 MiB, 1000 MiB of 1000 MiB free."
 	if diff := cmp.Diff([]string{
 		"big.big[0] no room " + noRoom,
 		"agent.agent[0] stops ", "sum.sum[0] ends ",
@@ -41,9 +41,9 @@ func TestPlanDrain(t *testing.T) {
 		t.Errorf("%q", got[1])
 	}
 	if w.snap().Node("n1").Drain != nil {
-		t.Error("asking has begun a drain")
+		t.Error("PlanDrain started a drain")
 	}
 	if DefaultOptions().PlanDrain(w.snap(), "n9", state.Drain{}, w.now) != nil {
-		t.Error("a plan for a node that does not exist")
+		t.Error("got a plan for a node that does not exist")
 	}
 }

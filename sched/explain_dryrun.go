@@ -8,25 +8,25 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// DryRun says what registering a job now would do, changing nothing, in a cluster with the default options.
+// DryRun calls Options.DryRun with the default options.
 func DryRun(snap *state.Snapshot, job *state.Job, now int64) *state.PlanView {
 	return DefaultOptions().DryRun(snap, job, now)
 }
 
-// DryRun says what registering a job now would do, changing nothing: the same pass that Reconcile makes, over the job
-// as it would be stored, with the rest of the cluster as it is. What later steps of a roll-out replace is only listed.
+// DryRun predicts the effect of registering a job now. It runs the same pass as Reconcile on the job as it would be
+// stored. Allocations that later steps of the rollout would replace are listed but not placed.
 func (o Options) DryRun(snap *state.Snapshot, job *state.Job, now int64) *state.PlanView {
 	old := snap.Job(job.Namespace, job.ID)
 	next, _ := snap.With(snap.Index()+1, snap.LeadTerm(), state.RegisterJob{Job: job, Time: now})
 	row := next.Job(job.Namespace, job.ID)
-	if row == nil { // it would be refused
+	if row == nil { // the job would be rejected
 		row = job
 	}
-	return alone(next, now, o.orDefault().Algorithm).view(old, row, snap.Index())
+	return newDryPass(next, now, o.orDefault().Algorithm).view(old, row, snap.Index())
 }
 
-// DryRunAll is DryRun for jobs that are applied together: what one takes is not free for those of lower priority. The
-// views are in the order of the jobs.
+// DryRunAll is like DryRun for jobs that are applied together. Resources assigned to a job are unavailable to jobs of
+// lower priority. The views are in the order of cmd.Jobs.
 func (o Options) DryRunAll(snap *state.Snapshot, cmd state.ApplyJobs, now int64) ([]*state.PlanView, error) {
 	next, result := snap.With(snap.Index()+1, snap.LeadTerm(), cmd)
 	if err, refused := result.(error); refused {
@@ -39,7 +39,7 @@ func (o Options) DryRunAll(snap *state.Snapshot, cmd state.ApplyJobs, now int64)
 	slices.SortStableFunc(order, func(a, b int) int {
 		return cmp.Compare(cmd.Jobs[b].Job.Priority, cmd.Jobs[a].Job.Priority)
 	})
-	p := alone(next, now, o.orDefault().Algorithm)
+	p := newDryPass(next, now, o.orDefault().Algorithm)
 	views := make([]*state.PlanView, len(cmd.Jobs))
 	for _, i := range order {
 		j := cmd.Jobs[i].Job
@@ -48,9 +48,9 @@ func (o Options) DryRunAll(snap *state.Snapshot, cmd state.ApplyJobs, now int64)
 	return views, nil
 }
 
-// view is what the pass does for a job that was registered after an index, in place of an old one.
+// view plans the job row, which replaced old after the index since, and describes the result.
 func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
-	out := p.decide(row)
+	out := p.planJob(row)
 	view := &state.PlanView{Diff: state.DiffJobs(old, row)}
 	if old != nil {
 		view.JobModifyIndex = old.JobModifyIndex
@@ -69,7 +69,7 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 			countInPlace(view.Groups, a.TaskGroup)
 		}
 	}
-	for _, s := range out.diff.stops { // of groups that the job no longer has
+	for _, s := range out.diff.stops { // groups that were removed from the job
 		if row.Group(s.alloc.TaskGroup) == nil {
 			view.Groups = countStop(view.Groups, s.alloc.TaskGroup)
 		}
@@ -77,21 +77,21 @@ func (p *pass) view(old, row *state.Job, since uint64) *state.PlanView {
 	if blocked {
 		view.Explanation = p.explanation(&out)
 	}
-	if row.StartsRuns() { // it was asked whether a run would fit
+	if row.StartsRuns() { // only show whether a run would fit
 		view.Placements = nil
 		view.Groups = slices.DeleteFunc(view.Groups, func(g state.GroupPlan) bool { return g.Unplaced == 0 })
 	}
 	return view
 }
 
-// planGroup counts what happens to one group and adds its allocations to the view.
+// planGroup counts the changes to one group and adds its allocations to the view.
 func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) state.GroupPlan {
 	gp := state.GroupPlan{
-		TaskGroup: g.ask.group.Name,
-		Ignore:    g.keep + g.ended + g.waiting + len(g.waits), Unplaced: len(g.unplaced),
+		TaskGroup: g.spec.group.Name,
+		Ignore:    g.keep + g.finished + g.delayed + len(g.awaitingStop), Unplaced: len(g.unplaced),
 	}
 	inPlace, later := g.inPlaceAndLater()
-	gp.Replace, gp.InPlace = len(later)+len(g.first), inPlace
+	gp.Replace, gp.InPlace = len(later)+len(g.stopFirst), inPlace
 	for _, s := range out.diff.stops {
 		if s.alloc.TaskGroup == gp.TaskGroup {
 			gp.Stop++
@@ -100,16 +100,16 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 	for _, r := range g.placed {
 		n := p.capacity.fleet.nodes[r.pos].node
 		c := state.PlannedCopy{
-			Name: out.diff.name(gp.TaskGroup, r.index), NodeID: n.ID, NodeName: n.Name, Reason: "new allocation",
+			Name: out.diff.allocName(gp.TaskGroup, r.index), NodeID: n.ID, NodeName: n.Name, Reason: "new allocation",
 		}
-		if r.kind == missing {
+		if r.kind == requestMissing {
 			gp.Place++
 		} else {
 			gp.Replace++
 		}
-		if r.beside != nil {
-			c.AllocID = r.beside.ID
-			c.Reason = r.description + ", which serves until it does"
+		if r.alongside != nil {
+			c.AllocID = r.alongside.ID
+			c.Reason = r.description + "; the old allocation runs until the new one is healthy"
 		}
 		if r.stop != nil {
 			c.AllocID, c.Reason = r.stop.ID, r.description
@@ -121,37 +121,39 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 		}
 		gp.Preempt += len(r.evicts)
 	}
-	for _, r := range g.first {
-		why := r.description + "; its replacement is placed once it has stopped"
-		view.Stops = append(view.Stops, p.stopped(cmp.Or(r.beside, r.stop), why))
+	for _, r := range g.stopFirst {
+		reason := r.description + "; the replacement is placed after it has stopped"
+		view.Stops = append(view.Stops, p.stopped(cmp.Or(r.alongside, r.stop), reason))
 	}
-	for _, h := range g.holds {
+	for _, h := range g.unmet {
 		gp.Held, gp.Waits = len(g.slots), append(gp.Waits, h.String())
 	}
-	if g.turns.queued > 0 {
-		gp.Held, gp.Waits = g.turns.queued, append(gp.Waits, g.held())
+	if g.batchLimit.queued > 0 {
+		gp.Held, gp.Waits = g.batchLimit.queued, append(gp.Waits, g.queueReason())
 	}
-	if gp.Replace > 0 || g.ro.Canarying() {
-		gp.Rollout = g.how()
+	if gp.Replace > 0 || g.rollout.Canarying() {
+		gp.Rollout = g.describeStrategy()
 	} else if inPlace > 0 {
-		gp.Rollout = fmt.Sprintf("changed checks apply to %d at a time; no task is restarted",
-			g.ask.group.Update.MaxParallel)
+		gp.Rollout = fmt.Sprintf("Updates health checks in place, %d at a time. No task is restarted.",
+			g.spec.group.Update.MaxParallel)
 	}
 	for _, r := range later {
-		view.Later = append(view.Later, p.stopped(r.beside, r.description))
+		view.Later = append(view.Later, p.stopped(r.alongside, r.description))
 	}
 	return gp
 }
 
-// inPlaceAndLater returns how many allocations are updated in place, now or later, and the replacements that wait.
+// inPlaceAndLater returns the number of in-place updates, now or later, and the deferred replacements.
 func (g *groupOutcome) inPlaceAndLater() (inPlace int, later []request) {
 	updated := map[*state.Alloc]bool{}
-	for _, m := range g.movers {
+	for _, m := range g.replacements {
 		if m.inPlace {
 			updated[m.old] = true
 		}
 	}
-	return len(updated), slices.DeleteFunc(slices.Clone(g.later), func(r request) bool { return updated[r.beside] })
+	return len(updated), slices.DeleteFunc(slices.Clone(g.deferred), func(r request) bool {
+		return updated[r.alongside]
+	})
 }
 
 func (p *pass) preempted(a *state.Alloc, by string) state.PreemptedCopy {
@@ -162,11 +164,11 @@ func (p *pass) preempted(a *state.Alloc, by string) state.PreemptedCopy {
 	}
 }
 
-func (p *pass) stopped(a *state.Alloc, why string) state.PlannedCopy {
-	return state.PlannedCopy{Name: a.Name, AllocID: a.ID, NodeID: a.NodeID, NodeName: a.NodeName, Reason: why}
+func (p *pass) stopped(a *state.Alloc, reason string) state.PlannedCopy {
+	return state.PlannedCopy{Name: a.Name, AllocID: a.ID, NodeID: a.NodeID, NodeName: a.NodeName, Reason: reason}
 }
 
-// countInPlace counts an allocation that runs on with the new version, where nothing else happens to it.
+// countInPlace moves one allocation of a group from the unchanged count to the in-place count.
 func countInPlace(groups []state.GroupPlan, name string) {
 	for i := range groups {
 		if g := &groups[i]; g.TaskGroup == name && g.Ignore > 0 {

@@ -8,7 +8,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestDryRunAll: two jobs fit alone but not together; the plan of both says so of the less important one.
+// TestDryRunAll plans two jobs that fit individually but not together. The job with the lower priority must be
+// unplaced.
 func TestDryRunAll(t *testing.T) {
 	w := newWorld(t, DefaultOptions())
 	w.node("n1")
@@ -21,7 +22,7 @@ func TestDryRunAll(t *testing.T) {
 	cmd := state.ApplyJobs{Jobs: []state.AppliedJob{{Job: large("less", 40)}, {Job: large("more", 60)}}, Time: w.now}
 	for _, a := range cmd.Jobs {
 		if v := DryRun(w.snap(), a.Job, w.now); v.Groups[0].Place != 1 {
-			t.Fatalf("alone %s does not fit: %+v", a.Job.ID, v.Groups)
+			t.Fatalf("job %s does not fit alone: %+v", a.Job.ID, v.Groups)
 		}
 	}
 	views, err := DefaultOptions().DryRunAll(w.snap(), cmd, w.now)
@@ -34,6 +35,6 @@ func TestDryRunAll(t *testing.T) {
 	}
 	cmd.Jobs[0].JobModifyIndex = 7
 	if _, err := DefaultOptions().DryRunAll(w.snap(), cmd, w.now); !errors.Is(err, state.ErrIndexMismatch) {
-		t.Errorf("a plan of what would be refused: %v", err)
+		t.Errorf("got error %v, want ErrIndexMismatch", err)
 	}
 }

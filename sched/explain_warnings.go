@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
 
-// Warnings says, in a sentence each, what a job asks for and would not get: memory beyond its limit where
-// oversubscription is off, affinities and spreads over what no node has, and what other jobs do not define.
+// Warnings returns a message for each setting of a job that would have no effect or cannot be satisfied, such as
+// memory_max without oversubscription, affinities and spreads on attributes that no node has, and missing dependencies.
 func Warnings(snap *state.Snapshot, job *state.Job) []string {
 	var out []string
 	oversubscribed := snap.MemoryOversubscription(state.PoolOf(job.NodePool))
@@ -22,26 +23,26 @@ func Warnings(snap *state.Snapshot, job *state.Job) []string {
 					g.Name, g.Tasks[k].Name, off, r.MemoryMB))
 			}
 		}
-		a := newAsk(job, g)
-		if a.likes != nil {
-			for _, w := range a.likes.list {
+		spec := newGroupSpec(job, g)
+		if spec.affinities != nil {
+			for _, w := range spec.affinities.list {
 				unknown[w.check.Constraint.LTarget] = true
 			}
 		}
-		for _, s := range a.spreads {
+		for _, s := range spec.spreads {
 			unknown[s.attribute] = true
 		}
 	}
-	return slices.Concat(out, missingJobs(snap, job), snap.Unlent(job), quotaWarnings(snap, job),
+	return slices.Concat(out, dependencyWarnings(snap, job), snap.Unlent(job), quotaWarnings(snap, job),
 		snap.IngressWarnings(job),
-		unknownTo(snap, unknown))
+		unknownTargetWarnings(snap, unknown))
 }
 
-// unknownTo says which targets of affinities and spreads no node has.
-func unknownTo(snap *state.Snapshot, targets map[string]bool) []string {
+// unknownTargetWarnings returns a warning for each affinity or spread target that no node has.
+func unknownTargetWarnings(snap *state.Snapshot, targets map[string]bool) []string {
 	for n := range snap.Nodes() {
 		for t := range targets {
-			if _, has := constraint.Interpolate(t, constraint.NodeLook(n)); has {
+			if _, has := constraint.Interpolate(t, constraint.NodeLookup(n)); has {
 				delete(targets, t)
 			}
 		}
@@ -51,7 +52,7 @@ func unknownTo(snap *state.Snapshot, targets map[string]bool) []string {
 	}
 	var out []string
 	for t := range targets {
-		out = append(out, fmt.Sprintf("no node has %s: affinities and spreads over it have no effect", t))
+		out = append(out, fmt.Sprintf("no node has %s, so affinities and spreads on it have no effect", t))
 	}
 	slices.Sort(out)
 	return out

@@ -6,19 +6,19 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// classFilters ask what a node is. Nodes of one class get the same answer, so only one of them is asked.
+// classFilters check properties that all nodes of a class share, so they run once per class.
 var classFilters = []classFilter{
 	statusFilter{}, eligibilityFilter{}, poolFilter{}, datacenterFilter{}, driverFilter{},
 	constraintFilter{},
 }
 
-// nodeFilters ask what is left on a node, and what else differs between nodes of a class.
+// nodeFilters check free resources and other properties that differ within a class.
 var nodeFilters = []filter{
 	uniqueFilter{}, volumeFilter{}, cpuFilter{}, memoryFilter{}, diskFilter{}, coresFilter{}, deviceFilter{},
 	portFilter{}, addressFilter{}, hostNetworkFilter{}, distinctFilter{}, quotaFilter{},
 }
 
-// Names of the filters, as scripts read them.
+// Filter names. They are part of the API and must not change.
 const (
 	filterStatus      = "status"
 	filterEligibility = "eligibility"
@@ -40,51 +40,51 @@ const (
 	filterEveryNode   = "one per node"
 )
 
-// filter keeps allocations off nodes. Placement and explanations ask the same filters.
+// filter excludes nodes from placement. Placement and explanations use the same filters.
 type filter interface {
-	// rejects returns why a node cannot take one more allocation of a group; nothing means that it can.
-	rejects(a *ask, n *site) []reason
+	// rejects returns the reasons why a node cannot take another allocation of a group, or nil if it can.
+	rejects(a *groupSpec, n *candidateNode) []reason
 }
 
-// classFilter is a filter that gives all nodes of a class the same answer.
+// classFilter is a filter whose result is the same for all nodes of a class.
 type classFilter interface {
 	filter
-	// terms names what the filter looks at in the group: groups with equal terms get equal answers.
-	terms(a *ask) []string
+	// terms returns the parts of the spec that the filter reads. Specs with equal terms get equal results.
+	terms(a *groupSpec) []string
 }
 
-// site is a node that may take an allocation.
-type site struct {
-	vacancy
-	pos      int       // its place in the fleet
-	now      int64     // cluster time
-	presence *presence // of the job; nil where its other allocations do not matter
-	slot     int       // the index of the allocation to be placed, plus 1; 0 for any
+// candidateNode is a node that is being considered for an allocation.
+type candidateNode struct {
+	freeNode
+	pos    int        // position in the fleet
+	now    int64      // cluster time
+	layout *jobLayout // nil if the job's other allocations are irrelevant
+	slot   int        // index of the allocation to place, plus 1; 0 for any
 
-	ends     []*state.Alloc // that are taken to have ended
-	replaces *state.Alloc   // of ends, the one whose share of the quota the allocation takes over
+	stopped  []*state.Alloc // allocations that are assumed to have stopped
+	replaces *state.Alloc   // the member of stopped whose quota share is reused
 }
 
-// reason is why a filter rejects a node. Equal reasons for several nodes are counted together.
+// reason explains why a filter rejects a node. Nodes with equal reasons are counted together.
 type reason interface {
-	filter() string // its name
-	// text is true of every node that is rejected for this reason.
-	text(a *ask) string
-	// remedy is the smallest change after which at least one of some nodes, which lack nothing else, can take an
-	// allocation, and how many of them then can.
-	remedy(a *ask, nodes []*site) (change string, fit int)
+	filter() string // name of the filter
+	// text returns a description that applies to every node rejected for this reason.
+	text(a *groupSpec) string
+	// remedy returns the smallest change that makes at least one of the nodes feasible, and the number of nodes that it
+	// makes feasible. The nodes are rejected for no other reason.
+	remedy(a *groupSpec, nodes []*candidateNode) (change string, fit int)
 }
 
-// localReason is a reason with more to say about a single node.
-type localReason interface {
+// nodeReason is a reason that can give details about a specific node.
+type nodeReason interface {
 	reason
-	here(a *ask, n *site) string
+	textOn(a *groupSpec, n *candidateNode) string
 }
 
-// suits reports whether the class filters accept a node.
-func (a *ask) suits(n *site) bool {
+// matchesClass reports whether the class filters accept a node.
+func (spec *groupSpec) matchesClass(n *candidateNode) bool {
 	for _, f := range classFilters {
-		if f.rejects(a, n) != nil {
+		if f.rejects(spec, n) != nil {
 			return false
 		}
 	}
@@ -92,38 +92,38 @@ func (a *ask) suits(n *site) bool {
 }
 
 // fits reports whether the node filters accept a node.
-func (a *ask) fits(n *site) bool {
+func (spec *groupSpec) fits(n *candidateNode) bool {
 	for _, f := range nodeFilters {
-		if f.rejects(a, n) != nil {
+		if f.rejects(spec, n) != nil {
 			return false
 		}
 	}
 	return true
 }
 
-// rejections are all reasons why a node cannot take one more allocation.
-func (a *ask) rejections(n *site) []reason {
+// rejections returns all reasons why a node cannot take another allocation.
+func (spec *groupSpec) rejections(n *candidateNode) []reason {
 	var out []reason
 	for _, f := range classFilters {
-		out = append(out, f.rejects(a, n)...)
+		out = append(out, f.rejects(spec, n)...)
 	}
 	for _, f := range nodeFilters {
-		out = append(out, f.rejects(a, n)...)
+		out = append(out, f.rejects(spec, n)...)
 	}
 	return out
 }
 
-// sentence says why one node is rejected.
-func sentence(r reason, a *ask, n *site) string {
-	if local, ok := r.(localReason); ok {
-		return local.here(a, n)
+// describeReason explains why a specific node is rejected.
+func describeReason(r reason, spec *groupSpec, n *candidateNode) string {
+	if local, ok := r.(nodeReason); ok {
+		return local.textOn(spec, n)
 	}
-	return withName(r, a)
+	return withFilterName(r, spec)
 }
 
-// withName is a reason after the name of its filter, unless it begins with that anyway.
-func withName(r reason, a *ask) string {
-	text := r.text(a)
+// withFilterName returns a reason's text prefixed with the filter's name, unless the text already starts with it.
+func withFilterName(r reason, spec *groupSpec) string {
+	text := r.text(spec)
 	if strings.HasPrefix(text, r.filter()+" ") {
 		return text
 	}

@@ -3,6 +3,7 @@ package sched
 import (
 	"testing"
 
+	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
 
@@ -28,7 +29,7 @@ func TestOperators(t *testing.T) {
 		{"${attr.kernel.name}", "!=", "linux", false},
 		{"${attr.kernel.name}", "not", "plan9", true},
 		{"${attr.missing}", "!=", "anything", true},
-		{"${attr.cpu.numcores}", ">", "9", true}, // as numbers: "16" < "9" as text
+		{"${attr.cpu.numcores}", ">", "9", true}, // numeric comparison; as text, "16" < "9"
 		{"${attr.cpu.numcores}", ">=", "16", true},
 		{"${attr.cpu.numcores}", "<", "16", false},
 		{"${attr.cpu.numcores}", "<=", "16", true},
@@ -41,7 +42,7 @@ func TestOperators(t *testing.T) {
 		{"${attr.driver.docker.version}", "version", ">= 24, < 28", true},
 		{"${attr.driver.docker.version}", "version", "~> 27.0", true},
 		{"${attr.driver.docker.version}", "version", "~> 26.0", false},
-		{"${attr.beta}", "version", ">= 1.0", false}, // a pre-release must be asked for
+		{"${attr.beta}", "version", ">= 1.0", false}, // the constraint must name a pre-release
 		{"${attr.kernel.name}", "version", ">= 1", false},
 		{"${attr.beta}", "semver", ">= 1.0.0", true},
 		{"${attr.beta}", "semver", "< 1.8.0", true},
@@ -71,16 +72,16 @@ func TestOperators(t *testing.T) {
 		{"${attr.kernel.name}", "resembles", "linux", false},
 	} {
 		k := constraint.Compile(state.Constraint{LTarget: c.left, Operand: c.op, RTarget: c.right})
-		if got := k.Passes(constraint.NodeLook(n)); got != c.want {
+		if got := k.Passes(constraint.NodeLookup(n)); got != c.want {
 			t.Errorf("%s %s %s: got %v, want %v", c.left, c.op, c.right, got, c.want)
 		}
 		if !c.want && k.Describe(n) == "" {
-			t.Errorf("%s %s %s: nothing is said of the node", c.left, c.op, c.right)
+			t.Errorf("%s %s %s: Describe returned an empty string", c.left, c.op, c.right)
 		}
 	}
 }
 
-func TestUniqueAttributesAreAskedOfEveryNode(t *testing.T) {
+func TestUniqueAttributesAreNotPartOfClass(t *testing.T) {
 	for _, c := range []struct {
 		target string
 		want   bool
@@ -94,18 +95,18 @@ func TestUniqueAttributesAreAskedOfEveryNode(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", c.target, got, c.want)
 		}
 	}
-	// What is not unique is part of the class, so that nodes of one class answer alike.
+	// All other attributes are part of the class, so nodes of one class give the same result.
 	a := &state.Node{ID: "a", Attributes: map[string]string{"x": "1", "unique.y": "1"}}
 	b := &state.Node{ID: "b", Attributes: map[string]string{"x": "1", "unique.y": "2"}}
 	c := &state.Node{ID: "c", Attributes: map[string]string{"x": "2"}}
 	if classKey(a) != classKey(b) || classKey(a) == classKey(c) {
-		t.Error("classes do not follow the attributes that are not unique")
+		t.Error("the class must depend on exactly the non-unique attributes")
 	}
-	// "a"+"bc" and "ab"+"c" are two different nodes.
+	// "a"+"bc" and "ab"+"c" must not collide.
 	d := &state.Node{Attributes: map[string]string{"a": "bc"}}
 	e := &state.Node{Attributes: map[string]string{"ab": "c"}}
 	if classKey(d) == classKey(e) {
-		t.Error("two different nodes have one class")
+		t.Error("two different nodes have the same class")
 	}
 }
 

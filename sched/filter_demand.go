@@ -4,67 +4,68 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
 
-// ask is what a task group asks of a node, ready to be held against many nodes. It never changes.
-type ask struct {
-	job        *state.Job
-	group      *state.TaskGroup
-	res        room // what an allocation holds; its CPU is meaningless where byNode is set
-	byNode     bool // it counts in cores: what that is in MHz depends on the node
-	cores      int  // whole cores that an allocation has for itself
-	devices    []deviceAsk
-	namedBytes int                 // that naming the cores and devices of an allocation takes in a plan at most
-	static     []int               // ports by number
-	dynamic    int                 // ports that the scheduler picks
-	drivers    []string            // sorted, each once
-	checks     []*constraint.Check // the same for all nodes of a class
-	uniques    []*constraint.Check // asked of every node
-	terms      string              // names what is asked of a class: asks of equal terms get equal answers
-	limits     []*limit            // distinct_hosts and distinct_property
-	apart      bool                // its job wants all of its allocations on different hosts
-	alone      bool                // an allocation starts only once the one before it in its slot has ended
-	volumes    []state.VolumeRequest
-	owners     *state.Snapshot // says what the names of the volumes mean; nil where that does not matter
-	address    bool            // an allocation has an address of its own
-	networks   []string        // of the node, that ports are opened on
-	likes      *affinities
-	spreads    []*spread
+// groupSpec holds the compiled placement requirements of a task group. It is immutable.
+type groupSpec struct {
+	job              *state.Job
+	group            *state.TaskGroup
+	res              resources // per allocation; CPU is invalid if cpuPerNode is set
+	cpuPerNode       bool      // CPU is given in cores, so the MHz depend on the node
+	cores            int       // reserved cores per allocation
+	devices          []deviceSpec
+	hardwareBytes    int                 // upper bound on plan bytes for an allocation's cores and devices
+	staticPorts      []int               // static ports
+	dynamicPorts     int                 // number of dynamic ports
+	drivers          []string            // sorted and deduplicated
+	checks           []*constraint.Check // constraints that are evaluated once per class
+	uniqueChecks     []*constraint.Check // constraints that are evaluated for every node
+	terms            string              // equal for specs that the class filters treat alike
+	limits           []*distinctLimit    // distinct_hosts and distinct_property
+	jobDistinctHosts bool                // distinct_hosts applies to the whole job
+	exclusive        bool                // an allocation starts only after its predecessor has stopped
+	volumes          []state.VolumeRequest
+	volumeSnap       *state.Snapshot // resolves volume names; may be nil
+	needsAddress     bool            // each allocation needs its own IP address
+	networks         []string        // host networks that its ports use
+	affinities       *affinities
+	spreads          []*spread
 }
 
-// newAsk compiles a group.
-func newAsk(job *state.Job, g *state.TaskGroup) *ask {
+// newGroupSpec compiles the requirements of a group.
+func newGroupSpec(job *state.Job, g *state.TaskGroup) *groupSpec {
 	held := g.Resources()
-	a := &ask{
-		job: job, group: g, res: heldBy(&held), byNode: g.CountsCores(), cores: g.CoreCount(),
-		devices: newDeviceAsks(g), limits: limitsOf(job, g), spreads: spreadsOf(job, g),
-		alone: g.Alone() || job.Type == state.JobTypeSystem,
+	a := &groupSpec{
+		job: job, group: g, res: allocResources(&held), cpuPerNode: g.CountsCores(), cores: g.CoreCount(),
+		devices: newDeviceSpecs(g), limits: distinctLimits(job, g), spreads: spreadsOf(job, g),
+		exclusive: g.Alone() || job.Type == state.JobTypeSystem,
 	}
-	a.apart = slices.ContainsFunc(a.limits, func(l *limit) bool { return l.hosts && l.scope == "" })
-	a.namedBytes = coreBytes * a.cores
+	a.jobDistinctHosts = slices.ContainsFunc(a.limits, func(l *distinctLimit) bool { return l.hosts && l.scope == "" })
+	a.hardwareBytes = coreBytes * a.cores
 	for i := range a.devices {
-		a.namedBytes += deviceBytes * a.devices[i].Count
+		a.hardwareBytes += deviceBytes * a.devices[i].Count
 	}
 	if len(g.Networks) > 0 {
 		for _, p := range g.Networks[0].ReservedPorts {
-			a.static = append(a.static, p.Value)
+			a.staticPorts = append(a.staticPorts, p.Value)
 		}
-		a.dynamic = len(g.Networks[0].DynamicPorts)
+		a.dynamicPorts = len(g.Networks[0].DynamicPorts)
 	}
-	a.address, a.networks = g.HasAddress(), g.HostNetworks()
+	a.needsAddress, a.networks = g.HasAddress(), g.HostNetworks()
 	a.addChecks(job.Constraints)
 	a.addChecks(g.Constraints)
-	likes := [][]state.Affinity{job.Affinities, g.Affinities}
+	affinityLists := [][]state.Affinity{job.Affinities, g.Affinities}
 	for i := range g.Tasks {
 		t := &g.Tasks[i]
 		a.addChecks(t.Constraints)
 		a.drivers = append(a.drivers, state.DriverOf(t))
-		likes = append(likes, t.Affinities)
+		affinityLists = append(affinityLists, t.Affinities)
 	}
 	slices.Sort(a.drivers)
 	a.drivers = slices.Compact(a.drivers)
-	a.likes = newAffinities(likes...)
+	a.affinities = newAffinities(affinityLists...)
 	a.volumes = g.VolumeRequests()
 	var terms []string
 	for _, f := range classFilters {
@@ -74,30 +75,30 @@ func newAsk(job *state.Job, g *state.TaskGroup) *ask {
 	return a
 }
 
-func (a *ask) addChecks(cs []state.Constraint) {
+func (spec *groupSpec) addChecks(cs []state.Constraint) {
 	for _, c := range cs {
-		if isLimit(c) {
+		if isDistinctConstraint(c) {
 			continue
 		}
 		if k := constraint.Compile(c); k.Unique {
-			a.uniques = append(a.uniques, k)
+			spec.uniqueChecks = append(spec.uniqueChecks, k)
 		} else {
-			a.checks = append(a.checks, k)
+			spec.checks = append(spec.checks, k)
 		}
 	}
 }
 
-// on is what an allocation holds on a node.
-func (a *ask) on(n *state.Node) room {
-	if !a.byNode {
-		return a.res
+// resourcesOn returns the resources that an allocation reserves on a node.
+func (spec *groupSpec) resourcesOn(n *state.Node) resources {
+	if !spec.cpuPerNode {
+		return spec.res
 	}
-	held := a.group.ResourcesOn(&n.Resources)
-	return heldBy(&held)
+	held := spec.group.ResourcesOn(&n.Resources)
+	return allocResources(&held)
 }
 
-// admits reports whether an allocation that is on the node already may stay there after its job changed.
-func (a *ask) admits(n *state.Node) bool {
-	return inPool(a.job.NodePool, n.NodePool) && inDatacenter(a.job, n.Datacenter) &&
-		len(failedChecks(a.checks, n)) == 0 && len(failedChecks(a.uniques, n)) == 0
+// admits reports whether an existing allocation may stay on a node after its job has changed.
+func (spec *groupSpec) admits(n *state.Node) bool {
+	return inPool(spec.job.NodePool, n.NodePool) && inDatacenter(spec.job, n.Datacenter) &&
+		len(failedChecks(spec.checks, n)) == 0 && len(failedChecks(spec.uniqueChecks, n)) == 0
 }

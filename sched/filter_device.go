@@ -6,47 +6,48 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
 
-// maxDeviceTries bounds the search for devices on one node. Several requests of one group that could share a kind of
-// device are rare, and a search that is given up says no: nothing is over-committed.
+// maxDeviceTries limits the search for devices on one node. Groups rarely have several requests that match the same
+// device group. A search that hits the limit fails, so devices are never overcommitted.
 const maxDeviceTries = 256
 
-// deviceAsk is a request for devices, ready to be held against those of many nodes.
-type deviceAsk struct {
+// deviceSpec is a compiled device request.
+type deviceSpec struct {
 	state.RequestedDevice
-	checks []*constraint.Check
-	likes  *affinities
-	named  map[string]bool // the only instances that will do; nil for any
+	checks     []*constraint.Check
+	affinities *affinities
+	allowedIDs map[string]bool // acceptable instance IDs; nil for any
 }
 
-func newDeviceAsks(g *state.TaskGroup) []deviceAsk {
-	var out []deviceAsk
+func newDeviceSpecs(g *state.TaskGroup) []deviceSpec {
+	var out []deviceSpec
 	for _, r := range g.DeviceRequests() {
-		d := deviceAsk{RequestedDevice: r, likes: newAffinities(r.Affinities)}
+		d := deviceSpec{RequestedDevice: r, affinities: newAffinities(r.Affinities)}
 		for _, c := range r.Constraints {
 			d.checks = append(d.checks, constraint.Compile(c))
-			d.name(c)
+			d.restrictIDs(c)
 		}
 		out = append(out, d)
 	}
 	return out
 }
 
-// name notes the instances that a constraint over ${device.ids} names: the allocation must get these.
-func (d *deviceAsk) name(c state.Constraint) {
+// restrictIDs limits the request to the instances that a constraint on ${device.ids} lists.
+func (d *deviceSpec) restrictIDs(c state.Constraint) {
 	if strings.ReplaceAll(c.LTarget, " ", "") != "${device.ids}" {
 		return
 	}
 	switch constraint.Operand(c.Operand) {
 	case state.OperandEqual, state.OperandSetContains, state.OperandSetContainsAny:
-		d.named = constraint.Elements(c.RTarget)
+		d.allowedIDs = constraint.Elements(c.RTarget)
 	}
 }
 
-// look finds what a kind of device has under a name such as device.attr.memory.
-func deviceLook(d *state.NodeDevice) constraint.Lookup {
+// deviceLookup returns a Lookup for the attributes of a device group, such as device.attr.memory.
+func deviceLookup(d *state.NodeDevice) constraint.Lookup {
 	return func(name string) (string, bool) {
 		if key, ok := strings.CutPrefix(name, "device.attr."); ok {
 			v, has := d.Attributes[key]
@@ -70,47 +71,47 @@ func deviceLook(d *state.NodeDevice) constraint.Lookup {
 	}
 }
 
-// suits reports whether a kind of device is one that the request means, however many of it are free.
-func (d *deviceAsk) suits(kind *state.NodeDevice) bool {
-	return d.Matches(kind) && d.failed(kind) == nil
+// accepts reports whether a device group matches the request, regardless of how many instances are free.
+func (d *deviceSpec) accepts(kind *state.NodeDevice) bool {
+	return d.Matches(kind) && d.failedCheck(kind) == nil
 }
 
-// failed is the first constraint that a kind of device does not pass, or nil.
-func (d *deviceAsk) failed(kind *state.NodeDevice) *constraint.Check {
-	look := deviceLook(kind)
+// failedCheck returns the first constraint that a device group does not satisfy, or nil.
+func (d *deviceSpec) failedCheck(kind *state.NodeDevice) *constraint.Check {
+	lookup := deviceLookup(kind)
 	for _, c := range d.checks {
-		if !c.Passes(look) {
+		if !c.Passes(lookup) {
 			return c
 		}
 	}
 	return nil
 }
 
-// free are the instances of a kind that the request may have.
-func (d *deviceAsk) free(kind *state.NodeDevice, taken *claims) []string {
+// freeInstances returns the instances of a device group that are available to the request.
+func (d *deviceSpec) freeInstances(kind *state.NodeDevice, taken *claims) []string {
 	out := taken.freeInstances(kind)
-	if d.named != nil {
-		out = slices.DeleteFunc(out, func(id string) bool { return !d.named[id] })
+	if d.allowedIDs != nil {
+		out = slices.DeleteFunc(out, func(id string) bool { return !d.allowedIDs[id] })
 	}
 	return out
 }
 
-// deviceSearch looks for a kind of device for each request, such that no instance is given twice.
+// deviceSearch assigns a device group to each request without using an instance twice.
 type deviceSearch struct {
-	asks  []deviceAsk
-	of    *state.NodeResources
-	tries int
-	kinds [][]*state.NodeDevice // for each request those that suit it, the most liked first
-	ids   [][]string
-	liked float64
+	specs    []deviceSpec
+	node     *state.NodeResources
+	tries    int
+	kinds    [][]*state.NodeDevice // matching device groups per request, best first
+	ids      [][]string
+	affinity float64
 }
 
-// findDevices chooses the devices of an allocation, in the order of the plan's column, and says how well they match the
-// job's affinities, from -1 to 1. It reports false when there are not enough.
-func findDevices(asks []deviceAsk, of *state.NodeResources, taken *claims) (ids []string, liked float64, ok bool) {
-	s := &deviceSearch{asks: asks, of: of, ids: make([][]string, len(asks))}
-	for i := range asks {
-		kinds := asks[i].candidates(of)
+// findDevices chooses the devices for an allocation. It returns their IDs in plan order and their affinity score from
+// -1 to 1, and reports false if too few devices are free.
+func findDevices(specs []deviceSpec, of *state.NodeResources, taken *claims) (ids []string, affinity float64, ok bool) {
+	s := &deviceSearch{specs: specs, node: of, ids: make([][]string, len(specs))}
+	for i := range specs {
+		kinds := specs[i].candidates(of)
 		if len(kinds) == 0 {
 			return nil, 0, false
 		}
@@ -119,30 +120,30 @@ func findDevices(asks []deviceAsk, of *state.NodeResources, taken *claims) (ids 
 	if !s.assign(0, taken) {
 		return nil, 0, false
 	}
-	return slices.Concat(s.ids...), s.liked / float64(max(1, likedBy(asks))), true
+	return slices.Concat(s.ids...), s.affinity / float64(max(1, countWithAffinities(specs))), true
 }
 
-// candidates are the kinds of a node's devices that suit, the most liked first.
-func (d *deviceAsk) candidates(of *state.NodeResources) []*state.NodeDevice {
+// candidates returns the node's matching device groups, ordered by affinity.
+func (d *deviceSpec) candidates(of *state.NodeResources) []*state.NodeDevice {
 	var out []*state.NodeDevice
 	for i := range of.Devices {
-		if d.suits(&of.Devices[i]) {
+		if d.accepts(&of.Devices[i]) {
 			out = append(out, &of.Devices[i])
 		}
 	}
-	if d.likes != nil {
+	if d.affinities != nil {
 		slices.SortStableFunc(out, func(a, b *state.NodeDevice) int {
-			return cmp.Compare(d.likes.score(deviceLook(b)), d.likes.score(deviceLook(a)))
+			return cmp.Compare(d.affinities.score(deviceLookup(b)), d.affinities.score(deviceLookup(a)))
 		})
 	}
 	return out
 }
 
-// likedBy counts the requests that have affinities.
-func likedBy(asks []deviceAsk) int {
+// countWithAffinities returns the number of requests that have affinities.
+func countWithAffinities(specs []deviceSpec) int {
 	n := 0
-	for i := range asks {
-		if asks[i].likes != nil {
+	for i := range specs {
+		if specs[i].affinities != nil {
 			n++
 		}
 	}
@@ -150,23 +151,23 @@ func likedBy(asks []deviceAsk) int {
 }
 
 func (s *deviceSearch) assign(i int, taken *claims) bool {
-	if i == len(s.asks) {
+	if i == len(s.specs) {
 		return true
 	}
-	d := &s.asks[i]
+	d := &s.specs[i]
 	for _, kind := range s.kinds[i] {
 		s.tries++
 		if s.tries > maxDeviceTries {
 			return false
 		}
-		free := d.free(kind, taken)
+		free := d.freeInstances(kind, taken)
 		if len(free) < d.Count {
 			continue
 		}
 		s.ids[i] = free[:d.Count:d.Count]
-		if s.assign(i+1, taken.with(s.of, pieces{devices: s.ids[i]})) {
-			if d.likes != nil {
-				s.liked += d.likes.score(deviceLook(kind))
+		if s.assign(i+1, taken.with(s.node, coresAndDevices{devices: s.ids[i]})) {
+			if d.affinities != nil {
+				s.affinity += d.affinities.score(deviceLookup(kind))
 			}
 			return true
 		}
@@ -174,11 +175,11 @@ func (s *deviceSearch) assign(i int, taken *claims) bool {
 	return false
 }
 
-// trouble says why a node cannot give the devices of a request, "" when it can, as far as this request alone goes.
-func (d *deviceAsk) trouble(of *state.NodeResources, taken *claims) string {
+// problem returns why a node cannot satisfy the request, or "" if it can. It ignores the group's other requests.
+func (d *deviceSpec) problem(of *state.NodeResources, taken *claims) string {
 	var failed *constraint.Check
 	matched := false
-	suited := false
+	accepted := false
 	most := 0
 	for i := range of.Devices {
 		kind := &of.Devices[i]
@@ -186,20 +187,20 @@ func (d *deviceAsk) trouble(of *state.NodeResources, taken *claims) string {
 			continue
 		}
 		matched = true
-		if c := d.failed(kind); c != nil {
+		if c := d.failedCheck(kind); c != nil {
 			failed = c
 			continue
 		}
-		suited = true
-		most = max(most, len(d.free(kind, taken)))
+		accepted = true
+		most = max(most, len(d.freeInstances(kind, taken)))
 	}
 	switch {
 	case !matched:
-		return fmt.Sprintf("no %s on the node", d.Name)
-	case !suited:
+		return fmt.Sprintf("node has no %s device", d.Name)
+	case !accepted:
 		return fmt.Sprintf("constraint %q is not met by any %s", failed, d.Name)
 	case most < d.Count:
-		return fmt.Sprintf("needs %d %s, more than are free of one kind", d.Count, d.Name)
+		return fmt.Sprintf("needs %d %s, but fewer of one model are free", d.Count, d.Name)
 	}
 	return ""
 }

@@ -7,33 +7,34 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// limit bounds how many allocations may share a node, or a value of an attribute: distinct_hosts and distinct_property.
-type limit struct {
+// distinctLimit limits how many allocations may share a node (distinct_hosts) or an attribute value
+// (distinct_property).
+type distinctLimit struct {
 	hosts  bool
-	scope  string // the group whose allocations count, "" for all of the job
-	target string // of distinct_property
+	scope  string // group whose allocations count; "" for the whole job
+	target string // attribute of distinct_property
 	max    int
 }
 
-// limitsOf lists the limits that a group's allocations must keep: the job's and its own.
-func limitsOf(job *state.Job, g *state.TaskGroup) []*limit {
-	var out []*limit
+// distinctLimits returns the job-level and group-level limits that apply to a group.
+func distinctLimits(job *state.Job, g *state.TaskGroup) []*distinctLimit {
+	var out []*distinctLimit
 	add := func(cs []state.Constraint, scope string) {
 		for _, c := range cs {
 			switch c.Operand {
 			case state.OperandDistinctHosts:
 				if state.OnEveryNode(job.Type) {
-					continue // each group is once on each node anyway
+					continue // each group runs once per node anyway
 				}
 				if on, err := strconv.ParseBool(c.RTarget); err != nil || on {
-					out = append(out, &limit{hosts: true, scope: scope, max: 1})
+					out = append(out, &distinctLimit{hosts: true, scope: scope, max: 1})
 				}
 			case state.OperandDistinctProperty:
 				n, err := strconv.Atoi(c.RTarget)
 				if err != nil || n < 1 {
 					n = 1
 				}
-				out = append(out, &limit{scope: scope, target: c.LTarget, max: n})
+				out = append(out, &distinctLimit{scope: scope, target: c.LTarget, max: n})
 			}
 		}
 	}
@@ -42,11 +43,11 @@ func limitsOf(job *state.Job, g *state.TaskGroup) []*limit {
 	return out
 }
 
-func isLimit(c state.Constraint) bool {
+func isDistinctConstraint(c state.Constraint) bool {
 	return c.Operand == state.OperandDistinctHosts || c.Operand == state.OperandDistinctProperty
 }
 
-func (l *limit) filter() string {
+func (l *distinctLimit) filter() string {
 	if l.hosts {
 		return filterHosts
 	}
@@ -55,40 +56,41 @@ func (l *limit) filter() string {
 
 type distinctFilter struct{}
 
-func (distinctFilter) rejects(a *ask, n *site) (out []reason) {
-	if n.presence == nil {
+func (distinctFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
+	if n.layout == nil {
 		return nil
 	}
-	for _, l := range a.limits {
-		switch there, known := n.presence.counted(l, n.pos); {
+	for _, l := range spec.limits {
+		switch count, known := n.layout.countFor(l, n.pos); {
 		case !known:
 			out = append(out, unsetProperty{l})
-		case there >= l.max:
+		case count >= l.max:
 			out = append(out, atLimit{l})
 		}
 	}
 	return out
 }
 
-type unsetProperty struct{ *limit }
+type unsetProperty struct{ *distinctLimit }
 
-func (r unsetProperty) text(*ask) string { return r.target + " is not set" }
-func (r unsetProperty) remedy(a *ask, nodes []*site) (string, int) {
-	return fmt.Sprintf("set %s on nodes, or remove distinct_property from group %s", r.target, a.group.Name), len(nodes)
+func (r unsetProperty) text(*groupSpec) string { return r.target + " is not set" }
+func (r unsetProperty) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("set %s on nodes, or remove distinct_property from group %s", r.target,
+		spec.group.Name), len(nodes)
 }
 
-type atLimit struct{ *limit }
+type atLimit struct{ *distinctLimit }
 
-func (r atLimit) text(*ask) string {
+func (r atLimit) text(*groupSpec) string {
 	if r.hosts {
 		return "node already has an allocation"
 	}
 	return fmt.Sprintf("value of %s already has %d allocations", r.target, r.max)
 }
 
-func (r atLimit) remedy(a *ask, nodes []*site) (string, int) {
+func (r atLimit) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
 	if r.hosts {
-		return fmt.Sprintf("remove distinct_hosts from group %s, or add nodes", a.group.Name), len(nodes)
+		return fmt.Sprintf("remove distinct_hosts from group %s, or add nodes", spec.group.Name), len(nodes)
 	}
-	return fmt.Sprintf("raise distinct_property %s of group %s to %d", r.target, a.group.Name, r.max+1), len(nodes)
+	return fmt.Sprintf("raise distinct_property %s of group %s to %d", r.target, spec.group.Name, r.max+1), len(nodes)
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// noPods stands for the free addresses of a node that has no pod network. It is far below what plans take and give.
+// noPods is the free address count of a node without a pod network. It is so low that no plan can make it positive.
 const noPods = math.MinInt32 / 2
 
-// freeAddresses is how many allocations more can have addresses of their own on a node. While the cluster has no pod
-// network, nothing needs one: containers then listen at the node's.
+// freeAddresses returns the number of free allocation IP addresses on a node. If the cluster has no pod network,
+// containers use the node's address and the number is unlimited.
 func freeAddresses(snap *state.Snapshot, n *state.Node, held *state.Held) int32 {
 	switch {
 	case !snap.PodRange().IsValid():
@@ -25,9 +25,9 @@ func freeAddresses(snap *state.Snapshot, n *state.Node, held *state.Held) int32 
 	return int32(held.FreeAddresses())
 }
 
-// addresses is how many addresses an allocation takes.
-func (a *ask) addresses() int32 {
-	if a.address {
+// addresses returns the number of IP addresses that an allocation needs.
+func (spec *groupSpec) addresses() int32 {
+	if spec.needsAddress {
 		return 1
 	}
 	return 0
@@ -37,9 +37,9 @@ func addressesOf(a *state.Alloc) int32 { return min(int32(a.Slot), 1) }
 
 type addressFilter struct{}
 
-func (addressFilter) rejects(a *ask, n *site) []reason {
+func (addressFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
 	switch {
-	case !a.address || n.addrs > 0:
+	case !spec.needsAddress || n.addrs > 0:
 		return nil
 	case n.addrs < noPods/2:
 		return []reason{noPodNetwork{}}
@@ -50,32 +50,32 @@ func (addressFilter) rejects(a *ask, n *site) []reason {
 type noPodNetwork struct{}
 
 func (noPodNetwork) filter() string { return filterNetwork }
-func (noPodNetwork) text(*ask) string {
-	return "node cannot give allocations addresses of their own"
+func (noPodNetwork) text(*groupSpec) string {
+	return "node has no pod network"
 }
-func (r noPodNetwork) here(a *ask, n *site) string {
-	return withName(r, a) + ": " + cmp.Or(n.node.Attributes[state.AttrNoPods], "its agent is too old")
+func (r noPodNetwork) textOn(spec *groupSpec, n *candidateNode) string {
+	return withFilterName(r, spec) + ": " + cmp.Or(n.node.Attributes[state.AttrNoPods], "the agent is too old")
 }
-func (noPodNetwork) remedy(a *ask, nodes []*site) (string, int) {
-	return fmt.Sprintf("repair the pod network of nodes (drover node status says what is wrong), or let group %s use "+
-		"the node's: network { mode = \"host\" }, without to in its ports", a.group.Name), len(nodes)
+func (noPodNetwork) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("fix the pod network on the nodes (see `drover node status`), or set network { mode = "+
+		"\"host\" } in group %s and remove \"to\" from its ports", spec.group.Name), len(nodes)
 }
 
 type noAddress struct{}
 
 func (noAddress) filter() string { return filterNetwork }
-func (noAddress) text(*ask) string {
-	return fmt.Sprintf("all %d addresses for allocations are in use", state.MaxSlot)
+func (noAddress) text(*groupSpec) string {
+	return fmt.Sprintf("all %d allocation IP addresses are in use", state.MaxSlot)
 }
-func (noAddress) remedy(_ *ask, nodes []*site) (string, int) {
-	return "add nodes: each has a limited number of addresses for allocations", len(nodes)
+func (noAddress) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	return "add nodes: each node has a limited number of allocation IP addresses", len(nodes)
 }
 
-// hostNetworkFilter wants the networks that ports are opened on.
+// hostNetworkFilter requires the host networks that the group's ports use.
 type hostNetworkFilter struct{}
 
-func (hostNetworkFilter) rejects(a *ask, n *site) (out []reason) {
-	for _, name := range a.networks {
+func (hostNetworkFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
+	for _, name := range spec.networks {
 		if n.node.AddressIn(name) == "" {
 			out = append(out, noHostNetwork{name})
 		}
@@ -86,21 +86,21 @@ func (hostNetworkFilter) rejects(a *ask, n *site) (out []reason) {
 type noHostNetwork struct{ name string }
 
 func (noHostNetwork) filter() string { return filterNetwork }
-func (r noHostNetwork) text(*ask) string {
+func (r noHostNetwork) text(*groupSpec) string {
 	return fmt.Sprintf("node has no address in host network %q", r.name)
 }
-func (r noHostNetwork) here(a *ask, n *site) string {
-	has := "it has none"
+func (r noHostNetwork) textOn(spec *groupSpec, n *candidateNode) string {
+	has := "the node has no host networks"
 	if len(n.node.HostNetworks) > 0 {
 		var names []string
 		for name := range n.node.HostNetworks {
 			names = append(names, name)
 		}
 		slices.Sort(names)
-		has = "it has " + strings.Join(names, ", ")
+		has = "available: " + strings.Join(names, ", ")
 	}
-	return withName(r, a) + "; " + has
+	return withFilterName(r, spec) + "; " + has
 }
-func (r noHostNetwork) remedy(_ *ask, nodes []*site) (string, int) {
-	return fmt.Sprintf("add client { host_network %q { … } } to the configuration of nodes", r.name), len(nodes)
+func (r noHostNetwork) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("add client { host_network %q { … } } to the agent configuration", r.name), len(nodes)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestUsedUpAddresses(t *testing.T) {
+func TestAddressesExhausted(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.node("a", func(n *state.Node) {
 		n.MTU = 1500
@@ -21,9 +21,9 @@ func TestUsedUpAddresses(t *testing.T) {
 		g.Networks = []state.Network{{Mode: state.NetworkBridge}}
 		g.Tasks[0].Resources = state.Resources{CPU: 1, MemoryMB: 10}
 	}))
-	w.settle()
-	got := explanation(Explain(w.snap(), "default", "web", w.now))
-	if !slices.Contains(got, "  1 nodes: network: all 510 addresses for allocations are in use") {
+	w.converge()
+	got := formatExplanation(Explain(w.snap(), "default", "web", w.now))
+	if !slices.Contains(got, "  1 nodes: network: all 510 allocation IP addresses are in use") {
 		t.Errorf("got %q", got)
 	}
 }

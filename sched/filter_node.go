@@ -5,14 +5,15 @@ import (
 	"path"
 	"strings"
 
+	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
 
 type statusFilter struct{}
 
-func (statusFilter) terms(*ask) []string { return nil }
+func (statusFilter) terms(*groupSpec) []string { return nil }
 
-func (statusFilter) rejects(_ *ask, n *site) []reason {
+func (statusFilter) rejects(_ *groupSpec, n *candidateNode) []reason {
 	if n.node.Status == state.NodeStatusReady {
 		return nil
 	}
@@ -21,17 +22,17 @@ func (statusFilter) rejects(_ *ask, n *site) []reason {
 
 type badStatus struct{ status string }
 
-func (badStatus) filter() string     { return filterStatus }
-func (r badStatus) text(*ask) string { return "node is " + r.status }
-func (r badStatus) remedy(_ *ask, nodes []*site) (string, int) {
+func (badStatus) filter() string           { return filterStatus }
+func (r badStatus) text(*groupSpec) string { return "node is " + r.status }
+func (r badStatus) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
 	return "recover nodes that are " + r.status, len(nodes)
 }
 
 type eligibilityFilter struct{}
 
-func (eligibilityFilter) terms(*ask) []string { return nil }
+func (eligibilityFilter) terms(*groupSpec) []string { return nil }
 
-func (eligibilityFilter) rejects(_ *ask, n *site) []reason {
+func (eligibilityFilter) rejects(_ *groupSpec, n *candidateNode) []reason {
 	if n.node.Eligibility == state.NodeEligible {
 		return nil
 	}
@@ -40,24 +41,24 @@ func (eligibilityFilter) rejects(_ *ask, n *site) []reason {
 
 type ineligible struct{}
 
-func (ineligible) filter() string   { return filterEligibility }
-func (ineligible) text(*ask) string { return "node is not eligible for scheduling" }
-func (ineligible) remedy(_ *ask, nodes []*site) (string, int) {
+func (ineligible) filter() string         { return filterEligibility }
+func (ineligible) text(*groupSpec) string { return "node is not eligible for scheduling" }
+func (ineligible) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
 	return "enable scheduling on nodes: drover node eligibility --enable ID", len(nodes)
 }
 
 type poolFilter struct{}
 
-func (poolFilter) terms(a *ask) []string { return []string{state.PoolOf(a.job.NodePool)} }
+func (poolFilter) terms(spec *groupSpec) []string { return []string{state.PoolOf(spec.job.NodePool)} }
 
-func (poolFilter) rejects(a *ask, n *site) []reason {
-	if inPool(a.job.NodePool, n.node.NodePool) {
+func (poolFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
+	if inPool(spec.job.NodePool, n.node.NodePool) {
 		return nil
 	}
 	return []reason{otherPool{}}
 }
 
-// inPool reports whether a job of one pool may use a node of another. The pool "all" is every node.
+// inPool reports whether a job's pool includes a node's pool. The pool "all" includes every node.
 func inPool(job, node string) bool {
 	return state.PoolOf(job) == state.NodePoolAll || state.PoolOf(job) == state.PoolOf(node)
 }
@@ -65,13 +66,13 @@ func inPool(job, node string) bool {
 type otherPool struct{}
 
 func (otherPool) filter() string { return filterPool }
-func (otherPool) text(a *ask) string {
-	return fmt.Sprintf("job requires node pool %q", state.PoolOf(a.job.NodePool))
+func (otherPool) text(spec *groupSpec) string {
+	return fmt.Sprintf("job requires node pool %q", state.PoolOf(spec.job.NodePool))
 }
-func (r otherPool) here(a *ask, n *site) string {
-	return fmt.Sprintf("node pool: %s, node is in %q", r.text(a), state.PoolOf(n.node.NodePool))
+func (r otherPool) textOn(spec *groupSpec, n *candidateNode) string {
+	return fmt.Sprintf("node pool: %s, node is in %q", r.text(spec), state.PoolOf(n.node.NodePool))
 }
-func (otherPool) remedy(_ *ask, nodes []*site) (string, int) {
+func (otherPool) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
 	pool, same := state.PoolOf(nodes[0].node.NodePool), 0
 	for _, n := range nodes {
 		if state.PoolOf(n.node.NodePool) == pool {
@@ -83,16 +84,16 @@ func (otherPool) remedy(_ *ask, nodes []*site) (string, int) {
 
 type datacenterFilter struct{}
 
-func (datacenterFilter) terms(a *ask) []string { return a.job.Datacenters }
+func (datacenterFilter) terms(spec *groupSpec) []string { return spec.job.Datacenters }
 
-func (datacenterFilter) rejects(a *ask, n *site) []reason {
-	if inDatacenter(a.job, n.node.Datacenter) {
+func (datacenterFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
+	if inDatacenter(spec.job, n.node.Datacenter) {
 		return nil
 	}
 	return []reason{otherDatacenter{n.node.Datacenter}}
 }
 
-// inDatacenter reports whether one of the job's globs names the datacenter. A job without any runs everywhere.
+// inDatacenter reports whether one of the job's patterns matches the datacenter. A job without patterns matches all.
 func inDatacenter(job *state.Job, dc string) bool {
 	for _, glob := range job.Datacenters {
 		if ok, err := path.Match(glob, dc); glob == dc || ok && err == nil {
@@ -105,28 +106,30 @@ func inDatacenter(job *state.Job, dc string) bool {
 type otherDatacenter struct{ name string }
 
 func (otherDatacenter) filter() string { return filterDatacenter }
-func (r otherDatacenter) text(a *ask) string {
-	return fmt.Sprintf("datacenter %q is not one of the job's: %s", r.name, strings.Join(a.job.Datacenters, ", "))
+func (r otherDatacenter) text(spec *groupSpec) string {
+	return fmt.Sprintf("datacenter %q is not among the job's datacenters: %s", r.name,
+		strings.Join(spec.job.Datacenters,
+			", "))
 }
-func (r otherDatacenter) remedy(_ *ask, nodes []*site) (string, int) {
+func (r otherDatacenter) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
 	return fmt.Sprintf("add %q to the job's datacenters", r.name), len(nodes)
 }
 
 type driverFilter struct{}
 
-func (driverFilter) terms(a *ask) []string { return a.drivers }
+func (driverFilter) terms(spec *groupSpec) []string { return spec.drivers }
 
-func (driverFilter) rejects(a *ask, n *site) (out []reason) {
-	for _, name := range a.drivers {
-		if trouble := driverTrouble(n.node, name); trouble != "" {
-			out = append(out, badDriver{name, trouble})
+func (driverFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
+	for _, name := range spec.drivers {
+		if problem := driverProblem(n.node, name); problem != "" {
+			out = append(out, badDriver{name, problem})
 		}
 	}
 	return out
 }
 
-// driverTrouble says why a node cannot run tasks of a driver, "" when it can.
-func driverTrouble(n *state.Node, driver string) string {
+// driverProblem returns why a node cannot use a driver, or "" if it can.
+func driverProblem(n *state.Node, driver string) string {
 	info, known := n.Drivers[driver]
 	switch {
 	case !known || !info.Detected:
@@ -137,43 +140,47 @@ func driverTrouble(n *state.Node, driver string) string {
 	return ""
 }
 
-type badDriver struct{ name, trouble string }
+type badDriver struct{ name, problem string }
 
-func (badDriver) filter() string     { return filterDriver }
-func (r badDriver) text(*ask) string { return fmt.Sprintf("driver %q is %s", r.name, r.trouble) }
-func (r badDriver) here(a *ask, n *site) string {
-	if why := n.node.Drivers[r.name].HealthDescription; why != "" {
-		return r.text(a) + ": " + why
+func (badDriver) filter() string           { return filterDriver }
+func (r badDriver) text(*groupSpec) string { return fmt.Sprintf("driver %q is %s", r.name, r.problem) }
+func (r badDriver) textOn(spec *groupSpec, n *candidateNode) string {
+	if reason := n.node.Drivers[r.name].HealthDescription; reason != "" {
+		return r.text(spec) + ": " + reason
 	}
-	return r.text(a)
+	return r.text(spec)
 }
-func (r badDriver) remedy(_ *ask, nodes []*site) (string, int) {
-	return fmt.Sprintf("repair driver %q on nodes: it is %s", r.name, r.trouble), len(nodes)
+func (r badDriver) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("fix driver %q on the nodes where it is %s", r.name, r.problem), len(nodes)
 }
 
 type constraintFilter struct{}
 
-func (constraintFilter) terms(a *ask) (out []string) {
-	for _, c := range a.checks {
+func (constraintFilter) terms(spec *groupSpec) (out []string) {
+	for _, c := range spec.checks {
 		out = append(out, c.Constraint.LTarget, c.Constraint.Operand, c.Constraint.RTarget)
 	}
 	return out
 }
 
-func (constraintFilter) rejects(a *ask, n *site) []reason { return failedChecks(a.checks, n.node) }
+func (constraintFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
+	return failedChecks(spec.checks, n.node)
+}
 
-// uniqueFilter asks constraints about what differs from node to node.
+// uniqueFilter evaluates constraints on per-node attributes.
 type uniqueFilter struct{}
 
-func (uniqueFilter) rejects(a *ask, n *site) []reason { return failedChecks(a.uniques, n.node) }
+func (uniqueFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
+	return failedChecks(spec.uniqueChecks, n.node)
+}
 
 func failedChecks(checks []*constraint.Check, n *state.Node) (out []reason) {
 	if len(checks) == 0 {
 		return nil
 	}
-	look := constraint.NodeLook(n)
+	lookup := constraint.NodeLookup(n)
 	for _, c := range checks {
-		if !c.Passes(look) {
+		if !c.Passes(lookup) {
 			out = append(out, failedConstraint{c})
 		}
 	}
@@ -182,16 +189,17 @@ func failedChecks(checks []*constraint.Check, n *state.Node) (out []reason) {
 
 type failedConstraint struct{ *constraint.Check }
 
-func (failedConstraint) filter() string                { return filterConstraint }
-func (r failedConstraint) text(*ask) string            { return fmt.Sprintf("constraint %q is not met", r.Check) }
-func (r failedConstraint) here(_ *ask, n *site) string { return r.Describe(n.node) }
-func (r failedConstraint) remedy(a *ask, nodes []*site) (string, int) {
-	return fmt.Sprintf("remove constraint %q from group %s", r.Check, a.group.Name), len(nodes)
+func (failedConstraint) filter() string { return filterConstraint }
+func (r failedConstraint) text(*groupSpec) string {
+	return fmt.Sprintf("constraint %q is not met", r.Check)
+}
+func (r failedConstraint) textOn(_ *groupSpec, n *candidateNode) string { return r.Describe(n.node) }
+func (r failedConstraint) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("remove constraint %q from group %s", r.Check, spec.group.Name), len(nodes)
 }
 
-// label is what an operator could write into the configuration of nodes that fail a constraint about their meta, "" for
-// others.
-func (r failedConstraint) label() string {
+// metaRemedy suggests the node metadata that would satisfy the constraint. It returns "" for other constraints.
+func (r failedConstraint) metaRemedy() string {
 	c := r.Constraint
 	key, isMeta := strings.CutPrefix(strings.TrimSpace(c.LTarget), "${meta.")
 	key, closed := strings.CutSuffix(key, "}")

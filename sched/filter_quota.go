@@ -6,20 +6,20 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// quotaFilter keeps allocations off all nodes on which they would exceed their quota.
+// quotaFilter rejects nodes on which an allocation would exceed its quota.
 type quotaFilter struct{}
 
-func (quotaFilter) rejects(a *ask, n *site) []reason {
-	if n.presence == nil {
+func (quotaFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
+	if n.layout == nil {
 		return nil
 	}
-	if short, found := n.presence.quota.shortage(a, n.node, n.replaces); found {
+	if short, found := n.layout.quota.shortage(spec, n.node, n.replaces); found {
 		return []reason{short}
 	}
 	return nil
 }
 
-// quotaShortage is a limit of a quota that an allocation would exceed.
+// quotaShortage describes a quota limit that an allocation would exceed.
 type quotaShortage struct {
 	quota    string
 	line     state.QuotaLine
@@ -29,31 +29,31 @@ type quotaShortage struct {
 
 func (quotaShortage) filter() string { return filterQuota }
 
-func (s quotaShortage) text(*ask) string {
+func (s quotaShortage) text(*groupSpec) string {
 	l := s.line
 	if l.Resource == "allocations" {
-		return fmt.Sprintf("quota %q is exhausted: the limit of allocations is %s", s.quota, l.Format(l.Limit))
+		return fmt.Sprintf("quota %q is exhausted: the allocation limit is %s", s.quota, l.Format(l.Limit))
 	}
 	return fmt.Sprintf("quota %q is exhausted: another %s of %s would exceed the limit of %s", s.quota,
 		l.Format(s.needs), l.Resource, l.Format(l.Limit))
 }
 
-func (s quotaShortage) here(*ask, *site) string {
+func (s quotaShortage) textOn(*groupSpec, *candidateNode) string {
 	text := fmt.Sprintf("quota %q: %s", s.quota, s.line.Shortage(s.needs))
 	if s.reserved > 0 {
-		text += fmt.Sprintf(", %s reserved for the replacement of stopped allocations", s.line.Format(s.reserved))
+		text += fmt.Sprintf(", %s reserved to replace stopped allocations", s.line.Format(s.reserved))
 	}
 	return text
 }
 
-func (s quotaShortage) remedy(_ *ask, nodes []*site) (string, int) {
-	return fmt.Sprintf("use less, or have an operator raise %s in quota %q to %s for one more allocation; "+
-		"see `drover quota status %s`",
+func (s quotaShortage) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("reduce usage, or have an operator raise %s in quota %q to %s to fit one more allocation; see "+
+		"`drover quota status %s`",
 		s.line.Resource, s.quota, s.line.Format(s.line.Used+s.reserved+s.needs), s.quota), len(nodes)
 }
 
-// quotaWarnings says how a quota keeps a job from running or from being updated as it asks. It assumes that the other
-// jobs stay as they are.
+// quotaWarnings describes how a quota would keep a job from running or updating as specified. It assumes that other
+// jobs do not change.
 func quotaWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
 	q := (&pass{snap: snap}).quotaOf(job)
 	if q == nil || state.RunsToEnd(job.Type) || state.OnEveryNode(job.Type) {
@@ -71,25 +71,25 @@ func quotaWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
 	}
 	amounts := make([]state.QuotaAmount, len(job.TaskGroups))
 	for i := range job.TaskGroups {
-		amounts[i] = q.amount(&ask{group: &job.TaskGroups[i]}, node)
+		amounts[i] = q.amount(&groupSpec{group: &job.TaskGroups[i]}, node)
 		u.Add(amounts[i], job.TaskGroups[i].Count)
 	}
 	for i := range job.TaskGroups {
 		g := &job.TaskGroups[i]
-		surge, promised := g.Surge()
+		surge, strictSurge := g.Surge()
 		if g.Count > 0 && u.Exceeded(amounts[i]) >= 0 {
-			out = append(out, noSpareQuota(g, q.quota, promised && surge > 0)...)
+			out = append(out, noSpareQuota(g, q.quota, strictSurge && surge > 0)...)
 		}
 	}
 	return out
 }
 
-// noSpareQuota warns of what a deployment does to a group whose quota has no room for a further allocation.
+// noSpareQuota returns warnings about deploying a group whose quota does not allow an additional allocation.
 func noSpareQuota(g *state.TaskGroup, q *state.Quota, surges bool) []string {
-	full := fmt.Sprintf("group %q: quota %q leaves no room for a further allocation, so ", g.Name, q.Name)
+	full := fmt.Sprintf("group %q: quota %q does not allow an additional allocation, so ", g.Name, q.Name)
 	switch canaries := g.Update.Canary; {
 	case canaries >= g.Count:
-		return []string{full + "its canaries cannot start; lower canary below the count, or raise the quota"}
+		return []string{full + "its canaries cannot start; set canary below count, or raise the quota"}
 	case canaries > 0:
 		return []string{full + "each canary starts only after an old allocation has stopped"}
 	case surges:

@@ -8,149 +8,151 @@ import (
 
 type cpuFilter struct{}
 
-func (cpuFilter) rejects(a *ask, n *site) []reason {
+func (cpuFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
 	switch {
-	case a.byNode && n.node.Resources.MHzPerCore <= 0:
+	case spec.cpuPerNode && n.node.Resources.MHzPerCore <= 0:
 		return []reason{unknownSpeed{}}
-	case a.on(n.node).CPU > n.room.CPU:
-		return []reason{shortCPU{}}
+	case spec.resourcesOn(n.node).CPU > n.available.CPU:
+		return []reason{insufficientCPU{}}
 	}
 	return nil
 }
 
-// unknownSpeed keeps a group that asks for cores off a node whose agent does not know how fast its cores are.
+// unknownSpeed rejects a node that does not report its core speed for a group that specifies CPU in cores.
 type unknownSpeed struct{}
 
 func (unknownSpeed) filter() string { return filterCPU }
-func (unknownSpeed) text(*ask) string {
-	return "asks for cores, but the node does not report their speed"
+func (unknownSpeed) text(*groupSpec) string {
+	return "needs cores, but the node does not report its core speed"
 }
-func (unknownSpeed) remedy(a *ask, nodes []*site) (string, int) {
-	return fmt.Sprintf("ask for cpu in MHz in group %s", a.group.Name), len(nodes)
+func (unknownSpeed) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("specify cpu in MHz in group %s", spec.group.Name), len(nodes)
 }
 
-type shortCPU struct{}
+type insufficientCPU struct{}
 
-func (shortCPU) filter() string { return filterCPU }
+func (insufficientCPU) filter() string { return filterCPU }
 
-func (shortCPU) text(a *ask) string {
+func (insufficientCPU) text(spec *groupSpec) string {
 	switch {
-	case a.cores > 0:
-		return fmt.Sprintf("needs %s, less cpu than that is free", wholeCores(a.cores))
-	case a.byNode:
+	case spec.cores > 0:
+		return fmt.Sprintf("needs %s, more CPU than is free", wholeCores(spec.cores))
+	case spec.cpuPerNode:
 		milli := 0
-		for i := range a.group.Tasks {
-			milli += a.group.Tasks[i].Resources.MilliCores
+		for i := range spec.group.Tasks {
+			milli += spec.group.Tasks[i].Resources.MilliCores
 		}
 		return fmt.Sprintf("needs %dm, more than is free", milli)
 	}
-	return fmt.Sprintf("needs %d MHz, more than is free", a.res.CPU)
+	return fmt.Sprintf("needs %d MHz, more than is free", spec.res.CPU)
 }
 
-func (shortCPU) here(a *ask, n *site) string {
-	return fmt.Sprintf("cpu: needs %d MHz, %d MHz of %d MHz free", a.on(n.node).CPU, n.room.CPU, n.node.Resources.CPU)
+func (insufficientCPU) textOn(spec *groupSpec, n *candidateNode) string {
+	return fmt.Sprintf("cpu: needs %d MHz, %d MHz of %d MHz free", spec.resourcesOn(n.node).CPU, n.available.CPU,
+		n.node.Resources.CPU)
 }
 
-func (shortCPU) remedy(a *ask, nodes []*site) (string, int) {
+func (insufficientCPU) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
 	switch {
-	case a.cores > 0:
-		return shortCores{}.remedy(a, nodes)
-	case a.byNode:
-		return lower("cpu", "thousandths of a core", a, nodes, func(n *site) int {
-			return n.room.CPU * 1000 / max(1, n.node.Resources.MHzPerCore)
+	case spec.cores > 0:
+		return insufficientCores{}.remedy(spec, nodes)
+	case spec.cpuPerNode:
+		return suggestLower("cpu", "millicores", spec, nodes, func(n *candidateNode) int {
+			return n.available.CPU * 1000 / max(1, n.node.Resources.MHzPerCore)
 		})
 	}
-	return lower("cpu", "MHz", a, nodes, func(n *site) int { return n.room.CPU })
+	return suggestLower("cpu", "MHz", spec, nodes, func(n *candidateNode) int { return n.available.CPU })
 }
 
-// lower suggests to ask for as much of a resource as the nodes can give at most.
-func lower(what, unit string, a *ask, nodes []*site, of func(n *site) int) (change string, fit int) {
-	most := 0
+// suggestLower suggests reducing a resource to the largest amount that one of the nodes has free.
+func suggestLower(resource, unit string, spec *groupSpec, nodes []*candidateNode,
+	freeOn func(n *candidateNode) int) (change string, fit int) {
+	largest := 0
 	for _, n := range nodes {
-		most = max(most, of(n))
+		largest = max(largest, freeOn(n))
 	}
 	for _, n := range nodes {
-		if of(n) >= most {
+		if freeOn(n) >= largest {
 			fit++
 		}
 	}
-	if most <= 0 {
-		return fmt.Sprintf("free up %s on nodes: none is left for group %s", what, a.group.Name), len(nodes)
+	if largest <= 0 {
+		return fmt.Sprintf("free up %s on the nodes: none is left for group %s", resource, spec.group.Name), len(nodes)
 	}
-	return fmt.Sprintf("lower %s of group %s to %d %s or less", what, a.group.Name, most, unit), fit
+	return fmt.Sprintf("lower %s of group %s to %d %s or less", resource, spec.group.Name, largest, unit), fit
 }
 
 type memoryFilter struct{}
 
-func (memoryFilter) rejects(a *ask, n *site) []reason {
-	if a.res.MemoryMB <= n.room.MemoryMB {
+func (memoryFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
+	if spec.res.MemoryMB <= n.available.MemoryMB {
 		return nil
 	}
-	return []reason{shortMemory{}}
+	return []reason{insufficientMemory{}}
 }
 
-type shortMemory struct{}
+type insufficientMemory struct{}
 
-func (shortMemory) filter() string { return filterMemory }
-func (shortMemory) text(a *ask) string {
-	return fmt.Sprintf("needs %d MiB, more than is free", a.res.MemoryMB)
+func (insufficientMemory) filter() string { return filterMemory }
+func (insufficientMemory) text(spec *groupSpec) string {
+	return fmt.Sprintf("needs %d MiB, more than is free", spec.res.MemoryMB)
 }
-func (shortMemory) here(a *ask, n *site) string {
+func (insufficientMemory) textOn(spec *groupSpec, n *candidateNode) string {
 	of := n.node.Resources.MemoryMB
-	return fmt.Sprintf("memory: needs %d MiB, %d MiB of %d MiB free", a.res.MemoryMB, n.room.MemoryMB, of)
+	return fmt.Sprintf("memory: needs %d MiB, %d MiB of %d MiB free", spec.res.MemoryMB, n.available.MemoryMB, of)
 }
-func (shortMemory) remedy(a *ask, nodes []*site) (string, int) {
-	return lower("memory", "MiB", a, nodes, func(n *site) int { return n.room.MemoryMB })
+func (insufficientMemory) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	return suggestLower("memory", "MiB", spec, nodes, func(n *candidateNode) int { return n.available.MemoryMB })
 }
 
 type diskFilter struct{}
 
-func (diskFilter) rejects(a *ask, n *site) []reason {
-	if a.res.DiskMB <= n.room.DiskMB {
+func (diskFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
+	if spec.res.DiskMB <= n.available.DiskMB {
 		return nil
 	}
-	return []reason{shortDisk{}}
+	return []reason{insufficientDisk{}}
 }
 
-type shortDisk struct{}
+type insufficientDisk struct{}
 
-func (shortDisk) filter() string { return filterDisk }
-func (shortDisk) text(a *ask) string {
-	return fmt.Sprintf("needs %d MiB, more than is free", a.res.DiskMB)
+func (insufficientDisk) filter() string { return filterDisk }
+func (insufficientDisk) text(spec *groupSpec) string {
+	return fmt.Sprintf("needs %d MiB, more than is free", spec.res.DiskMB)
 }
-func (shortDisk) here(a *ask, n *site) string {
+func (insufficientDisk) textOn(spec *groupSpec, n *candidateNode) string {
 	of := n.node.Resources.DiskMB
-	return fmt.Sprintf("disk: needs %d MiB, %d MiB of %d MiB free", a.res.DiskMB, n.room.DiskMB, of)
+	return fmt.Sprintf("disk: needs %d MiB, %d MiB of %d MiB free", spec.res.DiskMB, n.available.DiskMB, of)
 }
-func (shortDisk) remedy(a *ask, nodes []*site) (string, int) {
-	return lower("disk", "MiB", a, nodes, func(n *site) int { return n.room.DiskMB })
+func (insufficientDisk) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	return suggestLower("disk", "MiB", spec, nodes, func(n *candidateNode) int { return n.available.DiskMB })
 }
 
 type coresFilter struct{}
 
-func (coresFilter) rejects(a *ask, n *site) []reason {
-	if a.cores == 0 || a.cores <= len(n.claims.freeCores(&n.node.Resources)) {
+func (coresFilter) rejects(spec *groupSpec, n *candidateNode) []reason {
+	if spec.cores == 0 || spec.cores <= len(n.claims.freeCores(&n.node.Resources)) {
 		return nil
 	}
-	return []reason{shortCores{}}
+	return []reason{insufficientCores{}}
 }
 
-type shortCores struct{}
+type insufficientCores struct{}
 
-func (shortCores) filter() string { return filterCores }
-func (shortCores) text(a *ask) string {
-	return fmt.Sprintf("needs %s, more than is free", wholeCores(a.cores))
+func (insufficientCores) filter() string { return filterCores }
+func (insufficientCores) text(spec *groupSpec) string {
+	return fmt.Sprintf("needs %s, more than is free", wholeCores(spec.cores))
 }
-func (shortCores) here(a *ask, n *site) string {
+func (insufficientCores) textOn(spec *groupSpec, n *candidateNode) string {
 	of := &n.node.Resources
 	free := len(n.claims.freeCores(of))
-	return fmt.Sprintf("cores: needs %s, %d of %d free", wholeCores(a.cores), free, len(of.Cores))
+	return fmt.Sprintf("cores: needs %s, %d of %d free", wholeCores(spec.cores), free, len(of.Cores))
 }
-func (shortCores) remedy(a *ask, nodes []*site) (string, int) {
-	return lower("cores", "whole cores", a, nodes, func(n *site) int {
+func (insufficientCores) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	return suggestLower("cores", "whole cores", spec, nodes, func(n *candidateNode) int {
 		free := len(n.claims.freeCores(&n.node.Resources))
 		if speed := n.node.Resources.MHzPerCore; speed > 0 {
-			free = min(free, n.room.CPU/speed)
+			free = min(free, n.available.CPU/speed)
 		}
 		return free
 	})
@@ -165,54 +167,54 @@ func wholeCores(n int) string {
 
 type deviceFilter struct{}
 
-func (deviceFilter) rejects(a *ask, n *site) (out []reason) {
-	if a.namedBytes > maxNamedBytes {
-		return []reason{shortDevice{"asks for more cores and devices than a plan can name"}}
+func (deviceFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
+	if spec.hardwareBytes > maxNamedBytes {
+		return []reason{insufficientDevices{"requests too many cores and devices for one allocation"}}
 	}
-	if len(a.devices) == 0 {
+	if len(spec.devices) == 0 {
 		return nil
 	}
-	if _, _, ok := findDevices(a.devices, &n.node.Resources, n.claims); ok {
+	if _, _, ok := findDevices(spec.devices, &n.node.Resources, n.claims); ok {
 		return nil
 	}
-	for i := range a.devices {
-		if trouble := a.devices[i].trouble(&n.node.Resources, n.claims); trouble != "" {
-			out = append(out, shortDevice{trouble})
+	for i := range spec.devices {
+		if problem := spec.devices[i].problem(&n.node.Resources, n.claims); problem != "" {
+			out = append(out, insufficientDevices{problem})
 		}
 	}
 	if len(out) == 0 {
-		out = append(out, shortDevice{"each request fits alone, but not all together"})
+		out = append(out, insufficientDevices{"the device requests fit individually, but not together"})
 	}
 	return out
 }
 
-type shortDevice struct{ trouble string }
+type insufficientDevices struct{ problem string }
 
-func (shortDevice) filter() string     { return filterDevice }
-func (r shortDevice) text(*ask) string { return r.trouble }
-func (r shortDevice) remedy(_ *ask, nodes []*site) (string, int) {
-	return fmt.Sprintf("add devices to nodes, or ask for others: %s", r.trouble), len(nodes)
+func (insufficientDevices) filter() string           { return filterDevice }
+func (r insufficientDevices) text(*groupSpec) string { return r.problem }
+func (r insufficientDevices) remedy(_ *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("add devices to the nodes, or request different devices: %s", r.problem), len(nodes)
 }
 
 type portFilter struct{}
 
-func (portFilter) rejects(a *ask, n *site) (out []reason) {
-	for _, p := range a.static {
+func (portFilter) rejects(spec *groupSpec, n *candidateNode) (out []reason) {
+	for _, p := range spec.staticPorts {
 		if n.ports.Has(p) {
-			out = append(out, portTaken{p})
+			out = append(out, portInUse{p})
 		}
 	}
-	if a.dynamic > 0 && freeDynamic(a, n.node, n.ports) < a.dynamic {
-		out = append(out, fewPorts{})
+	if spec.dynamicPorts > 0 && freeDynamicPorts(spec, n.node, n.ports) < spec.dynamicPorts {
+		out = append(out, insufficientPorts{})
 	}
 	return out
 }
 
-// freeDynamic counts the free ports of a node's dynamic range beside those that the group takes by number.
-func freeDynamic(a *ask, n *state.Node, ports *state.PortSet) int {
+// freeDynamicPorts returns the number of free ports in a node's dynamic range, excluding the group's static ports.
+func freeDynamicPorts(spec *groupSpec, n *state.Node, ports *state.PortSet) int {
 	lo, hi := dynamicRange(n)
 	free := max(0, hi-lo+1-ports.TakenBetween(lo, hi))
-	for _, p := range a.static {
+	for _, p := range spec.staticPorts {
 		if p >= lo && p <= hi && !ports.Has(p) {
 			free--
 		}
@@ -224,21 +226,22 @@ func dynamicRange(n *state.Node) (lo, hi int) {
 	return max(1, n.Resources.MinDynamicPort), min(65535, n.Resources.MaxDynamicPort)
 }
 
-type portTaken struct{ port int }
+type portInUse struct{ port int }
 
-func (portTaken) filter() string     { return filterPort }
-func (r portTaken) text(*ask) string { return fmt.Sprintf("port %d is in use", r.port) }
-func (r portTaken) remedy(a *ask, nodes []*site) (string, int) {
-	return fmt.Sprintf("free port %d on nodes, or make it dynamic in group %s", r.port, a.group.Name), len(nodes)
+func (portInUse) filter() string           { return filterPort }
+func (r portInUse) text(*groupSpec) string { return fmt.Sprintf("port %d is in use", r.port) }
+func (r portInUse) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	return fmt.Sprintf("free port %d on the nodes, or use a dynamic port in group %s", r.port,
+		spec.group.Name), len(nodes)
 }
 
-type fewPorts struct{}
+type insufficientPorts struct{}
 
-func (fewPorts) filter() string { return filterPort }
-func (fewPorts) text(a *ask) string {
-	return fmt.Sprintf("needs %d dynamic ports, more than are free", a.dynamic)
+func (insufficientPorts) filter() string { return filterPort }
+func (insufficientPorts) text(spec *groupSpec) string {
+	return fmt.Sprintf("needs %d dynamic ports, more than are free", spec.dynamicPorts)
 }
-func (fewPorts) remedy(a *ask, nodes []*site) (string, int) {
-	change := "ask for fewer dynamic ports in group %s, or widen the dynamic port range of nodes"
-	return fmt.Sprintf(change, a.group.Name), len(nodes)
+func (insufficientPorts) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
+	change := "use fewer dynamic ports in group %s, or widen the nodes' dynamic port range"
+	return fmt.Sprintf(change, spec.group.Name), len(nodes)
 }

@@ -11,99 +11,100 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// fleet is every node with what is free on it, in ID order. It is built once per term and moved forward by what
-// changed. One that was handed out never changes, but for its classes, of which there may be more.
+// fleet holds all nodes and their free resources in ID order. It is built once per term and then updated incrementally.
+// A published fleet is immutable, except that classes may grow.
 type fleet struct {
 	nodes     []*fleetNode
-	free      []free // on each node
-	at        map[string]int
-	longestID int            // bytes of the longest ID of a node
-	classes   map[string]int // numbers of the classes of nodes, by classKey
-	drained   []int          // nodes that are to be emptied
-	flapping  []int          // nodes that came back too often, whether or not their hold is over
-	shrunk    []int          // nodes with allocations that do not fit any more
+	free      []freeResources // by node position
+	positions map[string]int
+	longestID int            // length of the longest node ID
+	classes   map[string]int // class numbers, by classKey
+	draining  []int          // positions of draining nodes
+	flapping  []int          // positions of flapping nodes, even if the penalty has expired
+	shrunk    []int          // positions of nodes whose allocations no longer fit
 }
 
-// fleetNode is what a node is. Its class is shared by all nodes of its size that constraints cannot tell apart, unless
-// they name a unique attribute.
+// fleetNode holds the static properties of a node. Nodes share a class if they have the same size and differ only in
+// unique attributes.
 type fleetNode struct {
-	ref       state.NodeRef
-	node      *state.Node
-	class     int
-	heldUntil int64    // the node is a last resort before this time, see flappingScorer
-	shed      []string // allocations that do not fit any more since the node shrank
+	ref           state.NodeRef
+	node          *state.Node
+	class         int
+	flappingUntil int64    // end of the flapping penalty, see flappingScorer
+	overflow      []string // allocations that no longer fit because the node shrank
 }
 
-// free is what is free on one node. Placement reads this of every node and little else.
-type free struct {
-	class  int32
-	addrs  int32 // that allocations could have for themselves; noPods where none can
-	open   bool  // the node takes new work
-	room   room  // less than nothing on a node that shrank
-	powers powers
-	ports  *state.PortSet // taken by allocations, or reserved
-	claims *claims
+// freeResources holds what is free on one node. Placement reads it for every node, and reads little else.
+type freeResources struct {
+	class       int32
+	addrs       int32     // free allocation IP addresses, or noPods
+	schedulable bool      // the node accepts new allocations
+	available   resources // negative if the node shrank
+	powers      powers
+	ports       *state.PortSet // allocated or reserved ports
+	claims      *claims
 }
 
-// vacancy is a node with what is free on it.
-type vacancy struct {
+// freeNode is a node together with its free resources.
+type freeNode struct {
 	*fleetNode
-	free
+	freeResources
 }
 
 // newFleet builds the fleet of a snapshot.
 func newFleet(snap *state.Snapshot) *fleet {
 	f := &fleet{classes: map[string]int{}}
-	all := make([]vacancy, 0, snap.NodeCount())
+	all := make([]freeNode, 0, snap.NodeCount())
 	for n := range snap.Nodes() {
-		all = append(all, f.assess(snap, n, nil))
+		all = append(all, f.computeNode(snap, n, nil))
 	}
-	return f.arrange(all)
+	return f.withNodes(all)
 }
 
-// arrange returns a fleet of some nodes, given in ID order, with the classes of f.
-func (f *fleet) arrange(all []vacancy) *fleet {
+// withNodes returns a fleet of the given nodes, which must be in ID order. It shares its classes with f.
+func (f *fleet) withNodes(all []freeNode) *fleet {
 	next := &fleet{
-		nodes: make([]*fleetNode, len(all)), free: make([]free, len(all)), at: make(map[string]int, len(all)),
+		nodes: make([]*fleetNode, len(all)), free: make([]freeResources, len(all)), positions: make(map[string]int,
+			len(all)),
 		classes: f.classes,
 	}
 	for pos, v := range all {
 		next.nodes[pos] = v.fleetNode
-		next.free[pos] = v.free
-		next.at[v.node.ID] = pos
+		next.free[pos] = v.freeResources
+		next.positions[v.node.ID] = pos
 		next.longestID = max(next.longestID, len(v.node.ID))
 	}
-	next.findOdd()
+	next.indexSpecialNodes()
 	return next
 }
 
-// findOdd lists the nodes that flap, shrank or are drained, so that no pass looks for them among all.
-func (f *fleet) findOdd() {
+// indexSpecialNodes lists the flapping, shrunk and draining nodes, so that a pass does not have to scan for them.
+func (f *fleet) indexSpecialNodes() {
 	f.flapping = nil
 	f.shrunk = nil
-	f.drained = nil
+	f.draining = nil
 	for pos, n := range f.nodes {
 		if n.node.Drain != nil {
-			f.drained = append(f.drained, pos)
+			f.draining = append(f.draining, pos)
 		}
-		if n.heldUntil > 0 {
+		if n.flappingUntil > 0 {
 			f.flapping = append(f.flapping, pos)
 		}
-		if len(n.shed) > 0 {
+		if len(n.overflow) > 0 {
 			f.shrunk = append(f.shrunk, pos)
 		}
 	}
 }
 
-// vacancy is the node at a place.
-func (f *fleet) vacancy(pos int) vacancy { return vacancy{f.nodes[pos], f.free[pos]} }
+// nodeAt returns the node at a position.
+func (f *fleet) nodeAt(pos int) freeNode { return freeNode{f.nodes[pos], f.free[pos]} }
 
-// advance returns the fleet of snap, given that f is that of an earlier snapshot and which nodes have changed since,
-// and those that can take more than before. A node may be named twice.
-func (f *fleet) advance(snap *state.Snapshot, changed iter.Seq[string]) (next *fleet, gained []vacancy) {
+// advance updates f, the fleet of an earlier snapshot, to snap. changed lists the nodes that have changed since, and
+// may contain duplicates. advance also returns the nodes that gained capacity.
+func (f *fleet) advance(snap *state.Snapshot, changed iter.Seq[string]) (next *fleet, gained []freeNode) {
 	next = f
-	var added []vacancy
-	gone := false
+	var added []freeNode
+	prev := false
 	for id := range changed {
 		n, pos := snap.Node(id), f.position(id)
 		if n == nil && pos < 0 {
@@ -117,128 +118,131 @@ func (f *fleet) advance(snap *state.Snapshot, changed iter.Seq[string]) (next *f
 		}
 		switch {
 		case n == nil:
-			next.nodes[pos], gone = nil, true
+			next.nodes[pos], prev = nil, true
 		case pos < 0:
-			added = append(added, next.assess(snap, n, nil))
+			added = append(added, next.computeNode(snap, n, nil))
 		default:
-			old := next.vacancy(pos)
-			now := next.assess(snap, n, old.fleetNode)
-			next.nodes[pos], next.free[pos] = now.fleetNode, now.free
-			if now.gains(old) {
-				gained = append(gained, now)
+			prev := next.nodeAt(pos)
+			updated := next.computeNode(snap, n, prev.fleetNode)
+			next.nodes[pos], next.free[pos] = updated.fleetNode, updated.freeResources
+			if updated.gainedCapacity(prev) {
+				gained = append(gained, updated)
 			}
 		}
 	}
 	switch {
-	case len(next.classes) > maxClasses(len(next.nodes)+len(added)): // most are of nodes that have changed since
+	case len(next.classes) > maxClasses(len(next.nodes)+len(added)): // most classes are stale
 		next = newFleet(snap)
 		gained = nil
 		for pos := range next.nodes {
-			gained = append(gained, next.vacancy(pos))
+			gained = append(gained, next.nodeAt(pos))
 		}
-	case gone || len(added) > 0:
-		next = next.rearrange(added)
+	case prev || len(added) > 0:
+		next = next.rebuild(added)
 		gained = append(gained, added...)
 	case next != f:
-		next.findOdd()
+		next.indexSpecialNodes()
 	}
 	return next, gained
 }
 
-// maxClasses bounds the classes that a fleet remembers. Twice as many as there are nodes cannot all be in use.
+// maxClasses limits the classes that a fleet remembers. With twice as many classes as nodes, most must be unused.
 func maxClasses(nodes int) int { return 2*nodes + 64 }
 
-// rearrange returns the fleet with some nodes more, each in its place, and without those that are gone.
-func (f *fleet) rearrange(added []vacancy) *fleet {
-	all := make([]vacancy, 0, len(f.nodes)+len(added))
+// rebuild returns a fleet with the added nodes inserted in order and the removed nodes dropped.
+func (f *fleet) rebuild(added []freeNode) *fleet {
+	all := make([]freeNode, 0, len(f.nodes)+len(added))
 	for pos, n := range f.nodes {
 		if n != nil {
-			all = append(all, f.vacancy(pos))
+			all = append(all, f.nodeAt(pos))
 		}
 	}
 	all = append(all, added...)
-	slices.SortStableFunc(all, func(a, b vacancy) int { return strings.Compare(a.node.ID, b.node.ID) })
-	return f.arrange(slices.CompactFunc(all, func(a, b vacancy) bool { return a.node.ID == b.node.ID }))
+	slices.SortStableFunc(all, func(a, b freeNode) int { return strings.Compare(a.node.ID, b.node.ID) })
+	return f.withNodes(slices.CompactFunc(all, func(a, b freeNode) bool { return a.node.ID == b.node.ID }))
 }
 
-// position is where a node stands, -1 when it is not there.
+// position returns the position of a node, or -1 if it is not in the fleet.
 func (f *fleet) position(id string) int {
-	if pos, there := f.at[id]; there {
+	if pos, ok := f.positions[id]; ok {
 		return pos
 	}
 	return -1
 }
 
-// assess computes one node from the snapshot. old, if any, saves work when the node's row is the same. Allocations hold
-// their resources until the node says that they have ended, or is down.
-func (f *fleet) assess(snap *state.Snapshot, n *state.Node, old *fleetNode) vacancy {
+// computeNode computes a node's entry from the snapshot. It reuses old, which may be nil, if the node is unchanged.
+// Allocations hold their resources until the node reports that they have stopped, or is down.
+func (f *fleet) computeNode(snap *state.Snapshot, n *state.Node, old *fleetNode) freeNode {
 	var held state.Held
 	if n.Status != state.NodeStatusDown {
 		held = snap.HeldOn(n.ID)
 	}
-	v := vacancy{free: free{
-		room:  minus(roomOf(&n.Resources), room{CPU: held.CPU, MemoryMB: held.MemoryMB, DiskMB: held.DiskMB}),
+	v := freeNode{freeResources: freeResources{
+		available: minus(nodeResources(&n.Resources), resources{CPU: held.CPU, MemoryMB: held.MemoryMB,
+			DiskMB: held.DiskMB}),
 		ports: held.Ports.With(n.Resources.ReservedPorts...), addrs: freeAddresses(snap, n, &held),
 	}}
-	var shed []string
-	if held.Named > 0 || !within(room{}, v.room) {
-		v.claims, shed = assessRows(snap, n, v.room)
+	var overflow []string
+	if held.Named > 0 || !fitsIn(resources{}, v.available) {
+		v.claims, overflow = scanAllocs(snap, n, v.available)
 	}
-	if old != nil && old.node == n && slices.Equal(old.shed, shed) {
+	if old != nil && old.node == n && slices.Equal(old.overflow, overflow) {
 		v.fleetNode = old
 	} else {
 		v.fleetNode = &fleetNode{
 			ref: state.NodeRef{ID: n.ID, Generation: n.Generation}, node: n, class: f.classOf(n),
-			heldUntil: flapsUntil(n), shed: shed,
+			flappingUntil: flapsUntil(n), overflow: overflow,
 		}
 	}
-	v.free.class, v.open, v.powers = int32(v.fleetNode.class), v.ready(), powersOf(v.room, &n.Resources)
+	v.freeResources.class, v.schedulable, v.powers = int32(v.fleetNode.class), v.ready(), powersOf(v.available,
+		&n.Resources)
 	return v
 }
 
-// assessRows is the part of assess that must look at allocations: for the cores and devices that they hold, and for
-// what the node must lose since it shrank.
-func assessRows(snap *state.Snapshot, n *state.Node, free room) (taken *claims, shed []string) {
+// scanAllocs reads a node's allocations. It returns the cores and devices that they hold, and the allocations that must
+// leave because the node shrank.
+func scanAllocs(snap *state.Snapshot, n *state.Node, free resources) (taken *claims, overflow []string) {
 	var live []*state.Alloc
-	var held pieces
-	lost := false // something is held that is not there any more
+	var held coresAndDevices
+	lost := false // an allocation holds a core or device that no longer exists
 	for a := range snap.AllocsByNode(n.ID) {
 		if !snap.Holds(a) {
 			continue
 		}
 		if len(a.Resources.Cores) > 0 || len(a.Resources.Devices) > 0 {
-			p := piecesOf(&a.Resources)
+			p := coresAndDevicesOf(&a.Resources)
 			held.cores = append(held.cores, p.cores...)
 			held.devices = append(held.devices, p.devices...)
-			lost = lost || lostPieces(&n.Resources, &a.Resources)
+			lost = lost || holdsMissingHardware(&n.Resources, &a.Resources)
 		}
 		if !a.TerminalDesired() {
 			live = append(live, a)
 		}
 	}
 	taken = taken.with(&n.Resources, held)
-	if n.Status == state.NodeStatusReady && (lost || !within(room{}, free)) {
-		shed = excess(n, live)
+	if n.Status == state.NodeStatusReady && (lost || !fitsIn(resources{}, free)) {
+		overflow = chooseOverflow(n, live)
 	}
-	return taken, shed
+	return taken, overflow
 }
 
-// excess chooses which live allocations a node that shrank must lose: the least important first, of equal ones the
-// youngest. One whose core or device is gone must go in any case.
-func excess(n *state.Node, live []*state.Alloc) []string {
-	free := roomOf(&n.Resources)
+// chooseOverflow selects the live allocations that must leave a node that shrank: lowest priority first, then newest
+// first. An allocation whose core or device no longer exists is always selected.
+func chooseOverflow(n *state.Node, live []*state.Alloc) []string {
+	free := nodeResources(&n.Resources)
 	for _, a := range live {
-		free = minus(free, heldBy(&a.Resources))
+		free = minus(free, allocResources(&a.Resources))
 	}
 	slices.SortFunc(live, func(a, b *state.Alloc) int {
-		return cmp.Or(constraint.Sign(lostPieces(&n.Resources, &a.Resources), lostPieces(&n.Resources, &b.Resources)),
-			cmp.Compare(a.Priority, b.Priority), constraint.Sign(newer(a, b), newer(b, a)))
+		return cmp.Or(sign(holdsMissingHardware(&n.Resources, &a.Resources), holdsMissingHardware(&n.Resources,
+			&b.Resources)),
+			cmp.Compare(a.Priority, b.Priority), sign(newer(a, b), newer(b, a)))
 	})
 	var out []string
 	for _, a := range live {
-		r := heldBy(&a.Resources)
+		r := allocResources(&a.Resources)
 		helps := free.CPU < 0 && r.CPU > 0 || free.MemoryMB < 0 && r.MemoryMB > 0 || free.DiskMB < 0 && r.DiskMB > 0
-		if helps || lostPieces(&n.Resources, &a.Resources) {
+		if helps || holdsMissingHardware(&n.Resources, &a.Resources) {
 			out = append(out, a.ID)
 			free = plus(free, r)
 		}
@@ -246,34 +250,34 @@ func excess(n *state.Node, live []*state.Alloc) []string {
 	return out
 }
 
-// leaving is all that has to leave its node.
-func (f *fleet) leaving() leaving {
-	out := leaving{fleet: f, shed: map[string]bool{}, drains: map[string]*state.Drain{}}
+// evacuations returns the allocations that no longer fit on their nodes, and the active drains.
+func (f *fleet) evacuations() evacuations {
+	out := evacuations{fleet: f, overflow: map[string]bool{}, drains: map[string]*state.Drain{}}
 	for _, pos := range f.shrunk {
-		for _, id := range f.nodes[pos].shed {
-			out.shed[id] = true
+		for _, id := range f.nodes[pos].overflow {
+			out.overflow[id] = true
 		}
 	}
-	for _, pos := range f.drained {
+	for _, pos := range f.draining {
 		out.drains[f.nodes[pos].node.ID] = f.nodes[pos].node.Drain
 	}
 	return out
 }
 
-// eachShed calls yield with the jobs of the allocations that did not fit any more on a node.
-func (f *fleet) eachShed(snap *state.Snapshot, node string, yield func(state.JobKey)) {
+// eachOverflowJob calls yield with the job of each allocation that no longer fitted on a node.
+func (f *fleet) eachOverflowJob(snap *state.Snapshot, node string, yield func(state.JobKey)) {
 	pos := f.position(node)
 	if pos < 0 {
 		return
 	}
-	for _, id := range f.nodes[pos].shed {
+	for _, id := range f.nodes[pos].overflow {
 		if a := snap.Alloc(id); a != nil {
 			yield(jobOf(a))
 		}
 	}
 }
 
-// classOf numbers the class of a node.
+// classOf returns the number of a node's class, and assigns one if needed.
 func (f *fleet) classOf(n *state.Node) int {
 	key := classKey(n)
 	id, known := f.classes[key]
@@ -284,25 +288,25 @@ func (f *fleet) classOf(n *state.Node) int {
 	return id
 }
 
-// ready reports whether the node takes new work.
+// ready reports whether the node accepts new allocations.
 func (n *fleetNode) ready() bool {
 	return n.node.TakesWork()
 }
 
-// gains reports whether a node may take, or keep, something that it could not as old.
-func (v vacancy) gains(old vacancy) bool {
-	if !slices.Equal(v.shed, old.shed) {
+// gainedCapacity reports whether the node may be able to accept or keep an allocation that old could not.
+func (v freeNode) gainedCapacity(old freeNode) bool {
+	if !slices.Equal(v.overflow, old.overflow) {
 		return true
 	}
 	if !v.ready() {
 		return false
 	}
-	return v.node != old.node || !within(v.room, old.room) || v.addrs > old.addrs ||
+	return v.node != old.node || !fitsIn(v.available, old.available) || v.addrs > old.addrs ||
 		!v.ports.Covers(old.ports) || !v.claims.covers(old.claims)
 }
 
-// classKey is equal for two nodes exactly when they are of one size and constraints cannot tell them apart, unless they
-// name something unique. Lengths keep "a"+"bc" from looking like "ab"+"c".
+// classKey returns a key that is equal for two nodes if and only if they have the same size and differ only in unique
+// attributes. Length prefixes distinguish "a"+"bc" from "ab"+"c".
 func classKey(n *state.Node) string {
 	var b strings.Builder
 	part := func(s string) {
@@ -328,12 +332,12 @@ func classKey(n *state.Node) string {
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.Drivers)) {
 		part(name)
-		part(driverTrouble(n, name))
+		part(driverProblem(n, name))
 	}
 	return b.String()
 }
 
-// isUnique reports whether an attribute differs from node to node by nature.
+// isUnique reports whether an attribute is specific to one node.
 func isUnique(name string) bool {
 	return strings.HasPrefix(name, "unique.") || strings.Contains(name, ".unique.")
 }

@@ -6,34 +6,34 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// capacity is what is free on the nodes of a fleet while a pass plans. The fleet itself stays as it is: the plan may be
-// dropped.
+// capacity tracks the free resources of a fleet during a pass. The fleet itself is not modified, because the plan may
+// be discarded.
 type capacity struct {
-	fleet *fleet
-	free  []free // on each node of the fleet
-	now   int64
-	kept  []kept
-	given map[int][]given // by place: what has a name and was given away by the pass
-	spare [][]candidate   // memory for searches
+	fleet    *fleet
+	free     []freeResources // by node position
+	now      int64
+	holds    []resourceHold
+	assigned map[int][]assignment // ports, cores and devices assigned in this pass, by position
+	spare    [][]scoredNode       // reusable buffers for searches
 
-	ingress func() []state.Port // ports that lead to services on every node; may be nil
+	ingress func() []state.Port // returns the ingress ports of all nodes; may be nil
 }
 
-// given is what an allocation has to itself, with the ports that it asked for by number.
-type given struct {
-	*names
+// assignment holds an allocation's reservations and its static ports.
+type assignment struct {
+	*reservations
 	static []int
 }
 
-// promised is what the pass has given away on a node, or keeps there.
-func (c *capacity) promised(pos int) (out names) {
-	for _, g := range c.given[pos] {
-		out.add(*g.names)
+// reservedOn returns the ports, cores and devices that the pass has assigned or set aside on a node.
+func (c *capacity) reservedOn(pos int) (out reservations) {
+	for _, g := range c.assigned[pos] {
+		out.add(*g.reservations)
 		out.ports = append(out.ports, g.static...)
 	}
-	for _, k := range c.kept {
+	for _, k := range c.holds {
 		if k.pos == pos {
-			out.add(names{k.ports, k.pieces})
+			out.add(reservations{k.ports, k.hardware})
 		}
 	}
 	return out
@@ -43,145 +43,148 @@ func newCapacity(f *fleet, now int64) *capacity {
 	return &capacity{fleet: f, free: slices.Clone(f.free), now: now}
 }
 
-// site is a node as it is now. It is valid until the next call.
-func (s *search) site(pos int) *site {
-	s.at = site{vacancy: vacancy{s.fleet.nodes[pos], s.free[pos]}, pos: pos, now: s.now, presence: s.presence,
-		slot: s.slot, ends: s.ends, replaces: s.replaces}
-	return &s.at
+// candidateAt returns the current state of a node. The result is valid until the next call.
+func (s *search) candidateAt(pos int) *candidateNode {
+	s.current = candidateNode{freeNode: freeNode{s.fleet.nodes[pos], s.free[pos]}, pos: pos, now: s.now,
+		layout: s.layout,
+		slot:   s.slot, stopped: s.stopped, replaces: s.replaces}
+	return &s.current
 }
 
-// change adds to what is free on a node.
-func (c *capacity) change(pos int, r room) {
+// addFree adds r to a node's free resources.
+func (c *capacity) addFree(pos int, r resources) {
 	f := &c.free[pos]
-	f.room = plus(f.room, r)
-	f.powers = powersOf(f.room, &c.fleet.nodes[pos].node.Resources)
+	f.available = plus(f.available, r)
+	f.powers = powersOf(f.available, &c.fleet.nodes[pos].node.Resources)
 }
 
-// take gives an allocation its room on a node, and returns the ports, cores and devices that it gets there.
-func (c *capacity) take(a *ask, pos int, salt uint64) *names {
-	return c.grant(a, pos, c.free[pos].ports, c.free[pos].claims, salt)
+// allocate reserves an allocation's resources on a node and returns the ports, cores and devices assigned to it.
+func (c *capacity) allocate(spec *groupSpec, pos int, salt uint64) *reservations {
+	return c.allocateAvoiding(spec, pos, c.free[pos].ports, c.free[pos].claims, salt)
 }
 
 // pickPorts picks dynamic ports, and avoids ingress ports as long as there are others.
-func (c *capacity) pickPorts(taken *state.PortSet, lo, hi int, a *ask, salt uint64) []int {
-	static := a.group.Networks[0].ReservedPorts
-	if a.dynamic > 0 && c.ingress != nil && len(c.ingress()) > 0 {
-		if ports := taken.Pick(lo, hi, a.dynamic, salt, slices.Concat(static, c.ingress())); ports != nil {
+func (c *capacity) pickPorts(taken *state.PortSet, lo, hi int, spec *groupSpec, salt uint64) []int {
+	static := spec.group.Networks[0].ReservedPorts
+	if spec.dynamicPorts > 0 && c.ingress != nil && len(c.ingress()) > 0 {
+		if ports := taken.Pick(lo, hi, spec.dynamicPorts, salt, slices.Concat(static, c.ingress())); ports != nil {
 			return ports
 		}
 	}
-	return taken.Pick(lo, hi, a.dynamic, salt, static)
+	return taken.Pick(lo, hi, spec.dynamicPorts, salt, static)
 }
 
-// grant is take where other ports, cores and devices count as taken than those that are now.
-func (c *capacity) grant(a *ask, pos int, ports *state.PortSet, taken *claims, salt uint64) *names {
+// allocateAvoiding is like allocate, but treats the given ports, cores and devices as taken instead of the current
+// ones.
+func (c *capacity) allocateAvoiding(spec *groupSpec, pos int, ports *state.PortSet, taken *claims,
+	salt uint64) *reservations {
 	n, f := c.fleet.nodes[pos].node, &c.free[pos]
-	c.change(pos, minus(room{}, a.on(n)))
-	f.addrs -= a.addresses()
-	if a.dynamic+len(a.static)+a.cores+len(a.devices) == 0 {
+	c.addFree(pos, minus(resources{}, spec.resourcesOn(n)))
+	f.addrs -= spec.addresses()
+	if spec.dynamicPorts+len(spec.staticPorts)+spec.cores+len(spec.devices) == 0 {
 		return nil
 	}
-	got := &names{}
-	if a.dynamic+len(a.static) > 0 {
+	got := &reservations{}
+	if spec.dynamicPorts+len(spec.staticPorts) > 0 {
 		lo, hi := dynamicRange(n)
-		got.ports = c.pickPorts(ports, lo, hi, a, salt)
-		f.ports = f.ports.With(append(slices.Clone(a.static), got.ports...)...)
+		got.ports = c.pickPorts(ports, lo, hi, spec, salt)
+		f.ports = f.ports.With(append(slices.Clone(spec.staticPorts), got.ports...)...)
 	}
-	got.pieces, _ = choosePieces(a, n, taken)
-	f.claims = f.claims.with(&n.Resources, got.pieces)
-	if c.given == nil {
-		c.given = map[int][]given{}
+	got.hardware, _ = chooseCoresAndDevices(spec, n, taken)
+	f.claims = f.claims.with(&n.Resources, got.hardware)
+	if c.assigned == nil {
+		c.assigned = map[int][]assignment{}
 	}
-	c.given[pos] = append(c.given[pos], given{got, a.static})
+	c.assigned[pos] = append(c.assigned[pos], assignment{got, spec.staticPorts})
 	return got
 }
 
-// giveBack undoes take.
-func (c *capacity) giveBack(a *ask, pos int, had *names) {
+// deallocate undoes allocate.
+func (c *capacity) deallocate(spec *groupSpec, pos int, had *reservations) {
 	f := &c.free[pos]
-	c.change(pos, a.on(c.fleet.nodes[pos].node))
-	f.addrs += a.addresses()
+	c.addFree(pos, spec.resourcesOn(c.fleet.nodes[pos].node))
+	f.addrs += spec.addresses()
 	if had != nil {
-		c.given[pos] = slices.DeleteFunc(c.given[pos], func(g given) bool { return g.names == had })
-		f.ports = f.ports.Without(a.static...).Without(had.ports...)
-		f.claims = f.claims.without(had.pieces)
+		c.assigned[pos] = slices.DeleteFunc(c.assigned[pos], func(g assignment) bool { return g.reservations == had })
+		f.ports = f.ports.Without(spec.staticPorts...).Without(had.ports...)
+		f.claims = f.claims.without(had.hardware)
 	}
 }
 
-// choosePieces picks the lowest free cores for an allocation, and the first free devices of the kind that it prefers.
-func choosePieces(a *ask, n *state.Node, taken *claims) (p pieces, ok bool) {
-	if a.cores > 0 {
+// chooseCoresAndDevices picks the lowest free cores and the first free instances of the preferred devices.
+func chooseCoresAndDevices(spec *groupSpec, n *state.Node, taken *claims) (p coresAndDevices, ok bool) {
+	if spec.cores > 0 {
 		free := taken.freeCores(&n.Resources)
-		if len(free) < a.cores {
+		if len(free) < spec.cores {
 			return p, false
 		}
-		p.cores = slices.Clone(free[:a.cores])
+		p.cores = slices.Clone(free[:spec.cores])
 	}
-	if len(a.devices) > 0 {
-		p.devices, _, ok = findDevices(a.devices, &n.Resources, taken)
+	if len(spec.devices) > 0 {
+		p.devices, _, ok = findDevices(spec.devices, &n.Resources, taken)
 		return p, ok
 	}
 	return p, true
 }
 
-// without is the node once an allocation on it has ended.
-func (n *site) without(gone *state.Alloc) *site {
+// without returns the node as it will be after an allocation has stopped.
+func (n *candidateNode) without(old *state.Alloc) *candidateNode {
 	after := *n
-	after.room = plus(n.room, heldBy(&gone.Resources))
-	after.ports = n.ports.Without(portsOf(gone)...)
-	after.claims = n.claims.without(piecesOf(&gone.Resources))
-	after.addrs += addressesOf(gone)
-	after.slot = gone.Index + 1
-	after.ends = append(slices.Clip(n.ends), gone)
-	after.replaces = gone
+	after.available = plus(n.available, allocResources(&old.Resources))
+	after.ports = n.ports.Without(portsOf(old)...)
+	after.claims = n.claims.without(coresAndDevicesOf(&old.Resources))
+	after.addrs += addressesOf(old)
+	after.slot = old.Index + 1
+	after.stopped = append(slices.Clip(n.stopped), old)
+	after.replaces = old
 	return &after
 }
 
-// exchange keeps the place of an allocation that is ending for the one that replaces it there: no other one of the job
-// may count on it. Other jobs see what is free now, see release.
-func (s *search) exchange(pos int, gone *state.Alloc) {
+// holdForReplacement sets aside the resources of a stopping allocation for its replacement on the same node, so that no
+// other allocation of the job relies on them. Other jobs see what is actually free, see releaseHolds.
+func (s *search) holdForReplacement(pos int, old *state.Alloc) {
 	f := &s.free[pos]
-	a := s.ask
+	spec := s.spec
 	n := s.fleet.nodes[pos].node
-	more := minus(a.on(n), heldBy(&gone.Resources))
-	k := kept{
-		pos: pos, addrs: max(0, a.addresses()-addressesOf(gone)),
-		ports: slices.DeleteFunc(slices.Clone(a.static), f.ports.Has),
-		room:  room{CPU: max(0, more.CPU), MemoryMB: max(0, more.MemoryMB), DiskMB: max(0, more.DiskMB)},
+	more := minus(spec.resourcesOn(n), allocResources(&old.Resources))
+	k := resourceHold{
+		pos: pos, addrs: max(0, spec.addresses()-addressesOf(old)),
+		ports:     slices.DeleteFunc(slices.Clone(spec.staticPorts), f.ports.Has),
+		resources: resources{CPU: max(0, more.CPU), MemoryMB: max(0, more.MemoryMB), DiskMB: max(0, more.DiskMB)},
 	}
-	next, _ := choosePieces(a, n, f.claims.without(piecesOf(&gone.Resources)))
-	k.pieces.cores = slices.DeleteFunc(next.cores, f.claims.hasCore)
-	k.pieces.devices = slices.DeleteFunc(next.devices, f.claims.hasDevice)
-	s.change(pos, minus(room{}, k.room))
-	f.ports, f.claims = f.ports.With(k.ports...), f.claims.with(&n.Resources, k.pieces)
+	next, _ := chooseCoresAndDevices(spec, n, f.claims.without(coresAndDevicesOf(&old.Resources)))
+	k.hardware.cores = slices.DeleteFunc(next.cores, f.claims.hasCore)
+	k.hardware.devices = slices.DeleteFunc(next.devices, f.claims.hasDevice)
+	s.addFree(pos, minus(resources{}, k.resources))
+	f.ports, f.claims = f.ports.With(k.ports...), f.claims.with(&n.Resources, k.hardware)
 	f.addrs -= k.addrs
-	s.kept = append(s.kept, k)
-	s.presence.quota.keep(a, n, gone)
+	s.holds = append(s.holds, k)
+	s.layout.quota.reserve(spec, n, old)
 }
 
-// keeps reports whether room on a node is kept for one that comes when another has ended.
-func (c *capacity) keeps(pos int) bool {
-	return slices.ContainsFunc(c.kept, func(k kept) bool { return k.pos == pos })
+// hasHold reports whether resources on a node are set aside for a replacement.
+func (c *capacity) hasHold(pos int) bool {
+	return slices.ContainsFunc(c.holds, func(k resourceHold) bool { return k.pos == pos })
 }
 
-// kept is what a new allocation needs beyond what the one that it replaces holds.
-type kept struct {
-	pos    int
-	room   room
-	ports  []int
-	pieces pieces
-	addrs  int32
+// resourceHold is what a replacement needs in addition to the resources of its predecessor.
+type resourceHold struct {
+	pos       int
+	resources resources
+	ports     []int
+	hardware  coresAndDevices
+	addrs     int32
 }
 
-// release ends all exchanges.
-func (c *capacity) release() {
-	for _, k := range c.kept {
+// releaseHolds undoes all calls of holdForReplacement.
+func (c *capacity) releaseHolds() {
+	for _, k := range c.holds {
 		f := &c.free[k.pos]
-		c.change(k.pos, k.room)
-		f.ports, f.claims = f.ports.Without(k.ports...), f.claims.without(k.pieces)
+		c.addFree(k.pos, k.resources)
+		f.ports, f.claims = f.ports.Without(k.ports...), f.claims.without(k.hardware)
 		f.addrs += k.addrs
 	}
-	c.kept = nil
+	c.holds = nil
 }
 
 func portsOf(a *state.Alloc) []int {

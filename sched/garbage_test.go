@@ -6,23 +6,23 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// plainGarbage is Garbage that looks at every job and at every allocation.
-func plainGarbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+// naiveGarbage is a reference implementation of Garbage that examines every job and allocation.
+func naiveGarbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
 	c := &collector{snap: snap, now: now}
 	for j := range snap.Jobs() {
-		c.job(j)
+		c.collectJob(j)
 	}
 	for a := range snap.Allocs() {
 		if snap.Job(a.Namespace, a.JobID) != nil {
 			continue
 		}
-		if at, over := c.ended(a); over && (snap.Level() >= 4 || c.old(at, garbageAllocAfter)) {
-			c.alloc(a)
+		if at, over := c.finishedAt(a); over && (snap.Level() >= 4 || c.pastRetention(at, garbageAllocAfter)) {
+			c.collectAlloc(a)
 		}
 	}
-	c.expiredJobs()
+	c.collectExpiredJobs()
 	for n := range snap.Nodes() {
-		c.node(n)
+		c.collectNode(n)
 	}
 	if len(c.out.Allocs) == 0 && len(c.out.Jobs) == 0 && len(c.out.Nodes) == 0 {
 		return nil, c.wake
@@ -31,8 +31,8 @@ func plainGarbage(snap *state.Snapshot, now int64) (cmds []state.Command, wake i
 	return []state.Command{c.out}, c.wake
 }
 
-// sorted is what a collection of garbage removes, in an order that does not depend on how it was looked for.
-func sorted(cmds []state.Command) []state.Command {
+// sortGarbage sorts the allocation IDs in garbage collection commands, so that they can be compared.
+func sortGarbage(cmds []state.Command) []state.Command {
 	for i, cmd := range cmds {
 		c := cmd.(state.CollectGarbage)
 		c.Allocs = slices.Sorted(slices.Values(c.Allocs))

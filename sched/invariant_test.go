@@ -13,13 +13,13 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestTheLaw plays random histories against a real store and then, at a fixed time and with no outside event, repeats
-// decide + apply: nothing is ever refused, no node is over-committed, each pass makes progress, and there is an end
-// after as many passes as the work needs, from which neither this cursor nor a fresh one sees anything left to do.
-func TestTheLaw(t *testing.T) {
+// TestInvariants applies random histories to a real store and then reconciles repeatedly at a fixed time. No plan may
+// be rejected, no node may be overcommitted, and every pass must make progress. Reconciliation must converge within the
+// number of passes that the work requires, after which a fresh cursor must find nothing to do either.
+func TestInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		opts := Options{
-			PlanCopies: rapid.SampledFrom([]int{1, 3, 50}).Draw(t, "plan copies"),
+			PlanCopies: rapid.SampledFrom([]int{1, 3, 50}).Draw(t, "plan size"),
 			Algorithm:  rapid.SampledFrom([]Algorithm{BinPack, Spread}).Draw(t, "algorithm"),
 		}
 		h := &history{t: t, w: newWorld(t, opts)}
@@ -34,7 +34,7 @@ func TestTheLaw(t *testing.T) {
 			h.w.checkCapacity()
 			h.checkSlots()
 		}
-		h.checkEnd(opts)
+		h.checkConverges(opts)
 		h.checkEveryNode()
 		h.checkFleet()
 		h.checkExplanations()
@@ -42,15 +42,15 @@ func TestTheLaw(t *testing.T) {
 	})
 }
 
-// history plays random events.
+// history generates random events.
 type history struct {
 	t     *rapid.T
 	w     *world
 	nodes int
 	last  *state.ApplyPlan
-	batch bool // the job in the making is one
+	batch bool // the job being generated is a batch job
 
-	together bool // it starts all of its allocations at once
+	allAtOnce bool // the job being generated sets all_at_once
 }
 
 func (h *history) addNode() {
@@ -62,11 +62,11 @@ func (h *history) addNode() {
 		n.Attributes["arch"] = rapid.SampledFrom([]string{"amd64", "arm64"}).Draw(h.t, "arch")
 		n.Datacenter = rapid.SampledFrom([]string{"dc1", "dc1", "dc2"}).Draw(h.t, "datacenter")
 		n.Meta = map[string]string{"rack": rapid.SampledFrom([]string{"r1", "r2"}).Draw(h.t, "rack")}
-		h.randomPieces(n)
+		h.randomHardware(n)
 	})
 }
 
-// event is one thing that may happen to a cluster.
+// event applies one random event to the cluster.
 func (h *history) event() {
 	w := h.w
 	switch rapid.SampledFrom([]string{
@@ -83,15 +83,15 @@ func (h *history) event() {
 		plan, result, _ := w.pass()
 		h.last = plan
 		if plan != nil && len(result.Dropped) > 0 {
-			h.t.Fatalf("plan on an unchanged snapshot was refused: %+v", result.Dropped)
+			h.t.Fatalf("plan for an unchanged snapshot was rejected: %+v", result.Dropped)
 		}
-		h.checkTurns(h.last)
+		h.checkBatchLimit(h.last)
 		h.checkVictims(before, plan)
 		checkQuota(h.t, before, w.snap())
 	case "obey":
-		w.obey()
+		w.syncNodes()
 	case "report":
-		if a := h.anyAlloc(); a != nil && w.snap().Node(a.NodeID) != nil && !w.waits(a) {
+		if a := h.anyAlloc(); a != nil && w.snap().Node(a.NodeID) != nil && !w.awaitsVictims(a) {
 			w.report(a, rapid.SampledFrom([]string{"running", "failed", "complete"}).Draw(h.t, "status"))
 		}
 	case "node":
@@ -115,22 +115,22 @@ func (h *history) event() {
 			w.must(state.SetEligibility{NodeID: name, Eligibility: e, Time: w.now})
 		}
 	default:
-		h.mishap()
+		h.leaderEvent()
 	}
 }
 
-// mishap is what may happen to a leader.
-func (h *history) mishap() {
+// leaderEvent applies one random event that affects the leader.
+func (h *history) leaderEvent() {
 	w := h.w
 	switch rapid.SampledFrom([]string{"lost plan", "replay", "old cursor", "add node", "garbage", "lead"}).Draw(h.t,
 		"mishap") {
-	case "lost plan": // the entry never made it into the log
+	case "lost plan": // the entry never reached the log
 		_, w.cur, _ = Reconcile(w.snap(), w.cur, w.now)
-	case "replay": // the entry was thought lost and came through later
+	case "replay": // the entry was presumed lost but is committed later
 		if h.last != nil && h.last.Term == w.term {
 			w.must(*h.last)
 		}
-	case "old cursor": // the commands of a pass were applied, and the next one began from the cursor before
+	case "old cursor": // the plan is applied, but the next pass uses the previous cursor
 		old := w.cur
 		w.pass()
 		w.cur = old
@@ -139,9 +139,9 @@ func (h *history) mishap() {
 	case "garbage":
 		age := time.Duration(rapid.IntRange(0, 30).Draw(h.t, "age")) * time.Hour
 		cmds, wake := Garbage(w.snap(), w.now+int64(age))
-		if plain, plainWake := plainGarbage(w.snap(), w.now+int64(age)); !reflect.DeepEqual(sorted(cmds),
-			sorted(plain)) || wake != plainWake {
-			h.t.Fatalf("garbage: %+v, wake %d; who reads every row finds %+v, wake %d", cmds, wake, plain, plainWake)
+		if plain, plainWake := naiveGarbage(w.snap(), w.now+int64(age)); !reflect.DeepEqual(sortGarbage(cmds),
+			sortGarbage(plain)) || wake != plainWake {
+			h.t.Fatalf("Garbage returned %+v, wake %d; want %+v, wake %d", cmds, wake, plain, plainWake)
 		}
 		cmds, _ = Garbage(w.snap(), w.now)
 		for _, cmd := range cmds {
@@ -169,10 +169,10 @@ func (h *history) changeNode(name string) {
 	switch to := rapid.SampledFrom([]string{"ready", "down", "disconnected", "register", "shrink"}).Draw(h.t,
 		"to"); to {
 	case "register":
-		h.w.comeBack(name)
+		h.w.rejoin(name)
 	case "ready":
 		if n.Status == state.NodeStatusDown {
-			h.w.comeBack(name)
+			h.w.rejoin(name)
 			return
 		}
 		h.w.status(name, to)
@@ -215,7 +215,7 @@ func (h *history) randomJob() *state.Job {
 		}
 		j.Priority = rapid.SampledFrom([]int{1, 2, 10, 13, 30, 60}).Draw(t, "priority")
 		j.AllAtOnce = rapid.IntRange(0, 4).Draw(t, "all at once") == 0
-		h.together = j.AllAtOnce
+		h.allAtOnce = j.AllAtOnce
 		j.Datacenters = rapid.SampledFrom([][]string{{"*"}, {"dc1"}}).Draw(t, "datacenters")
 		if rapid.IntRange(0, 2).Draw(t, "two groups") == 0 {
 			j.TaskGroups = append(j.TaskGroups, group("side"))
@@ -225,7 +225,7 @@ func (h *history) randomJob() *state.Job {
 		}
 		for i := range j.TaskGroups {
 			h.randomGroup(&j.TaskGroups[i])
-			h.randomWishes(&j.TaskGroups[i])
+			h.randomPreferences(&j.TaskGroups[i])
 		}
 		if on := rapid.SampledFrom([]string{"", "", "j1", "j2", "j3"}).Draw(t, "depends on"); on != "" && on < j.ID {
 			j.DependsOn = []state.Dependency{{Job: on, Condition: rapid.SampledFrom([]string{state.DependsStarted,
@@ -245,7 +245,7 @@ func (h *history) randomGroup(g *state.TaskGroup) {
 	if words != "" && !h.batch {
 		(&story{}).updateOf(g, words)
 	}
-	if h.batch && !h.together {
+	if h.batch && !h.allAtOnce {
 		g.MaxParallel = rapid.IntRange(0, 2).Draw(t, "at once")
 	}
 	task := &g.Tasks[0]
@@ -283,12 +283,13 @@ func (h *history) randomGroup(g *state.TaskGroup) {
 	}
 }
 
-// checkSlots fails when a slot has more live allocations than one that serves and one that is to follow it.
+// checkSlots fails if a slot has more than two live allocations: the current one and its replacement.
 func (h *history) checkSlots() {
 	seen := map[string]int{}
 	s := h.w.snap()
 	for a := range s.Allocs() {
-		if !s.Live(a) || a.Canary || s.ClientStatus(a) == state.ClientUnknown { // others may stand in for these
+		// these may have additional replacements
+		if !s.Live(a) || a.Canary || s.ClientStatus(a) == state.ClientUnknown {
 			continue
 		}
 		seen[a.Name]++
@@ -298,8 +299,8 @@ func (h *history) checkSlots() {
 	}
 }
 
-// checkTurns fails when a plan started more allocations of a group than may run at once.
-func (h *history) checkTurns(plan *state.ApplyPlan) {
+// checkBatchLimit fails if a plan started more allocations of a group than may run concurrently.
+func (h *history) checkBatchLimit(plan *state.ApplyPlan) {
 	if plan == nil {
 		return
 	}
@@ -316,18 +317,18 @@ func (h *history) checkTurns(plan *state.ApplyPlan) {
 			}
 		}
 		if most > 0 && running > most {
-			h.t.Fatalf("%d of job %s run at once, not %d", running, j.ID, most)
+			h.t.Fatalf("%d allocations of job %s are running, want at most %d", running, j.ID, most)
 		}
 	}
 }
 
-// checkEnd repeats decide + apply at a fixed time.
-func (h *history) checkEnd(opts Options) {
+// checkConverges reconciles at a fixed time until nothing is left to do.
+func (h *history) checkConverges(opts Options) {
 	w := h.w
-	passes, work, alone := 0, 0, 0
+	passes, work, extraPasses := 0, 0, 0
 	for j := range w.snap().Jobs() {
-		if j.AllAtOnce { // such a group closes the plan before it, and has one for itself
-			alone += 2 * len(j.TaskGroups)
+		if j.AllAtOnce { // such a group ends the current plan and takes the next one
+			extraPasses += 2 * len(j.TaskGroups)
 		}
 	}
 	for {
@@ -338,58 +339,58 @@ func (h *history) checkEnd(opts Options) {
 		}
 		h.t.Logf("pass %d: %s", passes, planLines(before, plan))
 		if len(result.Dropped) > 0 {
-			h.t.Fatalf("plan on an unchanged snapshot was refused: %+v", result.Dropped)
+			h.t.Fatalf("plan for an unchanged snapshot was rejected: %+v", result.Dropped)
 		}
 		h.checkVictims(before, plan)
-		copies, victims := 0, 0
+		allocs, victims := 0, 0
 		for _, r := range plan.Records {
-			copies += len(r.Index)
+			allocs += len(r.Index)
 			for _, of := range r.Evict {
 				victims += len(of)
 			}
-			for _, node := range r.Node { // what stops first is followed in the next plan, and so may be the next slot
+			for _, node := range r.Node { // a stop needs another plan for its replacement and the next slot
 				if node < 0 {
-					alone++
+					extraPasses++
 				}
 			}
 		}
-		copies += victims
-		if victims > 0 { // those who lost them look for other places in the next plan
-			alone++
+		allocs += victims
+		if victims > 0 { // preempted jobs are rescheduled in the next plan
+			extraPasses++
 		}
-		// What had been replaced while its node did not answer, and is lost now, ends with the next of its slot.
-		changes := countChanges(plan) + lostBefore(before, w.snap(), plan)
-		if result.Placed+result.Stopped != changes || copies+len(plan.Blocked)+len(plan.Rollouts) == 0 {
-			h.t.Fatalf("a pass of %d allocations placed %d and stopped %d", copies, result.Placed, result.Stopped)
+		// An allocation that was replaced while its node was unreachable, and is now lost, is stopped with the slot's
+		// next placement.
+		changes := countChanges(plan) + countImplicitStops(before, w.snap(), plan)
+		if result.Placed+result.Stopped != changes || allocs+len(plan.Blocked)+len(plan.Rollouts) == 0 {
+			h.t.Fatalf("a pass of %d allocations placed %d and stopped %d", allocs, result.Placed, result.Stopped)
 		}
 		w.checkCapacity()
 		h.checkSlots()
-		h.checkTurns(plan)
+		h.checkBatchLimit(plan)
 		passes = passes + 1
-		work = work + copies
-		alone = alone + 2*len(plan.Rollouts)
-		if limit := (work+opts.PlanCopies-1)/opts.PlanCopies + 1 + alone; passes > limit {
-			h.t.Fatalf("%d passes for %d allocations, %d to a plan", passes, work, opts.PlanCopies)
+		work = work + allocs
+		extraPasses = extraPasses + 2*len(plan.Rollouts)
+		if limit := (work+opts.PlanCopies-1)/opts.PlanCopies + 1 + extraPasses; passes > limit {
+			h.t.Fatalf("took %d passes for %d allocations at %d per plan", passes, work, opts.PlanCopies)
 		}
 	}
 	cmds, _, wake := Reconcile(w.snap(), NewCursor(opts), w.now)
 	if len(cmds) != 0 {
 		for j := range w.snap().Jobs() {
-			h.t.Logf("job %s, blocked %+v, mark %+v", j.ID, j.Blocked,
-				w.cur.agenda.get(state.JobKey{Namespace: j.Namespace, ID: j.ID}))
+			h.t.Logf("job %s, blocked %+v, requeue entry %+v", j.ID, j.Blocked,
+				w.cur.requeue.get(state.JobKey{Namespace: j.Namespace, ID: j.ID}))
 		}
-		h.t.Fatalf("a fresh cursor sees more to do: %v", planLines(w.snap(), ptr(cmds[0].(state.ApplyPlan))))
+		h.t.Fatalf("a fresh cursor found more work: %v", planLines(w.snap(), ptr(cmds[0].(state.ApplyPlan))))
 	}
 	_, w.cur, _ = Reconcile(w.snap(), w.cur, w.now)
 	if _, _, mine := Reconcile(w.snap(), w.cur, w.now); mine != wake {
-		h.t.Fatalf("wakes at %d, a fresh cursor at %d: %+v", mine, wake, w.cur.agenda.marks.Items())
+		h.t.Fatalf("wake is %d, but %d with a fresh cursor: %+v", mine, wake, w.cur.requeue.entries.Items())
 	}
 }
 
 func ptr[T any](v T) *T { return &v }
 
-// countChanges is what the store counts for a plan: allocations placed, and allocations told to stop that were not told
-// before.
+// countChanges returns the number of placements and new stops in a plan, as the store counts them.
 func countChanges(plan *state.ApplyPlan) int {
 	n := 0
 	for _, r := range plan.Records {
@@ -408,8 +409,8 @@ func countChanges(plan *state.ApplyPlan) int {
 	return n
 }
 
-// lostBefore counts the lost allocations that the store ended with a plan that does not name them.
-func lostBefore(before, after *state.Snapshot, plan *state.ApplyPlan) (n int) {
+// countImplicitStops counts the lost allocations that the store stopped although the plan does not list them.
+func countImplicitStops(before, after *state.Snapshot, plan *state.ApplyPlan) (n int) {
 	named := map[string]bool{}
 	for _, r := range plan.Records {
 		for _, ref := range r.Stop {
@@ -425,31 +426,31 @@ func lostBefore(before, after *state.Snapshot, plan *state.ApplyPlan) (n int) {
 	return n
 }
 
-// checkFleet fails when the fleet that was moved forward differs from one built from scratch.
+// checkFleet fails if the incrementally updated fleet differs from one built from scratch.
 func (h *history) checkFleet() {
 	got, want := h.w.cur.fleet, newFleet(h.w.snap())
 	if len(got.nodes) != len(want.nodes) {
-		h.t.Fatalf("the fleet has %d nodes, from scratch %d", len(got.nodes), len(want.nodes))
+		h.t.Fatalf("the fleet has %d nodes, want %d", len(got.nodes), len(want.nodes))
 	}
 	for i := range got.nodes {
-		a, b := got.vacancy(i), want.vacancy(i)
-		if a.node != b.node || a.room != b.room || a.powers != b.powers || a.open != b.open ||
-			a.heldUntil != b.heldUntil || !slices.Equal(a.shed, b.shed) ||
+		a, b := got.nodeAt(i), want.nodeAt(i)
+		if a.node != b.node || a.available != b.available || a.powers != b.powers || a.schedulable != b.schedulable ||
+			a.flappingUntil != b.flappingUntil || !slices.Equal(a.overflow, b.overflow) ||
 			!a.claims.covers(b.claims) || !b.claims.covers(a.claims) ||
 			!a.ports.Covers(b.ports) || !b.ports.Covers(a.ports) {
-			h.t.Fatalf("node %s: the fleet says %+v, from scratch %+v", a.node.ID, a, b)
+			h.t.Fatalf("node %s: got %+v, want %+v", a.node.ID, a, b)
 		}
-		if got.classes[classKey(a.node)] != int(a.free.class) || got.position(a.node.ID) != i {
-			h.t.Fatalf("node %s has the class or the place of another one", a.node.ID)
+		if got.classes[classKey(a.node)] != int(a.freeResources.class) || got.position(a.node.ID) != i {
+			h.t.Fatalf("node %s has the wrong class or position", a.node.ID)
 		}
 	}
 	if !slices.Equal(got.flapping, want.flapping) || !slices.Equal(got.shrunk, want.shrunk) {
-		h.t.Fatalf("odd nodes are %v and %v, from scratch %v and %v", got.flapping, got.shrunk, want.flapping,
+		h.t.Fatalf("flapping and shrunk nodes are %v and %v, want %v and %v", got.flapping, got.shrunk, want.flapping,
 			want.shrunk)
 	}
 }
 
-// checkExplanations fails when an explanation and placement disagree.
+// checkExplanations fails if an explanation disagrees with placement.
 func (h *history) checkExplanations() {
 	s := h.w.snap()
 	for j := range s.Jobs() {
@@ -472,22 +473,22 @@ func (h *history) checkExplanations() {
 	}
 }
 
-// checkFilters fails when explanations and placement judge one node differently.
+// checkFilters fails if explanations and placement disagree about a node.
 func (h *history) checkFilters(j *state.Job) {
-	p := alone(h.w.snap(), h.w.now, BinPack)
-	out := p.prepare(diffJob(h.w.snap(), j, p.leaving, h.w.now))
+	p := newDryPass(h.w.snap(), h.w.now, BinPack)
+	out := p.prepare(diffJob(h.w.snap(), j, p.evacuations, h.w.now))
 	for _, g := range out.groups {
 		for pos, n := range p.capacity.fleet.nodes {
-			reasons := g.ask.rejections(g.search.site(pos))
-			possible := g.search.possible(pos)
+			reasons := g.spec.rejections(g.search.candidateAt(pos))
+			possible := g.search.feasible(pos)
 			if possible != (len(reasons) == 0) {
-				h.t.Fatalf("job %s on %s: possible is %v, rejected for %v", j.ID, n.node.ID, possible, reasons)
+				h.t.Fatalf("job %s on %s: feasible is %v, but the reasons are %v", j.ID, n.node.ID, possible, reasons)
 			}
 		}
 	}
 }
 
-// checkRepeatable fails when the same input gives another answer, or a dry run changes anything.
+// checkRepeatable fails if the same input gives different results, or if a dry run changes the state.
 func (h *history) checkRepeatable() {
 	w := h.w
 	j := h.anyNewJob()
@@ -497,7 +498,7 @@ func (h *history) checkRepeatable() {
 	before := w.snap().Hash()
 	view := w.cur.opts.DryRun(w.snap(), j, w.now)
 	if !reflect.DeepEqual(view, w.cur.opts.DryRun(w.snap(), j, w.now)) {
-		h.t.Fatal("a dry run answered differently the second time")
+		h.t.Fatal("two dry runs returned different results")
 	}
 	if !reflect.DeepEqual(w.snap().Hash(), before) {
 		h.t.Fatal("a dry run changed the state")
@@ -505,14 +506,14 @@ func (h *history) checkRepeatable() {
 	w.register(j)
 	a, nextA, wakeA := Reconcile(w.snap(), w.cur, w.now)
 	b, nextB, wakeB := Reconcile(w.snap(), w.cur, w.now)
-	if !reflect.DeepEqual(a, b) || wakeA != wakeB || nextA.agenda.marks.Len() != nextB.agenda.marks.Len() {
-		h.t.Fatal("the same snapshot, cursor and time gave two answers")
+	if !reflect.DeepEqual(a, b) || wakeA != wakeB || nextA.requeue.entries.Len() != nextB.requeue.entries.Len() {
+		h.t.Fatal("the same snapshot, cursor and time gave different results")
 	}
 	h.checkDryRun(view, a, j)
 }
 
-// checkDryRun fails when a dry run foretold other numbers than what then happened, bounds aside, and what other jobs
-// make of the change.
+// checkDryRun fails if a dry run predicted other numbers than the real pass produced. It skips cases in which the
+// plan's size limit or other jobs affect the result.
 func (h *history) checkDryRun(view *state.PlanView, cmds []state.Command, j *state.Job) {
 	if h.w.cur.opts.PlanCopies < 50 {
 		return
@@ -521,7 +522,7 @@ func (h *history) checkDryRun(view *state.PlanView, cmds []state.Command, j *sta
 	for _, cmd := range cmds {
 		for _, r := range cmd.(state.ApplyPlan).Records {
 			if r.JobID != j.ID {
-				if slices.ContainsFunc(r.Node, func(n int) bool { return n >= 0 }) { // nothing was left to do before
+				if slices.ContainsFunc(r.Node, func(n int) bool { return n >= 0 }) { // the change unblocked another job
 					return
 				}
 				continue
@@ -541,7 +542,7 @@ func (h *history) checkDryRun(view *state.PlanView, cmds []state.Command, j *sta
 			h.t.Logf("%s", strings.Join(planLines(h.w.snap(), ptr(cmd.(state.ApplyPlan))), "\n"))
 		}
 		h.t.Logf("foretold: %+v", view)
-		h.t.Fatalf("the dry run said %d placements and %d stops, there are %d and %d", len(view.Placements),
+		h.t.Fatalf("the dry run predicted %d placements and %d stops, got %d and %d", len(view.Placements),
 			len(view.Stops), places, stops)
 	}
 }

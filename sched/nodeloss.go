@@ -9,111 +9,111 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Evidence is what was found out about a node by its lease and by probes. See the table in ARCHITECTURE.md.
+// Evidence is the liveness of a node as determined from its lease and from probes. See the table in ARCHITECTURE.md.
 type Evidence string
 
-// Evidence of a node's life, best first. A node of which nothing is known yet has none and is left as it is.
+// Kinds of evidence, best first. A node without evidence keeps its status.
 const (
 	EvidenceNone    Evidence = ""
-	EvidenceFresh   Evidence = "fresh"   // its lease is in time
-	EvidenceAnswers Evidence = "answers" // its lease is overdue; its agent answers a probe
-	EvidenceAccepts Evidence = "accepts" // its lease is overdue; it accepts connections, its agent does not answer
-	EvidenceRefused Evidence = "refused" // it refuses connections: the agent died, its containers run on
-	EvidenceSilent  Evidence = "silent"  // a majority of the voters, each probing for itself, hears nothing
+	EvidenceFresh   Evidence = "fresh"   // the lease is current
+	EvidenceAnswers Evidence = "answers" // the lease has expired, but the agent responds to probes
+	EvidenceAccepts Evidence = "accepts" // the lease has expired; the agent accepts connections only
+	EvidenceRefused Evidence = "refused" // connections are refused: the agent died, containers may run
+	EvidenceSilent  Evidence = "silent"  // unreachable from a quorum of voters, each probing separately
 )
 
 // Observation is the evidence about one node.
 type Observation struct {
 	NodeID   string
 	Evidence Evidence
-	Since    int64  // cluster time of the first observation that agrees with it
-	Boot     uint64 // the agent's boot counter that it is about; 0 when not known
+	Since    int64  // cluster time at which this evidence was first observed
+	Boot     uint64 // the agent's boot counter; 0 if unknown
 }
 
-// changesPerCommand bounds one SetNodeStatus: a change costs up to 300 bytes.
+// changesPerCommand limits the size of a SetNodeStatus command. A change takes up to 300 bytes.
 const changesPerCommand = 1000
 
-// NodeLoss judges nodes from what was observed of them. What would declare a node down passes the eviction guard, whose
-// memory comes back as next; an operator's word (state.DeclareNodeLost) does not come through here. A node that is down
-// comes back by registering. wake is the cluster time at which to look again, 0 for "when an observation changes".
+// NodeLoss updates the status of nodes from observations. Marking a node down is subject to the eviction guard, whose
+// new state is returned as next. An operator's state.DeclareNodeLost bypasses NodeLoss, and a down node returns by
+// registering. wake is the cluster time at which to call NodeLoss again, or 0 to wait for an observation to change.
 func NodeLoss(
 	snap *state.Snapshot, obs []Observation, g Guard, now int64, opts Options,
 ) (cmds []state.Command, next Guard, wake int64) {
 	opts = opts.orDefault()
-	j := &judgement{now: now, opts: opts, pools: map[string]*poolView{}}
-	for n := range snap.PresentNodes() { // the silence of a removed machine is no sign of a network failure
-		j.pool(n.NodePool).count(n, g, now)
+	lp := &livenessPass{now: now, opts: opts, pools: map[string]*poolLiveness{}}
+	for n := range snap.PresentNodes() { // an unreachable removed node does not indicate a network failure
+		lp.pool(n.NodePool).count(n, g, now)
 	}
 	for _, o := range obs {
 		if n := snap.Node(o.NodeID); n != nil && (o.Boot == 0 || o.Boot >= n.Boot) {
-			j.judge(n, o)
+			lp.observe(n, o)
 		}
 	}
-	next = g.admit(j, snap.EvictionsAllowedAt())
-	for _, name := range sortedPools(j.pools) {
-		j.declare(j.pools[name])
+	next = g.admit(lp, snap.EvictionsAllowedAt())
+	for _, name := range sortedPools(lp.pools) {
+		lp.markSuspects(lp.pools[name])
 	}
 	for _, p := range next.pools {
-		j.wake = earlier(j.wake, p.nextAt)
+		lp.wake = earlier(lp.wake, p.nextAt)
 	}
-	slices.SortFunc(j.changes, func(a, b state.NodeStatusChange) int { return cmp.Compare(a.NodeID, b.NodeID) })
-	for part := range slices.Chunk(j.changes, changesPerCommand) {
+	slices.SortFunc(lp.changes, func(a, b state.NodeStatusChange) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	for part := range slices.Chunk(lp.changes, changesPerCommand) {
 		cmds = append(cmds, state.SetNodeStatus{Term: snap.LeadTerm(), Changes: part, Time: now})
 	}
-	return cmds, next, j.wake
+	return cmds, next, lp.wake
 }
 
-// judgement is one look at all nodes.
-type judgement struct {
+// livenessPass holds the state of one call of NodeLoss.
+type livenessPass struct {
 	now     int64
 	opts    Options
-	pools   map[string]*poolView
+	pools   map[string]*poolLiveness
 	changes []state.NodeStatusChange
 	wake    int64
 }
 
-// poolView is what one look sees of a node pool.
-type poolView struct {
-	name     string
-	size     int             // nodes that are not down, and those that the guard let go a moment ago
-	silent   int             // of these, how many are silent or were let go a moment ago
-	fresh    map[string]bool // nodes that are heard of
-	suspects []suspect       // nodes to declare down
-	allowed  int             // how many of them the guard lets go now
+// poolLiveness summarizes the observations of one node pool.
+type poolLiveness struct {
+	name        string
+	size        int             // nodes that are not down or were recently marked down
+	unreachable int             // the subset that is unreachable or was recently marked down
+	fresh       map[string]bool // nodes with a current lease
+	suspects    []suspect       // nodes to mark down
+	allowed     int             // number of suspects that the guard releases now
 }
 
-// suspect is a node that the evidence says is gone.
+// suspect is a node that appears to have failed.
 type suspect struct {
-	node  *state.Node
-	since int64
-	why   string
+	node   *state.Node
+	since  int64
+	reason string
 }
 
-func (j *judgement) pool(name string) *poolView {
+func (lp *livenessPass) pool(name string) *poolLiveness {
 	name = state.PoolOf(name)
-	p := j.pools[name]
+	p := lp.pools[name]
 	if p == nil {
-		p = &poolView{name: name, fresh: map[string]bool{}}
-		j.pools[name] = p
+		p = &poolLiveness{name: name, fresh: map[string]bool{}}
+		lp.pools[name] = p
 	}
 	return p
 }
 
-// count adds a node to its pool. One that has been down for longer than the guard's window does not count any more:
-// nodes that die weeks apart must not look like a failure of the network.
-func (p *poolView) count(n *state.Node, g Guard, now int64) {
+// count adds a node to its pool. It ignores a node that has been down for longer than the guard's window, so that
+// failures weeks apart do not look like a network failure.
+func (p *poolLiveness) count(n *state.Node, g Guard, now int64) {
 	switch {
 	case n.Status != state.NodeStatusDown:
 		p.size++
-	case g.letGo(p.name, n.ID, now):
+	case g.recentlyEvicted(p.name, n.ID, now):
 		p.size++
-		p.silent++
+		p.unreachable++
 	}
 }
 
-// judge applies the evidence table to one node.
-func (j *judgement) judge(n *state.Node, o Observation) {
-	p := j.pool(n.NodePool)
+// observe applies the evidence table to one node.
+func (lp *livenessPass) observe(n *state.Node, o Observation) {
+	p := lp.pool(n.NodePool)
 	if o.Evidence == EvidenceFresh {
 		p.fresh[n.ID] = true
 	}
@@ -123,51 +123,53 @@ func (j *judgement) judge(n *state.Node, o Observation) {
 	switch o.Evidence {
 	case EvidenceFresh:
 		if n.Status == state.NodeStatusDisconnected {
-			j.change(n, state.NodeStatusReady, "")
+			lp.setStatus(n, state.NodeStatusReady, "")
 		}
 	case EvidenceAnswers, EvidenceAccepts:
-		j.grace(p, n, o, "agent does not respond: its lease is overdue, but the node accepts connections")
+		lp.disconnect(p, n, o, "agent is not responding: its lease has expired, but the node accepts connections")
 	case EvidenceRefused:
-		j.grace(p, n, o, "agent is not running: the node refuses connections, its containers may still run")
+		lp.disconnect(p, n, o,
+			"agent is not running: the node refuses connections; its containers may still be running")
 	case EvidenceSilent:
-		p.silent++
-		p.suspects = append(p.suspects, suspect{n, o.Since, "node is unreachable from a majority of the servers"})
+		p.unreachable++
+		p.suspects = append(p.suspects, suspect{n, o.Since, "node is unreachable from a quorum of servers"})
 	}
 }
 
-// grace makes a node disconnected and, when it has been so for long enough, a suspect.
-func (j *judgement) grace(p *poolView, n *state.Node, o Observation, why string) {
+// disconnect marks a node as disconnected, and makes it a suspect once the grace period has expired.
+func (lp *livenessPass) disconnect(p *poolLiveness, n *state.Node, o Observation, reason string) {
 	if n.Status != state.NodeStatusDisconnected {
-		j.change(n, state.NodeStatusDisconnected, why)
-		j.wake = earlier(j.wake, j.now+int64(j.opts.LostAfter))
+		lp.setStatus(n, state.NodeStatusDisconnected, reason)
+		lp.wake = earlier(lp.wake, lp.now+int64(lp.opts.LostAfter))
 		return
 	}
-	due := n.StatusUpdatedAt + int64(j.opts.LostAfter)
-	if o.Since > n.StatusUpdatedAt { // it was silent before: one that begins to answer has a moment to renew its lease
-		due = max(due, o.Since+int64(j.opts.LostAfter)/10)
+	due := n.StatusUpdatedAt + int64(lp.opts.LostAfter)
+	if o.Since > n.StatusUpdatedAt { // it was unreachable before: give it time to renew its lease
+		due = max(due, o.Since+int64(lp.opts.LostAfter)/10)
 	}
-	if due > j.now {
-		j.wake = earlier(j.wake, due)
+	if due > lp.now {
+		lp.wake = earlier(lp.wake, due)
 		return
 	}
-	p.silent++
-	gone := time.Duration(j.now - n.StatusUpdatedAt).Round(time.Second)
-	p.suspects = append(p.suspects, suspect{n, o.Since, fmt.Sprintf("disconnected for %s", gone)})
+	p.unreachable++
+	old := time.Duration(lp.now - n.StatusUpdatedAt).Round(time.Second)
+	p.suspects = append(p.suspects, suspect{n, o.Since, fmt.Sprintf("disconnected for %s", old)})
 }
 
-// declare says of a pool's suspects which are down, and of the others that they are disconnected until the guard lets
-// them go: nothing new is placed on them, and what they run stays theirs.
-func (j *judgement) declare(p *poolView) {
+// markSuspects marks the suspects that the guard has released as down, and the others as disconnected. A disconnected
+// node keeps its allocations but gets no new ones.
+func (lp *livenessPass) markSuspects(p *poolLiveness) {
 	for i, s := range p.suspects {
 		switch {
 		case i < p.allowed:
-			j.change(s.node, state.NodeStatusDown, s.why)
+			lp.setStatus(s.node, state.NodeStatusDown, s.reason)
 		case s.node.Status != state.NodeStatusDisconnected:
-			j.change(s.node, state.NodeStatusDisconnected, s.why+"; held by the eviction guard")
+			lp.setStatus(s.node, state.NodeStatusDisconnected, s.reason+"; held by the eviction guard")
 		}
 	}
 }
 
-func (j *judgement) change(n *state.Node, status, why string) {
-	j.changes = append(j.changes, state.NodeStatusChange{NodeID: n.ID, Boot: n.Boot, Status: status, Description: why})
+func (lp *livenessPass) setStatus(n *state.Node, status, reason string) {
+	lp.changes = append(lp.changes, state.NodeStatusChange{NodeID: n.ID, Boot: n.Boot, Status: status,
+		Description: reason})
 }

@@ -7,70 +7,71 @@ import (
 	"time"
 )
 
-// Numbers of the eviction guard, see ARCHITECTURE.md.
+// Parameters of the eviction guard, see ARCHITECTURE.md.
 const (
-	guardWindow = 60 * time.Second // in which the first few nodes of a pool go at once
-	guardAtOnce = 10               // percent of a pool, at least one node
-	guardSlow   = 10 * time.Second // between nodes beyond that
-	guardPool   = 4                // a smaller pool is silent as a whole only when all of it is
+	guardWindow       = 60 * time.Second // period to which the burst applies
+	guardBurstPercent = 10               // percentage of a pool evicted immediately; at least one node
+	guardInterval     = 10 * time.Second // interval between evictions after the burst
+	guardMinPool      = 4                // smaller pools count as partitioned only if all nodes are unreachable
 )
 
-// States of the guard over one pool.
+// States of the eviction guard for one pool.
 const (
-	GuardFree    = "free"    // nodes that die are declared down
-	GuardSlow    = "slow"    // more wait to be declared down than may go at once
-	GuardHolding = "holding" // so much is silent at once that it must be the network: nobody is declared down
+	GuardFree    = "free"    // failed nodes are marked down immediately
+	GuardSlow    = "slow"    // nodes are marked down at a limited rate
+	GuardHolding = "holding" // a network failure is likely, so no node is marked down
 )
 
-// Guard keeps a network failure from moving everything at once. It remembers which nodes were declared down lately and
-// which pools went silent. The zero Guard has seen nothing. One that was returned never changes.
+// Guard keeps a network failure from rescheduling every allocation at the same time. It records which nodes were
+// recently marked down and which pools became unreachable. The zero value is ready to use. A returned Guard is
+// immutable.
 type Guard struct {
 	pools map[string]poolGuard
 }
 
-// poolGuard is the guard over one pool.
+// poolGuard is the guard's state for one pool.
 type poolGuard struct {
-	gone      []letGo  // declared down within the window, oldest first
-	holdSince int64    // since when all evictions are held; 0 for not
-	held      []string // the silent nodes while it holds
-	slow      bool     // a hold has ended: go on, but slowly, until nobody is silent any more
-	slowSince int64    // the first goes one step later: when the network heals, those that live have come back by then
-	silent    int      // for display
-	size      int
-	nextAt    int64 // when the guard will allow something again
-	waiting   int   // nodes that wait for it
+	evicted     []eviction // nodes marked down within the window, oldest first
+	holdSince   int64      // start of the hold on all evictions; 0 if none
+	held        []string   // nodes that were unreachable during the hold
+	slow        bool       // a hold has ended: evict slowly until no node is unreachable
+	slowSince   int64      // evictions resume one interval later, so live nodes can return first
+	unreachable int        // for display
+	size        int
+	nextAt      int64 // time of the next permitted eviction
+	waiting     int   // number of nodes waiting for eviction
 }
 
-// letGo is one node declared down.
-type letGo struct {
+// eviction records that a node was marked down.
+type eviction struct {
 	node string
 	at   int64
 }
 
-// GuardView is the guard as shown in the node status and the metrics.
+// GuardView is the state of the eviction guard as shown in the node status and metrics.
 type GuardView struct {
 	Pools []PoolGuardView
 }
 
-// PoolGuardView is the guard over one node pool as shown.
+// PoolGuardView is the state of the eviction guard for one node pool.
 type PoolGuardView struct {
 	Pool    string
 	State   string // GuardFree, GuardSlow or GuardHolding
-	Since   int64  `json:",omitempty"` // cluster time since when it holds, nanoseconds since the Unix epoch
-	Silent  int    // nodes of the pool that are silent, or were declared down a moment ago
-	Nodes   int    // nodes of the pool
-	Waiting int    // nodes that would be declared down if the guard let them
-	NextAt  int64  `json:",omitempty"` // cluster time at which it will let the next node go
+	Since   int64  `json:",omitempty"` // start of the hold, in cluster time (Unix nanoseconds)
+	Silent  int    // nodes that are unreachable or were recently marked down
+	Nodes   int    // nodes in the pool
+	Waiting int    // nodes that the guard keeps from being marked down
+	NextAt  int64  `json:",omitempty"` // cluster time of the next permitted eviction
 }
 
-// View returns the guard's state for display, one row per pool that it has something to say about, in order of name.
+// View returns the guard's state for display: one row for each pool that has any state, ordered by name.
 func (g Guard) View() GuardView {
 	var v GuardView
 	for _, name := range slices.Sorted(maps.Keys(g.pools)) {
 		p := g.pools[name]
 		row := PoolGuardView{
 			Pool: name, State: GuardFree, Since: p.holdSince,
-			Silent: p.silent, Nodes: p.size, Waiting: p.waiting, NextAt: p.nextAt,
+			Silent: p.unreachable, Nodes: p.size, Waiting: p.waiting, NextAt: p.nextAt,
 		}
 		switch {
 		case p.holdSince != 0:
@@ -83,9 +84,9 @@ func (g Guard) View() GuardView {
 	return v
 }
 
-// letGo reports whether the guard let this node go within its window.
-func (g Guard) letGo(pool, node string, now int64) bool {
-	for _, l := range g.pools[pool].gone {
+// recentlyEvicted reports whether the node was marked down within the guard's window.
+func (g Guard) recentlyEvicted(pool, node string, now int64) bool {
+	for _, l := range g.pools[pool].evicted {
 		if l.node == node && now-l.at < int64(guardWindow) {
 			return true
 		}
@@ -93,35 +94,35 @@ func (g Guard) letGo(pool, node string, now int64) bool {
 	return false
 }
 
-// admit decides for every pool how many of its suspects are let go now.
-func (g Guard) admit(j *judgement, allowedAt int64) Guard {
+// admit decides for every pool how many suspects are marked down now, and returns the new state.
+func (g Guard) admit(lp *livenessPass, allowedAt int64) Guard {
 	next := Guard{pools: map[string]poolGuard{}}
-	for _, name := range sortedPools(j.pools) {
-		p := j.pools[name]
+	for _, name := range sortedPools(lp.pools) {
+		p := lp.pools[name]
 		slices.SortFunc(p.suspects, func(a, b suspect) int {
 			if a.since != b.since {
-				return constraint.Sign(a.since < b.since, a.since > b.since)
+				return sign(a.since < b.since, a.since > b.since)
 			}
 			return strings.Compare(a.node.ID, b.node.ID)
 		})
-		if pg, ok := g.pools[name].admit(p, j, allowedAt); ok {
+		if pg, ok := g.pools[name].admit(p, lp, allowedAt); ok {
 			next.pools[name] = pg
 		}
 	}
 	return next
 }
 
-// admit decides for one pool, and reports whether there is anything to remember.
-func (g poolGuard) admit(p *poolView, j *judgement, allowedAt int64) (poolGuard, bool) {
+// admit decides for one pool, and reports whether the returned state must be kept.
+func (g poolGuard) admit(p *poolLiveness, lp *livenessPass, allowedAt int64) (poolGuard, bool) {
 	next := g
-	next.gone = nil
-	next.silent = p.silent
+	next.evicted = nil
+	next.unreachable = p.unreachable
 	next.size = p.size
 	next.nextAt = 0
 	next.waiting = 0
-	for _, l := range g.gone {
-		if j.now-l.at < int64(guardWindow) {
-			next.gone = append(next.gone, l)
+	for _, l := range g.evicted {
+		if lp.now-l.at < int64(guardWindow) {
+			next.evicted = append(next.evicted, l)
 		}
 	}
 	if len(p.suspects) == 0 {
@@ -129,36 +130,37 @@ func (g poolGuard) admit(p *poolView, j *judgement, allowedAt int64) (poolGuard,
 		next.held = nil
 		next.slow = false
 		next.slowSince = 0
-		return next, len(next.gone) > 0
+		return next, len(next.evicted) > 0
 	}
-	next.hold(p, j, allowedAt)
+	next.updateHold(p, lp, allowedAt)
 	if next.holdSince != 0 {
-		next.nextAt = next.holdSince + int64(j.opts.EvictionHold)
+		next.nextAt = next.holdSince + int64(lp.opts.EvictionHold)
 		next.waiting = len(p.suspects)
 		return next, true
 	}
-	next.release(p, j.now)
+	next.release(p, lp.now)
 	return next, true
 }
 
-// hold begins or ends the hold of all evictions.
-func (g *poolGuard) hold(p *poolView, j *judgement, allowedAt int64) {
+// updateHold starts or ends the hold on all evictions.
+func (g *poolGuard) updateHold(p *poolLiveness, lp *livenessPass, allowedAt int64) {
 	switch {
 	case g.slow:
 		return
 	case g.holdSince == 0:
-		if !p.allSilent() {
+		if !p.partitioned() {
 			return
 		}
-		g.holdSince = j.now
-	case allowedAt > g.holdSince, j.now-g.holdSince >= int64(j.opts.EvictionHold), slices.ContainsFunc(g.held, p.heard):
+		g.holdSince = lp.now
+	case allowedAt > g.holdSince, lp.now-g.holdSince >= int64(lp.opts.EvictionHold), slices.ContainsFunc(g.held,
+		p.isFresh):
 		g.holdSince = 0
 		g.held = nil
 		g.slow = true
-		g.slowSince = j.now
+		g.slowSince = lp.now
 		return
 	}
-	// Nodes that fell silent later count too when they return.
+	// The return of a node that became unreachable later also ends the hold.
 	held := slices.Clone(g.held)
 	for _, s := range p.suspects {
 		held = append(held, s.node.ID)
@@ -167,41 +169,41 @@ func (g *poolGuard) hold(p *poolView, j *judgement, allowedAt int64) {
 	g.held = slices.Compact(held)
 }
 
-func (p *poolView) heard(node string) bool { return p.fresh[node] }
+func (p *poolLiveness) isFresh(node string) bool { return p.fresh[node] }
 
-// allSilent reports whether so much of a pool is silent that it must be the network.
-func (p *poolView) allSilent() bool {
-	if p.size < guardPool {
-		return p.silent >= p.size
+// partitioned reports whether so many nodes are unreachable that a network failure is the likely cause.
+func (p *poolLiveness) partitioned() bool {
+	if p.size < guardMinPool {
+		return p.unreachable >= p.size
 	}
-	return 3*p.silent > p.size
+	return 3*p.unreachable > p.size
 }
 
-// release lets suspects go: the first few of a window at once, unless a hold has just ended, then one at a time.
-func (g *poolGuard) release(p *poolView, now int64) {
+// release admits suspects for eviction: a burst per window, unless a hold has just ended, and then one per interval.
+func (g *poolGuard) release(p *poolLiveness, now int64) {
 	quick := 0
 	if !g.slow {
-		quick = max(0, max(1, p.size*guardAtOnce/100)-len(g.gone))
+		quick = max(0, max(1, p.size*guardBurstPercent/100)-len(g.evicted))
 	}
 	n := min(quick, len(p.suspects))
-	if n == 0 && now >= g.last()+int64(guardSlow) {
+	if n == 0 && now >= g.lastEviction()+int64(guardInterval) {
 		n = 1
 	}
 	for _, s := range p.suspects[:n] {
-		g.gone = append(g.gone, letGo{s.node.ID, now})
+		g.evicted = append(g.evicted, eviction{s.node.ID, now})
 	}
 	p.allowed = n
 	if g.waiting = len(p.suspects) - n; g.waiting > 0 {
-		g.nextAt = g.last() + int64(guardSlow)
+		g.nextAt = g.lastEviction() + int64(guardInterval)
 	}
 }
 
-// last is when the last node was let go, or the slow rate began.
-func (g *poolGuard) last() int64 {
-	if len(g.gone) == 0 {
+// lastEviction returns the time of the last eviction or the start of rate limiting, whichever is later.
+func (g *poolGuard) lastEviction() int64 {
+	if len(g.evicted) == 0 {
 		return g.slowSince
 	}
-	return max(g.slowSince, g.gone[len(g.gone)-1].at)
+	return max(g.slowSince, g.evicted[len(g.evicted)-1].at)
 }
 
-func sortedPools(pools map[string]*poolView) []string { return slices.Sorted(maps.Keys(pools)) }
+func sortedPools(pools map[string]*poolLiveness) []string { return slices.Sorted(maps.Keys(pools)) }

@@ -10,10 +10,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestTheGuardHolds plays random evidence and checks what the guard promises: at most max(1, 10 %) of a pool in a
-// window, one in ten seconds beyond that, nobody at all while more than a third is silent and nothing has ended the
-// hold.
-func TestTheGuardHolds(t *testing.T) {
+// TestGuardLimitsEvictions checks the guard's guarantees with random evidence: a burst of at most max(1, 10%) of a pool
+// per window, one node per ten seconds after that, and none while more than a third is unreachable and the hold has not
+// ended.
+func TestGuardLimitsEvictions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t, Options{})
 		size := rapid.IntRange(1, 24).Draw(t, "nodes")
@@ -36,26 +36,26 @@ func TestTheGuardHolds(t *testing.T) {
 			if rapid.IntRange(0, 20).Draw(t, "allow") == 0 {
 				w.must(state.AllowEvictions{Time: w.now})
 			}
-			downs = judgeOnce(t, w, names, evidence, downs)
+			downs = stepNodeLoss(t, w, names, evidence, downs)
 		}
 	})
 }
 
-// judgeOnce runs the decider, applies it, and checks its judgement. It returns the times at which nodes were declared
+// stepNodeLoss runs NodeLoss once, and checks and applies the result. It returns the times at which nodes were marked
 // down.
-func judgeOnce(t *rapid.T, w *world, names []string, evidence map[string]Evidence, downs []int64) []int64 {
+func stepNodeLoss(t *rapid.T, w *world, names []string, evidence map[string]Evidence, downs []int64) []int64 {
 	var obs []Observation
-	members, silent := 0, 0
+	members, unreachable := 0, 0
 	for _, name := range names {
 		n := w.snap().Node(name)
 		if n.Status == state.NodeStatusDown && evidence[name] == EvidenceFresh {
-			w.comeBack(name)
+			w.rejoin(name)
 			n = w.snap().Node(name)
 		}
 		if n.Status != state.NodeStatusDown {
 			members++
 			if evidence[name] == EvidenceSilent {
-				silent++
+				unreachable++
 			}
 		}
 		if e := evidence[name]; e != EvidenceNone {
@@ -66,29 +66,30 @@ func judgeOnce(t *rapid.T, w *world, names []string, evidence map[string]Evidenc
 	cmds, next, wake := NodeLoss(w.snap(), obs, w.guard, w.now, Options{})
 	w.guard = next
 	if wake != 0 && wake <= w.now {
-		t.Fatalf("wakes at %d, it is %d", wake, w.now)
+		t.Fatalf("wake is %d, want a time after %d", wake, w.now)
 	}
 	declared := 0
 	for _, cmd := range cmds {
 		for _, c := range cmd.(state.SetNodeStatus).Changes {
 			if c.Status == state.NodeStatusDown {
 				declared++
-				checkWorthy(t, w, c.NodeID, evidence[c.NodeID])
+				checkEvidence(t, w, c.NodeID, evidence[c.NodeID])
 			}
 		}
 		w.must(cmd)
 	}
-	quick := max(1, members*guardAtOnce/100)
+	quick := max(1, members*guardBurstPercent/100)
 	holding := next.pools["default"].holdSince != 0
 	switch {
 	case holding && declared > 0:
-		t.Fatalf("%d nodes go while the guard holds", declared)
-	case held == 0 && !holding && !next.pools["default"].slow && declared > 0 && tooMany(silent, members):
-		t.Fatalf("%d go although %d of %d are silent", declared, silent, members)
+		t.Fatalf("%d nodes were evicted during a hold", declared)
+	case held == 0 && !holding && !next.pools["default"].slow && declared > 0 && looksPartitioned(unreachable, members):
+		t.Fatalf("%d nodes were evicted although %d of %d are unreachable", declared, unreachable, members)
 	case declared > quick:
-		t.Fatalf("%d of %d go at once", declared, members)
+		t.Fatalf("%d of %d nodes were evicted in one step", declared, members)
 	case declared > 1 && len(downs) > 0 && w.now-downs[len(downs)-1] < int64(guardWindow):
-		t.Fatalf("%d go at once, the last one went %s ago", declared, time.Duration(w.now-downs[len(downs)-1]))
+		t.Fatalf("%d nodes were evicted in one step, %s after the last eviction", declared,
+			time.Duration(w.now-downs[len(downs)-1]))
 	}
 	for range declared {
 		downs = append(downs, w.now)
@@ -99,34 +100,34 @@ func judgeOnce(t *rapid.T, w *world, names []string, evidence map[string]Evidenc
 			recent++
 		}
 	}
-	if limit := max(1, len(names)*guardAtOnce/100) + int(guardWindow/guardSlow); recent > limit {
-		t.Fatalf("%d went within the window, at most %d may", recent, limit)
+	if limit := max(1, len(names)*guardBurstPercent/100) + int(guardWindow/guardInterval); recent > limit {
+		t.Fatalf("%d nodes were evicted within the window, want at most %d", recent, limit)
 	}
 	return downs
 }
 
-func tooMany(silent, members int) bool {
-	if members < guardPool {
-		return silent >= members
+func looksPartitioned(unreachable, members int) bool {
+	if members < guardMinPool {
+		return unreachable >= members
 	}
-	return 3*silent > members
+	return 3*unreachable > members
 }
 
-// checkWorthy fails when a node is declared down without the evidence for it.
-func checkWorthy(t *rapid.T, w *world, name string, e Evidence) {
+// checkEvidence fails if a node is marked down without sufficient evidence.
+func checkEvidence(t *rapid.T, w *world, name string, e Evidence) {
 	n := w.snap().Node(name)
 	overdue := n.Status == state.NodeStatusDisconnected && w.now-n.StatusUpdatedAt >= int64(5*time.Minute)
 	if e != EvidenceSilent && (!overdue || (e != EvidenceAnswers && e != EvidenceAccepts && e != EvidenceRefused)) {
-		t.Fatalf("%s is %s since %s, the evidence is %q, and it is declared down", name, n.Status,
+		t.Fatalf("%s was marked down after being %s for %s with evidence %q", name, n.Status,
 			time.Duration(w.now-n.StatusUpdatedAt), e)
 	}
 }
 
-func TestEvidenceOfAnEarlierBootIsNone(t *testing.T) {
+func TestEvidenceOfEarlierBootIsIgnored(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.node("a")
 	w.node("b")
-	w.node("a") // its agent was started again
+	w.node("a") // the agent restarts
 	for _, c := range []struct {
 		boot uint64
 		want int
@@ -146,7 +147,7 @@ func TestEvidenceOfAnEarlierBootIsNone(t *testing.T) {
 	}
 }
 
-func TestNothingIsKnownOfANodeWithoutEvidence(t *testing.T) {
+func TestNodeWithoutEvidenceIsUnchanged(t *testing.T) {
 	w := newWorld(t, Options{})
 	for i := range 5 {
 		w.node(fmt.Sprint("n", i))
@@ -157,8 +158,9 @@ func TestNothingIsKnownOfANodeWithoutEvidence(t *testing.T) {
 	}
 }
 
-// TestALostNetworkFitsIntoTheLog: the judgement of thousands of nodes at once goes in commands that one entry can hold.
-func TestALostNetworkFitsIntoTheLog(t *testing.T) {
+// TestMassNodeLossFitsIntoLog checks that the status changes of thousands of nodes are split into commands that fit
+// into a log entry.
+func TestMassNodeLossFitsIntoLog(t *testing.T) {
 	w := fleetWorld(t, 2500)
 	var obs []Observation
 	for n := range w.snap().Nodes() {
@@ -166,7 +168,7 @@ func TestALostNetworkFitsIntoTheLog(t *testing.T) {
 	}
 	cmds, next, _ := NodeLoss(w.snap(), obs, Guard{}, w.now, Options{})
 	if len(cmds) != 3 {
-		t.Fatalf("%d commands", len(cmds))
+		t.Fatalf("got %d commands, want 3", len(cmds))
 	}
 	for _, cmd := range cmds {
 		w.must(cmd)
@@ -177,12 +179,12 @@ func TestALostNetworkFitsIntoTheLog(t *testing.T) {
 		}
 	}
 	if p := next.View().Pools; len(p) != 1 || p[0].State != GuardHolding || p[0].Waiting != 2500 {
-		t.Fatalf("the guard says %+v", p)
+		t.Fatalf("unexpected guard state %+v", p)
 	}
 }
 
-// TestGuardIgnoresRemovedNodes: a machine dies and is replaced, and another dies within the guard's window. That looks
-// like a network failure only while the first is still a member.
+// TestGuardIgnoresRemovedNodes fails and replaces one node, and then fails another within the guard's window. That
+// counts as a network failure only if the first node is still a member.
 func TestGuardIgnoresRemovedNodes(t *testing.T) {
 	for removed, want := range map[bool]string{true: state.NodeStatusDown, false: state.NodeStatusDisconnected} {
 		w := newWorld(t, Options{})

@@ -6,24 +6,24 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Algorithm says which of several fitting nodes is the best.
+// Algorithm selects how feasible nodes are ranked.
 type Algorithm string
 
 // Placement algorithms.
 const (
-	BinPack Algorithm = state.AlgorithmBinPack // fill nodes one after the other, so that large asks still find room
-	Spread  Algorithm = state.AlgorithmSpread  // keep all nodes equally free
+	BinPack Algorithm = state.AlgorithmBinPack // fill one node after another, so that large allocations still fit
+	Spread  Algorithm = state.AlgorithmSpread  // keep the load on all nodes equal
 )
 
-// Options are the settings of the deciders. Fields that are zero have the value of DefaultOptions.
+// Options configures the deciders. Zero fields take their value from DefaultOptions.
 type Options struct {
-	Algorithm    Algorithm     // where neither the job's node pool nor the cluster's scheduler configuration says
-	LostAfter    time.Duration // a node disconnected for so long is down
-	EvictionHold time.Duration // how long the guard holds all evictions of a pool that went silent as a whole
-	PlanCopies   int           // allocations that a plan changes at most; an all_at_once group may be larger
+	Algorithm    Algorithm     // used if neither the node pool nor the cluster sets one
+	LostAfter    time.Duration // time after which a disconnected node is marked down
+	EvictionHold time.Duration // how long the guard holds evictions in a partitioned pool
+	PlanCopies   int           // maximum allocations per plan; an all_at_once group may exceed it
 }
 
-// DefaultOptions returns the settings of a cluster that nobody has tuned.
+// DefaultOptions returns the default settings.
 func DefaultOptions() Options {
 	return Options{
 		Algorithm:    BinPack,
@@ -33,7 +33,7 @@ func DefaultOptions() Options {
 	}
 }
 
-// orDefault fills in what is not set.
+// orDefault returns o with defaults for its zero fields.
 func (o Options) orDefault() Options {
 	d := DefaultOptions()
 	if o.Algorithm == "" {
@@ -51,10 +51,21 @@ func (o Options) orDefault() Options {
 	return o
 }
 
-// earlier returns the sooner of two times, 0 meaning never.
+// earlier returns the earlier of two times, where 0 means never.
 func earlier(a, b int64) int64 {
 	if a == 0 || (b != 0 && b < a) {
 		return b
 	}
 	return a
+}
+
+// sign returns -1 if less is set, 1 if only greater is set, and 0 otherwise.
+func sign(less, greater bool) int {
+	switch {
+	case less:
+		return -1
+	case greater:
+		return 1
+	}
+	return 0
 }

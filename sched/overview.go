@@ -12,60 +12,61 @@ import (
 )
 
 const (
-	// maxProblems bounds the problems of an overview.
+	// maxProblems limits the number of problems in an overview.
 	maxProblems = 50
-	// maxExplained bounds the jobs whose missing room is explained in full: each is held against every node.
+	// maxExplained limits the number of blocked jobs that are explained in full, which evaluates every node.
 	maxExplained = 3
-	// maxNamed bounds the routes or variables that one problem names.
+	// maxNamed limits the number of routes, variables or nodes that one problem lists.
 	maxNamed = 3
 )
 
-// overview is one in the making.
+// overview holds the state of one call of Overview.
 type overview struct {
-	assessor
-	sees func(namespace string) bool
-	out  *state.Overview
+	classifier
+	visible func(namespace string) bool
+	out     *state.Overview
 
-	newestRun map[state.JobKey]uint64 // by the job that started it: only the last run of a periodic job is news
-	away      map[state.JobKey]bool   // jobs with allocations on nodes that are not ready, or cannot reach them
-	reported  map[state.Subject]bool  // services that were inspected
-	lent      func() state.Lent
+	newestRun         map[state.JobKey]uint64 // newest run by parent job; older runs are not reported
+	unreachable       map[state.JobKey]bool   // jobs with allocations that are unreachable or on unready nodes
+	reported          map[state.Subject]bool  // services that were inspected
+	sharedMiddlewares func() state.Lent
 
-	named map[string]map[string]bool // see machinesByName; nil until needed
+	idsByName map[string]map[string]bool // cache of nodeIDsByName; nil until needed
 }
 
 func newOverview(snap *state.Snapshot, now int64) *overview {
 	o := &overview{
-		assessor: newAssessor(snap, now), newestRun: map[state.JobKey]uint64{}, away: map[state.JobKey]bool{},
-		reported: map[state.Subject]bool{}, lent: sync.OnceValue(snap.Lent),
+		classifier: newClassifier(snap, now), newestRun: map[state.JobKey]uint64{},
+		unreachable: map[state.JobKey]bool{},
+		reported:    map[state.Subject]bool{}, sharedMiddlewares: sync.OnceValue(snap.Lent),
 	}
 	for n := range snap.Nodes() {
 		if n.Status != state.NodeStatusReady {
 			for a := range snap.AllocsByNode(n.ID) {
-				o.away[jobOf(a)] = true
+				o.unreachable[jobOf(a)] = true
 			}
 		}
 	}
 	return o
 }
 
-// Overview says whether the cluster is well and what is not. cluster is what the servers know of each other. Jobs in
-// namespaces that sees does not want are left out.
+// Overview summarizes the health of the cluster and lists its problems. cluster is the servers' view of each other.
+// Jobs in namespaces for which visible returns false are omitted.
 func Overview(
-	snap *state.Snapshot, cluster state.ClusterHealth, sees func(namespace string) bool, now int64,
+	snap *state.Snapshot, cluster state.ClusterHealth, visible func(namespace string) bool, now int64,
 ) *state.Overview {
 	o := newOverview(snap, now)
-	o.sees, o.out = sees, &state.Overview{
+	o.visible, o.out = visible, &state.Overview{
 		Index: snap.Index(), Now: snap.Date(now), Cluster: cluster,
 		Problems: []state.Problem{}, Rollouts: []state.JobRef{}, Namespaces: []string{},
 	}
-	o.servers()
-	o.voters()
-	o.nodes()
-	o.transport()
-	o.jobs()
-	o.routes()
-	o.certificates()
+	o.checkServers()
+	o.checkVoters()
+	o.checkNodes()
+	o.checkTransport()
+	o.checkJobs()
+	o.checkRoutes()
+	o.checkCertificates()
 	order := []string{state.ProblemNoLeader, state.ProblemHeld, state.ProblemUnplaced, state.ProblemFailing,
 		state.ProblemService, state.ProblemRollout, state.ProblemStop, state.ProblemVariable, state.ProblemPromote,
 		state.ProblemCertificate, state.ProblemServer, state.ProblemNode, state.ProblemDriver,
@@ -78,7 +79,7 @@ func Overview(
 		o.out.Problems = o.out.Problems[:maxProblems]
 		o.out.More = more
 	}
-	o.explain()
+	o.explainUnplaced()
 	return o.out
 }
 
@@ -87,52 +88,65 @@ func (o *overview) add(p state.Problem) {
 	o.out.Problems = append(o.out.Problems, p)
 }
 
-// warn adds a warning. Unlike problems, warnings are not truncated: add one for all nodes, not one for each.
+// warn adds a warning. Unlike problems, warnings are not truncated, so callers add one for all nodes rather than one
+// per node.
 func (o *overview) warn(p state.Problem) {
 	p.Since = o.snap.Date(p.Since)
 	o.out.Warnings = append(o.out.Warnings, p)
 }
 
-// servers finds what is wrong among the servers.
-func (o *overview) servers() {
+// checkServers reports problems with the servers.
+func (o *overview) checkServers() {
 	c := &o.out.Cluster
 	if c.Leader == "" {
 		o.add(state.Problem{
-			Kind: state.ProblemNoLeader, Subject: state.Subject{Type: "cluster", Name: "The servers"},
-			What: "have no leader",
-			Why: fmt.Sprintf("What runs goes on running, and nothing can be changed. %d of %d servers must answer.",
+			Kind: state.ProblemNoLeader, Subject: state.Subject{Type: "cluster", Name: "Cluster"},
+			What: "no leader is elected",
+			Why: fmt.Sprintf("Running workloads are not affected, but no changes can be made. A quorum of %d of %d "+
+				"servers must be reachable.",
 				c.Voters/2+1, c.Voters),
-			Suggestions: []state.Suggested{{Text: "See which servers answer", Command: "drover server members"}},
+			Suggestions: []state.Suggested{{Text: "See which servers are reachable", Command: "drover server members"}},
 		})
 	}
 	for _, s := range c.Servers {
 		p := state.Problem{Kind: state.ProblemServer, Subject: state.Subject{Type: "server", ID: s.ID, Name: s.Name}}
 		switch {
 		case !s.Alive && s.Voter:
-			p.What = "is a server and does not answer"
-			p.Why = fmt.Sprintf("%d more of %d servers may fail before nothing can be decided.", c.MayFail, c.Voters)
-			p.Suggestions = []state.Suggested{o.removal(s.ID, s.Name)}
+			p.What = "server is unreachable"
+			p.Why = describeQuorum(c)
+			p.Suggestions = []state.Suggested{o.suggestRemoval(s.ID, s.Name)}
 		case s.Full != "":
-			p.What = "has a disk that is nearly full"
-			p.Why = fmt.Sprintf("Free space in %s: a server without room cannot lead.", s.Full)
+			p.What = "server's disk is nearly full"
+			p.Why = fmt.Sprintf("Free up disk space in %s. A server with a full disk cannot be the leader.", s.Full)
 		default:
 			continue
 		}
 		o.add(p)
 	}
-	for _, why := range c.Held {
+	for _, reason := range c.Held {
 		o.add(state.Problem{
-			Kind: state.ProblemHeld, Subject: state.Subject{Type: "cluster", Name: "Much of the cluster"},
-			What: "is silent, and no work is moved", Why: why,
-			Suggestions: []state.Suggested{{Text: "If these nodes are gone for good, let their work move",
+			Kind: state.ProblemHeld, Subject: state.Subject{Type: "cluster", Name: "Cluster"},
+			What: "too many nodes are unreachable; rescheduling is paused", Why: reason,
+			Suggestions: []state.Suggested{{Text: "If these nodes have failed permanently, allow rescheduling",
 				Command: "drover operator evictions allow"}},
 		})
 	}
 }
 
-// nodes counts the nodes and the room on them, and finds those that are lost.
-func (o *overview) nodes() {
-	n, room := &o.out.Nodes, &o.out.Room
+// describeQuorum describes how many more server failures the cluster tolerates.
+func describeQuorum(c *state.ClusterHealth) string {
+	switch {
+	case c.Leader == "":
+		return fmt.Sprintf("A quorum requires %d of %d servers.", c.Voters/2+1, c.Voters)
+	case c.MayFail == 0:
+		return "One more server failure loses quorum."
+	}
+	return fmt.Sprintf("Failure tolerance: %d of %d servers.", c.MayFail, c.Voters)
+}
+
+// checkNodes counts the nodes and their resources, and reports nodes that are down or unreachable.
+func (o *overview) checkNodes() {
+	n, capacity := &o.out.Nodes, &o.out.Room
 	var ready []state.Amount // memory of each ready node
 	for node := range o.snap.Nodes() {
 		if node.Status == state.NodeStatusDown && o.snap.WasRemoved(node.ID) {
@@ -142,14 +156,14 @@ func (o *overview) nodes() {
 		switch node.Status {
 		case state.NodeStatusReady:
 			n.Ready++
-			o.readyNode(node)
+			o.checkReadyNode(node)
 		case state.NodeStatusDown:
 			n.Down++
-			o.lostNode(node)
+			o.reportLostNode(node)
 			continue
 		default:
 			n.Silent++
-			o.lostNode(node)
+			o.reportLostNode(node)
 			continue
 		}
 		if node.Drain != nil {
@@ -159,16 +173,16 @@ func (o *overview) nodes() {
 		}
 		h := o.snap.HeldOn(node.ID)
 		add := func(a *state.Amount, total, used int) { a.Total, a.Used = a.Total+total, a.Used+used }
-		add(&room.CPU, node.Resources.CPU, h.CPU)
-		add(&room.MemoryMB, node.Resources.MemoryMB, h.MemoryMB)
-		add(&room.DiskMB, node.Resources.DiskMB, h.DiskMB)
+		add(&capacity.CPU, node.Resources.CPU, h.CPU)
+		add(&capacity.MemoryMB, node.Resources.MemoryMB, h.MemoryMB)
+		add(&capacity.DiskMB, node.Resources.DiskMB, h.DiskMB)
 		ready = append(ready, state.Amount{Total: node.Resources.MemoryMB, Used: h.MemoryMB})
 	}
-	room.MayFail = mayFail(ready, room.MemoryMB)
+	capacity.MayFail = failureTolerance(ready, capacity.MemoryMB)
 }
 
-// mayFail is how many nodes may fail, the largest first, so that what is taken still fits into the others.
-func mayFail(nodes []state.Amount, all state.Amount) int {
+// failureTolerance returns how many nodes can fail, largest first, before the used memory no longer fits on the rest.
+func failureTolerance(nodes []state.Amount, all state.Amount) int {
 	slices.SortFunc(nodes, func(a, b state.Amount) int { return cmp.Compare(b.Total, a.Total) })
 	for i, n := range nodes {
 		if all.Total -= n.Total; all.Total < all.Used || i == len(nodes)-1 {
@@ -178,40 +192,40 @@ func mayFail(nodes []state.Amount, all state.Amount) int {
 	return 0
 }
 
-// lostNode adds a node that is down or does not answer.
-func (o *overview) lostNode(n *state.Node) {
+// reportLostNode reports a node that is down or unreachable.
+func (o *overview) reportLostNode(n *state.Node) {
 	p := state.Problem{
 		Kind: state.ProblemNode, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
-		Since: n.StatusUpdatedAt, Why: sentenceOf(n.StatusDescription), What: "is down",
-		Suggestions: []state.Suggested{o.removal(n.ID, n.Name)},
+		Since: n.StatusUpdatedAt, Why: toSentence(n.StatusDescription), What: "node is down",
+		Suggestions: []state.Suggested{o.suggestRemoval(n.ID, n.Name)},
 	}
 	if n.Status != state.NodeStatusDown {
-		p.What = "does not answer"
+		p.What = "node is unreachable"
 	}
 	o.add(p)
 }
 
-// jobs counts the jobs and their allocations, and finds those that are not well.
-func (o *overview) jobs() {
+// checkJobs counts the jobs and their allocations, and reports unhealthy jobs.
+func (o *overview) checkJobs() {
 	o.findNewestRuns()
 	namespaces := map[string]bool{}
 	for j := range o.snap.Jobs() {
 		if _, known := namespaces[j.Namespace]; !known {
-			namespaces[j.Namespace] = o.sees(j.Namespace)
+			namespaces[j.Namespace] = o.visible(j.Namespace)
 		}
 		if !namespaces[j.Namespace] || j.StartsRuns() {
 			continue
 		}
-		if wanted, ok := o.settled(j); ok {
+		if wanted, ok := o.allReady(j); ok {
 			o.out.Allocs.Wanted += wanted
 			o.out.Allocs.Running += wanted
 		} else {
-			o.job(j)
+			o.checkJob(j)
 		}
 		if !j.Stop {
 			o.out.Jobs++
-			o.rollout(j)
-			o.variables(j)
+			o.checkRollout(j)
+			o.checkVariables(j)
 		}
 	}
 	maps.DeleteFunc(namespaces, func(_ string, seen bool) bool { return !seen })
@@ -222,8 +236,8 @@ func (o *overview) jobs() {
 // rolloutFailed reports whether a job's deployment has failed and its version is not running everywhere.
 func (o *overview) rolloutFailed(j *state.Job) bool { return j.Rollout.Failed() && !o.allCurrent(j) }
 
-// rollout notes a deployment that is in progress, waits for a user or has failed.
-func (o *overview) rollout(j *state.Job) {
+// checkRollout records a deployment that is in progress, is waiting for a user or has failed.
+func (o *overview) checkRollout(j *state.Job) {
 	r := j.Rollout
 	if r == nil {
 		return
@@ -233,32 +247,32 @@ func (o *overview) rollout(j *state.Job) {
 	}
 	p := state.Problem{Subject: subjectOf(j), Since: j.SubmitTime}
 	suggest := func(text, command string) {
-		p.Suggestions = []state.Suggested{{Text: text, Command: command + " " + j.ID + inNamespace(j.Namespace)}}
+		p.Suggestions = []state.Suggested{{Text: text, Command: command + " " + j.ID + namespaceFlag(j.Namespace)}}
 	}
 	switch {
 	case o.rolloutFailed(j):
 		p.Kind = state.ProblemRollout
-		p.What = fmt.Sprintf("version %d failed its roll-out", j.Version)
-		p.Why = sentenceOf(r.Description)
+		p.What = fmt.Sprintf("deployment of version %d failed", j.Version)
+		p.Why = toSentence(r.Description)
 		suggest("Compare the versions", "drover job history --diff")
 	case r.Status == state.RolloutPaused:
 		p.Kind = state.ProblemRollout
-		p.What = fmt.Sprintf("the deployment of version %d is paused", j.Version)
-		p.Why = "No allocation is replaced until it is resumed."
-		suggest("Resume it", "drover deployment resume")
-	case !r.Ended() && awaitsUser(r):
+		p.What = fmt.Sprintf("deployment of version %d is paused", j.Version)
+		p.Why = "No allocations are replaced until the deployment is resumed."
+		suggest("Resume the deployment", "drover deployment resume")
+	case !r.Ended() && needsPromotion(r):
 		p.Kind = state.ProblemPromote
-		p.What = fmt.Sprintf("version %d waits to be promoted", j.Version)
-		p.Why = "Its canaries are healthy."
-		suggest("Promote it", "drover deployment promote")
+		p.What = fmt.Sprintf("version %d is waiting for promotion", j.Version)
+		p.Why = "All canaries are healthy."
+		suggest("Promote the deployment", "drover deployment promote")
 	default:
 		return
 	}
 	o.add(p)
 }
 
-// awaitsUser reports whether the canaries of a group are healthy and not promoted.
-func awaitsUser(r *state.Rollout) bool {
+// needsPromotion reports whether a group has healthy canaries that have not been promoted.
+func needsPromotion(r *state.Rollout) bool {
 	for _, g := range r.Groups {
 		if g.Ready && !g.Promoted {
 			return true
@@ -267,8 +281,8 @@ func awaitsUser(r *state.Rollout) bool {
 	return false
 }
 
-// explain adds what would help the first jobs that have allocations without a place.
-func (o *overview) explain() {
+// explainUnplaced adds explanations and suggestions to the first few placement problems.
+func (o *overview) explainUnplaced() {
 	explained := 0
 	var all *fleet
 	for i := range o.out.Problems {
@@ -281,25 +295,25 @@ func (o *overview) explain() {
 			all = newFleet(o.snap)
 		}
 		job := o.snap.Job(p.Subject.Namespace, p.Subject.ID)
-		for _, g := range outline(all, o.snap, job, o.now).Groups {
+		for _, g := range explainBriefly(all, o.snap, job, o.now).Groups {
 			o.explainGroup(p, &g)
 		}
 	}
 }
 
-// explainGroup says which node comes nearest to what a group asks for, and what would make room.
+// explainGroup adds a group's closest fit and the changes that would make it fit to p.
 func (o *overview) explainGroup(p *state.Problem, g *state.GroupExplanation) {
 	if g.Unplaced == 0 {
 		return
 	}
-	if near := g.NearestMiss; near != nil {
-		p.Why = fmt.Sprintf("Group %s comes nearest to a place on %s. %s", g.TaskGroup, near.NodeName,
-			sentenceOf(strings.Join(near.Failed, "; ")))
+	if closest := g.NearestMiss; closest != nil {
+		p.Why = fmt.Sprintf("Closest fit for group %s: %s. %s", g.TaskGroup, closest.NodeName,
+			toSentence(strings.Join(closest.Failed, "; ")))
 	}
 	for _, s := range g.Suggestions[:min(2, len(g.Suggestions))] {
 		p.Suggestions = append(p.Suggestions, state.Suggested{
 			Text:    fmt.Sprintf("%s (%s)", upperFirst(s.Change), nodesFit(s.Nodes)),
-			Command: "drover job why " + p.Subject.ID + inNamespace(p.Subject.Namespace),
+			Command: "drover job why " + p.Subject.ID + namespaceFlag(p.Subject.Namespace),
 		})
 	}
 }

@@ -18,7 +18,7 @@ const (
 	// stopGrace is how long a stop may take beyond the shutdown delays and kill timeouts of its group.
 	stopGrace = 30 * time.Second
 
-	// A task is in a crash loop if it fails within shortRun of its first start, or within longRun of a later one.
+	// A task is in a crash loop if it fails within shortRun of its first start, or within longRun of a later start.
 	shortRun, longRun = 15 * time.Second, 3 * time.Minute
 	// crashMargin is added to the time that a task must run to leave a crash loop, see crashHold.
 	crashMargin = 10 * time.Second
@@ -34,36 +34,36 @@ const (
 	eventRebooted      = "Rebooted"
 )
 
-// condition classifies an allocation that its job wants. Those from condNotReady on are problems, the worst last.
+// condition classifies a desired allocation. condNotReady and the following values are problems, in order of severity.
 type condition int
 
 const (
-	condReady       condition = iota // of a batch job: running
-	condComplete                     // of a batch job
+	condReady       condition = iota // for a batch job: running
+	condComplete                     // batch jobs only
 	condStarting                     // not ready, within its grace period
-	condUnreachable                  // its node is reported instead
+	condUnreachable                  // the node is reported instead
 	condNotReady
 	condFailed
 	condCrashing
-	conditions // their number
+	numConditions // number of conditions
 )
 
-// assessor classifies the allocations of one snapshot at one time.
-type assessor struct {
+// classifier classifies the allocations of one snapshot at one time.
+type classifier struct {
 	snap    *state.Snapshot
 	now     int64
 	outcome func(*state.Alloc) state.Outcome
 }
 
-func newAssessor(snap *state.Snapshot, now int64) assessor {
-	return assessor{snap: snap, now: now, outcome: snap.Outcomes()}
+func newClassifier(snap *state.Snapshot, now int64) classifier {
+	return classifier{snap: snap, now: now, outcome: snap.Outcomes()}
 }
 
 // within reports whether less than d has passed since a cluster time.
-func (e *assessor) within(since int64, d time.Duration) bool { return e.now-since < int64(d) }
+func (c *classifier) within(since int64, d time.Duration) bool { return c.now-since < int64(d) }
 
-// condition classifies an allocation whose status as shown is status.
-func (e *assessor) condition(a *state.Alloc, status string) condition {
+// condition classifies an allocation with the given displayed status.
+func (c *classifier) condition(a *state.Alloc, status string) condition {
 	switch {
 	case status == state.ClientUnknown, status == state.ClientLost && state.OnEveryNode(a.JobType):
 		return condUnreachable
@@ -73,25 +73,25 @@ func (e *assessor) condition(a *state.Alloc, status string) condition {
 		return condComplete
 	case a.TerminalClient():
 		return condFailed
-	case e.crashLoops(a):
+	case c.inCrashLoop(a):
 		return condCrashing
-	case e.ready(a):
+	case c.ready(a):
 		return condReady
-	case e.starting(a):
+	case c.starting(a):
 		return condStarting
 	}
 	return condNotReady
 }
 
-// ready is Snapshot.Ready, except that a batch allocation only has to run.
-func (e *assessor) ready(a *state.Alloc) bool {
-	return a.ClientStatus == state.ClientRunning && (state.RunsToEnd(a.JobType) || e.outcome(a).NotReady == "")
+// ready is like Snapshot.Ready, except that a batch allocation only has to be running.
+func (c *classifier) ready(a *state.Alloc) bool {
+	return a.ClientStatus == state.ClientRunning && (state.RunsToEnd(a.JobType) || c.outcome(a).NotReady == "")
 }
 
-// starting reports whether an allocation that is not ready is within the grace period of its first start or of a
-// voluntary restart. There is none after a failure.
-func (e *assessor) starting(a *state.Alloc) bool {
-	if a.Health == state.HealthUnhealthy || a.WaitsForVariable() || e.replacesFailure(a) {
+// starting reports whether an unready allocation is within the grace period of its first start or of a voluntary
+// restart. No grace period follows a failure.
+func (c *classifier) starting(a *state.Alloc) bool {
+	if a.Health == state.HealthUnhealthy || a.WaitsForVariable() || c.replacesFailure(a) {
 		return false
 	}
 	since := max(a.CreateTime, a.DesiredTime, a.RestartTime)
@@ -105,35 +105,37 @@ func (e *assessor) starting(a *state.Alloc) bool {
 		if h.failed || h.rebooted || t.Failed {
 			return false
 		}
-		if slices.ContainsFunc(t.Checks, func(c state.CheckState) bool { return c.Status == state.CheckCritical }) {
+		if slices.ContainsFunc(t.Checks, func(check state.CheckState) bool {
+			return check.Status == state.CheckCritical
+		}) {
 			grace = criticalGrace
 		}
 		restarting = restarting || t.Restarting || h.signaled
 	}
 	if restarting {
-		return e.within(max(since, a.ClientModifyTime), e.stopTime(a)+stopGrace)
+		return c.within(max(since, a.ClientModifyTime), c.stopTime(a)+stopGrace)
 	}
-	return e.within(since, grace)
+	return c.within(since, grace)
 }
 
 // replacesFailure reports whether an allocation is starting in place of one that failed or was lost with its node.
-func (e *assessor) replacesFailure(a *state.Alloc) bool {
+func (c *classifier) replacesFailure(a *state.Alloc) bool {
 	if a.PreviousAllocation == "" || a.TaskStates.Restarts() > 0 || a.DesiredTime != 0 || state.RunsToEnd(a.JobType) {
 		return false
 	}
-	prev := e.snap.Alloc(a.PreviousAllocation)
-	return prev != nil && (e.snap.ClientStatus(prev) == state.ClientLost ||
+	prev := c.snap.Alloc(a.PreviousAllocation)
+	return prev != nil && (c.snap.ClientStatus(prev) == state.ClientLost ||
 		prev.ClientStatus == state.ClientFailed && prev.JobVersion == a.JobVersion)
 }
 
-// crashLoops reports whether a task of an allocation keeps failing. That holds while the task waits for its restart,
-// and until it has run for clearly longer than the run that failed. The loop continues across rescheduling.
-func (e *assessor) crashLoops(a *state.Alloc) bool {
+// inCrashLoop reports whether a task of an allocation keeps failing. This is true while the task is waiting to restart,
+// and until it has run clearly longer than the failed run did. A crash loop continues across rescheduling.
+func (c *classifier) inCrashLoop(a *state.Alloc) bool {
 	if a.TaskStates.Restarts() == 0 {
-		return e.continuesCrashLoop(a)
+		return c.continuesCrashLoop(a)
 	}
-	started := cmp.Or(a.RestartTime, a.ClientModifyTime) // the former is not recorded before level 4
-	if e.ready(a) && !e.within(started, crashHold(longRun)) {
+	started := cmp.Or(a.RestartTime, a.ClientModifyTime) // RestartTime requires feature level 4
+	if c.ready(a) && !c.within(started, crashHold(longRun)) {
 		return false
 	}
 	for _, t := range a.TaskStates.Map() {
@@ -141,45 +143,46 @@ func (e *assessor) crashLoops(a *state.Alloc) bool {
 		if !h.failed || h.lastRun > longRun || h.lastRun > shortRun && t.Restarts < 2 {
 			continue
 		}
-		if t.State == state.TaskPending || t.State == state.TaskRunning && e.within(started, crashHold(h.lastRun)) {
+		if t.State == state.TaskPending || t.State == state.TaskRunning && c.within(started, crashHold(h.lastRun)) {
 			return true
 		}
 	}
 	return false
 }
 
-// continuesCrashLoop reports whether an allocation replaces one that crashed, and has not outlasted its last run yet.
-func (e *assessor) continuesCrashLoop(a *state.Alloc) bool {
-	if len(a.RescheduleEvents) == 0 || !e.within(a.CreateTime, crashHold(longRun)) {
+// continuesCrashLoop reports whether an allocation replaces one that crashed and has not yet outlasted that one's last
+// run.
+func (c *classifier) continuesCrashLoop(a *state.Alloc) bool {
+	if len(a.RescheduleEvents) == 0 || !c.within(a.CreateTime, crashHold(longRun)) {
 		return false
 	}
-	prev := e.snap.Alloc(a.PreviousAllocation)
+	prev := c.snap.Alloc(a.PreviousAllocation)
 	if prev == nil || prev.ClientStatus != state.ClientFailed {
 		return false
 	}
 	for _, t := range prev.TaskStates.Map() {
-		if h := historyOf(&t); t.Crash != nil && h.lastRun <= longRun && e.within(a.CreateTime, crashHold(h.lastRun)) {
+		if h := historyOf(&t); t.Crash != nil && h.lastRun <= longRun && c.within(a.CreateTime, crashHold(h.lastRun)) {
 			return true
 		}
 	}
 	return false
 }
 
-// crashHold is how long a task must run to leave a crash loop whose last run took lastRun.
+// crashHold returns how long a task must run to leave a crash loop whose last run took lastRun.
 func crashHold(lastRun time.Duration) time.Duration { return lastRun*5/4 + crashMargin }
 
-// cannotStop reports whether an allocation was told to stop longer ago than its group can take.
-func (e *assessor) cannotStop(a *state.Alloc) bool {
+// cannotStop reports whether an allocation is taking longer to stop than its group allows.
+func (c *classifier) cannotStop(a *state.Alloc) bool {
 	since := a.DesiredTime
-	if since == 0 { // before level 4, the node's report that it is stopping the tasks is all there is
+	if since == 0 { // before feature level 4, only the node's last report is available
 		since = max(a.CreateTime, a.ClientModifyTime)
 	}
-	return !e.within(since, stopGrace) && !e.within(since, e.stopTime(a)+stopGrace)
+	return !c.within(since, stopGrace) && !c.within(since, c.stopTime(a)+stopGrace)
 }
 
-// stopTime is the longest time that the job file allows for stopping an allocation's tasks.
-func (e *assessor) stopTime(a *state.Alloc) time.Duration {
-	if j := e.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil && j.Group(a.TaskGroup) != nil {
+// stopTime returns the longest time that the job allows for stopping an allocation's tasks.
+func (c *classifier) stopTime(a *state.Alloc) time.Duration {
+	if j := c.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion); j != nil && j.Group(a.TaskGroup) != nil {
 		return stopTimeOf(j.Group(a.TaskGroup))
 	}
 	return 0
@@ -193,12 +196,12 @@ func stopTimeOf(g *state.TaskGroup) time.Duration {
 	return total
 }
 
-// taskHistory is what a task's events show about its latest restart.
+// taskHistory summarizes the latest restart of a task from its events.
 type taskHistory struct {
 	failed   bool          // the task was restarted because it exited, did not start, or failed a check
 	rebooted bool          // the task was restarted because its node rebooted
 	signaled bool          // the task is being stopped for a restart
-	lastRun  time.Duration // of the run that ended last, by the node's clock; 0 if unknown
+	lastRun  time.Duration // duration of the last finished run, by the node's clock; 0 if unknown
 }
 
 func historyOf(t *state.TaskState) (h taskHistory) {

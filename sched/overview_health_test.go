@@ -12,18 +12,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// healthWorld is a world whose node reports tasks in full, for tests of the overview.
+// healthWorld is a world whose nodes report full task states, for tests of the overview.
 type healthWorld struct {
 	*world
 	t *testing.T
 }
 
-// newHealthWorld runs job web, with a checked service and count allocations that are pending.
+// newHealthWorld registers the job web with a health-checked service and count pending allocations.
 func newHealthWorld(t *testing.T, count int, change ...func(*state.Job)) healthWorld {
 	w := healthWorld{newWorld(t, Options{}), t}
 	w.node("n1")
 	w.register(checkedJob(count, change...))
-	w.settle()
+	w.converge()
 	return w
 }
 
@@ -55,12 +55,12 @@ func (w healthWorld) task(a *state.Alloc, health state.Health, t state.TaskState
 	}}})
 }
 
-// checked is a running task whose check has a status.
+// checked returns the state of a running task whose check has the given status.
 func checked(status string) state.TaskState {
 	return state.TaskState{State: state.TaskRunning, Checks: []state.CheckState{{Name: "up", Status: status}}}
 }
 
-// allHealthy reports every wanted allocation as healthy.
+// allHealthy reports every desired allocation as healthy.
 func (w healthWorld) allHealthy() {
 	w.t.Helper()
 	for _, a := range slices.Collect(w.snap().Allocs()) {
@@ -68,20 +68,20 @@ func (w healthWorld) allHealthy() {
 			w.task(a, state.HealthHealthy, checked(state.CheckPassing))
 		}
 	}
-	w.settle()
+	w.converge()
 }
 
-// expect compares the problems of the overview.
+// expect checks that the overview has exactly the given problems.
 func (w healthWorld) expect(when string, want ...string) *state.Overview {
 	w.t.Helper()
-	o := Overview(w.snap(), wellServers(), inAll, w.now)
+	o := Overview(w.snap(), healthyServers(), allNamespaces, w.now)
 	if diff := cmp.Diff(append([]string{}, want...), problems(o)); diff != "" {
 		w.t.Errorf("%s:\n%s", when, diff)
 	}
 	return o
 }
 
-const noEndpoint = "service: web the service has no endpoint"
+const noEndpoint = "service: web service has no endpoints"
 
 func TestHealthReportsAServiceThatIsDown(t *testing.T) {
 	for _, healthCheck := range []string{state.HealthChecks, state.HealthTaskStates} {
@@ -100,7 +100,7 @@ func TestHealthReportsAServiceThatIsDown(t *testing.T) {
 		w.task(w.latest("web.web[0]"), health, checked(state.CheckCritical))
 		w.expect("one check is critical", "failing: web 1 of 2 allocations is not ready")
 		w.task(w.latest("web.web[1]"), health, checked(state.CheckCritical))
-		o := w.expect("both are", "failing: web 2 of 2 allocations are not ready", noEndpoint)
+		o := w.expect("both checks are critical", "failing: web 2 of 2 allocations are not ready", noEndpoint)
 		if o.Allocs.Running != 0 || !strings.Contains(o.Problems[1].Why, "shop.example.com") {
 			t.Errorf("the count is wrong, or the route is not named: %+v", o)
 		}
@@ -133,35 +133,35 @@ func TestHealthCountsEachGroup(t *testing.T) {
 		j.TaskGroups[0].Update.Canary = 1
 		j.TaskGroups[0].Tasks[0].Config["image"] = "v2"
 	}))
-	w.settle()
-	old := w.copies("web.web[0]")[0]
+	w.converge()
+	old := w.allocsNamed("web.web[0]")[0]
 	w.allHealthy()
 	w.wait(time.Minute)
 	w.task(old, state.HealthStarting, checked(state.CheckCritical))
-	w.expect("a healthy canary does not stand in", "failing: web its allocation is not ready",
-		"promote: web version 1 waits to be promoted")
+	w.expect("a healthy canary does not count as available", "failing: web its allocation is not ready",
+		"promote: web version 1 is waiting for promotion")
 }
 
 func TestHealthDuringADeployment(t *testing.T) {
 	w := newHealthWorld(t, 2)
 	w.allHealthy()
 	w.register(checkedJob(2, func(j *state.Job) { j.TaskGroups[0].Tasks[0].Config["image"] = "v2" }))
-	w.settle()
+	w.converge()
 	w.task(w.latest("web.web[0]"), state.HealthStarting, checked(state.CheckCritical))
 	w.wait(45 * time.Second)
 	if o := w.expect("the old allocation is ready while the new one starts"); o.Allocs.Running != 2 {
 		t.Errorf("%+v", o.Allocs)
 	}
 	(&story{w: w.world}).steer(state.RolloutPause, "web")
-	w.expect("paused", "rollout: web the deployment of version 1 is paused")
+	w.expect("paused", "rollout: web deployment of version 1 is paused")
 }
 
 func TestHealthAfterALateStart(t *testing.T) {
 	w := newHealthWorld(t, 1)
 	w.wait(2 * time.Minute)
-	w.settle()
+	w.converge()
 	w.expect("the deadline has passed", "failing: web its allocation is not ready", noEndpoint,
-		"rollout: web version 0 failed its roll-out")
+		"rollout: web deployment of version 0 failed")
 	w.allHealthy()
 	w.expect("healthy after all")
 }
@@ -171,9 +171,9 @@ func TestHealthAfterLosingANode(t *testing.T) {
 	w.allHealthy()
 	w.node("n2")
 	w.status("n1", state.NodeStatusDown)
-	const down = "node: n1 is down"
+	const down = "node: n1 node is down"
 	w.expect("lost", "failing: web its allocation is not ready", noEndpoint, down)
-	w.settle()
+	w.converge()
 	w.expect("the replacement has no grace period", "failing: web its allocation is not ready", noEndpoint, down)
 	w.allHealthy()
 	w.expect("replaced", down)
@@ -210,7 +210,7 @@ func TestHealthReportsACrashLoopSteadily(t *testing.T) {
 		w.task(a, state.HealthHealthy, task)
 	}
 	w.wait(crashHold(20 * time.Second))
-	w.expect("it has stopped crashing")
+	w.expect("the task has stopped crashing")
 }
 
 func TestHealthDuringAVoluntaryRestart(t *testing.T) {
@@ -226,8 +226,9 @@ func TestHealthDuringAVoluntaryRestart(t *testing.T) {
 		w.task(w.latest("web.web[0]"), state.HealthStarting, task)
 		w.expect("restarted", want...)
 		w.wait(criticalGrace)
-		if o := Overview(w.snap(), wellServers(), inAll, w.now); !strings.HasSuffix(problems(o)[0], "is not ready") {
-			t.Errorf("it does not come back: %v", problems(o))
+		if o := Overview(w.snap(), healthyServers(), allNamespaces, w.now); !strings.HasSuffix(problems(o)[0],
+			"is not ready") {
+			t.Errorf("the allocation is not reported as unready: %v", problems(o))
 		}
 	}
 }
@@ -237,12 +238,12 @@ func TestHealthReportsAnAllocationThatCannotStop(t *testing.T) {
 	w.allHealthy()
 	w.wait(time.Hour)
 	w.must(state.StopJob{Namespace: "default", JobID: "web", Purge: true, Time: w.now})
-	w.settle()
+	w.converge()
 	w.wait(time.Minute + stopGrace)
 	w.expect("within its shutdown_delay and kill_timeout")
 	w.wait(5 * time.Second)
 	w.expect("overdue", "stop: web 1 allocation cannot stop")
-	w.obey()
+	w.syncNodes()
 	w.expect("stopped")
 }
 
@@ -251,7 +252,7 @@ func TestHealthReportsAnUnhealthyDriver(t *testing.T) {
 	w.node("n1", func(n *state.Node) { n.Drivers["containerd"] = state.DriverInfo{} })
 	w.expect("a driver that is not installed")
 	w.node("n1", func(n *state.Node) { n.Drivers["containerd"] = state.DriverInfo{Detected: true} })
-	w.expect("a driver that does not work", "driver: n1 has an unhealthy driver: containerd")
+	w.expect("a driver that does not work", "driver: n1 unhealthy driver: containerd")
 }
 
 func TestHealthReportsAGroupThatWaitsForAnother(t *testing.T) {
@@ -288,7 +289,7 @@ func TestHealthReportsAVariableThatIsNotDelivered(t *testing.T) {
 	}
 	put(1)
 	apply("web.web[0]", "web.web[1]", "web.web[2]")
-	w.settle()
+	w.converge()
 	w.wait(time.Hour)
 	put(2)
 	w.wait(deliveryGrace - time.Second)

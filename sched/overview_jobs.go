@@ -7,78 +7,80 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// headcount compares the allocations that a job wants with those that it has.
-type headcount struct {
+// jobCounts compares a job's desired allocations with its actual ones.
+type jobCounts struct {
 	wanted   int
 	unplaced int
-	slots    [conditions]int // the wanted allocations that exist, by condition
-	ready    int             // slots with a ready allocation, also if that is crash looping or being replaced
-	absent   int             // wanted allocations that are overdue and neither placed nor counted as unplaced
+	slots    [numConditions]int // existing desired allocations, by condition
+	ready    int                // slots with a ready allocation, even if crash looping or being replaced
+	absent   int                // overdue allocations that are neither placed nor counted as unplaced
 
-	worst    *state.Alloc // the newest allocation in the worst condition that is a problem
-	worstIs  condition
-	canaries int   // canaries with a problem
-	since    int64 // cluster time since when allocations have had a problem
+	worst          *state.Alloc // newest allocation in the worst problem condition
+	worstCondition condition
+	canaries       int   // canaries with a problem
+	since          int64 // cluster time at which the problems began
 
-	stuck []*state.Alloc     // that cannot stop
+	stuck []*state.Alloc     // allocations that cannot stop
 	down  []*state.TaskGroup // groups without a ready allocation, other than during their first start
 }
 
-// troubled is the number of allocations with a problem.
-func (s *headcount) troubled() int {
-	return s.slots[condNotReady] + s.slots[condFailed] + s.slots[condCrashing] + s.absent
+// unhealthy returns the number of allocations with a problem.
+func (counts *jobCounts) unhealthy() int {
+	return counts.slots[condNotReady] + counts.slots[condFailed] + counts.slots[condCrashing] + counts.absent
 }
 
-// slotAllocs are the allocations of one index of a group that matter for its status.
+// slotAllocs holds the allocations that determine the status of one slot.
 type slotAllocs struct {
 	newest *state.Alloc
-	older  *state.Alloc // a live allocation that newest is to replace
+	older  *state.Alloc // live allocation that newest is replacing
 }
 
-// groupAllocs are the allocations of one group.
+// groupAllocs holds the allocations of one group.
 type groupAllocs struct {
 	slots    []slotAllocs
 	canaries []*state.Alloc
-	stopping int   // allocations that are stopping in time
+	stopping int   // allocations that are stopping and not overdue
 	replaced bool  // an allocation was recently stopped while the job kept running
 	changed  int64 // cluster time at which an allocation last stopped
 }
 
-// job counts the allocations of a job, and adds its problems.
-func (o *overview) job(j *state.Job) {
-	s := o.headcount(j)
+// checkJob counts the allocations of a job and reports its problems.
+func (o *overview) checkJob(j *state.Job) {
+	counts := o.countAllocs(j)
 	c := &o.out.Allocs
-	c.Wanted, c.Running = c.Wanted+s.wanted, c.Running+s.ready
-	c.Pending = c.Pending + s.slots[condStarting]
-	c.Missing = c.Missing + s.slots[condUnreachable]
-	c.Failed += s.troubled() - s.absent
-	if s.unplaced > 0 {
+	c.Wanted += counts.wanted
+	c.Running += counts.ready
+	c.Pending += counts.slots[condStarting]
+	c.Missing += counts.slots[condUnreachable]
+	c.Failed += counts.unhealthy() - counts.absent
+	if counts.unplaced > 0 {
 		o.add(state.Problem{
-			Kind: state.ProblemUnplaced, Subject: subjectOf(j), Since: j.Blocked.Since, Count: s.unplaced,
-			What: ofAll(s.unplaced, s.wanted, "has no place", "have no place"), Why: sentenceOf(j.Blocked.Reason),
+			Kind: state.ProblemUnplaced, Subject: subjectOf(j), Since: j.Blocked.Since, Count: counts.unplaced,
+			What: countPhrase(counts.unplaced, counts.wanted, "cannot be placed", "cannot be placed"),
+			Why:  toSentence(j.Blocked.Reason),
 		})
 	}
-	if len(s.stuck) > 0 {
-		o.add(stopProblem(j, s.stuck))
+	if len(counts.stuck) > 0 {
+		o.add(stopProblem(j, counts.stuck))
 	}
-	if s.troubled()+s.canaries > 0 && o.isNews(j) {
-		o.add(o.failingProblem(j, &s))
+	if counts.unhealthy()+counts.canaries > 0 && o.isLatestRun(j) {
+		o.add(o.failingProblem(j, &counts))
 	}
 	if !state.RunsToEnd(j.Type) {
-		o.services(j, &s)
+		o.checkServices(j, &counts)
 	}
 }
 
-// isNews is false for an older run of a job that starts runs.
-func (o *overview) isNews(j *state.Job) bool {
+// isLatestRun reports false for a child job that a newer run of its parent has superseded.
+func (o *overview) isLatestRun(j *state.Job) bool {
 	return j.ParentID == "" || j.CreateIndex >= o.newestRun[state.JobKey{Namespace: j.Namespace, ID: j.ParentID}]
 }
 
-// settled reports whether a job has exactly its wanted allocations and all are ready, and returns their number. It
-// reads counters only, so it may return false for such a job.
-func (o *overview) settled(j *state.Job) (wanted int, ok bool) {
+// allReady reports whether a job has exactly its desired allocations and all are ready, and returns their number. It
+// reads only counters, so it may return a false negative.
+func (o *overview) allReady(j *state.Job) (wanted int, ok bool) {
 	key := keyOf(j)
-	if j.Blocked != nil || o.away[key] || o.snap.AllocsUnsettled(key) > 0 {
+	if j.Blocked != nil || o.unreachable[key] || o.snap.AllocsUnsettled(key) > 0 {
 		return 0, false
 	}
 	serving := o.snap.AllocsServing(key)
@@ -88,7 +90,7 @@ func (o *overview) settled(j *state.Job) (wanted int, ok bool) {
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		if g.Update.HealthCheck != state.HealthChecks && len(g.Checks()) > 0 {
-			return 0, false // its allocations count as serving before a check has passed
+			return 0, false // the counter includes allocations whose checks have not passed yet
 		}
 		wanted += j.CountInForce(g)
 	}
@@ -98,20 +100,20 @@ func (o *overview) settled(j *state.Job) (wanted int, ok bool) {
 	return wanted, serving == wanted
 }
 
-// headcount inspects the allocations of a job.
-func (o *overview) headcount(j *state.Job) (s headcount) {
-	groups := o.sortAllocs(j, &s)
+// countAllocs classifies and counts the allocations of a job.
+func (o *overview) countAllocs(j *state.Job) (counts jobCounts) {
+	groups := o.allocsByGroup(j, &counts)
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		if !j.Stop {
-			o.countGroup(j, g, cmp.Or(groups[g.Name], &groupAllocs{}), &s)
+			o.countGroup(j, g, cmp.Or(groups[g.Name], &groupAllocs{}), &counts)
 		}
 	}
-	return s
+	return counts
 }
 
-// sortAllocs returns the allocations of a job by group, and adds those that cannot stop to s.
-func (o *overview) sortAllocs(j *state.Job, s *headcount) map[string]*groupAllocs {
+// allocsByGroup returns the allocations of a job by group, and adds those that cannot stop to s.
+func (o *overview) allocsByGroup(j *state.Job, counts *jobCounts) map[string]*groupAllocs {
 	groups := map[string]*groupAllocs{}
 	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
 		g := groups[a.TaskGroup]
@@ -121,35 +123,35 @@ func (o *overview) sortAllocs(j *state.Job, s *headcount) map[string]*groupAlloc
 		}
 		switch {
 		case a.TerminalDesired():
-			o.noteStopped(a, g, s)
-		case a.CreateIndex < j.CreateIndex && a.TerminalClient(): // of a purged job with the same name
+			o.countStopped(a, g, counts)
+		case a.CreateIndex < j.CreateIndex && a.TerminalClient(): // belongs to a purged job with the same name
 		case a.Canary:
 			g.canaries = append(g.canaries, a)
-		case o.wants(j, a):
+		case o.isDesired(j, a):
 			g.add(a)
 		}
 	}
 	return groups
 }
 
-// wants reports whether an allocation is in a slot that the job wants now. A count changes only when its version is
-// promoted.
-func (o *overview) wants(j *state.Job, a *state.Alloc) bool {
+// isDesired reports whether an allocation is in a slot that the job currently needs. A new count takes effect only when
+// its version is promoted.
+func (o *overview) isDesired(j *state.Job, a *state.Alloc) bool {
 	if g := j.Group(a.TaskGroup); g != nil && !j.Stop && !state.OnEveryNode(j.Type) {
 		return a.Index < j.CountInForce(g)
 	}
 	return o.snap.WantsSlot(j, a)
 }
 
-// noteStopped records an allocation that was told to stop.
-func (o *overview) noteStopped(a *state.Alloc, g *groupAllocs, s *headcount) {
+// countStopped records an allocation whose desired status is terminal.
+func (o *overview) countStopped(a *state.Alloc, g *groupAllocs, counts *jobCounts) {
 	at := max(a.DesiredTime, a.ClientModifyTime)
 	g.changed = max(g.changed, at)
 	g.replaced = g.replaced || a.DesiredDescription != jobWasStopped && !a.Canary && o.within(at, startGrace)
 	switch {
 	case !o.snap.Holds(a):
 	case o.cannotStop(a):
-		s.stuck = append(s.stuck, a)
+		counts.stuck = append(counts.stuck, a)
 	default:
 		g.stopping++
 	}
@@ -169,46 +171,47 @@ func (g *groupAllocs) add(a *state.Alloc) {
 }
 
 // countGroup adds one group to s.
-func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAllocs, s *headcount) {
+func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAllocs, counts *jobCounts) {
 	placed := 0
-	before := *s
+	before := *counts
 	restarted := false
 	for _, slot := range allocs.slots {
 		if slot.newest != nil {
 			placed++
 			slot = o.withoutAbandoned(j, slot)
-			o.countSlot(slot, s)
+			o.countSlot(slot, counts)
 			restarted = restarted || slot.newest.TaskStates.Restarts() > 0 || o.snap.Updating(slot.newest)
 		}
 	}
 	for _, a := range allocs.canaries {
 		if c := o.condition(a, o.status(a)); c >= condNotReady {
-			s.canaries++
-			s.note(a, c)
+			counts.canaries++
+			counts.recordProblem(a, c)
 		}
 	}
-	o.countMissing(j, g, allocs, placed, s)
-	outage := s.troubled() > before.troubled() || s.unplaced > before.unplaced || restarted || allocs.replaced ||
+	o.countMissing(j, g, allocs, placed, counts)
+	outage := counts.unhealthy() > before.unhealthy() || counts.unplaced > before.unplaced || restarted ||
+		allocs.replaced ||
 		placed == 0 && !o.within(max(j.SubmitTime, allocs.changed), startGrace)
-	if s.ready == before.ready && j.CountInForce(g) > 0 && outage {
-		s.down = append(s.down, g)
+	if counts.ready == before.ready && j.CountInForce(g) > 0 && outage {
+		counts.down = append(counts.down, g)
 	}
 }
 
-// withoutAbandoned drops a failed replacement whose version the job no longer wants, as after a rollback. It is never
-// rescheduled: the allocation that it was to replace keeps the slot.
+// withoutAbandoned drops a failed replacement whose version is no longer desired, as after a rollback. Such an
+// allocation is never rescheduled, and its predecessor keeps the slot.
 func (o *overview) withoutAbandoned(j *state.Job, slot slotAllocs) slotAllocs {
 	if slot.older == nil || !slot.newest.TerminalClient() {
 		return slot
 	}
-	if d := (jobDiff{snap: o.snap, job: j, same: map[workKey]bool{}}); d.is(slot.newest, j) {
+	if d := (jobDiff{snap: o.snap, job: j, equivalentCache: map[versionPair]bool{}}); d.runsVersion(slot.newest, j) {
 		return slot
 	}
 	return slotAllocs{newest: slot.older}
 }
 
 // countSlot adds one slot to s. While an allocation is being replaced, the slot is ready if the old one is.
-func (o *overview) countSlot(slot slotAllocs, s *headcount) {
+func (o *overview) countSlot(slot slotAllocs, counts *jobCounts) {
 	a := slot.newest
 	c := o.condition(a, o.status(a))
 	if c == condComplete {
@@ -226,56 +229,56 @@ func (o *overview) countSlot(slot slotAllocs, s *headcount) {
 			a, c = slot.older, old
 		}
 	}
-	s.wanted++
-	s.slots[c]++
+	counts.wanted++
+	counts.slots[c]++
 	if ready {
-		s.ready++
+		counts.ready++
 	}
-	s.note(a, c)
+	counts.recordProblem(a, c)
 }
 
-// countMissing adds the wanted allocations of a group that do not exist to s.
-func (o *overview) countMissing(j *state.Job, g *state.TaskGroup, allocs *groupAllocs, placed int, s *headcount) {
+// countMissing adds a group's desired allocations that do not exist to s.
+func (o *overview) countMissing(j *state.Job, g *state.TaskGroup, allocs *groupAllocs, placed int, counts *jobCounts) {
 	unplaced, since := 0, max(j.SubmitTime, allocs.changed)
 	if j.Blocked != nil {
 		unplaced = j.Blocked.Groups[g.Name]
 		since = max(since, j.Blocked.Since)
 	}
-	s.unplaced += unplaced
+	counts.unplaced += unplaced
 	if state.OnEveryNode(j.Type) || state.RunsToEnd(j.Type) {
-		s.wanted += unplaced
+		counts.wanted += unplaced
 		return
 	}
 	missing := j.CountInForce(g) - placed
-	s.wanted += missing
+	counts.wanted += missing
 	if n := missing - unplaced - allocs.stopping; n > 0 && !o.within(since, startGrace) {
-		s.absent += n
-		s.since = earlier(s.since, since)
+		counts.absent += n
+		counts.since = earlier(counts.since, since)
 	}
 }
 
-// status is the allocation's status as shown. It looks the node up only if the job has allocations on one that is not
-// ready.
+// status returns an allocation's displayed status. It looks up the node only if the job has allocations on a node that
+// is not ready.
 func (o *overview) status(a *state.Alloc) string {
-	if len(o.away) > 0 && o.away[jobOf(a)] {
+	if len(o.unreachable) > 0 && o.unreachable[jobOf(a)] {
 		return o.snap.ClientStatus(a)
 	}
 	return a.ClientStatus
 }
 
-// note keeps the allocation that best shows the job's problem.
-func (s *headcount) note(a *state.Alloc, c condition) {
+// recordProblem keeps the allocation that best illustrates the job's problem.
+func (counts *jobCounts) recordProblem(a *state.Alloc, c condition) {
 	if c < condNotReady {
 		return
 	}
-	if c > s.worstIs || c == s.worstIs && reportedLater(a, s.worst) {
-		s.worst, s.worstIs = a, c
+	if c > counts.worstCondition || c == counts.worstCondition && reportedLater(a, counts.worst) {
+		counts.worst, counts.worstCondition = a, c
 	}
 	since := a.CreateTime
 	if c != condCrashing {
 		since = max(since, a.ClientModifyTime)
 	}
-	s.since = earlier(s.since, since)
+	counts.since = earlier(counts.since, since)
 }
 
 // reportedLater reports whether the last report of a is newer than that of b.
@@ -283,10 +286,11 @@ func reportedLater(a, b *state.Alloc) bool {
 	return cmp.Or(cmp.Compare(a.ClientModifyTime, b.ClientModifyTime), cmp.Compare(a.ID, b.ID)) > 0
 }
 
-// allCurrent reports whether every wanted allocation of a job is ready and runs the job's current version.
+// allCurrent reports whether every desired allocation of a job is ready and runs the job's current version.
 func (o *overview) allCurrent(j *state.Job) bool {
-	s := o.headcount(j)
-	d := jobDiff{snap: o.snap, job: j, same: map[workKey]bool{}}
-	outdated := func(a *state.Alloc) bool { return a.IsToRun() && !d.is(a, j) }
-	return s.ready == s.wanted && !slices.ContainsFunc(slices.Collect(o.snap.AllocsByJob(j.Namespace, j.ID)), outdated)
+	counts := o.countAllocs(j)
+	d := jobDiff{snap: o.snap, job: j, equivalentCache: map[versionPair]bool{}}
+	outdated := func(a *state.Alloc) bool { return a.IsToRun() && !d.runsVersion(a, j) }
+	return counts.ready == counts.wanted && !slices.ContainsFunc(slices.Collect(o.snap.AllocsByJob(j.Namespace, j.ID)),
+		outdated)
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestHealthNamesThePendingCheck: not the poststop task that waits, and not that the tasks are running.
+// TestHealthNamesThePendingCheck checks that the reason is the pending check, rather than the waiting poststop task or
+// the allocation's description.
 func TestHealthNamesThePendingCheck(t *testing.T) {
 	w := newHealthWorld(t, 1, func(j *state.Job) {
 		g := &j.TaskGroups[0]
@@ -29,7 +30,7 @@ func TestHealthNamesThePendingCheck(t *testing.T) {
 	}}})
 	w.wait(startGrace)
 	o := w.expect("the check has no result", "failing: web its allocation is not ready", noEndpoint)
-	if why := o.Problems[0].Why; !strings.Contains(why, "has no result yet") {
-		t.Errorf("the reason is %q", why)
+	if reason := o.Problems[0].Why; !strings.Contains(reason, "has no result yet") {
+		t.Errorf("the reason is %q", reason)
 	}
 }

@@ -10,20 +10,20 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// readyNode adds what should work on a ready node and does not. A part that the node never had is a problem only if an
+// checkReadyNode reports broken components of a ready node. A component that the node never had is a problem only if an
 // allocation on the node needs it.
-func (o *overview) readyNode(n *state.Node) {
-	o.podNetwork(n)
-	o.dns(n)
-	o.drivers(n)
+func (o *overview) checkReadyNode(n *state.Node) {
+	o.checkPodNetwork(n)
+	o.checkDNS(n)
+	o.checkDrivers(n)
 }
 
 func nodeSubject(n *state.Node) state.Subject {
 	return state.Subject{Type: "node", ID: n.ID, Name: n.Name}
 }
 
-// wantedOn returns the allocations that should be running on a node and match a condition.
-func (o *overview) wantedOn(n *state.Node, match func(*state.Alloc) bool) (out []*state.Alloc) {
+// desiredOn returns the matching allocations that should be running on a node.
+func (o *overview) desiredOn(n *state.Node, match func(*state.Alloc) bool) (out []*state.Alloc) {
 	for a := range o.snap.AllocsByNode(n.ID) {
 		if !a.TerminalClient() && !a.TerminalDesired() && match(a) {
 			out = append(out, a)
@@ -32,27 +32,28 @@ func (o *overview) wantedOn(n *state.Node, match func(*state.Alloc) bool) (out [
 	return out
 }
 
-// podNetwork adds a node whose pod network has failed, entirely or in part.
-func (o *overview) podNetwork(n *state.Node) {
-	fault := n.Attributes[state.AttrPodsFault]
-	if fault == "" && n.PodsWork() {
+// checkPodNetwork reports a node whose pod network has failed, entirely or in part.
+func (o *overview) checkPodNetwork(n *state.Node) {
+	failure := n.Attributes[state.AttrPodsFault]
+	if failure == "" && n.PodsWork() {
 		return
 	}
-	lost := o.wantedOn(n, func(a *state.Alloc) bool { return !n.Reaches(a) })
-	if fault == "" && len(lost) == 0 {
+	lost := o.desiredOn(n, func(a *state.Alloc) bool { return !n.Reaches(a) })
+	if failure == "" && len(lost) == 0 {
 		return
 	}
 	p := state.Problem{
-		Kind: state.ProblemNetwork, Subject: nodeSubject(n), What: "has a problem with its pod network",
-		Why: sentenceOf(cmp.Or(fault, n.Attributes[state.AttrNoPods], "the node reports no reason")), Count: len(lost),
-		Suggestions: []state.Suggested{{Text: "See the node", Command: "drover node status " + n.Name}},
+		Kind: state.ProblemNetwork, Subject: nodeSubject(n), What: "pod network is degraded",
+		Why:         toSentence(cmp.Or(failure, n.Attributes[state.AttrNoPods], "the node did not report a reason")),
+		Count:       len(lost),
+		Suggestions: []state.Suggested{{Text: "View the node", Command: "drover node status " + n.Name}},
 	}
 	if !n.PodsWork() {
-		p.What = "has no pod network"
+		p.What = "node has no pod network"
 		p.Why += " Allocations that need the pod network are not placed on this node."
 	}
 	if len(lost) > 0 {
-		o.markAway(lost)
+		o.markUnreachable(lost)
 		p.Why += fmt.Sprintf(" Unreachable allocations: %d.", len(lost))
 		p.Suggestions = append(p.Suggestions, state.Suggested{Text: "Move its allocations to other nodes",
 			Command: "drover node drain " + n.Name})
@@ -60,26 +61,26 @@ func (o *overview) podNetwork(n *state.Node) {
 	o.add(p)
 }
 
-// markAway makes the overview inspect the jobs of allocations whose own reports look healthy.
-func (o *overview) markAway(allocs []*state.Alloc) {
+// markUnreachable forces an inspection of the allocations' jobs, even though the allocations report themselves healthy.
+func (o *overview) markUnreachable(allocs []*state.Alloc) {
 	for _, a := range allocs {
-		o.away[jobOf(a)] = true
+		o.unreachable[jobOf(a)] = true
 	}
 }
 
-// dns adds a node whose DNS server does not resolve service names.
-func (o *overview) dns(n *state.Node) {
-	if fault := n.Attributes[state.AttrNamesFault]; fault != "" {
+// checkDNS reports a node whose DNS server does not resolve service names.
+func (o *overview) checkDNS(n *state.Node) {
+	if failure := n.Attributes[state.AttrNamesFault]; failure != "" {
 		o.add(state.Problem{
-			Kind: state.ProblemDNS, Subject: nodeSubject(n), What: "its DNS server does not resolve service names",
-			Why:         sentenceOf(fault),
-			Suggestions: []state.Suggested{{Text: "See the node", Command: "drover node status " + n.Name}},
+			Kind: state.ProblemDNS, Subject: nodeSubject(n), What: "DNS server is not resolving service names",
+			Why:         toSentence(failure),
+			Suggestions: []state.Suggested{{Text: "View the node", Command: "drover node status " + n.Name}},
 		})
 	}
 }
 
-// drivers adds a node with a task driver that is installed or in use and does not work, or without any that works.
-func (o *overview) drivers(n *state.Node) {
+// checkDrivers reports a node that has an unhealthy driver that is installed or in use, or that has no healthy driver.
+func (o *overview) checkDrivers(n *state.Node) {
 	var names []string
 	works := slices.ContainsFunc(slices.Collect(maps.Values(n.Drivers)),
 		func(d state.DriverInfo) bool { return d.Healthy })
@@ -94,15 +95,15 @@ func (o *overview) drivers(n *state.Node) {
 	slices.Sort(names)
 	o.add(state.Problem{
 		Kind: state.ProblemDriver, Subject: nodeSubject(n),
-		What:        "has an unhealthy driver: " + strings.Join(names, ", "),
-		Why:         sentenceOf(cmp.Or(n.Drivers[names[0]].HealthDescription, "the node reports no reason")),
-		Suggestions: []state.Suggested{{Text: "See its drivers", Command: "drover node status " + n.Name}},
+		What:        "unhealthy driver: " + strings.Join(names, ", "),
+		Why:         toSentence(cmp.Or(n.Drivers[names[0]].HealthDescription, "the node did not report a reason")),
+		Suggestions: []state.Suggested{{Text: "View the node's drivers", Command: "drover node status " + n.Name}},
 	})
 }
 
 // usesDriver reports whether a task that should be running on a node needs a driver.
 func (o *overview) usesDriver(n *state.Node, driver string) bool {
-	return len(o.wantedOn(n, func(a *state.Alloc) bool {
+	return len(o.desiredOn(n, func(a *state.Alloc) bool {
 		j := o.snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
 		return j != nil && j.Group(a.TaskGroup) != nil && slices.ContainsFunc(j.Group(a.TaskGroup).Tasks,
 			func(t state.Task) bool { return state.DriverOf(&t) == driver })

@@ -7,8 +7,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestHealthAfterARollback: a failed allocation of the broken version is never replaced, because the allocation that
-// it was to replace still runs. It must not remain a problem.
+// TestHealthAfterARollback checks that a failed allocation of the broken version does not remain a problem. It is never
+// replaced, because its predecessor is still running.
 func TestHealthAfterARollback(t *testing.T) {
 	for _, canary := range []int{0, 1} {
 		update := func(j *state.Job) {
@@ -18,13 +18,13 @@ func TestHealthAfterARollback(t *testing.T) {
 		w := newHealthWorld(t, 2, update)
 		w.allHealthy()
 		w.register(checkedJob(2, update, func(j *state.Job) { j.TaskGroups[0].Tasks[0].Config["image"] = "broken" }))
-		w.settle()
+		w.converge()
 		w.task(w.latest("web.web[0]"), state.HealthStarting, state.TaskState{State: state.TaskDead, Failed: true})
-		if o := Overview(w.snap(), wellServers(), inAll, w.now); len(o.Problems) == 0 {
+		if o := Overview(w.snap(), healthyServers(), allNamespaces, w.now); len(o.Problems) == 0 {
 			t.Errorf("canary = %d: the failure is not reported", canary)
 		}
 		w.wait(time.Hour)
-		w.settle()
+		w.converge()
 		if j := w.snap().Job("default", "web"); j.Version != 2 {
 			t.Fatalf("canary = %d: version %d was not rolled back", canary, j.Version)
 		}

@@ -18,19 +18,19 @@ func TestHealthReportsARouteThatIsNotServed(t *testing.T) {
 		w.wait(time.Minute)
 		return w
 	}
-	reports := func(w healthWorld, why string) {
+	reports := func(w healthWorld, reason string) {
 		t.Helper()
-		o := w.expect(why, "service: web a route of the service is not served")
-		if len(o.Problems) == 1 && !strings.Contains(o.Problems[0].Why, why) {
-			t.Errorf("got %q, want %q", o.Problems[0].Why, why)
+		o := w.expect(reason, "service: web a route is not being served")
+		if len(o.Problems) == 1 && !strings.Contains(o.Problems[0].Why, reason) {
+			t.Errorf("got %q, want %q", o.Problems[0].Why, reason)
 		}
 	}
 	reports(with(nil, "traefik.http.routers.a.tls.options=clientcerts"), "tls.options=clientcerts is not supported")
 
 	w := with(&state.Ingress{Hosts: []string{"bank.example.com"}})
-	w.expect("the host is its own")
+	w.expect("no other namespace owns the host")
 	w.node("n1", func(n *state.Node) { n.Attributes = map[string]string{state.AttrNoIngress: "nginx has port 80"} })
-	w.expect("a host process has port 80", "service: n1 its ingress does not serve all routes")
+	w.expect("a host process has port 80", "service: n1 ingress is not serving all routes")
 	w.node("n1", func(n *state.Node) { n.Attributes = nil })
 	w.must(state.PutNamespace{Namespace: &state.Namespace{Name: "bank",
 		Ingress: &state.NamespaceIngress{Hosts: []string{"bank.example.com"}}}})
@@ -56,7 +56,7 @@ func TestIngressPortsAreNotDynamicPorts(t *testing.T) {
 		g.Count = 1
 		g.Networks = []state.Network{{Mode: state.NetworkHost, DynamicPorts: []state.Port{{Label: "x"}}}}
 	}))
-	w.settle()
+	w.converge()
 	if got := w.latest("web.web[0]").Ports[0].HostPort; got != 20004 {
 		t.Errorf("the dynamic port is %d, want 20004", got)
 	}

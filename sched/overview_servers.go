@@ -7,9 +7,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// voters warns of a cluster with two voters, or with fewer than it wants. A single server is taken as deliberate unless
-// the cluster has had others or was told to want more.
-func (o *overview) voters() {
+// checkVoters warns if the cluster has two voters or fewer voters than desired. A single server is assumed to be
+// intentional, unless the cluster has had other servers or is configured for more.
+func (o *overview) checkVoters() {
 	c := &o.out.Cluster
 	c.WantedServers = o.snap.WantedServers()
 	p := state.Problem{
@@ -24,15 +24,16 @@ func (o *overview) voters() {
 	case c.Leader == "" || c.Voters == 0:
 		return
 	case c.Voters < c.WantedServers && (c.Voters > 1 || o.snap.WantedServersSet() || o.hadServers()):
-		p.Suggestions = []state.Suggested{o.addServer()}
+		p.Suggestions = []state.Suggested{o.suggestAddServer()}
 		if c.Voters == 1 {
 			p.Suggestions = append(p.Suggestions, state.Suggested{
-				Text: "If one server is intended", Command: "drover server wanted 1"})
+				Text: "If a single server is intended", Command: "drover server wanted 1"})
 		}
 	case c.Voters == 2:
-		p.What = "2 voters, although 1 is wanted"
+		p.What = "2 voters, but only 1 is wanted"
 		p.Suggestions = []state.Suggested{
-			{Text: "Remove one of them, or want three and add a server", Command: "drover server wanted 3"}}
+			{Text: "Remove one server, or raise the target to three and add a server",
+				Command: "drover server wanted 3"}}
 	default:
 		return
 	}
@@ -55,8 +56,8 @@ func (o *overview) hadServers() bool {
 	return servers > 1
 }
 
-// addServer says how the cluster gets another server.
-func (o *overview) addServer() state.Suggested {
+// suggestAddServer returns instructions for adding a server.
+func (o *overview) suggestAddServer() state.Suggested {
 	if o.snap.Secured() {
 		return state.Suggested{
 			Text: "Add a server: on a new machine, run the join command printed by", Command: "drover invite"}
@@ -67,7 +68,7 @@ func (o *overview) addServer() state.Suggested {
 	}
 }
 
-// leaderHost is where a new agent of an open cluster finds the others.
+// leaderHost returns the address at which a new agent joins an insecure cluster.
 func (o *overview) leaderHost() string {
 	for _, s := range o.out.Cluster.Servers {
 		if s.Leader && s.GossipAddr != "" {
@@ -80,21 +81,21 @@ func (o *overview) leaderHost() string {
 // plainName matches the names that need no quotes in a shell, and no escaping in a URL's path.
 var plainName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-// removal suggests to remove a machine: by its name, or by its ID if the name would not identify it.
-func (o *overview) removal(id, name string) state.Suggested {
-	if o.named == nil {
-		o.named = o.machinesByName()
+// suggestRemoval suggests removing a node: by name, or by ID if the name is ambiguous or needs quoting.
+func (o *overview) suggestRemoval(id, name string) state.Suggested {
+	if o.idsByName == nil {
+		o.idsByName = o.nodeIDsByName()
 	}
-	if len(o.named[name]) > 1 || !plainName.MatchString(name) {
+	if len(o.idsByName[name]) > 1 || !plainName.MatchString(name) {
 		name = id
 	}
-	return state.Suggested{Text: "If the machine is permanently gone, remove it", Command: "drover node remove " + name}
+	return state.Suggested{Text: "If the node has failed permanently, remove it", Command: "drover node remove " + name}
 }
 
-// machinesByName returns the IDs of the machines that have each name.
-func (o *overview) machinesByName() map[string]map[string]bool {
+// nodeIDsByName returns the IDs of all nodes and servers, by name.
+func (o *overview) nodeIDsByName() map[string]map[string]bool {
 	named := map[string]map[string]bool{}
-	note := func(id, name string) {
+	add := func(id, name string) {
 		if named[name] == nil {
 			named[name] = map[string]bool{}
 		}
@@ -103,13 +104,13 @@ func (o *overview) machinesByName() map[string]map[string]bool {
 		}
 	}
 	for n := range o.snap.Nodes() {
-		note(n.ID, n.Name)
+		add(n.ID, n.Name)
 	}
 	for n := range o.snap.TrustedNodes() {
-		note(n.NodeID, n.Name)
+		add(n.NodeID, n.Name)
 	}
 	for _, s := range o.out.Cluster.Servers {
-		note(s.ID, s.Name)
+		add(s.ID, s.Name)
 	}
 	return named
 }

@@ -6,68 +6,68 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Standings returns what says how jobs of a snapshot stand. It agrees with Overview, and reads the allocations of a job
-// only where something may be wrong.
+// Standings returns a function that computes the summary status of a job in snap. The result agrees with Overview. The
+// function reads a job's allocations only if the job may have a problem.
 func Standings(snap *state.Snapshot, now int64) func(j *state.Job) state.Standing {
 	o := newOverview(snap, now)
-	runs := sync.OnceFunc(o.findNewestRuns) // only where there are runs
+	runs := sync.OnceFunc(o.findNewestRuns) // needed only for child jobs
 	return func(j *state.Job) state.Standing {
 		if j.ParentID != "" {
 			runs()
 		}
-		return o.standing(j)
+		return o.jobStatus(j)
 	}
 }
 
-func (o *overview) standing(j *state.Job) state.Standing {
+func (o *overview) jobStatus(j *state.Job) state.Standing {
 	switch {
 	case j.Stop:
 		return state.StandingStopped
 	case j.StartsRuns():
 		return state.StandingScheduled
 	}
-	change := o.rolloutStanding(j)
-	if _, settled := o.settled(j); settled || change == state.StandingFailing {
+	change := o.rolloutStatus(j)
+	if _, settled := o.allReady(j); settled || change == state.StandingFailing {
 		return change
 	}
-	s := o.headcount(j)
-	return s.standing(j, change, o.isNews(j))
+	counts := o.countAllocs(j)
+	return counts.jobStatus(j, change, o.isLatestRun(j))
 }
 
-// standing is how a job stands by its allocations. change is how it stands by its deployment.
-func (s *headcount) standing(j *state.Job, change state.Standing, news bool) state.Standing {
-	troubled := s.troubled()+s.canaries > 0
+// jobStatus derives a job's status from its allocations. byRollout is the status derived from its deployment.
+func (counts *jobCounts) jobStatus(j *state.Job, byRollout state.Standing, latestRun bool) state.Standing {
+	unhealthy := counts.unhealthy()+counts.canaries > 0
 	switch {
 	case j.Blocked != nil && len(j.Blocked.Groups) > 0:
 		return state.StandingUnplaced
-	case troubled && news, len(s.stuck) > 0:
+	case unhealthy && latestRun, len(counts.stuck) > 0:
 		return state.StandingFailing
-	case s.slots[condUnreachable] > 0:
+	case counts.slots[condUnreachable] > 0:
 		return state.StandingMissing
-	case change != state.StandingRunning:
-		return change
-	case s.wanted > s.ready && !troubled:
+	case byRollout != state.StandingRunning:
+		return byRollout
+	case counts.wanted > counts.ready && !unhealthy:
 		return state.StandingStarting
-	case s.ready > 0:
+	case counts.ready > 0:
 		return state.StandingRunning
 	}
 	return state.StandingComplete
 }
 
-// rolloutStanding is how a job stands by its deployment alone.
-func (o *overview) rolloutStanding(j *state.Job) state.Standing {
+// rolloutStatus derives a job's status from its deployment alone.
+func (o *overview) rolloutStatus(j *state.Job) state.Standing {
 	switch r := j.Rollout; {
 	case o.rolloutFailed(j):
 		return state.StandingFailing
 	case r == nil || r.Ended():
 		return state.StandingRunning
-	case awaitsUser(r):
+	case needsPromotion(r):
 		return state.StandingPromote
 	}
 	return state.StandingRollout
 }
 
-// findNewestRuns notes the last run of each job that starts some: only that is news.
+// findNewestRuns records the newest run of each parent job. Problems of older runs are not reported.
 func (o *overview) findNewestRuns() {
 	for j := range o.snap.Jobs() {
 		if j.ParentID != "" {

@@ -7,45 +7,45 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestStandings holds how jobs stand against the problems of the overview: lists and overview must not disagree.
+// TestStandings checks that the job statuses in lists agree with the problems in the overview.
 func TestStandings(t *testing.T) {
 	w := newWorld(t, Options{})
-	see := func(what string, want map[string]state.Standing) {
+	expect := func(step string, want map[string]state.Standing) {
 		t.Helper()
-		troubled := map[string]bool{}
-		for _, p := range Overview(w.snap(), wellServers(), inAll, w.now).Problems {
-			troubled[p.Subject.ID] = troubled[p.Subject.ID] || p.Subject.Type == "job"
+		unhealthy := map[string]bool{}
+		for _, p := range Overview(w.snap(), healthyServers(), allNamespaces, w.now).Problems {
+			unhealthy[p.Subject.ID] = unhealthy[p.Subject.ID] || p.Subject.Type == "job"
 		}
-		standing := Standings(w.snap(), w.now)
+		statusOf := Standings(w.snap(), w.now)
 		for j := range w.snap().Jobs() {
-			got := standing(j)
+			got := statusOf(j)
 			if got != want[j.ID] {
-				t.Errorf("%s: %s is %q, want %q", what, j.ID, got, want[j.ID])
+				t.Errorf("%s: %s is %q, want %q", step, j.ID, got, want[j.ID])
 			}
 			needs := got.Rank() <= state.StandingPromote.Rank() && got != state.StandingMissing
-			if needs != troubled[j.ID] {
-				t.Errorf("%s: %s is %q, and the overview has a problem: %t", what, j.ID, got, troubled[j.ID])
+			if needs != unhealthy[j.ID] {
+				t.Errorf("%s: %s is %q, and the overview has a problem: %t", step, j.ID, got, unhealthy[j.ID])
 			}
 		}
 	}
 	w.node("n1")
 	w.node("n2")
 	w.register(job("web", func(j *state.Job) { j.TaskGroups[0].Count = 3 }))
-	w.settle()
-	see("placed", map[string]state.Standing{"web": state.StandingStarting})
-	w.obey()
-	see("running", map[string]state.Standing{"web": state.StandingRunning})
+	w.converge()
+	expect("placed", map[string]state.Standing{"web": state.StandingStarting})
+	w.syncNodes()
+	expect("running", map[string]state.Standing{"web": state.StandingRunning})
 	w.register(job("big", func(j *state.Job) { j.TaskGroups[0].Tasks[0].Resources.MemoryMB = 5000 }))
-	w.settle()
-	see("no place", map[string]state.Standing{"web": state.StandingRunning, "big": state.StandingUnplaced})
+	w.converge()
+	expect("unplaced", map[string]state.Standing{"web": state.StandingRunning, "big": state.StandingUnplaced})
 	w.must(state.StopJob{Namespace: "default", JobID: "big", Time: w.now})
 	w.report(w.latest("web.web[1]"), state.ClientFailed)
-	see("failed", map[string]state.Standing{"web": state.StandingFailing, "big": state.StandingStopped})
+	expect("failed", map[string]state.Standing{"web": state.StandingFailing, "big": state.StandingStopped})
 	w.now += int64(time.Minute)
-	w.settle()
-	w.obey()
-	see("replaced", map[string]state.Standing{"web": state.StandingRunning, "big": state.StandingStopped})
+	w.converge()
+	w.syncNodes()
+	expect("replaced", map[string]state.Standing{"web": state.StandingRunning, "big": state.StandingStopped})
 	w.status("n1", state.NodeStatusDisconnected)
 	w.status("n2", state.NodeStatusDisconnected)
-	see("silent nodes", map[string]state.Standing{"web": state.StandingMissing, "big": state.StandingStopped})
+	expect("unreachable nodes", map[string]state.Standing{"web": state.StandingMissing, "big": state.StandingStopped})
 }

@@ -2,29 +2,29 @@ package sched
 
 import "github.com/drover-io/drover/state"
 
-// columns is a topology in the making.
-type columns struct {
+// topologyBuilder builds the columns of a state.Topology.
+type topologyBuilder struct {
 	*state.Topology
-	assessor
-	words map[string]int
-	jobs  map[state.JobKey]int
+	classifier
+	interned map[string]int
+	jobs     map[state.JobKey]int
 }
 
-// Topology is every node with what holds resources on it.
+// Topology returns all nodes and the allocations that hold resources on them.
 func Topology(snap *state.Snapshot, now int64) *state.Topology {
-	t := columns{
-		Topology: &state.Topology{Index: snap.Index()}, assessor: newAssessor(snap, now),
-		words: map[string]int{}, jobs: map[state.JobKey]int{},
+	t := topologyBuilder{
+		Topology: &state.Topology{Index: snap.Index()}, classifier: newClassifier(snap, now),
+		interned: map[string]int{}, jobs: map[state.JobKey]int{},
 	}
 	t.reserve(snap.NodeCount(), snap.AllocCount())
 	for n := range snap.PresentNodes() {
-		t.node(n, snap.HeldOn(n.ID), t.allocs(n))
+		t.addNode(n, snap.HeldOn(n.ID), t.addAllocs(n))
 	}
 	return t.Topology
 }
 
-// reserve makes room for all there is: growing would copy everything several times.
-func (t *columns) reserve(nodes, allocs int) {
+// reserve preallocates the columns, because growing them would copy the data several times.
+func (t *topologyBuilder) reserve(nodes, allocs int) {
 	n, a := &t.Nodes, &t.Allocs
 	n.ID = make([]string, 0, nodes)
 	n.Name = make([]string, 0, nodes)
@@ -38,22 +38,22 @@ func (t *columns) reserve(nodes, allocs int) {
 	t.Words, t.Jobs = []string{}, []state.JobRef{}
 }
 
-func (t *columns) node(n *state.Node, held state.Held, allocs int) {
+func (t *topologyBuilder) addNode(n *state.Node, held state.Held, allocs int) {
 	if n.Status == state.NodeStatusDown {
 		held = state.Held{}
 	}
 	c, r := &t.Nodes, &n.Resources
 	c.ID, c.Name = append(c.ID, n.ID), append(c.Name, n.Name)
-	c.Datacenter = append(c.Datacenter, t.word(n.Datacenter))
-	c.Pool, c.Class = append(c.Pool, t.word(state.PoolOf(n.NodePool))), append(c.Class, t.word(n.NodeClass))
-	c.State = append(c.State, t.word(n.Stands()))
+	c.Datacenter = append(c.Datacenter, t.intern(n.Datacenter))
+	c.Pool, c.Class = append(c.Pool, t.intern(state.PoolOf(n.NodePool))), append(c.Class, t.intern(n.NodeClass))
+	c.State = append(c.State, t.intern(n.Stands()))
 	c.CPU, c.FreeCPU = append(c.CPU, r.CPU), append(c.FreeCPU, r.CPU-held.CPU)
 	c.MemoryMB, c.FreeMB = append(c.MemoryMB, r.MemoryMB), append(c.FreeMB, r.MemoryMB-held.MemoryMB)
 	c.Allocs = append(c.Allocs, allocs)
 }
 
-// allocs adds what holds resources on a node, and counts it.
-func (t *columns) allocs(n *state.Node) (count int) {
+// addAllocs adds the allocations that hold resources on a node, and returns their number.
+func (t *topologyBuilder) addAllocs(n *state.Node) (count int) {
 	if n.Status == state.NodeStatusDown {
 		return 0
 	}
@@ -72,23 +72,23 @@ func (t *columns) allocs(n *state.Node) (count int) {
 		}
 		c.Job = append(c.Job, job)
 		c.MemoryMB = append(c.MemoryMB, a.Resources.MemoryMB)
-		c.State = append(c.State, t.word(t.stateOf(a, n)))
+		c.State = append(c.State, t.intern(t.stateOf(a, n)))
 	}
 	return count
 }
 
-// word is the place of a word.
-func (t *columns) word(w string) int {
-	at, known := t.words[w]
+// intern returns the index of w in the string table, and adds w if necessary.
+func (t *topologyBuilder) intern(w string) int {
+	at, known := t.interned[w]
 	if !known {
 		at = len(t.Words)
-		t.words[w], t.Words = at, append(t.Words, w)
+		t.interned[w], t.Words = at, append(t.Words, w)
 	}
 	return at
 }
 
-// stateOf is how an allocation on a node is, in a word.
-func (t *columns) stateOf(a *state.Alloc, n *state.Node) string {
+// stateOf returns the displayed state of an allocation.
+func (t *topologyBuilder) stateOf(a *state.Alloc, n *state.Node) string {
 	if a.TerminalDesired() {
 		return state.AllocIsStopping
 	}

@@ -17,7 +17,7 @@ func TestTopology(t *testing.T) {
 		j.Constraints = []state.Constraint{{Operand: state.OperandDistinctHosts, RTarget: "true"}}
 		j.TaskGroups[0].Count = 2
 	}))
-	w.settle()
+	w.converge()
 	w.report(w.latest("web.web[0]"), state.ClientRunning)
 	w.must(state.SetEligibility{NodeID: "n3", Eligibility: state.NodeIneligible, Time: w.now})
 	w.status("n2", state.NodeStatusDisconnected)

@@ -10,10 +10,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-const setNetwork = "drover operator network set-config"
+const setNetworkCommand = "drover operator network set-config"
 
-// transport reports on the links of the pod network between ready nodes.
-func (o *overview) transport() {
+// checkTransport reports problems with the pod network's links between ready nodes.
+func (o *overview) checkTransport() {
 	var nodes []*state.Node
 	for n := range o.snap.Nodes() {
 		if n.Status == state.NodeStatusReady && n.HasPods() {
@@ -21,16 +21,16 @@ func (o *overview) transport() {
 		}
 	}
 	slices.SortFunc(nodes, func(a, b *state.Node) int { return strings.Compare(a.Name, b.Name) })
-	o.encryption(nodes)
-	o.pathMTU(nodes)
+	o.checkEncryption(nodes)
+	o.checkPathMTU(nodes)
 }
 
 func podNetworkSubject() state.Subject {
-	return state.Subject{Type: "cluster", Name: "The pod network"}
+	return state.Subject{Type: "cluster", Name: "Pod network"}
 }
 
-// encryption adds a problem for links that are blocked, and a warning for those that carry plaintext.
-func (o *overview) encryption(nodes []*state.Node) {
+// checkEncryption reports blocked links as a problem and unencrypted links as a warning.
+func (o *overview) checkEncryption(nodes []*state.Node) {
 	mode := o.snap.NetworkSettings().EncryptionMode()
 	var plain []*state.Node
 	for _, n := range nodes {
@@ -38,7 +38,7 @@ func (o *overview) encryption(nodes []*state.Node) {
 		case mode == state.EncryptionOff || n.NetKey == "":
 			plain = append(plain, n)
 		case !n.Encrypts():
-			o.add(stoppedEncrypting(n))
+			o.add(encryptionLostProblem(n))
 		}
 	}
 	if len(plain) == 0 || len(nodes) == 1 {
@@ -48,11 +48,12 @@ func (o *overview) encryption(nodes []*state.Node) {
 	links := fmt.Sprintf("%d of %d links between nodes", pairs(len(nodes))-pairs(len(nodes)-len(plain)),
 		pairs(len(nodes)))
 	p := state.Problem{Kind: state.ProblemEncryption, Subject: podNetworkSubject(),
-		What: "traffic is unencrypted on " + links, Why: whyUnencrypted(plain)}
+		What: "traffic is unencrypted on " + links, Why: describeUnencrypted(plain)}
 	switch mode {
 	case state.EncryptionOff:
-		p.Why = "Encryption is turned off."
-		p.Suggestions = []state.Suggested{{Text: "Turn it on", Command: setNetwork + " --encryption preferred"}}
+		p.Why = "Encryption is disabled."
+		p.Suggestions = []state.Suggested{{Text: "Enable encryption", Command: setNetworkCommand +
+			" --encryption preferred"}}
 		o.warn(p)
 	case state.EncryptionRequired:
 		p.What = "traffic is blocked on " + links + ", because encryption is required"
@@ -60,58 +61,58 @@ func (o *overview) encryption(nodes []*state.Node) {
 			p.Why += " Older agents ignore the setting and send plaintext to each other: upgrade them."
 		}
 		p.Suggestions = []state.Suggested{{Text: "Allow unencrypted links",
-			Command: setNetwork + " --encryption preferred"}}
+			Command: setNetworkCommand + " --encryption preferred"}}
 		o.add(p)
 	default:
 		o.warn(p)
 	}
 }
 
-func stoppedEncrypting(n *state.Node) state.Problem {
+func encryptionLostProblem(n *state.Node) state.Problem {
 	return state.Problem{
 		Kind: state.ProblemEncryption, Subject: state.Subject{Type: "node", ID: n.ID, Name: n.Name},
-		What: "can no longer encrypt its pod network",
-		Why: sentenceOf(n.Attributes[state.AttrUnencrypted]) +
-			" Its traffic to and from nodes that encrypt is blocked.",
+		What: "node can no longer encrypt pod network traffic",
+		Why: toSentence(n.Attributes[state.AttrUnencrypted]) +
+			" Traffic between this node and nodes that encrypt is blocked.",
 		Suggestions: []state.Suggested{
 			{Text: "Move its allocations to other nodes", Command: "drover node drain " + n.Name},
-			{Text: "Or stop encrypting in the whole cluster", Command: setNetwork + " --encryption off"},
+			{Text: "Or disable encryption for the whole cluster", Command: setNetworkCommand + " --encryption off"},
 		},
 	}
 }
 
-// whyUnencrypted names the nodes that do not encrypt, grouped by their reasons.
-func whyUnencrypted(nodes []*state.Node) string {
+// describeUnencrypted lists the nodes that do not encrypt, grouped by reason.
+func describeUnencrypted(nodes []*state.Node) string {
 	var reasons, out []string
 	names := map[string][]string{}
 	for _, n := range nodes {
-		why := cmp.Or(n.Attributes[state.AttrUnencrypted], "the agent reports no WireGuard key")
-		if names[why] == nil {
-			reasons = append(reasons, why)
+		reason := cmp.Or(n.Attributes[state.AttrUnencrypted], "the agent reports no WireGuard key")
+		if names[reason] == nil {
+			reasons = append(reasons, reason)
 		}
-		names[why] = append(names[why], n.Name)
+		names[reason] = append(names[reason], n.Name)
 	}
-	for _, why := range reasons[:min(len(reasons), maxNamed)] {
-		out = append(out, sentenceOf("on "+firstNames(names[why])+", "+why))
+	for _, reason := range reasons[:min(len(reasons), maxNamed)] {
+		out = append(out, toSentence("on "+joinNames(names[reason])+", "+reason))
 	}
 	return strings.Join(out, " ")
 }
 
-// firstNames lists at most maxNamed names, and counts the others.
-func firstNames(names []string) string {
+// joinNames lists at most maxNamed names and counts the rest.
+func joinNames(names []string) string {
 	if more := len(names) - maxNamed; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
 	}
 	return strings.Join(names, ", ")
 }
 
-// pathMTU adds one problem for all paths that drop full-size packets, with the MTU that works on all of them.
-func (o *overview) pathMTU(nodes []*state.Node) {
+// checkPathMTU reports one problem for all paths that drop full-size packets, with the MTU that works on all of them.
+func (o *overview) checkPathMTU(nodes []*state.Node) {
 	var paths []string
 	works, set := state.MaxPodMTU, o.snap.NetworkSettings().MTU
 	for _, n := range nodes {
 		mtu, err := strconv.Atoi(n.Attributes[state.AttrPathMTU])
-		if err != nil || set != 0 && set <= mtu { // the node has yet to learn of the setting
+		if err != nil || set != 0 && set <= mtu { // the node has not applied the setting yet
 			continue
 		}
 		works = min(works, mtu)
@@ -123,8 +124,8 @@ func (o *overview) pathMTU(nodes []*state.Node) {
 	o.add(state.Problem{
 		Kind: state.ProblemMTU, Subject: podNetworkSubject(), What: "full-size packets are dropped between nodes",
 		Why: fmt.Sprintf("Small packets arrive and large ones do not, so connections open and then hang: %s. "+
-			"Packets of up to %d bytes arrive.", firstNames(paths), works),
-		Suggestions: []state.Suggested{{Text: "Repair the path, or lower the MTU",
-			Command: fmt.Sprintf("%s --mtu %d", setNetwork, works)}},
+			"Packets of up to %d bytes arrive.", joinNames(paths), works),
+		Suggestions: []state.Suggested{{Text: "Fix the network path, or lower the MTU",
+			Command: fmt.Sprintf("%s --mtu %d", setNetworkCommand, works)}},
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// linked gives a node a pod network, a key if it has one, and attributes as pairs of name and value.
-func linked(key bool, attrs ...string) func(*state.Node) {
+// withPodNetwork gives a node a pod network, optionally a WireGuard key, and attributes as name-value pairs.
+func withPodNetwork(key bool, attrs ...string) func(*state.Node) {
 	return func(n *state.Node) {
 		n.MTU, n.Attributes = 1500, map[string]string{}
 		if key {
@@ -22,11 +22,11 @@ func linked(key bool, attrs ...string) func(*state.Node) {
 }
 
 func TestHealthOfLinksBetweenNodes(t *testing.T) {
-	good := linked(true)
-	none := linked(false, state.AttrUnencrypted, "no module")
-	lost := linked(true, state.AttrUnencrypted, "no module")
+	good := withPodNetwork(true)
+	none := withPodNetwork(false, state.AttrUnencrypted, "no module")
+	lost := withPodNetwork(true, state.AttrUnencrypted, "no module")
 	path := func(mtu string) func(*state.Node) {
-		return linked(true, state.AttrPathMTU, mtu, state.AttrPathPeer, "c")
+		return withPodNetwork(true, state.AttrPathMTU, mtu, state.AttrPathPeer, "c")
 	}
 	type nodes = []func(*state.Node)
 	for _, c := range []struct {
@@ -42,7 +42,7 @@ func TestHealthOfLinksBetweenNodes(t *testing.T) {
 		{name: "forbidden", encryption: "required", nodes: nodes{good, none},
 			problem: "traffic is blocked on 1 of 1 links"},
 		{name: "lost", nodes: nodes{good, lost}, problem: "can no longer encrypt"},
-		{name: "off", encryption: "off", nodes: nodes{good, lost}, warning: "Encryption is turned off."},
+		{name: "off", encryption: "off", nodes: nodes{good, lost}, warning: "Encryption is disabled."},
 		{name: "path", nodes: nodes{path("1340"), path("1300"), good}, problem: "set-config --mtu 1300"},
 		{name: "path after the fix", mtu: 1300, nodes: nodes{path("1340"), path("1300"), good}},
 	} {

@@ -9,28 +9,28 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// deliveryGrace is how long the delivery of a variable may make no progress, beyond its group's delays.
+// deliveryGrace is how long the delivery of a variable may stall, in addition to its group's delays.
 const deliveryGrace = 15 * time.Second
 
-// delivery is how far the current values of variables have reached one group.
+// delivery tracks the delivery of the current variable values to one group.
 type delivery struct {
-	stale    []*state.Alloc // that have an old value
+	stale    []*state.Alloc // allocations with an old value
 	paths    []string
-	progress int64 // cluster time of the last change of a variable, or of the last step in applying one
-	starting bool  // an allocation is within its grace period, and the others wait for it
+	progress int64 // cluster time of the last variable change or delivery step
+	starting bool  // the others are waiting for an allocation in its grace period
 	failed   bool  // a template could not be rendered with the current values
 }
 
-// variables adds a problem if a changed variable is not reaching a job's allocations. A delivery that proceeds one
-// allocation at a time is no problem.
-func (o *overview) variables(j *state.Job) {
+// checkVariables reports a changed variable that is not reaching a job's allocations. A delivery that proceeds one
+// allocation at a time is not a problem.
+func (o *overview) checkVariables(j *state.Job) {
 	var stuck delivery
 	for i := range j.TaskGroups {
 		g := &j.TaskGroups[i]
 		if !slices.ContainsFunc(g.Tasks, func(t state.Task) bool { return len(t.Templates) > 0 }) {
 			continue
 		}
-		d := o.staleIn(j, g)
+		d := o.findStale(j, g)
 		if len(d.stale) == 0 {
 			continue
 		}
@@ -47,15 +47,15 @@ func (o *overview) variables(j *state.Job) {
 	}
 }
 
-// staleIn finds the allocations of a group that have an old value.
-func (o *overview) staleIn(j *state.Job, g *state.TaskGroup) (d delivery) {
+// findStale finds the allocations of a group that have an old value.
+func (o *overview) findStale(j *state.Job, g *state.TaskGroup) (d delivery) {
 	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
 		if a.TaskGroup != g.Name || !a.IsToRun() {
 			continue
 		}
 		paths := o.outcome(a).StaleVariables
 		if len(paths) == 0 || o.status(a) == state.ClientLost || a.WaitsForVariable() {
-			continue // the last two are reported as not ready
+			continue // lost and waiting allocations are reported as not ready
 		}
 		d.stale = append(d.stale, a)
 		for _, path := range paths {
@@ -67,7 +67,7 @@ func (o *overview) staleIn(j *state.Job, g *state.TaskGroup) (d delivery) {
 	return d
 }
 
-// findProgress sets when the delivery last advanced. Reports of failing allocations are not progress.
+// findProgress records when the delivery last advanced. Reports from failing allocations do not count as progress.
 func (o *overview) findProgress(j *state.Job, g *state.TaskGroup, d *delivery) {
 	for _, path := range d.paths {
 		prefix, listed := strings.CutSuffix(path, "*")
@@ -92,7 +92,7 @@ func (o *overview) findProgress(j *state.Job, g *state.TaskGroup, d *delivery) {
 	d.failed = slices.ContainsFunc(d.stale, func(a *state.Alloc) bool { return !o.snap.VariablesChanged(a) })
 }
 
-// deliveryStep is the longest time that one allocation of a group may take to apply a variable and become healthy.
+// deliveryStep returns the longest time that one allocation of a group may take to apply a variable and become healthy.
 func deliveryStep(g *state.TaskGroup) time.Duration {
 	var wait time.Duration
 	for i := range g.Tasks {
@@ -116,15 +116,15 @@ func variableProblem(j *state.Job, d *delivery) state.Problem {
 	p := state.Problem{
 		Kind: state.ProblemVariable, Subject: subjectOf(j), Since: d.progress, Count: len(d.stale),
 		AllocID: d.stale[0].ID,
-		Why: "The update is making no progress: it waits until the group's other allocations are healthy and their " +
-			"nodes respond.",
-		Suggestions: []state.Suggested{{Text: "See which", Command: jobCommand("status", j)}},
+		Why: "The update is stalled: it is waiting for the group's other allocations to become healthy and " +
+			"for their nodes to respond.",
+		Suggestions: []state.Suggested{{Text: "View the allocations", Command: jobCommand("status", j)}},
 	}
-	who := "1 allocation has"
+	subject := "1 allocation has"
 	if p.Count > 1 {
-		who = fmt.Sprintf("%d allocations have", p.Count)
+		subject = fmt.Sprintf("%d allocations have", p.Count)
 	}
-	p.What = fmt.Sprintf("%s an old value of %s", who, strings.Join(paths[:min(len(paths), maxNamed)], ", "))
+	p.What = fmt.Sprintf("%s an old value of %s", subject, strings.Join(paths[:min(len(paths), maxNamed)], ", "))
 	if d.failed {
 		p.Why = "A template cannot be rendered with the current variables, so its file is out of date."
 	}

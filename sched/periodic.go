@@ -11,41 +11,42 @@ import (
 )
 
 const (
-	// launchBatch bounds the runs that one command starts: each is a new job.
+	// launchBatch limits the runs that one command starts. Each run is a new job.
 	launchBatch = 500
-	// clockError is by how much a schedule may be ahead of the date before that counts as a clock that was wrong: then
-	// it begins anew.
+	// clockError is how far a schedule may be ahead of the wall clock. Beyond that, the clock is assumed to have been
+	// wrong and the schedule restarts from the current time.
 	clockError = 24 * time.Hour
 )
 
-// Calendar is what Launches remembers from one pass to the next: when each periodic job is due. It is a cache: from the
-// zero Calendar, Launches looks at every job and comes to the same end.
+// Calendar caches the next launch time of each periodic job between calls of Launches. With the zero Calendar, Launches
+// scans all jobs and returns the same result.
 type Calendar struct {
 	cluster    string
 	generation uint64
 	index      uint64
 	date       int64
-	jobs       map[state.JobKey]timetable
-	due        *btree.BTreeG[dueJob] // by their dates
+	jobs       map[state.JobKey]parsedSchedule
+	due        *btree.BTreeG[dueJob] // ordered by launch time
 }
 
-// timetable is a job's schedule, read.
-type timetable struct {
-	of       *state.Periodic
+// parsedSchedule is the parsed schedule of a job.
+type parsedSchedule struct {
+	source   *state.Periodic
 	schedule *cron.Schedule
-	due      int64 // the next date, in nanoseconds since the Unix epoch
+	due      int64 // next launch, in Unix nanoseconds
 }
 
-// Launches says which periodic jobs are to start a run now: those of which a slot has come by date, which is what the
-// leader's wall clock shows. Of slots that were missed the latest counts. wake is the cluster time at which to look
-// again, 0 for never.
+// Launches returns the commands that start the periodic jobs that are due at date, the leader's wall clock time. If
+// several launches were missed, only the latest is started. wake is the cluster time at which to call Launches again,
+// or 0 for never.
 func (c *Calendar) Launches(snap *state.Snapshot, now, date int64) (cmds []state.Command, wake int64) {
 	c.advance(snap, date)
 	out := state.LaunchJobs{Term: snap.LeadTerm(), Time: now}
 	c.due.Scan(func(d dueJob) bool {
 		switch {
 		case d.at > date:
-			// Cluster time gains a nanosecond with each look: by itself, the next look would be that much too early.
+			// Cluster time gains a nanosecond with each pass. Without the margin, the wake-up would be that much too
+			// early.
 			wake = now + d.at - date + int64(time.Millisecond)
 			return false
 		case len(out.Launches) == launchBatch:
@@ -53,7 +54,7 @@ func (c *Calendar) Launches(snap *state.Snapshot, now, date int64) (cmds []state
 			return false
 		}
 		j := snap.Job(d.key.Namespace, d.key.ID)
-		if stops, wait := replaced(snap, j, now); wait {
+		if stops, wait := stopReplacedRuns(snap, j, now); wait {
 			cmds = append(cmds, stops...)
 			return true
 		}
@@ -70,8 +71,9 @@ func (c *Calendar) Launches(snap *state.Snapshot, now, date int64) (cmds []state
 	return cmds, wake
 }
 
-// replaced stops the active runs of a job whose next run takes their place, and reports whether it waits for them.
-func replaced(snap *state.Snapshot, j *state.Job, now int64) (stops []state.Command, wait bool) {
+// stopReplacedRuns stops the active runs of a job whose overlap policy is to replace them, and reports whether the next
+// run has to wait for them.
+func stopReplacedRuns(snap *state.Snapshot, j *state.Job, now int64) (stops []state.Command, wait bool) {
 	if j.Periodic.Overlap != state.OverlapReplace {
 		return nil, false
 	}
@@ -87,34 +89,37 @@ func replaced(snap *state.Snapshot, j *state.Job, now int64) (stops []state.Comm
 	return stops, wait
 }
 
-// followed is up to when a job's schedule was followed, in seconds since the Unix epoch.
-func followed(j *state.Job, date int64) int64 {
+// launchedUntil returns the time, in Unix seconds, up to which a job's schedule has been processed.
+func launchedUntil(j *state.Job, date int64) int64 {
 	if now := date / int64(time.Second); j.Runs.Until-now > int64(clockError/time.Second) {
 		return now
 	}
 	return j.Runs.Until
 }
 
-// advance brings the calendar up to a snapshot.
+// advance updates the calendar to a snapshot.
 func (c *Calendar) advance(snap *state.Snapshot, date int64) {
 	if c.due == nil || c.cluster != snap.ClusterID() || c.generation != snap.Generation() || c.index > snap.Index() ||
 		c.index < snap.DirtyFloor() || c.date-date > int64(time.Minute) {
-		*c = Calendar{jobs: map[state.JobKey]timetable{}, due: newIndex(func(a, b dueJob) int {
+		*c = Calendar{jobs: map[state.JobKey]parsedSchedule{}, due: newIndex(func(a, b dueJob) int {
 			return cmp.Or(cmp.Compare(a.at, b.at), compareKeys(a.key, b.key))
 		})}
 		for j := range snap.Jobs() {
-			c.enter(keyOf(j), j, date)
+			c.update(keyOf(j), j, date)
 		}
 	} else {
 		for k := range snap.JobsNewsSince(c.index) {
-			c.enter(k, snap.Job(k.Namespace, k.ID), date)
+			c.update(k, snap.Job(k.Namespace, k.ID), date)
 		}
 	}
-	c.cluster, c.generation, c.index, c.date = snap.ClusterID(), snap.Generation(), snap.Index(), date
+	c.cluster = snap.ClusterID()
+	c.generation = snap.Generation()
+	c.index = snap.Index()
+	c.date = date
 }
 
-// enter notes when a job is due next. A nil job is gone.
-func (c *Calendar) enter(key state.JobKey, j *state.Job, date int64) {
+// update records a job's next launch time. A nil job is removed.
+func (c *Calendar) update(key state.JobKey, j *state.Job, date int64) {
 	t, known := c.jobs[key]
 	if known {
 		c.due.Delete(dueJob{t.due, key})
@@ -123,14 +128,14 @@ func (c *Calendar) enter(key state.JobKey, j *state.Job, date int64) {
 	if j == nil || j.Stop || j.Periodic == nil || !j.Periodic.Enabled || j.Runs == nil {
 		return
 	}
-	if t.of != j.Periodic {
+	if t.source != j.Periodic {
 		schedule, err := j.Periodic.Schedule()
 		if err != nil {
-			return // of a version that reads schedules otherwise: it was valid when the job was registered
+			return // it was valid at registration, so another Drover version accepted it
 		}
-		t = timetable{of: j.Periodic, schedule: schedule}
+		t = parsedSchedule{source: j.Periodic, schedule: schedule}
 	}
-	next := t.schedule.Next(time.Unix(followed(j, date), 0))
+	next := t.schedule.Next(time.Unix(launchedUntil(j, date), 0))
 	if next.IsZero() {
 		return
 	}

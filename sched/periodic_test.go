@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// periodicOf reads cron="0 3 * * *;@hourly" zone=Europe/Berlin overlap=prohibit: the schedule of a job.
+// periodicOf parses a job's schedule: cron="0 3 * * *;@hourly" zone=Europe/Berlin overlap=prohibit.
 func periodicOf(j *state.Job, k, v string) {
 	if j.Periodic == nil {
 		j.Periodic = &state.Periodic{Enabled: true}
@@ -37,13 +37,13 @@ func (s *story) clock(date string) {
 	s.w.must(state.SetDates{Term: s.w.term, Ahead: time.Duration(at.UnixNano() - s.w.now), Time: s.w.now})
 }
 
-// launch starts what is due, and says when to look again.
+// launch starts the jobs that are due and prints the next launch time.
 func (s *story) launch() []string {
 	var out []string
 	for {
 		snap := s.w.snap()
 		date := snap.Date(s.w.now)
-		cmds, wake := s.dates.Launches(snap, s.w.now, date)
+		cmds, wake := s.calendar.Launches(snap, s.w.now, date)
 		if len(cmds) == 0 {
 			if wake != 0 {
 				next := time.Unix(0, date+wake-s.w.now).UTC()
@@ -69,8 +69,9 @@ func (s *story) launch() []string {
 	}
 }
 
-// TestLaunchesAcrossLeaders: whatever leaders remember, whose clocks differ and whose commands come late, twice or
-// never, only slots are launched, each once, and after a pass whose commands were applied nothing is due.
+// TestLaunchesAcrossLeaders uses leaders with stale calendars and skewed clocks, whose commands are delayed, duplicated
+// or lost. Only scheduled times may be launched, each at most once, and nothing may be due after a pass whose commands
+// were applied.
 func TestLaunchesAcrossLeaders(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(rt, Options{})
@@ -91,8 +92,8 @@ func TestLaunchesAcrossLeaders(t *testing.T) {
 		var late []state.Command
 		for range 300 {
 			w.now += int64(rapid.IntRange(1, 20).Draw(rt, "seconds")) * int64(time.Second)
-			who := rapid.IntRange(0, 2).Draw(rt, "leader")
-			cmds, _ := leaders[who].Launches(w.snap(), w.now, w.snap().Date(w.now)+int64(skew[who]))
+			leader := rapid.IntRange(0, 2).Draw(rt, "leader")
+			cmds, _ := leaders[leader].Launches(w.snap(), w.now, w.snap().Date(w.now)+int64(skew[leader]))
 			fate := rapid.SampledFrom([]string{"applied", "twice", "late", "lost"}).Draw(rt, "command")
 			switch fate {
 			case "twice":
@@ -102,7 +103,7 @@ func TestLaunchesAcrossLeaders(t *testing.T) {
 			case "lost":
 				cmds = nil
 			}
-			if rapid.IntRange(0, 9).Draw(rt, "the late come") == 0 {
+			if rapid.IntRange(0, 9).Draw(rt, "deliver delayed commands") == 0 {
 				cmds = append(late, cmds...)
 				late = nil
 				fate = "late"
@@ -111,9 +112,9 @@ func TestLaunchesAcrossLeaders(t *testing.T) {
 				w.must(cmd)
 			}
 			latest := schedule.Last(start, time.Unix(0, w.snap().Date(w.now)))
-			if until := w.snap().Job("default", "backup").Runs.Until; fate == "applied" && who == 0 &&
+			if until := w.snap().Job("default", "backup").Runs.Until; fate == "applied" && leader == 0 &&
 				!latest.IsZero() && until < latest.Unix() {
-				rt.Fatalf("launched up to %s, due is %s", time.Unix(until, 0), latest)
+				rt.Fatalf("launched up to %s, want %s", time.Unix(until, 0), latest)
 			}
 		}
 		end := time.Unix(0, w.snap().Date(w.now))
@@ -124,7 +125,7 @@ func TestLaunchesAcrossLeaders(t *testing.T) {
 		for run := range w.snap().RunsOf("default", "backup") {
 			runs++
 			if !slots[run.ID] {
-				rt.Fatalf("%s is no slot", run.ID)
+				rt.Fatalf("%s is not a scheduled time", run.ID)
 			}
 		}
 		if runs == 0 {

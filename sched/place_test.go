@@ -8,9 +8,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestBestIsBest: each allocation gets a node that scores as high as the best one that there is, whatever those before
-// took, and which nodes are avoided. The plain twin asks every node for every allocation.
-func TestBestIsBest(t *testing.T) {
+// TestSearchFindsBestNode checks that each allocation gets a node with the best score, regardless of earlier placements
+// and avoided nodes. The reference implementation scores every node for every allocation.
+func TestSearchFindsBestNode(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := &history{t: t, w: newWorld(t, Options{})}
 		for range rapid.IntRange(1, 40).Draw(t, "nodes") {
@@ -18,14 +18,14 @@ func TestBestIsBest(t *testing.T) {
 		}
 		for range rapid.IntRange(0, 3).Draw(t, "jobs before") {
 			h.w.register(h.randomJob())
-			h.w.settle()
+			h.w.converge()
 		}
 		j := h.randomJob()
 		for i := range j.TaskGroups {
 			j.TaskGroups[i].Count = rapid.IntRange(1, 30).Draw(t, "count")
 		}
-		p := alone(h.w.snap(), h.w.now, rapid.SampledFrom([]Algorithm{BinPack, Spread}).Draw(t, "algorithm"))
-		diff := diffJob(h.w.snap(), j, p.leaving, h.w.now)
+		p := newDryPass(h.w.snap(), h.w.now, rapid.SampledFrom([]Algorithm{BinPack, Spread}).Draw(t, "algorithm"))
+		diff := diffJob(h.w.snap(), j, p.evacuations, h.w.now)
 		out := p.prepare(diff)
 		for _, g := range out.groups {
 			h.randomAvoids(g.requests)
@@ -34,7 +34,7 @@ func TestBestIsBest(t *testing.T) {
 	})
 }
 
-// randomAvoids has some allocations avoid some nodes.
+// randomAvoids makes some requests avoid random nodes.
 func (h *history) randomAvoids(reqs []request) {
 	for i := range reqs {
 		for range rapid.SampledFrom([]int{0, 0, 0, 1, 5}).Draw(h.t, "avoids") {
@@ -43,32 +43,32 @@ func (h *history) randomAvoids(reqs []request) {
 	}
 }
 
-// checkSearch places allocations one after the other and has the plain twin judge each.
+// checkSearch places allocations one at a time and compares each choice with the reference implementation.
 func (h *history) checkSearch(s *search, reqs []request) {
-	group, nodes := s.ask.group.Name, len(s.fleet.nodes)
+	group, nodes := s.spec.group.Name, len(s.fleet.nodes)
 	for i, r := range reqs {
 		home := -1
-		if r.stop != nil && r.kind != missing {
+		if r.stop != nil && r.kind != requestMissing {
 			home = s.fleet.position(r.stop.NodeID)
-			s.presence.add(group, home, -1)
+			s.layout.add(group, home, -1)
 		}
 		_, best := s.slowBest(r)
 		slow, fits := make([]float64, nodes), make([]bool, nodes)
 		for n := range slow {
-			fits[n], slow[n] = s.possible(n), s.slowScore(r, n)
+			fits[n], slow[n] = s.feasible(n), s.slowScore(r, n)
 		}
-		s.presence.add(group, home, 1)
+		s.layout.add(group, home, 1)
 		pos := s.find(&r)
 		switch {
 		case pos < 0 && slices.Contains(fits, true):
-			h.t.Fatalf("allocation %d found no node, %v would do", i, fits)
+			h.t.Fatalf("allocation %d found no node; feasible nodes: %v", i, fits)
 		case pos < 0:
 			continue
 		case !fits[pos]:
-			h.t.Fatalf("allocation %d is on node %d, where it cannot be", i, pos)
+			h.t.Fatalf("allocation %d is on infeasible node %d", i, pos)
 		case slow[pos] < best-1e-9:
-			h.t.Fatalf("allocation %d is on node %d, which scores %v, the best %v: %v", i, pos, slow[pos], best, slow)
+			h.t.Fatalf("allocation %d is on node %d with score %v, want %v: %v", i, pos, slow[pos], best, slow)
 		}
-		s.take(pos, 1)
+		s.allocate(pos, 1)
 	}
 }

@@ -8,40 +8,41 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// A job that may preempt and finds no node with room takes the room of allocations of lower priority, on one node for
-// each of its own. Of all that would do, those end whose highest priority is lowest; of these the fewest, then those
-// of the lowest priorities, then those that free the least beyond what is needed. What is ending anyway frees its room
-// first. The new allocation is placed at once, and starts when all that is ending on its node has ended.
+// If a job may preempt and no node has capacity, each of its allocations evicts allocations of lower priority on one
+// node. Among all sufficient sets of victims, the scheduler picks the one with the lowest maximum priority, then the
+// fewest allocations, then the lowest sum of priorities, then the least excess resources. Resources of allocations that
+// are already stopping are used first. The new allocation is placed immediately, and starts once all stopping
+// allocations on its node have stopped.
 
-// prey is what has to end on a node for one more allocation.
-type prey struct {
-	pos    int
-	ends   []*state.Alloc
-	top    int     // the highest of their priorities, less than any for nothing
-	sum    int     // of their priorities
-	excess float64 // what they free beyond what is needed, in shares of the node
+// victims is a set of allocations on one node that must be evicted to place an allocation.
+type victims struct {
+	pos         int
+	allocs      []*state.Alloc
+	maxPriority int     // highest priority, or noPriority if the set is empty
+	prioritySum int     // sum of the priorities
+	excess      float64 // resources freed beyond the need, as fractions of the node
 }
 
-// better orders prey: the less that is lost, the better.
-func (p *prey) better(o *prey) bool {
+// better reports whether evicting v is less costly than evicting o, which may be nil.
+func (v *victims) better(o *victims) bool {
 	switch {
-	case o == nil || p.top != o.top:
-		return o == nil || p.top < o.top
-	case len(p.ends) != len(o.ends):
-		return len(p.ends) < len(o.ends)
-	case p.sum != o.sum:
-		return p.sum < o.sum
-	case p.excess != o.excess:
-		return p.excess < o.excess
+	case o == nil || v.maxPriority != o.maxPriority:
+		return o == nil || v.maxPriority < o.maxPriority
+	case len(v.allocs) != len(o.allocs):
+		return len(v.allocs) < len(o.allocs)
+	case v.prioritySum != o.prioritySum:
+		return v.prioritySum < o.prioritySum
+	case v.excess != o.excess:
+		return v.excess < o.excess
 	}
-	return p.pos < o.pos
+	return v.pos < o.pos
 }
 
 // mayPreempt reports whether the scheduler configuration lets jobs of this type preempt.
 func (p *pass) mayPreempt(job *state.Job) bool { return p.snap.Preemption().Allows(job.Type) }
 
-// preempt places what found no room on nodes where others make way. It reports whether the plan had room for that.
-func (p *pass) preempt(out *outcome, g *groupOutcome) (whole bool) {
+// preempt places a group's unplaced requests by evicting other allocations. It reports whether they fit into the plan.
+func (p *pass) preempt(out *outcome, g *groupOutcome) (complete bool) {
 	if len(g.unplaced) == 0 || !p.mayPreempt(out.diff.job) {
 		return true
 	}
@@ -49,13 +50,13 @@ func (p *pass) preempt(out *outcome, g *groupOutcome) (whole bool) {
 	g.unplaced = nil
 	for len(reqs) > 0 {
 		first := reqs[0]
-		n := slices.IndexFunc(reqs, func(r request) bool { return r.ask != first.ask || r.canary != first.canary })
+		n := slices.IndexFunc(reqs, func(r request) bool { return r.spec != first.spec || r.canary != first.canary })
 		if n < 0 {
 			n = len(reqs)
 		}
-		if first.kind != missing || out.diff.job.AllAtOnce && g.turn(&first) == 0 { // these were tried before
+		if first.kind != requestMissing || out.diff.job.AllAtOnce && g.batchOf(&first) == 0 { // already tried
 			g.unplaced = append(g.unplaced, reqs[:n]...)
-		} else if tried := p.preemptAlike(out, g, reqs[:n]); tried < n {
+		} else if tried := p.preemptBatch(out, g, reqs[:n]); tried < n {
 			g.unplaced = append(g.unplaced, reqs[tried:]...)
 			return false
 		}
@@ -64,14 +65,14 @@ func (p *pass) preempt(out *outcome, g *groupOutcome) (whole bool) {
 	return true
 }
 
-// preemptAlike is preempt for requests of one version of a group. It returns how many it has tried.
-func (p *pass) preemptAlike(out *outcome, g *groupOutcome, reqs []request) (tried int) {
-	s, h := g.searchFor(reqs[0].ask), p.hunter()
-	allocs := p.draft.allocs
-	bytes := p.draft.bytes + 3*recordBytes
+// preemptBatch is like preempt for requests of one version of a group. It returns the number of requests that it tried.
+func (p *pass) preemptBatch(out *outcome, g *groupOutcome, reqs []request) (tried int) {
+	s, pr := g.searchFor(reqs[0].spec), p.syncPreemptor()
+	allocs := p.builder.allocs
+	bytes := p.builder.bytes + 3*recordBytes
 	var placed []placement
 	for ; tried < len(reqs); tried++ {
-		if g.turns.admit(len(placed)+1) == len(placed) { // these took all turns
+		if g.batchLimit.admit(len(placed)+1) == len(placed) { // max_parallel is reached
 			g.unplaced = append(g.unplaced, reqs[tried:]...)
 			tried = len(reqs)
 			break
@@ -80,269 +81,270 @@ func (p *pass) preemptAlike(out *outcome, g *groupOutcome, reqs []request) (trie
 		if tried > 0 && r.shape() != reqs[tried-1].shape() {
 			bytes += recordBytes
 		}
-		if bytes += requestCost(s.ask, r) + nodeBytes + nodeIDBytes; !p.draft.holds(allocs, bytes) {
+		if bytes += requestCost(s.spec, r) + nodeBytes + nodeIDBytes; !p.builder.withinLimits(allocs, bytes) {
 			break
 		}
-		got := h.find(s, r)
+		got := pr.find(s, r)
 		if got == nil {
 			g.unplaced = append(g.unplaced, *r)
-			if !s.perSlot() { // the others would find no more
+			if !s.perSlot() { // the remaining requests would fail too
 				g.unplaced = append(g.unplaced, reqs[tried+1:]...)
 				tried = len(reqs)
 				break
 			}
 			continue
 		}
-		placed = append(placed, h.take(s, r, got, p.salt))
-		allocs += 1 + len(got.ends)
-		for _, a := range got.ends {
+		placed = append(placed, pr.allocate(s, r, got, p.salt))
+		allocs += 1 + len(got.allocs)
+		for _, a := range got.allocs {
 			bytes += stopCost(a, "")
 		}
 	}
-	p.draft.place(p.capacity.fleet, out.diff.job, s.ask, placed, false)
+	p.builder.place(p.capacity.fleet, out.diff.job, s.spec, placed, false)
 	g.placed = append(g.placed, placed...)
-	g.turns.free -= len(placed)
-	g.giveTurns()
+	g.batchLimit.free -= len(placed)
+	g.queueUnplaced()
 	return tried
 }
 
-// preemptWhole finds room for all of some requests by preemption, or reports false and changes nothing.
-func (p *pass) preemptWhole(out *outcome, g *groupOutcome, reqs []request) (placed []placement, all bool) {
+// preemptAtomic places all requests by preemption, or reports false and changes nothing.
+func (p *pass) preemptAtomic(out *outcome, g *groupOutcome, reqs []request) (placed []placement, all bool) {
 	if len(reqs) == 0 || !p.mayPreempt(out.diff.job) {
 		return nil, false
 	}
-	s, h := g.search, p.hunter()
-	before, bytes := slices.Clone(s.free), p.draft.bytes
+	s, pr := g.search, p.syncPreemptor()
+	before, bytes := slices.Clone(s.free), p.builder.bytes
 	for i := range reqs {
-		got := h.find(s, &reqs[i])
+		got := pr.find(s, &reqs[i])
 		if got == nil {
 			break
 		}
-		placed = append(placed, h.take(s, &reqs[i], got, p.salt))
-		for _, a := range got.ends {
+		placed = append(placed, pr.allocate(s, &reqs[i], got, p.salt))
+		for _, a := range got.allocs {
 			bytes += stopCost(a, "")
 		}
 	}
-	if len(placed) == len(reqs) && (p.draft.unbounded || bytes <= planBytes/2) {
+	if len(placed) == len(reqs) && (p.builder.unlimited || bytes <= planBytes/2) {
 		return placed, true
 	}
 	for _, r := range placed {
-		s.presence.add(s.ask.group.Name, r.pos, -1)
-		s.presence.quota.add(s.ask, s.fleet.nodes[r.pos].node, -1)
-		if r.names != nil {
-			s.given[r.pos] = slices.DeleteFunc(s.given[r.pos], func(g given) bool { return g.names == r.names })
+		s.layout.add(s.spec.group.Name, r.pos, -1)
+		s.layout.quota.add(s.spec, s.fleet.nodes[r.pos].node, -1)
+		if r.reserved != nil {
+			s.assigned[r.pos] = slices.DeleteFunc(s.assigned[r.pos], func(g assignment) bool {
+				return g.reservations == r.reserved
+			})
 		}
 	}
 	copy(s.free, before)
-	p.hunt = nil // it took them for ended
+	p.preemptor = nil // its record of evictions is now wrong
 	return nil, false
 }
 
-// couldPreempt reports whether there would be a node for the next allocation of a slot once the old one has stopped and
-// others have made way.
-func (p *pass) couldPreempt(s *search, m *mover) bool {
-	if !p.mayPreempt(m.to.job) {
+// couldPreempt reports whether preemption could place a replacement once its predecessor has stopped.
+func (p *pass) couldPreempt(s *search, rep *replacement) bool {
+	if !p.mayPreempt(rep.to.job) {
 		return false
 	}
-	h, r := p.hunter(), &request{index: m.old.Index, ask: m.to}
-	home := s.fleet.position(m.old.NodeID)
-	s.slot, s.replaces = r.index+1, m.old
+	pr, r := p.syncPreemptor(), &request{index: rep.old.Index, spec: rep.to}
+	home := s.fleet.position(rep.old.NodeID)
+	s.slot, s.replaces = r.index+1, rep.old
 	defer func() { s.replaces = nil }()
-	if home >= 0 && s.open(home) && s.fleet.nodes[home].node.Level >= 3 {
-		ends := allocsOf(h.below(m.to, home))
-		if s.ask.fits(h.cleared(s, home, append(ends, m.old))) {
+	if home >= 0 && s.eligible(home) && s.fleet.nodes[home].node.Level >= 3 {
+		evicted := allocsOf(pr.preemptible(rep.to, home))
+		if s.spec.fits(pr.afterEviction(s, home, append(evicted, rep.old))) {
 			return true
 		}
 	}
-	return h.find(s, r) != nil
+	return pr.find(s, r) != nil
 }
 
-// take gives an allocation the room of its prey.
-func (h *hunt) take(s *search, r *request, got *prey, salt uint64) placement {
+// allocate places a request using the resources of its victims.
+func (pr *preemptor) allocate(s *search, r *request, got *victims, salt uint64) placement {
 	s.slot = r.index + 1
-	there := h.cleared(s, got.pos, got.ends)
-	names := s.grant(s.ask, got.pos, there.ports, there.claims, salt+uint64(got.pos))
-	s.presence.add(s.ask.group.Name, got.pos, 1)
-	s.presence.quota.add(s.ask, s.fleet.nodes[got.pos].node, 1)
-	for _, a := range got.ends {
-		h.end(a)
+	node := pr.afterEviction(s, got.pos, got.allocs)
+	names := s.allocateAvoiding(s.spec, got.pos, node.ports, node.claims, salt+uint64(got.pos))
+	s.layout.add(s.spec.group.Name, got.pos, 1)
+	s.layout.quota.add(s.spec, s.fleet.nodes[got.pos].node, 1)
+	for _, a := range got.allocs {
+		pr.markStopped(a)
 	}
-	return placement{request: r, pos: got.pos, names: names, clears: true, evicts: got.ends}
+	return placement{request: r, pos: got.pos, reserved: names, preempts: true, evicts: got.allocs}
 }
 
-// hunt knows what runs on the nodes. It is begun when the first job that may preempt finds no room, and reads a node
-// when it is first asked about.
-type hunt struct {
-	snap     *state.Snapshot
-	fleet    *fleet
-	draft    *draft
-	seen     int             // records of the draft that are taken into account
-	ended    map[string]bool // allocations that the plan ends
-	nodes    []*tenants      // by place
-	surveyed bool            // all of them were read
-	stakes   map[*state.AllocGroup]*stake
-	reach    map[*state.Job]int // the highest priority that a version of a job may preempt
+// preemptor indexes the allocations on each node for preemption. It is created when the first job that may preempt
+// cannot be placed, and loads nodes on demand.
+type preemptor struct {
+	snap        *state.Snapshot
+	fleet       *fleet
+	builder     *planBuilder
+	seen        int             // number of plan records already processed
+	stopped     map[string]bool // allocations that the plan stops or evicts
+	nodes       []*nodeAllocs   // by node position
+	loadedAll   bool            // all nodes have been loaded
+	costs       map[*state.AllocGroup]*allocCost
+	maxPriority map[*state.Job]int // highest priority that each job version may preempt
 }
 
-// tenants are the allocations on a node that hold something.
-type tenants struct {
-	live   []tenant // lowest priority first
-	ending []*state.Alloc
-	leaves room // what is ending holds
+// nodeAllocs holds the allocations that use resources on a node.
+type nodeAllocs struct {
+	live     []nodeAlloc // lowest priority first
+	stopping []*state.Alloc
+	freeing  resources // total resources of the stopping allocations
 }
 
-type tenant struct {
+type nodeAlloc struct {
 	alloc *state.Alloc
-	*stake
+	*allocCost
 }
 
-// stake is what is the same for all allocations that share an AllocGroup.
-type stake struct {
-	room     room
-	priority int
+// allocCost holds the resources and priority shared by all allocations of an AllocGroup.
+type allocCost struct {
+	resources resources
+	priority  int
 }
 
-func newHunt(snap *state.Snapshot, f *fleet, d *draft) *hunt {
-	return &hunt{
-		snap: snap, fleet: f, draft: d, ended: map[string]bool{}, nodes: make([]*tenants, len(f.nodes)),
-		stakes: map[*state.AllocGroup]*stake{}, reach: map[*state.Job]int{},
+func newPreemptor(snap *state.Snapshot, f *fleet, builder *planBuilder) *preemptor {
+	return &preemptor{
+		snap: snap, fleet: f, builder: builder, stopped: map[string]bool{}, nodes: make([]*nodeAllocs, len(f.nodes)),
+		costs: map[*state.AllocGroup]*allocCost{}, maxPriority: map[*state.Job]int{},
 	}
 }
 
-// hunter is the hunt of the pass, as the plan stands now.
-func (p *pass) hunter() *hunt {
-	if p.hunt == nil {
-		p.hunt = newHunt(p.snap, p.capacity.fleet, p.draft)
+// syncPreemptor returns the pass's preemptor, updated to the current plan.
+func (p *pass) syncPreemptor() *preemptor {
+	if p.preemptor == nil {
+		p.preemptor = newPreemptor(p.snap, p.capacity.fleet, p.builder)
 	}
-	h := p.hunt
-	for ; h.seen < len(h.draft.plan.Records); h.seen++ {
-		rec := &h.draft.plan.Records[h.seen]
+	h := p.preemptor
+	for ; h.seen < len(h.builder.plan.Records); h.seen++ {
+		rec := &h.builder.plan.Records[h.seen]
 		for _, ref := range slices.Concat(rec.Stop, slices.Concat(rec.Evict...)) {
 			if a := h.snap.Alloc(ref.AllocID); a != nil {
-				h.end(a)
+				h.markStopped(a)
 			}
 		}
 	}
 	return h
 }
 
-// end notes that the plan ends an allocation.
-func (h *hunt) end(a *state.Alloc) {
-	if a.TerminalDesired() || !h.snap.Holds(a) || h.ended[a.ID] {
+// markStopped records that the plan stops an allocation.
+func (pr *preemptor) markStopped(a *state.Alloc) {
+	if a.TerminalDesired() || !pr.snap.Holds(a) || pr.stopped[a.ID] {
 		return
 	}
-	h.ended[a.ID] = true
-	pos := h.fleet.position(a.NodeID)
-	if pos < 0 || h.nodes[pos] == nil {
+	pr.stopped[a.ID] = true
+	pos := pr.fleet.position(a.NodeID)
+	if pos < 0 || pr.nodes[pos] == nil {
 		return
 	}
-	t := h.nodes[pos]
-	t.live = slices.DeleteFunc(t.live, func(o tenant) bool { return o.alloc == a })
-	t.ending = append(t.ending, a)
-	t.leaves = plus(t.leaves, heldBy(&a.Resources))
+	t := pr.nodes[pos]
+	t.live = slices.DeleteFunc(t.live, func(o nodeAlloc) bool { return o.alloc == a })
+	t.stopping = append(t.stopping, a)
+	t.freeing = plus(t.freeing, allocResources(&a.Resources))
 }
 
-// on reads a node.
-func (h *hunt) on(pos int) *tenants {
-	if t := h.nodes[pos]; t != nil {
+// allocsOn returns the allocations on a node, and loads them if necessary.
+func (pr *preemptor) allocsOn(pos int) *nodeAllocs {
+	if t := pr.nodes[pos]; t != nil {
 		return t
 	}
-	t := &tenants{}
-	h.nodes[pos] = t
-	for a := range h.snap.AllocsByNode(h.fleet.nodes[pos].node.ID) {
+	t := &nodeAllocs{}
+	pr.nodes[pos] = t
+	for a := range pr.snap.AllocsByNode(pr.fleet.nodes[pos].node.ID) {
 		if !a.TerminalClient() {
-			t.add(tenant{a, h.stakeOf(a)}, h.ended)
+			t.add(nodeAlloc{a, pr.costOf(a)}, pr.stopped)
 		}
 	}
-	slices.SortStableFunc(t.live, func(a, b tenant) int { return a.priority - b.priority })
+	slices.SortStableFunc(t.live, func(a, b nodeAlloc) int { return a.priority - b.priority })
 	return t
 }
 
-// survey reads all nodes at once, job by job: rows of one job stand together, which makes that several times faster.
-func (h *hunt) survey() {
-	if h.surveyed {
+// loadAll loads all nodes job by job. This is several times faster than node by node, because a job's rows are
+// adjacent.
+func (pr *preemptor) loadAll() {
+	if pr.loadedAll {
 		return
 	}
-	h.surveyed = true
+	pr.loadedAll = true
 	type job struct {
 		key      state.JobKey
 		priority int
 	}
 	var jobs []job
-	for k := range h.snap.JobsOfAllocs() {
-		jobs = append(jobs, job{k, h.snap.PriorityOf(k)})
+	for k := range pr.snap.JobsOfAllocs() {
+		jobs = append(jobs, job{k, pr.snap.PriorityOf(k)})
 	}
 	slices.SortStableFunc(jobs, func(a, b job) int { return a.priority - b.priority })
-	all := make([]tenant, 0, h.snap.AllocCount())
-	places := make([]int32, 0, h.snap.AllocCount())
-	count := make([]int, len(h.nodes))
+	all := make([]nodeAlloc, 0, pr.snap.AllocCount())
+	places := make([]int32, 0, pr.snap.AllocCount())
+	count := make([]int, len(pr.nodes))
 	at := map[*state.AllocNode]int32{}
 	for _, j := range jobs {
 		var group *state.AllocGroup
-		var of *stake
-		for a := range h.snap.AllocsByJob(j.key.Namespace, j.key.ID) {
+		var of *allocCost
+		for a := range pr.snap.AllocsByJob(j.key.Namespace, j.key.ID) {
 			if a.TerminalClient() {
 				continue
 			}
 			if a.AllocGroup != group {
-				group, of = a.AllocGroup, h.stakeOf(a)
+				group, of = a.AllocGroup, pr.costOf(a)
 			}
 			pos, known := at[a.AllocNode]
 			if !known {
-				pos = int32(h.fleet.position(a.NodeID))
+				pos = int32(pr.fleet.position(a.NodeID))
 				at[a.AllocNode] = pos
 			}
 			if pos >= 0 {
-				all = append(all, tenant{a, of})
+				all = append(all, nodeAlloc{a, of})
 				places = append(places, pos)
 				count[pos]++
 			}
 		}
 	}
-	nodes := make([]tenants, len(h.nodes))
-	live := make([]tenant, len(all))
+	nodes := make([]nodeAllocs, len(pr.nodes))
+	live := make([]nodeAlloc, len(all))
 	from := 0
 	for pos, n := range count {
 		nodes[pos].live, from = live[from:from:from+n], from+n
-		h.nodes[pos] = &nodes[pos]
+		pr.nodes[pos] = &nodes[pos]
 	}
 	for i, pos := range places {
-		h.nodes[pos].add(all[i], h.ended)
+		pr.nodes[pos].add(all[i], pr.stopped)
 	}
 }
 
-// add adds an allocation.
-func (t *tenants) add(o tenant, ended map[string]bool) {
+func (na *nodeAllocs) add(o nodeAlloc, ended map[string]bool) {
 	if o.alloc.TerminalDesired() || len(ended) > 0 && ended[o.alloc.ID] {
-		t.ending = append(t.ending, o.alloc)
-		t.leaves = plus(t.leaves, o.room)
+		na.stopping = append(na.stopping, o.alloc)
+		na.freeing = plus(na.freeing, o.resources)
 	} else {
-		t.live = append(t.live, o)
+		na.live = append(na.live, o)
 	}
 }
 
 func jobOf(a *state.Alloc) state.JobKey { return state.JobKey{Namespace: a.Namespace, ID: a.JobID} }
 
-func (h *hunt) stakeOf(a *state.Alloc) *stake {
-	s, known := h.stakes[a.AllocGroup]
+func (pr *preemptor) costOf(a *state.Alloc) *allocCost {
+	s, known := pr.costs[a.AllocGroup]
 	if !known {
-		s = &stake{heldBy(&a.Resources), h.snap.PriorityOf(jobOf(a))}
-		h.stakes[a.AllocGroup] = s
+		s = &allocCost{allocResources(&a.Resources), pr.snap.PriorityOf(jobOf(a))}
+		pr.costs[a.AllocGroup] = s
 	}
 	return s
 }
 
-// below are the allocations on a node that may end for one of a group.
-func (h *hunt) below(a *ask, pos int) []tenant {
-	most, known := h.reach[a.job]
-	if !known { // the version may be an older one, the priority is the job's
-		most = a.job.Priority - state.PreemptionLead
-		if j := h.snap.Job(a.job.Namespace, a.job.ID); j != nil {
+// preemptible returns the allocations on a node that the group may evict.
+func (pr *preemptor) preemptible(spec *groupSpec, pos int) []nodeAlloc {
+	most, known := pr.maxPriority[spec.job]
+	if !known { // use the job's current priority, even for an older version
+		most = spec.job.Priority - state.PreemptionLead
+		if j := pr.snap.Job(spec.job.Namespace, spec.job.ID); j != nil {
 			most = j.Priority - state.PreemptionLead
 		}
-		h.reach[a.job] = most
+		pr.maxPriority[spec.job] = most
 	}
-	live := h.on(pos).live
+	live := pr.allocsOn(pos).live
 	for i, o := range live {
 		if o.priority > most {
 			return live[:i]
@@ -351,35 +353,38 @@ func (h *hunt) below(a *ask, pos int) []tenant {
 	return live
 }
 
-// cleared is a node once what is ending there has ended, and some more.
-func (h *hunt) cleared(s *search, pos int, ends []*state.Alloc) *site {
-	return h.clear(*s.site(pos), s.ask, ends, s.promised(pos))
+// afterEviction returns a node as it will be once its stopping allocations and the evicted ones have stopped.
+func (pr *preemptor) afterEviction(s *search, pos int, evicted []*state.Alloc) *candidateNode {
+	return pr.simulateEviction(*s.candidateAt(pos), s.spec, evicted, s.reservedOn(pos))
 }
 
-// clear is cleared for a node as it is, given the ports, cores and devices that the pass has promised there.
-func (h *hunt) clear(after site, a *ask, ends []*state.Alloc, held names) *site {
-	t := h.on(after.pos)
-	after.room = plus(after.room, t.leaves)
-	for _, o := range ends {
-		after.room = plus(after.room, heldBy(&o.Resources))
+// simulateEviction implements afterEviction for a given node state. held lists the ports, cores and devices that the
+// pass has reserved on the node.
+func (pr *preemptor) simulateEviction(after candidateNode, spec *groupSpec, evicted []*state.Alloc,
+	held reservations) *candidateNode {
+	t := pr.allocsOn(after.pos)
+	after.available = plus(after.available, t.freeing)
+	for _, o := range evicted {
+		after.available = plus(after.available, allocResources(&o.Resources))
 	}
-	after.ends = slices.Concat(t.ending, ends)
-	if named := len(a.static) + a.dynamic + a.cores + len(a.devices); named == 0 || len(after.ends) == 0 {
+	after.stopped = slices.Concat(t.stopping, evicted)
+	if named := len(spec.staticPorts) + spec.dynamicPorts + spec.cores + len(spec.devices); named == 0 ||
+		len(after.stopped) == 0 {
 		return &after
 	}
-	// A port, core or device may be promised to one allocation while another still has it.
+	// A port, core or device may be reserved for one allocation while another still holds it.
 	of := &after.node.Resources
 	held.ports = append(held.ports, of.ReservedPorts...)
 	for _, o := range t.live {
-		if !slices.Contains(ends, o.alloc) {
-			held.add(names{portsOf(o.alloc), piecesOf(&o.alloc.Resources)})
+		if !slices.Contains(evicted, o.alloc) {
+			held.add(reservations{portsOf(o.alloc), coresAndDevicesOf(&o.alloc.Resources)})
 		}
 	}
-	after.ports, after.claims = (*state.PortSet)(nil).With(held.ports...), (*claims)(nil).with(of, held.pieces)
+	after.ports, after.claims = (*state.PortSet)(nil).With(held.ports...), (*claims)(nil).with(of, held.hardware)
 	return &after
 }
 
-// preempted says which allocations of a group ended for others and are not back.
+// preempted describes the allocations of a group that were preempted and have not been replaced.
 func (d *jobDiff) preempted(group string) (out []string) {
 	last := map[int]*state.Alloc{}
 	for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
@@ -395,24 +400,24 @@ func (d *jobDiff) preempted(group string) (out []string) {
 	return out
 }
 
-// preemptFlags are the flags that let a type of jobs preempt.
+// preemptFlags maps each job type to the flag that enables preemption for it.
 var preemptFlags = map[string]string{
 	state.JobTypeSystem: "--preempt-system-scheduler", state.JobTypeSysBatch: "--preempt-sysbatch-scheduler",
 	state.JobTypeBatch: "--preempt-batch-scheduler", state.JobTypeService: "--preempt-service-scheduler",
 }
 
-// wouldPreempt suggests to let jobs of this type preempt, where that is off and would help.
-func (p *pass) wouldPreempt(g *groupOutcome) []state.Suggestion {
-	job := g.ask.job
+// suggestPreemption suggests enabling preemption for the job's type if it is disabled and would help.
+func (p *pass) suggestPreemption(g *groupOutcome) []state.Suggestion {
+	job := g.spec.job
 	if p.mayPreempt(job) || p.snap.Level() < 3 || len(g.unplaced) == 0 {
 		return nil
 	}
-	s := g.searchFor(g.unplaced[0].ask)
-	h := p.hunter()
+	s := g.searchFor(g.unplaced[0].spec)
+	pr := p.syncPreemptor()
 	nodes := map[int]bool{}
 	for i := range g.unplaced {
-		for _, l := range h.leads(s, &g.unplaced[i]) {
-			if !nodes[l.pos] && h.suffices(s, l.pos, h.below(s.ask, l.pos)) {
+		for _, l := range pr.lowerBounds(s, &g.unplaced[i]) {
+			if !nodes[l.pos] && pr.suffices(s, l.pos, pr.preemptible(s.spec, l.pos)) {
 				nodes[l.pos] = true
 			}
 		}
@@ -423,7 +428,8 @@ func (p *pass) wouldPreempt(g *groupOutcome) []state.Suggestion {
 	if len(nodes) == 0 {
 		return nil
 	}
-	change := fmt.Sprintf("let %s jobs preempt work of lower priority: drover operator scheduler set-config %s",
+	change := fmt.Sprintf("allow %s jobs to preempt lower-priority allocations: drover operator scheduler "+
+		"set-config %s",
 		job.Type, preemptFlags[job.Type])
 	return []state.Suggestion{{Change: change, Nodes: len(nodes)}}
 }

@@ -19,8 +19,8 @@ func randomPreemption(t *rapid.T) *state.PreemptionConfig {
 	}
 }
 
-// checkVictims fails when a plan preempts what is not of lower priority, more than it needs, or anything although a
-// node has room.
+// checkVictims fails if a plan preempts an allocation whose priority is not low enough, preempts more than necessary,
+// or preempts although a node has capacity.
 func (h *history) checkVictims(s *state.Snapshot, plan *state.ApplyPlan) {
 	if plan == nil {
 		return
@@ -29,58 +29,59 @@ func (h *history) checkVictims(s *state.Snapshot, plan *state.ApplyPlan) {
 		for c, refs := range r.Evict {
 			j := s.Job(r.Namespace, r.JobID)
 			if len(refs) > 0 && !s.Preemption().Allows(j.Type) {
-				h.t.Fatalf("a %s job preempts, which is off", j.Type)
+				h.t.Fatalf("a %s job preempted although preemption is disabled", j.Type)
 			}
 			node := plan.Nodes[r.Node[c]].ID
 			for _, ref := range refs {
 				a := s.Alloc(ref.AllocID)
-				their := s.Job(a.Namespace, a.JobID)
-				if their != nil && !their.Stop && their.Priority+10 > j.Priority || a.NodeID != node ||
+				victimJob := s.Job(a.Namespace, a.JobID)
+				if victimJob != nil && !victimJob.Stop && victimJob.Priority+10 > j.Priority || a.NodeID != node ||
 					a.TerminalDesired() || a.TerminalClient() {
-					h.t.Fatalf("%s of priority %d is to end for job %s of %d", a.Name, s.PriorityOf(jobOf(a)), j.ID,
+					h.t.Fatalf("%s (priority %d) was preempted by job %s (priority %d)", a.Name, s.PriorityOf(jobOf(a)),
+						j.ID,
 						j.Priority)
 				}
 			}
 			if len(refs) > 0 && i == 0 && c == 0 && r.JobVersion == nil {
-				h.checkFull(s, j, &r, node)
+				h.checkPreemptionNeeded(s, j, &r, node)
 			}
 		}
 	}
 }
 
-// checkFull fails when the first allocation of a plan could have had a node without ending anything, or less. Room that
-// the job keeps for another one of its own does not count.
-func (h *history) checkFull(s *state.Snapshot, j *state.Job, r *state.PlanRecord, node string) {
-	p := alone(s, h.w.now, BinPack)
-	out := p.prepare(diffJob(s, j, p.leaving, h.w.now))
+// checkPreemptionNeeded fails if the first allocation of a plan could have been placed with fewer victims or none.
+// Resources that the job holds for one of its replacements do not count as free.
+func (h *history) checkPreemptionNeeded(s *state.Snapshot, j *state.Job, r *state.PlanRecord, node string) {
+	p := newDryPass(s, h.w.now, BinPack)
+	out := p.prepare(diffJob(s, j, p.evacuations, h.w.now))
 	for _, g := range out.groups {
-		if g.ask.group.Name != r.TaskGroup {
+		if g.spec.group.Name != r.TaskGroup {
 			continue
 		}
 		g.search.slot = r.Index[0] + 1
 		for pos, n := range p.capacity.fleet.nodes {
-			if (g.every == nil || n.node.ID == node) && g.search.possible(pos) && !mayKeep(s, j, n.node.ID) {
-				h.t.Fatalf("job %s preempts on %s, and %s has room", j.ID, node, n.node.ID)
+			if (g.system == nil || n.node.ID == node) && g.search.feasible(pos) && !mayHold(s, j, n.node.ID) {
+				h.t.Fatalf("job %s preempted on %s although %s has capacity", j.ID, node, n.node.ID)
 			}
 		}
 		pos := p.capacity.fleet.position(node)
 		for skip := range r.Evict[0] {
-			var ends []*state.Alloc
+			var evicted []*state.Alloc
 			for i, ref := range r.Evict[0] {
 				if i != skip {
-					ends = append(ends, s.Alloc(ref.AllocID))
+					evicted = append(evicted, s.Alloc(ref.AllocID))
 				}
 			}
-			if g.ask.fits(p.hunter().cleared(g.search, pos, ends)) {
-				h.t.Fatalf("job %s preempts %d allocations on %s, and would fit without the one at %d", j.ID,
+			if g.spec.fits(p.syncPreemptor().afterEviction(g.search, pos, evicted)) {
+				h.t.Fatalf("job %s preempted %d allocations on %s, but victim %d is unnecessary", j.ID,
 					len(r.Evict[0]), node, skip)
 			}
 		}
 	}
 }
 
-// mayKeep reports whether a job may keep room on a node for what follows an allocation that is ending there.
-func mayKeep(s *state.Snapshot, j *state.Job, node string) bool {
+// mayHold reports whether a job may be holding resources on a node for the replacement of a stopping allocation.
+func mayHold(s *state.Snapshot, j *state.Job, node string) bool {
 	for a := range s.AllocsByJob(j.Namespace, j.ID) {
 		if a.NodeID == node && a.TerminalDesired() && s.Holds(a) {
 			return true
@@ -89,7 +90,7 @@ func mayKeep(s *state.Snapshot, j *state.Job, node string) bool {
 	return false
 }
 
-// crowdedFleet has n nodes full of 20 allocations each, of jobs of several priorities.
+// crowdedFleet returns a world with n full nodes, each running 20 allocations of several priorities.
 func crowdedFleet(b *testing.B, n int) *world {
 	w := fleetWorld(b, n)
 	w.must(state.SetSchedulerConfig{Time: w.now, Config: state.SchedulerConfig{
@@ -103,26 +104,28 @@ func crowdedFleet(b *testing.B, n int) *world {
 			j.TaskGroups[0].Tasks[0].Resources = state.Resources{CPU: 800, MemoryMB: 3276}
 		}))
 	}
-	w.settle()
-	w.obey()
-	w.settle()
+	w.converge()
+	w.syncNodes()
+	w.converge()
 	return w
 }
 
-// cpuTime is what the process has used, however busy the machine is.
+// cpuTime returns the CPU time of the process, which does not depend on the machine's load.
 func cpuTime() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkPreempt is one look for room that others have to make, at 5,000 nodes with 100,000 allocations.
+// BenchmarkPreempt measures one search for victims among 5,000 nodes with 100,000 allocations.
 func BenchmarkPreempt(b *testing.B) {
 	w := crowdedFleet(b, 5000)
 	for name, change := range map[string]func(*state.TaskGroup){
-		"one ends":   func(g *state.TaskGroup) { g.Tasks[0].Resources = state.Resources{CPU: 700, MemoryMB: 3000} },
-		"three end":  func(g *state.TaskGroup) { g.Tasks[0].Resources = state.Resources{CPU: 2000, MemoryMB: 9000} },
-		"none helps": func(g *state.TaskGroup) { g.Tasks[0].Resources = state.Resources{CPU: 15000, MemoryMB: 60000} },
+		"one victim":    func(g *state.TaskGroup) { g.Tasks[0].Resources = state.Resources{CPU: 700, MemoryMB: 3000} },
+		"three victims": func(g *state.TaskGroup) { g.Tasks[0].Resources = state.Resources{CPU: 2000, MemoryMB: 9000} },
+		"infeasible": func(g *state.TaskGroup) {
+			g.Tasks[0].Resources = state.Resources{CPU: 15000, MemoryMB: 60000}
+		},
 	} {
 		b.Run(name, func(b *testing.B) {
 			j := job("high", func(j *state.Job) {
@@ -133,13 +136,13 @@ func BenchmarkPreempt(b *testing.B) {
 			f := newFleet(next)
 			begun := cpuTime()
 			for b.Loop() {
-				p := &pass{snap: next, now: w.now, leaving: f.leaving(), algorithm: BinPack,
-					capacity: newCapacity(f, w.now), draft: &draft{maxAllocs: 2000}}
-				out := p.prepare(diffJob(next, next.Job("default", "high"), p.leaving, w.now))
+				p := &pass{snap: next, now: w.now, evacuations: f.evacuations(), algorithm: BinPack,
+					capacity: newCapacity(f, w.now), builder: &planBuilder{maxAllocs: 2000}}
+				out := p.prepare(diffJob(next, next.Job("default", "high"), p.evacuations, w.now))
 				g := &out.groups[0]
 				g.unplaced = g.requests
 				p.preempt(&out, g)
-				if got := len(g.placed); (got == 0) != (name == "none helps") {
+				if got := len(g.placed); (got == 0) != (name == "infeasible") {
 					b.Fatalf("placed %d", got)
 				}
 			}

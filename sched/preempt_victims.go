@@ -8,278 +8,282 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Bounds of a search for prey. What they leave out may make a choice worse, never wrong.
+// Limits of the search for victims. Reaching them can make the choice suboptimal, but never invalid.
 const (
-	maxPreyTries = 2000 // steps on one node until what is found without choosing is good enough
-	maxPreyTies  = 100  // nodes that are looked at for a better one of as many
+	maxVictimTries = 2000 // steps per node before falling back to a greedy choice
+	maxVictimTies  = 100  // nodes examined whose lower bound ties with the best set
 )
 
-// noPriority is less than any.
+// noPriority is lower than every job priority.
 const noPriority = -1
 
-// lead is what is plain about a node: what has to end there has at least this top and this count.
-type lead struct{ pos, top, count int }
+// lowerBound is a cheap estimate for a node: any set of victims has at least this maximum priority and this size.
+type lowerBound struct{ pos, maxPriority, count int }
 
-// find chooses the node on which the least is lost for a request, nil when none will do.
-func (h *hunt) find(s *search, r *request) (best *prey) {
-	if s.presence.quota.exhausted(s.ask, s.replaces) {
+// find returns the least costly victims for a request on any node, or nil if preemption cannot place it.
+func (pr *preemptor) find(s *search, r *request) (best *victims) {
+	if s.layout.quota.exhausted(s.spec, s.replaces) {
 		return nil
 	}
 	s.slot = r.index + 1
-	leads := h.leads(s, r)
-	slices.SortFunc(leads, func(a, b lead) int {
-		return cmp.Or(cmp.Compare(a.top, b.top), cmp.Compare(a.count, b.count), cmp.Compare(a.pos, b.pos))
+	bounds := pr.lowerBounds(s, r)
+	slices.SortFunc(bounds, func(a, b lowerBound) int {
+		return cmp.Or(cmp.Compare(a.maxPriority, b.maxPriority), cmp.Compare(a.count, b.count),
+			cmp.Compare(a.pos, b.pos))
 	})
 	ties := 0
-	for _, l := range leads {
+	for _, l := range bounds {
 		if best != nil {
-			by := cmp.Or(cmp.Compare(l.top, best.top), cmp.Compare(l.count, len(best.ends)))
+			by := cmp.Or(cmp.Compare(l.maxPriority, best.maxPriority), cmp.Compare(l.count, len(best.allocs)))
 			if by == 0 {
 				ties++
 			}
-			if by > 0 || ties > maxPreyTies || len(best.ends) == 0 {
+			if by > 0 || ties > maxVictimTies || len(best.allocs) == 0 {
 				break
 			}
 		}
-		if got := h.stalk(s, l); got != nil && got.better(best) {
+		if got := pr.chooseVictims(s, l); got != nil && got.better(best) {
 			best = got
 		}
 	}
 	return best
 }
 
-// leads are the nodes that a request may go to, if enough ends there.
-func (h *hunt) leads(s *search, r *request) (out []lead) {
-	if e := s.presence.every[s.ask.group.Name]; e != nil {
-		if pos, there := e.at[r.index]; there {
-			if l, good := h.lead(s, pos); good {
+// lowerBounds returns the bounds of the nodes on which preemption might place a request.
+func (pr *preemptor) lowerBounds(s *search, r *request) (out []lowerBound) {
+	if e := s.layout.system[s.spec.group.Name]; e != nil {
+		if pos, ok := e.positions[r.index]; ok {
+			if l, possible := pr.lowerBoundOn(s, pos); possible {
 				out = append(out, l)
 			}
 		}
 		return out
 	}
-	h.survey()
+	pr.loadAll()
 	for pos := range s.free {
-		if l, good := h.lead(s, pos); good {
+		if l, possible := pr.lowerBoundOn(s, pos); possible {
 			out = append(out, l)
 		}
 	}
 	return out
 }
 
-// lead looks at a node by its room and the ports asked for by number. It reports false when that rules it out.
-func (h *hunt) lead(s *search, pos int) (l lead, good bool) {
-	if !s.open(pos) || s.fleet.nodes[pos].node.Level < 3 || s.keeps(pos) {
+// lowerBoundOn computes a node's bound from its resources and static ports. It reports false if they rule the node out.
+func (pr *preemptor) lowerBoundOn(s *search, pos int) (l lowerBound, good bool) {
+	if !s.eligible(pos) || s.fleet.nodes[pos].node.Level < 3 || s.hasHold(pos) {
 		return l, false
 	}
-	t := h.on(pos)
-	short := lacking(s.class(pos).want, plus(s.free[pos].room, t.leaves))
-	l = lead{pos: pos, top: noPriority}
-	may := h.below(s.ask, pos)
-	for i, o := range t.live {
-		if len(s.ask.static) == 0 {
+	allocs := pr.allocsOn(pos)
+	short := deficit(s.class(pos).required, plus(s.free[pos].available, allocs.freeing))
+	l = lowerBound{pos: pos, maxPriority: noPriority}
+	preemptible := pr.preemptible(s.spec, pos)
+	for i, o := range allocs.live {
+		if len(s.spec.staticPorts) == 0 {
 			break
 		}
-		if o.holdsPort(s.ask.static) {
-			if i >= len(may) {
+		if o.holdsPort(s.spec.staticPorts) {
+			if i >= len(preemptible) {
 				return l, false
 			}
-			short = lacking(short, o.room)
-			l.top = max(l.top, o.priority)
-			l.count = l.count + 1
+			short = deficit(short, o.resources)
+			l.maxPriority = max(l.maxPriority, o.priority)
+			l.count++
 		}
 	}
-	var freed, most room
-	for _, o := range may {
-		if within(short, freed) && o.priority > l.top {
+	var freed, largest resources
+	for _, o := range preemptible {
+		if fitsIn(short, freed) && o.priority > l.maxPriority {
 			break
 		}
-		if len(s.ask.static) == 0 || !o.holdsPort(s.ask.static) {
-			freed = plus(freed, o.room)
-			most = larger(most, o.room)
-			l.top = max(l.top, o.priority)
+		if len(s.spec.staticPorts) == 0 || !o.holdsPort(s.spec.staticPorts) {
+			freed = plus(freed, o.resources)
+			largest = maxResources(largest, o.resources)
+			l.maxPriority = max(l.maxPriority, o.priority)
 		}
 	}
-	l.count += short.inParts(most)
-	return l, within(short, freed)
+	l.count += short.minParts(largest)
+	return l, fitsIn(short, freed)
 }
 
-// lacking is what of an amount another one does not have.
-func lacking(want, has room) room {
-	return room{
+// deficit returns the amount by which want exceeds has in each resource.
+func deficit(want, has resources) resources {
+	return resources{
 		CPU: max(0, want.CPU-has.CPU), MemoryMB: max(0, want.MemoryMB-has.MemoryMB),
 		DiskMB: max(0, want.DiskMB-has.DiskMB),
 	}
 }
 
-func larger(a, b room) room {
-	return room{CPU: max(a.CPU, b.CPU), MemoryMB: max(a.MemoryMB, b.MemoryMB), DiskMB: max(a.DiskMB, b.DiskMB)}
+func maxResources(a, b resources) resources {
+	return resources{CPU: max(a.CPU, b.CPU), MemoryMB: max(a.MemoryMB, b.MemoryMB), DiskMB: max(a.DiskMB, b.DiskMB)}
 }
 
-// inParts is how many of a size it takes at least to make an amount of everything.
-func (r room) inParts(size room) int {
-	return max(parts(r.CPU, size.CPU), parts(r.MemoryMB, size.MemoryMB), parts(r.DiskMB, size.DiskMB))
+// minParts returns the minimum number of parts of the given size that cover r in every resource.
+func (r resources) minParts(size resources) int {
+	return max(ceilDiv(r.CPU, size.CPU), ceilDiv(r.MemoryMB, size.MemoryMB), ceilDiv(r.DiskMB, size.DiskMB))
 }
 
-// parts is how many of a size it takes at least to make an amount.
-func parts(amount, size int) int {
+// ceilDiv returns amount divided by size and rounded up, or 0 if either is not positive.
+func ceilDiv(amount, size int) int {
 	if amount <= 0 || size <= 0 {
 		return 0
 	}
 	return (amount + size - 1) / size
 }
 
-func (t *tenant) holdsPort(of []int) bool {
-	return slices.ContainsFunc(t.alloc.Ports, func(p state.AllocPort) bool { return slices.Contains(of, p.HostPort) })
+func (a *nodeAlloc) holdsPort(of []int) bool {
+	return slices.ContainsFunc(a.alloc.Ports, func(p state.AllocPort) bool { return slices.Contains(of, p.HostPort) })
 }
 
-// stalk chooses what has to end on a node, nil when nothing would do.
-func (h *hunt) stalk(s *search, l lead) *prey {
-	may := h.below(s.ask, l.pos)
+// chooseVictims returns the best victims on one node, or nil if no set suffices.
+func (pr *preemptor) chooseVictims(s *search, l lowerBound) *victims {
+	preemptible := pr.preemptible(s.spec, l.pos)
 	for n := 0; ; n++ {
-		for n < len(may) && (may[n].priority <= l.top || n > 0 && may[n].priority == may[n-1].priority) {
+		for n < len(preemptible) && (preemptible[n].priority <= l.maxPriority ||
+			n > 0 && preemptible[n].priority == preemptible[n-1].priority) {
 			n++
 		}
-		if h.suffices(s, l.pos, may[:n]) {
-			return h.choose(s, l, may[:n])
+		if pr.suffices(s, l.pos, preemptible[:n]) {
+			return pr.smallestSet(s, l, preemptible[:n])
 		}
-		if n == len(may) {
+		if n == len(preemptible) {
 			return nil
 		}
 	}
 }
 
-// suffices reports whether a request fits on a node once some of its allocations have ended.
-func (h *hunt) suffices(s *search, pos int, ends []tenant) bool {
-	return s.ask.fits(h.cleared(s, pos, allocsOf(ends)))
+// suffices reports whether a request fits on a node once the given allocations have stopped.
+func (pr *preemptor) suffices(s *search, pos int, evicted []nodeAlloc) bool {
+	return s.spec.fits(pr.afterEviction(s, pos, allocsOf(evicted)))
 }
 
-func allocsOf(some []tenant) []*state.Alloc {
-	out := make([]*state.Alloc, 0, len(some))
-	for _, o := range some {
+func allocsOf(allocs []nodeAlloc) []*state.Alloc {
+	out := make([]*state.Alloc, 0, len(allocs))
+	for _, o := range allocs {
 		out = append(out, o.alloc)
 	}
 	return out
 }
 
-// choice is the search for the smallest set of a node's allocations that suffices.
-type choice struct {
-	hunt   *hunt
-	search *search
-	pos    int
-	from   []tenant
-	short  room
-	alike  bool // allocations differ in nothing but their room and priority
-	tries  int
-	chosen []tenant
-	best   *prey
+// victimSearch searches for the smallest sufficient set of a node's allocations.
+type victimSearch struct {
+	preemptor       *preemptor
+	search          *search
+	pos             int
+	from            []nodeAlloc
+	deficit         resources
+	interchangeable bool // only resources and priority distinguish allocations
+	tries           int
+	chosen          []nodeAlloc
+	best            *victims
 }
 
-// choose finds the best of the smallest sets, given that all together suffice.
-func (h *hunt) choose(s *search, l lead, from []tenant) *prey {
-	a := s.ask
-	c := &choice{
-		hunt: h, search: s, pos: l.pos, from: from,
-		short: lacking(s.class(l.pos).want, plus(s.free[l.pos].room, h.on(l.pos).leaves)),
-		alike: len(a.static)+a.dynamic+a.cores+len(a.devices)+len(a.volumes) == 0,
+// smallestSet returns the best of the smallest sufficient subsets of from, which must suffice as a whole.
+func (pr *preemptor) smallestSet(s *search, l lowerBound, from []nodeAlloc) *victims {
+	spec := s.spec
+	vs := &victimSearch{
+		preemptor: pr, search: s, pos: l.pos, from: from,
+		deficit:         deficit(s.class(l.pos).required, plus(s.free[l.pos].available, pr.allocsOn(l.pos).freeing)),
+		interchangeable: len(spec.staticPorts)+spec.dynamicPorts+spec.cores+len(spec.devices)+len(spec.volumes) == 0,
 	}
-	var most room
+	var largest resources
 	for _, o := range from {
-		most = larger(most, o.room)
+		largest = maxResources(largest, o.resources)
 	}
-	for size := c.short.inParts(most); size <= len(from) && c.best == nil && c.tries < maxPreyTries; size++ {
-		c.pick(0, size, room{})
+	for size := vs.deficit.minParts(largest); size <= len(from) && vs.best == nil && vs.tries < maxVictimTries; size++ {
+		vs.pick(0, size, resources{})
 	}
-	if c.best == nil {
-		c.spare()
+	if vs.best == nil {
+		vs.greedy()
 	}
-	return c.best
+	return vs.best
 }
 
-// pick tries all sets that add so many allocations to those chosen.
-func (c *choice) pick(first, more int, freed room) {
-	if more == 0 {
-		if got := c.prey(freed); within(c.short, freed) && got.better(c.best) &&
-			c.hunt.suffices(c.search, c.pos, c.chosen) {
-			c.best = got
+// pick tries every set that extends the chosen allocations by remaining more, starting at first.
+func (vs *victimSearch) pick(first, remaining int, freed resources) {
+	if remaining == 0 {
+		if got := vs.current(freed); fitsIn(vs.deficit, freed) && got.better(vs.best) &&
+			vs.preemptor.suffices(vs.search, vs.pos, vs.chosen) {
+			vs.best = got
 		}
 		return
 	}
-	for i := first; i <= len(c.from)-more && c.tries < maxPreyTries; i++ {
-		o := c.from[i]
-		if c.alike && i > first && o.room == c.from[i-1].room && o.priority == c.from[i-1].priority {
+	for i := first; i <= len(vs.from)-remaining && vs.tries < maxVictimTries; i++ {
+		o := vs.from[i]
+		if vs.interchangeable && i > first && o.resources == vs.from[i-1].resources &&
+			o.priority == vs.from[i-1].priority {
 			continue
 		}
-		c.tries++
-		c.chosen = append(c.chosen, o)
-		c.pick(i+1, more-1, plus(freed, o.room))
-		c.chosen = c.chosen[:len(c.chosen)-1]
+		vs.tries++
+		vs.chosen = append(vs.chosen, o)
+		vs.pick(i+1, remaining-1, plus(freed, o.resources))
+		vs.chosen = vs.chosen[:len(vs.chosen)-1]
 	}
 }
 
-// spare takes all there is and leaves out what need not end, the most important first.
-func (c *choice) spare() {
-	c.chosen = slices.Clone(c.from)
-	for i := len(c.chosen) - 1; i >= 0; i-- {
-		if fewer := slices.Delete(slices.Clone(c.chosen), i, i+1); c.hunt.suffices(c.search, c.pos, fewer) {
-			c.chosen = fewer
+// greedy starts with all allocations and spares those that need not be evicted, highest priority first.
+func (vs *victimSearch) greedy() {
+	vs.chosen = slices.Clone(vs.from)
+	for i := len(vs.chosen) - 1; i >= 0; i-- {
+		if fewer := slices.Delete(slices.Clone(vs.chosen), i, i+1); vs.preemptor.suffices(vs.search, vs.pos, fewer) {
+			vs.chosen = fewer
 		}
 	}
-	var freed room
-	for _, o := range c.chosen {
-		freed = plus(freed, o.room)
+	var freed resources
+	for _, o := range vs.chosen {
+		freed = plus(freed, o.resources)
 	}
-	c.best = c.prey(freed)
+	vs.best = vs.current(freed)
 }
 
-// prey is what is chosen now.
-func (c *choice) prey(freed room) *prey {
-	out := &prey{pos: c.pos, top: noPriority, ends: allocsOf(c.chosen)}
-	for _, o := range c.chosen {
-		out.top = max(out.top, o.priority)
-		out.sum = out.sum + o.priority
+// current returns the chosen allocations as victims.
+func (vs *victimSearch) current(freed resources) *victims {
+	out := &victims{pos: vs.pos, maxPriority: noPriority, allocs: allocsOf(vs.chosen)}
+	for _, o := range vs.chosen {
+		out.maxPriority = max(out.maxPriority, o.priority)
+		out.prioritySum += o.priority
 	}
-	over := lacking(freed, c.short)
-	of := &c.search.fleet.nodes[c.pos].node.Resources
-	out.excess = share(over.CPU, of.CPU) + share(over.MemoryMB, of.MemoryMB) + share(over.DiskMB, of.DiskMB)
+	excess := deficit(freed, vs.deficit)
+	of := &vs.search.fleet.nodes[vs.pos].node.Resources
+	out.excess = fraction(excess.CPU, of.CPU) + fraction(excess.MemoryMB, of.MemoryMB) + fraction(excess.DiskMB,
+		of.DiskMB)
 	return out
 }
 
-// touched are the places of nodes on which others may make way now who could not before: something has changed there,
-// or a job that runs there has another priority.
-func (c Cursor) touched(snap *state.Snapshot, met bool, f *fleet) map[int]bool {
+// changedNodes returns the positions of the nodes on which preemption may have become possible, because the node or the
+// priority of a job on it has changed.
+func (c Cursor) changedNodes(snap *state.Snapshot, applied bool, f *fleet) map[int]bool {
 	out := map[int]bool{}
-	note := func(id string) {
+	add := func(id string) {
 		if pos := f.position(id); pos >= 0 {
 			out[pos] = true
 		}
 	}
 	nodes := snap.NodesDirtySince(c.index)
-	if met {
+	if applied {
 		nodes = snap.NodesNewsSince(c.index)
 	}
 	for id := range nodes {
-		note(id)
+		add(id)
 	}
 	for k := range snap.JobsDirtySince(c.index) {
 		if j := snap.Job(k.Namespace, k.ID); j == nil || j.JobModifyIndex > c.index {
 			for a := range snap.AllocsByJob(k.Namespace, k.ID) {
-				note(a.NodeID)
+				add(a.NodeID)
 			}
 		}
 	}
 	return out
 }
 
-// eachHunter calls yield with the jobs that may preempt and would find room on one of some nodes.
-func (a agenda) eachHunter(h *hunt, places map[int]bool, now int64, yield func(state.JobKey)) {
+// eachPreempting calls yield with each waiting job that could be placed on one of the nodes by preemption.
+func (q requeueSet) eachPreempting(pr *preemptor, places map[int]bool, now int64, yield func(state.JobKey)) {
 	nodes := slices.Sorted(maps.Keys(places))
-	a.hunters.Scan(func(k state.JobKey) bool {
-		m := a.get(k)
+	q.preempting.Scan(func(k state.JobKey) bool {
+		m := q.get(k)
 		for _, w := range m.unplaced {
 			if slices.ContainsFunc(nodes, func(pos int) bool {
-				home := !m.every || slices.Contains(w.homes, h.fleet.nodes[pos].node.ID)
-				return home && h.wouldFit(w.ask, pos, now)
+				home := !m.system || slices.Contains(w.nodes, pr.fleet.nodes[pos].node.ID)
+				return home && pr.wouldFit(w.spec, pos, now)
 			}) {
 				yield(k)
 				return true
@@ -289,16 +293,17 @@ func (a agenda) eachHunter(h *hunt, places map[int]bool, now int64, yield func(s
 	})
 }
 
-// wouldFit reports whether a node could take an allocation if all that may make way for it did.
-func (h *hunt) wouldFit(a *ask, pos int, now int64) bool {
-	n := site{vacancy: h.fleet.vacancy(pos), pos: pos, now: now}
+// wouldFit reports whether an allocation would fit on a node if all preemptible allocations were evicted.
+func (pr *preemptor) wouldFit(spec *groupSpec, pos int, now int64) bool {
+	n := candidateNode{freeNode: pr.fleet.nodeAt(pos), pos: pos, now: now}
 	if !n.ready() || n.node.Level < 3 {
 		return false
 	}
-	t := h.on(pos)
-	room, may := plus(n.room, t.leaves), h.below(a, pos)
-	for _, o := range may {
-		room = plus(room, o.room)
+	t := pr.allocsOn(pos)
+	available, preemptible := plus(n.available, t.freeing), pr.preemptible(spec, pos)
+	for _, o := range preemptible {
+		available = plus(available, o.resources)
 	}
-	return within(a.on(n.node), room) && a.suits(&n) && a.fits(h.clear(n, a, allocsOf(may), names{}))
+	return fitsIn(spec.resourcesOn(n.node), available) && spec.matchesClass(&n) &&
+		spec.fits(pr.simulateEviction(n, spec, allocsOf(preemptible), reservations{}))
 }

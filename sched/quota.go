@@ -8,18 +8,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// A quota is never exceeded, not even during a deployment. To the planner a full quota is like a full cluster: an
-// allocation that cannot start beside the one that it replaces starts after that one has stopped. Until then the freed
-// amount is reserved, so that a blocked job of the same namespace cannot take it.
+// A quota is never exceeded, not even during a deployment. The scheduler treats a full quota like a full cluster: a
+// replacement that cannot start alongside its predecessor starts after the predecessor has stopped. Until then the
+// freed amount is reserved, so that a blocked job in the same namespace cannot take it.
 
-// quotaLedger is the usage of a quota, including what the pass has placed.
+// quotaLedger tracks the usage of a quota, including the placements of the current pass.
 type quotaLedger struct {
 	usage    *state.QuotaUsage
-	reserved map[quotaGroup]state.QuotaAmount // for allocations that have stopped to be replaced
+	reserved map[quotaGroup]state.QuotaAmount // for replacements of stopped allocations
 	total    state.QuotaAmount                // the sum of reserved
 }
 
-// quotaGroup names a group of a job.
+// quotaGroup identifies a group of a job.
 type quotaGroup struct {
 	job  state.JobKey
 	name string
@@ -31,15 +31,15 @@ func newQuotaLedger(snap *state.Snapshot, q *state.Quota) *quotaLedger {
 		for _, a := range awaitingReplacement(snap, key) {
 			group := quotaGroup{key, a.TaskGroup}
 			amount := l.usage.AmountOf(&a.Resources)
-			l.reserved[group] = sumOf(l.reserved[group], amount)
-			l.total = sumOf(l.total, amount)
+			l.reserved[group] = addAmount(l.reserved[group], amount)
+			l.total = addAmount(l.total, amount)
 		}
 	}
 	return l
 }
 
-// sumOf adds b to a, which may be nil.
-func sumOf(a, b state.QuotaAmount) state.QuotaAmount {
+// addAmount adds b to a, which may be nil, and returns the result.
+func addAmount(a, b state.QuotaAmount) state.QuotaAmount {
 	if a == nil {
 		return slices.Clone(b)
 	}
@@ -49,16 +49,12 @@ func sumOf(a, b state.QuotaAmount) state.QuotaAmount {
 	return a
 }
 
-// awaitingReplacement returns the allocations of a job that the scheduler has stopped, that have ended, and whose
+// awaitingReplacement returns the allocations of a job that the scheduler has stopped, that have exited, and whose
 // slots are still empty.
 func awaitingReplacement(snap *state.Snapshot, key state.JobKey) []*state.Alloc {
 	job := snap.Job(key.Namespace, key.ID)
 	if job == nil || job.Stop || state.RunsToEnd(job.Type) || snap.AllocsOver(key) == 0 {
 		return nil
-	}
-	type slotKey struct {
-		group string
-		index int
 	}
 	last := map[slotKey]*state.Alloc{}
 	taken := map[slotKey]bool{}
@@ -76,14 +72,14 @@ func awaitingReplacement(snap *state.Snapshot, key state.JobKey) []*state.Alloc 
 	return out
 }
 
-// jobQuota is a quota as one job sees it. A nil jobQuota allows everything.
+// jobQuota applies a quota to one job. A nil jobQuota allows everything.
 type jobQuota struct {
 	pass           *pass
 	job            *state.Job
 	quota          *state.Quota
 	oversubscribed bool
-	ledger         *quotaLedger      // nil until it is needed: most jobs place nothing
-	kept           state.QuotaAmount // by which replacements will exceed the allocations that stop for them
+	ledger         *quotaLedger      // nil until needed, because most jobs place nothing
+	extra          state.QuotaAmount // by how much replacements will exceed their predecessors
 }
 
 // quotaOf returns the quota of a job, or nil.
@@ -112,18 +108,18 @@ func (q *jobQuota) usage() *state.QuotaUsage {
 	return q.ledger.usage
 }
 
-// amount is what an allocation counts on a node; with a nil node, the least that it counts on any.
-func (q *jobQuota) amount(a *ask, n *state.Node) state.QuotaAmount {
+// amount returns the quota usage of an allocation on a node. For a nil node it returns the minimum over all nodes.
+func (q *jobQuota) amount(spec *groupSpec, n *state.Node) state.QuotaAmount {
 	has := &state.NodeResources{}
 	if n != nil {
 		has = &n.Resources
 	}
-	return q.usage().AmountOn(a.group, has, q.oversubscribed)
+	return q.usage().AmountOn(spec.group, has, q.oversubscribed)
 }
 
-// shortage returns the first limit that keeps an allocation off a node, once the allocation it replaces has ended. Both
-// the node and the replaced allocation may be nil.
-func (q *jobQuota) shortage(a *ask, n *state.Node, replaced *state.Alloc) (short quotaShortage, found bool) {
+// shortage returns the first limit that an allocation on a node would exceed after replaced has stopped. Both n and
+// replaced may be nil.
+func (q *jobQuota) shortage(spec *groupSpec, n *state.Node, replaced *state.Alloc) (short quotaShortage, found bool) {
 	if q == nil {
 		return short, false
 	}
@@ -132,22 +128,22 @@ func (q *jobQuota) shortage(a *ask, n *state.Node, replaced *state.Alloc) (short
 	if replaced != nil && q.pass.snap.Holds(replaced) {
 		freed = u.AmountOf(&replaced.Resources)
 	}
-	// Groups with reservations ignore those of others, so that they cannot wait for each other.
-	if freed == nil && q.ledger.reserved[quotaGroup{keyOf(q.job), a.group.Name}] == nil {
+	// Groups with a reservation ignore the reservations of other groups, which prevents deadlock.
+	if freed == nil && q.ledger.reserved[quotaGroup{keyOf(q.job), spec.group.Name}] == nil {
 		reserved = q.ledger.total
 	}
-	for i, needs := range q.amount(a, n) {
+	for i, needs := range q.amount(spec, n) {
 		line := u.Lines[i]
-		line.Used += part(q.kept, i) + part(reserved, i) - part(freed, i)
+		line.Used += amountAt(q.extra, i) + amountAt(reserved, i) - amountAt(freed, i)
 		if !line.Allows(needs) {
 			line.Used = u.Lines[i].Used
-			return quotaShortage{quota: q.quota.Name, line: line, needs: needs, reserved: part(reserved, i)}, true
+			return quotaShortage{quota: q.quota.Name, line: line, needs: needs, reserved: amountAt(reserved, i)}, true
 		}
 	}
 	return short, false
 }
 
-func part(amount state.QuotaAmount, i int) int {
+func amountAt(amount state.QuotaAmount, i int) int {
 	if amount == nil {
 		return 0
 	}
@@ -155,49 +151,49 @@ func part(amount state.QuotaAmount, i int) int {
 }
 
 // exhausted reports whether the quota allows no further allocation of a group on any node.
-func (q *jobQuota) exhausted(a *ask, replaced *state.Alloc) bool {
-	_, short := q.shortage(a, nil, replaced)
+func (q *jobQuota) exhausted(spec *groupSpec, replaced *state.Alloc) bool {
+	_, short := q.shortage(spec, nil, replaced)
 	return short
 }
 
-// blocks reports whether the quota keeps a further allocation of a group off a node of the size of an allocation's.
-func (q *jobQuota) blocks(a *ask, beside *state.Alloc) bool {
+// blocks reports whether the quota prevents another allocation of a group on the node of an existing allocation.
+func (q *jobQuota) blocks(spec *groupSpec, existing *state.Alloc) bool {
 	if q == nil {
 		return false
 	}
-	_, short := q.shortage(a, q.pass.snap.Node(beside.NodeID), nil)
+	_, short := q.shortage(spec, q.pass.snap.Node(existing.NodeID), nil)
 	return short
 }
 
-// add counts allocations that the pass places on a node or, with a negative number, takes back.
-func (q *jobQuota) add(a *ask, n *state.Node, by int) {
+// add counts allocations that the pass places on a node. A negative delta undoes placements.
+func (q *jobQuota) add(spec *groupSpec, n *state.Node, delta int) {
 	if q != nil {
-		q.usage().Add(q.amount(a, n), by)
+		q.usage().Add(q.amount(spec, n), delta)
 	}
 }
 
-// keep sets aside what a replacement needs beyond the allocation that stops for it.
-func (q *jobQuota) keep(a *ask, n *state.Node, replaced *state.Alloc) {
+// reserve sets aside the quota that a replacement needs in addition to that of its predecessor.
+func (q *jobQuota) reserve(spec *groupSpec, n *state.Node, replaced *state.Alloc) {
 	if q == nil {
 		return
 	}
-	more := q.amount(a, n)
+	more := q.amount(spec, n)
 	for i, freed := range q.usage().AmountOf(&replaced.Resources) {
 		more[i] = max(0, more[i]-freed)
 	}
-	q.kept = sumOf(q.kept, more)
+	q.extra = addAmount(q.extra, more)
 }
 
-// quotaKey stands for a quota among the jobs that others wait for. No job has an empty namespace.
+// quotaKey returns a pseudo job key under which jobs wait for a quota. No real job has an empty namespace.
 func quotaKey(q *state.Quota) state.JobKey { return state.JobKey{ID: q.Name} }
 
-// eachWaitingForQuota calls yield with the jobs whose quota may have changed, in limit or in usage, since an index.
-func (a agenda) eachWaitingForQuota(snap *state.Snapshot, since uint64, yield func(state.JobKey)) {
-	if first, some := a.waits.Min(); !some || first.on.Namespace != "" {
+// eachWaitingForQuota calls yield with the waiting jobs whose quota limit or usage may have changed since an index.
+func (a requeueSet) eachWaitingForQuota(snap *state.Snapshot, since uint64, yield func(state.JobKey)) {
+	if first, ok := a.jobWaits.Min(); !ok || first.on.Namespace != "" {
 		return
 	}
 	if snap.QuotaRulesIndex() > since {
-		a.waits.Scan(func(w waits) bool {
+		a.jobWaits.Scan(func(w jobWait) bool {
 			if w.on.Namespace == "" {
 				yield(w.key)
 			}
@@ -214,66 +210,71 @@ func (a agenda) eachWaitingForQuota(snap *state.Snapshot, since uint64, yield fu
 	}
 }
 
-// makeQuotaRoom stops the old allocation of a slot whose canary does not fit into the quota beside it. The last
-// allocation that serves never stops for a canary. It reports whether the canary will fit.
-func (p *pass) makeQuotaRoom(out *outcome, g *groupOutcome, r request) bool {
-	q := out.presence.quota
-	if q == nil || g.every != nil {
+// freeQuotaForCanary stops a slot's old allocation if the quota does not allow a canary alongside it. It never stops
+// the last available allocation. It reports whether the canary will fit.
+func (p *pass) freeQuotaForCanary(out *outcome, g *groupOutcome, r request) bool {
+	q := out.layout.quota
+	if q == nil || g.system != nil {
 		return false
 	}
 	s := &g.slots[r.index]
-	if s.leaving != nil && q.blocks(r.ask, s.leaving) {
-		fits := g.fitsInstead(r.ask, s.leaving, p.salt)
+	if s.stopping != nil && q.blocks(r.spec, s.stopping) {
+		fits := g.fitsAfterStop(r.spec, s.stopping, p.salt)
 		if fits {
-			g.waits = append(g.waits, r)
+			g.awaitingStop = append(g.awaitingStop, r)
 		}
 		return fits
 	}
-	limit := min(g.ro.Canaries, len(g.slots)-1)
-	if len(s.live) != 1 || g.ro.Canaries > limit || out.diff.away[s.live[0]] || !q.blocks(r.ask, s.live[0]) {
+	limit := min(g.rollout.Canaries, len(g.slots)-1)
+	if len(s.live) != 1 || g.rollout.Canaries > limit || out.diff.unreachable[s.live[0]] ||
+		!q.blocks(r.spec, s.live[0]) {
 		return false
 	}
 	old := s.live[0]
-	if g.isReplacing(old) || !g.mayStop(out.diff, s, old, limit) || !g.fitsInstead(r.ask, old, p.salt) {
+	if g.isReplacing(old) || !g.mayStop(out.diff, s, old, limit) || !g.fitsAfterStop(r.spec, old, p.salt) {
 		return false
 	}
 	g.disrupt(out.diff, s, old)
-	r.beside = old
+	r.alongside = old
 	r.description = fmt.Sprintf("stopped to fit a canary into quota %q", q.quota.Name)
-	g.first = append(g.first, r)
-	p.draft.stop(out.diff.job, []stop{{old, r.description}})
+	g.stopFirst = append(g.stopFirst, r)
+	p.builder.stop(out.diff.job, []stop{{old, r.description}})
 	return true
 }
 
-// isReplacing reports whether the pass may stop an allocation for another reason than a canary.
+// isReplacing reports whether the pass may stop an allocation for a reason other than a canary.
 func (g *groupDiff) isReplacing(a *state.Alloc) bool {
-	return slices.ContainsFunc(g.movers, func(m mover) bool { return m.old == a }) ||
+	return slices.ContainsFunc(g.replacements, func(m replacement) bool { return m.old == a }) ||
 		slices.ContainsFunc(g.requests, func(r request) bool { return r.stop == a })
 }
 
-// fitsInstead reports whether some node takes an allocation once another has ended, and keeps the quota for it.
-func (g *groupOutcome) fitsInstead(a *ask, old *state.Alloc, salt uint64) bool {
-	s := g.searchFor(a)
-	s.ends, s.replaces = []*state.Alloc{old}, old
-	placed, _ := s.place([]request{{index: old.Index, ask: a}}, salt)
-	s.ends, s.replaces = nil, nil
-	for _, there := range placed {
-		g.giveBack(there)
-		s.presence.quota.keep(a, s.fleet.nodes[there.pos].node, old)
+// fitsAfterStop reports whether an allocation fits on some node once old has stopped, and if so reserves the quota for
+// it.
+func (g *groupOutcome) fitsAfterStop(spec *groupSpec, old *state.Alloc, salt uint64) bool {
+	s := g.searchFor(spec)
+	s.stopped, s.replaces = []*state.Alloc{old}, old
+	placed, _ := s.place([]request{{index: old.Index, spec: spec}}, salt)
+	s.stopped, s.replaces = nil, nil
+	for _, placement := range placed {
+		g.undo(placement)
+		s.layout.quota.reserve(spec, s.fleet.nodes[placement.pos].node, old)
 	}
 	return len(placed) > 0
 }
 
 // waitsForQuota reports whether only a change of the quota or its usage can help the unplaced requests of a version.
-func (g *groupOutcome) waitsForQuota(a *ask) bool {
-	replaces := func(r request) bool { return r.kind != missing || r.canary || cmp.Or(r.leaving, r.beside) != nil }
-	return len(g.waits) == 0 && g.search.presence.quota.exhausted(a, nil) && !slices.ContainsFunc(g.unplaced, replaces)
+func (g *groupOutcome) waitsForQuota(spec *groupSpec) bool {
+	replaces := func(r request) bool {
+		return r.kind != requestMissing || r.canary || cmp.Or(r.stopping, r.alongside) != nil
+	}
+	return len(g.awaitingStop) == 0 && g.search.layout.quota.exhausted(spec, nil) && !slices.ContainsFunc(g.unplaced,
+		replaces)
 }
 
 // surplus returns the allocations of a job that count against its quota, are stopping, and will not be replaced.
 func (p *pass) surplus(d *jobDiff) (out []*state.Alloc) {
-	if d.endingKnown {
-		return d.ending
+	if d.surplusCached {
+		return d.surplusCache
 	}
 	stops := map[*state.Alloc]bool{}
 	for _, s := range d.stops {
@@ -284,35 +285,35 @@ func (p *pass) surplus(d *jobDiff) (out []*state.Alloc) {
 			out = append(out, a)
 		}
 	}
-	d.ending, d.endingKnown = out, true
+	d.surplusCache, d.surplusCached = out, true
 	return out
 }
 
-// awaitsSurplus reports whether an allocation that its quota blocks fits once the job's surplus allocations have ended,
-// and keeps the quota for it. old is the allocation that it replaces, or nil.
+// awaitsSurplus reports whether an allocation that is blocked by its quota fits once the job's surplus allocations have
+// stopped, and if so reserves the quota for it. old is the allocation that it replaces, or nil.
 func (p *pass) awaitsSurplus(out *outcome, g *groupOutcome, r request, old *state.Alloc) bool {
-	q := out.presence.quota
-	if q == nil || g.every != nil || len(p.surplus(out.diff)) == 0 {
+	q := out.layout.quota
+	if q == nil || g.system != nil || len(p.surplus(out.diff)) == 0 {
 		return false
 	}
-	if _, short := q.shortage(r.ask, nil, old); !short {
+	if _, short := q.shortage(r.spec, nil, old); !short {
 		return false
 	}
 	u := q.usage()
 	var freed state.QuotaAmount
 	for _, a := range p.surplus(out.diff) {
-		freed = sumOf(freed, u.AmountOf(&a.Resources))
+		freed = addAmount(freed, u.AmountOf(&a.Resources))
 	}
 	u.Add(freed, -1)
 	defer u.Add(freed, 1)
 	if old != nil {
-		return g.fitsInstead(r.ask, old, p.salt)
+		return g.fitsAfterStop(r.spec, old, p.salt)
 	}
-	s := g.searchFor(r.ask)
-	placed, _ := s.place([]request{{index: r.index, ask: r.ask}}, p.salt)
-	for _, there := range placed {
-		g.giveBack(there)
-		q.kept = sumOf(q.kept, q.amount(r.ask, s.fleet.nodes[there.pos].node))
+	s := g.searchFor(r.spec)
+	placed, _ := s.place([]request{{index: r.index, spec: r.spec}}, p.salt)
+	for _, placement := range placed {
+		g.undo(placement)
+		q.extra = addAmount(q.extra, q.amount(r.spec, s.fleet.nodes[placement.pos].node))
 	}
 	return len(placed) > 0
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// setQuota limits the namespace default.
+// setQuota sets the quota of the default namespace.
 func (w *world) setQuota(r state.QuotaResources) {
 	w.must(state.PutQuota{Quota: &state.Quota{Name: "team", Limits: []state.QuotaLimit{{RegionLimit: r}}}, Time: w.now})
 	w.must(state.PutNamespace{Namespace: &state.Namespace{Name: "default", Quota: "team"}, Time: w.now})
 }
 
-// quota reads allocations=2 cpu=500 cores=1 mem=500 mem_max=900 device=gpu:1.
+// quota parses allocations=2 cpu=500 cores=1 mem=500 mem_max=900 device=gpu:1.
 func (s *story) quota(args map[string]string) {
 	r := state.QuotaResources{
 		Allocations: number(s.t, args["allocations"]), CPU: number(s.t, args["cpu"]), Cores: number(s.t, args["cores"]),
@@ -44,10 +44,10 @@ func checkQuota(t *rapid.T, before, after *state.Snapshot) {
 	if q == nil {
 		return
 	}
-	was := before.QuotaUsage(q).Lines
+	prev := before.QuotaUsage(q).Lines
 	for i, l := range after.QuotaUsage(q).Lines {
-		if !was[i].Allows(l.Used - was[i].Used) {
-			t.Fatalf("%s grew from %d to %d, the limit is %d", l.Resource, was[i].Used, l.Used, l.Limit)
+		if !prev[i].Allows(l.Used - prev[i].Used) {
+			t.Fatalf("%s grew from %d to %d, the limit is %d", l.Resource, prev[i].Used, l.Used, l.Limit)
 		}
 	}
 }
@@ -85,13 +85,13 @@ func TestUpdateFillsQuota(t *testing.T) {
 			s.pass(0)
 			checkQuota(rt, before, w.snap())
 			if up := w.snap().AllocsServing(keyOf(w.snap().Job("default", "web"))); count-up > max(parallel, canaries) {
-				rt.Fatalf("only %d of %d serve: %s", up, count, s.serving())
+				rt.Fatalf("only %d of %d allocations are healthy: %s", up, count, s.availability())
 			}
 			w.now += int64(time.Second)
-			w.live()
+			w.tick()
 		}
 		want := fmt.Sprintf("web: %d serve (%d of version 1); version 1 is successful", count, count)
-		if got := s.serving(); !strings.Contains(got, want) {
+		if got := s.availability(); !strings.Contains(got, want) {
 			rt.Fatalf("got %q, want %q", got, want)
 		}
 	})

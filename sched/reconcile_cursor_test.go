@@ -14,15 +14,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestACursorEndsWithItsHistory: after a restore, a change of term, or so many removals that the marks of some were
-// forgotten, everything is looked at again.
-func TestACursorEndsWithItsHistory(t *testing.T) {
+// TestCursorInvalidation checks that a cursor is discarded after a restore, a change of term, or any other break in its
+// history.
+func TestCursorInvalidation(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.node("a")
 	w.register(job("web"))
-	w.settle()
-	if !w.cur.continues(w.snap()) {
-		t.Fatal("a cursor does not continue its own history")
+	w.converge()
+	if !w.cur.validFor(w.snap()) {
+		t.Fatal("the cursor is not valid for its own history")
 	}
 	for name, change := range map[string]func(*Cursor){
 		"another cluster":  func(c *Cursor) { c.cluster = "other" },
@@ -33,8 +33,8 @@ func TestACursorEndsWithItsHistory(t *testing.T) {
 	} {
 		c := w.cur
 		change(&c)
-		if c.continues(w.snap()) {
-			t.Errorf("%s: the cursor is taken to continue", name)
+		if c.validFor(w.snap()) {
+			t.Errorf("%s: the cursor is still valid", name)
 		}
 	}
 
@@ -43,40 +43,40 @@ func TestACursorEndsWithItsHistory(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.must(state.StopJob{Namespace: "default", JobID: "web", Time: w.now})
-	w.settle()
+	w.converge()
 	if err := w.store.Restore(&saved); err != nil {
 		t.Fatal(err)
 	}
-	if w.cur.continues(w.snap()) {
-		t.Error("after a restore the cursor is taken to continue")
+	if w.cur.validFor(w.snap()) {
+		t.Error("the cursor is still valid after a restore")
 	}
 	if plan, _, _ := w.pass(); plan != nil {
-		t.Errorf("the restored state needs nothing: %v", planLines(w.snap(), plan))
+		t.Errorf("unexpected plan for the restored state: %v", planLines(w.snap(), plan))
 	}
 }
 
-// TestACursorMayBeUsedTwice: what a pass returned, and what it was given, stay as they are.
-func TestACursorMayBeUsedTwice(t *testing.T) {
+// TestCursorIsReusable checks that later passes do not modify a cursor.
+func TestCursorIsReusable(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.node("a")
 	w.register(job("web", func(j *state.Job) { j.TaskGroups[0].Count = 2 }))
 	w.register(job("huge", func(j *state.Job) { j.TaskGroups[0].Tasks[0].Resources.MemoryMB = 9999 }))
-	w.settle()
+	w.converge()
 	old := w.cur
-	marks, nodes := old.agenda.marks.Len(), old.fleet.nodes[0]
+	marks, nodes := old.requeue.entries.Len(), old.fleet.nodes[0]
 	w.node("b")
 	w.register(job("huge", func(j *state.Job) { j.TaskGroups[0].Tasks[0].Resources.MemoryMB = 100 }))
-	w.settle()
-	if old.agenda.marks.Len() != marks || len(old.fleet.nodes) != 1 || old.fleet.nodes[0] != nodes {
-		t.Fatal("a cursor that was handed out has changed")
+	w.converge()
+	if old.requeue.entries.Len() != marks || len(old.fleet.nodes) != 1 || old.fleet.nodes[0] != nodes {
+		t.Fatal("a returned cursor was modified")
 	}
 	w.cur = old
-	if n := w.settle(); n != 0 {
-		t.Fatalf("an old cursor sees %d passes of work, there is none", n)
+	if n := w.converge(); n != 0 {
+		t.Fatalf("an old cursor produced %d plans, want 0", n)
 	}
 }
 
-func TestGarbageIsCollectedInBoundedSteps(t *testing.T) {
+func TestGarbageIsCollectedInBatches(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.node("a", func(n *state.Node) {
 		n.Resources = state.NodeResources{CPU: 1 << 20, MemoryMB: 1 << 20, DiskMB: 1 << 22}
@@ -86,7 +86,7 @@ func TestGarbageIsCollectedInBoundedSteps(t *testing.T) {
 		j.TaskGroups[0].Count = 2500
 		j.TaskGroups[0].Tasks[0].Resources = state.Resources{CPU: 1, MemoryMB: 10}
 	}))
-	w.settle()
+	w.converge()
 	for a := range w.snap().Allocs() {
 		w.report(a, state.ClientComplete)
 	}
@@ -101,22 +101,23 @@ func TestGarbageIsCollectedInBoundedSteps(t *testing.T) {
 			t.Fatalf("%d rows in one command", n)
 		}
 		if steps == 0 && wake != w.now {
-			t.Error("there is more to collect, and nobody is told")
+			t.Error("no wake-up was requested although rows are left")
 		}
 		w.must(cmds[0])
-		if n := w.settle(); n != 0 {
-			t.Fatal("what was complete is run again")
+		if n := w.converge(); n != 0 {
+			t.Fatal("completed allocations were run again")
 		}
 		steps++
 	}
 	if steps != 2 || w.snap().AllocCount() != 0 || w.snap().JobCount() != 0 {
-		t.Errorf("after %d steps there are %d allocations and %d jobs", steps, w.snap().AllocCount(),
+		t.Errorf("after %d steps, %d allocations and %d jobs remain", steps, w.snap().AllocCount(),
 			w.snap().JobCount())
 	}
 }
 
-// TestEndedCopiesOfOneJobAreBounded, however young they are: an allocation that fails for ever must not fill the state.
-func TestEndedCopiesOfOneJobAreBounded(t *testing.T) {
+// TestTerminalAllocsPerJobAreLimited checks that an allocation that keeps failing cannot fill the state, even within
+// the retention period.
+func TestTerminalAllocsPerJobAreLimited(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.node("a")
 	w.register(job("web", func(j *state.Job) {
@@ -124,14 +125,14 @@ func TestEndedCopiesOfOneJobAreBounded(t *testing.T) {
 			DelayFunction: state.DelayConstant}
 	}))
 	for range 150 {
-		w.settle()
+		w.converge()
 		w.report(w.latest("web.web[0]"), state.ClientFailed)
 		w.now += int64(5 * time.Second)
 	}
-	w.settle()
+	w.converge()
 	cmds, _ := Garbage(w.snap(), w.now)
 	if len(cmds) != 1 {
-		t.Fatal("nothing is collected")
+		t.Fatal("nothing was collected")
 	}
 	w.must(cmds[0])
 	if got, want := w.snap().AllocCount(), garbagePerJob+1; got != want {
@@ -139,17 +140,17 @@ func TestEndedCopiesOfOneJobAreBounded(t *testing.T) {
 	}
 }
 
-func TestGarbageNowTakesWhatIsYoung(t *testing.T) {
+func TestGarbageNowIgnoresRetention(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.node("a")
 	for _, name := range []string{"done", "runs"} {
 		w.register(job(name, func(j *state.Job) { j.Type = state.JobTypeBatch }))
 	}
-	w.settle()
+	w.converge()
 	w.report(w.latest("done.done[0]"), state.ClientComplete)
 	w.report(w.latest("runs.runs[0]"), state.ClientRunning)
 	if cmds, _ := Garbage(w.snap(), w.now); len(cmds) != 0 {
-		t.Fatalf("young rows are collected: %+v", cmds)
+		t.Fatalf("rows were collected within the retention period: %+v", cmds)
 	}
 	before := w.snap().LatestTime()
 	for _, cmd := range GarbageNow(w.snap(), w.now) {
@@ -159,15 +160,15 @@ func TestGarbageNowTakesWhatIsYoung(t *testing.T) {
 		t.Errorf("%d jobs and %d allocations are left", s.JobCount(), s.AllocCount())
 	}
 	if now := w.snap().LatestTime(); now > max(before, w.now) {
-		t.Error("the cluster's time went ahead")
+		t.Error("GarbageNow advanced the cluster time")
 	}
 	if cmds := GarbageNow(w.snap(), w.now); len(cmds) != 0 {
-		t.Errorf("it does not come to an end: %+v", cmds)
+		t.Errorf("a second collection returned %+v", cmds)
 	}
 }
 
-// TestTheMostImportantIsFirst: what is left to do and what changed come in one order, each job once.
-func TestTheMostImportantIsFirst(t *testing.T) {
+// TestJobsAreOrderedByPriority checks that pending and changed jobs are merged in priority order, without duplicates.
+func TestJobsAreOrderedByPriority(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t, Options{})
 		w.pass()
@@ -179,7 +180,7 @@ func TestTheMostImportantIsFirst(t *testing.T) {
 			}
 			register()
 			if rapid.Bool().Draw(t, "left") {
-				w.cur.agenda.setPending(state.JobKey{Namespace: "default", ID: fmt.Sprintf("j%d", i)})
+				w.cur.requeue.setPending(state.JobKey{Namespace: "default", ID: fmt.Sprintf("j%d", i)})
 				if rapid.Bool().Draw(t, "changed") {
 					register()
 				}
@@ -190,13 +191,13 @@ func TestTheMostImportantIsFirst(t *testing.T) {
 			return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.CreateIndex, b.CreateIndex))
 		})
 		if _, got := w.cur.advance(w.snap(), w.now); !slices.Equal(got, want) {
-			t.Fatalf("%d jobs came, or in another order than the %d that there are", len(got), len(want))
+			t.Fatalf("got %d jobs, want %d in priority order", len(got), len(want))
 		}
 	})
 }
 
-// trickleWorld has so many jobs of so many allocations each, all placed, and their nodes' word that they run in
-// batches, in random order.
+// trickleWorld places the given number of jobs with count allocations each. It also returns node reports that mark the
+// allocations as running, shuffled and split into batches.
 func trickleWorld(tb testing.TB, jobs, count, batches int) (w *world, reports [][]state.NodeReport) {
 	w = fleetWorld(tb, 1000)
 	for i := range jobs {
@@ -211,7 +212,7 @@ func trickleWorld(tb testing.TB, jobs, count, batches int) (w *world, reports []
 		})
 		w.store.ApplyCommand(w.index, w.term, state.RegisterJob{Time: w.now, Job: j})
 	}
-	w.settle()
+	w.converge()
 	var all []*state.Alloc
 	for a := range w.snap().Allocs() {
 		all = append(all, a)
@@ -230,12 +231,13 @@ func trickleWorld(tb testing.TB, jobs, count, batches int) (w *world, reports []
 	return w, reports
 }
 
-// TestRunningIsNoNews: that allocations run makes no job be looked at again, unless allocations of it wait for that.
-func TestRunningIsNoNews(t *testing.T) {
+// TestRunningReportDoesNotRequeue checks that a report of running allocations triggers an evaluation only for jobs that
+// are waiting for it.
+func TestRunningReportDoesNotRequeue(t *testing.T) {
 	w, reports := trickleWorld(t, 3, 20, 4)
 	for i, nodes := range reports {
 		if i == 1 {
-			w.register(job("job1", func(j *state.Job) { // a new version: one allocation after the other
+			w.register(job("job1", func(j *state.Job) { // a new version starts a rolling update
 				g := &j.TaskGroups[0]
 				*g = *w.snap().Job("default", "job1").Group("job1")
 				g.Tasks = slices.Clone(g.Tasks)
@@ -253,8 +255,8 @@ func TestRunningIsNoNews(t *testing.T) {
 			want = nil
 		}
 		if !slices.Equal(names, want) {
-			t.Errorf("after report %d jobs %v are looked at, want %v", i, names, want)
+			t.Errorf("after report %d, jobs %v are evaluated, want %v", i, names, want)
 		}
-		w.settle()
+		w.converge()
 	}
 }

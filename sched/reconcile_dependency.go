@@ -6,64 +6,64 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// hold is something that a group waits for before it starts.
-type hold struct {
-	what string // "waits for job db to be healthy"
-	why  string // how that stands: "0 of 1"
+// unmetDependency is a dependency that keeps a group from starting.
+type unmetDependency struct {
+	summary  string // "waits for job db to be healthy"
+	progress string // such as "0 of 1"
 }
 
-// String is the hold in one sentence.
-func (h hold) String() string { return h.what + ": " + h.why }
+// String describes the dependency and its progress.
+func (u unmetDependency) String() string { return u.summary + ": " + u.progress }
 
-// holdsOn are the dependencies of a group that are not there yet. They hold back its start only: who asks has seen that
-// nothing of the group was placed since its job was started.
-func holdsOn(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) (out []hold) {
+// unmetDependencies returns the dependencies of a group that are not satisfied. They delay only the first start, so the
+// caller must check that the group has had no allocation since its job was started.
+func unmetDependencies(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) (out []unmetDependency) {
 	for _, d := range job.Dependencies(g) {
-		if why := unmet(snap, job, d); why != "" {
-			out = append(out, hold{waitingFor(job, d), why})
+		if reason := dependencyProgress(snap, job, d); reason != "" {
+			out = append(out, unmetDependency{describeDependency(job, d), reason})
 		}
 	}
 	return out
 }
 
-func waitingFor(job *state.Job, d state.Dependency) string {
-	what := fmt.Sprintf("job %s", d.On(job))
+func describeDependency(job *state.Job, d state.Dependency) string {
+	target := fmt.Sprintf("job %s", d.On(job))
 	switch {
 	case d.On(job) == job.ID:
-		what = fmt.Sprintf("group %s", d.Group)
+		target = fmt.Sprintf("group %s", d.Group)
 	case d.Group != "":
-		what = fmt.Sprintf("group %s of job %s", d.Group, d.Job)
+		target = fmt.Sprintf("group %s of job %s", d.Group, d.Job)
 	}
-	state := map[string]string{
+	goal := map[string]string{
 		state.DependsStarted: "to start", state.DependsHealthy: "to be healthy", state.DependsCompleted: "to complete",
 	}[d.Condition]
-	return fmt.Sprintf("waits for %s %s", what, state)
+	return fmt.Sprintf("waits for %s %s", target, goal)
 }
 
-// unmet says how far a dependency is, "" when it is there.
-func unmet(snap *state.Snapshot, job *state.Job, d state.Dependency) string {
+// dependencyProgress describes the progress of a dependency, or returns "" if it is satisfied.
+func dependencyProgress(snap *state.Snapshot, job *state.Job, d state.Dependency) string {
 	on := snap.Job(job.Namespace, d.On(job))
 	switch {
 	case on == nil:
-		return "it does not exist yet"
+		return "the job does not exist yet"
 	case on.Stop:
-		return "it is stopped"
+		return "the job is stopped"
 	case d.Group != "" && on.Group(d.Group) == nil:
-		return "the job has no such group"
+		return "the group does not exist"
 	}
-	count := inItsSlots
+	count := countBySlot
 	if state.OnEveryNode(on.Type) {
-		count = onItsNodes
+		count = countByNode
 	}
-	wanted, there := count(snap, on, d)
-	if there == wanted {
+	wanted, met := count(snap, on, d)
+	if met == wanted {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d", there, wanted)
+	return fmt.Sprintf("%d of %d", met, wanted)
 }
 
-// inItsSlots counts the allocations that a job wants, and those that are as far as is asked.
-func inItsSlots(snap *state.Snapshot, on *state.Job, d state.Dependency) (wanted, there int) {
+// countBySlot returns the number of desired allocations of a job, and how many of them meet the dependency's condition.
+func countBySlot(snap *state.Snapshot, on *state.Job, d state.Dependency) (wanted, met int) {
 	ready := map[string][]bool{}
 	for i := range on.TaskGroups {
 		if g := &on.TaskGroups[i]; d.Group == "" || d.Group == g.Name {
@@ -72,16 +72,18 @@ func inItsSlots(snap *state.Snapshot, on *state.Job, d state.Dependency) (wanted
 		}
 	}
 	for a := range snap.AllocsByJob(on.Namespace, on.ID) {
-		if slots := ready[a.TaskGroup]; a.Index < len(slots) && !slots[a.Index] && meets(snap, a, d.Condition) {
+		if slots := ready[a.TaskGroup]; a.Index < len(slots) && !slots[a.Index] &&
+			meetsCondition(snap, a, d.Condition) {
 			slots[a.Index] = true
-			there++
+			met++
 		}
 	}
-	return wanted, there
+	return wanted, met
 }
 
-// onItsNodes is inItsSlots of a job that runs on every node: on at least one, and on all that answer.
-func onItsNodes(snap *state.Snapshot, on *state.Job, d state.Dependency) (wanted, there int) {
+// countByNode is like countBySlot for a system job, which must meet the condition on every ready node and on at least
+// one.
+func countByNode(snap *state.Snapshot, on *state.Job, d state.Dependency) (wanted, met int) {
 	for a := range snap.AllocsByJob(on.Namespace, on.ID) {
 		n := snap.Node(a.NodeID)
 		if a.TerminalDesired() || d.Group != "" && d.Group != a.TaskGroup {
@@ -91,15 +93,16 @@ func onItsNodes(snap *state.Snapshot, on *state.Job, d state.Dependency) (wanted
 			continue
 		}
 		wanted++
-		if meets(snap, a, d.Condition) {
-			there++
+		if meetsCondition(snap, a, d.Condition) {
+			met++
 		}
 	}
-	return max(wanted, 1), there
+	return max(wanted, 1), met
 }
 
-// meets reports whether an allocation is as far as a condition asks. One that has ended well was healthy before.
-func meets(snap *state.Snapshot, a *state.Alloc, condition string) bool {
+// meetsCondition reports whether an allocation meets a dependency's condition. A completed allocation meets all
+// conditions.
+func meetsCondition(snap *state.Snapshot, a *state.Alloc, condition string) bool {
 	if a.TerminalDesired() || a.Canary {
 		return false
 	}
@@ -112,27 +115,28 @@ func meets(snap *state.Snapshot, a *state.Alloc, condition string) bool {
 	return condition == state.DependsStarted || a.Serves()
 }
 
-// sees notes that something of the group was placed since its job was last started; g may be nil.
-func (g *groupDiff) sees(a *state.Alloc, job *state.Job) {
+// markStarted records whether an allocation shows that the group has started since its job was last started. g may be
+// nil.
+func (g *groupDiff) markStarted(a *state.Alloc, job *state.Job) {
 	if g != nil && (a.CreateIndex > job.StartIndex || a.IsToRun()) {
 		g.started = true
 	}
 }
 
-// hold notes what keeps a group from starting. What has started is not held back again, whatever becomes of the others.
-func (g *groupDiff) hold(d *jobDiff) {
-	if !g.started && len(g.slots) > 0 && len(d.job.Dependencies(g.ask.group)) > 0 {
-		g.young = true
-		g.holds = holdsOn(d.snap, d.job, g.ask.group)
+// checkDependencies records what keeps a group from starting. A group that has started is never held back again.
+func (g *groupDiff) checkDependencies(d *jobDiff) {
+	if !g.started && len(g.slots) > 0 && len(d.job.Dependencies(g.spec.group)) > 0 {
+		g.gated = true
+		g.unmet = unmetDependencies(d.snap, d.job, g.spec.group)
 	}
 }
 
-// awaited are the jobs on which the start of an outcome's groups depends: what is there now may be gone when there is
-// room.
-func (o *outcome) awaited() (jobs []state.JobKey) {
+// dependencies returns the jobs that the unstarted groups depend on. It includes satisfied dependencies, because they
+// may be unsatisfied by the time capacity is available.
+func (o *outcome) dependencies() (jobs []state.JobKey) {
 	for i := range o.groups {
-		if g := &o.groups[i]; g.young {
-			for _, d := range o.diff.job.Dependencies(g.ask.group) {
+		if g := &o.groups[i]; g.gated {
+			for _, d := range o.diff.job.Dependencies(g.spec.group) {
 				jobs = append(jobs, state.JobKey{Namespace: o.diff.job.Namespace, ID: d.On(o.diff.job)})
 			}
 		}
@@ -140,9 +144,9 @@ func (o *outcome) awaited() (jobs []state.JobKey) {
 	return jobs
 }
 
-// missingJobs warns of dependencies that only somebody else can bring about.
-func missingJobs(snap *state.Snapshot, job *state.Job) (out []string) {
-	said := map[string]bool{}
+// dependencyWarnings returns warnings about dependencies that cannot be satisfied without a user's action.
+func dependencyWarnings(snap *state.Snapshot, job *state.Job) (out []string) {
+	seen := map[string]bool{}
 	for i := range job.TaskGroups {
 		for _, d := range job.Dependencies(&job.TaskGroups[i]) {
 			on := snap.Job(job.Namespace, d.On(job))
@@ -150,16 +154,16 @@ func missingJobs(snap *state.Snapshot, job *state.Job) (out []string) {
 			switch {
 			case d.On(job) == job.ID:
 			case on == nil:
-				text = fmt.Sprintf("depends_on: job %q does not exist yet; this job waits for it", d.Job)
+				text = fmt.Sprintf("depends_on: job %q does not exist yet; this job will wait for it", d.Job)
 			case on.Stop:
-				text = fmt.Sprintf("depends_on: job %q is stopped; this job waits until it runs again", d.Job)
+				text = fmt.Sprintf("depends_on: job %q is stopped; this job will wait until it is running again", d.Job)
 			case d.Group != "" && on.Group(d.Group) == nil:
-				text = fmt.Sprintf("depends_on: job %q has no group %q yet; this job waits for it", d.Job, d.Group)
+				text = fmt.Sprintf("depends_on: job %q has no group %q yet; this job will wait for it", d.Job, d.Group)
 			case d.Condition == state.DependsCompleted && on.Type == state.JobTypeService:
-				text = fmt.Sprintf("depends_on: job %q is a service, which does not complete by itself", d.Job)
+				text = fmt.Sprintf("depends_on: job %q is a service and does not normally complete", d.Job)
 			}
-			if text != "" && !said[text] {
-				said[text] = true
+			if text != "" && !seen[text] {
+				seen[text] = true
 				out = append(out, text)
 			}
 		}

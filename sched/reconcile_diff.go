@@ -9,168 +9,168 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// jobDiff is what separates a job's allocations from what is wanted. Which nodes new ones get is not decided yet.
+// jobDiff is the difference between a job's allocations and its desired state. It does not assign nodes.
 type jobDiff struct {
-	snap    *state.Snapshot
-	job     *state.Job
-	now     int64
-	leaving leaving
-	stops   []stop
-	groups  []*groupDiff
-	live    []*state.Alloc        // allocations that stay, or run until they are replaced
-	due     int64                 // when to look again although nothing changes; 0 for never
-	same    map[workKey]bool      // whether two versions ask the same of a node
-	tasks   map[workKey]bool      // whether they do so apart from checks
-	away    map[*state.Alloc]bool // allocations on nodes that do not answer: they may be running
-	rollout *state.RolloutChange  // nil where the roll-out stands as it stood
-	waits   bool                  // the rest is decided once that is written
-	lingers bool                  // system allocations wait for the others on their node to leave first
+	snap            *state.Snapshot
+	job             *state.Job
+	now             int64
+	evacuations     evacuations
+	stops           []stop
+	groups          []*groupDiff
+	live            []*state.Alloc        // allocations that stay or run until they are replaced
+	due             int64                 // next time-based evaluation; 0 for never
+	equivalentCache map[versionPair]bool  // cache: two versions have the same tasks and checks
+	sameTasksCache  map[versionPair]bool  // cache: two versions have the same tasks
+	unreachable     map[*state.Alloc]bool // allocations on unreachable nodes; they may be running
+	rollout         *state.RolloutChange  // nil if the rollout is unchanged
+	deferred        bool                  // the rest is deferred until the rollout change is applied
+	awaitsDrain     bool                  // system allocations wait for their node to be drained
 
-	ending      []*state.Alloc // see pass.surplus
-	endingKnown bool
+	surplusCache  []*state.Alloc // see pass.surplus
+	surplusCached bool
 }
 
-// leaving is what has to leave its node.
-type leaving struct {
-	fleet  *fleet
-	shed   map[string]bool         // allocations that do not fit any more since their node shrank
-	drains map[string]*state.Drain // by node
+// evacuations lists the allocations and nodes that must be vacated.
+type evacuations struct {
+	fleet    *fleet
+	overflow map[string]bool         // IDs of allocations that no longer fit on a shrunk node
+	drains   map[string]*state.Drain // by node
 }
 
-// workKey names what two versions of the job ask of a node.
-type workKey struct {
+// versionPair is the cache key for comparing a group in two job versions.
+type versionPair struct {
 	a, b  uint64
 	group string
 }
 
-// stop is an allocation that nothing replaces in the same step.
+// stop is an allocation to stop without a replacement in the same step.
 type stop struct {
 	alloc       *state.Alloc
 	description string
 }
 
-// groupDiff is the part of one group.
+// groupDiff is the part of a jobDiff for one group.
 type groupDiff struct {
 	budget
-	turns    turns
-	ask      *ask   // of the job as it is
-	stable   *ask   // of the version that serves while that one is unproven; nil when it asks for the same
-	watched  bool   // the job's roll-out is about it
-	status   string // of the roll-out
-	ro       state.GroupRollout
-	slots    []slot
-	requests []request   // for slots without an allocation, in their order
-	movers   []mover     // allocations that are outdated or have to leave, the most urgent first
-	keep     int         // slots that are as they should be
-	later    []request   // of outdated allocations that wait for the update to reach them
-	waiting  int         // failed allocations that wait for their delay
-	due      int64       // when the first of them may be replaced
-	givenUp  int         // allocations that failed and are not replaced
-	every    *everywhere // nil for a group that does not run on every node
-	ended    int         // allocations that failed or completed for good
-	started  bool        // an allocation was placed since the job was last started
-	young    bool        // it is still to start, and waits for others before
-	holds    []hold      // that are not there yet
+	batchLimit   batchLimit
+	spec         *groupSpec // the desired version
+	stable       *groupSpec // the fallback while the desired version is unproven; nil if equivalent
+	inRollout    bool       // the job's rollout includes this group
+	status       string     // rollout status
+	rollout      state.GroupRollout
+	slots        []slot
+	requests     []request         // for empty slots, in slot order
+	replacements []replacement     // outdated or migrating allocations, most urgent first
+	keep         int               // slots that need no change
+	deferred     []request         // replacements deferred to a later step
+	delayed      int               // failed allocations waiting for their reschedule delay
+	due          int64             // earliest end of such a delay
+	givenUp      int               // failed allocations that are not rescheduled
+	system       *systemSlots      // nil unless the group runs on every node
+	finished     int               // allocations that failed permanently or completed
+	started      bool              // an allocation was placed since the job was last started
+	gated        bool              // the group has dependencies and has not started
+	unmet        []unmetDependency // dependencies that are not satisfied
 }
 
 // request is an allocation that needs a node.
 type request struct {
 	index       int
-	ask         *ask
+	spec        *groupSpec
 	canary      bool
-	first       bool // the slot never had an allocation
+	first       bool // the slot has never had an allocation
 	kind        requestKind
-	stop        *state.Alloc // is stopped in the same step; nil for none
-	beside      *state.Alloc // serves on until the new one does; nil for none
-	description string       // why
-	leaving     *state.Alloc // the slot's last allocation, when it was told to stop and has not ended yet
+	stop        *state.Alloc // stopped in the same step; may be nil
+	alongside   *state.Alloc // runs until the new allocation is healthy; may be nil
+	description string       // reason for the stop
+	stopping    *state.Alloc // the slot's previous allocation, if it is still stopping
 	event       state.RescheduleEvent
-	avoid       []string // nodes on which it failed
+	avoid       []string // nodes on which previous allocations failed
 }
 
-// requestKind says what a request is for.
+// requestKind is the purpose of a request.
 type requestKind int
 
 const (
-	missing  requestKind = iota // the slot is empty, or what is there has ended or is lost
-	outdated                    // an allocation is replaced in one step
-	follower                    // an allocation is to be replaced once the new one serves
+	requestMissing  requestKind = iota // the slot is empty, or its allocation is terminal or lost
+	requestOutdated                    // the old allocation stops in the same step
+	requestSurge                       // the old allocation stops once the new one is healthy
 )
 
-// reschedules reports whether a request follows an allocation that failed.
+// reschedules reports whether a request replaces a failed allocation.
 func (r *request) reschedules() bool { return r.event != (state.RescheduleEvent{}) }
 
-// mover is an allocation that is to be replaced.
-type mover struct {
+// replacement describes an allocation that must be replaced or updated in place.
+type replacement struct {
 	*slot
 	old      *state.Alloc
-	to       *ask
-	why      string
-	outdated bool // its work has changed
-	leaves   bool // it has to leave its node
-	inPlace  bool // only its checks have changed, so it is updated and not replaced
-	takes    bool // the roll-out takes another slot with it
+	to       *groupSpec
+	reason   string
+	outdated bool // its tasks or checks have changed
+	migrates bool // it must leave its node
+	inPlace  bool // only its checks have changed, so it is updated in place
+	advances bool // it advances the rollout to another slot
 	request  request
 }
 
-// slot is what there is for one index of a group.
+// slot holds the allocations of one index of a group.
 type slot struct {
-	index   int
-	live    []*state.Alloc // desired to run, and may be running: one that serves and one that is to follow it
-	ended   *state.Alloc   // the newest that was desired to run and has ended, or is lost
-	past    bool           // some allocation was told to stop
-	leaving *state.Alloc   // the newest of these that has not ended yet, on a node that can be told
+	index    int
+	live     []*state.Alloc // possibly running: the current allocation and its replacement
+	terminal *state.Alloc   // newest allocation that exited or was lost while desired to run
+	hadStop  bool           // some allocation has a terminal desired status
+	stopping *state.Alloc   // newest such allocation that is still stopping on a reachable node
 
-	canary, endedCanary *state.Alloc
+	canary, terminalCanary *state.Alloc
 
-	absent  []*state.Alloc // on nodes that are away, and expected back while others stand in for them
-	awaited *state.Alloc   // of these, the one beside which another is to be placed
+	disconnected []*state.Alloc // on unreachable nodes and expected back, per the disconnect block
+	awaited      *state.Alloc   // the disconnected allocation that gets a temporary replacement
 
-	only  *ask // the only version that is for the slot's node; nil where the slot has none, or both are
-	trial bool // its node tries the wanted version until that is promoted
+	onlySpec   *groupSpec // the only version that matches the slot's node; nil if not restricted
+	canaryNode bool       // the node runs the desired version as a canary
 }
 
-// diffJob compares a job with its allocations. A job whose row is gone wants nothing.
-func diffJob(snap *state.Snapshot, job *state.Job, leaving leaving, now int64) *jobDiff {
-	d := &jobDiff{snap: snap, job: job, now: now, leaving: leaving, same: map[workKey]bool{}}
+// diffJob compares a job with its allocations. A deleted job needs no allocations.
+func diffJob(snap *state.Snapshot, job *state.Job, evac evacuations, now int64) *jobDiff {
+	d := &jobDiff{snap: snap, job: job, now: now, evacuations: evac, equivalentCache: map[versionPair]bool{}}
 	byName := map[string]*groupDiff{}
 	if !job.Stop {
 		for i := range job.TaskGroups {
 			g := d.newGroup(&job.TaskGroups[i])
 			if state.OnEveryNode(job.Type) {
-				g.onEveryNode(d)
+				g.initSystemSlots(d)
 			}
-			d.groups, byName[g.ask.group.Name] = append(d.groups, g), g
+			d.groups, byName[g.spec.group.Name] = append(d.groups, g), g
 		}
 	}
 	for a := range snap.AllocsByJob(job.Namespace, job.ID) {
 		if a.CreateIndex < job.CreateIndex && a.TerminalClient() {
-			continue // of a job of this name that was purged
+			continue // belongs to a purged job with the same name
 		}
 		g := byName[a.TaskGroup]
-		g.sees(a, job)
+		g.markStarted(a, job)
 		if g == nil {
-			d.surplus(a)
+			d.stopSurplus(a)
 		} else if s := g.slotOf(a); s != nil {
-			if !g.isAbsent(d, s, a) {
+			if !g.handleDisconnected(d, s, a) {
 				s.add(d, a)
 			}
-		} else if g.every != nil {
-			g.remains(d, a)
+		} else if g.system != nil {
+			g.handleSlotless(d, a)
 		} else {
-			d.surplus(a)
+			d.stopSurplus(a)
 		}
 	}
 	for _, g := range d.groups {
-		g.setAside(d)
-		g.evict(d)
-		g.absences(d)
-		g.count(d)
-		g.hold(d)
+		g.excludeFullNodes(d)
+		g.enforceDrainDeadlines(d)
+		g.expireDisconnected(d)
+		g.countBudget(d)
+		g.checkDependencies(d)
 	}
-	if d.waits = d.judge(); !d.waits {
+	if d.deferred = d.advanceRollout(); !d.deferred {
 		for _, g := range d.groups {
-			g.decide(d)
+			g.reconcileSlots(d)
 		}
 	}
 	slices.SortFunc(d.stops, func(a, b stop) int {
@@ -182,77 +182,76 @@ func diffJob(snap *state.Snapshot, job *state.Job, leaving leaving, now int64) *
 
 func (d *jobDiff) newGroup(group *state.TaskGroup) *groupDiff {
 	g := &groupDiff{
-		ask: newAsk(d.job, group).in(d.snap), turns: turnsOf(d, group),
+		spec: newGroupSpec(d.job, group).withVolumes(d.snap), batchLimit: newBatchLimit(d, group),
 		slots: make([]slot, max(0, d.job.CountInForce(group))),
 	}
 	for i := range g.slots {
 		g.slots[i].index = i
 	}
 	if ro := d.job.Rollout; ro != nil {
-		g.ro, g.watched = ro.Groups[group.Name]
+		g.rollout, g.inRollout = ro.Groups[group.Name]
 		g.status = ro.Status
 	}
-	if !g.watched || g.status == state.RolloutSuccessful {
+	if !g.inRollout || g.status == state.RolloutSuccessful {
 		return g
 	}
-	if v := d.snap.FallbackVersion(d.job, group.Name); v != nil && !d.sameWork(v, d.job, group.Name) {
-		g.stable = newAsk(v, v.Group(group.Name)).in(d.snap)
+	if v := d.snap.FallbackVersion(d.job, group.Name); v != nil && !d.equivalent(v, d.job, group.Name) {
+		g.stable = newGroupSpec(v, v.Group(group.Name)).withVolumes(d.snap)
 	}
 	return g
 }
 
-// jobWasStopped is the DesiredDescription of the allocations of a stopped job.
+// jobWasStopped is the DesiredDescription of the allocations of a stopped job. Stored descriptions are compared with
+// this text, so it must not change.
 const jobWasStopped = "job was stopped"
 
-// countWasLowered is the DesiredDescription of the allocations beyond a group's count.
+// countWasLowered returns the DesiredDescription of allocations beyond a group's count. Stored descriptions are
+// compared with this text, so it must not change.
 func countWasLowered(group string) string { return fmt.Sprintf("count of group %s was lowered", group) }
 
-// surplus stops what no slot wants. Allocations that have ended are marked too: they must not count when the job runs
-// again.
-func (d *jobDiff) surplus(a *state.Alloc) {
-	if a.TerminalDesired() || d.job.CreateIndex == 0 && a.TerminalClient() { // ended, and the job is gone
+// stopSurplus stops an allocation that belongs to no desired slot. Allocations that have exited are marked too, so that
+// they do not count when the job runs again.
+func (d *jobDiff) stopSurplus(a *state.Alloc) {
+	if a.TerminalDesired() || d.job.CreateIndex == 0 && a.TerminalClient() { // exited, and the job is deleted
 		return
 	}
-	why := countWasLowered(a.TaskGroup)
+	reason := countWasLowered(a.TaskGroup)
 	switch {
 	case d.job.Stop:
-		why = jobWasStopped
+		reason = jobWasStopped
 	case d.job.Group(a.TaskGroup) == nil:
-		why = fmt.Sprintf("group %s was removed from the job", a.TaskGroup)
+		reason = fmt.Sprintf("group %s was removed from the job", a.TaskGroup)
 	}
-	d.stops = append(d.stops, stop{a, why})
+	d.stops = append(d.stops, stop{a, reason})
 }
 
 func (s *slot) add(d *jobDiff, a *state.Alloc) {
 	status := d.snap.ClientStatus(a)
-	answers := status == state.ClientPending || status == state.ClientRunning
-	lives := answers || status == state.ClientUnknown
-	if lives && !answers {
-		if d.away == nil {
-			d.away = map[*state.Alloc]bool{}
-		}
-		d.away[a] = true
+	reachable := status == state.ClientPending || status == state.ClientRunning
+	live := reachable || status == state.ClientUnknown
+	if live && !reachable {
+		d.markUnreachable(a)
 	}
 	switch {
 	case a.Canary:
-		s.addCanary(d, a, lives)
+		s.addCanary(d, a, live)
 	case a.TerminalDesired():
-		s.past = true
-		if answers && (s.leaving == nil || newer(a, s.leaving)) {
-			s.leaving = a
+		s.hadStop = true
+		if reachable && (s.stopping == nil || newer(a, s.stopping)) {
+			s.stopping = a
 		}
-	case lives:
+	case live:
 		s.live = append(s.live, a)
-	case s.ended == nil || newer(a, s.ended):
-		s.ended = a
+	case s.terminal == nil || newer(a, s.terminal):
+		s.terminal = a
 	}
 }
 
-func (s *slot) addCanary(d *jobDiff, a *state.Alloc, lives bool) {
+func (s *slot) addCanary(d *jobDiff, a *state.Alloc, live bool) {
 	switch {
 	case a.TerminalDesired():
-	case !lives:
-		s.endedCanary = a
+	case !live:
+		s.terminalCanary = a
 	case s.canary != nil:
 		d.stops = append(d.stops, stop{s.canary, fmt.Sprintf("duplicate of %s", a.ID)})
 		s.canary = a
@@ -268,128 +267,128 @@ func newer(a, b *state.Alloc) bool {
 	return a.ID > b.ID
 }
 
-// serves reports whether an allocation is healthy, on a node that responds.
-func (d *jobDiff) serves(a *state.Alloc) bool { return !d.away[a] && d.snap.Healthy(a) }
+// healthy reports whether an allocation is healthy and its node is reachable.
+func (d *jobDiff) healthy(a *state.Alloc) bool { return !d.unreachable[a] && d.snap.Healthy(a) }
 
-// sameWork reports whether two versions have the same tasks and checks.
-func (d *jobDiff) sameWork(a, b *state.Job, group string) bool {
+// equivalent reports whether a group has the same tasks and checks in two versions.
+func (d *jobDiff) equivalent(a, b *state.Job, group string) bool {
 	if a.Version == b.Version {
 		return true
 	}
-	k := workKey{a.Version, b.Version, group}
-	same, known := d.same[k]
+	k := versionPair{a.Version, b.Version, group}
+	same, known := d.equivalentCache[k]
 	if !known {
 		same = d.snap.Equivalent(a, b, group)
-		d.same[k] = same
+		d.equivalentCache[k] = same
 	}
 	return same
 }
 
-// is reports whether an allocation does what a version asks for.
-func (d *jobDiff) is(a *state.Alloc, v *state.Job) bool {
+// runsVersion reports whether an allocation runs version v or an equivalent version.
+func (d *jobDiff) runsVersion(a *state.Alloc, v *state.Job) bool {
 	if a.JobVersion == v.Version {
 		return true
 	}
-	k := workKey{a.JobVersion, v.Version, a.TaskGroup}
-	if same, known := d.same[k]; known {
+	k := versionPair{a.JobVersion, v.Version, a.TaskGroup}
+	if same, known := d.equivalentCache[k]; known {
 		return same
 	}
-	then := d.snap.JobVersion(d.job.Namespace, d.job.ID, a.JobVersion)
-	d.same[k] = then != nil && d.snap.Equivalent(then, v, a.TaskGroup)
-	return d.same[k]
+	version := d.snap.JobVersion(d.job.Namespace, d.job.ID, a.JobVersion)
+	d.equivalentCache[k] = version != nil && d.snap.Equivalent(version, v, a.TaskGroup)
+	return d.equivalentCache[k]
 }
 
 // sameTasks reports whether an allocation can change to a version without restarting its tasks.
 func (d *jobDiff) sameTasks(a *state.Alloc, v *state.Job) bool {
-	k := workKey{a.JobVersion, v.Version, a.TaskGroup}
-	same, known := d.tasks[k]
+	k := versionPair{a.JobVersion, v.Version, a.TaskGroup}
+	same, known := d.sameTasksCache[k]
 	if !known {
-		then := d.snap.JobVersion(d.job.Namespace, d.job.ID, a.JobVersion)
-		same = then != nil && state.SameWork(then, v, a.TaskGroup)
-		if d.tasks == nil {
-			d.tasks = map[workKey]bool{}
+		version := d.snap.JobVersion(d.job.Namespace, d.job.ID, a.JobVersion)
+		same = version != nil && state.SameWork(version, v, a.TaskGroup)
+		if d.sameTasksCache == nil {
+			d.sameTasksCache = map[versionPair]bool{}
 		}
-		d.tasks[k] = same
+		d.sameTasksCache[k] = same
 	}
 	return same
 }
 
-// changes reports whether the wanted version is another one than that which has proven itself.
-func (g *groupDiff) changes() bool { return g.stable != nil }
+// hasNewVersion reports whether the desired version differs from the last stable one.
+func (g *groupDiff) hasNewVersion() bool { return g.stable != nil }
 
-// rolls reports whether slots are to get the wanted version now.
-func (g *groupDiff) rolls() bool {
-	return !g.watched || g.status == state.RolloutRunning && !g.ro.Canarying()
+// rolling reports whether slots should move to the desired version now.
+func (g *groupDiff) rolling() bool {
+	return !g.inRollout || g.status == state.RolloutRunning && !g.rollout.Canarying()
 }
 
-// isFlying reports whether the wanted version starts in a slot, or has failed there and is to be tried again.
-func (g *groupDiff) isFlying(d *jobDiff, s *slot) bool {
+// isInFlight reports whether the desired version is starting in a slot, or has failed there and will be retried.
+func (g *groupDiff) isInFlight(d *jobDiff, s *slot) bool {
 	for _, a := range s.live {
-		if d.is(a, d.job) {
-			return !d.serves(a)
+		if d.runsVersion(a, d.job) {
+			return !d.healthy(a)
 		}
 	}
-	return d.failed(s, d.job)
+	return d.failedWith(s, d.job)
 }
 
-// failed reports whether the last allocation of a slot that ended had failed with what a version asks for.
-func (d *jobDiff) failed(s *slot, v *state.Job) bool {
-	return s.ended != nil && s.ended.ClientStatus == state.ClientFailed && d.is(s.ended, v)
+// failedWith reports whether a slot's last terminal allocation failed while running version v.
+func (d *jobDiff) failedWith(s *slot, v *state.Job) bool {
+	return s.terminal != nil && s.terminal.ClientStatus == state.ClientFailed && d.runsVersion(s.terminal, v)
 }
 
-// count fills the budget.
-func (g *groupDiff) count(d *jobDiff) {
+// countBudget computes the disruption budget.
+func (g *groupDiff) countBudget(d *jobDiff) {
 	for i := range g.slots {
 		s := &g.slots[i]
 		if len(s.live) == 0 {
 			g.empty++
 		}
 		if !s.covered(d, nil) {
-			g.missing++
+			g.unavailable++
 		}
-		g.extra += max(0, len(s.live)-1)
-		g.ending = g.ending || s.leaving != nil
-		if g.isFlying(d, s) {
-			g.flying++
+		g.surge += max(0, len(s.live)-1)
+		g.stopping = g.stopping || s.stopping != nil
+		if g.isInFlight(d, s) {
+			g.inFlight++
 		}
 	}
 }
 
-// want is the version that a slot is to end with.
-func (g *groupDiff) want(d *jobDiff, s *slot) *ask {
-	if to := g.fixed(s); to != nil {
+// targetSpec returns the version that a slot should run.
+func (g *groupDiff) targetSpec(d *jobDiff, s *slot) *groupSpec {
+	if to := g.forcedSpec(s); to != nil {
 		return to
 	}
-	if g.stable == nil || g.rollsIn(s) {
-		return g.ask
+	if g.stable == nil || g.rollingIn(s) {
+		return g.spec
 	}
-	begun := func(a *state.Alloc) bool { return d.is(a, d.job) }
+	begun := func(a *state.Alloc) bool { return d.runsVersion(a, d.job) }
 	if g.status == state.RolloutPaused && slices.ContainsFunc(s.live, begun) {
-		return g.ask
+		return g.spec
 	}
-	for _, a := range s.live { // what serves stays, unless an older one is on its way back
-		if !d.is(a, d.job) || g.status == state.RolloutFailed && !d.serves(a) {
+	for _, a := range s.live { // keep a healthy allocation, unless an older version is being restored
+		if !d.runsVersion(a, d.job) || g.status == state.RolloutFailed && !d.healthy(a) {
 			return g.stable
 		}
 	}
 	if len(s.live) == 0 {
 		return g.stable
 	}
-	return g.ask
+	return g.spec
 }
 
-// leaves says why an allocation has to leave its node, "" when it has not. to is what its slot is to end with.
-func (d *jobDiff) leaves(a *state.Alloc, to *ask) string {
+// migrationReason returns why an allocation must leave its node, or "" if it may stay. to is the slot's target version.
+func (d *jobDiff) migrationReason(a *state.Alloc, to *groupSpec) string {
 	if a.Migrate {
-		return "moved at the request of a user"
+		return "migrated at a user's request"
 	}
-	if len(d.leaving.shed) > 0 && d.leaving.shed[a.ID] {
+	if len(d.evacuations.overflow) > 0 && d.evacuations.overflow[a.ID] {
 		return "no longer fits on its node"
 	}
-	if d.leaving.drains[a.NodeID] != nil && d.job.Type != state.JobTypeBatch { // which waits for its end
-		return "its node is drained"
+	if d.evacuations.drains[a.NodeID] != nil && d.job.Type != state.JobTypeBatch { // batch allocations may finish
+		return "its node is draining"
 	}
-	if (a.JobVersion != to.job.Version || a.InPlace > 0) && d.is(a, to.job) { // it was not placed with it
+	if (a.JobVersion != to.job.Version || a.InPlace > 0) && d.runsVersion(a, to.job) { // placed with another version
 		if n := d.snap.Node(a.NodeID); n != nil && !to.admits(n) {
 			return replacedBy(to.job)
 		}

@@ -6,53 +6,54 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// mark says when to look at the job again; changed says that the plan is not all it needs.
-func (o *outcome) mark(changed bool) mark {
-	m := mark{
-		due: o.diff.due, unplaced: o.waiting(), awaited: o.awaited(),
-		every: !o.diff.job.Stop && state.OnEveryNode(o.diff.job.Type),
+// requeueEntry returns when to evaluate the job again. changed is set if the job needs more than the current plan.
+func (o *outcome) requeueEntry(changed bool) requeueEntry {
+	m := requeueEntry{
+		due: o.diff.due, unplaced: o.blockedGroups(), awaited: o.dependencies(),
+		system: !o.diff.job.Stop && state.OnEveryNode(o.diff.job.Type),
 	}
 	if len(m.unplaced) > 0 {
-		m.awaited = append(m.awaited, o.presence.writerJobs()...)
+		m.awaited = append(m.awaited, o.layout.writerJobs()...)
 	}
-	if q := o.presence.quota; q != nil && o.blocked() {
+	if q := o.layout.quota; q != nil && o.blocked() {
 		m.awaited = append(m.awaited, quotaKey(q.quota))
 	}
-	m.rolling, m.serving = o.rolls()
-	// A job on every node has arrived, too, when others take the room that it waits for.
-	m.pending = !o.whole || o.waits() || o.diff.lingers || changed || m.every && m.rolling
+	m.rolling, m.minHealthy = o.rolloutWait()
+	// A system job's rollout also completes if other jobs take the resources that it is waiting for.
+	m.pending = !o.complete || o.waitsForStop() || o.diff.awaitsDrain || changed || m.system && m.rolling
 	return m
 }
 
-// outcome is what a pass did for one job.
+// outcome is the result of a pass for one job.
 type outcome struct {
 	diff     *jobDiff
-	presence *presence
+	layout   *jobLayout
 	groups   []groupOutcome
-	whole    bool // everything that can be done now is in the plan
+	complete bool // everything that can be done now is in the plan
 }
 
-// groupOutcome is what a pass did for one group.
+// groupOutcome is the result of a pass for one group.
 type groupOutcome struct {
 	*groupDiff
-	search   *search
-	back     *search // for the version that serves while the wanted one is unproven
-	placed   []placement
-	first    []request // their allocations stop now, and the new ones are placed after that
-	waits    []request // take the place of an allocation that has not ended yet
-	unplaced []request // fit nowhere
-	updated  int       // allocations that change to another version in place
+	search       *search
+	stableSearch *search // search for the stable version
+	placed       []placement
+	stopFirst    []request // the old allocation stops now; the new one is placed later
+	awaitingStop []request // waiting for the resources of a stopping allocation
+	unplaced     []request // no node is feasible
+	updated      int       // number of in-place updates
 }
 
-// waiting lists the groups that wait for capacity, with one entry for each version.
-func (o *outcome) waiting() []waiting {
-	var out []waiting
+// blockedGroups returns the groups that are waiting for capacity, with one entry for each version.
+func (o *outcome) blockedGroups() []blockedGroup {
+	var out []blockedGroup
 	for i := range o.groups {
 		g := &o.groups[i]
-		for _, a := range []*ask{g.ask, g.stable} {
-			of := func(r request) bool { return r.ask == a }
-			if slices.ContainsFunc(g.unplaced, of) && !g.waitsForQuota(a) || slices.ContainsFunc(g.waits, of) {
-				out = append(out, waiting{ask: a, homes: o.homes(g, a)})
+		for _, spec := range []*groupSpec{g.spec, g.stable} {
+			of := func(r request) bool { return r.spec == spec }
+			if slices.ContainsFunc(g.unplaced, of) && !g.waitsForQuota(spec) ||
+				slices.ContainsFunc(g.awaitingStop, of) {
+				out = append(out, blockedGroup{spec: spec, nodes: o.predecessorNodes(g, spec)})
 			}
 		}
 	}
@@ -64,33 +65,33 @@ func (o *outcome) blocked() bool {
 	return slices.ContainsFunc(o.groups, func(g groupOutcome) bool { return len(g.unplaced) > 0 })
 }
 
-// homes are the nodes on which what fits nowhere may take the place of an old allocation.
-func (o *outcome) homes(g *groupOutcome, a *ask) (out []string) {
+// predecessorNodes returns the nodes on which unplaced requests could reuse the resources of an old allocation.
+func (o *outcome) predecessorNodes(g *groupOutcome, spec *groupSpec) (out []string) {
 	for _, r := range g.unplaced {
 		switch {
-		case r.ask != a:
-		case g.every != nil:
-			out = append(out, o.presence.fleet.nodes[g.every.at[r.index]].node.ID)
-		case r.beside != nil:
-			out = append(out, r.beside.NodeID)
-		case r.kind != missing:
+		case r.spec != spec:
+		case g.system != nil:
+			out = append(out, o.layout.fleet.nodes[g.system.positions[r.index]].node.ID)
+		case r.alongside != nil:
+			out = append(out, r.alongside.NodeID)
+		case r.kind != requestMissing:
 			out = append(out, r.stop.NodeID)
-		case r.leaving != nil:
-			out = append(out, r.leaving.NodeID)
+		case r.stopping != nil:
+			out = append(out, r.stopping.NodeID)
 		}
 	}
 	return out
 }
 
-// waits reports whether an allocation waits for another one's place. Others may take it first, so every pass looks
-// again.
-func (o *outcome) waits() bool {
-	return slices.ContainsFunc(o.groups, func(g groupOutcome) bool { return len(g.waits) > 0 })
+// waitsForStop reports whether a request is waiting for the resources of a stopping allocation. Other jobs may take
+// them first, so such a job is evaluated in every pass.
+func (o *outcome) waitsForStop() bool {
+	return slices.ContainsFunc(o.groups, func(g groupOutcome) bool { return len(g.awaitingStop) > 0 })
 }
 
-// settles reports whether the job needs nothing more once the plan was applied.
-func (o *outcome) settles() bool {
-	if !o.whole || len(o.diff.stops) > 0 {
+// converges reports whether the job needs nothing more once the plan is applied.
+func (o *outcome) converges() bool {
+	if !o.complete || len(o.diff.stops) > 0 {
 		return false
 	}
 	for i := range o.groups {
@@ -98,33 +99,33 @@ func (o *outcome) settles() bool {
 		if g.updated > 0 {
 			return false
 		}
-		if len(g.later) > 0 || len(g.first) > 0 || len(g.waits) > 0 || len(g.unplaced) > 0 ||
-			g.turns.free > 0 && g.turns.queued > 0 ||
-			slices.ContainsFunc(g.placed, func(p placement) bool { return p.stop != nil || p.beside != nil }) {
+		if len(g.deferred) > 0 || len(g.stopFirst) > 0 || len(g.awaitingStop) > 0 || len(g.unplaced) > 0 ||
+			g.batchLimit.free > 0 && g.batchLimit.queued > 0 ||
+			slices.ContainsFunc(g.placed, func(p placement) bool { return p.stop != nil || p.alongside != nil }) {
 			return false
 		}
 	}
 	return true
 }
 
-// rolls reports whether the next step of an update waits until allocations serve, and how many of the job's have to
-// before there is anything to do; 0 for not known.
-func (o *outcome) rolls() (rolls bool, serving int) {
+// rolloutWait reports whether the next step of a rollout is waiting for allocations to become healthy. It also returns
+// how many of the job's allocations must be healthy before that step, or 0 if unknown.
+func (o *outcome) rolloutWait() (rolls bool, serving int) {
 	ro := o.diff.job.Rollout
 	watched := ro != nil && !ro.Ended() || o.diff.mayRecover()
-	busy := !o.whole || o.diff.rollout != nil
+	busy := !o.complete || o.diff.rollout != nil
 	for i := range o.groups {
 		g := &o.groups[i]
-		busy = busy || len(g.later)+g.extra+len(g.movers) > 0 || g.changes() || g.ro.Canarying() ||
-			g.watched && g.ask.group.Update.ProgressDeadline == 0
-		if g.watched {
+		busy = busy || len(g.deferred)+g.surge+len(g.replacements) > 0 || g.hasNewVersion() || g.rollout.Canarying() ||
+			g.inRollout && g.spec.group.Update.ProgressDeadline == 0
+		if g.inRollout {
 			serving += len(g.slots)
 		}
 	}
 	if busy || !watched {
 		return busy, 0
 	}
-	if len(o.diff.away) > 0 { // they may not serve before their nodes answer
+	if len(o.diff.unreachable) > 0 { // they cannot be healthy until their nodes are reachable
 		return true, 0
 	}
 	return true, serving

@@ -9,8 +9,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestPlansAreBounded plans as much as can be planned, with the longest names and all the ports there may be.
-func TestPlansAreBounded(t *testing.T) {
+// TestPlanSizeIsLimited builds the largest possible plans, with the longest names and the most ports.
+func TestPlanSizeIsLimited(t *testing.T) {
 	long := strings.Repeat("x", 120)
 	for _, c := range []struct {
 		name  string
@@ -36,7 +36,7 @@ func TestPlansAreBounded(t *testing.T) {
 			}))
 			checkPlans(t, w)
 			failed := state.Report{Time: w.now}
-			for a := range w.snap().Allocs() { // all of it fails
+			for a := range w.snap().Allocs() { // fail every allocation
 				failed.Nodes = append(failed.Nodes, state.NodeReport{
 					NodeID: a.NodeID, Boot: 1, Seq: 1,
 					Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientFailed}},
@@ -60,14 +60,14 @@ func checkPlans(t *testing.T, w *world) {
 		if len(cmds) == 0 {
 			break
 		}
-		copies := 0
+		allocs := 0
 		for _, r := range cmds[0].(state.ApplyPlan).Records {
-			copies += len(r.Index)
+			allocs += len(r.Index)
 		}
-		total += copies
+		total += allocs
 		data, err := state.Encode(cmds[0])
-		if err != nil || len(data) > planBytes || copies > 2000 {
-			t.Fatalf("a plan of %d allocations has %d bytes: %v", copies, len(data), err)
+		if err != nil || len(data) > planBytes || allocs > 2000 {
+			t.Fatalf("a plan of %d allocations has %d bytes: %v", allocs, len(data), err)
 		}
 		estimate = max(estimate, len(data))
 		if r := w.must(cmds[0]).(state.PlanResult); len(r.Dropped) > 0 {
@@ -77,11 +77,12 @@ func checkPlans(t *testing.T, w *world) {
 	if total == 0 {
 		t.Fatal("nothing was planned")
 	}
-	t.Logf("%d copies, the largest plan has %d bytes", total, estimate)
+	t.Logf("%d allocations, the largest plan has %d bytes", total, estimate)
 }
 
-// TestAWholeGroupIsOneRecord as long as one entry can hold it; then it goes in pieces, begun only when all of it fits.
-func TestAWholeGroupIsOneRecord(t *testing.T) {
+// TestAllAtOnceGroupIsOneRecord checks that an all_at_once group is placed in one record if it fits into a log entry. A
+// larger group is placed in parts, but only if all of it fits into the cluster.
+func TestAllAtOnceGroupIsOneRecord(t *testing.T) {
 	w := fleetWorld(t, 600)
 	big := func(ports, count int) *state.Job {
 		return job(fmt.Sprintf("whole%d", ports), func(j *state.Job) {
@@ -99,23 +100,23 @@ func TestAWholeGroupIsOneRecord(t *testing.T) {
 	if result.Placed != 3000 || len(plan.Records) != 1 || !plan.Records[0].Atomic {
 		t.Fatalf("placed %d in %d records", result.Placed, len(plan.Records))
 	}
-	w.settle()
+	w.converge()
 	w.register(big(60, 3000)) // a megabyte of ports
-	if n := w.settle(); n < 2 {
+	if n := w.converge(); n < 2 {
 		t.Fatalf("placed in %d passes", n)
 	}
 	if got := w.latest("whole60.whole60[2999]"); got.DesiredStatus != state.DesiredRun {
 		t.Fatalf("the last allocation is %+v", got)
 	}
 	huge := big(41, 2000)
-	huge.TaskGroups[0].Tasks[0].Resources.MemoryMB = 40000 // one to a node
+	huge.TaskGroups[0].Tasks[0].Resources.MemoryMB = 40000 // one per node
 	w.register(huge)
 	if plan, result, _ := w.pass(); plan == nil || result.Placed != 0 || len(plan.Blocked) != 1 {
-		t.Fatalf("placed %d of what does not fit as a whole", result.Placed)
+		t.Fatalf("placed %d allocations of a group that does not fit completely", result.Placed)
 	}
 }
 
-func TestTheBestOfSeveralLiveCopiesIsKept(t *testing.T) {
+func TestBetterLiveAllocIsKept(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.node("n1")
 	var node state.AllocNode
@@ -131,22 +132,22 @@ func TestTheBestOfSeveralLiveCopiesIsKept(t *testing.T) {
 		name string
 		a, b *state.Alloc // a is kept
 	}{
-		{"the one that serves", alloc("1", "running", state.HealthHealthy, 9),
+		{"the healthy allocation", alloc("1", "running", state.HealthHealthy, 9),
 			alloc("2", "running", state.HealthStarting, 5)},
-		{"the one that runs", alloc("1", "running", state.HealthStarting, 9), alloc("2", "pending", 0, 5)},
-		{"the one that is heard of", alloc("1", "pending", 0, 9), far},
-		{"the older one", alloc("1", "running", 0, 5), alloc("2", "running", 0, 9)},
-		{"the first of equals", alloc("1", "running", 0, 5), alloc("2", "running", 0, 5)},
+		{"the running allocation", alloc("1", "running", state.HealthStarting, 9), alloc("2", "pending", 0, 5)},
+		{"the reachable allocation", alloc("1", "pending", 0, 9), far},
+		{"the older allocation", alloc("1", "running", 0, 5), alloc("2", "running", 0, 9)},
+		{"the allocation with the lower ID", alloc("1", "running", 0, 5), alloc("2", "running", 0, 5)},
 	} {
-		d := &jobDiff{snap: w.snap(), away: map[*state.Alloc]bool{far: true}}
+		d := &jobDiff{snap: w.snap(), unreachable: map[*state.Alloc]bool{far: true}}
 		if d.better(c.a, c.b) != c.a || d.better(c.b, c.a) != c.a {
 			t.Errorf("%s is not kept", c.name)
 		}
 	}
 }
 
-// TestSeedsNeverRepeat: two passes over one snapshot, or over one index of two histories, give their allocations
-// different IDs.
+// TestSeedsNeverRepeat checks that two passes over the same snapshot, or over the same index in different histories,
+// generate different allocation IDs.
 func TestSeedsNeverRepeat(t *testing.T) {
 	base := Cursor{cluster: "c", generation: 1, term: 2, index: 3, passes: 4, now: 5}
 	seen := map[[16]byte]string{base.seed(): "base"}
@@ -159,7 +160,7 @@ func TestSeedsNeverRepeat(t *testing.T) {
 		"time":  {cluster: "c", generation: 1, term: 2, index: 3, passes: 4, now: 6},
 	} {
 		if other, twice := seen[c.seed()]; twice {
-			t.Errorf("another %s has the seed of %s", name, other)
+			t.Errorf("changing the %s gives the same seed as %s", name, other)
 		}
 		seen[c.seed()] = name
 	}

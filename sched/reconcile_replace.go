@@ -1,152 +1,155 @@
 package sched
 
-// replace begins to replace allocations that are outdated or have to leave, as far as the group's budget goes. It
-// reports whether the plan had room for that.
-func (p *pass) replace(out *outcome, g *groupOutcome) (whole bool) {
+// replace starts to replace outdated and migrating allocations, as far as the group's budget allows. It reports whether
+// the changes fit into the plan.
+func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 	for _, r := range g.unplaced {
-		if r.first { // a slot for which there never was room holds up nobody
-			g.missing--
+		if r.first { // a slot that was never placed does not use the budget
+			g.unavailable--
 			g.unready--
 		}
 	}
-	full := map[*ask]bool{} // no node can take another one
-	for i := range g.movers {
-		m := &g.movers[i]
-		if m.takes && !g.mayTake(m.needsBudget(out.diff, m.old)) {
-			g.later = append(g.later, m.request)
+	full := map[*groupSpec]bool{} // versions for which no node has capacity
+	for i := range g.replacements {
+		rep := &g.replacements[i]
+		if rep.advances && !g.mayAdvance(rep.needsBudget(out.diff, rep.old)) {
+			g.deferred = append(g.deferred, rep.request)
 			continue
 		}
-		if p.draft.admit(m.to, []request{m.request}) == 0 {
+		if p.builder.admit(rep.to, []request{rep.request}) == 0 {
 			return false
 		}
-		beside, promised, down := g.limits(m)
-		if m.inPlace {
-			p.updateInPlace(out, g, m, down)
+		surge, strictSurge, down := g.limits(rep)
+		if rep.inPlace {
+			p.updateInPlace(out, g, rep, down)
 			continue
 		}
-		if g.extra < beside && !full[m.to] {
-			if p.placeBeside(out, g, m) {
+		if g.surge < surge && !full[rep.to] {
+			if p.placeSurge(out, g, rep) {
 				continue
 			}
-			full[m.to] = true
+			full[rep.to] = true
 		}
-		if g.extra >= beside {
-			down -= beside // so many are in work already, and start first
+		if g.surge >= surge {
+			down -= surge // these replacements are already in progress and start first
 		}
-		p.stopFirst(out, g, m, stopTerms{beside: beside, down: down, promised: promised, full: full[m.to]})
+		p.stopFirst(out, g, rep, stopTerms{surge: surge, maxUnavailable: down, strictSurge: strictSurge,
+			full: full[rep.to]})
 	}
 	return true
 }
 
-// took notes that a slot is in work.
-func (g *groupOutcome) took(m *mover) {
-	if m.takes {
-		g.flying++
+// markInFlight records that the rollout has advanced to a replacement's slot.
+func (g *groupOutcome) markInFlight(rep *replacement) {
+	if rep.advances {
+		g.inFlight++
 	}
 }
 
 // updateInPlace gives an allocation the checks of another version, if the budget allows: a new check takes it out of
 // service until the check passes.
-func (p *pass) updateInPlace(out *outcome, g *groupOutcome, m *mover, limit int) {
-	if !g.mayStop(out.diff, m.slot, m.old, limit) {
-		g.later = append(g.later, m.request)
+func (p *pass) updateInPlace(out *outcome, g *groupOutcome, rep *replacement, limit int) {
+	if !g.mayStop(out.diff, rep.slot, rep.old, limit) {
+		g.deferred = append(g.deferred, rep.request)
 		return
 	}
-	g.disrupt(out.diff, m.slot, m.old)
-	g.took(m)
+	g.disrupt(out.diff, rep.slot, rep.old)
+	g.markInFlight(rep)
 	g.updated++
-	p.draft.update(m.old, m.to.job)
+	p.builder.update(rep.old, rep.to.job)
 }
 
-// placeBeside places the next allocation of a slot beside the old one, which makes way for it once it serves.
-func (p *pass) placeBeside(out *outcome, g *groupOutcome, m *mover) bool {
-	placed, _ := g.searchFor(m.to).place([]request{m.request}, p.salt)
-	if _, promised, _ := g.limits(m); len(placed) == 0 && promised { // the old one does not stop before
-		return p.preemptBeside(out, g, m)
+// placeSurge places a replacement alongside the old allocation, which stops once the replacement is healthy. It reports
+// whether it found a node.
+func (p *pass) placeSurge(out *outcome, g *groupOutcome, rep *replacement) bool {
+	placed, _ := g.searchFor(rep.to).place([]request{rep.request}, p.salt)
+	if _, strictSurge, _ := g.limits(rep); len(placed) == 0 && strictSurge { // the old allocation must not stop first
+		return p.preemptSurge(out, g, rep)
 	}
 	if len(placed) == 0 {
 		return false
 	}
-	p.draft.place(p.capacity.fleet, out.diff.job, m.to, placed, false)
+	p.builder.place(p.capacity.fleet, out.diff.job, rep.to, placed, false)
 	g.placed = append(g.placed, placed...)
-	g.extra++
-	g.took(m)
+	g.surge++
+	g.markInFlight(rep)
 	return true
 }
 
-// preemptBeside is placeBeside where others make way.
-func (p *pass) preemptBeside(out *outcome, g *groupOutcome, m *mover) bool {
-	if !p.mayPreempt(out.diff.job) || p.preemptAlike(out, g, []request{m.request}) == 0 {
+// preemptSurge is like placeSurge, but preempts other allocations.
+func (p *pass) preemptSurge(out *outcome, g *groupOutcome, rep *replacement) bool {
+	if !p.mayPreempt(out.diff.job) || p.preemptBatch(out, g, []request{rep.request}) == 0 {
 		return false
 	}
-	if n := len(g.unplaced); n > 0 && g.unplaced[n-1].beside == m.old {
-		g.unplaced = g.unplaced[:n-1] // it is there to stop first, or to wait
+	if n := len(g.unplaced); n > 0 && g.unplaced[n-1].alongside == rep.old {
+		g.unplaced = g.unplaced[:n-1] // the caller decides whether to stop first or wait
 		return false
 	}
-	g.extra++
-	g.took(m)
+	g.surge++
+	g.markInFlight(rep)
 	return true
 }
 
-// stopTerms are on what terms an allocation may stop before the next one of its slot is there.
+// stopTerms holds the conditions under which an allocation may stop before its replacement is placed.
 type stopTerms struct {
-	beside   int  // how many may stand beside others
-	down     int  // how many slots may be without an allocation that serves
-	promised bool // what serves never stops first
-	full     bool // no node has room for one more
+	surge          int  // how many replacements may run alongside their predecessors
+	maxUnavailable int  // how many slots may be unavailable
+	strictSurge    bool // an allocation that receives traffic never stops first
+	full           bool // no node has capacity for another allocation
 }
 
-// stopFirst stops an allocation that makes way for the next one of its slot, if the budget allows and that helps.
-func (p *pass) stopFirst(out *outcome, g *groupOutcome, m *mover, t stopTerms) {
-	serves := m.needsBudget(out.diff, m.old)
-	if t.promised && out.presence.quota.blocks(m.to, m.old) { // otherwise the deployment would never finish
-		t.promised = false
+// stopFirst stops an allocation before its replacement is placed, if the budget allows it and the replacement then
+// fits.
+func (p *pass) stopFirst(out *outcome, g *groupOutcome, rep *replacement, t stopTerms) {
+	serves := rep.needsBudget(out.diff, rep.old)
+	if t.strictSurge && out.layout.quota.blocks(rep.to, rep.old) { // otherwise the deployment would never finish
+		t.strictSurge = false
 	}
 	switch {
-	case serves && t.beside > 0 && g.ending: // there may be room in a moment
-		g.later = append(g.later, m.request)
-	case !g.mayStop(out.diff, m.slot, m.old, t.down):
-		g.later = append(g.later, m.request)
-	case serves && t.promised && !m.old.Migrate, !p.makesWay(g, m, t.beside == 0):
-		if (t.beside == 0 || t.full) && !p.awaitsSurplus(out, g, m.request, m.old) {
-			g.unplaced = append(g.unplaced, m.request)
+	case serves && t.surge > 0 && g.stopping: // resources may become free shortly
+		g.deferred = append(g.deferred, rep.request)
+	case !g.mayStop(out.diff, rep.slot, rep.old, t.maxUnavailable):
+		g.deferred = append(g.deferred, rep.request)
+	case serves && t.strictSurge && !rep.old.Migrate, !p.stopHelps(g, rep, t.surge == 0):
+		if (t.surge == 0 || t.full) && !p.awaitsSurplus(out, g, rep.request, rep.old) {
+			g.unplaced = append(g.unplaced, rep.request)
 		} else {
-			g.later = append(g.later, m.request)
+			g.deferred = append(g.deferred, rep.request)
 		}
 	default:
-		g.disrupt(out.diff, m.slot, m.old)
-		g.took(m)
-		g.first = append(g.first, m.request)
-		p.draft.stop(out.diff.job, []stop{{m.old, m.why}})
+		g.disrupt(out.diff, rep.slot, rep.old)
+		g.markInFlight(rep)
+		g.stopFirst = append(g.stopFirst, rep.request)
+		p.builder.stop(out.diff.job, []stop{{rep.old, rep.reason}})
 	}
 }
 
-// makesWay reports whether there is room for the next allocation of a slot once the old one has stopped: in its place
-// or, where no other node was asked yet, anywhere. One that a user wants moved stops in any case.
-func (p *pass) makesWay(g *groupOutcome, m *mover, anywhere bool) bool {
-	s, name := g.searchFor(m.to), m.to.group.Name
-	pos := s.fleet.position(m.old.NodeID)
-	s.presence.add(name, pos, -1)
-	if g.yields(m.to, m.old) || m.old.Migrate {
+// stopHelps reports whether a replacement fits once the old allocation has stopped: on the same node or, if anywhere is
+// set because no other node has been tried, on any node. It is always true for a migration that a user requested.
+func (p *pass) stopHelps(g *groupOutcome, rep *replacement, anywhere bool) bool {
+	s, name := g.searchFor(rep.to), rep.to.group.Name
+	pos := s.fleet.position(rep.old.NodeID)
+	s.layout.add(name, pos, -1)
+	if g.fitsInPlaceOf(rep.to, rep.old) || rep.old.Migrate {
 		return true
 	}
-	if (anywhere || s.presence.quota.blocks(m.to, m.old)) && g.fitsInstead(m.to, m.old, p.salt) {
+	if (anywhere || s.layout.quota.blocks(rep.to, rep.old)) && g.fitsAfterStop(rep.to, rep.old, p.salt) {
 		return true
 	}
-	if p.couldPreempt(s, m) {
+	if p.couldPreempt(s, rep) {
 		return true
 	}
-	s.presence.add(name, pos, 1)
+	s.layout.add(name, pos, 1)
 	return false
 }
 
-// searchFor is the search for nodes for a version of the group.
-func (g *groupOutcome) searchFor(a *ask) *search {
-	if a == g.ask {
+// searchFor returns the search for a version of the group.
+func (g *groupOutcome) searchFor(spec *groupSpec) *search {
+	if spec == g.spec {
 		return g.search
 	}
-	if g.back == nil {
-		g.back = g.search.newSearch(a, g.search.presence, g.search.algorithm)
+	if g.stableSearch == nil {
+		g.stableSearch = g.search.newSearch(spec, g.search.layout, g.search.algorithm)
 	}
-	return g.back
+	return g.stableSearch
 }

@@ -11,42 +11,41 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// mark is why a job is looked at again.
-type mark struct {
-	pending  bool           // the last plan changed it, or was too small for it, or it waits for an allocation to end
-	rolling  bool           // the next step of its update waits until allocations serve
-	serving  int            // there is nothing to do before so many of the job's allocations serve; 0 for not known
-	due      int64          // a failed allocation may be replaced then; 0 for never
-	unplaced []waiting      // groups with allocations that fit nowhere
-	every    bool           // it runs on every node, also on those to come
-	awaited  []state.JobKey // jobs that have to change before a group of this one may start
-	preempts bool           // others may have to make way for what is unplaced
+// requeueEntry records why a job must be evaluated again.
+type requeueEntry struct {
+	pending    bool           // the last plan changed the job or was full, or an allocation is stopping
+	rolling    bool           // the rollout is waiting for allocations to become healthy
+	minHealthy int            // healthy allocations needed for the next step; 0 if unknown
+	due        int64          // time of the next evaluation; 0 for never
+	unplaced   []blockedGroup // groups with allocations that cannot be placed
+	system     bool           // the job runs on every node, including future ones
+	awaited    []state.JobKey // jobs that must change before a group can start
+	preempts   bool           // the job may preempt other allocations
 }
 
-// waiting is a version of a group with allocations that fit nowhere.
-type waiting struct {
-	ask   *ask
-	homes []string // nodes on which a new allocation may fit in the place of an old one, though not beside it
+// blockedGroup is a version of a group with allocations that cannot be placed.
+type blockedGroup struct {
+	spec  *groupSpec
+	nodes []string // nodes on which an allocation may fit once its predecessor has stopped
 }
 
-// agenda is the jobs to look at again although nothing of theirs changes. They are indexed by what they wait for:
-// however many jobs fit nowhere, a pass looks only at those that may fit somewhere now. Clones share what is not
-// changed.
-type agenda struct {
-	marks   *btree.BTreeG[marked]
-	pending *btree.BTreeG[state.JobKey]
-	rolling *btree.BTreeG[state.JobKey]
-	due     *btree.BTreeG[dueJob]
-	wants   *btree.BTreeG[want]
-	homes   *btree.BTreeG[home]
-	every   *btree.BTreeG[state.JobKey]
-	waits   *btree.BTreeG[waits]
-	hunters *btree.BTreeG[state.JobKey]
+// requeueSet holds the jobs to evaluate again even if they do not change. Jobs are indexed by what they are waiting
+// for, so a pass evaluates only the blocked jobs that may fit now, however many are blocked. Clones are copy-on-write.
+type requeueSet struct {
+	entries    *btree.BTreeG[keyedEntry]
+	pending    *btree.BTreeG[state.JobKey]
+	rolling    *btree.BTreeG[state.JobKey]
+	due        *btree.BTreeG[dueJob]
+	demands    *btree.BTreeG[demand]
+	nodeWaits  *btree.BTreeG[nodeWait]
+	system     *btree.BTreeG[state.JobKey]
+	jobWaits   *btree.BTreeG[jobWait]
+	preempting *btree.BTreeG[state.JobKey]
 }
 
-type marked struct {
+type keyedEntry struct {
 	key state.JobKey
-	mark
+	requeueEntry
 }
 
 type dueJob struct {
@@ -54,44 +53,46 @@ type dueJob struct {
 	key state.JobKey
 }
 
-// want is what a group of a job waits for. They are in order of the kind of node, then of the cpu, memory and disk that
-// they need.
-type want struct {
+// demand is the capacity that a blocked group is waiting for. Demands are ordered by class terms, then by CPU, memory
+// and disk.
+type demand struct {
 	terms string
-	res   room // none where it depends on the node
+	res   resources // zero if it depends on the node
 	key   state.JobKey
-	ask   *ask
+	spec  *groupSpec
 }
 
-// home is a node on which a job waits for the place of one of its own allocations.
-type home struct {
+// nodeWait records that a job is waiting for the resources of its own allocation on a node.
+type nodeWait struct {
 	node string
 	key  state.JobKey
 }
 
-// waits is a job that waits for another one.
-type waits struct{ on, key state.JobKey }
+// jobWait records that the job key is waiting for the job on.
+type jobWait struct{ on, key state.JobKey }
 
-func newAgenda() agenda {
-	return agenda{
-		marks:   newIndex(func(a, b marked) int { return compareKeys(a.key, b.key) }),
-		pending: newIndex(compareKeys),
-		rolling: newIndex(compareKeys),
-		every:   newIndex(compareKeys),
-		hunters: newIndex(compareKeys),
+func newRequeueSet() requeueSet {
+	return requeueSet{
+		entries:    newIndex(func(a, b keyedEntry) int { return compareKeys(a.key, b.key) }),
+		pending:    newIndex(compareKeys),
+		rolling:    newIndex(compareKeys),
+		system:     newIndex(compareKeys),
+		preempting: newIndex(compareKeys),
 		due: newIndex(func(a, b dueJob) int {
 			return cmp.Or(cmp.Compare(a.at, b.at), compareKeys(a.key, b.key))
 		}),
-		wants: newIndex(func(a, b want) int {
+		demands: newIndex(func(a, b demand) int {
 			return cmp.Or(strings.Compare(a.terms, b.terms), cmp.Compare(a.res.CPU, b.res.CPU),
 				cmp.Compare(a.res.MemoryMB, b.res.MemoryMB), cmp.Compare(a.res.DiskMB, b.res.DiskMB),
 				compareKeys(a.key, b.key), strings.Compare(a.group(), b.group()),
 				cmp.Compare(a.version(), b.version()))
 		}),
-		homes: newIndex(func(a, b home) int {
+		nodeWaits: newIndex(func(a, b nodeWait) int {
 			return cmp.Or(strings.Compare(a.node, b.node), compareKeys(a.key, b.key))
 		}),
-		waits: newIndex(func(a, b waits) int { return cmp.Or(compareKeys(a.on, b.on), compareKeys(a.key, b.key)) }),
+		jobWaits: newIndex(func(a, b jobWait) int {
+			return cmp.Or(compareKeys(a.on, b.on), compareKeys(a.key, b.key))
+		}),
 	}
 }
 
@@ -103,125 +104,126 @@ func compareKeys(a, b state.JobKey) int {
 	return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.ID, b.ID))
 }
 
-// group is "" for a want that only says where to look on from.
-func (w want) group() string {
-	if w.ask == nil {
+// group returns the group's name, or "" for a demand that is only a search pivot.
+func (d demand) group() string {
+	if d.spec == nil {
 		return ""
 	}
-	return w.ask.group.Name
+	return d.spec.group.Name
 }
 
-func (w want) version() uint64 {
-	if w.ask == nil {
+func (d demand) version() uint64 {
+	if d.spec == nil {
 		return 0
 	}
-	return w.ask.job.Version
+	return d.spec.job.Version
 }
 
-func wantOf(key state.JobKey, a *ask) want {
-	w := want{terms: a.terms, res: a.res, key: key, ask: a}
-	if a.byNode {
-		w.res = room{}
+func demandOf(key state.JobKey, spec *groupSpec) demand {
+	w := demand{terms: spec.terms, res: spec.res, key: key, spec: spec}
+	if spec.cpuPerNode {
+		w.res = resources{}
 	}
 	return w
 }
 
-// beyond is where to look on when no node has what this want needs, past all that need as much: of many jobs that need
-// too much of the same, one is looked at.
-func (w want) beyond(most room) (next want, some bool) {
-	next = want{terms: w.terms, res: w.res}
+// skipPast reports whether the demand exceeds largest in some resource. If so, it returns the pivot that skips all
+// demands that are too large in the same way, so that only one of them is examined.
+func (d demand) skipPast(largest resources) (next demand, ok bool) {
+	next = demand{terms: d.terms, res: d.res}
 	switch {
-	case w.res.CPU > most.CPU:
+	case d.res.CPU > largest.CPU:
 		next.res.CPU = math.MaxInt
-	case w.res.MemoryMB > most.MemoryMB:
+	case d.res.MemoryMB > largest.MemoryMB:
 		next.res.MemoryMB = math.MaxInt
-	case w.res.DiskMB > most.DiskMB:
+	case d.res.DiskMB > largest.DiskMB:
 		next.res.DiskMB = math.MaxInt
 	default:
-		return want{}, false
+		return demand{}, false
 	}
 	return next, true
 }
 
-// clone returns an agenda that may be changed while a is kept.
-func (a agenda) clone() agenda {
-	return agenda{
-		marks: a.marks.Copy(), pending: a.pending.Copy(), rolling: a.rolling.Copy(), due: a.due.Copy(),
-		wants: a.wants.Copy(), homes: a.homes.Copy(), every: a.every.Copy(), waits: a.waits.Copy(),
-		hunters: a.hunters.Copy(),
+// clone returns a copy that can be modified without affecting the original.
+func (q requeueSet) clone() requeueSet {
+	return requeueSet{
+		entries: q.entries.Copy(), pending: q.pending.Copy(), rolling: q.rolling.Copy(), due: q.due.Copy(),
+		demands: q.demands.Copy(), nodeWaits: q.nodeWaits.Copy(), system: q.system.Copy(), jobWaits: q.jobWaits.Copy(),
+		preempting: q.preempting.Copy(),
 	}
 }
 
-func (a agenda) get(key state.JobKey) mark {
-	m, _ := a.marks.Get(marked{key: key})
-	return m.mark
+func (q requeueSet) get(key state.JobKey) requeueEntry {
+	m, _ := q.entries.Get(keyedEntry{key: key})
+	return m.requeueEntry
 }
 
-// set notes why a job is looked at again. An empty mark is no reason to.
-func (a agenda) set(key state.JobKey, m mark) {
-	old, had := a.marks.Get(marked{key: key})
+// set records why a job must be evaluated again. An empty entry removes the job.
+func (q requeueSet) set(key state.JobKey, entry requeueEntry) {
+	old, had := q.entries.Get(keyedEntry{key: key})
 	if had {
-		a.index(key, old.mark, false)
+		q.index(key, old.requeueEntry, false)
 	}
-	if !m.pending && !m.rolling && !m.every && m.due == 0 && len(m.unplaced) == 0 && len(m.awaited) == 0 {
+	if !entry.pending && !entry.rolling && !entry.system && entry.due == 0 && len(entry.unplaced) == 0 &&
+		len(entry.awaited) == 0 {
 		if had {
-			a.marks.Delete(marked{key: key})
+			q.entries.Delete(keyedEntry{key: key})
 		}
 		return
 	}
-	a.marks.Set(marked{key, m})
-	a.index(key, m, true)
+	q.entries.Set(keyedEntry{key, entry})
+	q.index(key, entry, true)
 }
 
-// setPending has a job be looked at in the next pass in any case.
-func (a agenda) setPending(key state.JobKey) {
-	if m := a.get(key); !m.pending {
+// setPending forces a job to be evaluated in the next pass.
+func (q requeueSet) setPending(key state.JobKey) {
+	if m := q.get(key); !m.pending {
 		m.pending = true
-		a.set(key, m)
+		q.set(key, m)
 	}
 }
 
-// index enters a mark into the indexes, or removes it there.
-func (a agenda) index(key state.JobKey, m mark, enter bool) {
-	if m.pending {
-		edit(a.pending, key, enter)
+// index adds an entry to the indexes, or removes it.
+func (q requeueSet) index(key state.JobKey, entry requeueEntry, add bool) {
+	if entry.pending {
+		setMember(q.pending, key, add)
 	}
-	if m.rolling {
-		edit(a.rolling, key, enter)
+	if entry.rolling {
+		setMember(q.rolling, key, add)
 	}
-	if m.due != 0 {
-		edit(a.due, dueJob{m.due, key}, enter)
+	if entry.due != 0 {
+		setMember(q.due, dueJob{entry.due, key}, add)
 	}
-	if m.every {
-		edit(a.every, key, enter)
+	if entry.system {
+		setMember(q.system, key, add)
 	}
-	if m.preempts && len(m.unplaced) > 0 {
-		edit(a.hunters, key, enter)
+	if entry.preempts && len(entry.unplaced) > 0 {
+		setMember(q.preempting, key, add)
 	}
-	for _, w := range m.unplaced {
-		if !m.every { // its allocations wait for nodes of their own
-			edit(a.wants, wantOf(key, w.ask), enter)
+	for _, w := range entry.unplaced {
+		if !entry.system { // system allocations wait for specific nodes
+			setMember(q.demands, demandOf(key, w.spec), add)
 		}
-		for _, id := range w.homes {
-			edit(a.homes, home{id, key}, enter)
+		for _, id := range w.nodes {
+			setMember(q.nodeWaits, nodeWait{id, key}, add)
 		}
 	}
-	for _, on := range m.awaited {
-		edit(a.waits, waits{on, key}, enter)
+	for _, on := range entry.awaited {
+		setMember(q.jobWaits, jobWait{on, key}, add)
 	}
 }
 
-func edit[T any](t *btree.BTreeG[T], item T, enter bool) {
-	if enter {
+func setMember[T any](t *btree.BTreeG[T], item T, add bool) {
+	if add {
 		t.Set(item)
 	} else {
 		t.Delete(item)
 	}
 }
 
-// eachWaitingFor calls yield with the jobs that wait for one.
-func (a agenda) eachWaitingFor(on state.JobKey, yield func(state.JobKey)) {
-	a.waits.Ascend(waits{on: on}, func(w waits) bool {
+// eachWaitingFor calls yield with each job that is waiting for the job on.
+func (q requeueSet) eachWaitingFor(on state.JobKey, yield func(state.JobKey)) {
+	q.jobWaits.Ascend(jobWait{on: on}, func(w jobWait) bool {
 		if w.on == on {
 			yield(w.key)
 		}
@@ -229,29 +231,28 @@ func (a agenda) eachWaitingFor(on state.JobKey, yield func(state.JobKey)) {
 	})
 }
 
-// wake is when to look again although nothing changes; 0 for never.
-func (a agenda) wake() int64 {
-	first, _ := a.due.Min()
+// wake returns the time of the next time-based evaluation, or 0 for never.
+func (q requeueSet) wake() int64 {
+	first, _ := q.due.Min()
 	return first.at
 }
 
-// ready calls yield with the jobs to look at now beside those that are pending: those that are due, those that may fit
-// on, or stay on, one of the nodes that can take more than before, and those that run on every node when these
-// are others than before. A job may be named twice.
-func (a agenda) ready(gained []vacancy, others bool, now int64, yield func(state.JobKey)) {
-	if others {
-		a.every.Scan(func(k state.JobKey) bool { yield(k); return true })
+// eachReady calls yield with the jobs to evaluate in addition to the pending ones: jobs that are due, jobs that may fit
+// or stay on a node that gained capacity, and system jobs if the nodes have changed. It may yield a job twice.
+func (q requeueSet) eachReady(gained []freeNode, nodesChanged bool, now int64, yield func(state.JobKey)) {
+	if nodesChanged {
+		q.system.Scan(func(k state.JobKey) bool { yield(k); return true })
 	}
-	a.due.Scan(func(d dueJob) bool {
+	q.due.Scan(func(d dueJob) bool {
 		if d.at > now {
 			return false
 		}
 		yield(d.key)
 		return true
 	})
-	var open []*site
+	var open []*candidateNode
 	for _, n := range gained {
-		a.homes.Ascend(home{node: n.node.ID}, func(h home) bool {
+		q.nodeWaits.Ascend(nodeWait{node: n.node.ID}, func(h nodeWait) bool {
 			if h.node != n.node.ID {
 				return false
 			}
@@ -259,32 +260,32 @@ func (a agenda) ready(gained []vacancy, others bool, now int64, yield func(state
 			return true
 		})
 		if n.ready() {
-			open = append(open, &site{vacancy: n, now: now})
+			open = append(open, &candidateNode{freeNode: n, now: now})
 		}
 	}
 	if len(open) > 0 {
-		a.eachWant(open, yield)
+		q.eachFitting(open, yield)
 	}
 }
 
-// eachWant calls yield with the waiting jobs that fit on one of some nodes.
-func (a agenda) eachWant(nodes []*site, yield func(state.JobKey)) {
-	terms, begun := "", false
-	var suiting []*site // of the kind that the terms ask for
-	var most room       // the most that any of them has free
-	for from, more := (want{}), true; more; {
+// eachFitting calls yield with each blocked job that fits on one of the nodes.
+func (q requeueSet) eachFitting(nodes []*candidateNode, yield func(state.JobKey)) {
+	terms, started := "", false
+	var matching []*candidateNode // nodes that match the terms
+	var largest resources         // largest free amounts among them
+	for from, more := (demand{}), true; more; {
 		more = false
-		a.wants.Ascend(from, func(w want) bool {
-			if !begun || w.terms != terms {
+		q.demands.Ascend(from, func(w demand) bool {
+			if !started || w.terms != terms {
 				terms = w.terms
-				begun = true
-				suiting = suitingNodes(w.ask, nodes)
-				most = mostOf(suiting)
+				started = true
+				matching = matchingNodes(w.spec, nodes)
+				largest = maxFree(matching)
 			}
-			if from, more = w.beyond(most); more {
+			if from, more = w.skipPast(largest); more {
 				return false
 			}
-			if slices.ContainsFunc(suiting, func(n *site) bool { return w.ask.fits(n) }) {
+			if slices.ContainsFunc(matching, func(n *candidateNode) bool { return w.spec.fits(n) }) {
 				yield(w.key)
 			}
 			return true
@@ -292,28 +293,28 @@ func (a agenda) eachWant(nodes []*site, yield func(state.JobKey)) {
 	}
 }
 
-// mostOf is the most of each resource that one of some nodes has free, less than nothing for no nodes.
-func mostOf(nodes []*site) room {
-	most := room{CPU: math.MinInt, MemoryMB: math.MinInt, DiskMB: math.MinInt}
+// maxFree returns the largest free amount of each resource among the nodes. The amounts are negative if nodes is empty.
+func maxFree(nodes []*candidateNode) resources {
+	most := resources{CPU: math.MinInt, MemoryMB: math.MinInt, DiskMB: math.MinInt}
 	for _, n := range nodes {
-		most.CPU = max(most.CPU, n.room.CPU)
-		most.MemoryMB = max(most.MemoryMB, n.room.MemoryMB)
-		most.DiskMB = max(most.DiskMB, n.room.DiskMB)
+		most.CPU = max(most.CPU, n.available.CPU)
+		most.MemoryMB = max(most.MemoryMB, n.available.MemoryMB)
+		most.DiskMB = max(most.DiskMB, n.available.DiskMB)
 	}
 	return most
 }
 
-// suitingNodes are the nodes that the class filters accept. Each class is asked once.
-func suitingNodes(a *ask, nodes []*site) []*site {
-	asked := map[int]bool{}
-	var out []*site
+// matchingNodes returns the nodes that the class filters accept. It evaluates each class once.
+func matchingNodes(spec *groupSpec, nodes []*candidateNode) []*candidateNode {
+	cache := map[int]bool{}
+	var out []*candidateNode
 	for _, n := range nodes {
-		suits, known := asked[n.fleetNode.class]
+		matches, known := cache[n.fleetNode.class]
 		if !known {
-			suits = a.suits(n)
-			asked[n.fleetNode.class] = suits
+			matches = spec.matchesClass(n)
+			cache[n.fleetNode.class] = matches
 		}
-		if suits {
+		if matches {
 			out = append(out, n)
 		}
 	}

@@ -11,17 +11,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// slowReady is the plain twin of agenda.ready: it asks every mark.
-func (a agenda) slowReady(gained []vacancy, others bool, now int64) map[state.JobKey]bool {
+// slowReady is a reference implementation of requeueSet.eachReady that examines every entry.
+func (q requeueSet) slowReady(gained []freeNode, others bool, now int64) map[state.JobKey]bool {
 	out := map[state.JobKey]bool{}
-	a.marks.Scan(func(m marked) bool {
-		if m.due != 0 && m.due <= now || m.every && others {
+	q.entries.Scan(func(m keyedEntry) bool {
+		if m.due != 0 && m.due <= now || m.system && others {
 			out[m.key] = true
 		}
 		for _, w := range m.unplaced {
 			for _, n := range gained {
-				fits := !m.every && n.ready() && len(w.ask.rejections(&site{vacancy: n, now: now})) == 0
-				if fits || slices.Contains(w.homes, n.node.ID) {
+				fits := !m.system && n.ready() && len(w.spec.rejections(&candidateNode{freeNode: n, now: now})) == 0
+				if fits || slices.Contains(w.nodes, n.node.ID) {
 					out[m.key] = true
 				}
 			}
@@ -31,12 +31,12 @@ func (a agenda) slowReady(gained []vacancy, others bool, now int64) map[state.Jo
 	return out
 }
 
-// TestTheAgendaForgetsNobody: after any history those are ready whom the plain twin finds, and the indexes hold what
-// the marks say.
-func TestTheAgendaForgetsNobody(t *testing.T) {
+// TestRequeueSetMatchesReference checks after random histories that eachReady agrees with the reference implementation,
+// and that the indexes agree with the entries.
+func TestRequeueSetMatchesReference(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := &history{t: t, w: newWorld(t, Options{PlanCopies: rapid.SampledFrom([]int{1, 3, 50}).Draw(t,
-			"plan copies")})}
+			"plan size")})}
 		for range rapid.IntRange(1, 5).Draw(t, "nodes") {
 			h.addNode()
 		}
@@ -46,35 +46,35 @@ func TestTheAgendaForgetsNobody(t *testing.T) {
 			if cur.fleet == nil || len(cur.fleet.nodes) == 0 {
 				continue
 			}
-			var gained []vacancy
+			var gained []freeNode
 			for _, pos := range rapid.SliceOf(rapid.IntRange(0, len(cur.fleet.nodes)-1)).Draw(t, "gained") {
-				gained = append(gained, cur.fleet.vacancy(pos))
+				gained = append(gained, cur.fleet.nodeAt(pos))
 			}
 			now := h.w.now + rapid.SampledFrom([]int64{0, 1e9, 1e12}).Draw(t, "later")
 			got := map[state.JobKey]bool{}
 			others := rapid.Bool().Draw(t, "others")
-			cur.agenda.ready(gained, others, now, func(k state.JobKey) { got[k] = true })
-			if want := cur.agenda.slowReady(gained, others, now); !maps.Equal(got, want) {
-				t.Fatalf("ready are %v, should be %v", got, want)
+			cur.requeue.eachReady(gained, others, now, func(k state.JobKey) { got[k] = true })
+			if want := cur.requeue.slowReady(gained, others, now); !maps.Equal(got, want) {
+				t.Fatalf("ready jobs are %v, want %v", got, want)
 			}
-			again := newAgenda()
-			cur.agenda.marks.Scan(func(m marked) bool { again.set(m.key, m.mark); return true })
-			for what, lens := range map[string][2]int{
-				"pending": {cur.agenda.pending.Len(), again.pending.Len()}, "due": {cur.agenda.due.Len(),
-					again.due.Len()},
-				"wants": {cur.agenda.wants.Len(), again.wants.Len()}, "homes": {cur.agenda.homes.Len(),
-					again.homes.Len()}, "every": {cur.agenda.every.Len(), again.every.Len()},
+			rebuilt := newRequeueSet()
+			cur.requeue.entries.Scan(func(m keyedEntry) bool { rebuilt.set(m.key, m.requeueEntry); return true })
+			for index, lens := range map[string][2]int{
+				"pending": {cur.requeue.pending.Len(), rebuilt.pending.Len()}, "due": {cur.requeue.due.Len(),
+					rebuilt.due.Len()},
+				"wants": {cur.requeue.demands.Len(), rebuilt.demands.Len()}, "homes": {cur.requeue.nodeWaits.Len(),
+					rebuilt.nodeWaits.Len()}, "every": {cur.requeue.system.Len(), rebuilt.system.Len()},
 			} {
 				if lens[0] != lens[1] {
-					t.Fatalf("%s holds %d, the marks say %d", what, lens[0], lens[1])
+					t.Fatalf("index %s has %d items, want %d", index, lens[0], lens[1])
 				}
 			}
 		}
 	})
 }
 
-// BenchmarkBlocked is a pass after one allocation has ended and its place is taken anew, beside so many jobs that fit
-// nowhere: half of them ask for too much, half for nodes that do not exist.
+// BenchmarkBlocked measures a pass after one allocation has failed while many jobs are blocked. Half of them need too
+// much memory, and half need nodes that do not exist.
 func BenchmarkBlocked(b *testing.B) {
 	for _, blocked := range []int{0, 1000, 10000} {
 		b.Run(fmt.Sprintf("blocked=%d", blocked), func(b *testing.B) {
@@ -90,7 +90,7 @@ func BenchmarkBlocked(b *testing.B) {
 					}
 				}))
 			}
-			w.settle()
+			w.converge()
 			var running []*state.Alloc
 			for a := range w.snap().AllocsByJob("default", "web") {
 				running = append(running, a)
@@ -103,7 +103,7 @@ func BenchmarkBlocked(b *testing.B) {
 				i++
 				b.StartTimer()
 				if cmds, next, _ := Reconcile(w.snap(), w.cur, w.now); len(cmds) > 0 {
-					b.Fatalf("there is something to do: %v", cmds)
+					b.Fatalf("unexpected commands: %v", cmds)
 				} else {
 					w.cur = next
 				}
@@ -112,16 +112,16 @@ func BenchmarkBlocked(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle is a pass over a large cluster in which nothing changed.
+// BenchmarkIdle measures a pass over a large cluster in which nothing has changed.
 func BenchmarkIdle(b *testing.B) {
 	w := fleetWorld(b, 5000)
 	j := job("web")
 	j.TaskGroups[0].Count = 2000
 	w.register(j)
-	w.settle()
+	w.converge()
 	for b.Loop() {
 		if cmds, _, _ := Reconcile(w.snap(), w.cur, w.now); len(cmds) > 0 {
-			b.Fatal("there is something to do")
+			b.Fatal("unexpected commands")
 		}
 	}
 }

@@ -43,12 +43,12 @@ func TestDelayFunctions(t *testing.T) {
 			if len(a.RescheduleEvents) > 8 {
 				a.RescheduleEvents = a.RescheduleEvents[1:]
 			}
-			a.ClientModifyTime = placed // it fails at once
+			a.ClientModifyTime = placed // it fails immediately
 		}
 	}
 }
 
-func TestDelaysBeginAnew(t *testing.T) {
+func TestDelayResets(t *testing.T) {
 	p := state.ReschedulePolicy{Unlimited: true, Delay: 5 * time.Second, DelayFunction: state.DelayFibonacci,
 		MaxDelay: time.Minute}
 	a := &state.Alloc{ClientModifyTime: int64(10 * time.Minute), RescheduleEvents: []state.RescheduleEvent{
@@ -56,17 +56,17 @@ func TestDelaysBeginAnew(t *testing.T) {
 			Delay: int64(40 * time.Second)},
 	}}
 	if got, _ := rescheduleDelay(p, a); got != 5*time.Second {
-		t.Errorf("after eight good minutes: got %s", got)
+		t.Errorf("after eight minutes without a failure: got %s, want 5s", got)
 	}
 	a.RescheduleEvents = append(a.RescheduleEvents, state.RescheduleEvent{Time: a.ClientModifyTime,
 		Delay: int64(5 * time.Second)})
 	if got, _ := rescheduleDelay(p, a); got != 5*time.Second {
-		t.Errorf("the sequence begins 1, 1: got %s", got)
+		t.Errorf("second delay: got %s, want 5s", got)
 	}
 	a.RescheduleEvents = append(a.RescheduleEvents, state.RescheduleEvent{Time: a.ClientModifyTime,
 		Delay: int64(5 * time.Second)})
 	if got, _ := rescheduleDelay(p, a); got != 10*time.Second {
-		t.Errorf("and goes on 2: got %s", got)
+		t.Errorf("third delay: got %s, want 10s", got)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestAttempts(t *testing.T) {
 		{2, false, ago(61, 10), true},
 		{2, false, ago(20, 10), false},
 		{0, true, ago(5, 4, 3, 2, 1), true},
-		{50, false, ago(8, 7, 6, 5, 4, 3, 2, 1), false}, // more are not remembered
+		{50, false, ago(8, 7, 6, 5, 4, 3, 2, 1), false}, // only eight events are stored
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			p := state.ReschedulePolicy{Attempts: c.attempts, Unlimited: c.unlimited, Interval: time.Hour,

@@ -9,30 +9,30 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// judge moves a job's roll-out itself: progress, promotion, success, failure. It reports whether the rest has to wait
-// for the next pass, which sees what became of it.
-func (d *jobDiff) judge() (wait bool) {
-	now := d.job.Rollout
+// advanceRollout updates a job's rollout: its progress, promotion, success or failure. It reports whether the remaining
+// work must wait for the next pass, which sees the result.
+func (d *jobDiff) advanceRollout() (wait bool) {
+	current := d.job.Rollout
 	switch {
-	case now == nil || d.job.Stop:
+	case current == nil || d.job.Stop:
 		return false
-	case now.Status == state.RolloutFailed && d.reverts():
-		d.rollout = d.changeTo(*now)
+	case current.Status == state.RolloutFailed && d.shouldRevert():
+		d.rollout = d.rolloutChange(*current)
 		d.rollout.Revert = true
-		d.stops = nil // what the plan says beside it is about a version that is no longer current
+		d.stops = nil // the stops refer to a version that is no longer current
 		return true
 	case d.mayRecover():
 		return d.recover()
-	case now.Status != state.RolloutRunning:
+	case current.Status != state.RolloutRunning:
 		return false
 	}
-	next, watched := *now, d.watched()
-	done := allDone(watched)
-	for i := range watched {
-		w := &watched[i]
-		if why := w.advance(d, &w.standing, done); why != "" && next.Status == state.RolloutRunning {
+	next, groups := *current, d.rolloutGroups()
+	done := allDone(groups)
+	for i := range groups {
+		w := &groups[i]
+		if reason := w.advance(d, &w.groupProgress, done); reason != "" && next.Status == state.RolloutRunning {
 			next.Status = state.RolloutFailed
-			next.Description = fmt.Sprintf("group %q: %s", w.ask.group.Name, why)
+			next.Description = fmt.Sprintf("group %q: %s", w.spec.group.Name, reason)
 		}
 	}
 	switch {
@@ -40,113 +40,113 @@ func (d *jobDiff) judge() (wait bool) {
 	case done:
 		next.Status = state.RolloutSuccessful
 	default:
-		wait = d.promote()
+		wait = d.autoPromote()
 	}
-	d.settleRollout(now, &next)
+	d.recordRollout(current, &next)
 	return wait
 }
 
-// mayRecover reports whether the job's deployment has failed and its version becomes stable if all its allocations turn
-// healthy after all.
+// mayRecover reports whether the job's deployment has failed but its version can still become stable if all its
+// allocations become healthy.
 func (d *jobDiff) mayRecover() bool {
 	return !d.job.Stop && d.job.Rollout.Failed() && d.snap.Level() >= 4
 }
 
 // recover marks a failed version as proven once all its allocations are healthy, and reports whether it did.
 func (d *jobDiff) recover() bool {
-	watched := d.watched()
-	if !allDone(watched) || !slices.ContainsFunc(watched, func(w watchedGroup) bool { return w.good > 0 }) {
+	watched := d.rolloutGroups()
+	if !allDone(watched) || !slices.ContainsFunc(watched, func(w rolloutGroup) bool { return w.healthy > 0 }) {
 		return false
 	}
 	next := *d.job.Rollout
 	next.Proven = true
 	next.Groups = map[string]state.GroupRollout{}
 	for _, w := range watched {
-		w.ro.Best = max(w.ro.Best, w.good)
-		next.Groups[w.ask.group.Name] = w.ro
+		w.rollout.Best = max(w.rollout.Best, w.healthy)
+		next.Groups[w.spec.group.Name] = w.rollout
 	}
-	d.rollout = d.changeTo(next)
+	d.rollout = d.rolloutChange(next)
 	return true
 }
 
-// allDone reports whether the wanted version is healthy in every slot of every group.
-func allDone(watched []watchedGroup) bool {
-	return !slices.ContainsFunc(watched, func(w watchedGroup) bool { return !w.done || w.ro.Canarying() })
+// allDone reports whether the desired version is healthy in every slot of every group.
+func allDone(watched []rolloutGroup) bool {
+	return !slices.ContainsFunc(watched, func(w rolloutGroup) bool { return !w.done || w.rollout.Canarying() })
 }
 
-// watchedGroup is a group that the roll-out is about, and how far it is.
-type watchedGroup struct {
+// rolloutGroup is a group that takes part in the rollout, with its progress.
+type rolloutGroup struct {
 	*groupDiff
-	standing
+	groupProgress
 }
 
-func (d *jobDiff) watched() (out []watchedGroup) {
+func (d *jobDiff) rolloutGroups() (out []rolloutGroup) {
 	for _, g := range d.groups {
-		if g.watched {
-			out = append(out, watchedGroup{g, g.standing(d)})
+		if g.inRollout {
+			out = append(out, rolloutGroup{g, g.progress(d)})
 		}
 	}
 	return out
 }
 
-// promote lets the new version of every group with canaries go on, once all canaries are healthy and all groups want
-// that without a user. It reports whether it did.
-func (d *jobDiff) promote() bool {
-	some := false
+// autoPromote promotes all groups with canaries if every canary is healthy and every such group sets auto_promote. It
+// reports whether it did.
+func (d *jobDiff) autoPromote() bool {
+	hasCanaries := false
 	for _, g := range d.groups {
-		if !g.ro.Canarying() {
+		if !g.rollout.Canarying() {
 			continue
 		}
-		some = true
-		if !g.ro.Ready || !g.ask.group.Update.AutoPromote {
+		hasCanaries = true
+		if !g.rollout.Ready || !g.spec.group.Update.AutoPromote {
 			return false
 		}
 	}
 	for _, g := range d.groups {
-		if g.ro.Canarying() {
-			g.ro.Promoted = true
-			g.ro.Ready = false
-			g.ro.Since = d.now
+		if g.rollout.Canarying() {
+			g.rollout.Promoted = true
+			g.rollout.Ready = false
+			g.rollout.Since = d.now
 		}
 	}
-	return some
+	return hasCanaries
 }
 
-// settleRollout notes how the roll-out stands now, if that is another way than before.
-func (d *jobDiff) settleRollout(was, is *state.Rollout) {
-	changed := was.Status != is.Status
+// recordRollout records the new state of the rollout if it differs from the previous one.
+func (d *jobDiff) recordRollout(prev, next *state.Rollout) {
+	changed := prev.Status != next.Status
 	for _, g := range d.groups {
-		changed = changed || g.watched && g.ro != was.Groups[g.ask.group.Name]
+		changed = changed || g.inRollout && g.rollout != prev.Groups[g.spec.group.Name]
 	}
 	if !changed {
 		return
 	}
-	is.Groups = make(map[string]state.GroupRollout, len(was.Groups))
+	next.Groups = make(map[string]state.GroupRollout, len(prev.Groups))
 	for _, g := range d.groups {
-		if g.watched {
-			is.Groups[g.ask.group.Name] = g.ro
+		if g.inRollout {
+			next.Groups[g.spec.group.Name] = g.rollout
 		}
-		g.status = is.Status
-		if is.Status == state.RolloutSuccessful {
-			g.stable = nil // the wanted version is
+		g.status = next.Status
+		if next.Status == state.RolloutSuccessful {
+			g.stable = nil // the desired version is now the stable one
 		}
 	}
-	d.rollout = d.changeTo(*is)
+	d.rollout = d.rolloutChange(*next)
 }
 
-func (d *jobDiff) changeTo(r state.Rollout) *state.RolloutChange {
+func (d *jobDiff) rolloutChange(r state.Rollout) *state.RolloutChange {
 	return &state.RolloutChange{
 		Namespace: d.job.Namespace, JobID: d.job.ID, JobModifyIndex: d.job.JobModifyIndex,
 		ModifyIndex: d.job.Rollout.ModifyIndex, Rollout: &r,
 	}
 }
 
-// reverts reports whether a failed version is to be replaced by the last stable one. What is then registered asks for
-// the same as that, which cannot be reverted again.
-func (d *jobDiff) reverts() bool {
+// shouldRevert reports whether a failed version must be reverted to the last stable one. The resulting version is
+// equivalent to the stable one, so it is never reverted again.
+func (d *jobDiff) shouldRevert() bool {
 	wanted, changes := false, false
 	for _, g := range d.groups {
-		wanted = wanted || g.ask.group.Update.AutoRevert
+		wanted = wanted || g.spec.group.Update.AutoRevert
 	}
 	if !wanted {
 		return false
@@ -156,181 +156,187 @@ func (d *jobDiff) reverts() bool {
 		return false
 	}
 	for _, g := range d.groups {
-		changes = changes || !d.sameWork(stable, d.job, g.ask.group.Name)
+		changes = changes || !d.equivalent(stable, d.job, g.spec.group.Name)
 	}
 	return changes || len(stable.TaskGroups) != len(d.job.TaskGroups)
 }
 
-// standing is how far a group is with the wanted version.
-type standing struct {
-	good  int   // slots in which it serves
-	ready int   // canaries that serve
-	away  int   // slots whose allocation is on a node that does not answer
-	done  bool  // it serves in every slot, and nothing else is there
-	since int64 // when the last of those that serve was last heard of
+// groupProgress is a group's progress towards the desired version.
+type groupProgress struct {
+	healthy         int   // slots in which the version is healthy
+	healthyCanaries int   // healthy canaries
+	unreachable     int   // slots whose allocation is on an unreachable node
+	done            bool  // every slot has a healthy allocation of the version and no other
+	since           int64 // time of the latest report from a healthy allocation
 
-	bad   *state.Alloc // one that is unhealthy or has failed
-	shaky *state.Alloc // one whose tasks had to start again
-	flops bool         // one of those is no canary
+	failed          *state.Alloc // an allocation that is unhealthy or has failed
+	restarted       *state.Alloc // an allocation whose tasks have restarted
+	nonCanaryFailed bool         // an allocation other than a canary is unhealthy or has failed
 }
 
-func (g *groupDiff) standing(d *jobDiff) (s standing) {
-	s.done = true
+func (g *groupDiff) progress(d *jobDiff) (progress groupProgress) {
+	progress.done = true
 	for i := range g.slots {
 		sl := &g.slots[i]
 		good, tried := false, false
 		for _, a := range sl.live {
-			good, tried = s.see(d, a) || good, tried || d.is(a, d.job)
+			good, tried = progress.observe(d, a) || good, tried || d.runsVersion(a, d.job)
 		}
 		if good {
-			s.good++
-		} else if !tried && d.failed(sl, d.job) {
-			s.bad, s.flops = sl.ended, true
+			progress.healthy++
+		} else if !tried && d.failedWith(sl, d.job) {
+			progress.failed, progress.nonCanaryFailed = sl.terminal, true
 		}
-		s.done = s.done && good && len(sl.live) == 1
-		s.seeCanary(d, g, sl)
+		progress.done = progress.done && good && len(sl.live) == 1
+		progress.observeCanary(d, g, sl)
 	}
-	if g.every != nil && g.ro.Canarying() {
-		s.onTrial(g)
+	if g.system != nil && g.rollout.Canarying() {
+		progress.countCanaryNodes(g)
 	}
-	return s
+	return progress
 }
 
-// see notes an allocation, and reports whether it serves with the wanted version.
-func (s *standing) see(d *jobDiff, a *state.Alloc) bool {
+// observe records an allocation, and reports whether it is healthy and runs the desired version.
+func (p *groupProgress) observe(d *jobDiff, a *state.Alloc) bool {
 	switch {
-	case d.away[a]:
-		s.away++
-	case !d.is(a, d.job):
-	case d.serves(a):
-		s.since = max(s.since, a.ClientModifyTime)
+	case d.unreachable[a]:
+		p.unreachable++
+	case !d.runsVersion(a, d.job):
+	case d.healthy(a):
+		p.since = max(p.since, a.ClientModifyTime)
 		return true
 	case a.Health == state.HealthUnhealthy:
-		s.bad, s.flops = a, true
+		p.failed, p.nonCanaryFailed = a, true
 	case a.TaskStates.Restarts() > 0:
-		s.shaky = a
+		p.restarted = a
 	}
 	return false
 }
 
-func (s *standing) seeCanary(d *jobDiff, g *groupDiff, sl *slot) {
+func (p *groupProgress) observeCanary(d *jobDiff, g *groupDiff, sl *slot) {
 	switch c := sl.canary; {
-	case c == nil && sl.endedCanary != nil && g.ro.Canarying():
-		s.bad = sl.endedCanary
-	case c == nil || !d.is(c, d.job):
-	case d.serves(c):
-		s.ready++
-		s.since = max(s.since, c.ClientModifyTime)
+	case c == nil && sl.terminalCanary != nil && g.rollout.Canarying():
+		p.failed = sl.terminalCanary
+	case c == nil || !d.runsVersion(c, d.job):
+	case d.healthy(c):
+		p.healthyCanaries++
+		p.since = max(p.since, c.ClientModifyTime)
 	case c.Health == state.HealthUnhealthy:
-		s.bad = c
+		p.failed = c
 	case c.TaskStates.Restarts() > 0:
-		s.shaky = c
+		p.restarted = c
 	}
 }
 
-// advance notes the group's progress, where done says that the whole job has arrived. It returns why the roll-out has
-// failed, if it has.
-func (g *groupDiff) advance(d *jobDiff, s *standing, done bool) string {
+// advance records the group's progress. done is set if the whole job has finished its rollout. advance returns why the
+// rollout has failed, or "".
+func (g *groupDiff) advance(d *jobDiff, progress *groupProgress, done bool) string {
 	if g.idle() {
-		g.ro.Since, g.ro.Ready = 0, false
+		g.rollout.Since, g.rollout.Ready = 0, false
 		return ""
-	} else if g.ro.Since == 0 {
-		g.ro.Since = d.now
+	} else if g.rollout.Since == 0 {
+		g.rollout.Since = d.now
 	}
-	deadline := g.ask.group.Update.ProgressDeadline
-	late := deadline > 0 && d.now >= g.ro.Since+int64(deadline)
-	// Where nothing is replaced, progress decides nothing before that: it is not written with every allocation.
-	if n := s.good + s.ready; n > g.ro.Best && (g.changes() || done || late) {
-		g.ro.Best = n
-		g.ro.Since = max(g.ro.Since, min(s.since, d.now))
+	deadline := g.spec.group.Update.ProgressDeadline
+	late := deadline > 0 && d.now >= g.rollout.Since+int64(deadline)
+	// If nothing is being replaced, progress matters only at completion or at the deadline. This avoids a write for
+	// each allocation.
+	if n := progress.healthy + progress.healthyCanaries; n > g.rollout.Best && (g.hasNewVersion() || done || late) {
+		g.rollout.Best = n
+		g.rollout.Since = max(g.rollout.Since, min(progress.since, d.now))
 	}
 	switch {
-	case g.ro.Canarying() && s.ready >= g.wantedCanaries():
-		g.ro.Ready = true // no deadline runs while a user thinks
+	case g.rollout.Canarying() && progress.healthyCanaries >= g.requiredCanaries():
+		g.rollout.Ready = true // no deadline applies while waiting for promotion
 		return ""
-	case g.ro.Ready:
-		g.ro.Ready, g.ro.Since = false, d.now
-	case s.done && !g.ro.Canarying(), s.away > 0 && s.good+s.away == len(g.slots):
+	case g.rollout.Ready:
+		g.rollout.Ready, g.rollout.Since = false, d.now
+	case progress.done && !g.rollout.Canarying(), progress.unreachable > 0 &&
+		progress.healthy+progress.unreachable == len(g.slots):
 		return ""
 	}
-	return g.overdue(d, s, deadline)
+	return g.failureReason(d, progress, deadline)
 }
 
-// idle reports whether no deadline runs for a group: it waits for a dependency, or was scaled to zero before its
-// canaries were promoted.
+// idle reports whether no deadline applies to a group, because it is waiting for a dependency or was scaled to zero
+// before its canaries were promoted.
 func (g *groupDiff) idle() bool {
-	return len(g.holds) > 0 || g.ro.Canarying() && g.every == nil && len(g.slots) == 0
+	return len(g.unmet) > 0 || g.rollout.Canarying() && g.system == nil && len(g.slots) == 0
 }
 
-// wantedCanaries is how many canaries must be healthy for a promotion. The group may have been scaled down.
-func (g *groupDiff) wantedCanaries() int {
-	if g.every != nil {
-		return g.ro.Canaries
+// requiredCanaries returns how many canaries must be healthy for a promotion. The group may have been scaled down.
+func (g *groupDiff) requiredCanaries() int {
+	if g.system != nil {
+		return g.rollout.Canaries
 	}
-	return min(g.ro.Canaries, len(g.slots))
+	return min(g.rollout.Canaries, len(g.slots))
 }
 
-// awaitsPromotion reports whether a healthy allocation of an older version stays as it is, because the version that
-// is to replace it has not been promoted.
-func (g *groupDiff) awaitsPromotion(d *jobDiff, s *slot, a *state.Alloc, to *ask) bool {
-	return g.ro.Canarying() && !s.trial && s.only == nil && d.serves(a) && !d.is(a, d.job) && d.leaves(a, to) == ""
+// awaitsPromotion reports whether a healthy allocation of an older version is kept because the new version has not been
+// promoted.
+func (g *groupDiff) awaitsPromotion(d *jobDiff, s *slot, a *state.Alloc, to *groupSpec) bool {
+	return g.rollout.Canarying() && !s.canaryNode && s.onlySpec == nil && d.healthy(a) && !d.runsVersion(a, d.job) &&
+		d.migrationReason(a, to) == ""
 }
 
-// overdue says why a group that has not arrived has failed, if it has, and otherwise when to look again.
-func (g *groupDiff) overdue(d *jobDiff, s *standing, deadline time.Duration) string {
-	due := g.ro.Since + int64(deadline)
+// failureReason returns why an unfinished group has failed. If it has not, failureReason returns "" and schedules an
+// evaluation for the progress deadline.
+func (g *groupDiff) failureReason(d *jobDiff, progress *groupProgress, deadline time.Duration) string {
+	due := g.rollout.Since + int64(deadline)
 	switch {
-	case deadline == 0 && s.bad != nil:
-		return worst(s.bad)
+	case deadline == 0 && progress.failed != nil:
+		return describeFailure(progress.failed)
 	case deadline > 0 && d.now >= due:
-		why := fmt.Sprintf("no progress within %s", deadline)
-		if a := cmp.Or(s.bad, s.shaky); a != nil {
-			why += ": " + worst(a)
+		reason := fmt.Sprintf("no progress within %s", deadline)
+		if a := cmp.Or(progress.failed, progress.restarted); a != nil {
+			reason += ": " + describeFailure(a)
 		}
-		return why
-	case s.flops && g.missing == len(g.slots) && g.changes():
-		return "no allocation serves any more: " + worst(s.bad)
+		return reason
+	case progress.nonCanaryFailed && g.unavailable == len(g.slots) && g.hasNewVersion():
+		return "no allocations are available: " + describeFailure(progress.failed)
 	case deadline > 0:
 		d.due = earlier(d.due, due)
 	}
 	return ""
 }
 
-// worst says what is wrong with an allocation.
-func worst(a *state.Alloc) string {
-	what := "is " + a.Health.String()
+// describeFailure describes what is wrong with an allocation.
+func describeFailure(a *state.Alloc) string {
+	status := "is " + a.Health.String()
 	switch {
 	case a.TerminalClient():
-		what = a.ClientStatus
+		status = a.ClientStatus
 	case a.Health == state.HealthStarting:
-		what = "keeps restarting"
+		status = "keeps restarting"
 	}
 	if a.ClientDescription != "" {
-		return fmt.Sprintf("%s %s: %s", a.Name, what, a.ClientDescription)
+		return fmt.Sprintf("%s %s: %s", a.Name, status, a.ClientDescription)
 	}
-	return fmt.Sprintf("%s %s", a.Name, what)
+	return fmt.Sprintf("%s %s", a.Name, status)
 }
 
-// how says in one sentence how outdated allocations of the group are replaced.
-func (g *groupDiff) how() string {
-	u, count := &g.ask.group.Update, len(g.slots)
-	surge, promised := g.ask.group.Surge()
-	keeps := max(0, count-u.MaxParallel)
+// describeStrategy describes how the group's outdated allocations are replaced.
+func (g *groupDiff) describeStrategy() string {
+	u, count := &g.spec.group.Update, len(g.slots)
+	surge, strictSurge := g.spec.group.Surge()
+	minAvailable := max(0, count-u.MaxParallel)
 	switch {
-	case g.every != nil:
-		return g.howOnNodes()
+	case g.system != nil:
+		return g.describeSystemStrategy()
 	case u.MaxParallel == 0:
-		return "all at once"
-	case g.ro.Canarying():
-		return fmt.Sprintf("%d new beside %d old as canaries, until they are promoted", g.ro.Canaries, count)
-	case surge > 0 && promised:
-		return fmt.Sprintf("%d at a time, new before old; %d keep serving", u.MaxParallel, count)
+		return "Replaces all allocations at the same time."
+	case g.rollout.Canarying():
+		return fmt.Sprintf("Starts %d new alongside %d old as canaries, then waits for promotion.", g.rollout.Canaries,
+			count)
+	case surge > 0 && strictSurge:
+		return fmt.Sprintf("Replaces %d at a time, new before old. Minimum available: %d.", u.MaxParallel, count)
 	case surge > 0:
-		return fmt.Sprintf("%d at a time, new before old where there is room; %d keep serving, without room %d",
-			u.MaxParallel, count, keeps)
-	case g.ask.group.KeepsData():
-		return fmt.Sprintf("%d at a time, old before new because it keeps data on its node; %d keep serving",
-			u.MaxParallel, keeps)
+		return fmt.Sprintf("Replaces %d at a time, new before old. Minimum available: %d (%d if the cluster is full).",
+			u.MaxParallel, count, minAvailable)
+	case g.spec.group.KeepsData():
+		return fmt.Sprintf("Replaces %d at a time, old before new because the group stores data on its node. Minimum "+
+			"available: %d.",
+			u.MaxParallel, minAvailable)
 	}
-	return fmt.Sprintf("%d at a time, old before new; %d keep serving", u.MaxParallel, keeps)
+	return fmt.Sprintf("Replaces %d at a time, old before new. Minimum available: %d.", u.MaxParallel, minAvailable)
 }

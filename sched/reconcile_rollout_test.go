@@ -12,28 +12,29 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// rolling plays histories of one job that is rolled out, moved, scaled and steered, and checks of every plan what must
-// hold: never more allocations than count, surge and canaries, and never fewer that serve than the job allows.
-type rolling struct {
+// rolloutHistory generates histories in which one job is updated, migrated, scaled, paused and promoted. It checks that
+// no plan exceeds count plus surge and canaries, or leaves fewer allocations available than the job allows.
+type rolloutHistory struct {
 	t *rapid.T
 	w *world
 	s story
 }
 
-// forced reports whether a stop is a user's word, which no budget holds up.
-func forced(why string) bool {
-	return strings.HasPrefix(why, "count of") || strings.HasPrefix(why, "the deadline of") || why == "job was stopped"
+// forced reports whether a stop was ordered by a user and is therefore exempt from the budget.
+func forced(reason string) bool {
+	return strings.HasPrefix(reason, "count of") || strings.HasPrefix(reason, "the drain deadline of") ||
+		reason == "job was stopped"
 }
 
-// census counts a job's allocations in the slots that are in force.
-type census struct {
-	slots, filled   int // filled: that had an allocation before
-	serving, ready  int // slots with a healthy, and with a ready allocation
+// slotCounts counts a job's allocations in the slots that are in effect.
+type slotCounts struct {
+	slots, filled   int // filled counts slots that have had an allocation
+	healthy, ready  int // slots with a healthy allocation, and with a ready one
 	extra, canaries int
-	most            int // in one slot
+	maxPerSlot      int // largest number of allocations in one slot
 }
 
-func (r *rolling) census(s *state.Snapshot) (c census) {
+func (r *rolloutHistory) countSlots(s *state.Snapshot) (c slotCounts) {
 	j := s.Job("default", "web")
 	c.slots = j.CountInForce(&j.TaskGroups[0])
 	live := map[int]int{}
@@ -58,27 +59,26 @@ func (r *rolling) census(s *state.Snapshot) (c census) {
 		}
 	}
 	for i, n := range live {
-		c.extra, c.most = c.extra+n-1, max(c.most, n)
+		c.extra, c.maxPerSlot = c.extra+n-1, max(c.maxPerSlot, n)
 		if serves[i] {
-			c.serving++
+			c.healthy++
 		}
 	}
 	c.filled, c.ready = len(filled), len(ready)
 	return c
 }
 
-// limits are how many slots voluntary stops may leave without an allocation that serves, and how many allocations may
-// stand beside another one.
-func limits(g *state.TaskGroup) (down, beside int) {
-	surge, promised := g.Surge()
-	if !promised {
+// limits returns how many slots voluntary stops may make unavailable, and how many surge allocations may exist.
+func limits(g *state.TaskGroup) (down, maxSurge int) {
+	surge, strictSurge := g.Surge()
+	if !strictSurge {
 		down = max(g.Update.MaxParallel, g.Migrate.MaxParallel)
 	}
 	return down, max(surge, min(surge, 1)*g.Migrate.MaxParallel)
 }
 
-// pass decides and applies once. between happens while the plan is on its way. It reports whether there was a plan.
-func (r *rolling) pass(between func()) bool {
+// pass reconciles and applies once, and reports whether there was a plan. between runs before the plan is applied.
+func (r *rolloutHistory) pass(between func()) bool {
 	w, before := r.w, r.w.snap()
 	cmds, next, _ := Reconcile(before, w.cur, w.now)
 	w.cur = next
@@ -92,55 +92,59 @@ func (r *rolling) pass(between func()) bool {
 		between()
 	}
 	if res := w.must(plan).(state.PlanResult); len(res.Dropped) > 0 && between == nil {
-		r.t.Fatalf("plan on an unchanged snapshot was refused: %+v", res.Dropped)
+		r.t.Fatalf("plan for an unchanged snapshot was rejected: %+v", res.Dropped)
 	}
 	return true
 }
 
-// checkBudget applies what is forced first, and then holds the rest against the limits.
-func (r *rolling) checkBudget(before *state.Snapshot, plan state.ApplyPlan) {
-	must := state.ApplyPlan{Term: plan.Term, Seed: [16]byte{1}, Time: plan.Time}
+// checkBudget applies the forced stops first, and then checks the rest of the plan against the limits.
+func (r *rolloutHistory) checkBudget(before *state.Snapshot, plan state.ApplyPlan) {
+	forcedPlan := state.ApplyPlan{Term: plan.Term, Seed: [16]byte{1}, Time: plan.Time}
 	for _, rec := range plan.Records {
 		for i, ref := range rec.Stop {
 			if rec.Node[i] < 0 && forced(ref.Description) {
-				must.Records = append(must.Records, state.PlanRecord{Namespace: rec.Namespace, JobID: rec.JobID,
+				forcedPlan.Records = append(forcedPlan.Records, state.PlanRecord{Namespace: rec.Namespace,
+					JobID:          rec.JobID,
 					JobModifyIndex: rec.JobModifyIndex, TaskGroup: rec.TaskGroup, Index: []int{-1}, Node: []int{-1},
 					Stop: []state.StopRef{ref}})
 			}
 		}
 	}
-	one, _ := before.With(before.Index()+1, plan.Term, must)
-	two, _ := before.With(before.Index()+1, plan.Term, plan)
-	j := two.Job("default", "web")
+	afterForced, _ := before.With(before.Index()+1, plan.Term, forcedPlan)
+	afterPlan, _ := before.With(before.Index()+1, plan.Term, plan)
+	j := afterPlan.Job("default", "web")
 	if j == nil || j.Stop || j.Version != before.Job("default", "web").Version {
 		return
 	}
-	down, beside := limits(&j.TaskGroups[0])
+	down, surge := limits(&j.TaskGroups[0])
 	if old := before.FallbackVersion(before.Job("default", "web"), "web"); old != nil {
 		d, b := limits(&old.TaskGroups[0])
-		down, beside = max(down, d), max(beside, b)
+		down, surge = max(down, d), max(surge, b)
 	}
-	was, is := r.census(one), r.census(two)
-	if is.ready < min(was.ready, is.filled-down) {
-		r.t.Fatalf("budget: %d of %d slots were ready, now %d, %d may be down", was.ready, is.filled, is.ready, down)
+	prev, next := r.countSlots(afterForced), r.countSlots(afterPlan)
+	if next.ready < min(prev.ready, next.filled-down) {
+		r.t.Fatalf("budget: %d of %d slots were ready, now %d, %d may be down", prev.ready, next.filled, next.ready,
+			down)
 	}
 	canaries := j.Rollout.Groups["web"].Canaries
 	promoted := j.Rollout.Groups["web"].Promoted && !before.Job("default", "web").Rollout.Groups["web"].Promoted
-	if is.extra+is.canaries > max(was.extra, beside)+max(was.canaries, canaries) || is.canaries > max(was.canaries,
-		canaries) || is.most > 2 && !promoted && is.most > was.most {
-		r.t.Fatalf("too many: %+v, before %+v, %d may stand beside others, %d canaries", is, was, beside, canaries)
+	if next.extra+next.canaries > max(prev.extra, surge)+max(prev.canaries, canaries) ||
+		next.canaries > max(prev.canaries,
+			canaries) || next.maxPerSlot > 2 && !promoted && next.maxPerSlot > prev.maxPerSlot {
+		r.t.Fatalf("too many allocations: %+v, previously %+v, with surge %d and %d canaries", next, prev, surge,
+			canaries)
 	}
 }
 
-func (r *rolling) settle() {
+func (r *rolloutHistory) converge() {
 	for n := 0; r.pass(nil); n++ {
 		if n > 20 {
-			r.t.Fatalf("no end: still something to do after %d passes at one time", n)
+			r.t.Fatalf("not converged after %d passes", n)
 		}
 	}
 }
 
-func (r *rolling) register() {
+func (r *rolloutHistory) register() {
 	t := r.t
 	words := fmt.Sprintf("parallel=%d migrate=%d canary=%d deadline=%s", rapid.IntRange(1, 3).Draw(t, "parallel"),
 		rapid.IntRange(1, 2).Draw(t, "migrate"), max(0, rapid.IntRange(-2, 3).Draw(t, "canary")),
@@ -164,8 +168,8 @@ func (r *rolling) register() {
 	}))
 }
 
-// event is one thing that may happen.
-func (r *rolling) event() {
+// event applies one random event.
+func (r *rolloutHistory) event() {
 	t, w := r.t, r.w
 	switch k := rapid.IntRange(0, 19).Draw(t, "event"); {
 	case k < 9:
@@ -179,13 +183,13 @@ func (r *rolling) event() {
 		}
 		switch h := rapid.IntRange(0, 5).Draw(t, "health"); {
 		case a.TerminalDesired():
-			w.say(a, state.ClientComplete, 0)
+			w.reportHealth(a, state.ClientComplete, 0)
 		case h < 4 && strings.HasPrefix(w.imageOf(a), "v"):
-			w.say(a, state.ClientRunning, state.HealthHealthy)
+			w.reportHealth(a, state.ClientRunning, state.HealthHealthy)
 		case h < 5:
-			w.say(a, state.ClientRunning, state.HealthUnhealthy)
+			w.reportHealth(a, state.ClientRunning, state.HealthUnhealthy)
 		default:
-			w.say(a, state.ClientFailed, 0)
+			w.reportHealth(a, state.ClientFailed, 0)
 		}
 	case k < 11:
 		r.nodeEvent(fmt.Sprintf("n%d", rapid.IntRange(1, w.snap().NodeCount()).Draw(t, "node")))
@@ -201,13 +205,13 @@ func (r *rolling) event() {
 	}
 }
 
-func (r *rolling) nodeEvent(name string) {
+func (r *rolloutHistory) nodeEvent(name string) {
 	w := r.w
 	does := rapid.SampledFrom([]string{"down", "returns", "drain", "disconnected", "undrain"}).Draw(r.t, "does")
 	r.t.Logf("%s: %s", name, does)
 	switch does {
 	case "returns":
-		w.comeBack(name)
+		w.rejoin(name)
 	case "drain":
 		deadline := w.now + int64(rapid.IntRange(0, 30).Draw(r.t, "deadline"))*int64(time.Second)
 		w.must(state.SetDrain{NodeID: name, Drain: &state.Drain{Deadline: deadline}, Time: w.now})
@@ -218,12 +222,12 @@ func (r *rolling) nodeEvent(name string) {
 	}
 }
 
-// TestAnyRollout plays random histories, and then lets the faults end: every roll-out ends, what has ended stays so,
-// and the service is whole where any version can serve.
+// TestAnyRollout applies random histories and then clears all faults. Every rollout must finish, a finished rollout
+// must keep its status, and the service must be fully available if any version can become healthy.
 func TestAnyRollout(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t, Options{})
-		r := &rolling{t: t, w: w, s: story{t: nil, w: w}}
+		r := &rolloutHistory{t: t, w: w, s: story{t: nil, w: w}}
 		for i := range rapid.IntRange(1, 4).Draw(t, "nodes") {
 			w.node(fmt.Sprintf("n%d", i+1), func(n *state.Node) {
 				n.Resources.MemoryMB = 300 * rapid.IntRange(1, 4).Draw(t, "room")
@@ -233,29 +237,29 @@ func TestAnyRollout(t *testing.T) {
 		ended := map[uint64]string{}
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			switch rapid.IntRange(0, 5).Draw(t, "leader") {
-			case 0: // slow
-			case 1: // the state moves on while a plan is on its way
+			case 0: // the leader is slow
+			case 1: // the state changes while a plan is in flight
 				r.pass(r.event)
 			default:
-				r.settle()
+				r.converge()
 			}
 			r.event()
 			w.checkCapacity()
 			for d := range w.snap().Deployments(w.snap().Job("default", "web")) {
-				if was := ended[d.Job.Version]; was != "" && was != d.Rollout.Status {
-					t.Fatalf("version %d was %s and is %s", d.Job.Version, was, d.Rollout.Status)
+				if prev := ended[d.Job.Version]; prev != "" && prev != d.Rollout.Status {
+					t.Fatalf("version %d was %s and is %s", d.Job.Version, prev, d.Rollout.Status)
 				}
 				if d.Rollout.Ended() {
 					ended[d.Job.Version] = d.Rollout.Status
 				}
 			}
 		}
-		r.ends()
+		r.checkRecovers()
 	})
 }
 
-// ends lets the faults end.
-func (r *rolling) ends() {
+// checkRecovers clears all faults and checks that the job recovers.
+func (r *rolloutHistory) checkRecovers() {
 	w := r.w
 	w.node("spare", func(n *state.Node) { n.Resources.MemoryMB = 300 * 12 })
 	for n := range w.snap().Nodes() {
@@ -263,21 +267,21 @@ func (r *rolling) ends() {
 			w.must(state.SetDrain{NodeID: n.ID, Time: w.now})
 		}
 		if n.Status != state.NodeStatusReady {
-			w.comeBack(n.ID)
+			w.rejoin(n.ID)
 		}
 	}
 	r.s.steer("resume", "web")
 	if ro := w.snap().Job("default", "web").Rollout.Groups["web"]; ro.Canarying() && ro.Count == 0 {
-		r.s.scale("web", 1) // scaling never promotes, so the deployment waits while there is no place for a canary
+		r.s.scale("web", 1) // scaling never promotes, so the deployment needs a slot for its canary
 	}
 	r.t.Log("calm")
 	w.heals = true
 	for quiet, n := 0, 0; quiet < 20 && n < 600; n++ {
 		index := w.snap().Index()
-		r.settle()
+		r.converge()
 		w.now += int64(time.Second)
-		w.live()
-		if j := w.snap().Job("default", "web"); awaits(j) {
+		w.tick()
+		if j := w.snap().Job("default", "web"); canariesReady(j) {
 			r.s.steer("promote", "web")
 		}
 		quiet++
@@ -287,13 +291,13 @@ func (r *rolling) ends() {
 	}
 	j := w.snap().Job("default", "web")
 	if !j.Rollout.Ended() {
-		r.t.Fatalf("the roll-out never ends: %+v", j.Rollout)
+		r.t.Fatalf("the rollout did not finish: %+v", j.Rollout)
 	}
 	proven := w.snap().StableVersion(j, "web") != nil || !j.Rollout.Groups["web"].Canarying() &&
 		strings.HasPrefix(j.TaskGroups[0].Tasks[0].Config["image"].(string), "v")
-	if c := r.census(w.snap()); proven && (c.serving < c.slots || c.extra+c.canaries > 0) {
-		r.t.Fatalf("in the end there are %+v", c)
+	if c := r.countSlots(w.snap()); proven && (c.healthy < c.slots || c.extra+c.canaries > 0) {
+		r.t.Fatalf("unexpected final counts: %+v", c)
 	}
 }
 
-func awaits(j *state.Job) bool { return j.Rollout.Groups["web"].Ready }
+func canariesReady(j *state.Job) bool { return j.Rollout.Groups["web"].Ready }

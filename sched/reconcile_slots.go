@@ -8,94 +8,96 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// decide decides what each slot of a group needs.
-func (g *groupDiff) decide(d *jobDiff) {
-	if len(g.holds) > 0 {
+// reconcileSlots determines what each slot of a group needs.
+func (g *groupDiff) reconcileSlots(d *jobDiff) {
+	if len(g.unmet) > 0 {
 		return
 	}
 	g.requests = make([]request, 0, g.empty)
-	if g.every != nil {
-		g.chooseTrials(d)
-		g.askAnyway(d)
+	if g.system != nil {
+		g.chooseCanaryNodes(d)
+		g.requestOnFullNodes(d)
 	} else {
-		g.canaries(d)
+		g.reconcileCanaries(d)
 	}
 	for i := range g.slots {
 		s := &g.slots[i]
-		to := g.want(d, s)
-		right, other := g.settle(d, s, to)
+		to := g.targetSpec(d, s)
+		current, other := g.pruneSlot(d, s, to)
 		d.live = append(d.live, s.live...)
 		switch {
 		case len(s.live) == 0:
-			g.decideEmpty(d, s, to)
-		case right != nil || d.away[other]: // where nobody answers nothing is decided until the node is back, or down
+			g.fillSlot(d, s, to)
+		case current != nil || d.unreachable[other]: // wait until an unreachable node returns or is down
 			g.keep++
 		case g.awaitsPromotion(d, s, other, to):
 			g.keep++
 		default:
-			g.move(d, s, other, to)
+			g.addReplacement(d, s, other, to)
 		}
 	}
-	g.orderMovers(d)
-	g.atOnce(d)
+	g.sortReplacements(d)
+	g.replaceImmediately(d)
 }
 
-// move adds the allocation of a slot that is outdated, or has to leave its node, to the movers.
-func (g *groupDiff) move(d *jobDiff, s *slot, old *state.Alloc, to *ask) {
-	m := mover{slot: s, old: old, to: to, why: d.leaves(old, to), outdated: !d.is(old, to.job)}
-	if m.leaves = m.why != ""; !m.leaves {
-		m.why = replacedBy(to.job)
+// addReplacement schedules the replacement of an allocation that is outdated or must leave its node.
+func (g *groupDiff) addReplacement(d *jobDiff, s *slot, old *state.Alloc, to *groupSpec) {
+	m := replacement{slot: s, old: old, to: to, reason: d.migrationReason(old, to), outdated: !d.runsVersion(old,
+		to.job)}
+	if m.migrates = m.reason != ""; !m.migrates {
+		m.reason = replacedBy(to.job)
 	}
-	m.inPlace = m.outdated && !m.leaves && d.sameTasks(old, to.job)
-	m.takes = g.rollsIn(s) && m.outdated && !g.isFlying(d, s)
-	m.request = request{index: s.index, ask: to, kind: follower, beside: old, description: m.why}
-	if m.inPlace || !d.failed(s, to.job) || g.retry(d, &m.request, s.ended) {
-		g.movers = append(g.movers, m)
+	m.inPlace = m.outdated && !m.migrates && d.sameTasks(old, to.job)
+	m.advances = g.rollingIn(s) && m.outdated && !g.isInFlight(d, s)
+	m.request = request{index: s.index, spec: to, kind: requestSurge, alongside: old, description: m.reason}
+	if m.inPlace || !d.failedWith(s, to.job) || g.reschedule(d, &m.request, s.terminal) {
+		g.replacements = append(g.replacements, m)
 	}
 }
 
-// orderMovers puts the most urgent movers first, and completes the budget for them.
-func (g *groupDiff) orderMovers(d *jobDiff) {
-	if len(g.movers) == 0 {
+// sortReplacements puts the most urgent replacements first, and computes the part of the budget that they need.
+func (g *groupDiff) sortReplacements(d *jobDiff) {
+	if len(g.replacements) == 0 {
 		return
 	}
 	g.countUnready(d)
-	urgency := func(m *mover) int {
+	urgency := func(m *replacement) int {
 		switch {
-		case !m.counts(d, m.old):
+		case !m.countsAsAvailable(d, m.old):
 			return 0
-		case m.leaves:
+		case m.migrates:
 			return 1
 		}
 		return 2
 	}
-	slices.SortStableFunc(g.movers, func(a, b mover) int { return cmp.Compare(urgency(&a), urgency(&b)) })
+	slices.SortStableFunc(g.replacements, func(a, b replacement) int { return cmp.Compare(urgency(&a), urgency(&b)) })
 }
 
-// atOnce turns movers into requests that stop the old allocation in the same step: of batch jobs, and where a group is
-// replaced all at once.
-func (g *groupDiff) atOnce(d *jobDiff) {
-	g.movers = slices.DeleteFunc(g.movers, func(m mover) bool {
+// replaceImmediately turns replacements into requests that stop the old allocation in the same step. This applies to
+// batch jobs and to groups that replace all allocations at the same time.
+func (g *groupDiff) replaceImmediately(d *jobDiff) {
+	g.replacements = slices.DeleteFunc(g.replacements, func(m replacement) bool {
 		if m.inPlace {
 			return false
 		}
-		once := state.RunsToEnd(d.job.Type) || m.outdated && g.ask.group.Update.MaxParallel == 0 && !m.to.alone
-		if once {
+		immediate := state.RunsToEnd(d.job.Type) || m.outdated && g.spec.group.Update.MaxParallel == 0 &&
+			!m.to.exclusive
+		if immediate {
 			g.requests = append(g.requests, request{
-				index: m.index, ask: m.to, kind: outdated, stop: m.old, description: m.why,
+				index: m.index, spec: m.to, kind: requestOutdated, stop: m.old, description: m.reason,
 			})
 		}
-		return once
+		return immediate
 	})
 }
 
-// evict stops what is still on a node whose drain has reached its deadline.
-func (g *groupDiff) evict(d *jobDiff) {
-	if len(d.leaving.drains) == 0 {
+// enforceDrainDeadlines stops the allocations on nodes whose drain deadline has passed.
+func (g *groupDiff) enforceDrainDeadlines(d *jobDiff) {
+	if len(d.evacuations.drains) == 0 {
 		return
 	}
-	over := func(a *state.Alloc) bool {
-		drain := d.leaving.drains[a.NodeID]
+	stopIfOverdue := func(a *state.Alloc) bool {
+		drain := d.evacuations.drains[a.NodeID]
 		if drain == nil || drain.Deadline == 0 {
 			return false
 		}
@@ -103,109 +105,110 @@ func (g *groupDiff) evict(d *jobDiff) {
 			d.due = earlier(d.due, drain.Deadline)
 			return false
 		}
-		d.stops = append(d.stops, stop{a, "the deadline of its node's drain has passed"})
+		d.stops = append(d.stops, stop{a, "the drain deadline of its node has passed"})
 		return true
 	}
 	for i := range g.slots {
 		s := &g.slots[i]
-		s.live = slices.DeleteFunc(s.live, over)
-		if s.canary != nil && over(s.canary) {
+		s.live = slices.DeleteFunc(s.live, stopIfOverdue)
+		if s.canary != nil && stopIfOverdue(s.canary) {
 			s.canary = nil
 		}
 	}
 }
 
-// canaries keeps as many as are wanted. Nobody counts on them: they come and go without a budget.
-func (g *groupDiff) canaries(d *jobDiff) {
+// reconcileCanaries maintains the desired number of canaries. Canaries are exempt from the disruption budget.
+func (g *groupDiff) reconcileCanaries(d *jobDiff) {
 	wanted := 0
-	if g.ro.Canarying() && (g.status == state.RolloutRunning || g.status == state.RolloutPaused) {
-		wanted = g.ro.Canaries
+	if g.rollout.Canarying() && (g.status == state.RolloutRunning || g.status == state.RolloutPaused) {
+		wanted = g.rollout.Canaries
 	}
 	for i := range g.slots {
 		s := &g.slots[i]
 		if c := s.canary; c != nil {
-			why := ""
+			reason := ""
 			switch {
-			case i >= wanted || !d.is(c, d.job):
-				why = "no longer a canary"
-			case !d.away[c]:
-				why = d.leaves(c, g.ask)
+			case i >= wanted || !d.runsVersion(c, d.job):
+				reason = "no longer a canary"
+			case !d.unreachable[c]:
+				reason = d.migrationReason(c, g.spec)
 			}
-			if why == "" {
+			if reason == "" {
 				d.live = append(d.live, c)
 				continue
 			}
-			d.stops = append(d.stops, stop{c, why})
+			d.stops = append(d.stops, stop{c, reason})
 			s.canary = nil
 		}
 		switch {
 		case i < wanted && g.status == state.RolloutRunning:
-			g.request(d, request{index: i, ask: g.ask, canary: true}, s.endedCanary)
-		case i >= wanted && s.endedCanary != nil:
-			d.stops = append(d.stops, stop{s.endedCanary, "no longer a canary"})
+			g.addRequest(d, request{index: i, spec: g.spec, canary: true}, s.terminalCanary)
+		case i >= wanted && s.terminalCanary != nil:
+			d.stops = append(d.stops, stop{s.terminalCanary, "no longer a canary"})
 		}
 	}
 }
 
-// settle leaves at most two allocations in a slot, and one when the right one serves. It returns the best that may
-// stay, and the best of the others.
-func (g *groupDiff) settle(d *jobDiff, s *slot, to *ask) (right, other *state.Alloc) {
+// pruneSlot leaves at most two allocations in a slot, or one if the up-to-date allocation is healthy. It returns the
+// best allocation that may stay and the best of the others.
+func (g *groupDiff) pruneSlot(d *jobDiff, s *slot, to *groupSpec) (current, other *state.Alloc) {
 	for _, a := range s.live {
-		if d.is(a, to.job) && d.leaves(a, to) == "" {
-			right = g.prefer(d, a, right)
+		if d.runsVersion(a, to.job) && d.migrationReason(a, to) == "" {
+			current = g.chooseSurvivor(d, a, current)
 		} else {
 			other = d.better(a, other)
 		}
 	}
 	if len(s.live) < 2 {
-		return right, other
+		return current, other
 	}
 	stays := func(a *state.Alloc) bool {
-		if right == nil || a == right {
-			return a == cmp.Or(right, other)
+		if current == nil || a == current {
+			return a == cmp.Or(current, other)
 		}
-		return a == other && !d.serves(right) && (s.needsBudget(d, a) || g.rolls()) // it is ready, or may be again
+		return a == other && !d.healthy(current) && (s.needsBudget(d, a) || g.rolling()) // it is or may become ready
 	}
 	s.live = slices.DeleteFunc(s.live, func(a *state.Alloc) bool {
 		if stays(a) {
 			return false
 		}
-		d.stops = append(d.stops, stop{a, d.whyGone(a, cmp.Or(right, other), to)})
-		g.extra--
-		g.ending = g.ending || !d.away[a]
+		d.stops = append(d.stops, stop{a, d.pruneReason(a, cmp.Or(current, other), to)})
+		g.surge--
+		g.stopping = g.stopping || !d.unreachable[a]
 		return true
 	})
-	return right, other
+	return current, other
 }
 
-// whyGone says why an allocation stops beside one that stays.
-func (d *jobDiff) whyGone(a, stays *state.Alloc, to *ask) string {
-	if why := d.leaves(a, to); why != "" {
-		return why
+// pruneReason returns why an allocation is stopped in favor of kept.
+func (d *jobDiff) pruneReason(a, kept *state.Alloc, to *groupSpec) string {
+	if reason := d.migrationReason(a, to); reason != "" {
+		return reason
 	}
-	if !d.is(a, to.job) {
+	if !d.runsVersion(a, to.job) {
 		return replacedBy(to.job)
 	}
-	return fmt.Sprintf("duplicate of %s", stays.ID)
+	return fmt.Sprintf("duplicate of %s", kept.ID)
 }
 
-// better is the allocation that is rather kept; b may be nil.
+// better returns which of two allocations to keep; b may be nil.
 func (d *jobDiff) better(a, b *state.Alloc) *state.Alloc {
 	if b == nil {
 		return a
 	}
-	if by := cmp.Compare(d.worth(a), d.worth(b)); by > 0 || by == 0 && newer(b, a) { // the older ran longer
+	// the older one has run longer
+	if by := cmp.Compare(d.keepRank(a), d.keepRank(b)); by > 0 || by == 0 && newer(b, a) {
 		return a
 	}
 	return b
 }
 
-// worth says how much an allocation is worth keeping.
-func (d *jobDiff) worth(a *state.Alloc) int {
+// keepRank ranks an allocation by how desirable it is to keep.
+func (d *jobDiff) keepRank(a *state.Alloc) int {
 	switch {
-	case d.away[a]:
+	case d.unreachable[a]:
 		return 0
-	case d.serves(a):
+	case d.healthy(a):
 		return 4
 	case d.snap.Ready(a):
 		return 3
@@ -215,59 +218,61 @@ func (d *jobDiff) worth(a *state.Alloc) int {
 	return 1
 }
 
-// decideEmpty decides a slot without a live allocation.
-func (g *groupDiff) decideEmpty(d *jobDiff, s *slot, to *ask) {
-	if s.awaited != nil && to.group.ReschedulePolicy.Never() { // nobody stands in for it
+// fillSlot handles a slot without a live allocation.
+func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
+	if s.awaited != nil && to.group.ReschedulePolicy.Never() { // the disconnected allocation is not replaced
 		g.keep++
 		return
 	}
-	if g.rollsIn(s) && g.changes() && s.only == nil && !g.isFlying(d, s) { // the roll-out takes another slot
-		if g.mayTake(false) && !g.spares(s) {
-			g.flying++
+	// the rollout reaches this slot
+	if g.rollingIn(s) && g.hasNewVersion() && s.onlySpec == nil && !g.isInFlight(d, s) {
+		if g.mayAdvance(false) && !g.sparesNewNode(s) {
+			g.inFlight++
 		} else {
 			to = g.stable
 		}
 	}
-	first := !s.past && s.awaited == nil
-	g.request(d, request{index: s.index, ask: to, first: first, leaving: s.leaving, beside: s.awaited}, s.ended)
+	first := !s.hadStop && s.awaited == nil
+	g.addRequest(d, request{index: s.index, spec: to, first: first, stopping: s.stopping, alongside: s.awaited},
+		s.terminal)
 }
 
-// request asks for a node where the last allocation of a slot, if any, ended by itself or with its node.
-func (g *groupDiff) request(d *jobDiff, r request, last *state.Alloc) {
+// addRequest requests a placement for a slot whose last allocation, if any, has exited or was lost with its node.
+func (g *groupDiff) addRequest(d *jobDiff, r request, last *state.Alloc) {
 	if last == nil {
 		g.requests = append(g.requests, r)
 		return
 	}
 	r.stop, r.first = last, false
-	same := d.is(last, r.ask.job)
+	same := d.runsVersion(last, r.spec.job)
 	switch {
 	case last.ClientStatus == state.ClientComplete && state.RunsToEnd(d.job.Type):
 		if same {
-			g.ended++
+			g.finished++
 			return
 		}
 		r.description = fmt.Sprintf("run again with job version %d", d.job.Version)
 	case !last.TerminalClient():
 		r.description = "its node was lost"
 	case !same:
-		r.description = replacedBy(r.ask.job)
-	case !g.retry(d, &r, last):
+		r.description = replacedBy(r.spec.job)
+	case !g.reschedule(d, &r, last):
 		return
 	}
 	g.requests = append(g.requests, r)
 }
 
-// retry has a request follow an allocation that failed, and reports whether the policy lets it do so now.
-func (g *groupDiff) retry(d *jobDiff, r *request, failed *state.Alloc) bool {
-	delay, again := rescheduleDelay(r.ask.group.ReschedulePolicy, failed)
-	if !again {
-		g.ended++
+// reschedule makes r the replacement of a failed allocation, and reports whether the policy allows that now.
+func (g *groupDiff) reschedule(d *jobDiff, r *request, failed *state.Alloc) bool {
+	delay, ok := rescheduleDelay(r.spec.group.ReschedulePolicy, failed)
+	if !ok {
+		g.finished++
 		g.givenUp++
 		return false
 	}
 	if due := failed.ClientModifyTime + int64(delay); due > d.now {
 		d.due, g.due = earlier(d.due, due), earlier(g.due, due)
-		g.waiting++
+		g.delayed++
 		return false
 	}
 	r.stop = failed
@@ -282,7 +287,7 @@ func (g *groupDiff) retry(d *jobDiff, r *request, failed *state.Alloc) bool {
 	return true
 }
 
-// name is what the allocation of a slot is called.
-func (d *jobDiff) name(group string, index int) string {
+// allocName returns the name of a slot's allocation.
+func (d *jobDiff) allocName(group string, index int) string {
 	return fmt.Sprintf("%s.%s[%d]", d.job.ID, group, index)
 }

@@ -7,99 +7,101 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// A job that runs on every node has a slot for each: an index stands for a node as long as an allocation there is
-// remembered. So roll-outs, budgets and retries are those of other jobs; only where an allocation goes is settled.
+// A system or sysbatch job has one slot per node. An index stays tied to a node as long as an allocation on that node
+// is in the state. Rollouts, budgets and rescheduling therefore work as for other jobs, except that each slot's node is
+// fixed.
 
-// everywhere are the slots of a group that runs on every node.
-type everywhere struct {
-	slots   map[string]int // positions among the group's slots, by node
-	at      map[int]int    // nodes' places in the fleet, by index
-	crowded []slot         // without an allocation, and without room for one: they hold up nobody
-	left    []*state.Alloc // that stay on nodes without a slot
-	lacking map[int]bool   // places of the nodes that explanations are about
+// systemSlots holds the slots of a group that runs on every node.
+type systemSlots struct {
+	slots      map[string]int // index into groupDiff.slots, by node ID
+	positions  map[int]int    // fleet position, by allocation index
+	full       []slot         // empty slots on full nodes; they do not block the rollout
+	slotless   []*state.Alloc // allocations that stay on nodes without a slot
+	unplacedOn map[int]bool   // positions of the nodes that explanations cover
 }
 
-// onEveryNode gives a group a slot on each node that the version in force is for.
-func (g *groupDiff) onEveryNode(d *jobDiff) {
-	g.every = &everywhere{slots: map[string]int{}, at: map[int]int{}}
+// initSystemSlots gives a group one slot on each node that matches the version in effect.
+func (g *groupDiff) initSystemSlots(d *jobDiff) {
+	g.system = &systemSlots{slots: map[string]int{}, positions: map[int]int{}}
 	g.slots = nil
-	if g.ask.group.Count == 0 {
+	if g.spec.group.Count == 0 {
 		return
 	}
-	to, other := g.ask, g.stable
-	if other != nil && !g.rolls() {
+	to, other := g.spec, g.stable
+	if other != nil && !g.rolling() {
 		to, other = other, to
 	}
-	wanted, either := d.suiting(to), d.suiting(other)
-	index := d.indexes(g.ask.group.Name)
-	for pos, n := range d.leaving.fleet.nodes {
+	wanted, either := d.nodeMatcher(to), d.nodeMatcher(other)
+	index := d.indexAssigner(g.spec.group.Name)
+	for pos, n := range d.evacuations.fleet.nodes {
 		if !wanted(pos) {
 			continue
 		}
 		s := slot{index: index(n.node.ID)}
 		if other != nil && !either(pos) {
-			s.only = to
+			s.onlySpec = to
 		}
-		g.every.slots[n.node.ID] = len(g.slots)
-		g.every.at[s.index] = pos
+		g.system.slots[n.node.ID] = len(g.slots)
+		g.system.positions[s.index] = pos
 		g.slots = append(g.slots, s)
 	}
 }
 
-// sameNodes reports whether no node has come, gone or changed.
+// sameNodes reports whether no node has been added, removed or changed.
 func (f *fleet) sameNodes(old *fleet) bool {
 	return slices.EqualFunc(f.nodes, old.nodes, func(a, b *fleetNode) bool { return a.node == b.node })
 }
 
-// suiting returns what tells whether a version of a group is for a node, however much is free there.
-func (d *jobDiff) suiting(a *ask) func(pos int) bool {
+// nodeMatcher returns a function that reports whether a node matches a version of a group, ignoring free resources.
+func (d *jobDiff) nodeMatcher(spec *groupSpec) func(pos int) bool {
 	classes := map[int]bool{}
 	return func(pos int) bool {
-		n := d.siteAt(pos)
+		n := d.candidateAt(pos)
 		if !n.ready() {
 			return false
 		}
-		suits, known := classes[n.fleetNode.class]
+		matches, known := classes[n.fleetNode.class]
 		if !known {
-			suits = a.suits(n)
-			classes[n.fleetNode.class] = suits
+			matches = spec.matchesClass(n)
+			classes[n.fleetNode.class] = matches
 		}
-		return suits && a.offered(n)
+		return matches && spec.providedBy(n)
 	}
 }
 
-func (d *jobDiff) siteAt(pos int) *site {
-	return &site{vacancy: d.leaving.fleet.vacancy(pos), pos: pos, now: d.now}
+func (d *jobDiff) candidateAt(pos int) *candidateNode {
+	return &candidateNode{freeNode: d.evacuations.fleet.nodeAt(pos), pos: pos, now: d.now}
 }
 
-// offered reports whether a node has what a group asks for by name: volumes, devices, unique attributes.
-func (a *ask) offered(n *site) bool {
-	for i := range a.volumes {
-		if lacksVolume(a, &a.volumes[i], n) != nil {
+// providedBy reports whether a node has the volumes, devices and unique attributes that the group requires.
+func (spec *groupSpec) providedBy(n *candidateNode) bool {
+	for i := range spec.volumes {
+		if volumeReason(spec, &spec.volumes[i], n) != nil {
 			return false
 		}
 	}
-	for i := range a.devices {
-		if a.devices[i].trouble(&n.node.Resources, nil) != "" {
+	for i := range spec.devices {
+		if spec.devices[i].problem(&n.node.Resources, nil) != "" {
 			return false
 		}
 	}
-	return len(failedChecks(a.uniques, n.node)) == 0
+	return len(failedChecks(spec.uniqueChecks, n.node)) == 0
 }
 
-// indexes returns what gives each node its index in a group: that of its allocations, or else the lowest that is free.
-func (d *jobDiff) indexes(group string) func(node string) int {
-	of, taken := map[string]int{}, map[int]bool{}
-	for _, live := range []bool{true, false} { // an old plan may have given an index a second time
+// indexAssigner returns a function that gives each node its index in a group: the index of its allocations, or else the
+// lowest free one.
+func (d *jobDiff) indexAssigner(group string) func(node string) int {
+	byNode, taken := map[string]int{}, map[int]bool{}
+	for _, live := range []bool{true, false} { // an old plan may have assigned an index twice
 		for a := range d.snap.AllocsByJob(d.job.Namespace, d.job.ID) {
-			if _, has := of[a.NodeID]; a.TaskGroup == group && d.snap.Live(a) == live && !has && !taken[a.Index] {
-				of[a.NodeID], taken[a.Index] = a.Index, true
+			if _, has := byNode[a.NodeID]; a.TaskGroup == group && d.snap.Live(a) == live && !has && !taken[a.Index] {
+				byNode[a.NodeID], taken[a.Index] = a.Index, true
 			}
 		}
 	}
 	next := 0
 	return func(node string) int {
-		index, has := of[node]
+		index, has := byNode[node]
 		if !has {
 			for taken[next] {
 				next++
@@ -110,13 +112,13 @@ func (d *jobDiff) indexes(group string) func(node string) int {
 	}
 }
 
-// slotOf is the slot that an allocation is in, nil for none.
+// slotOf returns the slot of an allocation, or nil.
 func (g *groupDiff) slotOf(a *state.Alloc) *slot {
 	i := a.Index
-	if g.every != nil {
-		at, there := g.every.slots[a.NodeID]
+	if g.system != nil {
+		at, ok := g.system.slots[a.NodeID]
 		i = at
-		if !there {
+		if !ok {
 			return nil
 		}
 	}
@@ -126,52 +128,54 @@ func (g *groupDiff) slotOf(a *state.Alloc) *slot {
 	return &g.slots[i]
 }
 
-// remains decides about an allocation on a node that takes no new one of its group. It stays, unless there is a reason.
-func (g *groupDiff) remains(d *jobDiff, a *state.Alloc) {
+// handleSlotless handles an allocation on a node that has no slot in its group. The allocation stays unless
+// slotlessStopReason returns a reason.
+func (g *groupDiff) handleSlotless(d *jobDiff, a *state.Alloc) {
 	if a.TerminalDesired() {
 		return
 	}
-	if why := g.whyNot(d, a); why != "" {
-		d.stops = append(d.stops, stop{a, why})
+	if reason := g.slotlessStopReason(d, a); reason != "" {
+		d.stops = append(d.stops, stop{a, reason})
 	} else {
-		g.every.left = append(g.every.left, a)
+		g.system.slotless = append(g.system.slotless, a)
 		if !a.TerminalClient() {
 			d.live = append(d.live, a)
 		}
 	}
 }
 
-func (g *groupDiff) whyNot(d *jobDiff, a *state.Alloc) string {
+func (g *groupDiff) slotlessStopReason(d *jobDiff, a *state.Alloc) string {
 	n := d.snap.Node(a.NodeID)
 	switch {
-	case g.ask.group.Count == 0:
-		return fmt.Sprintf("count of group %s was lowered", a.TaskGroup)
+	case g.spec.group.Count == 0:
+		return countWasLowered(a.TaskGroup)
 	case n == nil:
 		return "its node was removed from the cluster"
 	case n.Status == state.NodeStatusDown && d.now >= n.StatusUpdatedAt+int64(garbageNodeAfter):
 		return fmt.Sprintf("its node has been down for %s", garbageNodeAfter)
-	case a.TerminalClient() || n.Status != state.NodeStatusReady: // it is remembered, and runs on when the node returns
+	case a.TerminalClient() || n.Status != state.NodeStatusReady: // keep it until the node returns
 		if n.Status == state.NodeStatusDown {
 			d.due = earlier(d.due, n.StatusUpdatedAt+int64(garbageNodeAfter))
 		}
 		return ""
 	case a.Migrate:
-		return "stopped at the request of a user"
+		return "stopped at a user's request"
 	case n.Drain != nil:
-		return d.whyDrained(a, n.Drain)
-	case (a.JobVersion != d.job.Version || a.InPlace > 0) && (g.stable == nil || g.rolls()) && !g.ask.admits(n):
-		return fmt.Sprintf("job version %d is not for its node", d.job.Version)
+		return d.drainStopReason(a, n.Drain)
+	case (a.JobVersion != d.job.Version || a.InPlace > 0) && (g.stable == nil || g.rolling()) && !g.spec.admits(n):
+		return fmt.Sprintf("its node does not match job version %d", d.job.Version)
 	}
 	return ""
 }
 
-// whyDrained has what serves a node leave it last, and what runs to its end stay until the deadline.
-func (d *jobDiff) whyDrained(a *state.Alloc, drain *state.Drain) string {
+// drainStopReason returns why a system allocation on a draining node must stop now, or "". System allocations stop
+// after all others, and sysbatch allocations may run until the deadline.
+func (d *jobDiff) drainStopReason(a *state.Alloc, drain *state.Drain) string {
 	switch {
 	case drain.Spares(a):
 		return ""
 	case state.RunsToEnd(a.JobType) && drain.Deadline != 0 && drain.Deadline <= d.now:
-		return "the deadline of its node's drain has passed"
+		return "the drain deadline of its node has passed"
 	case state.RunsToEnd(a.JobType):
 		if drain.Deadline != 0 {
 			d.due = earlier(d.due, drain.Deadline)
@@ -180,135 +184,139 @@ func (d *jobDiff) whyDrained(a *state.Alloc, drain *state.Drain) string {
 	}
 	for other := range d.snap.AllocsByNode(a.NodeID) {
 		if other.JobType != state.JobTypeSystem && !other.TerminalClient() {
-			d.lingers = true
+			d.awaitsDrain = true
 			return ""
 		}
 	}
-	return "its node is drained"
+	return "its node is draining"
 }
 
-// setAside takes the nodes without room out of the group's slots.
-func (g *groupDiff) setAside(d *jobDiff) {
-	if g.every == nil {
+// excludeFullNodes removes the empty slots of nodes without capacity from the group's slots.
+func (g *groupDiff) excludeFullNodes(d *jobDiff) {
+	if g.system == nil {
 		return
 	}
-	var roomy []slot
+	var withCapacity []slot
 	for _, s := range g.slots {
-		if len(s.live) == 0 && s.leaving == nil && !g.want(d, &s).fits(d.siteAt(g.every.at[s.index])) {
-			g.every.crowded = append(g.every.crowded, s)
+		if len(s.live) == 0 && s.stopping == nil &&
+			!g.targetSpec(d, &s).fits(d.candidateAt(g.system.positions[s.index])) {
+			g.system.full = append(g.system.full, s)
 		} else {
-			roomy = append(roomy, s)
+			withCapacity = append(withCapacity, s)
 		}
 	}
-	g.slots = roomy
+	g.slots = withCapacity
 }
 
-// askAnyway has the nodes without room be tried: the answer says what they lack.
-func (g *groupDiff) askAnyway(d *jobDiff) {
-	for i := range g.every.crowded {
-		s := &g.every.crowded[i]
-		g.request(d, request{index: s.index, ask: g.want(d, s)}, s.ended)
+// requestOnFullNodes requests placements on the full nodes as well, so that explanations show what they lack.
+func (g *groupDiff) requestOnFullNodes(d *jobDiff) {
+	for i := range g.system.full {
+		s := &g.system.full[i]
+		g.addRequest(d, request{index: s.index, spec: g.targetSpec(d, s)}, s.terminal)
 	}
 }
 
-// chooseTrials chooses the nodes that try a new version until it is promoted: those that have it, or are about to, stay
-// chosen.
-func (g *groupDiff) chooseTrials(d *jobDiff) {
-	if !g.ro.Canarying() || g.status != state.RolloutRunning {
+// chooseCanaryNodes chooses the nodes that run a new version until it is promoted. Nodes that already run it, or are
+// about to, stay chosen.
+func (g *groupDiff) chooseCanaryNodes(d *jobDiff) {
+	if !g.rollout.Canarying() || g.status != state.RolloutRunning {
 		return
 	}
-	left := g.ro.Canaries
+	left := g.rollout.Canaries
 	for _, begun := range []bool{true, false} {
 		for i := range g.slots {
 			s := &g.slots[i]
-			has := len(s.live) == 0 || d.is(s.live[0], d.job)
-			if left > 0 && g.mayTry(s) && has == begun {
-				s.trial = true
+			has := len(s.live) == 0 || d.runsVersion(s.live[0], d.job)
+			if left > 0 && g.canBeCanary(s) && has == begun {
+				s.canaryNode = true
 				left--
 			}
 		}
 	}
 }
 
-// mayTry reports whether a node may try a new version: it is for both, and the node has run the old one.
-func (g *groupDiff) mayTry(s *slot) bool { return s.only == nil && !s.fresh() }
+// canBeCanary reports whether a slot's node matches both versions and has run the old one.
+func (g *groupDiff) canBeCanary(s *slot) bool { return s.onlySpec == nil && !s.unused() }
 
-// fresh reports whether there never was an allocation in the slot.
-func (s *slot) fresh() bool { return len(s.live) == 0 && s.ended == nil && !s.past }
+// unused reports whether the slot has never had an allocation.
+func (s *slot) unused() bool { return len(s.live) == 0 && s.terminal == nil && !s.hadStop }
 
-// rollsIn is rolls for one slot.
-func (g *groupDiff) rollsIn(s *slot) bool { return g.rolls() || s.trial }
+// rollingIn is like rolling for one slot.
+func (g *groupDiff) rollingIn(s *slot) bool { return g.rolling() || s.canaryNode }
 
-// spares reports whether a node has just joined, and another one is to prove the wanted version.
-func (g *groupDiff) spares(s *slot) bool { return g.every != nil && s.fresh() && g.ro.Best == 0 }
-
-// fixed is the version that a slot is to have whatever else goes on, nil for none.
-func (g *groupDiff) fixed(s *slot) *ask {
-	if s.only == nil && g.every != nil && g.ro.Canarying() && g.status == state.RolloutFailed {
-		return g.stable // nothing is left of a version that nobody has promoted
-	}
-	return s.only
+// sparesNewNode reports whether a slot's node has just joined and should leave it to another node to prove the desired
+// version.
+func (g *groupDiff) sparesNewNode(s *slot) bool {
+	return g.system != nil && s.unused() && g.rollout.Best == 0
 }
 
-// onTrial counts the nodes that try a new version as its canaries.
-func (s *standing) onTrial(g *groupDiff) {
-	may := 0
+// forcedSpec returns the version that a slot must run regardless of the rollout's progress, or nil.
+func (g *groupDiff) forcedSpec(s *slot) *groupSpec {
+	if s.onlySpec == nil && g.system != nil && g.rollout.Canarying() && g.status == state.RolloutFailed {
+		return g.stable // a failed version that was never promoted is removed completely
+	}
+	return s.onlySpec
+}
+
+// countCanaryNodes counts the nodes that run the new version as canaries.
+func (p *groupProgress) countCanaryNodes(g *groupDiff) {
+	eligible := 0
 	for i := range g.slots {
-		if g.mayTry(&g.slots[i]) {
-			may++
+		if g.canBeCanary(&g.slots[i]) {
+			eligible++
 		}
 	}
-	s.ready, s.good = s.good, 0
-	if s.ready > 0 && s.ready >= may {
-		s.ready = g.ro.Canaries
+	p.healthyCanaries, p.healthy = p.healthy, 0
+	if p.healthyCanaries > 0 && p.healthyCanaries >= eligible {
+		p.healthyCanaries = g.rollout.Canaries
 	}
 }
 
-// everywhere notes where the allocations of a group go that runs on every node.
-func (p *presence) everywhere(g *groupDiff) {
-	if g.every == nil {
+// addSystemSlots records the fixed nodes of a group that runs on every node.
+func (jl *jobLayout) addSystemSlots(g *groupDiff) {
+	if g.system == nil {
 		return
 	}
-	if p.every == nil {
-		p.every = map[string]*everywhere{}
+	if jl.system == nil {
+		jl.system = map[string]*systemSlots{}
 	}
-	p.every[g.ask.group.Name] = g.every
+	jl.system[g.spec.group.Name] = g.system
 }
 
-// find returns the one node that a request may go to, -1 when there is no room.
-func (e *everywhere) find(s *search, r *request) int {
-	pos, there := e.at[r.index]
-	if !there {
+// find returns the position of the request's node, or -1 if the allocation does not fit there.
+func (ss *systemSlots) find(s *search, r *request) int {
+	pos, ok := ss.positions[r.index]
+	if !ok {
 		return -1
 	}
-	s.slot, s.looked = r.index+1, false
-	by := 0
-	if r.stop != nil && r.kind != missing {
-		by = 1
+	s.slot, s.scanned = r.index+1, false
+	delta := 0
+	if r.stop != nil && r.kind != requestMissing {
+		delta = 1
 	}
-	s.presence.add(s.ask.group.Name, pos, -by)
-	if s.possible(pos) {
+	s.layout.add(s.spec.group.Name, pos, -delta)
+	if s.feasible(pos) {
 		return pos
 	}
-	s.presence.add(s.ask.group.Name, pos, by)
+	s.layout.add(s.spec.group.Name, pos, delta)
 	return -1
 }
 
-// whyNoOther is why a node takes no other allocation of a group that runs on every node, where none is missing.
-// rejected is why it could not take one.
-func (s *search) whyNoOther(pos int, rejected []reason) []reason {
-	if len(rejected) == 0 || s.presence.nodes[s.ask.group.Name][pos] > 0 {
-		return []reason{hasOwn{}}
+// systemNodeReasons returns why a node that needs no allocation of a system group gets none. rejected holds the reasons
+// from the filters.
+func (s *search) systemNodeReasons(pos int, rejected []reason) []reason {
+	if len(rejected) == 0 || s.layout.nodes[s.spec.group.Name][pos] > 0 {
+		return []reason{alreadyPlaced{}}
 	}
 	return rejected
 }
 
-// setLeft has an explanation count only allocations on nodes that have a slot, and name the others.
-func (g *groupDiff) setLeft(e *state.GroupExplanation) {
-	if g.every == nil {
+// explainSlotless lists the allocations on nodes without a slot in e, and excludes them from the placed count.
+func (g *groupDiff) explainSlotless(e *state.GroupExplanation) {
+	if g.system == nil {
 		return
 	}
-	for _, a := range g.every.left {
+	for _, a := range g.system.slotless {
 		e.Left = append(e.Left, a.ID)
 		if !a.TerminalClient() {
 			e.Placed--
@@ -316,29 +324,31 @@ func (g *groupDiff) setLeft(e *state.GroupExplanation) {
 	}
 }
 
-// wanted is how many allocations the group is to have.
-func (g *groupDiff) wanted() int {
-	if g.every == nil {
+// desiredCount returns the number of allocations that the group should have.
+func (g *groupDiff) desiredCount() int {
+	if g.system == nil {
 		return len(g.slots)
 	}
-	return len(g.slots) + len(g.every.crowded)
+	return len(g.slots) + len(g.system.full)
 }
 
-// hasOwn is the reason of a node that runs the group.
-type hasOwn struct{}
+// alreadyPlaced rejects a node that already has an allocation of a system group.
+type alreadyPlaced struct{}
 
-func (hasOwn) filter() string                     { return filterEveryNode }
-func (hasOwn) text(a *ask) string                 { return "runs it, or is about to" }
-func (hasOwn) remedy(*ask, []*site) (string, int) { return "", 0 }
+func (alreadyPlaced) filter() string { return filterEveryNode }
+func (alreadyPlaced) text(spec *groupSpec) string {
+	return "node already has an allocation, or is about to get one"
+}
+func (alreadyPlaced) remedy(*groupSpec, []*candidateNode) (string, int) { return "", 0 }
 
-// howOnNodes says in one sentence how the nodes get another version.
-func (g *groupDiff) howOnNodes() string {
-	nodes, most := len(g.slots), g.ask.group.Update.MaxParallel
+// describeSystemStrategy describes how the nodes of a system group are updated.
+func (g *groupDiff) describeSystemStrategy() string {
+	nodes, limit := len(g.slots), g.spec.group.Update.MaxParallel
 	switch {
-	case state.RunsToEnd(g.ask.job.Type) || most == 0:
-		return "on all nodes at once"
-	case g.ro.Canarying():
-		return fmt.Sprintf("on %d of %d nodes, until it is promoted", g.ro.Canaries, nodes)
+	case state.RunsToEnd(g.spec.job.Type) || limit == 0:
+		return "Updates all nodes at the same time."
+	case g.rollout.Canarying():
+		return fmt.Sprintf("Updates %d of %d nodes as canaries, then waits for promotion.", g.rollout.Canaries, nodes)
 	}
-	return fmt.Sprintf("%d of %d nodes at a time, old before new", min(most, nodes), nodes)
+	return fmt.Sprintf("Updates %d of %d nodes at a time, old before new.", min(limit, nodes), nodes)
 }

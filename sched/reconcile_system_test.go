@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// anyNewJob is a job of any type.
+// anyNewJob returns a random job of any type.
 func (h *history) anyNewJob() *state.Job {
 	if name := rapid.SampledFrom([]string{"", "", "j5", "j6"}).Draw(h.t, "system job"); name != "" {
 		return h.randomSystemJob(name)
@@ -17,7 +17,7 @@ func (h *history) anyNewJob() *state.Job {
 	return h.randomJob()
 }
 
-// randomSystemJob is a job that runs on every node, with groups like those of other jobs.
+// randomSystemJob returns a random system or sysbatch job.
 func (h *history) randomSystemJob(name string) *state.Job {
 	t := h.t
 	return job(name, func(j *state.Job) {
@@ -43,12 +43,12 @@ func (h *history) randomSystemJob(name string) *state.Job {
 			})
 		}
 		if err := j.Validate(); err != nil && !strings.Contains(err.Error(), "spread") {
-			t.Fatalf("the job is refused: %v", err)
+			t.Fatalf("invalid job: %v", err)
 		}
 	})
 }
 
-// checkEveryNode fails when a node has two allocations of a group that runs on every node, or none without a reason.
+// checkEveryNode fails if a node has two allocations of a system group, or has none without a reason.
 func (h *history) checkEveryNode() {
 	s := h.w.snap()
 	for j := range s.Jobs() {
@@ -56,7 +56,7 @@ func (h *history) checkEveryNode() {
 			continue
 		}
 		for i := range j.TaskGroups {
-			a := newAsk(j, &j.TaskGroups[i])
+			a := newGroupSpec(j, &j.TaskGroups[i])
 			for n := range s.Nodes() {
 				h.checkNode(s, n, a)
 			}
@@ -64,13 +64,13 @@ func (h *history) checkEveryNode() {
 	}
 }
 
-func (h *history) checkNode(s *state.Snapshot, n *state.Node, a *ask) {
-	live, busy := 0, false // busy: one ends, or is tried again later
+func (h *history) checkNode(s *state.Snapshot, n *state.Node, spec *groupSpec) {
+	live, busy := 0, false // busy: an allocation is stopping or waiting to be rescheduled
 	for x := range s.AllocsByNode(n.ID) {
 		switch {
-		case x.JobID != a.job.ID:
-		case x.TaskGroup != a.group.Name:
-			busy = busy || x.TerminalDesired() && !x.TerminalClient() // its place is kept for the next one
+		case x.JobID != spec.job.ID:
+		case x.TaskGroup != spec.group.Name:
+			busy = busy || x.TerminalDesired() && !x.TerminalClient() // its resources are held for its replacement
 		case s.Live(x):
 			live++
 		case !x.TerminalClient(), !x.TerminalDesired():
@@ -78,13 +78,13 @@ func (h *history) checkNode(s *state.Snapshot, n *state.Node, a *ask) {
 		}
 	}
 	f := h.w.cur.fleet
-	at := &site{vacancy: f.vacancy(f.position(n.ID)), pos: f.position(n.ID), now: h.w.now}
-	stable := s.FallbackVersion(a.job, a.group.Name) // may be in force instead, with other constraints
-	_, overQuota := (&pass{snap: s}).quotaOf(a.job).shortage(a, n, nil)
+	at := &candidateNode{freeNode: f.nodeAt(f.position(n.ID)), pos: f.position(n.ID), now: h.w.now}
+	stable := s.FallbackVersion(spec.job, spec.group.Name) // may be in effect instead, with other constraints
+	_, overQuota := (&pass{snap: s}).quotaOf(spec.job).shortage(spec, n, nil)
 	switch {
 	case live > 1:
-		h.t.Fatalf("node %s has %d allocations of %s.%s", n.ID, live, a.job.ID, a.group.Name)
-	case live == 0 && !busy && a.group.Count > 0 && stable == nil && !overQuota && len(a.rejections(at)) == 0:
-		h.t.Fatalf("node %s has no allocation of %s.%s, which would fit", n.ID, a.job.ID, a.group.Name)
+		h.t.Fatalf("node %s has %d allocations of %s.%s", n.ID, live, spec.job.ID, spec.group.Name)
+	case live == 0 && !busy && spec.group.Count > 0 && stable == nil && !overQuota && len(spec.rejections(at)) == 0:
+		h.t.Fatalf("node %s has no allocation of %s.%s, which would fit", n.ID, spec.job.ID, spec.group.Name)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// A node that returned more than flapReturns times within flapWindow is on hold for flapHold after its last return.
+// A node that reconnects more than flapReturns times within flapWindow is penalized for flapHold after its last return.
 const (
 	flapReturns = 3
 	flapWindow  = 10 * time.Minute
@@ -18,7 +18,7 @@ const (
 // flapPenalty outweighs all other scores together.
 const flapPenalty = -16
 
-// flapsUntil is when the hold on a node ends; 0 for a node that does not flap.
+// flapsUntil returns the end of a node's flapping penalty, or 0 if the node is not flapping.
 func flapsUntil(n *state.Node) int64 {
 	if len(n.Returns) <= flapReturns {
 		return 0
@@ -31,34 +31,34 @@ func flapsUntil(n *state.Node) int64 {
 	return last + int64(flapHold)
 }
 
-// held reports whether the node is on hold.
-func (n *fleetNode) held(now int64) bool { return n.heldUntil > now }
+// isFlapping reports whether the node's flapping penalty is in effect.
+func (n *fleetNode) isFlapping(now int64) bool { return n.flappingUntil > now }
 
-func (n *fleetNode) whyHeld(now int64) string {
-	return fmt.Sprintf("node returned more than %d times in %s; for another %s it gets only allocations that can run "+
-		"nowhere else", flapReturns, flapWindow, time.Duration(n.heldUntil-now).Round(time.Second))
+func (n *fleetNode) describeFlapping(now int64) string {
+	return fmt.Sprintf("node reconnected more than %d times in %s; for the next %s it only gets allocations that fit "+
+		"nowhere else", flapReturns, flapWindow, time.Duration(n.flappingUntil-now).Round(time.Second))
 }
 
-// flappingScorer makes a node on hold the last resort: it gets an allocation only if no other node can take it, or if
+// flappingScorer makes a flapping node the last resort: it gets an allocation only if no other node is feasible, or if
 // it has the allocation's sticky disk.
 type flappingScorer struct{}
 
 func (flappingScorer) name(*search) string { return "node-flapping" }
 
-func (flappingScorer) matters(s *search) bool {
-	return slices.ContainsFunc(s.fleet.flapping, func(pos int) bool { return s.fleet.nodes[pos].held(s.now) })
+func (flappingScorer) applies(s *search) bool {
+	return slices.ContainsFunc(s.fleet.flapping, func(pos int) bool { return s.fleet.nodes[pos].isFlapping(s.now) })
 }
 
 func (flappingScorer) score(s *search, pos int) float64 {
-	if n := s.fleet.nodes[pos]; n.held(s.now) && n.node.ID != s.diskHome() {
+	if n := s.fleet.nodes[pos]; n.isFlapping(s.now) && n.node.ID != s.stickyNode() {
 		return flapPenalty
 	}
 	return 0
 }
 
 func (flappingScorer) detail(s *search, pos int) string {
-	if n := s.fleet.nodes[pos]; n.held(s.now) {
-		return n.whyHeld(s.now)
+	if n := s.fleet.nodes[pos]; n.isFlapping(s.now) {
+		return n.describeFlapping(s.now)
 	}
 	return "node is not flapping"
 }

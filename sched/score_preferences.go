@@ -6,14 +6,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
 
-// affinities say which nodes a group prefers. nil means no preference.
+// affinities holds a group's compiled affinities. nil means no preference.
 type affinities struct {
 	list   []affinity
-	total  float64 // of the weights' sizes
-	unique bool    // some name what differs from node to node
+	total  float64 // sum of the absolute weights
+	unique bool    // some affinity refers to a per-node attribute
 }
 
 type affinity struct {
@@ -37,14 +38,14 @@ func newAffinities(lists ...[]state.Affinity) *affinities {
 	return as
 }
 
-// score is the sum of the weights that match, from -1 to 1: 1 when all that is preferred is there and nothing else.
-func (as *affinities) score(look constraint.Lookup) float64 {
+// score returns the normalized sum of the matching weights, from -1 to 1.
+func (as *affinities) score(lookup constraint.Lookup) float64 {
 	if as == nil {
 		return 0
 	}
 	sum := 0.0
 	for _, w := range as.list {
-		if w.check.Passes(look) {
+		if w.check.Passes(lookup) {
 			sum += float64(w.weight)
 		}
 	}
@@ -55,11 +56,11 @@ func (as *affinities) score(look constraint.Lookup) float64 {
 type spread struct {
 	attribute string
 	weight    int
-	targets   map[string]int // value → percent of the allocations; nil for an even spread
-	rest      int            // percent of all values that no target names
+	targets   map[string]int // percentage of allocations by value; nil for an even spread
+	rest      int            // percentage shared by all values without a target
 }
 
-// spreadsOf are a group's own spreads and those of its job for other attributes.
+// spreadsOf returns a group's spreads, plus the job's spreads on other attributes.
 func spreadsOf(job *state.Job, g *state.TaskGroup) []*spread {
 	var out []*spread
 	for _, s := range slices.Concat(g.Spreads, job.Spreads) {
@@ -74,7 +75,7 @@ func spreadsOf(job *state.Job, g *state.TaskGroup) []*spread {
 func newSpread(s state.Spread) *spread {
 	out := &spread{attribute: s.Attribute, weight: s.Weight, rest: 100}
 	for _, t := range s.SpreadTarget {
-		if t.Value == "*" { // what is left is theirs anyway
+		if t.Value == "*" { // the wildcard gets the remainder anyway
 			continue
 		}
 		if out.targets == nil {
@@ -87,9 +88,9 @@ func newSpread(s state.Spread) *spread {
 	return out
 }
 
-// wanted is how many of count allocations should be on nodes with a value, given how many values of nodes no target
-// names. Those have equal parts of the rest: in an even spread no value is named.
-func (s *spread) wanted(value string, count, unnamed int) float64 {
+// target returns how many of count allocations should be on nodes with a value. unnamed is the number of node values
+// without a target, which share the remainder equally. In an even spread no value has a target.
+func (s *spread) target(value string, count, unnamed int) float64 {
 	if value == unset {
 		return 0
 	}
@@ -99,9 +100,9 @@ func (s *spread) wanted(value string, count, unnamed int) float64 {
 	return float64(s.rest*count) / float64(100*max(1, unnamed))
 }
 
-// spreadScore says how much a value needs another allocation. One that lacks more than half an allocation scores from ½
-// to 1, one that lacks less from -½ to 0, one that has enough from -1 to -½, a node without the attribute -1. The gap
-// below ½ outweighs packing, so that targets are met even by a few nodes.
+// spreadScore rates how much a value needs another allocation. A value that is more than half an allocation below its
+// target scores from ½ to 1, one that is closer from -½ to 0, and one that has reached its target from -1 to -½. A node
+// without the attribute scores -1. The gap below ½ outweighs packing, so that targets are met even with few nodes.
 func spreadScore(value string, has int, wanted float64, count int) float64 {
 	lacks := wanted - float64(has)
 	switch {
@@ -115,11 +116,11 @@ func spreadScore(value string, has int, wanted float64, count int) float64 {
 	return -0.5 + 0.5*lacks/(1-lacks)
 }
 
-// detail says which affinities a node matches.
-func (as *affinities) detail(look constraint.Lookup) string {
+// detail lists the affinities that a node matches.
+func (as *affinities) detail(lookup constraint.Lookup) string {
 	var held []string
 	for _, w := range as.list {
-		if w.check.Passes(look) {
+		if w.check.Passes(lookup) {
 			held = append(held, fmt.Sprintf("%s (%d)", w.check, w.weight))
 		}
 	}
@@ -129,36 +130,36 @@ func (as *affinities) detail(look constraint.Lookup) string {
 	return strings.Join(held, ", ")
 }
 
-// presence counts where a job's allocations are, for the limits and scores that look at them. What counts together
-// is a scope: the name of a group, or "" for all of the job.
-type presence struct {
+// jobLayout tracks where a job's allocations are, for the filters and scorers that depend on it. Counts are kept per
+// scope, which is a group's name or "" for the whole job.
+type jobLayout struct {
 	fleet  *fleet
-	nodes  map[string]map[int]int      // by scope: allocations by the node's place in the fleet
-	values map[valueKey]map[string]int // allocations by the value that their nodes have for an attribute
-	keys   map[string][]valueKey       // what an allocation of a group counts for in values
-	snap   *state.Snapshot             // that says where volumes are; nil where that does not matter
-	homes  map[string]map[int]dataHome // by group and index: where an allocation must stay, with its data
-	every  map[string]*everywhere      // of groups that run on every node
-	disks  map[string]map[int]string   // by group and index: the node with what a sticky disk holds
-	quota  *jobQuota                   // nil for a job without one
+	nodes  map[string]map[int]int          // allocation count by scope and node position
+	values map[valueKey]map[string]int     // allocation count by attribute value
+	keys   map[string][]valueKey           // the entries of values that each group contributes to
+	snap   *state.Snapshot                 // used to locate volumes; may be nil
+	data   map[string]map[int]dataLocation // location of volume data, by group and index
+	system map[string]*systemSlots         // slots of the groups that run on every node
+	disks  map[string]map[int]string       // node with the sticky disk, by group and index
+	quota  *jobQuota                       // nil if the job has no quota
 
-	writers map[string][]state.VolumeWriter // of the shared volumes that were asked for, by name
+	writers map[string][]state.VolumeWriter // cache of the writers of shared volumes, by name
 }
 
-// valueKey names a count by value.
+// valueKey identifies a set of counts by attribute value.
 type valueKey struct {
 	scope  string
 	target string // such as ${meta.rack}
 }
 
-// newPresence is that of a job without allocations.
-func newPresence(f *fleet, asks []*ask) *presence {
-	p := &presence{
+// newJobLayout returns the layout of a job without allocations.
+func newJobLayout(f *fleet, specs []*groupSpec) *jobLayout {
+	p := &jobLayout{
 		fleet: f, nodes: map[string]map[int]int{"": {}}, values: map[valueKey]map[string]int{},
 		keys: map[string][]valueKey{},
 	}
-	for _, a := range asks {
-		group := a.group.Name
+	for _, spec := range specs {
+		group := spec.group.Name
 		p.nodes[group] = map[int]int{}
 		count := func(k valueKey) {
 			if !slices.Contains(p.keys[group], k) {
@@ -168,47 +169,48 @@ func newPresence(f *fleet, asks []*ask) *presence {
 				p.values[k] = map[string]int{}
 			}
 		}
-		for _, l := range a.limits {
+		for _, l := range spec.limits {
 			if !l.hosts {
 				count(valueKey{l.scope, l.target})
 			}
 		}
-		for _, s := range a.spreads {
+		for _, s := range spec.spreads {
 			count(valueKey{group, s.attribute})
 		}
 	}
 	return p
 }
 
-// add counts so many more (or, negative, fewer) allocations of a group on a node, if both are there.
-func (p *presence) add(group string, pos, by int) {
-	if pos < 0 || p.nodes[group] == nil {
+// add adds delta to the number of a group's allocations on a node. It ignores unknown groups and negative positions.
+func (jl *jobLayout) add(group string, pos, delta int) {
+	if pos < 0 || jl.nodes[group] == nil {
 		return
 	}
-	p.nodes[group][pos] += by
-	p.nodes[""][pos] += by
-	for _, k := range p.keys[group] {
-		p.values[k][valueOn(p.fleet.nodes[pos].node, k.target)] += by
+	jl.nodes[group][pos] += delta
+	jl.nodes[""][pos] += delta
+	for _, k := range jl.keys[group] {
+		jl.values[k][valueOn(jl.fleet.nodes[pos].node, k.target)] += delta
 	}
 }
 
-// unset is the value of a node that does not have an attribute. No attribute's value can hold it.
+// unset represents a missing attribute. It cannot collide with a real value.
 const unset = "\x00unset"
 
-// valueOn is what a node has for a target.
+// valueOn returns a node's value for a target, or unset.
 func valueOn(n *state.Node, target string) string {
-	v, has := constraint.Interpolate(target, constraint.NodeLook(n))
+	v, has := constraint.Interpolate(target, constraint.NodeLookup(n))
 	if !has || strings.Contains(v, "\x00") {
 		return unset
 	}
 	return v
 }
 
-// counted is how many allocations count for a limit at a node. It reports false when the node lacks the property.
-func (p *presence) counted(l *limit, pos int) (n int, known bool) {
+// countFor returns the number of allocations that count towards a limit on a node. It reports false if the node lacks
+// the property.
+func (jl *jobLayout) countFor(l *distinctLimit, pos int) (n int, known bool) {
 	if l.hosts {
-		return p.nodes[l.scope][pos], true
+		return jl.nodes[l.scope][pos], true
 	}
-	v := valueOn(p.fleet.nodes[pos].node, l.target)
-	return p.values[valueKey{l.scope, l.target}][v], v != unset
+	v := valueOn(jl.fleet.nodes[pos].node, l.target)
+	return jl.values[valueKey{l.scope, l.target}][v], v != unset
 }

@@ -8,11 +8,12 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
 
-// randomPieces gives a node cores and devices, or not.
-func (h *history) randomPieces(n *state.Node) {
+// randomHardware randomly gives a node cores and devices.
+func (h *history) randomHardware(n *state.Node) {
 	t := h.t
 	n.Resources.MHzPerCore = rapid.SampledFrom([]int{0, 200, 400}).Draw(t, "MHz per core")
 	for c := range rapid.IntRange(0, 4).Draw(t, "cores") {
@@ -32,8 +33,8 @@ func (h *history) randomPieces(n *state.Node) {
 	}
 }
 
-// randomWishes gives a group affinities, spreads, cores, devices and memory to grow into, or not.
-func (h *history) randomWishes(g *state.TaskGroup) {
+// randomPreferences randomly gives a group affinities, spreads, cores, devices and memory_max.
+func (h *history) randomPreferences(g *state.TaskGroup) {
 	t := h.t
 	r := &g.Tasks[0].Resources
 	switch rapid.IntRange(0, 6).Draw(t, "cpu unit") {
@@ -78,17 +79,18 @@ func randomSpread(t *rapid.T) state.Spread {
 	}).Draw(t, "spread's attribute")
 }
 
-// slowScore is the plain twin of what a candidate scores: it adds up every score from what is there now.
+// slowScore is a reference implementation of a node's score that recomputes every component.
 func (s *search) slowScore(r request, pos int) float64 {
-	a, n := s.ask, s.fleet.nodes[pos].node
-	sum := fitnessOf(s.algorithm, a.on(n), &n.Resources, a.fitWeight()).of(powersOf(s.free[pos].room, &n.Resources))
-	sum += a.besideScore(float64(s.beside[pos])) + a.likes.score(constraint.NodeLook(n))
-	if likedBy(a.devices) > 0 {
-		_, liked, _ := findDevices(a.devices, &n.Resources, s.free[pos].claims)
-		sum += liked
+	a, n := s.spec, s.fleet.nodes[pos].node
+	sum := fitnessOf(s.algorithm, a.resourcesOn(n), &n.Resources, a.fitWeight()).of(powersOf(s.free[pos].available,
+		&n.Resources))
+	sum += a.antiAffinityScore(float64(s.collocated[pos])) + a.affinities.score(constraint.NodeLookup(n))
+	if countWithAffinities(a.devices) > 0 {
+		_, affinity, _ := findDevices(a.devices, &n.Resources, s.free[pos].claims)
+		sum += affinity
 	}
 	if len(a.spreads) > 0 {
-		sum += s.slowSpread(n) - a.besideScore(s.slowAverage(n))
+		sum += s.slowSpread(n) - a.antiAffinityScore(s.slowAverage(n))
 	}
 	if slices.Contains(r.avoid, n.ID) {
 		sum -= 2
@@ -96,47 +98,47 @@ func (s *search) slowScore(r request, pos int) float64 {
 	return sum
 }
 
-// slowSpread is what the group's spreads say of a node.
+// slowSpread is a reference implementation of a node's spread score.
 func (s *search) slowSpread(n *state.Node) float64 {
 	sum := 0.0
 	total := 0.0
-	group := s.ask.group
-	for _, sp := range s.ask.spreads {
-		values, there := map[string]bool{}, 0
+	group := s.spec.group
+	for _, sp := range s.spec.spreads {
+		values, count := map[string]bool{}, 0
 		for pos, other := range s.fleet.nodes {
 			v := valueOn(other.node, sp.attribute)
-			if _, named := sp.targets[v]; !named && v != unset && s.open(pos) {
+			if _, named := sp.targets[v]; !named && v != unset && s.eligible(pos) {
 				values[v] = true
 			}
 			if v == valueOn(n, sp.attribute) {
-				there += s.presence.nodes[group.Name][pos]
+				count += s.layout.nodes[group.Name][pos]
 			}
 		}
 		v := valueOn(n, sp.attribute)
-		sum += float64(sp.weight) * spreadScore(v, there, sp.wanted(v, group.Count, len(values)), group.Count)
+		sum += float64(sp.weight) * spreadScore(v, count, sp.target(v, group.Count, len(values)), group.Count)
 		total += float64(sp.weight)
 	}
 	return sum / total
 }
 
-// slowAverage is how many allocations the open nodes have on average that spreads cannot tell from one.
+// slowAverage returns the mean number of allocations on the eligible nodes that have the same spread values as n.
 func (s *search) slowAverage(n *state.Node) float64 {
 	nodes, allocs := 0, 0
 	for pos, other := range s.fleet.nodes {
 		differs := func(sp *spread) bool { return valueOn(other.node, sp.attribute) != valueOn(n, sp.attribute) }
-		if s.open(pos) && !slices.ContainsFunc(s.ask.spreads, differs) {
+		if s.eligible(pos) && !slices.ContainsFunc(s.spec.spreads, differs) {
 			nodes++
-			allocs += s.presence.nodes[s.ask.group.Name][pos]
+			allocs += s.layout.nodes[s.spec.group.Name][pos]
 		}
 	}
 	return float64(allocs) / float64(max(1, nodes))
 }
 
-// slowBest is the plain twin of search.find: it asks every node.
+// slowBest is a reference implementation of search.find that scores every node.
 func (s *search) slowBest(r request) (pos int, score float64) {
 	pos = -1
 	for n := range s.fleet.nodes {
-		if !s.possible(n) {
+		if !s.feasible(n) {
 			continue
 		}
 		if sum := s.slowScore(r, n); pos < 0 || sum > score+1e-9 {
@@ -146,7 +148,7 @@ func (s *search) slowBest(r request) (pos int, score float64) {
 	return pos, score
 }
 
-// TestSpreadMeetsItsTargets: with room everywhere the allocations on each value are about as many as are wanted there,
+// TestSpreadMeetsItsTargets checks that, given enough capacity, each value gets about its target number of allocations,
 // however the nodes are distributed over the values.
 func TestSpreadMeetsItsTargets(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -170,7 +172,7 @@ func TestSpreadMeetsItsTargets(t *testing.T) {
 				s.SpreadTarget = append(s.SpreadTarget, state.SpreadTarget{Value: fmt.Sprint(v), Percent: percent})
 			}
 		}
-		if len(s.SpreadTarget) == values { // nothing is left for anyone else
+		if len(s.SpreadTarget) == values { // no unnamed value can take the remainder
 			s.SpreadTarget[0].Percent += left
 		}
 		count := rapid.IntRange(1, 40).Draw(t, "count")
@@ -181,7 +183,7 @@ func TestSpreadMeetsItsTargets(t *testing.T) {
 			g.EphemeralDisk.SizeMB = 10
 			j.TaskGroups[0].Tasks[0].LogConfig = state.LogConfig{MaxFiles: 1, MaxFileSizeMB: 1}
 		}))
-		w.settle()
+		w.converge()
 		got := map[string]int{}
 		for a := range w.snap().Allocs() {
 			got[w.snap().Node(a.NodeID).Meta["rack"]]++
@@ -189,9 +191,9 @@ func TestSpreadMeetsItsTargets(t *testing.T) {
 		compiled := newSpread(s)
 		for v := range values {
 			value := fmt.Sprint(v)
-			if wanted := compiled.wanted(value, count,
+			if wanted := compiled.target(value, count,
 				values-len(s.SpreadTarget)); math.Abs(float64(got[value])-wanted) >= 1.5 {
-				t.Fatalf("%d of %d allocations are on %s, wanted are %v: %v", got[value], count, value, wanted, got)
+				t.Fatalf("%d of %d allocations are on %s, want %v: %v", got[value], count, value, wanted, got)
 			}
 		}
 	})

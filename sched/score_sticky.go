@@ -4,11 +4,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// stickyWeight is what having the data counts: more than all other scores together. Only a node that cannot take the
-// allocation does not get it.
+// stickyWeight is the score of the node that has the data. It exceeds all other scores together, so that node is chosen
+// whenever it is feasible.
 const stickyWeight = 16
 
-// diskHolders finds, by index, the allocations that last wrote to the sticky disks of a group.
+// diskHolders returns the allocations that last wrote to a group's sticky disks, by index.
 func diskHolders(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[int]*state.Alloc {
 	if !g.EphemeralDisk.Sticky {
 		return nil
@@ -25,20 +25,20 @@ func diskHolders(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) map[i
 	return holders
 }
 
-// bindDisk notes which nodes have what the next allocations of a group are to find on their disks.
-func (p *presence) bindDisk(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) {
+// pinStickyDisks records which nodes have the sticky disks of a group.
+func (jl *jobLayout) pinStickyDisks(snap *state.Snapshot, job *state.Job, g *state.TaskGroup) {
 	for index, a := range diskHolders(snap, job, g) {
-		if p.disks == nil {
-			p.disks = map[string]map[int]string{}
+		if jl.disks == nil {
+			jl.disks = map[string]map[int]string{}
 		}
-		if p.disks[g.Name] == nil {
-			p.disks[g.Name] = map[int]string{}
+		if jl.disks[g.Name] == nil {
+			jl.disks[g.Name] = map[int]string{}
 		}
-		p.disks[g.Name][index] = a.NodeID
+		jl.disks[g.Name][index] = a.NodeID
 	}
 }
 
-// withDisk is the allocations of a job whose directories hold what the next ones are to find.
+// withDisk returns the allocations of a job whose directories hold sticky disk data.
 func (c *collector) withDisk(j *state.Job) map[*state.Alloc]bool {
 	out := map[*state.Alloc]bool{}
 	for i := range j.TaskGroups {
@@ -49,28 +49,28 @@ func (c *collector) withDisk(j *state.Job) map[*state.Alloc]bool {
 	return out
 }
 
-// stickyScorer brings an allocation back to the node with its data, also where it failed before.
+// stickyScorer returns an allocation to the node with its data, even if it failed there before.
 type stickyScorer struct{}
 
 func (stickyScorer) name(*search) string { return "sticky-disk" }
 
-func (stickyScorer) matters(s *search) bool { return s.diskHome() != "" }
+func (stickyScorer) applies(s *search) bool { return s.stickyNode() != "" }
 
 func (stickyScorer) score(s *search, pos int) float64 {
-	if s.fleet.nodes[pos].node.ID == s.diskHome() {
+	if s.fleet.nodes[pos].node.ID == s.stickyNode() {
 		return stickyWeight
 	}
 	return 0
 }
 
-func (d stickyScorer) detail(s *search, pos int) string {
-	if d.score(s, pos) > 0 {
-		return "has the data of the allocation before"
+func (sc stickyScorer) detail(s *search, pos int) string {
+	if sc.score(s, pos) > 0 {
+		return "has the previous allocation's data"
 	}
-	return "does not have the data of the allocation before"
+	return "does not have the previous allocation's data"
 }
 
-// diskHome is the node with the data of the allocation that is being placed; "" for none.
-func (s *search) diskHome() string {
-	return s.presence.disks[s.ask.group.Name][s.slot-1]
+// stickyNode returns the ID of the node with the sticky disk of the allocation being placed, or "".
+func (s *search) stickyNode() string {
+	return s.layout.disks[s.spec.group.Name][s.slot-1]
 }

@@ -3,109 +3,110 @@ package sched
 import (
 	"strings"
 
+	"github.com/drover-io/drover/sched/internal/constraint"
 	"github.com/drover-io/drover/state"
 )
 
-// search finds nodes for the allocations of one group. One look at the fleet gives the candidates: the nodes that can
-// take an allocation, with their scores. Each allocation takes the best, and only that node is scored again.
+// search finds nodes for the allocations of one group. A single scan of the fleet yields the scored candidates. Each
+// allocation takes the best candidate, and only that node is scored again.
 type search struct {
 	*capacity
-	ask       *ask
-	presence  *presence
-	algorithm Algorithm
-	beside    map[int]int // what counts against a node: its allocations of the group, or of the job
-	classes   []classView // by class of nodes
+	spec       *groupSpec
+	layout     *jobLayout
+	algorithm  Algorithm
+	collocated map[int]int   // allocations of the group or job, by node position
+	classes    []classResult // by node class
 
-	looked  bool     // the candidates are up to date
+	scanned bool     // the candidates are up to date
 	full    bool     // no node can take another allocation
-	avoid   []string // nodes on which the one being placed has failed
-	scorers []scorer // those that matter for it
+	avoid   []string // nodes on which the current request has failed
+	scorers []scorer // scorers that apply to the current request
 	peers   []*peers
 	byValue map[string]*peers // peers by their joined values
-	unnamed []int             // for each spread: the number of values that nodes have and no target names
-	at      site              // that filters are being asked about
-	slot    int               // see site.slot
-	ends    []*state.Alloc    // see site.ends
+	unnamed []int             // per spread: number of node values without a target
+	current candidateNode     // buffer for candidateAt
+	slot    int               // see candidateNode.slot
+	stopped []*state.Alloc    // see candidateNode.stopped
 
-	replaces *state.Alloc // see site.replaces
+	replaces *state.Alloc // see candidateNode.replaces
 }
 
-// classView is what all nodes of a class are to the group. Large fleets have few classes, so that constraints are asked
-// few times.
-type classView struct {
-	asked    bool
-	suits    bool
-	want     room // what an allocation takes there
-	fitness  fitness
-	affinity float64
-	peers    *peers // nil where nodes of the class have different ones
+// classResult caches the results for one node class. Large fleets have few classes, so constraints are rarely
+// evaluated.
+type classResult struct {
+	evaluated bool
+	matches   bool
+	required  resources // resources of an allocation on such a node
+	fitness   fitness
+	affinity  float64
+	peers     *peers // nil if the nodes of the class have different peers
 }
 
-// peers are nodes that the group's spreads cannot tell apart: all nodes where it has none. An allocation on one of them
-// changes the spread score of all, which is why that part of the score is kept here.
+// peers is a set of nodes with the same values for all of the group's spreads, or all nodes if the group has none. An
+// allocation on one of them changes the spread score of all, so that part of the score is stored here.
 type peers struct {
-	values     []string    // one for each spread
-	nodes      int         // that the group may use
-	allocs     int         // of the group, on these nodes
-	score      float64     // that all of them have in common
-	candidates []candidate // the best first
-	heap       bool        // they are a heap; most searches need the best alone, and none is made for that
+	values     []string     // one for each spread
+	nodes      int          // number of nodes that the group may use
+	allocs     int          // number of the group's allocations on these nodes
+	score      float64      // shared part of the score
+	candidates []scoredNode // best first
+	heap       bool         // candidates is a heap; built lazily, as most searches need only the best
 }
 
-// candidate is a node that can take an allocation, with its own part of the score.
-type candidate struct {
+// scoredNode is a node with enough free resources, and the unshared part of its score.
+type scoredNode struct {
 	pos   int
 	score float64
 }
 
-func (c candidate) better(o candidate) bool {
-	return c.score > o.score || c.score == o.score && c.pos < o.pos
+func (n scoredNode) better(o scoredNode) bool {
+	return n.score > o.score || n.score == o.score && n.pos < o.pos
 }
 
-func (c *capacity) newSearch(a *ask, p *presence, algorithm Algorithm) *search {
+func (c *capacity) newSearch(spec *groupSpec, layout *jobLayout, algorithm Algorithm) *search {
 	s := &search{
-		capacity: c, ask: a, presence: p, algorithm: algorithm, beside: p.nodes[a.group.Name],
-		classes: make([]classView, len(c.fleet.classes)), byValue: map[string]*peers{},
+		capacity: c, spec: spec, layout: layout, algorithm: algorithm, collocated: layout.nodes[spec.group.Name],
+		classes: make([]classResult, len(c.fleet.classes)), byValue: map[string]*peers{},
 	}
-	if a.apart { // nodes that are out of the question come last
-		s.beside = p.nodes[""]
+	if spec.jobDistinctHosts { // rank the nodes that distinct_hosts excludes last
+		s.collocated = layout.nodes[""]
 	}
 	return s
 }
 
-// class is what a node's class is to the group.
-func (s *search) class(pos int) *classView {
-	if c := &s.classes[s.free[pos].class]; c.asked {
+// class returns the cached results for a node's class.
+func (s *search) class(pos int) *classResult {
+	if c := &s.classes[s.free[pos].class]; c.evaluated {
 		return c
 	}
-	return s.askClass(pos)
+	return s.evaluateClass(pos)
 }
 
-// askClass asks one node for all of its class.
-func (s *search) askClass(pos int) *classView {
-	n, c := s.site(pos), &s.classes[s.free[pos].class]
-	c.asked, c.suits, c.want = true, s.ask.suits(n), s.ask.on(n.node)
-	c.fitness = fitnessOf(s.algorithm, c.want, &n.node.Resources, s.ask.fitWeight())
-	if s.ask.likes != nil && !s.ask.likes.unique {
-		c.affinity = s.ask.likes.score(constraint.NodeLook(n.node))
+// evaluateClass evaluates one node on behalf of its class.
+func (s *search) evaluateClass(pos int) *classResult {
+	n, c := s.candidateAt(pos), &s.classes[s.free[pos].class]
+	c.evaluated, c.matches, c.required = true, s.spec.matchesClass(n), s.spec.resourcesOn(n.node)
+	c.fitness = fitnessOf(s.algorithm, c.required, &n.node.Resources, s.spec.fitWeight())
+	if s.spec.affinities != nil && !s.spec.affinities.unique {
+		c.affinity = s.spec.affinities.score(constraint.NodeLookup(n.node))
 	}
 	return c
 }
 
-// open reports whether the group may use a node, if that has room.
-func (s *search) open(pos int) bool {
-	return s.free[pos].open && s.class(pos).suits &&
-		(len(s.ask.uniques) == 0 || failedChecks(s.ask.uniques, s.fleet.nodes[pos].node) == nil)
+// eligible reports whether the group may use a node, ignoring free resources.
+func (s *search) eligible(pos int) bool {
+	return s.free[pos].schedulable && s.class(pos).matches &&
+		(len(s.spec.uniqueChecks) == 0 || failedChecks(s.spec.uniqueChecks, s.fleet.nodes[pos].node) == nil)
 }
 
-// possible reports whether a node can take one more allocation.
-func (s *search) possible(pos int) bool { return s.open(pos) && s.ask.fits(s.site(pos)) }
+// feasible reports whether a node can take another allocation.
+func (s *search) feasible(pos int) bool { return s.eligible(pos) && s.spec.fits(s.candidateAt(pos)) }
 
-// look finds the candidates, in one loop over the fleet.
-func (s *search) look() {
-	s.looked, s.scorers = true, s.scorers[:0]
+// scan finds and scores the candidates in one loop over the fleet.
+func (s *search) scan() {
+	s.scanned, s.scorers = true, s.scorers[:0]
 	for _, sc := range scorers {
-		if sc.matters(s) {
+		if sc.applies(s) {
 			s.scorers = append(s.scorers, sc)
 		}
 	}
@@ -116,11 +117,11 @@ func (s *search) look() {
 		p.heap = false
 	}
 	for pos := range s.free {
-		if !s.free[pos].open {
+		if !s.free[pos].schedulable {
 			continue
 		}
 		c := s.class(pos)
-		if !c.suits || len(s.ask.uniques) > 0 && !s.open(pos) {
+		if !c.matches || len(s.spec.uniqueChecks) > 0 && !s.eligible(pos) {
 			continue
 		}
 		p := c.peers
@@ -128,52 +129,52 @@ func (s *search) look() {
 			p = s.peersOf(pos)
 		}
 		p.nodes++
-		if within(c.want, s.free[pos].room) {
+		if fitsIn(c.required, s.free[pos].available) {
 			if p.candidates == nil {
 				p.candidates = s.buffer()
 			}
-			p.add(candidate{pos, s.score(pos)})
+			p.add(scoredNode{pos, s.score(pos)})
 		}
 	}
-	for pos, n := range s.presence.nodes[s.ask.group.Name] {
-		if s.open(pos) {
+	for pos, n := range s.layout.nodes[s.spec.group.Name] {
+		if s.eligible(pos) {
 			s.peersOf(pos).allocs += n
 		}
 	}
 	s.countUnnamed()
 	for _, p := range s.peers {
-		p.score = s.shared(p)
+		p.score = s.sharedScore(p)
 	}
 }
 
 // add adds a candidate, and keeps the best first.
-func (p *peers) add(c candidate) {
+func (p *peers) add(c scoredNode) {
 	if len(p.candidates) > 0 && c.better(p.candidates[0]) {
 		c, p.candidates[0] = p.candidates[0], c
 	}
 	p.candidates = append(p.candidates, c)
 }
 
-// reorder puts the best first again, after the first has changed.
+// reorder restores the order after the first candidate has changed.
 func (p *peers) reorder() {
 	for i := len(p.candidates)/2 - 1; !p.heap && i > 0; i-- {
-		p.sink(i)
+		p.siftDown(i)
 	}
 	p.heap = true
-	p.sink(0)
+	p.siftDown(0)
 }
 
-// peersOf finds the peers of a node.
+// peersOf returns the peers of a node.
 func (s *search) peersOf(pos int) *peers {
 	c := s.class(pos)
 	if c.peers != nil {
 		return c.peers
 	}
-	values := make([]string, 0, len(s.ask.spreads))
+	values := make([]string, 0, len(s.spec.spreads))
 	unique := false
-	for _, sp := range s.ask.spreads {
+	for _, sp := range s.spec.spreads {
 		values = append(values, valueOn(s.fleet.nodes[pos].node, sp.attribute))
-		unique = unique || constraint.NamesUnique(sp.attribute)
+		unique = unique || constraint.RefersToUnique(sp.attribute)
 	}
 	key := strings.Join(values, "\x00,")
 	p := s.byValue[key]
@@ -187,10 +188,10 @@ func (s *search) peersOf(pos int) *peers {
 	return p
 }
 
-// countUnnamed counts, for each spread, the values that nodes have and no target names.
+// countUnnamed counts, for each spread, the node values that have no target.
 func (s *search) countUnnamed() {
-	s.unnamed = make([]int, len(s.ask.spreads))
-	for i, sp := range s.ask.spreads {
+	s.unnamed = make([]int, len(s.spec.spreads))
+	for i, sp := range s.spec.spreads {
 		seen := map[string]bool{unset: true}
 		for _, p := range s.peers {
 			v := p.values[i]
@@ -202,8 +203,8 @@ func (s *search) countUnnamed() {
 	}
 }
 
-// sink moves a candidate down to where it belongs.
-func (p *peers) sink(i int) {
+// siftDown moves a candidate down the heap to its position.
+func (p *peers) siftDown(i int) {
 	h := p.candidates
 	for {
 		best := i
@@ -228,12 +229,12 @@ func (p *peers) drop() {
 	p.reorder()
 }
 
-// best is the node that scores highest, -1 when there is none. The node filters are asked only when its turn has come:
-// ports, cores and devices are costly to look up.
+// best returns the position of the feasible node with the highest score, or -1. It runs the node filters lazily,
+// because checking ports, cores and devices is expensive.
 func (s *search) best() int {
 	for {
 		var from *peers
-		var best candidate
+		var best scoredNode
 		for _, p := range s.peers {
 			if len(p.candidates) > 0 {
 				first := p.candidates[0]
@@ -246,66 +247,66 @@ func (s *search) best() int {
 		if from == nil {
 			return -1
 		}
-		if s.ask.fits(s.site(best.pos)) {
+		if s.spec.fits(s.candidateAt(best.pos)) {
 			return best.pos
 		}
 		from.drop()
 	}
 }
 
-// find returns the best node for a request, -1 when there is none. The allocation that it replaces does not count any
-// more, unless there is none.
+// find returns the position of the best node for a request, or -1. If it finds a node, the replaced allocation is no
+// longer counted in the layout.
 func (s *search) find(r *request) int {
-	if e := s.presence.every[s.ask.group.Name]; e != nil {
+	if e := s.layout.system[s.spec.group.Name]; e != nil {
 		return e.find(s, r)
 	}
-	if s.full || s.presence.quota.exhausted(s.ask, s.replaces) {
+	if s.full || s.layout.quota.exhausted(s.spec, s.replaces) {
 		return -1
 	}
-	group := s.ask.group.Name
+	group := s.spec.group.Name
 	home := -1
 	avoid := r.avoid
-	if r.stop != nil && r.kind != missing {
+	if r.stop != nil && r.kind != requestMissing {
 		home = s.fleet.position(r.stop.NodeID)
-		s.presence.add(group, home, -1)
+		s.layout.add(group, home, -1)
 	}
 	s.slot = r.index + 1
-	special := home >= 0 || len(avoid) > 0 || s.perSlot() // nodes have other scores for this one
-	if special || !s.looked {
+	special := home >= 0 || len(avoid) > 0 || s.perSlot() // scores are specific to this request
+	if special || !s.scanned {
 		s.avoid = avoid
-		s.look()
+		s.scan()
 	}
-	s.looked = !special
+	s.scanned = !special
 	pos := s.best()
 	if pos < 0 {
-		s.presence.add(group, home, 1)
-		s.full = len(s.ask.limits) == 0 && !s.perSlot()
+		s.layout.add(group, home, 1)
+		s.full = len(s.spec.limits) == 0 && !s.perSlot()
 	}
 	return pos
 }
 
-// take gives an allocation its room on the node that was found for it, and returns what it has to itself there.
-func (s *search) take(pos int, salt uint64) *names {
-	got := s.capacity.take(s.ask, pos, salt+uint64(pos))
-	s.presence.add(s.ask.group.Name, pos, 1)
-	s.presence.quota.add(s.ask, s.fleet.nodes[pos].node, 1)
-	if !s.looked {
+// allocate reserves an allocation's resources on the node that find returned, and returns its ports, cores and devices.
+func (s *search) allocate(pos int, salt uint64) *reservations {
+	got := s.capacity.allocate(s.spec, pos, salt+uint64(pos))
+	s.layout.add(s.spec.group.Name, pos, 1)
+	s.layout.quota.add(s.spec, s.fleet.nodes[pos].node, 1)
+	if !s.scanned {
 		return got
 	}
-	mine := s.peersOf(pos)
-	mine.allocs++
-	mine.candidates[0].score = s.score(pos)
-	mine.reorder()
+	own := s.peersOf(pos)
+	own.allocs++
+	own.candidates[0].score = s.score(pos)
+	own.reorder()
 	for _, p := range s.peers {
-		if p.shares(mine) {
-			p.score = s.shared(p)
+		if p.sharesValue(own) {
+			p.score = s.sharedScore(p)
 		}
 	}
 	return got
 }
 
-// shares reports whether peers have a value in common, so that allocations on the one matter to the other.
-func (p *peers) shares(o *peers) bool {
+// sharesValue reports whether two sets of peers have a spread value in common, so that each affects the other's score.
+func (p *peers) sharesValue(o *peers) bool {
 	for i, v := range p.values {
 		if v == o.values[i] {
 			return true
@@ -314,27 +315,27 @@ func (p *peers) shares(o *peers) bool {
 	return false
 }
 
-// place gives each request the best node there is. Requests that found none are left.
+// place assigns the best node to each request, and returns the requests without a node as left.
 func (s *search) place(reqs []request, salt uint64) (placed []placement, left []request) {
-	s.looked, s.full = false, false
-	defer s.forget()
+	s.scanned, s.full = false, false
+	defer s.recycle()
 	placed = make([]placement, 0, len(reqs))
 	for i := range reqs {
 		if pos := s.find(&reqs[i]); pos >= 0 {
-			s.looked = s.looked && i < len(reqs)-1 // behind the last, candidates need no update
-			placed = append(placed, placement{request: &reqs[i], pos: pos, names: s.take(pos, salt)})
+			s.scanned = s.scanned && i < len(reqs)-1 // no need to rescore after the last request
+			placed = append(placed, placement{request: &reqs[i], pos: pos, reserved: s.allocate(pos, salt)})
 		} else {
 			left = append(left, reqs[i])
 		}
 	}
-	if len(left) > 0 { // which explanations are about
+	if len(left) > 0 { // explanations refer to the first unplaced request
 		s.slot = left[0].index + 1
 	}
 	return placed, left
 }
 
-// forget hands the candidates' memory to the next search: lists of nodes would be most of what a pass allocates.
-func (s *search) forget() {
+// recycle returns the candidate lists for reuse. They would otherwise account for most of a pass's memory allocations.
+func (s *search) recycle() {
 	for _, p := range s.peers {
 		if p.candidates != nil {
 			s.spare = append(s.spare, p.candidates[:0])
@@ -343,11 +344,11 @@ func (s *search) forget() {
 	}
 }
 
-// buffer is an empty list of candidates.
-func (c *capacity) buffer() []candidate {
+// buffer returns an empty candidate list.
+func (c *capacity) buffer() []scoredNode {
 	last := len(c.spare) - 1
 	if last < 0 {
-		return []candidate{}
+		return []scoredNode{}
 	}
 	b := c.spare[last]
 	c.spare = c.spare[:last]

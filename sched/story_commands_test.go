@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// describeNode reads the words of a node line: cpu=4000 mem=4096 dc=dc2 pool=gpu drivers=fake,exec attr.x=y
+// describeNode parses the arguments of a node line: cpu=4000 mem=4096 dc=dc2 pool=gpu drivers=fake,exec attr.x=y
 // meta.rack=r1 …
 func (s *story) describeNode(n *state.Node, args map[string]string) {
 	for k, v := range args {
@@ -65,12 +65,12 @@ func (s *story) describeNode(n *state.Node, args map[string]string) {
 		case k == "sick":
 			n.Drivers[v] = state.DriverInfo{Detected: true}
 		default:
-			s.t.Fatalf("a node has no %q", k)
+			s.t.Fatalf("unknown node setting %q", k)
 		}
 	}
 }
 
-// job reads a job line and the group lines below it. What a group line does not say, the job line may say for it.
+// job parses a job line and the group lines below it. Without group lines, the job line also configures the only group.
 func (s *story) job(args []string, groups [][]string) *state.Job {
 	own := [][]string{append([]string{args[0]}, args[1:]...)}
 	if len(groups) > 0 {
@@ -86,7 +86,7 @@ func (s *story) job(args []string, groups [][]string) *state.Job {
 			for _, w := range words[1:] {
 				k, v, _ := strings.Cut(w, "=")
 				if !s.setGroup(&g, k, v) && len(groups) > 0 {
-					s.t.Fatalf("a group has no %q", k)
+					s.t.Fatalf("unknown group setting %q", k)
 				}
 			}
 			j.TaskGroups = append(j.TaskGroups, g)
@@ -95,7 +95,7 @@ func (s *story) job(args []string, groups [][]string) *state.Job {
 			k, v, _ := strings.Cut(w, "=")
 			if !s.setJob(j, k, v) && (len(groups) > 0 || !s.setGroup(&state.TaskGroup{Tasks: make([]state.Task, 1)}, k,
 				v)) {
-				s.t.Fatalf("a job has no %q", k)
+				s.t.Fatalf("unknown job setting %q", k)
 			}
 		}
 	})
@@ -118,7 +118,7 @@ func (s *story) setJob(j *state.Job, k, v string) bool {
 	case "cron", "zone", "overlap":
 		periodicOf(j, k, v)
 	case "job_constraint":
-		j.Constraints = append(j.Constraints, constraint(v))
+		j.Constraints = append(j.Constraints, parseConstraint(v))
 	case "job_affinity":
 		j.Affinities = append(j.Affinities, affinityOf(s.t, v))
 	case "job_spread":
@@ -158,7 +158,7 @@ func (s *story) setGroup(g *state.TaskGroup, k, v string) bool {
 	case "at_once":
 		g.MaxParallel = number(s.t, v)
 	case "constraint":
-		g.Constraints = append(g.Constraints, constraint(v))
+		g.Constraints = append(g.Constraints, parseConstraint(v))
 	case "affinity":
 		g.Affinities = append(g.Affinities, affinityOf(s.t, v))
 	case "spread":
@@ -188,14 +188,14 @@ func (s *story) setGroup(g *state.TaskGroup, k, v string) bool {
 	return true
 }
 
-// dependency reads "db healthy", "db.main started" or, for a group of the same job, ".main healthy".
+// dependency parses "db healthy", "db.main started" or, for a group of the same job, ".main healthy".
 func dependency(words string) state.Dependency {
 	on, condition, _ := strings.Cut(words, " ")
 	job, group, _ := strings.Cut(on, ".")
 	return state.Dependency{Job: job, Group: group, Condition: condition}
 }
 
-// checkedAt is a service that is asked for a path.
+// checkedAt returns a service with an HTTP check of a path.
 func checkedAt(path string) state.Service {
 	return state.Service{
 		Name: "web", Provider: "nomad", AddressMode: "auto", PortLabel: "80", OnUpdate: state.OnUpdateHealthy,
@@ -204,8 +204,7 @@ func checkedAt(path string) state.Service {
 	}
 }
 
-// setResources reads cpu=100 (MHz), cpu=500m (thousandths of a core), cores=2, mem=300, mem_max=600, device="nvidia/gpu
-// 2".
+// setResources parses cpu=100 (MHz), cpu=500m (millicores), cores=2, mem=300, mem_max=600 and device="nvidia/gpu 2".
 func (s *story) setResources(r *state.Resources, k, v string) bool {
 	switch k {
 	case "cpu":
@@ -226,13 +225,13 @@ func (s *story) setResources(r *state.Resources, k, v string) bool {
 		if len(words) > 1 {
 			r.Devices[len(r.Devices)-1].Count = number(s.t, words[1])
 		}
-	case "device_constraint", "device_affinity": // of the device named before
+	case "device_constraint", "device_affinity": // applies to the preceding device
 		if len(r.Devices) == 0 {
 			return true
 		}
 		d := &r.Devices[len(r.Devices)-1]
 		if k == "device_constraint" {
-			d.Constraints = append(d.Constraints, constraint(v))
+			d.Constraints = append(d.Constraints, parseConstraint(v))
 		} else {
 			d.Affinities = append(d.Affinities, affinityOf(s.t, v))
 		}
@@ -242,15 +241,14 @@ func (s *story) setResources(r *state.Resources, k, v string) bool {
 	return true
 }
 
-// device reads "nvidia/gpu/a100 g1,g2,!g3 memory=40GiB": instances with a ! before them are not healthy, "shared" is a
-// flag.
+// device parses "nvidia/gpu/a100 g1,g2,!g3 memory=40GiB". A ! marks an unhealthy instance, and "shared" is a flag.
 func (s *story) device(v string) state.NodeDevice {
 	words := strings.Fields(v)
 	name := strings.Split(words[0], "/")
 	d := state.NodeDevice{Vendor: name[0], Type: name[1], Name: name[2], Attributes: map[string]string{}}
 	for id := range strings.SplitSeq(words[1], ",") {
-		id, sick := strings.CutPrefix(id, "!")
-		d.Instances = append(d.Instances, state.DeviceInstance{ID: id, Healthy: !sick})
+		id, unhealthy := strings.CutPrefix(id, "!")
+		d.Instances = append(d.Instances, state.DeviceInstance{ID: id, Healthy: !unhealthy})
 	}
 	for _, w := range words[2:] {
 		if key, value, ok := strings.Cut(w, "="); ok {
@@ -262,14 +260,14 @@ func (s *story) device(v string) state.NodeDevice {
 	return d
 }
 
-// affinityOf reads a weight and a condition: "50 ${meta.disk} = ssd".
+// affinityOf parses a weight and a condition: "50 ${meta.disk} = ssd".
 func affinityOf(t *testing.T, v string) state.Affinity {
 	weight, condition, _ := strings.Cut(v, " ")
-	c := constraint(condition)
+	c := parseConstraint(condition)
 	return state.Affinity{LTarget: c.LTarget, RTarget: c.RTarget, Operand: c.Operand, Weight: number(t, weight)}
 }
 
-// spreadOf reads an attribute with its targets: "${node.datacenter} dc1=70 dc2=30", and "weight=20".
+// spreadOf parses an attribute with its targets, "${node.datacenter} dc1=70 dc2=30", and an optional "weight=20".
 func spreadOf(t *testing.T, v string) state.Spread {
 	words := strings.Fields(v)
 	s := state.Spread{Attribute: words[0], Weight: 50}
@@ -284,28 +282,28 @@ func spreadOf(t *testing.T, v string) state.Spread {
 	return s
 }
 
-// hostVolumes reads "pg,certs:ro,media:shared".
+// hostVolumes parses "pg,certs:ro,media:shared".
 func hostVolumes(v string) map[string]state.HostVolume {
 	out := map[string]state.HostVolume{}
 	for name := range strings.SplitSeq(v, ",") {
-		name, how, _ := strings.Cut(name, ":")
-		out[name] = state.HostVolume{Path: "/srv/" + name, ReadOnly: how == "ro", Shared: how == "shared"}
+		name, mode, _ := strings.Cut(name, ":")
+		out[name] = state.HostVolume{Path: "/srv/" + name, ReadOnly: mode == "ro", Shared: mode == "shared"}
 	}
 	return out
 }
 
-// setVolume reads "pg", "pg ro", "pg sticky", "pg per_alloc".
+// setVolume parses "pg", "pg ro", "pg sticky" or "pg per_alloc".
 func setVolume(g *state.TaskGroup, v string) {
-	name, how, _ := strings.Cut(v, " ")
+	name, mode, _ := strings.Cut(v, " ")
 	if g.Volumes == nil {
 		g.Volumes = map[string]state.VolumeRequest{}
 	}
-	g.Volumes[name] = state.VolumeRequest{Name: name, Type: state.VolumeTypeHost, Source: name, ReadOnly: how == "ro",
-		Sticky: how == "sticky", PerAlloc: how == "per_alloc"}
+	g.Volumes[name] = state.VolumeRequest{Name: name, Type: state.VolumeTypeHost, Source: name, ReadOnly: mode == "ro",
+		Sticky: mode == "sticky", PerAlloc: mode == "per_alloc"}
 	g.Tasks[0].VolumeMounts = append(g.Tasks[0].VolumeMounts, state.VolumeMount{Volume: name, Destination: "/" + name})
 }
 
-// setPort reads "http" (dynamic), "http:8080" (static) or "http:8080@public" (on a network of the node).
+// setPort parses "http" (dynamic), "http:8080" (static) or "http:8080@public" (on a host network).
 func (s *story) setPort(g *state.TaskGroup, v string) {
 	if len(g.Networks) == 0 {
 		g.Networks = []state.Network{{Mode: "host"}}
@@ -320,7 +318,7 @@ func (s *story) setPort(g *state.TaskGroup, v string) {
 	n.DynamicPorts = append(n.DynamicPorts, state.Port{Label: v})
 }
 
-// policy reads "unlimited delay=5s function=constant" or "attempts=1 interval=1h delay=5s function=fibonacci max=1m".
+// policy parses "unlimited delay=5s function=constant" or "attempts=1 interval=1h delay=5s function=fibonacci max=1m".
 func (s *story) policy(v string) state.ReschedulePolicy {
 	p := state.ReschedulePolicy{DelayFunction: state.DelayConstant}
 	for k, v := range pairs(strings.Fields(v)) {
@@ -338,14 +336,14 @@ func (s *story) policy(v string) state.ReschedulePolicy {
 		case "unlimited":
 			p.Unlimited = true
 		default:
-			s.t.Fatalf("a reschedule policy has no %q", k)
+			s.t.Fatalf("unknown reschedule setting %q", k)
 		}
 	}
 	return p
 }
 
-// constraint reads "${attr.x} = y", "distinct_hosts", "distinct_property ${meta.rack} 2", "${meta.x} is_set".
-func constraint(v string) state.Constraint {
+// parseConstraint parses "${attr.x} = y", "distinct_hosts", "distinct_property ${meta.rack} 2" or "${meta.x} is_set".
+func parseConstraint(v string) state.Constraint {
 	words := strings.Fields(v)
 	switch {
 	case words[0] == state.OperandDistinctHosts:
@@ -362,7 +360,7 @@ func constraint(v string) state.Constraint {
 	return state.Constraint{LTarget: words[0], Operand: words[1], RTarget: strings.Join(words[2:], " ")}
 }
 
-func explanation(e *state.Explanation) []string {
+func formatExplanation(e *state.Explanation) []string {
 	if e == nil {
 		return []string{"no such job"}
 	}
@@ -388,13 +386,13 @@ func explanation(e *state.Explanation) []string {
 			out = append(out, fmt.Sprintf("  %s: %d nodes would fit", c.Change, c.Nodes))
 		}
 		for _, w := range g.Wishes {
-			out = append(out, "  "+wish(w))
+			out = append(out, "  "+formatPreference(w))
 		}
 	}
 	return out
 }
 
-func wish(w state.Wish) string {
+func formatPreference(w state.Wish) string {
 	if w.Kind == state.WishAffinity {
 		return fmt.Sprintf("affinity %s (%d): %d allocations on the %d nodes that match", w.Text, w.Weight, w.Copies,
 			w.Nodes)
@@ -406,7 +404,7 @@ func wish(w state.Wish) string {
 	return strings.TrimSuffix(line, ";")
 }
 
-func allocExplanation(e *state.AllocExplanation) []string {
+func formatAllocExplanation(e *state.AllocExplanation) []string {
 	out := []string{fmt.Sprintf("%s by %s, %d of %d nodes could have it", e.Name, e.Algorithm, e.NodesFeasible,
 		e.NodesEvaluated)}
 	for _, n := range append([]state.NodeScore{e.Chosen}, e.RunnersUp...) {
@@ -428,12 +426,12 @@ func allocExplanation(e *state.AllocExplanation) []string {
 	return out
 }
 
-func nodeExplanation(e *state.NodeExplanation) []string {
+func formatNodeExplanation(e *state.NodeExplanation) []string {
 	if e == nil {
 		return []string{"no such node"}
 	}
 	out := []string{fmt.Sprintf("node %s is %s and %s", e.NodeName, e.Status, e.SchedulingEligibility), "  has  " +
-		roomText(e.Total), "  free " + roomText(e.Free)}
+		formatResources(e.Total), "  free " + formatResources(e.Free)}
 	for _, p := range e.Problems {
 		out = append(out, "  problem: "+p)
 	}
@@ -455,7 +453,7 @@ func nodeExplanation(e *state.NodeExplanation) []string {
 	return out
 }
 
-func roomText(r state.NodeRoom) string {
+func formatResources(r state.NodeRoom) string {
 	out := fmt.Sprintf("%d MHz, %d MiB, %d MiB disk, %d cores, %d ports", r.CPU, r.MemoryMB, r.DiskMB, r.Cores,
 		r.DynamicPorts)
 	for _, d := range r.Devices {
@@ -467,7 +465,7 @@ func roomText(r state.NodeRoom) string {
 	return out
 }
 
-func planView(v *state.PlanView) []string {
+func formatPlan(v *state.PlanView) []string {
 	var out []string
 	for _, d := range v.Diff {
 		out = append(out, fmt.Sprintf("change %s: %q to %q", d.Path, d.Old, d.New))
@@ -497,12 +495,12 @@ func planView(v *state.PlanView) []string {
 		out = append(out, fmt.Sprintf("would later replace %s on %s: %s", c.Name, c.NodeName, c.Reason))
 	}
 	if v.Explanation != nil {
-		out = append(out, explanation(v.Explanation)...)
+		out = append(out, formatExplanation(v.Explanation)...)
 	}
 	return slices.DeleteFunc(out, func(l string) bool { return strings.HasPrefix(l, "change") && len(v.Diff) > 10 })
 }
 
-// disconnect reads "lost_after=1h reconcile=keep_original", "replace=false", "stop_after=1m".
+// disconnect parses "lost_after=1h reconcile=keep_original", "replace=false" or "stop_after=1m".
 func (s *story) disconnect(v string) *state.Disconnect {
 	d := &state.Disconnect{Replace: true, Reconcile: state.ReconcileBestScore}
 	for k, v := range pairs(strings.Fields(v)) {

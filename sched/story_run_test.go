@@ -10,8 +10,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// updateOf reads "parallel=2 canary=1 auto_promote auto_revert surge=0 deadline=1m migrate=2 check=manual": a strategy
-// that a roll-out follows. What it does not say is as in a job file, with short times.
+// updateOf parses an update strategy: "parallel=2 canary=1 auto_promote auto_revert surge=0 deadline=1m migrate=2
+// check=manual". The defaults are those of a job file, but with shorter deadlines.
 func (s *story) updateOf(g *state.TaskGroup, v string) {
 	u := &g.Update
 	*u = state.UpdateStrategy{
@@ -40,12 +40,12 @@ func (s *story) updateOf(g *state.TaskGroup, v string) {
 			g.Migrate.MaxParallel = number(s.t, v)
 		case "default":
 		default:
-			s.t.Fatalf("an update has no %q", k)
+			s.t.Fatalf("unknown update setting %q", k)
 		}
 	}
 }
 
-// steer is a user's word on the roll-out of a job's current version. What is refused is said.
+// steer promotes, pauses, resumes or fails the deployment of a job's current version. It returns the error, if any.
 func (s *story) steer(do, job string) []string {
 	w := s.w
 	w.index++
@@ -69,13 +69,13 @@ func (s *story) scale(job string, count int) {
 	s.w.must(state.RegisterJob{Job: &j, Scales: true, Time: s.w.now})
 }
 
-// pass lets time pass. Each second the leader decides all there is, and nodes do what the images say. It answers with
-// every change of what serves.
+// pass advances the time by d. Each second the leader reconciles and the nodes run their allocations (see tick). It
+// returns a line for every change in availability.
 func (s *story) pass(d time.Duration) []string {
 	var out []string
 	last := ""
 	for at := time.Duration(0); ; at += time.Second {
-		s.w.settle()
+		s.w.converge()
 		s.w.checkCapacity()
 		for _, cmd := range s.w.cur.EndDrains(s.w.snap(), s.w.now) {
 			s.w.must(cmd)
@@ -83,7 +83,7 @@ func (s *story) pass(d time.Duration) []string {
 				out = append(out, fmt.Sprintf("%4s %s is empty", at, id))
 			}
 		}
-		if now := s.serving(); now != last {
+		if now := s.availability(); now != last {
 			out = append(out, fmt.Sprintf("%4s %s", at, now))
 			last = now
 		}
@@ -91,14 +91,19 @@ func (s *story) pass(d time.Duration) []string {
 			return out
 		}
 		s.w.now += int64(time.Second)
-		s.w.live()
+		s.w.tick()
 	}
 }
 
-// live lets every node that answers do a second's work. What an image is called says what becomes of it: v… is healthy
-// after 2 s, crash… fails after 2 s, hang… runs and is unhealthy after 5 s, gone… cannot be started, late… is healthy
-// after 2 s and fails after 5 s, slow… runs and has the health that the story gives it.
-func (w *world) live() {
+// tick simulates one second on every reachable node. The prefix of an image's name determines its behavior:
+//
+//	v      healthy after 2 s
+//	crash  fails after 2 s
+//	hang   runs, and is unhealthy after 5 s
+//	gone   cannot start
+//	late   healthy after 2 s, fails after 5 s
+//	slow   runs, with the health that the story sets
+func (w *world) tick() {
 	w.t.Helper()
 	for _, a := range slices.Collect(w.snap().Allocs()) {
 		n := w.snap().Node(a.NodeID)
@@ -110,20 +115,20 @@ func (w *world) live() {
 		kind := strings.TrimRight(image, "0123456789")
 		switch {
 		case a.TerminalDesired():
-			w.say(a, state.ClientComplete, 0)
-		case w.waits(a):
+			w.reportHealth(a, state.ClientComplete, 0)
+		case w.awaitsVictims(a):
 		case w.broken[image] && a.ClientStatus == state.ClientPending, kind == "gone",
 			kind == "crash" && age >= 2*time.Second, kind == "late" && age >= 5*time.Second:
-			w.say(a, state.ClientFailed, 0)
+			w.reportHealth(a, state.ClientFailed, 0)
 		case kind == "hang" && age >= 5*time.Second:
-			w.say(a, state.ClientRunning, state.HealthUnhealthy)
+			w.reportHealth(a, state.ClientRunning, state.HealthUnhealthy)
 		case a.ClientStatus == state.ClientPending && (kind == "hang" || kind == "crash" || kind == "slow"):
-			w.say(a, state.ClientRunning, state.HealthStarting)
+			w.reportHealth(a, state.ClientRunning, state.HealthStarting)
 		case (kind == "v" || kind == "late") && age < 2*time.Second && a.ClientStatus == state.ClientPending:
-			w.say(a, state.ClientRunning, state.HealthStarting)
+			w.reportHealth(a, state.ClientRunning, state.HealthStarting)
 		case (kind == "v" || kind == "late") && age >= 2*time.Second &&
 			(a.Health == state.HealthStarting || w.heals && a.Health != state.HealthHealthy):
-			w.say(a, state.ClientRunning, state.HealthHealthy)
+			w.reportHealth(a, state.ClientRunning, state.HealthHealthy)
 		}
 	}
 }
@@ -134,8 +139,8 @@ func (w *world) imageOf(a *state.Alloc) string {
 	return image
 }
 
-// serving says of every job how many of its slots serve, with which versions, and how the roll-out stands.
-func (s *story) serving() string {
+// availability summarizes every job: its healthy slots, their versions, and the status of its rollout.
+func (s *story) availability() string {
 	var out []string
 	snap := s.w.snap()
 	for j := range snap.Jobs() {

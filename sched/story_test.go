@@ -16,10 +16,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write what the stories say now into their files")
+var rewrite = flag.Bool("rewrite", false, "update the story files with the current output")
 
-// TestStories plays testdata/*.txt. A line that begins with "> " is what the line above it answered; all others are
-// what happens. `go test ./sched -run Stories -rewrite` accepts new answers.
+// TestStories runs the scripts in testdata/*.txt. A line that starts with "> " is the expected output of the command
+// above it. `go test ./sched -run Stories -rewrite` updates the expected output.
 func TestStories(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -39,18 +39,18 @@ func TestStories(t *testing.T) {
 				return
 			}
 			if !bytes.Equal(got, want) {
-				t.Errorf("the story goes differently (accept with -rewrite):\n%s", got)
+				t.Errorf("output differs (update with -rewrite):\n%s", got)
 			}
 		})
 	}
 }
 
-// story is a story being told.
+// story holds the state of a running script.
 type story struct {
 	t *testing.T
 	w *world
 
-	dates Calendar
+	calendar Calendar
 }
 
 func (s *story) play(text string) []byte {
@@ -108,7 +108,7 @@ func (s *story) do(verb string, args []string, groups [][]string) []string {
 	case "job":
 		w.register(s.job(args, groups))
 	case "plan":
-		return planView(DryRun(w.snap(), s.job(args, groups), w.now))
+		return formatPlan(DryRun(w.snap(), s.job(args, groups), w.now))
 	case "config":
 		s.configure(pairs(args))
 	case "pool":
@@ -120,14 +120,14 @@ func (s *story) do(verb string, args []string, groups [][]string) []string {
 	case "move":
 		w.must(state.StopAlloc{AllocID: w.latest(args[0]).ID, Time: w.now})
 	case "obey":
-		w.obey()
+		w.syncNodes()
 	case "says":
 		w.report(w.latest(args[0]), args[1])
 	case "healthy", "unhealthy", "starting":
 		health := map[string]state.Health{"healthy": state.HealthHealthy, "unhealthy": state.HealthUnhealthy,
 			"starting": state.HealthStarting}[verb]
 		for _, name := range args {
-			w.say(w.latest(name), state.ClientRunning, health)
+			w.reportHealth(w.latest(name), state.ClientRunning, health)
 		}
 	case "play":
 		return s.pass(duration(s.t, args[0]))
@@ -137,9 +137,9 @@ func (s *story) do(verb string, args []string, groups [][]string) []string {
 		s.scale(args[0], number(s.t, args[1]))
 	case "drain":
 		drain := &state.Drain{}
-		for _, how := range args[1:] {
-			if drain.IgnoreSystemJobs = how == "ignore-system"; !drain.IgnoreSystemJobs {
-				drain.Deadline = w.now + int64(duration(s.t, how))
+		for _, mode := range args[1:] {
+			if drain.IgnoreSystemJobs = mode == "ignore-system"; !drain.IgnoreSystemJobs {
+				drain.Deadline = w.now + int64(duration(s.t, mode))
 			}
 		}
 		w.must(state.SetDrain{NodeID: args[0], Drain: drain, Time: w.now})
@@ -150,7 +150,7 @@ func (s *story) do(verb string, args []string, groups [][]string) []string {
 	case "down", "disconnected", "ready":
 		w.status(args[0], verb)
 	case "returns":
-		w.comeBack(args[0])
+		w.rejoin(args[0])
 	case "lost":
 		w.must(state.DeclareNodeLost{NodeID: args[0], Time: w.now})
 	case "eligible", "ineligible":
@@ -162,35 +162,35 @@ func (s *story) do(verb string, args []string, groups [][]string) []string {
 	case "launch":
 		return s.launch()
 	case "decide":
-		return s.decide(len(args) > 0)
+		return s.reconcile(len(args) > 0)
 	case "why":
-		return explanation(Explain(w.snap(), "default", args[0], w.now))
+		return formatExplanation(Explain(w.snap(), "default", args[0], w.now))
 	case "why-alloc":
-		return allocExplanation(w.cur.opts.ExplainAlloc(w.snap(), w.latest(args[0]).ID, w.now))
+		return formatAllocExplanation(w.cur.opts.ExplainAlloc(w.snap(), w.latest(args[0]).ID, w.now))
 	case "why-node":
-		return nodeExplanation(ExplainNode(w.snap(), args[0], w.now))
+		return formatNodeExplanation(ExplainNode(w.snap(), args[0], w.now))
 	case "warns":
 		return Warnings(w.snap(), s.job(args, groups))
 	case "show":
 		return s.show()
 	case "observe", "judge", "allow":
-		return s.judge(verb, args)
+		return s.nodeLoss(verb, args)
 	case "garbage":
 		return s.garbage()
 	default:
-		s.t.Fatalf("a story cannot say %q", verb)
+		s.t.Fatalf("unknown command %q", verb)
 	}
 	return nil
 }
 
-// configure reads algorithm=spread oversubscription=on preempt=system,service: the cluster's scheduler configuration.
+// configure parses the cluster's scheduler configuration: algorithm=spread oversubscription=on preempt=system,service.
 func (s *story) configure(args map[string]string) {
 	c := state.SchedulerConfig{SchedulerAlgorithm: state.AlgorithmBinPack,
 		MemoryOversubscriptionEnabled: args["oversubscription"] == "on"}
 	if a := args["algorithm"]; a != "" {
 		c.SchedulerAlgorithm = a
 	}
-	if types, said := args["preempt"]; said {
+	if types, ok := args["preempt"]; ok {
 		on := func(kind string) bool { return slices.Contains(strings.Split(types, ","), kind) }
 		c.PreemptionConfig = &state.PreemptionConfig{
 			SystemSchedulerEnabled: on("system"), SysBatchSchedulerEnabled: on("sysbatch"),
@@ -200,7 +200,7 @@ func (s *story) configure(args map[string]string) {
 	s.w.must(state.SetSchedulerConfig{Config: c, Time: s.w.now})
 }
 
-// pool reads a node pool that is placed by settings of its own.
+// pool creates a node pool with its own scheduler configuration.
 func (s *story) pool(name string, args map[string]string) {
 	c := &state.NodePoolSchedulerConfig{SchedulerAlgorithm: args["algorithm"]}
 	if o := args["oversubscription"]; o != "" {
@@ -210,8 +210,8 @@ func (s *story) pool(name string, args map[string]string) {
 	s.w.must(state.UpsertNodePool{Pool: &state.NodePool{Name: name, SchedulerConfiguration: c}, Time: s.w.now})
 }
 
-// decide runs one pass, or passes until there is nothing to do.
-func (s *story) decide(once bool) []string {
+// reconcile runs one pass, or runs passes until nothing is left to do.
+func (s *story) reconcile(once bool) []string {
 	var out []string
 	for {
 		before := s.w.snap()
@@ -243,7 +243,7 @@ func (s *story) show() []string {
 		line := fmt.Sprintf("%s on %s: version %d, desired %s, %s", a.Name, a.NodeID, a.JobVersion, a.DesiredStatus,
 			snap.ClientStatus(a))
 		if r := a.Resources; len(r.Cores)+len(r.Devices)+r.MemoryMaxMB > 0 {
-			line += holds(&r)
+			line += formatReserved(&r)
 		}
 		if len(a.RescheduleEvents) > 0 {
 			line += fmt.Sprintf(", rescheduled %d times", len(a.RescheduleEvents))
@@ -254,8 +254,8 @@ func (s *story) show() []string {
 	return out
 }
 
-// holds says which cores, devices and memory beyond its own an allocation has.
-func holds(r *state.AllocResources) string {
+// formatReserved describes an allocation's cores, devices and memory_max.
+func formatReserved(r *state.AllocResources) string {
 	out := ""
 	if len(r.Cores) > 0 {
 		out += fmt.Sprintf(", cores %v (%d MHz)", r.Cores, r.CPU)
@@ -269,7 +269,7 @@ func holds(r *state.AllocResources) string {
 	return out
 }
 
-func (s *story) judge(verb string, args []string) []string {
+func (s *story) nodeLoss(verb string, args []string) []string {
 	w := s.w
 	switch verb {
 	case "allow":
@@ -327,27 +327,27 @@ func (s *story) garbage() []string {
 	return append(out, fmt.Sprintf("collected %d allocations, %d jobs, %d nodes", r.Allocs, r.Jobs, r.Nodes))
 }
 
-// split cuts a line into words; double quotes keep spaces.
+// split splits a line into words. Double quotes protect spaces.
 func split(line string) []string {
 	var out []string
 	var word strings.Builder
-	quoted, any := false, false
+	quoted, inWord := false, false
 	for _, c := range line {
 		switch {
 		case c == '"':
-			quoted, any = !quoted, true
+			quoted, inWord = !quoted, true
 		case c == ' ' && !quoted:
-			if any {
+			if inWord {
 				out = append(out, word.String())
 			}
 			word.Reset()
-			any = false
+			inWord = false
 		default:
 			word.WriteRune(c)
-			any = true
+			inWord = true
 		}
 	}
-	if any {
+	if inWord {
 		out = append(out, word.String())
 	}
 	return out
@@ -373,7 +373,7 @@ func number(t *testing.T, s string) int {
 	return n
 }
 
-// numbers reads "0-3,8".
+// numbers parses "0-3,8".
 func numbers(t *testing.T, s string) []int {
 	var out []int
 	for part := range strings.SplitSeq(s, ",") {

@@ -6,17 +6,17 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// volume has an operator create, move or delete a volume, or the leader hear from a node that it is there or gone:
+// volume creates, moves or deletes a volume as an operator, or reports a node's result to the leader:
 //
 //	volume create pg a single-node-writer | move pg b | delete pg [force] | there pg | fails pg | gone pg
 func (s *story) volume(args []string) []string {
 	w, name := s.w, args[1]
 	dir := fmt.Sprintf("%s-%d", name, w.index)
 	args = append(args, "")
-	tend := state.TendVolume{Term: w.snap().LeadTerm(), Name: name, Time: w.now}
+	update := state.TendVolume{Term: w.snap().LeadTerm(), Name: name, Time: w.now}
 	v := w.snap().Volume(name)
 	if v != nil && v.Copy != nil {
-		tend.Dir = v.Copy.Dir
+		update.Dir = v.Copy.Dir
 	}
 	var cmd state.Command
 	switch args[0] {
@@ -31,19 +31,19 @@ func (s *story) volume(args []string) []string {
 	case "delete":
 		cmd = state.DeleteVolume{Name: name, Force: args[2] == "force", Time: w.now}
 	case "there":
-		tend.Path = "/volumes/" + tend.Dir
+		update.Path = "/volumes/" + update.Dir
 	case "fails":
-		tend.Problem = "no space left on device"
+		update.Problem = "no space left on device"
 	case "gone":
 		for _, old := range v.Old {
-			w.must(state.TendVolume{Term: tend.Term, Name: name, Dir: old.Dir, Gone: true, Time: w.now})
+			w.must(state.TendVolume{Term: update.Term, Name: name, Dir: old.Dir, Gone: true, Time: w.now})
 		}
 		return nil
 	default:
-		s.t.Fatalf("nobody can %s a volume", args[0])
+		s.t.Fatalf("unknown volume command %s", args[0])
 	}
 	if cmd == nil {
-		cmd = tend
+		cmd = update
 	}
 	if err, refused := w.try(cmd).(error); refused {
 		return []string{withoutIDs(w.snap(), err.Error())}

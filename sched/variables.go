@@ -7,29 +7,29 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// VariableCursor is what RenewVariables remembers between calls. It is a cache: from the zero value, RenewVariables
-// looks at every job and comes to the same result.
+// VariableCursor holds the state that RenewVariables keeps between calls. It is a cache: with the zero value,
+// RenewVariables scans all jobs and returns the same result.
 type VariableCursor struct {
 	variables uint64 // index of the latest change of a variable
 	nodes     uint64 // index of the latest change of a node
-	index     uint64 // of the snapshot
+	index     uint64 // index of the snapshot
 	level     int
-	open      []state.JobKey // jobs with allocations that were waiting for a grant
+	waiting   []state.JobKey // jobs with allocations that were waiting for a grant
 }
 
-// maxGrants bounds the allocations in one command.
+// maxGrants limits the number of allocations in one command.
 const maxGrants = 10_000
 
-// RenewVariables grants running allocations the changes that they are waiting for: variables that were written or
-// purged since their templates read them, and restarts that a template or a user has requested. An allocation that is
-// not ready gets its grant immediately. The others get it within their group's disruption budget.
+// RenewVariables grants running allocations permission to apply pending changes: variables that were written or purged
+// since their templates read them, and restarts that a template or a user has requested. An allocation that is not
+// ready gets its grant immediately. The others get it within their group's disruption budget.
 func RenewVariables(snap *state.Snapshot, c VariableCursor) ([]state.Command, VariableCursor) {
 	next := VariableCursor{
 		variables: snap.VariablesIndex(), nodes: snap.NodesIndex(), index: snap.Index(), level: snap.Level(),
 	}
 	cmd := state.RenewVariables{Term: snap.LeadTerm(), Time: snap.LatestTime()}
 	jobs, unchanged := c.jobsToGrant(snap, next)
-	next.open = unchanged
+	next.waiting = unchanged
 	for _, j := range jobs {
 		var granted []string
 		waiting := true
@@ -38,17 +38,17 @@ func RenewVariables(snap *state.Snapshot, c VariableCursor) ([]state.Command, Va
 		}
 		cmd.Allocs = append(cmd.Allocs, granted[:min(len(granted), maxGrants)]...)
 		if waiting || len(granted) > 0 {
-			next.open = append(next.open, keyOf(j))
+			next.waiting = append(next.waiting, keyOf(j))
 		}
 	}
 	if len(cmd.Allocs) == 0 {
 		return nil, next
 	}
-	next.nodes = 0 // look at the open jobs again, whether or not the command is applied
+	next.nodes = 0 // recheck the waiting jobs, whether or not the command is applied
 	return []state.Command{cmd}, next
 }
 
-// jobsToGrant returns the jobs that may need a grant now, and the open ones for which nothing has changed.
+// jobsToGrant returns the jobs that may need a grant now, and the waiting jobs for which nothing has changed.
 func (c VariableCursor) jobsToGrant(snap *state.Snapshot, next VariableCursor) (jobs []*state.Job,
 	unchanged []state.JobKey) {
 	seen := map[state.JobKey]bool{}
@@ -61,7 +61,7 @@ func (c VariableCursor) jobsToGrant(snap *state.Snapshot, next VariableCursor) (
 			jobs = append(jobs, j)
 		}
 	}
-	if !c.continues(snap) {
+	if !c.validFor(snap) {
 		for j := range snap.Jobs() {
 			add(j)
 		}
@@ -70,7 +70,7 @@ func (c VariableCursor) jobsToGrant(snap *state.Snapshot, next VariableCursor) (
 	for k := range snap.JobsDirtySince(c.index) {
 		add(snap.Job(k.Namespace, k.ID))
 	}
-	for _, k := range c.open {
+	for _, k := range c.waiting {
 		if next.nodes != c.nodes {
 			add(snap.Job(k.Namespace, k.ID))
 		} else if !snap.JobChangedSince(k.Namespace, k.ID, c.index) {
@@ -80,8 +80,8 @@ func (c VariableCursor) jobsToGrant(snap *state.Snapshot, next VariableCursor) (
 	return jobs, unchanged
 }
 
-// continues reports whether it is enough to look at the jobs that have changed since the cursor's snapshot.
-func (c VariableCursor) continues(snap *state.Snapshot) bool {
+// validFor reports whether it is enough to examine the jobs that have changed since the cursor's snapshot.
+func (c VariableCursor) validFor(snap *state.Snapshot) bool {
 	return c.variables == snap.VariablesIndex() && c.level == snap.Level() &&
 		snap.DirtyFloor() <= c.index && c.index <= snap.Index()
 }
@@ -97,13 +97,13 @@ func mayReadVariables(j *state.Job) bool {
 	})
 }
 
-// need is what an allocation is waiting for.
+// need is the kind of grant that an allocation is waiting for.
 type need int
 
 const (
 	needsNothing need = iota
-	needsRestart      // a user's restart, which changes nothing else
-	needsChange       // new template input, which may break it
+	needsRestart      // a restart requested by a user, with no other change
+	needsChange       // new template input, which may break the allocation
 )
 
 func needOf(snap *state.Snapshot, a *state.Alloc) need {
@@ -137,7 +137,7 @@ func grantsOf(snap *state.Snapshot, j *state.Job) (granted []string, waiting boo
 		}
 		status := snap.ClientStatus(a)
 		reachable := status != state.ClientLost && status != state.ClientUnknown
-		if reachable && budgets[key].take(a, needs[a]) {
+		if reachable && budgets[key].tryGrant(a, needs[a]) {
 			granted = append(granted, a.ID)
 		} else {
 			waiting = true

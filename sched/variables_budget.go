@@ -6,7 +6,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// budgetKey names the allocations that share a budget. A group's canaries have one of their own.
+// budgetKey identifies the allocations that share a budget. A group's canaries have a separate budget.
 type budgetKey struct {
 	group  string
 	canary bool
@@ -23,8 +23,8 @@ type restartBudget struct {
 	needs    map[*state.Alloc]need
 	granted  map[*state.Alloc]bool
 
-	vacant   int // replicas without an allocation that is to run
-	unready  int // replicas with such allocations, of which none is ready
+	vacant   int // replicas without an allocation that is desired to run
+	unready  int // replicas with such allocations, none of which is ready
 	unproven int // replicas that are ready, but have not become healthy since their last change
 }
 
@@ -45,7 +45,7 @@ func newRestartBudget(snap *state.Snapshot, j *state.Job, key budgetKey, needs m
 	b := &restartBudget{snap: snap, job: j, group: j.Group(key.group), replicas: map[replicaKey]*replica{},
 		needs: needs, granted: map[*state.Alloc]bool{}}
 	for a := range snap.AllocsByJob(j.Namespace, j.ID) {
-		if a.TaskGroup != key.group || a.Canary != key.canary || !b.wanted(a) {
+		if a.TaskGroup != key.group || a.Canary != key.canary || !b.isDesired(a) {
 			continue
 		}
 		r := b.replicas[b.keyOf(a)]
@@ -60,7 +60,7 @@ func newRestartBudget(snap *state.Snapshot, j *state.Job, key budgetKey, needs m
 			continue
 		}
 		r.ready = append(r.ready, a)
-		if needs[a] == needsChange || !b.proving(a) {
+		if needs[a] == needsChange || !b.isUnproven(a) {
 			r.proven = append(r.proven, a)
 		}
 	}
@@ -77,9 +77,9 @@ func (b *restartBudget) keyOf(a *state.Alloc) replicaKey {
 	return replicaKey{index: a.Index}
 }
 
-// wanted reports whether the replica of an allocation should be available. A replica that was never placed has no
-// allocation, and so does not use up the budget.
-func (b *restartBudget) wanted(a *state.Alloc) bool {
+// isDesired reports whether an allocation's replica should be available. A replica that was never placed has no
+// allocation and therefore does not use the budget.
+func (b *restartBudget) isDesired(a *state.Alloc) bool {
 	switch {
 	case a.Canary:
 		return !a.TerminalDesired()
@@ -91,9 +91,9 @@ func (b *restartBudget) wanted(a *state.Alloc) bool {
 	return a.Index < b.job.CountInForce(b.group)
 }
 
-// proving reports whether a ready allocation has yet to show that its current configuration works. One that only a
-// warning keeps from becoming healthy stops counting at its healthy_deadline.
-func (b *restartBudget) proving(a *state.Alloc) bool {
+// isUnproven reports whether a ready allocation has yet to show that its current configuration works. If only a check
+// warning keeps it from becoming healthy, it stops counting at its healthy_deadline.
+func (b *restartBudget) isUnproven(a *state.Alloc) bool {
 	if b.group.Update.HealthCheck == state.HealthManual {
 		return false
 	}
@@ -108,27 +108,27 @@ func (b *restartBudget) proving(a *state.Alloc) bool {
 	return true
 }
 
-// count adds a replica to the totals, or with by = -1 removes it.
-func (b *restartBudget) count(r *replica, by int) {
+// count adds a replica to the totals, or removes it if delta is -1.
+func (b *restartBudget) count(r *replica, delta int) {
 	switch {
 	case len(r.live) == 0:
-		b.vacant += by
+		b.vacant += delta
 	case len(r.ready) == 0:
-		b.unready += by
+		b.unready += delta
 	case len(r.proven) == 0:
-		b.unproven += by
+		b.unproven += delta
 	}
 }
 
-// take reports whether an allocation may have its grant now, and if so counts it as unavailable. A change also waits
-// for the allocations before it to become healthy, so that a bad value stops at the first of them.
-func (b *restartBudget) take(a *state.Alloc, n need) bool {
+// tryGrant reports whether an allocation may have its grant now, and if so counts it as unavailable. A change also
+// waits for earlier allocations to become healthy, so that a bad value stops at the first of them.
+func (b *restartBudget) tryGrant(a *state.Alloc, n need) bool {
 	r := b.replicas[b.keyOf(a)]
 	if r == nil {
 		return true
 	}
 	if !slices.Contains(r.ready, a) {
-		b.granted[a] = b.othersStandIn(r, a, n)
+		b.granted[a] = b.othersProvideServices(r, a, n)
 		return b.granted[a]
 	}
 	used := b.unready
@@ -151,17 +151,17 @@ func (b *restartBudget) take(a *state.Alloc, n need) bool {
 	return true
 }
 
-// othersStandIn reports whether an allocation that is not ready may have its grant. It needs no budget unless it is
-// ready for some of its services. Then the budget applies to those.
-func (b *restartBudget) othersStandIn(own *replica, a *state.Alloc, n need) bool {
+// othersProvideServices reports whether an allocation that is not ready may have its grant. It needs no budget unless
+// it is ready for some of its services, in which case the budget applies to those services.
+func (b *restartBudget) othersProvideServices(own *replica, a *state.Alloc, n need) bool {
 	services := b.snap.ReadyServices(a)
 	limit := b.group.Update.MaxParallel
 	if len(services) == 0 || limit == 0 {
 		return true
 	}
 	stays := func(o *state.Alloc) bool {
-		unproven := n == needsChange && b.needs[o] != needsChange && o.Health == state.HealthStarting && b.proving(o)
-		return !b.granted[o] && !unproven && standsIn(b.snap, o, services)
+		unproven := n == needsChange && b.needs[o] != needsChange && o.Health == state.HealthStarting && b.isUnproven(o)
+		return !b.granted[o] && !unproven && providesServices(b.snap, o, services)
 	}
 	for _, r := range b.replicas {
 		if r == own || slices.ContainsFunc(r.live, stays) {

@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// variableWorld has a job of six that serve and read app/db.
+// variableWorld returns a world with a job of six healthy allocations that read app/db.
 func variableWorld(t *testing.T) (w *world, put func(path string), renew func() []string) {
 	w = newWorld(t, Options{})
 	w.must(state.TurnDataKey{ID: "k", Key: bytes.Repeat([]byte{1}, 32)})
@@ -27,11 +27,11 @@ func variableWorld(t *testing.T) (w *world, put func(path string), renew func() 
 	j.TaskGroups[0].Tasks[0].Templates = []state.Template{{EmbeddedTmpl: `{{ with nomadVar "app/db" }}{{ end }}`,
 		DestPath: "secrets/db", ChangeMode: state.ChangeRestart, Perms: "0644"}}
 	w.register(j)
-	w.settle()
+	w.converge()
 	for a := range w.snap().AllocsByJob("default", "web") {
-		w.say(a, state.ClientRunning, state.HealthHealthy)
+		w.reportHealth(a, state.ClientRunning, state.HealthHealthy)
 	}
-	w.settle()
+	w.converge()
 	var c VariableCursor
 	return w, put, func() []string {
 		var cmds []state.Command
@@ -43,13 +43,13 @@ func variableWorld(t *testing.T) (w *world, put func(path string), renew func() 
 	}
 }
 
-// TestVariablesInWaves: a changed variable reaches as many allocations at a time as the update says, the next ones once
-// those serve.
+// TestVariablesInWaves checks that a changed variable reaches max_parallel allocations at a time, and the next ones
+// only after those are healthy.
 func TestVariablesInWaves(t *testing.T) {
 	w, put, renew := variableWorld(t)
 	put("other")
 	if got := renew(); got != nil {
-		t.Errorf("they read what nobody told them of: %v", got)
+		t.Errorf("an unrelated variable caused grants: %v", got)
 	}
 	put("app/db")
 	seen := map[string]bool{}
@@ -60,24 +60,24 @@ func TestVariablesInWaves(t *testing.T) {
 		}
 		seen[got[0]] = true
 		if more := renew(); more != nil {
-			t.Fatalf("%v follow before %v serves", more, got)
+			t.Fatalf("%v were granted before %v became healthy", more, got)
 		}
-		w.say(w.snap().Alloc(got[0]), state.ClientRunning, state.HealthHealthy)
+		w.reportHealth(w.snap().Alloc(got[0]), state.ClientRunning, state.HealthHealthy)
 	}
 	if got := renew(); got != nil {
-		t.Errorf("once more: %v", got)
+		t.Errorf("unexpected extra grants: %v", got)
 	}
 	if cmds, _ := RenewVariables(w.snap(), VariableCursor{}); cmds != nil {
-		t.Errorf("a new leader begins anew: %v", cmds)
+		t.Errorf("a new leader repeated grants: %v", cmds)
 	}
 }
 
-// TestBadVariable: the first allocation that does not serve with it keeps the others from it, however it fails, until
-// it is put right.
+// TestBadVariable checks that the first allocation that fails with a new value stops the delivery until the value is
+// fixed.
 func TestBadVariable(t *testing.T) {
 	for name, fail := range map[string]func(w *world, a *state.Alloc){
-		"unhealthy": func(w *world, a *state.Alloc) { w.say(a, state.ClientRunning, state.HealthUnhealthy) },
-		"failed":    func(w *world, a *state.Alloc) { w.say(a, state.ClientFailed, state.HealthUnhealthy) },
+		"unhealthy": func(w *world, a *state.Alloc) { w.reportHealth(a, state.ClientRunning, state.HealthUnhealthy) },
+		"failed":    func(w *world, a *state.Alloc) { w.reportHealth(a, state.ClientFailed, state.HealthUnhealthy) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, put, renew := variableWorld(t)
@@ -86,20 +86,20 @@ func TestBadVariable(t *testing.T) {
 			fail(w, w.snap().Alloc(first[0]))
 			for range 3 {
 				if got := renew(); got != nil {
-					t.Fatalf("%v follow", got)
+					t.Fatalf("unexpected grants: %v", got)
 				}
 				w.pass()
 			}
 			put("app/db")
 			if got := renew(); name == "unhealthy" && (len(got) != 1 || got[0] != first[0]) {
-				t.Errorf("put right, %v read it, not %v", got, first)
+				t.Errorf("after the fix, got grants %v, want %v", got, first)
 			}
 		})
 	}
 }
 
-// TestVariablesOfOlderAgent: an agent of level 3 stays a member of a cluster at level 4. It does not report what its
-// templates read, so the leader follows the variables that they name.
+// TestVariablesOfOlderAgent runs an agent of feature level 3 in a cluster at level 4. The agent does not report what
+// its templates read, so the leader tracks the variables that the templates name.
 func TestVariablesOfOlderAgent(t *testing.T) {
 	w, put, renew := variableWorld(t)
 	for n := range w.snap().Nodes() {

@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// world is a real store with a clock that only tests move, and what is needed to play the nodes' part.
+// world is a real store with a manual clock, and helpers that simulate the nodes.
 type world struct {
 	t     rapid.TB
 	store *state.Store
@@ -26,9 +26,9 @@ type world struct {
 	seqs  uint64
 	obs   map[string]Observation
 
-	shrunk map[string]bool // nodes that may hold more than they have
-	broken map[string]bool // images that cannot be started any more
-	heals  bool            // what is unhealthy recovers, if its image is good
+	shrunk map[string]bool // nodes that may be overcommitted
+	broken map[string]bool // images that can no longer start
+	heals  bool            // unhealthy allocations with a good image recover
 }
 
 func newWorld(t rapid.TB, opts Options) *world {
@@ -45,7 +45,7 @@ func newWorld(t rapid.TB, opts Options) *world {
 
 func (w *world) snap() *state.Snapshot { return w.store.Snapshot() }
 
-// must applies a command through its encoding, as the log would, and fails the test when it is refused.
+// must encodes and applies a command as the log would, and fails the test if it is rejected.
 func (w *world) must(cmd state.Command) any {
 	w.t.Helper()
 	result := w.try(cmd)
@@ -55,7 +55,7 @@ func (w *world) must(cmd state.Command) any {
 	return result
 }
 
-// try is must for a command that may be refused: it returns the error then.
+// try is like must, but returns the error of a rejected command.
 func (w *world) try(cmd state.Command) any {
 	w.t.Helper()
 	data, err := state.Encode(cmd)
@@ -66,7 +66,7 @@ func (w *world) try(cmd state.Command) any {
 	return w.store.Apply(w.index, w.term, data)
 }
 
-// pass runs Reconcile once and applies what it says. It returns the plan, nil when there is nothing to do.
+// pass runs Reconcile once and applies the result. The returned plan is nil if there was nothing to do.
 func (w *world) pass() (*state.ApplyPlan, state.PlanResult, int64) {
 	w.t.Helper()
 	cmds, next, wake := Reconcile(w.snap(), w.cur, w.now)
@@ -81,8 +81,8 @@ func (w *world) pass() (*state.ApplyPlan, state.PlanResult, int64) {
 	return &plan, w.must(plan).(state.PlanResult), wake
 }
 
-// settle runs passes until there is nothing to do, and returns how many changed something.
-func (w *world) settle() int {
+// converge runs passes until nothing is left to do, and returns the number of plans.
+func (w *world) converge() int {
 	w.t.Helper()
 	for n := range 1000 {
 		plan, result, _ := w.pass()
@@ -90,10 +90,10 @@ func (w *world) settle() int {
 			return n
 		}
 		if len(result.Dropped) > 0 {
-			w.t.Fatalf("plan on an unchanged snapshot was refused: %+v", result.Dropped)
+			w.t.Fatalf("plan for an unchanged snapshot was rejected: %+v", result.Dropped)
 		}
 	}
-	w.t.Fatal("no end after 1000 passes")
+	w.t.Fatal("not converged after 1000 passes")
 	return 0
 }
 
@@ -123,8 +123,8 @@ func (w *world) status(name, status string) {
 	}})
 }
 
-// comeBack registers a node again, as its agent does after an absence.
-func (w *world) comeBack(name string) {
+// rejoin registers a node again, as its agent does after an outage.
+func (w *world) rejoin(name string) {
 	w.t.Helper()
 	n := *w.snap().Node(name)
 	w.must(state.RegisterNode{Node: &n, Time: w.now})
@@ -167,14 +167,14 @@ func (w *world) register(j *state.Job) {
 	w.must(state.RegisterJob{Job: j, Time: w.now})
 }
 
-// report plays a node's part: its word about one allocation.
+// report sends a node's status report for one allocation.
 func (w *world) report(a *state.Alloc, status string) {
 	w.t.Helper()
-	w.say(a, status, state.HealthUnsaid)
+	w.reportHealth(a, status, state.HealthUnsaid)
 }
 
-// say is report with the allocation's health.
-func (w *world) say(a *state.Alloc, status string, health state.Health) {
+// reportHealth is like report, but includes the allocation's health.
+func (w *world) reportHealth(a *state.Alloc, status string, health state.Health) {
 	w.t.Helper()
 	w.seqs++
 	var tasks map[string]state.TaskState
@@ -183,7 +183,7 @@ func (w *world) say(a *state.Alloc, status string, health state.Health) {
 		if status != state.ClientRunning {
 			main.State = state.TaskDead
 		}
-		w.followJob(a, &main, health)
+		w.fillTaskState(a, &main, health)
 		tasks = map[string]state.TaskState{"main": main}
 	}
 	w.must(state.Report{Time: w.now, Nodes: []state.NodeReport{{
@@ -192,9 +192,9 @@ func (w *world) say(a *state.Alloc, status string, health state.Health) {
 	}}})
 }
 
-// followJob reports what a node would for the job of an allocation: a task with templates has read app/db as of the
-// allocation's index, and the checks pass unless it is unhealthy.
-func (w *world) followJob(a *state.Alloc, main *state.TaskState, health state.Health) {
+// fillTaskState adds what a real node would report: a task with templates has read app/db as of the allocation's index,
+// and the checks pass unless the allocation is unhealthy.
+func (w *world) fillTaskState(a *state.Alloc, main *state.TaskState, health state.Health) {
 	j := w.snap().JobVersion(a.Namespace, a.JobID, a.JobVersion)
 	if j == nil {
 		return
@@ -216,8 +216,8 @@ func (w *world) followJob(a *state.Alloc, main *state.TaskState, health state.He
 	}
 }
 
-// obey lets every reachable node do what is wanted of it: start what is pending, end what is to stop.
-func (w *world) obey() {
+// syncNodes makes every reachable node start its pending allocations and stop those that should stop.
+func (w *world) syncNodes() {
 	w.t.Helper()
 	for _, a := range slices.Collect(w.snap().Allocs()) {
 		n := w.snap().Node(a.NodeID)
@@ -227,68 +227,68 @@ func (w *world) obey() {
 		switch {
 		case a.TerminalDesired():
 			w.report(a, state.ClientComplete)
-		case w.waits(a):
+		case w.awaitsVictims(a):
 		case a.ClientStatus == state.ClientPending:
 			health := state.HealthUnsaid
 			if a.Health != state.HealthUnsaid {
 				health = state.HealthHealthy
 			}
-			w.say(a, state.ClientRunning, health)
+			w.reportHealth(a, state.ClientRunning, health)
 		}
 	}
 }
 
-// waits reports whether an allocation does not start yet, because what makes way for it has not ended.
-func (w *world) waits(a *state.Alloc) bool {
+// awaitsVictims reports whether an allocation cannot start because the allocations that it preempts have not stopped.
+func (w *world) awaitsVictims(a *state.Alloc) bool {
 	return slices.ContainsFunc(a.After(), func(id string) bool {
 		before := w.snap().Alloc(id)
 		return before != nil && w.snap().Holds(before)
 	})
 }
 
-// allocations returns the allocations of a slot, newest last: "web.web[0]".
-func (w *world) copies(name string) []*state.Alloc {
+// allocsNamed returns the allocations of a slot such as "web.web[0]", newest last.
+func (w *world) allocsNamed(name string) []*state.Alloc {
 	var out []*state.Alloc
 	for a := range w.snap().Allocs() {
 		if a.Name == name {
 			out = append(out, a)
 		}
 	}
-	slices.SortFunc(out, func(a, b *state.Alloc) int { return constraint.Sign(newer(b, a), newer(a, b)) })
+	slices.SortFunc(out, func(a, b *state.Alloc) int { return sign(newer(b, a), newer(a, b)) })
 	return out
 }
 
 // latest returns the newest allocation of a slot.
 func (w *world) latest(name string) *state.Alloc {
 	w.t.Helper()
-	all := w.copies(name)
+	all := w.allocsNamed(name)
 	if len(all) == 0 {
-		w.t.Fatalf("there is no %s", name)
+		w.t.Fatalf("allocation %s does not exist", name)
 	}
 	return all[len(all)-1]
 }
 
-// checkCapacity fails when a node holds more than it has, or two allocations hold one port: faults.md I6, I7.
+// checkCapacity fails if a node is overcommitted, or if two allocations hold the same port, core or device.
 func (w *world) checkCapacity() {
 	w.t.Helper()
 	s := w.snap()
 	for n := range s.Nodes() {
-		var used room
+		var used resources
 		ports := map[int]string{}
 		cores := map[int]string{}
 		devices := map[string]string{}
 		for a := range s.AllocsByNode(n.ID) {
-			if !s.Holds(a) || w.waits(a) {
+			if !s.Holds(a) || w.awaitsVictims(a) {
 				continue
 			}
-			used = plus(used, heldBy(&a.Resources))
+			used = plus(used, allocResources(&a.Resources))
 			for _, c := range a.Resources.Cores {
 				if other, taken := cores[c]; taken {
 					w.t.Fatalf("core %d of %s is held by %s and %s", c, n.ID, other, a.ID)
 				}
 				cores[c] = a.ID
 			}
-			for _, id := range piecesOf(&a.Resources).devices {
+			for _, id := range coresAndDevicesOf(&a.Resources).devices {
 				d, _ := n.Resources.Device(id)
 				if other, taken := devices[id]; taken && d != nil && !d.Shared {
 					w.t.Fatalf("device %s of %s is held by %s and %s", id, n.ID, other, a.ID)
@@ -302,13 +302,13 @@ func (w *world) checkCapacity() {
 				ports[p.HostPort] = a.ID
 			}
 		}
-		if !w.shrunk[n.ID] && !within(used, roomOf(&n.Resources)) {
+		if !w.shrunk[n.ID] && !fitsIn(used, nodeResources(&n.Resources)) {
 			w.t.Fatalf("node %s has %+v and holds %+v", n.ID, n.Resources, used)
 		}
 	}
 }
 
-// planLines says what a plan changes, in words.
+// planLines describes the changes of a plan.
 func planLines(s *state.Snapshot, plan *state.ApplyPlan) []string {
 	var out []string
 	for _, r := range plan.Records {
@@ -341,7 +341,7 @@ func planLines(s *state.Snapshot, plan *state.ApplyPlan) []string {
 				line += ", to follow the one on " + s.Alloc(r.Beside[c]).NodeID
 			}
 			if len(r.Evict) > 0 {
-				line += victims(s, r.Evict[c])
+				line += formatVictims(s, r.Evict[c])
 			}
 			if r.Canary {
 				line += " as a canary"
@@ -375,7 +375,7 @@ func planLines(s *state.Snapshot, plan *state.ApplyPlan) []string {
 	return out
 }
 
-func victims(s *state.Snapshot, refs []state.StopRef) string {
+func formatVictims(s *state.Snapshot, refs []state.StopRef) string {
 	if len(refs) == 0 {
 		return ", once what is ending there has ended"
 	}
@@ -394,7 +394,7 @@ func withoutIDs(s *state.Snapshot, text string) string {
 	return text
 }
 
-// fleetWorld has n nodes of eight classes.
+// fleetWorld returns a world with n nodes in several classes.
 func fleetWorld(b testing.TB, n int) *world {
 	w := newWorld(b, Options{})
 	for i := range n {

@@ -6,22 +6,22 @@ import (
 	"strings"
 )
 
-// amount is a number with a unit, as fingerprints and job files write them: "11264 MiB", "1.5 GHz", "250W".
+// amount is a number with a unit as written in fingerprints and job files, such as "11264 MiB", "1.5 GHz" or "250W".
 type amount struct {
 	n    float64
-	kind string // amounts of one kind can be compared
+	kind string // only amounts of the same kind are comparable
 }
 
-// unit is what one of it is in the base unit of its kind.
+// unit is a multiple of the base unit of its kind.
 type unit struct {
 	factor float64
 	kind   string
 }
 
-// unitOf knows the units in which devices are described.
-func unitOf(name string) (unit, bool) {
+// parseUnit returns the unit with the given name. It knows the units that device attributes use.
+func parseUnit(name string) (unit, bool) {
 	if rate, isRate := strings.CutSuffix(name, "/s"); isRate {
-		u, known := unitOf(rate)
+		u, known := parseUnit(rate)
 		return unit{u.factor, u.kind + "/s"}, known && u.kind == "bytes"
 	}
 	for kind, units := range map[string]map[string]float64{
@@ -39,7 +39,7 @@ func unitOf(name string) (unit, bool) {
 	return unit{}, false
 }
 
-// parseAmount reads a number with a unit. A number without one is no amount: compare knows numbers.
+// parseAmount parses a number with a unit. It rejects plain numbers, which compare handles separately.
 func parseAmount(s string) (amount, bool) {
 	end := strings.IndexFunc(s, func(r rune) bool { return (r < '0' || r > '9') && r != '.' && r != '-' && r != '+' })
 	if end <= 0 {
@@ -49,6 +49,6 @@ func parseAmount(s string) (amount, bool) {
 	if err != nil || math.IsInf(n, 0) {
 		return amount{}, false
 	}
-	u, known := unitOf(strings.TrimSpace(s[end:]))
+	u, known := parseUnit(strings.TrimSpace(s[end:]))
 	return amount{n * u.factor, u.kind}, known
 }

@@ -11,33 +11,34 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Check is a constraint ready to be asked of many nodes.
+// Check is a compiled constraint that can be evaluated against many nodes.
 type Check struct {
 	Constraint state.Constraint
-	Unique     bool // names something that differs from node to node: it is asked of every node, not once per class
-	holds      func(left string, hasLeft bool, right string, hasRight bool) bool
+	Unique     bool // refers to a per-node attribute, so the result cannot be cached per node class
+	match      func(left string, hasLeft bool, right string, hasRight bool) bool
 }
 
-// Compile readies a constraint. distinct_hosts and distinct_property are not about one node and are not compiled here.
+// Compile compiles a constraint. It does not handle distinct_hosts and distinct_property, which depend on more than one
+// node.
 func Compile(c state.Constraint) *Check {
 	return &Check{
 		Constraint: c,
-		Unique:     NamesUnique(c.LTarget) || NamesUnique(c.RTarget),
-		holds:      operation(c),
+		Unique:     RefersToUnique(c.LTarget) || RefersToUnique(c.RTarget),
+		match:      operation(c),
 	}
 }
 
-// Lookup is what a node, or a device, has under a name such as attr.kernel.name. It reports false when it lacks it.
+// Lookup returns the value of a node or device attribute such as attr.kernel.name, and reports whether it is set.
 type Lookup func(name string) (string, bool)
 
-// Passes asks a node, or a device.
-func (c *Check) Passes(look Lookup) bool {
-	left, hasLeft := Interpolate(c.Constraint.LTarget, look)
-	right, hasRight := Interpolate(c.Constraint.RTarget, look)
-	return c.holds(left, hasLeft, right, hasRight)
+// Passes reports whether a node or device satisfies the constraint.
+func (c *Check) Passes(lookup Lookup) bool {
+	left, hasLeft := Interpolate(c.Constraint.LTarget, lookup)
+	right, hasRight := Interpolate(c.Constraint.RTarget, lookup)
+	return c.match(left, hasLeft, right, hasRight)
 }
 
-// String is the constraint as a user would say it: ${attr.kernel.name} = linux.
+// String formats the constraint as a user would write it: ${attr.kernel.name} = linux.
 func (c *Check) String() string { return constraintText(c.Constraint) }
 
 func constraintText(c state.Constraint) string {
@@ -50,7 +51,7 @@ func constraintText(c state.Constraint) string {
 	return strings.Join(parts, " ")
 }
 
-// Operand maps the other spellings of an operator to its constant.
+// Operand returns the canonical spelling of an operator.
 func Operand(s string) string {
 	switch s {
 	case "", "==", "is":
@@ -63,74 +64,74 @@ func Operand(s string) string {
 	return s
 }
 
-// both turns a comparison of two values into an operation that is false when one of them is missing.
-func both(f func(left, right string) bool) func(string, bool, string, bool) bool {
+// requireBoth wraps a comparison so that it is false if either value is missing.
+func requireBoth(f func(left, right string) bool) func(string, bool, string, bool) bool {
 	return func(left string, hasLeft bool, right string, hasRight bool) bool {
 		return hasLeft && hasRight && f(left, right)
 	}
 }
 
-// operation is the meaning of a constraint's operator. An operator that is not known is true of no node.
+// operation returns the function that implements a constraint's operator. An unknown operator matches no node.
 func operation(c state.Constraint) func(left string, hasLeft bool, right string, hasRight bool) bool {
 	switch Operand(c.Operand) {
 	case state.OperandEqual:
-		return both(same)
-	case state.OperandNotEqual: // a node without the attribute does not have that value
-		return func(l string, hasLeft bool, r string, hasRight bool) bool { return hasLeft != hasRight || !same(l, r) }
+		return requireBoth(equal)
+	case state.OperandNotEqual: // a missing attribute differs from every value
+		return func(l string, hasLeft bool, r string, hasRight bool) bool { return hasLeft != hasRight || !equal(l, r) }
 	case state.OperandLess:
-		return both(func(l, r string) bool { return compare(l, r) < 0 })
+		return requireBoth(func(l, r string) bool { return compare(l, r) < 0 })
 	case state.OperandLessOrEqual:
-		return both(func(l, r string) bool { return compare(l, r) <= 0 })
+		return requireBoth(func(l, r string) bool { return compare(l, r) <= 0 })
 	case state.OperandGreater:
-		return both(func(l, r string) bool { return compare(l, r) > 0 })
+		return requireBoth(func(l, r string) bool { return compare(l, r) > 0 })
 	case state.OperandGreaterOrEqual:
-		return both(func(l, r string) bool { return compare(l, r) >= 0 })
+		return requireBoth(func(l, r string) bool { return compare(l, r) >= 0 })
 	case state.OperandRegexp:
-		return both(matcher(c.RTarget))
+		return requireBoth(matcher(c.RTarget))
 	case state.OperandVersion:
-		return both(versionMatches)
+		return requireBoth(versionMatches)
 	case state.OperandSemver:
-		return both(semverMatches)
+		return requireBoth(semverMatches)
 	case state.OperandSetContains:
-		return both(containsAll)
+		return requireBoth(containsAll)
 	case state.OperandSetContainsAny:
-		return both(containsAny)
+		return requireBoth(containsAny)
 	case state.OperandIsSet:
 		return func(_ string, hasLeft bool, _ string, _ bool) bool { return hasLeft }
 	case state.OperandIsNotSet:
 		return func(_ string, hasLeft bool, _ string, _ bool) bool { return !hasLeft }
 	}
-	return both(func(string, string) bool { return false })
+	return requireBoth(func(string, string) bool { return false })
 }
 
-// compare orders two values: as numbers when both are, as amounts when both have units of one kind, as text otherwise.
+// compare orders two values: numerically if both are numbers or amounts of the same kind, and lexically otherwise.
 func compare(l, r string) int {
 	if !mayBeNumber(l) || !mayBeNumber(r) {
 		return strings.Compare(l, r)
 	}
 	if a, err := strconv.ParseInt(l, 10, 64); err == nil {
 		if b, err := strconv.ParseInt(r, 10, 64); err == nil {
-			return Sign(a < b, a > b)
+			return sign(a < b, a > b)
 		}
 	}
 	if a, err := strconv.ParseFloat(l, 64); err == nil {
 		if b, err := strconv.ParseFloat(r, 64); err == nil {
-			return Sign(a < b, a > b)
+			return sign(a < b, a > b)
 		}
 	}
 	if a, ok := parseAmount(l); ok {
 		if b, ok := parseAmount(r); ok && a.kind == b.kind {
-			return Sign(a.n < b.n, a.n > b.n)
+			return sign(a.n < b.n, a.n > b.n)
 		}
 	}
 	return strings.Compare(l, r)
 }
 
-// mayBeNumber spares most text the attempts to read it as a number, which are asked of every class of nodes.
+// mayBeNumber is a cheap test that avoids parsing most strings. Comparisons run for every node class.
 func mayBeNumber(s string) bool { return s != "" && strings.IndexByte("0123456789+-.iInN", s[0]) >= 0 }
 
-// same reports whether two values are equal: 8 GiB is 8192 MiB.
-func same(l, r string) bool {
+// equal reports whether two values are equal, taking units into account: 8 GiB equals 8192 MiB.
+func equal(l, r string) bool {
 	if l == r {
 		return true
 	}
@@ -142,7 +143,8 @@ func same(l, r string) bool {
 	return isAmount && a == b
 }
 
-func Sign(less, greater bool) int {
+// sign converts the results of two comparisons to -1, 1 or 0. Unlike cmp.Compare, it treats NaN as equal.
+func sign(less, greater bool) int {
 	switch {
 	case less:
 		return -1
@@ -152,7 +154,8 @@ func Sign(less, greater bool) int {
 	return 0
 }
 
-// matcher compiles a literal pattern once; one that names an attribute is compiled per node.
+// matcher returns a function that matches a regular expression. A literal pattern is compiled once. A pattern that
+// refers to an attribute is compiled for each node.
 func matcher(pattern string) func(left, right string) bool {
 	if strings.Contains(pattern, "${") {
 		return func(left, right string) bool {
@@ -164,8 +167,8 @@ func matcher(pattern string) func(left, right string) bool {
 	return func(left, _ string) bool { return err == nil && re.MatchString(left) }
 }
 
-// versionMatches understands loose versions and the operators =, !=, >, <, >=, <=, ~>. A pre-release matches only a
-// constraint that names one.
+// versionMatches reports whether a loosely formatted version satisfies a constraint with the operators =, !=, >, <, >=,
+// <= and ~>. A pre-release matches only a constraint that names a pre-release.
 func versionMatches(left, right string) bool {
 	v, err := version.NewVersion(left)
 	if err != nil {
@@ -175,7 +178,8 @@ func versionMatches(left, right string) bool {
 	return err == nil && c.Check(v)
 }
 
-// semverMatches compares strict semantic versions in their order of precedence (semver.org §11), pre-releases included.
+// semverMatches reports whether a strict semantic version satisfies a constraint. Versions, including pre-releases, are
+// ordered by precedence (semver.org §11).
 func semverMatches(left, right string) bool {
 	v, err := version.NewSemver(left)
 	if err != nil {
@@ -183,7 +187,7 @@ func semverMatches(left, right string) bool {
 	}
 	for part := range strings.SplitSeq(right, ",") {
 		part = strings.TrimSpace(part)
-		if strings.HasPrefix(part, "~>") { // not in the specification of semver; versions of one major number are meant
+		if strings.HasPrefix(part, "~>") { // not part of semver; selects within one major version
 			c, err := version.NewConstraint(part)
 			if err != nil || !c.Check(v) {
 				return false
@@ -195,15 +199,15 @@ func semverMatches(left, right string) bool {
 		if err != nil {
 			return false
 		}
-		if !ordered(v.Compare(want), strings.TrimSuffix(part, text)) {
+		if !satisfies(v.Compare(want), strings.TrimSuffix(part, text)) {
 			return false
 		}
 	}
 	return true
 }
 
-// ordered reports whether the outcome of a comparison satisfies an operator.
-func ordered(c int, op string) bool {
+// satisfies reports whether the result of a comparison satisfies an operator.
+func satisfies(c int, op string) bool {
 	switch op {
 	case "", "=", "==":
 		return c == 0
@@ -221,6 +225,7 @@ func ordered(c int, op string) bool {
 	return false
 }
 
+// Elements returns the set of elements in a comma-separated list.
 func Elements(list string) map[string]bool {
 	out := map[string]bool{}
 	for e := range strings.SplitSeq(list, ",") {
@@ -249,13 +254,14 @@ func containsAny(left, right string) bool {
 	return false
 }
 
-// Interpolate replaces every ${…} of a target by what look finds there. It reports false when it lacks one.
-func Interpolate(target string, look Lookup) (string, bool) {
+// Interpolate replaces every ${…} in target with the attribute's value. It reports false if an attribute is not set.
+func Interpolate(target string, lookup Lookup) (string, bool) {
 	if !strings.Contains(target, "${") {
 		return target, true
 	}
-	if name, one := strings.CutPrefix(target, "${"); one && strings.IndexByte(name, '}') == len(name)-1 {
-		return look(strings.TrimSpace(name[:len(name)-1]))
+	if name, isReference := strings.CutPrefix(target, "${"); isReference &&
+		strings.IndexByte(name, '}') == len(name)-1 {
+		return lookup(strings.TrimSpace(name[:len(name)-1]))
 	}
 	var out strings.Builder
 	for {
@@ -265,7 +271,7 @@ func Interpolate(target string, look Lookup) (string, bool) {
 			return out.String(), true
 		}
 		name, after, closed := strings.Cut(rest, "}")
-		value, has := look(strings.TrimSpace(name))
+		value, has := lookup(strings.TrimSpace(name))
 		if !closed || !has {
 			return "", false
 		}
@@ -274,8 +280,8 @@ func Interpolate(target string, look Lookup) (string, bool) {
 	}
 }
 
-// NodeLook finds what a node has under a name such as attr.kernel.name, meta.rack or node.datacenter.
-func NodeLook(n *state.Node) Lookup {
+// NodeLookup returns a Lookup for node attributes such as attr.kernel.name, meta.rack or node.datacenter.
+func NodeLookup(n *state.Node) Lookup {
 	return func(name string) (string, bool) { return nodeValue(n, name) }
 }
 
@@ -305,18 +311,18 @@ func nodeValue(n *state.Node, name string) (string, bool) {
 	return "", false
 }
 
-// NamesUnique reports whether a target names something that is not part of a node's class.
-func NamesUnique(target string) bool {
+// RefersToUnique reports whether target refers to a per-node attribute, which is not part of the node's class.
+func RefersToUnique(target string) bool {
 	return strings.Contains(target, "unique.")
 }
 
-// Describe says what a node answers to a constraint that it does not pass.
+// Describe explains why a node does not satisfy the constraint.
 func (c *Check) Describe(n *state.Node) string {
 	text := fmt.Sprintf("constraint %q is not met", c.String())
 	if !strings.Contains(c.Constraint.LTarget, "${") {
 		return text
 	}
-	if left, has := Interpolate(c.Constraint.LTarget, NodeLook(n)); has {
+	if left, has := Interpolate(c.Constraint.LTarget, NodeLookup(n)); has {
 		return fmt.Sprintf("%s: the value is %q", text, left)
 	}
 	return text + ": not set on the node"
