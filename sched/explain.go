@@ -91,16 +91,16 @@ func (fr *filterResults) closestFit(spec *groupSpec) int {
 
 // shortfall returns the fraction of the required resources that a node lacks, summed over all resources.
 func (spec *groupSpec) shortfall(n *candidateNode) float64 {
-	of := func(want, free int) float64 {
+	missing := func(want, free int) float64 {
 		if want <= free {
 			return 0
 		}
 		return float64(want-free) / float64(want)
 	}
 	want := spec.resourcesOn(n.node)
-	return of(want.CPU, n.available.CPU) + of(want.MemoryMB, n.available.MemoryMB) + of(want.DiskMB,
+	return missing(want.CPU, n.available.CPU) + missing(want.MemoryMB, n.available.MemoryMB) + missing(want.DiskMB,
 		n.available.DiskMB) +
-		of(spec.cores, len(n.claims.freeCores(&n.node.Resources)))
+		missing(spec.cores, len(n.claims.freeCores(&n.node.Resources)))
 }
 
 // suggest returns changes that would make nodes feasible, ordered by the number of nodes that they help. Each change

@@ -65,13 +65,13 @@ func ExplainNode(snap *state.Snapshot, id string, now int64) *state.NodeExplanat
 }
 
 // resourcesView converts resources for display. If taken and ports are nil, all cores, devices and ports count as free.
-func resourcesView(r resources, of *state.NodeResources, taken *claims, ports *state.PortSet) state.NodeRoom {
-	out := state.NodeRoom{CPU: r.CPU, MemoryMB: r.MemoryMB, DiskMB: r.DiskMB, Cores: len(taken.freeCores(of))}
-	if lo, hi := max(1, of.MinDynamicPort), min(65535, of.MaxDynamicPort); hi >= lo {
+func resourcesView(r resources, total *state.NodeResources, taken *claims, ports *state.PortSet) state.NodeRoom {
+	out := state.NodeRoom{CPU: r.CPU, MemoryMB: r.MemoryMB, DiskMB: r.DiskMB, Cores: len(taken.freeCores(total))}
+	if lo, hi := max(1, total.MinDynamicPort), min(65535, total.MaxDynamicPort); hi >= lo {
 		out.DynamicPorts = hi - lo + 1 - ports.TakenBetween(lo, hi)
 	}
-	for i := range of.Devices {
-		d := &of.Devices[i]
+	for i := range total.Devices {
+		d := &total.Devices[i]
 		free := len(taken.freeInstances(d))
 		out.Devices = append(out.Devices, state.DeviceRoom{ID: d.ID(), Instances: free, Shared: d.Shared})
 	}
@@ -160,11 +160,11 @@ func (spec *groupSpec) remainingCapacity(n *candidateNode) (count int, limitedBy
 			count, limitedBy = fit, filter
 		}
 	}
-	want, of := spec.resourcesOn(n.node), &n.node.Resources
+	want, total := spec.resourcesOn(n.node), &n.node.Resources
 	limitTo(filterCPU, timesFits(want.CPU, n.available.CPU))
 	limitTo(filterMemory, timesFits(want.MemoryMB, n.available.MemoryMB))
 	limitTo(filterDisk, timesFits(want.DiskMB, n.available.DiskMB))
-	limitTo(filterCores, timesFits(spec.cores, len(n.claims.freeCores(of))))
+	limitTo(filterCores, timesFits(spec.cores, len(n.claims.freeCores(total))))
 	if len(spec.staticPorts) > 0 {
 		limitTo(filterPort, 1)
 	}
@@ -176,7 +176,7 @@ func (spec *groupSpec) remainingCapacity(n *candidateNode) (count int, limitedBy
 		limitTo(l.filter(), l.max-count)
 	}
 	if len(spec.devices) > 0 {
-		limitTo(filterDevice, timesDevicesFit(spec, of, n.claims, count))
+		limitTo(filterDevice, timesDevicesFit(spec, total, n.claims, count))
 	}
 	return count, limitedBy
 }
@@ -190,13 +190,13 @@ func timesFits(want, free int) int {
 }
 
 // timesDevicesFit returns how many allocations can get their devices, up to limit. Shared devices never run out.
-func timesDevicesFit(spec *groupSpec, of *state.NodeResources, taken *claims, limit int) int {
+func timesDevicesFit(spec *groupSpec, total *state.NodeResources, taken *claims, limit int) int {
 	for n := range limit {
-		ids, _, ok := findDevices(spec.devices, of, taken)
+		ids, _, ok := findDevices(spec.devices, total, taken)
 		if !ok {
 			return n
 		}
-		next := taken.with(of, coresAndDevices{devices: ids})
+		next := taken.with(total, coresAndDevices{devices: ids})
 		if next == taken {
 			return limit
 		}

@@ -108,10 +108,11 @@ type deviceSearch struct {
 
 // findDevices chooses the devices for an allocation. It returns their IDs in plan order and their affinity score from
 // -1 to 1, and reports false if too few devices are free.
-func findDevices(specs []deviceSpec, of *state.NodeResources, taken *claims) (ids []string, affinity float64, ok bool) {
-	s := &deviceSearch{specs: specs, node: of, ids: make([][]string, len(specs))}
+func findDevices(specs []deviceSpec, total *state.NodeResources,
+	taken *claims) (ids []string, affinity float64, ok bool) {
+	s := &deviceSearch{specs: specs, node: total, ids: make([][]string, len(specs))}
 	for i := range specs {
-		kinds := specs[i].candidates(of)
+		kinds := specs[i].candidates(total)
 		if len(kinds) == 0 {
 			return nil, 0, false
 		}
@@ -124,11 +125,11 @@ func findDevices(specs []deviceSpec, of *state.NodeResources, taken *claims) (id
 }
 
 // candidates returns the node's matching device groups, ordered by affinity.
-func (d *deviceSpec) candidates(of *state.NodeResources) []*state.NodeDevice {
+func (d *deviceSpec) candidates(total *state.NodeResources) []*state.NodeDevice {
 	var out []*state.NodeDevice
-	for i := range of.Devices {
-		if d.accepts(&of.Devices[i]) {
-			out = append(out, &of.Devices[i])
+	for i := range total.Devices {
+		if d.accepts(&total.Devices[i]) {
+			out = append(out, &total.Devices[i])
 		}
 	}
 	if d.affinities != nil {
@@ -176,13 +177,13 @@ func (s *deviceSearch) assign(i int, taken *claims) bool {
 }
 
 // problem returns why a node cannot satisfy the request, or "" if it can. It ignores the group's other requests.
-func (d *deviceSpec) problem(of *state.NodeResources, taken *claims) string {
+func (d *deviceSpec) problem(total *state.NodeResources, taken *claims) string {
 	var failed *constraint.Check
 	matched := false
 	accepted := false
 	most := 0
-	for i := range of.Devices {
-		kind := &of.Devices[i]
+	for i := range total.Devices {
+		kind := &total.Devices[i]
 		if !d.Matches(kind) {
 			continue
 		}

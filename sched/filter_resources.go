@@ -98,8 +98,8 @@ func (insufficientMemory) text(spec *groupSpec) string {
 	return fmt.Sprintf("needs %d MiB, more than is free", spec.res.MemoryMB)
 }
 func (insufficientMemory) textOn(spec *groupSpec, n *candidateNode) string {
-	of := n.node.Resources.MemoryMB
-	return fmt.Sprintf("memory: needs %d MiB, %d MiB of %d MiB free", spec.res.MemoryMB, n.available.MemoryMB, of)
+	total := n.node.Resources.MemoryMB
+	return fmt.Sprintf("memory: needs %d MiB, %d MiB of %d MiB free", spec.res.MemoryMB, n.available.MemoryMB, total)
 }
 func (insufficientMemory) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
 	return suggestLower("memory", "MiB", spec, nodes, func(n *candidateNode) int { return n.available.MemoryMB })
@@ -121,8 +121,8 @@ func (insufficientDisk) text(spec *groupSpec) string {
 	return fmt.Sprintf("needs %d MiB, more than is free", spec.res.DiskMB)
 }
 func (insufficientDisk) textOn(spec *groupSpec, n *candidateNode) string {
-	of := n.node.Resources.DiskMB
-	return fmt.Sprintf("disk: needs %d MiB, %d MiB of %d MiB free", spec.res.DiskMB, n.available.DiskMB, of)
+	total := n.node.Resources.DiskMB
+	return fmt.Sprintf("disk: needs %d MiB, %d MiB of %d MiB free", spec.res.DiskMB, n.available.DiskMB, total)
 }
 func (insufficientDisk) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
 	return suggestLower("disk", "MiB", spec, nodes, func(n *candidateNode) int { return n.available.DiskMB })
@@ -144,9 +144,9 @@ func (insufficientCores) text(spec *groupSpec) string {
 	return fmt.Sprintf("needs %s, more than is free", wholeCores(spec.cores))
 }
 func (insufficientCores) textOn(spec *groupSpec, n *candidateNode) string {
-	of := &n.node.Resources
-	free := len(n.claims.freeCores(of))
-	return fmt.Sprintf("cores: needs %s, %d of %d free", wholeCores(spec.cores), free, len(of.Cores))
+	total := &n.node.Resources
+	free := len(n.claims.freeCores(total))
+	return fmt.Sprintf("cores: needs %s, %d of %d free", wholeCores(spec.cores), free, len(total.Cores))
 }
 func (insufficientCores) remedy(spec *groupSpec, nodes []*candidateNode) (string, int) {
 	return suggestLower("cores", "whole cores", spec, nodes, func(n *candidateNode) int {

@@ -308,10 +308,13 @@ func PlaceVolume(snap *state.Snapshot, pool string, cs []state.Constraint, now i
 			err = fmt.Errorf("no node is feasible; %s: %s", n.node.Name, describeReason(reasons[0], spec, n))
 			continue
 		}
-		if best == nil || cmp.Or(sign(bestFlaps, n.isFlapping(now)), cmp.Compare(volumeCount[n.node.ID],
-			volumeCount[best.ID]),
-			cmp.Compare(best.Resources.DiskMB, n.node.Resources.DiskMB)) < 0 {
-			best, bestFlaps = n.node, n.isFlapping(now)
+		flaps := n.isFlapping(now)
+		if best == nil || cmp.Or(
+			sign(bestFlaps, flaps),
+			cmp.Compare(volumeCount[n.node.ID], volumeCount[best.ID]),
+			cmp.Compare(best.Resources.DiskMB, n.node.Resources.DiskMB),
+		) < 0 {
+			best, bestFlaps = n.node, flaps
 		}
 	}
 	if best == nil {

@@ -234,9 +234,9 @@ func chooseOverflow(n *state.Node, live []*state.Alloc) []string {
 		free = minus(free, allocResources(&a.Resources))
 	}
 	slices.SortFunc(live, func(a, b *state.Alloc) int {
-		return cmp.Or(sign(holdsMissingHardware(&n.Resources, &a.Resources), holdsMissingHardware(&n.Resources,
-			&b.Resources)),
-			cmp.Compare(a.Priority, b.Priority), sign(newer(a, b), newer(b, a)))
+		aBroken := holdsMissingHardware(&n.Resources, &a.Resources)
+		bBroken := holdsMissingHardware(&n.Resources, &b.Resources)
+		return cmp.Or(sign(aBroken, bBroken), cmp.Compare(a.Priority, b.Priority), sign(newer(a, b), newer(b, a)))
 	})
 	var out []string
 	for _, a := range live {

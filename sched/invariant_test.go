@@ -345,8 +345,8 @@ func (h *history) checkConverges(opts Options) {
 		allocs, victims := 0, 0
 		for _, r := range plan.Records {
 			allocs += len(r.Index)
-			for _, of := range r.Evict {
-				victims += len(of)
+			for _, refs := range r.Evict {
+				victims += len(refs)
 			}
 			for _, node := range r.Node { // a stop needs another plan for its replacement and the next slot
 				if node < 0 {

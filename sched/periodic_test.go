@@ -62,7 +62,7 @@ func (s *story) launch() []string {
 						time.Unix(l.Slot, 0).UTC().Format(time.RFC3339)))
 				}
 				if r := result.(state.LaunchResult); r.Skipped > 0 {
-					out = append(out, fmt.Sprintf("%d left out", r.Skipped))
+					out = append(out, fmt.Sprintf("%d skipped", r.Skipped))
 				}
 			}
 		}

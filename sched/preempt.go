@@ -282,13 +282,13 @@ func (pr *preemptor) loadAll() {
 	at := map[*state.AllocNode]int32{}
 	for _, j := range jobs {
 		var group *state.AllocGroup
-		var of *allocCost
+		var cost *allocCost
 		for a := range pr.snap.AllocsByJob(j.key.Namespace, j.key.ID) {
 			if a.TerminalClient() {
 				continue
 			}
 			if a.AllocGroup != group {
-				group, of = a.AllocGroup, pr.costOf(a)
+				group, cost = a.AllocGroup, pr.costOf(a)
 			}
 			pos, known := at[a.AllocNode]
 			if !known {
@@ -296,7 +296,7 @@ func (pr *preemptor) loadAll() {
 				at[a.AllocNode] = pos
 			}
 			if pos >= 0 {
-				all = append(all, nodeAlloc{a, of})
+				all = append(all, nodeAlloc{a, cost})
 				places = append(places, pos)
 				count[pos]++
 			}
@@ -373,14 +373,14 @@ func (pr *preemptor) simulateEviction(after candidateNode, spec *groupSpec, evic
 		return &after
 	}
 	// A port, core or device may be reserved for one allocation while another still holds it.
-	of := &after.node.Resources
-	held.ports = append(held.ports, of.ReservedPorts...)
+	total := &after.node.Resources
+	held.ports = append(held.ports, total.ReservedPorts...)
 	for _, o := range t.live {
 		if !slices.Contains(evicted, o.alloc) {
 			held.add(reservations{portsOf(o.alloc), coresAndDevicesOf(&o.alloc.Resources)})
 		}
 	}
-	after.ports, after.claims = (*state.PortSet)(nil).With(held.ports...), (*claims)(nil).with(of, held.hardware)
+	after.ports, after.claims = (*state.PortSet)(nil).With(held.ports...), (*claims)(nil).with(total, held.hardware)
 	return &after
 }
 

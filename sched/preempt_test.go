@@ -134,7 +134,7 @@ func BenchmarkPreempt(b *testing.B) {
 			})
 			next, _ := w.snap().With(w.snap().Index()+1, w.snap().LeadTerm(), state.RegisterJob{Job: j, Time: w.now})
 			f := newFleet(next)
-			begun := cpuTime()
+			started := cpuTime()
 			for b.Loop() {
 				p := &pass{snap: next, now: w.now, evacuations: f.evacuations(), algorithm: BinPack,
 					capacity: newCapacity(f, w.now), builder: &planBuilder{maxAllocs: 2000}}
@@ -146,7 +146,7 @@ func BenchmarkPreempt(b *testing.B) {
 					b.Fatalf("placed %d", got)
 				}
 			}
-			b.ReportMetric(float64((cpuTime()-begun).Microseconds())/1000/float64(b.N), "cpu-ms/op")
+			b.ReportMetric(float64((cpuTime()-started).Microseconds())/1000/float64(b.N), "cpu-ms/op")
 		})
 	}
 }

@@ -130,8 +130,10 @@ func ceilDiv(amount, size int) int {
 	return (amount + size - 1) / size
 }
 
-func (a *nodeAlloc) holdsPort(of []int) bool {
-	return slices.ContainsFunc(a.alloc.Ports, func(p state.AllocPort) bool { return slices.Contains(of, p.HostPort) })
+func (a *nodeAlloc) holdsPort(ports []int) bool {
+	return slices.ContainsFunc(a.alloc.Ports, func(p state.AllocPort) bool {
+		return slices.Contains(ports, p.HostPort)
+	})
 }
 
 // chooseVictims returns the best victims on one node, or nil if no set suffices.
@@ -243,9 +245,9 @@ func (vs *victimSearch) current(freed resources) *victims {
 		out.prioritySum += o.priority
 	}
 	excess := deficit(freed, vs.deficit)
-	of := &vs.search.fleet.nodes[vs.pos].node.Resources
-	out.excess = fraction(excess.CPU, of.CPU) + fraction(excess.MemoryMB, of.MemoryMB) + fraction(excess.DiskMB,
-		of.DiskMB)
+	total := &vs.search.fleet.nodes[vs.pos].node.Resources
+	out.excess = fraction(excess.CPU, total.CPU) + fraction(excess.MemoryMB, total.MemoryMB) + fraction(excess.DiskMB,
+		total.DiskMB)
 	return out
 }
 

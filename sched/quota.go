@@ -143,11 +143,11 @@ func (q *jobQuota) shortage(spec *groupSpec, n *state.Node, replaced *state.Allo
 	return short, false
 }
 
-func amountAt(amount state.QuotaAmount, i int) int {
+func amountAt(amount state.QuotaAmount, line int) int {
 	if amount == nil {
 		return 0
 	}
-	return amount[i]
+	return amount[line]
 }
 
 // exhausted reports whether the quota allows no further allocation of a group on any node.
@@ -188,12 +188,12 @@ func (q *jobQuota) reserve(spec *groupSpec, n *state.Node, replaced *state.Alloc
 func quotaKey(q *state.Quota) state.JobKey { return state.JobKey{ID: q.Name} }
 
 // eachWaitingForQuota calls yield with the waiting jobs whose quota limit or usage may have changed since an index.
-func (a requeueSet) eachWaitingForQuota(snap *state.Snapshot, since uint64, yield func(state.JobKey)) {
-	if first, ok := a.jobWaits.Min(); !ok || first.on.Namespace != "" {
+func (q requeueSet) eachWaitingForQuota(snap *state.Snapshot, since uint64, yield func(state.JobKey)) {
+	if first, ok := q.jobWaits.Min(); !ok || first.on.Namespace != "" {
 		return
 	}
 	if snap.QuotaRulesIndex() > since {
-		a.jobWaits.Scan(func(w jobWait) bool {
+		q.jobWaits.Scan(func(w jobWait) bool {
 			if w.on.Namespace == "" {
 				yield(w.key)
 			}
@@ -203,9 +203,9 @@ func (a requeueSet) eachWaitingForQuota(snap *state.Snapshot, since uint64, yiel
 	}
 	seen := map[*state.Quota]bool{nil: true}
 	for k := range snap.JobsDirtySince(since) {
-		if q := snap.QuotaOf(k.Namespace); !seen[q] {
-			seen[q] = true
-			a.eachWaitingFor(quotaKey(q), yield)
+		if quota := snap.QuotaOf(k.Namespace); !seen[quota] {
+			seen[quota] = true
+			q.eachWaitingFor(quotaKey(quota), yield)
 		}
 	}
 }

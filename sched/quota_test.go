@@ -90,7 +90,7 @@ func TestUpdateFillsQuota(t *testing.T) {
 			w.now += int64(time.Second)
 			w.tick()
 		}
-		want := fmt.Sprintf("web: %d serve (%d of version 1); version 1 is successful", count, count)
+		want := fmt.Sprintf("web: %d healthy (%d of version 1); version 1 is successful", count, count)
 		if got := s.availability(); !strings.Contains(got, want) {
 			rt.Fatalf("got %q, want %q", got, want)
 		}

@@ -362,8 +362,8 @@ func (g *groupDiff) targetSpec(d *jobDiff, s *slot) *groupSpec {
 	if g.stable == nil || g.rollingIn(s) {
 		return g.spec
 	}
-	begun := func(a *state.Alloc) bool { return d.runsVersion(a, d.job) }
-	if g.status == state.RolloutPaused && slices.ContainsFunc(s.live, begun) {
+	started := func(a *state.Alloc) bool { return d.runsVersion(a, d.job) }
+	if g.status == state.RolloutPaused && slices.ContainsFunc(s.live, started) {
 		return g.spec
 	}
 	for _, a := range s.live { // keep a healthy allocation, unless an older version is being restored

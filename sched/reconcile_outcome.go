@@ -50,9 +50,9 @@ func (o *outcome) blockedGroups() []blockedGroup {
 	for i := range o.groups {
 		g := &o.groups[i]
 		for _, spec := range []*groupSpec{g.spec, g.stable} {
-			of := func(r request) bool { return r.spec == spec }
-			if slices.ContainsFunc(g.unplaced, of) && !g.waitsForQuota(spec) ||
-				slices.ContainsFunc(g.awaitingStop, of) {
+			usesSpec := func(r request) bool { return r.spec == spec }
+			if slices.ContainsFunc(g.unplaced, usesSpec) && !g.waitsForQuota(spec) ||
+				slices.ContainsFunc(g.awaitingStop, usesSpec) {
 				out = append(out, blockedGroup{spec: spec, nodes: o.predecessorNodes(g, spec)})
 			}
 		}

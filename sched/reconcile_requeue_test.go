@@ -60,10 +60,11 @@ func TestRequeueSetMatchesReference(t *testing.T) {
 			rebuilt := newRequeueSet()
 			cur.requeue.entries.Scan(func(m keyedEntry) bool { rebuilt.set(m.key, m.requeueEntry); return true })
 			for index, lens := range map[string][2]int{
-				"pending": {cur.requeue.pending.Len(), rebuilt.pending.Len()}, "due": {cur.requeue.due.Len(),
-					rebuilt.due.Len()},
-				"wants": {cur.requeue.demands.Len(), rebuilt.demands.Len()}, "homes": {cur.requeue.nodeWaits.Len(),
-					rebuilt.nodeWaits.Len()}, "every": {cur.requeue.system.Len(), rebuilt.system.Len()},
+				"pending":   {cur.requeue.pending.Len(), rebuilt.pending.Len()},
+				"due":       {cur.requeue.due.Len(), rebuilt.due.Len()},
+				"demands":   {cur.requeue.demands.Len(), rebuilt.demands.Len()},
+				"nodeWaits": {cur.requeue.nodeWaits.Len(), rebuilt.nodeWaits.Len()},
+				"system":    {cur.requeue.system.Len(), rebuilt.system.Len()},
 			} {
 				if lens[0] != lens[1] {
 					t.Fatalf("index %s has %d items, want %d", index, lens[0], lens[1])

@@ -223,11 +223,11 @@ func (g *groupDiff) chooseCanaryNodes(d *jobDiff) {
 		return
 	}
 	left := g.rollout.Canaries
-	for _, begun := range []bool{true, false} {
+	for _, started := range []bool{true, false} {
 		for i := range g.slots {
 			s := &g.slots[i]
 			has := len(s.live) == 0 || d.runsVersion(s.live[0], d.job)
-			if left > 0 && g.canBeCanary(s) && has == begun {
+			if left > 0 && g.canBeCanary(s) && has == started {
 				s.canaryNode = true
 				left--
 			}

@@ -60,9 +60,9 @@ func coresAndDevicesOf(r *state.AllocResources) coresAndDevices {
 }
 
 // with returns the claims with p added. Shared devices are never claimed.
-func (c *claims) with(of *state.NodeResources, p coresAndDevices) *claims {
+func (c *claims) with(total *state.NodeResources, p coresAndDevices) *claims {
 	p.devices = slices.DeleteFunc(slices.Clone(p.devices), func(id string) bool {
-		d, _ := of.Device(id)
+		d, _ := total.Device(id)
 		return d != nil && d.Shared
 	})
 	if p.empty() {
@@ -131,12 +131,12 @@ func (c *claims) hasDevice(id string) bool {
 }
 
 // freeCores returns the unclaimed reservable cores of a node in ascending order.
-func (c *claims) freeCores(of *state.NodeResources) []int {
+func (c *claims) freeCores(total *state.NodeResources) []int {
 	if c == nil || len(c.cores) == 0 {
-		return of.Cores
+		return total.Cores
 	}
 	var out []int
-	for _, core := range of.Cores {
+	for _, core := range total.Cores {
 		if !c.hasCore(core) {
 			out = append(out, core)
 		}
@@ -156,15 +156,15 @@ func (c *claims) freeInstances(d *state.NodeDevice) []string {
 }
 
 // holdsMissingHardware reports whether an allocation holds a core or device that its node no longer has.
-func holdsMissingHardware(of *state.NodeResources, r *state.AllocResources) bool {
+func holdsMissingHardware(total *state.NodeResources, r *state.AllocResources) bool {
 	for _, c := range r.Cores {
-		if _, has := slices.BinarySearch(of.Cores, c); !has {
+		if _, has := slices.BinarySearch(total.Cores, c); !has {
 			return true
 		}
 	}
 	for _, d := range r.Devices {
 		for _, id := range d.IDs {
-			if has, _ := of.Device(id); has == nil {
+			if has, _ := total.Device(id); has == nil {
 				return true
 			}
 		}

@@ -63,9 +63,9 @@ func (fitScorer) score(s *search, pos int) float64 {
 func (fitScorer) detail(s *search, pos int) string {
 	n := s.candidateAt(pos)
 	left := minus(n.available, s.spec.resourcesOn(n.node))
-	of := &n.node.Resources
-	cpu := 100 * (1 - fraction(left.CPU, of.CPU))
-	memory := 100 * (1 - fraction(left.MemoryMB, of.MemoryMB))
+	total := &n.node.Resources
+	cpu := 100 * (1 - fraction(left.CPU, total.CPU))
+	memory := 100 * (1 - fraction(left.MemoryMB, total.MemoryMB))
 	detail := fmt.Sprintf("%.0f%% of CPU and %.0f%% of memory used after placement", cpu, memory)
 	if s.spec.fitWeight() < 1 {
 		detail += fmt.Sprintf("; divided by count %d", s.spec.group.Count)
@@ -90,17 +90,17 @@ func (spec *groupSpec) fitWeight() float64 {
 // 10^-b, the node's factor is computed when its free resources change, and not for each allocation.
 type powers struct{ cpu, memory float64 }
 
-func powersOf(r resources, of *state.NodeResources) powers {
-	return powers{tenTo(fraction(r.CPU, of.CPU)), tenTo(fraction(r.MemoryMB, of.MemoryMB))}
+func powersOf(r resources, total *state.NodeResources) powers {
+	return powers{tenTo(fraction(r.CPU, total.CPU)), tenTo(fraction(r.MemoryMB, total.MemoryMB))}
 }
 
 func tenTo(x float64) float64 { return math.Exp(math.Ln10 * x) }
 
-func fraction(free, of int) float64 {
-	if of <= 0 {
+func fraction(free, total int) float64 {
+	if total <= 0 {
 		return 0
 	}
-	return float64(free) / float64(of)
+	return float64(free) / float64(total)
 }
 
 // fitness holds the coefficients that compute an allocation's fit score from the powers of a node in one class.
@@ -108,8 +108,8 @@ type fitness struct{ base, cpu, memory float64 }
 
 func (f fitness) of(p powers) float64 { return f.base + f.cpu*p.cpu + f.memory*p.memory }
 
-func fitnessOf(algorithm Algorithm, want resources, of *state.NodeResources, weight float64) fitness {
-	takes := powersOf(minus(resources{}, want), of)
+func fitnessOf(algorithm Algorithm, want resources, total *state.NodeResources, weight float64) fitness {
+	takes := powersOf(minus(resources{}, want), total)
 	weight /= 18
 	if algorithm == Spread { // 1 minus the bin packing score
 		return fitness{-2 * weight, takes.cpu * weight, takes.memory * weight}

@@ -366,10 +366,10 @@ func formatExplanation(e *state.Explanation) []string {
 	}
 	var out []string
 	for _, g := range e.Groups {
-		out = append(out, fmt.Sprintf("group %s: wanted %d, placed %d, unplaced %d; %d of %d nodes could take one more",
+		out = append(out, fmt.Sprintf("group %s: wanted %d, placed %d, unplaced %d; %d of %d nodes feasible",
 			g.TaskGroup, g.Wanted, g.Placed, g.Unplaced, g.NodesFeasible, g.NodesEvaluated))
 		if g.Delayed+g.GivenUp+g.Awaiting > 0 {
-			out = append(out, fmt.Sprintf("  %d tried again later, %d given up, %d wait for one that ends",
+			out = append(out, fmt.Sprintf("  %d delayed, %d out of attempts, %d awaiting a stop",
 				g.Delayed, g.GivenUp, g.Awaiting))
 		}
 		for _, w := range slices.Concat(g.Waits, g.Preempted) {
@@ -379,7 +379,7 @@ func formatExplanation(e *state.Explanation) []string {
 			out = append(out, fmt.Sprintf("  %d nodes: %s: %s", r.Nodes, r.Filter, r.Detail))
 		}
 		if g.NearestMiss != nil {
-			out = append(out, fmt.Sprintf("  nearest is %s: %s", g.NearestMiss.NodeName,
+			out = append(out, fmt.Sprintf("  closest fit %s: %s", g.NearestMiss.NodeName,
 				strings.Join(g.NearestMiss.Failed, "; ")))
 		}
 		for _, c := range g.Suggestions {
@@ -405,7 +405,7 @@ func formatPreference(w state.Wish) string {
 }
 
 func formatAllocExplanation(e *state.AllocExplanation) []string {
-	out := []string{fmt.Sprintf("%s by %s, %d of %d nodes could have it", e.Name, e.Algorithm, e.NodesFeasible,
+	out := []string{fmt.Sprintf("%s by %s, %d of %d nodes feasible", e.Name, e.Algorithm, e.NodesFeasible,
 		e.NodesEvaluated)}
 	for _, n := range append([]state.NodeScore{e.Chosen}, e.RunnersUp...) {
 		line := fmt.Sprintf("  %d. %s scores %v", n.Rank, n.NodeName, n.Score)
@@ -443,12 +443,12 @@ func formatNodeExplanation(e *state.NodeExplanation) []string {
 		if len(f.Failed) > 0 {
 			line += ": " + strings.Join(f.Failed, "; ")
 		} else if f.LimitedBy != "" {
-			line += ", then " + f.LimitedBy + " ends"
+			line += ", limited by " + f.LimitedBy
 		}
 		out = append(out, line)
 	}
 	if e.LeftOut > 0 {
-		out = append(out, fmt.Sprintf("  %d groups were not looked at", e.LeftOut))
+		out = append(out, fmt.Sprintf("  %d groups were skipped", e.LeftOut))
 	}
 	return out
 }

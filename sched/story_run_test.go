@@ -159,7 +159,7 @@ func (s *story) availability() string {
 				waiting++
 			}
 		}
-		line := fmt.Sprintf("%s: %d serve", j.ID, len(slots))
+		line := fmt.Sprintf("%s: %d healthy", j.ID, len(slots))
 		var by []string
 		for _, v := range slices.Sorted(maps.Keys(versions)) {
 			by = append(by, fmt.Sprintf("%d of version %d", versions[v], v))

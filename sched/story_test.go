@@ -221,7 +221,7 @@ func (s *story) reconcile(once bool) []string {
 				out = append(out, "nothing to do")
 			}
 			if wake != 0 {
-				out = append(out, fmt.Sprintf("look again in %s", time.Duration(wake-s.w.now)))
+				out = append(out, fmt.Sprintf("wake in %s", time.Duration(wake-s.w.now)))
 			}
 			return out
 		}
@@ -296,11 +296,12 @@ func (s *story) nodeLoss(verb string, args []string) []string {
 		w.must(cmd)
 	}
 	for _, p := range w.guard.View().Pools {
-		out = append(out, fmt.Sprintf("guard of pool %s: %s, %d of %d silent, %d waiting", p.Pool, p.State, p.Silent,
+		out = append(out, fmt.Sprintf("guard of pool %s: %s, %d of %d unreachable, %d waiting", p.Pool, p.State,
+			p.Silent,
 			p.Nodes, p.Waiting))
 	}
 	if wake != 0 {
-		out = append(out, fmt.Sprintf("look again in %s", time.Duration(wake-w.now)))
+		out = append(out, fmt.Sprintf("wake in %s", time.Duration(wake-w.now)))
 	}
 	return out
 }
@@ -315,14 +316,14 @@ func (s *story) garbage() []string {
 	var out []string
 	for _, id := range cmds[0].(state.CollectGarbage).Allocs {
 		a := before.Alloc(id)
-		out = append(out, fmt.Sprintf("allocation %s on %s goes", a.Name, a.NodeID))
+		out = append(out, fmt.Sprintf("allocation %s on %s is collected", a.Name, a.NodeID))
 	}
 	slices.Sort(out)
 	for _, k := range cmds[0].(state.CollectGarbage).Jobs {
-		out = append(out, fmt.Sprintf("job %s goes", k.ID))
+		out = append(out, fmt.Sprintf("job %s is collected", k.ID))
 	}
 	for _, id := range cmds[0].(state.CollectGarbage).Nodes {
-		out = append(out, fmt.Sprintf("node %s goes", id))
+		out = append(out, fmt.Sprintf("node %s is collected", id))
 	}
 	return append(out, fmt.Sprintf("collected %d allocations, %d jobs, %d nodes", r.Allocs, r.Jobs, r.Nodes))
 }

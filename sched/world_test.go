@@ -119,7 +119,7 @@ func (w *world) status(name, status string) {
 	w.t.Helper()
 	n := w.snap().Node(name)
 	w.must(state.SetNodeStatus{Term: w.term, Time: w.now, Changes: []state.NodeStatusChange{
-		{NodeID: name, Boot: n.Boot, Status: status, Description: "the story says so"},
+		{NodeID: name, Boot: n.Boot, Status: status, Description: "set by the test"},
 	}})
 }
 
@@ -338,7 +338,7 @@ func planLines(s *state.Snapshot, plan *state.ApplyPlan) []string {
 				line += fmt.Sprintf("stop %s on %s: %s", a.Name, a.NodeID, withoutIDs(s, r.Stop[c].Description))
 			}
 			if len(r.Beside) > 0 {
-				line += ", to follow the one on " + s.Alloc(r.Beside[c]).NodeID
+				line += ", replacing the allocation on " + s.Alloc(r.Beside[c]).NodeID
 			}
 			if len(r.Evict) > 0 {
 				line += formatVictims(s, r.Evict[c])
@@ -356,7 +356,7 @@ func planLines(s *state.Snapshot, plan *state.ApplyPlan) []string {
 		}
 	}
 	for _, c := range plan.Rollouts {
-		line := fmt.Sprintf("roll-out of job %s is %s", c.JobID, c.Rollout.Status)
+		line := fmt.Sprintf("rollout of job %s is %s", c.JobID, c.Rollout.Status)
 		if c.Rollout.Description != "" {
 			line += ": " + c.Rollout.Description
 		}
@@ -377,7 +377,7 @@ func planLines(s *state.Snapshot, plan *state.ApplyPlan) []string {
 
 func formatVictims(s *state.Snapshot, refs []state.StopRef) string {
 	if len(refs) == 0 {
-		return ", once what is ending there has ended"
+		return ", after the stopping allocations have stopped"
 	}
 	var names []string
 	for _, ref := range refs {

@@ -114,7 +114,7 @@ func (o *overview) checkServices(j *state.Job, counts *jobCounts) {
 // provides the service has no ready allocation.
 func (o *overview) checkService(subject state.Subject, row *state.ServiceName, down bool, since int64) {
 	offers := o.snap.Offers(row.Namespace, row.Name)
-	up := slices.ContainsFunc(offers, func(of state.Offer) bool { return of.Why == "" })
+	up := slices.ContainsFunc(offers, func(offer state.Offer) bool { return offer.Why == "" })
 	if !up && !down {
 		return // the group is still starting
 	}
@@ -143,7 +143,7 @@ func (o *overview) checkService(subject state.Subject, row *state.ServiceName, d
 	if up {
 		p.What = "a route has no endpoints"
 	}
-	if i := slices.IndexFunc(offers, func(of state.Offer) bool { return of.Why != "" }); i >= 0 {
+	if i := slices.IndexFunc(offers, func(offer state.Offer) bool { return offer.Why != "" }); i >= 0 {
 		p.Why = fmt.Sprintf("%s is not ready: %s", offers[i].Name, withPeriod(offers[i].Why))
 	}
 	if len(rules) > 0 {
