@@ -146,9 +146,9 @@ func (p *pass) planGroup(out *outcome, g *groupOutcome, view *state.PlanView) st
 // inPlaceAndLater returns the number of in-place updates, now or later, and the deferred replacements.
 func (g *groupOutcome) inPlaceAndLater() (inPlace int, later []request) {
 	updated := map[*state.Alloc]bool{}
-	for _, m := range g.replacements {
-		if m.inPlace {
-			updated[m.old] = true
+	for _, rep := range g.replacements {
+		if rep.inPlace {
+			updated[rep.old] = true
 		}
 	}
 	return len(updated), slices.DeleteFunc(slices.Clone(g.deferred), func(r request) bool {

@@ -229,7 +229,8 @@ func Room(snap *state.Snapshot, r *state.RoomAsk, now int64) *state.Room {
 		}
 		on := state.RoomOn{NodeID: n.node.ID, NodeName: n.node.Name}
 		on.Fit, on.LimitedBy = spec.remainingCapacity(n)
-		out.Fit, out.Nodes = out.Fit+on.Fit, append(out.Nodes, on)
+		out.Fit += on.Fit
+		out.Nodes = append(out.Nodes, on)
 	}
 	slices.SortStableFunc(out.Nodes, func(spec, b state.RoomOn) int { return cmp.Compare(b.Fit, spec.Fit) })
 	out.Nodes = out.Nodes[:min(len(out.Nodes), cmp.Or(r.MaxNodes, 20))]

@@ -192,8 +192,8 @@ func (r dataElsewhere) remedy(_ *groupSpec, nodes []*candidateNode) (string, int
 	case r.node.Eligibility != state.NodeEligible:
 		action = "enable scheduling on node " + r.node.Name
 	}
-	return action + ", which has the data; to start elsewhere without the data, purge the job and run it again",
-		len(nodes)
+	const alternative = ", which has the data; to start elsewhere without the data, purge the job and run it again"
+	return action + alternative, len(nodes)
 }
 
 // dataLocation identifies the node that has an allocation's data.

@@ -64,9 +64,10 @@ func newFleet(snap *state.Snapshot) *fleet {
 // withNodes returns a fleet of the given nodes, which must be in ID order. It shares its classes with f.
 func (f *fleet) withNodes(all []freeNode) *fleet {
 	next := &fleet{
-		nodes: make([]*fleetNode, len(all)), free: make([]freeResources, len(all)), positions: make(map[string]int,
-			len(all)),
-		classes: f.classes,
+		nodes:     make([]*fleetNode, len(all)),
+		free:      make([]freeResources, len(all)),
+		positions: make(map[string]int, len(all)),
+		classes:   f.classes,
 	}
 	for pos, v := range all {
 		next.nodes[pos] = v.fleetNode
@@ -194,8 +195,9 @@ func (f *fleet) computeNode(snap *state.Snapshot, n *state.Node, old *fleetNode)
 			flappingUntil: flapsUntil(n), overflow: overflow,
 		}
 	}
-	v.freeResources.class, v.schedulable, v.powers = int32(v.fleetNode.class), v.ready(), powersOf(v.available,
-		&n.Resources)
+	v.freeResources.class = int32(v.fleetNode.class)
+	v.schedulable = v.ready()
+	v.powers = powersOf(v.available, &n.Resources)
 	return v
 }
 

@@ -144,6 +144,8 @@ func (g poolGuard) admit(p *poolLiveness, lp *livenessPass, allowedAt int64) (po
 
 // updateHold starts or ends the hold on all evictions.
 func (g *poolGuard) updateHold(p *poolLiveness, lp *livenessPass, allowedAt int64) {
+	allowed := allowedAt > g.holdSince
+	expired := lp.now-g.holdSince >= int64(lp.opts.EvictionHold)
 	switch {
 	case g.slow:
 		return
@@ -152,8 +154,7 @@ func (g *poolGuard) updateHold(p *poolLiveness, lp *livenessPass, allowedAt int6
 			return
 		}
 		g.holdSince = lp.now
-	case allowedAt > g.holdSince, lp.now-g.holdSince >= int64(lp.opts.EvictionHold), slices.ContainsFunc(g.held,
-		p.isFresh):
+	case allowed || expired || slices.ContainsFunc(g.held, p.isFresh):
 		g.holdSince = 0
 		g.held = nil
 		g.slow = true

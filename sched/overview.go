@@ -172,7 +172,10 @@ func (o *overview) checkNodes() {
 			n.Ineligible++
 		}
 		h := o.snap.HeldOn(node.ID)
-		add := func(a *state.Amount, total, used int) { a.Total, a.Used = a.Total+total, a.Used+used }
+		add := func(a *state.Amount, total, used int) {
+			a.Total += total
+			a.Used += used
+		}
 		add(&capacity.CPU, node.Resources.CPU, h.CPU)
 		add(&capacity.MemoryMB, node.Resources.MemoryMB, h.MemoryMB)
 		add(&capacity.DiskMB, node.Resources.DiskMB, h.DiskMB)

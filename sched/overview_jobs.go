@@ -112,7 +112,7 @@ func (o *overview) countAllocs(j *state.Job) (counts jobCounts) {
 	return counts
 }
 
-// allocsByGroup returns the allocations of a job by group, and adds those that cannot stop to s.
+// allocsByGroup returns the allocations of a job by group, and adds those that cannot stop to counts.
 func (o *overview) allocsByGroup(j *state.Job, counts *jobCounts) map[string]*groupAllocs {
 	groups := map[string]*groupAllocs{}
 	for a := range o.snap.AllocsByJob(j.Namespace, j.ID) {
@@ -170,7 +170,7 @@ func (g *groupAllocs) add(a *state.Alloc) {
 	}
 }
 
-// countGroup adds one group to s.
+// countGroup adds one group to counts.
 func (o *overview) countGroup(j *state.Job, g *state.TaskGroup, allocs *groupAllocs, counts *jobCounts) {
 	placed := 0
 	before := *counts
@@ -210,7 +210,7 @@ func (o *overview) withoutAbandoned(j *state.Job, slot slotAllocs) slotAllocs {
 	return slotAllocs{newest: slot.older}
 }
 
-// countSlot adds one slot to s. While an allocation is being replaced, the slot is ready if the old one is.
+// countSlot adds one slot to counts. While an allocation is being replaced, the slot is ready if the old one is.
 func (o *overview) countSlot(slot slotAllocs, counts *jobCounts) {
 	a := slot.newest
 	c := o.condition(a, o.status(a))
@@ -237,7 +237,7 @@ func (o *overview) countSlot(slot slotAllocs, counts *jobCounts) {
 	counts.recordProblem(a, c)
 }
 
-// countMissing adds a group's desired allocations that do not exist to s.
+// countMissing adds a group's desired allocations that do not exist to counts.
 func (o *overview) countMissing(j *state.Job, g *state.TaskGroup, allocs *groupAllocs, placed int, counts *jobCounts) {
 	unplaced, since := 0, max(j.SubmitTime, allocs.changed)
 	if j.Blocked != nil {
@@ -291,6 +291,6 @@ func (o *overview) allCurrent(j *state.Job) bool {
 	counts := o.countAllocs(j)
 	d := jobDiff{snap: o.snap, job: j, equivalentCache: map[versionPair]bool{}}
 	outdated := func(a *state.Alloc) bool { return a.IsToRun() && !d.runsVersion(a, j) }
-	return counts.ready == counts.wanted && !slices.ContainsFunc(slices.Collect(o.snap.AllocsByJob(j.Namespace, j.ID)),
-		outdated)
+	allocs := slices.Collect(o.snap.AllocsByJob(j.Namespace, j.ID))
+	return counts.ready == counts.wanted && !slices.ContainsFunc(allocs, outdated)
 }

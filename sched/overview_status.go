@@ -26,12 +26,12 @@ func (o *overview) jobStatus(j *state.Job) state.Standing {
 	case j.StartsRuns():
 		return state.StandingScheduled
 	}
-	change := o.rolloutStatus(j)
-	if _, settled := o.allReady(j); settled || change == state.StandingFailing {
-		return change
+	byRollout := o.rolloutStatus(j)
+	if _, settled := o.allReady(j); settled || byRollout == state.StandingFailing {
+		return byRollout
 	}
 	counts := o.countAllocs(j)
-	return counts.jobStatus(j, change, o.isLatestRun(j))
+	return counts.jobStatus(j, byRollout, o.isLatestRun(j))
 }
 
 // jobStatus derives a job's status from its allocations. byRollout is the status derived from its deployment.

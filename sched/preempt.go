@@ -238,26 +238,26 @@ func (pr *preemptor) markStopped(a *state.Alloc) {
 	if pos < 0 || pr.nodes[pos] == nil {
 		return
 	}
-	t := pr.nodes[pos]
-	t.live = slices.DeleteFunc(t.live, func(o nodeAlloc) bool { return o.alloc == a })
-	t.stopping = append(t.stopping, a)
-	t.freeing = plus(t.freeing, allocResources(&a.Resources))
+	allocs := pr.nodes[pos]
+	allocs.live = slices.DeleteFunc(allocs.live, func(o nodeAlloc) bool { return o.alloc == a })
+	allocs.stopping = append(allocs.stopping, a)
+	allocs.freeing = plus(allocs.freeing, allocResources(&a.Resources))
 }
 
 // allocsOn returns the allocations on a node, and loads them if necessary.
 func (pr *preemptor) allocsOn(pos int) *nodeAllocs {
-	if t := pr.nodes[pos]; t != nil {
-		return t
+	if allocs := pr.nodes[pos]; allocs != nil {
+		return allocs
 	}
-	t := &nodeAllocs{}
-	pr.nodes[pos] = t
+	allocs := &nodeAllocs{}
+	pr.nodes[pos] = allocs
 	for a := range pr.snap.AllocsByNode(pr.fleet.nodes[pos].node.ID) {
 		if !a.TerminalClient() {
-			t.add(nodeAlloc{a, pr.costOf(a)}, pr.stopped)
+			allocs.add(nodeAlloc{a, pr.costOf(a)}, pr.stopped)
 		}
 	}
-	slices.SortStableFunc(t.live, func(a, b nodeAlloc) int { return a.priority - b.priority })
-	return t
+	slices.SortStableFunc(allocs.live, func(a, b nodeAlloc) int { return a.priority - b.priority })
+	return allocs
 }
 
 // loadAll loads all nodes job by job. This is several times faster than node by node, because a job's rows are
@@ -336,17 +336,17 @@ func (pr *preemptor) costOf(a *state.Alloc) *allocCost {
 
 // preemptible returns the allocations on a node that the group may evict.
 func (pr *preemptor) preemptible(spec *groupSpec, pos int) []nodeAlloc {
-	most, known := pr.maxPriority[spec.job]
+	limit, known := pr.maxPriority[spec.job]
 	if !known { // use the job's current priority, even for an older version
-		most = spec.job.Priority - state.PreemptionLead
+		limit = spec.job.Priority - state.PreemptionLead
 		if j := pr.snap.Job(spec.job.Namespace, spec.job.ID); j != nil {
-			most = j.Priority - state.PreemptionLead
+			limit = j.Priority - state.PreemptionLead
 		}
-		pr.maxPriority[spec.job] = most
+		pr.maxPriority[spec.job] = limit
 	}
 	live := pr.allocsOn(pos).live
 	for i, o := range live {
-		if o.priority > most {
+		if o.priority > limit {
 			return live[:i]
 		}
 	}
@@ -362,12 +362,12 @@ func (pr *preemptor) afterEviction(s *search, pos int, evicted []*state.Alloc) *
 // pass has reserved on the node.
 func (pr *preemptor) simulateEviction(after candidateNode, spec *groupSpec, evicted []*state.Alloc,
 	held reservations) *candidateNode {
-	t := pr.allocsOn(after.pos)
-	after.available = plus(after.available, t.freeing)
+	allocs := pr.allocsOn(after.pos)
+	after.available = plus(after.available, allocs.freeing)
 	for _, o := range evicted {
 		after.available = plus(after.available, allocResources(&o.Resources))
 	}
-	after.stopped = slices.Concat(t.stopping, evicted)
+	after.stopped = slices.Concat(allocs.stopping, evicted)
 	if named := len(spec.staticPorts) + spec.dynamicPorts + spec.cores + len(spec.devices); named == 0 ||
 		len(after.stopped) == 0 {
 		return &after
@@ -375,7 +375,7 @@ func (pr *preemptor) simulateEviction(after candidateNode, spec *groupSpec, evic
 	// A port, core or device may be reserved for one allocation while another still holds it.
 	total := &after.node.Resources
 	held.ports = append(held.ports, total.ReservedPorts...)
-	for _, o := range t.live {
+	for _, o := range allocs.live {
 		if !slices.Contains(evicted, o.alloc) {
 			held.add(reservations{portsOf(o.alloc), coresAndDevicesOf(&o.alloc.Resources)})
 		}

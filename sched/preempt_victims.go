@@ -69,7 +69,7 @@ func (pr *preemptor) lowerBounds(s *search, r *request) (out []lowerBound) {
 }
 
 // lowerBoundOn computes a node's bound from its resources and static ports. It reports false if they rule the node out.
-func (pr *preemptor) lowerBoundOn(s *search, pos int) (l lowerBound, good bool) {
+func (pr *preemptor) lowerBoundOn(s *search, pos int) (l lowerBound, possible bool) {
 	if !s.eligible(pos) || s.fleet.nodes[pos].node.Level < 3 || s.hasHold(pos) {
 		return l, false
 	}
@@ -139,9 +139,13 @@ func (a *nodeAlloc) holdsPort(ports []int) bool {
 // chooseVictims returns the best victims on one node, or nil if no set suffices.
 func (pr *preemptor) chooseVictims(s *search, l lowerBound) *victims {
 	preemptible := pr.preemptible(s.spec, l.pos)
+	sameRound := func(i int) bool {
+		priority := preemptible[i].priority
+		return priority <= l.maxPriority || i > 0 && priority == preemptible[i-1].priority
+	}
 	for n := 0; ; n++ {
-		for n < len(preemptible) && (preemptible[n].priority <= l.maxPriority ||
-			n > 0 && preemptible[n].priority == preemptible[n-1].priority) {
+		// Consider one more priority level in each round.
+		for n < len(preemptible) && sameRound(n) {
 			n++
 		}
 		if pr.suffices(s, l.pos, preemptible[:n]) {
@@ -246,8 +250,8 @@ func (vs *victimSearch) current(freed resources) *victims {
 	}
 	excess := deficit(freed, vs.deficit)
 	total := &vs.search.fleet.nodes[vs.pos].node.Resources
-	out.excess = fraction(excess.CPU, total.CPU) + fraction(excess.MemoryMB, total.MemoryMB) + fraction(excess.DiskMB,
-		total.DiskMB)
+	out.excess = fraction(excess.CPU, total.CPU) + fraction(excess.MemoryMB, total.MemoryMB) +
+		fraction(excess.DiskMB, total.DiskMB)
 	return out
 }
 
@@ -278,14 +282,14 @@ func (c Cursor) changedNodes(snap *state.Snapshot, applied bool, f *fleet) map[i
 }
 
 // eachPreempting calls yield with each waiting job that could be placed on one of the nodes by preemption.
-func (q requeueSet) eachPreempting(pr *preemptor, places map[int]bool, now int64, yield func(state.JobKey)) {
-	nodes := slices.Sorted(maps.Keys(places))
+func (q requeueSet) eachPreempting(pr *preemptor, positions map[int]bool, now int64, yield func(state.JobKey)) {
+	nodes := slices.Sorted(maps.Keys(positions))
 	q.preempting.Scan(func(k state.JobKey) bool {
-		m := q.get(k)
-		for _, w := range m.unplaced {
+		entry := q.get(k)
+		for _, blocked := range entry.unplaced {
 			if slices.ContainsFunc(nodes, func(pos int) bool {
-				home := !m.system || slices.Contains(w.nodes, pr.fleet.nodes[pos].node.ID)
-				return home && pr.wouldFit(w.spec, pos, now)
+				allowed := !entry.system || slices.Contains(blocked.nodes, pr.fleet.nodes[pos].node.ID)
+				return allowed && pr.wouldFit(blocked.spec, pos, now)
 			}) {
 				yield(k)
 				return true
@@ -301,8 +305,8 @@ func (pr *preemptor) wouldFit(spec *groupSpec, pos int, now int64) bool {
 	if !n.ready() || n.node.Level < 3 {
 		return false
 	}
-	t := pr.allocsOn(pos)
-	available, preemptible := plus(n.available, t.freeing), pr.preemptible(spec, pos)
+	allocs := pr.allocsOn(pos)
+	available, preemptible := plus(n.available, allocs.freeing), pr.preemptible(spec, pos)
 	for _, o := range preemptible {
 		available = plus(available, o.resources)
 	}

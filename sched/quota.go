@@ -244,7 +244,7 @@ func (p *pass) freeQuotaForCanary(out *outcome, g *groupOutcome, r request) bool
 
 // isReplacing reports whether the pass may stop an allocation for a reason other than a canary.
 func (g *groupDiff) isReplacing(a *state.Alloc) bool {
-	return slices.ContainsFunc(g.replacements, func(m replacement) bool { return m.old == a }) ||
+	return slices.ContainsFunc(g.replacements, func(rep replacement) bool { return rep.old == a }) ||
 		slices.ContainsFunc(g.requests, func(r request) bool { return r.stop == a })
 }
 
@@ -267,8 +267,8 @@ func (g *groupOutcome) waitsForQuota(spec *groupSpec) bool {
 	replaces := func(r request) bool {
 		return r.kind != requestMissing || r.canary || cmp.Or(r.stopping, r.alongside) != nil
 	}
-	return len(g.awaitingStop) == 0 && g.search.layout.quota.exhausted(spec, nil) && !slices.ContainsFunc(g.unplaced,
-		replaces)
+	return len(g.awaitingStop) == 0 && g.search.layout.quota.exhausted(spec, nil) &&
+		!slices.ContainsFunc(g.unplaced, replaces)
 }
 
 // surplus returns the allocations of a job that count against its quota, are stopping, and will not be replaced.

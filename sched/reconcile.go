@@ -27,12 +27,12 @@ func Reconcile(snap *state.Snapshot, cur Cursor, now int64) (cmds []state.Comman
 		capacity: newCapacity(next.fleet, now), builder: &planBuilder{maxAllocs: opts.PlanCopies},
 	}
 	p.capacity.ingress = sync.OnceValue(snap.IngressPorts)
-	cut := p.run(jobs, next.requeue)
+	truncated := p.run(jobs, next.requeue)
 	wake = next.requeue.wake()
 	if p.builder.empty() {
 		return nil, next, wake
 	}
-	if cut {
+	if truncated {
 		wake = now
 	}
 	plan := p.builder.plan
@@ -295,9 +295,7 @@ func (p *pass) handleUnplaced(out *outcome, g *groupOutcome, left []request) {
 		case r.kind == requestMissing && r.stopping != nil && g.canWaitFor(r.spec, r.stopping, p.salt):
 			g.awaitingStop = append(g.awaitingStop, r)
 		case r.canary && p.freeQuotaForCanary(out, g, r):
-		case r.kind == requestOutdated && p.stopHelps(g, &replacement{slot: &slot{index: r.index}, old: r.stop,
-			to: r.spec},
-			r.spec.exclusive):
+		case r.kind == requestOutdated && p.stopHelps(g, r.replacement(), r.spec.exclusive):
 			g.stopFirst = append(g.stopFirst, r)
 			p.builder.stop(out.diff.job, []stop{{r.stop, r.description}})
 		case r.kind == requestOutdated && p.awaitsSurplus(out, g, r, r.stop):
@@ -308,6 +306,11 @@ func (p *pass) handleUnplaced(out *outcome, g *groupOutcome, left []request) {
 			g.unplaced = append(g.unplaced, r)
 		}
 	}
+}
+
+// replacement returns the replacement that a request of kind requestOutdated performs.
+func (r *request) replacement() *replacement {
+	return &replacement{slot: &slot{index: r.index}, old: r.stop, to: r.spec}
 }
 
 // canWaitFor reports whether a new allocation fits once a stopping one has freed its resources or its quota.

@@ -8,20 +8,20 @@ import (
 
 // requeueEntry returns when to evaluate the job again. changed is set if the job needs more than the current plan.
 func (o *outcome) requeueEntry(changed bool) requeueEntry {
-	m := requeueEntry{
+	entry := requeueEntry{
 		due: o.diff.due, unplaced: o.blockedGroups(), awaited: o.dependencies(),
 		system: !o.diff.job.Stop && state.OnEveryNode(o.diff.job.Type),
 	}
-	if len(m.unplaced) > 0 {
-		m.awaited = append(m.awaited, o.layout.writerJobs()...)
+	if len(entry.unplaced) > 0 {
+		entry.awaited = append(entry.awaited, o.layout.writerJobs()...)
 	}
 	if q := o.layout.quota; q != nil && o.blocked() {
-		m.awaited = append(m.awaited, quotaKey(q.quota))
+		entry.awaited = append(entry.awaited, quotaKey(q.quota))
 	}
-	m.rolling, m.minHealthy = o.rolloutWait()
+	entry.rolling, entry.minHealthy = o.rolloutWait()
 	// A system job's rollout also completes if other jobs take the resources that it is waiting for.
-	m.pending = !o.complete || o.waitsForStop() || o.diff.awaitsDrain || changed || m.system && m.rolling
-	return m
+	entry.pending = !o.complete || o.waitsForStop() || o.diff.awaitsDrain || changed || entry.system && entry.rolling
+	return entry
 }
 
 // outcome is the result of a pass for one job.
@@ -110,23 +110,23 @@ func (o *outcome) converges() bool {
 
 // rolloutWait reports whether the next step of a rollout is waiting for allocations to become healthy. It also returns
 // how many of the job's allocations must be healthy before that step, or 0 if unknown.
-func (o *outcome) rolloutWait() (rolls bool, serving int) {
+func (o *outcome) rolloutWait() (waiting bool, minHealthy int) {
 	ro := o.diff.job.Rollout
-	watched := ro != nil && !ro.Ended() || o.diff.mayRecover()
+	active := ro != nil && !ro.Ended() || o.diff.mayRecover()
 	busy := !o.complete || o.diff.rollout != nil
 	for i := range o.groups {
 		g := &o.groups[i]
 		busy = busy || len(g.deferred)+g.surge+len(g.replacements) > 0 || g.hasNewVersion() || g.rollout.Canarying() ||
 			g.inRollout && g.spec.group.Update.ProgressDeadline == 0
 		if g.inRollout {
-			serving += len(g.slots)
+			minHealthy += len(g.slots)
 		}
 	}
-	if busy || !watched {
+	if busy || !active {
 		return busy, 0
 	}
 	if len(o.diff.unreachable) > 0 { // they cannot be healthy until their nodes are reachable
 		return true, 0
 	}
-	return true, serving
+	return true, minHealthy
 }

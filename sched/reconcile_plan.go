@@ -199,8 +199,8 @@ func byShape(a, b placement) int {
 // a single record if atomic is set. Preempting placements are added separately from others, unless atomic is set, and
 // keep their order, because the victims of each depend on the resources that the previous ones took.
 func (b *planBuilder) place(f *fleet, job *state.Job, spec *groupSpec, placed []placement, atomic bool) {
-	clears := slices.ContainsFunc(placed, func(r placement) bool { return r.preempts })
-	if !atomic && !clears && !slices.IsSortedFunc(placed, byShape) {
+	preempts := slices.ContainsFunc(placed, func(r placement) bool { return r.preempts })
+	if !atomic && !preempts && !slices.IsSortedFunc(placed, byShape) {
 		placed = slices.SortedStableFunc(slices.Values(placed), byShape)
 	}
 	for len(placed) > 0 {
@@ -212,7 +212,7 @@ func (b *planBuilder) place(f *fleet, job *state.Job, spec *groupSpec, placed []
 		} else if i := slices.IndexFunc(placed, func(r placement) bool { return r.shape() != want }); i > 0 {
 			n = i
 		}
-		want.preempts = clears
+		want.preempts = preempts
 		b.placeRecord(f, job, spec, placed[:n], want, atomic)
 		placed = placed[n:]
 	}

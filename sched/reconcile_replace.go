@@ -19,9 +19,9 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 		if p.builder.admit(rep.to, []request{rep.request}) == 0 {
 			return false
 		}
-		surge, strictSurge, down := g.limits(rep)
+		surge, strictSurge, maxUnavailable := g.limits(rep)
 		if rep.inPlace {
-			p.updateInPlace(out, g, rep, down)
+			p.updateInPlace(out, g, rep, maxUnavailable)
 			continue
 		}
 		if g.surge < surge && !full[rep.to] {
@@ -31,10 +31,10 @@ func (p *pass) replace(out *outcome, g *groupOutcome) (complete bool) {
 			full[rep.to] = true
 		}
 		if g.surge >= surge {
-			down -= surge // these replacements are already in progress and start first
+			maxUnavailable -= surge // these replacements are already in progress and start first
 		}
-		p.stopFirst(out, g, rep, stopTerms{surge: surge, maxUnavailable: down, strictSurge: strictSurge,
-			full: full[rep.to]})
+		terms := stopTerms{surge: surge, maxUnavailable: maxUnavailable, strictSurge: strictSurge, full: full[rep.to]}
+		p.stopFirst(out, g, rep, terms)
 	}
 	return true
 }
@@ -101,16 +101,16 @@ type stopTerms struct {
 // stopFirst stops an allocation before its replacement is placed, if the budget allows it and the replacement then
 // fits.
 func (p *pass) stopFirst(out *outcome, g *groupOutcome, rep *replacement, t stopTerms) {
-	serves := rep.needsBudget(out.diff, rep.old)
+	hasTraffic := rep.needsBudget(out.diff, rep.old)
 	if t.strictSurge && out.layout.quota.blocks(rep.to, rep.old) { // otherwise the deployment would never finish
 		t.strictSurge = false
 	}
 	switch {
-	case serves && t.surge > 0 && g.stopping: // resources may become free shortly
+	case hasTraffic && t.surge > 0 && g.stopping: // resources may become free shortly
 		g.deferred = append(g.deferred, rep.request)
 	case !g.mayStop(out.diff, rep.slot, rep.old, t.maxUnavailable):
 		g.deferred = append(g.deferred, rep.request)
-	case serves && t.strictSurge && !rep.old.Migrate, !p.stopHelps(g, rep, t.surge == 0):
+	case hasTraffic && t.strictSurge && !rep.old.Migrate, !p.stopHelps(g, rep, t.surge == 0):
 		if (t.surge == 0 || t.full) && !p.awaitsSurplus(out, g, rep.request, rep.old) {
 			g.unplaced = append(g.unplaced, rep.request)
 		} else {

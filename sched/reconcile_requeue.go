@@ -120,11 +120,11 @@ func (d demand) version() uint64 {
 }
 
 func demandOf(key state.JobKey, spec *groupSpec) demand {
-	w := demand{terms: spec.terms, res: spec.res, key: key, spec: spec}
+	d := demand{terms: spec.terms, res: spec.res, key: key, spec: spec}
 	if spec.cpuPerNode {
-		w.res = resources{}
+		d.res = resources{}
 	}
-	return w
+	return d
 }
 
 // skipPast reports whether the demand exceeds largest in some resource. If so, it returns the pivot that skips all
@@ -200,11 +200,11 @@ func (q requeueSet) index(key state.JobKey, entry requeueEntry, add bool) {
 	if entry.preempts && len(entry.unplaced) > 0 {
 		setMember(q.preempting, key, add)
 	}
-	for _, w := range entry.unplaced {
+	for _, blocked := range entry.unplaced {
 		if !entry.system { // system allocations wait for specific nodes
-			setMember(q.demands, demandOf(key, w.spec), add)
+			setMember(q.demands, demandOf(key, blocked.spec), add)
 		}
-		for _, id := range w.nodes {
+		for _, id := range blocked.nodes {
 			setMember(q.nodeWaits, nodeWait{id, key}, add)
 		}
 	}
@@ -275,18 +275,18 @@ func (q requeueSet) eachFitting(nodes []*candidateNode, yield func(state.JobKey)
 	var largest resources         // largest free amounts among them
 	for from, more := (demand{}), true; more; {
 		more = false
-		q.demands.Ascend(from, func(w demand) bool {
-			if !started || w.terms != terms {
-				terms = w.terms
+		q.demands.Ascend(from, func(d demand) bool {
+			if !started || d.terms != terms {
+				terms = d.terms
 				started = true
-				matching = matchingNodes(w.spec, nodes)
+				matching = matchingNodes(d.spec, nodes)
 				largest = maxFree(matching)
 			}
-			if from, more = w.skipPast(largest); more {
+			if from, more = d.skipPast(largest); more {
 				return false
 			}
-			if slices.ContainsFunc(matching, func(n *candidateNode) bool { return w.spec.fits(n) }) {
-				yield(w.key)
+			if slices.ContainsFunc(matching, func(n *candidateNode) bool { return d.spec.fits(n) }) {
+				yield(d.key)
 			}
 			return true
 		})

@@ -29,18 +29,18 @@ func (g *groupDiff) handleDisconnected(d *jobDiff, s *slot, a *state.Alloc) bool
 		s.disconnected = append(s.disconnected, a)
 		return true
 	}
-	holds := !rule.Replace && !a.Migrate
+	keep := !rule.Replace && !a.Migrate
 	if rule.StopOnClientAfter > 0 {
-		evicted := n.StatusUpdatedAt + int64(rule.StopOnClientAfter+cutOffGrace)
-		if evicted > d.now {
-			holds, d.due = true, earlier(d.due, evicted) // it may still be running
+		stoppedBy := n.StatusUpdatedAt + int64(rule.StopOnClientAfter+cutOffGrace)
+		if stoppedBy > d.now {
+			keep, d.due = true, earlier(d.due, stoppedBy) // it may still be running
 		}
 	}
-	if holds {
+	if keep {
 		d.markUnreachable(a)
 		s.live = append(s.live, a)
 	}
-	return holds
+	return keep
 }
 
 func (d *jobDiff) markUnreachable(a *state.Alloc) {

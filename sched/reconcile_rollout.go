@@ -178,16 +178,17 @@ func (g *groupDiff) progress(d *jobDiff) (progress groupProgress) {
 	progress.done = true
 	for i := range g.slots {
 		sl := &g.slots[i]
-		good, tried := false, false
+		healthy, tried := false, false
 		for _, a := range sl.live {
-			good, tried = progress.observe(d, a) || good, tried || d.runsVersion(a, d.job)
+			healthy = progress.observe(d, a) || healthy
+			tried = tried || d.runsVersion(a, d.job)
 		}
-		if good {
+		if healthy {
 			progress.healthy++
 		} else if !tried && d.failedWith(sl, d.job) {
 			progress.failed, progress.nonCanaryFailed = sl.terminal, true
 		}
-		progress.done = progress.done && good && len(sl.live) == 1
+		progress.done = progress.done && healthy && len(sl.live) == 1
 		progress.observeCanary(d, g, sl)
 	}
 	if g.system != nil && g.rollout.Canarying() {

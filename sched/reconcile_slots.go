@@ -42,16 +42,18 @@ func (g *groupDiff) reconcileSlots(d *jobDiff) {
 
 // addReplacement schedules the replacement of an allocation that is outdated or must leave its node.
 func (g *groupDiff) addReplacement(d *jobDiff, s *slot, old *state.Alloc, to *groupSpec) {
-	m := replacement{slot: s, old: old, to: to, reason: d.migrationReason(old, to), outdated: !d.runsVersion(old,
-		to.job)}
-	if m.migrates = m.reason != ""; !m.migrates {
-		m.reason = replacedBy(to.job)
+	rep := replacement{
+		slot: s, old: old, to: to,
+		reason: d.migrationReason(old, to), outdated: !d.runsVersion(old, to.job),
 	}
-	m.inPlace = m.outdated && !m.migrates && d.sameTasks(old, to.job)
-	m.advances = g.rollingIn(s) && m.outdated && !g.isInFlight(d, s)
-	m.request = request{index: s.index, spec: to, kind: requestSurge, alongside: old, description: m.reason}
-	if m.inPlace || !d.failedWith(s, to.job) || g.reschedule(d, &m.request, s.terminal) {
-		g.replacements = append(g.replacements, m)
+	if rep.migrates = rep.reason != ""; !rep.migrates {
+		rep.reason = replacedBy(to.job)
+	}
+	rep.inPlace = rep.outdated && !rep.migrates && d.sameTasks(old, to.job)
+	rep.advances = g.rollingIn(s) && rep.outdated && !g.isInFlight(d, s)
+	rep.request = request{index: s.index, spec: to, kind: requestSurge, alongside: old, description: rep.reason}
+	if rep.inPlace || !d.failedWith(s, to.job) || g.reschedule(d, &rep.request, s.terminal) {
+		g.replacements = append(g.replacements, rep)
 	}
 }
 
@@ -119,16 +121,16 @@ func (g *groupDiff) enforceDrainDeadlines(d *jobDiff) {
 
 // reconcileCanaries maintains the desired number of canaries. Canaries are exempt from the disruption budget.
 func (g *groupDiff) reconcileCanaries(d *jobDiff) {
-	wanted := 0
+	desired := 0
 	if g.rollout.Canarying() && (g.status == state.RolloutRunning || g.status == state.RolloutPaused) {
-		wanted = g.rollout.Canaries
+		desired = g.rollout.Canaries
 	}
 	for i := range g.slots {
 		s := &g.slots[i]
 		if c := s.canary; c != nil {
 			reason := ""
 			switch {
-			case i >= wanted || !d.runsVersion(c, d.job):
+			case i >= desired || !d.runsVersion(c, d.job):
 				reason = "no longer a canary"
 			case !d.unreachable[c]:
 				reason = d.migrationReason(c, g.spec)
@@ -141,9 +143,9 @@ func (g *groupDiff) reconcileCanaries(d *jobDiff) {
 			s.canary = nil
 		}
 		switch {
-		case i < wanted && g.status == state.RolloutRunning:
+		case i < desired && g.status == state.RolloutRunning:
 			g.addRequest(d, request{index: i, spec: g.spec, canary: true}, s.terminalCanary)
-		case i >= wanted && s.terminalCanary != nil:
+		case i >= desired && s.terminalCanary != nil:
 			d.stops = append(d.stops, stop{s.terminalCanary, "no longer a canary"})
 		}
 	}
@@ -233,8 +235,8 @@ func (g *groupDiff) fillSlot(d *jobDiff, s *slot, to *groupSpec) {
 		}
 	}
 	first := !s.hadStop && s.awaited == nil
-	g.addRequest(d, request{index: s.index, spec: to, first: first, stopping: s.stopping, alongside: s.awaited},
-		s.terminal)
+	r := request{index: s.index, spec: to, first: first, stopping: s.stopping, alongside: s.awaited}
+	g.addRequest(d, r, s.terminal)
 }
 
 // addRequest requests a placement for a slot whose last allocation, if any, has exited or was lost with its node.

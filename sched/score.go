@@ -12,9 +12,10 @@ import (
 
 // scorers rank the feasible nodes. A node's score is the mean of the scorers that apply to the group, each normally
 // from -1 (worst) to 1. The same scorers apply to all nodes, so the sum gives the same order as the mean.
-var scorers = []scorer{fitScorer{}, antiAffinityScorer{}, affinityScorer{}, spreadScorer{}, deviceScorer{},
-	penaltyScorer{},
-	stickyScorer{}, flappingScorer{}}
+var scorers = []scorer{
+	fitScorer{}, antiAffinityScorer{}, affinityScorer{}, spreadScorer{}, deviceScorer{}, penaltyScorer{},
+	stickyScorer{}, flappingScorer{},
+}
 
 // scorer rates a node for one more allocation.
 type scorer interface {
