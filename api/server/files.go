@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -213,4 +214,33 @@ func unpackFiles(c *call) error {
 		return err
 	}
 	return c.reply(api.WriteResponse{})
+}
+
+// pieces sends a stream piece by piece: plain, or in the JSON frames that Nomad's clients read.
+type pieces struct {
+	w     io.Writer
+	plain bool
+}
+
+func (s pieces) emit(f api.StreamFrame) error {
+	data := f.Data
+	if !s.plain {
+		var err error
+		if data, err = json.Marshal(f); err != nil {
+			return err
+		}
+	}
+	if len(data) == 0 {
+		return nil
+	}
+	_, err := s.w.Write(data)
+	return err
+}
+
+// contentType is that of a stream of text.
+func (s pieces) contentType() string {
+	if s.plain {
+		return "text/plain; charset=utf-8"
+	}
+	return "application/json"
 }
