@@ -13,6 +13,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/api/acl"
+	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/state"
 )
@@ -78,7 +79,7 @@ func noPolicy(snap *state.Snapshot, name string) *api.Error {
 	for _, p := range acl.BuiltIn() {
 		names = append(names, p.Name)
 	}
-	next := cmp.Or(didYouMean(nearest.Name(name, names)),
+	next := cmp.Or(fields.DidYouMean(nearest.Name(name, names)),
 		"list them with `drover acl policy list` or GET /v1/acl/policies")
 	return api.NewError(api.CodeNotFound, next, "there is no policy %s", name)
 }

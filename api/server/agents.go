@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -235,7 +236,7 @@ func profiles() []string {
 func readProfile(c *call) error {
 	name := c.id()
 	if !slices.Contains(profiles(), name) {
-		return api.NewError(api.CodeNotFound, didYouMean(nearest.Name(name, profiles())),
+		return api.NewError(api.CodeNotFound, fields.DidYouMean(nearest.Name(name, profiles())),
 			"there is no profile %q; there are %s", name, quoted(profiles()))
 	}
 	p := parser{values: c.query}

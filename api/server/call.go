@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
 )
 
@@ -81,7 +82,7 @@ func (c *call) parseQuery() error {
 		if ignored, refused := c.ignores(foreignParameters(), name, values.Get(name)); refused != nil {
 			return refused
 		} else if !ignored {
-			return api.NewError(api.CodeInvalid, didYouMean(nearest.Name(name, known)),
+			return api.NewError(api.CodeInvalid, fields.DidYouMean(nearest.Name(name, known)),
 				"%s %s has no parameter %q", c.rt.Method, c.rt.Path, name)
 		}
 		delete(values, name)

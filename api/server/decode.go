@@ -2,7 +2,6 @@ package server
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -10,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
 )
 
@@ -83,7 +83,7 @@ func badBody(err error, t reflect.Type) *api.Error {
 	// encoding/json has no type for this error.
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		name = strings.Trim(name, `"`)
-		return api.NewError(api.CodeInvalid, didYouMean(nearest.Name(name, fieldNames(t))),
+		return api.NewError(api.CodeInvalid, fields.DidYouMean(nearest.Name(name, fields.Names(t))),
 			"the body has an unknown field %q", name)
 	}
 	return api.NewError(api.CodeInvalid, "", "decode the body: %s", err)
@@ -94,37 +94,4 @@ func orValue(field string) string {
 		return "value"
 	}
 	return "field " + field
-}
-
-// didYouMean makes a hint of a name.
-func didYouMean(name string) string {
-	if name == "" {
-		return ""
-	}
-	return "did you mean " + name + "?"
-}
-
-// fieldNames are the JSON names of the fields of a struct and its inner structs.
-func fieldNames(t reflect.Type) []string {
-	seen := map[reflect.Type]bool{}
-	var names []string
-	var walk func(t reflect.Type)
-	walk = func(t reflect.Type) {
-		for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice || t.Kind() == reflect.Map {
-			t = t.Elem()
-		}
-		if t.Kind() != reflect.Struct || seen[t] {
-			return
-		}
-		seen[t] = true
-		for f := range t.Fields() {
-			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-			if f.IsExported() && name != "-" {
-				names = append(names, cmp.Or(name, f.Name))
-				walk(f.Type)
-			}
-		}
-	}
-	walk(t)
-	return names
 }

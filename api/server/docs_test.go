@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/openapi"
 )
 
 const routesPage = "../../docs/reference/routes.md"
@@ -68,7 +69,7 @@ func routeTable() string {
 			scope = string(r.Peer)
 		}
 		fmt.Fprintf(&b, "| %s `%s` | %s | `%s` | %s | %s | %s |\n",
-			r.Method, r.Path, r.Doc, r.Capability, scope, answeredBy()[r.Where], strings.Join(kind, " "))
+			r.Method, r.Path, r.Doc, r.Capability, scope, openapi.ServedBy()[r.Where], strings.Join(kind, " "))
 	}
 	return b.String()
 }

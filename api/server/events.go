@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
@@ -251,7 +252,7 @@ func newEventFilter(may grant, namespace string, topics []string) (eventFilter, 
 	for _, t := range topics {
 		topic, key, _ := strings.Cut(t, ":")
 		if topic != "*" && !slices.Contains(known, topic) {
-			next := didYouMean(nearest.Name(topic, known))
+			next := fields.DidYouMean(nearest.Name(topic, known))
 			return f, api.NewError(api.CodeInvalid, cmp.Or(next, "the topics are "+strings.Join(known, ", ")),
 				"there is no topic %q", topic)
 		}

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/listing"
 	"github.com/drover-io/drover/state"
 )
 
@@ -89,15 +89,15 @@ func TestFilterSaysWhereItIsWrong(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		deep := `any TaskGroups as a { any TaskGroups as b { any TaskGroups as c { c.Name == "x" } } }`
 		for filter, want := range map[string]string{
-			`Status = "running"`:                      `at character 8: "= \"running\""`,
-			`Status ==`:                               `ends too early`,
-			`Statu == "running"`:                      "did you mean Status?",
-			`Meta.team.x == "a"`:                      "a string has no fields",
-			`TaskGroups.0.Nam == "a"`:                 "did you mean Name?",
-			`Priority == "high"`:                      "cannot apply",
-			`ID matches "("`:                          "is not a regular expression",
-			`ID matches "` + strings.Repeat("a", 300): "",
-			strings.Repeat("a", maxFilter+1):          "the limit is 1024",
+			`Status = "running"`:                           `at character 8: "= \"running\""`,
+			`Status ==`:                                    `ends too early`,
+			`Statu == "running"`:                           "did you mean Status?",
+			`Meta.team.x == "a"`:                           "a string has no fields",
+			`TaskGroups.0.Nam == "a"`:                      "did you mean Name?",
+			`Priority == "high"`:                           "cannot apply",
+			`ID matches "("`:                               "is not a regular expression",
+			`ID matches "` + strings.Repeat("a", 300):      "",
+			strings.Repeat("a", listing.MaxFilterLength+1): "the limit is 1024",
 			strings.Repeat("(", 60) + `ID == "a"` + strings.Repeat(")", 60): "nested",
 			deep:                "more than 2 levels deep",
 			`TaskGroups == "x"`: "cannot apply",
@@ -131,11 +131,9 @@ func FuzzFilter(f *testing.F) {
 	snap := state.NewStore().Snapshot()
 	f.Fuzz(func(t *testing.T, text string) {
 		began := time.Now()
-		fl, err := newFilter(text, reflect.TypeFor[*api.JobListItem](), reflect.TypeFor[*state.Job]())
-		if err == nil {
-			item := jobListItem(snap, j, state.StandingRunning)
-			_, err = fl.matches(&item, j)
-		}
+		item := func(j *state.Job) api.JobListItem { return jobListItem(snap, j, state.StandingRunning) }
+		q := listing.Query{Filter: text, PerPage: 1}
+		_, _, err := listing.Page(t.Context(), q, slices.Values([]*state.Job{j}), jobKeyOf, item)
 		var e *api.Error
 		if err != nil && (!errors.As(err, &e) || e.Code != api.CodeInvalid || e.Message == "") {
 			t.Fatalf("%q: %v is no answer", text, err)

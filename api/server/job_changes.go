@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/state"
 )
@@ -173,7 +174,7 @@ func groupOf(j *state.Job, name string) (int, error) {
 		return 0, api.NewError(api.CodeInvalid, "name one of them",
 			"job %s has %d task groups: %s", j.ID, len(names), strings.Join(names, ", "))
 	}
-	return 0, api.NewError(api.CodeInvalid, didYouMean(nearest.Name(name, names)),
+	return 0, api.NewError(api.CodeInvalid, fields.DidYouMean(nearest.Name(name, names)),
 		"job %s has no task group %q; it has %s", j.ID, name, strings.Join(names, ", "))
 }
 

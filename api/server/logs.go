@@ -19,17 +19,6 @@ func logHandlers() handlers {
 	}
 }
 
-// logParameters are what the routes of logs are asked by.
-func logParameters() map[string]queryParameter {
-	texts := object{"type": "array", "items": object{"type": "string"}}
-	return map[string]queryParameter{
-		"alloc": {texts, "only allocations with these IDs; repeatable"},
-		"group": {object{"type": "string"}, "only allocations of this task group"},
-		"match": {texts, "only lines with this text in any case, or with what a /regular expression/ matches; " +
-			"repeatable: a line has them all"},
-	}
-}
-
 // maxUnsent bounds the bytes of lines that wait to be sent together.
 const maxUnsent = 32 << 10
 

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/state"
 )
 
@@ -263,7 +264,7 @@ func (m *matrix) badBodies(t *testing.T, r *api.Route, at, path string, header h
 		}
 	}
 	if !r.Capability.OfAgents() {
-		name := fieldNames(r.Request)[0]
+		name := fields.Names(r.Request)[0]
 		res, data := m.h.raw(at, r.Method, path, header, []byte(`{"`+name+`x": 1}`))
 		if e := expectError(t, res, data, api.CodeInvalid); !strings.Contains(e.Next, name) {
 			t.Errorf("an unknown field near %s: next is %q", name, e.Next)

@@ -3,10 +3,8 @@ package server
 import (
 	"bytes"
 	"encoding/json"
-	"net/netip"
 	"net/url"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -15,7 +13,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/drover-io/drover/api"
-	"github.com/drover-io/drover/state"
+	"github.com/drover-io/drover/api/server/internal/openapi"
 )
 
 // description is the API's description as a client reads it, for tests to hold answers against.
@@ -56,7 +54,7 @@ func described(r *api.Route, media string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	schema, err := d.schema("paths", openAPIPath(r.Path), strings.ToLower(r.Method), "responses", "200", "content",
+	schema, err := d.schema("paths", openapi.Path(r.Path), strings.ToLower(r.Method), "responses", "200", "content",
 		media, "schema")
 	if err != nil {
 		return err
@@ -132,17 +130,16 @@ func TestOpenAPICoversTheTable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	described, known := queryParameters(), map[string]bool{}
 	ids := map[string]bool{}
 	for _, r := range api.Routes() {
-		op := at(d.doc, "paths", openAPIPath(r.Path), strings.ToLower(r.Method))
+		op := at(d.doc, "paths", openapi.Path(r.Path), strings.ToLower(r.Method))
 		id, _ := at(op, "operationId").(string)
 		if id == "" || ids[id] {
 			t.Errorf("route %s is not described, or its operation %q stands twice", r.Name, id)
 		}
 		ids[id] = true
-		if answeredBy()[r.Where] == "" {
-			t.Errorf("route %s: say in answeredBy who answers %q", r.Name, r.Where)
+		if openapi.ServedBy()[r.Where] == "" {
+			t.Errorf("route %s: say in openapi.ServedBy who answers %q", r.Name, r.Where)
 		}
 		if r.Request != nil && at(op, "requestBody", "content", "application/json", "schema") == nil {
 			t.Errorf("route %s: its body is not described", r.Name)
@@ -151,17 +148,6 @@ func TestOpenAPICoversTheTable(t *testing.T) {
 			if at(op, "responses", "200", "content", media) == nil {
 				t.Errorf("route %s: its answer as %s is not described", r.Name, media)
 			}
-		}
-		for _, p := range r.Parameters() {
-			known[p] = true
-			if described[p].doc == "" {
-				t.Errorf("route %s: say in queryParameters what its parameter %s is", r.Name, p)
-			}
-		}
-	}
-	for p := range described {
-		if !known[p] {
-			t.Errorf("parameter %s is described and no route takes it", p)
 		}
 	}
 	paths, _ := at(d.doc, "paths").(map[string]any)
@@ -186,14 +172,5 @@ func TestOpenAPIIsAlwaysTheSame(t *testing.T) {
 			t.Fatal("two descriptions differ")
 		}
 		first = data
-	}
-}
-
-// TestWordsAreStrings: a type that writes itself as text is one in the document, whatever it is in Go.
-func TestWordsAreStrings(t *testing.T) {
-	for _, of := range []reflect.Type{reflect.TypeFor[state.Health](), reflect.TypeFor[netip.Prefix]()} {
-		if got := newSchemas(nil).of(of)["type"]; got != "string" {
-			t.Errorf("%s is %v", of, got)
-		}
 	}
 }

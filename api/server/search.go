@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/state"
 )
@@ -66,7 +67,7 @@ func (c *call) contextsNamed(name string, can func(searchContext) bool) ([]searc
 		}
 	}
 	if name != "" && !slices.Contains(names, name) {
-		next := cmp.Or(didYouMean(nearest.Name(name, names)), "the contexts are "+strings.Join(names, ", "))
+		next := cmp.Or(fields.DidYouMean(nearest.Name(name, names)), "the contexts are "+strings.Join(names, ", "))
 		return nil, api.NewError(api.CodeInvalid, next, "there is no context %q", name)
 	}
 	return out, nil

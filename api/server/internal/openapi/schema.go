@@ -1,13 +1,16 @@
-package server
+package openapi
 
 import (
 	"encoding"
 	"encoding/json"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/fields"
 )
 
 // schemas turns Go types into JSON schemas, as encoding/json encodes them. Structs become components by name.
@@ -41,7 +44,7 @@ func (s *schemas) request(t reflect.Type) {
 			return
 		}
 		s.requested[t] = true
-		for _, f := range jsonFields(t) {
+		for _, f := range fields.ByJSONName(t) {
 			s.request(f.Type)
 		}
 	}
@@ -113,9 +116,10 @@ func (s *schemas) component(t reflect.Type) string {
 	}
 	s.names[t], s.taken[name] = name, t
 	properties, required := object{}, []string{}
-	fields := jsonFields(t)
-	for _, field := range mapKeys(fields) { // sorted, so that types with the same name always get the same components
-		f := fields[field]
+	byName := fields.ByJSONName(t)
+	// sorted, so that types with the same name always get the same components
+	for _, field := range slices.Sorted(maps.Keys(byName)) {
+		f := byName[field]
 		schema := s.of(f.Type)
 		_, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		omitted := strings.Contains(options, "omitempty") || strings.Contains(options, "omitzero")

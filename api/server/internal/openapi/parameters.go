@@ -1,9 +1,10 @@
-package server
+package openapi
 
 import (
 	"maps"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/listing"
 )
 
 // queryParameter describes a query parameter.
@@ -42,7 +43,7 @@ func commonParameters() map[string]queryParameter {
 		"diff_version": {number, "compare every version with this one"},
 		"tag":          {text, "name of a tag"},
 		"version":      {number, "a version of the job; the current one without it"},
-		"filter": {object{"type": "string", "maxLength": maxFilter},
+		"filter": {object{"type": "string", "maxLength": listing.MaxFilterLength},
 			`only items that match an expression, such as Status == "running" and Meta.team == "x"`},
 		"outbound":             {flag, "do not have the other nodes probe this one"},
 		"follow":               {flag, "continue with what is new"},
@@ -113,5 +114,16 @@ func listParameters() map[string]queryParameter {
 		"sort": {text, "order by fields, each with a minus for the greatest first, such as Type,-SubmitTime; then " +
 			"next_token also takes a number of items to skip"},
 		"until": {text, "only older events: a duration such as 5m, or a time such as 2026-01-02T15:04:05Z"},
+	}
+}
+
+// logParameters are what the routes of logs are asked by.
+func logParameters() map[string]queryParameter {
+	texts := object{"type": "array", "items": object{"type": "string"}}
+	return map[string]queryParameter{
+		"alloc": {texts, "only allocations with these IDs; repeatable"},
+		"group": {object{"type": "string"}, "only allocations of this task group"},
+		"match": {texts, "only lines with this text in any case, or with what a /regular expression/ matches; " +
+			"repeatable: a line has them all"},
 	}
 }

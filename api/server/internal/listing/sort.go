@@ -1,8 +1,10 @@
-package server
+package listing
 
 import (
 	"cmp"
+	"context"
 	"iter"
+	"maps"
 	"net/url"
 	"reflect"
 	"slices"
@@ -10,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
 )
 
@@ -18,15 +21,15 @@ const maxSortFields = 4
 
 // sortedPage is page for ?sort: it looks at all rows, counts those that match, and makes the items of one page.
 func sortedPage[Row, Item any](
-	c *call, rows iter.Seq[*Row], key func(*Row) string, item func(*Row) Item,
-) ([]Item, error) {
-	by, err := newOrder(c.opts.sort, reflect.TypeFor[*Item](), reflect.TypeFor[*Row]())
+	ctx context.Context, q Query, rows iter.Seq[*Row], key func(*Row) string, item func(*Row) Item,
+) ([]Item, Position, error) {
+	by, err := newOrder(q.Sort, reflect.TypeFor[*Item](), reflect.TypeFor[*Row]())
 	if err != nil {
-		return nil, err
+		return nil, Position{}, err
 	}
-	keep, err := keeps[Row, Item](c)
+	keep, err := keeps[Row, Item](ctx, q)
 	if err != nil {
-		return nil, err
+		return nil, Position{}, err
 	}
 	type place struct {
 		row *Row
@@ -37,33 +40,33 @@ func sortedPage[Row, Item any](
 	for row := range rows {
 		it := item(row)
 		if ok, err := keep(&it, row); err != nil {
-			return nil, err
+			return nil, Position{}, err
 		} else if ok {
 			all = append(all, place{row, key(row), by.values(&it, row)})
 		}
 	}
 	slices.SortFunc(all, func(a, b place) int { return cmp.Or(by.compare(a.by, b.by), strings.Compare(a.key, b.key)) })
-	if c.opts.reverse {
+	if q.Reverse {
 		slices.Reverse(all)
 	}
-	from, first, err := sortedToken(c.opts.nextToken)
+	from, first, err := sortedToken(q.NextToken)
 	if err != nil {
-		return nil, err
+		return nil, Position{}, err
 	}
 	if at := slices.IndexFunc(all, func(p place) bool { return p.key == first }); first != "" && at >= 0 {
 		from = at
 	}
 	from = min(from, len(all))
-	to := min(from+c.opts.perPage, len(all))
-	c.total = strconv.Itoa(len(all))
+	to := min(from+q.PerPage, len(all))
+	pos := Position{Total: strconv.Itoa(len(all))}
 	if to < len(all) {
-		c.nextToken = strconv.Itoa(to) + "." + url.PathEscape(all[to].key)
+		pos.NextToken = strconv.Itoa(to) + "." + url.PathEscape(all[to].key)
 	}
 	items := make([]Item, 0, to-from)
 	for _, p := range all[from:to] {
 		items = append(items, item(p.row))
 	}
-	return items, nil
+	return items, pos, nil
 }
 
 // sortedToken reads where a page of a sorted list begins: "200" skips so many items. A token from a previous page also
@@ -102,7 +105,7 @@ func newOrder(text string, sources ...reflect.Type) (order, error) {
 		path := strings.Split(name, ".")
 		field, ok := known[path[0]]
 		if !ok {
-			return nil, badSort(path[0], mapKeys(known))
+			return nil, badSort(path[0], slices.Sorted(maps.Keys(known)))
 		}
 		index := slices.Clone(field.index)
 		for _, part := range path[1:] {
@@ -114,7 +117,7 @@ func newOrder(text string, sources ...reflect.Type) (order, error) {
 			}
 			inner, ok := field.typ.FieldByName(part)
 			if !ok || !inner.IsExported() {
-				return nil, badSort(name, fieldNames(field.typ))
+				return nil, badSort(name, fields.Names(field.typ))
 			}
 			index = append(index, inner.Index...)
 			field.typ = inner.Type
@@ -129,7 +132,7 @@ func newOrder(text string, sources ...reflect.Type) (order, error) {
 }
 
 func badSort(name string, known []string) error {
-	next := didYouMean(nearest.Name(name[strings.LastIndexByte(name, '.')+1:], known))
+	next := fields.DidYouMean(nearest.Name(name[strings.LastIndexByte(name, '.')+1:], known))
 	return api.NewError(api.CodeInvalid, cmp.Or(next, "the fields are "+strings.Join(known, ", ")),
 		"%q in sort is not a field of these items", name)
 }

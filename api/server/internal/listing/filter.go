@@ -1,10 +1,11 @@
-package server
+package listing
 
 import (
 	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -17,14 +18,15 @@ import (
 	"github.com/mitchellh/pointerstructure"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/fields"
 	"github.com/drover-io/drover/internal/nearest"
 	"github.com/drover-io/drover/internal/values"
 )
 
 // Limits of filters.
 const (
-	// maxFilter bounds the length of a filter expression, in bytes.
-	maxFilter = 1024
+	// MaxFilterLength bounds the length of a filter expression, in bytes.
+	MaxFilterLength = 1024
 	// maxFilterSteps bounds the parser's steps, as nested brackets make it backtrack.
 	maxFilterSteps = 500_000
 	// maxFilterRegexp bounds a regular expression in a filter, in bytes.
@@ -52,9 +54,9 @@ type filterField struct {
 // newFilter parses an expression over the fields of the sources: pointers to the list's item and to its row. The
 // item's fields hide those of the row.
 func newFilter(text string, sources ...reflect.Type) (*filter, error) {
-	if len(text) > maxFilter {
+	if len(text) > MaxFilterLength {
 		return nil, api.NewError(api.CodeInvalid, "make it shorter",
-			"the filter has %d bytes, the limit is %d", len(text), maxFilter)
+			"the filter has %d bytes, the limit is %d", len(text), MaxFilterLength)
 	}
 	text = rawSlashes(text)
 	ast, err := parseFilter(text)
@@ -83,7 +85,7 @@ func newFilter(text string, sources ...reflect.Type) (*filter, error) {
 func fieldsOf(sources []reflect.Type) map[string]filterField {
 	known := map[string]filterField{}
 	for i, t := range sources {
-		for name, f := range jsonFields(t.Elem()) {
+		for name, f := range fields.ByJSONName(t.Elem()) {
 			if _, have := known[name]; !have {
 				known[name] = filterField{source: i, index: f.Index, typ: f.Type}
 			}
@@ -200,7 +202,7 @@ func (f *filter) checkName(path []string, known map[string]filterField, bound []
 	}
 	field, ok := known[path[0]]
 	if !ok {
-		return unknownName(path[:1], mapKeys(known))
+		return unknownName(path[:1], slices.Sorted(maps.Keys(known)))
 	}
 	f.fields[path[0]] = field
 	t := field.typ
@@ -212,7 +214,7 @@ func (f *filter) checkName(path []string, known map[string]filterField, bound []
 		case reflect.Struct:
 			inner, ok := t.FieldByName(name)
 			if !ok || !inner.IsExported() {
-				return unknownName(path[:i+2], fieldNames(t))
+				return unknownName(path[:i+2], fields.Names(t))
 			}
 			t = inner.Type
 		case reflect.Map, reflect.Slice, reflect.Array:
@@ -229,18 +231,9 @@ func (f *filter) checkName(path []string, known map[string]filterField, bound []
 
 func unknownName(path, known []string) error {
 	slices.Sort(known)
-	next := didYouMean(nearest.Name(path[len(path)-1], known))
+	next := fields.DidYouMean(nearest.Name(path[len(path)-1], known))
 	return api.NewError(api.CodeInvalid, cmp.Or(next, "the fields are "+strings.Join(known, ", ")),
 		"%q in the filter is not a field of these items", strings.Join(path, "."))
-}
-
-func mapKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
 }
 
 // matches evaluates the expression for an item. A missing value (a nil pointer, an index out of range) does not match.
@@ -268,34 +261,4 @@ func (f *filter) matches(sources ...any) (match bool, err error) {
 		return false, api.NewError(api.CodeInvalid, filterHelp, "cannot apply the filter to these items: %s", err)
 	}
 	return match, nil
-}
-
-// jsonFields are the fields of a struct by their JSON names, as encoding/json sees them.
-func jsonFields(t reflect.Type) map[string]reflect.StructField {
-	out := map[string]reflect.StructField{}
-	addJSONFields(out, t, nil)
-	return out
-}
-
-// addJSONFields adds the fields of a struct that stands at a place in another one.
-func addJSONFields(out map[string]reflect.StructField, t reflect.Type, at []int) {
-	for i := range t.NumField() {
-		f := t.Field(i)
-		f.Index = append(slices.Clone(at), i)
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		inner := f.Type
-		if inner.Kind() == reflect.Pointer {
-			inner = inner.Elem()
-		}
-		if f.Anonymous && name == "" && inner.Kind() == reflect.Struct {
-			addJSONFields(out, inner, f.Index)
-			continue
-		}
-		name = cmp.Or(name, f.Name)
-		have, twice := out[name]
-		if !f.IsExported() || name == "-" || twice && len(have.Index) <= len(f.Index) { // hidden by the outer one
-			continue
-		}
-		out[name] = f
-	}
 }

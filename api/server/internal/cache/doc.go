@@ -1,0 +1,2 @@
+// Package cache implements the response cache of the API server.
+package cache

@@ -1,0 +1,71 @@
+package fields
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// ByJSONName are the fields of a struct by their JSON names, as encoding/json sees them.
+func ByJSONName(t reflect.Type) map[string]reflect.StructField {
+	out := map[string]reflect.StructField{}
+	addJSONFields(out, t, nil)
+	return out
+}
+
+// addJSONFields adds the fields of a struct that stands at a place in another one.
+func addJSONFields(out map[string]reflect.StructField, t reflect.Type, at []int) {
+	for i := range t.NumField() {
+		f := t.Field(i)
+		f.Index = append(slices.Clone(at), i)
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		inner := f.Type
+		if inner.Kind() == reflect.Pointer {
+			inner = inner.Elem()
+		}
+		if f.Anonymous && name == "" && inner.Kind() == reflect.Struct {
+			addJSONFields(out, inner, f.Index)
+			continue
+		}
+		name = cmp.Or(name, f.Name)
+		have, twice := out[name]
+		if !f.IsExported() || name == "-" || twice && len(have.Index) <= len(f.Index) { // hidden by the outer one
+			continue
+		}
+		out[name] = f
+	}
+}
+
+// Names are the JSON names of the fields of a struct and its inner structs.
+func Names(t reflect.Type) []string {
+	seen := map[reflect.Type]bool{}
+	var names []string
+	var walk func(t reflect.Type)
+	walk = func(t reflect.Type) {
+		for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice || t.Kind() == reflect.Map {
+			t = t.Elem()
+		}
+		if t.Kind() != reflect.Struct || seen[t] {
+			return
+		}
+		seen[t] = true
+		for f := range t.Fields() {
+			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+			if f.IsExported() && name != "-" {
+				names = append(names, cmp.Or(name, f.Name))
+				walk(f.Type)
+			}
+		}
+	}
+	walk(t)
+	return names
+}
+
+// DidYouMean makes a hint of a name.
+func DidYouMean(name string) string {
+	if name == "" {
+		return ""
+	}
+	return "did you mean " + name + "?"
+}

@@ -1,0 +1,239 @@
+package openapi
+
+import (
+	"cmp"
+	"net/http"
+	"regexp"
+	"strings"
+
+	"github.com/drover-io/drover/api"
+)
+
+// openAPIVersion is the version of the specification.
+const openAPIVersion = "3.1.0"
+
+// object is a JSON object.
+type object = map[string]any
+
+// Document describes routes as an OpenAPI 3.1 document, made from the table and the Go types of bodies and answers.
+// version is the program's.
+func Document(routes []api.Route, version string) map[string]any {
+	s := newSchemas(routes)
+	paths := object{}
+	for i := range routes {
+		r := &routes[i]
+		path, _ := paths[Path(r.Path)].(object)
+		if path == nil {
+			path = object{}
+			paths[Path(r.Path)] = path
+		}
+		path[strings.ToLower(r.Method)] = operation(r, s)
+	}
+	errorSchema := s.of(typeError())
+	return object{
+		"openapi": openAPIVersion,
+		"info": object{
+			"title": "Drover", "version": cmp.Or(version, "dev"),
+			"description": "Every agent serves this API: it answers a request, or forwards it to the leader or the " +
+				"node of the allocation. POST is the same as PUT. Durations are in nanoseconds, times in nanoseconds " +
+				"since the Unix epoch. Unknown parameters and fields are refused. Paths below /v1/node-protocol/ are " +
+				"for agents, on the peer port.",
+		},
+		"servers":  []any{object{"url": api.DefaultAddr}},
+		"security": []any{object{}, object{"token": []any{}}, object{"bearer": []any{}}},
+		"tags":     tags(routes),
+		"paths":    paths,
+		"components": object{
+			"schemas":    s.components,
+			"parameters": sharedParameters(),
+			"headers":    sharedHeaders(),
+			"securitySchemes": object{
+				"token": object{"type": "apiKey", "in": "header", "name": "X-Drover-Token",
+					"description": "X-Nomad-Token is the same"},
+				"bearer": object{"type": "http", "scheme": "bearer"},
+			},
+			"responses": object{"Error": object{
+				"description": "the request failed",
+				"headers":     object{api.HeaderError: object{"$ref": "#/components/headers/" + api.HeaderError}},
+				"content":     object{"application/json": object{"schema": errorSchema}},
+			}},
+		},
+	}
+}
+
+// Path is a path in the notation of the specification.
+func Path(path string) string { return strings.ReplaceAll(path, "...}", "}") }
+
+// tags group the routes by the first word of their names.
+func tags(routes []api.Route) []any {
+	var out []any
+	seen := map[string]bool{}
+	for _, r := range routes {
+		if t := tagOf(&r); !seen[t] {
+			seen[t] = true
+			out = append(out, object{"name": t})
+		}
+	}
+	return out
+}
+
+func tagOf(r *api.Route) string {
+	tag, _, _ := strings.Cut(r.Name, ".")
+	return tag
+}
+
+// operationID turns "operator.raft.remove-peer" into operatorRaftRemovePeer.
+func operationID(name string) string {
+	words := strings.FieldsFunc(name, func(r rune) bool { return r == '.' || r == '-' })
+	for i := 1; i < len(words); i++ {
+		words[i] = strings.ToUpper(words[i][:1]) + words[i][1:]
+	}
+	return strings.Join(words, "")
+}
+
+func operation(r *api.Route, s *schemas) object {
+	op := object{
+		"operationId": operationID(r.Name),
+		"summary":     r.Doc,
+		"description": details(r),
+		"tags":        []any{tagOf(r)},
+		"parameters":  parametersOf(r),
+		"responses":   responses(r, s),
+		// Extensions.
+		"x-drover-capability": string(r.Capability),
+		"x-drover-answered":   string(r.Where),
+	}
+	if body := requestBody(r, s); body != nil {
+		op["requestBody"] = body
+	}
+	return op
+}
+
+// ServedBy says who answers a route.
+func ServedBy() map[api.Where]string {
+	return map[api.Where]string{
+		api.Here:      "the agent asked",
+		api.AnyServer: "any server",
+		api.AtLeader:  "the leader",
+		api.AtOwner:   "the node of the allocation",
+		api.AtAgent:   "the agent asked, or the one that node_id names",
+		api.AtNode:    "the agent asked, or the one that node names",
+	}
+}
+
+// details says what the flags of a route mean to a caller.
+func details(r *api.Route) string {
+	out := []string{"Requires the capability " + string(r.Capability) + ".",
+		"Answered by " + ServedBy()[r.Where] + "."}
+	if r.Stale {
+		out = append(out, "With stale any server answers.")
+	}
+	if r.Write {
+		out = append(out, "Retry with the same "+api.HeaderRequestID+" if the outcome is unknown.")
+	}
+	if r.Blocking {
+		out = append(out, "With index it waits for something newer.")
+	}
+	return strings.Join(out, " ")
+}
+
+func wildcards(path string) []string {
+	var out []string
+	for _, m := range regexp.MustCompile(`\{(\w+)(?:\.\.\.)?\}`).FindAllStringSubmatch(path, -1) {
+		out = append(out, m[1])
+	}
+	return out
+}
+
+func parametersOf(r *api.Route) []any {
+	out := []any{}
+	for _, name := range wildcards(r.Path) {
+		out = append(out, object{
+			"name": name, "in": "path", "required": true, "schema": object{"type": "string"},
+			"description": "ID or name",
+		})
+	}
+	for _, name := range r.Parameters() {
+		out = append(out, object{"$ref": "#/components/parameters/" + parameterKey + name})
+	}
+	if r.Write {
+		out = append(out, object{"$ref": "#/components/parameters/" + api.HeaderRequestID})
+	}
+	return out
+}
+
+// parameterKey begins the keys of query parameters among the components, so that generated types do not collide with
+// schemas.
+const parameterKey = "query-"
+
+// sharedParameters are the query parameters of all routes and the header for request IDs.
+func sharedParameters() object {
+	out := object{api.HeaderRequestID: object{
+		"name": api.HeaderRequestID, "in": "header", "schema": object{"type": "string", "maxLength": api.MaxRequestID},
+		"description": "identifies a write, so that it can be retried safely; generated if absent",
+	}}
+	for name, p := range queryParameters() {
+		out[parameterKey+name] = object{"name": name, "in": "query", "schema": p.schema, "description": p.doc}
+	}
+	return out
+}
+
+func requestBody(r *api.Route, s *schemas) object {
+	switch {
+	case r.Request != nil:
+		return object{"content": object{"application/json": object{"schema": s.of(r.Request)}}}
+	case r.Stream && r.MaxBody > 0:
+		return object{"required": true, "content": object{"application/octet-stream": object{}}}
+	}
+	return nil
+}
+
+func responses(r *api.Route, s *schemas) object {
+	content := object{}
+	schema := object{}
+	if r.Response != nil {
+		schema = object{"schema": s.of(r.Response)}
+	}
+	for _, media := range r.Media {
+		content[media] = object{}
+		if media != "text/plain" {
+			content[media] = schema
+		}
+	}
+	headers := object{}
+	for name := range sharedHeaders() {
+		if name != api.HeaderError {
+			headers[name] = object{"$ref": "#/components/headers/" + name}
+		}
+	}
+	ok := object{"description": "done", "headers": headers}
+	if len(content) > 0 {
+		ok["content"] = content
+	}
+	out := object{"200": ok, "default": object{"$ref": "#/components/responses/Error"}}
+	if r.Upgrade {
+		delete(out, "200")
+		out["101"] = object{"description": "a websocket"}
+	}
+	if r.Method == http.MethodGet && !r.Stream {
+		out["304"] = object{"description": "the answer still matches If-None-Match"}
+	}
+	return out
+}
+
+// sharedHeaders are the headers of answers.
+func sharedHeaders() object {
+	header := func(kind, doc string) object {
+		return object{"schema": object{"type": kind}, "description": doc}
+	}
+	return object{
+		api.HeaderIndex:       header("integer", "Raft index of the state read, or of the write"),
+		api.HeaderKnownLeader: header("boolean", "whether there is a leader"),
+		api.HeaderLastContact: header("integer", "milliseconds since the server last heard from the leader"),
+		api.HeaderNextToken:   header("string", "token of the next page of a list; absent on the last one"),
+		api.HeaderTotal:       header("integer", "items of the whole list, where it is sorted or has one page"),
+		api.HeaderAgent:       header("string", "node ID of the agent that answered"),
+		api.HeaderRequestID:   header("string", "of a write: retry with the same one"),
+		api.HeaderError:       header("string", "the code of the error"),
+	}
+}
