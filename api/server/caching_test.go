@@ -17,7 +17,7 @@ func TestKeptAnswers(t *testing.T) {
 		a := h.place("web", "n1")
 		s1 := h.agents["s1"]
 		kept := func() *encoded {
-			out, _ := s1.server.kept.answers.Peek(keptFor{"job.read", "default", "web"})
+			out, _ := s1.server.cache.objects.Peek(objectKey{"job.read", "default", "web"})
 			return out
 		}
 		read := func(path string) (int, string) {

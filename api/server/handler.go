@@ -92,7 +92,7 @@ func routes() ([]route, error) {
 
 // read answers from a snapshot. watch says what a blocking read waits for; nil for routes that do not block.
 func read[T any](fn func(c *call, snap *state.Snapshot) (T, error), watch func(c *call) watchFor) handler {
-	shared := readShared(fn, watch)
+	shared := readCachedList(fn, watch)
 	plain := answer(func(c *call) (T, error) {
 		snap, err := c.snapshot(watch)
 		if err != nil {

@@ -14,7 +14,7 @@ func jobHandlers() handlers {
 	return handlers{
 		"job.list":        read(listJobs, watchJobs),
 		"job.statuses":    read(listStatuses, watchJobs),
-		"job.read":        readKept(readJob, watchJob),
+		"job.read":        readCachedObject(readJob, watchJob),
 		"job.summary":     read(readSummary, watchJob),
 		"job.allocations": read(listJobAllocs, watchJob),
 		"job.versions":    read(readJobVersions, watchJob),

@@ -9,15 +9,18 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/api/server/internal/cache"
 	"github.com/drover-io/drover/state"
 )
 
-// overviewLasts is how long an overview is answered again to whoever takes stale answers, as every open page does: it
-// reads much of the state.
-const overviewLasts = 2 * time.Second
-
-// One that takes long to make lasts so many times as long, up to a bound: pages must not slow a cluster in trouble.
-const overviewShare, overviewLongest = 50, 10 * time.Second
+// The overview reads much of the state, so it is cached for stale reads, which every open UI page makes. Its lifetime
+// is overviewLifetimeFactor times its build time, within these limits, so that the UI cannot slow an overloaded
+// cluster.
+const (
+	minOverviewLifetime    = 2 * time.Second
+	maxOverviewLifetime    = 10 * time.Second
+	overviewLifetimeFactor = 50
+)
 
 func overviewHandlers() handlers {
 	return handlers{
@@ -25,12 +28,10 @@ func overviewHandlers() handlers {
 	}
 }
 
-// lastOverview is the newest overview, made by whoever asks first; others wait for that.
-type lastOverview struct {
-	mu    sync.Mutex
-	until time.Time
-	out   *state.Overview
-	sent  *encoded // compressed, as every open page gets it; nil until one asks
+// cachedOverview is the overview of all namespaces.
+type cachedOverview struct {
+	value   *state.Overview
+	gzipped func() (*encoded, error) // encodes and compresses value on first use
 }
 
 func readOverview(c *call) (any, error) {
@@ -39,55 +40,41 @@ func readOverview(c *call) (any, error) {
 		c.index = out.Index
 		return out, nil
 	}
-	if c.opts.stale && !c.opts.pretty && c.takesZip() {
-		out, err := c.s.sentOverview()
-		if err == nil {
-			c.index = out.index
-		}
-		return out, err
+	o := c.s.fullOverview(c.opts.stale)
+	c.index = o.value.Index
+	if c.acceptsStaleGzip() {
+		return o.gzipped()
 	}
-	out := c.s.readOverview(c.opts.stale)
-	c.index = out.Index
-	return out, nil
+	return o.value, nil
 }
 
-// Overview says whether the cluster is well, as this server saw it some seconds ago.
-func (s *Server) Overview() *state.Overview { return s.readOverview(true) }
+// Overview returns the health of the cluster as seen by this server. The result may be a few seconds old.
+func (s *Server) Overview() *state.Overview { return s.fullOverview(true).value }
 
-func (s *Server) readOverview(stale bool) *state.Overview {
-	s.overview.mu.Lock()
-	defer s.overview.mu.Unlock()
-	return s.makeOverview(stale)
+// fullOverview returns the overview of all namespaces. It reuses the cached overview only if stale is set.
+func (s *Server) fullOverview(stale bool) cachedOverview {
+	o, _ := s.cache.overview.Get(struct{}{}, cache.Policy[cachedOverview]{ // Build cannot fail
+		Build: func() (cachedOverview, error) { return s.buildOverview(), nil },
+		Valid: func(_ cachedOverview, expired bool) bool { return stale && !expired },
+		Lifetime: func(buildTime time.Duration) time.Duration {
+			return min(max(minOverviewLifetime, overviewLifetimeFactor*buildTime), maxOverviewLifetime)
+		},
+		Coalesce: true,
+	})
+	return o
 }
 
-// sentOverview is the overview in the form in which all pages get it, made once for all of them.
-func (s *Server) sentOverview() (*encoded, error) {
-	o := &s.overview
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	v := s.makeOverview(true)
-	if o.sent == nil {
+func (s *Server) buildOverview() cachedOverview {
+	v := s.overviewOf(func(string) bool { return true })
+	return cachedOverview{value: v, gzipped: sync.OnceValues(func() (*encoded, error) {
 		out, err := encode(v, false)
 		if err != nil {
 			return nil, err
 		}
-		out.tag, out.index = entityTag(out.data), v.Index
-		out.data, out.zipped = zip(out.data), true
-		o.sent = out
-	}
-	return o.sent, nil
-}
-
-// makeOverview makes a new overview unless the last one will do. The caller holds its lock.
-func (s *Server) makeOverview(stale bool) *state.Overview {
-	o := &s.overview
-	if !stale || time.Now().After(o.until) {
-		began := time.Now()
-		o.out = s.overviewOf(func(string) bool { return true })
-		lasts := min(max(overviewLasts, overviewShare*time.Since(began)), overviewLongest)
-		o.until, o.sent = time.Now().Add(lasts), nil
-	}
-	return o.out
+		out.etag, out.index = entityTag(out.data), v.Index
+		out.data, out.gzipped = zip(out.data), true
+		return out, nil
+	})}
 }
 
 // overviewOf is the overview of the namespaces that are wanted.

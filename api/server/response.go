@@ -119,7 +119,7 @@ func (c *call) reply(v any) error {
 	h := c.w.Header()
 	c.mark(h)
 	if c.rt.Method == http.MethodGet {
-		tag := out.tag
+		tag := out.etag
 		if tag == "" {
 			tag = entityTag(out.data)
 		}

@@ -42,9 +42,7 @@ type Server struct {
 	uploads              limit.Queue[upload]
 	noisy                limit.Log            // for entries that clients can cause at will
 	self                 func() api.AgentSelf // asked once: the ID, region and addresses do not change
-	kept                 kept
-	shared               *shared
-	overview             lastOverview
+	cache                responseCache
 	turns                turns // to decode and encode for other agents
 	hops                 hops  // requests that wait for the leader
 	watching             atomic.Bool
@@ -70,7 +68,7 @@ func New(b Backend) (*Server, error) {
 	if b.Rejected == nil {
 		b.Rejected = func(string, string) {}
 	}
-	s := &Server{b: b, log: b.Logger.Named("api"), kept: newKept(), shared: newShared(), turns: newTurns()}
+	s := &Server{b: b, log: b.Logger.Named("api"), cache: newResponseCache(), turns: newTurns()}
 	s.life, s.end = context.WithCancel(context.Background())
 	s.self = sync.OnceValue(b.Cluster.Self)
 	var err error

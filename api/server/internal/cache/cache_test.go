@@ -1,0 +1,105 @@
+package cache
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// counting returns a policy whose values count its builds and are valid until they expire.
+func counting() Policy[int] {
+	builds := 0
+	return Policy[int]{
+		Build: func() (int, error) {
+			builds++
+			return builds, nil
+		},
+		Valid: func(_ int, expired bool) bool { return !expired },
+	}
+}
+
+func expectValue(t *testing.T, c *Cache[string, int], key string, p Policy[int], want int) {
+	t.Helper()
+	if got, err := c.Get(key, p); got != want || err != nil {
+		t.Fatalf("Get(%q) = %d, %v, want %d", key, got, err, want)
+	}
+}
+
+func TestInvalidValueIsRebuilt(t *testing.T) {
+	c, p := New[string, int](1), counting()
+	expectValue(t, c, "a", p, 1)
+	expectValue(t, c, "a", p, 1)
+	p.Valid = func(v int, _ bool) bool { return v != 1 }
+	expectValue(t, c, "a", p, 2)
+	expectValue(t, c, "a", p, 2)
+}
+
+func TestLeastRecentlyUsedIsEvicted(t *testing.T) {
+	c, p := New[string, int](2), counting()
+	expectValue(t, c, "a", p, 1)
+	expectValue(t, c, "b", p, 2)
+	expectValue(t, c, "a", p, 1)
+	expectValue(t, c, "c", p, 3)
+	expectValue(t, c, "a", p, 1)
+	expectValue(t, c, "b", p, 4)
+}
+
+func TestLifetimeDependsOnBuildTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, p := New[string, int](1), counting()
+		build := p.Build
+		p.Build = func() (int, error) {
+			time.Sleep(time.Second)
+			return build()
+		}
+		p.Lifetime = func(buildTime time.Duration) time.Duration { return 10 * buildTime }
+		expectValue(t, c, "a", p, 1)
+		time.Sleep(9 * time.Second)
+		expectValue(t, c, "a", p, 1)
+		time.Sleep(time.Second)
+		expectValue(t, c, "a", p, 2)
+
+		time.Sleep(time.Hour)
+		p.Valid = func(int, bool) bool { return true } // a policy may accept an expired value
+		expectValue(t, c, "a", p, 2)
+	})
+}
+
+func TestErrorsAndRejectedValuesAreNotStored(t *testing.T) {
+	c, p := New[string, int](1), counting()
+	expectValue(t, c, "a", p, 1)
+
+	p.Admit = func(int) bool { return false }
+	expectValue(t, c, "b", p, 2)
+	expectValue(t, c, "b", p, 3)
+
+	errBuild := errors.New("build failed")
+	p.Build = func() (int, error) { return 0, errBuild }
+	if _, err := c.Get("b", p); !errors.Is(err, errBuild) {
+		t.Fatalf("Get returned error %v, want %v", err, errBuild)
+	}
+	expectValue(t, c, "a", p, 1) // was not evicted
+}
+
+func TestCoalesceBuildsOnce(t *testing.T) {
+	c := New[string, int](1)
+	var builds atomic.Int32
+	p := counting()
+	p.Coalesce = true
+	p.Build = func() (int, error) {
+		time.Sleep(10 * time.Millisecond)
+		return int(builds.Add(1)), nil
+	}
+	var wg sync.WaitGroup
+	for range 8 {
+		wg.Go(func() {
+			if got, err := c.Get("a", p); got != 1 || err != nil {
+				t.Errorf("Get = %d, %v, want 1", got, err)
+			}
+		})
+	}
+	wg.Wait()
+}
