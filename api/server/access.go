@@ -14,8 +14,8 @@ import (
 
 func accessHandlers() handlers {
 	return handlers{
-		"status.access":   answer(accessInfo),
-		"acl.token.renew": answer(renewToken),
+		"status.access":   respond(accessInfo),
+		"acl.token.renew": respond(renewToken),
 	}
 }
 
@@ -27,7 +27,8 @@ func accessInfo(c *call) (*api.AccessInfo, error) {
 	}
 	if ring := snap.Keyring(); ring != nil {
 		out.CACert = certificatePEM(ring.Certificate)
-		if out.Rotating = ring.Turn != nil && len(ring.Turn.Certificate) > 0; out.Rotating {
+		out.Rotating = ring.Turn != nil && len(ring.Turn.Certificate) > 0
+		if out.Rotating {
 			out.CACert += certificatePEM(ring.Turn.Certificate)
 		}
 	}
@@ -38,7 +39,7 @@ func certificatePEM(der []byte) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }
 
-// serverURLs are those of the Raft peers, also of the ones that are down.
+// serverURLs returns the URLs of all Raft peers, including those that are down.
 func (s *Server) serverURLs(snap *state.Snapshot) []string {
 	scheme := "http://"
 	if s.b.Secure() {
@@ -53,7 +54,7 @@ func (s *Server) serverURLs(snap *state.Snapshot) []string {
 	urls := []string{}
 	for _, p := range s.b.Cluster.RaftPeers() {
 		addr := addrs[p.ID]
-		if n := snap.Node(p.ID); n != nil { // gossip forgets a server that has been down for long
+		if n := snap.Node(p.ID); n != nil { // gossip drops a server that has been down for a long time
 			addr = cmp.Or(addr, n.HTTPAddr)
 		}
 		if addr != "" {
@@ -64,19 +65,20 @@ func (s *Server) serverURLs(snap *state.Snapshot) []string {
 	return slices.Compact(urls)
 }
 
-// minRenewal is the least that a renewal gains, so that a token's holder cannot flood the log.
+// minRenewal is the minimum time that a renewal must add, so that a token holder cannot flood the Raft log.
 const minRenewal = time.Second
 
 func renewToken(c *call) (*api.ACLTokenView, error) {
 	t, snap := c.grant.token, c.s.b.State.Snapshot()
 	switch {
-	case c.grant.bad:
+	case c.grant.invalidToken:
 		return nil, c.badToken()
 	case t == nil:
-		return nil, api.NewError(api.CodeInvalid, "only the token of `drover login` is renewed",
+		return nil, api.NewError(api.CodeInvalid, "only tokens from `drover login` can be renewed",
 			"this request has no token to renew")
 	case t.TTL == 0:
-		return nil, api.NewError(api.CodeConflict, "", "token %s does not expire and needs no renewal", t.Actor())
+		return nil, api.NewError(api.CodeConflict, "", "token %s does not expire and does not need to be renewed",
+			t.Actor())
 	case t.Period == 0:
 		return nil, api.NewError(api.CodeConflict, replaceToken,
 			"token %s has a fixed expiry, %s, and cannot be renewed", t.Actor(),
@@ -95,18 +97,18 @@ func renewToken(c *call) (*api.ACLTokenView, error) {
 
 func timeLeft(t *state.ACLToken, now int64) time.Duration { return t.TTL - time.Duration(now-t.Time) }
 
-// replaceToken is how to get back in without a valid token.
-const replaceToken = "ask an administrator for a new `drover login` line (`drover invite --user`) " +
-	"or a new token (`drover acl token create`)"
+// replaceToken is the hint for a caller without a valid token.
+const replaceToken = "ask an administrator for a new `drover login` command (`drover invite --user`) or a new token " +
+	"(`drover acl token create`)"
 
-// badToken is the error for a token that does not count. An expired token is known until the next one is created.
+// badToken returns the error for an invalid token. An expired token stays in the state until the next token is created.
 func (c *call) badToken() *api.Error {
 	snap := c.s.b.State.Snapshot()
 	t := snap.ACLToken(HashSecret(c.caller.Token))
 	if t == nil || t.TTL == 0 {
-		return api.NewError(api.CodeForbidden, replaceToken, "the token that you sent is unknown, revoked or expired")
+		return api.NewError(api.CodeForbidden, replaceToken, "the token is unknown, revoked or expired")
 	}
-	switch t.Type { // these also end before their expiry, with the token or the node that created them
+	switch t.Type { // these can become invalid before they expire, together with the token or node that created them
 	case state.TokenSession:
 		return api.NewError(api.CodeForbidden, "run `drover ui` for a new link",
 			"this session has expired, or its token has expired or was deleted")
@@ -117,17 +119,17 @@ func (c *call) badToken() *api.Error {
 	next := replaceToken
 	if t.Period > 0 && len(t.Policies) > 0 && !strings.ContainsAny(t.Name, " '\"`$;&|<>\\") {
 		next = "ask an administrator to run `drover invite --user " + t.Name + " --policy " +
-			strings.Join(t.Policies, " --policy ") + "`, then run the `drover login` line that it prints"
+			strings.Join(t.Policies, " --policy ") + "`, then run the `drover login` command that it prints"
 	}
 	return api.NewError(api.CodeForbidden, next, "token %s expired at %s", t.Actor(),
 		tokenView(snap, t).ExpirationTime.Format(time.RFC3339))
 }
 
-// longestNotice bounds how long before a fixed expiry its holder is told.
-const longestNotice = 7 * 24 * time.Hour
+// maxExpiryNotice limits how long before a fixed expiry the token holder is warned.
+const maxExpiryNotice = 7 * 24 * time.Hour
 
-// markToken tells the caller when to renew or replace its token.
-func (c *call) markToken(h http.Header) {
+// setTokenHeaders sets the response headers that tell the caller to renew or replace its token.
+func (c *call) setTokenHeaders(h http.Header) {
 	t := c.grant.token
 	if t == nil || t.TTL == 0 {
 		return
@@ -136,7 +138,7 @@ func (c *call) markToken(h http.Header) {
 	switch left := timeLeft(t, c.s.clusterTime(snap)); {
 	case t.Period > 0 && left < t.Period-t.Period/10:
 		h.Set(api.HeaderTokenDue, api.TokenDueRenew)
-	case t.Period == 0 && left < min(t.TTL/10, longestNotice):
+	case t.Period == 0 && left < min(t.TTL/10, maxExpiryNotice):
 		h.Set(api.HeaderTokenDue, api.TokenDueReplace)
 	default:
 		return
@@ -144,20 +146,23 @@ func (c *call) markToken(h http.Header) {
 	h.Set(api.HeaderTokenExpires, tokenView(snap, t).ExpirationTime.Format(time.RFC3339))
 }
 
-// setTokenTTL completes the lifetime of the token that an invitation gives. Afterwards 0 means no expiry.
+// setTokenTTL validates and defaults the lifetime of the token that an invitation grants. Afterwards, 0 means that the
+// token never expires.
 func setTokenTTL(snap *state.Snapshot, req *api.InvitationRequest) error {
-	asked := req.TokenTTL > 0 || req.FixedExpiry
+	requested := req.TokenTTL > 0 || req.FixedExpiry
 	switch {
-	case req.Role != state.RoleUser && (asked || req.TokenTTL < 0):
-		return api.NewError(api.CodeInvalid, "leave it out", "only invitations of people have a token lifetime")
+	case req.Role != state.RoleUser && (requested || req.TokenTTL < 0):
+		return api.NewError(api.CodeInvalid, "omit the token lifetime",
+			"only user invitations can have a token lifetime")
 	case req.TokenTTL > state.MaxTokenPeriod, req.TokenTTL > 0 && req.TokenTTL < time.Second:
-		return api.NewError(api.CodeInvalid, "", "a login token lasts between a second and ten years, not %s",
+		return api.NewError(api.CodeInvalid, "",
+			"the lifetime of a login token must be between one second and ten years, got %s",
 			req.TokenTTL)
 	case req.TokenTTL < 0 && req.FixedExpiry:
 		return api.NewError(api.CodeInvalid, "", "a token with a fixed expiry needs a lifetime")
-	case asked && snap.Level() < state.RenewalLevel:
+	case requested && snap.Level() < state.RenewalLevel:
 		return api.NewError(api.CodeConflict, "upgrade all servers first",
-			"login tokens expire from cluster level %d on", state.RenewalLevel)
+			"expiring login tokens require feature level %d", state.RenewalLevel)
 	case req.Role != state.RoleUser, req.TokenTTL < 0, snap.Level() < state.RenewalLevel:
 		req.TokenTTL = 0
 	default:

@@ -20,23 +20,23 @@ func (h *testCluster) dialAs(ctx context.Context, addr, id string, server bool) 
 		if strings.HasSuffix(addr, ":1") {
 			return rootConn{c}
 		}
-		return provenConn{c, id, server}
+		return authenticatedConn{c, id, server}
 	})
 }
 
-// rootConn is a connection of root to an agent's socket.
+// rootConn is a connection from root to an agent's Unix socket.
 type rootConn struct{ net.Conn }
 
 func (rootConn) Rooted() bool { return true }
 
-// runSecure runs a test in a cluster whose agents know each other, where users need tokens. Their secrets are their
-// names: viewer and developer have the built-in policies, elsewhere may do all in the namespace "other", and expired
-// and revoked did once.
+// runSecure runs a test in a secure cluster, where users need tokens. Each token's secret is its name: viewer and
+// developer have the built-in policies, elsewhere has full access to the namespace "other", and expired and revoked are
+// no longer valid.
 func runSecure(t *testing.T, f func(t *testing.T, h *testCluster)) {
 	t.Helper()
 	runClusterWith(t, true, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel, Time: time.Now().UnixNano()})
-		(&matrix{h: h}).found()
+		(&matrix{h: h}).secure()
 		for id, role := range map[string]string{"s2": state.RoleServer, "s3": state.RoleServer, "c1": state.RoleWorker,
 			"w9": state.RoleWorker} {
 			h.must(state.Enrol{Invitation: "5f3a81c2", SecretHash: "h", NodeID: id, Key: id, Role: role})
@@ -47,12 +47,12 @@ func runSecure(t *testing.T, f func(t *testing.T, h *testCluster)) {
 			h.token(name)
 		}
 		h.must(state.DeleteACLToken{AccessorID: "revoked"})
-		h.pass(2 * time.Minute)
+		h.advance(2 * time.Minute)
 		f(t, h)
 	})
 }
 
-// token makes a token that is called like its policy, or like what became of it.
+// token creates a token that is named after its policy or its state.
 func (h *testCluster) token(name string) {
 	h.t.Helper()
 	row := &state.ACLToken{AccessorID: name, SecretHash: HashSecret(name), Type: state.TokenClient,
@@ -72,21 +72,21 @@ func (h *testCluster) as(at, token string) *api.Client {
 	return h.clientAt(at+":4646", api.Config{Token: token})
 }
 
-// lose has a server hear nothing of a leader for a while.
-func (a *agent) lose(since time.Duration) {
+// loseLeader makes a server report that it has had no leader for the given time.
+func (a *agent) loseLeader(since time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lonely = since
+	a.sinceContact = since
 }
 
-// asRoot asks an agent's socket.
+// asRoot returns a client for root on an agent's Unix socket.
 func (h *testCluster) asRoot(at string) *api.Client {
 	return h.clientAt(at+":1", api.Config{Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return h.dialAs(ctx, addr, "", false)
 	}})
 }
 
-// asNode asks a peer port with a worker's key.
+// asNode returns a client for a peer port that authenticates as a worker.
 func (h *testCluster) asNode(at, id string) *api.Client {
 	return h.clientAt(at+":4647", api.Config{NodeID: id, Dial: func(ctx context.Context, _, addr string) (net.Conn,
 		error) {
@@ -94,8 +94,8 @@ func (h *testCluster) asNode(at, id string) *api.Client {
 	}})
 }
 
-// TestNamespacesDoNotLeak: who may see one namespace learns nothing of others, also by IDs and by names that begin
-// alike.
+// TestNamespacesDoNotLeak checks that a caller limited to one namespace learns nothing about others, even through IDs
+// or name prefixes.
 func TestNamespacesDoNotLeak(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx, alloc := t.Context(), h.place("secret", "c1").ID
@@ -118,7 +118,7 @@ func TestNamespacesDoNotLeak(t *testing.T) {
 				"/v1/events", "/v1/event/stream?follow=false", "/v1/services", "/v1/namespaces", "/v1/stacks",
 				"/v1/overview"} {
 				if path != "/v1/overview" {
-					path = with(path, "namespace=*")
+					path = withParam(path, "namespace=*")
 				}
 				res, data := h.raw(at+":4646", http.MethodGet, path,
 					http.Header{"Authorization": {"Bearer elsewhere"}}, nil)
@@ -127,29 +127,29 @@ func TestNamespacesDoNotLeak(t *testing.T) {
 					t.Errorf("%s %s: %s: %s", at, path, res.Status, data)
 				}
 			}
-			_, _, theirs := c.Allocation(ctx, alloc, api.QueryOptions{})
-			_, _, none := c.Allocation(ctx, "nope", api.QueryOptions{})
-			if wantCode(t, theirs, api.CodeNotFound).Message !=
-				strings.Replace(wantCode(t, none, api.CodeNotFound).Message, "nope", alloc, 1) {
-				t.Errorf("%s: %v for an allocation of others, %v for none", at, theirs, none)
+			_, _, other := c.Allocation(ctx, alloc, api.QueryOptions{})
+			_, _, missing := c.Allocation(ctx, "nope", api.QueryOptions{})
+			if wantCode(t, other, api.CodeNotFound).Message !=
+				strings.Replace(wantCode(t, missing, api.CodeNotFound).Message, "nope", alloc, 1) {
+				t.Errorf("%s: %v for an allocation in another namespace, %v for a missing one", at, other, missing)
 			}
-			_, _, theirs = c.Job(ctx, "secret", api.QueryOptions{Namespace: "other-b"})
-			_, _, none = c.Job(ctx, "nope", api.QueryOptions{Namespace: "other-b"})
-			if wantCode(t, theirs, api.CodeForbidden).Message != wantCode(t, none, api.CodeForbidden).Message {
-				t.Errorf("%s: %v for a job of others, %v for none", at, theirs, none)
+			_, _, other = c.Job(ctx, "secret", api.QueryOptions{Namespace: "other-b"})
+			_, _, missing = c.Job(ctx, "nope", api.QueryOptions{Namespace: "other-b"})
+			if wantCode(t, other, api.CodeForbidden).Message != wantCode(t, missing, api.CodeForbidden).Message {
+				t.Errorf("%s: %v for a job in another namespace, %v for a missing one", at, other, missing)
 			}
 		}
 		job := testJob("new", 1)
 		_, err := h.as("s1", "elsewhere").RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
 		e := wantCode(t, err, api.CodeForbidden)
-		if want := `PUT /v1/jobs needs submit-job in namespace "default"; you are token elsewher with elsewhere; ` +
-			`policies that grant it: deployer, developer`; e.Error() != want {
+		if want := `permission denied: PUT /v1/jobs requires submit-job in namespace "default"; ` +
+			`you are authenticated as token elsewher with elsewhere; policies that grant it: deployer, developer`; e.Error() != want {
 			t.Errorf("%s\nwant %s", e, want)
 		}
 	})
 }
 
-// TestFreshTokenAtFollower: a server that is behind does not refuse what the leader allows.
+// TestFreshTokenAtFollower checks that a lagging follower does not deny what the leader allows.
 func TestFreshTokenAtFollower(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		alloc := h.place("web", "c1").ID
@@ -174,12 +174,12 @@ func TestFreshTokenAtFollower(t *testing.T) {
 	})
 }
 
-// TestRightsEndStreams: what somebody follows ends within a second after the token does.
-func TestRightsEndStreams(t *testing.T) {
+// TestRevocationCancelsStreams checks that a stream is canceled within a second after its token becomes invalid.
+func TestRevocationCancelsStreams(t *testing.T) {
 	for name, end := range map[string]func(h *testCluster){
 		"revoked": func(h *testCluster) { h.must(state.DeleteACLToken{AccessorID: "guest"}) },
-		"expired": func(h *testCluster) { h.pass(time.Minute) },
-		"less allowed": func(h *testCluster) {
+		"expired": func(h *testCluster) { h.advance(time.Minute) },
+		"policy reduced": func(h *testCluster) {
 			h.must(state.PutACLPolicy{Policy: &state.ACLPolicy{Name: "guest", Node: state.AccessRead}})
 		},
 	} {
@@ -200,7 +200,7 @@ func TestRightsEndStreams(t *testing.T) {
 				var wg sync.WaitGroup
 				for _, at := range []string{"s1", "s2", "c1"} {
 					c := h.as(at, "guest")
-					for what, follow := range map[string]func() error{
+					for kind, follow := range map[string]func() error{
 						"events": func() error {
 							s, err := c.Events(t.Context(), api.EventsRequest{Follow: true})
 							for err == nil {
@@ -221,18 +221,18 @@ func TestRightsEndStreams(t *testing.T) {
 							return err
 						},
 						"port-forward": func() error {
-							here, there := net.Pipe()
-							wg.Go(func() { _, _ = io.Copy(io.Discard, here) })
-							defer here.Close()
-							return c.ForwardPort(t.Context(), alloc, "http", there)
+							local, remote := net.Pipe()
+							wg.Go(func() { _, _ = io.Copy(io.Discard, local) })
+							defer local.Close()
+							return c.ForwardPort(t.Context(), alloc, "http", remote)
 						},
 					} {
-						name := what + " at " + at
+						name := kind + " at " + at
 						mu.Lock()
 						open[name] = true
 						mu.Unlock()
 						wg.Go(func() {
-							_ = follow() // how it ends depends on the protocol
+							_ = follow() // the error depends on the protocol
 							mu.Lock()
 							defer mu.Unlock()
 							delete(open, name)
@@ -244,12 +244,12 @@ func TestRightsEndStreams(t *testing.T) {
 					defer mu.Unlock()
 					return maps.Clone(open)
 				}
-				h.pass(10 * time.Second)
+				h.advance(10 * time.Second)
 				if open := stillOpen(); len(open) != 12 {
 					t.Errorf("before: only %v are open", open)
 				}
 				end(h)
-				h.pass(time.Second)
+				h.advance(time.Second)
 				if open := stillOpen(); len(open) != 0 {
 					t.Errorf("still open: %v", open)
 				}
@@ -260,59 +260,60 @@ func TestRightsEndStreams(t *testing.T) {
 	}
 }
 
-// TestWorkersKeyOpensLittle: with the key of a node nobody gets at what is on others.
-func TestWorkersKeyOpensLittle(t *testing.T) {
+// TestWorkerKeyIsLimitedToItsNode checks that a worker's key gives no access to other nodes.
+func TestWorkerKeyIsLimitedToItsNode(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx, alloc := t.Context(), h.place("web", "c1").ID
 		exec := api.ExecRequest{AllocID: alloc, Command: []string{"whoami"}}
 		for _, at := range []string{"s1", "s2", "c1"} {
-			thief := h.asNode(at, "w9")
-			if _, err := thief.Exec(ctx, exec, api.ExecIO{}); err == nil {
-				t.Errorf("%s: a node's key opens an allocation of another one", at)
+			stolenKey := h.asNode(at, "w9")
+			if _, err := stolenKey.Exec(ctx, exec, api.ExecIO{}); err == nil {
+				t.Errorf("%s: a node's key gave access to another node's allocation", at)
 			}
-			if _, _, err := thief.Jobs(ctx, api.QueryOptions{Namespace: "*"}); err == nil {
-				t.Errorf("%s: a node's key lists jobs", at)
+			if _, _, err := stolenKey.Jobs(ctx, api.QueryOptions{Namespace: "*"}); err == nil {
+				t.Errorf("%s: a node's key can list jobs", at)
 			}
-			if _, err := thief.DeclareNodeLost(ctx, "c1", api.WriteOptions{}); err == nil {
-				t.Errorf("%s: a node's key declares another one lost", at)
+			if _, err := stolenKey.DeclareNodeLost(ctx, "c1", api.WriteOptions{}); err == nil {
+				t.Errorf("%s: a node's key can declare another node lost", at)
 			}
 		}
 		if _, _, err := h.asNode("s2", "c1").JobAllocations(ctx, "web", api.QueryOptions{}); err != nil {
-			t.Error("a node cannot ask for the allocations of a job that it runs:", err)
+			t.Error("a node cannot list the allocations of a job that it runs:", err)
 		}
 		if _, _, err := h.asNode("s2", "w9").JobAllocations(ctx, "web", api.QueryOptions{}); err == nil {
-			t.Error("a node learns of a job that it does not run")
+			t.Error("a node can read a job that it does not run")
 		}
 		if _, err := h.asRoot("c1").Exec(ctx, exec, api.ExecIO{}); err != nil {
-			t.Error("root of a node cannot look into what runs there:", err)
+			t.Error("root on a node cannot access the node's allocations:", err)
 		}
 		if _, err := h.asRoot("c1").StopJob(ctx, "web", false, api.WriteOptions{}); err == nil {
-			t.Error("root of a worker stops a job of the cluster")
+			t.Error("root on a worker can stop a job")
 		}
 	})
 }
 
-// TestSocketOfOthers: who is not root has no rights at the socket, and learns what to do.
-func TestSocketOfOthers(t *testing.T) {
+// TestSocketDeniesNonRoot checks that other users have no permissions on the Unix socket and get a helpful error.
+func TestSocketDeniesNonRoot(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		_, _, err := h.clientAt("s1:1", api.Config{}).Jobs(t.Context(), api.QueryOptions{})
 		e := wantCode(t, err, api.CodeForbidden)
-		if !strings.Contains(e.Next, "use sudo on a server, or `drover login`") {
+		if !strings.Contains(e.Next, "use sudo on a server, or run `drover login`") {
 			t.Error(e)
 		}
 		if _, _, err := h.asRoot("s2").Jobs(t.Context(), api.QueryOptions{}); err != nil {
-			t.Error("root needs no token:", err)
+			t.Error("root should not need a token:", err)
 		}
 	})
 }
 
-// TestAlone: a server that lost the others may have old rights. It says what it knows, and opens no task.
-func TestAlone(t *testing.T) {
+// TestIsolatedServerRefusesExec checks that a server without a leader, whose ACLs may be stale, still serves reads but
+// refuses exec.
+func TestIsolatedServerRefusesExec(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		alloc := h.place("web", "s2").ID
 		exec := api.ExecRequest{AllocID: alloc, Command: []string{"whoami"}}
 		h.lead("")
-		h.agents["s2"].lose(time.Minute)
+		h.agents["s2"].loseLeader(time.Minute)
 		_, meta, err := h.as("s2", "developer").Jobs(t.Context(), api.QueryOptions{Stale: true})
 		if err != nil || meta.KnownLeader {
 			t.Errorf("%+v, %v", meta, err)
@@ -325,7 +326,7 @@ func TestAlone(t *testing.T) {
 	})
 }
 
-// TestAnonymous: an open cluster asks nobody for a token, until a policy says what who has none may do.
+// TestAnonymous checks that an open cluster requires no token until it has an anonymous policy.
 func TestAnonymous(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})

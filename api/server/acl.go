@@ -22,17 +22,17 @@ func aclHandlers() handlers {
 	return handlers{
 		"acl.policy.list":   read(listPolicies, nil),
 		"acl.policy.read":   read(readPolicy, nil),
-		"acl.policy.put":    take(putPolicy),
-		"acl.policy.delete": answer(deletePolicy),
+		"acl.policy.put":    withBody(putPolicy),
+		"acl.policy.delete": respond(deletePolicy),
 		"acl.role.list":     read(listRoles, nil),
 		"acl.role.read":     read(readRole, nil),
-		"acl.role.put":      take(putRole),
-		"acl.role.delete":   answer(deleteRole),
+		"acl.role.put":      withBody(putRole),
+		"acl.role.delete":   respond(deleteRole),
 		"acl.token.list":    read(listTokens, nil),
 		"acl.token.read":    read(readToken, nil),
-		"acl.token.create":  take(createToken),
-		"acl.token.update":  take(updateToken),
-		"acl.token.revoke":  answer(revokeToken),
+		"acl.token.create":  withBody(createToken),
+		"acl.token.update":  withBody(updateToken),
+		"acl.token.revoke":  respond(revokeToken),
 		"acl.self":          read(aclSelf, nil),
 	}
 }
@@ -58,19 +58,19 @@ func listPolicies(c *call, snap *state.Snapshot) ([]api.ACLPolicyView, error) {
 func readPolicy(c *call, snap *state.Snapshot) (*api.ACLPolicyView, error) {
 	p := acl.Policy(snap, c.id())
 	if p == nil {
-		return nil, noPolicy(snap, c.id())
+		return nil, errPolicyNotFound(snap, c.id())
 	}
 	v := policyView(p)
 	return &v, nil
 }
 
-func noPolicy(snap *state.Snapshot, name string) *api.Error {
+func errPolicyNotFound(snap *state.Snapshot, name string) *api.Error {
 	if namespace := api.PolicyScope(name); namespace != "" && snap.Namespace(namespace) == nil {
 		return api.NewError(api.CodeNotFound, "create it with `drover namespace apply`",
-			"there is no namespace %.100q", namespace)
+			"namespace %.100q not found", namespace)
 	} else if namespace != "" {
-		return api.NewError(api.CodeNotFound, "from cluster level 4 on, "+strings.Join(acl.Scopable(), ", ")+
-			" can be limited to a namespace", "there is no policy %.100q", name)
+		return api.NewError(api.CodeNotFound, "at feature level 4 or higher, "+strings.Join(acl.Scopable(), ", ")+
+			" can be limited to a namespace", "policy %.100q not found", name)
 	}
 	var names []string
 	for p := range snap.ACLPolicies() {
@@ -81,14 +81,15 @@ func noPolicy(snap *state.Snapshot, name string) *api.Error {
 	}
 	next := cmp.Or(fields.DidYouMean(nearest.Name(name, names)),
 		"list them with `drover acl policy list` or GET /v1/acl/policies")
-	return api.NewError(api.CodeNotFound, next, "there is no policy %s", name)
+	return api.NewError(api.CodeNotFound, next, "policy %s not found", name)
 }
 
-// knownPolicies refuses the name of a policy that there is not: whoever misspells one would be allowed less than meant.
-func knownPolicies(snap *state.Snapshot, names []string) error {
+// checkPoliciesExist returns an error if a policy does not exist. A misspelled name would silently grant less than
+// intended.
+func checkPoliciesExist(snap *state.Snapshot, names []string) error {
 	for _, name := range names {
 		if acl.Policy(snap, name) == nil {
-			e := noPolicy(snap, name)
+			e := errPolicyNotFound(snap, name)
 			e.Code = api.CodeInvalid
 			return e
 		}
@@ -96,36 +97,38 @@ func knownPolicies(snap *state.Snapshot, names []string) error {
 	return nil
 }
 
-// changeable refuses to change a policy that is built in.
-func changeable(name string) error {
+// checkNotBuiltIn returns an error for a built-in policy, which cannot be changed.
+func checkNotBuiltIn(name string) error {
 	if isBuiltIn(name) {
-		return api.NewError(api.CodeConflict, "write one with another name", "policy %s is part of every cluster", name)
+		return api.NewError(api.CodeConflict, "create a policy with a different name",
+			"policy %s is built in and cannot be changed", name)
 	}
 	return nil
 }
 
 func putPolicy(c *call, p *state.ACLPolicy) (*api.WriteResponse, error) {
 	if p.Name = cmp.Or(p.Name, c.id()); p.Name != c.id() {
-		return nil, api.NewError(api.CodeInvalid, "", "the path names policy %s, the body %s", c.id(), p.Name)
+		return nil, api.NewError(api.CodeInvalid, "", "policy %s in the path does not match %s in the request body",
+			c.id(), p.Name)
 	}
 	if err := p.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "policy %q: %s", p.Name, err)
 	}
-	if err := changeable(p.Name); err != nil {
+	if err := checkNotBuiltIn(p.Name); err != nil {
 		return nil, err
 	}
 	if err := acl.Check(p); err != nil {
 		return nil, err
 	}
-	p.ExplicitNodeExec = false // the cluster's level decides
-	return c.written(state.PutACLPolicy{RequestID: c.requestID, Policy: p, Time: c.s.b.Now()})
+	p.ExplicitNodeExec = false // determined by the feature level
+	return c.commit(state.PutACLPolicy{RequestID: c.requestID, Policy: p, Time: c.s.b.Now()})
 }
 
 func deletePolicy(c *call) (*api.WriteResponse, error) {
-	if err := changeable(c.id()); err != nil {
+	if err := checkNotBuiltIn(c.id()); err != nil {
 		return nil, err
 	}
-	return c.written(state.DeleteACLPolicy{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})
+	return c.commit(state.DeleteACLPolicy{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})
 }
 
 func listRoles(c *call, snap *state.Snapshot) ([]state.ACLRole, error) {
@@ -138,26 +141,27 @@ func readRole(c *call, snap *state.Snapshot) (*state.ACLRole, error) {
 	r := snap.ACLRole(c.id())
 	if r == nil {
 		return nil, api.NewError(api.CodeNotFound, "list them with `drover acl role list` or GET /v1/acl/roles",
-			"there is no role %s", c.id())
+			"role %s not found", c.id())
 	}
 	return r, nil
 }
 
 func putRole(c *call, r *state.ACLRole) (*api.WriteResponse, error) {
 	if r.Name = cmp.Or(r.Name, c.id()); r.Name != c.id() {
-		return nil, api.NewError(api.CodeInvalid, "", "the path names role %s, the body %s", c.id(), r.Name)
+		return nil, api.NewError(api.CodeInvalid, "", "role %s in the path does not match %s in the request body",
+			c.id(), r.Name)
 	}
 	if err := r.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "role %q: %s", r.Name, err)
 	}
-	if err := knownPolicies(c.s.b.State.Snapshot(), r.Policies); err != nil {
+	if err := checkPoliciesExist(c.s.b.State.Snapshot(), r.Policies); err != nil {
 		return nil, err
 	}
-	return c.written(state.PutACLRole{RequestID: c.requestID, Role: r, Time: c.s.b.Now()})
+	return c.commit(state.PutACLRole{RequestID: c.requestID, Role: r, Time: c.s.b.Now()})
 }
 
 func deleteRole(c *call) (*api.WriteResponse, error) {
-	return c.written(state.DeleteACLRole{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})
+	return c.commit(state.DeleteACLRole{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})
 }
 
 func tokenView(snap *state.Snapshot, t *state.ACLToken) api.ACLTokenView {
@@ -168,7 +172,7 @@ func tokenView(snap *state.Snapshot, t *state.ACLToken) api.ACLTokenView {
 	}
 	if t.TTL > 0 {
 		end := v.CreateTime.Add(t.TTL)
-		if t.Period > 0 { // counted from the last renewal: cluster time may have stood still before
+		if t.Period > 0 { // count from the last renewal, because cluster time may have been paused before it
 			end = time.Unix(0, snap.Date(t.Time+int64(t.TTL-t.Period))).UTC().Add(t.Period)
 		}
 		v.ExpirationTime = &end
@@ -176,7 +180,7 @@ func tokenView(snap *state.Snapshot, t *state.ACLToken) api.ACLTokenView {
 	return v
 }
 
-// listTokens lists those that still count. It omits login links, and the sessions of other tokens.
+// listTokens lists the valid tokens. It omits login links and sessions that belong to other tokens.
 func listTokens(c *call, snap *state.Snapshot) ([]api.ACLTokenView, error) {
 	now := c.clusterNow(snap)
 	rows := slices.SortedFunc(filtered(snap.ACLTokens(), func(t *state.ACLToken) bool {
@@ -191,13 +195,13 @@ func readToken(c *call, snap *state.Snapshot) (*api.ACLTokenView, error) {
 	t := snap.ACLTokenOf(c.id())
 	if t == nil {
 		return nil, api.NewError(api.CodeNotFound, "list them with `drover acl token list` or GET /v1/acl/tokens",
-			"there is no token %s", c.id())
+			"token %s not found", c.id())
 	}
 	v := tokenView(snap, t)
 	return &v, nil
 }
 
-// tokenRow is the row that a request describes.
+// tokenRow validates req and returns the token that it describes.
 func (c *call) tokenRow(id string, req *api.ACLTokenRequest) (*state.ACLToken, error) {
 	row := &state.ACLToken{AccessorID: id, Name: req.Name, Type: cmp.Or(req.Type, state.TokenClient),
 		Policies: req.Policies, Roles: req.Roles, TTL: req.ExpirationTTL}
@@ -207,11 +211,11 @@ func (c *call) tokenRow(id string, req *api.ACLTokenRequest) (*state.ACLToken, e
 	snap := c.s.b.State.Snapshot()
 	for _, name := range req.Roles {
 		if snap.ACLRole(name) == nil {
-			return nil, api.NewError(api.CodeInvalid, "list them with `drover acl role list`", "there is no role %s",
+			return nil, api.NewError(api.CodeInvalid, "list them with `drover acl role list`", "role %s not found",
 				name)
 		}
 	}
-	return row, knownPolicies(snap, req.Policies)
+	return row, checkPoliciesExist(snap, req.Policies)
 }
 
 func createToken(c *call, req *api.ACLTokenRequest) (*api.NewACLToken, error) {
@@ -221,7 +225,7 @@ func createToken(c *call, req *api.ACLTokenRequest) (*api.NewACLToken, error) {
 		return nil, err
 	}
 	row.SecretHash = HashSecret(secret)
-	if _, err := c.written(state.PutACLToken{RequestID: c.requestID, Token: row, Time: c.s.b.Now()}); err != nil {
+	if _, err := c.commit(state.PutACLToken{RequestID: c.requestID, Token: row, Time: c.s.b.Now()}); err != nil {
 		return nil, err
 	}
 	out := &api.NewACLToken{SecretID: secret}
@@ -236,14 +240,14 @@ func updateToken(c *call, req *api.ACLTokenRequest) (*api.WriteResponse, error) 
 	if err != nil {
 		return nil, err
 	}
-	return c.written(state.PutACLToken{RequestID: c.requestID, Token: row, Time: c.s.b.Now()})
+	return c.commit(state.PutACLToken{RequestID: c.requestID, Token: row, Time: c.s.b.Now()})
 }
 
 func revokeToken(c *call) (*api.WriteResponse, error) {
-	return c.written(state.DeleteACLToken{RequestID: c.requestID, AccessorID: c.id(), Time: c.s.b.Now()})
+	return c.commit(state.DeleteACLToken{RequestID: c.requestID, AccessorID: c.id(), Time: c.s.b.Now()})
 }
 
-// aclSelf says what the caller may do in the namespace of the request, and where else.
+// aclSelf returns the caller's capabilities in the request's namespace, and the namespaces that the caller can access.
 func aclSelf(c *call, snap *state.Snapshot) (*api.ACLSelf, error) {
 	g := &c.grant
 	out := &api.ACLSelf{Management: g.All(), Open: g.open, Capabilities: []string{}, Namespaces: []string{}}
@@ -251,9 +255,9 @@ func aclSelf(c *call, snap *state.Snapshot) (*api.ACLSelf, error) {
 		out.ACLTokenView = tokenView(snap, g.token)
 	}
 	all := slices.Sorted(maps.Keys(userCapabilities()))
-	for _, one := range all {
-		if !one.OfAgents() && g.Allows(one, c.opts.namespace) {
-			out.Capabilities = append(out.Capabilities, string(one))
+	for _, capability := range all {
+		if !capability.OfAgents() && g.Allows(capability, c.opts.namespace) {
+			out.Capabilities = append(out.Capabilities, string(capability))
 		}
 	}
 	for n := range snap.Namespaces() {
@@ -264,16 +268,16 @@ func aclSelf(c *call, snap *state.Snapshot) (*api.ACLSelf, error) {
 	return out, nil
 }
 
-// HashSecret is what the state keeps of a token's secret.
+// HashSecret returns the hash under which the state stores a token's secret.
 func HashSecret(secret string) string {
 	sum := sha256.Sum256([]byte(secret))
 	return hex.EncodeToString(sum[:])
 }
 
-// newUUID is a random one: programs that know Nomad's tokens expect this form.
+// newUUID returns a random UUID, the format that Nomad clients expect of tokens.
 func newUUID() string {
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails, says crypto/rand
+	_, _ = rand.Read(b[:]) // documented never to fail
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

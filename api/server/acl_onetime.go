@@ -10,31 +10,32 @@ import (
 
 func oneTimeHandlers() handlers {
 	return handlers{
-		"acl.token.link":     answer(createLoginLink),
-		"acl.token.exchange": take(exchangeToken),
-		"ui.logout":          answer(endSession),
+		"acl.token.link":     respond(createLoginLink),
+		"acl.token.exchange": withBody(exchangeToken),
+		"ui.logout":          respond(endSession),
 	}
 }
 
-// linkOwner returns the user whom a login link of the caller logs in.
+// linkOwner returns the identity that a login link created by the caller logs in as.
 func (c *call) linkOwner() (state.TokenOwner, error) {
 	const login = "use sudo on a node, set DROVER_TOKEN, or run `drover login`"
 	var err error
 	switch t := c.grant.token; {
 	case c.grant.open:
-		return state.TokenOwner{}, api.NewError(api.CodeInvalid, "", "this cluster is open: its web UI needs no login")
-	case c.grant.bad:
-		err = api.NewError(api.CodeForbidden, login, "the token that you sent is unknown, revoked or expired")
-	case t != nil && t.Owner != nil: // the session could extend itself
-		err = api.NewError(api.CodeForbidden, login, "a session of the web UI cannot create a login link")
+		return state.TokenOwner{}, api.NewError(api.CodeInvalid, "",
+			"this cluster is open, so its web UI does not require a login")
+	case c.grant.invalidToken:
+		err = api.NewError(api.CodeForbidden, login, "the token is unknown, revoked or expired")
+	case t != nil && t.Owner != nil: // otherwise a session could extend itself indefinitely
+		err = api.NewError(api.CodeForbidden, login, "a web UI session cannot create a login link")
 	case t != nil:
 		return state.TokenOwner{AccessorID: t.AccessorID, SecretHash: t.SecretHash}, nil
 	case c.caller.Speaker != "":
 		return state.TokenOwner{NodeID: c.caller.Speaker}, nil
 	default:
-		err = api.NewError(api.CodeForbidden, login, "you sent no token")
+		err = api.NewError(api.CodeForbidden, login, "the request has no token")
 	}
-	c.note(c.r.URL.Path, err)
+	c.audit(c.r.URL.Path, err)
 	return state.TokenOwner{}, err
 }
 
@@ -50,7 +51,7 @@ func createLoginLink(c *call) (*api.LoginLink, error) {
 	if owner.NodeID != "" {
 		cmd.Name, out.WorkerID = c.actor(), c.grant.node
 	}
-	if _, err := c.written(cmd); err != nil {
+	if _, err := c.commit(cmd); err != nil {
 		return nil, err
 	}
 	snap = c.s.b.State.Snapshot()
@@ -62,7 +63,7 @@ func createLoginLink(c *call) (*api.LoginLink, error) {
 	return out, nil
 }
 
-// publicURL is the address of the API under the first of its host names that has a valid certificate, or "".
+// publicURL returns the URL of the API for its first host name with a valid certificate, or "" if there is none.
 func (c *call) publicURL(snap *state.Snapshot) string {
 	_, port, err := net.SplitHostPort(c.s.self().HTTPAddr)
 	if err != nil {
@@ -76,19 +77,21 @@ func (c *call) publicURL(snap *state.Snapshot) string {
 	return ""
 }
 
-// exchangeToken writes nothing to the log for an invalid secret, because the route needs no token.
+// exchangeToken exchanges the secret of a login link for a session. The route requires no token, so an invalid secret
+// must not cause a write to the Raft log.
 func exchangeToken(c *call, req *api.OneTimeRequest) (*api.NewACLToken, error) {
 	hash := HashSecret(req.OneTimeSecretID)
 	secret := newUUID()
 	snap := c.s.b.State.Snapshot()
 	link := snap.EffectiveToken(snap.ACLToken(hash), c.clusterNow(snap))
-	invalid := api.NewError(api.CodeForbidden, "run `drover ui` for a new link", "this link was used, or has expired")
+	invalid := api.NewError(api.CodeForbidden, "run `drover ui` for a new link",
+		"this login link has already been used or has expired")
 	if link == nil || link.Type != state.TokenOneTime {
-		c.note("", invalid)
+		c.audit("", invalid)
 		return nil, invalid
 	}
 	c.grant.token = link // the audit log names the user who logs in
-	if _, err := c.written(state.ExchangeACLToken{RequestID: c.requestID, OneTime: hash, AccessorID: newUUID(),
+	if _, err := c.commit(state.ExchangeACLToken{RequestID: c.requestID, OneTime: hash, AccessorID: newUUID(),
 		SecretHash: HashSecret(secret), Time: c.s.b.Now()}); err != nil {
 		return nil, err
 	}
@@ -100,11 +103,12 @@ func exchangeToken(c *call, req *api.OneTimeRequest) (*api.NewACLToken, error) {
 	return &api.NewACLToken{SecretID: secret, ACLTokenView: tokenView(snap, session)}, nil
 }
 
-// endSession leaves other tokens alone: a user who has pasted a token into the UI still needs it after logging out.
+// endSession deletes the caller's token if it is a UI session. Other tokens are not deleted, because a user who pasted
+// a token into the UI still needs it after logging out.
 func endSession(c *call) (*api.WriteResponse, error) {
 	t := c.grant.token
 	if t == nil || t.Owner == nil {
 		return &api.WriteResponse{RequestID: c.requestID}, nil
 	}
-	return c.written(state.DeleteACLToken{RequestID: c.requestID, AccessorID: t.AccessorID, Time: c.s.b.Now()})
+	return c.commit(state.DeleteACLToken{RequestID: c.requestID, AccessorID: t.AccessorID, Time: c.s.b.Now()})
 }

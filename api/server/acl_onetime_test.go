@@ -10,8 +10,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Sessions are the fixtures of the routes of login links.
-func (nouns) Sessions() map[string]fixture {
+// Sessions returns the fixtures of the login link routes.
+func (fixtureSets) Sessions() map[string]fixture {
 	return map[string]fixture{
 		"acl.token.link": {success: func(t *testing.T, m *matrix, _ *api.Route, addr string) {
 			_, err := m.h.clientAt(addr, api.Config{}).CreateLoginLink(t.Context())
@@ -20,7 +20,7 @@ func (nouns) Sessions() map[string]fixture {
 	}
 }
 
-// session logs a user in as a browser does.
+// session logs a user in the way a browser does and returns the session's secret.
 func (h *testCluster) session(user *api.Client) string {
 	h.t.Helper()
 	link, err := user.CreateLoginLink(h.t.Context())
@@ -41,12 +41,12 @@ func (h *testCluster) session(user *api.Client) string {
 	return got.SecretID
 }
 
-// TestLoginLinks: the session of every kind of user may do what that user may, and cannot extend itself.
+// TestLoginLinks checks that a session has the permissions of its user and cannot extend itself.
 func TestLoginLinks(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx, q := t.Context(), api.QueryOptions{}
 		for name, user := range map[string]*api.Client{
-			"root of a server": h.asRoot("s2"), "root of a worker": h.asRoot("c1"), "viewer": h.as("c1", "viewer"),
+			"root on a server": h.asRoot("s2"), "root on a worker": h.asRoot("c1"), "viewer": h.as("c1", "viewer"),
 			"one namespace": h.as("s2", "elsewhere"), "management": h.as("s1", "management"),
 		} {
 			browser := h.as("s2", h.session(user))
@@ -76,8 +76,9 @@ func TestLoginLinks(t *testing.T) {
 	})
 }
 
-// TestSessionEndsWithItsToken: also its streams and its unused links. The audit log names the token.
-func TestSessionEndsWithItsToken(t *testing.T) {
+// TestSessionIsRevokedWithItsToken checks that deleting a token invalidates its sessions, their streams and its unused
+// links, and that the audit log names the token.
+func TestSessionIsRevokedWithItsToken(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx := t.Context()
 		browser := h.as("s1", h.session(h.as("s1", "developer")))
@@ -115,14 +116,14 @@ func TestSessionEndsWithItsToken(t *testing.T) {
 	})
 }
 
-// TestLoginLinkExpires after two minutes.
+// TestLoginLinkExpires checks that a login link expires after two minutes.
 func TestLoginLinkExpires(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		link, err := h.as("s1", "viewer").CreateLoginLink(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.pass(state.LoginLinkTTL)
+		h.advance(state.LoginLinkTTL)
 		_, err = h.as("s1", "").ExchangeACLToken(t.Context(), link.OneTimeSecretID)
 		wantCode(t, err, api.CodeForbidden)
 		if !strings.Contains(err.Error(), "has expired") {

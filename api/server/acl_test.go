@@ -7,8 +7,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ACL are the fixtures of the routes of access control.
-func (nouns) ACL() map[string]fixture {
+// ACL returns the fixtures of the access control routes.
+func (fixtureSets) ACL() map[string]fixture {
 	named := func(name string) func(*matrix) string { return func(*matrix) string { return name } }
 	put := func(m *matrix, cmd state.Command) { m.h.must(cmd) }
 	ready := func(m *matrix) {
@@ -28,15 +28,15 @@ func (nouns) ACL() map[string]fixture {
 	return map[string]fixture{
 		"quota.read":   {id: withQuota, unknown: api.CodeNotFound},
 		"quota.delete": {id: withQuota, unknown: api.CodeNotFound},
-		"quota.put": {id: id("team"), anyID: "it is made",
+		"quota.put": {id: id("team"), anyID: "it is created",
 			body: func(*matrix) any { return state.Quota{Limits: quota.Limits} }},
 		"acl.policy.read":   {id: id("readers"), unknown: api.CodeNotFound},
 		"acl.policy.delete": {id: id("readers"), unknown: api.CodeNotFound},
-		"acl.policy.put": {id: id("readers"), anyID: "it is made",
+		"acl.policy.put": {id: id("readers"), anyID: "it is created",
 			body: func(*matrix) any { return state.ACLPolicy{Node: state.AccessRead} }},
 		"acl.role.read":   {id: id("staff"), unknown: api.CodeNotFound},
 		"acl.role.delete": {id: id("staff"), unknown: api.CodeNotFound},
-		"acl.role.put": {id: id("staff"), anyID: "it is made",
+		"acl.role.put": {id: id("staff"), anyID: "it is created",
 			body: func(*matrix) any { return state.ACLRole{Policies: []string{"readers"}} }},
 		"acl.token.read":   {id: id("t1"), unknown: api.CodeNotFound},
 		"acl.token.revoke": {id: id("t1"), unknown: api.CodeNotFound},
@@ -47,7 +47,7 @@ func (nouns) ACL() map[string]fixture {
 			return api.ACLTokenRequest{Name: "alice", Policies: []string{"viewer"}}
 		}},
 		"namespace.read": {id: named("default"), unknown: api.CodeNotFound},
-		"namespace.put": {id: id("shop"), anyID: "it is made",
+		"namespace.put": {id: id("shop"), anyID: "it is created",
 			body: func(*matrix) any { return state.Namespace{Description: "the shop"} }},
 		"namespace.delete": {id: func(m *matrix) string {
 			ready(m)
@@ -57,16 +57,16 @@ func (nouns) ACL() map[string]fixture {
 	}
 }
 
-// TestTokens: a token has its secret once, and is changed and revoked by its ID.
+// TestTokens checks that a token's secret is returned only once, and that the token is updated and revoked by its ID.
 func TestTokens(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx, c := t.Context(), h.client("c1")
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
-		made, err := c.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "alice", Policies: []string{"viewer"}})
-		if err != nil || made.SecretID == "" || made.Name != "alice" || made.Type != state.TokenClient {
-			t.Fatalf("%+v, %v", made, err)
+		created, err := c.CreateACLToken(ctx, &api.ACLTokenRequest{Name: "alice", Policies: []string{"viewer"}})
+		if err != nil || created.SecretID == "" || created.Name != "alice" || created.Type != state.TokenClient {
+			t.Fatalf("%+v, %v", created, err)
 		}
-		if _, err := c.UpdateACLToken(ctx, made.AccessorID, &api.ACLTokenRequest{Type: state.TokenManagement},
+		if _, err := c.UpdateACLToken(ctx, created.AccessorID, &api.ACLTokenRequest{Type: state.TokenManagement},
 			api.WriteOptions{}); err != nil {
 			t.Error(err)
 		}
@@ -74,10 +74,10 @@ func TestTokens(t *testing.T) {
 		if err != nil || len(all) != 1 || all[0].Type != state.TokenManagement || len(all[0].Policies) > 0 {
 			t.Errorf("%+v, %v", all, err)
 		}
-		if _, err := c.RevokeACLToken(ctx, made.AccessorID, api.WriteOptions{}); err != nil {
+		if _, err := c.RevokeACLToken(ctx, created.AccessorID, api.WriteOptions{}); err != nil {
 			t.Error(err)
 		}
-		wantCode(t, errOf(c.RevokeACLToken(ctx, made.AccessorID, api.WriteOptions{})), api.CodeNotFound)
+		wantCode(t, errOf(c.RevokeACLToken(ctx, created.AccessorID, api.WriteOptions{})), api.CodeNotFound)
 		wantCode(t, errOf(c.CreateACLToken(ctx, &api.ACLTokenRequest{})), api.CodeInvalid)
 	})
 }

@@ -20,25 +20,26 @@ import (
 
 func agentHandlers() handlers {
 	return handlers{
-		"agent.self":        answer(agentSelf),
-		"agent.members":     answer(agentMembers),
+		"agent.self":        respond(agentSelf),
+		"agent.members":     respond(agentMembers),
 		"agent.health":      agentHealth,
 		"agent.monitor":     monitorAgent,
 		"agent.pprof":       readProfile,
-		"agent.join":        answer(joinAgents),
-		"agent.leave":       take(leaveAgent),
-		"agent.force-leave": answer(forceLeave),
-		"status.leader":     answer(statusLeader),
-		"status.peers":      answer(statusPeers),
-		"region.list":       answer(listRegions),
-		"openapi":           answer(readOpenAPI),
+		"agent.join":        respond(joinAgents),
+		"agent.leave":       withBody(leaveAgent),
+		"agent.force-leave": respond(forceLeave),
+		"status.leader":     respond(statusLeader),
+		"status.peers":      respond(statusPeers),
+		"region.list":       respond(listRegions),
+		"openapi":           respond(readOpenAPI),
 	}
 }
 
-// untilClosing is the context of the request, which also ends when the server stops. The function must be called.
-func (c *call) untilClosing() (context.Context, context.CancelFunc) {
+// untilShutdown returns a request context that is also canceled when the server stops. The caller must call the cancel
+// function.
+func (c *call) untilShutdown() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(c.ctx)
-	stop := context.AfterFunc(c.s.life, func() { cancel(errStopping()) })
+	stop := context.AfterFunc(c.s.shutdownCtx, func() { cancel(errStopping()) })
 	return ctx, func() {
 		stop()
 		cancel(nil)
@@ -57,7 +58,7 @@ func agentMembers(c *call) (*api.MembersResponse, error) {
 	}, nil
 }
 
-// agentHealth answers 200, or 503 with the same body when a role is unhealthy.
+// agentHealth responds with 200, or with 503 and the same body if a role is unhealthy.
 func agentHealth(c *call) error {
 	p := parser{values: c.query}
 	role := p.oneOf("type", "", "server", "client")
@@ -85,9 +86,9 @@ func agentHealth(c *call) error {
 		return err
 	}
 	c.w.Header().Set("Content-Type", "application/json")
-	c.mark(c.w.Header())
+	c.setHeaders(c.w.Header())
 	c.w.WriteHeader(status)
-	_, _ = c.w.Write(append(data, '\n')) // the reader may be gone
+	_, _ = c.w.Write(append(data, '\n')) // the client may have disconnected
 	return nil
 }
 
@@ -122,7 +123,7 @@ func leaveAgent(c *call, req *api.LeaveRequest) (*api.LeaveResponse, error) {
 
 func listRegions(c *call) ([]string, error) { return []string{c.s.self().Region}, nil }
 
-// logLevels are the levels of a log; the first is the default.
+// logLevels returns the valid log levels. The first is the default.
 func logLevels() []string { return []string{"info", "trace", "debug", "warn", "error"} }
 
 // monitorAgent streams the log of this agent.
@@ -130,10 +131,10 @@ func monitorAgent(c *call) error {
 	p := parser{values: c.query}
 	req := api.MonitorRequest{Level: p.oneOf("log_level", logLevels()...), JSON: p.flag("log_json"),
 		Follow: p.flagOr("follow", true)}
-	out := pieces{w: flushing{c.w}, plain: p.flagOr("plain", true)}
+	out := frameWriter{w: flushWriter{c.w}, plain: p.flagOr("plain", true)}
 	if p.flag("log_include_location") {
 		return api.NewError(api.CodeInvalid, "remove log_include_location",
-			"the log is only available without code locations")
+			"log_include_location is not supported")
 	}
 	if p.err != nil {
 		return p.err
@@ -141,13 +142,13 @@ func monitorAgent(c *call) error {
 	if c.s.b.Tools == nil {
 		return errNoTools()
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
 	h := c.w.Header()
 	h.Set("Content-Type", out.contentType())
 	h.Set("X-Content-Type-Options", "nosniff")
-	c.mark(h)
-	if _, err := out.w.Write(nil); err != nil { // sends the headers, so that the reader sees that it follows
+	c.setHeaders(h)
+	if _, err := out.w.Write(nil); err != nil { // send the headers, so that the client knows that the stream is open
 		return err
 	}
 	err := c.s.b.Tools.Monitor(ctx, req, writerFunc(func(line []byte) (int, error) {
@@ -160,13 +161,14 @@ func monitorAgent(c *call) error {
 }
 
 func errNoTools() *api.Error {
-	return api.NewError(api.CodeUnavailable, "use another agent", "this agent cannot do that")
+	return api.NewError(api.CodeUnavailable, "use another agent", "this agent does not support the operation")
 }
 
 func joinAgents(c *call) (*api.JoinAgentsResponse, error) {
 	addrs := c.query["address"]
 	if len(addrs) == 0 || len(addrs) > 64 || slices.Contains(addrs, "") {
-		return nil, api.NewError(api.CodeInvalid, "add ?address=HOST:PORT, at most 64 times", "address is missing")
+		return nil, api.NewError(api.CodeInvalid, "add ?address=HOST:PORT, at most 64 times",
+			"the address parameter is required")
 	}
 	if c.s.b.Tools == nil {
 		return nil, errNoTools()
@@ -177,7 +179,7 @@ func joinAgents(c *call) (*api.JoinAgentsResponse, error) {
 	}
 	if err != nil {
 		return nil, api.NewError(api.CodeUnavailable,
-			"check that an agent runs there and that this is its gossip address (port 4648)", "%s", err)
+			"check that an agent is running at that address and that it is the gossip address (port 4648)", "%s", err)
 	}
 	return &api.JoinAgentsResponse{NumJoined: n}, nil
 }
@@ -188,14 +190,14 @@ func forceLeave(c *call) (*api.WriteResponse, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	word := c.query.Get("node")
-	if word == "" {
-		return nil, api.NewError(api.CodeInvalid, "add ?node= with a name or ID", "node is missing")
+	name := c.query.Get("node")
+	if name == "" {
+		return nil, api.NewError(api.CodeInvalid, "add ?node= with a name or ID", "the node parameter is required")
 	}
 	if c.s.b.Tools == nil {
 		return nil, errNoTools()
 	}
-	m, err := c.s.memberNamed(word, false)
+	m, err := c.s.findMember(name, false)
 	if local && errors.Is(err, api.ErrNotFound) {
 		return &api.WriteResponse{RequestID: c.requestID}, nil // already removed
 	}
@@ -203,7 +205,7 @@ func forceLeave(c *call) (*api.WriteResponse, error) {
 		return nil, err
 	}
 	if m.Status == api.MemberAlive || m.Status == api.MemberSuspect {
-		return nil, api.NewError(api.CodeConflict, "stop it first, or wait until gossip sees that it failed",
+		return nil, api.NewError(api.CodeConflict, "stop the agent first, or wait until gossip marks it as failed",
 			"agent %s (%s) is %s", m.Name, m.ID, m.Status)
 	}
 	if err := c.s.b.Tools.ForceLeave(c.ctx, m.ID, local); err != nil {
@@ -227,17 +229,17 @@ func hostStats(c *call) (*api.HostStats, error) {
 	return stats, err
 }
 
-// profiles are the profiles of /v1/agent/pprof.
+// profiles returns the names of the profiles under /v1/agent/pprof.
 func profiles() []string {
 	return []string{"profile", "trace", "goroutine", "heap", "allocs", "threadcreate", "block", "mutex"}
 }
 
-// readProfile sends a profile of the agent's process. Those over time run for ?seconds.
+// readProfile sends a profile of the agent process. CPU profiles and traces run for ?seconds.
 func readProfile(c *call) error {
 	name := c.id()
 	if !slices.Contains(profiles(), name) {
 		return api.NewError(api.CodeNotFound, fields.DidYouMean(nearest.Name(name, profiles())),
-			"there is no profile %q; there are %s", name, quoted(profiles()))
+			"unknown profile %q; valid profiles are %s", name, quoted(profiles()))
 	}
 	p := parser{values: c.query}
 	seconds := min(max(p.uint("seconds"), 1), uint64(api.MaxProfile/time.Second))
@@ -253,43 +255,44 @@ func readProfile(c *call) error {
 	h.Set("X-Content-Type-Options", "nosniff")
 	switch name {
 	case "profile":
-		return c.measure(time.Duration(seconds)*time.Second, pprof.StartCPUProfile, pprof.StopCPUProfile)
+		return c.recordProfile(time.Duration(seconds)*time.Second, pprof.StartCPUProfile, pprof.StopCPUProfile)
 	case "trace":
-		return c.measure(time.Duration(seconds)*time.Second, trace.Start, trace.Stop)
+		return c.recordProfile(time.Duration(seconds)*time.Second, trace.Start, trace.Stop)
 	}
-	c.mark(h)
+	c.setHeaders(h)
 	return pprof.Lookup(name).WriteTo(c.w, debug)
 }
 
-// measure sends a profile over time. There can only be one at a time.
-func (c *call) measure(d time.Duration, start func(io.Writer) error, stop func()) error {
-	c.mark(c.w.Header())
-	if err := start(flushing{c.w}); err != nil {
+// recordProfile streams a profile that is recorded for the duration d. Only one can run at a time.
+func (c *call) recordProfile(d time.Duration, start func(io.Writer) error, stop func()) error {
+	c.setHeaders(c.w.Header())
+	if err := start(flushWriter{c.w}); err != nil {
 		return api.NewError(api.CodeBusy, "try again later", "another profile is running: %s", err)
 	}
 	_ = pause.For(c.ctx, d)
 	stop()
-	if !c.w.began() {
+	if !c.w.started() {
 		c.w.WriteHeader(http.StatusOK)
 	}
 	return nil
 }
 
-// Doctor checks this agent's machine and its connections. No request names an address: only members are probed.
+// Doctor diagnoses this agent's machine and its connectivity. Only cluster members are probed; a request cannot specify
+// an address.
 type Doctor interface {
 	// Diagnose checks the machine and probes the other nodes.
 	Diagnose(ctx context.Context, outboundOnly bool) *api.Diagnosis
 	// ProbeNode probes the ports of one member.
 	ProbeNode(ctx context.Context, nodeID string) (*api.Diagnosis, error)
-	// AwaitDatagram watches for a UDP probe.
+	// AwaitDatagram waits for a UDP probe.
 	AwaitDatagram(req *api.DatagramRequest) (*api.DatagramResponse, error)
 }
 
 func doctorHandlers() handlers {
 	return handlers{
-		"agent.doctor":           answer(diagnose),
-		"node-protocol.probe-me": takePeer(probeSender),
-		"node-protocol.datagram": takePeer(awaitDatagram),
+		"agent.doctor":           respond(diagnose),
+		"node-protocol.probe-me": withPeerBody(probeSender),
+		"node-protocol.datagram": withPeerBody(awaitDatagram),
 	}
 }
 
@@ -302,7 +305,7 @@ func diagnose(c *call) (*api.Diagnosis, error) {
 	if c.s.b.Doctor == nil {
 		return nil, errNoTools()
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
 	return c.s.b.Doctor.Diagnose(ctx, outbound), nil
 }

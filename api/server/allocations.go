@@ -15,9 +15,9 @@ func allocHandlers() handlers {
 		"alloc.list":    read(listAllocs, watchAllocs),
 		"alloc.read":    read(readAlloc, watchAlloc),
 		"alloc.why":     read(explainAlloc, nil),
-		"alloc.stop":    answer(stopAlloc),
-		"alloc.restart": take(restartAlloc),
-		"alloc.signal":  take(signalAlloc),
+		"alloc.stop":    respond(stopAlloc),
+		"alloc.restart": withBody(restartAlloc),
+		"alloc.signal":  withBody(signalAlloc),
 		"alloc.logs":    readLogs,
 	}
 }
@@ -25,13 +25,13 @@ func allocHandlers() handlers {
 func (c *call) hasPrefix(a *state.Alloc) bool { return strings.HasPrefix(a.ID, c.opts.prefix) }
 
 func (c *call) inNamespace(a *state.Alloc) bool {
-	return (c.opts.namespace == api.AllNamespaces || a.Namespace == c.opts.namespace) && c.seesAlloc(a)
+	return (c.opts.namespace == api.AllNamespaces || a.Namespace == c.opts.namespace) && c.canSeeAlloc(a)
 }
 
 func listAllocs(c *call, snap *state.Snapshot) ([]api.AllocListItem, error) {
 	all := snap.AllocsByPrefix(c.opts.prefix)
 	if from, err := url.PathUnescape(c.opts.nextToken); err == nil && !c.opts.reverse {
-		// Begin at the token instead of skipping to it.
+		// Seek to the token instead of scanning up to it.
 		all = snap.AllocsByPrefixFrom(c.opts.prefix, from)
 	}
 	rows := filtered(all, c.inNamespace)
@@ -41,7 +41,7 @@ func listAllocs(c *call, snap *state.Snapshot) ([]api.AllocListItem, error) {
 func readAlloc(c *call, snap *state.Snapshot) (*api.AllocView, error) {
 	a := snap.Alloc(c.id())
 	if a == nil {
-		return nil, noAlloc(c.id())
+		return nil, errAllocNotFound(c.id())
 	}
 	v := allocView(snap, a)
 	v.TaskResources = taskResources(snap, a)
@@ -50,17 +50,17 @@ func readAlloc(c *call, snap *state.Snapshot) (*api.AllocView, error) {
 
 func stopAlloc(c *call) (*api.WriteResponse, error) {
 	p := parser{values: c.query}
-	rush := p.flag("no_shutdown_delay")
+	noDelay := p.flag("no_shutdown_delay")
 	if p.err != nil {
 		return nil, p.err
 	}
-	return c.written(state.StopAlloc{RequestID: c.requestID, AllocID: c.id(), Time: c.s.b.Now(),
-		NoShutdownDelay: rush && c.knowsShutdownDelay()})
+	return c.commit(state.StopAlloc{RequestID: c.requestID, AllocID: c.id(), Time: c.s.b.Now(),
+		NoShutdownDelay: noDelay && c.supportsShutdownDelay()})
 }
 
-// knowsShutdownDelay reports whether anything can have a shutdown_delay. Before, there is nothing to skip, and Nomad's
-// clients may ask for it all the same.
-func (c *call) knowsShutdownDelay() bool { return c.s.b.State.Snapshot().Level() >= 3 }
+// supportsShutdownDelay reports whether the feature level supports shutdown_delay. Below that level there is no delay
+// to skip, but Nomad clients may still send no_shutdown_delay.
+func (c *call) supportsShutdownDelay() bool { return c.s.b.State.Snapshot().Level() >= 3 }
 
 func restartAlloc(c *call, req *api.RestartRequest) (*api.WriteResponse, error) {
 	p := parser{values: c.query}
@@ -69,8 +69,9 @@ func restartAlloc(c *call, req *api.RestartRequest) (*api.WriteResponse, error) 
 		return nil, p.err
 	}
 	if req.Queue < 0 || req.Queue > api.MaxRestartQueue {
-		return nil, api.NewError(api.CodeInvalid, "give a duration in nanoseconds, or leave it out to restart now",
-			"Queue must be 0 to %s, is %s", api.MaxRestartQueue, req.Queue)
+		return nil, api.NewError(api.CodeInvalid,
+			"specify a duration in nanoseconds, or omit it to restart immediately",
+			"Queue must be between 0 and %s, got %s", api.MaxRestartQueue, req.Queue)
 	}
 	var err error
 	if r, ok := c.s.b.Owner.(Restarter); ok {
@@ -84,7 +85,7 @@ func restartAlloc(c *call, req *api.RestartRequest) (*api.WriteResponse, error) 
 	return &api.WriteResponse{RequestID: c.requestID}, nil
 }
 
-// since accepts a time or a duration before now.
+// since parses the since parameter, which is a time or a duration before now.
 func (p *parser) since(req *api.LogsRequest) {
 	v := p.values.Get("since")
 	if v == "" {
@@ -100,7 +101,7 @@ func (p *parser) since(req *api.LogsRequest) {
 	}
 }
 
-// logs reads what the routes of logs have in common.
+// logs parses the parameters that all log routes share.
 func (p *parser) logs() api.LogsRequest {
 	req := api.LogsRequest{
 		Task: p.values.Get("task"), Type: p.oneOf("type", api.LogStdout, api.LogStderr),
@@ -111,46 +112,46 @@ func (p *parser) logs() api.LogsRequest {
 	return req
 }
 
-// readLogs streams a task's log, as plain text unless plain=false asks for frames.
+// readLogs streams a task's log as plain text, or as frames if plain=false.
 func readLogs(c *call) error {
 	p := parser{values: c.query}
 	req := p.logs()
 	req.AllocID = c.id()
-	out := pieces{w: flushing{c.w}, plain: p.flagOr("plain", true)}
+	out := frameWriter{w: flushWriter{c.w}, plain: p.flagOr("plain", true)}
 	if p.err != nil {
 		return p.err
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
 	h := c.w.Header()
 	h.Set("Content-Type", out.contentType())
 	h.Set("X-Content-Type-Options", "nosniff")
-	c.mark(h)
+	c.setHeaders(h)
 	emit := func(offset int64, data []byte) error {
-		if len(data) == 0 { // the reader is to see that it follows
+		if len(data) == 0 { // send the headers, so that the client knows that the stream is open
 			_, err := out.w.Write(nil)
 			return err
 		}
 		return out.emit(api.StreamFrame{Offset: offset + int64(len(data)), Data: data, File: req.Type})
 	}
-	if err := c.s.b.Owner.Logs(ctx, req, emit); err != nil && !c.w.began() {
+	if err := c.s.b.Owner.Logs(ctx, req, emit); err != nil && !c.w.started() {
 		return err
 	} else if err != nil {
-		return c.cutShort(ctx, err) // the reader must not take the end of the stream for that of the task
+		return c.streamError(ctx, err) // the client must not mistake the end of the stream for the task's exit
 	}
-	if !c.w.began() {
+	if !c.w.started() {
 		c.w.WriteHeader(http.StatusOK) // no output yet
 	}
 	return nil
 }
 
-// clusterNow is the time of an explanation. A follower's clock may be behind the newest row.
+// clusterNow returns the current time for computed views. A follower's clock may be behind the newest row.
 func (c *call) clusterNow(snap *state.Snapshot) int64 { return max(snap.LatestTime(), c.s.b.Now()) }
 
 func explainAlloc(c *call, snap *state.Snapshot) (*state.AllocExplanation, error) {
 	e := c.s.b.Decider.ExplainAlloc(snap, c.id(), c.clusterNow(snap))
 	if e == nil {
-		return nil, noAlloc(c.id())
+		return nil, errAllocNotFound(c.id())
 	}
 	e.PlacedAt, e.EvaluatedAt = snap.Date(e.PlacedAt), snap.Date(e.EvaluatedAt)
 	return e, nil

@@ -9,29 +9,29 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Audit is the log of what users did.
+// Audit is the audit log, which records user actions.
 type Audit interface {
-	// Note writes down what this server decided and the cluster's log does not say: a refusal, a shell, a login, a
-	// secret that was read. It sets the line's time and node, waits for nobody and stops nothing.
+	// Note records an action that is not in the Raft log, such as a denied request, an exec session, a login or the
+	// read of a secret. It sets the line's time and node. It never blocks or fails the request.
 	Note(line api.AuditLine)
-	// ReadAudit is what this server has noted, or with all those of the others too.
+	// ReadAudit returns the entries of this server, or those of every server if all is set.
 	ReadAudit(ctx context.Context, req api.AuditRequest, all bool) (*api.AuditLog, error)
 }
 
 func auditHandlers() handlers {
 	return handlers{
-		"audit.read":          answer(func(c *call) (*api.AuditLog, error) { return c.readAudit(true) }),
-		"node-protocol.audit": answer(func(c *call) (*api.AuditLog, error) { return c.readAudit(false) }),
+		"audit.read":          respond(func(c *call) (*api.AuditLog, error) { return c.readAudit(true) }),
+		"node-protocol.audit": respond(func(c *call) (*api.AuditLog, error) { return c.readAudit(false) }),
 	}
 }
 
 func (c *call) readAudit(all bool) (*api.AuditLog, error) {
-	if err := c.isServer(); err != nil {
+	if err := c.requireServer(); err != nil {
 		return nil, err
 	}
 	p := parser{values: c.query}
 	req := api.AuditRequest{Actor: c.query.Get("actor"), Tail: int(min(p.uint("tail"), api.MaxAuditLines))}
-	if at := p.when("since", time.Now().UnixNano(), 0); at > 0 {
+	if at := p.timestamp("since", time.Now().UnixNano(), 0); at > 0 {
 		req.Since = time.Unix(0, at)
 	}
 	if p.err != nil {
@@ -41,20 +41,20 @@ func (c *call) readAudit(all bool) (*api.AuditLog, error) {
 	return c.s.b.Audit.ReadAudit(c.ctx, req, all)
 }
 
-// note writes down what the caller did, or with an error was refused, where the cluster's log does not say it. Agents
-// that are no servers decide nothing, and note nothing.
-func (c *call) note(object string, refused error) {
+// audit records an action of the caller that is not in the Raft log, or a denied request if denied is not nil. Workers
+// make no access decisions and record nothing.
+func (c *call) audit(object string, denied error) {
 	if c.s.b.Audit == nil {
 		return
 	}
 	line := api.AuditLine{Actor: c.actor(), Action: c.rt.Name, Object: object}
-	if refused != nil {
-		line.Error = refused.Error()
+	if denied != nil {
+		line.Error = denied.Error()
 	}
 	c.s.b.Audit.Note(line)
 }
 
-// actor is who sent the request, as people read it.
+// actor returns the display name of the caller.
 func (c *call) actor() string {
 	speaker := c.caller.Speaker
 	switch {
@@ -71,8 +71,8 @@ func (c *call) actor() string {
 	return "root@" + speaker
 }
 
-// sent is a command of the caller. What agents do for the cluster has no actor.
-func (c *call) sent(cmd state.Command) state.Command {
+// withActor attributes cmd to the caller. Commands that agents issue for the cluster have no actor.
+func (c *call) withActor(cmd state.Command) state.Command {
 	if c.rt.Capability.OfAgents() {
 		return cmd
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// auditFake remembers what was noted.
+// auditFake records audit entries in memory.
 type auditFake struct {
 	mu    sync.Mutex
 	lines []api.AuditLine
@@ -31,8 +31,8 @@ func (a *auditFake) ReadAudit(_ context.Context, req api.AuditRequest, all bool)
 	return &api.AuditLog{Lines: a.lines}, nil
 }
 
-// Audit are the fixtures of the routes of the audit log.
-func (nouns) Audit() map[string]fixture {
+// Audit returns the fixtures of the audit log routes.
+func (fixtureSets) Audit() map[string]fixture {
 	return map[string]fixture{
 		"audit.read":          {query: "actor=alice&since=1h&tail=10"},
 		"node-protocol.audit": {as: "s2"},
@@ -45,7 +45,8 @@ func (nouns) Audit() map[string]fixture {
 	}
 }
 
-// TestActors: a write says who sent it, wherever it came in, and refusals and shells are noted where they were decided.
+// TestActors checks that a write records its sender on any agent, and that denials and exec sessions are audited on the
+// server that decided them.
 func TestActors(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx := t.Context()

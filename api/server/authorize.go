@@ -14,45 +14,45 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// grant is what a caller may do, as this server's state has it.
+// grant holds the caller's permissions according to this server's state.
 type grant struct {
 	*acl.Rights
-	token *state.ACLToken // nil without one that counts
-	node  string          // whose own affairs are allowed, too; "" for none
-	open  bool            // everybody may do everything
-	bad   bool            // the caller sent a token that does not count
+	token        *state.ACLToken // nil without a valid token
+	node         string          // node whose own resources the caller may also access; "" for none
+	open         bool            // the cluster has no access control
+	invalidToken bool            // the caller sent an invalid token
 }
 
-// grantOf looks up what a caller may do.
-func (s *Server) grantOf(snap *state.Snapshot, who Caller) grant {
+// grantOf returns the permissions of a caller.
+func (s *Server) grantOf(snap *state.Snapshot, caller Caller) grant {
 	switch {
 	case !s.b.Secure() && snap.ACLPolicy(state.PolicyAnonymous) == nil:
 		return grant{Rights: acl.Everything(), open: true}
-	case who.Speaker != "" && s.rules(snap, who.Speaker):
+	case caller.Speaker != "" && s.isServerNode(snap, caller.Speaker):
 		return grant{Rights: acl.Everything()}
-	case who.Token == "":
-		return grant{Rights: s.book.Anonymous(snap), node: who.Speaker}
+	case caller.Token == "":
+		return grant{Rights: s.aclCache.Anonymous(snap), node: caller.Speaker}
 	}
-	t := snap.EffectiveToken(snap.ACLToken(HashSecret(who.Token)), s.clusterTime(snap))
+	t := snap.EffectiveToken(snap.ACLToken(HashSecret(caller.Token)), s.clusterTime(snap))
 	switch {
 	case t == nil || t.Type == state.TokenOneTime:
-		return grant{Rights: &acl.Rights{}, bad: true}
+		return grant{Rights: &acl.Rights{}, invalidToken: true}
 	case t.Owner != nil && t.Owner.NodeID != "":
 		root := s.grantOf(snap, Caller{Speaker: t.Owner.NodeID})
 		root.token = t
 		return root
 	}
-	return grant{Rights: s.book.Of(snap, t), token: t}
+	return grant{Rights: s.aclCache.Of(snap, t), token: t}
 }
 
-// rules reports whether a node is a server, whose root may do everything. A server that has not heard yet who the
-// members are believes its own root alone.
-func (s *Server) rules(snap *state.Snapshot, node string) bool {
+// isServerNode reports whether node is a server, on which root has all permissions. A server that has not received the
+// list of members yet trusts only its own root.
+func (s *Server) isServerNode(snap *state.Snapshot, node string) bool {
 	return snap.MayServe(node) && (snap.Keyring() != nil || !s.b.Secure() || node == s.self().NodeID)
 }
 
-// follower keeps cluster time on a server that does not lead: the newest stamp, and the time since it was seen.
-type follower struct {
+// followerClock estimates cluster time on a follower: the newest timestamp plus the time since it was observed.
+type followerClock struct {
 	mu    sync.Mutex
 	stamp int64
 	seen  time.Time
@@ -62,7 +62,7 @@ func (s *Server) clusterTime(snap *state.Snapshot) int64 {
 	if s.b.Cluster.IsLeader() {
 		return max(snap.LatestTime(), s.b.Now())
 	}
-	f := &s.follower
+	f := &s.clock
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if at := snap.LatestTime(); at > f.stamp+int64(time.Since(f.seen)) || f.seen.IsZero() {
@@ -71,42 +71,44 @@ func (s *Server) clusterTime(snap *state.Snapshot) int64 {
 	return f.stamp + int64(time.Since(f.seen))
 }
 
-// authorize finds out whether the caller may have a request answered at t, or who else decides that: a server, and of
-// servers the leader has the last word, as others may be behind.
+// authorize checks whether the caller may send the request to t, or returns the target that must decide instead. Only
+// servers decide, and the leader's decision is final because followers may be behind.
 func (s *Server) authorize(c *call, t target, last attempt, try int) (target, error) {
-	leaves := !t.local && !t.final && t.err == nil // for a server, which decides
+	toServer := !t.local && !t.final && t.err == nil // the receiving server authorizes it
 	c.grant = grant{Rights: acl.Everything()}
 	switch {
 	case c.rt.Capability.OfAgents(), c.caller.Allowed:
 		return t, nil
 	case s.b.State == nil && s.b.Secure() && c.caller.NodeID != "":
-		return t, api.NewError(api.CodeForbidden, "ask a server", "agents take requests of users from servers alone")
-	case leaves:
+		return t, api.NewError(api.CodeForbidden, "send the request to a server",
+			"workers accept forwarded user requests only from servers")
+	case toServer:
 		return t, nil
 	case s.b.State != nil:
-		return s.decide(c, t, last, try)
+		return s.authorizeOnServer(c, t, last, try)
 	case !s.b.Secure(), c.rt.Capability == api.CapStatus:
 		return t, nil
-	case t.local && c.caller.Speaker != "" && c.rt.Capability != api.CapImageWrite: // images are the cluster's
+	// images belong to the whole cluster
+	case t.local && c.caller.Speaker != "" && c.rt.Capability != api.CapImageWrite:
 		return t, nil
 	}
-	return s.someServer(last, try), nil
+	return s.anyServer(last, try), nil
 }
 
-// decide is authorize on a server.
-func (s *Server) decide(c *call, t target, last attempt, try int) (target, error) {
+// authorizeOnServer implements authorize for an agent with the server role.
+func (s *Server) authorizeOnServer(c *call, t target, last attempt, try int) (target, error) {
 	snap := s.b.State.Snapshot()
 	c.grant = s.grantOf(snap, c.caller)
-	err := c.mayAsk(snap)
+	err := c.checkAccess(snap)
 	if err == nil {
-		err = s.alone(c)
+		err = s.refuseStaleACL(c)
 	}
 	if err == nil {
 		if c.rt.Capability == api.CapAllocExec && try == 0 {
-			c.note("alloc "+c.id(), nil)
+			c.audit("alloc "+c.id(), nil)
 		}
 		if c.caller.Speaker == "" && (c.rt.Stream || c.rt.Blocking && c.opts.index > 0) {
-			s.guests.enter(c, snap.ACLIndex())
+			s.revocable.add(c, snap.ACLIndex())
 		}
 		return t, nil
 	}
@@ -114,98 +116,102 @@ func (s *Server) decide(c *call, t target, last attempt, try int) (target, error
 		return leader, nil
 	}
 	if errors.Is(err, api.ErrForbidden) {
-		c.note(c.r.URL.Path, err)
+		c.audit(c.r.URL.Path, err)
 	}
 	return t, err
 }
 
-// mayAsk refuses a request that the caller has no right to.
-func (c *call) mayAsk(snap *state.Snapshot) error {
+// checkAccess returns an error if the caller lacks permission for the request.
+func (c *call) checkAccess(snap *state.Snapshot) error {
 	g, need := &c.grant, c.rt.Capability
-	if g.All() || c.free() || g.node != "" && c.ownAffair(snap) {
+	if g.All() || c.isPublic() || g.node != "" && c.isOwnNode(snap) {
 		return nil
 	}
 	namespace := c.opts.namespace
-	may := false
+	allowed := false
 	switch c.rt.Scope {
 	case api.ScopeNamespace:
-		may = g.Allows(need, namespace) && namespace != api.AllNamespaces || g.Everywhere(need)
+		allowed = g.Allows(need, namespace) && namespace != api.AllNamespaces || g.Everywhere(need)
 	case api.ScopeFilter:
-		if may = g.Allows(need, namespace); !may && !c.query.Has("namespace") || namespace == api.AllNamespaces {
-			may = g.Somewhere(need)
+		allowed = g.Allows(need, namespace)
+		// A caller without access to the default namespace gets all the namespaces that it can see.
+		widen := !allowed && !c.query.Has("namespace")
+		if widen || namespace == api.AllNamespaces {
+			allowed = g.Somewhere(need)
 			c.opts.namespace = api.AllNamespaces
 		}
 	case api.ScopeObject:
-		return c.mayTouch(snap)
+		return c.checkObjectAccess(snap)
 	default:
-		may = !g.bad && g.Allows(need, "")
+		allowed = !g.invalidToken && g.Allows(need, "")
 	}
-	if !may {
-		return c.refusal(need, namespace)
+	if !allowed {
+		return c.permissionDenied(need, namespace)
 	}
 	return nil
 }
 
-// free reports whether anybody may ask. Whether a token counts is for the leader to say: it may be brand new.
-func (c *call) free() bool {
-	return c.rt.Capability == api.CapStatus && (!c.grant.bad || c.rt.Name != "acl.self")
+// isPublic reports whether the route requires no permissions. A token that is unknown here may have just been created,
+// so acl.self is left to the leader.
+func (c *call) isPublic() bool {
+	return c.rt.Capability == api.CapStatus && (!c.grant.invalidToken || c.rt.Name != "acl.self")
 }
 
-// mayTouch refuses what the path names, where the caller must not. What is not there and what must not be seen is
-// answered alike. A path that names nothing leaves it to the body: see permit.
-func (c *call) mayTouch(snap *state.Snapshot) error {
+// checkObjectAccess returns an error if the caller may not access the object in the path. Missing and hidden objects
+// get the same error. If the path names no object, the handler checks the body with checkNamespace.
+func (c *call) checkObjectAccess(snap *state.Snapshot) error {
 	g, need := &c.grant, c.rt.Capability
 	if !g.Somewhere(need) {
-		return c.refusal(need, "")
+		return c.permissionDenied(need, "")
 	}
-	namespace, unknown := c.namespaceOf(snap)
+	namespace, notFound := c.namespaceOf(snap)
 	switch {
-	case unknown == nil:
+	case notFound == nil:
 		return nil
 	case namespace != "" && g.Allows(need, namespace):
-		return c.mayExecOnNode(snap)
+		return c.checkNodeExec(snap)
 	case namespace != "" && (g.Allows(api.CapReadJob, namespace) || g.Allows(api.CapListJobs, namespace)):
-		return c.refusal(need, namespace)
+		return c.permissionDenied(need, namespace)
 	}
-	return unknown
+	return notFound
 }
 
-// namespaceOf is the namespace of the row that the path names, "" for none, and the error for one that is not there;
-// nil where the path names no row.
-func (c *call) namespaceOf(snap *state.Snapshot) (namespace string, unknown error) {
+// namespaceOf returns the namespace of the object in the path, or "" if it does not exist, and the not-found error for
+// that object. notFound is nil if the path names no object.
+func (c *call) namespaceOf(snap *state.Snapshot) (namespace string, notFound error) {
 	switch noun, _, _ := strings.Cut(c.rt.Name, "."); noun {
 	case "alloc":
 		if a := snap.Alloc(c.id()); a != nil {
 			namespace = a.Namespace
 		}
-		return namespace, noAlloc(c.id())
+		return namespace, errAllocNotFound(c.id())
 	case "deployment":
 		if d, err := c.deployment(snap); err == nil {
 			namespace = d.Job.Namespace
 		}
-		return namespace, noDeployment(c.id())
+		return namespace, errDeploymentNotFound(c.id())
 	case "namespace":
 		if snap.Namespace(c.id()) != nil {
 			namespace = c.id()
 		}
-		return namespace, noNamespace(c.id())
+		return namespace, errNamespaceNotFound(c.id())
 	}
 	return "", nil
 }
 
-// permit refuses what a body asks for in a namespace where the caller must not.
-func (c *call) permit(namespace string) error {
+// checkNamespace returns an error if the caller lacks the route's capability in a namespace named by the request body.
+func (c *call) checkNamespace(namespace string) error {
 	if !c.grant.Allows(c.rt.Capability, namespace) {
-		err := c.refusal(c.rt.Capability, namespace)
-		c.note(c.r.URL.Path, err)
+		err := c.permissionDenied(c.rt.Capability, namespace)
+		c.audit(c.r.URL.Path, err)
 		return err
 	}
 	return nil
 }
 
-// ownAffair reports whether a request is about the node that speaks: what a worker needs for its work, and what its
-// root may do with it.
-func (c *call) ownAffair(snap *state.Snapshot) bool {
+// isOwnNode reports whether the request concerns only the calling node: data that a worker needs to run, or an
+// operation that root on that worker may perform on it.
+func (c *call) isOwnNode(snap *state.Snapshot) bool {
 	node := c.grant.node
 	switch c.rt.Capability {
 	case api.CapNodeRead, api.CapImageRead:
@@ -213,8 +219,9 @@ func (c *call) ownAffair(snap *state.Snapshot) bool {
 	case api.CapNodeWrite:
 		return c.id() == node && strings.HasPrefix(c.rt.Name, "node.")
 	case api.CapAgentRead, api.CapAgentWrite:
-		if c.caller.Speaker == "" { // a session: named has not checked that the ID is not another agent's name
-			if m, err := c.s.memberNamed(node, false); err != nil || m.ID != node {
+		// for a UI session, selectedAgent has not checked that the ID is not another agent's name
+		if c.caller.Speaker == "" {
+			if m, err := c.s.findMember(node, false); err != nil || m.ID != node {
 				return false
 			}
 		}
@@ -229,54 +236,56 @@ func (c *call) ownAffair(snap *state.Snapshot) bool {
 	return c.rt.Scope == api.ScopeObject && a != nil && a.NodeID == node
 }
 
-// sees reports whether an answer may have what belongs to a namespace.
-func (c *call) sees(namespace string) bool {
-	return c.grant.Allows(c.itemsNeed(), namespace)
+// canSee reports whether the response may include objects of the namespace.
+func (c *call) canSee(namespace string) bool {
+	return c.grant.Allows(c.itemCapability(), namespace)
 }
 
-// seesAlloc is sees for an allocation, which its node may see, too.
-func (c *call) seesAlloc(a *state.Alloc) bool {
-	return c.sees(a.Namespace) || c.grant.node != "" && a.NodeID == c.grant.node
+// canSeeAlloc is like canSee for an allocation, which is also visible to its node.
+func (c *call) canSeeAlloc(a *state.Alloc) bool {
+	return c.canSee(a.Namespace) || c.grant.node != "" && a.NodeID == c.grant.node
 }
 
-// seesAll reports whether an answer is the same for this caller as for everybody who may see everything.
-func (c *call) seesAll() bool {
-	return c.rt.Scope != api.ScopeFilter || c.grant.Everywhere(c.itemsNeed())
+// canSeeAll reports whether the caller gets the unfiltered response.
+func (c *call) canSeeAll() bool {
+	return c.rt.Scope != api.ScopeFilter || c.grant.Everywhere(c.itemCapability())
 }
 
-// itemsNeed is the capability by which items of an answer are shown.
-func (c *call) itemsNeed() api.Capability {
+// itemCapability returns the capability that is required to see an item of the response.
+func (c *call) itemCapability() api.Capability {
 	if c.rt.Capability.InNamespaces() {
 		return c.rt.Capability
 	}
 	return api.CapReadJob
 }
 
-// refusal says what is missing, who the caller is, and who has it.
-func (c *call) refusal(need api.Capability, namespace string) *api.Error {
-	if c.grant.bad {
+// permissionDenied returns an error that names the missing capability, the caller and the policies that grant the
+// capability.
+func (c *call) permissionDenied(need api.Capability, namespace string) *api.Error {
+	if c.grant.invalidToken {
 		return c.badToken()
 	}
 	where := ""
 	if need.InNamespaces() && namespace != "" {
 		where = fmt.Sprintf(" in namespace %q", namespace)
 	}
-	next := "you are " + c.grant.name()
+	next := "you are authenticated as " + c.grant.name()
 	switch {
 	case c.grant.node != "":
-		next = "root of a worker may do what concerns that node: use sudo on a server, or `drover login`"
+		next = "root on a worker can only manage that node: use sudo on a server, or `drover login`"
 	case c.grant.token == nil:
-		next = "you sent no token: set DROVER_TOKEN, use sudo on a server, or `drover login`"
+		next = "the request has no token: set DROVER_TOKEN, use sudo on a server, or run `drover login`"
 	}
 	if t := c.grant.token; t != nil && len(t.Policies) == 1 && api.PolicyScope(t.Policies[0]) != "" {
 		next += ", which is limited to that namespace; ask an operator"
 	} else if have := acl.With(need); len(have) > 0 {
 		next += "; policies that grant it: " + strings.Join(have, ", ")
 	}
-	return api.NewError(api.CodeForbidden, next, "%s %s needs %s%s", c.rt.Method, c.rt.Path, need, where)
+	return api.NewError(api.CodeForbidden, next, "permission denied: %s %s requires %s%s", c.rt.Method, c.rt.Path, need,
+		where)
 }
 
-// name is what the caller is called, and by which policies.
+// name returns the caller's display name, followed by its policies and roles.
 func (g *grant) name() string {
 	t := g.token
 	if t == nil {
@@ -293,19 +302,20 @@ func (g *grant) name() string {
 	return name + " with " + strings.Join(slices.Concat(t.Policies, t.Roles), ", ")
 }
 
-// patience is how long a server may be without a leader until it says nothing more that must be up to date.
-const patience = 10 * time.Second
+// maxACLStaleness is how long a server without a leader still serves requests that require current ACLs.
+const maxACLStaleness = 10 * time.Second
 
-// alone refuses what must not be decided by old rights: a server that lost the others does not hear of revoked tokens.
-func (s *Server) alone(c *call) error {
+// refuseStaleACL rejects sensitive requests on a server that has lost contact with the leader, because that server does
+// not learn about revoked tokens.
+func (s *Server) refuseStaleACL(c *call) error {
 	need := c.rt.Capability
 	secret := need == api.CapAllocExec || need == api.CapVariables || c.rt.Name == "operator.recovery-code"
 	if !secret || c.caller.Speaker != "" || c.grant.open {
 		return nil
 	}
-	if _, _, known := s.b.Cluster.Leader(); known || s.b.Cluster.LastContact() < patience {
+	if _, _, known := s.b.Cluster.Leader(); known || s.b.Cluster.LastContact() < maxACLStaleness {
 		return nil
 	}
-	return api.NewError(api.CodeNoLeader, "use sudo on this server, or another server",
-		"%s: this server cannot know whether you still may", s.noLeader())
+	return api.NewError(api.CodeNoLeader, "use sudo on this server, or use another server",
+		"%s: this server cannot verify that your token is still valid", s.noLeader())
 }

@@ -17,16 +17,16 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Backend is what the server needs of its agent. Parts that a role does not have are nil; requests for them are
-// forwarded to an agent that has them.
+// Backend holds what the server needs from its agent. Components that the agent's roles lack are nil, and requests for
+// them are forwarded to an agent that has them.
 type Backend struct {
 	State    State          // servers only
 	Writer   Writer         // servers only
 	Cluster  Cluster        // every agent
 	Operator Operator       // servers only
 	Recovery Recovery       // servers only
-	Nodes    NodeProtocol   // servers only: requests of nodes
-	Servers  ServerProtocol // servers only: requests of other servers
+	Nodes    NodeProtocol   // servers only: requests from nodes
+	Servers  ServerProtocol // servers only: requests from other servers
 	Trust    Trust          // servers only
 	Audit    Audit          // servers only
 	Owner    Owner          // agents that run allocations
@@ -39,43 +39,43 @@ type Backend struct {
 	Images   Images         // agents that store images
 	Volumes  Volumes        // agents that run allocations
 
-	ImageNodes ImageProtocol // servers only: requests of agents that store images
-	// Seal encrypts a text under a data key, for what it is called; Unseal decrypts it. Servers only.
+	ImageNodes ImageProtocol // servers only: requests from agents that store images
+	// Seal encrypts text with a data key and binds it to name. Unseal decrypts it. Servers only.
 	Seal, Unseal func(dataKey []byte, name string, text []byte) ([]byte, error)
-	// ExplainName says what a name means to allocations of a namespace, and by which other names they find the same;
-	// nothing for a name that no service has. Servers only.
+	// ExplainName returns what a DNS name resolves to for allocations in a namespace, including equivalent names. It
+	// returns nothing if no service has the name. Servers only.
 	ExplainName func(snap *state.Snapshot, namespace, name string) []state.NameMeaning
-	// Meets is the allocation that always gets a client's requests by a route; "" when it may be any. Servers only,
-	// optional.
+	// Meets returns the sticky backend of a request: the allocation that receives all of that client's requests on the
+	// route, or "" if any allocation may. Servers only, optional.
 	Meets func(snap *state.Snapshot, r *state.IngressRoute, q *http.Request) (allocID string)
 	// ResolveImages resolves tags to digests. Every agent, optional.
 	ResolveImages func(ctx context.Context, images []api.ImageQuestion) []api.ImageAnswer
 
-	// ParseFile reads a job file that a user sent, with the text of a file of variables. The job is nil when the notes
-	// are errors. Every agent, optional.
+	// ParseFile parses a job file and the contents of a variable file. The job is nil if the notes are errors. Every
+	// agent, optional.
 	ParseFile func(ctx context.Context, source, variables string) (*state.Job, []api.TextNote, error)
 
 	// CheckJob validates the driver configuration of a job whose network modes are resolved. Servers only, optional.
 	CheckJob func(job *state.Job) (warnings []string, err error)
-	// RaisesLevel says that the leader raises the level of a new cluster by itself, which sets its defaults. Jobs that
-	// depend on them wait for that. Servers only.
+	// RaisesLevel specifies that the leader automatically raises the feature level of a new cluster, which sets the
+	// cluster's defaults. Jobs that depend on the defaults wait for that. Servers only.
 	RaisesLevel bool
 
-	// UI answers GET requests for / and below /ui, on the users' listener. Every agent, optional.
+	// UI serves GET requests for / and /ui on the user listener. Every agent, optional.
 	UI http.Handler
-	// UILabel is what the UI calls the cluster, and the color of that. Every agent, optional.
+	// UILabel returns the label that the UI shows for the cluster, and its color. Every agent, optional.
 	UILabel func() (label, color string)
 
-	// Secure says that the cluster lets in only whom it knows: users without a token may do what the policy "anonymous"
-	// allows, and agents without the server role leave it to servers what users may.
+	// Secure reports whether the cluster requires authentication. If so, users without a token get the "anonymous"
+	// policy, and workers leave authorization to the servers.
 	Secure func() bool
 	// CustomCertificate reports whether the agent presents the certificate of its tls block. nil means no.
 	CustomCertificate func() bool
 
 	Dial func(ctx context.Context, addr string) (net.Conn, error) // connects to peer listeners
-	// Now is cluster time, nanoseconds since the Unix epoch. It is only used on the leader.
+	// Now returns cluster time in nanoseconds since the Unix epoch. It is only used on the leader.
 	Now func() int64
-	// Metrics are the agent's metrics, to which the server adds its own; nil means a new registry.
+	// Metrics is the agent's registry, to which the server adds its metrics. nil means a new registry.
 	Metrics *prometheus.Registry
 	Logger  hclog.Logger
 	Limits  Limits
@@ -87,91 +87,91 @@ type Backend struct {
 
 	NoPrometheus bool // serve metrics as JSON only
 
-	// DialServer is Dial that fails unless the other end proves to be a server. nil means Dial.
+	// DialServer is like Dial, but fails unless the peer authenticates as a server. nil means Dial.
 	DialServer func(ctx context.Context, addr string) (net.Conn, error)
-	// CheckTransfer asks the leader whether another node may read a volume or an ephemeral disk of this one. Agents
-	// that run allocations; nil refuses every worker.
+	// CheckTransfer asks the leader whether another node may read a volume or an ephemeral disk on this node. Agents
+	// that run allocations; nil denies every worker.
 	CheckTransfer func(ctx context.Context, req *api.DataTransferRequest) (allowed bool, err error)
-	// CheckQuorum returns an error if the cluster would lose quorum without a machine. Servers only, optional.
+	// CheckQuorum returns an error if the cluster would lose quorum without the node. Servers only, optional.
 	CheckQuorum func(ctx context.Context, nodeID string) error
 	// Responds reports whether the agent of a node responds at a peer address. Servers only, optional.
 	Responds func(ctx context.Context, nodeID, addr string) bool
-	// OwnRemoval is what this agent knows of its own removal. Every agent, optional.
+	// OwnRemoval returns the status of this agent's removal from the cluster. Every agent, optional.
 	OwnRemoval func() api.RemovalStatus
 }
 
-// validate refuses a backend that lacks a part of its role.
+// validate returns an error if the backend lacks a component that its role requires.
 func (b *Backend) validate() error {
 	if b.Cluster == nil || b.Jobs == nil || b.Ping == nil || b.Dial == nil || b.Now == nil {
-		return errors.New("make an API server: the backend lacks its Cluster, Jobs, Ping, Dial or Now")
+		return errors.New("create API server: backend is missing Cluster, Jobs, Ping, Dial or Now")
 	}
 	if (b.Owner == nil) != (b.Inside == nil) {
-		return errors.New("make an API server: the backend has only one of Owner and Inside")
+		return errors.New("create API server: backend must have both Owner and Inside, or neither")
 	}
 	if b.State == nil {
 		return nil
 	}
 	if slices.Contains([]any{b.Writer, b.Operator, b.Recovery, b.Nodes, b.Servers, b.Trust, b.Audit}, nil) {
-		return errors.New("make an API server: the backend of a server lacks one of its parts")
+		return errors.New("create API server: backend is missing a component of the server role")
 	}
 	if b.ExplainName == nil {
-		return errors.New("make an API server: the backend of a server lacks its ExplainName")
+		return errors.New("create API server: backend is missing ExplainName")
 	}
 	if b.Seal == nil || b.Unseal == nil {
-		return errors.New("make an API server: the backend of a server cannot seal variables")
+		return errors.New("create API server: backend is missing Seal or Unseal")
 	}
-	if !b.Decider.whole() {
-		return errors.New("make an API server: the backend of a server lacks a part of its Decider")
+	if !b.Decider.complete() {
+		return errors.New("create API server: backend has an incomplete Decider")
 	}
 	return nil
 }
 
-// State is the replicated state, as applied by this server. *state.Store is one.
+// State is the replicated state as applied by this server. *state.Store implements it.
 type State interface {
-	// Snapshot is the current state.
+	// Snapshot returns the current state.
 	Snapshot() *state.Snapshot
 	// Watch fires at the first change of one of keys after the call.
 	Watch(keys ...state.Key) *state.Watch
-	// EventCursor begins to read events at an index; 0 means with the next one.
+	// EventCursor returns a cursor for the events from index on. Index 0 starts at the next event.
 	EventCursor(index uint64) state.EventCursor
-	// Events are the events from the cursor on, and a gap if some before them are no longer stored.
+	// Events returns the events from the cursor on, and a gap if earlier events are no longer stored.
 	Events(c state.EventCursor) ([]state.EventBatch, state.EventCursor, *state.EventGap)
-	// OldestEvent is the lowest index from which all events are stored.
+	// OldestEvent returns the lowest index from which all events are stored.
 	OldestEvent() uint64
 }
 
 // Writer commits commands. It is only used while Cluster.IsLeader.
 type Writer interface {
-	// Propose commits cmd and returns the result of applying it and the entry's index. Errors: those of apply
-	// (state.Err…); ErrNotLeader if it was certainly not committed because this server does not lead;
-	// ErrUnknownOutcome or ctx's error if the outcome is unknown.
+	// Propose commits cmd and returns the result of applying it and the entry's index. It returns the error of apply
+	// (state.Err…), ErrNotLeader if the command was definitely not committed because this server is not the leader, and
+	// ErrUnknownOutcome or the error of ctx if the outcome is unknown.
 	Propose(ctx context.Context, cmd state.Command) (value any, index uint64, err error)
 }
 
-// Cluster says who this agent is, who the others are, and who leads.
+// Cluster provides the identity of this agent, the cluster membership and the leader.
 type Cluster interface {
 	// Self describes this agent. Its ID, region and addresses must not change while the server runs.
 	Self() api.AgentSelf
-	// Health is this agent's own view of its roles.
+	// Health returns the health of this agent's roles.
 	Health() api.AgentHealth
-	// Members are the agents known through gossip, including this one, sorted by name.
+	// Members returns the agents known through gossip, including this one, sorted by name.
 	Members() []api.Member
-	// Leader is the leader's node ID and peer address. known is false while there is none, or on agents without the
-	// server role that do not know it.
+	// Leader returns the leader's node ID and peer address. known is false if there is no leader, or if this agent is a
+	// worker that does not know the leader.
 	Leader() (id, peerAddr string, known bool)
-	// IsLeader is true once this server leads and has applied its term's Lead entry: its snapshot then has every
-	// acknowledged write.
+	// IsLeader reports whether this server is the leader and has applied its term's Lead entry. Its snapshot then
+	// contains every acknowledged write.
 	IsLeader() bool
-	// LastContact is the time since this server heard from the leader; 0 on the leader.
+	// LastContact returns the time since the last contact with the leader, or 0 on the leader.
 	LastContact() time.Duration
-	// VerifyLeader returns once a majority has confirmed that this server still leads and the snapshot has everything
-	// committed before the call. ErrNotLeader otherwise.
+	// VerifyLeader returns nil once a quorum has confirmed that this server is still the leader and its snapshot
+	// contains everything committed before the call. Otherwise it returns ErrNotLeader.
 	VerifyLeader(ctx context.Context) error
-	// RaftPeers is the Raft configuration as this server knows it; nil on an agent without the server role.
+	// RaftPeers returns this server's view of the Raft configuration, or nil on a worker.
 	RaftPeers() []api.RaftPeer
 }
 
-// Operator changes the Raft configuration and the whole state. It is only used on the leader.
+// Operator changes the Raft configuration and restores the state. It is only used on the leader.
 type Operator interface {
 	// RemovePeer removes a server from the Raft configuration.
 	RemovePeer(ctx context.Context, id string) error
@@ -187,121 +187,122 @@ type Restarter interface {
 	RestartWith(ctx context.Context, allocID string, req api.RestartRequest, noShutdownDelay bool) error
 }
 
-// Owner is the agent's access to its own allocations.
+// Owner gives access to the allocations on the local node.
 type Owner interface {
 	// Owns reports whether the allocation is on this node. It must not block.
 	Owns(allocID string) bool
 	// Restart restarts one task of an allocation, or all of them when task is "".
 	Restart(ctx context.Context, allocID, task string) error
-	// Logs hands out a task's log in pieces with their offsets, with Follow until the task has ended or ctx does. Each
-	// reaches the reader at once; an empty one only sends the headers. An error before the first is answered as an
-	// error; a later one aborts the stream.
+	// Logs calls emit with chunks of a task's log and their offsets. With Follow, it continues until the task exits or
+	// ctx is done. Each chunk is flushed to the client; an empty chunk only sends the headers. An error before the
+	// first chunk becomes an error response, and a later one aborts the stream.
 	Logs(ctx context.Context, req api.LogsRequest, emit func(offset int64, p []byte) error) error
-	// JobLogs hands out the lines of req.Allocs as far as they are on this node: first what there is, by time; with
-	// Follow then a line with nothing set, and what comes, until their tasks have ended.
+	// JobLogs calls emit with the log lines of those of req.Allocs that are on this node, starting with the existing
+	// lines in time order. With Follow, it then emits a zero line, followed by new lines until the tasks exit.
 	JobLogs(ctx context.Context, req *api.JobLogsRequest, emit func([]api.LogLine) error) error
 }
 
-// Jobs parses jobs: package jobspecs, passed in by the agent.
+// Jobs parses jobs. The agent implements it with package jobspecs.
 type Jobs interface {
-	// ParseJSON decodes a job, fills in defaults and validates it. The error names everything that is wrong.
+	// ParseJSON decodes a job, fills in defaults and validates it. The error lists every problem.
 	ParseJSON(data []byte) (job *state.Job, warnings []string, err error)
 }
 
-// JobsFunc is a function as Jobs.
+// JobsFunc adapts a function to the Jobs interface.
 type JobsFunc func(data []byte) (*state.Job, []string, error)
 
 // ParseJSON calls f.
 func (f JobsFunc) ParseJSON(data []byte) (*state.Job, []string, error) { return f(data) }
 
-// Decider has the pure functions of package sched, passed in by the agent. now is cluster time.
+// Decider holds the scheduler's pure functions, which the agent takes from package sched. now is cluster time.
 type Decider struct {
-	// Plan shows what registering job would do.
+	// Plan returns what registering job would do.
 	Plan func(snap *state.Snapshot, job *state.Job, now int64) *state.PlanView
-	// PlanApply shows what an apply would do, a view for each of its jobs, or why it would be refused.
+	// PlanApply returns what an apply would do, with one view per job, or the error that would reject it.
 	PlanApply func(snap *state.Snapshot, cmd state.ApplyJobs, now int64) ([]*state.PlanView, error)
-	// Explain says why allocations of a job can or cannot be placed; nil if there is no such job.
+	// Explain returns why a job's allocations can or cannot be placed, or nil if the job does not exist.
 	Explain func(snap *state.Snapshot, namespace, jobID string, now int64) *state.Explanation
-	// ExplainAlloc says why an allocation is on its node; nil if there is no such allocation.
+	// ExplainAlloc returns why an allocation was placed on its node, or nil if the allocation does not exist.
 	ExplainAlloc func(snap *state.Snapshot, allocID string, now int64) *state.AllocExplanation
-	// ExplainNode says what still fits on a node; nil if there is no such node.
+	// ExplainNode returns what still fits on a node, or nil if the node does not exist.
 	ExplainNode func(snap *state.Snapshot, nodeID string, now int64) *state.NodeExplanation
-	// Overview says whether the cluster is well. cluster is how the servers stand; of jobs it has those in namespaces
-	// that sees wants.
-	Overview func(snap *state.Snapshot, cluster state.ClusterHealth, sees func(namespace string) bool,
+	// Overview returns the health of the cluster. cluster is the status of the servers. Only jobs in namespaces for
+	// which sees returns true are included.
+	Overview func(snap *state.Snapshot, cluster state.ClusterHealth, visible func(namespace string) bool,
 		now int64) *state.Overview
-	// Topology is every node with what is on it.
+	// Topology returns every node with its allocations.
 	Topology func(snap *state.Snapshot, now int64) *state.Topology
-	// Room says how many allocations of an ask would fit.
-	Room func(snap *state.Snapshot, ask *state.RoomAsk, now int64) *state.Room
-	// PlanDrain says what a drain would do to the allocations of a node; nil if there is no such node.
+	// Room returns the free capacity: how many allocations with the requested resources would fit.
+	Room func(snap *state.Snapshot, send *state.RoomAsk, now int64) *state.Room
+	// PlanDrain returns what a drain would do to a node's allocations, or nil if the node does not exist.
 	PlanDrain func(snap *state.Snapshot, nodeID string, how state.Drain, now int64) *state.DrainPlan
-	// Standings says how jobs stand.
+	// Standings returns a function that computes the summary status of a job.
 	Standings func(snap *state.Snapshot, now int64) func(j *state.Job) state.Standing
-	// Warnings says which wishes of a job cannot be fulfilled.
+	// Warnings returns the settings of a job that the cluster cannot satisfy.
 	Warnings func(snap *state.Snapshot, job *state.Job) []string
-	// Garbage returns the commands that remove finished rows, however recent; none if nothing is left.
+	// Garbage returns the commands that remove finished rows regardless of their age, or none if nothing is left.
 	Garbage func(snap *state.Snapshot, now int64) []state.Command
 	// PlaceVolume chooses the node of a new volume.
 	PlaceVolume func(snap *state.Snapshot, pool string, cs []state.Constraint, now int64) (*state.Node, error)
-	// Guard is the state of the eviction guard; only used on the leader.
+	// Guard returns the state of the eviction guard. It is only used on the leader.
 	Guard func() api.EvictionsView
 }
 
-// whole reports whether nothing is missing.
-func (d *Decider) whole() bool {
+// complete reports whether every function is set.
+func (d *Decider) complete() bool {
 	return d.Plan != nil && d.PlanApply != nil && d.Explain != nil && d.ExplainAlloc != nil &&
 		d.ExplainNode != nil && d.Overview != nil && d.Standings != nil && d.Warnings != nil &&
 		d.Topology != nil && d.Room != nil && d.PlanDrain != nil &&
 		d.Garbage != nil && d.Guard != nil && d.PlaceVolume != nil
 }
 
-// PingFunc answers a liveness probe from memory.
+// PingFunc responds to a liveness probe from memory.
 type PingFunc func() api.PingResponse
 
-// NodeProtocol serves the requests of nodes.
+// NodeProtocol serves requests from nodes.
 type NodeProtocol interface {
 	// Register stores a node, on the leader.
 	Register(ctx context.Context, caller Caller, req *api.RegisterRequest) (*api.RegisterResponse, error)
-	// Poll renews the node's lease and answers its orders, after req.Wait at the latest. On any server if the node
-	// allows it, else on the leader.
+	// Poll renews the node's lease and returns its assignments, waiting at most req.Wait. It runs on any server if the
+	// node allows that, and otherwise on the leader.
 	Poll(ctx context.Context, caller Caller, req *api.PollRequest) (*api.PollResponse, error)
 	// Report stores the status of a node's allocations, on the leader.
 	Report(ctx context.Context, caller Caller, req *api.ReportRequest) (*api.ReportResponse, error)
-	// Network answers a state.NetUpdate as compressed JSON, after req.Wait at the latest; nothing for no news.
+	// Network returns a state.NetUpdate as compressed JSON, waiting at most req.Wait. It returns nothing if there are
+	// no changes.
 	Network(ctx context.Context, caller Caller, req *api.NetworkRequest) ([]byte, error)
 }
 
-// ServerProtocol serves the requests of other servers.
+// ServerProtocol serves requests from other servers.
 type ServerProtocol interface {
-	// Renew takes in leases that polls of another server renewed, on the leader.
+	// Renew records leases that nodes renewed by polling another server. It runs on the leader.
 	Renew(ctx context.Context, req *api.LeasesRequest) (*api.LeasesResponse, error)
-	// Probe checks from this voter whether nodes answer.
+	// Probe checks whether nodes are reachable from this voter.
 	Probe(ctx context.Context, req *api.ProbeRequest) (*api.ProbeResponse, error)
 	// Bootstrap confirms that this server has no log and expects the same number of servers.
 	Bootstrap(ctx context.Context, req *api.BootstrapRequest) (*api.BootstrapResponse, error)
 	// Join adds a server to the Raft configuration as a non-voter, on the leader.
 	Join(ctx context.Context, req *api.JoinRequest) (*api.JoinResponse, error)
-	// Announce notes the highest level that a server supports, on the leader.
+	// Announce records the highest feature level that a server supports. It runs on the leader.
 	Announce(ctx context.Context, req *api.AnnounceRequest) (*api.AnnounceResponse, error)
-	// Progress is how far this server has applied its log.
+	// Progress returns how far this server has applied its log.
 	Progress(ctx context.Context) (*api.ProgressResponse, error)
 }
 
-// Limits bounds what the server accepts. Zero fields mean the default.
+// Limits configures the server's limits. A zero field selects the default.
 type Limits struct {
-	MaxWatchers  int           // blocking reads at a time; default 10,000
-	MaxConns     int           // connections at a time on each listener; default 20,000
-	LeaderWait   time.Duration // of a request for a leader, and of a write for its outcome; default 5 s
-	BodyTimeout  time.Duration // for a body to arrive, plus a second per KiB; default 30 s
-	WriteTimeout time.Duration // for a reader to take what was written, plus a second per KiB; default 30 s
+	MaxWatchers  int           // concurrent blocking queries; default 10,000
+	MaxConns     int           // concurrent connections per listener; default 20,000
+	LeaderWait   time.Duration // to wait for a leader, and for the outcome of a write; default 5 s
+	BodyTimeout  time.Duration // to receive a request body, plus a second per KiB; default 30 s
+	WriteTimeout time.Duration // for the client to read a write, plus a second per KiB; default 30 s
 	DrainTimeout time.Duration // for requests to finish when the server stops; default 5 s
 
-	MaxConnsPerClient     int // of one address on a listener for users; 0 means no limit
-	MaxPeerConnsPerClient int // of one address that is not a member, on the listener for agents; 0 means no limit
+	MaxConnsPerClient     int // per address on a user listener; 0 means no limit
+	MaxPeerConnsPerClient int // per non-member address on the peer listener; 0 means no limit
 }
 
-// DefaultLimits are the default limits.
+// DefaultLimits returns the default limits.
 func DefaultLimits() Limits {
 	return Limits{
 		MaxWatchers:  10_000,
@@ -313,7 +314,7 @@ func DefaultLimits() Limits {
 	}
 }
 
-// withDefaults fills in what is zero.
+// withDefaults returns l with its zero fields set to the defaults.
 func (l Limits) withDefaults() Limits {
 	d := DefaultLimits()
 	if l.MaxWatchers == 0 {
@@ -341,22 +342,23 @@ func (l Limits) withDefaults() Limits {
 type Images interface {
 	// CanImport reports whether this agent can import images now. It must not block.
 	CanImport() bool
-	// Import stores the images of an archive and announces them to the cluster, or stores nothing on an error.
+	// Import stores the images of an archive and announces them to the cluster. On error it stores nothing.
 	Import(ctx context.Context, req *api.ImageImportRequest, archive io.Reader) (*api.ImageImportResponse, error)
-	// OpenBlob opens a part of an image on this node, or returns ErrNotFound.
+	// OpenBlob opens an image blob on this node, or returns ErrNotFound.
 	OpenBlob(ctx context.Context, digest string) (ImageBlob, error)
 }
 
-// ImageBlob is a part of an image.
+// ImageBlob is an open blob of an image.
 type ImageBlob interface {
 	io.ReaderAt
 	io.Closer
 	Size() int64
 }
 
-// ImageProtocol serves the requests of nodes that store images.
+// ImageProtocol serves requests from nodes that store images.
 type ImageProtocol interface {
-	// ImageOrders answers what a node is to do with its images, after req.Wait at the latest. On any server.
+	// ImageOrders returns the changes that a node must make to its images, waiting at most req.Wait. It runs on any
+	// server.
 	ImageOrders(ctx context.Context, req *api.ImagePollRequest) (*api.ImagePollResponse, error)
 	// HoldImages stores which images a node has, on the leader.
 	HoldImages(ctx context.Context, req *api.ImageHoldRequest) (*api.WriteResponse, error)
@@ -364,29 +366,29 @@ type ImageProtocol interface {
 	AnnounceImage(ctx context.Context, req *api.ImageAnnounceRequest) (*api.WriteResponse, error)
 }
 
-// Inside is the access to running allocations on this node. Errors wrap ErrNotFound if there is no such allocation,
-// task or file.
+// Inside gives access to the tasks and files of the allocations running on this node. Errors wrap ErrNotFound if the
+// allocation, task or file does not exist.
 type Inside interface {
-	// Exec finds the task and checks the command. The function that it returns runs it.
+	// Exec finds the task, validates the command and returns a function that runs it.
 	Exec(ctx context.Context, req api.ExecRequest) (ExecFunc, error)
 	// Signal sends a signal to one task of an allocation, or to all running ones when task is "".
 	Signal(ctx context.Context, allocID, task, signal string) error
 	// Stats reads the resource usage of an allocation.
 	Stats(ctx context.Context, allocID string) (*api.AllocStats, error)
-	// History reads what the tasks of an allocation used since a time, or with "" what the node did.
+	// History returns the resource usage of an allocation's tasks since a time, or that of the node if allocID is "".
 	History(allocID string, since time.Time) (*api.UsageHistory, error)
-	// Checks is how the checks of an allocation stand.
+	// Checks returns the status of an allocation's health checks.
 	Checks(allocID string) (api.AllocChecks, error)
 	// MachineStats reads the resource usage of every allocation on this node.
 	MachineStats(ctx context.Context) (*api.MachineStats, error)
-	// DialPort connects to a port of an allocation, named by its label or its number.
+	// DialPort connects to a port of an allocation, identified by its label or number.
 	DialPort(ctx context.Context, allocID, port string) (net.Conn, error)
-	// Files is the directory of an allocation. task says whose directories paths such as /local mean.
+	// Files returns the directory of an allocation. Paths such as /local refer to the directories of task.
 	Files(allocID, task string) (Files, error)
 }
 
-// Files are the files of an allocation. Paths begin at its directory. Nothing outside it can be reached, nor secrets
-// in it.
+// Files gives access to the files of an allocation. Paths are relative to the allocation directory. Secrets and files
+// outside the directory are inaccessible.
 type Files interface {
 	// List lists a directory, sorted by name.
 	List(path string) ([]api.FileInfo, error)
@@ -407,30 +409,30 @@ type File interface {
 	Size() (int64, error)
 }
 
-// Recovery brings back a cluster that has lost the majority of its servers for good. It is used on the surviving
-// server.
+// Recovery recovers a cluster that has permanently lost quorum. It is used on the surviving server.
 type Recovery interface {
-	// Survey shows the servers left, this server's log, and the risks of recovering from it.
+	// Survey returns the remaining servers, the state of this server's log and the risks of recovering from it.
 	Survey(ctx context.Context) (*api.RecoveryView, error)
 	// Recover rebuilds the cluster from this server alone.
 	Recover(ctx context.Context, req *api.RecoverRequest) (*api.RecoverResponse, error)
 }
 
-// Tools let an operator look into one agent and control it.
+// Tools lets an operator inspect and control one agent.
 type Tools interface {
-	// Monitor writes the agent's log from a level on, one Write per line, until ctx ends: first the recent lines, then
-	// new ones.
+	// Monitor writes the agent's log at or above a level, one Write per line, until ctx is done. It starts with the
+	// recent lines.
 	Monitor(ctx context.Context, req api.MonitorRequest, w io.Writer) error
-	// Join joins other agents through gossip at addresses (host or host:port), and returns how many answered.
+	// Join joins other agents through gossip at addrs (host or host:port) and returns how many responded.
 	Join(ctx context.Context, addrs []string) (int, error)
-	// ForceLeave removes a failed member; unless local, on the other servers too.
+	// ForceLeave removes a failed member. Unless local is set, it also removes the member on the other servers.
 	ForceLeave(ctx context.Context, id string, local bool) error
-	// Leave makes this agent leave the cluster and exit; with force even if allocations run here. On an error it stays.
+	// Leave makes this agent leave the cluster and exit. With force, it does so even if allocations are running. On
+	// error the agent stays in the cluster.
 	Leave(ctx context.Context, force bool) (*api.LeaveResponse, error)
 	// Snapshots lists the scheduled snapshots on this server's disk.
 	Snapshots(ctx context.Context) (*api.SnapshotFiles, error)
-	// IngressLogs writes which requests from outside the node has answered, one Write per line, and follows until ctx
-	// ends if that is asked for.
+	// IngressLogs writes the node's ingress access log, one Write per line. If req follows the log, it continues until
+	// ctx is done.
 	IngressLogs(ctx context.Context, req api.IngressLogsRequest, w io.Writer) error
 	// HostStats reads the CPU, memory and disk usage of the node.
 	HostStats(ctx context.Context) (*api.HostStats, error)

@@ -9,14 +9,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// watchFor is what a blocking read waits for: keys that wake it, and whether what it reads has changed since an index.
-// changed may be true without need, never wrongly false.
+// watchFor specifies what a blocking query waits for: the keys that wake it, and a function that reports whether its
+// result has changed since an index. changed may return false positives, but no false negatives.
 type watchFor struct {
 	keys    []state.Key
 	changed func(snap *state.Snapshot, since uint64) bool
 }
 
-// snapshot is the state to answer a read from. A blocking read waits here.
+// snapshot returns the state from which to serve a read. A blocking query waits here.
 func (c *call) snapshot(watch func(c *call) watchFor) (*state.Snapshot, error) {
 	if c.opts.consistent {
 		if err := c.s.b.Cluster.VerifyLeader(c.ctx); err != nil {
@@ -28,15 +28,15 @@ func (c *call) snapshot(watch func(c *call) watchFor) (*state.Snapshot, error) {
 		return st.Snapshot(), nil
 	}
 	if !c.s.watchers.enter(c.s.b.Limits.MaxWatchers) {
-		return nil, api.NewError(api.CodeBusy, "try again later, or ask another server",
-			"this server already has %d blocking reads", c.s.b.Limits.MaxWatchers)
+		return nil, api.NewError(api.CodeBusy, "try again later, or use another server",
+			"this server has reached its limit of %d blocking queries", c.s.b.Limits.MaxWatchers)
 	}
 	defer c.s.watchers.leave()
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	defer cancel(nil)
-	if !c.opts.stale { // an old leader would keep its readers waiting
-		one := c.s.hops.add(c.s.self().PeerAddr, c.s.self().NodeID, cancel)
-		defer c.s.hops.remove(one)
+	if !c.opts.stale { // a deposed leader would keep its clients waiting
+		pending := c.s.hops.add(c.s.self().PeerAddr, c.s.self().NodeID, cancel)
+		defer c.s.hops.remove(pending)
 	}
 	snap, err := c.catchUpAndWait(ctx, st, watch(c))
 	if errors.Is(err, errLeaderMoved) {
@@ -46,7 +46,7 @@ func (c *call) snapshot(watch func(c *call) watchFor) (*state.Snapshot, error) {
 		return nil, err
 	}
 	if !c.opts.stale && !c.s.b.Cluster.IsLeader() {
-		return nil, api.ErrNotLeader // leadership was lost meanwhile
+		return nil, api.ErrNotLeader // leadership was lost during the wait
 	}
 	return snap, nil
 }
@@ -58,8 +58,8 @@ func (c *call) catchUpAndWait(ctx context.Context, st State, watch watchFor) (*s
 	return c.await(ctx, st, watch)
 }
 
-// catchUp waits until this server has reached the requested index: the caller has seen that state, and must not get an
-// older one.
+// catchUp waits until this server has applied the requested index. The caller has already seen that state and must not
+// get an older one.
 func (c *call) catchUp(ctx context.Context, st State) error {
 	deadline := time.NewTimer(min(c.waitLeft(), c.s.b.Limits.LeaderWait))
 	defer deadline.Stop()
@@ -75,18 +75,18 @@ func (c *call) catchUp(ctx context.Context, st State) error {
 		case <-deadline.C:
 			w.Stop()
 			return api.NewError(api.CodeBehind, "try again, or read without index",
-				"this server is at index %d, behind %d", st.Snapshot().Index(), c.opts.index)
+				"this server is at index %d and has not reached index %d yet", st.Snapshot().Index(), c.opts.index)
 		case <-ctx.Done():
 			w.Stop()
 			return context.Cause(ctx)
-		case <-c.s.life.Done():
+		case <-c.s.shutdownCtx.Done():
 			w.Stop()
 			return errStopping()
 		}
 	}
 }
 
-// await waits for a change or the end of the wait, and returns the newest state.
+// await blocks until the watched data changes or the wait times out, and returns the latest state.
 func (c *call) await(ctx context.Context, st State, watch watchFor) (*state.Snapshot, error) {
 	deadline := time.NewTimer(c.waitLeft())
 	defer deadline.Stop()
@@ -106,7 +106,7 @@ func (c *call) await(ctx context.Context, st State, watch watchFor) (*state.Snap
 		case <-ctx.Done():
 			w.Stop()
 			return nil, context.Cause(ctx)
-		case <-c.s.life.Done():
+		case <-c.s.shutdownCtx.Done():
 			w.Stop()
 			return nil, errStopping()
 		}
@@ -114,7 +114,7 @@ func (c *call) await(ctx context.Context, st State, watch watchFor) (*state.Snap
 }
 
 func errStopping() *api.Error {
-	return api.NewError(api.CodeUnavailable, "ask another agent", "this agent is stopping")
+	return api.NewError(api.CodeUnavailable, "use another agent", "this agent is stopping")
 }
 
 // jobChanged reports whether a job, its allocations or their nodes have changed.
@@ -122,7 +122,7 @@ func jobChanged(snap *state.Snapshot, since uint64, key state.JobKey) bool {
 	return snap.JobChangedSince(key.Namespace, key.ID, since)
 }
 
-// anyJobChanged reports whether any job of a namespace has changed, or of all.
+// anyJobChanged reports whether any job in the namespace, which may be the wildcard, has changed.
 func anyJobChanged(snap *state.Snapshot, since uint64, namespace string) bool {
 	for k := range snap.JobsDirtySince(since) {
 		if namespace == api.AllNamespaces || k.Namespace == namespace {
@@ -184,7 +184,8 @@ func watchAlloc(c *call) watchFor {
 	id := c.id()
 	keys := []state.Key{state.KeyAlloc(id)}
 	if a := c.s.b.State.Snapshot().Alloc(id); a != nil {
-		keys = append(keys, state.KeyNode(a.NodeID)) // its status decides on lost and unknown
+		// the node's status determines whether the allocation is lost or unknown
+		keys = append(keys, state.KeyNode(a.NodeID))
 	}
 	return watchFor{
 		keys: keys,

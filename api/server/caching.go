@@ -87,7 +87,7 @@ func buildGzipped[T any](
 	if err != nil {
 		return nil, err
 	}
-	out.data, out.gzipped = zip(out.data), true
+	out.data, out.gzipped = gzipBytes(out.data), true
 	return out, nil
 }
 
@@ -100,7 +100,7 @@ func (e *encoded) validAt(snap *state.Snapshot, changed func(snap *state.Snapsho
 // readCachedObject is like read, for a single object that many clients poll. The encoded response is reused until
 // watch reports a change, so fn must depend only on what watch covers.
 func readCachedObject[T any](fn func(c *call, snap *state.Snapshot) (T, error), watch func(c *call) watchFor) handler {
-	return answer(func(c *call) (any, error) {
+	return respond(func(c *call) (any, error) {
 		snap, err := c.snapshot(watch)
 		if err != nil {
 			return nil, err
@@ -120,7 +120,7 @@ func readCachedObject[T any](fn func(c *call, snap *state.Snapshot) (T, error), 
 // readCachedList is like read, for a list whose client accepts gzip. The list is built and compressed once for all
 // identical requests, until it changes.
 func readCachedList[T any](fn func(c *call, snap *state.Snapshot) (T, error), watch func(c *call) watchFor) handler {
-	return answer(func(c *call) (*encoded, error) {
+	return respond(func(c *call) (*encoded, error) {
 		if _, err := c.snapshot(watch); err != nil { // a blocking query waits here
 			return nil, err
 		}
@@ -162,13 +162,13 @@ func (c *call) listKey() string {
 // response, which is rebuilt only when the state has changed and its lifetime has passed.
 func readThrottled[T any](fn func(c *call, snap *state.Snapshot) (T, error)) handler {
 	last := cache.New[struct{}, *encoded](1)
-	return answer(func(c *call) (any, error) {
+	return respond(func(c *call) (any, error) {
 		snap, err := c.snapshot(nil)
 		if err != nil {
 			return nil, err
 		}
 		c.index = snap.Index()
-		if !c.acceptsStaleGzip() || !c.seesAll() {
+		if !c.acceptsStaleGzip() || !c.canSeeAll() {
 			return fn(c, snap)
 		}
 		out, err := last.Get(struct{}{}, cache.Policy[*encoded]{
@@ -186,4 +186,4 @@ func readThrottled[T any](fn func(c *call, snap *state.Snapshot) (T, error)) han
 }
 
 // acceptsStaleGzip reports whether the request accepts a stale, compact and compressed response, as the UI's do.
-func (c *call) acceptsStaleGzip() bool { return c.opts.stale && !c.opts.pretty && c.takesZip() }
+func (c *call) acceptsStaleGzip() bool { return c.opts.stale && !c.opts.pretty && c.acceptsGzip() }

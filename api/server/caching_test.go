@@ -10,13 +10,13 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestKeptAnswers: a job that is read again is answered as it stands, whatever changed, and without being looked at
-// when nothing of it did.
-func TestKeptAnswers(t *testing.T) {
+// TestCachedJobResponses checks that a job's response reflects every change to the job, and comes from the cache
+// otherwise.
+func TestCachedJobResponses(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "n1")
 		s1 := h.agents["s1"]
-		kept := func() *encoded {
+		cached := func() *encoded {
 			out, _ := s1.server.cache.objects.Peek(objectKey{"job.read", "default", "web"})
 			return out
 		}
@@ -29,21 +29,21 @@ func TestKeptAnswers(t *testing.T) {
 				Changes: []state.NodeStatusChange{{NodeID: "n1", Boot: 1, Status: s}}}
 		}
 		for _, step := range []struct {
-			name  string
-			cmd   state.Command
-			again bool // the answer before is given again
+			name   string
+			cmd    state.Command
+			reused bool // the previous response is reused
 		}{
 			{"as placed", nil, false},
 			{"read again", nil, true},
 			{"another job", state.RegisterJob{Job: testJob("other", 1)}, true},
-			{"the copy runs", state.Report{Nodes: []state.NodeReport{{NodeID: "n1", Boot: 1, Seq: 1,
+			{"the allocation is running", state.Report{Nodes: []state.NodeReport{{NodeID: "n1", Boot: 1, Seq: 1,
 				Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientRunning}}}}}, false},
-			{"its node is out of touch", status(state.NodeStatusDisconnected), false},
-			{"it is back", status(state.NodeStatusReady), false},
+			{"its node is disconnected", status(state.NodeStatusDisconnected), false},
+			{"its node is ready again", status(state.NodeStatusReady), false},
 			{"a new version", state.RegisterJob{Job: testJob("web", 2)}, false},
 			{"stopped", state.StopJob{Namespace: "default", JobID: "web"}, false},
 		} {
-			before := kept()
+			before := cached()
 			if step.cmd != nil {
 				h.must(step.cmd)
 			}
@@ -53,10 +53,10 @@ func TestKeptAnswers(t *testing.T) {
 				t.Fatal(err)
 			}
 			if code, got := read("/v1/job/web"); code != http.StatusOK || got != string(want)+"\n" {
-				t.Errorf("%s: answered %d %s\nwant %s", step.name, code, got, want)
+				t.Errorf("%s: got %d %s\nwant %s", step.name, code, got, want)
 			}
-			if again := kept() == before; again != step.again {
-				t.Errorf("%s: the answer before was given again: %v, want %v", step.name, again, step.again)
+			if reused := cached() == before; reused != step.reused {
+				t.Errorf("%s: cached response reused: %v, want %v", step.name, reused, step.reused)
 			}
 		}
 		if code, _ := read("/v1/job/web?namespace=else"); code != http.StatusNotFound {
@@ -68,8 +68,8 @@ func TestKeptAnswers(t *testing.T) {
 	})
 }
 
-// TestKeptAnswersOfWhatIsGone: a job that was removed is not answered, however many others went after it.
-func TestKeptAnswersOfWhatIsGone(t *testing.T) {
+// TestPurgedJobIsNotServedFromCache checks that a purged job is not found, however many jobs were purged after it.
+func TestPurgedJobIsNotServedFromCache(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		status := func() int {
 			resp, _ := h.raw("s1:4646", http.MethodGet, "/v1/job/gone", nil, nil)
@@ -77,10 +77,10 @@ func TestKeptAnswersOfWhatIsGone(t *testing.T) {
 		}
 		h.must(state.RegisterJob{Job: testJob("gone", 0)})
 		if got := status(); got != http.StatusOK {
-			t.Fatalf("a job is answered %d", got)
+			t.Fatalf("existing job: got status %d", got)
 		}
 		h.must(state.StopJob{Namespace: "default", JobID: "gone", Purge: true})
-		for i := range 1100 { // more than are remembered
+		for i := range 1100 { // more than the state tracks as dirty
 			id := "other-" + strconv.Itoa(i)
 			h.must(state.RegisterJob{Job: testJob(id, 0)})
 			h.must(state.StopJob{Namespace: "default", JobID: id, Purge: true})
@@ -89,7 +89,7 @@ func TestKeptAnswersOfWhatIsGone(t *testing.T) {
 			t.Fatalf("%d jobs are left", n)
 		}
 		if got := status(); got != http.StatusNotFound {
-			t.Errorf("a job that is gone is answered %d", got)
+			t.Errorf("purged job: got status %d", got)
 		}
 	})
 }

@@ -14,33 +14,33 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 )
 
-// call is one request on its way through the server.
+// call holds the state of one request.
 type call struct {
 	s      *Server
 	rt     *route
 	r      *http.Request
-	w      *answerWriter
+	w      *responseWriter
 	ctx    context.Context
 	caller Caller
-	grant  grant // what the caller may do, where this agent has decided that
+	grant  grant // the caller's permissions, if this agent authorized the request
 	query  url.Values
 	opts   options
-	in     *slowBody // the body as it arrives; nil if the route takes none
-	body   []byte    // the whole body, unless the route is a stream
+	in     *deadlineBody // the streaming request body; nil if the route has none
+	body   []byte        // the whole body, unless the route is a stream
 	start  time.Time
 
-	gate   *gate                   // that was entered; nil for blocking reads
-	upload func()                  // ends the turn that awaitUpload has taken; nil without one
-	revoke context.CancelCauseFunc // ends the request
-	early  *earlySocket            // nil unless the token comes as the first message of a websocket
+	gate          *gate                   // the gate that the request entered; nil for blocking queries
+	releaseUpload func()                  // releases the slot taken by awaitUpload; nil if none is held
+	revoke        context.CancelCauseFunc // cancels the request
+	early         *earlySocket            // nil unless the token arrives as the first WebSocket message
 
-	requestID string // of writes
-	index     uint64 // of the state read, or of the write
+	requestID string // set for writes
+	index     uint64 // index of the state that was read, or of the write
 	nextToken string
-	total     string // items of the whole list; "" where they were not counted
+	total     string // number of items in the whole list; "" if not counted
 }
 
-// options are the query parameters that many routes share.
+// options holds the query parameters that many routes share.
 type options struct {
 	namespace  string
 	prefix     string
@@ -54,21 +54,21 @@ type options struct {
 	stale      bool
 	consistent bool
 	pretty     bool
-	resources  bool // lists of allocations say what each task holds
+	resources  bool // include each task's resources in allocation lists
 }
 
-// id is the {id} in the path.
+// id returns the {id} path parameter.
 func (c *call) id() string { return c.r.PathValue("id") }
 
-// forwarded reports whether another agent sent the request here: it is not forwarded again.
+// forwarded reports whether another agent forwarded the request. Such a request is not forwarded again.
 func (c *call) forwarded() bool { return c.caller.Via != "" }
 
 // repeatable reports whether the request is safe to send twice.
 func (c *call) repeatable() bool {
-	return c.rt.Retry || c.rt.Name == "operator.raft.transfer-leadership" && namesHeir(c)
+	return c.rt.Retry || c.rt.Name == "operator.raft.transfer-leadership" && hasTransferTarget(c)
 }
 
-// parseQuery reads the parameters and refuses unknown ones: a misspelt filter must not go unnoticed.
+// parseQuery parses the query parameters. It rejects unknown ones, so that a misspelled filter does not go unnoticed.
 func (c *call) parseQuery() error {
 	values, err := url.ParseQuery(c.r.URL.RawQuery)
 	if err != nil {
@@ -79,7 +79,7 @@ func (c *call) parseQuery() error {
 		if slices.Contains(known, name) {
 			continue
 		}
-		if ignored, refused := c.ignores(foreignParameters(), name, values.Get(name)); refused != nil {
+		if ignored, refused := c.ignores(nomadParameters(), name, values.Get(name)); refused != nil {
 			return refused
 		} else if !ignored {
 			return api.NewError(api.CodeInvalid, fields.DidYouMean(nearest.Name(name, known)),
@@ -109,24 +109,27 @@ func (c *call) parseQuery() error {
 
 func (c *call) checkOptions() error {
 	if c.opts.stale && c.opts.consistent {
-		return api.NewError(api.CodeInvalid, "use one of them", "stale and consistent exclude each other")
+		return api.NewError(api.CodeInvalid, "use one of them",
+			"the parameters stale and consistent are mutually exclusive")
 	}
 	if region, own := c.query.Get("region"), c.s.self().Region; region != "" && region != own {
-		return api.NewError(api.CodeInvalid, "use an agent of that region", "this is region %q, not %q", own, region)
+		return api.NewError(api.CodeInvalid, "use an agent in that region", "this agent is in region %q, not %q", own,
+			region)
 	}
 	if c.opts.namespace == api.AllNamespaces && !c.rt.List && !c.rt.AnyNamespace {
-		return api.NewError(api.CodeInvalid, "name one namespace",
+		return api.NewError(api.CodeInvalid, "specify a single namespace",
 			"only lists accept the namespace %q", api.AllNamespaces)
 	}
 	return nil
 }
 
-// waitLeft is what is left of a blocking read's wait, even after it moved to another leader.
+// waitLeft returns the remaining wait time of a blocking query. It does not reset when the query moves to another
+// leader.
 func (c *call) waitLeft() time.Duration {
 	return max(c.opts.wait-time.Since(c.start), 0)
 }
 
-// parser reads parameters and keeps the first error.
+// parser parses query parameters and records the first error.
 type parser struct {
 	values url.Values
 	err    error
@@ -134,11 +137,12 @@ type parser struct {
 
 func (p *parser) fail(name, want string) {
 	if p.err == nil {
-		p.err = api.NewError(api.CodeInvalid, "", "parameter %s=%q: want %s", name, p.values.Get(name), want)
+		p.err = api.NewError(api.CodeInvalid, "", "invalid parameter %s=%q: expected %s", name, p.values.Get(name),
+			want)
 	}
 }
 
-// flag is true for "?name" and "?name=true".
+// flag parses a boolean parameter. Both "?name" and "?name=true" are true.
 func (p *parser) flag(name string) bool { return p.flagOr(name, false) }
 
 func (p *parser) flagOr(name string, absent bool) bool {
@@ -162,12 +166,12 @@ func (p *parser) uint(name string) uint64 {
 	}
 	n, err := strconv.ParseUint(v, 10, 64)
 	if err != nil {
-		p.fail(name, "a number, 0 or more")
+		p.fail(name, "a non-negative integer")
 	}
 	return n
 }
 
-// duration accepts "30s" and "5m"; a plain number means seconds.
+// duration parses a duration such as "30s" or "5m". A plain number means seconds.
 func (p *parser) duration(name string, absent time.Duration) time.Duration {
 	v := p.values.Get(name)
 	if v == "" {
@@ -184,11 +188,11 @@ func (p *parser) duration(name string, absent time.Duration) time.Duration {
 	return d
 }
 
-// oneOf accepts one of a few words; the first is the default.
-func (p *parser) oneOf(name string, words ...string) string {
-	v := cmp.Or(p.values.Get(name), words[0])
-	if !slices.Contains(words, v) {
-		p.fail(name, "one of "+quoted(words))
+// oneOf parses a parameter that must be one of choices. The first choice is the default.
+func (p *parser) oneOf(name string, choices ...string) string {
+	v := cmp.Or(p.values.Get(name), choices[0])
+	if !slices.Contains(choices, v) {
+		p.fail(name, "one of "+quoted(choices))
 	}
 	return v
 }
@@ -204,7 +208,7 @@ func quoted(words []string) string {
 	return s
 }
 
-// readRequestID reads the request ID of a write from its header, or makes one.
+// readRequestID reads the request ID of a write from its header, or generates one.
 func (c *call) readRequestID() error {
 	if !c.rt.Write {
 		return nil

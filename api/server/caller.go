@@ -12,22 +12,22 @@ import (
 	"github.com/drover-io/drover/internal/limit"
 )
 
-// Caller is who sent a request. Only servers know what users may do: other agents pass on who asks.
+// Caller identifies the sender of a request. Only servers know the permissions of users; workers forward the identity.
 type Caller struct {
 	NodeID       string // the agent that sent it; "" for a user
 	Via          string // the agent that forwarded it; "" if none did
 	Capabilities map[api.Capability]bool
-	Stranger     bool // no member of a cluster whose agents know each other
+	Stranger     bool // not a member of a cluster whose agents authenticate each other
 
-	Token   string // the secret that came with the request
-	Speaker string // the node that speaks itself, or whose root does; "" for users
-	Allowed bool   // a server has found that the caller may ask this of this agent
+	Token   string // the token secret sent with the request
+	Speaker string // the node that sent the request, itself or through its root user; "" for users
+	Allowed bool   // a server has already authorized the request for this agent
 }
 
-// Can reports whether the caller has a capability of agents, or may at all ask for what users do.
+// Can reports whether the caller has an agent capability, or may send requests that require a user capability.
 func (c Caller) Can(want api.Capability) bool { return c.Capabilities[want] }
 
-// credential is the secret of a user's token.
+// credential returns the token secret in the request headers.
 func credential(h http.Header) string {
 	kind, bearer, _ := strings.Cut(h.Get("Authorization"), " ")
 	if !strings.EqualFold(kind, "Bearer") {
@@ -36,24 +36,24 @@ func credential(h http.Header) string {
 	return cmp.Or(h.Get(api.TokenHeader), h.Get("X-Nomad-Token"), strings.TrimSpace(bearer))
 }
 
-// userCaller is the caller on the users' listener, where headers of agents are ignored.
-func userCaller(may map[api.Capability]bool) func(*http.Request) Caller {
-	return func(r *http.Request) Caller { return Caller{Capabilities: may, Token: credential(r.Header)} }
+// userCaller identifies callers on the user listener, where agent headers are ignored.
+func userCaller(caps map[api.Capability]bool) func(*http.Request) Caller {
+	return func(r *http.Request) Caller { return Caller{Capabilities: caps, Token: credential(r.Header)} }
 }
 
-// Local is a connection from this machine, whose other end the kernel names.
+// Local is a connection from this machine, whose peer is identified by the kernel.
 type Local interface {
 	net.Conn
-	// Rooted reports whether it belongs to root, or to the agent's own user.
+	// Rooted reports whether the peer is root or the agent's own user.
 	Rooted() bool
 }
 
 type rootedKey struct{}
 
-// localCaller is the caller on the socket of an agent. Root needs no token there, and may use one all the same.
-func localCaller(may map[api.Capability]bool, self func() string) func(*http.Request) Caller {
+// localCaller identifies callers on the agent's Unix socket. Root does not need a token there, but may send one.
+func localCaller(caps map[api.Capability]bool, self func() string) func(*http.Request) Caller {
 	return func(r *http.Request) Caller {
-		c := Caller{Capabilities: may, Token: credential(r.Header)}
+		c := Caller{Capabilities: caps, Token: credential(r.Header)}
 		if rooted, _ := r.Context().Value(rootedKey{}).(bool); rooted && c.Token == "" {
 			c.Speaker = self()
 		}
@@ -61,39 +61,40 @@ func localCaller(may map[api.Capability]bool, self func() string) func(*http.Req
 	}
 }
 
-// peerCaller is the caller on the peers' listener. Where agents have proven who they are, only a server may speak for
-// another one, and strangers may only ask to be let in.
-func peerCaller(may map[api.Capability]bool) func(*http.Request) Caller {
-	worker := maps.Clone(may)
+// peerCaller identifies callers on the peer listener. If agents are authenticated, only a server may act on behalf of
+// another agent, and non-members may only enroll.
+func peerCaller(caps map[api.Capability]bool) func(*http.Request) Caller {
+	worker := maps.Clone(caps)
 	stranger := map[api.Capability]bool{api.CapEnrol: true}
 	delete(worker, api.CapServer)
 	relayed := maps.Clone(worker)
 	delete(relayed, api.CapNode)
 	return func(r *http.Request) Caller {
 		h := r.Header
-		said := Caller{NodeID: h.Get(api.HeaderNodeID), Via: h.Get(api.HeaderForwarded), Capabilities: may,
+		caller := Caller{NodeID: h.Get(api.HeaderNodeID), Via: h.Get(api.HeaderForwarded), Capabilities: caps,
 			Token: credential(h), Speaker: h.Get(api.HeaderSpeaker), Allowed: h.Get(api.HeaderAllowed) != ""}
-		who, known := proven(r)
-		if known && who.nodeID == "" {
+		peer, known := peerIdentity(r)
+		if known && peer.nodeID == "" {
 			return Caller{Capabilities: stranger, Stranger: true}
 		}
-		if known && !who.server {
-			said.NodeID = who.nodeID
-			said.Capabilities = worker
-			said.Allowed = false
-			if said.Via != "" { // older workers forward the requests of other nodes, which would count as their own
-				said.Capabilities = relayed
+		if known && !peer.server {
+			caller.NodeID = peer.nodeID
+			caller.Capabilities = worker
+			caller.Allowed = false
+			if caller.Via != "" { // older workers forward requests from other nodes, which must not count as their own
+				caller.Capabilities = relayed
 			}
 		}
-		if said.Via == "" || said.Speaker != "" && known && !who.server { // an agent's own request, or its root's
-			said.Speaker = cmp.Or(who.nodeID, said.NodeID, "an agent")
+		// sent by the agent itself or its root user
+		if caller.Via == "" || caller.Speaker != "" && known && !peer.server {
+			caller.Speaker = cmp.Or(peer.nodeID, caller.NodeID, "an agent")
 		}
-		return said
+		return caller
 	}
 }
 
-// identified notes on a connection's context who is at its other end, where that is proven.
-func identified(ctx context.Context, c net.Conn) context.Context {
+// withPeerIdentity adds the authenticated identity of the connection's peer, if any, to ctx.
+func withPeerIdentity(ctx context.Context, c net.Conn) context.Context {
 	if b, ok := c.(*boundedConn); ok {
 		c = b.Conn
 	}
@@ -110,16 +111,16 @@ func identified(ctx context.Context, c net.Conn) context.Context {
 	return ctx
 }
 
-// userCapabilities are those that a user may have.
+// userCapabilities returns the capabilities that a user can have.
 func userCapabilities() map[api.Capability]bool {
-	caps := map[api.Capability]bool{api.CapAllocNodeExec: true} // no route needs it for every request
+	caps := map[api.Capability]bool{api.CapAllocNodeExec: true} // not the capability of any route
 	for _, r := range api.Routes() {
 		caps[r.Capability] = !r.Capability.OfAgents()
 	}
 	return caps
 }
 
-// peerCapabilities are those of agents: their own, and the users', for whom they pass requests on.
+// peerCapabilities returns the capabilities of agents: their own, plus those of the users whose requests they forward.
 func peerCapabilities() map[api.Capability]bool {
 	caps := userCapabilities()
 	caps[api.CapNode] = true

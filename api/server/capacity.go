@@ -5,14 +5,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func roomHandlers() handlers {
+func capacityHandlers() handlers {
 	return handlers{
-		"room": take(findRoom),
+		"room": withBody(queryCapacity),
 	}
 }
 
-func findRoom(c *call, ask *state.RoomAsk) (*state.Room, error) {
-	if err := checkRoomAsk(ask); err != nil {
+func queryCapacity(c *call, query *state.RoomAsk) (*state.Room, error) {
+	if err := validateCapacityQuery(query); err != nil {
 		return nil, err
 	}
 	snap, err := c.snapshot(nil)
@@ -20,26 +20,26 @@ func findRoom(c *call, ask *state.RoomAsk) (*state.Room, error) {
 		return nil, err
 	}
 	c.index = snap.Index()
-	return c.s.b.Decider.Room(snap, ask, c.clusterNow(snap)), nil
+	return c.s.b.Decider.Room(snap, query, c.clusterNow(snap)), nil
 }
 
-// maxRoomCount bounds the allocations that room is wanted for: they are placed one by one to say what is missing.
-const maxRoomCount = 10_000
+// maxCapacityCount limits the allocations in a capacity query, which are placed one by one to find what is missing.
+const maxCapacityCount = 10_000
 
-// checkRoomAsk refuses what no allocation can ask for.
-func checkRoomAsk(r *state.RoomAsk) error {
-	if r.Count < 0 || r.Count > maxRoomCount {
-		return api.NewError(api.CodeInvalid, "", "Count is %d, want 1 to %d", r.Count, maxRoomCount)
+// validateCapacityQuery rejects resources that no allocation could request.
+func validateCapacityQuery(r *state.RoomAsk) error {
+	if r.Count < 0 || r.Count > maxCapacityCount {
+		return api.NewError(api.CodeInvalid, "", "Count is %d, must be between 1 and %d", r.Count, maxCapacityCount)
 	}
 	for name, n := range map[string]int{"CPU": r.CPU, "Cores": r.Cores, "MemoryMB": r.MemoryMB, "DiskMB": r.DiskMB,
 		"MaxNodes": r.MaxNodes} {
 		if n < 0 {
-			return api.NewError(api.CodeInvalid, "", "%s is %d, want 0 or more", name, n)
+			return api.NewError(api.CodeInvalid, "", "%s is %d, must not be negative", name, n)
 		}
 	}
-	if r.CPU+r.Cores+r.MemoryMB+r.DiskMB+len(r.Devices) == 0 {
+	if r.CPU == 0 && r.Cores == 0 && r.MemoryMB == 0 && r.DiskMB == 0 && len(r.Devices) == 0 {
 		return api.NewError(api.CodeInvalid, `send {"MemoryMB": 512}, for example`,
-			"the body asks for no CPU, Cores, MemoryMB, DiskMB or Devices")
+			"the request must set at least one of CPU, Cores, MemoryMB, DiskMB or Devices")
 	}
 	return nil
 }

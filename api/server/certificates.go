@@ -13,17 +13,17 @@ import (
 func certificateHandlers() handlers {
 	return handlers{
 		"certificate.list":            read(listCertificates, nil),
-		"certificate.renew":           answer(renewCertificate),
+		"certificate.renew":           respond(renewCertificate),
 		"operator.certificate.list":   read(listAPICertificates, nil),
-		"operator.certificate.add":    answer(addAPICertificate),
-		"operator.certificate.remove": answer(removeAPICertificate),
-		"node-protocol.certificates":  takePeer(protoCertificates),
+		"operator.certificate.add":    respond(addAPICertificate),
+		"operator.certificate.remove": respond(removeAPICertificate),
+		"node-protocol.certificates":  withPeerBody(protoCertificates),
 	}
 }
 
 func listCertificates(c *call, snap *state.Snapshot) ([]api.Certificate, error) {
 	rows := filtered(snap.Certificates(), func(r *state.Certificate) bool {
-		return (c.opts.namespace == api.AllNamespaces || c.opts.namespace == r.Namespace) && c.sees(r.Namespace) &&
+		return (c.opts.namespace == api.AllNamespaces || c.opts.namespace == r.Namespace) && c.canSee(r.Namespace) &&
 			!r.API && strings.HasPrefix(r.Host, c.opts.prefix)
 	})
 	return page(c, rows, func(r *state.Certificate) string { return r.Host },
@@ -33,10 +33,10 @@ func listCertificates(c *call, snap *state.Snapshot) ([]api.Certificate, error) 
 func certificateView(snap *state.Snapshot, r *state.Certificate) api.Certificate {
 	v := api.Certificate{Host: r.Host, Namespace: r.Namespace, Service: r.Service, Status: api.CertificateValid,
 		NextOrder: snap.NextOrder(r), Problem: r.Problem}
-	if is := snap.Usable(r); is != nil {
-		v.Issuer = is.Issuer
-		v.Serial = is.Serial
-		v.NotAfter = is.NotAfter
+	if issued := snap.Usable(r); issued != nil {
+		v.Issuer = issued.Issuer
+		v.Serial = issued.Serial
+		v.NotAfter = issued.NotAfter
 	}
 	switch {
 	case !r.Wanted():
@@ -53,9 +53,9 @@ func renewCertificate(c *call) (*api.WriteResponse, error) {
 	r := c.s.b.State.Snapshot().Certificate(c.id())
 	if r == nil || r.Namespace != c.opts.namespace || r.Service == "" {
 		return nil, api.NewError(api.CodeNotFound, "list them with `drover ingress certificates`",
-			"no service in namespace %s wants a certificate for %s", c.opts.namespace, c.id())
+			"no service in namespace %s requests a certificate for %s", c.opts.namespace, c.id())
 	}
-	return c.written(state.RenewCertificate{RequestID: c.requestID, Host: r.Host, Time: c.s.b.Now()})
+	return c.commit(state.RenewCertificate{RequestID: c.requestID, Host: r.Host, Time: c.s.b.Now()})
 }
 
 func listAPICertificates(c *call, snap *state.Snapshot) ([]api.Certificate, error) {
@@ -66,7 +66,7 @@ func listAPICertificates(c *call, snap *state.Snapshot) ([]api.Certificate, erro
 		func(r *state.Certificate) api.Certificate { return certificateView(snap, r) })
 }
 
-// pathHost is the host name in the path, in its canonical form if it is valid.
+// pathHost returns the host name in the path, in canonical form if it is valid.
 func (c *call) pathHost() string {
 	if host, err := rule.Host(c.id()); err == nil {
 		return host
@@ -75,11 +75,11 @@ func (c *call) pathHost() string {
 }
 
 func addAPICertificate(c *call) (*api.WriteResponse, error) {
-	return c.written(state.AddAPICertificate{RequestID: c.requestID, Host: c.pathHost(), Time: c.s.b.Now()})
+	return c.commit(state.AddAPICertificate{RequestID: c.requestID, Host: c.pathHost(), Time: c.s.b.Now()})
 }
 
 func removeAPICertificate(c *call) (*api.WriteResponse, error) {
-	res, err := c.written(state.RemoveAPICertificate{RequestID: c.requestID, Host: c.pathHost(), Time: c.s.b.Now()})
+	res, err := c.commit(state.RemoveAPICertificate{RequestID: c.requestID, Host: c.pathHost(), Time: c.s.b.Now()})
 	if errors.Is(err, state.ErrNotFound) {
 		return nil, api.NewError(api.CodeNotFound, "list them with `drover operator certificate list`",
 			"the API has no certificate for %.253s", c.id())
@@ -87,12 +87,13 @@ func removeAPICertificate(c *call) (*api.WriteResponse, error) {
 	return res, err
 }
 
-// protoCertificates gives every node the keys of all ingress certificates, since each serves every host. The keys of
-// the API's certificates stay on the servers.
+// protoCertificates returns the keys of all ingress certificates to a node, because every node serves every host. The
+// keys of the API's certificates stay on the servers.
 func protoCertificates(c *call, req *api.CertificatesRequest) (*api.NodeCertificates, error) {
 	snap := c.s.b.State.Snapshot()
 	if snap.Index() < req.Index {
-		return nil, api.NewError(api.CodeBehind, "ask another server", "this server is at index %d, behind %d",
+		return nil, api.NewError(api.CodeBehind, "use another server",
+			"this server is at index %d and has not reached index %d yet",
 			snap.Index(), req.Index)
 	}
 	out := &api.NodeCertificates{Hosts: map[string]api.NodeCertificate{}}
@@ -100,18 +101,18 @@ func protoCertificates(c *call, req *api.CertificatesRequest) (*api.NodeCertific
 		out.Thumbprint = a.Thumbprint
 	}
 	for r := range snap.Certificates() {
-		one := api.NodeCertificate{Wanted: r.Wanted()}
-		if is := snap.Usable(r); is != nil && !r.API {
-			one.Serial = is.Serial
-			if req.Has[r.Host] != is.Serial {
-				key, err := c.s.b.Unseal(snap.DataKey(is.Key.DataKey).Key, r.Host, is.Key.Sealed)
+		cert := api.NodeCertificate{Wanted: r.Wanted()}
+		if issued := snap.Usable(r); issued != nil && !r.API {
+			cert.Serial = issued.Serial
+			if req.Has[r.Host] != issued.Serial {
+				key, err := c.s.b.Unseal(snap.DataKey(issued.Key.DataKey).Key, r.Host, issued.Key.Sealed)
 				if err != nil {
 					return nil, fmt.Errorf("read the key of certificate %s: %w", r.Host, err)
 				}
-				one.Chain, one.Key = is.Chain, key
+				cert.Chain, cert.Key = issued.Chain, key
 			}
 		}
-		out.Hosts[r.Host] = one
+		out.Hosts[r.Host] = cert
 	}
 	return out, nil
 }

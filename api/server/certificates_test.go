@@ -5,8 +5,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Certificates are the fixtures of the routes of ordered certificates.
-func (nouns) Certificates() map[string]fixture {
+// Certificates returns the fixtures of the ACME certificate routes.
+func (fixtureSets) Certificates() map[string]fixture {
 	return map[string]fixture{
 		"certificate.renew": {unknown: api.CodeNotFound, id: func(m *matrix) string {
 			m.h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})

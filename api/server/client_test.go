@@ -47,7 +47,7 @@ func TestClientOverAUnixSocket(t *testing.T) {
 	wg.Wait()
 }
 
-func TestClientSaysWhatToDoWithoutAnAgent(t *testing.T) {
+func TestClientErrorWithoutAgent(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.clientAt("nobody:4646", api.Config{})
 		_, _, err := c.Jobs(t.Context(), api.QueryOptions{})
@@ -55,25 +55,25 @@ func TestClientSaysWhatToDoWithoutAnAgent(t *testing.T) {
 		if !errors.Is(err, syscall.ECONNREFUSED) || !strings.Contains(e.Next, "--address") {
 			t.Errorf("got %v with next %q", err, e.Next)
 		}
-		h.net.setSilent("nobody:4646", true)
+		h.net.setBlackholed("nobody:4646", true)
 		start := time.Now()
 		if _, _, err = c.Jobs(t.Context(), api.QueryOptions{}); !errors.Is(err, api.ErrUnreachable) {
-			t.Errorf("a silent machine: %v", err)
+			t.Errorf("an unreachable host: %v", err)
 		}
 		if took := time.Since(start); took != 5*time.Second {
-			t.Errorf("a silent machine took %s, want 5s", took)
+			t.Errorf("an unreachable host took %s, want 5s", took)
 		}
 	})
 }
 
-// brittle breaks the first connections after the request was written.
-type brittle struct {
+// flakyTransport breaks the first connections after the request is written.
+type flakyTransport struct {
 	next  http.RoundTripper
 	left  atomic.Int32
 	tried atomic.Int32
 }
 
-func (b *brittle) RoundTrip(r *http.Request) (*http.Response, error) {
+func (b *flakyTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	b.tried.Add(1)
 	res, err := b.next.RoundTrip(r)
 	if err == nil && b.left.Add(-1) >= 0 {
@@ -83,7 +83,7 @@ func (b *brittle) RoundTrip(r *http.Request) (*http.Response, error) {
 	return res, err
 }
 
-func TestClientRetriesWhatIsSafe(t *testing.T) {
+func TestClientRetriesIdempotentRequests(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn,
@@ -91,7 +91,7 @@ func TestClientRetriesWhatIsSafe(t *testing.T) {
 			return h.net.Dial(ctx, addr)
 		}}
 		defer tr.CloseIdleConnections()
-		b := &brittle{next: tr}
+		b := &flakyTransport{next: tr}
 		c := h.clientAt("s2:4646", api.Config{HTTPClient: &http.Client{Transport: b}})
 		try := func(breaks int32, f func() error) (int32, error) {
 			b.left.Store(breaks)
@@ -101,20 +101,20 @@ func TestClientRetriesWhatIsSafe(t *testing.T) {
 		}
 		read := func() error { _, _, err := c.Jobs(t.Context(), api.QueryOptions{}); return err }
 		if n, err := try(2, read); err != nil || n != 3 {
-			t.Errorf("a read that broke twice: %d tries, %v", n, err)
+			t.Errorf("a read that failed twice: %d attempts, %v", n, err)
 		}
 		if n, err := try(9, read); !errors.Is(err, api.ErrUnreachable) || n != 3 {
-			t.Errorf("a read that breaks for ever: %d tries, %v", n, err)
+			t.Errorf("a read that always fails: %d attempts, %v", n, err)
 		}
 		write := func() error {
 			_, err := c.RegisterJob(t.Context(), &api.JobRegisterRequest{Job: testJob("web", 5)}, api.WriteOptions{})
 			return err
 		}
 		if n, err := try(2, write); err != nil || n != 3 {
-			t.Errorf("a write that broke twice: %d tries, %v", n, err)
+			t.Errorf("a write that failed twice: %d attempts, %v", n, err)
 		}
 		if n := len(h.agents["s1"].store.Snapshot().JobVersions("default", "web")); n != 2 {
-			t.Errorf("%d versions stored, want 2: the retries bore the same request ID", n)
+			t.Errorf("%d versions stored, want 2, because the retries had the same request ID", n)
 		}
 		restart := func() error { _, err := c.RestartAllocation(t.Context(), a.ID, "", api.WriteOptions{}); return err }
 		if n, err := try(1, restart); !errors.Is(err, api.ErrUnknownOutcome) || n != 1 {
@@ -123,7 +123,7 @@ func TestClientRetriesWhatIsSafe(t *testing.T) {
 	})
 }
 
-func TestClientFinds(t *testing.T) {
+func TestClientResolvesPrefixes(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "n1")
 		h.must(state.RegisterJob{Job: testJob("web-2", 1)})
@@ -132,7 +132,7 @@ func TestClientFinds(t *testing.T) {
 		c := h.client("c1")
 		ctx := t.Context()
 		if j, err := c.FindJob(ctx, "web", api.QueryOptions{}); err != nil || j.ID != "web" {
-			t.Errorf("a whole ID that others begin with: %v, %v", j.ID, err)
+			t.Errorf("a full ID that is a prefix of others: %v, %v", j.ID, err)
 		}
 		if j, err := c.FindJob(ctx, "web-2", api.QueryOptions{}); err != nil || j.ID != "web-2" {
 			t.Errorf("%v, %v", j.ID, err)
@@ -154,10 +154,10 @@ func TestClientFinds(t *testing.T) {
 		h.must(state.RegisterNode{Node: cache})
 		h.must(state.RegisterNode{Node: testNode("db12")})
 		if n, err := c.FindNode(ctx, "db1", api.QueryOptions{}); err != nil || n.ID != "0f00" {
-			t.Errorf("a node whose name is the beginning of another one's ID: %v, %v", n.ID, err)
+			t.Errorf("a node whose name is a prefix of another node's ID: %v, %v", n.ID, err)
 		}
 		if n, err := c.FindNode(ctx, "db", api.QueryOptions{}); err != nil || n.ID != "db12" {
-			t.Errorf("the beginning of a node's ID: %v, %v", n.ID, err)
+			t.Errorf("a node by ID prefix: %v, %v", n.ID, err)
 		}
 		other := testJob("web", 1)
 		other.Namespace = "shop"
@@ -172,18 +172,18 @@ func TestClientFinds(t *testing.T) {
 	})
 }
 
-func TestOddIDsTravelWhole(t *testing.T) {
+func TestIDsAreEscaped(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		for _, id := range []string{"a/b", "a b", "ü", "%2F", "a?b", "#", "a+b"} {
 			_, _, err := h.client("s2").Job(t.Context(), id, api.QueryOptions{})
-			if e := wantCode(t, err, api.CodeNotFound); !strings.Contains(e.Message, "no job "+id+" in") {
+			if e := wantCode(t, err, api.CodeNotFound); !strings.Contains(e.Message, "job "+id+" not found in") {
 				t.Errorf("%q arrived as: %s", id, e.Message)
 			}
 		}
 	})
 }
 
-func TestClientOfSomethingElse(t *testing.T) {
+func TestClientWithNonDroverServer(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		l := h.net.Listen("other:80")
 		hs := &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: time.Second}
@@ -199,7 +199,7 @@ func TestClientOfSomethingElse(t *testing.T) {
 	})
 }
 
-func TestAgentsTalk(t *testing.T) {
+func TestPeerRequests(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx := t.Context()
 		node := h.peerClient("s2", "n7")
@@ -209,10 +209,10 @@ func TestAgentsTalk(t *testing.T) {
 		}
 		poll, err := node.NodePoll(ctx, &api.PollRequest{NodeID: "n7", Held: []api.HeldAlloc{{ID: "x"}}}, true)
 		if err != nil || poll.LeaderID != "s2" || !cmp.Equal(poll.Gone, []string{"x"}) {
-			t.Errorf("a stale poll: %+v, %v; want it answered by the server asked", poll, err)
+			t.Errorf("a stale poll: %+v, %v; want it served by the receiving server", poll, err)
 		}
 		if poll, err = node.NodePoll(ctx, &api.PollRequest{NodeID: "n7"}, false); err != nil || poll.LeaderID != "s1" {
-			t.Errorf("a poll: %+v, %v; want it answered by the leader", poll, err)
+			t.Errorf("a poll: %+v, %v; want it served by the leader", poll, err)
 		}
 		rep, err := node.NodeReport(ctx, &api.ReportRequest{Report: state.NodeReport{NodeID: "n7", Seq: 4}})
 		if err != nil || rep.Seq != 4 {
@@ -249,7 +249,7 @@ func TestAgentsTalk(t *testing.T) {
 			t.Fatal(err)
 		}
 		if p, err := other.Ping(ctx); err != nil || p.NodeID != "c1" || p.Server {
-			t.Errorf("ping of a client agent: %+v, %v", p, err)
+			t.Errorf("ping of a worker: %+v, %v", p, err)
 		}
 		_, err = other.Probe(ctx, &api.ProbeRequest{})
 		wantCode(t, err, api.CodeUnavailable)

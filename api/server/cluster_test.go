@@ -24,23 +24,23 @@ import (
 
 const testTerm = 3
 
-// testCluster is a few agents over one log that a test holds in its hand.
+// testCluster is a set of agents that share one log, which the test controls.
 type testCluster struct {
 	t      *testing.T
 	net    *memNet
 	agents map[string]*agent
 	order  []string
 
-	mu      sync.Mutex
-	index   uint64
-	leader  string // "" while there is none
-	ready   bool   // its Lead entry is applied
-	cluster string // what gossip says the cluster is called; "" before it began
-	loseAck bool   // the next write is applied, and the leader dies before it says so
-	lagging map[string]bool
-	secure  bool // users need rights, and agents prove who they are
-	gone    bool // gossip remembers a dead member of that name
-	log     []entry
+	mu         sync.Mutex
+	index      uint64
+	leader     string // "" while there is none
+	ready      bool   // its Lead entry is applied
+	cluster    string // the cluster ID in gossip; "" before bootstrap
+	loseAck    bool   // the leader applies the next write and dies before acknowledging it
+	lagging    map[string]bool
+	secure     bool // users need permissions, and agents are authenticated
+	deadMember bool // gossip lists a dead member with that name
+	log        []entry
 }
 
 type entry struct {
@@ -48,7 +48,7 @@ type entry struct {
 	cmd   state.Command
 }
 
-// agent is one agent: a fake of everything but the state.
+// agent is a fake agent. Only its state store is real.
 type agent struct {
 	h      *testCluster
 	id     string
@@ -69,13 +69,13 @@ type agent struct {
 	restored []byte
 
 	loseTransfer bool
-	lonely       time.Duration // since it heard of the leader
+	sinceContact time.Duration // time since the last contact with the leader
 
 	inside *insideFake
-	wg     sync.WaitGroup // of what the fake inside leaves running
+	wg     sync.WaitGroup // goroutines started by insideFake
 }
 
-// runCluster runs a test with three servers (s1 leads) and a client agent c1, in a bubble.
+// runCluster runs a test in a synctest bubble with three servers, of which s1 is the leader, and the worker c1.
 func runCluster(t *testing.T, f func(t *testing.T, h *testCluster)) {
 	t.Helper()
 	runClusterWith(t, false, f)
@@ -183,8 +183,8 @@ func (h *testCluster) start(id string, server bool, change func(*Backend)) *agen
 	return a
 }
 
-// pass lets virtual time pass, and everything come to rest.
-func (h *testCluster) pass(d time.Duration) {
+// advance advances virtual time and waits until all goroutines are idle.
+func (h *testCluster) advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
@@ -201,7 +201,7 @@ func (h *testCluster) close() {
 	}
 }
 
-// apply puts a command through every server's store.
+// apply applies a command to every server's store.
 func (h *testCluster) apply(cmd state.Command) any {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -225,7 +225,7 @@ func (h *testCluster) applyLocked(cmd state.Command) (result any, index uint64) 
 	return result, h.index
 }
 
-// catchUp applies what this server has not.
+// catchUp applies the entries that this server is missing.
 func (a *agent) catchUp(log []entry) (last any) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -237,7 +237,7 @@ func (a *agent) catchUp(log []entry) (last any) {
 	return last
 }
 
-// lag keeps a server from applying, or lets it catch up.
+// lag stops a server from applying entries, or lets it catch up.
 func (h *testCluster) lag(id string, on bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -263,10 +263,10 @@ func (h *testCluster) must(cmd state.Command) any {
 	return result
 }
 
-// client asks an agent's user port.
+// client returns a client for an agent's user port.
 func (h *testCluster) client(id string) *api.Client { return h.clientAt(id+":4646", api.Config{}) }
 
-// peerClient asks an agent's peer port in the name of a node.
+// peerClient returns a client for an agent's peer port that identifies as a node.
 func (h *testCluster) peerClient(at, as string) *api.Client {
 	return h.clientAt(at+":4647", api.Config{NodeID: as})
 }
@@ -285,7 +285,7 @@ func (h *testCluster) clientAt(addr string, cfg api.Config) *api.Client {
 	return c
 }
 
-// place registers a node and a job and puts one copy of the job on the node.
+// place registers a node and a job, and places one allocation of the job on the node.
 func (h *testCluster) place(jobID, nodeID string) *state.Alloc {
 	h.t.Helper()
 	return h.placeJob(testJob(jobID, 1), nodeID)
@@ -314,7 +314,7 @@ func (h *testCluster) placeJob(job *state.Job, nodeID string) *state.Alloc {
 
 func (a *agent) isServer() bool { return a.store != nil }
 
-// Propose is the fake log's.
+// Propose appends to the fake log.
 func (a *agent) Propose(ctx context.Context, cmd state.Command) (any, uint64, error) {
 	a.mu.Lock()
 	hold := a.hold
@@ -377,7 +377,7 @@ func (a *agent) Members() []api.Member {
 		out = append(out, api.Member{ID: id, Name: "name-" + id, Status: status, Server: a.h.agents[id].isServer(),
 			PeerAddr: id + ":4647", ClusterID: a.h.cluster})
 	}
-	if a.h.gone {
+	if a.h.deadMember {
 		out = append(out, api.Member{ID: "gone", Name: "name-gone", Status: api.MemberFailed, PeerAddr: "gone:4647",
 			ClusterID: a.h.cluster})
 	}
@@ -387,7 +387,7 @@ func (a *agent) Members() []api.Member {
 func (a *agent) Leader() (string, string, bool) {
 	a.h.mu.Lock()
 	defer a.h.mu.Unlock()
-	if !a.isServer() || a.h.leader == "" { // a client agent that has not been told
+	if !a.isServer() || a.h.leader == "" { // a worker does not know the leader
 		return "", "", false
 	}
 	return a.h.leader, a.h.leader + ":4647", true
@@ -405,7 +405,7 @@ func (a *agent) LastContact() time.Duration {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return max(a.lonely, 42*time.Millisecond)
+	return max(a.sinceContact, 42*time.Millisecond)
 }
 
 func (a *agent) VerifyLeader(context.Context) error {
@@ -445,7 +445,7 @@ func (a *agent) TransferLeadership(_ context.Context, id string) error {
 	return nil
 }
 
-// loseNextTransfer cuts the agent's peer connections while it answers the next transfer of leadership.
+// loseNextTransfer cuts the agent's peer connections while it responds to the next leadership transfer.
 func (h *testCluster) loseNextTransfer(id string) (lost func() bool) {
 	a := h.agents[id]
 	a.mu.Lock()
@@ -482,7 +482,7 @@ func (a *agent) Owns(allocID string) bool {
 
 func (a *agent) Restart(_ context.Context, allocID, task string) error {
 	if task == "panic" {
-		panic("a fault of ours")
+		panic("a handler bug")
 	}
 	if task == "slow" {
 		time.Sleep(time.Minute)
@@ -505,7 +505,7 @@ func (a *agent) Logs(ctx context.Context, req api.LogsRequest, emit func(int64, 
 	return err
 }
 
-// JobLogs says who has the first of the allocations.
+// JobLogs emits a line that names the agent with the first allocation.
 func (a *agent) JobLogs(_ context.Context, req *api.JobLogsRequest, emit func([]api.LogLine) error) error {
 	for _, id := range req.Allocs {
 		line := api.LogLine{Time: 1, Alloc: id, Task: "server", Line: "hello from " + a.id, Offset: 9}
@@ -516,7 +516,7 @@ func (a *agent) JobLogs(_ context.Context, req *api.JobLogsRequest, emit func([]
 	return nil
 }
 
-// protocolFake answers the protocol between agents with who answered.
+// protocolFake implements the node and server protocols. Its responses name the responding agent.
 type protocolFake struct{ a *agent }
 
 func (p protocolFake) Register(ctx context.Context, _ Caller, req *api.RegisterRequest) (*api.RegisterResponse, error) {
@@ -575,7 +575,7 @@ func (p protocolFake) Progress(context.Context) (*api.ProgressResponse, error) {
 	return &api.ProgressResponse{NodeID: p.a.id, AppliedIndex: p.a.store.Snapshot().Index()}, nil
 }
 
-// parseTestJob is a door that takes a state.Job as it stands, when it is valid.
+// parseTestJob decodes and validates a state.Job without filling in defaults.
 func parseTestJob(data []byte) (*state.Job, []string, error) {
 	j := new(state.Job)
 	if err := decodeStrict(data, j); err != nil {
@@ -646,7 +646,7 @@ func testJob(id string, count int) *state.Job {
 	}
 }
 
-// raw sends a request as it stands and returns the answer with its body read.
+// raw sends a request unchanged and returns the response and its body.
 func (h *testCluster) raw(at, method, path string, header http.Header, body []byte) (*http.Response, []byte) {
 	h.t.Helper()
 	tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn,
@@ -672,12 +672,12 @@ func (h *testCluster) raw(at, method, path string, header http.Header, body []by
 	defer func() { _ = res.Body.Close() }()
 	data, err := io.ReadAll(res.Body)
 	if err != nil {
-		h.t.Fatalf("%s %s: read the answer: %v", method, path, err)
+		h.t.Fatalf("%s %s: read the response: %v", method, path, err)
 	}
 	return res, data
 }
 
-// upgrade asks for a websocket and returns the connection as it stands. The caller closes it.
+// upgrade opens a WebSocket and returns the raw connection, which the caller must close.
 func (h *testCluster) upgrade(at, path string, header http.Header) (*http.Response, io.ReadWriteCloser) {
 	h.t.Helper()
 	tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn,

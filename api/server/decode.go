@@ -13,23 +13,23 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 )
 
-// maxNesting bounds how deep a JSON body may nest, as much of what is done with it is recursive.
+// maxNesting limits the nesting depth of a JSON body, because much of its processing is recursive.
 const maxNesting = 64
 
-// decodeStrict decodes a user's body and refuses unknown fields.
+// decodeStrict decodes a request body from a user and rejects unknown fields.
 func decodeStrict(data []byte, into any) error {
-	return decode(bytes.TrimPrefix(data, []byte("\ufeff")), into, true) // some editors begin files with a mark
+	return decode(bytes.TrimPrefix(data, []byte("\ufeff")), into, true) // some editors write a byte order mark
 }
 
-// decodeLenient decodes another agent's body, which may be of a newer version.
+// decodeLenient decodes a request body from another agent, which may run a newer version.
 func decodeLenient(data []byte, into any) error { return decode(data, into, false) }
 
 func decode(data []byte, into any, strict bool) error {
 	if len(bytes.TrimSpace(data)) == 0 {
-		data = []byte("{}") // an empty body
+		data = []byte("{}")
 	}
 	if nesting(data) > maxNesting {
-		return api.NewError(api.CodeTooLarge, "", "the body nests more than %d levels deep", maxNesting)
+		return api.NewError(api.CodeTooLarge, "", "the request body is nested more than %d levels deep", maxNesting)
 	}
 	dec := json.NewDecoder(bytes.NewReader(data))
 	if strict {
@@ -39,12 +39,12 @@ func decode(data []byte, into any, strict bool) error {
 		return badBody(err, reflect.TypeOf(into))
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return api.NewError(api.CodeInvalid, "", "the body has more than one JSON value")
+		return api.NewError(api.CodeInvalid, "", "the request body contains more than one JSON value")
 	}
 	return nil
 }
 
-// nesting is how deep the brackets of a JSON text nest.
+// nesting returns the maximum bracket depth of a JSON text.
 func nesting(data []byte) int {
 	depth, deepest := 0, 0
 	inString, escaped := false, false
@@ -67,18 +67,20 @@ func nesting(data []byte) int {
 	return deepest
 }
 
-// badBody says what is wrong with a body.
+// badBody converts a JSON decoding error into an API error. Released clients match the prefix "the body has an unknown
+// field " to detect an older agent, so that message must not change.
 func badBody(err error, t reflect.Type) *api.Error {
 	var syntax *json.SyntaxError
 	var kind *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &syntax):
-		return api.NewError(api.CodeInvalid, "", "the body is not JSON: %s at byte %d", syntax, syntax.Offset)
+		return api.NewError(api.CodeInvalid, "", "the request body is not valid JSON: %s at byte %d", syntax,
+			syntax.Offset)
 	case errors.As(err, &kind):
 		return api.NewError(api.CodeInvalid, "",
-			"the body's %s is a %s, want a %s", orValue(kind.Field), kind.Value, kind.Type)
+			"invalid request body: %s is a %s, expected a %s", describeField(kind.Field), kind.Value, kind.Type)
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return api.NewError(api.CodeInvalid, "", "the body is not JSON: it ends too early")
+		return api.NewError(api.CodeInvalid, "", "the request body is not valid JSON: unexpected end of input")
 	}
 	// encoding/json has no type for this error.
 	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
@@ -86,10 +88,10 @@ func badBody(err error, t reflect.Type) *api.Error {
 		return api.NewError(api.CodeInvalid, fields.DidYouMean(nearest.Name(name, fields.Names(t))),
 			"the body has an unknown field %q", name)
 	}
-	return api.NewError(api.CodeInvalid, "", "decode the body: %s", err)
+	return api.NewError(api.CodeInvalid, "", "cannot decode the request body: %s", err)
 }
 
-func orValue(field string) string {
+func describeField(field string) string {
 	if field == "" {
 		return "value"
 	}

@@ -17,10 +17,10 @@ func deploymentHandlers() handlers {
 		"deployment.allocations": read(listDeploymentAllocs, watchJobs),
 		"job.deployments":        read(listJobDeployments, watchJob),
 		"job.deployment":         read(readJobDeployment, watchJob),
-		"deployment.promote":     take(promoteDeployment),
-		"deployment.pause":       take(pauseDeployment),
-		"deployment.fail":        answer(failDeployment),
-		"deployment.health":      take(setAllocHealth),
+		"deployment.promote":     withBody(promoteDeployment),
+		"deployment.pause":       withBody(pauseDeployment),
+		"deployment.fail":        respond(failDeployment),
+		"deployment.health":      withBody(setAllocHealth),
 	}
 }
 
@@ -53,7 +53,7 @@ func deploymentView(snap *state.Snapshot, d *state.Deployment) api.DeploymentVie
 	return v
 }
 
-// desiredCanaries is how many canaries a group has. It may have been scaled below their number.
+// desiredCanaries returns the number of canaries of a group, which may have been scaled below its canary count.
 func desiredCanaries(j *state.Job, r state.GroupRollout) int {
 	if r.Canarying() && !state.OnEveryNode(j.Type) {
 		return min(r.Canaries, max(1, r.Count))
@@ -61,7 +61,7 @@ func desiredCanaries(j *state.Job, r state.GroupRollout) int {
 	return r.Canaries
 }
 
-// deployments yields those of a namespace ("*" means all), the newest of each job first.
+// deployments yields the deployments in a namespace ("*" for all), newest first within each job.
 func deployments(snap *state.Snapshot, namespace string) iter.Seq[*state.Deployment] {
 	return func(yield func(*state.Deployment) bool) {
 		for j := range snap.JobsByPrefix(namespace, "") {
@@ -77,7 +77,7 @@ func deployments(snap *state.Snapshot, namespace string) iter.Seq[*state.Deploym
 func listDeployments(c *call, snap *state.Snapshot) ([]api.DeploymentView, error) {
 	var all []*state.Deployment
 	for d := range deployments(snap, c.opts.namespace) {
-		if strings.HasPrefix(d.ID, c.opts.prefix) && c.sees(d.Job.Namespace) {
+		if strings.HasPrefix(d.ID, c.opts.prefix) && c.canSee(d.Job.Namespace) {
 			all = append(all, d)
 		}
 	}
@@ -92,12 +92,12 @@ func (c *call) deployment(snap *state.Snapshot) (*state.Deployment, error) {
 			return d, nil
 		}
 	}
-	return nil, noDeployment(c.id())
+	return nil, errDeploymentNotFound(c.id())
 }
 
-func noDeployment(id string) *api.Error {
+func errDeploymentNotFound(id string) *api.Error {
 	return api.NewError(api.CodeNotFound, "list them with `drover deployment list` or GET /v1/deployments",
-		"there is no deployment %s", id)
+		"deployment %s not found", id)
 }
 
 func readDeployment(c *call, snap *state.Snapshot) (*api.DeploymentView, error) {
@@ -137,16 +137,18 @@ func readJobDeployment(c *call, snap *state.Snapshot) (*api.DeploymentView, erro
 		return nil, err
 	}
 	if len(all) == 0 {
-		return nil, api.NewError(api.CodeNotFound, "", "job %s has no deployment: it is replaced all at once, or was "+
-			"registered before there were any", c.id())
+		return nil, api.NewError(api.CodeNotFound, "", "job %s has no deployment: it does not use rolling updates, "+
+			"or was registered before deployments were supported", c.id())
 	}
 	return &all[0], nil
 }
 
-// steer proposes a user's word on a deployment. named is the ID that the body may have.
-func (c *call) steer(named string, cmd state.SteerRollout) (*api.WriteResponse, error) {
-	if named != "" && named != c.id() {
-		return nil, api.NewError(api.CodeInvalid, "", "the path names deployment %q, the body %q", c.id(), named)
+// updateDeployment proposes a user's command for the deployment in the path. bodyID is the optional ID in the request
+// body.
+func (c *call) updateDeployment(bodyID string, cmd state.SteerRollout) (*api.WriteResponse, error) {
+	if bodyID != "" && bodyID != c.id() {
+		return nil, api.NewError(api.CodeInvalid, "", "deployment %q in the path does not match %q in the request body",
+			c.id(), bodyID)
 	}
 	d, err := c.deployment(c.s.b.State.Snapshot())
 	if err != nil {
@@ -156,31 +158,31 @@ func (c *call) steer(named string, cmd state.SteerRollout) (*api.WriteResponse, 
 	cmd.Namespace = d.Job.Namespace
 	cmd.JobID = d.Job.ID
 	cmd.JobVersion = d.Job.Version
-	return c.written(cmd)
+	return c.commit(cmd)
 }
 
 func promoteDeployment(c *call, req *api.PromoteRequest) (*api.WriteResponse, error) {
 	if !req.All && len(req.Groups) == 0 {
 		return nil, api.NewError(api.CodeInvalid, `send {"All": true} or {"Groups": ["name"]}`,
-			"the body names no task group to promote")
+			"the request does not specify a task group to promote")
 	}
-	return c.steer(req.DeploymentID, state.SteerRollout{Do: state.RolloutPromote, Groups: req.Groups})
+	return c.updateDeployment(req.DeploymentID, state.SteerRollout{Do: state.RolloutPromote, Groups: req.Groups})
 }
 
 func pauseDeployment(c *call, req *api.PauseRequest) (*api.WriteResponse, error) {
-	do := state.RolloutResume
+	action := state.RolloutResume
 	if req.Pause {
-		do = state.RolloutPause
+		action = state.RolloutPause
 	}
-	return c.steer(req.DeploymentID, state.SteerRollout{Do: do})
+	return c.updateDeployment(req.DeploymentID, state.SteerRollout{Do: action})
 }
 
 func failDeployment(c *call) (*api.WriteResponse, error) {
-	return c.steer("", state.SteerRollout{Do: state.RolloutFail})
+	return c.updateDeployment("", state.SteerRollout{Do: state.RolloutFail})
 }
 
 func setAllocHealth(c *call, req *api.AllocHealthRequest) (*api.WriteResponse, error) {
-	return c.steer(req.DeploymentID, state.SteerRollout{
+	return c.updateDeployment(req.DeploymentID, state.SteerRollout{
 		Do: state.RolloutHealth, Healthy: req.HealthyAllocationIDs, Unhealthy: req.UnhealthyAllocationIDs,
 	})
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func (nouns) Deployments() map[string]fixture {
-	id := func(m *matrix) string { return m.h.rollOut().DeploymentID() }
-	rolled := func(m *matrix) string { return m.h.rollOut().ID }
+func (fixtureSets) Deployments() map[string]fixture {
+	id := func(m *matrix) string { return m.h.startCanaryDeployment().DeploymentID() }
+	deploymentID := func(m *matrix) string { return m.h.startCanaryDeployment().ID }
 	return map[string]fixture{
 		"deployment.read":        {id: id, unknown: api.CodeNotFound},
 		"deployment.allocations": {id: id, unknown: api.CodeNotFound},
-		"job.deployments":        {id: rolled, unknown: api.CodeNotFound},
-		"job.deployment":         {id: rolled, unknown: api.CodeNotFound},
+		"job.deployments":        {id: deploymentID, unknown: api.CodeNotFound},
+		"job.deployment":         {id: deploymentID, unknown: api.CodeNotFound},
 		"deployment.promote": {id: id, unknown: api.CodeNotFound,
 			body: func(*matrix) any { return api.PromoteRequest{All: true} }},
 		"deployment.pause": {id: id, unknown: api.CodeNotFound,
@@ -27,14 +27,14 @@ func (nouns) Deployments() map[string]fixture {
 	}
 }
 
-// rollOut has a job whose second version waits for the promotion of its canary, by the leader's word.
-func (h *testCluster) rollOut() *state.Job {
+// startCanaryDeployment registers a job whose second version is waiting for its canary to be promoted.
+func (h *testCluster) startCanaryDeployment() *state.Job {
 	h.t.Helper()
 	row := func() *state.Job { return h.agents["s1"].store.Snapshot().Job("default", "rolled") }
 	if row() != nil {
 		return row()
 	}
-	steer := func(status string, change func(*state.GroupRollout)) {
+	setRollout := func(status string, change func(*state.GroupRollout)) {
 		j := row()
 		r := *j.Rollout
 		g := r.Groups["web"]
@@ -48,20 +48,21 @@ func (h *testCluster) rollOut() *state.Job {
 	job.TaskGroups[0].Update = state.UpdateStrategy{MaxParallel: 1, HealthCheck: state.HealthChecks, Canary: 1,
 		HealthyDeadline: time.Minute, ProgressDeadline: time.Hour}
 	h.must(state.RegisterJob{Job: job})
-	steer(state.RolloutSuccessful, func(g *state.GroupRollout) { g.Best = 1 })
+	setRollout(state.RolloutSuccessful, func(g *state.GroupRollout) { g.Best = 1 })
 	next := *row()
 	next.Meta = map[string]string{"version": "2"}
 	h.must(state.RegisterJob{Job: &next})
-	steer(state.RolloutRunning, func(g *state.GroupRollout) { g.Ready = true })
+	setRollout(state.RolloutRunning, func(g *state.GroupRollout) { g.Ready = true })
 	return row()
 }
 
-// TestDeploymentRoutes: a deployment is found by its ID and its job, and steered; what it cannot do now is refused.
+// TestDeploymentRoutes checks that a deployment can be read by ID and by job and can be controlled, and that invalid
+// transitions are rejected.
 func TestDeploymentRoutes(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx, c := t.Context(), h.client("c1")
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
-		id := h.rollOut().DeploymentID()
+		id := h.startCanaryDeployment().DeploymentID()
 		all, _, err := c.JobDeployments(ctx, "rolled", api.QueryOptions{})
 		if err != nil || len(all) != 2 || all[0].ID != id || all[0].JobVersion != 1 || all[1].Status != "successful" {
 			t.Fatalf("deployments: %+v, %v", all, err)

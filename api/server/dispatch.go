@@ -10,25 +10,26 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 )
 
-// retryPause is the pause before a request looks for the leader again.
+// retryPause is the delay before a request looks up the leader again.
 const retryPause = 25 * time.Millisecond
 
-// maxHints bounds how often a request follows hints without a pause: two agents may point at each other.
+// maxHints limits how many redirect hints a request follows without a delay, because two agents may point at each
+// other.
 const maxHints = 3
 
-// attempt is the result of a request at one target.
+// attempt is the result of sending a request to one target.
 type attempt struct {
-	done  bool   // answered
-	sent  bool   // it may have been applied there
-	final bool   // no other agent can answer
-	addr  string // of the agent asked; "" for this one
+	done  bool   // the response was sent
+	sent  bool   // the target may have applied the request
+	final bool   // no other agent can serve the request
+	addr  string // address of the target; "" for this agent
 	hint  string // a peer address to try next
-	owner bool   // the hint is the owner of the allocation
-	err   error  // why there is no answer
+	owner bool   // hint is the node of the allocation
+	err   error  // why the attempt failed
 }
 
-// dispatch answers a request on this agent or on one that can. While there is none it retries for up to
-// Limits.LeaderWait, which also bounds a write as a whole.
+// dispatch serves a request locally or forwards it to an agent that can serve it. While no such agent is available, it
+// retries for up to Limits.LeaderWait, which also limits the total duration of a write.
 func (s *Server) dispatch(c *call) error {
 	var deadline time.Time
 	var last attempt
@@ -39,30 +40,30 @@ func (s *Server) dispatch(c *call) error {
 			return err
 		}
 		if c.forwarded() && !t.local && !s.relays(c, t) {
-			return s.elsewhere(c, t)
+			return s.redirect(c, t)
 		}
-		if try == 0 { // nobody is listened to before it is clear that they may speak
+		if try == 0 { // read the body only after the caller is authorized
 			if err := c.readBody(); err != nil {
 				return err
 			}
 			deadline = time.Now().Add(s.b.Limits.LeaderWait)
 		}
-		began := time.Now()
+		start := time.Now()
 		last = s.attempt(c, t)
 		if last.done {
 			return nil
 		}
-		if !c.rt.Write && time.Since(began) > time.Second {
-			deadline = time.Now().Add(s.b.Limits.LeaderWait) // a blocking read that was served until now
+		if !c.rt.Write && time.Since(start) > time.Second {
+			deadline = time.Now().Add(s.b.Limits.LeaderWait) // a blocking query that was being served until now
 		}
 		sent = sent || last.sent
-		if !last.again(c) || !s.restBefore(c, deadline, last.hint != "" && try < maxHints) {
+		if !last.retryable(c) || !s.waitToRetry(c, deadline, last.hint != "" && try < maxHints) {
 			return s.giveUp(c, sent, last.err)
 		}
 	}
 }
 
-// allowedTarget is who answers. A refusal goes before the word that nobody can.
+// allowedTarget returns the target of the request. An authorization error takes precedence over a routing error.
 func (s *Server) allowedTarget(c *call, last attempt, try int) (target, error) {
 	t, err := s.authorize(c, s.target(c, last, try), last, try)
 	if err != nil {
@@ -71,15 +72,15 @@ func (s *Server) allowedTarget(c *call, last attempt, try int) (target, error) {
 	return t, t.err
 }
 
-// relays reports whether this agent sends on what another one sent here: where users need rights, agents take requests
-// for what is on them from servers alone.
+// relays reports whether this agent forwards an already forwarded request. In a secure cluster, nodes accept requests
+// for their resources only from servers.
 func (s *Server) relays(c *call, t target) bool { return s.b.Secure() && t.final && !c.caller.Allowed }
 
 // attempt tries one target.
 func (s *Server) attempt(c *call, t target) attempt {
 	switch {
 	case t.local:
-		if err := c.mayReceive(); err != nil {
+		if err := c.checkReceiver(); err != nil {
 			return attempt{err: err, final: true}
 		}
 		return c.outcome(c.rt.handler(c))
@@ -89,21 +90,21 @@ func (s *Server) attempt(c *call, t target) attempt {
 	return attempt{err: api.ErrNoLeader}
 }
 
-// restBefore pauses before the next try, unless the last one gave a hint. It reports whether there is time for
-// another.
-func (s *Server) restBefore(c *call, deadline time.Time, atOnce bool) bool {
-	if !atOnce && (!time.Now().Add(retryPause).Before(deadline) || pause.For(c.ctx, retryPause) != nil) {
+// waitToRetry sleeps before the next attempt, unless immediately is set. It reports whether there is time left for
+// another attempt.
+func (s *Server) waitToRetry(c *call, deadline time.Time, immediately bool) bool {
+	if !immediately && (!time.Now().Add(retryPause).Before(deadline) || pause.For(c.ctx, retryPause) != nil) {
 		return false
 	}
 	return c.ctx.Err() == nil && time.Now().Before(deadline)
 }
 
-// again reports whether another try is useful and safe.
-func (a attempt) again(c *call) bool {
-	if c.forwarded() || c.w.began() || a.final {
-		return false // the agent that forwarded it retries
+// retryable reports whether another attempt is useful and safe.
+func (a attempt) retryable(c *call) bool {
+	if c.forwarded() || c.w.started() || a.final {
+		return false // the forwarding agent retries
 	}
-	if a.sent && (!c.repeatable() || c.rt.Stream) || c.bodyGone() {
+	if a.sent && (!c.repeatable() || c.rt.Stream) || c.bodyConsumed() {
 		return false
 	}
 	return errors.Is(a.err, api.ErrNotLeader) || errors.Is(a.err, api.ErrNotOwner) ||
@@ -111,7 +112,7 @@ func (a attempt) again(c *call) bool {
 		errors.Is(a.err, api.ErrUnreachable)
 }
 
-// giveUp is the error of a request that no agent answered.
+// giveUp returns the error for a request that no agent served.
 func (s *Server) giveUp(c *call, sent bool, err error) error {
 	if c.forwarded() {
 		return s.forwardedError(c, err)
@@ -121,39 +122,40 @@ func (s *Server) giveUp(c *call, sent bool, err error) error {
 	switch {
 	case c.rt.Write && (sent || errors.Is(err, api.ErrUnknownOutcome)):
 		return api.NewError(api.CodeUnknownOutcome, "retry with the header "+api.HeaderRequestID+": "+c.requestID,
-			"the write may or may not have happened: %s", s.whyNot(c, err))
+			"the write may or may not have been applied: %s", s.failureReason(c, err))
 	case errors.Is(err, api.ErrNotLeader), errors.Is(err, api.ErrNoLeader), noServer, c.rt.Write && outOfTime:
 		return api.NewError(api.CodeNoLeader,
-			"run `drover server members`, start servers until a majority is up, then try again", "%s", s.whyNot(c, err))
+			"run `drover server members`, start servers until there is a quorum, then try again", "%s",
+			s.failureReason(c, err))
 	}
 	return err
 }
 
-// forwardedError turns an error into one that the forwarding agent can act on.
+// forwardedError converts err into an error that the forwarding agent can act on.
 func (s *Server) forwardedError(c *call, err error) error {
 	if c.rt.Write && errors.Is(err, context.DeadlineExceeded) {
 		return api.NewError(api.CodeUnknownOutcome, "", "the leader did not finish the write in time")
 	}
 	if errors.Is(err, api.ErrNotLeader) {
-		return s.elsewhere(c, target{})
+		return s.redirect(c, target{})
 	}
 	return err
 }
 
-// whyNot says why no agent answered, or why the outcome of a write is unknown.
-func (s *Server) whyNot(c *call, err error) string {
+// failureReason describes why no agent served the request, or why the outcome of a write is unknown.
+func (s *Server) failureReason(c *call, err error) string {
 	_, _, known := s.b.Cluster.Leader()
 	switch {
 	case known && (errors.Is(err, api.ErrUnreachable) || errors.Is(err, api.ErrUnknownOutcome)):
 		return err.Error()
 	case known && (c.ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded)):
-		return fmt.Sprintf("the leader did not finish it within %s", s.b.Limits.LeaderWait)
+		return fmt.Sprintf("the leader did not finish the request within %s", s.b.Limits.LeaderWait)
 	}
 	return s.noLeader()
 }
 
-// elsewhere tells the forwarding agent where the request belongs.
-func (s *Server) elsewhere(c *call, t target) error {
+// redirect returns an error that points the forwarding agent at the correct target.
+func (s *Server) redirect(c *call, t target) error {
 	addr := t.addr
 	if addr == "" {
 		if id, leader, known := s.b.Cluster.Leader(); known && id != s.self().NodeID {
@@ -172,7 +174,7 @@ func (s *Server) elsewhere(c *call, t target) error {
 	return api.NewError(api.CodeNotLeader, "", "this agent is not the leader")
 }
 
-// outcome judges the result of a local handler.
+// outcome converts the result of a local handler into an attempt.
 func (c *call) outcome(err error) attempt {
 	if err == nil {
 		return attempt{done: true}

@@ -1,18 +1,19 @@
-// Package server answers the API of package api on every agent, over HTTP and JSON.
+// Package server serves the HTTP API defined in package api. It runs on every agent.
 //
-// It owns: the handlers of the routes, authorization, forwarding between agents, blocking reads, the views that are
-// computed from stored rows, and the description of the API (OpenAPI).
+// The package implements the route handlers, authorization, forwarding between agents, blocking queries, the views
+// computed from stored rows, and the OpenAPI document. It does not schedule, store data or parse job files, and it
+// imports none of the packages that do, apart from state. Backend declares what it needs from an agent as small
+// interfaces.
 //
-// It refuses: deciding anything, storing anything, parsing job files, and every import of ours but api and state. What
-// it needs of an agent is declared in Backend, in small interfaces.
+// Any agent accepts any request. It either serves the request or forwards it, once, to the leader or to the node of the
+// allocation. An agent that cannot serve a forwarded request names the correct target, which the first agent then
+// tries.
 //
-// Any agent answers any request: it serves it, or forwards it to the leader or to the node of the allocation, once. An
-// agent that gets a forwarded request by mistake names the right one, which the first agent then tries.
+// Only servers authorize requests (see authorize.go). Workers forward a request together with its credentials.
 //
-// Who may do what only servers decide (rights.go): other agents pass on a request with its credential.
+// There are three listeners. On the user listener, callers send a token. On the agent's Unix socket, root needs no
+// token. On the peer listener, the caller is an agent that sends its node ID and has checked the requests that it
+// forwards.
 //
-// There are three listeners. Users send a token, or are root at the socket of their machine's agent. On
-// the peers' listener the caller is an agent that names its node ID; it has checked what it forwards.
-//
-// A Server may be used from any goroutine. Handlers run in one goroutine per request, as in net/http.
+// A Server is safe for concurrent use. As in net/http, each request is handled in its own goroutine.
 package server

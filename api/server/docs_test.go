@@ -20,17 +20,30 @@ import (
 
 const routesPage = "../../docs/reference/routes.md"
 
-// TestRoutesPage keeps docs/reference/routes.md what the code says. -rewrite writes it.
+const routesIntro = "# API routes and errors\n\n" +
+	"This page is generated from the route table. See [the API](../api.md) for conventions.\n\n" +
+	"## Routes\n\n" +
+	"Routes under `/v1/node-protocol/` are used between agents and are served only on the peer port (4647).\n\n" +
+	"The Kind column lists the query parameters that a route accepts and how it behaves:\n\n" +
+	"- *blocking* routes accept `?index` and `?wait`.\n" +
+	"- *stale* routes accept `?stale`.\n" +
+	"- *list* routes accept `?prefix`, `?filter`, `?reverse`, `?per_page` and `?next_token`.\n" +
+	"- *once* routes are not safe to retry.\n\n" +
+	"The Scope column shows where the caller needs the capability:\n\n" +
+	"- *cluster*: in the whole cluster.\n" +
+	"- *namespace*: in the namespace given in the query.\n" +
+	"- *object*: in the namespace of the requested object.\n" +
+	"- *filter*: the response omits items in namespaces where the caller lacks the capability.\n\n" +
+	"For routes between agents, the Scope column shows who may call the route:\n\n" +
+	"- *invited*: any machine with an invitation.\n" +
+	"- *member*: any member of the cluster.\n" +
+	"- *self*: a member, for its own node only.\n" +
+	"- *receiver*: the node that the data is being moved to.\n" +
+	"- *server*: servers only.\n\n"
+
+// TestRoutesPage checks that docs/reference/routes.md matches the route table. -rewrite regenerates it.
 func TestRoutesPage(t *testing.T) {
-	want := "# Routes and errors of the API\n\nWritten from the code; [the API](../api.md) has the conventions.\n\n" +
-		"## Routes\n\nAgents talk to each other below `/v1/node-protocol/`, on the peer port (4647) alone.\n\n" +
-		"*Blocking* routes take `?index` and `?wait`, *stale* ones `?stale`, and *lists* `?prefix`, `?filter`,\n" +
-		"`?reverse`, `?per_page` and `?next_token`. Do not retry a *once* route.\n\n" +
-		"A caller needs the capability in the *cluster*, in the *namespace* that the query names, or in that of the\n" +
-		"*object*; *filter* leaves out what is where it is missing. Routes between agents are open to anyone\n" +
-		"*invited*, to every *member*, to a member for its own node (*self*), to the *receiver* of a move, or\n" +
-		"to a *server*.\n\n" +
-		routeTable() +
+	want := routesIntro + routeTable() +
 		"\n## Errors\n\n" + errorTable(t)
 	if *rewrite {
 		if err := os.WriteFile(routesPage, []byte(want), 0o644); err != nil {
@@ -49,7 +62,7 @@ func TestRoutesPage(t *testing.T) {
 
 func routeTable() string {
 	var b strings.Builder
-	b.WriteString("| route | | capability | in | answered by | kind |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| Route | Description | Capability | Scope | Served by | Kind |\n|---|---|---|---|---|---|\n")
 	for _, r := range api.Routes() {
 		var kind []string
 		for name, on := range map[string]bool{
@@ -74,11 +87,11 @@ func routeTable() string {
 	return b.String()
 }
 
-// errorTable is made of the Code constants and their comments.
+// errorTable builds the table of errors from the Code constants and their comments.
 func errorTable(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder
-	b.WriteString("| code | status | meaning |\n|---|---|---|\n")
+	b.WriteString("| Code | HTTP status | Meaning |\n|---|---|---|\n")
 	for _, c := range codes(t) {
 		fmt.Fprintf(&b, "| `%s` | %d | %s |\n", c.code, c.status, c.meaning)
 	}
@@ -91,7 +104,7 @@ type documentedCode struct {
 	meaning string
 }
 
-// codes are the constants whose names begin with Code, as errors.go documents them.
+// codes returns the Code constants as documented in api/errors.go.
 func codes(t *testing.T) []documentedCode {
 	t.Helper()
 	file, err := goparser.ParseFile(token.NewFileSet(), "../errors.go", nil, goparser.ParseComments)
@@ -107,7 +120,7 @@ func codes(t *testing.T) []documentedCode {
 		}
 		m := comment.FindStringSubmatch(strings.TrimSpace(spec.Comment.Text()))
 		if m == nil {
-			t.Fatalf("%s: want a comment such as \"404: there is no such path\"", spec.Names[0].Name)
+			t.Fatalf("%s: want a comment such as \"404: the path does not exist\"", spec.Names[0].Name)
 		}
 		code, err := strconv.Unquote(spec.Values[0].(*ast.BasicLit).Value)
 		if err != nil {
@@ -120,15 +133,15 @@ func codes(t *testing.T) []documentedCode {
 	return out
 }
 
-// TestEveryCodeHasItsStatus: what the comments say is what goes over the wire.
+// TestEveryCodeHasItsStatus checks that each error code has the HTTP status in its comment.
 func TestEveryCodeHasItsStatus(t *testing.T) {
 	all := codes(t)
 	if len(all) < 15 {
-		t.Fatalf("found %d codes only", len(all))
+		t.Fatalf("found only %d codes", len(all))
 	}
 	for _, c := range all {
 		if got := (&api.Error{Code: c.code}).Status(); got != c.status {
-			t.Errorf("%s: status %d, its comment says %d", c.code, got, c.status)
+			t.Errorf("%s: status %d, documented as %d", c.code, got, c.status)
 		}
 	}
 }

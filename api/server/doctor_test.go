@@ -6,7 +6,7 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// doctorFake finds nothing. Tests in agent/agenttest and e2e use the real one.
+// doctorFake reports no findings. Tests in agent/agenttest and e2e use the real implementation.
 type doctorFake struct{}
 
 func (doctorFake) Diagnose(context.Context, bool) *api.Diagnosis { return &api.Diagnosis{} }
@@ -19,7 +19,7 @@ func (doctorFake) AwaitDatagram(*api.DatagramRequest) (*api.DatagramResponse, er
 	return &api.DatagramResponse{}, nil
 }
 
-func (nouns) Doctor() map[string]fixture {
+func (fixtureSets) Doctor() map[string]fixture {
 	return map[string]fixture{
 		"agent.doctor":           {},
 		"node-protocol.probe-me": {as: "n1", body: func(*matrix) any { return api.ProbeMeRequest{NodeID: "n1"} }},

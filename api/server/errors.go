@@ -12,13 +12,13 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// internalError hides from the caller what only the agent's log should have.
+// internalError returns a generic error. The details belong only in the agent's log.
 func internalError() *api.Error {
-	return api.NewError(api.CodeInternal, "see the log of the agent that answered",
-		"the agent failed to answer this request")
+	return api.NewError(api.CodeInternal, "see the log of the agent that responded",
+		"internal error while handling the request")
 }
 
-// asError translates an error of a handler for the caller. known is false for errors that belong in the log.
+// asError converts a handler's error into an API error. known is false for unexpected errors, which should be logged.
 func asError(err error) (e *api.Error, known bool) {
 	if errors.As(err, &e) {
 		return e, true
@@ -27,26 +27,27 @@ func asError(err error) (e *api.Error, known bool) {
 	case errors.Is(err, state.ErrNotFound):
 		return api.NewError(api.CodeNotFound, "", "%s", err), true
 	case errors.Is(err, state.ErrNotInvited):
-		return api.NewError(api.CodeForbidden, "", "%s", said(err)), true
+		return api.NewError(api.CodeForbidden, "", "%s", trimErrorKind(err)), true
 	case errors.Is(err, state.ErrIndexMismatch):
-		return api.NewError(api.CodeConflict, "read it again and retry with the new index", "%s", said(err)), true
+		return api.NewError(api.CodeConflict, "read the object again and retry with the new index", "%s",
+			trimErrorKind(err)), true
 	case errors.Is(err, state.ErrLevel):
-		return api.NewError(api.CodeConflict, "upgrade all servers first; a new cluster is ready in a moment",
+		return api.NewError(api.CodeConflict, "upgrade all servers first; if the cluster is new, try again in a moment",
 			"%s", err), true
 	case errors.Is(err, state.ErrConflict), errors.Is(err, state.ErrStaleTerm):
-		return api.NewError(api.CodeConflict, "", "%s", said(err)), true
+		return api.NewError(api.CodeConflict, "", "%s", trimErrorKind(err)), true
 	case errors.Is(err, state.ErrLimit), errors.Is(err, state.ErrInvalid), errors.Is(err, state.ErrCorrupt):
-		return api.NewError(api.CodeInvalid, "", "%s", said(err)), true
+		return api.NewError(api.CodeInvalid, "", "%s", trimErrorKind(err)), true
 	case errors.Is(err, context.DeadlineExceeded):
-		return api.NewError(api.CodeTimeout, "try again", "the answer took too long"), true
+		return api.NewError(api.CodeTimeout, "try again", "the request timed out"), true
 	case errors.Is(err, context.Canceled):
 		return api.NewError(api.CodeUnavailable, "try again", "the request was canceled"), true
 	}
 	return internalError(), false
 }
 
-// said is an error's text without the name of its kind, which the code already tells.
-func said(err error) string {
+// trimErrorKind returns the text of err without the trailing sentinel error, which the error code already conveys.
+func trimErrorKind(err error) string {
 	text := err.Error()
 	for _, kind := range []error{state.ErrIndexMismatch, state.ErrConflict, state.ErrInvalid, state.ErrNotInvited} {
 		if short, found := strings.CutSuffix(text, ": "+kind.Error()); found && strings.Contains(short, ": ") {
@@ -56,32 +57,32 @@ func said(err error) string {
 	return text
 }
 
-// denyOrigin refuses a request that a page of another origin made a browser send.
+// denyOrigin rejects a cross-origin request from a browser.
 func denyOrigin(w http.ResponseWriter, _ *http.Request) {
 	e := api.NewError(api.CodeForbidden, "use the command line or a page served by the agent",
-		"the agent refuses requests from pages of another origin")
+		"cross-origin requests are not allowed")
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set(api.HeaderError, e.Code)
 	w.WriteHeader(e.Status())
-	_ = json.NewEncoder(w).Encode(e) // the browser may be gone
+	_ = json.NewEncoder(w).Encode(e) // the browser may have disconnected
 }
 
-// noLeader says why there is no leader, as far as this agent can see.
+// noLeader describes why there is no leader, from this agent's point of view.
 func (s *Server) noLeader() string {
 	alive := map[string]bool{}
-	all, begun := 0, false
+	all, bootstrapped := 0, false
 	for _, m := range s.b.Cluster.Members() {
 		if m.Server && m.Status != api.MemberLeft {
 			all++
 			alive[m.ID] = m.Status == api.MemberAlive
-			begun = begun || m.ClusterID != ""
+			bootstrapped = bootstrapped || m.ClusterID != ""
 		}
 	}
 	if all == 0 {
-		return "no leader: this agent knows of no server yet"
+		return "no leader: this agent has not discovered any server yet"
 	}
 	if peers := s.b.Cluster.RaftPeers(); len(peers) > 0 {
-		return electing(countVoters(peers, alive))
+		return describeQuorum(countVoters(peers, alive))
 	}
 	reachable := 0
 	for _, ok := range alive {
@@ -89,13 +90,13 @@ func (s *Server) noLeader() string {
 			reachable++
 		}
 	}
-	if !begun {
+	if !bootstrapped {
 		return fmt.Sprintf("no leader: not bootstrapped yet: %d servers are up, fewer than bootstrap_expect", reachable)
 	}
-	return electing(reachable, all)
+	return describeQuorum(reachable, all)
 }
 
-// countVoters counts the voters, and those of them that gossip sees alive.
+// countVoters returns the number of voters that gossip reports as alive, and the total number of voters.
 func countVoters(peers []api.RaftPeer, alive map[string]bool) (reachable, all int) {
 	for _, p := range peers {
 		if !p.Voter {
@@ -109,9 +110,9 @@ func countVoters(peers []api.RaftPeer, alive map[string]bool) (reachable, all in
 	return reachable, all
 }
 
-func electing(reachable, all int) string {
+func describeQuorum(reachable, all int) string {
 	if reachable > all/2 {
-		return fmt.Sprintf("no leader: %d of %d servers reachable, an election is under way", reachable, all)
+		return fmt.Sprintf("no leader: %d of %d servers reachable, an election is in progress", reachable, all)
 	}
 	return fmt.Sprintf("no leader: %d of %d servers reachable, %d needed", reachable, all, all/2+1)
 }

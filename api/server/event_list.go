@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// activitySteps is into how many steps activity is divided, and maxMarks how many of its events are named.
+	// activitySteps is the number of time buckets in an activity report, and maxMarks limits its labeled events.
 	activitySteps = 60
 	maxMarks      = 100
 )
@@ -19,23 +19,24 @@ const (
 // pastEvent is an event that is still stored.
 type pastEvent struct {
 	*state.Event
-	time int64 // cluster time
-	at   int   // its place among those of its entry
+	time     int64 // cluster time
+	position int   // position among the events of its log entry
 }
 
-// pastEvents yields the stored events that a request asks for, oldest first.
+// pastEvents yields the stored events that match f, oldest first.
 func (c *call) pastEvents(f eventFilter) iter.Seq[*pastEvent] {
 	return func(yield func(*pastEvent) bool) {
 		st := c.s.b.State
 		cursor := st.EventCursor(st.OldestEvent())
 		for {
-			batches, next, _ := st.Events(cursor) // a gap is what was dropped meanwhile: the oldest
+			// a gap only means that the oldest events were dropped in the meantime
+			batches, next, _ := st.Events(cursor)
 			cursor = next
 			if len(batches) == 0 {
 				return
 			}
 			for i := range batches {
-				for at, e := range f.pick(batches[i].Events) {
+				for at, e := range f.apply(batches[i].Events) {
 					if !yield(&pastEvent{&e, batches[i].Time, at}) {
 						return
 					}
@@ -52,8 +53,8 @@ func listEvents(c *call, snap *state.Snapshot) ([]api.EventItem, error) {
 	}
 	p := parser{values: c.query}
 	now := snap.Date(c.clusterNow(snap))
-	since := p.when("since", now, 0)
-	until := p.when("until", now, math.MaxInt64)
+	since := p.timestamp("since", now, 0)
+	until := p.timestamp("until", now, math.MaxInt64)
 	if p.err != nil {
 		return nil, p.err
 	}
@@ -61,15 +62,15 @@ func listEvents(c *call, snap *state.Snapshot) ([]api.EventItem, error) {
 		at := snap.Date(e.time)
 		return since <= at && at < until
 	})
-	key := func(e *pastEvent) string { return fmt.Sprintf("%020d/%06d", e.Index, e.at) }
+	key := func(e *pastEvent) string { return fmt.Sprintf("%020d/%06d", e.Index, e.position) }
 	return page(c, events, key, func(e *pastEvent) api.EventItem {
 		return api.EventItem{Index: e.Index, Time: snap.Date(e.time), Topic: e.Topic, Type: e.Type, Key: e.Key,
-			Namespace: e.Namespace, Text: api.EventWords(e.Event), Bad: isBad(e.Event)}
+			Namespace: e.Namespace, Text: api.EventWords(e.Event), Bad: isFailure(e.Event)}
 	})
 }
 
-// when reads a time, or a duration before now, as nanoseconds since the Unix epoch.
-func (p *parser) when(name string, now, absent int64) int64 {
+// timestamp parses a time, or a duration before now, as nanoseconds since the Unix epoch.
+func (p *parser) timestamp(name string, now, absent int64) int64 {
 	v := p.values.Get(name)
 	if v == "" {
 		return absent
@@ -84,8 +85,8 @@ func (p *parser) when(name string, now, absent int64) int64 {
 	return now - int64(ago)
 }
 
-// isBad reports whether an event tells of something that somebody may have to look at.
-func isBad(e *state.Event) bool {
+// isFailure reports whether an event may need an operator's attention.
+func isFailure(e *state.Event) bool {
 	switch p := e.Payload; {
 	case p.Allocation != nil:
 		a := p.Allocation
@@ -113,7 +114,8 @@ func readActivity(c *call, snap *state.Snapshot) (*api.Activity, error) {
 		return nil, p.err
 	}
 	if since < activitySteps*time.Second {
-		return nil, api.NewError(api.CodeInvalid, "", "since=%s: want at least %s", since, activitySteps*time.Second)
+		return nil, api.NewError(api.CodeInvalid, "", "invalid parameter since=%s: must be at least %s", since,
+			activitySteps*time.Second)
 	}
 	f, err := newEventFilter(c.grant, c.opts.namespace, c.query["topic"])
 	if err != nil {
@@ -133,11 +135,11 @@ func readActivity(c *call, snap *state.Snapshot) (*api.Activity, error) {
 			continue
 		}
 		out.Changes[i]++
-		bad := isBad(e.Event)
+		bad := isFailure(e.Event)
 		if bad {
 			out.Failures[i]++
 		}
-		if text := markOf(e.Event); text != "" {
+		if text := markLabel(e.Event); text != "" {
 			out.Marks = append(out.Marks, api.ActivityMark{Time: snap.Date(e.time), Text: text, Bad: bad})
 		}
 	}
@@ -148,8 +150,8 @@ func readActivity(c *call, snap *state.Snapshot) (*api.Activity, error) {
 	return out, nil
 }
 
-// markOf names what explains others; "" for most events.
-func markOf(e *state.Event) string {
+// markLabel returns the label of an event that is likely to cause other events, or "" for all others.
+func markLabel(e *state.Event) string {
 	switch p := e.Payload; {
 	case p.Job != nil && e.Type == state.EventJobRegistered && p.Job.ParentID == "":
 		return fmt.Sprintf("%s v%d", p.Job.Name, p.Job.Version)

@@ -31,22 +31,22 @@ func eventHandlers() handlers {
 const (
 	// eventHeartbeat is the interval of heartbeats on a stream without events.
 	eventHeartbeat = 10 * time.Second
-	// maxTopics bounds the topics of one stream.
+	// maxTopics limits the topics of one stream.
 	maxTopics = 64
-	// maxEvery bounds the pause between two lines: events are stored for a while only.
+	// maxEvery limits the interval between two lines, because events are retained only for a limited time.
 	maxEvery = time.Minute
-	// maxMerged bounds the events of a merged line.
+	// maxMerged limits the events in a merged line.
 	maxMerged = 100
 )
 
-// eventFilter is what a reader wants: topic → keys.
+// eventFilter selects events by namespace, topic and key.
 type eventFilter struct {
 	namespace string
 	topics    map[string][]string
 	grant     grant
 }
 
-// topicCapability is the capability to read the events of a topic: that to read its rows.
+// topicCapability returns the capability required for a topic's events, which is the one required to read its rows.
 func topicCapability(topic string) api.Capability {
 	switch topic {
 	case state.TopicNode, state.TopicNodePool:
@@ -64,65 +64,66 @@ func topicCapability(topic string) api.Capability {
 func streamEvents(c *call) error {
 	p := parser{values: c.query}
 	index, follow := p.uint("index"), p.flagOr("follow", true)
-	bare := p.oneOf("payload", "row", "none") == "none"
+	omitPayload := p.oneOf("payload", "row", "none") == "none"
 	every := p.duration("every", 0)
 	if p.err != nil {
 		return p.err
 	}
 	if every > maxEvery {
-		return api.NewError(api.CodeInvalid, "", "every=%s: at most %s", every, maxEvery)
+		return api.NewError(api.CodeInvalid, "", "invalid parameter every=%s: must be at most %s", every, maxEvery)
 	}
 	f, err := newEventFilter(c.grant, c.opts.namespace, c.query["topic"])
 	if err != nil {
 		return err
 	}
 	if index == 0 && !follow {
-		index = c.s.b.State.OldestEvent() // all that are stored
+		index = c.s.b.State.OldestEvent() // all stored events
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
 	st := c.s.b.State
-	s := eventStream{c: c, filter: f, state: st, cursor: st.EventCursor(index), bare: bare, every: every}
+	s := eventStream{c: c, filter: f, state: st, cursor: st.EventCursor(index), omitPayload: omitPayload, every: every}
 	c.index = st.Snapshot().Index()
 	h := c.w.Header()
 	h.Set("Content-Type", api.MediaLines)
 	h.Set("Cache-Control", "no-store")
-	c.mark(h)
+	c.setHeaders(h)
 	return s.run(ctx, follow)
 }
 
-// eventStream sends events to one reader.
+// eventStream sends events to one client.
 type eventStream struct {
-	c      *call
-	filter eventFilter
-	state  State
-	cursor state.EventCursor
-	began  bool          // something was read: if events are missing from now on, the reader is too slow
-	bare   bool          // events name their rows and do not have them
-	every  time.Duration // between lines, each with every row that changed meanwhile; 0 for a line an entry
+	c           *call
+	filter      eventFilter
+	state       State
+	cursor      state.EventCursor
+	started     bool          // set after the first read; a later gap means that the client is too slow
+	omitPayload bool          // send events without their payloads
+	every       time.Duration // interval between merged lines; 0 sends one line per log entry
 }
 
-// run ends with its reader, with the server, or when the reader falls too far behind. The last line says why.
+// run streams events until the client disconnects or falls too far behind, or the server stops. The last line gives the
+// reason.
 func (s *eventStream) run(ctx context.Context, follow bool) error {
-	beat := time.NewTicker(eventHeartbeat)
-	defer beat.Stop()
-	if err := s.write(nil); err != nil { // sends the headers, so that the reader sees that it follows
+	heartbeat := time.NewTicker(eventHeartbeat)
+	defer heartbeat.Stop()
+	if err := s.write(nil); err != nil { // send the headers, so that the client knows that the stream is open
 		return nil
 	}
 	for {
 		w := s.state.Watch(state.KeyAll())
-		more, err := s.send()
-		if err != nil || !more && !follow {
+		sent, err := s.send()
+		if err != nil || !sent && !follow {
 			w.Stop()
-			return nil // the reader has gone, was told why, or has everything
+			return nil // the client has disconnected, has received the error, or has all events
 		}
-		if more && (s.every == 0 || pause.For(ctx, s.every) == nil) {
+		if sent && (s.every == 0 || pause.For(ctx, s.every) == nil) {
 			w.Stop()
 			continue
 		}
 		select {
 		case <-w.C():
-		case <-beat.C:
+		case <-heartbeat.C:
 			if err := s.line(api.EventLine{}); err != nil {
 				w.Stop()
 				return nil
@@ -131,37 +132,37 @@ func (s *eventStream) run(ctx context.Context, follow bool) error {
 		case <-ctx.Done():
 			w.Stop()
 			if e, known := asError(context.Cause(ctx)); known && s.c.ctx.Err() == nil {
-				_ = s.line(api.EventLine{Error: e}) // the reader may be gone
+				_ = s.line(api.EventLine{Error: e}) // the client may have disconnected
 			}
 			return nil
 		}
 	}
 }
 
-// send sends what is new. more reports whether there was anything; an error ends the stream.
-func (s *eventStream) send() (more bool, err error) {
+// send sends the new events and reports whether there were any. An error terminates the stream.
+func (s *eventStream) send() (sent bool, err error) {
 	batches, next, gap := s.state.Events(s.cursor)
 	if gap != nil {
-		if s.began && !gap.Replaced && s.every == 0 {
+		if s.started && !gap.Replaced && s.every == 0 {
 			return false, s.tooSlow(gap)
 		}
 		if err := s.line(api.EventLine{Index: gap.To, Gap: gapLine(gap)}); err != nil {
 			return false, err
 		}
 	}
-	s.cursor, s.began = next, true
+	s.cursor, s.started = next, true
 	snap := s.state.Snapshot()
-	more = len(batches) > 0
+	sent = len(batches) > 0
 	if s.every > 0 {
 		batches = s.merge(batches)
 	}
 	for _, b := range batches {
-		events := s.filter.pick(b.Events)
+		events := s.filter.apply(b.Events)
 		if len(events) == 0 {
 			continue
 		}
 		for i := range events {
-			if s.bare {
+			if s.omitPayload {
 				events[i].Payload = state.EventPayload{}
 			} else {
 				events[i].Payload = snap.Dated(events[i].Payload)
@@ -174,17 +175,17 @@ func (s *eventStream) send() (more bool, err error) {
 			return false, err
 		}
 	}
-	return more, nil
+	return sent, nil
 }
 
-// merge makes one batch of several: the last event of each row or, where very many changed, one for each topic, with
-// the key "*" and no row.
+// merge combines batches into one that has the last event of each row. If too many rows changed, the batch instead has
+// one event per topic, with the key "*" and no payload.
 func (s *eventStream) merge(batches []state.EventBatch) []state.EventBatch {
 	type row struct{ topic, namespace, key string }
 	last := map[row]state.Event{}
 	topics := map[row]state.Event{}
 	for _, b := range batches {
-		for _, e := range s.filter.pick(b.Events) {
+		for _, e := range s.filter.apply(b.Events) {
 			last[row{e.Topic, e.Namespace, e.Key}] = e
 			topics[row{topic: e.Topic}] = state.Event{Topic: e.Topic, Key: "*", Index: e.Index}
 		}
@@ -202,13 +203,13 @@ func (s *eventStream) merge(batches []state.EventBatch) []state.EventBatch {
 	return []state.EventBatch{newest}
 }
 
-// tooSlow ends the stream of a reader whose next events are no longer stored.
+// tooSlow terminates the stream of a client whose next events are no longer stored.
 func (s *eventStream) tooSlow(gap *state.EventGap) error {
-	next := fmt.Sprintf("read faster or name fewer topics, and continue after index %d", gap.To)
+	next := fmt.Sprintf("read faster or subscribe to fewer topics, and resume after index %d", gap.To)
 	e := api.NewError(api.CodeTooSlow, next,
-		"this reader fell behind: the events from index %d to %d are no longer stored", gap.From, gap.To)
+		"the client fell behind: the events from index %d to %d are no longer stored", gap.From, gap.To)
 	s.c.s.metrics.slowReaders.Inc()
-	s.c.s.noisy.Write(s.c.s.log, hclog.Warn, "disconnect a slow reader of events", "reader", s.c.r.RemoteAddr,
+	s.c.s.limitedLog.Write(s.c.s.log, hclog.Warn, "disconnecting slow event stream client", "reader", s.c.r.RemoteAddr,
 		"index", gap.From)
 	if err := s.line(api.EventLine{Error: e}); err != nil {
 		return err
@@ -233,30 +234,31 @@ func (s *eventStream) line(l api.EventLine) error {
 	return s.write(append(data, '\n'))
 }
 
-// write writes and flushes; nil only sends the headers.
+// write writes and flushes p. A nil p only sends the headers.
 func (s *eventStream) write(p []byte) error {
 	if p == nil {
 		s.c.w.WriteHeader(http.StatusOK)
 	}
-	_, err := flushing{s.c.w}.Write(p)
+	_, err := flushWriter{s.c.w}.Write(p)
 	return err
 }
 
-// newEventFilter parses topics such as "Job", "Job:web" and "*:*"; none means all.
-func newEventFilter(may grant, namespace string, topics []string) (eventFilter, error) {
-	f := eventFilter{namespace: namespace, topics: map[string][]string{}, grant: may}
+// newEventFilter parses topics such as "Job", "Job:web" and "*:*". An empty list selects all topics.
+func newEventFilter(g grant, namespace string, topics []string) (eventFilter, error) {
+	f := eventFilter{namespace: namespace, topics: map[string][]string{}, grant: g}
 	if len(topics) > maxTopics {
-		return f, api.NewError(api.CodeInvalid, "", "%d topics, the limit is %d", len(topics), maxTopics)
+		return f, api.NewError(api.CodeInvalid, "", "the request has %d topics, the limit is %d", len(topics),
+			maxTopics)
 	}
 	known := state.Topics()
 	for _, t := range topics {
 		topic, key, _ := strings.Cut(t, ":")
 		if topic != "*" && !slices.Contains(known, topic) {
 			next := fields.DidYouMean(nearest.Name(topic, known))
-			return f, api.NewError(api.CodeInvalid, cmp.Or(next, "the topics are "+strings.Join(known, ", ")),
-				"there is no topic %q", topic)
+			return f, api.NewError(api.CodeInvalid, cmp.Or(next, "valid topics are "+strings.Join(known, ", ")),
+				"unknown topic %q", topic)
 		}
-		if need := topicCapability(topic); topic != "*" && !may.Somewhere(need) {
+		if need := topicCapability(topic); topic != "*" && !g.Somewhere(need) {
 			return f, api.NewError(api.CodeForbidden, "",
 				"events of the topic %s require the capability %q", topic, need)
 		}
@@ -268,11 +270,11 @@ func newEventFilter(may grant, namespace string, topics []string) (eventFilter, 
 	return f, nil
 }
 
-func (f eventFilter) pick(events []state.Event) []state.Event {
-	return slices.DeleteFunc(events, func(e state.Event) bool { return !f.wants(&e) })
+func (f eventFilter) apply(events []state.Event) []state.Event {
+	return slices.DeleteFunc(events, func(e state.Event) bool { return !f.matches(&e) })
 }
 
-func (f eventFilter) wants(e *state.Event) bool {
+func (f eventFilter) matches(e *state.Event) bool {
 	owner := e.Namespace
 	if v := e.Payload.Volume; v != nil {
 		owner = v.Namespace

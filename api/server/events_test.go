@@ -22,8 +22,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// told is what a line says, in short.
-func told(l api.EventLine) string {
+// summarizeLine returns a short description of an event line.
+func summarizeLine(l api.EventLine) string {
 	if l.Gap != nil {
 		return fmt.Sprintf("gap to %d", l.Gap.To)
 	}
@@ -34,7 +34,7 @@ func told(l api.EventLine) string {
 	return strings.Join(words, " ")
 }
 
-func TestEventsComeAsTheyHappen(t *testing.T) {
+func TestEventsAreStreamed(t *testing.T) {
 	for _, at := range []string{"s1", "s2", "c1"} {
 		t.Run(at, func(t *testing.T) {
 			runCluster(t, func(t *testing.T, h *testCluster) {
@@ -55,14 +55,14 @@ func TestEventsComeAsTheyHappen(t *testing.T) {
 							t.Error(err)
 							return
 						}
-						got = append(got, told(l))
+						got = append(got, summarizeLine(l))
 					}
 				})
-				h.pass(time.Minute) // heartbeats
+				h.advance(time.Minute) // heartbeats
 				h.must(state.RegisterJob{Job: testJob("other", 1)})
 				h.must(state.RegisterJob{Job: testJob("web", 1)})
-				h.pass(time.Minute)
-				h.must(state.RegisterJob{Job: testJob("web", 1)}) // the same again changes nothing
+				h.advance(time.Minute)
+				h.must(state.RegisterJob{Job: testJob("web", 1)}) // an identical registration changes nothing
 				h.must(state.SetEligibility{NodeID: "n1", Eligibility: state.NodeIneligible})
 				elsewhere := testJob("web", 1)
 				elsewhere.Namespace = "elsewhere"
@@ -82,8 +82,9 @@ func TestEventsComeAsTheyHappen(t *testing.T) {
 	}
 }
 
-// TestEventsGoOnAtAnotherServer: what is read in two pieces, at two servers, is what one reader reads.
-func TestEventsGoOnAtAnotherServer(t *testing.T) {
+// TestEventsResumeAtAnotherServer checks that a stream resumed on another server yields the same events as an
+// uninterrupted one.
+func TestEventsResumeAtAnotherServer(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		for i := range 40 {
 			h.must(state.RegisterJob{Job: testJob(fmt.Sprint("job-", i%7), i+1)})
@@ -108,7 +109,7 @@ func TestEventsGoOnAtAnotherServer(t *testing.T) {
 				if l.Index < next {
 					t.Fatalf("index %d after %d", l.Index, next-1)
 				}
-				lines, next = append(lines, told(l)), l.Index+1
+				lines, next = append(lines, summarizeLine(l)), l.Index+1
 			}
 			return lines, next
 		}
@@ -125,7 +126,7 @@ func TestEventsGoOnAtAnotherServer(t *testing.T) {
 			pieces, from = append(pieces, lines...), next
 		}
 		if diff := cmp.Diff(whole, pieces); diff != "" {
-			t.Errorf("in pieces:\n%s", diff)
+			t.Errorf("resumed stream differs:\n%s", diff)
 		}
 	})
 }
@@ -151,7 +152,7 @@ func TestEventsGapAfterARestore(t *testing.T) {
 			t.Fatalf("after a restore: %+v, %v, want a gap", l, err)
 		}
 		h.mu.Lock()
-		h.index++ // the restore's own
+		h.index++ // the index of the restore
 		h.mu.Unlock()
 		h.must(state.RegisterJob{Job: testJob("web", 2)})
 		if l, err = s.Next(); err != nil || len(l.Events) != 1 {
@@ -170,7 +171,7 @@ func TestSlowReaderOfEventsIsCutOff(t *testing.T) {
 		defer func() { _ = s.Close() }()
 		synctest.Wait()
 		n := testNode("n1")
-		for i := range 11_000 { // more than is kept, while nobody reads
+		for i := range 11_000 { // more than are retained, while the client is not reading
 			next := *n
 			next.Attributes = map[string]string{"n": fmt.Sprint(i)}
 			h.must(state.RegisterNode{Node: &next})
@@ -181,26 +182,26 @@ func TestSlowReaderOfEventsIsCutOff(t *testing.T) {
 			if err != nil {
 				e := wantCode(t, err, api.CodeTooSlow)
 				if !strings.Contains(e.Message, fmt.Sprint("from index ", last+1)) &&
-					!strings.Contains(e.Next, "continue after index") {
+					!strings.Contains(e.Next, "resume after index") {
 					t.Errorf("after %d: %q", last, e)
 				}
 				break
 			}
 			if l.Gap != nil || last > 0 && l.Index != last+1 {
-				t.Fatalf("index %d after %d: events are missing and nothing says so", l.Index, last)
+				t.Fatalf("index %d after %d: events are missing without a gap or an error", l.Index, last)
 			}
 			last = l.Index
 		}
 		if last == 0 {
-			t.Error("nothing was read before the end")
+			t.Error("no events were read before the disconnect")
 		}
 		if _, err := s.Next(); !errors.Is(err, io.EOF) {
-			t.Errorf("after the reason: %v, want the end", err)
+			t.Errorf("after the error line: %v, want EOF", err)
 		}
 	})
 }
 
-func TestEventHeartbeatsAndTheEndOfTheServer(t *testing.T) {
+func TestEventHeartbeatsAndShutdown(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn,
 			error) {
@@ -228,7 +229,7 @@ func TestEventHeartbeatsAndTheEndOfTheServer(t *testing.T) {
 		}
 		go h.agents["s2"].stop()
 		if !lines.Scan() || !strings.Contains(lines.Text(), `"Code":"unavailable"`) {
-			t.Errorf("a server that stops says %q, want why", lines.Text())
+			t.Errorf("last line of a stopping server is %q, want the reason", lines.Text())
 		}
 	})
 }
@@ -248,7 +249,7 @@ func TestEventTopics(t *testing.T) {
 			}
 		}
 		for query, hint := range map[string]string{
-			"topic=Jobs": "did you mean Job?", "topic=xyzzy": "the topics are", "index=x": "", "follow=perhaps": "",
+			"topic=Jobs": "did you mean Job?", "topic=xyzzy": "valid topics are", "index=x": "", "follow=perhaps": "",
 			strings.Repeat("topic=Job&", maxTopics+1): "",
 		} {
 			res, data := h.raw("s1:4646", "GET", "/v1/event/stream?"+query, nil, nil)
@@ -258,16 +259,17 @@ func TestEventTopics(t *testing.T) {
 		}
 		readers := new(acl.Book).Of(h.agents["s1"].store.Snapshot(), &state.ACLToken{Policies: []string{"deployer"}})
 		f, err := newEventFilter(grant{Rights: readers}, "default", nil)
-		if err != nil || f.wants(&state.Event{Topic: state.TopicCluster}) ||
-			!f.wants(&state.Event{Topic: state.TopicJob, Namespace: "default"}) {
-			t.Errorf("a caller who may not read the cluster hears of it: %v", err)
+		if err != nil || f.matches(&state.Event{Topic: state.TopicCluster}) ||
+			!f.matches(&state.Event{Topic: state.TopicJob, Namespace: "default"}) {
+			t.Errorf("a caller without access to cluster events: %v", err)
 		}
 		_, err = newEventFilter(grant{Rights: &acl.Rights{}}, "default", []string{"Node"})
 		wantCode(t, err, api.CodeForbidden)
 	})
 }
 
-// TestEventsAreMerged: who only wants to know what to read again gets a line a second, however much happens.
+// TestEventsAreMerged checks that a client that only needs to know what changed gets one line per second, regardless of
+// load.
 func TestEventsAreMerged(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		s, err := h.client("s1").Events(t.Context(), api.EventsRequest{Namespace: "*", Follow: true,
@@ -278,25 +280,25 @@ func TestEventsAreMerged(t *testing.T) {
 		defer func() { _ = s.Close() }()
 		h.must(state.RegisterJob{Job: testJob("first", 1)})
 		first, err := s.Next()
-		if err != nil || told(first) != fmt.Sprint(first.Index, " JobRegistered:first") ||
+		if err != nil || summarizeLine(first) != fmt.Sprint(first.Index, " JobRegistered:first") ||
 			first.Events[0].Payload.Job != nil {
-			t.Errorf("the first change is told at once, without its row: %+v, %v", first, err)
+			t.Errorf("want the first change immediately and without its payload: %+v, %v", first, err)
 		}
 		for range 5 {
 			h.must(state.RegisterJob{Job: testJob("web", 1)})
 			h.must(state.StopJob{Namespace: "default", JobID: "web", Purge: true})
 		}
-		began := time.Now()
-		if l, err := s.Next(); err != nil || told(l) != fmt.Sprint(l.Index, " JobRemoved:web") {
+		start := time.Now()
+		if l, err := s.Next(); err != nil || summarizeLine(l) != fmt.Sprint(l.Index, " JobRemoved:web") {
 			t.Errorf("ten changes of one row: %+v, %v", l, err)
 		}
-		if took := time.Since(began); took != time.Second {
+		if took := time.Since(start); took != time.Second {
 			t.Errorf("the next line came after %s", took)
 		}
 		for i := range maxMerged + 1 {
 			h.must(state.RegisterJob{Job: testJob(fmt.Sprint("job", i), 1)})
 		}
-		if l, err := s.Next(); err != nil || told(l) != fmt.Sprint(l.Index, " :*") {
+		if l, err := s.Next(); err != nil || summarizeLine(l) != fmt.Sprint(l.Index, " :*") {
 			t.Errorf("changes of very many rows: %+v, %v", l, err)
 		}
 	})

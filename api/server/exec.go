@@ -14,9 +14,9 @@ func execHandlers() handlers {
 	}
 }
 
-// mayExecOnNode refuses to run a command in a raw_exec task, or to write files that such a task may run,
-// unless the caller has alloc-node-exec. An upload can reach the directory of any task.
-func (c *call) mayExecOnNode(snap *state.Snapshot) error {
+// checkNodeExec requires the alloc-node-exec capability to run a command in a raw_exec task, or to write files that
+// such a task may run. An upload can reach the directory of any task.
+func (c *call) checkNodeExec(snap *state.Snapshot) error {
 	a := snap.Alloc(c.id())
 	if c.rt.Capability != api.CapAllocExec || c.rt.Name == "alloc.port-forward" ||
 		c.grant.Allows(api.CapAllocNodeExec, a.Namespace) {
@@ -29,19 +29,19 @@ func (c *call) mayExecOnNode(snap *state.Snapshot) error {
 	if snap.Isolated(a, task) {
 		return nil
 	}
-	err := c.refusal(api.CapAllocNodeExec, a.Namespace)
-	err.Message += ": tasks of raw_exec run directly on their node"
+	err := c.permissionDenied(api.CapAllocNodeExec, a.Namespace)
+	err.Message += ": raw_exec tasks run directly on their node"
 	return err
 }
 
-// ExecFunc runs a command until it has ended or ctx does, which kills it. If it cannot be started, the error says why,
-// and the exit code is the shell's: 127 for an unknown program, else 126.
+// ExecFunc runs a command until it exits, and kills it when ctx is done. If the command cannot be started, ExecFunc
+// returns an error and the shell's exit code: 127 if the program was not found, otherwise 126.
 type ExecFunc func(ctx context.Context, x api.ExecIO) (exitCode int, err error)
 
 const (
-	// maxTTY bounds the height and width of a terminal.
+	// maxTTY limits the height and width of a terminal.
 	maxTTY = 10_000
-	// maxCommand bounds the arguments of a command.
+	// maxCommand limits the number of arguments of a command.
 	maxCommand = 1024
 )
 
@@ -57,12 +57,12 @@ func decodeExecInput(data []byte) (api.ExecInput, error) {
 	return in, nil
 }
 
-// execRequest reads the parameters of an exec.
+// execRequest parses the parameters of an exec request.
 func (c *call) execRequest() (api.ExecRequest, error) {
 	p := parser{values: c.query}
 	req := api.ExecRequest{AllocID: c.id(), Task: c.query.Get("task"), TTY: p.flag("tty")}
 	if err := json.Unmarshal([]byte(c.query.Get("command")), &req.Command); err != nil {
-		p.fail("command", `a JSON list of words, such as ["ls","-l"]`)
+		p.fail("command", `a JSON array of strings, such as ["ls","-l"]`)
 	}
 	if len(req.Command) == 0 || len(req.Command) > maxCommand || req.Command[0] == "" {
 		p.fail("command", "a program and its arguments")
@@ -70,7 +70,7 @@ func (c *call) execRequest() (api.ExecRequest, error) {
 	return req, p.err
 }
 
-// execAlloc runs a command in a task, over a websocket.
+// execAlloc runs a command in a task over a WebSocket.
 func execAlloc(c *call) error {
 	req, err := c.execRequest()
 	if err != nil {
@@ -80,14 +80,14 @@ func execAlloc(c *call) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
 	conn, err := c.accept(api.MaxExecFrame)
 	if err != nil {
 		return err
 	}
-	x := execServer{c: c, conn: conn, spoke: make(chan struct{})}
-	x.heard.note()
+	x := execServer{c: c, conn: conn, firstMessage: make(chan struct{})}
+	x.lastSeen.update()
 	x.serve(ctx, run, req.TTY, (&parser{values: c.query}).flag("ws_handshake"))
 	return nil
 }
@@ -98,18 +98,18 @@ func portForwardHandlers() handlers {
 	}
 }
 
-// forwardPort connects a websocket to a port of an allocation.
+// forwardPort connects a WebSocket to a port of an allocation.
 func forwardPort(c *call) error {
 	port := c.query.Get("port")
 	if port == "" {
-		return api.NewError(api.CodeInvalid, "add ?port= with a label or number", "port is missing")
+		return api.NewError(api.CodeInvalid, "add ?port= with a label or number", "the port parameter is required")
 	}
 	to, err := c.s.b.Inside.DialPort(c.ctx, c.id(), port)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = to.Close() }() // both directions have ended, or one is broken
-	ctx, cancel := c.untilClosing()
+	defer func() { _ = to.Close() }() // both directions are finished, or one has failed
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
 	conn, err := c.accept(api.MaxForwardPiece + 1)
 	if err != nil {

@@ -18,8 +18,7 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// frame is one websocket frame of a client (RFC 6455 §5.2), masked with zeros. length overrides what it says of its
-// length.
+// frame returns a client WebSocket frame (RFC 6455 §5.2), masked with zeros. length overrides the length in its header.
 func frame(first byte, payload string, length ...uint64) []byte {
 	n := uint64(len(payload))
 	if len(length) > 0 {
@@ -42,7 +41,7 @@ const (
 	closeFrame = 0x88
 )
 
-// hijacked is a response whose connection is taken over at once.
+// hijacked is a response writer whose connection can be hijacked immediately.
 type hijacked struct {
 	conn   net.Conn
 	header http.Header
@@ -58,9 +57,8 @@ func (h hijacked) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return h.conn, bufio.NewReadWriter(bufio.NewReader(h.conn), bufio.NewWriter(h.conn)), nil
 }
 
-// FuzzExecFrames sends bytes to the agent's end of an exec, as they may come from a client that is broken or hostile,
-// and goes away. Nothing crashes, and the command is ended, whether it reads its input, waits for something else, or
-// writes without end.
+// FuzzExecFrames sends arbitrary bytes to the agent's side of an exec session and disconnects. Nothing may panic, and
+// the command must be killed, whether it is reading its input, waiting or writing endlessly.
 func FuzzExecFrames(f *testing.F) {
 	for _, frames := range [][][]byte{
 		nil,
@@ -79,54 +77,55 @@ func FuzzExecFrames(f *testing.F) {
 		{frame(textFrame, `{"stdin":{"data":"bW9v","close":true}}`), frame(textFrame, `{"stdin":{"data":"bW9v"}}`)},
 	} {
 		var all []byte
-		for _, one := range frames {
-			all = append(all, one...)
+		for _, item := range frames {
+			all = append(all, item...)
 		}
 		for kind := range 3 {
 			f.Add(all, uint8(kind))
 		}
 	}
 	f.Fuzz(func(t *testing.T, data []byte, kind uint8) {
-		here, there := net.Pipe()
+		local, remote := net.Pipe()
 		r, err := http.NewRequest(http.MethodGet, "/", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.Header = handshake()
-		ws, err := websocket.Accept(hijacked{here, http.Header{}}, r, nil)
+		r.Header = websocketHeaders()
+		ws, err := websocket.Accept(hijacked{local, http.Header{}}, r, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		ws.SetReadLimit(api.MaxExecFrame)
 		x := execServer{c: &call{s: &Server{log: hclog.NewNullLogger()}, r: r}, conn: ws,
-			spoke: make(chan struct{})}
-		x.heard.note()
+			firstMessage: make(chan struct{})}
+		x.lastSeen.update()
 		var wg sync.WaitGroup
 		served := make(chan struct{})
 		wg.Go(func() {
 			defer close(served)
 			x.serve(t.Context(), commandOf(kind), kind&8 != 0, kind&4 != 0)
 		})
-		wg.Go(func() { _, _ = io.Copy(io.Discard, there) })
-		_ = there.SetWriteDeadline(time.Now().Add(10 * time.Second))
-		_, _ = there.Write(data) // the agent may have hung up before the end
-		_ = there.Close()
+		wg.Go(func() { _, _ = io.Copy(io.Discard, remote) })
+		_ = remote.SetWriteDeadline(time.Now().Add(10 * time.Second))
+		_, _ = remote.Write(data) // the agent may already have closed the connection
+		_ = remote.Close()
 		select {
 		case <-served:
 		case <-time.After(20 * time.Second):
-			t.Errorf("the command outlives its client, who sent %q", data)
-			_ = here.Close()
+			t.Errorf("the command outlived its client, which sent %q", data)
+			_ = local.Close()
 		}
 		wg.Wait()
 	})
 }
 
-// TestExecThatReadsNothing: a command does not take its input, so that nothing more is read of its client, and the
-// client goes away. The next heartbeat finds out.
+// TestExecThatReadsNothing checks that the next heartbeat detects a disconnected client when the command is not reading
+// its input, which blocks all reads from the client.
 func TestExecThatReadsNothing(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		alloc := h.place("web", "c1").ID
-		_, conn := h.upgrade("s2:4646", "/v1/client/allocation/"+alloc+"/exec?command=%5B%22hang%22%5D", handshake())
+		_, conn := h.upgrade("s2:4646", "/v1/client/allocation/"+alloc+"/exec?command=%5B%22hang%22%5D",
+			websocketHeaders())
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		defer conn.Close()
@@ -134,26 +133,26 @@ func TestExecThatReadsNothing(t *testing.T) {
 		if _, err := conn.Write(frame(textFrame, `{"stdin":{"data":"bW9v"}}`)); err != nil {
 			t.Error(err)
 		}
-		h.pass(beatPatience + beatEvery) // it is busy, not gone
+		h.advance(heartbeatTimeout + heartbeatInterval) // blocked stdin must not count as a timeout
 		if n, _ := h.agents["c1"].inside.state(); n != 1 {
-			t.Errorf("%d commands run, want 1", n)
+			t.Errorf("%d commands running, want 1", n)
 		}
 		_ = conn.Close()
-		h.pass(2 * beatEvery)
+		h.advance(2 * heartbeatInterval)
 		if n, ended := h.agents["c1"].inside.state(); n != 0 || !errors.Is(ended, errClientGone) {
-			t.Errorf("%d commands run, ended by %v", n, ended)
+			t.Errorf("%d commands running, last stopped by %v", n, ended)
 		}
 	})
 }
 
-// commandOf is a command that reads, one that only waits, or one that writes.
+// commandOf returns a command that reads, waits or writes, depending on kind.
 func commandOf(kind uint8) ExecFunc {
 	return func(ctx context.Context, x api.ExecIO) (int, error) {
 		switch kind % 3 {
 		case 0:
 			_, err := io.Copy(x.Stdout, x.Stdin)
 			return 0, err
-		case 1: // one that left its input alone would notice only after a heartbeat, see TestExecThatReadsNothing
+		case 1: // a command that ignored its input would stop only after a heartbeat; see TestExecThatReadsNothing
 			_, _ = io.Copy(io.Discard, x.Stdin)
 			<-ctx.Done()
 			return -1, context.Cause(ctx)

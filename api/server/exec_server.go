@@ -17,40 +17,41 @@ import (
 )
 
 const (
-	// beatEvery is the interval of heartbeats.
-	beatEvery = 10 * time.Second
-	// execPiece bounds the part of a stream in one message.
-	execPiece = 32 << 10
-	// beatPatience is how long a client may be silent.
-	beatPatience = 2 * time.Minute
-	// sizePatience is how long a command with a terminal waits for the client's first message, which has its size.
-	sizePatience = 2 * time.Second
-	// lastWords bounds sending the end of an exchange.
-	lastWords = 5 * time.Second
+	// heartbeatInterval is the interval between heartbeats on a stream.
+	heartbeatInterval = 10 * time.Second
+	// maxExecChunk limits the output bytes in one message.
+	maxExecChunk = 32 << 10
+	// heartbeatTimeout is how long a client may go without sending a message.
+	heartbeatTimeout = 2 * time.Minute
+	// ttySizeTimeout is how long a command with a terminal waits for the client's first message, which carries the
+	// terminal size.
+	ttySizeTimeout = 2 * time.Second
+	// finalMessageTimeout limits the time to send the last message of a session.
+	finalMessageTimeout = 5 * time.Second
 )
 
-// errClientGone ends what runs for a client that has gone.
-var errClientGone = errors.New("the client has gone away")
+// errClientGone cancels the work of a client that has disconnected.
+var errClientGone = errors.New("the client has disconnected")
 
-// hearing remembers when the client was last heard.
-type hearing struct{ at atomic.Int64 }
+// lastSeen records when the client last sent a message.
+type lastSeen struct{ at atomic.Int64 }
 
-func (h *hearing) note() { h.at.Store(time.Now().UnixNano()) }
+func (l *lastSeen) update() { l.at.Store(time.Now().UnixNano()) }
 
-func (h *hearing) since() time.Duration { return time.Since(time.Unix(0, h.at.Load())) }
+func (l *lastSeen) since() time.Duration { return time.Since(time.Unix(0, l.at.Load())) }
 
-// execServer is the agent's end of one exec.
+// execServer is the agent's side of one exec session.
 type execServer struct {
-	c     *call
-	conn  *websocket.Conn
-	heard hearing
-	spoke chan struct{} // closed at the client's first message
-	busy  atomic.Bool   // the command does not read its input, so nothing more can be heard
+	c            *call
+	conn         *websocket.Conn
+	lastSeen     lastSeen
+	firstMessage chan struct{} // closed on the client's first message
+	stdinBlocked atomic.Bool   // a write to the command's stdin is blocking, so no messages are being read
 }
 
-// serve runs the command until it has ended, the client has gone or ctx has ended, and tells the client.
+// serve runs the command until it exits, the client disconnects or ctx is done, and then sends the result.
 func (x *execServer) serve(ctx context.Context, run ExecFunc, tty, handshake bool) {
-	defer func() { _ = x.conn.CloseNow() }() // conclude closes it properly
+	defer func() { _ = x.conn.CloseNow() }() // sendResult does the graceful close
 	ctx, cancel := context.WithCancelCause(ctx)
 	stdin, feed := io.Pipe()
 	resize := make(chan api.TTYSize, 1)
@@ -59,12 +60,12 @@ func (x *execServer) serve(ctx context.Context, run ExecFunc, tty, handshake boo
 	defer func() { _ = stdin.Close() }() // never fails
 	defer cancel(nil)
 	wg.Go(func() {
-		err := x.c.s.b.Panics.Do(panics.API, func() error { return x.listen(ctx, feed, resize, handshake) })
+		err := x.c.s.b.Panics.Do(panics.API, func() error { return x.readInput(ctx, feed, resize, handshake) })
 		_ = feed.CloseWithError(io.EOF) // never fails
 		cancel(err)
 	})
 	wg.Go(func() {
-		if err := x.c.s.b.Panics.Do(panics.API, func() error { x.beat(ctx, cancel); return nil }); err != nil {
+		if err := x.c.s.b.Panics.Do(panics.API, func() error { x.heartbeat(ctx, cancel); return nil }); err != nil {
 			cancel(err)
 		}
 	})
@@ -76,57 +77,58 @@ func (x *execServer) serve(ctx context.Context, run ExecFunc, tty, handshake boo
 		Stdout: x.writer(ctx, func(d *api.ExecData) api.ExecOutput { return api.ExecOutput{Stdout: d} }),
 		Stderr: x.writer(ctx, func(d *api.ExecData) api.ExecOutput { return api.ExecOutput{Stderr: d} }),
 	})
-	x.conclude(ctx, code, err)
+	x.sendResult(ctx, code, err)
 }
 
-// awaitSize holds the command back until its terminal's size is known: many programs ask only when they start.
+// awaitSize delays the command until the terminal size is known, because many programs query it only at startup.
 func (x *execServer) awaitSize(ctx context.Context) {
-	patience := time.NewTimer(sizePatience)
-	defer patience.Stop()
+	timer := time.NewTimer(ttySizeTimeout)
+	defer timer.Stop()
 	select {
-	case <-x.spoke:
-	case <-patience.C:
+	case <-x.firstMessage:
+	case <-timer.C:
 	case <-ctx.Done():
 	}
 }
 
-// listen passes on what the client sends until it has gone, and returns why it stopped.
-func (x *execServer) listen(ctx context.Context, feed *io.PipeWriter, resize chan api.TTYSize, handshake bool) error {
-	spoke := sync.OnceFunc(func() { close(x.spoke) })
+// readInput forwards the client's input until the client disconnects, and returns the reason for stopping.
+func (x *execServer) readInput(ctx context.Context, feed *io.PipeWriter, resize chan api.TTYSize,
+	handshake bool) error {
+	signalFirst := sync.OnceFunc(func() { close(x.firstMessage) })
 	for first := true; ; first = false {
 		_, data, err := x.conn.Read(ctx)
 		if err != nil {
 			return errClientGone
 		}
-		x.heard.note()
+		x.lastSeen.update()
 		if first && handshake {
-			continue // an agent of level 3 has forwarded it instead of reading it
+			continue // an agent at feature level 3 forwards the handshake instead of consuming it
 		}
 		in, err := decodeExecInput(data)
 		if err != nil {
 			return err
 		}
 		if in.TTYSize != nil {
-			newest(resize, *in.TTYSize)
+			sendLatest(resize, *in.TTYSize)
 		}
-		spoke()
+		signalFirst()
 		if in.Stdin == nil {
 			continue
 		}
-		if len(in.Stdin.Data) > 0 { // writing nothing to a pipe would block too
-			x.busy.Store(true)
-			_, _ = feed.Write(in.Stdin.Data) // the command may not read any more
-			x.busy.Store(false)
+		if len(in.Stdin.Data) > 0 { // even an empty write to a pipe blocks
+			x.stdinBlocked.Store(true)
+			_, _ = feed.Write(in.Stdin.Data) // the command may have stopped reading
+			x.stdinBlocked.Store(false)
 		}
-		x.heard.note()
+		x.lastSeen.update()
 		if in.Stdin.Close {
 			_ = feed.Close() // never fails
 		}
 	}
 }
 
-// newest replaces a value that nobody has taken yet.
-func newest[T any](ch chan T, v T) {
+// sendLatest sends v on ch, replacing a value that has not been received yet.
+func sendLatest[T any](ch chan T, v T) {
 	select {
 	case <-ch:
 	default:
@@ -137,12 +139,12 @@ func newest[T any](ch chan T, v T) {
 	}
 }
 
-// beat sends heartbeats, to notice clients that have gone silently. Websocket pings would not do: a client whose input
-// the command does not read cannot answer them.
-func (x *execServer) beat(ctx context.Context, cancel context.CancelCauseFunc) {
-	for pause.For(ctx, beatEvery) == nil {
+// heartbeat sends heartbeats to detect clients that have disappeared. WebSocket pings do not work here, because the
+// pong is not read while the command is not reading its input.
+func (x *execServer) heartbeat(ctx context.Context, cancel context.CancelCauseFunc) {
+	for pause.For(ctx, heartbeatInterval) == nil {
 		err := x.send(ctx, api.ExecOutput{})
-		if err != nil || !x.busy.Load() && x.heard.since() > beatPatience {
+		if err != nil || !x.stdinBlocked.Load() && x.lastSeen.since() > heartbeatTimeout {
 			cancel(errClientGone)
 			return
 		}
@@ -155,21 +157,21 @@ func (x *execServer) send(ctx context.Context, out api.ExecOutput) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, streamPatience)
+	ctx, cancel := context.WithTimeout(ctx, streamStallTimeout)
 	defer cancel()
 	return x.conn.Write(ctx, websocket.MessageText, data)
 }
 
-// writerFunc is a function as an io.Writer.
+// writerFunc adapts a function to io.Writer.
 type writerFunc func(p []byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// writer sends what is written to it as messages.
+// writer returns a writer that sends its input as messages.
 func (x *execServer) writer(ctx context.Context, message func(*api.ExecData) api.ExecOutput) io.Writer {
 	return writerFunc(func(p []byte) (int, error) {
-		for n := 0; n < len(p); n += execPiece {
-			if err := x.send(ctx, message(&api.ExecData{Data: p[n:min(n+execPiece, len(p))]})); err != nil {
+		for n := 0; n < len(p); n += maxExecChunk {
+			if err := x.send(ctx, message(&api.ExecData{Data: p[n:min(n+maxExecChunk, len(p))]})); err != nil {
 				return n, err
 			}
 		}
@@ -177,8 +179,8 @@ func (x *execServer) writer(ctx context.Context, message func(*api.ExecData) api
 	})
 }
 
-// conclude tells the client how the command ended.
-func (x *execServer) conclude(ctx context.Context, code int, err error) {
+// sendResult sends the command's exit code or error and closes the connection.
+func (x *execServer) sendResult(ctx context.Context, code int, err error) {
 	out := api.ExecOutput{Exited: true, Result: &api.ExecResult{ExitCode: code}}
 	status, reason := websocket.StatusNormalClosure, ""
 	if err != nil && ctx.Err() != nil {
@@ -190,27 +192,27 @@ func (x *execServer) conclude(ctx context.Context, code int, err error) {
 	if err != nil {
 		e, known := asError(err)
 		if !known {
-			x.c.s.log.Error("run a command in a task", "alloc", x.c.id(), "error", err)
+			x.c.s.log.Error("failed to run command in task", "alloc", x.c.id(), "error", err)
 		}
 		out.Error = e
 		status = websocket.StatusInternalError
 		reason = closeReason(e.Message)
 		out.Exited = code != 0
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWords)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalMessageTimeout)
 	defer cancel()
 	if x.send(last, out) == nil {
 		_ = x.conn.Close(status, reason) // the client may have closed it
 	}
 }
 
-// closeReason shortens a message to fit a websocket's close frame.
+// closeReason truncates a message to fit in a WebSocket close frame.
 func closeReason(s string) string {
-	const most = 120
-	if len(s) <= most {
+	const maxLen = 120
+	if len(s) <= maxLen {
 		return s
 	}
-	for cut := most; ; cut-- {
+	for cut := maxLen; ; cut-- {
 		if s[cut]&0xC0 != 0x80 {
 			return s[:cut]
 		}

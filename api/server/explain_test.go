@@ -32,8 +32,8 @@ func fakeTopology(snap *state.Snapshot, _ int64) *state.Topology {
 	return t
 }
 
-func fakeRoom(snap *state.Snapshot, ask *state.RoomAsk, _ int64) *state.Room {
-	return &state.Room{Index: snap.Index(), Count: ask.Count}
+func fakeRoom(snap *state.Snapshot, send *state.RoomAsk, _ int64) *state.Room {
+	return &state.Room{Index: snap.Index(), Count: send.Count}
 }
 
 func fakePlanDrain(snap *state.Snapshot, id string, _ state.Drain, _ int64) *state.DrainPlan {

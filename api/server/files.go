@@ -15,8 +15,8 @@ import (
 
 func fileHandlers() handlers {
 	return handlers{
-		"alloc.fs.ls":     answer(listFiles),
-		"alloc.fs.stat":   answer(statFile),
+		"alloc.fs.ls":     respond(listFiles),
+		"alloc.fs.stat":   respond(statFile),
 		"alloc.fs.cat":    catFile,
 		"alloc.fs.readat": readFileAt,
 		"alloc.fs.stream": streamFile,
@@ -26,13 +26,13 @@ func fileHandlers() handlers {
 }
 
 const (
-	// followEvery is how often a followed file is checked.
-	followEvery = 250 * time.Millisecond
-	// maxFilePiece bounds one read.
-	maxFilePiece = 64 << 10
+	// followInterval is how often a followed file is polled.
+	followInterval = 250 * time.Millisecond
+	// maxFileChunk limits the size of one read.
+	maxFileChunk = 64 << 10
 )
 
-// files are those of the allocation in the path.
+// files returns the files of the allocation in the URL path, and the requested file path.
 func (c *call) files() (Files, string, error) {
 	f, err := c.s.b.Inside.Files(c.id(), c.query.Get("task"))
 	return f, cmp.Or(c.query.Get("path"), "/"), err
@@ -64,14 +64,14 @@ func (c *call) openFile() (File, string, error) {
 	return file, path, err
 }
 
-// plainBytes prepares an answer that a browser must not show as a page.
-func (c *call) plainBytes(kind string) flushing {
+// startDownload sets the headers of a response that a browser must not render, and returns its writer.
+func (c *call) startDownload(kind string) flushWriter {
 	h := c.w.Header()
 	h.Set("Content-Type", kind)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Content-Disposition", "attachment")
-	c.mark(h)
-	return flushing{c.w}
+	c.setHeaders(h)
+	return flushWriter{c.w}
 }
 
 // catFile sends a whole file.
@@ -96,18 +96,18 @@ func (c *call) sendFile(offset, limit int64) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = file.Close() }() // only read
-	w := c.plainBytes("application/octet-stream")
+	defer func() { _ = file.Close() }() // read-only
+	w := c.startDownload("application/octet-stream")
 	if _, err := io.Copy(w, io.NewSectionReader(file, offset, limit)); err != nil {
 		return err
 	}
-	if !c.w.began() {
+	if !c.w.started() {
 		c.w.WriteHeader(http.StatusOK)
 	}
 	return nil
 }
 
-// streamFile sends a file from an offset, and what is appended.
+// streamFile sends a file from an offset and follows it as it grows.
 func streamFile(c *call) error {
 	p := parser{values: c.query}
 	follow, plain := p.flagOr("follow", true), p.flag("plain")
@@ -120,7 +120,7 @@ func streamFile(c *call) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = file.Close() }() // only read
+	defer func() { _ = file.Close() }() // read-only
 	size, err := file.Size()
 	if err != nil {
 		return err
@@ -128,35 +128,36 @@ func streamFile(c *call) error {
 	if origin == api.LogFromEnd {
 		offset = max(0, size-offset)
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
 	kind := "application/json"
 	if plain {
 		kind = "application/octet-stream"
 	}
-	s := fileStream{pieces: pieces{w: c.plainBytes(kind), plain: plain}, file: file, path: path, offset: offset}
+	s := fileStream{frameWriter: frameWriter{w: c.startDownload(kind), plain: plain}, file: file, path: path,
+		offset: offset}
 	if _, err := s.w.Write(nil); err != nil {
 		return err
 	}
 	return s.run(ctx, follow)
 }
 
-// fileStream is a file being sent.
+// fileStream sends a file to a client.
 type fileStream struct {
-	pieces
+	frameWriter
 	file   File
 	path   string
 	offset int64
 }
 
 func (s *fileStream) run(ctx context.Context, follow bool) error {
-	buf := make([]byte, maxFilePiece)
-	quiet := time.Now()
+	buf := make([]byte, maxFileChunk)
+	lastSent := time.Now()
 	for ctx.Err() == nil {
 		n, err := s.file.ReadAt(buf, s.offset)
 		if n > 0 {
 			s.offset += int64(n)
-			quiet = time.Now()
+			lastSent = time.Now()
 			if err := s.emit(api.StreamFrame{Offset: s.offset, Data: buf[:n], File: s.path}); err != nil {
 				return err
 			}
@@ -175,13 +176,13 @@ func (s *fileStream) run(ctx context.Context, follow bool) error {
 			}
 			continue
 		}
-		if time.Since(quiet) > beatEvery {
-			quiet = time.Now()
+		if time.Since(lastSent) > heartbeatInterval {
+			lastSent = time.Now()
 			if err := s.emit(api.StreamFrame{}); err != nil {
 				return err
 			}
 		}
-		if pause.For(ctx, followEvery) != nil {
+		if pause.For(ctx, followInterval) != nil {
 			return nil
 		}
 	}
@@ -197,9 +198,9 @@ func packFiles(c *call) error {
 	if _, err := f.Stat(path); err != nil {
 		return err
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
-	return f.Pack(ctx, path, c.plainBytes("application/x-tar"))
+	return f.Pack(ctx, path, c.startDownload("application/x-tar"))
 }
 
 // unpackFiles extracts a tar archive.
@@ -208,7 +209,7 @@ func unpackFiles(c *call) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
 	if err := f.Unpack(ctx, path, c.in); err != nil {
 		return err
@@ -216,13 +217,13 @@ func unpackFiles(c *call) error {
 	return c.reply(api.WriteResponse{})
 }
 
-// pieces sends a stream piece by piece: plain, or in the JSON frames that Nomad's clients read.
-type pieces struct {
+// frameWriter writes the chunks of a stream, either raw or as the JSON frames that Nomad clients expect.
+type frameWriter struct {
 	w     io.Writer
 	plain bool
 }
 
-func (s pieces) emit(f api.StreamFrame) error {
+func (s frameWriter) emit(f api.StreamFrame) error {
 	data := f.Data
 	if !s.plain {
 		var err error
@@ -237,8 +238,8 @@ func (s pieces) emit(f api.StreamFrame) error {
 	return err
 }
 
-// contentType is that of a stream of text.
-func (s pieces) contentType() string {
+// contentType returns the content type for a text stream.
+func (s frameWriter) contentType() string {
 	if s.plain {
 		return "text/plain; charset=utf-8"
 	}

@@ -68,11 +68,11 @@ func TestFilterAndReverse(t *testing.T) {
 		rest, _, err := api.All(t.Context(), client.Jobs,
 			api.QueryOptions{Filter: `Meta.team == "blue"`, Reverse: true, PerPage: 4, NextToken: meta.NextToken})
 		if err != nil || len(rest) != 6 || rest[0].ID != "job-11" || rest[5].ID != "job-01" {
-			t.Errorf("the other pages: %v, %v", ids(rest), err)
+			t.Errorf("remaining pages: %v, %v", ids(rest), err)
 		}
 		forward, _, err := api.All(t.Context(), client.Jobs, api.QueryOptions{PerPage: 3})
 		if err != nil || len(forward) != 21 || !slices.IsSorted(ids(forward)) {
-			t.Errorf("all of them: %v, %v", ids(forward), err)
+			t.Errorf("all pages: %v, %v", ids(forward), err)
 		}
 	})
 }
@@ -85,12 +85,12 @@ func ids(jobs []api.JobListItem) []string {
 	return out
 }
 
-func TestFilterSaysWhereItIsWrong(t *testing.T) {
+func TestFilterErrors(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		deep := `any TaskGroups as a { any TaskGroups as b { any TaskGroups as c { c.Name == "x" } } }`
 		for filter, want := range map[string]string{
 			`Status = "running"`:                           `at character 8: "= \"running\""`,
-			`Status ==`:                                    `ends too early`,
+			`Status ==`:                                    `unexpected end of the filter`,
 			`Statu == "running"`:                           "did you mean Status?",
 			`Meta.team.x == "a"`:                           "a string has no fields",
 			`TaskGroups.0.Nam == "a"`:                      "did you mean Name?",
@@ -101,21 +101,21 @@ func TestFilterSaysWhereItIsWrong(t *testing.T) {
 			strings.Repeat("(", 60) + `ID == "a"` + strings.Repeat(")", 60): "nested",
 			deep:                "more than 2 levels deep",
 			`TaskGroups == "x"`: "cannot apply",
-			`Nonsense is empty`: "the fields are Affinities, AllAtOnce, ",
+			`Nonsense is empty`: "valid fields are Affinities, AllAtOnce, ",
 		} {
-			began := time.Now()
+			start := time.Now()
 			res, data := h.raw("s1:4646", "GET", "/v1/jobs?filter="+url.QueryEscape(filter), nil, nil)
 			if e := expectError(t, res, data, api.CodeInvalid); !strings.Contains(e.Error(), want) {
 				t.Errorf("%.60s: %q, want %q", filter, e.Error(), want)
 			}
-			if took := time.Since(began); took > time.Second {
+			if took := time.Since(start); took > time.Second {
 				t.Errorf("%.60s: took %s", filter, took)
 			}
 		}
 	})
 }
 
-// FuzzFilter throws expressions at the items: whatever comes is matched or refused, in bounded time.
+// FuzzFilter checks that any expression is either evaluated or rejected as invalid, in bounded time.
 func FuzzFilter(f *testing.F) {
 	for _, seed := range []string{
 		`Status == "running"`, `Meta.a != "b" and not (Priority in Datacenters)`,
@@ -130,15 +130,15 @@ func FuzzFilter(f *testing.F) {
 	j.Meta = map[string]string{"team": "red"}
 	snap := state.NewStore().Snapshot()
 	f.Fuzz(func(t *testing.T, text string) {
-		began := time.Now()
+		start := time.Now()
 		item := func(j *state.Job) api.JobListItem { return jobListItem(snap, j, state.StandingRunning) }
 		q := listing.Query{Filter: text, PerPage: 1}
 		_, _, err := listing.Page(t.Context(), q, slices.Values([]*state.Job{j}), jobKeyOf, item)
 		var e *api.Error
 		if err != nil && (!errors.As(err, &e) || e.Code != api.CodeInvalid || e.Message == "") {
-			t.Fatalf("%q: %v is no answer", text, err)
+			t.Fatalf("%q: %v is not a valid API error", text, err)
 		}
-		if took := time.Since(began); took > 5*time.Second {
+		if took := time.Since(start); took > 5*time.Second {
 			t.Fatalf("%q took %s", text, took)
 		}
 	})

@@ -18,16 +18,17 @@ import (
 )
 
 const (
-	// dialTimeout bounds connecting to another agent.
+	// dialTimeout limits the time to connect to another agent.
 	dialTimeout = 2 * time.Second
-	// maxIdleHops is how many idle connections to another agent are kept.
+	// maxIdleHops limits the idle connections to each agent.
 	maxIdleHops = 256
-	// leaderLook is how often a server checks whether requests wait for an old leader.
-	leaderLook = 100 * time.Millisecond
+	// leaderCheckInterval is how often a server checks for requests that are waiting on a former leader.
+	leaderCheckInterval = 100 * time.Millisecond
 )
 
-// errLeaderMoved ends a request that waits for an old leader, which may have died silently.
-var errLeaderMoved = errors.New("the leader has moved")
+// errLeaderMoved cancels a request that is waiting on a former leader, which may have died without closing the
+// connection.
+var errLeaderMoved = errors.New("the leader has changed")
 
 // dialFunc connects to a peer listener.
 type dialFunc func(ctx context.Context, addr string) (net.Conn, error)
@@ -49,50 +50,50 @@ func newForwardTransport(dial dialFunc) *http.Transport {
 	}
 }
 
-// hops are the requests that wait for the leader: forwarded ones, or blocking reads on this server.
+// hops tracks the requests that are waiting on the leader: forwarded requests, and blocking queries on this server.
 type hops struct {
 	mu      sync.Mutex
 	waiting map[*hop]struct{}
 }
 
 type hop struct {
-	addr   string // of the agent that has the request
-	seen   string // the leader's node ID as known at the time
-	cancel context.CancelCauseFunc
+	addr     string // address of the agent that is handling the request
+	leaderID string // the leader's node ID when the request was sent
+	cancel   context.CancelCauseFunc
 }
 
-func (h *hops) add(addr, seen string, cancel context.CancelCauseFunc) *hop {
+func (h *hops) add(addr, leaderID string, cancel context.CancelCauseFunc) *hop {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.waiting == nil {
 		h.waiting = map[*hop]struct{}{}
 	}
-	one := &hop{addr: addr, seen: seen, cancel: cancel}
-	h.waiting[one] = struct{}{}
-	return one
+	entry := &hop{addr: addr, leaderID: leaderID, cancel: cancel}
+	h.waiting[entry] = struct{}{}
+	return entry
 }
 
-func (h *hops) remove(one *hop) {
+func (h *hops) remove(entry *hop) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	delete(h.waiting, one)
+	delete(h.waiting, entry)
 }
 
-// leave ends the hops that began before id, at addr, was known to lead, except those that went there: another agent
-// may have known of the new leader earlier.
-func (h *hops) leave(id, addr string) {
+// cancelStale cancels the hops that started before id, at addr, was known to be the leader. Hops to addr continue,
+// because another agent may have learned of the new leader first.
+func (h *hops) cancelStale(id, addr string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for one := range h.waiting {
-		if one.addr != addr && one.seen != id {
-			one.cancel(errLeaderMoved)
+	for entry := range h.waiting {
+		if entry.addr != addr && entry.leaderID != id {
+			entry.cancel(errLeaderMoved)
 		}
 	}
 }
 
-// watchLeader ends hops to old leaders until done is closed.
+// watchLeader cancels requests to former leaders and requests with revoked permissions until done is closed.
 func (s *Server) watchLeader(done <-chan struct{}) {
-	tick := time.NewTicker(leaderLook)
+	tick := time.NewTicker(leaderCheckInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -101,22 +102,22 @@ func (s *Server) watchLeader(done <-chan struct{}) {
 		case <-tick.C:
 		}
 		if id, addr, known := s.b.Cluster.Leader(); known {
-			s.hops.leave(id, addr)
+			s.hops.cancelStale(id, addr)
 		}
-		s.endRevoked()
+		s.cancelRevoked()
 	}
 }
 
-// hop forwards the request to another agent and passes its answer on.
+// hop forwards the request to another agent and copies its response to the client.
 func (s *Server) hop(c *call, t target) attempt {
 	bounded, end := s.hopContext(c)
 	defer end()
 	ctx, cancel := context.WithCancelCause(bounded)
 	defer cancel(nil)
 	if c.rt.Where == api.AtLeader && c.repeatable() && !c.opts.stale {
-		seen, _, _ := s.b.Cluster.Leader()
-		one := s.hops.add(t.addr, seen, cancel)
-		defer s.hops.remove(one)
+		leaderID, _, _ := s.b.Cluster.Leader()
+		pending := s.hops.add(t.addr, leaderID, cancel)
+		defer s.hops.remove(pending)
 	}
 	s.metrics.hops.WithLabelValues(c.rt.Name).Inc()
 	var sent atomic.Bool // set by the transport's goroutine
@@ -125,7 +126,7 @@ func (s *Server) hop(c *call, t target) attempt {
 	if err != nil {
 		return attempt{err: err, addr: t.addr}
 	}
-	via := s.toServers // the request has the caller's token, and gossip does not prove who is a server
+	via := s.toServers // the request carries the caller's token, and gossip does not authenticate servers
 	if t.final {
 		via = s.forward
 	}
@@ -137,15 +138,15 @@ func (s *Server) hop(c *call, t target) attempt {
 	}
 	res, err := via.RoundTrip(req)
 	if err != nil {
-		return c.lostHop(ctx, t, sent.Load(), err)
+		return c.failedHop(ctx, t, sent.Load(), err)
 	}
 	return c.passResponse(res, t)
 }
 
-// passResponse passes on another agent's response, unless that says to ask elsewhere.
+// passResponse copies another agent's response to the client, unless the response asks for a retry.
 func (c *call) passResponse(res *http.Response, t target) attempt {
-	defer func() { _ = res.Body.Close() }() // only read
-	if a, refused := c.refused(res.Header, t); refused {
+	defer func() { _ = res.Body.Close() }() // read-only
+	if a, refused := c.rejectedAttempt(res.Header, t); refused {
 		return a
 	}
 	switch {
@@ -154,24 +155,27 @@ func (c *call) passResponse(res *http.Response, t target) attempt {
 	case res.StatusCode == http.StatusOK && c.filtersStats() && c.r.Method != http.MethodHead:
 		return c.outcome(c.passStats(res.Body))
 	default:
-		c.passOn(res)
+		c.copyResponse(res)
 	}
 	return attempt{done: true}
 }
 
-// refused reports whether another agent's answer means "ask elsewhere" or "unknown outcome, retry".
-func (c *call) refused(h http.Header, t target) (a attempt, refused bool) {
+// rejectedAttempt reports whether another agent's response is a redirect or a retryable unknown outcome, and returns it
+// as an attempt.
+func (c *call) rejectedAttempt(h http.Header, t target) (a attempt, ok bool) {
 	code := h.Get(api.HeaderError)
 	if code != api.CodeNotLeader && code != api.CodeNotOwner && !(c.repeatable() && code == api.CodeUnknownOutcome) {
 		return attempt{}, false
 	}
 	return attempt{
-		err: &api.Error{Code: code, Message: "not answered by " + t.addr}, addr: t.addr, hint: h.Get(api.HeaderTry),
+		err: &api.Error{Code: code, Message: "the request was not served by " + t.addr}, addr: t.addr,
+		hint:  h.Get(api.HeaderTry),
 		owner: code == api.CodeNotOwner, sent: code == api.CodeUnknownOutcome,
 	}, true
 }
 
-// hopContext leaves a write time for a second try, on agents that cannot notice a dead leader themselves.
+// hopContext returns the context of a hop. Workers cannot detect a dead leader, so they time out a write early enough
+// for a second attempt.
 func (s *Server) hopContext(c *call) (ctx context.Context, cancel context.CancelFunc) {
 	if s.b.State == nil && c.rt.Write && c.repeatable() {
 		return context.WithTimeout(c.ctx, s.b.Limits.LeaderWait/2)
@@ -179,24 +183,24 @@ func (s *Server) hopContext(c *call) (ctx context.Context, cancel context.Cancel
 	return c.ctx, func() {}
 }
 
-// lostHop judges a hop without an answer.
-func (c *call) lostHop(ctx context.Context, t target, sent bool, err error) attempt {
+// failedHop returns the attempt for a hop that got no response.
+func (c *call) failedHop(ctx context.Context, t target, sent bool, err error) attempt {
 	switch {
 	case errors.Is(context.Cause(ctx), errLeaderMoved):
 		return attempt{sent: sent, addr: t.addr, err: api.ErrNotLeader}
 	case c.ctx.Err() != nil && !c.rt.Write:
 		return attempt{sent: sent, addr: t.addr, err: context.Cause(c.ctx)}
 	}
-	who := t.addr
+	peer := t.addr
 	if t.id != "" {
-		who = "node " + t.id + " at " + t.addr
+		peer = "node " + t.id + " at " + t.addr
 	}
 	return attempt{sent: sent, addr: t.addr, final: t.final,
 		err: api.NewError(api.CodeUnreachable, "see `drover node status` and `drover server members`",
-			"%s does not answer: %s", who, err)}
+			"%s is unreachable: %s", peer, err)}
 }
 
-// outgoing is the request as the other agent gets it.
+// outgoing builds the request to forward.
 func (c *call) outgoing(ctx context.Context, t target) (*http.Request, error) {
 	u := *c.r.URL
 	u.Scheme, u.Host = "http", t.addr
@@ -206,13 +210,13 @@ func (c *call) outgoing(ctx context.Context, t target) (*http.Request, error) {
 	if c.rt.Blocking && c.opts.index > 0 {
 		setQuery(&u, "wait", c.waitLeft().String())
 	}
-	if name := c.agentMeant(); name != "" && !t.final { // who decides must know it
+	if name := c.implicitAgentParameter(); name != "" && !t.final { // the authorizing server must know the target agent
 		setQuery(&u, name, c.s.self().NodeID)
 	}
 	var body io.Reader
 	switch {
 	case c.uploads():
-		body = io.NopCloser(c.in) // the transport must not close it: there may be another try
+		body = io.NopCloser(c.in) // the transport must not close the body, because there may be another attempt
 	case len(c.body) > 0:
 		body = bytes.NewReader(c.body)
 	}
@@ -223,7 +227,7 @@ func (c *call) outgoing(ctx context.Context, t target) (*http.Request, error) {
 	req.Header = c.forwardHeaders(t)
 	if c.uploads() {
 		req.ContentLength = c.r.ContentLength
-		req.Header.Set("Expect", "100-continue") // the wrong agent refuses before the body is sent
+		req.Header.Set("Expect", "100-continue") // lets the wrong agent reject the request before the body is sent
 	}
 	return req, nil
 }
@@ -237,12 +241,12 @@ func setQuery(u *url.URL, name, value string) {
 // uploads reports whether the body is a stream, which can be read only once.
 func (c *call) uploads() bool { return c.rt.Stream && c.rt.MaxBody > 0 }
 
-// bodyGone reports whether a streamed body was already read from.
-func (c *call) bodyGone() bool {
+// bodyConsumed reports whether any of a streamed body has been read.
+func (c *call) bodyConsumed() bool {
 	return c.uploads() && c.in.read > 0
 }
 
-// passHeader copies the headers of another agent's answer.
+// passHeader copies the headers of another agent's response.
 func (c *call) passHeader(from http.Header) {
 	h := c.w.Header()
 	for key, values := range from {
@@ -255,8 +259,8 @@ func (c *call) passHeader(from http.Header) {
 	}
 }
 
-// passOn copies another agent's answer to the caller as it arrives.
-func (c *call) passOn(res *http.Response) {
+// copyResponse streams another agent's response to the client.
+func (c *call) copyResponse(res *http.Response) {
 	c.passHeader(res.Header)
 	if res.ContentLength >= 0 {
 		c.w.Header().Set("Content-Length", strconv.FormatInt(res.ContentLength, 10))
@@ -264,13 +268,13 @@ func (c *call) passOn(res *http.Response) {
 	c.w.WriteHeader(res.StatusCode)
 	var to io.Writer = c.w
 	if c.rt.Stream {
-		to = flushing{c.w}
-		// The reader must see the headers of a stream at once; its first byte may take long.
+		to = flushWriter{c.w}
+		// Flush the headers immediately, because the first byte of a stream may take a long time.
 		if err := c.w.rc.Flush(); err != nil && !errors.Is(err, http.ErrNotSupported) {
 			panic(http.ErrAbortHandler)
 		}
 	}
 	if _, err := io.Copy(to, res.Body); err != nil {
-		panic(http.ErrAbortHandler) // the answer is incomplete
+		panic(http.ErrAbortHandler) // the response is incomplete
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// FuzzDecode feeds every request type of the table. Whatever comes, it is decoded or refused as invalid; a value that
-// was taken in survives being written and read again.
+// FuzzDecode decodes arbitrary input as every request type. The input must be decoded or rejected as invalid, and a
+// decoded value must survive a round trip.
 func FuzzDecode(f *testing.F) {
 	var types []reflect.Type
 	for _, r := range api.Routes() {
@@ -40,23 +40,23 @@ func FuzzDecode(f *testing.F) {
 			var e *api.Error
 			if err != nil && (!errors.As(err, &e) || e.Message == "" || e.Code != api.CodeInvalid &&
 				e.Code != api.CodeTooLarge) {
-				t.Fatalf("%s of %q: %v is no answer", typ, data, err)
+				t.Fatalf("%s of %q: %v is not a valid API error", typ, data, err)
 			}
 			if err != nil {
 				continue
 			}
 			out, err := json.Marshal(v.Interface())
 			if err != nil {
-				t.Fatalf("%s of %q cannot be written: %v", typ, data, err)
+				t.Fatalf("%s of %q cannot be encoded: %v", typ, data, err)
 			}
 			if err := decode(out, reflect.New(typ).Interface(), strict); err != nil && nesting(out) <= maxNesting {
-				t.Fatalf("%s of %q was written as %q, which is refused: %v", typ, data, out, err)
+				t.Fatalf("%s of %q was encoded as %q, which is rejected: %v", typ, data, out, err)
 			}
 		}
 	})
 }
 
-// FuzzQuery feeds query strings to every route: they are taken within the limits or refused.
+// FuzzQuery checks that every route either rejects a query string or parses it to options within the limits.
 func FuzzQuery(f *testing.F) {
 	routes, err := routes()
 	if err != nil {
@@ -77,7 +77,7 @@ func FuzzQuery(f *testing.F) {
 		err := c.parseQuery()
 		var e *api.Error
 		if err != nil && (!errors.As(err, &e) || e.Code != api.CodeInvalid) {
-			t.Fatalf("%q: %v is no answer", query, err)
+			t.Fatalf("%q: %v is not a valid API error", query, err)
 		}
 		if err == nil && (c.opts.perPage < 1 || c.opts.perPage > api.MaxPage || c.opts.wait < api.MinWait ||
 			c.opts.wait > api.MaxWait) {

@@ -9,27 +9,27 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// handler answers a route. An error returned before the first byte is sent to the caller.
+// handler serves a route. An error returned before the first byte is written becomes the response.
 type handler func(c *call) error
 
-// handlers are the handlers of some routes by route name.
+// handlers maps route names to their handlers.
 type handlers map[string]handler
 
-// route is a row of the table with its handler.
+// route is an entry of the route table with its handler.
 type route struct {
 	api.Route
 	parameters []string // api.Route.Parameters
 	handler    handler
 }
 
-// routes joins the table with the handlers; each row must have one. A new noun adds its line here and in api.Routes.
+// routes pairs every entry of the route table with its handler. A new resource needs a line here and in api.Routes.
 func routes() ([]route, error) {
 	all := handlers{}
-	for _, some := range []handlers{
+	for _, group := range []handlers{
 		jobHandlers(),
 		versionTagHandlers(),
 		submissionHandlers(),
-		runHandlers(),
+		dispatchHandlers(),
 		stackHandlers(),
 		allocHandlers(),
 		logHandlers(),
@@ -48,7 +48,7 @@ func routes() ([]route, error) {
 		portForwardHandlers(),
 		statsHandlers(),
 		overviewHandlers(),
-		roomHandlers(),
+		capacityHandlers(),
 		topologyHandlers(),
 		uiHandlers(),
 		agentHandlers(),
@@ -71,7 +71,7 @@ func routes() ([]route, error) {
 		oneTimeHandlers(),
 		variableHandlers(),
 	} {
-		maps.Copy(all, some)
+		maps.Copy(all, group)
 	}
 	var out []route
 	for _, r := range api.Routes() {
@@ -90,28 +90,29 @@ func routes() ([]route, error) {
 	return out, nil
 }
 
-// read answers from a snapshot. watch says what a blocking read waits for; nil for routes that do not block.
+// read returns a handler that responds from a snapshot. watch specifies what a blocking query waits for, and is nil for
+// routes that do not block.
 func read[T any](fn func(c *call, snap *state.Snapshot) (T, error), watch func(c *call) watchFor) handler {
-	shared := readCachedList(fn, watch)
-	plain := answer(func(c *call) (T, error) {
+	cached := readCachedList(fn, watch)
+	plain := respond(func(c *call) (T, error) {
 		snap, err := c.snapshot(watch)
 		if err != nil {
-			var none T
-			return none, err
+			var zero T
+			return zero, err
 		}
 		c.index = snap.Index()
 		return fn(c, snap)
 	})
 	return func(c *call) error {
-		if c.rt.List && watch != nil && c.takesZip() && c.seesAll() {
-			return shared(c)
+		if c.rt.List && watch != nil && c.acceptsGzip() && c.canSeeAll() {
+			return cached(c)
 		}
 		return plain(c)
 	}
 }
 
-// answer answers with a value.
-func answer[T any](fn func(c *call) (T, error)) handler {
+// respond returns a handler that sends the result of fn as JSON.
+func respond[T any](fn func(c *call) (T, error)) handler {
 	return func(c *call) error {
 		v, err := fn(c)
 		if err != nil {
@@ -121,48 +122,48 @@ func answer[T any](fn func(c *call) (T, error)) handler {
 	}
 }
 
-// take decodes a user's body and answers with a value.
-func take[Req, T any](fn func(c *call, req *Req) (T, error)) handler {
-	return answer(func(c *call) (T, error) {
+// withBody is like respond, but first decodes a user's request body.
+func withBody[Req, T any](fn func(c *call, req *Req) (T, error)) handler {
+	return respond(func(c *call) (T, error) {
 		req, err := decodeUser[Req](c)
 		if err != nil {
-			var none T
-			return none, err
+			var zero T
+			return zero, err
 		}
 		return fn(c, req)
 	})
 }
 
-// takePeer decodes another agent's body and answers with a value.
-func takePeer[Req, T any](fn func(c *call, req *Req) (T, error)) handler {
-	return answer(func(c *call) (T, error) {
+// withPeerBody is like respond, but first decodes another agent's request body.
+func withPeerBody[Req, T any](fn func(c *call, req *Req) (T, error)) handler {
+	return respond(func(c *call) (T, error) {
 		req := new(Req)
 		if err := c.decodePeer(req); err != nil {
-			var none T
-			return none, err
+			var zero T
+			return zero, err
 		}
 		return fn(c, req)
 	})
 }
 
-// decodePeer decodes another agent's body, and refuses one that speaks for another node.
+// decodePeer decodes another agent's request body and rejects one that claims to come from a different node.
 func (c *call) decodePeer(req any) (err error) {
-	c.s.turns.take(func() { err = decodeLenient(c.body, req) })
+	c.s.codec.do(func() { err = decodeLenient(c.body, req) })
 	if err == nil && c.rt.Peer == api.PeerSelf {
-		return c.speaksFor(senderOf(req))
+		return c.checkSender(senderOf(req))
 	}
 	return err
 }
 
-// turns limits how many bodies and answers of other agents are decoded and encoded at a time: when thousands of nodes
-// poll at once, Raft's heartbeats would otherwise wait behind them for longer than a leader may be silent.
-type turns chan struct{}
+// codecLimiter limits how many peer requests and responses are decoded or encoded concurrently. Without it, thousands
+// of polling nodes could delay Raft's heartbeats beyond the election timeout.
+type codecLimiter chan struct{}
 
-func newTurns() turns { return make(turns, max(2, runtime.GOMAXPROCS(0))) }
+func newCodecLimiter() codecLimiter { return make(codecLimiter, max(2, runtime.GOMAXPROCS(0))) }
 
-// take waits for a turn and does the work, which must not block.
-func (t turns) take(work func()) {
-	t <- struct{}{}
-	defer func() { <-t }()
+// do waits for a free slot and runs work, which must not block.
+func (l codecLimiter) do(work func()) {
+	l <- struct{}{}
+	defer func() { <-l }()
 	work()
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/drover-io/drover/internal/panics"
 )
 
-// A browser cannot set headers on a websocket. With ws_handshake=true it sends its token as the first message instead.
-// The agent that the browser connects to accepts the websocket and reads that message. It then authorizes and forwards
-// the request as if the token had come in a header, so the node of the allocation never receives the token.
+// A browser cannot set headers on a WebSocket, so with ws_handshake=true it sends its token as the first message. The
+// agent that the browser connects to accepts the WebSocket and reads that message. It then authorizes and forwards the
+// request as if the token had come in a header, so the node of the allocation never receives the token.
 
-// Limits of websockets that are not authorized yet.
+// Limits for WebSockets that are not authorized yet.
 const (
 	handshakeTimeout       = 10 * time.Second
 	maxHandshakeBytes      = 4 << 10
@@ -28,13 +28,13 @@ const (
 	maxHandshakesPerClient = 16
 )
 
-// handshakes counts the websockets that are not authorized yet.
+// handshakes counts the WebSockets that are not authorized yet.
 type handshakes struct {
 	all       gate
 	perClient limit.Counter[string]
 }
 
-// enter counts one more, unless that exceeds a limit. leave may be called more than once.
+// enter counts a new handshake unless it would exceed a limit. leave may be called more than once.
 func (h *handshakes) enter(client string) (leave func(), ok bool) {
 	if !h.perClient.Acquire(client, maxHandshakesPerClient) {
 		return nil, false
@@ -49,13 +49,13 @@ func (h *handshakes) enter(client string) (leave func(), ok bool) {
 	}), true
 }
 
-// earlySocket is a websocket that was accepted before its request was authorized.
+// earlySocket is a WebSocket that was accepted before its request was authorized.
 type earlySocket struct {
 	conn       *websocket.Conn
 	authorized func() // stops counting it as a handshake
 }
 
-// handshake accepts the websocket and reads the caller's token, if the request announces one.
+// handshake accepts the WebSocket and reads the caller's token, if the request sets ws_handshake.
 func (c *call) handshake() error {
 	p := parser{values: c.query}
 	if !p.flag("ws_handshake") || c.forwarded() {
@@ -63,7 +63,7 @@ func (c *call) handshake() error {
 	}
 	leave, ok := c.s.handshakes.enter(limit.Client(c.r.RemoteAddr))
 	if !ok {
-		return api.NewError(api.CodeBusy, "try again", "too many websockets are waiting to be authorized")
+		return api.NewError(api.CodeBusy, "try again", "too many WebSocket connections are waiting to be authorized")
 	}
 	// This bypasses c.w, whose status tells dispatch that it is too late to try another agent.
 	conn, err := c.upgrade(c.w.ResponseWriter, maxHandshakeBytes)
@@ -74,7 +74,7 @@ func (c *call) handshake() error {
 	c.early = &earlySocket{conn: conn, authorized: leave}
 	c.query.Del("ws_handshake")
 
-	open, stop := c.untilClosing()
+	open, stop := c.untilShutdown()
 	defer stop()
 	ctx, cancel := context.WithTimeout(open, handshakeTimeout)
 	defer cancel()
@@ -93,7 +93,7 @@ func (c *call) handshake() error {
 	return nil
 }
 
-// printable reports whether a text is printable ASCII, and so can be forwarded in a header.
+// printable reports whether text is printable ASCII and can therefore be forwarded in a header.
 func printable(text string) bool {
 	for _, b := range []byte(text) {
 		if b < ' ' || b > '~' {
@@ -103,7 +103,7 @@ func printable(text string) bool {
 	return true
 }
 
-// useEarly returns the websocket of a request that has been authorized.
+// useEarly returns the WebSocket of a request that has been authorized.
 func (c *call) useEarly(readLimit int64) *websocket.Conn {
 	c.w.code = "101"
 	c.early.authorized()
@@ -113,7 +113,7 @@ func (c *call) useEarly(readLimit int64) *websocket.Conn {
 
 // fail sends an error as the last message.
 func (e *earlySocket) fail(reason *api.Error) {
-	ctx, cancel := context.WithTimeout(context.Background(), lastWords)
+	ctx, cancel := context.WithTimeout(context.Background(), finalMessageTimeout)
 	defer cancel()
 	data, err := json.Marshal(api.ExecOutput{Error: reason})
 	if err != nil || e.conn.Write(ctx, websocket.MessageText, data) != nil {
@@ -131,31 +131,31 @@ func (e *earlySocket) close() {
 	e.authorized()
 }
 
-// hopEarly is the rest of hop for a request whose websocket this agent has accepted.
+// hopEarly completes hop for a request whose WebSocket this agent has already accepted.
 func (c *call) hopEarly(via http.RoundTripper, req *http.Request, t target, sent *atomic.Bool) attempt {
-	there, res, err := websocket.Dial(req.Context(), req.URL.String(),
+	upstream, res, err := websocket.Dial(req.Context(), req.URL.String(),
 		&websocket.DialOptions{HTTPClient: &http.Client{Transport: via}, HTTPHeader: req.Header})
 	if err == nil {
-		there.SetReadLimit(api.MaxExecFrame)
-		c.relay(c.useEarly(api.MaxExecFrame), there)
+		upstream.SetReadLimit(api.MaxExecFrame)
+		c.relay(c.useEarly(api.MaxExecFrame), upstream)
 		return attempt{done: true}
 	}
 	if res == nil {
-		return c.lostHop(req.Context(), t, sent.Load(), err)
+		return c.failedHop(req.Context(), t, sent.Load(), err)
 	}
-	if a, refused := c.refused(res.Header, t); refused {
+	if a, refused := c.rejectedAttempt(res.Header, t); refused {
 		return a
 	}
 	reason := &api.Error{}
 	if res.Body == nil || json.NewDecoder(res.Body).Decode(reason) != nil || reason.Code == "" {
-		reason = api.NewError(api.CodeUnreachable, "", "%s does not open a websocket: %s", t.addr, err)
+		reason = api.NewError(api.CodeUnreachable, "", "cannot open a WebSocket to %s: %s", t.addr, err)
 	}
 	return attempt{err: reason, final: true}
 }
 
-// relay copies messages in both directions until either side closes its websocket or the request ends.
+// relay copies messages in both directions until either side closes its WebSocket or the request is canceled.
 func (c *call) relay(client, agent *websocket.Conn) {
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -166,7 +166,7 @@ func (c *call) relay(client, agent *websocket.Conn) {
 		for {
 			kind, data, err := client.Read(ctx)
 			if err != nil {
-				return // the client has gone, which ends the command
+				return // the client has disconnected, which kills the command
 			}
 			_ = agent.Write(ctx, kind, data) // the command may have exited, with output still on its way
 		}
@@ -177,14 +177,14 @@ func (c *call) relay(client, agent *websocket.Conn) {
 	}
 }
 
-// copyMessages returns when reading fails, or when the receiver is gone or too slow.
+// copyMessages copies messages until a read fails or the receiver disconnects or is too slow.
 func copyMessages(ctx context.Context, to, from *websocket.Conn) error {
 	for {
 		kind, data, err := from.Read(ctx)
 		if err != nil {
 			return err
 		}
-		bounded, cancel := context.WithTimeout(ctx, streamPatience)
+		bounded, cancel := context.WithTimeout(ctx, streamStallTimeout)
 		err = to.Write(bounded, kind, data)
 		cancel()
 		if err != nil {

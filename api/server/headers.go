@@ -8,36 +8,36 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// mark writes the headers that say where an answer comes from.
-func (c *call) mark(h http.Header) {
+// setHeaders sets the metadata headers of a response.
+func (c *call) setHeaders(h http.Header) {
 	h.Set(api.HeaderAgent, c.s.self().NodeID)
 	if c.index > 0 {
-		setTwice(h, api.HeaderIndex, strconv.FormatUint(c.index, 10))
+		setWithNomadAlias(h, api.HeaderIndex, strconv.FormatUint(c.index, 10))
 	}
 	if c.s.b.State != nil && !c.rt.Write {
 		_, _, known := c.s.b.Cluster.Leader()
-		setTwice(h, api.HeaderKnownLeader, strconv.FormatBool(known))
-		setTwice(h, api.HeaderLastContact, strconv.FormatInt(c.s.b.Cluster.LastContact().Milliseconds(), 10))
+		setWithNomadAlias(h, api.HeaderKnownLeader, strconv.FormatBool(known))
+		setWithNomadAlias(h, api.HeaderLastContact, strconv.FormatInt(c.s.b.Cluster.LastContact().Milliseconds(), 10))
 	}
 	if c.nextToken != "" {
-		setTwice(h, api.HeaderNextToken, c.nextToken)
+		setWithNomadAlias(h, api.HeaderNextToken, c.nextToken)
 	}
 	if c.total != "" {
-		setTwice(h, api.HeaderTotal, c.total)
+		setWithNomadAlias(h, api.HeaderTotal, c.total)
 	}
 	if c.requestID != "" {
 		h.Set(api.HeaderRequestID, c.requestID)
 	}
-	c.markToken(h)
+	c.setTokenHeaders(h)
 }
 
-// setTwice sets a header under its name and under the one that existing tools read.
-func setTwice(h http.Header, name, value string) {
+// setWithNomadAlias sets a header under both its Drover name and the X-Nomad- name that existing tools read.
+func setWithNomadAlias(h http.Header, name, value string) {
 	h.Set(name, value)
 	h.Set("X-Nomad-"+strings.TrimPrefix(name, "X-Drover-"), value)
 }
 
-// forwardHeaders are the headers that a request keeps when it is forwarded.
+// forwardHeaders returns the headers of a forwarded request.
 func (c *call) forwardHeaders(t target) http.Header {
 	h := http.Header{}
 	for _, key := range []string{"Content-Type", "Accept", "Accept-Encoding", "If-None-Match", api.HeaderWantDigest,
@@ -62,7 +62,7 @@ func (c *call) forwardHeaders(t target) http.Header {
 			h.Set(key, v)
 		}
 	}
-	if t.final { // access is decided, and a worker must not learn the token
+	if t.final { // the request is already authorized, and a worker must not learn the token
 		h.Del(api.TokenHeader)
 		h.Set(api.HeaderAllowed, "true")
 	}

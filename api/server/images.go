@@ -16,13 +16,13 @@ func imageHandlers() handlers {
 		"image.list":    read(listImages, watchImages),
 		"image.import":  importImage,
 		"image.read":    read(readImage, nil),
-		"image.remove":  answer(removeImage),
-		"image.resolve": take(resolveImages),
+		"image.remove":  respond(removeImage),
+		"image.resolve": withBody(resolveImages),
 	}
 }
 
-// maxQuestions bounds the images of a request.
-const maxQuestions = 200
+// maxResolveImages limits the images in one resolve request.
+const maxResolveImages = 200
 
 func watchImages(*call) watchFor {
 	return watchFor{
@@ -61,7 +61,7 @@ func imageHasPrefix(img *state.Image, prefix string) bool {
 	})
 }
 
-// image finds the image named by the path.
+// image returns the image named in the path.
 func (c *call) image(snap *state.Snapshot) (*state.Image, error) {
 	ref, err := state.ParseImage(c.id())
 	if err != nil {
@@ -70,7 +70,7 @@ func (c *call) image(snap *state.Snapshot) (*state.Image, error) {
 	img := snap.FindImage(ref)
 	if img == nil {
 		return nil, api.NewError(api.CodeNotFound, "list them with `drover image list` or GET /v1/images",
-			"there is no imported image %q", c.id())
+			"imported image %q not found", c.id())
 	}
 	return img, nil
 }
@@ -80,11 +80,11 @@ func readImage(c *call, snap *state.Snapshot) (*api.ImageView, error) {
 	if err != nil {
 		return nil, err
 	}
-	users := slices.DeleteFunc(snap.ImageUsers(img), func(j state.JobKey) bool { return !c.sees(j.Namespace) })
+	users := slices.DeleteFunc(snap.ImageUsers(img), func(j state.JobKey) bool { return !c.canSee(j.Namespace) })
 	return &api.ImageView{Image: snap.DatedImage(img), HolderNodes: ImageHoldersOf(snap, img), Jobs: users}, nil
 }
 
-// ImageHoldersOf are the nodes that have an image.
+// ImageHoldersOf returns the nodes that store an image.
 func ImageHoldersOf(snap *state.Snapshot, img *state.Image) []api.ImageHolder {
 	var out []api.ImageHolder
 	for _, id := range img.Holders {
@@ -109,7 +109,7 @@ func removeImage(c *call) (*api.WriteResponse, error) {
 	if err != nil {
 		return nil, api.NewError(api.CodeInvalid, "use a name such as app:1, or a digest", "%s", err)
 	}
-	return c.written(state.RemoveImage{RequestID: c.requestID, Ref: ref, Force: force, Time: c.s.b.Now()})
+	return c.commit(state.RemoveImage{RequestID: c.requestID, Ref: ref, Force: force, Time: c.s.b.Now()})
 }
 
 // importImage imports an archive as it arrives.
@@ -126,7 +126,7 @@ func importImage(c *call) error {
 		req.Copies = api.DefaultImageCopies
 	}
 	if c.r.ContentLength == 0 {
-		return api.NewError(api.CodeInvalid, "send an archive written by `docker save`", "the body is empty")
+		return api.NewError(api.CodeInvalid, "send an archive written by `docker save`", "the request body is empty")
 	}
 	body := &bodyReader{r: c.in}
 	res, err := c.s.b.Images.Import(c.ctx, req, body)
@@ -141,12 +141,12 @@ func importImage(c *call) error {
 	return c.reply(res)
 }
 
-// drain reads on for a while: a client that is still sending may otherwise miss the answer.
+// drain discards the rest of the body, within limits. A client that is still sending could otherwise miss the response.
 func (c *call) drain() {
-	const bytes, patience = 256 << 20, 10 * time.Second
-	deadline := time.Now().Add(patience)
+	const maxBytes, timeout = 256 << 20, 10 * time.Second
+	deadline := time.Now().Add(timeout)
 	buf := make([]byte, 1<<20)
-	for n := 0; n < bytes && time.Now().Before(deadline); {
+	for n := 0; n < maxBytes && time.Now().Before(deadline); {
 		k, err := c.in.Read(buf)
 		if err != nil {
 			return
@@ -156,25 +156,25 @@ func (c *call) drain() {
 }
 
 func resolveImages(c *call, req *api.ImageResolveRequest) (*api.ImageResolveResponse, error) {
-	if len(req.Images) > maxQuestions {
+	if len(req.Images) > maxResolveImages {
 		return nil, api.NewError(api.CodeTooLarge, "split the request",
-			"%d images, the limit is %d", len(req.Images), maxQuestions)
+			"the request has %d images, the limit is %d", len(req.Images), maxResolveImages)
 	}
 	if c.s.b.ResolveImages == nil {
-		return nil, api.NewError(api.CodeUnavailable, "ask another agent", "this agent cannot resolve images")
+		return nil, api.NewError(api.CodeUnavailable, "use another agent", "this agent cannot resolve images")
 	}
 	return &api.ImageResolveResponse{Images: c.s.b.ResolveImages(c.ctx, req.Images)}, nil
 }
 
-// pin replaces tags of imported images by digests.
-func pin(snap *state.Snapshot, job *state.Job, mode string) ([]api.ImagePin, error) {
+// pinImages replaces the tags of imported images with digests.
+func pinImages(snap *state.Snapshot, job *state.Job, mode string) ([]api.ImagePin, error) {
 	switch mode {
 	case api.PinOff:
 		return nil, nil
 	case "", api.PinAuto, api.PinRequired:
 	default:
 		return nil, api.NewError(api.CodeInvalid, "",
-			"Pin is %q: want %q, %q or %q", mode, api.PinAuto, api.PinRequired, api.PinOff)
+			"invalid Pin %q: expected %q, %q or %q", mode, api.PinAuto, api.PinRequired, api.PinOff)
 	}
 	pins := api.PinImages(job, func(image string, _ *state.Task) (string, bool) {
 		ref, err := state.ParseImage(image)
@@ -189,14 +189,16 @@ func pin(snap *state.Snapshot, job *state.Job, mode string) ([]api.ImagePin, err
 	if mode != api.PinRequired {
 		return pins, nil
 	}
-	var left error
+	var unpinned error
 	api.PinImages(job, func(image string, t *state.Task) (string, bool) {
-		if left == nil {
-			left = api.NewError(api.CodeInvalid, "import it, name it by digest, or keep its tag with --pin=auto",
-				"the digest of image %q of task %q is unknown: it is not imported, and its registry did not answer",
+		if unpinned == nil {
+			unpinned = api.NewError(api.CodeInvalid,
+				"import the image, refer to it by digest, or keep its tag with --pin=auto",
+				"cannot determine the digest of image %q of task %q: it is not imported, and its registry did not "+
+					"respond",
 				image, t.Name)
 		}
 		return "", false
 	})
-	return pins, left
+	return pins, unpinned
 }

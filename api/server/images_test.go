@@ -14,10 +14,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// imagesFake keeps one image, whose only part is testPart.
+// imagesFake stores one image, whose only blob is testBlob.
 type imagesFake struct{ a *agent }
 
-const testPart = "all that the image is"
+const testBlob = "all that the image is"
 
 func testDigest() string { return "sha256:" + strings.Repeat("a", 64) }
 
@@ -56,15 +56,15 @@ func (f imagesFake) Import(
 	return &api.ImageImportResponse{NodeID: f.a.id, Images: []*state.Image{img}, Index: 5}, nil
 }
 
-type partFake struct{ *bytes.Reader }
+type blobFake struct{ *bytes.Reader }
 
-func (partFake) Close() error { return nil }
+func (blobFake) Close() error { return nil }
 
 func (f imagesFake) OpenBlob(_ context.Context, digest string) (ImageBlob, error) {
 	if digest != testDigest() {
-		return nil, api.NewError(api.CodeNotFound, "", "no such part")
+		return nil, api.NewError(api.CodeNotFound, "", "blob not found")
 	}
-	return partFake{bytes.NewReader([]byte(testPart))}, nil
+	return blobFake{bytes.NewReader([]byte(testBlob))}, nil
 }
 
 func (f imagesFake) resolve(_ context.Context, images []api.ImageQuestion) []api.ImageAnswer {
@@ -87,7 +87,7 @@ func (f imagesFake) AnnounceImage(context.Context, *api.ImageAnnounceRequest) (*
 	return &api.WriteResponse{Index: 3}, nil
 }
 
-func TestImportGoesWhereItShould(t *testing.T) {
+func TestImportIsForwarded(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		n := testNode("n1")
 		n.ID = "c1"
@@ -96,7 +96,7 @@ func TestImportGoesWhereItShould(t *testing.T) {
 		h.must(state.RegisterNode{Node: n})
 		for _, c := range []struct{ at, node, want string }{
 			{"s1", "", "s1"}, {"s1", "c1", "c1"}, {"s2", "c1", "c1"}, {"c1", "c1", "c1"}, {"c1", "", "c1"},
-			{"s3", "", "c1"}, // it keeps none itself
+			{"s3", "", "c1"}, // s3 does not store images
 		} {
 			res, err := h.client(c.at).ImportImage(t.Context(),
 				api.ImageImportRequest{NodeID: c.node, Name: "app:1", Source: "a b.tar", Copies: 2},
@@ -113,7 +113,7 @@ func TestImportGoesWhereItShould(t *testing.T) {
 			1)
 		wantCode(t, err, api.CodeUnavailable)
 		bad := append([]byte("bad"), make([]byte, 8<<20)...)
-		for _, at := range []string{"s1", "s3"} { // all of it is taken, so that the answer arrives
+		for _, at := range []string{"s1", "s3"} { // the body is drained, so that the response arrives
 			_, err = h.client(at).ImportImage(t.Context(), api.ImageImportRequest{}, bytes.NewReader(bad),
 				int64(len(bad)))
 			wantCode(t, err, api.CodeInvalid)
@@ -123,16 +123,16 @@ func TestImportGoesWhereItShould(t *testing.T) {
 	})
 }
 
-func TestBlobFromAnyByte(t *testing.T) {
+func TestBlobRangeRequests(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.peerClient("c1", "s1")
-		for _, from := range []int64{0, 4, int64(len(testPart)) - 1} {
+		for _, from := range []int64{0, 4, int64(len(testBlob)) - 1} {
 			body, err := c.ReadImageBlob(t.Context(), testDigest(), from)
 			if err != nil {
 				t.Fatal(err)
 			}
 			data, err := io.ReadAll(body)
-			if err := errors.Join(err, body.Close()); err != nil || string(data) != testPart[from:] {
+			if err := errors.Join(err, body.Close()); err != nil || string(data) != testBlob[from:] {
 				t.Errorf("from %d: %q, %v", from, data, err)
 			}
 		}

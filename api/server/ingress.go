@@ -20,7 +20,7 @@ const (
 	defaultTail, maxTail = 100, 10_000 // lines of access logs
 )
 
-var statusWord = regexp.MustCompile(`^([1-5](\d\d|xx))?$`)
+var statusPattern = regexp.MustCompile(`^([1-5](\d\d|xx))?$`)
 
 func ingressHandlers() handlers {
 	return handlers{
@@ -34,11 +34,11 @@ func ingressHandlers() handlers {
 func listIngress(c *call, snap *state.Snapshot) ([]state.IngressRoute, error) {
 	var rows []*state.IngressRoute
 	keys := map[*state.IngressRoute]string{}
-	all := snap.Routing(snap.Lent(), c.sees).List()
+	all := snap.Routing(snap.Lent(), c.canSee).List()
 	for i := range all {
 		r := &all[i]
-		mine := (c.opts.namespace == "*" || c.opts.namespace == r.Namespace) && c.sees(r.Namespace)
-		if mine && !r.Route.SendsOn() && strings.HasPrefix(r.ServiceName, c.opts.prefix) {
+		visible := (c.opts.namespace == "*" || c.opts.namespace == r.Namespace) && c.canSee(r.Namespace)
+		if visible && !r.Route.SendsOn() && strings.HasPrefix(r.ServiceName, c.opts.prefix) {
 			keys[r] = fmt.Sprintf("%s\x00%s\x00%04d", r.Namespace, r.ServiceName, i)
 			rows = append(rows, r)
 		}
@@ -47,7 +47,8 @@ func listIngress(c *call, snap *state.Snapshot) ([]state.IngressRoute, error) {
 		func(r *state.IngressRoute) state.IngressRoute { return *r })
 }
 
-// listAddresses names a holder once it says that it answers.
+// listAddresses lists the floating IPs. A node is shown as the holder only after it has reported that it serves the
+// address.
 func listAddresses(c *call, snap *state.Snapshot) ([]api.IngressAddress, error) {
 	var out []*api.IngressAddress
 	for id, addr := range snap.Holders() {
@@ -62,9 +63,10 @@ func listAddresses(c *call, snap *state.Snapshot) ([]api.IngressAddress, error) 
 		func(a *api.IngressAddress) api.IngressAddress { return *a })
 }
 
-// testIngress finds the route as the nodes do, in all namespaces. It names only those that the caller sees.
+// testIngress matches a request against the routes of all namespaces, as the reverse proxy does. It reveals only routes
+// that the caller can see.
 func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error) {
-	q, err := asked(c)
+	q, err := parseTestRequest(c)
 	if err != nil {
 		return out, err
 	}
@@ -78,9 +80,9 @@ func testIngress(c *call, snap *state.Snapshot) (out api.IngressTest, err error)
 	return out, nil
 }
 
-// findRoute fills in the route of a request, or why it has none.
+// findRoute sets the route that matches q in out, or the reason why none does.
 func (c *call) findRoute(snap *state.Snapshot, out *api.IngressTest, q *http.Request) {
-	routing := snap.Routing(snap.Lent(), c.sees)
+	routing := snap.Routing(snap.Lent(), c.canSee)
 	host := rule.RequestHost(q.Host)
 	all, owner := routing.List(), routing.Owners().Of(host)
 	slices.SortStableFunc(all, func(a, b state.IngressRoute) int { return a.Route.Compare(&b.Route) })
@@ -90,30 +92,31 @@ func (c *call) findRoute(snap *state.Snapshot, out *api.IngressTest, q *http.Req
 			continue
 		}
 		admitted := owner.Admits(route.Namespace, &route.Route)
-		gets := admitted && (route.Route.Entry == "" || route.Route.Entry == q.URL.Scheme)
-		switch sees := c.sees(route.Namespace); {
-		case gets && sees:
+		routed := admitted && (route.Route.Entry == "" || route.Route.Entry == q.URL.Scheme)
+		switch visible := c.canSee(route.Namespace); {
+		case routed && visible:
 			out.Route = route
 			if out.Why = guardIngress(all, owner, &route.Route, q); out.Why == "" {
-				out.Why = goesTo(snap, out, q)
-				c.narrow(snap, out, q)
+				out.Why = findBackends(snap, out, q)
+				c.selectStickyBackend(snap, out, q)
 			}
 			return
-		case gets:
-			out.Why = "a route of another namespace gets the request"
+		case routed:
+			out.Why = "the request matches a route in another namespace"
 			return
-		case sees && admitted:
-			out.Why = fmt.Sprintf("service %s is reached by %s only", route.ServiceName, route.Route.Entry)
-		case sees:
+		case visible && admitted:
+			out.Why = fmt.Sprintf("service %s accepts only %s requests", route.ServiceName, route.Route.Entry)
+		case visible:
 			out.Why = fmt.Sprintf("the rule of service %s matches, but %s", route.ServiceName, routing.Belongs(host))
 		}
 	}
-	all = slices.DeleteFunc(all, func(r state.IngressRoute) bool { return !c.sees(r.Namespace) })
-	out.Why = cmp.Or(out.Why, noRoute(all, q))
+	all = slices.DeleteFunc(all, func(r state.IngressRoute) bool { return !c.canSee(r.Namespace) })
+	out.Why = cmp.Or(out.Why, describeNoRoute(all, q))
 }
 
 // guardIngress returns why the proxy rejects a request that matches a route, or "". all is sorted by precedence.
-func guardIngress(all []state.IngressRoute, owner state.HostOwner, matched *state.Route, q *http.Request) (why string) {
+func guardIngress(all []state.IngressRoute, owner state.HostOwner, matched *state.Route,
+	q *http.Request) (reason string) {
 	guard, err := inbound.NewGuard(matched)
 	if err != nil {
 		return "a middleware " + err.Error()
@@ -138,35 +141,35 @@ func rejection(err error) string {
 	return "the request is rejected with status 400: " + err.Error()
 }
 
-// narrow leaves the one allocation that this client always meets, if there is one.
-func (c *call) narrow(snap *state.Snapshot, out *api.IngressTest, q *http.Request) {
+// selectStickyBackend reduces the backends to the one that always receives this client's requests, if there is one.
+func (c *call) selectStickyBackend(snap *state.Snapshot, out *api.IngressTest, q *http.Request) {
 	if c.s.b.Meets == nil || len(out.Allocations) < 2 {
 		return
 	}
-	if one := c.s.b.Meets(snap, out.Route, q); one != "" {
+	if allocID := c.s.b.Meets(snap, out.Route, q); allocID != "" {
 		out.Allocations = slices.DeleteFunc(out.Allocations,
-			func(r state.ServiceRegistration) bool { return r.AllocID != one })
+			func(r state.ServiceRegistration) bool { return r.AllocID != allocID })
 	}
 }
 
-// asked is the request that the parameters describe.
-func asked(c *call) (*http.Request, error) {
+// parseTestRequest builds the HTTP request that the query parameters describe.
+func parseTestRequest(c *call) (*http.Request, error) {
 	text := c.query.Get("url")
 	if !strings.Contains(text, "://") {
 		text = "http://" + text
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.Scheme != state.EntryHTTP && u.Scheme != state.EntryHTTPS {
-		return nil, api.NewError(api.CodeInvalid, "", "parameter url=%q: want an address such as "+
-			"https://www.example.com/shop", c.query.Get("url"))
+		return nil, api.NewError(api.CodeInvalid, "",
+			"invalid parameter url=%q: expected a URL such as https://www.example.com/shop", c.query.Get("url"))
 	}
 	q := &http.Request{Method: cmp.Or(strings.ToUpper(c.query.Get("method")), http.MethodGet), URL: u, Host: u.Host,
 		Header: http.Header{}}
 	for _, text := range c.query["header"] {
 		name, value, ok := strings.Cut(text, ":")
 		if name = strings.TrimSpace(name); !ok || name == "" {
-			return nil, api.NewError(api.CodeInvalid, "", "parameter header=%q: want a name and a value, such as "+
-				"%q", text, "Accept: text/html")
+			return nil, api.NewError(api.CodeInvalid, "",
+				"invalid parameter header=%q: expected a name and a value, such as %q", text, "Accept: text/html")
 		}
 		q.Header.Add(name, strings.TrimSpace(value))
 		if strings.EqualFold(name, "Host") {
@@ -176,7 +179,8 @@ func asked(c *call) (*http.Request, error) {
 	if client := c.query.Get("client"); client != "" {
 		ip, err := netip.ParseAddr(client)
 		if err != nil {
-			return nil, api.NewError(api.CodeInvalid, "", "parameter client=%q: want an address such as 192.0.2.7",
+			return nil, api.NewError(api.CodeInvalid, "",
+				"invalid parameter client=%q: expected an IP address such as 192.0.2.7",
 				client)
 		}
 		q.RemoteAddr = netip.AddrPortFrom(ip, 0).String()
@@ -184,19 +188,19 @@ func asked(c *call) (*http.Request, error) {
 	return q, nil
 }
 
-// goesTo fills in who serves by the route that was found, and says why nobody does.
-func goesTo(snap *state.Snapshot, out *api.IngressTest, q *http.Request) (why string) {
+// findBackends sets the backends of the matched route in out. If there are none, it returns the reason.
+func findBackends(snap *state.Snapshot, out *api.IngressTest, q *http.Request) (reason string) {
 	r := out.Route
 	for _, m := range r.Route.Middlewares {
 		if m.Missing != "" {
 			return m.Missing
 		}
 		from, err := netip.ParseAddrPort(q.RemoteAddr)
-		if err == nil && len(m.Allow) > 0 && !holds(m.Allow, from.Addr()) {
-			return "clients from " + from.Addr().String() + " are not let through"
+		if err == nil && len(m.Allow) > 0 && !containsIP(m.Allow, from.Addr()) {
+			return "clients from " + from.Addr().String() + " are not allowed"
 		}
 	}
-	why = "no job has allocations of it"
+	reason = "the service has no allocations"
 	for _, o := range snap.Offers(r.Namespace, r.ServiceName) {
 		reg := snap.Registration(&o)
 		switch {
@@ -204,18 +208,18 @@ func goesTo(snap *state.Snapshot, out *api.IngressTest, q *http.Request) (why st
 		case o.Why == "":
 			out.Allocations = append(out.Allocations, reg)
 		default:
-			why = "no allocation is healthy; of " + o.Name + ": " + o.Why
+			reason = "no allocation is healthy; " + o.Name + ": " + o.Why
 		}
 	}
 	if len(out.Allocations) > 0 {
 		return ""
 	}
-	return why
+	return reason
 }
 
-func holds(networks []string, ip netip.Addr) bool {
+func containsIP(networks []string, ip netip.Addr) bool {
 	return slices.ContainsFunc(networks, func(text string) bool {
-		n, err := netip.ParsePrefix(text) // which state has made of the tags
+		n, err := netip.ParsePrefix(text) // package state built it from the service tags
 		return err == nil && n.Contains(ip.Unmap())
 	})
 }
@@ -228,8 +232,8 @@ func readIngressLogs(c *call) error {
 	if c.query.Has("tail") {
 		req.Tail = int(min(p.uint("tail"), maxTail))
 	}
-	if !statusWord.MatchString(req.Status) {
-		p.fail("status", "a status such as 404, or 5xx")
+	if !statusPattern.MatchString(req.Status) {
+		p.fail("status", "a status such as 404 or 5xx")
 	}
 	if p.err != nil {
 		return p.err
@@ -237,14 +241,14 @@ func readIngressLogs(c *call) error {
 	if c.s.b.Tools == nil {
 		return errNoTools()
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
 	h := c.w.Header()
 	h.Set("Content-Type", api.MediaLines)
 	h.Set("X-Content-Type-Options", "nosniff")
-	c.mark(h)
-	w := flushing{c.w}
-	if _, err := w.Write(nil); err != nil { // sends the headers, so that the reader sees that it follows
+	c.setHeaders(h)
+	w := flushWriter{c.w}
+	if _, err := w.Write(nil); err != nil { // send the headers, so that the client knows that the stream is open
 		return err
 	}
 	if err := c.s.b.Tools.IngressLogs(ctx, req, w); err != nil && ctx.Err() == nil {
@@ -253,8 +257,8 @@ func readIngressLogs(c *call) error {
 	return nil
 }
 
-// noRoute says how near a request came to one.
-func noRoute(all []state.IngressRoute, q *http.Request) string {
+// describeNoRoute explains why no route matches q and names the closest candidates.
+func describeNoRoute(all []state.IngressRoute, q *http.Request) string {
 	var same, hosts []string
 	for i := range all {
 		r, err := rule.Parse(all[i].Route.Rule)
@@ -262,21 +266,22 @@ func noRoute(all []state.IngressRoute, q *http.Request) string {
 			continue
 		}
 		hosts = append(hosts, r.Hosts()...)
-		if asked, err := rule.Host(q.Host); err == nil && slices.Contains(r.Hosts(), asked) {
+		if host, err := rule.Host(q.Host); err == nil && slices.Contains(r.Hosts(), host) {
 			same = append(same, all[i].Route.Rule)
 		}
 	}
 	slices.Sort(hosts)
 	hosts = slices.Compact(hosts)
-	const most = 5
+	const limit = 5
 	switch {
 	case len(same) > 0:
-		return "no route has this path; of this host there is " + same[0]
+		return "no route matches this path; the host has the rule " + same[0]
 	case len(hosts) == 0:
-		return "no route names a host; a job gets requests by an ingress block in its service"
-	case len(hosts) > most:
-		return fmt.Sprintf("no route has this host; there are %s and %d more", strings.Join(hosts[:most], ", "),
-			len(hosts)-most)
+		return "no route has a host; add an ingress block to a service to route requests to it"
+	case len(hosts) > limit:
+		return fmt.Sprintf("no route matches this host; known hosts are %s and %d more", strings.Join(hosts[:limit],
+			", "),
+			len(hosts)-limit)
 	}
-	return "no route has this host; there are " + strings.Join(hosts, ", ")
+	return "no route matches this host; known hosts are " + strings.Join(hosts, ", ")
 }

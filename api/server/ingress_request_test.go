@@ -26,8 +26,8 @@ func TestIngressTestNormalizesLikeTheProxy(t *testing.T) {
 			"": "public", "/a%2Fb": "public", "/admin/../x": "public", "//admin": "admin", "/x/%2e%2e/%61dmin": "admin",
 			"/%2Fadmin": "rejected", "/x%2F..%2Fadmin": "rejected",
 		} {
-			ask := api.IngressQuestion{URL: "http://a.example" + path, Headers: []string{"X-Forwarded-User: ann"}}
-			out, _, err := h.client("s1").TestIngress(t.Context(), ask, api.QueryOptions{})
+			query := api.IngressQuestion{URL: "http://a.example" + path, Headers: []string{"X-Forwarded-User: ann"}}
+			out, _, err := h.client("s1").TestIngress(t.Context(), query, api.QueryOptions{})
 			got := "no route"
 			switch {
 			case strings.Contains(out.Why, "status 400"):

@@ -18,15 +18,15 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// insideFake is the inside of the allocations of a fake agent.
+// insideFake implements Inside for a fake agent.
 type insideFake struct {
 	a *agent
 
-	mu      sync.Mutex
-	signals []string
-	running int   // commands
-	ended   error // why the last one was ended
-	packed  []byte
+	mu        sync.Mutex
+	signals   []string
+	running   int   // number of running commands
+	stopCause error // why the last command was stopped
+	packed    []byte
 }
 
 func (f *insideFake) owns(allocID string) error {
@@ -36,7 +36,7 @@ func (f *insideFake) owns(allocID string) error {
 	return nil
 }
 
-// Exec runs one of a few words.
+// Exec runs one of a few built-in commands.
 func (f *insideFake) Exec(_ context.Context, req api.ExecRequest) (ExecFunc, error) {
 	if err := f.owns(req.AllocID); err != nil {
 		return nil, err
@@ -57,13 +57,13 @@ func (f *insideFake) Exec(_ context.Context, req api.ExecRequest) (ExecFunc, err
 		case "hang":
 			<-ctx.Done()
 			f.mu.Lock()
-			f.ended = context.Cause(ctx)
+			f.stopCause = context.Cause(ctx)
 			f.mu.Unlock()
 			return -1, context.Cause(ctx)
 		case "size":
 			var s api.TTYSize
 			select {
-			case s = <-x.Resize: // it is there when the command starts
+			case s = <-x.Resize: // the size is available when the command starts
 			default:
 			}
 			_, err := fmt.Fprintf(x.Stderr, "%dx%d", s.Width, s.Height)
@@ -85,10 +85,10 @@ func (f *insideFake) count(n int) {
 func (f *insideFake) state() (running int, ended error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.running, f.ended
+	return f.running, f.stopCause
 }
 
-// Signal notes the signal.
+// Signal records the signal.
 func (f *insideFake) Signal(_ context.Context, allocID, task, signal string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -96,41 +96,41 @@ func (f *insideFake) Signal(_ context.Context, allocID, task, signal string) err
 	return nil
 }
 
-// Stats is a figure.
+// Stats returns a fixed value.
 func (f *insideFake) Stats(context.Context, string) (*api.AllocStats, error) {
 	return &api.AllocStats{Tasks: map[string]api.TaskStats{"server": {Timestamp: 1}}, Timestamp: 1}, nil
 }
 
-// History is a point.
+// History returns a single data point.
 func (f *insideFake) History(string, time.Time) (*api.UsageHistory, error) {
 	return &api.UsageHistory{Step: 10, Series: map[string][]api.UsagePoint{"server": {{Time: 1}}}}, nil
 }
 
-// Checks are one check.
+// Checks returns a single check.
 func (f *insideFake) Checks(string) (api.AllocChecks, error) {
 	return api.AllocChecks{"1": {ID: "1", Check: "up", Status: "passing"}}, nil
 }
 
-// MachineStats names the agent.
+// MachineStats returns statistics that identify the agent.
 func (f *insideFake) MachineStats(context.Context) (*api.MachineStats, error) {
 	return &api.MachineStats{NodeID: f.a.id, Allocs: map[string]api.AllocStats{}}, nil
 }
 
-// DialPort connects to what says a word and then repeats what it hears.
+// DialPort connects to a server that sends a greeting and then echoes its input.
 func (f *insideFake) DialPort(_ context.Context, allocID, port string) (net.Conn, error) {
 	if port == "none" {
 		return nil, api.NewError(api.CodeInvalid, "", "no port none")
 	}
-	here, there := net.Pipe()
+	local, remote := net.Pipe()
 	f.a.wg.Go(func() {
-		defer there.Close()
-		_, _ = fmt.Fprintf(there, "%s %s\n", f.a.id, port)
-		_, _ = io.Copy(there, there)
+		defer remote.Close()
+		_, _ = fmt.Fprintf(remote, "%s %s\n", f.a.id, port)
+		_, _ = io.Copy(remote, remote)
 	})
-	return here, nil
+	return local, nil
 }
 
-// Files has one file.
+// Files returns a directory with one file.
 func (f *insideFake) Files(allocID, task string) (Files, error) {
 	if err := f.owns(allocID); err != nil {
 		return nil, err
@@ -178,8 +178,8 @@ func (fileFake) Close() error { return nil }
 
 func (f fileFake) Size() (int64, error) { return f.Reader.Size(), nil }
 
-// handshake are the headers that open a websocket.
-func handshake() http.Header {
+// websocketHeaders returns the headers that open a WebSocket.
+func websocketHeaders() http.Header {
 	return http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-Websocket-Version": {"13"},
 		"Sec-Websocket-Key": {"dGhlIHNhbXBsZSBub25jZQ=="}}
 }
@@ -194,25 +194,25 @@ func matrixExec(t *testing.T, m *matrix, _ *api.Route, addr string) {
 }
 
 func matrixForward(t *testing.T, m *matrix, _ *api.Route, addr string) {
-	here, there := net.Pipe()
+	local, remote := net.Pipe()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
-		if err := m.h.clientAt(addr, api.Config{}).ForwardPort(t.Context(), m.alloc, "http", there); err != nil {
+		if err := m.h.clientAt(addr, api.Config{}).ForwardPort(t.Context(), m.alloc, "http", remote); err != nil {
 			t.Error(err)
 		}
 	})
 	buf := make([]byte, 8)
-	if _, err := io.ReadFull(here, buf); err != nil || string(buf) != "c1 http\n" {
+	if _, err := io.ReadFull(local, buf); err != nil || string(buf) != "c1 http\n" {
 		t.Errorf("%q, %v", buf, err)
 	}
-	if _, err := here.Write([]byte("moo")); err != nil {
+	if _, err := local.Write([]byte("moo")); err != nil {
 		t.Error(err)
 	}
-	if _, err := io.ReadFull(here, buf[:3]); err != nil || string(buf[:3]) != "moo" {
+	if _, err := io.ReadFull(local, buf[:3]); err != nil || string(buf[:3]) != "moo" {
 		t.Errorf("%q, %v", buf[:3], err)
 	}
-	_ = here.Close()
+	_ = local.Close()
 }
 
 // TestExec runs commands through every kind of agent.
@@ -253,8 +253,8 @@ func TestExec(t *testing.T) {
 	}
 }
 
-// TestExecEndsWithItsClient: a command does not outlive the connection of its client, however that ends.
-func TestExecEndsWithItsClient(t *testing.T) {
+// TestExecStopsWithItsClient checks that a command does not outlive its client's connection, however that is closed.
+func TestExecStopsWithItsClient(t *testing.T) {
 	for name, leave := range map[string]func(h *testCluster, cancel context.CancelFunc){
 		"cancelled":          func(_ *testCluster, cancel context.CancelFunc) { cancel() },
 		"agent stops":        func(h *testCluster, _ context.CancelFunc) { h.agents["c1"].server.Close() },
@@ -274,46 +274,47 @@ func TestExecEndsWithItsClient(t *testing.T) {
 						t.Error("no error")
 					}
 				})
-				h.pass(time.Minute) // heartbeats keep it
+				h.advance(time.Minute) // heartbeats keep the session alive
 				inside := h.agents["c1"].inside
 				if n, ended := inside.state(); n != 1 {
-					t.Fatalf("%d commands run, want 1; the last was ended by %v", n, ended)
+					t.Fatalf("%d commands running, want 1; the last was stopped by %v", n, ended)
 				}
 				leave(h, cancel)
 				wg.Wait()
-				h.pass(3 * time.Minute)
+				h.advance(3 * time.Minute)
 				if n, ended := inside.state(); n != 0 || ended == nil {
-					t.Errorf("%d commands run, ended by %v", n, ended)
+					t.Errorf("%d commands running, last stopped by %v", n, ended)
 				}
 			})
 		})
 	}
 }
 
-// TestExecWithoutHeartbeat: a client that never answers is given up.
+// TestExecWithoutHeartbeat checks that a client that never sends a message is disconnected.
 func TestExecWithoutHeartbeat(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		alloc := h.place("web", "c1").ID
-		res, conn := h.upgrade("s1:4646", "/v1/client/allocation/"+alloc+"/exec?command=%5B%22hang%22%5D", handshake())
+		res, conn := h.upgrade("s1:4646", "/v1/client/allocation/"+alloc+"/exec?command=%5B%22hang%22%5D",
+			websocketHeaders())
 		if res.StatusCode != http.StatusSwitchingProtocols {
 			t.Fatal(res.Status)
 		}
 		var wg sync.WaitGroup
 		wg.Go(func() { _, _ = io.Copy(io.Discard, conn) })
-		h.pass(beatPatience - beatEvery)
+		h.advance(heartbeatTimeout - heartbeatInterval)
 		if n, _ := h.agents["c1"].inside.state(); n != 1 {
-			t.Fatalf("%d commands run, want 1", n)
+			t.Fatalf("%d commands running, want 1", n)
 		}
-		h.pass(3 * beatEvery)
+		h.advance(3 * heartbeatInterval)
 		if n, ended := h.agents["c1"].inside.state(); n != 0 || !errors.Is(ended, errClientGone) {
-			t.Errorf("%d commands run, ended by %v", n, ended)
+			t.Errorf("%d commands running, last stopped by %v", n, ended)
 		}
 		wg.Wait()
 	})
 }
 
-// TestWebsocketRefuses what is none, and pages of other origins.
-func TestWebsocketRefuses(t *testing.T) {
+// TestWebSocketRejectsBadRequests checks that invalid upgrades and cross-origin requests are rejected.
+func TestWebSocketRejectsBadRequests(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		path := "/v1/client/allocation/" + h.place("web", "c1").ID + "/exec?command=%5B%22whoami%22%5D"
 		for name, c := range map[string]struct {
@@ -325,14 +326,14 @@ func TestWebsocketRefuses(t *testing.T) {
 			"other origin": {func(h http.Header) { h.Set("Origin", "http://evil.example") }, api.CodeForbidden},
 			"no origin":    {func(h http.Header) { h.Set("Origin", "null") }, api.CodeForbidden},
 		} {
-			header := handshake()
+			header := websocketHeaders()
 			c.change(header)
 			res, data := h.raw("s2:4646", http.MethodGet, path, header, nil)
 			if e := errorIn(t, res, data); e.Code != c.code {
 				t.Errorf("%s: %+v, want %s", name, e, c.code)
 			}
 		}
-		header := handshake()
+		header := websocketHeaders()
 		header.Set("Origin", "http://s2:4646")
 		res, conn := h.upgrade("s2:4646", path, header)
 		if res.StatusCode != http.StatusSwitchingProtocols {
@@ -342,7 +343,7 @@ func TestWebsocketRefuses(t *testing.T) {
 	})
 }
 
-// TestExecFrames: the messages are those of the field's clients.
+// TestExecFrames checks that the messages have the format that Nomad clients use.
 func TestExecFrames(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		alloc := h.place("web", "c1").ID
@@ -372,12 +373,12 @@ func TestExecFrames(t *testing.T) {
 		}
 		_, _, err = conn.Read(t.Context())
 		if websocket.CloseStatus(err) != websocket.StatusNormalClosure {
-			t.Errorf("the end: %v", err)
+			t.Errorf("close: %v", err)
 		}
 	})
 }
 
-// FuzzExecInput: whatever a client sends is an input or an error.
+// FuzzExecInput checks that any client message decodes to a valid input or an error.
 func FuzzExecInput(f *testing.F) {
 	for _, s := range []string{`{}`, `{"stdin":{"data":"bW9v","close":true}}`,
 		`{"tty_size":{"height":24,"width":80}}`, `{"tty_size":{"height":-1}}`, `[`, `{"stdin":null}`} {

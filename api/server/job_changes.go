@@ -12,18 +12,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// changeTries is how often a change of a stored job is tried again after a concurrent one.
-const changeTries = 4
+// maxUpdateAttempts limits how often an update of a stored job is attempted when it conflicts with concurrent updates.
+const maxUpdateAttempts = 4
 
-// change registers what edit makes of the stored job. The command carries the index of the job that was read, so that
-// a concurrent change is never undone. scales says that only counts change.
-func (c *call) change(
+// updateJob applies edit to the stored job and registers the result. The command carries the index of the job that was
+// read, so a concurrent update is never overwritten. scales specifies that only counts change.
+func (c *call) updateJob(
 	scales bool, edit func(snap *state.Snapshot, old *state.Job) (*state.Job, error),
 ) (*api.JobRegisterResponse, error) {
 	for try := 1; ; try++ {
 		snap := c.s.b.State.Snapshot()
-		if first, again := snap.Registered(c.requestID); again {
-			return c.registered(first), nil
+		if first, duplicate := snap.Registered(c.requestID); duplicate {
+			return c.registerResponse(first), nil
 		}
 		old, err := c.job(snap)
 		if err != nil {
@@ -31,7 +31,7 @@ func (c *call) change(
 		}
 		job, err := edit(snap, old)
 		if err == nil {
-			err = c.permitMounts(job)
+			err = c.checkMounts(job)
 		}
 		if err != nil {
 			return nil, err
@@ -43,17 +43,17 @@ func (c *call) change(
 			RequestID: c.requestID, Job: job, EnforceIndex: true, JobModifyIndex: old.JobModifyIndex, Time: c.s.b.Now(),
 			Scales: scales, Submission: snap.Submission(job.Namespace, job.ID, job.Version),
 		})
-		if errors.Is(err, state.ErrIndexMismatch) && try < changeTries {
+		if errors.Is(err, state.ErrIndexMismatch) && try < maxUpdateAttempts {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		return c.registered(res), nil
+		return c.registerResponse(res), nil
 	}
 }
 
-func (c *call) registered(res state.RegisterJobResult) *api.JobRegisterResponse {
+func (c *call) registerResponse(res state.RegisterJobResult) *api.JobRegisterResponse {
 	out := &api.JobRegisterResponse{
 		Namespace: res.Namespace, ID: res.JobID, Version: res.Version, JobModifyIndex: res.JobModifyIndex,
 		Changed: res.Changed,
@@ -72,8 +72,8 @@ func (c *call) registered(res state.RegisterJobResult) *api.JobRegisterResponse 
 	return out
 }
 
-// register stores a job. With PreserveCounts the stored counts stay, with PreserveResources the resources, even when
-// they change concurrently.
+// register stores a job. PreserveCounts and PreserveResources keep the stored counts and resources, even if they change
+// concurrently.
 func (c *call) register(job *state.Job, req *registerEnvelope) (state.RegisterJobResult, error) {
 	for try := 1; ; try++ {
 		cmd := state.RegisterJob{
@@ -82,12 +82,12 @@ func (c *call) register(job *state.Job, req *registerEnvelope) (state.RegisterJo
 		}
 		if req.PreserveCounts || req.PreserveResources {
 			snap := c.s.b.State.Snapshot()
-			if first, again := snap.Registered(c.requestID); again {
+			if first, duplicate := snap.Registered(c.requestID); duplicate {
 				return first, nil
 			}
 			old := snap.Job(job.Namespace, job.ID)
 			if old != nil {
-				keep(old, job, req)
+				preserveSettings(old, job, req)
 			}
 			if !req.EnforceIndex {
 				cmd.EnforceIndex, cmd.JobModifyIndex = true, 0
@@ -97,15 +97,15 @@ func (c *call) register(job *state.Job, req *registerEnvelope) (state.RegisterJo
 			}
 		}
 		res, err := propose[state.RegisterJobResult](c, cmd)
-		if err != nil && errors.Is(err, state.ErrIndexMismatch) && !req.EnforceIndex && try < changeTries {
+		if err != nil && errors.Is(err, state.ErrIndexMismatch) && !req.EnforceIndex && try < maxUpdateAttempts {
 			continue
 		}
 		return res, err
 	}
 }
 
-// copyOf is the specification of a stored job, to register it again.
-func copyOf(old *state.Job) *state.Job {
+// specOf returns a copy of a stored job without the fields that the cluster sets, so that it can be registered again.
+func specOf(old *state.Job) *state.Job {
 	j := *old
 	j.Stop = false
 	j.Purge = false
@@ -123,20 +123,21 @@ func copyOf(old *state.Job) *state.Job {
 func scaleJob(c *call, req *api.ScaleRequest) (*api.JobRegisterResponse, error) {
 	if req.Count == nil {
 		return nil, api.NewError(api.CodeInvalid, `send {"Count": 3, "Target": {"Group": "name"}}`,
-			"the body has no Count")
+			"Count is required")
 	}
 	for key, name := range req.Target {
 		switch {
 		case key == "Job" && name != c.id():
-			return nil, api.NewError(api.CodeInvalid, "", "the path names job %q, Target.Job %q", c.id(), name)
+			return nil, api.NewError(api.CodeInvalid, "", "job %q in the path does not match Target.Job %q", c.id(),
+				name)
 		case key != "Job" && key != "Group":
-			return nil, api.NewError(api.CodeInvalid, "name the task group in Target.Group",
+			return nil, api.NewError(api.CodeInvalid, "specify the task group in Target.Group",
 				"Target has no field %q", key)
 		}
 	}
-	return c.change(true, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) {
+	return c.updateJob(true, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) {
 		if want := req.JobModifyIndex; want != 0 && want != old.JobModifyIndex {
-			return nil, api.NewError(api.CodeConflict, "read it again and retry with the new index",
+			return nil, api.NewError(api.CodeConflict, "read the job again and retry with the new index",
 				"job %s is at index %d, not %d", old.ID, old.JobModifyIndex, want)
 		}
 		if old.Stop {
@@ -144,24 +145,24 @@ func scaleJob(c *call, req *api.ScaleRequest) (*api.JobRegisterResponse, error) 
 				"job %s is stopped", old.ID)
 		}
 		if state.OnEveryNode(old.Type) {
-			return nil, api.NewError(api.CodeInvalid, "constrain it to the nodes that are to run it, or stop it: "+
-				"`drover job stop "+old.ID+"`",
-				"job %s is a %s job, which runs on every node that suits it: it has no count", old.ID, old.Type)
+			return nil, api.NewError(api.CodeInvalid,
+				"use constraints to select its nodes, or stop it: `drover job stop "+old.ID+"`",
+				"job %s is a %s job, which runs on every eligible node and has no count", old.ID, old.Type)
 		}
 		i, err := groupOf(old, req.Target["Group"])
 		if err != nil {
 			return nil, err
 		}
-		j := copyOf(old)
+		j := specOf(old)
 		j.TaskGroups = slices.Clone(old.TaskGroups)
 		j.TaskGroups[i].Count = *req.Count
-		was := &old.TaskGroups[i]
-		j.Reason = fmt.Sprintf("group %q scaled from %d to %d", was.Name, was.Count, *req.Count)
+		oldGroup := &old.TaskGroups[i]
+		j.Reason = fmt.Sprintf("group %q scaled from %d to %d", oldGroup.Name, oldGroup.Count, *req.Count)
 		return j, nil
 	})
 }
 
-// groupOf is the index of a task group of a job, or of its only one when name is "".
+// groupOf returns the index of the named task group, or of the job's only group if name is "".
 func groupOf(j *state.Job, name string) (int, error) {
 	var names []string
 	for i, g := range j.TaskGroups {
@@ -171,7 +172,7 @@ func groupOf(j *state.Job, name string) (int, error) {
 		names = append(names, g.Name)
 	}
 	if name == "" {
-		return 0, api.NewError(api.CodeInvalid, "name one of them",
+		return 0, api.NewError(api.CodeInvalid, "specify one of them",
 			"job %s has %d task groups: %s", j.ID, len(names), strings.Join(names, ", "))
 	}
 	return 0, api.NewError(api.CodeInvalid, fields.DidYouMean(nearest.Name(name, names)),
@@ -186,7 +187,7 @@ func startJob(c *call) (*api.JobRegisterResponse, error) {
 	}
 	snap := c.s.b.State.Snapshot()
 	if old := snap.Job(c.opts.namespace, c.id()); force && old != nil && snap.JobFinished(old) != 0 {
-		if err := c.permitMounts(old); err != nil {
+		if err := c.checkMounts(old); err != nil {
 			return nil, err
 		}
 		res, err := propose[state.RegisterJobResult](c, state.RunAgain{
@@ -196,54 +197,55 @@ func startJob(c *call) (*api.JobRegisterResponse, error) {
 		if err != nil {
 			return nil, err
 		}
-		return c.registered(res), nil
+		return c.registerResponse(res), nil
 	}
-	return c.change(false, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) { return copyOf(old), nil })
+	return c.updateJob(false, func(_ *state.Snapshot, old *state.Job) (*state.Job, error) { return specOf(old), nil })
 }
 
 func revertJob(c *call, req *api.RevertRequest) (*api.JobRegisterResponse, error) {
 	if req.JobID != "" && req.JobID != c.id() {
-		return nil, api.NewError(api.CodeInvalid, "", "the path names job %q, the body %q", c.id(), req.JobID)
+		return nil, api.NewError(api.CodeInvalid, "", "job %q in the path does not match %q in the request body",
+			c.id(), req.JobID)
 	}
-	return c.change(false, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
+	return c.updateJob(false, func(snap *state.Snapshot, old *state.Job) (*state.Job, error) {
 		if prior := req.EnforcePriorVersion; prior != nil && *prior != old.Version {
 			return nil, api.NewError(api.CodeConflict, "see `drover job history "+old.ID+"`",
 				"job %s is at version %d, not %d", old.ID, old.Version, *prior)
 		}
 		if req.JobVersion == old.Version {
-			return nil, api.NewError(api.CodeConflict, "choose an older one: see `drover job history "+old.ID+"`",
-				"version %d of job %s is the current one", old.Version, old.ID)
+			return nil, api.NewError(api.CodeConflict, "choose an older version: see `drover job history "+old.ID+"`",
+				"version %d is already the current version of job %s", old.Version, old.ID)
 		}
-		then := snap.JobVersion(old.Namespace, old.ID, req.JobVersion)
-		if then == nil {
-			return nil, api.NewError(api.CodeNotFound, "list the stored ones with `drover job history "+old.ID+"`",
-				"version %d of job %s is not stored", req.JobVersion, old.ID)
+		version := snap.JobVersion(old.Namespace, old.ID, req.JobVersion)
+		if version == nil {
+			return nil, api.NewError(api.CodeNotFound, "list the stored versions with `drover job history "+old.ID+"`",
+				"version %d of job %s not found", req.JobVersion, old.ID)
 		}
-		j := copyOf(then)
-		j.Reason = fmt.Sprintf("reverted to version %d", then.Version)
+		j := specOf(version)
+		j.Reason = fmt.Sprintf("reverted to version %d", version.Version)
 		return j, nil
 	})
 }
 
-// keep takes over what the stored job has and the request preserves.
-func keep(old, job *state.Job, req *registerEnvelope) {
+// preserveSettings copies the counts and resources that req preserves from old to job.
+func preserveSettings(old, job *state.Job, req *registerEnvelope) {
 	for i := range job.TaskGroups {
 		g := &job.TaskGroups[i]
-		was := old.Group(g.Name)
-		if was == nil {
+		oldGroup := old.Group(g.Name)
+		if oldGroup == nil {
 			continue
 		}
 		if req.PreserveCounts {
-			g.Count = was.Count
+			g.Count = oldGroup.Count
 		}
 		if !req.PreserveResources {
 			continue
 		}
 		for k := range g.Tasks {
 			t := &g.Tasks[k]
-			if j := slices.IndexFunc(was.Tasks, func(o state.Task) bool { return o.Name == t.Name }); j >= 0 {
+			if j := slices.IndexFunc(oldGroup.Tasks, func(o state.Task) bool { return o.Name == t.Name }); j >= 0 {
 				devices := t.Resources.Devices
-				t.Resources = was.Tasks[j].Resources
+				t.Resources = oldGroup.Tasks[j].Resources
 				t.Resources.Devices = devices
 			}
 		}

@@ -12,28 +12,29 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func runHandlers() handlers {
+func dispatchHandlers() handlers {
 	return handlers{
-		"job.dispatch":       take(dispatchJob),
-		"job.periodic.force": answer(forceJob),
+		"job.dispatch":       withBody(dispatchJob),
+		"job.periodic.force": respond(forceJob),
 	}
 }
 
 func dispatchJob(c *call, req *api.DispatchRequest) (*api.DispatchResponse, error) {
 	if req.JobID != "" && req.JobID != c.id() {
-		return nil, api.NewError(api.CodeInvalid, "", "the path names job %q, the body %q", c.id(), req.JobID)
+		return nil, api.NewError(api.CodeInvalid, "", "job %q in the path does not match %q in the request body",
+			c.id(), req.JobID)
 	}
 	job, err := c.job(c.s.b.State.Snapshot())
 	if err != nil {
 		return nil, err
 	}
 	if job.Periodic != nil {
-		return nil, api.NewError(api.CodeConflict, "start a run of it with `drover job periodic force "+job.ID+"`",
-			"job %s is not parameterized but periodic", job.ID)
+		return nil, api.NewError(api.CodeConflict, "start a run with `drover job periodic force "+job.ID+"`",
+			"job %s is periodic, not parameterized", job.ID)
 	}
 	token := cmp.Or(req.IdempotencyToken, c.query.Get("idempotency_token"))
 	if token != "" {
-		c.requestID = "" // a token is a name within its job
+		c.requestID = "" // an idempotency token is unique only within its job
 	}
 	return c.dispatch(state.DispatchJob{
 		RunID:    state.DispatchID(job.ID, req.IDPrefixTemplate, time.Now().Unix(), uuid.NewString()[:8]),
@@ -52,7 +53,7 @@ func forceJob(c *call) (*api.DispatchResponse, error) {
 		return nil, api.NewError(api.CodeConflict, "", "job %s is not periodic", job.ID)
 	}
 	id := state.PeriodicID(job.ID, time.Now().Unix())
-	for c.s.b.State.Snapshot().Job(job.Namespace, id) != nil { // its name is free in the next second
+	for c.s.b.State.Snapshot().Job(job.Namespace, id) != nil { // the ID contains the time in seconds
 		if err := pause.For(c.ctx, time.Second); err != nil {
 			return nil, err
 		}
@@ -63,8 +64,9 @@ func forceJob(c *call) (*api.DispatchResponse, error) {
 
 // dispatch proposes a run of the job in the path.
 func (c *call) dispatch(cmd state.DispatchJob) (*api.DispatchResponse, error) {
-	cmd.RequestID, cmd.Namespace, cmd.JobID, cmd.Time = c.requestID, c.opts.namespace, c.id(), c.s.b.Now()
-	if err := c.permitMounts(c.s.b.State.Snapshot().Job(cmd.Namespace, cmd.JobID)); err != nil {
+	cmd.RequestID, cmd.Time = c.requestID, c.s.b.Now()
+	cmd.Namespace, cmd.JobID = c.opts.namespace, c.id()
+	if err := c.checkMounts(c.s.b.State.Snapshot().Job(cmd.Namespace, cmd.JobID)); err != nil {
 		return nil, err
 	}
 	res, err := propose[state.RegisterJobResult](c, cmd)
@@ -77,10 +79,10 @@ func (c *call) dispatch(cmd state.DispatchJob) (*api.DispatchResponse, error) {
 	}, nil
 }
 
-// shownRuns is how many of the next runs are named.
+// shownRuns is the number of upcoming runs in a response.
 const shownRuns = 3
 
-// nextRuns are the next times at which a job starts runs.
+// nextRuns returns the next launch times of a periodic job.
 func nextRuns(j *state.Job) (out []int64) {
 	for _, at := range j.Next(time.Now(), shownRuns) {
 		out = append(out, at.UnixNano())
@@ -88,7 +90,7 @@ func nextRuns(j *state.Job) (out []int64) {
 	return out
 }
 
-// countRuns counts the runs of a job that starts some.
+// countRuns counts the child jobs of a periodic or parameterized job by status. It returns nil for other jobs.
 func countRuns(snap *state.Snapshot, j *state.Job) *api.RunCounts {
 	if !j.StartsRuns() {
 		return nil

@@ -8,17 +8,19 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func (nouns) Runs() map[string]fixture {
+func (fixtureSets) Runs() map[string]fixture {
 	return map[string]fixture{
-		"job.dispatch": {id: func(m *matrix) string { return m.h.startsRuns("convert") }, unknown: api.CodeNotFound,
+		"job.dispatch": {id: func(m *matrix) string {
+			return m.h.registerParentJobs("convert")
+		}, unknown: api.CodeNotFound,
 			body: func(*matrix) any { return api.DispatchRequest{Payload: []byte("x")} }},
-		"job.periodic.force": {id: func(m *matrix) string { return m.h.startsRuns("backup") },
+		"job.periodic.force": {id: func(m *matrix) string { return m.h.registerParentJobs("backup") },
 			unknown: api.CodeNotFound},
 	}
 }
 
-// startsRuns has the parameterized job convert and the periodic one backup, of which the tests take one.
-func (h *testCluster) startsRuns(id string) string {
+// registerParentJobs registers the parameterized job convert and the periodic job backup, and returns id.
+func (h *testCluster) registerParentJobs(id string) string {
 	h.t.Helper()
 	if h.agents["s1"].store.Snapshot().Job("default", id) != nil {
 		return id
@@ -35,13 +37,13 @@ func (h *testCluster) startsRuns(id string) string {
 	return id
 }
 
-// TestRunRoutes: a run is a job that names its parent; the parent's answers say what it starts.
-func TestRunRoutes(t *testing.T) {
+// TestDispatchRoutes checks that a run is a job with a parent ID, and that the parent's responses describe its runs.
+func TestDispatchRoutes(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		c := h.client("s2")
-		convert := h.startsRuns("convert")
-		backup := h.startsRuns("backup")
+		convert := h.registerParentJobs("convert")
+		backup := h.registerParentJobs("backup")
 		first, err := c.DispatchJob(t.Context(), convert, &api.DispatchRequest{
 			Payload: []byte("pixels"), Meta: map[string]string{"format": "png"}, IDPrefixTemplate: "nightly",
 			IdempotencyToken: "picture 7", Priority: 70,
@@ -89,7 +91,7 @@ func TestRunRoutes(t *testing.T) {
 					api.WriteOptions{})
 				return err
 			},
-			"not parameterized but periodic": func() error {
+			"periodic, not parameterized": func() error {
 				_, err := c.DispatchJob(t.Context(), backup, &api.DispatchRequest{}, api.WriteOptions{})
 				return err
 			},

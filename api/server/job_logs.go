@@ -15,89 +15,89 @@ import (
 )
 
 const (
-	// maxLogged bounds the allocations whose logs are read together at the beginning.
-	maxLogged = 200
-	// maxNews bounds the lines that wait for their reader.
-	maxNews = 256
-	// nodePatience is how long a node may be silent. It sends heartbeats.
-	nodePatience = 3 * beatEvery
-	// askAgain is how long after a node did not answer it is asked again.
-	askAgain = 5 * time.Second
+	// maxLogAllocs limits the allocations whose logs are opened together.
+	maxLogAllocs = 200
+	// maxPendingLogEvents limits the lines that are buffered for the client.
+	maxPendingLogEvents = 256
+	// nodeLogTimeout is how long a node may go without sending a line or a heartbeat.
+	nodeLogTimeout = 3 * heartbeatInterval
+	// logRetryInterval is how often an unreachable node is retried.
+	logRetryInterval = 5 * time.Second
 )
 
-// jobLogs merges what the nodes send of a job's allocations: what there is by time, then what comes as it comes. A node
-// that cannot be reached only ends its part.
+// jobLogs merges the logs of a job's allocations from all nodes. It sends the existing lines in time order, then new
+// lines as they arrive. An unreachable node interrupts only its own part of the logs.
 type jobLogs struct {
 	req   *api.JobLogsRequest
 	state State
-	nodes *api.Client // of any agent's peer listener
-	out   *logLines
+	nodes *api.Client // client for the peer listener of any agent
+	out   *logWriter
 
-	known  map[string]logName // allocations that are read, were, or are not asked for
-	seen   map[stream]int64   // offsets up to which lines were sent
-	silent map[string]bool    // nodes of which the reader knows that they do not answer
-	again  []*nodeLogs        // that ended too early
-	parts  int                // that are read
-	tick   *time.Ticker       // when to try these again, and to send a heartbeat
-	news   chan logNews
-	wg     sync.WaitGroup
+	known       map[string]logName // allocations that have been opened or skipped
+	offsets     map[stream]int64   // offsets up to which lines have been sent
+	unreachable map[string]bool    // nodes that have been reported to the client as unreachable
+	failed      []*nodeLogs        // parts to retry
+	parts       int                // number of parts being read
+	tick        *time.Ticker       // triggers retries and heartbeats
+	events      chan logEvent
+	wg          sync.WaitGroup
 }
 
-// logName is what an allocation's lines are called by.
+// logName is the label of an allocation's lines.
 type logName struct {
-	alloc   string
-	several bool // tasks: their names stand behind it
+	alloc     string
+	multiTask bool // the allocation has several tasks, so the task name is appended
 }
 
-// stream is one of the two streams of a task.
+// stream identifies the stdout or stderr of a task.
 type stream struct{ alloc, task, kind string }
 
-// nodeLogs are the logs of some allocations on one node.
+// nodeLogs is the part of a job's logs that comes from one node.
 type nodeLogs struct {
-	node   *state.Node
-	allocs []string
-	whole  bool             // they began while others were followed: all that they write is wanted
-	since  int64            // time of the newest line that was sent
-	past   chan api.LogLine // what there was at the beginning; closed behind it
+	node      *state.Node
+	allocs    []string
+	fromStart bool             // the allocations started while following, so their logs are read from the start
+	since     int64            // time of the newest line sent
+	backlog   chan api.LogLine // the lines that existed at the start; closed after the last
 }
 
-// logNews is a line as it comes, or the end of a part.
-type logNews struct {
-	part  *nodeLogs
-	line  api.LogLine
-	old   bool // it was there when the part began; perhaps it was sent before
-	ended bool
-	err   error
+// logEvent is a line from a node, or the end of that node's part.
+type logEvent struct {
+	part    *nodeLogs
+	line    api.LogLine
+	backlog bool // the line existed when the part was opened and may already have been sent
+	done    bool
+	err     error
 }
 
 func (j *jobLogs) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer j.wg.Wait()
 	defer cancel()
-	j.tick = time.NewTicker(askAgain)
+	j.tick = time.NewTicker(logRetryInterval)
 	defer j.tick.Stop()
-	err := j.sendPast(ctx, j.open(ctx, true))
+	err := j.sendBacklog(ctx, j.open(ctx, true))
 	if err == nil && j.req.Follow {
 		err = j.out.add(api.LogLine{})
 	}
 	if err == nil {
-		err = j.out.send()
+		err = j.out.flush()
 	}
 	for err == nil && j.parts > 0 && !j.req.Follow {
-		err = j.take(<-j.news) // how the parts ended
+		err = j.handle(<-j.events) // collect the results of the parts
 	}
-	for err == nil && j.req.Follow && ctx.Err() == nil && !j.over() {
+	for err == nil && j.req.Follow && ctx.Err() == nil && !j.finished() {
 		err = j.follow(ctx)
 	}
 	if err == nil {
-		err = j.out.send()
+		err = j.out.flush()
 	}
 	return err
 }
 
-// over reports whether nothing more will be written.
-func (j *jobLogs) over() bool {
-	if j.parts > 0 || len(j.again) > 0 {
+// finished reports whether no more lines can arrive.
+func (j *jobLogs) finished() bool {
+	if j.parts > 0 || len(j.failed) > 0 {
 		return false
 	}
 	snap := j.state.Snapshot()
@@ -110,18 +110,19 @@ func (j *jobLogs) over() bool {
 	return job == nil || len(j.req.Allocs) > 0 || snap.JobStatus(job) == state.JobStatusDead
 }
 
-// open begins to read the logs of allocations that are not read yet, node by node.
+// open starts reading the logs of new allocations, with one part per node.
 func (j *jobLogs) open(ctx context.Context, first bool) (parts []*nodeLogs) {
 	snap := j.state.Snapshot()
 	byNode := map[string]*nodeLogs{}
 	for _, a := range j.choose(snap, first) {
 		p := byNode[a.NodeID]
 		if p == nil {
-			p = &nodeLogs{node: snap.Node(a.NodeID), whole: !first, past: make(chan api.LogLine)}
+			p = &nodeLogs{node: snap.Node(a.NodeID), fromStart: !first, backlog: make(chan api.LogLine)}
 			if p.node == nil {
 				p.node = &state.Node{ID: a.NodeID, Name: a.NodeName, Status: state.NodeStatusDown}
 			}
-			byNode[a.NodeID], parts = p, append(parts, p)
+			byNode[a.NodeID] = p
+			parts = append(parts, p)
 		}
 		p.allocs = append(p.allocs, a.ID)
 	}
@@ -131,7 +132,8 @@ func (j *jobLogs) open(ctx context.Context, first bool) (parts []*nodeLogs) {
 	return parts
 }
 
-// choose selects allocations that are not known yet. All new ones are included, however short they live.
+// choose selects the allocations that have not been seen yet. While following, it includes every new allocation,
+// however short-lived.
 func (j *jobLogs) choose(snap *state.Snapshot, first bool) (chosen []*state.Alloc) {
 	for a := range snap.AllocsByJob(j.req.Namespace, j.req.JobID) {
 		if _, known := j.known[a.ID]; known || a.TaskStates.Len() == 0 {
@@ -151,42 +153,43 @@ func (j *jobLogs) choose(snap *state.Snapshot, first bool) (chosen []*state.Allo
 	slices.SortFunc(chosen, func(a, b *state.Alloc) int {
 		return cmp.Or(cmp.Compare(a.TaskGroup, b.TaskGroup), cmp.Compare(a.Index, b.Index), cmp.Compare(a.ID, b.ID))
 	})
-	if len(chosen) > maxLogged {
-		_ = j.out.add(api.LogLine{Note: fmt.Sprintf("only %d of %d allocations are read: name a group or some of them",
-			maxLogged, len(chosen))}) // a reader that has gone is noticed soon
-		chosen = chosen[:maxLogged]
+	if len(chosen) > maxLogAllocs {
+		_ = j.out.add(api.LogLine{Note: fmt.Sprintf("showing only %d of %d allocations: select a group or specific "+
+			"allocations",
+			maxLogAllocs, len(chosen))}) // a later write detects a disconnected client
+		chosen = chosen[:maxLogAllocs]
 	}
 	return chosen
 }
 
-// start begins to read a part. first says that its past is merged with that of others.
+// start starts reading a part. If first is set, its existing lines are merged with those of the other parts.
 func (j *jobLogs) start(ctx context.Context, p *nodeLogs, first bool) {
 	if p.node.Status == state.NodeStatusDown {
 		if first {
-			close(p.past)
+			close(p.backlog)
 		}
-		_ = j.lose(p, "is down") // a reader that has gone is noticed soon
+		_ = j.markFailed(p, "is down") // a later write detects a disconnected client
 		return
 	}
 	j.parts++
 	j.wg.Go(func() {
 		err := panics.FromContext(ctx).Do(panics.API, func() error { return j.read(ctx, p, first) })
 		select {
-		case j.news <- logNews{part: p, ended: true, err: err}:
+		case j.events <- logEvent{part: p, done: true, err: err}:
 		case <-ctx.Done():
 		}
 	})
 }
 
-// read passes on what a node sends until it ends.
+// read forwards a node's lines until its stream is closed.
 func (j *jobLogs) read(ctx context.Context, p *nodeLogs, first bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	silence := time.AfterFunc(nodePatience, cancel)
-	defer silence.Stop()
+	idle := time.AfterFunc(nodeLogTimeout, cancel)
+	defer idle.Stop()
 	caughtUp := sync.OnceFunc(func() {
 		if first {
-			close(p.past)
+			close(p.backlog)
 		}
 	})
 	defer caughtUp()
@@ -194,22 +197,22 @@ func (j *jobLogs) read(ctx context.Context, p *nodeLogs, first bool) error {
 	if err != nil {
 		return err
 	}
-	old := true
-	return client.NodeLogs(ctx, j.ask(p), func(line api.LogLine) error {
-		silence.Stop() // a reader may take its time
-		defer silence.Reset(nodePatience)
+	inBacklog := true
+	return client.NodeLogs(ctx, j.requestFor(p), func(line api.LogLine) error {
+		idle.Stop() // a slow client must not time out the node
+		defer idle.Reset(nodeLogTimeout)
 		if line == (api.LogLine{}) {
-			old = false
+			inBacklog = false
 			caughtUp()
 			return nil
 		}
-		to, past := j.news, chan api.LogLine(nil)
-		if first && old {
-			to, past = nil, p.past
+		to, backlog := j.events, chan api.LogLine(nil)
+		if first && inBacklog {
+			to, backlog = nil, p.backlog
 		}
 		select {
-		case to <- logNews{part: p, line: line, old: old}:
-		case past <- line:
+		case to <- logEvent{part: p, line: line, backlog: inBacklog}:
+		case backlog <- line:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -217,11 +220,11 @@ func (j *jobLogs) read(ctx context.Context, p *nodeLogs, first bool) error {
 	})
 }
 
-// ask is the request for a part: what is asked for, or what is missing.
-func (j *jobLogs) ask(p *nodeLogs) *api.JobLogsRequest {
+// requestFor returns the request for a part: the client's request at first, and the missing lines on a retry.
+func (j *jobLogs) requestFor(p *nodeLogs) *api.JobLogsRequest {
 	req := *j.req
 	req.Allocs = p.allocs
-	if p.whole || p.since > 0 {
+	if p.fromStart || p.since > 0 {
 		req.Tail = 0
 		req.Offset = 0
 		req.Origin = api.LogFromStart
@@ -234,8 +237,8 @@ func (j *jobLogs) ask(p *nodeLogs) *api.JobLogsRequest {
 	return &req
 }
 
-// sendPast sends what there is, by time.
-func (j *jobLogs) sendPast(ctx context.Context, parts []*nodeLogs) error {
+// sendBacklog merges the existing lines of all parts and sends them in time order.
+func (j *jobLogs) sendBacklog(ctx context.Context, parts []*nodeLogs) error {
 	heads := make([]*api.LogLine, len(parts))
 	ended := make([]bool, len(parts))
 	for {
@@ -243,9 +246,9 @@ func (j *jobLogs) sendPast(ctx context.Context, parts []*nodeLogs) error {
 		for i, p := range parts {
 			if heads[i] == nil && !ended[i] {
 				select {
-				case line, more := <-p.past:
-					ended[i] = !more
-					if more {
+				case line, ok := <-p.backlog:
+					ended[i] = !ok
+					if ok {
 						heads[i] = &line
 					}
 				case <-ctx.Done():
@@ -266,20 +269,20 @@ func (j *jobLogs) sendPast(ctx context.Context, parts []*nodeLogs) error {
 	}
 }
 
-// follow sends what comes until there may be other allocations to read.
+// follow sends new lines until the set of allocations may have changed.
 func (j *jobLogs) follow(ctx context.Context) error {
 	w := j.state.Watch(state.KeyJobAllocs(j.req.Namespace, j.req.JobID), state.KeyJob(j.req.Namespace, j.req.JobID))
 	defer w.Stop()
 	j.open(ctx, false)
 	for {
-		if len(j.news) == 0 {
-			if err := j.out.send(); err != nil {
+		if len(j.events) == 0 {
+			if err := j.out.flush(); err != nil {
 				return err
 			}
 		}
 		select {
-		case n := <-j.news:
-			if err := j.take(n); err != nil || n.ended {
+		case n := <-j.events:
+			if err := j.handle(n); err != nil || n.done {
 				return err
 			}
 		case <-j.tick.C:
@@ -293,52 +296,53 @@ func (j *jobLogs) follow(ctx context.Context) error {
 	}
 }
 
-// take sends a line, or notes how a part has ended.
-func (j *jobLogs) take(n logNews) error {
+// handle sends a line or records the end of a part.
+func (j *jobLogs) handle(n logEvent) error {
 	switch {
-	case !n.ended && n.old && n.line.Offset <= j.seen[streamOf(&n.line)]:
+	case !n.done && n.backlog && n.line.Offset <= j.offsets[streamOf(&n.line)]:
 		return nil
-	case !n.ended:
+	case !n.done:
 		return j.send(n.part, n.line)
 	}
 	j.parts--
 	if n.err == nil {
 		return nil
 	}
-	why := "does not answer"
+	reason := "is unreachable"
 	if e := (*api.Error)(nil); errors.As(n.err, &e) && !errors.Is(e, api.ErrUnreachable) {
-		why = "refuses: " + e.Message
+		reason = "rejected the request: " + e.Message
 	}
-	return j.lose(n.part, why)
+	return j.markFailed(n.part, reason)
 }
 
 func streamOf(l *api.LogLine) stream { return stream{l.Alloc, l.Task, l.Stream} }
 
 func (j *jobLogs) send(p *nodeLogs, line api.LogLine) error {
-	j.seen[streamOf(&line)], p.since = line.Offset, line.Time
-	delete(j.silent, p.node.ID)
+	j.offsets[streamOf(&line)] = line.Offset
+	p.since = line.Time
+	delete(j.unreachable, p.node.ID)
 	name := j.known[line.Alloc]
 	line.Name = name.alloc
-	if name.several {
+	if name.multiTask {
 		line.Name += " " + line.Task
 	}
 	return j.out.add(line)
 }
 
-// lose says once that a node's part is missing, and keeps it for another try.
-func (j *jobLogs) lose(p *nodeLogs, why string) error {
-	j.again = append(j.again, p)
-	if j.silent[p.node.ID] {
+// markFailed schedules a part for a retry and tells the client, once, that the node's logs are missing.
+func (j *jobLogs) markFailed(p *nodeLogs, reason string) error {
+	j.failed = append(j.failed, p)
+	if j.unreachable[p.node.ID] {
 		return nil
 	}
-	j.silent[p.node.ID] = true
-	return j.out.add(api.LogLine{Note: fmt.Sprintf("node %s %s: its part of the logs is missing", p.node.Name, why)})
+	j.unreachable[p.node.ID] = true
+	return j.out.add(api.LogLine{Note: fmt.Sprintf("node %s %s: its logs are missing", p.node.Name, reason)})
 }
 
-// retry reads on where nodes did not answer, as far as their allocations are still wanted.
+// retry reopens the failed parts whose allocations should still be running.
 func (j *jobLogs) retry(ctx context.Context) {
-	snap, parts := j.state.Snapshot(), j.again
-	j.again = nil
+	snap, parts := j.state.Snapshot(), j.failed
+	j.failed = nil
 	for _, p := range parts {
 		p.allocs = slices.DeleteFunc(p.allocs, func(id string) bool {
 			a := snap.Alloc(id)

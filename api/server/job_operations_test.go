@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// toolsFake is an agent's process that says its name.
+// toolsFake implements Tools with output that names the agent.
 type toolsFake struct{ a *agent }
 
 func (f toolsFake) Monitor(ctx context.Context, req api.MonitorRequest, w io.Writer) error {
@@ -26,7 +26,7 @@ func (f toolsFake) Monitor(ctx context.Context, req api.MonitorRequest, w io.Wri
 
 func (f toolsFake) Join(_ context.Context, addrs []string) (int, error) {
 	if addrs[0] == "nobody" {
-		return 0, errors.New("nobody answers")
+		return 0, errors.New("no agent responded")
 	}
 	return len(addrs), nil
 }
@@ -74,12 +74,12 @@ func (m *matrix) newVersion(id string) {
 	m.h.must(state.RegisterJob{Job: job})
 }
 
-func TestAnAgentIsAskedByName(t *testing.T) {
+func TestAgentIsSelectedByName(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		for _, c := range []struct {
 			at   string
 			ref  api.AgentRef
-			want string // who answers, or the code of the error
+			want string // the responding agent, or the error code
 		}{
 			{"c1", api.AgentRef{}, "c1"},
 			{"c1", api.AgentRef{Node: "s2"}, "s2"},
@@ -96,12 +96,12 @@ func TestAnAgentIsAskedByName(t *testing.T) {
 			switch {
 			case errors.As(err, &e):
 				if e.Code != c.want {
-					t.Errorf("%s asked for %+v: %v", c.at, c.ref, err)
+					t.Errorf("request to %s for %+v: %v", c.at, c.ref, err)
 				}
 			case err != nil:
-				t.Errorf("%s asked for %+v: %v", c.at, c.ref, err)
+				t.Errorf("request to %s for %+v: %v", c.at, c.ref, err)
 			case got.NodeID != c.want:
-				t.Errorf("%s asked for %+v: answered by %s, want %s", c.at, c.ref, got.NodeID, c.want)
+				t.Errorf("request to %s for %+v: served by %s, want %s", c.at, c.ref, got.NodeID, c.want)
 			}
 		}
 	})
@@ -130,7 +130,7 @@ func TestMonitorFollowsAnotherAgent(t *testing.T) {
 	})
 }
 
-func TestAJobIsScaledStartedAndReverted(t *testing.T) {
+func TestScaleStartAndRevert(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s2")
 		ctx := t.Context()
@@ -167,7 +167,7 @@ func TestAJobIsScaledStartedAndReverted(t *testing.T) {
 			t.Error("revert to the newest:", err)
 		}
 		if _, err := c.RevertJob(ctx, "web", 99, nil, api.WriteOptions{}); !errors.Is(err, api.ErrNotFound) {
-			t.Error("revert to one that is not kept:", err)
+			t.Error("revert to a missing version:", err)
 		}
 
 		h.must(state.StopJob{Namespace: "default", JobID: "web"})
@@ -180,16 +180,16 @@ func TestAJobIsScaledStartedAndReverted(t *testing.T) {
 
 		if res, err = c.RegisterJob(ctx, &api.JobRegisterRequest{Job: testJob("web", 9), PreserveCounts: true},
 			api.WriteOptions{}); err != nil || res.Changed {
-			t.Errorf("register with the counts kept: %+v, %v", res, err)
+			t.Errorf("register with preserved counts: %+v, %v", res, err)
 		}
 		if res, err = c.RegisterJob(ctx, &api.JobRegisterRequest{Job: testJob("new", 9), PreserveCounts: true},
 			api.WriteOptions{}); err != nil || !res.Changed {
-			t.Errorf("register a new job with the counts kept: %+v, %v", res, err)
+			t.Errorf("register a new job with preserved counts: %+v, %v", res, err)
 		}
 	})
 }
 
-func TestGarbageGoesAtOnce(t *testing.T) {
+func TestGarbageCollectionIsImmediate(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RegisterJob{Job: testJob("web", 1)})
 		h.must(state.RegisterJob{Job: testJob("stays", 1)})
@@ -204,20 +204,20 @@ func TestGarbageGoesAtOnce(t *testing.T) {
 	})
 }
 
-func TestOnlyTheDeadAreForgotten(t *testing.T) {
+func TestForceLeaveRequiresFailedMember(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s1")
 		if _, err := c.ForceLeave(t.Context(), "s2", false, api.WriteOptions{}); !errors.Is(err, api.ErrConflict) {
-			t.Error("a live one:", err)
+			t.Error("a live member:", err)
 		}
 		if _, err := c.ForceLeave(t.Context(), "nobody", false, api.WriteOptions{}); !errors.Is(err, api.ErrNotFound) {
 			t.Error("nobody:", err)
 		}
 		if _, err := c.ForceLeave(t.Context(), "nobody", true, api.WriteOptions{}); err != nil {
-			t.Error("one that is forgotten already:", err)
+			t.Error("a member that was already removed:", err)
 		}
 		if _, err := c.JoinAgents(t.Context(), []string{"nobody"}); !errors.Is(err, api.ErrUnavailable) {
-			t.Error("join nobody:", err)
+			t.Error("join an unreachable address:", err)
 		}
 	})
 }

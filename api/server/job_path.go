@@ -7,50 +7,50 @@ import (
 
 const jobPath = "/v1/job/"
 
-// variablePaths begin paths that end with that of a variable, the longer ones first.
+// variablePaths returns the URL prefixes that are followed by a variable's path, longest first.
 func variablePaths() []string { return []string{"/v1/vars/history/", "/v1/vars/revert/", "/v1/var/"} }
 
-// jobTails are what may follow the ID of a job in a path: "/plan".
-func jobTails(routes []route) []string {
-	var tails []string
+// jobSuffixes returns the path suffixes that can follow a job ID, such as "/plan".
+func jobSuffixes(routes []route) []string {
+	var suffixes []string
 	for _, r := range routes {
 		if tail, ok := strings.CutPrefix(r.Path, jobPath+"{id}"); ok && tail != "" {
-			tails = append(tails, tail)
+			suffixes = append(suffixes, tail)
 		}
 	}
-	return tails
+	return suffixes
 }
 
-// wholeJob lets a job or a variable whose name has slashes be asked for without escapes, as people write it by hand:
-// /v1/job/team/web/plan, /v1/var/app/db.
-func wholeJob(r *http.Request, tails []string) *http.Request {
+// escapeNames lets a URL contain a job ID or variable path with unescaped slashes, as users type it:
+// /v1/job/team/web/plan or /v1/var/app/db.
+func escapeNames(r *http.Request, suffixes []string) *http.Request {
 	id, ok := strings.CutPrefix(r.URL.EscapedPath(), jobPath)
 	if !ok {
-		for _, begin := range variablePaths() {
-			if path, found := strings.CutPrefix(r.URL.EscapedPath(), begin); found {
-				return escaped(r, begin, path, "")
+		for _, prefix := range variablePaths() {
+			if path, found := strings.CutPrefix(r.URL.EscapedPath(), prefix); found {
+				return withEscapedID(r, prefix, path, "")
 			}
 		}
 		return r
 	}
 	rest := ""
-	for _, tail := range tails {
+	for _, tail := range suffixes {
 		if cut, ends := strings.CutSuffix(id, tail); ends {
 			id, rest = cut, tail
 			break
 		}
 	}
-	return escaped(r, jobPath, id, rest)
+	return withEscapedID(r, jobPath, id, rest)
 }
 
-// escaped is the request with a name's slashes escaped.
-func escaped(r *http.Request, begin, id, rest string) *http.Request {
+// withEscapedID returns a copy of r in whose path the slashes of id are escaped.
+func withEscapedID(r *http.Request, prefix, id, rest string) *http.Request {
 	if !strings.Contains(id, "/") || strings.HasSuffix(id, "/") {
 		return r
 	}
 	u := *r.URL
-	u.RawPath = begin + strings.ReplaceAll(id, "/", "%2F") + rest
-	whole := r.WithContext(r.Context())
-	whole.URL = &u
-	return whole
+	u.RawPath = prefix + strings.ReplaceAll(id, "/", "%2F") + rest
+	clone := r.WithContext(r.Context())
+	clone.URL = &u
+	return clone
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestJobsOfAnyName are found under their names on every agent, in paths with and without escapes.
+// TestJobsOfAnyName checks that every agent finds a job by any valid name, with and without escapes in the path.
 func TestJobsOfAnyName(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})

@@ -19,19 +19,19 @@ func jobHandlers() handlers {
 		"job.allocations": read(listJobAllocs, watchJob),
 		"job.versions":    read(readJobVersions, watchJob),
 		"job.why":         read(explainJob, nil),
-		"job.plan":        take(planJob),
-		"job.register":    take(registerJob),
-		"job.stop":        answer(stopJob),
-		"job.start":       answer(startJob),
-		"job.scale":       take(scaleJob),
-		"job.revert":      take(revertJob),
+		"job.plan":        withBody(planJob),
+		"job.register":    withBody(registerJob),
+		"job.stop":        respond(stopJob),
+		"job.start":       respond(startJob),
+		"job.scale":       withBody(scaleJob),
+		"job.revert":      withBody(revertJob),
 	}
 }
 
-// propose commits a write and notes its index.
+// propose commits a command and records its index in c.
 func propose[T any](c *call, cmd state.Command) (T, error) {
 	var zero T
-	value, index, err := c.s.b.Writer.Propose(c.ctx, c.sent(cmd))
+	value, index, err := c.s.b.Writer.Propose(c.ctx, c.withActor(cmd))
 	if err != nil {
 		return zero, err
 	}
@@ -42,17 +42,17 @@ func propose[T any](c *call, cmd state.Command) (T, error) {
 	if v, ok := value.(T); ok {
 		return v, nil
 	}
-	return zero, fmt.Errorf("propose a %T: applying it returned a %T", cmd, value)
+	return zero, fmt.Errorf("propose %T: unexpected result type %T", cmd, value)
 }
 
-// written proposes a write that only answers that it is done.
-func (c *call) written(cmd state.Command) (*api.WriteResponse, error) {
+// commit proposes a command whose response has no content besides the index.
+func (c *call) commit(cmd state.Command) (*api.WriteResponse, error) {
 	value, err := propose[any](c, cmd)
 	if err != nil {
 		return nil, err
 	}
 	if done, ok := value.(state.Done); ok && done.Index > 0 {
-		c.index = done.Index // of the first try
+		c.index = done.Index // index of the first attempt
 	}
 	return &api.WriteResponse{Index: c.index, RequestID: c.requestID}, nil
 }
@@ -60,24 +60,24 @@ func (c *call) written(cmd state.Command) (*api.WriteResponse, error) {
 func (c *call) job(snap *state.Snapshot) (*state.Job, error) {
 	j := snap.Job(c.opts.namespace, c.id())
 	if j == nil {
-		return nil, noJob(c.opts.namespace, c.id())
+		return nil, errJobNotFound(c.opts.namespace, c.id())
 	}
 	return j, nil
 }
 
-func noJob(namespace, id string) *api.Error {
+func errJobNotFound(namespace, id string) *api.Error {
 	return api.NewError(api.CodeNotFound, "list them with `drover job status` or GET /v1/jobs",
-		"there is no job %s in namespace %s", id, namespace)
+		"job %s not found in namespace %s", id, namespace)
 }
 
-// listed are the jobs of a list.
-func (c *call) listed(snap *state.Snapshot) iter.Seq[*state.Job] {
+// visibleJobs yields the jobs that match the request's namespace and prefix and that the caller can see.
+func (c *call) visibleJobs(snap *state.Snapshot) iter.Seq[*state.Job] {
 	return filtered(snap.JobsByPrefix(c.opts.namespace, c.opts.prefix),
-		func(j *state.Job) bool { return c.sees(j.Namespace) })
+		func(j *state.Job) bool { return c.canSee(j.Namespace) })
 }
 
 func listJobs(c *call, snap *state.Snapshot) ([]api.JobListItem, error) {
-	return page(c, c.listed(snap), jobKeyOf, c.jobItem(snap))
+	return page(c, c.visibleJobs(snap), jobKeyOf, c.jobItem(snap))
 }
 
 func readJob(c *call, snap *state.Snapshot) (*api.JobView, error) {
@@ -106,34 +106,35 @@ func registerJob(c *call, req *registerEnvelope) (*api.JobRegisterResponse, erro
 	if err != nil {
 		return nil, err
 	}
-	pins, err := pin(c.s.b.State.Snapshot(), job, req.Pin)
+	pins, err := pinImages(c.s.b.State.Snapshot(), job, req.Pin)
 	if err != nil {
 		return nil, err
 	}
-	text, more := keepable(req.Submission)
-	req.Submission, warnings = text, append(warnings, more...)
-	if more, err = c.claimVolumes(job); err != nil {
+	text, extra := storableSubmission(req.Submission)
+	req.Submission = text
+	warnings = append(warnings, extra...)
+	if extra, err = c.claimVolumes(job); err != nil {
 		return nil, err
 	}
-	warnings = append(warnings, more...)
+	warnings = append(warnings, extra...)
 	res, err := c.register(job, req)
-	if errors.Is(err, state.ErrLimit) && text != nil { // the job alone may fit
+	if errors.Is(err, state.ErrLimit) && text != nil { // the job may fit without its source
 		req.Submission = nil
 		res, err = c.register(job, req)
 	}
 	if err != nil {
 		return nil, err
 	}
-	out := c.registered(res)
+	out := c.registerResponse(res)
 	out.Warnings = append(warnings, c.s.b.Decider.Warnings(c.s.b.State.Snapshot(), job)...)
 	out.Pins = pins
 	return out, nil
 }
 
-// parseJob parses and validates a job. If id is set, it must be the job's.
+// parseJob parses and validates a job. If id is set, it must match the job's ID.
 func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, error) {
 	if len(raw) == 0 || string(raw) == "null" {
-		return nil, nil, api.NewError(api.CodeInvalid, `send {"Job": {…}}`, "the body has no Job")
+		return nil, nil, api.NewError(api.CodeInvalid, `send {"Job": {…}}`, "Job is required")
 	}
 	job, warnings, err := c.s.b.Jobs.ParseJSON(raw)
 	if err != nil {
@@ -143,7 +144,7 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 		}
 		return nil, nil, api.NewError(api.CodeInvalid, "", "%s", err)
 	}
-	// of a stored version that is registered again
+	// Clear the fields that the cluster sets, in case a stored version is being registered again.
 	job.Rollout = nil
 	job.Reason = ""
 	job.VersionTag = nil
@@ -151,21 +152,22 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 	job.Stack = ""
 	job.SubmittedBy = ""
 	if id != "" && id != job.ID {
-		return nil, nil, api.NewError(api.CodeInvalid, "", "the path names job %q, the body %q", id, job.ID)
+		return nil, nil, api.NewError(api.CodeInvalid, "", "job %q in the path does not match %q in the request body",
+			id, job.ID)
 	}
 	if ns := c.query.Get("namespace"); ns != "" && ns != api.AllNamespaces && ns != job.Namespace {
 		return nil, nil, api.NewError(api.CodeInvalid, "",
-			"the query names namespace %q, the job %q", ns, job.Namespace)
+			"namespace %q in the query does not match the job's namespace %q", ns, job.Namespace)
 	}
-	if err := c.permit(job.Namespace); err != nil {
+	if err := c.checkNamespace(job.Namespace); err != nil {
 		return nil, nil, err
 	}
-	if err := c.permitMounts(job); err != nil {
+	if err := c.checkMounts(job); err != nil {
 		return nil, nil, err
 	}
 	if own := c.s.self().Region; job.Region != "" && job.Region != own && job.Region != "global" {
-		return nil, nil, api.NewError(api.CodeInvalid, "register it with an agent of that region",
-			"this is region %q, the job is for %q", own, job.Region)
+		return nil, nil, api.NewError(api.CodeInvalid, "register the job with an agent in that region",
+			"this agent is in region %q, but the job is for region %q", own, job.Region)
 	}
 	job.NodePool = c.s.b.State.Snapshot().PoolFor(job)
 	return c.resolveNetworks(job, warnings)
@@ -173,13 +175,13 @@ func (c *call) parseJob(raw json.RawMessage, id string) (*state.Job, []string, e
 
 func stopJob(c *call) (*api.WriteResponse, error) {
 	p := parser{values: c.query}
-	purge, rush := p.flag("purge"), p.flag("no_shutdown_delay")
+	purge, noDelay := p.flag("purge"), p.flag("no_shutdown_delay")
 	if p.err != nil {
 		return nil, p.err
 	}
-	return c.written(state.StopJob{
+	return c.commit(state.StopJob{
 		RequestID: c.requestID, Namespace: c.opts.namespace, JobID: c.id(), Purge: purge, Time: c.s.b.Now(),
-		NoShutdownDelay: rush && c.knowsShutdownDelay(),
+		NoShutdownDelay: noDelay && c.supportsShutdownDelay(),
 	})
 }
 
@@ -203,15 +205,15 @@ func planJob(c *call, req *planEnvelope) (*api.JobPlanResponse, error) {
 	if err := snap.CheckIngress(job); err != nil {
 		return nil, err
 	}
-	pins, err := pin(snap, job, req.Pin)
+	pins, err := pinImages(snap, job, req.Pin)
 	if err != nil {
 		return nil, err
 	}
 	view := c.s.b.Decider.Plan(snap, job, c.s.b.Now())
 	if view == nil {
-		return nil, fmt.Errorf("plan job %s: no answer", job.ID)
+		return nil, fmt.Errorf("plan job %s: the scheduler returned no plan", job.ID)
 	}
-	c.hideInPlan(view)
+	c.redactPlan(view)
 	out := &api.JobPlanResponse{PlanView: *view, Warnings: append(warnings, c.s.b.Decider.Warnings(snap, job)...),
 		Pins: pins, NextRuns: nextRuns(job)}
 	if old := snap.Job(job.Namespace, job.ID); old != nil && !view.Changes() {
@@ -227,7 +229,7 @@ func listJobAllocs(c *call, snap *state.Snapshot) ([]api.AllocListItem, error) {
 		return nil, err
 	}
 	if len(items) == 0 && snap.Job(c.opts.namespace, c.id()) == nil {
-		return nil, noJob(c.opts.namespace, c.id())
+		return nil, errJobNotFound(c.opts.namespace, c.id())
 	}
 	return items, nil
 }
@@ -235,22 +237,22 @@ func listJobAllocs(c *call, snap *state.Snapshot) ([]api.AllocListItem, error) {
 func readJobVersions(c *call, snap *state.Snapshot) (*api.JobVersionsResponse, error) {
 	versions := snap.JobVersions(c.opts.namespace, c.id())
 	if len(versions) == 0 {
-		return nil, noJob(c.opts.namespace, c.id())
+		return nil, errJobNotFound(c.opts.namespace, c.id())
 	}
 	if j := snap.Job(c.opts.namespace, c.id()); j != nil && j.Version == versions[0].Version {
-		now := *versions[0]
-		now.Rollout = j.Rollout
-		versions[0] = &now
+		current := *versions[0]
+		current.Rollout = j.Rollout
+		versions[0] = &current
 	}
-	with, err := c.comparedWith(versions)
+	base, err := c.diffBase(versions)
 	if err != nil {
 		return nil, err
 	}
 	out := &api.JobVersionsResponse{}
 	for i, v := range versions {
 		out.Versions = append(out.Versions, snap.DatedJob(v))
-		if with != nil {
-			out.Diffs = append(out.Diffs, state.DiffJobs(with, v))
+		if base != nil {
+			out.Diffs = append(out.Diffs, state.DiffJobs(base, v))
 		} else if i+1 < len(versions) {
 			out.Diffs = append(out.Diffs, state.DiffJobs(versions[i+1], v))
 		}
@@ -265,7 +267,7 @@ func explainJob(c *call, snap *state.Snapshot) (*state.Explanation, error) {
 	}
 	e := c.s.b.Decider.Explain(snap, c.opts.namespace, c.id(), c.clusterNow(snap))
 	if e == nil {
-		return nil, noJob(c.opts.namespace, c.id())
+		return nil, errJobNotFound(c.opts.namespace, c.id())
 	}
 	for i := range e.Groups {
 		e.Groups[i].RetryAt = snap.Date(e.Groups[i].RetryAt)
@@ -275,7 +277,7 @@ func explainJob(c *call, snap *state.Snapshot) (*state.Explanation, error) {
 }
 
 func listStatuses(c *call, snap *state.Snapshot) ([]api.JobStatusItem, error) {
-	return page(c, c.listed(snap), jobKeyOf, func(j *state.Job) api.JobStatusItem {
+	return page(c, c.visibleJobs(snap), jobKeyOf, func(j *state.Job) api.JobStatusItem {
 		item := api.JobStatusItem{
 			Namespace: j.Namespace, ID: j.ID, Name: j.Name, Type: j.Type, NodePool: j.NodePool,
 			Datacenters: j.Datacenters, Priority: j.Priority,

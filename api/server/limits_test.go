@@ -19,8 +19,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// talk sends bytes to an agent and reads until it closes the connection, or five virtual minutes have passed.
-func (h *testCluster) talk(at, text string) string {
+// sendRaw sends bytes to an agent and reads until it closes the connection or five virtual minutes have passed.
+func (h *testCluster) sendRaw(at, text string) string {
 	h.t.Helper()
 	c, err := h.net.Dial(h.t.Context(), at)
 	if err != nil {
@@ -31,7 +31,7 @@ func (h *testCluster) talk(at, text string) string {
 		h.t.Fatal(err)
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { _, _ = io.WriteString(c, text) }) // the agent may close before it has read all
+	wg.Go(func() { _, _ = io.WriteString(c, text) }) // the agent may close the connection before it has read everything
 	data, err := io.ReadAll(c)
 	_ = c.Close()
 	wg.Wait()
@@ -44,8 +44,9 @@ func (h *testCluster) talk(at, text string) string {
 func TestSlowHeadersAreCutOff(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		start := time.Now()
-		if got := h.talk("s1:4646", "GET /v1/jobs HTTP/1.1\r\nHost: x\r\nX-Slow: "); strings.Contains(got, "200 OK") {
-			t.Errorf("half a header was answered: %.60q", got)
+		if got := h.sendRaw("s1:4646", "GET /v1/jobs HTTP/1.1\r\nHost: x\r\nX-Slow: "); strings.Contains(got,
+			"200 OK") {
+			t.Errorf("an incomplete header got a response: %.60q", got)
 		}
 		if took := time.Since(start); took > 6*time.Second {
 			t.Errorf("cut off after %s, want 5s", took)
@@ -56,9 +57,9 @@ func TestSlowHeadersAreCutOff(t *testing.T) {
 func TestSlowBodyIsCutOff(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		start := time.Now()
-		got := h.talk("s1:4646", "PUT /v1/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
+		got := h.sendRaw("s1:4646", "PUT /v1/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
 		if !strings.Contains(got, `"Code":"timeout"`) && !strings.Contains(got, `"Code":"no_leader"`) {
-			t.Errorf("answered %.300q", got)
+			t.Errorf("got %.300q", got)
 		}
 		if took := time.Since(start); took > 31*time.Second {
 			t.Errorf("cut off after %s, want 30s", took)
@@ -69,7 +70,7 @@ func TestSlowBodyIsCutOff(t *testing.T) {
 func TestIdleConnectionIsClosed(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		start := time.Now()
-		h.talk("s1:4646", "GET /v1/status/leader HTTP/1.1\r\nHost: x\r\n\r\n")
+		h.sendRaw("s1:4646", "GET /v1/status/leader HTTP/1.1\r\nHost: x\r\n\r\n")
 		if took := time.Since(start); took.Round(time.Second) != time.Minute {
 			t.Errorf("an idle connection was closed after %s, want 60s", took)
 		}
@@ -79,7 +80,7 @@ func TestIdleConnectionIsClosed(t *testing.T) {
 func TestHugeHeaders(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		for size, want := range map[int]string{15 << 10: "HTTP/1.1 200 ", 20 << 10: "HTTP/1.1 431 "} {
-			got := h.talk("s1:4646", "GET /v1/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-Big: "+
+			got := h.sendRaw("s1:4646", "GET /v1/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-Big: "+
 				strings.Repeat("x", size)+"\r\n\r\n")
 			if !strings.HasPrefix(got, want) {
 				t.Errorf("%d bytes of header: %.40q, want %s", size, got, want)
@@ -95,8 +96,8 @@ func TestBodyAtItsLimit(t *testing.T) {
 			body := append([]byte(`{"Job": null}`), bytes.Repeat([]byte(" "), size-13)...)
 			res, data := h.raw("s2:4646", "PUT", "/v1/jobs", nil, body)
 			expectError(t, res, data, want)
-			// The same without a length said beforehand.
-			got := h.talk("s2:4646", fmt.Sprintf("PUT /v1/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\n"+
+			// Repeat without a Content-Length.
+			got := h.sendRaw("s2:4646", fmt.Sprintf("PUT /v1/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\n"+
 				"Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n", size, body))
 			if !strings.Contains(got, `"Code":"`+want+`"`) {
 				t.Errorf("chunked, %d bytes: %.300q, want %s", size, got, want)
@@ -122,7 +123,7 @@ func TestNestingAtItsLimit(t *testing.T) {
 	}
 }
 
-func TestWatchersAreBounded(t *testing.T) {
+func TestWatchersAreLimited(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		h := &testCluster{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
 			lagging: map[string]bool{}}
@@ -146,12 +147,12 @@ func TestWatchersAreBounded(t *testing.T) {
 		wantCode(t, read(), api.CodeBusy)
 		wg.Wait()
 		if err := func() error { h.must(state.RegisterJob{Job: testJob("web", 1)}); return read() }(); err != nil {
-			t.Errorf("after they went: %v", err)
+			t.Errorf("after the watchers left: %v", err)
 		}
 	})
 }
 
-func TestConnectionsAreBounded(t *testing.T) {
+func TestConnectionsAreLimited(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		h := &testCluster{t: t, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
 			lagging: map[string]bool{}}
@@ -173,12 +174,12 @@ func TestConnectionsAreBounded(t *testing.T) {
 		_ = conns[0].Close()
 		synctest.Wait()
 		if _, _, err := h.client("s1").Jobs(t.Context(), api.QueryOptions{Stale: true}); err != nil {
-			t.Errorf("after one went: %v", err)
+			t.Errorf("after a connection was closed: %v", err)
 		}
 	})
 }
 
-func TestConcurrencyIsBoundedPerRoute(t *testing.T) {
+func TestConcurrencyIsLimitedPerRoute(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		var limit int
 		for _, r := range api.Routes() {
@@ -212,13 +213,13 @@ func TestConcurrencyIsBoundedPerRoute(t *testing.T) {
 	})
 }
 
-func TestPanicIsAnsweredAndCounted(t *testing.T) {
+func TestPanicIsRecoveredAndCounted(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		c := h.client("c1")
 		_, err := c.RestartAllocation(t.Context(), a.ID, "panic", api.WriteOptions{})
-		if e := wantCode(t, err, api.CodeInternal); strings.Contains(e.Error(), "fault of ours") {
-			t.Errorf("the answer shows the panic: %v", e)
+		if e := wantCode(t, err, api.CodeInternal); strings.Contains(e.Error(), "handler bug") {
+			t.Errorf("the response reveals the panic: %v", e)
 		}
 		_, err = h.client("s1").RestartAllocation(t.Context(), a.ID, "panic", api.WriteOptions{})
 		wantCode(t, err, api.CodeInternal)
@@ -234,7 +235,7 @@ func TestPanicIsAnsweredAndCounted(t *testing.T) {
 	})
 }
 
-func TestInternalErrorsStayInside(t *testing.T) {
+func TestInternalErrorsAreHidden(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		h.agents["c1"].setLogs(func(context.Context, api.LogsRequest, io.Writer) error {
@@ -242,7 +243,7 @@ func TestInternalErrorsStayInside(t *testing.T) {
 		})
 		_, err := h.client("c1").Logs(t.Context(), api.LogsRequest{AllocID: a.ID})
 		if e := wantCode(t, err, api.CodeInternal); strings.Contains(e.Error(), "secret") {
-			t.Errorf("the answer shows an internal error: %v", e)
+			t.Errorf("the response reveals an internal error: %v", e)
 		}
 	})
 }
@@ -268,8 +269,8 @@ func TestReaderThatDoesNotRead(t *testing.T) {
 		if _, err := io.WriteString(c, "GET /v1/client/fs/logs/"+a.ID+" HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
-		if took := <-ended; took > streamPatience+time.Minute {
-			t.Errorf("a reader that does not read was let go after %s", took)
+		if took := <-ended; took > streamStallTimeout+time.Minute {
+			t.Errorf("a client that does not read was disconnected after %s", took)
 		}
 	})
 }
@@ -285,7 +286,7 @@ func TestUnknownPathsAndMethods(t *testing.T) {
 			t.Errorf("HEAD: %s, %d bytes", res.Status, len(data))
 		}
 		if res, data := h.raw("s1:4646", "POST", "/v1/operator/evictions", nil, nil); res.StatusCode != http.StatusOK {
-			t.Errorf("POST where PUT is: %s %s", res.Status, data)
+			t.Errorf("POST to a PUT route: %s %s", res.Status, data)
 		}
 		res, data := h.raw("s1:4646", "GET", "/v1/status/leader?pretty", nil, nil)
 		if res.StatusCode != http.StatusOK || string(data) != "\"s1:4647\"\n" {
@@ -298,24 +299,24 @@ func TestUnknownPathsAndMethods(t *testing.T) {
 	})
 }
 
-func TestBackendMustBeWhole(t *testing.T) {
+func TestBackendMustBeComplete(t *testing.T) {
 	if _, err := New(Backend{}); err == nil {
-		t.Error("a server of nothing was made")
+		t.Error("New accepted an empty backend")
 	}
 	a := &agent{}
 	b := Backend{Cluster: a, Jobs: JobsFunc(parseTestJob), Dial: newMemNet().Dial, Now: func() int64 { return 0 },
 		Ping: func() api.PingResponse { return api.PingResponse{} }, State: state.NewStore()}
 	if _, err := New(b); err == nil {
-		t.Error("a server without a writer was made")
+		t.Error("New accepted a server backend without a Writer")
 	}
 }
 
-// TestUnreadBodyIsCutOff: net/http reads the body of a refused request before it responds.
+// TestUnreadBodyIsCutOff checks the timeout for a rejected request's body, which net/http reads before it responds.
 func TestUnreadBodyIsCutOff(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		for _, request := range []string{"PUT /no/route", "PUT /v1/jobs?unknown", "GET /v1/status/leader"} {
 			start := time.Now()
-			h.talk("s1:4646", request+" HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
+			h.sendRaw("s1:4646", request+" HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
 			if took := time.Since(start); took > 31*time.Second {
 				t.Errorf("%s: cut off after %s, want 30s", request, took)
 			}
@@ -323,10 +324,10 @@ func TestUnreadBodyIsCutOff(t *testing.T) {
 	})
 }
 
-func TestFastStartEarnsNoLongPause(t *testing.T) {
+func TestStalledBodyIsCutOff(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		start := time.Now()
-		h.talk("s1:4646", "PUT /v1/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 900000\r\n\r\n"+
+		h.sendRaw("s1:4646", "PUT /v1/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 900000\r\n\r\n"+
 			strings.Repeat(" ", 800_000))
 		if took := time.Since(start); took > 31*time.Second {
 			t.Errorf("cut off after %s, want 30s", took)

@@ -15,7 +15,7 @@ func (s *Server) limitUsers(l net.Listener) net.Listener {
 		}}
 }
 
-// limitLocal limits the connections of all users but root together, so that root can always connect.
+// limitLocal limits the total connections of non-root users, so that root can always connect.
 func (s *Server) limitLocal(l net.Listener) net.Listener {
 	return &limit.Listener{Listener: l, Rejected: func(client string) { s.b.Rejected("http", client) },
 		Limit: func(c net.Conn) (string, int) {
@@ -26,8 +26,8 @@ func (s *Server) limitLocal(l net.Listener) net.Listener {
 		}}
 }
 
-// limitPeers limits the connections of each address that is not a member, and of each worker. A worker needs one for
-// every blocking query that it forwards. An open cluster trusts whoever connects.
+// limitPeers limits the connections of each non-member address and of each worker. A worker needs one connection for
+// every blocking query that it forwards. An open cluster has no such limit.
 func (s *Server) limitPeers(l net.Listener) net.Listener {
 	return &limit.Listener{Listener: l, Rejected: func(client string) { s.b.Rejected("rpc", client) },
 		Limit: func(c net.Conn) (string, int) {
@@ -45,7 +45,7 @@ func (s *Server) limitPeers(l net.Listener) net.Listener {
 		}}
 }
 
-// boundedListener refuses connections beyond its limit, so that they cannot exhaust the agent's file descriptors.
+// boundedListener closes connections beyond its limit, so that they cannot exhaust the agent's file descriptors.
 type boundedListener struct {
 	net.Listener
 	gate  *gate
@@ -62,7 +62,7 @@ func (l *boundedListener) Accept() (net.Conn, error) {
 		if l.gate.enter(l.limit) {
 			return &boundedConn{Conn: c, leave: sync.OnceFunc(l.gate.leave)}, nil
 		}
-		_ = c.Close() // refused
+		_ = c.Close() // over the limit
 	}
 }
 
@@ -71,7 +71,7 @@ type boundedConn struct {
 	leave func()
 }
 
-// Close leaves the limit.
+// Close closes the connection and releases its slot.
 func (c *boundedConn) Close() error {
 	defer c.leave()
 	return c.Conn.Close()

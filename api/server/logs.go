@@ -19,18 +19,19 @@ func logHandlers() handlers {
 	}
 }
 
-// maxUnsent bounds the bytes of lines that wait to be sent together.
+// maxUnsent limits the bytes that are buffered before a flush.
 const maxUnsent = 32 << 10
 
-// logLines sends lines of logs, several at a time.
-type logLines struct {
-	w     flushing
-	wait  bytes.Buffer
-	plain bool // as text, for people: time, name and line
+// logWriter sends log lines in batches.
+type logWriter struct {
+	w     flushWriter
+	buf   bytes.Buffer
+	plain bool // write the time, name and line as text instead of JSON
 }
 
-// lines begins an answer of lines. Its headers go out at once, so that the reader sees that it follows.
-func (c *call) lines(plain bool) (*logLines, error) {
+// startLogStream starts a response of log lines. It sends the headers immediately, so that the client knows that the
+// stream is open.
+func (c *call) startLogStream(plain bool) (*logWriter, error) {
 	h := c.w.Header()
 	h.Set("Content-Type", api.MediaLines)
 	if plain {
@@ -38,45 +39,45 @@ func (c *call) lines(plain bool) (*logLines, error) {
 	}
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
-	c.mark(h)
+	c.setHeaders(h)
 	c.w.WriteHeader(http.StatusOK)
-	l := &logLines{w: flushing{c.w}, plain: plain}
+	l := &logWriter{w: flushWriter{c.w}, plain: plain}
 	_, err := l.w.Write(nil)
 	return l, err
 }
 
-func (l *logLines) add(line api.LogLine) error {
+func (l *logWriter) add(line api.LogLine) error {
 	if l.plain {
 		l.text(line)
-	} else if err := json.NewEncoder(&l.wait).Encode(line); err != nil {
+	} else if err := json.NewEncoder(&l.buf).Encode(line); err != nil {
 		return err
 	}
-	if l.wait.Len() >= maxUnsent {
-		return l.send()
+	if l.buf.Len() >= maxUnsent {
+		return l.flush()
 	}
 	return nil
 }
 
-func (l *logLines) text(line api.LogLine) {
+func (l *logWriter) text(line api.LogLine) {
 	switch {
 	case line.Note != "":
-		fmt.Fprintf(&l.wait, "(%s)\n", line.Note)
+		fmt.Fprintf(&l.buf, "(%s)\n", line.Note)
 	case line.Alloc != "":
 		at := time.Unix(0, line.Time).UTC().Format(time.RFC3339)
-		fmt.Fprintf(&l.wait, "%s %s %s\n", at, line.Name, line.Line)
+		fmt.Fprintf(&l.buf, "%s %s %s\n", at, line.Name, line.Line)
 	}
 }
 
-func (l *logLines) send() error {
-	if l.wait.Len() == 0 {
+func (l *logWriter) flush() error {
+	if l.buf.Len() == 0 {
 		return nil
 	}
-	defer l.wait.Reset()
-	_, err := l.w.Write(l.wait.Bytes())
+	defer l.buf.Reset()
+	_, err := l.w.Write(l.buf.Bytes())
 	return err
 }
 
-// readNodeLogs sends what allocations on this node write.
+// readNodeLogs streams the logs of allocations on this node.
 func readNodeLogs(c *call) error {
 	body, err := io.ReadAll(c.in)
 	if err != nil {
@@ -92,25 +93,25 @@ func readNodeLogs(c *call) error {
 	if _, err := req.Matcher(); err != nil {
 		return err
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
-	out, err := c.lines(false)
+	out, err := c.startLogStream(false)
 	if err != nil {
 		return err
 	}
-	return c.cutShort(ctx, c.s.b.Owner.JobLogs(ctx, req, func(lines []api.LogLine) error {
+	return c.streamError(ctx, c.s.b.Owner.JobLogs(ctx, req, func(lines []api.LogLine) error {
 		for _, line := range lines {
 			if err := out.add(line); err != nil {
 				return err
 			}
 		}
-		return out.send()
+		return out.flush()
 	}))
 }
 
-// cutShort is the error of a stream that has ended with err: none when its reader has gone, and why it is not whole
-// when this agent stops.
-func (c *call) cutShort(ctx context.Context, err error) error {
+// streamError returns the error to report for a stream that stopped with err: nil if the client disconnected, and the
+// shutdown error if this agent is stopping.
+func (c *call) streamError(ctx context.Context, err error) error {
 	switch {
 	case c.ctx.Err() != nil:
 		return nil
@@ -120,7 +121,7 @@ func (c *call) cutShort(ctx context.Context, err error) error {
 	return err
 }
 
-// readJobLogs sends what the allocations of a job write.
+// readJobLogs streams the merged logs of a job's allocations.
 func readJobLogs(c *call) error {
 	p := parser{values: c.query}
 	plain := p.flag("plain")
@@ -132,23 +133,24 @@ func readJobLogs(c *call) error {
 		return p.err
 	}
 	if !c.query.Has("type") {
-		req.Type = "" // both
+		req.Type = "" // both stdout and stderr
 	}
 	if _, err := req.Matcher(); err != nil {
 		return err
 	}
 	if c.s.b.State.Snapshot().Job(req.Namespace, req.JobID) == nil {
-		return noJob(req.Namespace, req.JobID)
+		return errJobNotFound(req.Namespace, req.JobID)
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
-	out, err := c.lines(plain)
+	out, err := c.startLogStream(plain)
 	if err != nil {
 		return err
 	}
 	j := &jobLogs{
-		req: req, state: c.s.b.State, nodes: c.s.nodes, out: out, known: map[string]logName{}, seen: map[stream]int64{},
-		silent: map[string]bool{}, news: make(chan logNews, maxNews),
+		req: req, state: c.s.b.State, nodes: c.s.nodes, out: out, known: map[string]logName{},
+		offsets:     map[stream]int64{},
+		unreachable: map[string]bool{}, events: make(chan logEvent, maxPendingLogEvents),
 	}
-	return c.cutShort(ctx, j.run(ctx))
+	return c.streamError(ctx, j.run(ctx))
 }

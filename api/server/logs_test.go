@@ -4,8 +4,8 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// Logs has the fixtures of the routes that read many logs.
-func (nouns) Logs() map[string]fixture {
+// Logs returns the fixtures of the merged log routes.
+func (fixtureSets) Logs() map[string]fixture {
 	return map[string]fixture{
 		"job.logs": {id: jobID, unknown: api.CodeNotFound},
 		"node-protocol.logs": {as: "n1",

@@ -12,16 +12,16 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// access is how a request ends, as far as rights decide.
+// access is the authorization result of a request.
 type access string
 
 const (
 	allowed access = "allowed"
-	refused access = api.CodeForbidden
-	hidden  access = api.CodeNotFound // as if it were not there
+	denied  access = api.CodeForbidden
+	hidden  access = api.CodeNotFound // reported as not found
 )
 
-// expected is what somebody with a token must get, said without the code that decides.
+// expected returns the result that a token must get, independently of the code under test.
 func expected(r *api.Route, token string) access {
 	read := []api.Capability{api.CapListJobs, api.CapParseJob, api.CapReadJob, api.CapReadLogs, api.CapNodeRead,
 		api.CapAgentRead, api.CapImageRead, api.CapVolumeRead}
@@ -33,9 +33,9 @@ func expected(r *api.Route, token string) access {
 	}
 	switch {
 	case token == "developer" && (r.Name == "variable.read" || r.Name == "variable.delete"):
-		return refused
+		return denied
 	case r.Name == "acl.token.renew" && (token == "expired" || token == "revoked" || token == "unknown"):
-		return refused
+		return denied
 	case r.Capability == api.CapStatus && r.Name != "acl.self", slices.Contains(may[token], r.Capability):
 		return allowed
 	case r.Name == "acl.self" && (token == "" || token == "elsewhere" || len(may[token]) > 0):
@@ -44,15 +44,15 @@ func expected(r *api.Route, token string) access {
 		return map[bool]access{true: hidden, false: allowed}[strings.Contains(r.Path, "{id}")]
 	case token != "elsewhere" || !slices.Contains(api.NamespaceCapabilities(), r.Capability),
 		r.Scope == api.ScopeNamespace:
-		return refused
+		return denied
 	case r.Scope == api.ScopeObject && strings.Contains(r.Path, "{id}") && r.Name != "job.plan":
 		return hidden
 	}
-	return allowed // of what is in its namespace
+	return allowed // for objects in its namespace
 }
 
-// question is a request that changes nothing, also where it is allowed; "" where there is none.
-func (m *matrix) question(r *api.Route, fx fixture, want access) (path, body string, header http.Header) {
+// probeRequest returns a request that changes nothing even if it is allowed. path is "" if there is no such request.
+func (m *matrix) probeRequest(r *api.Route, fx fixture, want access) (path, body string, header http.Header) {
 	path = r.Path
 	if fx.id != nil {
 		path = strings.Replace(path, "{id}", fx.id(m), 1)
@@ -62,83 +62,87 @@ func (m *matrix) question(r *api.Route, fx fixture, want access) (path, body str
 	}
 	header = http.Header{}
 	if r.Upgrade {
-		header = handshake()
+		header = websocketHeaders()
 	}
 	if want != allowed || r.Method == http.MethodGet && !r.Upgrade {
 		return path, "", header
 	}
 	switch {
 	case r.Request != nil && !r.Stream:
-		return path, "{", header // who may not ask is not listened to
+		return path, "{", header // the body of an unauthorized request is not read
 	case strings.Contains(r.Path, "{id}") && !r.Stream:
 		return strings.Replace(r.Path, "{id}", "no-such-thing", 1), "", header
 	}
 	return "", "", header
 }
 
-// TestAccessMatrix asks every route for everybody, by every door. Refusals change nothing.
+// TestAccessMatrix sends every route with every token through every entry point. A denied request must change nothing.
 func TestAccessMatrix(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		m, all := newMatrix(h), fixtures()
 		user := func(ctx context.Context, addr string) (net.Conn, error) { return h.net.Dial(ctx, addr) }
 		root := func(ctx context.Context, addr string) (net.Conn, error) { return h.dialAs(ctx, addr, "", false) }
-		thief := func(ctx context.Context, addr string) (net.Conn, error) { return h.dialAs(ctx, addr, "w9", false) }
+		stolenKey := func(ctx context.Context, addr string) (net.Conn, error) {
+			return h.dialAs(ctx, addr, "w9", false)
+		}
 		for _, r := range api.Routes() {
 			if r.Capability.OfAgents() {
 				continue
 			}
-			ask := func(door, addr, token string, want access, dial func(context.Context, string) (net.Conn, error)) {
-				path, body, header := m.question(&r, all[r.Name], want)
+			check := func(entry, addr, token string, want access, dial func(context.Context,
+				string) (net.Conn, error)) {
+				path, body, header := m.probeRequest(&r, all[r.Name], want)
 				if path == "" {
 					return
 				}
 				if r.Stale && strings.HasPrefix(addr, "s2") && r.Method == http.MethodGet {
-					path = with(path, "stale") // it decides itself
+					path = withParam(path, "stale") // the follower decides locally
 				}
 				if token != "" {
 					header.Set("X-Nomad-Token", token)
 				}
-				if door == "a worker passes it on" {
+				if entry == "a forwarding worker" {
 					header.Set(api.HeaderForwarded, "w9")
 				}
-				before := h.at()
-				got, said := h.access(dial, addr, r.Method, path, body, header)
-				if got != want && !(want == allowed && got == hidden) { // what does not exist was asked for
-					t.Errorf("%s %q by %s (%s): %s, want %s: %s", r.Name, token, door, addr, got, want, said)
+				before := h.lastIndex()
+				got, message := h.access(dial, addr, r.Method, path, body, header)
+				// the request named an object that does not exist
+				if got != want && !(want == allowed && got == hidden) {
+					t.Errorf("%s %q by %s (%s): %s, want %s: %s", r.Name, token, entry, addr, got, want, message)
 				}
-				if want != allowed && h.at() != before {
-					t.Errorf("%s %q by %s: refused, and the state has changed", r.Name, token, door)
+				if want != allowed && h.lastIndex() != before {
+					t.Errorf("%s %q by %s: denied, but the state changed", r.Name, token, entry)
 				}
 			}
 			for _, token := range []string{"", "unknown", "expired", "revoked", "viewer", "developer", "elsewhere",
 				"management"} {
 				want := expected(&r, token)
-				ask("the leader", "s1:4646", token, want, user)
-				ask("a follower", "s2:4646", token, want, user)
-				ask("a worker", "c1:4646", token, want, user)
+				check("the leader", "s1:4646", token, want, user)
+				check("a follower", "s2:4646", token, want, user)
+				check("a worker", "c1:4646", token, want, user)
 				if token != "" {
-					ask("a server's socket", "s2:1", token, want, root)
+					check("a server's socket", "s2:1", token, want, root)
 				}
 			}
-			ask("a server's socket", "s2:1", "", allowed, root)
-			ask("a socket without root", "s1:1", "", expected(&r, ""), user)
-			ask("a worker passes it on", "s1:4647", "", expected(&r, ""), thief)
+			check("a server's socket", "s2:1", "", allowed, root)
+			check("a socket without root", "s1:1", "", expected(&r, ""), user)
+			check("a forwarding worker", "s1:4647", "", expected(&r, ""), stolenKey)
 			if r.Capability != api.CapStatus {
-				ask("a stolen key", "c1:4647", "management", refused, thief)
-				ask("a stranger", "s1:4647", "management", refused, root)
+				check("a stolen key", "c1:4647", "management", denied, stolenKey)
+				check("a non-member", "s1:4647", "management", denied, root)
 			}
 		}
 	})
 }
 
-// at is the index of the newest entry.
-func (h *testCluster) at() uint64 {
+// lastIndex returns the index of the newest entry.
+func (h *testCluster) lastIndex() uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.index
 }
 
-// access sends a request and says how it ended.
+// access sends a request and returns its authorization result.
 func (h *testCluster) access(dial func(context.Context, string) (net.Conn, error), addr, method, path, body string,
 	header http.Header) (access, string) {
 	tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {

@@ -17,52 +17,51 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// matrixCase is a question that every route of the table is asked.
+// matrixCase is a test that runs against every route.
 type matrixCase struct {
 	name string
-	// except says why a route is not asked; "" means that it is.
+	// except returns why a route is skipped, or "" to test it.
 	except func(r *api.Route, fx fixture) string
-	// harmless questions change nothing: all routes are asked in one herd.
+	// A harmless case changes nothing, so all routes share one cluster.
 	harmless bool
 	run      func(t *testing.T, m *matrix, r *api.Route, fx fixture)
 }
 
-// matrixCases are the columns of the matrix; the routes of the table are its rows.
+// matrixCases returns the columns of the matrix. The routes are its rows.
 func matrixCases() []matrixCase {
 	always := func(*api.Route, fixture) string { return "" }
 	return []matrixCase{
 		{"success", always, false, successAt("s1")},
 		{"forwarded from a follower", always, false, successAt("s2")},
-		{"forwarded from a client-only agent", exceptServersOwn, false, successAt("c1")},
+		{"forwarded from a worker", exceptServerOnly, false, successAt("c1")},
 		{"bad input", always, true, badInput},
 		{"too large", always, true, tooLarge},
 		{"unknown ID", func(r *api.Route, fx fixture) string {
 			if !strings.Contains(r.Path, "{id}") {
-				return "the path names nothing"
+				return "the path has no ID"
 			}
 			return fx.anyID
 		}, true, unknownID},
 		{"wrong method", always, true, wrongMethod},
-		{"a user is no agent", func(r *api.Route, _ fixture) string {
+		{"user on an agent route", func(r *api.Route, _ fixture) string {
 			if !r.Capability.OfAgents() {
-				return "it is the users'"
+				return "it is a user route"
 			}
 			return ""
-		}, true, userIsNoAgent},
+		}, true, userOnAgentRoute},
 	}
 }
 
-// TestMatrix asks every route of the table every question. It is driven by the table: a route that is added without a
-// fixture fails here by name.
+// TestMatrix runs every case against every route. A route that is added without a fixture fails here by name.
 func TestMatrix(t *testing.T) {
 	for _, c := range matrixCases() {
 		t.Run(strings.ReplaceAll(c.name, " ", "-"), func(t *testing.T) {
 			run := runMatrix
 			if c.harmless {
-				run = runTogether
+				run = runInSharedCluster
 			}
 			run(t, func(t *testing.T, m *matrix, r *api.Route, fx fixture) {
-				if why := c.except(r, fx); why != "" {
+				if reason := c.except(r, fx); reason != "" {
 					return
 				}
 				c.run(t, m, r, fx)
@@ -77,7 +76,8 @@ func runMatrix(t *testing.T, f func(t *testing.T, m *matrix, r *api.Route, fx fi
 	for _, r := range api.Routes() {
 		fx, ok := all[r.Name]
 		if !ok && (strings.Contains(r.Path, "{id}") || r.Request != nil) {
-			t.Errorf("route %s (%s %s) has no fixture: add one to those of its noun", r.Name, r.Method, r.Path)
+			t.Errorf("route %s (%s %s) has no fixture: add one to the fixtures of its resource", r.Name, r.Method,
+				r.Path)
 			continue
 		}
 		t.Run(r.Name, func(t *testing.T) {
@@ -86,8 +86,8 @@ func runMatrix(t *testing.T, f func(t *testing.T, m *matrix, r *api.Route, fx fi
 	}
 }
 
-// runTogether is runMatrix with one herd for all routes.
-func runTogether(t *testing.T, f func(t *testing.T, m *matrix, r *api.Route, fx fixture)) {
+// runInSharedCluster is like runMatrix, with one cluster for all routes.
+func runInSharedCluster(t *testing.T, f func(t *testing.T, m *matrix, r *api.Route, fx fixture)) {
 	t.Helper()
 	all := fixtures()
 	runCluster(t, func(t *testing.T, h *testCluster) {
@@ -96,17 +96,17 @@ func runTogether(t *testing.T, f func(t *testing.T, m *matrix, r *api.Route, fx 
 			failed := t.Failed()
 			f(t, m, &r, all[r.Name])
 			if t.Failed() && !failed {
-				t.Fatalf("that was route %s", r.Name)
+				t.Fatalf("failed at route %s", r.Name)
 			}
 		}
 	})
 }
 
-// newMatrix fills a herd with what the fixtures name.
+// newMatrix populates a cluster with the objects that the fixtures refer to.
 func newMatrix(h *testCluster) *matrix {
 	h.t.Helper()
 	m := &matrix{h: h}
-	h.gone = true
+	h.deadMember = true
 	h.must(state.RegisterNode{Node: testNode("n1")})
 	h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 	h.must(state.UpsertNodePool{Pool: &state.NodePool{Name: "gpu"}})
@@ -120,9 +120,9 @@ func newMatrix(h *testCluster) *matrix {
 	return m
 }
 
-func exceptServersOwn(r *api.Route, _ fixture) string {
+func exceptServerOnly(r *api.Route, _ fixture) string {
 	if serverOnly(r) {
-		return "asked of servers only"
+		return "served only by servers"
 	}
 	return ""
 }
@@ -138,13 +138,13 @@ func successAt(at string) func(t *testing.T, m *matrix, r *api.Route, fx fixture
 		if res.StatusCode != http.StatusOK {
 			t.Fatalf("%s %s: %s: %s", r.Method, path, res.Status, data)
 		}
-		checkAnswer(t, r, res, data)
-		if got, want := res.Header.Get(api.HeaderAgent), answering(r, at); got != want {
-			t.Errorf("answered by %q, want %q", got, want)
+		checkResponse(t, r, res, data)
+		if got, want := res.Header.Get(api.HeaderAgent), servingAgent(r, at); got != want {
+			t.Errorf("served by %q, want %q", got, want)
 		}
 		if r.Write && r.Where == api.AtLeader && !r.Capability.OfAgents() {
 			if res.Header.Get(api.HeaderRequestID) == "" {
-				t.Error("the answer to a write names no request ID")
+				t.Error("the response to a write has no request ID")
 			}
 		}
 		if r.Method == http.MethodGet && !r.Stream {
@@ -153,29 +153,29 @@ func successAt(at string) func(t *testing.T, m *matrix, r *api.Route, fx fixture
 	}
 }
 
-// checkAnswer holds an answer against what the table says of it: content type, Go type, and the schema of the API's
-// description.
-func checkAnswer(t *testing.T, r *api.Route, res *http.Response, data []byte) {
+// checkResponse checks a response's content type and Go type against the route table, and its body against the OpenAPI
+// schema.
+func checkResponse(t *testing.T, r *api.Route, res *http.Response, data []byte) {
 	t.Helper()
 	media, _, _ := strings.Cut(res.Header.Get("Content-Type"), ";")
 	if !slices.Contains(r.Media, media) {
-		t.Errorf("the answer is %q, want one of %q", media, r.Media)
+		t.Errorf("content type is %q, want one of %q", media, r.Media)
 	}
 	if r.Response == nil || media != "application/json" && media != api.MediaLines {
 		return
 	}
-	for one := range bytes.Lines(data) {
+	for item := range bytes.Lines(data) {
 		if media != api.MediaLines {
-			one = data
+			item = data
 		}
 		v := reflect.New(r.Response)
-		dec := json.NewDecoder(bytes.NewReader(one))
+		dec := json.NewDecoder(bytes.NewReader(item))
 		dec.DisallowUnknownFields()
 		if err := dec.Decode(v.Interface()); err != nil {
-			t.Errorf("the answer is no %s: %v: %s", r.Response, err, one)
+			t.Errorf("the response is not a %s: %v: %s", r.Response, err, item)
 		}
-		if err := described(r, media, one); err != nil {
-			t.Errorf("the answer is not what the API's description says: %v: %s", err, one)
+		if err := validateResponse(r, media, item); err != nil {
+			t.Errorf("the response does not match the OpenAPI document: %v: %s", err, item)
 		}
 		if media != api.MediaLines {
 			return
@@ -183,7 +183,7 @@ func checkAnswer(t *testing.T, r *api.Route, res *http.Response, data []byte) {
 	}
 }
 
-// head asks for the head alone, and whether the answer is still the same.
+// head checks a HEAD request and a conditional GET.
 func (m *matrix) head(t *testing.T, r *api.Route, at, path string, header http.Header, res *http.Response,
 	data []byte) {
 	t.Helper()
@@ -193,13 +193,13 @@ func (m *matrix) head(t *testing.T, r *api.Route, at, path string, header http.H
 	}
 	etag := res.Header.Get("Etag")
 	if etag == "" {
-		t.Error("the answer has no ETag")
+		t.Error("the response has no ETag")
 	}
 	header.Set("If-None-Match", etag)
 	again, body := m.h.raw(port(r, at), http.MethodGet, path, header, nil)
 	switch {
 	case again.StatusCode == http.StatusNotModified && len(body) == 0:
-	case again.StatusCode == http.StatusOK && !bytes.Equal(body, data): // what it says moves by itself
+	case again.StatusCode == http.StatusOK && !bytes.Equal(body, data): // the response changes over time
 	default:
 		t.Errorf("If-None-Match %s: %s with %d bytes, want 304", etag, again.Status, len(body))
 	}
@@ -207,7 +207,8 @@ func (m *matrix) head(t *testing.T, r *api.Route, at, path string, header http.H
 
 func unknownID(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 	if fx.unknown == "" {
-		t.Fatal("the fixture says neither what an unknown ID answers (unknown) nor why it is no error (anyID)")
+		t.Fatal("the fixture must set either the error code for an unknown ID (unknown) or why any ID is accepted " +
+			"(anyID)")
 	}
 	fx.id = func(*matrix) string { return "no-such-thing" }
 	for _, at := range []string{"s1", "s2", "c1"} {
@@ -217,8 +218,8 @@ func unknownID(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 	}
 }
 
-// with joins a parameter to a path that may have some.
-func with(path, param string) string {
+// withParam appends a query parameter to a path that may already have some.
+func withParam(path, param string) string {
 	if strings.Contains(path, "?") {
 		return path + "&" + param
 	}
@@ -228,9 +229,9 @@ func with(path, param string) string {
 func badInput(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 	at := port(r, "s1")
 	path, body, header := m.request(r, fx)
-	res, data := m.h.raw(at, r.Method, with(path, "prety=1"), header, body)
+	res, data := m.h.raw(at, r.Method, withParam(path, "prety=1"), header, body)
 	if e := expectError(t, res, data, api.CodeInvalid); !strings.Contains(e.Next, "pretty") {
-		t.Errorf("a misspelt parameter: next is %q, want the near name", e.Next)
+		t.Errorf("a misspelled parameter: next is %q, want a suggestion", e.Next)
 	}
 	wrong := map[string][]string{"pretty=perhaps": nil, "region=elsewhere": nil, "%zz": nil}
 	if r.Blocking {
@@ -247,7 +248,7 @@ func badInput(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 		}
 	}
 	for param := range wrong {
-		res, data = m.h.raw(at, r.Method, with(path, param), header, body)
+		res, data = m.h.raw(at, r.Method, withParam(path, param), header, body)
 		expectError(t, res, data, api.CodeInvalid)
 	}
 	if r.Request != nil {
@@ -272,7 +273,7 @@ func (m *matrix) badBodies(t *testing.T, r *api.Route, at, path string, header h
 	}
 }
 
-// tooLarge sends a body one byte beyond the route's limit, and to all routes more header than is taken.
+// tooLarge sends a body one byte over the route's limit, and oversized headers to every route.
 func tooLarge(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 	at := port(r, "s1")
 	path, _, header := m.request(r, fx)
@@ -280,7 +281,7 @@ func tooLarge(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 		res, data := m.h.upload(at, r.Method, path, header, r.MaxBody+1)
 		expectError(t, res, data, api.CodeTooLarge)
 	} else if r.Method == http.MethodPut {
-		t.Error("takes a body without a limit")
+		t.Error("the route accepts a body without a limit")
 	}
 	header.Set("X-Large", strings.Repeat("x", 2*api.MaxHeaderBytes))
 	res, data := m.h.raw(at, r.Method, path, header, nil)
@@ -289,7 +290,7 @@ func tooLarge(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 	}
 }
 
-// upload sends size zeros, or as many as are taken.
+// upload sends size zero bytes, or as many as the server reads.
 func (h *testCluster) upload(at, method, path string, header http.Header, size int64) (*http.Response, []byte) {
 	h.t.Helper()
 	tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn,
@@ -339,7 +340,7 @@ func wrongMethod(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 	}
 }
 
-func userIsNoAgent(t *testing.T, m *matrix, r *api.Route, fx fixture) {
+func userOnAgentRoute(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 	path, body, header := m.request(r, fx)
 	res, data := m.h.raw("s1:4646", r.Method, path, header, body)
 	expectError(t, res, data, api.CodeForbidden)

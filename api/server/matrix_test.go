@@ -15,22 +15,21 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-var rewrite = flag.Bool("rewrite", false, "accept what the tests print as what they want")
+var rewrite = flag.Bool("rewrite", false, "update the generated files instead of comparing them")
 
-// fixture is how the matrix calls one route: with it every case of matrix_cases_test.go is run. The zero value is a GET
-// without anything. A route without a fixture fails the matrix by name, and so does a path with {id} whose fixture says
-// neither what an unknown ID answers nor why that is no error.
+// fixture specifies how the cases in matrix_cases_test.go call one route. The zero value is a plain GET. The matrix
+// fails for a route without a fixture, and for a path with {id} whose fixture sets neither unknown nor anyID.
 type fixture struct {
 	id      func(m *matrix) string // for {id}
-	unknown string                 // code answered for an ID that does not exist
-	anyID   string                 // why an ID that does not exist is no error
+	unknown string                 // error code for an ID that does not exist
+	anyID   string                 // why an ID that does not exist is accepted
 	query   string
 	body    func(m *matrix) any
-	upgrade bool   // sends what opens a websocket
+	upgrade bool   // send the WebSocket upgrade headers
 	as      string // node ID of the caller, on the peer port
 
-	// success replaces what a good request is sent and judged by, for routes that do not speak plain HTTP (an upgrade
-	// to a websocket): it asks the agent at addr.
+	// success replaces the default success case for routes that upgrade to a WebSocket. It sends its request to the
+	// agent at addr.
 	success func(t *testing.T, m *matrix, r *api.Route, addr string)
 }
 
@@ -41,8 +40,8 @@ type matrix struct {
 	snap  []byte
 }
 
-// planOfNew is why a plan takes an ID that does not exist.
-const planOfNew = "a plan of a job that does not exist says what registering it would do"
+// planOfNew explains why a plan accepts an ID that does not exist.
+const planOfNew = "a plan for a new job shows what registering it would do"
 
 func jobID(*matrix) string { return "web" }
 
@@ -50,12 +49,12 @@ func nodeID(*matrix) string { return "n1" }
 
 func allocID(m *matrix) string { return m.alloc }
 
-// nouns has the fixtures of each noun as a method in the noun's own test file.
-type nouns struct{}
+// fixtureSets has one method per resource that returns its fixtures. Each method is in the resource's test file.
+type fixtureSets struct{}
 
 func fixtures() map[string]fixture {
 	all := commonFixtures()
-	for _, noun := range reflect.ValueOf(nouns{}).Methods() {
+	for _, noun := range reflect.ValueOf(fixtureSets{}).Methods() {
 		maps.Copy(all, noun.Call(nil)[0].Interface().(map[string]fixture))
 	}
 	return all
@@ -168,7 +167,7 @@ func commonFixtures() map[string]fixture {
 	}
 }
 
-// request is a fixture made whole.
+// request builds the request that a fixture describes.
 func (m *matrix) request(r *api.Route, f fixture) (path string, body []byte, header http.Header) {
 	path = r.Path
 	if f.id != nil {
@@ -179,7 +178,7 @@ func (m *matrix) request(r *api.Route, f fixture) (path string, body []byte, hea
 	}
 	header = http.Header{}
 	if f.upgrade {
-		header = handshake()
+		header = websocketHeaders()
 	}
 	if f.as != "" {
 		header.Set(api.HeaderNodeID, f.as)
@@ -195,7 +194,7 @@ func (m *matrix) request(r *api.Route, f fixture) (path string, body []byte, hea
 	return path, body, header
 }
 
-// port is where a route is asked on an agent.
+// port returns the address at which an agent serves a route.
 func port(r *api.Route, agent string) string {
 	if r.Capability.OfAgents() {
 		return agent + ":4647"
@@ -203,18 +202,18 @@ func port(r *api.Route, agent string) string {
 	return agent + ":4646"
 }
 
-// serverOnly are the routes that an agent without the server role does not answer, and nobody for it.
+// serverOnly reports whether a worker neither serves nor forwards the route.
 func serverOnly(r *api.Route) bool {
 	return r.Where == api.Here && r.Capability == api.CapServer
 }
 
-// answering is the agent that must answer a route asked at another one.
-func answering(r *api.Route, at string) string {
+// servingAgent returns the agent that must serve a route when the request is sent to at.
+func servingAgent(r *api.Route, at string) string {
 	switch r.Where {
 	case api.Here, api.AtAgent:
 		return at
 	case api.AtNode:
-		return at // every one of them keeps images
+		return at // all of these agents store images
 	case api.AtOwner:
 		return "c1"
 	case api.AnyServer:
@@ -226,7 +225,7 @@ func answering(r *api.Route, at string) string {
 	return "s1"
 }
 
-func TestMatrixSpeaksForItselfOnly(t *testing.T) {
+func TestNodeCannotImpersonateAnother(t *testing.T) {
 	runMatrix(t, func(t *testing.T, m *matrix, r *api.Route, fx fixture) {
 		switch r.Name {
 		case "node-protocol.register", "node-protocol.poll", "node-protocol.report", "node-protocol.leases",
@@ -244,29 +243,29 @@ func TestMatrixSpeaksForItselfOnly(t *testing.T) {
 	})
 }
 
-// TestTable checks the table itself.
-func TestTable(t *testing.T) {
+// TestRouteTable checks the consistency of the route table.
+func TestRouteTable(t *testing.T) {
 	names, paths := map[string]bool{}, map[string]bool{}
 	user, peer := userCapabilities(), peerCapabilities()
 	for _, r := range api.Routes() {
 		if r.Capability == "" || !peer[r.Capability] {
-			t.Errorf("%s: capability %q is none", r.Name, r.Capability)
+			t.Errorf("%s: unknown capability %q", r.Name, r.Capability)
 		}
 		agents := strings.HasPrefix(r.Path, "/v1/node-protocol/")
 		if agents == user[r.Capability] {
-			t.Errorf("%s: path %s and capability %s do not fit", r.Name, r.Path, r.Capability)
+			t.Errorf("%s: path %s does not match capability %s", r.Name, r.Path, r.Capability)
 		}
 		if r.Scope == "" {
-			t.Errorf("%s: say by Scope where a caller must have %s", r.Name, r.Capability)
+			t.Errorf("%s: set Scope to specify where a caller needs %s", r.Name, r.Capability)
 		}
 		if len(r.Media) == 0 && !r.Upgrade {
-			t.Errorf("%s: a stream that does not say its content type: set Media", r.Name)
+			t.Errorf("%s: a stream must set Media", r.Name)
 		}
 		if r.Doc == "" || strings.HasSuffix(r.Doc, ".") {
 			t.Errorf("%s: doc %q: want one line without a full stop", r.Name, r.Doc)
 		}
 		if names[r.Name] || paths[r.Method+r.Path] {
-			t.Errorf("%s: name or path stands twice", r.Name)
+			t.Errorf("%s: duplicate name or path", r.Name)
 		}
 		names[r.Name], paths[r.Method+r.Path] = true, true
 		if r.Write == (r.Method == http.MethodGet) && r.Write {
@@ -290,7 +289,7 @@ func errorIn(t *testing.T, res *http.Response, data []byte) *api.Error {
 	t.Helper()
 	e := new(api.Error)
 	if err := decodeStrict(data, e); err != nil {
-		t.Fatalf("%s: the error cannot be read: %v: %s", res.Status, err, data)
+		t.Fatalf("%s: cannot decode the error: %v: %s", res.Status, err, data)
 	}
 	if e.Status() != res.StatusCode || e.Message == "" || res.Header.Get(api.HeaderError) != e.Code {
 		t.Errorf("%s with %s: %+v", res.Status, data, e)

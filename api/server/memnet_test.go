@@ -8,15 +8,16 @@ import (
 	"syscall"
 )
 
-// memNet is a network of pipes in memory. An address that nobody listens on refuses; a silent one swallows connections.
+// memNet is an in-memory network of pipes. An address without a listener refuses connections, and a blackholed address
+// never completes them.
 type memNet struct {
-	mu        sync.Mutex
-	listeners map[string]*memListener
-	silent    map[string]bool
+	mu         sync.Mutex
+	listeners  map[string]*memListener
+	blackholed map[string]bool
 }
 
 func newMemNet() *memNet {
-	return &memNet{listeners: map[string]*memListener{}, silent: map[string]bool{}}
+	return &memNet{listeners: map[string]*memListener{}, blackholed: map[string]bool{}}
 }
 
 func (n *memNet) Listen(addr string) *memListener {
@@ -27,22 +28,22 @@ func (n *memNet) Listen(addr string) *memListener {
 	return l
 }
 
-func (n *memNet) setSilent(addr string, silent bool) {
+func (n *memNet) setBlackholed(addr string, blackholed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.silent[addr] = silent
+	n.blackholed[addr] = blackholed
 }
 
 func (n *memNet) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return n.DialAs(ctx, addr, func(c net.Conn) net.Conn { return c })
 }
 
-// DialAs is Dial of somebody who proves something to the other end.
-func (n *memNet) DialAs(ctx context.Context, addr string, proves func(net.Conn) net.Conn) (net.Conn, error) {
+// DialAs is like Dial, but wraps the server's end of the connection to give it the client's identity.
+func (n *memNet) DialAs(ctx context.Context, addr string, authenticate func(net.Conn) net.Conn) (net.Conn, error) {
 	n.mu.Lock()
-	l, silent := n.listeners[addr], n.silent[addr]
+	l, blackholed := n.listeners[addr], n.blackholed[addr]
 	n.mu.Unlock()
-	if silent {
+	if blackholed {
 		<-ctx.Done()
 		return nil, &net.OpError{Op: "dial", Net: "mem", Err: ctx.Err()}
 	}
@@ -50,12 +51,12 @@ func (n *memNet) DialAs(ctx context.Context, addr string, proves func(net.Conn) 
 	if l == nil {
 		return nil, refused
 	}
-	here, there := net.Pipe()
-	there = proves(there)
+	local, remote := net.Pipe()
+	remote = authenticate(remote)
 	select {
-	case l.conns <- there:
-		l.keep(there)
-		return here, nil
+	case l.conns <- remote:
+		l.track(remote)
+		return local, nil
 	case <-l.done:
 		return nil, refused
 	case <-ctx.Done():
@@ -73,7 +74,7 @@ type memListener struct {
 	accepted []net.Conn
 }
 
-func (l *memListener) keep(c net.Conn) {
+func (l *memListener) track(c net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.accepted = append(l.accepted, c)
@@ -93,7 +94,7 @@ func (l *memListener) Close() error {
 	return nil
 }
 
-// cut closes every connection, as a machine that dies does when its kernel still answers.
+// cut closes every connection, as the kernel does when a process dies.
 func (l *memListener) cut() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

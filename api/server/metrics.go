@@ -19,7 +19,7 @@ func metricsHandlers() handlers {
 	}
 }
 
-// metrics are the metrics of the server.
+// metrics holds the server's collectors.
 type metrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec
@@ -66,7 +66,7 @@ func readMetrics(c *call) error {
 	if format == "prometheus" {
 		if c.s.b.NoPrometheus {
 			return api.NewError(api.CodeUnavailable,
-				"set telemetry { prometheus_metrics = true } and restart the agent, or read them as JSON",
+				"set telemetry { prometheus_metrics = true } and restart the agent, or read the metrics as JSON",
 				"this agent does not serve metrics in the Prometheus format")
 		}
 		c.s.metrics.prom.ServeHTTP(c.w, c.r)
@@ -118,7 +118,7 @@ func appendFinite(to []api.MetricValue, v api.MetricValue) []api.MetricValue {
 	return append(to, v)
 }
 
-// finite is v, or 0 if v is NaN or infinite.
+// finite returns v, or 0 if v is NaN or infinite.
 func finite(v float64) float64 {
 	if v-v != 0 {
 		return 0
@@ -140,7 +140,7 @@ func labelsOf[P interface {
 	return out
 }
 
-// Metric is one row of the list of metrics, from which /v1/metrics and docs/reference/metrics.md are made.
+// Metric describes one metric. Both /v1/metrics and docs/reference/metrics.md are generated from these descriptions.
 type Metric struct {
 	Name   string
 	Kind   string   // "counter", "gauge" or "histogram"
@@ -164,24 +164,24 @@ const (
 	OnClient = "client"
 )
 
-// Metrics are the metrics of the HTTP server. Package agent adds its own.
+// Metrics returns the metrics of the HTTP server. Package agent adds its own.
 func Metrics() []Metric {
 	route := []string{"route"}
 	return []Metric{
 		{"drover_http_requests_total", KindCounter, "", []string{"route", "code"}, OnAgent,
-			"HTTP requests answered, by route and HTTP status; aborted where the connection broke off."},
+			"HTTP requests served, by route and HTTP status; the status is aborted if the connection was interrupted."},
 		{"drover_http_request_seconds", KindHistogram, "seconds", route, OnAgent,
-			"Time to answer a request; blocking reads and streams included."},
-		{"drover_http_forwarded_total", KindCounter, "", route, OnAgent, "HTTP requests sent on to another agent."},
+			"Time to serve a request, including blocking queries and streams."},
+		{"drover_http_forwarded_total", KindCounter, "", route, OnAgent, "HTTP requests forwarded to another agent."},
 		{"drover_http_panics_total", KindCounter, "", nil, OnAgent,
-			"Handlers that panicked; each is a fault of Drover."},
+			"Handlers that panicked; each is a bug in Drover."},
 		{"drover_http_slow_readers_total", KindCounter, "", nil, OnAgent,
-			"Readers of event streams that were cut off because they fell behind."},
-		{"drover_http_watchers", KindGauge, "", nil, OnAgent, "Blocking reads that wait now."},
+			"Event stream clients that were disconnected because they fell behind."},
+		{"drover_http_watchers", KindGauge, "", nil, OnAgent, "Blocking queries that are currently waiting."},
 	}
 }
 
-// MetricNamed is a row of a list, or an invalid one if there is none.
+// MetricNamed returns the named metric from list, or the zero Metric if it is not found.
 func MetricNamed(list []Metric, name string) Metric {
 	for _, m := range list {
 		if m.Name == name {
@@ -191,22 +191,22 @@ func MetricNamed(list []Metric, name string) Metric {
 	return Metric{}
 }
 
-// Desc describes the metric.
+// Desc returns the Prometheus descriptor of the metric.
 func (m Metric) Desc() *prometheus.Desc {
 	return prometheus.NewDesc(m.Name, m.Help, slices.Clone(m.Labels), nil)
 }
 
-// Counter makes a counter.
+// Counter returns a new counter for the metric.
 func (m Metric) Counter() *prometheus.CounterVec {
 	return prometheus.NewCounterVec(prometheus.CounterOpts{Name: m.Name, Help: m.Help}, m.Labels)
 }
 
-// Histogram makes a histogram.
+// Histogram returns a new histogram for the metric.
 func (m Metric) Histogram(buckets ...float64) *prometheus.HistogramVec {
 	return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: m.Name, Help: m.Help, Buckets: buckets}, m.Labels)
 }
 
-// GaugeFunc makes a gauge that calls read.
+// GaugeFunc returns a new gauge that gets its value from read.
 func (m Metric) GaugeFunc(read func() float64) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: m.Name, Help: m.Help}, read)
 }

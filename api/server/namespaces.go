@@ -13,8 +13,8 @@ func namespaceHandlers() handlers {
 	return handlers{
 		"namespace.list":   read(listNamespaces, nil),
 		"namespace.read":   read(readNamespace, nil),
-		"namespace.put":    take(putNamespace),
-		"namespace.delete": answer(deleteNamespace),
+		"namespace.put":    withBody(putNamespace),
+		"namespace.delete": respond(deleteNamespace),
 	}
 }
 
@@ -32,7 +32,7 @@ func namespaceView(snap *state.Snapshot, n *state.Namespace) api.NamespaceView {
 
 func listNamespaces(c *call, snap *state.Snapshot) ([]api.NamespaceView, error) {
 	rows := filtered(snap.Namespaces(), func(n *state.Namespace) bool {
-		return strings.HasPrefix(n.Name, c.opts.prefix) && c.sees(n.Name)
+		return strings.HasPrefix(n.Name, c.opts.prefix) && c.canSee(n.Name)
 	})
 	return page(c, rows, func(n *state.Namespace) string { return n.Name },
 		func(n *state.Namespace) api.NamespaceView { return namespaceView(snap, n) })
@@ -41,21 +41,21 @@ func listNamespaces(c *call, snap *state.Snapshot) ([]api.NamespaceView, error) 
 func readNamespace(c *call, snap *state.Snapshot) (*api.NamespaceView, error) {
 	n := snap.Namespace(c.id())
 	if n == nil {
-		return nil, noNamespace(c.id())
+		return nil, errNamespaceNotFound(c.id())
 	}
 	v := namespaceView(snap, n)
 	v.Warnings = violations(snap, n)
 	if n.Quota != "" && snap.Quota(n.Quota) == nil {
 		v.Warnings = append(v.Warnings, fmt.Sprintf(
-			"quota %q does not exist, and limits nothing until you create it with `drover quota apply`", n.Quota))
+			"quota %q does not exist and has no effect until you create it with `drover quota apply`", n.Quota))
 	}
 	return &v, nil
 }
 
-// maxViolations bounds the jobs that a namespace's view names.
+// maxViolations limits the jobs that are listed in a namespace's warnings.
 const maxViolations = 20
 
-// violations describes the active jobs of a namespace that it would refuse now.
+// violations describes the active jobs that the namespace would now reject.
 func violations(snap *state.Snapshot, n *state.Namespace) (out []string) {
 	for j := range snap.JobsByPrefix(n.Name, "") {
 		refused := n.Refuses(j)
@@ -63,7 +63,7 @@ func violations(snap *state.Snapshot, n *state.Namespace) (out []string) {
 			continue
 		}
 		if len(out) == maxViolations {
-			return append(out, "more jobs use what is not allowed")
+			return append(out, "more jobs use features that are not allowed")
 		}
 		out = append(out, fmt.Sprintf("job %q uses %s, which is not allowed; it keeps running until you stop it",
 			j.ID, refused[0]))
@@ -71,21 +71,22 @@ func violations(snap *state.Snapshot, n *state.Namespace) (out []string) {
 	return out
 }
 
-func noNamespace(name string) *api.Error {
+func errNamespaceNotFound(name string) *api.Error {
 	return api.NewError(api.CodeNotFound, "list them with `drover namespace list` or GET /v1/namespaces",
-		"there is no namespace %s", name)
+		"namespace %s not found", name)
 }
 
 func putNamespace(c *call, n *state.Namespace) (*api.WriteResponse, error) {
 	if n.Name = cmp.Or(n.Name, c.id()); n.Name != c.id() {
-		return nil, api.NewError(api.CodeInvalid, "", "the path names namespace %s, the body %s", c.id(), n.Name)
+		return nil, api.NewError(api.CodeInvalid, "", "namespace %s in the path does not match %s in the request body",
+			c.id(), n.Name)
 	}
 	if err := n.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "namespace %q: %s", n.Name, err)
 	}
-	return c.written(state.PutNamespace{RequestID: c.requestID, Namespace: n, Time: c.s.b.Now()})
+	return c.commit(state.PutNamespace{RequestID: c.requestID, Namespace: n, Time: c.s.b.Now()})
 }
 
 func deleteNamespace(c *call) (*api.WriteResponse, error) {
-	return c.written(state.DeleteNamespace{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})
+	return c.commit(state.DeleteNamespace{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestNamespaceLimits: a namespace keeps its jobs to drivers and node pools, under whatever name they ask.
+// TestNamespaceLimits checks that a namespace restricts its jobs' drivers and node pools, including driver aliases.
 func TestNamespaceLimits(t *testing.T) {
 	type drivers = state.NamespaceCapabilities
 	type pools = state.NamespaceNodePools
@@ -17,17 +17,17 @@ func TestNamespaceLimits(t *testing.T) {
 		drivers      *drivers
 		pools        *pools
 		driver, pool string
-		in           string // the pool that the job runs in; "" if it is refused
+		in           string // the pool that the job runs in; "" if the job is rejected
 	}{
 		"no limits":              {nil, nil, "raw_exec", "all", "all"},
 		"containers by any name": {&drivers{EnabledTaskDrivers: []string{"docker"}}, nil, "podman", "gpu", "gpu"},
 		"not enabled":            {&drivers{EnabledTaskDrivers: []string{"docker"}}, nil, "exec", "gpu", ""},
 		"disabled by any name":   {&drivers{DisabledTaskDrivers: []string{"containerd"}}, nil, "docker", "gpu", ""},
-		"raw_exec goes with it":  {&drivers{DisabledTaskDrivers: []string{"exec"}}, nil, "raw_exec", "gpu", ""},
+		"raw_exec follows exec":  {&drivers{DisabledTaskDrivers: []string{"exec"}}, nil, "raw_exec", "gpu", ""},
 		"raw_exec by its name":   {&drivers{EnabledTaskDrivers: []string{"exec"}}, nil, "raw_exec", "gpu", ""},
 		"exec stays":             {&drivers{DisabledTaskDrivers: []string{"raw_exec"}}, nil, "exec", "gpu", "gpu"},
 		"another default":        {nil, &pools{Default: "gpu", Allowed: []string{}}, "exec", "default", "gpu"},
-		"the default alone":      {nil, &pools{Allowed: []string{}}, "exec", "gpu", ""},
+		"only the default":       {nil, &pools{Allowed: []string{}}, "exec", "gpu", ""},
 		"a pattern":              {nil, &pools{Allowed: []string{"g*"}}, "exec", "gpu", "gpu"},
 		"denied":                 {nil, &pools{Denied: []string{"g*"}}, "exec", "gpu", ""},
 		"all has denied nodes":   {nil, &pools{Denied: []string{"gpu"}}, "exec", "all", ""},
@@ -48,7 +48,7 @@ func TestNamespaceLimits(t *testing.T) {
 				_, err := via.RegisterJob(ctx, &api.JobRegisterRequest{Job: job}, api.WriteOptions{})
 				if c.in == "" {
 					if !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), "does not allow") {
-						t.Errorf("got %v, want a refusal", err)
+						t.Errorf("got %v, want a rejection", err)
 					}
 					return
 				}

@@ -10,9 +10,9 @@ import (
 func nodePoolHandlers() handlers {
 	return handlers{
 		"node-pool.list":   read(listNodePools, watchPools),
-		"node-pool.put":    take(putNodePool),
+		"node-pool.put":    withBody(putNodePool),
 		"node-pool.read":   read(readNodePool, watchPools),
-		"node-pool.delete": answer(deleteNodePool),
+		"node-pool.delete": respond(deleteNodePool),
 		"node-pool.nodes":  read(listPoolNodes, watchNodes),
 		"node-pool.jobs":   read(listPoolJobs, watchPoolJobs),
 	}
@@ -37,12 +37,14 @@ func nodePoolView(snap *state.Snapshot, p *state.NodePool) api.NodePoolView {
 	return v
 }
 
-// inPool reports whether a node's pool is the one named, or part of it.
-func inPool(pool, of string) bool { return pool == state.NodePoolAll || state.PoolOf(of) == pool }
+// inPool reports whether a node in nodePool belongs to pool, which may be the "all" pool.
+func inPool(pool, nodePool string) bool {
+	return pool == state.NodePoolAll || state.PoolOf(nodePool) == pool
+}
 
-func noPool(name string) *api.Error {
+func errPoolNotFound(name string) *api.Error {
 	return api.NewError(api.CodeNotFound, "list them with `drover node pool list` or GET /v1/node/pools",
-		"there is no node pool %s", name)
+		"node pool %s not found", name)
 }
 
 func poolKeyOf(p *state.NodePool) string { return p.Name }
@@ -55,7 +57,7 @@ func listNodePools(c *call, snap *state.Snapshot) ([]api.NodePoolView, error) {
 func readNodePool(c *call, snap *state.Snapshot) (*api.NodePoolView, error) {
 	p := snap.NodePool(c.id())
 	if p == nil {
-		return nil, noPool(c.id())
+		return nil, errPoolNotFound(c.id())
 	}
 	v := nodePoolView(snap, p)
 	return &v, nil
@@ -63,24 +65,24 @@ func readNodePool(c *call, snap *state.Snapshot) (*api.NodePoolView, error) {
 
 func listPoolNodes(c *call, snap *state.Snapshot) ([]api.NodeListItem, error) {
 	if snap.NodePool(c.id()) == nil {
-		return nil, noPool(c.id())
+		return nil, errPoolNotFound(c.id())
 	}
 	rows := filtered(snap.PresentNodesByPrefix(c.opts.prefix),
 		func(n *state.Node) bool { return inPool(c.id(), n.NodePool) })
 	return page(c, rows, nodeKeyOf, func(n *state.Node) api.NodeListItem { return nodeListItem(snap, n) })
 }
 
-// listPoolJobs lists the jobs that name the pool, of all namespaces unless the request names one.
+// listPoolJobs lists the jobs in a pool, across all namespaces unless the request specifies one.
 func listPoolJobs(c *call, snap *state.Snapshot) ([]api.JobListItem, error) {
 	if snap.NodePool(c.id()) == nil {
-		return nil, noPool(c.id())
+		return nil, errPoolNotFound(c.id())
 	}
 	namespace := api.AllNamespaces
 	if c.query.Has("namespace") {
 		namespace = c.opts.namespace
 	}
 	rows := filtered(snap.JobsByPrefix(namespace, c.opts.prefix),
-		func(j *state.Job) bool { return state.PoolOf(j.NodePool) == c.id() && c.sees(j.Namespace) })
+		func(j *state.Job) bool { return state.PoolOf(j.NodePool) == c.id() && c.canSee(j.Namespace) })
 	return page(c, rows, jobKeyOf, c.jobItem(snap))
 }
 
@@ -88,14 +90,14 @@ func putNodePool(c *call, p *state.NodePool) (*api.WriteResponse, error) {
 	if err := p.Validate(); err != nil {
 		return nil, api.NewError(api.CodeInvalid, "", "node pool %q: %s", p.Name, err)
 	}
-	return c.written(state.UpsertNodePool{RequestID: c.requestID, Pool: p, Time: c.s.b.Now()})
+	return c.commit(state.UpsertNodePool{RequestID: c.requestID, Pool: p, Time: c.s.b.Now()})
 }
 
 func deleteNodePool(c *call) (*api.WriteResponse, error) {
-	return c.written(state.DeleteNodePool{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})
+	return c.commit(state.DeleteNodePool{RequestID: c.requestID, Name: c.id(), Time: c.s.b.Now()})
 }
 
-// watchPools waits for a change of the pools, or of what is in them.
+// watchPools waits for a change to the pools or to their nodes and jobs.
 func watchPools(*call) watchFor {
 	return watchFor{
 		keys: []state.Key{state.KeyNodePools(), state.KeyNodes(), state.KeyJobs(), state.KeyAllocs()},
@@ -108,7 +110,7 @@ func watchPools(*call) watchFor {
 	}
 }
 
-// watchPoolJobs waits for a change of any job: one may have left the pool.
+// watchPoolJobs waits for a change to any job, because a job may have left the pool.
 func watchPoolJobs(*call) watchFor {
 	return watchFor{
 		keys:    []state.Key{state.KeyJobs(), state.KeyAllocs(), state.KeyNodes()},

@@ -10,8 +10,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// NodePools are the fixtures of the node pools' routes.
-func (nouns) NodePools() map[string]fixture {
+// NodePools returns the fixtures of the node pool routes.
+func (fixtureSets) NodePools() map[string]fixture {
 	gpu := func(*matrix) string { return "gpu" }
 	return map[string]fixture{
 		"node-pool.put":    {body: func(*matrix) any { return state.NodePool{Name: "edge"} }},
@@ -36,7 +36,7 @@ func TestNodePoolRoutes(t *testing.T) {
 		h.must(state.RegisterJob{Job: other})
 		h.must(state.RegisterJob{Job: testJob("web", 1)})
 		if _, err := c.PutNodePool(ctx, &state.NodePool{Name: "allocations",
-			Description: "a name that is a path of nodes too"}, api.WriteOptions{}); err != nil {
+			Description: "a name that is also a node path"}, api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		pools, _, err := c.NodePools(ctx, api.QueryOptions{})
@@ -78,7 +78,7 @@ func TestNodePoolRoutes(t *testing.T) {
 			t.Error(err)
 		}
 		if _, _, err := c.NodePool(ctx, "allocations", api.QueryOptions{}); err == nil {
-			t.Error("it is still there")
+			t.Error("the pool still exists")
 		}
 		if _, _, err := h.client("s1").NodeAllocations(ctx, "n1", api.QueryOptions{}); err != nil {
 			t.Errorf("the allocations of a node: %v", err)

@@ -7,43 +7,43 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// tombstoneLevel is the cluster level from which a removed machine leaves a tombstone.
+// tombstoneLevel is the feature level from which a removed node leaves a tombstone.
 const tombstoneLevel = 4
 
 func removalHandlers() handlers {
 	return handlers{
-		"node.remove":                  answer(removeNode),
+		"node.remove":                  respond(removeNode),
 		"node.removal":                 read(planRemoval, nil),
-		"agent.removal":                answer(agentRemoval),
-		"node-protocol.removed":        takePeer(protoRemoved),
-		"operator.raft.wanted-servers": take(setWantedServers),
+		"agent.removal":                respond(agentRemoval),
+		"node-protocol.removed":        withPeerBody(protoRemoved),
+		"operator.raft.wanted-servers": withBody(setWantedServers),
 	}
 }
 
-// removeNode takes a machine's vote, revokes its key and releases its allocations. Each step may be repeated, by
-// whichever server leads then.
+// removeNode removes a node from Raft, revokes its key and releases its allocations. Each step is idempotent, so a
+// later leader can repeat it.
 func removeNode(c *call) (*api.NodeRemoval, error) {
 	snap := c.s.b.State.Snapshot()
-	m := c.s.machines(snap)[c.id()]
+	m := c.s.knownAgents(snap)[c.id()]
 	if m == nil {
-		return nil, noNode(c.id())
+		return nil, errNodeNotFound(c.id())
 	}
-	if err := c.mayRemove(snap, m); err != nil {
+	if err := c.checkRemovable(snap, m); err != nil {
 		return nil, err
 	}
 	if m.id == c.s.self().NodeID {
 		if err := c.s.b.Operator.TransferLeadership(c.ctx, ""); err != nil {
 			return nil, err
 		}
-		return nil, api.ErrNotLeader // the request is sent on to the new leader
+		return nil, api.ErrNotLeader // the request is forwarded to the new leader
 	}
-	// The vote goes first: a voter whose key is revoked could not acknowledge its own removal.
-	if err := c.takeVote(); err != nil {
+	// Remove the Raft peer first, because a voter with a revoked key could not acknowledge its own removal.
+	if err := c.removeRaftPeer(); err != nil {
 		return nil, err
 	}
 	done, err := c.commitRemoval(snap, m)
 	if err == nil {
-		err = c.takeVote() // it may have been joining
+		err = c.removeRaftPeer() // the server may have been joining
 	}
 	if err != nil {
 		return nil, err
@@ -53,8 +53,9 @@ func removeNode(c *call) (*api.NodeRemoval, error) {
 	return out, nil
 }
 
-// mayRemove says why a machine cannot be removed now; nil if it can.
-func (c *call) mayRemove(snap *state.Snapshot, m *machine) error {
+// checkRemovable returns an error if the node cannot be removed now. Released clients match "needs level" in a conflict
+// to detect a partly upgraded cluster, so that phrase must stay.
+func (c *call) checkRemovable(snap *state.Snapshot, m *knownAgent) error {
 	switch {
 	case !snap.Secured() && snap.Keyring() != nil:
 		return api.NewError(api.CodeConflict, "wait until `drover operator ca status` shows that it is secure",
@@ -62,23 +63,24 @@ func (c *call) mayRemove(snap *state.Snapshot, m *machine) error {
 	case !snap.Secured() && snap.Level() < tombstoneLevel:
 		return api.NewError(api.CodeConflict,
 			"upgrade all servers first; until then use `drover agent leave --drain` or `drover node lost`",
-			"cannot remove %s: an open cluster needs level %d to keep it from coming back", m.name, tombstoneLevel)
+			"cannot remove %s: an open cluster needs level %d to prevent the node from rejoining", m.name,
+			tombstoneLevel)
 	case c.s.b.CheckQuorum != nil:
 		return c.s.b.CheckQuorum(c.ctx, m.id)
 	}
 	return nil
 }
 
-func (c *call) commitRemoval(snap *state.Snapshot, m *machine) (*api.WriteResponse, error) {
+func (c *call) commitRemoval(snap *state.Snapshot, m *knownAgent) (*api.WriteResponse, error) {
 	if snap.Level() >= tombstoneLevel {
-		return c.written(state.RemoveNode{
+		return c.commit(state.RemoveNode{
 			RequestID: c.requestID, NodeID: m.id, Name: m.name, Server: m.server, Time: c.s.b.Now(),
 		})
 	}
 	done := &api.WriteResponse{Index: snap.Index(), RequestID: c.requestID}
-	err := error(nil)
+	var err error
 	if snap.TrustedNode(m.id) != nil {
-		done, err = c.written(state.Expel{RequestID: c.requestID, NodeID: m.id, Time: c.s.b.Now()})
+		done, err = c.commit(state.Expel{RequestID: c.requestID, NodeID: m.id, Time: c.s.b.Now()})
 	}
 	if err == nil && snap.Node(m.id) != nil {
 		_, err = propose[any](c, state.DeclareNodeLost{RequestID: c.requestID + "-lost", NodeID: m.id,
@@ -87,8 +89,8 @@ func (c *call) commitRemoval(snap *state.Snapshot, m *machine) (*api.WriteRespon
 	return done, err
 }
 
-// takeVote removes the node from the Raft configuration, if it is there.
-func (c *call) takeVote() error {
+// removeRaftPeer removes the node from the Raft configuration, if it is a peer.
+func (c *call) removeRaftPeer() error {
 	if !c.s.inRaft(c.id()) {
 		return nil
 	}
@@ -102,7 +104,7 @@ func (s *Server) inRaft(id string) bool {
 	return slices.ContainsFunc(s.b.Cluster.RaftPeers(), func(p api.RaftPeer) bool { return p.ID == id })
 }
 
-// removalStatus is how far the removal of a machine has come, on the leader.
+// removalStatus returns the progress of a node's removal. It runs on the leader.
 func (s *Server) removalStatus(snap *state.Snapshot, id string) api.RemovalStatus {
 	status := api.RemovalStatus{Removed: snap.WasRemoved(id)}
 	switch ring := snap.Keyring(); {
@@ -123,7 +125,8 @@ func agentRemoval(c *call) (*api.AgentRemoval, error) {
 	return own, nil
 }
 
-// protoRemoved also responds to agents that are not members. They learn nothing without knowing a node's ID.
+// protoRemoved reports which of the given nodes have been removed. It also responds to non-members, which learn nothing
+// unless they know a node's ID.
 func protoRemoved(c *call, req *api.RemovedRequest) (*api.RemovedResponse, error) {
 	snap := c.s.b.State.Snapshot()
 	out := &api.RemovedResponse{Nodes: map[string]api.RemovalStatus{}}
@@ -138,7 +141,7 @@ func protoRemoved(c *call, req *api.RemovedRequest) (*api.RemovedResponse, error
 func setWantedServers(c *call, req *api.WantedServersRequest) (*api.WriteResponse, error) {
 	if n := req.WantedServers; n < 1 || n > state.MaxWantedServers || n%2 == 0 {
 		return nil, api.NewError(api.CodeInvalid, "three servers tolerate one failure, five tolerate two",
-			"the wanted number of servers must be odd and between 1 and %d, not %d", state.MaxWantedServers, n)
+			"the desired number of servers must be odd and between 1 and %d, got %d", state.MaxWantedServers, n)
 	}
-	return c.written(state.SetWantedServers{RequestID: c.requestID, Count: req.WantedServers, Time: c.s.b.Now()})
+	return c.commit(state.SetWantedServers{RequestID: c.requestID, Count: req.WantedServers, Time: c.s.b.Now()})
 }

@@ -12,38 +12,38 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// machine is an agent that the state, Raft or gossip knows of.
-type machine struct {
+// knownAgent is an agent that appears in the state, the Raft configuration or gossip.
+type knownAgent struct {
 	id, name string
-	addr     string // of its peer listener; "" if unknown
+	addr     string // peer address; "" if unknown
 	server   bool
 }
 
-// machines returns all of them by ID, including those that were removed.
-func (s *Server) machines(snap *state.Snapshot) map[string]*machine {
-	all := map[string]*machine{}
-	note := func(id, name, addr string, server bool) {
-		m := cmp.Or(all[id], &machine{id: id})
+// knownAgents returns all known agents by ID, including removed ones.
+func (s *Server) knownAgents(snap *state.Snapshot) map[string]*knownAgent {
+	all := map[string]*knownAgent{}
+	add := func(id, name, addr string, server bool) {
+		m := cmp.Or(all[id], &knownAgent{id: id})
 		m.name = cmp.Or(m.name, name)
 		m.addr = cmp.Or(m.addr, addr)
 		m.server = m.server || server
 		all[id] = m
 	}
 	for n := range snap.Nodes() {
-		note(n.ID, n.Name, n.PeerAddr, false)
+		add(n.ID, n.Name, n.PeerAddr, false)
 	}
 	for _, p := range s.b.Cluster.RaftPeers() {
-		note(p.ID, p.Node, p.Address, true)
+		add(p.ID, p.Node, p.Address, true)
 	}
 	for n := range snap.TrustedNodes() {
-		note(n.NodeID, n.Name, n.PeerAddr, n.Server)
+		add(n.NodeID, n.Name, n.PeerAddr, n.Server)
 	}
 	for n := range snap.RemovedNodes() {
-		note(n.NodeID, n.Name, "", n.Server)
+		add(n.NodeID, n.Name, "", n.Server)
 	}
-	if !snap.Secured() { // else the state knows every member, and gossip proves nothing
+	if !snap.Secured() { // in a secure cluster the state has every member, and gossip is not trusted
 		for _, m := range s.b.Cluster.Members() {
-			note(m.ID, m.Name, m.PeerAddr, m.Server)
+			add(m.ID, m.Name, m.PeerAddr, m.Server)
 		}
 	}
 	for _, m := range all {
@@ -52,18 +52,18 @@ func (s *Server) machines(snap *state.Snapshot) map[string]*machine {
 	return all
 }
 
-// findMachine finds a machine by its ID, its name or a prefix of its ID, in that order. A removed one is found only if
-// no other matches in the same way.
-func (s *Server) findMachine(snap *state.Snapshot, word string) (*machine, error) {
-	all := s.machines(snap)
-	if m := all[word]; m != nil {
+// findAgent finds an agent by ID, name or ID prefix, in that order. It returns a removed agent only if no other agent
+// matches in the same way.
+func (s *Server) findAgent(snap *state.Snapshot, name string) (*knownAgent, error) {
+	all := s.knownAgents(snap)
+	if m := all[name]; m != nil {
 		return m, nil
 	}
-	var named, prefixed []*machine
+	var named, prefixed []*knownAgent
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		if m := all[id]; m.name == word {
+		if m := all[id]; m.name == name {
 			named = append(named, m)
-		} else if strings.HasPrefix(id, word) {
+		} else if strings.HasPrefix(id, name) {
 			prefixed = append(prefixed, m)
 		}
 	}
@@ -71,25 +71,25 @@ func (s *Server) findMachine(snap *state.Snapshot, word string) (*machine, error
 	if len(found) == 0 {
 		found = prefixed
 	}
-	present := slices.DeleteFunc(slices.Clone(found), func(m *machine) bool { return snap.WasRemoved(m.id) })
+	present := slices.DeleteFunc(slices.Clone(found), func(m *knownAgent) bool { return snap.WasRemoved(m.id) })
 	switch {
 	case len(found) == 0:
 		return nil, api.NewError(api.CodeNotFound, "list them with `drover node status` and `drover server members`",
-			"there is no node or server %q", word)
+			"node or server %q not found", name)
 	case len(present) == 0:
 		return found[0], nil
 	case len(present) == 1:
 		return present[0], nil
 	}
-	return nil, api.NewError(api.CodeConflict, "use the ID of one", "more than one machine matches %q: %s", word,
-		describeMachines(snap, present))
+	return nil, api.NewError(api.CodeConflict, "use the full ID", "more than one node matches %q: %s", name,
+		describeAgents(snap, present))
 }
 
-func describeMachines(snap *state.Snapshot, machines []*machine) string {
-	const most = 8
+func describeAgents(snap *state.Snapshot, agents []*knownAgent) string {
+	const limit = 8
 	var texts []string
-	for _, m := range machines[:min(len(machines), most)] {
-		status := "a server"
+	for _, m := range agents[:min(len(agents), limit)] {
+		status := "server"
 		if n := snap.Node(m.id); n != nil {
 			status = n.Status
 		}
@@ -99,7 +99,7 @@ func describeMachines(snap *state.Snapshot, machines []*machine) string {
 }
 
 func planRemoval(c *call, snap *state.Snapshot) (*api.RemovalPlan, error) {
-	m, err := c.s.findMachine(snap, c.id())
+	m, err := c.s.findAgent(snap, c.id())
 	if err != nil {
 		return nil, err
 	}
@@ -122,26 +122,26 @@ func planRemoval(c *call, snap *state.Snapshot) (*api.RemovalPlan, error) {
 	if plan.Removed {
 		return plan, nil
 	}
-	if err := c.mayRemove(snap, m); err != nil && !errors.As(err, &plan.Refusal) {
+	if err := c.checkRemovable(snap, m); err != nil && !errors.As(err, &plan.Refusal) {
 		return nil, err
 	}
 	plan.Reachable = c.s.b.Responds != nil && m.addr != "" && c.s.b.Responds(c.ctx, m.id, m.addr)
 	return plan, nil
 }
 
-// volumesOnlyOn lists the volumes that have data on a node and nowhere else. Volumes of one name on several nodes are
+// volumesOnlyOn lists the volumes whose data exists only on the node. Volumes with the same name on several nodes are
 // separate directories, unless they are on a network file system.
 func (c *call) volumesOnlyOn(snap *state.Snapshot, nodeID string) (shown []api.RemovalVolume, hidden int) {
 	shown = []api.RemovalVolume{}
 	for _, e := range volumeEntries(snap, "") {
-		there := slices.Contains(e.nodes, nodeID) || e.row != nil && e.row.NodeID == nodeID
-		if there && e.kind == api.VolumeTypeHost {
+		onNode := slices.Contains(e.nodes, nodeID) || e.row != nil && e.row.NodeID == nodeID
+		if onNode && e.kind == api.VolumeTypeHost {
 			v := snap.Node(nodeID).HostVolumes[e.owner.Key]
-			there = !v.Shared && !v.ReadOnly
+			onNode = !v.Shared && !v.ReadOnly
 		}
 		switch {
-		case !there:
-		case c.grant.seesVolume(e.owner):
+		case !onNode:
+		case c.grant.canSeeVolume(e.owner):
 			shown = append(shown, api.RemovalVolume{Name: e.owner.Name, Namespace: e.owner.Namespaces()[0],
 				Type: e.kind})
 		default:
@@ -151,8 +151,8 @@ func (c *call) volumesOnlyOn(snap *state.Snapshot, nodeID string) (shown []api.R
 	return shown, hidden
 }
 
-// exposedVariables lists the variables that a machine could read.
-func (c *call) exposedVariables(snap *state.Snapshot, m *machine) (shown []api.VariableMetadata, hidden int) {
+// exposedVariables lists the variables that an agent was able to read.
+func (c *call) exposedVariables(snap *state.Snapshot, m *knownAgent) (shown []api.VariableMetadata, hidden int) {
 	exposed := snap.VariablesOn(m.id)
 	if m.server {
 		exposed = slices.Collect(snap.Variables(api.AllNamespaces, ""))

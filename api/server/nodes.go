@@ -12,9 +12,9 @@ func nodeHandlers() handlers {
 		"node.list":        read(listNodes, watchNodes),
 		"node.read":        read(readNode, watchNode),
 		"node.allocations": read(listNodeAllocs, watchNode),
-		"node.eligibility": take(setEligibility),
-		"node.drain":       take(drainNode),
-		"node.lost":        answer(declareLost),
+		"node.eligibility": withBody(setEligibility),
+		"node.drain":       withBody(drainNode),
+		"node.lost":        respond(declareLost),
 		"node.why":         read(explainNode, nil),
 	}
 }
@@ -27,53 +27,55 @@ func listNodes(c *call, snap *state.Snapshot) ([]api.NodeListItem, error) {
 func readNode(c *call, snap *state.Snapshot) (*api.NodeView, error) {
 	n := snap.Node(c.id())
 	if n == nil {
-		return nil, noNode(c.id())
+		return nil, errNodeNotFound(c.id())
 	}
 	return nodeView(snap, c.grant.visibleNode(snap, n)), nil
 }
 
-func noNode(id string) *api.Error {
+func errNodeNotFound(id string) *api.Error {
 	return api.NewError(api.CodeNotFound, "list them with `drover node status` or GET /v1/nodes",
-		"there is no node %s", id)
+		"node %s not found", id)
 }
 
 func listNodeAllocs(c *call, snap *state.Snapshot) ([]api.AllocListItem, error) {
 	if snap.Node(c.id()) == nil {
-		return nil, noNode(c.id())
+		return nil, errNodeNotFound(c.id())
 	}
 	rows := filtered(byAllocID(snap.AllocsByNode(c.id())), func(a *state.Alloc) bool {
 		named := c.query.Has("namespace")
-		return strings.HasPrefix(a.ID, c.opts.prefix) && (!named && c.seesAlloc(a) || c.inNamespace(a))
+		return strings.HasPrefix(a.ID, c.opts.prefix) && (!named && c.canSeeAlloc(a) || c.inNamespace(a))
 	})
 	return page(c, rows, allocKeyOf, c.allocItem(snap))
 }
 
 func setEligibility(c *call, req *api.EligibilityRequest) (*api.WriteResponse, error) {
 	if req.NodeID != "" && req.NodeID != c.id() {
-		return nil, api.NewError(api.CodeInvalid, "", "the path names node %s, the body %s", c.id(), req.NodeID)
+		return nil, api.NewError(api.CodeInvalid, "", "node %s in the path does not match %s in the request body",
+			c.id(), req.NodeID)
 	}
 	if req.Eligibility != state.NodeEligible && req.Eligibility != state.NodeIneligible {
 		return nil, api.NewError(api.CodeInvalid, "",
-			"eligibility %q: want %q or %q", req.Eligibility, state.NodeEligible, state.NodeIneligible)
+			"invalid eligibility %q: expected %q or %q", req.Eligibility, state.NodeEligible, state.NodeIneligible)
 	}
-	return c.written(state.SetEligibility{
+	return c.commit(state.SetEligibility{
 		RequestID: c.requestID, NodeID: c.id(), Eligibility: req.Eligibility, Time: c.s.b.Now(),
 	})
 }
 
-// maxDrainMeta bounds what a user says with a drain: it is stored with the node.
+// maxDrainMeta limits the size of a drain's metadata, which is stored with the node.
 const maxDrainMeta = 4 << 10
 
 func drainNode(c *call, req *api.DrainRequest) (*api.DrainResponse, error) {
 	if req.NodeID != "" && req.NodeID != c.id() {
-		return nil, api.NewError(api.CodeInvalid, "", "the path names node %s, the body %s", c.id(), req.NodeID)
+		return nil, api.NewError(api.CodeInvalid, "", "node %s in the path does not match %s in the request body",
+			c.id(), req.NodeID)
 	}
 	size := 0
 	for k, v := range req.Meta {
 		size += len(k) + len(v)
 	}
 	if size > maxDrainMeta {
-		return nil, api.NewError(api.CodeInvalid, "", "Meta has %d bytes, at most %d are kept", size, maxDrainMeta)
+		return nil, api.NewError(api.CodeInvalid, "", "Meta has %d bytes, the limit is %d", size, maxDrainMeta)
 	}
 	if req.DryRun {
 		return planDrain(c, req.DrainSpec)
@@ -86,7 +88,7 @@ func drainNode(c *call, req *api.DrainRequest) (*api.DrainResponse, error) {
 			cmd.Drain.Deadline = c.clusterNow(c.s.b.State.Snapshot()) + int64(max(0, spec.Deadline))
 		}
 	}
-	done, err := c.written(cmd)
+	done, err := c.commit(cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -96,28 +98,28 @@ func drainNode(c *call, req *api.DrainRequest) (*api.DrainResponse, error) {
 func planDrain(c *call, spec *api.DrainSpec) (*api.DrainResponse, error) {
 	if spec == nil {
 		return nil, api.NewError(api.CodeInvalid, `send {"DrainSpec": {}, "DryRun": true}`,
-			"a dry run is about a DrainSpec, and there is none")
+			"a dry run requires a DrainSpec")
 	}
 	snap := c.s.b.State.Snapshot()
-	how := state.Drain{IgnoreSystemJobs: spec.IgnoreSystemJobs}
-	plan := c.s.b.Decider.PlanDrain(snap, c.id(), how, c.clusterNow(snap))
+	drain := state.Drain{IgnoreSystemJobs: spec.IgnoreSystemJobs}
+	plan := c.s.b.Decider.PlanDrain(snap, c.id(), drain, c.clusterNow(snap))
 	if plan == nil {
-		return nil, noNode(c.id())
+		return nil, errNodeNotFound(c.id())
 	}
-	c.hideInDrainPlan(plan)
+	c.redactDrainPlan(plan)
 	c.index = snap.Index()
 	return &api.DrainResponse{Plan: plan, WriteResponse: api.WriteResponse{Index: c.index, RequestID: c.requestID}}, nil
 }
 
 func declareLost(c *call) (*api.WriteResponse, error) {
-	return c.written(state.DeclareNodeLost{RequestID: c.requestID, NodeID: c.id(), Time: c.s.b.Now()})
+	return c.commit(state.DeclareNodeLost{RequestID: c.requestID, NodeID: c.id(), Time: c.s.b.Now()})
 }
 
 func explainNode(c *call, snap *state.Snapshot) (*state.NodeExplanation, error) {
 	e := c.s.b.Decider.ExplainNode(snap, c.id(), c.clusterNow(snap))
 	if e == nil {
-		return nil, noNode(c.id())
+		return nil, errNodeNotFound(c.id())
 	}
-	c.hideInNodeExplanation(e)
+	c.redactNodeExplanation(e)
 	return e, nil
 }

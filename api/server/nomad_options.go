@@ -10,27 +10,27 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// foreign is a query parameter or a field of a body that Nomad's clients send and Drover has no use for. It is ignored,
-// unless the user would then get something else than asked for.
-type foreign struct {
-	route string // beginning of the name, "" for all
+// nomadOption is a query parameter or body field that Nomad clients send and Drover does not use. It is ignored, unless
+// ignoring it would give the user something other than what was requested.
+type nomadOption struct {
+	route string // prefix of the route name; "" for all routes
 	name  string
-	// refuse says why a value is not taken; nil takes any.
-	refuse func(c *call, v any) *api.Error
+	// reject returns an error for a value that cannot be ignored. nil accepts every value.
+	reject func(c *call, v any) *api.Error
 }
 
-// foreignParameters are options that Nomad's clients put on any request.
-func foreignParameters() []foreign {
-	return []foreign{
+// nomadParameters returns the query parameters that Nomad clients may add to a request.
+func nomadParameters() []nomadOption {
+	return []nomadOption{
 		{"", "stale", nil},
 		{"", "wait", nil},
-		// What these select is always in the answers.
+		// Responses always include what these parameters select.
 		{"job.list", "meta", nil},
 		{"job.versions", "diffs", nil},
 		{"alloc.list", "task_states", nil},
 		{"node.list", "os", nil},
 		{"node.list", "resources", nil},
-		{"job.allocations", "all", nil}, // a job's allocations go with it
+		{"job.allocations", "all", nil}, // a job's allocations are deleted with the job
 		// There is one region, and nothing is delayed or evaluated by priority.
 		{"job.stop", "eval_priority", nil},
 		{"job.stop", "global", nil},
@@ -39,28 +39,29 @@ func foreignParameters() []foreign {
 	}
 }
 
-// foreignFields are fields that Nomad's clients always write.
-func foreignFields() []foreign {
-	notSearched := unless("a search does not take it", "leave it out")
-	return []foreign{
-		{"", "Region", otherRegion},
-		{"", "Namespace", otherNamespace},
+// nomadFields returns the body fields that Nomad clients always send.
+func nomadFields() []nomadOption {
+	notSearched := rejectIfSet("not supported in a search", "omit the field")
+	return []nomadOption{
+		{"", "Region", rejectOtherRegion},
+		{"", "Namespace", rejectOtherNamespace},
 		{"", "SecretID", nil}, // the token is in a header
 		{"job.register", "EvalPriority", nil},
-		{"job.register", "PolicyOverride", nil}, // there are no policies
+		{"job.register", "PolicyOverride", nil}, // there are no Sentinel policies
 		{"job.plan", "PolicyOverride", nil},
 		{"job.scale", "PolicyOverride", nil},
 		{"job.scale", "Message", nil},
 		{"job.scale", "Meta", nil},
-		{"job.scale", "Error", unless("failed attempts to scale are not recorded", "only send changes of the count")},
+		{"job.scale", "Error", rejectIfSet("failed scaling attempts are not recorded",
+			"send only changes to the count")},
 		{"job.revert", "ConsulToken", nil},
 		{"job.revert", "VaultToken", nil},
 		{"alloc.restart", "AllTasks", nil},
-		{"node-pool.put", "NodeIdentityTTL", unless("nodes have no identities yet", "leave it out")},
+		{"node-pool.put", "NodeIdentityTTL", rejectIfSet("node identities are not supported", "omit the field")},
 		{"operator.scheduler.set", "NodeLimitForFeasibilityChecks", nil}, // every node is considered
-		{"operator.scheduler.set", "PauseEvalBroker", unless("the scheduler cannot be paused",
+		{"operator.scheduler.set", "PauseEvalBroker", rejectIfSet("the scheduler cannot be paused",
 			"set RejectJobRegistration")},
-		// The options of a search are in the query; the body repeats their names.
+		// Search options are read from the query, but the body repeats their names.
 		{"search", "AllowStale", nil},
 		{"search", "AuthToken", nil},
 		{"search", "Filter", notSearched},
@@ -75,18 +76,18 @@ func foreignFields() []foreign {
 	}
 }
 
-// unless refuses all values but those that say "no".
-func unless(why, next string) func(*call, any) *api.Error {
+// rejectIfSet returns a function that rejects every non-zero value.
+func rejectIfSet(reason, next string) func(*call, any) *api.Error {
 	return func(_ *call, v any) *api.Error {
-		if saysNo(v) {
+		if isUnset(v) {
 			return nil
 		}
-		return api.NewError(api.CodeInvalid, next, "%s", why)
+		return api.NewError(api.CodeInvalid, next, "%s", reason)
 	}
 }
 
-// saysNo reports whether a JSON value, or a parameter, has nothing in it but zeros.
-func saysNo(v any) bool {
+// isUnset reports whether a JSON value or query parameter contains only zero values.
+func isUnset(v any) bool {
 	switch v := v.(type) {
 	case nil:
 		return true
@@ -94,7 +95,7 @@ func saysNo(v any) bool {
 		return v == "" || v == "false" || v == "0"
 	case map[string]any:
 		for _, inner := range v {
-			if !saysNo(inner) {
+			if !isUnset(inner) {
 				return false
 			}
 		}
@@ -105,30 +106,32 @@ func saysNo(v any) bool {
 	return reflect.ValueOf(v).IsZero()
 }
 
-func otherRegion(c *call, v any) *api.Error {
-	if own := c.s.self().Region; !saysNo(v) && v != own && v != "global" {
-		return api.NewError(api.CodeInvalid, "use an agent of that region", "this is region %q, not %q", own, v)
+func rejectOtherRegion(c *call, v any) *api.Error {
+	if own := c.s.self().Region; !isUnset(v) && v != own && v != "global" {
+		return api.NewError(api.CodeInvalid, "use an agent in that region", "this agent is in region %q, not %q", own,
+			v)
 	}
 	return nil
 }
 
-func otherNamespace(c *call, v any) *api.Error {
-	if !saysNo(v) && c.query.Has("namespace") && v != c.opts.namespace {
-		return api.NewError(api.CodeInvalid, "", "the query names namespace %q, the body %q", c.opts.namespace, v)
+func rejectOtherNamespace(c *call, v any) *api.Error {
+	if !isUnset(v) && c.query.Has("namespace") && v != c.opts.namespace {
+		return api.NewError(api.CodeInvalid, "", "namespace %q in the query does not match %q in the request body",
+			c.opts.namespace, v)
 	}
 	return nil
 }
 
-// ignores reports whether a parameter or a field may be left out.
-func (c *call) ignores(table []foreign, name string, v any) (bool, error) {
-	i := slices.IndexFunc(table, func(f foreign) bool {
+// ignores reports whether a parameter or field is in table and can be ignored.
+func (c *call) ignores(table []nomadOption, name string, v any) (bool, error) {
+	i := slices.IndexFunc(table, func(f nomadOption) bool {
 		return f.name == name && strings.HasPrefix(c.rt.Name, f.route)
 	})
 	if i < 0 {
 		return false, nil
 	}
-	if refuse := table[i].refuse; refuse != nil {
-		if e := refuse(c, v); e != nil {
+	if reject := table[i].reject; reject != nil {
+		if e := reject(c, v); e != nil {
 			e.Message = name + ": " + e.Message
 			return false, e
 		}
@@ -136,7 +139,7 @@ func (c *call) ignores(table []foreign, name string, v any) (bool, error) {
 	return true, nil
 }
 
-// decodeUser decodes a user's body, which may have fields that only Nomad has.
+// decodeUser decodes a user's request body, which may contain Nomad-only fields.
 func decodeUser[Req any](c *call) (*Req, error) {
 	req := new(Req)
 	err := decodeStrict(c.body, req)
@@ -144,22 +147,22 @@ func decodeUser[Req any](c *call) (*Req, error) {
 	if err == nil || !errors.Is(err, api.ErrInvalid) || json.Unmarshal(c.body, &fields) != nil {
 		return req, err
 	}
-	foreigners := 0
+	removed := 0
 	for name, raw := range fields {
 		var v any
 		if json.Unmarshal(raw, &v) != nil {
 			return nil, err
 		}
-		ignored, refused := c.ignores(foreignFields(), name, v)
+		ignored, refused := c.ignores(nomadFields(), name, v)
 		if refused != nil {
 			return nil, refused
 		}
 		if ignored {
 			delete(fields, name)
-			foreigners++
+			removed++
 		}
 	}
-	if foreigners == 0 {
+	if removed == 0 {
 		return nil, err
 	}
 	body, err := json.Marshal(fields)

@@ -9,9 +9,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestWhatNomadsClientsSend: what their requests have beside ours is taken where it means nothing here, and refused
-// where the user would get something else than asked for.
-func TestWhatNomadsClientsSend(t *testing.T) {
+// TestNomadOptions checks that Nomad-only parameters and fields are ignored where that is harmless, and rejected where
+// ignoring them would change the result.
+func TestNomadOptions(t *testing.T) {
 	const every = `"Region": "global", "Namespace": "", "SecretID": "x"`
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
@@ -20,16 +20,16 @@ func TestWhatNomadsClientsSend(t *testing.T) {
 		for _, c := range []struct{ path, body, refused string }{
 			{"/v1/job/web/scale", `{"Count": 2, "Target": {"Job": "web", "Group": "web"}, "Message": "m", ` +
 				`"Meta": null, "Error": false, "PolicyOverride": false, "JobModifyIndex": 0, ` + every + `}`, ""},
-			{"/v1/job/web/scale", `{"Count": 2, "Target": {"Job": "api"}}`, `the path names job "web"`},
+			{"/v1/job/web/scale", `{"Count": 2, "Target": {"Job": "api"}}`, `job "web" in the path does not match`},
 			{"/v1/job/web/scale", `{"Count": 2, "JobModifyIndex": 1}`, "not 1"},
-			{"/v1/job/web/scale", `{"Count": 2, "Error": true}`, "Error: failed attempts to scale are not recorded"},
+			{"/v1/job/web/scale", `{"Count": 2, "Error": true}`, "Error: failed scaling attempts are not recorded"},
 			{"/v1/job/web/scale", `{"Count": 2, "Region": "mars"}`, `not "mars"`},
-			{"/v1/job/web/scale?namespace=default", `{"Count": 2, "Namespace": "shop"}`, `the body "shop"`},
+			{"/v1/job/web/scale?namespace=default", `{"Count": 2, "Namespace": "shop"}`, `does not match "shop" in the request body`},
 			{"/v1/job/web/scale?wait=10s&stale&idempotency_token=again", `{"Count": 3}`, ""},
-			{"/v1/job/web/scale?idempotency_token=again", `{"Count": 1}`, ""}, // the first answer
+			{"/v1/job/web/scale?idempotency_token=again", `{"Count": 1}`, ""}, // returns the first response
 			{restart + "?stale", `{"TaskName": "", "AllTasks": true}`, ""},
 			{"/v1/search", `{"Prefix": "w", "Context": "jobs", "PerPage": 0, "Params": null, "WaitIndex": 0}`, ""},
-			{"/v1/search", `{"Prefix": "w", "Filter": "ID == 1"}`, "Filter: a search does not take it"},
+			{"/v1/search", `{"Prefix": "w", "Filter": "ID == 1"}`, "Filter: not supported in a search"},
 			{"/v1/operator/scheduler/configuration", `{"SchedulerAlgorithm": "spread", "PauseEvalBroker": false, ` +
 				`"PreemptionConfig": {"BatchSchedulerEnabled": true}}`, ""},
 			{"/v1/operator/scheduler/configuration", `{"PauseEvalBroker": true}`, "the scheduler cannot be paused"},
@@ -43,7 +43,8 @@ func TestWhatNomadsClientsSend(t *testing.T) {
 			}
 		}
 		if j := h.agents["s1"].store.Snapshot().Job("default", "web"); j.TaskGroups[0].Count != 3 {
-			t.Errorf("a write with the token of another was done: the count is %d, want 3", j.TaskGroups[0].Count)
+			t.Errorf("a write with a reused idempotency token was applied: the count is %d, want 3",
+				j.TaskGroups[0].Count)
 		}
 		for path, ok := range map[string]bool{
 			"/v1/jobs?meta=true": true, "/v1/job/web/allocations?all=false": true,
@@ -57,7 +58,7 @@ func TestWhatNomadsClientsSend(t *testing.T) {
 	})
 }
 
-// TestPreserveResources: a job registered anew keeps what its tasks have.
+// TestPreserveResources checks that registering a job again can keep its tasks' resources.
 func TestPreserveResources(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s1")

@@ -16,15 +16,15 @@ import (
 	"github.com/drover-io/drover/api/server/internal/openapi"
 )
 
-// description is the API's description as a client reads it, for tests to hold answers against.
-type description struct {
+// apiDocument is the OpenAPI document as a client reads it. Tests validate responses against it.
+type apiDocument struct {
 	doc      any
 	compiler *jsonschema.Compiler
 	mu       sync.Mutex
 }
 
-// theDescription is made once: every route of the matrix needs it.
-var theDescription = sync.OnceValues(func() (*description, error) {
+// loadAPIDocument builds the document once, because every route of the matrix needs it.
+var loadAPIDocument = sync.OnceValues(func() (*apiDocument, error) {
 	data, err := json.Marshal(OpenAPI(api.Routes(), "test"))
 	if err != nil {
 		return nil, err
@@ -34,11 +34,11 @@ var theDescription = sync.OnceValues(func() (*description, error) {
 		return nil, err
 	}
 	c := jsonschema.NewCompiler()
-	return &description{doc: doc, compiler: c}, c.AddResource("openapi.json", doc)
+	return &apiDocument{doc: doc, compiler: c}, c.AddResource("openapi.json", doc)
 })
 
-// schema compiles a part of the description.
-func (d *description) schema(pointer ...string) (*jsonschema.Schema, error) {
+// schema compiles a part of the document.
+func (d *apiDocument) schema(pointer ...string) (*jsonschema.Schema, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	at := "openapi.json#"
@@ -48,9 +48,9 @@ func (d *description) schema(pointer ...string) (*jsonschema.Schema, error) {
 	return d.compiler.Compile(at)
 }
 
-// described reports why an answer of a route is not what the description says.
-func described(r *api.Route, media string, data []byte) error {
-	d, err := theDescription()
+// validateResponse returns an error if a route's response does not match the document.
+func validateResponse(r *api.Route, media string, data []byte) error {
+	d, err := loadAPIDocument()
 	if err != nil {
 		return err
 	}
@@ -66,8 +66,8 @@ func described(r *api.Route, media string, data []byte) error {
 	return schema.Validate(v)
 }
 
-// at reads a part of a JSON document.
-func at(doc any, path ...string) any {
+// lookupJSON returns the value at a path in a JSON document.
+func lookupJSON(doc any, path ...string) any {
 	for _, p := range path {
 		m, _ := doc.(map[string]any)
 		doc = m[p]
@@ -75,10 +75,10 @@ func at(doc any, path ...string) any {
 	return doc
 }
 
-// TestOpenAPI holds the description against the official schema of OpenAPI 3.1 (testdata, by the OpenAPI Initiative,
-// Apache-2.0), and against the table.
+// TestOpenAPI validates the document against the official OpenAPI 3.1 schema (in testdata, by the OpenAPI Initiative,
+// Apache-2.0), and checks its schemas and references.
 func TestOpenAPI(t *testing.T) {
-	d, err := theDescription()
+	d, err := loadAPIDocument()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,61 +96,62 @@ func TestOpenAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := c.MustCompile("official.json").Validate(d.doc); err != nil {
-		t.Errorf("the description is no OpenAPI 3.1:\n%v", err)
+		t.Errorf("the document is not valid OpenAPI 3.1:\n%v", err)
 	}
-	components, _ := at(d.doc, "components", "schemas").(map[string]any)
+	components, _ := lookupJSON(d.doc, "components", "schemas").(map[string]any)
 	for name := range components {
 		if _, err := d.schema("components", "schemas", name); err != nil {
 			t.Errorf("schema %s: %v", name, err)
 		}
 	}
-	refs(t, d.doc, d.doc)
+	checkRefs(t, d.doc, d.doc)
 }
 
-// refs checks that every reference leads somewhere.
-func refs(t *testing.T, doc, v any) {
+// checkRefs checks that every reference resolves.
+func checkRefs(t *testing.T, doc, v any) {
 	t.Helper()
 	switch v := v.(type) {
 	case map[string]any:
-		if ref, ok := v["$ref"].(string); ok && at(doc, strings.Split(strings.TrimPrefix(ref, "#/"), "/")...) == nil {
-			t.Errorf("the reference %s leads nowhere", ref)
+		if ref, ok := v["$ref"].(string); ok && lookupJSON(doc, strings.Split(strings.TrimPrefix(ref, "#/"),
+			"/")...) == nil {
+			t.Errorf("the reference %s does not resolve", ref)
 		}
 		for _, inner := range v {
-			refs(t, doc, inner)
+			checkRefs(t, doc, inner)
 		}
 	case []any:
 		for _, inner := range v {
-			refs(t, doc, inner)
+			checkRefs(t, doc, inner)
 		}
 	}
 }
 
 func TestOpenAPICoversTheTable(t *testing.T) {
-	d, err := theDescription()
+	d, err := loadAPIDocument()
 	if err != nil {
 		t.Fatal(err)
 	}
 	ids := map[string]bool{}
 	for _, r := range api.Routes() {
-		op := at(d.doc, "paths", openapi.Path(r.Path), strings.ToLower(r.Method))
-		id, _ := at(op, "operationId").(string)
+		op := lookupJSON(d.doc, "paths", openapi.Path(r.Path), strings.ToLower(r.Method))
+		id, _ := lookupJSON(op, "operationId").(string)
 		if id == "" || ids[id] {
-			t.Errorf("route %s is not described, or its operation %q stands twice", r.Name, id)
+			t.Errorf("route %s is not described, or its operation ID %q is a duplicate", r.Name, id)
 		}
 		ids[id] = true
 		if openapi.ServedBy()[r.Where] == "" {
-			t.Errorf("route %s: say in openapi.ServedBy who answers %q", r.Name, r.Where)
+			t.Errorf("route %s: describe %q in openapi.ServedBy", r.Name, r.Where)
 		}
-		if r.Request != nil && at(op, "requestBody", "content", "application/json", "schema") == nil {
+		if r.Request != nil && lookupJSON(op, "requestBody", "content", "application/json", "schema") == nil {
 			t.Errorf("route %s: its body is not described", r.Name)
 		}
 		for _, media := range r.Media {
-			if at(op, "responses", "200", "content", media) == nil {
-				t.Errorf("route %s: its answer as %s is not described", r.Name, media)
+			if lookupJSON(op, "responses", "200", "content", media) == nil {
+				t.Errorf("route %s: its %s response is not described", r.Name, media)
 			}
 		}
 	}
-	paths, _ := at(d.doc, "paths").(map[string]any)
+	paths, _ := lookupJSON(d.doc, "paths").(map[string]any)
 	n := 0
 	for _, ops := range paths {
 		n += len(ops.(map[string]any))
@@ -160,8 +161,9 @@ func TestOpenAPICoversTheTable(t *testing.T) {
 	}
 }
 
-// TestOpenAPIIsAlwaysTheSame: no order of a map may show, or its ETag would change from agent to agent.
-func TestOpenAPIIsAlwaysTheSame(t *testing.T) {
+// TestOpenAPIIsDeterministic checks that map order does not affect the document, whose ETag would otherwise differ
+// between agents.
+func TestOpenAPIIsDeterministic(t *testing.T) {
 	var first []byte
 	for range 5 {
 		data, err := json.Marshal(OpenAPI(api.Routes(), "1.2.3"))
@@ -169,7 +171,7 @@ func TestOpenAPIIsAlwaysTheSame(t *testing.T) {
 			t.Fatal(err)
 		}
 		if first != nil && !slices.Equal(first, data) {
-			t.Fatal("two descriptions differ")
+			t.Fatal("two generated documents differ")
 		}
 		first = data
 	}

@@ -14,27 +14,27 @@ import (
 func operatorHandlers() handlers {
 	return handlers{
 		"operator.raft.configuration":       read(raftConfiguration, nil),
-		"operator.raft.remove-peer":         answer(removePeer),
-		"operator.raft.transfer-leadership": take(transferLeadership),
-		"operator.evictions":                answer(readEvictions),
-		"operator.evictions.allow":          answer(allowEvictions),
+		"operator.raft.remove-peer":         respond(removePeer),
+		"operator.raft.transfer-leadership": withBody(transferLeadership),
+		"operator.evictions":                respond(readEvictions),
+		"operator.evictions.allow":          respond(allowEvictions),
 		"operator.scheduler.read":           read(readSchedulerConfig, watchSchedulerConfig),
-		"operator.scheduler.set":            take(setSchedulerConfig),
-		"system.gc":                         answer(collectGarbage),
+		"operator.scheduler.set":            withBody(setSchedulerConfig),
+		"system.gc":                         respond(collectGarbage),
 		"operator.state":                    read(readState, watchState),
 	}
 }
 
-// garbageRounds bounds one garbage collection: each round removes up to 2,000 rows.
+// garbageRounds limits the rounds of one garbage collection. Each round removes up to 2,000 rows.
 const garbageRounds = 500
 
-// collectGarbage removes finished jobs, allocations and dead nodes, however recent.
+// collectGarbage removes finished jobs, allocations and dead nodes regardless of their age.
 func collectGarbage(c *call) (*api.GarbageView, error) {
 	out := &api.GarbageView{}
 	for range garbageRounds {
 		removed, err := c.collectOnce(out)
 		if errors.Is(err, state.ErrStaleTerm) && pause.For(c.ctx, retryPause) == nil {
-			continue // a snapshot was restored, and the leader starts its term again
+			continue // a snapshot was restored, and the leader is restarting its term
 		}
 		if err != nil {
 			return nil, err
@@ -54,16 +54,16 @@ func (c *call) collectOnce(out *api.GarbageView) (removed bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		out.Allocs = out.Allocs + r.Allocs
-		out.Jobs = out.Jobs + r.Jobs
-		out.Nodes = out.Nodes + r.Nodes
-		removed = removed || r.Allocs+r.Jobs+r.Nodes > 0
+		out.Allocs += r.Allocs
+		out.Jobs += r.Jobs
+		out.Nodes += r.Nodes
+		removed = removed || r.Allocs > 0 || r.Jobs > 0 || r.Nodes > 0
 	}
 	return removed, nil
 }
 
-// peerNamed is the server that ?id or ?address names; "" without either.
-func (c *call) peerNamed() (string, error) {
+// selectedPeer returns the ID of the server selected by ?id or ?address, or "" if neither is set.
+func (c *call) selectedPeer() (string, error) {
 	id, addr := c.query.Get("id"), c.query.Get("address")
 	if id != "" && addr != "" {
 		return "", api.NewError(api.CodeInvalid, "", "use id or address, not both")
@@ -77,11 +77,12 @@ func (c *call) peerNamed() (string, error) {
 		}
 	}
 	return "", api.NewError(api.CodeNotFound, "list them with `drover operator raft list-peers`",
-		"there is no server %s in the Raft configuration", cmp.Or(id, addr))
+		"server %s is not in the Raft configuration", cmp.Or(id, addr))
 }
 
-// heirs says why leadership cannot be transferred to a server, or to any when id is "".
-func (c *call) heirs(id string) error {
+// checkTransferTarget returns an error if leadership cannot be transferred to the server id, or to any server if id is
+// "".
+func (c *call) checkTransferTarget(id string) error {
 	voters, found := 0, false
 	for _, p := range c.s.b.Cluster.RaftPeers() {
 		if p.Voter {
@@ -92,20 +93,21 @@ func (c *call) heirs(id string) error {
 	switch {
 	case id != "" && !found:
 		return api.NewError(api.CodeNotFound, "list them with `drover operator raft list-peers`",
-			"there is no server %s in the Raft configuration", id)
+			"server %s is not in the Raft configuration", id)
 	case voters < 2:
-		return api.NewError(api.CodeConflict, "start another server first", "no other server has a vote")
+		return api.NewError(api.CodeConflict, "start another server first", "no other server is a voter")
 	}
 	return nil
 }
 
 func removePeer(c *call) (*api.WriteResponse, error) {
-	id, err := c.peerNamed()
+	id, err := c.selectedPeer()
 	if err != nil {
 		return nil, err
 	}
 	if id == "" {
-		return nil, api.NewError(api.CodeInvalid, "add ?id=ID or ?address=HOST:PORT", "id or address is missing")
+		return nil, api.NewError(api.CodeInvalid, "add ?id=ID or ?address=HOST:PORT",
+			"the id or address parameter is required")
 	}
 	if err := c.s.b.Operator.RemovePeer(c.ctx, id); err != nil {
 		return nil, err
@@ -113,26 +115,27 @@ func removePeer(c *call) (*api.WriteResponse, error) {
 	return &api.WriteResponse{Index: c.s.b.State.Snapshot().Index(), RequestID: c.requestID}, nil
 }
 
-// namesHeir reports whether a transfer names the new leader, which makes it safe to repeat.
-func namesHeir(c *call) bool {
+// hasTransferTarget reports whether a leadership transfer specifies the new leader, which makes it safe to repeat.
+func hasTransferTarget(c *call) bool {
 	var req api.TransferRequest
 	return c.query.Get("id") != "" || c.query.Get("address") != "" || decodeStrict(c.body, &req) == nil && req.ID != ""
 }
 
 func transferLeadership(c *call, req *api.TransferRequest) (*api.WriteResponse, error) {
-	id, err := c.peerNamed()
+	id, err := c.selectedPeer()
 	if err != nil {
 		return nil, err
 	}
 	if id != "" && req.ID != "" && id != req.ID {
-		return nil, api.NewError(api.CodeInvalid, "", "the query names server %s, the body %s", id, req.ID)
+		return nil, api.NewError(api.CodeInvalid, "", "server %s in the query does not match %s in the request body",
+			id, req.ID)
 	}
-	heir := cmp.Or(id, req.ID)
-	if err := c.heirs(heir); err != nil {
+	successor := cmp.Or(id, req.ID)
+	if err := c.checkTransferTarget(successor); err != nil {
 		return nil, err
 	}
-	if heir != c.s.self().NodeID { // else it already leads, maybe since a first try
-		if err := c.s.b.Operator.TransferLeadership(c.ctx, heir); err != nil {
+	if successor != c.s.self().NodeID { // otherwise it is already the leader, possibly from an earlier attempt
+		if err := c.s.b.Operator.TransferLeadership(c.ctx, successor); err != nil {
 			return nil, err
 		}
 	}
@@ -145,10 +148,10 @@ func readEvictions(c *call) (*api.EvictionsView, error) {
 }
 
 func allowEvictions(c *call) (*api.WriteResponse, error) {
-	return c.written(state.AllowEvictions{RequestID: c.requestID, Time: c.s.b.Now()})
+	return c.commit(state.AllowEvictions{RequestID: c.requestID, Time: c.s.b.Now()})
 }
 
-// readSchedulerConfig answers the defaults for what is not stored.
+// readSchedulerConfig returns the scheduler configuration, with defaults for settings that are not stored.
 func readSchedulerConfig(_ *call, snap *state.Snapshot) (*api.SchedulerConfigResponse, error) {
 	cfg := state.SchedulerConfig{SchedulerAlgorithm: state.AlgorithmBinPack}
 	if stored := snap.SchedulerConfig(); stored != nil {
@@ -170,17 +173,18 @@ func setSchedulerConfig(c *call, req *api.SchedulerConfigRequest) (*api.Schedule
 		},
 	}
 	if p := req.PreemptionConfig; p != nil && *p == c.s.b.State.Snapshot().Preemption() {
-		cmd.Config.PreemptionConfig = nil // as it is, which a cluster of an older level can store
+		// omit it if unchanged, so that a cluster at an older feature level accepts the command
+		cmd.Config.PreemptionConfig = nil
 	}
 	if c.query.Has("cas") {
 		index, err := strconv.ParseUint(c.query.Get("cas"), 10, 64)
 		if err != nil {
 			return nil, api.NewError(api.CodeInvalid, "use the ModifyIndex that was read",
-				"cas %q is not an index", c.query.Get("cas"))
+				"invalid parameter cas=%q: expected an index", c.query.Get("cas"))
 		}
 		cmd.EnforceIndex, cmd.ModifyIndex = true, index
 	}
-	done, err := c.written(cmd)
+	done, err := c.commit(cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -212,8 +216,8 @@ func watchState(*call) watchFor {
 
 func recoveryHandlers() handlers {
 	return handlers{
-		"operator.recover.survey": answer(surveyRecovery),
-		"operator.recover":        take(recoverCluster),
+		"operator.recover.survey": respond(surveyRecovery),
+		"operator.recover":        withBody(recoverCluster),
 	}
 }
 
@@ -222,7 +226,7 @@ func surveyRecovery(c *call) (*api.RecoveryView, error) { return c.s.b.Recovery.
 func recoverCluster(c *call, req *api.RecoverRequest) (*api.RecoverResponse, error) {
 	if id := c.s.b.Cluster.Self().NodeID; req.NodeID != id {
 		return nil, api.NewError(api.CodeConflict, "use --address http://HOST:4646 of the surviving server",
-			"the request is for server %q, this is %s", req.NodeID, id)
+			"the request is for server %q, but this server is %s", req.NodeID, id)
 	}
 	return c.s.b.Recovery.Recover(c.ctx, req)
 }

@@ -24,7 +24,7 @@ const (
 
 func overviewHandlers() handlers {
 	return handlers{
-		"overview": answer(readOverview),
+		"overview": respond(readOverview),
 	}
 }
 
@@ -35,8 +35,8 @@ type cachedOverview struct {
 }
 
 func readOverview(c *call) (any, error) {
-	if !c.seesAll() {
-		out := c.s.overviewOf(c.sees)
+	if !c.canSeeAll() {
+		out := c.s.overviewOf(c.canSee)
 		c.index = out.Index
 		return out, nil
 	}
@@ -72,18 +72,18 @@ func (s *Server) buildOverview() cachedOverview {
 			return nil, err
 		}
 		out.etag, out.index = entityTag(out.data), v.Index
-		out.data, out.gzipped = zip(out.data), true
+		out.data, out.gzipped = gzipBytes(out.data), true
 		return out, nil
 	})}
 }
 
-// overviewOf is the overview of the namespaces that are wanted.
-func (s *Server) overviewOf(sees func(namespace string) bool) *state.Overview {
+// overviewOf returns the overview of the namespaces for which visible returns true.
+func (s *Server) overviewOf(visible func(namespace string) bool) *state.Overview {
 	snap := s.b.State.Snapshot()
-	return s.b.Decider.Overview(snap, s.clusterHealth(), sees, max(snap.LatestTime(), s.b.Now()))
+	return s.b.Decider.Overview(snap, s.clusterHealth(), visible, max(snap.LatestTime(), s.b.Now()))
 }
 
-// clusterHealth is how the servers stand, as this one sees them.
+// clusterHealth returns the status of the servers as seen by this server.
 func (s *Server) clusterHealth() state.ClusterHealth {
 	b := &s.b
 	h := state.ClusterHealth{Name: s.self().Region, Servers: []state.ServerHealth{}}
@@ -98,16 +98,16 @@ func (s *Server) clusterHealth() state.ClusterHealth {
 		if !m.Server || m.Status == api.MemberLeft && !voters[m.ID] {
 			continue
 		}
-		one := state.ServerHealth{ID: m.ID, Name: m.Name, Alive: m.Status == api.MemberAlive, Voter: voters[m.ID],
+		server := state.ServerHealth{ID: m.ID, Name: m.Name, Alive: m.Status == api.MemberAlive, Voter: voters[m.ID],
 			Leader: m.Leader, HTTPAddr: m.HTTPAddr, Full: m.Full,
 			GossipAddr: net.JoinHostPort(m.Addr, strconv.Itoa(m.Port))}
-		if one.Alive && one.Voter {
+		if server.Alive && server.Voter {
 			alive++
 		}
-		if one.Leader {
+		if server.Leader {
 			h.Leader = m.Name
 		}
-		h.Servers = append(h.Servers, one)
+		h.Servers = append(h.Servers, server)
 	}
 	h.Servers = append(h.Servers, s.unlistedVoters(h.Servers)...)
 	h.Voters = len(voters)
@@ -122,7 +122,8 @@ func (s *Server) clusterHealth() state.ClusterHealth {
 	return h
 }
 
-// unlistedVoters are the voters that gossip does not know: it forgets a failed member after a day, or at a restart.
+// unlistedVoters returns the voters that are missing from gossip, which drops a failed member after a day or on
+// restart.
 func (s *Server) unlistedVoters(listed []state.ServerHealth) (out []state.ServerHealth) {
 	snap := s.b.State.Snapshot()
 	for _, p := range s.b.Cluster.RaftPeers() {

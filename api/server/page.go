@@ -23,15 +23,14 @@ func page[Row, Item any](c *call, rows iter.Seq[*Row], key func(*Row) string, it
 	return items, err
 }
 
-// Keys of rows, in the order of their tables.
+// jobKeyOf returns a job's paging key. Like the other paging keys, it sorts in the order of the state's table.
 func jobKeyOf(j *state.Job) string { return j.Namespace + "\x00" + j.ID }
 
 func nodeKeyOf(n *state.Node) string { return n.ID }
 
 func allocKeyOf(a *state.Alloc) string { return a.ID }
 
-// byAllocID sorts allocations by ID, as pages need them; the state has those of a job or node in the order of their
-// creation.
+// byAllocID sorts allocations by ID, as paging requires. The state returns those of a job or node in creation order.
 func byAllocID(rows iter.Seq[*state.Alloc]) iter.Seq[*state.Alloc] {
 	return func(yield func(*state.Alloc) bool) {
 		sorted := slices.SortedFunc(rows, func(a, b *state.Alloc) int { return strings.Compare(a.ID, b.ID) })
@@ -43,7 +42,7 @@ func byAllocID(rows iter.Seq[*state.Alloc]) iter.Seq[*state.Alloc] {
 	}
 }
 
-// filtered yields the rows that keep returns true for.
+// filtered yields the rows for which keep returns true.
 func filtered[Row any](rows iter.Seq[Row], keep func(Row) bool) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
 		for row := range rows {

@@ -14,46 +14,46 @@ import (
 func peerImageHandlers() handlers {
 	return handlers{
 		"image.blob":                    readImageBlob,
-		"node-protocol.images":          takePeer(protoImages),
-		"node-protocol.images.hold":     takePeer(protoHold),
-		"node-protocol.images.announce": takePeer(protoAnnounceImage),
-		"node-protocol.images.import":   answer(importStatus),
+		"node-protocol.images":          withPeerBody(protoImages),
+		"node-protocol.images.hold":     withPeerBody(protoHold),
+		"node-protocol.images.announce": withPeerBody(protoAnnounceImage),
+		"node-protocol.images.import":   respond(importStatus),
 	}
 }
 
-// readImageBlob sends a part of an image to another agent, from any offset.
+// readImageBlob sends an image blob to another agent. It supports range requests.
 func readImageBlob(c *call) error {
 	if !state.ValidDigest(c.id()) {
 		return api.NewError(api.CodeInvalid, "", "%.100q is not a digest", c.id())
 	}
 	if c.s.b.Images == nil {
-		return api.NewError(api.CodeNotFound, "", "this agent stores no images")
+		return api.NewError(api.CodeNotFound, "", "this agent does not store images")
 	}
 	blob, err := c.s.b.Images.OpenBlob(c.ctx, c.id())
 	if err != nil {
 		return err
 	}
-	defer func() { _ = blob.Close() }() // only read
+	defer func() { _ = blob.Close() }() // read-only
 	h := c.w.Header()
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("ETag", fmt.Sprintf("%q", c.id()))
-	c.mark(h)
-	broken := &brokenBlob{ReaderAt: blob}
-	http.ServeContent(c.w, c.r, "", time.Time{}, io.NewSectionReader(broken, 0, blob.Size()))
-	if broken.err != nil {
-		panic(http.ErrAbortHandler) // the reader must see that it is incomplete
+	c.setHeaders(h)
+	reader := &blobReader{ReaderAt: blob}
+	http.ServeContent(c.w, c.r, "", time.Time{}, io.NewSectionReader(reader, 0, blob.Size()))
+	if reader.err != nil {
+		panic(http.ErrAbortHandler) // the client must see that the response is incomplete
 	}
 	return nil
 }
 
-// brokenBlob remembers why reading failed.
-type brokenBlob struct {
+// blobReader records the error of a failed read.
+type blobReader struct {
 	io.ReaderAt
 	err error
 }
 
-// ReadAt reads.
-func (b *brokenBlob) ReadAt(p []byte, off int64) (int, error) {
+// ReadAt implements io.ReaderAt.
+func (b *blobReader) ReadAt(p []byte, off int64) (int, error) {
 	n, err := b.ReaderAt.ReadAt(p, off)
 	if err != nil && !errors.Is(err, io.EOF) {
 		b.err = err
@@ -66,7 +66,7 @@ func protoImages(c *call, req *api.ImagePollRequest) (*api.ImagePollResponse, er
 		return nil, api.NewError(api.CodeUnavailable, "use a server", "this agent is not a server")
 	}
 	req.Wait = min(max(req.Wait, 0), api.MaxPollWait)
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
 	return c.s.b.ImageNodes.ImageOrders(ctx, req)
 }
@@ -77,10 +77,10 @@ func protoHold(c *call, req *api.ImageHoldRequest) (*api.WriteResponse, error) {
 
 func protoAnnounceImage(c *call, req *api.ImageAnnounceRequest) (*api.WriteResponse, error) {
 	if req.Image == nil {
-		return nil, api.NewError(api.CodeInvalid, "", "the body has no Image")
+		return nil, api.NewError(api.CodeInvalid, "", "Image is required")
 	}
-	if err := c.mayAnnounce(req); err != nil {
-		c.note("image "+state.ShortDigest(req.Image.Digest), err)
+	if err := c.checkAnnounce(req); err != nil {
+		c.audit("image "+state.ShortDigest(req.Image.Digest), err)
 		return nil, err
 	}
 	return c.s.b.ImageNodes.AnnounceImage(c.ctx, req)

@@ -10,8 +10,8 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// importStatusWithin bounds how long the leader waits for the other servers to report their imports.
-const importStatusWithin = 3 * time.Second
+// importStatusTimeout limits how long the leader waits for the other servers to report their imports.
+const importStatusTimeout = 3 * time.Second
 
 // imports counts the authorized imports that this server is forwarding, by the ID of the node that receives them.
 type imports struct {
@@ -46,9 +46,9 @@ func importStatus(c *call) (*api.ImportStatus, error) {
 	return &api.ImportStatus{InProgress: c.s.imports.has(c.id())}, nil
 }
 
-// mayAnnounce refuses an image from a worker unless a user with image:write is importing on that worker. An image that
-// the state has already, announced as restored, only gains a holder.
-func (c *call) mayAnnounce(req *api.ImageAnnounceRequest) error {
+// checkAnnounce rejects an image from a worker unless a user with image:write is importing on that worker. A restored
+// image that is already in the state is accepted, because it only gains a holder.
+func (c *call) checkAnnounce(req *api.ImageAnnounceRequest) error {
 	snap := c.s.b.State.Snapshot()
 	switch {
 	case snap.MayServe(req.NodeID):
@@ -59,7 +59,7 @@ func (c *call) mayAnnounce(req *api.ImageAnnounceRequest) error {
 		return nil
 	}
 	return api.NewError(api.CodeForbidden, "import it with sudo on a server, or after `drover login`",
-		"a worker cannot add an image to the cluster: that needs %s", api.CapImageWrite)
+		"a worker cannot add an image to the cluster: that requires %s", api.CapImageWrite)
 }
 
 // importsOn reports whether any server is forwarding an import to a node.
@@ -67,7 +67,7 @@ func (s *Server) importsOn(ctx context.Context, nodeID string) bool {
 	if s.imports.has(nodeID) {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, importStatusWithin)
+	ctx, cancel := context.WithTimeout(ctx, importStatusTimeout)
 	defer cancel()
 	var found atomic.Bool
 	var wg sync.WaitGroup
@@ -86,8 +86,8 @@ func (s *Server) importsOn(ctx context.Context, nodeID string) bool {
 	return found.Load()
 }
 
-// importsVia reports whether another server is forwarding an import to a node. A server of level 3 cannot tell, and
-// its imports must work during an upgrade.
+// importsVia reports whether another server is forwarding an import to a node. It returns true for a server at feature
+// level 3, which cannot report imports, so that imports keep working during an upgrade.
 func (s *Server) importsVia(ctx context.Context, addr, nodeID string) bool {
 	other, err := s.servers.At("http://" + addr)
 	if err != nil {

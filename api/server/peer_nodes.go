@@ -10,21 +10,21 @@ import (
 
 func peerNodeHandlers() handlers {
 	return handlers{
-		"node-protocol.register": takePeer(protoRegister),
+		"node-protocol.register": withPeerBody(protoRegister),
 		"node-protocol.poll":     protoPoll,
-		"node-protocol.report":   takePeer(protoReport),
+		"node-protocol.report":   withPeerBody(protoReport),
 		"node-protocol.network":  protoNetwork,
 	}
 }
 
-// speaksFor refuses an agent that speaks for another node.
-func (c *call) speaksFor(nodeID string) error {
+// checkSender returns an error unless the caller is the node nodeID.
+func (c *call) checkSender(nodeID string) error {
 	if nodeID == "" {
-		return api.NewError(api.CodeInvalid, "", "the body has no NodeID")
+		return api.NewError(api.CodeInvalid, "", "NodeID is required")
 	}
 	if c.caller.NodeID != nodeID {
 		return api.NewError(api.CodeForbidden, "set the header "+api.HeaderNodeID+" to the agent's own node ID",
-			"node %q must not speak for node %q", c.caller.NodeID, nodeID)
+			"node %q cannot act on behalf of node %q", c.caller.NodeID, nodeID)
 	}
 	return nil
 }
@@ -38,13 +38,14 @@ func protoPoll(c *call) error {
 	if err := c.decodePeer(req); err != nil {
 		return err
 	}
-	req.Wait, req.Closing = min(max(req.Wait, 0), api.MaxPollWait), c.s.life.Done()
+	req.Wait = min(max(req.Wait, 0), api.MaxPollWait)
+	req.Closing = c.s.shutdownCtx.Done()
 	resp, err := c.s.b.Nodes.Poll(c.ctx, c.caller, req)
 	if err != nil {
 		return err
 	}
 	var data []byte
-	c.s.turns.take(func() { data, err = resp.Encode() })
+	c.s.codec.do(func() { data, err = resp.Encode() })
 	if err != nil {
 		return err
 	}
@@ -57,7 +58,7 @@ func protoNetwork(c *call) error {
 	if err := c.decodePeer(req); err != nil {
 		return err
 	}
-	req.Closing = c.s.life.Done()
+	req.Closing = c.s.shutdownCtx.Done()
 	data, err := c.s.b.Nodes.Network(c.ctx, c.caller, req)
 	if err != nil {
 		return err
@@ -66,52 +67,52 @@ func protoNetwork(c *call) error {
 	return nil
 }
 
-// send answers with what is written already.
+// send responds with data that is already encoded.
 func (c *call) send(media string, data []byte) {
 	h := c.w.Header()
-	c.mark(h)
+	c.setHeaders(h)
 	h.Set("Content-Type", media)
 	h.Set("Content-Length", strconv.Itoa(len(data)))
 	c.w.WriteHeader(http.StatusOK)
-	_, _ = c.w.Write(data) // the reader may be gone
+	_, _ = c.w.Write(data) // the client may have disconnected
 }
 
 func protoReport(c *call, req *api.ReportRequest) (*api.ReportResponse, error) {
 	return c.s.b.Nodes.Report(c.ctx, c.caller, req)
 }
 
-// maxVariablesAnswer bounds the variables that a template reads at once, in sealed bytes.
-const maxVariablesAnswer = 8 << 20
+// maxVariablesResponse limits the encrypted size in bytes of the variables that a template reads in one request.
+const maxVariablesResponse = 8 << 20
 
-// protoVariables answers what a task reads: only to the node on which its allocation lives, and only what the task may
-// read.
+// protoVariables returns variables for a task. It serves only the node of the task's allocation, and only the variables
+// that the task may read.
 func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse, error) {
 	snap := c.s.b.State.Snapshot()
 	a := snap.Alloc(req.AllocID)
 	if a == nil || a.NodeID != req.NodeID || a.TerminalClient() {
-		return nil, api.NewError(api.CodeForbidden, "", "allocation %s does not live on node %s", req.AllocID,
+		return nil, api.NewError(api.CodeForbidden, "", "allocation %s is not running on node %s", req.AllocID,
 			req.NodeID)
 	}
-	may := readerOf(snap, a, req.Task)
-	if !req.Below && !may(req.Path) {
-		return nil, api.NewError(api.CodeForbidden, "write its path into the template, in quotes",
-			"no template of task %s names the variable %s", req.Task, req.Path)
+	canRead := taskCanRead(snap, a, req.Task)
+	if !req.Below && !canRead(req.Path) {
+		return nil, api.NewError(api.CodeForbidden, "write the variable's path in the template as a quoted string",
+			"no template of task %s references the variable %s", req.Task, req.Path)
 	}
 	resp, size := &api.VariablesResponse{}, 0
 	for v := range snap.Variables(a.Namespace, req.Path) {
-		if !req.Below && v.Path != req.Path || !may(v.Path) {
+		if !req.Below && v.Path != req.Path || !canRead(v.Path) {
 			continue
 		}
 		v = snap.VariableAt(a.Namespace, v.Path, max(a.ReadsAt(), req.Index))
-		if size += len(v.Sealed); size > maxVariablesAnswer {
-			return nil, api.NewError(api.CodeInvalid, "read fewer at once",
-				"the variables below %q have more than %d MiB", req.Path, maxVariablesAnswer>>20)
+		if size += len(v.Sealed); size > maxVariablesResponse {
+			return nil, api.NewError(api.CodeInvalid, "read fewer variables at a time",
+				"the variables under %q exceed %d MiB", req.Path, maxVariablesResponse>>20)
 		}
-		open, err := c.s.openVariable(snap, v)
+		decrypted, err := c.s.decryptVariable(snap, v)
 		if err != nil {
 			return nil, err
 		}
-		resp.Variables = append(resp.Variables, *open)
+		resp.Variables = append(resp.Variables, *decrypted)
 		if !req.Below {
 			break
 		}
@@ -119,8 +120,8 @@ func protoVariables(c *call, req *api.VariablesRequest) (*api.VariablesResponse,
 	return resp, nil
 }
 
-// readerOf tells which variables a task of an allocation may read.
-func readerOf(snap *state.Snapshot, a *state.Alloc, task string) func(path string) bool {
+// taskCanRead returns a function that reports whether a task of an allocation may read a variable.
+func taskCanRead(snap *state.Snapshot, a *state.Alloc, task string) func(path string) bool {
 	j := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
 	if j == nil {
 		return func(string) bool { return false }

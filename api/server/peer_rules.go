@@ -6,8 +6,8 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// checkPeerRule refuses a row of the table whose api.PeerRule is missing or does not match its capability, which is
-// what admit checks.
+// checkPeerRule returns an error if a route's api.PeerRule is missing or does not match its capability, which is what
+// admit enforces.
 func checkPeerRule(r *api.Route) error {
 	need, known := map[api.PeerRule]api.Capability{
 		api.PeerInvited: api.CapEnrol, api.PeerMember: api.CapNode, api.PeerSelf: api.CapNode,
@@ -19,13 +19,13 @@ func checkPeerRule(r *api.Route) error {
 	case !known || need != r.Capability:
 		return fmt.Errorf("route %s has the capability %q and the peer rule %q", r.Name, r.Capability, r.Peer)
 	case r.Peer == api.PeerSelf && r.Request == nil:
-		return fmt.Errorf("route %s has no body that could name its sender", r.Name)
+		return fmt.Errorf("route %s has no request body to identify its sender", r.Name)
 	}
 	return nil
 }
 
-// senderOf is the node for which the body of an api.PeerSelf route speaks. A type that is not listed speaks for none,
-// and is refused.
+// senderOf returns the node ID in the body of an api.PeerSelf route. It returns "" for a type that is not listed, so
+// such a request is rejected.
 func senderOf(body any) string {
 	switch req := body.(type) {
 	case *api.RegisterRequest:
@@ -58,17 +58,19 @@ func senderOf(body any) string {
 	return ""
 }
 
-// refuseRelay keeps a worker from forwarding another agent's request, which a server would take for the worker's own.
+// refuseRelay prevents a worker from forwarding another agent's request, which a server would treat as the worker's
+// own.
 func (c *call) refuseRelay() error {
 	if c.rt.Peer == "" || c.rt.Where == api.Here || c.s.b.State != nil || !c.s.b.Secure() {
 		return nil
 	}
-	return api.NewError(api.CodeForbidden, "send it to a server", "a worker does not forward requests of other agents")
+	return api.NewError(api.CodeForbidden, "send the request to a server",
+		"a worker does not forward requests from other agents")
 }
 
-// mayReceive enforces api.PeerReceiver on the agent that has the data. The leader is asked each time, so a permission
-// ends with the move.
-func (c *call) mayReceive() error {
+// checkReceiver enforces api.PeerReceiver on the agent that has the data. It asks the leader on every request, so the
+// permission expires when the move finishes.
+func (c *call) checkReceiver() error {
 	if c.rt.Peer != api.PeerReceiver || c.caller.Can(api.CapServer) {
 		return nil
 	}
@@ -82,7 +84,8 @@ func (c *call) mayReceive() error {
 	if check := c.s.b.CheckTransfer; check != nil {
 		allowed, err := check(c.ctx, req)
 		if err != nil {
-			return api.NewError(api.CodeUnavailable, "try again", "no leader confirms the transfer: %s", err)
+			return api.NewError(api.CodeUnavailable, "try again", "cannot confirm the transfer with the leader: %s",
+				err)
 		}
 		if allowed {
 			return nil
@@ -91,7 +94,7 @@ func (c *call) mayReceive() error {
 	return api.NewError(api.CodeForbidden, "", "%.100q is not being moved to node %s", c.id(), c.caller.NodeID)
 }
 
-// checkTransfer decides for mayReceive, on the leader.
+// checkTransfer runs on the leader and makes the decision for checkReceiver.
 func checkTransfer(c *call, req *api.DataTransferRequest) (*api.DataTransferResponse, error) {
 	snap := c.s.b.State.Snapshot()
 	if req.VolumeDir != "" {

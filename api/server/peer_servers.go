@@ -6,32 +6,32 @@ import (
 
 func peerServerHandlers() handlers {
 	return handlers{
-		"node-protocol.leases":    takePeer(protoLeases),
-		"node-protocol.probe":     takePeer(protoProbe),
-		"node-protocol.ping":      answer(protoPing),
-		"node-protocol.bootstrap": takePeer(protoBootstrap),
-		"node-protocol.join":      takePeer(protoJoin),
-		"node-protocol.level":     takePeer(protoAnnounce),
-		"node-protocol.progress":  answer(protoProgress),
+		"node-protocol.leases":    withPeerBody(protoLeases),
+		"node-protocol.probe":     withPeerBody(protoProbe),
+		"node-protocol.ping":      respond(protoPing),
+		"node-protocol.bootstrap": withPeerBody(protoBootstrap),
+		"node-protocol.join":      withPeerBody(protoJoin),
+		"node-protocol.level":     withPeerBody(protoAnnounce),
+		"node-protocol.progress":  respond(protoProgress),
 	}
 }
 
 func protoLeases(c *call, req *api.LeasesRequest) (*api.LeasesResponse, error) {
-	if err := c.speaksFor(req.ServerID); err != nil {
+	if err := c.checkSender(req.ServerID); err != nil {
 		return nil, err
 	}
 	return c.s.b.Servers.Renew(c.ctx, req)
 }
 
 func protoProbe(c *call, req *api.ProbeRequest) (*api.ProbeResponse, error) {
-	if err := c.isServer(); err != nil {
+	if err := c.requireServer(); err != nil {
 		return nil, err
 	}
 	return c.s.b.Servers.Probe(c.ctx, req)
 }
 
-// isServer refuses requests that only servers can answer.
-func (c *call) isServer() error {
+// requireServer returns an error if this agent is not a server.
+func (c *call) requireServer() error {
 	if c.s.b.Servers == nil {
 		return api.NewError(api.CodeUnavailable, "use a server", "this agent is not a server")
 	}
@@ -44,31 +44,31 @@ func protoPing(c *call) (*api.PingResponse, error) {
 }
 
 func protoBootstrap(c *call, req *api.BootstrapRequest) (*api.BootstrapResponse, error) {
-	if err := c.isServer(); err != nil {
+	if err := c.requireServer(); err != nil {
 		return nil, err
 	}
-	if err := c.speaksFor(req.NodeID); err != nil {
+	if err := c.checkSender(req.NodeID); err != nil {
 		return nil, err
 	}
 	return c.s.b.Servers.Bootstrap(c.ctx, req)
 }
 
 func protoJoin(c *call, req *api.JoinRequest) (*api.JoinResponse, error) {
-	if err := c.speaksFor(req.NodeID); err != nil {
+	if err := c.checkSender(req.NodeID); err != nil {
 		return nil, err
 	}
 	return c.s.b.Servers.Join(c.ctx, req)
 }
 
 func protoAnnounce(c *call, req *api.AnnounceRequest) (*api.AnnounceResponse, error) {
-	if err := c.speaksFor(req.NodeID); err != nil {
+	if err := c.checkSender(req.NodeID); err != nil {
 		return nil, err
 	}
 	return c.s.b.Servers.Announce(c.ctx, req)
 }
 
 func protoProgress(c *call) (*api.ProgressResponse, error) {
-	if err := c.isServer(); err != nil {
+	if err := c.requireServer(); err != nil {
 		return nil, err
 	}
 	return c.s.b.Servers.Progress(c.ctx)

@@ -14,7 +14,7 @@ func TestSchedulerConfiguration(t *testing.T) {
 		ctx, c := t.Context(), h.client("s2")
 		got, _, err := c.SchedulerConfig(ctx, api.QueryOptions{})
 		if err != nil || got.SchedulerConfig.SchedulerAlgorithm != "binpack" || got.SchedulerConfig.ModifyIndex != 0 {
-			t.Fatalf("a cluster where nobody has set it says %+v, %v", got, err)
+			t.Fatalf("default configuration: %+v, %v", got, err)
 		}
 		wantCode(t, errOf(c.SetSchedulerConfig(ctx, api.SchedulerConfigRequest{SchedulerAlgorithm: "spread"}, nil,
 			api.WriteOptions{})), api.CodeConflict)
@@ -43,14 +43,14 @@ func TestSchedulerConfiguration(t *testing.T) {
 			done <- got
 		}()
 		time.Sleep(time.Second)
-		h.must(state.AllowEvictions{Time: 5}) // wakes the key, is no news
+		h.must(state.AllowEvictions{Time: 5}) // wakes the watch without changing the configuration
 		now := got.SchedulerConfig.ModifyIndex
 		if _, err := c.SetSchedulerConfig(ctx, api.SchedulerConfigRequest{SchedulerAlgorithm: "binpack"}, &now,
 			api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if woken := <-done; woken == nil || woken.SchedulerConfig.SchedulerAlgorithm != "binpack" {
-			t.Errorf("the blocking read answers %+v", woken)
+			t.Errorf("the blocking query returned %+v", woken)
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// BenchmarkPoll is a poll that is answered at once, over TCP, both sides together.
+// BenchmarkPoll measures the client and server sides of a poll over TCP that returns immediately.
 func BenchmarkPoll(b *testing.B) {
 	h := &testCluster{t: &testing.T{}, net: newMemNet(), agents: map[string]*agent{}, leader: "s1", ready: true,
 		cluster: "herd", lagging: map[string]bool{}}

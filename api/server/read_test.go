@@ -36,10 +36,10 @@ func TestBlockingReadWakesOnItsOwnKeyOnly(t *testing.T) {
 					took = time.Since(start)
 				})
 				synctest.Wait()
-				h.pass(10 * time.Second)
+				h.advance(10 * time.Second)
 				h.must(state.RegisterJob{Job: testJob("other", 2)})
 				h.must(state.RegisterNode{Node: testNode("n2")})
-				h.pass(10 * time.Second)
+				h.advance(10 * time.Second)
 				h.must(state.RegisterJob{Job: testJob("web", 2)})
 				wg.Wait()
 				if err != nil || got.Version != 1 || took.Round(time.Second) != 20*time.Second {
@@ -50,11 +50,11 @@ func TestBlockingReadWakesOnItsOwnKeyOnly(t *testing.T) {
 	}
 }
 
-func TestBlockingReadSeesWhatChangedBeforeItBegan(t *testing.T) {
+func TestBlockingReadSeesEarlierChanges(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "n1")
 		index := h.agents["s1"].store.Snapshot().Index()
-		h.must(state.RegisterJob{Job: testJob("other", 1)}) // after the index, and none of their business
+		h.must(state.RegisterJob{Job: testJob("other", 1)}) // an unrelated change after the index
 		reads := map[string]func(q api.QueryOptions) (api.QueryMeta, error){
 			"job": func(q api.QueryOptions) (api.QueryMeta, error) {
 				_, m, err := h.client("s1").Job(t.Context(), "web", q)
@@ -86,14 +86,14 @@ func TestBlockingReadSeesWhatChangedBeforeItBegan(t *testing.T) {
 		}
 		for name, read := range reads {
 			if got := took(read); got != 30*time.Second {
-				t.Errorf("%s: nothing of it changed, answered after %s, want 30s", name, got)
+				t.Errorf("%s: unchanged, but returned after %s, want 30s", name, got)
 			}
 		}
 		h.must(state.SetNodeStatus{Term: testTerm,
 			Changes: []state.NodeStatusChange{{NodeID: "n1", Boot: 1, Status: state.NodeStatusDown}}})
 		for name, read := range reads {
 			if got := took(read); got != 0 {
-				t.Errorf("%s: its node went down before, answered after %s, want at once", name, got)
+				t.Errorf("%s: its node was already down, but returned after %s, want immediately", name, got)
 			}
 		}
 		view, _, err := h.client("s1").Allocation(t.Context(), a.ID, api.QueryOptions{})
@@ -103,7 +103,7 @@ func TestBlockingReadSeesWhatChangedBeforeItBegan(t *testing.T) {
 	})
 }
 
-func TestReadBehindNeverAnswersOlder(t *testing.T) {
+func TestLaggingServerNeverReturnsOlderState(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.lag("s2", true)
 		h.must(state.RegisterJob{Job: testJob("web", 1)})
@@ -116,7 +116,7 @@ func TestReadBehindNeverAnswersOlder(t *testing.T) {
 		_, _, err := c.Jobs(t.Context(), api.QueryOptions{Stale: true, Index: index, Wait: time.Minute})
 		wantCode(t, err, api.CodeBehind)
 		if took := time.Since(start); took != 5*time.Second {
-			t.Errorf("said behind after %s, want 5s", took)
+			t.Errorf("reported being behind after %s, want 5s", took)
 		}
 		var wg sync.WaitGroup
 		wg.Go(func() {
@@ -125,7 +125,7 @@ func TestReadBehindNeverAnswersOlder(t *testing.T) {
 				t.Errorf("after catching up: index %d, %v; want at least %d", meta.Index, err, index)
 			}
 		})
-		h.pass(time.Second)
+		h.advance(time.Second)
 		h.lag("s2", false)
 		wg.Wait()
 	})
@@ -167,7 +167,7 @@ func TestReadModes(t *testing.T) {
 	})
 }
 
-func TestStaleReadsGoOnWithoutLeader(t *testing.T) {
+func TestStaleReadsWorkWithoutLeader(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RegisterJob{Job: testJob("web", 1)})
 		h.lead("")
@@ -179,7 +179,7 @@ func TestStaleReadsGoOnWithoutLeader(t *testing.T) {
 			start := time.Now()
 			_, _, err = h.client(at).Jobs(t.Context(), api.QueryOptions{})
 			e := wantCode(t, err, api.CodeNoLeader)
-			if e.Message != "no leader: 3 of 3 servers reachable, an election is under way" {
+			if e.Message != "no leader: 3 of 3 servers reachable, an election is in progress" {
 				t.Errorf("at %s: %q", at, e.Message)
 			}
 			if took := time.Since(start); took > 5*time.Second {
@@ -207,13 +207,13 @@ func TestBlockingReadFollowsTheLeader(t *testing.T) {
 						t.Errorf("after the leader moved: %+v by %s, %v", j, meta.Agent, err)
 					}
 					if took := time.Since(start); took > 3*time.Second {
-						t.Errorf("answered after %s, want as soon as it changed, 2s", took)
+						t.Errorf("returned after %s, want 2s, when the job changed", took)
 					}
 				})
-				h.pass(time.Second)
+				h.advance(time.Second)
 				h.lead("s2")
-				h.lag("s1", true) // cut off: it hears of nothing
-				h.pass(time.Second)
+				h.lag("s1", true) // s1 is partitioned and receives no entries
+				h.advance(time.Second)
 				h.must(state.RegisterJob{Job: testJob("web", 2)})
 				wg.Wait()
 			})
@@ -221,7 +221,7 @@ func TestBlockingReadFollowsTheLeader(t *testing.T) {
 	}
 }
 
-func TestBlockingReadOfALeaderThatLostItsMajority(t *testing.T) {
+func TestBlockingReadOnLeaderWithoutQuorum(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		_, meta, err := h.client("s1").Jobs(t.Context(), api.QueryOptions{})
 		if err != nil {
@@ -232,7 +232,7 @@ func TestBlockingReadOfALeaderThatLostItsMajority(t *testing.T) {
 			_, _, err := h.client("s1").Jobs(t.Context(), api.QueryOptions{Index: meta.Index, Wait: 10 * time.Second})
 			wantCode(t, err, api.CodeNoLeader)
 		})
-		h.pass(time.Second)
+		h.advance(time.Second)
 		h.lead("")
 		wg.Wait()
 	})
@@ -276,7 +276,7 @@ func TestPages(t *testing.T) {
 	})
 }
 
-func TestPageIsBounded(t *testing.T) {
+func TestPageSizeIsLimited(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		for i := range api.MaxPage + 1 {
 			h.must(state.RegisterNode{Node: testNode("n" + strconv.Itoa(i))})
@@ -372,7 +372,7 @@ func TestHealth(t *testing.T) {
 	})
 }
 
-func TestCancelledReadEnds(t *testing.T) {
+func TestCanceledReadReturns(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		_, meta, err := h.client("s2").Jobs(t.Context(), api.QueryOptions{})
 		if err != nil {
@@ -393,7 +393,8 @@ func TestCancelledReadEnds(t *testing.T) {
 	})
 }
 
-// TestPagesOfAllocations: pages of any size hold every allocation once, of all, of a job and of a node.
+// TestPagesOfAllocations checks that pages of any size contain every allocation exactly once, for all allocations and
+// for those of a job or node.
 func TestPagesOfAllocations(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		const n = 8
@@ -442,15 +443,15 @@ func TestPagesOfAllocations(t *testing.T) {
 	})
 }
 
-// TestPagesInACircle: a server whose pages never end is not asked for ever.
-func TestPagesInACircle(t *testing.T) {
-	asked := 0
+// TestPagingLoopIsDetected checks that the client stops if a server's next tokens form a cycle.
+func TestPagingLoopIsDetected(t *testing.T) {
+	requests := 0
 	_, _, err := api.All(t.Context(), func(context.Context, api.QueryOptions) ([]int, api.QueryMeta, error) {
-		asked++
-		return []int{asked}, api.QueryMeta{NextToken: fmt.Sprint(asked % 3)}, nil
+		requests++
+		return []int{requests}, api.QueryMeta{NextToken: fmt.Sprint(requests % 3)}, nil
 	}, api.QueryOptions{})
 	wantCode(t, err, api.CodeInternal)
-	if asked > 4 {
-		t.Errorf("asked %d times", asked)
+	if requests > 4 {
+		t.Errorf("sent %d requests", requests)
 	}
 }

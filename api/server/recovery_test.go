@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// recoveryFake is a server that survived.
+// recoveryFake implements Recovery for a surviving server.
 type recoveryFake struct{ a *agent }
 
 func (f recoveryFake) Survey(context.Context) (*api.RecoveryView, error) {
@@ -20,7 +20,7 @@ func (f recoveryFake) Recover(_ context.Context, req *api.RecoverRequest) (*api.
 	return &api.RecoverResponse{Index: req.LastIndex}, nil
 }
 
-func TestRecoverAsksTheServerThatWasLookedAt(t *testing.T) {
+func TestRecoverTargetsSurveyedServer(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		c := h.client("s2")
 		v, err := c.SurveyRecovery(t.Context())
@@ -36,7 +36,7 @@ func TestRecoverAsksTheServerThatWasLookedAt(t *testing.T) {
 	})
 }
 
-// recoverAt looks at a server and confirms what it saw.
+// recoverAt surveys a server and recovers from the result.
 func recoverAt(t *testing.T, m *matrix, r *api.Route, addr string) {
 	res, data := m.h.raw(addr, http.MethodGet, r.Path, nil, nil)
 	var v api.RecoveryView
@@ -51,5 +51,5 @@ func recoverAt(t *testing.T, m *matrix, r *api.Route, addr string) {
 	if res.StatusCode != http.StatusOK {
 		t.Fatalf("%s: %s", res.Status, data)
 	}
-	checkAnswer(t, r, res, data)
+	checkResponse(t, r, res, data)
 }

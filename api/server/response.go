@@ -17,16 +17,16 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// answerWriter writes an answer with a deadline for its reader, and remembers the status.
-type answerWriter struct {
+// responseWriter sets a deadline for each write and records the status.
+type responseWriter struct {
 	http.ResponseWriter
 	rc      *http.ResponseController
 	timeout time.Duration
-	code    string // the status; "" before it is sent
+	code    string // the HTTP status; "" until it is sent
 }
 
 // WriteHeader sends the status.
-func (w *answerWriter) WriteHeader(status int) {
+func (w *responseWriter) WriteHeader(status int) {
 	if w.code == "" {
 		w.code = strconv.Itoa(status)
 	}
@@ -34,8 +34,8 @@ func (w *answerWriter) WriteHeader(status int) {
 	w.ResponseWriter.WriteHeader(status)
 }
 
-// Write gives the reader the write timeout plus a second per KiB.
-func (w *answerWriter) Write(p []byte) (int, error) {
+// Write writes p with a deadline of the write timeout plus a second per KiB.
+func (w *responseWriter) Write(p []byte) (int, error) {
 	if w.code == "" {
 		w.code = strconv.Itoa(http.StatusOK)
 	}
@@ -46,17 +46,17 @@ func (w *answerWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-// Unwrap is for http.ResponseController.
-func (w *answerWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+// Unwrap returns the underlying writer for http.ResponseController.
+func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// began reports whether something was sent: from then on an error can only abort the answer.
-func (w *answerWriter) began() bool { return w.code != "" }
+// started reports whether the status has been sent. After that, an error can only abort the response.
+func (w *responseWriter) started() bool { return w.code != "" }
 
-// flushing flushes after every write, so that a follower sees each line at once.
-type flushing struct{ w *answerWriter }
+// flushWriter flushes after every write, so that a streaming client sees each line immediately.
+type flushWriter struct{ w *responseWriter }
 
 // Write writes p and flushes.
-func (f flushing) Write(p []byte) (int, error) {
+func (f flushWriter) Write(p []byte) (int, error) {
 	n, err := f.w.Write(p)
 	if err != nil {
 		return n, err
@@ -67,24 +67,24 @@ func (f flushing) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// fail answers an error. What the caller must not see is logged.
+// fail sends an error response. Unexpected errors are logged and hidden from the caller.
 func (c *call) fail(err error) {
 	e, known := asError(err)
 	if !known {
-		c.s.noisy.Write(c.s.log, hclog.Error, "answer a request", "route", c.rt.Name, "error", err)
+		c.s.limitedLog.Write(c.s.log, hclog.Error, "request failed", "route", c.rt.Name, "error", err)
 	}
-	if c.w.began() {
-		panic(http.ErrAbortHandler) // the only way to tell the reader that the answer is incomplete
+	if c.w.started() {
+		panic(http.ErrAbortHandler) // the only way to signal an incomplete response to the client
 	}
 	out := *e
-	out.Message = state.HideJobs(e.Message, err, c.seesJobs)
+	out.Message = state.HideJobs(e.Message, err, c.canSeeJobs)
 	out.RequestID = c.requestID
 	if c.early != nil {
 		c.w.code = strconv.Itoa(out.Status())
 		c.early.fail(&out)
 		return
 	}
-	c.mark(c.w.Header())
+	c.setHeaders(c.w.Header())
 	writeError(c.w, &out)
 }
 
@@ -104,10 +104,10 @@ func writeError(w http.ResponseWriter, e *api.Error) {
 		data = []byte(`{"Code":"internal"}`) // cannot happen: strings always marshal
 	}
 	w.WriteHeader(e.Status())
-	_, _ = w.Write(append(data, '\n')) // the reader may be gone
+	_, _ = w.Write(append(data, '\n')) // the client may have disconnected
 }
 
-// reply answers a value as JSON.
+// reply sends v as a JSON response.
 func (c *call) reply(v any) error {
 	out, ready := v.(*encoded)
 	if !ready {
@@ -117,7 +117,7 @@ func (c *call) reply(v any) error {
 		}
 	}
 	h := c.w.Header()
-	c.mark(h)
+	c.setHeaders(h)
 	if c.rt.Method == http.MethodGet {
 		tag := out.etag
 		if tag == "" {
@@ -133,17 +133,17 @@ func (c *call) reply(v any) error {
 	h.Set("Content-Type", "application/json")
 	h.Set("Content-Length", strconv.Itoa(len(data)))
 	c.w.WriteHeader(http.StatusOK)
-	_, _ = c.w.Write(data) // the reader may be gone
+	_, _ = c.w.Write(data) // the client may have disconnected
 	return nil
 }
 
-// entityTag is the same for the same bytes, whichever server sends them.
+// entityTag returns the ETag of data. It depends only on the content, so all servers return the same tag.
 func entityTag(data []byte) string {
 	sum := sha256.Sum256(data)
 	return `"` + hex.EncodeToString(sum[:16]) + `"`
 }
 
-// readBody reads the body of a route that is not a stream, bounded in size and time.
+// readBody applies the size and time limits to the request body. Unless the route is a stream, it also reads the body.
 func (c *call) readBody() error {
 	defer c.endUpload()
 	if c.rt.MaxBody == 0 {
@@ -152,8 +152,8 @@ func (c *call) readBody() error {
 	if c.r.ContentLength > c.rt.MaxBody {
 		return c.tooLarge()
 	}
-	// The request keeps its own Body, by which net/http knows whether to send "100 Continue".
-	c.in = &slowBody{ReadCloser: http.MaxBytesReader(c.w.ResponseWriter, c.r.Body, c.rt.MaxBody), c: c,
+	// Leave r.Body in place, because net/http uses it to decide whether to send "100 Continue".
+	c.in = &deadlineBody{ReadCloser: http.MaxBytesReader(c.w.ResponseWriter, c.r.Body, c.rt.MaxBody), c: c,
 		start: time.Now()}
 	if c.rt.Stream {
 		return nil
@@ -176,7 +176,7 @@ func (c *call) tooLarge() *api.Error {
 		"the body of %s %s must not exceed %d bytes", c.rt.Method, c.rt.Path, c.rt.MaxBody)
 }
 
-// bodyError says why a body could not be read.
+// bodyError converts an error from reading the request body into an API error.
 func (c *call) bodyError(err error) error {
 	var tooLarge *http.MaxBytesError
 	var slow interface{ Timeout() bool }
@@ -184,25 +184,25 @@ func (c *call) bodyError(err error) error {
 	case errors.As(err, &tooLarge):
 		return c.tooLarge()
 	case errors.As(err, &slow) && slow.Timeout():
-		return api.NewError(api.CodeTimeout, "", "the body did not arrive within %s", c.s.b.Limits.BodyTimeout)
+		return api.NewError(api.CodeTimeout, "", "the request body did not arrive within %s", c.s.b.Limits.BodyTimeout)
 	}
-	return api.NewError(api.CodeInvalid, "", "the body ended early")
+	return api.NewError(api.CodeInvalid, "", "the request body is incomplete")
 }
 
-// slowBody gives a body the body timeout plus a second per KiB to arrive.
-type slowBody struct {
+// deadlineBody is a request body that must arrive within the body timeout plus a second per KiB.
+type deadlineBody struct {
 	io.ReadCloser
 	c     *call
 	start time.Time
 	read  int64
 }
 
-// Read sets the deadline for what comes next. At the end it removes it, as it would cancel the request.
-func (b *slowBody) Read(p []byte) (int, error) {
+// Read sets the deadline and reads. At EOF it clears the deadline, which would otherwise cancel the request.
+func (b *deadlineBody) Read(p []byte) (int, error) {
 	deadline := b.start.Add(b.c.s.b.Limits.BodyTimeout + time.Duration(b.read>>10)*time.Second)
-	pause := b.c.s.b.Limits.BodyTimeout // a fast start does not earn a long pause
+	pause := b.c.s.b.Limits.BodyTimeout // limit each stall, even after a fast start
 	if b.c.rt.Stream {
-		pause = max(pause, streamPatience)
+		pause = max(pause, streamStallTimeout)
 	}
 	if latest := time.Now().Add(pause); latest.Before(deadline) {
 		deadline = latest
@@ -220,12 +220,12 @@ func (b *slowBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// hasTag reports whether an If-None-Match header names the tag.
+// hasTag reports whether an If-None-Match header matches tag.
 func hasTag(header []string, tag string) bool {
 	for _, list := range header {
-		for one := range strings.SplitSeq(list, ",") {
-			one = strings.TrimPrefix(strings.TrimSpace(one), "W/")
-			if one == tag || one == "*" {
+		for candidate := range strings.SplitSeq(list, ",") {
+			candidate = strings.TrimPrefix(strings.TrimSpace(candidate), "W/")
+			if candidate == tag || candidate == "*" {
 				return true
 			}
 		}

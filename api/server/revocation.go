@@ -8,58 +8,59 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// endWithin is how often the rights of those whose requests last are looked at again.
-const endWithin = 400 * time.Millisecond
+// revocationInterval is how often the permissions of long-running requests are checked again.
+const revocationInterval = 400 * time.Millisecond
 
-// guests are the requests that last, and that somebody was allowed for whom that may end.
-type guests struct {
-	mu     sync.Mutex
-	looked time.Time
-	inside map[*call]guest
+// revocableRequests tracks the long-running requests whose permissions can be revoked.
+type revocableRequests struct {
+	mu        sync.Mutex
+	lastCheck time.Time
+	active    map[*call]authorization
 }
 
-type guest struct {
+type authorization struct {
 	grant
-	at uint64 // index of the policies by which it was allowed
+	aclIndex uint64 // ACL index at which the request was authorized
 }
 
-func (g *guests) enter(c *call, at uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.inside == nil {
-		g.inside = map[*call]guest{}
+func (r *revocableRequests) add(c *call, aclIndex uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.active == nil {
+		r.active = map[*call]authorization{}
 	}
-	g.inside[c] = guest{c.grant, at}
+	r.active[c] = authorization{c.grant, aclIndex}
 }
 
-func (g *guests) leave(c *call) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	delete(g.inside, c)
+func (r *revocableRequests) remove(c *call) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.active, c)
 }
 
-// endRevoked ends the requests of those who may not do the same any more.
-func (s *Server) endRevoked() {
-	g := &s.guests
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if s.b.State == nil || time.Since(g.looked) < endWithin {
+// cancelRevoked cancels the requests whose token has become invalid or whose permissions have changed.
+func (s *Server) cancelRevoked() {
+	r := &s.revocable
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s.b.State == nil || time.Since(r.lastCheck) < revocationInterval {
 		return
 	}
-	g.looked = time.Now()
+	r.lastCheck = time.Now()
 	snap := s.b.State.Snapshot()
-	now, at := s.clusterTime(snap), snap.ACLIndex() // the time also for requests to come
-	for c, was := range g.inside {
-		if at == was.at && (was.token == nil || was.token.Owner == nil && !was.token.Expired(now)) {
+	now, aclIndex := s.clusterTime(snap), snap.ACLIndex() // also keeps the follower clock current for later requests
+	for c, auth := range r.active {
+		if aclIndex == auth.aclIndex && (auth.token == nil || auth.token.Owner == nil && !auth.token.Expired(now)) {
 			continue
 		}
-		if may := s.grantOf(snap, c.caller); may.bad || !reflect.DeepEqual(may.Rights, was.Rights) {
-			c.revoke(api.NewError(api.CodeForbidden, "log in again, or ask again",
-				"your token was revoked or has expired, or what you may do has changed"))
-			delete(g.inside, c)
+		if current := s.grantOf(snap, c.caller); current.invalidToken ||
+			!reflect.DeepEqual(current.Rights, auth.Rights) {
+			c.revoke(api.NewError(api.CodeForbidden, "log in again, or retry the request",
+				"your token was revoked or has expired, or your permissions have changed"))
+			delete(r.active, c)
 			continue
 		}
-		was.at = at
-		g.inside[c] = was
+		auth.aclIndex = aclIndex
+		r.active[c] = auth
 	}
 }

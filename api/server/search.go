@@ -15,26 +15,28 @@ import (
 
 func searchHandlers() handlers {
 	return handlers{
-		"search.prefix": take(search),
-		"search.fuzzy":  take(searchFuzzy),
+		"search.prefix": withBody(search),
+		"search.fuzzy":  withBody(searchFuzzy),
 	}
 }
 
 const (
-	// maxMatches bounds the matches in one context.
+	// maxMatches limits the matches per context.
 	maxMatches = 20
-	// minFuzzy is the shortest text of a fuzzy search.
+	// minFuzzy is the minimum length of a fuzzy search text.
 	minFuzzy = 2
-	// maxSearch bounds the text or prefix.
+	// maxSearch limits the length of the search text or prefix.
 	maxSearch = 128
 )
 
-// searchContext is a kind of thing to search.
+// searchContext is a kind of object that can be searched.
 type searchContext struct {
-	name   string
-	needs  api.Capability
-	prefix func(c *call, snap *state.Snapshot, prefix string) iter.Seq[string] // nil: fuzzy only
-	fuzzy  func(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch]        // nil: by prefix only
+	name       string
+	capability api.Capability
+	// nil if only fuzzy search is supported
+	prefix func(c *call, snap *state.Snapshot, prefix string) iter.Seq[string]
+	// nil if only prefix search is supported
+	fuzzy func(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch]
 }
 
 func searchContexts() []searchContext {
@@ -50,34 +52,34 @@ func searchContexts() []searchContext {
 	}
 }
 
-// contextsNamed are the contexts of a request that can answer it and that the caller may read.
-func (c *call) contextsNamed(name string, can func(searchContext) bool) ([]searchContext, error) {
+// selectContexts returns the requested contexts that support the kind of search and that the caller may read.
+func (c *call) selectContexts(name string, supports func(searchContext) bool) ([]searchContext, error) {
 	var out []searchContext
 	names := []string{api.ContextAll}
 	for _, x := range searchContexts() {
-		if !can(x) {
+		if !supports(x) {
 			continue
 		}
 		names = append(names, x.name)
-		if name == x.name && !c.grant.Somewhere(x.needs) {
-			return nil, c.refusal(x.needs, "")
+		if name == x.name && !c.grant.Somewhere(x.capability) {
+			return nil, c.permissionDenied(x.capability, "")
 		}
-		if (name == "" || name == api.ContextAll || name == x.name) && c.grant.Somewhere(x.needs) {
+		if (name == "" || name == api.ContextAll || name == x.name) && c.grant.Somewhere(x.capability) {
 			out = append(out, x)
 		}
 	}
 	if name != "" && !slices.Contains(names, name) {
-		next := cmp.Or(fields.DidYouMean(nearest.Name(name, names)), "the contexts are "+strings.Join(names, ", "))
-		return nil, api.NewError(api.CodeInvalid, next, "there is no context %q", name)
+		next := cmp.Or(fields.DidYouMean(nearest.Name(name, names)), "valid contexts are "+strings.Join(names, ", "))
+		return nil, api.NewError(api.CodeInvalid, next, "unknown search context %q", name)
 	}
 	return out, nil
 }
 
 func search(c *call, req *api.SearchRequest) (*api.SearchResponse, error) {
 	if len(req.Prefix) > maxSearch {
-		return nil, tooLongToFind(len(req.Prefix))
+		return nil, errSearchTooLong(len(req.Prefix))
 	}
-	contexts, err := c.contextsNamed(req.Context, func(x searchContext) bool { return x.prefix != nil })
+	contexts, err := c.selectContexts(req.Context, func(x searchContext) bool { return x.prefix != nil })
 	if err != nil {
 		return nil, err
 	}
@@ -85,34 +87,34 @@ func search(c *call, req *api.SearchRequest) (*api.SearchResponse, error) {
 	c.index = snap.Index()
 	out := &api.SearchResponse{Matches: map[string][]string{}, Truncations: map[string]bool{}}
 	for _, x := range contexts {
-		found, cut := []string{}, false
+		found, truncated := []string{}, false
 		for id := range x.prefix(c, snap, req.Prefix) {
 			if len(found) == maxMatches {
-				cut = true
+				truncated = true
 				break
 			}
 			found = append(found, id)
 		}
-		out.Matches[x.name], out.Truncations[x.name] = found, cut
+		out.Matches[x.name], out.Truncations[x.name] = found, truncated
 	}
 	return out, nil
 }
 
-func tooLongToFind(n int) *api.Error {
-	return api.NewError(api.CodeInvalid, "make it shorter",
+func errSearchTooLong(n int) *api.Error {
+	return api.NewError(api.CodeInvalid, "shorten the search text",
 		"the search text has %d bytes, the limit is %d", n, maxSearch)
 }
 
-// searchFuzzy finds the best matches: first those with the text near the beginning, then the shortest.
+// searchFuzzy returns the best matches, ranked by the position of the text and then by length.
 func searchFuzzy(c *call, req *api.FuzzySearchRequest) (*api.FuzzySearchResponse, error) {
 	switch {
 	case len(req.Text) < minFuzzy:
-		return nil, api.NewError(api.CodeInvalid, "make it longer",
-			"the search text %q has less than %d characters", req.Text, minFuzzy)
+		return nil, api.NewError(api.CodeInvalid, "use a longer search text",
+			"the search text %q has fewer than %d characters", req.Text, minFuzzy)
 	case len(req.Text) > maxSearch:
-		return nil, tooLongToFind(len(req.Text))
+		return nil, errSearchTooLong(len(req.Text))
 	}
-	contexts, err := c.contextsNamed(req.Context, func(x searchContext) bool { return x.fuzzy != nil })
+	contexts, err := c.selectContexts(req.Context, func(x searchContext) bool { return x.fuzzy != nil })
 	if err != nil {
 		return nil, err
 	}
@@ -123,26 +125,26 @@ func searchFuzzy(c *call, req *api.FuzzySearchRequest) (*api.FuzzySearchResponse
 	for _, x := range contexts {
 		best := bestMatches{text: text}
 		for m := range x.fuzzy(c, snap) {
-			best.offer(m)
+			best.add(m)
 		}
 		out.Matches[x.name], out.Truncations[x.name] = best.list()
 	}
 	return out, nil
 }
 
-// bestMatches keeps a few more matches than are answered, whatever the size of the cluster.
+// bestMatches collects the top matches in constant memory, regardless of the size of the cluster.
 type bestMatches struct {
-	text  string
-	found []rankedMatch
-	more  bool
+	text      string
+	found     []rankedMatch
+	truncated bool
 }
 
 type rankedMatch struct {
 	api.FuzzyMatch
-	at int
+	offset int
 }
 
-func (b *bestMatches) offer(m api.FuzzyMatch) {
+func (b *bestMatches) add(m api.FuzzyMatch) {
 	at := strings.Index(strings.ToLower(m.ID), b.text)
 	if at < 0 {
 		return
@@ -155,11 +157,11 @@ func (b *bestMatches) offer(m api.FuzzyMatch) {
 
 func (b *bestMatches) trim() {
 	slices.SortStableFunc(b.found, func(x, y rankedMatch) int {
-		return cmp.Or(cmp.Compare(x.at, y.at), cmp.Compare(len(x.ID), len(y.ID)), cmp.Compare(x.ID, y.ID),
+		return cmp.Or(cmp.Compare(x.offset, y.offset), cmp.Compare(len(x.ID), len(y.ID)), cmp.Compare(x.ID, y.ID),
 			slices.Compare(x.Scope, y.Scope))
 	})
 	if len(b.found) > maxMatches {
-		b.found, b.more = b.found[:maxMatches], true
+		b.found, b.truncated = b.found[:maxMatches], true
 	}
 }
 
@@ -169,7 +171,7 @@ func (b *bestMatches) list() ([]api.FuzzyMatch, bool) {
 	for _, m := range b.found {
 		out = append(out, m.FuzzyMatch)
 	}
-	return out, b.more
+	return out, b.truncated
 }
 
 func mapped[T, U any](seq iter.Seq[T], f func(T) U) iter.Seq[U] {
@@ -187,7 +189,7 @@ func prefixAllocs(c *call, snap *state.Snapshot, prefix string) iter.Seq[string]
 }
 
 func prefixJobs(c *call, snap *state.Snapshot, prefix string) iter.Seq[string] {
-	return mapped(c.jobs(snap, prefix), func(j *state.Job) string { return j.ID })
+	return mapped(c.searchableJobs(snap, prefix), func(j *state.Job) string { return j.ID })
 }
 
 func prefixNodes(_ *call, snap *state.Snapshot, prefix string) iter.Seq[string] {
@@ -228,14 +230,14 @@ func fuzzyNodes(_ *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
 }
 
 func fuzzyJobs(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
-	return mapped(c.jobs(snap, ""), func(j *state.Job) api.FuzzyMatch {
+	return mapped(c.searchableJobs(snap, ""), func(j *state.Job) api.FuzzyMatch {
 		return api.FuzzyMatch{ID: j.ID, Scope: []string{j.Namespace}}
 	})
 }
 
 func fuzzyGroups(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
 	return func(yield func(api.FuzzyMatch) bool) {
-		for j := range c.jobs(snap, "") {
+		for j := range c.searchableJobs(snap, "") {
 			for i := range j.TaskGroups {
 				if !yield(api.FuzzyMatch{ID: j.TaskGroups[i].Name, Scope: []string{j.Namespace, j.ID}}) {
 					return
@@ -245,8 +247,8 @@ func fuzzyGroups(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
 	}
 }
 
-// jobs yields those that a search may find.
-func (c *call) jobs(snap *state.Snapshot, prefix string) iter.Seq[*state.Job] {
+// searchableJobs yields the jobs that the caller may find in a search.
+func (c *call) searchableJobs(snap *state.Snapshot, prefix string) iter.Seq[*state.Job] {
 	return filtered(snap.JobsByPrefix(c.opts.namespace, prefix),
 		func(j *state.Job) bool { return c.grant.Allows(api.CapReadJob, j.Namespace) })
 }
@@ -254,7 +256,7 @@ func (c *call) jobs(snap *state.Snapshot, prefix string) iter.Seq[*state.Job] {
 // eachTask yields every task with its scope.
 func eachTask(c *call, snap *state.Snapshot) iter.Seq2[*state.Task, []string] {
 	return func(yield func(*state.Task, []string) bool) {
-		for j := range c.jobs(snap, "") {
+		for j := range c.searchableJobs(snap, "") {
 			for i := range j.TaskGroups {
 				g := &j.TaskGroups[i]
 				for k := range g.Tasks {
@@ -277,7 +279,7 @@ func fuzzyTasks(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
 	}
 }
 
-// fuzzyConfig searches a key of the tasks' driver configuration.
+// fuzzyConfig returns a search over one key of the tasks' driver configuration.
 func fuzzyConfig(key string) func(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
 	return func(c *call, snap *state.Snapshot) iter.Seq[api.FuzzyMatch] {
 		return func(yield func(api.FuzzyMatch) bool) {

@@ -51,7 +51,7 @@ func TestSearch(t *testing.T) {
 			api.ContextAllocs: {{ID: "web.web[0]", Scope: []string{"default", a.ID}}},
 			api.ContextNodes:  {}, api.ContextTasks: {}, api.ContextImages: {}, api.ContextCommands: {},
 		}
-		want[api.ContextGroups] = fuzzy.Matches[api.ContextGroups] // one of every job
+		want[api.ContextGroups] = fuzzy.Matches[api.ContextGroups] // one per job
 		if diff := cmp.Diff(want, fuzzy.Matches); diff != "" || len(fuzzy.Matches[api.ContextGroups]) != maxMatches ||
 			!fuzzy.Truncations[api.ContextGroups] {
 			t.Errorf("fuzzy, groups truncated %v:\n%s", fuzzy.Truncations, diff)
@@ -60,7 +60,7 @@ func TestSearch(t *testing.T) {
 			"elsewhere")
 		if err != nil || cmp.Diff(fuzzy.Matches[api.ContextCommands], []api.FuzzyMatch{{ID: "/bin/true",
 			Scope: []string{"elsewhere", "many-elsewhere", "web", "server"}}}) != "" {
-			t.Errorf("what tasks run: %+v, %v", fuzzy, err)
+			t.Errorf("task commands: %+v, %v", fuzzy, err)
 		}
 		_, err = c.SearchFuzzy(t.Context(), api.FuzzySearchRequest{Text: "w"}, "")
 		wantCode(t, err, api.CodeInvalid)
@@ -78,15 +78,15 @@ func TestSearch(t *testing.T) {
 func TestFuzzyOrder(t *testing.T) {
 	b := bestMatches{text: "web"}
 	for i := range 10 * maxMatches {
-		b.offer(api.FuzzyMatch{ID: fmt.Sprintf("my-web-%03d", i)})
+		b.add(api.FuzzyMatch{ID: fmt.Sprintf("my-web-%03d", i)})
 	}
-	b.offer(api.FuzzyMatch{ID: "Web"})
-	b.offer(api.FuzzyMatch{ID: "website"})
-	b.offer(api.FuzzyMatch{ID: "other"})
-	list, more := b.list()
-	if len(list) != maxMatches || !more || list[0].ID != "Web" || list[1].ID != "website" ||
+	b.add(api.FuzzyMatch{ID: "Web"})
+	b.add(api.FuzzyMatch{ID: "website"})
+	b.add(api.FuzzyMatch{ID: "other"})
+	list, truncated := b.list()
+	if len(list) != maxMatches || !truncated || list[0].ID != "Web" || list[1].ID != "website" ||
 		list[2].ID != "my-web-000" {
-		t.Errorf("got %d, more %v: %+v", len(list), more, list[:3])
+		t.Errorf("got %d, more %v: %+v", len(list), truncated, list[:3])
 	}
 }
 

@@ -21,18 +21,18 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 )
 
-// Server answers the API on one agent.
+// Server serves the API on one agent.
 type Server struct {
 	b                    Backend
 	log                  hclog.Logger
 	metrics              *metrics
-	forward              *http.Transport // to the one agent that can answer
+	forward              *http.Transport // for the final target of a request
 	toServers            *http.Transport
-	nodes                *api.Client // of any agent's peer listener, by At
-	servers              *api.Client // the same for servers only
+	nodes                *api.Client // for any agent's peer listener; select the agent with At
+	servers              *api.Client // like nodes, but for servers only
 	imports              imports
 	user                 http.Handler
-	front                http.Handler // user, with the UI
+	userWithUI           http.Handler // user, with the UI
 	peer                 http.Handler
 	local                http.Handler
 	watchers             gate
@@ -40,20 +40,20 @@ type Server struct {
 	localConns           gate
 	handshakes           handshakes
 	uploads              limit.Queue[upload]
-	noisy                limit.Log            // for entries that clients can cause at will
-	self                 func() api.AgentSelf // asked once: the ID, region and addresses do not change
+	limitedLog           limit.Log            // rate-limits log entries that clients can trigger
+	self                 func() api.AgentSelf // cached, because the ID, region and addresses do not change
 	cache                responseCache
-	turns                turns // to decode and encode for other agents
-	hops                 hops  // requests that wait for the leader
+	codec                codecLimiter // limits decoding and encoding for other agents
+	hops                 hops         // requests that are waiting on the leader
 	watching             atomic.Bool
-	book                 acl.Book
-	follower             follower
-	guests               guests          // whose rights may end before their requests do
-	life                 context.Context // ends when the server stops
-	end                  context.CancelFunc
+	aclCache             acl.Book
+	clock                followerClock
+	revocable            revocableRequests // long-running requests that may lose their permissions
+	shutdownCtx          context.Context   // canceled when the server stops
+	shutdown             context.CancelFunc
 }
 
-// New makes the server of an agent. It does no I/O.
+// New returns the API server of an agent. It does no I/O.
 func New(b Backend) (*Server, error) {
 	if err := b.validate(); err != nil {
 		return nil, err
@@ -68,8 +68,8 @@ func New(b Backend) (*Server, error) {
 	if b.Rejected == nil {
 		b.Rejected = func(string, string) {}
 	}
-	s := &Server{b: b, log: b.Logger.Named("api"), cache: newResponseCache(), turns: newTurns()}
-	s.life, s.end = context.WithCancel(context.Background())
+	s := &Server{b: b, log: b.Logger.Named("api"), cache: newResponseCache(), codec: newCodecLimiter()}
+	s.shutdownCtx, s.shutdown = context.WithCancel(context.Background())
 	s.self = sync.OnceValue(b.Cluster.Self)
 	var err error
 	if s.metrics, err = newMetrics(b.Metrics, s); err != nil {
@@ -90,50 +90,51 @@ func New(b Backend) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A web page must not control the agent on its reader's machine. Requests without a browser pass.
+	// A web page must not be able to control the agent on its visitor's machine. Non-browser requests are unaffected.
 	origins := http.NewCrossOriginProtection()
 	origins.SetDenyHandler(http.HandlerFunc(denyOrigin))
 	s.user = origins.Handler(s.lazyMux(routes, userCaller(userCapabilities())))
-	s.front = s.withUI(s.user)
+	s.userWithUI = s.withUI(s.user)
 	s.peer = s.lazyMux(routes, peerCaller(peerCapabilities()))
 	s.local = s.lazyMux(routes, localCaller(userCapabilities(), func() string { return s.self().NodeID }))
 	return s, nil
 }
 
-// streamPatience is how long the reader of a stream may pause, for example in a pager.
-const streamPatience = 5 * time.Minute
+// streamStallTimeout is how long the client of a stream may pause, for example in a pager.
+const streamStallTimeout = 5 * time.Minute
 
-// UserHandler serves users.
-func (s *Server) UserHandler() http.Handler { return s.front }
+// UserHandler returns the handler for users.
+func (s *Server) UserHandler() http.Handler { return s.userWithUI }
 
-// PeerHandler serves other agents.
+// PeerHandler returns the handler for other agents.
 func (s *Server) PeerHandler() http.Handler { return s.peer }
 
-// Close ends blocking reads and streams, so that listeners can drain. Serve does it too when its context ends.
+// Close cancels blocking queries and streams, so that the listeners can drain. The Serve methods call it when their
+// context is done.
 func (s *Server) Close() {
-	s.end()
+	s.shutdown()
 	s.forward.CloseIdleConnections()
 	s.toServers.CloseIdleConnections()
 	s.nodes.Close()
 	s.servers.Close()
 }
 
-// ServeUser serves users until ctx ends, then lets requests finish and returns.
+// ServeUser serves users until ctx is done, then waits for running requests to finish.
 func (s *Server) ServeUser(ctx context.Context, l net.Listener) error {
-	return s.serve(ctx, s.limitUsers(l), s.front, &s.userConns)
+	return s.serve(ctx, s.limitUsers(l), s.userWithUI, &s.userConns)
 }
 
-// ServeUserVia is ServeUser with a layer in front, which gets the requests first and the answers last.
+// ServeUserVia is like ServeUser, but wraps the handler in the middleware layer.
 func (s *Server) ServeUserVia(ctx context.Context, l net.Listener, layer func(http.Handler) http.Handler) error {
 	return s.serve(ctx, s.limitUsers(l), layer(s.user), &s.userConns)
 }
 
-// ServePeer serves other agents until ctx ends, then lets requests finish and returns.
+// ServePeer serves other agents until ctx is done, then waits for running requests to finish.
 func (s *Server) ServePeer(ctx context.Context, l net.Listener) error {
 	return s.serve(ctx, s.limitPeers(l), s.peer, &s.peerConns)
 }
 
-// ServeLocal serves users of this machine: root needs no token. See Local.
+// ServeLocal serves users on this machine, where root does not need a token. See Local.
 func (s *Server) ServeLocal(ctx context.Context, l net.Listener) error {
 	return s.serve(ctx, s.limitLocal(l), s.local, &s.localConns)
 }
@@ -146,14 +147,14 @@ func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler, conn
 		ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout:       60 * time.Second,
 		BaseContext:       func(net.Listener) context.Context { return base },
-		ConnContext:       identified,
-		MaxHeaderBytes:    api.MaxHeaderBytes - 4096, // net/http adds 4 KiB of slack of its own
+		ConnContext:       withPeerIdentity,
+		MaxHeaderBytes:    api.MaxHeaderBytes - 4096, // net/http adds 4 KiB of slack
 		ErrorLog:          s.b.Panics.ServerLog(panics.API, debugLog),
 	}
 	var wg sync.WaitGroup
 	done := make(chan struct{})
 	wg.Go(func() {
-		if s.watching.CompareAndSwap(false, true) { // one for all listeners, which end together
+		if s.watching.CompareAndSwap(false, true) { // one watcher serves all listeners, which stop together
 			defer s.watching.Store(false)
 			s.watchLeader(done)
 		}
@@ -185,14 +186,15 @@ func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler, conn
 	return nil
 }
 
-// lazyMux makes the mux with its first request: most agents are never asked at one listener or another.
-func (s *Server) lazyMux(routes []route, who func(*http.Request) Caller) http.Handler {
-	mux := sync.OnceValue(func() http.Handler { return s.mux(routes, who) })
+// lazyMux builds the mux on the first request, because most agents never use some of their listeners.
+func (s *Server) lazyMux(routes []route, identify func(*http.Request) Caller) http.Handler {
+	mux := sync.OnceValue(func() http.Handler { return s.mux(routes, identify) })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { mux().ServeHTTP(w, r) })
 }
 
-// mux makes the handler of one listener, with limits of its own: users must not be able to keep nodes out.
-func (s *Server) mux(routes []route, who func(*http.Request) Caller) http.Handler {
+// mux builds the handler of one listener. Each listener has separate concurrency limits, so that users cannot lock out
+// nodes.
+func (s *Server) mux(routes []route, identify func(*http.Request) Caller) http.Handler {
 	byPath := map[string]map[string]*route{}
 	gates := map[string]*gate{}
 	for i := range routes {
@@ -207,7 +209,7 @@ func (s *Server) mux(routes []route, who func(*http.Request) Caller) http.Handle
 	}
 	m := http.NewServeMux()
 	pools := http.NewServeMux()
-	tails := jobTails(routes)
+	suffixes := jobSuffixes(routes)
 	for path, methods := range byPath {
 		m := m
 		if strings.HasPrefix(path, nodePoolPaths) {
@@ -219,11 +221,12 @@ func (s *Server) mux(routes []route, who func(*http.Request) Caller) http.Handle
 				s.wrongMethod(w, r, methods)
 				return
 			}
-			s.handle(w, r, rt, gates[rt.Name], who(r))
+			s.handle(w, r, rt, gates[rt.Name], identify(r))
 		})
 	}
 	for _, m := range []*http.ServeMux{m, pools} {
 		m.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+			// Released clients match the start of this message to detect an older agent, so it must not change.
 			writeError(w, api.NewError(api.CodeNoRoute, "GET /v1/openapi.json describes all paths",
 				"there is no path %s", r.URL.Path))
 		})
@@ -233,15 +236,15 @@ func (s *Server) mux(routes []route, who func(*http.Request) Caller) http.Handle
 			pools.ServeHTTP(w, r)
 			return
 		}
-		m.ServeHTTP(w, wholeJob(r, tails))
+		m.ServeHTTP(w, escapeNames(r, suffixes))
 	})
 }
 
-// nodePoolPaths begin the paths of node pools. They have their own mux: one mux cannot tell the pool "allocations"
-// from the allocations of a node with the ID "pool", which no node has.
+// nodePoolPaths is the path prefix of node pools. They need a separate mux, because one mux cannot distinguish the pool
+// "allocations" from the allocations of a node with the ID "pool". No node has that ID.
 const nodePoolPaths = "/v1/node/pool/"
 
-// wrongMethod answers OPTIONS with the methods of the path, and any other method with an error.
+// wrongMethod responds to OPTIONS with the path's methods, and to any other method with an error.
 func (s *Server) wrongMethod(w http.ResponseWriter, r *http.Request, methods map[string]*route) {
 	names := []string{http.MethodOptions}
 	for name := range methods {
@@ -254,14 +257,15 @@ func (s *Server) wrongMethod(w http.ResponseWriter, r *http.Request, methods map
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	writeError(w, api.NewError(api.CodeMethod, "use "+allowed, "%s does not take %s", r.URL.Path, r.Method))
+	writeError(w, api.NewError(api.CodeMethod, "use "+allowed, "%s does not support the method %s", r.URL.Path,
+		r.Method))
 }
 
-// gate limits how many may be inside.
+// gate is a non-blocking counting semaphore.
 type gate struct{ n atomic.Int64 }
 
-// leaving is how long a request may take to leave its gate after its answer.
-const leaving = 100 * time.Millisecond
+// gateGracePeriod is how long a request may hold its gate after its response was sent.
+const gateGracePeriod = 100 * time.Millisecond
 
 func (g *gate) enter(limit int) bool {
 	if g.n.Add(1) > int64(limit) {
@@ -273,17 +277,18 @@ func (g *gate) enter(limit int) bool {
 
 func (g *gate) leave() { g.n.Add(-1) }
 
-// handle serves one request: admit, bound, read, dispatch. Every failure is answered.
+// handle serves one request: it admits the request, applies its timeout and dispatches it. Every failure gets a
+// response.
 func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, g *gate, caller Caller) {
 	start := time.Now()
-	aw := &answerWriter{ResponseWriter: w, rc: http.NewResponseController(w), timeout: s.b.Limits.WriteTimeout}
+	rw := &responseWriter{ResponseWriter: w, rc: http.NewResponseController(w), timeout: s.b.Limits.WriteTimeout}
 	if rt.Stream {
-		aw.timeout = max(aw.timeout, streamPatience)
+		rw.timeout = max(rw.timeout, streamStallTimeout)
 	}
-	c := &call{s: s, rt: rt, r: r, w: aw, caller: caller, start: start}
+	c := &call{s: s, rt: rt, r: r, w: rw, caller: caller, start: start}
 	defer func() {
 		if p := recover(); p != nil {
-			if p == http.ErrAbortHandler { //nolint:errorlint // net/http compares it so
+			if p == http.ErrAbortHandler { //nolint:errorlint // net/http compares it the same way
 				s.metrics.observe(rt, "aborted", start)
 				panic(p)
 			}
@@ -291,14 +296,14 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, g *ga
 			s.b.Panics.Record(panics.API, p, "route", rt.Name)
 			c.fail(internalError())
 		}
-		s.metrics.observe(rt, aw.code, start)
+		s.metrics.observe(rt, rw.code, start)
 	}()
 	defer c.release()
 	if err := s.admit(c, g); err != nil {
 		c.fail(err)
 		return
 	}
-	ctx, cancel := c.bound(r.Context())
+	ctx, cancel := c.withTimeout(r.Context())
 	defer cancel()
 	c.ctx, c.revoke = context.WithCancelCause(ctx)
 	defer c.revoke(nil)
@@ -306,24 +311,25 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, rt *route, g *ga
 	if err == nil {
 		err = s.dispatch(c)
 	}
-	if gone := context.Cause(c.ctx); errors.Is(gone, api.ErrForbidden) && c.rt.Stream && !c.rt.Upgrade {
-		err = gone // what was sent is not all
+	if cause := context.Cause(c.ctx); errors.Is(cause, api.ErrForbidden) && c.rt.Stream && !c.rt.Upgrade {
+		err = cause // the stream is incomplete
 	}
 	if err != nil {
 		c.fail(err)
 	}
 }
 
-// admit checks what needs no body: capability, parameters and concurrency.
+// admit performs the checks that need no body: capability, parameters and concurrency.
 func (s *Server) admit(c *call, g *gate) error {
 	if c.caller.Stranger && !c.caller.Can(c.rt.Capability) {
-		// Membership is judged once per connection, perhaps by an outdated state. The next request gets a new verdict.
+		// Membership is checked once per connection, possibly against stale state. Close the connection, so that the
+		// next request is checked again.
 		c.w.Header().Set("Connection", "close")
-		return api.NewError(api.CodeForbidden, "join it by an invitation: `drover join`",
+		return api.NewError(api.CodeForbidden, "join the cluster with an invitation: `drover join`",
 			"this agent does not belong to the cluster, or was removed from it")
 	}
 	if !c.caller.Can(c.rt.Capability) {
-		return api.NewError(api.CodeForbidden, "only agents may use it, on the peer port",
+		return api.NewError(api.CodeForbidden, "only agents can use this route, on the peer port",
 			"%s %s requires the capability %q", c.rt.Method, c.rt.Path, c.rt.Capability)
 	}
 	if err := c.refuseRelay(); err != nil {
@@ -346,8 +352,8 @@ func (s *Server) admit(c *call, g *gate) error {
 	if err := c.awaitUpload(); err != nil {
 		return err
 	}
-	// Who has just read an answer may ask again before its request has left.
-	if !g.enter(c.rt.Concurrency) && (pause.For(c.r.Context(), leaving) != nil || !g.enter(c.rt.Concurrency)) {
+	// A client that has just read a response may send its next request before the previous one has left the gate.
+	if !g.enter(c.rt.Concurrency) && (pause.For(c.r.Context(), gateGracePeriod) != nil || !g.enter(c.rt.Concurrency)) {
 		return api.NewError(api.CodeBusy, "try again",
 			"this agent is already serving %d requests to %s %s", c.rt.Concurrency, c.rt.Method, c.rt.Path)
 	}
@@ -355,9 +361,9 @@ func (s *Server) admit(c *call, g *gate) error {
 	return nil
 }
 
-// release leaves the gate that admit entered.
+// release frees everything that the request holds, including the gate that admit entered.
 func (c *call) release() {
-	c.s.guests.leave(c)
+	c.s.revocable.remove(c)
 	c.endUpload()
 	if c.early != nil {
 		c.early.close()
@@ -367,8 +373,8 @@ func (c *call) release() {
 	}
 }
 
-// bound is the context of the request with the route's time limit.
-func (c *call) bound(ctx context.Context) (context.Context, context.CancelFunc) {
+// withTimeout returns ctx with the route's timeout.
+func (c *call) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	switch {
 	case c.rt.Write && c.rt.Where != api.AtOwner:
 		return context.WithTimeout(ctx, c.s.b.Limits.LeaderWait)

@@ -28,7 +28,7 @@ func registrationKeyOf(r *state.ServiceRegistration) string { return r.ID }
 
 func listServices(c *call, snap *state.Snapshot) ([]api.ServicesOfNamespace, error) {
 	rows := filtered(snap.ServiceNames(c.opts.namespace, c.opts.prefix),
-		func(s *state.ServiceName) bool { return snap.Offered(s) && c.sees(s.Namespace) })
+		func(s *state.ServiceName) bool { return snap.Offered(s) && c.canSee(s.Namespace) })
 	items, err := page(c, rows, serviceKeyOf, func(s *state.ServiceName) api.ServiceListItem {
 		return serviceItem(snap, s)
 	})
@@ -77,7 +77,7 @@ func readService(c *call, snap *state.Snapshot) ([]state.ServiceRegistration, er
 	if p.err != nil {
 		return nil, p.err
 	}
-	count, key, err := chosen(c.query.Get("choose"))
+	count, key, err := parseChoose(c.query.Get("choose"))
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func allocServices(c *call, snap *state.Snapshot) ([]state.ServiceRegistration, 
 	}
 	a := snap.Alloc(c.id())
 	if a == nil {
-		return nil, noAlloc(c.id())
+		return nil, errAllocNotFound(c.id())
 	}
 	out := []state.ServiceRegistration{}
 	for _, r := range registrations(snap, snap.OffersOf(a), all) {
@@ -107,18 +107,18 @@ func allocServices(c *call, snap *state.Snapshot) ([]state.ServiceRegistration, 
 }
 
 func readName(c *call, snap *state.Snapshot) ([]state.NameMeaning, error) {
-	if out := c.s.b.ExplainName(snap, c.opts.namespace, c.id()); len(out) > 0 && c.sees(out[0].Namespace) {
+	if out := c.s.b.ExplainName(snap, c.opts.namespace, c.id()); len(out) > 0 && c.canSee(out[0].Namespace) {
 		return out, nil
 	}
 	if !snap.PodRange().IsValid() {
-		return nil, api.NewError(api.CodeConflict, "see their versions with `drover server members`",
-			"services have no names yet: not every server runs a version that gives them some")
+		return nil, api.NewError(api.CodeConflict, "check the server versions with `drover server members`",
+			"services have no DNS names yet: not every server runs a version that supports them")
 	}
 	return nil, api.NewError(api.CodeNotFound, "list services with `drover service list -A`",
-		"allocations of namespace %s find no service by the name %s", c.opts.namespace, c.id())
+		"allocations in namespace %s cannot resolve the name %s to a service", c.opts.namespace, c.id())
 }
 
-// registrations are those of offers that serve, or all, in order of their IDs.
+// registrations returns the registrations of the ready offers, or of all offers if all is set, sorted by ID.
 func registrations(snap *state.Snapshot, offers iter.Seq[state.Offer], all bool) (out []*state.ServiceRegistration) {
 	for o := range offers {
 		if all || o.Why == "" {
@@ -130,20 +130,21 @@ func registrations(snap *state.Snapshot, offers iter.Seq[state.Offer], all bool)
 	return out
 }
 
-// chosen reads "2|key": so many allocations, always the same ones for a key.
-func chosen(text string) (count int, key string, err error) {
+// parseChoose parses a choose parameter such as "2|key" into a count and a hash key.
+func parseChoose(text string) (count int, key string, err error) {
 	if text == "" {
 		return 0, "", nil
 	}
 	number, key, _ := strings.Cut(text, "|")
 	if count, err = strconv.Atoi(number); err != nil || count < 1 || key == "" {
-		return 0, "", api.NewError(api.CodeInvalid, "", `parameter choose=%q: want a number and a key, such as "2|web"`,
+		return 0, "", api.NewError(api.CodeInvalid, "", `invalid parameter choose=%q: expected a number and a key, such as "2|web"`,
 			text)
 	}
 	return count, key, nil
 }
 
-// choose takes those whose hash with the key is greatest, so that one that comes or goes changes the fewest choices.
+// choose selects count registrations by rendezvous hashing, so that adding or removing one changes as few selections as
+// possible.
 func choose(rows []*state.ServiceRegistration, count int, key string) []*state.ServiceRegistration {
 	weight := func(r *state.ServiceRegistration) uint64 { return xxhash.Sum64String(key + "\x00" + r.ID) }
 	rows = slices.Clone(rows)
@@ -153,7 +154,7 @@ func choose(rows []*state.ServiceRegistration, count int, key string) []*state.S
 	return rows
 }
 
-// watchService waits for a change of the jobs that offer a service.
+// watchService waits for a change to the jobs that provide a service.
 func watchService(c *call) watchFor {
 	ns, name := c.opts.namespace, c.id()
 	return watchFor{

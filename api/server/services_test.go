@@ -13,18 +13,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Services are the fixtures of the services' routes.
-func (nouns) Services() map[string]fixture {
+// Services returns the fixtures of the service routes.
+func (fixtureSets) Services() map[string]fixture {
 	return map[string]fixture{
-		"service.read":   {id: func(*matrix) string { return "web" }, anyID: "nobody serves under that name"},
+		"service.read":   {id: func(*matrix) string { return "web" }, anyID: "an unknown service has no instances"},
 		"alloc.services": {id: allocID, unknown: api.CodeNotFound},
 		"name.read":      {id: func(*matrix) string { return "web" }, unknown: api.CodeNotFound},
 		"ingress.test":   {query: "url=http://web/"},
 	}
 }
 
-// shops places three allocations of a service: one serves, one's check fails, one is about to start.
-func shops(h *testCluster) (serving *state.Alloc) {
+// placeShop places three allocations of a service: one is ready, one has a failing check and one has not started.
+func placeShop(h *testCluster) (serving *state.Alloc) {
 	h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 	job := testJob("shop", 3)
 	job.TaskGroups[0].Networks = []state.Network{{Mode: "host", DynamicPorts: []state.Port{{Label: "http"}}}}
@@ -43,22 +43,22 @@ func shops(h *testCluster) (serving *state.Alloc) {
 	h.must(state.RegisterNode{Node: testNode("n1")})
 	plan.Nodes = []state.NodeRef{{ID: "n1", Generation: h.agents["s1"].store.Snapshot().Node("n1").Generation}}
 	h.must(plan)
-	says := func(i int, check string) state.AllocReport {
+	report := func(i int, check string) state.AllocReport {
 		return state.AllocReport{ID: state.AllocID(plan.Seed, i), Status: state.ClientRunning,
 			Tasks: map[string]state.TaskState{"server": {State: state.TaskRunning,
 				Checks: []state.CheckState{{Name: "up", Status: check, Output: "refused"}}}}}
 	}
 	h.must(state.Report{Nodes: []state.NodeReport{{NodeID: "n1", Boot: 1, Seq: 1, Allocs: []state.AllocReport{
-		says(0, state.CheckPassing), says(1, state.CheckCritical)}}}})
+		report(0, state.CheckPassing), report(1, state.CheckCritical)}}}})
 	return h.agents["s1"].store.Snapshot().Alloc(state.AllocID(plan.Seed, 0))
 }
 
-// TestServiceDiscovery asks as Prometheus (nomad_sd_configs) and Traefik (its provider nomad) do: a list of names, then
-// each with a filter. They get exactly those that pass.
+// TestServiceDiscovery queries like Prometheus (nomad_sd_configs) and Traefik (its nomad provider): it lists the names,
+// then reads each service with a filter. Only ready allocations must be returned.
 func TestServiceDiscovery(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
-		serving := shops(h)
-		for who, query := range map[string]string{
+		serving := placeShop(h)
+		for client, query := range map[string]string{
 			"Prometheus":           "?namespace=default&region=global&stale=",
 			"Traefik":              "?stale=",
 			"Traefik, not exposed": "?filter=Tags+contains+%22traefik.enable%3Dtrue%22&namespace=default",
@@ -74,12 +74,12 @@ func TestServiceDiscovery(t *testing.T) {
 			}
 			if err := json.Unmarshal(body, &stubs); err != nil || resp.StatusCode != http.StatusOK || len(stubs) != 1 ||
 				len(stubs[0].Services) != 1 || stubs[0].Services[0].ServiceName != "web" {
-				t.Fatalf("%s: services: %d %s (%v)", who, resp.StatusCode, body, err)
+				t.Fatalf("%s: services: %d %s (%v)", client, resp.StatusCode, body, err)
 			}
 			resp, body = h.raw("c1:4646", http.MethodGet, "/v1/service/web"+query, nil, nil)
 			var got []state.ServiceRegistration
 			if err := json.Unmarshal(body, &got); err != nil || resp.StatusCode != http.StatusOK {
-				t.Fatalf("%s: web: %d %s (%v)", who, resp.StatusCode, body, err)
+				t.Fatalf("%s: web: %d %s (%v)", client, resp.StatusCode, body, err)
 			}
 			want := []state.ServiceRegistration{{
 				ID: "_nomad-task-" + serving.ID + "-group-web-web-http", ServiceName: "web", Namespace: "default",
@@ -89,20 +89,21 @@ func TestServiceDiscovery(t *testing.T) {
 				Address: "10.0.0.1", Port: 20001, CreateIndex: serving.CreateIndex, ModifyIndex: serving.ModifyIndex,
 			}}
 			if diff := cmp.Diff(want, got); diff != "" {
-				t.Errorf("%s (-want +got):\n%s", who, diff)
+				t.Errorf("%s (-want +got):\n%s", client, diff)
 			}
 		}
 		_, body := h.raw("c1:4646", http.MethodGet, "/v1/service/web?filter=Tags+contains+%22copy-1%22", nil, nil)
 		if strings.TrimSpace(string(body)) != "[]" {
-			t.Errorf("nobody has that tag, but %s", body)
+			t.Errorf("no service has that tag, but got %s", body)
 		}
 	})
 }
 
-// TestServiceRoutes: who looks for what is wrong also sees those that do not serve, and who waits is told of a change.
+// TestServiceRoutes checks that unready allocations can be listed for debugging, and that blocking queries wake on a
+// change.
 func TestServiceRoutes(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
-		serving, c := shops(h), h.client("s2")
+		serving, c := placeShop(h), h.client("s2")
 		s, err := c.FindService(t.Context(), "web", api.QueryOptions{})
 		if err != nil || s.Serving != 1 || s.Allocations != 3 || s.Address == "" || !cmp.Equal(s.Ports, []int{80}) {
 			t.Errorf("the service is %+v, %v", s, err)
@@ -112,34 +113,34 @@ func TestServiceRoutes(t *testing.T) {
 			t.Errorf("no service: %v", err)
 		}
 		all, meta, err := c.Service(t.Context(), "web", true, api.QueryOptions{})
-		var whys []string
+		var reasons []string
 		for _, r := range all {
-			whys = append(whys, r.AllocName+" "+r.Why)
+			reasons = append(reasons, r.AllocName+" "+r.Why)
 		}
 		if diff := cmp.Diff([]string{"shop.web[0] ", `shop.web[1] its check "up" is critical: refused`,
-			"shop.web[2] it has not started yet"}, whys); diff != "" || err != nil {
+			"shop.web[2] it has not started yet"}, reasons); diff != "" || err != nil {
 			t.Errorf("%v (-want +got):\n%s", err, diff)
 		}
-		one, _, err := c.AllocationServices(t.Context(), serving.ID, false, api.QueryOptions{})
-		if err != nil || len(one) != 1 || one[0].AllocID != serving.ID {
-			t.Errorf("services of %s: %+v, %v", serving.ID, one, err)
+		item, _, err := c.AllocationServices(t.Context(), serving.ID, false, api.QueryOptions{})
+		if err != nil || len(item) != 1 || item[0].AllocID != serving.ID {
+			t.Errorf("services of %s: %+v, %v", serving.ID, item, err)
 		}
-		told := make(chan []state.ServiceRegistration)
+		woken := make(chan []state.ServiceRegistration)
 		go func() {
 			now, _, _ := c.Service(t.Context(), "web", false, api.QueryOptions{Index: meta.Index})
-			told <- now
+			woken <- now
 		}()
-		h.pass(time.Second)
-		h.must(state.RegisterJob{Job: testJob("other", 1)}) // nothing to do with it
-		h.pass(time.Second)
+		h.advance(time.Second)
+		h.must(state.RegisterJob{Job: testJob("other", 1)}) // an unrelated job
+		h.advance(time.Second)
 		select {
-		case now := <-told:
-			t.Errorf("told of another job: %+v", now)
+		case now := <-woken:
+			t.Errorf("woken by an unrelated job: %+v", now)
 		default:
 		}
 		h.must(state.SetNodeStatus{Term: testTerm, Changes: []state.NodeStatusChange{{NodeID: "n1", Boot: 1,
 			Status: state.NodeStatusDown}}})
-		if now := <-told; len(now) != 0 {
+		if now := <-woken; len(now) != 0 {
 			t.Errorf("on a node that is down: %+v", now)
 		}
 		for choose, want := range map[string]int{"2%7Ckey": 2, "9%7Ckey": 3} {

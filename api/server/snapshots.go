@@ -14,12 +14,12 @@ import (
 
 func snapshotHandlers() handlers {
 	return handlers{
-		"operator.snapshot.list":    answer(listSnapshots),
+		"operator.snapshot.list":    respond(listSnapshots),
 		"operator.snapshot.save":    saveSnapshot,
 		"operator.snapshot.restore": restoreSnapshot,
 
 		"operator.recovery-code":        read(readRecoveryCode, nil),
-		"operator.recovery-code.rotate": answer(rotateRecoveryCode),
+		"operator.recovery-code.rotate": respond(rotateRecoveryCode),
 	}
 }
 
@@ -34,7 +34,7 @@ func listSnapshots(c *call) (*api.SnapshotFiles, error) {
 	return v, err
 }
 
-// saveSnapshot streams a snapshot. Its framing and checksums reveal an incomplete one.
+// saveSnapshot streams a snapshot. The client detects truncation from the snapshot's framing and checksums.
 func saveSnapshot(c *call) error {
 	snap, err := c.snapshot(nil)
 	if err != nil {
@@ -51,21 +51,21 @@ func saveSnapshot(c *call) error {
 		}
 		h.Set("Digest", "sha-256="+base64.StdEncoding.EncodeToString(sum.Sum(nil)))
 	}
-	c.mark(h)
+	c.setHeaders(h)
 	return snap.Backup(c.w)
 }
 
 func restoreSnapshot(c *call) error {
 	size := c.r.ContentLength
 	if size < 0 {
-		size = api.MaxSnapshot // sent in chunks; its framing and checksums reveal an incomplete one
+		size = api.MaxSnapshot // chunked upload; the framing and checksums detect truncation
 	}
 	if size == 0 {
-		return api.NewError(api.CodeInvalid, "", "the body is empty")
+		return api.NewError(api.CodeInvalid, "", "the request body is empty")
 	}
 	code := c.r.Header.Get(api.HeaderRecovery)
-	if code != "" && !c.grant.Allows(api.CapACLWrite, "") { // it brings tokens
-		return c.refusal(api.CapACLWrite, "")
+	if code != "" && !c.grant.Allows(api.CapACLWrite, "") { // a restore with the code imports tokens
+		return c.permissionDenied(api.CapACLWrite, "")
 	}
 	body := &bodyReader{r: c.in}
 	if err := c.s.b.Operator.RestoreSnapshot(c.ctx, body, size, code); err != nil {
@@ -74,15 +74,16 @@ func restoreSnapshot(c *call) error {
 		}
 		if errors.Is(err, state.ErrCorrupt) {
 			return api.NewError(api.CodeInvalid, "check it with `drover operator snapshot inspect`",
-				"restore the snapshot: %s", err)
+				"cannot restore the snapshot: %s", err)
 		}
 		return err
 	}
-	c.note("the cluster", nil)
+	c.audit("the cluster", nil)
 	snap := c.s.b.State.Snapshot()
 	c.index = snap.Index()
 	out := &api.RestoreResponse{WriteResponse: api.WriteResponse{Index: c.index}}
-	for v := range snap.Variables(api.AllNamespaces, "") { // the caller has the file, which names them
+	// the caller can already read these paths in the snapshot file
+	for v := range snap.Variables(api.AllNamespaces, "") {
 		if snap.DataKey(v.DataKey) == nil {
 			out.Locked = append(out.Locked, variableView(snap, v))
 		}
@@ -92,26 +93,26 @@ func restoreSnapshot(c *call) error {
 
 func readRecoveryCode(c *call, snap *state.Snapshot) (*api.RecoveryCode, error) {
 	if snap.RecoveryCode() == "" {
-		return nil, api.NewError(api.CodeConflict, "ask again once it is secure or has variables",
+		return nil, api.NewError(api.CodeConflict, "try again once the cluster is secure or has variables",
 			"this cluster has no keys, so its snapshots need no recovery code")
 	}
-	c.note("the recovery code", nil)
+	c.audit("the recovery code", nil)
 	return &api.RecoveryCode{Code: snap.RecoveryCode()}, nil
 }
 
 func rotateRecoveryCode(c *call) (*api.WriteResponse, error) {
 	secret := make([]byte, state.RecoverySecretSize)
-	_, _ = rand.Read(secret) // never fails, says crypto/rand
-	return c.written(state.TurnRecoveryCode{RequestID: c.requestID, Secret: secret, Time: c.s.b.Now()})
+	_, _ = rand.Read(secret) // documented never to fail
+	return c.commit(state.TurnRecoveryCode{RequestID: c.requestID, Secret: secret, Time: c.s.b.Now()})
 }
 
-// bodyReader remembers why reading failed: a broken upload is not a corrupt snapshot.
+// bodyReader records read errors, to distinguish a failed upload from corrupt content.
 type bodyReader struct {
 	r   io.Reader
 	err error
 }
 
-// Read reads.
+// Read implements io.Reader.
 func (r *bodyReader) Read(p []byte) (int, error) {
 	n, err := r.r.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -52,11 +52,11 @@ func TestSortedLists(t *testing.T) {
 		if err != nil || len(page) != 10 || meta.Total != 25 || page[0].ID != "job-24" {
 			t.Fatalf("first page: %v of %d, %v", ids(page), meta.Total, err)
 		}
-		h.must(state.StopJob{Namespace: "default", JobID: "job-24", Purge: true}) // all others move up
+		h.must(state.StopJob{Namespace: "default", JobID: "job-24", Purge: true}) // shifts all other jobs
 		rest, _, err := api.All(t.Context(), client.Jobs,
 			api.QueryOptions{Sort: "-ID", PerPage: 10, Filter: `ID != "web"`, NextToken: meta.NextToken})
 		if err != nil || len(rest) != 15 || rest[0].ID != "job-14" || rest[14].ID != "job-0" {
-			t.Errorf("the other pages: %v, %v", ids(rest), err)
+			t.Errorf("remaining pages: %v, %v", ids(rest), err)
 		}
 		page, _, err = client.Jobs(t.Context(), api.QueryOptions{Sort: "ID", PerPage: 2, NextToken: "3"})
 		if err != nil || !slices.Equal(ids(page), []string{"job-3", "job-4"}) {
@@ -65,7 +65,7 @@ func TestSortedLists(t *testing.T) {
 		for query, want := range map[string]string{
 			"sort=Statu": "did you mean Status?", "sort=Meta": "cannot be sorted by Meta",
 			"sort=A,B,C,D,E":           "the limit is 4",
-			"sort=JobSummary.Nonsense": "is not a field", "sort=ID.x": "cannot be sorted by ID.x",
+			"sort=JobSummary.Nonsense": "unknown field", "sort=ID.x": "cannot be sorted by ID.x",
 			"sort=ID&next_token=x": "or a number of items to skip",
 		} {
 			res, data := h.raw("s1:4646", "GET", "/v1/jobs?"+query, nil, nil)
@@ -81,7 +81,7 @@ func TestListsAreCompressedOnce(t *testing.T) {
 		for i := range 50 {
 			h.must(state.RegisterJob{Job: testJob(fmt.Sprintf("job-%d", i), 1)})
 		}
-		ask := func(agent, tag string) (*http.Response, []byte) {
+		send := func(agent, tag string) (*http.Response, []byte) {
 			t.Helper()
 			header := http.Header{"Accept-Encoding": {"br, gzip;q=0.8"}, "If-None-Match": {tag}}
 			return h.raw(agent, "GET", "/v1/jobs?sort=ID&per_page=20", header, nil)
@@ -99,27 +99,27 @@ func TestListsAreCompressedOnce(t *testing.T) {
 			return text
 		}
 		plain, text := h.raw("s1:4646", "GET", "/v1/jobs?sort=ID&per_page=20", nil, nil)
-		first, small := ask("s1:4646", "")
+		first, small := send("s1:4646", "")
 		if first.Header.Get("Content-Encoding") != "gzip" || len(small)*5 > len(text) ||
 			!bytes.Equal(unzip(small), text) {
 			t.Fatalf("%v: %d bytes of %d", first.Header, len(small), len(text))
 		}
-		for _, agent := range []string{"s1:4646", "c1:4646"} { // also by way of another agent
-			again, data := ask(agent, "")
+		for _, agent := range []string{"s1:4646", "c1:4646"} { // also through a forwarding agent
+			again, data := send(agent, "")
 			for _, name := range []string{"Etag", api.HeaderTotal, api.HeaderNextToken} {
 				if want := first.Header.Get(name); again.Header.Get(name) != want || plain.Header.Get(name) != want {
 					t.Errorf("%s of %s: %v, %v, %v", name, agent, again.Header, first.Header, plain.Header)
 				}
 			}
 			if !bytes.Equal(data, small) {
-				t.Errorf("%s: another answer", agent)
+				t.Errorf("%s: the response differs", agent)
 			}
 		}
-		if res, _ := ask("s1:4646", first.Header.Get("Etag")); res.StatusCode != http.StatusNotModified {
-			t.Errorf("with its tag: %s", res.Status)
+		if res, _ := send("s1:4646", first.Header.Get("Etag")); res.StatusCode != http.StatusNotModified {
+			t.Errorf("with If-None-Match: %s", res.Status)
 		}
 		h.must(state.RegisterJob{Job: testJob("job-0", 7)})
-		if res, data := ask("s1:4646", first.Header.Get("Etag")); res.StatusCode != 200 || bytes.Equal(data, small) {
+		if res, data := send("s1:4646", first.Header.Get("Etag")); res.StatusCode != 200 || bytes.Equal(data, small) {
 			t.Errorf("after a change: %s", res.Status)
 		}
 	})

@@ -14,11 +14,11 @@ import (
 
 func stackHandlers() handlers {
 	return handlers{
-		"job.apply":      take(applyJobs),
-		"job.apply.plan": take(planApply),
+		"job.apply":      withBody(applyJobs),
+		"job.apply.plan": withBody(planApply),
 		"stack.list":     read(listStacks, watchJobs),
 		"stack.read":     read(readStack, watchJobs),
-		"stack.revert":   take(revertStack),
+		"stack.revert":   withBody(revertStack),
 	}
 }
 
@@ -36,13 +36,13 @@ type applyEnvelope struct {
 	StackModifyIndex uint64
 }
 
-// jobNotes are what there is to say about a job that is applied.
+// jobNotes holds the warnings and image pins of one applied job.
 type jobNotes struct {
 	warnings []string
 	pins     []api.ImagePin
 }
 
-// parseApply reads the jobs of a request.
+// parseApply parses and authorizes the jobs of an apply request.
 func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobNotes, err error) {
 	c.awaitLevel(3)
 	snap := c.s.b.State.Snapshot()
@@ -58,7 +58,7 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		touched = append(touched, cmd.Namespace)
 	}
 	for _, namespace := range touched {
-		if err := c.permit(namespace); err != nil {
+		if err := c.checkNamespace(namespace); err != nil {
 			return cmd, nil, err
 		}
 	}
@@ -67,20 +67,20 @@ func (c *call) parseApply(req *applyEnvelope) (cmd state.ApplyJobs, notes []jobN
 		if err != nil {
 			return cmd, nil, err
 		}
-		pins, err := pin(snap, job, req.Pin)
+		pins, err := pinImages(snap, job, req.Pin)
 		if err != nil {
 			return cmd, nil, err
 		}
-		text, more := keepable(a.Submission)
-		warnings = append(warnings, more...)
+		text, extra := storableSubmission(a.Submission)
+		warnings = append(warnings, extra...)
 		cmd.Jobs = append(cmd.Jobs, state.AppliedJob{Job: job, JobModifyIndex: a.JobModifyIndex, Submission: text})
 		notes = append(notes, jobNotes{append(warnings, c.s.b.Decider.Warnings(snap, job)...), pins})
 	}
 	return cmd, notes, nil
 }
 
-// levelWait is how long an apply waits for the level that a new cluster reaches in a moment. During an upgrade the
-// write then says what it needs.
+// levelWait is how long a write waits for a new cluster to reach a feature level. During an upgrade the wait times out,
+// and the write's error names the required level.
 const levelWait = 5 * time.Second
 
 func (c *call) awaitLevel(level int) {
@@ -88,18 +88,18 @@ func (c *call) awaitLevel(level int) {
 	defer deadline.Stop()
 	for {
 		w := c.s.b.State.Watch(state.KeyIndex())
-		over := c.s.b.State.Snapshot().Level() >= level
-		if !over {
+		done := c.s.b.State.Snapshot().Level() >= level
+		if !done {
 			select {
 			case <-w.C():
 			case <-deadline.C:
-				over = true
+				done = true
 			case <-c.ctx.Done():
-				over = true
+				done = true
 			}
 		}
 		w.Stop()
-		if over {
+		if done {
 			return
 		}
 	}
@@ -117,11 +117,11 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 		}
 		notes[i].warnings = append(notes[i].warnings, claimed...)
 	}
-	if _, err = c.written(cmd); errors.Is(err, state.ErrLimit) { // the jobs alone may fit
+	if _, err = c.commit(cmd); errors.Is(err, state.ErrLimit) { // the jobs may fit without their sources
 		for i := range cmd.Jobs {
 			cmd.Jobs[i].Submission = nil
 		}
-		_, err = c.written(cmd)
+		_, err = c.commit(cmd)
 	}
 	if err != nil {
 		return nil, applyError(err)
@@ -130,7 +130,7 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 	for _, a := range cmd.Jobs {
 		jobs = append(jobs, state.JobKey{Namespace: a.Job.Namespace, ID: a.Job.ID})
 	}
-	out := c.applied(jobs)
+	out := c.applyResponse(jobs)
 	for i := range out.Jobs {
 		out.Jobs[i].Warnings = notes[i].warnings
 		out.Jobs[i].Pins = notes[i].pins
@@ -141,32 +141,32 @@ func applyJobs(c *call, req *applyEnvelope) (*api.ApplyResponse, error) {
 	return out, nil
 }
 
-// applyError says what to do when the jobs have changed meanwhile, or are too many.
+// applyError adds a hint to the errors for concurrently changed jobs and for too many jobs.
 func applyError(err error) error {
 	switch {
 	case errors.Is(err, state.ErrIndexMismatch):
-		return api.NewError(api.CodeConflict, "look at what changed, then apply again", "%s", said(err))
+		return api.NewError(api.CodeConflict, "review what changed, then apply again", "%s", trimErrorKind(err))
 	case errors.Is(err, state.ErrLimit):
-		return api.NewError(api.CodeTooLarge, "apply them in several parts", "%s",
+		return api.NewError(api.CodeTooLarge, "apply the jobs in several batches", "%s",
 			strings.TrimSuffix(err.Error(), ": "+state.ErrLimit.Error()))
 	}
 	return err
 }
 
-// applied says what the write at the call's index has made of jobs.
-func (c *call) applied(jobs []state.JobKey) *api.ApplyResponse {
+// applyResponse describes what the write at c.index did to jobs.
+func (c *call) applyResponse(jobs []state.JobKey) *api.ApplyResponse {
 	snap := c.s.b.State.Snapshot()
 	out := &api.ApplyResponse{Jobs: []api.JobRegisterResponse{}, Stopped: []state.JobKey{}, Index: c.index,
 		RequestID: c.requestID}
 	for _, k := range jobs {
 		res := state.RegisterJobResult{Namespace: k.Namespace, JobID: k.ID}
-		if j := snap.Job(k.Namespace, k.ID); j != nil { // nobody has purged it since
+		if j := snap.Job(k.Namespace, k.ID); j != nil { // unless it has been purged since
 			res.Version = j.Version
 			res.JobModifyIndex = j.JobModifyIndex
 			v := snap.JobVersion(k.Namespace, k.ID, j.Version)
 			res.Changed = v != nil && v.JobModifyIndex == c.index
 		}
-		out.Jobs = append(out.Jobs, *c.registered(res))
+		out.Jobs = append(out.Jobs, *c.registerResponse(res))
 	}
 	return out
 }
@@ -184,7 +184,7 @@ func planApply(c *call, req *applyEnvelope) (*api.ApplyPlanResponse, error) {
 	}
 	out := &api.ApplyPlanResponse{Jobs: []api.JobPlanResponse{}}
 	for i, view := range views {
-		c.hideInPlan(view)
+		c.redactPlan(view)
 		out.Jobs = append(out.Jobs, api.JobPlanResponse{PlanView: *view, Warnings: notes[i].warnings,
 			Pins: notes[i].pins, NextRuns: nextRuns(cmd.Jobs[i].Job)})
 	}
@@ -195,7 +195,7 @@ func stackKeyOf(k *state.Stack) string { return k.Namespace + "\x00" + k.Name }
 
 func listStacks(c *call, snap *state.Snapshot) ([]api.StackListItem, error) {
 	rows := filtered(snap.StacksByPrefix(c.opts.namespace, c.opts.prefix),
-		func(k *state.Stack) bool { return c.sees(k.Namespace) })
+		func(k *state.Stack) bool { return c.canSee(k.Namespace) })
 	return page(c, rows, stackKeyOf, func(k *state.Stack) api.StackListItem {
 		item := api.StackListItem{
 			Namespace: k.Namespace, Name: k.Name, Version: k.Versions[0].Version,
@@ -213,15 +213,15 @@ func listStacks(c *call, snap *state.Snapshot) ([]api.StackListItem, error) {
 	})
 }
 
-func noStack(namespace, name string) *api.Error {
+func errStackNotFound(namespace, name string) *api.Error {
 	return api.NewError(api.CodeNotFound, "list them with `drover stack list` or GET /v1/stacks",
-		"there is no stack %s in namespace %s", name, namespace)
+		"stack %s not found in namespace %s", name, namespace)
 }
 
 func readStack(c *call, snap *state.Snapshot) (*api.StackView, error) {
 	k := snap.Stack(c.opts.namespace, c.id())
 	if k == nil {
-		return nil, noStack(c.opts.namespace, c.id())
+		return nil, errStackNotFound(c.opts.namespace, c.id())
 	}
 	out := &api.StackView{Namespace: k.Namespace, Name: k.Name, Jobs: []api.JobListItem{},
 		Versions: slices.Clone(k.Versions), CreateIndex: k.CreateIndex, ModifyIndex: k.ModifyIndex}
@@ -238,29 +238,29 @@ func readStack(c *call, snap *state.Snapshot) (*api.StackView, error) {
 func revertStack(c *call, req *api.StackRevertRequest) (*api.ApplyResponse, error) {
 	k := c.s.b.State.Snapshot().Stack(c.opts.namespace, c.id())
 	if k == nil {
-		return nil, noStack(c.opts.namespace, c.id())
+		return nil, errStackNotFound(c.opts.namespace, c.id())
 	}
-	then := k.Version(req.Version)
-	if then == nil {
+	version := k.Version(req.Version)
+	if version == nil {
 		return nil, api.NewError(api.CodeNotFound, "see `drover stack status "+k.Name+"`",
-			"version %d of stack %s is not stored", req.Version, k.Name)
+			"version %d of stack %s not found", req.Version, k.Name)
 	}
-	for _, j := range then.Jobs {
-		if err := c.permitMounts(c.s.b.State.Snapshot().JobVersion(k.Namespace, j.ID, j.Version)); err != nil {
+	for _, j := range version.Jobs {
+		if err := c.checkMounts(c.s.b.State.Snapshot().JobVersion(k.Namespace, j.ID, j.Version)); err != nil {
 			return nil, err
 		}
 	}
-	_, err := c.written(state.RevertStack{
+	_, err := c.commit(state.RevertStack{
 		RequestID: c.requestID, Namespace: k.Namespace, Name: k.Name, Version: req.Version, Time: c.s.b.Now(),
 	})
 	if err != nil {
 		return nil, err
 	}
 	var jobs []state.JobKey
-	for _, j := range then.Jobs {
+	for _, j := range version.Jobs {
 		jobs = append(jobs, state.JobKey{Namespace: k.Namespace, ID: j.ID})
 	}
-	out := c.applied(jobs)
+	out := c.applyResponse(jobs)
 	for j := range c.s.b.State.Snapshot().JobsOfStack(k.Namespace, k.Name) {
 		if j.Stop && j.JobModifyIndex == c.index {
 			out.Stopped = append(out.Stopped, state.JobKey{Namespace: j.Namespace, ID: j.ID})

@@ -9,8 +9,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Stacks are the fixtures of the routes of applies and stacks.
-func (nouns) Stacks() map[string]fixture {
+// Stacks returns the fixtures of the apply and stack routes.
+func (fixtureSets) Stacks() map[string]fixture {
 	apply := func(*matrix) any {
 		return api.ApplyRequest{Stack: "shop", Jobs: []api.ApplyJob{{Job: testJob("new", 1)}}}
 	}
@@ -28,7 +28,8 @@ func (nouns) Stacks() map[string]fixture {
 	}
 }
 
-// TestApplyRoutes: jobs are applied together, a retry answers the same, and who comes late learns what has changed.
+// TestApplyRoutes checks that jobs are applied atomically, that a retry gets the same response, and that a conflicting
+// apply reports what changed.
 func TestApplyRoutes(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
@@ -57,7 +58,7 @@ func TestApplyRoutes(t *testing.T) {
 			t.Errorf("the second apply: %v", err)
 		}
 		if _, err := c.PlanApply(t.Context(), req); !errors.Is(err, api.ErrConflict) {
-			t.Errorf("the plan of what would be refused: %v", err)
+			t.Errorf("plan of a conflicting apply: %v", err)
 		}
 		many := &api.ApplyRequest{Stops: make([]state.JobAt, 3000)}
 		if _, err := c.ApplyJobs(t.Context(), many, api.WriteOptions{}); !errors.Is(err, api.ErrTooLarge) {
@@ -67,12 +68,12 @@ func TestApplyRoutes(t *testing.T) {
 		if err != nil || len(k.Jobs) != 2 || k.Jobs[0].Stack != "shop" || k.Versions[0].Time == 0 {
 			t.Errorf("%+v, %v", k, err)
 		}
-		back, err := c.RevertStack(t.Context(), "shop", 0, api.WriteOptions{})
-		if err != nil || len(back.Jobs) != 2 || back.Jobs[0].Changed {
-			t.Errorf("to where it is: %+v, %v", back, err)
+		reverted, err := c.RevertStack(t.Context(), "shop", 0, api.WriteOptions{})
+		if err != nil || len(reverted.Jobs) != 2 || reverted.Jobs[0].Changed {
+			t.Errorf("revert to the current version: %+v, %v", reverted, err)
 		}
 		if _, err := c.RevertStack(t.Context(), "shop", 5, api.WriteOptions{}); !errors.Is(err, api.ErrNotFound) {
-			t.Errorf("to a version that never was: %v", err)
+			t.Errorf("revert to a missing version: %v", err)
 		}
 	})
 }

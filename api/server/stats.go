@@ -8,10 +8,10 @@ import (
 
 func statsHandlers() handlers {
 	return handlers{
-		"alloc.checks":             answer(allocChecks),
-		"alloc.stats":              answer(allocStats),
-		"client.allocations.stats": answer(machineStats),
-		"client.stats":             answer(hostStats),
+		"alloc.checks":             respond(allocChecks),
+		"alloc.stats":              respond(allocStats),
+		"client.allocations.stats": respond(machineStats),
+		"client.stats":             respond(hostStats),
 	}
 }
 
@@ -27,7 +27,7 @@ func allocStats(c *call) (*api.AllocStats, error) {
 	return stats, err
 }
 
-// since reads from when on a history is asked for; a zero time means none.
+// since returns the start of the requested usage history, or the zero time if none is requested.
 func (c *call) since() (time.Time, error) {
 	p, req := parser{values: c.query}, api.LogsRequest{}
 	p.since(&req)
@@ -41,19 +41,19 @@ func allocChecks(c *call) (api.AllocChecks, error) { return c.s.b.Inside.Checks(
 
 func machineStats(c *call) (*api.MachineStats, error) {
 	if c.s.b.Inside == nil {
-		return nil, api.NewError(api.CodeUnavailable, "name a node with node_id=",
+		return nil, api.NewError(api.CodeUnavailable, "select a node with node_id=",
 			"this agent does not run allocations")
 	}
 	stats, err := c.s.b.Inside.MachineStats(c.ctx)
 	if err == nil && c.filtersStats() {
-		c.hideInStats(stats)
+		c.redactStats(stats)
 	}
 	return stats, err
 }
 
 func signalAlloc(c *call, req *api.SignalRequest) (*api.WriteResponse, error) {
 	if req.Signal == "" {
-		return nil, api.NewError(api.CodeInvalid, "set Signal, for example SIGHUP", "Signal is missing")
+		return nil, api.NewError(api.CodeInvalid, "set Signal, for example SIGHUP", "Signal is required")
 	}
 	if err := c.s.b.Inside.Signal(c.ctx, c.id(), req.Task, req.Signal); err != nil {
 		return nil, err

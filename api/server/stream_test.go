@@ -35,7 +35,7 @@ func TestFollowedLogsComeLineByLine(t *testing.T) {
 				h.agents["c1"].setLogs(func(ctx context.Context, req api.LogsRequest, w io.Writer) error {
 					defer close(ended)
 					if req.Task != "server" || req.Type != api.LogStderr || !req.Follow || req.Tail != 3 {
-						t.Errorf("asked for %+v", req)
+						t.Errorf("got request %+v", req)
 					}
 					for i := 0; ; i++ {
 						if _, err := fmt.Fprintf(w, "line %d\n", i); err != nil {
@@ -64,13 +64,13 @@ func TestFollowedLogsComeLineByLine(t *testing.T) {
 				if err := r.Close(); err != nil {
 					t.Error(err)
 				}
-				<-ended // the owner's stream ends with its reader
+				<-ended // the node's stream stops when the client disconnects
 			})
 		})
 	}
 }
 
-func TestLogsThatBreakOff(t *testing.T) {
+func TestInterruptedLogs(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "c1")
 		h.agents["c1"].setLogs(func(_ context.Context, _ api.LogsRequest, w io.Writer) error {
@@ -85,12 +85,12 @@ func TestLogsThatBreakOff(t *testing.T) {
 				t.Fatal(err)
 			}
 			if data, err := io.ReadAll(r); err == nil {
-				t.Errorf("at %s: %q and no error: a cut stream looks whole", at, data)
+				t.Errorf("at %s: %q and no error: a truncated stream looks complete", at, data)
 			}
 			_ = r.Close()
 		}
 		h.agents["c1"].setLogs(func(context.Context, api.LogsRequest, io.Writer) error {
-			return api.NewError(api.CodeNotFound, "", "there is no task x")
+			return api.NewError(api.CodeNotFound, "", "task x not found")
 		})
 		_, err := h.client("s1").Logs(t.Context(), api.LogsRequest{AllocID: a.ID, Task: "x"})
 		wantCode(t, err, api.CodeNotFound)
@@ -129,17 +129,17 @@ func TestSnapshotSaveAndRestore(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := h.agents["s1"].store.Snapshot()
-		// What the log did is not in a backup: term, generation, cluster time.
+		// A backup omits the log's metadata: term, generation and cluster time.
 		differ := slices.DeleteFunc(store.Snapshot().Hash().Diff(want.Hash()),
 			func(table state.Table) bool { return table == state.TableMeta })
 		if meta.Index != want.Index() || len(differ) > 0 || store.Snapshot().ClusterID() != want.ClusterID() {
-			t.Errorf("header says index %d, want %d; tables that differ: %v", meta.Index, want.Index(), differ)
+			t.Errorf("header has index %d, want %d; tables that differ: %v", meta.Index, want.Index(), differ)
 		}
 		if _, err := c.RestoreSnapshot(t.Context(), bytes.NewReader(saved), int64(len(saved))); err != nil {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(h.agents["s1"].restored, saved) {
-			t.Error("the leader got other bytes than were sent")
+			t.Error("the leader received different bytes than were sent")
 		}
 		broken := bytes.Clone(saved)
 		broken[len(broken)/2] ^= 1
@@ -157,13 +157,13 @@ func TestRestoreFindsTheLeaderBeforeItSends(t *testing.T) {
 		if err := h.agents["s1"].store.Snapshot().Save(&b); err != nil {
 			t.Fatal(err)
 		}
-		// c1 does not know the leader; the first server that it asks sends it on.
+		// c1 does not know the leader, so the first server that it contacts redirects it.
 		if _, err := h.client("c1").RestoreSnapshot(t.Context(), bytes.NewReader(b.Bytes()),
 			int64(b.Len())); err != nil {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(h.agents["s3"].restored, b.Bytes()) {
-			t.Error("the leader got other bytes than were sent")
+			t.Error("the leader received different bytes than were sent")
 		}
 		h.agents["s3"].stop()
 		start := time.Now()
@@ -175,11 +175,11 @@ func TestRestoreFindsTheLeaderBeforeItSends(t *testing.T) {
 	})
 }
 
-func TestRestoreTakesItsLimitOnly(t *testing.T) {
+func TestRestoreSizeLimit(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		max := api.MaxSnapshot
 		req := fmt.Sprintf("PUT /v1/operator/snapshot HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", max+1)
-		if got := h.talk("s1:4646", req); !strings.HasPrefix(got, "HTTP/1.1 413 ") {
+		if got := h.sendRaw("s1:4646", req); !strings.HasPrefix(got, "HTTP/1.1 413 ") {
 			t.Errorf("too large a snapshot: %.60q", got)
 		}
 		var b bytes.Buffer
@@ -188,7 +188,7 @@ func TestRestoreTakesItsLimitOnly(t *testing.T) {
 		}
 		req = fmt.Sprintf("PUT /v1/operator/snapshot HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"+
 			"%x\r\n%s\r\n0\r\n\r\n", b.Len(), b.Bytes())
-		got := h.talk("s1:4646", req)
+		got := h.sendRaw("s1:4646", req)
 		if !strings.HasPrefix(got, "HTTP/1.1 200 ") || !bytes.Equal(h.agents["s1"].restored, b.Bytes()) {
 			t.Errorf("a snapshot sent in chunks: %.60q", got)
 		}
@@ -219,7 +219,7 @@ func TestServerStopsWithStreamsAndReadsOpen(t *testing.T) {
 				api.QueryOptions{Stale: true, Index: meta.Index, Wait: time.Hour})
 			wantCode(t, err, api.CodeUnavailable)
 		})
-		wg.Go(func() { _, _ = io.Copy(io.Discard, r) }) // a pipe holds nothing: somebody must read the end
+		wg.Go(func() { _, _ = io.Copy(io.Discard, r) }) // a pipe has no buffer, so the rest of the stream must be read
 		synctest.Wait()
 		start := time.Now()
 		h.agents["s2"].stop()
@@ -256,11 +256,12 @@ func TestMetrics(t *testing.T) {
 	})
 }
 
-// TestOldAgentsFallBack: agents of older versions first ask for a connection of their own for small writes. An answer
-// with a status makes them send these as plain requests; without one they would try that path again for each.
+// TestOldAgentsFallBack checks the response to older agents, which first request a dedicated connection for small
+// writes. A response with a status makes them fall back to plain requests. Without one they would try that path again
+// for every write.
 func TestOldAgentsFallBack(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
-		res, data := h.raw("s1:4647", http.MethodGet, "/v1/node-protocol/line", handshake(), nil)
+		res, data := h.raw("s1:4647", http.MethodGet, "/v1/node-protocol/line", websocketHeaders(), nil)
 		expectError(t, res, data, api.CodeNoRoute)
 	})
 }

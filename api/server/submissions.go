@@ -11,7 +11,7 @@ import (
 func submissionHandlers() handlers {
 	return handlers{
 		"job.submission": read(readSubmission, watchJob),
-		"job.parse":      take(parseJobFile),
+		"job.parse":      withBody(parseJobFile),
 	}
 }
 
@@ -31,13 +31,14 @@ func readSubmission(c *call, snap *state.Snapshot) (*api.JobSubmission, error) {
 	text := snap.Submission(j.Namespace, j.ID, version)
 	if text == nil {
 		return nil, api.NewError(api.CodeNotFound, "read the job as JSON: `drover job inspect "+j.ID+"`",
-			"no text is stored with version %d of job %s", version, j.ID)
+			"no job file is stored with version %d of job %s", version, j.ID)
 	}
 	return &api.JobSubmission{Version: version, Submission: *text}, nil
 }
 
-// keepable is the text that came with a job, or why it is not kept: that never hinders the job.
-func keepable(text *state.Submission) (*state.Submission, []string) {
+// storableSubmission returns the job file to store with a job, or a warning if it cannot be stored. A problem with the
+// file never fails the job.
+func storableSubmission(text *state.Submission) (*state.Submission, []string) {
 	if text == nil || text.Source == "" {
 		return nil, nil
 	}
@@ -45,7 +46,7 @@ func keepable(text *state.Submission) (*state.Submission, []string) {
 		text.Format = state.FormatHCL
 	}
 	if problem := text.Check(); problem != "" {
-		return nil, []string{"the text of the job file is not stored: " + problem}
+		return nil, []string{"the job file is not stored: " + problem}
 	}
 	return text, nil
 }
@@ -56,27 +57,27 @@ func parseJobFile(c *call, req *api.JobParseRequest) (*api.JobParseResponse, err
 			"this agent does not parse job files")
 	}
 	if strings.TrimSpace(req.JobHCL) == "" {
-		return nil, api.NewError(api.CodeInvalid, `send {"JobHCL": "job \"web\" { … }"}`, "there is no job file")
+		return nil, api.NewError(api.CodeInvalid, `send {"JobHCL": "job \"web\" { … }"}`, "the job file is empty")
 	}
 	job, notes, err := c.s.b.ParseFile(c.ctx, req.JobHCL, req.Variables)
 	if err != nil {
 		return nil, err
 	}
 	if job == nil {
-		return nil, textError(notes)
+		return nil, jobFileError(notes)
 	}
-	if job.Namespace == api.DefaultNamespace { // what the file says, or does not say
+	if job.Namespace == api.DefaultNamespace { // the file sets the default namespace or none
 		job.Namespace = c.opts.namespace
 	}
 	out := &api.JobParseResponse{Job: job, Warnings: notes}
-	more, err := c.resolve(job, cmp.Or(req.Pin, api.PinOff))
-	out.Warnings = append(out.Warnings, more...)
+	extra, err := c.resolveJobImages(job, cmp.Or(req.Pin, api.PinOff))
+	out.Warnings = append(out.Warnings, extra...)
 	return out, err
 }
 
-// textError is the answer about a text with errors.
-func textError(notes []api.TextNote) *api.Error {
-	e := api.NewError(api.CodeInvalid, "", "the job file has an error that nobody can name")
+// jobFileError returns the API error for a job file with errors.
+func jobFileError(notes []api.TextNote) *api.Error {
+	e := api.NewError(api.CodeInvalid, "", "the job file has an unknown error")
 	if len(notes) > 0 {
 		n := notes[0]
 		e = api.NewError(api.CodeInvalid, n.Detail, "%s:%d:%d: %s", n.Text, n.Line, n.Column, n.Message)
@@ -85,27 +86,28 @@ func textError(notes []api.TextNote) *api.Error {
 	return e
 }
 
-// resolve pins the image tags of a job to the digests that this agent finds out, and says which stay.
-func (c *call) resolve(job *state.Job, mode string) (notes []api.TextNote, err error) {
+// resolveJobImages pins a job's image tags to the digests that this agent resolves, and returns a note for each tag
+// that stays unpinned.
+func (c *call) resolveJobImages(job *state.Job, mode string) (notes []api.TextNote, err error) {
 	if mode == api.PinOff || c.s.b.ResolveImages == nil {
 		return nil, nil
 	}
-	questions := api.ImageQuestions(job)
-	if len(questions) == 0 {
+	queries := api.ImageQuestions(job)
+	if len(queries) == 0 {
 		return nil, nil
 	}
-	answers := c.s.b.ResolveImages(c.ctx, questions)
-	for _, x := range answers {
+	results := c.s.b.ResolveImages(c.ctx, queries)
+	for _, x := range results {
 		switch {
 		case x.Digest != "":
 		case mode == api.PinRequired:
-			return nil, api.NewError(api.CodeInvalid, "import it, name it by digest, or keep its tag",
+			return nil, api.NewError(api.CodeInvalid, "import the image, refer to it by digest, or keep its tag",
 				"cannot resolve the digest of image %s: %s", x.Image, x.Error)
 		default:
 			notes = append(notes, api.TextNote{Text: api.SourceText, Line: 1, Column: 1,
 				Message: "image " + x.Image + " is not pinned, cannot resolve its digest: " + x.Error})
 		}
 	}
-	api.PinAnswers(job, answers)
+	api.PinAnswers(job, results)
 	return notes, nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func (nouns) Submissions() map[string]fixture {
+func (fixtureSets) Submissions() map[string]fixture {
 	return map[string]fixture{
 		"job.submission": {id: func(m *matrix) string {
 			m.h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
@@ -26,7 +26,7 @@ func testText(source string) *state.Submission {
 	return &state.Submission{Source: source, Format: state.FormatHCL}
 }
 
-// fakeParseFile reads "job NAME".
+// fakeParseFile parses "job NAME".
 func fakeParseFile(_ context.Context, source, _ string) (*state.Job, []api.TextNote, error) {
 	name, ok := strings.CutPrefix(source, "job ")
 	if !ok {
@@ -38,7 +38,7 @@ func fakeParseFile(_ context.Context, source, _ string) (*state.Job, []api.TextN
 	return j, nil, nil
 }
 
-// TestSubmissions: the text of a job is kept with its versions, and follows a reversion and a new count.
+// TestSubmissions checks that a job file is stored with each version and is carried over by revert and scale.
 func TestSubmissions(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		c, ctx := h.client("s2"), t.Context()
@@ -51,7 +51,7 @@ func TestSubmissions(t *testing.T) {
 			}
 			return res
 		}
-		register(1, &state.Submission{Source: "first"}) // as some programs send it
+		register(1, &state.Submission{Source: "first"}) // without a Format, as some clients send it
 		register(2, testText("second"))
 		if _, err := c.RevertJob(ctx, "web", 0, nil, api.WriteOptions{}); err != nil {
 			t.Fatal(err)
@@ -60,7 +60,7 @@ func TestSubmissions(t *testing.T) {
 			t.Fatal(err)
 		}
 		if res := register(6, testText(strings.Repeat("x", state.MaxSubmissionBytes+1))); len(res.Warnings) != 1 {
-			t.Errorf("a text that is too long: %q", res.Warnings)
+			t.Errorf("a job file that is too long: %q", res.Warnings)
 		}
 		for version, want := range []string{"first", "second", "first", "first", ""} {
 			got, _, err := c.JobSubmission(ctx, "web", uint64(version), api.QueryOptions{})
@@ -75,7 +75,7 @@ func TestSubmissions(t *testing.T) {
 	})
 }
 
-// TestParse: an error says its place, and a job comes out with its images pinned and in the namespace asked for.
+// TestParse checks that an error has its position, and that a parsed job has pinned images and the requested namespace.
 func TestParse(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		_, err := h.client("c1").ParseJob(t.Context(), &api.JobParseRequest{JobHCL: "nonsense"}, api.WriteOptions{})

@@ -8,30 +8,30 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// target is where a request goes next.
+// target is the next destination of a request.
 type target struct {
 	local bool
 	addr  string // a peer address, if not local
-	id    string // node ID of the agent there; "" if unknown
-	final bool   // only this agent can answer
-	err   error  // the answer is already known, such as "no such allocation"
+	id    string // node ID of the target; "" if unknown
+	final bool   // no other agent can serve the request
+	err   error  // the request has already failed, for example because the allocation does not exist
 }
 
-// target says where a request goes after the last attempt; try counts from 0.
+// target returns the next destination of a request after the last attempt. try counts from 0.
 func (s *Server) target(c *call, last attempt, try int) target {
 	server := s.b.State != nil
 	switch {
 	case c.rt.Where == api.Here:
 		return target{local: true}
 	case c.rt.Where == api.AtAgent:
-		return s.named(c)
+		return s.selectedAgent(c)
 	case c.rt.Where == api.AnyServer, c.rt.Stale && c.opts.stale:
 		if server {
 			return target{local: true}
 		}
-		return s.someServer(last, try)
+		return s.anyServer(last, try)
 	case c.rt.Where == api.AtNode:
-		return s.node(c, last, try)
+		return s.importNode(c, last, try)
 	case c.rt.Where == api.AtOwner:
 		return s.owner(c, last, try)
 	}
@@ -41,7 +41,7 @@ func (s *Server) target(c *call, last attempt, try int) target {
 	return s.leader(last, try)
 }
 
-// leader is where the leader is thought to be.
+// leader returns the presumed leader.
 func (s *Server) leader(last attempt, try int) target {
 	self := s.self()
 	if last.hint != "" && last.hint != self.PeerAddr {
@@ -50,15 +50,15 @@ func (s *Server) leader(last attempt, try int) target {
 	id, addr, known := s.b.Cluster.Leader()
 	switch {
 	case s.b.State == nil && (!known || addr == last.addr):
-		return s.someServer(attempt{addr: last.addr}, try) // it knows the leader
-	case !known, id == self.NodeID: // there is none, or it is this one and not ready yet
+		return s.anyServer(attempt{addr: last.addr}, try) // a server knows the leader
+	case !known, id == self.NodeID: // there is no leader, or this server is the leader and is not ready yet
 		return target{}
 	}
 	return target{addr: addr, id: id}
 }
 
-// someServer picks a live server, if possible not the last one.
-func (s *Server) someServer(last attempt, try int) target {
+// anyServer picks a live server, avoiding the last one if possible.
+func (s *Server) anyServer(last attempt, try int) target {
 	if last.hint != "" {
 		return target{addr: last.hint}
 	}
@@ -78,7 +78,7 @@ func (s *Server) someServer(last attempt, try int) target {
 	return target{addr: m.PeerAddr, id: m.ID}
 }
 
-// owner is the agent that runs the allocation named by the path.
+// owner returns the agent that runs the allocation in the path.
 func (s *Server) owner(c *call, last attempt, try int) target {
 	if s.b.Owner != nil && s.b.Owner.Owns(c.id()) {
 		return target{local: true}
@@ -87,13 +87,13 @@ func (s *Server) owner(c *call, last attempt, try int) target {
 		return target{addr: last.hint, final: last.owner}
 	}
 	if s.b.State == nil {
-		return s.someServer(attempt{addr: last.addr}, try) // it knows the owner
+		return s.anyServer(attempt{addr: last.addr}, try) // a server knows the allocation's node
 	}
 	snap := s.b.State.Snapshot()
 	a := snap.Alloc(c.id())
 	switch {
 	case a == nil && s.b.Cluster.IsLeader():
-		return target{err: noAlloc(c.id())}
+		return target{err: errAllocNotFound(c.id())}
 	case a == nil:
 		return s.leader(attempt{}, try) // this server may be behind
 	case a.NodeID == s.self().NodeID:
@@ -107,37 +107,38 @@ func (s *Server) owner(c *call, last attempt, try int) target {
 	return target{addr: n.PeerAddr, id: n.ID, final: true}
 }
 
-func noAlloc(id string) *api.Error {
+func errAllocNotFound(id string) *api.Error {
 	return api.NewError(api.CodeNotFound, "list them with `drover job allocs` or GET /v1/allocations",
-		"there is no allocation %s", id)
+		"allocation %s not found", id)
 }
 
-// named is the agent that an AtAgent route asks for.
-func (s *Server) named(c *call) target {
-	word, servers := c.query.Get("node_id"), false
+// selectedAgent returns the agent that a request to an AtAgent route selects.
+func (s *Server) selectedAgent(c *call) target {
+	name, servers := c.query.Get("node_id"), false
 	if server := c.query.Get("server_id"); server != "" {
-		if word != "" {
+		if name != "" {
 			return target{err: api.NewError(api.CodeInvalid, "", "use node_id or server_id, not both")}
 		}
-		word, servers = server, true
+		name, servers = server, true
 	}
-	if word == "" {
+	if name == "" {
 		return target{local: true}
 	}
-	if servers && word == "leader" {
+	if servers && name == "leader" {
 		id, addr, known := s.b.Cluster.Leader()
 		switch {
 		case !known:
-			return target{err: api.NewError(api.CodeNoLeader, "name a server by its ID: see `drover server members`",
+			return target{err: api.NewError(api.CodeNoLeader, "select a server by its ID: see `drover server members`",
 				"%s", s.noLeader())}
 		case id == s.self().NodeID:
 			return target{local: true}
 		}
 		return target{addr: addr, id: id, final: true}
 	}
-	m, err := s.memberNamed(word, servers)
-	if err == nil && word == c.caller.Speaker && m.ID != word { // a worker chooses its ID, and may manage that agent
-		err = api.NewError(api.CodeNotFound, "", "agent %s is not known through gossip", word)
+	m, err := s.findMember(name, servers)
+	// a worker chooses its ID, and must not gain control of an agent with that name
+	if err == nil && name == c.caller.Speaker && m.ID != name {
+		err = api.NewError(api.CodeNotFound, "", "agent %s is not known through gossip", name)
 	}
 	switch {
 	case err != nil:
@@ -151,8 +152,8 @@ func (s *Server) named(c *call) target {
 	return target{addr: m.PeerAddr, id: m.ID, final: true}
 }
 
-// memberNamed finds the one agent with a name, an ID or a prefix of it.
-func (s *Server) memberNamed(word string, servers bool) (api.Member, error) {
+// findMember returns the only member that matches a name, an ID or an ID prefix.
+func (s *Server) findMember(name string, servers bool) (api.Member, error) {
 	kind := "agent"
 	if servers {
 		kind = "server"
@@ -161,25 +162,26 @@ func (s *Server) memberNamed(word string, servers bool) (api.Member, error) {
 	for _, m := range s.b.Cluster.Members() {
 		switch {
 		case servers && !m.Server:
-		case m.ID == word:
+		case m.ID == name:
 			return m, nil
-		case m.Name == word, strings.HasPrefix(m.ID, word):
+		case m.Name == name, strings.HasPrefix(m.ID, name):
 			found = append(found, m)
 		}
 	}
 	switch len(found) {
 	case 0:
 		return api.Member{}, api.NewError(api.CodeNotFound, "list them with `drover server members --all`",
-			"no %s has the name or ID prefix %q", kind, word)
+			"no %s has the name or ID prefix %q", kind, name)
 	case 1:
 		return found[0], nil
 	}
 	return api.Member{}, api.NewError(api.CodeInvalid, "use a longer ID",
-		"%d agents have the name or ID prefix %q", len(found), word)
+		"%d agents have the name or ID prefix %q", len(found), name)
 }
 
-// agentMeant is the parameter that names the agent to answer, where a request means this one without a word.
-func (c *call) agentMeant() string {
+// implicitAgentParameter returns the parameter that selects the target agent if the request omits it and so refers to
+// this agent. Otherwise it returns "".
+func (c *call) implicitAgentParameter() string {
 	switch {
 	case c.rt.Where == api.AtAgent && !c.query.Has("node_id") && !c.query.Has("server_id"):
 		return "node_id"
@@ -189,27 +191,28 @@ func (c *call) agentMeant() string {
 	return ""
 }
 
-// node is the agent that an import goes to: the one in the query, this one if it can, or one that can.
-func (s *Server) node(c *call, last attempt, try int) target {
+// importNode returns the target of an image import: the node in the query, else this node if it can import, else
+// another node that can.
+func (s *Server) importNode(c *call, last attempt, try int) target {
 	want := c.query.Get("node")
-	can := s.b.Images != nil && s.b.Images.CanImport()
+	canImport := s.b.Images != nil && s.b.Images.CanImport()
 	self := s.self().NodeID
 	switch {
-	case can && (want == "" || want == self):
+	case canImport && (want == "" || want == self):
 		return target{local: true}
 	case want == self:
-		return target{err: api.NewError(api.CodeUnavailable, "name another node, or none",
+		return target{err: api.NewError(api.CodeUnavailable, "select another node, or omit the node",
 			"node %s does not run containers and cannot store images", want)}
 	case last.hint != "":
 		return target{addr: last.hint, final: last.owner}
 	case s.b.State == nil:
-		return s.someServer(attempt{addr: last.addr}, try) // it knows the node
+		return s.anyServer(attempt{addr: last.addr}, try) // a server knows the nodes
 	}
 	snap := s.b.State.Snapshot()
 	if want != "" {
 		n := snap.Node(want)
 		if n == nil {
-			return target{err: noNode(want)}
+			return target{err: errNodeNotFound(want)}
 		}
 		return target{addr: n.PeerAddr, id: n.ID, final: true}
 	}

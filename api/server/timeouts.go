@@ -9,9 +9,8 @@ import (
 	"github.com/drover-io/drover/internal/limit"
 )
 
-// withDeadlines limits the time for the I/O that no route accounts for: a body that net/http discards because the
-// request was refused, and the responses to requests that match no route. A route sets its own deadlines as it reads
-// and writes.
+// withDeadlines limits the time for I/O outside any route: a body that net/http discards because the request was
+// rejected, and responses to requests that match no route. A route sets its own deadlines as it reads and writes.
 func (s *Server) withDeadlines(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// If the connection is closed, the next read or write reports it.
@@ -21,7 +20,7 @@ func (s *Server) withDeadlines(next http.Handler) http.Handler {
 		}
 		_ = rc.SetWriteDeadline(time.Now().Add(s.b.Limits.BodyTimeout + s.b.Limits.WriteTimeout))
 		next.ServeHTTP(w, r)
-		// For what net/http sends after the handler, such as the end of a stream that was idle.
+		// This covers what net/http sends after the handler returns, such as the end of an idle stream.
 		_ = rc.SetWriteDeadline(time.Now().Add(s.b.Limits.BodyTimeout + s.b.Limits.WriteTimeout))
 	})
 }
@@ -29,8 +28,8 @@ func (s *Server) withDeadlines(next http.Handler) http.Handler {
 // upload identifies the request bodies that one client is sending to one route.
 type upload struct{ client, route string }
 
-// awaitUpload waits until the client is sending bodies for less than a quarter of the requests that the route serves at
-// a time. Otherwise slow bodies from one client could keep all others from using the route.
+// awaitUpload waits until the client's uploads occupy less than a quarter of the route's concurrency. Otherwise slow
+// bodies from one client could lock all others out of the route.
 func (c *call) awaitUpload() (err error) {
 	if c.r.ContentLength == 0 || c.rt.MaxBody == 0 || c.rt.Stream {
 		return nil
@@ -38,17 +37,17 @@ func (c *call) awaitUpload() (err error) {
 	ctx, cancel := context.WithTimeout(c.r.Context(), c.s.b.Limits.BodyTimeout)
 	defer cancel()
 	key := upload{limit.Client(c.r.RemoteAddr), c.rt.Name}
-	if c.upload, err = c.s.uploads.Acquire(ctx, key, max(1, c.rt.Concurrency/4)); err != nil {
+	if c.releaseUpload, err = c.s.uploads.Acquire(ctx, key, max(1, c.rt.Concurrency/4)); err != nil {
 		return api.NewError(api.CodeBusy, "try again", "this client is already sending too many requests to %s %s",
 			c.rt.Method, c.rt.Path)
 	}
 	return nil
 }
 
-// endUpload lets the client's next body in.
+// endUpload releases the slot taken by awaitUpload.
 func (c *call) endUpload() {
-	if c.upload != nil {
-		c.upload()
-		c.upload = nil
+	if c.releaseUpload != nil {
+		c.releaseUpload()
+		c.releaseUpload = nil
 	}
 }

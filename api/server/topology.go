@@ -11,8 +11,8 @@ func topologyHandlers() handlers {
 func readTopology(c *call, snap *state.Snapshot) (*state.Topology, error) {
 	t := c.s.b.Decider.Topology(snap, c.clusterNow(snap))
 	for i := range t.Jobs {
-		if !c.sees(t.Jobs[i].Namespace) {
-			t.Jobs[i] = state.JobRef{} // somebody's
+		if !c.canSee(t.Jobs[i].Namespace) {
+			t.Jobs[i] = state.JobRef{} // redacted
 		}
 	}
 	return t, nil

@@ -9,15 +9,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestTopologyIsShared: open pages get an answer again while making another one would cost too much, and at once when
-// it costs nothing; whoever asks the leader gets the present.
-func TestTopologyIsShared(t *testing.T) {
+// TestTopologyIsThrottled checks that stale reads reuse a response while rebuilding would be expensive, that they see
+// changes immediately when it is cheap, and that other reads always get the current state.
+func TestTopologyIsThrottled(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		s := h.agents["s1"].server
-		made := 0
+		builds := 0
 		cost := time.Second
 		s.b.Decider.Topology = func(snap *state.Snapshot, _ int64) *state.Topology {
-			made++
+			builds++
 			time.Sleep(cost)
 			return &state.Topology{Index: snap.Index()}
 		}
@@ -26,8 +26,8 @@ func TestTopologyIsShared(t *testing.T) {
 			t.Helper()
 			res, body := h.raw("s1:4646", http.MethodGet, "/v1/topology"+query,
 				http.Header{"Accept-Encoding": {"gzip"}}, nil)
-			if res.StatusCode != http.StatusOK || made != want || res.Header.Get(api.HeaderIndex) == "" {
-				t.Fatalf("answered %s, made %d times, want %d: %s", res.Status, made, want, body)
+			if res.StatusCode != http.StatusOK || builds != want || res.Header.Get(api.HeaderIndex) == "" {
+				t.Fatalf("got %s, built %d times, want %d: %s", res.Status, builds, want, body)
 			}
 		}
 		read("?stale", 1)

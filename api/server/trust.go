@@ -12,30 +12,30 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Trust lets nodes into a cluster whose agents know each other, on the leader.
+// Trust manages the membership and keys of a secure cluster. It is used on the leader.
 type Trust interface {
-	// Invite makes an invitation, and the token to pass on.
+	// Invite creates an invitation and returns its ID and token.
 	Invite(ctx context.Context, req *api.InvitationRequest) (id, token string, err error)
-	// Enrol takes an invited node in.
+	// Enrol adds an invited node to the cluster.
 	Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberKeys, error)
-	// MemberKeys answers a member's part of the present keys, and notes which it has.
+	// MemberKeys returns a member's share of the current keys and records which keys the member has.
 	MemberKeys(ctx context.Context, req *api.KeysRequest) (*api.MemberKeys, error)
-	// Keys shows how far keys are being replaced.
+	// Keys returns the progress of key rotation.
 	Keys() *api.KeysView
-	// NewKeys are the first keys of an open cluster, or why it cannot have any now.
+	// NewKeys generates the first keys of an open cluster, or returns an error if it cannot be secured now.
 	NewKeys() (*state.Keyring, error)
-	// NextKeys are the keys that are to follow the present ones.
+	// NextKeys generates the keys that replace the current ones in a rotation.
 	NextKeys(distrust bool) (*state.KeyTurn, error)
 }
 
-// Identified is a connection whose other end has proven who it is.
+// Identified is a connection whose peer has been authenticated.
 type Identified interface {
 	net.Conn
-	// Who is the node at the other end, "" for a stranger, and whether it is a server.
+	// Who returns the peer's node ID, which is "" for a non-member, and whether the peer is a server.
 	Who() (nodeID string, server bool)
 }
 
-// identity is who is at the other end of a connection between agents.
+// identity is the authenticated peer of a connection between agents.
 type identity struct {
 	nodeID string
 	server bool
@@ -43,25 +43,26 @@ type identity struct {
 
 type identityKey struct{}
 
-// proven is who sent a request; known is false in clusters that are open, where agents are believed.
-func proven(r *http.Request) (who identity, known bool) {
-	who, known = r.Context().Value(identityKey{}).(identity)
-	return who, known
+// peerIdentity returns the authenticated sender of a request. known is false in an open cluster, where agents are
+// trusted without authentication.
+func peerIdentity(r *http.Request) (peer identity, known bool) {
+	peer, known = r.Context().Value(identityKey{}).(identity)
+	return peer, known
 }
 
 func trustHandlers() handlers {
 	return handlers{
 		"invitation.list":     read(listInvitations, nil),
-		"invitation.create":   take(createInvitation),
-		"invitation.revoke":   answer(revokeInvitation),
-		"node-protocol.enrol": takePeer(protoEnrol),
-		"login":               take(login),
+		"invitation.create":   withBody(createInvitation),
+		"invitation.revoke":   respond(revokeInvitation),
+		"node-protocol.enrol": withPeerBody(protoEnrol),
+		"login":               withBody(login),
 
-		"node-protocol.keys":    takePeer(protoKeys),
-		"node-protocol.belongs": takePeer(protoBelongs),
-		"operator.keys":         answer(showKeys),
-		"operator.secure":       answer(secureCluster),
-		"operator.keys.rotate":  take(rotateKeys),
+		"node-protocol.keys":    withPeerBody(protoKeys),
+		"node-protocol.belongs": withPeerBody(protoBelongs),
+		"operator.keys":         respond(showKeys),
+		"operator.secure":       respond(secureCluster),
+		"operator.keys.rotate":  withBody(rotateKeys),
 	}
 }
 
@@ -85,26 +86,27 @@ func createInvitation(c *call, req *api.InvitationRequest) (*api.NewInvitation, 
 	}
 	req.TTL = cmp.Or(req.TTL, 24*time.Hour)
 	if req.TTL < 0 || req.TTL > state.MaxInvitation || req.Uses < -1 {
-		return nil, api.NewError(api.CodeInvalid, "", "an invitation lasts up to a year, and is for one node or more")
+		return nil, api.NewError(api.CodeInvalid, "",
+			"an invitation must expire within a year and allow at least one use")
 	}
-	if err := checkInvited(c.s.b.State.Snapshot(), req); err != nil {
+	if err := validateInvitation(c.s.b.State.Snapshot(), req); err != nil {
 		return nil, err
 	}
 	if err := setTokenTTL(c.s.b.State.Snapshot(), req); err != nil {
 		return nil, err
 	}
-	// A person gets the policies that the invitation names, and root of a server may do everything.
+	// A user gets the policies that the invitation names, and root on a server has all permissions.
 	if req.Role != state.RoleWorker && !c.grant.Allows(api.CapACLWrite, "") {
 		err := api.NewError(api.CodeForbidden, "invite workers with `drover invite --worker`, or use sudo on a server",
-			"inviting people and servers needs %s", api.CapACLWrite)
-		c.note(c.r.URL.Path, err)
+			"inviting users and servers requires %s", api.CapACLWrite)
+		c.audit(c.r.URL.Path, err)
 		return nil, err
 	}
 	id, token, err := c.s.b.Trust.Invite(c.ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	c.note("invitation "+id+" for "+cmp.Or(req.User, req.Role, "any node"), nil)
+	c.audit("invitation "+id+" for "+cmp.Or(req.User, req.Role, "any node"), nil)
 	out := &api.NewInvitation{Token: token, Server: c.s.self().PeerAddr, Web: c.s.self().HTTPAddr}
 	snap := c.s.b.State.Snapshot()
 	for i := range snap.Invitations() {
@@ -116,8 +118,8 @@ func createInvitation(c *call, req *api.InvitationRequest) (*api.NewInvitation, 
 	return out, nil
 }
 
-// checkInvited refuses invitations of people who could do nothing, and completes those of others.
-func checkInvited(snap *state.Snapshot, req *api.InvitationRequest) error {
+// validateInvitation validates an invitation request and fills in its defaults. A user invitation must have a policy.
+func validateInvitation(snap *state.Snapshot, req *api.InvitationRequest) error {
 	switch {
 	case req.Role == state.RoleWorker, req.Role == state.RoleAny && req.Pool != "":
 		req.Role = state.RoleWorker
@@ -127,15 +129,15 @@ func checkInvited(snap *state.Snapshot, req *api.InvitationRequest) error {
 		}
 		return nil
 	case req.Pool != "":
-		return api.NewError(api.CodeInvalid, "leave it out", "only invitations of workers name a node pool")
+		return api.NewError(api.CodeInvalid, "omit the node pool", "only worker invitations can have a node pool")
 	case req.Role != state.RoleUser:
 		return nil
 	}
 	if len(req.Policies) == 0 {
-		return api.NewError(api.CodeInvalid, "`drover acl policy list` lists them",
-			"name a policy: the person could do nothing")
+		return api.NewError(api.CodeInvalid, "list the policies with `drover acl policy list`",
+			"a user invitation requires at least one policy")
 	}
-	if err := knownPolicies(snap, req.Policies); err != nil {
+	if err := checkPoliciesExist(snap, req.Policies); err != nil {
 		return err
 	}
 	if req.Uses < 0 {
@@ -147,11 +149,13 @@ func checkInvited(snap *state.Snapshot, req *api.InvitationRequest) error {
 func login(c *call, req *api.LoginRequest) (*api.ACLTokenView, error) {
 	const uuidBytes = 36
 	if len(req.AccessorID) != uuidBytes || len(req.SecretID) != uuidBytes {
-		return nil, api.NewError(api.CodeInvalid, "make both anew", "AccessorID and SecretID must be random UUIDs")
+		return nil, api.NewError(api.CodeInvalid, "generate new values for both",
+			"AccessorID and SecretID must be random UUIDs")
 	}
 	secret := HashSecret(string(req.Secret))
-	if _, err := c.s.b.State.Snapshot().Invited(req.Invitation, secret); err != nil { // strangers must not fill the log
-		c.note(c.r.URL.Path, err)
+	// unauthenticated callers must not fill the Raft log
+	if _, err := c.s.b.State.Snapshot().Invited(req.Invitation, secret); err != nil {
+		c.audit(c.r.URL.Path, err)
 		return nil, err
 	}
 	t, err := propose[*state.ACLToken](c, state.Login{
@@ -166,7 +170,7 @@ func login(c *call, req *api.LoginRequest) (*api.ACLTokenView, error) {
 }
 
 func revokeInvitation(c *call) (*api.WriteResponse, error) {
-	return c.written(state.RevokeInvitation{RequestID: c.requestID, ID: c.id(), Time: c.s.b.Now()})
+	return c.commit(state.RevokeInvitation{RequestID: c.requestID, ID: c.id(), Time: c.s.b.Now()})
 }
 
 func protoEnrol(c *call, req *api.EnrolRequest) (*api.MemberKeys, error) {
@@ -180,14 +184,14 @@ func protoKeys(c *call, req *api.KeysRequest) (*api.MemberKeys, error) {
 func protoBelongs(c *call, req *api.BelongsRequest) (*api.BelongsResponse, error) {
 	snap := c.s.b.State.Snapshot()
 	if ring := snap.Keyring(); req.Keyring > 0 && (ring == nil || ring.ModifyIndex < req.Keyring) {
-		return nil, api.NewError(api.CodeBehind, "ask another server", "this server does not know the present keys yet")
+		return nil, api.NewError(api.CodeBehind, "use another server", "this server does not have the current keys yet")
 	}
 	return &api.BelongsResponse{Belongs: snap.Trusts(req.NodeID, req.Key, req.Server)}, nil
 }
 
 func showKeys(c *call) (*api.KeysView, error) { return c.s.b.Trust.Keys(), nil }
 
-// secureCluster gives an open cluster its first keys. Its users may do what they could: everybody everything.
+// secureCluster gives an open cluster its first keys. Anonymous users keep the full access that they had.
 func secureCluster(c *call) (*api.WriteResponse, error) {
 	snap := c.s.b.State.Snapshot()
 	if snap.Keyring() != nil {
@@ -199,12 +203,12 @@ func secureCluster(c *call) (*api.WriteResponse, error) {
 	}
 	if snap.ACLPolicy(state.PolicyAnonymous) == nil {
 		all := state.AllowAll(state.PolicyAnonymous)
-		all.Description = "everybody may do everything, as before the cluster was secured"
+		all.Description = "full access for all users, as before the cluster was secured"
 		if _, err := propose[any](c, state.PutACLPolicy{Policy: all, Time: c.s.b.Now()}); err != nil {
 			return nil, err
 		}
 	}
-	return c.written(state.SecureCluster{RequestID: c.requestID, Keyring: *ring, Time: c.s.b.Now()})
+	return c.commit(state.SecureCluster{RequestID: c.requestID, Keyring: *ring, Time: c.s.b.Now()})
 }
 
 func rotateKeys(c *call, req *api.RotateRequest) (*api.WriteResponse, error) {
@@ -212,5 +216,5 @@ func rotateKeys(c *call, req *api.RotateRequest) (*api.WriteResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.written(state.TurnKeys{RequestID: c.requestID, Next: *next, Time: c.s.b.Now()})
+	return c.commit(state.TurnKeys{RequestID: c.requestID, Next: *next, Time: c.s.b.Now()})
 }

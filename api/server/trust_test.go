@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// trustFake lets everybody in.
+// trustFake accepts every node.
 type trustFake struct{}
 
 func (trustFake) Invite(context.Context, *api.InvitationRequest) (id, token string, err error) {
@@ -38,8 +38,8 @@ func (trustFake) NextKeys(bool) (*state.KeyTurn, error) {
 	return &state.KeyTurn{GossipKey: []byte("g")}, nil
 }
 
-// found gives the herd's cluster keys, an invitation and the member n1.
-func (m *matrix) found() {
+// secure gives the cluster keys, an invitation and the member n1.
+func (m *matrix) secure() {
 	m.h.must(state.FoundTrust{
 		Term: testTerm, Keyring: state.Keyring{Certificate: []byte("c"), Key: []byte("k")}, Time: 10,
 		Founder: state.TrustedNode{NodeID: "s1", Key: "s1", Server: true},
@@ -48,16 +48,16 @@ func (m *matrix) found() {
 	m.h.must(state.Enrol{Invitation: "5f3a81c2", SecretHash: "h", NodeID: "n1", Key: "n1", Time: 12})
 }
 
-// Trust are the fixtures of the routes by which nodes come and go.
-func (nouns) Trust() map[string]fixture {
+// Trust returns the fixtures of the routes for joining and removing nodes.
+func (fixtureSets) Trust() map[string]fixture {
 	return map[string]fixture{
 		"invitation.create": {body: func(*matrix) any { return api.InvitationRequest{} }},
 		"invitation.revoke": {unknown: api.CodeNotFound, id: func(m *matrix) string {
-			m.found()
+			m.secure()
 			return "5f3a81c2"
 		}},
 		"node.remove": {unknown: api.CodeNotFound, id: func(m *matrix) string {
-			m.found()
+			m.secure()
 			return nodeID(m)
 		}},
 		"node.removal": {unknown: api.CodeNotFound, id: nodeID},
@@ -69,38 +69,39 @@ func (nouns) Trust() map[string]fixture {
 		"node-protocol.keys":           {as: "n9", body: func(*matrix) any { return api.KeysRequest{NodeID: "n9"} }},
 		"node-protocol.belongs":        {body: func(*matrix) any { return api.BelongsRequest{NodeID: "n9"} }},
 		"login": {body: func(m *matrix) any {
-			m.found()
+			m.secure()
 			m.h.must(state.Invite{Time: time.Now().UnixNano(), Invitation: state.Invitation{ID: "u",
 				SecretHash: HashSecret("s"), Uses: 1, TTL: time.Hour, Role: state.RoleUser, User: "alice",
 				Policies: []string{"developer"}}})
 			return api.LoginRequest{Invitation: "u", Secret: []byte("s"), AccessorID: newUUID(), SecretID: newUUID()}
 		}},
 		"operator.recovery-code": {id: func(m *matrix) string {
-			m.found()
+			m.secure()
 			return ""
 		}},
 		"operator.keys.rotate": {body: func(m *matrix) any {
-			m.found()
+			m.secure()
 			return api.RotateRequest{}
 		}},
 	}
 }
 
-// provenConn is a connection of somebody who has proven who it is.
-type provenConn struct {
+// authenticatedConn is a connection with an authenticated peer.
+type authenticatedConn struct {
 	net.Conn
 	id     string
 	server bool
 }
 
-func (c provenConn) Who() (string, bool) { return c.id, c.server }
+func (c authenticatedConn) Who() (string, bool) { return c.id, c.server }
 
-// TestProvenCallers: who has proven to be a node speaks for no other one, a server may, and a stranger may only ask to
-// be let in. Connections that prove nothing are believed, as in clusters without keys.
-func TestProvenCallers(t *testing.T) {
+// TestAuthenticatedCallers checks that a worker can act only for itself, that a server can act for other nodes, and
+// that a non-member can only enroll. Unauthenticated connections are trusted, as in an open cluster.
+func TestAuthenticatedCallers(t *testing.T) {
 	caller := peerCaller(peerCapabilities())
-	ask := func(c net.Conn) Caller {
-		r, err := http.NewRequestWithContext(identified(t.Context(), &boundedConn{Conn: c}), http.MethodGet, "/", nil)
+	send := func(c net.Conn) Caller {
+		r, err := http.NewRequestWithContext(withPeerIdentity(t.Context(), &boundedConn{Conn: c}), http.MethodGet, "/",
+			nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -108,37 +109,39 @@ func TestProvenCallers(t *testing.T) {
 		return caller(r)
 	}
 	for _, c := range []struct {
-		name              string
-		conn              net.Conn
-		speaksFor         string
-		node, server, may bool // has the capabilities of a node, a server and a user
+		name                  string
+		conn                  net.Conn
+		actsAs                string
+		node, server, allowed bool // whether the caller has the capabilities of a node, a server and a user
 	}{
-		{"nothing proven", &net.TCPConn{}, "other", true, true, true},
-		{"a server", provenConn{id: "s1", server: true}, "other", true, true, true},
-		{"a node", provenConn{id: "n1"}, "n1", true, false, true},
-		{"a stranger", provenConn{}, "", false, false, false},
+		{"unauthenticated", &net.TCPConn{}, "other", true, true, true},
+		{"a server", authenticatedConn{id: "s1", server: true}, "other", true, true, true},
+		{"a node", authenticatedConn{id: "n1"}, "n1", true, false, true},
+		{"a non-member", authenticatedConn{}, "", false, false, false},
 	} {
-		got := ask(c.conn)
-		if got.NodeID != c.speaksFor || got.Can(api.CapNode) != c.node || got.Can(api.CapServer) != c.server ||
-			got.Can(api.CapReadJob) != c.may || !got.Can(api.CapEnrol) {
+		got := send(c.conn)
+		if got.NodeID != c.actsAs || got.Can(api.CapNode) != c.node || got.Can(api.CapServer) != c.server ||
+			got.Can(api.CapReadJob) != c.allowed || !got.Can(api.CapEnrol) {
 			t.Errorf("%s: %+v", c.name, got)
 		}
 	}
 }
 
-// TestStrangersConnectionIsClosed: a member that was taken for a stranger must not stay one on a pooled connection.
-func TestStrangersConnectionIsClosed(t *testing.T) {
+// TestNonMemberConnectionIsClosed checks that a member that was mistaken for a non-member does not stay one on a pooled
+// connection.
+func TestNonMemberConnectionIsClosed(t *testing.T) {
 	w := httptest.NewRecorder()
 	c := &call{caller: Caller{Stranger: true}, rt: &route{Route: api.Route{Capability: api.CapNode}},
-		w: &answerWriter{ResponseWriter: w}}
+		w: &responseWriter{ResponseWriter: w}}
 	wantCode(t, new(Server).admit(c, nil), api.CodeForbidden)
 	if got := w.Header().Get("Connection"); got != "close" {
 		t.Errorf("Connection: %q, want close", got)
 	}
 }
 
-// TestInvitingGivesNoRights: an operator invites workers, and nobody who could do more than an operator.
-func TestInvitingGivesNoRights(t *testing.T) {
+// TestInvitationsDoNotEscalate checks that an operator can invite workers, but no one with more permissions than an
+// operator.
+func TestInvitationsDoNotEscalate(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		h.token("operator")
 		c := h.as("s1", "operator")

@@ -11,7 +11,7 @@ import (
 
 func uiHandlers() handlers {
 	return handlers{
-		"ui.config": answer(readUIConfig),
+		"ui.config": respond(readUIConfig),
 	}
 }
 
@@ -23,8 +23,8 @@ func readUIConfig(c *call) (api.UIConfig, error) {
 	return out, nil
 }
 
-// withUI has the UI answer its own paths, if there is one. Clients made for Nomad, which have a listener of their own,
-// get next alone: the UI speaks no dialect.
+// withUI routes the UI's paths to the UI, if the agent has one. The Nomad-compatible listener does not use it, because
+// the UI only works with the native API.
 func (s *Server) withUI(next http.Handler) http.Handler {
 	if s.b.UI == nil {
 		return next

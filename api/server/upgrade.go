@@ -15,20 +15,20 @@ import (
 	"github.com/drover-io/drover/internal/panics"
 )
 
-// upgradeHeaders open a websocket, and are forwarded with the request.
+// upgradeHeaders returns the headers that open a WebSocket, which are forwarded with the request.
 func upgradeHeaders() []string {
 	return []string{"Upgrade", "Connection", "Sec-Websocket-Key", "Sec-Websocket-Version", "Sec-Websocket-Protocol"}
 }
 
-// checkUpgrade refuses requests that do not open a websocket, and those from pages of another origin, which browsers
-// let through as harmless GETs.
+// checkUpgrade rejects requests that do not open a WebSocket, and cross-origin requests, which browsers allow because
+// they are GETs.
 func (c *call) checkUpgrade() error {
 	h := c.r.Header
 	if !strings.EqualFold(h.Get("Upgrade"), "websocket") ||
 		!strings.Contains(strings.ToLower(h.Get("Connection")), "upgrade") ||
 		h.Get("Sec-Websocket-Key") == "" || h.Get("Sec-Websocket-Version") != "13" {
-		return api.NewError(api.CodeInvalid, "use a websocket client (version 13) or the command line",
-			"%s %s needs a websocket", c.rt.Method, c.rt.Path)
+		return api.NewError(api.CodeInvalid, "use a WebSocket client (version 13) or the command line",
+			"%s %s requires a WebSocket", c.rt.Method, c.rt.Path)
 	}
 	origin := h.Get("Origin")
 	if origin == "" {
@@ -37,12 +37,12 @@ func (c *call) checkUpgrade() error {
 	u, err := url.Parse(origin)
 	if err != nil || !strings.EqualFold(u.Host, c.r.Host) {
 		return api.NewError(api.CodeForbidden, "use the command line or a page served by the agent",
-			"the agent refuses requests from pages of the origin %q", origin)
+			"cross-origin requests from %q are not allowed", origin)
 	}
 	return nil
 }
 
-// accept opens the websocket that the request asks for. The handler must close it.
+// accept opens the request's WebSocket. The handler must close it.
 func (c *call) accept(limit int64) (*websocket.Conn, error) {
 	if c.early != nil {
 		return c.useEarly(limit), nil
@@ -51,54 +51,54 @@ func (c *call) accept(limit int64) (*websocket.Conn, error) {
 }
 
 func (c *call) upgrade(w http.ResponseWriter, limit int64) (*websocket.Conn, error) {
-	c.mark(w.Header())
+	c.setHeaders(w.Header())
 	conn, err := websocket.Accept(w, c.r, &websocket.AcceptOptions{
-		InsecureSkipVerify: true, // checkUpgrade did, on the agent that the client asked
+		InsecureSkipVerify: true, // checkUpgrade verified the origin on the agent that received the request
 	})
 	if err != nil {
-		return nil, api.NewError(api.CodeInvalid, "", "open a websocket: %s", err)
+		return nil, api.NewError(api.CodeInvalid, "", "cannot open a WebSocket: %s", err)
 	}
 	conn.SetReadLimit(limit)
 	return conn, nil
 }
 
-// passUpgrade connects the client to the agent that opened the websocket, until one of them closes it.
+// passUpgrade connects the client to the agent that opened the WebSocket, until either side closes it.
 func (c *call) passUpgrade(res *http.Response) {
-	there, ok := res.Body.(io.ReadWriteCloser)
+	upstream, ok := res.Body.(io.ReadWriteCloser)
 	if !ok {
 		panic(http.ErrAbortHandler)
 	}
-	ctx, cancel := c.untilClosing()
+	ctx, cancel := c.untilShutdown()
 	defer cancel()
-	here, buf, err := c.w.rc.Hijack()
+	client, buf, err := c.w.rc.Hijack()
 	if err != nil {
-		panic(http.ErrAbortHandler) // HTTP/2, or the client is gone
+		panic(http.ErrAbortHandler) // HTTP/2, or the client has disconnected
 	}
 	c.w.code = "101"
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	end := sync.OnceFunc(func() { // what either side has sent was passed on
-		_ = here.Close()
-		_ = there.Close()
+	closeBoth := sync.OnceFunc(func() { // everything that was sent has been forwarded
+		_ = client.Close()
+		_ = upstream.Close()
 	})
-	defer end()
-	defer context.AfterFunc(ctx, end)()
+	defer closeBoth()
+	defer context.AfterFunc(ctx, closeBoth)()
 	head := *res
 	head.Body = nil
-	err = here.SetWriteDeadline(time.Now().Add(lastWords))
+	err = client.SetWriteDeadline(time.Now().Add(finalMessageTimeout))
 	if err == nil {
 		err = head.Write(buf)
 	}
 	if err == nil {
 		err = buf.Flush()
 	}
-	if err != nil || here.SetWriteDeadline(time.Time{}) != nil {
+	if err != nil || client.SetWriteDeadline(time.Time{}) != nil {
 		return
 	}
 	wg.Go(func() {
-		defer end()
+		defer closeBoth()
 		defer c.s.b.Panics.Recover(panics.API)
-		_, _ = io.Copy(there, buf.Reader) // ends when either does
+		_, _ = io.Copy(upstream, buf.Reader) // returns when either side closes
 	})
-	_, _ = io.Copy(here, there) // ends when either does
+	_, _ = io.Copy(client, upstream) // returns when either side closes
 }

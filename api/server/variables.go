@@ -19,30 +19,30 @@ func variableHandlers() handlers {
 	return handlers{
 		"variable.list":           read(listVariables, nil),
 		"variable.read":           read(readVariable, nil),
-		"variable.put":            take(putVariable),
-		"variable.delete":         answer(deleteVariable),
+		"variable.put":            withBody(putVariable),
+		"variable.delete":         respond(deleteVariable),
 		"variable.history":        read(variableHistory, nil),
-		"variable.revert":         answer(revertVariable),
-		"operator.keyring.rotate": answer(rotateKeyring),
-		"node-protocol.variables": takePeer(protoVariables),
+		"variable.revert":         respond(revertVariable),
+		"operator.keyring.rotate": respond(rotateKeyring),
+		"node-protocol.variables": withPeerBody(protoVariables),
 	}
 }
 
-// allowVariable refuses a caller who may not do something with the variable of the path.
-func (c *call) allowVariable(what string) error {
+// checkVariableAccess returns an error if the caller may not perform action on the variable in the path.
+func (c *call) checkVariableAccess(action string) error {
 	if err := state.CheckVariablePath(c.id()); err != nil {
 		return err
 	}
-	if !c.grant.Variable(c.opts.namespace, c.id(), what) {
-		err := api.NewError(api.CodeForbidden, "ask for a policy with variables { path }",
-			"you may not %s the variable %s of namespace %s", what, c.id(), c.opts.namespace)
-		c.note("variable "+c.opts.namespace+"/"+c.id(), err)
+	if !c.grant.Variable(c.opts.namespace, c.id(), action) {
+		err := api.NewError(api.CodeForbidden, "ask an administrator for a policy with variables { path }",
+			"permission denied: you may not %s variable %s in namespace %s", action, c.id(), c.opts.namespace)
+		c.audit("variable "+c.opts.namespace+"/"+c.id(), err)
 		return err
 	}
 	return nil
 }
 
-// variableView is a row without what it says, with dates for its times.
+// variableView returns a variable's metadata, with cluster times converted to dates.
 func variableView(snap *state.Snapshot, v *state.Variable) api.VariableMetadata {
 	return api.VariableMetadata{
 		Namespace: v.Namespace, Path: v.Path, Version: v.Version, CreateIndex: v.CreateIndex,
@@ -58,42 +58,42 @@ func listVariables(c *call, snap *state.Snapshot) ([]api.VariableMetadata, error
 		func(v *state.Variable) api.VariableMetadata { return variableView(snap, v) })
 }
 
-func noVariable(namespace, path string) *api.Error {
+func errVariableNotFound(namespace, path string) *api.Error {
 	return api.NewError(api.CodeNotFound, "list them with `drover var list` or GET /v1/vars",
-		"there is no variable %s in namespace %s", path, namespace)
+		"variable %s not found in namespace %s", path, namespace)
 }
 
-// variable is the version of a variable that the request names; the newest where it names none.
+// variable returns the requested version of the variable in the path, by default the newest.
 func (c *call) variable(snap *state.Snapshot) (*state.Variable, error) {
 	p := parser{values: c.query}
 	version := p.uint("version")
 	if p.err != nil {
 		return nil, p.err
 	}
-	some := false
+	exists := false
 	for v := range snap.VariableVersions(c.opts.namespace, c.id()) {
-		some = true
+		exists = true
 		if version == 0 || v.Version == version {
 			return v, nil
 		}
 	}
-	if some {
+	if exists {
 		return nil, api.NewError(api.CodeNotFound, "list them with `drover var history "+c.id()+"`",
-			"version %d of variable %s is not kept", version, c.id())
+			"version %d of variable %s not found", version, c.id())
 	}
-	return nil, noVariable(c.opts.namespace, c.id())
+	return nil, errVariableNotFound(c.opts.namespace, c.id())
 }
 
 func readVariable(c *call, snap *state.Snapshot) (*api.Variable, error) {
-	if err := c.allowVariable(state.VariableRead); err != nil {
+	if err := c.checkVariableAccess(state.VariableRead); err != nil {
 		return nil, err
 	}
 	v, err := c.variable(snap)
 	if err != nil {
 		return nil, err
 	}
-	c.note("variable "+v.Namespace+"/"+v.Path, nil)
-	out, err := c.s.openVariable(snap, v)
+	c.audit("variable "+v.Namespace+"/"+v.Path, nil)
+	out, err := c.s.decryptVariable(snap, v)
 	if err == nil && v == snap.Variable(v.Namespace, v.Path) && c.grant.Allows(api.CapReadJob, v.Namespace) {
 		out.StaleAllocations = staleAllocs(snap, v)
 	}
@@ -101,7 +101,7 @@ func readVariable(c *call, snap *state.Snapshot) (*api.Variable, error) {
 }
 
 func variableHistory(c *call, snap *state.Snapshot) ([]api.VariableMetadata, error) {
-	if err := c.allowVariable(state.VariableList); err != nil {
+	if err := c.checkVariableAccess(state.VariableList); err != nil {
 		return nil, err
 	}
 	var out []api.VariableMetadata
@@ -109,52 +109,54 @@ func variableHistory(c *call, snap *state.Snapshot) ([]api.VariableMetadata, err
 		out = append(out, variableView(snap, v))
 	}
 	if out == nil {
-		return nil, noVariable(c.opts.namespace, c.id())
+		return nil, errVariableNotFound(c.opts.namespace, c.id())
 	}
 	return out, nil
 }
 
-// cas is the index that a writer says it has seen; nil when it says none.
+// cas returns the request's check-and-set index, or nil if it has none.
 func (c *call) cas() (*uint64, error) {
 	if !c.query.Has("cas") {
 		return nil, nil
 	}
 	p := parser{values: c.query}
-	seen := p.uint("cas")
-	return &seen, p.err
+	index := p.uint("cas")
+	return &index, p.err
 }
 
 func putVariable(c *call, v *api.Variable) (*api.Variable, error) {
 	if v.Path != "" && v.Path != c.id() || v.Namespace != "" && v.Namespace != c.opts.namespace {
 		return nil, api.NewError(api.CodeInvalid, "",
-			"the request is for variable %s of namespace %s, the body for %s of %s", c.id(), c.opts.namespace, v.Path,
+			"variable %s in namespace %s does not match the request body, which has %s in namespace %s", c.id(),
+			c.opts.namespace, v.Path,
 			v.Namespace)
 	}
-	if err := c.allowVariable(state.VariableWrite); err != nil {
+	if err := c.checkVariableAccess(state.VariableWrite); err != nil {
 		return nil, err
 	}
-	seen, err := c.cas()
+	checkIndex, err := c.cas()
 	if err != nil {
 		return nil, err
 	}
-	return c.writeVariable(v.Items, seen)
+	return c.writeVariable(v.Items, checkIndex)
 }
 
 func deleteVariable(c *call) (*api.WriteResponse, error) {
-	if err := c.allowVariable(state.VariableDestroy); err != nil {
+	if err := c.checkVariableAccess(state.VariableDestroy); err != nil {
 		return nil, err
 	}
-	seen, err := c.cas()
+	checkIndex, err := c.cas()
 	if err != nil {
 		return nil, err
 	}
-	return c.written(state.DeleteVariable{RequestID: c.requestID, Namespace: c.opts.namespace, Path: c.id(),
-		CheckIndex: seen, Time: c.s.b.Now()})
+	return c.commit(state.DeleteVariable{RequestID: c.requestID, Namespace: c.opts.namespace, Path: c.id(),
+		CheckIndex: checkIndex, Time: c.s.b.Now()})
 }
 
-// revertVariable writes an earlier version again. Whoever may write a variable may choose among what it said.
+// revertVariable writes an earlier version again. It requires only write access, and omits the items from the response
+// if the caller cannot read them.
 func revertVariable(c *call) (*api.Variable, error) {
-	if err := c.allowVariable(state.VariableWrite); err != nil {
+	if err := c.checkVariableAccess(state.VariableWrite); err != nil {
 		return nil, err
 	}
 	snap := c.s.b.State.Snapshot()
@@ -169,7 +171,7 @@ func revertVariable(c *call) (*api.Variable, error) {
 	if err != nil {
 		return nil, err
 	}
-	old, err := c.s.openVariable(snap, v)
+	old, err := c.s.decryptVariable(snap, v)
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +182,7 @@ func revertVariable(c *call) (*api.Variable, error) {
 	return out, err
 }
 
-// checkItems refuses what a variable cannot say.
+// checkItems validates the items of a variable.
 func checkItems(path string, items map[string]string) error {
 	size := 0
 	for name, value := range items {
@@ -191,19 +193,19 @@ func checkItems(path string, items map[string]string) error {
 	}
 	switch {
 	case len(items) == 0:
-		return api.NewError(api.CodeInvalid, "to remove it, purge it", "variable %s has no items", path)
+		return api.NewError(api.CodeInvalid, "to remove the variable, purge it", "variable %s has no items", path)
 	case size > state.MaxVariableBytes:
-		return api.NewError(api.CodeInvalid, "divide it into several",
+		return api.NewError(api.CodeInvalid, "split it into several variables",
 			"variable %s has %d bytes, the limit is %d", path, size, state.MaxVariableBytes)
 	}
 	return nil
 }
 
-// sealTries bounds how often a variable is sealed anew because somebody else was faster.
-const sealTries = 20
+// maxEncryptAttempts limits how often a variable is encrypted again after losing to a concurrent write.
+const maxEncryptAttempts = 20
 
-// writeVariable writes the next version of a variable, unless it says the same already.
-func (c *call) writeVariable(items map[string]string, seen *uint64) (*api.Variable, error) {
+// writeVariable writes the next version of a variable, unless its items are unchanged.
+func (c *call) writeVariable(items map[string]string, checkIndex *uint64) (*api.Variable, error) {
 	if err := checkItems(c.id(), items); err != nil {
 		return nil, err
 	}
@@ -220,17 +222,17 @@ func (c *call) writeVariable(items map[string]string, seen *uint64) (*api.Variab
 		next := &state.Variable{Namespace: c.opts.namespace, Path: c.id(), Version: 1, DataKey: key.ID}
 		if old := snap.Variable(next.Namespace, next.Path); old != nil {
 			next.Version = old.Version + 1
-			is, err := c.s.openVariable(snap, old)
-			if err == nil && maps.Equal(is.Items, items) && (seen == nil || *seen == old.ModifyIndex) {
-				return is, nil
+			current, err := c.s.decryptVariable(snap, old)
+			if err == nil && maps.Equal(current.Items, items) && (checkIndex == nil || *checkIndex == old.ModifyIndex) {
+				return current, nil
 			}
 		}
-		if next.Sealed, err = c.s.b.Seal(key.Key, sealName(next), text); err != nil {
+		if next.Sealed, err = c.s.b.Seal(key.Key, encryptionContext(next), text); err != nil {
 			return nil, err
 		}
-		_, err = c.written(state.PutVariable{RequestID: c.requestID, Variable: next, CheckIndex: seen,
+		_, err = c.commit(state.PutVariable{RequestID: c.requestID, Variable: next, CheckIndex: checkIndex,
 			Time: c.s.b.Now()})
-		if errors.Is(err, state.ErrOvertaken) && try < sealTries {
+		if errors.Is(err, state.ErrOvertaken) && try < maxEncryptAttempts {
 			continue
 		}
 		if err != nil {
@@ -238,55 +240,58 @@ func (c *call) writeVariable(items map[string]string, seen *uint64) (*api.Variab
 		}
 		snap = c.s.b.State.Snapshot()
 		out := &api.Variable{Items: items}
-		if v := snap.VariableAt(next.Namespace, next.Path, c.index); v != nil { // else it is purged already
+		if v := snap.VariableAt(next.Namespace, next.Path, c.index); v != nil { // unless it has already been purged
 			out.VariableMetadata = variableView(snap, v)
 		}
 		return out, nil
 	}
 }
 
-// sealName is what a version of a variable is sealed for: put in the place of another one, it does not open.
-func sealName(v *state.Variable) string {
+// encryptionContext returns the name that binds a ciphertext to one version of one variable, so that it cannot be
+// decrypted as any other. Stored variables depend on this format.
+func encryptionContext(v *state.Variable) string {
 	return strings.Join([]string{v.Namespace, v.Path, fmt.Sprint(v.Version)}, "\x00")
 }
 
-// openVariable reads what a version of a variable says.
-func (s *Server) openVariable(snap *state.Snapshot, v *state.Variable) (*api.Variable, error) {
+// decryptVariable decrypts one version of a variable.
+func (s *Server) decryptVariable(snap *state.Snapshot, v *state.Variable) (*api.Variable, error) {
 	key := snap.DataKey(v.DataKey)
 	if key == nil {
-		return nil, api.NewError(api.CodeConflict, "put it anew, or restore the snapshot with --recovery-code",
-			"variable %s came with a backup of another cluster, without the key that opens it", v.Path)
+		return nil, api.NewError(api.CodeConflict,
+			"write the variable again, or restore the snapshot with --recovery-code",
+			"variable %s was restored from another cluster's snapshot without its encryption key", v.Path)
 	}
-	text, err := s.b.Unseal(key.Key, sealName(v), v.Sealed)
+	text, err := s.b.Unseal(key.Key, encryptionContext(v), v.Sealed)
 	if err != nil {
 		return nil, fmt.Errorf("read variable %s: %w", v.Path, err)
 	}
 	out := &api.Variable{VariableMetadata: variableView(snap, v)}
 	if err := json.Unmarshal(text, &out.Items); err != nil {
-		return nil, fmt.Errorf("read variable %s: it is no JSON", v.Path) // without the text
+		// err could reveal the secret
+		return nil, fmt.Errorf("read variable %s: the decrypted value is not valid JSON", v.Path)
 	}
 	return out, nil
 }
 
-// dataKey is the key that seals. The first write of a cluster makes it.
+// dataKey returns the current encryption key. The cluster's first write creates it.
 func (c *call) dataKey() (*state.DataKey, error) {
 	if key := c.s.b.State.Snapshot().NewestDataKey(); key != nil {
 		return key, nil
 	}
-	if err := c.turnDataKey("", ""); err != nil {
+	if err := c.rotateDataKey("", ""); err != nil {
 		return nil, err
 	}
 	if key := c.s.b.State.Snapshot().NewestDataKey(); key != nil {
 		return key, nil
 	}
-	return nil, errors.New("the cluster has no data key, though one was just made")
+	return nil, errors.New("the cluster has no data key, although one was just created")
 }
 
-// turnDataKey makes a key that follows another one.
-func (c *call) turnDataKey(requestID, after string) error {
+// rotateDataKey creates the key that succeeds the key with the ID after.
+func (c *call) rotateDataKey(requestID, after string) error {
 	random := make([]byte, 40)
-	_, _ = rand.Read(random) // never fails, says crypto/rand
-	_, err := c.written(state.TurnDataKey{RequestID: requestID, After: after, ID: hex.EncodeToString(random[:8]),
+	_, _ = rand.Read(random) // documented never to fail
+	_, err := c.commit(state.TurnDataKey{RequestID: requestID, After: after, ID: hex.EncodeToString(random[:8]),
 		Key: random[8:], Time: c.s.b.Now()})
 	return err
 }
@@ -296,13 +301,13 @@ func rotateKeyring(c *call) (*api.WriteResponse, error) {
 	if key := c.s.b.State.Snapshot().NewestDataKey(); key != nil {
 		after = key.ID
 	}
-	if err := c.turnDataKey(c.requestID, after); err != nil {
+	if err := c.rotateDataKey(c.requestID, after); err != nil {
 		return nil, err
 	}
 	return &api.WriteResponse{Index: c.index, RequestID: c.requestID}, nil
 }
 
-// staleAllocs returns the allocations that still have an older value of a variable, by name.
+// staleAllocs returns the allocations that still have an older value of a variable, sorted by name.
 func staleAllocs(snap *state.Snapshot, v *state.Variable) (out []api.StaleAllocation) {
 	outcome := snap.Outcomes()
 	covers := func(read string) bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// fakeSeal only reverses the text.
+// fakeSeal "encrypts" by reversing the text.
 func fakeSeal(key []byte, name string, text []byte) ([]byte, error) {
 	return append(append(bytes.Clone(key[:1]), name...), reversed(text)...), nil
 }
@@ -19,7 +19,7 @@ func fakeSeal(key []byte, name string, text []byte) ([]byte, error) {
 func fakeUnseal(key []byte, name string, sealed []byte) ([]byte, error) {
 	text, found := bytes.CutPrefix(sealed, append(bytes.Clone(key[:1]), name...))
 	if !found {
-		return nil, errors.New("sealed otherwise")
+		return nil, errors.New("wrong key or name")
 	}
 	return reversed(text), nil
 }
@@ -32,11 +32,11 @@ func reversed(text []byte) []byte {
 	return out
 }
 
-// Variables are the fixtures of the variables' routes.
-func (nouns) Variables() map[string]fixture {
+// Variables returns the fixtures of the variable routes.
+func (fixtureSets) Variables() map[string]fixture {
 	db := func(m *matrix) string {
 		m.h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
-		c := m.h.as("s1", "management") // an open cluster does not look at it
+		c := m.h.as("s1", "management") // an open cluster ignores the token
 		for _, password := range []string{"one", "two"} {
 			if _, err := c.PutVariable(m.h.t.Context(), "app/db", map[string]string{"password": password}, nil,
 				api.WriteOptions{}); err != nil {
@@ -91,9 +91,9 @@ func TestVariables(t *testing.T) {
 				t.Errorf("version %d: %+v, %v", version, v, err)
 			}
 		}
-		back, err := c.RevertVariable(ctx, "app/db", nil, api.WriteOptions{})
-		if err != nil || back.Version != 4 || back.Items["password"] != "two" {
-			t.Errorf("reverted: %+v, %v", back, err)
+		reverted, err := c.RevertVariable(ctx, "app/db", nil, api.WriteOptions{})
+		if err != nil || reverted.Version != 4 || reverted.Items["password"] != "two" {
+			t.Errorf("reverted: %+v, %v", reverted, err)
 		}
 		list, _, err := c.Variables(ctx, api.QueryOptions{Prefix: "app/", Namespace: "*"})
 		if err != nil || len(list) != 1 || list[0].Version != 4 || list[0].CreateIndex != first.CreateIndex {
@@ -108,7 +108,7 @@ func TestVariables(t *testing.T) {
 	})
 }
 
-// TestVariableWriters: none of those who write one variable at the same time is lost, and the key may turn meanwhile.
+// TestVariableWriters checks that no concurrent write to a variable is lost, even during a key rotation.
 func TestVariableWriters(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
@@ -117,8 +117,9 @@ func TestVariableWriters(t *testing.T) {
 			wg.Go(func() {
 				_, err := h.client("s2").PutVariable(t.Context(), "app", map[string]string{"v": value}, nil,
 					api.WriteOptions{})
-				if _, more := h.client("s3").RotateKeyring(t.Context(), api.WriteOptions{}); err != nil || more != nil {
-					t.Error(err, more)
+				if _, rotateErr := h.client("s3").RotateKeyring(t.Context(), api.WriteOptions{}); err != nil ||
+					rotateErr != nil {
+					t.Error(err, rotateErr)
 				}
 			})
 		}
@@ -131,7 +132,7 @@ func TestVariableWriters(t *testing.T) {
 	})
 }
 
-// TestVariablesOfTasks: a node gets what the tasks of its own live allocations read, and nothing else.
+// TestVariablesOfTasks checks that a node gets only the variables that the tasks of its running allocations read.
 func TestVariablesOfTasks(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
@@ -142,34 +143,34 @@ func TestVariablesOfTasks(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		ask := func(node, path string, below bool) (*api.VariablesResponse, error) {
+		send := func(node, path string, below bool) (*api.VariablesResponse, error) {
 			return h.peerClient("s1", node).NodeVariables(t.Context(), &api.VariablesRequest{
 				NodeID: node, AllocID: a.ID, Task: "server", Path: path, Below: below,
 			})
 		}
-		if got, err := ask("c1", "nomad/jobs/web", false); err != nil || got.Variables[0].Items["a"] != "b" {
-			t.Errorf("its own: %+v, %v", got, err)
+		if got, err := send("c1", "nomad/jobs/web", false); err != nil || got.Variables[0].Items["a"] != "b" {
+			t.Errorf("the task's own variable: %+v, %v", got, err)
 		}
-		if got, err := ask("c1", "", true); err != nil || len(got.Variables) != 1 {
-			t.Errorf("all that it may read: %+v, %v", got, err)
+		if got, err := send("c1", "", true); err != nil || len(got.Variables) != 1 {
+			t.Errorf("all readable variables: %+v, %v", got, err)
 		}
-		_, err := ask("c1", "nomad/jobs/other", false)
+		_, err := send("c1", "nomad/jobs/other", false)
 		wantCode(t, err, api.CodeForbidden)
-		_, err = ask("n1", "nomad/jobs/web", false)
+		_, err = send("n1", "nomad/jobs/web", false)
 		wantCode(t, err, api.CodeForbidden)
 		h.must(state.Report{Nodes: []state.NodeReport{{NodeID: "c1", Boot: 1, Seq: 1,
 			Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientComplete}}}}})
-		_, err = ask("c1", "nomad/jobs/web", false)
+		_, err = send("c1", "nomad/jobs/web", false)
 		wantCode(t, err, api.CodeForbidden)
 	})
 }
 
-// TestWritersDoNotRead: who may only write a variable does not learn what it said by reverting it, and who reads one is
-// noted.
+// TestWritersDoNotRead checks that a write-only caller cannot read a variable by reverting it, and that reads are
+// audited.
 func TestWritersDoNotRead(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		ctx := t.Context()
-		path := nouns{}.Variables()["variable.read"].id(&matrix{h: h})
+		path := fixtureSets{}.Variables()["variable.read"].id(&matrix{h: h})
 		got, err := h.as("s1", "developer").RevertVariable(ctx, path, nil, api.WriteOptions{})
 		if err != nil || got.Version != 3 || len(got.Items) > 0 {
 			t.Errorf("%+v, %v", got, err)

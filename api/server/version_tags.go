@@ -9,8 +9,8 @@ import (
 
 func versionTagHandlers() handlers {
 	return handlers{
-		"job.tag":   take(tagVersion),
-		"job.untag": answer(untagVersion),
+		"job.tag":   withBody(tagVersion),
+		"job.untag": respond(untagVersion),
 	}
 }
 
@@ -30,17 +30,18 @@ func tagVersion(c *call, req *api.TagRequest) (*api.WriteResponse, error) {
 	if req.Version != nil && (*req.Version != 0 || !req.Latest) {
 		cmd.JobVersion = *req.Version
 	}
-	return c.written(cmd)
+	return c.commit(cmd)
 }
 
 func untagVersion(c *call) (*api.WriteResponse, error) {
-	return c.written(state.UntagVersion{
+	return c.commit(state.UntagVersion{
 		RequestID: c.requestID, Namespace: c.opts.namespace, JobID: c.id(), Name: c.query.Get("tag"), Time: c.s.b.Now(),
 	})
 }
 
-// comparedWith is the version that ?diff_version or ?diff_tag names, nil for the one before each.
-func (c *call) comparedWith(versions []*state.Job) (*state.Job, error) {
+// diffBase returns the version selected by ?diff_version or ?diff_tag, or nil to compare each version with its
+// predecessor.
+func (c *call) diffBase(versions []*state.Job) (*state.Job, error) {
 	tag := c.query.Get("diff_tag")
 	number := c.query.Get("diff_version")
 	if tag == "" && number == "" {
@@ -48,13 +49,13 @@ func (c *call) comparedWith(versions []*state.Job) (*state.Job, error) {
 	}
 	n, err := strconv.ParseUint(number, 10, 64)
 	if number != "" && err != nil {
-		return nil, api.NewError(api.CodeInvalid, "use diff_tag for a tag", "diff_version is no number: %q", number)
+		return nil, api.NewError(api.CodeInvalid, "use diff_tag for a tag", "diff_version %q is not a number", number)
 	}
 	for _, v := range versions {
 		if number != "" && v.Version == n || tag != "" && v.VersionTag != nil && v.VersionTag.Name == tag {
 			return v, nil
 		}
 	}
-	return nil, api.NewError(api.CodeNotFound, "list the stored ones with `drover job history "+c.id()+"`",
+	return nil, api.NewError(api.CodeNotFound, "list the stored versions with `drover job history "+c.id()+"`",
 		"job %s has no version %s", c.id(), tag+number)
 }

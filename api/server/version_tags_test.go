@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func (nouns) VersionTags() map[string]fixture {
+func (fixtureSets) VersionTags() map[string]fixture {
 	return map[string]fixture{
 		"job.tag": {id: jobID, unknown: api.CodeNotFound, query: "tag=stable",
 			body: func(*matrix) any { return api.TagRequest{Description: "good"} }},
@@ -20,8 +20,9 @@ func (nouns) VersionTags() map[string]fixture {
 	}
 }
 
-// TestVersionsAreComparedWithOne: with the one before each, or with that which the request names.
-func TestVersionsAreComparedWithOne(t *testing.T) {
+// TestVersionDiffBase checks that each version is compared with its predecessor, or with the version that the request
+// selects.
+func TestVersionDiffBase(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.must(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		for count := range 3 {

@@ -14,7 +14,7 @@ func summarize(snap *state.Snapshot, j *state.Job) api.JobSummary {
 	progress := snap.Progress(j)
 	for i := range j.TaskGroups {
 		var g api.GroupSummary
-		if p, some := progress[j.TaskGroups[i].Name]; some {
+		if p, ok := progress[j.TaskGroups[i].Name]; ok {
 			g.Progress = &p
 		}
 		if j.Blocked != nil && !j.Stop {
@@ -69,7 +69,7 @@ func statusDescription(j *state.Job) string {
 	return ""
 }
 
-// jobItem makes the items of a list of jobs.
+// jobItem returns a function that converts a job into a list item.
 func (c *call) jobItem(snap *state.Snapshot) func(*state.Job) api.JobListItem {
 	standing := c.s.b.Decider.Standings(snap, c.clusterNow(snap))
 	return func(j *state.Job) api.JobListItem { return jobListItem(snap, j, standing(j)) }
@@ -114,7 +114,7 @@ func allocListItem(snap *state.Snapshot, a *state.Alloc) api.AllocListItem {
 	return item
 }
 
-// allocItem makes the items of a list of allocations.
+// allocItem returns a function that converts an allocation into a list item.
 func (c *call) allocItem(snap *state.Snapshot) func(*state.Alloc) api.AllocListItem {
 	return func(a *state.Alloc) api.AllocListItem {
 		item := allocListItem(snap, a)
@@ -135,7 +135,7 @@ func allocView(snap *state.Snapshot, a *state.Alloc) *api.AllocView {
 	}
 }
 
-// taskResources is what each task of an allocation holds; nil when its version of the job is gone.
+// taskResources returns the resources of each task of an allocation, or nil if its job version no longer exists.
 func taskResources(snap *state.Snapshot, a *state.Alloc) map[string]state.AllocResources {
 	j := snap.JobVersion(a.Namespace, a.JobID, a.JobVersion)
 	n := snap.Node(a.NodeID)
@@ -151,7 +151,7 @@ func taskResources(snap *state.Snapshot, a *state.Alloc) map[string]state.AllocR
 		t := &g.Tasks[i]
 		r := state.AllocResources{CPU: t.Resources.CPUOn(&n.Resources), MemoryMB: t.Resources.MemoryMB,
 			Cores: g.TaskCores(&a.Resources, t.Name), Devices: g.TaskDevices(&a.Resources, t.Name)}
-		if a.Resources.MemoryMaxMB > 0 { // it was granted
+		if a.Resources.MemoryMaxMB > 0 { // memory oversubscription was granted
 			r.MemoryMaxMB = t.Resources.MemoryMaxMB
 		}
 		out[t.Name] = r
@@ -159,8 +159,8 @@ func taskResources(snap *state.Snapshot, a *state.Alloc) map[string]state.AllocR
 	return out
 }
 
-// held sums up what the allocations of a node hold.
-func held(snap *state.Snapshot, n *state.Node) (sum state.AllocResources, allocs int) {
+// allocatedOn returns the total resources and the number of the allocations on a node.
+func allocatedOn(snap *state.Snapshot, n *state.Node) (sum state.AllocResources, allocs int) {
 	if n.Status == state.NodeStatusDown {
 		return sum, 0
 	}
@@ -180,8 +180,8 @@ func held(snap *state.Snapshot, n *state.Node) (sum state.AllocResources, allocs
 }
 
 // addDevices adds the devices of an allocation to a sum, by kind.
-func addDevices(sum, more []state.AllocDevice) []state.AllocDevice {
-	for _, d := range more {
+func addDevices(sum, devices []state.AllocDevice) []state.AllocDevice {
+	for _, d := range devices {
 		i := slices.IndexFunc(sum, func(o state.AllocDevice) bool { return o.ID() == d.ID() })
 		if i < 0 {
 			sum = append(sum, state.AllocDevice{Vendor: d.Vendor, Type: d.Type, Name: d.Name})
@@ -193,7 +193,7 @@ func addDevices(sum, more []state.AllocDevice) []state.AllocDevice {
 }
 
 func nodeListItem(snap *state.Snapshot, n *state.Node) api.NodeListItem {
-	sum, count := held(snap, n)
+	sum, count := allocatedOn(snap, n)
 	return api.NodeListItem{
 		ID: n.ID, Name: n.Name, Datacenter: n.Datacenter, NodePool: n.NodePool, NodeClass: n.NodeClass,
 		Region:  n.Region,
@@ -207,6 +207,6 @@ func nodeListItem(snap *state.Snapshot, n *state.Node) api.NodeListItem {
 }
 
 func nodeView(snap *state.Snapshot, n *state.Node) *api.NodeView {
-	sum, count := held(snap, n)
+	sum, count := allocatedOn(snap, n)
 	return &api.NodeView{Node: snap.DatedNode(n), Drain: n.Drain != nil, Allocated: sum, Allocs: count}
 }

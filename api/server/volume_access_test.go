@@ -31,7 +31,8 @@ func (h *testCluster) submit(token string, j *state.Job) error {
 	return errOf(h.as("s1", token).RegisterJob(h.t.Context(), &api.JobRegisterRequest{Job: j}, api.WriteOptions{}))
 }
 
-// TestVolumesOfOtherNamespaces: a namespace's write policy covers its volumes and no others, also with a volume block.
+// TestVolumesOfOtherNamespaces checks that a namespace's write policy covers only its own volumes, including through a
+// volume block.
 func TestVolumesOfOtherNamespaces(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		h.volumeNode("bank/data", "other/data")
@@ -84,8 +85,8 @@ func wantVolumes(t *testing.T, c *api.Client, want ...string) {
 	}
 }
 
-// TestHostVolumeRules: a rule restricts every way to start a job, and only an operator or a rule gives a namespace an
-// unowned volume.
+// TestHostVolumeRules checks that a host_volume rule applies to every way of starting a job, and that only an operator
+// or a rule can assign an unowned volume to a namespace.
 func TestHostVolumeRules(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {
 		h.volumeNode()
@@ -117,7 +118,7 @@ func TestHostVolumeRules(t *testing.T) {
 	})
 }
 
-// TestLeftoverData: what a job wrote that was purged before volumes had owners goes to a namespace only on an
+// TestLeftoverData checks that the data of a job purged before volumes had owners is assigned to a namespace only at an
 // operator's request, and only if no other namespace can have written it.
 func TestLeftoverData(t *testing.T) {
 	runSecure(t, func(t *testing.T, h *testCluster) {

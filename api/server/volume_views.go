@@ -10,19 +10,19 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// volumeEntry is a volume of any kind that exists.
+// volumeEntry is an existing volume of any type.
 type volumeEntry struct {
 	kind  string // an api.VolumeType constant
 	owner *state.VolumeOwner
-	row   *state.Volume // of a created one, or of a named one that is being deleted
-	nodes []string      // IDs of the nodes with its data, for the other kinds
+	row   *state.Volume // set for a created volume, and for a named volume that is being deleted
+	nodes []string      // IDs of the nodes that have its data, if row is nil
 }
 
 func (e *volumeEntry) pageKey() string {
 	return e.owner.Name + "\x00" + e.owner.Namespaces()[0] + "\x00" + e.kind
 }
 
-// volumeEntries lists all volumes whose names have a prefix, in order of name and namespace.
+// volumeEntries returns all volumes whose names have the prefix, sorted by name and namespace.
 func volumeEntries(snap *state.Snapshot, prefix string) (all []*volumeEntry) {
 	for v := range snap.Volumes() {
 		kind := api.VolumeTypeCreated
@@ -38,8 +38,8 @@ func volumeEntries(snap *state.Snapshot, prefix string) (all []*volumeEntry) {
 	}
 	offered := map[string][]string{}
 	for n := range snap.PresentNodes() {
-		for name, there := range n.HostVolumes {
-			if !there.Made {
+		for name, hostVolume := range n.HostVolumes {
+			if !hostVolume.Made {
 				offered[name] = append(offered[name], n.ID)
 			}
 		}
@@ -52,24 +52,24 @@ func volumeEntries(snap *state.Snapshot, prefix string) (all []*volumeEntry) {
 	return all
 }
 
-// seesVolume reports whether the caller may see the volumes of one of the namespaces that use a volume.
-func (g *grant) seesVolume(o *state.VolumeOwner) bool {
+// canSeeVolume reports whether the caller may read volumes in one of the namespaces that use the volume.
+func (g *grant) canSeeVolume(o *state.VolumeOwner) bool {
 	return slices.ContainsFunc(o.Namespaces(), func(ns string) bool { return g.Allows(api.CapVolumeRead, ns) })
 }
 
-// visibleVolumes lists the volumes that the caller may see in the namespace of the request; in all, if it names none.
+// visibleVolumes returns the volumes that the caller may see in the request's namespace, by default in all namespaces.
 func (c *call) visibleVolumes(snap *state.Snapshot, prefix string) []*volumeEntry {
-	asked := cmp.Or(c.query.Get("namespace"), api.AllNamespaces)
+	requested := cmp.Or(c.query.Get("namespace"), api.AllNamespaces)
 	return slices.DeleteFunc(volumeEntries(snap, prefix), func(e *volumeEntry) bool {
-		if asked == api.AllNamespaces {
-			return !c.grant.seesVolume(e.owner)
+		if requested == api.AllNamespaces {
+			return !c.grant.canSeeVolume(e.owner)
 		}
-		return !slices.Contains(e.owner.Namespaces(), asked) || !c.grant.Allows(api.CapVolumeRead, asked)
+		return !slices.Contains(e.owner.Namespaces(), requested) || !c.grant.Allows(api.CapVolumeRead, requested)
 	})
 }
 
-// findVolume finds the volume that the path names. Without a namespace in the request it is that of the default
-// namespace, or else the only one of its name that the caller may see.
+// findVolume returns the volume in the path. If the request has no namespace, it prefers the default namespace and
+// otherwise requires that exactly one visible volume has the name.
 func (c *call) findVolume(snap *state.Snapshot) (*volumeEntry, error) {
 	found := slices.DeleteFunc(c.visibleVolumes(snap, c.id()), func(e *volumeEntry) bool {
 		return e.owner.Name != c.id()
@@ -84,12 +84,12 @@ func (c *call) findVolume(snap *state.Snapshot) (*volumeEntry, error) {
 	switch namespaces = slices.Compact(namespaces); len(namespaces) {
 	case 0:
 		return nil, api.NewError(api.CodeNotFound, "list them with `drover volume list` or GET /v1/volumes",
-			"there is no volume %s", c.id())
+			"volume %s not found", c.id())
 	case 1:
 		return found[0], nil
 	}
 	return nil, api.NewError(api.CodeConflict, "choose one with --namespace",
-		"there is a volume %s in each of the namespaces %s", c.id(), strings.Join(namespaces, ", "))
+		"volume %s exists in several namespaces: %s", c.id(), strings.Join(namespaces, ", "))
 }
 
 func (c *call) volumeView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
@@ -108,7 +108,7 @@ func (c *call) volumeView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
 	view.Allocations = []api.VolumeUser{}
 	view.Unclaimed = e.owner.Namespace == ""
 	for _, a := range snap.VolumeUsersOn(e.owner.Key, nodes...) {
-		if c.seesAlloc(a) {
+		if c.canSeeAlloc(a) {
 			view.Allocations = append(view.Allocations, api.VolumeUser{
 				ID: a.ID, Name: a.Name, Namespace: a.Namespace, JobID: a.JobID, ClientStatus: snap.ClientStatus(a),
 			})
@@ -145,7 +145,7 @@ func createdView(snap *state.Snapshot, v *state.Volume) api.VolumeView {
 	return view
 }
 
-// nodeLocalView describes a volume of which each of its nodes has a directory.
+// nodeLocalView describes a volume that has a separate directory on each of its nodes.
 func nodeLocalView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
 	v := &state.Volume{Name: e.owner.Name, CreateIndex: e.owner.CreateIndex, ModifyIndex: e.owner.ModifyIndex}
 	view := api.VolumeView{Volume: v, Status: api.VolumeUnavailable}
@@ -166,15 +166,15 @@ func nodeLocalView(snap *state.Snapshot, e *volumeEntry) api.VolumeView {
 	return view
 }
 
-// visibleNode is a node without the created volumes of namespaces that the caller may not see.
+// visibleNode returns n without the created volumes of namespaces that the caller may not see.
 func (g *grant) visibleNode(snap *state.Snapshot, n *state.Node) *state.Node {
 	if g.All() || len(n.HostVolumes) == 0 {
 		return n
 	}
 	shown := *n
 	shown.HostVolumes = maps.Clone(n.HostVolumes)
-	maps.DeleteFunc(shown.HostVolumes, func(key string, there state.HostVolume) bool {
-		return there.Made && !g.seesVolume(snap.VolumeOwner(key))
+	maps.DeleteFunc(shown.HostVolumes, func(key string, hostVolume state.HostVolume) bool {
+		return hostVolume.Made && !g.canSeeVolume(snap.VolumeOwner(key))
 	})
 	return &shown
 }

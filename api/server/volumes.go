@@ -13,34 +13,35 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Volumes is an agent's access to the volumes on its disk.
+// Volumes gives access to the volumes on an agent's disk.
 type Volumes interface {
-	// TendVolume begins what is ordered, unless it has begun, and says after a moment how far it is.
+	// TendVolume reconciles a volume: it starts the requested operation unless it is already running, waits briefly and
+	// returns its progress.
 	TendVolume(ctx context.Context, order *api.VolumeOrder) (*api.VolumeWork, error)
-	// SendVolume writes a directory as an archive, whole unless it returns an error.
+	// SendVolume writes a directory as an archive. The archive is complete unless it returns an error.
 	SendVolume(ctx context.Context, dir string, w io.Writer) error
-	// SendDisk writes what an ended allocation leaves to the next one, in the same way.
+	// SendDisk writes the ephemeral disk that a stopped allocation passes to its replacement, like SendVolume.
 	SendDisk(ctx context.Context, alloc string, w io.Writer) error
 }
 
 func volumeHandlers() handlers {
 	return handlers{
 		"volume.list":   read(listVolumes, watchVolumes),
-		"volume.create": take(createVolume),
+		"volume.create": withBody(createVolume),
 		"volume.read":   read(readVolume, watchVolumes),
-		"volume.delete": answer(deleteVolume),
-		"volume.move":   take(moveVolume),
-		"volume.share":  take(shareVolume),
-		"volume.assign": take(assignVolume),
+		"volume.delete": respond(deleteVolume),
+		"volume.move":   withBody(moveVolume),
+		"volume.share":  withBody(shareVolume),
+		"volume.assign": withBody(assignVolume),
 
-		"node-protocol.volume":      takePeer(tendVolume),
+		"node-protocol.volume":      withPeerBody(reconcileVolume),
 		"node-protocol.volume.data": func(c *call) error { return c.sendArchive(Volumes.SendVolume) },
 		"node-protocol.disk":        func(c *call) error { return c.sendArchive(Volumes.SendDisk) },
-		"node-protocol.transfer":    takePeer(checkTransfer),
+		"node-protocol.transfer":    withPeerBody(checkTransfer),
 	}
 }
 
-// watchVolumes waits for a change of the volumes, of their nodes, or of who uses them.
+// watchVolumes waits for a change to the volumes, their nodes or the allocations that use them.
 func watchVolumes(*call) watchFor {
 	return watchFor{
 		keys: []state.Key{state.KeyVolumes(), state.KeyNodes(), state.KeyAllocs()},
@@ -67,7 +68,7 @@ func readVolume(c *call, snap *state.Snapshot) (*api.VolumeView, error) {
 	return &view, nil
 }
 
-// newDir names a directory that is like no other: a request that is repeated means the same one.
+// newDir returns a unique directory name for a volume. A retried request gets the same name.
 func (c *call) newDir(namespace, volume string) string {
 	sum := sha256.Sum256([]byte(namespace + "\x00" + volume + "\x00" + cmp.Or(c.requestID, api.NewRequestID())))
 	id := hex.EncodeToString(sum[:8])
@@ -84,15 +85,16 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 	}
 	snap := c.s.b.State.Snapshot()
 	namespace := cmp.Or(req.Namespace, c.opts.namespace)
-	if asked := c.query.Get("namespace"); asked != "" && asked != namespace {
-		return nil, api.NewError(api.CodeInvalid, "", "the query names namespace %q, the volume %q", asked, namespace)
+	if requested := c.query.Get("namespace"); requested != "" && requested != namespace {
+		return nil, api.NewError(api.CodeInvalid, "",
+			"namespace %q in the query does not match the volume's namespace %q", requested, namespace)
 	}
-	if err := c.permitVolumes(snap, namespace); err != nil {
+	if err := c.checkVolumeWrite(snap, namespace); err != nil {
 		return nil, err
 	}
 	if snap.Level() >= ownersLevel {
 		v.Namespace = namespace
-	} else { // the request could not be stored, and there is no quota to count it against
+	} else { // this feature level cannot store the capacity, and has no quota to count it against
 		v.CapacityMinMB, v.CapacityMaxMB = 0, 0
 	}
 	if err := v.Validate(); err != nil {
@@ -102,34 +104,35 @@ func createVolume(c *call, req *api.VolumeCreateRequest) (*api.WriteResponse, er
 	if node == "" {
 		n, err := c.s.b.Decider.PlaceVolume(snap, req.NodePool, req.Constraints, now)
 		if err != nil {
-			return nil, api.NewError(api.CodeConflict, "name a node, or ask for less", "create volume %q: %s", req.Name,
+			return nil, api.NewError(api.CodeConflict, "select a node, or relax the constraints",
+				"cannot create volume %q: %s", req.Name,
 				err)
 		}
 		node = n.ID
 	}
 	v.Copy = &state.VolumeCopy{NodeID: node, Dir: c.newDir(namespace, req.Name)}
-	return c.written(state.CreateVolume{RequestID: c.requestID, Volume: v, Time: now})
+	return c.commit(state.CreateVolume{RequestID: c.requestID, Volume: v, Time: now})
 }
 
 func moveVolume(c *call, req *api.VolumeMoveRequest) (*api.WriteResponse, error) {
-	e, err := c.ownedVolume(c.s.b.State.Snapshot())
+	e, err := c.writableVolume(c.s.b.State.Snapshot())
 	switch {
 	case err != nil:
 		return nil, err
 	case e.kind == api.VolumeTypeHost:
-		return nil, inConfiguration(c.id())
+		return nil, errConfiguredVolume(c.id())
 	case e.row == nil:
-		return nil, api.NewError(api.CodeConflict, "first run `drover volume create "+c.id()+" --node NODE` with the "+
-			"node that has its data, which keeps the data",
-			"volume %s was created by containers and cannot move", c.id())
+		return nil, api.NewError(api.CodeConflict, "first run `drover volume create "+c.id()+
+			" --node NODE` with the node that has its data; the data is preserved",
+			"volume %s was created by containers and cannot be moved", c.id())
 	}
 	to := state.VolumeDir{NodeID: req.NodeID, Dir: c.newDir(e.owner.Namespace, c.id())}
-	return c.written(state.MoveVolume{RequestID: c.requestID, Name: e.owner.Key, To: to, Time: c.s.b.Now()})
+	return c.commit(state.MoveVolume{RequestID: c.requestID, Name: e.owner.Key, To: to, Time: c.s.b.Now()})
 }
 
-func inConfiguration(volume string) *api.Error {
-	return api.NewError(api.CodeConflict, "change the host_volume block there",
-		"volume %s is defined in the configuration of agents", volume)
+func errConfiguredVolume(volume string) *api.Error {
+	return api.NewError(api.CodeConflict, "change the host_volume block in that configuration",
+		"volume %s is defined in the agent configuration", volume)
 }
 
 func deleteVolume(c *call) (*api.WriteResponse, error) {
@@ -139,58 +142,59 @@ func deleteVolume(c *call) (*api.WriteResponse, error) {
 		return nil, p.err
 	}
 	snap := c.s.b.State.Snapshot()
-	e, err := c.ownedVolume(snap)
-	if index, done := snap.Answered(c.requestID); err != nil && done { // a retry; the volume is gone by now
+	e, err := c.writableVolume(snap)
+	if index, done := snap.Answered(c.requestID); err != nil && done { // a retry of a delete that has succeeded
 		return &api.WriteResponse{Index: index, RequestID: c.requestID}, nil
 	}
 	if err == nil {
-		err = c.permitVolumes(snap, e.owner.SharedWith...)
+		err = c.checkVolumeWrite(snap, e.owner.SharedWith...)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if e.kind == api.VolumeTypeHost {
-		return nil, inConfiguration(c.id())
+		return nil, errConfiguredVolume(c.id())
 	}
-	return c.written(state.DeleteVolume{RequestID: c.requestID, Name: e.owner.Key, Force: force, Time: c.s.b.Now()})
+	return c.commit(state.DeleteVolume{RequestID: c.requestID, Name: e.owner.Key, Force: force, Time: c.s.b.Now()})
 }
 
-func noVolumesHere() *api.Error {
-	return api.NewError(api.CodeNotFound, "ask a client", "this agent runs no allocations and has no volumes")
+func errNoVolumes() *api.Error {
+	return api.NewError(api.CodeNotFound, "use a node that runs allocations",
+		"this agent does not run allocations and has no volumes")
 }
 
-func tendVolume(c *call, order *api.VolumeOrder) (*api.VolumeWork, error) {
+func reconcileVolume(c *call, order *api.VolumeOrder) (*api.VolumeWork, error) {
 	if c.s.b.Volumes == nil {
-		return nil, noVolumesHere()
+		return nil, errNoVolumes()
 	}
 	return c.s.b.Volumes.TendVolume(c.ctx, order)
 }
 
 func (c *call) sendArchive(send func(v Volumes, ctx context.Context, id string, w io.Writer) error) error {
 	if c.s.b.Volumes == nil {
-		return noVolumesHere()
+		return errNoVolumes()
 	}
-	w := &lateWriter{c: c}
+	w := &archiveWriter{c: c}
 	err := send(c.s.b.Volumes, c.ctx, c.id(), w)
-	if err != nil && w.began {
-		panic(http.ErrAbortHandler) // the reader must see that it is incomplete
+	if err != nil && w.started {
+		panic(http.ErrAbortHandler) // the client must see that the response is incomplete
 	}
 	return err
 }
 
-// lateWriter sends the header with the first byte: what fails before is answered as an error.
-type lateWriter struct {
-	c     *call
-	began bool
+// archiveWriter delays the headers until the first write, so that an earlier failure can become an error response.
+type archiveWriter struct {
+	c       *call
+	started bool
 }
 
-// Write writes.
-func (w *lateWriter) Write(p []byte) (int, error) {
-	if !w.began {
-		w.began = true
+// Write implements io.Writer.
+func (w *archiveWriter) Write(p []byte) (int, error) {
+	if !w.started {
+		w.started = true
 		h := w.c.w.Header()
 		h.Set("Content-Type", "application/zstd")
-		w.c.mark(h)
+		w.c.setHeaders(h)
 	}
 	return w.c.w.Write(p)
 }

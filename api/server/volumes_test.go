@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// volumesFake has one directory, "whole", and one that cannot be read to its end.
+// volumesFake has the directory "whole", and one that fails partway through.
 type volumesFake struct{}
 
 func (volumesFake) TendVolume(_ context.Context, o *api.VolumeOrder) (*api.VolumeWork, error) {
@@ -24,7 +24,7 @@ func (volumesFake) SendVolume(_ context.Context, dir string, w io.Writer) error 
 	}
 	_, err := io.WriteString(w, "data")
 	if dir == "broken" {
-		err = errors.New("cannot read on")
+		err = errors.New("read error")
 	}
 	return err
 }
@@ -33,8 +33,8 @@ func (f volumesFake) SendDisk(ctx context.Context, alloc string, w io.Writer) er
 	return f.SendVolume(ctx, alloc, w)
 }
 
-// Volumes are the fixtures of the volumes' routes.
-func (nouns) Volumes() map[string]fixture {
+// Volumes returns the fixtures of the volume routes.
+func (fixtureSets) Volumes() map[string]fixture {
 	create := func(m *matrix, name string) string {
 		m.h.apply(state.RaiseLevel{Term: testTerm, Level: state.MaxLevel})
 		dir := name + "-1"
@@ -70,7 +70,7 @@ func (nouns) Volumes() map[string]fixture {
 	}
 }
 
-// TestVolumes: what a volume is doing is said in a word, and what breaks off does not look whole.
+// TestVolumes checks the status of a volume, and that an interrupted transfer does not look complete.
 func TestVolumes(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		ctx, c := t.Context(), h.client("c1")

@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func TestRetryWithTheSameRequestIDIsDoneOnce(t *testing.T) {
+func TestRetryWithSameRequestIDIsAppliedOnce(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		register := func(at string, count int, id string) (*api.JobRegisterResponse, error) {
 			return h.client(at).RegisterJob(t.Context(), &api.JobRegisterRequest{Job: testJob("web", count)},
@@ -28,17 +28,17 @@ func TestRetryWithTheSameRequestIDIsDoneOnce(t *testing.T) {
 		}
 		again, err := register("s3", 1, "r-1")
 		if err != nil || again.Version != 0 || again.JobModifyIndex != first.JobModifyIndex {
-			t.Errorf("retried: %+v, %v; want what the first one answered", again, err)
+			t.Errorf("retried: %+v, %v; want the first response", again, err)
 		}
 		if j := h.agents["s1"].store.Snapshot().Job("default", "web"); j.Version != 1 || j.TaskGroups[0].Count != 2 {
-			t.Errorf("stored version %d, count %d: the retry was done twice", j.Version, j.TaskGroups[0].Count)
+			t.Errorf("stored version %d, count %d: the write was applied twice", j.Version, j.TaskGroups[0].Count)
 		}
 		_, err = h.client("s1").StopJob(t.Context(), "web", false, api.WriteOptions{RequestID: "r-1"})
 		wantCode(t, err, api.CodeConflict)
 	})
 }
 
-func TestWriteWhoseLeaderDiesIsFoundAgain(t *testing.T) {
+func TestWriteSurvivesLeaderFailure(t *testing.T) {
 	for _, at := range []string{"s1", "s2", "c1"} {
 		t.Run(at, func(t *testing.T) {
 			runCluster(t, func(t *testing.T, h *testCluster) {
@@ -53,7 +53,7 @@ func TestWriteWhoseLeaderDiesIsFoundAgain(t *testing.T) {
 						t.Errorf("got %+v, %v; want the first result from the next leader", res, err)
 					}
 				})
-				h.pass(2 * time.Second)
+				h.advance(2 * time.Second)
 				h.lead("s3")
 				wg.Wait()
 				if n := len(h.agents["s3"].store.Snapshot().JobVersions("default", "web")); n != 1 {
@@ -64,7 +64,7 @@ func TestWriteWhoseLeaderDiesIsFoundAgain(t *testing.T) {
 	}
 }
 
-func TestUnknownOutcomeIsSaidToBeUnknown(t *testing.T) {
+func TestUnknownOutcomeIsReported(t *testing.T) {
 	for _, at := range []string{"s1", "s2", "c1"} {
 		t.Run(at, func(t *testing.T) {
 			runCluster(t, func(t *testing.T, h *testCluster) {
@@ -80,7 +80,7 @@ func TestUnknownOutcomeIsSaidToBeUnknown(t *testing.T) {
 					t.Errorf("got %+v, want the request ID and the reason", e)
 				}
 				if took := time.Since(start); took > 5*time.Second {
-					t.Errorf("said so after %s, want at most 5s", took)
+					t.Errorf("failed after %s, want at most 5s", took)
 				}
 				h.lead("s2")
 				res, err := h.client(at).RegisterJob(t.Context(), &api.JobRegisterRequest{Job: testJob("web", 1)},
@@ -105,15 +105,15 @@ func TestLeaderThatHangs(t *testing.T) {
 				_, err := h.client(at).DeclareNodeLost(t.Context(), "n1", api.WriteOptions{})
 				wantCode(t, err, api.CodeUnknownOutcome)
 				if took := time.Since(start); took != 5*time.Second {
-					t.Errorf("answered after %s, want 5s", took)
+					t.Errorf("returned after %s, want 5s", took)
 				}
 			})
 		})
 	}
 }
 
-func TestWriteLeavesALeaderThatIsGoneWithoutAWord(t *testing.T) {
-	// A server hears of the new leader; an agent without that role has to ask another server in time.
+func TestWriteAbandonsUnreachableLeader(t *testing.T) {
+	// A server learns of the new leader. A worker has to time out and try another server.
 	for at, limit := range map[string]time.Duration{"s2": 2 * time.Second, "c1": 4 * time.Second} {
 		t.Run(at, func(t *testing.T) {
 			runCluster(t, func(t *testing.T, h *testCluster) {
@@ -127,11 +127,11 @@ func TestWriteLeavesALeaderThatIsGoneWithoutAWord(t *testing.T) {
 					_, err := h.client(at).RegisterJob(t.Context(), &api.JobRegisterRequest{Job: testJob("web", 1)},
 						api.WriteOptions{})
 					if took := time.Since(start); err != nil || took > limit {
-						t.Errorf("answered after %s: %v; want within %s", took, err, limit)
+						t.Errorf("returned after %s: %v; want within %s", took, err, limit)
 					}
 				})
-				h.pass(time.Second)
-				h.net.setSilent("s1:4647", true)
+				h.advance(time.Second)
+				h.net.setBlackholed("s1:4647", true)
 				h.lead("s3")
 				wg.Wait()
 			})
@@ -141,9 +141,9 @@ func TestWriteLeavesALeaderThatIsGoneWithoutAWord(t *testing.T) {
 
 func TestLeaderThatCannotBeReached(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
-		h.net.setSilent("s1:4647", true) // s2 hears of it and cannot reach it
+		h.net.setBlackholed("s1:4647", true) // s2 knows the leader but cannot reach it
 		_, err := h.client("s2").AllowEvictions(t.Context(), api.WriteOptions{})
-		if e := wantCode(t, err, api.CodeNoLeader); !strings.Contains(e.Message, "node s1 at s1:4647 does not answer") {
+		if e := wantCode(t, err, api.CodeNoLeader); !strings.Contains(e.Message, "node s1 at s1:4647 is unreachable") {
 			t.Errorf("got %q, want the leader named", e.Message)
 		}
 	})
@@ -168,10 +168,10 @@ func TestNoLeader(t *testing.T) {
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			if _, err := h.client("s1").AllowEvictions(t.Context(), api.WriteOptions{}); err != nil {
-				t.Errorf("a leader came while the write waited: %v", err)
+				t.Errorf("a leader was elected while the write waited: %v", err)
 			}
 		})
-		h.pass(3 * time.Second)
+		h.advance(3 * time.Second)
 		h.lead("s1")
 		wg.Wait()
 	})
@@ -190,7 +190,7 @@ func TestLeaderElectedAndNotReady(t *testing.T) {
 				}
 			})
 		}
-		h.pass(2 * time.Second)
+		h.advance(2 * time.Second)
 		h.lead("s1")
 		wg.Wait()
 	})
@@ -210,7 +210,7 @@ func TestOneHopAtMost(t *testing.T) {
 		if got := res.Header.Get(api.HeaderTry); got != "c1:4647" {
 			t.Errorf("try %q, want the owner", got)
 		}
-		// On the user's port nobody is believed to have forwarded anything.
+		// The user port ignores the forwarding header.
 		if res, data = h.raw("s2:4646", "GET", "/v1/jobs", header, nil); res.StatusCode != http.StatusOK {
 			t.Errorf("a user with the header: %s %s", res.Status, data)
 		}
@@ -265,7 +265,7 @@ func TestBadJobs(t *testing.T) {
 			change(j)
 			_, err := h.client("s1").RegisterJob(t.Context(), &api.JobRegisterRequest{Job: j}, api.WriteOptions{})
 			if e := wantCode(t, err, api.CodeInvalid); e.Message == "" {
-				t.Errorf("%s: no sentence", name)
+				t.Errorf("%s: the error has no message", name)
 			}
 		}
 		for _, body := range []string{`{}`, `{"Job": null}`, `{"Job": 7}`, `{"Job": {"TaskGroups": "x"}}`} {
@@ -319,8 +319,8 @@ func TestStopRestartEligibility(t *testing.T) {
 		if _, err := c.RestartAllocation(t.Context(), a.ID, "slow", api.WriteOptions{}); err != nil {
 			t.Errorf("a task that takes a minute to stop: %v", err)
 		}
-		rush := api.WriteOptions{NoShutdownDelay: true} // of no meaning at the cluster's level, and no error
-		if _, err := c.StopAllocation(t.Context(), a.ID, rush); err != nil {
+		noDelay := api.WriteOptions{NoShutdownDelay: true} // ignored at this feature level
+		if _, err := c.StopAllocation(t.Context(), a.ID, noDelay); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := c.SetEligibility(t.Context(), "c1", state.NodeIneligible, api.WriteOptions{}); err != nil {
@@ -331,21 +331,21 @@ func TestStopRestartEligibility(t *testing.T) {
 		if _, err := c.DeclareNodeLost(t.Context(), "c1", api.WriteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.StopJob(t.Context(), "web", true, rush); err != nil {
+		if _, err := c.StopJob(t.Context(), "web", true, noDelay); err != nil {
 			t.Fatal(err)
 		}
 		snap := h.agents["s1"].store.Snapshot()
 		n := snap.Node("c1")
 		if !snap.Alloc(a.ID).Migrate || n.Eligibility != state.NodeIneligible || n.Status != state.NodeStatusDown ||
 			!snap.Job("default", "web").Stop {
-			t.Errorf("not all is stored: %+v %+v", snap.Alloc(a.ID), n)
+			t.Errorf("not all changes are stored: %+v %+v", snap.Alloc(a.ID), n)
 		}
 	})
 }
 
-func TestOwnerThatDoesNotAnswer(t *testing.T) {
+func TestUnreachableOwner(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
-		a := h.place("web", "n1") // nobody listens at n1
+		a := h.place("web", "n1") // n1 has no listener
 		for _, at := range []string{"s1", "s2", "c1"} {
 			start := time.Now()
 			_, err := h.client(at).RestartAllocation(t.Context(), a.ID, "", api.WriteOptions{})
@@ -356,21 +356,21 @@ func TestOwnerThatDoesNotAnswer(t *testing.T) {
 				t.Errorf("at %s: a refused connection took %s", at, took)
 			}
 		}
-		h.net.setSilent("n1:4647", true)
+		h.net.setBlackholed("n1:4647", true)
 		start := time.Now()
 		_, err := h.client("s1").RestartAllocation(t.Context(), a.ID, "", api.WriteOptions{})
 		wantCode(t, err, api.CodeUnreachable)
 		if took := time.Since(start); took > 3*time.Second {
-			t.Errorf("a silent machine took %s", took)
+			t.Errorf("an unreachable node took %s", took)
 		}
 	})
 }
 
-func TestClientAgentTriesAnotherServer(t *testing.T) {
+func TestWorkerTriesAnotherServer(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		a := h.place("web", "s3")
 		h.lead("s2")
-		h.net.setSilent("s1:4647", true) // gossip has not noticed
+		h.net.setBlackholed("s1:4647", true) // gossip has not noticed
 		c := h.client("c1")
 		if _, err := c.RestartAllocation(t.Context(), a.ID, "", api.WriteOptions{}); err != nil {
 			t.Errorf("restart: %v", err)
@@ -416,29 +416,29 @@ func TestClientGivesUpWithItsContext(t *testing.T) {
 	})
 }
 
-func TestTransferToANamedServerIsTriedAgain(t *testing.T) {
+func TestTransferToNamedServerIsRetried(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		for _, id := range []string{"s3", ""} {
 			h.lead("s1")
 			c := h.client("c1")
-			if _, err := c.StatusLeader(t.Context()); err != nil { // the agents now keep connections to each other
+			if _, err := c.StatusLeader(t.Context()); err != nil { // the agents now have idle connections to each other
 				t.Fatal(err)
 			}
 			lost := h.loseNextTransfer("s1")
 			_, err := c.TransferLeadership(t.Context(), id, api.WriteOptions{})
 			if !lost() {
-				t.Fatal("the first try was not lost")
+				t.Fatal("the first attempt was not lost")
 			}
 			if id == "" {
 				wantCode(t, err, api.CodeUnknownOutcome)
 			} else if err != nil {
-				t.Errorf("to %s: %v, want a second try", id, err)
+				t.Errorf("to %s: %v, want a second attempt", id, err)
 			}
 		}
 	})
 }
 
-func TestNoLeaderBeforeTheClusterBegan(t *testing.T) {
+func TestNoLeaderBeforeBootstrap(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		h.mu.Lock()
 		h.leader, h.cluster = "", ""
@@ -452,7 +452,8 @@ func TestNoLeaderBeforeTheClusterBegan(t *testing.T) {
 	})
 }
 
-// TestFinishedJob: a job that has finished says so when it is registered again, and runs again when it is told to.
+// TestFinishedJob checks that registering a finished job again reports that it has finished, and that a forced start
+// runs it again.
 func TestFinishedJob(t *testing.T) {
 	runCluster(t, func(t *testing.T, h *testCluster) {
 		job := testJob("sum", 1)
@@ -474,7 +475,7 @@ func TestFinishedJob(t *testing.T) {
 			NodeID: "n1", Boot: 1, Seq: 9, Allocs: []state.AllocReport{{ID: a.ID, Status: state.ClientComplete}},
 		}}})
 		if res := again(); res.FinishedAt != end || res.Changed {
-			t.Errorf("a finished job: %+v, want it to have ended at %d", res, end)
+			t.Errorf("a finished job: %+v, want it to have finished at %d", res, end)
 		}
 		if res, err := c.StartJob(t.Context(), "sum", api.WriteOptions{}); err != nil || res.FinishedAt != end {
 			t.Errorf("started: %+v, %v", res, err)
@@ -485,7 +486,7 @@ func TestFinishedJob(t *testing.T) {
 			t.Errorf("run again: %+v, %v", res, err)
 		}
 		if got := h.agents["s1"].store.Snapshot().Alloc(a.ID); got.DesiredStatus != state.DesiredStop {
-			t.Errorf("the allocation that has ended still counts: %+v", got)
+			t.Errorf("the finished allocation is still counted: %+v", got)
 		}
 	})
 }

@@ -7,18 +7,18 @@ import (
 	"strings"
 )
 
-// ByJSONName are the fields of a struct by their JSON names, as encoding/json sees them.
+// ByJSONName returns the fields of a struct by JSON name, following the rules of encoding/json.
 func ByJSONName(t reflect.Type) map[string]reflect.StructField {
 	out := map[string]reflect.StructField{}
 	addJSONFields(out, t, nil)
 	return out
 }
 
-// addJSONFields adds the fields of a struct that stands at a place in another one.
-func addJSONFields(out map[string]reflect.StructField, t reflect.Type, at []int) {
+// addJSONFields adds the fields of t, which is embedded at the given field index.
+func addJSONFields(out map[string]reflect.StructField, t reflect.Type, index []int) {
 	for i := range t.NumField() {
 		f := t.Field(i)
-		f.Index = append(slices.Clone(at), i)
+		f.Index = append(slices.Clone(index), i)
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		inner := f.Type
 		if inner.Kind() == reflect.Pointer {
@@ -29,15 +29,16 @@ func addJSONFields(out map[string]reflect.StructField, t reflect.Type, at []int)
 			continue
 		}
 		name = cmp.Or(name, f.Name)
-		have, twice := out[name]
-		if !f.IsExported() || name == "-" || twice && len(have.Index) <= len(f.Index) { // hidden by the outer one
+		have, duplicate := out[name]
+		// shadowed by an outer field
+		if !f.IsExported() || name == "-" || duplicate && len(have.Index) <= len(f.Index) {
 			continue
 		}
 		out[name] = f
 	}
 }
 
-// Names are the JSON names of the fields of a struct and its inner structs.
+// Names returns the JSON names of the fields of a struct and of its nested structs.
 func Names(t reflect.Type) []string {
 	seen := map[reflect.Type]bool{}
 	var names []string
@@ -62,7 +63,7 @@ func Names(t reflect.Type) []string {
 	return names
 }
 
-// DidYouMean makes a hint of a name.
+// DidYouMean returns a hint that suggests name, or "" if name is empty.
 func DidYouMean(name string) string {
 	if name == "" {
 		return ""

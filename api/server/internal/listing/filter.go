@@ -23,17 +23,17 @@ import (
 	"github.com/drover-io/drover/internal/values"
 )
 
-// Limits of filters.
+// Limits for filter expressions.
 const (
-	// MaxFilterLength bounds the length of a filter expression, in bytes.
+	// MaxFilterLength limits the length of a filter expression in bytes.
 	MaxFilterLength = 1024
-	// maxFilterSteps bounds the parser's steps, as nested brackets make it backtrack.
+	// maxFilterSteps limits the parser's steps, because nested parentheses make it backtrack.
 	maxFilterSteps = 500_000
-	// maxFilterRegexp bounds a regular expression in a filter, in bytes.
+	// maxFilterRegexp limits the length of a regular expression in bytes.
 	maxFilterRegexp = 256
-	// maxFilterLoops bounds the nesting of "any" and "all".
+	// maxFilterLoops limits the nesting of "any" and "all".
 	maxFilterLoops = 2
-	// maxFilterTime bounds the matching of one list.
+	// maxFilterTime limits the time to filter one list.
 	maxFilterTime = 5 * time.Second
 )
 
@@ -41,21 +41,21 @@ const (
 type filter struct {
 	text   string
 	eval   *bexpr.Evaluator
-	fields map[string]filterField // in the expression, by JSON name
+	fields map[string]filterField // fields used in the expression, by JSON name
 }
 
-// filterField is where to find a top-level field.
+// filterField locates a top-level field.
 type filterField struct {
-	source int   // which source
+	source int   // index of the source that has the field
 	index  []int // for reflect.Value.FieldByIndex
 	typ    reflect.Type
 }
 
-// newFilter parses an expression over the fields of the sources: pointers to the list's item and to its row. The
-// item's fields hide those of the row.
+// newFilter parses an expression over the fields of sources, which are the pointer types of the list's item and row.
+// The item's fields shadow those of the row.
 func newFilter(text string, sources ...reflect.Type) (*filter, error) {
 	if len(text) > MaxFilterLength {
-		return nil, api.NewError(api.CodeInvalid, "make it shorter",
+		return nil, api.NewError(api.CodeInvalid, "shorten the filter",
 			"the filter has %d bytes, the limit is %d", len(text), MaxFilterLength)
 	}
 	text = rawSlashes(text)
@@ -75,13 +75,13 @@ func newFilter(text string, sources ...reflect.Type) (*filter, error) {
 	for i, t := range sources {
 		zeros[i] = reflect.New(t.Elem()).Interface()
 	}
-	if _, err := f.matches(zeros...); err != nil { // finds wrong types of values and operators
+	if _, err := f.matches(zeros...); err != nil { // detects type errors in values and operators
 		return nil, err
 	}
 	return f, nil
 }
 
-// fieldsOf are the fields of the sources by name. Those of the first hide the others'.
+// fieldsOf returns the fields of sources by name. Earlier sources shadow later ones.
 func fieldsOf(sources []reflect.Type) map[string]filterField {
 	known := map[string]filterField{}
 	for i, t := range sources {
@@ -94,8 +94,8 @@ func fieldsOf(sources []reflect.Type) map[string]filterField {
 	return known
 }
 
-// rawSlashes puts strings that begin with a slash between backquotes. Otherwise the library takes "/bin/true" for the
-// path of a field, and the comparison is always false.
+// rawSlashes rewrites string literals that start with a slash to use backquotes. Otherwise bexpr treats "/bin/true" as
+// a field path, and the comparison is always false.
 func rawSlashes(text string) string {
 	out := []byte(text)
 	for i := 0; i < len(out); i++ {
@@ -115,7 +115,7 @@ func rawSlashes(text string) string {
 	return string(out)
 }
 
-// parseFilter parses an expression. The library may panic.
+// parseFilter parses an expression and converts a panic in the parser into an error.
 func parseFilter(text string) (ast grammar.Expression, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -136,29 +136,30 @@ func parseFilter(text string) (ast grammar.Expression, err error) {
 const filterHelp = `compare with ==, !=, in, contains, matches, is empty; join with and, or, not: ` +
 	`Status == "running" and not Name matches "^test"`
 
-// badFilter says where an expression is wrong.
+// badFilter converts a parse error into an API error with the position of the problem.
 func badFilter(text string, err error) error {
 	if strings.Contains(err.Error(), "max number of expressions") {
-		return api.NewError(api.CodeInvalid, "use fewer brackets", "the filter is nested too deeply")
+		return api.NewError(api.CodeInvalid, "use fewer parentheses", "the filter is nested too deeply")
 	}
-	place := regexp.MustCompile(`^\d+:\d+ \((\d+)\): (.*)`).FindStringSubmatch(err.Error())
-	if place == nil {
+	match := regexp.MustCompile(`^\d+:\d+ \((\d+)\): (.*)`).FindStringSubmatch(err.Error())
+	if match == nil {
 		return api.NewError(api.CodeInvalid, filterHelp, "cannot parse the filter: %s", err)
 	}
-	at := 0
-	for _, digit := range place[1] {
-		at = at*10 + int(digit-'0')
+	offset := 0
+	for _, digit := range match[1] {
+		offset = offset*10 + int(digit-'0')
 	}
-	at = min(at, len(text))
-	rest := values.Short(text[at:])
+	offset = min(offset, len(text))
+	rest := values.Short(text[offset:])
 	if rest == "" {
-		return api.NewError(api.CodeInvalid, filterHelp, "the filter ends too early, after %q", text)
+		return api.NewError(api.CodeInvalid, filterHelp, "unexpected end of the filter after %q", text)
 	}
 	return api.NewError(api.CodeInvalid, filterHelp, "cannot parse the filter at character %d: %q",
-		utf8.RuneCountInString(text[:at])+1, rest)
+		utf8.RuneCountInString(text[:offset])+1, rest)
 }
 
-// check refuses unknown names and notes the fields of the expression. bound are the names that "any" and "all" define.
+// check rejects unknown names and records the fields that e uses. bound holds the variables of enclosing "any" and
+// "all" expressions.
 func (f *filter) check(e grammar.Expression, known map[string]filterField, bound []string) error {
 	switch e := e.(type) {
 	case *grammar.UnaryExpression:
@@ -186,8 +187,8 @@ func checkRegexp(e *grammar.MatchExpression) error {
 		return nil
 	}
 	if len(e.Value.Raw) > maxFilterRegexp {
-		return api.NewError(api.CodeInvalid, "make it shorter",
-			"a regular expression of the filter has %d bytes, the limit is %d", len(e.Value.Raw), maxFilterRegexp)
+		return api.NewError(api.CodeInvalid, "shorten the regular expression",
+			"a regular expression in the filter has %d bytes, the limit is %d", len(e.Value.Raw), maxFilterRegexp)
 	}
 	if _, err := regexp.Compile(e.Value.Raw); err != nil {
 		return api.NewError(api.CodeInvalid, "", "%q in the filter is not a regular expression: %s", e.Value.Raw, err)
@@ -195,7 +196,7 @@ func checkRegexp(e *grammar.MatchExpression) error {
 	return nil
 }
 
-// checkName follows a name through the types, as far as they are known.
+// checkName resolves a selector as far as its types are statically known.
 func (f *filter) checkName(path []string, known map[string]filterField, bound []string) error {
 	if len(path) == 0 || slices.Contains(bound, path[0]) {
 		return nil
@@ -232,8 +233,8 @@ func (f *filter) checkName(path []string, known map[string]filterField, bound []
 func unknownName(path, known []string) error {
 	slices.Sort(known)
 	next := fields.DidYouMean(nearest.Name(path[len(path)-1], known))
-	return api.NewError(api.CodeInvalid, cmp.Or(next, "the fields are "+strings.Join(known, ", ")),
-		"%q in the filter is not a field of these items", strings.Join(path, "."))
+	return api.NewError(api.CodeInvalid, cmp.Or(next, "valid fields are "+strings.Join(known, ", ")),
+		"unknown field %q in the filter", strings.Join(path, "."))
 }
 
 // matches evaluates the expression for an item. A missing value (a nil pointer, an index out of range) does not match.

@@ -27,8 +27,8 @@ type Position struct {
 	Total     string // number of items in the whole list; empty if it was not counted
 }
 
-// Page turns the rows of a list into one page of items that match the filter. The rows come in the order of their
-// keys; a page begins at the key that the previous page returned as its next token.
+// Page returns one page of the items that match the query. rows must be sorted by key. A page starts at the key that
+// the previous page returned as its next token.
 func Page[Row, Item any](
 	ctx context.Context, q Query, rows iter.Seq[*Row], key func(*Row) string, item func(*Row) Item,
 ) ([]Item, Position, error) {
@@ -40,7 +40,7 @@ func Page[Row, Item any](
 		return nil, Position{}, api.NewError(api.CodeInvalid, "use the token that the previous page returned",
 			"next_token %q is invalid", q.NextToken)
 	}
-	keep, err := keeps[Row, Item](ctx, q)
+	keep, err := newMatcher[Row, Item](ctx, q)
 	if err != nil {
 		return nil, Position{}, err
 	}
@@ -73,8 +73,8 @@ func Page[Row, Item any](
 	return items, pos, nil
 }
 
-// keeps is the filter of a request.
-func keeps[Row, Item any](ctx context.Context, q Query) (func(*Item, *Row) (bool, error), error) {
+// newMatcher returns a function that applies the query's filter to an item and its row.
+func newMatcher[Row, Item any](ctx context.Context, q Query) (func(*Item, *Row) (bool, error), error) {
 	if q.Filter == "" {
 		return func(*Item, *Row) (bool, error) { return true, nil }, nil
 	}
@@ -82,10 +82,10 @@ func keeps[Row, Item any](ctx context.Context, q Query) (func(*Item, *Row) (bool
 	if err != nil {
 		return nil, err
 	}
-	began, seen := time.Now(), 0
+	start, seen := time.Now(), 0
 	return func(it *Item, row *Row) (bool, error) {
 		seen++
-		if seen%256 == 0 && (ctx.Err() != nil || time.Since(began) > maxFilterTime) {
+		if seen%256 == 0 && (ctx.Err() != nil || time.Since(start) > maxFilterTime) {
 			return false, api.NewError(api.CodeTimeout,
 				"narrow the list by prefix or namespace, or simplify the filter",
 				"the filter took longer than %s for the first %d items", maxFilterTime, seen)

@@ -16,10 +16,11 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 )
 
-// maxSortFields bounds the fields of ?sort.
+// maxSortFields limits the number of fields in ?sort.
 const maxSortFields = 4
 
-// sortedPage is page for ?sort: it looks at all rows, counts those that match, and makes the items of one page.
+// sortedPage implements Page for a query with Sort. It scans all rows, counts the matches and builds the items of one
+// page.
 func sortedPage[Row, Item any](
 	ctx context.Context, q Query, rows iter.Seq[*Row], key func(*Row) string, item func(*Row) Item,
 ) ([]Item, Position, error) {
@@ -27,33 +28,33 @@ func sortedPage[Row, Item any](
 	if err != nil {
 		return nil, Position{}, err
 	}
-	keep, err := keeps[Row, Item](ctx, q)
+	keep, err := newMatcher[Row, Item](ctx, q)
 	if err != nil {
 		return nil, Position{}, err
 	}
-	type place struct {
+	type entry struct {
 		row *Row
 		key string
 		by  []sortValue
 	}
-	var all []place // without the items: there may be very many
+	var all []entry // items are not stored, because the list may be very long
 	for row := range rows {
 		it := item(row)
 		if ok, err := keep(&it, row); err != nil {
 			return nil, Position{}, err
 		} else if ok {
-			all = append(all, place{row, key(row), by.values(&it, row)})
+			all = append(all, entry{row, key(row), by.values(&it, row)})
 		}
 	}
-	slices.SortFunc(all, func(a, b place) int { return cmp.Or(by.compare(a.by, b.by), strings.Compare(a.key, b.key)) })
+	slices.SortFunc(all, func(a, b entry) int { return cmp.Or(by.compare(a.by, b.by), strings.Compare(a.key, b.key)) })
 	if q.Reverse {
 		slices.Reverse(all)
 	}
-	from, first, err := sortedToken(q.NextToken)
+	from, first, err := parseSortedToken(q.NextToken)
 	if err != nil {
 		return nil, Position{}, err
 	}
-	if at := slices.IndexFunc(all, func(p place) bool { return p.key == first }); first != "" && at >= 0 {
+	if at := slices.IndexFunc(all, func(p entry) bool { return p.key == first }); first != "" && at >= 0 {
 		from = at
 	}
 	from = min(from, len(all))
@@ -69,9 +70,9 @@ func sortedPage[Row, Item any](
 	return items, pos, nil
 }
 
-// sortedToken reads where a page of a sorted list begins: "200" skips so many items. A token from a previous page also
-// names its first item, as the list may have moved since.
-func sortedToken(token string) (skip int, first string, err error) {
+// parseSortedToken parses the next token of a sorted list. A number such as "200" skips that many items. A token from a
+// previous page also has the key of its first item, because the list may have shifted.
+func parseSortedToken(token string) (skip int, first string, err error) {
 	if token == "" {
 		return 0, "", nil
 	}
@@ -86,13 +87,13 @@ func sortedToken(token string) (skip int, first string, err error) {
 	return skip, first, nil
 }
 
-// order is what a list is sorted by: "Standing,-SubmitTime" is two fields, the second with the greatest value first.
+// order is the sort order of a list. "Standing,-SubmitTime" has two fields, of which the second is descending.
 type order []struct {
-	field filterField
-	down  bool
+	field      filterField
+	descending bool
 }
 
-// newOrder reads ?sort. The fields are those of filters.
+// newOrder parses ?sort, which accepts the same fields as a filter.
 func newOrder(text string, sources ...reflect.Type) (order, error) {
 	names := strings.Split(text, ",")
 	if len(names) > maxSortFields {
@@ -101,7 +102,7 @@ func newOrder(text string, sources ...reflect.Type) (order, error) {
 	}
 	known, out := fieldsOf(sources), make(order, len(names))
 	for i, name := range names {
-		name, out[i].down = strings.CutPrefix(strings.TrimSpace(name), "-")
+		name, out[i].descending = strings.CutPrefix(strings.TrimSpace(name), "-")
 		path := strings.Split(name, ".")
 		field, ok := known[path[0]]
 		if !ok {
@@ -133,16 +134,16 @@ func newOrder(text string, sources ...reflect.Type) (order, error) {
 
 func badSort(name string, known []string) error {
 	next := fields.DidYouMean(nearest.Name(name[strings.LastIndexByte(name, '.')+1:], known))
-	return api.NewError(api.CodeInvalid, cmp.Or(next, "the fields are "+strings.Join(known, ", ")),
-		"%q in sort is not a field of these items", name)
+	return api.NewError(api.CodeInvalid, cmp.Or(next, "valid fields are "+strings.Join(known, ", ")),
+		"unknown field %q in sort", name)
 }
 
 func notSortable(name string, t reflect.Type) error {
-	return api.NewError(api.CodeInvalid, "sort by a text or a number, such as ID",
+	return api.NewError(api.CodeInvalid, "sort by a string or a number, such as ID",
 		"a list cannot be sorted by %s, which is a %s", name, t.Kind())
 }
 
-// ranked are values with an order of their own.
+// ranked is implemented by values that define a custom sort order.
 type ranked interface{ Rank() int }
 
 func sortable(t reflect.Type) bool {
@@ -153,13 +154,13 @@ func sortable(t reflect.Type) bool {
 	return reflect.Zero(t).CanInt() || reflect.Zero(t).CanUint()
 }
 
-// sortValue is a value of one field: the number or the text.
+// sortValue is the value of one sort field, either a number or a string.
 type sortValue struct {
 	number float64
 	text   string
 }
 
-// values are those that an item is sorted by. A missing one is the least.
+// values returns an item's sort values. A missing value sorts as the zero value.
 func (o order) values(sources ...any) []sortValue {
 	out := make([]sortValue, len(o))
 	for i, by := range o {
@@ -193,7 +194,7 @@ func sortValueOf(v reflect.Value) sortValue {
 func (o order) compare(a, b []sortValue) int {
 	for i, by := range o {
 		c := cmp.Or(cmp.Compare(a[i].number, b[i].number), compareNames(a[i].text, b[i].text))
-		if by.down {
+		if by.descending {
 			c = -c
 		}
 		if c != 0 {
@@ -203,7 +204,7 @@ func (o order) compare(a, b []sortValue) int {
 	return 0
 }
 
-// compareNames sorts as people do: "web-2" comes before "web-10".
+// compareNames compares strings in natural order, so "web-2" sorts before "web-10".
 func compareNames(a, b string) int {
 	for a != "" && b != "" {
 		x, y := leadingDigits(a), leadingDigits(b)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestNamesSortAsPeopleDo(t *testing.T) {
+func TestNaturalSortOrder(t *testing.T) {
 	want := []string{"", "a", "a-1", "a-2", "a-10", "a-10-b", "a-11", "b"}
 	got := slices.Clone(want)
 	slices.Reverse(got)

@@ -15,8 +15,8 @@ const openAPIVersion = "3.1.0"
 // object is a JSON object.
 type object = map[string]any
 
-// Document describes routes as an OpenAPI 3.1 document, made from the table and the Go types of bodies and answers.
-// version is the program's.
+// Document returns an OpenAPI 3.1 document for routes, generated from the route table and the Go types of the request
+// and response bodies. version is the version of the program.
 func Document(routes []api.Route, version string) map[string]any {
 	s := newSchemas(routes)
 	paths := object{}
@@ -29,15 +29,15 @@ func Document(routes []api.Route, version string) map[string]any {
 		}
 		path[strings.ToLower(r.Method)] = operation(r, s)
 	}
-	errorSchema := s.of(typeError())
+	errorSchema := s.of(errorType())
 	return object{
 		"openapi": openAPIVersion,
 		"info": object{
 			"title": "Drover", "version": cmp.Or(version, "dev"),
-			"description": "Every agent serves this API: it answers a request, or forwards it to the leader or the " +
-				"node of the allocation. POST is the same as PUT. Durations are in nanoseconds, times in nanoseconds " +
-				"since the Unix epoch. Unknown parameters and fields are refused. Paths below /v1/node-protocol/ are " +
-				"for agents, on the peer port.",
+			"description": "Every agent serves this API. It either handles a request or forwards it to the leader or " +
+				"to the node of the allocation. POST is equivalent to PUT. Durations are in nanoseconds, and times " +
+				"are in nanoseconds since the Unix epoch. Unknown parameters and fields are rejected. Paths under " +
+				"/v1/node-protocol/ are used by agents on the peer port.",
 		},
 		"servers":  []any{object{"url": api.DefaultAddr}},
 		"security": []any{object{}, object{"token": []any{}}, object{"bearer": []any{}}},
@@ -49,7 +49,7 @@ func Document(routes []api.Route, version string) map[string]any {
 			"headers":    sharedHeaders(),
 			"securitySchemes": object{
 				"token": object{"type": "apiKey", "in": "header", "name": "X-Drover-Token",
-					"description": "X-Nomad-Token is the same"},
+					"description": "X-Nomad-Token is accepted as an alias"},
 				"bearer": object{"type": "http", "scheme": "bearer"},
 			},
 			"responses": object{"Error": object{
@@ -61,10 +61,10 @@ func Document(routes []api.Route, version string) map[string]any {
 	}
 }
 
-// Path is a path in the notation of the specification.
+// Path converts a route's path pattern to OpenAPI notation.
 func Path(path string) string { return strings.ReplaceAll(path, "...}", "}") }
 
-// tags group the routes by the first word of their names.
+// tags returns the tags that group routes by the first word of their names.
 func tags(routes []api.Route) []any {
 	var out []any
 	seen := map[string]bool{}
@@ -109,30 +109,30 @@ func operation(r *api.Route, s *schemas) object {
 	return op
 }
 
-// ServedBy says who answers a route.
+// ServedBy returns a description of the serving agent for each kind of route.
 func ServedBy() map[api.Where]string {
 	return map[api.Where]string{
-		api.Here:      "the agent asked",
+		api.Here:      "the receiving agent",
 		api.AnyServer: "any server",
 		api.AtLeader:  "the leader",
 		api.AtOwner:   "the node of the allocation",
-		api.AtAgent:   "the agent asked, or the one that node_id names",
-		api.AtNode:    "the agent asked, or the one that node names",
+		api.AtAgent:   "the receiving agent, or the one selected by node_id",
+		api.AtNode:    "the receiving agent, or the one selected by node",
 	}
 }
 
-// details says what the flags of a route mean to a caller.
+// details describes what a route's flags mean to a client.
 func details(r *api.Route) string {
 	out := []string{"Requires the capability " + string(r.Capability) + ".",
-		"Answered by " + ServedBy()[r.Where] + "."}
+		"Served by " + ServedBy()[r.Where] + "."}
 	if r.Stale {
-		out = append(out, "With stale any server answers.")
+		out = append(out, "With the stale parameter, any server can respond.")
 	}
 	if r.Write {
 		out = append(out, "Retry with the same "+api.HeaderRequestID+" if the outcome is unknown.")
 	}
 	if r.Blocking {
-		out = append(out, "With index it waits for something newer.")
+		out = append(out, "Supports blocking queries with the index parameter.")
 	}
 	return strings.Join(out, " ")
 }
@@ -162,11 +162,11 @@ func parametersOf(r *api.Route) []any {
 	return out
 }
 
-// parameterKey begins the keys of query parameters among the components, so that generated types do not collide with
+// parameterKey prefixes the component keys of query parameters, so that their generated types do not collide with
 // schemas.
 const parameterKey = "query-"
 
-// sharedParameters are the query parameters of all routes and the header for request IDs.
+// sharedParameters returns the query parameters of all routes and the request ID header.
 func sharedParameters() object {
 	out := object{api.HeaderRequestID: object{
 		"name": api.HeaderRequestID, "in": "header", "schema": object{"type": "string", "maxLength": api.MaxRequestID},
@@ -206,34 +206,35 @@ func responses(r *api.Route, s *schemas) object {
 			headers[name] = object{"$ref": "#/components/headers/" + name}
 		}
 	}
-	ok := object{"description": "done", "headers": headers}
+	ok := object{"description": "success", "headers": headers}
 	if len(content) > 0 {
 		ok["content"] = content
 	}
 	out := object{"200": ok, "default": object{"$ref": "#/components/responses/Error"}}
 	if r.Upgrade {
 		delete(out, "200")
-		out["101"] = object{"description": "a websocket"}
+		out["101"] = object{"description": "the connection was upgraded to a WebSocket"}
 	}
 	if r.Method == http.MethodGet && !r.Stream {
-		out["304"] = object{"description": "the answer still matches If-None-Match"}
+		out["304"] = object{"description": "the response still matches If-None-Match"}
 	}
 	return out
 }
 
-// sharedHeaders are the headers of answers.
+// sharedHeaders returns the response headers.
 func sharedHeaders() object {
 	header := func(kind, doc string) object {
 		return object{"schema": object{"type": kind}, "description": doc}
 	}
 	return object{
-		api.HeaderIndex:       header("integer", "Raft index of the state read, or of the write"),
+		api.HeaderIndex:       header("integer", "Raft index of the state that was read, or of the write"),
 		api.HeaderKnownLeader: header("boolean", "whether there is a leader"),
-		api.HeaderLastContact: header("integer", "milliseconds since the server last heard from the leader"),
-		api.HeaderNextToken:   header("string", "token of the next page of a list; absent on the last one"),
-		api.HeaderTotal:       header("integer", "items of the whole list, where it is sorted or has one page"),
-		api.HeaderAgent:       header("string", "node ID of the agent that answered"),
-		api.HeaderRequestID:   header("string", "of a write: retry with the same one"),
-		api.HeaderError:       header("string", "the code of the error"),
+		api.HeaderLastContact: header("integer", "milliseconds since the server's last contact with the leader"),
+		api.HeaderNextToken:   header("string", "token for the next page of a list; absent on the last page"),
+		api.HeaderTotal: header("integer",
+			"number of items in the whole list, if it is sorted or fits on one page"),
+		api.HeaderAgent:     header("string", "node ID of the agent that responded"),
+		api.HeaderRequestID: header("string", "request ID of a write; reuse it when retrying"),
+		api.HeaderError:     header("string", "the error code"),
 	}
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestWordsAreStrings: a type that writes itself as text is one in the document, whatever it is in Go.
-func TestWordsAreStrings(t *testing.T) {
+// TestTextMarshalersAreStrings checks that a type that marshals to text is a string in the document, whatever its Go
+// kind.
+func TestTextMarshalersAreStrings(t *testing.T) {
 	for _, of := range []reflect.Type{reflect.TypeFor[state.Health](), reflect.TypeFor[netip.Prefix]()} {
 		if got := newSchemas(nil).of(of)["type"]; got != "string" {
 			t.Errorf("%s is %v", of, got)

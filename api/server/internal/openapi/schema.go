@@ -13,45 +13,45 @@ import (
 	"github.com/drover-io/drover/api/server/internal/fields"
 )
 
-// schemas turns Go types into JSON schemas, as encoding/json encodes them. Structs become components by name.
+// schemas converts Go types to JSON schemas, following encoding/json. Structs become named components.
 type schemas struct {
 	components object
 	names      map[reflect.Type]string
 	taken      map[string]reflect.Type
-	requested  map[reflect.Type]bool // part of a request: their fields are optional
+	requested  map[reflect.Type]bool // types used in requests, whose fields are optional
 }
 
-func typeError() reflect.Type { return reflect.TypeFor[api.Error]() }
+func errorType() reflect.Type { return reflect.TypeFor[api.Error]() }
 
 func newSchemas(routes []api.Route) *schemas {
 	s := &schemas{components: object{}, names: map[reflect.Type]string{}, taken: map[string]reflect.Type{},
 		requested: map[reflect.Type]bool{}}
 	for _, r := range routes {
 		if r.Request != nil {
-			s.request(r.Request)
+			s.markRequest(r.Request)
 		}
 	}
 	return s
 }
 
-// request marks every struct in a request.
-func (s *schemas) request(t reflect.Type) {
+// markRequest records every struct that is reachable from a request type.
+func (s *schemas) markRequest(t reflect.Type) {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		s.request(t.Elem())
+		s.markRequest(t.Elem())
 	case reflect.Struct:
 		if s.requested[t] {
 			return
 		}
 		s.requested[t] = true
 		for _, f := range fields.ByJSONName(t) {
-			s.request(f.Type)
+			s.markRequest(f.Type)
 		}
 	}
 }
 
-// ofItsOwn is the schema of a type that does not encode as its kind does; nil for others.
-func ofItsOwn(t reflect.Type) object {
+// customSchema returns the schema of a type with a custom JSON encoding, or nil for other types.
+func customSchema(t reflect.Type) object {
 	switch t {
 	case reflect.TypeFor[time.Duration]():
 		return object{"type": "integer", "format": "int64", "description": "nanoseconds"}
@@ -68,10 +68,10 @@ func ofItsOwn(t reflect.Type) object {
 	return nil
 }
 
-// of is the schema of a type.
+// of returns the schema of a type.
 func (s *schemas) of(t reflect.Type) object {
-	if own := ofItsOwn(t); own != nil {
-		return own
+	if custom := customSchema(t); custom != nil {
+		return custom
 	}
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -105,19 +105,19 @@ func (s *schemas) component(t reflect.Type) string {
 	}
 	name := t.Name()
 	if i := strings.IndexByte(name, '['); i >= 0 {
-		name = name[:i] // of a generic type
+		name = name[:i] // strip the type arguments
 	}
-	if of, ok := strings.CutSuffix(name, "Response"); ok {
-		name = of + "Answer" // generators use Response for their own types
+	if base, ok := strings.CutSuffix(name, "Response"); ok {
+		name = base + "Answer" // code generators use the suffix Response for their own types
 	}
-	if other := s.taken[name]; name == "" || other != nil { // of another package
+	if other := s.taken[name]; name == "" || other != nil { // qualify a name that another package already uses
 		pkg := t.PkgPath()[strings.LastIndexByte(t.PkgPath(), '/')+1:]
 		name = strings.ToUpper(pkg[:1]) + pkg[1:] + name
 	}
 	s.names[t], s.taken[name] = name, t
 	properties, required := object{}, []string{}
 	byName := fields.ByJSONName(t)
-	// sorted, so that types with the same name always get the same components
+	// Sort the fields, so that types with the same name always get the same components.
 	for _, field := range slices.Sorted(maps.Keys(byName)) {
 		f := byName[field]
 		schema := s.of(f.Type)
