@@ -227,7 +227,7 @@ type Decider struct {
 	// ExplainNode returns what still fits on a node, or nil if the node does not exist.
 	ExplainNode func(snap *state.Snapshot, nodeID string, now int64) *state.NodeExplanation
 	// Overview returns the health of the cluster. cluster is the status of the servers. Only jobs in namespaces for
-	// which sees returns true are included.
+	// which visible returns true are included.
 	Overview func(snap *state.Snapshot, cluster state.ClusterHealth, visible func(namespace string) bool,
 		now int64) *state.Overview
 	// Topology returns every node with its allocations.
