@@ -5,8 +5,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
 // counting returns a policy whose values count its builds and are valid until they expire.
@@ -48,7 +49,7 @@ func TestLeastRecentlyUsedIsEvicted(t *testing.T) {
 }
 
 func TestLifetimeDependsOnBuildTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c, p := New[string, int](1), counting()
 		build := p.Build
 		p.Build = func() (int, error) {
@@ -85,21 +86,35 @@ func TestErrorsAndRejectedValuesAreNotStored(t *testing.T) {
 }
 
 func TestCoalesceBuildsOnce(t *testing.T) {
+	const callers, stale, fresh = 8, 1, 2
 	c := New[string, int](1)
+	expectValue(t, c, "a", counting(), stale)
+
 	var builds atomic.Int32
-	p := counting()
-	p.Coalesce = true
-	p.Build = func() (int, error) {
-		time.Sleep(10 * time.Millisecond)
-		return int(builds.Add(1)), nil
-	}
-	var wg sync.WaitGroup
-	for range 8 {
+	var missed, wg sync.WaitGroup
+	missed.Add(callers)
+	for range callers {
+		markMissed := sync.OnceFunc(missed.Done)
+		p := Policy[int]{
+			Build: func() (int, error) {
+				missed.Wait() // every caller has seen the stale value
+				builds.Add(1)
+				return fresh, nil
+			},
+			Valid: func(v int, _ bool) bool {
+				markMissed()
+				return v == fresh
+			},
+			Coalesce: true,
+		}
 		wg.Go(func() {
-			if got, err := c.Get("a", p); got != 1 || err != nil {
-				t.Errorf("Get = %d, %v, want 1", got, err)
+			if got, err := c.Get("a", p); got != fresh || err != nil {
+				t.Errorf("Get = %d, %v, want %d", got, err, fresh)
 			}
 		})
 	}
 	wg.Wait()
+	if n := builds.Load(); n != 1 {
+		t.Errorf("built %d times, want 1", n)
+	}
 }
