@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/agent/alerts"
+	"github.com/drover-io/drover/agent/internal/jobcheck"
 	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
@@ -46,7 +47,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.ImageNodes = s
 		b.Trust = s
 		b.Audit = s
-		b.CheckJob, b.RaisesLevel = checkResolvedJob, true
+		b.CheckJob, b.RaisesLevel = jobcheck.CheckResolved, true
 		b.CheckQuorum, b.Responds = s.CheckQuorum, s.Responds
 		b.Seal, b.Unseal = trust.Seal, trust.Open
 		b.Decider = s.Decider()
@@ -118,7 +119,7 @@ func parseJob(data []byte) (*state.Job, []string, error) {
 	for _, d := range diags {
 		warnings = append(warnings, d.String())
 	}
-	more, err := checkResolvedJob(job.WithPrivateNetworks())
+	more, err := jobcheck.CheckResolved(job.WithPrivateNetworks())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -263,4 +264,11 @@ func (a *Agent) Snapshots(context.Context) (*api.SnapshotFiles, error) {
 			"agent %s is no server: it takes no snapshots", a.cfg.Name)
 	}
 	return a.server.Snapshots()
+}
+
+// CheckJob asks the drivers what they have to say about the config blocks of a job's tasks, before a node has to. It
+// knows nothing of any node: what a node allows shows when a task starts there. Drivers that this binary does not have
+// are left alone. Containers that name no network mode are checked as having their own network.
+func CheckJob(job *state.Job) (problems, warnings []*state.FieldError) {
+	return jobcheck.Check(job)
 }

@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/drover-io/drover/agent/internal/datadir"
+	"github.com/drover-io/drover/internal/atomicfile"
 )
 
 // Identity is who an agent is, and what it must not forget when it is started again.
@@ -47,13 +50,13 @@ func (d *DataDir) readIdentity() (Identity, error) {
 	if err != nil && !errors.Is(err, errDamaged) && !errors.Is(err, os.ErrNotExist) {
 		return Identity{}, err
 	}
-	id, fileErr := readNodeFile(d.Path(nodeFile))
+	id, fileErr := readNodeFile(d.Path(datadir.NodeFile))
 	switch {
 	case fileErr == nil && (nodeID == "" || nodeID == id.NodeID):
 		return id, nil
 	case fileErr == nil:
 		return Identity{}, fmt.Errorf("%s says that this node is %s, and %s says %s: correct the one that is wrong",
-			d.Path(nodeIDFile), nodeID, d.Path(nodeFile), id.NodeID)
+			d.Path(datadir.NodeIDFile), nodeID, d.Path(datadir.NodeFile), id.NodeID)
 	case !errors.Is(fileErr, errDamaged) && !errors.Is(fileErr, os.ErrNotExist):
 		return Identity{}, fileErr
 	}
@@ -66,35 +69,33 @@ func (d *DataDir) readIdentity() (Identity, error) {
 				fmt.Errorf("%s is damaged or lost, and with it the ID that the log in %s belongs to: write the ID "+
 					"(`drover server members` on another server shows it) into %s, or move %s away to join as a "+
 					"new server",
-					d.Path(nodeFile), d.Path(logDir), d.Path(nodeIDFile), d.Path(logDir))
+					d.Path(datadir.NodeFile), d.Path(datadir.LogDir), d.Path(datadir.NodeIDFile),
+					d.Path(datadir.LogDir))
 		}
 		fresh.NodeID, fresh.IDUnknown = uuid.NewString(), true
 	}
 	if errors.Is(fileErr, errDamaged) {
-		if fresh.RecoveredFrom, err = moveAside(d.Path(nodeFile)); err != nil {
+		if fresh.RecoveredFrom, err = moveAside(d.Path(datadir.NodeFile)); err != nil {
 			return Identity{}, err
 		}
 	}
 	return fresh, nil
 }
 
-// logDir is where consensus keeps its log, below the data directory.
-const logDir = "raft"
-
 func (d *DataDir) hasLog() bool {
-	entries, err := os.ReadDir(d.Path(logDir))
+	entries, err := os.ReadDir(d.Path(datadir.LogDir))
 	return err == nil && len(entries) > 0
 }
 
 // readNodeID reads the file that holds nothing but the ID.
 func (d *DataDir) readNodeID() (string, error) {
-	text, err := os.ReadFile(d.Path(nodeIDFile))
+	text, err := os.ReadFile(d.Path(datadir.NodeIDFile))
 	if err != nil {
 		return "", err
 	}
 	id, err := uuid.Parse(strings.TrimSpace(string(text)))
 	if err != nil {
-		return "", fmt.Errorf("%s: %w: %w", d.Path(nodeIDFile), err, errDamaged)
+		return "", fmt.Errorf("%s: %w: %w", d.Path(datadir.NodeIDFile), err, errDamaged)
 	}
 	return id.String(), nil
 }
@@ -145,16 +146,17 @@ func (d *DataDir) writeIdentity(id Identity) error {
 	old, err := d.readNodeID()
 	if err == nil && old != id.NodeID {
 		// A change: without the old node file a crash here means "recovered", with it "two IDs", which needs a human.
-		if err := os.Remove(d.Path(nodeFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := os.Remove(d.Path(datadir.NodeFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}
 	if err != nil || old != id.NodeID {
-		if err := writeFile(d.Path(nodeIDFile), []byte(id.NodeID+"\n")); err != nil {
+		if err := atomicfile.Write(d.Path(datadir.NodeIDFile), []byte(id.NodeID+"\n"),
+			atomicfile.Options{Sync: true}); err != nil {
 			return err
 		}
 	}
-	return writeFile(d.Path(nodeFile), data)
+	return atomicfile.Write(d.Path(datadir.NodeFile), data, atomicfile.Options{Sync: true})
 }
 
 // moveAside keeps a damaged file under a name that is free.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
@@ -68,7 +69,7 @@ func TestDataDirRemembers(t *testing.T) {
 		d = reopen(t, d)
 		id := d.Identity()
 		want := Identity{NodeID: first.NodeID, ClusterID: "c", Generation: 2, Index: 30, Boot: first.Boot + 1 + i,
-			BootID: kernelBootID()}
+			BootID: datadir.KernelBootID()}
 		if id != want {
 			t.Errorf("got %+v, want %+v", id, want)
 		}
@@ -167,11 +168,11 @@ func TestDataDirVersions(t *testing.T) {
 	for text, want := range map[string]string{"2\n": "format 2 and this agent reads formats up to 1",
 		"junk": "does not hold a number", "": "does not hold a number"} {
 		dir := t.TempDir()
-		put(t, filepath.Join(dir, versionFile), text)
+		put(t, filepath.Join(dir, datadir.VersionFile), text)
 		if _, err := OpenDataDir(dir); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
 		}
-		put(t, filepath.Join(dir, versionFile), "1\n") // nothing was changed, nothing is locked
+		put(t, filepath.Join(dir, datadir.VersionFile), "1\n") // nothing was changed, nothing is locked
 		openDir(t, dir)
 	}
 	if _, err := OpenDataDir("relative"); err == nil {
@@ -189,7 +190,7 @@ func TestDamagedNodeFile(t *testing.T) {
 	if err := d.Remember(func(id *Identity) { id.ClusterID = "c" }); err != nil {
 		t.Fatal(err)
 	}
-	good, err := os.ReadFile(d.Path(nodeFile))
+	good, err := os.ReadFile(d.Path(datadir.NodeFile))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -200,7 +201,7 @@ func TestDamagedNodeFile(t *testing.T) {
 		if i%2 == 0 {
 			bad = bad[:i]
 		}
-		put(t, d.Path(nodeFile), string(bad))
+		put(t, d.Path(datadir.NodeFile), string(bad))
 		d = reopen(t, d)
 		id := d.Identity()
 		if id.NodeID != last.NodeID || !id.Recovered || id.IDUnknown || id.ClusterID != "" || id.Boot <= last.Boot {
@@ -220,8 +221,11 @@ func TestDamagedNodeFile(t *testing.T) {
 
 func TestLostIDs(t *testing.T) {
 	for name, damage := range map[string]func(d *DataDir){
-		"both damaged": func(d *DataDir) { put(t, d.Path(nodeFile), "junk"); put(t, d.Path(nodeIDFile), "junk") },
-		"both gone":    func(d *DataDir) { os.Remove(d.Path(nodeFile)); os.Remove(d.Path(nodeIDFile)) },
+		"both damaged": func(d *DataDir) {
+			put(t, d.Path(datadir.NodeFile), "junk")
+			put(t, d.Path(datadir.NodeIDFile), "junk")
+		},
+		"both gone": func(d *DataDir) { os.Remove(d.Path(datadir.NodeFile)); os.Remove(d.Path(datadir.NodeIDFile)) },
 	} {
 		d := openDir(t, t.TempDir())
 		old := d.Identity().NodeID
@@ -237,7 +241,7 @@ func TestLostIDs(t *testing.T) {
 		if _, err := OpenDataDir(d.path); err == nil || !strings.Contains(err.Error(), "write the ID") {
 			t.Errorf("%s, with a log: got %v", name, err)
 		}
-		put(t, d.Path(nodeIDFile), old+"\n")
+		put(t, d.Path(datadir.NodeIDFile), old+"\n")
 		if id := openDir(t, d.path).Identity(); id.NodeID != old || id.IDUnknown {
 			t.Errorf("%s, with the ID written by hand: got %+v", name, id)
 		}
@@ -248,13 +252,13 @@ func TestHalfLostIDs(t *testing.T) {
 	d := openDir(t, t.TempDir())
 	want := d.Identity().NodeID
 	for _, text := range []string{"junk", ""} {
-		put(t, d.Path(nodeIDFile), text)
+		put(t, d.Path(datadir.NodeIDFile), text)
 		d = reopen(t, d)
 		if id := d.Identity(); id.NodeID != want || id.Recovered {
 			t.Errorf("got %+v, want the ID of node.json", id)
 		}
 	}
-	put(t, d.Path(nodeIDFile), uuid.NewString())
+	put(t, d.Path(datadir.NodeIDFile), uuid.NewString())
 	d.Close()
 	if _, err := OpenDataDir(d.path); err == nil || !strings.Contains(err.Error(), "correct the one that is wrong") {
 		t.Errorf("two IDs: got %v", err)
@@ -265,7 +269,7 @@ func TestHalfLostIDs(t *testing.T) {
 func TestKilledWhileWriting(t *testing.T) {
 	d := openDir(t, t.TempDir())
 	want := d.Identity().NodeID
-	for _, name := range []string{nodeFile, nodeIDFile, versionFile} {
+	for _, name := range []string{datadir.NodeFile, datadir.NodeIDFile, datadir.VersionFile} {
 		put(t, d.Path(name+".tmp"), `{"NodeID":"half`)
 	}
 	d = reopen(t, d)
@@ -279,7 +283,7 @@ func TestKilledWhileWriting(t *testing.T) {
 
 func TestRememberFailsWhole(t *testing.T) {
 	d := openDir(t, t.TempDir())
-	if err := os.Mkdir(d.Path(nodeFile+".tmp"), 0o700); err != nil { // stands in the way of the write
+	if err := os.Mkdir(d.Path(datadir.NodeFile+".tmp"), 0o700); err != nil { // stands in the way of the write
 		t.Fatal(err)
 	}
 	before := d.Identity()
@@ -291,29 +295,6 @@ func TestRememberFailsWhole(t *testing.T) {
 	}
 	if err := d.Remember(func(*Identity) {}); err != nil { // nothing to write
 		t.Error(err)
-	}
-}
-
-func TestSpaceFloor(t *testing.T) {
-	const gib = 1 << 30
-	for _, c := range []struct {
-		free, total, freeFiles, files uint64
-		ok                            bool
-	}{
-		{10 * gib, 100 * gib, 1e6, 1e7, true},
-		{maxFloor, 100 * gib, 1e6, 1e7, true},
-		{maxFloor - 1, 100 * gib, 1e6, 1e7, false},
-		{7 << 20, 64 << 20, 1e6, 1e7, true}, // a small disk: a tenth
-		{6 << 20, 64 << 20, 1e6, 1e7, false},
-		{10 * gib, 100 * gib, 999, 1e7, false},
-		{10 * gib, 100 * gib, 0, 0, true}, // a file system that does not count files
-	} {
-		if err := checkSpace("/d", c.free, c.total, c.freeFiles, c.files); (err == nil) != c.ok {
-			t.Errorf("%+v: got %v", c, err)
-		}
-	}
-	if err := openDir(t, t.TempDir()).Writable(); err != nil {
-		t.Skip("this machine's disk is nearly full: ", err)
 	}
 }
 

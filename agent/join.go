@@ -15,6 +15,7 @@ import (
 
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/trust"
 )
@@ -47,7 +48,7 @@ func (a *Agent) pendingKeys() (*trust.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m, writeFile(path, data)
+	return m, atomicfile.Write(path, data, atomicfile.Options{Sync: true})
 }
 
 // joiner enrols one node by an invitation.

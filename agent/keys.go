@@ -9,6 +9,7 @@ import (
 
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/gossip"
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/trust"
 )
@@ -196,7 +197,7 @@ func receive(m *trust.Member, got *api.MemberKeys) {
 func (a *Agent) writeKeys(m *trust.Member) error {
 	data, err := m.Encode()
 	if err == nil {
-		err = writeFile(a.self.dir.Path(trust.File), data)
+		err = atomicfile.Write(a.self.dir.Path(trust.File), data, atomicfile.Options{Sync: true})
 	}
 	if err != nil {
 		return fmt.Errorf("keep the node's keys: %w", err)

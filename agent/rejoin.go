@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drover-io/drover/gossip"
+	"github.com/drover-io/drover/internal/atomicfile"
 	"github.com/drover-io/drover/internal/pause"
 )
 
@@ -119,5 +120,5 @@ func writeMembers(path string, k known) error {
 	if err != nil {
 		return err
 	}
-	return writeFile(path, append(data, '\n'))
+	return atomicfile.Write(path, append(data, '\n'), atomicfile.Options{Sync: true})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/agent/internal/datadir"
 	"github.com/drover-io/drover/agent/node"
 	"github.com/drover-io/drover/internal/pause"
 )
@@ -62,8 +63,8 @@ func Shutdown(ctx context.Context, cfg config.Config, log hclog.Logger) error {
 	if err != nil {
 		return err
 	}
-	local := node.Config{Config: cfg, NodeID: id, BootID: kernelBootID(), Logger: log}
-	lock, err := stopAgent(ctx, filepath.Join(dir, lockFile), local.ShutdownTimeout()+exitWait, log)
+	local := node.Config{Config: cfg, NodeID: id, BootID: datadir.KernelBootID(), Logger: log}
+	lock, err := stopAgent(ctx, filepath.Join(dir, datadir.LockFile), local.ShutdownTimeout()+exitWait, log)
 	if err != nil {
 		return fmt.Errorf("stop the agent of %s: %w", dir, err)
 	}
@@ -79,8 +80,8 @@ func Shutdown(ctx context.Context, cfg config.Config, log hclog.Logger) error {
 // because an agent that is starting ignores it. One that has not exited after timeout is killed.
 func stopAgent(ctx context.Context, path string, timeout time.Duration, log hclog.Logger) (*os.File, error) {
 	for began, announced := time.Now(), 0; ; {
-		lock, err := lockDir(path)
-		if !errors.Is(err, errLocked) {
+		lock, err := datadir.LockDir(path)
+		if !errors.Is(err, datadir.ErrLocked) {
 			return lock, err
 		}
 		pid, late := lockHolder(path), time.Since(began) > timeout

@@ -34,7 +34,7 @@ func (t *term) tendCertificates(ctx context.Context) error {
 			return err
 		}
 		asked := t.s.store.Watch(state.KeyKeyring())
-		table, changed := t.s.net.now()
+		table, changed := t.s.net.Current()
 		if err := t.orderDue(ctx, table); err != nil && ctx.Err() == nil {
 			t.log.Warn("cannot order certificates", "error", err)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/state"
 )
 
@@ -22,8 +23,8 @@ type term struct {
 	s       *Server
 	log     hclog.Logger
 	clock   *clusterClock
-	leases  *leases
-	watch   *watchkeeper
+	leases  *liveness.Leases
+	watch   *liveness.FailureDetector
 	decider *decider
 	reports chan reportCall
 	waiting atomic.Int64 // allocations in reports that are not in the log yet
@@ -43,10 +44,14 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	clock := newClusterClock(snap, s.cfg.Clock())
 	t := &term{
 		number: number, s: s, log: s.log.Named("leader").With("term", number),
-		clock: clock, leases: newLeases(time.Now()), reports: make(chan reportCall, 1024), levels: newLevels(),
+		clock: clock, leases: liveness.NewLeases(time.Now()), reports: make(chan reportCall, 1024), levels: newLevels(),
 		ended: make(chan struct{}),
 	}
-	t.watch, t.decider = newWatchkeeper(t), newDecider(t)
+	t.watch = liveness.NewFailureDetector(liveness.DetectorConfig{
+		Leases: t.leases, Snapshot: s.store.Snapshot, Now: clock.Now, Dead: s.members.Dead, Probe: s.probeNodes,
+		LeaseOnly: s.cfg.Server.LeaseOnly,
+	})
+	t.decider = newDecider(t)
 	if snap.ClusterID() == "" {
 		if err := s.nameCluster(ctx, clock.Now()); err != nil {
 			return err
@@ -68,7 +73,7 @@ func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.decide(ctx) })
-	g.Go(func() error { return t.watch.run(ctx) })
+	g.Go(func() error { return t.watch.Run(ctx) })
 	g.Go(func() error { return t.watchHolders(ctx, snap.LeadNode()) })
 	g.Go(func() error { return t.gatherReports(ctx) })
 	g.Go(func() error { return t.manageServers(ctx) })

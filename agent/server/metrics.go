@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/drover-io/drover/agent/metrics"
+	"github.com/drover-io/drover/agent/server/internal/backup"
 	"github.com/drover-io/drover/state"
 )
 
@@ -68,7 +69,7 @@ func (c *counters) planned(r state.PlanResult) {
 // registerGauges registers what is read when it is asked for.
 func (s *Server) registerGauges(m *metrics.Registry) {
 	s.registerRaftGauges(m)
-	s.backups.registerGauges(m)
+	registerBackupGauges(m, s.backups)
 	snapshot := s.store.Snapshot
 	m.Gauge("drover_state_level", func() float64 { return float64(snapshot().Level()) })
 	m.Gauge("drover_state_restore_generation", func() float64 { return float64(snapshot().Generation()) })
@@ -108,17 +109,17 @@ func (s *Server) registerRaftGauges(m *metrics.Registry) {
 }
 
 // registerGauges registers what a server says of its scheduled snapshots.
-func (b *backups) registerGauges(m *metrics.Registry) {
+func registerBackupGauges(m *metrics.Registry, b *backup.Scheduler) {
 	m.Gauge("drover_snapshot_last_success_timestamp_seconds", func() float64 {
-		newest, _, _ := b.stats()
+		newest, _, _ := b.Stats()
 		return float64(max(newest.UnixMilli(), 0)) / 1000
 	})
 	m.Gauge("drover_snapshot_files", func() float64 {
-		_, count, _ := b.stats()
+		_, count, _ := b.Stats()
 		return float64(count)
 	})
 	m.Gauge("drover_snapshot_bytes", func() float64 {
-		_, _, size := b.stats()
+		_, _, size := b.Stats()
 		return float64(size)
 	})
 }

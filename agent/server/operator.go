@@ -52,7 +52,7 @@ func (s *Server) Stats() (raft, of map[string]string) {
 // SuspectNodes has the leader look at the nodes before its time: somebody may have died.
 func (s *Server) SuspectNodes() {
 	if t := s.term.Load(); t != nil {
-		t.watch.hint()
+		t.watch.Trigger()
 	}
 }
 
@@ -158,7 +158,7 @@ func (s *Server) guard() api.EvictionsView {
 	if t == nil {
 		return view
 	}
-	for _, p := range t.watch.view().Pools {
+	for _, p := range t.watch.GuardView().Pools {
 		p.NextAt = snap.Date(p.NextAt)
 		view.Pools = append(view.Pools, poolGuard(p))
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/drover-io/drover/agent/server/internal/liveness"
 	"github.com/drover-io/drover/api"
 	apiserver "github.com/drover-io/drover/api/server"
 	"github.com/drover-io/drover/consensus"
@@ -77,7 +78,7 @@ func (s *Server) Register(
 	}
 	return &api.RegisterResponse{
 		ClusterID: snap.ClusterID(), Level: level, Generation: result.Generation, Boot: result.Boot,
-		RestoreGeneration: snap.Generation(), Index: index, LeasePeriod: leasePeriod(snap.NodeCount()),
+		RestoreGeneration: snap.Generation(), Index: index, LeasePeriod: liveness.LeasePeriod(snap.NodeCount()),
 		Pods: pods,
 	}, nil
 }
@@ -133,7 +134,7 @@ func (s *Server) Poll(ctx context.Context, caller apiserver.Caller, req *api.Pol
 // inTouch is nil while this server hears of a leader. One that does not (it is cut off, or was taken out of the
 // configuration) has old orders and cannot hand on the lease: its nodes would believe themselves well and be lost.
 func (s *Server) inTouch() error {
-	limit := overduePeriods * leasePeriod(s.store.Snapshot().NodeCount())
+	limit := liveness.OverduePeriods * liveness.LeasePeriod(s.store.Snapshot().NodeCount())
 	if since := s.raft.LastContact(); since > limit {
 		return api.NewError(api.CodeUnavailable, "ask another server", "this server has not heard from a leader for %s",
 			since.Round(time.Second))
@@ -162,7 +163,7 @@ func (s *Server) pollAnswer(snap *state.Snapshot, req *api.PollRequest) (*api.Po
 // withCluster adds what every answer says of the cluster.
 func (s *Server) withCluster(snap *state.Snapshot, resp *api.PollResponse) *api.PollResponse {
 	resp.LeaderID, resp.LeaderAddr = s.raft.Leader()
-	resp.Level, resp.LeasePeriod = snap.Level(), leasePeriod(snap.NodeCount())
+	resp.Level, resp.LeasePeriod = snap.Level(), liveness.LeasePeriod(snap.NodeCount())
 	resp.Certificates, resp.Removals = snap.CertificatesIndex(), snap.RemovalsIndex()
 	if ring := snap.Keyring(); ring != nil {
 		resp.Keyring = ring.ModifyIndex
@@ -214,12 +215,12 @@ func (s *Server) Renew(_ context.Context, req *api.LeasesRequest) (*api.LeasesRe
 		return nil, err
 	}
 	t.renew(req.Leases)
-	return &api.LeasesResponse{Term: t.number, LeasePeriod: leasePeriod(s.store.Snapshot().NodeCount())}, nil
+	return &api.LeasesResponse{Term: t.number, LeasePeriod: liveness.LeasePeriod(s.store.Snapshot().NodeCount())}, nil
 }
 
 // Probe knocks at nodes from here.
 func (s *Server) Probe(ctx context.Context, req *api.ProbeRequest) (*api.ProbeResponse, error) {
-	return &api.ProbeResponse{ServerID: s.cfg.NodeID, Results: s.prober.knock(ctx, req.Targets, req.Timeout)}, nil
+	return &api.ProbeResponse{ServerID: s.cfg.NodeID, Results: s.prober.Probe(ctx, req.Targets, req.Timeout)}, nil
 }
 
 // Bootstrap says whether this server may found a cluster with another.

@@ -20,6 +20,9 @@ import (
 	"github.com/drover-io/drover/agent/config"
 	"github.com/drover-io/drover/agent/metrics"
 	"github.com/drover-io/drover/agent/peers"
+	"github.com/drover-io/drover/agent/server/internal/backup"
+	"github.com/drover-io/drover/agent/server/internal/liveness"
+	"github.com/drover-io/drover/agent/server/internal/nettable"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/gossip"
@@ -84,25 +87,25 @@ type Server struct {
 	agent    Agent
 	members  Members
 	peers    *peers.Peers
-	prober   *prober
+	prober   *liveness.Prober
 	counters counters
 
 	log       hclog.Logger
 	store     *state.Store
 	fsm       *fsm
 	raft      *consensus.Consensus
-	relay     *relay
+	relay     *liveness.Relay
 	limiter   limiter
 	window    *window
 	answering chan struct{} // polls that are being answered
-	net       *netTable
+	net       *nettable.Table
 	term      atomic.Pointer[term] // nil while this server does not lead
 
 	standing atomic.Pointer[standing] // as last noted in this life
 	down     atomic.Pointer[string]   // why this server has left raft until it is started again; nil while it has not
 
 	auditLog *audit.Log
-	backups  backups
+	backups  *backup.Scheduler
 	departed departed      // servers that were removed a moment ago
 	removing chan struct{} // full while a server is being removed from the Raft configuration
 
@@ -114,15 +117,16 @@ type Server struct {
 func Open(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg: cfg, agent: cfg.Agent, members: cfg.Members, peers: cfg.Peers, counters: newCounters(cfg.Metrics),
-		log: cfg.Logger.Named("server"), store: state.NewStore(), relay: newRelay(), net: newNetTable(),
+		log: cfg.Logger.Named("server"), store: state.NewStore(), relay: liveness.NewRelay(),
+		net:    nettable.NewNetTable(),
 		window: newWindow(), removing: make(chan struct{}, 1),
 		admitted: make(chan struct{}), answering: make(chan struct{}, max(2, goruntime.GOMAXPROCS(0))),
 	}
-	s.prober = &prober{
-		dial: cfg.Dial, gossip: cfg.Members.Ping,
-		ping: func(ctx context.Context, addr string) (*api.PingResponse, error) { return s.peers.To(addr).Ping(ctx) },
+	s.prober = &liveness.Prober{
+		Dial: cfg.Dial, GossipPing: cfg.Members.Ping,
+		Ping: func(ctx context.Context, addr string) (*api.PingResponse, error) { return s.peers.To(addr).Ping(ctx) },
 	}
-	s.backups.s = s
+	s.backups = s.newBackupScheduler()
 	s.letIn = sync.OnceFunc(func() { close(s.admitted) })
 	var err error
 	if s.auditLog, err = audit.Open(s.path("audit"), cfg.Name, s.log); err != nil {
@@ -188,9 +192,9 @@ func (s *Server) Run(ctx context.Context) error {
 	})
 	g.Go(func() error { return s.adoptCluster(ctx) })
 	g.Go(func() error { return s.audit(ctx) })
-	g.Go(func() error { return s.backups.run(ctx) })
+	g.Go(func() error { return s.backups.Run(ctx) })
 	g.Go(func() error {
-		s.relay.run(ctx, s.handOn)
+		s.relay.Run(ctx, s.handOn)
 		return ctx.Err()
 	})
 	return g.Wait()

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/drover-io/drover/agent/config"
+	"github.com/drover-io/drover/agent/server/internal/backup"
 	"github.com/drover-io/drover/api"
 	"github.com/drover-io/drover/consensus"
 	"github.com/drover-io/drover/internal/pause"
@@ -90,4 +92,35 @@ func (s *Server) awaitLevel(ctx context.Context, level int) {
 	defer cancel()
 	for s.store.Snapshot().Level() < level && pause.For(ctx, manageEvery/4) == nil {
 	}
+}
+
+// maxBackupLag is how recently a server must have heard from the leader to take a scheduled snapshot.
+const maxBackupLag = 10 * time.Second
+
+func (s *Server) newBackupScheduler() *backup.Scheduler {
+	return &backup.Scheduler{
+		Config: func() config.Config {
+			cfg := s.agent.Config()
+			cfg.DataDir = s.cfg.DataDir // the resolved path
+			return cfg
+		},
+		Snapshot: func() *state.Snapshot { return s.store.Snapshot() },
+		UpToDate: func() bool {
+			id, _ := s.raft.Leader()
+			return id != "" && s.raft.LastContact() < maxBackupLag && s.store.Snapshot().ClusterID() != ""
+		},
+		Writable:  func() error { return s.agent.Writable() },
+		OnFailure: func() { s.counters.backupFailures.Inc() },
+		Log:       s.log,
+	}
+}
+
+// Snapshots lists this server's scheduled snapshots.
+func (s *Server) Snapshots() (*api.SnapshotFiles, error) {
+	status, err := s.backups.Status()
+	if err != nil {
+		return nil, err
+	}
+	status.NodeID, status.Name = s.cfg.NodeID, s.cfg.Name
+	return status, nil
 }

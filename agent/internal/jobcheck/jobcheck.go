@@ -1,0 +1,141 @@
+package jobcheck
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/drover-io/drover/runtime"
+	"github.com/drover-io/drover/runtime/containerd"
+	"github.com/drover-io/drover/runtime/exec"
+	"github.com/drover-io/drover/state"
+)
+
+// Check validates a job whose network modes are not resolved yet.
+func Check(job *state.Job) (problems, warnings []*state.FieldError) {
+	return checkTasks(job.WithPrivateNetworks())
+}
+
+// CheckResolved is CheckJob for a job whose network modes are resolved.
+func CheckResolved(job *state.Job) (warnings []string, err error) {
+	problems, found := checkTasks(job)
+	if len(problems) > 0 {
+		return nil, fmt.Errorf("%w: %w", state.ErrInvalid, joinFields(problems))
+	}
+	for _, w := range found {
+		warnings = append(warnings, w.Error())
+	}
+	return warnings, nil
+}
+
+func checkTasks(job *state.Job) (problems, warnings []*state.FieldError) {
+	for i := range job.TaskGroups {
+		g := &job.TaskGroups[i]
+		warnings = append(warnings, checkNetwork(g)...)
+		for j := range g.Tasks {
+			f := findings{group: g, task: &g.Tasks[j]}
+			f.checkSecrets()
+			switch runtime.CanonicalDriver(f.task.Driver) {
+			case "containerd":
+				f.checkContainer()
+			case "exec":
+				for _, p := range exec.CheckConfig(f.task.Config) {
+					f.refuse("config."+p.Key, "%s", p.Text)
+				}
+			}
+			problems = append(problems, f.problems...)
+			warnings = append(warnings, f.warnings...)
+		}
+	}
+	return problems, warnings
+}
+
+// findings are what there is to say about a task.
+type findings struct {
+	group              *state.TaskGroup
+	task               *state.Task
+	problems, warnings []*state.FieldError
+}
+
+func (f *findings) at(field, format string, args ...any) *state.FieldError {
+	return &state.FieldError{Group: f.group.Name, Task: f.task.Name, Field: field,
+		Problem: fmt.Sprintf(format, args...)}
+}
+
+func (f *findings) refuse(field, format string, args ...any) {
+	f.problems = append(f.problems, f.at(field, format, args...))
+}
+
+func (f *findings) warn(field, format string, args ...any) {
+	f.warnings = append(f.warnings, f.at(field, format, args...))
+}
+
+func (f *findings) checkContainer() {
+	t := f.task
+	bad, odd := containerd.CheckConfig(t.Config, portLabels(f.group), f.group.Shares(t))
+	for _, p := range bad {
+		f.refuse("config."+p.Key, "%s", p.Text)
+	}
+	for _, w := range odd {
+		f.warn("config."+w.Key, "%s", w.Text)
+	}
+	if hard, ok := t.Config["memory_hard_limit"].(float64); ok && hard > 0 && int(hard) < t.Resources.MemoryMB {
+		f.refuse("config.memory_hard_limit", "%.0f MiB is below resources.memory, %d MiB", hard, t.Resources.MemoryMB)
+	}
+	f.checkEnvironment()
+	for _, m := range t.VolumeMounts {
+		if err := containerd.CheckDestination(m.Destination); err != nil {
+			f.refuse("volume_mount."+m.Volume+".destination", "%v", err)
+		}
+	}
+	for i := range t.Templates {
+		dir, rest, err := state.TaskPath(t.Templates[i].DestPath)
+		if err == nil && dir == "" && !t.Templates[i].Envvars && !containerd.Sees(t.Config, rest) {
+			f.warn(fmt.Sprintf("template[%d].destination", i),
+				"the container does not see %s; write local/%s, or mount it with volumes", rest, rest)
+		}
+	}
+	if text := unmapped(f.group, t); text != "" {
+		f.warn("config.ports", "%s", text)
+	}
+}
+
+// readsSecret finds the functions by which templates read what is meant to be secret.
+var readsSecret = regexp.MustCompile(`\{\{[^}]*\b(nomadVar|secret)\s+["($]`)
+
+// checkSecrets warns of templates that write secrets to the node's disk.
+func (f *findings) checkSecrets() {
+	for i, t := range f.task.Templates {
+		dir, rest, err := state.TaskPath(t.DestPath)
+		if err == nil && dir != "secrets" && readsSecret.MatchString(t.EmbeddedTmpl) {
+			f.warn(fmt.Sprintf("template[%d].destination", i),
+				"the variable's values are written to the node's disk; secrets/%s would be in memory", rest)
+		}
+	}
+}
+
+// shellVariable is what people write who expect a shell to read the file.
+var shellVariable = regexp.MustCompile(`(?:^|[^$])\$\{([A-Z_][A-Z0-9_]*)\}`)
+
+// checkEnvironment warns of variables that refer to others, which nothing fills in for a container.
+func (f *findings) checkEnvironment() {
+	for _, name := range slices.Sorted(maps.Keys(f.task.Env)) {
+		for _, m := range shellVariable.FindAllStringSubmatch(f.task.Env[name], -1) {
+			if other := m[1]; !strings.HasPrefix(other, "NOMAD_") && !strings.HasPrefix(other, "DROVER_") {
+				f.warn("env."+name, "${%s} is left as it is; for a variable of your own shell write env(%q)",
+					other, other)
+			}
+		}
+	}
+}
+
+func joinFields(list []*state.FieldError) error {
+	errs := make([]error, len(list))
+	for i, f := range list {
+		errs[i] = f
+	}
+	return errors.Join(errs...)
+}

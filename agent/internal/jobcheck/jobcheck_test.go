@@ -1,0 +1,78 @@
+package jobcheck
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/drover-io/drover/jobspecs"
+	"github.com/drover-io/drover/state"
+)
+
+// TestNetworksAreChecked: who wants the same port of a shared address hears of it, and who asks other name servers.
+func TestNetworksAreChecked(t *testing.T) {
+	warnings := func(mode, dns, one, other string) string {
+		_, diags := jobspecs.Parse(jobspecs.Source{Name: "web.hcl", Data: fmt.Appendf(nil, `job "web" {
+  group "g" {
+    network {
+      mode = %q
+      port "a" { to = 80 }
+      port "b" { to = 80 }
+      port "c" { to = 81 }
+      dns {
+        %s
+      }
+    }
+    task "one" {
+      driver = "docker"
+      config { image = "nginx" }
+      %s
+    }
+    task "other" {
+      driver = "docker"
+      config { image = "nginx" }
+      %s
+    }
+  }
+}
+`, mode, dns, one, other)}, jobspecs.Inputs{Check: Check})
+		var said strings.Builder
+		for _, d := range diags {
+			said.WriteString(d.String() + "\n")
+		}
+		return said.String()
+	}
+	serves := func(port string) string { return fmt.Sprintf(`service { port = %q }`, port) }
+	const rivals = `web.hcl:6:23: network.port.b.to: tasks "one" and "other" share one address, and only one of ` +
+		`them can listen at its port 80`
+	for _, c := range []struct{ mode, dns, one, other, want string }{
+		{"bridge", "", serves("a"), serves("b"), rivals},
+		{"bridge", "", serves("b"), serves("a"), `tasks "other" and "one" share one address`},
+		{"bridge", "", serves("a"), serves("c"), ""},
+		{"bridge", "", serves("a"), serves("a"), ""}, // one of them stands for both
+		{"bridge", "", serves("a"), `lifecycle { hook = "poststop" }` + "\n" + serves("b"), ""},
+		{"host", "", serves("a"), serves("b"), "nothing leads from port"},
+		{"bridge", `servers = ["192.0.2.1"]`, "", "", "web.hcl:9:19: network.dns.servers: names of services do not"},
+		{"bridge", `searches = ["example.com"]`, "", "", "names of services resolve in full only"},
+		{"bridge", `options = ["ndots:1"]`, "", "", ""},
+	} {
+		got := warnings(c.mode, c.dns, c.one, c.other)
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v:\n%s", c, got)
+		}
+	}
+}
+
+// TestSecretsOnDisk: whoever has a template write a secret outside of secrets/ is told.
+func TestSecretsOnDisk(t *testing.T) {
+	f := findings{group: &state.TaskGroup{}, task: &state.Task{Templates: []state.Template{
+		{DestPath: "secrets/a", EmbeddedTmpl: `{{ with nomadVar "a" }}{{ .b }}{{ end }}`},
+		{DestPath: "${NOMAD_SECRETS_DIR}/a", EmbeddedTmpl: `{{ with nomadVar "a" }}{{ .b }}{{ end }}`},
+		{DestPath: "local/b", EmbeddedTmpl: `secret "x" {{ env "A" }}`},
+		{DestPath: "local/c", EmbeddedTmpl: `{{ with secret "kv/a" }}{{ .Data }}{{ end }}`},
+	}}}
+	f.checkSecrets()
+	if len(f.warnings) != 1 || f.warnings[0].Field != "template[3].destination" {
+		t.Errorf("%v", f.warnings)
+	}
+}

@@ -1,0 +1,83 @@
+package liveness
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/simtime"
+)
+
+func TestLeasePeriod(t *testing.T) {
+	for _, tc := range []struct {
+		nodes int
+		want  time.Duration
+	}{
+		{0, time.Second}, {1, time.Second}, {500, time.Second}, {1000, 2 * time.Second}, {5000, 10 * time.Second},
+		{10000, 20 * time.Second},
+	} {
+		got := LeasePeriod(tc.nodes)
+		if got != tc.want {
+			t.Errorf("lease period of %d nodes: got %s, want %s", tc.nodes, got, tc.want)
+		}
+		if perSecond := float64(tc.nodes) / got.Seconds(); perSecond > maxRenewalsPerSecond {
+			t.Errorf("%d nodes renew %.0f times a second", tc.nodes, perSecond)
+		}
+	}
+}
+
+func TestLeases(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		l := NewLeases(time.Now())
+		time.Sleep(2 * time.Second)
+		check := func(what string, want time.Duration) {
+			t.Helper()
+			if got := l.Age("a", time.Now()); got != want {
+				t.Errorf("%s: age %s, want %s", what, got, want)
+			}
+		}
+		check("never heard of", 2*time.Second)
+		l.Renew("a", 1, time.Now().Add(-5*time.Second))
+		check("heard of before the term", 2*time.Second)
+		l.Renew("a", 2, time.Now().Add(-time.Second))
+		check("relayed", time.Second)
+		l.Renew("a", 1, time.Now())
+		check("an earlier life of the agent", time.Second)
+		l.Renew("a", 2, time.Now().Add(-2*time.Second))
+		check("an older renewal that came late", time.Second)
+		l.Forget(func(string) bool { return false })
+		check("forgotten", 2*time.Second)
+	})
+}
+
+func TestRelay(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		r := NewRelay()
+		ctx, cancel := context.WithCancel(t.Context())
+		got := make(chan []api.LeaseRenewal, 10)
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			r.Run(ctx, func(_ context.Context, batch []api.LeaseRenewal) error {
+				got <- batch
+				return errors.New("no leader")
+			})
+		})
+		time.Sleep(50 * time.Millisecond)
+		r.Note("a", 1, time.Now())
+		r.Note("a", 2, time.Now())
+		time.Sleep(time.Second)
+		cancel()
+		wg.Wait()
+		if len(got) != 1 {
+			t.Fatalf("hand-overs: got %d, want 1: what could not be handed on is dropped, nothing is sent without need",
+				len(got))
+		}
+		want := api.LeaseRenewal{NodeID: "a", Boot: 2, Age: relayEvery - 50*time.Millisecond}
+		if batch := <-got; len(batch) != 1 || batch[0] != want {
+			t.Errorf("handed on: %+v, want %+v", batch, want)
+		}
+	})
+}

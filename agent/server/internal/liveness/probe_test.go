@@ -1,0 +1,95 @@
+package liveness
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/internal/testing/simtime"
+)
+
+// TestProber: what comes back from a machine, for each way in which it can be there or not.
+func TestProber(t *testing.T) {
+	silence := func(ctx context.Context, _ string) (net.Conn, error) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	accepts := func(context.Context, string) (net.Conn, error) {
+		c, other := net.Pipe()
+		_ = other.Close()
+		return c, nil
+	}
+	pong := func(id string) func(context.Context, string) (*api.PingResponse, error) {
+		return func(context.Context, string) (*api.PingResponse, error) {
+			return &api.PingResponse{NodeID: id, Boot: 3}, nil
+		}
+	}
+	for _, tc := range []struct {
+		name   string
+		dial   func(context.Context, string) (net.Conn, error)
+		ping   func(context.Context, string) (*api.PingResponse, error)
+		gossip bool
+		want   string
+	}{
+		{"answers", accepts, pong("a"), false, api.ProbeAnswers},
+		{"accepts", accepts, func(ctx context.Context, _ string) (*api.PingResponse, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}, false, api.ProbeAccepts},
+		{"another agent is there", accepts, pong("b"), true, api.ProbeRefused},
+		{"refused", func(context.Context, string) (net.Conn, error) {
+			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+		}, nil, true, api.ProbeRefused},
+		{"silent", silence, nil, false, api.ProbeSilent},
+		{"only TCP is cut", silence, nil, true, api.ProbeAccepts},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
+				p := &Prober{Dial: tc.dial, Ping: tc.ping, GossipPing: func(string) bool { return tc.gossip }}
+				start := time.Now()
+				got := p.Probe(t.Context(), []api.ProbeTarget{{NodeID: "a"}}, 0)
+				if len(got) != 1 || got[0].Outcome != tc.want || got[0].NodeID != "a" {
+					t.Errorf("got %+v, want %s", got, tc.want)
+				}
+				if took := time.Since(start); took > ProbeTimeout {
+					t.Errorf("took %s", took)
+				}
+			})
+		})
+	}
+}
+
+// TestProbeOfAHerd: knocking at a thousand silent machines takes no longer than at one, and the leader waits for as
+// long as the other voters may take.
+func TestProbeOfAHerd(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		var most, now atomic.Int32
+		p := &Prober{GossipPing: func(string) bool {
+			time.Sleep(gossipPing)
+			return false
+		}, Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+			most.Store(max(most.Load(), now.Add(1)))
+			defer now.Add(-1)
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}}
+		for _, n := range []int{1, 1000, 3000} {
+			start := time.Now()
+			for _, r := range p.Probe(t.Context(), make([]api.ProbeTarget, n), ProbeTimeout) {
+				if r.Outcome != api.ProbeSilent {
+					t.Fatalf("outcome %s", r.Outcome)
+				}
+			}
+			if took := time.Since(start); took > MaxProbeDuration(n) {
+				t.Errorf("knocking at %d took %s, the leader waits %s", n, took, MaxProbeDuration(n))
+			}
+		}
+		if most.Load() > maxProbes {
+			t.Errorf("%d knocks at a time", most.Load())
+		}
+	})
+}

@@ -1,0 +1,3 @@
+// Package nettable derives the network table (nodes, services and routes) from a server's state and serves it to
+// nodes as incremental updates.
+package nettable
