@@ -29,78 +29,78 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// Options are what an agent gets from its program rather than from its configuration.
+// Options holds the settings that an agent gets from the embedding program rather than from its configuration.
 type Options struct {
 	Version string
 	Logger  hclog.Logger
-	Network Network        // nil means the machine's own
-	Exit    func(code int) // ends the process when going on would do harm; nil means os.Exit
-	// Drivers replaces the machine's drivers, for simulations. nil means containerd and exec, as the machine has them.
+	Network Network        // nil means the host network
+	Exit    func(code int) // terminates the process when continuing would do harm; nil means os.Exit
+	// Drivers replaces the task drivers in simulations. nil means containerd and exec, where the host supports them.
 	Drivers map[string]runtime.Driver
-	// BootID replaces the kernel's boot ID, for simulations.
+	// BootID replaces the kernel's boot ID in simulations.
 	BootID string
-	// Writable replaces the look at how full the disk is, for simulations.
+	// Writable replaces the free disk space check in simulations.
 	Writable func() error
-	// Clock replaces the machine's wall clock, for simulations.
+	// Clock replaces the wall clock in simulations.
 	Clock func() time.Time
-	// UI replaces the files of the web UI in this program, while that is developed and tested.
+	// UI replaces the embedded web UI files during development and tests.
 	UI fs.FS
-	// Ready is called once the API serves; nil for nobody.
+	// Ready, if not nil, is called once the API is serving.
 	Ready func()
-	// Membership makes the agent a member of a cluster whose agents know each other; nil leaves it as it is.
+	// Membership makes the agent create, join or restore a secure cluster. nil leaves its membership unchanged.
 	Membership *Membership
 	// ConfineTemplates renders templates in child processes with hard limits. The program must call
 	// runtime.TemplateMain when its first argument is runtime.TemplateCommand. Set it unless all users are trusted.
 	ConfineTemplates bool
 }
 
-// Agent is one node.
+// Agent runs one node in the server role, the client role, or both.
 type Agent struct {
-	cfg        config.Config // its live keys are in self, see Reload
-	opened     config.Config // as it was given to Open
-	opts       Options
-	log        hclog.Logger
-	network    Network
-	self       *self
-	metrics    *metrics.Registry
-	reloads    *prometheus.CounterVec
-	panics     *panics.Recorder
-	rejections *rejections
-	tail       *tail
-	addrs      addrs
-	guard      *guard
-	founded    bool // the cluster began with this start
+	cfg            config.Config // reloadable settings must be read from self; see Reload
+	initialCfg     config.Config // the configuration passed to Open
+	opts           Options
+	log            hclog.Logger
+	network        Network
+	self           *self
+	metrics        *metrics.Registry
+	reloads        *prometheus.CounterVec
+	panics         *panics.Recorder
+	rejections     *rejections
+	tail           *logTail
+	addrs          addrs
+	peerTLS        *peerTLS
+	createdCluster bool // this start created the cluster
 
-	newcomer *trust.Member // what this node asks for keys by while it has none; touched by keepKeys alone
-	vouchers vouchers
-	apiCerts apiCertificates
-	clockOff atomic.Int64 // nanoseconds by which this machine's clock was ahead of the leader's when it last got keys
+	newcomer    *trust.Member // key pair used to request the first certificate; owned by watchKeys
+	membership  membershipCache
+	apiCerts    apiCertificates
+	clockOffset atomic.Int64 // nanoseconds that the clock was ahead of the leader's at the last key fetch
 
-	peer    *peerPort
+	peer    *peerListener
 	http    net.Listener
-	local   net.Listener // nil where it could not be opened
-	nomad   net.Listener // nil unless the configuration asks for it
+	local   net.Listener // nil if the socket could not be opened
+	nomad   net.Listener // nil unless the Nomad listener is configured
 	members *members
 	peers   *peers.Peers
 	api     *apiserver.Server
 	server  *server.Server // nil without the server role
 	client  *node.Client   // nil without the client role
 
-	leaving sync.Mutex    // held by whoever takes this agent out of the cluster, for ever once it is out
-	left    chan struct{} // closed then
+	leaving sync.Mutex    // held while leaving the cluster, and never released after leaving
+	left    chan struct{} // closed once the agent has left
 	removal ownRemoval
 
 	closers []func() error
 }
 
-// addrs are the addresses that this agent tells others.
+// addrs holds the addresses that this agent advertises.
 type addrs struct {
 	peer, http, gossip string
-	hostIP             string // where the ports of its tasks are
+	hostIP             string // address on which task ports are published
 }
 
-// Open opens the data directory, listens on every port and wires the organs. Nothing is decided, started or stopped
-// yet: see Run. On an error everything is closed again.
+// Open opens the data directory, listens on all ports and connects the agent's components. No work starts until Run is
+// called. On error, Open closes everything it opened.
 func Open(ctx context.Context, cfg config.Config, opts Options) (*Agent, error) {
 	a, err := prepare(cfg, opts)
 	if err != nil {
@@ -112,7 +112,7 @@ func Open(ctx context.Context, cfg config.Config, opts Options) (*Agent, error) 
 	return a, nil
 }
 
-// prepare checks the configuration and makes an agent that has opened nothing.
+// prepare validates the configuration and returns an agent that has not opened anything yet.
 func prepare(cfg config.Config, opts Options) (*Agent, error) {
 	cfg.Secure = cfg.Secure || opts.Membership != nil || WillHaveKeys(cfg)
 	if err := cfg.Validate(); err != nil {
@@ -133,15 +133,15 @@ func prepare(cfg config.Config, opts Options) (*Agent, error) {
 	if opts.Network == nil {
 		opts.Network = hostNetwork{}
 	}
-	a := &Agent{cfg: cfg, opened: cfg, opts: opts, log: opts.Logger, network: opts.Network,
-		metrics: metrics.New(opts.Version), left: make(chan struct{}), guard: newGuard(nil)}
+	a := &Agent{cfg: cfg, initialCfg: cfg, opts: opts, log: opts.Logger, network: opts.Network,
+		metrics: metrics.New(opts.Version), left: make(chan struct{}), peerTLS: newPeerTLS(nil)}
 	a.reloads = a.metrics.Counter("drover_config_reloads_total", reloadApplied, reloadRefused)
 	a.panics = panics.NewRecorder(a.log.Error, panics.API, "peer", "gossip")
 	a.metrics.Totals("drover_panics_total", a.panics.Counts)
 	a.rejections = newRejections(a.metrics, a.log)
-	var deaf func() error
-	a.tail, deaf = openTail(opts.Logger)
-	a.closers = append(a.closers, deaf)
+	var closeTail func() error
+	a.tail, closeTail = openTail(opts.Logger)
+	a.closers = append(a.closers, closeTail)
 	return a, nil
 }
 
@@ -173,7 +173,7 @@ func (a *Agent) open(ctx context.Context) error {
 			return err
 		}
 		a.closers = append(a.closers, a.server.Close)
-		a.guard.heed(a.server.Trusts)
+		a.peerTLS.setMemberCheck(a.server.Trusts)
 	}
 	if a.cfg.Client.Enabled {
 		if a.client, err = node.Open(ctx, a.nodeConfig()); err != nil {
@@ -181,7 +181,7 @@ func (a *Agent) open(ctx context.Context) error {
 		}
 		a.closers = append(a.closers, a.client.Close)
 		if a.server == nil {
-			a.guard.heed(a.vouched)
+			a.peerTLS.setMemberCheck(a.isMember)
 		}
 	}
 	if a.api, err = apiserver.New(a.backend()); err != nil {
@@ -200,7 +200,7 @@ func (a *Agent) serverConfig() server.Config {
 		cfg.Network.Range = node.FreePodRange(cfg.Network)
 	}
 	return server.Config{
-		Trust:  a.guard.keys(),
+		Trust:  a.peerTLS.keys(),
 		Config: cfg, NodeID: a.self.id.NodeID, PeerAddr: a.addrs.peer, Version: a.opts.Version,
 		Transport: a.peer.raftLayer, Dial: a.network.Dial, Exit: a.opts.Exit, Clock: a.opts.Clock,
 		Agent: a.self, Members: a.members, Peers: a.peers, Metrics: a.metrics, Logger: a.log,
@@ -220,7 +220,7 @@ func (a *Agent) nodeConfig() node.Config {
 	}
 }
 
-// openIdentity opens the data directory and learns who this agent is.
+// openIdentity opens the data directory and loads the node's identity.
 func (a *Agent) openIdentity(ctx context.Context) error {
 	dir, err := OpenDataDir(a.cfg.DataDir)
 	if err != nil {
@@ -230,9 +230,9 @@ func (a *Agent) openIdentity(ctx context.Context) error {
 	if a.opts.Writable != nil {
 		a.self.writable = a.opts.Writable
 	}
-	a.self.current.Store(&a.opened)
+	a.self.current.Store(&a.initialCfg)
 	a.closers = append(a.closers, dir.Close)
-	// Tasks carry the directory's real name; it must be told apart by it when the machine is asked who it was.
+	// Tasks are labeled with the directory's resolved path, and reclaim looks them up by that path.
 	if a.cfg.DataDir, err = filepath.EvalSymlinks(filepath.Clean(a.cfg.DataDir)); err != nil {
 		return fmt.Errorf("open data directory: %w", err)
 	}
@@ -240,7 +240,7 @@ func (a *Agent) openIdentity(ctx context.Context) error {
 		a.self.id.BootID = a.opts.BootID
 	}
 	if a.self.id.RecoveredFrom != "" {
-		a.log.Warn("the node file was damaged; moved it aside and wrote a new one", "kept", a.self.id.RecoveredFrom)
+		a.log.Warn("the node file was corrupt; moved it aside and wrote a new one", "kept", a.self.id.RecoveredFrom)
 	}
 	if a.self.id.IDUnknown && a.cfg.Client.Enabled {
 		return a.reclaim(ctx)
@@ -248,9 +248,9 @@ func (a *Agent) openIdentity(ctx context.Context) error {
 	return nil
 }
 
-// listen opens the user's and the peers' listeners.
+// listen opens the peer and API listeners and determines the advertised addresses.
 func (a *Agent) listen(ctx context.Context) error {
-	peer, err := openPeerPort(ctx, a, a.cfg.BindAddrs().RPC, a.log.Named("peer"))
+	peer, err := openPeerListener(ctx, a, a.cfg.BindAddrs().RPC, a.log.Named("peer"))
 	if err != nil {
 		return a.cfg.ExplainBind("rpc", err)
 	}
@@ -284,14 +284,14 @@ func (a *Agent) listen(ctx context.Context) error {
 	return nil
 }
 
-// withPort is an address whose port 0, "a free one", became the one that the listener got.
+// withPort returns addr with port 0 replaced by the port that the listener was assigned.
 func withPort(addr string, listening net.Addr) string {
 	host, port, err := net.SplitHostPort(addr)
-	_, got, bad := net.SplitHostPort(listening.String())
-	if err != nil || bad != nil || port != "0" {
+	_, assigned, listenErr := net.SplitHostPort(listening.String())
+	if err != nil || listenErr != nil || port != "0" {
 		return addr
 	}
-	return net.JoinHostPort(host, got)
+	return net.JoinHostPort(host, assigned)
 }
 
 func ignoreClosed(err error) error {
@@ -301,8 +301,8 @@ func ignoreClosed(err error) error {
 	return err
 }
 
-// Run works until ctx ends, until the agent has left the cluster, or until something happens that this agent must not
-// survive. Tasks run on.
+// Run runs the agent until ctx is canceled, the agent leaves the cluster, or a fatal error occurs. Tasks keep running
+// after it returns.
 func (a *Agent) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return a.api.ServePeer(ctx, a.peer.httpListener()) })
@@ -316,14 +316,14 @@ func (a *Agent) Run(ctx context.Context) error {
 	g.Go(func() error { return a.members.run(ctx) })
 	g.Go(func() error { return a.members.rejoin(ctx) })
 	g.Go(func() error { return a.awaitLeaving(ctx) })
-	g.Go(func() error { return a.announce(ctx) })
-	g.Go(func() error { return a.keepKeys(ctx) })
+	g.Go(func() error { return a.notifyReady(ctx) })
+	g.Go(func() error { return a.watchKeys(ctx) })
 	g.Go(func() error { return a.watchRemoval(ctx) })
 	g.Go(func() error { return a.forgetRemoved(ctx) })
 	if a.server != nil {
 		g.Go(func() error { return a.server.Run(ctx) })
-		g.Go(func() error { return alerts.Run(ctx, a.alerts()) })
-		g.Go(func() error { return a.answerChallenges(ctx) })
+		g.Go(func() error { return alerts.Run(ctx, a.alertsConfig()) })
+		g.Go(func() error { return a.serveChallenges(ctx) })
 	}
 	if a.client != nil {
 		g.Go(func() error { return a.client.Run(ctx) })
@@ -335,7 +335,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	return err
 }
 
-// Close releases everything. Tasks run on; servers hand over leadership.
+// Close releases all resources. Tasks keep running, and a leader transfers its leadership.
 func (a *Agent) Close() error {
 	var errs []error
 	for i := len(a.closers) - 1; i >= 0; i-- {
@@ -345,16 +345,15 @@ func (a *Agent) Close() error {
 	return errors.Join(errs...)
 }
 
-// NodeID is this agent's ID.
+// NodeID returns this agent's node ID.
 func (a *Agent) NodeID() string { return a.self.id.NodeID }
 
-// Addrs are the addresses that users, peers and gossip reach this agent at.
+// Addrs returns the advertised API, peer and gossip addresses.
 func (a *Agent) Addrs() (http, peer, gossip string) {
 	return a.addrs.http, a.addrs.peer, a.addrs.gossip
 }
 
-// LocalAddr is where programs on this machine reach the API. What others are told may be a name or an address that
-// leads nowhere from here.
+// LocalAddr returns the API address for programs on this host. The advertised address may not be reachable locally.
 func (a *Agent) LocalAddr() string {
 	addr := withPort(a.cfg.BindAddrs().HTTP, a.http.Addr())
 	host, port, err := net.SplitHostPort(addr)
@@ -370,7 +369,7 @@ func (a *Agent) LocalAddr() string {
 	return net.JoinHostPort("::1", port)
 }
 
-// NomadAddr is where this agent answers Nomad's clients; "" for nowhere.
+// NomadAddr returns the address of the Nomad-compatible API, or "" if it is disabled.
 func (a *Agent) NomadAddr() string {
 	if a.nomad == nil {
 		return ""
@@ -378,8 +377,7 @@ func (a *Agent) NomadAddr() string {
 	return a.nomad.Addr().String()
 }
 
-// serverAddrs are the peer addresses of the servers, the best to ask first: this agent's own, the leader's, the
-// others'.
+// serverAddrs returns the servers' peer addresses in order of preference: this agent, the leader, then the others.
 func (a *Agent) serverAddrs() []string {
 	var out []string
 	seen := map[string]bool{"": true}
@@ -400,16 +398,16 @@ func (a *Agent) serverAddrs() []string {
 		add(m.Tags.PeerAddr)
 	}
 	for _, addr := range a.cfg.Client.Servers {
-		if whole, err := config.JoinAddr(addr, a.cfg.Ports.RPC); err == nil { // Validate has checked it
-			add(whole)
+		if full, err := config.JoinAddr(addr, a.cfg.Ports.RPC); err == nil { // checked by Validate
+			add(full)
 		}
 	}
-	if m := a.guard.keys(); m != nil {
+	if m := a.peerTLS.keys(); m != nil {
 		for _, addr := range m.Peers {
 			add(addr)
 		}
 	}
-	// Last those that gossip has given up: it may be gossip alone that is cut.
+	// Servers that gossip considers dead come last, because only gossip may be blocked.
 	for _, m := range a.members.all() {
 		if m.Tags.Server {
 			add(m.Tags.PeerAddr)

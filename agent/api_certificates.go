@@ -25,7 +25,7 @@ import (
 const (
 	// challengePort is where a certificate authority sends HTTP-01 challenges.
 	challengePort = "80"
-	// challengeRetry is how often a server tries that port again while another process has it.
+	// challengeRetry is how often a server retries that port while another process holds it.
 	challengeRetry          = time.Second
 	challengeTimeout        = 5 * time.Second
 	challengeConnsPerClient = 16
@@ -38,8 +38,8 @@ type apiCertificates struct {
 }
 
 type decryptedCertificate struct {
-	from *state.IssuedCertificate
-	pair *tls.Certificate
+	issued *state.IssuedCertificate
+	pair   *tls.Certificate
 }
 
 // get returns the certificate for a server name, or nil if the API has none for it.
@@ -50,8 +50,8 @@ func (c *apiCertificates) get(snap *state.Snapshot, serverName string) (*tls.Cer
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if known := c.byHost[row.Host]; known.from == row.Issued {
-		return known.pair, nil
+	if cached := c.byHost[row.Host]; cached.issued == row.Issued {
+		return cached.pair, nil
 	}
 	key, err := trust.Open(snap.DataKey(row.Issued.Key.DataKey).Key, row.Host, row.Issued.Key.Sealed)
 	if err != nil {
@@ -82,9 +82,9 @@ func pendingChallenges(snap *state.Snapshot) *proxy.Ordered {
 	return &proxy.Ordered{Thumbprints: hosts}
 }
 
-// answerChallenges listens on port 80 of a server while a certificate of the API is being ordered, until ctx ends. If
-// the ingress proxy has that port, it answers the challenges instead.
-func (a *Agent) answerChallenges(ctx context.Context) error {
+// serveChallenges listens on port 80 while an API certificate is being ordered, until ctx is canceled. If the ingress
+// proxy holds that port, the proxy serves the challenges instead.
+func (a *Agent) serveChallenges(ctx context.Context) error {
 	var pending atomic.Pointer[proxy.Ordered]
 	var stop func() // nil while the port is closed
 	defer func() {
@@ -95,9 +95,9 @@ func (a *Agent) answerChallenges(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := a.server.Store().Watch(state.KeyKeyring())
 		var retry <-chan time.Time
-		switch now := pendingChallenges(a.server.Store().Snapshot()); {
-		case now != nil:
-			pending.Store(now)
+		switch current := pendingChallenges(a.server.Store().Snapshot()); {
+		case current != nil:
+			pending.Store(current)
 			if stop == nil {
 				stop = a.listenForChallenges(ctx, &pending)
 			}
@@ -116,13 +116,14 @@ func (a *Agent) answerChallenges(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// listenForChallenges returns nil if the port cannot be opened.
+// listenForChallenges starts the challenge server and returns a function that stops it, or nil if the port cannot be
+// opened.
 func (a *Agent) listenForChallenges(ctx context.Context, pending *atomic.Pointer[proxy.Ordered]) (stop func()) {
-	host, _, _ := net.SplitHostPort(a.cfg.BindAddrs().HTTP) // the agent listens there, so it is valid
+	host, _, _ := net.SplitHostPort(a.cfg.BindAddrs().HTTP) // valid, because the agent listens on it
 	l, err := a.network.Listen(ctx, net.JoinHostPort(host, challengePort))
 	if err != nil {
 		if !errors.Is(err, syscall.EADDRINUSE) {
-			a.log.Warn("cannot answer ACME challenges for the API's certificate", "error", err)
+			a.log.Warn("cannot serve ACME challenges for the API certificate", "error", err)
 		}
 		return nil
 	}
@@ -141,9 +142,9 @@ func (a *Agent) listenForChallenges(ctx context.Context, pending *atomic.Pointer
 			return limit.Client(c.RemoteAddr().String()), challengeConnsPerClient
 		}}
 	var wg sync.WaitGroup
-	wg.Go(func() { _ = s.Serve(limited) }) // if it fails, so does the order, which reports why
+	wg.Go(func() { _ = s.Serve(limited) }) // a failure also fails the order, which reports it
 	return func() {
-		_ = s.Close() // nothing is lost
+		_ = s.Close() // there is nothing to flush
 		wg.Wait()
 	}
 }

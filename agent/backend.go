@@ -25,13 +25,13 @@ var (
 	_ apiserver.Tools   = (*Agent)(nil)
 )
 
-// backend is what the API needs of this agent. Parts that its roles do not have stay nil.
+// backend returns the API server's dependencies. Those of roles that this agent does not have are nil.
 func (a *Agent) backend() apiserver.Backend {
 	b := apiserver.Backend{
 		Cluster: a, Jobs: apiserver.JobsFunc(parseJob), ParseFile: parseFile,
 		Ping: a.ping, Dial: a.dialPeer, Now: a.clusterNow,
 		Metrics: a.metrics.Registry, Tools: a, Logger: a.log.Named("http"), Limits: a.apiLimits(),
-		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.ui(), UILabel: a.uiLabel,
+		NoPrometheus: !a.cfg.Telemetry.PrometheusMetrics, UI: a.uiHandler(), UILabel: a.uiLabel,
 		Secure: a.Secured, DialServer: a.dialServer, CheckTransfer: a.checkTransfer,
 		Panics: a.panics, Rejected: a.rejections.add, Doctor: doctor{a}, OwnRemoval: a.removal.read,
 		CustomCertificate: func() bool { return a.Config().TLS.CertFile != "" },
@@ -52,7 +52,7 @@ func (a *Agent) backend() apiserver.Backend {
 		b.Seal, b.Unseal = trust.Seal, trust.Open
 		b.Decider = s.Decider()
 		b.ExplainName = explainName
-		b.Meets = meets
+		b.Meets = stickyBackend
 	}
 	if a.client != nil {
 		b.Owner, b.Inside, b.Images = a.client, a.client, a.client.Images()
@@ -63,17 +63,17 @@ func (a *Agent) backend() apiserver.Backend {
 	return b
 }
 
-// ui serves the web UI.
-func (a *Agent) ui() http.Handler {
+// uiHandler returns the handler that serves the web UI.
+func (a *Agent) uiHandler() http.Handler {
 	files := a.opts.UI
 	if files == nil {
 		files = ui.Bundle()
 	}
-	return ui.Handler(files, a.inASentence)
+	return ui.Handler(files, a.statusSummary)
 }
 
-// alerts is what tells the webhook of problems.
-func (a *Agent) alerts() alerts.Config {
+// alertsConfig returns the configuration of the webhook notifier.
+func (a *Agent) alertsConfig() alerts.Config {
 	return alerts.Config{
 		URL: func() string { return a.Config().Server.Webhook }, Leads: a.IsLeader, Overview: a.api.Overview,
 		Label: func() string { return a.Config().UI.Label }, Home: a.URL() + "/ui/",
@@ -86,12 +86,12 @@ func (a *Agent) uiLabel() (label, color string) {
 	return c.Label, c.Color
 }
 
-// inASentence says how this agent sees its cluster.
-func (a *Agent) inASentence() string {
+// statusSummary describes the state of this agent and its cluster in one line.
+func (a *Agent) statusSummary() string {
 	h := a.Health()
 	for _, role := range []*api.RoleHealth{h.Server, h.Client} {
 		if role != nil && !role.OK {
-			return fmt.Sprintf("Node %s is not well: %s.", a.cfg.Name, role.Message)
+			return fmt.Sprintf("Node %s is unhealthy: %s.", a.cfg.Name, role.Message)
 		}
 	}
 	leader := "unknown"
@@ -105,11 +105,12 @@ func (a *Agent) inASentence() string {
 			alive++
 		}
 	}
-	return fmt.Sprintf("Node %s is well. %d of %d agents are alive; the leader is %s.", a.cfg.Name, alive, len(members),
+	return fmt.Sprintf("Node %s is healthy. %d of %d agents are alive; the leader is %s.", a.cfg.Name, alive,
+		len(members),
 		leader)
 }
 
-// parseJob is the door by which a job enters.
+// parseJob decodes and validates a job submitted as JSON, and returns it with any warnings.
 func parseJob(data []byte) (*state.Job, []string, error) {
 	job, diags := jobspecs.ParseJSON(data)
 	if diags.HasErrors() {
@@ -119,11 +120,11 @@ func parseJob(data []byte) (*state.Job, []string, error) {
 	for _, d := range diags {
 		warnings = append(warnings, d.String())
 	}
-	more, err := jobcheck.CheckResolved(job.WithPrivateNetworks())
+	checkWarnings, err := jobcheck.CheckResolved(job.WithPrivateNetworks())
 	if err != nil {
 		return nil, nil, err
 	}
-	return job, append(warnings, more...), nil
+	return job, append(warnings, checkWarnings...), nil
 }
 
 func (a *Agent) ping() api.PingResponse {
@@ -131,7 +132,7 @@ func (a *Agent) ping() api.PingResponse {
 		Server: a.server != nil, Date: a.opts.Clock().UnixNano()}
 }
 
-// clusterNow is cluster time; off the leader it stands still at the newest stamp.
+// clusterNow returns the cluster time. On a follower this is the newest timestamp in the state.
 func (a *Agent) clusterNow() int64 {
 	if a.server == nil {
 		return 0
@@ -156,7 +157,7 @@ func (a *Agent) Self() api.AgentSelf {
 	return self
 }
 
-// Health is this agent's judgement of its roles.
+// Health returns the health of each of this agent's roles.
 func (a *Agent) Health() api.AgentHealth {
 	var h api.AgentHealth
 	if a.server != nil {
@@ -170,12 +171,12 @@ func (a *Agent) Health() api.AgentHealth {
 		if err := a.client.Health(); err != nil {
 			h.Client = &api.RoleHealth{Message: err.Error()}
 		} else if problem := a.client.NamesProblem(); problem != "" {
-			h.Client.Message = "ok, but not all names resolve for containers here: " + problem
+			h.Client.Message = "ok, but DNS for containers is degraded on this node: " + problem
 		} else if problem := a.client.IngressProblem(); problem != "" {
-			h.Client.Message = "ok, but not all requests from outside are answered here: " + problem
+			h.Client.Message = "ok, but ingress is degraded on this node: " + problem
 		}
 	}
-	if role, problem := cmp.Or(h.Client, h.Server), a.keysProblem(); problem != "" && role.Message == "ok" {
+	if role, problem := cmp.Or(h.Client, h.Server), a.certificateProblem(); problem != "" && role.Message == "ok" {
 		role.Message = "ok, but " + problem
 	}
 	if a.Removed() {
@@ -184,7 +185,7 @@ func (a *Agent) Health() api.AgentHealth {
 	return h
 }
 
-// NetTable is what this agent's node knows of services and other nodes; nil while that is nothing.
+// NetTable returns this node's table of services and nodes, or nil if it has none.
 func (a *Agent) NetTable() *state.NetTable {
 	if a.client == nil {
 		return nil
@@ -192,7 +193,7 @@ func (a *Agent) NetTable() *state.NetTable {
 	return a.client.NetTable()
 }
 
-// Members are the agents that gossip knows, in the order of their names.
+// Members returns the gossip members, sorted by name.
 func (a *Agent) Members() []api.Member {
 	leader, _, _ := a.Leader()
 	var out []api.Member
@@ -219,7 +220,7 @@ func memberView(m gossip.Member, leader string) api.Member {
 	}
 }
 
-// Leader is the leader's node ID and peer address, as far as this agent knows.
+// Leader returns the leader's node ID and peer address, if this agent knows them.
 func (a *Agent) Leader() (id, peerAddr string, known bool) {
 	if a.server != nil {
 		id, peerAddr = a.server.Leader()
@@ -229,10 +230,10 @@ func (a *Agent) Leader() (id, peerAddr string, known bool) {
 	return id, peerAddr, id != ""
 }
 
-// IsLeader is true once this server leads and its term's Lead entry is applied.
+// IsLeader reports whether this server is the leader and has applied its term's Lead entry.
 func (a *Agent) IsLeader() bool { return a.server != nil && a.server.Leads() }
 
-// LastContact is how long ago this server heard of the leader.
+// LastContact returns the time since this server last heard from the leader.
 func (a *Agent) LastContact() time.Duration {
 	if a.server == nil {
 		return 0
@@ -240,8 +241,7 @@ func (a *Agent) LastContact() time.Duration {
 	return a.server.LastContact()
 }
 
-// VerifyLeader confirms with a majority that this server still leads, and that its state holds everything committed
-// before.
+// VerifyLeader confirms with a quorum that this server is still the leader and has applied all committed entries.
 func (a *Agent) VerifyLeader(ctx context.Context) error {
 	if !a.IsLeader() {
 		return api.ErrNotLeader
@@ -249,7 +249,7 @@ func (a *Agent) VerifyLeader(ctx context.Context) error {
 	return a.server.VerifyLeader(ctx)
 }
 
-// RaftPeers is the Raft configuration as this server knows it.
+// RaftPeers returns this server's view of the Raft configuration.
 func (a *Agent) RaftPeers() []api.RaftPeer {
 	if a.server == nil {
 		return nil
@@ -257,18 +257,18 @@ func (a *Agent) RaftPeers() []api.RaftPeer {
 	return a.server.RaftPeers()
 }
 
-// Snapshots lists the scheduled snapshots that this server has.
+// Snapshots lists this server's scheduled snapshots.
 func (a *Agent) Snapshots(context.Context) (*api.SnapshotFiles, error) {
 	if a.server == nil {
-		return nil, api.NewError(api.CodeInvalid, "name a server; `drover server members` lists them",
-			"agent %s is no server: it takes no snapshots", a.cfg.Name)
+		return nil, api.NewError(api.CodeInvalid, "specify a server; `drover server members` lists them",
+			"agent %s is not a server and does not take snapshots", a.cfg.Name)
 	}
 	return a.server.Snapshots()
 }
 
-// CheckJob asks the drivers what they have to say about the config blocks of a job's tasks, before a node has to. It
-// knows nothing of any node: what a node allows shows when a task starts there. Drivers that this binary does not have
-// are left alone. Containers that name no network mode are checked as having their own network.
+// CheckJob validates the config blocks of a job's tasks against their drivers. It does not consider any node, so a
+// node's restrictions only show when a task starts on it. Drivers that are not built in are skipped. Containers without
+// a network mode are checked as if they had a private network.
 func CheckJob(job *state.Job) (problems, warnings []*state.FieldError) {
 	return jobcheck.Check(job)
 }

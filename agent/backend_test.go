@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestJobFilesAreChecked: what the drivers say is found at its place in the file.
+// TestJobFilesAreChecked checks that driver errors and warnings point to the right position in the file.
 func TestJobFilesAreChecked(t *testing.T) {
 	text := `job "web" {
   group "g" {
@@ -46,26 +46,26 @@ func TestJobFilesAreChecked(t *testing.T) {
 }
 `
 	job, diags := jobspecs.Parse(jobspecs.Source{Name: "web.hcl", Data: []byte(text)}, jobspecs.Inputs{Check: CheckJob})
-	var said strings.Builder
+	var output strings.Builder
 	for _, d := range diags {
-		said.WriteString(d.String() + "\n")
+		output.WriteString(d.String() + "\n")
 	}
 	for _, want := range []string{
 		`web.hcl:10:22: config.privilegd: unknown key; did you mean "privileged"?`,
 		`web.hcl:11:22: config.ports: the group's network has no port "htp"; did you mean "http"?`,
 		`config.ulimit: unknown limit "files"`,
-		`web.hcl:17:16: env.HOST: ${HOST} is left as it is; for a variable of your own shell write env("HOST")`,
-		`web.hcl:25:23: template[1].destination: the container does not see etc/b; write local/etc/b`,
+		`web.hcl:17:16: env.HOST: ${HOST} is not expanded; to use a variable from your shell, write env("HOST")`,
+		`web.hcl:25:23: template[1].destination: etc/b is not visible in the container; use local/etc/b`,
 		`web.hcl:31:25: config.comand: unknown key; did you mean "command"?`,
 	} {
-		if job != nil || !strings.Contains(said.String(), want) {
-			t.Errorf("lacks %q:\n%s", want, said.String())
+		if job != nil || !strings.Contains(output.String(), want) {
+			t.Errorf("missing %q in:\n%s", want, output.String())
 		}
 	}
 	_, warnings, err := parseJob([]byte(`{"ID": "web", "TaskGroups": [{"Name": "g", "Networks": [{"Mode": "host", "DynamicPorts": [{"Label": "http", "To": 80}]}],
 		"Tasks": [{"Name": "t", "Driver": "docker", "Config": {"image": "nginx", "healthchecks": [{"disable": true}]}}]}]}`))
 	if err != nil || len(warnings) != 2 || !strings.Contains(warnings[0], "config.healthchecks: ignored") ||
-		!strings.Contains(warnings[1], `nothing leads from port "http" to 80`) {
+		!strings.Contains(warnings[1], `port "http" is not mapped to 80`) {
 		t.Errorf("%q, %v", warnings, err)
 	}
 	_, _,

@@ -20,18 +20,20 @@ import (
 )
 
 const (
-	// knockFor is how long an agent that was given a join_token looks for its cluster before it may found one, and
-	// knockEvery how often one looks that may not.
-	knockFor, knockEvery = 5 * time.Second, 3 * time.Second
-	maxToken             = 4096
+	// discoverTimeout is how long an agent with a join_token looks for an existing cluster before it may bootstrap one.
+	// discoverInterval is the retry interval of an agent that may not bootstrap.
+	discoverTimeout, discoverInterval = 5 * time.Second, 3 * time.Second
+	maxToken                          = 4096
 )
 
-// WillHaveKeys reports whether the agent of a configuration is a member of a secure cluster, or becomes one.
+// WillHaveKeys reports whether an agent with this configuration is, or will become, a member of a secure cluster.
 func WillHaveKeys(cfg config.Config) bool {
-	return trust.Has(cfg.DataDir) || cfg.JoinToken+cfg.JoinTokenFile != "" || cfg.FoundsSecurely()
+	return trust.Has(cfg.DataDir) || hasJoinToken(cfg) || cfg.FoundsSecurely()
 }
 
-// joinToken is the token in the configuration; "" for none.
+func hasJoinToken(cfg config.Config) bool { return cfg.JoinToken != "" || cfg.JoinTokenFile != "" }
+
+// joinToken returns the configured join token, or "" if there is none.
 func (a *Agent) joinToken() (string, error) {
 	path := a.cfg.JoinTokenFile
 	if path == "" {
@@ -49,14 +51,14 @@ func (a *Agent) joinToken() (string, error) {
 	return string(text), err
 }
 
-// configured makes a member by the configuration's join_token: of the cluster that there is, or with a token of servers
-// and bootstrap_expect one of those that found it.
-func (a *Agent) configured(ctx context.Context) (*trust.Member, error) {
+// joinWithToken joins an existing cluster with the configured join_token. If there is none, a server with a bootstrap
+// token and bootstrap_expect derives its keys from the token instead.
+func (a *Agent) joinWithToken(ctx context.Context) (*trust.Member, error) {
 	token, err := a.joinToken()
 	if err != nil {
 		return nil, err
 	}
-	how, founding, err := a.byToken(token)
+	membership, founding, err := a.membershipFromToken(token)
 	if err != nil {
 		return nil, fmt.Errorf("join_token: %w", err)
 	}
@@ -64,52 +66,53 @@ func (a *Agent) configured(ctx context.Context) (*trust.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	mayFound := trust.IsFounding(token) && a.cfg.Server.BootstrapExpect > 0
+	mayBootstrap := trust.IsFounding(token) && a.cfg.Server.BootstrapExpect > 0
 	limit := joinTimeout
-	if mayFound {
-		limit = knockFor
+	if mayBootstrap {
+		limit = discoverTimeout
 	}
 	for {
-		try, cancel := context.WithTimeout(ctx, limit)
-		err := a.join(try, m, how)
+		attemptCtx, cancel := context.WithTimeout(ctx, limit)
+		err := a.join(attemptCtx, m, membership)
 		cancel()
 		switch {
 		case err == nil && len(m.Certificate) > 0:
 			return m, a.writeKeys(m)
 		case errors.Is(err, api.ErrForbidden):
 			return nil, fmt.Errorf("join_token: %w", err)
-		case mayFound:
-			a.log.Info("no cluster lets this server in: it founds one with the others of its join_token", "reason", err)
+		case mayBootstrap:
+			a.log.Info("no existing cluster accepted this server; bootstrapping one with the servers that share its "+
+				"join_token", "reason", err)
 			if err := founding.Found(m); err != nil {
 				return nil, err
 			}
 			return m, a.writeKeys(m)
 		}
-		a.log.Warn("not let in yet", "error", err)
-		if err := pause.For(ctx, knockEvery); err != nil {
+		a.log.Warn("not joined yet; retrying", "error", err)
+		if err := pause.For(ctx, discoverInterval); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// byToken is how the agent joins its cluster by a token, and the secret in one of servers.
-func (a *Agent) byToken(token string) (how *Membership, founding trust.Founding, err error) {
-	how = &Membership{Token: token, Role: state.RoleWorker, Servers: a.peerAddrs()}
+// membershipFromToken returns the join parameters for a token and, for a bootstrap token, the secret it contains.
+func (a *Agent) membershipFromToken(token string) (membership *Membership, founding trust.Founding, err error) {
+	membership = &Membership{Token: token, Role: state.RoleWorker, Servers: a.peerAddrs()}
 	if a.cfg.Server.Enabled {
-		how.Role = state.RoleServer
+		membership.Role = state.RoleServer
 	}
 	if !trust.IsFounding(token) {
-		return how, founding, nil
+		return membership, founding, nil
 	}
 	if founding, err = trust.ParseFounding(token); err != nil {
 		return nil, founding, err
 	}
 	invitation, err := founding.Invitation(state.RoleServer)
-	how.Token = invitation.Token()
-	return how, founding, err
+	membership.Token = invitation.Token()
+	return membership, founding, err
 }
 
-// peerAddrs are where servers may be, by the configuration: retry_join names their gossip.
+// peerAddrs returns the configured server addresses. retry_join holds gossip addresses, so their port is dropped.
 func (a *Agent) peerAddrs() []string {
 	out := slices.Clone(a.cfg.Client.Servers)
 	for _, addr := range a.cfg.Server.RetryJoin {

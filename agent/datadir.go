@@ -11,7 +11,7 @@ import (
 	"github.com/drover-io/drover/agent/internal/datadir"
 )
 
-// DataDir is an agent's data directory, locked against a second agent. Its methods may be called from any goroutine.
+// DataDir is an agent's data directory, locked against use by a second agent. It is safe for concurrent use.
 type DataDir struct {
 	path string
 	lock *os.File
@@ -19,19 +19,20 @@ type DataDir struct {
 	mu sync.Mutex
 	id Identity
 
-	space   sync.Mutex
-	askedAt time.Time // for the free space; the zero value for never
-	full    error     // what came of it
+	spaceMu        sync.Mutex
+	spaceCheckedAt time.Time // time of the last free space check; zero if none
+	spaceErr       error     // result of that check
 }
 
-// OpenDataDir makes the directory if need be, sets its mode to 0700, locks it, and reads who this agent is.
-// The boot counter is raised, on disk too, before it returns.
+// OpenDataDir creates the directory if necessary, sets its mode to 0700, locks it, and reads the node's identity. It
+// durably increments the boot counter before it returns.
 func OpenDataDir(path string) (*DataDir, error) {
 	d, err := openDataDir(path)
 	switch {
 	case errors.Is(err, os.ErrPermission) && os.Geteuid() != 0:
-		return nil, fmt.Errorf("open data directory %s: %w; start the agent as root, or give it another directory "+
-			"(--data-dir)", path, err)
+		return nil,
+			fmt.Errorf("open data directory %s: %w; run the agent as root, or choose another directory (--data-dir)",
+				path, err)
 	case err != nil:
 		return nil, fmt.Errorf("open data directory %s: %w", path, err)
 	}
@@ -50,17 +51,17 @@ func openDataDir(path string) (*DataDir, error) {
 	}
 	d := &DataDir{path: path}
 	var err error
-	if d.lock, err = datadir.LockDir(d.Path(datadir.LockFile)); err != nil {
+	if d.lock, err = datadir.Lock(d.Path(datadir.LockFile)); err != nil {
 		return nil, err
 	}
-	if err := d.begin(); err != nil {
+	if err := d.load(); err != nil {
 		return nil, errors.Join(err, d.lock.Close())
 	}
 	return d, nil
 }
 
-// begin reads, and raises the boot counter.
-func (d *DataDir) begin() error {
+// load checks the format version, reads the identity and increments the boot counter.
+func (d *DataDir) load() error {
 	if err := datadir.CheckVersion(d.path); err != nil {
 		return err
 	}
@@ -78,20 +79,20 @@ func (d *DataDir) begin() error {
 	return nil
 }
 
-// Path is a file or directory in the data directory. It is not made.
+// Path returns the path of a file or directory in the data directory. It does not create it.
 func (d *DataDir) Path(elem ...string) string {
 	return filepath.Join(append([]string{d.path}, elem...)...)
 }
 
-// Identity is who this agent is, as last remembered.
+// Identity returns the stored identity.
 func (d *DataDir) Identity() Identity {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.id
 }
 
-// Remember changes the identity, durably before it returns. On an error nothing is changed in memory; on disk the old
-// or the new one stands, never a part.
+// Remember updates the identity and syncs it to disk. On error the identity in memory is unchanged, and the disk holds
+// either the old or the new identity.
 func (d *DataDir) Remember(change func(id *Identity)) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -107,7 +108,7 @@ func (d *DataDir) Remember(change func(id *Identity)) error {
 	return nil
 }
 
-// Forget removes the identity, so that the next start makes it anew. The agent must not go on.
+// Forget deletes the identity so that the next start creates a new one. The agent must stop afterwards.
 func (d *DataDir) Forget() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -129,17 +130,17 @@ func (d *DataDir) Close() error {
 	return err
 }
 
-// spaceEvery is how often the file system is asked for its free space at most. In that time the fastest disks fill a
-// part of maxFloor; asking for each write would be a fortieth of what a leader has to do for it.
-const spaceEvery = 100 * time.Millisecond
+// spaceCheckInterval is how long the result of a free space check is cached. In that time even the fastest disk fills
+// only part of the reserve, while checking on every write would add about 2.5% to the leader's cost per write.
+const spaceCheckInterval = 100 * time.Millisecond
 
-// Writable says why nothing more should be written here; nil when there is room. What is kept free is for what must be
-// written all the same: an error from the disk in the middle of raft's log is worse than a refused job.
+// Writable returns an error if the disk is nearly full. The remaining space is reserved for essential writes, because a
+// disk error in the middle of the Raft log is worse than a rejected job.
 func (d *DataDir) Writable() error {
-	d.space.Lock()
-	defer d.space.Unlock()
-	if d.askedAt.IsZero() || time.Since(d.askedAt) >= spaceEvery {
-		d.askedAt, d.full = time.Now(), datadir.CheckFreeSpace(d.path)
+	d.spaceMu.Lock()
+	defer d.spaceMu.Unlock()
+	if d.spaceCheckedAt.IsZero() || time.Since(d.spaceCheckedAt) >= spaceCheckInterval {
+		d.spaceCheckedAt, d.spaceErr = time.Now(), datadir.CheckFreeSpace(d.path)
 	}
-	return d.full
+	return d.spaceErr
 }

@@ -16,38 +16,38 @@ import (
 	"github.com/drover-io/drover/internal/atomicfile"
 )
 
-// Identity is who an agent is, and what it must not forget when it is started again.
+// Identity holds a node's ID and the state that must survive a restart of the agent.
 type Identity struct {
 	NodeID    string // UUID
-	ClusterID string // "" until it has joined one
-	// Generation and Index are the restore generation and the index of the newest state that this node obeyed. It obeys
-	// no older.
+	ClusterID string // "" until the node has joined a cluster
+	// Generation and Index are the restore generation and the index of the newest state that this node has applied. The
+	// node ignores older state.
 	Generation uint64
 	Index      uint64
-	// Epoch names the beginning of the cluster that they are counted from.
+	// Epoch identifies the cluster history to which Generation and Index belong.
 	Epoch string `json:",omitempty"`
-	// Boot is raised at each start of the agent. It begins with the time at which the node file was made, in
-	// milliseconds since the Unix epoch: a node that has lost its file, and returns under its old ID, must not count
-	// from below its old reports.
+	// Boot is incremented at each start of the agent. It starts at the node file's creation time in Unix milliseconds,
+	// so that a node that lost the file but kept its ID does not count from below its old reports.
 	Boot   uint64
-	BootID string // of the kernel, when the agent was started last
+	BootID string // kernel boot ID at the agent's last start
 
-	// Rebooted: the machine was started again since the agent ran last; nothing runs any more.
+	// Rebooted is set if the host has rebooted since the agent last ran, so no tasks are running.
 	Rebooted bool `json:"-"`
-	// IDUnknown: the ID was made just now. What runs on the machine may carry the one it had before, in its labels.
+	// IDUnknown is set if the ID was just generated. Running tasks may still carry the former ID in their labels.
 	IDUnknown bool `json:"-"`
-	// Recovered: node.json was damaged or lost; all but the ID is new. Where the damaged file went is in RecoveredFrom.
+	// Recovered is set if node.json was corrupt or missing, so everything but the ID is new. RecoveredFrom is the path
+	// to which a corrupt file was moved.
 	Recovered     bool   `json:"-"`
 	RecoveredFrom string `json:"-"`
 }
 
-// errDamaged says that a node file is not what an agent wrote.
-var errDamaged = errors.New("damaged")
+// errCorrupt indicates that an identity file has invalid content.
+var errCorrupt = errors.New("damaged")
 
-// readIdentity reads the two files. What is missing or damaged is made anew where that is safe.
+// readIdentity reads the ID file and the node file. It regenerates missing or corrupt data where that is safe.
 func (d *DataDir) readIdentity() (Identity, error) {
 	nodeID, err := d.readNodeID()
-	if err != nil && !errors.Is(err, errDamaged) && !errors.Is(err, os.ErrNotExist) {
+	if err != nil && !errors.Is(err, errCorrupt) && !errors.Is(err, os.ErrNotExist) {
 		return Identity{}, err
 	}
 	id, fileErr := readNodeFile(d.Path(datadir.NodeFile))
@@ -55,26 +55,26 @@ func (d *DataDir) readIdentity() (Identity, error) {
 	case fileErr == nil && (nodeID == "" || nodeID == id.NodeID):
 		return id, nil
 	case fileErr == nil:
-		return Identity{}, fmt.Errorf("%s says that this node is %s, and %s says %s: correct the one that is wrong",
+		return Identity{}, fmt.Errorf("%s contains node ID %s, but %s contains %s; correct the file that is wrong",
 			d.Path(datadir.NodeIDFile), nodeID, d.Path(datadir.NodeFile), id.NodeID)
-	case !errors.Is(fileErr, errDamaged) && !errors.Is(fileErr, os.ErrNotExist):
+	case !errors.Is(fileErr, errCorrupt) && !errors.Is(fileErr, os.ErrNotExist):
 		return Identity{}, fileErr
 	}
 	fresh := Identity{NodeID: nodeID, Boot: uint64(max(time.Now().UnixMilli(), 0))}
-	fresh.Recovered = nodeID != "" || errors.Is(fileErr, errDamaged)
+	fresh.Recovered = nodeID != "" || errors.Is(fileErr, errCorrupt)
 	if nodeID == "" {
 		if d.hasLog() {
-			// The log belongs to a server of the old ID: under another one it would be a stranger to its own cluster.
+			// The Raft log belongs to the old ID. The cluster would not recognize this server under a new one.
 			return Identity{},
-				fmt.Errorf("%s is damaged or lost, and with it the ID that the log in %s belongs to: write the ID "+
-					"(`drover server members` on another server shows it) into %s, or move %s away to join as a "+
+				fmt.Errorf("%s is corrupt or missing, so the node ID that owns the Raft log in %s is unknown: write "+
+					"the ID (shown by `drover server members` on another server) to %s, or move %s away to join as a "+
 					"new server",
 					d.Path(datadir.NodeFile), d.Path(datadir.LogDir), d.Path(datadir.NodeIDFile),
 					d.Path(datadir.LogDir))
 		}
 		fresh.NodeID, fresh.IDUnknown = uuid.NewString(), true
 	}
-	if errors.Is(fileErr, errDamaged) {
+	if errors.Is(fileErr, errCorrupt) {
 		if fresh.RecoveredFrom, err = moveAside(d.Path(datadir.NodeFile)); err != nil {
 			return Identity{}, err
 		}
@@ -87,7 +87,7 @@ func (d *DataDir) hasLog() bool {
 	return err == nil && len(entries) > 0
 }
 
-// readNodeID reads the file that holds nothing but the ID.
+// readNodeID reads the ID file.
 func (d *DataDir) readNodeID() (string, error) {
 	text, err := os.ReadFile(d.Path(datadir.NodeIDFile))
 	if err != nil {
@@ -95,12 +95,12 @@ func (d *DataDir) readNodeID() (string, error) {
 	}
 	id, err := uuid.Parse(strings.TrimSpace(string(text)))
 	if err != nil {
-		return "", fmt.Errorf("%s: %w: %w", d.Path(datadir.NodeIDFile), err, errDamaged)
+		return "", fmt.Errorf("%s: %w: %w", d.Path(datadir.NodeIDFile), err, errCorrupt)
 	}
 	return id.String(), nil
 }
 
-// A node file is a line of JSON and a line with its checksum.
+// encodeNodeFile returns the content of the node file: a line of JSON followed by a line with its checksum.
 func encodeNodeFile(id Identity) ([]byte, error) {
 	data, err := json.Marshal(id)
 	if err != nil {
@@ -121,20 +121,20 @@ func readNodeFile(path string) (Identity, error) {
 	data, sum, _ := bytes.Cut(text, []byte("\n"))
 	var id Identity
 	if strings.TrimSpace(string(sum)) != checksum(data) {
-		return Identity{}, fmt.Errorf("%s: wrong checksum: %w", path, errDamaged)
+		return Identity{}, fmt.Errorf("%s: checksum mismatch: %w", path, errCorrupt)
 	}
 	if err := json.Unmarshal(data, &id); err != nil {
-		return Identity{}, fmt.Errorf("%s: %w: %w", path, err, errDamaged)
+		return Identity{}, fmt.Errorf("%s: %w: %w", path, err, errCorrupt)
 	}
 	if _, err := uuid.Parse(id.NodeID); err != nil {
-		return Identity{}, fmt.Errorf("%s: %w: %w", path, err, errDamaged)
+		return Identity{}, fmt.Errorf("%s: %w: %w", path, err, errCorrupt)
 	}
 	return id, nil
 }
 
-// writeIdentity writes both files; the ID's own only when it is not what it was. A crash in between leaves the ID
-// written and the node file missing or old: missing is recovered from, and an ID is only changed by hand or before
-// anything depends on it.
+// writeIdentity writes the node file and, if the ID changed, the ID file. A crash between the two writes leaves the
+// node file missing or outdated. A missing file is recovered, and an ID only changes by hand or before anything depends
+// on it.
 func (d *DataDir) writeIdentity(id Identity) error {
 	if _, err := uuid.Parse(id.NodeID); err != nil {
 		return fmt.Errorf("node ID %q: %w", id.NodeID, err)
@@ -145,7 +145,8 @@ func (d *DataDir) writeIdentity(id Identity) error {
 	}
 	old, err := d.readNodeID()
 	if err == nil && old != id.NodeID {
-		// A change: without the old node file a crash here means "recovered", with it "two IDs", which needs a human.
+		// The ID is changing. Remove the old node file first, so that a crash leaves a recoverable directory instead of
+		// two conflicting IDs that an operator must resolve.
 		if err := os.Remove(d.Path(datadir.NodeFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
@@ -159,7 +160,7 @@ func (d *DataDir) writeIdentity(id Identity) error {
 	return atomicfile.Write(d.Path(datadir.NodeFile), data, atomicfile.Options{Sync: true})
 }
 
-// moveAside keeps a damaged file under a name that is free.
+// moveAside renames a corrupt file to an unused name and returns that name.
 func moveAside(path string) (string, error) {
 	for n := 1; ; n++ {
 		aside := fmt.Sprintf("%s.corrupt-%d", path, n)

@@ -29,7 +29,7 @@ func openDir(t *testing.T, path string) *DataDir {
 	return d
 }
 
-// reopen closes a directory and opens it again, as an agent that is started again does.
+// reopen closes a directory and opens it again, like a restarted agent.
 func reopen(t *testing.T, d *DataDir) *DataDir {
 	t.Helper()
 	if err := d.Close(); err != nil {
@@ -38,7 +38,7 @@ func reopen(t *testing.T, d *DataDir) *DataDir {
 	return openDir(t, d.path)
 }
 
-func put(t *testing.T, path, text string) {
+func writeTestFile(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func put(t *testing.T, path, text string) {
 	}
 }
 
-func TestDataDirRemembers(t *testing.T) {
+func TestDataDirPersistsIdentity(t *testing.T) {
 	d := openDir(t, filepath.Join(t.TempDir(), "new", "data"))
 	first := d.Identity()
 	if _, err := uuid.Parse(first.NodeID); err != nil || !first.IDUnknown || first.Recovered || first.Rebooted ||
@@ -93,17 +93,17 @@ func TestDataDirChangesItsID(t *testing.T) {
 	}
 }
 
-func TestDataDirNoticesAReboot(t *testing.T) {
+func TestDataDirDetectsReboot(t *testing.T) {
 	d := openDir(t, t.TempDir())
 	if err := d.Remember(func(id *Identity) { id.BootID = "before" }); err != nil {
 		t.Fatal(err)
 	}
 	d = reopen(t, d)
 	if !d.Identity().Rebooted {
-		t.Error("not noticed")
+		t.Error("the reboot was not detected")
 	}
 	if reopen(t, d).Identity().Rebooted {
-		t.Error("noticed twice")
+		t.Error("the reboot was detected twice")
 	}
 }
 
@@ -115,11 +115,11 @@ func TestDataDirIsLocked(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if id := reopen(t, d).Identity(); id.Boot != d.Identity().Boot+1 {
-		t.Errorf("the refused agent has counted: %+v", id)
+		t.Errorf("the failed open changed the boot counter: %+v", id)
 	}
 }
 
-// A process that is killed gives the lock up, and its children do not keep it.
+// A killed process releases the lock, and its children do not inherit it.
 func TestDataDirLockEndsWithItsProcess(t *testing.T) {
 	dir := t.TempDir()
 	const holdEnv = "AGENT_TEST_HOLD"
@@ -135,7 +135,7 @@ func TestDataDirLockEndsWithItsProcess(t *testing.T) {
 		}
 		os.Stdout.WriteString("held by " + strconv.Itoa(child.Process.Pid) + "\n")
 		<-make(chan struct{})
-		runtime.KeepAlive(held) // otherwise the collector closes the locked file
+		runtime.KeepAlive(held) // otherwise the garbage collector closes the locked file
 	}
 	holder := exec.Command("/proc/self/exe", "-test.run", "^TestDataDirLockEndsWithItsProcess$")
 	holder.Env = append(os.Environ(), holdEnv+"="+dir)
@@ -165,27 +165,27 @@ func TestDataDirLockEndsWithItsProcess(t *testing.T) {
 }
 
 func TestDataDirVersions(t *testing.T) {
-	for text, want := range map[string]string{"2\n": "format 2 and this agent reads formats up to 1",
-		"junk": "does not hold a number", "": "does not hold a number"} {
+	for text, want := range map[string]string{"2\n": "format 2, but this agent supports formats up to 1",
+		"junk": "does not contain a version number", "": "does not contain a version number"} {
 		dir := t.TempDir()
-		put(t, filepath.Join(dir, datadir.VersionFile), text)
+		writeTestFile(t, filepath.Join(dir, datadir.VersionFile), text)
 		if _, err := OpenDataDir(dir); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
 		}
-		put(t, filepath.Join(dir, datadir.VersionFile), "1\n") // nothing was changed, nothing is locked
+		writeTestFile(t, filepath.Join(dir, datadir.VersionFile), "1\n") // the failed open left no changes and no lock
 		openDir(t, dir)
 	}
 	if _, err := OpenDataDir("relative"); err == nil {
 		t.Error("want an error for a relative path")
 	}
-	put(t, filepath.Join(t.TempDir(), "file"), "")
+	writeTestFile(t, filepath.Join(t.TempDir(), "file"), "")
 	if _, err := OpenDataDir("/proc/version/x"); err == nil {
 		t.Error("want an error for a path through a file")
 	}
 }
 
-// Whatever byte of the node file is hit, the agent is the same node afterwards, and the damaged file is kept.
-func TestDamagedNodeFile(t *testing.T) {
+// Whichever byte of the node file is corrupt, the node keeps its ID and the corrupt file is preserved.
+func TestCorruptNodeFile(t *testing.T) {
 	d := openDir(t, t.TempDir())
 	if err := d.Remember(func(id *Identity) { id.ClusterID = "c" }); err != nil {
 		t.Fatal(err)
@@ -201,15 +201,15 @@ func TestDamagedNodeFile(t *testing.T) {
 		if i%2 == 0 {
 			bad = bad[:i]
 		}
-		put(t, d.Path(datadir.NodeFile), string(bad))
+		writeTestFile(t, d.Path(datadir.NodeFile), string(bad))
 		d = reopen(t, d)
 		id := d.Identity()
 		if id.NodeID != last.NodeID || !id.Recovered || id.IDUnknown || id.ClusterID != "" || id.Boot <= last.Boot {
 			t.Fatalf("byte %d: got %+v, before %+v", i, id, last)
 		}
-		if kept, err := os.ReadFile(id.RecoveredFrom); err != nil || string(kept) != string(bad) ||
+		if saved, err := os.ReadFile(id.RecoveredFrom); err != nil || string(saved) != string(bad) ||
 			!strings.Contains(id.RecoveredFrom, ".corrupt-") {
-			t.Fatalf("byte %d: %s is not what was damaged: %v", i, id.RecoveredFrom, err)
+			t.Fatalf("byte %d: %s does not hold the corrupt content: %v", i, id.RecoveredFrom, err)
 		}
 		d = reopen(t, d)
 		if again := d.Identity(); again.Recovered || again.NodeID != id.NodeID || again.Boot != id.Boot+1 {
@@ -221,11 +221,11 @@ func TestDamagedNodeFile(t *testing.T) {
 
 func TestLostIDs(t *testing.T) {
 	for name, damage := range map[string]func(d *DataDir){
-		"both damaged": func(d *DataDir) {
-			put(t, d.Path(datadir.NodeFile), "junk")
-			put(t, d.Path(datadir.NodeIDFile), "junk")
+		"both corrupt": func(d *DataDir) {
+			writeTestFile(t, d.Path(datadir.NodeFile), "junk")
+			writeTestFile(t, d.Path(datadir.NodeIDFile), "junk")
 		},
-		"both gone": func(d *DataDir) { os.Remove(d.Path(datadir.NodeFile)); os.Remove(d.Path(datadir.NodeIDFile)) },
+		"both missing": func(d *DataDir) { os.Remove(d.Path(datadir.NodeFile)); os.Remove(d.Path(datadir.NodeIDFile)) },
 	} {
 		d := openDir(t, t.TempDir())
 		old := d.Identity().NodeID
@@ -234,43 +234,43 @@ func TestLostIDs(t *testing.T) {
 		if id := d.Identity(); id.NodeID == old || !id.IDUnknown {
 			t.Errorf("%s: got %+v", name, id)
 		}
-		// A server's log belongs to its ID: nothing is made up then, and the message says what to do.
+		// A Raft log belongs to its node ID, so no new ID is generated and the error explains the fix.
 		damage(d)
-		put(t, d.Path("raft", "raft.db"), "log")
+		writeTestFile(t, d.Path("raft", "raft.db"), "log")
 		d.Close()
 		if _, err := OpenDataDir(d.path); err == nil || !strings.Contains(err.Error(), "write the ID") {
 			t.Errorf("%s, with a log: got %v", name, err)
 		}
-		put(t, d.Path(datadir.NodeIDFile), old+"\n")
+		writeTestFile(t, d.Path(datadir.NodeIDFile), old+"\n")
 		if id := openDir(t, d.path).Identity(); id.NodeID != old || id.IDUnknown {
 			t.Errorf("%s, with the ID written by hand: got %+v", name, id)
 		}
 	}
 }
 
-func TestHalfLostIDs(t *testing.T) {
+func TestCorruptIDFile(t *testing.T) {
 	d := openDir(t, t.TempDir())
 	want := d.Identity().NodeID
 	for _, text := range []string{"junk", ""} {
-		put(t, d.Path(datadir.NodeIDFile), text)
+		writeTestFile(t, d.Path(datadir.NodeIDFile), text)
 		d = reopen(t, d)
 		if id := d.Identity(); id.NodeID != want || id.Recovered {
 			t.Errorf("got %+v, want the ID of node.json", id)
 		}
 	}
-	put(t, d.Path(datadir.NodeIDFile), uuid.NewString())
+	writeTestFile(t, d.Path(datadir.NodeIDFile), uuid.NewString())
 	d.Close()
-	if _, err := OpenDataDir(d.path); err == nil || !strings.Contains(err.Error(), "correct the one that is wrong") {
+	if _, err := OpenDataDir(d.path); err == nil || !strings.Contains(err.Error(), "correct the file that is wrong") {
 		t.Errorf("two IDs: got %v", err)
 	}
 }
 
-// The agent was killed while it wrote: what it left is no hindrance.
+// Temporary files left by a killed agent do not prevent a start.
 func TestKilledWhileWriting(t *testing.T) {
 	d := openDir(t, t.TempDir())
 	want := d.Identity().NodeID
 	for _, name := range []string{datadir.NodeFile, datadir.NodeIDFile, datadir.VersionFile} {
-		put(t, d.Path(name+".tmp"), `{"NodeID":"half`)
+		writeTestFile(t, d.Path(name+".tmp"), `{"NodeID":"half`)
 	}
 	d = reopen(t, d)
 	if err := d.Remember(func(id *Identity) { id.Index = 7 }); err != nil {
@@ -281,9 +281,9 @@ func TestKilledWhileWriting(t *testing.T) {
 	}
 }
 
-func TestRememberFailsWhole(t *testing.T) {
+func TestRememberIsAtomic(t *testing.T) {
 	d := openDir(t, t.TempDir())
-	if err := os.Mkdir(d.Path(datadir.NodeFile+".tmp"), 0o700); err != nil { // stands in the way of the write
+	if err := os.Mkdir(d.Path(datadir.NodeFile+".tmp"), 0o700); err != nil { // makes the write fail
 		t.Fatal(err)
 	}
 	before := d.Identity()
@@ -298,18 +298,18 @@ func TestRememberFailsWhole(t *testing.T) {
 	}
 }
 
-// What was found of the disk's space holds for a moment, and no longer.
-func TestWritableAsksNowAndThen(t *testing.T) {
+// The result of a free space check is cached for spaceCheckInterval and no longer.
+func TestWritableIsCached(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		full := errors.New("nearly full")
-		d := &DataDir{path: t.TempDir(), askedAt: time.Now(), full: full}
-		time.Sleep(spaceEvery - 1)
+		d := &DataDir{path: t.TempDir(), spaceCheckedAt: time.Now(), spaceErr: full}
+		time.Sleep(spaceCheckInterval - 1)
 		if err := d.Writable(); !errors.Is(err, full) {
-			t.Errorf("a moment later: %v", err)
+			t.Errorf("within the interval: %v", err)
 		}
 		time.Sleep(time.Nanosecond)
 		if err := d.Writable(); errors.Is(err, full) {
-			t.Error("it did not ask again")
+			t.Error("the free space was not checked again")
 		}
 	})
 }
@@ -335,7 +335,7 @@ func TestFullDisk(t *testing.T) {
 	for err == nil {
 		_, err = f.Write(make([]byte, 4096))
 	}
-	d.askedAt = time.Time{} // as if it had been a while ago
+	d.spaceCheckedAt = time.Time{} // expire the cached result
 	if err := d.Writable(); err == nil || !strings.Contains(err.Error(), "nearly full") {
 		t.Errorf("full: %v", err)
 	}

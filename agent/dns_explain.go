@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// explainName says what a name means to allocations of a namespace, as nodes with a pod network answer it.
+// explainName returns how nodes with a pod network resolve a DNS name for allocations in a namespace.
 func explainName(snap *state.Snapshot, namespace, name string) []state.NameMeaning {
 	t := &state.NetTable{Range: snap.PodRange()}
 	if !t.Range.IsValid() {
@@ -18,9 +18,9 @@ func explainName(snap *state.Snapshot, namespace, name string) []state.NameMeani
 	}
 	for row := range snap.ServiceNames("*", "") {
 		if !strings.Contains(strings.ToLower(name), strings.ToLower(row.Name)) {
-			continue // every name of a service has its own in it
+			continue // every DNS name of a service contains the service name
 		}
-		if s, ok := snap.NetService(row, nil); ok { // routes have no names
+		if s, ok := snap.NetService(row, nil); ok { // routes do not affect DNS names
 			t.Services = append(t.Services, s)
 		}
 	}
@@ -38,9 +38,9 @@ func netNodes(snap *state.Snapshot) (all []state.NetNode) {
 	return all
 }
 
-// meets is the allocation that always gets a client's requests by a route, as every node finds it; "" when it may be
-// any.
-func meets(snap *state.Snapshot, r *state.IngressRoute, q *http.Request) string {
+// stickyBackend returns the allocation to which every node routes a client's request, or "" if any allocation may
+// receive it.
+func stickyBackend(snap *state.Snapshot, r *state.IngressRoute, q *http.Request) string {
 	row := snap.ServiceName(r.Namespace, r.ServiceName)
 	if row == nil {
 		return ""

@@ -1,12 +1,14 @@
-// Package agent is one agent: it opens the parts that its roles need, wires them to each other and to the API, and runs
-// them.
+// Package agent implements the Drover agent. It opens the components that its roles need, connects them to each other
+// and to the API, and runs them.
 //
-// A server (agent/server) replicates the cluster's state, answers the API from it and, while it leads, decides. A
-// client (agent/node) makes this machine's containers equal to what the leader decided. An agent is one of them or
-// both. Both gossip, both serve the API, forwarding what they cannot answer.
+// A server (agent/server) replicates the cluster state, serves the API from it, and schedules while it is the leader. A
+// client (agent/node) runs the allocations that the leader assigns to its node. An agent has one role or both. Every
+// agent gossips and serves the API, forwarding the requests that it cannot handle itself.
 //
-// It owns: the data directory and who the agent is, the peer listener and dialer, gossip, leaving and reloading. It
-// refuses: settings (agent/config), deciding (sched), replicating (consensus), running tasks (runtime).
+// This package manages the data directory and node identity, the peer listener and dialer, gossip, leaving the cluster,
+// and configuration reloads. Configuration (agent/config), scheduling (sched), replication (consensus) and task
+// execution (runtime) live elsewhere.
 //
-// Open wires and listens, Run works until its context ends, Close releases. Stopping an agent never stops a container.
+// Open sets the agent up, Run runs it until its context is canceled, and Close releases its resources. Stopping an
+// agent never stops a container.
 package agent

@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	// diagnoseTimeout limits all probes of one diagnosis, and inspectTimeout the checks of the machine.
+	// diagnoseTimeout limits all probes of one diagnosis, and inspectTimeout limits the host checks.
 	diagnoseTimeout, inspectTimeout = time.Minute, 30 * time.Second
-	// probedAtOnce limits the nodes that are probed at the same time.
-	probedAtOnce = 32
+	// maxConcurrentProbes limits how many nodes are probed concurrently.
+	maxConcurrentProbes = 32
 )
 
-// doctor serves `drover doctor`. It needs no leader.
+// doctor implements `drover doctor`. It works without a leader.
 type doctor struct{ *Agent }
 
-// Diagnose checks the machine and probes the other nodes.
+// Diagnose checks the host and probes the other nodes.
 func (d doctor) Diagnose(ctx context.Context, outboundOnly bool) *api.Diagnosis {
 	ctx, cancel := context.WithTimeout(ctx, diagnoseTimeout)
 	defer cancel()
@@ -39,7 +39,7 @@ func (d doctor) Diagnose(ctx context.Context, outboundOnly bool) *api.Diagnosis 
 	}
 	var mu sync.Mutex
 	var g errgroup.Group
-	g.SetLimit(probedAtOnce)
+	g.SetLimit(maxConcurrentProbes)
 	for _, t := range targets {
 		g.Go(func() error {
 			defer d.panics.Recover(panics.API)
@@ -72,7 +72,7 @@ func (d doctor) ProbeNode(ctx context.Context, nodeID string) (*api.Diagnosis, e
 	return &api.Diagnosis{NodeID: d.NodeID(), Probes: probes}, nil
 }
 
-// inspect checks this machine.
+// inspect runs the preflight checks on this host.
 func (d doctor) inspect(ctx context.Context, targets []probeTarget) []api.Finding {
 	if d.opts.Drivers != nil {
 		return nil // the machine is simulated
@@ -91,7 +91,7 @@ func (d doctor) inspect(ctx context.Context, targets []probeTarget) []api.Findin
 
 func (d doctor) checkLeader() api.Finding {
 	f := api.Finding{Check: preflight.NameLeader, Status: api.FindingFailed,
-		Fix: "Start the servers that are stopped, and open the ports that are blocked, until a quorum is connected."}
+		Fix: "Start the stopped servers and open the blocked ports until a quorum is connected."}
 	id, _, known := d.Leader()
 	var disconnected error
 	if d.server == nil && d.client != nil {
@@ -103,7 +103,7 @@ func (d doctor) checkLeader() api.Finding {
 	case disconnected != nil:
 		f.Message = disconnected.Error()
 	case !known:
-		f.Message = "this node knows no leader"
+		f.Message = "this node does not know of a leader"
 	default:
 		f.Status, f.Fix, f.Message = api.FindingOK, "", "the leader is "+cmp.Or(d.members.NameOf(id), id)
 	}

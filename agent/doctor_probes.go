@@ -24,17 +24,17 @@ import (
 const (
 	// probePingTimeout limits the pings that compare clocks.
 	probePingTimeout = 10 * time.Second
-	// gossipPings is how many pings of gossip may go unanswered.
+	// gossipPings is how many gossip pings are tried before a probe fails.
 	gossipPings = 4
 )
 
-// Reasons to skip a probe that needs the other agent's help.
+// Reasons to skip a probe that needs the other agent's cooperation.
 var (
 	errNoRPC        = errors.New("the probe needs a working RPC connection")
-	errUnresponsive = errors.New("its agent does not respond")
+	errUnresponsive = errors.New("the node's agent is not responding")
 )
 
-// probe tests each port of a member, and compares its clock.
+// probe tests each of a member's ports and compares its clock with the local one.
 func (d doctor) probe(ctx context.Context, t probeTarget) (probes []api.PortProbe, clock api.Finding) {
 	port := func(addr, protocol, purpose string) api.PortProbe {
 		return api.PortProbe{From: d.cfg.Name, FromID: d.NodeID(), To: t.name, ToID: t.id, Addr: addr,
@@ -48,9 +48,9 @@ func (d doctor) probe(ctx context.Context, t probeTarget) (probes []api.PortProb
 		probes = append(probes, port(addr.String(), "udp", purpose))
 	}
 	d.probeEach(probes, "tcp", func(p api.PortProbe) api.PortProbe {
-		// A member chooses what it advertises. It must not direct probes at a third machine.
+		// A member controls its advertised addresses and must not be able to direct probes at a third host.
 		if p.Purpose == api.PurposeAPI && hostOf(p.Addr) != hostOf(t.rpc) && hostOf(p.Addr) != hostOf(t.gossip) {
-			return p.With(api.FindingSkipped, "its API is advertised at another address than the node's")
+			return p.With(api.FindingSkipped, "the node advertises its API on a different host address")
 		}
 		return preflight.ProbeTCP(ctx, d.network.Dial, p)
 	})
@@ -70,14 +70,14 @@ func (d doctor) probe(ctx context.Context, t probeTarget) (probes []api.PortProb
 	return probes, clock
 }
 
-// probeEach runs the probes of a protocol at the same time.
+// probeEach runs all probes of one protocol concurrently.
 func (d doctor) probeEach(probes []api.PortProbe, protocol string, run func(api.PortProbe) api.PortProbe) {
 	var wg sync.WaitGroup
 	for i, p := range probes {
 		switch {
 		case p.Protocol != protocol:
 		case p.Addr == "":
-			probes[i] = p.With(api.FindingSkipped, "the address is unknown, because gossip has not found the node")
+			probes[i] = p.With(api.FindingSkipped, "the address is unknown because gossip has not discovered the node")
 		default:
 			wg.Go(func() {
 				defer d.panics.Recover(panics.API)
@@ -88,23 +88,23 @@ func (d doctor) probeEach(probes []api.PortProbe, protocol string, run func(api.
 	wg.Wait()
 }
 
-// compareClock pings a member twice: the first ping may include a TLS handshake.
+// compareClock measures a member's clock skew. It pings twice, because the first ping may include a TLS handshake.
 func (d doctor) compareClock(ctx context.Context, t probeTarget) (f api.Finding, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probePingTimeout)
 	defer cancel()
 	for range 2 {
-		sent, began := d.opts.Clock(), time.Now()
-		who, err := d.peers.To(t.rpc).Ping(ctx)
-		half := time.Since(began) / 2
+		sent, start := d.opts.Clock(), time.Now()
+		pong, err := d.peers.To(t.rpc).Ping(ctx)
+		half := time.Since(start) / 2
 		switch {
 		case err != nil:
 			return f, err
-		case t.id != "" && who.NodeID != t.id:
+		case t.id != "" && pong.NodeID != t.id:
 			return f, fmt.Errorf("another node responds at %s", t.rpc)
-		case who.Date == 0:
+		case pong.Date == 0:
 			return api.Finding{Check: preflight.NameSkew, Status: api.FindingSkipped, Message: olderAgent}, nil
 		}
-		f = preflight.CheckSkew(time.Unix(0, who.Date).Sub(sent.Add(half)), half, d.cfg.Name)
+		f = preflight.CheckSkew(time.Unix(0, pong.Date).Sub(sent.Add(half)), half, d.cfg.Name)
 	}
 	return f, nil
 }
@@ -122,9 +122,9 @@ func skipReason(err error) string {
 	return e.Message
 }
 
-// probeUDP tests a UDP port. rpcErr is why the member's agent cannot be asked, if it cannot.
+// probeUDP tests a UDP port. rpcErr is non-nil if the member's agent cannot be reached by RPC.
 func (d doctor) probeUDP(ctx context.Context, t probeTarget, p api.PortProbe, rpcErr error) api.PortProbe {
-	pinged := p.Purpose == api.PurposeGossip && t.gossips && !errors.Is(rpcErr, errUnresponsive)
+	pinged := p.Purpose == api.PurposeGossip && t.inGossip && !errors.Is(rpcErr, errUnresponsive)
 	for i := 0; pinged && i < gossipPings && ctx.Err() == nil; i++ {
 		if d.members.Ping(t.id) {
 			return p.With(api.FindingOK, "")
@@ -146,13 +146,13 @@ func (d doctor) probeUDP(ctx context.Context, t probeTarget, p api.PortProbe, rp
 	return p.With(api.FindingSkipped, skipReason(err))
 }
 
-// sendDatagrams sends probes to a member's UDP port while its agent watches for them.
+// sendDatagrams sends datagrams to a member's UDP port and reports whether its agent saw them.
 func (d doctor) sendDatagrams(ctx context.Context, t probeTarget, p api.PortProbe) (arrived bool, err error) {
 	to, err := netip.ParseAddrPort(p.Addr)
 	if _, host := d.network.(hostNetwork); err != nil || !host || !to.Addr().Is4() {
 		return false, errors.New("UDP probes need an IPv4 address")
 	}
-	from, _ := netip.ParseAddr(d.addrs.hostIP) // without one, the kernel chooses
+	from, _ := netip.ParseAddr(d.addrs.hostIP) // if invalid, the kernel picks the source address
 	req := &api.DatagramRequest{NodeID: d.NodeID(), Purpose: p.Purpose, Nonce: rand.Text()}
 	ctx, stop := context.WithCancel(ctx)
 	var sending errgroup.Group
@@ -183,34 +183,35 @@ func (d doctor) AwaitDatagram(req *api.DatagramRequest) (*api.DatagramResponse, 
 	return &api.DatagramResponse{Arrived: arrived}, nil
 }
 
-// probeBack has a member probe this node. outbound are the probes in the other direction.
+// probeBack asks a member to probe this node. outbound holds the probes from this node to the member.
 func (d doctor) probeBack(ctx context.Context, t probeTarget, outbound []api.PortProbe) []api.PortProbe {
 	var got *api.Diagnosis
 	err := errNoRPC
 	if outbound[0].Status == api.FindingOK {
 		got, err = d.peers.To(t.rpc).ProbeMe(ctx, &api.ProbeMeRequest{NodeID: d.NodeID()})
 	}
-	back := slices.Clone(outbound)
-	own := map[string]string{
+	inbound := slices.Clone(outbound)
+	localAddrs := map[string]string{
 		api.PurposeRPC: d.addrs.peer, api.PurposeGossip: d.addrs.gossip, api.PurposeAPI: d.addrs.http,
 	}
-	for i, p := range back {
-		p.From, p.FromID, p.To, p.ToID = p.To, p.ToID, p.From, p.FromID
-		if pods, bad := netip.ParseAddrPort(p.Addr); own[p.Purpose] == "" && bad == nil {
+	for i, p := range inbound {
+		p.From, p.To = p.To, p.From
+		p.FromID, p.ToID = p.ToID, p.FromID
+		if pods, parseErr := netip.ParseAddrPort(p.Addr); localAddrs[p.Purpose] == "" && parseErr == nil {
 			p.Addr = net.JoinHostPort(d.addrs.hostIP, strconv.Itoa(int(pods.Port())))
 		} else {
-			p.Addr = own[p.Purpose]
+			p.Addr = localAddrs[p.Purpose]
 		}
-		back[i] = p.With(api.FindingSkipped, "the node has not probed it")
+		inbound[i] = p.With(api.FindingSkipped, "the node did not probe this port")
 		if err != nil {
-			back[i].Detail = skipReason(err)
+			inbound[i].Detail = skipReason(err)
 			continue
 		}
-		for _, x := range got.Probes { // only results are taken from the member, and only for its own probes
+		for _, x := range got.Probes { // trust the member only for the results of the expected probes
 			if x.Purpose == p.Purpose && x.Protocol == p.Protocol {
-				back[i] = p.With(x.Status, x.Detail)
+				inbound[i] = p.With(x.Status, x.Detail)
 			}
 		}
 	}
-	return back
+	return inbound
 }

@@ -11,21 +11,22 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// probeTarget is another member. An address is "" where it is unknown.
+// probeTarget is another member. Unknown addresses are "".
 type probeTarget struct {
 	id, name         string
 	rpc, gossip, api string
-	gossips          bool // gossip knows it
+	inGossip         bool // the member is known to gossip
 }
 
-// probeTargets lists the other members. Gossip alone is not enough: a node whose gossip is blocked is missing there.
+// probeTargets lists the other members. It does not rely on gossip alone, which misses nodes whose gossip port is
+// blocked.
 func (d doctor) probeTargets() []probeTarget {
 	var out []probeTarget
 	seen := map[string]bool{d.NodeID(): true}
 	for _, m := range d.members.all() {
 		if !seen[m.Tags.ID] && m.Status != gossip.Left && !d.wasRemoved(m.Tags.ID) {
 			out = append(out, probeTarget{id: m.Tags.ID, name: m.Tags.Name, rpc: m.Tags.PeerAddr, gossip: m.Addr,
-				api: m.Tags.HTTPAddr, gossips: true})
+				api: m.Tags.HTTPAddr, inGossip: true})
 		}
 		seen[m.Tags.ID] = true
 	}
@@ -44,16 +45,16 @@ func (d doctor) probeTargets() []probeTarget {
 	return out
 }
 
-// wasRemoved reports whether this server knows that a machine was removed. Gossip lists such a machine until it is
-// found dead, and below level 4 for a day.
+// wasRemoved reports whether this server knows that a node was removed. Gossip lists a removed node until it is
+// detected as dead, and below feature level 4 for a day.
 func (d doctor) wasRemoved(id string) bool {
 	return d.server != nil && d.server.Store().Snapshot().WasRemoved(id)
 }
 
-// rememberedServers are the other servers that the node was given with its keys. The table of the pod network, where
-// the node has one, says which of them are still members.
+// rememberedServers returns the other servers that are stored with the node's keys. If the node has a network table,
+// servers that are missing from it are omitted.
 func (d doctor) rememberedServers() (out []probeTarget) {
-	m, table := d.guard.keys(), d.NetTable()
+	m, table := d.peerTLS.keys(), d.NetTable()
 	if m == nil || len(m.Peers) != len(m.Servers) {
 		return nil
 	}

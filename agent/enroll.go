@@ -7,7 +7,8 @@ import (
 	"github.com/drover-io/drover/agent/config"
 )
 
-// Enrol makes this machine a member of a cluster, as Open does, but leaves the work to an agent that is started later.
+// Enrol joins this machine to a cluster as Open does, but does not open the rest of the agent. An agent started later
+// uses the stored keys.
 func Enrol(ctx context.Context, cfg config.Config, opts Options) error {
 	a, err := prepare(cfg, opts)
 	if err != nil {

@@ -5,12 +5,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// raiseFileLimit raises the number of files that the agent may have open to what the system allows: every watcher and
-// every peer holds a socket.
+// raiseFileLimit raises the open file limit to the hard limit, because every watcher and every peer holds a socket.
 func raiseFileLimit(log hclog.Logger) {
 	var lim unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &lim); err != nil {
-		log.Warn("cannot read the limit of open files", "error", err)
+		log.Warn("cannot read the open file limit", "error", err)
 		return
 	}
 	if lim.Cur >= lim.Max {
@@ -18,6 +17,6 @@ func raiseFileLimit(log hclog.Logger) {
 	}
 	lim.Cur = lim.Max
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &lim); err != nil {
-		log.Warn("cannot raise the limit of open files", "limit", lim.Max, "error", err)
+		log.Warn("cannot raise the open file limit", "limit", lim.Max, "error", err)
 	}
 }

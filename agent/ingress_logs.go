@@ -11,15 +11,15 @@ import (
 	"github.com/drover-io/drover/network/proxy"
 )
 
-// IngressLogs writes which requests from outside this node has answered.
+// IngressLogs writes this node's ingress access log to w.
 func (a *Agent) IngressLogs(ctx context.Context, req api.IngressLogsRequest, w io.Writer) error {
 	if a.client == nil {
-		return api.NewError(api.CodeInvalid, "name a client: see `drover node status`",
-			"node %s has the role server alone, which answers no requests from outside", a.cfg.Name)
+		return api.NewError(api.CodeInvalid, "specify a worker node; `drover node status` lists them",
+			"node %s has only the server role and does not serve ingress traffic", a.cfg.Name)
 	}
 	file, err := a.client.AccessLog()
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // there was no request yet
+		return nil // no requests yet
 	}
 	if err != nil {
 		return fmt.Errorf("open the access log: %w", err)

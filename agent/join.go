@@ -21,14 +21,14 @@ import (
 )
 
 const (
-	// joinTimeout limits a join once a server has been reached, and joinUnreachableTimeout until then: an address at
-	// which nothing responds is more often wrong than slow.
+	// joinTimeout limits a join once a server has been reached. joinUnreachableTimeout applies until then, because an
+	// address that does not respond is more often wrong than slow.
 	joinTimeout, joinUnreachableTimeout = 5 * time.Minute, time.Minute
-	joinRetryEvery                      = 2 * time.Second
-	// joinProgressEvery is how often an unchanged reason for a retry is reported again.
-	joinProgressEvery = 15 * time.Second
-	// pendingKeyFile holds the key of a node until it has joined. The cluster accepts a used invitation again from the
-	// same key, so a join that was interrupted can be repeated.
+	joinRetryInterval                   = 2 * time.Second
+	// joinProgressInterval is how often an unchanged retry reason is reported again.
+	joinProgressInterval = 15 * time.Second
+	// pendingKeyFile holds a node's key until it has joined. The cluster accepts a used invitation again from the same
+	// key, so an interrupted join can be repeated.
 	pendingKeyFile = "join-key.json"
 )
 
@@ -51,40 +51,40 @@ func (a *Agent) pendingKeys() (*trust.Member, error) {
 	return m, atomicfile.Write(path, data, atomicfile.Options{Sync: true})
 }
 
-// joiner enrols one node by an invitation.
+// joiner enrolls one node using an invitation.
 type joiner struct {
 	a          *Agent
 	m          *trust.Member
-	how        *Membership
+	membership *Membership
 	invitation trust.Invitation
 
-	servers    []string // that may still accept it
-	reached    bool     // a server has responded, or has accepted a connection and is slow
+	servers    []string // servers that may still accept the invitation
+	reached    bool     // a server has responded, or has at least accepted a connection
 	clockKnown bool
 }
 
-func (a *Agent) newJoiner(m *trust.Member, how *Membership) (*joiner, error) {
-	invitation, err := trust.ParseToken(how.Token)
-	return &joiner{a: a, m: m, how: how, invitation: invitation, servers: how.Servers}, err
+func (a *Agent) newJoiner(m *trust.Member, membership *Membership) (*joiner, error) {
+	invitation, err := trust.ParseToken(membership.Token)
+	return &joiner{a: a, m: m, membership: membership, invitation: invitation, servers: membership.Servers}, err
 }
 
-// join asks each server once to make a member of m, which has a key.
-func (a *Agent) join(ctx context.Context, m *trust.Member, how *Membership) error {
-	j, err := a.newJoiner(m, how)
+// join tries each server once to enroll m, which must have a key.
+func (a *Agent) join(ctx context.Context, m *trust.Member, membership *Membership) error {
+	j, err := a.newJoiner(m, membership)
 	if err != nil {
 		return err
 	}
 	return j.round(ctx)
 }
 
-// joinWithRetries repeats join until it succeeds, is refused or times out.
-func (a *Agent) joinWithRetries(ctx context.Context, m *trust.Member, how *Membership) error {
-	j, err := a.newJoiner(m, how)
+// joinWithRetries repeats join until it succeeds, is rejected or times out.
+func (a *Agent) joinWithRetries(ctx context.Context, m *trust.Member, membership *Membership) error {
+	j, err := a.newJoiner(m, membership)
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	limited, cancel := context.WithTimeout(ctx, cmp.Or(how.Timeout, joinTimeout))
+	start := time.Now()
+	limited, cancel := context.WithTimeout(ctx, cmp.Or(membership.Timeout, joinTimeout))
 	defer cancel()
 	var last error
 	var reported time.Time
@@ -94,70 +94,70 @@ func (a *Agent) joinWithRetries(ctx context.Context, m *trust.Member, how *Membe
 		case err == nil || ctx.Err() == nil && len(j.servers) == 0:
 			return err
 		case limited.Err() != nil:
-			return cmp.Or(ctx.Err(), j.timedOut(cmp.Or(last, err), began))
-		case time.Since(began) >= j.limit():
-			return j.timedOut(err, began)
+			return cmp.Or(ctx.Err(), j.timedOut(cmp.Or(last, err), start))
+		case time.Since(start) >= j.limit():
+			return j.timedOut(err, start)
 		}
-		if last == nil || last.Error() != err.Error() || time.Since(reported) >= joinProgressEvery {
+		if last == nil || last.Error() != err.Error() || time.Since(reported) >= joinProgressInterval {
 			reported = time.Now()
-			j.report(err, j.limit()-time.Since(began))
+			j.report(err, j.limit()-time.Since(start))
 		}
 		last = err
-		_ = pause.For(limited, joinRetryEvery) // the next round fails immediately if the time is up
+		_ = pause.For(limited, joinRetryInterval) // the next round fails immediately if the time is up
 	}
 }
 
 func (j *joiner) limit() time.Duration {
 	if j.reached {
-		return cmp.Or(j.how.Timeout, joinTimeout)
+		return cmp.Or(j.membership.Timeout, joinTimeout)
 	}
-	return cmp.Or(j.how.Timeout, joinUnreachableTimeout)
+	return cmp.Or(j.membership.Timeout, joinUnreachableTimeout)
 }
 
 func (j *joiner) report(err error, left time.Duration) {
-	if j.how.Retrying != nil {
-		j.how.Retrying(err, left)
+	if j.membership.Retrying != nil {
+		j.membership.Retrying(err, left)
 		return
 	}
 	j.a.log.Warn("not joined yet; retrying", "error", err)
 }
 
-func (j *joiner) timedOut(last error, began time.Time) error {
-	next := "Check the address, that the server's agent is running, and that no firewall blocks the port: " +
+func (j *joiner) timedOut(last error, start time.Time) error {
+	next := "Check that the address is correct, the server's agent is running, and no firewall blocks the port: run " +
 		"`drover doctor` on the server"
 	if j.reached {
 		next = "Check the cluster with `drover health` on a server, then repeat this command; --timeout waits longer"
 	}
-	return fmt.Errorf("not joined after %s: %w\n  %s", time.Since(began).Round(time.Second), last, next)
+	return fmt.Errorf("not joined after %s: %w\n  %s", time.Since(start).Round(time.Second), last, next)
 }
 
-// round tries each server once, and keeps those that are worth another try.
+// round tries each server once and drops those that failed permanently.
 func (j *joiner) round(ctx context.Context) error {
 	var errs []error
-	var again []string
+	var retry []string
 	for _, given := range j.servers {
 		addr, err := config.JoinAddr(given, j.a.cfg.Ports.RPC)
 		if err == nil {
-			err = j.enrol(ctx, addr)
+			err = j.enroll(ctx, addr)
 		}
 		if err == nil {
 			return nil
 		}
 		errs = append(errs, fmt.Errorf("join at %s: %w", given, err))
-		if errors.Is(err, api.ErrForbidden) { // the leader's decision, whichever server is asked
-			again = nil
+		if errors.Is(err, api.ErrForbidden) { // decided by the leader, so every server would reject it
+			retry = nil
 			break
 		}
 		if errors.As(err, new(temporaryError)) {
-			again = append(again, given)
+			retry = append(retry, given)
 		}
 	}
-	j.servers = again
+	j.servers = retry
 	return errors.Join(errs...)
 }
 
-// enrol has a server make a member of the node.
-func (j *joiner) enrol(ctx context.Context, addr string) error {
+// enroll requests the node's certificate from one server.
+func (j *joiner) enroll(ctx context.Context, addr string) error {
 	public, err := j.m.PublicKey()
 	if err != nil {
 		return err
@@ -169,30 +169,30 @@ func (j *joiner) enrol(ctx context.Context, addr string) error {
 		return err
 	}
 	defer func() { j.reached = j.reached || t.reached.Load() }()
-	if j.how.ClockOffset != nil && !j.clockKnown {
+	if j.membership.ClockOffset != nil && !j.clockKnown {
 		offset, err := t.clockOffset(ctx, c)
 		if err != nil {
 			return classifyJoinError(err)
 		}
 		j.clockKnown = true
-		j.how.ClockOffset(addr, offset)
+		j.membership.ClockOffset(addr, offset)
 	}
 	got, err := c.Enrol(ctx, &api.EnrolRequest{
 		Invitation: j.invitation.ID, Secret: j.invitation.Secret, NodeID: j.m.NodeID, Name: j.a.cfg.Name,
-		PublicKey: public, Role: j.how.Role, ClusterID: j.a.self.ClusterID(), Pool: j.a.askedPool(),
+		PublicKey: public, Role: j.membership.Role, ClusterID: j.a.self.ClusterID(), Pool: j.a.requestedPool(),
 	})
 	if err != nil {
 		return classifyJoinError(err)
 	}
-	receive(j.m, got)
+	applyKeys(j.m, got)
 	return nil
 }
 
 // temporaryError is a failure that may not recur.
 type temporaryError struct{ error }
 
-// classifyJoinError wraps err in a temporaryError unless it is a definite refusal. It drops the API's advice, which is
-// meant for other commands.
+// classifyJoinError wraps err in a temporaryError unless it is a definite rejection. It drops the API's suggested next
+// step, which is meant for other commands.
 func classifyJoinError(err error) error {
 	var dns *net.DNSError
 	var handshake handshakeError
@@ -205,7 +205,7 @@ func classifyJoinError(err error) error {
 		return handshake.error
 	case errors.As(err, &op) && op.Op == "dial":
 		return temporaryError{op.Err}
-	case !errors.As(err, &e): // the response broke off
+	case !errors.As(err, &e): // the response was cut off
 		return temporaryError{err}
 	case slices.Contains([]string{api.CodeUnreachable, api.CodeTimeout, api.CodeUnknownOutcome, api.CodeNoLeader,
 		api.CodeNotLeader, api.CodeUnavailable, api.CodeBusy, api.CodeBehind}, e.Code):

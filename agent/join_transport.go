@@ -13,18 +13,18 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// joinDialTimeout limits a TCP connect, which the server's kernel completes however busy its agent is.
-// joinResponseTimeout limits what needs the agent.
+// joinDialTimeout limits a TCP connect, which the server's kernel completes even if its agent is busy.
+// joinResponseTimeout limits waiting for the agent itself.
 const joinDialTimeout, joinResponseTimeout = 5 * time.Second, 15 * time.Second
 
-// joinTransport carries the requests of one attempt to join, to a server that matches the invitation.
+// joinTransport sends the requests of one join attempt to a server whose certificate matches the invitation.
 type joinTransport struct {
 	base    *http.Transport
 	cancel  context.CancelFunc
 	clock   func() time.Time
 	reached atomic.Bool
 
-	offset      time.Duration // of this node's clock from the Date of the last response
+	offset      time.Duration // local clock minus the Date header of the last response
 	offsetKnown bool
 }
 
@@ -45,7 +45,7 @@ func newJoinTransport(ctx context.Context, a *Agent, i trust.Invitation) *joinTr
 		conn, err := i.Connect(ctx, raw)
 		if err != nil {
 			closeQuietly(raw)
-			if ctx.Err() == nil { // whatever listens there has hung up
+			if ctx.Err() == nil { // the other end closed the connection
 				t.reached.Store(before)
 			}
 			return nil, handshakeError{err}
@@ -64,7 +64,7 @@ func (t *joinTransport) close() {
 	t.base.CloseIdleConnections()
 }
 
-// RoundTrip sends a request and notes the server's clock.
+// RoundTrip sends a request and records the server's clock offset.
 func (t *joinTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	res, err := t.base.RoundTrip(r)
 	if err != nil {
@@ -77,14 +77,14 @@ func (t *joinTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return res, nil
 }
 
-// clockOffset returns how far this node's clock is ahead of the server's. The server refuses the ping of a node that
-// has not joined, but every version dates its refusal.
+// clockOffset returns how far this node's clock is ahead of the server's. The server rejects a ping from a node that
+// has not joined, but every version sets a Date header on the rejection.
 func (t *joinTransport) clockOffset(ctx context.Context, c *api.Client) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinResponseTimeout)
 	defer cancel()
 	_, err := c.Ping(ctx)
 	if !t.offsetKnown {
-		return 0, cmp.Or(err, errors.New("the server's response has no date"))
+		return 0, cmp.Or(err, errors.New("the server's response has no Date header"))
 	}
 	return t.offset, nil
 }

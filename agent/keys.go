@@ -15,70 +15,71 @@ import (
 )
 
 const (
-	// guardEvery is how often an agent looks whether the cluster has other keys, or other members.
-	guardEvery = 500 * time.Millisecond
-	// vouchWithin bounds how long a worker asks the servers about somebody who connects to it.
-	vouchWithin = 2 * time.Second
-	// webEvery is how often an agent looks whether its certificate for users must be renewed.
-	webEvery = time.Minute
+	// keyCheckInterval is how often an agent checks for changes to the cluster's keys and members.
+	keyCheckInterval = 500 * time.Millisecond
+	// serverQueryTimeout limits a query to the servers about keys or membership.
+	serverQueryTimeout = 2 * time.Second
+	// webCertCheckInterval is how often an agent checks whether its API certificate needs renewal.
+	webCertCheckInterval = time.Minute
 )
 
-// keepKeys has this agent hold the keys that the cluster wants it to hold, and hang up on members that were removed.
-func (a *Agent) keepKeys(ctx context.Context) error {
-	looked, warned := time.Time{}, ""
-	for told, seen := uint64(0), uint64(0); ; {
-		if time.Since(looked) >= webEvery {
-			looked = time.Now()
-			if a.webDue(a.guard.keys()) {
-				told = 0
+// watchKeys keeps this agent's keys current and closes the connections of removed members, until ctx is canceled.
+func (a *Agent) watchKeys(ctx context.Context) error {
+	lastCertCheck, warned := time.Time{}, ""
+	for acked, lastIndex := uint64(0), uint64(0); ; {
+		if time.Since(lastCertCheck) >= webCertCheckInterval {
+			lastCertCheck = time.Now()
+			if a.webCertDue(a.peerTLS.keys()) {
+				acked = 0
 			}
-			if problem := a.keysProblem(); problem != warned && problem != "" {
+			if problem := a.certificateProblem(); problem != warned && problem != "" {
 				a.log.Warn(problem)
 				warned = problem
 			}
 		}
-		if want := a.wantedKeyring(ctx); want != told && want > 0 {
+		if want := a.wantedKeyring(ctx); want != acked && want > 0 {
 			if err := a.renewKeys(ctx, want); err == nil {
-				told = want
+				acked = want
 			} else if ctx.Err() == nil {
-				a.log.Debug("cannot get this node's keys yet", "error", err)
+				a.log.Debug("cannot fetch this node's keys yet", "error", err)
 			}
 		}
-		if at := a.membersChanged(); at != seen {
-			a.guard.expel()
-			seen = at
+		if index := a.membershipIndex(); index != lastIndex {
+			a.peerTLS.closeRemoved()
+			lastIndex = index
 		}
-		if err := pause.For(ctx, guardEvery); err != nil {
+		if err := pause.For(ctx, keyCheckInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// webDue reports whether this node needs another certificate to answer users.
-func (a *Agent) webDue(m *trust.Member) bool {
+// webCertDue reports whether this node's API certificate needs renewal.
+func (a *Agent) webCertDue(m *trust.Member) bool {
 	host, _, err := net.SplitHostPort(a.addrs.http)
 	if err != nil || m == nil {
 		return false
 	}
 	now := a.opts.Clock()
-	return m.WebDue(host, now) || m.Server && m.WebDue(trust.ServerName, now) || a.keysProblem() != ""
+	return m.WebDue(host, now) || m.Server && m.WebDue(trust.ServerName, now) || a.certificateProblem() != ""
 }
 
-// keysProblem says why users may not believe this agent; "" while they can. The cluster's work does not depend on it.
-func (a *Agent) keysProblem() string {
-	if off := time.Duration(a.clockOff.Load()).Abs(); off > time.Hour {
-		return fmt.Sprintf("this node's clock differs from the leader's by %s: set it", off.Round(time.Hour))
+// certificateProblem returns why clients may not trust this agent's API certificate, or "" if there is no problem.
+// Traffic between agents is not affected.
+func (a *Agent) certificateProblem() string {
+	if off := time.Duration(a.clockOffset.Load()).Abs(); off > time.Hour {
+		return fmt.Sprintf("this node's clock differs from the leader's by %s; correct the clock", off.Round(time.Hour))
 	}
-	if m := a.guard.keys(); m != nil && a.Config().TLS.CertFile == "" {
+	if m := a.peerTLS.keys(); m != nil && a.Config().TLS.CertFile == "" {
 		if end, late := m.WebOverdue(a.opts.Clock()); late {
-			return "no server has renewed this agent's certificate for users, which ends on " +
+			return "no server has renewed this agent's API certificate, which expires on " +
 				end.Format(time.DateOnly)
 		}
 	}
 	return ""
 }
 
-// keyring is the newest of the cluster's keyrings that this agent has heard of; 0 for none.
+// keyring returns the number of the newest keyring that this agent knows of, or 0.
 func (a *Agent) keyring() uint64 {
 	if a.server != nil {
 		return a.server.Keyring()
@@ -86,32 +87,33 @@ func (a *Agent) keyring() uint64 {
 	return a.client.Keyring()
 }
 
-// wantedKeyring is the keyring that this agent should hold; 0 if unknown. A server without state asks the others: if
-// the gossip key was replaced since it got its keys, the leader cannot see it and would never add it to Raft.
+// wantedKeyring returns the keyring that this agent should hold, or 0 if it is unknown. A server without state queries
+// the other servers: if the gossip key was rotated since it got its keys, the leader cannot see it and would never add
+// it to Raft.
 func (a *Agent) wantedKeyring(ctx context.Context) uint64 {
 	if known := a.keyring(); known > 0 || a.server == nil || !a.Secured() {
 		return known
 	}
-	ctx, cancel := context.WithTimeout(ctx, vouchWithin)
+	ctx, cancel := context.WithTimeout(ctx, serverQueryTimeout)
 	defer cancel()
-	got, err := a.askKeys(ctx, a.guard.keys())
+	got, err := a.requestKeys(ctx, a.peerTLS.keys())
 	if err != nil {
-		return 0 // no server responds; this is asked again
+		return 0 // no server responded; the caller retries
 	}
 	return got.Keys
 }
 
-// membersChanged rises when a member may have been removed.
-func (a *Agent) membersChanged() uint64 {
+// membershipIndex returns a number that increases whenever a member may have been removed.
+func (a *Agent) membershipIndex() uint64 {
 	if a.server != nil {
 		return a.server.TrustIndex()
 	}
 	return a.client.Keyring()
 }
 
-// renewKeys gets this node's part of a keyring, uses it, and says so.
+// renewKeys fetches and installs this node's keys for a keyring, then acknowledges them to the servers.
 func (a *Agent) renewKeys(ctx context.Context, want uint64) error {
-	m := a.guard.keys()
+	m := a.peerTLS.keys()
 	if m == nil {
 		m = a.newcomer
 	}
@@ -120,19 +122,19 @@ func (a *Agent) renewKeys(ctx context.Context, want uint64) error {
 		if m, err = trust.Newcomer(a.self.id.NodeID); err != nil {
 			return err
 		}
-		a.newcomer = m // an answer that is lost is asked for again by the same key
+		a.newcomer = m // if the response is lost, the retry must use the same key
 	}
-	if m.Keys != want || a.webDue(m) { // a backup may have brought older keys
+	if m.Keys != want || a.webCertDue(m) { // a restored snapshot may have an older keyring
 		var err error
-		if m, err = a.takeKeys(ctx, m); err != nil {
+		if m, err = a.installKeys(ctx, m); err != nil {
 			return err
 		}
 	}
-	_, err := a.askKeys(ctx, m)
+	_, err := a.requestKeys(ctx, m)
 	return err
 }
 
-func (a *Agent) askKeys(ctx context.Context, m *trust.Member) (*api.MemberKeys, error) {
+func (a *Agent) requestKeys(ctx context.Context, m *trust.Member) (*api.MemberKeys, error) {
 	public, err := m.PublicKey()
 	if err != nil {
 		return nil, err
@@ -153,34 +155,34 @@ func (a *Agent) askKeys(ctx context.Context, m *trust.Member) (*api.MemberKeys, 
 	return got, err
 }
 
-// takeKeys asks for new keys and speaks by them. They are on disk before.
-func (a *Agent) takeKeys(ctx context.Context, old *trust.Member) (*trust.Member, error) {
-	got, err := a.askKeys(ctx, old)
+// installKeys fetches new keys, writes them to disk, and then starts using them.
+func (a *Agent) installKeys(ctx context.Context, old *trust.Member) (*trust.Member, error) {
+	got, err := a.requestKeys(ctx, old)
 	if err != nil {
 		return nil, err
 	}
 	m := *old
-	receive(&m, got)
-	a.clockOff.Store(int64(a.opts.Clock().Sub(time.Unix(0, got.Date))))
+	applyKeys(&m, got)
+	a.clockOffset.Store(int64(a.opts.Clock().Sub(time.Unix(0, got.Date))))
 	if err := a.writeKeys(&m); err != nil {
 		return nil, err
 	}
 	wasOpen := !a.Secured()
-	a.guard.take(&m)
+	a.peerTLS.setKeys(&m)
 	if wasOpen && a.Secured() && a.client != nil {
 		a.client.Encrypt()
 	}
 	if err := a.members.gossip.SetKeys(a.gossipKeys(&m)); err != nil {
-		return nil, fmt.Errorf("change the keys of gossip: %w", err)
+		return nil, fmt.Errorf("update gossip keys: %w", err)
 	}
 	if m.Keys != old.Keys {
-		a.log.Info("this node has new keys", "keyring", m.Keys, "in_the_clear", m.Clear != trust.ClearRefused)
+		a.log.Info("installed new keys", "keyring", m.Keys, "in_the_clear", m.Clear != trust.ClearRefused)
 	}
 	return &m, nil
 }
 
-// receive notes what a server gave a member.
-func receive(m *trust.Member, got *api.MemberKeys) {
+// applyKeys copies the keys issued by a server into m.
+func applyKeys(m *trust.Member, got *api.MemberKeys) {
 	m.Server = got.Server
 	m.Certificate = got.Certificate
 	m.Authorities = got.Authorities
@@ -200,54 +202,55 @@ func (a *Agent) writeKeys(m *trust.Member) error {
 		err = atomicfile.Write(a.self.dir.Path(trust.File), data, atomicfile.Options{Sync: true})
 	}
 	if err != nil {
-		return fmt.Errorf("keep the node's keys: %w", err)
+		return fmt.Errorf("save the node's keys: %w", err)
 	}
 	return nil
 }
 
-// gossipKeys are the keys of gossip for a member, nil for none. An open cluster may have had one in its configuration.
+// gossipKeys returns the gossip keys for m, which is nil in an open cluster. They include the configured key of an open
+// cluster until the cluster is fully secured.
 func (a *Agent) gossipKeys(m *trust.Member) gossip.Keys {
-	own := a.cfg.EncryptKey()
+	configured := a.cfg.EncryptKey()
 	switch {
-	case m == nil && own == nil:
+	case m == nil && configured == nil:
 		return gossip.Keys{}
 	case m == nil:
-		return gossip.Keys{List: [][]byte{own}}
+		return gossip.Keys{List: [][]byte{configured}}
 	case m.Clear == trust.ClearRefused:
 		return gossip.Keys{List: m.GossipKeys}
-	case own == nil:
+	case configured == nil:
 		return gossip.Keys{List: m.GossipKeys, SpeakClear: m.Clear == trust.ClearSpoken, HearClear: true}
 	case m.Clear == trust.ClearSpoken:
-		return gossip.Keys{List: append([][]byte{own}, m.GossipKeys...)}
+		return gossip.Keys{List: append([][]byte{configured}, m.GossipKeys...)}
 	}
-	return gossip.Keys{List: append(m.GossipKeys[:len(m.GossipKeys):len(m.GossipKeys)], own)}
+	return gossip.Keys{List: append(m.GossipKeys[:len(m.GossipKeys):len(m.GossipKeys)], configured)}
 }
 
-// vouchers are the members of whom the servers have said that they belong, and by which keyring.
-type vouchers struct {
-	mu    sync.Mutex
-	of    uint64
-	known map[trust.Identity]bool
+// membershipCache caches the servers' responses to membership checks for one keyring.
+type membershipCache struct {
+	mu      sync.Mutex
+	keyring uint64
+	members map[trust.Identity]bool
 }
 
-// vouched asks the servers whether a member still belongs, once for each keyring: a removal makes another one. Where
-// none answers its certificate counts.
-func (a *Agent) vouched(who trust.Identity) bool {
-	v, at := &a.vouchers, a.client.Keyring()
-	v.mu.Lock()
-	if v.of != at || v.known == nil {
-		v.of, v.known = at, map[trust.Identity]bool{}
+// isMember reports whether a peer is still a member, according to the servers. Results are cached per keyring, because
+// every removal creates a new one. If no server responds, the peer's certificate is trusted.
+func (a *Agent) isMember(id trust.Identity) bool {
+	cache, keyring := &a.membership, a.client.Keyring()
+	cache.mu.Lock()
+	if cache.keyring != keyring || cache.members == nil {
+		cache.keyring, cache.members = keyring, map[trust.Identity]bool{}
 	}
-	belongs, known := v.known[who]
-	v.mu.Unlock()
-	if known {
+	belongs, cached := cache.members[id]
+	cache.mu.Unlock()
+	if cached {
 		return belongs
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), vouchWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), serverQueryTimeout)
 	defer cancel()
 	err := a.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		got, err := peer.Belongs(ctx, &api.BelongsRequest{
-			NodeID: who.NodeID, Key: who.Key, Server: who.Server, Keyring: at,
+			NodeID: id.NodeID, Key: id.Key, Server: id.Server, Keyring: keyring,
 		})
 		if err == nil {
 			belongs = got.Belongs
@@ -255,13 +258,13 @@ func (a *Agent) vouched(who trust.Identity) bool {
 		return err
 	})
 	if err != nil {
-		a.log.Debug("no server says whether a node still belongs", "id", who.NodeID, "error", err)
+		a.log.Debug("cannot verify a node's membership with any server", "id", id.NodeID, "error", err)
 		return true
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.of == at {
-		v.known[who] = belongs
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if cache.keyring == keyring {
+		cache.members[id] = belongs
 	}
 	return belongs
 }

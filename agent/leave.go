@@ -11,16 +11,17 @@ import (
 )
 
 const (
-	// farewell bounds how long gossip may take to spread that this agent leaves.
-	farewell = 3 * time.Second
+	// gossipLeaveTimeout limits how long an agent waits for gossip to broadcast its departure.
+	gossipLeaveTimeout = 3 * time.Second
 )
 
-// errLeft ends an agent that has left the cluster. It is a success.
+// errLeft stops an agent that has left the cluster. Run treats it as success.
 var errLeft = errors.New("left the cluster")
 
-// Leave takes this agent out of the cluster, and Run ends. A server gives up leadership and its vote first; it stays,
-// and nothing has changed, when the others could not go on without it. Allocations that run here refuse it unless force
-// is set; they are never stopped. A machine without any is declared down by its own word: nobody waits for it.
+// Leave removes this agent from the cluster and makes Run return. A server first gives up its leadership and vote; if
+// the others would lose quorum, Leave fails and changes nothing. Leave also fails while allocations are running unless
+// force is set, and it never stops them. A node without allocations marks itself down, so the cluster does not wait for
+// it.
 func (a *Agent) Leave(ctx context.Context, force bool) (*api.LeaveResponse, error) {
 	if !a.leaving.TryLock() {
 		return nil, api.NewError(api.CodeConflict, "", "agent %s is already leaving", a.cfg.Name)
@@ -30,7 +31,7 @@ func (a *Agent) Leave(ctx context.Context, force bool) (*api.LeaveResponse, erro
 		a.leaving.Unlock()
 		return nil, err
 	}
-	close(a.left) // once: whoever left keeps the lock
+	close(a.left) // only once, because the lock is never released
 	return resp, nil
 }
 
@@ -42,7 +43,7 @@ func (a *Agent) leave(ctx context.Context, force bool) (*api.LeaveResponse, erro
 		if resp.Allocations > 0 && !force {
 			return nil, api.NewError(api.CodeConflict,
 				"drain the node first (`drover agent leave --drain`), or leave them running unsupervised (--force)",
-				"allocations run on %s: %d", a.cfg.Name, resp.Allocations)
+				"node %s has running allocations: %d", a.cfg.Name, resp.Allocations)
 		}
 	}
 	if a.server != nil {
@@ -52,23 +53,23 @@ func (a *Agent) leave(ctx context.Context, force bool) (*api.LeaveResponse, erro
 	}
 	if a.client != nil {
 		a.client.StopPolling()
-		resp.Down = resp.Allocations == 0 && a.sayDown(ctx)
+		resp.Down = resp.Allocations == 0 && a.markDown(ctx)
 	}
-	if err := a.members.gossip.Leave(farewell); err != nil {
-		a.log.Warn("left the cluster, but not every agent was told", "error", err)
+	if err := a.members.gossip.Leave(gossipLeaveTimeout); err != nil {
+		a.log.Warn("left the cluster, but could not notify every agent", "error", err)
 	}
 	a.log.Info("left the cluster", "allocations_running_on", resp.Allocations)
 	return resp, nil
 }
 
-// sayDown declares this machine down: nothing runs on it, and its agent will not poll any more.
-func (a *Agent) sayDown(ctx context.Context) bool {
+// markDown tells the servers that this idle node is down, and reports whether that succeeded.
+func (a *Agent) markDown(ctx context.Context) bool {
 	err := a.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		_, err := peer.DeclareNodeLost(ctx, a.self.id.NodeID, api.WriteOptions{})
 		return err
 	})
 	if err != nil && !errors.Is(err, api.ErrNotFound) {
-		a.log.Warn("could not report this node as down; the servers will notice by themselves", "error", err)
+		a.log.Warn("could not report this node as down; the servers will detect it automatically", "error", err)
 	}
 	return err == nil
 }
@@ -83,8 +84,8 @@ func (a *Agent) Left() bool {
 	}
 }
 
-// Vacate ends what outlives agents for the sake of tasks, when no task is left here; else it does nothing, and vacant
-// is false. Call it between Run and Close.
+// Vacate stops the helpers that normally outlive the agent to keep tasks running. If tasks remain, it does nothing and
+// returns false. Call it between Run and Close.
 func (a *Agent) Vacate(ctx context.Context) (vacant bool, err error) {
 	if a.client == nil {
 		return true, nil
@@ -92,7 +93,7 @@ func (a *Agent) Vacate(ctx context.Context) (vacant bool, err error) {
 	return a.client.Vacate(ctx)
 }
 
-// HasJobs reports whether this server knows of a job that runs or is to run.
+// HasJobs reports whether this server knows of a running or pending job.
 func (a *Agent) HasJobs() bool {
 	if a.server == nil {
 		return false
@@ -106,7 +107,7 @@ func (a *Agent) HasJobs() bool {
 	return false
 }
 
-// awaitLeaving ends the agent once it has left.
+// awaitLeaving returns errLeft once the agent has left the cluster.
 func (a *Agent) awaitLeaving(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -116,14 +117,14 @@ func (a *Agent) awaitLeaving(ctx context.Context) error {
 	}
 }
 
-// announce says once that the API serves.
-func (a *Agent) announce(ctx context.Context) error {
+// notifyReady calls Options.Ready once the API responds, then blocks until ctx is canceled.
+func (a *Agent) notifyReady(ctx context.Context) error {
 	for a.opts.Ready != nil && ctx.Err() == nil {
 		if _, err := a.peers.To(a.addrs.peer).Ping(ctx); err == nil {
 			a.opts.Ready()
 			break
 		}
-		_ = pause.For(ctx, 20*time.Millisecond) // ctx is looked at next
+		_ = pause.For(ctx, 20*time.Millisecond) // the loop condition checks ctx
 	}
 	<-ctx.Done()
 	return ctx.Err()

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/internal/limit"
 )
 
-// rejections reports the connections that are closed because their client has too many.
+// rejections counts and logs connections that are closed because their client exceeded its limit.
 type rejections struct {
 	count   *prometheus.CounterVec
 	log     hclog.Logger
@@ -22,7 +22,8 @@ func newRejections(m *metrics.Registry, log hclog.Logger) *rejections {
 
 func (r *rejections) add(listener, client string) {
 	r.count.WithLabelValues(listener).Inc()
-	r.entries.Write(r.log, hclog.Warn, "closed a connection of a client that has too many; see the limits block",
+	r.entries.Write(r.log, hclog.Warn,
+		"closed a connection because the client exceeded its connection limit; see the limits block",
 		"listener", listener, "client", client)
 }
 

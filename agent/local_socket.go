@@ -13,21 +13,21 @@ import (
 	apiserver "github.com/drover-io/drover/api/server"
 )
 
-// socketFile is the agent's socket for users of this machine, where root needs no token. It lies in the data directory
-// because tasks do not see that: one that runs as root would otherwise control the cluster.
+// socketFile is the Unix socket for local users, on which root needs no token. It is in the data directory because
+// tasks cannot see that directory; otherwise a task running as root could control the cluster.
 const socketFile = "api.sock"
 
-// maxSocketPath is the longest path that the kernel takes for a socket.
+// maxSocketPath is the kernel's limit on the length of a socket path.
 const maxSocketPath = 107
 
-// listenLocal opens the socket. An open cluster can do without.
+// listenLocal opens the local socket. Failure is fatal only in a secure cluster.
 func (a *Agent) listenLocal(ctx context.Context) error {
 	l, err := a.network.ListenLocal(ctx, a.self.dir.Path(socketFile))
 	switch {
 	case err != nil && a.Secured():
 		return err
 	case err != nil:
-		a.log.Warn("no socket for users of this machine", "error", err)
+		a.log.Warn("cannot open the local API socket", "error", err)
 		return nil
 	}
 	a.local = l
@@ -35,7 +35,7 @@ func (a *Agent) listenLocal(ctx context.Context) error {
 	return nil
 }
 
-// Socket is the path of the socket at which root needs no token; "" for none.
+// Socket returns the path of the local socket, on which root needs no token, or "" if there is none.
 func (a *Agent) Socket() string {
 	if a.local == nil {
 		return ""
@@ -43,13 +43,13 @@ func (a *Agent) Socket() string {
 	return a.self.dir.Path(socketFile)
 }
 
-// ListenLocal opens a unix socket whose connections say whether root uses them.
+// ListenLocal opens a Unix socket whose connections report whether the peer is root.
 func (hostNetwork) ListenLocal(ctx context.Context, path string) (net.Listener, error) {
 	if len(path) > maxSocketPath {
-		return nil, fmt.Errorf("open socket %s: its path has %d bytes, the kernel takes %d: choose a shorter data "+
-			"directory", path, len(path), maxSocketPath)
+		return nil, fmt.Errorf("open socket %s: the path is %d bytes long and the kernel's limit is %d; choose a "+
+			"shorter data directory", path, len(path), maxSocketPath)
 	}
-	// That of an agent that was killed: who has the directory's lock is alone in it.
+	// Remove the socket of a killed agent. The directory lock guarantees that no other agent is using it.
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("open socket: %w", err)
 	}
@@ -63,27 +63,27 @@ func (hostNetwork) ListenLocal(ctx context.Context, path string) (net.Listener, 
 
 type localListener struct{ net.Listener }
 
-// Accept waits for a user.
+// Accept waits for the next connection and checks its peer credentials.
 func (l localListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return localConn{c, rooted(c)}, nil
+	return localConn{c, isPrivileged(c)}, nil
 }
 
 type localConn struct {
 	net.Conn
-	rooted bool
+	privileged bool
 }
 
 var _ apiserver.Local = localConn{}
 
 // Rooted reports whether the connection belongs to root, or to the agent's own user.
-func (c localConn) Rooted() bool { return c.rooted }
+func (c localConn) Rooted() bool { return c.privileged }
 
-// rooted asks the kernel whose a connection is.
-func rooted(c net.Conn) bool {
+// isPrivileged reports whether the peer of a Unix socket runs as root or as the agent's user.
+func isPrivileged(c net.Conn) bool {
 	u, ok := c.(*net.UnixConn)
 	if !ok {
 		return false
@@ -93,7 +93,9 @@ func rooted(c net.Conn) bool {
 		return false
 	}
 	var cred *unix.Ucred
-	var bad error
-	err = raw.Control(func(fd uintptr) { cred, bad = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	return err == nil && bad == nil && (cred.Uid == 0 || int(cred.Uid) == os.Geteuid())
+	var credErr error
+	err = raw.Control(func(fd uintptr) {
+		cred, credErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+	})
+	return err == nil && credErr == nil && (cred.Uid == 0 || int(cred.Uid) == os.Geteuid())
 }

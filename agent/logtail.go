@@ -13,28 +13,28 @@ import (
 )
 
 const (
-	// tailLines is how many of the newest log lines are kept for whoever asks later.
+	// tailLines is how many recent log lines are buffered.
 	tailLines = 1024
-	// tailLevel is the level from which on lines are kept.
+	// tailLevel is the lowest level that is buffered.
 	tailLevel = hclog.Info
-	// maxTailLine bounds a kept line, in bytes.
+	// maxTailLine limits the length of a buffered line, in bytes.
 	maxTailLine = 8 << 10
-	// readerLines is how many lines wait for a reader; one that is slower misses some, and is told how many.
+	// readerLines is the size of a reader's queue. A slower reader misses lines and is told how many.
 	readerLines = 512
 )
 
-// tail is the end of this agent's log: the newest lines, and those who read along. It never holds the logger up.
-type tail struct {
+// logTail buffers the agent's recent log lines and streams new ones to readers. It never blocks the logger.
+type logTail struct {
 	mu      sync.Mutex
 	text    renderer
 	json    renderer
-	lines   []tailLine // a ring
+	lines   []tailLine // ring buffer
 	next    int
 	readers map[*tailReader]struct{}
-	lowest  hclog.Level // of tailLevel and the readers'
+	lowest  hclog.Level // minimum of tailLevel and the readers' levels
 }
 
-// renderer makes a line of a log entry.
+// renderer formats log entries.
 type renderer struct {
 	sink hclog.SinkAdapter
 	buf  *bytes.Buffer
@@ -46,24 +46,24 @@ type tailLine struct {
 	text, json []byte
 }
 
-func (l tailLine) as(json bool) []byte {
+func (l tailLine) format(json bool) []byte {
 	if json {
 		return l.json
 	}
 	return l.text
 }
 
-// tailReader is somebody who reads along.
+// tailReader is a subscriber to the log.
 type tailReader struct {
 	level  hclog.Level
 	json   bool
 	lines  chan []byte
-	missed int // lines that did not fit, since the last that did; guarded by tail.mu
+	missed int // lines dropped since the last notice; guarded by logTail.mu
 }
 
-// openTail listens to a logger, when it lets itself be listened to. The function given ends that.
-func openTail(log hclog.Logger) (*tail, func() error) {
-	t := &tail{text: newRenderer(false), json: newRenderer(true), readers: map[*tailReader]struct{}{},
+// openTail attaches a logTail to log if it is an InterceptLogger. The returned function detaches it.
+func openTail(log hclog.Logger) (*logTail, func() error) {
+	t := &logTail{text: newRenderer(false), json: newRenderer(true), readers: map[*tailReader]struct{}{},
 		lowest: tailLevel}
 	l, ok := log.(hclog.InterceptLogger)
 	if !ok {
@@ -91,8 +91,8 @@ func (r renderer) render(name string, level hclog.Level, msg string, args []any)
 	return line
 }
 
-// Accept takes a log entry in. The logger calls it.
-func (t *tail) Accept(name string, level hclog.Level, msg string, args ...any) {
+// Accept implements hclog.SinkAdapter.
+func (t *logTail) Accept(name string, level hclog.Level, msg string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if level < t.lowest {
@@ -109,22 +109,22 @@ func (t *tail) Accept(name string, level hclog.Level, msg string, args ...any) {
 	}
 	for r := range t.readers {
 		if level >= r.level {
-			r.offer(line.as(r.json))
+			r.offer(line.format(r.json))
 		}
 	}
 }
 
-// offer hands a line over, or counts it as missed.
+// offer queues a line for the reader, or counts it as missed if the queue is full.
 func (r *tailReader) offer(line []byte) {
 	if r.missed > 0 {
-		note := fmt.Appendf(nil, "… %d lines skipped: this reader is too slow\n", r.missed)
+		notice := fmt.Appendf(nil, "… %d lines skipped: this reader is too slow\n", r.missed)
 		if r.json {
-			note = fmt.Appendf(nil,
+			notice = fmt.Appendf(nil,
 				"{\"@level\":\"warn\",\"@message\":\"lines skipped: this reader is too slow\",\"lines\":%d}\n",
 				r.missed)
 		}
 		select {
-		case r.lines <- note:
+		case r.lines <- notice:
 			r.missed = 0
 		default:
 		}
@@ -136,13 +136,13 @@ func (r *tailReader) offer(line []byte) {
 	}
 }
 
-// join returns the recent lines of a level, and a reader of those that come. leave must be called.
-func (t *tail) join(level hclog.Level, json bool) (recent [][]byte, r *tailReader, leave func()) {
+// subscribe returns the recent lines at or above level and a reader for new ones. The caller must call unsubscribe.
+func (t *logTail) subscribe(level hclog.Level, json bool) (recent [][]byte, r *tailReader, unsubscribe func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range t.lines {
 		if l := t.lines[(t.next+i)%len(t.lines)]; l.level >= level {
-			recent = append(recent, l.as(json))
+			recent = append(recent, l.format(json))
 		}
 	}
 	r = &tailReader{level: level, json: json, lines: make(chan []byte, readerLines)}
@@ -159,15 +159,15 @@ func (t *tail) join(level hclog.Level, json bool) (recent [][]byte, r *tailReade
 	}
 }
 
-// Monitor writes this agent's log.
+// Monitor writes this agent's log to w.
 func (a *Agent) Monitor(ctx context.Context, req api.MonitorRequest, w io.Writer) error {
 	level := hclog.LevelFromString(req.Level)
 	if level == hclog.NoLevel {
-		return api.NewError(api.CodeInvalid, "choose trace, debug, info, warn or error", "there is no log level %q",
+		return api.NewError(api.CodeInvalid, "choose trace, debug, info, warn or error", "unknown log level %q",
 			req.Level)
 	}
-	recent, r, leave := a.tail.join(level, req.JSON)
-	defer leave()
+	recent, r, unsubscribe := a.tail.subscribe(level, req.JSON)
+	defer unsubscribe()
 	for _, line := range recent {
 		if _, err := w.Write(line); err != nil {
 			return err

@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// syncBuffer may be read while it is written.
+// syncBuffer is a bytes.Buffer that is safe for concurrent use.
 type syncBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -33,13 +33,13 @@ func (b *syncBuffer) String() string {
 	return b.b.String()
 }
 
-func TestMonitorShowsRecentLinesAndThoseThatCome(t *testing.T) {
+func TestMonitorShowsRecentAndNewLines(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		var own bytes.Buffer
 		log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "drover", Level: hclog.Warn, Output: &own})
 		a := &Agent{}
-		var deaf func() error
-		a.tail, deaf = openTail(log)
+		var closeTail func() error
+		a.tail, closeTail = openTail(log)
 		log.Named("x").Info("before", "n", 1)
 		log.Debug("not kept")
 
@@ -69,29 +69,29 @@ func TestMonitorShowsRecentLinesAndThoseThatCome(t *testing.T) {
 			t.Error(s)
 		}
 		if strings.Contains(own.String(), "meanwhile") {
-			t.Error("the agent's own log became more talkative")
+			t.Error("monitoring lowered the level of the agent's own log")
 		}
 		if a.tail.lowest != tailLevel {
-			t.Errorf("lines of level %v are still rendered for nobody", a.tail.lowest)
+			t.Errorf("level %v is still rendered without a reader", a.tail.lowest)
 		}
 		if err := a.Monitor(t.Context(), api.MonitorRequest{Level: "info"}, &text); err != nil {
 			t.Error(err)
 		}
-		if err := deaf(); err != nil {
+		if err := closeTail(); err != nil {
 			t.Error(err)
 		}
 		log.Error("after")
 		if n := len(a.tail.lines); n != 2 {
-			t.Errorf("%d lines kept, want 2", n)
+			t.Errorf("%d lines buffered, want 2", n)
 		}
 	})
 }
 
-func TestASlowReaderHoldsNobodyUp(t *testing.T) {
+func TestSlowReaderDoesNotBlockLogger(t *testing.T) {
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off, Output: &bytes.Buffer{}})
 	tl, _ := openTail(log)
-	_, r, leave := tl.join(hclog.Info, false)
-	defer leave()
+	_, r, unsubscribe := tl.subscribe(hclog.Info, false)
+	defer unsubscribe()
 	for i := range readerLines + tailLines {
 		log.Info(fmt.Sprint("line ", i))
 	}
@@ -105,8 +105,8 @@ func TestASlowReaderHoldsNobodyUp(t *testing.T) {
 	if got := string(<-r.lines); !strings.Contains(got, "at last") {
 		t.Error(got)
 	}
-	recent, _, leave2 := tl.join(hclog.Info, false)
-	defer leave2()
+	recent, _, unsubscribeSecond := tl.subscribe(hclog.Info, false)
+	defer unsubscribeSecond()
 	if len(recent) != tailLines || !strings.Contains(string(recent[tailLines-1]), "at last") {
 		t.Errorf("%d recent lines, the last %q", len(recent), recent[len(recent)-1])
 	}

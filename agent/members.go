@@ -17,28 +17,27 @@ import (
 )
 
 const (
-	// eagerEvery is how often an agent that is alone tries retry_join at first: its servers are most likely starting
-	// too.
-	eagerEvery = time.Second
-	// tellEvery is how often the log repeats that two machines have one ID.
-	tellEvery = time.Minute
-	// takenFor is how long the others may find this node's ID taken before the agent believes them.
-	takenFor = 30 * time.Second
-	// fullEvery is how often an agent looks whether the others should know that its disk is nearly full, or no longer.
-	fullEvery = 2 * time.Second
-	// eagerTries is how long it is eager; then retry_interval counts.
-	eagerTries = 60
+	// fastRetryInterval is the initial retry_join interval. It is short because the servers are probably starting too.
+	fastRetryInterval = time.Second
+	// logRepeatInterval is how often a persistent gossip error is logged again.
+	logRepeatInterval = time.Minute
+	// idConflictTimeout is how long other agents may report this node's ID as taken before the agent gives up.
+	idConflictTimeout = 30 * time.Second
+	// diskCheckInterval is how often an agent updates the gossip tag that marks its disk as nearly full.
+	diskCheckInterval = 2 * time.Second
+	// fastRetries is the number of attempts at fastRetryInterval before retry_interval applies.
+	fastRetries = 60
 )
 
-// members is gossip as the rest of the agent needs it: an address book and a hint about who died.
+// members wraps gossip for the rest of the agent, which uses it to find addresses and as a hint about failed nodes.
 type members struct {
 	a      *Agent
 	log    hclog.Logger
 	gossip *gossip.Gossip
 
-	// node IDs that two machines claim, and "" for a missing key: when that was logged; touched by run alone
-	told    map[string]time.Time
-	refused time.Time // when the others first said that this node's ID is taken; touched by run alone
+	// logged records when a conflict was last logged for each node ID, and a missing key under "". It is owned by run.
+	logged        map[string]time.Time
+	conflictSince time.Time // when this node's ID was first reported as taken; owned by run
 }
 
 // openGossip starts gossiping with this agent's tags.
@@ -47,7 +46,7 @@ func (a *Agent) openGossip() error {
 	cfg.Name = a.self.id.NodeID
 	cfg.Logger = a.log
 	cfg.Panics = a.panics
-	cfg.Keys = a.gossipKeys(a.guard.keys())
+	cfg.Keys = a.gossipKeys(a.peerTLS.keys())
 	var err error
 	bind := a.cfg.BindAddrs().Serf
 	if cfg.BindAddr, cfg.BindPort, err = hostAndPort(bind); err != nil {
@@ -61,16 +60,16 @@ func (a *Agent) openGossip() error {
 		Name: a.cfg.Name, Datacenter: a.cfg.Datacenter, Region: a.cfg.Region, ClusterID: a.self.id.ClusterID,
 		Server: a.cfg.Server.Enabled, Client: a.cfg.Client.Enabled, Version: a.opts.Version,
 		PeerAddr: a.addrs.peer, HTTPAddr: a.addrs.http, Level: state.MaxLevel, Expect: a.cfg.Server.BootstrapExpect,
-		Bootstrapped: a.cfg.Server.Enabled && a.self.dir.hasLog(), // to be safe; corrected when the log has been opened
+		Bootstrapped: a.cfg.Server.Enabled && a.self.dir.hasLog(), // conservative; corrected once the log is open
 	}
 	g, err := gossip.Open(cfg)
 	if err != nil {
 		return a.cfg.ExplainBind("serf", fmt.Errorf("open gossip: %w", err))
 	}
-	a.members = &members{a: a, log: a.log.Named("members"), gossip: g, told: map[string]time.Time{}}
+	a.members = &members{a: a, log: a.log.Named("members"), gossip: g, logged: map[string]time.Time{}}
 	a.closers = append(a.closers, g.Close)
-	a.addrs.gossip = g.Addr() // its port may have been 0
-	a.self.tell = a.members.setCluster
+	a.addrs.gossip = g.Addr() // the configured port may have been 0
+	a.self.advertiseCluster = a.members.setCluster
 	a.metrics.Counts("drover_members", a.members.count)
 	return nil
 }
@@ -87,7 +86,7 @@ func hostAndPort(addr string) (string, int, error) {
 	return host, n, nil
 }
 
-// splitAddr is hostAndPort for display.
+// splitAddr is like hostAndPort, but returns an invalid address unchanged.
 func splitAddr(addr string) (string, int) {
 	host, port, err := hostAndPort(addr)
 	if err != nil {
@@ -96,33 +95,34 @@ func splitAddr(addr string) (string, int) {
 	return host, port
 }
 
-// run joins the others and tells the leader's watchkeeper when gossip changes, until ctx ends.
+// run joins the cluster and notifies the leader's failure detector of gossip changes, until ctx is canceled.
 func (m *members) run(ctx context.Context) error {
-	retry, look := time.NewTimer(0), time.NewTicker(fullEvery)
+	retry, diskCheck := time.NewTimer(0), time.NewTicker(diskCheckInterval)
 	defer retry.Stop()
-	defer look.Stop()
+	defer diskCheck.Stop()
 	for tries := 1; ; {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-m.gossip.Changed():
-			m.hint()
-		case <-look.C:
-			m.tellFull()
+			m.handleChange()
+		case <-diskCheck.C:
+			m.advertiseDiskFull()
 		case <-retry.C:
 			joined, err := m.join(ctx)
 			if err != nil {
 				return err
 			}
 			if limit := m.a.cfg.Server.RetryMax; !joined && limit > 0 && tries >= limit {
-				return fmt.Errorf("no agent of retry_join (%v) answered in %d attempts", m.a.Config().Server.RetryJoin,
+				return fmt.Errorf("no agent in retry_join (%v) responded after %d attempts",
+					m.a.Config().Server.RetryJoin,
 					tries)
 			}
-			wait := eagerEvery
+			wait := fastRetryInterval
 			tries++
 			if joined {
 				tries = 1
-			} else if tries > eagerTries {
+			} else if tries > fastRetries {
 				wait = max(wait, m.a.Config().Server.RetryInterval)
 			}
 			retry.Reset(wait)
@@ -130,15 +130,15 @@ func (m *members) run(ctx context.Context) error {
 	}
 }
 
-// hint wakes the leader's look at the nodes: somebody may have died.
-func (m *members) hint() {
+// handleChange logs node ID conflicts and triggers the failure detector, because a node may have died.
+func (m *members) handleChange() {
 	for _, c := range m.gossip.Conflicts() {
-		if time.Since(m.told[c.Name]) < tellEvery {
+		if time.Since(m.logged[c.Name]) < logRepeatInterval {
 			continue
 		}
-		m.told[c.Name] = time.Now()
-		m.log.Error("two agents have the same node ID: either one has changed its address a moment ago, or two run "+
-			"with copies of one data directory; then give one its own",
+		m.logged[c.Name] = time.Now()
+		m.log.Error("two agents have the same node ID: either one just changed its address, or both use copies of "+
+			"one data directory and one needs a new directory",
 			"node_id", c.Name, "address", c.Addr, "other_address", c.New)
 	}
 	if m.a.server != nil {
@@ -146,8 +146,8 @@ func (m *members) hint() {
 	}
 }
 
-// join tries retry_join while this agent is alone; joined is true when it is not. Being refused by name ends the agent:
-// waiting would not help.
+// join tries retry_join if no other member is alive. joined is true if there was no need to. It returns an error only
+// for a permanent rejection, which stops the agent.
 func (m *members) join(ctx context.Context) (joined bool, err error) {
 	others := 0
 	for _, x := range m.gossip.Members() {
@@ -163,56 +163,56 @@ func (m *members) join(ctx context.Context) (joined bool, err error) {
 	_, err = m.gossip.Join(ctx, m.joinAddrs())
 	switch {
 	case errors.Is(err, gossip.ErrOtherCluster), errors.Is(err, gossip.ErrNameTaken) && m.stillTaken():
-		return false, fmt.Errorf("the agents of retry_join reject this one: %w", err)
+		return false, fmt.Errorf("the agents in retry_join rejected this agent: %w", err)
 	case errors.Is(err, gossip.ErrNameTaken):
-		m.log.Warn("this node's ID is in use, by another agent or by this one at its old address: retrying", "error",
+		m.log.Warn("this node's ID is in use by another agent, or by this agent at its old address; retrying", "error",
 			err)
-	case errors.Is(err, gossip.ErrNoKey) && time.Since(m.told[""]) >= tellEvery:
-		m.told[""] = time.Now()
-		m.log.Error("this node does not belong to its cluster any more: that was secured while this agent was away; "+
-			"join it by an invitation: `drover join`, with the same --data-dir; what runs here runs on", "error", err)
+	case errors.Is(err, gossip.ErrNoKey) && time.Since(m.logged[""]) >= logRepeatInterval:
+		m.logged[""] = time.Now()
+		m.log.Error("this node is no longer a member: the cluster was secured while it was offline; rejoin with an "+
+			"invitation (`drover join` with the same --data-dir); its tasks keep running", "error", err)
 	case err != nil:
-		m.log.Debug("no agent of retry_join answers yet", "error", err)
+		m.log.Debug("no agent in retry_join has responded yet", "error", err)
 	}
 	return false, nil
 }
 
-// stillTaken reports whether this agent has been refused for longer than it takes the others to find that its old
-// address is dead: an agent that is started again at another address is at two places until then.
+// stillTaken reports whether the ID conflict has lasted longer than gossip needs to detect a dead address. Until then,
+// an agent that restarted at a new address conflicts with itself.
 func (m *members) stillTaken() bool {
-	if m.refused.IsZero() {
-		m.refused = time.Now()
+	if m.conflictSince.IsZero() {
+		m.conflictSince = time.Now()
 	}
-	return time.Since(m.refused) > takenFor
+	return time.Since(m.conflictSince) > idConflictTimeout
 }
 
-// joinAddrs completes retry_join with the default port. Validate has checked it.
+// joinAddrs returns the retry_join addresses with the default port added. Validate has checked them.
 func (m *members) joinAddrs() []string {
-	addrs, err := m.a.complete(m.a.retryJoin())
+	addrs, err := m.a.withGossipPort(m.a.retryJoin())
 	if err != nil {
-		m.log.Error("retry_join has an address that cannot be reached", "error", err)
+		m.log.Error("retry_join contains an invalid address", "error", err)
 	}
 	return addrs
 }
 
-// complete gives addresses of gossip this agent's own port where they have none.
-func (a *Agent) complete(addrs []string) ([]string, error) {
+// withGossipPort adds this agent's gossip port to the addresses that have no port.
+func (a *Agent) withGossipPort(addrs []string) ([]string, error) {
 	_, port := splitAddr(a.addrs.gossip)
-	var full []string
+	var result []string
 	var errs []error
 	for _, addr := range addrs {
-		if whole, err := config.JoinAddr(addr, port); err != nil {
+		if full, err := config.JoinAddr(addr, port); err != nil {
 			errs = append(errs, fmt.Errorf("%q: %w", addr, err))
 		} else {
-			full = append(full, whole)
+			result = append(result, full)
 		}
 	}
-	return full, errors.Join(errs...)
+	return result, errors.Join(errs...)
 }
 
 func (m *members) all() []gossip.Member { return m.gossip.Members() }
 
-// AliveServers are the live servers, this one included when it is one.
+// AliveServers returns the live servers, including this agent if it is one.
 func (m *members) AliveServers() []gossip.Member {
 	var out []gossip.Member
 	for _, x := range m.gossip.Members() {
@@ -228,7 +228,7 @@ func (m *members) Alive(id string) bool {
 	return ok && x.Status == gossip.Alive
 }
 
-// Dead are the node IDs that gossip calls dead.
+// Dead returns the IDs of the nodes that gossip considers dead.
 func (m *members) Dead() map[string]bool {
 	out := map[string]bool{}
 	for _, x := range m.gossip.Members() {
@@ -239,7 +239,7 @@ func (m *members) Dead() map[string]bool {
 	return out
 }
 
-// PeerAddr is a member's present peer address.
+// PeerAddr returns a member's current peer address.
 func (m *members) PeerAddr(id string) (addr string, known bool) { return m.gossip.PeerAddr(id) }
 
 func (m *members) NameOf(id string) string {
@@ -247,10 +247,10 @@ func (m *members) NameOf(id string) string {
 	return x.Tags.Name
 }
 
-// Ping asks a node by gossip's packets.
+// Ping reports whether a node responds to a gossip ping.
 func (m *members) Ping(id string) bool { return m.gossip.Ping(id) }
 
-// SetBootstrapped tells the others whether this server has a log.
+// SetBootstrapped advertises whether this server has a Raft log.
 func (m *members) SetBootstrapped(has bool) error {
 	t := m.gossip.Tags()
 	if t.Bootstrapped == has {
@@ -260,7 +260,7 @@ func (m *members) SetBootstrapped(has bool) error {
 	return m.gossip.UpdateTags(t)
 }
 
-// SetHistory tells the others which history of the cluster this server's state is of.
+// SetHistory advertises the epoch and restore generation of this server's state.
 func (m *members) SetHistory(epoch string, generation uint64) error {
 	t := m.gossip.Tags()
 	if t.Epoch == epoch && t.Generation == generation {
@@ -270,9 +270,9 @@ func (m *members) SetHistory(epoch string, generation uint64) error {
 	return m.gossip.UpdateTags(t)
 }
 
-// tellFull tells the others whether this agent's disk is nearly full: a server with room leads then, and people see
-// which machine it is.
-func (m *members) tellFull() {
+// advertiseDiskFull advertises whether this agent's disk is nearly full, so that a server with free space can take over
+// leadership and operators can see which node is affected.
+func (m *members) advertiseDiskFull() {
 	t, full := m.gossip.Tags(), ""
 	if m.a.self.Writable() != nil {
 		full = m.a.cfg.DataDir
@@ -287,18 +287,18 @@ func (m *members) tellFull() {
 		err = m.gossip.UpdateTags(t)
 	}
 	if err != nil {
-		m.log.Warn("cannot tell the others how full this node's disk is", "error", err)
+		m.log.Warn("cannot advertise this node's disk status", "error", err)
 	}
 }
 
-// setCluster tells the others which cluster this agent belongs to.
+// setCluster advertises the ID of this agent's cluster.
 func (m *members) setCluster(id string) error {
 	t := m.gossip.Tags()
 	t.ClusterID = id
 	return m.gossip.UpdateTags(t)
 }
 
-// count is how many members there are of each status.
+// count returns the number of members by status.
 func (m *members) count() map[string]int {
 	counts := map[string]int{string(gossip.Alive): 0, string(gossip.Dead): 0, string(gossip.Left): 0}
 	for _, x := range m.gossip.Members() {

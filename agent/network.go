@@ -11,19 +11,19 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Network is how an agent listens and dials. Tests hand in an in-memory one.
+// Network abstracts how an agent listens and dials. Tests use an in-memory implementation.
 type Network interface {
 	// Listen opens a TCP listener on host:port.
 	Listen(ctx context.Context, addr string) (net.Listener, error)
-	// ListenLocal opens a socket for users of this machine; its connections are apiserver.Local.
+	// ListenLocal opens a socket for local users. Its connections implement apiserver.Local.
 	ListenLocal(ctx context.Context, path string) (net.Listener, error)
 	// Dial connects to host:port.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
-	// GossipTransport is memberlist's transport bound to host:port; nil means memberlist's own UDP and TCP.
+	// GossipTransport returns a memberlist transport bound to host:port, or nil for memberlist's default.
 	GossipTransport(addr string) (memberlist.Transport, error)
 }
 
-// hostNetwork is the machine's own network.
+// hostNetwork implements Network with the host's network stack.
 type hostNetwork struct{}
 
 var _ Network = hostNetwork{}
@@ -34,11 +34,11 @@ func (hostNetwork) Listen(ctx context.Context, addr string) (net.Listener, error
 	if err != nil {
 		var op *net.OpError
 		if errors.As(err, &op) {
-			err = op.Err // without "listen tcp" and the address, which are said already
+			err = op.Err // drop the "listen tcp" prefix, which repeats the address
 		}
-		next := "another program may have the port: look with `ss -ltnp`, or set ports{} in the configuration"
+		next := "another program may be using the port: check with `ss -ltnp`, or set ports{} in the configuration"
 		if errors.Is(err, syscall.EACCES) {
-			next = "start the agent as root, or set ports{} to some above 1023"
+			next = "run the agent as root, or choose ports above 1023 in ports{}"
 		}
 		return nil, fmt.Errorf("listen on %s: %w; %s", addr, err, next)
 	}
@@ -46,7 +46,7 @@ func (hostNetwork) Listen(ctx context.Context, addr string) (net.Listener, error
 }
 
 func (hostNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	// Keep-alives notice a peer that vanished without a word within about 15 s.
+	// Keep-alives detect an unreachable peer within about 15 seconds.
 	d := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 5 * time.Second,
 		Count: 2}}
 	return d.DialContext(ctx, "tcp", addr)

@@ -15,9 +15,9 @@ import (
 	"github.com/drover-io/drover/runtime"
 )
 
-// Join makes this agent gossip with others.
+// Join joins the gossip pool through the given addresses and returns the number of agents it reached.
 func (a *Agent) Join(ctx context.Context, addrs []string) (int, error) {
-	full, err := a.complete(addrs)
+	full, err := a.withGossipPort(addrs)
 	if err != nil {
 		return 0, api.NewError(api.CodeInvalid, "", "%v", err)
 	}
@@ -26,21 +26,22 @@ func (a *Agent) Join(ctx context.Context, addrs []string) (int, error) {
 	return a.members.gossip.Join(ctx, full)
 }
 
-// forgetWithin bounds how long another server may take to forget a member.
-const forgetWithin = 2 * time.Second
+// forceLeaveTimeout limits how long ForceLeave waits for the other servers.
+const forceLeaveTimeout = 2 * time.Second
 
-// ForceLeave forgets a member that is dead, here and, unless local, on every other server that can be reached.
+// ForceLeave removes a dead member from this agent's member list and, unless local is set, from that of every reachable
+// server.
 func (a *Agent) ForceLeave(ctx context.Context, id string, local bool) error {
 	name := a.members.NameOf(id)
 	if !a.members.gossip.Forget(id) {
-		return api.NewError(api.CodeConflict, "stop its agent first, or wait until gossip has found it dead",
+		return api.NewError(api.CodeConflict, "stop the agent first, or wait until gossip marks it as failed",
 			"agent %s (%s) is alive", name, id)
 	}
-	a.log.Info("forgot a dead member", "name", name, "node_id", id)
+	a.log.Info("removed a failed member", "name", name, "node_id", id)
 	if local {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, forgetWithin)
+	ctx, cancel := context.WithTimeout(ctx, forceLeaveTimeout)
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(16)
@@ -50,9 +51,10 @@ func (a *Agent) ForceLeave(ctx context.Context, id string, local bool) error {
 		}
 		g.Go(func() error {
 			defer a.panics.Recover(panics.API)
-			// One that cannot be reached forgets the member by itself in the end.
+			// An unreachable server eventually drops the member automatically.
 			if _, err := a.peers.To(m.Tags.PeerAddr).ForceLeave(ctx, id, true, api.WriteOptions{}); err != nil {
-				a.log.Debug("a server did not forget a dead member", "server", m.Tags.Name, "node_id", id, "error", err)
+				a.log.Debug("cannot remove a failed member from a server", "server", m.Tags.Name, "node_id", id,
+					"error", err)
 			}
 			return nil
 		})
@@ -60,14 +62,14 @@ func (a *Agent) ForceLeave(ctx context.Context, id string, local bool) error {
 	return g.Wait()
 }
 
-// HostStats measures the machine.
+// HostStats returns the host's current resource usage.
 func (a *Agent) HostStats(ctx context.Context) (*api.HostStats, error) {
 	m, err := runtime.MeasureHost(ctx, runtime.HostRoot, a.cfg.DataDir, os.Getpid())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, api.NewError(api.CodeUnavailable, "", "this host does not report its usage: %s", err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("measure the host: %w", err)
+		return nil, fmt.Errorf("read host statistics: %w", err)
 	}
 	return &api.HostStats{
 		NodeID: a.self.id.NodeID, Timestamp: time.Now().UnixNano(), Uptime: int64(m.Uptime.Seconds()),

@@ -18,22 +18,22 @@ import (
 )
 
 const (
-	// raftByte opens a connection that speaks raft. HTTP methods are upper-case letters and TLS records begin with
-	// 0x16, so that one byte tells them apart.
+	// raftByte is the first byte of a Raft connection. HTTP methods start with an upper-case letter and TLS records
+	// with 0x16, so one byte identifies the protocol.
 	raftByte = 0x01
-	// firstByteTimeout bounds how long a connection may stay silent before it has said what it is.
+	// firstByteTimeout limits how long a new connection may take to identify its protocol.
 	firstByteTimeout = 5 * time.Second
 	// maxPendingPeers limits the connections whose protocol and sender are being identified, and maxPendingPerClient
 	// those of one address.
 	maxPendingPeers, maxPendingPerClient = 256, 32
-	// maxQueuedPeers limits the connections that wait for their turn to be identified, for at most queueTimeout.
+	// maxQueuedPeers limits the connections that are waiting to be identified. Each waits for at most queueTimeout.
 	maxQueuedPeers = 8192
 	queueTimeout   = 2 * firstByteTimeout
 )
 
-// peerPort is the one listener for all traffic between agents: raft and HTTP share it, told apart by the first byte.
-// Where agents know each other, both speak through TLS.
-type peerPort struct {
+// peerListener accepts all traffic between agents and multiplexes Raft and HTTP by the first byte. In a secure cluster
+// both run over TLS.
+type peerListener struct {
 	listener net.Listener
 	a        *Agent
 	log      hclog.Logger
@@ -42,32 +42,32 @@ type peerPort struct {
 	done     chan struct{}
 	once     sync.Once
 	wg       sync.WaitGroup
-	cancel   context.CancelFunc // ends the wait of queued connections
+	cancel   context.CancelFunc // aborts queued connections
 
-	accepted limit.Counter[string] // connections that no protocol has taken yet: by client, and all under ""
-	turns    limit.Queue[string]   // to be identified, by the same keys
+	accepted limit.Counter[string] // connections not yet dispatched, by client; "" counts all
+	slots    limit.Queue[string]   // slots for identification, with the same keys
 
-	mu     sync.Mutex
-	silent map[net.Conn]struct{} // accepted, and nothing was heard from them yet
+	mu      sync.Mutex
+	reading map[net.Conn]struct{} // connections blocked in a read during identification
 }
 
-func openPeerPort(ctx context.Context, a *Agent, addr string, log hclog.Logger) (*peerPort, error) {
+func openPeerListener(ctx context.Context, a *Agent, addr string, log hclog.Logger) (*peerListener, error) {
 	l, err := a.network.Listen(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	p := &peerPort{
+	p := &peerListener{
 		listener: l, a: a, log: log,
 		raft: make(chan net.Conn), http: make(chan net.Conn), done: make(chan struct{}),
-		silent: map[net.Conn]struct{}{},
+		reading: map[net.Conn]struct{}{},
 	}
 	ctx, p.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	p.wg.Go(func() { p.accept(ctx) })
 	return p, nil
 }
 
-// Close stops accepting, gives up connections that were being told apart, and waits for that.
-func (p *peerPort) Close() error {
+// Close stops accepting, closes the connections that are being identified, and waits for their goroutines.
+func (p *peerListener) Close() error {
 	var err error
 	p.once.Do(func() {
 		close(p.done)
@@ -75,7 +75,7 @@ func (p *peerPort) Close() error {
 		err = p.listener.Close()
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		for c := range p.silent {
+		for c := range p.reading {
 			closeQuietly(c)
 		}
 	})
@@ -83,7 +83,7 @@ func (p *peerPort) Close() error {
 	return err
 }
 
-func (p *peerPort) accept(ctx context.Context) {
+func (p *peerListener) accept(ctx context.Context) {
 	for {
 		c, err := p.listener.Accept()
 		if err != nil {
@@ -92,8 +92,8 @@ func (p *peerPort) accept(ctx context.Context) {
 				return
 			default:
 			}
-			// Out of file descriptors, most likely: try again rather than going deaf for ever.
-			p.log.Error("accept peer connection", "error", err)
+			// Most likely the process is out of file descriptors, so keep retrying.
+			p.log.Error("cannot accept a peer connection", "error", err)
 			select {
 			case <-p.done:
 				return
@@ -105,9 +105,9 @@ func (p *peerPort) accept(ctx context.Context) {
 	}
 }
 
-// enqueue has a connection sorted when it is its turn, or closes it if there are too many. One client cannot occupy
-// the places of the others.
-func (p *peerPort) enqueue(ctx context.Context, c net.Conn) {
+// enqueue queues a connection for dispatch, or closes it if a limit is exceeded. Per-client limits prevent one client
+// from starving the others.
+func (p *peerListener) enqueue(ctx context.Context, c net.Conn) {
 	client := "client " + limit.Client(c.RemoteAddr().String())
 	if !p.accepted.Acquire(client, p.a.cfg.Limits.RPCMaxConnsPerClient) {
 		p.a.rejections.add("rpc", limit.Client(c.RemoteAddr().String()))
@@ -122,31 +122,32 @@ func (p *peerPort) enqueue(ctx context.Context, c net.Conn) {
 	p.wg.Go(func() {
 		defer p.accepted.Release(client)
 		defer p.accepted.Release("")
-		if err := p.a.panics.Do("peer", func() error { return p.sortInTurn(ctx, c, client) }); err != nil {
+		if err := p.a.panics.Do("peer", func() error { return p.dispatchQueued(ctx, c, client) }); err != nil {
 			closeQuietly(c)
 		}
 	})
 }
 
-func (p *peerPort) sortInTurn(ctx context.Context, c net.Conn, client string) error {
+// dispatchQueued waits for an identification slot and then dispatches the connection.
+func (p *peerListener) dispatchQueued(ctx context.Context, c net.Conn, client string) error {
 	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
-	releaseClient, err := p.turns.Acquire(ctx, client, maxPendingPerClient)
+	releaseClient, err := p.slots.Acquire(ctx, client, maxPendingPerClient)
 	if err != nil {
 		return err
 	}
 	defer releaseClient()
-	release, err := p.turns.Acquire(ctx, "", maxPendingPeers)
+	release, err := p.slots.Acquire(ctx, "", maxPendingPeers)
 	if err != nil {
 		return err
 	}
 	defer release()
-	p.sort(c)
+	p.dispatch(c)
 	return nil
 }
 
-// sort reads the first byte of a connection and hands it to its protocol.
-func (p *peerPort) sort(raw net.Conn) {
+// dispatch identifies a connection's protocol and hands the connection to that protocol's listener.
+func (p *peerListener) dispatch(raw net.Conn) {
 	c, first, err := p.identify(raw)
 	if err != nil {
 		closeQuietly(raw)
@@ -165,66 +166,67 @@ func (p *peerPort) sort(raw net.Conn) {
 	case <-p.done:
 		closeQuietly(c)
 	case <-time.After(firstByteTimeout):
-		closeQuietly(c) // nobody takes this protocol here: a client agent has no raft
+		closeQuietly(c) // no listener for this protocol; workers do not run Raft
 	}
 }
 
-// identify finds out what a connection speaks, and where agents know each other also with whom.
-func (p *peerPort) identify(raw net.Conn) (c net.Conn, first byte, err error) {
+// identify determines a connection's protocol and, in a secure cluster, authenticates the peer.
+func (p *peerListener) identify(raw net.Conn) (c net.Conn, first byte, err error) {
 	plain := &peekedConn{Conn: raw, r: bufio.NewReaderSize(raw, 4096)}
 	if first, err = p.firstByte(raw, plain.r); err != nil {
 		return plain, first, err
 	}
 	if first != trust.FirstByte {
-		c = p.a.guard.acceptClear(plain)
-		if _, stranger := c.(knownConn); stranger && first == raftByte {
+		c = p.a.peerTLS.acceptPlaintext(plain)
+		if _, rejected := c.(identifiedConn); rejected && first == raftByte {
 			closeQuietly(c)
-			err = errors.New("it speaks in the clear")
+			err = errors.New("the Raft connection is not encrypted")
 		}
 		return c, first, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), firstByteTimeout)
 	defer cancel()
-	var known knownConn
-	err = p.await(raw, func() error {
-		known, err = p.a.guard.accept(ctx, plain)
+	var conn identifiedConn
+	err = p.interruptibleRead(raw, func() error {
+		conn, err = p.a.peerTLS.accept(ctx, plain)
 		return err
 	})
 	if err != nil {
-		p.log.Debug("connection refused", "from", raw.RemoteAddr(), "error", err)
+		p.log.Debug("rejected a peer connection", "from", raw.RemoteAddr(), "error", err)
 		return nil, 0, err
 	}
-	first, err = p.firstByte(known, known.r)
+	first, err = p.firstByte(conn, conn.r)
 	if err == nil {
-		err = p.refusal(known, first)
+		err = p.checkPeer(conn, first)
 	}
 	if err != nil {
-		closeQuietly(known)
+		closeQuietly(conn)
 	}
-	return known, first, err
+	return conn, first, err
 }
 
-// refusal is why a connection is closed without a response; nil if it is served. An agent that is told that it is not a
-// member exits, so a server that cannot be sure of that hangs up instead, and the agent retries.
-func (p *peerPort) refusal(c knownConn, first byte) error {
+// checkPeer returns an error if a connection should be closed without a response. An agent exits when it is told that
+// it is not a member, so a server that cannot be sure closes the connection instead, and the agent retries.
+func (p *peerListener) checkPeer(c identifiedConn, first byte) error {
 	switch {
 	case first == raftByte && !p.mayReplicate(c):
-		return errors.New("only servers replicate the state")
-	case first != raftByte && c.shown.Member() && !c.who.Member() && p.a.server != nil && !p.a.server.Removed(c.shown):
-		return errors.New("no leader confirms whether it is a member")
+		return errors.New("only servers may open Raft connections")
+	case first != raftByte && c.claimed.Member() && !c.verified.Member() && p.a.server != nil &&
+		!p.a.server.Removed(c.claimed):
+		return errors.New("no leader has confirmed the peer's membership")
 	}
 	return nil
 }
 
-// mayReplicate lets servers in. One that has not heard of a leader for a while may not know yet that the leader is one:
-// there the certificate counts.
-func (p *peerPort) mayReplicate(c knownConn) bool {
-	return c.who.Server || c.shown.Server && p.a.server != nil && p.a.server.OutOfTouch()
+// mayReplicate reports whether the peer may open a Raft connection. A server that has lost contact with the leader may
+// not know yet that the peer is a server, so it trusts the peer's certificate.
+func (p *peerListener) mayReplicate(c identifiedConn) bool {
+	return c.verified.Server || c.claimed.Server && p.a.server != nil && p.a.server.OutOfTouch()
 }
 
-// firstByte waits for the byte that says what a connection speaks, and leaves it there.
-func (p *peerPort) firstByte(c net.Conn, r *bufio.Reader) (first byte, err error) {
-	err = p.await(c, func() error {
+// firstByte waits for the first byte of a connection and returns it without consuming it.
+func (p *peerListener) firstByte(c net.Conn, r *bufio.Reader) (first byte, err error) {
+	err = p.interruptibleRead(c, func() error {
 		if err := c.SetReadDeadline(time.Now().Add(firstByteTimeout)); err != nil {
 			return err
 		}
@@ -238,18 +240,18 @@ func (p *peerPort) firstByte(c net.Conn, r *bufio.Reader) (first byte, err error
 	return first, err
 }
 
-// await lets Close end a connection while something is read from it.
-func (p *peerPort) await(c net.Conn, read func() error) error {
+// interruptibleRead calls read while c is registered for Close to interrupt.
+func (p *peerListener) interruptibleRead(c net.Conn, read func() error) error {
 	p.mu.Lock()
-	p.silent[c] = struct{}{}
+	p.reading[c] = struct{}{}
 	p.mu.Unlock()
 	defer func() {
 		p.mu.Lock()
-		delete(p.silent, c)
+		delete(p.reading, c)
 		p.mu.Unlock()
 	}()
 	select {
-	case <-p.done: // Close may have looked before this connection was noted
+	case <-p.done: // Close may have run before c was registered
 		return net.ErrClosed
 	default:
 	}
@@ -257,7 +259,7 @@ func (p *peerPort) await(c net.Conn, read func() error) error {
 }
 
 func closeQuietly(c net.Conn) {
-	// The connection is given up either way; its error would tell nobody anything.
+	// The connection is abandoned either way, so the error is of no use.
 	_ = c.Close()
 }
 
@@ -269,15 +271,15 @@ type peekedConn struct {
 
 func (c *peekedConn) Read(b []byte) (int, error) { return c.r.Read(b) }
 
-// subListener hands out the connections of one protocol.
+// subListener is a net.Listener for the connections of one protocol.
 type subListener struct {
-	p    *peerPort
+	p    *peerListener
 	ch   chan net.Conn
 	done chan struct{}
 	once sync.Once
 }
 
-func (p *peerPort) httpListener() net.Listener {
+func (p *peerListener) httpListener() net.Listener {
 	return &subListener{p: p, ch: p.http, done: make(chan struct{})}
 }
 
@@ -299,7 +301,7 @@ func (l *subListener) Close() error {
 
 func (l *subListener) Addr() net.Addr { return l.p.listener.Addr() }
 
-// raftLayer is raft's stream layer over the peer port. Until admitted is closed it accepts nobody.
+// raftLayer implements raft.StreamLayer on the peer listener. It accepts no connections until admitted is closed.
 type raftLayer struct {
 	*subListener
 	admitted <-chan struct{}
@@ -310,11 +312,11 @@ var (
 	_ consensus.ContextDialer = raftLayer{}
 )
 
-func (p *peerPort) raftLayer(admitted <-chan struct{}) raft.StreamLayer {
+func (p *peerListener) raftLayer(admitted <-chan struct{}) raft.StreamLayer {
 	return raftLayer{&subListener{p: p, ch: p.raft, done: make(chan struct{})}, admitted}
 }
 
-// Accept waits for another server that speaks raft.
+// Accept waits for the next Raft connection.
 func (l raftLayer) Accept() (net.Conn, error) {
 	select {
 	case <-l.admitted:
@@ -326,14 +328,14 @@ func (l raftLayer) Accept() (net.Conn, error) {
 	}
 }
 
-// Dial connects to another server's peer port and says that raft follows.
+// Dial opens a Raft connection to another server.
 func (l raftLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return l.DialContext(ctx, addr)
 }
 
-// DialContext is Dial that ends with ctx, so that a server that is closing does not wait for a dead machine.
+// DialContext is like Dial, but can be canceled so that shutdown does not wait for an unreachable server.
 func (l raftLayer) DialContext(ctx context.Context, addr raft.ServerAddress) (net.Conn, error) {
 	c, err := l.p.a.dialServer(ctx, string(addr))
 	if err != nil {

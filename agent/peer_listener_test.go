@@ -14,13 +14,13 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// onPeerPort runs f in a bubble with a peer port and a machine that dials it.
-func onPeerPort(t *testing.T, f func(t *testing.T, p *peerPort, dial func() net.Conn)) {
+// withPeerListener runs f in simulated time with a peer listener and a function that dials it from another host.
+func withPeerListener(t *testing.T, f func(t *testing.T, p *peerListener, dial func() net.Conn)) {
 	simtime.Test(t, func(t *testing.T) {
 		n := simnet.New(simnet.Options{})
 		defer n.Close()
-		a := &Agent{network: n.Host("10.0.0.1"), guard: newGuard(nil)}
-		p, err := openPeerPort(t.Context(), a, "10.0.0.1:4647", hclog.NewNullLogger())
+		a := &Agent{network: n.Host("10.0.0.1"), peerTLS: newPeerTLS(nil)}
+		p, err := openPeerListener(t.Context(), a, "10.0.0.1:4647", hclog.NewNullLogger())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,13 +43,13 @@ func write(t *testing.T, c net.Conn, text string) {
 	}
 }
 
-func TestPeerPortTellsProtocolsApart(t *testing.T) {
-	onPeerPort(t, func(t *testing.T, p *peerPort, dial func() net.Conn) {
+func TestPeerListenerDispatchesByProtocol(t *testing.T) {
+	withPeerListener(t, func(t *testing.T, p *peerListener, dial func() net.Conn) {
 		admitted := make(chan struct{})
 		raft, http := p.raftLayer(admitted), p.httpListener()
-		one, other := dial(), dial()
-		write(t, one, "\x01entries")
-		write(t, other, "GET / HTTP/1.1\r\n")
+		raftConn, httpConn := dial(), dial()
+		write(t, raftConn, "\x01entries")
+		write(t, httpConn, "GET / HTTP/1.1\r\n")
 		check := func(l net.Listener, want string) {
 			t.Helper()
 			c, err := l.Accept()
@@ -66,40 +66,39 @@ func TestPeerPortTellsProtocolsApart(t *testing.T) {
 		}
 		check(http, "GET / HTTP/1.1\r\n")
 		time.Sleep(time.Second)
-		close(admitted) // until then raft takes nobody
+		close(admitted) // Raft accepts no connections before this
 		check(raft, "entries")
 	})
 }
 
-// TestPeerPortDropsTheUnwanted: who says nothing, and who speaks what nobody takes here, is dropped after a while.
-func TestPeerPortDropsTheUnwanted(t *testing.T) {
-	for _, says := range []string{"", "\x01entries"} {
-		onPeerPort(t, func(t *testing.T, _ *peerPort, dial func() net.Conn) {
+// TestPeerListenerDropsUnclaimed checks that idle connections, and those of a protocol without a listener, time out.
+func TestPeerListenerDropsUnclaimed(t *testing.T) {
+	for _, payload := range []string{"", "\x01entries"} {
+		withPeerListener(t, func(t *testing.T, _ *peerListener, dial func() net.Conn) {
 			c := dial()
-			write(t, c, says)
+			write(t, c, payload)
 			start := time.Now()
 			_, err := c.Read(make([]byte, 1))
 			if took := time.Since(start); err == nil || took < firstByteTimeout || took > firstByteTimeout+time.Second {
-				t.Errorf("after %q: dropped after %s with %v, want after %s", says, took, err, firstByteTimeout)
+				t.Errorf("after %q: dropped after %s with %v, want after %s", payload, took, err, firstByteTimeout)
 			}
 		})
 	}
 }
 
-// TestPeerPortBoundsTheSilent: connections that say nothing take only their client's places, and delay no other
-// client.
-func TestPeerPortBoundsTheSilent(t *testing.T) {
-	onPeerPort(t, func(t *testing.T, p *peerPort, dial func() net.Conn) {
+// TestPeerListenerLimitsIdle checks that idle connections use only their client's slots and do not delay other clients.
+func TestPeerListenerLimitsIdle(t *testing.T) {
+	withPeerListener(t, func(t *testing.T, p *peerListener, dial func() net.Conn) {
 		for range maxPendingPeers {
 			dial()
-			time.Sleep(time.Millisecond) // they are taken off the queue
+			time.Sleep(time.Millisecond) // let the listener accept it
 		}
 		synctest.Wait()
 		p.mu.Lock()
-		got := len(p.silent)
+		got := len(p.reading)
 		p.mu.Unlock()
 		if got != maxPendingPerClient {
-			t.Fatalf("places taken: got %d, want %d", got, maxPendingPerClient)
+			t.Fatalf("slots in use: got %d, want %d", got, maxPendingPerClient)
 		}
 		own, err := p.a.network.Dial(t.Context(), "10.0.0.1:4647")
 		if err != nil {
@@ -111,14 +110,14 @@ func TestPeerPortBoundsTheSilent(t *testing.T) {
 			t.Fatal(err)
 		}
 		if took := time.Since(start); took > time.Second {
-			t.Errorf("an honest connection waited %s", took)
+			t.Errorf("another client's connection waited %s", took)
 		}
 	})
 }
 
-// TestPeerPortCloses: nobody who says nothing can hold up the end of the agent.
-func TestPeerPortCloses(t *testing.T) {
-	onPeerPort(t, func(t *testing.T, p *peerPort, dial func() net.Conn) {
+// TestPeerListenerClose checks that idle connections do not delay shutdown.
+func TestPeerListenerClose(t *testing.T) {
+	withPeerListener(t, func(t *testing.T, p *peerListener, dial func() net.Conn) {
 		l := p.httpListener()
 		dial()
 		write(t, dial(), "\x01entries")
@@ -143,7 +142,7 @@ func TestWithPort(t *testing.T) {
 		t.Errorf("port 0 became %s", got)
 	}
 	if got := withPort("10.0.0.1:4647", at); got != "10.0.0.1:4647" {
-		t.Errorf("a port that was told became %s", got)
+		t.Errorf("an explicit port became %s", got)
 	}
 }
 

@@ -13,123 +13,129 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// guard encrypts what agents say to each other, and knows who they are. In a cluster that is open it has no keys, and
-// passes connections on as they are.
-type guard struct {
-	mu     sync.Mutex
-	member *trust.Member             // nil in an open cluster; replaced as a whole
-	trusts func(trust.Identity) bool // whether a member still belongs; nil while nobody can say
-	inside map[*insideConn]struct{}
+// peerTLS encrypts and authenticates connections between agents. In an open cluster it has no keys and passes
+// connections through unchanged.
+type peerTLS struct {
+	mu       sync.Mutex
+	member   *trust.Member             // nil in an open cluster; replaced, never modified
+	isMember func(trust.Identity) bool // reports whether a peer is still a member; nil until it is set
+	inbound  map[*inboundConn]struct{}
 }
 
-func newGuard(m *trust.Member) *guard { return &guard{member: m, inside: map[*insideConn]struct{}{}} }
+func newPeerTLS(m *trust.Member) *peerTLS {
+	return &peerTLS{member: m, inbound: map[*inboundConn]struct{}{}}
+}
 
-// insideConn is a connection that another agent opened.
-type insideConn struct {
+// inboundConn is a connection that another agent opened.
+type inboundConn struct {
 	*peekedConn
-	g     *guard
-	clear bool
-	shown trust.Identity // by its certificate
-	who   trust.Identity // shown, while the cluster counts it among its members; else a stranger
-	once  sync.Once
+	owner     *peerTLS
+	plaintext bool
+	claimed   trust.Identity // identity in the peer's certificate
+	verified  trust.Identity // equal to claimed if the peer is still a member, and zero otherwise
+	once      sync.Once
 }
 
 // Close closes the connection.
-func (c *insideConn) Close() error {
+func (c *inboundConn) Close() error {
 	c.once.Do(func() {
-		c.g.mu.Lock()
-		defer c.g.mu.Unlock()
-		delete(c.g.inside, c)
+		c.owner.mu.Lock()
+		defer c.owner.mu.Unlock()
+		delete(c.owner.inbound, c)
 	})
 	return c.peekedConn.Close()
 }
 
-// knownConn is one whose other end has shown who it is, or has not although it must.
-type knownConn struct{ *insideConn }
+// identifiedConn is an inbound connection that requires authentication. Its identity is zero if the peer has not
+// authenticated.
+type identifiedConn struct{ *inboundConn }
 
-var _ apiserver.Identified = knownConn{}
+var _ apiserver.Identified = identifiedConn{}
 
-// Who is the node at the other end, "" for a stranger, and whether it is a server.
-func (c knownConn) Who() (nodeID string, server bool) { return c.who.NodeID, c.who.Server }
-
-// keys are this agent's; nil in an open cluster.
-func (g *guard) keys() *trust.Member {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.member
+// Who returns the peer's node ID, or "" if it is not a member, and whether the peer is a server.
+func (c identifiedConn) Who() (nodeID string, server bool) {
+	return c.verified.NodeID, c.verified.Server
 }
 
-// take has the agent speak by other keys from now on.
-func (g *guard) take(m *trust.Member) {
-	g.mu.Lock()
-	g.member = m
-	var late []*insideConn
-	for c := range g.inside {
-		if c.clear && m.Clear == trust.ClearRefused {
-			late = append(late, c)
+// keys returns this agent's keys, or nil in an open cluster.
+func (p *peerTLS) keys() *trust.Member {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.member
+}
+
+// setKeys switches to new keys and closes plaintext connections if they are no longer allowed.
+func (p *peerTLS) setKeys(m *trust.Member) {
+	p.mu.Lock()
+	p.member = m
+	var plaintext []*inboundConn
+	for c := range p.inbound {
+		if c.plaintext && m.Clear == trust.ClearRefused {
+			plaintext = append(plaintext, c)
 		}
 	}
-	g.mu.Unlock()
-	for _, c := range late {
+	p.mu.Unlock()
+	for _, c := range plaintext {
 		closeQuietly(c)
 	}
 }
 
-// accept answers another agent's first bytes, which are a TLS handshake. Who does not belong any more is a stranger.
-func (g *guard) accept(ctx context.Context, raw net.Conn) (knownConn, error) {
-	m := g.keys()
+// accept performs the server side of a TLS handshake. A peer that is no longer a member gets a zero identity.
+func (p *peerTLS) accept(ctx context.Context, raw net.Conn) (identifiedConn, error) {
+	m := p.keys()
 	if m == nil {
-		return knownConn{}, errors.New("this agent has no keys yet")
+		return identifiedConn{}, errors.New("this agent has no keys yet")
 	}
-	sealed, err := m.Accept(ctx, raw)
+	tlsConn, err := m.Accept(ctx, raw)
 	if err != nil {
-		return knownConn{}, err
+		return identifiedConn{}, err
 	}
-	c := &insideConn{peekedConn: &peekedConn{Conn: sealed, r: bufio.NewReaderSize(sealed, 4096)}, g: g,
-		shown: sealed.Peer, who: sealed.Peer}
-	g.mu.Lock()
-	trusts := g.trusts
-	g.inside[c] = struct{}{}
-	g.mu.Unlock()
-	if trusts != nil && c.who.Member() && !trusts(c.who) {
-		c.who = trust.Identity{}
+	c := &inboundConn{peekedConn: &peekedConn{Conn: tlsConn, r: bufio.NewReaderSize(tlsConn, 4096)}, owner: p,
+		claimed: tlsConn.Peer, verified: tlsConn.Peer}
+	p.mu.Lock()
+	isMember := p.isMember
+	p.inbound[c] = struct{}{}
+	p.mu.Unlock()
+	if isMember != nil && c.verified.Member() && !isMember(c.verified) {
+		c.verified = trust.Identity{}
 	}
-	return knownConn{c}, nil
+	return identifiedConn{c}, nil
 }
 
-// acceptClear takes a connection in the clear. Where that is over, its other end is a stranger: the answer says so.
-func (g *guard) acceptClear(raw *peekedConn) net.Conn {
-	c := &insideConn{peekedConn: raw, g: g}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.inside[c] = struct{}{}
-	if g.member != nil && g.member.Clear == trust.ClearRefused {
-		return knownConn{c}
+// acceptPlaintext registers an unencrypted connection. If plaintext is no longer allowed, the peer gets a zero
+// identity, so that the API rejects it with an explanation.
+func (p *peerTLS) acceptPlaintext(raw *peekedConn) net.Conn {
+	c := &inboundConn{peekedConn: raw, owner: p}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.inbound[c] = struct{}{}
+	if p.member != nil && p.member.Clear == trust.ClearRefused {
+		return identifiedConn{c}
 	}
-	c.clear = true
+	c.plaintext = true
 	return c
 }
 
-// heed takes somebody's word for who belongs.
-func (g *guard) heed(trusts func(trust.Identity) bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.trusts = trusts
+// setMemberCheck sets the function that decides whether a peer is still a member.
+func (p *peerTLS) setMemberCheck(isMember func(trust.Identity) bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.isMember = isMember
 }
 
-// expel ends the connections of members that were removed.
-func (g *guard) expel() {
-	g.mu.Lock()
-	trusts := g.trusts
-	var members []*insideConn
-	for c := range g.inside {
-		if c.shown.Member() {
+// closeRemoved closes the connections of removed members.
+func (p *peerTLS) closeRemoved() {
+	p.mu.Lock()
+	isMember := p.isMember
+	var members []*inboundConn
+	for c := range p.inbound {
+		if c.claimed.Member() {
 			members = append(members, c)
 		}
 	}
-	g.mu.Unlock()
+	p.mu.Unlock()
 	for _, c := range members {
-		if trusts != nil && !trusts(c.shown) {
+		if isMember != nil && !isMember(c.claimed) {
 			closeQuietly(c)
 		}
 	}
@@ -137,12 +143,12 @@ func (g *guard) expel() {
 
 // dialPeer connects to another agent.
 func (a *Agent) dialPeer(ctx context.Context, addr string) (net.Conn, error) {
-	return a.guard.dial(ctx, a.network, addr, false)
+	return a.peerTLS.dial(ctx, a.network, addr, false)
 }
 
-// dialServer connects to another agent that must be a server: what others answer is believed, and obeyed.
+// dialServer connects to another agent and verifies that it is a server, because its responses are trusted.
 func (a *Agent) dialServer(ctx context.Context, addr string) (net.Conn, error) {
-	return a.guard.dial(ctx, a.network, addr, true)
+	return a.peerTLS.dial(ctx, a.network, addr, true)
 }
 
 // identifyPeer returns the ID of the member that listens at a peer address.
@@ -155,7 +161,7 @@ func (a *Agent) identifyPeer(ctx context.Context, addr string) (string, error) {
 	if proven, ok := c.(*trust.Conn); ok {
 		return proven.Peer.NodeID, nil
 	}
-	return "", fmt.Errorf("the agent at %s has shown no certificate", addr)
+	return "", fmt.Errorf("the agent at %s did not present a certificate", addr)
 }
 
 // checkTransfer asks the leader whether another node may read a volume or an ephemeral disk of this one.
@@ -163,7 +169,7 @@ func (a *Agent) checkTransfer(ctx context.Context, req *api.DataTransferRequest)
 	err = a.peers.Each(ctx, func(ctx context.Context, server *api.Client) error {
 		got, err := server.CheckTransfer(ctx, req)
 		if e := new(api.Error); errors.As(err, &e) && e.Code == api.CodeNoRoute {
-			allowed = true // servers of level 3 let every member read, and moves must work during an upgrade
+			allowed = true // feature level 3 lets every member read, and migrations must work during an upgrade
 			return nil
 		}
 		allowed = err == nil && got.Allowed
@@ -172,9 +178,9 @@ func (a *Agent) checkTransfer(ctx context.Context, req *api.DataTransferRequest)
 	return allowed, err
 }
 
-func (g *guard) dial(ctx context.Context, network Network, addr string, server bool) (net.Conn, error) {
+func (p *peerTLS) dial(ctx context.Context, network Network, addr string, server bool) (net.Conn, error) {
 	raw, err := network.Dial(ctx, addr)
-	m := g.keys()
+	m := p.keys()
 	if err != nil || m == nil {
 		return raw, err
 	}
@@ -194,7 +200,7 @@ func connect(ctx context.Context, m *trust.Member, raw net.Conn, server bool) (n
 	defer cancel()
 	c, err := m.Connect(ctx, raw)
 	if err == nil && server && !c.Peer.Server {
-		err = fmt.Errorf("node %s answers at %s: it is no server", c.Peer.NodeID, raw.RemoteAddr())
+		err = fmt.Errorf("node %s at %s is not a server", c.Peer.NodeID, raw.RemoteAddr())
 	}
 	if err != nil {
 		return nil, err

@@ -7,9 +7,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// pollAddrs are the peer addresses of the servers in the order in which this node's polls go to them: every server
-// answers polls, and the leader has other work. This agent's own server comes first, then the live ones in an order
-// that is this node's and stays, so that the nodes are spread over them.
+// pollAddrs returns the servers' peer addresses in the order in which this node polls them. Any server can serve polls,
+// so the leader is not preferred. The local server comes first, followed by the live servers in a stable order specific
+// to this node, which spreads the nodes across the servers.
 func (a *Agent) pollAddrs() []string {
 	addrs, own := a.serverAddrs(), 0
 	if a.server != nil {
@@ -19,12 +19,12 @@ func (a *Agent) pollAddrs() []string {
 	for _, m := range a.members.AliveServers() {
 		live[m.Tags.PeerAddr] = true
 	}
-	spread(addrs[own:], a.self.id.NodeID, live)
+	sortForNode(addrs[own:], a.self.id.NodeID, live)
 	return addrs
 }
 
-// spread orders addresses for a node: live ones first, by a hash of both; the others stay as they are.
-func spread(addrs []string, nodeID string, live map[string]bool) {
+// sortForNode moves live addresses to the front, ordered by a hash of node ID and address. The others keep their order.
+func sortForNode(addrs []string, nodeID string, live map[string]bool) {
 	slices.SortStableFunc(addrs, func(x, y string) int {
 		switch {
 		case live[x] != live[y]:

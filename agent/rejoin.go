@@ -15,74 +15,74 @@ import (
 )
 
 const (
-	// membersFile is where an agent remembers how to reach the others.
+	// membersFile stores the gossip addresses of other members across restarts.
 	membersFile = "members.json"
-	// rememberMembers bounds how many are remembered.
-	rememberMembers = 64
-	// writeMembersEvery is how often a change of the members is written down at most.
-	writeMembersEvery = 10 * time.Second
-	// seekEvery is how often a remembered member that nobody has mentioned is looked for, and seekFor for how long.
-	seekEvery = 2 * time.Second
-	seekFor   = 10 * time.Minute
-	// insistFor is how long an agent whose own address has changed goes on telling all of them: they take its new
-	// address only once they have found that it is dead at the old one.
-	insistFor = 90 * time.Second
+	// maxSavedMembers limits the number of addresses in membersFile.
+	maxSavedMembers = 64
+	// saveMembersInterval is the minimum time between writes of membersFile.
+	saveMembersInterval = 10 * time.Second
+	// rejoinInterval is how often a saved member that is missing from gossip is contacted, for up to rejoinTimeout.
+	rejoinInterval = 2 * time.Second
+	rejoinTimeout  = 10 * time.Minute
+	// reannounceDuration is how long an agent whose address changed keeps contacting all saved members. They accept the
+	// new address only after they have detected that the old one is dead.
+	reannounceDuration = 90 * time.Second
 )
 
-// known is what an agent remembers of gossip.
-type known struct {
-	Self    string   // its own gossip address
-	Members []string // those of others, servers first
+// savedMembers is the content of membersFile.
+type savedMembers struct {
+	Self    string   // this agent's gossip address
+	Members []string // other members' gossip addresses, servers first
 }
 
-// rejoin keeps the gossip addresses of the others on disk, and looks for those of the agent's last life until it has
-// heard of them. retry_join names some servers only: when all servers come back at other addresses, the machines that
-// ran on would never learn them if the servers did not come to the machines.
+// rejoin saves the other members' gossip addresses and contacts those saved before the restart until they appear in
+// gossip. retry_join lists only some servers, so if all servers come back at new addresses, the nodes that kept running
+// only learn them when the servers contact the nodes.
 func (m *members) rejoin(ctx context.Context) error {
 	path := m.a.self.dir.Path(membersFile)
-	kept, err := readMembers(path)
+	saved, err := readMembers(path)
 	if err != nil {
-		m.log.Warn("cannot read who was there before", "error", err)
+		m.log.Warn("cannot read the saved member list", "error", err)
 	}
-	began, wrote := time.Now(), time.Time{}
-	seek := slices.Clone(kept.Members)
-	moved := kept.Self != m.a.addrs.gossip
+	start, lastWrite := time.Now(), time.Time{}
+	missing := slices.Clone(saved.Members)
+	moved := saved.Self != m.a.addrs.gossip
 	for {
-		if err := pause.For(ctx, seekEvery); err != nil {
+		if err := pause.For(ctx, rejoinInterval); err != nil {
 			return err
 		}
 		alive := m.aliveAddrs()
-		if !moved || time.Since(began) > insistFor {
-			seek = slices.DeleteFunc(seek, func(addr string) bool { return slices.Contains(alive, addr) })
+		if !moved || time.Since(start) > reannounceDuration {
+			missing = slices.DeleteFunc(missing, func(addr string) bool { return slices.Contains(alive, addr) })
 		}
-		if len(seek) > 0 && time.Since(began) < seekFor {
-			m.seek(ctx, seek[0])
-			seek = append(seek[1:], seek[0])
+		if len(missing) > 0 && time.Since(start) < rejoinTimeout {
+			m.contact(ctx, missing[0])
+			missing = append(missing[1:], missing[0])
 		}
-		now := known{Self: m.a.addrs.gossip, Members: alive[:min(len(alive), rememberMembers)]}
-		if len(now.Members) == 0 || now.Self == kept.Self && slices.Equal(now.Members, kept.Members) ||
-			time.Since(wrote) < writeMembersEvery {
+		current := savedMembers{Self: m.a.addrs.gossip, Members: alive[:min(len(alive), maxSavedMembers)]}
+		if len(current.Members) == 0 || current.Self == saved.Self && slices.Equal(current.Members, saved.Members) ||
+			time.Since(lastWrite) < saveMembersInterval {
 			continue
 		}
-		wrote = time.Now()
-		if err := writeMembers(path, now); err != nil {
-			m.log.Debug("cannot note who is there", "error", err)
+		lastWrite = time.Now()
+		if err := writeMembers(path, current); err != nil {
+			m.log.Debug("cannot save the member list", "error", err)
 			continue
 		}
-		kept = now
+		saved = current
 	}
 }
 
-// seek asks one address. Whoever refuses, or does not answer, is of no concern: it is not in the configuration.
-func (m *members) seek(ctx context.Context, addr string) {
-	ctx, cancel := context.WithTimeout(ctx, seekEvery)
+// contact tries to join one saved address. Failures are expected, because the address is not configured.
+func (m *members) contact(ctx context.Context, addr string) {
+	ctx, cancel := context.WithTimeout(ctx, rejoinInterval)
 	defer cancel()
 	if _, err := m.gossip.Join(ctx, []string{addr}); err != nil {
-		m.log.Trace("a member of before does not answer", "addr", addr, "error", err)
+		m.log.Trace("a previously known member is not responding", "addr", addr, "error", err)
 	}
 }
 
-// aliveAddrs are the gossip addresses of the others, servers first.
+// aliveAddrs returns the gossip addresses of the other live members, servers first.
 func (m *members) aliveAddrs() []string {
 	var servers, rest []string
 	for _, x := range m.gossip.Members() {
@@ -99,23 +99,23 @@ func (m *members) aliveAddrs() []string {
 	return append(servers, rest...)
 }
 
-func readMembers(path string) (known, error) {
+func readMembers(path string) (savedMembers, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return known{}, nil
+		return savedMembers{}, nil
 	}
 	if err != nil {
-		return known{}, err
+		return savedMembers{}, err
 	}
-	var k known
+	var k savedMembers
 	if err := json.Unmarshal(data, &k); err != nil {
-		return known{}, err
+		return savedMembers{}, err
 	}
-	k.Members = k.Members[:min(len(k.Members), rememberMembers)]
+	k.Members = k.Members[:min(len(k.Members), maxSavedMembers)]
 	return k, nil
 }
 
-func writeMembers(path string, k known) error {
+func writeMembers(path string, k savedMembers) error {
 	data, err := json.Marshal(k)
 	if err != nil {
 		return err

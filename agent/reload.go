@@ -9,52 +9,52 @@ import (
 	"github.com/drover-io/drover/agent/config"
 )
 
-// Results of reading the configuration anew.
+// Results of a configuration reload, used as metric labels.
 const (
 	reloadApplied = "applied"
 	reloadRefused = "refused"
 )
 
-// Config is what this agent goes by: what it was opened with, and what Reload has changed since.
+// Config returns the current configuration, including changes made by Reload.
 func (a *Agent) Config() config.Config { return a.self.Config() }
 
-// Reload takes over what can be changed in a running agent, and says in the log what that is and what needs a restart.
-// A configuration that is wrong changes nothing.
+// Reload applies the settings that can change at run time, and logs which changed and which require a restart. An
+// invalid configuration changes nothing.
 func (a *Agent) Reload(cfg config.Config) error {
-	now := a.Config()
+	current := a.Config()
 	if cfg.Dev && cfg.DataDir == "" {
-		cfg.DataDir = a.opened.DataDir // a temporary one, which the files do not know
+		cfg.DataDir = a.initialCfg.DataDir // temporary directory, not in any file
 	}
-	cfg.Secure = cfg.Secure || now.Secure || a.Secured() // no file says so
+	cfg.Secure = cfg.Secure || current.Secure || a.Secured() // not set by any file
 	if err := cfg.Validate(); err != nil {
 		return a.RefuseReload(err)
 	}
-	next, changed, restart := config.Reload(now, a.opened, cfg)
+	next, changed, restart := config.Reload(current, a.initialCfg, cfg)
 	a.self.current.Store(&next)
 	a.log.SetLevel(hclog.LevelFromString(next.LogLevel))
-	if next.LogLevel != now.LogLevel {
-		a.log.Debug("log level changed", "from", now.LogLevel, "to", next.LogLevel)
+	if next.LogLevel != current.LogLevel {
+		a.log.Debug("log level changed", "from", current.LogLevel, "to", next.LogLevel)
 	}
 	if a.client != nil {
 		a.client.LookAgain()
 	}
 	a.reloads.WithLabelValues(reloadApplied).Inc()
 	if len(changed) == 0 && len(restart) == 0 {
-		a.log.Info("configuration read anew, nothing has changed")
+		a.log.Info("configuration reloaded; nothing changed")
 	}
 	if len(changed) > 0 {
 		a.log.Info("configuration changed", "keys", strings.Join(changed, ", "))
 	}
 	if len(restart) > 0 {
-		a.log.Warn("these changes of the configuration need a restart of the agent; what it runs runs on", "keys",
+		a.log.Warn("some configuration changes require an agent restart; tasks keep running during a restart", "keys",
 			strings.Join(restart, ", "))
 	}
 	return nil
 }
 
-// RefuseReload says that a configuration is not taken, and returns why.
+// RefuseReload logs and counts a rejected reload, and returns err wrapped.
 func (a *Agent) RefuseReload(err error) error {
 	a.reloads.WithLabelValues(reloadRefused).Inc()
-	a.log.Error("configuration not taken, the old one stays", "error", err)
+	a.log.Error("configuration reload failed; keeping the current configuration", "error", err)
 	return fmt.Errorf("reload: %w", err)
 }

@@ -18,12 +18,13 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// refound makes this agent the only server of the cluster that a backup is of. The other members know it by the old
-// authority's signature. m are the keys that it has; nil on a new machine.
-func (a *Agent) refound(ctx context.Context, m *trust.Member, how *Membership) (*trust.Member, error) {
+// restoreCluster makes this agent the only server of the cluster in a snapshot. The other members trust it because the
+// snapshot's CA signs its certificate. m holds the agent's existing keys and is nil on a new machine.
+func (a *Agent) restoreCluster(ctx context.Context, m *trust.Member, membership *Membership) (*trust.Member, error) {
 	if a.self.dir.hasLog() {
-		return nil, fmt.Errorf("--restore: this server has a log; start it without --restore, or move %s away",
-			a.self.dir.Path(datadir.LogDir))
+		return nil,
+			fmt.Errorf("--restore: this server already has a Raft log; start it without --restore, or move %s away",
+				a.self.dir.Path(datadir.LogDir))
 	}
 	var err error
 	if m == nil {
@@ -31,12 +32,13 @@ func (a *Agent) refound(ctx context.Context, m *trust.Member, how *Membership) (
 			return nil, err
 		}
 	}
-	backup, err := openBackup(how.Restore, cmp.Or(how.RecoveryCode, m.RecoveryCode))
+	backup, err := openBackup(membership.Restore, cmp.Or(membership.RecoveryCode, m.RecoveryCode))
 	if err != nil {
-		return nil, fmt.Errorf("--restore %s: %w", how.Restore, err)
+		return nil, fmt.Errorf("--restore %s: %w", membership.Restore, err)
 	}
 	if own := a.self.ClusterID(); own != "" && own != backup.ClusterID() {
-		return nil, fmt.Errorf("--restore: %s belongs to cluster %s, the snapshot to %s; use an empty data directory",
+		return nil, fmt.Errorf("--restore: %s belongs to cluster %s, but the snapshot belongs to cluster %s; use an "+
+			"empty data directory",
 			a.cfg.DataDir, own, backup.ClusterID())
 	}
 	self, err := a.certify(m, backup)
@@ -44,22 +46,22 @@ func (a *Agent) refound(ctx context.Context, m *trust.Member, how *Membership) (
 		return nil, err
 	}
 	adv, err := a.cfg.AdvertiseAddrs()
-	if err := errors.Join(err, a.noneServes(ctx, m, backup)); err != nil {
+	if err := errors.Join(err, a.checkNoServerRunning(ctx, m, backup)); err != nil {
 		return nil, err
 	}
-	// The log comes last: until it is there, all this may be done again.
-	if err := errors.Join(a.writeKeys(m), a.seekNodes(backup)); err != nil {
+	// Write the Raft log last: until it exists, the restore can be repeated.
+	if err := errors.Join(a.writeKeys(m), a.saveSnapshotMembers(backup)); err != nil {
 		return nil, err
 	}
 	if err := server.Refound(a.cfg.DataDir, backup, self, adv.RPC); err != nil {
 		return nil, err
 	}
-	a.log.Warn("the cluster begins again from a snapshot; its nodes return by themselves",
+	a.log.Warn("restored the cluster from a snapshot; its nodes will rejoin automatically",
 		"cluster", backup.ClusterID(), "jobs", backup.JobCount(), "nodes", backup.NodeCount())
 	return m, nil
 }
 
-// openBackup reads the backup of a secure cluster, with its keys.
+// openBackup reads the snapshot of a secure cluster and decrypts its keys.
 func openBackup(path, code string) (*state.Snapshot, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -70,22 +72,22 @@ func openBackup(path, code string) (*state.Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	const instead = "start a new cluster, and use `drover operator snapshot restore`"
+	const instead = "create a new cluster and run `drover operator snapshot restore`"
 	if backup.HasSealedKeys() {
 		if code == "" {
-			return nil, errors.New("--recovery-code is missing; if it is lost, " + instead)
+			return nil, errors.New("--recovery-code is required; if the code is lost, " + instead)
 		}
 		if backup, err = backup.Unsealed(code); err != nil {
 			return nil, err
 		}
 	}
 	if !backup.Secured() {
-		return nil, errors.New("it is of an open cluster; " + instead)
+		return nil, errors.New("the snapshot is from an open cluster; " + instead)
 	}
 	return backup, nil
 }
 
-// certify has the backup's authority sign for m as a server, and returns its row.
+// certify signs a server certificate for m with the snapshot's CA and returns the member's row.
 func (a *Agent) certify(m *trust.Member, backup *state.Snapshot) (state.TrustedNode, error) {
 	public, err := m.PublicKey()
 	if err != nil {
@@ -101,9 +103,10 @@ func (a *Agent) certify(m *trust.Member, backup *state.Snapshot) (state.TrustedN
 	return state.TrustedNode{NodeID: m.NodeID, Name: a.cfg.Name, Key: trust.Fingerprint(public), Server: true}, err
 }
 
-// noneServes refuses while a server of the cluster answers: somebody who only tries a backup would take its nodes away.
-func (a *Agent) noneServes(ctx context.Context, m *trust.Member, backup *state.Snapshot) error {
-	ctx, cancel := context.WithTimeout(ctx, knockFor)
+// checkNoServerRunning returns an error if a server of the snapshot's cluster is reachable. Otherwise a trial restore
+// would take over the nodes of the live cluster.
+func (a *Agent) checkNoServerRunning(ctx context.Context, m *trust.Member, backup *state.Snapshot) error {
+	ctx, cancel := context.WithTimeout(ctx, discoverTimeout)
 	defer cancel()
 	var all errgroup.Group
 	for member := range backup.TrustedNodes() {
@@ -115,29 +118,31 @@ func (a *Agent) noneServes(ctx context.Context, m *trust.Member, backup *state.S
 			continue
 		}
 		all.Go(func() error {
-			c, err := newGuard(m).dial(ctx, a.network, addr, true)
+			c, err := newPeerTLS(m).dial(ctx, a.network, addr, true)
 			if err != nil {
 				return nil
 			}
 			closeQuietly(c)
-			return fmt.Errorf("--restore: server %s of this cluster answers at %s; use `drover operator snapshot "+
-				"restore` or `drover operator recover` there, or stop its agent if it has lost its log", member.Name,
+			return fmt.Errorf("--restore: server %s of this cluster is running at %s; run `drover operator snapshot "+
+				"restore` or `drover operator recover` on it, or stop its agent if it has lost its Raft log",
+				member.Name,
 				addr)
 		})
 	}
 	return all.Wait()
 }
 
-// seekNodes has this agent look for the backup's nodes, which may not know its address.
-func (a *Agent) seekNodes(backup *state.Snapshot) error {
+// saveSnapshotMembers adds the snapshot's nodes to membersFile so that rejoin contacts them. They may not know this
+// agent's address.
+func (a *Agent) saveSnapshotMembers(backup *state.Snapshot) error {
 	path := a.self.dir.Path(membersFile)
-	kept, _ := readMembers(path) // what it knew is of help, and not needed
+	saved, _ := readMembers(path) // existing entries are optional
 	for n := range backup.Nodes() {
 		addr := net.JoinHostPort(n.HostIP, strconv.Itoa(a.cfg.Ports.Serf))
-		if n.Status != state.NodeStatusDown && n.HostIP != "" && !slices.Contains(kept.Members, addr) &&
-			len(kept.Members) < rememberMembers {
-			kept.Members = append(kept.Members, addr)
+		if n.Status != state.NodeStatusDown && n.HostIP != "" && !slices.Contains(saved.Members, addr) &&
+			len(saved.Members) < maxSavedMembers {
+			saved.Members = append(saved.Members, addr)
 		}
 	}
-	return writeMembers(path, kept)
+	return writeMembers(path, saved)
 }

@@ -9,33 +9,33 @@ import (
 	"github.com/drover-io/drover/agent/config"
 )
 
-// self is who an agent is, what counts for it now, and what it must not forget.
+// self holds an agent's identity and current configuration.
 type self struct {
-	dir      *DataDir
-	writable func() error                  // see Writable
-	current  atomic.Pointer[config.Config] // changed by Reload
-	tell     func(cluster string) error    // tells the others which cluster this agent belongs to
+	dir              *DataDir
+	writable         func() error                  // see Writable
+	current          atomic.Pointer[config.Config] // changed by Reload
+	advertiseCluster func(cluster string) error    // advertises the cluster ID through gossip
 
-	mu         sync.Mutex
-	id         Identity  // Boot, ClusterID, Index, Epoch and Generation change; the rest is fixed when Open returns
-	remembered time.Time // when the newest index was last written to the disk
+	mu           sync.Mutex
+	id           Identity  // only Boot, ClusterID, Index, Epoch and Generation change after Open
+	indexSavedAt time.Time // when the index was last written to disk
 }
 
-// Config is what counts now: what the agent was opened with, and what Reload has changed since.
+// Config returns the current configuration, including changes made by Reload.
 func (s *self) Config() config.Config { return *s.current.Load() }
 
-// Writable says why the data directory takes no more writes; nil when it does.
+// Writable returns an error if the data directory's disk is nearly full.
 func (s *self) Writable() error { return s.writable() }
 
-// Boot is the boot counter that this agent speaks under.
+// Boot returns the agent's boot counter.
 func (s *self) Boot() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.id.Boot
 }
 
-// AdoptBoot takes the boot counter that the cluster wants this agent to speak under, when it is higher than its own:
-// the machine's earlier reports, of which this agent has lost the count, must not look newer than what it says now.
+// AdoptBoot raises the boot counter to the value that the cluster requires. If the agent lost its counter, its earlier
+// reports must not appear newer than its current ones.
 func (s *self) AdoptBoot(boot uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,14 +46,15 @@ func (s *self) AdoptBoot(boot uint64) error {
 	return s.dir.Remember(func(i *Identity) { i.Boot = boot })
 }
 
-// ClusterID is the cluster that this agent belongs to; "" before it joined one.
+// ClusterID returns the ID of this agent's cluster, or "" if it has not joined one.
 func (s *self) ClusterID() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.id.ClusterID
 }
 
-// JoinCluster remembers the cluster for ever. An agent that belongs to another one must not go on.
+// JoinCluster stores the cluster ID permanently. It returns an error, which must stop the agent, if the agent belongs
+// to another cluster.
 func (s *self) JoinCluster(id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,39 +62,39 @@ func (s *self) JoinCluster(id string) error {
 	case id:
 		return nil
 	case "":
-		// On disk first: an agent that forgot its cluster would believe another one's word that its work is gone.
+		// Persist first: an agent that forgot its cluster would let another cluster stop its allocations.
 		if err := s.dir.Remember(func(i *Identity) { i.ClusterID = id }); err != nil {
 			return err
 		}
-		if err := s.tell(id); err != nil {
+		if err := s.advertiseCluster(id); err != nil {
 			return err
 		}
 		s.id.ClusterID = id
 		return nil
 	}
-	return fmt.Errorf("data directory %s belongs to cluster %s, not to %s: give this agent another data directory, "+
-		"or point retry_join at its own cluster",
+	return fmt.Errorf("data directory %s belongs to cluster %s, not to %s: use another data directory, or point "+
+		"retry_join at the original cluster",
 		s.dir.Path(), s.id.ClusterID, id)
 }
 
-// rememberEvery is how often the newest index is written to disk: it only guards against a server that is behind by
-// more than that when the agent is started again, and its first word then is the leader's.
-const rememberEvery = 10 * time.Second
+// saveIndexInterval is how often the newest index is written to disk. The saved index only protects a restarted agent
+// from a server that lags by more than this, and the agent's first response comes from the leader anyway.
+const saveIndexInterval = 10 * time.Second
 
-// Remember notes the newest state that this node obeyed.
+// Remember records the newest state that this node has applied.
 func (s *self) Remember(index, generation uint64, epoch string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Compared with what is on the disk: after the last of many changes nothing comes that would write them down.
+	// Compare with the disk rather than memory, so that a later call still saves the last of a burst of changes.
 	disk := s.dir.Identity()
 	if disk.Generation == generation && disk.Epoch == epoch &&
-		(disk.Index == index || time.Since(s.remembered) < rememberEvery) {
+		(disk.Index == index || time.Since(s.indexSavedAt) < saveIndexInterval) {
 		return nil
 	}
 	s.id.Index = index
 	s.id.Generation = generation
 	s.id.Epoch = epoch
-	s.remembered = time.Now()
+	s.indexSavedAt = time.Now()
 	return s.dir.Remember(func(i *Identity) {
 		i.Index = index
 		i.Generation = generation

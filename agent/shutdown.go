@@ -32,24 +32,24 @@ const (
 	lockPoll = 200 * time.Millisecond
 )
 
-// StopTasks stops this node's tasks in order because the machine is shutting down, and starts none afterwards. The
-// allocations stay on the node, and the next agent starts them again. Call it while Run is running.
+// StopTasks stops this node's tasks in order for a host shutdown, and starts no more. The allocations stay on the node,
+// and the next agent restarts them. Call it while Run is running.
 func (a *Agent) StopTasks(ctx context.Context) error {
 	if a.client == nil {
 		return nil
 	}
 	a.log.Info("the machine is shutting down; stopping tasks", "allocations", a.client.Running())
-	began := time.Now()
+	start := time.Now()
 	if err := a.client.StopTasks(ctx); err != nil {
 		a.log.Error("could not stop all tasks", "error", err)
 		return err
 	}
-	a.log.Info("all tasks have stopped", "took", time.Since(began).Round(100*time.Millisecond))
+	a.log.Info("all tasks have stopped", "took", time.Since(start).Round(100*time.Millisecond))
 	return nil
 }
 
 // Shutdown stops the tasks and the agent of a data directory from another process. A running agent stops its tasks
-// itself, because it can deregister them first. Shutdown stops those that are left without an agent.
+// itself, because it can deregister them first. Shutdown then stops any tasks that are left without an agent.
 func Shutdown(ctx context.Context, cfg config.Config, log hclog.Logger) error {
 	dir, err := filepath.EvalSymlinks(cfg.DataDir) // containers are labeled with the real path
 	if err != nil {
@@ -77,21 +77,21 @@ func Shutdown(ctx context.Context, cfg config.Config, log hclog.Logger) error {
 }
 
 // stopAgent signals the holder of a data directory's lock until it exits, and returns the lock. The signal is repeated
-// because an agent that is starting ignores it. One that has not exited after timeout is killed.
+// because a starting agent ignores it. An agent that has not exited after timeout is killed.
 func stopAgent(ctx context.Context, path string, timeout time.Duration, log hclog.Logger) (*os.File, error) {
-	for began, announced := time.Now(), 0; ; {
-		lock, err := datadir.LockDir(path)
+	for start, announced := time.Now(), 0; ; {
+		lock, err := datadir.Lock(path)
 		if !errors.Is(err, datadir.ErrLocked) {
 			return lock, err
 		}
-		pid, late := lockHolder(path), time.Since(began) > timeout
+		pid, late := lockHolder(path), time.Since(start) > timeout
 		switch {
 		case pid == 0 && late:
 			return nil, err
-		case pid == 0: // it has just taken or released the lock
+		case pid == 0: // the holder has just acquired or released the lock
 		case late:
 			log.Error("the agent has not exited; killing it", "pid", pid, "after", timeout)
-			began, err = time.Now(), syscall.Kill(pid, syscall.SIGKILL)
+			start, err = time.Now(), syscall.Kill(pid, syscall.SIGKILL)
 		default:
 			if announced != pid {
 				announced = pid
@@ -108,10 +108,10 @@ func stopAgent(ctx context.Context, path string, timeout time.Duration, log hclo
 	}
 }
 
-// lockHolder returns the PID that a lock file names if that process has the file open, and 0 otherwise: the file may
-// be stale, or written in another PID namespace.
+// lockHolder returns the PID in a lock file if that process has the file open, and 0 otherwise. The file may be stale,
+// or written in another PID namespace.
 func lockHolder(path string) int {
-	text, _ := os.ReadFile(path) // then there is no number
+	text, _ := os.ReadFile(path) // on error, Atoi fails below
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	lock, statErr := os.Stat(path)
 	if err != nil || statErr != nil || pid <= 0 {

@@ -11,115 +11,118 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// Membership is how an agent becomes a member of a cluster whose agents know each other. One that is a member stays it;
-// one that was removed comes back by a token.
+// Membership describes how an agent creates, joins or restores a secure cluster. An existing member stays a member, and
+// a removed one rejoins with a token.
 type Membership struct {
-	Token   string   // of an invitation; "" founds a cluster
-	Servers []string // where to join: addresses of servers, with or without their peer port
-	Role    string   // that it asks for: state.RoleAny, RoleServer or RoleWorker
-	// Restore is a backup file from which a cluster that has lost all its servers begins again, with this one.
+	Token   string   // invitation token; "" creates a new cluster
+	Servers []string // addresses of servers to join, with an optional peer port
+	Role    string   // requested role: state.RoleAny, RoleServer or RoleWorker
+	// Restore is a snapshot file from which this agent restores a cluster that has lost all its servers.
 	Restore      string
-	RecoveryCode string // that opens it; "" for the one that this agent has kept as a server
+	RecoveryCode string // decrypts Restore; "" means the code that this agent stored as a server
 
-	// Timeout limits the retries of a join. 0 means five minutes, or one while no server can be reached. A node that is
-	// a member already then tries only once, so that its start never waits for the other servers.
+	// Timeout limits the retries of a join. 0 means five minutes, or one minute while no server is reachable. With 0,
+	// an existing member tries only once, so that its start never waits for the other servers.
 	Timeout time.Duration
-	// Retrying is told why a join is being retried, and for how much longer; nil logs it.
+	// Retrying is called with the reason for a retry and the remaining time. If it is nil, the reason is logged.
 	Retrying func(reason error, left time.Duration)
-	// ClockOffset is told how far this node's clock is ahead of a server's, before the invitation is used. Optional.
+	// ClockOffset, if not nil, is called with how far this node's clock is ahead of a server's, before the invitation
+	// is used.
 	ClockOffset func(server string, offset time.Duration)
 }
 
-// openTrust reads the agent's keys, or gets some. Its roles follow from what it was let in as.
+// openTrust loads or obtains the agent's keys and derives its roles from them.
 func (a *Agent) openTrust(ctx context.Context) error {
-	how := a.opts.Membership
+	membership := a.opts.Membership
 	m, err := trust.Load(a.cfg.DataDir)
 	switch {
 	case err != nil:
-	case how != nil:
-		m, err = a.admitted(ctx, m, how)
+	case membership != nil:
+		m, err = a.ensureMember(ctx, m, membership)
 	case m != nil:
-	case a.cfg.JoinToken+a.cfg.JoinTokenFile != "":
-		m, err = a.configured(ctx)
+	case hasJoinToken(a.cfg):
+		m, err = a.joinWithToken(ctx)
 	case a.cfg.FoundsSecurely():
-		m, err = a.admitted(ctx, nil, &Membership{})
+		m, err = a.ensureMember(ctx, nil, &Membership{})
 	}
 	if err != nil || m == nil {
 		return err
 	}
 	if m.NodeID != a.self.id.NodeID {
-		return fmt.Errorf("%s has the keys of node %s, and this is node %s: move it away, and join the cluster again",
+		return fmt.Errorf("%s contains the keys of node %s, but this is node %s: move the file away and join the "+
+			"cluster again",
 			a.self.dir.Path(trust.File), m.NodeID, a.self.id.NodeID)
 	}
-	a.guard = newGuard(m)
-	return a.takeRoles(m, how)
+	a.peerTLS = newPeerTLS(m)
+	return a.applyRoles(m, membership)
 }
 
-// takeRoles completes the configuration by what a member was let in as.
-func (a *Agent) takeRoles(m *trust.Member, how *Membership) error {
-	if a.askedPool() == "" && m.Pool != "" && !m.Server {
+// applyRoles updates the configuration with the role and node pool that the member was granted.
+func (a *Agent) applyRoles(m *trust.Member, membership *Membership) error {
+	if a.requestedPool() == "" && m.Pool != "" && !m.Server {
 		a.cfg.Client.NodePool = m.Pool
 	}
-	if how == nil {
+	if membership == nil {
 		if a.cfg.Server.Enabled && !m.Server {
-			return errors.New("this node joined its cluster only to run work: set server { enabled = false }")
+			return errors.New("this node joined its cluster as a worker: set server { enabled = false }")
 		}
 		return nil
 	}
 	a.cfg.Server.Enabled, a.cfg.Client.Enabled = m.Server, true
-	if a.cfg.Server.BootstrapExpect == 0 && m.Authority != nil && a.alone() {
+	if a.cfg.Server.BootstrapExpect == 0 && m.Authority != nil && a.neverHadPeers() {
 		a.cfg.Server.BootstrapExpect = 1
 	}
 	return nil
 }
 
-// askedPool is the node pool in the configuration; "" where that leaves it to the invitation.
-func (a *Agent) askedPool() string {
+// requestedPool returns the configured node pool, or "" to let the invitation decide.
+func (a *Agent) requestedPool() string {
 	if a.cfg.Client.NodePool == state.NodePoolDefault {
 		return ""
 	}
 	return a.cfg.Client.NodePool
 }
 
-// admitted makes this agent a member, unless m says that it is one, and keeps its keys.
-func (a *Agent) admitted(ctx context.Context, m *trust.Member, how *Membership) (*trust.Member, error) {
+// ensureMember makes this agent a member, unless m shows that it is one, and stores its keys.
+func (a *Agent) ensureMember(ctx context.Context, m *trust.Member, membership *Membership) (*trust.Member, error) {
 	var err error
 	switch {
-	case how.Restore != "":
-		return a.refound(ctx, m, how)
+	case membership.Restore != "":
+		return a.restoreCluster(ctx, m, membership)
 	case m == nil:
-		if m, err = a.become(ctx, how); err != nil {
+		if m, err = a.createOrJoin(ctx, membership); err != nil {
 			return nil, err
 		}
-		a.founded = how.Token == ""
-	case how.Token != "": // it may have been removed since
+		a.createdCluster = membership.Token == ""
+	case membership.Token != "": // the node may have been removed
 		join := a.join
-		if how.Timeout > 0 {
+		if membership.Timeout > 0 {
 			join = a.joinWithRetries
 		}
-		if err := join(ctx, m, how); err != nil {
-			a.log.Warn("not invited again: going on as the member that this node was", "error", err)
+		if err := join(ctx, m, membership); err != nil {
+			a.log.Warn("could not rejoin with the invitation; continuing with the existing membership", "error", err)
 		}
 	}
 	if err := a.writeKeys(m); err != nil {
 		return nil, err
 	}
-	_ = os.Remove(a.self.dir.Path(pendingKeyFile)) // only a first join has one
+	_ = os.Remove(a.self.dir.Path(pendingKeyFile)) // exists only after a first join
 	return m, nil
 }
 
-// alone reports whether this agent never knew of others: then, and only then, it may begin a cluster by itself.
-func (a *Agent) alone() bool {
-	kept, err := readMembers(a.self.dir.Path(membersFile))
-	return err == nil && len(kept.Members) == 0
+// neverHadPeers reports whether this agent has never seen another member. Only then may it bootstrap a cluster
+// automatically.
+func (a *Agent) neverHadPeers() bool {
+	saved, err := readMembers(a.self.dir.Path(membersFile))
+	return err == nil && len(saved.Members) == 0
 }
 
-// become founds a cluster, or joins one.
-func (a *Agent) become(ctx context.Context, how *Membership) (*trust.Member, error) {
-	if how.Token == "" {
+// createOrJoin returns the keys for a new cluster, or joins an existing one.
+func (a *Agent) createOrJoin(ctx context.Context, membership *Membership) (*trust.Member, error) {
+	if membership.Token == "" {
 		if a.self.ClusterID() != "" || a.self.dir.hasLog() {
-			return nil, fmt.Errorf("%s belongs to an open cluster: start its agent with `drover agent --insecure`; "+
-				"`drover operator secure` makes the cluster a secure one", a.cfg.DataDir)
+			return nil, fmt.Errorf("%s belongs to an open cluster: start its agent with `drover agent --insecure`, "+
+				"then run `drover operator secure` to secure the cluster", a.cfg.DataDir)
 		}
 		return trust.Founder(a.self.id.NodeID)
 	}
@@ -127,23 +130,23 @@ func (a *Agent) become(ctx context.Context, how *Membership) (*trust.Member, err
 	if err != nil {
 		return nil, err
 	}
-	return m, a.joinWithRetries(ctx, m, how)
+	return m, a.joinWithRetries(ctx, m, membership)
 }
 
-// Founded reports whether this agent began its cluster just now.
-func (a *Agent) Founded() bool { return a.founded }
+// Founded reports whether this start of the agent created the cluster.
+func (a *Agent) Founded() bool { return a.createdCluster }
 
-// Secured reports whether the agents of this cluster know each other, and encrypt what they say.
+// Secured reports whether the cluster requires its agents to authenticate each other and encrypt their traffic.
 func (a *Agent) Secured() bool {
-	m := a.guard.keys()
+	m := a.peerTLS.keys()
 	return m != nil && m.Clear == trust.ClearRefused
 }
 
-// retryJoin is where to look for others.
+// retryJoin returns the configured retry_join addresses, or else the servers stored with the node's keys.
 func (a *Agent) retryJoin() []string {
-	m := a.guard.keys()
-	if told := a.Config().Server.RetryJoin; len(told) > 0 || m == nil {
-		return told
+	m := a.peerTLS.keys()
+	if configured := a.Config().Server.RetryJoin; len(configured) > 0 || m == nil {
+		return configured
 	}
 	return m.Servers
 }

@@ -19,13 +19,13 @@ import (
 	"github.com/drover-io/drover/agent/node"
 )
 
-// Trace is something that an agent has on its machine beside its data directory.
+// Trace is a resource that an agent has created on its host outside the data directory.
 type Trace = node.Trace
 
-// KindOtherAgent is the kind of a Trace that stands for another agent on the machine.
+// KindOtherAgent is the kind of a Trace that represents another agent on the host.
 const KindOtherAgent = node.KindOtherAgent
 
-// Traces lists what the agent of a data directory has on this machine, in the order in which it is to be removed.
+// Traces lists the host resources of a data directory's agent, in the order in which they must be removed.
 func Traces(ctx context.Context, cfg config.Config) (all []Trace, release func() error, err error) {
 	if err := checkDataDir(cfg.DataDir); err != nil {
 		return nil, nil, err
@@ -38,9 +38,9 @@ func Traces(ctx context.Context, cfg config.Config) (all []Trace, release func()
 	return node.Config{Config: cfg, NodeID: id, Logger: hclog.NewNullLogger()}.Traces(ctx)
 }
 
-// checkDataDir refuses a directory that has files but was never an agent's, such as a mistyped --data-dir.
+// checkDataDir rejects a non-empty directory that never belonged to an agent, such as a mistyped --data-dir.
 func checkDataDir(path string) error {
-	names, err := contents(path)
+	names, err := listDir(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -52,12 +52,12 @@ func checkDataDir(path string) error {
 		has(datadir.VersionFile) && (has(datadir.NodeIDFile) || has(datadir.LockFile)) {
 		return nil
 	}
-	return fmt.Errorf("%s is not a data directory of Drover: it has no files %q and %q; check --data-dir", path,
+	return fmt.Errorf("%s is not a Drover data directory: it lacks the files %q and %q; check --data-dir", path,
 		datadir.VersionFile, datadir.NodeIDFile)
 }
 
-// contents lists a directory, without what belongs to its file system.
-func contents(dir string) (names []string, err error) {
+// listDir returns the names in a directory, except lost+found.
+func listDir(dir string) (names []string, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if e.Name() != "lost+found" {
@@ -67,8 +67,9 @@ func contents(dir string) (names []string, err error) {
 	return names, err
 }
 
-// RemoveDataDir removes a data directory that no agent has, and in which nothing is mounted: that would be emptied. A
-// directory that is a mount point is only emptied. A symbolic link is removed with its target.
+// RemoveDataDir removes a data directory. It fails if an agent is using the directory, or if something is mounted
+// inside it and would be emptied. A directory that is a mount point is only emptied. A symbolic link is removed with
+// its target.
 func RemoveDataDir(link string) error {
 	path, err := filepath.EvalSymlinks(link)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -80,16 +81,16 @@ func RemoveDataDir(link string) error {
 	if err != nil {
 		return err
 	}
-	lock, err := datadir.LockDir(filepath.Join(path, datadir.LockFile))
+	lock, err := datadir.Lock(filepath.Join(path, datadir.LockFile))
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lock.Close() }() // it is gone
+	defer func() { _ = lock.Close() }() // the file has been deleted
 	mounts, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) {
 		return !strings.HasPrefix(m.Mountpoint, path+"/"), false
 	})
 	if err != nil {
-		return fmt.Errorf("look for mounts in %s: %w", path, err)
+		return fmt.Errorf("list mounts in %s: %w", path, err)
 	}
 	if len(mounts) > 0 {
 		return fmt.Errorf("%s is mounted in the data directory: unmount it first", mounts[0].Mountpoint)
@@ -98,7 +99,7 @@ func RemoveDataDir(link string) error {
 		return err
 	}
 	err = os.Remove(path)
-	if errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.ENOTEMPTY) { // it is a file system
+	if errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.ENOTEMPTY) { // the directory is a mount point
 		return nil
 	}
 	if info, _ := os.Lstat(link); err == nil && info != nil && info.Mode()&fs.ModeSymlink != 0 {
@@ -109,7 +110,7 @@ func RemoveDataDir(link string) error {
 
 // emptyDataDir removes the files that identify the directory last, so that it is still recognized after a failure.
 func emptyDataDir(path string) error {
-	names, err := contents(path)
+	names, err := listDir(path)
 	last := []string{datadir.NodeIDFile, datadir.VersionFile, datadir.LockFile}
 	for _, name := range names {
 		if !slices.Contains(last, name) {
@@ -124,12 +125,12 @@ func emptyDataDir(path string) error {
 	return err
 }
 
-// Unused says who is at work in a data directory; nil for nobody.
+// Unused returns an error that names the agent using a data directory, or nil if there is none.
 func Unused(path string) error {
 	if _, err := os.Stat(filepath.Join(path, datadir.LockFile)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	lock, err := datadir.LockDir(filepath.Join(path, datadir.LockFile))
+	lock, err := datadir.Lock(filepath.Join(path, datadir.LockFile))
 	if err != nil {
 		return err
 	}

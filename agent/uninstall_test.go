@@ -14,10 +14,10 @@ func TestRemoveDataDirRefusesOtherDirectories(t *testing.T) {
 	if err := os.WriteFile(file, []byte("1.2\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := RemoveDataDir(dir); err == nil || !strings.Contains(err.Error(), "is not a data directory") {
+	if err := RemoveDataDir(dir); err == nil || !strings.Contains(err.Error(), "is not a Drover data directory") {
 		t.Errorf("got %v", err)
 	}
-	if names, err := contents(dir); err != nil || len(names) != 1 {
+	if names, err := listDir(dir); err != nil || len(names) != 1 {
 		t.Errorf("the directory has %q, %v", names, err)
 	}
 }
@@ -33,7 +33,7 @@ func TestRemoveDataDirFollowsALink(t *testing.T) {
 	if err := errors.Join(d.Close(), os.Symlink(data, link), RemoveDataDir(link)); err != nil {
 		t.Fatal(err)
 	}
-	if names, err := contents(dir); err != nil || len(names) != 0 {
+	if names, err := listDir(dir); err != nil || len(names) != 0 {
 		t.Errorf("left %q, %v", names, err)
 	}
 }

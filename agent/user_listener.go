@@ -21,8 +21,8 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// userListener takes HTTPS. Plain HTTP it takes from this machine, and from others where the cluster is open or the
-// configuration accepts it.
+// userListener accepts API connections over HTTPS. It also accepts plain HTTP from the local host, and from anywhere if
+// the cluster is open or the configuration allows it.
 type userListener struct {
 	net.Listener
 	a *Agent
@@ -41,7 +41,7 @@ func (a *Agent) listenForUsers(ctx context.Context, addr string) (net.Listener, 
 	return userListener{l, a}, nil
 }
 
-// Accept returns the next connection. What it speaks is seen when it is read from.
+// Accept returns the next connection. Its protocol is detected on first use.
 func (l userListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
@@ -50,7 +50,7 @@ func (l userListener) Accept() (net.Conn, error) {
 	return &userConn{Conn: c, a: l.a}, nil
 }
 
-// URL is where users find this agent: those of other machines, unless it answers on its own alone.
+// URL returns the advertised API URL. It uses HTTPS in a secure cluster, unless the address is a loopback address.
 func (a *Agent) URL() string {
 	host, _, err := net.SplitHostPort(a.addrs.http)
 	if ip := net.ParseIP(host); err == nil && a.Secured() && !ip.IsLoopback() {
@@ -59,8 +59,9 @@ func (a *Agent) URL() string {
 	return "http://" + a.addrs.http
 }
 
-// certificate chooses the certificate for a user: the ACME certificate for the requested name, unless the client trusts
-// the cluster's CA; else the operator's own, as it is on the disk now; else the one that the cluster has signed.
+// certificate selects the API certificate. It prefers the ACME certificate for the requested name, unless the client
+// trusts the cluster's CA; then the operator's certificate, read from disk each time; and finally the one that the
+// cluster has signed.
 func (a *Agent) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if a.server != nil && !slices.Contains(hello.SupportedProtos, pinned.Protocol) {
 		if pair, err := a.apiCerts.get(a.server.Store().Snapshot(), hello.ServerName); pair != nil || err != nil {
@@ -71,35 +72,36 @@ func (a *Agent) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 		pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
 		return &pair, err
 	}
-	m := a.guard.keys()
+	m := a.peerTLS.keys()
 	if m == nil {
 		return nil, errors.New("the cluster is open and has no certificates: use http")
 	}
 	return m.Web()
 }
 
-// mayBePlain reports whether a user may speak in the clear: nobody else hears what stays on this machine.
-func (a *Agent) mayBePlain(c net.Conn) bool {
+// allowsPlaintext reports whether a connection may use plain HTTP. Local traffic always may, because it never leaves
+// the host.
+func (a *Agent) allowsPlaintext(c net.Conn) bool {
 	if a.cfg.Insecure || !a.Secured() {
 		return true
 	}
 	from, _, err := net.SplitHostPort(c.RemoteAddr().String())
-	to, _, bad := net.SplitHostPort(c.LocalAddr().String())
+	to, _, localErr := net.SplitHostPort(c.LocalAddr().String())
 	ip := net.ParseIP(from)
-	return err == nil && bad == nil && ip != nil && (ip.IsLoopback() || from == to)
+	return err == nil && localErr == nil && ip != nil && (ip.IsLoopback() || from == to)
 }
 
-// userConn speaks as its other end begins.
+// userConn is a connection that uses TLS or plain HTTP, depending on the client's first byte.
 type userConn struct {
 	net.Conn
-	a      *Agent
-	once   sync.Once
-	inner  net.Conn
-	err    error
-	sealed atomic.Pointer[tls.Conn]
+	a       *Agent
+	once    sync.Once
+	inner   net.Conn
+	err     error
+	tlsConn atomic.Pointer[tls.Conn]
 }
 
-func (c *userConn) begin() {
+func (c *userConn) detectProtocol() {
 	raw := &peekedConn{Conn: c.Conn, r: bufio.NewReaderSize(c.Conn, 4096)}
 	first, err := raw.r.Peek(1)
 	switch {
@@ -110,16 +112,16 @@ func (c *userConn) begin() {
 			GetCertificate: c.a.certificate, MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"},
 		})
 		c.inner = s
-		c.sealed.Store(s)
-	case c.a.mayBePlain(c.Conn):
+		c.tlsConn.Store(s)
+	case c.a.allowsPlaintext(c.Conn):
 		c.inner = raw
 	default:
-		c.err = refusePlain(raw)
+		c.err = rejectPlaintext(raw)
 	}
 }
 
-// refusePlain sends who speaks in the clear to where it does not.
-func refusePlain(raw *peekedConn) error {
+// rejectPlaintext responds to a plain HTTP request with an error that points to HTTPS, and redirects a GET.
+func rejectPlaintext(raw *peekedConn) error {
 	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(raw, api.MaxHeaderBytes)))
 	if err != nil {
 		return err
@@ -127,41 +129,41 @@ func refusePlain(raw *peekedConn) error {
 	if err := raw.SetWriteDeadline(time.Now().Add(firstByteTimeout)); err != nil {
 		return err
 	}
-	at := "https://" + r.Host + r.URL.RequestURI()
-	e := api.NewError(api.CodeInvalid, "use https://"+r.Host+"; `drover login` makes this machine believe it",
-		"this agent takes plain HTTP from its own machine only")
+	location := "https://" + r.Host + r.URL.RequestURI()
+	e := api.NewError(api.CodeInvalid, "use https://"+r.Host+"; `drover login` stores the cluster's CA certificate",
+		"this agent accepts plain HTTP only from its own host")
 	text, err := json.Marshal(e)
 	if err != nil {
 		return err
 	}
-	answer := http.Response{
+	resp := http.Response{
 		StatusCode: http.StatusBadRequest, ProtoMajor: 1, ProtoMinor: 1, Close: true, Header: http.Header{},
 		ContentLength: int64(len(text)), Body: io.NopCloser(bytes.NewReader(text)),
 	}
-	answer.Header.Set("Content-Type", "application/json")
-	answer.Header.Set(api.HeaderError, e.Code)
+	resp.Header.Set("Content-Type", "application/json")
+	resp.Header.Set(api.HeaderError, e.Code)
 	if r.Method == http.MethodGet {
-		answer.StatusCode = http.StatusPermanentRedirect
-		answer.Header.Set("Location", at)
+		resp.StatusCode = http.StatusPermanentRedirect
+		resp.Header.Set("Location", location)
 	}
-	if err := answer.Write(raw); err != nil {
+	if err := resp.Write(raw); err != nil {
 		return err
 	}
 	return io.EOF
 }
 
-// Read reads what the other end says.
+// Read implements net.Conn.
 func (c *userConn) Read(b []byte) (int, error) {
-	c.once.Do(c.begin)
+	c.once.Do(c.detectProtocol)
 	if c.err != nil {
 		return 0, c.err
 	}
 	return c.inner.Read(b)
 }
 
-// Write answers it.
+// Write implements net.Conn.
 func (c *userConn) Write(b []byte) (int, error) {
-	c.once.Do(c.begin)
+	c.once.Do(c.detectProtocol)
 	if c.err != nil {
 		return 0, c.err
 	}
@@ -170,7 +172,7 @@ func (c *userConn) Write(b []byte) (int, error) {
 
 // Close closes the connection.
 func (c *userConn) Close() error {
-	if s := c.sealed.Load(); s != nil {
+	if s := c.tlsConn.Load(); s != nil {
 		return s.Close()
 	}
 	return c.Conn.Close()

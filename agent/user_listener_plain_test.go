@@ -13,7 +13,7 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// sink is the sending side of a connection.
+// sink is a connection that records what is written to it.
 type sink struct {
 	net.Conn
 	sent bytes.Buffer
@@ -24,7 +24,7 @@ func (s *sink) SetWriteDeadline(time.Time) error { return nil }
 
 func TestPlainHTTPHeaderIsLimited(t *testing.T) {
 	header := strings.NewReader("GET / HTTP/1.1\r\nHost: a\r\nX-Long: " + strings.Repeat("a", 1<<20))
-	err := refusePlain(&peekedConn{Conn: &sink{}, r: bufio.NewReader(header)})
+	err := rejectPlaintext(&peekedConn{Conn: &sink{}, r: bufio.NewReader(header)})
 	if read := header.Size() - int64(header.Len()); err == nil || read > 2*api.MaxHeaderBytes {
 		t.Errorf("read %d bytes: %v", read, err)
 	}
@@ -36,7 +36,7 @@ func FuzzRefusePlain(f *testing.F) {
 	f.Add("PUT http://b/%0d%0a HTTP/1.0\r\nContent-Length: 1\r\n\r\nx")
 	f.Fuzz(func(t *testing.T, request string) {
 		conn := &sink{}
-		if refusePlain(&peekedConn{Conn: conn, r: bufio.NewReader(strings.NewReader(request))}) == nil {
+		if rejectPlaintext(&peekedConn{Conn: conn, r: bufio.NewReader(strings.NewReader(request))}) == nil {
 			t.Fatal("the connection stays open")
 		}
 		if conn.sent.Len() == 0 {
@@ -45,7 +45,7 @@ func FuzzRefusePlain(f *testing.F) {
 		in := bufio.NewReader(&conn.sent)
 		r, err := http.ReadResponse(in, nil)
 		if err != nil {
-			return // the client's own Host has bytes that no header may have
+			return // the client's Host contains bytes that are invalid in a header
 		}
 		defer r.Body.Close()
 		_, err = io.Copy(io.Discard, r.Body)

@@ -15,8 +15,8 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// founder is a member that answers users at 10.0.0.1.
-func founder(t *testing.T) *trust.Member {
+// newTestMember returns a member with an API certificate for 10.0.0.1.
+func newTestMember(t *testing.T) *trust.Member {
 	t.Helper()
 	m, err := trust.Founder("n1")
 	if err != nil {
@@ -32,31 +32,31 @@ func founder(t *testing.T) *trust.Member {
 	return m
 }
 
-// from is a connection of somebody at an address.
-type from struct {
+// connFrom is a connection with a given remote IP address.
+type connFrom struct {
 	net.Conn
 	ip string
 }
 
-func (c from) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(c.ip), Port: 50000} }
-func (c from) LocalAddr() net.Addr  { return &net.TCPAddr{IP: net.ParseIP("10.0.0.1"), Port: 4646} }
+func (c connFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(c.ip), Port: 50000} }
+func (c connFrom) LocalAddr() net.Addr  { return &net.TCPAddr{IP: net.ParseIP("10.0.0.1"), Port: 4646} }
 
-// piped is a listener at which connections are put.
-type piped chan net.Conn
+// chanListener is a listener that accepts the connections sent on it.
+type chanListener chan net.Conn
 
-func (p piped) Accept() (net.Conn, error) {
+func (p chanListener) Accept() (net.Conn, error) {
 	if c, open := <-p; open {
 		return c, nil
 	}
 	return nil, net.ErrClosed
 }
-func (p piped) Close() error   { return nil }
-func (p piped) Addr() net.Addr { return &net.TCPAddr{} }
+func (p chanListener) Close() error   { return nil }
+func (p chanListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// TestUsersConnect: users are answered by HTTPS, and in the clear only where nobody else hears it or the configuration
-// accepts that. Others are sent to HTTPS.
-func TestUsersConnect(t *testing.T) {
-	m := founder(t)
+// TestUserListener checks that HTTPS is served, that plain HTTP is served only locally or where the configuration
+// allows it, and that other plain requests are redirected.
+func TestUserListener(t *testing.T) {
+	m := newTestMember(t)
 	roots := x509.NewCertPool()
 	root, err := x509.ParseCertificate(m.Authority.Certificate)
 	if err != nil {
@@ -66,23 +66,23 @@ func TestUsersConnect(t *testing.T) {
 	for _, c := range []struct {
 		from, url      string
 		open, insecure bool
-		want           int // 0: no answer
+		want           int // 0 means no response
 	}{
 		{"10.0.0.9", "https://10.0.0.1:4646/", false, false, 200},
-		{"10.0.0.9", "https://10.0.0.2:4646/", false, false, 0}, // not its name
+		{"10.0.0.9", "https://10.0.0.2:4646/", false, false, 0}, // not in the certificate
 		{"10.0.0.9", "http://10.0.0.1:4646/", false, false, 308},
 		{"10.0.0.9", "http://10.0.0.1:4646/", false, true, 200},
 		{"10.0.0.9", "http://10.0.0.1:4646/", true, false, 200},
-		{"10.0.0.9", "https://10.0.0.1:4646/", true, false, 0}, // it has no certificate
+		{"10.0.0.9", "https://10.0.0.1:4646/", true, false, 0}, // an open cluster has no certificate
 		{"10.0.0.1", "http://10.0.0.1:4646/", false, false, 200},
 		{"127.0.0.1", "http://10.0.0.1:4646/", false, false, 200},
 	} {
-		a := &Agent{cfg: config.Config{Insecure: c.insecure}, guard: newGuard(m), self: &self{}}
+		a := &Agent{cfg: config.Config{Insecure: c.insecure}, peerTLS: newPeerTLS(m), self: &self{}}
 		a.self.current.Store(&a.cfg)
 		if c.open {
-			a.guard = newGuard(nil)
+			a.peerTLS = newPeerTLS(nil)
 		}
-		l := make(piped, 1)
+		l := make(chanListener, 1)
 		s := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(
 			func(http.ResponseWriter, *http.Request) {})}
 		done := make(chan error, 1)
@@ -91,9 +91,9 @@ func TestUsersConnect(t *testing.T) {
 			Transport: &http.Transport{
 				TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
 				DialContext: func(context.Context, string, string) (net.Conn, error) {
-					here, there := net.Pipe()
-					l <- from{there, c.from}
-					return here, nil
+					clientEnd, serverEnd := net.Pipe()
+					l <- connFrom{serverEnd, c.from}
+					return clientEnd, nil
 				},
 			},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -113,8 +113,7 @@ func TestUsersConnect(t *testing.T) {
 	}
 }
 
-// TestGossipKeys: while a cluster is being secured its gossip understands who still has the key of the configuration,
-// or none.
+// TestGossipKeys checks that while a cluster is being secured, gossip still accepts the configured key or plaintext.
 func TestGossipKeys(t *testing.T) {
 	own := []byte("0123456789abcdef")
 	next := []byte("a key of the cluster's authority")

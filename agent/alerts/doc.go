@@ -1,8 +1,8 @@
-// Package alerts tells a chat or a pager when a problem of the cluster appears, and when it is over.
+// Package alerts notifies a webhook when a cluster problem appears and when it is resolved.
 //
-// It owns: which problems were told, and what the message looks like. Every server watches, so that a new leader knows
-// what the one before it told; only the leader sends. Nothing is stored: a server that starts again as the leader tells
-// what is still wrong once more, under the same key.
+// Every server tracks the problems, so a new leader knows which ones its predecessor reported, but only the leader
+// sends. Nothing is persisted: a server that restarts and becomes leader reports open problems again under the same
+// key.
 //
-// It refuses: to judge what a problem is. That is package sched's.
+// Package sched decides what counts as a problem.
 package alerts

@@ -15,49 +15,49 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// patience bounds one message.
-const patience = 10 * time.Second
+// sendTimeout limits the delivery of one message.
+const sendTimeout = 10 * time.Second
 
-// Message is what the webhook gets: a text for chats, and the fields of Alertmanager's webhook for pagers.
+// Message is the webhook payload. It holds a text for chat services and Alertmanager's webhook fields for pagers.
 type Message struct {
-	Text    string `json:"text"`    // where Slack, Mattermost, Rocket.Chat and Teams look
-	Content string `json:"content"` // where Discord looks
+	Text    string `json:"text"`    // read by Slack, Mattermost, Rocket.Chat and Teams
+	Content string `json:"content"` // read by Discord
 
-	Version           string            `json:"version"` // of Alertmanager's format
+	Version           string            `json:"version"` // Alertmanager format version
 	Receiver          string            `json:"receiver"`
 	Status            string            `json:"status"`   // firing or resolved
-	GroupKey          string            `json:"groupKey"` // the same for one problem from its beginning to its end
+	GroupKey          string            `json:"groupKey"` // stable for the lifetime of a problem
 	TruncatedAlerts   int               `json:"truncatedAlerts"`
 	GroupLabels       map[string]string `json:"groupLabels"`
 	CommonLabels      map[string]string `json:"commonLabels"`
 	CommonAnnotations map[string]string `json:"commonAnnotations"`
 	ExternalURL       string            `json:"externalURL"`
-	Alerts            []Alert           `json:"alerts"` // one
+	Alerts            []Alert           `json:"alerts"` // always one element
 }
 
-// Alert is the problem of a Message.
+// Alert describes the problem that a Message reports.
 type Alert struct {
 	Status       string            `json:"status"`
 	Labels       map[string]string `json:"labels"`
 	Annotations  map[string]string `json:"annotations"`
 	StartsAt     time.Time         `json:"startsAt"`
-	EndsAt       time.Time         `json:"endsAt"` // the year 1 while it lasts
+	EndsAt       time.Time         `json:"endsAt"` // the zero time while firing
 	GeneratorURL string            `json:"generatorURL"`
 	Fingerprint  string            `json:"fingerprint"`
 }
 
-// message says that a problem is there, or that it is over.
-func (w *watch) message(k string, p *problem, o *state.Overview, over bool) Message {
+// message builds the firing or resolved notification for a problem.
+func (w *watcher) message(k string, p *problem, o *state.Overview, resolved bool) Message {
 	cluster := o.Cluster.Name
 	if label := w.Label(); label != "" {
 		cluster = label
 	}
-	began := p.first
+	start := p.first
 	if p.Since > 0 {
-		began = time.Unix(0, p.Since)
+		start = time.Unix(0, p.Since)
 	}
 	a := Alert{
-		Status: "firing", StartsAt: began.UTC(), GeneratorURL: w.Home + page(&p.Subject), Fingerprint: k,
+		Status: "firing", StartsAt: start.UTC(), GeneratorURL: w.Home + uiPath(&p.Subject), Fingerprint: k,
 		Labels: map[string]string{"alertname": p.Kind, "cluster": cluster, p.Subject.Type: p.Subject.Name},
 	}
 	if p.Subject.Namespace != "" {
@@ -68,9 +68,9 @@ func (w *watch) message(k string, p *problem, o *state.Overview, over bool) Mess
 	for _, s := range p.Suggestions {
 		text += fmt.Sprintf("\n%s: %s", s.Text, s.Command)
 	}
-	if over {
+	if resolved {
 		a.Status, a.EndsAt = "resolved", p.last.UTC()
-		text = fmt.Sprintf("[%s] Over after %s: %s.", cluster, p.last.Sub(began).Round(time.Second), summary)
+		text = fmt.Sprintf("[%s] Resolved after %s: %s.", cluster, p.last.Sub(start).Round(time.Second), summary)
 	}
 	a.Annotations = map[string]string{"summary": summary, "description": p.Why}
 	text += "\n" + a.GeneratorURL
@@ -81,8 +81,8 @@ func (w *watch) message(k string, p *problem, o *state.Overview, over bool) Mess
 	}
 }
 
-// page is where the web UI shows a subject.
-func page(s *state.Subject) string {
+// uiPath returns the path of a subject's page in the web UI.
+func uiPath(s *state.Subject) string {
 	switch s.Type {
 	case "job":
 		return "jobs/" + url.PathEscape(s.ID) + "@" + url.PathEscape(s.Namespace)
@@ -94,17 +94,17 @@ func page(s *state.Subject) string {
 	return ""
 }
 
-// send posts a message. Errors do not name the URL, which may hold a secret.
-func (w *watch) send(ctx context.Context, m Message) error {
+// send posts a message to the webhook. Errors omit the URL, which may contain a secret.
+func (w *watcher) send(ctx context.Context, m Message) error {
 	body, err := json.Marshal(m)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, w.URL(), bytes.NewReader(body))
 	if err != nil {
-		return errors.New("its URL is not valid")
+		return errors.New("the webhook URL is invalid")
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "drover")
@@ -116,10 +116,10 @@ func (w *watch) send(ctx context.Context, m Message) error {
 		}
 		return err
 	}
-	defer func() { _ = res.Body.Close() }() // only read
+	defer func() { _ = res.Body.Close() }() // the body is only read
 	if res.StatusCode >= 300 {
-		said, _ := io.ReadAll(io.LimitReader(res.Body, 200)) // as much as there is
-		return fmt.Errorf("it answers %s: %s", res.Status, strings.TrimSpace(string(said)))
+		detail, _ := io.ReadAll(io.LimitReader(res.Body, 200)) // best effort
+		return fmt.Errorf("the webhook responded with %s: %s", res.Status, strings.TrimSpace(string(detail)))
 	}
 	return nil
 }

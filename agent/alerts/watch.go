@@ -15,110 +15,112 @@ import (
 )
 
 const (
-	// every is the time between two looks at the cluster.
-	every = 5 * time.Second
-	// settles is how long a problem must be there before it is told, and gone before it is over.
-	settles = 30 * time.Second
-	// grace is how much later a server that does not lead takes it for told: rather twice than never.
-	grace = 15 * time.Second
-	// maxBackoff bounds the pause after a message that was not taken.
+	// checkInterval is the time between two checks for problems.
+	checkInterval = 5 * time.Second
+	// debounce is how long a problem must be present before it fires, and absent before it is resolved.
+	debounce = 30 * time.Second
+	// followerGrace is how much longer a follower waits before it assumes that the leader has sent a notification. A
+	// duplicate is better than a lost notification.
+	followerGrace = 15 * time.Second
+	// maxBackoff limits the delay after a failed delivery.
 	maxBackoff = 5 * time.Minute
 )
 
-// Config is what Run goes by.
+// Config configures Run.
 type Config struct {
-	URL      func() string // of the webhook; "" while there is none
-	Leads    func() bool   // whether this server is the leader
+	URL      func() string // webhook URL; "" if none is configured
+	Leads    func() bool   // reports whether this server is the leader
 	Overview func() *state.Overview
-	Label    func() string // what people call the cluster; "" means its region
-	Home     string        // address of the web UI
+	Label    func() string // display name of the cluster; "" means its region
+	Home     string        // URL of the web UI
 	Log      hclog.Logger
 
-	Transport http.RoundTripper // nil means the usual one
+	Transport http.RoundTripper // nil means http.DefaultTransport
 }
 
-// Run tells the webhook of problems until ctx ends.
+// Run sends notifications to the webhook until ctx is canceled.
 func Run(ctx context.Context, c Config) error {
-	w := &watch{Config: c, known: map[string]*problem{}}
-	for pause.For(ctx, every) == nil {
+	w := &watcher{Config: c, problems: map[string]*problem{},
+		backoff: pause.Backoff{Initial: 2 * checkInterval, Max: maxBackoff}}
+	for pause.For(ctx, checkInterval) == nil {
 		if c.URL() != "" {
-			w.look(ctx)
+			w.check(ctx)
 		}
 	}
 	return ctx.Err()
 }
 
-// watch is what a server knows of the problems.
-type watch struct {
+// watcher tracks the cluster's problems on one server.
+type watcher struct {
 	Config
-	known map[string]*problem // by key
+	problems map[string]*problem // by problemKey
 
-	failures int       // messages in a row that were not taken
-	next     time.Time // the next one
+	backoff pause.Backoff // delays after consecutive failed deliveries
+	retryAt time.Time     // earliest time of the next delivery
 }
 
-// problem is one that is there, or was until a moment ago.
+// problem is a problem that is present or was present recently.
 type problem struct {
 	state.Problem
-	first, last time.Time // when it was seen
-	told        bool
+	first, last time.Time // when it was first and last seen
+	notified    bool
 }
 
-// key names a problem for as long as it lasts.
-func key(p *state.Problem) string {
+// problemKey returns a key that is stable for the lifetime of a problem.
+func problemKey(p *state.Problem) string {
 	s := &p.Subject
 	return strings.Join([]string{p.Kind, s.Type, s.Namespace, cmp.Or(s.ID, s.Name)}, "/")
 }
 
-// look compares what is wrong with what was told.
-func (w *watch) look(ctx context.Context) {
+// check compares the current problems with the reported ones and sends the notifications that are due.
+func (w *watcher) check(ctx context.Context) {
 	now, o := time.Now(), w.Overview()
 	for _, p := range o.Problems {
-		k := key(&p)
-		if w.known[k] == nil {
-			w.known[k] = &problem{first: now}
+		k := problemKey(&p)
+		if w.problems[k] == nil {
+			w.problems[k] = &problem{first: now}
 		}
-		w.known[k].Problem, w.known[k].last = p, now
+		w.problems[k].Problem, w.problems[k].last = p, now
 	}
 	var keys []string
-	for k, p := range w.known {
-		if o.More > 0 { // it may be among those that are left out
+	for k, p := range w.problems {
+		if o.More > 0 { // the overview is truncated and may omit this problem
 			p.last = now
 		}
 		keys = append(keys, k)
 	}
 	slices.Sort(keys)
-	after := settles
+	after := debounce
 	if !w.Leads() {
-		after += grace
+		after += followerGrace
 	}
 	for _, k := range keys {
-		switch p := w.known[k]; {
+		switch p := w.problems[k]; {
 		case now.Sub(p.last) >= after:
-			if !p.told || w.tell(ctx, w.message(k, p, o, true)) {
-				delete(w.known, k)
+			if !p.notified || w.notify(ctx, w.message(k, p, o, true)) {
+				delete(w.problems, k)
 			}
-		case p.last.Equal(now) && !p.told && now.Sub(p.first) >= after:
-			p.told = w.tell(ctx, w.message(k, p, o, false))
+		case p.last.Equal(now) && !p.notified && now.Sub(p.first) >= after:
+			p.notified = w.notify(ctx, w.message(k, p, o, false))
 		}
 	}
 }
 
-// tell sends a message if this server leads. It is true when that is done, by this server or by the leader.
-func (w *watch) tell(ctx context.Context, m Message) bool {
+// notify sends a message if this server is the leader. It reports whether the message counts as delivered, which is
+// always true on a follower.
+func (w *watcher) notify(ctx context.Context, m Message) bool {
 	if !w.Leads() {
 		return true
 	}
-	if time.Now().Before(w.next) {
+	if time.Now().Before(w.retryAt) {
 		return false
 	}
 	if err := w.send(ctx, m); err != nil {
-		w.failures++
-		wait := min(every<<min(w.failures, 10), maxBackoff)
-		w.next = time.Now().Add(wait)
-		w.Log.Warn("the webhook does not take a message: trying again", "problem", m.GroupKey, "in", wait, "error", err)
+		wait := w.backoff.Next()
+		w.retryAt = time.Now().Add(wait)
+		w.Log.Warn("webhook delivery failed; retrying", "problem", m.GroupKey, "in", wait, "error", err)
 		return false
 	}
-	w.failures = 0
+	w.backoff.Reset()
 	return true
 }

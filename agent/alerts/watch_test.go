@@ -18,9 +18,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// hook is a chat that notes what it was told, and the cluster that is watched.
-type hook struct {
-	mu       sync.Mutex // guards what the servers and the test share
+// fakeCluster is both the watched cluster and a webhook that records its messages.
+type fakeCluster struct {
+	mu       sync.Mutex // guards the fields below, which the servers and the test share
 	leader   int
 	got      []Message
 	down     bool
@@ -29,7 +29,7 @@ type hook struct {
 	wg       sync.WaitGroup
 }
 
-func (h *hook) RoundTrip(r *http.Request) (*http.Response, error) {
+func (h *fakeCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.down {
@@ -43,14 +43,14 @@ func (h *hook) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("ok"))}, nil
 }
 
-// now changes the cluster or the chat.
-func (h *hook) now(change func()) {
+// update runs change under the lock.
+func (h *fakeCluster) update(change func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	change()
 }
 
-func (h *hook) statuses() string {
+func (h *fakeCluster) statuses() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var all []string
@@ -60,8 +60,8 @@ func (h *hook) statuses() string {
 	return strings.Join(all, " ")
 }
 
-// server starts a server that watches, and leads while it is the leader.
-func (h *hook) server(ctx context.Context, id int) {
+// startServer runs a watcher that leads while h.leader equals id.
+func (h *fakeCluster) startServer(ctx context.Context, id int) {
 	c := Config{
 		URL: func() string { return "https://chat.example.com/secret" }, Leads: func() bool {
 			h.mu.Lock()
@@ -76,7 +76,7 @@ func (h *hook) server(ctx context.Context, id int) {
 		Label: func() string { return "production" }, Home: "http://10.0.0.1:4646/ui/", Log: hclog.NewNullLogger(),
 		Transport: h,
 	}
-	h.wg.Go(func() { _ = Run(ctx, c) }) // it ends with ctx
+	h.wg.Go(func() { _ = Run(ctx, c) }) // returns when ctx is canceled
 }
 
 func crash() []state.Problem {
@@ -85,39 +85,39 @@ func crash() []state.Problem {
 		Suggestions: []state.Suggested{{Text: "Read its logs", Command: "drover alloc logs 1234"}}}}
 }
 
-func TestToldOnceAndOverOnce(t *testing.T) {
+func TestFiresAndResolvesOnce(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
-		h := &hook{leader: 1}
+		h := &fakeCluster{leader: 1}
 		defer h.wg.Wait()
 		defer stop()
-		h.server(ctx, 1)
-		h.server(ctx, 2)
+		h.startServer(ctx, 1)
+		h.startServer(ctx, 2)
 		check := func(when, want string) {
 			t.Helper()
 			synctest.Wait()
 			if got := h.statuses(); got != want {
-				t.Fatalf("%s: told %q, want %q", when, got, want)
+				t.Fatalf("%s: got %q, want %q", when, got, want)
 			}
 		}
-		h.now(func() { h.problems = crash() })
-		time.Sleep(settles / 2)
-		h.now(func() { h.problems = nil })
-		time.Sleep(2 * settles)
-		check("a short trouble", "")
-		h.now(func() { h.problems, h.down = crash(), true })
-		time.Sleep(2 * settles)
-		check("nobody answers", "")
-		h.now(func() { h.down = false })
+		h.update(func() { h.problems = crash() })
+		time.Sleep(debounce / 2)
+		h.update(func() { h.problems = nil })
+		time.Sleep(2 * debounce)
+		check("a brief problem", "")
+		h.update(func() { h.problems, h.down = crash(), true })
+		time.Sleep(2 * debounce)
+		check("the webhook is down", "")
+		h.update(func() { h.down = false })
 		time.Sleep(maxBackoff)
-		check("the chat is back", "firing")
-		h.now(func() { h.leader = 2 })
+		check("the webhook is back", "firing")
+		h.update(func() { h.leader = 2 })
 		time.Sleep(time.Hour)
-		check("another leader", "firing")
-		h.now(func() { h.problems, h.more = nil, 1 })
+		check("after a leader change", "firing")
+		h.update(func() { h.problems, h.more = nil, 1 })
 		time.Sleep(time.Hour)
-		check("too many problems to see them all", "firing")
-		h.now(func() { h.more = 0 })
+		check("the overview is truncated", "firing")
+		h.update(func() { h.more = 0 })
 		time.Sleep(time.Hour)
 		check("over", "firing resolved")
 		for _, m := range h.got {
@@ -128,7 +128,7 @@ func TestToldOnceAndOverOnce(t *testing.T) {
 		for i, want := range []string{
 			"[production] shop: 1 of 8 allocations keeps crashing. Exit code 1.\n" +
 				"Read its logs: drover alloc logs 1234\nhttp://10.0.0.1:4646/ui/jobs/shop@default",
-			"[production] Over after ",
+			"[production] Resolved after ",
 		} {
 			if !strings.HasPrefix(h.got[i].Text, want) {
 				t.Errorf("message %d is %q, want %q", i, h.got[i].Text, want)

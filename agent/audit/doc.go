@@ -1,13 +1,15 @@
-// Package audit is the audit log of one server: who did what, and who was refused, as JSON lines in its data directory.
+// Package audit implements a server's audit log, which records actions and denied requests as JSON lines in the data
+// directory.
 //
-// It owns four journals, each a directory of files that are rotated daily. changes has what the cluster's log records,
-// the same on every server. The others have what this server alone decided: notes has shells, logins and reads of
-// secrets, refused has the refusals of known actors, and anonymous those of requests without a valid token. Each has
-// its own size limit, so a flood of refusals cannot displace other records. Refusals are also rate-limited by actor.
+// The log consists of four journals, each a directory of files that are rotated daily. The changes journal records
+// commands from the Raft log and is the same on every server. The others are local to the server: notes records shells,
+// logins and secret reads, refused records denied requests of known actors, and anonymous records denied requests
+// without a valid token. Each journal has a separate size limit, so a flood of denials cannot displace other records.
+// Denials are also rate-limited per actor.
 //
-// It refuses: deciding what is worth a line, and stopping anything. A line that cannot be written is counted, and the
-// next one that can says how many are missing; what changes something is then in the other servers' journals. Before
-// this directory's disk is full the server stores nothing new, see agent.DataDir.Writable.
+// The package does not decide what to record and never blocks an action. Lines that cannot be written are counted, and
+// the count is logged after the next successful write; the other servers' journals still hold all changes. The server
+// stops accepting writes before the disk is full; see agent.DataDir.Writable.
 //
-// A Log may be used from any goroutine.
+// A Log is safe for concurrent use.
 package audit

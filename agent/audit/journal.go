@@ -11,31 +11,33 @@ import (
 )
 
 const (
-	keepFor = 90 * 24 * time.Hour
-	// The sizes of the journals: changes and notes, refusals of known actors, and anonymous refusals.
-	keepBytes, keepRefusedBytes, keepAnonymousBytes = 512 << 20, 256 << 20, 32 << 20
+	maxAge = 90 * 24 * time.Hour
+	// Size limits of the changes and notes journals, the refused journal, and the anonymous journal.
+	maxBytes          = 512 << 20
+	maxRefusedBytes   = 256 << 20
+	maxAnonymousBytes = 32 << 20
 
-	fileBytes = 4 << 20 // after which a new file begins: few of them need be read for the newest lines
-	// nameLayout is the name of a file: when it began.
+	maxFileBytes = 4 << 20 // rotation size; small files keep reading the newest lines cheap
+	// nameLayout formats a file's creation time as its name.
 	nameLayout = "20060102T150405.000000000Z"
 	suffix     = ".jsonl"
 )
 
 // journal is a directory of files with one line per entry, oldest first.
 type journal struct {
-	dir  string
-	keep int64    // bytes
-	file *os.File // the newest; nil before the first line
-	size int64
-	day  string // on which it began
+	dir     string
+	maxSize int64    // size limit in bytes
+	file    *os.File // the newest file; nil before the first line
+	size    int64
+	day     string // day on which file was created
 }
 
-// openJournal goes on with the newest file. What a crash left of its last line goes.
-func openJournal(dir string, keep int64) (*journal, error) {
+// openJournal opens a journal for appending to its newest file. It truncates a partial last line left by a crash.
+func openJournal(dir string, maxSize int64) (*journal, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	j := &journal{dir: dir, keep: keep}
+	j := &journal{dir: dir, maxSize: maxSize}
 	names, err := j.files()
 	if err != nil || len(names) == 0 {
 		return j, err
@@ -53,7 +55,7 @@ func openJournal(dir string, keep int64) (*journal, error) {
 	return j, j.file.Truncate(j.size)
 }
 
-// files are the names of the files, oldest first.
+// files returns the names of the journal's files, oldest first.
 func (j *journal) files() ([]string, error) {
 	entries, err := os.ReadDir(j.dir)
 	if err != nil {
@@ -69,17 +71,17 @@ func (j *journal) files() ([]string, error) {
 	return names, nil
 }
 
-// append writes whole lines, or none of them.
+// append writes all of the lines or none of them.
 func (j *journal) append(lines []byte) error {
 	now := time.Now().UTC()
-	if j.file == nil || j.size >= fileBytes || now.Format("20060102") != j.day {
-		if err := j.turn(now); err != nil {
+	if j.file == nil || j.size >= maxFileBytes || now.Format("20060102") != j.day {
+		if err := j.rotate(now); err != nil {
 			return err
 		}
 	}
 	if _, err := j.file.Write(lines); err != nil {
-		if cut := j.file.Truncate(j.size); cut != nil {
-			return fmt.Errorf("%w (and its beginning stays: %w)", err, cut)
+		if truncErr := j.file.Truncate(j.size); truncErr != nil {
+			return fmt.Errorf("%w (the partial write could not be removed: %w)", err, truncErr)
 		}
 		return err
 	}
@@ -87,8 +89,8 @@ func (j *journal) append(lines []byte) error {
 	return nil
 }
 
-// turn begins a new file and removes old ones.
-func (j *journal) turn(now time.Time) error {
+// rotate starts a new file and prunes old ones.
+func (j *journal) rotate(now time.Time) error {
 	file, err := os.OpenFile(filepath.Join(j.dir, now.Format(nameLayout)+suffix),
 		os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
@@ -101,11 +103,11 @@ func (j *journal) turn(now time.Time) error {
 	if err != nil {
 		return err
 	}
-	return j.trim(now)
+	return j.prune(now)
 }
 
-// trim removes the files that are too old, and the oldest of too many.
-func (j *journal) trim(now time.Time) error {
+// prune removes the files that exceed the age limit or the size limit, oldest first.
+func (j *journal) prune(now time.Time) error {
 	names, err := j.files()
 	if err != nil {
 		return err
@@ -117,7 +119,7 @@ func (j *journal) trim(now time.Time) error {
 			return err
 		}
 		total += info.Size()
-		if ended(name).Before(now.Add(-keepFor)) || total > j.keep {
+		if latestWrite(name).Before(now.Add(-maxAge)) || total > j.maxSize {
 			if err := os.Remove(filepath.Join(j.dir, name)); err != nil {
 				return err
 			}
@@ -126,13 +128,13 @@ func (j *journal) trim(now time.Time) error {
 	return nil
 }
 
-// ended is when a file had its last line at the latest.
-func ended(name string) time.Time {
-	began, _ := time.Parse(nameLayout, strings.TrimSuffix(name, suffix)) // files lists no others
-	return began.Add(24 * time.Hour)
+// latestWrite returns the latest time at which the named file can have been written.
+func latestWrite(name string) time.Time {
+	created, _ := time.Parse(nameLayout, strings.TrimSuffix(name, suffix)) // files returns only valid names
+	return created.Add(24 * time.Hour)
 }
 
-// last returns the newest lines that match, at most n, oldest first. It reads no file that ended before since.
+// last returns up to n of the newest matching lines, oldest first. It skips files last written before since.
 func (j *journal) last(n int, since time.Time, match func(line []byte) bool) ([][]byte, error) {
 	names, err := j.files()
 	if err != nil {
@@ -140,23 +142,23 @@ func (j *journal) last(n int, since time.Time, match func(line []byte) bool) ([]
 	}
 	var found [][]byte
 	for _, name := range slices.Backward(names) {
-		if len(found) >= n || ended(name).Before(since) {
+		if len(found) >= n || latestWrite(name).Before(since) {
 			break
 		}
 		text, err := os.ReadFile(filepath.Join(j.dir, name))
 		if os.IsNotExist(err) {
-			break // it was just removed, and so were those before it
+			break // just pruned, and so were all older files
 		}
 		if err != nil {
 			return nil, err
 		}
-		var here [][]byte
+		var matches [][]byte
 		for line := range bytes.Lines(text) {
 			if bytes.HasSuffix(line, []byte("\n")) && match(line) {
-				here = append(here, line)
+				matches = append(matches, line)
 			}
 		}
-		found = append(here, found...)
+		found = append(matches, found...)
 	}
 	return found[max(0, len(found)-n):], nil
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// missing is the action of a line that says how many could not be written.
-const missing = "audit.missing"
+// actionMissing is the action of a line that counts lines which could not be written.
+const actionMissing = "audit.missing"
 
 // Log is the audit log of a server.
 type Log struct {
@@ -27,44 +27,44 @@ type Log struct {
 
 	mu                                 sync.Mutex
 	changes, notes, refused, anonymous *journal
-	lost                               int // lines that could not be written since one could
-	written                            mark
+	lost                               int // lines dropped since the last successful write
+	written                            position
 	refusals                           map[string]*refusals // by actor
 	summaries                          *time.Timer          // nil while refusals is empty
 }
 
-// mark is how far the cluster's log stands in changes. A server that starts applies again what followed its last
-// snapshot.
-type mark struct {
+// position is the last Raft entry recorded in the changes journal. It prevents duplicates when a restarted server
+// replays the entries after its last snapshot.
+type position struct {
 	index uint64
 	time  time.Time
-	lines int // of that index
+	lines int // number of lines written for index
 }
 
-// Open opens the log in a directory. node is the name of this server.
+// Open opens the audit log in dir. node is the name of this server.
 func Open(dir, node string, log hclog.Logger) (*Log, error) {
 	l := &Log{node: node, log: log, refusals: map[string]*refusals{}}
 	for _, j := range []struct {
-		into **journal
-		name string
-		keep int64
+		into    **journal
+		name    string
+		maxSize int64
 	}{
-		{&l.changes, "changes", keepBytes}, {&l.notes, "notes", keepBytes},
-		{&l.refused, "refused", keepRefusedBytes}, {&l.anonymous, "anonymous", keepAnonymousBytes},
+		{&l.changes, "changes", maxBytes}, {&l.notes, "notes", maxBytes},
+		{&l.refused, "refused", maxRefusedBytes}, {&l.anonymous, "anonymous", maxAnonymousBytes},
 	} {
 		var err error
-		if *j.into, err = openJournal(filepath.Join(dir, j.name), j.keep); err != nil {
+		if *j.into, err = openJournal(filepath.Join(dir, j.name), j.maxSize); err != nil {
 			return nil, fmt.Errorf("open the audit log: %w", errors.Join(err, l.Close()))
 		}
 	}
 	changes := l.changes
-	ends, err := changes.last(1, time.Time{}, func([]byte) bool { return true })
-	if err == nil && len(ends) == 1 {
-		end := decode(ends[0])
-		l.written = mark{index: end.Index, time: end.Time}
-		tail := fmt.Appendf(nil, `"Index":%d}`, end.Index)
-		same, failed := changes.last(1<<20, end.Time, func(line []byte) bool { return bytes.Contains(line, tail) })
-		l.written.lines, err = len(same), failed
+	lastLines, err := changes.last(1, time.Time{}, func([]byte) bool { return true })
+	if err == nil && len(lastLines) == 1 {
+		last := decode(lastLines[0])
+		l.written = position{index: last.Index, time: last.Time}
+		tail := fmt.Appendf(nil, `"Index":%d}`, last.Index)
+		same, readErr := changes.last(1<<20, last.Time, func(line []byte) bool { return bytes.Contains(line, tail) })
+		l.written.lines, err = len(same), readErr
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the audit log: %w", errors.Join(err, l.Close()))
@@ -72,7 +72,7 @@ func Open(dir, node string, log hclog.Logger) (*Log, error) {
 	return l, nil
 }
 
-// Close closes the files.
+// Close writes pending summaries and closes the files.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -94,26 +94,26 @@ func (l *Log) each(f func(*journal) error) (err error) {
 	return err
 }
 
-// Sync has the disk keep what was written.
+// Sync flushes the journals to disk.
 func (l *Log) Sync() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.each((*journal).sync)
 }
 
-// See writes down what the cluster's log says that users did, unless it was written before.
+// See records user actions from the Raft log, skipping those that are already recorded.
 func (l *Log) See(deeds []state.Deed) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var lines []byte
-	n, again := 0, 0
+	n, seen := 0, 0
 	for _, d := range deeds {
 		line := api.AuditLine{Time: time.Unix(0, d.Time).UTC(), Actor: d.Actor, Action: d.Kind, Object: d.Object,
 			Index: d.Index}
 		if d.Err != nil {
 			line.Error = truncate(d.Err.Error(), maxError)
 		}
-		if l.known(&line, &again) {
+		if l.alreadyWritten(&line, &seen) {
 			continue
 		}
 		lines = append(lines, encode(line)...)
@@ -124,25 +124,26 @@ func (l *Log) See(deeds []state.Deed) {
 	}
 }
 
-// known reports whether a line was written in an earlier life of this server, and else moves the mark.
-func (l *Log) known(line *api.AuditLine, again *int) bool {
+// alreadyWritten reports whether a line was written before the server restarted, and advances the position if not. seen
+// counts the lines of the current index in this batch.
+func (l *Log) alreadyWritten(line *api.AuditLine, seen *int) bool {
 	w := &l.written
 	switch {
-	case line.Index < w.index && !line.Time.After(w.time): // a later time is that of another cluster, begun anew
+	case line.Index < w.index && !line.Time.After(w.time): // a later time means a re-created cluster
 		return true
-	case line.Index == w.index && *again < w.lines:
-		*again++
+	case line.Index == w.index && *seen < w.lines:
+		*seen++
 		return true
 	case line.Index == w.index:
 		w.lines++
-		*again++
+		*seen++
 	default:
-		*w, *again = mark{index: line.Index, time: line.Time, lines: 1}, 1
+		*w, *seen = position{index: line.Index, time: line.Time, lines: 1}, 1
 	}
 	return false
 }
 
-// Note writes down what this server decided. Refusals are rate-limited for each actor.
+// Note records an event that is local to this server. Denied requests are rate-limited per actor.
 func (l *Log) Note(line api.AuditLine) {
 	now := time.Now().UTC()
 	line.Time, line.Node = time.Time{}, l.node
@@ -162,37 +163,37 @@ func (l *Log) Note(line api.AuditLine) {
 func (l *Log) write(j *journal, lines []byte, n int) {
 	if err := j.append(lines); err != nil {
 		if l.lost == 0 {
-			l.log.Warn("cannot write the audit log; the other servers' have what changes something", "error", err)
+			l.log.Warn("cannot write the audit log; changes are still recorded by the other servers", "error", err)
 		}
 		l.lost += n
 		return
 	}
-	if l.lost > 0 && l.notes.append(encode(api.AuditLine{Time: time.Now().UTC(), Actor: "drover", Action: missing,
-		Node: l.node, Error: fmt.Sprintf("%d lines could not be written here", l.lost)})) == nil {
+	if l.lost > 0 && l.notes.append(encode(api.AuditLine{Time: time.Now().UTC(), Actor: "drover", Action: actionMissing,
+		Node: l.node, Error: fmt.Sprintf("%d lines could not be written on this server", l.lost)})) == nil {
 		l.lost = 0
 	}
 }
 
 func encode(line api.AuditLine) []byte {
-	text, _ := json.Marshal(line) // it has texts, numbers and a time, which always encode
+	text, _ := json.Marshal(line) // strings, numbers and times always encode
 	return append(text, '\n')
 }
 
-// decode reads a line; one that cannot be read says so.
+// decode parses a line. For a corrupt line it returns a placeholder that describes the error.
 func decode(text []byte) api.AuditLine {
 	var line api.AuditLine
 	if err := json.Unmarshal(text, &line); err != nil {
-		return api.AuditLine{Action: missing, Error: fmt.Sprintf("a damaged line: %v", err)}
+		return api.AuditLine{Action: actionMissing, Error: fmt.Sprintf("corrupt line: %v", err)}
 	}
 	return line
 }
 
-// Read returns the newest lines that a request asks for, oldest first.
+// Read returns the newest lines that match the request, oldest first.
 func (l *Log) Read(req api.AuditRequest) ([]api.AuditLine, error) {
 	var out []api.AuditLine
 	err := l.each(func(j *journal) error {
 		texts, err := j.last(req.Tail, req.Since, func(text []byte) bool {
-			return bytes.Contains(text, []byte(req.Actor)) && wanted(decode(text), req)
+			return bytes.Contains(text, []byte(req.Actor)) && matchesRequest(decode(text), req)
 		})
 		for _, text := range texts {
 			out = append(out, decode(text))
@@ -205,15 +206,17 @@ func (l *Log) Read(req api.AuditRequest) ([]api.AuditLine, error) {
 	l.mu.Lock()
 	pending := l.pendingSummaries()
 	l.mu.Unlock()
-	out = append(out, slices.DeleteFunc(pending, func(line api.AuditLine) bool { return !wanted(line, req) })...)
+	out = append(out, slices.DeleteFunc(pending, func(line api.AuditLine) bool {
+		return !matchesRequest(line, req)
+	})...)
 	return Merge(req.Tail, out), nil
 }
 
-func wanted(line api.AuditLine, req api.AuditRequest) bool {
+func matchesRequest(line api.AuditLine, req api.AuditRequest) bool {
 	return strings.Contains(line.Actor, req.Actor) && !line.Time.Before(req.Since)
 }
 
-// Merge puts what several servers say in order, and leaves out what they say alike. It returns the newest n lines.
+// Merge sorts lines from several servers, removes duplicates, and returns the newest n.
 func Merge(n int, all []api.AuditLine) []api.AuditLine {
 	slices.SortStableFunc(all, func(a, b api.AuditLine) int { return a.Compare(b) })
 	all = slices.CompactFunc(all, func(a, b api.AuditLine) bool { return a.Index > 0 && a.Compare(b) == 0 })

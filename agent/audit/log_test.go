@@ -25,8 +25,8 @@ func open(t *testing.T, dir string) *Log {
 	return l
 }
 
-// told is the log in short.
-func told(t *testing.T, l *Log, req api.AuditRequest) string {
+// summarize returns the matching lines in a compact form.
+func summarize(t *testing.T, l *Log, req api.AuditRequest) string {
 	t.Helper()
 	if req.Tail == 0 {
 		req.Tail = api.MaxAuditLines
@@ -43,16 +43,16 @@ func told(t *testing.T, l *Log, req api.AuditRequest) string {
 }
 
 func deeds(from, to uint64) (out []state.Deed) {
-	for i := from; i <= to; i++ { // two share an entry
+	for i := from; i <= to; i++ { // two actions per entry
 		out = append(out, state.Deed{Index: i / 2, Time: int64(i/2) * int64(time.Second), Actor: "alice",
 			Kind: "StopJob", Object: fmt.Sprint("job ", i)})
 	}
 	return out
 }
 
-// TestEachDeedOnce: a server that starts again applies entries that it wrote down before its end, of which the last one
-// may be torn.
-func TestEachDeedOnce(t *testing.T) {
+// TestReplayWritesEachActionOnce checks that a restarted server does not duplicate the entries it replays, even if its
+// last line was torn.
+func TestReplayWritesEachActionOnce(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	l.See(deeds(2, 5))
@@ -75,13 +75,13 @@ func TestEachDeedOnce(t *testing.T) {
 	for i := range 8 {
 		want = append(want, fmt.Sprintf("alice StopJob job %d", i+2))
 	}
-	if got := told(t, l, api.AuditRequest{}); got != strings.Join(want, "; ") {
+	if got := summarize(t, l, api.AuditRequest{}); got != strings.Join(want, "; ") {
 		t.Errorf("got %s", got)
 	}
-	// A cluster that begins anew counts from 1 again.
+	// A re-created cluster starts again at index 1.
 	l.See([]state.Deed{{Index: 1, Time: int64(time.Hour), Actor: "bob", Kind: "StopJob",
 		Err: errors.New("no such job")}})
-	if got := told(t, l, api.AuditRequest{Actor: "bo"}); got != "bob StopJob  no such job" {
+	if got := summarize(t, l, api.AuditRequest{Actor: "bo"}); got != "bob StopJob  no such job" {
 		t.Errorf("got %s", got)
 	}
 	if err := l.Close(); err != nil {
@@ -96,7 +96,7 @@ func TestNotes(t *testing.T) {
 		l.Note(api.AuditLine{Actor: "alice", Action: "alloc.exec"})
 		time.Sleep(50 * 24 * time.Hour)
 		since := time.Now()
-		for range 2 { // the second time says nothing new
+		for range 2 { // the repeat is dropped
 			l.Note(api.AuditLine{Actor: "bob", Action: "job.register", Error: "needs submit-job"})
 		}
 		l.See(deeds(2, 2))
@@ -108,7 +108,7 @@ func TestNotes(t *testing.T) {
 			{Actor: "job", Since: since}:  "",
 			{Since: since.Add(time.Hour)}: "",
 		} {
-			if got := told(t, l, req); got != want {
+			if got := summarize(t, l, req); got != want {
 				t.Errorf("%+v: got %q, want %q", req, got, want)
 			}
 		}
@@ -116,8 +116,8 @@ func TestNotes(t *testing.T) {
 		l.Note(api.AuditLine{Actor: "carol", Action: "alloc.exec"})
 		time.Sleep(24 * time.Hour)
 		l.Note(api.AuditLine{Actor: "carol", Action: "alloc.exec"})
-		if files, err := l.notes.files(); err != nil || len(files) != 2 { // bob's is with the refusals
-			t.Errorf("after 101 days there are %v, %v", files, err)
+		if files, err := l.notes.files(); err != nil || len(files) != 2 { // bob's line is in the refused journal
+			t.Errorf("files after 101 days: %v, %v", files, err)
 		}
 		if err := l.Close(); err != nil {
 			t.Error(err)
@@ -125,12 +125,13 @@ func TestNotes(t *testing.T) {
 	})
 }
 
-// TestDiskTakesNoLines: what cannot be written stops nobody, what was written can be read, and the gap is told.
-func TestDiskTakesNoLines(t *testing.T) {
+// TestWriteFailure checks that failed writes block nothing, that earlier lines remain readable, and that the gap is
+// reported.
+func TestWriteFailure(t *testing.T) {
 	l := open(t, t.TempDir())
 	l.Note(api.AuditLine{Actor: "alice", Action: "alloc.exec"})
 	good := l.notes.file
-	bad, err := os.Open(good.Name()) // only for reading
+	bad, err := os.Open(good.Name()) // read-only, so writes fail
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,13 +139,13 @@ func TestDiskTakesNoLines(t *testing.T) {
 	for range 3 {
 		l.Note(api.AuditLine{Actor: "bob", Action: "alloc.exec"})
 	}
-	if got := told(t, l, api.AuditRequest{}); got != "alice alloc.exec" {
+	if got := summarize(t, l, api.AuditRequest{}); got != "alice alloc.exec" {
 		t.Errorf("got %s", got)
 	}
 	l.notes.file = good
 	l.Note(api.AuditLine{Actor: "carol", Action: "alloc.exec"})
-	want := "alice alloc.exec; carol alloc.exec; drover audit.missing  3 lines could not be written here"
-	if got := told(t, l, api.AuditRequest{}); got != want {
+	want := "alice alloc.exec; carol alloc.exec; drover audit.missing  3 lines could not be written on this server"
+	if got := summarize(t, l, api.AuditRequest{}); got != want {
 		t.Errorf("got %s", got)
 	}
 	if err := errors.Join(bad.Close(), l.Close()); err != nil {
@@ -166,7 +167,7 @@ func TestFloodOfRefusalsDisplacesNothing(t *testing.T) {
 			l.Note(api.AuditLine{Actor: "bob", Action: "job.stop", Error: "forbidden"})
 			summary := fmt.Sprintf("%s audit.suppressed  %d more requests were refused", actor, flood-burst)
 			check := func(when string) {
-				got := told(t, l, api.AuditRequest{Tail: 100})
+				got := summarize(t, l, api.AuditRequest{Tail: 100})
 				for _, want := range []string{"alice alloc.exec alloc a", "bob job.stop  forbidden", summary} {
 					if strings.Count(got, want) != 1 {
 						t.Errorf("%s, %s: want %q once", actor, when, want)

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// suppressed is the action of a line that counts refusals which have no line of their own.
-	suppressed = "audit.suppressed"
+	// actionSuppressed is the action of a line that counts refusals which were not logged individually.
+	actionSuppressed = "audit.suppressed"
 
-	// An actor gets a line for each of a burst of refusals, and then for one in each refusalInterval. A refusal that
-	// repeats within the interval gets none: pages and programs retry.
+	// An actor may log a burst of refusals, and then one per refusalInterval. Identical refusals within the interval
+	// are dropped, because web pages and programs retry.
 	refusalInterval = time.Minute
 	anonymousBurst  = 20
 	actorBurst      = 50
 
-	// The sizes of a line's fields, as JSON. Clients choose much of this text.
+	// Limits on the JSON size of a line's fields. Clients control much of this text.
 	maxObject = 256
 	maxError  = 512
 )
@@ -30,12 +30,12 @@ const (
 // refusals is the recent history of one actor.
 type refusals struct {
 	rate       *rate.Limiter
-	recent     map[api.AuditLine]time.Time // the lines that were written, without their time
-	suppressed int                         // since the last summary
-	last       time.Time                   // of the last suppressed refusal
+	recent     map[api.AuditLine]time.Time // when each line was last written; keys have no Time
+	suppressed int                         // count since the last summary
+	last       time.Time                   // time of the last suppressed refusal
 }
 
-// admit reports whether a refusal gets its own line, and counts it otherwise. l.mu is held.
+// admit reports whether a refusal should be logged, and counts it if it is rate-limited. l.mu must be held.
 func (l *Log) admit(line api.AuditLine, now time.Time) bool {
 	r := l.refusals[line.Actor]
 	if r == nil {
@@ -60,7 +60,7 @@ func (l *Log) admit(line api.AuditLine, now time.Time) bool {
 	return true
 }
 
-// tick writes the summaries and forgets the actors that have been quiet.
+// tick writes the summaries and forgets idle actors.
 func (l *Log) tick() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,11 +81,11 @@ func (l *Log) tick() {
 	}
 }
 
-// pendingSummaries returns a line for each actor with suppressed refusals that no line counts yet. l.mu is held.
+// pendingSummaries returns a summary for each actor with unreported suppressed refusals. l.mu must be held.
 func (l *Log) pendingSummaries() (lines []api.AuditLine) {
 	for actor, r := range l.refusals {
 		if r.suppressed > 0 {
-			lines = append(lines, api.AuditLine{Time: r.last, Actor: actor, Action: suppressed, Node: l.node,
+			lines = append(lines, api.AuditLine{Time: r.last, Actor: actor, Action: actionSuppressed, Node: l.node,
 				Error: fmt.Sprintf("%d more requests were refused", r.suppressed)})
 		}
 	}
@@ -99,7 +99,7 @@ func (l *Log) writeSummaries() {
 	}
 }
 
-// journalOf returns the journal for a line that this server notes.
+// journalOf returns the journal for a local event.
 func (l *Log) journalOf(line api.AuditLine) *journal {
 	switch {
 	case line.Error == "":

@@ -1,3 +1,3 @@
-// Package peers asks other agents over their peer listeners: one of them, or one server after the other until one
-// answers.
+// Package peers sends requests to other agents' peer listeners, either to a specific agent or to each server in turn
+// until one responds.
 package peers

@@ -13,107 +13,107 @@ import (
 )
 
 const (
-	// TryFor is how long one server may take over a question before the next is asked: it waits for a leader for that
-	// long.
+	// TryFor is the timeout for one server before the next is tried. It matches how long a server waits for a leader.
 	TryFor = 5 * time.Second
-	// avoidFor is how long a server that did not answer is asked only after the others.
-	avoidFor = 10 * time.Second
+	// avoidDuration is how long an unreachable server is tried last.
+	avoidDuration = 10 * time.Second
 )
 
-// Peers are the other agents' peer listeners, reached over the one dialer.
+// Peers provides clients for other agents' peer listeners.
 type Peers struct {
-	base   *api.Client
-	toward *api.Client // servers, whose answers are obeyed
-	// servers lists the peer addresses to try for a question that any server may answer, the best first.
+	base       *api.Client
+	serverBase *api.Client // verifies that the peer is a server
+	// servers returns the servers' peer addresses in order of preference.
 	servers func() []string
 
 	mu     sync.Mutex
-	failed map[string]time.Time // servers that did not answer, and when
+	failed map[string]time.Time // when each unreachable server last failed
 }
 
 // Dial connects to a peer listener.
 type Dial func(ctx context.Context, addr string) (net.Conn, error)
 
-// New returns the peers of the agent with that node ID. server connects to none but servers. servers lists their peer
-// addresses, the best to ask first.
-func New(any, server Dial, nodeID string, servers func() []string) (*Peers, error) {
+// New returns the Peers of the agent with the given node ID. dialServer must fail unless the peer is a server. servers
+// returns the servers' peer addresses in order of preference.
+func New(dialAny, dialServer Dial, nodeID string, servers func() []string) (*Peers, error) {
 	client := func(dial Dial) (*api.Client, error) {
 		return api.New(api.Config{
 			Addr: "http://peer.invalid", NodeID: nodeID, Retries: -1,
 			Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) },
 		})
 	}
-	base, err := client(any)
-	toward, bad := client(server)
-	if err := errors.Join(err, bad); err != nil {
-		return nil, fmt.Errorf("make peer client: %w", err)
+	base, err := client(dialAny)
+	serverBase, serverErr := client(dialServer)
+	if err := errors.Join(err, serverErr); err != nil {
+		return nil, fmt.Errorf("create peer client: %w", err)
 	}
-	return &Peers{base: base, toward: toward, servers: servers, failed: map[string]time.Time{}}, nil
+	return &Peers{base: base, serverBase: serverBase, servers: servers, failed: map[string]time.Time{}}, nil
 }
 
-// Close closes the connections that are kept.
+// Close closes idle connections.
 func (p *Peers) Close() {
 	p.base.Close()
-	p.toward.Close()
+	p.serverBase.Close()
 }
 
-// To is a client of the agent whose peer listener has that address.
-func (p *Peers) To(addr string) *api.Client { return at(p.base, addr) }
+// To returns a client for the agent at a peer address.
+func (p *Peers) To(addr string) *api.Client { return clientAt(p.base, addr) }
 
-// Server is To for an agent that must prove to be a server: addresses come from gossip, where any member can lie.
-func (p *Peers) Server(addr string) *api.Client { return at(p.toward, addr) }
+// Server is like To, but requires the agent to prove that it is a server. Addresses come from gossip, where any member
+// can lie.
+func (p *Peers) Server(addr string) *api.Client { return clientAt(p.serverBase, addr) }
 
-func at(base *api.Client, addr string) *api.Client {
+func clientAt(base *api.Client, addr string) *api.Client {
 	c, err := base.At("http://" + addr)
 	if err != nil {
-		return base // the address of nobody: every call on it fails and says so
+		return base // has an invalid address, so every call fails with an error
 	}
 	return c
 }
 
-// Each asks one server after the other until one answers. A refusal that another server would repeat ends the round.
-func (p *Peers) Each(ctx context.Context, ask func(context.Context, *api.Client) error) error {
-	return p.EachWithin(ctx, TryFor, ask)
+// Each calls fn for each server in turn until one succeeds. It stops early at an error that every server would return.
+func (p *Peers) Each(ctx context.Context, fn func(context.Context, *api.Client) error) error {
+	return p.EachWithin(ctx, TryFor, fn)
 }
 
-// EachWithin gives each server no longer than limit: of a machine that is gone nothing ever comes back, and the others
-// must still have their turn before ctx ends.
+// EachWithin is like Each, but limits each attempt to limit, so that an unreachable server does not use up the time of
+// the others.
 func (p *Peers) EachWithin(
-	ctx context.Context, limit time.Duration, ask func(context.Context, *api.Client) error,
+	ctx context.Context, limit time.Duration, fn func(context.Context, *api.Client) error,
 ) error {
-	return p.EachOf(ctx, p.servers(), limit, ask)
+	return p.EachOf(ctx, p.servers(), limit, fn)
 }
 
-// EachOf is EachWithin for servers in another order.
+// EachOf is like EachWithin, but tries the given servers.
 func (p *Peers) EachOf(
-	ctx context.Context, servers []string, limit time.Duration, ask func(context.Context, *api.Client) error,
+	ctx context.Context, servers []string, limit time.Duration, fn func(context.Context, *api.Client) error,
 ) error {
 	var errs []error
 	for _, addr := range p.order(servers) {
-		try, cancel := context.WithTimeout(ctx, limit)
-		err := ask(try, at(p.toward, addr))
-		silent := err != nil && (try.Err() != nil || errors.Is(err, api.ErrTimeout) ||
+		attemptCtx, cancel := context.WithTimeout(ctx, limit)
+		err := fn(attemptCtx, clientAt(p.serverBase, addr))
+		unreachable := err != nil && (attemptCtx.Err() != nil || errors.Is(err, api.ErrTimeout) ||
 			errors.Is(err, api.ErrUnreachable))
 		cancel()
-		p.note(addr, silent)
-		if err == nil || refused(err) || ctx.Err() != nil {
+		p.recordResult(addr, unreachable)
+		if err == nil || isPermanent(err) || ctx.Err() != nil {
 			return err
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", addr, err))
 	}
 	if len(errs) == 0 {
-		return errors.New("no server is known; set retry_join, or servers in client{}, to the address of one")
+		return errors.New("no server address is known; set retry_join, or servers in client{}")
 	}
 	return errors.Join(errs...)
 }
 
-// order is the servers to ask, those that did not answer a moment ago last.
+// order returns servers with the recently unreachable ones moved to the end.
 func (p *Peers) order(servers []string) []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var good, bad []string
 	for _, addr := range servers {
-		if at, ok := p.failed[addr]; ok && time.Since(at) < avoidFor {
+		if at, ok := p.failed[addr]; ok && time.Since(at) < avoidDuration {
 			bad = append(bad, addr)
 		} else {
 			good = append(good, addr)
@@ -122,22 +122,22 @@ func (p *Peers) order(servers []string) []string {
 	return append(good, bad...)
 }
 
-// note remembers whether a server gave any answer at all.
-func (p *Peers) note(addr string, silent bool) {
+// recordResult records whether a server was unreachable and expires old records.
+func (p *Peers) recordResult(addr string, unreachable bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for old, at := range p.failed {
-		if old == addr || time.Since(at) >= avoidFor {
+		if old == addr || time.Since(at) >= avoidDuration {
 			delete(p.failed, old)
 		}
 	}
-	if silent {
+	if unreachable {
 		p.failed[addr] = time.Now()
 	}
 }
 
-// refused reports whether a server understood the question and said no for good.
-func refused(err error) bool {
+// isPermanent reports whether err is a rejection that another server would repeat.
+func isPermanent(err error) bool {
 	var e *api.Error
 	return errors.As(err, &e) && slices.Contains([]string{
 		api.CodeForbidden, api.CodeInvalid, api.CodeConflict, api.CodeNotFound, api.CodeTooLarge,

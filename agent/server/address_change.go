@@ -9,51 +9,50 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// whoTimeout bounds one question to the address that a machine had before.
-const whoTimeout = time.Second
+// peerQueryTimeout limits a quick request to another agent, such as a ping of a node's previous address.
+const peerQueryTimeout = time.Second
 
-// moved reports whether a machine that the cluster knows at one address, and that now registers from another, has left
-// the first. Two live machines with one ID are refused by name (a data directory was copied); a machine whose address
-// changed must not wait until its old address is given up, which the eviction guard may put off when all of them have
-// moved.
-func (s *Server) moved(ctx context.Context, t *term, n *state.Node) bool {
+// addressChanged reports whether a node that registers from a new address has left its old one. Two live nodes with one
+// ID (a copied data directory) are rejected. A node whose address changed must not have to wait until it is declared
+// down, because the eviction guard may delay that indefinitely if all nodes have moved.
+func (s *Server) addressChanged(ctx context.Context, t *term, n *state.Node) bool {
 	snap := s.store.Snapshot()
 	old := snap.Node(n.ID)
 	if old == nil || old.Status == state.NodeStatusDown || old.PeerAddr == n.PeerAddr || snap.Level() < 2 {
 		return false
 	}
-	ask, cancel := context.WithTimeout(ctx, whoTimeout)
-	who, err := s.peers.To(old.PeerAddr).Ping(ask)
+	pingCtx, cancel := context.WithTimeout(ctx, peerQueryTimeout)
+	pong, err := s.peers.To(old.PeerAddr).Ping(pingCtx)
 	cancel()
-	found := sched.EvidenceNone
+	evidence := sched.EvidenceNone
 	if err != nil {
-		found = t.s.probeNodes(ctx, []api.ProbeTarget{{NodeID: n.ID, PeerAddr: old.PeerAddr}})[n.ID]
+		evidence = t.s.probeNodes(ctx, []api.ProbeTarget{{NodeID: n.ID, PeerAddr: old.PeerAddr}})[n.ID]
 	}
-	if !hasMoved(old, n, who, found) {
+	if !hasMoved(old, n, pong, evidence) {
 		return false
 	}
 	t.log.Warn("node has a new address", "node", n.Name, "id", n.ID, "was", old.PeerAddr, "is", n.PeerAddr)
 	return true
 }
 
-// hasMoved judges what was found at the old address: who answered, or, when nobody did, what the servers found there.
-func hasMoved(old, n *state.Node, who *api.PingResponse, found sched.Evidence) bool {
+// hasMoved decides whether a node has left its old address, given the ping response from that address or, if there was
+// none, the evidence from the servers' probes.
+func hasMoved(old, n *state.Node, pong *api.PingResponse, evidence sched.Evidence) bool {
 	switch {
-	case who != nil:
-		return who.NodeID != n.ID // another agent has the address now
-	case found == sched.EvidenceSilent:
-		return true // nothing is there, says a majority of the servers
-	case found == sched.EvidenceRefused:
-		// A machine is there and its agent is not: it may be the one that runs this node's work, and the one that
-		// registers a copy of its data directory. The kernel's boot ID tells: it is the same machine under another
-		// address.
+	case pong != nil:
+		return pong.NodeID != n.ID // another agent has the address now
+	case evidence == sched.EvidenceSilent:
+		return true // a quorum of servers cannot reach the address
+	case evidence == sched.EvidenceRefused:
+		// The host is up but its agent is not. It may still run this node's tasks while a copy of its data directory
+		// registers from elsewhere. An equal kernel boot ID proves that it is the same host at a new address.
 		return old.BootID != "" && old.BootID == n.BootID && n.Boot > old.Boot
 	}
 	return false
 }
 
-// refreshAddresses writes the present addresses of live servers into the configuration, one in a pass: a server that is
-// started alone, with nobody to gossip with, finds the others by them.
+// refreshAddresses updates the address of one live server in the Raft configuration per call. A server that restarts
+// without gossip peers relies on these addresses to find the others.
 func (t *term) refreshAddresses(ctx context.Context) {
 	id, err := t.s.raft.RefreshAddress(ctx, t.s.members.Alive)
 	if err != nil {

@@ -9,13 +9,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// admitEvery is how often a server without a log asks to be taken in.
-const admitEvery = 250 * time.Millisecond
+// admitInterval is how often a server without a Raft log asks to join.
+const admitInterval = 250 * time.Millisecond
 
-// admit keeps a server without a log out of raft until it is known not to be an old member: one that lost its log may
-// have voted and acknowledged entries that it no longer knows of. Where there is a cluster its leader takes away the
-// old vote, of this ID or of this address, and takes the server in anew. Where there is none it founds one with the
-// others, see bootstrap.
+// admit keeps a server without a Raft log out of Raft until it is known not to be a former voter, which may have cast
+// votes and acknowledged entries that it has forgotten. If a cluster exists, its leader removes the old voter with this
+// ID or address and adds the server again. Otherwise the server bootstraps a cluster with the others; see bootstrap.
 func (s *Server) admit(ctx context.Context) error {
 	for {
 		select {
@@ -30,28 +29,28 @@ func (s *Server) admit(ctx context.Context) error {
 		expect := s.cfg.Server.BootstrapExpect
 		switch {
 		case exists:
-			if err := s.askIn(ctx); err == nil {
-				s.log.Info("taken into the cluster, without a vote until this server is caught up")
-				s.letIn()
+			if err := s.requestJoin(ctx); err == nil {
+				s.log.Info("joined the cluster as a non-voter until caught up")
+				s.markAdmitted()
 				return nil
 			} else if ctx.Err() == nil {
-				s.log.Debug("not taken in yet", "error", err)
+				s.log.Debug("not yet added to the cluster", "error", err)
 			}
 		case expect > 0 && len(servers) >= expect:
-			s.letIn() // no server has a log: a new cluster begins
+			s.markAdmitted() // no server has a log, so bootstrap a new cluster
 			return nil
 		}
-		if err := pause.For(ctx, admitEvery); err != nil {
+		if err := pause.For(ctx, admitInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// askIn asks the leader, through any server, to take this one in.
-func (s *Server) askIn(ctx context.Context) error {
+// requestJoin asks the leader, through any other server, to add this server.
+func (s *Server) requestJoin(ctx context.Context) error {
 	return s.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		if peer.Addr() == "http://"+s.cfg.PeerAddr {
-			return api.ErrNotLeader // itself
+			return api.ErrNotLeader // skip this server
 		}
 		_, err := peer.JoinRaft(ctx, &api.JoinRequest{
 			NodeID: s.cfg.NodeID, Name: s.cfg.Name, PeerAddr: s.cfg.PeerAddr, ClusterID: s.agent.ClusterID(),

@@ -15,52 +15,53 @@ import (
 
 var _ apiserver.Audit = (*Server)(nil)
 
-// auditWait is how long the other servers have to say what they noted.
-const auditWait = 5 * time.Second
+// auditTimeout limits how long ReadAudit waits for the other servers.
+const auditTimeout = 5 * time.Second
 
-// Note writes down what this server decided.
+// Note records an event that is local to this server in the audit log.
 func (s *Server) Note(line api.AuditLine) { s.auditLog.Note(line) }
 
-// ReadAudit is what this server has noted, or with all those of the others too.
+// ReadAudit returns this server's audit log, merged with those of the other voters if all is set.
 func (s *Server) ReadAudit(ctx context.Context, req api.AuditRequest, all bool) (*api.AuditLog, error) {
 	lines, err := s.auditLog.Read(req)
 	if err != nil || !all {
 		return &api.AuditLog{Lines: lines}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, auditWait)
+	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	var silent []string
+	var unreachable []string
 	for id, addr := range s.voters() {
 		if id == s.cfg.NodeID {
 			continue
 		}
 		wg.Go(func() {
-			var theirs *api.AuditLog
+			var remote *api.AuditLog
 			err := panics.FromContext(ctx).Do(panics.API, func() (err error) {
-				theirs, err = s.peers.Server(addr).AuditHere(ctx, req)
+				remote, err = s.peers.Server(addr).AuditHere(ctx, req)
 				return err
 			})
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				silent = append(silent, id)
+				unreachable = append(unreachable, id)
 				return
 			}
-			lines = append(lines, theirs.Lines...)
+			lines = append(lines, remote.Lines...)
 		})
 	}
 	wg.Wait()
-	slices.Sort(silent)
-	return &api.AuditLog{Lines: audit.Merge(req.Tail, lines), Silent: silent}, nil
+	slices.Sort(unreachable)
+	return &api.AuditLog{Lines: audit.Merge(req.Tail, lines), Silent: unreachable}, nil
 }
 
-// synced has the disk keep the audit log before a snapshot is written: the entries that it comes from may then go.
-func (s *Server) synced(save func(io.Writer) error) func(io.Writer) error {
+// withAuditSync wraps a snapshot writer to sync the audit log first, because the Raft entries that it derives from may
+// be compacted afterwards.
+func (s *Server) withAuditSync(save func(io.Writer) error) func(io.Writer) error {
 	return func(w io.Writer) error {
 		if err := s.auditLog.Sync(); err != nil {
-			s.log.Warn("the disk does not keep the audit log", "error", err)
+			s.log.Warn("cannot sync the audit log", "error", err)
 		}
 		return save(w)
 	}

@@ -13,44 +13,45 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 )
 
-// bootstrapEvery is how often a server without a log looks whether the cluster can begin.
-const bootstrapEvery = 250 * time.Millisecond
+// bootstrapInterval is how often a server without a Raft log checks whether the cluster can be bootstrapped.
+const bootstrapInterval = 250 * time.Millisecond
 
-// bootstrap forms the cluster once: when exactly bootstrap_expect servers know each other by gossip and each confirms
-// that it has no log and expects as many, the one with the lowest ID writes the first configuration, and the others
-// hear of it by raft. A server whose gossip knows of a cluster already founds nothing; its leader takes it in.
+// bootstrap creates the cluster. Once exactly bootstrap_expect servers see each other in gossip, and each confirms that
+// it has no log and expects the same number, the server with the lowest ID writes the initial configuration and Raft
+// replicates it. A server that sees an existing cluster does not bootstrap; that cluster's leader adds it.
 func (s *Server) bootstrap(ctx context.Context) error {
 	expect := s.cfg.Server.BootstrapExpect
-	for said := ""; ; {
-		wiped, err := s.wiped()
+	for lastReason := ""; ; {
+		empty, err := s.logIsEmpty()
 		if err != nil {
 			return err
 		}
-		if !wiped {
+		if !empty {
 			return nil
 		}
-		founders, why := s.founders(ctx, expect)
-		if founders != nil {
-			s.log.Info("forming the cluster", "servers", len(founders))
-			if err := s.raft.Bootstrap(founders); err != nil && !errors.Is(err, consensus.ErrHasState) {
-				return fmt.Errorf("form the cluster: %w", err)
+		servers, reason := s.initialServers(ctx, expect)
+		if servers != nil {
+			s.log.Info("bootstrapping the cluster", "servers", len(servers))
+			if err := s.raft.Bootstrap(servers); err != nil && !errors.Is(err, consensus.ErrHasState) {
+				return fmt.Errorf("bootstrap the cluster: %w", err)
 			}
 			return nil
 		}
-		if why != said {
-			s.log.Info("waiting for the cluster to form", "reason", why)
-			said = why
+		if reason != lastReason {
+			s.log.Info("waiting to bootstrap the cluster", "reason", reason)
+			lastReason = reason
 		}
-		if err := pause.For(ctx, bootstrapEvery); err != nil {
+		if err := pause.For(ctx, bootstrapInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// founders is the first configuration when this server is the one to write it, or why not now.
-func (s *Server) founders(ctx context.Context, expect int) ([]consensus.Server, string) {
+// initialServers returns the initial Raft configuration if this server should write it now, and otherwise the reason to
+// wait.
+func (s *Server) initialServers(ctx context.Context, expect int) ([]consensus.Server, string) {
 	if expect < 1 && s.cfg.Trust != nil {
-		return nil, "waiting for the other servers; if all have lost their logs, see `drover up --restore`"
+		return nil, "waiting for the other servers; if all of them have lost their Raft logs, see `drover up --restore`"
 	}
 	if expect < 1 {
 		return nil, "bootstrap_expect is not set: waiting to join a cluster"
@@ -62,7 +63,7 @@ func (s *Server) founders(ctx context.Context, expect int) ([]consensus.Server, 
 			continue
 		}
 		if m.Tags.Bootstrapped {
-			return nil, "server " + m.Tags.Name + " already has a log: waiting to join its cluster"
+			return nil, "server " + m.Tags.Name + " already has a Raft log: waiting to join its cluster"
 		}
 		all = append(all, consensus.Server{ID: m.Tags.ID, Addr: m.Tags.PeerAddr})
 	}
@@ -71,18 +72,18 @@ func (s *Server) founders(ctx context.Context, expect int) ([]consensus.Server, 
 	}
 	slices.SortFunc(all, func(a, b consensus.Server) int { return strings.Compare(a.ID, b.ID) })
 	if all[0].ID != self.ID {
-		return nil, "server " + all[0].ID + " forms the cluster"
+		return nil, "server " + all[0].ID + " will bootstrap the cluster"
 	}
 	for _, other := range all[1:] {
-		if why := s.confirm(ctx, other, expect); why != "" {
-			return nil, why
+		if reason := s.confirmBootstrap(ctx, other, expect); reason != "" {
+			return nil, reason
 		}
 	}
 	return all, ""
 }
 
-// confirm asks another server whether both may found a cluster; "" is yes.
-func (s *Server) confirm(ctx context.Context, other consensus.Server, expect int) string {
+// confirmBootstrap asks another server to agree to bootstrap. It returns "" if it does, and otherwise the reason.
+func (s *Server) confirmBootstrap(ctx context.Context, other consensus.Server, expect int) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	resp, err := s.peers.Server(other.Addr).ConfirmBootstrap(ctx, &api.BootstrapRequest{
@@ -90,13 +91,14 @@ func (s *Server) confirm(ctx context.Context, other consensus.Server, expect int
 	})
 	switch {
 	case err != nil:
-		return fmt.Sprintf("server %s does not confirm: %s", other.ID, err)
+		return fmt.Sprintf("server %s has not confirmed: %s", other.ID, err)
 	case resp.NodeID != other.ID:
-		return fmt.Sprintf("server %s answers at the address of %s", resp.NodeID, other.ID)
+		return fmt.Sprintf("server %s responds at the address of server %s", resp.NodeID, other.ID)
 	case resp.HasLog:
-		return fmt.Sprintf("server %s already has a log: this one must join its cluster", other.ID)
+		return fmt.Sprintf("server %s already has a Raft log: this server must join its cluster", other.ID)
 	case resp.Expect != expect:
-		return fmt.Sprintf("server %s expects %d servers, this one %d: set bootstrap_expect to the same number",
+		return fmt.Sprintf("server %s expects %d servers, but this server expects %d: set bootstrap_expect to the "+
+			"same number",
 			other.ID, resp.Expect, expect)
 	}
 	return ""

@@ -17,23 +17,25 @@ import (
 )
 
 const (
-	// certificatesEvery is how often the leader looks whether an order is due while nothing changes.
-	certificatesEvery = 15 * time.Second
-	// Nodes must have heard of a host before the authority asks them.
-	hearWithin, hearPerNode = 2 * time.Second, 2 * time.Millisecond
-	orderWithin             = 2 * time.Minute
-	ordersAtOnce            = 8
-	// accountName is what the account's key is sealed for; no host is called so.
+	// certificateCheckInterval is how often the leader checks for due certificates while nothing changes.
+	certificateCheckInterval = 15 * time.Second
+	// Nodes must learn of a host before the CA sends them its challenge.
+	propagationDelay, propagationPerNode = 2 * time.Second, 2 * time.Millisecond
+	orderTimeout                         = 2 * time.Minute
+	maxConcurrentOrders                  = 8
+	// accountName is the name to which the encrypted ACME account key is bound. It is not a valid host name, and it
+	// must not change, or stored keys could not be decrypted.
 	accountName = "acme account"
 )
 
-// tendCertificates orders what the routes want until ctx ends. A new leader goes on from the rows.
-func (t *term) tendCertificates(ctx context.Context) error {
+// manageCertificates orders the certificates that routes need until ctx is canceled. All progress is in the state, so a
+// new leader continues where the old one stopped.
+func (t *term) manageCertificates(ctx context.Context) error {
 	for {
-		if err := pause.For(ctx, manageEvery); err != nil {
+		if err := pause.For(ctx, manageInterval); err != nil {
 			return err
 		}
-		asked := t.s.store.Watch(state.KeyKeyring())
+		keyringWatch := t.s.store.Watch(state.KeyKeyring())
 		table, changed := t.s.net.Current()
 		if err := t.orderDue(ctx, table); err != nil && ctx.Err() == nil {
 			t.log.Warn("cannot order certificates", "error", err)
@@ -41,29 +43,30 @@ func (t *term) tendCertificates(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-changed:
-		case <-asked.C():
-		case <-time.After(certificatesEvery):
+		case <-keyringWatch.C():
+		case <-time.After(certificateCheckInterval):
 		}
-		asked.Stop()
+		keyringWatch.Stop()
 	}
 }
 
-// orderDue notes which hosts want certificates, and orders some of those that are due.
+// orderDue records which hosts need certificates and orders a batch of those that are due.
 func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
 	cfg := t.s.agent.Config().Ingress.ACME
 	date := t.s.cfg.Clock().UnixNano()
-	wishes, left := sched.CertificateWishes(t.s.store.Snapshot(), table, cfg != config.ACME{}, date)
-	if left > 0 {
-		t.remark("certificates", "some hosts get no certificate", "hosts", left, "limit", state.MaxCertificates)
+	wanted, skipped := sched.CertificateWishes(t.s.store.Snapshot(), table, cfg != config.ACME{}, date)
+	if skipped > 0 {
+		t.warnOnce("certificates", "the certificate limit is reached; some hosts get no certificate", "hosts", skipped,
+			"limit", state.MaxCertificates)
 	}
-	if len(wishes.Wishes) > 0 || len(wishes.Forget) > 0 {
-		wishes.Term, wishes.Time = t.number, t.clock.Now()
-		if _, _, err := t.s.commit(ctx, wishes); err != nil {
+	if len(wanted.Wishes) > 0 || len(wanted.Forget) > 0 {
+		wanted.Term, wanted.Time = t.number, t.clock.Now()
+		if _, _, err := t.s.commit(ctx, wanted); err != nil {
 			return err
 		}
 	}
-	from := acme.Authority{Directory: cmp.Or(cfg.Directory, acme.LetsEncrypt), Email: cfg.Email, CAFile: cfg.CAFile}
-	due := sched.DueCertificates(t.s.store.Snapshot(), from.Directory, date)
+	ca := acme.Authority{Directory: cmp.Or(cfg.Directory, acme.LetsEncrypt), Email: cfg.Email, CAFile: cfg.CAFile}
+	due := sched.DueCertificates(t.s.store.Snapshot(), ca.Directory, date)
 	if len(due) == 0 {
 		return nil
 	}
@@ -71,14 +74,14 @@ func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
 	if err != nil {
 		return err
 	}
-	due = due[:min(len(due), ordersAtOnce)]
+	due = due[:min(len(due), maxConcurrentOrders)]
 	if err := t.announceAPIOrders(ctx, due); err != nil {
 		return err
 	}
-	if err := pause.For(ctx, hearWithin+time.Duration(len(table.Nodes))*hearPerNode); err != nil {
+	if err := pause.For(ctx, propagationDelay+time.Duration(len(table.Nodes))*propagationPerNode); err != nil {
 		return err
 	}
-	session := from.Open(account)
+	session := ca.Open(account)
 	defer session.Close()
 	var all errgroup.Group
 	for _, host := range due {
@@ -87,8 +90,8 @@ func (t *term) orderDue(ctx context.Context, table *state.NetTable) error {
 	return all.Wait()
 }
 
-// announceAPIOrders marks the API's certificates among those that are about to be ordered. Servers answer challenges on
-// port 80 while one is marked.
+// announceAPIOrders marks the API certificates among those about to be ordered. Servers serve challenges on port 80
+// while a certificate is marked.
 func (t *term) announceAPIOrders(ctx context.Context, hosts []string) error {
 	for _, host := range hosts {
 		if c := t.s.store.Snapshot().Certificate(host); c != nil && c.API && !c.Renew {
@@ -100,34 +103,35 @@ func (t *term) announceAPIOrders(ctx context.Context, hosts []string) error {
 	return nil
 }
 
-// order orders one certificate, and stores how that has ended.
-func (t *term) order(ctx context.Context, from *acme.Session, host string) error {
-	note := state.NoteOrder{Term: t.number, Host: host}
-	limited, cancel := context.WithTimeout(ctx, orderWithin)
+// order orders one certificate and commits the result.
+func (t *term) order(ctx context.Context, session *acme.Session, host string) error {
+	result := state.NoteOrder{Term: t.number, Host: host}
+	limited, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
-	switch got, err := from.Order(limited, host); {
+	switch got, err := session.Order(limited, host); {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		note.Problem = err.Error()
-		t.log.Warn("no certificate", "host", host, "error", err)
+		result.Problem = err.Error()
+		t.log.Warn("certificate order failed", "host", host, "error", err)
 	default:
-		key, err := t.seal(ctx, host, got.Key)
+		key, err := t.encryptKey(ctx, host, got.Key)
 		if err != nil {
 			return err
 		}
-		note.Issued = &state.IssuedCertificate{
+		result.Issued = &state.IssuedCertificate{
 			Chain: got.Chain, Key: key, Serial: got.Leaf.SerialNumber.Text(16), Issuer: got.Leaf.Issuer.CommonName,
-			Directory: from.Directory, NotBefore: got.Leaf.NotBefore.UnixNano(), NotAfter: got.Leaf.NotAfter.UnixNano(),
+			Directory: session.Directory, NotBefore: got.Leaf.NotBefore.UnixNano(),
+			NotAfter: got.Leaf.NotAfter.UnixNano(),
 		}
 		t.log.Info("certificate issued", "host", host, "until", got.Leaf.NotAfter.Format(time.DateOnly))
 	}
-	note.Date, note.Time = t.s.cfg.Clock().UnixNano(), t.clock.Now()
-	_, _, err := t.s.commit(ctx, note)
+	result.Date, result.Time = t.s.cfg.Clock().UnixNano(), t.clock.Now()
+	_, _, err := t.s.commit(ctx, result)
 	return err
 }
 
-// account is the key of the cluster's account. The first order makes it.
+// account returns the cluster's ACME account key, creating it on first use.
 func (t *term) account(ctx context.Context) ([]byte, error) {
 	snap := t.s.store.Snapshot()
 	if a := snap.ACMEAccount(); a != nil {
@@ -137,25 +141,25 @@ func (t *term) account(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := t.seal(ctx, accountName, key)
+	encrypted, err := t.encryptKey(ctx, accountName, key)
 	if err != nil {
 		return nil, err
 	}
 	_, _, err = t.s.commit(ctx, state.PutACMEAccount{
-		Term: t.number, Account: state.ACMEAccount{Key: sealed, Thumbprint: thumbprint}, Time: t.clock.Now(),
+		Term: t.number, Account: state.ACMEAccount{Key: encrypted, Thumbprint: thumbprint}, Time: t.clock.Now(),
 	})
 	return key, err
 }
 
-// seal seals a private key under the newest data key, which it makes for a cluster without variables.
-func (t *term) seal(ctx context.Context, name string, private []byte) (state.SealedKey, error) {
+// encryptKey encrypts a private key with the newest data key. It creates a data key if the cluster has none.
+func (t *term) encryptKey(ctx context.Context, name string, private []byte) (state.SealedKey, error) {
 	for {
 		if key := t.s.store.Snapshot().NewestDataKey(); key != nil {
-			sealed, err := trust.Seal(key.Key, name, private)
-			return state.SealedKey{Sealed: sealed, DataKey: key.ID}, err
+			encrypted, err := trust.Seal(key.Key, name, private)
+			return state.SealedKey{Sealed: encrypted, DataKey: key.ID}, err
 		}
 		first := state.TurnDataKey{ID: rand.Text(), Key: make([]byte, trust.DataKeySize), Time: t.clock.Now()}
-		_, _ = rand.Read(first.Key) // never fails, says crypto/rand
+		_, _ = rand.Read(first.Key) // documented never to fail
 		if _, _, err := t.s.commit(ctx, first); err != nil {
 			return state.SealedKey{}, err
 		}

@@ -13,61 +13,61 @@ import (
 )
 
 const (
-	// standingFile is where a server notes what it knows to be committed: raft does not write it down, and after a
-	// start without a leader nobody could say what is safe.
-	standingFile = "standing.json"
-	// noteEvery is how often a server notes it.
-	noteEvery = 5 * time.Second
+	// commitRecordFile stores the last known commit index. Raft does not persist it, so after a restart without a
+	// leader there would be no way to tell which entries are safe.
+	commitRecordFile = "standing.json"
+	// commitRecordInterval is how often commitRecordFile is written.
+	commitRecordInterval = 5 * time.Second
 )
 
-// standing is what a server knew of the log when it was last in touch with a leader. It is for an operator who must
-// decide about a recovery, and nothing depends on it.
-type standing struct {
-	At     int64  // wall clock, nanoseconds since the Unix epoch
+// commitRecord is what a server knew about the log at its last contact with a leader. It only informs an operator's
+// decision about a recovery.
+type commitRecord struct {
+	At     int64  // wall clock time in Unix nanoseconds
 	Commit uint64 // newest entry known to be committed
 	Leader string // node ID of the leader
 }
 
-// noteStanding writes down what this server knows, for as long as it is in touch.
-func (s *Server) noteStanding(ctx context.Context) error {
+// recordCommits periodically saves a commitRecord while this server is in contact with a leader.
+func (s *Server) recordCommits(ctx context.Context) error {
 	for {
-		if id, _ := s.raft.Leader(); id != "" && s.raft.LastContact() < noteEvery {
-			now := standing{At: time.Now().UnixNano(), Commit: s.raft.CommitIndex(), Leader: id}
-			s.standing.Store(&now)
-			if err := writeStanding(s.path(standingFile), now); err != nil {
-				s.log.Debug("cannot note what is committed", "error", err)
+		if id, _ := s.raft.Leader(); id != "" && s.raft.LastContact() < commitRecordInterval {
+			record := commitRecord{At: time.Now().UnixNano(), Commit: s.raft.CommitIndex(), Leader: id}
+			s.commitRecord.Store(&record)
+			if err := writeCommitRecord(s.path(commitRecordFile), record); err != nil {
+				s.log.Debug("cannot save the commit index", "error", err)
 			}
 		}
-		if err := pause.For(ctx, noteEvery); err != nil {
+		if err := pause.For(ctx, commitRecordInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// writeStanding replaces the file. It is not synced: after a power cut the one before serves too.
-func writeStanding(path string, now standing) error {
-	data, err := json.Marshal(now)
+// writeCommitRecord replaces the file without syncing it. After a power failure the previous record is good enough.
+func writeCommitRecord(path string, record commitRecord) error {
+	data, err := json.Marshal(record)
 	if err != nil {
 		return err
 	}
 	return atomicfile.Write(path, append(data, '\n'), atomicfile.Options{})
 }
 
-// lastStanding is what was noted last, in this life of the agent or an earlier one.
-func (s *Server) lastStanding() standing {
-	if now := s.standing.Load(); now != nil {
-		return *now
+// lastCommitRecord returns the most recent record, which may be from before a restart.
+func (s *Server) lastCommitRecord() commitRecord {
+	if record := s.commitRecord.Load(); record != nil {
+		return *record
 	}
-	var old standing
-	data, err := os.ReadFile(s.path(standingFile))
+	var old commitRecord
+	data, err := os.ReadFile(s.path(commitRecordFile))
 	if err == nil {
 		err = json.Unmarshal(data, &old)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Warn("cannot read what was known to be committed", "error", err)
+		s.log.Warn("cannot read the saved commit index", "error", err)
 	}
 	if err != nil {
-		return standing{}
+		return commitRecord{}
 	}
 	return old
 }

@@ -12,65 +12,68 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// handOverWithin bounds how long a leader without room on its disk tries to hand over.
-const handOverWithin = 2 * time.Second
+// diskTransferTimeout limits how long a leader with a nearly full disk tries to transfer leadership.
+const diskTransferTimeout = 2 * time.Second
 
-// makeRoom lets a command in when this server's disk has room for it. A leader whose disk is nearly full hands over to
-// a server that has room, where the caller asks again. Where none has, what stores something new is refused, and what
-// ends or removes something is not: the space that is kept free is for that.
-func (s *Server) makeRoom(ctx context.Context, t *term, grows bool) error {
-	full := s.agent.Writable()
-	if full == nil {
+// checkDiskSpace returns nil if a command may be committed. A leader whose disk is nearly full transfers leadership to
+// a server with free space, where the caller retries. If there is none, commands that add data are rejected, while
+// those that stop or delete something may use the reserved space.
+func (s *Server) checkDiskSpace(ctx context.Context, t *term, needsSpace bool) error {
+	diskErr := s.agent.Writable()
+	if diskErr == nil {
 		return nil
 	}
-	if t.handOver(ctx, full) {
+	if t.transferForDiskSpace(ctx, diskErr) {
 		return api.ErrNotLeader
 	}
-	if !grows {
+	if !needsSpace {
 		return nil
 	}
 	others := s.fullServers()
 	if others != "" {
-		others = "; so are the disks of " + others
+		others = "; also nearly full: " + others
 	}
-	return api.NewError(api.CodeUnavailable, "free space there; until then jobs can be stopped and garbage collected",
-		"server %s leads and stores nothing new: %s%s", s.cfg.Name, full, others)
+	return api.NewError(api.CodeUnavailable,
+		"free up disk space; until then you can still stop jobs and run garbage collection",
+		"the leader %s is not accepting new data: %s%s", s.cfg.Name, diskErr, others)
 }
 
-// handOver gives leadership to a server with room on its disk, and reports whether this one leads no more.
-func (t *term) handOver(ctx context.Context, full error) bool {
-	if !t.leaving.TryLock() {
-		return true // another call is about it
+// transferForDiskSpace transfers leadership to a server with free disk space. It reports whether a transfer succeeded
+// or is in progress.
+func (t *term) transferForDiskSpace(ctx context.Context, diskErr error) bool {
+	if !t.transferMu.TryLock() {
+		return true // another transfer is in progress
 	}
-	defer t.leaving.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, handOverWithin)
+	defer t.transferMu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, diskTransferTimeout)
 	defer cancel()
-	heirs := slices.DeleteFunc(t.s.members.AliveServers(), func(m gossip.Member) bool {
+	candidates := slices.DeleteFunc(t.s.members.AliveServers(), func(m gossip.Member) bool {
 		return m.Tags.ID == t.s.cfg.NodeID || m.Tags.Full != ""
 	})
-	slices.SortStableFunc(heirs, func(a, b gossip.Member) int { // who has to catch up first takes longer
+	slices.SortStableFunc(candidates, func(a, b gossip.Member) int { // prefer servers that are caught up
 		return boolToInt(t.s.raft.CaughtUp(b.Tags.ID)) - boolToInt(t.s.raft.CaughtUp(a.Tags.ID))
 	})
-	for _, m := range heirs {
+	for _, m := range candidates {
 		if err := t.s.raft.Transfer(ctx, m.Tags.ID); err != nil {
-			t.log.Debug("cannot hand over leadership", "server", m.Tags.Name, "error", err)
+			t.log.Debug("cannot transfer leadership", "server", m.Tags.Name, "error", err)
 			continue
 		}
-		t.log.Warn("leadership handed over: this server's disk is nearly full", "to", m.Tags.Name, "reason", full)
+		t.log.Warn("transferred leadership because this server's disk is nearly full", "to", m.Tags.Name, "reason",
+			diskErr)
 		return true
 	}
-	t.remark("full disk", "this server's disk is nearly full, and no other server can take over", "reason", full)
+	t.warnOnce("full disk", "this server's disk is nearly full, and no other server can take over", "reason", diskErr)
 	return false
 }
 
-// keepRoom has a leader whose disk is nearly full hand over before somebody wants to write.
-func (t *term) keepRoom(ctx context.Context) {
-	if full := t.s.agent.Writable(); full != nil {
-		t.handOver(ctx, full)
+// transferIfDiskFull transfers leadership before the next write if this server's disk is nearly full.
+func (t *term) transferIfDiskFull(ctx context.Context) {
+	if diskErr := t.s.agent.Writable(); diskErr != nil {
+		t.transferForDiskSpace(ctx, diskErr)
 	}
 }
 
-// fullServers names the other servers whose disks are nearly full, with the directory; "" when there is none.
+// fullServers lists the other servers whose disks are nearly full, with their directories, or returns "".
 func (s *Server) fullServers() string {
 	var names []string
 	for _, m := range s.members.AliveServers() {
@@ -81,24 +84,25 @@ func (s *Server) fullServers() string {
 	return strings.Join(names, ", ")
 }
 
-// unwritten says which disks may keep an entry from being committed, and what to do; "" when it is not that.
-func (s *Server) unwritten() string {
+// diskProblems describes disk problems that may prevent commits and how to fix them, or returns "".
+func (s *Server) diskProblems() string {
 	var out []string
 	if err := s.raft.StoreError(); err != nil {
-		out = append(out, fmt.Sprintf("server %s cannot write its log (%s): free space in %s", s.cfg.Name, err,
+		out = append(out, fmt.Sprintf("server %s cannot write its Raft log (%s): free up space in %s", s.cfg.Name, err,
 			s.path("raft")))
 	}
 	if others := s.fullServers(); others != "" {
-		out = append(out, "the disks of these servers are nearly full, free space there: "+others)
+		out = append(out, "free up space on these servers, whose disks are nearly full: "+others)
 	}
 	return strings.Join(out, "; ")
 }
 
-// grows reports whether a user's command stores something new. Tokens do not count: who makes room must log in.
-func grows(cmd state.Command) bool {
+// addsData reports whether a user's command stores new data. Tokens are exempt, because an operator must be able to log
+// in to free up space.
+func addsData(cmd state.Command) bool {
 	switch c := cmd.(type) {
 	case state.By:
-		return grows(c.Command)
+		return addsData(c.Command)
 	case state.ApplyJobs:
 		return len(c.Jobs) > 0
 	case state.RegisterJob, state.DispatchJob, state.UpsertNodePool, state.PutVariable, state.PutNamespace,

@@ -1,11 +1,13 @@
-// Package server is the server's part of an agent: the replicated state, and the leader's work while this server leads.
+// Package server implements the server role of an agent: the replicated state, and the leader's work while this server
+// is the leader.
 //
-// Every server answers the nodes' polls (protocol.go, news.go, orders.go), founds or joins the cluster (bootstrap.go,
-// admit.go), compares its state with the others' (audit.go), and saves scheduled snapshots (backups.go). The leader
-// adds a term (leader.go): the deciding loop (decide.go), the watch over the nodes (watchkeeper.go, leases.go), the
-// nodes' reports (reports.go) and the set of servers (servers.go).
+// Every server serves the nodes' polls (protocol.go, poll_wait.go, assignments.go), bootstraps or joins the cluster
+// (bootstrap.go, admit.go), compares its state with the other servers' (statehash.go), and takes scheduled snapshots
+// (internal/backup). For the duration of a term (leader.go), the leader also runs the scheduling loop (schedule.go),
+// detects node failures (internal/liveness), commits node reports (reports.go) and manages the Raft configuration
+// (servers.go).
 //
-// It refuses: deciding (sched says what should change), knowing how messages travel (consensus, api). Open restores the
-// state, Run takes part until its context ends, Close hands leadership over. All other methods may be called from any
-// goroutine.
+// Scheduling decisions are made by package sched, and transport is left to packages consensus and api. Open restores
+// the state, Run participates in the cluster until its context is canceled, and Close transfers leadership. All other
+// methods are safe for concurrent use.
 package server

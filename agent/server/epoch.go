@@ -14,41 +14,41 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// lookBackEvery is how often a server compares its history with that of the others.
-const lookBackEvery = 5 * time.Second
+// historyCheckInterval is how often a server compares its history with that of the other servers.
+const historyCheckInterval = 5 * time.Second
 
-// sameHistory refuses an agent that follows another beginning of this cluster: these servers have lost their state and
-// were founded anew under the old name. They know nothing of what the agent runs, and would have it ended.
-func (s *Server) sameHistory(theirs api.History, who string) error {
+// checkHistory rejects an agent that belongs to another history of this cluster. That happens when the servers lost
+// their state and were bootstrapped again under the old cluster ID. They do not know the agent's allocations and would
+// stop them.
+func (s *Server) checkHistory(theirs api.History, agentName string) error {
 	snap := s.store.Snapshot()
 	if !theirs.Stranger(snap.Epoch(), snap.Generation()) {
 		return nil
 	}
 	t := s.term.Load()
 	if t == nil {
-		return api.NewError(api.CodeBehind, "ask the leader",
-			"this server's state has another history than %s has seen", who)
+		return api.NewError(api.CodeBehind, "send the request to the leader",
+			"this server's state has a different history than the one %s has seen", agentName)
 	}
 	err := api.NewError(api.CodeConflict,
-		"restore a snapshot (`drover operator snapshot restore FILE`) and the node returns by itself; to give up "+
-			"what runs there, "+
-			"stop its agent, remove node.json from its data directory and start it",
-		"%s belongs to an earlier life of cluster %s: the servers have since lost their state and do not know its "+
-			"allocations, which keep running",
-		who, snap.ClusterID())
-	t.remark(who, "a node waits for its cluster's state", "node", who, "reason", err)
+		"restore a snapshot (`drover operator snapshot restore FILE`) and the node rejoins automatically; to abandon "+
+			"its allocations instead, stop its agent, delete node.json from its data directory and restart it",
+		"%s belongs to an earlier incarnation of cluster %s: the servers have since lost their state and do not know "+
+			"its allocations, which keep running",
+		agentName, snap.ClusterID())
+	t.warnOnce(agentName, "a node is waiting for the cluster state to be restored", "node", agentName, "reason", err)
 	return err
 }
 
-// remark logs something once in a term.
-func (t *term) remark(about, message string, args ...any) {
-	if _, said := t.said.LoadOrStore(about, true); !said {
+// warnOnce logs a warning at most once per key and term.
+func (t *term) warnOnce(key, message string, args ...any) {
+	if _, logged := t.warned.LoadOrStore(key, true); !logged {
 		t.log.Warn(message, args...)
 	}
 }
 
-// nameEpoch gives this beginning of the cluster its name, as soon as the cluster's level allows.
-func (t *term) nameEpoch(ctx context.Context) error {
+// initEpoch assigns the cluster a random epoch as soon as the feature level allows it.
+func (t *term) initEpoch(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
 	if snap.Level() < 2 || snap.Epoch() != "" {
 		return nil
@@ -64,26 +64,26 @@ func (t *term) nameEpoch(ctx context.Context) error {
 func newEpoch() (string, error) {
 	var b [8]byte
 	if _, err := rand.Read(b[:]); err != nil {
-		return "", fmt.Errorf("mint the cluster's epoch: %w", err)
+		return "", fmt.Errorf("generate cluster epoch: %w", err)
 	}
 	return hex.EncodeToString(b[:]), nil
 }
 
-// watchHistory tells the others which history this server's state is of, and steps aside when theirs is the later one.
+// watchHistory advertises this server's history through gossip, and leaves Raft if another server has a newer one.
 func (s *Server) watchHistory(ctx context.Context) error {
 	for {
 		w := s.store.Watch(state.KeyMeta())
 		snap := s.store.Snapshot()
 		if err := s.members.SetHistory(snap.Epoch(), snap.Generation()); err != nil {
-			s.log.Warn("cannot tell the others which history this server holds", "error", err)
+			s.log.Warn("cannot advertise this server's epoch and generation", "error", err)
 		}
-		if m, overtaken := s.overtaken(ctx, snap); overtaken && s.down.Load() == nil {
-			s.standDown(m)
+		if m, found := s.findNewerHistory(ctx, snap); found && s.leftReason.Load() == nil {
+			s.leaveStaleCluster(m)
 		}
 		select {
 		case <-ctx.Done():
 		case <-w.C():
-		case <-time.After(lookBackEvery):
+		case <-time.After(historyCheckInterval):
 		}
 		w.Stop()
 		if ctx.Err() != nil {
@@ -92,8 +92,9 @@ func (s *Server) watchHistory(ctx context.Context) error {
 	}
 }
 
-// overtaken is a server whose history began after this one's: the cluster was recovered without this server.
-func (s *Server) overtaken(ctx context.Context, snap *state.Snapshot) (gossip.Member, bool) {
+// findNewerHistory returns a server whose history began after this server's, which means that the cluster was recovered
+// without this server.
+func (s *Server) findNewerHistory(ctx context.Context, snap *state.Snapshot) (gossip.Member, bool) {
 	for _, m := range s.members.AliveServers() {
 		t := m.Tags
 		if t.ID != s.cfg.NodeID && t.Bootstrapped && t.ClusterID == snap.ClusterID() && t.Epoch != "" &&
@@ -105,34 +106,34 @@ func (s *Server) overtaken(ctx context.Context, snap *state.Snapshot) (gossip.Me
 	return gossip.Member{}, false
 }
 
-// confirmsHistory reports whether a server itself confirms what gossip says of its history: any member can forge tags.
+// confirmsHistory reports whether a server confirms the history in its gossip tags, which any member can forge.
 func (s *Server) confirmsHistory(ctx context.Context, t gossip.Tags) bool {
-	ctx, cancel := context.WithTimeout(ctx, lateAfter)
+	ctx, cancel := context.WithTimeout(ctx, staleAfter)
 	defer cancel()
 	got, err := s.peers.Server(t.PeerAddr).Progress(ctx)
 	if err != nil || got.NodeID != t.ID {
 		return false
 	}
-	const reportsHistory = 4 // the level from which a response has it
+	const reportsHistory = 4 // first feature level whose response includes the history
 	return got.Level < reportsHistory || got.Epoch == t.Epoch && got.Generation == t.Generation
 }
 
-// standDown takes this server out of raft until it is started again with an empty log: with an old one it could elect
-// itself, or be elected, by servers that were left behind with it, beside the cluster that was recovered.
-func (s *Server) standDown(because gossip.Member) {
-	why := fmt.Sprintf("the cluster was recovered from server %s and this server's log is outdated: stop this "+
-		"agent, move %s away "+
-		"and start it again; it joins as a new server", because.Tags.Name, s.path("raft"))
-	s.down.Store(&why)
-	s.log.Error("this server has left the cluster; allocations keep running", "reason", why)
+// leaveStaleCluster shuts down Raft until this server is restarted with an empty log. With its old log it could form a
+// second cluster, alone or with other servers that the recovery left behind.
+func (s *Server) leaveStaleCluster(newer gossip.Member) {
+	reason := fmt.Sprintf("the cluster was recovered from server %s and this server's Raft log is outdated: stop this "+
+		"agent, move %s away and restart the agent to join as a new server", newer.Tags.Name, s.path("raft"))
+	s.leftReason.Store(&reason)
+	s.log.Error("this server has left the cluster; allocations keep running", "reason", reason)
 	if err := s.raft.Close(); err != nil {
-		s.log.Warn("leave raft", "error", err)
+		s.log.Warn("cannot shut down Raft", "error", err)
 	}
 }
 
-// unlessDown keeps the agent alive when raft has ended because this server stood down: its machine still runs work.
-func (s *Server) unlessDown(ctx context.Context, err error) error {
-	if errors.Is(err, consensus.ErrClosed) && s.down.Load() != nil {
+// blockIfLeft keeps the agent running if Raft stopped because of leaveStaleCluster, since the node still runs
+// allocations.
+func (s *Server) blockIfLeft(ctx context.Context, err error) error {
+	if errors.Is(err, consensus.ErrClosed) && s.leftReason.Load() != nil {
 		<-ctx.Done()
 		return ctx.Err()
 	}

@@ -12,35 +12,36 @@ import (
 )
 
 const (
-	// holderLook is the time between looks at the nodes that hold shared addresses, holderLimit how long they have to
-	// answer.
-	holderLook  = 500 * time.Millisecond
-	holderLimit = 400 * time.Millisecond
-	// holderLooks is how many times in a row a holder must be silent. One that is cut off takes less time to give the
-	// address up: see holdShared in agent/node.
-	holderLooks = 4
-	// maxHeirs bounds how many others are asked at once whether they can take an address.
-	maxHeirs = 16
+	// holderProbeInterval is the time between probes of the nodes that hold floating IPs, and holderProbeTimeout is how
+	// long they have to respond.
+	holderProbeInterval = 500 * time.Millisecond
+	holderProbeTimeout  = 400 * time.Millisecond
+	// holderFailureThreshold is the number of consecutive failed probes after which a floating IP moves. A partitioned
+	// holder releases the address sooner than that; see agent/node.
+	holderFailureThreshold = 4
+	// maxCandidates limits how many nodes are probed as successors of a holder.
+	maxCandidates = 16
 )
 
-// watchHolders gives the address of a machine that is silent to another node, until ctx ends. Clients wait for it, so
-// it does not wait until the node is judged. before led the last term: when it is silent now, it has been for a while.
-func (t *term) watchHolders(ctx context.Context, before string) error {
-	silent := map[string]int{before: holderLooks - 1} // looks in a row, by node ID
-	look := time.NewTicker(holderLook)
-	defer look.Stop()
+// watchFloatingIPs moves the floating IPs of unreachable nodes to other nodes until ctx is canceled. Clients are
+// waiting, so it does not wait for the failure detector. If the previous leader is unreachable, it has been so for a
+// while, and one failed probe suffices.
+func (t *term) watchFloatingIPs(ctx context.Context, previousLeader string) error {
+	unreachable := map[string]int{previousLeader: holderFailureThreshold - 1} // consecutive failed probes by node ID
+	ticker := time.NewTicker(holderProbeInterval)
+	defer ticker.Stop()
 	for {
-		silent = t.lookAtHolders(ctx, silent)
+		unreachable = t.probeHolders(ctx, unreachable)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-look.C:
+		case <-ticker.C:
 		}
 	}
 }
 
-// lookAtHolders returns for how many looks in a row each silent holder has been so, given what it was before.
-func (t *term) lookAtHolders(ctx context.Context, was map[string]int) map[string]int {
+// probeHolders probes all holders once. Given the previous counts of consecutive failures, it returns the new counts.
+func (t *term) probeHolders(ctx context.Context, previous map[string]int) map[string]int {
 	snap := t.s.store.Snapshot()
 	if !snap.PodRange().IsValid() {
 		return nil
@@ -50,47 +51,47 @@ func (t *term) lookAtHolders(ctx context.Context, was map[string]int) map[string
 	for id := range addrs {
 		holders = append(holders, snap.Node(id))
 	}
-	now := map[string]int{}
-	for _, n := range t.s.silent(ctx, holders) {
-		if now[n.ID] = was[n.ID] + 1; now[n.ID] >= holderLooks {
-			t.passOn(ctx, snap, addrs[n.ID])
+	failures := map[string]int{}
+	for _, n := range t.s.unreachableNodes(ctx, holders) {
+		if failures[n.ID] = previous[n.ID] + 1; failures[n.ID] >= holderFailureThreshold {
+			t.failOver(ctx, snap, addrs[n.ID])
 		}
 	}
-	return now
+	return failures
 }
 
-// passOn has a silent holder yield its address, and with it the heirs that are silent, too. It does nothing when all
-// are.
-func (t *term) passOn(ctx context.Context, snap *state.Snapshot, a netip.Addr) {
-	heirs := snap.Heirs(a)
-	holder := heirs[0]
-	heirs = heirs[1:min(len(heirs), maxHeirs)]
-	silent := t.s.silent(ctx, heirs)
-	if len(silent) == len(heirs) || ctx.Err() != nil {
+// failOver makes an unreachable holder, and any unreachable successors, yield a floating IP. It does nothing if all
+// successors are unreachable.
+func (t *term) failOver(ctx context.Context, snap *state.Snapshot, a netip.Addr) {
+	candidates := snap.Heirs(a)
+	holder := candidates[0]
+	candidates = candidates[1:min(len(candidates), maxCandidates)]
+	unreachable := t.s.unreachableNodes(ctx, candidates)
+	if len(unreachable) == len(candidates) || ctx.Err() != nil {
 		return
 	}
 	yield := state.YieldAddress{Term: t.number, Time: t.clock.Now()}
-	for _, n := range append(silent, holder) {
+	for _, n := range append(unreachable, holder) {
 		yield.NodeIDs = append(yield.NodeIDs, n.ID)
 	}
 	if _, _, err := t.s.commit(ctx, yield); err != nil {
-		t.log.Warn("cannot give a shared address to another node; trying again", "address", a, "error", err)
+		t.log.Warn("cannot move a floating IP to another node; retrying", "address", a, "error", err)
 		return
 	}
-	t.log.Info("a shared address goes to another node", "address", a, "silent", holder.Name)
+	t.log.Info("moving a floating IP to another node", "address", a, "silent", holder.Name)
 }
 
-// silent are the nodes whose machines nothing comes back from.
-func (s *Server) silent(ctx context.Context, nodes []*state.Node) (out []*state.Node) {
-	ctx, cancel := context.WithTimeout(ctx, holderLimit)
+// unreachableNodes returns the nodes whose hosts neither accept nor refuse a connection.
+func (s *Server) unreachableNodes(ctx context.Context, nodes []*state.Node) (out []*state.Node) {
+	ctx, cancel := context.WithTimeout(ctx, holderProbeTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, n := range nodes {
-		asking.Go(func() {
+		wg.Go(func() {
 			c, err := s.prober.Dial(ctx, n.PeerAddr)
 			if err == nil {
-				_ = c.Close() // it was to see whether somebody is there
+				_ = c.Close() // only testing reachability
 			}
 			if err == nil || errors.Is(err, syscall.ECONNREFUSED) {
 				return
@@ -100,6 +101,6 @@ func (s *Server) silent(ctx context.Context, nodes []*state.Node) (out []*state.
 			out = append(out, n)
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return out
 }

@@ -10,40 +10,40 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// hashEvery is how many applied entries lie between two readings of the state's hash.
-const hashEvery = 256
+// hashInterval is the number of log entries between two samples of the state hash.
+const hashInterval = 256
 
-// hashRing is how many readings a server remembers.
-const hashRing = 64
+// hashHistory is how many samples a server keeps.
+const hashHistory = 64
 
-// fsm applies the log to the store and remembers the state's hash at the same entries on every server, so that servers
-// that differ can be told apart.
+// fsm applies the Raft log to the store. It samples the state hash at the same entries on every server, so that
+// divergence can be detected.
 type fsm struct {
 	store *state.Store
-	// outgrown is called when the cluster was raised to a level that this binary cannot apply: its state is behind from
-	// there on.
-	outgrown func(error)
-	// saves wraps what writes a snapshot.
-	saves func(save func(io.Writer) error) func(io.Writer) error
-	// count is told of every entry; nil where nobody counts.
+	// onUnsupportedLevel is called when the cluster's feature level exceeds what this binary can apply. The local state
+	// is stale from then on.
+	onUnsupportedLevel func(error)
+	// wrapSave wraps the function that writes a snapshot.
+	wrapSave func(save func(io.Writer) error) func(io.Writer) error
+	// count, if not nil, is called for every entry.
 	count func(data []byte)
 
 	mu   sync.Mutex
-	next uint64 // the next index at or after which to read the hash
+	next uint64 // the next sample is taken at or after this index
 	ring []api.HashReading
 }
 
-// Apply applies entries. Called by one goroutine.
+// Apply applies committed entries. It is called from a single goroutine.
 func (f *fsm) Apply(entries []consensus.Committed) []any {
 	results := make([]any, 0, len(entries))
 	for len(entries) > 0 {
-		n := f.untilReading(entries)
+		n := f.batchSize(entries)
 		batch := make([]state.Entry, n)
 		for i, e := range entries[:n] {
 			batch[i] = state.Entry(e)
 		}
 		results = append(results, f.store.ApplyAll(batch)...)
-		f.read(entries[n-1].Index)
+		f.sampleHash(entries[n-1].Index)
 		if f.count != nil {
 			for _, e := range entries[:n] {
 				f.count(e.Data)
@@ -53,15 +53,15 @@ func (f *fsm) Apply(entries []consensus.Committed) []any {
 	}
 	for _, r := range results {
 		if err, failed := r.(error); failed && errors.Is(err, state.ErrOutgrown) {
-			f.outgrown(err)
+			f.onUnsupportedLevel(err)
 		}
 	}
 	return results
 }
 
-// untilReading is how many of the commands may be applied together: up to the end of the next entry at which the hash
-// is to be read.
-func (f *fsm) untilReading(entries []consensus.Committed) int {
+// batchSize returns how many commands can be applied together, which is up to the end of the next entry at which the
+// hash is sampled.
+func (f *fsm) batchSize(entries []consensus.Committed) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i, e := range entries {
@@ -72,30 +72,30 @@ func (f *fsm) untilReading(entries []consensus.Committed) int {
 	return len(entries)
 }
 
-// read takes a reading at the first entry at or after each multiple of hashEvery: the same entries on every server,
-// since all apply the same ones.
-func (f *fsm) read(index uint64) {
+// sampleHash records the state hash at the first entry at or after each multiple of hashInterval. All servers apply the
+// same entries, so they sample at the same indexes.
+func (f *fsm) sampleHash(index uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if index < f.next {
 		return
 	}
-	f.next = (index/hashEvery + 1) * hashEvery
+	f.next = (index/hashInterval + 1) * hashInterval
 	f.ring = append(f.ring, api.HashReading{Index: index, Hashes: f.store.Snapshot().Hash()})
-	if len(f.ring) > hashRing {
+	if len(f.ring) > hashHistory {
 		f.ring = f.ring[1:]
 	}
 }
 
-// Readings returns the hashes remembered, oldest first.
+// Readings returns the recent hash samples, oldest first.
 func (f *fsm) Readings() []api.HashReading {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return append([]api.HashReading(nil), f.ring...)
 }
 
-// Snapshot captures the current state; the function that it returns writes it.
-func (f *fsm) Snapshot() func(io.Writer) error { return f.saves(f.store.Snapshot().Save) }
+// Snapshot captures the current state and returns a function that writes it.
+func (f *fsm) Snapshot() func(io.Writer) error { return f.wrapSave(f.store.Snapshot().Save) }
 
 // Restore replaces the state.
 func (f *fsm) Restore(r io.Reader) error {
@@ -104,8 +104,7 @@ func (f *fsm) Restore(r io.Reader) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// A restored server begins its readings anew: the entry at which the next one falls due must not depend on where it
-	// was.
-	f.ring, f.next = nil, (f.store.Snapshot().Index()/hashEvery+1)*hashEvery
+	// Reset sampling, so that the next sample's index does not depend on the state before the restore.
+	f.ring, f.next = nil, (f.store.Snapshot().Index()/hashInterval+1)*hashInterval
 	return nil
 }

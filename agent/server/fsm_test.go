@@ -8,13 +8,13 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestReadingsDoNotDependOnBatches: servers read their hashes at the same entries, however the entries came together,
-// and never in the middle of one that several commands share.
+// TestReadingsDoNotDependOnBatches checks that hashes are sampled at the same entries regardless of batching, and never
+// in the middle of an entry with several commands.
 func TestReadingsDoNotDependOnBatches(t *testing.T) {
 	var log []consensus.Committed
-	for i := range uint64(5 * hashEvery) {
+	for i := range uint64(5 * hashInterval) {
 		if i%7 == 3 {
-			continue // an entry of raft's own
+			continue // an internal Raft entry
 		}
 		data, err := state.Encode(state.Lead{NodeID: "s", Time: int64(i)})
 		if err != nil {
@@ -24,12 +24,12 @@ func TestReadingsDoNotDependOnBatches(t *testing.T) {
 			log = append(log, consensus.Committed{Index: i + 1, Term: i + 1, Data: data})
 		}
 	}
-	read := func(together int) (out []uint64, hashes []state.Hashes) {
+	read := func(batchSize int) (out []uint64, hashes []state.Hashes) {
 		counted := 0
 		f := &fsm{store: state.NewStore(), count: func([]byte) { counted++ }}
 		for left := log; len(left) > 0; {
-			n := min(together, len(left))
-			for n < len(left) && left[n].Index == left[n-1].Index { // consensus hands them over together
+			n := min(batchSize, len(left))
+			for n < len(left) && left[n].Index == left[n-1].Index { // consensus delivers an entry's commands together
 				n++
 			}
 			if got := f.Apply(left[:n]); len(got) != n {
@@ -50,9 +50,9 @@ func TestReadingsDoNotDependOnBatches(t *testing.T) {
 	if len(want) < 5 {
 		t.Fatalf("readings at %v", want)
 	}
-	for _, together := range []int{2, 64, len(log)} {
-		if got, hashes := read(together); !slices.Equal(got, want) || !slices.Equal(hashes, wantHashes) {
-			t.Errorf("%d together: readings at %v, want %v, or of other hashes", together, got, want)
+	for _, batchSize := range []int{2, 64, len(log)} {
+		if got, hashes := read(batchSize); !slices.Equal(got, want) || !slices.Equal(hashes, wantHashes) {
+			t.Errorf("batches of %d: samples at %v, want %v, or the hashes differ", batchSize, got, want)
 		}
 	}
 }

@@ -17,11 +17,11 @@ import (
 
 // A worker reports its own name and addresses. This file checks these claims before the cluster relies on them.
 
-// verifyWithin bounds the connections that verify a worker's addresses.
-const verifyWithin = 3 * time.Second
+// verifyTimeout limits the connections that verify a worker's addresses.
+const verifyTimeout = 3 * time.Second
 
-// checkClaims refuses a worker that takes the name of another node, or the address at which another one responds. Names
-// that were equal when the nodes joined stay valid.
+// checkClaims rejects a worker that claims another node's name, or an address at which another node responds. Names
+// that were already equal when the nodes joined remain valid.
 func (s *Server) checkClaims(ctx context.Context, n *state.Node) error {
 	snap := s.store.Snapshot()
 	member, old := snap.TrustedNode(n.ID), snap.Node(n.ID)
@@ -38,25 +38,25 @@ func (s *Server) checkClaims(ctx context.Context, n *state.Node) error {
 
 // checkUnique compares a worker's new name or address with those of the other nodes.
 func (s *Server) checkUnique(ctx context.Context, snap *state.Snapshot, n *state.Node, renamed, moved bool) error {
-	if old := snap.Node(n.ID); old != nil && renamed && moved && s.answersAt(ctx, n.ID, old.PeerAddr) {
+	if old := snap.Node(n.ID); old != nil && renamed && moved && s.respondsAt(ctx, n.ID, old.PeerAddr) {
 		return api.NewError(api.CodeConflict, "do not copy a data directory: join this machine with an empty one",
-			"register node %s (%s): node %s at %s has this ID", n.Name, n.ID, old.Name, old.PeerAddr)
+			"register node %s (%s): node %s at %s already has this ID", n.Name, n.ID, old.Name, old.PeerAddr)
 	}
 	for other := range snap.Nodes() {
 		switch {
 		case other.ID == n.ID:
 		case renamed && other.Name == n.Name && snap.TrustedNode(other.ID) != nil:
 			return api.NewError(api.CodeConflict, "choose another name, or remove that node with `drover node remove`",
-				"node %s cannot take the name %q: node %s has it", n.ID, n.Name, other.ID)
-		case moved && other.PeerAddr == n.PeerAddr && s.answersAt(ctx, other.ID, n.PeerAddr):
+				"node %s cannot use the name %q: it belongs to node %s", n.ID, n.Name, other.ID)
+		case moved && other.PeerAddr == n.PeerAddr && s.respondsAt(ctx, other.ID, n.PeerAddr):
 			return api.NewError(api.CodeConflict, "correct the agent's advertise block",
-				"node %s cannot take the address %s: node %s responds there", n.Name, n.PeerAddr, other.Name)
+				"node %s cannot use the address %s: node %s responds there", n.Name, n.PeerAddr, other.Name)
 		}
 	}
 	return nil
 }
 
-// webCertificate certifies that a node serves users on its own machine, and at its name and addresses.
+// webCertificate issues a node's API certificate, which covers localhost and the node's name and addresses.
 func (s *Server) webCertificate(ctx context.Context, node *state.TrustedNode, key []byte) ([]byte, error) {
 	snap := s.store.Snapshot()
 	hosts := []string{"localhost", "127.0.0.1", "::1"}
@@ -77,7 +77,7 @@ func (s *Server) webCertificate(ctx context.Context, node *state.TrustedNode, ke
 	return cert, nil
 }
 
-// reportedHosts are the name and the addresses of a member as it reports them. n is nil if it runs no allocations.
+// reportedHosts returns the name and addresses that a member reports. n is nil if the member has no client role.
 func (s *Server) reportedHosts(member *state.TrustedNode, n *state.Node) []string {
 	hosts := []string{member.Name}
 	if n != nil {
@@ -91,14 +91,14 @@ func (s *Server) reportedHosts(member *state.TrustedNode, n *state.Node) []strin
 	return hosts
 }
 
-// verifiedHosts are those of a worker's name and addresses at which this server reaches it, and no other member. A name
-// without dots need not resolve here.
+// verifiedHosts returns those of a worker's name and addresses at which this server reaches that worker and no other
+// member. A name without dots need not resolve.
 func (s *Server) verifiedHosts(
 	ctx context.Context, snap *state.Snapshot, member *state.TrustedNode, n *state.Node, webKey []byte,
 ) []string {
-	ctx, cancel := context.WithTimeout(ctx, verifyWithin)
+	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	_, port, _ := net.SplitHostPort(n.PeerAddr) // without a port nothing is reached
+	_, port, _ := net.SplitHostPort(n.PeerAddr) // without a port, the dial fails
 	reaches := func(host string) bool {
 		id, err := s.cfg.Identify(ctx, net.JoinHostPort(host, port))
 		return err == nil && id == n.ID || host == hostOf(n.HTTPAddr) && s.servesWebKey(ctx, n.HTTPAddr, webKey)
@@ -112,7 +112,7 @@ func (s *Server) verifiedHosts(
 			label := host == member.Name && !strings.ContainsAny(host, ".:")
 			if host == "" || strings.EqualFold(host, trust.ServerName) || namedBefore(snap, member, host) ||
 				!label && !reaches(host) || s.otherMemberAt(ctx, snap, n.ID, host) {
-				s.log.Warn("left a host out of a worker's HTTPS certificate: it is not verifiably the worker's own",
+				s.log.Warn("omitted a host from a worker's HTTPS certificate because it could not be verified",
 					"node", n.Name, "id", n.ID, "host", host)
 				claimed[i] = ""
 			}
@@ -133,8 +133,8 @@ func namedBefore(snap *state.Snapshot, member *state.TrustedNode, host string) b
 	return false
 }
 
-// otherMemberAt reports whether another member has a host. Reaching a worker there does not disprove that: the ingress
-// of any node may forward a port to the worker.
+// otherMemberAt reports whether a host belongs to another member. Reaching the worker at that host does not rule this
+// out, because any node's ingress may forward a port to the worker.
 func (s *Server) otherMemberAt(ctx context.Context, snap *state.Snapshot, nodeID, host string) bool {
 	for _, p := range s.raft.Peers() {
 		if strings.EqualFold(hostOf(p.Addr), host) {
@@ -146,7 +146,7 @@ func (s *Server) otherMemberAt(ctx context.Context, snap *state.Snapshot, nodeID
 			!strings.EqualFold(hostOf(other.HTTPAddr), host) {
 			continue
 		}
-		_, port, _ := net.SplitHostPort(other.PeerAddr) // as above
+		_, port, _ := net.SplitHostPort(other.PeerAddr) // without a port, the dial fails
 		id, err := s.cfg.Identify(ctx, net.JoinHostPort(host, port))
 		if snap.MayServe(other.ID) && other.Status == state.NodeStatusReady || err == nil && id == other.ID {
 			return true
@@ -155,8 +155,8 @@ func (s *Server) otherMemberAt(ctx context.Context, snap *state.Snapshot, nodeID
 	return false
 }
 
-// servesWebKey reports whether the HTTPS listener at an address has a key. A worker's peer port may be closed at the
-// address that it has for users.
+// servesWebKey reports whether the HTTPS listener at addr uses the given key. A worker's peer port may be closed on its
+// API address.
 func (s *Server) servesWebKey(ctx context.Context, addr string, key []byte) bool {
 	raw, err := s.cfg.Dial(ctx, addr)
 	if err != nil {
@@ -169,7 +169,7 @@ func (s *Server) servesWebKey(ctx context.Context, addr string, key []byte) bool
 		bytes.Equal(c.ConnectionState().PeerCertificates[0].RawSubjectPublicKeyInfo, key)
 }
 
-// hostOf is the host of an address; "" for a malformed one.
+// hostOf returns the host part of an address, or "" if it is malformed.
 func hostOf(addr string) string {
 	host, _, _ := net.SplitHostPort(addr)
 	return host

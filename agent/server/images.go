@@ -14,36 +14,37 @@ import (
 
 var _ apiserver.ImageProtocol = (*Server)(nil)
 
-// ImageOrders says what a node's images are to do: at once when there is something, else after its wait.
+// ImageOrders returns the image operations that a node should perform. If there are none, it waits up to req.Wait.
 func (s *Server) ImageOrders(ctx context.Context, req *api.ImagePollRequest) (*api.ImagePollResponse, error) {
-	if err := s.sameCluster(req.ClusterID, "node "+req.NodeID); err != nil {
+	if err := s.checkCluster(req.ClusterID, "node "+req.NodeID); err != nil {
 		return nil, err
 	}
-	if err := s.inTouch(); err != nil {
+	if err := s.checkLeaderContact(); err != nil {
 		return nil, err
 	}
 	timer := time.NewTimer(req.Wait)
 	defer timer.Stop()
-	for over := req.Wait == 0; ; {
+	for expired := req.Wait == 0; ; {
 		w := s.store.Watch(state.KeyImages(), state.KeyNodes())
 		snap := s.store.Snapshot()
 		if snap.Index() < req.Index {
 			w.Stop()
-			return nil, api.NewError(api.CodeBehind, "ask another server", "this server is at index %d, behind %d",
+			return nil, api.NewError(api.CodeBehind, "try another server",
+				"this server is at index %d, behind the requested index %d",
 				snap.Index(), req.Index)
 		}
 		resp := imageOrders(snap, req)
 		if !snap.MayRestoreImages(req.NodeID, s.Now()) {
 			resp.Announce = nil
 		}
-		if over || resp.Report || len(resp.Announce) > 0 || len(resp.Drop) > 0 || len(resp.Fetch) > 0 {
+		if expired || resp.Report || len(resp.Announce) > 0 || len(resp.Drop) > 0 || len(resp.Fetch) > 0 {
 			w.Stop()
 			return resp, nil
 		}
 		select {
 		case <-w.C():
 		case <-timer.C:
-			over = true
+			expired = true
 		case <-ctx.Done():
 			w.Stop()
 			return nil, ctx.Err()
@@ -52,12 +53,12 @@ func (s *Server) ImageOrders(ctx context.Context, req *api.ImagePollRequest) (*a
 	}
 }
 
-// imageOrders compares what a node has with what the cluster believes and wants. An image that the cluster knows
-// nothing of is not dropped: that takes a row that says so.
+// imageOrders compares a node's images with the recorded and the desired state. An unknown image is never dropped; that
+// requires a row that marks it as removed.
 func imageOrders(snap *state.Snapshot, req *api.ImagePollRequest) *api.ImagePollResponse {
 	resp := &api.ImagePollResponse{ClusterID: snap.ClusterID(), Index: snap.Index()}
 	if snap.Node(req.NodeID) == nil {
-		return resp // it registers first
+		return resp // the node must register first
 	}
 	for _, dgst := range req.Held {
 		switch img := snap.Image(dgst); {
@@ -72,7 +73,7 @@ func imageOrders(snap *state.Snapshot, req *api.ImagePollRequest) *api.ImagePoll
 	for img := range snap.Images() {
 		holds := slices.Contains(req.Held, img.Digest)
 		switch {
-		case mistaken(img, req.NodeID, holds):
+		case holderOutdated(img, req.NodeID, holds):
 			resp.Report = true
 		case !holds && !img.Removed && !slices.Contains(req.Busy, img.Digest) && mustFetch(snap, img, req.NodeID):
 			resp.Fetch = append(resp.Fetch, api.ImageOrder{Image: img, Holders: apiserver.ImageHoldersOf(snap, img)})
@@ -81,44 +82,44 @@ func imageOrders(snap *state.Snapshot, req *api.ImagePollRequest) *api.ImagePoll
 	return resp
 }
 
-// mistaken reports whether the cluster believes something else of a node than it says, and can store it.
-func mistaken(img *state.Image, nodeID string, holds bool) bool {
+// holderOutdated reports whether an image's list of holders disagrees with a node's report and can be corrected.
+func holderOutdated(img *state.Image, nodeID string, holds bool) bool {
 	if slices.Contains(img.Holders, nodeID) {
 		return !holds
 	}
 	return holds && !img.Removed && len(img.Holders) < state.MaxImageHolders
 }
 
-// mustFetch reports whether a node is one of those that make up for missing copies of an image. Every server picks the
-// same ones, and they stay the same while the first of them are at work: by a hash of the image and the node.
+// mustFetch reports whether a node is chosen to hold a missing replica of an image. Nodes are ranked by a hash of image
+// and node, so every server picks the same ones and the choice is stable while they fetch.
 func mustFetch(snap *state.Snapshot, img *state.Image, nodeID string) bool {
 	live := snap.LiveHolders(img)
 	if len(live) == 0 || len(live) >= img.Copies {
-		return false // nobody to fetch it from, or enough
+		return false // no source, or enough replicas
 	}
-	var fit []*state.Node
+	var eligible []*state.Node
 	for n := range snap.Nodes() {
 		if n.Status == state.NodeStatusReady && n.Eligibility == state.NodeEligible && api.KeepsImages(n) &&
 			!slices.Contains(img.Holders, n.ID) {
-			fit = append(fit, n)
+			eligible = append(eligible, n)
 		}
 	}
 	rank := func(n *state.Node) string {
 		sum := sha256.Sum256([]byte(img.Digest + n.ID))
 		return string(sum[:])
 	}
-	slices.SortFunc(fit, func(a, b *state.Node) int { return cmp.Compare(rank(a), rank(b)) })
-	chosen := fit[:min(len(fit), img.Copies-len(live))]
+	slices.SortFunc(eligible, func(a, b *state.Node) int { return cmp.Compare(rank(a), rank(b)) })
+	chosen := eligible[:min(len(eligible), img.Copies-len(live))]
 	return slices.ContainsFunc(chosen, func(n *state.Node) bool { return n.ID == nodeID })
 }
 
-// HoldImages stores which images a node has.
+// HoldImages records which images a node has.
 func (s *Server) HoldImages(ctx context.Context, req *api.ImageHoldRequest) (*api.WriteResponse, error) {
-	t, err := s.leading()
+	t, err := s.leaderTerm()
 	if err != nil {
 		return nil, err
 	}
-	if err := s.sameCluster(req.ClusterID, "node "+req.NodeID); err != nil {
+	if err := s.checkCluster(req.ClusterID, "node "+req.NodeID); err != nil {
 		return nil, err
 	}
 	_, index, err := s.commit(ctx, state.HoldImages{NodeID: req.NodeID, Boot: req.Boot, Digests: req.Digests,
@@ -129,13 +130,13 @@ func (s *Server) HoldImages(ctx context.Context, req *api.ImageHoldRequest) (*ap
 	return &api.WriteResponse{Index: index}, nil
 }
 
-// AnnounceImage stores an image that a node imported.
+// AnnounceImage records an image that a node has imported.
 func (s *Server) AnnounceImage(ctx context.Context, req *api.ImageAnnounceRequest) (*api.WriteResponse, error) {
-	t, err := s.leading()
+	t, err := s.leaderTerm()
 	if err != nil {
 		return nil, err
 	}
-	if err := s.sameCluster(req.ClusterID, "node "+req.NodeID); err != nil {
+	if err := s.checkCluster(req.ClusterID, "node "+req.NodeID); err != nil {
 		return nil, err
 	}
 	img := *req.Image

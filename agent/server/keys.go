@@ -11,23 +11,23 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// returnsWithin is how long a node may be silent before keys are replaced without it. It gets them when it is back; in
-// a cluster that is being secured it must be invited.
-const returnsWithin = time.Minute
+// keyRotationGrace is how long a node may be unreachable before a key rotation proceeds without it. The node gets the
+// keys when it returns, unless the cluster was being secured, in which case it needs an invitation.
+const keyRotationGrace = time.Minute
 
-// MemberKeys answers a member's part of the present keys, and notes which it has. While the cluster is being secured,
-// whoever asks becomes a member: until then the cluster is open.
+// MemberKeys returns a member's current keys and records which keyring it holds. While an open cluster is being
+// secured, any node that requests keys becomes a member.
 func (s *Server) MemberKeys(ctx context.Context, req *api.KeysRequest) (*api.MemberKeys, error) {
 	snap := s.store.Snapshot()
 	ring := snap.Keyring()
 	if ring == nil {
-		return nil, errOpen()
+		return nil, errOpenCluster()
 	}
 	key := trust.Fingerprint(req.PublicKey)
 	has := min(req.Has, ring.ModifyIndex)
 	node := snap.TrustedNode(req.NodeID)
-	if node != nil && node.Invitation != "" && node.Key != key { // it could choose its role while a cluster is founded
-		return nil, api.NewError(api.CodeForbidden, "make an invitation with `drover invite`",
+	if node != nil && node.Invitation != "" && node.Key != key { // otherwise it could choose its role during bootstrap
+		return nil, api.NewError(api.CodeForbidden, "create an invitation with `drover invite`",
 			"the cluster does not know this node's key")
 	}
 	if node == nil || node.Key != key || node.Keys < has {
@@ -40,18 +40,18 @@ func (s *Server) MemberKeys(ctx context.Context, req *api.KeysRequest) (*api.Mem
 		}
 		var ok bool
 		if node, ok = value.(*state.TrustedNode); !ok {
-			return nil, fmt.Errorf("take keys: the state answers %T", value)
+			return nil, fmt.Errorf("record keys: unexpected result %T", value)
 		}
 	}
-	out, err := s.keysOf(node, req.PublicKey)
+	out, err := s.issueKeys(node, req.PublicKey)
 	if err == nil && len(req.WebKey) > 0 {
 		out.WebCertificate, err = s.webCertificate(ctx, node, req.WebKey)
 	}
 	return out, err
 }
 
-// keysOf are a member's part of the present keys.
-func (s *Server) keysOf(node *state.TrustedNode, public []byte) (*api.MemberKeys, error) {
+// issueKeys returns a member's certificate and its share of the current keyring.
+func (s *Server) issueKeys(node *state.TrustedNode, public []byte) (*api.MemberKeys, error) {
 	ring := s.store.Snapshot().Keyring()
 	authority := trust.Authority{Certificate: ring.Certificate, Key: ring.Key}
 	out := &api.MemberKeys{
@@ -66,9 +66,10 @@ func (s *Server) keysOf(node *state.TrustedNode, public []byte) (*api.MemberKeys
 		return nil, api.NewError(api.CodeInvalid, "", "%s", err)
 	}
 	if ring.Turn != nil {
-		meanwhile(out, ring.Turn)
+		addRotationKeys(out, ring.Turn)
 	}
-	// Members that were off come to the servers, and founders have new certificates in a moment only.
+	// Servers also trust former CAs, because members that were offline connect to them. During bootstrap all nodes do,
+	// because the servers do not have their new certificates yet.
 	if node.Server || ring.Turn != nil && ring.Turn.Founding {
 		for _, der := range ring.Former {
 			if !slices.ContainsFunc(out.Authorities, func(a []byte) bool { return slices.Equal(a, der) }) {
@@ -77,7 +78,7 @@ func (s *Server) keysOf(node *state.TrustedNode, public []byte) (*api.MemberKeys
 		}
 	}
 	for _, m := range s.members.AliveServers() {
-		if len(out.Servers) < maxServersTold {
+		if len(out.Servers) < maxSeedServers {
 			out.Servers = append(out.Servers, m.Addr)
 			out.Peers = append(out.Peers, m.Tags.PeerAddr)
 		}
@@ -85,26 +86,26 @@ func (s *Server) keysOf(node *state.TrustedNode, public []byte) (*api.MemberKeys
 	return out, nil
 }
 
-// meanwhile adds what counts beside the present keys while they are replaced.
-func meanwhile(out *api.MemberKeys, turn *state.KeyTurn) {
-	if len(turn.Certificate) > 0 {
-		out.Authorities = append(out.Authorities, turn.Certificate)
+// addRotationKeys adds the keys that are valid alongside the current ones during a rotation.
+func addRotationKeys(out *api.MemberKeys, rotation *state.KeyTurn) {
+	if len(rotation.Certificate) > 0 {
+		out.Authorities = append(out.Authorities, rotation.Certificate)
 	}
-	if len(turn.GossipKey) > 0 {
-		out.GossipKeys = append(out.GossipKeys, turn.GossipKey)
+	if len(rotation.GossipKey) > 0 {
+		out.GossipKeys = append(out.GossipKeys, rotation.GossipKey)
 	}
 	switch {
-	case turn.Founding:
-	case turn.First && turn.Used:
+	case rotation.Founding:
+	case rotation.First && rotation.Used:
 		out.Clear = int(trust.ClearHeard)
-	case turn.First:
+	case rotation.First:
 		out.Clear = int(trust.ClearSpoken)
 	}
 }
 
-// turnKeys does the next step of replacing keys once every node that is there has done the one before. A member that
-// was removed knows the gossip key: another one follows.
-func (t *term) turnKeys(ctx context.Context) error {
+// rotateKeys advances a key rotation once every reachable node has completed the previous step. After a member is
+// removed, it starts a rotation of the gossip key, which that member knows.
+func (t *term) rotateKeys(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
 	ring := snap.Keyring()
 	switch {
@@ -123,16 +124,16 @@ func (t *term) turnKeys(ctx context.Context) error {
 	}
 	_, _, err := t.s.commit(ctx, state.StepKeys{Term: t.number, Seen: ring.ModifyIndex, Time: t.clock.Now()})
 	if err == nil {
-		t.log.Info("the next step of new keys", "step", t.s.store.Snapshot().KeysStep())
+		t.log.Info("key rotation advanced", "step", t.s.store.Snapshot().KeysStep())
 	}
 	return err
 }
 
-// withoutKeys are the nodes that do not have the newest keys: those that are there, and those that are not.
+// withoutKeys returns the nodes that lack the newest keys, split into those to wait for and those that are absent.
 func (s *Server) withoutKeys(snap *state.Snapshot) (waiting, absent []api.KeysNode) {
 	ids := snap.WithoutKeys()
 	if !snap.Secured() {
-		for _, p := range s.raft.Peers() { // servers that run no work are no nodes
+		for _, p := range s.raft.Peers() { // servers without the client role have no node row
 			if snap.TrustedNode(p.ID) == nil && !slices.Contains(ids, p.ID) {
 				ids = append(ids, p.ID)
 			}
@@ -140,7 +141,7 @@ func (s *Server) withoutKeys(snap *state.Snapshot) (waiting, absent []api.KeysNo
 	}
 	for _, id := range ids {
 		n := s.keysNode(snap, id)
-		if s.isThere(snap, id) {
+		if s.isPresent(snap, id) {
 			waiting = append(waiting, n)
 		} else {
 			absent = append(absent, n)
@@ -149,12 +150,12 @@ func (s *Server) withoutKeys(snap *state.Snapshot) (waiting, absent []api.KeysNo
 	return waiting, absent
 }
 
-func (s *Server) isThere(snap *state.Snapshot, id string) bool {
+func (s *Server) isPresent(snap *state.Snapshot, id string) bool {
 	n := snap.Node(id)
 	if n == nil {
 		return s.members.Alive(id)
 	}
-	return n.Status == state.NodeStatusReady || s.Now()-n.StatusUpdatedAt < int64(returnsWithin)
+	return n.Status == state.NodeStatusReady || s.Now()-n.StatusUpdatedAt < int64(keyRotationGrace)
 }
 
 func (s *Server) keysNode(snap *state.Snapshot, id string) api.KeysNode {
@@ -167,7 +168,7 @@ func (s *Server) keysNode(snap *state.Snapshot, id string) api.KeysNode {
 	return out
 }
 
-// Keys shows how far keys are being replaced.
+// Keys returns the progress of the current key rotation.
 func (s *Server) Keys() *api.KeysView {
 	snap := s.store.Snapshot()
 	view := &api.KeysView{Secured: snap.Secured(), Step: snap.KeysStep()}
@@ -177,7 +178,7 @@ func (s *Server) Keys() *api.KeysView {
 	if view.Step != "" {
 		view.Waiting, view.Absent = s.withoutKeys(snap)
 	} else if view.Secured {
-		view.Waiting, _ = s.withoutKeys(snap) // the last step takes effect when agents have fetched its result
+		view.Waiting, _ = s.withoutKeys(snap) // the last step takes effect once agents have fetched its result
 		for _, id := range snap.Strangers() {
 			view.Absent = append(view.Absent, s.keysNode(snap, id))
 		}
@@ -185,25 +186,27 @@ func (s *Server) Keys() *api.KeysView {
 	return view
 }
 
-// NewKeys are the first keys of an open cluster. All servers must be there, and no agent too old to take part: whoever
-// gets no keys is shut out.
+// NewKeys generates the first keyring of an open cluster. All servers must be reachable and all agents recent enough,
+// because a node that gets no keys is locked out.
 func (s *Server) NewKeys() (*state.Keyring, error) {
 	snap := s.store.Snapshot()
 	if snap.Level() < trustLevel {
-		return nil, api.NewError(api.CodeConflict, "upgrade all servers first", "the servers run an older version")
+		return nil, api.NewError(api.CodeConflict, "upgrade all servers first",
+			"the servers are running an older version")
 	}
 	for _, p := range s.raft.Peers() {
-		// Gossip is seconds behind, and after a restart may not know the peer yet.
-		if p.ID != s.cfg.NodeID && !s.answersAt(context.Background(), p.ID, p.Addr) {
+		// Ping directly: gossip lags by seconds, and may not know the peer after a restart.
+		if p.ID != s.cfg.NodeID && !s.respondsAt(context.Background(), p.ID, p.Addr) {
 			return nil, api.NewError(api.CodeConflict,
 				"start its agent, or remove it: `drover node remove`",
-				"server %s does not answer: all must be there to get their keys", s.keysNode(snap, p.ID).Name)
+				"server %s is unreachable: all servers must be reachable to receive their keys",
+				s.keysNode(snap, p.ID).Name)
 		}
 	}
 	for n := range snap.Nodes() {
 		if n.Status == state.NodeStatusReady && n.Level < trustLevel {
-			return nil, api.NewError(api.CodeConflict, "upgrade it first",
-				"the agent of node %s runs an older version, which knows no keys", n.Name)
+			return nil, api.NewError(api.CodeConflict, "upgrade that agent first",
+				"the agent on node %s is running an older version that does not support secure clusters", n.Name)
 		}
 	}
 	authority, err := trust.NewAuthority()
@@ -214,22 +217,22 @@ func (s *Server) NewKeys() (*state.Keyring, error) {
 	return &state.Keyring{Certificate: authority.Certificate, Key: authority.Key, GossipKey: gossip}, err
 }
 
-// trustLevel is the level from which on clusters have keys.
+// trustLevel is the first feature level that supports secure clusters.
 const trustLevel = 3
 
-// NextKeys are the keys that are to follow the present ones.
+// NextKeys generates the CA and gossip key for the next rotation.
 func (s *Server) NextKeys(distrust bool) (*state.KeyTurn, error) {
 	ring := s.store.Snapshot().Keyring()
 	if ring == nil {
-		return nil, errOpen()
+		return nil, errOpenCluster()
 	}
 	authority, err := trust.NewAuthority()
 	if err != nil {
 		return nil, err
 	}
 	out := &state.KeyTurn{Certificate: authority.Certificate, Key: authority.Key, Distrust: distrust}
-	present := trust.Authority{Certificate: ring.Certificate, Key: ring.Key}
-	if out.Link, err = present.Vouch(authority.Certificate); err != nil {
+	current := trust.Authority{Certificate: ring.Certificate, Key: ring.Key}
+	if out.Link, err = current.Vouch(authority.Certificate); err != nil {
 		return nil, err
 	}
 	out.GossipKey, err = trust.NewGossipKey()

@@ -16,86 +16,89 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// term is what a leader knows and does during one term. It is made when the term's Lead entry is applied and dropped
-// with it.
+// term holds the leader's state for one Raft term. It is published once the term's Lead entry is applied, and discarded
+// when the term ends.
 type term struct {
-	number  uint64
-	s       *Server
-	log     hclog.Logger
-	clock   *clusterClock
-	leases  *liveness.Leases
-	watch   *liveness.FailureDetector
-	decider *decider
-	reports chan reportCall
-	waiting atomic.Int64 // allocations in reports that are not in the log yet
-	levels  *levels
-	leaving sync.Mutex    // held while leadership is handed over for want of space
-	said    sync.Map      // remarks made in this term
-	ended   chan struct{} // closed when the term's work has ended
-	expiry  struct {      // of the next token or invitation, as of an index; see noteTime
+	number        uint64
+	s             *Server
+	log           hclog.Logger
+	clock         *clusterClock
+	leases        *liveness.Leases
+	detector      *liveness.FailureDetector
+	scheduler     *scheduler
+	reports       chan reportCall
+	pendingAllocs atomic.Int64 // allocations in uncommitted reports
+	levels        *featureLevels
+	transferMu    sync.Mutex    // held during a leadership transfer for lack of disk space
+	warned        sync.Map      // keys already logged by warnOnce
+	done          chan struct{} // closed when the term's goroutines have exited
+	expiry        struct {      // next token or invitation expiry, cached by index; see recordTime
 		index uint64
 		at    int64
 	}
 }
 
-// leadTerm leads for one term: first the Lead entry, then every loop of a leader until ctx ends with the term.
+// leadTerm runs one term of leadership. It commits the Lead entry and then runs the leader's loops until ctx is
+// canceled.
 func (s *Server) leadTerm(ctx context.Context, number uint64) error {
 	snap := s.store.Snapshot()
 	clock := newClusterClock(snap, s.cfg.Clock())
 	t := &term{
 		number: number, s: s, log: s.log.Named("leader").With("term", number),
-		clock: clock, leases: liveness.NewLeases(time.Now()), reports: make(chan reportCall, 1024), levels: newLevels(),
-		ended: make(chan struct{}),
+		clock: clock, leases: liveness.NewLeases(time.Now()), reports: make(chan reportCall, 1024),
+		levels: newFeatureLevels(),
+		done:   make(chan struct{}),
 	}
-	t.watch = liveness.NewFailureDetector(liveness.DetectorConfig{
+	t.detector = liveness.NewFailureDetector(liveness.DetectorConfig{
 		Leases: t.leases, Snapshot: s.store.Snapshot, Now: clock.Now, Dead: s.members.Dead, Probe: s.probeNodes,
 		LeaseOnly: s.cfg.Server.LeaseOnly,
 	})
-	t.decider = newDecider(t)
+	t.scheduler = newScheduler(t)
 	if snap.ClusterID() == "" {
-		if err := s.nameCluster(ctx, clock.Now()); err != nil {
+		if err := s.initCluster(ctx, clock.Now()); err != nil {
 			return err
 		}
 	}
 	if _, _, err := s.commit(ctx, state.Lead{NodeID: s.cfg.NodeID, Time: clock.Now()}); err != nil {
-		return fmt.Errorf("begin term %d: %w", number, err)
+		return fmt.Errorf("start term %d: %w", number, err)
 	}
-	// With the Lead entry all that was committed before is applied: stamps that this server had not seen yet count too.
+	// All earlier entries are applied now, and may contain newer timestamps.
 	clock.advance(s.store.Snapshot().LatestTime())
-	if err := t.settleDates(ctx); err != nil {
-		return fmt.Errorf("begin term %d: %w", number, err)
+	if err := t.syncDates(ctx); err != nil {
+		return fmt.Errorf("start term %d: %w", number, err)
 	}
 	s.term.Store(t)
 	s.counters.termsLed.Inc()
 	defer s.term.Store(nil)
-	defer close(t.ended)
-	t.log.Info("leading the cluster", "cluster_id", s.store.Snapshot().ClusterID(), "index", s.store.Snapshot().Index())
+	defer close(t.done)
+	t.log.Info("cluster leadership acquired", "cluster_id", s.store.Snapshot().ClusterID(), "index",
+		s.store.Snapshot().Index())
 
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return t.decide(ctx) })
-	g.Go(func() error { return t.watch.Run(ctx) })
-	g.Go(func() error { return t.watchHolders(ctx, snap.LeadNode()) })
-	g.Go(func() error { return t.gatherReports(ctx) })
+	g.Go(func() error { return t.schedule(ctx) })
+	g.Go(func() error { return t.detector.Run(ctx) })
+	g.Go(func() error { return t.watchFloatingIPs(ctx, snap.LeadNode()) })
+	g.Go(func() error { return t.batchReports(ctx) })
 	g.Go(func() error { return t.manageServers(ctx) })
-	g.Go(func() error { return t.tendVolumes(ctx) })
-	g.Go(func() error { return t.tendCertificates(ctx) })
+	g.Go(func() error { return t.manageVolumes(ctx) })
+	g.Go(func() error { return t.manageCertificates(ctx) })
 	err := g.Wait()
-	t.log.Info("no longer leading", "reason", err)
+	t.log.Info("cluster leadership lost", "reason", err)
 	return err
 }
 
-// nameCluster mints the cluster's ID. Only the first leader's word is taken.
-func (s *Server) nameCluster(ctx context.Context, now int64) error {
-	id := s.agent.ClusterID() // a server whose log was lost, and whose cluster begins anew under its old name
+// initCluster assigns the cluster ID. Only the first such command takes effect.
+func (s *Server) initCluster(ctx context.Context, now int64) error {
+	id := s.agent.ClusterID() // set if this server lost its log; the cluster then keeps its old ID
 	if id == "" {
 		var b [16]byte
 		if _, err := rand.Read(b[:]); err != nil {
-			return fmt.Errorf("mint cluster ID: %w", err)
+			return fmt.Errorf("generate cluster ID: %w", err)
 		}
 		id = uuid.UUID(b).String()
 	}
 	if _, _, err := s.commit(ctx, state.InitCluster{ClusterID: id, Time: now}); err != nil {
-		return fmt.Errorf("name the cluster: %w", err)
+		return fmt.Errorf("initialize the cluster: %w", err)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestClusterClock: neither a wall clock that is an hour off nor one that is set back moves cluster time.
+// TestClusterClock checks that a wrong wall clock does not affect cluster time, and that cluster time never goes back.
 func TestClusterClock(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		wall := time.Now().UnixNano()
@@ -21,48 +21,48 @@ func TestClusterClock(t *testing.T) {
 			c := newClusterClock(s.Snapshot(), time.Now())
 			first := c.Now()
 			if first < stamp || first > stamp+int64(time.Millisecond) {
-				t.Errorf("the last stamp is %s off the wall clock: cluster time begins %s after it", off,
+				t.Errorf("the last timestamp is %s off the wall clock: cluster time starts %s after it", off,
 					time.Duration(first-stamp))
 			}
 			if again := c.Now(); again <= first {
-				t.Error("two readings are alike: stamps would not tell what was first")
+				t.Error("two readings are equal, so timestamps would not order events")
 			}
 			time.Sleep(3 * time.Second)
 			if took := time.Duration(c.Now() - first); took < 3*time.Second || took > 3*time.Second+time.Millisecond {
-				t.Errorf("cluster time went on by %s in 3 s", took)
+				t.Errorf("cluster time advanced by %s in 3s", took)
 			}
 			before := c.Now()
 			c.advance(before - int64(time.Hour))
 			if now := c.Now(); now < before || now > before+int64(time.Millisecond) {
-				t.Errorf("an older stamp moved cluster time by %s", time.Duration(now-before))
+				t.Errorf("an older timestamp moved cluster time by %s", time.Duration(now-before))
 			}
 			c.advance(before + int64(time.Minute))
 			if now := c.Now(); now < before+int64(time.Minute) {
-				t.Errorf("a stamp a minute later moved cluster time by %s only", time.Duration(now-before))
+				t.Errorf("a timestamp a minute ahead moved cluster time by only %s", time.Duration(now-before))
 			}
 		}
 		if first := newClusterClock(state.NewStore().Snapshot(), time.Now()).Now(); first < wall {
-			t.Error("the clock of a new cluster is behind the wall's")
+			t.Error("the clock of a new cluster is behind the wall clock")
 		}
 	})
 }
 
 func TestLevelsCommon(t *testing.T) {
 	servers := []consensus.Peer{{ID: "a"}, {ID: "b"}, {ID: "c"}}
-	l := newLevels()
-	check := func(what string, servers []consensus.Peer, level int, known bool) {
+	l := newFeatureLevels()
+	check := func(name string, servers []consensus.Peer, level int, known bool) {
 		t.Helper()
 		if got, ok := l.common(servers); got != level || ok != known {
-			t.Errorf("%s: level %d, %v; want %d, %v", what, got, ok, level, known)
+			t.Errorf("%s: level %d, %v; want %d, %v", name, got, ok, level, known)
 		}
 	}
-	l.note("a", 3)
-	l.note("b", 2)
-	check("one has not said", servers, 0, false)
-	l.note("c", 4)
-	check("the lowest counts", servers, 2, true)
-	l.note("b", 5)
-	check("the newest word counts", servers, 3, true)
+	l.set("a", 3)
+	l.set("b", 2)
+	check("one server has not announced", servers, 0, false)
+	l.set("c", 4)
+	check("the lowest level wins", servers, 2, true)
+	l.set("b", 5)
+	check("the latest announcement wins", servers, 3, true)
 	check("no server", nil, 0, false)
 }
 
@@ -76,6 +76,6 @@ func TestPoolGuardView(t *testing.T) {
 		t.Errorf("the slow rate is shown as %+v", slow)
 	}
 	if free := poolGuard(sched.PoolGuardView{Pool: "p", State: sched.GuardFree}); free.Holding || free.Reason != "" {
-		t.Errorf("a guard with nothing to say is shown as %+v", free)
+		t.Errorf("an inactive guard is shown as %+v", free)
 	}
 }

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// goneFor is how long a server that was removed is not taken in anew although it still gossips: long enough for one
-	// that leaves to be gone, short enough for one that was removed by mistake.
-	goneFor = 10 * time.Second
-	// heirWithin bounds how long a server that leaves waits for its successor as the leader.
-	heirWithin = 10 * time.Second
+	// readdDelay is how long a removed server is not added again even though it still gossips. It is long enough for a
+	// leaving server to exit, and short enough for one that was removed by mistake.
+	readdDelay = 10 * time.Second
+	// successorTimeout limits how long a leaving server waits for a new leader.
+	successorTimeout = 10 * time.Second
 )
 
-// Leave takes this server out of the Raft configuration, by the leader's word. One that leads hands over first.
+// Leave asks the leader to remove this server from the Raft configuration. A leader transfers leadership first.
 func (s *Server) Leave(ctx context.Context) error {
 	member := false
 	for _, p := range s.raft.Peers() {
@@ -28,28 +28,28 @@ func (s *Server) Leave(ctx context.Context) error {
 		return nil
 	}
 	if s.raft.IsLeader() {
-		if err := s.mayGoSoon(ctx, s.cfg.NodeID); err != nil {
+		if err := s.awaitRemovable(ctx, s.cfg.NodeID); err != nil {
 			return err
 		}
 		if err := s.raft.Transfer(ctx, ""); err != nil {
-			return s.explainMembers(err)
+			return s.membershipError(err)
 		}
-		if err := s.awaitHeir(ctx); err != nil {
+		if err := s.awaitNewLeader(ctx); err != nil {
 			return err
 		}
 	}
 	return s.peers.Each(ctx, func(ctx context.Context, peer *api.Client) error {
 		_, err := peer.RemoveRaftPeer(ctx, s.cfg.NodeID, api.WriteOptions{})
 		if errors.Is(err, api.ErrNotFound) {
-			return nil // an earlier try did it
+			return nil // removed by an earlier attempt
 		}
 		return err
 	})
 }
 
-// awaitHeir waits until another server leads.
-func (s *Server) awaitHeir(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, heirWithin)
+// awaitNewLeader waits until another server is the leader.
+func (s *Server) awaitNewLeader(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
 	defer cancel()
 	for {
 		if id, _ := s.raft.Leader(); id != "" && id != s.cfg.NodeID {
@@ -62,29 +62,29 @@ func (s *Server) awaitHeir(ctx context.Context) error {
 	}
 }
 
-// departed remembers which servers were removed, and when: see goneFor.
-type departed struct {
+// recentRemovals records when servers were removed; see readdDelay.
+type recentRemovals struct {
 	mu sync.Mutex
 	at map[string]time.Time
 }
 
-func (d *departed) note(id string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.at == nil {
-		d.at = map[string]time.Time{}
+func (r *recentRemovals) add(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.at == nil {
+		r.at = map[string]time.Time{}
 	}
-	for old, at := range d.at {
-		if time.Since(at) > goneFor {
-			delete(d.at, old)
+	for old, at := range r.at {
+		if time.Since(at) > readdDelay {
+			delete(r.at, old)
 		}
 	}
-	d.at[id] = time.Now()
+	r.at[id] = time.Now()
 }
 
-func (d *departed) recently(id string) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	at, ok := d.at[id]
-	return ok && time.Since(at) < goneFor
+func (r *recentRemovals) contains(id string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	at, ok := r.at[id]
+	return ok && time.Since(at) < readdDelay
 }

@@ -17,7 +17,7 @@ const (
 	commitFailed  = "failed"
 )
 
-// counters are what a server counts as it happens.
+// counters holds a server's event metrics.
 type counters struct {
 	divergence     prometheus.Counter
 	commits        *prometheus.CounterVec
@@ -31,42 +31,43 @@ type counters struct {
 }
 
 func newCounters(m *metrics.Registry) counters {
-	one := func(name string) prometheus.Counter { return m.Counter(name).WithLabelValues() }
+	counter := func(name string) prometheus.Counter { return m.Counter(name).WithLabelValues() }
 	return counters{
-		divergence:     one("drover_state_divergence_total"),
+		divergence:     counter("drover_state_divergence_total"),
 		commits:        m.Counter("drover_raft_commits_total", commitApplied, commitRefused, commitFailed),
 		commitSeconds:  m.Histogram("drover_raft_commit_seconds", .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 5),
-		termsLed:       one("drover_raft_terms_led_total"),
-		backupFailures: one("drover_snapshot_failures_total"),
+		termsLed:       counter("drover_raft_terms_led_total"),
+		backupFailures: counter("drover_snapshot_failures_total"),
 		passSeconds:    m.Histogram("drover_sched_pass_seconds", .0005, .001, .005, .01, .05, .1, .5, 1, 5),
-		placed:         one("drover_sched_copies_placed_total"),
-		stopped:        one("drover_sched_copies_stopped_total"),
-		refused:        one("drover_sched_refused_total"),
+		placed:         counter("drover_sched_copies_placed_total"),
+		stopped:        counter("drover_sched_copies_stopped_total"),
+		refused:        counter("drover_sched_refused_total"),
 	}
 }
 
-// countApplied returns what counts the bytes of an entry. It is registered before the log is opened, which replays it.
+// countApplied returns a function that counts the bytes of applied entries. It must be registered before the log is
+// opened and replayed.
 func countApplied(m *metrics.Registry) func(data []byte) {
 	bytes := m.Counter("drover_raft_applied_bytes_total", state.Kinds()...)
 	return func(data []byte) { bytes.WithLabelValues(state.KindOf(data)).Add(float64(len(data))) }
 }
 
-// committed counts a proposal.
-func (c *counters) committed(start time.Time, result string) {
+// observeCommit records the result and duration of a proposal.
+func (c *counters) observeCommit(start time.Time, result string) {
 	c.commits.WithLabelValues(result).Inc()
 	if result != commitFailed {
 		c.commitSeconds.Observe(time.Since(start).Seconds())
 	}
 }
 
-// planned counts what a plan came to.
-func (c *counters) planned(r state.PlanResult) {
+// observePlan records the result of a plan.
+func (c *counters) observePlan(r state.PlanResult) {
 	c.placed.Add(float64(r.Placed))
 	c.stopped.Add(float64(r.Stopped))
 	c.refused.Add(float64(len(r.Dropped)))
 }
 
-// registerGauges registers what is read when it is asked for.
+// registerGauges registers the metrics that are computed at scrape time.
 func (s *Server) registerGauges(m *metrics.Registry) {
 	s.registerRaftGauges(m)
 	registerBackupGauges(m, s.backups)
@@ -79,7 +80,7 @@ func (s *Server) registerGauges(m *metrics.Registry) {
 	m.Counts("drover_nodes", func() map[string]int { return nodesByStatus(snapshot()) })
 	m.Gauge("drover_eviction_guard_holding", func() float64 {
 		n := 0
-		for _, p := range s.guard().Pools {
+		for _, p := range s.evictionsView().Pools {
 			if p.Holding {
 				n++
 			}
@@ -108,7 +109,7 @@ func (s *Server) registerRaftGauges(m *metrics.Registry) {
 	})
 }
 
-// registerGauges registers what a server says of its scheduled snapshots.
+// registerBackupGauges registers the metrics of scheduled snapshots.
 func registerBackupGauges(m *metrics.Registry, b *backup.Scheduler) {
 	m.Gauge("drover_snapshot_last_success_timestamp_seconds", func() float64 {
 		newest, _, _ := b.Stats()

@@ -11,22 +11,22 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// followState keeps the table as the state wants it until ctx ends.
-func (s *Server) followState(ctx context.Context) error {
+// syncNetTable keeps the network table up to date with the state until ctx is canceled.
+func (s *Server) syncNetTable(ctx context.Context) error {
 	for {
 		w := s.store.Watch(state.KeyAll())
-		began := time.Now()
+		start := time.Now()
 		wait := time.Duration(0)
 		if snap := s.store.Snapshot(); s.net.Update(snap) {
 			wait = nettable.BatchDelay(snap.NodeCount())
 		}
-		wait = max(wait, netShare*time.Since(began))
-		rest := time.NewTimer(wait)
+		wait = max(wait, netIdleFactor*time.Since(start))
+		timer := time.NewTimer(wait)
 		select {
-		case <-rest.C:
+		case <-timer.C:
 		case <-ctx.Done():
 		}
-		rest.Stop()
+		timer.Stop()
 		select {
 		case <-w.C():
 		case <-ctx.Done():
@@ -36,28 +36,28 @@ func (s *Server) followState(ctx context.Context) error {
 	}
 }
 
-// Network answers what a node does not know of the network, at once or when that has changed; nothing when its wait is
-// over.
+// Network returns the network table changes that a node lacks, waiting up to req.Wait for one. It returns nil if there
+// is none.
 func (s *Server) Network(ctx context.Context, _ apiserver.Caller, req *api.NetworkRequest) ([]byte, error) {
-	if err := errors.Join(s.sameCluster(req.ClusterID, "node "+req.NodeID), s.inTouch()); err != nil {
+	if err := errors.Join(s.checkCluster(req.ClusterID, "node "+req.NodeID), s.checkLeaderContact()); err != nil {
 		return nil, err
 	}
 	until := time.Now().Add(min(max(0, req.Wait), api.MaxPollWait))
 	for waited := false; ; waited = true {
-		answer, changed, nodes := s.net.Poll(req)
-		if answer != nil {
+		encode, changed, nodes := s.net.Poll(req)
+		if encode != nil {
 			if waited {
 				if _, err := waitFor(ctx, req.Closing, nil, nettable.StaggerDelay(req.NodeID, nodes)); err != nil {
 					return nil, err
 				}
 			}
-			return answer()
+			return encode()
 		}
-		if again, err := waitFor(ctx, req.Closing, changed, time.Until(until)); !again {
+		if retry, err := waitFor(ctx, req.Closing, changed, time.Until(until)); !retry {
 			return nil, err
 		}
 	}
 }
 
-// netShare limits the CPU time of followState: after each update it sleeps netShare times as long as the update took.
-const netShare = 9
+// netIdleFactor limits the CPU time of syncNetTable, which sleeps this many times as long as each update took.
+const netIdleFactor = 9

@@ -19,19 +19,19 @@ var (
 	_ apiserver.Operator = (*Server)(nil)
 )
 
-// Store holds the cluster's state as far as this server has applied it.
+// Store returns the cluster state as far as this server has applied it.
 func (s *Server) Store() *state.Store { return s.store }
 
-// Leads is true once this server leads and its term's Lead entry is applied.
+// Leads reports whether this server is the leader and has applied its term's Lead entry.
 func (s *Server) Leads() bool { return s.term.Load() != nil }
 
-// Leader is the leader's node ID and peer address; "" while this server knows none.
+// Leader returns the leader's node ID and peer address, or "" if no leader is known.
 func (s *Server) Leader() (id, peerAddr string) { return s.raft.Leader() }
 
-// LastContact is how long ago this server heard of the leader.
+// LastContact returns the time since this server last heard from the leader.
 func (s *Server) LastContact() time.Duration { return s.raft.LastContact() }
 
-// Now is cluster time; off the leader it stands still at the newest stamp.
+// Now returns the cluster time. On a follower this is the newest timestamp in the state.
 func (s *Server) Now() int64 {
 	if t := s.term.Load(); t != nil {
 		return t.clock.Now()
@@ -39,8 +39,8 @@ func (s *Server) Now() int64 {
 	return s.store.Snapshot().LatestTime()
 }
 
-// Stats are figures for the operator.
-func (s *Server) Stats() (raft, of map[string]string) {
+// Stats returns Raft and state statistics for operators.
+func (s *Server) Stats() (raft, stateStats map[string]string) {
 	snap := s.store.Snapshot()
 	return s.raft.Stats(), map[string]string{
 		"index": strconv.FormatUint(snap.Index(), 10), "level": strconv.Itoa(snap.Level()),
@@ -49,29 +49,27 @@ func (s *Server) Stats() (raft, of map[string]string) {
 	}
 }
 
-// SuspectNodes has the leader look at the nodes before its time: somebody may have died.
+// SuspectNodes triggers an immediate failure check if this server is the leader.
 func (s *Server) SuspectNodes() {
 	if t := s.term.Load(); t != nil {
-		t.watch.Trigger()
+		t.detector.Trigger()
 	}
 }
 
-// VerifyLeader confirms with a majority that this server still leads, and that its state holds everything committed
-// before.
+// VerifyLeader confirms with a quorum that this server is still the leader and has applied all committed entries.
 func (s *Server) VerifyLeader(ctx context.Context) error {
 	if !s.Leads() {
 		return api.ErrNotLeader
 	}
 	commit := s.raft.CommitIndex()
 	if err := s.raft.VerifyLeader(ctx); err != nil {
-		return s.explain(err)
+		return s.apiError(err)
 	}
-	// Everything up to the commit index is on its way into the store; entries of raft's own never reach it, hence
-	// applied.
+	// Wait for Raft's applied index rather than the store's, because Raft's internal entries never reach the store.
 	return s.raft.WaitApplied(ctx, commit)
 }
 
-// RaftPeers is the Raft configuration as this server knows it.
+// RaftPeers returns this server's view of the Raft configuration.
 func (s *Server) RaftPeers() []api.RaftPeer {
 	var out []api.RaftPeer
 	for _, p := range s.raft.Peers() {
@@ -81,9 +79,9 @@ func (s *Server) RaftPeers() []api.RaftPeer {
 	return out
 }
 
-// NoLeader says why there is no leader, as far as this server knows.
+// NoLeader explains why there is no leader, as far as this server knows.
 func (s *Server) NoLeader() string {
-	if full := s.unwritten(); full != "" {
+	if full := s.diskProblems(); full != "" {
 		return s.noLeader() + "; " + full
 	}
 	return s.noLeader()
@@ -100,81 +98,83 @@ func (s *Server) noLeader() string {
 			alive++
 		}
 	}
-	if why := s.down.Load(); why != nil {
-		return *why
+	if reason := s.leftReason.Load(); reason != nil {
+		return *reason
 	}
 	if voters == 0 {
-		return "no leader: the cluster has not formed yet; waiting for its servers to find each other"
+		return "no leader: the cluster is not bootstrapped yet; waiting for its servers to discover each other"
 	}
 	if alive <= voters/2 {
-		return fmt.Sprintf("no leader: %d of %d servers are reachable, %d are needed; allocations keep running", alive,
+		return fmt.Sprintf("no leader: %d of %d servers are reachable, but quorum requires %d; allocations keep "+
+			"running", alive,
 			voters, voters/2+1)
 	}
-	return fmt.Sprintf("no leader yet: %d of %d servers are reachable and are electing one", alive, voters)
+	return fmt.Sprintf("no leader yet: %d of %d servers are reachable and an election is in progress", alive, voters)
 }
 
-// Propose commits a command of the API.
+// Propose commits a command on behalf of the API.
 func (s *Server) Propose(ctx context.Context, cmd state.Command) (value any, index uint64, err error) {
-	t, err := s.leading()
+	t, err := s.leaderTerm()
 	if err != nil {
 		return nil, 0, err
 	}
-	if err := s.makeRoom(ctx, t, grows(cmd)); err != nil {
+	if err := s.checkDiskSpace(ctx, t, addsData(cmd)); err != nil {
 		return nil, 0, err
 	}
 	return s.commit(ctx, cmd)
 }
 
-// TransferLeadership gives leadership to a server.
+// TransferLeadership transfers leadership to the given server, or to any server if id is "".
 func (s *Server) TransferLeadership(ctx context.Context, id string) error {
 	err := s.raft.Transfer(ctx, id)
 	if err == nil && id != "" {
 		err = awaitElection(ctx, s.raft.Leader, id)
 	}
-	return s.explainMembers(err)
+	return s.membershipError(err)
 }
 
-// awaitElection returns consensus.ErrNotLeader unless a server wins the election that follows a transfer, so that the
-// request goes on to the winner. Raft reports success as soon as the old leader has stepped down.
+// awaitElection returns consensus.ErrNotLeader unless the wanted server wins the election after a transfer, so that the
+// request is forwarded to the winner. Raft reports success as soon as the old leader has stepped down.
 func awaitElection(ctx context.Context, leader func() (id, addr string), want string) error {
-	const within, every = 3 * time.Second, 5 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, within)
+	const timeout, interval = 3 * time.Second, 5 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	id, _ := leader()
-	for id == "" && pause.For(ctx, every) == nil {
+	for id == "" && pause.For(ctx, interval) == nil {
 		id, _ = leader()
 	}
 	if id != want {
-		return fmt.Errorf("transfer leadership to %s: it has not won the election: %w", want, consensus.ErrNotLeader)
+		return fmt.Errorf("transfer leadership to %s: the server did not win the election: %w", want,
+			consensus.ErrNotLeader)
 	}
 	return nil
 }
 
-// guard is how the eviction guard stands.
-func (s *Server) guard() api.EvictionsView {
+// evictionsView returns the state of the eviction guard.
+func (s *Server) evictionsView() api.EvictionsView {
 	snap := s.store.Snapshot()
 	view := api.EvictionsView{AllowedAt: snap.Date(snap.EvictionsAllowedAt())}
 	t := s.term.Load()
 	if t == nil {
 		return view
 	}
-	for _, p := range t.watch.GuardView().Pools {
+	for _, p := range t.detector.GuardView().Pools {
 		p.NextAt = snap.Date(p.NextAt)
 		view.Pools = append(view.Pools, poolGuard(p))
 	}
 	return view
 }
 
-// poolGuard is one pool of the guard as the API shows it.
+// poolGuard converts the guard's state for one node pool to its API form.
 func poolGuard(p sched.PoolGuardView) api.PoolGuard {
 	g := api.PoolGuard{NodePool: p.Pool, Nodes: p.Nodes, Silent: p.Silent, Holding: p.State == sched.GuardHolding,
 		Until: p.NextAt}
 	switch p.State {
 	case sched.GuardHolding:
-		g.Reason = fmt.Sprintf("%d of %d nodes are silent, which looks like a network failure; nothing is moved "+
-			"until one returns or `drover operator evictions allow`", p.Silent, p.Nodes)
+		g.Reason = fmt.Sprintf("%d of %d nodes are unreachable, which looks like a network failure; rescheduling is "+
+			"paused until a node returns or you run `drover operator evictions allow`", p.Silent, p.Nodes)
 	case sched.GuardSlow:
-		g.Reason = fmt.Sprintf("nodes are declared down one at a time; %d wait", p.Waiting)
+		g.Reason = fmt.Sprintf("nodes are being marked down one at a time; %d waiting", p.Waiting)
 	}
 	return g
 }

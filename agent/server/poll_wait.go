@@ -10,35 +10,36 @@ import (
 )
 
 const (
-	// newsEvery is how often a server tells another node what is new for it, and newsBurst how many it tells at once
-	// after a pause. After a plan for thousands of nodes it would otherwise answer them all together, and hear neither
-	// the leader nor its followers.
-	newsEvery = 2 * time.Millisecond
-	newsBurst = 250
+	// responseInterval is the average time between poll responses that carry changes, and responseBurst is how many may
+	// be sent together after an idle period. Without this limit, a plan for thousands of nodes would make the server
+	// respond to all of them at once and miss Raft heartbeats.
+	responseInterval = 2 * time.Millisecond
+	responseBurst    = 250
 )
 
-// limiter spreads in time what a server tells its nodes. Whoever waits is told of more at once, so that there are
-// fewer answers to make; the window only bounds how many are under way. The zero value is ready.
+// limiter limits the rate of poll responses. A node that waits receives more changes per response, which reduces the
+// number of responses; window only limits how many are in flight. The zero value is ready to use.
 type limiter struct {
 	mu   sync.Mutex
-	next time.Time // the first turn that nobody has
+	next time.Time // the first free slot
 }
 
-// turn takes the next turn and returns how long it is until then.
-func (l *limiter) turn(now time.Time) time.Duration {
+// reserve takes the next slot and returns the time until it.
+func (l *limiter) reserve(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if earliest := now.Add(-newsBurst * newsEvery); l.next.Before(earliest) {
+	if earliest := now.Add(-responseBurst * responseInterval); l.next.Before(earliest) {
 		l.next = earliest
 	}
 	at := l.next
-	l.next = at.Add(newsEvery)
+	l.next = at.Add(responseInterval)
 	return max(0, at.Sub(now))
 }
 
-// awaitNews waits until there is something to tell the node and it is its turn, at most for as long as it said. While
-// this server is behind what the node has seen, it has nothing to tell. With later, its turn did not come.
-func (s *Server) awaitNews(ctx context.Context, req *api.PollRequest, wait time.Duration) (later bool, err error) {
+// awaitChanges waits up to wait until there are changes for a node and the rate limit allows a response. There are no
+// changes while this server is behind the node's index. deferred is true if the changes must be left for the next poll.
+func (s *Server) awaitChanges(ctx context.Context, req *api.PollRequest,
+	wait time.Duration) (deferred bool, err error) {
 	until := time.Now().Add(wait)
 	for {
 		w := s.store.Watch(state.KeyNode(req.NodeID), state.KeyNodeOrders(req.NodeID), state.KeyKeyring())
@@ -48,13 +49,13 @@ func (s *Server) awaitNews(ctx context.Context, req *api.PollRequest, wait time.
 			w = s.store.Watch(state.KeyIndex())
 			snap = s.store.Snapshot()
 		}
-		some, urgent := news(snap, req)
-		if some {
+		pending, urgent := hasChanges(snap, req)
+		if pending {
 			w.Stop()
 			if urgent {
 				return false, nil
 			}
-			return s.awaitTurn(ctx, req, until)
+			return s.awaitSlot(ctx, req, until)
 		}
 		changed, err := waitFor(ctx, req.Closing, w.C(), time.Until(until))
 		w.Stop()
@@ -64,19 +65,19 @@ func (s *Server) awaitNews(ctx context.Context, req *api.PollRequest, wait time.
 	}
 }
 
-// awaitTurn waits until the node may be told its news. What is to stop is never left for a later poll.
-func (s *Server) awaitTurn(ctx context.Context, req *api.PollRequest, until time.Time) (later bool, err error) {
+// awaitSlot waits for the rate limiter and the window. Orders to stop an allocation are never deferred.
+func (s *Server) awaitSlot(ctx context.Context, req *api.PollRequest, until time.Time) (deferred bool, err error) {
 	now := time.Now()
-	if _, err := waitFor(ctx, req.Closing, nil, min(s.limiter.turn(now), until.Sub(now))); err != nil {
+	if _, err := waitFor(ctx, req.Closing, nil, min(s.limiter.reserve(now), until.Sub(now))); err != nil {
 		return false, err
 	}
-	if s.window.enter(ctx, req.Closing, req.NodeID, time.Until(until)) {
+	if s.window.acquire(ctx, req.Closing, req.NodeID, time.Until(until)) {
 		return false, nil
 	}
 	return s.store.Snapshot().OrdersOf(req.NodeID).Stopped <= req.Since, ctx.Err()
 }
 
-// waitFor waits for a change. It is false when the time is over, this server closes or the context ends before.
+// waitFor waits for change. It returns false if d elapses, the server is closing, or ctx is canceled first.
 func waitFor(ctx context.Context, closing, change <-chan struct{}, d time.Duration) (changed bool, err error) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -91,9 +92,9 @@ func waitFor(ctx context.Context, closing, change <-chan struct{}, d time.Durati
 	return false, err
 }
 
-// news reports whether a snapshot has anything to tell a node, of itself or of its allocations; what concerns the node
-// itself is urgent. It costs the same however many allocations there are.
-func news(snap *state.Snapshot, req *api.PollRequest) (some, urgent bool) {
+// hasChanges reports whether a snapshot has changes for a node. Changes to the node itself are urgent. Its cost does
+// not depend on the number of allocations.
+func hasChanges(snap *state.Snapshot, req *api.PollRequest) (pending, urgent bool) {
 	if snap.Generation() != req.RestoreGeneration {
 		return true, true
 	}

@@ -12,22 +12,23 @@ import (
 	"github.com/drover-io/drover/sched"
 )
 
-// askVoters gives each probe so much time.
-func (s *Server) askVoters(
+// probeFromVoters probes the targets from this server and from the other voters, with the given timeout per probe. A
+// node counts as unreachable only if a quorum of voters cannot reach it.
+func (s *Server) probeFromVoters(
 	ctx context.Context, targets []api.ProbeTarget, timeout time.Duration,
 ) map[string]sched.Evidence {
 	out := make(map[string]sched.Evidence, len(targets))
-	votes := map[string]int{} // node → voters that hear nothing
+	votes := map[string]int{} // by node ID, the number of voters that cannot reach it
 	voters := s.voters()
 	var mu sync.Mutex
-	count := func(results []api.ProbeResult, own bool) {
+	count := func(results []api.ProbeResult, local bool) {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, r := range results {
 			switch {
 			case r.Outcome == api.ProbeSilent:
 				votes[r.NodeID]++
-			case own || out[r.NodeID] == sched.EvidenceNone:
+			case local || out[r.NodeID] == sched.EvidenceNone:
 				out[r.NodeID] = evidenceOf(r.Outcome)
 			}
 		}
@@ -37,12 +38,12 @@ func (s *Server) askVoters(
 		count(s.prober.Probe(ctx, targets, timeout), true)
 		return nil
 	})
-	asked := map[string]bool{s.cfg.NodeID: true}
+	skip := map[string]bool{s.cfg.NodeID: true}
 	for _, t := range targets {
-		asked[t.NodeID] = true // who may be dead cannot be a witness, and would hold up the round
+		skip[t.NodeID] = true // a suspect cannot vote, and would delay the round
 	}
 	for id, addr := range voters {
-		if asked[id] {
+		if skip[id] {
 			continue
 		}
 		g.Go(func() error {
@@ -52,10 +53,10 @@ func (s *Server) askVoters(
 			if err == nil {
 				count(resp.Results, false)
 			}
-			return nil // a voter that cannot be asked has no vote
+			return nil // an unreachable voter abstains
 		})
 	}
-	_ = g.Wait() // the functions return nil: a voter's answer is its result
+	_ = g.Wait() // always nil
 	for _, t := range targets {
 		if votes[t.NodeID] > len(voters)/2 {
 			out[t.NodeID] = sched.EvidenceSilent
@@ -64,10 +65,10 @@ func (s *Server) askVoters(
 	return out
 }
 
-// vanished reports whether a majority of the voters hears nothing from a server's machine.
-func (s *Server) vanished(ctx context.Context, id string) bool {
+// serverUnreachable reports whether a quorum of voters cannot reach a server's host.
+func (s *Server) serverUnreachable(ctx context.Context, id string) bool {
 	target := api.ProbeTarget{NodeID: id, PeerAddr: s.voters()[id]}
-	return s.askVoters(ctx, []api.ProbeTarget{target}, vanishedTimeout)[id] == sched.EvidenceSilent
+	return s.probeFromVoters(ctx, []api.ProbeTarget{target}, leaderProbeTimeout)[id] == sched.EvidenceSilent
 }
 
 func evidenceOf(outcome string) sched.Evidence {
@@ -82,7 +83,7 @@ func evidenceOf(outcome string) sched.Evidence {
 	return sched.EvidenceNone
 }
 
-// voters are the servers whose word counts, with their peer addresses.
+// voters returns the peer addresses of the voters by node ID.
 func (s *Server) voters() map[string]string {
 	out := map[string]string{}
 	for _, p := range s.raft.Peers() {
@@ -93,7 +94,7 @@ func (s *Server) voters() map[string]string {
 	return out
 }
 
-// peerAddr is a server's present peer address, or the fallback.
+// peerAddr returns a server's current peer address from gossip, or fallback if it is unknown.
 func (s *Server) peerAddr(id, fallback string) string {
 	if addr, ok := s.members.PeerAddr(id); ok {
 		return addr
@@ -103,8 +104,9 @@ func (s *Server) peerAddr(id, fallback string) string {
 
 // probeNodes calls probeFromVoters with the default timeout.
 func (s *Server) probeNodes(ctx context.Context, targets []api.ProbeTarget) map[string]sched.Evidence {
-	return s.askVoters(ctx, targets, liveness.ProbeTimeout)
+	return s.probeFromVoters(ctx, targets, liveness.ProbeTimeout)
 }
 
-// vanishedTimeout is shorter: clients of a dead leader wait, and being wrong changes nothing while that speaks.
-const vanishedTimeout = 250 * time.Millisecond
+// leaderProbeTimeout is shorter than the default, because clients wait while a leader is dead, and a false positive has
+// no effect as long as the leader keeps sending heartbeats.
+const leaderProbeTimeout = 250 * time.Millisecond

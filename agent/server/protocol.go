@@ -18,30 +18,30 @@ var (
 	_ apiserver.ServerProtocol = (*Server)(nil)
 )
 
-// leading is the term that this server leads, or why it cannot answer as the leader.
-func (s *Server) leading() (*term, error) {
+// leaderTerm returns the current term, or api.ErrNotLeader if this server is not the leader.
+func (s *Server) leaderTerm() (*term, error) {
 	if t := s.term.Load(); t != nil {
 		return t, nil
 	}
 	return nil, api.ErrNotLeader
 }
 
-// sameCluster refuses agents of another cluster by name.
-func (s *Server) sameCluster(theirs, who string) error {
+// checkCluster rejects an agent that belongs to another cluster.
+func (s *Server) checkCluster(theirs, agentName string) error {
 	ours := s.store.Snapshot().ClusterID()
 	if theirs == "" || ours == "" || theirs == ours {
 		return nil
 	}
 	return api.NewError(api.CodeForbidden,
-		"give the agent a new data directory, or point retry_join at its own cluster",
-		"%s belongs to cluster %s, this is cluster %s", who, theirs, ours)
+		"use a new data directory for the agent, or point retry_join at its original cluster",
+		"%s belongs to cluster %s, but this is cluster %s", agentName, theirs, ours)
 }
 
-// Register stores what an agent says of its machine.
+// Register stores a node's description of itself.
 func (s *Server) Register(
 	ctx context.Context, caller apiserver.Caller, req *api.RegisterRequest,
 ) (*api.RegisterResponse, error) {
-	t, err := s.leading()
+	t, err := s.leaderTerm()
 	if err != nil {
 		return nil, err
 	}
@@ -49,17 +49,16 @@ func (s *Server) Register(
 		return nil, api.NewError(api.CodeForbidden, "", "agent %q cannot register node %q", caller.NodeID,
 			nodeID(req.Node))
 	}
-	if err := errors.Join(s.belongs(req.Node.ID, 0), s.sameCluster(req.ClusterID, "node "+req.Node.Name),
-		s.sameHistory(req.History, "node "+req.Node.Name), s.store.Snapshot().CheckPool(req.Node)); err != nil {
+	if err := errors.Join(s.checkMember(req.Node.ID, 0), s.checkCluster(req.ClusterID, "node "+req.Node.Name),
+		s.checkHistory(req.History, "node "+req.Node.Name), s.store.Snapshot().CheckPool(req.Node)); err != nil {
 		return nil, err
 	}
 	if err := s.checkClaims(ctx, req.Node); err != nil {
 		return nil, err
 	}
-	// An agent says all it knows: the leader keeps from a cluster of a lower level what its servers cannot store, see
-	// client.obey.
+	// An agent sends every field it knows. The leader strips those that the cluster's feature level cannot store.
 	level := s.store.Snapshot().Level()
-	moved := s.moved(ctx, t, req.Node)
+	moved := s.addressChanged(ctx, t, req.Node)
 	value, index, err := s.commit(ctx, state.RegisterNode{
 		Node: s.store.Snapshot().KeepNetKey(req.Node).AtLevel(level), Moved: moved, Time: t.clock.Now(),
 	})
@@ -90,78 +89,80 @@ func nodeID(n *state.Node) string {
 	return n.ID
 }
 
-// Poll renews a node's lease and answers its orders: at once when something changed since the index that it names, else
-// after its wait.
+// Poll renews a node's lease and returns its assignments. It responds as soon as something has changed since the
+// requested index, or after req.Wait.
 func (s *Server) Poll(ctx context.Context, caller apiserver.Caller, req *api.PollRequest) (*api.PollResponse, error) {
 	if req.NodeID != caller.NodeID {
-		return nil, api.NewError(api.CodeForbidden, "", "agent %q cannot ask for node %q", caller.NodeID, req.NodeID)
+		return nil, api.NewError(api.CodeForbidden, "", "agent %q cannot poll for node %q", caller.NodeID, req.NodeID)
 	}
-	if err := errors.Join(s.belongs(req.NodeID, req.Index),
-		s.sameCluster(req.ClusterID, "node "+req.NodeID)); err != nil {
+	if err := errors.Join(s.checkMember(req.NodeID, req.Index),
+		s.checkCluster(req.ClusterID, "node "+req.NodeID)); err != nil {
 		return nil, err
 	}
-	if err := s.inTouch(); err != nil {
+	if err := s.checkLeaderContact(); err != nil {
 		return nil, err
 	}
-	if err := s.sameHistory(api.History{Epoch: req.Epoch, Generation: req.RestoreGeneration},
+	if err := s.checkHistory(api.History{Epoch: req.Epoch, Generation: req.RestoreGeneration},
 		"node "+req.NodeID); err != nil {
 		return nil, err
 	}
-	s.renew(req)
-	s.window.leave(req.NodeID)
+	s.renewLease(req)
+	s.window.release(req.NodeID)
 	wait := min(max(0, req.Wait), api.MaxPollWait)
 	if req.Since == 0 {
-		wait = 0 // it asks about everything
+		wait = 0 // a full update never waits
 	}
 	if wait > 0 {
-		later, err := s.awaitNews(ctx, req, wait)
+		deferred, err := s.awaitChanges(ctx, req, wait)
 		if err != nil {
 			return nil, err
 		}
-		if later {
+		if deferred {
 			snap := s.store.Snapshot()
-			return s.withCluster(snap, &api.PollResponse{
+			return s.withClusterInfo(snap, &api.PollResponse{
 				ClusterID: snap.ClusterID(), Index: req.Index, RestoreGeneration: req.RestoreGeneration,
 				Epoch: req.Epoch, Later: true,
 			}), nil
 		}
 	}
-	s.answering <- struct{}{} // a few at a time: what servers say to each other must not wait behind thousands of nodes
-	defer func() { <-s.answering }()
-	return s.pollAnswer(s.store.Snapshot(), req)
+	// limit concurrency, so that traffic between servers does not queue behind thousands of nodes
+	s.responding <- struct{}{}
+	defer func() { <-s.responding }()
+	return s.pollResponse(s.store.Snapshot(), req)
 }
 
-// inTouch is nil while this server hears of a leader. One that does not (it is cut off, or was taken out of the
-// configuration) has old orders and cannot hand on the lease: its nodes would believe themselves well and be lost.
-func (s *Server) inTouch() error {
+// checkLeaderContact returns an error if this server has lost contact with the leader. A server that is partitioned or
+// was removed has stale assignments and cannot relay leases, so its nodes would be declared lost without noticing.
+func (s *Server) checkLeaderContact() error {
 	limit := liveness.OverduePeriods * liveness.LeasePeriod(s.store.Snapshot().NodeCount())
 	if since := s.raft.LastContact(); since > limit {
-		return api.NewError(api.CodeUnavailable, "ask another server", "this server has not heard from a leader for %s",
+		return api.NewError(api.CodeUnavailable, "try another server", "this server has not heard from a leader for %s",
 			since.Round(time.Second))
 	}
 	return nil
 }
 
-// renew notes the sign of life, for this server's own term or for the leader.
-func (s *Server) renew(req *api.PollRequest) {
+// renewLease renews a node's lease, directly on the leader and through the relay on a follower.
+func (s *Server) renewLease(req *api.PollRequest) {
 	if t := s.term.Load(); t != nil {
 		t.leases.Renew(req.NodeID, req.Boot, time.Now())
 		return
 	}
-	s.relay.Note(req.NodeID, req.Boot, time.Now())
+	s.relay.Add(req.NodeID, req.Boot, time.Now())
 }
 
-func (s *Server) pollAnswer(snap *state.Snapshot, req *api.PollRequest) (*api.PollResponse, error) {
+func (s *Server) pollResponse(snap *state.Snapshot, req *api.PollRequest) (*api.PollResponse, error) {
 	if snap.Generation() < req.RestoreGeneration ||
 		(snap.Generation() == req.RestoreGeneration && snap.Index() < req.Index) {
-		return nil, api.NewError(api.CodeBehind, "ask another server", "this server is at index %d, behind %d",
+		return nil, api.NewError(api.CodeBehind, "try another server",
+			"this server is at index %d, behind the requested index %d",
 			snap.Index(), req.Index)
 	}
-	return s.withCluster(snap, orders(snap, req)), nil
+	return s.withClusterInfo(snap, assignments(snap, req)), nil
 }
 
-// withCluster adds what every answer says of the cluster.
-func (s *Server) withCluster(snap *state.Snapshot, resp *api.PollResponse) *api.PollResponse {
+// withClusterInfo adds the cluster-wide fields to a poll response.
+func (s *Server) withClusterInfo(snap *state.Snapshot, resp *api.PollResponse) *api.PollResponse {
 	resp.LeaderID, resp.LeaderAddr = s.raft.Leader()
 	resp.Level, resp.LeasePeriod = snap.Level(), liveness.LeasePeriod(snap.NodeCount())
 	resp.Certificates, resp.Removals = snap.CertificatesIndex(), snap.RemovalsIndex()
@@ -171,11 +172,11 @@ func (s *Server) withCluster(snap *state.Snapshot, resp *api.PollResponse) *api.
 	return resp
 }
 
-// Report stores what a node says of its allocations.
+// Report commits a node's allocation status updates.
 func (s *Server) Report(
 	ctx context.Context, caller apiserver.Caller, req *api.ReportRequest,
 ) (*api.ReportResponse, error) {
-	t, err := s.leading()
+	t, err := s.leaderTerm()
 	if err != nil {
 		return nil, err
 	}
@@ -183,16 +184,16 @@ func (s *Server) Report(
 		return nil, api.NewError(api.CodeForbidden, "", "agent %q cannot report for node %q", caller.NodeID,
 			req.Report.NodeID)
 	}
-	if err := s.sameCluster(req.ClusterID, "node "+req.Report.NodeID); err != nil {
+	if err := s.checkCluster(req.ClusterID, "node "+req.Report.NodeID); err != nil {
 		return nil, err
 	}
-	// Only the agent that is registered may say how its allocations stand: another machine with a copy of its data
-	// directory would call them failed.
+	// Only the registered agent may report. Another machine with a copy of its data directory would report the
+	// allocations as failed.
 	if n := s.store.Snapshot().Node(caller.NodeID); n == nil || n.Boot != req.Report.Boot {
 		return nil, api.NewError(api.CodeConflict, "register first", "node %s is not registered with boot counter %d",
 			caller.NodeID, req.Report.Boot)
 	}
-	// What the cluster knows to have ended is not written again: the node repeats it while it is asked about it.
+	// Skip allocations already known to be terminal, which the node keeps reporting while they are assigned.
 	snap := s.store.Snapshot()
 	report, err := snap.NewsIn(req.Report)
 	if err != nil {
@@ -208,9 +209,9 @@ func (s *Server) Report(
 	return &api.ReportResponse{Seq: req.Report.Seq, Index: index}, nil
 }
 
-// Renew takes the leases that another server's polls renewed.
+// Renew applies lease renewals that a follower has relayed.
 func (s *Server) Renew(_ context.Context, req *api.LeasesRequest) (*api.LeasesResponse, error) {
-	t, err := s.leading()
+	t, err := s.leaderTerm()
 	if err != nil {
 		return nil, err
 	}
@@ -218,83 +219,85 @@ func (s *Server) Renew(_ context.Context, req *api.LeasesRequest) (*api.LeasesRe
 	return &api.LeasesResponse{Term: t.number, LeasePeriod: liveness.LeasePeriod(s.store.Snapshot().NodeCount())}, nil
 }
 
-// Probe knocks at nodes from here.
+// Probe probes nodes from this server.
 func (s *Server) Probe(ctx context.Context, req *api.ProbeRequest) (*api.ProbeResponse, error) {
 	return &api.ProbeResponse{ServerID: s.cfg.NodeID, Results: s.prober.Probe(ctx, req.Targets, req.Timeout)}, nil
 }
 
-// Bootstrap says whether this server may found a cluster with another.
+// Bootstrap reports whether this server can bootstrap a cluster with the caller.
 func (s *Server) Bootstrap(_ context.Context, req *api.BootstrapRequest) (*api.BootstrapResponse, error) {
-	wiped, err := s.wiped()
+	empty, err := s.logIsEmpty()
 	if err != nil {
 		return nil, err
 	}
-	if wiped && req.Expect == s.cfg.Server.BootstrapExpect {
-		s.letIn() // it is one of the founders: the first of them will speak raft in a moment
+	if empty && req.Expect == s.cfg.Server.BootstrapExpect {
+		s.markAdmitted() // the bootstrapping server is about to connect over Raft
 	}
 	return &api.BootstrapResponse{
 		NodeID: s.cfg.NodeID, PeerAddr: s.cfg.PeerAddr, Expect: s.cfg.Server.BootstrapExpect,
-		HasLog: !wiped, ClusterID: s.store.Snapshot().ClusterID(),
+		HasLog: !empty, ClusterID: s.store.Snapshot().ClusterID(),
 	}, nil
 }
 
-// Join takes a server into the Raft configuration.
+// Join adds a server to the Raft configuration as a non-voter.
 func (s *Server) Join(ctx context.Context, req *api.JoinRequest) (*api.JoinResponse, error) {
-	t, err := s.leading()
+	t, err := s.leaderTerm()
 	if err != nil {
 		return nil, err
 	}
-	if err := s.sameCluster(req.ClusterID, "server "+req.Name); err != nil {
+	if err := s.checkCluster(req.ClusterID, "server "+req.Name); err != nil {
 		return nil, err
 	}
 	snap := s.store.Snapshot()
 	if req.Level < snap.Level() {
-		return nil, api.NewError(api.CodeForbidden, "upgrade it first",
-			"server %s can apply level %d, the cluster is at level %d", req.Name, req.Level, snap.Level())
+		return nil, api.NewError(api.CodeForbidden, "upgrade that server first",
+			"server %s supports feature level %d, but the cluster is at feature level %d", req.Name, req.Level,
+			snap.Level())
 	}
 	if !snap.MayServe(req.NodeID) {
-		return nil, api.NewError(api.CodeForbidden, "join it by an invitation: `drover join --server`",
-			"server %s does not belong to the cluster, or joined it only to run work", req.Name)
+		return nil, api.NewError(api.CodeForbidden, "join it with an invitation: `drover join --server`",
+			"server %s is not a member of the cluster, or joined only as a worker", req.Name)
 	}
-	t.levels.note(req.NodeID, req.Level)
+	t.levels.set(req.NodeID, req.Level)
 	if req.Wiped {
-		// It may have voted, and acknowledged entries, that it no longer knows of: the member that it was must go
+		// The server may have cast votes and acknowledged entries that it has forgotten, so remove its old membership
 		// first.
 		if err := s.raft.Remove(ctx, req.NodeID); err != nil && !errors.Is(err, consensus.ErrNoSuchServer) {
-			return nil, s.explain(err)
+			return nil, s.apiError(err)
 		}
-		if err := t.removeAt(ctx, req); err != nil {
-			return nil, s.explain(err)
+		if err := t.removeServerAt(ctx, req); err != nil {
+			return nil, s.apiError(err)
 		}
-		t.log.Info("a server without a log joins; it gets its vote once it has caught up", "server", req.Name, "id",
+		t.log.Info("a server without a Raft log is joining; it becomes a voter once it has caught up", "server",
+			req.Name, "id",
 			req.NodeID)
 	}
 	if err := s.raft.AddNonvoter(ctx, req.NodeID, req.PeerAddr); err != nil {
-		return nil, s.explain(err)
+		return nil, s.apiError(err)
 	}
 	return &api.JoinResponse{ClusterID: snap.ClusterID(), Level: snap.Level()}, nil
 }
 
-// Announce notes the highest level that a server can apply.
+// Announce records the highest feature level that a server supports.
 func (s *Server) Announce(_ context.Context, req *api.AnnounceRequest) (*api.AnnounceResponse, error) {
-	t, err := s.leading()
+	t, err := s.leaderTerm()
 	if err != nil {
 		return nil, err
 	}
-	t.levels.note(req.NodeID, req.Level)
+	t.levels.set(req.NodeID, req.Level)
 	return &api.AnnounceResponse{Level: s.store.Snapshot().Level()}, nil
 }
 
-// Progress says how far this server's log is applied, and what it holds.
+// Progress returns the position of this server's log and its recent state hashes.
 func (s *Server) Progress(context.Context) (*api.ProgressResponse, error) {
 	snap := s.store.Snapshot()
-	wiped, err := s.wiped()
+	empty, err := s.logIsEmpty()
 	if err != nil {
 		return nil, err
 	}
-	at := s.raft.Standing()
+	pos := s.raft.Standing()
 	return &api.ProgressResponse{
-		HasLog: !wiped, LastIndex: at.LastIndex, LastLogTerm: at.LastTerm,
+		HasLog: !empty, LastIndex: pos.LastIndex, LastLogTerm: pos.LastTerm,
 		NodeID: s.cfg.NodeID, ClusterID: snap.ClusterID(), AppliedIndex: snap.Index(), LastTerm: s.raft.Term(),
 		Level: state.MaxLevel, Version: s.cfg.Version, Readings: s.fsm.Readings(), Date: s.cfg.Clock().UnixNano(),
 		Epoch: snap.Epoch(), Generation: snap.Generation(),

@@ -10,8 +10,8 @@ import (
 	"github.com/drover-io/drover/consensus"
 )
 
-// TestRaftRefusalsAreTheOperators keeps what raft refuses from looking like a fault of ours.
-func TestRaftRefusalsAreTheOperators(t *testing.T) {
+// TestMembershipError checks that Raft's rejections are not reported as internal errors.
+func TestMembershipError(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want error
@@ -23,7 +23,7 @@ func TestRaftRefusalsAreTheOperators(t *testing.T) {
 		{errors.New("transfer leadership to s3: it has no vote; promote it first"), api.ErrConflict},
 		{context.DeadlineExceeded, context.DeadlineExceeded},
 	} {
-		if got := (&Server{}).explainMembers(c.err); !errors.Is(got, c.want) {
+		if got := (&Server{}).membershipError(c.err); !errors.Is(got, c.want) {
 			t.Errorf("%v became %v, want %v", c.err, got, c.want)
 		}
 	}

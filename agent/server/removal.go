@@ -12,45 +12,45 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// answersWithin is how fresh a server's last answer to the leader must be to count on it. Heartbeats go several times a
-// second.
-const answersWithin = time.Second
+// contactTimeout is how recently a server must have responded to the leader to count as reachable. Heartbeats are sent
+// several times a second.
+const contactTimeout = time.Second
 
-// RemovePeer takes a server out of the Raft configuration, unless nothing could be written without it.
+// RemovePeer removes a server from the Raft configuration, unless the cluster would lose quorum.
 func (s *Server) RemovePeer(ctx context.Context, id string) error {
-	select { // one at a time: each of two removals might keep the quorum, and both together lose it
+	select { // serialize removals: two that are each safe could together lose quorum
 	case s.removing <- struct{}{}:
 		defer func() { <-s.removing }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if err := s.mayGoSoon(ctx, id); err != nil {
+	if err := s.awaitRemovable(ctx, id); err != nil {
 		return err
 	}
 	if err := s.raft.Remove(ctx, id); err != nil {
-		return s.explainMembers(err)
+		return s.membershipError(err)
 	}
-	s.departed.note(id)
+	s.removals.add(id)
 	return nil
 }
 
-// CheckQuorum says why the cluster would lose quorum without a machine; nil if it would not. Only the leader knows.
-func (s *Server) CheckQuorum(ctx context.Context, id string) error { return s.mayGoSoon(ctx, id) }
+// CheckQuorum returns an error if the cluster would lose quorum without the given node. It must be called on the
+// leader.
+func (s *Server) CheckQuorum(ctx context.Context, id string) error { return s.awaitRemovable(ctx, id) }
 
 // Responds reports whether the agent of a node responds at a peer address.
 func (s *Server) Responds(ctx context.Context, id, addr string) bool {
-	return s.answersAt(ctx, id, addr)
+	return s.respondsAt(ctx, id, addr)
 }
 
-// MayBeRemoved reports whether this server has a reason to ask the others whether it was removed: no leader replicates
-// to it.
+// MayBeRemoved reports whether no leader is replicating to this server, in which case it may have been removed.
 func (s *Server) MayBeRemoved() bool {
 	leader, _ := s.raft.Leader()
-	return leader == "" || s.raft.LastContact() > answersWithin
+	return leader == "" || s.raft.LastContact() > contactTimeout
 }
 
-// completeRemovals removes the nodes of removed machines that are still listed: those that a restored backup has
-// brought back, and those that were removed below level 4.
+// completeRemovals deletes the rows of removed nodes that are still listed, because a restored snapshot brought them
+// back or because they were removed below feature level 4.
 func (t *term) completeRemovals(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
 	if snap.Level() < wantedLevel {
@@ -67,71 +67,68 @@ func (t *term) completeRemovals(ctx context.Context) error {
 	return nil
 }
 
-// mayGoSoon is mayGo that waits a moment before it says no: a leader that has just begun has not heard everybody yet.
-func (s *Server) mayGoSoon(ctx context.Context, id string) error {
+// awaitRemovable retries checkRemovable briefly before it fails, because a new leader has not heard from every server
+// yet.
+func (s *Server) awaitRemovable(ctx context.Context, id string) error {
 	for start := time.Now(); ; {
-		err := s.mayGo(id)
-		if err == nil || time.Since(start) > answersWithin || pause.For(ctx, answersWithin/10) != nil {
+		err := s.checkRemovable(id)
+		if err == nil || time.Since(start) > contactTimeout || pause.For(ctx, contactTimeout/10) != nil {
 			return err
 		}
 	}
 }
 
-// mayGo says why a server must not leave the Raft configuration; nil when it may. The leader knows.
-func (s *Server) mayGo(id string) error {
-	within := max(answersWithin, 2*s.cfg.Server.RaftTimeout)
-	answers := func(p consensus.Peer) bool { return p.ID == s.cfg.NodeID || p.LastContact < within }
-	return refuseRemoval(id, s.raft.Peers(), answers, s.members.NameOf)
+// checkRemovable returns an error if a server cannot safely leave the Raft configuration. It must be called on the
+// leader.
+func (s *Server) checkRemovable(id string) error {
+	timeout := max(contactTimeout, 2*s.cfg.Server.RaftTimeout)
+	isReachable := func(p consensus.Peer) bool { return p.ID == s.cfg.NodeID || p.LastContact < timeout }
+	return checkRemoval(id, s.raft.Peers(), isReachable, s.members.NameOf)
 }
 
-// refuseRemoval says why a server must not be removed; nil when it may. It may when a majority of the voters that
-// remain answers, whether it lives itself or not.
-func refuseRemoval(
-	id string, peers []consensus.Peer, answers func(p consensus.Peer) bool, nameOf func(id string) string,
+// checkRemoval returns an error unless a quorum of the remaining voters is reachable. Whether the server itself is
+// alive does not matter.
+func checkRemoval(
+	id string, peers []consensus.Peer, isReachable func(p consensus.Peer) bool, nameOf func(id string) string,
 ) error {
-	call := func(id string) string {
+	displayName := func(id string) string {
 		if name := nameOf(id); name != "" {
 			return name
 		}
 		return id
 	}
 	voters := 0
-	answer := 0
-	votes := false
-	var silent []string
+	reachable := 0
+	isVoter := false
+	var unreachable []string
 	for _, p := range peers {
 		switch {
 		case !p.Voter:
 		case p.ID == id:
-			votes = true
-		case answers(p):
-			voters, answer = voters+1, answer+1
+			isVoter = true
+		case isReachable(p):
+			voters++
+			reachable++
 		default:
-			voters, silent = voters+1, append(silent, call(p.ID))
+			voters++
+			unreachable = append(unreachable, displayName(p.ID))
 		}
 	}
 	switch {
-	case !votes: // it counts for nothing
+	case !isVoter: // a non-voter does not affect quorum
 		return nil
 	case voters == 0:
 		return api.NewError(api.CodeConflict,
 			"start another server and wait until `drover operator raft list-peers` shows it as a voter",
-			"server %s is the last voter: without it there is no cluster", call(id))
-	case answer <= voters/2:
+			"server %s is the last voter and cannot be removed", displayName(id))
+	case reachable <= voters/2:
 		return api.NewError(api.CodeConflict,
 			fmt.Sprintf("bring back server %s, or remove it first with `drover node remove`; if the cluster has "+
 				"lost quorum permanently, use `drover operator recover`",
-				strings.Join(silent, " or ")),
-			"without server %s there would be %d with a vote, of which %d %s and %d must: the cluster could not "+
-				"accept writes",
-			call(id), voters, answer, verb(answer), voters/2+1)
+				strings.Join(unreachable, " or ")),
+			"removing server %s would lose quorum: %d of %d remaining voters would be reachable, but quorum "+
+				"requires %d",
+			displayName(id), reachable, voters, voters/2+1)
 	}
 	return nil
-}
-
-func verb(n int) string {
-	if n == 1 {
-		return "answers"
-	}
-	return "answer"
 }

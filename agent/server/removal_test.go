@@ -9,40 +9,42 @@ import (
 	"github.com/drover-io/drover/consensus"
 )
 
-func TestRefuseRemoval(t *testing.T) {
+func TestCheckRemoval(t *testing.T) {
 	for _, tc := range []struct {
-		name   string
-		remove string
-		voters string // those in capitals answer
-		says   string // "" when it may be removed
+		name    string
+		remove  string
+		voters  string // upper-case voters are reachable
+		wantErr string // expected error; "" if the removal is allowed
 	}{
-		{"a dead one of three", "c", "ABc", ""},
-		{"a live one of three", "B", "ABC", ""},
+		{"dead server of three", "c", "ABc", ""},
+		{"live server of three", "B", "ABC", ""},
 		{"the leader of three", "A", "ABC", ""},
-		{"the last one", "A", "A", "A is the last voter"},
-		{"the dead one of two", "b", "Ab", ""},
-		{"the live one of two", "A", "Ab",
-			"without server A there would be 1 with a vote, of which 0 answer and 1 must"},
-		{"a live one beside a dead one, of three", "B", "ABc",
-			"without server B there would be 2 with a vote, of which 1 answers and 2 must"},
-		{"one of two dead, of five", "d", "ABCde", ""},
-		{"a live one beside two dead, of five", "C", "ABCde", "of which 2 answer and 3 must"},
-		{"one of three dead, of five", "c", "ABcde", "of which 2 answer and 3 must"},
-		{"one without a vote", "X", "Ab", ""},
+		{"the last voter", "A", "A", "A is the last voter"},
+		{"dead server of two", "b", "Ab", ""},
+		{"live server of two", "A", "Ab",
+			"removing server A would lose quorum: 0 of 1 remaining voters would be reachable, but quorum requires 1"},
+		{"live server of three, with one dead", "B", "ABc",
+			"removing server B would lose quorum: 1 of 2 remaining voters would be reachable, but quorum requires 2"},
+		{"dead server of five, with two dead", "d", "ABCde", ""},
+		{"live server of five, with two dead", "C", "ABCde",
+			"2 of 4 remaining voters would be reachable, but quorum requires 3"},
+		{"dead server of five, with three dead", "c", "ABcde",
+			"2 of 4 remaining voters would be reachable, but quorum requires 3"},
+		{"a non-voter", "X", "Ab", ""},
 	} {
 		var peers []consensus.Peer
 		for _, id := range strings.Split(tc.voters, "") {
 			peers = append(peers, consensus.Peer{ID: id, Voter: true})
 		}
-		peers = append(peers, consensus.Peer{ID: "X"}) // without a vote it counts for nothing
-		answers := func(p consensus.Peer) bool { return p.ID == strings.ToUpper(p.ID) }
-		err := refuseRemoval(tc.remove, peers, answers, func(string) string { return "" })
-		if (err == nil) != (tc.says == "") || err != nil && !strings.Contains(err.Error(), tc.says) {
-			t.Errorf("%s: %v, want %q", tc.name, err, tc.says)
+		peers = append(peers, consensus.Peer{ID: "X"}) // a non-voter does not affect quorum
+		isReachable := func(p consensus.Peer) bool { return p.ID == strings.ToUpper(p.ID) }
+		err := checkRemoval(tc.remove, peers, isReachable, func(string) string { return "" })
+		if (err == nil) != (tc.wantErr == "") || err != nil && !strings.Contains(err.Error(), tc.wantErr) {
+			t.Errorf("%s: %v, want %q", tc.name, err, tc.wantErr)
 		}
 		var e *api.Error
 		if errors.As(err, &e) && e.Next == "" {
-			t.Errorf("%s: %v says nothing about what to do", tc.name, err)
+			t.Errorf("%s: %v suggests no next step", tc.name, err)
 		}
 	}
 }

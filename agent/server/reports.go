@@ -11,37 +11,36 @@ import (
 )
 
 const (
-	// gatherFor is how long the first report of a batch waits for others: one fsync then serves them all. Behind a
-	// batch of many it is two milliseconds for each of them, up to gatherMost: when thousands of nodes report, an entry
-	// costs more than what is in it.
-	gatherFor  = 3 * time.Millisecond
-	gatherMost = 50 * time.Millisecond
-	// maxGathered bounds the bytes of the reports in one entry.
-	maxGathered = consensus.MaxProposal / 2
-	// maxWaiting bounds the allocations in reports that wait to be in the log, a second's worth. Whoever comes then is
-	// told to come again: nodes that lose patience would send the same again while the first is still on its way into
-	// the log.
-	maxWaiting = 50_000
+	// minBatchDelay is how long the first report of a batch waits for others, so that one fsync serves them all. After
+	// a large batch the delay is two milliseconds per report, up to maxBatchDelay, because with thousands of nodes the
+	// cost per entry exceeds the cost of its content.
+	minBatchDelay = 3 * time.Millisecond
+	maxBatchDelay = 50 * time.Millisecond
+	// maxBatchBytes limits the size of the reports in one entry.
+	maxBatchBytes = consensus.MaxProposal / 2
+	// maxPendingAllocs limits the allocations in uncommitted reports to about one second's worth. Further reports are
+	// rejected as busy; otherwise nodes would time out and resend reports that are still queued.
+	maxPendingAllocs = 50_000
 )
 
-// reportCall is one node's report, waiting to be committed together with others.
+// reportCall is one node's report, waiting to be committed in a batch.
 type reportCall struct {
 	report state.NodeReport
-	size   int // bytes in the log
-	done   chan reportDone
+	size   int // encoded size in bytes
+	done   chan reportResult
 }
 
-// reportDone is the fate of a reportCall.
-type reportDone struct {
+// reportResult is the result of a reportCall.
+type reportResult struct {
 	index uint64
 	err   error
 }
 
-// gatherReports commits the nodes' reports, those that arrive within a few milliseconds together.
-func (t *term) gatherReports(ctx context.Context) error {
-	var left, last []reportCall
+// batchReports commits node reports, combining those that arrive within a few milliseconds.
+func (t *term) batchReports(ctx context.Context) error {
+	var overflow, last []reportCall
 	for {
-		batch := left
+		batch := overflow
 		if len(batch) == 0 {
 			select {
 			case <-ctx.Done():
@@ -50,25 +49,25 @@ func (t *term) gatherReports(ctx context.Context) error {
 				batch = []reportCall{c}
 			}
 		}
-		batch, left = t.gather(ctx, batch, gatherTime(len(last)))
+		batch, overflow = t.fillBatch(ctx, batch, batchDelay(len(last)))
 		t.commitReports(ctx, batch)
 		last = batch
 	}
 }
 
-// gatherTime is how long to gather behind a batch of so many reports.
-func gatherTime(last int) time.Duration {
-	return min(max(gatherFor, 2*time.Duration(last)*time.Millisecond), gatherMost)
+// batchDelay returns how long to collect reports after a batch of the given size.
+func batchDelay(last int) time.Duration {
+	return min(max(minBatchDelay, 2*time.Duration(last)*time.Millisecond), maxBatchDelay)
 }
 
-// gather waits a while for more reports, as long as they fit into one entry; left is the one that did not.
-func (t *term) gather(ctx context.Context, batch []reportCall, wait time.Duration) (full, left []reportCall) {
+// fillBatch adds reports to batch until wait elapses or the entry is full. overflow holds the report that did not fit.
+func (t *term) fillBatch(ctx context.Context, batch []reportCall, wait time.Duration) (full, overflow []reportCall) {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for size := batch[0].size; ; {
 		select {
 		case c := <-t.reports:
-			if size += c.size; size > maxGathered {
+			if size += c.size; size > maxBatchBytes {
 				return batch, []reportCall{c}
 			}
 			batch = append(batch, c)
@@ -91,43 +90,42 @@ func (t *term) commitReports(ctx context.Context, batch []reportCall) {
 		packed = state.PackReports(nodes, cmd.Time)
 	}
 	_, index, err := t.s.commit(ctx, packed)
-	if errors.Is(err, state.ErrLimit) { // times so far apart that columns of them are longer than what the reports were
+	if errors.Is(err, state.ErrLimit) { // widely spread timestamps can make the packed form larger
 		_, index, err = t.s.commit(ctx, cmd)
 	}
 	for _, c := range batch {
-		c.done <- reportDone{index: index, err: err} // buffered: the caller may have gone
+		c.done <- reportResult{index: index, err: err} // buffered: the caller may have gone
 	}
 }
 
-// report hands a node's report to the gatherer and waits for it to be in the log. One that is too large for an entry
-// goes there in parts.
+// report commits a node's report as part of a batch, unless too many reports are pending.
 func (t *term) report(ctx context.Context, r state.NodeReport) (uint64, error) {
 	n := int64(r.Len())
-	if waiting := t.waiting.Add(n); waiting > maxWaiting && waiting > n {
-		t.waiting.Add(-n)
-		return 0, api.NewError(api.CodeBusy, "report again in a moment",
-			"the leader is busy storing reports of %d allocations", waiting-n)
+	if waiting := t.pendingAllocs.Add(n); waiting > maxPendingAllocs && waiting > n {
+		t.pendingAllocs.Add(-n)
+		return 0, api.NewError(api.CodeBusy, "retry the report shortly",
+			"the leader is busy committing reports for %d allocations", waiting-n)
 	}
-	defer t.waiting.Add(-n)
-	return t.store(ctx, r)
+	defer t.pendingAllocs.Add(-n)
+	return t.submitReport(ctx, r)
 }
 
-// store is report for one that may wait.
-func (t *term) store(ctx context.Context, r state.NodeReport) (uint64, error) {
+// submitReport queues a report and waits until it is committed. It splits a report that is too large for one entry.
+func (t *term) submitReport(ctx context.Context, r state.NodeReport) (uint64, error) {
 	size := r.Size()
-	if n := r.Len() / 2; n > 0 && size > maxGathered {
+	if n := r.Len() / 2; n > 0 && size > maxBatchBytes {
 		r = r.Unpacked()
 		first, second := r, r
 		first.Allocs, second.Allocs = r.Allocs[:n], r.Allocs[n:]
-		if index, err := t.store(ctx, first.Packed()); err != nil {
+		if index, err := t.submitReport(ctx, first.Packed()); err != nil {
 			return index, err
 		}
-		return t.store(ctx, second.Packed())
+		return t.submitReport(ctx, second.Packed())
 	}
-	c := reportCall{report: r, size: size, done: make(chan reportDone, 1)}
+	c := reportCall{report: r, size: size, done: make(chan reportResult, 1)}
 	select {
 	case t.reports <- c:
-	case <-t.ended:
+	case <-t.done:
 		return 0, api.ErrNotLeader
 	case <-ctx.Done():
 		return 0, ctx.Err()
@@ -135,7 +133,7 @@ func (t *term) store(ctx context.Context, r state.NodeReport) (uint64, error) {
 	select {
 	case d := <-c.done:
 		return d.index, d.err
-	case <-t.ended:
+	case <-t.done:
 	case <-ctx.Done():
 	}
 	return 0, api.ErrUnknownOutcome

@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// bigReport is of n allocations with that many bytes each.
+// bigReport returns a report of n allocations with a description of the given size each.
 func bigReport(n, bytes int) state.NodeReport {
 	r := state.NodeReport{NodeID: nodeA, Boot: 1, Seq: 7}
 	for range n {
@@ -25,32 +25,33 @@ func bigReport(n, bytes int) state.NodeReport {
 	return r
 }
 
-// TestReportsFitIntoEntries: whatever the nodes have to say, no entry is too large for the log, and everything is said.
+// TestReportsFitIntoEntries checks that no entry exceeds the log's limit and no allocation is dropped, whatever the
+// size of the reports.
 func TestReportsFitIntoEntries(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		tm := &term{reports: make(chan reportCall, 100), ended: make(chan struct{})}
+		tm := &term{reports: make(chan reportCall, 100), done: make(chan struct{})}
 		reports := []state.NodeReport{bigReport(100, 100), bigReport(100, 20_000), bigReport(3, 400_000),
 			bigReport(1, 10)}
 		var callers, leader sync.WaitGroup
-		said, entries := 0, 0
+		committed, entries := 0, 0
 		leader.Go(func() {
 			var left []reportCall
 			for {
 				batch := left
 				if len(batch) == 0 {
 					select {
-					case <-tm.ended:
+					case <-tm.done:
 						return
 					case c := <-tm.reports:
 						batch = []reportCall{c}
 					}
 				}
-				batch, left = tm.gather(t.Context(), batch, gatherFor)
+				batch, left = tm.fillBatch(t.Context(), batch, minBatchDelay)
 				var cmd state.Report
 				for _, c := range batch {
 					cmd.Nodes = append(cmd.Nodes, c.report)
-					said += len(c.report.Allocs)
-					c.done <- reportDone{index: 1}
+					committed += len(c.report.Allocs)
+					c.done <- reportResult{index: 1}
 				}
 				entries++
 				if data, err := json.Marshal(cmd); err != nil || len(data) > consensus.MaxProposal-1024 {
@@ -66,28 +67,28 @@ func TestReportsFitIntoEntries(t *testing.T) {
 			})
 		}
 		callers.Wait()
-		close(tm.ended)
+		close(tm.done)
 		leader.Wait()
-		if said != 204 || entries < 5 {
-			t.Errorf("%d allocations in %d entries, want all 204", said, entries)
+		if committed != 204 || entries < 5 {
+			t.Errorf("%d allocations in %d entries, want all 204", committed, entries)
 		}
 	})
 }
 
-// TestReportWhenTheTermEnds: who waits for a leader that leads no more is told at once.
+// TestReportWhenTheTermEnds checks that waiting reports fail immediately when leadership is lost.
 func TestReportWhenTheTermEnds(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		tm := &term{reports: make(chan reportCall, 1), ended: make(chan struct{})}
+		tm := &term{reports: make(chan reportCall, 1), done: make(chan struct{})}
 		var wg sync.WaitGroup
 		errs := make(chan error, 2)
-		for range 2 { // one is taken and not committed, for the other there is no room
+		for range 2 { // one is queued but not committed, and the other finds the queue full
 			wg.Go(func() {
 				_, err := tm.report(t.Context(), bigReport(1, 1))
 				errs <- err
 			})
 		}
 		synctest.Wait()
-		close(tm.ended)
+		close(tm.done)
 		wg.Wait()
 		unknown, refused := 0, 0
 		for range 2 {
@@ -104,50 +105,50 @@ func TestReportWhenTheTermEnds(t *testing.T) {
 	})
 }
 
-// TestReportsAreBounded: a leader that has enough to store says so at once, and takes one report that is larger than
-// that.
-func TestReportsAreBounded(t *testing.T) {
+// TestPendingReportsAreLimited checks that a busy leader rejects reports immediately, but accepts a single report above
+// the limit.
+func TestPendingReportsAreLimited(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		tm := &term{reports: make(chan reportCall, 10), ended: make(chan struct{})}
-		said := func(n int) chan error {
+		tm := &term{reports: make(chan reportCall, 10), done: make(chan struct{})}
+		submit := func(n int) chan error {
 			done := make(chan error, 1)
-			go func() { // ends when it is answered
+			go func() { // exits when the report returns
 				_, err := tm.report(t.Context(), bigReport(n, 1))
 				done <- err
 			}()
 			synctest.Wait()
 			return done
 		}
-		first := said(maxWaiting + 1)
-		second := said(1)
-		third := said(maxWaiting)
+		first := submit(maxPendingAllocs + 1)
+		second := submit(1)
+		third := submit(maxPendingAllocs)
 		for _, refused := range []chan error{second, third} {
 			if err := <-refused; !errors.Is(err, api.ErrBusy) {
-				t.Errorf("beside %d: %v, want busy", maxWaiting+1, err)
+				t.Errorf("with %d pending: %v, want busy", maxPendingAllocs+1, err)
 			}
 		}
 		for len(tm.reports) > 0 {
 			for len(tm.reports) > 0 {
-				(<-tm.reports).done <- reportDone{index: 1}
+				(<-tm.reports).done <- reportResult{index: 1}
 			}
 			synctest.Wait()
 		}
 		if err := <-first; err != nil {
 			t.Error(err)
 		}
-		last := said(1)
-		(<-tm.reports).done <- reportDone{index: 2}
+		last := submit(1)
+		(<-tm.reports).done <- reportResult{index: 2}
 		if err := <-last; err != nil {
-			t.Errorf("once the others are stored: %v", err)
+			t.Errorf("after the others were committed: %v", err)
 		}
 	})
 }
 
-func TestGatherTime(t *testing.T) {
-	for last, want := range map[int]time.Duration{0: gatherFor, 1: gatherFor, 20: 40 * time.Millisecond,
-		5000: gatherMost} {
-		if got := gatherTime(last); got != want {
-			t.Errorf("behind %d reports: %s, want %s", last, got, want)
+func TestBatchDelay(t *testing.T) {
+	for last, want := range map[int]time.Duration{0: minBatchDelay, 1: minBatchDelay, 20: 40 * time.Millisecond,
+		5000: maxBatchDelay} {
+		if got := batchDelay(last); got != want {
+			t.Errorf("after %d reports: %s, want %s", last, got, want)
 		}
 	}
 }

@@ -13,34 +13,34 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// machine is a node that obeys, and loses or finds things now and then.
-type machine struct {
-	roster api.Roster
-	index  uint64
-	has    map[string]bool // allocations on it, also those that have ended
-	ended  map[string]bool // those that have ended
-	runs   map[string]int  // how often each was begun
-	full   int             // polls that named everything
+// fakeNode is a node that applies its assignments and occasionally loses or gains allocations.
+type fakeNode struct {
+	roster    api.Roster
+	index     uint64
+	has       map[string]bool // allocations on the node, including terminal ones
+	terminal  map[string]bool // terminal allocations
+	runs      map[string]int  // number of starts per allocation
+	fullPolls int             // number of full polls
 }
 
-// poll asks a state and obeys the answer, unless it is older than what was seen.
-func (m *machine) poll(t rapid.TB, snap *state.Snapshot, now time.Time) {
+// poll polls a snapshot and applies the response, unless the snapshot is older than what the node has seen.
+func (m *fakeNode) poll(t rapid.TB, snap *state.Snapshot, now time.Time) {
 	req := &api.PollRequest{NodeID: nodeA, Boot: 1, Index: m.index}
 	m.roster.Ask(req, maps.Keys(m.has), now)
 	if req.Since == 0 {
-		m.full++
+		m.fullPolls++
 	}
 	if snap.Index() < req.Index {
-		return // the server says that it is behind
+		return // the server would report that it is behind
 	}
-	resp := orders(snap, req)
+	resp := assignments(snap, req)
 	m.index = resp.Index
 	if err := m.roster.Hear(req, resp, now); err != nil && req.Since == 0 {
-		t.Fatalf("an answer about everything does not come to what the state has: %v", err)
+		t.Fatalf("a full response does not match the state: %v", err)
 	}
 	for _, id := range resp.Keep {
 		if !m.has[id] {
-			t.Fatalf("%s is to be kept and is not there", id)
+			t.Fatalf("%s should be kept but is not on the node", id)
 		}
 	}
 	for _, o := range resp.Run {
@@ -53,20 +53,20 @@ func (m *machine) poll(t rapid.TB, snap *state.Snapshot, now time.Time) {
 	}
 	for _, id := range resp.Stop {
 		if m.has[id] {
-			m.ended[id] = true
+			m.terminal[id] = true
 		}
 	}
 	for _, id := range resp.Gone {
 		delete(m.has, id)
-		delete(m.ended, id)
+		delete(m.terminal, id)
 	}
 }
 
-// running are the allocations that run on it.
-func (m *machine) running() []string {
+// running returns the node's running allocations.
+func (m *fakeNode) running() []string {
 	var out []string
 	for id := range m.has {
-		if !m.ended[id] {
+		if !m.terminal[id] {
 			out = append(out, id)
 		}
 	}
@@ -74,17 +74,17 @@ func (m *machine) running() []string {
 	return out
 }
 
-// TestRosterFollows: whatever is placed, stopped, reported and removed, in whatever order a node asks servers of which
-// some are behind, what it runs is what the state wants once it has asked a few times; nothing is begun twice; and
-// where nothing is lost, it asks about everything only once.
-func TestRosterFollows(t *testing.T) {
+// TestRosterConverges applies random placements, stops, reports and polls of stale servers. After a few polls the node
+// must run what the state assigns, nothing may start twice, and unless something was lost there must be only one full
+// poll.
+func TestRosterConverges(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		w := newWorld(t)
+		w := newTestStore(t)
 		w.register(nodeA, 1)
-		m := &machine{has: map[string]bool{}, ended: map[string]bool{}, runs: map[string]int{}}
+		m := &fakeNode{has: map[string]bool{}, terminal: map[string]bool{}, runs: map[string]int{}}
 		now := time.Now()
 		history := []*state.Snapshot{w.store.Snapshot()}
-		jobs, meddled := 0, false
+		jobs, tampered := 0, false
 		for range rapid.IntRange(1, 40).Draw(rt, "length") {
 			snap := w.store.Snapshot()
 			var live, stopped []string
@@ -92,40 +92,40 @@ func TestRosterFollows(t *testing.T) {
 				switch {
 				case a.IsToRun() && m.has[a.ID]:
 					live = append(live, a.ID)
-				case !a.TerminalClient() && m.ended[a.ID]:
+				case !a.TerminalClient() && m.terminal[a.ID]:
 					stopped = append(stopped, a.ID)
 				}
 			}
-			switch what := rapid.SampledFrom([]string{"place", "poll", "poll", "poll", "behind", "stop", "fail", "ran",
+			switch op := rapid.SampledFrom([]string{"place", "poll", "poll", "poll", "behind", "stop", "fail", "ran",
 				"clean", "lose", "find"}).Draw(rt, "what"); {
-			case what == "place":
+			case op == "place":
 				jobs++
 				w.place(fmt.Sprint("job", jobs), nodeA, rapid.IntRange(1, 3).Draw(rt, "copies"))
-			case what == "poll":
+			case op == "poll":
 				m.poll(rt, snap, now)
-			case what == "behind":
+			case op == "behind":
 				m.poll(rt, history[rapid.IntRange(0, len(history)-1).Draw(rt, "at")], now)
-			case what == "stop" && len(live) > 0:
+			case op == "stop" && len(live) > 0:
 				w.stop(rapid.SampledFrom(live).Draw(rt, "id"))
-			case what == "fail" && len(live) > 0:
+			case op == "fail" && len(live) > 0:
 				id := rapid.SampledFrom(live).Draw(rt, "id")
-				m.ended[id] = true
-				w.says(nodeA, state.ClientFailed, id)
+				m.terminal[id] = true
+				w.report(nodeA, state.ClientFailed, id)
 				m.roster.Ended(id)
-				if rapid.Bool().Draw(rt, "forgotten") { // a machine keeps only so many that have ended
+				if rapid.Bool().Draw(rt, "forgotten") { // a node keeps a limited number of terminal allocations
 					delete(m.has, id)
 				}
-			case what == "ran" && len(live) > 0:
-				w.says(nodeA, state.ClientRunning, live[0])
-			case what == "clean" && len(stopped) > 0:
-				w.says(nodeA, state.ClientComplete, stopped[0])
-			case what == "lose" && len(live) > 0:
-				meddled = true
+			case op == "ran" && len(live) > 0:
+				w.report(nodeA, state.ClientRunning, live[0])
+			case op == "clean" && len(stopped) > 0:
+				w.report(nodeA, state.ClientComplete, stopped[0])
+			case op == "lose" && len(live) > 0:
+				tampered = true
 				id := rapid.SampledFrom(live).Draw(rt, "id")
 				delete(m.has, id)
 				m.runs[id]--
-			case what == "find":
-				meddled = true
+			case op == "find":
+				tampered = true
 				m.has[fmt.Sprint("stranger", len(history))] = true
 			}
 			history = append(history, w.store.Snapshot())
@@ -141,56 +141,55 @@ func TestRosterFollows(t *testing.T) {
 		}
 		slices.Sort(want)
 		if !slices.Equal(m.running(), want) {
-			rt.Fatalf("the machine runs %v, the state wants %v", m.running(), want)
+			rt.Fatalf("the node runs %v, the state assigns %v", m.running(), want)
 		}
 		for id, n := range m.runs {
 			if n > 1 {
-				rt.Fatalf("%s was begun %d times", id, n)
+				rt.Fatalf("%s was started %d times", id, n)
 			}
 		}
-		if !meddled && m.full > 1 {
-			rt.Fatalf("%d polls named everything although nothing was lost", m.full)
+		if !tampered && m.fullPolls > 1 {
+			rt.Fatalf("%d full polls although nothing was lost", m.fullPolls)
 		}
 	})
 }
 
-// TestRosterHeals: a difference that no answer speaks of, and one that the digest does not show, end with a poll about
-// everything.
+// TestRosterHeals checks that a full poll repairs differences that incremental responses or the digest do not show.
 func TestRosterHeals(t *testing.T) {
-	w := newWorld(t)
+	w := newTestStore(t)
 	w.register(nodeA, 1)
-	mine := w.place("web", nodeA, 2)
-	m := &machine{has: map[string]bool{}, ended: map[string]bool{}, runs: map[string]int{}}
+	allocIDs := w.place("web", nodeA, 2)
+	m := &fakeNode{has: map[string]bool{}, terminal: map[string]bool{}, runs: map[string]int{}}
 	now := time.Now()
 	m.poll(t, w.store.Snapshot(), now)
 	m.poll(t, w.store.Snapshot(), now)
-	if m.full != 1 || len(m.running()) != 2 {
-		t.Fatalf("after two polls %d were about everything and %v run", m.full, m.running())
+	if m.fullPolls != 1 || len(m.running()) != 2 {
+		t.Fatalf("after two polls: %d full polls, running %v", m.fullPolls, m.running())
 	}
 
-	// An answer that was lost on its way out of a server that is wrong: the digest says so, the next poll asks by name.
+	// A faulty server sends a wrong response. The digest reveals it, and the next poll is a full one.
 	req := &api.PollRequest{NodeID: nodeA, Boot: 1}
 	m.roster.Ask(req, maps.Keys(m.has), now)
-	wrong := orders(w.store.Snapshot(), req)
-	wrong.ToRun = wrong.ToRun.Without(mine[0]).With("another")
+	wrong := assignments(w.store.Snapshot(), req)
+	wrong.ToRun = wrong.ToRun.Without(allocIDs[0]).With("another")
 	if err := m.roster.Hear(req, wrong, now); err == nil {
-		t.Error("an answer whose digest differs was taken for whole")
+		t.Error("a response with a wrong digest was accepted")
 	}
 	m.poll(t, w.store.Snapshot(), now)
-	if m.full != 2 {
-		t.Errorf("%d polls about everything after the digests differed, want 2", m.full)
+	if m.fullPolls != 2 {
+		t.Errorf("%d full polls after a digest mismatch, want 2", m.fullPolls)
 	}
 
-	// Rows that are gone, whose directories are not: nothing says so until the node asks about them, which it does in
-	// any case.
+	// An allocation whose row is deleted but whose directory remains is only detected by a full poll, which the node
+	// sends eventually.
 	m.has["ended long ago"] = true
-	m.ended["ended long ago"] = true
+	m.terminal["ended long ago"] = true
 	m.poll(t, w.store.Snapshot(), now)
-	if m.full != 3 || m.has["ended long ago"] {
-		t.Errorf("after %d polls about everything the machine has %v", m.full, m.has)
+	if m.fullPolls != 3 || m.has["ended long ago"] {
+		t.Errorf("after %d full polls the node has %v", m.fullPolls, m.has)
 	}
 	m.poll(t, w.store.Snapshot(), now.Add(10*time.Minute))
-	if m.full != 4 {
-		t.Errorf("%d polls about everything after a long time, want 4", m.full)
+	if m.fullPolls != 4 {
+		t.Errorf("%d full polls after a long time, want 4", m.fullPolls)
 	}
 }

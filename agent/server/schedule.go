@@ -13,32 +13,31 @@ import (
 )
 
 const (
-	// maxIdle bounds how long the leader waits before it looks again although nothing changed: a net under every missed
-	// wake.
+	// maxIdle limits the time between scheduling passes while nothing changes. It is a safety net for missed wakeups.
 	maxIdle = 10 * time.Second
-	// garbageEvery is how often garbage is looked for, also by a leader that is never done: a fleet whose copies fail
-	// and are replaced all the time leaves rows behind that each look at its jobs reads.
-	garbageEvery = 10 * time.Second
-	// garbageRests is how many times as long as a look took the next one waits at least.
-	garbageRests = 20
+	// gcInterval is how often garbage is collected, even if the leader is never idle. Allocations that keep failing
+	// leave rows behind that slow down every pass over their jobs.
+	gcInterval = 10 * time.Second
+	// gcIdleFactor is the minimum pause after a garbage scan, as a multiple of the scan's duration.
+	gcIdleFactor = 20
 )
 
-// decide is the leader's loop: observe a whole picture, decide, commit, wait until something changed or a time asked
-// for. No event's content is ever acted upon.
-func (t *term) decide(ctx context.Context) error {
-	d := t.decider
+// schedule runs the leader's scheduling loop. Each pass reads a full snapshot, decides and commits; the loop then waits
+// for a change or a requested wakeup time. It is level-triggered and never acts on the content of an event.
+func (t *term) schedule(ctx context.Context) error {
+	sc := t.scheduler
 	for ctx.Err() == nil {
 		changed := t.s.store.Watch(state.KeyAll())
-		seen := t.watch.Changed()
+		observed := t.detector.Changed()
 		start := time.Now()
-		busy, wake, err := d.pass(ctx)
+		busy, wake, err := sc.pass(ctx)
 		t.s.counters.passSeconds.Observe(time.Since(start).Seconds())
 		switch {
 		case err != nil:
 		case busy:
-			err = d.rest(ctx)
+			err = sc.backOff(ctx)
 		default:
-			err = t.idle(ctx, changed, seen, wake)
+			err = t.idle(ctx, changed, observed, wake)
 		}
 		changed.Stop()
 		if err != nil {
@@ -48,172 +47,177 @@ func (t *term) decide(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// decider is what the leader's loop remembers from one pass to the next.
-type decider struct {
+// scheduler holds the state that the scheduling loop keeps between passes.
+type scheduler struct {
 	*term
-	opts   sched.Options
-	cursor sched.Cursor
-	dates  sched.Calendar
-	reads  sched.VariableCursor
-	guard  sched.Guard
-	sweep  int64 // cluster time of the next look for garbage
-	vain   int   // passes in a row of which the referee dropped everything
+	opts           sched.Options
+	cursor         sched.Cursor
+	calendar       sched.Calendar
+	variables      sched.VariableCursor
+	guard          sched.Guard
+	nextGC         int64         // cluster time of the next garbage scan
+	rejectedPasses int           // consecutive passes whose plans the plan verifier rejected entirely
+	backoff        pause.Backoff // delays after such passes
 
-	lossSeen   lossSeen // at the last look for lost nodes
-	lossLooked int64    // cluster time of it
-	lossWake   int64    // cluster time at which to look again at the latest; 0 for never
+	lastLossInputs lossInputs // inputs of the last node loss check
+	lastLossCheck  int64      // cluster time of that check
+	lossWake       int64      // cluster time by which to check again; 0 for never
 }
 
-func newDecider(t *term) *decider {
+func newScheduler(t *term) *scheduler {
 	opts := t.s.schedOptions()
-	return &decider{term: t, opts: opts, cursor: sched.NewCursor(opts)}
+	return &scheduler{term: t, opts: opts, cursor: sched.NewCursor(opts),
+		backoff: pause.Backoff{Initial: minRejectBackoff, Max: maxRejectBackoff}}
 }
 
 const (
-	// vainRest and maxVainRest bound the pause behind passes of which the referee dropped everything: each of them is
-	// an entry in the log, and what planner and referee see differently does not change by asking again at once.
-	vainRest    = 20 * time.Millisecond
-	maxVainRest = 2 * time.Second
+	// minRejectBackoff and maxRejectBackoff limit the delay after passes that the plan verifier rejected entirely. Each
+	// such pass costs a log entry, and an immediate retry does not resolve a disagreement between planner and verifier.
+	minRejectBackoff = 20 * time.Millisecond
+	maxRejectBackoff = 2 * time.Second
 )
 
-// rest waits after passes in vain, longer each time; after one that did something it does not wait.
-func (d *decider) rest(ctx context.Context) error {
-	if wait := restAfter(d.vain); wait > 0 {
+// backOff waits after rejected passes, longer each time. It returns immediately after a pass that made progress.
+func (sc *scheduler) backOff(ctx context.Context) error {
+	if wait := sc.nextDelay(); wait > 0 {
 		return pause.For(ctx, wait)
 	}
 	return nil
 }
 
-// restAfter is the pause behind so many passes in vain. The first is forgiven: somebody was faster.
-func restAfter(vain int) time.Duration {
-	if vain < 2 {
+// nextDelay returns the delay after the latest pass. The first rejected pass is retried immediately, because it usually
+// just lost a race with another write.
+func (sc *scheduler) nextDelay() time.Duration {
+	if sc.rejectedPasses < 2 {
+		sc.backoff.Reset()
 		return 0
 	}
-	return min(vainRest<<min(vain-2, 10), maxVainRest)
+	return sc.backoff.Next()
 }
 
-// count notes whether a pass did anything: all that it committed may have had no effect.
-func (d *decider) count(results []any) {
+// trackProgress updates rejectedPasses from the results of a pass.
+func (sc *scheduler) trackProgress(results []any) {
 	for _, r := range results {
 		if r == any(state.CollectGarbageResult{}) || r == any(state.LaunchResult{}) {
 			continue
 		}
 		if p, ok := r.(state.PlanResult); !ok || p.Placed+p.Stopped > 0 || len(p.Dropped) == 0 {
-			d.vain = 0
+			sc.rejectedPasses = 0
 			return
 		}
 	}
-	d.vain++
+	sc.rejectedPasses++
 }
 
-// step is a decider as a pass runs it: it returns the commands to commit, and when to look again, 0 for never.
+// step is one stage of a pass. decide returns the commands to commit and the time to run again, or 0 for never.
 type step struct {
-	doing  string
+	name   string
 	decide func(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64)
 }
 
-// steps are the deciders in the order in which a pass runs them.
-func (d *decider) steps() []step {
+// steps returns the stages of a pass in order.
+func (sc *scheduler) steps() []step {
 	return []step{
-		{"judge nodes", d.nodeLoss},
-		{"start runs", d.launch},
-		{"place work", d.reconcile},
-		{"renew variables", d.renewVariables},
-		{"end drains", d.endDrains},
-		{"collect garbage", d.collect},
+		{"handle node loss", sc.nodeLoss},
+		{"launch periodic jobs", sc.launch},
+		{"reconcile jobs", sc.reconcile},
+		{"renew variables", sc.renewVariables},
+		{"complete drains", sc.endDrains},
+		{"collect garbage", sc.collect},
 	}
 }
 
-// pass runs the deciders, each on the result of those before. busy is true when something was committed: look again at
-// once.
-func (d *decider) pass(ctx context.Context) (busy bool, wake int64, err error) {
-	if led := d.s.store.Snapshot().LeadTerm(); led != d.number {
-		// A backup was restored: it knows no leader. The term begins again, before anybody's command fails for that.
-		return false, 0, fmt.Errorf("the state was replaced, it knows term %d: %w", led, state.ErrStaleTerm)
+// pass runs each step on the state that the previous steps produced. busy is true if something was committed, in which
+// case the next pass should follow immediately.
+func (sc *scheduler) pass(ctx context.Context) (busy bool, wake int64, err error) {
+	if stateTerm := sc.s.store.Snapshot().LeadTerm(); stateTerm != sc.number {
+		// A snapshot was restored, and its state has no leader. Restart the term before a command fails because of
+		// that.
+		return false, 0, fmt.Errorf("the state was replaced and is at term %d: %w", stateTerm, state.ErrStaleTerm)
 	}
 	var results []any
-	for _, s := range d.steps() {
-		cmds, at := s.decide(d.s.store.Snapshot(), d.clock.Now())
-		done, err := d.commitAll(ctx, cmds)
+	for _, s := range sc.steps() {
+		cmds, at := s.decide(sc.s.store.Snapshot(), sc.clock.Now())
+		done, err := sc.commitAll(ctx, cmds)
 		if err != nil {
-			return false, 0, fmt.Errorf("%s: %w", s.doing, err)
+			return false, 0, fmt.Errorf("%s: %w", s.name, err)
 		}
 		results = append(results, done...)
 		wake = earliest(wake, at)
 	}
 	if len(results) > 0 {
-		d.count(results)
+		sc.trackProgress(results)
 	}
 	return len(results) > 0, wake, nil
 }
 
-// launch starts the runs of periodic jobs, which go by the date and not by cluster time.
-func (d *decider) launch(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	return d.dates.Launches(snap, now, time.Now().UnixNano())
+// launch starts periodic jobs, which follow the wall clock rather than cluster time.
+func (sc *scheduler) launch(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	return sc.calendar.Launches(snap, now, time.Now().UnixNano())
 }
 
-// reconcile places work, from where the last pass ended.
-func (d *decider) reconcile(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	cmds, d.cursor, wake = sched.Reconcile(snap, d.cursor, now)
+// reconcile places and stops allocations, continuing from the previous pass.
+func (sc *scheduler) reconcile(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	cmds, sc.cursor, wake = sched.Reconcile(snap, sc.cursor, now)
 	return cmds, wake
 }
 
-// renewVariables has allocations take over changed variables.
-func (d *decider) renewVariables(snap *state.Snapshot, _ int64) (cmds []state.Command, wake int64) {
-	cmds, d.reads = sched.RenewVariables(snap, d.reads)
+// renewVariables rolls changed variables out to allocations.
+func (sc *scheduler) renewVariables(snap *state.Snapshot, _ int64) (cmds []state.Command, wake int64) {
+	cmds, sc.variables = sched.RenewVariables(snap, sc.variables)
 	return cmds, 0
 }
 
-// endDrains notes which nodes have been emptied.
-func (d *decider) endDrains(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	return d.cursor.EndDrains(snap, now), 0
+// endDrains completes the drains of nodes that are empty.
+func (sc *scheduler) endDrains(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	return sc.cursor.EndDrains(snap, now), 0
 }
 
-// collect removes garbage when it is time to look for some. What is more than fits into one entry goes soon after.
-func (d *decider) collect(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	if now >= d.sweep {
+// collect removes garbage when a scan is due. Garbage that does not fit into one entry is removed soon after.
+func (sc *scheduler) collect(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	if now >= sc.nextGC {
 		start := time.Now()
 		cmds, wake = sched.Garbage(snap, now)
-		d.sweep = now + int64(restAfterLook(time.Since(start), len(cmds) > 0 && wake == now))
+		sc.nextGC = now + int64(gcDelay(time.Since(start), len(cmds) > 0 && wake == now))
 	}
-	return cmds, d.sweep
+	return cmds, sc.nextGC
 }
 
-// restAfterLook is how long no garbage is looked for after a look that took so long. more: it found more than one entry
-// removes, and the entry removed some.
-func restAfterLook(took time.Duration, more bool) time.Duration {
+// gcDelay returns the pause after a garbage scan that took the given time. more is true if the scan removed some
+// garbage and left more.
+func gcDelay(took time.Duration, more bool) time.Duration {
 	if more {
-		return garbageRests * took
+		return gcIdleFactor * took
 	}
-	return max(garbageEvery, garbageRests*took)
+	return max(gcInterval, gcIdleFactor*took)
 }
 
-// lossSeen is what a look for lost nodes depends on, beside the time.
-type lossSeen struct {
-	nodes   uint64          // index at which a node last changed
-	allowed int64           // when an operator let the guard go
-	watched <-chan struct{} // replaced with every observation that is news
+// lossInputs holds what a node loss check depends on, apart from the time.
+type lossInputs struct {
+	nodes    uint64          // index at which a node last changed
+	allowed  int64           // when an operator last allowed evictions
+	observed <-chan struct{} // replaced whenever an observation changes
 }
 
-// nodeLoss looks for lost nodes, when there is news of nodes, it is time, or it was not looked for a while: it reads
-// every node, which is more than most passes are about.
-func (d *decider) nodeLoss(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
-	seen := lossSeen{snap.NodesIndex(), snap.EvictionsAllowedAt(), d.watch.Changed()}
-	due := now-d.lossLooked >= int64(maxIdle) || d.lossWake > 0 && now >= d.lossWake
-	if seen == d.lossSeen && !due {
-		return nil, d.lossWake
+// nodeLoss handles lost nodes. It reads every node, which costs more than most passes, so it only runs if its inputs
+// changed, a wakeup is due, or maxIdle has passed.
+func (sc *scheduler) nodeLoss(snap *state.Snapshot, now int64) (cmds []state.Command, wake int64) {
+	inputs := lossInputs{snap.NodesIndex(), snap.EvictionsAllowedAt(), sc.detector.Changed()}
+	due := now-sc.lastLossCheck >= int64(maxIdle) || sc.lossWake > 0 && now >= sc.lossWake
+	if inputs == sc.lastLossInputs && !due {
+		return nil, sc.lossWake
 	}
-	cmds, guard, wake := sched.NodeLoss(snap, d.watch.Observations(), d.guard, now, d.opts)
-	d.guard = guard
-	d.lossWake = wake
-	d.lossSeen = seen
-	d.lossLooked = now
-	d.watch.SetGuard(guard)
+	cmds, guard, wake := sched.NodeLoss(snap, sc.detector.Observations(), sc.guard, now, sc.opts)
+	sc.guard = guard
+	sc.lossWake = wake
+	sc.lastLossInputs = inputs
+	sc.lastLossCheck = now
+	sc.detector.SetGuard(guard)
 	return cmds, wake
 }
 
-// idle waits for a change, an observation or a time asked for.
-func (t *term) idle(ctx context.Context, changed *state.Watch, seen <-chan struct{}, wake int64) error {
+// idle waits for a state change, a new observation or the wakeup time.
+func (t *term) idle(ctx context.Context, changed *state.Watch, observed <-chan struct{}, wake int64) error {
 	wait := maxIdle
 	if wake > 0 {
 		wait = min(wait, max(0, time.Duration(wake-t.clock.Now())))
@@ -224,13 +228,13 @@ func (t *term) idle(ctx context.Context, changed *state.Watch, seen <-chan struc
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-changed.C():
-	case <-seen:
+	case <-observed:
 	case <-timer.C:
 	}
 	return nil
 }
 
-// earliest is the sooner of two times to look again, 0 meaning never.
+// earliest returns the earlier of two wakeup times, where 0 means never.
 func earliest(a, b int64) int64 {
 	if a == 0 || (b != 0 && b < a) {
 		return b
@@ -238,8 +242,8 @@ func earliest(a, b int64) int64 {
 	return a
 }
 
-// commitAll commits a decider's commands in order, and returns what applying each answered. What the referee drops is
-// logged and decided again: its jobs are dirty.
+// commitAll commits commands in order and returns their results. Whatever the plan verifier rejects is logged and
+// planned again, because its jobs remain dirty.
 func (t *term) commitAll(ctx context.Context, cmds []state.Command) ([]any, error) {
 	var results []any
 	for _, cmd := range cmds {
@@ -254,33 +258,33 @@ func (t *term) commitAll(ctx context.Context, cmds []state.Command) ([]any, erro
 		}
 		results = append(results, value)
 		if r, ok := value.(state.PlanResult); ok {
-			t.planned(r)
+			t.recordPlan(r)
 		}
 	}
 	return results, nil
 }
 
-// planned counts what became of a plan.
-func (t *term) planned(r state.PlanResult) {
-	t.s.counters.planned(r)
+// recordPlan counts and logs the result of a plan.
+func (t *term) recordPlan(r state.PlanResult) {
+	t.s.counters.observePlan(r)
 	for _, d := range r.Dropped {
-		t.log.Debug("part of a plan refused", "record", d.Record, "copy", d.Copy, "reason", d.Reason)
+		t.log.Debug("part of a plan was rejected", "record", d.Record, "copy", d.Copy, "reason", d.Reason)
 	}
 }
 
-// schedOptions are the deciders' settings of this server's configuration.
+// schedOptions returns the scheduler options from this server's configuration.
 func (s *Server) schedOptions() sched.Options {
 	c := s.cfg.Server
 	return sched.Options{Algorithm: sched.Algorithm(c.Algorithm), LostAfter: c.LostAfter, EvictionHold: c.EvictionHold}
 }
 
-// Decider is the deciding part's answers that change nothing, with this server's settings.
+// Decider returns the scheduler's read-only queries, configured with this server's options.
 func (s *Server) Decider() apiserver.Decider {
 	opts := s.schedOptions()
 	return apiserver.Decider{
 		Plan: opts.DryRun, Explain: sched.Explain, ExplainAlloc: opts.ExplainAlloc, ExplainNode: sched.ExplainNode,
 		Warnings: sched.Warnings, Overview: sched.Overview, Standings: sched.Standings,
-		Garbage: sched.GarbageNow, Guard: s.guard,
+		Garbage: sched.GarbageNow, Guard: s.evictionsView,
 		PlaceVolume: sched.PlaceVolume, PlanApply: opts.DryRunAll,
 		Topology: sched.Topology, Room: sched.Room, PlanDrain: opts.PlanDrain,
 	}

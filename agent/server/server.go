@@ -30,58 +30,58 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// exitStalled is the exit code of a server whose log cannot be written: EX_TEMPFAIL, restart it.
+// exitStalled is the exit code of a server that cannot write its Raft log. It is EX_TEMPFAIL, which asks for a restart.
 const exitStalled = 75
 
-// Agent is what a server needs of the agent that it is a part of.
+// Agent is the part of the agent that a server depends on.
 type Agent interface {
-	// Config is what counts now: some keys change while the agent runs.
+	// Config returns the current configuration, which a reload can change.
 	Config() config.Config
-	// ClusterID is the cluster that the agent belongs to; "" before it joined one.
+	// ClusterID returns the ID of the agent's cluster, or "" if it has not joined one.
 	ClusterID() string
-	// JoinCluster remembers the cluster for ever; an agent of another one refuses.
+	// JoinCluster stores the cluster ID permanently. It fails if the agent belongs to another cluster.
 	JoinCluster(id string) error
-	// Writable says why the data directory takes no more writes; nil when it does.
+	// Writable returns an error if the data directory's disk is nearly full.
 	Writable() error
 }
 
-// Members is what a server needs of gossip: an address book, and a hint about who died.
+// Members is the part of gossip that a server depends on, for addresses and as a hint about failed nodes.
 type Members interface {
-	AliveServers() []gossip.Member // this one included
+	AliveServers() []gossip.Member // includes this server
 	Alive(id string) bool
 	Dead() map[string]bool
 	NameOf(id string) string
 	PeerAddr(id string) (addr string, known bool)
-	Ping(id string) bool // by gossip's own packets
-	// SetBootstrapped tells the others whether this server has a log.
+	Ping(id string) bool // uses a gossip ping
+	// SetBootstrapped advertises whether this server has a Raft log.
 	SetBootstrapped(has bool) error
-	// SetHistory tells the others which history of the cluster this server's state is of.
+	// SetHistory advertises the epoch and restore generation of this server's state.
 	SetHistory(epoch string, generation uint64) error
 }
 
-// Config is what a server is opened with.
+// Config configures a Server.
 type Config struct {
-	config.Config // of the agent, as it was opened with
+	config.Config // the agent's configuration at startup
 
 	NodeID    string
-	PeerAddr  string // where others reach this agent
-	Version   string // of the agent
+	PeerAddr  string // advertised peer address
+	Version   string // agent version
 	Transport func(admitted <-chan struct{}) raft.StreamLayer
 	Dial      func(ctx context.Context, addr string) (net.Conn, error)
-	Exit      func(code int)   // ends the process when going on would do harm
-	Clock     func() time.Time // the machine's wall clock
-	Trust     *trust.Member    // the agent's keys; nil in clusters that are open
+	Exit      func(code int)   // terminates the process when continuing would do harm
+	Clock     func() time.Time // wall clock
+	Trust     *trust.Member    // the agent's keys; nil in an open cluster
 	Agent     Agent
 	Members   Members
 	Peers     *peers.Peers
 	Metrics   *metrics.Registry
 	Logger    hclog.Logger
 
-	// Identify returns the ID of the member that listens at a peer address, as its certificate proves it.
+	// Identify returns the node ID in the certificate of the member at a peer address.
 	Identify func(ctx context.Context, addr string) (nodeID string, err error)
 }
 
-// Server is the server's part of an agent.
+// Server implements the server role of an agent.
 type Server struct {
 	cfg      Config
 	agent    Agent
@@ -90,65 +90,66 @@ type Server struct {
 	prober   *liveness.Prober
 	counters counters
 
-	log       hclog.Logger
-	store     *state.Store
-	fsm       *fsm
-	raft      *consensus.Consensus
-	relay     *liveness.Relay
-	limiter   limiter
-	window    *window
-	answering chan struct{} // polls that are being answered
-	net       *nettable.Table
-	term      atomic.Pointer[term] // nil while this server does not lead
+	log        hclog.Logger
+	store      *state.Store
+	fsm        *fsm
+	raft       *consensus.Consensus
+	relay      *liveness.Relay
+	limiter    limiter
+	window     *window
+	responding chan struct{} // semaphore for building poll responses
+	net        *nettable.Table
+	term       atomic.Pointer[term] // nil unless this server is the leader
 
-	standing atomic.Pointer[standing] // as last noted in this life
-	down     atomic.Pointer[string]   // why this server has left raft until it is started again; nil while it has not
+	commitRecord atomic.Pointer[commitRecord] // latest record since the agent started
+	leftReason   atomic.Pointer[string]       // set by leaveStaleCluster; nil while in Raft
 
 	auditLog *audit.Log
 	backups  *backup.Scheduler
-	departed departed      // servers that were removed a moment ago
-	removing chan struct{} // full while a server is being removed from the Raft configuration
+	removals recentRemovals // recently removed servers
+	removing chan struct{}  // semaphore held while a server is being removed from the Raft configuration
 
-	admitted chan struct{} // closed once this server may take part in raft; see admit
-	letIn    func()        // closes admitted, once
+	admitted     chan struct{} // closed once this server may participate in Raft; see admit
+	markAdmitted func()        // closes admitted; idempotent
 }
 
-// Open opens the log and restores the state. The server takes part in the cluster once it runs.
+// Open opens the Raft log and restores the state. The server participates in the cluster once Run is called.
 func Open(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg: cfg, agent: cfg.Agent, members: cfg.Members, peers: cfg.Peers, counters: newCounters(cfg.Metrics),
 		log: cfg.Logger.Named("server"), store: state.NewStore(), relay: liveness.NewRelay(),
-		net:    nettable.NewNetTable(),
+		net:    nettable.New(),
 		window: newWindow(), removing: make(chan struct{}, 1),
-		admitted: make(chan struct{}), answering: make(chan struct{}, max(2, goruntime.GOMAXPROCS(0))),
+		admitted: make(chan struct{}), responding: make(chan struct{}, max(2, goruntime.GOMAXPROCS(0))),
 	}
 	s.prober = &liveness.Prober{
 		Dial: cfg.Dial, GossipPing: cfg.Members.Ping,
 		Ping: func(ctx context.Context, addr string) (*api.PingResponse, error) { return s.peers.To(addr).Ping(ctx) },
 	}
 	s.backups = s.newBackupScheduler()
-	s.letIn = sync.OnceFunc(func() { close(s.admitted) })
+	s.markAdmitted = sync.OnceFunc(func() { close(s.admitted) })
 	var err error
 	if s.auditLog, err = audit.Open(s.path("audit"), cfg.Name, s.log); err != nil {
 		return nil, err
 	}
 	s.store.Witness(s.auditLog.See)
-	s.fsm = &fsm{store: s.store, saves: s.synced, count: countApplied(cfg.Metrics), outgrown: func(err error) {
-		s.log.Error("upgrade this agent: it can no longer follow the cluster", "error", err)
-		cfg.Exit(1)
-	}}
+	s.fsm = &fsm{store: s.store, wrapSave: s.withAuditSync, count: countApplied(cfg.Metrics),
+		onUnsupportedLevel: func(err error) {
+			s.log.Error("this agent does not support the cluster's feature level; upgrade it", "error", err)
+			cfg.Exit(1)
+		}}
 	if s.raft, err = consensus.Open(s.raftConfig()); err != nil {
 		return nil, fmt.Errorf("open server: %w", errors.Join(err, s.auditLog.Close()))
 	}
-	wiped, err := s.wiped()
+	empty, err := s.logIsEmpty()
 	if err == nil {
-		err = s.members.SetBootstrapped(!wiped)
+		err = s.members.SetBootstrapped(!empty)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.raft.Close(), s.auditLog.Close())
 	}
-	if !wiped {
-		s.letIn()
+	if !empty {
+		s.markAdmitted()
 	}
 	s.registerGauges(cfg.Metrics)
 	return s, nil
@@ -165,25 +166,25 @@ func (s *Server) raftConfig() consensus.Config {
 	c.AddressOf = s.members.PeerAddr
 	c.FSM = s.fsm
 	c.Logger = s.log
-	c.Vanished = s.vanished
+	c.Vanished = s.serverUnreachable
 	c.CheckSnapshot = state.NewStore().Restore
 	c.OnStall = func(err error) {
-		s.log.Error("this server can neither lead nor follow: exiting to be restarted", "error", err)
+		s.log.Error("Raft is stalled on this server; exiting so that the agent is restarted", "error", err)
 		s.cfg.Exit(exitStalled)
 	}
 	return c
 }
 
-// path is that of something in the data directory.
+// path returns the path of a file or directory in the data directory.
 func (s *Server) path(name string) string { return filepath.Join(s.cfg.DataDir, name) }
 
-// Run takes part in the cluster until ctx ends.
+// Run participates in the cluster until ctx is canceled.
 func (s *Server) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return s.unlessDown(ctx, s.raft.WhileLeader(ctx, s.leadTerm)) })
+	g.Go(func() error { return s.blockIfLeft(ctx, s.raft.WhileLeader(ctx, s.leadTerm)) })
 	g.Go(func() error { return s.watchHistory(ctx) })
-	g.Go(func() error { return s.noteStanding(ctx) })
-	g.Go(func() error { return s.followState(ctx) })
+	g.Go(func() error { return s.recordCommits(ctx) })
+	g.Go(func() error { return s.syncNetTable(ctx) })
 	g.Go(func() error {
 		if err := s.admit(ctx); err != nil {
 			return err
@@ -191,29 +192,29 @@ func (s *Server) Run(ctx context.Context) error {
 		return s.bootstrap(ctx)
 	})
 	g.Go(func() error { return s.adoptCluster(ctx) })
-	g.Go(func() error { return s.audit(ctx) })
+	g.Go(func() error { return s.compareStateHashes(ctx) })
 	g.Go(func() error { return s.backups.Run(ctx) })
 	g.Go(func() error {
-		s.relay.Run(ctx, s.handOn)
+		s.relay.Run(ctx, s.forwardLeases)
 		return ctx.Err()
 	})
 	return g.Wait()
 }
 
-// Close leaves the cluster as a crash would, only politely: leadership is handed over first, so that nobody waits for
-// an election.
+// Close shuts the server down without removing it from the cluster. A leader transfers leadership first to avoid an
+// election timeout.
 func (s *Server) Close() error {
 	if s.raft.IsLeader() && len(s.raft.Peers()) > 1 {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		if err := s.raft.Transfer(ctx, ""); err != nil {
-			s.log.Debug("leadership not handed over", "error", err)
+			s.log.Debug("cannot transfer leadership", "error", err)
 		}
 		cancel()
 	}
 	return errors.Join(s.raft.Close(), s.auditLog.Close())
 }
 
-// commit proposes a command and returns what applying it answered. Only the leader can.
+// commit proposes a command and returns the result of applying it. It fails on a follower.
 func (s *Server) commit(ctx context.Context, cmd state.Command) (value any, index uint64, err error) {
 	level := s.store.Snapshot().Level()
 	data, err := state.EncodeFor(cmd, level)
@@ -223,19 +224,19 @@ func (s *Server) commit(ctx context.Context, cmd state.Command) (value any, inde
 	start := time.Now()
 	res, err := s.raft.Propose(ctx, data)
 	if err != nil {
-		s.counters.committed(start, commitFailed)
-		return nil, 0, s.explain(err)
+		s.counters.observeCommit(start, commitFailed)
+		return nil, 0, s.apiError(err)
 	}
 	if err, failed := res.Value.(error); failed {
-		s.counters.committed(start, commitRefused)
+		s.counters.observeCommit(start, commitRefused)
 		return nil, res.Index, err
 	}
-	s.counters.committed(start, commitApplied)
+	s.counters.observeCommit(start, commitApplied)
 	return res.Value, res.Index, nil
 }
 
-// explain says of a failed proposal what the caller can make of it.
-func (s *Server) explain(err error) error {
+// apiError converts a Raft error into an API error that the caller can act on.
+func (s *Server) apiError(err error) error {
 	switch {
 	case errors.Is(err, consensus.ErrNotLeader), errors.Is(err, consensus.ErrClosed) &&
 		!errors.Is(err, consensus.ErrUnknownOutcome):
@@ -245,17 +246,17 @@ func (s *Server) explain(err error) error {
 	case errors.Is(err, consensus.ErrBusy):
 		return api.NewError(api.CodeBusy, "try again", "%s", err)
 	case errors.Is(err, consensus.ErrUnknownOutcome):
-		next := "send it again with the same request ID"
-		if why := s.unwritten(); why != "" {
-			next = why
+		next := "retry with the same request ID"
+		if reason := s.diskProblems(); reason != "" {
+			next = reason
 		}
 		return api.NewError(api.CodeUnknownOutcome, next, "the write's outcome is unknown: %s", err)
 	}
 	return err
 }
 
-// handOn gives renewed leases to the leader.
-func (s *Server) handOn(ctx context.Context, batch []api.LeaseRenewal) error {
+// forwardLeases sends lease renewals to the leader.
+func (s *Server) forwardLeases(ctx context.Context, batch []api.LeaseRenewal) error {
 	if t := s.term.Load(); t != nil {
 		t.renew(batch)
 		return nil
@@ -275,7 +276,7 @@ func (t *term) renew(batch []api.LeaseRenewal) {
 	}
 }
 
-// adoptCluster remembers the cluster's ID as soon as the log says it.
+// adoptCluster stores the cluster ID in the agent as soon as it appears in the state.
 func (s *Server) adoptCluster(ctx context.Context) error {
 	for {
 		w := s.store.Watch(state.KeyMeta())
@@ -293,13 +294,13 @@ func (s *Server) adoptCluster(ctx context.Context) error {
 	}
 }
 
-// wiped reports whether this server has no log.
-func (s *Server) wiped() (bool, error) {
+// logIsEmpty reports whether this server has no Raft log.
+func (s *Server) logIsEmpty() (bool, error) {
 	has, err := s.raft.HasState()
 	return !has, err
 }
 
-// raftBytes is the size of the log on disk.
+// raftBytes returns the size of the Raft log on disk.
 func (s *Server) raftBytes() int64 {
 	info, err := os.Stat(filepath.Join(s.path("raft"), "raft.db"))
 	if err != nil {

@@ -15,52 +15,52 @@ import (
 )
 
 const (
-	// manageEvery is how often the leader looks at the set of servers.
-	manageEvery = time.Second
-	// deadAfter is how long gossip must call a server dead before the leader may remove it.
+	// manageInterval is how often the leader reviews the set of servers.
+	manageInterval = time.Second
+	// deadAfter is how long gossip must consider a server dead before the leader may remove it.
 	deadAfter = 30 * time.Second
 )
 
-// levels are the highest levels that the servers announced to the leader of this term.
-type levels struct {
-	mu   sync.Mutex
-	said map[string]int
+// featureLevels holds the highest feature level that each server has announced in this term.
+type featureLevels struct {
+	mu        sync.Mutex
+	announced map[string]int
 }
 
-func newLevels() *levels { return &levels{said: map[string]int{}} }
+func newFeatureLevels() *featureLevels { return &featureLevels{announced: map[string]int{}} }
 
-func (l *levels) note(id string, level int) {
+func (l *featureLevels) set(id string, level int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.said[id] = level
+	l.announced[id] = level
 }
 
-// common is the highest level that every server can apply; known is false while one has not said.
-func (l *levels) common(servers []consensus.Peer) (level int, known bool) {
+// common returns the highest feature level that all servers support. known is false until all have announced theirs.
+func (l *featureLevels) common(servers []consensus.Peer) (level int, known bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, s := range servers {
-		said, ok := l.said[s.ID]
+		announced, ok := l.announced[s.ID]
 		if !ok {
 			return 0, false
 		}
-		if i == 0 || said < level {
-			level = said
+		if i == 0 || announced < level {
+			level = announced
 		}
 	}
 	return level, len(servers) > 0
 }
 
-// manageServers takes new servers in as non-voters, gives them their vote once they are caught up, removes dead ones
-// that have been replaced, and raises the cluster's level once every server can apply it.
+// manageServers runs the leader's periodic maintenance. It adds new servers as non-voters, promotes them once they have
+// caught up, removes dead servers that have been replaced, and raises the feature level once all servers support it.
 func (t *term) manageServers(ctx context.Context) error {
 	deadSince := map[string]time.Time{}
 	for {
-		if err := t.takeIn(ctx); err != nil {
+		if err := t.addServers(ctx); err != nil {
 			t.log.Warn("cannot add a server", "error", err)
 		}
-		if err := t.shutOut(ctx); err != nil {
-			t.log.Warn("cannot remove a server that does not belong to the cluster any more", "error", err)
+		if err := t.removeNonMembers(ctx); err != nil {
+			t.log.Warn("cannot remove a server that is no longer a member", "error", err)
 		}
 		if promoted, err := t.s.raft.PromoteCaughtUp(ctx); err != nil && !errors.Is(err, consensus.ErrBehind) {
 			t.log.Warn("cannot promote a server", "error", err)
@@ -73,52 +73,54 @@ func (t *term) manageServers(ctx context.Context) error {
 		if err := t.raiseLevel(ctx); err != nil {
 			return err
 		}
-		if err := t.nameEpoch(ctx); err != nil {
+		if err := t.initEpoch(ctx); err != nil {
 			return err
 		}
-		if err := t.settleDates(ctx); err != nil {
+		if err := t.syncDates(ctx); err != nil {
 			return err
 		}
-		if err := errors.Join(t.foundTrust(ctx), t.turnKeys(ctx), t.noteTime(ctx), t.settleWanted(ctx),
+		if err := errors.Join(t.initTrust(ctx), t.rotateKeys(ctx), t.recordTime(ctx), t.initWantedServers(ctx),
 			t.completeRemovals(ctx)); err != nil {
 			return err
 		}
-		t.keepRoom(ctx)
+		t.transferIfDiskFull(ctx)
 		t.refreshAddresses(ctx)
-		if err := t.settleScheduler(ctx); err != nil {
+		if err := t.initSchedulerConfig(ctx); err != nil {
 			return err
 		}
-		if err := pause.For(ctx, manageEvery); err != nil {
+		if err := pause.For(ctx, manageInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// removeAt removes the server that the new one has taken the address of: it lost its data directory and with it its ID.
-// Raft takes no two servers at one address, and what is sent to the old one would reach the new one.
-func (t *term) removeAt(ctx context.Context, req *api.JoinRequest) error {
+// removeServerAt removes the server whose address a joining server has taken, typically itself before it lost its data
+// directory and ID. Raft does not allow two servers at one address, and messages for the old server would reach the new
+// one.
+func (t *term) removeServerAt(ctx context.Context, req *api.JoinRequest) error {
 	for _, p := range t.s.raft.Peers() {
 		if p.ID == req.NodeID || p.Addr != req.PeerAddr {
 			continue
 		}
-		who, err := t.s.peers.To(req.PeerAddr).Ping(ctx)
+		pong, err := t.s.peers.To(req.PeerAddr).Ping(ctx)
 		if err != nil {
-			return fmt.Errorf("ask who is at %s: %w", req.PeerAddr, err)
+			return fmt.Errorf("identify the agent at %s: %w", req.PeerAddr, err)
 		}
-		if who.NodeID != req.NodeID {
-			return fmt.Errorf("server %s is at %s, not %s", who.NodeID, req.PeerAddr, req.NodeID)
+		if pong.NodeID != req.NodeID {
+			return fmt.Errorf("server %s responds at %s, not server %s", pong.NodeID, req.PeerAddr, req.NodeID)
 		}
 		if err := t.s.raft.Remove(ctx, p.ID); err != nil {
 			return err
 		}
-		t.log.Warn("server removed: another one has its address", "id", p.ID, "address", p.Addr, "other_id", req.NodeID)
+		t.log.Warn("removed a server because another server has taken its address", "id", p.ID, "address", p.Addr,
+			"other_id", req.NodeID)
 	}
 	return nil
 }
 
-// takeIn adds every live server of gossip that has a log of this cluster and is not in the configuration. Those without
-// a log ask by themselves, see admit.
-func (t *term) takeIn(ctx context.Context) error {
+// addServers adds every live server that has a log of this cluster but is not in the Raft configuration. Servers
+// without a log ask to join; see admit.
+func (t *term) addServers(ctx context.Context) error {
 	have := map[string]bool{}
 	for _, p := range t.s.raft.Peers() {
 		have[p.ID] = true
@@ -126,8 +128,8 @@ func (t *term) takeIn(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
 	cluster := snap.ClusterID()
 	for _, m := range t.s.members.AliveServers() {
-		t.levels.note(m.Tags.ID, m.Tags.Level)
-		if have[m.Tags.ID] || t.s.departed.recently(m.Tags.ID) || !m.Tags.Bootstrapped || m.Tags.ClusterID != cluster ||
+		t.levels.set(m.Tags.ID, m.Tags.Level)
+		if have[m.Tags.ID] || t.s.removals.contains(m.Tags.ID) || !m.Tags.Bootstrapped || m.Tags.ClusterID != cluster ||
 			!snap.MayServe(m.Tags.ID) {
 			continue
 		}
@@ -137,22 +139,22 @@ func (t *term) takeIn(ctx context.Context) error {
 			continue
 		}
 		if epoch := m.Tags.Epoch; epoch != "" && snap.Epoch() != "" && epoch != snap.Epoch() {
-			t.remark("server "+m.Tags.ID,
-				"rejected a server whose log is from an earlier life of the cluster; stop its agent, move raft/ out "+
-					"of its data directory and start it: it joins as a new server",
+			t.warnOnce("server "+m.Tags.ID,
+				"rejected a server whose Raft log is from an earlier incarnation of the cluster; stop its agent, "+
+					"move raft/ out of its data directory and restart it to join as a new server",
 				"server", m.Tags.Name, "id", m.Tags.ID)
 			continue
 		}
 		if err := t.s.raft.AddNonvoter(ctx, m.Tags.ID, m.Tags.PeerAddr); err != nil {
 			return fmt.Errorf("add server %s: %w", m.Tags.Name, err)
 		}
-		t.log.Info("server added; it gets its vote once it has caught up", "server", m.Tags.Name, "id", m.Tags.ID)
+		t.log.Info("added a server; it becomes a voter once it has caught up", "server", m.Tags.Name, "id", m.Tags.ID)
 	}
 	return nil
 }
 
-// removeDead removes a voter that gossip has called dead for a while, once as many live voters as the cluster expects
-// remain without it: its replacement votes already. A removed server that comes back is taken in again like a new one.
+// removeDead removes servers that have been dead for deadAfter, provided that the wanted number of live voters remains,
+// which means that they have been replaced. A removed server that returns is added like a new one.
 func (t *term) removeDead(ctx context.Context, since map[string]time.Time) error {
 	alive, dead := 0, []string(nil)
 	for _, p := range t.s.raft.Peers() {
@@ -176,19 +178,19 @@ func (t *term) removeDead(ctx context.Context, since map[string]time.Time) error
 	}
 	for _, id := range dead {
 		if alive < max(wanted, state.DefaultWantedServers) {
-			return nil // nobody has replaced it: it is expected back
+			return nil // not replaced, so it is expected to return
 		}
 		if err := t.s.raft.Remove(ctx, id); err != nil {
 			return err
 		}
-		t.log.Info("dead server removed: it has been replaced", "id", id)
+		t.log.Info("removed a dead server that has been replaced", "id", id)
 	}
 	return nil
 }
 
-// raiseLevel logs a higher level once every server of the configuration can apply it.
+// raiseLevel raises the feature level once every server in the Raft configuration supports it.
 func (t *term) raiseLevel(ctx context.Context) error {
-	t.levels.note(t.s.cfg.NodeID, state.MaxLevel)
+	t.levels.set(t.s.cfg.NodeID, state.MaxLevel)
 	level, known := t.levels.common(t.s.raft.Peers())
 	if !known || level <= t.s.store.Snapshot().Level() {
 		return nil
@@ -198,14 +200,14 @@ func (t *term) raiseLevel(ctx context.Context) error {
 		NewCluster: level >= 4 && t.s.store.Snapshot().IsNew(),
 	})
 	if err == nil {
-		t.log.Info("cluster level raised", "level", level)
+		t.log.Info("raised the cluster's feature level", "level", level)
 	}
 	return err
 }
 
-// settleScheduler gives a new cluster, or one whose level was raised, the scheduler configuration of its first leader's
-// files. From then on the cluster's own counts, on every server alike.
-func (t *term) settleScheduler(ctx context.Context) error {
+// initSchedulerConfig stores this leader's scheduler settings if the cluster has none, because it is new or its feature
+// level was just raised. From then on all servers use the stored configuration.
+func (t *term) initSchedulerConfig(ctx context.Context) error {
 	snap, cfg := t.s.store.Snapshot(), t.s.cfg.Server
 	if snap.Level() < 2 || snap.SchedulerConfig() != nil {
 		return nil
@@ -214,7 +216,7 @@ func (t *term) settleScheduler(ctx context.Context) error {
 	if cfg.Preemption != state.DefaultPreemption() {
 		preemption = &cfg.Preemption
 		if snap.Level() < 3 {
-			return nil // it is said once all servers can
+			return nil // wait until all servers support preemption
 		}
 	}
 	_, _, err := t.s.commit(ctx, state.SetSchedulerConfig{
@@ -223,7 +225,7 @@ func (t *term) settleScheduler(ctx context.Context) error {
 			MemoryOversubscriptionEnabled: cfg.Oversubscribe, RejectJobRegistration: cfg.RejectJobs,
 			PreemptionConfig: preemption,
 		},
-		EnforceIndex: true, // an operator's word may be on its way
+		EnforceIndex: true, // do not overwrite a concurrent change by an operator
 		Time:         t.clock.Now(),
 	})
 	if errors.Is(err, state.ErrIndexMismatch) {

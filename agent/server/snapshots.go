@@ -15,69 +15,68 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// levelPatience is how long a restore waits for the cluster's level to reach the file's: a new cluster begins at the
-// first one.
-const levelPatience = 5 * time.Second
+// levelTimeout is how long a restore waits for the cluster's feature level to reach that of the snapshot. A new cluster
+// starts at the lowest level.
+const levelTimeout = 5 * time.Second
 
-// RestoreSnapshot replaces the cluster's state with a saved one, as a new restore generation: nodes then know that
-// their allocations may be newer than what the state says, and stop nothing for a while. The cluster stays who it is,
-// see state.Snapshot.Adopt. A recovery code opens the keys that the file has.
+// RestoreSnapshot replaces the cluster state with a saved one under a new restore generation. This tells nodes that
+// their allocations may be newer than the state, so they stop nothing for a while. The cluster keeps its identity; see
+// state.Snapshot.Adopt. A recovery code decrypts the keys in the snapshot.
 func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, size int64, code string) error {
-	t, err := s.leading()
+	t, err := s.leaderTerm()
 	if err != nil {
 		return err
 	}
 	if size <= 0 || size > api.MaxSnapshot {
 		return api.NewError(api.CodeTooLarge, "", "a snapshot of %d bytes cannot be restored", size)
 	}
-	if err := s.makeRoom(ctx, t, true); err != nil {
+	if err := s.checkDiskSpace(ctx, t, true); err != nil {
 		return err
 	}
-	backup, err := state.ReadSnapshot(io.LimitReader(r, size))
+	saved, err := state.ReadSnapshot(io.LimitReader(r, size))
 	if err != nil {
 		return fmt.Errorf("%w: %w", state.ErrInvalid, err)
 	}
 	if code != "" {
-		if backup, err = backup.Unsealed(code); err != nil {
+		if saved, err = saved.Unsealed(code); err != nil {
 			return err
 		}
 	}
-	s.awaitLevel(ctx, backup.Level())
-	now := s.store.Snapshot()
-	next, err := now.Adopt(backup, nextGeneration(now, backup))
+	s.awaitLevel(ctx, saved.Level())
+	current := s.store.Snapshot()
+	next, err := current.Adopt(saved, nextGeneration(current, saved))
 	if err != nil {
 		return err
 	}
 	if code != "" {
-		next.Inherit(backup)
+		next.Inherit(saved)
 	}
-	if err := s.explain(s.raft.RestoreSnapshot(ctx, next.Index(), next.Save)); err != nil {
+	if err := s.apiError(s.raft.RestoreSnapshot(ctx, next.Index(), next.Save)); err != nil {
 		return err
 	}
-	t.log.Warn("state restored from a snapshot", "of_cluster", backup.ClusterID(), "its_index", backup.Index(), "jobs",
-		backup.JobCount(),
+	t.log.Warn("state restored from a snapshot", "of_cluster", saved.ClusterID(), "its_index", saved.Index(), "jobs",
+		saved.JobCount(),
 		"generation", next.Generation())
-	// Nobody leads the restored state yet: without this the leader's next command would be refused, and its work begun
-	// anew.
+	// The restored state has no leader. Without a Lead entry the next command would be rejected and the term restarted.
 	t.clock.advance(next.LatestTime())
 	_, _, err = s.commit(ctx, state.Lead{NodeID: s.cfg.NodeID, Time: t.clock.Now()})
 	return err
 }
 
-// Refound writes the log of a server that begins its cluster again, alone, from an unsealed backup.
-func Refound(dataDir string, backup *state.Snapshot, self state.TrustedNode, peerAddr string) error {
+// Refound seeds the Raft log of a server that restores its cluster, as the only server, from a decrypted snapshot.
+func Refound(dataDir string, saved *state.Snapshot, self state.TrustedNode, peerAddr string) error {
 	epoch, err := newEpoch()
 	if err != nil {
 		return err
 	}
-	next := backup.Refounded(self, epoch, nextGeneration(backup), time.Now().UnixNano())
+	next := saved.Refounded(self, epoch, nextGeneration(saved), time.Now().UnixNano())
 	return consensus.Seed(filepath.Join(dataDir, "raft"), consensus.Server{ID: self.NodeID, Addr: peerAddr},
 		next.Index(), next.Save)
 }
 
-// nextGeneration is the restore generation behind that of every state given. It is not below the wall clock in seconds:
-// a cluster that lost all its logs begins to count anew, and its nodes must find the generation of its backup above all
-// that they have seen.
+// nextGeneration returns a restore generation above that of every given state. It is at least the Unix time in seconds,
+// because a cluster that lost all its logs starts counting again, and its nodes must see a generation above any they
+// know.
 func nextGeneration(states ...*state.Snapshot) uint64 {
 	next := uint64(max(time.Now().Unix(), 0))
 	for _, s := range states {
@@ -86,11 +85,12 @@ func nextGeneration(states ...*state.Snapshot) uint64 {
 	return next
 }
 
-// awaitLevel waits a moment for the cluster's level to be raised by itself. What needs the level says why not.
+// awaitLevel briefly waits for the cluster to reach a feature level. On timeout, the operation that needs the level
+// reports the error.
 func (s *Server) awaitLevel(ctx context.Context, level int) {
-	ctx, cancel := context.WithTimeout(ctx, levelPatience)
+	ctx, cancel := context.WithTimeout(ctx, levelTimeout)
 	defer cancel()
-	for s.store.Snapshot().Level() < level && pause.For(ctx, manageEvery/4) == nil {
+	for s.store.Snapshot().Level() < level && pause.For(ctx, manageInterval/4) == nil {
 	}
 }
 
@@ -104,13 +104,13 @@ func (s *Server) newBackupScheduler() *backup.Scheduler {
 			cfg.DataDir = s.cfg.DataDir // the resolved path
 			return cfg
 		},
-		Snapshot: func() *state.Snapshot { return s.store.Snapshot() },
+		Snapshot: s.store.Snapshot,
 		UpToDate: func() bool {
 			id, _ := s.raft.Leader()
 			return id != "" && s.raft.LastContact() < maxBackupLag && s.store.Snapshot().ClusterID() != ""
 		},
-		Writable:  func() error { return s.agent.Writable() },
-		OnFailure: func() { s.counters.backupFailures.Inc() },
+		Writable:  s.agent.Writable,
+		OnFailure: s.counters.backupFailures.Inc,
 		Log:       s.log,
 	}
 }

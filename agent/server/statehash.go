@@ -10,15 +10,15 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// auditEvery is how often a server compares its hashes with the others'.
-const auditEvery = 20 * time.Second
+// hashCompareInterval is how often a server compares its state hashes with those of the other servers.
+const hashCompareInterval = 20 * time.Second
 
-// audit compares what this server holds with what the other voters hold at the same index, now and then. A server that
-// differs from a majority must not go on: it exits, naming the table. Without a majority nobody exits; the alarm is in
-// the log and the metrics.
-func (s *Server) audit(ctx context.Context) error {
+// compareStateHashes periodically compares this server's state with that of the other voters at the same index. A
+// server that differs from a quorum logs the affected tables and exits. Without a quorum no server exits, and the
+// divergence is only logged and counted.
+func (s *Server) compareStateHashes(ctx context.Context) error {
 	for {
-		if err := pause.For(ctx, auditEvery); err != nil {
+		if err := pause.For(ctx, hashCompareInterval); err != nil {
 			return err
 		}
 		own := s.fsm.Readings()
@@ -30,44 +30,44 @@ func (s *Server) audit(ctx context.Context) error {
 			if id == s.cfg.NodeID {
 				continue
 			}
-			askCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
-			resp, err := s.peers.Server(addr).Progress(askCtx)
+			reqCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
+			resp, err := s.peers.Server(addr).Progress(reqCtx)
 			cancel()
 			if err == nil {
 				others[id] = resp.Readings
 			}
 		}
-		s.judge(compareHashes(s.cfg.NodeID, own, others, len(s.voters())))
+		s.handleDivergence(compareHashes(s.cfg.NodeID, own, others, len(s.voters())))
 	}
 }
 
-// judge acts on a comparison.
-func (s *Server) judge(v hashVerdict) {
+// handleDivergence logs any differences and exits if this server differs from a quorum.
+func (s *Server) handleDivergence(v hashComparison) {
 	if v.Index == 0 || len(v.Differs) == 0 {
 		return
 	}
 	for id, tables := range v.Differs {
-		s.log.Error("server holds another state than the others", "server", id, "index", v.Index, "tables",
+		s.log.Error("a server's state differs from that of the other servers", "server", id, "index", v.Index, "tables",
 			fmt.Sprint(tables), "majority", v.Majority)
 	}
 	s.counters.divergence.Inc()
 	if tables, own := v.Differs[s.cfg.NodeID]; own && v.Majority {
-		s.log.Error("this server differs from the majority and exits; wipe its data directory and start it again",
+		s.log.Error("this server's state differs from the majority; exiting: wipe its data directory and restart it",
 			"tables", fmt.Sprint(tables))
 		s.cfg.Exit(1)
 	}
 }
 
-// hashVerdict is what comparing the servers' hashes showed.
-type hashVerdict struct {
-	Index    uint64 // where they were compared; 0 when they had no common reading
+// hashComparison is the result of comparing the servers' state hashes.
+type hashComparison struct {
+	Index    uint64 // index of the compared sample; 0 if the servers have none in common
 	Majority bool   // a majority of the voters agrees
 	Differs  map[string][]state.Table
 }
 
-// compareHashes compares the newest reading that every server has in common, and says who differs from the majority;
-// without one, who differs from this server.
-func compareHashes(self string, own []api.HashReading, others map[string][]api.HashReading, voters int) hashVerdict {
+// compareHashes compares the newest sample that all servers have. It reports the servers that differ from the most
+// common hashes, preferring this server's in a tie.
+func compareHashes(self string, own []api.HashReading, others map[string][]api.HashReading, voters int) hashComparison {
 	at := func(rs []api.HashReading, index uint64) (state.Hashes, bool) {
 		for _, r := range rs {
 			if r.Index == index {
@@ -88,7 +88,7 @@ func compareHashes(self string, own []api.HashReading, others map[string][]api.H
 			continue
 		}
 		best, agree := mostCommon(self, all)
-		v := hashVerdict{Index: index, Majority: agree > voters/2, Differs: map[string][]state.Table{}}
+		v := hashComparison{Index: index, Majority: agree > voters/2, Differs: map[string][]state.Table{}}
 		for id := range all {
 			if tables := all[id].Diff(all[best]); len(tables) > 0 {
 				v.Differs[id] = tables
@@ -96,10 +96,10 @@ func compareHashes(self string, own []api.HashReading, others map[string][]api.H
 		}
 		return v
 	}
-	return hashVerdict{}
+	return hashComparison{}
 }
 
-// mostCommon is a server whose hashes most servers share, and how many do; this server when it is among those.
+// mostCommon returns a server with the most common hashes and the number of servers that share them. Ties favor self.
 func mostCommon(self string, all map[string]state.Hashes) (best string, agree int) {
 	for id, h := range all {
 		n := 0

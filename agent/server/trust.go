@@ -12,17 +12,17 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// maxServersTold is how many servers a newcomer learns of: the rest it hears by gossip.
-const maxServersTold = 5
+// maxSeedServers is how many server addresses a new member receives. It learns the rest through gossip.
+const maxSeedServers = 5
 
-// foundTrust gives a new cluster the keys that its founder made, once the cluster's level allows it.
-func (t *term) foundTrust(ctx context.Context) error {
+// initTrust stores the keys that the bootstrapping server generated, once the feature level allows it.
+func (t *term) initTrust(ctx context.Context) error {
 	own, snap := t.s.cfg.Trust, t.s.store.Snapshot()
 	if own == nil || snap.Keyring() != nil || snap.Level() < trustLevel {
 		return nil
 	}
-	if founding, several := trust.FoundingOf(own); several {
-		return t.foundTogether(ctx, own, founding)
+	if founding, fromToken := trust.FoundingOf(own); fromToken {
+		return t.initTrustFromToken(ctx, own, founding)
 	}
 	if own.Authority == nil {
 		return nil
@@ -43,12 +43,13 @@ func (t *term) foundTrust(ctx context.Context) error {
 	return err
 }
 
-// foundForever is how long those count by whose configuration a cluster was founded, unless they are revoked.
-const foundForever = 100 * 365 * 24 * time.Hour
+// bootstrapTokenTTL is the lifetime of the invitations derived from a bootstrap token. In effect they last until
+// revoked.
+const bootstrapTokenTTL = 100 * 365 * 24 * time.Hour
 
-// foundTogether gives a cluster that several servers found its own keys. The others get theirs as nodes of an open
-// cluster do that is being secured.
-func (t *term) foundTogether(ctx context.Context, own *trust.Member, founding trust.Founding) error {
+// initTrustFromToken gives a cluster that was bootstrapped from a shared token a new CA. The other servers fetch their
+// keys in the same way as the nodes of an open cluster that is being secured.
+func (t *term) initTrustFromToken(ctx context.Context, own *trust.Member, founding trust.Founding) error {
 	first, err := founding.Authority()
 	if err != nil {
 		return err
@@ -82,16 +83,16 @@ func (t *term) foundTogether(ctx context.Context, own *trust.Member, founding tr
 			return err
 		}
 		cmd.Invitations = append(cmd.Invitations, state.Invitation{
-			ID: i.ID, SecretHash: trust.SecretHash(i.Secret), Role: role, Uses: -1, TTL: foundForever,
+			ID: i.ID, SecretHash: trust.SecretHash(i.Secret), Role: role, Uses: -1, TTL: bootstrapTokenTTL,
 		})
 	}
 	_, _, err = t.s.commit(ctx, cmd)
 	return err
 }
 
-// belongs refuses a node that was removed a moment ago, whose connections are still open. A state older than the newest
-// that the node has seen, which may be from before it joined, does not say so.
-func (s *Server) belongs(nodeID string, seen uint64) error {
+// checkMember rejects a recently removed node whose connections are still open. It accepts the node if this server's
+// state is older than the index that the node has seen, because that state may predate the node's join.
+func (s *Server) checkMember(nodeID string, seen uint64) error {
 	snap := s.store.Snapshot()
 	switch {
 	case snap.Index() < seen:
@@ -102,12 +103,12 @@ func (s *Server) belongs(nodeID string, seen uint64) error {
 	case !snap.Secured() || snap.TrustedNode(nodeID) != nil:
 		return nil
 	}
-	return api.NewError(api.CodeForbidden, "join it by an invitation: `drover join`",
-		"node %s does not belong to the cluster, or was removed from it", nodeID)
+	return api.NewError(api.CodeForbidden, "join it with an invitation: `drover join`",
+		"node %s is not a member of the cluster, or was removed from it", nodeID)
 }
 
-// shutOut takes the vote of servers that were removed while they were joining.
-func (t *term) shutOut(ctx context.Context) error {
+// removeNonMembers removes servers from Raft whose membership was revoked while they were joining.
+func (t *term) removeNonMembers(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
 	for _, p := range t.s.raft.Peers() {
 		if snap.MayServe(p.ID) {
@@ -116,27 +117,27 @@ func (t *term) shutOut(ctx context.Context) error {
 		if err := t.s.raft.Remove(ctx, p.ID); err != nil {
 			return err
 		}
-		t.log.Info("server removed: it does not belong to the cluster any more", "id", p.ID)
+		t.log.Info("removed a server that is no longer a member", "id", p.ID)
 	}
 	return nil
 }
 
-// errOpen: the cluster has no keys.
-func errOpen() error {
+// errOpenCluster returns the error for operations that require a secure cluster.
+func errOpenCluster() error {
 	return api.NewError(api.CodeConflict,
-		"point retry_join at its servers, or make it a secure one: `drover operator secure`",
-		"this cluster is open: whoever reaches it joins it, without an invitation")
+		"point retry_join at its servers, or secure the cluster with `drover operator secure`",
+		"this cluster is open: any agent that can reach it joins without an invitation")
 }
 
-// Invite makes an invitation, and the token to pass on.
+// Invite creates an invitation and returns its ID and token.
 func (s *Server) Invite(ctx context.Context, req *api.InvitationRequest) (id, token string, err error) {
 	ring := s.store.Snapshot().Keyring()
 	if ring == nil {
-		return "", "", errOpen()
+		return "", "", errOpenCluster()
 	}
 	authority, err := x509.ParseCertificate(ring.Certificate)
 	if err != nil {
-		return "", "", fmt.Errorf("read the authority's certificate: %w", err)
+		return "", "", fmt.Errorf("parse the CA certificate: %w", err)
 	}
 	i, err := trust.NewInvitation(authority.RawSubjectPublicKeyInfo)
 	if err != nil {
@@ -149,15 +150,15 @@ func (s *Server) Invite(ctx context.Context, req *api.InvitationRequest) (id, to
 	return i.ID, i.Token(), err
 }
 
-// Enrol takes an invited node in.
+// Enrol adds an invited node to the cluster and returns its keys.
 func (s *Server) Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberKeys, error) {
 	if s.store.Snapshot().Keyring() == nil {
-		return nil, errOpen()
+		return nil, errOpenCluster()
 	}
-	if err := s.sameCluster(req.ClusterID, "node "+req.Name); err != nil {
+	if err := s.checkCluster(req.ClusterID, "node "+req.Name); err != nil {
 		return nil, err
 	}
-	if err := s.vacant(ctx, req); err != nil {
+	if err := s.checkEnrollment(ctx, req); err != nil {
 		return nil, err
 	}
 	value, _, err := s.Propose(ctx, state.Enrol{
@@ -170,51 +171,52 @@ func (s *Server) Enrol(ctx context.Context, req *api.EnrolRequest) (*api.MemberK
 	}
 	node, ok := value.(*state.TrustedNode)
 	if !ok {
-		return nil, fmt.Errorf("join the cluster: the state answers %T", value)
+		return nil, fmt.Errorf("join the cluster: unexpected result %T", value)
 	}
 	s.log.Info("a node joined the cluster", "name", req.Name, "id", node.NodeID, "server", node.Server)
-	keys, err := s.keysOf(node, req.PublicKey)
+	keys, err := s.issueKeys(node, req.PublicKey)
 	if err != nil {
 		return nil, err
 	}
-	// Anyone with an invitation can send a server's public key. A server gets the code with its next keys.
+	// Anyone with an invitation can submit a server's public key, so a server only receives the recovery code with its
+	// next keys.
 	keys.RecoveryCode = ""
 	return keys, nil
 }
 
-// vacant refuses a newcomer that wants the place of a member which still answers. Strangers without an invitation are
-// refused here, too: they must not fill the log.
-func (s *Server) vacant(ctx context.Context, req *api.EnrolRequest) error {
+// checkEnrollment rejects a node that claims the ID of a member that is still responding. It also rejects invalid
+// invitations, so that they cannot fill the Raft log.
+func (s *Server) checkEnrollment(ctx context.Context, req *api.EnrolRequest) error {
 	snap := s.store.Snapshot()
 	if _, err := snap.Invited(req.Invitation, trust.SecretHash(req.Secret)); err != nil {
 		return err
 	}
 	old := snap.TrustedNode(req.NodeID)
-	if old != nil && old.Key != trust.Fingerprint(req.PublicKey) && s.answers(ctx, req.NodeID) {
+	if old != nil && old.Key != trust.Fingerprint(req.PublicKey) && s.responds(ctx, req.NodeID) {
 		return api.NewError(api.CodeForbidden, "join with an empty data directory",
-			"node %s has this node's ID, and answers", old.Name)
+			"node %s has the same ID and is still running", old.Name)
 	}
 	return nil
 }
 
-// answers reports whether an agent answers now.
-func (s *Server) answers(ctx context.Context, nodeID string) bool {
+// responds reports whether a node's agent responds at its gossiped address.
+func (s *Server) responds(ctx context.Context, nodeID string) bool {
 	addr, known := s.members.PeerAddr(nodeID)
-	return known && s.answersAt(ctx, nodeID, addr)
+	return known && s.respondsAt(ctx, nodeID, addr)
 }
 
-// answersAt reports whether the agent of a node responds at a peer address.
-func (s *Server) answersAt(ctx context.Context, nodeID, addr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, lateAfter)
+// respondsAt reports whether a node's agent responds at a peer address.
+func (s *Server) respondsAt(ctx context.Context, nodeID, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, staleAfter)
 	defer cancel()
-	who, err := s.peers.To(addr).Ping(ctx)
-	return err == nil && who.NodeID == nodeID
+	pong, err := s.peers.To(addr).Ping(ctx)
+	return err == nil && pong.NodeID == nodeID
 }
 
-// TrustIndex rises when a member comes or goes.
+// TrustIndex returns an index that increases whenever a member is added or removed.
 func (s *Server) TrustIndex() uint64 { return s.store.Snapshot().TrustIndex() }
 
-// Keyring is which keys the cluster has; 0 for none.
+// Keyring returns the index of the cluster's keyring, or 0 if it has none.
 func (s *Server) Keyring() uint64 {
 	if ring := s.store.Snapshot().Keyring(); ring != nil {
 		return ring.ModifyIndex
@@ -222,50 +224,50 @@ func (s *Server) Keyring() uint64 {
 	return 0
 }
 
-// lateAfter is how long a server may not have heard of a leader before its state says little of who belongs.
-const lateAfter = 3 * time.Second
+// staleAfter is how long a server may be without leader contact before its view of the membership is unreliable.
+const staleAfter = 3 * time.Second
 
-// OutOfTouch reports whether this server's state may be old.
-func (s *Server) OutOfTouch() bool { return s.raft.LastContact() > lateAfter }
+// OutOfTouch reports whether this server's state may be stale.
+func (s *Server) OutOfTouch() bool { return s.raft.LastContact() > staleAfter }
 
-// replayWithin bounds how long a connection waits for the server to apply its log.
-const replayWithin = 3 * time.Second
+// replayTimeout limits how long a connection waits for the server to apply its log.
+const replayTimeout = 3 * time.Second
 
 // replayed returns the state once the committed entries are applied. A server that has just started replays its log,
-// and meanwhile has states from before its members joined.
+// and passes through states from before its members joined.
 func (s *Server) replayed() *state.Snapshot {
-	ctx, cancel := context.WithTimeout(context.Background(), replayWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), replayTimeout)
 	defer cancel()
 	if err := s.raft.WaitApplied(ctx, s.raft.CommitIndex()); err != nil {
-		s.log.Debug("judging a connection by an outdated state", "error", err)
+		s.log.Debug("authenticating a connection against stale state", "error", err)
 	}
 	return s.store.Snapshot()
 }
 
-// Trusts reports whether the cluster still counts a node with that key among its members.
-func (s *Server) Trusts(who trust.Identity) bool {
-	if s.store.Snapshot().Trusts(who.NodeID, who.Key, who.Server) {
+// Trusts reports whether the node with the given key is still a member.
+func (s *Server) Trusts(id trust.Identity) bool {
+	if s.store.Snapshot().Trusts(id.NodeID, id.Key, id.Server) {
 		return true
 	}
-	if s.replayed().Trusts(who.NodeID, who.Key, who.Server) {
+	if s.replayed().Trusts(id.NodeID, id.Key, id.Server) {
 		return true
 	}
-	belongs, _ := s.leaderTrusts(who) // it may have joined a moment ago
+	belongs, _ := s.leaderTrusts(id) // the node may have just joined
 	return belongs
 }
 
-// Removed reports whether the leader confirms that a node is not a member. This server's own state is not enough: it
-// may be from before the node joined, as after a restart until there is a leader.
-func (s *Server) Removed(who trust.Identity) bool {
-	belongs, known := s.leaderTrusts(who)
+// Removed reports whether the leader confirms that a node is not a member. The local state is not enough, because it
+// may predate the node's join, for example after a restart until a leader is elected.
+func (s *Server) Removed(id trust.Identity) bool {
+	belongs, known := s.leaderTrusts(id)
 	return known && !belongs
 }
 
-// leaderTrusts is the leader's view of whether a node is a member; known is false without one.
-func (s *Server) leaderTrusts(who trust.Identity) (belongs, known bool) {
+// leaderTrusts returns the leader's view of whether a node is a member. known is false if no leader responds.
+func (s *Server) leaderTrusts(id trust.Identity) (belongs, known bool) {
 	if s.raft.IsLeader() {
-		known = s.term.Load() != nil // from then on, all that was committed is applied
-		return s.store.Snapshot().Trusts(who.NodeID, who.Key, who.Server), known
+		known = s.term.Load() != nil // all committed entries are applied by then
+		return s.store.Snapshot().Trusts(id.NodeID, id.Key, id.Server), known
 	}
 	_, leader := s.raft.Leader()
 	if leader == "" {
@@ -273,7 +275,7 @@ func (s *Server) leaderTrusts(who trust.Identity) (belongs, known bool) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	ask := &api.BelongsRequest{NodeID: who.NodeID, Key: who.Key, Server: who.Server}
-	got, err := s.peers.Server(leader).Belongs(ctx, ask)
+	req := &api.BelongsRequest{NodeID: id.NodeID, Key: id.Key, Server: id.Server}
+	got, err := s.peers.Server(leader).Belongs(ctx, req)
 	return err == nil && got.Belongs, err == nil
 }

@@ -16,14 +16,14 @@ import (
 	"github.com/drover-io/drover/trust"
 )
 
-// loneTransport is the transport of a cluster with one server.
-type loneTransport struct{ net.Listener }
+// singleServerTransport is the transport of a cluster with one server.
+type singleServerTransport struct{ net.Listener }
 
-func (loneTransport) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+func (singleServerTransport) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// slowFSM takes a second for each entry, and applies the next of its commands for it.
+// slowFSM takes a second per entry and applies its next prepared command instead of the entry's data.
 type slowFSM struct {
 	*fsm
 	commands []state.Command
@@ -38,8 +38,8 @@ func (f *slowFSM) Apply(entries []consensus.Committed) (results []any) {
 	return results
 }
 
-// TestTrustsWaitsForTheLog: a member is no stranger while the entry by which it joined is committed but not applied, as
-// it is when all servers start at the same time and replay their logs.
+// TestTrustsWaitsForTheLog checks that a member is trusted while its join entry is committed but not yet applied, as
+// happens when all servers restart and replay their logs.
 func TestTrustsWaitsForTheLog(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		network := simnet.New(simnet.Options{})
@@ -51,7 +51,7 @@ func TestTrustsWaitsForTheLog(t *testing.T) {
 		s := &Server{store: state.NewStore(), log: hclog.NewNullLogger()}
 		machine := &slowFSM{fsm: &fsm{store: s.store}}
 		cfg := consensus.DefaultConfig()
-		cfg.NodeID, cfg.Dir, cfg.Transport = "a", t.TempDir(), loneTransport{ln}
+		cfg.NodeID, cfg.Dir, cfg.Transport = "a", t.TempDir(), singleServerTransport{ln}
 		cfg.FSM = machine
 		if s.raft, err = consensus.Open(cfg); err != nil {
 			t.Fatal(err)
@@ -84,10 +84,10 @@ func TestTrustsWaitsForTheLog(t *testing.T) {
 			t.Fatal("want a secure cluster that does not have the member yet")
 		}
 		if !s.Trusts(trust.Identity{NodeID: "b", Key: "kb"}) {
-			t.Error("a member is refused")
+			t.Error("a member was rejected")
 		}
 		if s.Trusts(trust.Identity{NodeID: "c", Key: "kc"}) {
-			t.Error("a stranger is trusted")
+			t.Error("a non-member was trusted")
 		}
 	})
 }

@@ -14,41 +14,41 @@ import (
 )
 
 const (
-	// tendEvery is the pause between questions to a node that works on a volume, beside the moment that it takes to
-	// answer; also after a failure.
-	tendEvery = time.Second
-	// tendAsk bounds a question.
-	tendAsk = 10 * time.Second
-	// copyTries is how often a copy that broke off is begun before it is given up.
-	copyTries = 5
-	// maxTended bounds the volumes that are worked on at a time.
-	maxTended = 64
+	// volumePollInterval is the delay between requests to a node that is working on a volume, and after a failed
+	// request.
+	volumePollInterval = time.Second
+	// volumeRequestTimeout limits one request to a node.
+	volumeRequestTimeout = 10 * time.Second
+	// maxCopyAttempts is how often an interrupted copy is started before it fails.
+	maxCopyAttempts = 5
+	// maxVolumeOps limits concurrent volume operations.
+	maxVolumeOps = 64
 )
 
-// tender has nodes do what the volumes' rows say is to be done. It remembers only how often copies broke off: a new
-// leader goes on from the rows.
-type tender struct {
+// volumeController makes nodes perform the pending operations in the volume rows. It keeps only retry counts in memory,
+// so a new leader continues from the rows.
+type volumeController struct {
 	*term
-	mu     sync.Mutex
-	broken map[string]int // by directory
+	mu       sync.Mutex
+	failures map[string]int // interrupted copies by directory
 }
 
-// fails counts how often a copy broke off.
-func (d *tender) fails(dir string) int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.broken[dir]++
-	return d.broken[dir]
+// countFailure increments and returns the number of interrupted copies into dir.
+func (c *volumeController) countFailure(dir string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failures[dir]++
+	return c.failures[dir]
 }
 
-// tendVolumes works on volumes until ctx ends.
-func (t *term) tendVolumes(ctx context.Context) error {
-	d := &tender{term: t, broken: map[string]int{}}
+// manageVolumes runs the volume controller until ctx is canceled.
+func (t *term) manageVolumes(ctx context.Context) error {
+	c := &volumeController{term: t, failures: map[string]int{}}
 	for {
 		changed := t.s.store.Watch(state.KeyVolumes(), state.KeyNodes())
-		busy, err := d.round(ctx)
+		busy, err := c.round(ctx)
 		if err == nil && busy {
-			err = pause.For(ctx, tendEvery)
+			err = pause.For(ctx, volumePollInterval)
 		} else if err == nil {
 			select {
 			case <-ctx.Done():
@@ -63,96 +63,97 @@ func (t *term) tendVolumes(ctx context.Context) error {
 	}
 }
 
-// round asks each node once that has something to do. busy is true when it is to be asked again.
-func (d *tender) round(ctx context.Context) (busy bool, err error) {
-	snap := d.s.store.Snapshot()
+// round sends one request for each pending operation. busy is true if another round is needed.
+func (c *volumeController) round(ctx context.Context) (busy bool, err error) {
+	snap := c.s.store.Snapshot()
 	var g errgroup.Group
-	g.SetLimit(maxTended)
+	g.SetLimit(maxVolumeOps)
 	for v := range snap.Volumes() {
-		for _, job := range chores(snap, v) {
+		for _, op := range pendingVolumeOps(snap, v) {
 			busy = true
-			g.Go(func() error { return d.do(ctx, job) })
+			g.Go(func() error { return c.run(ctx, op) })
 		}
 	}
 	return busy, g.Wait()
 }
 
-// chore is a question to a node, or what is known without it.
-type chore struct {
-	addr  string
-	order api.VolumeOrder
-	known *state.TendVolume
+// volumeOp is a request to a node, or a result that is known without one.
+type volumeOp struct {
+	addr   string
+	order  api.VolumeOrder
+	result *state.TendVolume
 }
 
-// chores are what is to be done about a volume. What concerns a node that is away waits for it, but for a copy: the
-// volume then stays where it is.
-func chores(snap *state.Snapshot, v *state.Volume) (out []chore) {
+// pendingVolumeOps returns the pending operations of a volume. Operations on an offline node wait for it, except that a
+// copy fails and leaves the volume where it is.
+func pendingVolumeOps(snap *state.Snapshot, v *state.Volume) (out []volumeOp) {
 	if c := v.Copy; c != nil {
-		job := chore{order: api.VolumeOrder{Name: v.Key(), Dir: c.Dir, Mode: v.Mode, UID: v.UID, GID: v.GID}}
+		op := volumeOp{order: api.VolumeOrder{Name: v.Key(), Dir: c.Dir, Mode: v.Mode, UID: v.UID, GID: v.GID}}
 		to, from := snap.Node(c.NodeID), snap.Node(v.NodeID)
 		if from != nil {
-			job.order.FromAddr = from.PeerAddr
-			job.order.FromDir = v.Dir
+			op.order.FromAddr = from.PeerAddr
+			op.order.FromDir = v.Dir
 		}
 		switch {
 		case to != nil && to.Status == state.NodeStatusReady:
-			job.addr = to.PeerAddr
-			out = append(out, job)
+			op.addr = to.PeerAddr
+			out = append(out, op)
 		case to == nil || v.NodeID != "" && to.Status == state.NodeStatusDown:
-			job.known = &state.TendVolume{Problem: "the node that it was to be copied to is down"}
-			out = append(out, job)
+			op.result = &state.TendVolume{Problem: "the destination node is down"}
+			out = append(out, op)
 		}
 	}
 	for _, old := range v.Old {
-		job := chore{order: api.VolumeOrder{Name: v.Key(), Dir: old.Dir, Remove: true, Named: old.Named()}}
+		op := volumeOp{order: api.VolumeOrder{Name: v.Key(), Dir: old.Dir, Remove: true, Named: old.Named()}}
 		switch n := snap.Node(old.NodeID); {
 		case n == nil:
-			job.known = &state.TendVolume{Gone: true}
+			op.result = &state.TendVolume{Gone: true}
 		case n.Status != state.NodeStatusReady:
 			continue
 		default:
-			job.addr = n.PeerAddr
+			op.addr = n.PeerAddr
 		}
-		out = append(out, job)
+		out = append(out, op)
 	}
 	return out
 }
 
-// do asks a node, and stores what is new.
-func (d *tender) do(ctx context.Context, job chore) error {
-	news := job.known
-	if news == nil {
-		ask, cancel := context.WithTimeout(ctx, tendAsk)
+// run performs an operation and commits any progress.
+func (c *volumeController) run(ctx context.Context, op volumeOp) error {
+	update := op.result
+	if update == nil {
+		reqCtx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
 		defer cancel()
-		work, err := d.s.peers.To(job.addr).TendVolume(ask, &job.order)
+		work, err := c.s.peers.To(op.addr).TendVolume(reqCtx, &op.order)
 		if err != nil {
-			d.log.Debug("no answer about a volume", "volume", job.order.Name, "node", job.addr, "error", err)
+			c.log.Debug("volume request failed", "volume", op.order.Name, "node", op.addr, "error", err)
 			return ctx.Err()
 		}
-		if news = d.heard(&job.order, work); news == nil {
+		if update = c.statusUpdate(&op.order, work); update == nil {
 			return nil
 		}
 	}
-	news.Term, news.Name, news.Dir, news.Time = d.number, job.order.Name, job.order.Dir, d.clock.Now()
-	if _, _, err := d.s.commit(ctx, *news); err != nil {
-		return fmt.Errorf("store how volume %s stands: %w", news.Name, err)
+	update.Term, update.Time = c.number, c.clock.Now()
+	update.Name, update.Dir = op.order.Name, op.order.Dir
+	if _, _, err := c.s.commit(ctx, *update); err != nil {
+		return fmt.Errorf("store the status of volume %s: %w", update.Name, err)
 	}
 	return nil
 }
 
-// heard is what a node's answer means for the volume; nil is nothing new.
-func (d *tender) heard(order *api.VolumeOrder, work *api.VolumeWork) *state.TendVolume {
+// statusUpdate converts a node's response into a command, or returns nil if there is nothing to record.
+func (c *volumeController) statusUpdate(order *api.VolumeOrder, work *api.VolumeWork) *state.TendVolume {
 	switch {
 	case order.Remove && work.Done:
 		return &state.TendVolume{Gone: true}
 	case order.Remove:
 		if work.Problem != "" {
-			d.log.Warn("cannot remove a volume's data", "volume", order.Name, "dir", order.Dir, "error", work.Problem)
+			c.log.Warn("cannot remove a volume's data", "volume", order.Name, "dir", order.Dir, "error", work.Problem)
 		}
 		return nil
 	case work.Done:
 		return &state.TendVolume{Path: work.Path, Capacity: work.Capacity}
-	case work.Problem != "" && work.Again && d.fails(order.Dir) < copyTries:
+	case work.Problem != "" && work.Again && c.countFailure(order.Dir) < maxCopyAttempts:
 		return nil
 	case work.Problem != "":
 		return &state.TendVolume{Problem: work.Problem}

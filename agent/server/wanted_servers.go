@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// wantedLevel is the cluster level from which the wanted number of servers is stored, and failed ones are replaced.
+	// wantedLevel is the first feature level that stores the wanted number of servers and replaces failed ones.
 	wantedLevel = 4
-	// startsWithin is how long a machine that has joined as a server may take to start its agent.
-	startsWithin = 2 * time.Minute
+	// startTimeout is how long a machine that has joined as a server may take to start its agent.
+	startTimeout = 2 * time.Minute
 )
 
-// failedServers returns the IDs of the servers whose place a joining machine may take.
+// failedServers returns the IDs of the servers that a joining machine may replace.
 func (s *Server) failedServers(ctx context.Context) (failed []string) {
 	snap := s.store.Snapshot()
 	if snap.Level() < wantedLevel {
@@ -44,19 +44,21 @@ func (s *Server) failedServers(ctx context.Context) (failed []string) {
 	return failed
 }
 
-// hasFailed judges a voter by Raft's heartbeats, which are more recent than gossip, and any other server by gossip.
+// hasFailed reports whether a server has failed. It uses Raft heartbeats for voters, because they are more recent than
+// gossip, and gossip for other servers.
 func (s *Server) hasFailed(ctx context.Context, m *state.TrustedNode, p consensus.Peer) bool {
 	if p.Voter {
-		ctx, cancel := context.WithTimeout(ctx, answersWithin)
+		ctx, cancel := context.WithTimeout(ctx, contactTimeout)
 		defer cancel()
-		return p.LastContact > answersWithin && !s.answersAt(ctx, p.ID, p.Addr)
+		return p.LastContact > contactTimeout && !s.respondsAt(ctx, p.ID, p.Addr)
 	}
 	_, started := s.members.PeerAddr(m.NodeID)
-	return !s.members.Alive(m.NodeID) && (started || s.Now()-m.Time > int64(startsWithin))
+	return !s.members.Alive(m.NodeID) && (started || s.Now()-m.Time > int64(startTimeout))
 }
 
-// settleWanted makes a bootstrap_expect above the default the wanted number of servers, unless an operator has set one.
-func (t *term) settleWanted(ctx context.Context) error {
+// initWantedServers stores a bootstrap_expect above the default as the wanted number of servers, unless an operator has
+// set one.
+func (t *term) initWantedServers(ctx context.Context) error {
 	snap := t.s.store.Snapshot()
 	expect := t.s.cfg.Server.BootstrapExpect
 	if snap.Level() < wantedLevel || snap.WantedServersSet() || expect <= state.DefaultWantedServers {

@@ -7,35 +7,35 @@ import (
 )
 
 const (
-	// windowSize is how many nodes may have been sent orders and not be back for more.
+	// windowSize is how many nodes may have been sent assignments without having polled again.
 	windowSize = 16
-	// windowPatience is how long a node that does not come back keeps its place.
-	windowPatience = 2 * time.Second
+	// windowTimeout is how long a node that does not poll again keeps its slot.
+	windowTimeout = 2 * time.Second
 )
 
-// window has a server send orders no faster than they are taken. Without it, large answers to thousands of nodes come
-// later than these wait, and are made again and again.
+// window applies flow control to poll responses. Without it, large responses to thousands of nodes would arrive after
+// the nodes time out, and be built over and over.
 type window struct {
-	places chan struct{}
+	slots chan struct{}
 
 	mu   sync.Mutex
-	held map[string]*time.Timer // by node: frees its place
+	held map[string]*time.Timer // by node ID; the timer releases the slot
 }
 
 func newWindow() *window {
-	return &window{places: make(chan struct{}, windowSize), held: map[string]*time.Timer{}}
+	return &window{slots: make(chan struct{}, windowSize), held: map[string]*time.Timer{}}
 }
 
-// enter waits for a place, first come first served, and reports whether the node has one.
-func (w *window) enter(ctx context.Context, closing <-chan struct{}, nodeID string, wait time.Duration) bool {
+// acquire waits for a slot in FIFO order and reports whether the node got one.
+func (w *window) acquire(ctx context.Context, closing <-chan struct{}, nodeID string, wait time.Duration) bool {
 	select {
-	case w.places <- struct{}{}:
+	case w.slots <- struct{}{}:
 	default:
-		over := time.NewTimer(wait)
-		defer over.Stop()
+		timer := time.NewTimer(wait)
+		defer timer.Stop()
 		select {
-		case w.places <- struct{}{}:
-		case <-over.C:
+		case w.slots <- struct{}{}:
+		case <-timer.C:
 			return false
 		case <-closing:
 			return false
@@ -45,23 +45,23 @@ func (w *window) enter(ctx context.Context, closing <-chan struct{}, nodeID stri
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.free(nodeID) // of a poll that the node gave up
-	w.held[nodeID] = time.AfterFunc(windowPatience, func() { w.leave(nodeID) })
+	w.releaseLocked(nodeID) // the slot of a poll that the node abandoned
+	w.held[nodeID] = time.AfterFunc(windowTimeout, func() { w.release(nodeID) })
 	return true
 }
 
-// leave frees the node's place, if it has one.
-func (w *window) leave(nodeID string) {
+// release frees the node's slot, if it has one.
+func (w *window) release(nodeID string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.free(nodeID)
+	w.releaseLocked(nodeID)
 }
 
-// free is leave for who holds mu.
-func (w *window) free(nodeID string) {
+// releaseLocked is like release, but w.mu must be held.
+func (w *window) releaseLocked(nodeID string) {
 	if timer := w.held[nodeID]; timer != nil {
 		timer.Stop()
 		delete(w.held, nodeID)
-		<-w.places
+		<-w.slots
 	}
 }

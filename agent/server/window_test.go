@@ -9,28 +9,29 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// TestWindow: a node gets its orders when another is back, or has been away too long; who cannot wait gets none.
+// TestWindow checks that a node gets a slot when another node releases one or times out, and gets none if its own wait
+// expires first.
 func TestWindow(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		w, began := newWindow(), time.Now()
+		w, start := newWindow(), time.Now()
 		enter := func(node string, wait time.Duration, want bool, at time.Duration) {
 			t.Helper()
-			if got := w.enter(t.Context(), nil, node, wait); got != want || time.Since(began) != at {
-				t.Fatalf("%s: %t after %s, want %t after %s", node, got, time.Since(began), want, at)
+			if got := w.acquire(t.Context(), nil, node, wait); got != want || time.Since(start) != at {
+				t.Fatalf("%s: %t after %s, want %t after %s", node, got, time.Since(start), want, at)
 			}
 		}
 		for i := range windowSize {
 			enter(fmt.Sprint("node", i), 0, true, 0)
 		}
-		w.leave("stranger")
+		w.release("stranger")
 		enter("hasty", 100*time.Millisecond, false, 100*time.Millisecond)
-		time.AfterFunc(100*time.Millisecond, func() { w.leave("node3") })
+		time.AfterFunc(100*time.Millisecond, func() { w.release("node3") })
 		enter("next", time.Minute, true, 200*time.Millisecond)
-		enter("patient", time.Minute, true, windowPatience)
-		time.Sleep(2 * windowPatience)
+		enter("patient", time.Minute, true, windowTimeout)
+		time.Sleep(2 * windowTimeout)
 		synctest.Wait()
-		if len(w.places) > 0 || len(w.held) > 0 {
-			t.Errorf("%d places are taken by %d nodes, want none", len(w.places), len(w.held))
+		if len(w.slots) > 0 || len(w.held) > 0 {
+			t.Errorf("%d slots are held by %d nodes, want none", len(w.slots), len(w.held))
 		}
 	})
 }

@@ -8,11 +8,12 @@ import (
 	"syscall"
 )
 
-// maxFloor is how much space is kept free at most: enough for the log to end what it began, for a snapshot, and for
-// records of exits. Of a small disk it is a tenth.
-const maxFloor = 256 << 20
+// maxReserve is the most disk space that is kept free: enough to finish pending Raft writes, write a snapshot and
+// record task exits. On a small disk the reserve is a tenth of its size.
+const maxReserve = 256 << 20
 
-// measure also looks at the directories of a server that operators give a disk of their own.
+// CheckFreeSpace returns an error if the disk of dir is nearly full. It also checks the Raft and audit directories,
+// which operators may put on separate disks.
 func CheckFreeSpace(dir string) error {
 	for _, path := range []string{dir, filepath.Join(dir, LogDir), filepath.Join(dir, "audit")} {
 		var s syscall.Statfs_t
@@ -21,7 +22,7 @@ func CheckFreeSpace(dir string) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("ask for the free space of %s: %w", path, err)
+			return fmt.Errorf("check free space of %s: %w", path, err)
 		}
 		size := uint64(s.Bsize)
 		if err := checkSpace(path, s.Bavail*size, s.Blocks*size, s.Ffree, s.Files); err != nil {
@@ -32,13 +33,13 @@ func CheckFreeSpace(dir string) error {
 }
 
 func checkSpace(path string, free, total, freeFiles, files uint64) error {
-	floor := min(maxFloor, total/10)
+	reserve := min(maxReserve, total/10)
 	switch {
-	case free < floor:
-		return fmt.Errorf("the disk of %s is nearly full: %d MiB are free, %d are kept for emergencies", path, free>>20,
-			floor>>20)
+	case free < reserve:
+		return fmt.Errorf("the disk of %s is nearly full: %d MiB are free and %d MiB are reserved", path, free>>20,
+			reserve>>20)
 	case files > 0 && freeFiles < min(1000, files/10):
-		return fmt.Errorf("the disk of %s is nearly full: it has room for %d more files", path, freeFiles)
+		return fmt.Errorf("the disk of %s is nearly full: only %d inodes are free", path, freeFiles)
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ func Check(job *state.Job) (problems, warnings []*state.FieldError) {
 	return checkTasks(job.WithPrivateNetworks())
 }
 
-// CheckResolved is CheckJob for a job whose network modes are resolved.
+// CheckResolved validates a job whose network modes are resolved. All problems are joined into one error.
 func CheckResolved(job *state.Job) (warnings []string, err error) {
 	problems, found := checkTasks(job)
 	if len(problems) > 0 {
@@ -43,7 +43,7 @@ func checkTasks(job *state.Job) (problems, warnings []*state.FieldError) {
 				f.checkContainer()
 			case "exec":
 				for _, p := range exec.CheckConfig(f.task.Config) {
-					f.refuse("config."+p.Key, "%s", p.Text)
+					f.reject("config."+p.Key, "%s", p.Text)
 				}
 			}
 			problems = append(problems, f.problems...)
@@ -53,79 +53,79 @@ func checkTasks(job *state.Job) (problems, warnings []*state.FieldError) {
 	return problems, warnings
 }
 
-// findings are what there is to say about a task.
+// findings collects the problems and warnings of one task.
 type findings struct {
 	group              *state.TaskGroup
 	task               *state.Task
 	problems, warnings []*state.FieldError
 }
 
-func (f *findings) at(field, format string, args ...any) *state.FieldError {
+func (f *findings) fieldError(field, format string, args ...any) *state.FieldError {
 	return &state.FieldError{Group: f.group.Name, Task: f.task.Name, Field: field,
 		Problem: fmt.Sprintf(format, args...)}
 }
 
-func (f *findings) refuse(field, format string, args ...any) {
-	f.problems = append(f.problems, f.at(field, format, args...))
+func (f *findings) reject(field, format string, args ...any) {
+	f.problems = append(f.problems, f.fieldError(field, format, args...))
 }
 
 func (f *findings) warn(field, format string, args ...any) {
-	f.warnings = append(f.warnings, f.at(field, format, args...))
+	f.warnings = append(f.warnings, f.fieldError(field, format, args...))
 }
 
 func (f *findings) checkContainer() {
 	t := f.task
-	bad, odd := containerd.CheckConfig(t.Config, portLabels(f.group), f.group.Shares(t))
-	for _, p := range bad {
-		f.refuse("config."+p.Key, "%s", p.Text)
+	problems, warnings := containerd.CheckConfig(t.Config, portLabels(f.group), f.group.Shares(t))
+	for _, p := range problems {
+		f.reject("config."+p.Key, "%s", p.Text)
 	}
-	for _, w := range odd {
+	for _, w := range warnings {
 		f.warn("config."+w.Key, "%s", w.Text)
 	}
 	if hard, ok := t.Config["memory_hard_limit"].(float64); ok && hard > 0 && int(hard) < t.Resources.MemoryMB {
-		f.refuse("config.memory_hard_limit", "%.0f MiB is below resources.memory, %d MiB", hard, t.Resources.MemoryMB)
+		f.reject("config.memory_hard_limit", "%.0f MiB is below resources.memory, %d MiB", hard, t.Resources.MemoryMB)
 	}
 	f.checkEnvironment()
 	for _, m := range t.VolumeMounts {
 		if err := containerd.CheckDestination(m.Destination); err != nil {
-			f.refuse("volume_mount."+m.Volume+".destination", "%v", err)
+			f.reject("volume_mount."+m.Volume+".destination", "%v", err)
 		}
 	}
 	for i := range t.Templates {
 		dir, rest, err := state.TaskPath(t.Templates[i].DestPath)
 		if err == nil && dir == "" && !t.Templates[i].Envvars && !containerd.Sees(t.Config, rest) {
 			f.warn(fmt.Sprintf("template[%d].destination", i),
-				"the container does not see %s; write local/%s, or mount it with volumes", rest, rest)
+				"%s is not visible in the container; use local/%s, or mount it with volumes", rest, rest)
 		}
 	}
-	if text := unmapped(f.group, t); text != "" {
+	if text := unmappedPortWarning(f.group, t); text != "" {
 		f.warn("config.ports", "%s", text)
 	}
 }
 
-// readsSecret finds the functions by which templates read what is meant to be secret.
+// readsSecret matches the template functions that read secrets.
 var readsSecret = regexp.MustCompile(`\{\{[^}]*\b(nomadVar|secret)\s+["($]`)
 
-// checkSecrets warns of templates that write secrets to the node's disk.
+// checkSecrets warns about templates that write secrets to the node's disk.
 func (f *findings) checkSecrets() {
 	for i, t := range f.task.Templates {
 		dir, rest, err := state.TaskPath(t.DestPath)
 		if err == nil && dir != "secrets" && readsSecret.MatchString(t.EmbeddedTmpl) {
 			f.warn(fmt.Sprintf("template[%d].destination", i),
-				"the variable's values are written to the node's disk; secrets/%s would be in memory", rest)
+				"the variable's values are written to the node's disk; use secrets/%s to keep them in memory", rest)
 		}
 	}
 }
 
-// shellVariable is what people write who expect a shell to read the file.
+// shellVariable matches a shell-style reference to an environment variable.
 var shellVariable = regexp.MustCompile(`(?:^|[^$])\$\{([A-Z_][A-Z0-9_]*)\}`)
 
-// checkEnvironment warns of variables that refer to others, which nothing fills in for a container.
+// checkEnvironment warns about references to other environment variables, which are not expanded for a container.
 func (f *findings) checkEnvironment() {
 	for _, name := range slices.Sorted(maps.Keys(f.task.Env)) {
 		for _, m := range shellVariable.FindAllStringSubmatch(f.task.Env[name], -1) {
 			if other := m[1]; !strings.HasPrefix(other, "NOMAD_") && !strings.HasPrefix(other, "DROVER_") {
-				f.warn("env."+name, "${%s} is left as it is; for a variable of your own shell write env(%q)",
+				f.warn("env."+name, "${%s} is not expanded; to use a variable from your shell, write env(%q)",
 					other, other)
 			}
 		}

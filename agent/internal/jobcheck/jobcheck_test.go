@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestNetworksAreChecked: who wants the same port of a shared address hears of it, and who asks other name servers.
+// TestNetworksAreChecked checks the warnings about port conflicts on a shared address and about custom DNS settings.
 func TestNetworksAreChecked(t *testing.T) {
 	warnings := func(mode, dns, one, other string) string {
 		_, diags := jobspecs.Parse(jobspecs.Source{Name: "web.hcl", Data: fmt.Appendf(nil, `job "web" {
@@ -36,24 +36,24 @@ func TestNetworksAreChecked(t *testing.T) {
   }
 }
 `, mode, dns, one, other)}, jobspecs.Inputs{Check: Check})
-		var said strings.Builder
+		var output strings.Builder
 		for _, d := range diags {
-			said.WriteString(d.String() + "\n")
+			output.WriteString(d.String() + "\n")
 		}
-		return said.String()
+		return output.String()
 	}
 	serves := func(port string) string { return fmt.Sprintf(`service { port = %q }`, port) }
-	const rivals = `web.hcl:6:23: network.port.b.to: tasks "one" and "other" share one address, and only one of ` +
-		`them can listen at its port 80`
+	const conflict = `web.hcl:6:23: network.port.b.to: tasks "one" and "other" share an IP address, so only one of ` +
+		`them can listen on port 80`
 	for _, c := range []struct{ mode, dns, one, other, want string }{
-		{"bridge", "", serves("a"), serves("b"), rivals},
-		{"bridge", "", serves("b"), serves("a"), `tasks "other" and "one" share one address`},
+		{"bridge", "", serves("a"), serves("b"), conflict},
+		{"bridge", "", serves("b"), serves("a"), `tasks "other" and "one" share an IP address`},
 		{"bridge", "", serves("a"), serves("c"), ""},
-		{"bridge", "", serves("a"), serves("a"), ""}, // one of them stands for both
+		{"bridge", "", serves("a"), serves("a"), ""}, // both services use the same port label
 		{"bridge", "", serves("a"), `lifecycle { hook = "poststop" }` + "\n" + serves("b"), ""},
-		{"host", "", serves("a"), serves("b"), "nothing leads from port"},
-		{"bridge", `servers = ["192.0.2.1"]`, "", "", "web.hcl:9:19: network.dns.servers: names of services do not"},
-		{"bridge", `searches = ["example.com"]`, "", "", "names of services resolve in full only"},
+		{"host", "", serves("a"), serves("b"), `port "a" is not mapped to 80`},
+		{"bridge", `servers = ["192.0.2.1"]`, "", "", "web.hcl:9:19: network.dns.servers: service names do not resolve"},
+		{"bridge", `searches = ["example.com"]`, "", "", "service names resolve only when fully qualified"},
 		{"bridge", `options = ["ndots:1"]`, "", "", ""},
 	} {
 		got := warnings(c.mode, c.dns, c.one, c.other)
@@ -63,7 +63,7 @@ func TestNetworksAreChecked(t *testing.T) {
 	}
 }
 
-// TestSecretsOnDisk: whoever has a template write a secret outside of secrets/ is told.
+// TestSecretsOnDisk checks the warning for a template that writes a secret outside secrets/.
 func TestSecretsOnDisk(t *testing.T) {
 	f := findings{group: &state.TaskGroup{}, task: &state.Task{Templates: []state.Template{
 		{DestPath: "secrets/a", EmbeddedTmpl: `{{ with nomadVar "a" }}{{ .b }}{{ end }}`},

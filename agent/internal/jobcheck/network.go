@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// checkNetwork warns of what a group's network does to its tasks.
+// checkNetwork returns warnings about port conflicts and DNS settings in a group's network.
 func checkNetwork(g *state.TaskGroup) (warnings []*state.FieldError) {
 	warn := func(field, format string, args ...any) {
 		f := &state.FieldError{Group: g.Name, Field: field, Problem: fmt.Sprintf(format, args...)}
@@ -17,10 +17,10 @@ func checkNetwork(g *state.TaskGroup) (warnings []*state.FieldError) {
 	all := ports(g)
 	for i, p := range all {
 		for _, q := range all[:i] {
-			if one, other := rivals(g, q, p); one != nil {
-				warn("network.port."+p.Label+".to", "tasks %q and %q share one address, and only one of them can "+
-					"listen at its port %d; have one listen elsewhere, or give it a group of its own",
-					one.Name, other.Name, p.To)
+			if first, second := conflictingTasks(g, q, p); first != nil {
+				warn("network.port."+p.Label+".to", "tasks %q and %q share an IP address, so only one of them can "+
+					"listen on port %d; change the port of one task, or move it to a separate group",
+					first.Name, second.Name, p.To)
 			}
 		}
 	}
@@ -29,23 +29,26 @@ func checkNetwork(g *state.TaskGroup) (warnings []*state.FieldError) {
 		return warnings
 	}
 	if dns := g.Networks[0].DNS; len(dns.Servers) > 0 {
-		warn("network.dns.servers", "names of services do not resolve in containers that ask these servers; without "+
-			"servers, they and all other names do")
+		warn("network.dns.servers", "service names do not resolve in containers that use these DNS servers; remove "+
+			"servers to resolve both service names and external names")
 	} else if len(dns.Searches) > 0 {
-		warn("network.dns.searches", "names of services resolve in full only, such as web.default.drover.internal")
+		warn("network.dns.searches",
+			"service names resolve only when fully qualified, such as web.default.drover.internal")
 	}
 	return warnings
 }
 
-// rivals are two tasks that want the same port of the address that they share, each under a label of its own.
-func rivals(g *state.TaskGroup, p, q state.Port) (one, other *state.Task) {
+// conflictingTasks returns two tasks that listen on the same port of their shared address under different labels, or
+// nil if there are none.
+func conflictingTasks(g *state.TaskGroup, p, q state.Port) (first, second *state.Task) {
 	if p.To <= 0 || p.To != q.To {
 		return nil, nil
 	}
 	for i := range g.Tasks {
 		for j := range g.Tasks {
 			a, b := &g.Tasks[i], &g.Tasks[j]
-			if i != j && g.Shares(a) && g.Shares(b) && meet(a, b) && listens(g, a, p.Label) && listens(g, b, q.Label) &&
+			if i != j && g.Shares(a) && g.Shares(b) && runConcurrently(a, b) && listens(g, a, p.Label) &&
+				listens(g, b, q.Label) &&
 				!listens(g, a, q.Label) && !listens(g, b, p.Label) {
 				return a, b
 			}
@@ -54,23 +57,23 @@ func rivals(g *state.TaskGroup, p, q state.Port) (one, other *state.Task) {
 	return nil, nil
 }
 
-// meet reports whether two tasks run at the same time.
-func meet(a, b *state.Task) bool {
-	when := func(t *state.Task) string {
+// runConcurrently reports whether two tasks run at the same time.
+func runConcurrently(a, b *state.Task) bool {
+	phase := func(t *state.Task) string {
 		if t.Hook() == state.HookPoststop || t.Hook() == state.HookPrestart && t.OneShot() {
 			return t.Hook()
 		}
 		return ""
 	}
-	return when(a) == when(b)
+	return phase(a) == phase(b)
 }
 
-// listens reports whether a job says that a task is behind a port: its container publishes it, or a service of it is
-// there.
+// listens reports whether the job assigns a port to a task, either by publishing it or through one of the task's
+// services.
 func listens(g *state.TaskGroup, t *state.Task, label string) bool {
-	is := func(s state.Service) bool { return s.PortLabel == label }
-	return t.Publishes(label) || slices.ContainsFunc(t.Services, is) ||
-		slices.ContainsFunc(g.Services, func(s state.Service) bool { return s.TaskName == t.Name && is(s) })
+	usesPort := func(s state.Service) bool { return s.PortLabel == label }
+	return t.Publishes(label) || slices.ContainsFunc(t.Services, usesPort) ||
+		slices.ContainsFunc(g.Services, func(s state.Service) bool { return s.TaskName == t.Name && usesPort(s) })
 }
 
 func ports(g *state.TaskGroup) []state.Port {
@@ -89,15 +92,15 @@ func portLabels(g *state.TaskGroup) []string {
 	return labels
 }
 
-// unmapped says that nothing leads from a port of the node to where the author of a job expects it.
-func unmapped(g *state.TaskGroup, t *state.Task) string {
+// unmappedPortWarning returns a warning if a port has a "to" value that nothing maps into the task, and "" otherwise.
+func unmappedPortWarning(g *state.TaskGroup, t *state.Task) string {
 	if mode, _ := t.Config["network_mode"].(string); mode == "none" || mode == "host" || g.HasAddress() {
 		return ""
 	}
 	for _, p := range ports(g) {
 		if p.To > 0 && p.To != p.Value {
-			return fmt.Sprintf("nothing leads from port %q to %d: write ports = [%q], or network { mode = "+
-				"\"bridge\" } for all tasks of the group", p.Label, p.To, p.Label)
+			return fmt.Sprintf("port %q is not mapped to %d: set ports = [%q], or network { mode = \"bridge\" } for "+
+				"all tasks of the group", p.Label, p.To, p.Label)
 		}
 	}
 	return ""

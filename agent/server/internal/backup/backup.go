@@ -28,19 +28,19 @@ import (
 )
 
 const (
-	// backupLook is how often a server looks whether a snapshot is due, or the configuration has changed.
-	backupLook = 10 * time.Second
-	// backupAgain is how long a server waits after a snapshot that failed.
-	backupAgain = time.Minute
-	// backupTime is the time in a file's name, in UTC.
-	backupTime = "20060102T150405Z"
+	// checkInterval is how often the scheduler checks whether a snapshot is due.
+	checkInterval = 10 * time.Second
+	// retryDelay is how long the scheduler waits after a failed snapshot.
+	retryDelay = time.Minute
+	// timeLayout formats the UTC time in a file name.
+	timeLayout = "20060102T150405Z"
 )
 
-// backupName is what scheduled snapshots are called: nothing else in the directory is ever counted or removed.
-var backupName = regexp.MustCompile(`^drover-([0-9]{8}T[0-9]{6}Z)-([0-9]{1,20})\.snap$`)
+// namePattern matches the names of scheduled snapshots. Other files in the directory are never counted or removed.
+var namePattern = regexp.MustCompile(`^drover-([0-9]{8}T[0-9]{6}Z)-([0-9]{1,20})\.snap$`)
 
-// Scheduler takes scheduled snapshots on one server. Every server takes its own, from what it has applied: they are
-// there whichever server is lost, and whoever leads.
+// Scheduler takes scheduled snapshots on one server. Every server snapshots its own applied state, so snapshots survive
+// the loss of any server and do not depend on leadership.
 type Scheduler struct {
 	// Config returns the agent's current configuration.
 	Config func() config.Config
@@ -54,38 +54,37 @@ type Scheduler struct {
 	OnFailure func()
 	Log       hclog.Logger
 
-	mu       sync.Mutex
-	failed   time.Time // last failure
-	why      string    // of it; "" after a success
-	failures int
+	mu        sync.Mutex
+	failedAt  time.Time // time of the last failure
+	lastError string    // message of the last failure; "" after a success
+	failures  int
 }
 
-// Run takes a snapshot whenever one is due, until ctx ends. What goes wrong is said in the log and the metrics, and
-// tried again.
-func (b *Scheduler) Run(ctx context.Context) error {
+// Run takes snapshots as they become due, until ctx is canceled. Failures are logged, counted and retried.
+func (s *Scheduler) Run(ctx context.Context) error {
 	for {
-		cfg := b.Config()
-		if due, err := b.due(cfg, time.Now()); err != nil {
-			b.fail(err)
-		} else if due && b.UpToDate() {
-			b.take(cfg)
+		cfg := s.Config()
+		if due, err := s.due(cfg, time.Now()); err != nil {
+			s.fail(err)
+		} else if due && s.UpToDate() {
+			s.take(cfg)
 		}
-		if err := pause.For(ctx, backupLook); err != nil {
+		if err := pause.For(ctx, checkInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// due reports whether the newest file is older than the interval. What counts is the files, so that an agent that is
-// started again and again neither forgets nor multiplies them.
-func (b *Scheduler) due(cfg config.Config, now time.Time) (bool, error) {
-	every := cfg.Server.Snapshots.Interval
-	if every <= 0 {
+// due reports whether the newest file is older than the interval. It relies on the files rather than on memory, so
+// frequent restarts neither skip nor duplicate snapshots.
+func (s *Scheduler) due(cfg config.Config, now time.Time) (bool, error) {
+	interval := cfg.Server.Snapshots.Interval
+	if interval <= 0 {
 		return false, nil
 	}
-	b.mu.Lock()
-	wait := !b.failed.IsZero() && now.Sub(b.failed) < min(backupAgain, every)
-	b.mu.Unlock()
+	s.mu.Lock()
+	wait := !s.failedAt.IsZero() && now.Sub(s.failedAt) < min(retryDelay, interval)
+	s.mu.Unlock()
 	if wait {
 		return false, nil
 	}
@@ -95,57 +94,57 @@ func (b *Scheduler) due(cfg config.Config, now time.Time) (bool, error) {
 	}
 	return !slices.ContainsFunc(files, func(f api.SnapshotFile) bool {
 		age := now.Sub(time.Unix(0, f.Confirmed))
-		return 0 <= age && age < every // from the future it is when the clock was set back: that counts for nothing
+		return 0 <= age && age < interval // ignore future times, left by a clock that was set back
 	}), nil
 }
 
-// take writes one snapshot and removes those too many.
-func (b *Scheduler) take(cfg config.Config) {
+// take writes one snapshot and prunes old ones.
+func (s *Scheduler) take(cfg config.Config) {
 	dir := cfg.BackupDir()
-	if full := b.Writable(); full != nil && strings.HasPrefix(dir, cfg.DataDir) {
-		b.fail(fmt.Errorf("not taken: %w", full)) // what is kept free is for the log
+	if diskErr := s.Writable(); diskErr != nil && strings.HasPrefix(dir, cfg.DataDir) {
+		s.fail(fmt.Errorf("snapshot skipped: %w", diskErr)) // the remaining space is reserved for the Raft log
 		return
 	}
-	file, fresh, err := writeBackup(dir, b.Snapshot(), time.Now())
+	file, created, err := writeBackup(dir, s.Snapshot(), time.Now())
 	if err == nil {
 		err = pruneBackups(dir, cfg.Server.Snapshots.Retain, time.Now())
 	}
 	if err != nil {
-		b.fail(err)
+		s.fail(err)
 		return
 	}
-	b.mu.Lock()
-	b.failed, b.why = time.Time{}, ""
-	b.mu.Unlock()
-	if fresh {
-		b.Log.Info("snapshot saved", "file", filepath.Join(dir, file.Name), "index", file.Index, "bytes", file.Bytes)
+	s.mu.Lock()
+	s.failedAt, s.lastError = time.Time{}, ""
+	s.mu.Unlock()
+	if created {
+		s.Log.Info("snapshot saved", "file", filepath.Join(dir, file.Name), "index", file.Index, "bytes", file.Bytes)
 	} else {
-		b.Log.Debug("snapshot due, nothing has changed", "newest", filepath.Join(dir, file.Name))
+		s.Log.Debug("snapshot skipped because the state is unchanged", "newest", filepath.Join(dir, file.Name))
 	}
 }
 
-func (b *Scheduler) fail(err error) {
-	b.Log.Error("scheduled snapshot failed", "error", err, "again_in", backupAgain)
-	b.OnFailure()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.failed, b.why = time.Now(), err.Error()
-	b.failures++
+func (s *Scheduler) fail(err error) {
+	s.Log.Error("scheduled snapshot failed", "error", err, "again_in", retryDelay)
+	s.OnFailure()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failedAt, s.lastError = time.Now(), err.Error()
+	s.failures++
 }
 
-// writeBackup saves a state under a name of its own, whole or not at all. When the newest file is the same byte for
-// byte it is confirmed instead, and fresh is false.
-func writeBackup(dir string, snap *state.Snapshot, now time.Time) (file api.SnapshotFile, fresh bool, err error) {
+// writeBackup atomically saves a snapshot under a new name. If the newest file has identical content, it updates that
+// file's modification time instead, and created is false.
+func writeBackup(dir string, snap *state.Snapshot, now time.Time) (file api.SnapshotFile, created bool, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return file, false, err
 	}
-	part := filepath.Join(dir, "drover.part") // one that a crash left is overwritten
+	part := filepath.Join(dir, "drover.part") // overwrites any leftover from a crash
 	defer func() {
 		if rerr := os.Remove(part); rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
 			err = errors.Join(err, rerr)
 		}
 	}()
-	sum, index, err := writeChecked(part, snap)
+	sum, index, err := writeVerified(part, snap)
 	if err != nil {
 		return file, false, err
 	}
@@ -155,11 +154,11 @@ func writeBackup(dir string, snap *state.Snapshot, now time.Time) (file api.Snap
 	}
 	if len(files) > 0 {
 		newest := filepath.Join(dir, files[0].Name)
-		if have, err := sumOf(newest); err == nil && bytes.Equal(have, sum) {
+		if have, err := fileChecksum(newest); err == nil && bytes.Equal(have, sum) {
 			return files[0], false, os.Chtimes(newest, now, now)
 		}
 	}
-	name := fmt.Sprintf("drover-%s-%d.snap", now.UTC().Format(backupTime), index)
+	name := fmt.Sprintf("drover-%s-%d.snap", now.UTC().Format(timeLayout), index)
 	if err := errors.Join(os.Rename(part, filepath.Join(dir, name)), atomicfile.SyncDir(dir)); err != nil {
 		return file, false, err
 	}
@@ -167,9 +166,10 @@ func writeBackup(dir string, snap *state.Snapshot, now time.Time) (file api.Snap
 	return file, true, err
 }
 
-// writeChecked writes a state to a file that is on the disk when it returns, and reads it back as a restore would.
-func writeChecked(path string, snap *state.Snapshot) (sum []byte, index uint64, err error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600) // it holds what jobs hold
+// writeVerified writes and syncs a snapshot, then reads it back as a restore would. It returns the checksum and the
+// index.
+func writeVerified(path string, snap *state.Snapshot) (sum []byte, index uint64, err error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600) // jobs may contain secrets
 	if err != nil {
 		return nil, 0, err
 	}
@@ -184,25 +184,25 @@ func writeChecked(path string, snap *state.Snapshot) (sum []byte, index uint64, 
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return nil, 0, err
 	}
-	back, err := state.ReadSnapshot(f)
+	restored, err := state.ReadSnapshot(f)
 	if err != nil {
-		return nil, 0, fmt.Errorf("check %s: %w", path, err)
+		return nil, 0, fmt.Errorf("verify %s: %w", path, err)
 	}
-	return hash.Sum(nil), back.Index(), nil
+	return hash.Sum(nil), restored.Index(), nil
 }
 
-func sumOf(path string) ([]byte, error) {
+func fileChecksum(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer func() { _ = f.Close() }() // the file is only read
 	hash := sha256.New()
 	_, err = io.Copy(hash, f)
 	return hash.Sum(nil), err
 }
 
-// listBackups are the scheduled snapshots in a directory, the newest first; none where there is no directory yet.
+// listBackups returns the scheduled snapshots in dir, newest first. A missing directory counts as empty.
 func listBackups(dir string) ([]api.SnapshotFile, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -213,20 +213,20 @@ func listBackups(dir string) ([]api.SnapshotFile, error) {
 	}
 	var files []api.SnapshotFile
 	for _, e := range entries {
-		if !e.Type().IsRegular() || !backupName.MatchString(e.Name()) {
+		if !e.Type().IsRegular() || !namePattern.MatchString(e.Name()) {
 			continue
 		}
 		file, err := statBackup(dir, e.Name())
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // removed meanwhile
+			continue // removed concurrently
 		}
 		if err != nil {
 			return nil, err
 		}
 		files = append(files, file)
 	}
-	slices.SortFunc(files, func(a, b api.SnapshotFile) int {
-		return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(b.Index, a.Index))
+	slices.SortFunc(files, func(a, s api.SnapshotFile) int {
+		return cmp.Or(cmp.Compare(s.Time, a.Time), cmp.Compare(s.Index, a.Index))
 	})
 	return files, nil
 }
@@ -236,14 +236,14 @@ func statBackup(dir, name string) (api.SnapshotFile, error) {
 	if err != nil {
 		return api.SnapshotFile{}, err
 	}
-	m := backupName.FindStringSubmatch(name)
-	at, err := time.Parse(backupTime, m[1])
+	m := namePattern.FindStringSubmatch(name)
+	at, err := time.Parse(timeLayout, m[1])
 	if err != nil {
-		return api.SnapshotFile{}, fmt.Errorf("snapshot %s: %w: remove it, or give it a name of its own", name, err)
+		return api.SnapshotFile{}, fmt.Errorf("snapshot %s: %w: remove or rename the file", name, err)
 	}
 	index, err := strconv.ParseUint(m[2], 10, 64)
 	if err != nil {
-		return api.SnapshotFile{}, fmt.Errorf("snapshot %s: %w: remove it, or give it a name of its own", name, err)
+		return api.SnapshotFile{}, fmt.Errorf("snapshot %s: %w: remove or rename the file", name, err)
 	}
 	return api.SnapshotFile{
 		Name: name, Path: filepath.Join(dir, name), Index: index, Time: at.UnixNano(),
@@ -251,15 +251,15 @@ func statBackup(dir, name string) (api.SnapshotFile, error) {
 	}, nil
 }
 
-// pruneBackups removes all but the newest. Those of times that are yet to come, by a clock that was set back since, go
-// first.
+// pruneBackups keeps the newest retain snapshots and removes the rest. Files dated in the future, by a clock that was
+// later set back, are removed first.
 func pruneBackups(dir string, retain int, now time.Time) error {
 	files, err := listBackups(dir)
 	if err != nil {
 		return err
 	}
-	slices.SortStableFunc(files, func(a, b api.SnapshotFile) int {
-		return cmp.Compare(btoi(a.Time > now.UnixNano()), btoi(b.Time > now.UnixNano()))
+	slices.SortStableFunc(files, func(a, s api.SnapshotFile) int {
+		return cmp.Compare(btoi(a.Time > now.UnixNano()), btoi(s.Time > now.UnixNano()))
 	})
 	var errs []error
 	for _, f := range files[min(retain, len(files)):] {
@@ -268,16 +268,16 @@ func pruneBackups(dir string, retain int, now time.Time) error {
 	return errors.Join(errs...)
 }
 
-func btoi(b bool) int {
-	if b {
+func btoi(s bool) int {
+	if s {
 		return 1
 	}
 	return 0
 }
 
-// Stats are what the metrics say of the files.
-func (b *Scheduler) Stats() (newest time.Time, count int, size int64) {
-	files, err := listBackups(b.Config().BackupDir())
+// Stats returns the time of the newest snapshot and the number and total size of the files.
+func (s *Scheduler) Stats() (newest time.Time, count int, size int64) {
+	files, err := listBackups(s.Config().BackupDir())
 	if err != nil || len(files) == 0 {
 		return newest, 0, 0
 	}
@@ -288,16 +288,16 @@ func (b *Scheduler) Stats() (newest time.Time, count int, size int64) {
 }
 
 // Status returns the schedule, the snapshot files and the failures so far.
-func (b *Scheduler) Status() (*api.SnapshotFiles, error) {
-	cfg := b.Config()
+func (s *Scheduler) Status() (*api.SnapshotFiles, error) {
+	cfg := s.Config()
 	files, err := listBackups(cfg.BackupDir())
 	if err != nil {
 		return nil, fmt.Errorf("list snapshots: %w", err)
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return &api.SnapshotFiles{
 		Directory: cfg.BackupDir(), Interval: cfg.Server.Snapshots.Interval, Retain: cfg.Server.Snapshots.Retain,
-		Files: files, LastError: b.why, Failures: b.failures,
+		Files: files, LastError: s.lastError, Failures: s.failures,
 	}, nil
 }

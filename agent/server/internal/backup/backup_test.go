@@ -11,7 +11,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestPruneBackups: the newest stay, whatever else lies there stays, and files of a clock that ran ahead go first.
+// TestPruneBackups checks that the newest snapshots and unrelated files are kept, and that future-dated snapshots are
+// removed first.
 func TestPruneBackups(t *testing.T) {
 	dir := t.TempDir()
 	now := time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
@@ -42,18 +43,18 @@ func TestPruneBackups(t *testing.T) {
 	}
 }
 
-// TestWriteBackup: whole or not at all, and once for each state.
+// TestWriteBackup checks that a snapshot is written atomically and only once per state.
 func TestWriteBackup(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b")
 	now := time.Now()
 	snap := state.NewStore().Snapshot()
-	first, fresh, err := writeBackup(dir, snap, now)
-	if err != nil || !fresh || first.Bytes == 0 {
-		t.Fatalf("%+v %v %v", first, fresh, err)
+	first, created, err := writeBackup(dir, snap, now)
+	if err != nil || !created || first.Bytes == 0 {
+		t.Fatalf("%+v %v %v", first, created, err)
 	}
-	again, fresh, err := writeBackup(dir, snap, now.Add(time.Hour))
-	if err != nil || fresh || again.Name != first.Name {
-		t.Errorf("the same state again: %+v %v %v", again, fresh, err)
+	again, created, err := writeBackup(dir, snap, now.Add(time.Hour))
+	if err != nil || created || again.Name != first.Name {
+		t.Errorf("the same state again: %+v %v %v", again, created, err)
 	}
 	if files, err := listBackups(dir); err != nil || len(files) != 1 ||
 		files[0].Confirmed < now.Add(59*time.Minute).UnixNano() {
@@ -62,13 +63,13 @@ func TestWriteBackup(t *testing.T) {
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
 		t.Errorf("%v, %v", entries, err)
 	}
-	// A newest file that was damaged is not taken for the state.
+	// A corrupt newest file is not mistaken for the current state.
 	if err := os.WriteFile(first.Path, []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if third, fresh, err := writeBackup(dir, snap, now.Add(2*time.Hour)); err != nil || !fresh ||
+	if third, created, err := writeBackup(dir, snap, now.Add(2*time.Hour)); err != nil || !created ||
 		third.Name == first.Name {
-		t.Errorf("%+v %v %v", third, fresh, err)
+		t.Errorf("%+v %v %v", third, created, err)
 	}
 	if info, err := os.Stat(dir); err != nil || fmt.Sprint(info.Mode().Perm()) != "-rwx------" {
 		t.Errorf("%v, %v", info.Mode(), err)

@@ -11,33 +11,32 @@ import (
 )
 
 const (
-	// watchEvery is how often the leader looks at the leases, or watchPart times in a lease period when that is less
-	// often: a look reads every node.
-	watchEvery = 250 * time.Millisecond
-	watchPart  = 4
-	// agreeing is how many probe rounds in a row must say the same before it is evidence.
-	agreeing = 2
+	// The detector checks leases every minCheckInterval, or checksPerPeriod times per lease period if that is less
+	// often. Each check reads every node.
+	minCheckInterval = 250 * time.Millisecond
+	checksPerPeriod  = 4
+	// requiredRounds is how many consecutive probe rounds must agree before their result becomes evidence.
+	requiredRounds = 2
 )
 
-// FailureDetector observes, while its server leads, which nodes are alive: leases first, probes for those that are
-// overdue, every voter's own probe for those that are silent. It decides nothing: sched.NodeLoss does, of its
-// observations.
+// FailureDetector tracks which nodes are alive while its server is the leader. It checks leases and has every voter
+// probe the nodes whose lease is overdue. It only observes; sched.NodeLoss acts on the observations.
 type FailureDetector struct {
 	cfg DetectorConfig
 
-	mu     sync.Mutex
-	seen   map[string]sighting
-	guard  sched.Guard
-	wakers chan struct{} // closed and replaced when an observation changed
-	look   chan struct{} // somebody has reason to think that a node died
+	mu      sync.Mutex
+	nodes   map[string]nodeLiveness
+	guard   sched.Guard
+	changed chan struct{} // closed and replaced when an observation changes
+	trigger chan struct{} // requests an early check
 }
 
-// sighting is the evidence about one node.
-type sighting struct {
+// nodeLiveness holds the evidence about one node.
+type nodeLiveness struct {
 	evidence  sched.Evidence
-	since     int64 // cluster time of the first agreeing evidence
+	since     int64 // cluster time at which the evidence was established
 	boot      uint64
-	candidate sched.Evidence // what the latest rounds said, not agreed yet
+	candidate sched.Evidence // result of the latest rounds, not yet confirmed
 	rounds    int
 }
 
@@ -58,176 +57,181 @@ type DetectorConfig struct {
 
 // NewFailureDetector returns a detector that has no observations yet.
 func NewFailureDetector(cfg DetectorConfig) *FailureDetector {
-	return &FailureDetector{cfg: cfg, seen: map[string]sighting{}, wakers: make(chan struct{}),
-		look: make(chan struct{},
-			1)}
+	return &FailureDetector{
+		cfg:     cfg,
+		nodes:   map[string]nodeLiveness{},
+		changed: make(chan struct{}),
+		trigger: make(chan struct{}, 1),
+	}
 }
 
 // Changed returns a channel that is closed when an observation changes.
-func (w *FailureDetector) Changed() <-chan struct{} {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.wakers
+func (d *FailureDetector) Changed() <-chan struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.changed
 }
 
-// Observations is everything known of every node, for the decider.
-func (w *FailureDetector) Observations() []sched.Observation {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	out := make([]sched.Observation, 0, len(w.seen))
-	for n := range w.cfg.Snapshot().Nodes() {
-		if s, ok := w.seen[n.ID]; ok && s.evidence != sched.EvidenceNone {
+// Observations returns the current evidence for every node that has any.
+func (d *FailureDetector) Observations() []sched.Observation {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	out := make([]sched.Observation, 0, len(d.nodes))
+	for n := range d.cfg.Snapshot().Nodes() {
+		if s, ok := d.nodes[n.ID]; ok && s.evidence != sched.EvidenceNone {
 			out = append(out, sched.Observation{NodeID: n.ID, Evidence: s.evidence, Since: s.since, Boot: s.boot})
 		}
 	}
 	return out
 }
 
-func (w *FailureDetector) SetGuard(g sched.Guard) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.guard = g
+// SetGuard stores the latest state of the eviction guard for GuardView.
+func (d *FailureDetector) SetGuard(g sched.Guard) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.guard = g
 }
 
-func (w *FailureDetector) GuardView() sched.GuardView {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.guard.View()
+// GuardView returns the state of the eviction guard as last stored by SetGuard.
+func (d *FailureDetector) GuardView() sched.GuardView {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.guard.View()
 }
 
-// Trigger asks for a look before its time: gossip says that something died.
-func (w *FailureDetector) Trigger() {
+// Trigger requests an immediate check, for example because gossip reported a failure.
+func (d *FailureDetector) Trigger() {
 	select {
-	case w.look <- struct{}{}:
+	case d.trigger <- struct{}{}:
 	default:
 	}
 }
 
-// Run looks at the leases until ctx ends. For its first three lease periods it judges nobody: nodes need that long to
-// find the new leader.
-func (w *FailureDetector) Run(ctx context.Context) error {
-	next := time.NewTimer(watchEvery)
+// Run checks leases until ctx is canceled. It reports nothing during the first OverduePeriods lease periods, which
+// nodes need to find the new leader.
+func (d *FailureDetector) Run(ctx context.Context) error {
+	next := time.NewTimer(minCheckInterval)
 	defer next.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-next.C:
-		case <-w.look:
+		case <-d.trigger:
 		}
-		w.round(ctx)
-		next.Reset(max(watchEvery, LeasePeriod(w.cfg.Snapshot().NodeCount())/watchPart))
+		d.round(ctx)
+		next.Reset(max(minCheckInterval, LeasePeriod(d.cfg.Snapshot().NodeCount())/checksPerPeriod))
 	}
 }
 
-// round sorts the nodes into those whose lease is fresh and those that must be asked, and asks. What it found is noted
-// at once: a decider that saw one of many silent nodes before the others would take their silence for the death of that
-// one.
-func (w *FailureDetector) round(ctx context.Context) {
-	snap := w.cfg.Snapshot()
+// round classifies the nodes by lease and probes the overdue ones. It records all results together, because a scheduler
+// that saw one of many unreachable nodes before the others would mistake a partition for a single failure.
+func (d *FailureDetector) round(ctx context.Context) {
+	snap := d.cfg.Snapshot()
 	now := time.Now()
 	period := LeasePeriod(snap.NodeCount())
 	overdue := OverduePeriods * period
-	if now.Sub(w.cfg.Leases.began) < overdue {
+	if now.Sub(d.cfg.Leases.start) < overdue {
 		return
 	}
-	if w.cfg.Leases.Len() > snap.NodeCount() {
-		w.cfg.Leases.Forget(func(id string) bool { return snap.Node(id) != nil })
+	if d.cfg.Leases.Len() > snap.NodeCount() {
+		d.cfg.Leases.Forget(func(id string) bool { return snap.Node(id) != nil })
 	}
 	var dead map[string]bool
-	if !w.cfg.LeaseOnly {
-		dead = w.cfg.Dead()
+	if !d.cfg.LeaseOnly {
+		dead = d.cfg.Dead()
 	}
-	found, ask, late := w.sort(snap, dead, now, period)
-	if w.cfg.LeaseOnly {
-		found, ask = append(found, byLease(snap, ask)...), nil
+	findings, suspects, late := d.classify(snap, dead, now, period)
+	if d.cfg.LeaseOnly {
+		findings, suspects = append(findings, byLease(snap, suspects)...), nil
 	}
-	if len(ask) > 0 {
-		// Leases of machines that are cut off at the same moment run out one after the other. Whoever is late is asked
-		// along, or the guard would meet the first of them alone.
-		ask = append(ask, late...)
+	if len(suspects) > 0 {
+		// The leases of nodes that are partitioned at the same moment expire one by one. Probe the late nodes too, or
+		// the eviction guard would see the first failure in isolation.
+		suspects = append(suspects, late...)
 		late = nil
-		for id, evidence := range w.cfg.Probe(ctx, ask) {
-			age := w.cfg.Leases.Age(id, time.Now())
+		for id, evidence := range d.cfg.Probe(ctx, suspects) {
+			age := d.cfg.Leases.Age(id, time.Now())
 			switch {
 			case age < time.Since(now):
-				evidence = sched.EvidenceFresh // it was heard of while it was being asked
+				evidence = sched.EvidenceFresh // renewed its lease during the probe
 			case evidence != sched.EvidenceSilent && age < overdue:
-				evidence = sched.EvidenceFresh // gossip was wrong, or it is merely late
+				evidence = sched.EvidenceFresh // gossip was wrong, or the node is only late
 			}
-			found = append(found, finding{snap.Node(id), evidence, 1})
+			findings = append(findings, finding{snap.Node(id), evidence, 1})
 		}
 	}
 	for _, t := range late {
-		found = append(found, finding{snap.Node(t.NodeID), sched.EvidenceFresh, agreeing})
+		findings = append(findings, finding{snap.Node(t.NodeID), sched.EvidenceFresh, requiredRounds})
 	}
-	w.note(found...)
+	d.record(findings...)
 }
 
-// sort says which nodes are heard of, which must be asked, and which have missed a renewal but may be merely late.
-// dead are those that gossip calls dead.
-func (w *FailureDetector) sort(
+// classify returns findings for the nodes that need no probe, the nodes that must be probed, and those that missed a
+// renewal but may only be late. dead holds the nodes that gossip considers dead.
+func (d *FailureDetector) classify(
 	snap *state.Snapshot, dead map[string]bool, now time.Time, period time.Duration,
-) (found []finding, ask, late []api.ProbeTarget) {
+) (findings []finding, suspects, late []api.ProbeTarget) {
 	for n := range snap.Nodes() {
-		age := w.cfg.Leases.Age(n.ID, now)
+		age := d.cfg.Leases.Age(n.ID, now)
 		target := api.ProbeTarget{NodeID: n.ID, PeerAddr: n.PeerAddr}
 		switch {
 		case age < 3*period/2 && !dead[n.ID]:
-			found = append(found, finding{n, sched.EvidenceFresh, agreeing})
+			findings = append(findings, finding{n, sched.EvidenceFresh, requiredRounds})
 		case n.Status == state.NodeStatusDown && (age >= OverduePeriods*period || dead[n.ID]):
-			found = append(found, finding{n, sched.EvidenceNone, agreeing}) // judged: it comes back by registering
+			// already down; returns by registering
+			findings = append(findings, finding{n, sched.EvidenceNone, requiredRounds})
 		case age < OverduePeriods*period && !dead[n.ID]:
 			late = append(late, target)
 		default:
-			ask = append(ask, target)
+			suspects = append(suspects, target)
 		}
 	}
-	return found, ask, late
+	return findings, suspects, late
 }
 
-// byLease judges overdue nodes where the lease is all the evidence that there is (server.lease_only): simulated nodes
-// neither gossip nor listen, so that a knock would find nobody and the node would be taken for one whose agent died.
-// They count as machines that live and whose agents do not answer: disconnected, and lost after the grace.
+// byLease returns findings for overdue nodes when leases are the only evidence (server.lease_only). Simulated nodes
+// neither gossip nor listen, so a probe would make them look like nodes whose agent died. They are treated as live
+// hosts with unresponsive agents: disconnected first, and lost after the grace period.
 func byLease(snap *state.Snapshot, overdue []api.ProbeTarget) []finding {
-	found := make([]finding, len(overdue))
+	findings := make([]finding, len(overdue))
 	for i, t := range overdue {
-		found[i] = finding{snap.Node(t.NodeID), sched.EvidenceAccepts, agreeing}
+		findings[i] = finding{snap.Node(t.NodeID), sched.EvidenceAccepts, requiredRounds}
 	}
-	return found
+	return findings
 }
 
-// finding is what one round said of a node. A lease counts as much as enough rounds that agree.
+// finding is the result of one round for one node. A fresh lease has the weight of requiredRounds.
 type finding struct {
 	node     *state.Node
 	evidence sched.Evidence
 	weight   int
 }
 
-// note keeps what a round said of nodes, and makes it evidence once enough rounds agree.
-func (w *FailureDetector) note(found ...finding) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	news := false
-	for _, f := range found {
-		s := w.seen[f.node.ID]
-		if s.boot != f.node.Boot { // what was seen was of an earlier life of the agent
-			s = sighting{boot: f.node.Boot}
+// record adds the findings of a round, and promotes a result to evidence once enough rounds agree.
+func (d *FailureDetector) record(findings ...finding) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	changed := false
+	for _, f := range findings {
+		s := d.nodes[f.node.ID]
+		if s.boot != f.node.Boot { // the agent has restarted since the last finding
+			s = nodeLiveness{boot: f.node.Boot}
 		}
 		if s.candidate == f.evidence {
 			s.rounds += f.weight
 		} else {
 			s.candidate, s.rounds = f.evidence, f.weight
 		}
-		if s.rounds >= agreeing && s.evidence != f.evidence {
-			s.evidence, s.since = f.evidence, w.cfg.Now()
-			news = true
+		if s.rounds >= requiredRounds && s.evidence != f.evidence {
+			s.evidence, s.since = f.evidence, d.cfg.Now()
+			changed = true
 		}
-		s.rounds = min(s.rounds, agreeing)
-		w.seen[f.node.ID] = s
+		s.rounds = min(s.rounds, requiredRounds)
+		d.nodes[f.node.ID] = s
 	}
-	if news {
-		close(w.wakers)
-		w.wakers = make(chan struct{})
+	if changed {
+		close(d.changed)
+		d.changed = make(chan struct{})
 	}
 }

@@ -8,91 +8,92 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestSightings: evidence needs two rounds that agree, a fresh lease one, and what was seen of an earlier life of the
-// agent is forgotten.
-func TestSightings(t *testing.T) {
-	w := newTestCluster(t)
-	w.register(firstNode, 1)
-	wk := w.newDetector(nil)
-	note := func(e sched.Evidence, weight int) { wk.note(finding{w.store.Snapshot().Node(firstNode), e, weight}) }
-	check := func(what string, want sched.Evidence) {
+// TestEvidence checks that evidence requires two matching probe rounds or one fresh lease, and is reset when the agent
+// restarts.
+func TestEvidence(t *testing.T) {
+	cluster := newTestCluster(t)
+	cluster.register(firstNode, 1)
+	detector := cluster.newDetector(nil)
+	record := func(e sched.Evidence, weight int) {
+		detector.record(finding{cluster.store.Snapshot().Node(firstNode), e, weight})
+	}
+	check := func(name string, want sched.Evidence) {
 		t.Helper()
 		got := sched.EvidenceNone
-		for _, o := range wk.Observations() {
+		for _, o := range detector.Observations() {
 			got = o.Evidence
 		}
 		if got != want {
-			t.Errorf("%s: evidence %q, want %q", what, got, want)
+			t.Errorf("%s: evidence %q, want %q", name, got, want)
 		}
 	}
-	changed := wk.Changed()
-	note(sched.EvidenceSilent, 1)
-	check("silent once", sched.EvidenceNone)
-	note(sched.EvidenceSilent, 1)
-	check("silent twice", sched.EvidenceSilent)
+	changed := detector.Changed()
+	record(sched.EvidenceSilent, 1)
+	check("unreachable once", sched.EvidenceNone)
+	record(sched.EvidenceSilent, 1)
+	check("unreachable twice", sched.EvidenceSilent)
 	select {
 	case <-changed:
 	default:
-		t.Error("nobody was told")
+		t.Error("the change was not signaled")
 	}
-	note(sched.EvidenceRefused, 1)
+	record(sched.EvidenceRefused, 1)
 	check("refused once", sched.EvidenceSilent)
-	note(sched.EvidenceSilent, 1)
-	note(sched.EvidenceRefused, 1)
+	record(sched.EvidenceSilent, 1)
+	record(sched.EvidenceRefused, 1)
 	check("refused again, but not in a row", sched.EvidenceSilent)
-	w.register(firstNode, 2)
-	note(sched.EvidenceAnswers, 1)
-	check("a new life of the agent", sched.EvidenceNone)
-	note(sched.EvidenceFresh, agreeing)
-	check("its lease", sched.EvidenceFresh)
+	cluster.register(firstNode, 2)
+	record(sched.EvidenceAnswers, 1)
+	check("after an agent restart", sched.EvidenceNone)
+	record(sched.EvidenceFresh, requiredRounds)
+	check("a fresh lease", sched.EvidenceFresh)
 }
 
-// Machines that are cut off at the same moment have leases that run out one after the other. Those that are merely late
-// are asked together with the first, and what was found of all is noted at once: the decider never sees one of them
-// silent alone.
-func TestSilenceIsNotedTogether(t *testing.T) {
-	w := newTestCluster(t)
+// The leases of nodes that are partitioned at the same moment expire one by one. Late nodes are probed together with
+// the first overdue one and all results are recorded together, so the scheduler never sees a single failure.
+func TestPartitionIsRecordedAtomically(t *testing.T) {
+	cluster := newTestCluster(t)
 	ids := []string{firstNode, "bbbbbbbb-0000-4000-8000-000000000000", "cccccccc-0000-4000-8000-000000000000",
 		"dddddddd-0000-4000-8000-000000000000"}
-	began := time.Now()
-	leases := NewLeases(began)
+	start := time.Now()
+	leases := NewLeases(start)
 	for i, id := range ids {
-		w.register(id, 1)
-		leases.Renew(id, 1, began.Add(time.Second+time.Duration(i)*300*time.Millisecond))
+		cluster.register(id, 1)
+		leases.Renew(id, 1, start.Add(time.Second+time.Duration(i)*300*time.Millisecond))
 	}
-	wk := w.newDetector(leases)
-	snap := w.store.Snapshot()
+	detector := cluster.newDetector(leases)
+	snap := cluster.store.Snapshot()
 
-	found, ask, late := wk.sort(snap, nil, began.Add(2*time.Second), time.Second)
-	if len(found) != 4 || len(ask) != 0 || len(late) != 0 {
-		t.Errorf("all in time: %d found, %d asked, %d late", len(found), len(ask), len(late))
+	findings, suspects, late := detector.classify(snap, nil, start.Add(2*time.Second), time.Second)
+	if len(findings) != 4 || len(suspects) != 0 || len(late) != 0 {
+		t.Errorf("all on time: %d findings, %d suspects, %d late", len(findings), len(suspects), len(late))
 	}
-	found, ask, late = wk.sort(snap, nil, began.Add(4*time.Second), time.Second)
-	if len(found) != 0 || len(ask) != 1 || ask[0].NodeID != firstNode || len(late) != 3 {
-		t.Errorf("the first is overdue: %d found, %v asked, %d late", len(found), ask, len(late))
+	findings, suspects, late = detector.classify(snap, nil, start.Add(4*time.Second), time.Second)
+	if len(findings) != 0 || len(suspects) != 1 || suspects[0].NodeID != firstNode || len(late) != 3 {
+		t.Errorf("the first is overdue: %d findings, suspects %v, %d late", len(findings), suspects, len(late))
 	}
 
-	changed := wk.Changed()
-	for range agreeing {
-		found = nil
+	changed := detector.Changed()
+	for range requiredRounds {
+		findings = nil
 		for _, id := range ids {
-			found = append(found, finding{snap.Node(id), sched.EvidenceSilent, 1})
+			findings = append(findings, finding{snap.Node(id), sched.EvidenceSilent, 1})
 		}
-		wk.note(found...)
+		detector.record(findings...)
 	}
 	select {
 	case <-changed:
 	default:
-		t.Fatal("nobody was told")
+		t.Fatal("the change was not signaled")
 	}
-	silent := 0
-	for _, o := range wk.Observations() {
+	unreachable := 0
+	for _, o := range detector.Observations() {
 		if o.Evidence == sched.EvidenceSilent {
-			silent++
+			unreachable++
 		}
 	}
-	if silent != len(ids) {
-		t.Errorf("%d of %d nodes are silent when the decider is woken", silent, len(ids))
+	if unreachable != len(ids) {
+		t.Errorf("%d of %d nodes are unreachable when the scheduler wakes", unreachable, len(ids))
 	}
 }
 

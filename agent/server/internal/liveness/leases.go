@@ -8,72 +8,73 @@ import (
 const (
 	// minLeasePeriod is how often a node renews its lease in a small cluster.
 	minLeasePeriod = time.Second
-	// maxRenewalsPerSecond bounds what the leader of a large cluster sees: the period is stretched to keep it. 5,000
-	// nodes renew every 10 s.
+	// maxRenewalsPerSecond limits the load on the leader of a large cluster by lengthening the lease period. 5,000
+	// nodes renew every 10 seconds.
 	maxRenewalsPerSecond = 500
-	// OverduePeriods is how many lease periods may pass before a node is looked after, and how long a new leader
-	// watches before it judges anyone.
+	// OverduePeriods is how many lease periods may pass before a node is probed. A new leader also waits this long
+	// before it reports any node.
 	OverduePeriods = 3
 )
 
-// LeasePeriod is how often each of n nodes renews its lease.
+// LeasePeriod returns how often a node renews its lease in a cluster of n nodes.
 func LeasePeriod(n int) time.Duration {
 	return max(minLeasePeriod, time.Duration(n)*time.Second/maxRenewalsPerSecond)
 }
 
-// Leases is the leader's memory of when each node was last heard of through its poll. It is never logged: a new leader
-// begins with an empty one and counts everybody as heard of when its term began.
+// Leases records when each node last polled. It exists only in the leader's memory: a new leader starts empty and
+// treats every node as renewed at the start of its term.
 type Leases struct {
-	mu    sync.Mutex
-	began time.Time
-	heard map[string]renewal
+	mu       sync.Mutex
+	start    time.Time
+	renewals map[string]renewal
 }
 
-// renewal is one sign of life of an agent.
+// renewal is one lease renewal by an agent.
 type renewal struct {
 	at   time.Time
 	boot uint64
 }
 
+// NewLeases returns the leases of a term that starts at now.
 func NewLeases(now time.Time) *Leases {
-	return &Leases{began: now, heard: map[string]renewal{}}
+	return &Leases{start: now, renewals: map[string]renewal{}}
 }
 
-// Renew notes a sign of life of the agent with that boot counter; one of an earlier boot is ignored, and one that was
-// relayed and came late.
+// Renew records a renewal by the agent with the given boot counter. It ignores renewals from an earlier boot and
+// relayed renewals that arrive out of order.
 func (l *Leases) Renew(nodeID string, boot uint64, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if old, ok := l.heard[nodeID]; ok && (old.boot > boot || old.boot == boot && old.at.After(now)) {
+	if old, ok := l.renewals[nodeID]; ok && (old.boot > boot || old.boot == boot && old.at.After(now)) {
 		return
 	}
-	l.heard[nodeID] = renewal{at: now, boot: boot}
+	l.renewals[nodeID] = renewal{at: now, boot: boot}
 }
 
-// Age is how long a node has not been heard of.
+// Age returns the time since a node last renewed its lease.
 func (l *Leases) Age(nodeID string, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if r, ok := l.heard[nodeID]; ok && r.at.After(l.began) {
+	if r, ok := l.renewals[nodeID]; ok && r.at.After(l.start) {
 		return now.Sub(r.at)
 	}
-	return now.Sub(l.began)
+	return now.Sub(l.start)
 }
 
-// Len is of how many nodes something is known.
+// Len returns the number of nodes with a recorded renewal.
 func (l *Leases) Len() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.heard)
+	return len(l.renewals)
 }
 
-// Forget drops what is known of a node that is gone from the state.
+// Forget drops the leases of the nodes for which known returns false.
 func (l *Leases) Forget(known func(nodeID string) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for id := range l.heard {
+	for id := range l.renewals {
 		if !known(id) {
-			delete(l.heard, id)
+			delete(l.renewals, id)
 		}
 	}
 }

@@ -33,21 +33,21 @@ func TestLeases(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		l := NewLeases(time.Now())
 		time.Sleep(2 * time.Second)
-		check := func(what string, want time.Duration) {
+		check := func(name string, want time.Duration) {
 			t.Helper()
 			if got := l.Age("a", time.Now()); got != want {
-				t.Errorf("%s: age %s, want %s", what, got, want)
+				t.Errorf("%s: age %s, want %s", name, got, want)
 			}
 		}
-		check("never heard of", 2*time.Second)
+		check("never renewed", 2*time.Second)
 		l.Renew("a", 1, time.Now().Add(-5*time.Second))
-		check("heard of before the term", 2*time.Second)
+		check("renewed before the term", 2*time.Second)
 		l.Renew("a", 2, time.Now().Add(-time.Second))
 		check("relayed", time.Second)
 		l.Renew("a", 1, time.Now())
-		check("an earlier life of the agent", time.Second)
+		check("an earlier boot", time.Second)
 		l.Renew("a", 2, time.Now().Add(-2*time.Second))
-		check("an older renewal that came late", time.Second)
+		check("an out-of-order renewal", time.Second)
 		l.Forget(func(string) bool { return false })
 		check("forgotten", 2*time.Second)
 	})
@@ -66,18 +66,18 @@ func TestRelay(t *testing.T) {
 			})
 		})
 		time.Sleep(50 * time.Millisecond)
-		r.Note("a", 1, time.Now())
-		r.Note("a", 2, time.Now())
+		r.Add("a", 1, time.Now())
+		r.Add("a", 2, time.Now())
 		time.Sleep(time.Second)
 		cancel()
 		wg.Wait()
 		if len(got) != 1 {
-			t.Fatalf("hand-overs: got %d, want 1: what could not be handed on is dropped, nothing is sent without need",
+			t.Fatalf("got %d batches, want 1: failed batches are dropped and empty ones are not sent",
 				len(got))
 		}
-		want := api.LeaseRenewal{NodeID: "a", Boot: 2, Age: relayEvery - 50*time.Millisecond}
+		want := api.LeaseRenewal{NodeID: "a", Boot: 2, Age: relayInterval - 50*time.Millisecond}
 		if batch := <-got; len(batch) != 1 || batch[0] != want {
-			t.Errorf("handed on: %+v, want %+v", batch, want)
+			t.Errorf("forwarded %+v, want %+v", batch, want)
 		}
 	})
 }

@@ -14,29 +14,30 @@ import (
 )
 
 const (
-	// ProbeTimeout bounds one knock at one node. A machine on a LAN answers within a millisecond; a loaded one within a
-	// tenth of this.
+	// ProbeTimeout limits one probe of one node. A host on a LAN responds within a millisecond, and a loaded one within
+	// a tenth of this timeout.
 	ProbeTimeout = 700 * time.Millisecond
-	// maxProbes bounds the knocks at a time. A round over a herd of which much is silent must not take many time-outs.
+	// maxProbes limits concurrent probes. It is high so that probing many unreachable nodes takes few timeouts in
+	// total.
 	maxProbes = 1024
-	// gossipPing is how long gossip waits for the answer to a packet.
-	gossipPing = 500 * time.Millisecond
+	// gossipPingTimeout is how long gossip waits for the response to a ping.
+	gossipPingTimeout = 500 * time.Millisecond
 )
 
-// MaxProbeDuration is how long knocking at n silent nodes takes at most.
+// MaxProbeDuration returns the longest time that probing n unreachable nodes can take.
 func MaxProbeDuration(n int) time.Duration {
-	return time.Duration((n+maxProbes-1)/maxProbes) * (ProbeTimeout + gossipPing)
+	return time.Duration((n+maxProbes-1)/maxProbes) * (ProbeTimeout + gossipPingTimeout)
 }
 
-// Prober knocks at nodes from this agent.
+// Prober probes nodes from this agent.
 type Prober struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	Ping func(ctx context.Context, addr string) (*api.PingResponse, error)
-	// GossipPing asks the node by gossip's own packets: a second way to the machine, for when only TCP is cut.
+	// GossipPing pings a node over UDP, which detects a live host when only TCP is blocked.
 	GossipPing func(nodeID string) bool
 }
 
-// Probe says what came back from every target. All are tried at once.
+// Probe probes all targets concurrently and returns their results in order.
 func (p *Prober) Probe(ctx context.Context, targets []api.ProbeTarget, timeout time.Duration) []api.ProbeResult {
 	if timeout <= 0 || timeout > 5*time.Second {
 		timeout = ProbeTimeout
@@ -47,45 +48,45 @@ func (p *Prober) Probe(ctx context.Context, targets []api.ProbeTarget, timeout t
 	for i, t := range targets {
 		g.Go(func() error {
 			defer panics.FromContext(ctx).Recover(panics.API)
-			results[i] = p.one(ctx, t, timeout)
+			results[i] = p.probeOne(ctx, t, timeout)
 			return nil
 		})
 	}
-	_ = g.Wait() // the functions return nil: what a probe found is its result
+	_ = g.Wait() // always nil; failures are part of the results
 	return results
 }
 
-// one knocks at one node: first whether the machine takes a connection, then whether the agent answers on it.
-func (p *Prober) one(ctx context.Context, t api.ProbeTarget, timeout time.Duration) api.ProbeResult {
+// probeOne tests whether a node's host accepts a connection, and then whether its agent responds.
+func (p *Prober) probeOne(ctx context.Context, t api.ProbeTarget, timeout time.Duration) api.ProbeResult {
 	r := api.ProbeResult{NodeID: t.NodeID}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c, err := p.Dial(ctx, t.PeerAddr)
 	if err != nil {
-		r.Outcome, r.Detail = p.unreachable(t.NodeID, err), err.Error()
+		r.Outcome, r.Detail = p.dialOutcome(t.NodeID, err), err.Error()
 		return r
 	}
-	_ = c.Close() // it was to see whether somebody is there
+	_ = c.Close() // only testing reachability
 	pong, err := p.Ping(ctx, t.PeerAddr)
 	switch {
-	case err != nil: // the kernel of a hung agent still takes connections
+	case err != nil: // the kernel still accepts connections for a hung agent
 		r.Outcome, r.Detail = api.ProbeAccepts, err.Error()
-	case pong.NodeID != t.NodeID: // another agent has the address now: the one asked for is not there
+	case pong.NodeID != t.NodeID: // another agent has taken over the address
 		r.Outcome = api.ProbeRefused
-		r.Detail = "agent " + pong.NodeID + " answers at " + t.PeerAddr
+		r.Detail = "agent " + pong.NodeID + " responds at " + t.PeerAddr
 	default:
 		r.Outcome, r.Boot = api.ProbeAnswers, pong.Boot
 	}
 	return r
 }
 
-// unreachable tells a machine that lives from one that is gone, when no connection can be made.
-func (p *Prober) unreachable(nodeID string, err error) string {
+// dialOutcome classifies a failed dial, distinguishing a live host from an unreachable one.
+func (p *Prober) dialOutcome(nodeID string, err error) string {
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return api.ProbeRefused
 	}
 	if p.GossipPing(nodeID) {
-		return api.ProbeAccepts // only TCP is cut
+		return api.ProbeAccepts // only TCP is blocked
 	}
 	return api.ProbeSilent
 }

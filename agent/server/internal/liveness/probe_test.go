@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/simtime"
 )
 
-// TestProber: what comes back from a machine, for each way in which it can be there or not.
+// TestProber checks the probe outcome for each state that a node can be in.
 func TestProber(t *testing.T) {
 	silence := func(ctx context.Context, _ string) (net.Conn, error) {
 		<-ctx.Done()
@@ -40,12 +40,12 @@ func TestProber(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}, false, api.ProbeAccepts},
-		{"another agent is there", accepts, pong("b"), true, api.ProbeRefused},
+		{"another agent has the address", accepts, pong("b"), true, api.ProbeRefused},
 		{"refused", func(context.Context, string) (net.Conn, error) {
 			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 		}, nil, true, api.ProbeRefused},
 		{"silent", silence, nil, false, api.ProbeSilent},
-		{"only TCP is cut", silence, nil, true, api.ProbeAccepts},
+		{"only TCP is blocked", silence, nil, true, api.ProbeAccepts},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
@@ -63,17 +63,17 @@ func TestProber(t *testing.T) {
 	}
 }
 
-// TestProbeOfAHerd: knocking at a thousand silent machines takes no longer than at one, and the leader waits for as
-// long as the other voters may take.
-func TestProbeOfAHerd(t *testing.T) {
+// TestProbeManyNodes checks that probing thousands of unreachable nodes stays within MaxProbeDuration and the
+// concurrency limit.
+func TestProbeManyNodes(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		var most, now atomic.Int32
+		var peak, active atomic.Int32
 		p := &Prober{GossipPing: func(string) bool {
-			time.Sleep(gossipPing)
+			time.Sleep(gossipPingTimeout)
 			return false
 		}, Dial: func(ctx context.Context, _ string) (net.Conn, error) {
-			most.Store(max(most.Load(), now.Add(1)))
-			defer now.Add(-1)
+			peak.Store(max(peak.Load(), active.Add(1)))
+			defer active.Add(-1)
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}}
@@ -85,11 +85,11 @@ func TestProbeOfAHerd(t *testing.T) {
 				}
 			}
 			if took := time.Since(start); took > MaxProbeDuration(n) {
-				t.Errorf("knocking at %d took %s, the leader waits %s", n, took, MaxProbeDuration(n))
+				t.Errorf("probing %d nodes took %s, want at most %s", n, took, MaxProbeDuration(n))
 			}
 		}
-		if most.Load() > maxProbes {
-			t.Errorf("%d knocks at a time", most.Load())
+		if peak.Load() > maxProbes {
+			t.Errorf("%d concurrent probes", peak.Load())
 		}
 	})
 }

@@ -8,40 +8,41 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// relayEvery is how often a server that does not lead hands on the leases that its polls renewed.
-const relayEvery = 200 * time.Millisecond
+// relayInterval is how often a follower forwards lease renewals to the leader.
+const relayInterval = 200 * time.Millisecond
 
-// Relay gathers the renewals that arrive at a server that does not lead.
+// Relay batches the lease renewals that arrive at a follower.
 type Relay struct {
-	mu    sync.Mutex
-	heard map[string]renewal
+	mu       sync.Mutex
+	renewals map[string]renewal
 }
 
-func NewRelay() *Relay { return &Relay{heard: map[string]renewal{}} }
+// NewRelay returns an empty Relay.
+func NewRelay() *Relay { return &Relay{renewals: map[string]renewal{}} }
 
-// Note remembers a renewal for the next hand-over. The map is bounded by the number of nodes.
-func (r *Relay) Note(nodeID string, boot uint64, now time.Time) {
+// Add queues a renewal for the next batch. At most one is kept per node.
+func (r *Relay) Add(nodeID string, boot uint64, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.heard[nodeID] = renewal{at: now, boot: boot}
+	r.renewals[nodeID] = renewal{at: now, boot: boot}
 }
 
-// take empties the relay.
-func (r *Relay) take(now time.Time) []api.LeaseRenewal {
+// drain removes and returns the queued renewals.
+func (r *Relay) drain(now time.Time) []api.LeaseRenewal {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []api.LeaseRenewal
-	for id, n := range r.heard {
+	for id, n := range r.renewals {
 		out = append(out, api.LeaseRenewal{NodeID: id, Boot: n.boot, Age: now.Sub(n.at)})
 	}
-	clear(r.heard)
+	clear(r.renewals)
 	return out
 }
 
-// Run hands renewals on until ctx ends. A renewal that cannot be handed on is dropped: the node polls again within its
-// period.
+// Run forwards batches until ctx is canceled. A batch that cannot be sent is dropped, because each node polls again
+// within its lease period.
 func (r *Relay) Run(ctx context.Context, send func(context.Context, []api.LeaseRenewal) error) {
-	t := time.NewTicker(relayEvery)
+	t := time.NewTicker(relayInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -49,9 +50,9 @@ func (r *Relay) Run(ctx context.Context, send func(context.Context, []api.LeaseR
 			return
 		case <-t.C:
 		}
-		if batch := r.take(time.Now()); len(batch) > 0 {
+		if batch := r.drain(time.Now()); len(batch) > 0 {
 			sendCtx, cancel := context.WithTimeout(ctx, time.Second)
-			_ = send(sendCtx, batch) // dropped, as said above
+			_ = send(sendCtx, batch) // dropped on failure
 			cancel()
 		}
 	}

@@ -6,38 +6,38 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// netCallers are the services that somebody's allow_from names. Nodes know all allocations of those: who does not serve
-// yet may call already.
-type netCallers struct {
+// callerIndex tracks the services that some job lists in allow_from. Nodes need all allocations of these services,
+// because an allocation may open connections before it is ready.
+type callerIndex struct {
 	byJob map[state.JobKey][]state.ServiceKey
-	named map[state.ServiceKey]int // by how many jobs
+	refs  map[state.ServiceKey]int // number of jobs that list each service
 }
 
-func newNetCallers() netCallers {
-	return netCallers{map[state.JobKey][]state.ServiceKey{}, map[state.ServiceKey]int{}}
+func newCallerIndex() callerIndex {
+	return callerIndex{map[state.JobKey][]state.ServiceKey{}, map[state.ServiceKey]int{}}
 }
 
-// follow takes over what a job says now, and gives the services for which that makes a difference.
-func (c netCallers) follow(snap *state.Snapshot, job state.JobKey) (changed []state.ServiceKey) {
-	was, now := c.byJob[job], snap.CallersOf(job)
-	if slices.Equal(was, now) {
+// update refreshes a job's entry and returns the services that became referenced or unreferenced.
+func (c callerIndex) update(snap *state.Snapshot, job state.JobKey) (changed []state.ServiceKey) {
+	previous, current := c.byJob[job], snap.CallersOf(job)
+	if slices.Equal(previous, current) {
 		return nil
 	}
-	for _, k := range now {
-		c.named[k]++
-		if c.named[k] == 1 {
+	for _, k := range current {
+		c.refs[k]++
+		if c.refs[k] == 1 {
 			changed = append(changed, k)
 		}
 	}
-	for _, k := range was {
-		c.named[k]--
-		if c.named[k] == 0 {
-			delete(c.named, k)
+	for _, k := range previous {
+		c.refs[k]--
+		if c.refs[k] == 0 {
+			delete(c.refs, k)
 			changed = append(changed, k)
 		}
 	}
-	c.byJob[job] = now
-	if len(now) == 0 {
+	c.byJob[job] = current
+	if len(current) == 0 {
 		delete(c.byJob, job)
 	}
 	return changed

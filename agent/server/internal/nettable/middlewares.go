@@ -6,34 +6,34 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// netLent are the middlewares that jobs define, which the routes of others may name.
-type netLent struct {
-	tags  map[state.JobKey][]string // that define them
+// sharedMiddlewares tracks the middlewares that jobs define and other jobs' routes may refer to.
+type sharedMiddlewares struct {
+	tags  map[state.JobKey][]string // the tags that define them
 	all   state.Lent
 	stale bool
 }
 
-// follow takes over what a job says now.
-func (l *netLent) follow(snap *state.Snapshot, job state.JobKey) {
-	now := snap.Lends(job)
-	if slices.Equal(l.tags[job], now) {
+// update refreshes a job's middleware definitions.
+func (m *sharedMiddlewares) update(snap *state.Snapshot, job state.JobKey) {
+	current := snap.Lends(job)
+	if slices.Equal(m.tags[job], current) {
 		return
 	}
-	l.tags[job], l.stale = now, true
-	if len(now) == 0 {
-		delete(l.tags, job)
+	m.tags[job], m.stale = current, true
+	if len(current) == 0 {
+		delete(m.tags, job)
 	}
 }
 
-// settle gives the services of a table for which that made a difference.
-func (l *netLent) settle(snap *state.Snapshot, t *state.NetTable) (changed []state.ServiceKey) {
-	if !l.stale {
+// rebuild recomputes the middlewares if a definition changed, and returns the services in t that may be affected.
+func (m *sharedMiddlewares) rebuild(snap *state.Snapshot, t *state.NetTable) (changed []state.ServiceKey) {
+	if !m.stale {
 		return nil
 	}
-	l.all, l.stale = snap.Lent(), false
+	m.all, m.stale = snap.Lent(), false
 	for i := range t.Services {
-		guarded := func(r state.Route) bool { return len(r.Middlewares) > 0 }
-		if slices.ContainsFunc(t.Services[i].Routes, guarded) {
+		hasMiddleware := func(r state.Route) bool { return len(r.Middlewares) > 0 }
+		if slices.ContainsFunc(t.Services[i].Routes, hasMiddleware) {
 			changed = append(changed, t.Services[i].Key())
 		}
 	}

@@ -7,23 +7,23 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// netRouters are the services whose routers name other services of their namespace, with the routes to each of those.
-type netRouters map[state.ServiceKey]map[string][]state.Route
+// routerIndex holds the services whose routers target other services in their namespace, with the routes by target.
+type routerIndex map[state.ServiceKey]map[string][]state.Route
 
-// derive returns those of the dirty services that exist. It adds to dirty the services whose routes depend on them.
-func (n netRouters) derive(
-	snap *state.Snapshot, lent state.Lent, dirty map[state.ServiceKey]bool,
+// derive computes those of the dirty services that exist. It adds to dirty the services whose routes depend on them.
+func (r routerIndex) derive(
+	snap *state.Snapshot, middlewares state.Lent, dirty map[state.ServiceKey]bool,
 ) map[state.ServiceKey]*state.NetService {
-	routing := snap.Routing(lent, nil)
+	routing := snap.Routing(middlewares, nil)
 	out := map[state.ServiceKey]*state.NetService{}
-	one := func(k state.ServiceKey) {
+	deriveOne := func(k state.ServiceKey) {
 		dirty[k] = true
-		delete(n, k)
+		delete(r, k)
 		if row := snap.ServiceName(k.Namespace, k.Name); row != nil {
-			if now, others, there := routing.NetService(row); there {
-				out[k] = &now
+			if current, others, exists := routing.NetService(row); exists {
+				out[k] = &current
 				if others != nil {
-					n[k] = others
+					r[k] = others
 				}
 			}
 		}
@@ -33,23 +33,23 @@ func (n netRouters) derive(
 	for k := range dirty {
 		namespaces[k.Namespace] = true
 	}
-	for k, others := range n {
+	for k, others := range r {
 		if namespaces[k.Namespace] {
 			dirty[k] = true
 			addTargets(targets, k, others)
 		}
 	}
 	for k := range dirty {
-		one(k)
-		addTargets(targets, k, n[k])
+		deriveOne(k)
+		addTargets(targets, k, r[k])
 	}
 	for k := range targets {
 		if !dirty[k] {
-			one(k)
+			deriveOne(k)
 		}
 	}
-	for _, k := range slices.SortedFunc(maps.Keys(n), state.ServiceKey.Compare) {
-		for name, routes := range n[k] {
+	for _, k := range slices.SortedFunc(maps.Keys(r), state.ServiceKey.Compare) {
+		for name, routes := range r[k] {
 			if to := out[state.ServiceKey{Namespace: k.Namespace, Name: name}]; to != nil {
 				to.Routes = append(to.Routes, routes...)
 			}
@@ -64,14 +64,14 @@ func addTargets(targets map[state.ServiceKey]bool, from state.ServiceKey, routes
 	}
 }
 
-// followOwners notes who host names belong to, if that has changed.
-func (n *Table) followOwners(snap *state.Snapshot, u *state.NetUpdate) {
-	was := n.table.Owners
-	if was != nil && snap.HostOwnersIndex() <= n.table.Index {
+// updateOwners adds the owners of host names to u if they have changed.
+func (t *Table) updateOwners(snap *state.Snapshot, u *state.NetUpdate) {
+	previous := t.table.Owners
+	if previous != nil && snap.HostOwnersIndex() <= t.table.Index {
 		return
 	}
-	if now := snap.HostOwners(); was == nil || now.Digest != was.Digest {
-		u.Owners = now
+	if current := snap.HostOwners(); previous == nil || current.Digest != previous.Digest {
+		u.Owners = current
 	}
-	n.ownersAt = u.Index // also if it is as before: other servers may have told of what was in between
+	t.ownersAt = u.Index // even if unchanged: another server may have sent an intermediate state
 }

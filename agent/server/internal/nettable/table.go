@@ -16,111 +16,113 @@ import (
 )
 
 const (
-	// A change is told at once. Those that follow gather: for netGather, or longer where many nodes are to be told.
-	netGather        = 100 * time.Millisecond
-	netGatherPerNode = 200 * time.Microsecond
-	// netGone is how many changes are remembered of what is gone. Who has not asked since gets everything.
-	netGone = 10_000
+	// The first change is sent immediately. Later ones are batched for minBatchDelay, or longer in a large cluster.
+	minBatchDelay     = 100 * time.Millisecond
+	batchDelayPerNode = 200 * time.Microsecond
+	// maxTombstones is how many deletions are remembered. A node that has missed older ones receives the full table.
+	maxTombstones = 10_000
 )
 
-// Table is what all nodes are to know of the network, as it follows from this server's state.
+// Table maintains the network table that all nodes need, derived from this server's state. It is safe for concurrent
+// use.
 type Table struct {
-	mu       sync.Mutex
-	changed  chan struct{}                     // closed at the next change
-	answers  map[uint64]func() ([]byte, error) // to those who know the table of an index: written once for all
-	table    *state.NetTable
-	restarts uint64                      // the table's RestartDigest
-	restore  uint64                      // generation of the snapshot that it follows from
-	floor    uint64                      // what went up to here may be forgotten
-	size     int                         // nodes to be told
-	services map[state.ServiceKey]uint64 // index at which each may last have changed, or went
-	nodes    map[int]uint64
-	jobs     map[state.JobKey][]state.ServiceKey // that offer something
-	numbers  map[string]int                      // of nodes, by ID
-	callers  netCallers
-	lent     netLent
-	routers  netRouters
-	ownersAt uint64                // index at which the owners of host names may last have changed
-	holders  map[string]netip.Addr // of addresses that nodes share, by node ID
+	mu            sync.Mutex
+	changed       chan struct{}                     // closed at the next change
+	responses     map[uint64]func() ([]byte, error) // encoded updates by base index, shared between nodes
+	table         *state.NetTable
+	restartDigest uint64                      // the table's RestartDigest
+	generation    uint64                      // restore generation of the source snapshot
+	floor         uint64                      // deletions up to this index may be forgotten
+	size          int                         // number of nodes in the cluster
+	services      map[state.ServiceKey]uint64 // index of each service's last possible change or deletion
+	nodes         map[int]uint64
+	jobs          map[state.JobKey][]state.ServiceKey // services by the job that provides them
+	numbers       map[string]int                      // node numbers by node ID
+	callers       callerIndex
+	middlewares   sharedMiddlewares
+	routers       routerIndex
+	ownersAt      uint64                // index of the last possible change to host name owners
+	holders       map[string]netip.Addr // floating IPs by the ID of the node that holds them
 }
 
-func NewNetTable() *Table {
-	n := &Table{changed: make(chan struct{})}
-	n.reset(0, 0)
-	return n
+// New returns an empty Table.
+func New() *Table {
+	t := &Table{changed: make(chan struct{})}
+	t.reset(0, 0)
+	return t
 }
 
-// reset forgets everything: what follows is told whole.
-func (n *Table) reset(index, restore uint64) {
-	n.table = &state.NetTable{}
-	n.restore = restore
-	n.floor = index
-	n.restarts, n.routers = 0, netRouters{}
-	n.services = map[state.ServiceKey]uint64{}
-	n.nodes = map[int]uint64{}
-	n.jobs = nil
-	n.numbers = map[string]int{}
-	n.callers = newNetCallers()
-	n.answers = map[uint64]func() ([]byte, error){}
-	n.holders = nil
-	n.lent = netLent{tags: map[state.JobKey][]string{}}
+// reset clears the table, so that every node receives a full update.
+func (t *Table) reset(index, generation uint64) {
+	t.table = &state.NetTable{}
+	t.generation = generation
+	t.floor = index
+	t.restartDigest, t.routers = 0, routerIndex{}
+	t.services = map[state.ServiceKey]uint64{}
+	t.nodes = map[int]uint64{}
+	t.jobs = nil
+	t.numbers = map[string]int{}
+	t.callers = newCallerIndex()
+	t.responses = map[uint64]func() ([]byte, error){}
+	t.holders = nil
+	t.middlewares = sharedMiddlewares{tags: map[state.JobKey][]string{}}
 }
 
-// Current is the table, and what is closed when it changes.
-func (n *Table) Current() (*state.NetTable, <-chan struct{}) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.table, n.changed
+// Current returns the table and a channel that is closed when it changes.
+func (t *Table) Current() (*state.NetTable, <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.table, t.changed
 }
 
-// Update brings the table to a snapshot, and wakes who waits if it changed.
-func (n *Table) Update(snap *state.Snapshot) (changed bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if snap.Generation() != n.restore || n.table.Index < snap.DirtyFloor() {
-		n.reset(snap.Index(), snap.Generation())
+// Update brings the table up to date with snap. If the table changed, it wakes the waiters and returns true.
+func (t *Table) Update(snap *state.Snapshot) (changed bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if snap.Generation() != t.generation || t.table.Index < snap.DirtyFloor() {
+		t.reset(snap.Index(), snap.Generation())
 	}
 	u := &state.NetUpdate{Index: snap.Index(), Range: snap.PodRange()}
-	was := n.table
+	previous := t.table
 	u.Settings = snap.NetworkSettings()
 	if u.Range.IsValid() {
-		n.followNodes(snap, u)
-		n.followServices(snap, u)
-		n.followOwners(snap, u)
+		t.updateNodes(snap, u)
+		t.updateServices(snap, u)
+		t.updateOwners(snap, u)
 	}
-	n.table, _ = n.table.With(u)
-	n.size = snap.NodeCount()
-	restarts := n.restarts
-	if len(u.Services) > 0 || len(u.GoneServices) > 0 || u.Owners != nil || u.Settings != was.Settings {
-		n.restarts = n.table.RestartDigest()
+	t.table, _ = t.table.With(u)
+	t.size = snap.NodeCount()
+	restarts := t.restartDigest
+	if len(u.Services) > 0 || len(u.GoneServices) > 0 || u.Owners != nil || u.Settings != previous.Settings {
+		t.restartDigest = t.table.RestartDigest()
 	}
-	if n.table.Digest == was.Digest && n.table.Range == was.Range && n.restarts == restarts {
+	if t.table.Digest == previous.Digest && t.table.Range == previous.Range && t.restartDigest == restarts {
 		return false
 	}
-	n.answers = map[uint64]func() ([]byte, error){}
-	n.forget()
-	close(n.changed)
-	n.changed = make(chan struct{})
+	t.responses = map[uint64]func() ([]byte, error){}
+	t.pruneTombstones()
+	close(t.changed)
+	t.changed = make(chan struct{})
 	return true
 }
 
-// dirtyNodes are those that may have changed since the table was made. One that dies may change another: see
+// dirtyNodes returns the nodes that may have changed since the last update. One node's failure can change another; see
 // state.Snapshot.Holders.
-func (n *Table) dirtyNodes(snap *state.Snapshot) map[string]bool {
-	dirty, shares := map[string]bool{}, false
-	for id := range snap.NodesDirtySince(n.table.Index) {
+func (t *Table) dirtyNodes(snap *state.Snapshot) map[string]bool {
+	dirty, hasFloatingIP := map[string]bool{}, false
+	for id := range snap.NodesDirtySince(t.table.Index) {
 		row := snap.Node(id)
 		dirty[id] = true
-		shares = shares || n.holders[id].IsValid() || row != nil && row.Attributes[state.AttrShared] != ""
+		hasFloatingIP = hasFloatingIP || t.holders[id].IsValid() || row != nil && row.Attributes[state.AttrShared] != ""
 	}
-	if !shares { // finding the holders reads every node
+	if !hasFloatingIP { // skip Holders, which reads every node
 		return dirty
 	}
-	was := n.holders
-	n.holders = snap.Holders()
-	for _, holders := range []map[string]netip.Addr{was, n.holders} {
+	previous := t.holders
+	t.holders = snap.Holders()
+	for _, holders := range []map[string]netip.Addr{previous, t.holders} {
 		for id := range holders {
-			if was[id] != n.holders[id] {
+			if previous[id] != t.holders[id] {
 				dirty[id] = true
 			}
 		}
@@ -128,130 +130,130 @@ func (n *Table) dirtyNodes(snap *state.Snapshot) map[string]bool {
 	return dirty
 }
 
-func (n *Table) followNodes(snap *state.Snapshot, u *state.NetUpdate) {
-	for id := range n.dirtyNodes(snap) {
-		var now state.NetNode
-		there := false
+func (t *Table) updateNodes(snap *state.Snapshot, u *state.NetUpdate) {
+	for id := range t.dirtyNodes(snap) {
+		var current state.NetNode
+		exists := false
 		if row := snap.Node(id); row != nil {
-			now, there = row.NetNode()
-			now.Holds = n.holders[id]
+			current, exists = row.NetNode()
+			current.Holds = t.holders[id]
 		}
-		was, known := n.numbers[id]
-		if known && (!there || was != now.Number) {
-			u.GoneNodes = append(u.GoneNodes, was)
-			delete(n.numbers, id)
+		previous, known := t.numbers[id]
+		if known && (!exists || previous != current.Number) {
+			u.GoneNodes = append(u.GoneNodes, previous)
+			delete(t.numbers, id)
 		}
-		if old := n.table.Node(was); there && (!known || old == nil || *old != now) {
-			n.numbers[id] = now.Number
-			u.Nodes = append(u.Nodes, now)
+		if old := t.table.Node(previous); exists && (!known || old == nil || *old != current) {
+			t.numbers[id] = current.Number
+			u.Nodes = append(u.Nodes, current)
 		}
 	}
 	slices.SortFunc(u.Nodes, func(a, b state.NetNode) int { return a.Number - b.Number })
 	u.Nodes = slices.Compact(u.Nodes)
 	slices.Sort(u.GoneNodes)
 	for _, node := range u.Nodes {
-		n.nodes[node.Number] = u.Index
+		t.nodes[node.Number] = u.Index
 	}
 	for _, number := range u.GoneNodes {
-		n.nodes[number] = u.Index
+		t.nodes[number] = u.Index
 	}
 }
 
-// dirtyServices are those that may have changed since the table was made.
-func (n *Table) dirtyServices(snap *state.Snapshot) map[state.ServiceKey]bool {
+// dirtyServices returns the services that may have changed since the last update.
+func (t *Table) dirtyServices(snap *state.Snapshot) map[state.ServiceKey]bool {
 	dirty := map[state.ServiceKey]bool{}
-	if n.jobs == nil || snap.ServiceNamesIndex() > n.table.Index {
-		was := n.jobs
-		n.jobs = map[state.JobKey][]state.ServiceKey{}
+	if t.jobs == nil || snap.ServiceNamesIndex() > t.table.Index {
+		previous := t.jobs
+		t.jobs = map[state.JobKey][]state.ServiceKey{}
 		for row := range snap.ServiceNames("*", "") {
 			for _, id := range row.Jobs {
 				k := state.JobKey{Namespace: row.Namespace, ID: id}
-				n.jobs[k] = append(n.jobs[k], state.ServiceKey{Namespace: row.Namespace, Name: row.Name})
+				t.jobs[k] = append(t.jobs[k], state.ServiceKey{Namespace: row.Namespace, Name: row.Name})
 			}
 		}
-		for job, services := range was {
+		for job, services := range previous {
 			for _, k := range services {
-				if !slices.Contains(n.jobs[job], k) {
+				if !slices.Contains(t.jobs[job], k) {
 					dirty[k] = true
 				}
 			}
 		}
 	}
-	for job := range snap.JobsDirtySince(n.table.Index) {
-		n.lent.follow(snap, job)
-		for _, k := range n.callers.follow(snap, job) {
+	for job := range snap.JobsDirtySince(t.table.Index) {
+		t.middlewares.update(snap, job)
+		for _, k := range t.callers.update(snap, job) {
 			dirty[k] = true
 		}
-		for _, k := range n.jobs[job] {
+		for _, k := range t.jobs[job] {
 			dirty[k] = true
 		}
 	}
-	for _, k := range n.lent.settle(snap, n.table) {
+	for _, k := range t.middlewares.rebuild(snap, t.table) {
 		dirty[k] = true
 	}
 	return dirty
 }
 
-func (n *Table) followServices(snap *state.Snapshot, u *state.NetUpdate) {
-	dirty := n.dirtyServices(snap)
-	derived := n.routers.derive(snap, n.lent.all, dirty)
+func (t *Table) updateServices(snap *state.Snapshot, u *state.NetUpdate) {
+	dirty := t.dirtyServices(snap)
+	derived := t.routers.derive(snap, t.middlewares.all, dirty)
 	for _, k := range slices.SortedFunc(maps.Keys(dirty), state.ServiceKey.Compare) {
-		now, there := derived[k]
-		if there && n.callers.named[k] > 0 {
-			now.Others = snap.Others(now)
+		current, exists := derived[k]
+		if exists && t.callers.refs[k] > 0 {
+			current.Others = snap.Others(current)
 		}
-		old := n.table.Service(k)
+		old := t.table.Service(k)
 		switch {
-		case there && (old == nil || !old.Equal(now)):
-			u.Services = append(u.Services, *now)
-		case !there && old != nil:
+		case exists && (old == nil || !old.Equal(current)):
+			u.Services = append(u.Services, *current)
+		case !exists && old != nil:
 			u.GoneServices = append(u.GoneServices, k)
 		case old == nil:
 			continue
 		}
-		n.services[k] = u.Index // also if it is as before: other servers may have told of what was in between
+		t.services[k] = u.Index // even if unchanged: another server may have sent an intermediate state
 	}
 }
 
-// forget drops the memory of what is gone when there is much of it.
-func (n *Table) forget() {
-	if len(n.services)+len(n.nodes) <= len(n.table.Services)+len(n.table.Nodes)+netGone {
+// pruneTombstones forgets all deletions once there are more than maxTombstones.
+func (t *Table) pruneTombstones() {
+	if len(t.services)+len(t.nodes) <= len(t.table.Services)+len(t.table.Nodes)+maxTombstones {
 		return
 	}
-	maps.DeleteFunc(n.services, func(k state.ServiceKey, _ uint64) bool { return n.table.Service(k) == nil })
-	maps.DeleteFunc(n.nodes, func(number int, _ uint64) bool { return n.table.Node(number) == nil })
-	n.floor = n.table.Index
+	maps.DeleteFunc(t.services, func(k state.ServiceKey, _ uint64) bool { return t.table.Service(k) == nil })
+	maps.DeleteFunc(t.nodes, func(number int, _ uint64) bool { return t.table.Node(number) == nil })
+	t.floor = t.table.Index
 }
 
-// since is what has changed after an index of a generation.
-func (n *Table) since(index, restore uint64) *state.NetUpdate {
-	u := &state.NetUpdate{Index: n.table.Index, Generation: n.restore, Range: n.table.Range, Digest: n.table.Digest}
-	u.RestartDigest, u.Settings = n.restarts, n.table.Settings
-	if index == 0 || index < n.floor || restore != n.restore {
+// since returns the changes after an index of a restore generation.
+func (t *Table) since(index, generation uint64) *state.NetUpdate {
+	u := &state.NetUpdate{Index: t.table.Index, Generation: t.generation, Range: t.table.Range, Digest: t.table.Digest}
+	u.RestartDigest, u.Settings = t.restartDigest, t.table.Settings
+	if index == 0 || index < t.floor || generation != t.generation {
 		u.Whole = true
-		u.Nodes = n.table.Nodes
-		u.Services = n.table.Services
-		u.Owners = n.table.Owners
+		u.Nodes = t.table.Nodes
+		u.Services = t.table.Services
+		u.Owners = t.table.Owners
 		return u
 	}
-	if n.ownersAt > index {
-		u.Owners = n.table.Owners
+	if t.ownersAt > index {
+		u.Owners = t.table.Owners
 	}
-	for number, at := range n.nodes {
-		node := n.table.Node(number)
+	for number, at := range t.nodes {
 		if at <= index {
 			continue
-		} else if node != nil {
+		}
+		if node := t.table.Node(number); node != nil {
 			u.Nodes = append(u.Nodes, *node)
 		} else {
 			u.GoneNodes = append(u.GoneNodes, number)
 		}
 	}
-	for k, at := range n.services {
-		v := n.table.Service(k)
+	for k, at := range t.services {
 		if at <= index {
 			continue
-		} else if v != nil {
+		}
+		if v := t.table.Service(k); v != nil {
 			u.Services = append(u.Services, *v)
 		} else {
 			u.GoneServices = append(u.GoneServices, k)
@@ -264,29 +266,29 @@ func (n *Table) since(index, restore uint64) *state.NetUpdate {
 	return u
 }
 
-// Poll is how a node is told what it does not know; nil while there is nothing, and then changed is closed when there
-// may be.
-func (n *Table) Poll(req *api.NetworkRequest) (answer func() ([]byte, error), changed <-chan struct{}, nodes int) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+// Poll returns a function that encodes the update for a node, and the number of nodes in the cluster. If there is no
+// update, it returns nil and a channel that is closed when there may be one.
+func (t *Table) Poll(req *api.NetworkRequest) (encode func() ([]byte, error), changed <-chan struct{}, nodes int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	since := req.Since
-	current := req.Digest == n.table.Digest && (req.RestartDigest == nil || *req.RestartDigest == n.restarts)
+	current := req.Digest == t.table.Digest && (req.RestartDigest == nil || *req.RestartDigest == t.restartDigest)
 	switch {
-	case n.table.Index == 0:
-		return nil, n.changed, 0
-	case req.Generation != n.restore:
+	case t.table.Index == 0:
+		return nil, t.changed, 0
+	case req.Generation != t.generation:
 		since = 0
-	case since > n.table.Index, since > 0 && current:
-		return nil, n.changed, 0
+	case since > t.table.Index, since > 0 && current:
+		return nil, t.changed, 0
 	}
-	if n.answers[since] == nil {
-		u := n.since(since, n.restore)
-		n.answers[since] = sync.OnceValues(func() ([]byte, error) { return encodeNet(u) })
+	if t.responses[since] == nil {
+		u := t.since(since, t.generation)
+		t.responses[since] = sync.OnceValues(func() ([]byte, error) { return encodeUpdate(u) })
 	}
-	return n.answers[since], nil, n.size
+	return t.responses[since], nil, t.size
 }
 
-func encodeNet(u *state.NetUpdate) ([]byte, error) {
+func encodeUpdate(u *state.NetUpdate) ([]byte, error) {
 	var out bytes.Buffer
 	z, err := flate.NewWriter(&out, flate.BestSpeed)
 	if err != nil {
@@ -299,18 +301,19 @@ func encodeNet(u *state.NetUpdate) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// StaggerDelay is when a node is told of a change that all are told of: this server must hear its peers meanwhile.
+// StaggerDelay returns how long to delay a node's response to a change that all nodes receive. Spreading the responses
+// keeps the server responsive to its peers.
 func StaggerDelay(nodeID string, nodes int) time.Duration {
-	const atOnce = 250
-	if nodes <= atOnce {
+	const maxUnstaggered = 250
+	if nodes <= maxUnstaggered {
 		return 0
 	}
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(nodeID)) // never fails
-	return time.Duration(int(h.Sum32())%nodes) * netGatherPerNode / 2
+	return time.Duration(int(h.Sum32())%nodes) * batchDelayPerNode / 2
 }
 
 // BatchDelay returns how long to collect further changes after a change in a cluster of the given size.
 func BatchDelay(nodes int) time.Duration {
-	return max(netGather, time.Duration(nodes)*netGatherPerNode)
+	return max(minBatchDelay, time.Duration(nodes)*batchDelayPerNode)
 }
