@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/drover-io/drover/state"
@@ -207,4 +208,13 @@ func (c *Client) RevokeACLToken(ctx context.Context, accessorID string, w WriteO
 // ACLSelf is who the client's requests come from, and what they may do.
 func (c *Client) ACLSelf(ctx context.Context, q QueryOptions) (*ACLSelf, QueryMeta, error) {
 	return readInto[*ACLSelf](ctx, c, "acl.self", "", q, nil)
+}
+
+// ScopedPolicy returns the name of a built-in policy that is limited to one namespace: "developer@shop".
+func ScopedPolicy(policy, namespace string) string { return policy + "@" + namespace }
+
+// PolicyScope returns the namespace that a policy's name limits it to, or "".
+func PolicyScope(name string) string {
+	_, namespace, _ := strings.Cut(name, "@")
+	return namespace
 }
