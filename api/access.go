@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// AccessInfo is what a client on another machine needs besides a token. Nothing in it is secret.
+// AccessInfo holds what a remote client needs in addition to a token. Nothing in it is secret.
 type AccessInfo struct {
 	ClusterID string
 	Addresses []string // URLs of the servers' APIs, sorted
@@ -18,12 +18,13 @@ type AccessInfo struct {
 	// one. It is empty in an open cluster.
 	CACert   string
 	Rotating bool // the CA is being replaced
-	// CustomCertificate: the server that responded presents the certificate of its tls block, not one of CACert.
+	// CustomCertificate reports that the responding server presents the certificate from its tls block instead of one
+	// issued by CACert.
 	CustomCertificate bool
 }
 
-// DefaultTokenTTL is how long a login token lasts after the login and after each renewal, unless its invitation says
-// otherwise.
+// DefaultTokenTTL is how long a login token is valid after the login and after each renewal, unless its invitation sets
+// another lifetime.
 const DefaultTokenTTL = 30 * 24 * time.Hour
 
 // Response headers for a caller whose token needs attention.
@@ -64,19 +65,19 @@ func (c *Client) RenewACLToken(ctx context.Context) (*ACLTokenView, error) {
 	return writeInto[ACLTokenView](ctx, c, "acl.token.renew", "", WriteOptions{}, nil, nil)
 }
 
-// LogFrames is Logs with offsets, by which a reader can resume after it lost its connection. The first call of each has
-// an empty frame, and says that the stream is open.
-func (c *Client) LogFrames(ctx context.Context, req LogsRequest, each func(StreamFrame) error) error {
+// LogFrames is like Logs, but calls handle with frames whose offsets let a reader resume after a lost connection. The
+// first frame is empty and signals that the stream is open.
+func (c *Client) LogFrames(ctx context.Context, req LogsRequest, handle func(StreamFrame) error) error {
 	query := req.query()
 	query.Set("plain", "false")
-	body, err := c.open(ctx, exchange{route: "alloc.logs", id: req.AllocID, query: query})
+	body, err := c.open(ctx, apiCall{route: "alloc.logs", id: req.AllocID, query: query})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = body.Close() }() // read to its end, or given up
+	defer func() { _ = body.Close() }() // nothing was written
 	var frame StreamFrame
 	for frames := json.NewDecoder(body); ; {
-		if err := each(frame); err != nil {
+		if err := handle(frame); err != nil {
 			return err
 		}
 		frame = StreamFrame{}

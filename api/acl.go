@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ACLPolicyView is a policy, written by somebody or built in.
+// ACLPolicyView is a user-defined or built-in ACL policy.
 type ACLPolicyView struct {
 	state.ACLPolicy
 	BuiltIn bool // part of every cluster, cannot be changed
@@ -23,35 +23,35 @@ type ACLTokenView struct {
 	Policies       []string
 	Roles          []string
 	CreateTime     time.Time
-	ExpirationTime *time.Time `json:",omitempty"` // nil for ever
+	ExpirationTime *time.Time `json:",omitempty"` // nil if the token never expires
 	CreateIndex    uint64
 	ModifyIndex    uint64
 	// RenewalPeriod is the lifetime that each renewal grants; 0 for a token that cannot be renewed.
 	RenewalPeriod time.Duration `json:",omitempty"`
 }
 
-// ACLTokenRequest asks for a token, or changes what one may do.
+// ACLTokenRequest creates a token or updates its permissions.
 type ACLTokenRequest struct {
 	Name          string
 	Type          string // state.TokenClient (default) or state.TokenManagement
 	Policies      []string
 	Roles         []string
-	ExpirationTTL time.Duration // 0 for ever
+	ExpirationTTL time.Duration // 0 if the token never expires
 }
 
-// NewACLToken is a token that was just made. Nobody can read its secret again.
+// NewACLToken is a newly created token. Its secret cannot be retrieved again.
 type NewACLToken struct {
 	ACLTokenView
 	SecretID string
 }
 
-// ACLSelf is who a request comes from, and what they may do.
+// ACLSelf describes the caller's identity and permissions.
 type ACLSelf struct {
 	ACLTokenView          // AccessorID is empty without a token
-	Management   bool     // may do everything
-	Capabilities []string // in the namespace of the request, and those of the whole cluster
-	Namespaces   []string // in which something is allowed
-	Open         bool     // the cluster lets everybody do everything
+	Management   bool     // the caller has every permission
+	Capabilities []string // in the request's namespace, plus the cluster-wide ones
+	Namespaces   []string // namespaces in which the caller has any permission
+	Open         bool     // the cluster does not enforce access control
 }
 
 func aclRoutes() []Route {
@@ -59,7 +59,7 @@ func aclRoutes() []Route {
 		{
 			Name: "acl.policy.list", Method: get, Path: "/v1/acl/policies",
 			Capability: CapACLRead, Where: AtLeader, Stale: true, List: true,
-			Response: reflect.TypeFor[[]ACLPolicyView](), Doc: "list the policies, with those that are built in",
+			Response: reflect.TypeFor[[]ACLPolicyView](), Doc: "list ACL policies, including the built-in ones",
 		},
 		{
 			Name: "acl.policy.read", Method: get, Path: "/v1/acl/policy/{id}",
@@ -75,12 +75,13 @@ func aclRoutes() []Route {
 		{
 			Name: "acl.policy.delete", Method: del, Path: "/v1/acl/policy/{id}",
 			Capability: CapACLWrite, Where: AtLeader, Write: true, Retry: true,
-			Response: reflect.TypeFor[WriteResponse](), Doc: "delete a policy; who has it loses what it allowed",
+			Response: reflect.TypeFor[WriteResponse](),
+			Doc:      "delete a policy; tokens and roles lose the permissions that it granted",
 		},
 		{
 			Name: "acl.role.list", Method: get, Path: "/v1/acl/roles",
 			Capability: CapACLRead, Where: AtLeader, Stale: true, List: true,
-			Response: reflect.TypeFor[[]state.ACLRole](), Doc: "list the roles",
+			Response: reflect.TypeFor[[]state.ACLRole](), Doc: "list roles",
 		},
 		{
 			Name: "acl.role.read", Method: get, Path: "/v1/acl/role/{id}",
@@ -96,7 +97,8 @@ func aclRoutes() []Route {
 		{
 			Name: "acl.role.delete", Method: del, Path: "/v1/acl/role/{id}",
 			Capability: CapACLWrite, Where: AtLeader, Write: true, Retry: true,
-			Response: reflect.TypeFor[WriteResponse](), Doc: "delete a role; who has it loses what it allowed",
+			Response: reflect.TypeFor[WriteResponse](),
+			Doc:      "delete a role; tokens lose the permissions that it granted",
 		},
 	}
 }
@@ -106,18 +108,18 @@ func aclTokenRoutes() []Route {
 		{
 			Name: "acl.token.list", Method: get, Path: "/v1/acl/tokens",
 			Capability: CapACLRead, Where: AtLeader, Stale: true, List: true,
-			Response: reflect.TypeFor[[]ACLTokenView](), Doc: "list the tokens, without their secrets",
+			Response: reflect.TypeFor[[]ACLTokenView](), Doc: "list tokens, without their secrets",
 		},
 		{
 			Name: "acl.token.create", Method: put, Path: "/v1/acl/token",
 			Capability: CapACLWrite, Where: AtLeader, Write: true,
 			Request: reflect.TypeFor[ACLTokenRequest](), Response: reflect.TypeFor[NewACLToken](),
-			Doc: "make a token; the answer alone has its secret",
+			Doc: "create a token; its secret is returned only in this response",
 		},
 		{
 			Name: "acl.token.read", Method: get, Path: "/v1/acl/token/{id}",
 			Capability: CapACLRead, Where: AtLeader, Stale: true,
-			Response: reflect.TypeFor[ACLTokenView](), Doc: "read a token, by its accessor ID",
+			Response: reflect.TypeFor[ACLTokenView](), Doc: "read a token by its accessor ID",
 		},
 		{
 			Name: "acl.token.update", Method: put, Path: "/v1/acl/token/{id}",
@@ -128,17 +130,18 @@ func aclTokenRoutes() []Route {
 		{
 			Name: "acl.token.revoke", Method: del, Path: "/v1/acl/token/{id}",
 			Capability: CapACLWrite, Where: AtLeader, Write: true, Retry: true,
-			Response: reflect.TypeFor[WriteResponse](), Doc: "revoke a token; what it has open ends within a second",
+			Response: reflect.TypeFor[WriteResponse](),
+			Doc:      "revoke a token; its open requests are closed within a second",
 		},
 		{
 			Name: "acl.self", Method: get, Path: "/v1/acl/token/self",
 			Capability: CapStatus, Where: AtLeader, Stale: true,
-			Response: reflect.TypeFor[ACLSelf](), Doc: "say who the caller is, and what the caller may do",
+			Response: reflect.TypeFor[ACLSelf](), Doc: "read the caller's identity and permissions",
 		},
 	}
 }
 
-// ACLPolicies lists the policies, one page.
+// ACLPolicies returns one page of policies.
 func (c *Client) ACLPolicies(ctx context.Context, q QueryOptions) ([]ACLPolicyView, QueryMeta, error) {
 	return readInto[[]ACLPolicyView](ctx, c, "acl.policy.list", "", q, nil)
 }
@@ -158,7 +161,7 @@ func (c *Client) DeleteACLPolicy(ctx context.Context, name string, w WriteOption
 	return writeInto[WriteResponse](ctx, c, "acl.policy.delete", name, w, nil, nil)
 }
 
-// ACLRoles lists the roles, one page.
+// ACLRoles returns one page of roles.
 func (c *Client) ACLRoles(ctx context.Context, q QueryOptions) ([]state.ACLRole, QueryMeta, error) {
 	return readInto[[]state.ACLRole](ctx, c, "acl.role.list", "", q, nil)
 }
@@ -178,7 +181,7 @@ func (c *Client) DeleteACLRole(ctx context.Context, name string, w WriteOptions)
 	return writeInto[WriteResponse](ctx, c, "acl.role.delete", name, w, nil, nil)
 }
 
-// ACLTokens lists the tokens, one page.
+// ACLTokens returns one page of tokens.
 func (c *Client) ACLTokens(ctx context.Context, q QueryOptions) ([]ACLTokenView, QueryMeta, error) {
 	return readInto[[]ACLTokenView](ctx, c, "acl.token.list", "", q, nil)
 }
@@ -188,12 +191,12 @@ func (c *Client) ACLToken(ctx context.Context, accessorID string, q QueryOptions
 	return readInto[*ACLTokenView](ctx, c, "acl.token.read", accessorID, q, nil)
 }
 
-// CreateACLToken makes a token.
+// CreateACLToken creates a token.
 func (c *Client) CreateACLToken(ctx context.Context, req *ACLTokenRequest) (*NewACLToken, error) {
 	return writeInto[NewACLToken](ctx, c, "acl.token.create", "", WriteOptions{}, nil, req)
 }
 
-// UpdateACLToken changes what a token may do.
+// UpdateACLToken changes a token's name, policies and roles.
 func (c *Client) UpdateACLToken(
 	ctx context.Context, accessorID string, req *ACLTokenRequest, w WriteOptions,
 ) (*WriteResponse, error) {
@@ -205,7 +208,7 @@ func (c *Client) RevokeACLToken(ctx context.Context, accessorID string, w WriteO
 	return writeInto[WriteResponse](ctx, c, "acl.token.revoke", accessorID, w, nil, nil)
 }
 
-// ACLSelf is who the client's requests come from, and what they may do.
+// ACLSelf returns the identity and permissions of the client.
 func (c *Client) ACLSelf(ctx context.Context, q QueryOptions) (*ACLSelf, QueryMeta, error) {
 	return readInto[*ACLSelf](ctx, c, "acl.self", "", q, nil)
 }

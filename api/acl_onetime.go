@@ -17,7 +17,7 @@ type LoginLink struct {
 	ExpirationTime  time.Time
 	// PublicURL is the address of the servers under a host name that has an ACME certificate; "" if there is none.
 	PublicURL string `json:",omitempty"`
-	// WorkerID is set for root of a worker, whose session is limited to that node.
+	// WorkerID is set if the caller is root on a worker. The session is then limited to that node.
 	WorkerID string `json:",omitempty"`
 }
 
@@ -25,7 +25,7 @@ func oneTimeRoutes() []Route {
 	return []Route{{
 		Name: "acl.token.link", Method: put, Path: "/v1/acl/token/onetime",
 		Capability: CapStatus, Where: AtLeader, Write: true, Concurrency: 32, Response: reflect.TypeFor[LoginLink](),
-		Doc: "create a one-time token that logs the caller in to the web UI; needs a token, or root",
+		Doc: "create a one-time token that logs the caller in to the web UI; requires a token or root",
 	}, {
 		Name: "acl.token.exchange", Method: put, Path: "/v1/acl/token/onetime/exchange",
 		Capability: CapStatus, Where: AtLeader, Write: true,

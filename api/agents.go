@@ -9,38 +9,39 @@ import (
 	"time"
 )
 
-// leaveTimeout bounds a departure: leadership is transferred, the servers agree, gossip spreads it.
+// leaveTimeout limits a graceful leave, which includes a leadership transfer, a Raft configuration change and a gossip
+// broadcast.
 const leaveTimeout = 30 * time.Second
 
-// LeaveRequest asks an agent to leave.
+// LeaveRequest asks an agent to leave the cluster.
 type LeaveRequest struct {
-	Force bool // even while allocations run on its node: they keep running, unsupervised
+	Force bool // leave even if allocations are running; they keep running unsupervised
 }
 
-// LeaveResponse says how an agent left.
+// LeaveResponse describes an agent that has left the cluster.
 type LeaveResponse struct {
 	NodeID      string
 	Name        string
-	Server      bool // it was a server, and is out of the Raft configuration
+	Server      bool // the agent was a server and has been removed from the Raft configuration
 	Client      bool
-	Allocations int  // that keep running on its node
-	Down        bool // its node is down at once; otherwise it is disconnected first
+	Allocations int  // number of allocations that keep running on the node
+	Down        bool // the node was marked down immediately instead of disconnected
 }
 
-// MonitorRequest names the log lines to read.
+// MonitorRequest selects the agent log lines to read.
 type MonitorRequest struct {
 	Level  string // trace, debug, info, warn or error
 	JSON   bool   // one JSON object per line
-	Follow bool   // also new lines
+	Follow bool   // keep streaming new lines
 }
 
-// JoinAgentsResponse says how a join went.
+// JoinAgentsResponse is the result of a gossip join.
 type JoinAgentsResponse struct {
 	NumJoined int    `json:"num_joined"`
 	Error     string `json:"error"`
 }
 
-// MaxProfile bounds the duration of a profile.
+// MaxProfile is the maximum duration of a profile.
 const MaxProfile = 30 * time.Second
 
 // AgentSelf describes one agent.
@@ -50,7 +51,7 @@ type AgentSelf struct {
 	Region     string
 	Datacenter string
 	NodePool   string
-	ClusterID  string // "" before it joined one
+	ClusterID  string // empty until the agent joins a cluster
 	Version    string
 	Server     bool
 	Client     bool
@@ -60,10 +61,10 @@ type AgentSelf struct {
 	GossipAddr string
 	DataDir    string
 	Boot       uint64
-	Stats      map[string]map[string]string `json:",omitempty"` // per component, for people
+	Stats      map[string]map[string]string `json:",omitempty"` // human-readable statistics by component
 }
 
-// AgentHealth is an agent's own view of its roles.
+// AgentHealth is the health that an agent reports for each of its roles.
 type AgentHealth struct {
 	Server *RoleHealth `json:"server,omitempty"`
 	Client *RoleHealth `json:"client,omitempty"`
@@ -99,12 +100,12 @@ type Member struct {
 	PeerAddr   string
 	HTTPAddr   string
 	Level      int
-	Full       string `json:",omitempty"` // its data directory, while the disk of that is nearly full
+	Full       string `json:",omitempty"` // the agent's data directory, set while its disk is nearly full
 }
 
 // MembersResponse lists the agents known through gossip.
 type MembersResponse struct {
-	ServerName   string // the agent that answered
+	ServerName   string // name of the responding agent
 	ServerRegion string
 	ServerDC     string
 	Members      []Member
@@ -133,7 +134,7 @@ func agentRoutes() []Route {
 			Capability: CapAgentRead, Where: AtAgent, Stream: true, Concurrency: 32,
 			Query: []string{"log_level", "log_json", "log_include_location", "plain", "follow"},
 			Media: []string{"text/plain", "application/json"},
-			Doc:   "stream an agent's log, recent lines first; with ?follow=false only those",
+			Doc:   "stream an agent's log, starting with recent lines; ?follow=false returns only the recent lines",
 		},
 		{
 			Name: "agent.pprof", Method: get, Path: "/v1/agent/pprof/{id}",
@@ -151,12 +152,12 @@ func agentRoutes() []Route {
 			Name: "agent.leave", Method: put, Path: "/v1/agent/leave",
 			Capability: CapAgentWrite, Where: AtAgent, Timeout: leaveTimeout, Concurrency: 4,
 			Request: reflect.TypeFor[LeaveRequest](), Response: reflect.TypeFor[LeaveResponse](),
-			Doc: "make an agent leave the cluster and exit; a server first gives up leadership and its vote",
+			Doc: "make an agent leave the cluster and exit; a server first transfers leadership and leaves Raft",
 		},
 		{
 			Name: "agent.force-leave", Method: put, Path: "/v1/agent/force-leave",
 			Capability: CapAgentWrite, Where: Here, Write: true, Retry: true, Query: []string{"node", "local"},
-			Response: reflect.TypeFor[WriteResponse](), Doc: "remove a failed agent from the members",
+			Response: reflect.TypeFor[WriteResponse](), Doc: "remove a failed agent from the gossip member list",
 		},
 		{
 			Name: "status.leader", Method: get, Path: "/v1/status/leader",
@@ -171,7 +172,7 @@ func agentRoutes() []Route {
 		{
 			Name: "region.list", Method: get, Path: "/v1/regions",
 			Capability: CapStatus, Where: Here, Response: reflect.TypeFor[[]string](),
-			Doc: "list the regions: only the agent's own",
+			Doc: "list regions; the list contains only the agent's own region",
 		},
 		{
 			Name: "openapi", Method: get, Path: "/v1/openapi.json",
@@ -181,7 +182,7 @@ func agentRoutes() []Route {
 	}
 }
 
-// AgentSelf describes the agent asked.
+// AgentSelf describes the connected agent.
 func (c *Client) AgentSelf(ctx context.Context) (*AgentSelf, error) {
 	return c.SelfOf(ctx, AgentRef{})
 }
@@ -197,19 +198,20 @@ func (c *Client) AgentHealth(ctx context.Context) (*AgentHealth, error) {
 	return c.HealthOf(ctx, AgentRef{})
 }
 
-// StatusLeader is the leader's peer address, "" while there is none.
+// StatusLeader returns the leader's peer address, or "" if there is no leader.
 func (c *Client) StatusLeader(ctx context.Context) (string, error) {
 	out, _, err := readInto[string](ctx, c, "status.leader", "", QueryOptions{}, nil)
 	return out, err
 }
 
-// StatusPeers are the servers' peer addresses.
+// StatusPeers returns the servers' peer addresses.
 func (c *Client) StatusPeers(ctx context.Context) ([]string, error) {
 	out, _, err := readInto[[]string](ctx, c, "status.peers", "", QueryOptions{}, nil)
 	return out, err
 }
 
-// Monitor opens an agent's log. With Follow it lasts until ctx ends or the reader is closed. The caller closes it.
+// Monitor streams an agent's log. With Follow, the stream stays open until ctx is done. The caller must close the
+// reader.
 func (c *Client) Monitor(ctx context.Context, ref AgentRef, req MonitorRequest) (io.ReadCloser, error) {
 	q := url.Values{"follow": {strconv.FormatBool(req.Follow)}}
 	if req.Level != "" {
@@ -218,10 +220,10 @@ func (c *Client) Monitor(ctx context.Context, ref AgentRef, req MonitorRequest) 
 	if req.JSON {
 		q.Set("log_json", "true")
 	}
-	return c.open(ctx, exchange{route: "agent.monitor", query: ref.query(q)})
+	return c.open(ctx, apiCall{route: "agent.monitor", query: ref.query(q)})
 }
 
-// Profile opens a profile of an agent's process. The caller closes it.
+// Profile streams a pprof profile of an agent. The caller must close the reader.
 func (c *Client) Profile(
 	ctx context.Context, ref AgentRef, name string, d time.Duration, debug int,
 ) (io.ReadCloser, error) {
@@ -232,10 +234,10 @@ func (c *Client) Profile(
 	if debug > 0 {
 		q.Set("debug", strconv.Itoa(debug))
 	}
-	return c.open(ctx, exchange{route: "agent.pprof", id: name, query: ref.query(q)})
+	return c.open(ctx, apiCall{route: "agent.pprof", id: name, query: ref.query(q)})
 }
 
-// JoinAgents makes the agent join others through gossip, and returns how many answered.
+// JoinAgents makes the agent join other agents through gossip and returns how many of them responded.
 func (c *Client) JoinAgents(ctx context.Context, addrs []string) (int, error) {
 	q := url.Values{"address": addrs}
 	out, err := writeInto[JoinAgentsResponse](ctx, c, "agent.join", "", WriteOptions{}, q, nil)
@@ -245,7 +247,7 @@ func (c *Client) JoinAgents(ctx context.Context, addrs []string) (int, error) {
 	return out.NumJoined, nil
 }
 
-// ForceLeave removes a failed agent from the members; with local only on the agent asked.
+// ForceLeave removes a failed agent from the gossip member list. If local is set, only the connected agent removes it.
 func (c *Client) ForceLeave(ctx context.Context, name string, local bool, w WriteOptions) (*WriteResponse, error) {
 	q := url.Values{"node": {name}}
 	if local {

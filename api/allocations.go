@@ -13,7 +13,7 @@ import (
 // SignalRequest sends a signal to a task.
 type SignalRequest struct {
 	Signal string // "SIGHUP", "HUP" or "1"
-	Task   string `json:",omitempty"` // "" means all running ones
+	Task   string `json:",omitempty"` // empty for all running tasks
 }
 
 // RestartRequest restarts one task of an allocation, or all of them when TaskName is "".
@@ -24,22 +24,22 @@ type RestartRequest struct {
 	Queue time.Duration `json:",omitempty"`
 }
 
-// MaxRestartQueue bounds RestartRequest.Queue.
+// MaxRestartQueue is the maximum value of RestartRequest.Queue.
 const MaxRestartQueue = 24 * time.Hour
 
-// LogsRequest names the log to read.
+// LogsRequest selects the task log to read.
 type LogsRequest struct {
 	AllocID string
-	Task    string // "" means the only one
+	Task    string // may be empty if the allocation has one task
 	Type    string // LogStdout or LogStderr
 	Follow  bool
 	Origin  string // LogFromStart or LogFromEnd: where Offset counts from
 	Offset  int64  // bytes
-	Tail    int    // the last so many lines; 0 means all from Offset
+	Tail    int    // number of lines from the end; 0 for all lines from Offset
 
-	Since    time.Time     // only later output, roughly; the zero value means all
-	Ago      time.Duration // the same, by the node's clock; 0 means all
-	Previous bool          // the log of the run before the last restart
+	Since    time.Time     // approximate time of the oldest output; zero for no limit
+	Ago      time.Duration // like Since, but relative to the node's clock; 0 for no limit
+	Previous bool          // read the log of the run before the last restart
 }
 
 // Values of LogsRequest.Type and LogsRequest.Origin.
@@ -50,7 +50,7 @@ const (
 	LogFromEnd   = "end"
 )
 
-// AllocListItem is one allocation of a list.
+// AllocListItem is an entry in a list of allocations.
 type AllocListItem struct {
 	ID                 string
 	Name               string
@@ -72,45 +72,45 @@ type AllocListItem struct {
 	PreviousAllocation string                     `json:",omitempty"`
 	NextAllocation     string                     `json:",omitempty"`
 	CreateTime         int64                      // nanoseconds since the Unix epoch
-	ModifyTime         int64                      // the same, of the node's last report or the creation
+	ModifyTime         int64                      // time of the node's last report, or CreateTime
 	CreateIndex        uint64
 	ModifyIndex        uint64
 
-	TaskResources map[string]state.AllocResources `json:",omitempty"` // what each task holds; with ?resources
+	TaskResources map[string]state.AllocResources `json:",omitempty"` // resources by task; set with ?resources
 
-	Health state.Health `json:",omitempty"` // starting, healthy or unhealthy; "" where it is not measured
+	Health state.Health `json:",omitempty"` // starting, healthy or unhealthy; empty if not measured
 	Canary bool         `json:",omitempty"`
 
-	Address string `json:",omitempty"` // of its own; "" where it shares its node's
+	Address string `json:",omitempty"` // IP address; empty with host networking
 
-	PreemptedAllocations  []string `json:",omitempty"` // that ended to make room for it
-	PreemptedByAllocation string   `json:",omitempty"` // for which it ended
+	PreemptedAllocations  []string `json:",omitempty"` // allocations that this one preempted
+	PreemptedByAllocation string   `json:",omitempty"` // the allocation that preempted this one
 
 	Ready          bool     // its tasks are running and its checks pass
 	NotReady       string   `json:",omitempty"` // the reason why it is not ready
 	Healthy        bool     // it has been ready for min_healthy_time
-	StaleVariables []string `json:",omitempty"` // paths of the variables of which it still has an old value
+	StaleVariables []string `json:",omitempty"` // paths of variables whose new value it has not applied yet
 }
 
 // AllocView is an allocation with its version of the job.
 type AllocView struct {
 	*state.Alloc
 	ClientStatus string                     // lost and unknown are derived from the node
-	TaskStates   map[string]state.TaskState `json:",omitempty"` // the row's, unpacked
+	TaskStates   map[string]state.TaskState `json:",omitempty"` // the stored task states, unpacked
 	ModifyTime   int64
 	Job          *state.Job `json:",omitempty"`
 
-	TaskResources map[string]state.AllocResources `json:",omitempty"` // what each task holds
+	TaskResources map[string]state.AllocResources `json:",omitempty"` // resources by task
 
-	Address string `json:",omitempty"` // of its own; "" where it shares its node's
+	Address string `json:",omitempty"` // IP address; empty with host networking
 
 	Ready          bool     // its tasks are running and its checks pass
 	NotReady       string   `json:",omitempty"` // the reason why it is not ready
 	Healthy        bool     // it has been ready for min_healthy_time
-	StaleVariables []string `json:",omitempty"` // paths of the variables of which it still has an old value
+	StaleVariables []string `json:",omitempty"` // paths of variables whose new value it has not applied yet
 }
 
-// restartTimeout bounds a restart: its tasks first have their kill_timeout, and may need another image.
+// restartTimeout limits a restart, which waits for each task's kill_timeout and may have to pull an image.
 const restartTimeout = 10 * time.Minute
 
 func allocRoutes() []Route {
@@ -155,12 +155,12 @@ func allocRoutes() []Route {
 			Capability: CapReadLogs, Scope: ScopeObject, Where: AtOwner, Stream: true,
 			Query: []string{"task", "type", "follow", "offset", "tail", "origin", "plain", "since", "previous"},
 			Media: []string{"text/plain", "application/json"},
-			Doc:   "read a task's log as plain text; with ?follow until the task ends",
+			Doc:   "read a task's log as plain text; ?follow streams it until the task exits",
 		},
 	}
 }
 
-// Allocations lists allocations, one page.
+// Allocations returns one page of allocations.
 func (c *Client) Allocations(ctx context.Context, q QueryOptions) ([]AllocListItem, QueryMeta, error) {
 	return readInto[[]AllocListItem](ctx, c, "alloc.list", "", q, nil)
 }
@@ -169,8 +169,8 @@ func (c *Client) Allocations(ctx context.Context, q QueryOptions) ([]AllocListIt
 func (c *Client) Allocation(ctx context.Context, id string, q QueryOptions) (*AllocView, QueryMeta, error) {
 	v, meta, err := readInto[*AllocView](ctx, c, "alloc.read", id, q, nil)
 	if err == nil && (v == nil || !v.Whole()) {
-		return nil, meta, NewError(CodeInternal, "check that the agent and this program have the same version",
-			"the agent's answer has no allocation %s", id)
+		return nil, meta, NewError(CodeInternal, "check that the agent and this client are the same version",
+			"the agent's response does not contain allocation %s", id)
 	}
 	return v, meta, err
 }
@@ -185,14 +185,14 @@ func (c *Client) RestartAllocation(ctx context.Context, id, task string, w Write
 	return writeInto[WriteResponse](ctx, c, "alloc.restart", id, w, nil, RestartRequest{TaskName: task})
 }
 
-// Logs opens a task's log. With Follow it lasts until the task has ended, ctx does, or the reader is closed. The
-// caller closes it.
+// Logs streams a task's log. With Follow, the stream stays open until the task exits or ctx is done. The caller must
+// close the reader.
 func (c *Client) Logs(ctx context.Context, req LogsRequest) (io.ReadCloser, error) {
-	return c.open(ctx, exchange{route: "alloc.logs", id: req.AllocID, query: req.query()})
+	return c.open(ctx, apiCall{route: "alloc.logs", id: req.AllocID, query: req.query()})
 }
 
-// FindAllocation reads the allocation with the ID prefix, or the only one whose ID begins with it, in any namespace
-// unless the options name one.
+// FindAllocation returns the allocation whose ID equals prefix, or the only one whose ID starts with it. It searches
+// all namespaces unless q specifies one.
 func (c *Client) FindAllocation(ctx context.Context, prefix string, q QueryOptions) (AllocListItem, error) {
 	q.Prefix, q.PerPage = prefix, 50
 	q.Namespace = cmp.Or(q.Namespace, AllNamespaces)
@@ -200,7 +200,7 @@ func (c *Client) FindAllocation(ctx context.Context, prefix string, q QueryOptio
 	if err != nil {
 		return AllocListItem{}, err
 	}
-	return unique("alloc", prefix, meta.NextToken != "", items, func(a AllocListItem) string { return a.ID })
+	return uniqueMatch("alloc", prefix, meta.NextToken != "", items, func(a AllocListItem) string { return a.ID })
 }
 
 // SignalAllocation sends a signal to one task of an allocation, or to all running ones when task is "".

@@ -9,21 +9,21 @@ import (
 	"time"
 )
 
-// MaxAuditLines bounds an answer, and is the default.
+// MaxAuditLines is the default and maximum number of lines in an audit log response.
 const MaxAuditLines = 10_000
 
-// AuditLine says what somebody did, or was refused.
+// AuditLine records an action that was performed or denied.
 type AuditLine struct {
 	Time   time.Time
-	Actor  string // a token's name and the beginning of its accessor ID, "root@node", or "anonymous"
-	Action string // a command of the cluster's log: "RegisterJob"; or the route of what changed nothing: "alloc.exec"
+	Actor  string // a token's name and accessor ID prefix, "root@node", or "anonymous"
+	Action string // a Raft command ("RegisterJob") or, if no state changed, a route ("alloc.exec")
 	Object string `json:",omitempty"` // "job default/web"
-	Error  string `json:",omitempty"` // why it was refused
-	Node   string `json:",omitempty"` // the server that decided, where the cluster's log does not say it
-	Index  uint64 `json:",omitempty"` // of the entry in the cluster's log
+	Error  string `json:",omitempty"` // why the action was denied
+	Node   string `json:",omitempty"` // the server that handled the request, if it is not in the Raft log
+	Index  uint64 `json:",omitempty"` // index of the Raft log entry
 }
 
-// Compare orders lines by their time. What several servers say of one command is equal.
+// Compare orders lines by time. Lines that different servers recorded for the same command compare equal.
 func (l AuditLine) Compare(o AuditLine) int {
 	return cmp.Or(l.Time.Compare(o.Time), cmp.Compare(l.Index, o.Index), cmp.Compare(l.Action, o.Action),
 		cmp.Compare(l.Object, o.Object), cmp.Compare(l.Actor, o.Actor), cmp.Compare(l.Node, o.Node))
@@ -31,9 +31,9 @@ func (l AuditLine) Compare(o AuditLine) int {
 
 // AuditRequest selects lines of the audit log.
 type AuditRequest struct {
-	Actor string    // a part of it
-	Since time.Time // the zero value for all
-	Tail  int       // the newest; 0 for MaxAuditLines
+	Actor string    // substring of the actor
+	Since time.Time // zero for no limit
+	Tail  int       // number of most recent lines; 0 means MaxAuditLines
 }
 
 func (r AuditRequest) query() url.Values {
@@ -50,10 +50,10 @@ func (r AuditRequest) query() url.Values {
 	return q
 }
 
-// AuditLog is what the servers have noted.
+// AuditLog holds the audit records of the servers.
 type AuditLog struct {
 	Lines  []AuditLine // newest last
-	Silent []string    `json:",omitempty"` // IDs of servers that did not answer: what they alone noted is missing
+	Silent []string    `json:",omitempty"` // IDs of unreachable servers, whose local records are missing
 }
 
 func auditRoutes() []Route {
@@ -61,22 +61,23 @@ func auditRoutes() []Route {
 		{
 			Name: "audit.read", Method: get, Path: "/v1/audit", Query: []string{"actor", "since", "tail"},
 			Capability: CapOperatorRead, Where: AnyServer,
-			Response: reflect.TypeFor[AuditLog](), Doc: "say who did what, and who was refused, newest last",
+			Response: reflect.TypeFor[AuditLog](),
+			Doc:      "read the audit log of performed and denied actions, newest last",
 		},
 		{
 			Name: "node-protocol.audit", Method: get, Path: "/v1/node-protocol/audit", Peer: PeerServer,
 			Query: []string{"actor", "since", "tail"}, Capability: CapServer, Where: Here,
-			Response: reflect.TypeFor[AuditLog](), Doc: "say what this server has noted",
+			Response: reflect.TypeFor[AuditLog](), Doc: "read this server's audit records",
 		},
 	}
 }
 
-// Audit reads what the servers have noted.
+// Audit returns the audit log, merged from all servers.
 func (c *Client) Audit(ctx context.Context, req AuditRequest) (*AuditLog, error) {
-	return callInto[AuditLog](ctx, c, exchange{route: "audit.read", query: req.query()})
+	return callInto[AuditLog](ctx, c, apiCall{route: "audit.read", query: req.query()})
 }
 
-// AuditHere reads what one server has noted.
+// AuditHere returns the audit records of the connected server only.
 func (c *Client) AuditHere(ctx context.Context, req AuditRequest) (*AuditLog, error) {
-	return callInto[AuditLog](ctx, c, exchange{route: "node-protocol.audit", query: req.query()})
+	return callInto[AuditLog](ctx, c, apiCall{route: "node-protocol.audit", query: req.query()})
 }

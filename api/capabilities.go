@@ -2,10 +2,10 @@ package api
 
 import "slices"
 
-// Capability is a right that a route requires.
+// Capability is a permission that a route requires.
 type Capability string
 
-// Capabilities of users in a namespace.
+// Namespace capabilities of users.
 const (
 	CapListJobs       Capability = "list-jobs"
 	CapParseJob       Capability = "parse-job"
@@ -17,46 +17,47 @@ const (
 	CapReadLogs       Capability = "read-logs"
 	CapReadFS         Capability = "read-fs"
 	CapAllocExec      Capability = "alloc-exec" // run commands and write files in a task
-	CapVariables      Capability = "variables"  // which ones, and what for, depends on their paths
+	CapVariables      Capability = "variables"  // access depends on the path of each variable
 	// CapAllocNodeExec is needed in addition to CapAllocExec for a raw_exec task.
 	CapAllocNodeExec Capability = "alloc-node-exec"
 )
 
-// Capabilities of users in the whole cluster.
+// Cluster-wide capabilities of users.
 const (
 	CapNodeRead       Capability = "node:read"
 	CapNodeWrite      Capability = "node:write"
 	CapAgentRead      Capability = "agent:read"
 	CapAgentWrite     Capability = "agent:write"
-	CapStatus         Capability = "status" // leader and health: what a load balancer asks
+	CapStatus         Capability = "status" // read leader and health status, as load balancers do
 	CapOperatorRead   Capability = "operator:read"
 	CapOperatorWrite  Capability = "operator:write"
-	CapOperatorBackup Capability = "operator:backup" // take all of the state along
+	CapOperatorBackup Capability = "operator:backup" // download a snapshot of the entire state
 	CapImageRead      Capability = "image:read"
 	CapImageWrite     Capability = "image:write"
 	CapVolumeRead     Capability = "volume:read"
 	CapVolumeWrite    Capability = "volume:write"
 	CapACLRead        Capability = "acl:read"
-	CapACLWrite       Capability = "acl:write" // whoever has it can get every other
+	CapACLWrite       Capability = "acl:write" // lets its holder obtain every other capability
 )
 
 // Capabilities of agents. No user has them.
 const (
-	CapNode   Capability = "node"   // speaks for one node
-	CapServer Capability = "server" // is one of the servers
-	CapEnrol  Capability = "enrol"  // comes with an invitation; strangers have it
+	CapNode   Capability = "node"   // acts on behalf of one node
+	CapServer Capability = "server" // acts as a server
+	CapEnrol  Capability = "enrol"  // presents an invitation; granted to unauthenticated peers
 )
 
-// NamespaceCapabilities are those that a policy may name for a namespace. Rights to variables have rules of their own.
+// NamespaceCapabilities returns the capabilities that a policy can grant in a namespace. Access to variables is
+// controlled by separate rules.
 func NamespaceCapabilities() []Capability {
 	return []Capability{CapListJobs, CapParseJob, CapReadJob, CapSubmitJob, CapScaleJob, CapDispatchJob,
 		CapAllocLifecycle, CapReadLogs, CapReadFS, CapAllocExec, CapAllocNodeExec}
 }
 
-// InNamespaces reports whether somebody may have it in one namespace and not in another.
+// InNamespaces reports whether c is granted per namespace.
 func (c Capability) InNamespaces() bool {
 	return c == CapVariables || slices.Contains(NamespaceCapabilities(), c)
 }
 
-// OfAgents reports whether it is one that no user has.
+// OfAgents reports whether c is reserved for agents.
 func (c Capability) OfAgents() bool { return c == CapNode || c == CapServer || c == CapEnrol }

@@ -15,28 +15,28 @@ import (
 	"github.com/drover-io/drover/internal/pinned"
 )
 
-// Config says which agent a Client talks to, and as whom.
+// Config holds the agent address and the credentials of a Client.
 type Config struct {
 	Addr      string // "http://127.0.0.1:4646", "127.0.0.1:4646" or "unix:///run/drover.sock"
 	Token     string // sent with every request; "" for none
-	Namespace string // used where a call names none; "" means the server's default
-	Region    string // "" means the agent's own
-	NodeID    string // agents only: for whom the client speaks on a peer listener
+	Namespace string // default namespace of calls; empty for the server's default
+	Region    string // empty for the agent's region
+	NodeID    string // for agents only: the calling node, sent to peer listeners
 
-	HTTPClient *http.Client // nil means one of the client's own
+	HTTPClient *http.Client // nil to let New create one
 	Dial       func(ctx context.Context, network, addr string) (net.Conn,
 		error) // nil means TCP; ignored with HTTPClient
 	Crowd bool // has no effect
-	// Authority, a certificate in PEM, is whom the client believes that an https:// address is the cluster's: what
-	// `drover login` notes. "" means those that the machine believes.
+	// Authority is the PEM-encoded CA certificate that verifies an https:// address, as saved by `drover login`. If it
+	// is empty, the system's root CAs are used.
 	Authority string
-	Retries   int // of requests that are safe to send twice; 0 means 2, -1 none
+	Retries   int // retries of idempotent requests; 0 means 2, -1 means none
 }
 
-// DefaultAddr is where an agent listens unless told otherwise.
+// DefaultAddr is the default address of an agent's API.
 const DefaultAddr = "http://127.0.0.1:4646"
 
-// Client asks one agent. It may be used from any goroutine.
+// Client sends API requests to one agent. It is safe for concurrent use.
 type Client struct {
 	cfg    Config
 	base   url.URL
@@ -44,7 +44,7 @@ type Client struct {
 	routes map[string]*Route
 }
 
-// New makes a client. It does not connect.
+// New returns a client for cfg. It does not connect to the agent.
 func New(cfg Config) (*Client, error) {
 	if cfg.Addr == "" {
 		cfg.Addr = DefaultAddr
@@ -62,7 +62,8 @@ func New(cfg Config) (*Client, error) {
 		if cfg.Authority != "" {
 			roots := x509.NewCertPool()
 			if !roots.AppendCertsFromPEM([]byte(cfg.Authority)) {
-				return nil, errors.New("the authority is not a certificate in PEM: `drover login` notes the right one")
+				return nil,
+					errors.New("the CA certificate is not valid PEM; run `drover login` to save the correct one")
 			}
 			t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12,
 				NextProtos: pinned.NextProtosForPEM([]byte(cfg.Authority))}
@@ -88,15 +89,15 @@ func parseAddr(addr string) (base url.URL, socket string, err error) {
 	}
 	u, err := url.Parse(addr)
 	if err != nil {
-		return base, "", fmt.Errorf("parse address: %w; give it as http://host:port or unix:///path", err)
+		return base, "", fmt.Errorf("parse address: %w; use http://host:port or unix:///path", err)
 	}
 	if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return base, "", fmt.Errorf("parse address %q: want http://host:port or unix:///path", addr)
+		return base, "", fmt.Errorf("parse address %q: expected http://host:port or unix:///path", addr)
 	}
 	return url.URL{Scheme: u.Scheme, Host: u.Host}, "", nil
 }
 
-// newTransport makes a transport that dials by dial, or to a unix socket.
+// newTransport returns a transport that connects with dial, to the Unix socket if one is given.
 func newTransport(
 	dial func(ctx context.Context, network, addr string) (net.Conn, error), socket string,
 ) *http.Transport {
@@ -105,7 +106,7 @@ func newTransport(
 	}
 	raw := dial
 	dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a dead host never answers
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a dead host never responds
 		defer cancel()
 		return raw(ctx, network, addr)
 	}
@@ -119,29 +120,28 @@ func newTransport(
 	}
 }
 
-// At is the same client for another agent, with the same connection pool.
+// At returns a copy of the client that connects to another agent and shares the connection pool.
 func (c *Client) At(addr string) (*Client, error) {
 	base, socket, err := parseAddr(addr)
 	if err != nil {
 		return nil, err
 	}
 	if socket != "" {
-		return nil, fmt.Errorf("use address %q: a client made for one socket cannot change to another", addr)
+		return nil, fmt.Errorf("use address %q: a client cannot be redirected to a Unix socket", addr)
 	}
 	other := *c
 	other.cfg.Addr, other.base = addr, base
 	return &other, nil
 }
 
-// Addr is the address of the agent that the client asks.
+// Addr returns the address of the agent.
 func (c *Client) Addr() string { return c.cfg.Addr }
 
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// These are the calls of agents to agents. The client's Config has a NodeID, and its address is a peer listener's.
-
-// As is the same client speaking for another node, over the same connections: for programs that simulate many nodes.
+// As returns a copy of the client that identifies itself to peer listeners as another node and shares the connection
+// pool. It is meant for programs that simulate many nodes.
 func (c *Client) As(nodeID string) *Client {
 	other := *c
 	other.cfg.NodeID = nodeID

@@ -21,22 +21,23 @@ func All[T any](
 		if meta.NextToken == "" {
 			return all, meta, nil
 		}
-		if seen[meta.NextToken] { // a faulty server would be asked forever
-			return nil, meta, NewError(CodeInternal, "check that the agent and this program have the same version",
-				"the agent's pages repeat: %q follows twice", meta.NextToken)
+		if seen[meta.NextToken] { // a faulty server would cause an endless loop
+			return nil, meta, NewError(CodeInternal, "check that the agent and this client are the same version",
+				"the agent returned the page token %q twice", meta.NextToken)
 		}
 		seen[meta.NextToken] = true
 		q.NextToken, q.Index = meta.NextToken, 0
 	}
 }
 
-// maxCandidates bounds how many matches an error names.
+// maxCandidates limits the number of matches that an error lists.
 const maxCandidates = 8
 
-// unique picks the only match of a prefix.
-func unique[T any](kind, prefix string, more bool, items []T, id func(T) string) (T, error) {
-	var none T
-	list := kind + " status" // of the command line
+// uniqueMatch returns the item whose ID equals prefix, or else the only item. truncated reports whether there are more
+// matches than items.
+func uniqueMatch[T any](kind, prefix string, truncated bool, items []T, id func(T) string) (T, error) {
+	var zero T
+	list := kind + " status" // the CLI command that lists this kind
 	switch kind {
 	case "alloc":
 		kind = "allocation"
@@ -45,12 +46,12 @@ func unique[T any](kind, prefix string, more bool, items []T, id func(T) string)
 	}
 	for _, it := range items {
 		if id(it) == prefix {
-			return it, nil // a whole ID, even if others begin with it
+			return it, nil // an exact match wins over longer IDs
 		}
 	}
 	switch len(items) {
 	case 0:
-		return none, NewError(CodeNotFound, fmt.Sprintf("list them with `drover %s`", list),
+		return zero, NewError(CodeNotFound, fmt.Sprintf("list them with `drover %s`", list),
 			"no %s begins with %q", kind, prefix)
 	case 1:
 		return items[0], nil
@@ -60,23 +61,25 @@ func unique[T any](kind, prefix string, more bool, items []T, id func(T) string)
 		names = append(names, id(it))
 	}
 	tail := ""
-	if more || len(items) > maxCandidates {
+	if truncated || len(items) > maxCandidates {
 		tail = ", …"
 	}
 	next := "use a longer prefix"
 	if kind == "job" {
-		next = "use the whole name" // changing it takes no less
+		next = "use the full name" // commands that modify a job do not accept a prefix
 	}
-	return none, NewError(CodeConflict, next,
+	return zero, NewError(CodeConflict, next,
 		"more than one %s begins with %q: %s%s", kind, prefix, strings.Join(names, ", "), tail)
 }
 
-// FindACLToken reads the token with the accessor ID prefix, or the only one whose accessor ID begins with it.
+// FindACLToken returns the token whose accessor ID equals prefix, or the only one whose accessor ID starts with it.
 func (c *Client) FindACLToken(ctx context.Context, prefix string, q QueryOptions) (ACLTokenView, error) {
 	q.Prefix, q.PerPage = prefix, 50
 	items, meta, err := c.ACLTokens(ctx, q)
 	if err != nil {
 		return ACLTokenView{}, err
 	}
-	return unique("token", prefix, meta.NextToken != "", items, func(t ACLTokenView) string { return t.AccessorID })
+	return uniqueMatch("token", prefix, meta.NextToken != "", items, func(t ACLTokenView) string {
+		return t.AccessorID
+	})
 }

@@ -20,27 +20,27 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 )
 
-// exchange is one request of a client before it is sent.
-type exchange struct {
-	route     string
-	id        string // for {id}
-	query     url.Values
-	namespace string
-	requestID string
-	body      any       // sent as JSON
-	stream    io.Reader // sent as it is, of length bytes
-	length    int64
-	wait      time.Duration // of a blocking read
-	from      int64         // byte to begin at, of a stream that takes ranges
-	recovery  string        // code, of a snapshot
-	again     bool          // safe to send twice, whatever the table says
+// apiCall describes a request before it is encoded and sent.
+type apiCall struct {
+	route        string
+	id           string // replaces {id} in the path
+	query        url.Values
+	namespace    string
+	requestID    string
+	body         any       // sent as JSON
+	stream       io.Reader // raw body of length bytes
+	length       int64
+	wait         time.Duration // wait time of a blocking query
+	rangeStart   int64         // first byte of a range request
+	recoveryCode string        // recovery code of a snapshot
+	idempotent   bool          // safe to retry even if the route is not
 }
 
-// readInto reads a route's answer into a T.
+// readInto sends a read request and decodes the response into a T.
 func readInto[T any](
 	ctx context.Context, c *Client, route, id string, q QueryOptions, extra url.Values,
 ) (T, QueryMeta, error) {
-	x := exchange{route: route, id: id, namespace: q.Namespace, query: q.query()}
+	x := apiCall{route: route, id: id, namespace: q.Namespace, query: q.query()}
 	maps.Copy(x.query, extra)
 	if q.Index > 0 && c.routes[route].Blocking {
 		x.wait = cmp.Or(q.Wait, DefaultWait)
@@ -52,18 +52,18 @@ func readInto[T any](
 	return out, meta, err
 }
 
-// writeInto writes and reads the answer into a T.
+// writeInto sends a write request and decodes the response into a T.
 func writeInto[T any](
 	ctx context.Context, c *Client, route, id string, w WriteOptions, query url.Values, body any,
 ) (*T, error) {
-	return callInto[T](ctx, c, exchange{
+	return callInto[T](ctx, c, apiCall{
 		route: route, id: id, namespace: w.Namespace, query: query, body: body,
 		requestID: cmp.Or(w.RequestID, NewRequestID()),
 	})
 }
 
-// callInto sends an exchange and reads the answer into a T.
-func callInto[T any](ctx context.Context, c *Client, x exchange) (*T, error) {
+// callInto sends x and decodes the response into a T.
+func callInto[T any](ctx context.Context, c *Client, x apiCall) (*T, error) {
 	out := new(T)
 	if _, err := c.call(ctx, x, out); err != nil {
 		return nil, err
@@ -71,26 +71,26 @@ func callInto[T any](ctx context.Context, c *Client, x exchange) (*T, error) {
 	return out, nil
 }
 
-// call sends an exchange and decodes the answer into out.
-func (c *Client) call(ctx context.Context, x exchange, out any) (QueryMeta, error) {
+// call sends x and decodes the response into out.
+func (c *Client) call(ctx context.Context, x apiCall, out any) (QueryMeta, error) {
 	res, err := c.do(ctx, x)
 	if err != nil {
 		return QueryMeta{}, err
 	}
-	defer func() { _ = res.Body.Close() }() // what it says was read already
+	defer func() { _ = res.Body.Close() }() // the body has been read
 	meta := metaOf(res.Header)
 	if out == nil {
 		_, err = io.Copy(io.Discard, res.Body)
 	} else {
-		err = decodeAnswer(res, out)
+		err = decodeResponse(res, out)
 	}
 	if err != nil {
-		return meta, fmt.Errorf("read the answer of %s: %w", c.cfg.Addr, err)
+		return meta, fmt.Errorf("read the response from %s: %w", c.cfg.Addr, err)
 	}
 	return meta, nil
 }
 
-func (c *Client) open(ctx context.Context, x exchange) (io.ReadCloser, error) {
+func (c *Client) open(ctx context.Context, x apiCall) (io.ReadCloser, error) {
 	res, err := c.do(ctx, x)
 	if err != nil {
 		return nil, err
@@ -98,46 +98,47 @@ func (c *Client) open(ctx context.Context, x exchange) (io.ReadCloser, error) {
 	return res.Body, nil
 }
 
-// do sends an exchange, again where that is safe. The caller closes the body of the answer.
-func (c *Client) do(ctx context.Context, x exchange) (*http.Response, error) {
+// do sends x, retrying when that is safe. The caller must close the response body.
+func (c *Client) do(ctx context.Context, x apiCall) (*http.Response, error) {
 	rt := c.routes[x.route]
 	req, err := c.request(rt, x)
 	if err != nil {
 		return nil, err
 	}
 	cancel := context.CancelFunc(func() {})
-	if limit := x.patience(rt); limit > 0 {
+	if limit := x.timeout(rt); limit > 0 {
 		ctx, cancel = context.WithTimeout(ctx, limit)
 	}
-	var unknown error // of an attempt that may have been applied
+	var ambiguousErr error // error of an attempt that may have been applied
 	for attempt := 0; ; attempt++ {
-		res, err := c.once(ctx, rt, req)
+		res, err := c.sendOnce(ctx, rt, req)
 		if err == nil {
 			res.Body = &cancelBody{ReadCloser: res.Body, cancel: cancel}
 			return res, nil
 		}
 		if errors.Is(err, ErrUnknownOutcome) {
-			unknown = err
+			ambiguousErr = err
 		}
 		if attempt >= c.cfg.Retries || x.stream != nil || !mayRetry(rt, x, err) ||
 			pause.For(ctx, time.Duration(attempt+1)*100*time.Millisecond) != nil {
 			cancel()
-			if unknown != nil && notAttempted(err) {
-				err = unknown
+			if ambiguousErr != nil && notAttempted(err) {
+				err = ambiguousErr
 			}
 			return nil, withRequestID(err, x.requestID)
 		}
 	}
 }
 
-// notAttempted reports whether a request did not reach the leader, and so says nothing about earlier attempts.
+// notAttempted reports whether a request did not reach the leader. Such an error does not reveal the outcome of earlier
+// attempts.
 func notAttempted(err error) bool {
 	return errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoLeader) || errors.Is(err, ErrBusy) ||
 		errors.Is(err, ErrUnavailable)
 }
 
-// patience is how long to wait for an answer: the agent's own limit and some slack. 0 means forever.
-func (x exchange) patience(rt *Route) time.Duration {
+// timeout returns how long to wait for a response: the agent's own limit plus some slack, or 0 for no limit.
+func (x apiCall) timeout(rt *Route) time.Duration {
 	slack := 2 * LeaderWait
 	switch {
 	case rt.Write && rt.Where != AtOwner:
@@ -159,18 +160,18 @@ func withRequestID(err error, id string) error {
 	return err
 }
 
-// mayRetry reports whether sending again is useful and safe. A busy agent did nothing; a broken connection may have
-// carried the request.
-func mayRetry(rt *Route, x exchange, err error) bool {
+// mayRetry reports whether a retry is both useful and safe. A busy agent did not process the request, but a broken
+// connection may have delivered it.
+func mayRetry(rt *Route, x apiCall, err error) bool {
 	if errors.Is(err, ErrBusy) {
 		return true
 	}
-	var broken *connError
-	return errors.As(err, &broken) && broken.sent && (rt.Retry || x.again)
+	var connErr *connError
+	return errors.As(err, &connErr) && connErr.sent && (rt.Retry || x.idempotent)
 }
 
-// request makes the HTTP request of an exchange.
-func (c *Client) request(rt *Route, x exchange) (*http.Request, error) {
+// request builds the HTTP request for x.
+func (c *Client) request(rt *Route, x apiCall) (*http.Request, error) {
 	path, err := expand(rt.Path, x.id)
 	if err != nil {
 		return nil, err
@@ -188,17 +189,17 @@ func (c *Client) request(rt *Route, x exchange) (*http.Request, error) {
 	}
 	req, err := http.NewRequest(rt.Method, c.base.String()+path, body)
 	if err != nil {
-		return nil, fmt.Errorf("make the request %s: %w", rt.Name, err)
+		return nil, fmt.Errorf("create the request %s: %w", rt.Name, err)
 	}
 	if x.stream != nil {
 		req.ContentLength = x.length
 	}
-	c.header(req.Header, x)
+	c.setHeaders(req.Header, x)
 	return req, nil
 }
 
-// queryOf is the query of an exchange with the client's namespace and region.
-func (c *Client) queryOf(x exchange) url.Values {
+// queryOf returns the query of x with the client's namespace and region added.
+func (c *Client) queryOf(x apiCall) url.Values {
 	q := url.Values{}
 	maps.Copy(q, x.query)
 	if ns := cmp.Or(x.namespace, c.cfg.Namespace); ns != "" {
@@ -210,10 +211,10 @@ func (c *Client) queryOf(x exchange) url.Values {
 	return q
 }
 
-func (c *Client) header(h http.Header, x exchange) {
+func (c *Client) setHeaders(h http.Header, x apiCall) {
 	h.Set(HeaderClient, "go")
-	if x.recovery != "" {
-		h.Set(HeaderRecovery, x.recovery)
+	if x.recoveryCode != "" {
+		h.Set(HeaderRecovery, x.recoveryCode)
 	}
 	if x.body != nil {
 		h.Set("Content-Type", "application/json")
@@ -227,24 +228,24 @@ func (c *Client) header(h http.Header, x exchange) {
 	if x.requestID != "" {
 		h.Set(HeaderRequestID, x.requestID)
 	}
-	if x.from > 0 {
-		h.Set("Range", fmt.Sprintf("bytes=%d-", x.from))
+	if x.rangeStart > 0 {
+		h.Set("Range", fmt.Sprintf("bytes=%d-", x.rangeStart))
 	}
 }
 
-// expand puts an ID into a route's path.
+// expand substitutes id into a route's path.
 func expand(path, id string) (string, error) {
 	if !strings.Contains(path, "{id}") {
 		return path, nil
 	}
 	if id == "" || id == "." || id == ".." {
-		return "", NewError(CodeInvalid, "give the ID of a job, node or allocation", "%q is not an ID", id)
+		return "", NewError(CodeInvalid, "specify the ID of a job, node or allocation", "%q is not an ID", id)
 	}
 	return strings.Replace(path, "{id}", url.PathEscape(id), 1), nil
 }
 
-// once sends a request once.
-func (c *Client) once(ctx context.Context, rt *Route, req *http.Request) (*http.Response, error) {
+// sendOnce sends req without retrying.
+func (c *Client) sendOnce(ctx context.Context, rt *Route, req *http.Request) (*http.Response, error) {
 	var sent atomic.Bool // set by the transport's goroutine
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
 	req = req.WithContext(ctx)
@@ -259,8 +260,9 @@ func (c *Client) once(ctx context.Context, rt *Route, req *http.Request) (*http.
 	if err != nil {
 		return nil, newConnError(c.cfg.Addr, rt, sent.Load(), err)
 	}
-	unwell := rt.Name == "agent.health" && res.Header.Get(HeaderAgent) != "" && res.Header.Get(HeaderError) == ""
-	if res.StatusCode < 300 || unwell {
+	isHealthReport := rt.Name == "agent.health" && res.Header.Get(HeaderAgent) != "" &&
+		res.Header.Get(HeaderError) == ""
+	if res.StatusCode < 300 || isHealthReport {
 		return res, nil
 	}
 	defer func() { _ = res.Body.Close() }()
@@ -270,8 +272,8 @@ func (c *Client) once(ctx context.Context, rt *Route, req *http.Request) (*http.
 // TokenHeader is the header that carries the token of a request.
 const TokenHeader = "X-Drover-Token"
 
-// RawRequest makes a request for any path of the API, such as "/v1/jobs?prefix=a", with this client's token, namespace
-// and region unless the path has its own. body may be nil.
+// RawRequest builds a request for any API path, such as "/v1/jobs?prefix=a". It adds the client's token, and the
+// client's namespace and region unless the path sets them. body may be nil.
 func (c *Client) RawRequest(
 	ctx context.Context, method, path string, header http.Header, body []byte,
 ) (*http.Request, error) {
@@ -292,7 +294,7 @@ func (c *Client) RawRequest(
 	}
 	req, err := http.NewRequestWithContext(ctx, method, u.String(), r)
 	if err != nil {
-		return nil, fmt.Errorf("make the request: %w", err)
+		return nil, fmt.Errorf("create the request: %w", err)
 	}
 	req.Header.Set(HeaderClient, "go")
 	if body != nil {
@@ -307,8 +309,8 @@ func (c *Client) RawRequest(
 	return req, nil
 }
 
-// RawDo sends a request made by RawRequest, once. Every answer is returned, whatever its status; the caller closes its
-// body.
+// RawDo sends a request built by RawRequest, without retrying. It returns the response regardless of its status. The
+// caller must close the response body.
 func (c *Client) RawDo(req *http.Request) (*http.Response, error) {
 	res, err := c.http.Do(req)
 	if err != nil {

@@ -17,12 +17,12 @@ func TestClientAddresses(t *testing.T) {
 	}
 	for _, addr := range []string{"unix://", "ftp://x", "http://", "://"} {
 		if _, err := New(Config{Addr: addr}); err == nil {
-			t.Errorf("%q was taken", addr)
+			t.Errorf("invalid address %q was accepted", addr)
 		}
 	}
 }
 
-// FuzzPathID sends IDs through the client's paths.
+// FuzzPathID checks that an ID survives being escaped into a path.
 func FuzzPathID(f *testing.F) {
 	for _, seed := range []string{"web", "a/b", "..", "", "%", "ü", "a?b#c", "\x00", "{id}"} {
 		f.Add(seed)

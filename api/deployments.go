@@ -5,7 +5,7 @@ import (
 	"reflect"
 )
 
-// DeploymentView is how the roll-out of one version of a job stands, or ended. Its ID follows from the version.
+// DeploymentView is the status of the rollout of one job version. Its ID is derived from the version.
 type DeploymentView struct {
 	ID                string
 	Namespace         string
@@ -19,26 +19,26 @@ type DeploymentView struct {
 	CreateTime        int64 // cluster time, nanoseconds since the Unix epoch
 	CreateIndex       uint64
 	ModifyIndex       uint64
-	Recovered         bool `json:",omitempty"` // it failed, and all its allocations became healthy later
+	Recovered         bool `json:",omitempty"` // it failed, but all its allocations became healthy later
 }
 
-// DeploymentGroup is the part of one task group.
+// DeploymentGroup is the deployment status of one task group.
 type DeploymentGroup struct {
 	AutoRevert        bool
 	AutoPromote       bool
 	ProgressDeadline  int64    // nanoseconds
-	RequireProgressBy int64    `json:",omitempty"` // cluster time at which it fails without progress; 0 while none is asked for
+	RequireProgressBy int64    `json:",omitempty"` // cluster time of the progress deadline; 0 if none is running
 	Promoted          bool     // whether its canaries were promoted
-	Ready             bool     // whether all canaries are healthy and wait to be promoted
-	PlacedCanaries    []string // IDs of their allocations
+	Ready             bool     // whether all canaries are healthy and awaiting promotion
+	PlacedCanaries    []string // allocation IDs of the canaries
 	DesiredCanaries   int
-	DesiredTotal      int // allocations that serve in the end
-	PlacedAllocs      int // of this version
+	DesiredTotal      int // number of allocations once the deployment is complete
+	PlacedAllocs      int // allocations of this version
 	HealthyAllocs     int
 	UnhealthyAllocs   int
 }
 
-// PromoteRequest promotes the canaries of a deployment: of all task groups, or of some.
+// PromoteRequest promotes the canaries of all or some task groups of a deployment.
 type PromoteRequest struct {
 	DeploymentID string   `json:",omitempty"` // if set, must match the path
 	All          bool     `json:",omitempty"`
@@ -51,7 +51,7 @@ type PauseRequest struct {
 	Pause        bool
 }
 
-// AllocHealthRequest says which allocations of a deployment are healthy, where health_check is manual.
+// AllocHealthRequest sets the health of a deployment's allocations when health_check is "manual".
 type AllocHealthRequest struct {
 	DeploymentID           string   `json:",omitempty"` // if set, must match the path
 	HealthyAllocationIDs   []string `json:",omitempty"`
@@ -59,7 +59,7 @@ type AllocHealthRequest struct {
 }
 
 func deploymentRoutes() []Route {
-	steer := func(name, path string, request reflect.Type, doc string) Route {
+	writeRoute := func(name, path string, request reflect.Type, doc string) Route {
 		return Route{
 			Name: name, Method: put, Path: path, Capability: CapSubmitJob, Scope: ScopeObject,
 			Where: AtLeader, Write: true, Retry: true,
@@ -70,7 +70,7 @@ func deploymentRoutes() []Route {
 		{
 			Name: "deployment.list", Method: get, Path: "/v1/deployments",
 			Capability: CapReadJob, Scope: ScopeFilter, Where: AtLeader, Stale: true, Blocking: true, List: true,
-			Response: reflect.TypeFor[[]DeploymentView](), Doc: "list deployments: the roll-outs of job versions",
+			Response: reflect.TypeFor[[]DeploymentView](), Doc: "list deployments",
 		},
 		{
 			Name: "deployment.read", Method: get, Path: "/v1/deployment/{id}",
@@ -90,19 +90,19 @@ func deploymentRoutes() []Route {
 		{
 			Name: "job.deployment", Method: get, Path: "/v1/job/{id}/deployment",
 			Capability: CapReadJob, Scope: ScopeNamespace, Where: AtLeader, Stale: true, Blocking: true,
-			Response: reflect.TypeFor[DeploymentView](), Doc: "read the newest deployment of a job",
+			Response: reflect.TypeFor[DeploymentView](), Doc: "read the latest deployment of a job",
 		},
-		steer("deployment.promote", "/v1/deployment/promote/{id}", reflect.TypeFor[PromoteRequest](),
+		writeRoute("deployment.promote", "/v1/deployment/promote/{id}", reflect.TypeFor[PromoteRequest](),
 			"promote the canaries of a deployment"),
-		steer("deployment.pause", "/v1/deployment/pause/{id}", reflect.TypeFor[PauseRequest](),
+		writeRoute("deployment.pause", "/v1/deployment/pause/{id}", reflect.TypeFor[PauseRequest](),
 			"pause or resume a deployment"),
-		steer("deployment.fail", "/v1/deployment/fail/{id}", nil, "fail a deployment"),
-		steer("deployment.health", "/v1/deployment/allocation-health/{id}", reflect.TypeFor[AllocHealthRequest](),
-			"say which allocations are healthy, where health_check is manual"),
+		writeRoute("deployment.fail", "/v1/deployment/fail/{id}", nil, "mark a deployment as failed"),
+		writeRoute("deployment.health", "/v1/deployment/allocation-health/{id}", reflect.TypeFor[AllocHealthRequest](),
+			"set the health of allocations when health_check is manual"),
 	}
 }
 
-// Deployments lists deployments, one page.
+// Deployments returns one page of deployments.
 func (c *Client) Deployments(ctx context.Context, q QueryOptions) ([]DeploymentView, QueryMeta, error) {
 	return readInto[[]DeploymentView](ctx, c, "deployment.list", "", q, nil)
 }
@@ -112,7 +112,7 @@ func (c *Client) Deployment(ctx context.Context, id string, q QueryOptions) (*De
 	return readInto[*DeploymentView](ctx, c, "deployment.read", id, q, nil)
 }
 
-// DeploymentAllocations lists the allocations that a deployment has placed, one page.
+// DeploymentAllocations returns one page of the allocations that a deployment has placed.
 func (c *Client) DeploymentAllocations(
 	ctx context.Context, id string, q QueryOptions,
 ) ([]AllocListItem, QueryMeta, error) {
@@ -129,17 +129,17 @@ func (c *Client) JobDeployment(ctx context.Context, job string, q QueryOptions) 
 	return readInto[*DeploymentView](ctx, c, "job.deployment", job, q, nil)
 }
 
-// FindDeployment reads the only deployment whose ID begins with the prefix.
+// FindDeployment returns the only deployment whose ID starts with prefix.
 func (c *Client) FindDeployment(ctx context.Context, prefix string, q QueryOptions) (DeploymentView, error) {
 	q.Prefix, q.PerPage = prefix, 50
 	items, meta, err := c.Deployments(ctx, q)
 	if err != nil {
 		return DeploymentView{}, err
 	}
-	return unique("deployment", prefix, meta.NextToken != "", items, func(d DeploymentView) string { return d.ID })
+	return uniqueMatch("deployment", prefix, meta.NextToken != "", items, func(d DeploymentView) string { return d.ID })
 }
 
-// PromoteDeployment promotes the canaries of some groups; none means all.
+// PromoteDeployment promotes the canaries of the given groups, or of all groups if none is given.
 func (c *Client) PromoteDeployment(
 	ctx context.Context, id string, groups []string, w WriteOptions,
 ) (*WriteResponse, error) {
@@ -152,12 +152,12 @@ func (c *Client) PauseDeployment(ctx context.Context, id string, pause bool, w W
 	return writeInto[WriteResponse](ctx, c, "deployment.pause", id, w, nil, PauseRequest{Pause: pause})
 }
 
-// FailDeployment fails a deployment.
+// FailDeployment marks a deployment as failed.
 func (c *Client) FailDeployment(ctx context.Context, id string, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "deployment.fail", id, w, nil, nil)
 }
 
-// SetAllocHealth says which allocations of a deployment are healthy, where health_check is manual.
+// SetAllocHealth sets the health of a deployment's allocations when health_check is "manual".
 func (c *Client) SetAllocHealth(
 	ctx context.Context, id string, req *AllocHealthRequest, w WriteOptions,
 ) (*WriteResponse, error) {

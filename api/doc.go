@@ -1,10 +1,10 @@
-// Package api is the API of a cluster and its Go client: New makes a Client, which talks to any agent.
+// Package api defines Drover's HTTP API and provides its Go client. New returns a Client, which can connect to any
+// agent and is safe for concurrent use.
 //
-// It owns what both sides of the wire share: the table of routes (Routes), the types of bodies and answers, and the
-// errors. Package api/server answers the routes. Each noun has one file with its types, its routes and the client's
-// calls; the files peer_*.go have what only agents say to each other.
+// The package holds what clients and servers share: the route table (Routes), the request and response types, and the
+// errors. Package api/server implements the routes. Each resource has one file with its types, routes and client
+// methods. The peer_*.go files hold the protocol between agents.
 //
-// It refuses: deciding anything, storing anything, parsing job files, and every import of ours but state.
-//
-// A Client may be used from any goroutine.
+// The package makes no scheduling decisions, stores nothing and does not parse job files. Apart from internal helpers,
+// the only Drover package that it imports is state.
 package api

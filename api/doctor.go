@@ -17,12 +17,12 @@ const (
 
 // Finding is the result of one check of `drover doctor`.
 type Finding struct {
-	Node     string // its name; "" for the cluster
+	Node     string // node name; empty for a cluster-wide check
 	Check    string // such as "runc" or "firewall"
 	Status   string // a Finding constant
 	Message  string
 	Fix      string   `json:",omitempty"`
-	Commands []string `json:",omitempty"` // that apply the fix, as root on the node
+	Commands []string `json:",omitempty"` // commands that apply the fix, to be run as root on the node
 }
 
 // Purposes of a node's ports.
@@ -36,7 +36,7 @@ const (
 
 // PortProbe is a test of one port of a node, from another node.
 type PortProbe struct {
-	From, To     string // names
+	From, To     string // node names
 	FromID, ToID string
 	Addr         string // host:port; "" if unknown
 	Protocol     string // "tcp" or "udp"
@@ -51,7 +51,7 @@ func (p PortProbe) With(status, detail string) PortProbe {
 	return p
 }
 
-// Diagnosis is what an agent has found out about its machine and its connections to other nodes.
+// Diagnosis holds an agent's findings about its host and its connections to other nodes.
 type Diagnosis struct {
 	NodeID   string
 	Findings []Finding
@@ -63,14 +63,14 @@ type ProbeMeRequest struct {
 	NodeID string
 }
 
-// DatagramRequest asks an agent whether the datagrams that the sender is sending arrive.
+// DatagramRequest asks an agent to report whether the sender's UDP probes arrive.
 type DatagramRequest struct {
 	NodeID  string
-	Purpose string // of the port: PurposeGossip, PurposeOverlay or PurposeWireGuard
-	Nonce   string // in the datagrams
+	Purpose string // selects the port: PurposeGossip, PurposeOverlay or PurposeWireGuard
+	Nonce   string // identifies the datagrams
 }
 
-// DatagramResponse says whether a datagram has arrived.
+// DatagramResponse reports whether a datagram has arrived.
 type DatagramResponse struct {
 	Arrived bool
 }
@@ -81,13 +81,13 @@ func doctorRoutes() []Route {
 			Name: "agent.doctor", Method: get, Path: "/v1/agent/doctor",
 			Capability: CapAgentRead, Where: AtAgent, Query: []string{"outbound"}, Timeout: 90 * time.Second,
 			Concurrency: 8, Response: reflect.TypeFor[Diagnosis](),
-			Doc: "check an agent's machine, and probe the ports between it and other nodes",
+			Doc: "check an agent's host and probe the ports between it and other nodes",
 		},
 		{
 			Name: "node-protocol.probe-me", Method: put, Path: "/v1/node-protocol/probe-me", Peer: PeerSelf,
 			Capability: CapNode, Where: Here, Retry: true, Concurrency: 16,
 			Request: reflect.TypeFor[ProbeMeRequest](), Response: reflect.TypeFor[Diagnosis](),
-			Doc: "probe the ports of the node that asks",
+			Doc: "probe the ports of the calling node",
 		},
 		{
 			Name: "node-protocol.datagram", Method: put, Path: "/v1/node-protocol/datagram", Peer: PeerSelf,
@@ -98,8 +98,8 @@ func doctorRoutes() []Route {
 	}
 }
 
-// Diagnose has an agent check its machine and probe the other nodes. Unless outboundOnly is set, they also probe it,
-// and their clocks are compared.
+// Diagnose makes an agent check its host and probe the other nodes. Unless outboundOnly is set, the other nodes also
+// probe the agent, and their clocks are compared.
 func (c *Client) Diagnose(ctx context.Context, ref AgentRef, outboundOnly bool) (*Diagnosis, error) {
 	q := url.Values{}
 	if outboundOnly {
@@ -109,12 +109,12 @@ func (c *Client) Diagnose(ctx context.Context, ref AgentRef, outboundOnly bool) 
 	return out, err
 }
 
-// ProbeMe has another agent probe the ports of this one.
+// ProbeMe asks another agent to probe this agent's ports.
 func (c *Client) ProbeMe(ctx context.Context, req *ProbeMeRequest) (*Diagnosis, error) {
-	return callInto[Diagnosis](ctx, c, exchange{route: "node-protocol.probe-me", body: req})
+	return callInto[Diagnosis](ctx, c, apiCall{route: "node-protocol.probe-me", body: req})
 }
 
-// AwaitDatagram has another agent watch for a UDP probe.
+// AwaitDatagram asks another agent to wait for a UDP probe.
 func (c *Client) AwaitDatagram(ctx context.Context, req *DatagramRequest) (*DatagramResponse, error) {
-	return callInto[DatagramResponse](ctx, c, exchange{route: "node-protocol.datagram", body: req})
+	return callInto[DatagramResponse](ctx, c, apiCall{route: "node-protocol.datagram", body: req})
 }

@@ -5,30 +5,30 @@ import (
 	"net/http"
 )
 
-// Codes of errors. Scripts may compare them; messages are for people and may change.
+// Error codes. Scripts can rely on them, whereas messages may change.
 const (
 	CodeInvalid        = "invalid"            // 400: the request is malformed
-	CodeForbidden      = "forbidden"          // 403: the caller lacks the capability, or speaks for another node
+	CodeForbidden      = "forbidden"          // 403: the caller lacks the capability or claims to be another node
 	CodeNotFound       = "not_found"          // 404: no such job, node or allocation
 	CodeNoRoute        = "no_route"           // 404: no such path
-	CodeMethod         = "method_not_allowed" // 405: the path does not take this method
-	CodeConflict       = "conflict"           // 409: the state has changed, or contradicts the request
-	CodeLength         = "length_required"    // 411: the request needs a Content-Length; not answered any more
+	CodeMethod         = "method_not_allowed" // 405: the path does not support this method
+	CodeConflict       = "conflict"           // 409: the request conflicts with the current state
+	CodeLength         = "length_required"    // 411: Content-Length is required; no longer returned
 	CodeTooLarge       = "too_large"          // 413: the body or a part of it exceeds its limit
-	CodeBusy           = "busy"               // 429: too many requests at a time; nothing was done
+	CodeBusy           = "busy"               // 429: too many concurrent requests; nothing was done
 	CodeTooSlow        = "too_slow"           // 429: the reader of a stream fell too far behind
 	CodeInternal       = "internal"           // 500: a bug in Drover; see the agent's log
-	CodeUnreachable    = "unreachable"        // 502: the agent that must answer cannot be reached
+	CodeUnreachable    = "unreachable"        // 502: the responsible agent cannot be reached
 	CodeNoLeader       = "no_leader"          // 503: no leader was found in time; nothing was done
-	CodeNotLeader      = "not_leader"         // 503: a forwarded request reached a server that does not lead
+	CodeNotLeader      = "not_leader"         // 503: a forwarded request reached a server that is not the leader
 	CodeNotOwner       = "not_owner"          // 503: a forwarded request reached the wrong agent
 	CodeBehind         = "behind"             // 503: this server has not reached the requested index yet
-	CodeUnavailable    = "unavailable"        // 503: the agent is stopping, or lacks the role for this
+	CodeUnavailable    = "unavailable"        // 503: the agent is stopping or lacks the required role
 	CodeUnknownOutcome = "unknown_outcome"    // 504: the write may have happened; retry with the same request ID
-	CodeTimeout        = "timeout"            // 504: the answer took too long
+	CodeTimeout        = "timeout"            // 504: the request timed out
 )
 
-// Errors for errors.Is, on both sides of the wire. Errors with the same code are equal.
+// Sentinel errors for errors.Is, for use by clients and servers. Errors with the same code match.
 var (
 	ErrInvalid        = &Error{Code: CodeInvalid, Message: "invalid request"}
 	ErrForbidden      = &Error{Code: CodeForbidden, Message: "not allowed"}
@@ -47,22 +47,22 @@ var (
 	ErrTimeout        = &Error{Code: CodeTimeout, Message: "timed out"}
 )
 
-// Error is the answer to every failed request.
+// Error is the response to every failed request.
 type Error struct {
 	Code      string // a Code constant
 	Message   string // one sentence: what went wrong, and where
-	Next      string `json:",omitempty"` // what to do about it
-	RequestID string `json:",omitempty"` // of the failed write; retry with the same one
+	Next      string `json:",omitempty"` // suggested next step
+	RequestID string `json:",omitempty"` // ID of the failed write; reuse it to retry
 
-	Notes []TextNote `json:",omitempty"` // of a text that could not be read: all that is wrong with it
+	Notes []TextNote `json:",omitempty"` // all diagnostics of a file that could not be parsed
 }
 
-// NewError makes an error of a code, a next step ("" for none) and a formatted message.
+// NewError returns an error with a code, a suggested next step (which may be empty) and a formatted message.
 func NewError(code, next, format string, args ...any) *Error {
 	return &Error{Code: code, Next: next, Message: fmt.Sprintf(format, args...)}
 }
 
-// Error is the message and the next step.
+// Error returns the message followed by the suggested next step.
 func (e *Error) Error() string {
 	if e.Next == "" {
 		return e.Message
@@ -70,13 +70,13 @@ func (e *Error) Error() string {
 	return e.Message + "; " + e.Next
 }
 
-// Is reports whether target is an Error of the same code.
+// Is reports whether target is an Error with the same code.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code
 }
 
-// Status is the HTTP status that goes with the code.
+// Status returns the HTTP status for the error's code.
 func (e *Error) Status() int {
 	switch e.Code {
 	case CodeInvalid:

@@ -11,20 +11,20 @@ import (
 	"github.com/coder/websocket"
 )
 
-// ExecRequest asks to run a command in a running task.
+// ExecRequest runs a command in a running task.
 type ExecRequest struct {
 	AllocID string
-	Task    string // "" means the only one
+	Task    string // may be empty if the allocation has one task
 	Command []string
-	TTY     bool // with a terminal of its own; stderr then goes to stdout
+	TTY     bool // allocate a terminal; stderr is then merged into stdout
 }
 
-// ExecIO is what a command is connected to.
+// ExecIO holds the standard streams of a command.
 type ExecIO struct {
-	Stdin  io.Reader // nil means empty. The client closes it at the end if it is an io.Closer
+	Stdin  io.Reader // nil for no input; closed on return if it is an io.Closer
 	Stdout io.Writer
 	Stderr io.Writer
-	Resize <-chan TTYSize // sizes of the terminal, nil without one; the command starts with one that waits here
+	Resize <-chan TTYSize // terminal sizes, or nil; a size that is already queued is the initial one
 }
 
 // TTYSize is the size of a terminal in characters.
@@ -33,14 +33,14 @@ type TTYSize struct {
 	Width  int `json:"width"`
 }
 
-// The messages on an exec's websocket, one JSON text each, as in Nomad. An empty one ({}) is a heartbeat.
+// Messages on an exec websocket, each a JSON text as in Nomad. An empty message ({}) is a heartbeat.
 type (
-	// ExecInput is what the client sends.
+	// ExecInput is a message from the client.
 	ExecInput struct {
 		Stdin   *ExecData `json:"stdin,omitempty"`
 		TTYSize *TTYSize  `json:"tty_size,omitempty"`
 	}
-	// ExecOutput is what the agent sends. The last one has Exited with a Result, or an Error.
+	// ExecOutput is a message from the agent. The last message has either Exited and a Result, or an Error.
 	ExecOutput struct {
 		Stdout *ExecData   `json:"stdout,omitempty"`
 		Stderr *ExecData   `json:"stderr,omitempty"`
@@ -48,18 +48,18 @@ type (
 		Result *ExecResult `json:"result,omitempty"`
 		Error  *Error      `json:"error,omitempty"`
 	}
-	// ExecData is a piece of a stream, or its end.
+	// ExecData is a chunk of a stream, or marks its end.
 	ExecData struct {
 		Data  []byte `json:"data,omitempty"` // base64
 		Close bool   `json:"close,omitempty"`
 	}
-	// ExecResult is how the command ended.
+	// ExecResult is the exit status of the command.
 	ExecResult struct {
 		ExitCode int `json:"exit_code"`
 	}
 )
 
-// MaxExecFrame bounds a message.
+// MaxExecFrame is the maximum size of a message in bytes.
 const MaxExecFrame = 256 << 10
 
 func execRoutes() []Route {
@@ -74,7 +74,7 @@ func execRoutes() []Route {
 }
 
 // websocket opens a websocket at an agent.
-func (c *Client) websocket(ctx context.Context, x exchange) (*websocket.Conn, error) {
+func (c *Client) websocket(ctx context.Context, x apiCall) (*websocket.Conn, error) {
 	rt := c.routes[x.route]
 	req, err := c.request(rt, x)
 	if err != nil {
@@ -91,9 +91,9 @@ func (c *Client) websocket(ctx context.Context, x exchange) (*websocket.Conn, er
 	return nil, errorOf(c.cfg.Addr, res)
 }
 
-// Exec runs a command in a task, connected to x, until it has ended or ctx does, which kills it. It returns the exit
-// code; an error says why the command did not start, or that its end is not known.
-func (c *Client) Exec(ctx context.Context, req ExecRequest, x ExecIO) (exitCode int, err error) {
+// Exec runs a command in a task and returns its exit code. Canceling ctx kills the command. An error means that the
+// command did not start or that its exit status is unknown.
+func (c *Client) Exec(ctx context.Context, req ExecRequest, streams ExecIO) (exitCode int, err error) {
 	command, err := json.Marshal(req.Command)
 	if err != nil {
 		return -1, fmt.Errorf("encode the command: %w", err)
@@ -102,11 +102,11 @@ func (c *Client) Exec(ctx context.Context, req ExecRequest, x ExecIO) (exitCode 
 	if req.Task != "" {
 		q.Set("task", req.Task)
 	}
-	conn, err := c.websocket(ctx, exchange{route: "alloc.exec", id: req.AllocID, query: q})
+	conn, err := c.websocket(ctx, apiCall{route: "alloc.exec", id: req.AllocID, query: q})
 	if err != nil {
 		return -1, err
 	}
 	conn.SetReadLimit(MaxExecFrame)
-	e := execClient{conn: conn, x: x}
+	e := execClient{conn: conn, streams: streams}
 	return e.run(ctx)
 }

@@ -14,65 +14,65 @@ import (
 )
 
 const (
-	// beatEvery is the interval of heartbeats.
-	beatEvery = 10 * time.Second
-	// execPiece bounds the part of a stream in one message.
-	execPiece = 32 << 10
+	// execHeartbeatInterval is the time between heartbeats.
+	execHeartbeatInterval = 10 * time.Second
+	// execChunkSize is the maximum amount of stream data in one message.
+	execChunkSize = 32 << 10
 )
 
-// execClient is the client's end of one exec.
+// execClient is the client side of an exec session.
 type execClient struct {
-	conn *websocket.Conn
-	x    ExecIO
+	conn    *websocket.Conn
+	streams ExecIO
 }
 
 func (e *execClient) run(ctx context.Context) (int, error) {
-	defer func() { _ = e.conn.CloseNow() }() // said goodbye below, or not to be waited for
+	defer func() { _ = e.conn.CloseNow() }() // closed gracefully below, unless there was an error
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	if stdin, ok := e.x.Stdin.(io.Closer); ok {
-		defer func() { _ = stdin.Close() }() // what is typed from now on is not for this command
+	if stdin, ok := e.streams.Stdin.(io.Closer); ok {
+		defer func() { _ = stdin.Close() }() // stop consuming input once the command has exited
 	}
 	defer cancel()
-	e.greet(ctx)
-	wg.Go(func() { e.feed(ctx) })
-	wg.Go(func() { e.tend(ctx) })
-	code, err := e.listen(ctx)
+	e.sendInitialSize(ctx)
+	wg.Go(func() { e.copyInput(ctx) })
+	wg.Go(func() { e.sendControl(ctx) })
+	code, err := e.copyOutput(ctx)
 	if err == nil {
 		_ = e.conn.Close(websocket.StatusNormalClosure, "") // the agent may have closed it already
 	}
 	return code, err
 }
 
-// greet sends the terminal's size, if one is known, ahead of all input. The agent starts the command with it.
-func (e *execClient) greet(ctx context.Context) {
+// sendInitialSize sends the terminal size, if known, before any input. The agent starts the command with that size.
+func (e *execClient) sendInitialSize(ctx context.Context) {
 	var in ExecInput
 	select {
-	case size, open := <-e.x.Resize:
+	case size, open := <-e.streams.Resize:
 		if open {
 			in.TTYSize = &size
 		}
 	default:
 	}
-	_ = e.send(ctx, in) // the reader of the other direction says why
+	_ = e.send(ctx, in) // copyOutput reports connection errors
 }
 
-// listen hands out what the command writes until it has ended.
-func (e *execClient) listen(ctx context.Context) (int, error) {
+// copyOutput writes the command's output to the streams until the command exits, and returns the exit code.
+func (e *execClient) copyOutput(ctx context.Context) (int, error) {
 	for {
 		_, data, err := e.conn.Read(ctx)
 		if err != nil {
-			return -1, brokenExec(ctx, err)
+			return -1, execConnError(ctx, err)
 		}
 		var out ExecOutput
 		if err := json.Unmarshal(data, &out); err != nil {
-			return -1, fmt.Errorf("understand the agent: %w", err)
+			return -1, fmt.Errorf("decode the agent's message: %w", err)
 		}
 		for _, s := range []struct {
 			to io.Writer
 			d  *ExecData
-		}{{e.x.Stdout, out.Stdout}, {e.x.Stderr, out.Stderr}} {
+		}{{e.streams.Stdout, out.Stdout}, {e.streams.Stderr, out.Stderr}} {
 			if s.d == nil || s.to == nil || len(s.d.Data) == 0 {
 				continue
 			}
@@ -91,8 +91,8 @@ func (e *execClient) listen(ctx context.Context) (int, error) {
 	}
 }
 
-// brokenExec says why the connection to a running command ended.
-func brokenExec(ctx context.Context, err error) error {
+// execConnError returns the error for a lost connection to a running command.
+func execConnError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -100,48 +100,48 @@ func brokenExec(ctx context.Context, err error) error {
 	if errors.As(err, &closed) && closed.Reason != "" {
 		return NewError(CodeInternal, "", "%s", closed.Reason)
 	}
-	return NewError(CodeUnreachable, "the command was killed with it; run it again",
-		"the connection to the command broke: %s", err)
+	return NewError(CodeUnreachable, "the command was killed; run it again",
+		"lost the connection to the command: %s", err)
 }
 
-// feed sends the command its input.
-func (e *execClient) feed(ctx context.Context) {
-	in := e.x.Stdin
+// copyInput sends the standard input to the command.
+func (e *execClient) copyInput(ctx context.Context) {
+	in := e.streams.Stdin
 	if in == nil {
 		in = bytes.NewReader(nil)
 	}
-	buf := make([]byte, execPiece)
+	buf := make([]byte, execChunkSize)
 	for ctx.Err() == nil {
 		n, err := in.Read(buf)
 		if n > 0 && e.send(ctx, ExecInput{Stdin: &ExecData{Data: buf[:n]}}) != nil {
-			return // the reader of the other direction says why
+			return // copyOutput reports connection errors
 		}
 		if err != nil {
-			_ = e.send(ctx, ExecInput{Stdin: &ExecData{Close: true}}) // the reader of the other direction says why
+			_ = e.send(ctx, ExecInput{Stdin: &ExecData{Close: true}}) // copyOutput reports connection errors
 			return
 		}
 	}
 }
 
-// tend sends changes of the terminal's size, and heartbeats.
-func (e *execClient) tend(ctx context.Context) {
-	beat := time.NewTicker(beatEvery)
-	defer beat.Stop()
+// sendControl sends terminal size changes and heartbeats.
+func (e *execClient) sendControl(ctx context.Context) {
+	heartbeat := time.NewTicker(execHeartbeatInterval)
+	defer heartbeat.Stop()
 	for {
 		var in ExecInput
 		select {
 		case <-ctx.Done():
 			return
-		case size, open := <-e.x.Resize:
+		case size, open := <-e.streams.Resize:
 			if !open {
-				e.x.Resize = nil
+				e.streams.Resize = nil
 				continue
 			}
 			in.TTYSize = &size
-		case <-beat.C:
+		case <-heartbeat.C:
 		}
 		if e.send(ctx, in) != nil {
-			return // the reader of the other direction says why
+			return // copyOutput reports connection errors
 		}
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// FileRequest names a file of an allocation.
+// FileRequest identifies a file of an allocation.
 type FileRequest struct {
 	AllocID string
-	Path    string // begins at the allocation's directory
-	Task    string // whose directories paths such as /local mean; "" means the only task
+	Path    string // relative to the allocation's directory
+	Task    string // the task that paths such as /local refer to; may be empty if there is one task
 }
 
 func (r FileRequest) query() url.Values {
@@ -25,12 +25,12 @@ func (r FileRequest) query() url.Values {
 	return q
 }
 
-// StreamFrame is a piece of a streamed file, as in Nomad. An empty one is a heartbeat.
+// StreamFrame is a chunk of a streamed file, as in Nomad. An empty frame is a heartbeat.
 type StreamFrame struct {
-	Offset    int64  `json:",omitempty"` // at the end of the piece
+	Offset    int64  `json:",omitempty"` // offset of the end of the chunk
 	Data      []byte `json:",omitempty"` // base64
 	File      string `json:",omitempty"`
-	FileEvent string `json:",omitempty"` // "file truncated": it starts over
+	FileEvent string `json:",omitempty"` // "file truncated" if the stream restarts from the beginning
 }
 
 // FileInfo describes a file of an allocation.
@@ -40,10 +40,10 @@ type FileInfo struct {
 	Size     int64
 	FileMode string // "-rw-r--r--"
 	ModTime  time.Time
-	Link     string `json:",omitempty"` // where a symbolic link leads to
+	Link     string `json:",omitempty"` // target of a symbolic link
 }
 
-// maxArchive bounds an uploaded archive.
+// maxArchive is the maximum size of an uploaded archive.
 const maxArchive = 4 << 30
 
 func fileRoutes() []Route {
@@ -67,14 +67,14 @@ func fileRoutes() []Route {
 			Name: "alloc.fs.readat", Method: get, Path: "/v1/client/fs/readat/{id}",
 			Capability: CapReadFS, Scope: ScopeObject,
 			Where: AtOwner, Stream: true, Query: []string{"path", "task", "offset", "limit"},
-			Media: []string{"application/octet-stream"}, Doc: "read a part of a file of an allocation",
+			Media: []string{"application/octet-stream"}, Doc: "read a byte range of a file of an allocation",
 		},
 		{
 			Name: "alloc.fs.stream", Method: get, Path: "/v1/client/fs/stream/{id}",
 			Capability: CapReadFS, Scope: ScopeObject, Where: AtOwner, Stream: true,
 			Query: []string{"path", "task", "offset", "origin", "follow", "plain"},
 			Media: []string{"application/json", "application/octet-stream"},
-			Doc:   "read a file of an allocation and, unless follow=false, what is appended, in JSON frames or plain",
+			Doc:   "stream a file of an allocation as JSON frames or raw bytes, following it unless ?follow=false",
 		},
 		{
 			Name: "alloc.fs.pack", Method: get, Path: "/v1/client/fs/archive/{id}",
@@ -105,35 +105,35 @@ func (c *Client) StatFile(ctx context.Context, r FileRequest) (FileInfo, error) 
 	return out, err
 }
 
-// ReadFile opens a file of an allocation at an offset, at most limit bytes of it; a limit of 0 means all. The caller
-// closes it.
+// ReadFile streams up to limit bytes of an allocation's file, starting at offset. A limit of 0 means no limit. The
+// caller must close the reader.
 func (c *Client) ReadFile(ctx context.Context, r FileRequest, offset, limit int64) (io.ReadCloser, error) {
 	q := r.query()
 	q.Set("offset", strconv.FormatInt(offset, 10))
 	if limit > 0 {
 		q.Set("limit", strconv.FormatInt(limit, 10))
 	}
-	return c.open(ctx, exchange{route: "alloc.fs.readat", id: r.AllocID, query: q})
+	return c.open(ctx, apiCall{route: "alloc.fs.readat", id: r.AllocID, query: q})
 }
 
-// FollowFile opens a file of an allocation at an offset before its end, and continues with what is appended until ctx
-// ends. The caller closes it.
+// FollowFile streams an allocation's file, starting beforeEnd bytes before its end, and follows it until ctx is done.
+// The caller must close the reader.
 func (c *Client) FollowFile(ctx context.Context, r FileRequest, beforeEnd int64) (io.ReadCloser, error) {
 	q := r.query()
 	q.Set("plain", "true")
 	q.Set("origin", LogFromEnd)
 	q.Set("offset", strconv.FormatInt(beforeEnd, 10))
-	return c.open(ctx, exchange{route: "alloc.fs.stream", id: r.AllocID, query: q})
+	return c.open(ctx, apiCall{route: "alloc.fs.stream", id: r.AllocID, query: q})
 }
 
-// PackFiles opens a file or a directory of an allocation as a tar archive. The caller closes it.
+// PackFiles streams a file or directory of an allocation as a tar archive. The caller must close the reader.
 func (c *Client) PackFiles(ctx context.Context, r FileRequest) (io.ReadCloser, error) {
-	return c.open(ctx, exchange{route: "alloc.fs.pack", id: r.AllocID, query: r.query()})
+	return c.open(ctx, apiCall{route: "alloc.fs.pack", id: r.AllocID, query: r.query()})
 }
 
 // UnpackFiles extracts a tar archive into a directory of an allocation.
 func (c *Client) UnpackFiles(ctx context.Context, r FileRequest, archive io.Reader) error {
-	x := exchange{route: "alloc.fs.unpack", id: r.AllocID, query: r.query(), stream: archive, length: -1}
+	x := apiCall{route: "alloc.fs.unpack", id: r.AllocID, query: r.query(), stream: archive, length: -1}
 	_, err := c.call(ctx, x, nil)
 	return err
 }

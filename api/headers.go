@@ -5,38 +5,38 @@ import (
 	"time"
 )
 
-// Headers. Those of answers are also sent as X-Nomad-…, which existing tools read.
+// HTTP headers. Response headers are also sent as X-Nomad-…, for existing tools.
 const (
 	HeaderIndex       = "X-Drover-Index"
 	HeaderLastContact = "X-Drover-Lastcontact" // milliseconds
 	HeaderKnownLeader = "X-Drover-Knownleader" // true or false
 	HeaderNextToken   = "X-Drover-Nexttoken"
-	HeaderTotal       = "X-Drover-Total" // items of the whole list, where it was sorted or has one page
+	HeaderTotal       = "X-Drover-Total" // length of the whole list, if it is sorted or fits on one page
 	HeaderRequestID   = "X-Drover-Request-Id"
-	HeaderAgent       = "X-Drover-Agent" // node ID of the agent that answered
+	HeaderAgent       = "X-Drover-Agent" // node ID of the responding agent
 	HeaderError       = "X-Drover-Error" // the code of an error
 	HeaderNodeID      = "X-Drover-Node-Id"
-	HeaderSpeaker     = "X-Drover-Speaker"       // the node that speaks itself, or whose root does
-	HeaderAllowed     = "X-Drover-Allowed"       // a server has found that the caller may ask this of the agent
-	HeaderForwarded   = "X-Drover-Forwarded"     // node ID of the agent that forwarded; there is no second hop
-	HeaderClient      = "X-Drover-Client"        // sent by Client: who understands package api gets its answers
-	HeaderWantDigest  = "Want-Digest"            // asks for the header Digest, of a snapshot
-	HeaderRecovery    = "X-Drover-Recovery-Code" // opens the keys in a snapshot that is restored
-	HeaderTry         = "X-Drover-Try"           // peer address to try instead, in answers to forwarded requests
+	HeaderSpeaker     = "X-Drover-Speaker"       // the node whose agent or root user made the request
+	HeaderAllowed     = "X-Drover-Allowed"       // a server has authorized the request
+	HeaderForwarded   = "X-Drover-Forwarded"     // node ID of the forwarding agent; there is no second hop
+	HeaderClient      = "X-Drover-Client"        // sent by Client to disable translation to Nomad's format
+	HeaderWantDigest  = "Want-Digest"            // requests the Digest header for a snapshot
+	HeaderRecovery    = "X-Drover-Recovery-Code" // decrypts the keys in a snapshot that is being restored
+	HeaderTry         = "X-Drover-Try"           // peer address to try instead, in responses to forwarded requests
 )
 
 const (
-	// MaxHeaderBytes bounds the headers of a request, and of an answer.
+	// MaxHeaderBytes is the maximum size of the headers of a request or a response.
 	MaxHeaderBytes = 16 << 10
-	// MaxRequestID bounds a request ID, as the state does.
+	// MaxRequestID is the maximum length of a request ID. It matches the limit in package state.
 	MaxRequestID = 128
 )
 
-// milliseconds parses a header; an absent one is 0.
+// milliseconds parses a header value as a number of milliseconds. It returns 0 for an absent header.
 func milliseconds(v string) time.Duration {
 	n, err := strconv.ParseInt(v, 10, 64)
 	if err != nil {
-		return 0 // absent
+		return 0
 	}
 	return time.Duration(n) * time.Millisecond
 }

@@ -12,24 +12,24 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ImageHolder is a node that has a whole image.
+// ImageHolder is a node that stores a complete image.
 type ImageHolder struct {
 	NodeID   string
 	Name     string
 	PeerAddr string
-	Status   string // of the node: a state.NodeStatus constant; "" when the cluster has forgotten it
+	Status   string // a state.NodeStatus constant; empty if the node no longer exists
 }
 
-// ImageListItem is one imported image of a list.
+// ImageListItem is an entry in a list of imported images.
 type ImageListItem struct {
 	Digest    string
-	Names     []string // in full; none when newer imports took them and a job still needs the image
+	Names     []string // fully qualified; empty if newer imports took all names but a job still uses the image
 	Size      int64    // bytes
 	Platforms []string
 	Source    string
-	Copies    int   // nodes that should have it
-	Holders   int   // nodes that have it
-	Live      int   // of these, how many are up
+	Copies    int   // desired number of nodes that store it
+	Holders   int   // number of nodes that store it
+	Live      int   // number of holders that are up
 	CreatedAt int64 // nanoseconds since the Unix epoch
 
 	CreateIndex uint64
@@ -40,68 +40,69 @@ type ImageListItem struct {
 type ImageView struct {
 	*state.Image
 	HolderNodes []ImageHolder
-	Jobs        []state.JobKey // that need it
+	Jobs        []state.JobKey // jobs that use the image
 }
 
-// ImageImportRequest says how to name an archive's images and where to store them.
+// ImageImportRequest specifies how to name the images of an archive and where to store them.
 type ImageImportRequest struct {
 	Name   string // "" means the names in the archive
-	NodeID string // the node to import on; "" means the agent asked, or one that can
-	Source string // where it came from, for people
-	Copies int    // nodes that should have it; 0 means DefaultImageCopies
+	NodeID string // node to import on; empty for the connected agent, or any that stores images
+	Source string // human-readable origin of the archive
+	Copies int    // number of nodes that should store it; 0 means DefaultImageCopies
 }
 
-// DefaultImageCopies is how many nodes keep an imported image: it survives the loss of any two.
+// DefaultImageCopies is the default number of nodes that store an imported image, so that it survives the loss of any
+// two.
 const DefaultImageCopies = 3
 
-// ImageImportResponse is what an import stored.
+// ImageImportResponse lists the images that an import stored.
 type ImageImportResponse struct {
-	NodeID   string // where it was imported
+	NodeID   string // the node that imported the archive
 	NodeName string
 	Images   []*state.Image
-	Index    uint64 // Raft index at which the last is stored
+	Index    uint64 // Raft index at which the last image was stored
 }
 
-// ImageQuestion asks for the digest of an image's tag.
+// ImageQuestion is a request to resolve an image tag to a digest.
 type ImageQuestion struct {
 	Image string
 	Auth  map[string]any `json:",omitempty"` // the auth block of the task's config, for its registry
 }
 
-// ImageAnswer is the digest of a tag.
+// ImageAnswer is the result of resolving an image tag.
 type ImageAnswer struct {
 	Image    string
-	Digest   string `json:",omitempty"` // "" when it is not known
-	Imported bool   `json:",omitempty"` // it is an imported image; else a registry answered
+	Digest   string `json:",omitempty"` // empty if unknown
+	Imported bool   `json:",omitempty"` // resolved from an imported image instead of a registry
 	Error    string `json:",omitempty"`
 }
 
-// ImageResolveRequest asks about several images at once.
+// ImageResolveRequest resolves several image tags.
 type ImageResolveRequest struct{ Images []ImageQuestion }
 
-// ImageResolveResponse answers in the order of the questions.
+// ImageResolveResponse holds the results in the order of the request.
 type ImageResolveResponse struct{ Images []ImageAnswer }
 
-// What happens to the image tags of a job when it is registered or planned.
+// Pin modes control whether a job's image tags are resolved to digests when the job is registered or planned.
 const (
-	PinAuto     = "auto"     // tags of imported images become digests, others stay
-	PinRequired = "required" // a tag without a digest is an error
-	PinOff      = "off"      // tags stay tags
+	PinAuto     = "auto"     // only tags of imported images are resolved
+	PinRequired = "required" // a tag that cannot be resolved is an error
+	PinOff      = "off"      // no tags are resolved
 )
 
 // ImagePin is one image of a job whose tag was replaced by a digest.
 type ImagePin struct {
 	TaskGroup string
 	Task      string
-	Image     string // as the job has it
+	Image     string // as written in the job
 	Digest    string
-	Imported  bool // it is an imported image; else a registry answered
+	Imported  bool // resolved from an imported image instead of a registry
 }
 
 const (
-	// maxImageBody bounds an archive of images.
+	// maxImageBody is the maximum size of an image archive.
 	maxImageBody = 64 << 30
-	// maxBlobReaders bounds how many agents read images from one agent at a time.
+	// maxBlobReaders limits the number of agents that concurrently read images from one agent.
 	maxBlobReaders = 16
 )
 
@@ -118,7 +119,7 @@ func imageRoutes() []Route {
 			Capability: CapImageWrite, Where: AtNode, Stream: true, Concurrency: 2, MaxBody: maxImageBody,
 			Query: []string{"name", "node", "source", "copies"}, Media: []string{"application/json"},
 			Response: reflect.TypeFor[ImageImportResponse](),
-			Doc:      "import an archive of images, as docker save writes it or an OCI layout",
+			Doc:      "import an image archive in docker save or OCI layout format",
 		},
 		{
 			Name: "image.read", Method: get, Path: "/v1/image/{id}",
@@ -130,18 +131,18 @@ func imageRoutes() []Route {
 			Name: "image.remove", Method: del, Path: "/v1/image/{id}",
 			Capability: CapImageWrite, Where: AtLeader, Write: true, Retry: true, Query: []string{"force"},
 			Response: reflect.TypeFor[WriteResponse](),
-			Doc:      "remove a name from an image; with its last name or by digest, remove the image",
+			Doc:      "remove a name from an image; removing the last name or the digest deletes the image",
 		},
 		{
 			Name: "image.resolve", Method: put, Path: "/v1/images/resolve",
 			Capability: CapSubmitJob, Scope: ScopeNamespace, Where: Here, Retry: true, Concurrency: 16,
 			Request: reflect.TypeFor[ImageResolveRequest](), Response: reflect.TypeFor[ImageResolveResponse](),
-			Doc: "resolve image tags to digests, by the imported images or the registries",
+			Doc: "resolve image tags to digests, using imported images or registries",
 		},
 	}
 }
 
-// ImportImage sends an archive of size bytes, or -1 when that is not known, to an agent that stores images.
+// ImportImage uploads an archive to an agent that stores images. size is its length in bytes, or -1 if unknown.
 func (c *Client) ImportImage(
 	ctx context.Context, req ImageImportRequest, archive io.Reader, size int64,
 ) (*ImageImportResponse, error) {
@@ -154,11 +155,11 @@ func (c *Client) ImportImage(
 	if req.Copies > 0 {
 		q.Set("copies", strconv.Itoa(req.Copies))
 	}
-	x := exchange{route: "image.import", query: q, stream: archive, length: size}
+	x := apiCall{route: "image.import", query: q, stream: archive, length: size}
 	return callInto[ImageImportResponse](ctx, c, x)
 }
 
-// Images lists the imported images, one page.
+// Images returns one page of imported images.
 func (c *Client) Images(ctx context.Context, q QueryOptions) ([]ImageListItem, QueryMeta, error) {
 	return readInto[[]ImageListItem](ctx, c, "image.list", "", q, nil)
 }
@@ -168,7 +169,7 @@ func (c *Client) Image(ctx context.Context, ref string, q QueryOptions) (*ImageV
 	return readInto[*ImageView](ctx, c, "image.read", ref, q, nil)
 }
 
-// FindImage reads the image with the name or digest ref, or the only one that begins with it.
+// FindImage returns the image whose name or digest equals ref, or the only one whose name or digest starts with it.
 func (c *Client) FindImage(ctx context.Context, ref string, q QueryOptions) (*ImageView, error) {
 	v, _, err := c.Image(ctx, ref, q)
 	if err == nil {
@@ -179,16 +180,18 @@ func (c *Client) FindImage(ctx context.Context, ref string, q QueryOptions) (*Im
 	if listErr != nil || len(items) == 0 {
 		return nil, err
 	}
-	one, err := unique("image", ref, meta.NextToken != "", items, func(i ImageListItem) string { return i.Digest })
+	match, err := uniqueMatch("image", ref, meta.NextToken != "", items, func(i ImageListItem) string {
+		return i.Digest
+	})
 	if err != nil {
 		return nil, err
 	}
-	v, _, err = c.Image(ctx, one.Digest, QueryOptions{Stale: q.Stale})
+	v, _, err = c.Image(ctx, match.Digest, QueryOptions{Stale: q.Stale})
 	return v, err
 }
 
-// RemoveImage removes a name from an image; with its last name or by digest, the image. With force also when jobs need
-// it.
+// RemoveImage removes a name from an image. If ref is the last name or a digest, it deletes the image. With force, it
+// does so even if jobs use the image.
 func (c *Client) RemoveImage(ctx context.Context, ref string, force bool, w WriteOptions) (*WriteResponse, error) {
 	q := url.Values{}
 	if force {
@@ -197,22 +200,22 @@ func (c *Client) RemoveImage(ctx context.Context, ref string, force bool, w Writ
 	return writeInto[WriteResponse](ctx, c, "image.remove", ref, w, q, nil)
 }
 
-// ResolveImages resolves tags to digests, by the imported images or the registries.
+// ResolveImages resolves tags to digests, using imported images or registries.
 func (c *Client) ResolveImages(ctx context.Context, questions []ImageQuestion) ([]ImageAnswer, error) {
 	return c.ResolveImagesIn(ctx, "", questions)
 }
 
-// ResolveImagesIn is ResolveImages for a job of a namespace; "" means the client's.
+// ResolveImagesIn is like ResolveImages for a job in the given namespace. An empty namespace means the client's.
 func (c *Client) ResolveImagesIn(
 	ctx context.Context, namespace string, questions []ImageQuestion,
 ) ([]ImageAnswer, error) {
-	x := exchange{route: "image.resolve", namespace: namespace, body: ImageResolveRequest{Images: questions}}
+	x := apiCall{route: "image.resolve", namespace: namespace, body: ImageResolveRequest{Images: questions}}
 	out, err := callInto[ImageResolveResponse](ctx, c, x)
 	if err != nil {
 		return nil, err
 	}
 	if len(out.Images) != len(questions) {
-		return nil, fmt.Errorf("ask %s about images: %d answers to %d questions", c.cfg.Addr, len(out.Images),
+		return nil, fmt.Errorf("resolve images at %s: got %d results for %d images", c.cfg.Addr, len(out.Images),
 			len(questions))
 	}
 	return out.Images, nil
@@ -223,8 +226,8 @@ func KeepsImages(n *state.Node) bool {
 	return n.Drivers["containerd"].Healthy || n.Drivers["fake"].Healthy
 }
 
-// PinImages appends to the tags of a job's images the digests that resolve returns: app:1 becomes app:1@sha256:….
-// Images that it answers "" for, files, and names known only when a task starts stay as they are.
+// PinImages appends the digests that resolve returns to the job's image tags, so that app:1 becomes app:1@sha256:…. It
+// skips images for which resolve returns "", image files, and names that are interpolated when the task starts.
 func PinImages(job *state.Job, resolve func(image string, task *state.Task) (digest string, imported bool)) []ImagePin {
 	var pins []ImagePin
 	for i := range job.TaskGroups {
@@ -235,7 +238,7 @@ func PinImages(job *state.Job, resolve func(image string, task *state.Task) (dig
 			if !ok {
 				continue
 			}
-			// As people write it for Nomad's drivers.
+			// Nomad's drivers accept these prefixes.
 			text = strings.TrimPrefix(strings.TrimPrefix(text, "https://"), "docker://")
 			ref, err := state.ParseImage(text)
 			if err != nil {
@@ -249,7 +252,7 @@ func PinImages(job *state.Job, resolve func(image string, task *state.Task) (dig
 			if digest == "" {
 				continue
 			}
-			t.Config["image"] = tagged(text) + "@" + digest
+			t.Config["image"] = withDefaultTag(text) + "@" + digest
 			pins = append(pins, ImagePin{TaskGroup: g.Name, Task: t.Name, Image: text, Digest: digest,
 				Imported: imported})
 		}
@@ -257,13 +260,13 @@ func PinImages(job *state.Job, resolve func(image string, task *state.Task) (dig
 	return pins
 }
 
-// ImageQuestions asks for the digests of a job's image tags, once for each.
+// ImageQuestions returns one resolve request for each distinct image tag of a job.
 func ImageQuestions(job *state.Job) []ImageQuestion {
 	var questions []ImageQuestion
-	asked := map[string]bool{}
+	seen := map[string]bool{}
 	PinImages(job, func(image string, t *state.Task) (string, bool) {
-		if !asked[image] {
-			asked[image] = true
+		if !seen[image] {
+			seen[image] = true
 			questions = append(questions, ImageQuestion{Image: image, Auth: authOf(t)})
 		}
 		return "", false
@@ -271,7 +274,7 @@ func ImageQuestions(job *state.Job) []ImageQuestion {
 	return questions
 }
 
-// PinAnswers pins the tags of a job that answers know.
+// PinAnswers pins the job's image tags to the digests in answers.
 func PinAnswers(job *state.Job, answers []ImageAnswer) []ImagePin {
 	known := map[string]ImageAnswer{}
 	for _, a := range answers {
@@ -282,15 +285,15 @@ func PinAnswers(job *state.Job, answers []ImageAnswer) []ImagePin {
 	})
 }
 
-// authOf is the registry login of a task.
+// authOf returns the registry credentials of a task.
 func authOf(t *state.Task) map[string]any {
 	switch auth := t.Config["auth"].(type) {
 	case map[string]any:
 		return auth
 	case []any:
 		if len(auth) == 1 {
-			one, _ := auth[0].(map[string]any)
-			return one
+			block, _ := auth[0].(map[string]any)
+			return block
 		}
 	case []map[string]any:
 		if len(auth) == 1 {
@@ -300,8 +303,8 @@ func authOf(t *state.Task) map[string]any {
 	return nil
 }
 
-// tagged adds the default tag to a name without one.
-func tagged(image string) string {
+// withDefaultTag appends ":latest" to an image name that has no tag.
+func withDefaultTag(image string) string {
 	if strings.Contains(image[strings.LastIndexByte(image, '/')+1:], ":") {
 		return image
 	}

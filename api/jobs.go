@@ -14,14 +14,14 @@ import (
 type ScaleRequest struct {
 	Count          *int              // allocations, 0 or more
 	Target         map[string]string `json:",omitempty"` // {"Group": name}; optional when the job has one group
-	JobModifyIndex uint64            `json:",omitempty"` // refuse unless it is the stored job's; 0 takes any
+	JobModifyIndex uint64            `json:",omitempty"` // must match the stored job's; 0 disables the check
 }
 
 // RevertRequest reverts a job to an older version.
 type RevertRequest struct {
 	JobID               string  `json:",omitempty"` // if set, must match the path
 	JobVersion          uint64  // the version to revert to
-	EnforcePriorVersion *uint64 `json:",omitempty"` // refuse unless this is the current version
+	EnforcePriorVersion *uint64 `json:",omitempty"` // if set, must match the current version
 }
 
 // JobStatusItem is a job with a summary of its allocations, for dashboards.
@@ -38,7 +38,7 @@ type JobStatusItem struct {
 	Status        string
 	SubmitTime    int64 // nanoseconds since the Unix epoch
 	ModifyIndex   uint64
-	GroupCountSum int // allocations wanted
+	GroupCountSum int // desired number of allocations
 	Allocs        []JobStatusAlloc
 }
 
@@ -55,52 +55,53 @@ type JobStatusAlloc struct {
 // JobRegisterRequest registers a job. The server reads Job as a job file in JSON.
 type JobRegisterRequest struct {
 	Job            *state.Job
-	EnforceIndex   bool   // refuse unless JobModifyIndex matches the stored job's; 0 means it must not exist
+	EnforceIndex   bool   // require JobModifyIndex to match the stored job's; 0 means it must not exist
 	JobModifyIndex uint64 `json:",omitempty"`
 	PreserveCounts bool   `json:",omitempty"` // existing task groups keep their count
-	Pin            string `json:",omitempty"` // a Pin constant: what to do with image tags; "" means PinAuto
+	Pin            string `json:",omitempty"` // a Pin constant; empty means PinAuto
 
 	PreserveResources bool `json:",omitempty"` // existing tasks keep their CPU and memory
 
-	Submission *state.Submission `json:",omitempty"` // the text that the job was made from, to keep with its version
+	Submission *state.Submission `json:",omitempty"` // the job's source, stored with the version
 }
 
-// JobRegisterResponse is the answer to a registration.
+// JobRegisterResponse is the result of registering a job.
 type JobRegisterResponse struct {
 	Namespace      string
 	ID             string
 	Version        uint64
 	JobModifyIndex uint64
-	Changed        bool // false when this specification was stored already
+	Changed        bool // false if the specification was already stored
 	Warnings       []string
 	Pins           []ImagePin `json:",omitempty"` // tags that became digests
 	Index          uint64
 	RequestID      string
-	// When the job ended for good, in nanoseconds since the Unix epoch: it had finished before and does
-	// not run again. 0 for a job that runs.
+	// FinishedAt is set if the job has already finished and will not run again. It is in nanoseconds since the Unix
+	// epoch.
 	FinishedAt int64 `json:",omitempty"`
-	// Why the version came to be, where it was not simply registered: an earlier one failed, and is tried again.
+	// Reason explains a version that is not an ordinary registration, such as a retry of a failed version.
 	Reason string `json:",omitempty"`
-	// When a periodic job starts its next runs, in nanoseconds since the Unix epoch.
+	// NextRuns holds the next launch times of a periodic job, in nanoseconds since the Unix epoch.
 	NextRuns []int64 `json:",omitempty"`
-	// Whether the job has no allocations of its own, but starts runs on a schedule or when it is dispatched.
+	// Periodic and ParameterizedJob are set for a job that has no allocations itself, but launches child jobs on a
+	// schedule or when it is dispatched.
 	Periodic         bool `json:",omitempty"`
 	ParameterizedJob bool `json:",omitempty"`
 }
 
-// JobPlanRequest asks what registering a job would do.
+// JobPlanRequest requests a dry run of a job registration.
 type JobPlanRequest struct {
 	Job  *state.Job
 	Diff bool   `json:",omitempty"` // accepted for compatibility: the differences are always included
 	Pin  string `json:",omitempty"` // as in JobRegisterRequest
 }
 
-// JobPlanResponse is what registering a job would do.
+// JobPlanResponse describes what registering a job would do.
 type JobPlanResponse struct {
 	state.PlanView
 	Warnings []string
 	Pins     []ImagePin `json:",omitempty"` // tags that would become digests
-	// as in JobRegisterResponse
+	// FinishedAt and NextRuns are as in JobRegisterResponse.
 	FinishedAt int64   `json:",omitempty"`
 	NextRuns   []int64 `json:",omitempty"`
 }
@@ -108,7 +109,7 @@ type JobPlanResponse struct {
 // JobVersionsResponse lists the stored versions of a job, newest first.
 type JobVersionsResponse struct {
 	Versions []*state.Job
-	// Entry i is what changed from Versions[i+1] to Versions[i], or from the version that the request named.
+	// Diffs[i] holds the changes to Versions[i] from Versions[i+1], or from the version named in the request.
 	Diffs [][]state.DiffLine
 }
 
@@ -122,8 +123,8 @@ type GroupSummary struct {
 	Lost     int
 	Unknown  int
 	Wanted   int // the group's count; 0 once the job is stopped
-	Restarts int // of tasks on their nodes, of the allocations that are wanted
-	// of a batch job: how far it is; what was replaced does not count
+	Restarts int // task restarts in allocations that are desired to run
+	// Progress is set for batch jobs. It does not count allocations that were replaced.
 	Progress *state.Progress `json:",omitempty"`
 	Ready    int             // running allocations whose checks pass, without canaries
 }
@@ -133,10 +134,10 @@ type JobSummary struct {
 	Namespace string
 	JobID     string
 	Summary   map[string]GroupSummary
-	Children  *RunCounts `json:",omitempty"` // of a job that starts runs
+	Children  *RunCounts `json:",omitempty"` // set for periodic and parameterized jobs
 }
 
-// JobListItem is one job of a list.
+// JobListItem is an entry in a list of jobs.
 type JobListItem struct {
 	ID                string
 	Name              string
@@ -155,11 +156,11 @@ type JobListItem struct {
 	ModifyIndex       uint64
 	JobModifyIndex    uint64
 	Meta              map[string]string `json:",omitempty"`
-	ParentID          string            `json:",omitempty"` // the job that started this one as a run
+	ParentID          string            `json:",omitempty"` // the job that launched this one
 	Periodic          bool              `json:",omitempty"`
 	ParameterizedJob  bool              `json:",omitempty"`
-	Stack             string            `json:",omitempty"` // that it belongs to
-	Standing          state.Standing    // how it stands; sorted by it, those that need a person come first
+	Stack             string            `json:",omitempty"` // the stack that the job belongs to
+	Standing          state.Standing    // health summary; jobs that need attention sort first
 }
 
 // JobView is a job with its derived status.
@@ -169,7 +170,7 @@ type JobView struct {
 	StatusDescription string `json:",omitempty"`
 	JobSummary        JobSummary
 	NextRuns          []int64 `json:",omitempty"` // as in JobRegisterResponse
-	HasSubmission     bool    `json:",omitempty"` // whether the text that it was made from is stored
+	HasSubmission     bool    `json:",omitempty"` // whether the job's source is stored
 }
 
 func jobRoutes() []Route {
@@ -228,21 +229,21 @@ func jobWriteRoutes() []Route {
 			Name: "job.register", Method: put, Path: "/v1/jobs",
 			Capability: CapSubmitJob, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[JobRegisterRequest](), Response: reflect.TypeFor[JobRegisterResponse](),
-			Doc: "register a job: a new one, a new version, or a stopped one again",
+			Doc: "create a job, update it, or start it again if it is stopped",
 		},
 		{
 			Name: "job.stop", Method: del, Path: "/v1/job/{id}",
 			Capability: CapSubmitJob, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
 			Query:    []string{"purge", "no_shutdown_delay"},
 			Response: reflect.TypeFor[WriteResponse](),
-			Doc:      "stop a job; with ?purge delete it once its allocations have ended",
+			Doc:      "stop a job; ?purge deletes it once its allocations have stopped",
 		},
 		{
 			Name: "job.start", Method: put, Path: "/v1/job/{id}/start",
 			Capability: CapSubmitJob, Scope: ScopeNamespace,
 			Where: AtLeader, Write: true, Retry: true, Query: []string{"force"},
 			Response: reflect.TypeFor[JobRegisterResponse](),
-			Doc:      "start a stopped job again, as it was registered; with ?force also one that has finished",
+			Doc:      "start a stopped job as it was registered; ?force also reruns a finished job",
 		},
 		{
 			Name: "job.scale", Method: put, Path: "/v1/job/{id}/scale",
@@ -259,7 +260,7 @@ func jobWriteRoutes() []Route {
 	}
 }
 
-// Jobs lists jobs, one page.
+// Jobs returns one page of jobs.
 func (c *Client) Jobs(ctx context.Context, q QueryOptions) ([]JobListItem, QueryMeta, error) {
 	return readInto[[]JobListItem](ctx, c, "job.list", "", q, nil)
 }
@@ -279,7 +280,7 @@ func (c *Client) Job(ctx context.Context, id string, q QueryOptions) (*JobView, 
 	return readInto[*JobView](ctx, c, "job.read", id, q, nil)
 }
 
-// StopJob stops a job; with purge the cluster deletes it once its allocations have ended.
+// StopJob stops a job. With purge, the cluster deletes the job once its allocations have stopped.
 func (c *Client) StopJob(ctx context.Context, id string, purge bool, w WriteOptions) (*WriteResponse, error) {
 	query := w.stopQuery()
 	if purge {
@@ -293,13 +294,13 @@ func (c *Client) PlanJob(ctx context.Context, job *state.Job, q QueryOptions) (*
 	return c.PlanJobAs(ctx, &JobPlanRequest{Job: job}, q)
 }
 
-// PlanJobAs is PlanJob with all options.
+// PlanJobAs is like PlanJob, but accepts all options.
 func (c *Client) PlanJobAs(ctx context.Context, req *JobPlanRequest, q QueryOptions) (*JobPlanResponse, error) {
-	x := exchange{route: "job.plan", id: req.Job.ID, namespace: cmp.Or(q.Namespace, req.Job.Namespace), body: req}
+	x := apiCall{route: "job.plan", id: req.Job.ID, namespace: cmp.Or(q.Namespace, req.Job.Namespace), body: req}
 	return callInto[JobPlanResponse](ctx, c, x)
 }
 
-// JobAllocations lists the allocations of a job, one page.
+// JobAllocations returns one page of a job's allocations.
 func (c *Client) JobAllocations(ctx context.Context, id string, q QueryOptions) ([]AllocListItem, QueryMeta, error) {
 	return readInto[[]AllocListItem](ctx, c, "job.allocations", id, q, nil)
 }
@@ -314,29 +315,29 @@ func (c *Client) ExplainJob(ctx context.Context, id string, q QueryOptions) (*st
 	return readInto[*state.Explanation](ctx, c, "job.why", id, q, nil)
 }
 
-// FindJob reads the job with the ID prefix, or the only one whose ID begins with it. ErrNotFound: there is none;
-// ErrConflict: there are several.
+// FindJob returns the job whose ID equals prefix, or the only one whose ID starts with it. It returns ErrNotFound if no
+// job matches and ErrConflict if several do.
 func (c *Client) FindJob(ctx context.Context, prefix string, q QueryOptions) (JobListItem, error) {
 	q.Prefix, q.PerPage = prefix, 50
 	items, meta, err := c.Jobs(ctx, q)
 	if err == nil && meta.NextToken != "" && cmp.Or(q.Namespace, c.cfg.Namespace) == AllNamespaces {
-		q.PerPage = 0 // the whole name may be in a later namespace
+		q.PerPage = 0 // an exact match may be in a later namespace
 		items, meta, err = All(ctx, c.Jobs, q)
 	}
 	if err != nil {
 		return JobListItem{}, err
 	}
-	var in []string
+	var namespaces []string
 	for _, j := range items {
 		if j.ID == prefix {
-			in = append(in, j.Namespace)
+			namespaces = append(namespaces, j.Namespace)
 		}
 	}
-	if len(in) > 1 {
-		return JobListItem{}, NewError(CodeConflict, "name the namespace",
-			"there is a job %q in each of the namespaces %s", prefix, strings.Join(in, ", "))
+	if len(namespaces) > 1 {
+		return JobListItem{}, NewError(CodeConflict, "specify the namespace",
+			"job %q exists in several namespaces: %s", prefix, strings.Join(namespaces, ", "))
 	}
-	return unique("job", prefix, meta.NextToken != "", items, func(j JobListItem) string { return j.ID })
+	return uniqueMatch("job", prefix, meta.NextToken != "", items, func(j JobListItem) string { return j.ID })
 }
 
 // ScaleJob changes the count of a task group; group may be "" when the job has one.
@@ -355,7 +356,7 @@ func (c *Client) StartJob(ctx context.Context, id string, w WriteOptions) (*JobR
 	return writeInto[JobRegisterResponse](ctx, c, "job.start", id, w, nil, nil)
 }
 
-// RunJobAgain is StartJob also for a job that has finished.
+// RunJobAgain is like StartJob, but also reruns a job that has finished.
 func (c *Client) RunJobAgain(ctx context.Context, id string, w WriteOptions) (*JobRegisterResponse, error) {
 	return writeInto[JobRegisterResponse](ctx, c, "job.start", id, w, url.Values{"force": {"true"}}, nil)
 }
@@ -368,11 +369,11 @@ func (c *Client) RevertJob(
 		RevertRequest{JobVersion: version, EnforcePriorVersion: prior})
 }
 
-// TagRequest gives a version of a job a tag.
+// TagRequest tags a job version.
 type TagRequest struct {
-	Version     *uint64 `json:",omitempty"` // nil means the current one
+	Version     *uint64 `json:",omitempty"` // nil for the current version
 	Description string  `json:",omitempty"`
-	Latest      bool    `json:",omitempty"` // the current one where Version is 0, which Nomad's clients always send
+	Latest      bool    `json:",omitempty"` // treat Version 0, which Nomad's clients always send, as the current version
 }
 
 func versionTagRoutes() []Route {
@@ -382,7 +383,7 @@ func versionTagRoutes() []Route {
 			Capability: CapSubmitJob, Scope: ScopeNamespace,
 			Where: AtLeader, Write: true, Retry: true, Query: []string{"tag"},
 			Request: reflect.TypeFor[TagRequest](), Response: reflect.TypeFor[WriteResponse](),
-			Doc: "name a version of a job with ?tag; a tagged version is kept",
+			Doc: "tag a job version with ?tag; tagged versions are not garbage-collected",
 		},
 		{
 			Name: "job.untag", Method: del, Path: "/v1/job/{id}/tag",
@@ -394,7 +395,7 @@ func versionTagRoutes() []Route {
 	}
 }
 
-// TagJobVersion names a version of a job.
+// TagJobVersion tags a job version.
 func (c *Client) TagJobVersion(
 	ctx context.Context, id, tag string, req TagRequest, w WriteOptions,
 ) (*WriteResponse, error) {

@@ -16,36 +16,37 @@ import (
 	"time"
 )
 
-// LogLine is a line that a task wrote. One with nothing set says that everything was sent that there is; later ones are
-// heartbeats.
+// LogLine is a line of task output. The first empty LogLine signals that all existing output has been sent; later ones
+// are heartbeats.
 type LogLine struct {
-	// When it was written, after a silence up to 10 s early; its node's wall clock, nanoseconds.
+	// Time is when the line was written, in nanoseconds on the node's wall clock. After a pause in the output it can be
+	// up to 10 s early.
 	Time   int64  `json:",omitempty"`
 	Alloc  string `json:",omitempty"`
-	Name   string `json:",omitempty"` // of the allocation in its job, with the task where it has several: "web[0] proxy"
+	Name   string `json:",omitempty"` // allocation name, plus the task if there are several: "web[0] proxy"
 	Task   string `json:",omitempty"`
 	Stream string `json:",omitempty"` // LogStdout or LogStderr
 	Line   string `json:",omitempty"`
-	Offset int64  `json:",omitempty"` // behind it in its stream: who asks again knows what it has
-	Note   string `json:",omitempty"` // instead of a line: what is missing, and why
+	Offset int64  `json:",omitempty"` // offset of the end of the line in its stream, for resuming
+	Note   string `json:",omitempty"` // set instead of Line to explain missing output
 }
 
-// JobLogsRequest names the logs of a job that are read together.
+// JobLogsRequest selects the logs of a job to merge into one stream.
 type JobLogsRequest struct {
-	LogsRequest          // of each stream; AllocID means nothing, and Type "" both streams
+	LogsRequest          // applies to each log; AllocID is ignored, and an empty Type means both streams
 	Namespace   string   `json:",omitempty"`
 	JobID       string   `json:",omitempty"`
-	Group       string   `json:",omitempty"` // only of this group
-	Allocs      []string `json:",omitempty"` // only these; else those that run and, with Follow, all that start
-	All         bool     `json:",omitempty"` // also those that ended or were replaced
-	// Text in any case, or a regular expression between slashes. A line has them all.
+	Group       string   `json:",omitempty"` // only this task group
+	Allocs      []string `json:",omitempty"` // only these allocations; by default the running and, with Follow, new ones
+	All         bool     `json:",omitempty"` // include stopped and replaced allocations
+	// Match holds case-insensitive substrings, or regular expressions between slashes. A line must match all of them.
 	Match []string `json:",omitempty"`
 }
 
-// maxMatch bounds the bytes of one text to look for.
+// maxMatch is the maximum length of a Match pattern in bytes.
 const maxMatch = 1024
 
-// Matcher reports whether a line has what the request looks for.
+// Matcher returns a function that reports whether a line matches all patterns in r.Match.
 func (r *JobLogsRequest) Matcher() (func(line []byte) bool, error) {
 	var all []*regexp.Regexp
 	for _, m := range r.Match {
@@ -58,7 +59,7 @@ func (r *JobLogsRequest) Matcher() (func(line []byte) bool, error) {
 		}
 		re, err := regexp.Compile("(?i)" + expr)
 		if err != nil {
-			return nil, NewError(CodeInvalid, "write text without slashes around it, or mend the expression",
+			return nil, NewError(CodeInvalid, "fix the regular expression, or remove the slashes to match literal text",
 				"match %s: %s", m, strings.NewReplacer("error parsing regexp: ", "", "(?i)", "").Replace(err.Error()))
 		}
 		all = append(all, re)
@@ -81,19 +82,19 @@ func logRoutes() []Route {
 			Query: []string{"task", "type", "follow", "offset", "tail", "origin", "since", "previous", "group", "alloc",
 				"all", "match", "plain"},
 			Media: []string{MediaLines, "text/plain"}, Response: reflect.TypeFor[LogLine](),
-			Doc: "read what the allocations of a job write, in one stream by time, one JSON object a line or plain; " +
-				"with ?match=text or /expression/ only such lines",
+			Doc: "stream the merged logs of a job's allocations as newline-delimited JSON or plain text; ?match=text " +
+				"or ?match=/regexp/ filters the lines",
 		},
 		{
 			Name: "node-protocol.logs", Method: put, Path: "/v1/node-protocol/logs", Peer: PeerServer,
 			Capability: CapServer, Where: Here, Stream: true,
 			Request: reflect.TypeFor[JobLogsRequest](), Response: reflect.TypeFor[LogLine](),
-			Media: []string{MediaLines}, Doc: "read what allocations on this node write, in one stream",
+			Media: []string{MediaLines}, Doc: "stream the merged logs of allocations on this node",
 		},
 	}
 }
 
-// query is the request as a query.
+// query encodes the request as query parameters.
 func (r *JobLogsRequest) query() url.Values {
 	q := r.LogsRequest.query()
 	for name, values := range map[string][]string{"alloc": r.Allocs, "match": r.Match} {
@@ -110,29 +111,29 @@ func (r *JobLogsRequest) query() url.Values {
 	return q
 }
 
-// JobLogs hands out the lines of a job's allocations, with Follow until the job has ended or ctx does. Any error but
-// those of each means that lines may be missing.
-func (c *Client) JobLogs(ctx context.Context, req *JobLogsRequest, each func(LogLine) error) error {
-	x := exchange{route: "job.logs", id: req.JobID, namespace: req.Namespace, query: req.query()}
-	return c.logLines(ctx, x, each)
+// JobLogs calls handle for each log line of a job's allocations. With Follow, it continues until the job finishes or
+// ctx is done. Any error that does not come from handle means that lines may be missing.
+func (c *Client) JobLogs(ctx context.Context, req *JobLogsRequest, handle func(LogLine) error) error {
+	x := apiCall{route: "job.logs", id: req.JobID, namespace: req.Namespace, query: req.query()}
+	return c.logLines(ctx, x, handle)
 }
 
-// NodeLogs hands out the lines of allocations of the agent that the client asks.
-func (c *Client) NodeLogs(ctx context.Context, req *JobLogsRequest, each func(LogLine) error) error {
+// NodeLogs calls handle for each log line of allocations on the connected agent.
+func (c *Client) NodeLogs(ctx context.Context, req *JobLogsRequest, handle func(LogLine) error) error {
 	data, err := json.Marshal(req)
 	if err != nil {
 		return fmt.Errorf("encode the request for logs: %w", err)
 	}
-	x := exchange{route: "node-protocol.logs", stream: bytes.NewReader(data), length: int64(len(data))}
-	return c.logLines(ctx, x, each)
+	x := apiCall{route: "node-protocol.logs", stream: bytes.NewReader(data), length: int64(len(data))}
+	return c.logLines(ctx, x, handle)
 }
 
-func (c *Client) logLines(ctx context.Context, x exchange, each func(LogLine) error) error {
+func (c *Client) logLines(ctx context.Context, x apiCall, handle func(LogLine) error) error {
 	body, err := c.open(ctx, x)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = body.Close() }() // read to its end, or given up
+	defer func() { _ = body.Close() }() // nothing was written
 	for lines := bufio.NewReaderSize(body, 64<<10); ; {
 		text, err := lines.ReadBytes('\n')
 		if errors.Is(err, io.EOF) && len(text) == 0 {
@@ -145,13 +146,13 @@ func (c *Client) logLines(ctx context.Context, x exchange, each func(LogLine) er
 		if err != nil {
 			return fmt.Errorf("read the logs: %w", err)
 		}
-		if err := each(line); err != nil {
+		if err := handle(line); err != nil {
 			return err
 		}
 	}
 }
 
-// query is the request as a query.
+// query encodes the request as query parameters.
 func (r *LogsRequest) query() url.Values {
 	q := url.Values{}
 	set := func(name, value string) {

@@ -48,17 +48,17 @@ func (c *Client) Metrics(ctx context.Context) (*MetricsView, error) {
 	return out, err
 }
 
-// PrometheusMetrics opens the agent's metrics in the Prometheus format. The caller closes it.
+// PrometheusMetrics streams the agent's metrics in the Prometheus format. The caller must close the reader.
 func (c *Client) PrometheusMetrics(ctx context.Context) (io.ReadCloser, error) {
 	return c.MetricsOf(ctx, AgentRef{}, "prometheus")
 }
 
-// MetricsOf opens an agent's metrics, as JSON or with format "prometheus" in the Prometheus format. The caller closes
-// it.
+// MetricsOf streams an agent's metrics as JSON or, if format is "prometheus", in the Prometheus format. The caller must
+// close the reader.
 func (c *Client) MetricsOf(ctx context.Context, ref AgentRef, format string) (io.ReadCloser, error) {
 	q := url.Values{}
 	if format != "" {
 		q.Set("format", format)
 	}
-	return c.open(ctx, exchange{route: "metrics", query: ref.query(q)})
+	return c.open(ctx, apiCall{route: "metrics", query: ref.query(q)})
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// NamespaceView is a namespace with what is in it.
+// NamespaceView is a namespace with its job count.
 type NamespaceView struct {
 	Name        string
 	Description string
 	Meta        map[string]string
-	Jobs        int // that have not ended
+	Jobs        int // number of jobs that have not finished
 	CreateIndex uint64
 	ModifyIndex uint64
 
@@ -21,8 +21,8 @@ type NamespaceView struct {
 	Ingress               *state.NamespaceIngress      `json:",omitempty"`
 
 	Quota string `json:",omitempty"`
-	// Warnings name a quota that does not exist, and jobs that were registered before a limit and break it. Lists omit
-	// them.
+	// Warnings reports a quota that does not exist, and jobs that violate a limit that was set after they were
+	// registered. It is omitted in lists.
 	Warnings []string `json:",omitempty"`
 }
 
@@ -42,17 +42,17 @@ func namespaceRoutes() []Route {
 			Name: "namespace.put", Method: put, Path: "/v1/namespace/{id}",
 			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[state.Namespace](), Response: reflect.TypeFor[WriteResponse](),
-			Doc: "create a namespace, or change what is said of one",
+			Doc: "create or update a namespace",
 		},
 		{
 			Name: "namespace.delete", Method: del, Path: "/v1/namespace/{id}",
 			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
-			Response: reflect.TypeFor[WriteResponse](), Doc: "delete a namespace without jobs",
+			Response: reflect.TypeFor[WriteResponse](), Doc: "delete a namespace that has no jobs",
 		},
 	}
 }
 
-// Namespaces lists the namespaces, one page.
+// Namespaces returns one page of namespaces.
 func (c *Client) Namespaces(ctx context.Context, q QueryOptions) ([]NamespaceView, QueryMeta, error) {
 	return readInto[[]NamespaceView](ctx, c, "namespace.list", "", q, nil)
 }
@@ -62,7 +62,7 @@ func (c *Client) Namespace(ctx context.Context, name string, q QueryOptions) (*N
 	return readInto[*NamespaceView](ctx, c, "namespace.read", name, q, nil)
 }
 
-// PutNamespace creates a namespace, or changes what is said of one.
+// PutNamespace creates or updates a namespace.
 func (c *Client) PutNamespace(ctx context.Context, n *state.Namespace, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "namespace.put", n.Name, w, nil, n)
 }

@@ -7,14 +7,14 @@ import (
 
 // NetworkConfig is the cluster's network configuration. A write changes only the fields that are set.
 type NetworkConfig struct {
-	DefaultMode string // of containers whose job names none: "bridge" or "host"
-	Encryption  string `json:",omitempty"` // of the pod network: "preferred", "required" or "off"
-	MTU         *int   `json:",omitempty"` // of allocations' interfaces; 0 follows each node's link
+	DefaultMode string // network mode of containers whose job sets none: "bridge" or "host"
+	Encryption  string `json:",omitempty"` // pod network encryption: "preferred", "required" or "off"
+	MTU         *int   `json:",omitempty"` // MTU of allocation interfaces; 0 derives it from each node's link
 }
 
-// JobDefaults is what the cluster fills in when a job is registered in a namespace.
+// JobDefaults holds the defaults that the cluster applies to jobs registered in a namespace.
 type JobDefaults struct {
-	NetworkMode string // of containers whose job names none: "bridge" or "host"
+	NetworkMode string // network mode of containers whose job sets none: "bridge" or "host"
 }
 
 func networkRoutes() []Route {
@@ -28,12 +28,12 @@ func networkRoutes() []Route {
 			Name: "operator.network.set", Method: put, Path: "/v1/operator/network/configuration",
 			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[NetworkConfig](), Response: reflect.TypeFor[WriteResponse](),
-			Doc: "change the network configuration; stored jobs stay as they are",
+			Doc: "change the network configuration; existing jobs are not affected",
 		},
 		{
 			Name: "job.defaults", Method: get, Path: "/v1/jobs/defaults",
 			Capability: CapListJobs, Scope: ScopeNamespace, Where: AtLeader, Stale: true,
-			Response: reflect.TypeFor[JobDefaults](), Doc: "read the defaults that jobs of a namespace get",
+			Response: reflect.TypeFor[JobDefaults](), Doc: "read the job defaults of a namespace",
 		},
 	}
 }
@@ -48,7 +48,7 @@ func (c *Client) SetNetworkConfig(ctx context.Context, cfg NetworkConfig, w Writ
 	return writeInto[WriteResponse](ctx, c, "operator.network.set", "", w, nil, cfg)
 }
 
-// JobDefaults reads the defaults that jobs of a namespace get.
+// JobDefaults returns the job defaults of a namespace.
 func (c *Client) JobDefaults(ctx context.Context, q QueryOptions) (*JobDefaults, QueryMeta, error) {
 	return readInto[*JobDefaults](ctx, c, "job.defaults", "", q, nil)
 }

@@ -15,8 +15,8 @@ type NodePoolView struct {
 	Meta                   map[string]string
 	SchedulerConfiguration *state.NodePoolSchedulerConfig
 	BuiltIn                bool // part of every cluster, cannot be changed
-	Nodes                  int  // with any status
-	Jobs                   int  // that have not ended
+	Nodes                  int  // number of nodes, regardless of status
+	Jobs                   int  // number of jobs that have not finished
 	CreateIndex            uint64
 	ModifyIndex            uint64
 }
@@ -58,7 +58,7 @@ func nodePoolRoutes() []Route {
 	}
 }
 
-// NodePools lists node pools, one page.
+// NodePools returns one page of node pools.
 func (c *Client) NodePools(ctx context.Context, q QueryOptions) ([]NodePoolView, QueryMeta, error) {
 	return readInto[[]NodePoolView](ctx, c, "node-pool.list", "", q, nil)
 }
@@ -78,12 +78,12 @@ func (c *Client) DeleteNodePool(ctx context.Context, name string, w WriteOptions
 	return writeInto[WriteResponse](ctx, c, "node-pool.delete", name, w, nil, nil)
 }
 
-// NodePoolNodes lists the nodes of a node pool, one page.
+// NodePoolNodes returns one page of the nodes in a node pool.
 func (c *Client) NodePoolNodes(ctx context.Context, name string, q QueryOptions) ([]NodeListItem, QueryMeta, error) {
 	return readInto[[]NodeListItem](ctx, c, "node-pool.nodes", name, q, nil)
 }
 
-// NodePoolJobs lists the jobs of a node pool, one page, of all namespaces unless the options name one.
+// NodePoolJobs returns one page of the jobs in a node pool. It covers all namespaces unless q specifies one.
 func (c *Client) NodePoolJobs(ctx context.Context, name string, q QueryOptions) ([]JobListItem, QueryMeta, error) {
 	q.Namespace = cmp.Or(q.Namespace, AllNamespaces)
 	return readInto[[]JobListItem](ctx, c, "node-pool.jobs", name, q, nil)

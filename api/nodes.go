@@ -17,28 +17,28 @@ type EligibilityRequest struct {
 	Eligibility string // state.NodeEligible or state.NodeIneligible
 }
 
-// DrainRequest begins or ends the drain of a node.
+// DrainRequest starts or cancels the drain of a node.
 type DrainRequest struct {
 	NodeID       string            `json:",omitempty"` // if set, must match the path
-	DrainSpec    *DrainSpec        // none ends the drain
-	MarkEligible bool              // without a DrainSpec: let the node take new allocations
-	Meta         map[string]string `json:",omitempty"` // kept with the drain; "message" is shown
-	DryRun       bool              `json:",omitempty"` // change nothing, and answer what the DrainSpec would do
+	DrainSpec    *DrainSpec        // nil cancels the drain
+	MarkEligible bool              // when canceling, make the node eligible for scheduling
+	Meta         map[string]string `json:",omitempty"` // stored with the drain; "message" is displayed
+	DryRun       bool              `json:",omitempty"` // only report what the drain would do
 }
 
-// DrainResponse is the answer to a DrainRequest.
+// DrainResponse is the response to a DrainRequest.
 type DrainResponse struct {
 	WriteResponse
-	Plan *state.DrainPlan `json:",omitempty"` // of a dry run
+	Plan *state.DrainPlan `json:",omitempty"` // set for a dry run
 }
 
-// DrainSpec says how a node is to be emptied.
+// DrainSpec configures the drain of a node.
 type DrainSpec struct {
-	Deadline         time.Duration // after which what is left is stopped; 0 for never, negative for at once
-	IgnoreSystemJobs bool          // their allocations stay
+	Deadline         time.Duration // when to stop remaining allocations; 0 for never, negative for immediately
+	IgnoreSystemJobs bool          // leave the allocations of system jobs running
 }
 
-// NodeListItem is one node of a list.
+// NodeListItem is an entry in a list of nodes.
 type NodeListItem struct {
 	ID                    string
 	Name                  string
@@ -46,7 +46,7 @@ type NodeListItem struct {
 	NodePool              string
 	NodeClass             string
 	Region                string
-	Address               string // that host-mode ports are bound to
+	Address               string // the address that host-mode ports are bound to
 	HTTPAddr              string
 	Version               string `json:",omitempty"`
 	OS                    string `json:",omitempty"` // operating system and version
@@ -54,23 +54,23 @@ type NodeListItem struct {
 	StatusDescription     string
 	StatusUpdatedAt       int64 // nanoseconds since the Unix epoch
 	SchedulingEligibility string
-	Drain                 bool // it is being emptied
+	Drain                 bool // the node is draining
 	Drivers               map[string]state.DriverInfo
 	Resources             state.NodeResources
-	Allocated             state.AllocResources // held by its allocations
-	Allocs                int                  // that hold resources
-	FreeCPU               int                  // MHz that nothing holds
-	FreeMB                int                  // MiB of memory that nothing holds
+	Allocated             state.AllocResources // reserved by its allocations
+	Allocs                int                  // number of allocations that reserve resources
+	FreeCPU               int                  // unreserved CPU in MHz
+	FreeMB                int                  // unreserved memory in MiB
 	CreateIndex           uint64
 	ModifyIndex           uint64
 }
 
-// NodeView is a node with what its allocations hold.
+// NodeView is a node with its allocated resources.
 type NodeView struct {
 	*state.Node
-	Drain     bool                 // it is being emptied; DrainStrategy says how
-	Allocated state.AllocResources // held by its allocations
-	Allocs    int                  // that hold resources
+	Drain     bool                 // the node is draining; see DrainStrategy
+	Allocated state.AllocResources // reserved by its allocations
+	Allocs    int                  // number of allocations that reserve resources
 }
 
 func nodeRoutes() []Route {
@@ -78,7 +78,7 @@ func nodeRoutes() []Route {
 		{
 			Name: "node.list", Method: get, Path: "/v1/nodes",
 			Capability: CapNodeRead, Where: AtLeader, Stale: true, Blocking: true, List: true,
-			Response: reflect.TypeFor[[]NodeListItem](), Doc: "list nodes with their resources and what is allocated",
+			Response: reflect.TypeFor[[]NodeListItem](), Doc: "list nodes with their total and allocated resources",
 		},
 		{
 			Name: "node.read", Method: get, Path: "/v1/node/{id}",
@@ -101,24 +101,24 @@ func nodeRoutes() []Route {
 			Name: "node.drain", Method: put, Path: "/v1/node/{id}/drain",
 			Capability: CapNodeWrite, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[DrainRequest](), Response: reflect.TypeFor[DrainResponse](),
-			Doc: "move all allocations away from a node, or end that; with DryRun say what would move where",
+			Doc: "start or cancel the drain of a node; DryRun reports where allocations would move",
 		},
 		{
 			Name: "node.lost", Method: put, Path: "/v1/node/{id}/lost",
 			Capability: CapNodeWrite, Where: AtLeader, Write: true, Retry: true,
 			Response: reflect.TypeFor[WriteResponse](),
-			Doc:      "declare a node lost: its allocations are replaced at once",
+			Doc:      "declare a node lost, which replaces its allocations immediately",
 		},
 		{
 			Name: "node.why", Method: get, Path: "/v1/node/{id}/why",
 			Capability: CapNodeRead, Scope: ScopeFilter, Where: AtLeader, Stale: true, Concurrency: 16,
 			Response: reflect.TypeFor[state.NodeExplanation](),
-			Doc:      "explain what still fits on a node: free resources, blocked jobs, room for each task group",
+			Doc:      "explain what still fits on a node: free resources, blocked jobs and capacity per task group",
 		},
 	}
 }
 
-// Nodes lists nodes, one page.
+// Nodes returns one page of nodes.
 func (c *Client) Nodes(ctx context.Context, q QueryOptions) ([]NodeListItem, QueryMeta, error) {
 	return readInto[[]NodeListItem](ctx, c, "node.list", "", q, nil)
 }
@@ -128,7 +128,7 @@ func (c *Client) Node(ctx context.Context, id string, q QueryOptions) (*NodeView
 	return readInto[*NodeView](ctx, c, "node.read", id, q, nil)
 }
 
-// NodeAllocations lists the allocations of a node, one page, of all namespaces unless the options name one.
+// NodeAllocations returns one page of a node's allocations. It covers all namespaces unless q specifies one.
 func (c *Client) NodeAllocations(ctx context.Context, id string, q QueryOptions) ([]AllocListItem, QueryMeta, error) {
 	q.Namespace = cmp.Or(q.Namespace, AllNamespaces)
 	return readInto[[]AllocListItem](ctx, c, "node.allocations", id, q, nil)
@@ -140,13 +140,13 @@ func (c *Client) SetEligibility(ctx context.Context, id, eligibility string, w W
 		EligibilityRequest{NodeID: id, Eligibility: eligibility})
 }
 
-// DrainNode moves all allocations away from a node; its NodeView.Drain is true until they have ended. Without a
-// DrainSpec it ends that.
+// DrainNode migrates all allocations off a node. NodeView.Drain is true until they have stopped. A request without a
+// DrainSpec cancels the drain.
 func (c *Client) DrainNode(ctx context.Context, id string, req DrainRequest, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "node.drain", id, w, nil, req)
 }
 
-// PlanDrain says what a drain would do to the allocations of a node, and changes nothing.
+// PlanDrain reports what a drain would do to a node's allocations, without changing anything.
 func (c *Client) PlanDrain(ctx context.Context, id string, spec DrainSpec) (*state.DrainPlan, error) {
 	out, err := writeInto[DrainResponse](ctx, c, "node.drain", id, WriteOptions{}, nil,
 		DrainRequest{DrainSpec: &spec, DryRun: true})
@@ -156,19 +156,20 @@ func (c *Client) PlanDrain(ctx context.Context, id string, spec DrainSpec) (*sta
 	return out.Plan, nil
 }
 
-// DeclareNodeLost declares a node lost: its allocations are replaced at once.
+// DeclareNodeLost declares a node lost, which replaces its allocations immediately.
 func (c *Client) DeclareNodeLost(ctx context.Context, id string, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "node.lost", id, w, nil, nil)
 }
 
-// FindNode reads the node with the ID prefix, the one named prefix, or the only one whose ID begins with it.
+// FindNode returns the node whose ID equals prefix, else the node with that name, else the only node whose ID starts
+// with prefix.
 func (c *Client) FindNode(ctx context.Context, prefix string, q QueryOptions) (NodeListItem, error) {
 	q.Prefix, q.PerPage = prefix, 50
 	items, meta, err := c.Nodes(ctx, q)
 	if err != nil {
 		return NodeListItem{}, err
 	}
-	if len(items) == 0 || items[0].ID != prefix { // a name like db1 may be the beginning of another node's ID
+	if len(items) == 0 || items[0].ID != prefix { // a name such as db1 can also be a prefix of another node's ID
 		q.Prefix, q.PerPage = "", 0
 		if len(items) > 0 {
 			q.Filter = fmt.Sprintf("Name == %q", prefix)
@@ -182,7 +183,7 @@ func (c *Client) FindNode(ctx context.Context, prefix string, q QueryOptions) (N
 			items = all
 		}
 	}
-	return unique("node", prefix, meta.NextToken != "", items, func(n NodeListItem) string { return n.ID })
+	return uniqueMatch("node", prefix, meta.NextToken != "", items, func(n NodeListItem) string { return n.ID })
 }
 
 // ExplainNode explains what still fits on a node.

@@ -25,7 +25,7 @@ type SchedulerConfigRequest struct {
 	RejectJobRegistration         bool
 	CreateIndex                   uint64 `json:",omitempty"` // ignored: see ?cas
 	ModifyIndex                   uint64 `json:",omitempty"`
-	// which types of jobs may preempt; left out it stays as it is
+	// PreemptionConfig sets which job types may preempt. If it is nil, the setting is unchanged.
 	PreemptionConfig *state.PreemptionConfig `json:",omitempty"`
 }
 
@@ -35,17 +35,18 @@ type SchedulerConfigResponse struct {
 	Index           uint64
 }
 
-// SchedulerConfigWritten is the answer to a change of the scheduler configuration.
+// SchedulerConfigWritten is the result of changing the scheduler configuration.
 type SchedulerConfigWritten struct {
-	Updated   bool // false when ?cas named another index
+	Updated   bool // false if ?cas did not match
 	Index     uint64
 	RequestID string
 }
 
-// StateView counts and hashes a server's state. Two servers at the same Index have the same rows and hashes.
+// StateView holds the row counts and hashes of a server's state. Two servers at the same Index have the same counts and
+// hashes.
 type StateView struct {
 	NodeID string
-	Index  uint64 // of the last log entry applied
+	Index  uint64 // index of the last applied log entry
 	Tables []TableView
 }
 
@@ -53,10 +54,10 @@ type StateView struct {
 type TableView struct {
 	Name string
 	Rows int
-	Hash string // of all rows, whatever their order; hexadecimal
+	Hash string // order-independent hash of all rows, in hexadecimal
 }
 
-// Rows is the number of rows of a table.
+// Rows returns the number of rows in a table.
 func (v *StateView) Rows(table string) int {
 	for _, t := range v.Tables {
 		if t.Name == table {
@@ -69,7 +70,7 @@ func (v *StateView) Rows(table string) int {
 // RaftPeer is one server of the Raft configuration.
 type RaftPeer struct {
 	ID      string
-	Node    string // its name
+	Node    string // node name
 	Address string // peer address
 	Leader  bool
 	Voter   bool
@@ -78,8 +79,8 @@ type RaftPeer struct {
 // RaftConfiguration is the Raft configuration.
 type RaftConfiguration struct {
 	Servers []RaftPeer
-	Index   uint64 // of the state when it was read
-	// WantedServers is how many servers the cluster keeps: while it has fewer, joining machines become servers.
+	Index   uint64 // state index at which it was read
+	// WantedServers is the target number of servers. While the cluster has fewer, joining machines become servers.
 	WantedServers int `json:",omitempty"`
 }
 
@@ -97,11 +98,11 @@ type EvictionsView struct {
 // PoolGuard is the eviction guard of one node pool.
 type PoolGuard struct {
 	NodePool string
-	Nodes    int    // of the pool
-	Silent   int    // not heard of by a majority of the voters
-	Declared int    // declared down in the current window
-	Holding  bool   // no node is declared down now
-	Until    int64  // when Holding ends by itself; 0 when not holding
+	Nodes    int    // number of nodes in the pool
+	Silent   int    // nodes that a quorum of voters cannot reach
+	Declared int    // nodes declared down in the current window
+	Holding  bool   // the guard is preventing nodes from being declared down
+	Until    int64  // when the hold expires; 0 if not holding
 	Reason   string `json:",omitempty"` // one sentence
 }
 
@@ -132,7 +133,7 @@ func operatorRoutes() []Route {
 			Name: "operator.evictions.allow", Method: put, Path: "/v1/operator/evictions",
 			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true,
 			Response: reflect.TypeFor[WriteResponse](),
-			Doc:      "release the eviction guard: the silent nodes are lost",
+			Doc:      "release the eviction guard, which declares the unreachable nodes lost",
 		},
 		{
 			Name: "operator.scheduler.read", Method: get, Path: "/v1/operator/scheduler/configuration",
@@ -144,7 +145,7 @@ func operatorRoutes() []Route {
 			Name: "operator.scheduler.set", Method: put, Path: "/v1/operator/scheduler/configuration",
 			Capability: CapOperatorWrite, Where: AtLeader, Write: true, Retry: true, Query: []string{"cas"},
 			Request: reflect.TypeFor[SchedulerConfigRequest](), Response: reflect.TypeFor[SchedulerConfigWritten](),
-			Doc: "change the scheduler configuration; with ?cas only if its ModifyIndex is still that one",
+			Doc: "change the scheduler configuration; ?cas requires a matching ModifyIndex",
 		},
 		{
 			Name: "system.gc", Method: put, Path: "/v1/system/gc",
@@ -156,7 +157,7 @@ func operatorRoutes() []Route {
 			Name: "operator.state", Method: get, Path: "/v1/operator/state",
 			Capability: CapOperatorRead, Where: AtLeader, Stale: true, Blocking: true,
 			Response: reflect.TypeFor[StateView](),
-			Doc:      "count and hash the rows of every table; with ?stale on the server asked, to compare servers",
+			Doc:      "count and hash the rows of every table; ?stale reads the connected server, to compare servers",
 		},
 	}
 }
@@ -173,9 +174,9 @@ func (c *Client) RemoveRaftPeer(ctx context.Context, id string, w WriteOptions) 
 
 // TransferLeadership transfers leadership to a server, or to one that the leader chooses when id is "".
 func (c *Client) TransferLeadership(ctx context.Context, id string, w WriteOptions) (*WriteResponse, error) {
-	x := exchange{
+	x := apiCall{
 		route: "operator.raft.transfer-leadership", namespace: w.Namespace, requestID: cmp.Or(w.RequestID,
-			NewRequestID()), body: TransferRequest{ID: id}, again: id != "",
+			NewRequestID()), body: TransferRequest{ID: id}, idempotent: id != "",
 	}
 	return callInto[WriteResponse](ctx, c, x)
 }
@@ -209,10 +210,10 @@ func (c *Client) SetSchedulerConfig(
 
 // CollectGarbage removes finished jobs, allocations and dead nodes, however recent.
 func (c *Client) CollectGarbage(ctx context.Context) (*GarbageView, error) {
-	return callInto[GarbageView](ctx, c, exchange{route: "system.gc"})
+	return callInto[GarbageView](ctx, c, apiCall{route: "system.gc"})
 }
 
-// State counts and hashes a server's state: the leader's, or with QueryOptions.Stale that of the server asked.
+// State returns the row counts and hashes of the leader's state or, with QueryOptions.Stale, of the connected server's.
 func (c *Client) State(ctx context.Context, q QueryOptions) (*StateView, QueryMeta, error) {
 	return readInto[*StateView](ctx, c, "operator.state", "", q, nil)
 }

@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// AllNamespaces, as the namespace of a list, means all of them.
+// AllNamespaces is the namespace value that makes a list cover all namespaces.
 const AllNamespaces = "*"
 
-// DefaultNamespace is the namespace of requests that name none.
+// DefaultNamespace is the namespace of requests that do not specify one.
 const DefaultNamespace = "default"
 
-// QueryOptions shape a read.
+// QueryOptions are the options of a read request.
 type QueryOptions struct {
 	Namespace  string // "" means the client's; "*" lists all
-	Prefix     string // lists: that the IDs begin with
+	Prefix     string // lists: ID prefix
 	PerPage    int    // lists: at most MaxPage, which is the default
 	Filter     string // lists: an expression over the items' fields
-	Sort       string // lists: by fields such as "Status,-SubmitTime", with a minus the greatest first; "" means by ID
+	Sort       string // lists: fields such as "Status,-SubmitTime", where "-" sorts descending; default is ID
 	Reverse    bool   // lists: in reverse order
 	NextToken  string // lists: QueryMeta.NextToken of the previous page
-	Index      uint64 // wait for something newer than this index
+	Index      uint64 // block until the state is newer than this index
 	Wait       time.Duration
-	Stale      bool // any server may answer
-	Consistent bool // the leader first confirms that it still leads
+	Stale      bool // allow any server to respond
+	Consistent bool // make the leader verify its leadership first
 }
 
-// query is the options as parameters, without those of a blocking read.
+// query encodes the options as query parameters, except those of a blocking query.
 func (q QueryOptions) query() url.Values {
 	out := url.Values{}
 	for name, value := range map[string]string{"prefix": q.Prefix, "next_token": q.NextToken, "filter": q.Filter,
@@ -49,22 +49,22 @@ func (q QueryOptions) query() url.Values {
 	return out
 }
 
-// QueryMeta says where an answer comes from.
+// QueryMeta is the metadata of a read response.
 type QueryMeta struct {
-	Index       uint64        // of the state read: pass it on to wait for something newer
-	LastContact time.Duration // since the server last heard from the leader
+	Index       uint64        // state index; pass it in QueryOptions.Index to wait for changes
+	LastContact time.Duration // time since the server's last contact with the leader
 	KnownLeader bool
 	NextToken   string // "" on the last page
-	Total       int    // items of a list that is sorted or has one page; 0 where they were not counted
-	Agent       string // node ID of the agent that answered
+	Total       int    // length of a list that is sorted or fits on one page; otherwise 0
+	Agent       string // node ID of the responding agent
 }
 
-// WriteOptions shape a write.
+// WriteOptions are the options of a write request.
 type WriteOptions struct {
 	Namespace string // "" means the client's
-	RequestID string // "" means a new one; to retry a write, give its own
+	RequestID string // generated if empty; reuse it to retry a write
 
-	NoShutdownDelay bool // of a stop or a restart: tasks get their kill signal at once
+	NoShutdownDelay bool // skip shutdown_delay when stopping or restarting tasks
 }
 
 func (w WriteOptions) stopQuery() url.Values {
@@ -75,7 +75,7 @@ func (w WriteOptions) stopQuery() url.Values {
 	return query
 }
 
-// AgentRef names an agent by its node ID, a prefix of it, or its name. The zero value is the agent asked.
+// AgentRef identifies an agent by node ID, ID prefix or name. The zero value refers to the connected agent.
 type AgentRef struct {
 	Node   string // any agent
 	Server string // a server; "leader" for the leader
@@ -95,15 +95,15 @@ func (r AgentRef) query(q url.Values) url.Values {
 	return q
 }
 
-// WriteResponse is the answer to a write that returns nothing else.
+// WriteResponse is the response to a write that has no other result.
 type WriteResponse struct {
-	Index     uint64 // Raft index at which it is stored
+	Index     uint64 // Raft index at which the write was committed
 	RequestID string
 }
 
-// NewRequestID makes an ID by which the cluster recognizes a repeated write.
+// NewRequestID returns a random ID that lets the cluster deduplicate a retried write.
 func NewRequestID() string {
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails, says crypto/rand
+	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
 	return hex.EncodeToString(b[:])
 }

@@ -13,13 +13,13 @@ func overviewRoutes() []Route {
 			Name: "overview", Method: get, Path: "/v1/overview",
 			Capability: CapReadJob, Scope: ScopeFilter,
 			Where: AtLeader, Stale: true, Response: reflect.TypeFor[state.Overview](),
-			Doc: "say whether the cluster is well: what is wrong, since when, why and what would help; counts; " +
-				"with ?stale some seconds old",
+			Doc: "report cluster health: counts, and each problem with its start time, cause and fix; with ?stale " +
+				"the result can be a few seconds old",
 		},
 	}
 }
 
-// Overview says whether the cluster is well.
+// Overview returns a summary of the cluster's health.
 func (c *Client) Overview(ctx context.Context) (*state.Overview, error) {
 	out, _, err := readInto[*state.Overview](ctx, c, "overview", "", QueryOptions{}, nil)
 	return out, err
@@ -31,14 +31,14 @@ func roomRoutes() []Route {
 			Name: "room", Method: put, Path: "/v1/room",
 			Capability: CapNodeRead, Where: AtLeader, Stale: true, Retry: true, Concurrency: 16,
 			Request: reflect.TypeFor[state.RoomAsk](), Response: reflect.TypeFor[state.Room](),
-			Doc: "say how many allocations of a size would fit, on which nodes, and what is missing for more",
+			Doc: "report how many allocations of a given size fit, on which nodes, and which resources limit them",
 		},
 	}
 }
 
-// Room says how many allocations of an ask would fit now, and where.
-func (c *Client) Room(ctx context.Context, ask *state.RoomAsk) (*state.Room, error) {
-	return callInto[state.Room](ctx, c, exchange{route: "room", body: ask})
+// Room reports free capacity: how many allocations of the requested size fit now, and on which nodes.
+func (c *Client) Room(ctx context.Context, req *state.RoomAsk) (*state.Room, error) {
+	return callInto[state.Room](ctx, c, apiCall{route: "room", body: req})
 }
 
 func topologyRoutes() []Route {
@@ -47,12 +47,12 @@ func topologyRoutes() []Route {
 			Name: "topology", Method: get, Path: "/v1/topology",
 			Capability: CapNodeRead, Scope: ScopeFilter,
 			Where: AtLeader, Stale: true, Response: reflect.TypeFor[state.Topology](),
-			Doc: "read every node with what is on it, in columns; with ?stale a little old",
+			Doc: "read all nodes and their allocations in columnar form; with ?stale the result can be slightly old",
 		},
 	}
 }
 
-// Topology reads every node with what is on it.
+// Topology returns all nodes and their allocations.
 func (c *Client) Topology(ctx context.Context, q QueryOptions) (*state.Topology, QueryMeta, error) {
 	return readInto[*state.Topology](ctx, c, "topology", "", q, nil)
 }

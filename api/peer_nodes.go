@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// RegisterRequest describes a node, when its agent starts and whenever that changes.
+// RegisterRequest registers a node. An agent sends it at startup and whenever the node's description changes.
 type RegisterRequest struct {
 	ClusterID string // the cluster that the node belongs to; "" if it never joined one
 	History   History
@@ -22,8 +22,9 @@ type History struct {
 	Generation uint64 // newest restore generation seen
 }
 
-// Stranger reports whether a state does not continue this history, so that it knows nothing of what the agent was
-// told. A restore and a recovery raise the generation; a cluster that lost its logs starts again from zero.
+// Stranger reports whether a state is unrelated to this history, and therefore knows nothing about the agent's
+// allocations. A restore or a recovery increments the generation, whereas a cluster that lost its logs starts again
+// from zero.
 func (h History) Stranger(epoch string, generation uint64) bool {
 	return h.Epoch != "" && h.Epoch != epoch && generation <= h.Generation
 }
@@ -31,40 +32,41 @@ func (h History) Stranger(epoch string, generation uint64) bool {
 // RegisterResponse is the cluster's record of the node.
 type RegisterResponse struct {
 	ClusterID         string
-	Level             int           // the cluster's; an agent that does not support it must stop
-	Generation        uint64        // the node's, raised when it comes back
-	Boot              uint64        // to report with: the agent's own, or a higher one if it lost its own
-	RestoreGeneration uint64        // the state's, raised by a restore
+	Level             int           // the cluster's feature level; an agent that does not support it must stop
+	Generation        uint64        // the node's generation, incremented when the node returns
+	Boot              uint64        // boot counter to report with; higher than the agent's if it lost its counter
+	RestoreGeneration uint64        // the state's generation, incremented by a restore
 	Index             uint64        // Raft index at which the node is stored
 	LeasePeriod       time.Duration // poll at least this often
 	Pods              PodNetwork    `json:",omitzero"`
 }
 
-// PodNetwork is which addresses a node has for its allocations; the zero value while the cluster has none.
+// PodNetwork determines the addresses of a node's allocations. It is zero while the cluster has no pod network.
 type PodNetwork struct {
-	Range netip.Prefix // of the cluster
+	Range netip.Prefix // the cluster's address range
 	Node  int          // the node's number, see state.PodPrefix
 }
 
-// PollRequest asks for the orders of a node. Most polls ask what has changed since the last answer; one with Since 0
-// names every allocation found on the node and gets an answer for each. A Roster knows which is due.
+// PollRequest polls for the allocations that a node should run. Most polls are incremental and request the changes
+// since the last response. A full poll has Since 0, lists every allocation on the node and gets an instruction for
+// each. A Roster decides which kind is due.
 type PollRequest struct {
 	NodeID            string
 	ClusterID         string
 	Boot              uint64        // the agent's boot counter
-	Generation        uint64        // the node's, as the last registration answered
-	Index             uint64        // newest index that the node has seen; servers behind it do not answer
+	Generation        uint64        // the node's generation, from the last registration
+	Index             uint64        // newest index that the node has seen; servers that are behind it do not respond
 	RestoreGeneration uint64        // newest restore generation that the node has seen
-	Epoch             string        // the cluster's epoch, as seen with it
-	Wait              time.Duration // for news, at most MaxPollWait; with Since 0 the answer comes at once
-	Since             uint64        // index of the last answer; 0 asks about everything in Held
-	Told              int           `json:",omitempty"` // number of allocations that the node was told to run
+	Epoch             string        // the cluster's epoch at that generation
+	Wait              time.Duration // how long to wait for changes, at most MaxPollWait; full polls do not wait
+	Since             uint64        // index of the last response; 0 for a full poll
+	Told              int           `json:",omitempty"` // number of allocations assigned to the node
 	Held              []HeldAlloc   `json:",omitempty"` // with Since 0, every allocation found on the node
 
 	Closing <-chan struct{} `json:"-"` // set by the server: closed when it stops
 }
 
-// MaxPollWait bounds PollRequest.Wait.
+// MaxPollWait is the maximum value of PollRequest.Wait.
 const MaxPollWait = 30 * time.Second
 
 // HeldAlloc is an allocation that an agent found on its node.
@@ -73,49 +75,49 @@ type HeldAlloc struct {
 	CreateIndex uint64 `json:",omitempty"` // Alloc.Told of the agent's row; 0 if it only knows the ID
 }
 
-// PollResponse is the orders of a node: for each allocation that the poll named, or what has changed since its index.
-// Allocations in no list are left alone.
+// PollResponse holds a node's instructions: one for each allocation in a full poll, or the changes since the index of
+// an incremental poll. Allocations that are in no list are left unchanged.
 type PollResponse struct {
 	ClusterID         string
-	Index             uint64 // of the state that the orders are made from; nodes ignore older ones
+	Index             uint64 // state index that the response is based on; nodes ignore older responses
 	RestoreGeneration uint64
 	Epoch             string // the cluster's, see state.Snapshot.Epoch
 	Level             int
-	LeaderID          string        // "" while there is none
-	LeaderAddr        string        // its peer address
+	LeaderID          string        // empty if there is no leader
+	LeaderAddr        string        // the leader's peer address
 	LeasePeriod       time.Duration // poll at least this often
 	Gather            time.Duration `json:",omitempty"` // how long to collect reports; set by older servers
-	Later             bool          `json:",omitempty"` // orders follow in a later answer
+	Later             bool          `json:",omitempty"` // instructions follow in a later response
 	Register          bool          // the node is unknown or down: register again
 	NodeStatus        string        // a state.NodeStatus constant
 	NodeName          string        // as registered
-	ToRun             state.Digest  // of all allocations to run on the node: must match what it was told
+	ToRun             state.Digest  // digest of all allocations to run, which the node's must match
 
-	Run   []RunOrder   `json:",omitempty"` // start, or keep: with rows that the node lacks
-	Jobs  []*state.Job `json:"-"`          // the job versions of Run, each once
-	Lines int          `json:",omitempty"` // that follow this one: a row for each of Run, then Jobs
-	Keep  []string     `json:",omitempty"` // of Held: keep
-	Stop  []string     `json:",omitempty"` // stop
-	Gone  []string     `json:",omitempty"` // of Held: stop and remove, they are unknown to the cluster
-	Over  []string     `json:",omitempty"` // ended, as the node itself reported: nothing to do
-	Rush  []string     `json:",omitempty"` // of Stop: without their shutdown_delay
+	Run   []RunOrder   `json:",omitempty"` // allocations to start or keep, with rows that the node lacks
+	Jobs  []*state.Job `json:"-"`          // the distinct job versions of Run
+	Lines int          `json:",omitempty"` // number of lines that follow: a row for each of Run, then Jobs
+	Keep  []string     `json:",omitempty"` // allocations in Held to keep
+	Stop  []string     `json:",omitempty"` // allocations to stop
+	Gone  []string     `json:",omitempty"` // allocations in Held that the cluster does not know: stop and remove
+	Over  []string     `json:",omitempty"` // allocations that the node reported as terminal; no action is needed
+	Rush  []string     `json:",omitempty"` // allocations in Stop that skip their shutdown_delay
 
-	Keyring      uint64 `json:",omitempty"` // which keys the cluster has: those of a higher number are newer
-	Certificates uint64 `json:",omitempty"` // Raft index at which those that the cluster orders last changed
+	Keyring      uint64 `json:",omitempty"` // version of the cluster's keys; higher is newer
+	Certificates uint64 `json:",omitempty"` // Raft index at which the ACME certificates last changed
 	Removals     uint64 `json:",omitempty"` // Raft index at which a machine was last removed; 0 if none was
 }
 
 // RunOrder is one allocation to start, or several whose rows differ only in ID, index and name.
 type RunOrder struct {
-	Alloc   *state.Alloc `json:"-"` // one of the rows, sent without these and without what the node itself reports
+	Alloc   *state.Alloc `json:"-"` // a template row, sent without ID, index, name and node-owned fields
 	IDs     []string
-	Indexes []int // as many as IDs
+	Indexes []int // one for each of IDs
 
-	Volumes *state.VolumeScope `json:",omitempty"` // what volume names mean to them; from level 4 on
-	Images  *state.ImageScope  `json:",omitempty"` // which cached images they may use; from level 4 on
+	Volumes *state.VolumeScope `json:",omitempty"` // resolves their volume names; since feature level 4
+	Images  *state.ImageScope  `json:",omitempty"` // the cached images that they may use; since feature level 4
 }
 
-// Rows are the rows of the order, one for each ID.
+// Rows expands the order into one allocation for each ID.
 func (o RunOrder) Rows() []*state.Alloc {
 	rows := make([]*state.Alloc, len(o.IDs))
 	for i, id := range o.IDs {
@@ -133,9 +135,9 @@ type ReportRequest struct {
 	Report    state.NodeReport
 }
 
-// ReportResponse acknowledges a report: it is in the Raft log.
+// ReportResponse acknowledges that a report is in the Raft log.
 type ReportResponse struct {
-	Seq   uint64 // of the report acknowledged
+	Seq   uint64 // sequence number of the acknowledged report
 	Index uint64
 }
 
@@ -152,7 +154,7 @@ func peerNodeRoutes() []Route {
 			Capability: CapNode, Where: AtLeader, Stale: true, Retry: true, Concurrency: 10_000,
 			Timeout: 2 * MaxPollWait, Media: []string{MediaLines},
 			Request: reflect.TypeFor[PollRequest](), Response: reflect.TypeFor[PollResponse](),
-			Doc: "renew a node's lease and answer its orders, followed by their rows and jobs, one a line",
+			Doc: "renew a node's lease and get its instructions, followed by their allocations and jobs, one per line",
 		},
 		{
 			Name: "node-protocol.report", Method: put, Path: "/v1/node-protocol/report", Peer: PeerSelf,

@@ -16,9 +16,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// The answer to a poll is lines of JSON: a PollResponse, the rows of its orders, then the jobs that the rows refer to.
+// A poll response is newline-delimited JSON: a PollResponse, the allocation rows of its orders, and then the jobs that
+// the rows refer to.
 
-// Encode is the answer as a node reads it. It sets Lines.
+// Encode returns the wire form of the response. It sets Lines.
 func (resp *PollResponse) Encode() ([]byte, error) {
 	resp.Lines = len(resp.Run) + len(resp.Jobs)
 	var out bytes.Buffer
@@ -39,7 +40,7 @@ func (resp *PollResponse) Encode() ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// sentRow is a row without what its RunOrder says, and without what the node itself reports.
+// sentRow returns a copy of a without the fields that its RunOrder carries and those that the node owns.
 func sentRow(a *state.Alloc) *state.Alloc {
 	row := *a
 	row.AllocNode = nil
@@ -57,7 +58,7 @@ func sentRow(a *state.Alloc) *state.Alloc {
 	return &row
 }
 
-// decodePoll reads the answer to a poll of a node.
+// decodePoll decodes the response to a node's poll.
 func decodePoll(body io.Reader, nodeID string) (*PollResponse, error) {
 	in, resp := bufio.NewReader(body), new(PollResponse)
 	if err := readLine(in, resp); err != nil {
@@ -83,14 +84,14 @@ func decodePoll(body io.Reader, nodeID string) (*PollResponse, error) {
 		}
 	}
 	if _, err := in.ReadByte(); err == nil {
-		return nil, fmt.Errorf("more follows its %d lines", resp.Lines+1)
+		return nil, fmt.Errorf("unexpected data after %d lines", resp.Lines+1)
 	} else if !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	return resp, nil
 }
 
-// readLine decodes the next line. One that is cut off is an error.
+// readLine decodes the next line. A truncated line is an error.
 func readLine(in *bufio.Reader, out any) error {
 	line, err := in.ReadBytes('\n')
 	if errors.Is(err, io.EOF) {
@@ -102,10 +103,10 @@ func readLine(in *bufio.Reader, out any) error {
 	return json.Unmarshal(line, out)
 }
 
-// NodePoll asks for this node's orders and waits for news. With stale any server may answer from its own state;
-// otherwise the leader does.
+// NodePoll waits for this node's instructions. If stale is set, any server may respond from its own state; otherwise
+// the leader responds.
 func (c *Client) NodePoll(ctx context.Context, req *PollRequest, stale bool) (*PollResponse, error) {
-	x := exchange{route: "node-protocol.poll", body: req, wait: req.Wait, query: url.Values{}}
+	x := apiCall{route: "node-protocol.poll", body: req, wait: req.Wait, query: url.Values{}}
 	if stale {
 		x.query.Set("stale", "true")
 	}
@@ -113,27 +114,27 @@ func (c *Client) NodePoll(ctx context.Context, req *PollRequest, stale bool) (*P
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = res.Body.Close() }() // what it says was read already
+	defer func() { _ = res.Body.Close() }() // the body has been read
 	resp, err := decodePoll(res.Body, req.NodeID)
 	if err != nil {
-		return nil, fmt.Errorf("read the answer of %s: %w", c.cfg.Addr, err)
+		return nil, fmt.Errorf("read the response from %s: %w", c.cfg.Addr, err)
 	}
 	return resp, nil
 }
 
-// RenewIn is how long a node's next poll waits for news: at least half a lease period, until the node's own moment of
-// the period. That spreads the polls of agents that once polled together, after a server died or many were told to
-// start allocations.
+// RenewIn returns how long a node's next poll should wait for changes: at least half a lease period, and then until a
+// phase of the period that is derived from the node ID. This spreads out polls that became synchronized because a
+// server failed or many nodes received allocations at the same time.
 func RenewIn(nodeID string, period time.Duration, now time.Time) time.Duration {
 	if period <= 0 {
 		return 0
 	}
 	length := uint64(period)
-	own := xxhash.Sum64String(nodeID) % length
+	phase := xxhash.Sum64String(nodeID) % length
 	earliest := uint64(now.Add(period/2).UnixNano()) % length
-	return period/2 + time.Duration((own+length-earliest)%length)
+	return period/2 + time.Duration((phase+length-earliest)%length)
 }
 
-// PollLimit is how long a node waits for an answer before it asks another server: long enough for a busy one, short
-// enough to renew the lease, which expires after three periods.
+// PollLimit returns how long a node waits for a response before it tries another server. That is long enough for a busy
+// server, and short enough to renew the lease, which expires after three periods.
 func PollLimit(wait, period time.Duration) time.Duration { return wait + max(period/2, time.Second) }

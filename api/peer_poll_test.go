@@ -14,8 +14,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ordersOf is the answer to a poll of a node: allocations of one group, one with a port of its own, and their job.
-func ordersOf(group *state.AllocGroup, job *state.Job, node string) *PollResponse {
+// samplePollResponse returns a poll response with a job and three allocations of one group, one of which has a port.
+func samplePollResponse(group *state.AllocGroup, job *state.Job, node string) *PollResponse {
 	at := &state.AllocNode{NodeID: node, NodeName: "name of " + node}
 	return &PollResponse{
 		ClusterID: "c", Index: 7, NodeName: at.NodeName, ToRun: state.Digest{}.With("a").With("b").With("c"),
@@ -42,23 +42,23 @@ func encoded(t *testing.T, resp *PollResponse) []byte {
 	return data
 }
 
-// TestPollAnswer: what a node reads is what the server meant for it.
-func TestPollAnswer(t *testing.T) {
+// TestPollResponseRoundTrip checks that a node decodes what the server encoded.
+func TestPollResponseRoundTrip(t *testing.T) {
 	group := &state.AllocGroup{Namespace: "default", JobID: "web", TaskGroup: "g", Priority: 50}
 	job := &state.Job{Namespace: "default", ID: "web", Name: "two\nlines"}
 	for _, node := range []string{"n1", "n2", "n1"} {
-		got, err := decodePoll(bytes.NewReader(encoded(t, ordersOf(group, job, node))), node)
+		got, err := decodePoll(bytes.NewReader(encoded(t, samplePollResponse(group, job, node))), node)
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := ordersOf(group, job, node)
+		want := samplePollResponse(group, job, node)
 		want.Lines = 3
 		want.Run[0].Alloc.ClientStatus = ""
 		want.Run[0].Alloc.ModifyIndex = 0 // not sent
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %s, want %s", node, asJSON(t, got), asJSON(t, want))
 		}
-		if err := got.whole(); err != nil {
+		if err := got.validate(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -77,33 +77,32 @@ func asJSON(t *testing.T, resp *PollResponse) string {
 	return string(data)
 }
 
-// TestCutPollAnswer: an answer of which a part is missing is none.
-func TestCutPollAnswer(t *testing.T) {
-	data := encoded(t, ordersOf(&state.AllocGroup{JobID: "web"}, &state.Job{ID: "web"}, "n1"))
+// TestMalformedPollResponse checks that truncated and overlong responses are rejected.
+func TestMalformedPollResponse(t *testing.T) {
+	data := encoded(t, samplePollResponse(&state.AllocGroup{JobID: "web"}, &state.Job{ID: "web"}, "n1"))
 	decode := func(data []byte) error {
 		_, err := decodePoll(bytes.NewReader(data), "n1")
 		return err
 	}
 	for n := range len(data) {
 		if decode(data[:n]) == nil {
-			t.Errorf("%d of %d bytes are taken for an answer", n, len(data))
+			t.Errorf("a response truncated to %d of %d bytes was accepted", n, len(data))
 		}
 	}
 	lines := bytes.SplitAfter(data, []byte{'\n'})
 	lines[2] = []byte("{\n")
 	if decode(bytes.Join(lines, nil)) == nil {
-		t.Error("half a row is taken for one")
+		t.Error("a truncated row was accepted")
 	}
 	if decode(append(slices.Clone(data), "{}\n"...)) == nil {
-		t.Error("a line too many is taken for none")
+		t.Error("an extra line was accepted")
 	}
 }
 
-// TestRenewalsSpread: agents that all poll at the same moment spread out with the next poll, and poll no more than
-// once a period.
+// TestRenewalsSpread checks that synchronized agents spread out with their next poll, and poll at most once a period.
 func TestRenewalsSpread(t *testing.T) {
 	const nodes, period, part = 5000, 5 * time.Second, 100 * time.Millisecond
-	const late = 3 * time.Millisecond // an answer is on its way
+	const late = 3 * time.Millisecond // response latency
 	start := time.Unix(1_800_000_000, 123)
 	busy, polls := map[time.Duration]int{}, 0
 	for i := range nodes {
@@ -130,8 +129,8 @@ func TestRenewalsSpread(t *testing.T) {
 	}
 }
 
-// TestRenewInIsBounded: a poll waits for half a lease period up to one and a half, until the node's own moment.
-func TestRenewInIsBounded(t *testing.T) {
+// TestRenewInRange checks that a poll waits between 0.5 and 1.5 lease periods, until the node's phase.
+func TestRenewInRange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		period := time.Duration(rapid.Int64Range(1, int64(time.Hour)).Draw(t, "period"))
 		now := time.Unix(0, rapid.Int64Range(0, 4e18).Draw(t, "now"))
@@ -140,13 +139,13 @@ func TestRenewInIsBounded(t *testing.T) {
 		if got < period/2 || got >= period/2+period {
 			t.Errorf("waits %s of %s", got, period)
 		}
-		// A server answered this poll when it ended, and does not answer the next one.
-		if silent := got + PollLimit(RenewIn(node, period, now.Add(got)), period); period >= 2*time.Second &&
-			silent > 3*period {
-			t.Errorf("asks another server after %s, when its lease of %s is overdue", silent, period)
+		// The server responds to this poll when its wait expires, and does not respond to the next one.
+		if unrenewed := got + PollLimit(RenewIn(node, period, now.Add(got)), period); period >= 2*time.Second &&
+			unrenewed > 3*period {
+			t.Errorf("tries another server after %s, when its lease of %s has expired", unrenewed, period)
 		}
 		if again := RenewIn(node, period, now.Add(got)); again != period && period > 1 {
-			t.Errorf("from its own moment on it waits %s of %s", again, period)
+			t.Errorf("starting at its phase, the node waits %s of %s", again, period)
 		}
 	})
 	if got := RenewIn("n", 0, time.Now()); got != 0 {

@@ -11,60 +11,61 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// allEvery is how many lease periods pass between two polls that name every allocation. These find leftovers that no
-// answer mentions, such as the directory of an allocation whose row was removed long ago.
-const allEvery = 60
+// fullPollPeriods is the average number of lease periods between full polls. Full polls find leftovers that no
+// incremental response mentions, such as the directory of an allocation that was garbage-collected long ago.
+const fullPollPeriods = 60
 
-// Roster is a node's side of its polls: what it was told of its allocations, and by which state. While that matches
-// the servers' digest, a poll asks only for changes; otherwise, and now and then, it names every allocation. The zero
-// value is for an agent that has just started. It is not safe for concurrent use.
+// Roster tracks the allocations that the servers have assigned to a node, and the state index of that assignment. While
+// the assignment matches the servers' digest, polls are incremental. Otherwise, and periodically, the node sends a full
+// poll that lists every allocation.
+//
+// The zero value is ready for an agent that has just started. A Roster is not safe for concurrent use.
 type Roster struct {
-	since uint64               // index of the last answer; 0: the next poll names every allocation
-	again time.Time            // when the next poll names every allocation in any case
-	told  map[string]toldAlloc // those to run
-	done  map[string]struct{}  // mentioned by answers, but not to run
-	sum   state.Digest         // of told
+	since        uint64                   // index of the last response; 0 forces a full poll
+	nextFullPoll time.Time                // when the next periodic full poll is due
+	assigned     map[string]assignedAlloc // allocations to run
+	retired      map[string]struct{}      // allocations that responses mentioned but that must not run
+	digest       state.Digest             // digest of assigned
 }
 
-// toldAlloc is an allocation that a node was told to run.
-type toldAlloc struct {
-	created uint64 // Alloc.Told of its row
-	ended   bool   // as the node reported; the server that answered did not know yet
+// assignedAlloc is an allocation that the node was instructed to run.
+type assignedAlloc struct {
+	created  uint64 // Alloc.Told of its row
+	terminal bool   // the node reported it terminal, but the responding server did not know yet
 }
 
-// ErrRoster says that a node was told something else than the servers have for it. The next poll names every
-// allocation.
-var ErrRoster = errors.New("what this node was told is not what the servers have for it")
+// ErrRoster means that the node's list of assigned allocations differs from the servers'. The next poll is a full poll.
+var ErrRoster = errors.New("this node's assigned allocations differ from the servers' record")
 
-// Reset forgets everything, so that the next poll names every allocation.
+// Reset clears the roster, so that the next poll is a full poll.
 func (r *Roster) Reset() { *r = Roster{} }
 
-// Recheck makes the next poll name every allocation, and keeps what was told until then.
+// Recheck forces a full poll, but keeps the current assignment until then.
 func (r *Roster) Recheck() { r.since = 0 }
 
-// Ended notes that an allocation has ended and that the log has the node's report of it. A server that is behind may
-// still order it to run: it is not started again.
+// Ended records that an allocation is terminal and that the node's report is in the Raft log. The allocation is not
+// restarted even if a lagging server still lists it.
 func (r *Roster) Ended(id string) {
-	if a, ok := r.told[id]; ok {
-		a.ended = true
-		r.told[id] = a
+	if a, ok := r.assigned[id]; ok {
+		a.terminal = true
+		r.assigned[id] = a
 	}
 }
 
-// RecheckBy makes a poll at that time, or an earlier one, name every allocation.
+// RecheckBy schedules a full poll no later than t.
 func (r *Roster) RecheckBy(t time.Time) {
-	if t.Before(r.again) {
-		r.again = t
+	if t.Before(r.nextFullPoll) {
+		r.nextFullPoll = t
 	}
 }
 
-// Ask fills in what a poll asks. found is what the node holds; nil means exactly what it was told to run.
+// Ask fills in req for the next poll. found yields the allocations on the node; nil means exactly the assigned ones.
 func (r *Roster) Ask(req *PollRequest, found iter.Seq[string], now time.Time) {
-	if r.since != 0 && (now.After(r.again) || found != nil && !r.matches(found)) {
+	if r.since != 0 && (now.After(r.nextFullPoll) || found != nil && !r.matches(found)) {
 		r.since = 0
 	}
 	req.Since = r.since
-	req.Told = r.sum.Count
+	req.Told = r.digest.Count
 	req.Held = nil
 	if r.since != 0 {
 		return
@@ -73,109 +74,110 @@ func (r *Roster) Ask(req *PollRequest, found iter.Seq[string], now time.Time) {
 		found = r.Told()
 	}
 	for id := range found {
-		req.Held = append(req.Held, HeldAlloc{ID: id, CreateIndex: r.told[id].created})
+		req.Held = append(req.Held, HeldAlloc{ID: id, CreateIndex: r.assigned[id].created})
 	}
 }
 
-// matches reports whether the node holds everything that it is to run, and nothing that no answer mentioned.
+// matches reports whether the node has every allocation that it should run, and none that the servers never mentioned.
 func (r *Roster) matches(found iter.Seq[string]) bool {
-	there := 0
+	balance := 0
 	for id := range found {
-		a, told := r.told[id]
-		if _, done := r.done[id]; !told && !done {
+		a, assigned := r.assigned[id]
+		if _, retired := r.retired[id]; !assigned && !retired {
 			return false
 		}
-		if told && !a.ended {
-			there++
+		if assigned && !a.terminal {
+			balance++
 		}
 	}
-	for _, a := range r.told {
-		if !a.ended {
-			there--
+	for _, a := range r.assigned {
+		if !a.terminal {
+			balance--
 		}
 	}
-	return there == 0
+	return balance == 0
 }
 
-// Told yields the allocations that the node was told to run and whose end no server has confirmed.
-func (r *Roster) Told() iter.Seq[string] { return maps.Keys(r.told) }
+// Told yields the assigned allocations that no server has confirmed as terminal.
+func (r *Roster) Told() iter.Seq[string] { return maps.Keys(r.assigned) }
 
-// Count is the number of Told.
-func (r *Roster) Count() int { return len(r.told) }
+// Count returns the number of assigned allocations.
+func (r *Roster) Count() int { return len(r.assigned) }
 
-// Has reports whether the node was told to run the allocation.
+// Has reports whether the allocation is assigned to the node.
 func (r *Roster) Has(id string) bool {
-	_, ok := r.told[id]
+	_, ok := r.assigned[id]
 	return ok
 }
 
-// Hear takes in an answer that the node will follow, and removes ended allocations from it. After ErrRoster the node
-// follows it all the same, and the next poll names every allocation.
+// Hear applies a poll response to the roster and removes terminal allocations from the response. If it returns
+// ErrRoster, the node should still act on the response, and the next poll is a full poll.
 func (r *Roster) Hear(req *PollRequest, resp *PollResponse, now time.Time) error {
-	if err := resp.whole(); err != nil {
+	if err := resp.validate(); err != nil {
 		r.since = 0
 		return err
 	}
 	if req.Since != r.since {
-		return nil // it was reset meanwhile: the next poll names every allocation
+		return nil // the roster was reset during the poll, so a full poll follows
 	}
-	if resp.NodeStatus == "" { // the server does not know the node, nor its allocations
+	if resp.NodeStatus == "" { // the server knows neither the node nor its allocations
 		r.since = 0
 		return nil
 	}
 	if req.Since == 0 {
-		r.hearAll(req, resp)
+		r.applyFull(req, resp)
 		period := max(resp.LeasePeriod, time.Second)
-		r.again = now.Add(allEvery*period*3/4 + rand.N(allEvery*period/2))
+		r.nextFullPoll = now.Add(fullPollPeriods*period*3/4 + rand.N(fullPollPeriods*period/2))
 	} else {
-		r.hearSome(resp)
+		r.applyIncremental(resp)
 	}
 	r.since = resp.Index
-	if r.sum != resp.ToRun {
+	if r.digest != resp.ToRun {
 		r.since = 0
-		return fmt.Errorf("at index %d: %w: told of %d, they have %d", resp.Index, ErrRoster, r.sum.Count,
+		return fmt.Errorf("at index %d: %w: the node has %d, the servers have %d", resp.Index, ErrRoster,
+			r.digest.Count,
 			resp.ToRun.Count)
 	}
 	return nil
 }
 
-// hearAll takes in an answer to a poll that named every allocation.
-func (r *Roster) hearAll(req *PollRequest, resp *PollResponse) {
-	old := r.told
-	r.told = make(map[string]toldAlloc, len(resp.Keep))
-	r.done = map[string]struct{}{}
-	r.sum = state.Digest{}
+// applyFull applies the response to a full poll.
+func (r *Roster) applyFull(req *PollRequest, resp *PollResponse) {
+	old := r.assigned
+	r.assigned = make(map[string]assignedAlloc, len(resp.Keep))
+	r.retired = map[string]struct{}{}
+	r.digest = state.Digest{}
 	created := make(map[string]uint64, len(req.Held))
 	for _, h := range req.Held {
 		created[h.ID] = h.CreateIndex
 	}
 	keep := resp.Keep[:0]
 	for _, id := range resp.Keep {
-		a := toldAlloc{created: created[id], ended: old[id].ended}
-		r.tell(id, a)
-		if !a.ended {
+		a := assignedAlloc{created: created[id], terminal: old[id].terminal}
+		r.assign(id, a)
+		if !a.terminal {
 			keep = append(keep, id)
 		}
 	}
 	resp.Keep = keep
-	r.tellRuns(resp, old)
-	r.tellRest(resp)
+	r.assignRuns(resp, old)
+	r.retireStopped(resp)
 }
 
-// hearSome takes in an answer with changes.
-func (r *Roster) hearSome(resp *PollResponse) {
-	r.tellRuns(resp, r.told)
-	r.tellRest(resp)
+// applyIncremental applies the response to an incremental poll.
+func (r *Roster) applyIncremental(resp *PollResponse) {
+	r.assignRuns(resp, r.assigned)
+	r.retireStopped(resp)
 }
 
-func (r *Roster) tellRuns(resp *PollResponse, old map[string]toldAlloc) {
+func (r *Roster) assignRuns(resp *PollResponse, old map[string]assignedAlloc) {
 	for i := range resp.Run {
 		o := &resp.Run[i]
 		ids, indexes := o.IDs[:0], o.Indexes[:0]
 		for k, id := range o.IDs {
-			a := toldAlloc{created: o.Alloc.Told(), ended: old[id].ended}
-			r.tell(id, a)
-			if !a.ended {
+			a := assignedAlloc{created: o.Alloc.Told(), terminal: old[id].terminal}
+			r.assign(id, a)
+			if !a.terminal {
 				ids = append(ids, id)
 				indexes = append(indexes, o.Indexes[k])
 			}
@@ -184,30 +186,30 @@ func (r *Roster) tellRuns(resp *PollResponse, old map[string]toldAlloc) {
 	}
 }
 
-func (r *Roster) tellRest(resp *PollResponse) {
+func (r *Roster) retireStopped(resp *PollResponse) {
 	for _, ids := range [][]string{resp.Stop, resp.Gone, resp.Over} {
 		for _, id := range ids {
-			if _, ok := r.told[id]; ok {
-				delete(r.told, id)
-				r.sum = r.sum.Without(id)
+			if _, ok := r.assigned[id]; ok {
+				delete(r.assigned, id)
+				r.digest = r.digest.Without(id)
 			}
-			r.done[id] = struct{}{}
+			r.retired[id] = struct{}{}
 		}
 	}
 }
 
-func (r *Roster) tell(id string, a toldAlloc) {
-	if _, ok := r.told[id]; !ok {
-		r.sum = r.sum.With(id)
+func (r *Roster) assign(id string, a assignedAlloc) {
+	if _, ok := r.assigned[id]; !ok {
+		r.digest = r.digest.With(id)
 	}
-	r.told[id] = a
+	r.assigned[id] = a
 }
 
-// whole reports what an order lacks.
-func (resp *PollResponse) whole() error {
+// validate returns an error if an order lacks its allocation or its indexes.
+func (resp *PollResponse) validate() error {
 	for _, o := range resp.Run {
 		if !o.Alloc.Whole() || len(o.IDs) != len(o.Indexes) {
-			return errors.New("a server sent an order without its row or its indexes")
+			return errors.New("a server sent a run order without its allocation or indexes")
 		}
 	}
 	return nil

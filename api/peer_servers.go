@@ -8,20 +8,20 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// LeasesRequest relays to the leader the leases that polls of another server renewed.
+// LeasesRequest relays to the leader the node leases that were renewed at another server.
 type LeasesRequest struct {
 	ServerID string
 	Leases   []LeaseRenewal
 }
 
-// LeaseRenewal is a sign of life of one node.
+// LeaseRenewal is a heartbeat of one node.
 type LeaseRenewal struct {
 	NodeID string
 	Boot   uint64
-	Age    time.Duration // when the request was sent
+	Age    time.Duration // age of the renewal when the request was sent
 }
 
-// LeasesResponse is the leader's answer to relayed leases.
+// LeasesResponse is the leader's response to relayed leases.
 type LeasesResponse struct {
 	Term        uint64
 	LeasePeriod time.Duration
@@ -29,16 +29,16 @@ type LeasesResponse struct {
 
 // Results of a probe.
 const (
-	ProbeAnswers = "answers" // the agent answered the ping
-	ProbeAccepts = "accepts" // the connection was accepted, the ping was not answered
+	ProbeAnswers = "answers" // the agent responded to the ping
+	ProbeAccepts = "accepts" // the connection was accepted, but the ping got no response
 	ProbeRefused = "refused" // the connection was refused: the host is up, the agent is not
-	ProbeSilent  = "silent"  // no answer
+	ProbeSilent  = "silent"  // the host is unreachable
 )
 
-// ProbeRequest asks a voter to check nodes.
+// ProbeRequest asks a voter to probe nodes.
 type ProbeRequest struct {
 	Targets []ProbeTarget
-	Timeout time.Duration // per target; all are tried at once
+	Timeout time.Duration // per target; targets are probed concurrently
 }
 
 // ProbeTarget is one node to check.
@@ -57,7 +57,7 @@ type ProbeResponse struct {
 type ProbeResult struct {
 	NodeID  string
 	Outcome string // a Probe constant
-	Boot    uint64 // of the agent that answered, 0 otherwise
+	Boot    uint64 // boot counter of the agent, if it responded
 	Detail  string `json:",omitempty"`
 }
 
@@ -67,24 +67,24 @@ type PingResponse struct {
 	ClusterID string
 	Boot      uint64
 	Server    bool
-	Date      int64 `json:",omitempty"` // its wall clock, in nanoseconds since the Unix epoch; 0 from older agents
+	Date      int64 `json:",omitempty"` // wall clock, in nanoseconds since the Unix epoch; 0 from older agents
 }
 
 // BootstrapRequest asks another server whether both may bootstrap a cluster.
 type BootstrapRequest struct {
 	NodeID   string
 	PeerAddr string
-	Expect   int  // bootstrap_expect of the asker
-	HasLog   bool // the asker has a Raft log: it must not bootstrap
+	Expect   int  // the sender's bootstrap_expect
+	HasLog   bool // the sender has a Raft log, so it must not bootstrap
 }
 
-// BootstrapResponse is the other server's answer.
+// BootstrapResponse is the other server's response.
 type BootstrapResponse struct {
 	NodeID    string
 	PeerAddr  string
 	Expect    int
 	HasLog    bool
-	ClusterID string // "" before there is one
+	ClusterID string // empty before the cluster is bootstrapped
 }
 
 // JoinRequest asks to add a server to the Raft configuration.
@@ -93,19 +93,19 @@ type JoinRequest struct {
 	Name      string
 	PeerAddr  string
 	ClusterID string // "" if it never joined one
-	Level     int    // the highest that it supports
+	Level     int    // highest feature level that it supports
 	Version   string
 	Wiped     bool // it was a member and lost its log: its old vote must be removed first
 }
 
-// JoinResponse is the server's place in the Raft configuration.
+// JoinResponse describes the server's membership in the Raft configuration.
 type JoinResponse struct {
 	ClusterID string
 	Level     int
 	Voter     bool
 }
 
-// AnnounceRequest announces the highest level that a server supports.
+// AnnounceRequest announces the highest feature level that a server supports.
 type AnnounceRequest struct {
 	NodeID       string
 	Level        int
@@ -113,26 +113,26 @@ type AnnounceRequest struct {
 	AppliedIndex uint64
 }
 
-// AnnounceResponse is the cluster's level.
+// AnnounceResponse holds the cluster's feature level.
 type AnnounceResponse struct {
 	Level int
 }
 
-// ProgressResponse is how far a server is, to decide on its promotion.
+// ProgressResponse is a server's replication progress, which the leader uses to decide on its promotion.
 type ProgressResponse struct {
 	NodeID       string
 	ClusterID    string
 	AppliedIndex uint64
 	LastTerm     uint64
-	Level        int // the highest that it supports
+	Level        int // highest feature level that it supports
 	Version      string
 	HasLog       bool          // it belongs to a cluster
 	LastIndex    uint64        // newest entry in its log
 	LastLogTerm  uint64        // that entry's term
 	Readings     []HashReading `json:",omitempty"` // hashes of the state at recent indexes, oldest first
-	Date         int64         `json:",omitempty"` // by its clock, nanoseconds since the Unix epoch
-	Epoch        string        `json:",omitempty"` // of its state; not sent by servers of level 3
-	Generation   uint64        `json:",omitempty"` // restore generation of its state; likewise
+	Date         int64         `json:",omitempty"` // wall clock, in nanoseconds since the Unix epoch
+	Epoch        string        `json:",omitempty"` // epoch of its state; not sent at feature level 3
+	Generation   uint64        `json:",omitempty"` // restore generation of its state; not sent at feature level 3
 }
 
 // HashReading has the hashes of all tables after the entry at Index.
@@ -153,12 +153,12 @@ func peerServerRoutes() []Route {
 			Name: "node-protocol.probe", Method: put, Path: "/v1/node-protocol/probe", Peer: PeerServer,
 			Capability: CapServer, Where: Here, Retry: true,
 			Request: reflect.TypeFor[ProbeRequest](), Response: reflect.TypeFor[ProbeResponse](),
-			Doc: "check whether nodes answer",
+			Doc: "probe whether nodes are reachable",
 		},
 		{
 			Name: "node-protocol.ping", Method: get, Path: "/v1/node-protocol/ping", Peer: PeerMember,
 			Capability: CapNode, Where: Here, Concurrency: 1024, Response: reflect.TypeFor[PingResponse](),
-			Doc: "answer that the agent is alive",
+			Doc: "check that the agent is alive",
 		},
 		{
 			Name: "node-protocol.bootstrap", Method: put, Path: "/v1/node-protocol/bootstrap", Peer: PeerServer,
@@ -176,7 +176,7 @@ func peerServerRoutes() []Route {
 			Name: "node-protocol.level", Method: put, Path: "/v1/node-protocol/level", Peer: PeerServer,
 			Capability: CapServer, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[AnnounceRequest](), Response: reflect.TypeFor[AnnounceResponse](),
-			Doc: "announce the highest level that a server supports",
+			Doc: "announce the highest feature level that a server supports",
 		},
 		{
 			Name: "node-protocol.progress", Method: get, Path: "/v1/node-protocol/progress", Peer: PeerServer,
@@ -193,17 +193,17 @@ func (c *Client) RelayLeases(ctx context.Context, req *LeasesRequest) (*LeasesRe
 
 // Probe asks a server to check nodes.
 func (c *Client) Probe(ctx context.Context, req *ProbeRequest) (*ProbeResponse, error) {
-	return callInto[ProbeResponse](ctx, c, exchange{route: "node-protocol.probe", body: req})
+	return callInto[ProbeResponse](ctx, c, apiCall{route: "node-protocol.probe", body: req})
 }
 
 // Ping checks that the agent is alive.
 func (c *Client) Ping(ctx context.Context) (*PingResponse, error) {
-	return callInto[PingResponse](ctx, c, exchange{route: "node-protocol.ping"})
+	return callInto[PingResponse](ctx, c, apiCall{route: "node-protocol.ping"})
 }
 
 // ConfirmBootstrap asks a server whether it may bootstrap a cluster too.
 func (c *Client) ConfirmBootstrap(ctx context.Context, req *BootstrapRequest) (*BootstrapResponse, error) {
-	return callInto[BootstrapResponse](ctx, c, exchange{route: "node-protocol.bootstrap", body: req})
+	return callInto[BootstrapResponse](ctx, c, apiCall{route: "node-protocol.bootstrap", body: req})
 }
 
 // JoinRaft asks the leader to add this server.
@@ -211,12 +211,12 @@ func (c *Client) JoinRaft(ctx context.Context, req *JoinRequest) (*JoinResponse,
 	return writeInto[JoinResponse](ctx, c, "node-protocol.join", "", WriteOptions{}, nil, req)
 }
 
-// AnnounceLevel tells the leader the highest level that this server supports.
+// AnnounceLevel reports the highest feature level that this server supports to the leader.
 func (c *Client) AnnounceLevel(ctx context.Context, req *AnnounceRequest) (*AnnounceResponse, error) {
 	return writeInto[AnnounceResponse](ctx, c, "node-protocol.level", "", WriteOptions{}, nil, req)
 }
 
-// Progress asks a server how far it has applied its log.
+// Progress returns a server's replication progress.
 func (c *Client) Progress(ctx context.Context) (*ProgressResponse, error) {
-	return callInto[ProgressResponse](ctx, c, exchange{route: "node-protocol.progress"})
+	return callInto[ProgressResponse](ctx, c, apiCall{route: "node-protocol.progress"})
 }

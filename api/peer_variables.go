@@ -5,19 +5,18 @@ import (
 	"reflect"
 )
 
-// VariablesRequest asks for variables that a task reads.
+// VariablesRequest requests variables on behalf of a task.
 type VariablesRequest struct {
 	NodeID  string
-	AllocID string // which lives on that node
+	AllocID string // an allocation on that node
 	Task    string
-	Path    string // of the variable
-	Below   bool   // rather all whose paths begin so, as far as the task may read them
+	Path    string // variable path
+	Below   bool   // treat Path as a prefix, and return all matches that the task may read
 	// Index is the Raft index as of which to read, if it is later than the allocation's own.
 	Index uint64 `json:",omitempty"`
 }
 
-// VariablesResponse has the variables as of the index as of which the allocation reads them; none for what there is
-// not.
+// VariablesResponse holds the variables as of the allocation's read index. Variables that do not exist are omitted.
 type VariablesResponse struct{ Variables []Variable }
 
 func peerVariableRoutes() []Route {
@@ -25,11 +24,11 @@ func peerVariableRoutes() []Route {
 		Name: "node-protocol.variables", Method: put, Path: "/v1/node-protocol/variables", Peer: PeerSelf,
 		Capability: CapNode, Where: AtLeader, Retry: true, Concurrency: 1024,
 		Request: reflect.TypeFor[VariablesRequest](), Response: reflect.TypeFor[VariablesResponse](),
-		Doc: "answer the variables that a task of the node reads",
+		Doc: "read variables on behalf of a task on the node",
 	}}
 }
 
 // NodeVariables reads variables for a task of this node.
 func (c *Client) NodeVariables(ctx context.Context, req *VariablesRequest) (*VariablesResponse, error) {
-	return callInto[VariablesResponse](ctx, c, exchange{route: "node-protocol.variables", body: req})
+	return callInto[VariablesResponse](ctx, c, apiCall{route: "node-protocol.variables", body: req})
 }

@@ -14,17 +14,17 @@ import (
 	"github.com/drover-io/drover/internal/panics"
 )
 
-// The websocket of a port forward carries bytes in binary messages. A text message ends its sender's direction,
-// which a websocket cannot do otherwise.
+// A port forward carries data in binary websocket messages. Websockets have no half-close, so a text message signals
+// EOF in the sender's direction.
 const (
-	endOfBytes       = "eof"
-	MaxForwardPiece  = 64 << 10
-	maxForwardedPort = 256             // connections through one agent at a time
-	forwardPatience  = 5 * time.Minute // for the other side to take what was sent
+	eofMessage          = "eof"
+	MaxForwardPiece     = 64 << 10
+	maxPortForwards     = 256             // concurrent connections through one agent
+	forwardWriteTimeout = 5 * time.Minute // how long a write may block
 )
 
-// errWholeEnd ends both directions of a connection that cannot close one alone.
-var errWholeEnd = errors.New("the connection has no two ends")
+// errNoHalfClose closes both directions of a connection that does not support half-close.
+var errNoHalfClose = errors.New("the connection does not support half-close")
 
 // halfCloser is a connection that can close one direction.
 type halfCloser interface{ CloseWrite() error }
@@ -35,37 +35,37 @@ func portForwardRoutes() []Route {
 			Name: "alloc.port-forward", Method: get, Path: "/v1/client/allocation/{id}/port-forward",
 			Capability: CapAllocExec, Scope: ScopeObject,
 			Where: AtOwner, Stream: true, Upgrade: true, Query: []string{"port"},
-			Concurrency: maxForwardedPort, Doc: "connect to a port of an allocation, over a websocket",
+			Concurrency: maxPortForwards, Doc: "connect to a port of an allocation, over a websocket",
 		},
 	}
 }
 
-// ForwardPort connects conn to a port of an allocation, named by its label or number, until both directions have
-// ended, and closes it. An error says why there was no connection.
+// ForwardPort forwards conn to an allocation's port, given as a label or a number, until both directions are closed. It
+// then closes conn. It returns an error only if the connection could not be established.
 func (c *Client) ForwardPort(ctx context.Context, allocID, port string, conn net.Conn) error {
-	ws, err := c.websocket(ctx, exchange{route: "alloc.port-forward", id: allocID, query: url.Values{"port": {port}}})
+	ws, err := c.websocket(ctx, apiCall{route: "alloc.port-forward", id: allocID, query: url.Values{"port": {port}}})
 	if err != nil {
 		return errors.Join(err, conn.Close())
 	}
 	ws.SetReadLimit(MaxForwardPiece + 1)
 	JoinPort(ctx, ws, conn)
-	_ = conn.Close() // closed already when ctx has ended
+	_ = conn.Close() // already closed if ctx is done
 	return nil
 }
 
-// JoinPort copies between a websocket and a connection until both directions have ended, or one is broken.
+// JoinPort copies data between a websocket and a connection until both directions are closed or one fails.
 func JoinPort(ctx context.Context, ws *websocket.Conn, to net.Conn) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer func() { _ = ws.CloseNow() }() // both directions have ended
+	defer func() { _ = ws.CloseNow() }() // both directions are finished
 	defer context.AfterFunc(ctx, func() { _ = to.Close() })()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
 	recorder := panics.FromContext(ctx)
-	sent, heard := make(chan struct{}), make(chan struct{}) // closed when a direction has ended
+	sent, received := make(chan struct{}), make(chan struct{}) // closed at EOF of each direction
 	wg.Go(func() {
-		if recorder.Do(panics.API, func() error { return fromPort(ctx, ws, to) }) != nil {
+		if recorder.Do(panics.API, func() error { return copyToWebsocket(ctx, ws, to) }) != nil {
 			cancel()
 			return
 		}
@@ -74,9 +74,10 @@ func JoinPort(ctx context.Context, ws *websocket.Conn, to net.Conn) {
 	wg.Go(func() {
 		defer cancel()
 		defer recorder.Recover(panics.API)
-		_ = toPort(ctx, ws, to, sync.OnceFunc(func() { close(heard) })) // either way, this direction has ended
+		// an error stops this direction like EOF
+		_ = copyFromWebsocket(ctx, ws, to, sync.OnceFunc(func() { close(received) }))
 	})
-	for _, direction := range []chan struct{}{sent, heard} {
+	for _, direction := range []chan struct{}{sent, received} {
 		select {
 		case <-direction:
 		case <-ctx.Done():
@@ -86,18 +87,18 @@ func JoinPort(ctx context.Context, ws *websocket.Conn, to net.Conn) {
 	_ = ws.Close(websocket.StatusNormalClosure, "") // the other side may have closed it already
 }
 
-// fromPort sends what comes out of the connection.
-func fromPort(ctx context.Context, ws *websocket.Conn, from net.Conn) error {
+// copyToWebsocket copies data from the connection to the websocket.
+func copyToWebsocket(ctx context.Context, ws *websocket.Conn, from net.Conn) error {
 	buf := make([]byte, MaxForwardPiece)
 	for {
 		n, err := from.Read(buf)
 		if n > 0 {
-			if err := writeWithin(ctx, ws, websocket.MessageBinary, buf[:n]); err != nil {
+			if err := writeWithTimeout(ctx, ws, websocket.MessageBinary, buf[:n]); err != nil {
 				return err
 			}
 		}
 		if errors.Is(err, io.EOF) {
-			return writeWithin(ctx, ws, websocket.MessageText, []byte(endOfBytes))
+			return writeWithTimeout(ctx, ws, websocket.MessageText, []byte(eofMessage))
 		}
 		if err != nil {
 			return err
@@ -105,15 +106,15 @@ func fromPort(ctx context.Context, ws *websocket.Conn, from net.Conn) error {
 	}
 }
 
-func writeWithin(ctx context.Context, ws *websocket.Conn, kind websocket.MessageType, p []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, forwardPatience)
+func writeWithTimeout(ctx context.Context, ws *websocket.Conn, kind websocket.MessageType, p []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, forwardWriteTimeout)
 	defer cancel()
 	return ws.Write(ctx, kind, p)
 }
 
-// toPort writes what comes from the websocket, and calls ended at its end. It reads on, to notice when the other side
-// closes.
-func toPort(ctx context.Context, ws *websocket.Conn, to net.Conn, ended func()) error {
+// copyFromWebsocket copies data from the websocket to the connection and calls onEOF at EOF. It keeps reading
+// afterwards to detect when the peer closes the websocket.
+func copyFromWebsocket(ctx context.Context, ws *websocket.Conn, to net.Conn, onEOF func()) error {
 	for {
 		kind, data, err := ws.Read(ctx)
 		if err != nil {
@@ -122,15 +123,15 @@ func toPort(ctx context.Context, ws *websocket.Conn, to net.Conn, ended func()) 
 		if kind == websocket.MessageText {
 			half, ok := to.(halfCloser)
 			if !ok {
-				return errWholeEnd
+				return errNoHalfClose
 			}
 			if err := half.CloseWrite(); err != nil {
 				return err
 			}
-			ended()
+			onEOF()
 			continue
 		}
-		if err := to.SetWriteDeadline(time.Now().Add(forwardPatience)); err != nil {
+		if err := to.SetWriteDeadline(time.Now().Add(forwardWriteTimeout)); err != nil {
 			return err
 		}
 		if _, err := to.Write(data); err != nil {

@@ -10,8 +10,8 @@ import (
 // QuotaView is a quota with its usage.
 type QuotaView struct {
 	state.Quota
-	Namespaces []string          // that share it, as far as the caller may see them
-	Usage      []state.QuotaLine // of all of them together
+	Namespaces []string          // the namespaces that share it and that the caller may see
+	Usage      []state.QuotaLine // combined usage of all its namespaces
 }
 
 func quotaRoutes() []Route {

@@ -7,33 +7,33 @@ import (
 	"time"
 )
 
-// Where says which agent answers a route.
+// Where specifies which agent handles a route.
 type Where string
 
 // Values of Where.
 const (
-	Here      Where = "here"   // the agent asked
-	AnyServer Where = "server" // the agent asked if it is a server, else any server
-	AtLeader  Where = "leader" // the leader; with ?stale any server, if the route takes it
-	AtNode    Where = "node"   // the agent that ?node names; without it any agent that can
+	Here      Where = "here"   // the receiving agent
+	AnyServer Where = "server" // the receiving agent if it is a server, otherwise any server
+	AtLeader  Where = "leader" // the leader, or any server if the route supports ?stale and it is set
+	AtNode    Where = "node"   // the agent named by ?node, or else any capable agent
 	AtOwner   Where = "owner"  // the agent that owns the allocation named by {id}
-	// AtAgent is the agent that ?node_id or ?server_id names by its ID, a prefix of it or its name, or the leader with
-	// ?server_id=leader; without either the agent asked.
+	// AtAgent is the agent that ?node_id or ?server_id identifies by ID, ID prefix or name, or the leader with
+	// ?server_id=leader. Without either parameter it is the receiving agent.
 	AtAgent Where = "agent"
 )
 
-// Scope says of what a caller must have a route's capability.
+// Scope specifies where a caller must hold a route's capability.
 type Scope string
 
 // Values of Scope.
 const (
-	ScopeCluster   Scope = "cluster"   // the whole cluster: what the others are not for
-	ScopeNamespace Scope = "namespace" // the namespace that the query names
-	ScopeObject    Scope = "object"    // the namespace of the row that the path names, or of each job in the body
-	ScopeFilter    Scope = "filter"    // any namespace; the answer leaves out what is in others
+	ScopeCluster   Scope = "cluster"   // cluster-wide; for everything outside namespaces
+	ScopeNamespace Scope = "namespace" // the namespace in the query
+	ScopeObject    Scope = "object"    // the namespace of the object in the path, or of each job in the body
+	ScopeFilter    Scope = "filter"    // any namespace; the response omits those that the caller cannot access
 )
 
-// PeerRule says which agents of a secure cluster may call a peer route. Every such route has one.
+// PeerRule specifies which agents of a secure cluster may call a peer route. Every peer route has one.
 type PeerRule string
 
 // Values of PeerRule.
@@ -41,65 +41,65 @@ const (
 	PeerInvited PeerRule = "invited" // anyone; the body must have the secret of an invitation
 	PeerMember  PeerRule = "member"  // every member; the response is the same for all of them
 	PeerSelf    PeerRule = "self"    // every member, for the node that the body names, which must be its own
-	// PeerReceiver is servers, and the node that the cluster's state names as the target of a move or a migration.
+	// PeerReceiver allows servers, and the node that the cluster's state names as the target of a move or a migration.
 	PeerReceiver PeerRule = "receiver"
 	PeerServer   PeerRule = "server" // servers only
 )
 
-// Route is one row of the table from which the server's mux, its authorization and forwarding, the client's requests,
-// the reference and the tests are made.
+// Route is an entry in the route table. The server's mux, authorization and forwarding, the client's requests, the
+// reference and the tests are all derived from that table.
 type Route struct {
-	Name       string // "job.register": what metrics and the client call it
+	Name       string // identifies the route in metrics and in the client: "job.register"
 	Method     string // GET, PUT or DELETE; POST is the same as PUT
-	Path       string // as http.ServeMux takes it
+	Path       string // an http.ServeMux pattern
 	Capability Capability
 	Scope      Scope    // default ScopeCluster, for capabilities that do not depend on a namespace
-	Peer       PeerRule // of routes between agents; "" for those of users
+	Peer       PeerRule // set for routes between agents only
 	Where      Where
-	Doc        string   // one line
-	Query      []string // its own parameters, beside those that the flags below add
+	Doc        string   // one-line summary
+	Query      []string // query parameters in addition to those that the flags below imply
 
-	Write    bool // changes something: bounded by LeaderWait if the leader does it; carries a request ID
-	Retry    bool // safe to send twice: a read, or idempotent, if only by its request ID
-	Stale    bool // takes ?stale: any server may answer
-	Blocking bool // takes ?index and ?wait
-	List     bool // takes ?prefix, ?filter, ?sort, ?reverse, ?per_page and ?next_token
-	Stream   bool // the body or the answer is a stream of bytes, not JSON
-	Upgrade  bool // answered by a websocket
+	Write    bool // modifies state; carries a request ID and, on the leader, times out after LeaderWait
+	Retry    bool // safe to retry: a read, or idempotent at least through its request ID
+	Stale    bool // accepts ?stale, which lets any server respond
+	Blocking bool // accepts ?index and ?wait
+	List     bool // accepts ?prefix, ?filter, ?sort, ?reverse, ?per_page and ?next_token
+	Stream   bool // the request or response body is a byte stream, not JSON
+	Upgrade  bool // upgrades to a websocket
 
-	AnyNamespace bool // takes ?namespace=*, as lists do
+	AnyNamespace bool // accepts ?namespace=*, as lists do
 
 	MaxBody     int64         // bytes; default 1 MiB for PUT, 0 otherwise
-	Timeout     time.Duration // for the whole answer; default 30 s, none for streams
-	Concurrency int           // requests at a time on one agent without blocking reads; default 256
+	Timeout     time.Duration // for the whole response; default 30 s, none for streams
+	Concurrency int           // concurrent requests per agent, excluding blocking queries; default 256
 
-	Request  reflect.Type // of the JSON body, nil if there is none
-	Response reflect.Type // of the JSON answer, nil if it is something else
-	Media    []string     // content types of the answer; default JSON, streams must say
+	Request  reflect.Type // type of the JSON request body, or nil
+	Response reflect.Type // type of the JSON response body, or nil
+	Media    []string     // response content types; default JSON, required for streams
 }
 
 const (
-	// LeaderWait is how long an agent looks for a leader, and how long a write may take, by default.
+	// LeaderWait is the default time that an agent waits for a leader, and the default timeout of a write.
 	LeaderWait = 5 * time.Second
-	// DefaultMaxBody bounds the body of a request.
+	// DefaultMaxBody is the default size limit of a request body.
 	DefaultMaxBody = 1 << 20
-	// defaultTimeout bounds the time to answer.
+	// defaultTimeout is the default timeout of a request.
 	defaultTimeout = 30 * time.Second
-	// defaultConcurrency bounds the requests of one route on one agent.
+	// defaultConcurrency is the default limit on concurrent requests per route and agent.
 	defaultConcurrency = 256
-	// MaxSnapshot bounds a snapshot to restore, in bytes.
+	// MaxSnapshot is the maximum size of a snapshot to restore, in bytes.
 	MaxSnapshot = 4 << 30
-	// MinWait is the shortest wait of a blocking read.
+	// MinWait is the minimum wait time of a blocking query.
 	MinWait = 5 * time.Second
-	// MaxWait is the longest wait of a blocking read.
+	// MaxWait is the maximum wait time of a blocking query.
 	MaxWait = 10 * time.Minute
-	// DefaultWait is the wait of a blocking read without ?wait.
+	// DefaultWait is the wait time of a blocking query without ?wait.
 	DefaultWait = 5 * time.Minute
-	// MaxPage bounds the items on a page of a list, and is the default.
+	// MaxPage is the default and maximum number of items on a page.
 	MaxPage = 1000
 )
 
-// Methods are the HTTP methods that the route answers.
+// Methods returns the HTTP methods that the route accepts.
 func (r *Route) Methods() []string {
 	if r.Upgrade {
 		return []string{http.MethodGet}
@@ -113,8 +113,8 @@ func (r *Route) Methods() []string {
 	return []string{r.Method}
 }
 
-// complete fills in the defaults of a row.
-func (r Route) complete() Route {
+// withDefaults returns the route with its defaults filled in.
+func (r Route) withDefaults() Route {
 	if r.MaxBody == 0 && r.Method == http.MethodPut {
 		r.MaxBody = DefaultMaxBody
 	}
@@ -136,7 +136,7 @@ func (r Route) complete() Route {
 	return r
 }
 
-// Parameters are the query parameters that the route takes.
+// Parameters returns the query parameters that the route accepts.
 func (r *Route) Parameters() []string {
 	p := append([]string{"namespace", "region", "pretty"}, r.Query...)
 	if r.Where == AtLeader && !r.Write {
@@ -160,14 +160,14 @@ func (r *Route) Parameters() []string {
 	return p
 }
 
-// Short names for the table.
+// Short method names for the route table.
 const (
 	get = http.MethodGet
 	put = http.MethodPut
 	del = http.MethodDelete
 )
 
-// Routes is the table of the API. Each call returns a new copy.
+// Routes returns a new copy of the route table.
 func Routes() []Route {
 	all := slices.Concat(
 		jobRoutes(),
@@ -221,7 +221,7 @@ func Routes() []Route {
 		peerVariableRoutes(),
 	)
 	for i := range all {
-		all[i] = all[i].complete()
+		all[i] = all[i].withDefaults()
 	}
 	return all
 }

@@ -9,22 +9,23 @@ import (
 type DispatchRequest struct {
 	JobID            string            `json:",omitempty"`                 // if set, must match the path
 	Payload          []byte            `json:",omitempty"`                 // at most 16 KiB, as the job allows
-	Meta             map[string]string `json:",omitempty"`                 // as the job allows
-	IDPrefixTemplate string            `json:"IdPrefixTemplate,omitempty"` // stands in the run's ID before the time
+	Meta             map[string]string `json:",omitempty"`                 // keys that the job allows
+	IDPrefixTemplate string            `json:"IdPrefixTemplate,omitempty"` // inserted before the timestamp in the child job's ID
 
-	Priority int `json:",omitempty"` // of the run; 0 is the job's
+	Priority int `json:",omitempty"` // priority of the child job; 0 inherits the parent's
 
-	// A run that was dispatched with the same token, and is still stored, is the answer. As ?idempotency_token.
+	// IdempotencyToken is equivalent to ?idempotency_token. If a child job that was dispatched with the same token
+	// still exists, it is returned instead of a new one.
 	IdempotencyToken string `json:",omitempty"`
 }
 
-// DispatchResponse names the run that was started. It is a job of its own.
+// DispatchResponse identifies the run that was started, which is a separate child job.
 type DispatchResponse struct {
 	Namespace       string
 	DispatchedJobID string
 	JobModifyIndex  uint64
 	JobCreateIndex  uint64
-	Repeated        bool `json:",omitempty"` // it had been dispatched with that token before
+	Repeated        bool `json:",omitempty"` // the child job was dispatched earlier with the same token
 	Index           uint64
 	RequestID       string
 }

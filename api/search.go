@@ -5,7 +5,7 @@ import (
 	"reflect"
 )
 
-// Contexts of a search: the kinds of things to search.
+// Search contexts select the kinds of objects to search.
 const (
 	ContextAll       = "all"
 	ContextAllocs    = "allocs"
@@ -27,10 +27,10 @@ type SearchRequest struct {
 // SearchResponse has the matching IDs by context.
 type SearchResponse struct {
 	Matches     map[string][]string
-	Truncations map[string]bool // contexts with more matches
+	Truncations map[string]bool // contexts whose matches were truncated
 }
 
-// FuzzySearchRequest searches for a text in names, in any case.
+// FuzzySearchRequest searches names for a case-insensitive substring.
 type FuzzySearchRequest struct {
 	Text    string
 	Context string // a Context constant; "" means all
@@ -39,13 +39,13 @@ type FuzzySearchRequest struct {
 // FuzzySearchResponse has the matches by context.
 type FuzzySearchResponse struct {
 	Matches     map[string][]FuzzyMatch
-	Truncations map[string]bool // contexts with more matches
+	Truncations map[string]bool // contexts whose matches were truncated
 }
 
 // FuzzyMatch is one match of a fuzzy search.
 type FuzzyMatch struct {
 	ID    string   // the matching name
-	Scope []string // namespace, job, task group and task, as far as it has them; last the ID of an allocation or node
+	Scope []string // namespace, job, task group and task, where applicable, then an allocation or node ID
 }
 
 func searchRoutes() []Route {
@@ -67,14 +67,15 @@ func searchRoutes() []Route {
 	}
 }
 
-// Search finds things by prefix, a few in each context.
+// Search finds objects by ID prefix. It returns a limited number of matches per context.
 func (c *Client) Search(ctx context.Context, req SearchRequest, namespace string) (*SearchResponse, error) {
-	return callInto[SearchResponse](ctx, c, exchange{route: "search.prefix", namespace: namespace, body: req})
+	return callInto[SearchResponse](ctx, c, apiCall{route: "search.prefix", namespace: namespace, body: req})
 }
 
-// SearchFuzzy finds things by a part of their name, the best matches first, a few in each context.
+// SearchFuzzy finds objects by a substring of their name. It returns a limited number of matches per context, best
+// first.
 func (c *Client) SearchFuzzy(
 	ctx context.Context, req FuzzySearchRequest, namespace string,
 ) (*FuzzySearchResponse, error) {
-	return callInto[FuzzySearchResponse](ctx, c, exchange{route: "search.fuzzy", namespace: namespace, body: req})
+	return callInto[FuzzySearchResponse](ctx, c, apiCall{route: "search.fuzzy", namespace: namespace, body: req})
 }

@@ -9,24 +9,24 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ServicesOfNamespace are the services of one namespace. Its names are Nomad's.
+// ServicesOfNamespace lists the services of one namespace. The field names match Nomad's.
 type ServicesOfNamespace struct {
 	Namespace string
 	Services  []ServiceListItem
 }
 
-// ServiceListItem is a service of a list.
+// ServiceListItem is an entry in a list of services.
 type ServiceListItem struct {
 	Namespace   string
 	ServiceName string
-	Tags        []string // of any allocation
-	Address     string   // the service's own; it stays while allocations come and go
-	Ports       []int    // of that address
-	Serving     int      // allocations that serve
-	Allocations int      // that serve, or are to
-	Missing     int      // that are to serve and do not
-	Jobs        []string // that offer it
-	AllowFrom   []string `json:",omitempty"` // who reaches it, as network.allow_from says; none is everybody
+	Tags        []string // union of the tags of its allocations
+	Address     string   // virtual IP, which stays the same as allocations are replaced
+	Ports       []int    // ports on the virtual IP
+	Serving     int      // number of ready allocations
+	Allocations int      // number of allocations that are ready or should be
+	Missing     int      // number of allocations that should be ready but are not
+	Jobs        []string // jobs that provide the service
+	AllowFrom   []string `json:",omitempty"` // clients allowed by network.allow_from; empty allows all
 }
 
 func serviceRoutes() []Route {
@@ -41,45 +41,47 @@ func serviceRoutes() []Route {
 			Capability: CapReadJob, Scope: ScopeNamespace, Where: AtLeader, Stale: true, Blocking: true, List: true,
 			Query:    []string{"all", "choose"},
 			Response: reflect.TypeFor[[]state.ServiceRegistration](),
-			Doc:      "list the allocations that serve under a name; with ?all also the others, and why they do not",
+			Doc:      "list the ready allocations of a service; ?all includes the others and why they are not ready",
 		},
 		{
 			Name: "alloc.services", Method: get, Path: "/v1/allocation/{id}/services",
 			Capability: CapReadJob, Scope: ScopeObject, Where: AtLeader, Stale: true, Blocking: true,
 			Query:    []string{"all"},
 			Response: reflect.TypeFor[[]state.ServiceRegistration](),
-			Doc:      "list the services that an allocation serves; with ?all also the others, and why it does not",
+			Doc:      "list the ready services of an allocation; ?all includes the others and why they are not ready",
 		},
 		{
 			Name: "name.read", Method: get, Path: "/v1/name/{id}",
 			Capability: CapReadJob, Scope: ScopeNamespace, Where: AtLeader, Stale: true,
 			Response: reflect.TypeFor[[]state.NameMeaning](),
-			Doc: "say what a name means to allocations of the namespace, then by which other names they find the " +
-				"same service",
+			Doc:      "resolve a DNS name as allocations in the namespace would, and list the service's other names",
 		},
 	}
 }
 
-// Services lists services, one page.
+// Services returns one page of services.
 func (c *Client) Services(ctx context.Context, q QueryOptions) ([]ServicesOfNamespace, QueryMeta, error) {
 	return readInto[[]ServicesOfNamespace](ctx, c, "service.list", "", q, nil)
 }
 
-// Service lists the allocations that serve under a name, one page; with all also those that do not, and why.
+// Service returns one page of a service's ready allocations. If all is set, it includes the others and why they are not
+// ready.
 func (c *Client) Service(
 	ctx context.Context, name string, all bool, q QueryOptions,
 ) ([]state.ServiceRegistration, QueryMeta, error) {
 	return readInto[[]state.ServiceRegistration](ctx, c, "service.read", name, q, allQuery(all))
 }
 
-// AllocationServices lists the services that an allocation serves; with all also those that it does not, and why.
+// AllocationServices returns the ready services of an allocation. If all is set, it includes the others and why they
+// are not ready.
 func (c *Client) AllocationServices(
 	ctx context.Context, id string, all bool, q QueryOptions,
 ) ([]state.ServiceRegistration, QueryMeta, error) {
 	return readInto[[]state.ServiceRegistration](ctx, c, "alloc.services", id, q, allQuery(all))
 }
 
-// Name says what a name means to allocations of the namespace, then by which other names they find the same service.
+// Name resolves a DNS name as allocations in the namespace would. The result is followed by the other names of the same
+// service.
 func (c *Client) Name(ctx context.Context, name string, q QueryOptions) ([]state.NameMeaning, QueryMeta, error) {
 	return readInto[[]state.NameMeaning](ctx, c, "name.read", name, q, nil)
 }
@@ -91,7 +93,7 @@ func allQuery(all bool) url.Values {
 	return url.Values{"all": {"true"}}
 }
 
-// FindService reads the service of a name, in the client's namespace unless the options name one.
+// FindService returns the service with the given name, in the client's namespace unless q specifies one.
 func (c *Client) FindService(ctx context.Context, name string, q QueryOptions) (ServiceListItem, error) {
 	q.Prefix = name
 	lists, _, err := c.Services(ctx, q)
@@ -106,5 +108,5 @@ func (c *Client) FindService(ctx context.Context, name string, q QueryOptions) (
 		}
 	}
 	return ServiceListItem{}, NewError(CodeNotFound, "list them with `drover service list`",
-		"there is no service %s in namespace %s", name, cmp.Or(q.Namespace, c.cfg.Namespace, DefaultNamespace))
+		"service %s not found in namespace %s", name, cmp.Or(q.Namespace, c.cfg.Namespace, DefaultNamespace))
 }

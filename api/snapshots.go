@@ -14,30 +14,30 @@ type SnapshotFiles struct {
 	NodeID    string
 	Name      string
 	Directory string
-	Interval  time.Duration // nanoseconds; 0 means none are taken
+	Interval  time.Duration // nanoseconds; 0 if scheduled snapshots are disabled
 	Retain    int
 	Files     []SnapshotFile // newest first
 	Failures  int            // since the agent started
-	LastError string         // why the last one failed; "" after a success
+	LastError string         // why the last snapshot failed; empty after a success
 }
 
 // SnapshotFile is one scheduled snapshot.
 type SnapshotFile struct {
 	Name      string
 	Path      string // on the server's disk
-	Index     uint64 // of the state in it
+	Index     uint64 // Raft index of the snapshot
 	Time      int64  // when it was taken, nanoseconds since the Unix epoch
 	Confirmed int64  // when the state was last found unchanged
 	Bytes     int64
 }
 
-// RestoreResponse is what came of restoring a snapshot.
+// RestoreResponse is the result of restoring a snapshot.
 type RestoreResponse struct {
 	WriteResponse
-	Locked []VariableMetadata `json:",omitempty"` // variables that no key of this cluster opens
+	Locked []VariableMetadata `json:",omitempty"` // variables that this cluster cannot decrypt
 }
 
-// RecoveryCode opens the keys, members and rights that the cluster's snapshots have.
+// RecoveryCode decrypts the keys, members and ACL data in the cluster's snapshots.
 type RecoveryCode struct{ Code string }
 
 func snapshotRoutes() []Route {
@@ -56,17 +56,18 @@ func snapshotRoutes() []Route {
 			Name: "operator.snapshot.restore", Method: put, Path: "/v1/operator/snapshot",
 			Capability: CapOperatorWrite, Where: AtLeader, Stream: true, Concurrency: 1, MaxBody: MaxSnapshot,
 			Media: []string{"application/json"}, Response: reflect.TypeFor[RestoreResponse](),
-			Doc: "restore the cluster's state from a snapshot; with the header X-Drover-Recovery-Code also its keys",
+			Doc: "restore the cluster's state from a snapshot; the X-Drover-Recovery-Code header also restores its " +
+				"keys",
 		},
 		{
 			Name: "operator.recovery-code", Method: get, Path: "/v1/operator/recovery-code",
 			Capability: CapACLWrite, Where: AtLeader, Stale: true, Response: reflect.TypeFor[RecoveryCode](),
-			Doc: "read the code that opens the keys in the cluster's snapshots",
+			Doc: "read the recovery code, which decrypts the keys in the cluster's snapshots",
 		},
 		{
 			Name: "operator.recovery-code.rotate", Method: put, Path: "/v1/operator/recovery-code",
 			Capability: CapACLWrite, Where: AtLeader, Write: true, Retry: true,
-			Response: reflect.TypeFor[WriteResponse](), Doc: "have another code open the snapshots saved from now on",
+			Response: reflect.TypeFor[WriteResponse](), Doc: "rotate the recovery code for future snapshots",
 		},
 	}
 }
@@ -77,9 +78,10 @@ func (c *Client) SnapshotFiles(ctx context.Context, ref AgentRef) (*SnapshotFile
 	return out, err
 }
 
-// SaveSnapshot opens a snapshot of the cluster's state. The caller closes it; an incomplete stream ends in an error.
+// SaveSnapshot streams a snapshot of the cluster's state. Reading an incomplete stream returns an error. The caller
+// must close the reader.
 func (c *Client) SaveSnapshot(ctx context.Context, stale bool) (io.ReadCloser, QueryMeta, error) {
-	x := exchange{route: "operator.snapshot.save", query: url.Values{}}
+	x := apiCall{route: "operator.snapshot.save", query: url.Values{}}
 	if stale {
 		x.query.Set("stale", "true")
 	}
@@ -92,23 +94,24 @@ func (c *Client) SaveSnapshot(ctx context.Context, stale bool) (io.ReadCloser, Q
 
 // RestoreSnapshot restores the cluster's state from a snapshot of size bytes.
 func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader, size int64) (*WriteResponse, error) {
-	return callInto[WriteResponse](ctx, c, exchange{route: "operator.snapshot.restore", stream: r, length: size})
+	return callInto[WriteResponse](ctx, c, apiCall{route: "operator.snapshot.restore", stream: r, length: size})
 }
 
-// RestoreSnapshotWith is RestoreSnapshot with the recovery code of the snapshot's cluster, or "" for none.
+// RestoreSnapshotWith is like RestoreSnapshot, but takes the recovery code of the snapshot's cluster, which may be
+// empty.
 func (c *Client) RestoreSnapshotWith(
 	ctx context.Context, r io.Reader, size int64, code string,
 ) (*RestoreResponse, error) {
 	return callInto[RestoreResponse](ctx, c,
-		exchange{route: "operator.snapshot.restore", stream: r, length: size, recovery: strings.TrimSpace(code)})
+		apiCall{route: "operator.snapshot.restore", stream: r, length: size, recoveryCode: strings.TrimSpace(code)})
 }
 
-// RecoveryCode reads the code that opens the keys in the cluster's snapshots.
+// RecoveryCode returns the code that decrypts the keys in the cluster's snapshots.
 func (c *Client) RecoveryCode(ctx context.Context, q QueryOptions) (*RecoveryCode, QueryMeta, error) {
 	return readInto[*RecoveryCode](ctx, c, "operator.recovery-code", "", q, nil)
 }
 
-// RotateRecoveryCode has another code open the snapshots that are saved from now on.
+// RotateRecoveryCode replaces the recovery code for future snapshots.
 func (c *Client) RotateRecoveryCode(ctx context.Context, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "operator.recovery-code.rotate", "", w, nil, nil)
 }

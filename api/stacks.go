@@ -7,26 +7,26 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ApplyRequest registers and stops jobs together: all of them, or none.
+// ApplyRequest registers and stops several jobs atomically.
 type ApplyRequest struct {
 	Jobs  []ApplyJob
-	Stops []state.JobAt `json:",omitempty"` // jobs to stop, as they were read
+	Stops []state.JobAt `json:",omitempty"` // jobs to stop, with the indexes at which they were read
 	Pin   string        `json:",omitempty"` // as in JobRegisterRequest
-	// Stack is the name of the stack that the jobs belong to from now on; "" leaves each in its own.
+	// Stack names the stack that the jobs are assigned to. If it is empty, each job stays in its current stack.
 	Stack            string `json:",omitempty"`
-	Namespace        string `json:",omitempty"` // of the stack and all its jobs; "" means "default"
-	StackModifyIndex uint64 `json:",omitempty"` // refuse unless it is the stored stack's; 0: it must not exist
+	Namespace        string `json:",omitempty"` // namespace of the stack and all its jobs; empty means "default"
+	StackModifyIndex uint64 `json:",omitempty"` // must match the stored stack's; 0 means it must not exist
 }
 
 // ApplyJob is a job of an ApplyRequest.
 type ApplyJob struct {
 	Job            *state.Job
-	JobModifyIndex uint64 // refuse unless it is the stored job's; 0: it must not exist
+	JobModifyIndex uint64 // must match the stored job's; 0 means it must not exist
 
 	Submission *state.Submission `json:",omitempty"` // as in JobRegisterRequest
 }
 
-// ApplyResponse is the answer to an ApplyRequest, and to the reversion of a stack.
+// ApplyResponse is the result of an ApplyRequest or of reverting a stack.
 type ApplyResponse struct {
 	Jobs      []JobRegisterResponse // in the order of the request
 	Stopped   []state.JobKey        // jobs that it stopped
@@ -34,33 +34,33 @@ type ApplyResponse struct {
 	RequestID string
 }
 
-// ApplyPlanResponse is what an ApplyRequest would do: one plan for each job, in which those placed before have taken
-// their room.
+// ApplyPlanResponse describes what an ApplyRequest would do. It has one plan per job, and each plan accounts for the
+// resources that earlier jobs use.
 type ApplyPlanResponse struct{ Jobs []JobPlanResponse }
 
 // StackView is a stack with its jobs.
 type StackView struct {
 	Namespace   string
 	Name        string
-	Jobs        []JobListItem        // that belong to it, also stopped ones
+	Jobs        []JobListItem        // the stack's jobs, including stopped ones
 	Versions    []state.StackVersion // newest first; times in nanoseconds since the Unix epoch
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// StackListItem is a stack of a list.
+// StackListItem is an entry in a list of stacks.
 type StackListItem struct {
 	Namespace   string
 	Name        string
-	Version     uint64 // of the last apply
-	SubmitTime  int64  // of the last apply, nanoseconds since the Unix epoch
-	Jobs        int    // that are not stopped
-	Running     int    // of these
+	Version     uint64 // version of the last apply
+	SubmitTime  int64  // time of the last apply, in nanoseconds since the Unix epoch
+	Jobs        int    // number of jobs that are not stopped
+	Running     int    // number of those jobs that are running
 	CreateIndex uint64
 	ModifyIndex uint64
 }
 
-// StackRevertRequest names the version of a stack to go back to.
+// StackRevertRequest specifies the stack version to revert to.
 type StackRevertRequest struct{ Version uint64 }
 
 func stackRoutes() []Route {
@@ -70,7 +70,7 @@ func stackRoutes() []Route {
 			Capability: CapSubmitJob, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true, AnyNamespace: true,
 			MaxBody: state.MaxAppliedBytes, Concurrency: 8,
 			Request: reflect.TypeFor[ApplyRequest](), Response: reflect.TypeFor[ApplyResponse](),
-			Doc: "register and stop several jobs: all of them, or none",
+			Doc: "register and stop several jobs atomically",
 		},
 		{
 			Name: "job.apply.plan", Method: put, Path: "/v1/jobs/apply/plan",
@@ -94,23 +94,23 @@ func stackRoutes() []Route {
 			Name: "stack.revert", Method: put, Path: "/v1/stack/{id}/revert",
 			Capability: CapSubmitJob, Scope: ScopeNamespace, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[StackRevertRequest](), Response: reflect.TypeFor[ApplyResponse](),
-			Doc: "bring all jobs of a stack to the versions they had at an earlier version of the stack",
+			Doc: "revert all jobs of a stack to an earlier version of the stack",
 		},
 	}
 }
 
-// ApplyJobs registers and stops jobs together: all of them, or none.
+// ApplyJobs registers and stops several jobs atomically.
 func (c *Client) ApplyJobs(ctx context.Context, req *ApplyRequest, w WriteOptions) (*ApplyResponse, error) {
-	w.Namespace = AllNamespaces // each job names its own
+	w.Namespace = AllNamespaces // each job specifies its own namespace
 	return writeInto[ApplyResponse](ctx, c, "job.apply", "", w, nil, req)
 }
 
 // PlanApply shows what ApplyJobs would do.
 func (c *Client) PlanApply(ctx context.Context, req *ApplyRequest) (*ApplyPlanResponse, error) {
-	return callInto[ApplyPlanResponse](ctx, c, exchange{route: "job.apply.plan", namespace: AllNamespaces, body: req})
+	return callInto[ApplyPlanResponse](ctx, c, apiCall{route: "job.apply.plan", namespace: AllNamespaces, body: req})
 }
 
-// Stacks lists stacks, one page.
+// Stacks returns one page of stacks.
 func (c *Client) Stacks(ctx context.Context, q QueryOptions) ([]StackListItem, QueryMeta, error) {
 	return readInto[[]StackListItem](ctx, c, "stack.list", "", q, nil)
 }
@@ -120,7 +120,7 @@ func (c *Client) Stack(ctx context.Context, name string, q QueryOptions) (*Stack
 	return readInto[*StackView](ctx, c, "stack.read", name, q, nil)
 }
 
-// RevertStack brings all jobs of a stack to the versions they had at an earlier version of the stack.
+// RevertStack reverts all jobs of a stack to an earlier version of the stack.
 func (c *Client) RevertStack(ctx context.Context, name string, version uint64, w WriteOptions) (*ApplyResponse, error) {
 	return writeInto[ApplyResponse](ctx, c, "stack.revert", name, w, nil, StackRevertRequest{Version: version})
 }

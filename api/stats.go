@@ -13,36 +13,37 @@ type AllocStats struct {
 	Tasks         map[string]TaskStats
 	Timestamp     int64 // the node's wall clock, nanoseconds
 
-	History *UsageHistory `json:",omitempty"` // of its tasks, with ?since
+	History *UsageHistory `json:",omitempty"` // usage history by task; set with ?since
 	Disk    *DiskStats    `json:",omitempty"` // not in MachineStats
 }
 
-// DiskStats is what counts towards an allocation's ephemeral_disk, in bytes.
+// DiskStats is the disk usage that counts towards an allocation's ephemeral_disk, in bytes.
 type DiskStats struct {
 	Directory      uint64 // the allocation's directory, with the logs
-	WritableLayers uint64 // of its containers
+	WritableLayers uint64 // the writable layers of its containers
 	Limit          uint64 // 0 if none is enforced
 }
 
-// UsageHistory is what was used since a time: by steps of 10 s within the last hour, else of 5 minutes for 3 days.
+// UsageHistory is a time series of resource usage, in steps of 10 s for the last hour or of 5 minutes for up to 3 days.
 type UsageHistory struct {
 	Step   int64                   // seconds
-	MHz    int                     // of a core of the node; 0 where that is not known
-	Series map[string][]UsagePoint // by task, that of a node ""; oldest first, without steps in which it did not run
+	MHz    int                     // clock speed of one core; 0 if unknown
+	Series map[string][]UsagePoint // by task, or "" for a node; oldest first, omitting steps when it was not running
 }
 
-// UsagePoint is one step: means and, where a step has several samples, the highest.
+// UsagePoint holds the mean usage during one step and, if the step has several samples, the maximum.
 type UsagePoint struct {
-	Time        int64  // when it began; the node's wall clock, seconds since the Unix epoch
+	Time        int64  // start of the step on the node's wall clock, in seconds since the Unix epoch
 	CPU         uint64 // thousandths of a core
 	CPUMax      uint64
-	Throttled   uint64 `json:",omitempty"` // thousandths of the time in which a hard limit held it back
+	Throttled   uint64 `json:",omitempty"` // thousandths of the time that a hard limit throttled it
 	Memory      uint64 // KiB
 	MemoryMax   uint64
-	Processes   uint64 `json:",omitempty"` // and threads
-	DiskRead    uint64 `json:",omitempty"` // bytes a second
-	DiskWritten uint64 `json:",omitempty"` // bytes a second
-	// Bytes a second of the whole allocation, told of its first task; 0 where it shares its node's network.
+	Processes   uint64 `json:",omitempty"` // including threads
+	DiskRead    uint64 `json:",omitempty"` // bytes per second
+	DiskWritten uint64 `json:",omitempty"` // bytes per second
+	// NetIn and NetOut are bytes per second for the whole allocation, reported on its first task. They are 0 with host
+	// networking.
 	NetIn  uint64 `json:",omitempty"`
 	NetOut uint64 `json:",omitempty"`
 }
@@ -109,29 +110,30 @@ type HostStats struct {
 	Load5      float64
 	Load15     float64
 	MemTotal   uint64 // bytes
-	MemUsed    uint64 // bytes, without what can be reclaimed
-	DiskPath   string // of the data directory
+	MemUsed    uint64 // bytes, excluding reclaimable memory
+	DiskPath   string // path of the data directory
 	DiskTotal  uint64 // bytes of its file system
 	DiskUsed   uint64
-	Goroutines int    // of the agent
+	Goroutines int    // in the agent process
 	AgentRSS   uint64 // bytes
 
-	History *UsageHistory `json:",omitempty"` // its CPU and memory, with ?since
+	History *UsageHistory `json:",omitempty"` // CPU and memory history; set with ?since
 }
 
-// AllocChecks are the checks of an allocation by ID: their place in the job, from "1".
+// AllocChecks holds the health checks of an allocation by ID. The ID is the check's position in the job, starting at
+// "1".
 type AllocChecks map[string]CheckStatus
 
-// CheckStatus is how a check stands on its node right now.
+// CheckStatus is the current status of a health check on its node.
 type CheckStatus struct {
 	ID        string
-	Check     string // its name
+	Check     string // name of the check
 	Service   string
-	Task      string `json:",omitempty"` // that it is about; "" is all of the group
+	Task      string `json:",omitempty"` // the task that it checks; empty for the whole group
 	Status    string // pending, passing, warning or critical
-	Output    string // of the newest result
-	Since     int64  // of the status; the node's wall clock, nanoseconds
-	Timestamp int64  // of the newest result, the same; 0 while there is none
+	Output    string // output of the latest probe
+	Since     int64  // when the status last changed; the node's wall clock, nanoseconds
+	Timestamp int64  // time of the latest probe, like Since; 0 before the first one
 }
 
 func statsRoutes() []Route {
@@ -141,13 +143,13 @@ func statsRoutes() []Route {
 			Capability: CapReadJob, Scope: ScopeObject,
 			Where: AtOwner, Concurrency: 64, Response: reflect.TypeFor[AllocStats](),
 			Query: []string{"since"},
-			Doc:   "read the resource usage of an allocation, with ?since=1h also what it was",
+			Doc:   "read the resource usage of an allocation; ?since=1h adds its history",
 		},
 		{
 			Name: "alloc.checks", Method: get, Path: "/v1/client/allocation/{id}/checks",
 			Capability: CapReadJob, Scope: ScopeObject,
 			Where: AtOwner, Concurrency: 64, Response: reflect.TypeFor[AllocChecks](),
-			Doc: "read the checks of an allocation with their newest output",
+			Doc: "read the health checks of an allocation with their latest output",
 		},
 		{
 			Name: "client.allocations.stats", Method: get, Path: "/v1/client/allocations/stats",
@@ -159,7 +161,7 @@ func statsRoutes() []Route {
 			Name: "client.stats", Method: get, Path: "/v1/client/stats",
 			Capability: CapNodeRead, Where: AtAgent, Concurrency: 32, Response: reflect.TypeFor[HostStats](),
 			Query: []string{"since"},
-			Doc:   "read the CPU, memory and disk usage of a node, with ?since=1h also what it was",
+			Doc:   "read the CPU, memory and disk usage of a node; ?since=1h adds its history",
 		},
 	}
 }
@@ -169,7 +171,7 @@ func (c *Client) AllocationStats(ctx context.Context, id string) (*AllocStats, e
 	return c.AllocationStatsSince(ctx, id, 0)
 }
 
-// AllocationStatsSince is AllocationStats with the history of so long; 0 means none.
+// AllocationStatsSince is like AllocationStats, but includes the history for the given period. 0 means no history.
 func (c *Client) AllocationStatsSince(ctx context.Context, id string, ago time.Duration) (*AllocStats, error) {
 	extra := url.Values{}
 	if ago > 0 {
@@ -179,7 +181,7 @@ func (c *Client) AllocationStatsSince(ctx context.Context, id string, ago time.D
 	return out, err
 }
 
-// AllocationChecks reads how the checks of an allocation stand, with the newest output of each.
+// AllocationChecks returns the status and latest output of an allocation's health checks.
 func (c *Client) AllocationChecks(ctx context.Context, id string) (AllocChecks, error) {
 	out, _, err := readInto[AllocChecks](ctx, c, "alloc.checks", id, QueryOptions{}, nil)
 	return out, err

@@ -10,35 +10,35 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// JobSubmission is the text from which a version of a job was made.
+// JobSubmission is the source that a job version was submitted from.
 type JobSubmission struct {
 	Version uint64
 	state.Submission
 }
 
-// JobParseRequest has a job file turned into JSON.
+// JobParseRequest converts a job file to JSON.
 type JobParseRequest struct {
 	JobHCL       string // the job file, in HCL or JSON
-	Variables    string `json:",omitempty"` // a file of variables, name = value
+	Variables    string `json:",omitempty"` // input variables, in the format of a variable file
 	Canonicalize bool   `json:",omitempty"` // accepted for compatibility: defaults are always filled in
-	// a Pin constant: whether the agent asks registries for the digests of image tags; "" means PinOff
+	// Pin is a Pin constant that controls whether the agent resolves image tags in registries. Empty means PinOff.
 	Pin string `json:",omitempty"`
 }
 
-// JobParseResponse is a job that was read from a text, ready to be planned and registered.
+// JobParseResponse is a parsed job, ready to be planned and registered.
 type JobParseResponse struct {
 	*state.Job
 	Warnings []TextNote `json:",omitempty"`
 }
 
-// TextNote is something to say about a place in a text.
+// TextNote is a diagnostic for a position in a file.
 type TextNote struct {
 	Text    string // SourceText or VariablesText
-	Line    int    // from 1
-	Column  int    // from 1, in characters
-	Width   int    // characters meant
+	Line    int    // starting at 1
+	Column  int    // in characters, starting at 1
+	Width   int    // length of the range in characters
 	Message string
-	Detail  string `json:",omitempty"` // what to do about it
+	Detail  string `json:",omitempty"` // how to fix it
 }
 
 // Values of TextNote.Text.
@@ -47,7 +47,7 @@ const (
 	VariablesText = "variables"
 )
 
-// parseTimeout leaves time for registries that do not answer.
+// parseTimeout allows time for unresponsive registries.
 const parseTimeout = time.Minute
 
 func submissionRoutes() []Route {
@@ -57,19 +57,19 @@ func submissionRoutes() []Route {
 			Capability: CapReadJob, Scope: ScopeNamespace,
 			Where: AtLeader, Stale: true, Blocking: true, Query: []string{"version"},
 			Response: reflect.TypeFor[JobSubmission](),
-			Doc:      "read the text from which a job was made, or ?version of it",
+			Doc:      "read the source of a job, or of the version given by ?version",
 		},
 		{
 			Name: "job.parse", Method: put, Path: "/v1/jobs/parse",
 			Capability: CapParseJob, Scope: ScopeNamespace,
 			Where: Here, Retry: true, Concurrency: 8, Timeout: parseTimeout, MaxBody: 2 << 20,
 			Request: reflect.TypeFor[JobParseRequest](), Response: reflect.TypeFor[JobParseResponse](),
-			Doc: "turn a job file into JSON; errors say their line and column",
+			Doc: "convert a job file to JSON; errors include their line and column",
 		},
 	}
 }
 
-// JobSubmission reads the text from which a version of a job was made.
+// JobSubmission returns the source of a job version.
 func (c *Client) JobSubmission(
 	ctx context.Context, id string, version uint64, q QueryOptions,
 ) (*JobSubmission, QueryMeta, error) {
@@ -77,7 +77,7 @@ func (c *Client) JobSubmission(
 		url.Values{"version": {strconv.FormatUint(version, 10)}})
 }
 
-// ParseJob turns a job file into JSON.
+// ParseJob converts a job file to JSON.
 func (c *Client) ParseJob(ctx context.Context, req *JobParseRequest, w WriteOptions) (*JobParseResponse, error) {
 	return writeInto[JobParseResponse](ctx, c, "job.parse", "", w, nil, req)
 }

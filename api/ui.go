@@ -5,13 +5,13 @@ import (
 	"reflect"
 )
 
-// UIConfig is what people tell the web UI of one cluster from that of another by.
+// UIConfig holds the settings that distinguish one cluster's web UI from another's.
 type UIConfig struct {
-	Name  string // of the cluster's region
+	Name  string // the cluster's region
 	Label string `json:",omitempty"` // such as "production"
-	Color string `json:",omitempty"` // of the label, in a word such as "red"
-	HTTPS bool   `json:",omitempty"` // the cluster is a secure one: its agents are reached by https
-	// Address is the host and port at which this agent tells other machines to reach its API.
+	Color string `json:",omitempty"` // color name of the label, such as "red"
+	HTTPS bool   `json:",omitempty"` // the cluster is secure, so its agents serve HTTPS
+	// Address is the advertised host and port of this agent's API.
 	Address string `json:",omitempty"`
 }
 
@@ -20,12 +20,12 @@ func uiRoutes() []Route {
 		{
 			Name: "ui.config", Method: get, Path: "/v1/ui/config",
 			Capability: CapStatus, Where: Here, Response: reflect.TypeFor[UIConfig](),
-			Doc: "read what the web UI calls the cluster: the block ui of the agent's configuration",
+			Doc: "read the cluster's name and label for the web UI, from the agent's ui block",
 		},
 	}
 }
 
-// UIConfig reads what the web UI calls the cluster.
+// UIConfig returns the cluster's name and label for the web UI.
 func (c *Client) UIConfig(ctx context.Context) (UIConfig, error) {
 	out, _, err := readInto[UIConfig](ctx, c, "ui.config", "", QueryOptions{}, nil)
 	return out, err

@@ -9,24 +9,24 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// What a volume is doing.
+// Values of VolumeView.Status.
 const (
-	VolumePending     = "pending"     // its node is making it
+	VolumePending     = "pending"     // its node is creating it
 	VolumeReady       = "ready"       // jobs may use it
 	VolumeMoving      = "moving"      // it is being copied to another node
 	VolumeUnavailable = "unavailable" // its node is not ready
-	VolumeFailed      = "failed"      // it could not be made
+	VolumeFailed      = "failed"      // it could not be created
 	VolumeDeleting    = "deleting"
 )
 
 // Kinds of volumes.
 const (
-	VolumeTypeCreated = "created" // by a request; it is on one node and can move
+	VolumeTypeCreated = "created" // created through the API; it is on one node and can be moved
 	VolumeTypeHost    = "host"    // a host_volume block in the configuration of agents
-	VolumeTypeNamed   = "named"   // by containers, on each node where one has run
+	VolumeTypeNamed   = "named"   // created by containers, on each node where one has run
 )
 
-// VolumeView is a volume with what is known of its node and of who uses it.
+// VolumeView is a volume with its node and the allocations that use it.
 type VolumeView struct {
 	*state.Volume
 	Status      string // a Volume constant
@@ -57,18 +57,18 @@ type VolumeCreateRequest struct {
 	NodeID      string             `json:",omitempty"`
 	NodePool    string             `json:",omitempty"`
 	Constraints []state.Constraint `json:",omitempty"`
-	AccessModes []string           `json:",omitempty"` // that jobs may ask for; empty for any
-	Mode        string             `json:",omitempty"` // of the directory, in octal; "" means 0755
-	UID         int                `json:",omitempty"` // who owns it
+	AccessModes []string           `json:",omitempty"` // modes that jobs may request; empty allows all
+	Mode        string             `json:",omitempty"` // directory permissions in octal; empty means 0755
+	UID         int                `json:",omitempty"` // owner of the directory
 	GID         int                `json:",omitempty"`
 
-	Namespace string `json:",omitempty"` // that is to own it; "" means the namespace of the request
+	Namespace string `json:",omitempty"` // owning namespace; empty for the request's
 	// The larger of the two counts against the namespace's quota. Neither limits what tasks can write.
 	CapacityMinMB int64 `json:",omitempty"`
 	CapacityMaxMB int64 `json:",omitempty"`
 }
 
-// VolumeMoveRequest names the node that a volume is to be copied to. The one that has it ends a move.
+// VolumeMoveRequest specifies the node to move a volume to. Specifying its current node cancels a move.
 type VolumeMoveRequest struct{ NodeID string }
 
 // VolumeShareRequest lets the jobs of other namespaces use a volume, or revokes that.
@@ -92,7 +92,7 @@ func volumeRoutes() []Route {
 			Name: "volume.create", Method: put, Path: "/v1/volumes",
 			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[VolumeCreateRequest](), Response: reflect.TypeFor[WriteResponse](),
-			Doc: "have a node make a volume",
+			Doc: "create a volume on a node",
 		},
 		{
 			Name: "volume.read", Method: get, Path: "/v1/volume/{id}",
@@ -103,13 +103,13 @@ func volumeRoutes() []Route {
 			Name: "volume.delete", Method: del, Path: "/v1/volume/{id}",
 			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
 			Query: []string{"force"}, Response: reflect.TypeFor[WriteResponse](),
-			Doc: "delete a volume that no allocation uses, with its data; force: its node is gone for good",
+			Doc: "delete an unused volume and its data; use ?force if its node is permanently lost",
 		},
 		{
 			Name: "volume.move", Method: put, Path: "/v1/volume/{id}/move",
 			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[VolumeMoveRequest](), Response: reflect.TypeFor[WriteResponse](),
-			Doc: "copy a volume that no allocation uses to another node",
+			Doc: "move an unused volume to another node",
 		},
 		{
 			Name: "volume.share", Method: put, Path: "/v1/volume/{id}/share",
@@ -121,12 +121,12 @@ func volumeRoutes() []Route {
 			Name: "volume.assign", Method: put, Path: "/v1/volume/{id}/assign",
 			Capability: CapVolumeWrite, Scope: ScopeObject, Where: AtLeader, Write: true, Retry: true,
 			Request: reflect.TypeFor[VolumeAssignRequest](), Response: reflect.TypeFor[WriteResponse](),
-			Doc: "give a volume to another namespace",
+			Doc: "transfer a volume to another namespace",
 		},
 	}
 }
 
-// Volumes lists volumes, one page.
+// Volumes returns one page of volumes.
 func (c *Client) Volumes(ctx context.Context, q QueryOptions) ([]VolumeView, QueryMeta, error) {
 	return readInto[[]VolumeView](ctx, c, "volume.list", "", q, nil)
 }
@@ -136,17 +136,17 @@ func (c *Client) Volume(ctx context.Context, name string, q QueryOptions) (*Volu
 	return readInto[*VolumeView](ctx, c, "volume.read", name, q, nil)
 }
 
-// CreateVolume has a node make a volume.
+// CreateVolume creates a volume on a node.
 func (c *Client) CreateVolume(ctx context.Context, req VolumeCreateRequest, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "volume.create", "", w, nil, req)
 }
 
-// MoveVolume has a volume copied to another node.
+// MoveVolume starts moving a volume to another node.
 func (c *Client) MoveVolume(ctx context.Context, name, nodeID string, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "volume.move", name, w, nil, VolumeMoveRequest{NodeID: nodeID})
 }
 
-// DeleteVolume deletes an unused volume with its data. With force its node need not be there.
+// DeleteVolume deletes an unused volume and its data. With force, its node does not have to be reachable.
 func (c *Client) DeleteVolume(ctx context.Context, name string, force bool, w WriteOptions) (*WriteResponse, error) {
 	query := url.Values{"force": {strconv.FormatBool(force)}}
 	return writeInto[WriteResponse](ctx, c, "volume.delete", name, w, query, nil)
@@ -158,7 +158,7 @@ func (c *Client) ShareVolume(ctx context.Context, name string, req VolumeShareRe
 	return writeInto[WriteResponse](ctx, c, "volume.share", name, w, nil, req)
 }
 
-// AssignVolume gives a volume to another namespace.
+// AssignVolume transfers a volume to another namespace.
 func (c *Client) AssignVolume(ctx context.Context, name, namespace string, w WriteOptions) (*WriteResponse, error) {
 	return writeInto[WriteResponse](ctx, c, "volume.assign", name, w, nil, VolumeAssignRequest{Namespace: namespace})
 }

@@ -13,7 +13,7 @@ import (
 
 func rights(policies ...*state.ACLPolicy) *Rights { return compile(slices.Values(policies)) }
 
-func in(namespace, access string, capabilities ...string) *state.ACLPolicy {
+func namespacePolicy(namespace, access string, capabilities ...string) *state.ACLPolicy {
 	return &state.ACLPolicy{Name: "p", Namespaces: []state.NamespaceRule{
 		{Name: namespace, Access: access, Capabilities: capabilities}}}
 }
@@ -26,20 +26,27 @@ func TestAllows(t *testing.T) {
 		namespace string
 	}{
 		{"nothing", rights(), []api.Capability{api.CapStatus}, []api.Capability{api.CapListJobs, api.CapNodeRead}, "a"},
-		{"read", rights(in("a", "read")), []api.Capability{api.CapReadJob, api.CapParseJob},
+		{"read", rights(namespacePolicy("a", "read")), []api.Capability{api.CapReadJob, api.CapParseJob},
 			[]api.Capability{api.CapSubmitJob, api.CapReadLogs, api.CapNodeRead}, "a"},
-		{"another namespace that begins alike", rights(in("a", "write")), nil, []api.Capability{api.CapReadJob}, "a-b"},
-		{"scale", rights(in("a", "scale")), []api.Capability{api.CapScaleJob}, []api.Capability{api.CapSubmitJob}, "a"},
-		{"who submits scales", rights(in("a", "", "submit-job")), []api.Capability{api.CapScaleJob, api.CapParseJob},
+		{"namespace with the same prefix", rights(namespacePolicy("a", "write")), nil, []api.Capability{api.CapReadJob},
+			"a-b"},
+		{"scale", rights(namespacePolicy("a", "scale")), []api.Capability{api.CapScaleJob},
+			[]api.Capability{api.CapSubmitJob}, "a"},
+		{"submit implies scale", rights(namespacePolicy("a", "", "submit-job")), []api.Capability{api.CapScaleJob,
+			api.CapParseJob},
 			[]api.Capability{api.CapReadJob}, "a"},
-		{"write", rights(in("*", "write")), api.NamespaceCapabilities(), []api.Capability{api.CapVariables}, "a"},
-		{"the most specific pattern alone counts", rights(in("*", "write"), in("team-*", "read"), in("t*", "write")),
+		{"write", rights(namespacePolicy("*", "write")), api.NamespaceCapabilities(),
+			[]api.Capability{api.CapVariables}, "a"},
+		{"only the most specific pattern applies", rights(namespacePolicy("*", "write"), namespacePolicy("team-*",
+			"read"), namespacePolicy("t*", "write")),
 			[]api.Capability{api.CapReadJob}, []api.Capability{api.CapSubmitJob}, "team-a"},
-		{"a name beats every pattern", rights(in("team-a*", "write"), in("team-a", "read")),
+		{"a name overrides every pattern", rights(namespacePolicy("team-a*", "write"), namespacePolicy("team-a",
+			"read")),
 			[]api.Capability{api.CapReadJob}, []api.Capability{api.CapSubmitJob}, "team-a"},
-		{"deny beats all that is said of the same", rights(in("a", "write"), in("a", "", "deny")), nil,
+		{"deny overrides other rules for the same pattern", rights(namespacePolicy("a", "write"),
+			namespacePolicy("a", "", "deny")), nil,
 			api.NamespaceCapabilities(), "a"},
-		{"what is specific beats a general deny", rights(in("*", "deny"), in("a", "read")),
+		{"a specific rule overrides a general deny", rights(namespacePolicy("*", "deny"), namespacePolicy("a", "read")),
 			[]api.Capability{api.CapReadJob}, nil, "a"},
 		{"areas", rights(&state.ACLPolicy{Node: "write", Operator: "read", Volume: "write"},
 			&state.ACLPolicy{Volume: "deny"}), []api.Capability{api.CapNodeRead, api.CapNodeWrite, api.CapOperatorRead},
@@ -64,8 +71,10 @@ func TestEverywhere(t *testing.T) {
 		rights *Rights
 		want   bool
 	}{
-		{rights(in("*", "read")), true}, {rights(in("*", "read"), in("a", "write")), true}, {Everything(), true},
-		{rights(in("*", "read"), in("a", "deny")), false}, {rights(in("a", "read")), false}, {rights(), false},
+		{rights(namespacePolicy("*", "read")), true},
+		{rights(namespacePolicy("*", "read"), namespacePolicy("a", "write")), true}, {Everything(), true},
+		{rights(namespacePolicy("*", "read"), namespacePolicy("a", "deny")), false},
+		{rights(namespacePolicy("a", "read")), false}, {rights(), false},
 	} {
 		if got := c.rights.Everywhere(api.CapReadJob); got != c.want {
 			t.Errorf("%+v: %v", c.rights, got)
@@ -74,34 +83,35 @@ func TestEverywhere(t *testing.T) {
 }
 
 func TestVariable(t *testing.T) {
-	p := in("shop", "read")
+	p := namespacePolicy("shop", "read")
 	p.Namespaces[0].Variables = []state.VariableRule{
 		{Path: "*", Capabilities: []string{"write"}}, {Path: "app/*", Capabilities: []string{"read"}},
 		{Path: "app/*/key", Capabilities: []string{"deny", "read"}},
 	}
 	r := rights(p)
 	for _, c := range []struct {
-		namespace, path, what string
-		want                  bool
+		namespace, path, op string
+		want                bool
 	}{
 		{"shop", "x", "write", true}, {"shop", "x", "list", true}, {"shop", "x", "read", false},
 		{"shop", "x", "destroy", false}, {"shop", "app/db", "read", true}, {"shop", "app/db", "write", false},
 		{"shop", "app/db/key", "read", false}, {"shop", "app", "write", true}, {"default", "x", "list", false},
 	} {
-		if got := r.Variable(c.namespace, c.path, c.what); got != c.want {
+		if got := r.Variable(c.namespace, c.path, c.op); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
 	if !r.Allows(api.CapVariables, "shop") || r.Allows(api.CapVariables, "default") {
-		t.Error("whose rules speak of variables may ask for some, and only there")
+		t.Error("CapVariables should be granted only in namespaces that have variable rules")
 	}
 }
 
-// TestVariableDenyEverywhere: a deny rule for all namespaces holds where another block allows a wider path.
+// TestVariableDenyEverywhere checks that a deny rule for all namespaces applies even if another block allows a wider
+// path.
 func TestVariableDenyEverywhere(t *testing.T) {
-	vars := func(namespace string, pathsAndWords ...string) *state.ACLPolicy {
-		p := in(namespace, "read")
-		for pair := range slices.Chunk(pathsAndWords, 2) {
+	vars := func(namespace string, pathsAndCapabilities ...string) *state.ACLPolicy {
+		p := namespacePolicy(namespace, "read")
+		for pair := range slices.Chunk(pathsAndCapabilities, 2) {
 			p.Namespaces[0].Variables = append(p.Namespaces[0].Variables,
 				state.VariableRule{Path: pair[0], Capabilities: pair[1:]})
 		}
@@ -120,14 +130,14 @@ func TestVariableDenyEverywhere(t *testing.T) {
 		{"team-a", "keys/x", false}, {"team-a", "keys/mine", true}, {"team-a", "secret/key", false},
 		{"other", "secret/public/x", true}, {"bare", "secret/public/x", false},
 	} {
-		for _, what := range []string{state.VariableRead, state.VariableList} {
-			if got := r.Variable(c.namespace, c.path, what); got != c.want {
-				t.Errorf("%s %+v: %v", what, c, got)
+		for _, op := range []string{state.VariableRead, state.VariableList} {
+			if got := r.Variable(c.namespace, c.path, op); got != c.want {
+				t.Errorf("%s %+v: %v", op, c, got)
 			}
 		}
 	}
 	if !rights(vars("*", "*", "deny"), vars("shop", "*", "read")).Variable("shop", "x", state.VariableRead) {
-		t.Error("a namespace's own rule does not win over a default of deny")
+		t.Error("a namespace's own rule does not override a default of deny")
 	}
 }
 
@@ -147,13 +157,13 @@ func TestMatches(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
-	for word, next := range map[string]string{
+	for capability, next := range map[string]string{
 		"submit-jobs": "submit-job", "csi-read-volume": "volume {", "read-job-scaling": "read-job",
-		"everything": "they are",
+		"everything": "valid capabilities are",
 	} {
-		err := Check(in("a", "", word))
+		err := Check(namespacePolicy("a", "", capability))
 		if err == nil || !strings.Contains(err.Error(), next) {
-			t.Errorf("%s: %v, want %q in it", word, err, next)
+			t.Errorf("%s: %v, want %q in it", capability, err, next)
 		}
 	}
 	for _, p := range BuiltIn() {
@@ -162,14 +172,15 @@ func TestCheck(t *testing.T) {
 		}
 	}
 	if got := With(api.CapAllocNodeExec); !slices.Equal(got, []string{"developer"}) {
-		t.Errorf("into tasks on the node look %v", got)
+		t.Errorf("policies with alloc-node-exec: %v", got)
 	}
 	if got := With(api.CapAllocExec); !slices.Equal(got, []string{"developer"}) {
-		t.Errorf("into tasks look %v", got)
+		t.Errorf("policies with alloc-exec: %v", got)
 	}
 }
 
-// TestBook: a request costs less than 5 µs with 10,000 tokens and 1,000 policies, and a change counts at once.
+// TestBook checks that a lookup takes less than 5 µs with 10,000 tokens and 1,000 policies, and that changes take
+// effect immediately.
 func TestBook(t *testing.T) {
 	const tokens, policies = 10_000, 1000
 	s, index := state.NewStore(), uint64(0)
@@ -184,7 +195,7 @@ func TestBook(t *testing.T) {
 	apply(state.Lead{NodeID: "s", Time: 2})
 	apply(state.RaiseLevel{Term: 1, Level: state.MaxLevel, Time: 3})
 	for i := range policies {
-		p := in(fmt.Sprintf("team-%d", i), "write")
+		p := namespacePolicy(fmt.Sprintf("team-%d", i), "write")
 		p.Name = fmt.Sprintf("policy-%d", i)
 		apply(state.PutACLPolicy{Policy: p, Time: 4})
 	}
@@ -197,20 +208,20 @@ func TestBook(t *testing.T) {
 	}
 	book, snap := &Book{}, s.Snapshot()
 	if book.Of(before, all[3]).Allows(api.CapSubmitJob, "team-7") {
-		t.Error("a role counts before it is there")
+		t.Error("a role applies before it is created")
 	}
 	best := time.Hour
 	for range 5 {
-		began := time.Now()
-		for i, one := range all {
-			if !book.Of(snap, one).Allows(api.CapSubmitJob, "team-7") ||
-				book.Of(snap, one).Allows(api.CapSubmitJob, "team-8") != (i%policies == 8) {
-				t.Fatal(one)
+		start := time.Now()
+		for i, token := range all {
+			if !book.Of(snap, token).Allows(api.CapSubmitJob, "team-7") ||
+				book.Of(snap, token).Allows(api.CapSubmitJob, "team-8") != (i%policies == 8) {
+				t.Fatal(token)
 			}
 		}
-		best = min(best, time.Since(began)/(2*tokens))
+		best = min(best, time.Since(start)/(2*tokens))
 	}
 	if best > 5*time.Microsecond {
-		t.Errorf("a request costs %s", best)
+		t.Errorf("a lookup takes %s", best)
 	}
 }

@@ -10,47 +10,51 @@ import (
 // PolicyManagement is the built-in policy that allows everything.
 const PolicyManagement = "management"
 
-// BuiltIn are the policies that every cluster has, in order of their names. Nobody can change them.
+// BuiltIn returns the policies that every cluster has, sorted by name. They cannot be modified.
 func BuiltIn() []*state.ACLPolicy {
 	const read, write = state.AccessRead, state.AccessWrite
-	in := func(access string, more ...api.Capability) []state.NamespaceRule {
+	allNamespaces := func(access string, extra ...api.Capability) []state.NamespaceRule {
 		rule := state.NamespaceRule{Name: "*", Access: access}
-		for _, c := range more {
+		for _, c := range extra {
 			rule.Capabilities = append(rule.Capabilities, string(c))
 		}
 		return []state.NamespaceRule{rule}
 	}
-	developer := in(write, api.CapAllocNodeExec) // it can run raw_exec jobs, so withholding this would protect nothing
+	// it can run raw_exec jobs, so withholding this would protect nothing
+	developer := allNamespaces(write, api.CapAllocNodeExec)
 	developer[0].Variables = []state.VariableRule{{Path: "*",
 		Capabilities: []string{state.VariableList, state.VariableWrite}}}
 	return []*state.ACLPolicy{
 		{
-			Name: "deployer", Description: "runs jobs, and does not look into tasks: for pipelines",
-			Namespaces: in(read, api.CapSubmitJob, api.CapDispatchJob, api.CapAllocLifecycle, api.CapReadLogs),
-			Node:       read, Image: write, Volume: read,
+			Name: "deployer", Description: "runs jobs, without exec or file access to tasks; for CI pipelines",
+			Namespaces: allNamespaces(read, api.CapSubmitJob, api.CapDispatchJob, api.CapAllocLifecycle,
+				api.CapReadLogs),
+			Node: read, Image: write, Volume: read,
 		},
 		{
-			Name: "developer", Description: "runs jobs, looks into tasks, and writes variables without reading them",
-			Namespaces: developer, Node: read, Agent: read, Image: write, Volume: read,
+			Name:        "developer",
+			Description: "runs jobs, has exec and file access to tasks, and writes but cannot read variables",
+			Namespaces:  developer, Node: read, Agent: read, Image: write, Volume: read,
 		},
-		{Name: PolicyManagement, Description: "does everything, and says who may do what"},
+		{Name: PolicyManagement, Description: "has full access, including ACL management"},
 		{
-			Name: "monitor", Description: "reads metrics, and how nodes and jobs are",
-			Namespaces: in(read), Node: read, Agent: read, Operator: read,
+			Name: "monitor", Description: "reads metrics and the status of nodes and jobs",
+			Namespaces: allNamespaces(read), Node: read, Agent: read, Operator: read,
 		},
 		{
-			Name: "operator", Description: "takes care of nodes, servers and storage, and sees jobs",
-			Namespaces: in(read, api.CapAllocLifecycle, api.CapReadLogs),
+			Name: "operator", Description: "manages nodes, servers and storage, and reads jobs",
+			Namespaces: allNamespaces(read, api.CapAllocLifecycle, api.CapReadLogs),
 			Node:       write, Agent: write, Operator: write, Image: write, Volume: write,
 		},
 		{
-			Name: "viewer", Description: "sees everything but files and variables, and changes nothing",
-			Namespaces: in(read, api.CapReadLogs), Node: read, Agent: read, Operator: read, Image: read, Volume: read,
+			Name: "viewer", Description: "has read-only access to everything except task files and variables",
+			Namespaces: allNamespaces(read, api.CapReadLogs), Node: read, Agent: read, Operator: read, Image: read,
+			Volume: read,
 		},
 	}
 }
 
-// Policy is a policy that somebody wrote or that is built in; nil for none.
+// Policy returns the built-in or user-defined policy with the given name, or nil.
 func Policy(snap *state.Snapshot, name string) *state.ACLPolicy {
 	all := BuiltIn()
 	if i := slices.IndexFunc(all, func(p *state.ACLPolicy) bool { return p.Name == name }); i >= 0 {
@@ -62,7 +66,7 @@ func Policy(snap *state.Snapshot, name string) *state.ACLPolicy {
 	return snap.ACLPolicy(name)
 }
 
-// With names the built-in policies that have a capability, beside management.
+// With returns the names of the built-in policies that grant c, other than management.
 func With(c api.Capability) (names []string) {
 	for _, p := range BuiltIn() {
 		if p.Name != PolicyManagement && compile(slices.Values([]*state.ACLPolicy{p})).Somewhere(c) {

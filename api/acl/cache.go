@@ -7,14 +7,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Book remembers the rights of tokens until a policy, a role or a token changes.
+// Book is a cache of the compiled rights of tokens. It is invalidated when a policy, role or token changes.
 type Book struct {
 	mu     sync.Mutex
-	index  uint64 // of the policies that they were made from
+	index  uint64 // ACL index that the cached rights were compiled at
 	rights map[string]*Rights
 }
 
-// Of are the rights of a token.
+// Of returns the rights of a token.
 func (b *Book) Of(snap *state.Snapshot, t *state.ACLToken) *Rights {
 	if t.Type == state.TokenManagement {
 		return Everything()
@@ -22,7 +22,7 @@ func (b *Book) Of(snap *state.Snapshot, t *state.ACLToken) *Rights {
 	return b.get(snap, t.SecretHash, policiesOf(snap, t))
 }
 
-// Anonymous are the rights of everybody without a token: what the policy of that name allows.
+// Anonymous returns the rights of requests without a token, which the anonymous policy defines.
 func (b *Book) Anonymous(snap *state.Snapshot) *Rights {
 	return b.get(snap, "", func(yield func(*state.ACLPolicy) bool) {
 		if p := snap.ACLPolicy(state.PolicyAnonymous); p != nil {
@@ -45,7 +45,7 @@ func (b *Book) get(snap *state.Snapshot, key string, policies iter.Seq[*state.AC
 	return r
 }
 
-// policiesOf yields the policies that a token and its roles name, as far as there are such.
+// policiesOf yields the policies of a token and of its roles, skipping those that do not exist.
 func policiesOf(snap *state.Snapshot, t *state.ACLToken) iter.Seq[*state.ACLPolicy] {
 	return func(yield func(*state.ACLPolicy) bool) {
 		lists := [][]string{t.Policies}

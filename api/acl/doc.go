@@ -1,9 +1,8 @@
-// Package acl says what somebody may do: it makes Rights of the policies of a token.
+// Package acl compiles the policies of a token into Rights, the set of its permissions.
 //
-// It owns: what the words of a policy mean, which rule counts for a namespace or a variable, the policies that are
-// built in, and the memory of rights that were made (Book).
+// It defines what a policy's access levels and capabilities grant, which rule applies to a namespace or variable, the
+// built-in policies, and a cache of compiled rights (Book). It does not authenticate requests or read clocks, and apart
+// from internal helpers it imports only api and state.
 //
-// It refuses: knowing who sends a request, clocks, and every import of ours but api and state.
-//
-// Rights may be used from any goroutine.
+// Rights are safe for concurrent use.
 package acl

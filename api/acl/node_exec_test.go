@@ -7,10 +7,10 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestNodeExec: only a policy that was written before alloc-node-exec existed has it without naming it.
+// TestNodeExec checks that only policies that predate alloc-node-exec grant it implicitly.
 func TestNodeExec(t *testing.T) {
 	s := state.NewStore()
-	old, fresh := in("*", "write"), in("*", "write")
+	old, fresh := namespacePolicy("*", "write"), namespacePolicy("*", "write")
 	old.Name, fresh.Name = "old", "new"
 	for i, cmd := range []state.Command{
 		state.InitCluster{ClusterID: "c"}, state.Lead{NodeID: "s"}, state.RaiseLevel{Term: 1, Level: 3},
@@ -20,13 +20,13 @@ func TestNodeExec(t *testing.T) {
 			t.Fatal(err)
 		}
 		if p := Policy(s.Snapshot(), "old"); p != nil && !rights(p).Allows(api.CapAllocNodeExec, "default") {
-			t.Errorf("at level %d an old policy has lost it", s.Snapshot().Level())
+			t.Errorf("at feature level %d an old policy has lost alloc-node-exec", s.Snapshot().Level())
 		}
 	}
 	for name, want := range map[string]bool{"new": false, "developer": true, "developer@default": false} {
 		r := rights(Policy(s.Snapshot(), name))
 		if !r.Allows(api.CapAllocExec, "default") || r.Allows(api.CapAllocNodeExec, "default") != want {
-			t.Errorf("policy %s: want exec, and on the node %t", name, want)
+			t.Errorf("policy %s: want alloc-exec, and alloc-node-exec = %t", name, want)
 		}
 	}
 }

@@ -10,55 +10,55 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// Rights are what somebody may do. The zero value allows nothing but to see whether the cluster lives.
+// Rights are the permissions of a caller. The zero value grants only api.CapStatus.
 type Rights struct {
 	all        bool
 	cluster    capabilities
-	namespaces []namespaceRights      // the most specific patterns first, each once
-	mounts     []state.HostVolumeRule // likewise
+	namespaces []namespaceRights      // one per pattern, most specific first
+	mounts     []state.HostVolumeRule // one per pattern, most specific first
 }
 
 type capabilities map[api.Capability]bool
 
-// namespaceRights are what holds in the namespaces that match a pattern.
+// namespaceRights are the permissions in the namespaces that match a pattern.
 type namespaceRights struct {
 	pattern   string
-	may       capabilities
+	granted   capabilities
 	denied    bool
-	variables []variableRights // the most specific patterns first, each once
+	variables []variableRights // one per pattern, most specific first
 }
 
-// variableRights are what holds for the variables whose paths match a pattern.
+// variableRights are the permissions for the variables whose paths match a pattern.
 type variableRights struct {
 	pattern string
-	may     map[string]bool
+	granted map[string]bool
 	denied  bool
 }
 
-// Everything are the rights to do everything.
+// Everything returns rights that grant every permission.
 func Everything() *Rights { return &Rights{all: true} }
 
-// All reports whether these are the rights to do everything.
+// All reports whether r grants every permission.
 func (r *Rights) All() bool { return r.all }
 
-// Allows reports whether these rights have a capability in a namespace. One of the whole cluster needs none.
+// Allows reports whether r grants c in the namespace. Cluster-wide capabilities do not need a namespace.
 func (r *Rights) Allows(c api.Capability, namespace string) bool {
-	if !r.all && ofVolumes(c) {
+	if !r.all && isVolumeCapability(c) {
 		return r.volumesIn(c, namespace)
 	}
 	if r.all || c == api.CapStatus || r.cluster[c] {
 		return true
 	}
-	n := r.in(namespace)
+	n := r.forNamespace(namespace)
 	return n != nil && n.allows(c)
 }
 
-// Somewhere reports whether there can be a namespace in which these rights have a capability.
+// Somewhere reports whether r grants c in at least one possible namespace.
 func (r *Rights) Somewhere(c api.Capability) bool {
 	return r.Allows(c, "") || slices.ContainsFunc(r.namespaces, func(n namespaceRights) bool { return n.allows(c) })
 }
 
-// Everywhere reports whether these rights have a capability in every namespace there can be.
+// Everywhere reports whether r grants c in every possible namespace.
 func (r *Rights) Everywhere(c api.Capability) bool {
 	if r.all || r.cluster[c] {
 		return true
@@ -73,21 +73,20 @@ func (r *Rights) Everywhere(c api.Capability) bool {
 	return false
 }
 
-// Variable reports whether these rights allow something with a variable: what is one of the words of
-// state.VariableRule.
-func (r *Rights) Variable(namespace, path, what string) bool {
+// Variable reports whether r allows an operation on a variable. op is one of the capabilities of state.VariableRule.
+func (r *Rights) Variable(namespace, path, op string) bool {
 	if r.all {
 		return true
 	}
-	n := r.in(namespace)
+	n := r.forNamespace(namespace)
 	if n == nil || n.denied {
 		return false
 	}
 	v := n.variable(path)
-	return v != nil && !v.denied && v.may[what] && !r.overruled(namespace, path, n, v)
+	return v != nil && !v.denied && v.granted[op] && !r.overruled(namespace, path, n, v)
 }
 
-// variable is the closest rule for a path; nil for none.
+// variable returns the most specific rule for a path, or nil.
 func (n *namespaceRights) variable(path string) *variableRights {
 	for i := range n.variables {
 		if matches(n.variables[i].pattern, path) {
@@ -97,28 +96,28 @@ func (n *namespaceRights) variable(path string) *variableRights {
 	return nil
 }
 
-// overruled reports whether a wider namespace pattern denies a variable that the rule v of the closest one, n, allows.
-// As in Nomad, the closer match of namespace and path together wins. Unlike there, so does a deny rule with the closer
-// path alone: it must not depend on the length of a namespace's name.
+// overruled reports whether a wider namespace pattern denies a variable that rule v of the most specific pattern, n,
+// allows. As in Nomad, the closer match of namespace and path combined wins. Unlike in Nomad, a deny rule also wins if
+// only its path is closer, so that the result does not depend on the length of the namespace's name.
 func (r *Rights) overruled(namespace, path string, n *namespaceRights, v *variableRights) bool {
 	for i := range r.namespaces {
 		wider := &r.namespaces[i]
 		if wider == n || !matches(wider.pattern, namespace) {
 			continue
 		}
-		if d := wider.variable(path); d != nil && d.denied && (literal(d.pattern) > literal(v.pattern) ||
-			literal(wider.pattern)+literal(d.pattern) >= literal(n.pattern)+literal(v.pattern)) {
+		if d := wider.variable(path); d != nil && d.denied && (literalLen(d.pattern) > literalLen(v.pattern) ||
+			literalLen(wider.pattern)+literalLen(d.pattern) >= literalLen(n.pattern)+literalLen(v.pattern)) {
 			return true
 		}
 	}
 	return false
 }
 
-// literal is how many bytes of a text a pattern spells out.
-func literal(pattern string) int { return len(pattern) - strings.Count(pattern, "*") }
+// literalLen returns the number of bytes in a pattern that are not wildcards.
+func literalLen(pattern string) int { return len(pattern) - strings.Count(pattern, "*") }
 
-// in is what holds in a namespace; nil for nothing.
-func (r *Rights) in(namespace string) *namespaceRights {
+// forNamespace returns the permissions that apply in a namespace, or nil.
+func (r *Rights) forNamespace(namespace string) *namespaceRights {
 	for i := range r.namespaces {
 		if matches(r.namespaces[i].pattern, namespace) {
 			return &r.namespaces[i]
@@ -131,40 +130,40 @@ func (n *namespaceRights) allows(c api.Capability) bool {
 	if c == api.CapVariables {
 		return !n.denied && slices.ContainsFunc(n.variables, func(v variableRights) bool { return !v.denied })
 	}
-	return !n.denied && n.may[c]
+	return !n.denied && n.granted[c]
 }
 
-// matches reports whether a text is like a pattern, in which * stands for any text.
+// matches reports whether text matches pattern, in which * matches any string.
 func matches(pattern, text string) bool {
-	first, rest, some := strings.Cut(pattern, "*")
-	if !some {
+	first, rest, wildcard := strings.Cut(pattern, "*")
+	if !wildcard {
 		return pattern == text
 	}
-	text, begins := strings.CutPrefix(text, first)
-	if !begins {
+	text, ok := strings.CutPrefix(text, first)
+	if !ok {
 		return false
 	}
 	for {
-		part, more, some := strings.Cut(rest, "*")
-		if !some {
+		part, after, wildcard := strings.Cut(rest, "*")
+		if !wildcard {
 			return strings.HasSuffix(text, part)
 		}
 		i := strings.Index(text, part)
 		if i < 0 {
 			return false
 		}
-		text, rest = text[i+len(part):], more
+		text, rest = text[i+len(part):], after
 	}
 }
 
-// specific orders patterns: the one that says more of the text comes first.
-func specific(a, b string) int {
+// compareSpecificity orders patterns from most to least specific.
+func compareSpecificity(a, b string) int {
 	stars := func(s string) int { return strings.Count(s, "*") }
-	return cmp.Or(cmp.Compare(min(stars(a), 1), min(stars(b), 1)), cmp.Compare(literal(b), literal(a)),
+	return cmp.Or(cmp.Compare(min(stars(a), 1), min(stars(b), 1)), cmp.Compare(literalLen(b), literalLen(a)),
 		cmp.Compare(stars(a), stars(b)), cmp.Compare(a, b))
 }
 
-// compile makes the rights of somebody with these policies.
+// compile merges policies into Rights.
 func compile(policies iter.Seq[*state.ACLPolicy]) *Rights {
 	r := &Rights{cluster: capabilities{}}
 	denied := capabilities{}
@@ -174,7 +173,7 @@ func compile(policies iter.Seq[*state.ACLPolicy]) *Rights {
 		}
 		p = p.WithNodeExec()
 		for _, area := range areas(p) {
-			for c, needs := range area.may {
+			for c, needs := range area.required {
 				switch {
 				case area.access == state.AccessDeny:
 					denied[c] = true
@@ -193,35 +192,35 @@ func compile(policies iter.Seq[*state.ACLPolicy]) *Rights {
 	for c := range denied {
 		delete(r.cluster, c)
 		for _, n := range r.namespaces {
-			delete(n.may, c)
+			delete(n.granted, c)
 		}
 	}
-	slices.SortFunc(r.mounts, func(a, b state.HostVolumeRule) int { return specific(a.Name, b.Name) })
-	slices.SortFunc(r.namespaces, func(a, b namespaceRights) int { return specific(a.pattern, b.pattern) })
+	slices.SortFunc(r.mounts, func(a, b state.HostVolumeRule) int { return compareSpecificity(a.Name, b.Name) })
+	slices.SortFunc(r.namespaces, func(a, b namespaceRights) int { return compareSpecificity(a.pattern, b.pattern) })
 	for i := range r.namespaces {
 		slices.SortFunc(r.namespaces[i].variables,
-			func(a, b variableRights) int { return specific(a.pattern, b.pattern) })
+			func(a, b variableRights) int { return compareSpecificity(a.pattern, b.pattern) })
 	}
 	return r
 }
 
-// add adds a rule to those of the same pattern.
+// add merges a rule with earlier rules for the same pattern.
 func (r *Rights) add(rule *state.NamespaceRule) {
 	i := slices.IndexFunc(r.namespaces, func(n namespaceRights) bool { return n.pattern == rule.Name })
 	if i < 0 {
 		i = len(r.namespaces)
-		r.namespaces = append(r.namespaces, namespaceRights{pattern: rule.Name, may: capabilities{}})
+		r.namespaces = append(r.namespaces, namespaceRights{pattern: rule.Name, granted: capabilities{}})
 	}
 	n := &r.namespaces[i]
 	n.denied = n.denied || rule.Access == state.AccessDeny || slices.Contains(rule.Capabilities, state.AccessDeny)
-	for _, c := range namespaceWords()[rule.Access] {
-		n.may[c] = true
+	for _, c := range capabilitiesByAccess()[rule.Access] {
+		n.granted[c] = true
 	}
-	for _, word := range rule.Capabilities {
-		n.may[api.Capability(word)] = true
+	for _, capability := range rule.Capabilities {
+		n.granted[api.Capability(capability)] = true
 	}
-	if n.may[api.CapSubmitJob] {
-		n.may[api.CapScaleJob], n.may[api.CapParseJob] = true, true
+	if n.granted[api.CapSubmitJob] {
+		n.granted[api.CapScaleJob], n.granted[api.CapParseJob] = true, true
 	}
 	for _, v := range rule.Variables {
 		n.addVariable(&v)
@@ -232,14 +231,14 @@ func (n *namespaceRights) addVariable(rule *state.VariableRule) {
 	i := slices.IndexFunc(n.variables, func(v variableRights) bool { return v.pattern == rule.Path })
 	if i < 0 {
 		i = len(n.variables)
-		n.variables = append(n.variables, variableRights{pattern: rule.Path, may: map[string]bool{}})
+		n.variables = append(n.variables, variableRights{pattern: rule.Path, granted: map[string]bool{}})
 	}
 	v := &n.variables[i]
-	for _, word := range rule.Capabilities {
-		v.denied = v.denied || word == state.VariableDeny
-		v.may[word] = true
-		if word == state.VariableWrite || word == state.VariableRead {
-			v.may[state.VariableList] = true
+	for _, capability := range rule.Capabilities {
+		v.denied = v.denied || capability == state.VariableDeny
+		v.granted[capability] = true
+		if capability == state.VariableWrite || capability == state.VariableRead {
+			v.granted[state.VariableList] = true
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 // Scopable returns the names of the built-in policies that can be limited to a namespace.
 func Scopable() []string { return []string{"deployer", "developer", "viewer"} }
 
-// scopedPolicy returns a built-in policy with its rights in one namespace, or nil if the name is not that of such a
-// policy. Of the rest of the cluster it may only read the nodes, whose responses omit other namespaces.
+// scopedPolicy returns a built-in policy that is limited to one namespace, or nil if name does not refer to one.
+// Outside the namespace, the policy can only read nodes, whose responses omit other namespaces.
 func scopedPolicy(snap *state.Snapshot, name string) *state.ACLPolicy {
 	base, namespace, _ := strings.Cut(name, "@")
 	// A namespace that exists has a valid name, and so no wildcard.

@@ -8,19 +8,22 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-func ofVolumes(c api.Capability) bool { return c == api.CapVolumeRead || c == api.CapVolumeWrite }
+func isVolumeCapability(c api.Capability) bool {
+	return c == api.CapVolumeRead || c == api.CapVolumeWrite
+}
 
-// volumesIn reports whether these rights have a volume capability in a namespace: by the namespace's policy, or by the
-// volume block, which applies to the namespaces whose jobs they may see. Rights that name no namespace apply it to all.
+// volumesIn reports whether r grants a volume capability in a namespace, either through the namespace rule or through
+// the volume block. The volume block applies to namespaces whose jobs r may see, or to all namespaces if r has no
+// namespace rules.
 func (r *Rights) volumesIn(c api.Capability, namespace string) bool {
 	if namespace == "" || len(r.namespaces) == 0 {
 		return r.cluster[c]
 	}
-	n := r.in(namespace)
+	n := r.forNamespace(namespace)
 	return n != nil && (n.allows(c) || r.cluster[c] && (n.allows(api.CapListJobs) || n.allows(api.CapReadJob)))
 }
 
-// ManagesVolumes reports whether these rights cover the volumes of the whole cluster, also those without an owner.
+// ManagesVolumes reports whether r covers all volumes of the cluster, including those without an owner.
 func (r *Rights) ManagesVolumes() bool {
 	return r.all || r.cluster[api.CapVolumeWrite] && (len(r.namespaces) == 0 || r.Everywhere(api.CapListJobs))
 }
@@ -36,13 +39,13 @@ func (r *Rights) addMount(rule state.HostVolumeRule) {
 	}
 }
 
-// Mount says what the host_volume rules make of a mount. Without a rule for it, ownership alone decides: allowed is
-// true and granted is false.
+// Mount evaluates the host_volume rules for a mount. If no rule matches, ownership alone decides: allowed is true and
+// granted is false.
 func (r *Rights) Mount(use state.VolumeUse) (allowed, granted bool) {
 	for _, rule := range r.mounts {
 		permits := rule.Access == state.AccessWrite || rule.Access == state.AccessRead && use.ReadOnly
 		switch {
-		case matches(rule.Name, use.Name): // of a dynamic name: every name that it can become
+		case matches(rule.Name, use.Name): // for a dynamic name, the rule covers every possible value
 			return permits, permits
 		case use.Dynamic && !permits && mayOverlap(rule.Name, use.Name):
 			return false, false
@@ -51,7 +54,7 @@ func (r *Rights) Mount(use state.VolumeUse) (allowed, granted bool) {
 	return true, false
 }
 
-// mayOverlap reports whether some text could match both patterns. The second one has a *.
+// mayOverlap reports whether some string could match both patterns. b must contain a *.
 func mayOverlap(a, b string) bool {
 	if !strings.Contains(a, "*") {
 		return matches(b, a)

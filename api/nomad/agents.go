@@ -24,12 +24,12 @@ func memberOf(m api.Member) member {
 		out.Tags["rpc_addr"], out.Tags["port"] = host, port
 	}
 	if m.Status == api.MemberSuspect {
-		out.Status = api.MemberAlive // not given up yet
+		out.Status = api.MemberAlive // not declared failed yet
 	}
 	return out
 }
 
-// membersOf leaves out agents that only run allocations: Nomad's members are its servers.
+// membersOf omits workers, because Nomad lists only servers as members.
 func membersOf(m api.MembersResponse) any {
 	var out struct {
 		ServerName, ServerRegion, ServerDC string
@@ -38,15 +38,15 @@ func membersOf(m api.MembersResponse) any {
 	out.ServerName = m.ServerName
 	out.ServerRegion = m.ServerRegion
 	out.ServerDC = m.ServerDC
-	for _, one := range m.Members {
-		if one.Server {
-			out.Members = append(out.Members, memberOf(one))
+	for _, agent := range m.Members {
+		if agent.Server {
+			out.Members = append(out.Members, memberOf(agent))
 		}
 	}
 	return out
 }
 
-// self is an agent with the parts of its configuration that programs read.
+// self is Nomad's agent description, with the configuration fields that clients read.
 type self struct {
 	Config map[string]any               `json:"config"`
 	Member member                       `json:"member"`

@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// allocSource is an allocation as lists, the route that reads one, and events say it: their names are the same.
+// allocSource decodes an allocation from a list, a single read or an event, which use the same field names.
 type allocSource struct {
 	api.AllocListItem
 	Job              *state.Job
@@ -16,7 +16,7 @@ type allocSource struct {
 	ClientModifyTime int64 // instead of ModifyTime, in events
 }
 
-// alloc is an allocation, alone or in a list.
+// alloc is an allocation in Nomad's format, for both lists and single reads.
 type alloc struct {
 	allocSource
 	Job                job
@@ -29,7 +29,7 @@ type alloc struct {
 	NetworkStatus      *networkStatus `json:",omitempty"`
 }
 
-// resources is what a task, an allocation or a node has.
+// resources holds the resources of a task, an allocation or a node.
 type resources struct {
 	CPU         int
 	Cores       int
@@ -72,7 +72,7 @@ type (
 	networkStatus struct{ InterfaceName, Address string }
 )
 
-// taskState is how a task stands, with times as text.
+// taskState is a task's state, with times in RFC 3339 format.
 type taskState struct {
 	State                              string
 	Failed                             bool
@@ -96,12 +96,13 @@ type rescheduleEvent struct {
 }
 
 func allocOf(a allocSource) alloc {
-	if a.TaskResources == nil && len(a.TaskStates) == 1 { // events do not say it, but the only task has it all
+	// events omit task resources, but a single task has all of them
+	if a.TaskResources == nil && len(a.TaskStates) == 1 {
 		for name := range a.TaskStates {
 			a.TaskResources = map[string]state.AllocResources{name: a.Resources}
 		}
 	}
-	if a.Job == nil { // lists have only these of it
+	if a.Job == nil { // lists have only these job fields
 		a.Job = &state.Job{ID: a.JobID, Name: a.JobID, Namespace: a.Namespace, Type: a.JobType, Version: a.JobVersion}
 	}
 	out := alloc{allocSource: a, Job: job{Job: a.Job}, Resources: resourcesOf(a.Resources),
@@ -142,7 +143,7 @@ func allocatedOf(a *api.AllocListItem) allocated {
 	return out
 }
 
-// timeOf is the time of nanoseconds since the Unix epoch; the zero time for 0.
+// timeOf converts nanoseconds since the Unix epoch to a time. It returns the zero time for 0.
 func timeOf(ns int64) time.Time {
 	if ns == 0 {
 		return time.Time{}

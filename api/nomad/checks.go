@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// check is how a check stands, in Nomad's words.
+// check is the status of a health check in Nomad's format.
 type check struct {
 	api.CheckStatus
 	Status    string // pending, success or failure
@@ -19,7 +19,7 @@ func checksOf(all api.AllocChecks) map[string]check {
 	for id, c := range all {
 		status := c.Status
 		switch status {
-		case state.CheckPassing, state.CheckWarning: // it serves
+		case state.CheckPassing, state.CheckWarning: // the allocation receives traffic
 			status = "success"
 		case state.CheckCritical:
 			status = "failure"

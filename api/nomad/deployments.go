@@ -6,13 +6,13 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// deployment has its groups in Nomad's form.
+// deployment is a deployment in Nomad's format.
 type deployment struct {
 	api.DeploymentView
 	TaskGroups map[string]deploymentGroup
 }
 
-// deploymentGroup says when it fails without progress as a time, which is zero while none is asked for.
+// deploymentGroup encodes the progress deadline as a time, which is zero if no deadline is running.
 type deploymentGroup struct {
 	api.DeploymentGroup
 	RequireProgressBy time.Time

@@ -14,7 +14,7 @@ const (
 	diffEdited  = "Edited"
 )
 
-// jobDiff is how two versions of a job differ.
+// jobDiff holds the differences between two job versions.
 type jobDiff struct {
 	Type       string
 	ID         string
@@ -31,27 +31,27 @@ type groupDiff struct {
 // fieldDiff is one changed field, named by its path in a job file.
 type fieldDiff struct{ Type, Name, Old, New string }
 
-// diffOf sorts changed fields by the task groups named.
+// diffOf groups changed fields by the given task groups.
 func diffOf(id string, lines []state.DiffLine, groups []string) jobDiff {
 	d := jobDiff{Type: diffNone, ID: id, Fields: []fieldDiff{}}
-	at := map[string]int{} // group → its place in d.TaskGroups
+	groupIndex := map[string]int{} // index in d.TaskGroups by group name
 	for _, l := range lines {
 		d.Type = diffEdited
-		group, path := groupIn(l.Path, groups)
+		group, path := splitGroupPath(l.Path, groups)
 		f := fieldDiff{Type: typeOf(l), Name: path, Old: l.Old, New: l.New}
 		if group == "" {
 			d.Fields = append(d.Fields, f)
 			continue
 		}
-		i, known := at[group]
+		i, known := groupIndex[group]
 		if !known {
 			i = len(d.TaskGroups)
-			at[group] = i
+			groupIndex[group] = i
 			d.TaskGroups = append(d.TaskGroups, groupDiff{Type: diffEdited, Name: group})
 		}
 		g := &d.TaskGroups[i]
 		if path == "" {
-			g.Type = f.Type // the group itself came or went
+			g.Type = f.Type // the group itself was added or deleted
 		} else {
 			g.Fields = append(g.Fields, f)
 		}
@@ -69,8 +69,9 @@ func typeOf(l state.DiffLine) string {
 	return diffEdited
 }
 
-// groupIn splits a path such as "group.web.count". A group's name may have dots: the longest that fits is meant.
-func groupIn(path string, groups []string) (group, rest string) {
+// splitGroupPath splits a path such as "group.web.count" into the group and the rest. Group names can contain dots, so
+// the longest matching name wins.
+func splitGroupPath(path string, groups []string) (group, rest string) {
 	inside, ok := strings.CutPrefix(path, "group.")
 	if !ok {
 		return "", path

@@ -1,9 +1,9 @@
-// Package nomad lets clients that were made for Nomad talk to the API: a layer in front of the same routes that says
-// some answers in Nomad's form, where they cannot be had in both.
+// Package nomad is a compatibility layer for Nomad's API clients. It wraps the regular routes and translates the
+// responses whose format cannot suit both Drover and Nomad.
 //
-// It owns the table of translations, by route name, and the JSON that they make. A route without a row answers as it
-// always does: paths, parameters, headers, blocking reads, filters and pages are the same on both sides. What Nomad's
-// clients send beyond that is taken on every listener, by api/server.
+// Translations are listed by route name. A route without one is passed through: paths, parameters, headers, blocking
+// queries, filters and pagination are the same in both APIs. Package api/server accepts the additional options of
+// Nomad's clients on every listener.
 //
-// It refuses: answering anything itself, state, and Nomad's own code.
+// The package handles no request itself, keeps no state and contains no code from Nomad.
 package nomad

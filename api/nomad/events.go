@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// events is a line of the event stream. A gap, and the error that ends the stream, are said as they are.
+// events is a line of the event stream. Gaps and the final error are passed through unchanged.
 type events struct {
 	Index  uint64          `json:",omitempty"`
 	Time   int64           `json:",omitempty"`
@@ -23,15 +23,15 @@ type event struct {
 	Namespace  string
 	FilterKeys []string
 	Index      uint64
-	Payload    map[string]json.RawMessage // one row, by its kind
+	Payload    map[string]json.RawMessage // one object, keyed by its kind
 }
 
-// eventsOf translates the rows in the payloads of a line.
+// eventsOf translates the payloads of a line.
 func eventsOf(line []byte) (any, error) {
-	rows := map[string]translator{
-		"Allocation": as(allocOf),
-		"Job":        as(func(j *state.Job) job { return job{Job: j} }),
-		"Node":       as(nodeOf),
+	translators := map[string]translator{
+		"Allocation": translate(allocOf),
+		"Job":        translate(func(j *state.Job) job { return job{Job: j} }),
+		"Node":       translate(nodeOf),
 	}
 	var out events
 	if err := json.Unmarshal(line, &out); err != nil {
@@ -39,15 +39,15 @@ func eventsOf(line []byte) (any, error) {
 	}
 	for _, e := range out.Events {
 		for kind, row := range e.Payload {
-			by, differs := rows[kind]
-			if !differs {
+			convert, ok := translators[kind]
+			if !ok {
 				continue
 			}
-			said, err := by.json(row)
+			translated, err := convert.json(row)
 			if err != nil {
 				return nil, fmt.Errorf("%s %s: %w", kind, e.Key, err)
 			}
-			e.Payload[kind] = said
+			e.Payload[kind] = translated
 		}
 	}
 	return out, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// job is a job with the fields that Nomad's always have: programs take them for granted.
+// job is a job with the additional fields that Nomad's clients expect to be present.
 type job struct {
 	*state.Job
 	Status            string
@@ -16,10 +16,10 @@ type job struct {
 	ParentID          string
 	Dispatched        bool
 	Periodic          *periodic
-	Stable            bool // false: there are no deployments yet
+	Stable            bool // always false
 }
 
-// periodic is a schedule, of which they know several kinds.
+// periodic is a schedule with the SpecType field that Nomad requires.
 type periodic struct {
 	*state.Periodic
 	SpecType string
@@ -42,7 +42,7 @@ func storedJob(j *state.Job) job {
 	return out
 }
 
-// registration is the answer to what changes a job. There is no evaluation to wait for.
+// registration translates the response to a job update. EvalID is empty because there is no evaluation to wait for.
 func registration(r api.JobRegisterResponse) any {
 	return struct {
 		api.JobRegisterResponse
@@ -75,15 +75,15 @@ func groupsOf(j *state.Job) []string {
 	return names
 }
 
-// updates counts what happens to the allocations of a group.
+// updates counts the planned changes to a group's allocations.
 type updates struct{ Ignore, Place, Stop, InPlaceUpdate, DestructiveUpdate, Preemptions int }
 
-// preempted is an allocation of another job that would end for the planned one.
+// preempted is an allocation of another job that the plan would preempt.
 type preempted struct {
 	ID, Name, Namespace, JobID, JobType, TaskGroup, NodeID, NodeName string
 }
 
-// plan is what a registration would do.
+// plan is a job plan in Nomad's format.
 type plan struct {
 	JobModifyIndex uint64
 	Diff           jobDiff
@@ -132,14 +132,14 @@ func planOf(p api.JobPlanResponse) plan {
 	return out
 }
 
-// failure says why allocations cannot be placed.
+// failure explains why allocations cannot be placed.
 type failure struct {
 	NodesEvaluated     int
 	NodesFiltered      int
 	NodesExhausted     int
-	ConstraintFiltered map[string]int // reason → nodes
+	ConstraintFiltered map[string]int // node count by reason
 	DimensionExhausted map[string]int
-	CoalescedFailures  int // beside the first
+	CoalescedFailures  int // failures in addition to the first
 }
 
 func failureOf(g state.GroupExplanation) failure {

@@ -10,67 +10,70 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// translation is what is different for Nomad's clients on a route. What is nil is the same.
+// translation adapts one route for Nomad's clients. A nil field leaves that part unchanged.
 type translation struct {
-	ask   func(h http.Header, q url.Values) // changes the question
-	whole translator                        // makes another answer of the answer
-	line  translator                        // the same for each line of a stream
+	request func(h http.Header, q url.Values) // modifies the request
+	body    translator                        // translates a complete response body
+	line    translator                        // translates each line of a stream
 }
 
-// translator makes a value of JSON, which is then written as JSON.
+// translator converts a JSON document to a value that is then encoded as JSON.
 type translator func(data []byte) (any, error)
 
-// row is a route of the API with its translation.
-type row struct {
+// route is an API route with its translation.
+type route struct {
 	api.Route
 	translation
 }
 
-// Layer answers Nomad's clients with what next, the API for users, says.
+// Layer returns a handler that serves Nomad's clients by translating the responses of next, the user API.
 func Layer(next http.Handler) http.Handler {
-	rows := rows()
+	routes := sortedRoutes()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get(api.HeaderClient) != "" { // drover, which reads NOMAD_ADDR too
+		if r.Header.Get(api.HeaderClient) != "" { // the drover CLI, which also reads NOMAD_ADDR
 			next.ServeHTTP(w, r)
 			return
 		}
 		var t translation
-		if i := slices.IndexFunc(rows, func(o row) bool { return o.matches(r) }); i >= 0 {
-			t = rows[i].translation
+		if i := slices.IndexFunc(routes, func(o route) bool { return o.matches(r) }); i >= 0 {
+			t = routes[i].translation
 		}
 		r = r.Clone(r.Context())
-		r.Header.Del("Accept-Encoding") // the answer is read here
+		r.Header.Del("Accept-Encoding") // the response is decoded here
 		q := r.URL.Query()
-		tagInQuery(r.URL, q)
-		if q.Get("region") == "global" { // what they say when they were told none
+		moveTagToQuery(r.URL, q)
+		if q.Get("region") == "global" { // the default region of Nomad's clients
 			q.Del("region")
 		}
-		if t.ask != nil {
-			t.ask(r.Header, q)
+		if t.request != nil {
+			t.request(r.Header, q)
 		}
 		r.URL.RawQuery = q.Encode()
-		a := &answer{ResponseWriter: w, translation: t, head: r.Method == http.MethodHead, path: r.URL.EscapedPath()}
-		next.ServeHTTP(a, r)
-		a.finish()
+		rw := &responseWriter{ResponseWriter: w, translation: t, head: r.Method == http.MethodHead,
+			path: r.URL.EscapedPath()}
+		next.ServeHTTP(rw, r)
+		rw.finish()
 	})
 }
 
-// rows are all routes, the most particular first: "pools" is no node, and a job's plan no job.
-func rows() []row {
+// sortedRoutes returns all routes, most specific first, so that "pools" is not taken for a node ID or "web/plan" for a
+// job ID.
+func sortedRoutes() []route {
 	table := translations()
-	var out []row
+	var out []route
 	for _, r := range api.Routes() {
-		out = append(out, row{r, table[r.Name]})
+		out = append(out, route{r, table[r.Name]})
 	}
-	slices.SortStableFunc(out, func(a, b row) int { return cmp.Compare(a.Path+"\xff", b.Path+"\xff") })
+	slices.SortStableFunc(out, func(a, b route) int { return cmp.Compare(a.Path+"\xff", b.Path+"\xff") })
 	return out
 }
 
-// matches takes IDs with escaped slashes, and those of jobs with any.
-func (o *row) matches(r *http.Request) bool {
-	before, after, wild := strings.Cut(o.Path, "{id}")
-	id, begins := strings.CutPrefix(r.URL.EscapedPath(), before)
-	id, ends := strings.CutSuffix(id, after)
-	return begins && ends && slices.Contains(o.Methods(), r.Method) && wild == (id != "") &&
-		(!strings.Contains(id, "/") || strings.HasPrefix(o.Path, "/v1/job/"))
+// matches reports whether r is a request for this route. IDs may contain escaped slashes, and job IDs may also contain
+// unescaped ones.
+func (rt *route) matches(r *http.Request) bool {
+	before, after, wild := strings.Cut(rt.Path, "{id}")
+	id, hasPrefix := strings.CutPrefix(r.URL.EscapedPath(), before)
+	id, hasSuffix := strings.CutSuffix(id, after)
+	return hasPrefix && hasSuffix && slices.Contains(rt.Methods(), r.Method) && wild == (id != "") &&
+		(!strings.Contains(id, "/") || strings.HasPrefix(rt.Path, "/v1/job/"))
 }

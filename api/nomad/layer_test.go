@@ -14,9 +14,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestPathsOfTheTable: the most particular path wins, and IDs may hold slashes.
-func TestPathsOfTheTable(t *testing.T) {
-	all := rows()
+// TestRouteMatching checks that the most specific path wins and that IDs may contain slashes.
+func TestRouteMatching(t *testing.T) {
+	all := sortedRoutes()
 	for path, want := range map[string]string{
 		"/v1/node/pools": "node-pool.list", "/v1/node/n1": "node.read", "/v1/node/pool/gpu": "node-pool.read",
 		"/v1/node/n1/allocations": "node.allocations", "/v1/job/a%2Fb/summary": "job.summary",
@@ -37,7 +37,7 @@ func TestPathsOfTheTable(t *testing.T) {
 	}
 	for name := range translations() {
 		if !strings.Contains(routeNames(), name+" ") {
-			t.Errorf("%s is no route", name)
+			t.Errorf("route %s does not exist", name)
 		}
 	}
 }
@@ -50,16 +50,17 @@ func routeNames() string {
 	return names
 }
 
-// TestAnswers: errors become text, heads have no length of another body, and what has no translation passes through.
-func TestAnswers(t *testing.T) {
+// TestResponses checks that errors become plain text, that HEAD responses omit the length of the untranslated body, and
+// that routes without a translation are passed through.
+func TestResponses(t *testing.T) {
 	h := Layer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Query().Has("region"):
-			t.Errorf("%s names a region that nobody chose", r.URL)
+			t.Errorf("%s still has the default region", r.URL)
 		case r.URL.Path == "/v1/job/none":
 			w.Header().Set(api.HeaderError, api.CodeNotFound)
 			w.WriteHeader(http.StatusNotFound)
-			_, _ = io.WriteString(w, `{"Code": "not_found", "Message": "there is no job", "Next": "list them"}`)
+			_, _ = io.WriteString(w, `{"Code": "not_found", "Message": "job not found", "Next": "list them"}`)
 		case r.URL.Path == "/v1/job/web":
 			w.Header().Set("Content-Length", "12")
 			w.WriteHeader(http.StatusOK)
@@ -78,15 +79,15 @@ func TestAnswers(t *testing.T) {
 	r.Header.Set(api.HeaderClient, "go")
 	h.ServeHTTP(w, r)
 	if w.Body.String() != `{"ID":"web"}` {
-		t.Errorf("drover's own client is told %s", w.Body)
+		t.Errorf("Drover's own client got %s", w.Body)
 	}
 	for _, c := range []struct {
 		method, path string
 		status       int
 		body, length string
 	}{
-		{"GET", "/v1/job/none?region=global", 404, "there is no job; list them", "26"},
-		{"GET", "/v1/job/strange", 500, "translate the answer", ""},
+		{"GET", "/v1/job/none?region=global", 404, "job not found; list them", "26"},
+		{"GET", "/v1/job/strange", 500, "translate the response", ""},
 		{"HEAD", "/v1/job/web", 200, "", ""},
 		{"GET", "/v1/job/web", 200, `"ParentID":""`, ""},
 		{"GET", "/v1/agent/health", 503, `{"server": {"ok": false}}`, ""},
@@ -100,24 +101,24 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// TestWhatIsAbsent: the reason is told where Nomad has something, and nowhere else.
-func TestWhatIsAbsent(t *testing.T) {
+// TestUnsupportedEndpoints checks that an explanation is returned only for endpoints that exist in Nomad.
+func TestUnsupportedEndpoints(t *testing.T) {
 	for _, c := range []struct{ path, code, want string }{
 		{"/v1/evaluation/x", api.CodeNoRoute, "no evaluations"},
-		{"/v1/job/team%2Fweb/deployment", api.CodeNotFound, "no deployments"}, // taken for a job team/web/deployment
+		{"/v1/job/team%2Fweb/deployment", api.CodeNotFound, "no deployments"}, // parsed as the job team/web/deployment
 		{"/v1/job/web/deployment", api.CodeMethod, "no deployments"},
 		{"/v1/job/team%2Fservices", api.CodeNotFound, ""},
 		{"/v1/job/web/deployment", api.CodeNoLeader, ""},
 		{"/v1/system/gc", api.CodeNoLeader, ""},
 		{"/v1/strange", api.CodeNoRoute, ""},
 	} {
-		if got := absent(c.path, c.code); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := unsupportedReason(c.path, c.code); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s, %s: got %q, want %q", c.path, c.code, got, c.want)
 		}
 	}
 }
 
-// TestDiffs: changed fields stand with their groups, whose names may have dots.
+// TestDiffs checks that changed fields are listed under their groups, whose names may contain dots.
 func TestDiffs(t *testing.T) {
 	got := diffOf("web", []state.DiffLine{
 		{Path: "priority", Old: "50", New: "60"},
@@ -142,8 +143,8 @@ func TestDiffs(t *testing.T) {
 	}
 }
 
-// TestEventsArePassedWhole: heartbeats stay empty, and gaps and errors are told.
-func TestEventsArePassedWhole(t *testing.T) {
+// TestEventPassthrough checks that heartbeats, gaps and errors are passed through unchanged.
+func TestEventPassthrough(t *testing.T) {
 	for _, line := range []string{`{}`, `{"Index":9,"Gap":{"From":1,"To":9,"Reason":"old"}}`,
 		`{"Error":{"Code":"too_slow","Message":"x"}}`} {
 		got, err := translator(eventsOf).json([]byte(line))

@@ -7,7 +7,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// nodeSource is a node as lists, the route that reads one, and events say it.
+// nodeSource decodes a node from a list, a single read or an event.
 type nodeSource struct {
 	api.NodeListItem
 	HostIP     string
@@ -17,22 +17,22 @@ type nodeSource struct {
 	DrainStrategy *state.Drain
 }
 
-// node is a node, alone or in a list.
+// node is a node in Nomad's format, for both lists and single reads.
 type node struct {
 	nodeSource
-	// HTTPAddr stays empty: Nomad's clients would go there for logs and files, and only the agent asked is known to
-	// speak with them. Without it they ask that one.
+	// HTTPAddr is left empty. Otherwise Nomad's clients would connect to it for logs and files, but only the agent that
+	// they are connected to is known to serve Nomad's API.
 	HTTPAddr          string
 	Address           string
 	Attributes        map[string]string
 	Resources         resources
 	NodeResources     nodeResources
-	ReservedResources struct{} // taken off already
+	ReservedResources struct{} // already subtracted from the resources
 	DrainStrategy     *drainStrategy
 	Links             map[string]string
 }
 
-// drainStrategy is how a node is drained, nil once it is empty.
+// drainStrategy describes a drain in progress. It is nil once the node is empty.
 type drainStrategy struct {
 	Deadline                 time.Duration
 	IgnoreSystemJobs         bool
@@ -81,7 +81,7 @@ func nodeOf(n nodeSource) node {
 	if n.HostIP != "" {
 		out.Address = n.HostIP
 	}
-	if n.Attributes == nil { // lists have the operating system alone
+	if n.Attributes == nil { // lists include only the operating system
 		out.Attributes = map[string]string{"os.name": n.OS}
 	}
 	t := &out.NodeResources
@@ -102,7 +102,7 @@ func nodeOf(n nodeSource) node {
 	return out
 }
 
-// hostStats is what a node uses. Nomad tells the time of users from that of the system; here both are User.
+// hostStats is a node's resource usage. Nomad separates user and system CPU time; here both are reported as User.
 type hostStats struct {
 	Memory        struct{ Total, Used, Available, Free uint64 }
 	CPU           []hostCPU

@@ -10,117 +10,118 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// answer holds back what the API answers until it is translated: whole, or line by line. Everything else passes
-// through, websockets too.
-type answer struct {
+// responseWriter buffers a response until it can be translated, either as a whole or line by line. Other responses,
+// including websockets, pass through.
+type responseWriter struct {
 	http.ResponseWriter
 	translation
-	head   bool         // only the head is asked for
-	path   string       // that was asked for, with its escapes
-	status int          // 0 before the API has said it
-	held   bytes.Buffer // what is not translated yet
+	head   bool         // the request's method is HEAD
+	path   string       // escaped request path
+	status int          // 0 until WriteHeader is called
+	buf    bytes.Buffer // data that is not translated yet
 }
 
-// failed reports whether the answer is an error. An unhealthy agent's state is none.
-func (a *answer) failed() bool { return a.Header().Get(api.HeaderError) != "" }
+// failed reports whether the response is an API error. The health report of an unhealthy agent is not one.
+func (w *responseWriter) failed() bool { return w.Header().Get(api.HeaderError) != "" }
 
-// holds reports whether the answer must be complete before it is sent.
-func (a *answer) holds() bool {
-	return !a.head && (a.failed() || a.whole != nil && a.status == http.StatusOK)
+// buffering reports whether the response must be complete before it is sent.
+func (w *responseWriter) buffering() bool {
+	return !w.head && (w.failed() || w.body != nil && w.status == http.StatusOK)
 }
 
-// WriteHeader notes the status, and sends it unless the body is held back.
-func (a *answer) WriteHeader(status int) {
-	if a.status != 0 {
+// WriteHeader records the status, and sends it unless the body is being buffered.
+func (w *responseWriter) WriteHeader(status int) {
+	if w.status != 0 {
 		return
 	}
-	a.status = status
-	if a.failed() || a.whole != nil {
-		a.Header().Del("Content-Length") // it is another body
+	w.status = status
+	if w.failed() || w.body != nil {
+		w.Header().Del("Content-Length") // translation changes the length
 	}
-	if !a.holds() {
-		a.ResponseWriter.WriteHeader(status)
+	if !w.buffering() {
+		w.ResponseWriter.WriteHeader(status)
 	}
 }
 
-// Write takes a part of the body.
-func (a *answer) Write(p []byte) (int, error) {
-	a.WriteHeader(http.StatusOK) // unless it was said before
+// Write buffers, translates or passes through a part of the body.
+func (w *responseWriter) Write(p []byte) (int, error) {
+	w.WriteHeader(http.StatusOK) // no effect if the status is already set
 	switch {
-	case a.holds():
-		return a.held.Write(p)
-	case a.line == nil:
-		return a.ResponseWriter.Write(p)
+	case w.buffering():
+		return w.buf.Write(p)
+	case w.line == nil:
+		return w.ResponseWriter.Write(p)
 	}
-	a.held.Write(p)
+	w.buf.Write(p)
 	for {
-		end := bytes.IndexByte(a.held.Bytes(), '\n')
+		end := bytes.IndexByte(w.buf.Bytes(), '\n')
 		if end < 0 {
 			return len(p), nil
 		}
-		line, err := a.line.json(a.held.Next(end + 1))
+		line, err := w.line.json(w.buf.Next(end + 1))
 		if err != nil {
 			return 0, err
 		}
-		if _, err := a.ResponseWriter.Write(append(line, '\n')); err != nil {
+		if _, err := w.ResponseWriter.Write(append(line, '\n')); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// FlushError sends what is not held back.
-func (a *answer) FlushError() error {
-	if a.holds() {
+// FlushError flushes the response unless it is being buffered.
+func (w *responseWriter) FlushError() error {
+	if w.buffering() {
 		return nil
 	}
-	return http.NewResponseController(a.ResponseWriter).Flush()
+	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 
-// Unwrap is for http.ResponseController.
-func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+// Unwrap returns the underlying writer, for http.ResponseController.
+func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// finish sends what was held back, translated.
-func (a *answer) finish() {
-	if a.status == 0 || !a.holds() {
+// finish translates and sends a buffered response.
+func (w *responseWriter) finish() {
+	if w.status == 0 || !w.buffering() {
 		return
 	}
-	data, kind := a.held.Bytes(), "application/json"
-	if a.failed() {
-		data = a.plainError(data)
-		kind = "text/plain; charset=utf-8"
+	data, contentType := w.buf.Bytes(), "application/json"
+	if w.failed() {
+		data = w.plainError(data)
+		contentType = "text/plain; charset=utf-8"
 	} else {
 		var err error
-		if data, err = a.whole.json(data); err != nil {
-			a.status, data, kind = http.StatusInternalServerError, []byte(err.Error()), "text/plain; charset=utf-8"
+		if data, err = w.body.json(data); err != nil {
+			w.status, data, contentType = http.StatusInternalServerError, []byte(err.Error()), "text/plain; "+
+				"charset=utf-8"
 		}
 	}
-	h := a.Header()
-	h.Set("Content-Type", kind)
+	h := w.Header()
+	h.Set("Content-Type", contentType)
 	h.Set("Content-Length", strconv.Itoa(len(data)))
-	a.ResponseWriter.WriteHeader(a.status)
-	_, _ = a.ResponseWriter.Write(data) // the reader may be gone
+	w.ResponseWriter.WriteHeader(w.status)
+	_, _ = w.ResponseWriter.Write(data) // the client may have disconnected
 }
 
-// json is the translation as JSON.
+// json translates data and encodes the result.
 func (t translator) json(data []byte) ([]byte, error) {
 	v, err := t(data)
 	if err == nil {
 		data, err = json.Marshal(v)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("translate the answer for Nomad's clients: %w", err)
+		return nil, fmt.Errorf("translate the response for Nomad's clients: %w", err)
 	}
 	return data, nil
 }
 
-// plainError is an error as text: Nomad's clients show the body as it is.
-func (a *answer) plainError(data []byte) []byte {
+// plainError converts a JSON error to plain text, because Nomad's clients display the body verbatim.
+func (w *responseWriter) plainError(data []byte) []byte {
 	var e api.Error
 	if json.Unmarshal(data, &e) != nil {
 		return data
 	}
-	if why := absent(a.path, e.Code); why != "" {
-		return []byte(why)
+	if reason := unsupportedReason(w.path, e.Code); reason != "" {
+		return []byte(reason)
 	}
 	return []byte(e.Error())
 }

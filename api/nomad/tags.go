@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// tagInQuery takes the tag of a job's version out of the path, where Nomad has it: /v1/job/web/versions/stable/tag.
-func tagInQuery(u *url.URL, q url.Values) {
+// moveTagToQuery moves a job version's tag from Nomad's path, /v1/job/web/versions/stable/tag, to the query.
+func moveTagToQuery(u *url.URL, q url.Values) {
 	path, isTag := strings.CutSuffix(u.EscapedPath(), "/tag")
 	at := strings.LastIndex(path, "/versions/")
 	if !isTag || at < 0 || !strings.HasPrefix(path, "/v1/job/") {
@@ -18,5 +18,5 @@ func tagInQuery(u *url.URL, q url.Values) {
 	}
 	q.Set("tag", tag)
 	u.RawPath = path[:at] + "/tag"
-	u.Path, _ = url.PathUnescape(u.RawPath) // it was a good path before
+	u.Path, _ = url.PathUnescape(u.RawPath) // a substring of a valid path
 }

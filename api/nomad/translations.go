@@ -8,51 +8,51 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-// translations are the routes that answer Nomad's clients differently, by name.
+// translations returns the translations by route name.
 func translations() map[string]translation {
-	registered := translation{whole: as(registration)}
-	allocs := translation{whole: as(each(allocOf))}
-	nodes := translation{whole: as(each(nodeOf))}
-	deployments := translation{whole: as(each(deploymentOf))}
-	frames := translation{ask: inFrames}
+	registered := translation{body: translate(registration)}
+	allocs := translation{body: translate(forSlice(allocOf))}
+	nodes := translation{body: translate(forSlice(nodeOf))}
+	deployments := translation{body: translate(forSlice(deploymentOf))}
+	frames := translation{request: requestFrames}
 	return map[string]translation{
-		"job.read":     {whole: as(jobOf)},
-		"job.versions": {whole: as(versionsOf)},
-		"job.plan":     {whole: as(planOf)},
-		"job.parse":    {whole: as(parsedOf)},
+		"job.read":     {body: translate(jobOf)},
+		"job.versions": {body: translate(versionsOf)},
+		"job.plan":     {body: translate(planOf)},
+		"job.parse":    {body: translate(parsedOf)},
 		"job.register": registered,
 		"job.scale":    registered,
 		"job.revert":   registered,
 
 		"alloc.list":       allocs,
 		"job.allocations":  allocs,
-		"node.allocations": {ask: withResources, whole: allocs.whole},
-		"alloc.read":       {whole: as(allocOf)},
+		"node.allocations": {request: withResources, body: allocs.body},
+		"alloc.read":       {body: translate(allocOf)},
 		"alloc.logs":       frames,
-		"alloc.checks":     {whole: as(checksOf)},
+		"alloc.checks":     {body: translate(checksOf)},
 
 		"deployment.list":        deployments,
-		"deployment.read":        {whole: as(deploymentOf)},
+		"deployment.read":        {body: translate(deploymentOf)},
 		"deployment.allocations": allocs,
 		"job.deployments":        deployments,
-		"job.deployment":         {whole: as(deploymentOf)},
+		"job.deployment":         {body: translate(deploymentOf)},
 
 		"node.list":       nodes,
 		"node-pool.nodes": nodes,
-		"node.read":       {whole: as(nodeOf)},
-		"client.stats":    {whole: as(hostStatsOf)},
+		"node.read":       {body: translate(nodeOf)},
+		"client.stats":    {body: translate(hostStatsOf)},
 
-		"agent.self":    {whole: as(selfOf)},
-		"agent.members": {whole: as(membersOf)},
+		"agent.self":    {body: translate(selfOf)},
+		"agent.members": {body: translate(membersOf)},
 		"agent.monitor": frames,
 
 		"event.stream":           {line: eventsOf},
-		"operator.snapshot.save": {ask: withDigest},
+		"operator.snapshot.save": {request: withDigest},
 	}
 }
 
-// as is the translator of a function between types.
-func as[From, To any](f func(From) To) translator {
+// translate returns a translator that decodes a From and converts it with f.
+func translate[From, To any](f func(From) To) translator {
 	return func(data []byte) (any, error) {
 		var from From
 		if err := json.Unmarshal(data, &from); err != nil {
@@ -62,7 +62,7 @@ func as[From, To any](f func(From) To) translator {
 	}
 }
 
-func each[From, To any](f func(From) To) func([]From) []To {
+func forSlice[From, To any](f func(From) To) func([]From) []To {
 	return func(from []From) []To {
 		to := make([]To, len(from))
 		for i := range from {
@@ -72,15 +72,15 @@ func each[From, To any](f func(From) To) func([]From) []To {
 	}
 }
 
-// inFrames asks for a stream in JSON frames, which are Nomad's default.
-func inFrames(_ http.Header, q url.Values) {
+// requestFrames requests a stream in JSON frames, which is Nomad's default.
+func requestFrames(_ http.Header, q url.Values) {
 	if !q.Has("plain") {
 		q.Set("plain", "false")
 	}
 }
 
-// withResources asks for what each task holds, which Nomad always says here.
+// withResources requests the resources of each task, which Nomad always includes on this route.
 func withResources(_ http.Header, q url.Values) { q.Set("resources", "true") }
 
-// withDigest asks for the checksum without which Nomad's clients refuse a snapshot.
+// withDigest requests the checksum that Nomad's clients require for a snapshot.
 func withDigest(h http.Header, _ url.Values) { h.Set(api.HeaderWantDigest, "sha-256") }

@@ -10,10 +10,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// area is a part of the cluster that policies speak of: the capabilities there, and the word that each needs at least.
+// area is a cluster-wide block of a policy, such as node or operator. It holds the access level that the policy grants
+// and the minimum level that each capability requires.
 type area struct {
-	access string
-	may    map[api.Capability]string
+	access   string
+	required map[api.Capability]string
 }
 
 func areas(p *state.ACLPolicy) []area {
@@ -28,8 +29,8 @@ func areas(p *state.ACLPolicy) []area {
 	}
 }
 
-// namespaceWords are the capabilities that a word for a namespace stands for, as in Nomad.
-func namespaceWords() map[string][]api.Capability {
+// capabilitiesByAccess returns the capabilities that each namespace access level grants, as in Nomad.
+func capabilitiesByAccess() map[string][]api.Capability {
 	read := []api.Capability{api.CapListJobs, api.CapParseJob, api.CapReadJob, api.CapVolumeRead}
 	write := slices.DeleteFunc(api.NamespaceCapabilities(),
 		func(c api.Capability) bool { return c == api.CapAllocNodeExec })
@@ -40,33 +41,33 @@ func namespaceWords() map[string][]api.Capability {
 	}
 }
 
-// Check refuses capabilities that there are not.
+// Check returns an error if p names an unknown capability.
 func Check(p *state.ACLPolicy) error {
 	known := []string{state.AccessDeny}
 	for _, c := range api.NamespaceCapabilities() {
 		known = append(known, string(c))
 	}
 	for i := range p.Namespaces {
-		for _, word := range p.Namespaces[i].Capabilities {
-			if !slices.Contains(known, word) {
-				next := "they are " + strings.Join(known, ", ")
-				if near := cmp.Or(elsewhere(word), nearest.Name(word, known)); near != "" {
+		for _, capability := range p.Namespaces[i].Capabilities {
+			if !slices.Contains(known, capability) {
+				next := "valid capabilities are " + strings.Join(known, ", ")
+				if near := cmp.Or(nomadEquivalent(capability), nearest.Name(capability, known)); near != "" {
 					next = "did you mean " + near + "?"
 				}
-				return api.NewError(api.CodeInvalid, next, "policy %q: namespace %q: there is no capability %.100q",
-					p.Name, p.Namespaces[i].Name, word)
+				return api.NewError(api.CodeInvalid, next, "policy %q: namespace %q: unknown capability %.100q",
+					p.Name, p.Namespaces[i].Name, capability)
 			}
 		}
 	}
 	return nil
 }
 
-// elsewhere is what takes the place of a capability that Nomad has, "" for none.
-func elsewhere(word string) string {
+// nomadEquivalent returns the replacement for a capability that only Nomad has, or "".
+func nomadEquivalent(capability string) string {
 	switch {
-	case strings.HasPrefix(word, "csi-"), strings.HasPrefix(word, "host-volume-"):
+	case strings.HasPrefix(capability, "csi-"), strings.HasPrefix(capability, "host-volume-"):
 		return `policy = "read" or "write", or volume { policy = "read" } outside the namespace`
-	case word == "read-job-scaling", word == "read-scaling-policy", word == "list-scaling-policies":
+	case capability == "read-job-scaling", capability == "read-scaling-policy", capability == "list-scaling-policies":
 		return string(api.CapReadJob)
 	}
 	return ""
