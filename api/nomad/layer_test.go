@@ -86,7 +86,7 @@ func TestResponses(t *testing.T) {
 		status       int
 		body, length string
 	}{
-		{"GET", "/v1/job/none?region=global", 404, "job not found; list them", "26"},
+		{"GET", "/v1/job/none?region=global", 404, "job not found; list them", "24"},
 		{"GET", "/v1/job/strange", 500, "translate the response", ""},
 		{"HEAD", "/v1/job/web", 200, "", ""},
 		{"GET", "/v1/job/web", 200, `"ParentID":""`, ""},
