@@ -1,9 +1,8 @@
-// Package apart parses the text of job files that came over the network, in a process of its own: whatever the text has
-// a parser do, the agent goes on.
+// Package apart parses untrusted job files in a sandboxed child process, so that no input can crash or stall the agent.
 //
-// Parse starts the agent's own program again, which calls Main. That process has a bounded time and memory, an empty
-// environment, and can open neither a file nor a connection: once it has read its order, the kernel gives it no further
-// descriptor.
+// Parse re-executes the agent's binary, which calls Main. The child has limited time and memory and an empty
+// environment. Once it has read its input, the kernel denies it any new file descriptor, so it can open neither files
+// nor connections.
 //
-// It refuses: to know the cluster. What is parsed is planned and registered like any other job.
+// The package knows nothing about the cluster. A parsed job is planned and registered like any other.
 package apart

@@ -1,7 +1,6 @@
 package apart
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,47 +14,47 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/drover-io/drover/internal/capped"
+	"github.com/drover-io/drover/internal/subprocess"
 	"github.com/drover-io/drover/jobspecs"
 	"github.com/drover-io/drover/state"
 )
 
-// Command is the word by which the agent's program is told to call Main.
+// Command is the subcommand that makes the agent's binary call Main.
 const Command = "job-parse"
 
 const (
-	timeout      = 10 * time.Second // most files take milliseconds, but the machine may be busy
-	maxSeconds   = 5                // of a processor
-	maxMemory    = 512 << 20
-	maxAnswer    = 8 << 20
-	maxComplaint = 1000
-	maxOrder     = 4 << 20
-	killDelay    = time.Second
-	codeBroken   = 125
+	timeout       = 10 * time.Second // most files take milliseconds, but the node may be busy
+	maxCPUSeconds = 5
+	maxMemory     = 512 << 20
+	maxStdout     = 8 << 20
+	maxStderr     = 1000
+	maxStdin      = 4 << 20
+	killDelay     = time.Second
+	exitFailure   = 125
 )
 
-// ErrTooMuch says that a text takes more time or memory than it may.
-var ErrTooMuch = errors.New("reading it takes too much time or memory")
+// ErrTooMuch means that parsing exceeded its time or memory limit.
+var ErrTooMuch = errors.New("parsing it exceeds the time or memory limit")
 
-// Order is what to parse.
+// Order is a request to parse a job file.
 type Order struct {
 	Source    string // a job file, HCL or JSON
-	Variables string // a file of variables; "" for none
+	Variables string // an optional variable file
 }
 
-// Answer is what the text says. The job is nil exactly when there are errors.
+// Answer is the result of parsing. Job is nil if and only if Diagnostics contains errors.
 type Answer struct {
 	Job         *state.Job
 	Diagnostics jobspecs.Diagnostics
 }
 
-// Names by which diagnostics call the texts of an Order.
+// The file names that diagnostics use for the parts of an Order.
 const (
 	SourceName    = "job file"
 	VariablesName = "variables"
 )
 
-// Parse parses the text in a process of its own.
+// Parse parses a job file in a child process.
 func Parse(ctx context.Context, o Order) (*Answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -67,49 +66,47 @@ func Parse(ctx context.Context, o Order) (*Answer, error) {
 	cmd.Dir = "/"
 	cmd.Env = []string{}
 	cmd.WaitDelay = killDelay
-	said := capped.Head(maxAnswer)
-	complained := capped.Head(maxComplaint)
-	cmd.Stdin = bytes.NewReader(order)
-	cmd.Stdout = said
-	cmd.Stderr = complained
-	ended := cmd.Run()
+	res, runErr := subprocess.Run(cmd, subprocess.Options{Stdin: order, MaxStdout: maxStdout, MaxStderr: maxStderr})
+
 	var a Answer
-	switch failed := json.Unmarshal(said.Bytes(), &a); {
-	case ended == nil && failed == nil:
+	decodeErr := json.Unmarshal(res.Stdout, &a)
+	stderr := string(res.Stderr)
+	switch {
+	case runErr == nil && decodeErr == nil:
 		return &a, nil
 	case errors.Is(ctx.Err(), context.Canceled):
 		return nil, ctx.Err()
-	case ctx.Err() != nil, said.Truncated(), exceeded(ended, complained.String()):
+	case ctx.Err() != nil, res.Truncated, exceededLimit(runErr, stderr):
 		return nil, ErrTooMuch
 	}
-	return nil, fmt.Errorf("the process that parses job files has died: %w: %s", ended,
-		strings.TrimSpace(complained.String()))
+	return nil, fmt.Errorf("the job file parser exited unexpectedly: %w: %s", runErr, strings.TrimSpace(stderr))
 }
 
-// exceeded reports whether the process ended for one of its limits.
-func exceeded(err error, complained string) bool {
-	var ended *exec.ExitError
-	if errors.As(err, &ended) {
-		status, ok := ended.Sys().(interface{ Signal() unix.Signal })
+// exceededLimit reports whether the process exited because it reached a resource limit.
+func exceededLimit(err error, stderr string) bool {
+	var exitErr *exec.ExitError
+	if errors.As(err, &exitErr) {
+		status, ok := exitErr.Sys().(interface{ Signal() unix.Signal })
 		if ok && (status.Signal() == unix.SIGXCPU || status.Signal() == unix.SIGKILL) {
 			return true
 		}
 	}
-	// Go's collector faults when it does not get the memory that it asks for. A bug of ours would begin with "panic".
-	return strings.HasPrefix(complained, "SIGSEGV") ||
-		strings.Contains(complained, "out of memory") || strings.Contains(complained, "cannot allocate memory")
+	// Go's garbage collector crashes with SIGSEGV when it cannot get memory. The output of a bug in the parser would
+	// start with "panic".
+	return strings.HasPrefix(stderr, "SIGSEGV") ||
+		strings.Contains(stderr, "out of memory") || strings.Contains(stderr, "cannot allocate memory")
 }
 
-// Main is the process. check is what others have to say about a job. It returns the exit code.
+// Main runs the child process and returns its exit code. check performs additional validation of the job.
 func Main(check jobspecs.Check) int {
 	var o Order
-	err := json.NewDecoder(io.LimitReader(os.Stdin, maxOrder)).Decode(&o)
+	err := json.NewDecoder(io.LimitReader(os.Stdin, maxStdin)).Decode(&o)
 	if err == nil {
 		err = confine()
 	}
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "drover %s is started by the agent, not by hand: %v\n", Command, err)
-		return codeBroken
+		fmt.Fprintf(os.Stderr, "drover %s is an internal command that only the agent runs: %v\n", Command, err)
+		return exitFailure
 	}
 	in := jobspecs.Inputs{Strict: true, Check: check}
 	if o.Variables != "" {
@@ -118,21 +115,21 @@ func Main(check jobspecs.Check) int {
 	var a Answer
 	a.Job, a.Diagnostics = jobspecs.Parse(jobspecs.Source{Name: SourceName, Data: []byte(o.Source)}, in)
 	if err := json.NewEncoder(os.Stdout).Encode(a); err != nil {
-		return codeBroken
+		return exitFailure
 	}
 	return 0
 }
 
-// confine takes from this process what parsing does not need.
+// confine sets the resource limits of this process.
 func confine() error {
-	time.Sleep(time.Nanosecond) // has Go open what its timers need
+	time.Sleep(time.Nanosecond) // makes the runtime open the descriptors that its timers need
 	debug.SetMemoryLimit(maxMemory / 2)
 	for resource, limit := range map[int]uint64{
 		unix.RLIMIT_NOFILE: 0, unix.RLIMIT_FSIZE: 0, unix.RLIMIT_CORE: 0, unix.RLIMIT_DATA: maxMemory,
-		unix.RLIMIT_CPU: maxSeconds,
+		unix.RLIMIT_CPU: maxCPUSeconds,
 	} {
 		if err := unix.Setrlimit(resource, &unix.Rlimit{Cur: limit, Max: limit}); err != nil {
-			return fmt.Errorf("limit this process: %w", err)
+			return fmt.Errorf("set resource limits: %w", err)
 		}
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// greedy has the test binary be a process with limits that wants more than it may have.
+// greedy is the argument that makes the test binary confine itself and then exceed a limit.
 const greedy = "greedy"
 
 func TestMain(m *testing.M) {
@@ -20,16 +20,16 @@ func TestMain(m *testing.M) {
 		os.Exit(Main(func(*state.Job) (problems, warnings []*state.FieldError) { return nil, nil }))
 	}
 	if len(os.Args) > 1 && os.Args[1] == greedy {
-		want(os.Args[2])
+		exceedLimit(os.Args[2])
 	}
 	os.Exit(m.Run())
 }
 
-func want(what string) {
+func exceedLimit(resource string) {
 	if err := confine(); err != nil {
 		panic(err)
 	}
-	switch what {
+	switch resource {
 	case "memory":
 		for all := []byte{1}; ; {
 			all = append(all, all...)
@@ -88,31 +88,31 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestLimits: the kernel holds the process to them.
+// TestLimits checks that the kernel enforces the limits.
 func TestLimits(t *testing.T) {
-	for what, said := range map[string]string{
+	for resource, output := range map[string]string{
 		"memory": "", "file": "too many open files", "connection": "too many open files",
 	} {
-		out, err := exec.Command("/proc/self/exe", greedy, what).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), said) {
-			t.Errorf("%s: %v, %.300s", what, err, out)
+		out, err := exec.Command("/proc/self/exe", greedy, resource).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), output) {
+			t.Errorf("%s: %v, %.300s", resource, err, out)
 		}
-		if what == "memory" && !exceeded(err, string(out)) {
-			t.Errorf("%v is not taken for a limit: %.300s", err, out)
+		if resource == "memory" && !exceededLimit(err, string(out)) {
+			t.Errorf("%v is not recognized as an exceeded limit: %.300s", err, out)
 		}
 	}
 }
 
-// TestExceeded: Go has several ways to die without memory, and a panic is none of them.
-func TestExceeded(t *testing.T) {
-	for said, want := range map[string]bool{
+// TestExceededLimit checks that the ways in which Go reports a lack of memory are recognized, and that a panic is not.
+func TestExceededLimit(t *testing.T) {
+	for output, want := range map[string]bool{
 		"fatal error: runtime: out of memory":                           true,
 		"fatal error: runtime: cannot allocate memory":                  true,
 		"SIGSEGV: segmentation violation\nPC=0x43771d m=2 sigcode=1":    true,
 		"panic: runtime error: invalid memory address\n[signal SIGSEGV": false,
 	} {
-		if got := exceeded(errors.New("exit status 2"), said); got != want {
-			t.Errorf("%q: %t, want %t", said, got, want)
+		if got := exceededLimit(errors.New("exit status 2"), output); got != want {
+			t.Errorf("%q: %t, want %t", output, got, want)
 		}
 	}
 }
