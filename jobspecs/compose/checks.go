@@ -11,14 +11,14 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// service writes what a service offers, with the check that says whether it works.
+// service writes the service block of a Compose service, including its health check.
 func (c *converter) service(g *group, s *service, b *body) {
 	tags, meta := labels(s)
 	check := s.HealthCheck
 	if check != nil && (check.Disable || len(check.Test) == 0 || check.Test[0] == "NONE") {
 		if !check.Disable && len(check.Test) == 0 {
-			c.note(s.Name+".healthcheck", "the image's own check is not run: write its command into the Compose "+
-				"file, or a check into the job file")
+			c.note(s.Name+".healthcheck", "the image's HEALTHCHECK is not run: add its command to the Compose file, "+
+				"or add a check to the job file")
 		}
 		check = nil
 	}
@@ -27,22 +27,22 @@ func (c *converter) service(g *group, s *service, b *body) {
 		return
 	}
 	v := b.block("service")
-	v.put("name", dnsName(s.Name))
+	v.set("name", dnsName(s.Name))
 	if len(s.ports) > 0 {
-		v.put("port", s.ports[0].label)
+		v.set("port", s.ports[0].label)
 	}
 	if len(g.services) > 1 {
-		v.put("task", s.Name)
+		v.set("task", s.Name)
 	}
-	v.set("aliases", names)
-	v.set("tags", tags)
-	v.pairs("meta", meta)
+	v.setNonEmpty("aliases", names)
+	v.setNonEmpty("tags", tags)
+	v.setMap("meta", meta)
 	if check != nil {
 		s.check(check, v.block("check"))
 	}
 }
 
-// labels are the tags of a service, which proxies read, and what else is known of it.
+// labels splits a service's labels into tags, which reverse proxies read, and metadata.
 func labels(s *service) (tags []string, meta map[string]string) {
 	meta = map[string]string{}
 	for _, all := range []types.Labels{s.Labels, deployOf(s).Labels} {
@@ -58,30 +58,31 @@ func labels(s *service) (tags []string, meta map[string]string) {
 }
 
 func (s *service) check(h *types.HealthCheckConfig, b *body) {
-	words := []string(h.Test[1:])
+	args := []string(h.Test[1:])
 	shell := h.Test[0] == "CMD-SHELL"
-	if label, path, ok := s.request(words, shell); ok {
-		b.put("type", "http")
-		b.put("path", path)
+	if label, path, ok := s.httpProbe(args, shell); ok {
+		b.set("type", "http")
+		b.set("path", path)
 		if label != s.ports[0].label {
-			b.put("port", label)
+			b.set("port", label)
 		}
 	} else {
-		b.put("type", "script")
+		b.set("type", "script")
 		if shell {
-			words = []string{"/bin/sh", "-c", strings.Join(words, " ")}
+			args = []string{"/bin/sh", "-c", strings.Join(args, " ")}
 		}
-		b.put("command", words[0])
-		b.set("args", words[1:])
+		b.set("command", args[0])
+		b.setNonEmpty("args", args[1:])
 	}
-	b.put("interval", atLeastSecond(h.Interval))
-	b.put("timeout", atLeastSecond(h.Timeout))
+	b.set("interval", atLeastSecond(h.Interval))
+	b.set("timeout", atLeastSecond(h.Timeout))
 	if h.Retries != nil && *h.Retries > 1 {
-		b.put("failures_before_critical", int(min(*h.Retries, 1000))) //nolint:gosec // it is small
+		b.set("failures_before_critical", int(min(*h.Retries, 1000))) //nolint:gosec // capped by min
 	}
 }
 
-// atLeastSecond is the time of a check: what Compose takes where there is none, and nothing shorter than checks have.
+// atLeastSecond returns a check's interval or timeout: Compose's default if d is unset, and at least the minimum of one
+// second.
 func atLeastSecond(d *types.Duration) time.Duration {
 	if d == nil || *d == 0 {
 		return 30 * time.Second
@@ -89,15 +90,15 @@ func atLeastSecond(d *types.Duration) time.Duration {
 	return max(time.Duration(*d), time.Second)
 }
 
-// plainRequest is a command that asks a web server and does nothing else.
-var plainRequest = regexp.MustCompile(`^(?:curl|wget)((?: -[-\w=]+| /dev/null)*) ["']?(?:http://)?(localhost[:/][^\s"'$]*|127\.0\.0\.1[:/][^\s"'$]*)["']?` +
+// simpleHTTPCommand matches a curl or wget command that only sends a request to localhost.
+var simpleHTTPCommand = regexp.MustCompile(`^(?:curl|wget)((?: -[-\w=]+| /dev/null)*) ["']?(?:http://)?(localhost[:/][^\s"'$]*|127\.0\.0\.1[:/][^\s"'$]*)["']?` +
 	`(?: -[-\w=]+| /dev/null)*(?: (?:\|\| exit 1|>/dev/null|> /dev/null|2>&1))*$`)
 
-// request finds the port and the path that a check asks for, where the node can do so itself: then the image needs no
-// program for it.
-func (s *service) request(words []string, shell bool) (label, path string, ok bool) {
-	text := strings.Join(words, " ")
-	m := plainRequest.FindStringSubmatch(text)
+// httpProbe returns the port and path of a health check command that can be replaced by an HTTP check, which needs no
+// program in the image.
+func (s *service) httpProbe(args []string, shell bool) (label, path string, ok bool) {
+	text := strings.Join(args, " ")
+	m := simpleHTTPCommand.FindStringSubmatch(text)
 	if m == nil || !shell && strings.ContainsAny(text, "|>") || regexp.MustCompile(` -(X|d|H|-data|-header|-request)`).
 		MatchString(m[1]) {
 		return "", "", false
@@ -115,7 +116,7 @@ func (s *service) request(words []string, shell bool) (label, path string, ok bo
 	return "", "", false
 }
 
-// dnsName makes a name that a service may have: it is a part of a host's.
+// dnsName converts a name to a DNS label, as service names require.
 func dnsName(name string) string {
 	clean := regexp.MustCompile(`[^A-Za-z0-9]+`).ReplaceAllString(name, "-")
 	return strings.Trim(clean[:min(len(clean), 63)], "-")

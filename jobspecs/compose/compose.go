@@ -12,85 +12,85 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 )
 
-// Source is the text of a Compose file with the name that errors call it by.
+// Source is the content of a Compose file and its name for errors.
 type Source struct {
 	Name string
 	Text []byte
 }
 
-// Input says what to convert.
+// Input specifies what to convert.
 type Input struct {
-	Files    []Source // what a later one says of a service goes before what earlier ones say
-	Dir      string   // of the project: the files' relative paths begin there
-	JobDir   string   // of the job file: its relative paths begin there
-	Environ  []string // as os.Environ returns it
+	Files    []Source // later files override earlier ones
+	Dir      string   // project directory, the base of relative paths in the Compose files
+	JobDir   string   // directory of the job file, the base of its relative paths
+	Environ  []string // in the format of os.Environ
 	EnvFiles []string // read instead of .env
-	Profiles []string // whose services are taken in, too
-	OneGroup bool     // all services in one group, on one node as with Compose
+	Profiles []string // profiles to enable
+	OneGroup bool     // put all services in one group, so that they share a node as in Compose
 
-	DefaultCaps []string // capabilities that containers have on nodes whose configuration names none
+	DefaultCaps []string // Linux capabilities that nodes allow by default
 }
 
-// Result is a job file, with what there is to know about it.
+// Result is a generated job file with the notes about its conversion.
 type Result struct {
-	Name  string            // of the job
-	Vars  map[string]string // values of its variables, which are secrets
+	Name  string            // name of the job
+	Vars  map[string]string // values of its input variables, which are secrets
 	Job   []byte
 	Notes []Note
-	Agent []byte // what the configuration of nodes must have for the job; empty for nothing
+	Agent []byte // agent configuration that the job requires, if any
 }
 
-// Note is something that the job file does not have as the Compose files have it.
+// Note describes a difference between the Compose files and the job file.
 type Note struct {
-	At   string   // the places: "web.build, api.build"
-	Text string   // what is different, and what to do
-	Run  []string // commands that do it
+	At   string   // the affected keys: "web.build, api.build"
+	Text string   // what differs and what to do about it
+	Run  []string // suggested commands
 }
 
-// Convert writes the job file of a project.
+// Convert generates a job file from a Compose project.
 func Convert(ctx context.Context, in Input) (*Result, error) {
 	v := &variables{unset: map[string]bool{}, secrets: map[string]string{}}
 	p, err := in.load(ctx, v)
 	if err != nil {
 		return nil, err
 	}
-	c := &converter{in: in, project: p, variables: v, files: map[string][]copied{}, ask: newNeeds()}
+	c := &converter{in: in, project: p, variables: v, files: map[string][]embeddedFile{}, prereqs: newPrerequisites()}
 	names := in.order(p)
 	if len(names) == 0 {
-		return nil, c.nothing()
+		return nil, c.noServicesError()
 	}
 	if len(v.unset) > 0 {
 		c.note("variables", "no value for "+strings.Join(sorted(v.unset), ", ")+": it is empty in the job file; set "+
 			"it in .env or in the environment, and convert again")
 	}
 	for _, name := range names {
-		c.files[name] = c.copies(p.Services[name])
+		c.files[name] = c.embeddedFiles(p.Services[name])
 	}
 	c.findLinks(names)
-	c.gather(names)
+	c.assignGroups(names)
 	f, top := newFile("Converted from " + c.sources() + " by `drover convert`.")
 	c.declare(top)
 	c.job(top.block("job", p.Name))
-	c.leftProject()
+	c.noteProject()
 	return &Result{
 		Name: p.Name, Vars: v.secrets, Job: hclwrite.Format(f.Bytes()),
-		Notes: c.notes, Agent: c.ask.config(in.DefaultCaps),
+		Notes: c.notes, Agent: c.prereqs.config(in.DefaultCaps),
 	}, nil
 }
 
-// converter holds what is known of a project while its job file is written.
+// converter holds the state of one conversion.
 type converter struct {
 	in        Input
 	project   *types.Project
 	variables *variables
 	groups    []*group
-	files     map[string][]copied // by service
+	files     map[string][]embeddedFile // by service
 	links     []link
 	notes     []Note
-	ask       *needs
+	prereqs   *prerequisites
 }
 
-// note says what is different. What is said of several places is said once.
+// note adds a note. Identical notes for several keys are merged.
 func (c *converter) note(at, text string, run ...string) {
 	for i := range c.notes {
 		if n := &c.notes[i]; n.Text == text && slices.Equal(n.Run, run) {
@@ -103,13 +103,13 @@ func (c *converter) note(at, text string, run ...string) {
 	c.notes = append(c.notes, Note{At: at, Text: text, Run: run})
 }
 
-// nothing says why there is no service to convert.
-func (c *converter) nothing() error {
-	if off := sorted(c.project.DisabledServices); len(off) > 0 {
-		return errors.New(c.sources() + ": all services belong to profiles; name one, such as --profile " +
-			c.project.DisabledServices[off[0]].Profiles[0])
+// noServicesError explains why the project has no service to convert.
+func (c *converter) noServicesError() error {
+	if disabled := sorted(c.project.DisabledServices); len(disabled) > 0 {
+		return errors.New(c.sources() + ": all services belong to profiles; enable one, such as --profile " +
+			c.project.DisabledServices[disabled[0]].Profiles[0])
 	}
-	return errors.New(c.sources() + ": there are no services in it")
+	return errors.New(c.sources() + ": no services are defined")
 }
 
 func (c *converter) sources() string {

@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/jobspecs"
 )
 
-var rewrite = flag.Bool("rewrite", false, "accept the job files and notes that there are now")
+var rewrite = flag.Bool("rewrite", false, "update the expected job files and notes")
 
 // projectIn reads the Compose files of a directory.
 func projectIn(t *testing.T, dir string) Input {
@@ -30,7 +30,7 @@ func projectIn(t *testing.T, dir string) Input {
 	return in
 }
 
-// notesText is what a user reads of a conversion.
+// notesText returns the notes of a conversion as a user sees them.
 func notesText(r *Result) string {
 	var b strings.Builder
 	for _, n := range r.Notes {
@@ -42,8 +42,8 @@ func notesText(r *Result) string {
 	return b.String() + string(r.Agent)
 }
 
-// TestProjects converts five usual kinds of application: a web shop, a queue with workers, monitoring, a wiki and a
-// media server. Their job files are valid.
+// TestProjects converts typical applications (a web shop, a queue with workers, monitoring, a wiki and a media server)
+// and checks that their job files are valid.
 func TestProjects(t *testing.T) {
 	dirs, err := filepath.Glob("testdata/*/compose.yml")
 	if err != nil || len(dirs) < 5 {
@@ -58,12 +58,12 @@ func TestProjects(t *testing.T) {
 			}
 			golden(t, filepath.Join(dir, "job.nomad.hcl"), string(r.Job))
 			golden(t, filepath.Join(dir, "notes.txt"), notesText(r))
-			valid(t, dir, r)
+			requireValid(t, dir, r)
 		})
 	}
 }
 
-func valid(t *testing.T, dir string, r *Result) {
+func requireValid(t *testing.T, dir string, r *Result) {
 	t.Helper()
 	in := jobspecs.Inputs{BaseDir: dir, Strict: true}
 	for name, value := range r.Vars {
@@ -89,11 +89,11 @@ func golden(t *testing.T, path, got string) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(string(want), got); diff != "" {
-		t.Errorf("%s (-there +now; -rewrite accepts)\n%s", path, diff)
+		t.Errorf("%s (-want +got; run with -rewrite to accept)\n%s", path, diff)
 	}
 }
 
-// TestOneGroup: services of one group run on one node, find each other by name, and start in their order.
+// TestOneGroup checks that services in one group resolve each other by name and start in dependency order.
 func TestOneGroup(t *testing.T) {
 	in := projectIn(t, "testdata/shop")
 	in.OneGroup = true
@@ -102,29 +102,29 @@ func TestOneGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	golden(t, "testdata/shop/one-group.nomad.hcl", string(r.Job))
-	valid(t, in.Dir, r)
+	requireValid(t, in.Dir, r)
 }
 
-// TestBadInput: what is no Compose file, or a wrong one, gets one error with its place and what to do.
+// TestBadInput checks that each invalid file gets one error with its position and a suggested fix.
 func TestBadInput(t *testing.T) {
 	const web = "services:\n  web:\n    image: nginx\n"
 	for text, want := range map[string]string{
 		"":                     "c.yml: the file is empty",
 		"  \n\n":               "c.yml: the file is empty",
 		"hello":                "c.yml: top-level object must be a mapping",
-		"\x00\x01\xff":         "c.yml: this is no text in UTF-8, as Compose files are",
-		"services: {}\n":       "c.yml: there are no services in it",
-		"job \"web\" {\n}\n":   "c.yml: this is a job file already; run it: drover job run c.yml",
+		"\x00\x01\xff":         "c.yml: the file is not UTF-8 text, so it is not a Compose file",
+		"services: {}\n":       "c.yml: no services are defined",
+		"job \"web\" {\n}\n":   "c.yml: this is already a job file; run it: drover job run c.yml",
 		"FROM golang\nRUN x\n": "c.yml: this is a Dockerfile, not a Compose file",
 
 		"apiVersion: apps/v1\nkind: Deployment\n": "c.yml: this is a Kubernetes manifest, not a Compose file",
-		"services:\n\tweb:\n\t\timage: nginx\n": "c.yml:2: the line begins with a tab; YAML takes only spaces " +
-			"there",
+		"services:\n\tweb:\n\t\timage: nginx\n": "c.yml:2: the line is indented with a tab; YAML allows only " +
+			"spaces",
 		"services:\n  web:\n   image: x\n  b: *x\n": "c.yml:4: unknown anchor 'x' referenced",
 
 		web + "    prots: [\"80:80\"]\n": `c.yml:4: unknown key "prots" in services.web; did you mean "ports"?`,
 		web + "    team: " +
-			"a\n": `c.yml:4: unknown key "team" in services.web; names of your own begin with x-`,
+			"a\n": `c.yml:4: unknown key "team" in services.web; custom keys must start with x-`,
 		web + "volume: {}\n":             `c.yml:4: unknown key "volume"; did you mean "volumes"?`,
 		web + "    ports: [80:x]\n":      "c.yml: invalid containerPort: x",
 		web + "    mem_limit: lots\n":    "c.yml: 'services[web].mem_limit' invalid size: 'lots'",
@@ -132,10 +132,10 @@ func TestBadInput(t *testing.T) {
 		web + "    volumes: [data:/x]\n": `c.yml: service "web" refers to undefined volume data`,
 		web + "    configs: [{source: a, target: true}]\n": "c.yml: a value has the wrong type, perhaps in configs, " +
 			"secrets, volumes or extends: interface conversion: interface {} is bool, not string",
-		web + "    profiles: [debug]\n": "c.yml: all services belong to profiles; name one, such as --profile debug",
+		web + "    profiles: [debug]\n": "c.yml: all services belong to profiles; enable one, such as --profile debug",
 		web + "    user: ${WHO:?say who}\n": "c.yml: error while interpolating services.web.user: required variable " +
 			"WHO is missing a value: say who",
-		web + "    env_file: .env\n": "c.yml: there is no env_file .env; create it; it may be empty",
+		web + "    env_file: .env\n": "c.yml: env_file .env does not exist; create it; it may be empty",
 		"services:\n  web: {}\n":     `c.yml: service "web" has neither an image nor a build context specified`,
 	} {
 		in := Input{Files: []Source{{Name: "c.yml", Text: []byte(text)}}, Dir: t.TempDir(), JobDir: "."}
@@ -146,7 +146,7 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// TestHugeFile: aliases of aliases that would fill the memory are an error at once.
+// TestHugeFile checks that exponentially nested aliases are rejected before they exhaust memory.
 func TestHugeFile(t *testing.T) {
 	text := "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n"
 	for i := 1; i < 12; i++ {
@@ -159,7 +159,7 @@ func TestHugeFile(t *testing.T) {
 	}
 }
 
-// TestGlobalServices: what Swarm runs on every node is a system job.
+// TestGlobalServices checks that Swarm's global mode becomes a system job.
 func TestGlobalServices(t *testing.T) {
 	const text = "services:\n  a:\n    image: x\n    deploy: {mode: global, restart_policy: {condition: none}, " +
 		"update_config: {parallelism: 2, delay: 5s}}\n"
@@ -168,10 +168,10 @@ func TestGlobalServices(t *testing.T) {
 	if err != nil || !strings.Contains(string(r.Job), `type = "system"`) {
 		t.Fatalf("%v\n%s", err, r.Job)
 	}
-	valid(t, in.Dir, r)
+	requireValid(t, in.Dir, r)
 }
 
-// TestMentions: the name of a service counts where it is a host.
+// TestMentions checks that a service's name is recognized only where it is used as a host.
 func TestMentions(t *testing.T) {
 	for _, c := range []struct {
 		key, text string
@@ -194,8 +194,8 @@ func TestMentions(t *testing.T) {
 	}
 }
 
-// TestRequests: a check that only asks a web server is one that the node can make.
-func TestRequests(t *testing.T) {
+// TestHTTPProbe checks that a command that only sends an HTTP request becomes an HTTP check.
+func TestHTTPProbe(t *testing.T) {
 	s := &service{ports: []port{{label: "http", number: 8080, to: 8080}, {label: "mapped", number: 81, to: 80}}}
 	for text, want := range map[string]string{
 		"curl -f http://localhost:8080/health":                   "/health",
@@ -209,13 +209,13 @@ func TestRequests(t *testing.T) {
 		"curl -f http://localhost:${PORT}/":                      "",
 		"curl -f http://localhost:8080/ && test -e /var/run/pid": "",
 	} {
-		if _, path, ok := s.request([]string{text}, true); path != want || ok != (want != "") {
+		if _, path, ok := s.httpProbe([]string{text}, true); path != want || ok != (want != "") {
 			t.Errorf("%s: got %q, %t", text, path, ok)
 		}
 	}
 }
 
-// FuzzConvert: whatever the file says, there is an error or a job file that the parser reads.
+// FuzzConvert checks that any input yields either an error or syntactically valid HCL.
 func FuzzConvert(f *testing.F) {
 	for _, name := range []string{"shop", "queue", "monitoring", "wiki", "media", "options"} {
 		text, err := os.ReadFile("testdata/" + name + "/compose.yml")

@@ -17,14 +17,14 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 )
 
-// check refuses what is no Compose file, by its name.
+// check returns an error that names the file's kind if it is not a Compose file.
 func (s Source) check() error {
 	text := bytes.TrimPrefix(s.Text, []byte("\ufeff"))
 	switch kind := hcltext.Kind(text); {
 	case len(bytes.TrimSpace(text)) == 0:
 		return fmt.Errorf("%s: the file is empty", s.Name)
 	case !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0:
-		return fmt.Errorf("%s: this is no text in UTF-8, as Compose files are", s.Name)
+		return fmt.Errorf("%s: the file is not UTF-8 text, so it is not a Compose file", s.Name)
 	case kind != "" && kind != "a Compose file" && kind != "a YAML file":
 		return fmt.Errorf("%s: this is %s, not a Compose file", s.Name, kind)
 	case kind != "":
@@ -38,7 +38,7 @@ func (s Source) check() error {
 	case "":
 		return nil
 	case hcltext.JobFile:
-		return fmt.Errorf("%s: this is a job file already; run it: drover job run %s", s.Name, s.Name)
+		return fmt.Errorf("%s: this is already a job file; run it: drover job run %s", s.Name, s.Name)
 	default:
 		return fmt.Errorf("%s: this is %s, not a Compose file", s.Name, kind)
 	}
@@ -52,24 +52,25 @@ var (
 		`line (\d+)(?:, column \d+)?: (.*)$`)
 )
 
-// explain says what the library does in the way that other files of this program are spoken of: with place and advice.
+// explain rewrites an error of the Compose library in the style of Drover's other file errors, with a position and a
+// suggested fix.
 func (in Input) explain(err error) error {
 	text := strings.TrimSuffix(err.Error(), ": invalid compose project")
 	for _, f := range in.Files {
 		if at := tabbed.FindIndex(f.Text); at != nil && strings.HasPrefix(text, "failed to parse "+f.Name) {
-			return fmt.Errorf("%s:%d: the line begins with a tab; YAML takes only spaces there", f.Name,
+			return fmt.Errorf("%s:%d: the line is indented with a tab; YAML allows only spaces", f.Name,
 				1+bytes.Count(f.Text[:at[0]], []byte("\n")))
 		}
 	}
 	if m := unknownKey.FindStringSubmatch(text); m != nil {
-		place := m[2]
-		if place == "" {
-			place = strings.TrimPrefix(m[3]+"."+m[4], ".")
+		keyPath := m[2]
+		if keyPath == "" {
+			keyPath = strings.TrimPrefix(m[3]+"."+m[4], ".")
 		}
-		return in.unknown(m[1], place)
+		return in.unknownKeyError(m[1], keyPath)
 	}
 	if m := noEnvFile.FindStringSubmatch(text); m != nil {
-		return in.withoutEnvFile(m[1])
+		return in.missingEnvFileError(m[1])
 	}
 	if m := yamlLine.FindStringSubmatch(text); m != nil {
 		return fmt.Errorf("%s:%s: %s", m[1], m[2], m[3])
@@ -82,18 +83,19 @@ func (in Input) explain(err error) error {
 	return errors.New(text)
 }
 
-// withoutEnvFile is the error for an env_file that is to be made first. Many projects bring a sample beside it.
-func (in Input) withoutEnvFile(path string) error {
+// missingEnvFileError returns the error for an env_file that does not exist. It points to a sample file if the project
+// has one.
+func (in Input) missingEnvFileError(path string) error {
 	advice := "create it; it may be empty"
 	if samples, _ := filepath.Glob(path + ".*"); len(samples) > 0 {
-		advice = "make it from " + filepath.Base(samples[0])
+		advice = "create it from " + filepath.Base(samples[0])
 	}
-	return fmt.Errorf("%s: there is no env_file %s; %s", in.Files[0].Name, filepath.Base(path), advice)
+	return fmt.Errorf("%s: env_file %s does not exist; %s", in.Files[0].Name, filepath.Base(path), advice)
 }
 
-// unknown is the error for a key that Compose files do not have.
-func (in Input) unknown(file, place string) error {
-	parts := strings.Split(place, ".")
+// unknownKeyError returns the error for a key that the Compose specification does not define.
+func (in Input) unknownKeyError(file, keyPath string) error {
+	parts := strings.Split(keyPath, ".")
 	key := parts[len(parts)-1]
 	block := strings.Join(parts[:len(parts)-1], ".")
 	known := []string{"name", "services", "networks", "volumes", "configs", "secrets", "include"}
@@ -107,7 +109,7 @@ func (in Input) unknown(file, place string) error {
 	if near := nearest.Name(key, known); near != "" && near != key {
 		message += fmt.Sprintf("; did you mean %q?", near)
 	} else {
-		message += "; names of your own begin with x-"
+		message += "; custom keys must start with x-"
 	}
 	for _, f := range in.Files {
 		var doc yaml.Node
@@ -120,7 +122,7 @@ func (in Input) unknown(file, place string) error {
 	return fmt.Errorf("%s: %s", file, message)
 }
 
-// lineOf finds the line of a key.
+// lineOf returns the line of the key at path, or 0.
 func lineOf(n *yaml.Node, path []string) int {
 	for i := 0; n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
 		switch {

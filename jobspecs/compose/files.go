@@ -14,63 +14,65 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// What is copied into a job, which every server keeps.
+// Limits on the files that are embedded in a job, which every server stores.
 const (
-	maxCopies    = 50        // files of a directory
-	maxCopyBytes = 128 << 10 // of all of them
+	maxEmbeddedFiles = 50        // files per directory
+	maxEmbeddedBytes = 128 << 10 // total bytes per directory
 )
 
-// copied is a file of the project, or a directory of some, that a service sees. The job file takes it along, because
+// embeddedFile is a project file or directory that a service mounts. It is embedded in the job as templates, because
 // the nodes do not have it.
-type copied struct {
-	at       string   // the key that names it: "volumes", "configs", "secrets"
-	path     string   // as the job file names it; "" for a text that stands in the Compose file
-	texts    []string // what is in it
+type embeddedFile struct {
+	key      string   // the Compose key that refers to it: "volumes", "configs" or "secrets"
+	path     string   // path relative to the job file; empty for inline content
+	texts    []string // contents of the files
 	dir      bool
-	place    string // below the task's directory
-	target   string // in the container
+	dest     string // destination in the task's directory
+	target   string // mount point in the container
 	perms    string
 	uid, gid string
 	readOnly bool
 }
 
-// copies finds what a service sees of the project's files.
-func (c *converter) copies(s types.ServiceConfig) []copied {
-	var out []copied
-	places := map[string]bool{}
-	add := func(f copied, room string) {
+// embeddedFiles returns the project files that a service mounts.
+func (c *converter) embeddedFiles(s types.ServiceConfig) []embeddedFile {
+	var out []embeddedFile
+	used := map[string]bool{}
+	add := func(f embeddedFile, dir string) {
 		base := path.Base(f.target)
-		f.place = room + "/" + base
-		for n := 2; places[f.place]; n++ {
-			f.place = fmt.Sprintf("%s/%d-%s", room, n, base)
+		f.dest = dir + "/" + base
+		for n := 2; used[f.dest]; n++ {
+			f.dest = fmt.Sprintf("%s/%d-%s", dir, n, base)
 		}
-		places[f.place] = true
+		used[f.dest] = true
 		out = append(out, f)
 	}
 	for _, v := range s.Volumes {
-		if f := (copied{at: "volumes", target: v.Target, readOnly: v.ReadOnly}); v.Type == types.VolumeTypeBind &&
+		if f := (embeddedFile{key: "volumes", target: v.Target,
+			readOnly: v.ReadOnly}); v.Type == types.VolumeTypeBind &&
 			c.read(v.Source, &f) {
 			add(f, "local")
 		}
 	}
 	for _, r := range s.Configs {
 		ref := types.FileReferenceConfig(r)
-		if f, ok := c.object("configs", s.Name, ref, types.FileObjectConfig(c.project.Configs[r.Source])); ok {
+		if f, ok := c.fileObject("configs", s.Name, ref, types.FileObjectConfig(c.project.Configs[r.Source])); ok {
 			add(f, "local")
 		}
 	}
 	for _, r := range s.Secrets {
 		ref := types.FileReferenceConfig(r)
-		if f, ok := c.object("secrets", s.Name, ref, types.FileObjectConfig(c.project.Secrets[r.Source])); ok {
+		if f, ok := c.fileObject("secrets", s.Name, ref, types.FileObjectConfig(c.project.Secrets[r.Source])); ok {
 			add(f, "secrets")
 		}
 	}
 	return out
 }
 
-// object is a config or a secret as a file.
-func (c *converter) object(kind, service string, r types.FileReferenceConfig, o types.FileObjectConfig) (copied, bool) {
-	f := copied{at: kind, target: r.Target, uid: r.UID, gid: r.GID, readOnly: true}
+// fileObject converts a config or a secret to an embedded file.
+func (c *converter) fileObject(kind, service string, r types.FileReferenceConfig,
+	o types.FileObjectConfig) (embeddedFile, bool) {
+	f := embeddedFile{key: kind, target: r.Target, uid: r.UID, gid: r.GID, readOnly: true}
 	switch {
 	case f.target == "" && kind == "secrets":
 		f.target = r.Source
@@ -94,25 +96,26 @@ func (c *converter) object(kind, service string, r types.FileReferenceConfig, o 
 			f.perms = perms
 		}
 	default:
-		c.note(service+"."+kind, fmt.Sprintf("the content of %s is not here: put it into a template of the task, "+
-			"with the mount %s", r.Source, f.target))
+		c.note(service+"."+kind,
+			fmt.Sprintf("the content of %s is not available: put it in a template of the task and mount it at %s",
+				r.Source, f.target))
 		return f, false
 	}
 	return f, true
 }
 
-// read looks at a file or a directory and reports whether it is a part of the project that fits into a job file: text,
-// and not much. A directory that a program may write to holds data, unless it is one for settings.
-func (c *converter) read(source string, f *copied) bool {
-	below, err := filepath.Rel(c.project.WorkingDir, source)
-	if err != nil || strings.HasPrefix(below, "..") {
+// read loads a file or directory into f and reports whether it can be embedded: it must be inside the project, text,
+// and small. A writable directory is assumed to hold data, unless it is mounted at a configuration path.
+func (c *converter) read(source string, f *embeddedFile) bool {
+	rel, err := filepath.Rel(c.project.WorkingDir, source)
+	if err != nil || strings.HasPrefix(rel, "..") {
 		return false
 	}
 	info, err := os.Stat(source)
 	if err != nil {
 		return false
 	}
-	if f.dir = info.IsDir(); f.dir && !f.readOnly && !forSettings(f.target) {
+	if f.dir = info.IsDir(); f.dir && !f.readOnly && !isConfigPath(f.target) {
 		return false
 	}
 	size := 0
@@ -121,7 +124,7 @@ func (c *converter) read(source string, f *copied) bool {
 			return err
 		}
 		text, perms, err := readText(name)
-		if size += len(text); size > maxCopyBytes || len(f.texts) == maxCopies {
+		if size += len(text); size > maxEmbeddedBytes || len(f.texts) == maxEmbeddedFiles {
 			return fs.ErrInvalid
 		}
 		f.texts = append(f.texts, text)
@@ -132,10 +135,10 @@ func (c *converter) read(source string, f *copied) bool {
 	return err == nil && size > 0
 }
 
-// readText returns a text of the project, and the permissions that it needs if it is a program.
+// readText returns the content of a text file, and its permissions if it is executable.
 func readText(name string) (text, perms string, err error) {
 	info, err := os.Stat(name)
-	if err != nil || !info.Mode().IsRegular() || info.Size() > maxCopyBytes {
+	if err != nil || !info.Mode().IsRegular() || info.Size() > maxEmbeddedBytes {
 		return "", "", fs.ErrInvalid
 	}
 	data, err := os.ReadFile(name)
@@ -148,11 +151,11 @@ func readText(name string) (text, perms string, err error) {
 	return string(data), perms, nil
 }
 
-func forSettings(target string) bool {
+func isConfigPath(target string) bool {
 	return strings.HasPrefix(target, "/etc/") || strings.HasPrefix(target, "/docker-entrypoint")
 }
 
-// relative is a path as one writes it in a directory.
+// relative returns name relative to dir, with forward slashes.
 func relative(dir, name string) string {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -165,29 +168,29 @@ func relative(dir, name string) string {
 	return filepath.ToSlash(rel)
 }
 
-// template writes the file into the task's directory, from where it is mounted.
-func (f *copied) template(task *body) {
+// template writes the template block that renders the file into the task's directory, from where it is mounted.
+func (f *embeddedFile) template(task *body) {
 	b := task
 	if f.dir {
 		each := task.block("dynamic", "template")
-		each.call("for_each", fmt.Sprintf("fileset(%s, \"**\")", quoted(f.path)))
+		each.setExpr("for_each", fmt.Sprintf("fileset(%s, \"**\")", quoted(f.path)))
 		b = each.block("content")
-		b.call("data", fmt.Sprintf("file(\"%s/${template.value}\")", unquoted(f.path)))
-		b.call("destination", fmt.Sprintf("\"%s/${template.value}\"", unquoted(f.place)))
+		b.setExpr("data", fmt.Sprintf("file(\"%s/${template.value}\")", unquoted(f.path)))
+		b.setExpr("destination", fmt.Sprintf("\"%s/${template.value}\"", unquoted(f.dest)))
 	} else {
 		b = task.block("template")
-		b.put("destination", f.place)
+		b.set("destination", f.dest)
 		if f.path != "" {
-			b.call("data", "file("+quoted(f.path)+")")
+			b.setExpr("data", "file("+quoted(f.path)+")")
 		} else {
-			b.put("data", f.texts[0])
+			b.set("data", f.texts[0])
 		}
 	}
-	b.set("perms", f.perms)
+	b.setNonEmpty("perms", f.perms)
 	owner := map[string]string{"uid": f.uid, "gid": f.gid}
 	for _, name := range sorted(owner) {
 		if n, err := strconv.Atoi(owner[name]); err == nil {
-			b.put(name, n)
+			b.set(name, n)
 		}
 	}
 	if all := strings.Join(f.texts, "\n"); strings.Contains(all, "{{") {
@@ -195,7 +198,7 @@ func (f *copied) template(task *body) {
 		for strings.Contains(all, left) {
 			left, right = left+"[", right+"]"
 		}
-		b.put("left_delimiter", left, "the file has braces of its own")
-		b.put("right_delimiter", right)
+		b.set("left_delimiter", left, "the file contains {{")
+		b.set("right_delimiter", right)
 	}
 }

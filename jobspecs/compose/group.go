@@ -14,19 +14,18 @@ func (c *converter) job(b *body) {
 		}
 	}
 	if global == len(c.groups) {
-		b.put("type", "system", "an allocation on every node")
+		b.set("type", "system", "one allocation on every node")
 	}
 	for _, g := range c.groups {
 		if g.global() && global < len(c.groups) {
-			c.note(g.name+".deploy.mode", "a job runs on every node as a whole or not at all: move the group into a "+
-				"job file of "+
-				`its own, with type = "system"`)
+			c.note(g.name+".deploy.mode", "only a whole job can run on every node: move the group to a "+
+				`separate job file with type = "system"`)
 		}
 		c.group(g, b.block("group", g.name))
 	}
 }
 
-// global reports whether every service of the group is to run on all nodes.
+// global reports whether all services of the group use Swarm's global mode.
 func (g *group) global() bool {
 	for _, s := range g.services {
 		if deployOf(s).Mode != "global" {
@@ -45,7 +44,7 @@ func deployOf(s *service) types.DeployConfig {
 
 func (c *converter) group(g *group, b *body) {
 	if n := c.count(g); n != 1 {
-		b.put("count", n)
+		b.set("count", n)
 	}
 	c.dependsOn(g, b)
 	for _, s := range g.services {
@@ -58,10 +57,10 @@ func (c *converter) group(g *group, b *body) {
 		}
 	}
 	for _, s := range g.services {
-		if s.hook == "" && neverAgain(s) && !g.global() {
-			again := b.block("reschedule")
-			again.put("attempts", 0)
-			again.put("unlimited", false)
+		if s.hook == "" && neverRestarts(s) && !g.global() {
+			reschedule := b.block("reschedule")
+			reschedule.set("attempts", 0)
+			reschedule.set("unlimited", false)
 			break
 		}
 	}
@@ -73,18 +72,19 @@ func (c *converter) group(g *group, b *body) {
 	}
 	for _, s := range g.services {
 		c.task(g, s, b.block("task", s.Name))
-		c.leftovers(s)
+		c.noteUnsupported(s)
 	}
 }
 
-// count is how many allocations the group has: as many as its services have containers.
+// count returns the group's count, which is the scale of its services.
 func (c *converter) count(g *group) int {
 	n := -1
 	for _, s := range g.services {
 		switch scale := s.GetScale(); {
 		case s.hook == prestart:
 		case n >= 0 && scale != n:
-			c.note(g.name+".scale", "tasks of one group run equally often: the group has one allocation; set its count")
+			c.note(g.name+".scale",
+				"the tasks of a group cannot be scaled separately: the group has one allocation; set its count")
 			return 1
 		default:
 			n = scale
@@ -93,7 +93,7 @@ func (c *converter) count(g *group) int {
 	return max(n, 0)
 }
 
-// dependsOn holds back the group until those that it needs are there.
+// dependsOn writes a depends_on block for each group that this group depends on.
 func (c *converter) dependsOn(g *group, b *body) {
 	conditions := map[string]string{}
 	for _, s := range g.services {
@@ -113,23 +113,23 @@ func (c *converter) dependsOn(g *group, b *body) {
 	}
 	for _, name := range sorted(conditions) {
 		d := b.block("depends_on")
-		d.put("group", name)
-		d.put("condition", conditions[name])
+		d.set("group", name)
+		d.set("condition", conditions[name])
 	}
 }
 
 func update(u *types.UpdateConfig, b *body) {
 	if u.Parallelism != nil {
-		b.put("max_parallel", int(min(*u.Parallelism, 10_000))) //nolint:gosec // it is small
+		b.set("max_parallel", int(min(*u.Parallelism, 10_000))) //nolint:gosec // capped by min
 	}
-	b.set("min_healthy_time", time.Duration(max(u.Delay, u.Monitor)))
+	b.setNonEmpty("min_healthy_time", time.Duration(max(u.Delay, u.Monitor)))
 	if u.FailureAction == "rollback" {
-		b.put("auto_revert", true)
+		b.set("auto_revert", true)
 	}
 	switch u.Order {
 	case "start-first":
-		b.put("max_surge", 1)
+		b.set("max_surge", 1)
 	case "stop-first":
-		b.put("max_surge", 0)
+		b.set("max_surge", 0)
 	}
 }

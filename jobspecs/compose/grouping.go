@@ -7,16 +7,16 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// service is one of the project, which becomes a task.
+// service is a Compose service, which becomes a task.
 type service struct {
 	types.ServiceConfig
-	hook  string // when it starts: "", prestart, or sidecar for one that runs beside the tasks after it
-	mode  string // of its network: bridge, host or none
-	ports []port
-	keeps kept
+	hook   string // lifecycle of the task: "", prestart or sidecar
+	mode   string // network mode: bridge, host or none
+	ports  []port
+	mounts mountSet
 }
 
-// group is what becomes a group: services that run on one node.
+// group is a set of services that run on one node and become a task group.
 type group struct {
 	name     string
 	services []*service
@@ -33,7 +33,7 @@ func (g *group) service(name string) *service {
 	return nil
 }
 
-// groupOf is the group that a service became a part of; nil for what is no active service.
+// groupOf returns the group of a service, or nil if the service is not enabled.
 func (c *converter) groupOf(name string) *group {
 	for _, g := range c.groups {
 		if g.has(name) {
@@ -43,44 +43,45 @@ func (c *converter) groupOf(name string) *group {
 	return nil
 }
 
-// gather puts each service into a group of its own, unless it shares the network of another, or has to end before
-// another starts: that is a prestart task, of the service with the fewest containers.
-func (c *converter) gather(names []string) {
-	host := map[string]string{}
-	once := map[string]bool{}
+// assignGroups puts each service into a separate group, with two exceptions. A service that shares another's network
+// joins that service's group. A service that must complete before others start becomes a prestart task of the dependent
+// service with the lowest scale.
+func (c *converter) assignGroups(names []string) {
+	mergeInto := map[string]string{}
+	oneShot := map[string]bool{}
 	for _, name := range names {
 		s := c.project.Services[name]
 		if other, ok := strings.CutPrefix(s.NetworkMode, types.ServicePrefix); ok {
-			host[name] = other
+			mergeInto[name] = other
 		}
 		for _, d := range sorted(s.DependsOn) {
 			if s.DependsOn[d].Condition != types.ServiceConditionCompletedSuccessfully {
 				continue
 			}
-			once[d] = true
-			if host[d] == "" || s.GetScale() < c.scale(host[d]) {
-				host[d] = name
+			oneShot[d] = true
+			if mergeInto[d] == "" || s.GetScale() < c.scale(mergeInto[d]) {
+				mergeInto[d] = name
 			}
 		}
 	}
 	for _, name := range names {
-		lead := name
-		for range names { // ends also where services lead to each other
-			if host[lead] != "" {
-				lead = host[lead]
+		groupName := name
+		for range names { // terminates even if services form a cycle
+			if mergeInto[groupName] != "" {
+				groupName = mergeInto[groupName]
 			}
 		}
 		if c.in.OneGroup {
-			lead = c.project.Name
+			groupName = c.project.Name
 		}
 		s := c.project.Services[name]
-		c.join(lead, &service{ServiceConfig: s, mode: c.networkMode(s)}, once[name])
+		c.join(groupName, &service{ServiceConfig: s, mode: c.networkMode(s)}, oneShot[name])
 	}
 	for _, g := range c.groups {
-		g.hooks()
+		g.markSidecars()
 		g.labelPorts(c)
 		for _, s := range g.services {
-			s.keeps = c.volumes(s)
+			s.mounts = c.volumes(s)
 		}
 	}
 }
@@ -90,8 +91,8 @@ func (c *converter) scale(name string) int {
 	return s.GetScale()
 }
 
-func (c *converter) join(name string, s *service, once bool) {
-	if once {
+func (c *converter) join(name string, s *service, oneShot bool) {
+	if oneShot {
 		s.hook = prestart
 	}
 	i := slices.IndexFunc(c.groups, func(g *group) bool { return g.name == name })
@@ -102,14 +103,14 @@ func (c *converter) join(name string, s *service, once bool) {
 	c.groups[i].services = append(c.groups[i].services, s)
 }
 
-// When tasks start that the others of their group need.
+// Lifecycles of tasks that other tasks of their group depend on.
 const (
 	prestart = "prestart"
 	sidecar  = "sidecar"
 )
 
-// hooks lets tasks start before those of their group that depend on them.
-func (g *group) hooks() {
+// markSidecars makes a task start before the tasks of its group that depend on it.
+func (g *group) markSidecars() {
 	for _, s := range g.services {
 		for d := range s.DependsOn {
 			if first := g.service(d); first != nil && first.hook == "" {

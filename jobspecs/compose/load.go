@@ -17,9 +17,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// load reads the files of a project: merged, with variables filled in and what they extend and include.
+// load reads and merges the project's files, interpolating variables and resolving extends and include.
 func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) {
-	logrus.SetOutput(io.Discard) // the library warns there; what matters of it is said by variables
+	logrus.SetOutput(io.Discard) // silence the library; variables reports the warnings that matter
 	env, err := in.environment()
 	if err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 		}
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.Name, Content: f.Text})
 	}
-	p, err := read(ctx, details, loader.WithProfiles(in.profiles(env)), func(o *loader.Options) {
+	p, err := loadProject(ctx, details, loader.WithProfiles(in.profiles(env)), func(o *loader.Options) {
 		o.Interpolate.Substitute = v.substitute
 		o.SetProjectName(loader.NormalizeProjectName(filepath.Base(dir)), false)
 		if name := env["COMPOSE_PROJECT_NAME"]; name != "" {
@@ -48,8 +48,8 @@ func (in Input) load(ctx context.Context, v *variables) (*types.Project, error) 
 	return p, nil
 }
 
-// read calls the library, which panics at some values of a wrong type.
-func read(ctx context.Context, d types.ConfigDetails, o ...func(*loader.Options)) (p *types.Project, err error) {
+// loadProject calls the Compose library, which panics on some values of the wrong type.
+func loadProject(ctx context.Context, d types.ConfigDetails, o ...func(*loader.Options)) (p *types.Project, err error) {
 	defer func() {
 		if problem := recover(); problem != nil {
 			err = fmt.Errorf("a value has the wrong type, perhaps in configs, secrets, volumes or extends: %v", problem)
@@ -58,21 +58,22 @@ func read(ctx context.Context, d types.ConfigDetails, o ...func(*loader.Options)
 	return loader.LoadWithContext(ctx, d, o...)
 }
 
-// environment is what variables are filled in from: the environment, then .env or the files named instead.
+// environment returns the values for interpolation. The process environment takes precedence over .env or the given env
+// files.
 func (in Input) environment() (types.Mapping, error) {
 	env := types.NewMapping(in.Environ)
 	files := in.EnvFiles
-	usual := filepath.Join(in.Dir, ".env")
+	defaultFile := filepath.Join(in.Dir, ".env")
 	if len(files) == 0 {
-		if info, err := os.Stat(usual); err == nil && info.Mode().IsRegular() {
-			files = []string{usual}
+		if info, err := os.Stat(defaultFile); err == nil && info.Mode().IsRegular() {
+			files = []string{defaultFile}
 		}
 	}
-	more, err := dotenv.GetEnvFromFile(env, files)
+	fromFiles, err := dotenv.GetEnvFromFile(env, files)
 	if err != nil {
 		return nil, err
 	}
-	return env.Merge(more), nil
+	return env.Merge(fromFiles), nil
 }
 
 func (in Input) profiles(env types.Mapping) []string {
@@ -82,7 +83,7 @@ func (in Input) profiles(env types.Mapping) []string {
 	return strings.FieldsFunc(env["COMPOSE_PROFILES"], func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// order lists the services as the files have them, which the library forgets.
+// order returns the enabled services in file order, which the library does not preserve.
 func (in Input) order(p *types.Project) []string {
 	var names []string
 	add := func(name string) {
@@ -95,7 +96,7 @@ func (in Input) order(p *types.Project) []string {
 			Services yaml.Node `yaml:"services"`
 		}
 		if yaml.Unmarshal(f.Text, &doc) != nil || doc.Services.Kind != yaml.MappingNode {
-			continue // the library reads more than this one: the rest goes by name
+			continue // the library accepts more than this parser; the rest is sorted by name
 		}
 		for i := 0; i < len(doc.Services.Content); i += 2 {
 			add(doc.Services.Content[i].Value)

@@ -13,29 +13,29 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// link is a place where one service names another, as Compose lets it: the name is a host.
+// link is a reference from one service to another by host name.
 type link struct {
 	from, to string
-	name     string // as the text has it: the service's, or one that its container has
-	at       string // the key that has it: "environment.DATABASE_URL"
-	port     int    // 0 where none stands behind the name
+	name     string // the name as written: the service's name or one of its aliases
+	key      string // the key that contains it: "environment.DATABASE_URL"
+	port     int    // 0 if no port follows the name
 }
 
-// hostKey is what keys and flags are called that take a host.
+// hostKey matches the names of keys and flags whose value is a host.
 var hostKey = regexp.MustCompile(`(?i)(^|[_.-])(h|hosts?|hostname|addr|address|servers?|url|uri|dsn|endpoint|upstream|broker|peer)$`)
 
-// findLinks looks for the names of services in what the others are told: their environment, command and files.
+// findLinks searches each service's environment, command and files for the names of other services.
 func (c *converter) findLinks(names []string) {
 	for _, from := range names {
 		s := c.project.Services[from]
-		look := func(at, key, text string) {
+		scan := func(at, key, text string) {
 			for _, to := range names {
 				if to == from {
 					continue
 				}
 				for _, alias := range c.aliases(c.project.Services[to]) {
 					if port, found := mentions(alias, key, text); found {
-						c.links = append(c.links, link{from: from, to: to, name: alias, at: at, port: port})
+						c.links = append(c.links, link{from: from, to: to, name: alias, key: at, port: port})
 						break
 					}
 				}
@@ -43,27 +43,27 @@ func (c *converter) findLinks(names []string) {
 		}
 		for _, name := range sorted(s.Environment) {
 			if v := s.Environment[name]; v != nil {
-				look("environment."+name, name, *v)
+				scan("environment."+name, name, *v)
 			}
 		}
-		before := ""
+		prev := ""
 		for _, word := range s.Entrypoint {
-			look("entrypoint", before, word)
-			before = word
+			scan("entrypoint", prev, word)
+			prev = word
 		}
 		for _, word := range s.Command {
-			look("command", before, word)
-			before = word
+			scan("command", prev, word)
+			prev = word
 		}
 		for _, f := range c.files[from] {
 			for _, text := range f.texts {
-				look(f.at, "", text)
+				scan(f.key, "", text)
 			}
 		}
 	}
 }
 
-// aliases are the names, and the addresses, by which others reach a service.
+// aliases returns the names and addresses by which other services reach s.
 func (c *converter) aliases(s types.ServiceConfig) []string {
 	names := []string{s.Name, s.ContainerName, s.Hostname}
 	for _, n := range sorted(s.Networks) {
@@ -81,7 +81,7 @@ func (c *converter) aliases(s types.ServiceConfig) []string {
 	return names
 }
 
-// hostNames are the DNS names of a service within its project.
+// hostNames returns the DNS names of a service within its project.
 func (c *converter) hostNames(s *service) (names []string) {
 	if s.mode != state.NetworkBridge {
 		return nil
@@ -93,20 +93,20 @@ func (c *converter) hostNames(s *service) (names []string) {
 			names = append(names, name)
 		default:
 			c.note(s.Name, fmt.Sprintf("%q is not a DNS name: other services cannot resolve it",
-				marked.ReplaceAllString(name, "…")))
+				secretMarker.ReplaceAllString(name, "…")))
 		}
 	}
 	return names
 }
 
-// mentions reports whether a text names a host, and the port behind it.
+// mentions reports whether text uses host as a host name, and returns the port that follows it.
 func mentions(host, key, text string) (port int, found bool) {
 	if host == "" || !strings.Contains(text, host) {
 		return 0, false
 	}
 	name := regexp.QuoteMeta(host)
 	if m := regexp.MustCompile(`(?:^|//|[@\s,="'\[(])` + name + `[:#](\d{2,5})\b`).FindStringSubmatch(text); m != nil {
-		port, _ = strconv.Atoi(m[1]) //nolint:errcheck // they are digits
+		port, _ = strconv.Atoi(m[1]) //nolint:errcheck // the pattern matches only digits
 		return port, true
 	}
 	if text == host {
@@ -116,18 +116,18 @@ func mentions(host, key, text string) (port int, found bool) {
 		`(?:[/?\s"';]|$)`).MatchString(text)
 }
 
-// sayLinks reports references to addresses that only Compose assigns, and resolves the names of services in the same
-// group to their own allocation.
-func (c *converter) sayLinks(g *group, s *service) (hosts []string) {
-	said := map[string]bool{}
+// resolveLinks returns extra_hosts entries that resolve services of the same group to the allocation itself. It adds a
+// note for each reference to an address that only Compose assigns.
+func (c *converter) resolveLinks(g *group, s *service) (hosts []string) {
+	seen := map[string]bool{}
 	for _, l := range c.links {
-		if l.from != s.Name || said[l.name] {
+		if l.from != s.Name || seen[l.name] {
 			continue
 		}
-		said[l.name] = true
+		seen[l.name] = true
 		if net.ParseIP(l.name) != nil {
-			c.note(s.Name+"."+l.at, l.name+" is an address that Compose gives to "+l.to+": write the "+
-				"service's name instead")
+			c.note(s.Name+"."+l.key, l.name+" is an address that Compose assigns to "+l.to+
+				": use the service's name instead")
 			continue
 		}
 		if to := g.service(l.to); to != nil && to.mode == s.mode {

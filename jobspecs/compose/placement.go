@@ -8,48 +8,48 @@ import (
 
 var placementRule = regexp.MustCompile(`^\s*(\S+?)\s*(==|!=)\s*(.*?)\s*$`)
 
-// placement says which nodes may run the group.
+// placement writes the constraints and spreads of a service.
 func (c *converter) placement(s *service, b *body) {
 	at, p := s.Name+".deploy.placement", deployOf(s).Placement
 	for _, rule := range p.Constraints {
 		m := placementRule.FindStringSubmatch(rule)
 		if m == nil || attribute(m[1]) == "" {
-			c.note(at, rule+" is left out: there is no such thing to choose a node by; give nodes a meta key, and "+
-				"write a constraint on ${meta.KEY}")
+			c.note(at, rule+" is ignored: nodes have no such attribute; give them a meta key and add a constraint on "+
+				"${meta.KEY}")
 			continue
 		}
 		constraint := b.block("constraint")
-		constraint.call("attribute", `"`+attribute(m[1])+`"`)
+		constraint.setExpr("attribute", `"`+attribute(m[1])+`"`)
 		if m[2] == "!=" {
-			constraint.put("operator", "!=")
+			constraint.set("operator", "!=")
 		}
-		constraint.put("value", m[3])
+		constraint.set("value", m[3])
 		if strings.Contains(m[1], "labels.") {
-			c.note(at, "labels of nodes are the meta of their agents",
+			c.note(at, "node labels correspond to the meta of agents",
 				"drover agent --meta "+strings.TrimSuffix(strings.TrimPrefix(attribute(m[1]), "${meta."), "}")+"="+m[3])
 		}
 	}
 	if os, arch, _ := strings.Cut(s.Platform, "/"); arch != "" && os == "linux" {
 		constraint := b.block("constraint")
-		constraint.call("attribute", `"${attr.cpu.arch}"`)
-		constraint.put("value", strings.Split(arch, "/")[0])
+		constraint.setExpr("attribute", `"${attr.cpu.arch}"`)
+		constraint.set("value", strings.Split(arch, "/")[0])
 	}
-	switch n := int(min(p.MaxReplicas, 10_000)); { //nolint:gosec // it is small
+	switch n := int(min(p.MaxReplicas, 10_000)); { //nolint:gosec // capped by min
 	case n == 1:
-		b.block("constraint").put("distinct_hosts", true)
+		b.block("constraint").set("distinct_hosts", true)
 	case n > 1:
 		constraint := b.block("constraint")
-		constraint.call("distinct_property", `"${node.unique.id}"`)
-		constraint.put("value", strconv.Itoa(n))
+		constraint.setExpr("distinct_property", `"${node.unique.id}"`)
+		constraint.set("value", strconv.Itoa(n))
 	}
-	for _, like := range p.Preferences {
-		if a := attribute(like.Spread); a != "" {
-			b.block("spread").call("attribute", `"`+a+`"`)
+	for _, preference := range p.Preferences {
+		if a := attribute(preference.Spread); a != "" {
+			b.block("spread").setExpr("attribute", `"`+a+`"`)
 		}
 	}
 }
 
-// attribute is what Swarm's name of a property of nodes is called here; "" where there is none.
+// attribute returns the Drover attribute for a Swarm node property, or "".
 func attribute(name string) string {
 	for _, prefix := range []string{"node.labels.", "engine.labels."} {
 		if label, ok := strings.CutPrefix(name, prefix); ok {

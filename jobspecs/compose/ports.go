@@ -12,25 +12,25 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// port is one that a program listens on, or is reached by.
+// port is a port that a service listens on or publishes.
 type port struct {
-	label       string // for a port that is not published, its number
-	number      int    // on the node; 0 for a dynamic port
-	to          int    // that the program listens on
-	hostNetwork string // that it is published on; "" for the node's address
+	label       string // for an unpublished port, its number
+	number      int    // port on the node; 0 for a dynamic port
+	to          int    // port that the service listens on
+	hostNetwork string // host network that it is published on; empty for the node's address
 	published   bool
 }
 
-// labelPorts finds the ports of the group's services and names them: those that are published, those that Compose keeps
-// inside, and those that other services name. No two ports of a group have one name, and none is there twice.
+// labelPorts collects and labels the ports of the group's services: those that are published, exposed, or referred to
+// by other services. Labels are unique within a group, and no port is listed twice.
 func (g *group) labelPorts(c *converter) {
 	labels := map[string]bool{}
 	numbers := map[int]bool{}
 	listens := map[int]string{}
 	add := func(s *service, p port) {
 		if other := listens[p.to]; other != "" && other != s.Name {
-			c.note(s.Name+".ports", fmt.Sprintf("%s listens on %d, too, and tasks of one group share a network: let "+
-				"one of them listen on another port", other, p.to))
+			c.note(s.Name+".ports", fmt.Sprintf("%s also listens on port %d, and the tasks of a group share a "+
+				"network: move one of them to another port", other, p.to))
 		}
 		listens[p.to] = s.Name
 		s.ports = append(s.ports, p)
@@ -38,11 +38,11 @@ func (g *group) labelPorts(c *converter) {
 	for _, s := range g.services {
 		for _, written := range g.publishable(s) {
 			p := c.published(s, written)
-			if p.to == 0 || numbers[p.number] || p.number == 0 && s.listens(p.to) { // as for TCP and UDP
+			if p.to == 0 || numbers[p.number] || p.number == 0 && s.listens(p.to) { // the same port for TCP and UDP
 				continue
 			}
 			numbers[p.number] = p.number != 0
-			if p.label = cmp.Or(p.label, usualName(s.Name, p.to)); labels[p.label] {
+			if p.label = cmp.Or(p.label, defaultLabel(s.Name, p.to)); labels[p.label] {
 				p.label = fmt.Sprintf("%s-%d", p.label, cmp.Or(p.number, p.to))
 			}
 			labels[p.label] = true
@@ -50,7 +50,7 @@ func (g *group) labelPorts(c *converter) {
 		}
 	}
 	for _, s := range g.services {
-		for _, number := range c.inside(s) {
+		for _, number := range c.internalPorts(s) {
 			if s.mode != state.NetworkNone && !s.listens(number) {
 				add(s, port{label: strconv.Itoa(number), to: number})
 			}
@@ -58,7 +58,7 @@ func (g *group) labelPorts(c *converter) {
 	}
 }
 
-// publishable returns the ports of a service, unless the group's ports do not reach its network.
+// publishable returns the ports of a service, or nil if the service is not in the group's network.
 func (g *group) publishable(s *service) []types.ServicePortConfig {
 	if s.mode != g.mode() || s.mode == state.NetworkNone {
 		return nil
@@ -66,8 +66,8 @@ func (g *group) publishable(s *service) []types.ServicePortConfig {
 	return s.Ports
 }
 
-// inside are the ports that only other services reach.
-func (c *converter) inside(s *service) []int {
+// internalPorts returns the ports that only other services connect to.
+func (c *converter) internalPorts(s *service) []int {
 	var numbers []int
 	for _, text := range s.Expose {
 		first, _, _ := strings.Cut(text, "/")
@@ -98,38 +98,38 @@ func (c *converter) published(s *service, p types.ServicePortConfig) port {
 	at := s.Name + ".ports"
 	to := int(p.Target)
 	out := port{label: p.Name, to: to, published: true}
-	if s.mode == state.NetworkHost { // nothing is mapped, but the port is taken
+	if s.mode == state.NetworkHost { // nothing is mapped, but the port must be reserved
 		out.number = to
 		return out
 	}
-	first, _, several := strings.Cut(p.Published, "-")
+	first, _, isRange := strings.Cut(p.Published, "-")
 	if n, err := strconv.Atoi(first); err == nil && n > 0 {
 		out.number = n
 	}
-	if several {
-		c.note(at, "a port cannot be one of a range: the job file has the first of "+p.Published)
+	if isRange {
+		c.note(at, "port ranges are not supported: the job file uses the first port of "+p.Published)
 	}
 	switch ip := net.ParseIP(strings.Trim(p.HostIP, "[]")); {
 	case ip == nil || ip.IsUnspecified():
 	case ip.To4() == nil:
 		out.hostNetwork = "loopback"
 		if !ip.IsLoopback() {
-			c.note(at, "ports are published on IPv4 only: the job file has 127.0.0.1 instead of "+p.HostIP)
+			c.note(at, "ports are published on IPv4 only: the job file uses 127.0.0.1 instead of "+p.HostIP)
 		}
 	case ip.Equal(net.IPv4(127, 0, 0, 1)):
 		out.hostNetwork = "loopback"
 	case ip.IsLoopback():
 		out.hostNetwork = "loopback"
-		c.note(at, "the job file has 127.0.0.1 instead of "+p.HostIP)
+		c.note(at, "the job file uses 127.0.0.1 instead of "+p.HostIP)
 	default:
 		out.hostNetwork = "ip-" + dnsName(ip.String())
-		c.ask.networks[out.hostNetwork] = ip.String() + "/32"
+		c.prereqs.networks[out.hostNetwork] = ip.String() + "/32"
 	}
 	return out
 }
 
-// usualName is what people call a port.
-func usualName(service string, number int) string {
+// defaultLabel returns the conventional label of a well-known port, or else the service's name.
+func defaultLabel(service string, number int) string {
 	switch number {
 	case 80, 3000, 5000, 8000, 8080, 8888, 9000:
 		return "http"

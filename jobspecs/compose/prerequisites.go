@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 )
 
-// needs is what nodes must allow for the job. They refuse it unless their agent's configuration says so.
-type needs struct {
-	volumes    map[string]bool   // by name
+// prerequisites lists what the agents' configuration must allow before nodes accept the job.
+type prerequisites struct {
+	volumes    map[string]bool   // host volumes by name
 	networks   map[string]string // the CIDR of each host network
 	caps       []string
 	devices    []string
@@ -17,31 +17,33 @@ type needs struct {
 	hostPaths  bool
 }
 
-func newNeeds() *needs { return &needs{volumes: map[string]bool{}, networks: map[string]string{}} }
+func newPrerequisites() *prerequisites {
+	return &prerequisites{volumes: map[string]bool{}, networks: map[string]string{}}
+}
 
-// config is what the configuration must have; empty for nothing.
-func (n *needs) config(usualCaps []string) []byte {
+// config returns the required agent configuration, which may be empty.
+func (p *prerequisites) config(defaultCaps []string) []byte {
 	f := hclwrite.NewEmptyFile()
 	top := &body{hcl: f.Body()}
-	if len(n.volumes) > 0 || len(n.networks) > 0 {
+	if len(p.volumes) > 0 || len(p.networks) > 0 {
 		client := top.block("client")
-		for _, name := range sorted(n.volumes) {
-			client.block("host_volume", name).put("path", "/srv/"+name)
+		for _, name := range sorted(p.volumes) {
+			client.block("host_volume", name).set("path", "/srv/"+name)
 		}
-		for _, name := range sorted(n.networks) {
-			client.block("host_network", name).put("cidr", n.networks[name])
+		for _, name := range sorted(p.networks) {
+			client.block("host_network", name).set("cidr", p.networks[name])
 		}
 	}
-	if n.hostPaths || n.privileged || n.unconfined || len(n.caps) > 0 || len(n.devices) > 0 {
+	if p.hostPaths || p.privileged || p.unconfined || len(p.caps) > 0 || len(p.devices) > 0 {
 		driver := top.block("drivers").block("containerd")
-		driver.set("allow_privileged", n.privileged)
-		driver.set("allow_unconfined", n.unconfined)
-		if len(n.caps) > 0 {
-			driver.set("allow_caps", slices.Concat(usualCaps, n.caps))
+		driver.setNonEmpty("allow_privileged", p.privileged)
+		driver.setNonEmpty("allow_unconfined", p.unconfined)
+		if len(p.caps) > 0 {
+			driver.setNonEmpty("allow_caps", slices.Concat(defaultCaps, p.caps))
 		}
-		driver.set("allow_devices", n.devices)
-		if n.hostPaths {
-			driver.block("volumes").put("enabled", true)
+		driver.setNonEmpty("allow_devices", p.devices)
+		if p.hostPaths {
+			driver.block("volumes").set("enabled", true)
 		}
 	}
 	return hclwrite.Format(f.Bytes())

@@ -10,11 +10,11 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// usualMemory is what a task has that Compose lets have everything: here memory is shared out.
-const usualMemory = 512 << 20
+// defaultMemory is the memory of a task that has no limit in Compose. Drover requires one for scheduling.
+const defaultMemory = 512 << 20
 
-// memory is what a service may have, and what is reserved for it; 0 where it does not say.
-func memory(s *service) (limit, least int64) {
+// memory returns a service's memory limit and reservation, each 0 if unset.
+func memory(s *service) (limit, reservation int64) {
 	limits, reserved := resourcesOf(s)
 	return cmp.Or(int64(limits.MemoryBytes), int64(s.MemLimit)), cmp.Or(int64(reserved.MemoryBytes),
 		int64(s.MemReservation))
@@ -31,22 +31,22 @@ func resourcesOf(s *service) (limits, reserved types.Resource) {
 	return limits, reserved
 }
 
-// resources writes what the task needs: what Compose reserves, or else its limits.
+// resources writes the task's resources from its Compose reservations, or else from its limits.
 func (c *converter) resources(s *service, b *body) {
 	limits, reserved := resourcesOf(s)
 	cores := cmp.Or(float64(reserved.NanoCPUs), float64(limits.NanoCPUs), float64(s.CPUS))
 	if cores > 0 {
-		b.put("cpu", fmt.Sprintf("%dm", max(1, int(math.Round(cores*1000)))))
+		b.set("cpu", fmt.Sprintf("%dm", max(1, int(math.Round(cores*1000)))))
 	}
-	limit, least := memory(s)
+	limit, reservation := memory(s)
 	switch {
 	case limit == 0:
-		b.put("memory", mebibytes(cmp.Or(least, usualMemory)), "a limit, where Compose has none")
-		c.note(s.Name, "Compose sets no memory limit, and a job has one: see what the task uses, and set "+
-			"resources.memory",
+		b.set("memory", mebibytes(cmp.Or(reservation, defaultMemory)), "a default, because Compose sets no limit")
+		c.note(s.Name,
+			"Compose sets no memory limit, but a task needs one: check the task's usage and set resources.memory",
 			"drover alloc stats "+c.project.Name)
 	default:
-		b.put("memory", mebibytes(max(cmp.Or(least, limit), 10<<20)))
+		b.set("memory", mebibytes(max(cmp.Or(reservation, limit), 10<<20)))
 	}
 	for _, d := range append(reserved.Devices, s.Gpus...) {
 		c.device(s, d, b)
@@ -61,56 +61,56 @@ func (c *converter) device(s *service, d types.DeviceRequest, b *body) {
 	device := b.block("device", kind)
 	switch n := max(int(d.Count), len(d.IDs)); {
 	case d.Count < 0:
-		c.note(s.Name+".gpus", "a task has a number of GPUs, not all of them: the job file asks for one")
+		c.note(s.Name+".gpus", "a task cannot request all GPUs: the job file requests one")
 	case n > 1:
-		device.put("count", n)
+		device.set("count", n)
 	}
 }
 
-// neverAgain reports whether a service is not started again, whatever happens.
-func neverAgain(s *service) bool {
+// neverRestarts reports whether a service has restarts disabled.
+func neverRestarts(s *service) bool {
 	if p := deployOf(s).RestartPolicy; p != nil {
 		return p.Condition == "none"
 	}
 	return s.Restart == types.RestartPolicyNo && s.hook == ""
 }
 
-// restart writes when a task starts again. Compose's "always" is what happens anyway.
+// restart writes the task's restart block. Compose's "always" needs none, because it is the default.
 func restart(s *service, b *body) {
 	p := deployOf(s).RestartPolicy
 	_, times, limited := strings.Cut(s.Restart, "on-failure:")
 	switch {
-	case neverAgain(s):
-		b.block("restart").put("attempts", 0)
+	case neverRestarts(s):
+		b.block("restart").set("attempts", 0)
 	case p != nil:
-		policy(p, b)
+		restartPolicy(p, b)
 	case limited:
 		r := b.block("restart")
-		r.call("attempts", times)
+		r.setExpr("attempts", times)
 	}
 }
 
-func policy(p *types.RestartPolicy, b *body) {
+func restartPolicy(p *types.RestartPolicy, b *body) {
 	if p.MaxAttempts == nil && p.Delay == nil && p.Window == nil {
 		return
 	}
-	const interval = 30 * time.Minute // the usual one
+	const interval = 30 * time.Minute // the default of restart.interval
 	r := b.block("restart")
 	attempts := 2
 	delay := 15 * time.Second
 	window := interval
 	if p.MaxAttempts != nil {
-		attempts = int(min(*p.MaxAttempts, 10_000)) //nolint:gosec // it is small
-		r.put("attempts", attempts)
+		attempts = int(min(*p.MaxAttempts, 10_000)) //nolint:gosec // capped by min
+		r.set("attempts", attempts)
 	}
 	if p.Delay != nil {
 		delay = time.Duration(*p.Delay)
-		r.put("delay", delay)
+		r.set("delay", delay)
 	}
 	if p.Window != nil {
 		window = max(time.Duration(*p.Window), 5*time.Second)
 	}
 	if window = max(window, time.Duration(attempts)*delay); window != interval {
-		r.put("interval", window)
+		r.set("interval", window)
 	}
 }

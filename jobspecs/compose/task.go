@@ -15,40 +15,40 @@ import (
 )
 
 func (c *converter) task(g *group, s *service, b *body) {
-	b.put("driver", "docker")
-	b.set("user", s.User)
-	b.set("kill_signal", signalName(s.StopSignal))
+	b.set("driver", "docker")
+	b.setNonEmpty("user", s.User)
+	b.setNonEmpty("kill_signal", signalName(s.StopSignal))
 	if s.StopGracePeriod != nil {
-		b.put("kill_timeout", time.Duration(*s.StopGracePeriod))
+		b.set("kill_timeout", time.Duration(*s.StopGracePeriod))
 	}
 	if s.hook != "" {
 		hook := b.block("lifecycle")
-		hook.put("hook", prestart, hookRemark(s))
+		hook.set("hook", prestart, hookComment(s))
 		if s.hook == sidecar {
-			hook.put("sidecar", true)
+			hook.set("sidecar", true)
 		}
 	}
 	c.config(g, s, b.block("config"))
-	b.pairs("env", c.env(s))
+	b.setMap("env", c.env(s))
 	for _, f := range c.files[s.Name] {
 		f.template(b)
 	}
-	for _, m := range s.keeps.shared {
+	for _, m := range s.mounts.shared {
 		v := b.block("volume_mount")
-		v.put("volume", m.source)
-		v.put("destination", m.target)
-		v.set("read_only", m.readOnly)
+		v.set("volume", m.source)
+		v.set("destination", m.target)
+		v.setNonEmpty("read_only", m.readOnly)
 	}
 	restart(s, b)
 	c.resources(s, b.block("resources"))
 	c.logs(s, b)
 }
 
-func hookRemark(s *service) string {
+func hookComment(s *service) string {
 	if s.hook == sidecar {
-		return "the other tasks start when this one is healthy"
+		return "the other tasks start once this one is healthy"
 	}
-	return "runs to its end before the other tasks start, in each allocation"
+	return "runs to completion before the other tasks start, in each allocation"
 }
 
 func signalName(s string) string {
@@ -69,35 +69,36 @@ func (c *converter) env(s *service) map[string]string {
 		}
 	}
 	if len(unset) > 0 {
-		c.note(s.Name+".environment", strings.Join(unset, ", ")+" would come from the environment of `docker "+
-			"compose`, where it is not set: it is left out")
+		c.note(s.Name+".environment", strings.Join(unset, ", ")+
+			" is omitted: it would come from the environment of `docker compose`, where it is not set")
 	}
 	return env
 }
 
 // config writes the options of the container.
 func (c *converter) config(g *group, s *service, b *body) {
-	b.put("image", c.image(s))
+	b.set("image", c.image(s))
 	c.command(s, b)
-	b.set("work_dir", s.WorkingDir)
-	b.set("volumes", s.keeps.entries)
+	b.setNonEmpty("work_dir", s.WorkingDir)
+	b.setNonEmpty("volumes", s.mounts.entries)
 	c.networkOptions(g, s, b)
-	b.set("init", s.Init != nil && *s.Init)
-	b.set("tty", s.Tty)
-	b.set("interactive", s.StdinOpen)
-	b.set("readonly_rootfs", s.ReadOnly)
-	b.set("force_pull", s.PullPolicy == types.PullPolicyAlways)
-	c.rights(s, b)
+	b.setNonEmpty("init", s.Init != nil && *s.Init)
+	b.setNonEmpty("tty", s.Tty)
+	b.setNonEmpty("interactive", s.StdinOpen)
+	b.setNonEmpty("readonly_rootfs", s.ReadOnly)
+	b.setNonEmpty("force_pull", s.PullPolicy == types.PullPolicyAlways)
+	c.privileges(s, b)
 	c.limits(s, b)
-	for _, m := range s.keeps.named {
+	for _, m := range s.mounts.named {
 		m.write("volume", b)
 	}
-	for _, m := range s.keeps.memory {
+	for _, m := range s.mounts.tmpfs {
 		m.write("tmpfs", b)
 	}
 }
 
-// image names the image, and says how to build one that is built.
+// image returns the image name. If the service has a build section, it adds a note with the commands to build the
+// image.
 func (c *converter) image(s *service) string {
 	if s.Build == nil {
 		return s.Image
@@ -116,11 +117,11 @@ func (c *converter) image(s *service) string {
 	}
 	for _, arg := range sorted(s.Build.Args) {
 		if v := s.Build.Args[arg]; v != nil {
-			arg += "=" + marked.ReplaceAllString(*v, "…")
+			arg += "=" + secretMarker.ReplaceAllString(*v, "…")
 		}
 		build = append(build, "--build-arg", strconv.Quote(arg))
 	}
-	c.note(s.Name+".build", "build the image and import it, before the job runs",
+	c.note(s.Name+".build", "build and import the image before you run the job",
 		strings.Join(append(build, context), " "), "docker save "+name+" | drover image import -")
 	return name
 }
@@ -128,48 +129,48 @@ func (c *converter) image(s *service) string {
 func (c *converter) command(s *service, b *body) {
 	switch {
 	case len(s.Entrypoint) > 0:
-		b.put("entrypoint", []string(s.Entrypoint))
-		b.set("args", []string(s.Command))
-	case s.Entrypoint != nil: // the image's is not wanted
-		b.put("entrypoint", []string{""})
-		b.set("args", []string(s.Command))
+		b.set("entrypoint", []string(s.Entrypoint))
+		b.setNonEmpty("args", []string(s.Command))
+	case s.Entrypoint != nil: // clears the image's entrypoint
+		b.set("entrypoint", []string{""})
+		b.setNonEmpty("args", []string(s.Command))
 	case len(s.Command) > 0:
-		b.put("command", s.Command[0])
-		b.set("args", []string(s.Command[1:]))
+		b.set("command", s.Command[0])
+		b.setNonEmpty("args", []string(s.Command[1:]))
 	}
 }
 
-// rights are what a container may do beyond the usual. Nodes have to allow most of it.
-func (c *converter) rights(s *service, b *body) {
-	b.set("privileged", s.Privileged)
-	b.set("cap_add", lower(s.CapAdd))
-	b.set("cap_drop", lower(s.CapDrop))
-	b.set("security_opt", securityOptions(s.SecurityOpt))
-	b.set("group_add", s.GroupAdd)
+// privileges writes the container's security options and devices, and records those that nodes must allow.
+func (c *converter) privileges(s *service, b *body) {
+	b.setNonEmpty("privileged", s.Privileged)
+	b.setNonEmpty("cap_add", lower(s.CapAdd))
+	b.setNonEmpty("cap_drop", lower(s.CapDrop))
+	b.setNonEmpty("security_opt", securityOptions(s.SecurityOpt))
+	b.setNonEmpty("group_add", s.GroupAdd)
 	modes := map[string]string{"pid_mode": s.Pid, "ipc_mode": s.Ipc, "uts_mode": s.Uts}
 	for _, key := range sorted(modes) {
 		if modes[key] == "host" {
-			b.put(key, "host")
-			c.ask.privileged = true
+			b.set(key, "host")
+			c.prereqs.privileged = true
 		}
 	}
-	c.ask.privileged = c.ask.privileged || s.Privileged
+	c.prereqs.privileged = c.prereqs.privileged || s.Privileged
 	for _, name := range lower(s.CapAdd) {
-		if !slices.Contains(c.in.DefaultCaps, name) && !slices.Contains(c.ask.caps, name) {
-			c.ask.caps = append(c.ask.caps, name)
+		if !slices.Contains(c.in.DefaultCaps, name) && !slices.Contains(c.prereqs.caps, name) {
+			c.prereqs.caps = append(c.prereqs.caps, name)
 		}
 	}
 	for _, option := range s.SecurityOpt {
-		c.ask.unconfined = c.ask.unconfined || strings.Contains(option, "unconfined")
+		c.prereqs.unconfined = c.prereqs.unconfined || strings.Contains(option, "unconfined")
 	}
 	for _, d := range s.Devices {
-		if !slices.Contains(c.ask.devices, d.Source) {
-			c.ask.devices = append(c.ask.devices, d.Source)
+		if !slices.Contains(c.prereqs.devices, d.Source) {
+			c.prereqs.devices = append(c.prereqs.devices, d.Source)
 		}
 		device := b.block("devices")
-		device.put("host_path", d.Source)
-		device.put("container_path", d.Target)
-		device.set("cgroup_permissions", d.Permissions)
+		device.set("host_path", d.Source)
+		device.set("container_path", d.Target)
+		device.setNonEmpty("cgroup_permissions", d.Permissions)
 	}
 }
 
@@ -189,23 +190,23 @@ func securityOptions(list []string) []string {
 	return out
 }
 
-// limits are those of the kernel but for CPU and memory.
+// limits writes the container's kernel limits, other than those in the resources block.
 func (c *converter) limits(s *service, b *body) {
-	if limit, least := memory(s); least > 0 && limit > least {
-		b.put("memory_hard_limit", int(limit>>20))
+	if limit, reservation := memory(s); reservation > 0 && limit > reservation {
+		b.set("memory_hard_limit", int(limit>>20))
 	}
 	if s.ShmSize > 0 {
-		b.put("shm_size", mebibytes(int64(s.ShmSize)))
+		b.set("shm_size", mebibytes(int64(s.ShmSize)))
 	}
 	pids := s.PidsLimit
 	if l := deployOf(s).Resources.Limits; l != nil && l.Pids > 0 {
 		pids = l.Pids
 	}
 	if pids > 0 {
-		b.put("pids_limit", int(pids))
+		b.set("pids_limit", int(pids))
 	}
 	if s.OomScoreAdj > 0 {
-		b.put("oom_score_adj", int(min(s.OomScoreAdj, 1000)))
+		b.set("oom_score_adj", int(min(s.OomScoreAdj, 1000)))
 	}
 	ulimits := map[string]string{}
 	for name, l := range s.Ulimits {
@@ -215,7 +216,7 @@ func (c *converter) limits(s *service, b *body) {
 		}
 	}
 	if len(ulimits) > 0 {
-		b.put("ulimit", ulimits)
+		b.set("ulimit", ulimits)
 	}
 	c.sysctls(s, b)
 }
@@ -225,39 +226,40 @@ func (c *converter) sysctls(s *service, b *body) {
 	for _, name := range sorted(s.Sysctls) {
 		value := s.Sysctls[name]
 		if strings.HasPrefix(name, "net.") && s.mode == state.NetworkHost {
-			c.note(s.Name+".sysctls", name+" would change the node's network, which the task shares: set it on the "+
-				"nodes",
+			c.note(s.Name+".sysctls",
+				name+" would change the node's network, which the task shares: set it on the nodes instead",
 				"sysctl -w "+name+"="+value)
 			continue
 		}
 		sysctls[name] = value
 	}
 	if len(sysctls) > 0 {
-		b.put("sysctl", sysctls)
+		b.set("sysctl", sysctls)
 	}
 }
 
-// logs bounds the output that is kept.
+// logs writes the task's log retention.
 func (c *converter) logs(s *service, b *body) {
 	if s.Logging == nil {
 		return
 	}
 	switch s.Logging.Driver {
 	case "none":
-		b.block("logs").put("disabled", true)
+		b.block("logs").set("disabled", true)
 	case "", "json-file", "local":
 		if size, files := s.logSize(); size+files > 0 {
 			logs := b.block("logs")
-			logs.set("max_files", files)
-			logs.set("max_file_size", size)
+			logs.setNonEmpty("max_files", files)
+			logs.setNonEmpty("max_file_size", size)
 		}
 	default:
-		c.note(s.Name+".logging", "output stays on the node, where `drover alloc logs` reads it: there is no driver "+
-			s.Logging.Driver+"; collect the files below the allocation's alloc/logs")
+		c.note(s.Name+".logging", "logging driver "+
+			s.Logging.Driver+" is not supported: logs stay on the node, where `drover alloc logs` reads them; to "+
+			"ship them, collect the files in the allocation's alloc/logs")
 	}
 }
 
-// logSize is the size of a file of output in MiB and how many there are; 0 for what Compose does not say.
+// logSize returns the size of a log file in MiB and the number of files, each 0 if unset.
 func (s *service) logSize() (size, files int) {
 	if s.Logging == nil {
 		return 0, 0
@@ -271,15 +273,15 @@ func (s *service) logSize() (size, files int) {
 	return size, files
 }
 
-// disk makes room for output that the usual disk of an allocation does not hold.
+// disk enlarges the ephemeral disk if the logs would not fit into the default size.
 func (g *group) disk(b *body) {
-	const usual, file = 300, 10 // MiB; as many files of a task are kept unless it says otherwise
+	const defaultDisk, logDefault = 300, 10 // defaults: disk MiB, and both the MiB per log file and the number of files
 	output := 0
 	for _, s := range g.services {
 		size, files := s.logSize()
-		output += 2 * cmp.Or(size, file) * cmp.Or(files, file) // two streams
+		output += 2 * cmp.Or(size, logDefault) * cmp.Or(files, logDefault) // stdout and stderr
 	}
-	if output > usual*len(g.services) {
-		b.block("ephemeral_disk").put("size", usual+output)
+	if output > defaultDisk*len(g.services) {
+		b.block("ephemeral_disk").set("size", defaultDisk+output)
 	}
 }

@@ -7,24 +7,25 @@ import (
 	"github.com/compose-spec/compose-go/v2/template"
 )
 
-// variables are those that the Compose files use. Values of secrets do not go into the job file, which people keep and
-// pass on: it declares a variable for each, and says where it stands.
+// variables tracks the variables that the Compose files use. Job files are stored and shared, so secret values are not
+// written to them. Each secret becomes an input variable instead.
 type variables struct {
 	unset   map[string]bool
-	secrets map[string]string // values by the names that they have in the job file
+	secrets map[string]string // values by input variable name
 }
 
-// marked is the place of a secret in a text, until that is written.
-var marked = regexp.MustCompile("\ue000([^\ue001]*)\ue001")
+// secretMarker matches the placeholder for a secret, which stays in a string until the string is written.
+var secretMarker = regexp.MustCompile("\ue000([^\ue001]*)\ue001")
 
-// mark keeps a secret's value and returns what stands for it.
+// mark records a secret's value and returns its placeholder.
 func (v *variables) mark(name, value string) string {
 	name = strings.ToLower(name)
 	v.secrets[name] = value
 	return "\ue000" + name + "\ue001"
 }
 
-// substitute fills in variables as the library does.
+// substitute interpolates variables as the library does, but replaces secrets with placeholders and records unset
+// variables.
 func (v *variables) substitute(text string, values template.Mapping) (string, error) {
 	lookup := func(name string) (string, bool) {
 		value, found := values(name)
@@ -44,7 +45,7 @@ func (v *variables) substitute(text string, values template.Mapping) (string, er
 		template.WithoutLogging)
 }
 
-// isSecret reports whether a variable is called like a password.
+// isSecret reports whether a variable's name suggests a secret.
 func isSecret(name string) bool {
 	name = strings.ToUpper(name)
 	for _, end := range []string{"PASSWORD", "PASSWD", "PASS", "SECRET", "TOKEN", "_KEY", "_PW"} {
@@ -55,12 +56,12 @@ func isSecret(name string) bool {
 	return false
 }
 
-// isPassword reports whether a value can be one: no yes or no, and not the path of a file that has it.
+// isPassword reports whether a value could be a password, as opposed to a flag or the path of a password file.
 func isPassword(value string) bool {
 	return len(value) > 3 && value[0] != '/' && value != "true" && value != "false"
 }
 
-// declare writes the variables that the job file has, and says how they get their values.
+// declare writes an input variable for each secret, and adds a note on how to set them.
 func (c *converter) declare(top *body) {
 	names := sorted(c.variables.secrets)
 	if len(names) == 0 {
@@ -69,32 +70,35 @@ func (c *converter) declare(top *body) {
 	run := "drover job run"
 	for _, name := range names {
 		v := top.block("variable", name)
-		v.call("type", "string")
-		v.put("sensitive", true)
+		v.setExpr("type", "string")
+		v.set("sensitive", true)
 		run += " -var " + name + "=…"
 	}
-	c.note("environment", "secrets are variables of the job file, not in it: name their values when you run the job",
+	c.note("environment",
+		"secrets became input variables and are not stored in the job file: set them when you run the job",
 		run+" "+c.project.Name+".nomad.hcl")
 }
 
-// login is a URL with a password.
-var login = regexp.MustCompile(`://[^/\s:@]*:[^/\s@\x{e000}]+@`)
+// urlWithPassword matches a URL that contains a password.
+var urlWithPassword = regexp.MustCompile(`://[^/\s:@]*:[^/\s@\x{e000}]+@`)
 
-// plainSecrets names passwords that stand in the Compose files as they are, and so in the job file.
-func (c *converter) plainSecrets() {
+// notePlainSecrets adds a note for passwords that appear literally in the Compose files, and therefore in the job file.
+func (c *converter) notePlainSecrets() {
 	var names []string
 	for _, g := range c.groups {
 		for _, s := range g.services {
 			for _, name := range sorted(s.Environment) {
 				v := s.Environment[name]
-				if v != nil && !marked.MatchString(*v) && (isSecret(name) && isPassword(*v) || login.MatchString(*v)) {
+				if v != nil && !secretMarker.MatchString(*v) && (isSecret(name) && isPassword(*v) ||
+					urlWithPassword.MatchString(*v)) {
 					names = append(names, s.Name+"."+name)
 				}
 			}
 		}
 	}
 	if len(names) > 0 {
-		c.note("environment", "passwords stand in the job file as in Compose: "+strings.Join(names, ", ")+"; to keep "+
-			"them out, write ${NAME_PASSWORD} in the Compose file and its value into .env, and convert again")
+		c.note("environment", "the job file contains the same plaintext passwords as the Compose file: "+
+			strings.Join(names, ", ")+"; to remove them, use ${NAME_PASSWORD} in the Compose file, put the value in "+
+			".env, and convert again")
 	}
 }

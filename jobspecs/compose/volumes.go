@@ -10,12 +10,12 @@ import (
 	"github.com/docker/go-units"
 )
 
-// kept are the volumes of a service, by what they become.
-type kept struct {
-	entries []string // of the container's volumes: files of the task, names of volumes, and paths of the node
-	named   []mount  // volumes whose names look like those of files
-	memory  []mount
-	shared  []mount // volumes of the group: other groups have them, too
+// mountSet holds the volumes of a service, by the form that they take in the job file.
+type mountSet struct {
+	entries []string // entries of config.volumes: task files, named volumes and host paths
+	named   []mount  // named volumes whose names would be mistaken for file names
+	tmpfs   []mount
+	shared  []mount // group volumes that other groups also use
 }
 
 type mount struct {
@@ -24,16 +24,16 @@ type mount struct {
 	size           int64
 }
 
-// name adds a volume that the node makes when the container starts.
-func (k *kept) name(m mount) {
+// addNamed adds a named volume, which the node creates when the container starts.
+func (ms *mountSet) addNamed(m mount) {
 	if strings.Contains(m.source, ".") {
-		k.named = append(k.named, m)
+		ms.named = append(ms.named, m)
 	} else {
-		k.entries = append(k.entries, m.entry())
+		ms.entries = append(ms.entries, m.entry())
 	}
 }
 
-// entry is a mount in one line.
+// entry formats the mount as source:target[:ro].
 func (m mount) entry() string {
 	if m.readOnly {
 		return m.source + ":" + m.target + ":ro"
@@ -41,35 +41,36 @@ func (m mount) entry() string {
 	return m.source + ":" + m.target
 }
 
-func (c *converter) volumes(s *service) kept {
-	var k kept
+func (c *converter) volumes(s *service) mountSet {
+	var ms mountSet
 	for _, f := range c.files[s.Name] {
-		k.entries = append(k.entries, mount{source: f.place, target: f.target, readOnly: f.readOnly}.entry())
+		ms.entries = append(ms.entries, mount{source: f.dest, target: f.target, readOnly: f.readOnly}.entry())
 	}
 	for _, v := range s.Volumes {
 		m := mount{source: v.Source, target: v.Target, readOnly: v.ReadOnly}
 		switch {
-		case c.isCopied(s, v):
+		case c.isEmbedded(s, v):
 		case v.Type == types.VolumeTypeVolume && v.Source == "":
-			c.note(s.Name+".volumes", v.Target+" has no name: it lives as long as the container, as all of its "+
-				"files; give it a name to keep it")
+			c.note(s.Name+".volumes", v.Target+
+				" is an anonymous volume, which is deleted with the container; give it a name to keep its data")
 		case v.Type == types.VolumeTypeVolume:
 			m.source = c.project.Volumes[v.Source].Name
 			if c.isShared(v.Source) {
 				m.source = v.Source
-				k.shared = append(k.shared, m)
+				ms.shared = append(ms.shared, m)
 			} else {
-				k.name(m)
+				ms.addNamed(m)
 			}
 		case v.Type == types.VolumeTypeTmpfs:
 			if v.Tmpfs != nil {
 				m.size = int64(v.Tmpfs.Size)
 			}
-			k.memory = append(k.memory, m)
+			ms.tmpfs = append(ms.tmpfs, m)
 		case v.Type == types.VolumeTypeBind:
-			c.bind(s, m, &k)
+			c.bind(s, m, &ms)
 		default:
-			c.note(s.Name+".volumes", fmt.Sprintf("%s is left out: there are no volumes of type %s", v.Target, v.Type))
+			c.note(s.Name+".volumes", fmt.Sprintf("%s is ignored: volumes of type %s are not supported", v.Target,
+				v.Type))
 		}
 	}
 	for _, entry := range s.Tmpfs {
@@ -77,41 +78,40 @@ func (c *converter) volumes(s *service) kept {
 		m := mount{target: target}
 		for _, o := range strings.Split(options, ",") {
 			if text, ok := strings.CutPrefix(o, "size="); ok {
-				m.size, _ = units.RAMInBytes(text) //nolint:errcheck // without a size it has the usual one
+				m.size, _ = units.RAMInBytes(text) //nolint:errcheck // 0 selects the default size
 			}
 		}
-		k.memory = append(k.memory, m)
+		ms.tmpfs = append(ms.tmpfs, m)
 	}
-	return k
+	return ms
 }
 
-func (c *converter) isCopied(s *service, v types.ServiceVolumeConfig) bool {
+func (c *converter) isEmbedded(s *service, v types.ServiceVolumeConfig) bool {
 	for _, f := range c.files[s.Name] {
-		if f.at == "volumes" && f.target == v.Target {
+		if f.key == "volumes" && f.target == v.Target {
 			return true
 		}
 	}
 	return false
 }
 
-// isShared reports whether a volume is more than a directory that one group has for itself: several have it, or it is
-// mounted from somewhere.
+// isShared reports whether a volume needs a volume block, because several groups use it or it is backed by a mount.
 func (c *converter) isShared(volume string) bool {
 	users := 0
 	for _, g := range c.groups {
-		if g.mounts(volume) {
+		if g.usesVolume(volume) {
 			users++
 		}
 	}
-	return users > 1 || ofNetwork(c.project.Volumes[volume])
+	return users > 1 || isExternalMount(c.project.Volumes[volume])
 }
 
-// ofNetwork reports whether a volume is more than a directory: Docker mounts something there.
-func ofNetwork(v types.VolumeConfig) bool {
+// isExternalMount reports whether Docker backs a volume with a mount or a driver instead of a local directory.
+func isExternalMount(v types.VolumeConfig) bool {
 	return len(v.DriverOpts) > 0 || v.Driver != "" && v.Driver != "local"
 }
 
-func (g *group) mounts(volume string) bool {
+func (g *group) usesVolume(volume string) bool {
 	for _, s := range g.services {
 		for _, v := range s.Volumes {
 			if v.Type == types.VolumeTypeVolume && v.Source == volume {
@@ -122,68 +122,69 @@ func (g *group) mounts(volume string) bool {
 	return false
 }
 
-// bind takes a directory of the machine. One of the project holds the service's data: the node makes a volume of it.
-// Others are the node's own.
-func (c *converter) bind(s *service, m mount, k *kept) {
+// bind converts a bind mount. A directory in the project holds the service's data and becomes a named volume. Other
+// paths refer to the node.
+func (c *converter) bind(s *service, m mount, ms *mountSet) {
 	at := s.Name + ".volumes"
 	if strings.HasSuffix(m.source, "/docker.sock") {
-		c.note(at, "nodes run containers without Docker: what talks to "+m.source+" needs another way, such as "+
-			"Drover's API")
+		c.note(at, "nodes do not run Docker: a service that uses "+m.source+
+			" needs an alternative, such as Drover's API")
 		return
 	}
-	below, err := filepath.Rel(c.project.WorkingDir, m.source)
-	info, missing := os.Stat(m.source)
-	if err == nil && below != "." && !strings.HasPrefix(below, "..") && (missing != nil || info.IsDir()) {
-		name := c.project.Name + "_" + dnsName(below)
+	rel, err := filepath.Rel(c.project.WorkingDir, m.source)
+	info, statErr := os.Stat(m.source)
+	if err == nil && rel != "." && !strings.HasPrefix(rel, "..") && (statErr != nil || info.IsDir()) {
+		name := c.project.Name + "_" + dnsName(rel)
 		if entries, err := os.ReadDir(m.source); err == nil && len(entries) > 0 {
-			c.note(at, fmt.Sprintf("%s became the volume %s, which begins empty: copy the files when the task "+
-				"runs", below, name),
+			c.note(at, fmt.Sprintf("%s became the volume %s, which starts empty: copy the files once the task is "+
+				"running", rel, name),
 				fmt.Sprintf("tar c -C %s . | drover alloc exec --task %s %s -- tar x -C %s", relative(".", m.source),
 					s.Name, c.project.Name, m.target))
 		}
 		m.source = name
-		k.name(m)
+		ms.addNamed(m)
 		return
 	}
-	k.entries = append(k.entries, m.entry())
-	c.ask.hostPaths = true
+	ms.entries = append(ms.entries, m.entry())
+	c.prereqs.hostPaths = true
 	if !strings.HasPrefix(m.source, "/etc/") && !strings.HasPrefix(m.source, "/dev/") {
-		c.note(at, m.source+" is a path of the node: it must be on every node that may run the task")
+		c.note(at, m.source+" is a path on the node: it must exist on every node that may run the task")
 	}
 }
 
-// sharedVolumes declares the volumes that several groups have.
+// sharedVolumes writes the group's volume blocks.
 func (c *converter) sharedVolumes(g *group, b *body) {
 	seen := map[string]bool{}
 	for _, s := range g.services {
-		for _, m := range s.keeps.shared {
+		for _, m := range s.mounts.shared {
 			if seen[m.source] {
 				continue
 			}
 			seen[m.source] = true
-			have := c.project.Volumes[m.source]
+			volume := c.project.Volumes[m.source]
 			v := b.block("volume", m.source)
-			v.put("type", "host")
-			v.put("source", have.Name)
-			if ofNetwork(have) {
-				c.ask.volumes[have.Name] = true
-				c.note(s.Name+".volumes", m.source+" is mounted by Docker: mount it on the nodes, and offer it "+
-					"there as a host_volume")
+			v.set("type", "host")
+			v.set("source", volume.Name)
+			if isExternalMount(volume) {
+				c.prereqs.volumes[volume.Name] = true
+				c.note(s.Name+".volumes",
+					m.source+" is mounted by Docker: mount it on the nodes and configure it as a host_volume")
 				continue
 			}
-			c.note(s.Name+".volumes", "several groups use "+m.source+", which keeps them on one node: make the "+
-				"volume first; it begins empty", "drover volume create "+have.Name)
+			c.note(s.Name+".volumes", "several groups use "+m.source+
+				", which places them on the same node: create the volume first; it starts empty",
+				"drover volume create "+volume.Name)
 		}
 	}
 }
 
 func (m mount) write(kind string, config *body) {
 	b := config.block("mount")
-	b.put("type", kind)
-	b.set("source", m.source)
-	b.put("target", m.target)
-	b.set("readonly", m.readOnly)
+	b.set("type", kind)
+	b.setNonEmpty("source", m.source)
+	b.set("target", m.target)
+	b.setNonEmpty("readonly", m.readOnly)
 	if m.size > 0 {
-		b.block("tmpfs_options").put("size", mebibytes(m.size))
+		b.block("tmpfs_options").set("size", mebibytes(m.size))
 	}
 }

@@ -11,91 +11,91 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// body is a block of the job file that is being written. Blocks stand behind an empty line, as people write them.
+// body is a block of the job file that is being written. It separates blocks with empty lines.
 type body struct {
-	hcl     *hclwrite.Body
-	written bool // there is something in it
-	behind  bool // what comes next is behind a block
+	hcl        *hclwrite.Body
+	written    bool // the body is not empty
+	afterBlock bool // the last item was a block
 }
 
 func newFile(head string) (*hclwrite.File, *body) {
 	f := hclwrite.NewEmptyFile()
 	b := &body{hcl: f.Body()}
-	b.remark(head)
+	b.comment(head)
 	return f, b
 }
 
-// block begins a block in this one.
+// block appends a nested block and returns its body.
 func (b *body) block(kind string, labels ...string) *body {
 	if b.written {
 		b.hcl.AppendNewline()
 	}
-	b.written, b.behind = true, true
+	b.written, b.afterBlock = true, true
 	return &body{hcl: b.hcl.AppendNewBlock(kind, labels).Body()}
 }
 
-// remark writes a line of comment.
-func (b *body) remark(text string) {
+// comment writes a comment line.
+func (b *body) comment(text string) {
 	b.space()
 	b.hcl.AppendUnstructuredTokens(hclwrite.Tokens{{Type: hclsyntax.TokenComment, Bytes: []byte("# " + text + "\n")}})
 }
 
 func (b *body) space() {
-	if b.behind {
+	if b.afterBlock {
 		b.hcl.AppendNewline()
 	}
-	b.written, b.behind = true, false
+	b.written, b.afterBlock = true, false
 }
 
-// set writes an attribute unless its value is empty; remark is what to say behind it.
-func (b *body) set(name string, value any, remark ...string) {
+// setNonEmpty writes an attribute, with an optional trailing comment, unless its value is empty.
+func (b *body) setNonEmpty(name string, value any, comment ...string) {
 	if !empty(reflect.ValueOf(value)) {
-		b.put(name, value, remark...)
+		b.set(name, value, comment...)
 	}
 }
 
-// put writes an attribute, also one that is empty.
-func (b *body) put(name string, value any, remark ...string) {
-	b.call(name, expression(value), remark...)
+// set writes an attribute, even if its value is empty.
+func (b *body) set(name string, value any, comment ...string) {
+	b.setExpr(name, expression(value), comment...)
 }
 
-// call writes an attribute whose value is an expression.
-func (b *body) call(name, expression string, remark ...string) {
+// setExpr writes an attribute whose value is an HCL expression.
+func (b *body) setExpr(name, expression string, comment ...string) {
 	b.space()
 	value := hclwrite.Tokens{{Type: hclsyntax.TokenIdent, Bytes: []byte(expression)}}
-	for _, r := range remark {
+	for _, r := range comment {
 		value = append(value, &hclwrite.Token{Type: hclsyntax.TokenComment, Bytes: []byte("# " + r), SpacesBefore: 1})
 	}
 	b.hcl.SetAttributeRaw(name, value)
 }
 
-// pairs writes a map: as a block, or as an attribute where a key is no name in HCL.
-func (b *body) pairs(name string, values map[string]string) {
+// setMap writes a map as a block, or as an attribute if a key is not a valid identifier.
+func (b *body) setMap(name string, values map[string]string) {
 	if len(values) == 0 {
 		return
 	}
 	for key := range values {
 		if !hclsyntax.ValidIdentifier(key) {
-			b.put(name, values)
+			b.set(name, values)
 			return
 		}
 	}
 	inner := b.block(name)
 	for _, key := range sorted(values) {
-		inner.put(key, values[key])
+		inner.set(key, values[key])
 	}
 }
 
-// expression is a value as people write it.
+// expression formats a value as idiomatic HCL.
 func expression(value any) string {
 	switch v := value.(type) {
 	case string:
-		if isLong(v) {
+		if isMultiline(v) {
 			return heredoc(v)
 		}
 		return quoted(v)
 	case time.Duration:
-		return quoted(short(v))
+		return quoted(formatDuration(v))
 	case []string:
 		return list(v)
 	case map[string]string:
@@ -109,10 +109,10 @@ func expression(value any) string {
 		}
 		return text + "}"
 	}
-	return fmt.Sprint(value) // a number, true or false
+	return fmt.Sprint(value) // a number or a bool
 }
 
-// list has one value a line where a single one would be long.
+// list formats a list of strings, with one element per line if it is long.
 func list(texts []string) string {
 	values, width := make([]string, len(texts)), 0
 	for i, s := range texts {
@@ -120,7 +120,7 @@ func list(texts []string) string {
 		width += len(values[i]) + 2
 	}
 	switch last := len(texts) - 1; {
-	case last >= 0 && isLong(texts[last]): // a script behind -c
+	case last >= 0 && isMultiline(texts[last]): // a script after -c
 		return "[" + strings.Join(append(values[:last], heredoc(texts[last])), ", ") + "\n]"
 	case width > 80 && last > 0:
 		return "[\n" + strings.Join(values, ",\n") + ",\n]"
@@ -128,15 +128,15 @@ func list(texts []string) string {
 	return "[" + strings.Join(values, ", ") + "]"
 }
 
-// quoted is a text in quotes, with its variables.
+// quoted formats text as a quoted HCL string, with secrets replaced by input variables.
 func quoted(text string) string {
-	if m := marked.FindStringSubmatch(text); m != nil && m[0] == text {
+	if m := secretMarker.FindStringSubmatch(text); m != nil && m[0] == text {
 		return "var." + m[1]
 	}
 	return `"` + unquoted(text) + `"`
 }
 
-// unquoted is that without the quotes, for a text that has more in it.
+// unquoted is like quoted without the quotes, for use inside a longer string.
 func unquoted(text string) string {
 	var out strings.Builder
 	literal := func(s string) {
@@ -144,7 +144,7 @@ func unquoted(text string) string {
 		out.Write(in[1 : len(in)-1])
 	}
 	end := 0
-	for _, m := range marked.FindAllStringSubmatchIndex(text, -1) {
+	for _, m := range secretMarker.FindAllStringSubmatchIndex(text, -1) {
 		literal(text[end:m[0]])
 		out.WriteString("${var." + text[m[2]:m[3]] + "}")
 		end = m[1]
@@ -153,8 +153,8 @@ func unquoted(text string) string {
 	return out.String()
 }
 
-// isLong reports whether a text has lines, and may be written as such.
-func isLong(text string) bool {
+// isMultiline reports whether text has several lines and can be written as a heredoc.
+func isMultiline(text string) bool {
 	return strings.Count(text, "\n") > 1 && strings.HasSuffix(text, "\n") && !strings.Contains(text, "\r")
 }
 
@@ -164,11 +164,11 @@ func heredoc(text string) string {
 		end += "T"
 	}
 	text = strings.NewReplacer("${", "$${", "%{", "%%{").Replace(text)
-	return "<<" + end + "\n" + marked.ReplaceAllString(text, "$${var.$1}") + end
+	return "<<" + end + "\n" + secretMarker.ReplaceAllString(text, "$${var.$1}") + end
 }
 
-// short writes a duration without the zeros at its end.
-func short(d time.Duration) string {
+// formatDuration formats a duration without trailing zero units.
+func formatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
 		s = strings.TrimSuffix(s, "0s")
@@ -179,7 +179,7 @@ func short(d time.Duration) string {
 	return s
 }
 
-// mebibytes is an amount of memory as job files have it, rounded up.
+// mebibytes formats a number of bytes in MiB or GiB, rounded up.
 func mebibytes(bytes int64) string {
 	const mib = 1 << 20
 	n := (bytes + mib - 1) / mib

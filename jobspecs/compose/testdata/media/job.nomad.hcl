@@ -33,7 +33,7 @@ job "media" {
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
     }
   }
@@ -68,7 +68,7 @@ job "media" {
       driver = "docker"
 
       lifecycle {
-        hook    = "prestart" # the other tasks start when this one is healthy
+        hook    = "prestart" # the other tasks start once this one is healthy
         sidecar = true
       }
 
@@ -89,7 +89,7 @@ job "media" {
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
     }
 
@@ -108,7 +108,7 @@ job "media" {
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
     }
   }

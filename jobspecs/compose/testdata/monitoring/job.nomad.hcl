@@ -36,7 +36,7 @@ job "monitoring" {
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
     }
   }
@@ -94,13 +94,13 @@ job "monitoring" {
         content {
           data            = file("grafana/datasources/${template.value}")
           destination     = "local/datasources/${template.value}"
-          left_delimiter  = "[[" # the file has braces of its own
+          left_delimiter  = "[[" # the file contains {{
           right_delimiter = "]]"
         }
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
     }
   }

@@ -1,4 +1,4 @@
-# No application, but every key that the five others do not have.
+# Not a real application: it uses every key that the other five projects do not.
 name: options
 
 x-team: herders

@@ -100,7 +100,7 @@ bye
 EOT
         perms           = "0440"
         uid             = 1000
-        left_delimiter  = "[[" # the file has braces of its own
+        left_delimiter  = "[[" # the file contains {{
         right_delimiter = "]]"
       }
 
@@ -119,7 +119,7 @@ EOT
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
 
         device "nvidia/gpu" {
           count = 2
@@ -148,7 +148,7 @@ EOT
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
 
       logs {
@@ -179,7 +179,7 @@ EOT
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
 
       logs {

@@ -33,7 +33,7 @@ job "thumbnails" {
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
     }
   }
@@ -58,7 +58,7 @@ job "thumbnails" {
       driver = "docker"
 
       lifecycle {
-        hook = "prestart" # runs to its end before the other tasks start, in each allocation
+        hook = "prestart" # runs to completion before the other tasks start, in each allocation
       }
 
       config {
@@ -74,7 +74,7 @@ job "thumbnails" {
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
 
       logs {
@@ -103,7 +103,7 @@ job "thumbnails" {
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
 
       logs {

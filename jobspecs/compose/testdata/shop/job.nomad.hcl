@@ -119,7 +119,7 @@ job "shop" {
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
     }
   }
@@ -156,7 +156,7 @@ job "shop" {
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
     }
   }

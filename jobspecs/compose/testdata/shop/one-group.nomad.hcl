@@ -84,7 +84,7 @@ job "shop" {
       kill_timeout = "1m"
 
       lifecycle {
-        hook    = "prestart" # the other tasks start when this one is healthy
+        hook    = "prestart" # the other tasks start once this one is healthy
         sidecar = true
       }
 
@@ -115,7 +115,7 @@ job "shop" {
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
     }
 
@@ -123,7 +123,7 @@ job "shop" {
       driver = "docker"
 
       lifecycle {
-        hook    = "prestart" # the other tasks start when this one is healthy
+        hook    = "prestart" # the other tasks start once this one is healthy
         sidecar = true
       }
 
@@ -146,7 +146,7 @@ job "shop" {
       }
 
       resources {
-        memory = "512MiB" # a limit, where Compose has none
+        memory = "512MiB" # a default, because Compose sets no limit
       }
     }
   }

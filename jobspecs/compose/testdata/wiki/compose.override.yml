@@ -1,4 +1,4 @@
-# What is different on the real machine.
+# Overrides for production.
 services:
   wiki:
     restart: always
