@@ -9,15 +9,15 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// known is what people write into a block, one name and a value that is not the default a line. In is the block with
-// what it needs around it, and %s for the line. Where is a job (J; B of type batch, S of type system), a group (G) or a
-// task (T; V with a volume).
-type known struct {
+// fieldSample lists non-default attributes of a block, one per line. in is the block with its required context, and %s
+// for the line. where is the enclosing block: a job (J; B for batch, S for system), a group (G) or a task (T; V with a
+// volume).
+type fieldSample struct {
 	where, in string
 	lines     string
 }
 
-func everythingKnown() []known {
+func nomadFieldSamples() []fieldSample {
 	const shorthand = `
 		regexp = "^a"
 		version = ">= 1"
@@ -46,7 +46,7 @@ func everythingKnown() []known {
 		delay = "20s"
 		mode = "delay"
 		render_templates = true`
-	return []known{
+	return []fieldSample{
 		{"J", "%s", `
 			name = "x"
 			type = "batch"
@@ -291,9 +291,9 @@ func everythingKnown() []known {
 	}
 }
 
-// TestEverythingKnownIsRead: whatever people know from Nomad changes the job, or something is said of it by its name.
-func TestEverythingKnownIsRead(t *testing.T) {
-	for _, k := range everythingKnown() {
+// TestNomadFieldsAreRecognized checks that every Nomad field either changes the job or gets a diagnostic that names it.
+func TestNomadFieldsAreRecognized(t *testing.T) {
+	for _, k := range nomadFieldSamples() {
 		for line := range strings.Lines(k.lines) {
 			if line = strings.TrimSpace(line); line == "" {
 				continue
@@ -301,12 +301,12 @@ func TestEverythingKnownIsRead(t *testing.T) {
 			name := regexp.MustCompile(`^\w+`).FindString(line)
 			without, _ := Parse(Source{Data: []byte(k.file(""))}, Inputs{})
 			with, ds := Parse(Source{Data: []byte(k.file(line))}, Inputs{})
-			said := ds.Error()
+			errs := ds.Error()
 			switch {
-			case strings.Contains(said, "unknown"):
-				t.Errorf("%s in %s: %s", line, k.in, said)
-			case with == nil && !strings.Contains(said, name):
-				t.Errorf("%s in %s is refused, but not by its name: %s", line, k.in, said)
+			case strings.Contains(errs, "unknown"):
+				t.Errorf("%s in %s: %s", line, k.in, errs)
+			case with == nil && !strings.Contains(errs, name):
+				t.Errorf("%s in %s is rejected with an error that does not name it: %s", line, k.in, errs)
 			case with != nil && len(ds) == 0 && cmp.Equal(without, with):
 				t.Errorf("%s in %s changes nothing", line, k.in)
 			}
@@ -314,8 +314,8 @@ func TestEverythingKnownIsRead(t *testing.T) {
 	}
 }
 
-// file is a job file with a line in its place.
-func (k known) file(line string) string {
+// file returns a job file that contains line in the sample's block.
+func (k fieldSample) file(line string) string {
 	parts := map[string]string{"J": "", "G": "", "T": ""}
 	where, kind := k.where, "service"
 	switch where {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// BenchmarkParseJSON reads what a client of the API sends: every field written out.
+// BenchmarkParseJSON parses a job as an API client sends it, with every field present.
 func BenchmarkParseJSON(b *testing.B) {
 	job, diags := Parse(Source{Data: Example()}, Inputs{})
 	if diags.HasErrors() {

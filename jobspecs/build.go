@@ -13,33 +13,34 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// spot names a place in a job as state.FieldError does.
-type spot struct{ group, task, field string }
+// fieldPath identifies a field of a job in the same way as state.FieldError.
+type fieldPath struct{ group, task, field string }
 
-// builder turns a shaped tree into a state.Job by the JSON names of the table, and remembers where everything was
-// written.
+// builder converts a normalized tree to a state.Job, using the JSON names in the field table. It records the source
+// range of every field so that validation errors can point at the file.
 type builder struct {
 	*collector
-	places map[spot]hcl.Range
-	said   []hcl.Range  // errors of before: what follows from them says nothing new
-	gaps   map[spot]gap // what is in error itself, or has a part that is
+	ranges      map[fieldPath]hcl.Range
+	priorErrors []hcl.Range               // errors found before the build, whose consequences are not reported
+	suppressed  map[fieldPath]suppression // fields that have an error or contain one
 }
 
-// gap says what can no longer be judged after an error.
-type gap int
+// suppression is the extent to which an earlier error hides validation errors.
+type suppression int
 
 const (
-	partGap gap = iota + 1 // the block as a whole: an attribute of it is in error
-	kidGap                 // what seems to be missing in it: a block could not be read
-	fullGap                // it and everything within
+	suppressSelf    suppression = iota + 1 // hide errors about the block itself, which has an invalid attribute
+	suppressMissing                        // hide errors about missing parts, because a nested block could not be read
+	suppressAll                            // hide errors about the field and everything inside it
 )
 
-// build returns nil after an error. A job that has errors already is built as far as it can be read, so that all its
-// problems are told at once.
+// build converts the tree to a job and validates it. It returns nil if there are errors. A tree that already has errors
+// is built as far as possible, so that all problems are reported together.
 func (c *collector) build(job *node) *state.Job {
-	b := &builder{collector: c, places: map[spot]hcl.Range{}, said: slices.Clone(c.errors), gaps: map[spot]gap{}}
+	b := &builder{collector: c, ranges: map[fieldPath]hcl.Range{}, priorErrors: slices.Clone(c.errors),
+		suppressed: map[fieldPath]suppression{}}
 	j := new(state.Job)
-	text, err := json.Marshal(b.object(job, spot{}))
+	text, err := json.Marshal(b.object(job, fieldPath{}))
 	if err == nil {
 		dec := json.NewDecoder(bytes.NewReader(text))
 		dec.DisallowUnknownFields()
@@ -49,11 +50,11 @@ func (c *collector) build(job *node) *state.Job {
 		text, err = json.Marshal(j)
 	}
 	switch {
-	case err != nil && len(b.said) > 0:
+	case err != nil && len(b.priorErrors) > 0:
 	case err != nil:
 		c.errorf(job.at, "cannot read the job: %v", err)
 	case len(text) > MaxJob:
-		c.errorf(job.at, "the job has %d bytes with all defaults filled in; the limit is %d", len(text), MaxJob)
+		c.errorf(job.at, "the job is %d bytes with all defaults filled in; the limit is %d", len(text), MaxJob)
 	default:
 		b.check(j)
 	}
@@ -63,31 +64,31 @@ func (c *collector) build(job *node) *state.Job {
 	return j
 }
 
-// object returns a node as JSON, and notes the places of everything in it.
-func (b *builder) object(n *node, at spot) map[string]any {
-	b.places[at] = n.at
-	if n.lost {
-		b.gaps[at] = kidGap
+// object converts a node to a JSON object and records the source ranges of its contents.
+func (b *builder) object(n *node, at fieldPath) map[string]any {
+	b.ranges[at] = n.at
+	if n.incomplete {
+		b.suppressed[at] = suppressMissing
 	}
 	m := map[string]any{}
 	if n.LabelKey != "" && !n.has("id") {
 		m[n.LabelKey] = n.label
 	}
 	for name, a := range n.attrs {
-		here := at.within(name)
-		b.places[here] = a.at
-		read, _ := a.value.(map[string]any)
+		path := at.join(name)
+		b.ranges[path] = a.at
+		entries, _ := a.value.(map[string]any)
 		for key, r := range a.keys {
-			b.places[here.within(key)] = r
-			if _, ok := read[entryOf(key)]; a.bad && !ok {
-				b.gaps[here.within(key)] = fullGap
+			b.ranges[path.join(key)] = r
+			if _, ok := entries[trimIndex(key)]; a.invalid && !ok {
+				b.suppressed[path.join(key)] = suppressAll
 			}
 		}
-		if a.bad {
-			b.gaps[at] = max(b.gaps[at], partGap)
-			b.gaps[here] = partGap
-			if a.keys == nil { // a block has its other keys
-				b.gaps[here] = fullGap
+		if a.invalid {
+			b.suppressed[at] = max(b.suppressed[at], suppressSelf)
+			b.suppressed[path] = suppressSelf
+			if a.keys == nil { // in a block, the other keys are still usable
+				b.suppressed[path] = suppressAll
 				continue
 			}
 		}
@@ -95,35 +96,35 @@ func (b *builder) object(n *node, at spot) map[string]any {
 			m[f.JSON[0]] = a.value
 		}
 	}
-	for _, k := range n.kids {
+	for _, k := range n.children {
 		b.nest(m, k, at)
 	}
 	return m
 }
 
 // nest adds a block to its parent's object.
-func (b *builder) nest(m map[string]any, k *node, at spot) {
-	here, key := at.within(k.Name()), k.JSON[0]
+func (b *builder) nest(m map[string]any, k *node, at fieldPath) {
+	path, key := at.join(k.Name()), k.JSON[0]
 	switch k.Path {
 	case "group":
-		here = spot{group: k.label}
+		path = fieldPath{group: k.label}
 	case "task":
-		here = spot{group: at.group, task: k.label}
+		path = fieldPath{group: at.group, task: k.label}
 	case "service", "template", "artifact", "service.check", "service.connect.sidecar_service.proxy.upstreams":
-		others, _ := m[key].([]any)
-		here = at.within(fmt.Sprintf("%s[%d]", k.Name(), len(others)))
+		siblings, _ := m[key].([]any)
+		path = at.join(fmt.Sprintf("%s[%d]", k.Name(), len(siblings)))
 	case "network.port":
-		here = at.within(k.Name()).within(k.label)
+		path = at.join(k.Name()).join(k.label)
 		if k.has("static") {
 			key = k.JSON[1]
 		}
 	case "volume":
-		here = here.within(k.label)
+		path = path.join(k.label)
 	case "volume_mount":
-		here = here.within(k.str("volume"))
+		path = path.join(k.str("volume"))
 	}
-	b.skipRepeated(k, here)
-	object := b.object(k, here)
+	b.skipRepeated(k, path)
+	object := b.object(k, path)
 	if k.ByLabel {
 		all, _ := m[key].(map[string]any)
 		if all == nil {
@@ -140,23 +141,24 @@ func (b *builder) nest(m map[string]any, k *node, at spot) {
 	m[key] = append(list, object)
 }
 
-// skipRepeated leaves blocks alone once there are errors: which of several is meant would be a guess, and conditions
-// have been checked.
-func (b *builder) skipRepeated(k *node, here spot) {
-	if _, twice := b.places[here]; len(b.said) > 0 && (twice || k.Path == "constraint" || k.Path == "affinity") {
-		b.gaps[here] = fullGap
+// skipRepeated suppresses the validation errors of some blocks if there were earlier errors. An error in a repeated
+// block cannot be attributed to one of them, and constraints and affinities have already been checked.
+func (b *builder) skipRepeated(k *node, path fieldPath) {
+	if _, repeated := b.ranges[path]; len(b.priorErrors) > 0 && (repeated || k.Path == "constraint" ||
+		k.Path == "affinity") {
+		b.suppressed[path] = suppressAll
 	}
 }
 
-func (s spot) within(name string) spot {
-	if s.field != "" {
-		name = s.field + "." + name
+func (p fieldPath) join(name string) fieldPath {
+	if p.field != "" {
+		name = p.field + "." + name
 	}
-	s.field = name
-	return s
+	p.field = name
+	return p
 }
 
-// empty reports whether a map or a list has nothing in it; a job says nothing of those.
+// empty reports whether v is an empty map or list. Those are omitted from a job.
 func empty(v any) bool {
 	switch v := v.(type) {
 	case map[string]any:
@@ -171,7 +173,7 @@ func empty(v any) bool {
 	return false
 }
 
-// check runs the job's own validation and points its errors at what was written.
+// check validates the job and maps the errors to source ranges.
 func (b *builder) check(j *state.Job) {
 	err := j.Validate()
 	if err != nil {
@@ -184,85 +186,86 @@ func (b *builder) check(j *state.Job) {
 			if !errors.As(p, &f) {
 				f = &state.FieldError{Problem: p.Error()}
 			}
-			b.refuse(f)
+			b.reportFieldError(f)
 		}
 	}
-	if b.examine == nil {
+	if b.extraCheck == nil {
 		return
 	}
-	problems, warnings := b.examine(j)
+	problems, warnings := b.extraCheck(j)
 	for _, f := range problems {
-		b.refuse(f)
+		b.reportFieldError(f)
 	}
 	for _, f := range warnings {
-		if at, ok := b.place(f); ok && !b.dangles(f) {
+		if at, ok := b.sourceRange(f); ok && !b.mayReferToInvalid(f) {
 			b.warnf(at, "%s: %s", f.Field, f.Problem)
 		}
 	}
 }
 
-// refuse adds an error unless it follows from another.
-func (b *builder) refuse(f *state.FieldError) {
-	at, ok := b.place(f)
-	if !ok || b.dangles(f) || slices.ContainsFunc(b.said, overlaps(at)) {
+// reportFieldError adds an error unless it is a consequence of an earlier one.
+func (b *builder) reportFieldError(f *state.FieldError) {
+	at, ok := b.sourceRange(f)
+	if !ok || b.mayReferToInvalid(f) || slices.ContainsFunc(b.priorErrors, overlaps(at)) {
 		return
 	}
 	message := f.Problem
 	if f.Field != "" {
 		message = f.Field + ": " + message
 	}
-	b.also(at, "%s", message)
+	b.extraErrorf(at, "%s", message)
 }
 
-// dangles reports whether a field may name a port or a volume of the group that could not be read.
-func (b *builder) dangles(f *state.FieldError) bool {
-	_, group := b.gaps[spot{group: f.Group}]
-	_, network := b.gaps[spot{group: f.Group, field: "network"}]
-	_, mode := b.gaps[spot{group: f.Group, field: "network.mode"}]
+// mayReferToInvalid reports whether a field may refer to a port or volume of its group that could not be read.
+func (b *builder) mayReferToInvalid(f *state.FieldError) bool {
+	_, group := b.suppressed[fieldPath{group: f.Group}]
+	_, network := b.suppressed[fieldPath{group: f.Group, field: "network"}]
+	_, mode := b.suppressed[fieldPath{group: f.Group, field: "network.mode"}]
 	return (group || network || mode) && (strings.HasSuffix(f.Field, "port") || strings.HasSuffix(f.Field, "ports") ||
 		strings.HasPrefix(f.Field, "volume_mount"))
 }
 
-// place finds where a field was written, or the nearest thing around it. It is false for what cannot be judged.
-func (b *builder) place(f *state.FieldError) (at hcl.Range, ok bool) {
-	asked := spot{f.Group, f.Task, f.Field}
+// sourceRange returns the source range of a field, or of its nearest enclosing block. ok is false if errors in the
+// field are suppressed.
+func (b *builder) sourceRange(f *state.FieldError) (at hcl.Range, ok bool) {
+	target := fieldPath{f.Group, f.Task, f.Field}
 	found := false
-	for s := asked; ; s = s.outer() {
-		g := b.gaps[s]
+	for s := target; ; s = s.parent() {
+		g := b.suppressed[s]
 		if !found {
-			at, found = b.places[s]
-			ok = found && g != kidGap && (g != partGap || s != asked)
+			at, found = b.ranges[s]
+			ok = found && g != suppressMissing && (g != suppressSelf || s != target)
 		}
-		if g == fullGap {
+		if g == suppressAll {
 			return at, false
 		}
-		if s == (spot{}) {
+		if s == (fieldPath{}) {
 			return at, ok
 		}
 	}
 }
 
-// entryOf is the name of a list without the number behind that of an entry: "mount" of "mount[1]".
-func entryOf(key string) string {
+// trimIndex removes a trailing list index: "mount[1]" becomes "mount".
+func trimIndex(key string) string {
 	if i := strings.LastIndexByte(key, '['); i > 0 && strings.HasSuffix(key, "]") {
 		return key[:i]
 	}
 	return key
 }
 
-// outer is the spot around another one.
-func (s spot) outer() spot {
-	switch i := strings.LastIndexByte(s.field, '.'); {
-	case entryOf(s.field) != s.field:
-		s.field = entryOf(s.field)
+// parent returns the path that encloses s.
+func (p fieldPath) parent() fieldPath {
+	switch i := strings.LastIndexByte(p.field, '.'); {
+	case trimIndex(p.field) != p.field:
+		p.field = trimIndex(p.field)
 	case i >= 0:
-		s.field = s.field[:i]
-	case s.field != "":
-		s.field = ""
-	case s.task != "":
-		s.task = ""
+		p.field = p.field[:i]
+	case p.field != "":
+		p.field = ""
+	case p.task != "":
+		p.task = ""
 	default:
-		s.group = ""
+		p.group = ""
 	}
-	return s
+	return p
 }

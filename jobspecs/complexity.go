@@ -8,25 +8,25 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 )
 
-// checkHCL refuses text that would make the parser or the evaluator recurse too deep. The parser calls itself for every
-// bracket, every unary operator, every conditional and every template directive; the evaluator for every binary
-// operator and index too. A Go stack that overflows ends the process, so both are counted here on the flat list of
-// tokens.
+// checkHCL rejects input that would make the parser or the evaluator recurse too deeply. The parser recurses for every
+// bracket, unary operator, conditional and template directive, and the evaluator also for every binary operator and
+// index. A stack overflow is fatal in Go, so checkHCL counts these on the flat token list. It returns an empty message
+// if the input is acceptable.
 func checkHCL(tokens hclsyntax.Tokens) (at hcl.Range, message string) {
-	levels := []level{{}}
+	levels := []nestingLevel{{}}
 	for i, t := range tokens {
 		top := &levels[len(levels)-1]
 		switch t.Type {
 		case hclsyntax.TokenOBrace, hclsyntax.TokenOBrack, hclsyntax.TokenOParen, hclsyntax.TokenOQuote,
 			hclsyntax.TokenOHeredoc,
 			hclsyntax.TokenTemplateInterp, hclsyntax.TokenTemplateControl:
-			if t.Type == hclsyntax.TokenOBrack { // an index, perhaps
+			if t.Type == hclsyntax.TokenOBrack { // may be an index
 				top.operators++
 			}
 			if t.Type == hclsyntax.TokenTemplateControl {
 				top.directive(tokens[i+1:])
 			}
-			levels = append(levels, level{opener: t.Type})
+			levels = append(levels, nestingLevel{opener: t.Type})
 		case hclsyntax.TokenCBrace, hclsyntax.TokenCBrack, hclsyntax.TokenCParen, hclsyntax.TokenCQuote,
 			hclsyntax.TokenCHeredoc,
 			hclsyntax.TokenTemplateSeqEnd:
@@ -50,15 +50,15 @@ func checkHCL(tokens hclsyntax.Tokens) (at hcl.Range, message string) {
 	return hcl.Range{}, ""
 }
 
-// level is what checkHCL counts between one pair of brackets.
-type level struct {
+// nestingLevel holds the counts for one pair of brackets.
+type nestingLevel struct {
 	opener     hclsyntax.TokenType
 	operators  int
 	directives int // open %{if} and %{for}
 }
 
-// separator ends an expression, except for newlines where the parser skips them.
-func (l *level) separator(t hclsyntax.TokenType) {
+// separator resets the operator count at the end of an expression. A newline is not an end where the parser ignores it.
+func (l *nestingLevel) separator(t hclsyntax.TokenType) {
 	skipped := l.opener == hclsyntax.TokenOParen || l.opener == hclsyntax.TokenOBrack ||
 		l.opener == hclsyntax.TokenTemplateInterp || l.opener == hclsyntax.TokenTemplateControl
 	if t == hclsyntax.TokenComma || !skipped {
@@ -66,8 +66,8 @@ func (l *level) separator(t hclsyntax.TokenType) {
 	}
 }
 
-// directive counts %{if} and %{for} up and their ends down.
-func (l *level) directive(rest hclsyntax.Tokens) {
+// directive tracks the number of open %{if} and %{for} directives.
+func (l *nestingLevel) directive(rest hclsyntax.Tokens) {
 	if len(rest) == 0 {
 		return
 	}
@@ -93,7 +93,7 @@ func isOperator(t hclsyntax.TokenType) bool {
 	return false
 }
 
-// checkJSON finds the first bracket of JSON text that is nested deeper than MaxNesting; -1 when there is none.
+// checkJSON returns the offset of the first bracket that is nested deeper than MaxNesting, or -1.
 func checkJSON(src []byte) int {
 	depth := 0
 	for i := 0; i < len(src); i++ {
@@ -112,7 +112,7 @@ func checkJSON(src []byte) int {
 	return -1
 }
 
-// endOfString is where the string that begins at i ends: at its second quote, or with the text.
+// endOfString returns the offset of the quote that closes the string starting at i, or len(src) if it is unterminated.
 func endOfString(src []byte, i int) int {
 	for {
 		n := bytes.IndexByte(src[i+1:], '"')

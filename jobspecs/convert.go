@@ -11,8 +11,8 @@ import (
 	"github.com/drover-io/drover/internal/values"
 )
 
-// convert turns a plain value (see package values) into what the field holds: string, int64, bool, []string,
-// map[string]string, or any JSON value. The error is the rest of a sentence that begins with the field's name.
+// convert converts a plain value (see package values) to the field's type: string, int64, bool, []string,
+// map[string]string, or any JSON value. The error text is meant to follow the field's name.
 func (f *Field) convert(v any) (any, error) {
 	switch f.Type {
 	case TypeString:
@@ -20,16 +20,16 @@ func (f *Field) convert(v any) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		return s, f.checkWord(s)
+		return s, f.checkAllowed(s)
 	case TypeBool:
 		return values.Bool(v)
 	case TypeNumber:
-		return f.bounded(values.Whole(v))
+		return f.checkRange(values.Whole(v))
 	case TypeDuration:
 		d, err := values.Duration(v)
-		return f.bounded(int64(d), err)
+		return f.checkRange(int64(d), err)
 	case TypeMiB:
-		return f.bounded(values.Memory().Read(v))
+		return f.checkRange(values.Memory().Read(v))
 	case TypeMHz:
 		return f.frequency(v)
 	case TypeList:
@@ -44,67 +44,67 @@ func (f *Field) convert(v any) (any, error) {
 	return values.JSON(v)
 }
 
-// frequency reads MHz, or thousandths of a core.
+// frequency parses a CPU amount in MHz or millicores.
 func (f *Field) frequency(v any) (any, error) {
 	if s, ok := v.(string); ok && strings.HasSuffix(s, "m") {
-		return thousandths(s)
+		return parseMilliCores(s)
 	}
-	n, err := f.bounded(values.Frequency().Read(v))
+	n, err := f.checkRange(values.Frequency().Read(v))
 	if err == nil {
 		return n, nil
 	}
-	if part, isPart := partOfCores(v); isPart {
-		err = fmt.Errorf("%w; for %v cores write \"%dm\"", err, part, int(part*1000))
+	if cores, ok := fractionalCores(v); ok {
+		err = fmt.Errorf("%w; for %v cores write \"%dm\"", err, cores, int(cores*1000))
 	}
 	return n, err
 }
 
-// partOfCores reads 0.5, which other orchestrators take for a half of a core.
-func partOfCores(v any) (float64, bool) {
+// fractionalCores parses a value such as 0.5, which means half a core in other orchestrators.
+func fractionalCores(v any) (float64, bool) {
 	text, err := values.Text(v)
-	n, bad := strconv.ParseFloat(text, 64)
-	return n, err == nil && bad == nil && n >= 0.001 && n < 1000 && n != math.Trunc(n)
+	n, parseErr := strconv.ParseFloat(text, 64)
+	return n, err == nil && parseErr == nil && n >= 0.001 && n < 1000 && n != math.Trunc(n)
 }
 
-// checkWord refuses strings that the field does not know.
-func (f *Field) checkWord(s string) error {
-	is := func(word string) bool {
-		prefix, any := strings.CutSuffix(word, "*")
-		return s == word || any && strings.HasPrefix(s, prefix)
+// checkAllowed returns an error if s is not one of the field's allowed values.
+func (f *Field) checkAllowed(s string) error {
+	matches := func(word string) bool {
+		prefix, wildcard := strings.CutSuffix(word, "*")
+		return s == word || wildcard && strings.HasPrefix(s, prefix)
 	}
-	if f.Words == nil || slices.ContainsFunc(f.Words, is) {
+	if f.Words == nil || slices.ContainsFunc(f.Words, matches) {
 		return nil
 	}
-	if slices.ContainsFunc(f.Later, is) {
-		instead := oneOf(f.Words)
+	if slices.ContainsFunc(f.Later, matches) {
+		advice := validValues(f.Words)
 		if f.Note != "" {
-			instead += ": " + f.Note
+			advice += ": " + f.Note
 		}
-		return fmt.Errorf("%q is not supported yet; %s", s, instead)
+		return fmt.Errorf("%q is not supported yet; %s", s, advice)
 	}
 	if s == "" {
-		return fmt.Errorf("may not be empty; %s", oneOf(f.Words))
+		return fmt.Errorf("may not be empty; %s", validValues(f.Words))
 	}
 	hint := didYouMean(s, f.Words)
 	if hint == "" {
-		hint = "; " + oneOf(f.Words)
+		hint = "; " + validValues(f.Words)
 	}
 	return fmt.Errorf("may not be %q%s", s, hint)
 }
 
-func oneOf(words []string) string {
-	if len(words) > 20 {
-		words = append(slices.Clone(words[:20]), "…")
+func validValues(allowed []string) string {
+	if len(allowed) > 20 {
+		allowed = append(slices.Clone(allowed[:20]), "…")
 	}
-	return "it may be " + strings.Join(words, ", ")
+	return "valid values are " + strings.Join(allowed, ", ")
 }
 
-// bounded checks the field's bounds.
-func (f *Field) bounded(n int64, err error) (any, error) {
+// checkRange returns n if it is within the field's range. It passes on a non-nil err.
+func (f *Field) checkRange(n int64, err error) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	show := func(n int64) string {
+	format := func(n int64) string {
 		if f.Type == TypeDuration {
 			return time.Duration(n).String()
 		}
@@ -118,9 +118,9 @@ func (f *Field) bounded(n int64, err error) (any, error) {
 	case f.Min != nil && n < *f.Min && *f.Min == 0:
 		return nil, fmt.Errorf("may not be negative")
 	case f.Min != nil && n < *f.Min:
-		return nil, fmt.Errorf("must be at least %s", show(*f.Min))
+		return nil, fmt.Errorf("must be at least %s", format(*f.Min))
 	case f.Max != nil && n > *f.Max:
-		return nil, fmt.Errorf("may be at most %s", show(*f.Max))
+		return nil, fmt.Errorf("may be at most %s", format(*f.Max))
 	}
 	return n, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// parse parses a job that must be good.
+// parse parses a job and fails the test on errors.
 func parse(t *testing.T, text string, in Inputs) *state.Job {
 	t.Helper()
 	j, ds := Parse(Source{Name: "j", Data: []byte(text)}, in)
@@ -141,7 +141,7 @@ func TestConversions(t *testing.T) {
 	}
 }
 
-// TestCounts gives the numbers of a job wrong values; each is said at the number.
+// TestCounts checks that invalid numbers are reported at their position.
 func TestCounts(t *testing.T) {
 	for text, want := range map[string]string{
 		"group \"g\" {\ncount = -1\n}":                        "j:3:9: count may not be negative",

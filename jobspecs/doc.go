@@ -1,29 +1,31 @@
-// Package jobspecs turns the text of a job file, HCL or JSON, into a validated state.Job.
+// Package jobspecs parses a job file in HCL or JSON into a validated state.Job.
 //
-// It owns the decode table (fields.txt, read with Fields), input variables, locals and functions, inheritance and
-// defaults, and diagnostics that point at the place in the file. It refuses network access, files other than those that
-// a job names with a file function (which needs Inputs.BaseDir), and unbounded work: size and nesting are checked
-// before the parser sees the text, and evaluation is metered. It does not bound wall time: who parses text of strangers
-// does so in a process of its own.
+// The package implements the field table (fields.txt, see Fields), input variables, locals, functions, inheritance,
+// defaults, and diagnostics with source positions. It never uses the network, and reads only the files that a job
+// passes to a file function, which requires Inputs.BaseDir. Its work is limited: size and nesting are checked before
+// parsing, and evaluation is metered. Wall time is not limited, so untrusted input should be parsed in a separate
+// process with package apart.
 //
-// How a job comes to be: text → a tree of nodes (reader_hcl.go, reader_json.go) → inheritance and defaults (shape.go) →
-// state.Job, by JSON names (build.go) → Job.Validate, whose errors are mapped back to places in the text. Values that
-// only the node knows survive as text: "${attr.cpu.arch}", "${meta.rack}", "${NOMAD_PORT_http}". JSON in the form of
-// HCL becomes what HCL's parser makes first (reader_hcljson.go). Package hcltext decodes files, and knows other
-// programs'.
+// Parsing has four stages:
 //
-// # To add an attribute
+// 1. The text is read into a tree of nodes (reader_hcl.go, reader_json.go). HCL's JSON syntax is first converted to an
+// HCL syntax tree (reader_hcljson.go). 2. Inheritance and defaults are applied (normalize.go). 3. The tree is converted
+// to a state.Job by JSON names (build.go). 4. Job.Validate runs, and its errors are mapped back to source positions.
 //
-//  1. Give the struct in package state its field.
-//  2. Add a row to fields.txt, or set the status of the one that is there to works. The name in JSON is the field's.
-//  3. Run go test ./jobspecs -run DocPage -rewrite.
+// Values that only the node knows are kept as text: "${attr.cpu.arch}", "${meta.rack}", "${NOMAD_PORT_http}". Package
+// hcltext handles file encodings and recognizes the files of other programs.
 //
-// From the row follow the HCL and the JSON form, conversion, units and bounds, the allowed words, the default (also for
-// batch jobs), "did you mean", the reference page and `drover explain`. A new block is a row too, before those of its
-// attributes; its struct hangs in the one around it. A block that stands once in a job and in a group, or in a group
-// and in a task, is inherited attribute by attribute. Rules between several attributes belong in Job.Validate, which
-// names the field and so finds its place in the file. Code of its own needs only what is written in more than one way,
-// as a constraint is; it stands in shape.go.
+// # Adding an attribute
 //
-// All functions may be called from any goroutine; nothing is shared between calls but the table, which nobody changes.
+// 1. Add the field to the struct in package state. 2. Add a row to fields.txt, or change the status of the existing row
+// to works. The JSON name is the name of the field. 3. Run go test ./jobspecs -run DocPage -rewrite.
+//
+// The row determines the HCL and JSON forms, conversion, units, range, allowed values, the default (also for batch
+// jobs), "did you mean" suggestions, the reference page and `drover explain`. A new block is also a row, placed before
+// its attributes, and its struct is a field of the enclosing struct. A single block that is allowed in both a job and a
+// group, or in both a group and a task, is inherited attribute by attribute. Rules that involve several attributes
+// belong in Job.Validate, whose errors name the field and so get a source position. Only constructs with several
+// spellings, such as constraints, need code, which belongs in normalize.go.
+//
+// All functions are safe for concurrent use. Calls share only the field table, which is read-only.
 package jobspecs

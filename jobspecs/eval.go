@@ -1,6 +1,7 @@
 package jobspecs
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -11,34 +12,36 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/drover-io/drover/internal/nearest"
+	"github.com/drover-io/drover/internal/values"
+	"github.com/drover-io/drover/jobspecs/internal/hclfuncs"
 )
 
-// evaluator evaluates the expressions of one file and everything it refers to.
+// evaluator evaluates the expressions of a job file and its inputs.
 type evaluator struct {
 	*collector
-	meter     *meter
-	base      *hcl.EvalContext // functions, var and local
-	vars      map[string]cty.Value
-	locals    map[string]cty.Value
-	spentAt   bool                // exhaustion was reported
-	warnedOf  map[string]bool     // unknown names that were warned of
-	known     map[string][]string // the names of var and local
-	bad       map[string]struct{} // "var.x", "local.x" whose value is in error
-	lostInput bool                // a variable file could not be read
+	meter         *hclfuncs.Meter
+	base          *hcl.EvalContext // functions, var and local
+	vars          map[string]cty.Value
+	locals        map[string]cty.Value
+	limitReported bool                // the work limit error has been reported
+	warned        map[string]bool     // unknown names that have had a warning
+	declared      map[string][]string // declared names under "var" and "local"
+	invalid       map[string]struct{} // references such as "var.x" and "local.x" whose value has an error
+	varFileFailed bool                // a variable file could not be read
 }
 
-// runtimeRoots are the names whose values only the node knows. NOMAD_… and DROVER_… are such names too.
+// runtimeRoots matches the root names whose values only the node knows, including NOMAD_… and DROVER_….
 var runtimeRoots = regexp.MustCompile(`^(attr|node|meta|env|device|secret|(NOMAD|DROVER)_[\w-]+)$`)
 
-// shellName is a name that is more likely a variable of a shell than a mistake.
+// shellName matches names that are more likely shell variables than typos.
 var shellName = regexp.MustCompile(`^[A-Z_][A-Z0-9_]*$`)
 
-// eval returns the value of expr. It is false when there is none; what is to be said of it has been said.
+// eval returns the value of expr. If it returns false, the error has already been reported.
 func (ev *evaluator) eval(expr hclsyntax.Expression, ctx *hcl.EvalContext) (cty.Value, bool) {
 	at := expr.Range()
 	traversals := references(expr)
-	if !ev.meter.charge(step+at.End.Byte-at.Start.Byte) || ev.meter.exhausted {
-		return ev.spent(at)
+	if !ev.meter.Charge(hclfuncs.BaseCost+at.End.Byte-at.Start.Byte) || ev.meter.Exhausted() {
+		return ev.failExhausted(at)
 	}
 	if !ev.checkNames(traversals) {
 		return cty.NilVal, false
@@ -48,38 +51,38 @@ func (ev *evaluator) eval(expr hclsyntax.Expression, ctx *hcl.EvalContext) (cty.
 		return cty.NilVal, false
 	}
 	v, diags := expr.Value(ctx)
-	if ev.meter.exhausted || !ev.meter.value(v) {
-		return ev.spent(at)
+	if ev.meter.Exhausted() || !ev.meter.ChargeValue(v) {
+		return ev.failExhausted(at)
 	}
 	if diags.HasErrors() {
-		ev.hcl(diags, at)
+		ev.addHCL(diags, at)
 		return cty.NilVal, false
 	}
 	if v, _ = v.UnmarkDeep(); !v.IsWhollyKnown() {
 		if !ev.hasErrors() {
-			ev.errorf(at, "this value is not known while the job file is read")
+			ev.errorf(at, "this value is not known when the job file is parsed")
 		}
 		return cty.NilVal, false
 	}
 	return v, true
 }
 
-// spent says once that the work allowed is used up.
-func (ev *evaluator) spent(at hcl.Range) (cty.Value, bool) {
-	if !ev.spentAt {
-		ev.spentAt = true
-		ev.error(at, fmt.Sprintf("A value may have %d MiB, and evaluating the whole file may process %d MiB.",
+// failExhausted reports, once, that the work limit was exceeded.
+func (ev *evaluator) failExhausted(at hcl.Range) (cty.Value, bool) {
+	if !ev.limitReported {
+		ev.limitReported = true
+		ev.error(at, fmt.Sprintf("A value is limited to %d MiB, and evaluating the whole file may process %d MiB.",
 			MaxValue>>20, MaxWork>>20),
-			"evaluating this takes too much; make lists, repetitions, strings or numbers smaller")
+			"evaluation limit exceeded; use smaller lists, loops, strings or numbers")
 	}
 	return cty.NilVal, false
 }
 
-// checkNames checks the names behind var and local.
+// checkNames reports whether all references to var and local are declared and valid.
 func (ev *evaluator) checkNames(traversals []hcl.Traversal) bool {
 	ok := true
 	for _, t := range traversals {
-		names, found := ev.known[t.RootName()]
+		names, found := ev.declared[t.RootName()]
 		if !found {
 			continue
 		}
@@ -88,22 +91,22 @@ func (ev *evaluator) checkNames(traversals []hcl.Traversal) bool {
 			continue
 		}
 		name := stepName(t[1])
-		if _, bad := ev.bad[root+"."+name]; bad {
+		if _, bad := ev.invalid[root+"."+name]; bad {
 			ok = false
 		} else if !slices.Contains(names, name) {
-			what := map[string]string{"var": "variable", "local": "local"}[root]
-			ev.errorf(at, "there is no %s %q%s", what, name, didYouMean(name, names))
+			kind := map[string]string{"var": "variable", "local": "local"}[root]
+			ev.errorf(at, "undefined %s %q%s", kind, name, didYouMean(name, names))
 			ok = false
 		}
 	}
 	return ok
 }
 
-// withRuntime returns ctx with a stand-in for every name that only the node knows: its own source text,
-// "${attr.cpu.arch}".
+// withRuntime returns ctx with a placeholder for every name that only the node knows. A placeholder evaluates to its
+// own source text, such as "${attr.cpu.arch}".
 func (ev *evaluator) withRuntime(expr hclsyntax.Expression, traversals []hcl.Traversal,
 	ctx *hcl.EvalContext) (*hcl.EvalContext, bool) {
-	stubs := map[string]*stub{}
+	placeholders := map[string]*placeholder{}
 	ok := true
 	for _, t := range traversals {
 		root := t.RootName()
@@ -111,73 +114,73 @@ func (ev *evaluator) withRuntime(expr hclsyntax.Expression, traversals []hcl.Tra
 			continue
 		}
 		at := t.SourceRange()
-		if !ev.mayStandIn(expr, t, ctx) {
+		if !ev.allowPlaceholder(expr, t, ctx) {
 			ok = false
 			continue
 		}
-		if stubs[root] == nil {
-			stubs[root] = &stub{}
+		if placeholders[root] == nil {
+			placeholders[root] = &placeholder{}
 		}
 		text := "${" + string(ev.files[at.Filename][at.Start.Byte:at.End.Byte]) + "}"
-		if !stubs[root].put(t[1:], text) {
+		if !placeholders[root].put(t[1:], text) {
 			ev.errorf(at, "%s is used both as a value and as a group of values", text)
 			ok = false
 		}
 	}
-	if len(stubs) == 0 || !ok {
+	if len(placeholders) == 0 || !ok {
 		return ctx, ok
 	}
 	child := ctx.NewChild()
-	child.Variables = make(map[string]cty.Value, len(stubs))
-	for root, s := range stubs {
+	child.Variables = make(map[string]cty.Value, len(placeholders))
+	for root, s := range placeholders {
 		child.Variables[root] = s.value()
 	}
 	return child, true
 }
 
-// mayStandIn decides whether an unknown name is left for the node, and says so where it is not or where it looks like a
-// mistake.
-func (ev *evaluator) mayStandIn(expr hclsyntax.Expression, t hcl.Traversal, ctx *hcl.EvalContext) bool {
+// allowPlaceholder reports whether an unknown name can be left for the node to interpolate. It adds an error if not,
+// and a warning if the name looks like a typo.
+func (ev *evaluator) allowPlaceholder(expr hclsyntax.Expression, t hcl.Traversal, ctx *hcl.EvalContext) bool {
 	root, at := t.RootName(), t.SourceRange()
-	use := useOf(expr, at)
+	use := usageOf(expr, at)
 	runtime := runtimeRoots.MatchString(root)
 	if !runtime {
-		if near := nearest.Name(root, rootNames(ctx)); near != "" && (len(t) > 1 || use == bare) {
+		if near := nearest.Name(root, rootNames(ctx)); near != "" && (len(t) > 1 || use == usedBare) {
 			ev.errorf(at, "unknown name %q; did you mean %q?", root, near)
 			return false
 		}
 	}
 	switch {
-	case use == operand && runtime:
-		ev.errorf(at, "%s is known only on the node; it cannot be evaluated while the job file is read",
+	case use == usedAsOperand && runtime:
+		ev.errorf(at, "%s is known only on the node; it cannot be evaluated when the job file is parsed",
 			traversalText(t))
 		return false
 	case runtime:
-	case use != text:
-		ev.errorf(at, "unknown name %q; text needs quotes", root)
+	case use != usedInTemplate:
+		ev.errorf(at, "unknown name %q; strings must be quoted", root)
 		return false
 	case len(t) > 1 || !shellName.MatchString(root):
-		if !ev.warnedOf[root] {
-			ev.warnedOf[root] = true
+		if !ev.warned[root] {
+			ev.warned[root] = true
 			ev.warnf(at, "unknown name %q; it is left as text", root)
 		}
 	}
 	return true
 }
 
-// use is how an expression uses a name.
-type use int
+// usage is the way in which an expression uses a name.
+type usage int
 
 const (
-	bare    use = iota // foo = name, [name], f(name)
-	text               // "…${name}…"
-	operand            // name == 1, name ? a : b, name[x], [for x in name : x]
+	usedBare       usage = iota // foo = name, [name], f(name)
+	usedInTemplate              // "…${name}…"
+	usedAsOperand               // name == 1, name ? a : b, name[x], [for x in name : x]
 )
 
-// useOf finds how the traversal at a place is used within expr.
-func useOf(expr hclsyntax.Expression, at hcl.Range) use {
-	result := bare
-	raise := func(u use, es ...hclsyntax.Expression) {
+// usageOf returns how expr uses the traversal at the given range.
+func usageOf(expr hclsyntax.Expression, at hcl.Range) usage {
+	result := usedBare
+	raise := func(u usage, es ...hclsyntax.Expression) {
 		for _, e := range es {
 			if r := e.Range(); u > result && r.Start.Byte <= at.Start.Byte && at.End.Byte <= r.End.Byte {
 				result = u
@@ -185,71 +188,69 @@ func useOf(expr hclsyntax.Expression, at hcl.Range) use {
 		}
 	}
 	hclsyntax.VisitAll(expr, func(n hclsyntax.Node) hcl.Diagnostics {
-		if w, ok := n.(*metered); ok {
-			n = w.Expression
-		}
+		n = hclfuncs.Unwrap(n)
 		switch e := n.(type) {
 		case *hclsyntax.TemplateExpr:
-			raise(text, e.Parts...)
+			raise(usedInTemplate, e.Parts...)
 		case *hclsyntax.TemplateWrapExpr:
-			raise(text, e.Wrapped)
+			raise(usedInTemplate, e.Wrapped)
 		case *hclsyntax.BinaryOpExpr:
-			raise(operand, e.LHS, e.RHS)
+			raise(usedAsOperand, e.LHS, e.RHS)
 		case *hclsyntax.UnaryOpExpr:
-			raise(operand, e.Val)
+			raise(usedAsOperand, e.Val)
 		case *hclsyntax.ConditionalExpr:
-			raise(operand, e.Condition)
+			raise(usedAsOperand, e.Condition)
 		case *hclsyntax.IndexExpr:
-			raise(operand, e.Collection, e.Key)
+			raise(usedAsOperand, e.Collection, e.Key)
 		case *hclsyntax.ForExpr:
-			raise(operand, e.CollExpr)
+			raise(usedAsOperand, e.CollExpr)
 		case *hclsyntax.SplatExpr:
-			raise(operand, e.Source)
+			raise(usedAsOperand, e.Source)
 		}
 		return nil
 	})
 	return result
 }
 
-// stub stands in for a name that only the node knows: text, or an object of stubs.
-type stub struct {
-	text string
-	kids map[string]*stub
+// placeholder represents a name that only the node knows. It is either text or an object of placeholders.
+type placeholder struct {
+	text     string
+	children map[string]*placeholder
 }
 
-func (s *stub) put(steps hcl.Traversal, text string) bool {
+func (p *placeholder) put(steps hcl.Traversal, text string) bool {
 	for _, st := range steps {
 		name := stepName(st)
-		if s.text != "" || name == "" {
+		if p.text != "" || name == "" {
 			return false
 		}
-		if s.kids == nil {
-			s.kids = map[string]*stub{}
+		if p.children == nil {
+			p.children = map[string]*placeholder{}
 		}
-		if s.kids[name] == nil {
-			s.kids[name] = &stub{}
+		if p.children[name] == nil {
+			p.children[name] = &placeholder{}
 		}
-		s = s.kids[name]
+		p = p.children[name]
 	}
-	if s.kids != nil {
+	if p.children != nil {
 		return false
 	}
-	s.text = text
+	p.text = text
 	return true
 }
 
-func (s *stub) value() cty.Value {
-	if s.kids == nil {
-		return cty.StringVal(s.text)
+func (p *placeholder) value() cty.Value {
+	if p.children == nil {
+		return cty.StringVal(p.text)
 	}
-	vals := make(map[string]cty.Value, len(s.kids))
-	for k, kid := range s.kids {
-		vals[k] = kid.value()
+	vals := make(map[string]cty.Value, len(p.children))
+	for k, child := range p.children {
+		vals[k] = child.value()
 	}
 	return cty.ObjectVal(vals)
 }
 
-// stepName returns the name of a step of a traversal: .name, ["name"] or [0]; "" for a splat.
+// stepName returns the name in a traversal step such as .name, ["name"] or [0]. It returns "" for a splat.
 func stepName(st hcl.Traverser) string {
 	switch st := st.(type) {
 	case hcl.TraverseAttr:
@@ -289,4 +290,40 @@ func rootNames(ctx *hcl.EvalContext) []string {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// renderTemplate evaluates a template file. Errors include their position, because they are in another file than the
+// call.
+func (ev *evaluator) renderTemplate(name string, data []byte, ctx *hcl.EvalContext) (cty.Value, error) {
+	failed := cty.UnknownVal(cty.String)
+	tokens, _ := hclsyntax.LexTemplate(data, name, hcl.InitialPos)
+	if at, message := checkHCL(tokens); message != "" {
+		return failed, fmt.Errorf("%s: %s", at, message)
+	}
+	expr, diags := hclsyntax.ParseTemplate(data, name, hcl.InitialPos)
+	if diags.HasErrors() {
+		return failed, diags
+	}
+	if ctx.Variables == nil {
+		ctx.Variables = map[string]cty.Value{}
+	}
+	inner := &evaluator{collector: newCollector(), meter: ev.meter, warned: map[string]bool{},
+		declared: map[string][]string{}}
+	inner.files[name] = data
+	inner.meter.Instrument(expr)
+	v, ok := inner.eval(expr, ctx)
+	if !ok {
+		return failed, errors.New(inner.diagnostics().Error())
+	}
+	p, err := values.FromHCL(v)
+	if err != nil {
+		return failed, err
+	}
+	s, err := values.Text(p)
+	return cty.StringVal(s), err
+}
+
+// Functions returns the sorted names of the functions that an expression can call.
+func Functions() []string {
+	return slices.Sorted(maps.Keys(hclfuncs.All(hclfuncs.Config{})))
 }

@@ -1,6 +1,6 @@
 package jobspecs
 
-import _ "embed" // the example is a file
+import _ "embed" // for the example job
 
 // ExampleName is the name that `drover job init` writes Example to.
 const ExampleName = "hello.nomad.hcl"
@@ -8,5 +8,5 @@ const ExampleName = "hello.nomad.hcl"
 //go:embed hello.nomad.hcl
 var example string
 
-// Example returns the text of a first job. It runs on a fresh agent without a registry.
+// Example returns a starter job file that runs on a new agent without a registry.
 func Example() []byte { return []byte(example) }

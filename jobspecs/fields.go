@@ -9,18 +9,18 @@ import (
 	"sync"
 )
 
-// Status says what happens to a name of the job language.
+// Status specifies how a block or attribute is handled.
 type Status string
 
 // The statuses of a Field.
 const (
-	Works   Status = "works"  // it reaches the state.Job
-	Warns   Status = "warn"   // accepted and ignored, which is said
-	Quiet   Status = "quiet"  // accepted and ignored in JSON, where programs write it unasked
-	Refused Status = "refuse" // known, and an error
+	Works   Status = "works"  // supported and stored in the state.Job
+	Warns   Status = "warn"   // ignored with a warning
+	Quiet   Status = "quiet"  // ignored silently in JSON, where programs always include it
+	Refused Status = "refuse" // recognized, but an error
 )
 
-// Type is what a Field holds.
+// Type is the type of a Field.
 type Type string
 
 // The types of a Field.
@@ -28,7 +28,7 @@ const (
 	TypeString   Type = "string"
 	TypeNumber   Type = "number" // a whole number
 	TypeBool     Type = "bool"
-	TypeDuration Type = "duration" // "30s"; in JSON nanoseconds too
+	TypeDuration Type = "duration" // "30s"; JSON also accepts nanoseconds
 	TypeMiB      Type = "MiB"      // a whole number of MiB, or a string with a unit
 	TypeMHz      Type = "MHz"      // a whole number of MHz, or a string with a unit
 	TypeList     Type = "list"     // of strings
@@ -40,32 +40,32 @@ const (
 	TypeLabelled Type = "labelled" // any number of times, each with a label
 )
 
-// Field is one row of the decode table: one block or attribute of the job language.
+// Field is a row of the field table. It describes one block or attribute of a job file.
 type Field struct {
-	Path string // "group.count"; a last word with a capital exists in JSON only
-	// letters of the blocks that the path's first block may stand in: F file, J job, G group, T task, R resources, D
-	// device; "-" elsewhere
+	Path string // "group.count"; a capitalized last element exists in JSON only
+	// Scope lists the blocks that may contain the path's first element: F file, J job, G group, T task, R resources, D
+	// device. It is "-" for nested paths.
 	Scope    string
-	Type     Type     // what it holds
-	Required bool     // whether it must be there
-	Min, Max *int64   // bounds of a number, in the type's unit (nanoseconds for durations); nil where there is none
-	Words    []string // the only strings that work; nil for any
-	Later    []string // strings that are known but refused
+	Type     Type
+	Required bool
+	Min, Max *int64   // range in the type's unit (nanoseconds for durations); nil if unlimited
+	Words    []string // allowed values; nil allows any
+	Later    []string // values that are recognized but not supported
 	LabelKey string   // JSON name of a labelled block's label
-	ByLabel  bool     // a labelled block of which JSON has an object by their labels, not a list
+	ByLabel  bool     // JSON has an object keyed by label instead of a list
 	List     bool     // a block that is a list in JSON
-	Default  string   // as a job file would say it
-	Batch    string   // Default in batch jobs where it differs
-	JSON     []string // names in JSON, the written one first; none when it has no JSON form
+	Default  string   // in job file syntax
+	Batch    string   // default for batch jobs, if it differs
+	JSON     []string // JSON names, canonical one first; empty if there is no JSON form
 	Status   Status
-	Note     string // said instead of the usual words of a refusal or a warning, and of Words beside Later
-	Meaning  string // one line for people
+	Note     string // explains an error or warning, or why a value in Later is unsupported
+	Meaning  string // one-line description
 
-	last int // length of the path's last word
+	nameLen int // length of the path's last element
 }
 
-// Name is the last word of the path.
-func (f *Field) Name() string { return f.Path[len(f.Path)-f.last:] }
+// Name returns the last element of the path.
+func (f *Field) Name() string { return f.Path[len(f.Path)-f.nameLen:] }
 
 // JSONOnly reports whether the field cannot be written in HCL.
 func (f *Field) JSONOnly() bool { n := f.Name(); return n[0] >= 'A' && n[0] <= 'Z' }
@@ -77,7 +77,7 @@ func (f *Field) isBlock() bool {
 //go:embed fields.txt
 var fieldsText string
 
-// Fields returns the decode table in the order of its file. The slice is the caller's.
+// Fields returns the field table in file order. The caller may modify the slice.
 func Fields() []Field {
 	var fields []Field
 	for _, line := range strings.Split(strings.ReplaceAll(fieldsText, "\n  ", " "), "\n") {
@@ -85,7 +85,7 @@ func Fields() []Field {
 			continue
 		}
 		f, err := parseField(line)
-		if err != nil { // a mistake in this package, found by its first test
+		if err != nil { // a bug in fields.txt, which any test detects
 			panic(fmt.Sprintf("fields.txt, %.40s: %v", line, err))
 		}
 		fields = append(fields, f)
@@ -102,7 +102,7 @@ func parseField(line string) (Field, error) {
 		cols[i] = strings.TrimSpace(cols[i])
 	}
 	f := Field{Path: cols[0], Scope: cols[1], Meaning: cols[6]}
-	f.last = len(f.Path) - strings.LastIndexByte(f.Path, '.') - 1
+	f.nameLen = len(f.Path) - strings.LastIndexByte(f.Path, '.') - 1
 	f.Default, f.Batch, _ = strings.Cut(cols[3], " ; ")
 	status, note, _ := strings.Cut(cols[5], ": ")
 	f.Status, f.Note = Status(status), note
@@ -116,7 +116,7 @@ func parseField(line string) (Field, error) {
 	return f, f.parseType(cols[2])
 }
 
-// parseType reads "number[1..100]!", "string[a b / c]", "labelled(Name)", "labelled{Name}".
+// parseType parses a type column such as "number[1..100]!", "string[a b / c]", "labelled(Name)" or "labelled{Name}".
 func (f *Field) parseType(s string) error {
 	s, f.Required = strings.CutSuffix(s, "!")
 	if name, rest, ok := strings.Cut(s, "{"); ok {
@@ -143,8 +143,8 @@ func (f *Field) parseType(s string) error {
 	}
 	rest = strings.TrimSuffix(rest, "]")
 	if f.Type == TypeString {
-		words, later, _ := strings.Cut(rest, " / ")
-		f.Words = strings.Fields(words)
+		allowed, later, _ := strings.Cut(rest, " / ")
+		f.Words = strings.Fields(allowed)
 		f.Later = strings.Fields(later)
 		return nil
 	}
@@ -177,26 +177,26 @@ func pascal(s string) string {
 	return b.String()
 }
 
-// schema is one block of the language: its row and what may stand in it.
+// schema describes a block: its table row and what it may contain.
 type schema struct {
 	Field
-	attrs   map[string]*Field     // by HCL name, JSON-only ones too
+	attrs   map[string]*Field     // by HCL name, including JSON-only attributes
 	blocks  map[string]*schema    // by HCL name
 	members map[string]jsonMember // by JSON name
-	names   []string              // that HCL may use in it, sorted
+	names   []string              // names allowed in HCL, sorted
 }
 
-// jsonMember is what a name in JSON means: a block or an attribute.
+// jsonMember is the block or attribute that a JSON name refers to.
 type jsonMember struct {
 	block *schema
 	attr  *Field
 }
 
-// rootSchema returns what may stand at the top of a file.
+// rootSchema returns the schema of the top level of a file.
 var rootSchema = sync.OnceValue(buildSchema)
 
 func buildSchema() *schema {
-	root := newSchema(Field{Path: "file", last: len("file"), Type: TypeBlock, Status: Works})
+	root := newSchema(Field{Path: "file", nameLen: len("file"), Type: TypeBlock, Status: Works})
 	scopes := map[rune]*schema{'F': root}
 	byPath := map[string]*schema{}
 	for _, f := range Fields() {
@@ -230,14 +230,14 @@ func newSchema(f Field) *schema {
 }
 
 func (s *schema) add(f Field, block *schema) {
-	name, is := f.Name(), jsonMember{block: block}
+	name, entry := f.Name(), jsonMember{block: block}
 	if block != nil {
 		s.blocks[name] = block
 	} else {
-		s.attrs[name], is.attr = &f, &f
+		s.attrs[name], entry.attr = &f, &f
 	}
 	for _, j := range f.JSON {
-		s.members[j] = is
+		s.members[j] = entry
 	}
 	if i, known := slices.BinarySearch(s.names, name); !known && (block != nil || !f.JSONOnly()) {
 		s.names = slices.Insert(s.names, i, name)

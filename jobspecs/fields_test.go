@@ -18,7 +18,7 @@ func TestFieldsAreWellFormed(t *testing.T) {
 	seen := map[string]bool{}
 	for _, f := range Fields() {
 		if seen[f.Path] {
-			t.Errorf("%s is there twice", f.Path)
+			t.Errorf("%s is defined twice", f.Path)
 		}
 		seen[f.Path] = true
 		if !slices.Contains(types, f.Type) {
@@ -28,21 +28,21 @@ func TestFieldsAreWellFormed(t *testing.T) {
 			t.Errorf("%s has the unknown status %q", f.Path, f.Status)
 		}
 		if f.Meaning == "" {
-			t.Errorf("%s has no meaning", f.Path)
+			t.Errorf("%s has no description", f.Path)
 		}
 		if i := strings.LastIndexByte(f.Path, '.'); i >= 0 && !seen[f.Path[:i]] {
-			t.Errorf("%s stands before its block", f.Path)
+			t.Errorf("%s is listed before its block", f.Path)
 		}
 		for _, batch := range []bool{false, true} {
 			none := f.Default == "" || f.Default == "the label" || f.Default == "none" || batch && f.Batch == "none"
-			if _, ok := f.fallback(batch); f.Status == Works && !none && !ok {
-				t.Errorf("%s has the default %q, which it does not take", f.Path, f.Default)
+			if _, ok := f.defaultValue(batch); f.Status == Works && !none && !ok {
+				t.Errorf("%s has the invalid default %q", f.Path, f.Default)
 			}
 		}
 	}
 }
 
-// TestJSONNames fails when two names of one block have the same JSON name: one of them could not be read.
+// TestJSONNames checks that the JSON names within a block are unique.
 func TestJSONNames(t *testing.T) {
 	var visit func(s *schema)
 	visit = func(s *schema) {
@@ -66,10 +66,10 @@ func TestJSONNames(t *testing.T) {
 	visit(rootSchema())
 }
 
-// TestFieldsCoverState fails when a field of state.Job, or of a struct in it, has no row that works, or a row that
-// works no field.
+// TestFieldsCoverState checks that every field of state.Job and its nested structs has a supported row, and that every
+// supported row has a field.
 func TestFieldsCoverState(t *testing.T) {
-	shaped := []string{"service.check_restart", "scaling", "secret", // they change what others say
+	normalized := []string{"service.check_restart", "scaling", "secret", // normalized into other fields
 		"group.stop_after_client_disconnect", "group.max_client_disconnect", "group.prevent_reschedule_on_lost"}
 	var visit func(s *schema, ty reflect.Type)
 	visit = func(s *schema, ty reflect.Type) {
@@ -78,25 +78,25 @@ func TestFieldsCoverState(t *testing.T) {
 		}
 		for i := range ty.NumField() {
 			name := ty.Field(i).Name
-			own := s.members[name]
-			if name != s.LabelKey && (own.attr == nil || own.attr.Status != Works) &&
-				(own.block == nil || own.block.Status != Works) {
-				t.Errorf("%s.%s has no row that works", ty.Name(), name)
+			entry := s.members[name]
+			if name != s.LabelKey && (entry.attr == nil || entry.attr.Status != Works) &&
+				(entry.block == nil || entry.block.Status != Works) {
+				t.Errorf("%s.%s has no supported row", ty.Name(), name)
 			}
 		}
-		for name, own := range s.members {
+		for name, entry := range s.members {
 			field, found := ty.FieldByName(name)
 			switch {
-			case own.attr != nil && slices.Contains(shaped, own.attr.Path):
-			case own.attr != nil && own.attr.Status == Works && own.attr.JSON[0] == name && !found:
-				t.Errorf("%s works but state.%s has no %s", own.attr.Path, ty.Name(), name)
-			case own.block == nil || own.block.Status != Works || own.block.Path == "task" && s.Path == "job",
-				slices.Contains(shaped, own.block.Path):
+			case entry.attr != nil && slices.Contains(normalized, entry.attr.Path):
+			case entry.attr != nil && entry.attr.Status == Works && entry.attr.JSON[0] == name && !found:
+				t.Errorf("%s works but state.%s has no %s", entry.attr.Path, ty.Name(), name)
+			case entry.block == nil || entry.block.Status != Works || entry.block.Path == "task" && s.Path == "job",
+				slices.Contains(normalized, entry.block.Path):
 			case found:
-				visit(own.block, field.Type)
-			case own.block.JSON[0] == name && !handsDown(&node{schema: own.block},
+				visit(entry.block, field.Type)
+			case entry.block.JSON[0] == name && !inheritable(&node{schema: entry.block},
 				rootSchema().blocks["job"].blocks["group"]):
-				t.Errorf("%s works but state.%s has no %s", own.block.Path, ty.Name(), name)
+				t.Errorf("%s works but state.%s has no %s", entry.block.Path, ty.Name(), name)
 			}
 		}
 	}
@@ -105,7 +105,7 @@ func TestFieldsCoverState(t *testing.T) {
 
 const docPage = "../docs/reference/job-file.md"
 
-// TestDocPage keeps docs/reference/job-file.md equal to the table; -rewrite writes it.
+// TestDocPage checks that docs/reference/job-file.md matches the field table. -rewrite regenerates it.
 func TestDocPage(t *testing.T) {
 	want := docText()
 	if *rewrite {
@@ -124,7 +124,7 @@ func docText() []byte {
 	var b bytes.Buffer
 	b.WriteString(`# The job file
 
-Every block and attribute, with Nomad's names and defaults. [Job files by example](../job-files.md) is the introduction;
+This page lists every block and attribute, with Nomad's names and defaults. [Job files by example](../job-files.md) is the introduction;
 ` + "`drover explain <name>`" + ` prints an entry.
 
 ` + "```hcl" + `
@@ -142,17 +142,17 @@ Every block and attribute, with Nomad's names and defaults. [Job files by exampl
 	return b.Bytes()
 }
 
-const docProse = `- **Where** names the blocks that a block may stand in.
-- A **duration** is text such as ` + "`\"1h30m\"`" + `. MiB and MHz are numbers, or text with a unit: ` + "`\"1.5GiB\"`, `\"2GHz\"`" + `. A **map**
-  is a block or an attribute. ` + "`null`" + ` is the same as leaving a name out.
-- **Variables** come from the default, the environment (` + "`NOMAD_VAR_name`, then `DROVER_VAR_name`" + `), files in order, the command line;
-  the last wins.
-- **Filled in on the node**: ` + "`${attr.…}`, `${node.…}`, `${meta.…}`, `${env[\"…\"]}`, `${NOMAD_…}`, `${DROVER_…}`" + `. Nothing else in
-  the file can depend on them.
+const docProse = `- **Where** names the blocks that a block may appear in.
+- A **duration** is a string such as ` + "`\"1h30m\"`" + `. MiB and MHz are numbers, or strings with a unit: ` + "`\"1.5GiB\"`, `\"2GHz\"`" + `. A **map**
+  is a block or an attribute. ` + "`null`" + ` is the same as omitting the attribute.
+- **Input variables** come from the default, the environment (` + "`NOMAD_VAR_name`, then `DROVER_VAR_name`" + `), variable files in order, and the command line;
+  later sources take precedence.
+- **Interpolated on the node**: ` + "`${attr.…}`, `${node.…}`, `${meta.…}`, `${env[\"…\"]}`, `${NOMAD_…}`, `${DROVER_…}`" + `. Expressions in
+  the file cannot depend on their values.
 - **Inherited**, attribute by attribute: update and reschedule from the job to its groups, restart from a group to its tasks.
-- **JSON**: text that begins with ` + "`{`" + ` is read as the API's JSON, with the names in the column JSON.
-- **Limits**: 1 MiB a file and a job, 64 levels of nesting, 256 operators an expression, 100 groups, 20 tasks a group, 10,000
-  allocations a group, 1,000 variables, 1,000 locals, 1,000 blocks of a ` + "`dynamic`" + ` block.
+- **JSON**: a file that starts with ` + "`{`" + ` is read as the API's JSON, with the names in the JSON column.
+- **Limits**: 1 MiB per file and per job, 64 levels of nesting, 256 operators per expression, 100 groups, 20 tasks per group, 10,000
+  allocations per group, 1,000 variables, 1,000 locals, 1,000 blocks per ` + "`dynamic`" + ` block.
 
 `
 
@@ -161,7 +161,7 @@ func docSection(b *bytes.Buffer, title string, status Status) {
 	if status == Works {
 		b.WriteString("| Name | Where | Type | Default | JSON | Meaning |\n|---|---|---|---|---|---|\n")
 	} else {
-		b.WriteString("| Name | Where | Why, or what it is |\n|---|---|---|\n")
+		b.WriteString("| Name | Where | Notes |\n|---|---|---|\n")
 	}
 	for _, f := range Fields() {
 		if f.Status != status || f.JSONOnly() {
@@ -172,11 +172,11 @@ func docSection(b *bytes.Buffer, title string, status Status) {
 				strings.Join(f.JSON, ", "), docCell(f.Meaning))
 			continue
 		}
-		why := f.Meaning
+		reason := f.Meaning
 		if f.Note != "" {
-			why = f.Note
+			reason = f.Note
 		}
-		fmt.Fprintf(b, "| `%s` | %s | %s |\n", f.Path, docScope(f.Scope), docCell(why))
+		fmt.Fprintf(b, "| `%s` | %s | %s |\n", f.Path, docScope(f.Scope), docCell(reason))
 	}
 	b.WriteString("\n")
 }

@@ -146,7 +146,7 @@ func TestSecretFunctions(t *testing.T) {
 	if err := bcrypt.CompareHashAndPassword([]byte(hash), []byte("secret")); err != nil {
 		t.Errorf("bcrypt made %q: %v %v", hash, err, ds)
 	}
-	key, err := rsa.GenerateKey(rand.Reader, 1024) //nolint:gosec // a test's key
+	key, err := rsa.GenerateKey(rand.Reader, 1024) //nolint:gosec // a test key
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestSecretFunctions(t *testing.T) {
 	}
 }
 
-func TestFunctionsThatRefuse(t *testing.T) {
+func TestFunctionErrors(t *testing.T) {
 	for expr, want := range map[string]string{
 		`file("note.txt")`:                                 "files can be read only",
 		`templatefile("x", {})`:                            "files can be read only",

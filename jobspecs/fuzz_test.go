@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// seeds adds the parts of every story, the examples and the bombs.
+// seeds adds the sections of every story, the example job and the bombs to the corpus.
 func seeds(f *testing.F) {
 	f.Helper()
 	files, _ := filepath.Glob("testdata/*.txt")
@@ -30,33 +30,33 @@ func seeds(f *testing.F) {
 	}
 	f.Add(Example())
 	for name, b := range bombs() {
-		// the others take seconds under the race detector, and have their own test
+		// The other bombs take seconds under the race detector, and TestBombs covers them.
 		if strings.HasPrefix(name, "huge") && len(b) < 4<<10 {
 			f.Add([]byte(b))
 		}
 	}
 }
 
-// check holds for whatever Parse and ParseJSON are given.
-func check(t *testing.T, text []byte, in Inputs) {
+// checkInvariants checks the properties that Parse and ParseJSON must have for any input.
+func checkInvariants(t *testing.T, text []byte, in Inputs) {
 	t.Helper()
 	start := cpuTime(t)
 	j, ds := Parse(Source{Name: "fuzz", Data: text}, in)
 	if took := cpuTime(t) - start; took > 5*time.Second {
-		t.Fatalf("it took %v", took)
+		t.Fatalf("parsing took %v", took)
 	}
 	if (j == nil) != ds.HasErrors() {
 		t.Fatalf("the job is %v, the diagnostics are %v", j, ds)
 	}
 	if len(ds) > 5*MaxDiagnostics+1 {
-		t.Fatalf("there are %d diagnostics", len(ds))
+		t.Fatalf("got %d diagnostics", len(ds))
 	}
 	if err := ds.WriteTo(io.Discard, true, 80); err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range ds {
 		if d.File == "" || d.Line < 1 || d.Column < 1 || d.Message == "" {
-			t.Fatalf("%+v has no place or no message", d)
+			t.Fatalf("%+v has no position or no message", d)
 		}
 	}
 	if j == nil {
@@ -74,18 +74,18 @@ func check(t *testing.T, text []byte, in Inputs) {
 	}
 	again, ds := ParseJSON(out)
 	if diff := cmp.Diff(j, again); diff != "" || len(ds) > 0 {
-		t.Fatalf("the job does not survive JSON: %v\n%s", ds, diff)
+		t.Fatalf("the job changed in a JSON round trip: %v\n%s", ds, diff)
 	}
 }
 
 func FuzzParse(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, text []byte) {
-		check(t, text, Inputs{Strict: true, Env: []string{"DROVER_VAR_n=1", "A=b"}})
+		checkInvariants(t, text, Inputs{Strict: true, Env: []string{"DROVER_VAR_n=1", "A=b"}})
 	})
 }
 
-// FuzzExpression puts the text where an expression stands, which FuzzParse seldom gets to.
+// FuzzExpression fuzzes expressions, which FuzzParse rarely reaches.
 func FuzzExpression(f *testing.F) {
 	for _, e := range []string{`"${attr.x}"`, "local.a", "[for x in local.l : x...]",
 		`{ for k, v in local.m : k => v... }`, "local.l[*].a", `regex("a(b)", "ab")`,
@@ -98,7 +98,7 @@ func FuzzExpression(f *testing.F) {
 	f.Fuzz(func(t *testing.T, expr string) {
 		text := "locals {\n a = \"x\"\n b = true\n l = [1, \"a\", null]\n m = { a = 1, b = \"c\" }\n}\n" +
 			"job \"j\" {\n task \"t\" {\n driver = \"exec\"\n config {\n a = " + expr + "\n}\n}\n}\n"
-		check(t, []byte(text), Inputs{})
+		checkInvariants(t, []byte(text), Inputs{})
 	})
 }
 
@@ -110,7 +110,7 @@ func FuzzParseJSON(f *testing.F) {
 			t.Fatalf("the job is %v, the diagnostics are %v", j, ds)
 		}
 		if j != nil {
-			check(t, text, Inputs{})
+			checkInvariants(t, text, Inputs{})
 		}
 	})
 }
@@ -125,7 +125,7 @@ func FuzzVarFile(f *testing.F) {
 			"\n}\nvariable \"c\" {\n type = " + ty +
 			"\n default = null\n}\njob \"j\" {\n meta = { a = jsonencode(var.a), b = jsonencode(var.b), c = " +
 			"jsonencode(var.c) }\n task \"t\" {\n driver = \"exec\"\n }\n}\n"
-		check(t, []byte(text), Inputs{Strict: true, VarFiles: []Source{{Name: "vars", Data: file}},
+		checkInvariants(t, []byte(text), Inputs{Strict: true, VarFiles: []Source{{Name: "vars", Data: file}},
 			Vars: []string{"c=" + value},
 			Env:  []string{"NOMAD_VAR_b=" + value}})
 	})

@@ -1,11 +1,11 @@
-# A first job. It runs on a fresh agent with nothing installed:
+# An example job. It runs on a new agent and needs no container image:
 #
 #   drover job run hello.nomad.hcl
 #   drover job status hello
 #   drover alloc logs -f <allocation>
 #   drover job stop hello
 #
-# To run it in a container, name an image that has a shell: in a registry, or a file that every node has
+# To run it in a container, set an image that has a shell, either from a registry or from a file on every node
 # (docker save busybox -o /srv/busybox.tar):
 #
 #   drover job run -var image=docker.io/library/busybox:1.36 hello.nomad.hcl
@@ -16,7 +16,7 @@
 variable "image" {
   type        = string
   default     = ""
-  description = "container image; without one a plain program runs"
+  description = "container image; if empty, the task runs as a native process"
 }
 
 variable "count" {
@@ -35,16 +35,16 @@ variable "greeting" {
 }
 
 job "hello" {
-  type = "service" # started again when it ends; "batch" is complete when it ends well
+  type = "service" # restarted whenever it exits; a "batch" job completes when it exits successfully
 
   group "hello" {
     count = var.count
 
-    restart { # on its own node, when it fails
+    restart { # restart a failed task on the same node
       attempts = 3
       interval = "10m"
       delay    = "5s"
-      mode     = "fail" # then it is placed on another node, see reschedule
+      mode     = "fail" # after the last attempt, reschedule on another node
     }
 
     task "hello" {
@@ -61,13 +61,13 @@ job "hello" {
         memory = 32 # MiB, a hard limit
       }
 
-      kill_timeout = "3s" # between SIGTERM and SIGKILL
+      kill_timeout = "3s" # time between SIGTERM and SIGKILL
     }
   }
 }
 
 locals {
-  # $${…} would be a variable of the shell in braces; ${node…} and ${attr…} are filled in on the node.
+  # Write $${…} for a shell variable in braces. ${node…} and ${attr…} are interpolated on the node.
   script = <<-EOT
     trap 'echo "bye"; exit 0' TERM INT
     n=0

@@ -14,12 +14,12 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// given is a value of a variable from outside.
-type given struct {
+// inputValue is an externally supplied value of an input variable.
+type inputValue struct {
 	at   hcl.Range
-	text string               // on the command line or in the environment
-	expr hclsyntax.Expression // in a variable file in HCL
-	json *jsonValue           // in a variable file in JSON
+	text string               // from the command line or the environment
+	expr hclsyntax.Expression // from an HCL variable file
+	json *jsonValue           // from a JSON variable file
 }
 
 // cutVar splits name=value.
@@ -28,19 +28,19 @@ func cutVar(s string) (name, value string, ok bool) {
 	return strings.TrimSpace(name), value, ok
 }
 
-// inputs collects what is given for each variable; the strongest source wins.
-func (ev *evaluator) inputs(declared map[string]*declaration, in Inputs) map[string]*given {
-	got := map[string]*given{}
+// inputs returns the supplied value of each input variable from the source with the highest precedence.
+func (ev *evaluator) inputs(declared map[string]*declaration, in Inputs) map[string]*inputValue {
+	supplied := map[string]*inputValue{}
 	for _, prefix := range []string{"NOMAD_VAR_", "DROVER_VAR_"} {
 		for _, kv := range in.Env {
 			key, value, _ := strings.Cut(kv, "=")
 			if name, ok := strings.CutPrefix(key, prefix); ok && declared[name] != nil {
-				got[name] = ev.fromText(key, value, 0)
+				supplied[name] = ev.fromText(key, value, 0)
 			}
 		}
 	}
 	for _, f := range in.VarFiles {
-		ev.varFile(f, declared, in.Strict, got)
+		ev.varFile(f, declared, in.Strict, supplied)
 	}
 	for _, kv := range in.Vars {
 		name, value, ok := cutVar(kv)
@@ -53,79 +53,80 @@ func (ev *evaluator) inputs(declared map[string]*declaration, in Inputs) map[str
 			ev.errorf(g.at, "%q is not name=value", values.Short(kv))
 		case declared[name] != nil:
 			g.text = value
-			got[name] = g
-		case in.Strict: // the name is meant, not the value
+			supplied[name] = g
+		case in.Strict: // point at the name, not the value
 			g.at.Start.Byte = strings.Index(kv, name)
 			g.at.End.Byte = g.at.Start.Byte + len(name)
 			ev.errorf(g.at, "the file declares no variable %q%s", name,
 				didYouMean(name, slices.Sorted(maps.Keys(declared))))
 		}
 	}
-	return got
+	return supplied
 }
 
-// fromText registers text of the command line or the environment as a file, so that diagnostics can point into it.
-func (ev *evaluator) fromText(file, text string, from int) *given {
+// fromText registers text from the command line or the environment as a file, so that diagnostics can point into it.
+func (ev *evaluator) fromText(file, text string, from int) *inputValue {
 	ev.files[file] = []byte(text)
-	return &given{at: hcl.Range{Filename: file, Start: hcl.Pos{Byte: from}, End: hcl.Pos{Byte: len(text)}}, text: text}
+	return &inputValue{at: hcl.Range{Filename: file, Start: hcl.Pos{Byte: from}, End: hcl.Pos{Byte: len(text)}},
+		text: text}
 }
 
-// varFile reads a file of name = value.
-func (ev *evaluator) varFile(f Source, declared map[string]*declaration, strict bool, got map[string]*given) {
-	take := func(name string, at hcl.Range, g *given) {
+// varFile reads a variable file into supplied.
+func (ev *evaluator) varFile(f Source, declared map[string]*declaration, strict bool, supplied map[string]*inputValue) {
+	set := func(name string, at hcl.Range, g *inputValue) {
 		if declared[name] != nil {
-			got[name] = g
+			supplied[name] = g
 		} else if strict {
 			ev.errorf(at, "the job file declares no variable %q%s", name,
 				didYouMean(name, slices.Sorted(maps.Keys(declared))))
 		}
 	}
-	file := hcltext.File{Name: f.Name, What: "a file of variables", Help: "Write name = value, each on a line."}
-	data, ok := ev.text(file, f.Data)
+	file := hcltext.File{Name: f.Name, What: "a variable file", Help: "Write one name = value per line."}
+	data, ok := ev.decodeText(file, f.Data)
 	if !ok {
-		ev.lostInput = true
+		ev.varFileFailed = true
 		return
 	}
 	if isJSON(data) {
 		v := ev.parseJSONText(f.Name, data)
 		if v == nil {
-			ev.lostInput = true
+			ev.varFileFailed = true
 			return
 		}
 		for _, m := range v.members {
-			take(m.name, m.nameAt, &given{at: m.value.at, json: m.value})
+			set(m.name, m.nameAt, &inputValue{at: m.value.at, json: m.value})
 		}
 		return
 	}
-	body := ev.syntax(file, data)
+	body := ev.parseHCL(file, data)
 	if body == nil {
-		ev.lostInput = true
+		ev.varFileFailed = true
 		return
 	}
-	ev.meter.watch(body)
-	if what := hcltext.KindOf(body); len(body.Blocks) > 0 && what != "" {
-		ev.lostInput = true
-		ev.hcl(file.Is(what), hcl.Range{})
+	ev.meter.Instrument(body)
+	if kind := hcltext.KindOf(body); len(body.Blocks) > 0 && kind != "" {
+		ev.varFileFailed = true
+		ev.addHCL(file.Is(kind), hcl.Range{})
 		return
 	}
 	for _, b := range body.Blocks {
-		ev.lostInput = true
-		ev.errorf(b.TypeRange, "a variable file holds names and values only, not blocks; write %s = …", b.Type)
+		ev.varFileFailed = true
+		ev.errorf(b.TypeRange, "a variable file may contain only names and values, not blocks; write %s = …", b.Type)
 	}
 	for _, a := range sortedAttributes(body) {
-		take(a.Name, a.NameRange, &given{at: a.Expr.Range(), expr: a.Expr})
+		set(a.Name, a.NameRange, &inputValue{at: a.Expr.Range(), expr: a.Expr})
 	}
 }
 
-// given evaluates a value from outside. Text is taken as it is where the variable is a string or has no type; otherwise
-// it is an expression, so that lists and maps can be given too.
-func (ev *evaluator) given(d *declaration, g *given) (cty.Value, bool) {
+// evalInput evaluates a supplied value. Text is used verbatim if the variable has a primitive type or no type.
+// Otherwise it is parsed as an expression, so that lists and maps can be supplied.
+func (ev *evaluator) evalInput(d *declaration, g *inputValue) (cty.Value, bool) {
 	switch {
 	case g.expr != nil:
 		return ev.literal(g.expr)
 	case g.json != nil:
 		return fromPlain(g.json.value()), true
-	case d.ty.IsPrimitiveType() || d.ty == cty.DynamicPseudoType && d.fallback == nil:
+	case d.ty.IsPrimitiveType() || d.ty == cty.DynamicPseudoType && d.defaultExpr == nil:
 		return cty.StringVal(strings.ToValidUTF8(g.text, "�")), true
 	}
 	name := g.at.Filename
@@ -134,7 +135,7 @@ func (ev *evaluator) given(d *declaration, g *given) (cty.Value, bool) {
 	at, message := checkHCL(tokens)
 	if len(g.text) > MaxSource {
 		at = g.at
-		message = fmt.Sprintf("the value has more than %d bytes", MaxSource)
+		message = fmt.Sprintf("the value is larger than %d bytes", MaxSource)
 	}
 	if message != "" {
 		ev.errorf(at, "%s", message)
@@ -142,14 +143,14 @@ func (ev *evaluator) given(d *declaration, g *given) (cty.Value, bool) {
 	}
 	expr, diags := hclsyntax.ParseExpression([]byte(g.text), name, start)
 	if diags.HasErrors() {
-		ev.hcl(diags, g.at)
+		ev.addHCL(diags, g.at)
 		return cty.NilVal, false
 	}
-	ev.meter.watch(expr)
+	ev.meter.Instrument(expr)
 	return ev.literal(expr)
 }
 
-// fromPlain turns a JSON value into one of the expression language.
+// fromPlain converts a plain JSON value to a cty.Value.
 func fromPlain(v any) cty.Value {
 	switch v := v.(type) {
 	case string:

@@ -11,10 +11,10 @@ import (
 	"github.com/hashicorp/hcl/v2"
 )
 
-// jsonValue is a JSON value with its place.
+// jsonValue is a JSON value with its source range.
 type jsonValue struct {
 	at      hcl.Range
-	plain   any // nil, bool, string or *big.Float; unused for the others
+	plain   any // nil, bool, string or *big.Float; unused for objects and lists
 	members []member
 	list    []*jsonValue
 	kind    byte // '{', '[' or 0
@@ -27,7 +27,7 @@ type member struct {
 	value  *jsonValue
 }
 
-// value returns what the JSON value holds, as plain does for HCL.
+// value converts v to a plain value, as values.FromHCL does for HCL.
 func (v *jsonValue) value() any {
 	switch v.kind {
 	case '{':
@@ -48,7 +48,7 @@ func (v *jsonValue) value() any {
 
 func (v *jsonValue) null() bool { return v.kind == 0 && v.plain == nil }
 
-// member returns the value of a name, nil when there is none.
+// member returns the value of the named member, or nil.
 func (v *jsonValue) member(name string) *jsonValue {
 	for _, m := range v.members {
 		if m.name == name {
@@ -58,7 +58,7 @@ func (v *jsonValue) member(name string) *jsonValue {
 	return nil
 }
 
-// jsonText reads JSON text into values that know their places.
+// jsonText parses JSON into values with source ranges.
 type jsonText struct {
 	*collector
 	name string
@@ -66,14 +66,14 @@ type jsonText struct {
 	dec  *json.Decoder
 }
 
-// parseJSONText returns nil after an error.
+// parseJSONText parses a JSON document. It returns nil after reporting an error.
 func (c *collector) parseJSONText(name string, src []byte) *jsonValue {
 	c.files[name] = src
 	t := &jsonText{collector: c, name: name, src: src, dec: json.NewDecoder(bytes.NewReader(src))}
 	t.dec.UseNumber()
 	switch i, bad := checkJSON(src), badUTF8(src); {
 	case len(src) > MaxSource:
-		t.errorf(t.span(0, 0), "the text has more than %d bytes", MaxSource)
+		t.errorf(t.span(0, 0), "the text is larger than %d bytes", MaxSource)
 	case bad >= 0:
 		t.errorf(t.span(bad, bad+1), "the text is not UTF-8")
 	case i >= 0:
@@ -85,7 +85,7 @@ func (c *collector) parseJSONText(name string, src []byte) *jsonValue {
 		}
 		if tok, err := t.dec.Token(); !errors.Is(err, io.EOF) {
 			end := int(t.dec.InputOffset())
-			t.errorf(t.span(max(0, end-1), end), "there is more text after the job (%v)", tok)
+			t.errorf(t.span(max(0, end-1), end), "unexpected text after the job (%v)", tok)
 			return nil
 		}
 		return v
@@ -104,12 +104,12 @@ func badUTF8(src []byte) int {
 	return -1
 }
 
-// span is the place of a part of the text.
+// span returns the range between two byte offsets.
 func (t *jsonText) span(start, end int) hcl.Range {
 	return hcl.Range{Filename: t.name, Start: hcl.Pos{Byte: start}, End: hcl.Pos{Byte: end}}
 }
 
-// token returns the next token with its place.
+// token returns the next token and its range.
 func (t *jsonText) token() (json.Token, hcl.Range, bool) {
 	start := int(t.dec.InputOffset())
 	for start < len(t.src) && bytes.IndexByte([]byte(" \t\r\n,:"), t.src[start]) >= 0 {
@@ -122,17 +122,17 @@ func (t *jsonText) token() (json.Token, hcl.Range, bool) {
 	var syntax *json.SyntaxError
 	switch {
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
-		t.errorf(t.span(len(t.src), len(t.src)), "the JSON text ends too early")
+		t.errorf(t.span(len(t.src), len(t.src)), "unexpected end of JSON")
 	case errors.As(err, &syntax):
 		at := min(max(start, int(syntax.Offset)-1), len(t.src))
-		t.errorf(t.span(at, at+1), "this is not JSON: %v", err)
+		t.errorf(t.span(at, at+1), "invalid JSON: %v", err)
 	default:
-		t.errorf(t.span(start, start+1), "this is not JSON: %v", err)
+		t.errorf(t.span(start, start+1), "invalid JSON: %v", err)
 	}
 	return nil, hcl.Range{}, false
 }
 
-// next reads a value; false after an error.
+// next reads a value. It returns false after reporting an error.
 func (t *jsonText) next() (*jsonValue, bool) {
 	tok, at, ok := t.token()
 	if !ok {
@@ -142,7 +142,7 @@ func (t *jsonText) next() (*jsonValue, bool) {
 	switch tok := tok.(type) {
 	case json.Delim:
 		v.plain, v.kind = nil, byte(tok)
-		ok = t.inside(v)
+		ok = t.readElements(v)
 		v.at.End.Byte = int(t.dec.InputOffset())
 	case json.Number:
 		n, err := values.ParseNumber(tok.String())
@@ -155,8 +155,8 @@ func (t *jsonText) next() (*jsonValue, bool) {
 	return v, ok
 }
 
-// inside reads the rest of an object or a list.
-func (t *jsonText) inside(v *jsonValue) bool {
+// readElements reads the rest of an object or a list.
+func (t *jsonText) readElements(v *jsonValue) bool {
 	seen := map[string]bool{}
 	for t.dec.More() {
 		var m member
@@ -166,7 +166,7 @@ func (t *jsonText) inside(v *jsonValue) bool {
 				return false
 			}
 			m.nameAt = at
-			m.name, _ = tok.(string) // the decoder refuses other names
+			m.name, _ = tok.(string) // the decoder accepts only strings as names
 			if seen[m.name] {
 				t.errorf(at, "the name %q is used twice", m.name)
 				return false

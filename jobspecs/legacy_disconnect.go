@@ -2,8 +2,8 @@ package jobspecs
 
 import "fmt"
 
-// oldDisconnect reads what groups said of disconnected nodes before there was a block for it.
-func (c *collector) oldDisconnect(g *node) {
+// legacyDisconnect converts the group attributes that predate the disconnect block.
+func (c *collector) legacyDisconnect(g *node) {
 	for _, name := range [][2]string{
 		{"max_client_disconnect", "lost_after"}, {"stop_after_client_disconnect", "stop_on_client_after"},
 		{"prevent_reschedule_on_lost", "replace"},
@@ -13,13 +13,13 @@ func (c *collector) oldDisconnect(g *node) {
 		if text := fmt.Sprint(old.value); !has || text == "0" || text == "0s" || text == "false" {
 			continue
 		}
-		block := g.kid("disconnect")
+		block := g.child("disconnect")
 		if block == nil {
 			block = newNode(g.schema.blocks["disconnect"], "", old.at)
-			g.kids = append(g.kids, block)
+			g.children = append(g.children, block)
 		}
 		if block.has(name[1]) {
-			c.errorf(old.at, "%s is the old name of disconnect.%s, which is there too; remove it", name[0], name[1])
+			c.errorf(old.at, "%s is the old name of disconnect.%s, which is also set; remove it", name[0], name[1])
 			continue
 		}
 		if name[1] == "replace" {

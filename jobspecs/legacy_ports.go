@@ -5,25 +5,25 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// oldPorts reads ports as job files had them before groups had a network: the tasks' resources hold the networks, and
-// port_map in a container's config says where a port leads.
-func (c *collector) oldPorts(g *node) {
+// legacyPorts converts the port syntax that predates group networks: networks in a task's resources, and port_map in a
+// container's config.
+func (c *collector) legacyPorts(g *node) {
 	for _, t := range g.all("task") {
-		if r := t.kid("resources"); r != nil {
+		if r := t.child("resources"); r != nil {
 			for _, n := range r.all("network") {
 				c.mergeNetwork(g, n)
 			}
 			r.drop("network")
 		}
 		config, _ := t.attrs["config"].value.(map[string]any)
-		if ports := g.kid("network"); ports != nil {
+		if ports := g.child("network"); ports != nil {
 			mapPorts(ports, config["port_map"])
 		}
 	}
 }
 
-// defaultNetworks leaves out the name that stands for the node's own address.
-func defaultNetworks(g *node) {
+// dropDefaultHostNetwork removes host_network = "default", which means the node's own address.
+func dropDefaultHostNetwork(g *node) {
 	for _, n := range g.all("network") {
 		for _, port := range n.all("port") {
 			if port.str("host_network") == "default" {
@@ -33,10 +33,11 @@ func defaultNetworks(g *node) {
 	}
 }
 
-// hostWithoutContainers fills in the network mode of a group that the cluster's default does not apply to.
-func hostWithoutContainers(g *node) {
-	n := g.kid("network")
-	if n == nil || n.str("mode") != "" || n.attrs["mode"].bad {
+// defaultToHostMode sets host networking for a group without containers, to which the cluster's default mode does not
+// apply.
+func defaultToHostMode(g *node) {
+	n := g.child("network")
+	if n == nil || n.str("mode") != "" || n.attrs["mode"].invalid {
 		return
 	}
 	for _, t := range g.all("task") {
@@ -47,25 +48,26 @@ func hostWithoutContainers(g *node) {
 	n.attrs["mode"] = attr{value: state.NetworkHost, at: n.at}
 }
 
-// mergeNetwork adds what a network says to that of the group.
+// mergeNetwork merges a task's network into its group's.
 func (c *collector) mergeNetwork(g, n *node) {
-	all := g.kid("network")
-	if all == nil {
-		all = newNode(n.schema, "", n.at)
-		g.kids = append(g.kids, all)
+	merged := g.child("network")
+	if merged == nil {
+		merged = newNode(n.schema, "", n.at)
+		g.children = append(g.children, merged)
 	}
-	all.lost = all.lost || n.lost
+	merged.incomplete = merged.incomplete || n.incomplete
 	for name, a := range n.attrs {
-		if !all.has(name) {
-			all.attrs[name] = a
+		if !merged.has(name) {
+			merged.attrs[name] = a
 		}
 	}
-	for _, port := range n.kids {
-		c.adopt(all, port)
+	for _, port := range n.children {
+		c.adopt(merged, port)
 	}
 }
 
-// mapPorts has the ports of a network lead where a port_map says: { http = 80 }, in a list where it was a block.
+// mapPorts applies a port_map such as { http = 80 } to the ports of a network. The map is wrapped in a list if it was
+// written as a block.
 func mapPorts(network *node, portMap any) {
 	if list, ok := portMap.([]any); ok {
 		for _, m := range list {

@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// job wraps what stands in a job.
+// jobWith returns a minimal job file with body added to the job block.
 func jobWith(body string) []byte {
 	return []byte("job \"j\" {\n" + body + "\n  task \"t\" {\n    driver = \"exec\"\n  }\n}\n")
 }
 
-// TestLimits tries every limit one below, at and one above.
+// TestLimits checks each limit with values just below, at and just above it.
 func TestLimits(t *testing.T) {
 	groups := func(n int) []byte {
 		return []byte("job \"j\" {\n" + strings.Repeat("group \"g%d\" {\ntask \"t\" {\ndriver = \"exec\"\n}\n}\n", n) +
 			"}\n")
 	}
-	number := func(b []byte) []byte { // gives every %d a number of its own
+	number := func(b []byte) []byte { // replaces each %d with a unique number
 		parts := strings.Split(string(b), "%d")
 		var s strings.Builder
 		for i, p := range parts {
@@ -30,11 +30,11 @@ func TestLimits(t *testing.T) {
 		}
 		return []byte(s.String())
 	}
-	dynamic := func(n, more int) []byte {
+	dynamic := func(n, chunk int) []byte {
 		port := "dynamic \"port\" {\nfor_each = concat(%s)\nlabels = [\"p${port.key}\"]\ncontent {}\n}\n"
 		var ranges []string
-		for ; n > 0; n -= more {
-			ranges = append(ranges, fmt.Sprintf("range(%d)", min(n, more)))
+		for ; n > 0; n -= chunk {
+			ranges = append(ranges, fmt.Sprintf("range(%d)", min(n, chunk)))
 		}
 		return []byte("job \"j\" {\ngroup \"g\" {\nnetwork {\n" + fmt.Sprintf(port, strings.Join(ranges, ",")) +
 			"}\ntask \"t\" {\ndriver = \"exec\"\n}\n}\n}\n")
@@ -44,12 +44,12 @@ func TestLimits(t *testing.T) {
 		name    string
 		limit   int
 		make    func(n int) []byte
-		message string // of the one above
+		message string // expected above the limit
 	}{
 		{"source", MaxSource, func(n int) []byte {
 			b := jobWith("")
 			return append(b, "#"+strings.Repeat("x", n-len(b)-2)+"\n"...)
-		}, "the file has"},
+		}, "the file is larger than"},
 		{"nesting", MaxNesting - 3, func(n int) []byte { // job, meta and jsonencode are levels too
 			return meta("jsonencode(" + strings.Repeat("[", n) + strings.Repeat("]", n) + ")")
 		}, "nested deeper"},
@@ -105,7 +105,7 @@ func TestLimits(t *testing.T) {
 			t.Parallel()
 			for _, n := range []int{c.limit - 1, c.limit} {
 				if _, ds := Parse(Source{Name: "j", Data: c.make(n)}, Inputs{}); ds.HasErrors() {
-					t.Errorf("%d of %d is refused: %.300s", n, c.limit, ds.Error())
+					t.Errorf("%d of %d is rejected: %.300s", n, c.limit, ds.Error())
 				}
 			}
 			if _, ds := Parse(Source{Name: "j", Data: c.make(c.limit + 1)}, Inputs{}); !strings.Contains(ds.Error(),
@@ -116,9 +116,9 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// TestJobLimit finds out what a job has beside its text from the message, then tries the limit.
+// TestJobLimit derives a job's fixed overhead from the error message, and then checks the size limit exactly.
 func TestJobLimit(t *testing.T) {
-	try := func(n int) string { // n bytes of text, by way of locals, in two values
+	try := func(n int) string { // builds n bytes of text from locals, in two values
 		half := fmt.Sprintf("\"%s%s\"", strings.Repeat("${local.x}", n/2>>10), strings.Repeat("x", n/2&1023))
 		rest := fmt.Sprintf("\"%s%s\"", strings.Repeat("${local.x}", (n-n/2)>>10), strings.Repeat("x", (n-n/2)&1023))
 		_, ds := Parse(Source{Name: "j", Data: []byte("locals {\n  x = \"" + strings.Repeat("x", 1<<10) +
@@ -127,13 +127,13 @@ func TestJobLimit(t *testing.T) {
 		return ds.Error()
 	}
 	var size int
-	if _, err := fmt.Sscanf(try(MaxJob), "j:4:1: the job has %d bytes", &size); err != nil {
+	if _, err := fmt.Sscanf(try(MaxJob), "j:4:1: the job is %d bytes", &size); err != nil {
 		t.Fatal(try(MaxJob), err)
 	}
 	limit := MaxJob - (size - MaxJob)
 	for n := limit - 1; n <= limit+1; n++ {
 		if got, want := try(n) != "", n > limit; got != want {
-			t.Errorf("%d of %d: refused is %v: %s", n, limit, got, try(n))
+			t.Errorf("%d of %d: rejected = %v: %s", n, limit, got, try(n))
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestJSONLimits(t *testing.T) {
 	}
 }
 
-// bombs are short texts that ask for far more work or memory than there is.
+// bombs returns short inputs that would need excessive work or memory.
 func bombs() map[string]string {
 	doubling := func(n int, f string) string {
 		s := "locals {\n  a0 = \"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx\"\n"
@@ -232,7 +232,7 @@ func bombs() map[string]string {
 	}
 }
 
-// cpuTime is what this process has used; wall time would measure what else the machine does.
+// cpuTime returns the CPU time of this process. Wall time would depend on the machine's load.
 func cpuTime(t *testing.T) time.Duration {
 	t.Helper()
 	var use syscall.Rusage
@@ -242,22 +242,22 @@ func cpuTime(t *testing.T) time.Duration {
 	return time.Duration(use.Utime.Nano() + use.Stime.Nano())
 }
 
-// TestBombs fails when one of them is taken, or takes long. The bound is generous, for the race detector.
+// TestBombs checks that each bomb is rejected quickly. The time limit is generous because of the race detector.
 func TestBombs(t *testing.T) {
 	for name, text := range bombs() {
 		t.Run(name, func(t *testing.T) {
 			start := cpuTime(t)
 			j, ds := Parse(Source{Name: "bomb", Data: []byte(text)}, Inputs{})
 			if j != nil && !strings.HasPrefix(name, "try") {
-				t.Errorf("it was taken: %.200v", j.Meta)
+				t.Errorf("the job was accepted: %.200v", j.Meta)
 			}
 			if len(ds) > MaxDiagnostics+1 {
-				t.Errorf("it got %d diagnostics", len(ds))
+				t.Errorf("got %d diagnostics", len(ds))
 			}
 			took := cpuTime(t) - start
 			t.Logf("%v: %.150s", took.Round(time.Millisecond), ds.Error())
 			if took > 20*time.Second {
-				t.Errorf("it took %v", took)
+				t.Errorf("parsing took %v", took)
 			}
 		})
 	}

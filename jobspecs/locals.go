@@ -7,10 +7,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// localValues evaluates the locals, each after those that it refers to, and puts them into the context.
-func (ev *evaluator) localValues(attrs []*hclsyntax.Attribute) {
+// evalLocals evaluates the locals in dependency order and adds them to the context.
+func (ev *evaluator) evalLocals(attrs []*hclsyntax.Attribute) {
 	ev.locals = map[string]cty.Value{}
-	ev.known["local"] = []string{}
+	ev.declared["local"] = []string{}
 	if len(attrs) > MaxNames {
 		ev.errorf(attrs[MaxNames].NameRange, "the file has more than %d locals", MaxNames)
 		attrs = attrs[:MaxNames]
@@ -23,16 +23,16 @@ func (ev *evaluator) localValues(attrs []*hclsyntax.Attribute) {
 			continue
 		}
 		byName[a.Name] = a
-		ev.known["local"] = append(ev.known["local"], a.Name)
+		ev.declared["local"] = append(ev.declared["local"], a.Name)
 	}
-	for _, name := range ev.known["local"] {
-		ev.local(name, byName, nil)
+	for _, name := range ev.declared["local"] {
+		ev.evalLocal(name, byName, nil)
 	}
 	ev.base.Variables["local"] = cty.ObjectVal(ev.locals)
 }
 
-// local evaluates one local. The path is the names that led to it; a name that is on it already refers to itself.
-func (ev *evaluator) local(name string, byName map[string]*hclsyntax.Attribute, path []string) {
+// evalLocal evaluates one local. path is the chain of locals that refer to it, and is used to detect cycles.
+func (ev *evaluator) evalLocal(name string, byName map[string]*hclsyntax.Attribute, path []string) {
 	a := byName[name]
 	if _, done := ev.locals[name]; done || a == nil {
 		return
@@ -55,12 +55,12 @@ func (ev *evaluator) local(name string, byName map[string]*hclsyntax.Attribute, 
 			return
 		}
 		other := stepName(t[1])
-		ev.local(other, byName, append(path, name))
+		ev.evalLocal(other, byName, append(path, name))
 		if v, ok := ev.locals[other]; ok {
 			vals[other] = v
 		}
 	}
-	if _, done := ev.locals[name]; done { // found to refer to itself
+	if _, done := ev.locals[name]; done { // part of a cycle, which has been reported
 		return
 	}
 	ctx := ev.base.NewChild()
@@ -73,8 +73,8 @@ func (ev *evaluator) local(name string, byName map[string]*hclsyntax.Attribute, 
 	ev.locals[name] = v
 }
 
-// failLocal remembers that a local has no value, so that nothing is said of those that use it.
+// failLocal marks a local as invalid, which suppresses errors in the expressions that use it.
 func (ev *evaluator) failLocal(name string) {
 	ev.locals[name] = cty.DynamicVal
-	ev.bad["local."+name] = struct{}{}
+	ev.invalid["local."+name] = struct{}{}
 }

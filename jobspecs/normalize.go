@@ -14,27 +14,27 @@ import (
 	version "github.com/hashicorp/go-version"
 )
 
-// shape brings the tree of a job into the one form that a state.Job has: second spellings, inheritance, defaults. Both
-// readers' trees go through it.
-func (c *collector) shape(job *node) {
+// normalize converts the tree from either reader to the canonical form of a state.Job. It resolves alternative
+// spellings and applies inheritance and defaults.
+func (c *collector) normalize(job *node) {
 	if !job.has("id") {
 		job.attrs["id"] = attr{value: job.label, at: job.at}
 	}
 	id := job.attrs["id"]
-	if c.byHand && strings.Contains(job.str("id"), "${") {
-		c.errorf(id.at, "the job's ID must be known while the file is read, as a variable of the file is: ${var.NAME}")
+	if c.handwritten && strings.Contains(job.str("id"), "${") {
+		c.errorf(id.at, "the job's ID must be known when the file is parsed; use an input variable: ${var.NAME}")
 	}
-	if a := job.attrs["name"]; !job.has("name") || a.value == "" && !a.bad {
+	if a := job.attrs["name"]; !job.has("name") || a.value == "" && !a.invalid {
 		job.attrs["name"] = attr{value: job.label, at: job.at}
 	}
 	c.wrapTasks(job)
 	c.placement(job)
 	groups := job.all("group")
 	for _, g := range groups {
-		c.oldPorts(g)
-		defaultNetworks(g)
-		hostWithoutContainers(g)
-		c.oldDisconnect(g)
+		c.legacyPorts(g)
+		dropDefaultHostNetwork(g)
+		defaultToHostMode(g)
+		c.legacyDisconnect(g)
 		c.scaling(g)
 		inherit(g, job)
 		c.migrateDisk(g)
@@ -49,66 +49,66 @@ func (c *collector) shape(job *node) {
 	}
 	job.drop("secret")
 	c.services(job, groups)
-	// groups have it now
-	job.kids = slices.DeleteFunc(job.kids, func(k *node) bool { return handsDown(k, job.blocks["group"]) })
+	// The groups have inherited these blocks.
+	job.children = slices.DeleteFunc(job.children, func(k *node) bool { return inheritable(k, job.blocks["group"]) })
 	system := job.str("type") == state.JobTypeSystem
 	batch := state.RunsToEnd(job.str("type"))
 	for _, g := range groups {
-		adjustReschedule(g.kid("reschedule"), batch)
+		adjustReschedule(g.child("reschedule"), batch)
 		if !batch {
 			stagger(g, system)
 		}
 		if system {
-			c.noMigrate(g)
+			c.rejectMigrate(g)
 		} else {
 			adjustMigrate(g)
 		}
 	}
-	defaults(job, batch)
-	for _, k := range job.kids {
-		complete(k, batch)
+	defaultAttrs(job, batch)
+	for _, k := range job.children {
+		applyDefaults(k, batch)
 		if system {
 			k.drop("migrate")
 		}
 	}
-	c.counts(job, groups)
+	c.checkCounts(job, groups)
 }
 
-// wrapTasks gives every task directly under the job a group of its own name.
+// wrapTasks wraps each task that is directly in the job in a group of the same name.
 func (c *collector) wrapTasks(job *node) {
 	tasks := job.all("task")
 	job.drop("task")
 	for _, t := range tasks {
 		g := newNode(job.blocks["group"], t.label, t.at)
-		g.kids = []*node{t}
+		g.children = []*node{t}
 		c.adopt(job, g)
 	}
 }
 
-// scaling takes the count from the limits for an autoscaler where the group has none.
+// scaling uses scaling.min as the count of a group that sets none, and removes the scaling block.
 func (c *collector) scaling(g *node) {
-	s := g.kid("scaling")
+	s := g.child("scaling")
 	if s == nil {
 		return
 	}
 	if s.has("min") && !g.has("count") {
 		g.attrs["count"] = s.attrs["min"]
 	}
-	if c.byHand {
-		c.warnf(s.at, "scaling is ignored: nothing changes the count by itself; `drover job scale` does")
+	if c.handwritten {
+		c.warnf(s.at, "scaling is ignored: Drover has no autoscaler; change the count with `drover job scale`")
 	}
 	g.drop("scaling")
 }
 
-// migrateDisk makes ephemeral_disk.migrate imply sticky. A group that starts new allocations beside the old ones cannot
-// hand its data over. Such a job is accepted without migrate, with a warning.
+// migrateDisk makes ephemeral_disk.migrate imply sticky. A group that starts new allocations alongside the old ones
+// cannot hand over its data, so migrate is dropped with a warning.
 func (c *collector) migrateDisk(g *node) {
-	d := g.kid("ephemeral_disk")
-	if d == nil || d.attrs["migrate"].value != true || d.attrs["sticky"].value == true || d.attrs["sticky"].bad {
+	d := g.child("ephemeral_disk")
+	if d == nil || d.attrs["migrate"].value != true || d.attrs["sticky"].value == true || d.attrs["sticky"].invalid {
 		return
 	}
 	for _, name := range []string{"canary", "max_surge"} {
-		if u := g.kid("update"); u != nil && u.has(name) && fmt.Sprint(u.attrs[name].value) != "0" {
+		if u := g.child("update"); u != nil && u.has(name) && fmt.Sprint(u.attrs[name].value) != "0" {
 			c.warnf(d.attrs["migrate"].at, "ephemeral_disk.migrate has no effect with update.%s: the data is still in "+
 				"use when a new allocation starts; remove %[1]s to keep the data", name)
 			delete(d.attrs, "migrate")
@@ -118,59 +118,59 @@ func (c *collector) migrateDisk(g *node) {
 	d.attrs["sticky"] = d.attrs["migrate"]
 }
 
-// counts refuses what is missing or too much, before a large job is built.
-func (c *collector) counts(job *node, groups []*node) {
-	if len(groups) == 0 && !job.lost {
-		c.also(job.at, "%s has no group and no task", job.title())
+// checkCounts rejects missing or excessive groups and tasks before a large job is built.
+func (c *collector) checkCounts(job *node, groups []*node) {
+	if len(groups) == 0 && !job.incomplete {
+		c.extraErrorf(job.at, "%s has no group and no task", job.title())
 	}
 	if len(groups) > MaxGroups {
 		c.errorf(groups[MaxGroups].at, "%s has %d groups; the limit is %d", job.title(), len(groups), MaxGroups)
 	}
 	for _, g := range groups {
 		tasks := g.all("task")
-		if len(tasks) == 0 && !g.lost {
-			c.also(g.at, "%s has no task", g.title())
+		if len(tasks) == 0 && !g.incomplete {
+			c.extraErrorf(g.at, "%s has no task", g.title())
 		}
 		if len(tasks) > MaxTasks {
 			c.errorf(tasks[MaxTasks].at, "%s has %d tasks; the limit is %d", g.title(), len(tasks), MaxTasks)
 		}
 		for _, t := range tasks {
-			c.required(t)
+			c.checkRequired(t)
 		}
 	}
 }
 
-func (c *collector) required(n *node) {
+func (c *collector) checkRequired(n *node) {
 	for _, name := range n.names {
 		if f := n.schema.attrs[name]; f != nil && f.Required && !n.has(name) {
 			hint := ""
 			if f.Words != nil {
-				hint = "; " + oneOf(f.Words)
+				hint = "; " + validValues(f.Words)
 			}
-			c.also(n.at, "%s has no %s%s", n.title(), name, hint)
+			c.extraErrorf(n.at, "%s has no %s%s", n.title(), name, hint)
 		}
 	}
 }
 
-// handsDown reports whether a block is one that the blocks of another schema inherit: it may stand there too, and only
-// once.
-func handsDown(k *node, to *schema) bool {
+// inheritable reports whether blocks of schema to inherit k, which they do if k is a single block that they may also
+// contain.
+func inheritable(k *node, to *schema) bool {
 	return k.Type == TypeBlock && to.blocks[k.Name()] == k.schema
 }
 
-// inherit gives n's blocks every attribute that only the same blocks around it have.
+// inherit copies attributes from the inheritable blocks of outer to those of n, unless n sets them.
 func inherit(n, outer *node) {
-	for _, from := range outer.kids {
-		if !handsDown(from, n.schema) {
+	for _, from := range outer.children {
+		if !inheritable(from, n.schema) {
 			continue
 		}
-		to := n.kid(from.Name())
+		to := n.child(from.Name())
 		if to == nil {
 			to = newNode(from.schema, "", from.at)
-			n.kids = append(n.kids, to)
+			n.children = append(n.children, to)
 		}
 		merged := maps.Clone(from.attrs)
-		// they exclude each other
+		// These attributes are mutually exclusive.
 		for a, b := range map[string]string{"attempts": "unlimited", "unlimited": "attempts"} {
 			if to.has(a) && !to.has(b) {
 				delete(merged, b)
@@ -181,7 +181,7 @@ func inherit(n, outer *node) {
 	}
 }
 
-// adjustReschedule settles what one attribute of the policy means for the defaults of others.
+// adjustReschedule sets the defaults of a reschedule block that depend on its other attributes.
 func adjustReschedule(n *node, batch bool) {
 	if n == nil {
 		return
@@ -193,15 +193,15 @@ func adjustReschedule(n *node, batch bool) {
 		n.attrs["attempts"] = attr{value: int64(0), at: n.attrs["unlimited"].at}
 	}
 	if f := n.str("delay_function"); batch && f != "" && f != "constant" && !n.has("max_delay") {
-		if v, ok := n.schema.attrs["max_delay"].fallback(false); ok {
+		if v, ok := n.schema.attrs["max_delay"].defaultValue(false); ok {
 			n.attrs["max_delay"] = attr{value: v, at: n.attrs["delay_function"].at}
 		}
 	}
 }
 
-// adjustMigrate has an allocation that is moved be healthy as soon as one that is updated, unless the job says more.
+// adjustMigrate makes the health timings of the migrate block default to those of the update block.
 func adjustMigrate(g *node) {
-	update, to := g.kid("update"), g.kid("migrate")
+	update, to := g.child("update"), g.child("migrate")
 	if update == nil {
 		return
 	}
@@ -211,42 +211,42 @@ func adjustMigrate(g *node) {
 		}
 		if to == nil {
 			to = newNode(g.blocks["migrate"], "", update.at)
-			g.kids = append(g.kids, to)
+			g.children = append(g.children, to)
 		}
 		to.attrs[name] = update.attrs[name]
 	}
 }
 
-// complete gives n and everything below it the defaults, and makes the blocks that are there whether written or not.
-func complete(n *node, batch bool) {
-	defaults(n, batch)
+// applyDefaults sets the defaults of n and its descendants, and adds the blocks that exist implicitly.
+func applyDefaults(n *node, batch bool) {
+	defaultAttrs(n, batch)
 	for _, name := range n.names {
 		s := n.blocks[name]
 		if s != nil && s.Type == TypeBlock && !s.List && s.Status == Works && s.Default != "none" &&
-			n.kid(name) == nil {
-			n.kids = append(n.kids, newNode(s, "", n.at))
+			n.child(name) == nil {
+			n.children = append(n.children, newNode(s, "", n.at))
 		}
 	}
-	for _, k := range n.kids {
-		complete(k, batch)
+	for _, k := range n.children {
+		applyDefaults(k, batch)
 	}
 }
 
-func defaults(n *node, batch bool) {
+func defaultAttrs(n *node, batch bool) {
 	for name, f := range n.schema.attrs {
 		a := n.attrs[name]
-		unset := !n.has(name) || f.Type == TypeString && a.value == "" && !a.bad // "" is how programs write it
+		unset := !n.has(name) || f.Type == TypeString && a.value == "" && !a.invalid // programs write "" for unset
 		if !unset || f.JSONOnly() || f.Status != Works {
 			continue
 		}
-		if v, ok := f.fallback(batch); ok {
+		if v, ok := f.defaultValue(batch); ok {
 			n.attrs[name] = attr{value: v, at: n.at}
 		}
 	}
 }
 
-// fallback returns the default, converted; false when there is none.
-func (f *Field) fallback(batch bool) (any, bool) {
+// defaultValue returns the converted default of the field, or false if it has none.
+func (f *Field) defaultValue(batch bool) (any, bool) {
 	text := f.Default
 	if batch && f.Batch != "" {
 		text = f.Batch
@@ -262,23 +262,24 @@ func (f *Field) fallback(batch bool) (any, bool) {
 	return v, err == nil
 }
 
-// conditions brings every constraint and affinity of n to attribute, operator and value, and drops constraints that
-// restrict nothing.
+// conditions normalizes the constraints and affinities of n to attribute, operator and value. It drops constraints that
+// have no effect.
 func (c *collector) conditions(n *node) {
-	n.kids = slices.DeleteFunc(n.kids, func(k *node) bool {
+	n.children = slices.DeleteFunc(n.children, func(k *node) bool {
 		return (k.Name() == "constraint" || k.Name() == "affinity") && !c.condition(k, n)
 	})
 }
 
-// shorthands are the operators that may be written as attributes that hold the value.
+// shorthands returns the operators that can be written as an attribute that holds the value.
 func shorthands() []string {
 	return []string{"regexp", "version", "semver", "set_contains", "set_contains_any"}
 }
 
-// condition reports whether the constraint or affinity stays. A bad one stays, so that nothing else is said of it.
+// condition normalizes a constraint or affinity and reports whether to keep it. An invalid one is kept, to avoid
+// follow-up errors.
 func (c *collector) condition(k, parent *node) bool {
 	for _, a := range k.attrs {
-		if a.bad {
+		if a.invalid {
 			return true
 		}
 	}
@@ -289,7 +290,7 @@ func (c *collector) condition(k, parent *node) bool {
 		}
 	}
 	if len(used) > 1 || len(used) == 1 && k.has("operator") {
-		c.errorf(k.attrs[used[0]].at, "%s is an operator already; write one operator per %s", used[0], k.Name())
+		c.errorf(k.attrs[used[0]].at, "%s is already an operator; use one operator per %s", used[0], k.Name())
 		return true
 	}
 	if len(used) == 1 && !c.expandShorthand(k, used[0]) {
@@ -303,7 +304,7 @@ func (c *collector) condition(k, parent *node) bool {
 	return true
 }
 
-// expandShorthand writes a shorthand out. It is false for distinct_hosts = false.
+// expandShorthand replaces a shorthand with an operator and its operand. It returns false for distinct_hosts = false.
 func (c *collector) expandShorthand(k *node, name string) bool {
 	a := k.attrs[name]
 	delete(k.attrs, name)
@@ -318,7 +319,7 @@ func (c *collector) expandShorthand(k *node, name string) bool {
 		target = "attribute"
 	}
 	if k.has(target) {
-		c.errorf(a.at, "%s sets the %s already; remove the %s", name, target, target)
+		c.errorf(a.at, "%s already sets the %s; remove the %s", name, target, target)
 	}
 	k.attrs["operator"] = attr{value: name, at: a.at}
 	k.attrs[target] = a
@@ -341,8 +342,8 @@ func canonicalOperator(k *node) {
 	k.attrs["operator"] = op
 }
 
-// checkCondition says what is wrong with a constraint or an affinity at the place of it. state.Job.Validate has the
-// same rules for jobs that come another way.
+// checkCondition validates a constraint or an affinity and reports errors at their source position. state.Job.Validate
+// enforces the same rules for jobs that do not come from a file.
 func (c *collector) checkCondition(k, parent *node) {
 	op, value := k.str("operator"), k.str("value")
 	distinct := strings.HasPrefix(op, "distinct_")
@@ -351,21 +352,21 @@ func (c *collector) checkCondition(k, parent *node) {
 	}
 	switch {
 	case distinct && (parent.Name() == "task" || parent.Name() == "device"):
-		c.errorf(k.attrs["operator"].at, "%s belongs to a job or a group, not to a %s", op, parent.Name())
+		c.errorf(k.attrs["operator"].at, "%s is allowed in a job or a group, not in a %s", op, parent.Name())
 	case op == "distinct_hosts":
 	case k.str("attribute") == "":
 		c.errorf(k.at, "the %s has no attribute", k.Name())
 	case op == "is_set" || op == "is_not_set":
 	case !k.has("value") && !distinct || value == "" && strings.HasPrefix(op, "set_"):
 		c.errorf(k.at, "the %s has no value", k.Name())
-	case !strings.Contains(value, "${"): // otherwise known on the node only
+	case !strings.Contains(value, "${"): // interpolated values are known only on the node
 		if problem := checkOperand(op, value); problem != "" {
 			c.errorf(k.attrs["value"].at, "%s", problem)
 		}
 	}
 }
 
-// checkOperand says what is wrong with the value of a constraint, if anything.
+// checkOperand returns the problem with a constraint's value, or "".
 func checkOperand(op, value string) string {
 	switch op {
 	case "distinct_property":
@@ -378,10 +379,10 @@ func checkOperand(op, value string) string {
 		}
 	case "regexp":
 		if len(value) > MaxRegexpPattern {
-			return fmt.Sprintf("the regular expression has %d bytes; the limit is %d", len(value), MaxRegexpPattern)
+			return fmt.Sprintf("the regular expression is %d bytes; the limit is %d", len(value), MaxRegexpPattern)
 		}
 		if _, err := regexp.Compile(value); err != nil {
-			return fmt.Sprintf("this is not a regular expression: %v", err)
+			return fmt.Sprintf("invalid regular expression: %v", err)
 		}
 	}
 	return ""

@@ -8,39 +8,40 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
 	"github.com/drover-io/drover/internal/hcltext"
+	"github.com/drover-io/drover/jobspecs/internal/hclfuncs"
 	"github.com/drover-io/drover/state"
 )
 
-// Source is a text with the name that diagnostics call it by.
+// Source is the content of a file and its name for diagnostics.
 type Source struct {
 	Name string
 	Data []byte
 }
 
-// Inputs is what a job file gets from outside. Of several values for one variable the last of this order wins: the
-// default in the file, Env, VarFiles, Vars.
+// Inputs holds the external inputs of a job file. The sources of an input variable's value are, from lowest to highest
+// precedence: the default in the file, Env, VarFiles and Vars.
 type Inputs struct {
-	VarFiles []Source // files of name = value, HCL or JSON; later ones win
-	Vars     []string // name=value, as on a command line; later ones win
-	// the environment as os.Environ returns it: DROVER_VAR_name, then NOMAD_VAR_name; read by env() too, which is
-	// refused where this is nil
+	VarFiles []Source // variable files in HCL or JSON; later ones take precedence
+	Vars     []string // name=value pairs from the command line; later ones take precedence
+	// Env is the environment, in the format of os.Environ. DROVER_VAR_name takes precedence over NOMAD_VAR_name. The
+	// env function also reads it, and fails if it is nil.
 	Env []string
-	// a value in VarFiles or Vars for a variable that the file does not declare is an error, otherwise ignored
+	// Strict makes a value for an undeclared variable in VarFiles or Vars an error. Otherwise it is ignored.
 	Strict  bool
-	BaseDir string // what relative paths of file functions start from; "" forbids those functions
-	Check   Check  // what others have to say about the job, such as its drivers; nil means nothing
+	BaseDir string // base of relative paths in file functions; empty disables those functions
+	Check   Check  // optional additional validation, such as that of task drivers
 }
 
-// Check looks at a job that is valid as far as this package knows. What it finds is reported at the place in the file
-// that the fields name.
+// Check performs additional validation of a job. Its findings are reported at the source positions of the fields that
+// they name.
 type Check func(j *state.Job) (problems, warnings []*state.FieldError)
 
-// Parse reads a job file: HCL, or, when its first character is "{", JSON in the form of HCL or of the API. The job is
-// nil exactly when the diagnostics have errors. Sizes, nesting and the work of evaluation are bounded; wall time is the
-// caller's to bound.
+// Parse parses a job file. If the first character is "{", the file is JSON, in either HCL's JSON syntax or the API's
+// format; otherwise it is HCL. The job is nil if and only if the diagnostics contain errors. Size, nesting and
+// evaluation work are limited, but the caller must limit wall time.
 func Parse(src Source, in Inputs) (*state.Job, Diagnostics) {
 	c := newCollector()
-	c.examine, c.byHand = in.Check, true
+	c.extraCheck, c.handwritten = in.Check, true
 	if src.Name == "" {
 		src.Name = "job"
 	}
@@ -52,14 +53,14 @@ func jobFile(name string) hcltext.File {
 		Help: "Jobs are written in HCL; `drover job init` writes an example."}
 }
 
-// read reads a job file into the tree of its job; nil when there is none.
+// read parses a job file into a tree. It returns nil if no job could be read.
 func (c *collector) read(f hcltext.File, data []byte, in Inputs) *node {
-	data, ok := c.text(f, data)
+	data, ok := c.decodeText(f, data)
 	if !ok {
 		return nil
 	}
 	if !isJSON(data) {
-		return c.evaluate(c.syntax(f, data), f, in)
+		return c.evaluate(c.parseHCL(f, data), f, in)
 	}
 	v := c.parseJSONText(f.Name, data)
 	switch {
@@ -68,40 +69,41 @@ func (c *collector) read(f hcltext.File, data []byte, in Inputs) *node {
 	case inHCLForm(v):
 		return c.evaluate(c.bodyOf(v, f.Name), f, in)
 	case v.member("ID") == nil && v.member("Job") == nil && hcltext.Kind(data) != "":
-		c.hcl(f.Is(hcltext.Kind(data)), hcl.Range{})
+		c.addHCL(f.Is(hcltext.Kind(data)), hcl.Range{})
 		return nil
 	}
-	c.noVariables(in)
+	c.rejectVariables(in)
 	return c.apiJob(v, data)
 }
 
-// text decodes a file. It is false when that is impossible, which has been said.
-func (c *collector) text(f hcltext.File, data []byte) ([]byte, bool) {
+// decodeText decodes a file to UTF-8. It returns false after reporting an error.
+func (c *collector) decodeText(f hcltext.File, data []byte) ([]byte, bool) {
 	data, diags := f.Decode(data)
 	c.files[f.Name] = data
-	c.hcl(diags, hcl.Range{Filename: f.Name})
+	c.addHCL(diags, hcl.Range{Filename: f.Name})
 	return data, !diags.HasErrors()
 }
 
-// isJSON reports whether text is meant as JSON. HCL never begins with a brace; what begins with a bracket may be TOML.
+// isJSON reports whether text is meant to be JSON. HCL never starts with a brace, but text that starts with a bracket
+// may be TOML.
 func isJSON(text []byte) bool {
 	text = bytes.TrimSpace(text)
 	return bytes.HasPrefix(text, []byte("{")) || bytes.HasPrefix(text, []byte("[")) && json.Valid(text)
 }
 
-// ParseJSON reads a job in the JSON of the API, alone or as the member Job of an object. Defaults are filled in; what
-// json.Marshal makes of a state.Job comes back as an equal one. Names that the table does not have are errors.
+// ParseJSON parses a job in the API's JSON format, either bare or wrapped as {"Job": …}, and fills in defaults. A
+// state.Job survives a round trip through json.Marshal and ParseJSON. Unknown names are errors.
 func ParseJSON(data []byte) (*state.Job, Diagnostics) {
 	const name = "job.json"
 	c := newCollector()
-	data, ok := c.text(jobFile(name), data)
+	data, ok := c.decodeText(jobFile(name), data)
 	if !ok {
 		return c.finish(nil)
 	}
 	return c.finish(c.apiJob(c.parseJSONText(name, data), data))
 }
 
-// apiJob reads a job in the JSON of the API; nil when there is none.
+// apiJob reads a job in the API's JSON format. It returns nil if no job could be read.
 func (c *collector) apiJob(v *jsonValue, text []byte) *node {
 	if v == nil {
 		return nil
@@ -113,14 +115,14 @@ func (c *collector) apiJob(v *jsonValue, text []byte) *node {
 func (c *collector) finish(n *node) (*state.Job, Diagnostics) {
 	var j *state.Job
 	if n != nil {
-		c.shape(n)
+		c.normalize(n)
 		j = c.build(n)
 	}
-	return j, c.take()
+	return j, c.diagnostics()
 }
 
-// noVariables refuses variables for a job that cannot have any.
-func (c *collector) noVariables(in Inputs) {
+// rejectVariables reports an error for each -var, because the API's JSON format has no input variables.
+func (c *collector) rejectVariables(in Inputs) {
 	if in.Strict {
 		for _, v := range in.Vars {
 			name, _, _ := cutVar(v)
@@ -131,19 +133,20 @@ func (c *collector) noVariables(in Inputs) {
 	}
 }
 
-// evaluate turns the syntax of a job file into the tree of its job; nil when there is none.
+// evaluate evaluates the syntax tree of a job file into a tree of nodes. It returns nil if no job could be read.
 func (c *collector) evaluate(body *hclsyntax.Body, source hcltext.File, in Inputs) *node {
 	if body == nil {
 		return nil
 	}
-	f := c.file(body, source)
-	ev := &evaluator{collector: c, meter: &meter{left: MaxWork}, warnedOf: map[string]bool{},
-		bad:   map[string]struct{}{},
-		known: map[string][]string{}}
-	ev.meter.watch(body)
-	ev.base = &hcl.EvalContext{Functions: functions(in, ev)}
+	f := c.splitFile(body, source)
+	ev := &evaluator{collector: c, meter: hclfuncs.NewMeter(MaxWork), warned: map[string]bool{},
+		invalid:  map[string]struct{}{},
+		declared: map[string][]string{}}
+	ev.meter.Instrument(body)
+	funcs := hclfuncs.All(hclfuncs.Config{Env: in.Env, BaseDir: in.BaseDir, Render: ev.renderTemplate})
+	ev.base = &hcl.EvalContext{Functions: funcs}
 	ev.variables(f.variables, in)
-	ev.localValues(f.locals)
+	ev.evalLocals(f.locals)
 	if f.job == nil {
 		return nil
 	}
@@ -156,12 +159,12 @@ func (c *collector) evaluate(body *hclsyntax.Body, source hcltext.File, in Input
 	return r.block(s, label, f.job.DefRange(), f.job.Body, ev.base)
 }
 
-// syntax parses HCL text after it has passed the bounds; nil after an error, because what follows from one says
-// nothing.
-func (c *collector) syntax(f hcltext.File, text []byte) *hclsyntax.Body {
+// parseHCL checks the limits of HCL text and parses it. It returns nil after an error, because later errors would be
+// misleading.
+func (c *collector) parseHCL(f hcltext.File, text []byte) *hclsyntax.Body {
 	top := hcl.Range{Filename: f.Name, Start: hcl.InitialPos, End: hcl.InitialPos}
 	if len(text) > MaxSource {
-		c.errorf(top, "the file has more than %d bytes", MaxSource)
+		c.errorf(top, "the file is larger than %d bytes", MaxSource)
 		return nil
 	}
 	tokens, _ := hclsyntax.LexConfig(text, f.Name, hcl.InitialPos)
@@ -170,7 +173,7 @@ func (c *collector) syntax(f hcltext.File, text []byte) *hclsyntax.Body {
 		return nil
 	}
 	body, diags := f.Parse(text)
-	c.hcl(diags, top)
+	c.addHCL(diags, top)
 	return body
 }
 
@@ -181,10 +184,10 @@ type fileParts struct {
 	job       *hclsyntax.Block
 }
 
-func (c *collector) file(body *hclsyntax.Body, source hcltext.File) fileParts {
+func (c *collector) splitFile(body *hclsyntax.Body, source hcltext.File) fileParts {
 	var f fileParts
 	root := rootSchema()
-	if c.isOther(body, source) {
+	if c.rejectOtherKind(body, source) {
 		return f
 	}
 	for _, a := range sortedAttributes(body) {
@@ -204,12 +207,13 @@ func (c *collector) file(body *hclsyntax.Body, source hcltext.File) fileParts {
 			f.locals = append(f.locals, c.onlyAttributes(b)...)
 		case "job":
 			if f.job != nil {
-				c.errorf(b.DefRange(), "a file has one job; the first is on line %d", f.job.TypeRange.Start.Line)
+				c.errorf(b.DefRange(), "a file may define only one job; the first is on line %d",
+					f.job.TypeRange.Start.Line)
 				continue
 			}
 			f.job = b
 		default:
-			unknown = true // it may have been the job
+			unknown = true // it may be a misspelled job block
 			c.errorf(b.TypeRange, "unknown block %q at the top of the file%s", b.Type, didYouMean(b.Type, root.names))
 		}
 	}
@@ -218,33 +222,34 @@ func (c *collector) file(body *hclsyntax.Body, source hcltext.File) fileParts {
 		if len(bytes.TrimSpace(c.files[source.Name])) == 0 {
 			c.error(top, source.Help, "the file is empty")
 		} else {
-			c.also(top, `the file has no job "name" { … }`)
+			c.extraErrorf(top, `the file has no job "name" { … }`)
 		}
 	}
 	return f
 }
 
-// isOther reports whether a file in HCL is no job file, and says what it is.
-func (c *collector) isOther(body *hclsyntax.Body, source hcltext.File) bool {
-	what := hcltext.KindOf(body)
-	if len(body.Blocks) == 0 && len(body.Attributes) > 0 && what == "" {
-		what = "a file of variables"
-		source.Help = "Pass it with -var-file, beside a job file."
+// rejectOtherKind reports whether an HCL file is something other than a job file. If so, it adds an error that names
+// the file's kind.
+func (c *collector) rejectOtherKind(body *hclsyntax.Body, source hcltext.File) bool {
+	kind := hcltext.KindOf(body)
+	if len(body.Blocks) == 0 && len(body.Attributes) > 0 && kind == "" {
+		kind = "a variable file"
+		source.Help = "Pass it with -var-file, together with a job file."
 	}
-	if what == "" || what == hcltext.JobFile {
+	if kind == "" || kind == hcltext.JobFile {
 		return false
 	}
-	c.hcl(source.Is(what), hcl.Range{})
+	c.addHCL(source.Is(kind), hcl.Range{})
 	return true
 }
 
-// onlyAttributes returns the attributes of a block that may have nothing else.
+// onlyAttributes returns the attributes of a block, and reports errors for labels and nested blocks.
 func (c *collector) onlyAttributes(b *hclsyntax.Block) []*hclsyntax.Attribute {
 	if len(b.Labels) > 0 {
 		c.errorf(b.LabelRanges[0], "%s takes no label", b.Type)
 	}
 	for _, inner := range b.Body.Blocks {
-		c.errorf(inner.TypeRange, "%s holds names and values only, not blocks; write %s = …", b.Type, inner.Type)
+		c.errorf(inner.TypeRange, "%s may contain only names and values, not blocks; write %s = …", b.Type, inner.Type)
 	}
 	return sortedAttributes(b.Body)
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// milliCores is what "500m" of cpu reads as: no number of MHz, because that depends on the node.
+// milliCores is a cpu value such as "500m". It cannot be converted to MHz, because that depends on the node.
 type milliCores int64
 
-// thousandths reads "500m".
-func thousandths(s string) (any, error) {
+// parseMilliCores parses a value such as "500m".
+func parseMilliCores(s string) (any, error) {
 	n, err := values.MilliCores().Read(s)
 	if err == nil && n < 1 {
 		err = errors.New("must be at least 1m")
@@ -19,16 +19,16 @@ func thousandths(s string) (any, error) {
 	return milliCores(n), err
 }
 
-// placement brings the words of a block that say where copies go into the form of a state.Job.
+// placement normalizes the constraints, affinities, spreads and resources of a block.
 func (c *collector) placement(n *node) {
 	c.conditions(n)
 	for _, s := range n.all("spread") {
-		c.required(s)
+		c.checkRequired(s)
 		for _, t := range s.all("target") {
-			c.required(t)
+			c.checkRequired(t)
 		}
 	}
-	r := n.kid("resources")
+	r := n.child("resources")
 	if r == nil {
 		return
 	}
@@ -43,21 +43,21 @@ func (c *collector) placement(n *node) {
 		r.attrs["memory_max"] = attr{value: int64(state.AllMemoryMB), at: m.at}
 	}
 	if (r.has("cores") || r.has("MilliCores")) && !r.has("cpu") {
-		r.attrs["cpu"] = attr{value: int64(0), at: r.at} // the default is for tasks that say nothing
+		r.attrs["cpu"] = attr{value: int64(0), at: r.at} // the default applies only if no CPU is requested
 	}
 }
 
-// unsetAmount reports whether a JSON member is what programs write for an amount that is not set, mostly 0.
-func unsetAmount(f *Field, m member, among *jsonValue) bool {
+// unsetAmount reports whether a JSON member has the value that programs write for an unset amount, usually 0.
+func unsetAmount(f *Field, m member, object *jsonValue) bool {
 	if !isZero(m.value) {
-		return f.Path == "update.stagger" && unasked(m.value)
+		return f.Path == "update.stagger" && isNomadDefaultStagger(m.value)
 	}
 	switch f.Path {
 	case "resources.cores", "resources.MilliCores", "resources.memory_max":
 		return true
 	case "resources.cpu":
 		for _, other := range []string{"Cores", "MilliCores"} {
-			if v := among.member(other); v != nil && !isZero(v) {
+			if v := object.member(other); v != nil && !isZero(v) {
 				return true
 			}
 		}

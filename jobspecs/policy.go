@@ -14,18 +14,18 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// ParsePolicy reads an access policy: HCL as Nomad's users write it, the same in JSON, or the JSON of the API.
-// capabilities are those that a namespace may grant. The policy is nil exactly when the diagnostics have errors. A file
-// names no policy: that is up to the caller.
+// ParsePolicy parses an ACL policy in Nomad's HCL syntax, its JSON equivalent, or the API's JSON format. capabilities
+// lists those that a namespace rule may grant. The policy is nil if and only if the diagnostics contain errors. A
+// policy file has no name, so the caller must set it.
 func ParsePolicy(src Source, capabilities []string) (*state.ACLPolicy, Diagnostics) {
 	c := newCollector()
 	r := &policyReader{collector: c, capabilities: capabilities, policy: &state.ACLPolicy{}, lines: map[string]int{}}
 	r.read(hcltext.File{Name: src.Name, What: hcltext.PolicyFile,
 		Help: `Policies are written in HCL: namespace "shop" { policy = "read" }`}, src.Data)
 	if c.hasErrors() {
-		return nil, c.take()
+		return nil, c.diagnostics()
 	}
-	return r.policy, c.take()
+	return r.policy, c.diagnostics()
 }
 
 // policyReader fills in a policy while it reads the file.
@@ -33,11 +33,11 @@ type policyReader struct {
 	*collector
 	capabilities []string
 	policy       *state.ACLPolicy
-	lines        map[string]int // where blocks stand, by their names
+	lines        map[string]int // line of each block by title, to detect duplicates
 }
 
 func (r *policyReader) read(f hcltext.File, data []byte) {
-	text, ok := r.text(f, data)
+	text, ok := r.decodeText(f, data)
 	top := hcl.Range{Filename: f.Name, Start: hcl.InitialPos, End: hcl.InitialPos}
 	switch {
 	case !ok:
@@ -53,11 +53,11 @@ func (r *policyReader) read(f hcltext.File, data []byte) {
 			return
 		}
 		file, diags := hcljson.Parse(text, f.Name)
-		r.hcl(diags, top)
+		r.addHCL(diags, top)
 		body = file.Body
-	} else if parsed := r.syntax(f, text); parsed != nil {
-		if what := hcltext.KindOf(parsed); what != "" && what != f.What {
-			r.hcl(f.Is(what), top)
+	} else if parsed := r.parseHCL(f, text); parsed != nil {
+		if kind := hcltext.KindOf(parsed); kind != "" && kind != f.What {
+			r.addHCL(f.Is(kind), top)
 			return
 		}
 		body = parsed
@@ -67,7 +67,7 @@ func (r *policyReader) read(f hcltext.File, data []byte) {
 	}
 }
 
-// apiPolicy reads what `drover acl policy info --json` writes.
+// apiPolicy reads the output of `drover acl policy info --json`.
 func (r *policyReader) apiPolicy(v *jsonValue, text []byte, top hcl.Range) {
 	if v == nil {
 		return
@@ -86,7 +86,7 @@ func (r *policyReader) apiPolicy(v *jsonValue, text []byte, top hcl.Range) {
 	*r.policy = in.ACLPolicy
 }
 
-// policyBlocks are the blocks of a policy, with whether they have a label.
+// policyBlocks returns the schema of a policy's top-level blocks.
 func policyBlocks() *hcl.BodySchema {
 	s := &hcl.BodySchema{}
 	for _, name := range []string{"node", "agent", "operator", "image", "volume", "quota", "plugin"} {
@@ -100,11 +100,11 @@ func policyBlocks() *hcl.BodySchema {
 
 func (r *policyReader) body(body hcl.Body) {
 	content, diags := body.Content(policyBlocks())
-	r.hcl(diags, body.MissingItemRange())
+	r.addHCL(diags, body.MissingItemRange())
 	for _, b := range content.Blocks {
 		title := strings.Join(append([]string{b.Type}, b.Labels...), " ")
 		if line := r.lines[title]; line > 0 {
-			r.errorf(b.DefRange, "%s stands on line %d already: put both into one block", title, line)
+			r.errorf(b.DefRange, "%s is already defined on line %d: merge the two blocks", title, line)
 			continue
 		}
 		r.lines[title] = r.line(b.DefRange)
@@ -122,27 +122,27 @@ func (r *policyReader) body(body hcl.Body) {
 	}
 }
 
-// area reads a block that is about something of the whole cluster.
+// area reads a cluster-wide block such as node or operator.
 func (r *policyReader) area(b *hcl.Block) {
-	own := map[string]*string{"node": &r.policy.Node, "agent": &r.policy.Agent, "operator": &r.policy.Operator,
+	target := map[string]*string{"node": &r.policy.Node, "agent": &r.policy.Agent, "operator": &r.policy.Operator,
 		"image": &r.policy.Image, "volume": &r.policy.Volume}[b.Type]
-	schema := &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "policy", Required: own != nil}}}
-	words := []string{state.AccessRead, state.AccessWrite, state.AccessDeny}
-	if own == nil {
+	schema := &hcl.BodySchema{Attributes: []hcl.AttributeSchema{{Name: "policy", Required: target != nil}}}
+	allowed := []string{state.AccessRead, state.AccessWrite, state.AccessDeny}
+	if target == nil {
 		schema.Attributes = append(schema.Attributes, hcl.AttributeSchema{Name: "capabilities"})
-		words = append(words, "list")
+		allowed = append(allowed, "list")
 	}
 	content, diags := b.Body.Content(schema)
-	r.hcl(diags, b.DefRange)
-	word := r.word(content.Attributes["policy"], words)
-	if own != nil {
-		*own = word
+	r.addHCL(diags, b.DefRange)
+	word := r.enum(content.Attributes["policy"], allowed)
+	if target != nil {
+		*target = word
 		return
 	}
 	r.warnf(b.DefRange, "%s has no effect: %s", b.Type, map[string]string{
-		"quota":     `everybody reads the quotas of their namespaces; operator { policy = "write" } changes them`,
-		"plugin":    "volumes have no plugins",
-		"node_pool": `node pools go with the nodes: node { policy = "write" }`,
+		"quota":     `all users can read the quotas of their namespaces; operator { policy = "write" } can change them`,
+		"plugin":    "volume plugins are not supported",
+		"node_pool": `node pools are covered by the node block: node { policy = "write" }`,
 	}[b.Type])
 }
 
@@ -151,11 +151,11 @@ func (r *policyReader) namespace(b *hcl.Block) {
 		Attributes: []hcl.AttributeSchema{{Name: "policy"}, {Name: "capabilities"}},
 		Blocks:     []hcl.BlockHeaderSchema{{Type: "variables"}},
 	})
-	r.hcl(diags, b.DefRange)
-	rule := state.NamespaceRule{Name: b.Labels[0], Access: r.word(content.Attributes["policy"],
+	r.addHCL(diags, b.DefRange)
+	rule := state.NamespaceRule{Name: b.Labels[0], Access: r.enum(content.Attributes["policy"],
 		[]string{state.AccessRead, state.AccessWrite, state.AccessScale, state.AccessDeny})}
-	r.each(content.Attributes["capabilities"], func(word string, at hcl.Range) {
-		if r.grants(word, at) {
+	r.eachString(content.Attributes["capabilities"], func(word string, at hcl.Range) {
+		if r.checkCapability(word, at) {
 			rule.Capabilities = append(rule.Capabilities, word)
 		}
 	})
@@ -165,19 +165,19 @@ func (r *policyReader) namespace(b *hcl.Block) {
 	r.policy.Namespaces = append(r.policy.Namespaces, rule)
 }
 
-// hostVolume reads how jobs may mount the volumes that match the block's label.
+// hostVolume reads a host_volume block, which controls how jobs may mount the volumes that match its label.
 func (r *policyReader) hostVolume(b *hcl.Block) {
 	content, diags := b.Body.Content(&hcl.BodySchema{
 		Attributes: []hcl.AttributeSchema{{Name: "policy"}, {Name: "capabilities"}}})
-	r.hcl(diags, b.DefRange)
-	words := []string{r.word(content.Attributes["policy"],
+	r.addHCL(diags, b.DefRange)
+	granted := []string{r.enum(content.Attributes["policy"],
 		[]string{state.AccessRead, state.AccessWrite, state.AccessDeny})}
-	r.each(content.Attributes["capabilities"], func(word string, at hcl.Range) {
-		r.oneOf("a capability of host_volume", word, []string{"mount-readonly", "mount-readwrite", "deny"}, at)
-		words = append(words, word)
+	r.eachString(content.Attributes["capabilities"], func(word string, at hcl.Range) {
+		r.checkOneOf("a capability of host_volume", word, []string{"mount-readonly", "mount-readwrite", "deny"}, at)
+		granted = append(granted, word)
 	})
 	rule := state.HostVolumeRule{Name: b.Labels[0]}
-	switch has := func(word string) bool { return slices.Contains(words, word) }; {
+	switch has := func(word string) bool { return slices.Contains(granted, word) }; {
 	case has(state.AccessDeny):
 		rule.Access = state.AccessDeny
 	case has(state.AccessWrite), has("mount-readwrite"):
@@ -190,33 +190,33 @@ func (r *policyReader) hostVolume(b *hcl.Block) {
 	r.policy.HostVolumes = append(r.policy.HostVolumes, rule)
 }
 
-// grants reports whether there is a capability, and says so if not.
-func (r *policyReader) grants(word string, at hcl.Range) bool {
+// checkCapability reports whether a capability exists. If not, it adds an error or a warning.
+func (r *policyReader) checkCapability(name string, at hcl.Range) bool {
 	known := append(slices.Clone(r.capabilities), state.AccessDeny)
-	if slices.Contains(known, word) {
+	if slices.Contains(known, name) {
 		return true
 	}
-	if why := foreignCapability(word); why != "" {
-		r.warnf(at, "%s has no effect: %s", word, why)
+	if reason := nomadOnlyReason(name); reason != "" {
+		r.warnf(at, "%s has no effect: %s", name, reason)
 		return false
 	}
-	r.error(at, "It may be one of "+strings.Join(known, ", ")+".", "there is no capability %q%s", word,
-		didYouMean(word, known))
+	r.error(at, "Valid capabilities are "+strings.Join(known, ", ")+".", "unknown capability %q%s", name,
+		didYouMean(name, known))
 	return false
 }
 
-// foreignCapability says why one of Nomad's means nothing here, "" for a word that is none.
-func foreignCapability(word string) string {
-	for _, of := range [][2]string{
-		{"csi-", "there are no CSI volumes"},
+// nomadOnlyReason explains why a Nomad capability has no effect in Drover. It returns "" for other names.
+func nomadOnlyReason(word string) string {
+	for _, entry := range [][2]string{
+		{"csi-", "CSI volumes are not supported"},
 		{"host-volume-", `policy = "read" or "write" covers the volumes of the namespace`},
-		{"sentinel-override", "there is no Sentinel"},
-		{"list-scaling-policies", "there is no autoscaler"}, {"read-scaling-policy", "there is no autoscaler"},
-		{"read-job-scaling", "read-job is all that it needs"},
-		{"submit-recommendation", "there are no recommendations"},
+		{"sentinel-override", "Sentinel is not supported"},
+		{"list-scaling-policies", "Drover has no autoscaler"}, {"read-scaling-policy", "Drover has no autoscaler"},
+		{"read-job-scaling", "read-job already covers it"},
+		{"submit-recommendation", "recommendations are not supported"},
 	} {
-		if word == of[0] || strings.HasSuffix(of[0], "-") && strings.HasPrefix(word, of[0]) {
-			return of[1]
+		if word == entry[0] || strings.HasSuffix(entry[0], "-") && strings.HasPrefix(word, entry[0]) {
+			return entry[1]
 		}
 	}
 	return ""
@@ -226,17 +226,17 @@ func foreignCapability(word string) string {
 func (r *policyReader) variables(b *hcl.Block) []state.VariableRule {
 	content, diags := b.Body.Content(&hcl.BodySchema{
 		Blocks: []hcl.BlockHeaderSchema{{Type: "path", LabelNames: []string{"pattern"}}}})
-	r.hcl(diags, b.DefRange)
-	words := []string{state.VariableList, state.VariableRead, state.VariableWrite, state.VariableDestroy,
+	r.addHCL(diags, b.DefRange)
+	allowed := []string{state.VariableList, state.VariableRead, state.VariableWrite, state.VariableDestroy,
 		state.VariableDeny}
 	var rules []state.VariableRule
 	for _, p := range content.Blocks {
 		inner, diags := p.Body.Content(&hcl.BodySchema{
 			Attributes: []hcl.AttributeSchema{{Name: "capabilities", Required: true}}})
-		r.hcl(diags, p.DefRange)
+		r.addHCL(diags, p.DefRange)
 		rule := state.VariableRule{Path: p.Labels[0], Capabilities: []string{}}
-		r.each(inner.Attributes["capabilities"], func(word string, at hcl.Range) {
-			r.oneOf("a capability of variables", word, words, at)
+		r.eachString(inner.Attributes["capabilities"], func(word string, at hcl.Range) {
+			r.checkOneOf("a capability of variables", word, allowed, at)
 			rule.Capabilities = append(rule.Capabilities, word)
 		})
 		rules = append(rules, rule)
@@ -244,32 +244,34 @@ func (r *policyReader) variables(b *hcl.Block) []state.VariableRule {
 	return rules
 }
 
-// word reads an attribute that is one of a few words; "" where there is none.
-func (r *policyReader) word(a *hcl.Attribute, words []string) string {
+// enum reads an attribute that must have one of the allowed values. It returns "" if the attribute is absent or not a
+// string.
+func (r *policyReader) enum(a *hcl.Attribute, allowed []string) string {
 	if a == nil {
 		return ""
 	}
 	v, diags := a.Expr.Value(nil)
-	r.hcl(diags, a.Expr.Range())
+	r.addHCL(diags, a.Expr.Range())
 	if diags.HasErrors() {
 		return ""
 	}
 	if v.IsNull() || v.Type() != cty.String {
-		r.errorf(a.Expr.Range(), `%s must be text in quotes: %s = "%s"`, a.Name, a.Name, words[0])
+		r.errorf(a.Expr.Range(), `%s must be a quoted string: %s = "%s"`, a.Name, a.Name, allowed[0])
 		return ""
 	}
-	r.oneOf(a.Name, v.AsString(), words, a.Expr.Range())
+	r.checkOneOf(a.Name, v.AsString(), allowed, a.Expr.Range())
 	return v.AsString()
 }
 
-func (r *policyReader) oneOf(what, word string, words []string, at hcl.Range) {
-	if !slices.Contains(words, word) {
-		r.errorf(at, "%s must be one of %s, is %q%s", what, strings.Join(words, ", "), word, didYouMean(word, words))
+func (r *policyReader) checkOneOf(subject, word string, allowed []string, at hcl.Range) {
+	if !slices.Contains(allowed, word) {
+		r.errorf(at, "%s must be one of %s, is %q%s", subject, strings.Join(allowed, ", "), word,
+			didYouMean(word, allowed))
 	}
 }
 
-// each calls take for every text of a list.
-func (r *policyReader) each(a *hcl.Attribute, take func(word string, at hcl.Range)) {
+// eachString calls fn for every string in a list attribute.
+func (r *policyReader) eachString(a *hcl.Attribute, fn func(word string, at hcl.Range)) {
 	if a == nil {
 		return
 	}
@@ -280,13 +282,13 @@ func (r *policyReader) each(a *hcl.Attribute, take func(word string, at hcl.Rang
 	}
 	for _, e := range list {
 		v, diags := e.Value(nil)
-		r.hcl(diags, e.Range())
+		r.addHCL(diags, e.Range())
 		switch {
 		case diags.HasErrors():
 		case v.IsNull() || v.Type() != cty.String:
-			r.errorf(e.Range(), "%s must be texts in quotes", a.Name)
+			r.errorf(e.Range(), "%s must contain only quoted strings", a.Name)
 		default:
-			take(v.AsString(), e.Range())
+			fn(v.AsString(), e.Range())
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// FuzzParsePolicy checks that a file yields a policy or errors, and that the API's JSON of a policy means the same.
+// FuzzParsePolicy checks that a file yields either a policy or errors, and that a policy survives a JSON round trip.
 func FuzzParsePolicy(f *testing.F) {
 	f.Add("namespace \"a\" {\n policy = \"read\"\n variables {\n path \"x/*\" { capabilities = [\"read\"] }\n }\n}\n" +
 		"node { policy = \"write\" }")

@@ -62,7 +62,7 @@ func TestPolicies(t *testing.T) {
 	}
 }
 
-func TestWhatPoliciesMayNotSay(t *testing.T) {
+func TestPolicyErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"": `p:1:1: the file is empty (Policies are written in HCL: namespace "shop" { policy = "read" })`,
 		"node {\n  policy = \"raed\"\n}": `p:2:12: policy must be one of read, write, deny, is "raed"; ` +
@@ -72,19 +72,18 @@ func TestWhatPoliciesMayNotSay(t *testing.T) {
 			`Did you mean "node"?)`,
 		"namespace \"a\" {\n  polcy = \"read\"\n}": `p:2:3: unsupported argument (An argument named "polcy" is not ` +
 			`expected here. Did you mean "policy"?)`,
-		"namespace \"a\" {\n  capabilities = [\"read-jobs\"]\n}": `p:2:19: there is no capability "read-jobs"; did you ` +
-			`mean "read-job"? (It may be one of read-job, submit-job, alloc-exec, alloc-node-exec, deny)`,
+		"namespace \"a\" {\n  capabilities = [\"read-jobs\"]\n}": `p:2:19: unknown capability "read-jobs"; did you ` +
+			`mean "read-job"? (Valid capabilities are read-job, submit-job, alloc-exec, alloc-node-exec, deny)`,
 		"namespace \"a\" {\n  capabilities = \"read-job\"\n}": `p:2:18: capabilities must be a list: ` +
 			`capabilities = ["read-job"]`,
-		"namespace \"a\" {\n  policy = read\n}": `p:2:12: variables not allowed (Variables may not be used here)`,
-		"namespace \"a\" {}\nnamespace \"a\" {}": `p:2:1: namespace a stands on line 1 already: put both into one ` +
-			`block`,
+		"namespace \"a\" {\n  policy = read\n}":  `p:2:12: variables not allowed (Variables may not be used here)`,
+		"namespace \"a\" {}\nnamespace \"a\" {}": `p:2:1: namespace a is already defined on line 1: merge the two blocks`,
 		"namespace \"a\" {\n  variables {\n    path \"x\" {\n      capabilities = [\"raed\"]\n    }\n  }\n}": `p:4:23: a ` +
 			`capability of variables must be one of list, read, write, destroy, deny, is "raed"; did you mean "read"?`,
 		"job \"x\" {}": `p:1:1: this is a job file, not an access policy (Policies are written in HCL: ` +
 			`namespace "shop" { policy = "read" })`,
 		`{"Name": "x", "Nodes": "read"}`: `p:1:1: unknown field "Nodes"`,
-		`{"node": {"policy": 1}}`:        `p:1:21: policy must be text in quotes: policy = "read"`,
+		`{"node": {"policy": 1}}`:        `p:1:21: policy must be a quoted string: policy = "read"`,
 		"x = 1":                          `p:1:1: unsupported argument (An argument named "x" is not expected here)`,
 	} {
 		if p, diags := ParsePolicy(Source{Name: "p", Data: []byte(text)}, granted); diags.Error() != want || p != nil {
@@ -93,8 +92,8 @@ func TestWhatPoliciesMayNotSay(t *testing.T) {
 	}
 }
 
-// TestPoliciesOfNomad: what means nothing here is left out, and said to be.
-func TestPoliciesOfNomad(t *testing.T) {
+// TestNomadPolicies checks that Nomad-only rules are dropped with a warning.
+func TestNomadPolicies(t *testing.T) {
 	p, diags := ParsePolicy(Source{Name: "p", Data: []byte(`
 namespace "*" {
   policy       = "read"
@@ -118,11 +117,11 @@ quota {
 	if diff := cmp.Diff(want, p); diff != "" {
 		t.Error(diff)
 	}
-	var said []string
+	var messages []string
 	for _, d := range diags {
-		said = append(said, d.String())
+		messages = append(messages, d.String())
 	}
-	if got := strings.Join(said, "\n"); len(diags) != 4 || !strings.Contains(got, "p:12:1: plugin has no effect") {
+	if got := strings.Join(messages, "\n"); len(diags) != 4 || !strings.Contains(got, "p:12:1: plugin has no effect") {
 		t.Errorf("got %s", got)
 	}
 }

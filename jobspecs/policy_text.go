@@ -7,36 +7,36 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// PolicyText is a policy as a file, which ParsePolicy reads back.
+// PolicyText formats a policy as HCL that ParsePolicy accepts.
 func PolicyText(p *state.ACLPolicy) string {
 	f := hclwrite.NewEmptyFile()
 	for i := range p.Namespaces {
 		n := &p.Namespaces[i]
 		b := f.Body().AppendNewBlock("namespace", []string{n.Name}).Body()
-		setWords(b, "policy", n.Access)
-		setWords(b, "capabilities", "", n.Capabilities...)
+		setStrings(b, "policy", n.Access)
+		setStrings(b, "capabilities", "", n.Capabilities...)
 		if len(n.Variables) == 0 {
 			continue
 		}
 		paths := b.AppendNewBlock("variables", nil).Body()
 		for _, v := range n.Variables {
-			setWords(paths.AppendNewBlock("path", []string{v.Path}).Body(), "capabilities", "", v.Capabilities...)
+			setStrings(paths.AppendNewBlock("path", []string{v.Path}).Body(), "capabilities", "", v.Capabilities...)
 		}
 	}
 	for _, v := range p.HostVolumes {
-		setWords(f.Body().AppendNewBlock("host_volume", []string{v.Name}).Body(), "policy", v.Access)
+		setStrings(f.Body().AppendNewBlock("host_volume", []string{v.Name}).Body(), "policy", v.Access)
 	}
 	for _, area := range [][2]string{{"node", p.Node}, {"agent", p.Agent}, {"operator", p.Operator}, {"image", p.Image},
 		{"volume", p.Volume}} {
 		if area[1] != "" {
-			setWords(f.Body().AppendNewBlock(area[0], nil).Body(), "policy", area[1])
+			setStrings(f.Body().AppendNewBlock(area[0], nil).Body(), "policy", area[1])
 		}
 	}
 	return string(hclwrite.Format(f.Bytes()))
 }
 
-// setWords writes an attribute that is one word, or a list of some. It leaves out what says nothing.
-func setWords(b *hclwrite.Body, name, word string, list ...string) {
+// setStrings writes an attribute that is a string or a list of strings. It omits empty values.
+func setStrings(b *hclwrite.Body, name, word string, list ...string) {
 	if word == "" && len(list) == 0 {
 		return
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// hclReader reads the job block of a file into nodes.
+// hclReader reads the job block of a file into a tree of nodes.
 type hclReader struct {
 	*evaluator
-	blocks int // made so far
+	blocks int // number of blocks read so far
 }
 
 // block reads one block.
@@ -45,31 +45,31 @@ func (r *hclReader) attribute(n *node, a *hclsyntax.Attribute, ctx *hcl.EvalCont
 	f := n.schema.attrs[a.Name]
 	switch {
 	case f == nil && n.blocks[a.Name] != nil:
-		n.lost = true
+		n.incomplete = true
 		r.errorf(a.NameRange, "%s is a block; write %s { … } without an equals sign", a.Name, a.Name)
 	case f == nil || f.JSONOnly():
 		r.errorf(a.NameRange, "unknown name %q in %s%s", a.Name, n.title(), n.hint(a.Name))
-	case f.Status != Works && f.writtenIdle(a.Expr):
+	case f.Status != Works && f.isNoOpExpr(a.Expr):
 	case r.unsupported(f, a.NameRange):
 	default:
 		r.set(n, f, a.Expr, ctx)
 	}
 }
 
-// writtenIdle reports whether an attribute is written with a constant that says what is so anyway: canary = 0.
-func (f *Field) writtenIdle(expr hclsyntax.Expression) bool {
+// isNoOpExpr reports whether expr is a constant that equals the field's zero or default value, as in canary = 0.
+func (f *Field) isNoOpExpr(expr hclsyntax.Expression) bool {
 	v, diags := expr.Value(nil)
 	if diags.HasErrors() {
 		return false
 	}
 	p, err := values.FromHCL(v)
-	return err == nil && f.idle(p)
+	return err == nil && f.isZeroOrDefault(p)
 }
 
-// set evaluates an attribute. Null is the same as leaving it out.
+// set evaluates an attribute. A null value is treated as unset.
 func (r *hclReader) set(n *node, f *Field, expr hclsyntax.Expression, ctx *hcl.EvalContext) {
 	at := expr.Range()
-	n.attrs[f.Name()] = attr{at: at, bad: true}
+	n.attrs[f.Name()] = attr{at: at, invalid: true}
 	v, ok := r.eval(expr, ctx)
 	if !ok {
 		return
@@ -108,10 +108,10 @@ func (r *hclReader) child(n *node, b *hclsyntax.Block, ctx *hcl.EvalContext) {
 		if label, ok := r.label(s, b); ok {
 			r.adopt(n, r.block(s, label, at, b.Body, ctx))
 		} else {
-			n.lost = true
+			n.incomplete = true
 		}
 	case f == nil || f.JSONOnly():
-		n.lost = true
+		n.incomplete = true
 		r.errorf(b.TypeRange, "unknown block %q in %s%s", b.Type, n.title(), n.hint(b.Type))
 	case r.unsupported(f, at):
 	case f.Type != TypeMap && f.Type != TypeObject:
@@ -147,12 +147,13 @@ func (r *hclReader) label(s *schema, b *hclsyntax.Block) (string, bool) {
 // mapBlock reads env, meta and config written as a block.
 func (r *hclReader) mapBlock(n *node, f *Field, b *hclsyntax.Block, ctx *hcl.EvalContext) {
 	at := b.DefRange()
-	m, ok := r.free(f, b.Body, ctx)
-	n.attrs[f.Name()] = attr{value: m, at: at, bad: !ok, keys: keysOf(b.Body)}
+	m, ok := r.freeForm(f, b.Body, ctx)
+	n.attrs[f.Name()] = attr{value: m, at: at, invalid: !ok, keys: keyRanges(b.Body)}
 }
 
-// keysOf are the places of the names in a body without a schema, and of the entries where there are several.
-func keysOf(body *hclsyntax.Body) map[string]hcl.Range {
+// keyRanges returns the source ranges of the names in a schemaless body, and of the elements of lists and repeated
+// blocks.
+func keyRanges(body *hclsyntax.Body) map[string]hcl.Range {
 	keys, count := map[string]hcl.Range{}, map[string]int{}
 	for name, a := range body.Attributes {
 		keys[name] = a.Expr.Range()
@@ -172,11 +173,10 @@ func keysOf(body *hclsyntax.Body) map[string]hcl.Range {
 	return keys
 }
 
-// free reads a body without a schema: attributes, and nested blocks as lists of maps. In a map of strings there are no
-// blocks.
-func (r *hclReader) free(f *Field, body *hclsyntax.Body, ctx *hcl.EvalContext) (map[string]any, bool) {
+// freeForm reads a schemaless body. Nested blocks become lists of maps, and are an error in a map of strings.
+func (r *hclReader) freeForm(f *Field, body *hclsyntax.Body, ctx *hcl.EvalContext) (map[string]any, bool) {
 	m, ok := map[string]any{}, true
-	var bad []string // blocks
+	var bad []string // types of invalid blocks
 	for _, a := range sortedAttributes(body) {
 		v, evaluated := r.eval(a.Expr, ctx)
 		if !evaluated {
@@ -184,7 +184,7 @@ func (r *hclReader) free(f *Field, body *hclsyntax.Body, ctx *hcl.EvalContext) (
 			continue
 		}
 		p, err := values.FromHCL(v)
-		if p == nil && err == nil { // null is the same as leaving it out
+		if p == nil && err == nil { // null is treated as unset
 			continue
 		}
 		if err == nil && f.Type == TypeMap {
@@ -200,18 +200,18 @@ func (r *hclReader) free(f *Field, body *hclsyntax.Body, ctx *hcl.EvalContext) (
 	}
 	for _, b := range body.Blocks {
 		r.expand(b, ctx, func(b *hclsyntax.Block, ctx *hcl.EvalContext) {
-			if !r.freeBlock(f, m, body, b, ctx) {
+			if !r.freeFormBlock(f, m, body, b, ctx) {
 				bad = append(bad, b.Type)
 			}
 		})
 	}
-	for _, name := range bad { // what is left of them says nothing
+	for _, name := range bad { // partial results would cause misleading errors
 		delete(m, name)
 	}
 	return m, ok && len(bad) == 0
 }
 
-func (r *hclReader) freeBlock(f *Field, m map[string]any, body *hclsyntax.Body, b *hclsyntax.Block,
+func (r *hclReader) freeFormBlock(f *Field, m map[string]any, body *hclsyntax.Body, b *hclsyntax.Block,
 	ctx *hcl.EvalContext) bool {
 	r.blocks++
 	if r.blocks > MaxBlocks {
@@ -221,14 +221,14 @@ func (r *hclReader) freeBlock(f *Field, m map[string]any, body *hclsyntax.Body, 
 		return false
 	}
 	if f.Type == TypeMap {
-		r.errorf(b.TypeRange, "%s holds names and strings only, not blocks; write %s = …", f.Name(), b.Type)
+		r.errorf(b.TypeRange, "%s may contain only names and strings, not blocks; write %s = …", f.Name(), b.Type)
 		return false
 	}
 	if a := body.Attributes[b.Type]; a != nil {
-		r.errorf(b.TypeRange, "%s is an attribute on line %d already", b.Type, a.NameRange.Start.Line)
+		r.errorf(b.TypeRange, "%s is already set as an attribute on line %d", b.Type, a.NameRange.Start.Line)
 		return false
 	}
-	inner, ok := r.free(f, b.Body, ctx)
+	inner, ok := r.freeForm(f, b.Body, ctx)
 	var v any = inner
 	for _, l := range slices.Backward(b.Labels) { // mount "x" { … } is mount = [{x = [{…}]}]
 		v = map[string]any{l: []any{v}}
@@ -238,10 +238,10 @@ func (r *hclReader) freeBlock(f *Field, m map[string]any, body *hclsyntax.Body, 
 	return ok
 }
 
-// expand calls use with b, or, when b is a dynamic block, with each block that it makes.
-func (r *hclReader) expand(b *hclsyntax.Block, ctx *hcl.EvalContext, use func(*hclsyntax.Block, *hcl.EvalContext)) {
+// expand calls visit for b or, if b is a dynamic block, for each block that it generates.
+func (r *hclReader) expand(b *hclsyntax.Block, ctx *hcl.EvalContext, visit func(*hclsyntax.Block, *hcl.EvalContext)) {
 	if b.Type != "dynamic" {
-		use(b, ctx)
+		visit(b, ctx)
 		return
 	}
 	d, ok := r.dynamic(b)
@@ -252,17 +252,17 @@ func (r *hclReader) expand(b *hclsyntax.Block, ctx *hcl.EvalContext, use func(*h
 	if !ok || !r.iterable(items, d.forEach.Range()) {
 		return
 	}
-	for it := items.ElementIterator(); it.Next() && r.blocks <= MaxBlocks && !r.meter.exhausted; {
+	for it := items.ElementIterator(); it.Next() && r.blocks <= MaxBlocks && !r.meter.Exhausted(); {
 		k, v := it.Element()
 		if items.Type().IsSetType() {
 			k = v
 		}
 		inner := ctx.NewChild()
 		inner.Variables = map[string]cty.Value{d.iterator: cty.ObjectVal(map[string]cty.Value{"key": k, "value": v})}
-		made := *d.content
-		made.Type, made.TypeRange = b.Labels[0], b.LabelRanges[0]
-		if made.Labels, made.LabelRanges, ok = r.dynamicLabels(d, inner); ok {
-			use(&made, inner)
+		generated := *d.content
+		generated.Type, generated.TypeRange = b.Labels[0], b.LabelRanges[0]
+		if generated.Labels, generated.LabelRanges, ok = r.dynamicLabels(d, inner); ok {
+			visit(&generated, inner)
 		}
 	}
 }
@@ -273,13 +273,13 @@ func (r *hclReader) iterable(v cty.Value, at hcl.Range) bool {
 		return false
 	}
 	if n := v.LengthInt(); n > MaxDynamic {
-		r.errorf(at, "for_each has %d elements; a dynamic block may make at most %d blocks", n, MaxDynamic)
+		r.errorf(at, "for_each has %d elements; a dynamic block may generate at most %d blocks", n, MaxDynamic)
 		return false
 	}
 	return true
 }
 
-// dynamicBlock is a dynamic block taken apart.
+// dynamicBlock holds the parts of a dynamic block.
 type dynamicBlock struct {
 	forEach, labels hclsyntax.Expression
 	iterator        string
@@ -288,7 +288,7 @@ type dynamicBlock struct {
 
 func (r *hclReader) dynamic(b *hclsyntax.Block) (d dynamicBlock, ok bool) {
 	if len(b.Labels) != 1 {
-		r.errorf(b.TypeRange, `dynamic needs the kind of block that it makes: dynamic "port" { … }`)
+		r.errorf(b.TypeRange, `dynamic needs the type of block to generate: dynamic "port" { … }`)
 		return d, false
 	}
 	d.iterator = b.Labels[0]

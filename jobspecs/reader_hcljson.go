@@ -11,23 +11,23 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// inHCLForm reports whether JSON uses the names of HCL: {"job": {"web": {…}}}.
+// inHCLForm reports whether a document uses HCL's JSON syntax: {"job": {"web": {…}}}.
 func inHCLForm(v *jsonValue) bool {
 	return slices.ContainsFunc(v.members, func(m member) bool {
 		return m.value.kind != 0 && rootSchema().blocks[m.name] != nil
 	})
 }
 
-// hclJSON turns JSON in the form of HCL into what the parser makes of HCL's own syntax, so that variables, functions
-// and dynamic blocks work in it too. What is a block and what an attribute follows from the table, as HCL demands.
+// hclJSON converts HCL's JSON syntax to a native HCL syntax tree, so that variables, functions and dynamic blocks work
+// in JSON too. As HCL requires, the schema decides whether a member is a block or an attribute.
 type hclJSON struct {
 	*collector
 	name string
 	src  []byte
-	last hcl.Pos // of what was placed last: lines are counted from there
+	last hcl.Pos // last position computed, from which line counting continues
 }
 
-// bodyOf returns nil after an error.
+// bodyOf converts a JSON document to an HCL body. It returns nil after an error.
 func (c *collector) bodyOf(v *jsonValue, name string) *hclsyntax.Body {
 	r := &hclJSON{collector: c, name: name, src: c.files[name], last: hcl.InitialPos}
 	body := r.body(rootSchema(), v)
@@ -37,8 +37,8 @@ func (c *collector) bodyOf(v *jsonValue, name string) *hclsyntax.Body {
 	return body
 }
 
-// place gives a range its line and column.
-func (r *hclJSON) place(at hcl.Range) hcl.Range {
+// locate fills in the line and column of a range.
+func (r *hclJSON) locate(at hcl.Range) hcl.Range {
 	if at.Start.Byte < r.last.Byte {
 		r.last = hcl.InitialPos
 	}
@@ -54,14 +54,14 @@ func (r *hclJSON) place(at hcl.Range) hcl.Range {
 }
 
 func (r *hclJSON) body(s *schema, v *jsonValue) *hclsyntax.Body {
-	at := r.place(v.at)
+	at := r.locate(v.at)
 	body := &hclsyntax.Body{Attributes: hclsyntax.Attributes{}, SrcRange: at, EndRange: at}
 	for _, m := range v.members {
-		at := r.place(m.nameAt)
+		at := r.locate(m.nameAt)
 		header := hclsyntax.Block{Type: m.name, TypeRange: at, OpenBraceRange: at}
 		inner := s.blocks[m.name]
 		switch {
-		case m.name == "//" || inner != nil && m.value.null(): // a comment, or nothing
+		case m.name == "//" || inner != nil && m.value.null(): // a comment or an unset block
 		case inner != nil:
 			r.blocks(body, header, m.value, inner.Type == TypeLabelled, func(string) *schema { return inner })
 		case m.name == "dynamic" && len(s.blocks) > 0:
@@ -74,19 +74,20 @@ func (r *hclJSON) body(s *schema, v *jsonValue) *hclsyntax.Body {
 	return body
 }
 
-// dynamicOf is what a dynamic block holds that makes blocks of a schema.
-func dynamicOf(made *schema) *schema {
+// dynamicOf returns the schema of a dynamic block that generates blocks of the given schema.
+func dynamicOf(generated *schema) *schema {
 	d := newSchema(Field{Path: "dynamic"})
 	content := newSchema(Field{Path: "content", Type: TypeBlock})
-	if made != nil {
-		content.attrs, content.blocks = made.attrs, made.blocks
+	if generated != nil {
+		content.attrs, content.blocks = generated.attrs, generated.blocks
 	}
 	d.blocks["content"] = content
 	return d
 }
 
-// blocks adds the block, or the list of blocks, that a member holds. Labels are names of objects around it.
-func (r *hclJSON) blocks(to *hclsyntax.Body, b hclsyntax.Block, v *jsonValue, labelled bool, in func(string) *schema) {
+// blocks adds the block or list of blocks in v to a body. Labels are the keys of enclosing objects.
+func (r *hclJSON) blocks(to *hclsyntax.Body, b hclsyntax.Block, v *jsonValue, labelled bool,
+	schemaFor func(string) *schema) {
 	list := []*jsonValue{v}
 	if v.kind == '[' {
 		list = v.list
@@ -99,16 +100,16 @@ func (r *hclJSON) blocks(to *hclsyntax.Body, b hclsyntax.Block, v *jsonValue, la
 			r.errorf(v.at, "%s must be an object", b.Type)
 		case labelled:
 			for _, l := range v.members {
-				b.Labels, b.LabelRanges = []string{l.name}, []hcl.Range{r.place(l.nameAt)}
-				r.blocks(to, b, l.value, false, in)
+				b.Labels, b.LabelRanges = []string{l.name}, []hcl.Range{r.locate(l.nameAt)}
+				r.blocks(to, b, l.value, false, schemaFor)
 			}
 		default:
-			made, label := b, ""
+			generated, label := b, ""
 			if len(b.Labels) > 0 {
 				label = b.Labels[0]
 			}
-			made.Body = r.body(in(label), v)
-			to.Blocks = append(to.Blocks, &made)
+			generated.Body = r.body(schemaFor(label), v)
+			to.Blocks = append(to.Blocks, &generated)
 		}
 	}
 }
@@ -117,17 +118,17 @@ func (r *hclJSON) blocks(to *hclsyntax.Body, b hclsyntax.Block, v *jsonValue, la
 func (r *hclJSON) attribute(s *schema, m member) hclsyntax.Expression {
 	v := m.value
 	if f := s.attrs[m.name]; f != nil && (f.Type == TypeMap || f.Type == TypeObject) && len(v.list) == 1 {
-		v = v.list[0] // a block, as the first version of HCL wrote them
+		v = v.list[0] // HCL 1 encoded a block as a list of one object
 	}
 	path := s.Path + "." + m.name
 	if text, ok := v.plain.(string); ok && (path == "variable.type" || path == "dynamic.iterator") {
-		return r.parse(text, v.at, hclsyntax.LexExpression, hclsyntax.ParseExpression) // a name, not text
+		return r.parse(text, v.at, hclsyntax.LexExpression, hclsyntax.ParseExpression) // an expression, not a template
 	}
 	return r.expression(v)
 }
 
 func (r *hclJSON) expression(v *jsonValue) hclsyntax.Expression {
-	at := r.place(v.at)
+	at := r.locate(v.at)
 	switch text, isText := v.plain.(string); {
 	case v.kind == '[':
 		list := &hclsyntax.TupleConsExpr{SrcRange: at, OpenRange: at}
@@ -145,7 +146,7 @@ func (r *hclJSON) expression(v *jsonValue) hclsyntax.Expression {
 		return object
 	case isText && (strings.Contains(text, "${") || strings.Contains(text, "%{")):
 		expr := r.parse(text, v.at, hclsyntax.LexTemplate, hclsyntax.ParseTemplate)
-		if _, template := expr.(*hclsyntax.TemplateExpr); !template { // a name alone: "${attr.cpu.arch}"
+		if _, template := expr.(*hclsyntax.TemplateExpr); !template { // a single interpolation: "${attr.cpu.arch}"
 			expr = &hclsyntax.TemplateWrapExpr{Wrapped: expr, SrcRange: at}
 		}
 		return expr
@@ -153,15 +154,15 @@ func (r *hclJSON) expression(v *jsonValue) hclsyntax.Expression {
 	return &hclsyntax.LiteralValueExpr{Val: fromPlain(v.plain), SrcRange: at}
 }
 
-// parse parses the text of a string with a parser of the library.
+// parse parses the content of a JSON string with the given HCL lexer and parser.
 func (r *hclJSON) parse(text string, at hcl.Range,
 	lex func([]byte, string, hcl.Pos) (hclsyntax.Tokens, hcl.Diagnostics),
 	parse func([]byte, string, hcl.Pos) (hclsyntax.Expression, hcl.Diagnostics)) hclsyntax.Expression {
-	at = r.place(at)
+	at = r.locate(at)
 	start := at.Start
 	start.Byte++
 	if string(r.src[start.Byte:at.End.Byte-1]) != text {
-		// It has escapes. Its plain text goes behind the file's, so that there is something at every place in it.
+		// The string has escapes. Append its unescaped text to the file's content, so that every range in it is valid.
 		start.Byte = len(r.files[r.name])
 		r.escaped = append(r.escaped, escapedText{start.Byte, at})
 		r.files[r.name] = append(slices.Clip(r.files[r.name]), text...)
@@ -173,6 +174,6 @@ func (r *hclJSON) parse(text string, at hcl.Range,
 		return &hclsyntax.LiteralValueExpr{Val: cty.DynamicVal, SrcRange: at}
 	}
 	expr, diags := parse([]byte(text), r.name, start)
-	r.hcl(diags, at)
+	r.addHCL(diags, at)
 	return expr
 }

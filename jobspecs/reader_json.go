@@ -16,27 +16,28 @@ import (
 	"github.com/drover-io/drover/internal/values"
 )
 
-// jsonReader reads a job in the JSON of the API into nodes. Names are those of the table's JSON column.
+// jsonReader reads a job in the API's JSON format into a tree of nodes, using the JSON names in the field table.
 type jsonReader struct {
 	*collector
 	src []byte
 }
 
-// job reads a job, or an object whose member Job is one; nil after an error.
+// job reads a job, either bare or wrapped as {"Job": …}. It returns nil after an error.
 func (r *jsonReader) job(v *jsonValue) *node {
 	s := rootSchema().blocks["job"]
 	path := ""
 	if inner := v.member("Job"); inner != nil {
 		for _, m := range v.members {
 			if m.name != "Job" {
-				r.errorf(m.nameAt, "unknown name %q beside Job; it belongs to a request, not to a job", m.name)
+				r.errorf(m.nameAt, "unknown name %q next to Job; it belongs to a request, not to a job", m.name)
 			}
 		}
 		v, path = inner, "Job."
 	}
 	if v.kind == '{' && v.member("job") != nil {
-		r.error(v.at, "The top has the member ID, or Job with ID in it; names are written like TaskGroups.",
-			"this is not the JSON of the API")
+		r.error(v.at,
+			"The top-level object must have an ID, or a Job with an ID; names are capitalized like TaskGroups.",
+			"this is not the API's JSON format")
 		return nil
 	}
 	n := r.node(s, v, path)
@@ -47,7 +48,7 @@ func (r *jsonReader) job(v *jsonValue) *node {
 	return n
 }
 
-// node reads one object. path leads to it, with a dot at its end, and is for messages.
+// node reads one object. path is its location for messages, with a trailing dot.
 func (r *jsonReader) node(s *schema, v *jsonValue, path string) *node {
 	if v.kind != '{' {
 		r.errorf(v.at, "%s must be an object, not %s", cmp.Or(strings.TrimSuffix(path, "."), "a job"),
@@ -62,38 +63,39 @@ func (r *jsonReader) node(s *schema, v *jsonValue, path string) *node {
 		n.at = l.at
 	}
 	for _, m := range v.members {
-		is, ok := s.members[m.name]
+		entry, ok := s.members[m.name]
 		switch {
 		case m.name == s.LabelKey && m.value.plain != nil && n.label == "":
-			r.errorf(m.value.at, "%s%s must be a string that is not empty", path, m.name)
+			r.errorf(m.value.at, "%s%s must be a non-empty string", path, m.name)
 		case !ok && m.name == s.LabelKey:
 		case !ok:
 			r.errorf(m.nameAt, "unknown name %s%s%s", path, m.name, didYouMean(m.name,
 				slices.Sorted(maps.Keys(s.members))))
 		case m.value.null():
-		case is.block != nil:
-			r.blocks(n, is.block, m, path+m.name)
+		case entry.block != nil:
+			r.blocks(n, entry.block, m, path+m.name)
 		default:
-			if !unsetAmount(is.attr, m, v) {
-				r.attribute(n, is.attr, m, path+m.name)
+			if !unsetAmount(entry.attr, m, v) {
+				r.attribute(n, entry.attr, m, path+m.name)
 			}
 		}
 	}
 	return n
 }
 
-// ignored reports whether a member is left out: it says nothing, or is not supported.
-func (r *jsonReader) ignored(f *Field, m member, saysNothing func() bool) bool {
-	return f.Status != Works && (saysNothing() || r.unsupported(f, m.nameAt))
+// ignored reports whether to skip a member because its field is unsupported. It adds a diagnostic unless isNoOp reports
+// that the value has no effect.
+func (r *jsonReader) ignored(f *Field, m member, isNoOp func() bool) bool {
+	return f.Status != Works && (isNoOp() || r.unsupported(f, m.nameAt))
 }
 
 // attribute reads a member of an object.
 func (r *jsonReader) attribute(n *node, f *Field, m member, path string) {
-	if r.ignored(f, m, func() bool { return saysNothing(f, m.value) }) {
+	if r.ignored(f, m, func() bool { return isNoOpValue(f, m.value) }) {
 		return
 	}
 	if f.Words != nil && m.value.plain == "" || f.Path == "network.port.static" && isZero(m.value) {
-		return // how programs write "unset"
+		return // programs write these values for unset
 	}
 	if f.JSONOnly() && f.Type == TypeFree {
 		n.attrs[f.Name()] = attr{value: json.RawMessage(r.src[m.value.at.Start.Byte:m.value.at.End.Byte]),
@@ -108,17 +110,17 @@ func (r *jsonReader) attribute(n *node, f *Field, m member, path string) {
 	if err != nil {
 		r.errorf(m.value.at, "%s %v", path, err)
 	}
-	n.attrs[f.Name()] = attr{value: got, at: m.value.at, bad: err != nil}
+	n.attrs[f.Name()] = attr{value: got, at: m.value.at, invalid: err != nil}
 }
 
-// nanoseconds is a number that counts them, as text with a unit. Programs mean any such number; to people who meant
-// seconds it is said.
+// nanoseconds converts a number of nanoseconds to a duration string. Any number is valid, but a handwritten file gets a
+// warning if seconds were probably intended.
 func (r *jsonReader) nanoseconds(n *big.Float, at hcl.Range, path string) any {
 	ns, accuracy := n.Int64()
 	if accuracy != big.Exact {
 		return n
 	}
-	if _, err := values.Duration(ns); err != nil && r.byHand {
+	if _, err := values.Duration(ns); err != nil && r.handwritten {
 		r.warnf(at, "%s is in nanoseconds; for seconds write \"%ds\"", path, ns)
 	}
 	return time.Duration(ns).String()
@@ -126,7 +128,7 @@ func (r *jsonReader) nanoseconds(n *big.Float, at hcl.Range, path string) any {
 
 // blocks reads the member that holds one block, or a list of them.
 func (r *jsonReader) blocks(n *node, s *schema, m member, path string) {
-	if r.ignored(&s.Field, m, func() bool { return blockSaysNothing(s, m.value) }) {
+	if r.ignored(&s.Field, m, func() bool { return isNoOpBlock(s, m.value) }) {
 		return
 	}
 	if s.Type == TypeBlock && !s.List {
@@ -142,7 +144,7 @@ func (r *jsonReader) blocks(n *node, s *schema, m member, path string) {
 		return
 	}
 	for i, e := range m.value.list {
-		if len(n.kids) >= MaxBlocks {
+		if len(n.children) >= MaxBlocks {
 			r.errorf(e.at, "the job has more than %d blocks", MaxBlocks)
 			return
 		}
@@ -151,66 +153,69 @@ func (r *jsonReader) blocks(n *node, s *schema, m member, path string) {
 	}
 }
 
-// byLabel reads the member that holds an object of blocks by their labels.
+// byLabel reads a member that holds an object of blocks, keyed by label.
 func (r *jsonReader) byLabel(n *node, s *schema, m member, path string) {
 	if m.value.kind != '{' {
 		r.errorf(m.value.at, "%s must be an object, not %s", path, values.Show(m.value.value()))
 		return
 	}
 	for _, e := range m.value.members {
-		if len(n.kids) >= MaxBlocks {
+		if len(n.children) >= MaxBlocks {
 			r.errorf(e.nameAt, "the job has more than %d blocks", MaxBlocks)
 			return
 		}
 		at := path + "." + e.name
-		kid := r.node(s, e.value, at+".")
-		if kid != nil {
-			kid.label = e.name
+		child := r.node(s, e.value, at+".")
+		if child != nil {
+			child.label = e.name
 		}
-		r.adoptNode(n, kid, m, at)
+		r.adoptNode(n, child, m, at)
 	}
 }
 
-// adoptNode adds what was read to its parent, with the checks that HCL's syntax does by itself.
-func (r *jsonReader) adoptNode(n, kid *node, m member, path string) {
-	if kid == nil {
+// adoptNode adds a block to its parent, after the checks that HCL's syntax makes implicitly.
+func (r *jsonReader) adoptNode(n, child *node, m member, path string) {
+	if child == nil {
 		return
 	}
-	if kid.Type == TypeLabelled && kid.label == "" {
-		r.errorf(kid.at, "%s.%s is missing", path, kid.LabelKey)
+	if child.Type == TypeLabelled && child.label == "" {
+		r.errorf(child.at, "%s.%s is missing", path, child.LabelKey)
 		return
 	}
 	switch {
-	case m.name == "DynamicPorts" && kid.has("static"):
-		r.errorf(kid.at, "%s.Value: a dynamic port has no number; use ReservedPorts", path)
-	case m.name == "ReservedPorts" && !kid.has("static"):
-		r.errorf(kid.at, "%s.Value is missing", path)
+	case m.name == "DynamicPorts" && child.has("static"):
+		r.errorf(child.at, "%s.Value: a dynamic port has no number; use ReservedPorts", path)
+	case m.name == "ReservedPorts" && !child.has("static"):
+		r.errorf(child.at, "%s.Value is missing", path)
 	}
-	r.adopt(n, kid)
+	r.adopt(n, child)
 }
 
-// saysNothing reports whether a value that is not supported is the one that it has anyway: programs write every field.
-func saysNothing(f *Field, v *jsonValue) bool { return f.Status == Quiet || f.idle(v.value()) }
+// isNoOpValue reports whether the value of an unsupported field can be ignored silently. Programs write every field,
+// whether or not it is set.
+func isNoOpValue(f *Field, v *jsonValue) bool {
+	return f.Status == Quiet || f.isZeroOrDefault(v.value())
+}
 
-// idle reports whether a plain value is the one that the field has anyway.
-func (f *Field) idle(v any) bool {
-	if zero(v) {
+// isZeroOrDefault reports whether a plain value is the zero value or the field's default.
+func (f *Field) isZeroOrDefault(v any) bool {
+	if isZeroPlain(v) {
 		return true
 	}
 	if f.Default == "" {
 		return false
 	}
 	got, err := f.convert(v)
-	want, _ := f.fallback(false)
+	want, _ := f.defaultValue(false)
 	return err == nil && reflect.DeepEqual(got, want)
 }
 
-func blockSaysNothing(s *schema, v *jsonValue) bool {
+func isNoOpBlock(s *schema, v *jsonValue) bool {
 	for _, m := range v.members {
-		is := s.members[m.name]
+		entry := s.members[m.name]
 		switch {
-		case is.attr != nil && saysNothing(is.attr, m.value):
-		case is.block != nil && blockSaysNothing(is.block, m.value):
+		case entry.attr != nil && isNoOpValue(entry.attr, m.value):
+		case entry.block != nil && isNoOpBlock(entry.block, m.value):
 		case !isZero(m.value):
 			return false
 		}
@@ -223,11 +228,11 @@ func isZero(v *jsonValue) bool {
 	if v.kind != 0 {
 		return len(v.members) == 0 && len(v.list) == 0
 	}
-	return zero(v.plain)
+	return isZeroPlain(v.plain)
 }
 
-// zero is isZero for plain values.
-func zero(v any) bool {
+// isZeroPlain is like isZero for plain values.
+func isZeroPlain(v any) bool {
 	switch v := v.(type) {
 	case nil:
 		return true

@@ -5,10 +5,12 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/drover-io/drover/jobspecs/internal/hclfuncs"
 )
 
-// references returns the names that an expression takes from outside, in order. The library's own Variables does not
-// look beneath a meter, and takes the type in convert(x, list(string)) for a name.
+// references returns the free variables of an expression, in order. The library's Variables method cannot be used: it
+// does not look inside metered expressions, and it treats the type in convert(x, list(string)) as a variable.
 func references(expr hclsyntax.Expression) []hcl.Traversal {
 	var w referenceWalker
 	hclsyntax.Walk(expr, &w)
@@ -17,15 +19,13 @@ func references(expr hclsyntax.Expression) []hcl.Traversal {
 
 type referenceWalker struct {
 	found  []hcl.Traversal
-	scopes []map[string]struct{} // names that for expressions made
+	scopes []map[string]struct{} // names bound by for expressions
 	types  []hcl.Range           // arguments that are types
 }
 
 // Enter implements hclsyntax.Walker.
 func (w *referenceWalker) Enter(n hclsyntax.Node) hcl.Diagnostics {
-	if m, ok := n.(*metered); ok {
-		n = m.Expression
-	}
+	n = hclfuncs.Unwrap(n)
 	switch e := n.(type) {
 	case hclsyntax.ChildScope:
 		w.scopes = append(w.scopes, e.LocalNames)

@@ -14,7 +14,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// anyJob draws a valid job, as the cluster stores it.
+// anyJob draws a valid job in the form in which the cluster stores it.
 func anyJob(t *rapid.T) *state.Job {
 	name := rapid.StringMatching(`[a-z][a-z0-9-]{0,8}`)
 	text := rapid.StringMatching(`[ -~äé€\n"<>&]{0,12}`)
@@ -25,7 +25,7 @@ func anyJob(t *rapid.T) *state.Job {
 		Region:      name.Draw(t, "region"),
 		Datacenters: []string{"dc1", "*"}, NodePool: "default", Priority: rapid.IntRange(1, 100).Draw(t, "priority"),
 		AllAtOnce: rapid.Bool().Draw(t, "all"), Constraints: constraintsOf(t), Affinities: affinitiesOf(t),
-		Spreads: spreadsOf(t), Meta: full(pairs.Draw(t, "meta")),
+		Spreads: spreadsOf(t), Meta: nilIfEmpty(pairs.Draw(t, "meta")),
 		Stop: rapid.Bool().Draw(t, "stop"), Version: rapid.Uint64Range(0, 1<<40).Draw(t, "version"),
 		SubmitTime: rapid.Int64Range(0, 1<<62).Draw(t, "time"), ModifyIndex: rapid.Uint64Range(0, 1<<62).Draw(t,
 			"index"),
@@ -35,11 +35,11 @@ func anyJob(t *rapid.T) *state.Job {
 	}
 	if rapid.Bool().Draw(t, "blocked") {
 		j.Blocked = &state.Blocked{Since: rapid.Int64Range(0, 1<<62).Draw(t, "since"), Groups: map[string]int{"g": 3},
-			Reason: "no room"}
+			Reason: "no capacity"}
 	}
 	for i := range rapid.IntRange(1, 3).Draw(t, "groups") {
 		g := state.TaskGroup{Name: fmt.Sprintf("g%d", i), Count: rapid.IntRange(0, 10_000).Draw(t, "count"),
-			Meta:          full(pairs.Draw(t, "meta")),
+			Meta:          nilIfEmpty(pairs.Draw(t, "meta")),
 			RestartPolicy: restartOf(t), ReschedulePolicy: state.ReschedulePolicy{Delay: 5 * time.Second,
 				DelayFunction: "constant", Unlimited: true},
 			Update:        state.UpdateStrategy{MaxParallel: rapid.IntRange(0, 9).Draw(t, "parallel")},
@@ -62,8 +62,8 @@ func anyJob(t *rapid.T) *state.Job {
 			g.Tasks = append(g.Tasks, state.Task{Name: fmt.Sprintf("t%d", k),
 				Driver: rapid.SampledFrom([]string{"exec", "docker", "fake"}).Draw(t, "driver"),
 				User:   text.Filter(func(s string) bool { return !strings.Contains(s, "\n") }).Draw(t, "user"),
-				Env:    full(pairs.Draw(t, "env")),
-				Meta:   full(pairs.Draw(t, "meta")), Config: configOf(t), RestartPolicy: restartOf(t),
+				Env:    nilIfEmpty(pairs.Draw(t, "env")),
+				Meta:   nilIfEmpty(pairs.Draw(t, "meta")), Config: configOf(t), RestartPolicy: restartOf(t),
 				Resources: resourcesOf(t), Affinities: affinitiesOf(t),
 				LogConfig: state.LogConfig{MaxFiles: 2, MaxFileSizeMB: rapid.IntRange(1, 99).Draw(t, "log"),
 					Disabled: rapid.Bool().Draw(t, "nolog")},
@@ -94,8 +94,8 @@ func updateOf(t *rapid.T, parallel int) (state.UpdateStrategy, state.MigrateStra
 	return u, state.MigrateStrategy{MaxParallel: 2, HealthCheck: "checks", HealthyDeadline: time.Minute}
 }
 
-// full makes an empty map nil, as a job that went through JSON has it.
-func full(m map[string]string) map[string]string {
+// nilIfEmpty returns nil for an empty map, as a JSON round trip does.
+func nilIfEmpty(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return nil
 	}
@@ -132,7 +132,7 @@ func spreadsOf(t *rapid.T) []state.Spread {
 		SpreadTarget: []state.SpreadTarget{{Value: "a", Percent: 0}, {Value: "b", Percent: 99}}}}
 }
 
-// resourcesOf says its cpu in one of the three ways.
+// resourcesOf draws resources with CPU in MHz, millicores or cores.
 func resourcesOf(t *rapid.T) state.Resources {
 	r := state.Resources{MemoryMB: rapid.IntRange(10, 1e6).Draw(t, "memory")}
 	switch rapid.IntRange(0, 2).Draw(t, "way") {
@@ -240,8 +240,8 @@ func anyValue(t *rapid.T, depth int) any {
 	return m
 }
 
-// TestJobSurvivesJSON: what json.Marshal makes of a job comes back as an equal job, whatever it is.
-func TestJobSurvivesJSON(t *testing.T) {
+// TestJobJSONRoundTrip checks that ParseJSON inverts json.Marshal for any job.
+func TestJobJSONRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		j := anyJob(t)
 		if err := j.Validate(); err != nil {
@@ -264,8 +264,8 @@ func TestJobSurvivesJSON(t *testing.T) {
 	})
 }
 
-// TestParseFromManyGoroutines lets the race detector look at what calls share.
-func TestParseFromManyGoroutines(t *testing.T) {
+// TestParseConcurrently lets the race detector check the state that calls share.
+func TestParseConcurrently(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
@@ -298,7 +298,7 @@ func TestDiagnosticsText(t *testing.T) {
 	}
 	if !strings.Contains(colored.String(), "\x1b[1;31merror:\x1b[0m") || !strings.Contains(colored.String(),
 		"\x1b[1;33mwarning:\x1b[0m") {
-		t.Errorf("there is no colour in %q", colored.String())
+		t.Errorf("no color in %q", colored.String())
 	}
 	if got, want := ds.Error(), `a.hcl:2:2: unknown name "prioritty" in job "j"; did you mean "priority"?`; got != want {
 		t.Errorf("Error is %q, want %q", got, want)
@@ -308,28 +308,28 @@ func TestDiagnosticsText(t *testing.T) {
 	}
 }
 
-// TestManyErrors: only the first ones are shown, and how many more there are.
+// TestManyErrors checks that only the first errors are shown, followed by the number of the rest.
 func TestManyErrors(t *testing.T) {
 	_, ds := Parse(Source{Name: "j", Data: jobWith(strings.Repeat("  nonsense {}\n", MaxDiagnostics+7))}, Inputs{})
 	if got, want := len(ds), MaxDiagnostics+1; got != want {
-		t.Errorf("there are %d diagnostics, want %d", got, want)
+		t.Errorf("got %d diagnostics, want %d", got, want)
 	}
 	if got := ds[len(ds)-1].Message; !strings.Contains(got, "not shown: 7") {
 		t.Errorf("the last one is %q", got)
 	}
 }
 
-// TestInputFiles: a variable file that is no file of variables.
+// TestInputFiles checks the errors for invalid variable files.
 func TestInputFiles(t *testing.T) {
 	for text, want := range map[string]string{
-		"a {\n}\n":                       "names and values only",
+		"a {\n}\n":                       "only names and values",
 		"a = ":                           "expression",
 		"a = local.x":                    "may not refer to anything",
-		`{"a": }`:                        "not JSON",
+		`{"a": }`:                        "invalid JSON",
 		`{"b": 1}`:                       `declares no variable "b"`,
-		"a = 1e999999999":                "takes too much",
+		"a = 1e999999999":                "evaluation limit exceeded",
 		"a = " + strings.Repeat("[", 65): "nested deeper",
-		strings.Repeat("#", MaxSource+1): "more than 1048576 bytes",
+		strings.Repeat("#", MaxSource+1): "larger than 1048576 bytes",
 	} {
 		src := Source{Name: "j", Data: append([]byte("variable \"a\" {}\n"), jobWith("")...)}
 		_, ds := Parse(src, Inputs{Strict: true, VarFiles: []Source{{Name: "v", Data: []byte(text)}}})

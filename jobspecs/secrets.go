@@ -10,20 +10,20 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// secretFiles makes templates of the secret blocks of a task, and of those around it: one for its file, one for what
-// ${secret.LABEL.ITEM} means, and for the variables of its environment.
+// secretFiles converts the secret blocks of a task, its group and its job to templates. Each secret yields one template
+// for its JSON file, and one for ${secret.LABEL.ITEM} and its environment variables.
 func (c *collector) secretFiles(task, job, group *node) {
 	all := map[string]*node{}
-	for _, at := range []*node{job, group, task} { // the innermost of a label counts
+	for _, at := range []*node{job, group, task} { // the innermost block with a label wins
 		for _, s := range at.all("secret") {
 			all[s.label] = s
 		}
 	}
 	for _, label := range slices.Sorted(maps.Keys(all)) {
 		s := all[label]
-		c.required(s)
+		c.checkRequired(s)
 		path := s.attrs["path"]
-		if path.bad || !s.has("path") {
+		if path.invalid || !s.has("path") {
 			continue
 		}
 		read := fmt.Sprintf("nomadVar %q", path.value)
@@ -31,7 +31,7 @@ func (c *collector) secretFiles(task, job, group *node) {
 		var env strings.Builder
 		fmt.Fprintf(&env, "{{ range $item, $value := %s }}%s%s.{{ $item }}={{ $value | toJSON }}\n{{ end }}", read,
 			state.SecretPrefix, s.label)
-		names, _ := values.Map(s.attrs["env"].value) // of its type already, or none
+		names, _ := values.Map(s.attrs["env"].value) // already converted, or absent
 		for _, name := range slices.Sorted(maps.Keys(names)) {
 			fmt.Fprintf(&env, "%s={{ index (%s) %q | toJSON }}\n", name, read, names[name])
 		}

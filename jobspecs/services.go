@@ -12,11 +12,11 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxServiceName is the length of a label of DNS.
+// maxServiceName is the maximum length of a DNS label.
 const maxServiceName = 63
 
-// services settles the services of all groups and tasks: names that were left out, and what a service says for all of
-// its checks.
+// services normalizes the services of all groups and tasks. It fills in default names and copies service-level settings
+// to the checks.
 func (c *collector) services(job *node, groups []*node) {
 	for _, g := range groups {
 		for _, s := range g.all("service") {
@@ -31,12 +31,13 @@ func (c *collector) services(job *node, groups []*node) {
 }
 
 func (c *collector) service(s, job *node, group, task string) {
-	if s.str("provider") == "consul" && c.byHand {
-		c.warnf(s.attrs["provider"].at, "there is no Consul integration: the service is the cluster's own")
+	if s.str("provider") == "consul" && c.handwritten {
+		c.warnf(s.attrs["provider"].at,
+			"Consul is not supported: the service is registered in Drover's own service discovery")
 	}
 	base := strings.Trim(job.str("id")+"-"+group+"-"+task, "-")
-	names := namesIn(job, group, task, base)
-	if name := s.attrs["name"]; name.value == nil && !name.bad || name.value == "" {
+	names := serviceNameReplacer(job, group, task, base)
+	if name := s.attrs["name"]; name.value == nil && !name.invalid || name.value == "" {
 		s.attrs["name"] = attr{value: dnsLabel(base), at: s.at}
 	} else if text, ok := name.value.(string); ok {
 		name.value = names.Replace(text)
@@ -44,16 +45,17 @@ func (c *collector) service(s, job *node, group, task string) {
 	}
 	c.connect(s, names)
 	c.traefik(s)
-	defaults(s, false)
-	restart, seen := s.kid("check_restart"), map[string]int{}
-	s.drop("check_restart") // its checks have it now
+	defaultAttrs(s, false)
+	restart, seen := s.child("check_restart"), map[string]int{}
+	s.drop("check_restart") // inherited by the checks below
 	for _, k := range s.all("check") {
-		c.required(k)
+		c.checkRequired(k)
 		c.headers(k)
 		if !k.has("on_update") {
 			k.attrs["on_update"] = s.attrs["on_update"]
 		}
 		if k.str("name") == "" {
+			// This default is stored in jobs. If it changed, running an unchanged file would create a new version.
 			name := fmt.Sprintf("service: %q check", s.str("name"))
 			seen[name]++
 			if seen[name] > 1 {
@@ -62,10 +64,10 @@ func (c *collector) service(s, job *node, group, task string) {
 			k.attrs["name"] = attr{value: name, at: k.at}
 		}
 		if restart != nil {
-			own := k.kid("check_restart")
+			own := k.child("check_restart")
 			if own == nil {
 				own = newNode(k.blocks["check_restart"], "", restart.at)
-				k.kids = append(k.kids, own)
+				k.children = append(k.children, own)
 			}
 			all := maps.Clone(restart.attrs)
 			maps.Copy(all, own.attrs)
@@ -74,31 +76,31 @@ func (c *collector) service(s, job *node, group, task string) {
 	}
 }
 
-// nodesWord is an expression in a tag that only a node can fill in.
-var nodesWord = regexp.MustCompile(`\$\{[^}]*\}`)
+// interpolation matches an expression in a tag that the node interpolates.
+var interpolation = regexp.MustCompile(`\$\{[^}]*\}`)
 
-// traefik warns of tags that do not lead requests to the service as they would in Traefik. What only a node can fill in
-// is taken for a name.
+// traefik warns about Traefik tags that do not route requests as they would in Traefik. Interpolations are replaced
+// with a dummy value first.
 func (c *collector) traefik(s *node) {
 	for _, list := range []string{"tags", "canary_tags"} {
 		tags, _ := s.attrs[list].value.([]string)
-		if !c.byHand || len(tags) == 0 {
+		if !c.handwritten || len(tags) == 0 {
 			continue
 		}
 		tags = slices.Clone(tags)
 		for i, tag := range tags {
-			tags[i] = nodesWord.ReplaceAllString(tag, "1")
+			tags[i] = interpolation.ReplaceAllString(tag, "1")
 		}
 		_, ignored := state.TaggedRoutes(s.str("name"), tags)
-		for _, why := range ignored {
-			c.warnf(s.attrs[list].at, "%s", why)
+		for _, reason := range ignored {
+			c.warnf(s.attrs[list].at, "%s", reason)
 		}
 	}
 }
 
-// namesIn replaces what the name of a service may refer to. All of it stands in the job, so that the name, and with it
-// its address, is known before anything runs.
-func namesIn(job *node, group, task, base string) *strings.Replacer {
+// serviceNameReplacer returns a replacer for the interpolations that a service name may contain. They all come from the
+// job, so the name and its virtual IP are known before any allocation runs.
+func serviceNameReplacer(job *node, group, task, base string) *strings.Replacer {
 	id := job.str("id")
 	pairs := []string{"${JOB}", id, "${TASKGROUP}", group, "${GROUP}", group, "${TASK}", task, "${BASE}", base}
 	for _, prefix := range []string{"${NOMAD_", "${DROVER_"} {
@@ -111,36 +113,36 @@ func namesIn(job *node, group, task, base string) *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-// connect keeps the upstreams of Consul's service mesh, which lead to their services without it. A job without any says
-// nothing of it.
+// connect keeps the upstreams of a Consul Connect block, which work without a service mesh. It drops the block if there
+// are no upstreams.
 func (c *collector) connect(s *node, names *strings.Replacer) {
-	connect := s.kid("connect")
+	connect := s.child("connect")
 	if connect == nil {
 		return
 	}
-	sidecar := connect.kid("sidecar_service")
+	sidecar := connect.child("sidecar_service")
 	upstreams := []*node(nil)
-	if sidecar != nil && sidecar.kid("proxy") != nil {
-		upstreams = sidecar.kid("proxy").all("upstreams")
+	if sidecar != nil && sidecar.child("proxy") != nil {
+		upstreams = sidecar.child("proxy").all("upstreams")
 	}
 	for _, u := range upstreams {
-		c.required(u)
+		c.checkRequired(u)
 		name := u.attrs["destination_name"]
 		if u.str("destination_name") != "" {
 			name.value = names.Replace(u.str("destination_name"))
 			u.attrs["destination_name"] = name
 		}
 	}
-	if sidecar != nil && c.byHand {
-		c.warnf(connect.at, "service.connect: there is no service mesh: upstreams lead to their services without it, "+
-			"and traffic is not encrypted")
+	if sidecar != nil && c.handwritten {
+		c.warnf(connect.at, "service.connect: Drover has no service mesh: upstreams connect directly to their "+
+			"services, and traffic is not encrypted")
 	}
-	if len(upstreams) == 0 && !connect.lost {
+	if len(upstreams) == 0 && !connect.incomplete {
 		s.drop("connect")
 	}
 }
 
-// headers brings the headers of a request into lists of values.
+// headers normalizes each header of an HTTP check to a list of values.
 func (c *collector) headers(check *node) {
 	a := check.attrs["header"]
 	written, ok := a.value.(map[string]any)
@@ -163,7 +165,7 @@ func (c *collector) headers(check *node) {
 	check.attrs["header"] = a
 }
 
-// dnsLabel makes a label of DNS from names that may have anything in them.
+// dnsLabel converts an arbitrary string to a valid DNS label.
 func dnsLabel(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var rewrite = flag.Bool("rewrite", false, "accept what the code does now as what is wanted")
+var rewrite = flag.Bool("rewrite", false, "update the expected output")
 
 // section is one part of a story file, "-- name --" and the lines after it.
 type section struct {
@@ -39,7 +39,7 @@ func readStory(t *testing.T, file string) (head string, sections []section) {
 	return head, sections
 }
 
-// inputsOf reads the lines of a story's section "inputs": var NAME=VALUE, env NAME=VALUE, lenient, files.
+// inputsOf parses a story's "inputs" section, whose lines are: var NAME=VALUE, env NAME=VALUE, lenient, files.
 func inputsOf(t *testing.T, lines string, in *Inputs) {
 	t.Helper()
 	for line := range strings.Lines(lines) {
@@ -59,11 +59,12 @@ func inputsOf(t *testing.T, lines string, in *Inputs) {
 	}
 }
 
-// TestStories runs testdata/*.txt: a job file, its inputs and variable files, and what is said of it or made of it.
+// TestStories runs testdata/*.txt. Each holds a job file, its inputs and variable files, and the expected diagnostics
+// or job.
 func TestStories(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
-		t.Fatal("there are no stories", err)
+		t.Fatal("no stories found", err)
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
@@ -84,24 +85,24 @@ func TestStories(t *testing.T) {
 					src = Source{Name: s.name, Data: []byte(s.body)}
 				}
 			}
-			got := tell(t, src, in)
+			got := render(t, src, in)
 			if *rewrite {
 				rewriteStory(t, file, head, sections, got)
 				return
 			}
 			if diff := cmp.Diff(want, got); diff != "" {
-				t.Errorf("the story went otherwise (-want +got); -rewrite accepts:\n%s", diff)
+				t.Errorf("unexpected output (-want +got); run with -rewrite to accept it:\n%s", diff)
 			}
 		})
 	}
 }
 
-// tell parses a job and writes what a user would see: diagnostics, then the job without what is the same in every job.
-func tell(t *testing.T, src Source, in Inputs) string {
+// render parses a job and returns its diagnostics, followed by the job without its default values.
+func render(t *testing.T, src Source, in Inputs) string {
 	t.Helper()
 	j, ds := Parse(src, in)
 	if (j == nil) != ds.HasErrors() {
-		t.Errorf("the job is %v and there are errors: %v", j, ds.HasErrors())
+		t.Errorf("the job is %v, but HasErrors() = %v", j, ds.HasErrors())
 	}
 	var b bytes.Buffer
 	if err := ds.WriteTo(&b, false, 100); err != nil {
@@ -109,7 +110,7 @@ func tell(t *testing.T, src Source, in Inputs) string {
 	}
 	for _, d := range ds {
 		if d.File == "" || d.Line < 1 || d.Column < 1 || d.Message == "" {
-			t.Errorf("the diagnostic %+v has no place or no message", d)
+			t.Errorf("the diagnostic %+v has no position or no message", d)
 		}
 	}
 	if j == nil {
@@ -121,7 +122,7 @@ func tell(t *testing.T, src Source, in Inputs) string {
 	}
 	again, ds := ParseJSON(text)
 	if diff := cmp.Diff(j, again); diff != "" || len(ds) > 0 {
-		t.Errorf("the job does not survive JSON (-before +after): %v\n%s", ds, diff)
+		t.Errorf("the job changed in a JSON round trip (-before +after): %v\n%s", ds, diff)
 	}
 	var plain map[string]any
 	if err := json.Unmarshal(text, &plain); err != nil {
@@ -130,18 +131,18 @@ func tell(t *testing.T, src Source, in Inputs) string {
 	for _, k := range []string{"Stop", "Version", "SubmitTime", "CreateIndex", "ModifyIndex", "JobModifyIndex"} {
 		delete(plain, k)
 	}
-	shorten(plain)
-	text, _ = json.MarshalIndent(plain, "", "  ") //nolint:errcheck // it was JSON
+	dropDefaults(plain)
+	text, _ = json.MarshalIndent(plain, "", "  ") //nolint:errcheck // decoded from JSON
 	fmt.Fprintf(&b, "%s\n", strings.NewReplacer(`\u003c`, "<", `\u003e`, ">", `\u0026`, "&").Replace(string(text)))
 	return b.String()
 }
 
-// shorten leaves out what a default job has too.
-func shorten(m map[string]any) {
+// dropDefaults removes the values that equal those of a minimal job.
+func dropDefaults(m map[string]any) {
 	j, _ := Parse(Source{Name: "x", Data: []byte("job \"x\" {\ntask \"x\" {\ndriver = \"exec\"\n}\n}")}, Inputs{})
-	text, _ := json.Marshal(j) //nolint:errcheck // a job is JSON
+	text, _ := json.Marshal(j) //nolint:errcheck // a job always encodes
 	var base map[string]any
-	json.Unmarshal(text, &base) //nolint:errcheck // the same
+	json.Unmarshal(text, &base) //nolint:errcheck // encoded above
 	group := base["TaskGroups"].([]any)[0].(map[string]any)
 	task := group["Tasks"].([]any)[0].(map[string]any)
 	drop := func(m, base map[string]any) {
@@ -178,7 +179,7 @@ func rewriteStory(t *testing.T, file, head string, sections []section, got strin
 	}
 }
 
-// TestExamples parses every job file that we hand out.
+// TestExamples parses every job file in the examples directory.
 func TestExamples(t *testing.T) {
 	files, err := filepath.Glob("../examples/*.nomad.hcl")
 	if err != nil || len(files) < 4 {
@@ -190,7 +191,7 @@ func TestExamples(t *testing.T) {
 			t.Fatal(err)
 		}
 		j, ds := Parse(Source{Name: file, Data: data}, Inputs{Strict: true})
-		plain := strings.HasSuffix(file, "/connect.nomad.hcl") && !ds.HasErrors() // told that nothing is encrypted
+		plain := strings.HasSuffix(file, "/connect.nomad.hcl") && !ds.HasErrors() // warns that traffic is not encrypted
 		if len(ds) > 0 && !plain {
 			t.Errorf("%v", ds[0])
 		}

@@ -9,22 +9,23 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 
+	"github.com/drover-io/drover/jobspecs/internal/hclfuncs"
 	"github.com/drover-io/drover/state"
 )
 
-// Submission is the text of a job file that Parse has read, to be kept with the job, and what was given for its
-// variables. Values from the environment are left out, and those of variables that are marked sensitive.
+// Submission returns the source of a job file that Parse has accepted, with the values of its input variables, to be
+// stored with the job. It omits values from the environment and those of sensitive variables.
 func Submission(src Source, in Inputs) *state.Submission {
 	c := newCollector()
 	f := jobFile(cmp.Or(src.Name, "job"))
-	data, ok := c.text(f, src.Data)
+	data, ok := c.decodeText(f, src.Data)
 	if !ok {
 		return nil
 	}
 	out := &state.Submission{Source: string(data), Format: state.FormatHCL}
 	var body *hclsyntax.Body
 	if !isJSON(data) {
-		body = c.syntax(f, data)
+		body = c.parseHCL(f, data)
 	} else {
 		out.Format = state.FormatJSON
 		if v := c.parseJSONText(f.Name, data); v != nil && inHCLForm(v) {
@@ -35,15 +36,15 @@ func Submission(src Source, in Inputs) *state.Submission {
 		return out
 	}
 	declared := map[string]*declaration{}
-	for _, d := range c.file(body, f).variables {
+	for _, d := range c.splitFile(body, f).variables {
 		declared[d.name] = &d
 	}
 	in.Env, in.Strict = nil, false
-	ev := &evaluator{collector: c, meter: &meter{left: MaxWork}}
-	given := ev.inputs(declared, in)
+	ev := &evaluator{collector: c, meter: hclfuncs.NewMeter(MaxWork)}
+	supplied := ev.inputs(declared, in)
 	var file strings.Builder
-	for _, name := range slices.Sorted(maps.Keys(given)) {
-		switch g := given[name]; {
+	for _, name := range slices.Sorted(maps.Keys(supplied)) {
+		switch g := supplied[name]; {
 		case declared[name].sensitive:
 		case g.expr != nil:
 			file.WriteString(name + " = " + string(c.files[g.at.Filename][g.at.Start.Byte:g.at.End.Byte]) + "\n")

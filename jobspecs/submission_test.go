@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestSubmission: what is kept with a job gives the same job again, without secrets.
+// TestSubmission checks that the stored source reproduces the job and contains no secrets.
 func TestSubmission(t *testing.T) {
 	const text = `variable "image" {}
 variable "names" { type = list(string) }
@@ -55,7 +55,7 @@ job "a" {
 	for text, format := range map[string]string{
 		`{"ID": "a"}`:           state.FormatJSON,
 		`{"job": {"a": {}}}`:    state.FormatJSON,
-		"job \"a\" {":           state.FormatHCL, // nobody calls it for what cannot be read
+		"job \"a\" {":           state.FormatHCL, // not reached in practice, because Parse fails first
 		"job \"a\" {}\r\n# two": state.FormatHCL,
 	} {
 		if got := Submission(Source{Data: []byte(text)}, Inputs{}); got == nil || got.Format != format {

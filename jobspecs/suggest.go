@@ -7,30 +7,31 @@ import (
 	"github.com/drover-io/drover/internal/nearest"
 )
 
-// kubernetes are names that people bring from there, with ours.
+// kubernetes maps Kubernetes field names to their equivalents in a job file.
 var kubernetes = map[string]string{
 	"replicas": "count", "completions": "count", "parallelism": "max_parallel",
 	"active_deadline_seconds": "max_run_duration", "ttl_seconds_after_finished": "keep_for",
 }
 
-// didYouMean is the end of a message about an unknown name.
-func didYouMean(given string, names []string) string {
-	if n := nearest.Name(given, names); n != "" {
+// didYouMean returns a suggestion to append to a message about an unknown name, or "".
+func didYouMean(unknown string, names []string) string {
+	if n := nearest.Name(unknown, names); n != "" {
 		return fmt.Sprintf("; did you mean %q?", n)
 	}
 	return ""
 }
 
-// hint ends a message about a name that a block does not have: the nearest one that it has, or where the name belongs.
-func (s *schema) hint(given string) string {
-	if ours := kubernetes[given]; ours != "" {
-		given = ours
+// hint returns a suggestion for a name that the block does not have: the most similar valid name, or the block in which
+// the name belongs.
+func (s *schema) hint(unknown string) string {
+	if equivalent := kubernetes[unknown]; equivalent != "" {
+		unknown = equivalent
 	}
-	if near := didYouMean(given, s.names); near != "" {
+	if near := didYouMean(unknown, s.names); near != "" {
 		return near
 	}
 	for _, name := range s.names {
-		if strings.HasPrefix(given, name+"_") { // size_mb
+		if strings.HasPrefix(unknown, name+"_") { // size_mb
 			return fmt.Sprintf("; did you mean %q?", name)
 		}
 	}
@@ -39,8 +40,8 @@ func (s *schema) hint(given string) string {
 	group := job.blocks["group"]
 	task := group.blocks["task"]
 	for _, home := range []*schema{task, group, job, task.blocks["resources"], group.blocks["network"]} {
-		switch n := nearest.Name(given, home.names); {
-		case n == given:
+		switch n := nearest.Name(unknown, home.names); {
+		case n == unknown:
 			return fmt.Sprintf("; it belongs in %s", home.Name())
 		case n != "":
 			return fmt.Sprintf("; did you mean %q, which belongs in %s?", n, home.Name())

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// stagger settles update.stagger. In a system job each node is to be healthy for at least so long before the next
-// follows; deadlines that the job does not set leave room for that. Other jobs do without.
+// stagger converts update.stagger. In a system job, each allocation must be healthy for at least that long before the
+// next is replaced, and default deadlines are extended to match. Other job types ignore it.
 func stagger(g *node, system bool) {
-	u := g.kid("update")
+	u := g.child("update")
 	if u == nil {
 		return
 	}
@@ -21,7 +21,7 @@ func stagger(g *node, system bool) {
 	value := func(name string) int64 {
 		v := u.attrs[name].value
 		if !u.has(name) {
-			v, _ = u.schema.attrs[name].fallback(false)
+			v, _ = u.schema.attrs[name].defaultValue(false)
 		}
 		n, _ := v.(int64)
 		return n
@@ -36,15 +36,15 @@ func stagger(g *node, system bool) {
 	}
 }
 
-// unasked reports whether a JSON value is the stagger that Nomad's clients write into every job.
-func unasked(v *jsonValue) bool {
+// isNomadDefaultStagger reports whether v is the stagger that Nomad's clients write into every job.
+func isNomadDefaultStagger(v *jsonValue) bool {
 	n, ok := v.value().(*big.Float)
 	return ok && n.Cmp(big.NewFloat(float64(30*time.Second))) == 0
 }
 
-// noMigrate refuses a migrate block in a system job, whose allocations do not move. The defaults add none either.
-func (c *collector) noMigrate(g *node) {
-	if m := g.kid("migrate"); m != nil {
+// rejectMigrate reports an error for a migrate block in a system job, whose allocations never move.
+func (c *collector) rejectMigrate(g *node) {
+	if m := g.child("migrate"); m != nil {
 		c.errorf(m.at, "allocations of a system job stay on their nodes; remove migrate")
 	}
 }

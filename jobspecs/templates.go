@@ -10,48 +10,48 @@ import (
 	"github.com/drover-io/drover/internal/templates"
 )
 
-// nodeValue is an expression of which a template says {{ env "…" }}.
+// nodeValue matches an interpolation that must be written as {{ env "…" }} in a template.
 var nodeValue = regexp.MustCompile(`\$\{((?:attr|node|meta)\.[\w.-]+)\}`)
 
-// templates checks the templates of a task, and that its artifacts have a source, so that a mistake is found here and
-// not on a node.
+// templates validates a task's templates and checks that its artifacts have a source, so that mistakes are found before
+// the job reaches a node.
 func (c *collector) templates(task *node) {
 	for _, a := range task.all("artifact") {
-		c.required(a)
+		c.checkRequired(a)
 	}
 	for _, t := range task.all("template") {
-		c.required(t)
-		for _, k := range t.kids {
-			c.required(k)
+		c.checkRequired(t)
+		for _, k := range t.children {
+			c.checkRequired(k)
 		}
 		data := t.attrs["data"]
 		text, _ := data.value.(string)
-		if data.bad || text == "" {
+		if data.invalid || text == "" {
 			continue
 		}
 		for _, p := range templates.Check(templates.Template{Text: text, Left: t.str("left_delimiter"),
 			Right: t.str("right_delimiter")}) {
-			c.also(c.within(data.at, p.Line, p.Word), "line %d of the template: %s", p.Line, p.Message)
+			c.extraErrorf(c.locateInTemplate(data.at, p.Line, p.Word), "line %d of the template: %s", p.Line, p.Message)
 		}
 		for _, m := range nodeValue.FindAllStringSubmatchIndex(text, MaxDiagnostics) {
 			name := text[m[2]:m[3]]
 			line := 1 + strings.Count(text[:m[0]], "\n")
-			c.warnf(c.within(data.at, line, name),
-				"${%s} is left as it is in a template; write {{ env \"%s\" }} for its value", name, name)
+			c.warnf(c.locateInTemplate(data.at, line, name),
+				"${%s} is not interpolated in a template; write {{ env \"%s\" }} for its value", name, name)
 		}
 	}
 }
 
-// within finds a word of a line of a text in the expression that the text was written as; the expression itself where
-// the text came from elsewhere.
-func (c *collector) within(at hcl.Range, line int, word string) hcl.Range {
+// locateInTemplate returns the source range of a word on a line of the template at the given range. It returns at if
+// the template's text is not inline.
+func (c *collector) locateInTemplate(at hcl.Range, line int, word string) hcl.Range {
 	src := c.files[at.Filename]
 	if at.End.Byte > len(src) || at.Start.Byte > at.End.Byte {
 		return at
 	}
 	from := at.Start.Byte
 	written := src[at.Start.Byte:at.End.Byte]
-	if bytes.HasPrefix(written, []byte("<<")) { // its first line is the one after
+	if bytes.HasPrefix(written, []byte("<<")) { // a heredoc's text starts on the next line
 		for range line {
 			next := bytes.IndexByte(written, '\n') + 1
 			if next == 0 {
@@ -68,7 +68,7 @@ func (c *collector) within(at hcl.Range, line int, word string) hcl.Range {
 	}
 	i := bytes.Index(written, []byte(word))
 	if whole := regexp.MustCompile(`\b` + regexp.QuoteMeta(word) + `\b`).FindIndex(written); whole != nil {
-		i = whole[0] // ls, not that of false
+		i = whole[0] // prefer a whole word: "ls", not the middle of "false"
 	}
 	if i < 0 || word == "" {
 		return at

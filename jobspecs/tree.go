@@ -6,29 +6,29 @@ import (
 	"github.com/hashicorp/hcl/v2"
 )
 
-// node is one block of a job as it was written, in HCL or JSON, before inheritance and defaults.
+// node is a block of a job as written in HCL or JSON, before inheritance and defaults.
 type node struct {
 	*schema
-	label string
-	at    hcl.Range // of its header
-	attrs map[string]attr
-	kids  []*node
-	lost  bool // a block in it is in error, which has been said: nobody can say what is missing
+	label      string
+	at         hcl.Range // range of the block's header
+	attrs      map[string]attr
+	children   []*node
+	incomplete bool // a nested block has a reported error, so missing blocks are not reported
 }
 
 // attr is one attribute of a node, converted to its field's type.
 type attr struct {
-	value any
-	at    hcl.Range            // of the value
-	bad   bool                 // it is in error, which has been said
-	keys  map[string]hcl.Range // places of the keys of a map written as a block
+	value   any
+	at      hcl.Range            // range of the value
+	invalid bool                 // has an error that has been reported
+	keys    map[string]hcl.Range // ranges of the keys of a map written as a block
 }
 
 func newNode(s *schema, label string, at hcl.Range) *node {
 	return &node{schema: s, label: label, at: at, attrs: map[string]attr{}}
 }
 
-// title names the node for people: group "web", resources.
+// title returns the node's name for messages, such as `group "web"` or `resources`.
 func (n *node) title() string {
 	if n.label == "" {
 		return n.Name()
@@ -36,9 +36,9 @@ func (n *node) title() string {
 	return fmt.Sprintf("%s %q", n.Name(), n.label)
 }
 
-// kid returns the first block of a name, nil when there is none.
-func (n *node) kid(name string) *node {
-	for _, k := range n.kids {
+// child returns the first nested block with the given name, or nil.
+func (n *node) child(name string) *node {
+	for _, k := range n.children {
 		if k.Name() == name {
 			return k
 		}
@@ -46,58 +46,59 @@ func (n *node) kid(name string) *node {
 	return nil
 }
 
-// all returns the blocks of a name, in order.
+// all returns the nested blocks with the given name, in order.
 func (n *node) all(name string) []*node {
-	var kids []*node
-	for _, k := range n.kids {
+	var children []*node
+	for _, k := range n.children {
 		if k.Name() == name {
-			kids = append(kids, k)
+			children = append(children, k)
 		}
 	}
-	return kids
+	return children
 }
 
-// drop removes the blocks of a name.
+// drop removes the nested blocks with the given name.
 func (n *node) drop(name string) {
-	var kids []*node
-	for _, k := range n.kids {
+	var children []*node
+	for _, k := range n.children {
 		if k.Name() != name {
-			kids = append(kids, k)
+			children = append(children, k)
 		}
 	}
-	n.kids = kids
+	n.children = children
 }
 
-// str returns a string attribute, "" when unset or bad.
+// str returns a string attribute, or "" if it is unset or invalid.
 func (n *node) str(name string) string {
 	s, _ := n.attrs[name].value.(string)
 	return s
 }
 
-// has reports whether an attribute was written, rightly or wrongly.
+// has reports whether an attribute is set, even to an invalid value.
 func (n *node) has(name string) bool {
 	_, ok := n.attrs[name]
 	return ok
 }
 
-// adopt adds a block and refuses a second one of a kind or a label.
-func (c *collector) adopt(n, kid *node) {
-	for _, k := range n.kids {
-		if k.Name() != kid.Name() || kid.Type == TypeBlocks || kid.Path == "resources.device" || k.label != kid.label {
+// adopt adds a nested block to n. It rejects a duplicate of a single block or of a label.
+func (c *collector) adopt(n, child *node) {
+	for _, k := range n.children {
+		if k.Name() != child.Name() || child.Type == TypeBlocks || child.Path == "resources.device" ||
+			k.label != child.label {
 			continue
 		}
-		if kid.Type == TypeBlock {
-			c.errorf(kid.at, "%s may be written only once in %s; the first is on line %d", kid.Name(), n.title(),
+		if child.Type == TypeBlock {
+			c.errorf(child.at, "%s may be written only once in %s; the first is on line %d", child.Name(), n.title(),
 				c.line(k.at))
 		} else {
-			c.errorf(kid.at, "there is a second %s; the first is on line %d", kid.title(), c.line(k.at))
+			c.errorf(child.at, "duplicate %s; the first is on line %d", child.title(), c.line(k.at))
 		}
 		return
 	}
-	n.kids = append(n.kids, kid)
+	n.children = append(n.children, child)
 }
 
-// unsupported says what is to be said of a name that does not work, and reports whether it works.
+// unsupported reports whether a field is unsupported. If so, it adds the error or warning for the field's status.
 func (c *collector) unsupported(f *Field, at hcl.Range) bool {
 	switch {
 	case f.Status == Works:

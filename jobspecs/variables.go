@@ -8,15 +8,15 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 )
 
-// declaration is a variable as the file declares it.
+// declaration is the declaration of an input variable.
 type declaration struct {
-	name      string
-	at        hcl.Range
-	ty        cty.Type           // cty.DynamicPseudoType until a default says more
-	defaults  *typeexpr.Defaults // of optional attributes
-	fallback  hclsyntax.Expression
-	sensitive bool
-	rules     []rule
+	name        string
+	at          hcl.Range
+	ty          cty.Type           // cty.DynamicPseudoType until inferred from the default
+	defaults    *typeexpr.Defaults // defaults of optional object attributes
+	defaultExpr hclsyntax.Expression
+	sensitive   bool
+	rules       []rule
 }
 
 // rule is one validation block.
@@ -40,13 +40,13 @@ func (c *collector) declaration(b *hclsyntax.Block) (declaration, bool) {
 		case "type":
 			var diags hcl.Diagnostics
 			if d.ty, d.defaults, diags = typeexpr.TypeConstraintWithDefaults(a.Expr); diags.HasErrors() {
-				c.hcl(diags, a.Expr.Range())
+				c.addHCL(diags, a.Expr.Range())
 				d.ty = cty.DynamicPseudoType
 			}
 		case "default":
-			d.fallback = a.Expr
+			d.defaultExpr = a.Expr
 		case "sensitive":
-			d.sensitive = c.trueOrFalse(a)
+			d.sensitive = c.boolLiteral(a)
 		case "description":
 		default:
 			c.errorf(a.NameRange, "unknown name %q in variable %q%s", a.Name, d.name, didYouMean(a.Name, s.names))
@@ -65,8 +65,8 @@ func (c *collector) declaration(b *hclsyntax.Block) (declaration, bool) {
 	return d, true
 }
 
-// trueOrFalse reads an attribute that must be written out.
-func (c *collector) trueOrFalse(a *hclsyntax.Attribute) bool {
+// boolLiteral reads an attribute that must be a constant bool.
+func (c *collector) boolLiteral(a *hclsyntax.Attribute) bool {
 	v, _ := a.Expr.Value(nil)
 	if v.Type() != cty.Bool || !v.IsKnown() || v.IsNull() {
 		c.errorf(a.Expr.Range(), "%s must be true or false", a.Name)
@@ -99,12 +99,12 @@ func (c *collector) rule(b *hclsyntax.Block) (rule, bool) {
 func (c *collector) shortDeclarations(b *hclsyntax.Block) []declaration {
 	var ds []declaration
 	for _, a := range c.onlyAttributes(b) {
-		ds = append(ds, declaration{name: a.Name, at: a.SrcRange, ty: cty.DynamicPseudoType, fallback: a.Expr})
+		ds = append(ds, declaration{name: a.Name, at: a.SrcRange, ty: cty.DynamicPseudoType, defaultExpr: a.Expr})
 	}
 	return ds
 }
 
-// variables gives every declared variable its value and puts them into the context.
+// variables evaluates the declared input variables and adds them to the context.
 func (ev *evaluator) variables(ds []declaration, in Inputs) {
 	ev.vars = map[string]cty.Value{}
 	if len(ds) > MaxNames {
@@ -119,74 +119,75 @@ func (ev *evaluator) variables(ds []declaration, in Inputs) {
 			continue
 		}
 		byName[d.name] = d
-		ev.known["var"] = append(ev.known["var"], d.name)
+		ev.declared["var"] = append(ev.declared["var"], d.name)
 	}
-	if ev.known["var"] == nil {
-		ev.known["var"] = []string{}
+	if ev.declared["var"] == nil {
+		ev.declared["var"] = []string{}
 	}
-	given := ev.inputs(byName, in)
-	for _, name := range ev.known["var"] {
-		v, ok := ev.variable(byName[name], given[name])
+	supplied := ev.inputs(byName, in)
+	for _, name := range ev.declared["var"] {
+		v, ok := ev.variable(byName[name], supplied[name])
 		if !ok {
 			v = cty.DynamicVal
-			ev.bad["var."+name] = struct{}{}
+			ev.invalid["var."+name] = struct{}{}
 		}
 		ev.vars[name] = v
 	}
 	ev.base.Variables = map[string]cty.Value{"var": cty.ObjectVal(ev.vars)}
-	for _, name := range ev.known["var"] {
-		if _, bad := ev.bad["var."+name]; !bad && !ev.rules(byName[name], given[name]) {
-			ev.bad["var."+name] = struct{}{}
+	for _, name := range ev.declared["var"] {
+		if _, bad := ev.invalid["var."+name]; !bad && !ev.validate(byName[name], supplied[name]) {
+			ev.invalid["var."+name] = struct{}{}
 		}
 	}
 }
 
-// variable returns the value of one variable: what was given, or the default, in the declared type.
-func (ev *evaluator) variable(d *declaration, g *given) (cty.Value, bool) {
-	fallback := cty.NilVal
-	if d.fallback != nil {
-		v, ok := ev.literal(d.fallback)
+// variable returns the supplied or default value of an input variable, converted to its declared type.
+func (ev *evaluator) variable(d *declaration, g *inputValue) (cty.Value, bool) {
+	defaultValue := cty.NilVal
+	if d.defaultExpr != nil {
+		v, ok := ev.literal(d.defaultExpr)
 		if !ok {
 			return v, false
 		}
-		if fallback, ok = ev.convert(d, v, d.fallback.Range(), "the default of "); !ok {
+		if defaultValue, ok = ev.convert(d, v, d.defaultExpr.Range(), "the default of "); !ok {
 			return v, false
 		}
 		if d.ty == cty.DynamicPseudoType && !v.IsNull() {
-			d.ty = inferred(v.Type())
+			d.ty = inferredType(v.Type())
 		}
 	}
 	if g == nil {
-		if d.fallback == nil && ev.lostInput {
-			return cty.NilVal, false // it may be in the file that could not be read
+		if d.defaultExpr == nil && ev.varFileFailed {
+			return cty.NilVal, false // the value may be in the variable file that could not be read
 		}
-		if d.fallback == nil {
-			ev.error(d.at, "Give it with -var "+d.name+"=…, in a -var-file, as the environment variable DROVER_VAR_"+
+		if d.defaultExpr == nil {
+			ev.error(d.at, "Set it with -var "+d.name+"=…, in a -var-file, as the environment variable DROVER_VAR_"+
 				d.name+
 				", or with a default.", "variable %q has no value", d.name)
 			return cty.NilVal, false
 		}
-		return fallback, true
+		return defaultValue, true
 	}
 	if d.sensitive {
 		ev.secrets = append(ev.secrets, g.at)
 	}
-	v, ok := ev.given(d, g)
+	v, ok := ev.evalInput(d, g)
 	if !ok {
 		return v, false
 	}
 	return ev.convert(d, v, g.at, "")
 }
 
-// inferred is the type of a variable that has none but a default: that of a plain default, anything for lists and maps.
-func inferred(ty cty.Type) cty.Type {
+// inferredType returns the type of a variable that has a default but no declared type: the default's type if it is
+// primitive, and otherwise any.
+func inferredType(ty cty.Type) cty.Type {
 	if ty.IsPrimitiveType() {
 		return ty
 	}
 	return cty.DynamicPseudoType
 }
 
-// literal evaluates an expression that may use functions but no names.
+// literal evaluates an expression that may call functions but not refer to variables.
 func (ev *evaluator) literal(expr hclsyntax.Expression) (cty.Value, bool) {
 	for _, t := range references(expr) {
 		ev.errorf(t.SourceRange(), "a variable's value may not refer to anything; use locals for that")
@@ -195,20 +196,20 @@ func (ev *evaluator) literal(expr hclsyntax.Expression) (cty.Value, bool) {
 	return ev.eval(expr, &hcl.EvalContext{Functions: ev.base.Functions})
 }
 
-func (ev *evaluator) convert(d *declaration, v cty.Value, at hcl.Range, what string) (cty.Value, bool) {
+func (ev *evaluator) convert(d *declaration, v cty.Value, at hcl.Range, prefix string) (cty.Value, bool) {
 	if d.defaults != nil && !v.IsNull() {
 		v = d.defaults.Apply(v)
 	}
 	got, err := convert.Convert(v, d.ty)
 	if err != nil {
-		ev.errorf(at, "%svariable %q is not of its type %s: %v", what, d.name, typeexpr.TypeString(d.ty), err)
+		ev.errorf(at, "%svariable %q does not match its type %s: %v", prefix, d.name, typeexpr.TypeString(d.ty), err)
 		return cty.NilVal, false
 	}
 	return got, true
 }
 
-// rules checks the validation blocks of a variable against its value.
-func (ev *evaluator) rules(d *declaration, g *given) bool {
+// validate reports whether a variable's value passes its validation blocks.
+func (ev *evaluator) validate(d *declaration, g *inputValue) bool {
 	for _, r := range d.rules {
 		v, ok := ev.eval(r.condition, ev.base)
 		if !ok {
@@ -223,8 +224,8 @@ func (ev *evaluator) rules(d *declaration, g *given) bool {
 		at := d.at
 		if g != nil {
 			at = g.at
-		} else if d.fallback != nil {
-			at = d.fallback.Range()
+		} else if d.defaultExpr != nil {
+			at = d.defaultExpr.Range()
 		}
 		text := "the value is not valid"
 		if m, ok := ev.eval(r.message, ev.base); ok && m.Type() == cty.String && !m.IsNull() {

@@ -1,4 +1,4 @@
-package jobspecs
+package hclfuncs
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/ext/tryfunc"
 	"github.com/hashicorp/hcl/v2/ext/typeexpr"
 	ctyyaml "github.com/zclconf/go-cty-yaml"
@@ -14,8 +15,28 @@ import (
 	"github.com/zclconf/go-cty/cty/function/stdlib"
 )
 
-// functions returns everything that an expression may call.
-func functions(in Inputs, ev *evaluator) map[string]function.Function {
+// Limits on evaluation. Package jobspecs exports and documents them.
+const (
+	MaxSource        = 1 << 20
+	MaxValue         = 1 << 20
+	MaxYAMLAliases   = 16
+	MaxBcryptCost    = 12
+	MaxRegexpPattern = 256
+	MaxFormatWidth   = 999
+)
+
+// Config gives functions access to the caller's environment and files.
+type Config struct {
+	Env     []string // in the format of os.Environ; nil disables the env function
+	BaseDir string   // base of relative paths; empty disables the functions that access files
+	Render  Renderer // evaluates the files of templatefile; required if BaseDir is set
+}
+
+// Renderer evaluates the content of the named file as an HCL template.
+type Renderer func(name string, data []byte, ctx *hcl.EvalContext) (cty.Value, error)
+
+// All returns every function that an expression can call.
+func All(cfg Config) map[string]function.Function {
 	all := standardFunctions()
 	special := guards()
 	for name, f := range all {
@@ -25,21 +46,16 @@ func functions(in Inputs, ev *evaluator) map[string]function.Function {
 		"can":     tryfunc.CanFunc,
 		"try":     tryfunc.TryFunc,
 		"convert": typeexpr.ConvertFunc,
-		"env":     envFunction(in.Env),
+		"env":     envFunction(cfg.Env),
 	})
 	maps.Copy(all, textFunctions())
 	maps.Copy(all, hashFunctions())
 	maps.Copy(all, networkFunctions())
-	maps.Copy(all, fileFunctions(in.BaseDir, ev, all))
+	maps.Copy(all, fileFunctions(cfg, all))
 	return all
 }
 
-// Functions returns the names of everything that an expression may call, sorted.
-func Functions() []string {
-	return slices.Sorted(maps.Keys(functions(Inputs{}, &evaluator{})))
-}
-
-// standardFunctions are those of the expression language's own library.
+// standardFunctions returns the functions that come from the cty libraries.
 func standardFunctions() map[string]function.Function {
 	return map[string]function.Function{
 		"abs":                    stdlib.AbsoluteFunc,
@@ -111,10 +127,11 @@ func standardFunctions() map[string]function.Function {
 	}
 }
 
-var errNoEnv = errors.New("there is an environment only on the command line: declare a variable, and give it a value")
+var errNoEnv = errors.New("environment variables can be read only on the command line: declare an input variable " +
+	"instead")
 
-// envFunction reads the environment that the caller hands in: env("HOME") is "" where it is unset. Without any
-// environment it is refused.
+// envFunction returns the env function, which looks up a name in environ and returns "" if it is unset. If environ is
+// nil, the function fails.
 func envFunction(environ []string) function.Function {
 	return function.New(&function.Spec{
 		Params: []function.Parameter{{Name: "name", Type: cty.String}},

@@ -1,4 +1,4 @@
-package jobspecs
+package hclfuncs
 
 import (
 	"crypto/md5" //nolint:gosec // job files use it for names, not for secrets
@@ -23,7 +23,8 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// textFunction makes a function from strings to a string.
+// textFunction returns a function that takes strings and returns a string. names lists its parameters, separated by
+// spaces.
 func textFunction(names string, impl func(args []string) (string, error)) function.Function {
 	return function.New(&function.Spec{
 		Params: stringParams(names),
@@ -41,8 +42,8 @@ func textFunction(names string, impl func(args []string) (string, error)) functi
 	})
 }
 
-// testFunction makes a function from two strings to true or false.
-func testFunction(test func(s, part string) bool) function.Function {
+// predicateFunction returns a function that takes two strings and returns a bool.
+func predicateFunction(test func(s, part string) bool) function.Function {
 	return function.New(&function.Spec{
 		Params: stringParams("string part"),
 		Type:   function.StaticReturnType(cty.Bool),
@@ -70,9 +71,9 @@ func texts(args []cty.Value) []string {
 
 func textFunctions() map[string]function.Function {
 	return map[string]function.Function{
-		"startswith":  testFunction(strings.HasPrefix),
-		"endswith":    testFunction(strings.HasSuffix),
-		"strcontains": testFunction(strings.Contains),
+		"startswith":  predicateFunction(strings.HasPrefix),
+		"endswith":    predicateFunction(strings.HasSuffix),
+		"strcontains": predicateFunction(strings.Contains),
 		"length":      lengthFunction(),
 		"urlencode":   textFunction("string", func(a []string) (string, error) { return url.QueryEscape(a[0]), nil }),
 		"base64encode": textFunction("string", func(a []string) (string, error) {
@@ -90,7 +91,7 @@ func textFunctions() map[string]function.Function {
 	}
 }
 
-// lengthFunction counts elements, and the characters of a string.
+// lengthFunction returns the length function, which counts elements or characters.
 func lengthFunction() function.Function {
 	return function.New(&function.Spec{
 		Params: []function.Parameter{{Name: "value", Type: cty.DynamicPseudoType}},
@@ -99,7 +100,7 @@ func lengthFunction() function.Function {
 				ty.IsObjectType() || ty.IsCollectionType() {
 				return cty.Number, nil
 			}
-			return cty.Number, errors.New("a string, a list, a set or a map is needed")
+			return cty.Number, errors.New("expected a string, a list, a set or a map")
 		},
 		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
 			if args[0].Type() == cty.String {
@@ -173,19 +174,19 @@ func rsaDecrypt(a []string) (string, error) {
 	}
 	key, err := x509.ParsePKCS1PrivateKey(block.Bytes)
 	if err != nil {
-		any, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+		parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 		if err != nil {
 			return "", errors.New("the key is not an RSA private key")
 		}
 		var ok bool
-		if key, ok = any.(*rsa.PrivateKey); !ok {
+		if key, ok = parsed.(*rsa.PrivateKey); !ok {
 			return "", errors.New("the key is not an RSA private key")
 		}
 	}
 	//lint:ignore SA1019 rsadecrypt of job files is defined so
 	out, err := rsa.DecryptPKCS1v15(nil, key, text)
 	if err != nil {
-		return "", errors.New("the ciphertext does not belong to the key")
+		return "", errors.New("the key does not decrypt the ciphertext")
 	}
 	return string(out), nil
 }

@@ -1,4 +1,4 @@
-package jobspecs
+package hclfuncs
 
 import (
 	"math/big"
@@ -8,89 +8,100 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// meter bounds what evaluation may do: a short file can ask for exponential work (locals that double, nested for
-// expressions, numbers such as 1e999999999 turned into text). It is not a clock, so that the same file always meets the
-// same end.
-type meter struct {
+// Meter limits the work of an evaluation. A short file can require exponential work through locals that double in size,
+// nested for expressions, or numbers such as 1e999999999 converted to strings. The Meter counts bytes instead of time,
+// so that the result for a file is deterministic.
+type Meter struct {
 	left      int
 	exhausted bool
 }
 
-// step is what any evaluation costs, whatever its value.
-const step = 128
+// NewMeter returns a meter with a budget in bytes.
+func NewMeter(budget int) *Meter { return &Meter{left: budget} }
 
-// charge takes n from what is left and reports whether there was enough.
-func (m *meter) charge(n int) bool {
+// Exhausted reports whether the budget was exceeded or a value was too large.
+func (m *Meter) Exhausted() bool { return m.exhausted }
+
+// BaseCost is the cost of any evaluation, in addition to the size of its value.
+const BaseCost = 128
+
+// Charge deducts n from the budget and reports whether the budget sufficed.
+func (m *Meter) Charge(n int) bool {
 	if m.left -= n; m.left < 0 {
 		m.left, m.exhausted = 0, true
 	}
 	return !m.exhausted
 }
 
-// value charges for looking at v. It is false when v is too large or nothing is left.
-func (m *meter) value(v cty.Value) bool {
+// ChargeValue charges for v. It returns false if v is too large or the budget is exhausted.
+func (m *Meter) ChargeValue(v cty.Value) bool {
 	n := sizeOf(v, MaxValue)
 	if n > MaxValue {
 		m.exhausted = true
 		return false
 	}
-	return m.charge(step + n)
+	return m.Charge(BaseCost + n)
 }
 
-// metered is an expression whose evaluations are charged. It stands in the syntax tree in place of the expression it
-// holds.
+// metered wraps an expression in the syntax tree and charges for each evaluation.
 type metered struct {
 	hclsyntax.Expression
-	m *meter
+	m *Meter
 }
 
-// Value evaluates the expression unless the meter is exhausted. The error is said once, by whoever evaluates the
-// attribute.
+// Value evaluates the expression unless the meter is exhausted. It does not report exhaustion; the caller that
+// evaluates the attribute does so once.
 func (e *metered) Value(ctx *hcl.EvalContext) (cty.Value, hcl.Diagnostics) {
 	if e.m.exhausted {
 		return cty.DynamicVal, nil
 	}
 	v, diags := e.Expression.Value(ctx)
-	if !e.m.value(v) {
+	if !e.m.ChargeValue(v) {
 		return cty.DynamicVal, nil
 	}
 	return v, diags
 }
 
-// UnwrapExpression lets the HCL library find keywords, calls and traversals beneath the meter.
+// UnwrapExpression lets the HCL library find keywords, calls and traversals inside the wrapper.
 func (e *metered) UnwrapExpression() hcl.Expression { return e.Expression }
 
-// watch puts meters on every expression below n whose value another one uses.
-func (m *meter) watch(n hclsyntax.Node) {
+// Unwrap returns the expression inside a node that Instrument has wrapped, or n itself.
+func Unwrap(n hclsyntax.Node) hclsyntax.Node {
+	if w, ok := n.(*metered); ok {
+		return w.Expression
+	}
+	return n
+}
+
+// Instrument wraps every expression below n whose value another expression uses, so that evaluating it is charged to m.
+func (m *Meter) Instrument(n hclsyntax.Node) {
 	hclsyntax.VisitAll(n, func(n hclsyntax.Node) hcl.Diagnostics {
-		if w, ok := n.(*metered); ok {
-			n = w.Expression
-		}
-		m.watchOperators(n)
-		m.watchCollections(n)
+		n = Unwrap(n)
+		m.wrapOperands(n)
+		m.wrapCollections(n)
 		return nil
 	})
 }
 
-func (m *meter) wrap(e *hclsyntax.Expression) {
+func (m *Meter) wrap(e *hclsyntax.Expression) {
 	if *e == nil {
 		return
 	}
 	if l, ok := (*e).(*hclsyntax.LiteralValueExpr); ok && l.Val.Type() != cty.Number {
-		return // bounded by the source; the parser looks for these by type
+		return // limited by the source size, and the parser recognizes literals by type
 	}
 	if _, ok := (*e).(*metered); !ok {
 		*e = &metered{Expression: *e, m: m}
 	}
 }
 
-func (m *meter) wrapAll(es []hclsyntax.Expression) {
+func (m *Meter) wrapAll(es []hclsyntax.Expression) {
 	for i := range es {
 		m.wrap(&es[i])
 	}
 }
 
-func (m *meter) watchOperators(n hclsyntax.Node) {
+func (m *Meter) wrapOperands(n hclsyntax.Node) {
 	switch e := n.(type) {
 	case *hclsyntax.FunctionCallExpr:
 		m.wrapAll(e.Args)
@@ -115,7 +126,7 @@ func (m *meter) watchOperators(n hclsyntax.Node) {
 	}
 }
 
-func (m *meter) watchCollections(n hclsyntax.Node) {
+func (m *Meter) wrapCollections(n hclsyntax.Node) {
 	switch e := n.(type) {
 	case *hclsyntax.ForExpr:
 		for _, x := range []*hclsyntax.Expression{&e.CollExpr, &e.KeyExpr, &e.ValExpr, &e.CondExpr} {
@@ -141,8 +152,8 @@ func (m *meter) watchCollections(n hclsyntax.Node) {
 	}
 }
 
-// sizeOf estimates the bytes of v written as text. It stops as soon as the size is over limit, because a value that
-// shares its parts can be exponentially larger than the memory it takes.
+// sizeOf estimates the size of v as text, in bytes. It stops as soon as the size exceeds limit, because a value with
+// shared parts can be exponentially larger than the memory that it occupies.
 func sizeOf(v cty.Value, limit int) int {
 	v, _ = v.Unmark()
 	if v.IsNull() || !v.IsKnown() {
@@ -170,8 +181,7 @@ func sizeOf(v cty.Value, limit int) int {
 	return n
 }
 
-// numberSize is how many digits n has when it is written without an exponent; too many for anything where it is
-// infinite.
+// numberSize estimates the digits of n without an exponent. For infinity it returns more than MaxValue.
 func numberSize(n *big.Float) int {
 	if n.IsInf() {
 		return MaxValue + 1

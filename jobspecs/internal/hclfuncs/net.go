@@ -1,4 +1,4 @@
-package jobspecs
+package hclfuncs
 
 import (
 	"errors"
@@ -58,7 +58,7 @@ func networkFunctions() map[string]function.Function {
 	}
 }
 
-// networkArgs reads a network and whole numbers of at most 128 bits.
+// networkArgs parses a CIDR followed by integers of at most 128 bits.
 func networkArgs(args []cty.Value) (*net.IPNet, []*big.Int, error) {
 	_, network, err := net.ParseCIDR(args[0].AsString())
 	if err != nil {
@@ -68,7 +68,7 @@ func networkArgs(args []cty.Value) (*net.IPNet, []*big.Int, error) {
 	for _, a := range args[1:] {
 		f := a.AsBigFloat()
 		if !f.IsInt() || f.MantExp(nil) > 128 {
-			return nil, nil, errors.New("a whole number of at most 128 bits is needed")
+			return nil, nil, errors.New("expected a whole number of at most 128 bits")
 		}
 		n, _ := f.Int(nil)
 		numbers = append(numbers, n)
@@ -76,7 +76,7 @@ func networkArgs(args []cty.Value) (*net.IPNet, []*big.Int, error) {
 	return network, numbers, nil
 }
 
-// bits turns a number of bits into an int; what does not fit into an address is 1000, which is refused further down.
+// bits converts a bit count to an int. For counts that do not fit an address it returns 1000, which callers reject.
 func bits(n *big.Int) int {
 	if !n.IsInt64() || n.Int64() < 0 || n.Int64() > 128 {
 		return 1000
@@ -84,27 +84,27 @@ func bits(n *big.Int) int {
 	return int(n.Int64())
 }
 
-// cidrSubnets gives out consecutive subnets of a network, each with its own number of additional bits.
+// cidrSubnets allocates consecutive subnets of a network, each with its own number of additional bits.
 func cidrSubnets(args []cty.Value, _ cty.Type) (cty.Value, error) {
 	network, numbers, err := networkArgs(args)
 	if err != nil {
 		return cty.UnknownVal(cty.List(cty.String)), err
 	}
-	ones, all := network.Mask.Size()
+	ones, total := network.Mask.Size()
 	var subnets []cty.Value
 	var current *net.IPNet
 	for i, n := range numbers {
 		length := ones + bits(n)
-		if length > all || length == ones && len(numbers) > 1 {
+		if length > total || length == ones && len(numbers) > 1 {
 			return cty.UnknownVal(cty.List(cty.String)), fmt.Errorf("subnet %d does not fit into %s", i+1, network)
 		}
 		if current == nil {
-			current = &net.IPNet{IP: network.IP, Mask: net.CIDRMask(length, all)}
+			current = &net.IPNet{IP: network.IP, Mask: net.CIDRMask(length, total)}
 		} else {
-			next, over := cidr.NextSubnet(current, length)
-			if over || !network.Contains(next.IP) {
+			next, overflow := cidr.NextSubnet(current, length)
+			if overflow || !network.Contains(next.IP) {
 				return cty.UnknownVal(cty.List(cty.String)),
-					fmt.Errorf("subnet %d does not fit into what is left of %s", i+1, network)
+					fmt.Errorf("subnet %d does not fit into the rest of %s", i+1, network)
 			}
 			current = next
 		}

@@ -2,8 +2,8 @@ package jobspecs
 
 import "testing"
 
-// TestEmptyTextIsUnset: programs write every field, and "" where they have nothing to say.
-func TestEmptyTextIsUnset(t *testing.T) {
+// TestEmptyStringIsUnset checks that the empty strings that programs write for unset fields get their defaults.
+func TestEmptyStringIsUnset(t *testing.T) {
 	j, diags := ParseJSON([]byte(`{"ID": "a", "Name": "", "Region": "", "Namespace": "", "NodePool": "",
 		"TaskGroups": [{"Name": "g", "Tasks": [{"Name": "t", "Driver": "exec", "Config": {"command": "x"}}]}]}`))
 	if diags.HasErrors() {

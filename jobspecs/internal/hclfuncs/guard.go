@@ -1,4 +1,4 @@
-package jobspecs
+package hclfuncs
 
 import (
 	"errors"
@@ -11,8 +11,8 @@ import (
 	"github.com/zclconf/go-cty/cty/function"
 )
 
-// A guard looks at the arguments of a function whose result or whose work may be far larger than they are, and refuses
-// the call. The meter sees a result only when it is there already.
+// A guard checks the arguments of a function whose result or cost can be far larger than its input, and rejects
+// excessive calls. The Meter alone is not enough, because it sees a result only after it has been computed.
 type guard func(args []cty.Value) error
 
 func guards() map[string]guard {
@@ -31,8 +31,8 @@ func guards() map[string]guard {
 	}
 }
 
-// guarded returns f behind a guard, and behind one for all: numbers beyond float64's range, such as
-// tonumber("1e999999999"), would take gigabytes as whole numbers.
+// guarded wraps f so that g, which may be nil, checks its arguments first. It also rejects numbers beyond the range of
+// float64, such as tonumber("1e999999999"), which would take gigabytes as integers.
 func guarded(f function.Function, g guard) function.Function {
 	return function.New(&function.Spec{
 		Params:   f.Params(),
@@ -50,7 +50,7 @@ func guarded(f function.Function, g guard) function.Function {
 func runGuard(g guard, args []cty.Value) error {
 	for _, a := range args {
 		if !a.IsWhollyKnown() || a.IsNull() {
-			return nil // the function says so itself
+			return nil // the function handles these itself
 		}
 		if a.Type() == cty.Number && !values.Finite(a.AsBigFloat()) {
 			return errors.New("the number is out of range")
@@ -62,8 +62,8 @@ func runGuard(g guard, args []cty.Value) error {
 	return g(args)
 }
 
-// product refuses results of more than MaxValue bytes.
-func product(factors ...int) error {
+// checkSize returns an error if the product of factors exceeds MaxValue bytes.
+func checkSize(factors ...int) error {
 	n := 1
 	for _, f := range factors {
 		if f = max(f, 1); n > MaxValue/f {
@@ -74,10 +74,10 @@ func product(factors ...int) error {
 	return nil
 }
 
-// hugeNumber is text that becomes a number of very many digits.
+// hugeNumber matches strings that convert to a number with very many digits.
 var hugeNumber = regexp.MustCompile(`^\s*[+-]?[0-9.]*[eE][+-]?[0-9]{4,}\s*$`)
 
-// guardFormat refuses verbs such as %1000000000d, and text that %d would turn into a huge number.
+// guardFormat rejects verbs such as %1000000000d, and strings that %d would convert to a huge number.
 func guardFormat(args []cty.Value) error {
 	s, digits := args[0].AsString(), 0
 	for i := range len(s) {
@@ -86,7 +86,7 @@ func guardFormat(args []cty.Value) error {
 			continue
 		}
 		digits++
-		if digits > 3 && ofVerb(s[:i+1]) {
+		if digits > 3 && endsInVerb(s[:i+1]) {
 			return fmt.Errorf("a width or precision may be at most %d", MaxFormatWidth)
 		}
 	}
@@ -106,9 +106,9 @@ func guardFormat(args []cty.Value) error {
 	return nil
 }
 
-// ofVerb reports whether the digits at the end of s belong to a verb: nothing but flags, digits and dots stands between
-// a % and them.
-func ofVerb(s string) bool {
+// endsInVerb reports whether the digits at the end of s belong to a format verb, that is, whether only flags, digits
+// and dots separate them from a %.
+func endsInVerb(s string) bool {
 	_, verb, found := cutLast(s, "%")
 	return found && strings.Trim(verb, "0123456789.+-# []*") == ""
 }
@@ -125,7 +125,7 @@ func guardIndent(args []cty.Value) error {
 	if n < 0 || n > MaxValue {
 		return fmt.Errorf("the number of spaces must be between 0 and %d", MaxValue)
 	}
-	return product(int(n), strings.Count(args[1].AsString(), "\n"))
+	return checkSize(int(n), strings.Count(args[1].AsString(), "\n"))
 }
 
 func guardJoin(args []cty.Value) error {
@@ -133,7 +133,7 @@ func guardJoin(args []cty.Value) error {
 	for _, a := range args[1:] {
 		n += a.LengthInt()
 	}
-	return product(len(args[0].AsString()), n)
+	return checkSize(len(args[0].AsString()), n)
 }
 
 func guardParseInt(args []cty.Value) error {
@@ -147,30 +147,30 @@ func guardPattern(args []cty.Value) error { return checkPattern(args[0].AsString
 
 func checkPattern(pattern string) error {
 	if n := len(pattern); n > MaxRegexpPattern {
-		return fmt.Errorf("the pattern has %d bytes; the limit is %d", n, MaxRegexpPattern)
+		return fmt.Errorf("the pattern is %d bytes; the limit is %d", n, MaxRegexpPattern)
 	}
 	return nil
 }
 
 func guardReplace(args []cty.Value) error {
-	return product(strings.Count(args[0].AsString(), args[1].AsString()), len(args[2].AsString()))
+	return checkSize(strings.Count(args[0].AsString(), args[1].AsString()), len(args[2].AsString()))
 }
 
 func guardRegexReplace(args []cty.Value) error {
 	s := args[0].AsString()
 	pattern := args[1].AsString()
-	with := args[2].AsString()
+	replacement := args[2].AsString()
 	if err := checkPattern(pattern); err != nil {
 		return err
 	}
 	re, err := regexp.Compile(pattern)
 	if err != nil {
-		return nil // the function says so itself
+		return nil // the function reports this error itself
 	}
-	if err := product(len(s), strings.Count(with, "$")); err != nil { // each $ may repeat what matched
+	if err := checkSize(len(s), strings.Count(replacement, "$")); err != nil { // each $ may repeat the match
 		return err
 	}
-	return product(len(re.FindAllStringIndex(s, -1)), len(with))
+	return checkSize(len(re.FindAllStringIndex(s, -1)), len(replacement))
 }
 
 func guardProduct(args []cty.Value) error {
@@ -180,7 +180,7 @@ func guardProduct(args []cty.Value) error {
 			sizes = append(sizes, a.LengthInt())
 		}
 	}
-	return product(sizes...)
+	return checkSize(sizes...)
 }
 
 var (
@@ -188,14 +188,14 @@ var (
 	yamlNumber = regexp.MustCompile(`(?m)(^|[\s\[,{:?-])[+-]?[0-9._]*[eE][+-]?[0-9_]{4,}`)
 )
 
-// guardYAML refuses texts whose aliases could multiply, and numbers that would be huge as the names of a map.
+// guardYAML rejects documents whose aliases could expand exponentially, and numbers that would be huge as map keys.
 func guardYAML(args []cty.Value) error {
 	s := args[0].AsString()
 	if len(yamlAlias.FindAllStringIndex(s, MaxYAMLAliases+1)) > MaxYAMLAliases {
-		return fmt.Errorf("the text has more than %d aliases", MaxYAMLAliases)
+		return fmt.Errorf("the document has more than %d aliases", MaxYAMLAliases)
 	}
 	if yamlNumber.MatchString(s) {
-		return errors.New("the text has a number that is out of range")
+		return errors.New("the document has a number that is out of range")
 	}
 	return nil
 }
