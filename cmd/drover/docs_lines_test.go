@@ -76,7 +76,7 @@ func TestDocsCommandLines(t *testing.T) {
 	for _, page := range docPages(t) {
 		for _, m := range codeBlock.FindAllStringSubmatch(page.text, -1) {
 			if m[1] == "" {
-				t.Errorf("%s: a code block without a language (sh, text, hcl, yaml, go):\n%s", page.name, m[2])
+				t.Errorf("%s: a code block without a language (sh, text, console, hcl, yaml, go):\n%s", page.name, m[2])
 			}
 		}
 		var lines []string
@@ -188,7 +188,7 @@ func TestDocsFiles(t *testing.T) {
 	}
 	for _, page := range docPages(t) {
 		for _, block := range blocks(page.text, "hcl") {
-			first := regexp.MustCompile(`^\w+`).FindString(block)
+			first := regexp.MustCompile(`(?m)^\w+`).FindString(block)
 			switch {
 			case first == "name":
 				if err := checkNamespaceOrQuota(block); err != nil {

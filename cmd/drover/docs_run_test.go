@@ -13,53 +13,25 @@ import (
 	"github.com/drover-io/drover/jobspecs"
 )
 
-// needsMore are commands of pages that one agent in a test cannot run, by how they begin, each with the reason.
-// TestDocsCommandLines still holds them against the tree of commands.
-var needsMore = map[string]string{
-	"make":                        "TestDocsTargets looks for the target",
-	"export PATH=":                "the test is the binary",
-	"curl ":                       "TestDocsCurl sends it",
-	"apt ":                        "TestPackage installs, upgrades and removes the package in a directory",
-	"drover uninstall":            "TestService removes all from a directory",
-	"install ":                    "would change the machine; TestDocsTargets looks for the files",
-	"systemctl ":                  "the same",
-	"mv ":                         "e2e/manual recovers a cluster",
-	"[ ":                          "the same",
-	"drover health":               "the same",
-	"drover agent --":             "TestAgentCommand runs one",
-	"drover up":                   "members.txt of make test-cli begins a cluster",
-	"drover join":                 "the same",
-	"drover node remove":          "the same",
-	"drover login":                "the same",
-	"drover operator certificate": "needs an ACME server; e2e has one",
-	"export DROVER_":              "TestPipeline sets these variables",
-	"drover acl token renew":      "needs a login; TestLoginTokensExpire has one",
-	"drover context set prod --c": "reads a file; TestRotationKeepsContexts has one",
-	"drover operator ca cert >":   "needs a shell; TestPipeline saves the certificate",
-	"drover ingress renew":        "needs an authority; TestSecureCluster of e2e has one",
-	"drover job init":             "writes to the working directory; jobs.txt names a file",
-	"drover node pool init":       "the same; machines.txt names a file",
-	"drover job run -var image=":  "needs a registry; e2e runs images",
-	"go test ":                    "is for contributors; make properties runs it",
-	"docker save":                 "needs Docker",
-	"drover image ":               "needs containers; the stories of make test-cli import images",
-	"drover operator raft remove": "needs a dead server; agents.txt of make test-cli has one",
-	"drover operator raft trans":  "needs a second server; TestLeadershipMoves has it",
-	"drover operator recover":     "needs a lost majority; recovery.txt tells it",
-	"drover node lost":            "would end the test's only node; machines.txt tells it",
-	"tar c conf | ":               "needs a shell; allocs.txt of make test-cli has it",
-	"drover operator debug":       "takes five seconds; trouble.txt tells it",
-	"drover agent shutdown":       "would end the test's agent; TestShutdown of e2e runs it",
-	"drover agent leave":          "would end the test's agent; machines.txt tells it",
-	"drover server leave":         "the same",
-	"drover alloc port-forward":   "wants a port of its own; TestPortForward has one",
-	"drover convert":              "reads a Compose file; convert.txt has one",
-	"drover monitor":              "the test's agent has nothing to say; machines.txt of make test-cli tells it",
-	"drover alloc signal":         "would end the program; inside.txt tells it",
+// notRun lists, by prefix, the commands that the single agent of TestDocsRun cannot run, with the test that covers
+// them. TestDocsCommandLines still checks their names and flags.
+var notRun = map[string]string{
+	"drover up":                   "e2e/manual",
+	"drover join":                 "e2e/manual",
+	"drover login":                "e2e/manual",
+	"drover node remove":          "e2e/manual",
+	"drover node lost":            "machines.txt",
+	"drover operator raft remove": "agents.txt of make test-cli",
+	"drover operator raft trans":  "TestLeadershipMoves",
+	"drover server leave":         "machines.txt",
+	"drover image ":               "make test-cli",
+	"drover alloc port-forward":   "TestPortForward",
+	"drover alloc signal":         "inside.txt",
+	"drover convert":              "convert.txt",
 }
 
-// TestDocsRun types the commands of every page at a secure cluster that runs programs: those of its shell blocks, then
-// those of its tables in which the reader fills something in.
+// TestDocsRun runs the inline commands of the manual that have a <placeholder> against a secure cluster. The commands
+// of shell blocks are run by e2e/manual.
 func TestDocsRun(t *testing.T) {
 	t.Parallel()
 	h := newStoryCluster(t, func(c *config.Config) {
@@ -87,14 +59,14 @@ func TestDocsRun(t *testing.T) {
 		h.must("job", "run", "--detach", hello)
 		h.waitCopies("hello", 1, "running")
 		h.must("alloc", "cp", report, "hello:alloc/data/report.txt")
-		for _, line := range append(shellLines(page.text), withPlaceholders(page.text)...) {
+		for _, line := range withPlaceholders(page.text) {
 			if whyNot(line) == "" {
 				h.typeDocs(page.name, line)
 				ran++
 			}
 		}
 	}
-	if ran < 40 {
+	if ran < 5 {
 		t.Errorf("ran %d commands only", ran)
 	}
 }
@@ -143,7 +115,7 @@ func withPlaceholders(text string) []string {
 
 // whyNot says why a test cannot run a line of a page.
 func whyNot(line string) string {
-	for begins, why := range needsMore {
+	for begins, why := range notRun {
 		if strings.HasPrefix(line, begins) {
 			return why
 		}

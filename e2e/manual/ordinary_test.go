@@ -52,6 +52,7 @@ func TestPages(t *testing.T) {
 			l.t = sub
 			defer func() { l.t = t }()
 			server.newSession()
+			server.writePageFiles(page)
 			server.sh("for job in $(drover job list -o name); do drover job delete $job || exit; done")
 			if prepare := prepare[page]; prepare != nil {
 				prepare(server)

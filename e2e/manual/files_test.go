@@ -1,0 +1,22 @@
+package manual
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+)
+
+// fileBlock matches a code block whose first line is a comment with a file name, such as "# web.nomad.hcl".
+var fileBlock = regexp.MustCompile("(?ms)^```(?:hcl|yaml)\n(# ([\\w.-]+\\.\\w+)\n.*?)^```$")
+
+// writePageFiles saves the files that a page shows in the home directory, as its reader would. If the page shows
+// several versions of a file, the first is saved.
+func (m *machine) writePageFiles(page string) {
+	m.lab.t.Helper()
+	text, err := os.ReadFile(filepath.Join("../../docs", page))
+	m.lab.check(err)
+	for _, block := range slices.Backward(fileBlock.FindAllStringSubmatch(string(text), -1)) {
+		m.lab.check(os.WriteFile(filepath.Join(m.Dir, "home", block[2]), []byte(block[1]), 0o600))
+	}
+}
