@@ -22,7 +22,7 @@ func newAllocChecks(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:   "checks <allocation|job>",
-		Short: "Show the checks of an allocation with their newest output",
+		Short: "Show the health checks of an allocation and their latest output",
 		Example: `  drover alloc checks web
   drover alloc checks -w 8f3c
   drover alloc checks -t '{{range .}}{{.Check}} {{.Status}} {{end}}' 8f3c`,
@@ -38,12 +38,12 @@ func newAllocChecks(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func showAllocChecks(ctx context.Context, a *cli.App, s cli.Output, word string) error {
+func showAllocChecks(ctx context.Context, a *cli.App, s cli.Output, ref string) error {
 	c, err := a.Client()
 	if err != nil {
 		return err
 	}
-	x, err := a.ResolveAlloc(ctx, c, word, false)
+	x, err := a.ResolveAlloc(ctx, c, ref, false)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func showAllocChecks(ctx context.Context, a *cli.App, s cli.Output, word string)
 	}
 	return s.Print(a.Out, all, func(w io.Writer) error {
 		if len(all) == 0 {
-			_, err := fmt.Fprintf(w, "Allocation %s has no checks under way.\n", humanize.ShortID(x.ID, false))
+			_, err := fmt.Fprintf(w, "Allocation %s has no active health checks.\n", humanize.ShortID(x.ID, false))
 			return err
 		}
 		list := slices.SortedFunc(maps.Values(all), func(a, b api.CheckStatus) int {
@@ -63,28 +63,30 @@ func showAllocChecks(ctx context.Context, a *cli.App, s cli.Output, word string)
 		})
 		var rows [][]string
 		for _, k := range list {
-			rows = append(rows, []string{k.Check, k.Service, k.Status, humanize.Time(k.Since), outputCell(k.Output)})
+			rows = append(rows, []string{
+				checkDisplayName(k.Check), k.Service, k.Status, humanize.Time(k.Since), outputCell(k.Output),
+			})
 		}
 		return cli.WriteTable(w, "Check|Service|Status|Since|Output", rows)
 	})
 }
 
-// maxCheckCell bounds an output in a table, in characters; --json has all of it.
+// maxCheckCell limits the length of a check's output in a table, in characters. --json prints the full output.
 const maxCheckCell = 100
 
-// outputCell is an output as a cell of a table.
+// outputCell formats a check's output as a single-line table cell.
 func outputCell(s string) string {
 	return humanize.OrDash(cli.Truncate(strings.Join(strings.Fields(s), " "), maxCheckCell))
 }
 
-// writeChecks shows how the checks of a task stand.
+// writeChecks prints the status of a task's health checks.
 func writeChecks(w io.Writer, checks []state.CheckState) error {
 	if len(checks) == 0 {
 		return nil
 	}
 	var rows [][]string
 	for _, k := range checks {
-		rows = append(rows, []string{k.Name, k.Status, humanize.Time(k.Since), outputCell(k.Output)})
+		rows = append(rows, []string{checkDisplayName(k.Name), k.Status, humanize.Time(k.Since), outputCell(k.Output)})
 	}
 	fmt.Fprintln(w)
 	return cli.WriteTable(w, "Check|Status|Since|Output", rows)
@@ -92,20 +94,19 @@ func writeChecks(w io.Writer, checks []state.CheckState) error {
 
 // WriteFailingChecks prints the health checks of allocs that are not passing.
 func WriteFailingChecks(w io.Writer, allocs []api.AllocListItem) {
-	said := false
+	titlePrinted := false
 	for _, x := range allocs {
 		for _, task := range cli.SortedKeys(x.TaskStates) {
 			for _, k := range x.TaskStates[task].Checks {
 				if IsTerminal(x) || k.Status != state.CheckWarning && k.Status != state.CheckCritical {
 					continue
 				}
-				if !said {
+				if !titlePrinted {
 					fmt.Fprintln(w, "\nFailing Checks")
-					said = true
+					titlePrinted = true
 				}
 				fmt.Fprintf(w, "  %s (%s) on %s: %s is %s: %s\n", x.Name, humanize.ShortID(x.ID, false), x.NodeName,
-					k.Name,
-					k.Status, outputCell(k.Output))
+					checkDisplayName(k.Name), k.Status, outputCell(k.Output))
 			}
 		}
 	}

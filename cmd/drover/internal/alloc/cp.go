@@ -27,93 +27,96 @@ func NewCpCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cp <allocation|job>:<path> <local> | <local> <allocation|job>:<path>",
 		Short: "Copy files to or from an allocation",
-		Long: "Copy a file or directory between an allocation and this machine.\n\n" + fsPaths + `
+		Long: "Copy a file or directory between an allocation and the local file system.\n\n" + pathsHelp + `
 
-You can write below alloc/data and to the local and tmp directories of a task.
-Copied files belong to the owner of the directory they arrive in. To reach other
-paths of a container's image, use "drover alloc exec".`,
+The writable locations are alloc/data and each task's local and tmp directories.
+Copied files are owned by the owner of the destination directory. To access other
+paths in a container's image, use "drover alloc exec".`,
 		Example: `  drover alloc cp hello:alloc/data/report.txt .
   drover alloc cp ./conf 8f3c:/local/conf
   drover alloc cp 8f3c:web/local/cache /tmp/cache`,
 		SuggestFor: []string{"copy", "scp"},
 		Args:       cli.RangeArgs(2, 2),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			from, to := parsePlaces(args[0], args[1])
+			from, to := parseLocations(args[0], args[1])
 			switch {
-			case from.word == "" && to.word == "":
-				return errors.New("name an allocation or job in one of the paths, such as hello:alloc/data/x.txt")
-			case from.word != "" && to.word != "":
-				return errors.New("one of the paths must be local; copy between allocations in two steps")
+			case from.ref == "" && to.ref == "":
+				return errors.New("one of the paths must specify an allocation or job, such as hello:alloc/data/x.txt")
+			case from.ref != "" && to.ref != "":
+				return errors.New("one of the paths must be local; to copy between allocations, copy to a local path " +
+					"first")
 			}
-			pick := a.ResolveAlloc
-			if to.word != "" {
-				pick = a.ResolveAllocForWrite
+			resolve := a.ResolveAlloc
+			if to.ref != "" {
+				resolve = a.ResolveAllocForWrite
 			}
-			x, err := pick(ctx, c, from.word+to.word, false)
+			x, err := resolve(ctx, c, from.ref+to.ref, false)
 			if err != nil {
 				return err
 			}
-			cp := copier{a: a, c: c, r: api.FileRequest{AllocID: x.ID, Task: task}}
-			if from.word != "" {
-				return cp.fetch(ctx, from.path, to.path)
+			cp := copier{app: a, client: c, base: api.FileRequest{AllocID: x.ID, Task: task}}
+			if from.ref != "" {
+				return cp.download(ctx, from.path, to.path)
 			}
-			return cp.send(ctx, from.path, to.path)
+			return cp.upload(ctx, from.path, to.path)
 		}),
 	}
-	cmd.Flags().StringVar(&task, "task", "", "`task` that /local and /tmp belong to, if there are several")
+	cmd.Flags().StringVar(&task, "task", "", "`task` whose /local and /tmp to use, if the allocation has several tasks")
 	return cmd
 }
 
-// place is one end of a copy: a local path, or one in an allocation.
-type place struct{ word, path string }
+// location is the source or destination of a copy. ref names an allocation or job, and is empty for a local path.
+type location struct{ ref, path string }
 
-// parsePlaces reads both ends of a copy, such as "hello:path" and "file". A name with a slash before the colon is a
-// local one. But jobs may have such names, too: where no end is in an allocation, the only one that could be is.
-func parsePlaces(a, b string) (from, to place) {
-	from, to = parsePlace(a), parsePlace(b)
-	named := func(s string) bool { return strings.Contains(s, ":") && !strings.ContainsAny(s[:1], "./:") }
+// parseLocations parses the source and destination of a copy, such as "hello:path" and "file". An argument with a slash
+// before the colon is normally a local path. Job IDs can also contain slashes, so if both arguments look local and only
+// one could name a job, that one is treated as remote.
+func parseLocations(a, b string) (from, to location) {
+	from, to = parseLocation(a), parseLocation(b)
+	maybeRemote := func(s string) bool { return strings.Contains(s, ":") && !strings.ContainsAny(s[:1], "./:") }
 	switch {
-	case from.word != "" || to.word != "" || named(a) == named(b):
-	case named(a):
-		from = inAlloc(a)
+	case from.ref != "" || to.ref != "" || maybeRemote(a) == maybeRemote(b):
+	case maybeRemote(a):
+		from = remoteLocation(a)
 	default:
-		to = inAlloc(b)
+		to = remoteLocation(b)
 	}
 	return from, to
 }
 
-func parsePlace(s string) place {
-	word, _, ok := strings.Cut(s, ":")
-	if !ok || word == "" || strings.Contains(word, "/") || word == "." || word == ".." {
-		return place{path: s}
+func parseLocation(s string) location {
+	ref, _, ok := strings.Cut(s, ":")
+	if !ok || ref == "" || strings.Contains(ref, "/") || ref == "." || ref == ".." {
+		return location{path: s}
 	}
-	return inAlloc(s)
+	return remoteLocation(s)
 }
 
-func inAlloc(s string) place {
-	word, rest, _ := strings.Cut(s, ":")
-	return place{word: word, path: cmp.Or(rest, "/")}
+func remoteLocation(s string) location {
+	ref, rest, _ := strings.Cut(s, ":")
+	return location{ref: ref, path: cmp.Or(rest, "/")}
 }
 
-// copier copies to and from one allocation.
+// copier copies files to and from one allocation.
 type copier struct {
-	a *cli.App
-	c *api.Client
-	r api.FileRequest
-	n int // files
+	app    *cli.App
+	client *api.Client
+	base   api.FileRequest
+	copied int // number of files copied
 }
 
-func (cp *copier) at(p string) api.FileRequest {
-	r := cp.r
+func (cp *copier) request(p string) api.FileRequest {
+	r := cp.base
 	r.Path = p
 	return r
 }
 
-// fetch copies from the allocation, as cp -r does: into the target when that is a directory, else under its name.
-func (cp *copier) fetch(ctx context.Context, from, to string) error {
-	info, err := cp.c.StatFile(ctx, cp.at(from))
+// download copies files from the allocation. Like cp -r, it copies into the destination if that is a directory, and
+// otherwise uses the destination as the new name.
+func (cp *copier) download(ctx context.Context, from, to string) error {
+	info, err := cp.client.StatFile(ctx, cp.request(from))
 	if err != nil {
-		return noFile(err, humanize.ShortID(cp.r.AllocID, false))
+		return withListHint(err, humanize.ShortID(cp.base.AllocID, false))
 	}
 	if local, err := os.Stat(to); err == nil && local.IsDir() || strings.HasSuffix(to, "/") {
 		to = filepath.Join(to, path.Base(path.Clean("/"+from)))
@@ -132,20 +135,20 @@ func (cp *copier) fetch(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer root.Close()
-	body, err := cp.c.PackFiles(ctx, cp.at(from))
+	body, err := cp.client.PackFiles(ctx, cp.request(from))
 	if err != nil {
 		return err
 	}
-	defer func() { _ = body.Close() }() // read to its end, or given up
+	defer func() { _ = body.Close() }() // read-only, so the error is irrelevant
 	if err := cp.unpack(root, name, body); err != nil {
 		return fmt.Errorf("copy from the allocation: %w", err)
 	}
-	fmt.Fprintf(cp.a.Out, "Copied %s to %s.\n", humanize.Plural(cp.n, "file"), to)
+	fmt.Fprintf(cp.app.Out, "Copied %s to %s.\n", humanize.Plural(cp.copied, "file"), to)
 	return nil
 }
 
-// unpack writes an archive below root, which nothing in it can escape. If name is set, it replaces that of the only
-// file.
+// unpack extracts a tar archive under root, which no entry can escape. If name is set, it replaces the name of the
+// archive's only file.
 func (cp *copier) unpack(root *os.Root, name string, r io.Reader) error {
 	for tr := tar.NewReader(r); ; {
 		h, err := tr.Next()
@@ -157,15 +160,15 @@ func (cp *copier) unpack(root *os.Root, name string, r io.Reader) error {
 		}
 		to := cmp.Or(name, filepath.Clean(h.Name))
 		if !filepath.IsLocal(to) {
-			return fmt.Errorf("file %q of the archive is outside the target directory", h.Name)
+			return fmt.Errorf("archive entry %q is outside the target directory", h.Name)
 		}
-		if err := cp.entry(root, to, h, tr); err != nil {
+		if err := cp.extractEntry(root, to, h, tr); err != nil {
 			return err
 		}
 	}
 }
 
-func (cp *copier) entry(root *os.Root, to string, h *tar.Header, r io.Reader) error {
+func (cp *copier) extractEntry(root *os.Root, to string, h *tar.Header, r io.Reader) error {
 	if h.Typeflag == tar.TypeDir {
 		return root.MkdirAll(to, 0o755)
 	}
@@ -184,40 +187,40 @@ func (cp *copier) entry(root *os.Root, to string, h *tar.Header, r io.Reader) er
 		if err = errors.Join(err, f.Close()); err != nil {
 			return err
 		}
-		cp.n++
+		cp.copied++
 		return root.Chtimes(to, h.ModTime, h.ModTime)
 	case tar.TypeSymlink:
 		if filepath.IsAbs(h.Linkname) || !filepath.IsLocal(filepath.Join(filepath.Dir(to), h.Linkname)) {
-			fmt.Fprintf(cp.a.Err, "Warning: skipped link %s: its target %s is outside the copied directory\n",
+			fmt.Fprintf(cp.app.Err, "Warning: skipped link %s: its target %s is outside the copied directory\n",
 				cli.OneLine(h.Name), cli.OneLine(h.Linkname))
 			return nil
 		}
 		if err := root.Remove(to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		cp.n++
+		cp.copied++
 		return root.Symlink(h.Linkname, to)
 	}
 	return nil
 }
 
-// send copies to the allocation, as cp -r does.
-func (cp *copier) send(ctx context.Context, from, to string) error {
+// upload copies files to the allocation, with the same destination rules as cp -r.
+func (cp *copier) upload(ctx context.Context, from, to string) error {
 	local, err := os.Stat(from)
 	if err != nil {
 		return err
 	}
 	dir, name := path.Split(path.Clean("/" + to))
-	info, err := cp.c.StatFile(ctx, cp.at(to))
+	info, err := cp.client.StatFile(ctx, cp.request(to))
 	switch {
 	case err == nil && info.IsDir:
 		dir, name = to, filepath.Base(filepath.Clean(from))
 	case err == nil && local.IsDir():
-		return fmt.Errorf("cannot replace file %s of the allocation with directory %s", to, from)
+		return fmt.Errorf("cannot overwrite file %s in the allocation with directory %s", to, from)
 	case err != nil && !cli.IsNotFound(err):
 		return err
 	case err != nil && strings.HasSuffix(to, "/"):
-		return fmt.Errorf("the allocation has no directory %s", to)
+		return fmt.Errorf("directory %s does not exist in the allocation", to)
 	}
 	if name == "." || name == ".." {
 		abs, err := filepath.Abs(from)
@@ -231,18 +234,18 @@ func (cp *copier) send(ctx context.Context, from, to string) error {
 	}
 	r, w := io.Pipe()
 	var wg sync.WaitGroup
-	wg.Go(func() { _ = w.CloseWithError(cp.pack(w, from, name)) }) // never fails
-	err = cp.c.UnpackFiles(ctx, cp.at(dir), r)
-	_ = r.Close() // ends the other side
+	wg.Go(func() { _ = w.CloseWithError(cp.pack(w, from, name)) }) // CloseWithError always returns nil
+	err = cp.client.UnpackFiles(ctx, cp.request(dir), r)
+	_ = r.Close() // unblocks the writer
 	wg.Wait()
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(cp.a.Out, "Copied %s to %s.\n", humanize.Plural(cp.n, "file"), path.Join(dir, name))
+	fmt.Fprintf(cp.app.Out, "Copied %s to %s.\n", humanize.Plural(cp.copied, "file"), path.Join(dir, name))
 	return nil
 }
 
-// pack writes a file or directory as an archive, under a name.
+// pack writes the file or directory at from to a tar archive, under the given name.
 func (cp *copier) pack(w io.Writer, from, name string) error {
 	tw := tar.NewWriter(w)
 	err := filepath.WalkDir(from, func(p string, e fs.DirEntry, err error) error {
@@ -257,12 +260,12 @@ func (cp *copier) pack(w io.Writer, from, name string) error {
 		if err != nil {
 			return err
 		}
-		return cp.add(tw, p, path.Join(name, filepath.ToSlash(rel)), info)
+		return cp.packEntry(tw, p, path.Join(name, filepath.ToSlash(rel)), info)
 	})
 	return errors.Join(err, tw.Close())
 }
 
-func (cp *copier) add(tw *tar.Writer, p, name string, info fs.FileInfo) error {
+func (cp *copier) packEntry(tw *tar.Writer, p, name string, info fs.FileInfo) error {
 	h := &tar.Header{Name: name, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime()}
 	switch {
 	case info.IsDir():
@@ -274,15 +277,15 @@ func (cp *copier) add(tw *tar.Writer, p, name string, info fs.FileInfo) error {
 			return err
 		}
 		if filepath.IsAbs(target) || !filepath.IsLocal(filepath.Join(path.Dir(name), target)) {
-			fmt.Fprintf(cp.a.Err, "Warning: skipped link %s: its target %s is outside the copied directory\n",
+			fmt.Fprintf(cp.app.Err, "Warning: skipped link %s: its target %s is outside the copied directory\n",
 				p, target)
 			return nil
 		}
 		h.Typeflag, h.Linkname = tar.TypeSymlink, target
-		cp.n++
+		cp.copied++
 		return tw.WriteHeader(h)
 	case !info.Mode().IsRegular():
-		fmt.Fprintf(cp.a.Err, "Warning: skipped %s: not a regular file\n", p)
+		fmt.Fprintf(cp.app.Err, "Warning: skipped %s: not a regular file\n", p)
 		return nil
 	}
 	f, err := os.Open(p)
@@ -294,7 +297,7 @@ func (cp *copier) add(tw *tar.Writer, p, name string, info fs.FileInfo) error {
 	if err := tw.WriteHeader(h); err != nil {
 		return err
 	}
-	cp.n++
+	cp.copied++
 	_, err = io.CopyN(tw, f, h.Size)
 	return err
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// archives are tar archives of files and links with good and bad names, often damaged.
+// archives generates tar archives of files and links with valid and invalid names. Some archives are corrupted.
 func archives() *rapid.Generator[[]byte] {
 	names := rapid.SampledFrom([]string{"a", "d/b", "d", "l", "l/outside", "../outside", "there", "/etc/drover-test",
 		"l/l", "d/l", "", ".", ".."})
@@ -34,10 +34,10 @@ func archives() *rapid.Generator[[]byte] {
 					"d/l/../.."}).Draw(t, "to")
 			}
 			if w.WriteHeader(&h) == nil && h.Size > 0 {
-				_, _ = io.WriteString(w, "text") // to memory
+				_, _ = io.WriteString(w, "text") // writes to memory
 			}
 		}
-		_ = w.Close() // to memory
+		_ = w.Close() // writes to memory
 		data := b.Bytes()
 		if rapid.IntRange(0, 3).Draw(t, "damage") == 0 {
 			data = data[:rapid.IntRange(0, len(data)).Draw(t, "cut")]
@@ -51,9 +51,8 @@ func archives() *rapid.Generator[[]byte] {
 	})
 }
 
-// TestCopyUnpacksOnlyBelowItsTarget: whatever an agent sends instead of an archive, nothing but what is below the
-// target changes on the user's machine.
-func TestCopyUnpacksOnlyBelowItsTarget(t *testing.T) {
+// TestUnpackStaysInsideTarget checks that no archive sent by an agent can modify files outside the target directory.
+func TestUnpackStaysInsideTarget(t *testing.T) {
 	dir, n := t.TempDir(), 0
 	rapid.Check(t, func(t *rapid.T) {
 		n++
@@ -74,17 +73,17 @@ func TestCopyUnpacksOnlyBelowItsTarget(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer root.Close()
-		cp := copier{a: &cli.App{Out: io.Discard, Err: io.Discard}}
-		_ = cp.unpack(root, name, bytes.NewReader(data)) // refused or not
+		cp := copier{app: &cli.App{Out: io.Discard, Err: io.Discard}}
+		_ = cp.unpack(root, name, bytes.NewReader(data)) // the archive may be rejected
 		entries, err := os.ReadDir(base)
 		if err != nil || len(entries) != 2 {
-			t.Fatalf("beside the target: %v, %v", entries, err)
+			t.Fatalf("entries next to the target changed: %v, %v", entries, err)
 		}
 		if text, err := os.ReadFile(filepath.Join(base, "outside")); err != nil || string(text) != "untouched" {
-			t.Fatalf("a file beside the target: %q, %v", text, err)
+			t.Fatalf("content of a file outside the target changed: %q, %v", text, err)
 		}
 		if info, err := os.Lstat(filepath.Join(base, "outside")); err != nil || info.Mode() != 0o644 {
-			t.Fatalf("a file beside the target: %v, %v", info.Mode(), err)
+			t.Fatalf("mode of a file outside the target changed: %v, %v", info.Mode(), err)
 		}
 		err = filepath.WalkDir(filepath.Join(base, "target"), func(path string, e fs.DirEntry, err error) error {
 			if err != nil || e.Type()&(fs.ModeDevice|fs.ModeNamedPipe|fs.ModeSocket) != 0 {
@@ -98,19 +97,19 @@ func TestCopyUnpacksOnlyBelowItsTarget(t *testing.T) {
 	})
 }
 
-func TestPlacesOfACopy(t *testing.T) {
+func TestParseLocations(t *testing.T) {
 	for _, c := range []struct {
 		a, b     string
-		from, to place
+		from, to location
 	}{
-		{"hello:a/b", ".", place{"hello", "a/b"}, place{"", "."}},
-		{"./conf", "8f3c:", place{"", "./conf"}, place{"8f3c", "/"}},
-		{"team/web:local/x", "out/", place{"team/web", "local/x"}, place{"", "out/"}},
-		{"logs/12:30.txt", "hello:local", place{"", "logs/12:30.txt"}, place{"hello", "local"}},
-		{"/tmp/x:y", "team/web:local", place{"", "/tmp/x:y"}, place{"team/web", "local"}},
-		{"team/web:x", "logs/12:30.txt", place{"", "team/web:x"}, place{"", "logs/12:30.txt"}}, // nobody can tell
+		{"hello:a/b", ".", location{"hello", "a/b"}, location{"", "."}},
+		{"./conf", "8f3c:", location{"", "./conf"}, location{"8f3c", "/"}},
+		{"team/web:local/x", "out/", location{"team/web", "local/x"}, location{"", "out/"}},
+		{"logs/12:30.txt", "hello:local", location{"", "logs/12:30.txt"}, location{"hello", "local"}},
+		{"/tmp/x:y", "team/web:local", location{"", "/tmp/x:y"}, location{"team/web", "local"}},
+		{"team/web:x", "logs/12:30.txt", location{"", "team/web:x"}, location{"", "logs/12:30.txt"}}, // ambiguous
 	} {
-		if from, to := parsePlaces(c.a, c.b); from != c.from || to != c.to {
+		if from, to := parseLocations(c.a, c.b); from != c.from || to != c.to {
 			t.Errorf("%s %s: %v %v", c.a, c.b, from, to)
 		}
 	}

@@ -26,7 +26,7 @@ func ReadCrash(failed []api.AllocListItem, read func(id string) (*api.AllocView,
 	x := failed[0]
 	row, err := read(x.ID)
 	if cli.IsNotFound(err) {
-		return nil, nil // it was collected since it was listed
+		return nil, nil // the allocation was garbage collected after it was listed
 	}
 	if err != nil {
 		return nil, err
@@ -56,19 +56,19 @@ func (c *Crash) Print(w io.Writer) {
 	}
 }
 
-// writeCrash shows how a task ended when it last failed.
+// writeCrash prints the reason for a task's last failure and its final output.
 func writeCrash(w io.Writer, name string, t *state.CrashTail) {
 	if t == nil {
 		return
 	}
-	fmt.Fprintf(w, "\nLast failure of task %q, %s: %s\n", name, humanize.Time(t.Time), t.Reason)
+	fmt.Fprintf(w, "\nLast failure of task %q, %s: %s\n", name, humanize.Time(t.Time), SimplifyCheckNames(t.Reason))
 	if len(t.Stderr) == 0 && len(t.Stdout) == 0 {
 		fmt.Fprintln(w, "  no output")
 	}
 	writeOutput(w, "  ", t)
 }
 
-// writeOutput shows the last lines of each stream. They are safe for a terminal, see state.CrashTail.
+// writeOutput prints the last lines of each stream. The lines are already safe for a terminal; see state.CrashTail.
 func writeOutput(w io.Writer, indent string, t *state.CrashTail) {
 	for _, line := range t.Stdout {
 		fmt.Fprintf(w, "%sstdout  %s\n", indent, line)

@@ -19,10 +19,10 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-// errLeft ends a command whose user typed the escape sequence.
-var errLeft = errors.New("left")
+// errDisconnected is the cancellation cause when the user types the escape sequence.
+var errDisconnected = errors.New("left")
 
-// execOptions are the flags of `alloc exec`.
+// execOptions holds the flags of `alloc exec`.
 type execOptions struct {
 	stdin, tty, job bool
 	escape, task    string
@@ -34,18 +34,18 @@ func NewExecCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "exec <allocation|job> [--] [command] [argument]...",
 		Short: "Run a command or a shell in a task",
-		Long: `Run a command in a running task, with the namespaces, limits and user of the
-task. If you name a job, its newest running allocation is used. The command is
-killed when you interrupt it or the connection breaks.
+		Long: `Run a command in a running task, with the task's namespaces, resource limits and
+user. If you specify a job, its newest running allocation is used. The command is
+killed if you interrupt it or the connection is lost.
 
-Without a command, it opens a shell: bash if the task has it, otherwise sh.
+If no command is given, a shell is started: bash if available, otherwise sh.
 
-On a terminal, type ~. at the start of a line to leave, and ~~ for a ~.
+On a terminal, type ~. at the start of a line to disconnect, or ~~ to send a ~.
 
 Exit codes:
   126  the command could not be started
   127  the command was not found, or the task has no shell
-  any other code is that of the command`,
+  Any other exit code is the exit code of the command.`,
 		Example: `  drover alloc exec hello
   drover alloc exec --task web 8f3c -- ps aux
   tar c conf | drover alloc exec 8f3c tar x -C /local`,
@@ -53,31 +53,31 @@ Exit codes:
 		Annotations: map[string]string{cli.AnnotationVerbatim: "true"},
 		SuggestFor:  []string{"attach", "shell", "ssh", "run"},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			words := args[1:]
-			if len(words) > 0 && words[0] == "--" {
-				words = words[1:]
+			command := args[1:]
+			if len(command) > 0 && command[0] == "--" {
+				command = command[1:]
 			}
 			terminal := cli.IsTerminal(a.In) && cli.IsTerminal(a.Out)
 			if !cmd.Flags().Changed("tty") {
 				o.tty = terminal && o.stdin
 			}
-			return exec(cmd.Context(), a, o, args[0], words)
+			return exec(cmd.Context(), a, o, args[0], command)
 		},
 		ValidArgsFunction: a.CompleteAllocs,
 	}
 	fs := cmd.Flags()
 	fs.SetInterspersed(false)
 	fs.BoolVarP(&o.stdin, "stdin", "i", true, "pass standard input to the command")
-	fs.BoolVarP(&o.tty, "tty", "t", false, "allocate a terminal (default: if this is one)")
+	fs.BoolVarP(&o.tty, "tty", "t", false, "allocate a pseudo-terminal (default true when run in a terminal)")
 	fs.StringVarP(&o.escape, "escape", "e", "~", "escape `character` at the start of a line, or \"none\"")
-	fs.StringVar(&o.task, "task", "", "`task` to run in, if there are several")
+	fs.StringVar(&o.task, "task", "", "`task` to run the command in, if the allocation has several tasks")
 	fs.BoolVar(&o.job, "job", false, cli.JobFlagUsage)
 	return cmd
 }
 
-// exec runs a command in a task, or a shell if words is empty, connected to the streams of this process.
-func exec(ctx context.Context, a *cli.App, o execOptions, word string, words []string) error {
-	escape, err := o.escapeRune()
+// exec runs command in a task, or a shell if command is empty, attached to the standard streams of this process.
+func exec(ctx context.Context, a *cli.App, o execOptions, ref string, command []string) error {
+	escape, err := o.escapeChar()
 	if err != nil {
 		return err
 	}
@@ -85,29 +85,29 @@ func exec(ctx context.Context, a *cli.App, o execOptions, word string, words []s
 	if err != nil {
 		return err
 	}
-	x, err := a.ResolveAllocForWrite(ctx, c, word, o.job)
+	x, err := a.ResolveAllocForWrite(ctx, c, ref, o.job)
 	if err != nil {
 		return err
 	}
-	req := api.ExecRequest{AllocID: x.ID, Task: o.task, Command: words, TTY: o.tty}
-	if len(words) == 0 {
+	req := api.ExecRequest{AllocID: x.ID, Task: o.task, Command: command, TTY: o.tty}
+	if len(command) == 0 {
 		req.Command, err = findShell(ctx, c, req)
 	}
 	if err == nil {
 		err = attach(ctx, a, c, req, o.stdin, escape)
 	}
-	if errors.Is(err, api.ErrConflict) { // the task does not run
+	if errors.Is(err, api.ErrConflict) { // the task is not running
 		err = fmt.Errorf("%w\n  See `drover alloc status %s`", err, humanize.ShortID(x.ID, false))
 	}
 	return err
 }
 
-// attach runs the command of req until it ends or the user types the escape sequence.
+// attach runs the command in req until it exits or the user types the escape sequence.
 func attach(ctx context.Context, a *cli.App, c *api.Client, req api.ExecRequest, stdin bool, escape byte) (err error) {
-	ctx, leave := context.WithCancelCause(ctx)
-	defer leave(nil)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	streams := api.ExecIO{Stdout: a.ByteStream(a.Out), Stderr: a.ByteStream(a.Err)}
-	if req.TTY { // the user has given the terminal to the command
+	if req.TTY { // the command controls the terminal, so its output is not escaped
 		streams.Stdout = cli.RawWriter(a.Out)
 		streams.Stderr = cli.RawWriter(a.Err)
 	}
@@ -119,9 +119,11 @@ func attach(ctx context.Context, a *cli.App, c *api.Client, req api.ExecRequest,
 		defer restore()
 	}
 	if stdin {
-		streams.Stdin = newKeyboard(a.In)
+		streams.Stdin = newInterruptibleReader(a.In)
 		if req.TTY && escape != 0 {
-			streams.Stdin = &escaping{r: streams.Stdin, char: escape, left: func() { leave(errLeft) }}
+			streams.Stdin = &escapeReader{r: streams.Stdin, char: escape, onDisconnect: func() {
+				cancel(errDisconnected)
+			}}
 		}
 	}
 	code, err := c.Exec(ctx, req, streams)
@@ -129,10 +131,10 @@ func attach(ctx context.Context, a *cli.App, c *api.Client, req api.ExecRequest,
 	return execOutcome(ctx, a, code, err)
 }
 
-// execOutcome turns the end of the command into that of this process.
+// execOutcome converts the result of the remote command into the error or exit code of this process.
 func execOutcome(ctx context.Context, a *cli.App, code int, err error) error {
 	switch {
-	case errors.Is(context.Cause(ctx), errLeft):
+	case errors.Is(context.Cause(ctx), errDisconnected):
 		fmt.Fprintln(a.Err, "\nDisconnected; the command was killed.")
 		return cli.ExitCode(cli.ExitInterrupted)
 	case err != nil && code > 0:
@@ -145,113 +147,114 @@ func execOutcome(ctx context.Context, a *cli.App, code int, err error) error {
 	return nil
 }
 
-// rawTerminal puts a terminal into raw mode and reports its sizes, until restore is called or ctx ends.
+// rawTerminal puts a terminal into raw mode and sends its size on sizes, initially and after each resize. The mode is
+// restored when restore is called or ctx is canceled.
 func rawTerminal(ctx context.Context, tty *os.File) (sizes <-chan api.TTYSize, restore func(), err error) {
-	before, err := term.MakeRaw(int(tty.Fd()))
+	saved, err := term.MakeRaw(int(tty.Fd()))
 	if err != nil {
-		return nil, nil, fmt.Errorf("prepare the terminal: %w", err)
+		return nil, nil, fmt.Errorf("set the terminal to raw mode: %w", err)
 	}
-	ch, over := make(chan api.TTYSize, 1), make(chan struct{})
+	ch, done := make(chan api.TTYSize, 1), make(chan struct{})
 	changed := make(chan os.Signal, 1)
 	signal.Notify(changed, syscall.SIGWINCH)
-	reportSize(tty, ch, over) // now, so that the command starts with it
+	reportSize(tty, ch, done) // send the initial size before the command starts
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		defer signal.Stop(changed)
 		for {
 			select {
 			case <-changed:
-				reportSize(tty, ch, over)
-			case <-over:
+				reportSize(tty, ch, done)
+			case <-done:
 				return
 			}
 		}
 	})
-	back := sync.OnceFunc(func() { _ = term.Restore(int(tty.Fd()), before) }) // nothing more can be done
-	// a second signal ends the process at once
-	stop := context.AfterFunc(ctx, back)
+	restoreMode := sync.OnceFunc(func() { _ = term.Restore(int(tty.Fd()), saved) }) // a failure cannot be handled
+	// Restore the terminal on the first signal, because a second signal terminates the process immediately.
+	stop := context.AfterFunc(ctx, restoreMode)
 	return ch, sync.OnceFunc(func() {
 		stop()
-		back()
-		close(over)
+		restoreMode()
+		close(done)
 		wg.Wait()
 	}), nil
 }
 
-func (o execOptions) escapeRune() (byte, error) {
+func (o execOptions) escapeChar() (byte, error) {
 	if o.escape == "none" || o.escape == "" {
 		return 0, nil
 	}
 	if len(o.escape) != 1 || o.escape[0] < '!' || o.escape[0] >= utf8.RuneSelf {
-		return 0, fmt.Errorf("--escape must be one character, such as ~, or none, not %q", o.escape)
+		return 0, fmt.Errorf("--escape must be a single character such as ~, or none, not %q", o.escape)
 	}
 	return o.escape[0], nil
 }
 
-// reportSize sends the size of the terminal, unless over is closed first.
-func reportSize(tty *os.File, sizes chan<- api.TTYSize, over <-chan struct{}) {
+// reportSize sends the size of the terminal on sizes, unless done is closed first.
+func reportSize(tty *os.File, sizes chan<- api.TTYSize, done <-chan struct{}) {
 	if width, height, err := term.GetSize(int(tty.Fd())); err == nil {
 		select {
 		case sizes <- api.TTYSize{Width: width, Height: height}:
-		case <-over:
+		case <-done:
 		}
 	}
 }
 
-// escaping looks for the escape character at the start of lines.
-type escaping struct {
-	r    io.Reader
-	char byte
-	left func()
+// escapeReader filters terminal input for escape sequences at the start of a line.
+type escapeReader struct {
+	r            io.Reader
+	char         byte
+	onDisconnect func()
 
-	begun bool   // something was typed in this line
-	held  bool   // the escape character was
-	rest  []byte // to be handed out
+	midLine   bool   // the current line already has input
+	sawEscape bool   // the previous byte was the escape character
+	pending   []byte // filtered input not yet returned
 }
 
-// Read passes on what is typed, except escapes.
-func (e *escaping) Read(p []byte) (int, error) {
-	for len(e.rest) == 0 {
+// Read returns the input with escape sequences removed.
+func (e *escapeReader) Read(p []byte) (int, error) {
+	for len(e.pending) == 0 {
 		n, err := e.r.Read(p)
-		e.rest = e.sift(p[:n])
+		e.pending = e.filter(p[:n])
 		if err != nil {
-			n := copy(p, e.rest)
-			e.rest = nil
+			n := copy(p, e.pending)
+			e.pending = nil
 			return n, err
 		}
 	}
-	n := copy(p, e.rest)
-	e.rest = e.rest[n:]
+	n := copy(p, e.pending)
+	e.pending = e.pending[n:]
 	return n, nil
 }
 
-// sift removes escapes from what was typed.
-func (e *escaping) sift(in []byte) []byte {
+// filter returns in without escape sequences. It calls onDisconnect if it finds the disconnect sequence.
+func (e *escapeReader) filter(in []byte) []byte {
 	out := make([]byte, 0, len(in)+1)
 	for _, b := range in {
 		switch {
-		case e.held && b == '.':
-			e.left()
+		case e.sawEscape && b == '.':
+			e.onDisconnect()
 			return out
-		case e.held && b == e.char:
-			e.held, e.begun = false, true
+		case e.sawEscape && b == e.char:
+			e.sawEscape, e.midLine = false, true
 			out = append(out, b)
 			continue
-		case e.held:
-			e.held = false
+		case e.sawEscape:
+			e.sawEscape = false
 			out = append(out, e.char)
-		case !e.begun && b == e.char:
-			e.held, e.begun = true, true
+		case !e.midLine && b == e.char:
+			e.sawEscape, e.midLine = true, true
 			continue
 		}
-		e.begun = b != '\r' && b != '\n'
+		e.midLine = b != '\r' && b != '\n'
 		out = append(out, b)
 	}
 	return out
 }
 
-// Close ends a Read that waits for something to be typed.
-func (e *escaping) Close() error {
+// Close interrupts a Read that is waiting for input.
+func (e *escapeReader) Close() error {
 	if c, ok := e.r.(io.Closer); ok {
 		return c.Close()
 	}

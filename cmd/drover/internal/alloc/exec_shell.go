@@ -10,14 +10,14 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 )
 
-// Exit codes of a command in a task that was not started.
+// Exit codes for a command that could not be started in a task.
 const (
 	exitNotExecutable = 126
 	exitNotFound      = 127
 )
 
-// findShell returns the first shell that starts in a task. It tries them without input, which the user's shell is
-// still to read.
+// findShell returns the first shell that starts in a task. It probes without standard input, so that no input meant for
+// the user's shell is consumed.
 func findShell(ctx context.Context, c *api.Client, req api.ExecRequest) ([]string, error) {
 	shells := []string{"bash", "sh", "ash", "/bin/sh", "/busybox/sh"}
 	req.TTY = false
@@ -30,7 +30,7 @@ func findShell(ctx context.Context, c *api.Client, req api.ExecRequest) ([]strin
 	}
 	id := humanize.ShortID(req.AllocID, false)
 	return nil,
-		cli.ExitError{Err: fmt.Errorf("the task has no shell: tried %s\n  Name a program that it has: `drover exec %s "+
-			"<command>`, or list the allocation's files: `drover fs ls %s`", humanize.Join(shells), id, id),
+		cli.ExitError{Err: fmt.Errorf("no shell found in the task: tried %s\n  Run a specific program with `drover "+
+			"exec %s <command>`, or list the allocation's files with `drover fs ls %s`", humanize.Join(shells), id, id),
 			Code: exitNotFound}
 }

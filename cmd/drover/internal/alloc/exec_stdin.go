@@ -9,31 +9,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// keyboard reads a terminal or pipe, and stops waiting when it is closed. The file stays open: it may be shared with
-// the shell.
-type keyboard struct {
+// interruptibleReader reads from a terminal or pipe. Close interrupts a blocked Read but leaves the file open, because
+// the file may be shared with the parent shell.
+type interruptibleReader struct {
 	file *os.File
-	wake [2]int // a pipe
+	wake [2]int // pipe that Close uses to wake Read
 	once sync.Once
 }
 
-// newKeyboard makes a reader that Close interrupts. Readers other than files do not wait.
-func newKeyboard(r io.Reader) io.Reader {
+// newInterruptibleReader wraps r so that Close interrupts a blocked Read. Readers other than files do not block and are
+// returned unchanged.
+func newInterruptibleReader(r io.Reader) io.Reader {
 	file, ok := r.(*os.File)
 	if !ok {
 		return r
 	}
-	t := &keyboard{file: file}
-	if unix.Pipe2(t.wake[:], unix.O_CLOEXEC) != nil {
-		return r // out of descriptors; what follows will say so
+	reader := &interruptibleReader{file: file}
+	if unix.Pipe2(reader.wake[:], unix.O_CLOEXEC) != nil {
+		return r // out of file descriptors; a later operation will report it
 	}
-	return t
+	return reader
 }
 
-// Read waits for input or Close.
-func (t *keyboard) Read(p []byte) (int, error) {
-	fd := int(t.file.Fd())
-	fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}, {Fd: int32(t.wake[0]), Events: unix.POLLIN}}
+// Read blocks until input is available or Close is called.
+func (r *interruptibleReader) Read(p []byte) (int, error) {
+	fd := int(r.file.Fd())
+	fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}, {Fd: int32(r.wake[0]), Events: unix.POLLIN}}
 	for {
 		_, err := unix.Poll(fds, -1)
 		switch {
@@ -57,8 +58,8 @@ func (t *keyboard) Read(p []byte) (int, error) {
 	}
 }
 
-// Close ends Read. The read end of the pipe stays open: a Read may still look at it.
-func (t *keyboard) Close() error {
-	t.once.Do(func() { _ = unix.Close(t.wake[1]) }) // the reader sees the end of the pipe
+// Close interrupts Read. The read end of the pipe stays open because a Read may still be polling it.
+func (r *interruptibleReader) Close() error {
+	r.once.Do(func() { _ = unix.Close(r.wake[1]) }) // Read sees the hangup on the pipe
 	return nil
 }

@@ -20,8 +20,8 @@ type Failure struct {
 	state.CrashTail
 }
 
-// failureEvent returns the event with which a task last failed: the one before a restart that nobody requested, or
-// before the decision not to restart.
+// failureEvent returns the event for a task's most recent failure: a restart triggered by a health check, or the event
+// that precedes an unrequested restart or the decision not to restart.
 func failureEvent(t state.TaskState) (failure state.TaskEvent, found bool) {
 	requested := false
 	for i, e := range t.Events {
@@ -68,8 +68,7 @@ func (f *Failure) Print(w io.Writer) {
 		return
 	}
 	fmt.Fprintf(w, "\nLast Failure\n  %s (%s) on %s, %s: task %q: %s\n", f.Name, humanize.ShortID(f.AllocID, false),
-		f.NodeName,
-		humanize.Time(f.Time), f.Task, cli.OneLine(f.Reason))
+		f.NodeName, humanize.Time(f.Time), f.Task, cli.OneLine(SimplifyCheckNames(f.Reason)))
 	writeOutput(w, "    ", &f.CrashTail)
 	fmt.Fprintf(w, "  See: drover alloc status %s\n", humanize.ShortID(f.AllocID, false))
 }

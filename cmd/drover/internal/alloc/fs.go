@@ -28,38 +28,39 @@ func NewFSCommand(a *cli.App) *cobra.Command {
 		if err == nil || strings.Contains(err.Error(), "did you mean") {
 			return err
 		}
-		return cli.ExitError{Err: fmt.Errorf("%w\n  `%s ls %s` lists files, `%s cat %s` prints one",
+		return cli.ExitError{Err: fmt.Errorf("%w\n  Use `%s ls %s` to list files, or `%s cat %s` to print a file",
 			err, cmd.CommandPath(), strings.Join(args, " "), cmd.CommandPath(),
 			strings.Join(args, " ")), Code: cli.ExitUnknownCommand}
 	}
 	return cmd
 }
 
-// noFile adds to a missing file how to list those that exist.
-func noFile(err error, word string) error {
+// withListHint adds the command that lists an allocation's files to a not-found error.
+func withListHint(err error, ref string) error {
 	if errors.Is(err, api.ErrNotFound) {
-		return fmt.Errorf("%w\n  `drover alloc fs ls %s` lists the files", err, word)
+		return fmt.Errorf("%w\n  List the files with `drover alloc fs ls %s`", err, ref)
 	}
 	return err
 }
 
-const fsPaths = `Paths start at the allocation's directory: alloc/ is shared by all its tasks, and
-<task>/local belongs to one task. /local and /tmp work as they do inside a task.
-Secrets cannot be read.`
+const pathsHelp = `Paths are relative to the allocation directory. alloc/ is shared by all tasks, and
+<task>/local belongs to one task. /local and /tmp refer to the same directories as
+inside a task. Secrets cannot be read.`
 
-// fileArgs are the arguments and the flag that name a file.
+// fileArgs holds the flags that, together with the arguments, identify a file in an allocation.
 type fileArgs struct {
 	task string
 	job  bool
 }
 
 func (f *fileArgs) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.task, "task", "", "`task` that /local and /tmp belong to, if there are several")
+	cmd.Flags().StringVar(&f.task, "task", "",
+		"`task` whose /local and /tmp to use, if the allocation has several tasks")
 	cmd.Flags().BoolVar(&f.job, "job", false, cli.JobFlagUsage)
 }
 
-// find turns the arguments of a command into a request.
-func (f *fileArgs) find(ctx context.Context, a *cli.App, args []string) (*api.Client, api.FileRequest, error) {
+// resolve returns a client and the file request for a command's arguments.
+func (f *fileArgs) resolve(ctx context.Context, a *cli.App, args []string) (*api.Client, api.FileRequest, error) {
 	c, err := a.Client()
 	if err != nil {
 		return nil, api.FileRequest{}, err
@@ -80,18 +81,18 @@ func newFSList(a *cli.App) *cobra.Command {
 	var f fileArgs
 	cmd := &cobra.Command{
 		Use:     "ls <allocation|job> [path]",
-		Short:   "List a directory of an allocation",
-		Long:    "List a directory of an allocation.\n\n" + fsPaths,
+		Short:   "List a directory in an allocation",
+		Long:    "List a directory in an allocation.\n\n" + pathsHelp,
 		Example: "  drover alloc fs ls 8f3c\n  drover alloc fs ls hello alloc/logs",
 		Args:    cli.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, r, err := f.find(cmd.Context(), a, args)
+			c, r, err := f.resolve(cmd.Context(), a, args)
 			if err != nil {
 				return err
 			}
 			files, err := c.ListFiles(cmd.Context(), r)
 			if err != nil {
-				return noFile(err, args[0])
+				return withListHint(err, args[0])
 			}
 			return cli.PrintList(a.Out, s, cli.List[api.FileInfo]{
 				Items: files, Empty: "The directory is empty.", Columns: fileColumns(),
@@ -129,18 +130,18 @@ func newFSStat(a *cli.App) *cobra.Command {
 	var f fileArgs
 	cmd := &cobra.Command{
 		Use:     "stat <allocation|job> <path>",
-		Short:   "Show details of a file of an allocation",
-		Long:    "Show the size, mode and age of a file of an allocation.\n\n" + fsPaths,
+		Short:   "Show information about a file in an allocation",
+		Long:    "Show the size, mode and modification time of a file in an allocation.\n\n" + pathsHelp,
 		Example: "  drover alloc fs stat hello alloc/logs/web.stdout",
 		Args:    cli.RangeArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, r, err := f.find(cmd.Context(), a, args)
+			c, r, err := f.resolve(cmd.Context(), a, args)
 			if err != nil {
 				return err
 			}
 			info, err := c.StatFile(cmd.Context(), r)
 			if err != nil {
-				return noFile(err, args[0])
+				return withListHint(err, args[0])
 			}
 			return s.PrintNamed(a.Out, info, info.Name, func(w io.Writer) error {
 				return cli.WriteKeyValues(w,
@@ -161,68 +162,68 @@ func newFSCat(a *cli.App) *cobra.Command {
 	var o catOptions
 	cmd := &cobra.Command{
 		Use:   "cat <allocation|job> <path>",
-		Short: "Print a file of an allocation",
-		Long:  "Print a file of an allocation, or a part of it.\n\n" + fsPaths,
+		Short: "Print a file in an allocation",
+		Long:  "Print all or part of a file in an allocation.\n\n" + pathsHelp,
 		Example: `  drover alloc fs cat hello alloc/data/report.txt
   drover alloc fs cat -f -n 20 hello alloc/logs/web.stdout
   drover alloc fs cat --head -n 5 8f3c web/local/app.conf`,
 		SuggestFor: []string{"tail", "head", "less", "read"},
 		Args:       cli.RangeArgs(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := o.check(); err != nil {
+			if err := o.validate(); err != nil {
 				return err
 			}
-			c, r, err := f.find(cmd.Context(), a, args)
+			c, r, err := f.resolve(cmd.Context(), a, args)
 			if err != nil {
 				return err
 			}
 			err = o.cat(cmd.Context(), c, r, a.ByteStream(a.Out))
 			if cmd.Context().Err() != nil && o.follow {
-				return nil // interrupted: that is how following ends
+				return nil // an interrupt is the normal way to stop following
 			}
-			return noFile(err, args[0])
+			return withListHint(err, args[0])
 		},
 		ValidArgsFunction: a.CompleteAllocs,
 	}
 	f.addFlags(cmd)
 	fs := cmd.Flags()
-	fs.BoolVarP(&o.follow, "follow", "f", false, "follow what is appended to the file, until interrupted")
-	fs.IntVarP(&o.lines, "lines", "n", 0, "only the last `N` lines (default all)")
-	fs.Int64VarP(&o.bytes, "bytes", "c", 0, "only the last `N` bytes (default all)")
-	fs.BoolVar(&o.head, "head", false, "count from the beginning, not the end")
+	fs.BoolVarP(&o.follow, "follow", "f", false, "print data as it is appended to the file, until interrupted")
+	fs.IntVarP(&o.lines, "lines", "n", 0, "print only the last `N` lines (default all)")
+	fs.Int64VarP(&o.bytes, "bytes", "c", 0, "print only the last `N` bytes (default all)")
+	fs.BoolVar(&o.head, "head", false, "apply -n or -c to the start of the file instead of the end")
 	cmd.MarkFlagsMutuallyExclusive("lines", "bytes")
 	cmd.MarkFlagsMutuallyExclusive("head", "follow")
 	return cmd
 }
 
-// catOptions say which part of a file to print.
+// catOptions selects the part of a file to print.
 type catOptions struct {
 	follow, head bool
 	lines        int
 	bytes        int64
 }
 
-// tailBlock is how much is read at a time when looking for the last lines.
+// tailBlock is the number of bytes read at a time when searching for the last lines of a file.
 const tailBlock = 64 << 10
 
-func (o catOptions) check() error {
+func (o catOptions) validate() error {
 	switch {
 	case o.lines < 0 || o.bytes < 0:
 		return errors.New("--lines and --bytes must not be negative")
 	case o.head && o.lines == 0 && o.bytes == 0:
-		return errors.New("--head needs -n or -c")
+		return errors.New("--head requires -n or -c")
 	}
 	return nil
 }
 
-// cat prints the part of the file that is asked for.
+// cat writes the selected part of the file to w.
 func (o catOptions) cat(ctx context.Context, c *api.Client, r api.FileRequest, w io.Writer) error {
 	info, err := c.StatFile(ctx, r)
 	if err != nil {
 		return err
 	}
 	if info.IsDir {
-		return fmt.Errorf("%s is a directory; `drover alloc fs ls` lists it", r.Path)
+		return fmt.Errorf("%s is a directory; list it with `drover alloc fs ls`", r.Path)
 	}
 	from := int64(0)
 	switch {
@@ -231,7 +232,7 @@ func (o catOptions) cat(ctx context.Context, c *api.Client, r api.FileRequest, w
 	case o.head:
 		return copyFile(ctx, c, r, 0, o.bytes, w, 0)
 	case o.lines > 0:
-		if from, err = lastLines(ctx, c, r, info.Size, o.lines); err != nil {
+		if from, err = tailOffset(ctx, c, r, info.Size, o.lines); err != nil {
 			return err
 		}
 	case o.bytes > 0:
@@ -244,18 +245,19 @@ func (o catOptions) cat(ctx context.Context, c *api.Client, r api.FileRequest, w
 	if err != nil {
 		return err
 	}
-	defer func() { _ = body.Close() }() // followed to its end, or given up
+	defer func() { _ = body.Close() }() // read-only, so the error is irrelevant
 	_, err = io.Copy(w, body)
 	return err
 }
 
-// copyFile prints a file from an offset, at most limit bytes or so many lines; 0 means all.
+// copyFile writes a file to w, starting at offset from. It stops after limit bytes or the given number of lines; 0
+// means no limit.
 func copyFile(ctx context.Context, c *api.Client, r api.FileRequest, from, limit int64, w io.Writer, lines int) error {
 	body, err := c.ReadFile(ctx, r, from, limit)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = body.Close() }() // read as far as it is wanted
+	defer func() { _ = body.Close() }() // read-only, so the error is irrelevant
 	if lines == 0 {
 		_, err = io.Copy(w, body)
 		return err
@@ -276,9 +278,9 @@ func copyFile(ctx context.Context, c *api.Client, r api.FileRequest, from, limit
 	return nil
 }
 
-// lastLines is the offset at which the last n lines of a file begin.
-func lastLines(ctx context.Context, c *api.Client, r api.FileRequest, size int64, n int) (int64, error) {
-	left := n
+// tailOffset returns the offset at which the last n lines of a file begin.
+func tailOffset(ctx context.Context, c *api.Client, r api.FileRequest, size int64, n int) (int64, error) {
+	remaining := n
 	for end := size; end > 0; {
 		from := max(0, end-tailBlock)
 		body, err := c.ReadFile(ctx, r, from, end-from)
@@ -291,11 +293,11 @@ func lastLines(ctx context.Context, c *api.Client, r api.FileRequest, size int64
 		}
 		text := string(block)
 		if end == size {
-			text = strings.TrimSuffix(text, "\n") // it ends the last line
+			text = strings.TrimSuffix(text, "\n") // the final newline does not start another line
 		}
 		for i := strings.LastIndexByte(text, '\n'); i >= 0; i = strings.LastIndexByte(text[:i], '\n') {
-			left--
-			if left == 0 {
+			remaining--
+			if remaining == 0 {
 				return from + int64(i) + 1, nil
 			}
 		}

@@ -21,11 +21,11 @@ func NewList(allocs []api.AllocListItem, verbose, jobs bool) cli.List[api.AllocL
 		return allocs[i].Index < allocs[j].Index
 	})
 	l := cli.List[api.AllocListItem]{Items: allocs, Name: func(x api.AllocListItem) string { return x.ID }}
-	add := func(head string, spare int, cell func(api.AllocListItem) string) {
-		l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: head, DropOrder: spare, Cell: cell})
+	add := func(header string, dropOrder int, cell func(api.AllocListItem) string) {
+		l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: header, DropOrder: dropOrder, Cell: cell})
 	}
-	addWide := func(head string, cell func(api.AllocListItem) string) {
-		l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: head, Wide: true, Cell: cell})
+	addWide := func(header string, cell func(api.AllocListItem) string) {
+		l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: header, Wide: true, Cell: cell})
 	}
 	add("ID", 0, func(x api.AllocListItem) string { return humanize.ShortID(x.ID, verbose) })
 	addWide("Name", func(x api.AllocListItem) string { return x.Name })
@@ -39,20 +39,22 @@ func NewList(allocs []api.AllocListItem, verbose, jobs bool) cli.List[api.AllocL
 	add("Version", 4, func(x api.AllocListItem) string { return strconv.FormatUint(x.JobVersion, 10) })
 	add("Desired", 5, func(x api.AllocListItem) string { return x.DesiredStatus })
 	add("Status", 0, func(x api.AllocListItem) string { return x.ClientStatus })
-	addTime := func(head string, spare int, at func(api.AllocListItem) int64) {
-		l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: head, DropOrder: spare, Time: at})
+	addTime := func(header string, dropOrder int, at func(api.AllocListItem) int64) {
+		l.Columns = append(l.Columns, cli.Column[api.AllocListItem]{Header: header, DropOrder: dropOrder, Time: at})
 	}
 	addTime("Created", 2, func(x api.AllocListItem) int64 { return x.CreateTime })
 	addTime("Modified", 6, func(x api.AllocListItem) int64 { return x.ModifyTime })
 	addWide("Address", func(x api.AllocListItem) string { return humanize.OrDash(x.Address) })
-	addWide("Ports", portWords)
-	addWide("Description", func(x api.AllocListItem) string { return humanize.OrDash(x.ClientDescription) })
-	add("Restarts", 3, func(x api.AllocListItem) string { return strconv.Itoa(restartsOf(x)) })
+	addWide("Ports", formatPorts)
+	addWide("Description", func(x api.AllocListItem) string {
+		return humanize.OrDash(SimplifyCheckNames(x.ClientDescription))
+	})
+	add("Restarts", 3, func(x api.AllocListItem) string { return strconv.Itoa(restartCount(x)) })
 	return l
 }
 
-// restartsOf is how often the tasks of an allocation were started again on its node.
-func restartsOf(x api.AllocListItem) int {
+// restartCount returns the total number of task restarts in an allocation.
+func restartCount(x api.AllocListItem) int {
 	n := 0
 	for _, t := range x.TaskStates {
 		n += t.Restarts
@@ -60,8 +62,8 @@ func restartsOf(x api.AllocListItem) int {
 	return n
 }
 
-// portWords lists the ports of an allocation: "http=10.0.0.1:20312".
-func portWords(x api.AllocListItem) string {
+// formatPorts returns the ports of an allocation, such as "http=10.0.0.1:20312".
+func formatPorts(x api.AllocListItem) string {
 	var out []string
 	for _, p := range x.Ports {
 		out = append(out, p.Label+"="+net.JoinHostPort(p.HostIP, strconv.Itoa(p.HostPort)))

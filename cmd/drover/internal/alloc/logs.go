@@ -20,7 +20,7 @@ import (
 // LogOptions holds the flags of `alloc logs` and `job logs`.
 type LogOptions struct {
 	follow, stderr, stdout, previous bool
-	job, verbose                     bool // of `alloc logs`
+	job, verbose                     bool // `alloc logs` only
 	Task                             string
 	tail, lines                      int
 	bytes                            int64
@@ -29,14 +29,14 @@ type LogOptions struct {
 
 // AddFlags registers the flags on fs.
 func (o *LogOptions) AddFlags(fs *pflag.FlagSet) {
-	fs.BoolVarP(&o.follow, "follow", "f", false, "follow the logs until the tasks end")
-	fs.BoolVar(&o.stderr, "stderr", false, "only standard error")
-	fs.BoolVar(&o.stdout, "stdout", false, "only standard output")
-	fs.StringVar(&o.Task, "task", "", "only this `task`")
-	fs.IntVar(&o.tail, "tail", 0, "only the last `N` lines of each stream (default all)")
+	fs.BoolVarP(&o.follow, "follow", "f", false, "stream new output until the tasks exit")
+	fs.BoolVar(&o.stderr, "stderr", false, "show only standard error")
+	fs.BoolVar(&o.stdout, "stdout", false, "show only standard output")
+	fs.StringVar(&o.Task, "task", "", "show only the logs of this `task`")
+	fs.IntVar(&o.tail, "tail", 0, "show only the last `N` lines of each stream (default all)")
 	fs.IntVarP(&o.lines, "lines", "n", 0, "same as --tail")
-	fs.Int64VarP(&o.bytes, "bytes", "c", 0, "only the last `N` bytes of each stream (default all)")
-	fs.Var(&o.since, "since", "only lines since a `time` or duration: 5m or 2026-01-02T15:04:05")
+	fs.Int64VarP(&o.bytes, "bytes", "c", 0, "show only the last `N` bytes of each stream (default all)")
+	fs.Var(&o.since, "since", "show only lines since a `time` or duration, such as 5m or 2026-01-02T15:04:05")
 }
 
 // Validate returns an error if the flags are invalid.
@@ -76,10 +76,13 @@ func NewLogsCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "logs <allocation|job> [task]",
 		Short: "Print the logs of an allocation",
-		Long: `Print what the tasks of an allocation wrote to standard output and standard
-error, each to the same stream here. With several tasks, lines begin with the
-name of the task. If you name a job, its newest running allocation is used, or
-its newest; "drover job logs" prints the logs of all.`,
+		Long: `Print the logs of an allocation's tasks. The tasks' standard output and standard
+error are written to the corresponding streams of this command. If the allocation
+has several tasks, each line is prefixed with the task name.
+
+If you specify a job, its newest running allocation is used, or its newest
+allocation if none is running. Use "drover job logs" to print the logs of all
+allocations.`,
 		Example: `  drover alloc logs 8f3c
   drover alloc logs -f --stderr 8f3c web
   drover alloc logs --tail 20 hello
@@ -97,13 +100,13 @@ its newest; "drover job logs" prints the logs of all.`,
 	cmd.Flags().BoolVar(&o.job, "job", false, cli.JobFlagUsage)
 	cmd.Flags().BoolVarP(&o.verbose, "verbose", "v", false, "show the full ID")
 	cmd.Flags().BoolVarP(&o.previous, "previous", "p", false,
-		"logs from before the last restart, or of the replaced allocation")
+		"show the logs from before the last restart, or of the replaced allocation")
 	cmd.MarkFlagsMutuallyExclusive("tail", "lines", "bytes")
 	cmd.MarkFlagsMutuallyExclusive("previous", "follow")
 	return cmd
 }
 
-func printLogs(ctx context.Context, a *cli.App, o LogOptions, word string) error {
+func printLogs(ctx context.Context, a *cli.App, o LogOptions, ref string) error {
 	if err := o.Validate(); err != nil {
 		return err
 	}
@@ -111,11 +114,11 @@ func printLogs(ctx context.Context, a *cli.App, o LogOptions, word string) error
 	if err != nil {
 		return err
 	}
-	x, err := a.ResolveAlloc(ctx, c, word, o.job)
+	x, err := a.ResolveAlloc(ctx, c, ref, o.job)
 	if err != nil {
 		return err
 	}
-	if !strings.HasPrefix(x.ID, word) && !o.previous {
+	if !strings.HasPrefix(x.ID, ref) && !o.previous {
 		fmt.Fprintf(a.Err, "Logs of %s (%s) on %s:\n", humanize.ShortID(x.ID, o.verbose), x.Name, x.NodeName)
 	}
 	if o.previous {
@@ -136,90 +139,94 @@ func printLogs(ctx context.Context, a *cli.App, o LogOptions, word string) error
 		}
 		for _, kind := range o.Streams() {
 			streams = append(streams, logStream{
-				req: o.Request(x.ID, task, kind), prefix: prefix, who: humanize.ShortID(x.ID, false),
+				req: o.Request(x.ID, task, kind), prefix: prefix, allocID: humanize.ShortID(x.ID, false),
 			})
 		}
 	}
-	return m.all(ctx, c, o.follow, streams)
+	return m.printAll(ctx, c, o.follow, streams)
 }
 
-// previousOf is the allocation with the previous run: the same one if its task restarted, or else the one it
-// replaced, with all of its logs.
+// previousOf returns the allocation that holds the logs of the previous run. That is x itself if a task has restarted,
+// and otherwise the allocation that x replaced. It adjusts o to select those logs.
 func previousOf(
 	ctx context.Context, a *cli.App, c *api.Client, o *LogOptions, x api.AllocListItem,
 ) (api.AllocListItem, error) {
 	for name, t := range x.TaskStates {
 		if t.Restarts > 0 && (o.Task == "" || o.Task == name) {
 			if o.Task == "" && len(x.TaskStates) > 1 {
-				o.Task = name // others may not have run before
+				o.Task = name // other tasks may have no previous run
 			}
 			return x, nil
 		}
 	}
 	if x.PreviousAllocation == "" {
-		return x, fmt.Errorf("allocation %s has no previous run: it never restarted and replaces no other",
+		return x, fmt.Errorf("allocation %s has no previous logs: it has not restarted and did not replace another "+
+			"allocation",
 			humanize.ShortID(x.ID, false))
 	}
 	o.previous = false
 	prev, err := c.FindAllocation(ctx, x.PreviousAllocation, api.QueryOptions{Namespace: x.Namespace})
 	if err == nil {
-		fmt.Fprintf(a.Err, "Logs of %s (%s) on %s, which %s replaces:\n",
+		fmt.Fprintf(a.Err, "Logs of %s (%s) on %s, which was replaced by %s:\n",
 			humanize.ShortID(prev.ID, false), prev.Name, prev.NodeName, humanize.ShortID(x.ID, false))
 	}
 	return prev, err
 }
 
-// logStream is one stream of one task, and what stands before its lines.
+// logStream describes one log stream of a task and the prefix for its lines.
 type logStream struct {
-	req    api.LogsRequest
-	prefix string
-	who    string // for messages
+	req     api.LogsRequest
+	prefix  string
+	allocID string // short allocation ID for error messages
 }
 
 // LogMerger interleaves several log streams line by line.
 type LogMerger struct {
-	App     *cli.App
-	mu      sync.Mutex
-	Out     io.Writer
-	colours int
+	App       *cli.App
+	mu        sync.Mutex
+	Out       io.Writer
+	nextColor int
 }
 
 // NewLogMerger returns a LogMerger that prints to the output of a.
 func NewLogMerger(a *cli.App) *LogMerger { return &LogMerger{App: a, Out: a.ByteStream(a.Out)} }
 
-// prefixColours are readable on light and dark backgrounds.
-func prefixColours() []string {
+// prefixColors returns ANSI color codes that are readable on light and dark backgrounds.
+func prefixColors() []string {
 	return []string{"36", "33", "32", "35", "34", "96", "93", "92", "95", "94"}
 }
 
 // Prefix returns the prefix for the lines of a stream. Each stream gets a color if colors are enabled.
 func (m *LogMerger) Prefix(name string) string {
-	all := prefixColours()
-	colour := all[m.colours%len(all)]
-	m.colours++
-	return termtext.Escape(cli.Colorize(m.App.Out, colour, cli.OneLine(name)+" | ")) // a pipe gets the lines unescaped
+	all := prefixColors()
+	color := all[m.nextColor%len(all)]
+	m.nextColor++
+	// lines are not escaped when the output is a pipe
+	return termtext.Escape(cli.Colorize(m.App.Out, color, cli.OneLine(name)+" | "))
 }
 
-// all prints every stream: at the same time when following, else in turn. When following, the end of ctx is no error.
-func (m *LogMerger) all(ctx context.Context, c *api.Client, follow bool, streams []logStream) error {
+// printAll prints every stream, concurrently in follow mode and sequentially otherwise. In follow mode, cancellation of
+// ctx is not an error.
+func (m *LogMerger) printAll(ctx context.Context, c *api.Client, follow bool, streams []logStream) error {
 	var wg sync.WaitGroup
 	errs := make([]error, len(streams))
 	for i, s := range streams {
 		if !follow {
-			errs[i] = m.one(ctx, c, s)
+			errs[i] = m.printStream(ctx, c, s)
 			continue
 		}
-		wg.Go(func() { errs[i] = m.one(ctx, c, s) })
+		wg.Go(func() { errs[i] = m.printStream(ctx, c, s) })
 	}
 	wg.Wait()
 	if ctx.Err() != nil && follow {
-		return nil // interrupted: that is how following ends
+		return nil // an interrupt is the normal way to stop following
 	}
-	return errors.Join(dedup(errs)...)
+	return errors.Join(uniqueErrors(errs)...)
 }
 
-// dedup keeps each message once: both streams of a missing task report the same.
-func dedup(errs []error) []error {
+// uniqueErrors returns errs without nil errors and duplicate messages. Both streams of a missing task report the same
+// error.
+func uniqueErrors(errs []error) []error {
 	seen := map[string]bool{}
 	var out []error
 	for _, err := range errs {
@@ -231,24 +238,24 @@ func dedup(errs []error) []error {
 	return out
 }
 
-// one prints one stream to its end.
-func (m *LogMerger) one(ctx context.Context, c *api.Client, s logStream) error {
+// printStream prints one stream until it ends.
+func (m *LogMerger) printStream(ctx context.Context, c *api.Client, s logStream) error {
 	to := m.Out
 	if s.req.Type == api.LogStderr {
 		to = m.App.ByteStream(m.App.Err)
 	}
-	w := &lines{m: m, to: to, prefix: s.prefix}
-	defer w.end()
+	w := &prefixWriter{merger: m, to: to, prefix: s.prefix}
+	defer w.finish()
 	if s.req.Follow {
-		return (&logFollower{req: s.req, to: w}).run(ctx, c, s.who)
+		return (&logFollower{req: s.req, to: w}).run(ctx, c, s.allocID)
 	}
 	body, err := c.Logs(ctx, s.req)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = body.Close() }() // read to its end, or given up
+	defer func() { _ = body.Close() }() // read-only, so the error is irrelevant
 	if _, err = io.Copy(w, body); err != nil && ctx.Err() == nil {
-		return fmt.Errorf("lost the connection to the logs of %s: %w; try again", s.who, err)
+		return fmt.Errorf("lost the connection while reading the logs of %s: %w; try again", s.allocID, err)
 	}
 	return nil
 }
@@ -256,25 +263,25 @@ func (m *LogMerger) one(ctx context.Context, c *api.Client, s logStream) error {
 // MaxLogLine limits how many bytes of an incomplete line are buffered.
 const MaxLogLine = 64 << 10
 
-// lines writes whole lines with a prefix, or everything as it comes if there is none.
-type lines struct {
-	m       *LogMerger
+// prefixWriter writes complete lines with a prefix. If the prefix is empty, it passes data through unbuffered.
+type prefixWriter struct {
+	merger  *LogMerger
 	to      io.Writer
 	prefix  string
 	pending []byte
 }
 
-// Write passes on complete lines.
-func (l *lines) Write(p []byte) (int, error) {
-	l.m.mu.Lock()
-	defer l.m.mu.Unlock()
-	if l.prefix == "" {
-		return l.to.Write(p)
+// Write buffers p and writes each complete line.
+func (w *prefixWriter) Write(p []byte) (int, error) {
+	w.merger.mu.Lock()
+	defer w.merger.mu.Unlock()
+	if w.prefix == "" {
+		return w.to.Write(p)
 	}
 	for _, b := range p {
-		l.pending = append(l.pending, b)
-		if b == '\n' || len(l.pending) >= MaxLogLine {
-			if err := l.flush(b == '\n'); err != nil {
+		w.pending = append(w.pending, b)
+		if b == '\n' || len(w.pending) >= MaxLogLine {
+			if err := w.flush(b == '\n'); err != nil {
 				return 0, err
 			}
 		}
@@ -282,21 +289,21 @@ func (l *lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (l *lines) flush(whole bool) error {
-	text := l.prefix + string(l.pending)
-	if !whole {
+func (w *prefixWriter) flush(hasNewline bool) error {
+	text := w.prefix + string(w.pending)
+	if !hasNewline {
 		text += "\n"
 	}
-	l.pending = l.pending[:0]
-	_, err := io.WriteString(l.to, text)
+	w.pending = w.pending[:0]
+	_, err := io.WriteString(w.to, text)
 	return err
 }
 
-// end writes a last line without a newline.
-func (l *lines) end() {
-	l.m.mu.Lock()
-	defer l.m.mu.Unlock()
-	if len(l.pending) > 0 {
-		_ = l.flush(false) // it only fails when nobody reads any more
+// finish writes any buffered incomplete line.
+func (w *prefixWriter) finish() {
+	w.merger.mu.Lock()
+	defer w.merger.mu.Unlock()
+	if len(w.pending) > 0 {
+		_ = w.flush(false) // fails only if the reader has gone away
 	}
 }

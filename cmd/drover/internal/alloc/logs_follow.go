@@ -12,26 +12,26 @@ import (
 	"github.com/drover-io/drover/internal/pause"
 )
 
-// resumeWindow is how many bytes before the end of a log a reader resumes. It skips what it has printed, and starts
-// from the beginning if that window leaves a gap.
+// resumeWindow is the distance in bytes from the end of a log at which a follower resumes. The follower skips data that
+// it has already printed, and restarts from the beginning of the log if the window leaves a gap.
 const resumeWindow = 1 << 20
 
-// errLogGap ends a stream that begins after the last byte that was printed.
-var errLogGap = errors.New("the stream begins too late")
+// errLogGap is returned if a resumed stream starts after the last byte that was printed.
+var errLogGap = errors.New("the resumed log stream has a gap")
 
 // logFollower copies one log stream across lost connections, without repeating or dropping a byte.
 type logFollower struct {
-	req     api.LogsRequest
-	to      io.Writer
-	opened  bool  // a stream was open at some time
-	printed int64 // offset after the last byte that was written; 0 before the first
-	failed  error // of writing
-	trouble time.Time
+	req          api.LogsRequest
+	to           io.Writer
+	opened       bool  // a stream has been opened at least once
+	printed      int64 // offset after the last byte written; 0 before the first write
+	writeErr     error // error from the last write
+	failingSince time.Time
 }
 
-// run copies until the task ends, or the cluster has been unreachable for retryFor.
-func (f *logFollower) run(ctx context.Context, c *api.Client, who string) error {
-	began, ago := time.Now(), f.req.Ago
+// run copies the log until the task exits or the cluster has been unreachable for cli.RetryTimeout.
+func (f *logFollower) run(ctx context.Context, c *api.Client, allocID string) error {
+	start, ago := time.Now(), f.req.Ago
 	for {
 		err := c.LogFrames(ctx, f.req, f.write)
 		switch {
@@ -40,12 +40,12 @@ func (f *logFollower) run(ctx context.Context, c *api.Client, who string) error 
 		case errors.Is(err, errLogGap):
 			f.req.Origin, f.req.Offset = api.LogFromStart, 0
 			continue
-		case f.failed != nil, !f.opened, !cli.IsTemporary(err):
+		case f.writeErr != nil, !f.opened, !cli.IsTemporary(err):
 			return err
-		case f.trouble.IsZero():
-			f.trouble = time.Now()
-		case time.Since(f.trouble) > cli.RetryTimeout:
-			return fmt.Errorf("lost the connection to the logs of %s: %w", who, err)
+		case f.failingSince.IsZero():
+			f.failingSince = time.Now()
+		case time.Since(f.failingSince) > cli.RetryTimeout:
+			return fmt.Errorf("lost the connection while reading the logs of %s: %w", allocID, err)
 		}
 		if pause.For(ctx, cli.RetryInterval) != nil {
 			return nil
@@ -59,13 +59,13 @@ func (f *logFollower) run(ctx context.Context, c *api.Client, who string) error 
 			f.req.Ago = 0
 			f.req.Since = time.Time{}
 		} else if ago > 0 {
-			f.req.Ago = ago + time.Since(began)
+			f.req.Ago = ago + time.Since(start)
 		}
 	}
 }
 
 func (f *logFollower) write(frame api.StreamFrame) error {
-	f.opened, f.trouble = true, time.Time{}
+	f.opened, f.failingSince = true, time.Time{}
 	start := frame.Offset - int64(len(frame.Data))
 	if frame.Offset <= f.printed {
 		return nil
@@ -73,7 +73,7 @@ func (f *logFollower) write(frame api.StreamFrame) error {
 	if f.printed > 0 && start > f.printed && f.req.Origin == api.LogFromEnd {
 		return errLogGap
 	}
-	_, f.failed = f.to.Write(frame.Data[max(0, f.printed-start):])
+	_, f.writeErr = f.to.Write(frame.Data[max(0, f.printed-start):])
 	f.printed = frame.Offset
-	return f.failed
+	return f.writeErr
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/api"
 )
 
-func TestLogFollowerSkipsWhatItPrinted(t *testing.T) {
+func TestLogFollowerSkipsPrintedBytes(t *testing.T) {
 	var out strings.Builder
 	f := &logFollower{to: &out, printed: 3, req: api.LogsRequest{Origin: api.LogFromEnd}}
 	for _, frame := range []api.StreamFrame{{}, {Offset: 2, Data: []byte("ab")}, {Offset: 5, Data: []byte("cde")}} {

@@ -29,8 +29,8 @@ func writeGroupExplanation(w io.Writer, g state.GroupExplanation) error {
 	case g.Unplaced == 0:
 		fmt.Fprintf(w, "; %d of %s could run another\n", g.NodesFeasible, humanize.Plural(g.NodesEvaluated, "node"))
 	case g.NodesEvaluated == 0:
-		_, err := fmt.Fprintf(w, ", %d cannot be placed: the cluster has no nodes\n"+
-			"  Start an agent with --client, or client { enabled = true }. `drover node status` lists the nodes.\n",
+		_, err := fmt.Fprintf(w, ", %d cannot be placed: the cluster has no nodes\n  Start an agent with --client or "+
+			"client { enabled = true }, then check `drover node status`.\n",
 			g.Unplaced)
 		return err
 	default:
@@ -41,27 +41,27 @@ func writeGroupExplanation(w io.Writer, g state.GroupExplanation) error {
 	WritePreempted(w, g)
 	WriteReasons(w, g.Reasons)
 	if m := g.NearestMiss; m != nil && g.Unplaced > 0 {
-		fmt.Fprintf(w, "  closest node: %s (%s)\n", m.NodeName, humanize.ShortID(m.NodeID, false))
+		fmt.Fprintf(w, "  Closest fit: %s (%s)\n", m.NodeName, humanize.ShortID(m.NodeID, false))
 		for _, f := range m.Failed {
 			fmt.Fprintf(w, "    %s\n", f)
 		}
 	}
 	WriteSuggestions(w, g.Suggestions)
-	for _, wish := range g.Wishes {
-		if err := writeWish(w, wish); err != nil {
+	for _, preference := range g.Wishes {
+		if err := writePreference(w, preference); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// writeWaiting says why allocations that are missing are not placed although nodes could take them.
+// writeWaiting prints why missing allocations are not placed even though nodes have capacity for them.
 func writeWaiting(w io.Writer, g state.GroupExplanation) {
-	for _, what := range g.Waits {
-		fmt.Fprintf(w, "  %s\n", what)
+	for _, reason := range g.Waits {
+		fmt.Fprintf(w, "  %s\n", reason)
 	}
 	if g.Delayed > 0 {
-		fmt.Fprintf(w, "  %s failed; the next attempt is due at %s, after the delay of the reschedule policy\n",
+		fmt.Fprintf(w, "  %s failed; the reschedule policy delays the next attempt until %s\n",
 			humanize.Plural(g.Delayed, "allocation"), humanize.Time(g.RetryAt))
 	}
 	if g.GivenUp > 0 {
@@ -69,15 +69,15 @@ func writeWaiting(w io.Writer, g state.GroupExplanation) {
 			humanize.Plural(g.GivenUp, "allocation"))
 	}
 	if g.Awaiting > 0 {
-		fmt.Fprintf(w, "  %s will be placed once an earlier one has stopped\n", humanize.Plural(g.Awaiting,
+		fmt.Fprintf(w, "  %s will be placed after the previous allocation has stopped\n", humanize.Plural(g.Awaiting,
 			"allocation"))
 	}
 }
 
 // WritePreempted prints which jobs preempted allocations that have not been replaced.
 func WritePreempted(w io.Writer, g state.GroupExplanation) {
-	for _, what := range g.Preempted {
-		fmt.Fprintf(w, "  %s\n", what)
+	for _, reason := range g.Preempted {
+		fmt.Fprintf(w, "  %s\n", reason)
 	}
 }
 
@@ -103,8 +103,8 @@ func WriteSuggestions(w io.Writer, all []state.Suggestion) {
 	}
 }
 
-// writeWish shows how well an affinity or spread is met.
-func writeWish(w io.Writer, x state.Wish) error {
+// writePreference prints how well an affinity or spread is satisfied.
+func writePreference(w io.Writer, x state.Wish) error {
 	if x.Kind == state.WishAffinity {
 		_, err := fmt.Fprintf(w, "  affinity %q, weight %d: %s on %s\n",
 			x.Text, x.Weight, humanize.Plural(x.Copies, "allocation"),
@@ -115,7 +115,7 @@ func writeWish(w io.Writer, x state.Wish) error {
 	for _, v := range x.Values {
 		name := strconv.Quote(v.Value)
 		if v.Value == "" {
-			name = "nodes without it"
+			name = "nodes without the attribute"
 		}
 		fmt.Fprintf(w, "    %s: %s on %s, target %.4g\n", name, humanize.Plural(v.Copies, "allocation"),
 			humanize.Plural(v.Nodes, "node"),

@@ -17,7 +17,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// maxForwarded bounds the open connections of one command.
+// maxForwarded limits the number of concurrent connections that one command forwards.
 const maxForwarded = 100
 
 // NewPortForwardCommand returns the `alloc port-forward` command.
@@ -26,10 +26,11 @@ func NewPortForwardCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "port-forward <allocation|job> [local:]<port>...",
 		Short: "Forward local ports to an allocation",
-		Long: `Listen on local ports and forward connections to ports of an allocation, until
-interrupted. Traffic passes through the agent you are connected to. Name a port
-by its label or number; to choose the local port, put it in front: 8080:http.
-Local port 0 picks a free one.`,
+		Long: `Listen on local ports and forward connections to an allocation until interrupted.
+Traffic is tunneled through the agent that you are connected to.
+
+Specify each port by label or number. To choose the local port, add it as a prefix,
+as in 8080:http. Local port 0 selects a free port.`,
 		Example:    "  drover alloc port-forward hello http\n  drover alloc port-forward 8f3c 8080:http 9000:9090",
 		SuggestFor: []string{"forward", "proxy", "tunnel"},
 		Args:       cli.RangeArgs(2, 20),
@@ -40,7 +41,7 @@ Local port 0 picks a free one.`,
 			}
 			err = forward(ctx, a, c, x, bind, args[1:])
 			if ctx.Err() != nil {
-				return nil // interrupted: that is how it ends
+				return nil // an interrupt is the normal way to stop forwarding
 			}
 			return err
 		}),
@@ -50,32 +51,32 @@ Local port 0 picks a free one.`,
 	return cmd
 }
 
-// forwarding is one local port and where it leads.
-type forwarding struct {
-	l    net.Listener
-	port string
+// forwardedPort is a local listener and the allocation port that it forwards to.
+type forwardedPort struct {
+	listener net.Listener
+	port     string
 }
 
-// forward listens on every port and forwards until ctx ends.
-func forward(ctx context.Context, a *cli.App, c *api.Client, x api.AllocListItem, bind string, words []string) error {
-	var all []forwarding
+// forward listens on the local port of each spec and forwards connections until ctx is canceled.
+func forward(ctx context.Context, a *cli.App, c *api.Client, x api.AllocListItem, bind string, specs []string) error {
+	var all []forwardedPort
 	defer func() {
 		for _, f := range all {
-			_ = f.l.Close() // closed already when ctx has ended
+			_ = f.listener.Close() // already closed if ctx was canceled
 		}
 	}()
-	for _, word := range words {
-		local, port, err := splitPorts(x, word)
+	for _, spec := range specs {
+		local, port, err := parsePortSpec(x, spec)
 		if err != nil {
 			return err
 		}
 		var lc net.ListenConfig
 		l, err := lc.Listen(ctx, "tcp", net.JoinHostPort(bind, local))
 		if err != nil {
-			return fmt.Errorf("listen: %w\n  Pick another local port: drover alloc port-forward %s 0:%s",
+			return fmt.Errorf("listen: %w\n  Choose another local port: drover alloc port-forward %s 0:%s",
 				err, humanize.ShortID(x.ID, false), port)
 		}
-		all = append(all, forwarding{l, port})
+		all = append(all, forwardedPort{l, port})
 		fmt.Fprintf(a.Out, "Forwarding %s to port %q of %s (%s) on %s\n",
 			l.Addr(), port, humanize.ShortID(x.ID, false), x.Name, x.NodeName)
 	}
@@ -84,7 +85,7 @@ func forward(ctx context.Context, a *cli.App, c *api.Client, x api.AllocListItem
 	slots := make(chan struct{}, maxForwarded)
 	var wg sync.WaitGroup
 	for _, f := range all {
-		stop := context.AfterFunc(ctx, func() { _ = f.l.Close() }) // wakes Accept
+		stop := context.AfterFunc(ctx, func() { _ = f.listener.Close() }) // unblocks Accept
 		defer stop()
 		wg.Go(func() { cancel(acceptForwarded(ctx, a, c, x.ID, f, slots, &wg)) })
 	}
@@ -92,57 +93,58 @@ func forward(ctx context.Context, a *cli.App, c *api.Client, x api.AllocListItem
 	return context.Cause(ctx)
 }
 
-// acceptForwarded forwards the connections to one local port.
+// acceptForwarded accepts and forwards connections on one local port until its listener fails.
 func acceptForwarded(
-	ctx context.Context, a *cli.App, c *api.Client, id string, f forwarding, slots chan struct{}, wg *sync.WaitGroup,
+	ctx context.Context, a *cli.App, c *api.Client, id string, f forwardedPort, slots chan struct{}, wg *sync.WaitGroup,
 ) error {
-	var said sync.Mutex
+	var errMu sync.Mutex
 	for {
-		conn, err := f.l.Accept()
+		conn, err := f.listener.Accept()
 		if err != nil {
-			return fmt.Errorf("accept a connection on %s: %w", f.l.Addr(), err)
+			return fmt.Errorf("accept a connection on %s: %w", f.listener.Addr(), err)
 		}
 		select {
 		case slots <- struct{}{}:
 		default:
 			_ = conn.Close() // the client sees a refused connection
-			fmt.Fprintf(a.Err, "Warning: refused a connection: %d are open already\n", maxForwarded)
+			fmt.Fprintf(a.Err, "Warning: refused a connection because the limit of %d open connections was reached\n",
+				maxForwarded)
 			continue
 		}
 		wg.Go(func() {
 			defer func() { <-slots }()
 			if err := c.ForwardPort(ctx, id, f.port, conn); err != nil && ctx.Err() == nil {
-				said.Lock()
-				defer said.Unlock()
+				errMu.Lock()
+				defer errMu.Unlock()
 				fmt.Fprintln(a.Err, "Warning:", cli.FormatError(a, err))
 			}
 		})
 	}
 }
 
-// splitPorts reads "port" or "local:port". The port must be one of the allocation.
-func splitPorts(x api.AllocListItem, word string) (local, port string, err error) {
-	local, port, both := strings.Cut(word, ":")
-	if !both {
-		local, port = "", word
+// parsePortSpec parses "port" or "local:port". It returns an error if the allocation does not have the port.
+func parsePortSpec(x api.AllocListItem, spec string) (local, port string, err error) {
+	local, port, hasLocal := strings.Cut(spec, ":")
+	if !hasLocal {
+		local, port = "", spec
 	}
-	var known *state.AllocPort
+	var match *state.AllocPort
 	var names []string
 	for i, p := range x.Ports {
 		if p.Label == port || strconv.Itoa(p.HostPort) == port || strconv.Itoa(p.To) == port {
-			known = &x.Ports[i]
+			match = &x.Ports[i]
 		}
 		names = append(names, fmt.Sprintf("%s (%d)", p.Label, p.To))
 	}
 	switch {
 	case len(x.Ports) == 0:
 		return "", "", errors.New("the allocation has no ports; add a network block with a port to its group")
-	case known == nil:
+	case match == nil:
 		return "", "", fmt.Errorf("the allocation has no port %q; its ports are %s", port, strings.Join(names, ", "))
-	case both && local == "":
+	case hasLocal && local == "":
 		local = "0"
-	case !both:
-		local = strconv.Itoa(known.To)
+	case !hasLocal:
+		local = strconv.Itoa(match.To)
 	}
 	if _, err := strconv.ParseUint(local, 10, 16); err != nil {
 		return "", "", fmt.Errorf("invalid local port %q: must be 0 to 65535", local)

@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// reportsReadiness reports whether the server evaluated an allocation. One of an older release does not.
+// reportsReadiness reports whether the server included the readiness of an allocation. Older servers do not.
 func reportsReadiness(x api.AllocListItem) bool { return x.Ready || x.NotReady != "" }
 
 // IsReady reports whether the server considers an allocation ready.
@@ -29,7 +29,7 @@ func IsHealthy(x api.AllocListItem) bool {
 		(x.Health == state.HealthUnsaid || x.Health == state.HealthHealthy)
 }
 
-// notReady returns the allocations that should be ready and are not. Failed ones and those of batch jobs are left out.
+// notReady returns the allocations that should be ready but are not, excluding terminal and batch allocations.
 func notReady(allocs []api.AllocListItem) []api.AllocListItem {
 	return slices.DeleteFunc(slices.Clone(allocs), func(x api.AllocListItem) bool {
 		return x.NotReady == "" || x.DesiredStatus != state.DesiredRun || IsTerminal(x) || state.RunsToEnd(x.JobType)
@@ -48,7 +48,9 @@ func HasCriticalCheck(x api.AllocListItem) bool {
 
 // WriteNotReady prints why allocations are not ready.
 func WriteNotReady(w io.Writer, allocs []api.AllocListItem) {
-	writeAllocNotes(w, "Not Ready", notReady(allocs), func(x api.AllocListItem) string { return x.NotReady })
+	writeAllocSection(w, "Not Ready", notReady(allocs), func(x api.AllocListItem) string {
+		return SimplifyCheckNames(x.NotReady)
+	})
 }
 
 // WriteStaleVariables prints the allocations that still use an old value of a variable.
@@ -56,34 +58,36 @@ func WriteStaleVariables(w io.Writer, allocs []api.AllocListItem) {
 	stale := slices.DeleteFunc(slices.Clone(allocs), func(x api.AllocListItem) bool {
 		return len(x.StaleVariables) == 0
 	})
-	writeAllocNotes(w, "Stale Variables", stale, func(x api.AllocListItem) string {
-		return "has an old value of " + strings.Join(x.StaleVariables, ", ")
+	writeAllocSection(w, "Stale Variables", stale, func(x api.AllocListItem) string {
+		return "is using an old value of " + strings.Join(x.StaleVariables, ", ")
 	})
 }
 
-// writeAllocNotes writes a section with one line for each of the first allocations, by name. It sorts allocs.
-func writeAllocNotes(w io.Writer, title string, allocs []api.AllocListItem, note func(api.AllocListItem) string) {
+// writeAllocSection prints a titled section with one line for each of the first MaxReasons allocations. It sorts allocs
+// by name in place.
+func writeAllocSection(w io.Writer, title string, allocs []api.AllocListItem, describe func(api.AllocListItem) string) {
 	if len(allocs) == 0 {
 		return
 	}
 	slices.SortStableFunc(allocs, func(a, b api.AllocListItem) int { return strings.Compare(a.Name, b.Name) })
 	fmt.Fprintf(w, "\n%s\n", title)
 	for _, x := range allocs[:min(len(allocs), MaxReasons)] {
-		fmt.Fprintf(w, "  %s (%s) on %s: %s\n", x.Name, humanize.ShortID(x.ID, false), x.NodeName, cli.OneLine(note(x)))
+		fmt.Fprintf(w, "  %s (%s) on %s: %s\n", x.Name, humanize.ShortID(x.ID, false), x.NodeName,
+			cli.OneLine(describe(x)))
 	}
-	if more := len(allocs) - MaxReasons; more > 0 {
-		fmt.Fprintf(w, "  and %s\n", humanize.Plural(more, "other allocation"))
+	if omitted := len(allocs) - MaxReasons; omitted > 0 {
+		fmt.Fprintf(w, "  and %s\n", humanize.Plural(omitted, "other allocation"))
 	}
 }
 
-// readinessFacts are the lines of `alloc status` about readiness and variables.
-func readinessFacts(x *api.AllocView) (pairs []string) {
+// readinessFields returns the `alloc status` key/value pairs for readiness and stale variables.
+func readinessFields(x *api.AllocView) (pairs []string) {
 	switch {
 	case x.ClientStatus == state.ClientComplete, x.ClientStatus == state.ClientFailed, state.RunsToEnd(x.JobType):
 	case x.Ready:
 		pairs = append(pairs, "Ready", "yes")
 	case x.NotReady != "":
-		pairs = append(pairs, "Ready", "no: "+x.NotReady)
+		pairs = append(pairs, "Ready", "no: "+SimplifyCheckNames(x.NotReady))
 	}
 	if len(x.StaleVariables) > 0 {
 		pairs = append(pairs, "Stale Variables", strings.Join(x.StaleVariables, ", "))

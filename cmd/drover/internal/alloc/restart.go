@@ -18,8 +18,9 @@ func newAllocRestart(a *cli.App) *cobra.Command {
 		Use:   "restart <allocation|job> [task]",
 		Short: "Restart the tasks of an allocation in place",
 		Long: `Restart the tasks of an allocation in place, without waiting for the group's
-disruption budget. Each task is removed from its services, gets its kill signal
-after its shutdown_delay, and starts with the current values of its variables.`,
+disruption budget. Each task is removed from its services, receives its kill
+signal after its shutdown_delay, and restarts with the current values of its
+variables.`,
 		Example: `  drover alloc restart 8f3c
   drover alloc restart 8f3c web`,
 		Args: cli.RangeArgs(1, 2),
@@ -43,7 +44,8 @@ after its shutdown_delay, and starts with the current values of its variables.`,
 	cmd.Flags().StringVar(&task, "task", "", "restart only this `task`")
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show the full ID")
 	cmd.Flags().BoolVar(&detach, "detach", false, "accepted for compatibility; has no effect")
-	cmd.Flags().BoolVar(&noDelay, "no-shutdown-delay", false, "send the kill signals immediately")
+	cmd.Flags().BoolVar(&noDelay, "no-shutdown-delay", false,
+		"ignore shutdown_delay and send the kill signals immediately")
 	cli.AddIgnoredFlags(cmd.Flags(), "all-tasks")
 	return cmd
 }

@@ -17,15 +17,16 @@ func newAllocSignal(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "signal [-s <signal>] <allocation|job> [task]",
 		Short: "Send a signal to the tasks of an allocation",
-		Long: `Send a signal to the first process of a task, or of all running tasks if you name
-none. A task that exits because of it is restarted as its restart policy says. To
-stop an allocation, use "drover alloc stop".`,
+		Long: `Send a signal to the main process of a task, or of all running tasks if no task is
+specified. If the signal makes a task exit, its restart policy applies. To stop an
+allocation, use "drover alloc stop".`,
 		Example:    "  drover alloc signal -s SIGHUP hello\n  drover alloc signal -s USR1 8f3c web",
 		SuggestFor: []string{"kill"},
 		Args:       cli.RangeArgs(1, 2),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
 			if sig == "" {
-				return fmt.Errorf("missing signal: drover alloc signal -s SIGHUP %s", args[0])
+				return fmt.Errorf("missing signal; specify one with -s, such as: drover alloc signal -s SIGHUP %s",
+					args[0])
 			}
 			if len(args) == 2 {
 				task = args[1]
@@ -43,7 +44,7 @@ stop an allocation, use "drover alloc stop".`,
 		}),
 		ValidArgsFunction: a.CompleteTasks,
 	}
-	cmd.Flags().StringVarP(&sig, "signal", "s", "", "`signal` to send: SIGHUP, HUP or 1")
+	cmd.Flags().StringVarP(&sig, "signal", "s", "", "`signal` to send, such as SIGHUP, HUP or 1")
 	cmd.Flags().StringVar(&task, "task", "", "signal only this `task`")
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show the full ID")
 	return cmd

@@ -21,9 +21,9 @@ func newAllocStats(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stats <allocation|job>",
 		Short: "Show the resource usage of an allocation",
-		Long: `Show what the running tasks of an allocation use now or, with --since, what they
-have used. Nodes remember an hour in steps of 10 seconds, and 3 days in steps of
-5 minutes; --json prints every step.`,
+		Long: `Show the current resource usage of an allocation's running tasks, or their usage
+history with --since. Nodes retain one hour of history at 10-second resolution and
+3 days at 5-minute resolution. Use --json to print every sample.`,
 		Example: `  drover alloc stats hello
   drover alloc stats -w 8f3c
   drover alloc stats --since 1h 8f3c
@@ -37,16 +37,17 @@ have used. Nodes remember an hour in steps of 10 seconds, and 3 days in steps of
 	}
 	s.AddJSONFlags(cmd)
 	r.AddWatchFlag(cmd)
-	cmd.Flags().Var(&since, "since", "what was used since a `time` or duration: 1h or 2026-01-02T15:04:05")
+	cmd.Flags().Var(&since, "since",
+		"show the usage history since a `time` or duration, such as 1h or 2026-01-02T15:04:05")
 	return cmd
 }
 
-func showAllocStats(ctx context.Context, a *cli.App, s cli.Output, since cli.SinceFlag, word string) error {
+func showAllocStats(ctx context.Context, a *cli.App, s cli.Output, since cli.SinceFlag, ref string) error {
 	c, err := a.Client()
 	if err != nil {
 		return err
 	}
-	x, err := a.ResolveAlloc(ctx, c, word, false)
+	x, err := a.ResolveAlloc(ctx, c, ref, false)
 	if err != nil {
 		return err
 	}
@@ -56,7 +57,7 @@ func showAllocStats(ctx context.Context, a *cli.App, s cli.Output, since cli.Sin
 	}
 	return s.Print(a.Out, stats, func(w io.Writer) error {
 		if stats.History != nil {
-			return writeUsage(w, stats.History)
+			return writeUsageHistory(w, stats.History)
 		}
 		if len(stats.Tasks) == 0 {
 			_, err := fmt.Fprintf(w, "Allocation %s has no running tasks.\n", humanize.ShortID(x.ID, false))
@@ -73,7 +74,7 @@ func showAllocStats(ctx context.Context, a *cli.App, s cli.Output, since cli.Sin
 	})
 }
 
-// writeDisk shows how much of its ephemeral disk an allocation uses, if the node reports that.
+// writeDisk prints an allocation's ephemeral disk usage, if the node reports it.
 func writeDisk(w io.Writer, d *api.DiskStats) error {
 	if d == nil {
 		return nil
@@ -91,7 +92,7 @@ func writeDisk(w io.Writer, d *api.DiskStats) error {
 	return err
 }
 
-// usageCells are the columns of what is used.
+// usageCells returns the table cells for a task's resource usage.
 func usageCells(u api.ResourceUsage) []string {
 	limit := "-"
 	if u.MemoryStats.Limit > 0 {

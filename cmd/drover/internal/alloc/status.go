@@ -25,7 +25,7 @@ func newAllocStatus(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:        "status [allocation|job]",
-		Short:      "List allocations, or show one with its tasks and events",
+		Short:      "List allocations, or show the status of an allocation",
 		Example:    "  drover alloc status\n  drover alloc status 8f3c\n  drover alloc status -t '{{.NodeName}}' hello",
 		SuggestFor: []string{"list", "ls", "ps", "get", "describe", "inspect"},
 		Args:       cli.RangeArgs(0, 1),
@@ -41,18 +41,18 @@ func newAllocStatus(a *cli.App) *cobra.Command {
 	r.AddFlags(cmd)
 	r.AddFilterFlags(cmd)
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show full IDs")
-	cmd.Flags().BoolVar(&short, "short", false, "leave out the tasks and their events")
+	cmd.Flags().BoolVar(&short, "short", false, "omit the tasks and their events")
 	cli.AddIgnoredFlags(cmd.Flags(), "stats")
 	return cmd
 }
 
-// usageWait bounds how long a node may take to say what an allocation uses.
-const usageWait = 2 * time.Second
+// usageTimeout limits how long to wait for a node to report an allocation's resource usage.
+const usageTimeout = 2 * time.Second
 
 // StatusOptions selects how much detail ShowStatus prints.
 type StatusOptions struct {
 	verbose, short bool
-	usage          *api.AllocStats // of a running one
+	usage          *api.AllocStats // set for a running allocation
 }
 
 func listAllocs(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, verbose bool) error {
@@ -61,7 +61,7 @@ func listAllocs(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, 
 		return err
 	}
 	l := NewList(allocs, verbose, true)
-	l.Empty = "No allocations. `drover job status` lists jobs."
+	l.Empty = "No allocations found. Use `drover job status` to list jobs."
 	return cli.PrintList(r.App.Out, s, l)
 }
 
@@ -80,33 +80,34 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 	}
 	return s.PrintNamed(r.App.Out, x, x.ID, func(w io.Writer) error {
 		if x.ClientStatus == state.ClientRunning && !o.short {
-			ctx, cancel := context.WithTimeout(ctx, usageWait)
+			ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 			defer cancel()
 			if o.usage, err = c.AllocationStats(ctx, x.ID); err != nil {
-				o.usage = &api.AllocStats{} // the node does not answer: its tasks are listed without figures
+				o.usage = &api.AllocStats{} // the node did not respond; list the tasks without metrics
 			}
 		}
 		return writeAlloc(w, x, o)
 	})
 }
 
-func allocFacts(x *api.AllocView, o StatusOptions) []string {
+func allocFields(x *api.AllocView, o StatusOptions) []string {
 	pairs := []string{
-		"ID", humanize.ShortID(x.ID, o.verbose), "Name", x.Name, "Node ID", humanize.ShortID(x.NodeID, o.verbose),
-		"Node Name",
-		x.NodeName,
+		"ID", humanize.ShortID(x.ID, o.verbose), "Name", x.Name,
+		"Node ID", humanize.ShortID(x.NodeID, o.verbose), "Node Name", x.NodeName,
 		"Job ID", x.JobID, "Job Version", strconv.FormatUint(x.JobVersion, 10),
-		"Client Status", x.ClientStatus, "Client Description", humanize.OrDash(x.ClientDescription),
-		"Desired Status", x.DesiredStatus, "Desired Description", humanize.OrDash(x.DesiredDescription),
+		"Client Status", x.ClientStatus,
+		"Client Description", humanize.OrDash(SimplifyCheckNames(x.ClientDescription)),
+		"Desired Status", x.DesiredStatus,
+		"Desired Description", humanize.OrDash(SimplifyCheckNames(x.DesiredDescription)),
 		"Resources", FormatResources(&x.Resources),
 		"Created", humanize.Time(x.CreateTime), "Modified", humanize.Time(x.ModifyTime),
 	}
-	pairs = append(pairs, readinessFacts(x)...)
-	for _, more := range [][2]string{{"Address", x.Address},
+	pairs = append(pairs, readinessFields(x)...)
+	for _, optional := range [][2]string{{"Address", x.Address},
 		{"Replaces", humanize.ShortID(x.PreviousAllocation, o.verbose)},
 		{"Replaced By", humanize.ShortID(x.NextAllocation, o.verbose)}} {
-		if more[1] != "" {
-			pairs = append(pairs, more[:]...)
+		if optional[1] != "" {
+			pairs = append(pairs, optional[:]...)
 		}
 	}
 	if p := x.Preemption; p != nil && len(p.PreemptedAllocations) > 0 {
@@ -119,7 +120,7 @@ func allocFacts(x *api.AllocView, o StatusOptions) []string {
 }
 
 func writeAlloc(w io.Writer, x *api.AllocView, o StatusOptions) error {
-	if err := cli.WriteKeyValues(w, allocFacts(x, o)...); err != nil {
+	if err := cli.WriteKeyValues(w, allocFields(x, o)...); err != nil {
 		return err
 	}
 	if len(x.Ports) > 0 {
@@ -138,11 +139,11 @@ func writeAlloc(w io.Writer, x *api.AllocView, o StatusOptions) error {
 		return nil
 	}
 	if o.usage != nil {
-		if err := writeUse(w, x, o.usage); err != nil {
+		if err := writeTaskUsage(w, x, o.usage); err != nil {
 			return err
 		}
 	}
-	for _, name := range inOrder(x) {
+	for _, name := range tasksInStartOrder(x) {
 		if err := writeTask(w, name, taskOf(x, name), x.TaskStates[name]); err != nil {
 			return err
 		}
@@ -152,7 +153,7 @@ func writeAlloc(w io.Writer, x *api.AllocView, o StatusOptions) error {
 		writeCrash(w, name, x.TaskStates[name].Crash)
 	}
 	if len(x.TaskStates) == 0 {
-		_, err := fmt.Fprintln(w, "\nIts node has not reported its status yet.")
+		_, err := fmt.Fprintln(w, "\nThe node has not reported the status of this allocation yet.")
 		return err
 	}
 	if x.ClientStatus == state.ClientFailed {
@@ -171,9 +172,9 @@ func FormatIDs(ids []string, verbose bool) string {
 	return strings.Join(out, ", ")
 }
 
-// writeUse shows how long the tasks have been running, and what they use now.
-func writeUse(w io.Writer, x *api.AllocView, use *api.AllocStats) error {
-	now := use.Timestamp // of the node, like the start
+// writeTaskUsage prints the uptime and current resource usage of the running tasks.
+func writeTaskUsage(w io.Writer, x *api.AllocView, stats *api.AllocStats) error {
+	now := stats.Timestamp // use the node's clock, which also set StartedAt
 	if now == 0 {
 		now = time.Now().UnixNano()
 	}
@@ -184,7 +185,7 @@ func writeUse(w io.Writer, x *api.AllocView, use *api.AllocStats) error {
 			continue
 		}
 		row := []string{name, time.Duration(max(0, now-t.StartedAt)).Round(time.Second).String(), "-", "-", "-"}
-		if u, known := use.Tasks[name]; known {
+		if u, known := stats.Tasks[name]; known {
 			cells := usageCells(u.ResourceUsage)
 			row[2] = cells[0]
 			row[3] = cells[2]
@@ -196,10 +197,10 @@ func writeUse(w io.Writer, x *api.AllocView, use *api.AllocStats) error {
 	if err := cli.WriteTable(w, "Task|Uptime|CPU|Memory|Of", rows); err != nil {
 		return err
 	}
-	return writeDisk(w, use.Disk)
+	return writeDisk(w, stats.Disk)
 }
 
-// taskOf is what the job says of an allocation's task; nothing while the job is not known.
+// taskOf returns the specification of an allocation's task, or an empty task if it is not available.
 func taskOf(x *api.AllocView, name string) *state.Task {
 	if x.Job != nil {
 		if g := x.Job.Group(x.TaskGroup); g != nil {
@@ -211,8 +212,8 @@ func taskOf(x *api.AllocView, name string) *state.Task {
 	return &state.Task{}
 }
 
-// inOrder are the tasks of an allocation as they start.
-func inOrder(x *api.AllocView) []string {
+// tasksInStartOrder returns the names of an allocation's tasks in lifecycle order.
+func tasksInStartOrder(x *api.AllocView) []string {
 	hooks := []string{state.HookPrestart, "", state.HookPoststart, state.HookPoststop}
 	rank := func(name string) int { return slices.Index(hooks, taskOf(x, name).Hook()) }
 	names := cli.SortedKeys(x.TaskStates)
@@ -220,7 +221,7 @@ func inOrder(x *api.AllocView) []string {
 	return names
 }
 
-// writeTask shows the state of a task and its events, newest first.
+// writeTask prints the state of a task and its events, newest first.
 func writeTask(w io.Writer, name string, spec *state.Task, t state.TaskState) error {
 	hook := ""
 	switch {
@@ -238,10 +239,10 @@ func writeTask(w io.Writer, name string, spec *state.Task, t state.TaskState) er
 	}
 	fmt.Fprintf(w, "\nTask %q%s is %s\n", name, hook, status)
 	var rows [][]string
-	said := MessageDeduper{}
+	deduper := MessageDeduper{}
 	for i := len(t.Events) - 1; i >= 0; i-- {
 		e := t.Events[i]
-		rows = append(rows, []string{humanize.Time(e.Time), e.Type, said.Dedupe(e.Message)})
+		rows = append(rows, []string{humanize.Time(e.Time), e.Type, deduper.Dedupe(SimplifyCheckNames(e.Message))})
 	}
 	return cli.WriteTable(w, "Time|Type|Description", rows)
 }
@@ -260,7 +261,7 @@ func FormatResources(r *state.AllocResources) string {
 	text := fmt.Sprintf("%d MHz, %d MiB memory", r.CPU, r.MemoryMB)
 	switch {
 	case r.MemoryMaxMB >= state.AllMemoryMB:
-		text += " (up to all of the node)"
+		text += " (up to all of the node's memory)"
 	case r.MemoryMaxMB > 0:
 		text += fmt.Sprintf(" (up to %d)", r.MemoryMaxMB)
 	}

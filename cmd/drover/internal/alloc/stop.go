@@ -13,10 +13,10 @@ import (
 )
 
 func newAllocStop(a *cli.App) *cobra.Command {
-	var verbose, detach, rush bool
+	var verbose, detach, noShutdownDelay bool
 	cmd := &cobra.Command{
 		Use:     "stop <allocation|job>",
-		Short:   "Stop an allocation and place a new one",
+		Short:   "Stop an allocation and schedule a replacement",
 		Example: "  drover alloc stop 8f3c",
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -24,15 +24,15 @@ func newAllocStop(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: rush}
+			w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: noShutdownDelay}
 			if _, err := c.StopAllocation(ctx, x.ID, w); err != nil {
 				return err
 			}
 			if x.DesiredStatus != state.DesiredRun {
-				fmt.Fprintf(a.Out, "Allocation %s (%s) is stopping already.\n", humanize.ShortID(x.ID, verbose), x.Name)
+				fmt.Fprintf(a.Out, "Allocation %s (%s) is already stopping.\n", humanize.ShortID(x.ID, verbose), x.Name)
 				return nil
 			}
-			fmt.Fprintf(a.Out, "Stopping allocation %s (%s); a new one will be placed.\n",
+			fmt.Fprintf(a.Out, "Stopping allocation %s (%s); a replacement will be scheduled.\n",
 				humanize.ShortID(x.ID, verbose), x.Name)
 			return nil
 		}),
@@ -40,6 +40,7 @@ func newAllocStop(a *cli.App) *cobra.Command {
 	}
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show the full ID")
 	cmd.Flags().BoolVar(&detach, "detach", false, "accepted for compatibility; the command never waits")
-	cmd.Flags().BoolVar(&rush, "no-shutdown-delay", false, "send the kill signal at once, without the shutdown_delay")
+	cmd.Flags().BoolVar(&noShutdownDelay, "no-shutdown-delay", false,
+		"ignore shutdown_delay and send the kill signal immediately")
 	return cmd
 }

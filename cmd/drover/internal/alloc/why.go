@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -19,10 +20,11 @@ func newAllocWhy(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:   "why <allocation|job>",
-		Short: "Explain why an allocation runs on its node",
-		Long: `Show how the node of an allocation scores for it, how the best other nodes score,
-and why the rest cannot run it. Scores are computed now, as if the allocation
-were yet to be placed; notes tell what has changed since.`,
+		Short: "Explain why an allocation was placed on its node",
+		Long: `Show the placement score of an allocation's node, the scores of the best
+alternatives, and why the remaining nodes are excluded. Scores are computed from
+the current state of the cluster, as if the allocation were being placed now.
+Notes list what has changed since the placement.`,
 		Example:    "  drover alloc why 8f3c\n  drover alloc why --json 8f3c",
 		SuggestFor: []string{"explain"},
 		Args:       cli.RangeArgs(1, 1),
@@ -71,7 +73,7 @@ func writeAllocWhy(w io.Writer, e *state.AllocExplanation) error {
 		fmt.Fprintf(w, "\nNode %s\n", e.Chosen.NodeName)
 		var rows [][]string
 		for _, s := range e.Chosen.Scores {
-			rows = append(rows, []string{s.Name, score(s.Score), s.Detail})
+			rows = append(rows, []string{s.Name, formatScore(s.Score), s.Detail})
 		}
 		if err := cli.WriteTable(w, "Score|Value|Because", rows); err != nil {
 			return err
@@ -92,7 +94,7 @@ func writeAllocWhy(w io.Writer, e *state.AllocExplanation) error {
 	return nil
 }
 
-// writeRanks compares the node of the allocation with the best others.
+// writeRanks prints a table that compares the allocation's node with the best alternatives.
 func writeRanks(w io.Writer, e *state.AllocExplanation) error {
 	nodes := e.RunnersUp
 	if e.Chosen.Rank > 0 {
@@ -100,7 +102,7 @@ func writeRanks(w io.Writer, e *state.AllocExplanation) error {
 		for at < len(nodes) && nodes[at].Rank < e.Chosen.Rank {
 			at++
 		}
-		nodes = append(append(append([]state.NodeScore{}, nodes[:at]...), e.Chosen), nodes[at:]...)
+		nodes = slices.Insert(slices.Clone(nodes), at, e.Chosen)
 	}
 	if len(nodes) == 0 {
 		_, err := fmt.Fprintln(w, "  none")
@@ -116,13 +118,13 @@ func writeRanks(w io.Writer, e *state.AllocExplanation) error {
 		if n.NodeID == e.Chosen.NodeID {
 			name += " (current)"
 		}
-		row := []string{strconv.Itoa(n.Rank), name, score(n.Score)}
+		row := []string{strconv.Itoa(n.Rank), name, formatScore(n.Score)}
 		for _, s := range n.Scores {
-			row = append(row, score(s.Score))
+			row = append(row, formatScore(s.Score))
 		}
 		rows = append(rows, row)
 	}
 	return cli.WriteTable(w, header, rows)
 }
 
-func score(f float64) string { return strconv.FormatFloat(f, 'f', 3, 64) }
+func formatScore(f float64) string { return strconv.FormatFloat(f, 'f', 3, 64) }

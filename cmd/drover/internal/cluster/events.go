@@ -12,16 +12,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/internal/pause"
 	"github.com/drover-io/drover/state"
 )
 
-// eventsRetry is the pause before a broken stream is opened again.
-const eventsRetry = time.Second
+// eventsRetryDelay is the delay before reconnecting to a broken event stream.
+const eventsRetryDelay = time.Second
 
-// eventOptions are the flags of `events`.
+// eventOptions holds the flags of `events`.
 type eventOptions struct {
 	follow, json bool
 	topics       []string
@@ -33,14 +34,16 @@ func NewEventsCommand(a *cli.App) *cobra.Command {
 	var o eventOptions
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Show or follow the events of the cluster",
-		Long: `Show what changed in the cluster, one line per object. Without -f, these are the
-events that the server still has (up to 10,000). With -f, new events follow until
-interrupted, starting at --index if you pass one; a broken connection resumes
-where it stopped.
+		Short: "Show or stream cluster events",
+		Long: `Show changes in the cluster, one line per object. Without -f, the command prints
+the events that the server has retained (up to 10,000). With -f, it streams new
+events until interrupted, starting at --index if that is set. After a lost
+connection, the stream resumes where it stopped.
 
-A topic may name one object: Job:web, Node:m2, or Allocation:web for the
-allocations of a job. Topics: ` + strings.Join(state.Topics(), ", ") + `.`,
+A topic can select one object, as in Job:web or Node:m2. Allocation:web selects
+the allocations of job web.
+
+Topics: ` + strings.Join(state.Topics(), ", ") + `.`,
 		Example: `  drover events
   drover events -f --topic Job:web --topic Allocation:web
   drover events -f --json | jq .`,
@@ -50,10 +53,10 @@ allocations of a job. Topics: ` + strings.Join(state.Topics(), ", ") + `.`,
 		}),
 	}
 	fs := cmd.Flags()
-	fs.BoolVarP(&o.follow, "follow", "f", false, "follow new events until interrupted")
-	fs.StringArrayVar(&o.topics, "topic", nil, "only this `topic` or topic:name (repeatable)")
+	fs.BoolVarP(&o.follow, "follow", "f", false, "stream new events until interrupted")
+	fs.StringArrayVar(&o.topics, "topic", nil, "show only this `topic` or topic:name (repeatable)")
 	fs.Uint64Var(&o.index, "index", 0, "start at this Raft `index`")
-	fs.BoolVar(&o.json, "json", false, "print one JSON object per log entry")
+	fs.BoolVar(&o.json, "json", false, "print one JSON object per Raft log entry")
 	cli.CompleteFlag(cmd, "topic", state.Topics())
 	return cmd
 }
@@ -64,29 +67,30 @@ func showEvents(ctx context.Context, a *cli.App, c *api.Client, o eventOptions) 
 		next, err := readEvents(ctx, a, c, o)
 		switch {
 		case ctx.Err() != nil:
-			return nil // interrupted: that is how following ends
+			return nil // an interrupt is the normal way to stop following
 		case err == nil, !o.follow, next == 0:
 			return err
 		}
 		fmt.Fprintf(a.Err, "Warning: %s; reconnecting at index %d\n", err, next)
 		o.index = next
-		if pause.For(ctx, eventsRetry) != nil {
+		if pause.For(ctx, eventsRetryDelay) != nil {
 			return nil
 		}
 	}
 }
 
-// readEvents prints one stream. next is the index to continue from, or 0 if the stream was refused.
+// readEvents opens an event stream and prints it. It returns the index at which to resume, or 0 if the caller should
+// not reconnect.
 func readEvents(ctx context.Context, a *cli.App, c *api.Client, o eventOptions) (next uint64, err error) {
 	s, err := c.Events(ctx, api.EventsRequest{Topics: o.topics, Index: o.index, Follow: o.follow})
 	if err != nil {
-		var refused *api.Error
-		if errors.As(err, &refused) && refused.Status() < 500 {
-			return 0, err // asking again would be refused again
+		var apiErr *api.Error
+		if errors.As(err, &apiErr) && apiErr.Status() < 500 {
+			return 0, err // a retry would also be rejected
 		}
 		return o.index, err
 	}
-	defer func() { _ = s.Close() }() // read to its end, or given up
+	defer func() { _ = s.Close() }() // read-only, so the error is irrelevant
 	next = max(o.index, s.Meta.Index+1)
 	if o.index > 0 {
 		next = o.index
@@ -97,7 +101,7 @@ func readEvents(ctx context.Context, a *cli.App, c *api.Client, o eventOptions) 
 			return next, nil
 		}
 		if errors.Is(err, io.EOF) {
-			return next, errors.New("the event stream ended")
+			return next, errors.New("the event stream was closed")
 		}
 		if err != nil {
 			return next, err
@@ -125,7 +129,7 @@ func printEvents(a *cli.App, o eventOptions, line api.EventLine) error {
 	}
 	for _, e := range line.Events {
 		if _, err := fmt.Fprintf(a.Out, "%s  #%-7d %-29s %s\n",
-			humanize.Time(line.Time), e.Index, e.Type, api.EventWords(&e)); err != nil {
+			humanize.Time(line.Time), e.Index, e.Type, alloc.SimplifyCheckNames(api.EventWords(&e))); err != nil {
 			return err
 		}
 	}

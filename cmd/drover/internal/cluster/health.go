@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
@@ -19,15 +21,19 @@ func NewHealthCommand(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Allocs.Running"}
 	cmd := &cobra.Command{
 		Use:   "health",
-		Short: "Say whether the cluster is well, and what is wrong",
-		Long: `Say whether the cluster is well: what is wrong, since when, why, and what would
-help. The exit code is 1 when something is wrong. Warnings are listed last and
-do not change the exit code. The web UI shows the same.
+		Short: "Check the health of the cluster",
+		Long: `Check the health of the cluster. For each problem, the command shows when it
+started, its cause and suggested fixes. Warnings are listed after the problems.
+The web UI shows the same information.
 
-In every namespace, the allocations that are wanted are compared with those that
-are ready. One that is starting has 30 s to become ready, or 10 s once a check is
-critical. One that fails later is reported immediately.`,
-		Example: "  drover health\n  drover health || echo 'somebody should look'",
+In every namespace, the desired number of allocations is compared with the number
+that are ready. A starting allocation has 30 seconds to become ready, or 10 seconds
+once a health check is critical. A later failure is reported immediately.
+
+Exit codes:
+  0  the cluster has no problems; warnings do not affect the exit code
+  1  the cluster has at least one problem, or its health could not be checked`,
+		Example: "  drover health\n  drover health || echo 'the cluster needs attention'",
 		Args:    cli.RangeArgs(0, 0),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, _ []string) error {
 			o, err := c.Overview(ctx)
@@ -48,20 +54,20 @@ critical. One that fails later is reported immediately.`,
 }
 
 func writeHealth(w io.Writer, o *state.Overview) error {
-	verdict := "All is well"
+	summary := "Cluster is healthy"
 	if n := len(o.Problems) + o.More; n > 0 {
-		verdict = humanize.Plural(n, "problem")
+		summary = humanize.Plural(n, "problem")
 	} else if o.Allocs.Running < o.Allocs.Wanted {
-		verdict = "Starting, no problems so far"
+		summary = "Allocations are starting, no problems so far"
 	}
-	fmt.Fprintf(w, "%s: %d of %s running on %s.\n", verdict, o.Allocs.Running, humanize.Plural(o.Allocs.Wanted,
+	fmt.Fprintf(w, "%s: %d of %s running on %s.\n", summary, o.Allocs.Running, humanize.Plural(o.Allocs.Wanted,
 		"allocation"),
 		humanize.Plural(o.Nodes.Ready, "node"))
 	for i := range o.Problems {
 		writeProblem(w, "", &o.Problems[i])
 	}
 	if o.More > 0 {
-		fmt.Fprintf(w, "\n%s more.\n", humanize.Plural(o.More, "problem"))
+		fmt.Fprintf(w, "\n%s not shown.\n", humanize.Plural(o.More, "problem"))
 	}
 	for i := range o.Warnings {
 		writeProblem(w, "Warning: ", &o.Warnings[i])
@@ -70,11 +76,11 @@ func writeHealth(w io.Writer, o *state.Overview) error {
 }
 
 func writeProblem(w io.Writer, prefix string, p *state.Problem) {
-	fmt.Fprintf(w, "\n%s%s: %s", prefix, subjectName(&p.Subject), p.What)
+	fmt.Fprintf(w, "\n%s%s", prefix, headline(p))
 	if p.Since > 0 {
-		fmt.Fprintf(w, " (began %s)", humanize.Ago(p.Since, time.Now()))
+		fmt.Fprintf(w, " (started %s)", humanize.Ago(p.Since, time.Now()))
 	}
-	fmt.Fprintf(w, "\n  %s\n", cli.OneLine(p.Why))
+	fmt.Fprintf(w, "\n  %s\n", cli.OneLine(alloc.SimplifyCheckNames(p.Why)))
 	for _, line := range p.Tail {
 		fmt.Fprintf(w, "    %s\n", line)
 	}
@@ -83,7 +89,19 @@ func writeProblem(w io.Writer, prefix string, p *state.Problem) {
 	}
 }
 
-// subjectName names the subject of a problem, with its namespace unless that is the default one.
+// headline returns the first line of a problem. If the description starts with the type of its subject, the name is
+// inserted after the type, as in "Server m1 is unreachable". Otherwise the name precedes the description.
+func headline(p *state.Problem) string {
+	name, kind := subjectName(&p.Subject), p.Subject.Type
+	rest, found := strings.CutPrefix(p.What, kind)
+	startsWithKind := kind != "" && found && (strings.HasPrefix(rest, " ") || strings.HasPrefix(rest, "'s "))
+	if !startsWithKind {
+		return name + ": " + p.What
+	}
+	return strings.ToUpper(kind[:1]) + kind[1:] + " " + name + rest
+}
+
+// subjectName returns the name of a problem's subject, with its namespace unless that is the default namespace.
 func subjectName(s *state.Subject) string {
 	if s.Namespace == "" || s.Namespace == api.DefaultNamespace {
 		return s.Name

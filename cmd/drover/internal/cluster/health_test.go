@@ -10,12 +10,27 @@ import (
 func TestHealthShowsWarnings(t *testing.T) {
 	o := &state.Overview{Nodes: state.NodeCounts{Ready: 2}, Warnings: []state.Problem{{
 		Subject: state.Subject{Name: "n1"}, What: "is at risk", Why: "A reason.",
-		Suggestions: []state.Suggested{{Text: "See it", Command: "drover node status n1"}},
+		Suggestions: []state.Suggested{{Text: "Inspect the node", Command: "drover node status n1"}},
 	}}}
-	const want = "All is well: 0 of 0 allocations running on 2 nodes.\n\n" +
-		"Warning: n1: is at risk\n  A reason.\n  See it: drover node status n1\n"
+	const want = "Cluster is healthy: 0 of 0 allocations running on 2 nodes.\n\nWarning: n1: is at risk\n  A " +
+		"reason.\n  Inspect the node: drover node status n1\n"
 	var got strings.Builder
 	if err := writeHealth(&got, o); err != nil || got.String() != want {
 		t.Errorf("got %q, %v, want %q", got.String(), err, want)
+	}
+}
+
+func TestHeadline(t *testing.T) {
+	for _, c := range []struct{ kind, name, what, want string }{
+		{"server", "m1", "server is unreachable", "Server m1 is unreachable"},
+		{"server", "m1", "server's disk is nearly full", "Server m1's disk is nearly full"},
+		{"node", "n1", "pod network is degraded", "n1: pod network is degraded"},
+		{"node", "n1", "nodes are unreachable", "n1: nodes are unreachable"},
+		{"job", "web", "a canary failed", "web: a canary failed"},
+	} {
+		p := &state.Problem{Subject: state.Subject{Type: c.kind, Name: c.name}, What: c.what}
+		if got := headline(p); got != c.want {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
 	}
 }

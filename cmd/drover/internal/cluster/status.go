@@ -19,7 +19,7 @@ func NewStatusCommand(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:     "status [job|allocation|node]",
-		Short:   "List jobs, or show a job, allocation or node",
+		Short:   "List jobs, or show the status of a job, allocation or node",
 		Example: "  drover status\n  drover status hello\n  drover status 8f3c",
 		Args:    cli.RangeArgs(0, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -36,47 +36,47 @@ func NewStatusCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// showAny shows a job, allocation, node or agent, whichever matches first.
-func showAny(ctx context.Context, r *cli.Query, c *api.Client, word string, s cli.Output) error {
-	j, err := cli.Find(ctx, r, api.QueryOptions{}, word, c.FindJob)
+// showAny prints the status of the first job, allocation, node or agent that matches ref, searching in that order.
+func showAny(ctx context.Context, r *cli.Query, c *api.Client, ref string, s cli.Output) error {
+	j, err := cli.Find(ctx, r, api.QueryOptions{}, ref, c.FindJob)
 	if err == nil {
 		return job.ShowStatus(ctx, r, c, j.ID, s, job.StatusOptions{})
 	}
 	if !cli.IsNotFound(err) {
 		return err
 	}
-	a, err := cli.Find(ctx, r, api.QueryOptions{}, word, c.FindAllocation)
+	a, err := cli.Find(ctx, r, api.QueryOptions{}, ref, c.FindAllocation)
 	if err == nil {
 		return alloc.ShowStatus(ctx, r, c, a.ID, s, alloc.StatusOptions{})
 	}
 	if !cli.IsNotFound(err) {
 		return err
 	}
-	n, err := cli.Find(ctx, r, api.QueryOptions{}, word, c.FindNode)
+	n, err := cli.Find(ctx, r, api.QueryOptions{}, ref, c.FindNode)
 	if err == nil {
 		return node.ShowStatus(ctx, r, c, n.ID, s, node.StatusOptions{})
 	}
 	if !cli.IsNotFound(err) {
 		return err
 	}
-	if m, ok := agentNamed(ctx, c, word); ok {
+	if m, ok := findAgent(ctx, c, ref); ok {
 		l := daemon.MemberList(false)
 		l.Items = []api.Member{m}
 		return cli.PrintList(r.App.Out, s, l)
 	}
 	return api.NewError(api.CodeNotFound,
 		"list them with `drover job status`, `drover alloc status` and `drover node status`",
-		"no job, allocation, node or agent matches %q", word)
+		"no job, allocation, node or agent matches %q", ref)
 }
 
-// agentNamed finds an agent by name or ID.
-func agentNamed(ctx context.Context, c *api.Client, word string) (api.Member, bool) {
+// findAgent returns the agent whose name or ID is ref, and reports whether it was found.
+func findAgent(ctx context.Context, c *api.Client, ref string) (api.Member, bool) {
 	members, err := c.AgentMembers(ctx)
 	if err != nil {
 		return api.Member{}, false
 	}
 	for _, m := range members.Members {
-		if m.Name == word || m.ID == word {
+		if m.Name == ref || m.ID == ref {
 			return m, true
 		}
 	}

@@ -22,13 +22,13 @@ import (
 )
 
 const (
-	// topAtOnce is how many nodes are asked at a time.
-	topAtOnce = 16
-	// topWait bounds how long a node may take to answer.
-	topWait = 5 * time.Second
+	// topConcurrency is the number of nodes that are queried concurrently.
+	topConcurrency = 16
+	// topTimeout limits how long to wait for a node to respond.
+	topTimeout = 5 * time.Second
 )
 
-// topOptions are the flags of `top`.
+// topOptions holds the flags of `top`.
 type topOptions struct {
 	once bool
 	sort string
@@ -42,10 +42,10 @@ func NewTopCommand(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:   "top [nodes|allocs|jobs]",
-		Short: "Show the current resource usage",
-		Long: `Show the current resource usage of nodes (the default), allocations or jobs, the
-busiest first. On a terminal the display refreshes until interrupted, unless you
-pass --once. Nodes that do not answer are listed without figures.`,
+		Short: "Show the resource usage of nodes, allocations or jobs",
+		Long: `Show the current resource usage of nodes (the default), allocations or jobs, with
+the highest usage first. On a terminal, the display refreshes until interrupted
+unless you pass --once. Unreachable nodes are listed without metrics.`,
 		Example:    "  drover top\n  drover top allocs\n  drover top jobs --sort memory --once",
 		SuggestFor: []string{"stats", "usage"},
 		ValidArgs:  []string{"nodes", "allocs", "jobs"},
@@ -60,11 +60,11 @@ pass --once. Nodes that do not answer are listed without figures.`,
 			return nil
 		},
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			what := "nodes"
+			kind := "nodes"
 			if len(args) == 1 {
-				what = args[0]
+				kind = args[0]
 			}
-			switch what {
+			switch kind {
 			case "nodes", "node":
 				return topNodes(ctx, r, c, s, o)
 			case "allocs", "alloc":
@@ -72,14 +72,14 @@ pass --once. Nodes that do not answer are listed without figures.`,
 			case "jobs", "job":
 				return topJobs(ctx, r, c, s, o)
 			}
-			return fmt.Errorf("invalid argument %q: must be nodes, allocs or jobs", what)
+			return fmt.Errorf("invalid argument %q: must be nodes, allocs or jobs", kind)
 		}),
 	}
 	s.AddFlags(cmd)
 	r.AddFlags(cmd)
 	cmd.Flags().BoolVar(&o.once, "once", false, "print once and exit")
 	cmd.Flags().StringVar(&o.sort, "sort", "cpu", "`column` to sort by: cpu, memory or name")
-	cmd.Flags().IntVarP(&o.rows, "rows", "n", 0, "only the first `N` rows (default all)")
+	cmd.Flags().IntVarP(&o.rows, "rows", "n", 0, "show only the first `N` rows (default all)")
 	return cmd
 }
 
@@ -90,11 +90,11 @@ type nodeUsage struct {
 	Status    string
 	Allocs    int
 	HostStats *api.HostStats `json:",omitempty"`
-	Error     string         `json:",omitempty"` // why there are no figures
+	Error     string         `json:",omitempty"` // why the metrics are missing
 }
 
-// usedBy is a row of `top allocs` and `top jobs`.
-type usedBy struct {
+// workloadUsage is a row of `top allocs` or `top jobs`.
+type workloadUsage struct {
 	ID        string
 	Name      string
 	Namespace string
@@ -103,22 +103,23 @@ type usedBy struct {
 	api.ResourceUsage
 }
 
-// asked asks every node that is not down.
-func asked(ctx context.Context, nodes []api.NodeListItem, ask func(ctx context.Context, i int, n api.NodeListItem)) {
+// queryNodes calls query concurrently for every node that is not down, and waits for the calls to return.
+func queryNodes(ctx context.Context, nodes []api.NodeListItem, query func(ctx context.Context, i int,
+	n api.NodeListItem)) {
 	var g errgroup.Group
-	g.SetLimit(topAtOnce)
+	g.SetLimit(topConcurrency)
 	for i, n := range nodes {
 		if n.Status == state.NodeStatusDown {
 			continue
 		}
 		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, topWait)
+			ctx, cancel := context.WithTimeout(ctx, topTimeout)
 			defer cancel()
-			ask(ctx, i, n)
+			query(ctx, i, n)
 			return nil
 		})
 	}
-	_ = g.Wait() // they return none
+	_ = g.Wait() // the goroutines never return an error
 }
 
 func topNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o topOptions) error {
@@ -130,7 +131,7 @@ func topNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o 
 	for i, n := range nodes {
 		rows[i] = nodeUsage{ID: n.ID, Name: n.Name, Status: n.Status, Allocs: n.Allocs}
 	}
-	asked(ctx, nodes, func(ctx context.Context, i int, n api.NodeListItem) {
+	queryNodes(ctx, nodes, func(ctx context.Context, i int, n api.NodeListItem) {
 		stats, err := c.HostStats(ctx, api.AgentRef{Node: n.ID})
 		if err != nil {
 			rows[i].Error = humanize.BriefError(err)
@@ -141,21 +142,23 @@ func topNodes(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o 
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	figure := func(n nodeUsage) (cpu, memory float64, name string) {
+	sortKeys := func(n nodeUsage) (cpu, memory float64, name string) {
 		if n.HostStats == nil {
 			return -1, -1, n.Name
 		}
 		return n.HostStats.CPUPercent, float64(n.HostStats.MemUsed), n.Name
 	}
-	r.Index = 0 // usage changes without the state, so --watch must poll
+	r.Index = 0 // usage is not part of the Raft state, so --watch must poll
 	return cli.PrintList(r.App.Out, s, cli.List[nodeUsage]{
-		Items: ordered(o, rows, figure), Empty: "No nodes.", Name: func(n nodeUsage) string { return n.ID },
+		Items: sortAndLimit(o, rows, sortKeys), Empty: "No nodes found.", Name: func(n nodeUsage) string {
+			return n.ID
+		},
 		Columns: nodeUsageColumns(),
 	})
 }
 
 func nodeUsageColumns() []cli.Column[nodeUsage] {
-	figure := func(f func(h *api.HostStats) string) func(nodeUsage) string {
+	statsCell := func(f func(h *api.HostStats) string) func(nodeUsage) string {
 		return func(n nodeUsage) string {
 			if n.HostStats == nil {
 				return "-"
@@ -167,12 +170,12 @@ func nodeUsageColumns() []cli.Column[nodeUsage] {
 		{Header: "Node ID", Cell: func(n nodeUsage) string { return humanize.ShortID(n.ID, false) }},
 		{Header: "Name", Cell: func(n nodeUsage) string { return n.Name }},
 		{Header: "Status", Cell: func(n nodeUsage) string { return n.Status }},
-		{Header: "CPU", Cell: figure(func(h *api.HostStats) string { return fmt.Sprintf("%.1f%%", h.CPUPercent) })},
-		{Header: "Load", Cell: figure(func(h *api.HostStats) string { return fmt.Sprintf("%.2f", h.Load1) })},
-		{Header: "Memory", Cell: figure(func(h *api.HostStats) string { return humanize.Bytes(h.MemUsed) })},
-		{Header: "Of", Cell: figure(func(h *api.HostStats) string { return humanize.Bytes(h.MemTotal) })},
-		{Header: "Disk", Cell: figure(func(h *api.HostStats) string { return humanize.Bytes(h.DiskUsed) })},
-		{Header: "Of Disk", Wide: true, Cell: figure(func(h *api.HostStats) string {
+		{Header: "CPU", Cell: statsCell(func(h *api.HostStats) string { return fmt.Sprintf("%.1f%%", h.CPUPercent) })},
+		{Header: "Load", Cell: statsCell(func(h *api.HostStats) string { return fmt.Sprintf("%.2f", h.Load1) })},
+		{Header: "Memory", Cell: statsCell(func(h *api.HostStats) string { return humanize.Bytes(h.MemUsed) })},
+		{Header: "Of", Cell: statsCell(func(h *api.HostStats) string { return humanize.Bytes(h.MemTotal) })},
+		{Header: "Disk", Cell: statsCell(func(h *api.HostStats) string { return humanize.Bytes(h.DiskUsed) })},
+		{Header: "Of Disk", Wide: true, Cell: statsCell(func(h *api.HostStats) string {
 			return humanize.Bytes(h.DiskTotal)
 		})},
 		{Header: "Allocs", Cell: func(n nodeUsage) string { return strconv.Itoa(n.Allocs) }},
@@ -180,11 +183,11 @@ func nodeUsageColumns() []cli.Column[nodeUsage] {
 	}
 }
 
-// ordered sorts the rows and keeps the first ones.
-func ordered[T any](o topOptions, rows []T, figure func(T) (cpu, memory float64, name string)) []T {
+// sortAndLimit sorts rows according to --sort and returns at most --rows of them.
+func sortAndLimit[T any](o topOptions, rows []T, sortKeys func(T) (cpu, memory float64, name string)) []T {
 	slices.SortStableFunc(rows, func(x, y T) int {
-		xc, xm, xn := figure(x)
-		yc, ym, yn := figure(y)
+		xc, xm, xn := sortKeys(x)
+		yc, ym, yn := sortKeys(y)
 		switch o.sort {
 		case "cpu":
 			return cmp.Or(cmp.Compare(yc, xc), cmp.Compare(xn, yn))
@@ -199,22 +202,23 @@ func ordered[T any](o topOptions, rows []T, figure func(T) (cpu, memory float64,
 	return rows
 }
 
-// allocUsage asks all nodes for the usage of their allocations. silent names those that did not answer.
+// allocUsage queries all nodes for the resource usage of their allocations. It also returns the job ID of each
+// allocation and the names of the nodes that did not respond.
 func allocUsage(
 	ctx context.Context, r *cli.Query, c *api.Client,
-) (copies []usedBy, jobs map[string]string, silent []string, err error) {
+) (usages []workloadUsage, jobs map[string]string, unreachable []string, err error) {
 	nodes, err := cli.FetchAll(ctx, r, api.QueryOptions{}, c.Nodes)
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	var mu sync.Mutex
 	used := map[string]api.AllocStats{}
-	asked(ctx, nodes, func(ctx context.Context, i int, n api.NodeListItem) {
+	queryNodes(ctx, nodes, func(ctx context.Context, i int, n api.NodeListItem) {
 		stats, err := c.MachineStats(ctx, api.AgentRef{Node: n.ID})
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
-			silent = append(silent, n.Name)
+			unreachable = append(unreachable, n.Name)
 			return
 		}
 		for id, u := range stats.Allocs {
@@ -228,92 +232,95 @@ func allocUsage(
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	r.Index = 0 // usage changes without the state, so --watch must poll
+	r.Index = 0 // usage is not part of the Raft state, so --watch must poll
 	jobs = map[string]string{}
 	for _, x := range allocs {
 		if u, ok := used[x.ID]; ok {
-			copies = append(copies, usedBy{ID: x.ID, Name: x.Name, Namespace: x.Namespace, NodeName: x.NodeName,
+			usages = append(usages, workloadUsage{ID: x.ID, Name: x.Name, Namespace: x.Namespace, NodeName: x.NodeName,
 				ResourceUsage: u.ResourceUsage})
 			jobs[x.ID] = x.JobID
 		}
 	}
-	slices.Sort(silent)
-	return copies, jobs, silent, nil
+	slices.Sort(unreachable)
+	return usages, jobs, unreachable, nil
 }
 
-func usedFigure(u usedBy) (cpu, memory float64, name string) {
+func workloadSortKeys(u workloadUsage) (cpu, memory float64, name string) {
 	return u.CpuStats.Percent, float64(u.MemoryStats.Usage), u.Name
 }
 
-// unansweredNote names the nodes that did not answer.
-func unansweredNote(silent []string) func(io.Writer) error {
-	if len(silent) == 0 {
+// unreachableFooter returns a table footer that lists the nodes that did not respond, or nil if there are none.
+func unreachableFooter(unreachable []string) func(io.Writer) error {
+	if len(unreachable) == 0 {
 		return nil
 	}
 	return func(w io.Writer) error {
-		_, err := fmt.Fprintf(w, "\nNo answer from %s: %s\n", humanize.Plural(len(silent), "node"),
-			strings.Join(silent, ", "))
+		_, err := fmt.Fprintf(w, "\nNo response from %s: %s\n", humanize.Plural(len(unreachable), "node"),
+			strings.Join(unreachable, ", "))
 		return err
 	}
 }
 
 func topAllocs(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o topOptions) error {
-	copies, _, silent, err := allocUsage(ctx, r, c)
+	usages, _, unreachable, err := allocUsage(ctx, r, c)
 	if err != nil {
 		return err
 	}
-	return cli.PrintList(r.App.Out, s, cli.List[usedBy]{
-		Items: ordered(o, copies, usedFigure), Empty: "No running allocations.", Footer: unansweredNote(silent),
-		Name: func(u usedBy) string { return u.ID },
-		Columns: append([]cli.Column[usedBy]{
-			{Header: "ID", Cell: func(u usedBy) string { return humanize.ShortID(u.ID, false) }},
-			{Header: "Name", Cell: func(u usedBy) string { return u.Name }},
-			{Header: "Node", Cell: func(u usedBy) string { return u.NodeName }},
-		}, usedColumns()...),
+	return cli.PrintList(r.App.Out, s, cli.List[workloadUsage]{
+		Items: sortAndLimit(o, usages, workloadSortKeys), Empty: "No running allocations.",
+		Footer: unreachableFooter(unreachable),
+		Name:   func(u workloadUsage) string { return u.ID },
+		Columns: append([]cli.Column[workloadUsage]{
+			{Header: "ID", Cell: func(u workloadUsage) string { return humanize.ShortID(u.ID, false) }},
+			{Header: "Name", Cell: func(u workloadUsage) string { return u.Name }},
+			{Header: "Node", Cell: func(u workloadUsage) string { return u.NodeName }},
+		}, workloadColumns()...),
 	})
 }
 
 func topJobs(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output, o topOptions) error {
-	copies, jobs, silent, err := allocUsage(ctx, r, c)
+	usages, jobs, unreachable, err := allocUsage(ctx, r, c)
 	if err != nil {
 		return err
 	}
-	sums := map[state.JobKey]*usedBy{}
-	var order []*usedBy
-	for _, u := range copies {
+	sums := map[state.JobKey]*workloadUsage{}
+	var order []*workloadUsage
+	for _, u := range usages {
 		key := state.JobKey{Namespace: u.Namespace, ID: jobs[u.ID]}
 		sum := sums[key]
 		if sum == nil {
-			sum = &usedBy{ID: key.ID, Name: key.ID, Namespace: key.Namespace}
-			sums[key], order = sum, append(order, sum)
+			sum = &workloadUsage{ID: key.ID, Name: key.ID, Namespace: key.Namespace}
+			sums[key] = sum
+			order = append(order, sum)
 		}
 		sum.Copies++
 		sum.ResourceUsage.Add(u.ResourceUsage)
 	}
-	rows := make([]usedBy, len(order))
+	rows := make([]workloadUsage, len(order))
 	for i, sum := range order {
 		rows[i] = *sum
 	}
-	return cli.PrintList(r.App.Out, s, cli.List[usedBy]{
-		Items: ordered(o, rows, usedFigure), Empty: "No running allocations.", Footer: unansweredNote(silent),
-		Name: func(u usedBy) string { return u.ID },
-		Columns: append([]cli.Column[usedBy]{
-			{Header: "Job ID", Cell: func(u usedBy) string { return u.ID }},
-			{Header: "Copies", Cell: func(u usedBy) string { return strconv.Itoa(u.Copies) }},
-		}, usedColumns()...),
+	return cli.PrintList(r.App.Out, s, cli.List[workloadUsage]{
+		Items: sortAndLimit(o, rows, workloadSortKeys), Empty: "No running allocations.",
+		Footer: unreachableFooter(unreachable),
+		Name:   func(u workloadUsage) string { return u.ID },
+		Columns: append([]cli.Column[workloadUsage]{
+			{Header: "Job ID", Cell: func(u workloadUsage) string { return u.ID }},
+			{Header: "Copies", Cell: func(u workloadUsage) string { return strconv.Itoa(u.Copies) }},
+		}, workloadColumns()...),
 	})
 }
 
-func usedColumns() []cli.Column[usedBy] {
-	return []cli.Column[usedBy]{
-		{Header: "CPU", Cell: func(u usedBy) string { return alloc.FormatCPU(u.CpuStats) }},
-		{Header: "Memory", Cell: func(u usedBy) string { return humanize.Bytes(u.MemoryStats.Usage) }},
-		{Header: "Of", Cell: func(u usedBy) string {
+func workloadColumns() []cli.Column[workloadUsage] {
+	return []cli.Column[workloadUsage]{
+		{Header: "CPU", Cell: func(u workloadUsage) string { return alloc.FormatCPU(u.CpuStats) }},
+		{Header: "Memory", Cell: func(u workloadUsage) string { return humanize.Bytes(u.MemoryStats.Usage) }},
+		{Header: "Of", Cell: func(u workloadUsage) string {
 			if u.MemoryStats.Limit == 0 {
 				return "-"
 			}
 			return humanize.Bytes(u.MemoryStats.Limit)
 		}},
-		{Header: "Processes", Cell: func(u usedBy) string { return strconv.FormatUint(u.Processes, 10) }},
+		{Header: "Processes", Cell: func(u workloadUsage) string { return strconv.FormatUint(u.Processes, 10) }},
 	}
 }

@@ -32,7 +32,8 @@ func newJobAllocs(a *cli.App) *cobra.Command {
 				return err
 			}
 			l := alloc.NewList(allocs, verbose, false)
-			l.Empty = fmt.Sprintf("Job %q has no allocations. See `drover job why %s`.", found.ID, found.ID)
+			l.Empty = fmt.Sprintf("Job %q has no allocations. Run `drover job why %s` to find out why.", found.ID,
+				found.ID)
 			return cli.PrintList(a.Out, s, l)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
@@ -40,7 +41,7 @@ func newJobAllocs(a *cli.App) *cobra.Command {
 	s.AddFlags(cmd)
 	r.AddFlags(cmd)
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show full IDs")
-	cmd.Flags().BoolVar(&all, "all", false, "accepted for compatibility; all are listed")
-	_ = cmd.Flags().MarkHidden("all") // it exists
+	cmd.Flags().BoolVar(&all, "all", false, "accepted for compatibility; all allocations are always listed")
+	_ = cmd.Flags().MarkHidden("all") // cannot fail: the flag is defined above
 	return cmd
 }

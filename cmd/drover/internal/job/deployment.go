@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 	"github.com/drover-io/drover/cmd/drover/internal/humanize"
 	"github.com/drover-io/drover/state"
@@ -20,20 +21,20 @@ import (
 
 // NewDeploymentCommand returns the `deployment` command.
 func NewDeploymentCommand(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("deployment", "Follow and steer the roll-outs of jobs",
+	return cli.SuggestFor(cli.NewGroupCommand("deployment", "Inspect and manage deployments",
 		"  drover deployment list\n  drover deployment status hello",
 		newDeploymentList(a),
 		newDeploymentStatus(a),
 		newDeploymentPromote(a),
-		steerCommand(a, "pause", "Pause a deployment", "Paused", func(
+		newDeploymentActionCommand(a, "pause", "Pause a deployment", "Paused", func(
 			ctx context.Context, c *api.Client, id string, w api.WriteOptions) (*api.WriteResponse, error) {
 			return c.PauseDeployment(ctx, id, true, w)
 		}),
-		steerCommand(a, "resume", "Resume a paused deployment", "Resumed", func(
+		newDeploymentActionCommand(a, "resume", "Resume a paused deployment", "Resumed", func(
 			ctx context.Context, c *api.Client, id string, w api.WriteOptions) (*api.WriteResponse, error) {
 			return c.PauseDeployment(ctx, id, false, w)
 		}),
-		steerCommand(a, "fail", "Fail a deployment, so that older versions return", "Failed",
+		newDeploymentActionCommand(a, "fail", "Mark a deployment as failed and roll back its allocations", "Failed",
 			func(ctx context.Context, c *api.Client, id string, w api.WriteOptions) (*api.WriteResponse, error) {
 				return c.FailDeployment(ctx, id, w)
 			}),
@@ -45,7 +46,7 @@ func newDeploymentList(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:        "list",
-		Short:      "List deployments: the roll-outs of job versions",
+		Short:      "List deployments",
 		Example:    "  drover deployment list\n  drover deployment list --filter 'Status == \"running\"'",
 		SuggestFor: []string{"ls", "get"},
 		Args:       cli.RangeArgs(0, 0),
@@ -60,7 +61,7 @@ func newDeploymentList(a *cli.App) *cobra.Command {
 				})
 			}
 			return cli.PrintList(a.Out, s, cli.List[api.DeploymentView]{
-				Items: all, Empty: "No deployments.", Name: func(d api.DeploymentView) string { return d.ID },
+				Items: all, Empty: "No deployments found.", Name: func(d api.DeploymentView) string { return d.ID },
 				Columns: []cli.Column[api.DeploymentView]{
 					{Header: "ID", Cell: func(d api.DeploymentView) string { return humanize.ShortID(d.ID, false) }},
 					{Header: "Job ID", Cell: func(d api.DeploymentView) string { return d.JobID }},
@@ -69,7 +70,7 @@ func newDeploymentList(a *cli.App) *cobra.Command {
 					}},
 					{Header: "Status", Cell: func(d api.DeploymentView) string { return d.Status }},
 					{Header: "Description", Cell: func(d api.DeploymentView) string {
-						return humanize.OrDash(deploymentWords(&d))
+						return humanize.OrDash(describeDeployment(&d))
 					}},
 				},
 			})
@@ -81,17 +82,18 @@ func newDeploymentList(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// deploymentWords is what a deployment waits for, or why it ended so.
-func deploymentWords(d *api.DeploymentView) string {
+// describeDeployment returns what a deployment is waiting for, or the reason for its final status.
+func describeDeployment(d *api.DeploymentView) string {
 	for _, name := range cli.SortedKeys(d.TaskGroups) {
 		if d.TaskGroups[name].Ready && d.Status == state.RolloutRunning {
-			return "the canaries are healthy and wait to be promoted"
+			return "the canaries are healthy and are waiting for promotion"
 		}
 	}
+	description := alloc.SimplifyCheckNames(d.StatusDescription)
 	if d.Recovered {
-		return d.StatusDescription + "; all allocations became healthy later"
+		return description + "; all allocations became healthy later"
 	}
-	return d.StatusDescription
+	return description
 }
 
 func newDeploymentStatus(a *cli.App) *cobra.Command {
@@ -99,12 +101,12 @@ func newDeploymentStatus(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:        "status <deployment or job>",
-		Short:      "Show a deployment, or the newest one of a job",
+		Short:      "Show the status of a deployment, or of a job's latest deployment",
 		Example:    "  drover deployment status 8f3c\n  drover deployment status -w hello",
 		SuggestFor: []string{"describe", "info", "show"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			found, err := cli.Find(ctx, r, api.QueryOptions{}, args[0], deploymentOf(c))
+			found, err := cli.Find(ctx, r, api.QueryOptions{}, args[0], deploymentFinder(c))
 			if err != nil {
 				return err
 			}
@@ -124,8 +126,9 @@ func newDeploymentStatus(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// deploymentOf finds a deployment by the beginning of its ID, or the newest one of a job.
-func deploymentOf(c *api.Client) func(context.Context, string, api.QueryOptions) (api.DeploymentView, error) {
+// deploymentFinder returns a function that finds a deployment by ID prefix. If no ID matches, the function treats the
+// name as a job ID and returns that job's latest deployment.
+func deploymentFinder(c *api.Client) func(context.Context, string, api.QueryOptions) (api.DeploymentView, error) {
 	return func(ctx context.Context, name string, q api.QueryOptions) (api.DeploymentView, error) {
 		d, err := c.FindDeployment(ctx, name, q)
 		if !errors.Is(err, api.ErrNotFound) {
@@ -144,89 +147,93 @@ func deploymentOf(c *api.Client) func(context.Context, string, api.QueryOptions)
 
 func writeDeployment(w io.Writer, d *api.DeploymentView) error {
 	if err := cli.WriteKeyValues(w, "ID", d.ID, "Job ID", d.JobID, "Job Version", strconv.FormatUint(d.JobVersion, 10),
-		"Status", d.Status, "Description", humanize.OrDash(deploymentWords(d))); err != nil {
+		"Status", d.Status, "Description", humanize.OrDash(describeDeployment(d))); err != nil {
 		return err
 	}
 	fmt.Fprintln(w, "\nDeployed")
-	return deploymentTable(w, d)
+	return writeDeploymentGroups(w, d)
 }
 
-// deploymentTable shows the progress of each group of a deployment.
-func deploymentTable(w io.Writer, d *api.DeploymentView) error {
+// writeDeploymentGroups prints a table with the progress of each task group in a deployment.
+func writeDeploymentGroups(w io.Writer, d *api.DeploymentView) error {
 	var rows [][]string
 	for _, name := range cli.SortedKeys(d.TaskGroups) {
 		g := d.TaskGroups[name]
-		by := "-"
+		deadline := "-"
 		if g.RequireProgressBy > 0 {
-			by = humanize.Time(g.RequireProgressBy)
+			deadline = humanize.Time(g.RequireProgressBy)
 		}
 		rows = append(rows, []string{
-			name, promotedWords(g), strconv.Itoa(g.DesiredTotal), strconv.Itoa(g.DesiredCanaries),
-			strconv.Itoa(g.PlacedAllocs), strconv.Itoa(g.HealthyAllocs), strconv.Itoa(g.UnhealthyAllocs), by,
+			name, formatPromoted(g), strconv.Itoa(g.DesiredTotal), strconv.Itoa(g.DesiredCanaries),
+			strconv.Itoa(g.PlacedAllocs), strconv.Itoa(g.HealthyAllocs), strconv.Itoa(g.UnhealthyAllocs), deadline,
 		})
 	}
 	return cli.WriteTable(w, "Task Group|Promoted|Desired|Canaries|Placed|Healthy|Unhealthy|Progress Deadline", rows)
 }
 
-func promotedWords(g api.DeploymentGroup) string {
+func formatPromoted(g api.DeploymentGroup) string {
 	if g.DesiredCanaries == 0 {
 		return "-"
 	}
 	return strconv.FormatBool(g.Promoted)
 }
 
-// steering changes a deployment.
-type steering func(ctx context.Context, c *api.Client, id string, w api.WriteOptions) (*api.WriteResponse, error)
+// deploymentAction applies a change, such as a pause, to the deployment with the given ID.
+type deploymentAction func(ctx context.Context, c *api.Client, id string,
+	w api.WriteOptions) (*api.WriteResponse, error)
 
-// steerCommand is a verb that takes a deployment, or a job for its newest one.
-func steerCommand(a *cli.App, verb, short, done string, do steering) *cobra.Command {
+// newDeploymentActionCommand returns a command that applies action to a deployment, or to a job's latest deployment.
+func newDeploymentActionCommand(a *cli.App, verb, short, pastTense string, action deploymentAction) *cobra.Command {
 	return &cobra.Command{
 		Use:     verb + " <deployment or job>",
 		Short:   short,
 		Example: fmt.Sprintf("  drover deployment %s 8f3c\n  drover deployment %s hello", verb, verb),
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			d, err := deploymentOf(c)(ctx, args[0], api.QueryOptions{})
+			d, err := deploymentFinder(c)(ctx, args[0], api.QueryOptions{})
 			if err != nil {
 				return err
 			}
-			if _, err := do(ctx, c, d.ID, api.WriteOptions{Namespace: d.Namespace}); err != nil {
+			if _, err := action(ctx, c, d.ID, api.WriteOptions{Namespace: d.Namespace}); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(a.Out, "%s the deployment of version %d of job %q.\n", done, d.JobVersion, d.JobID)
+			_, err = fmt.Fprintf(a.Out, "%s the deployment of version %d of job %q.\n", pastTense, d.JobVersion,
+				d.JobID)
 			return err
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}
 }
 
-// newDeploymentPromote and newJobPromote are one command under two nouns.
+// newDeploymentPromote returns the `deployment promote` command, which behaves the same as `job promote`.
 func newDeploymentPromote(a *cli.App) *cobra.Command {
-	return promoteCommand(a, "deployment", "promote <deployment or job>", "Promote the canaries of a deployment")
+	return newPromoteCommand(a, "deployment", "promote <deployment or job>", "Promote the canaries of a deployment")
 }
 
 func newJobPromote(a *cli.App) *cobra.Command {
-	return promoteCommand(a, "job", "promote <job>", "Promote the canaries of a job's newest version")
+	return newPromoteCommand(a, "job", "promote <job>", "Promote the canaries of a job's latest version")
 }
 
-func promoteCommand(a *cli.App, noun, use, short string) *cobra.Command {
+func newPromoteCommand(a *cli.App, noun, use, short string) *cobra.Command {
 	var groups []string
 	var f MonitorOptions
 	cmd := &cobra.Command{
 		Use:   use,
 		Short: short,
-		Long: short + `, once all of them are healthy. The roll-out then
-replaces the older allocations, and is monitored.`,
+		Long: short + `.
+
+All canaries must be healthy. After the promotion, the deployment replaces the
+remaining old allocations and the command monitors its progress.`,
 		Example: fmt.Sprintf("  drover %s promote hello\n  drover %s promote --group web hello", noun, noun),
 		Args:    cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			d, err := deploymentOf(c)(ctx, args[0], api.QueryOptions{})
+			d, err := deploymentFinder(c)(ctx, args[0], api.QueryOptions{})
 			if err != nil {
 				return err
 			}
 			for _, g := range groups {
 				if _, known := d.TaskGroups[g]; !known {
-					return fmt.Errorf("job %q rolls out no group %q, only %s", d.JobID, g,
+					return fmt.Errorf("the deployment of job %q has no task group %q; its groups are: %s", d.JobID, g,
 						strings.Join(cli.SortedKeys(d.TaskGroups), ", "))
 				}
 			}
@@ -234,18 +241,18 @@ replaces the older allocations, and is monitored.`,
 			if err != nil {
 				return err
 			}
-			what := "canaries"
+			promoted := "canaries"
 			if len(groups) > 0 {
-				what += " of " + strings.Join(groups, ", ")
+				promoted += " of " + strings.Join(groups, ", ")
 			}
-			fmt.Fprintf(a.Out, "Promoted the %s of version %d of job %q.\n", what, d.JobVersion, d.JobID)
-			return f.followVersion(ctx, a, c, &api.JobRegisterResponse{
+			fmt.Fprintf(a.Out, "Promoted the %s of version %d of job %q.\n", promoted, d.JobVersion, d.JobID)
+			return f.monitorVersion(ctx, a, c, &api.JobRegisterResponse{
 				Namespace: d.Namespace, ID: d.JobID, Version: d.JobVersion, Index: resp.Index,
 			})
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}
-	cmd.Flags().StringArrayVar(&groups, "group", nil, "only this task `group` (repeatable)")
+	cmd.Flags().StringArrayVar(&groups, "group", nil, "promote only this task `group` (repeatable)")
 	f.AddFlags(cmd)
 	return cmd
 }

@@ -19,15 +19,16 @@ func newJobDispatch(a *cli.App) *cobra.Command {
 	var req api.DispatchRequest
 	cmd := &cobra.Command{
 		Use:   "dispatch <job> [file]",
-		Short: "Start a run of a parameterized job",
-		Long: `Start a run of a parameterized job and monitor its allocations. The run is a job of
-its own, named after this one. Its payload, if the job takes one, is read from a
-file, or from the standard input if the file is -.
+		Short: "Dispatch a run of a parameterized job",
+		Long: `Dispatch a run of a parameterized job and monitor its allocations. Each run is a
+separate child job whose ID starts with the ID of the parameterized job. If the
+job accepts a payload, it is read from the file, or from standard input if the
+file is "-".
 
-With --idempotency-token, a run that was started with the same token and is still
-stored is not started again.
+With --idempotency-token, no new run is started if a run with the same token
+still exists.
 
-Exit codes: as of "drover job run".`,
+Exit codes are the same as for "drover job run".`,
 		Example: `  drover job dispatch convert picture.png
   drover job dispatch --meta format=webp --detach convert - < picture.png
   drover job dispatch --idempotency-token order-17 invoice`,
@@ -40,25 +41,26 @@ Exit codes: as of "drover job run".`,
 			}
 			if len(args) == 2 {
 				if req.Payload, err = a.ReadInput(args[1], state.MaxPayloadBytes); err != nil {
-					return fmt.Errorf("%w; a payload has at most 16 KiB", err)
+					return fmt.Errorf("%w; the maximum payload size is 16 KiB", err)
 				}
 				if len(req.Payload) == 0 {
-					return errors.New("the payload is empty; leave out the file to send none")
+					return errors.New("the payload is empty; omit the file argument to dispatch without a payload")
 				}
 			}
 			resp, err := c.DispatchJob(ctx, job.ID, &req, api.WriteOptions{Namespace: job.Namespace})
 			if err != nil {
 				return err
 			}
-			return followRun(ctx, a, c, &f, s, resp, started)
+			return monitorRun(ctx, a, c, &f, s, resp, started)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}
-	cmd.Flags().StringToStringVar(&req.Meta, "meta", nil, "set `key=value` of the run's meta (repeatable)")
-	cmd.Flags().StringVar(&req.IdempotencyToken, "idempotency-token", "", "start no second run with the same `token`")
+	cmd.Flags().StringToStringVar(&req.Meta, "meta", nil, "set metadata of the run as `key=value` (repeatable)")
+	cmd.Flags().StringVar(&req.IdempotencyToken, "idempotency-token", "",
+		"do not dispatch if a run with this `token` already exists")
 	cmd.Flags().StringVar(&req.IDPrefixTemplate, "id-prefix-template", "",
-		"`text` in the run's ID: <job>/dispatch-<text>-<time>-<id>")
-	cmd.Flags().IntVar(&req.Priority, "priority", 0, "`priority` of the run, from 1 to 100; 0 is the job's")
+		"`text` to include in the run's ID: <job>/dispatch-<text>-<time>-<id>")
+	cmd.Flags().IntVar(&req.Priority, "priority", 0, "`priority` of the run, from 1 to 100; 0 uses the job's priority")
 	s.ExampleField = "DispatchedJobID"
 	s.AddJSONFlags(cmd)
 	f.AddFlags(cmd)
@@ -76,11 +78,11 @@ func newPeriodicForce(a *cli.App) *cobra.Command {
 	var s cli.Output
 	cmd := &cobra.Command{
 		Use:   "force <job>",
-		Short: "Start a run of a periodic job now",
-		Long: `Start a run of a periodic job now, whatever its schedule says and also while another
-run is active, and monitor its allocations.
+		Short: "Start a run of a periodic job immediately",
+		Long: `Start a run of a periodic job immediately and monitor its allocations. The run
+starts regardless of the schedule, even if another run is still active.
 
-Exit codes: as of "drover job run".`,
+Exit codes are the same as for "drover job run".`,
 		Example:    "  drover job periodic force backup",
 		SuggestFor: []string{"run", "start", "trigger"},
 		Args:       cli.RangeArgs(1, 1),
@@ -94,7 +96,7 @@ Exit codes: as of "drover job run".`,
 			if err != nil {
 				return err
 			}
-			return followRun(ctx, a, c, &f, s, resp, started)
+			return monitorRun(ctx, a, c, &f, s, resp, started)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}
@@ -104,18 +106,18 @@ Exit codes: as of "drover job run".`,
 	return cmd
 }
 
-// followRun says which run was started, and monitors it.
-func followRun(ctx context.Context, a *cli.App, c *api.Client, f *MonitorOptions, s cli.Output,
+// monitorRun prints the ID of the run that was started and monitors its allocations.
+func monitorRun(ctx context.Context, a *cli.App, c *api.Client, f *MonitorOptions, s cli.Output,
 	run *api.DispatchResponse,
 	started time.Time) error {
 	if s.MachineReadable() {
 		return s.Print(a.Out, run, nil)
 	}
-	said := "Started %s.\n"
+	format := "Started %s.\n"
 	if run.Repeated {
-		said = "%s was started with this token before.\n"
+		format = "Run %s was already started with this idempotency token.\n"
 	}
-	fmt.Fprintf(a.Out, said, run.DispatchedJobID)
+	fmt.Fprintf(a.Out, format, run.DispatchedJobID)
 	return f.Monitor(ctx, a, c, &api.JobRegisterResponse{
 		Namespace: run.Namespace, ID: run.DispatchedJobID, Index: run.Index, JobModifyIndex: run.JobModifyIndex,
 	}, started)

@@ -9,7 +9,7 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// findCrash is readCrash with --stale and --watch.
+// findCrash calls alloc.ReadCrash with queries that honor --stale and --watch.
 func findCrash(
 	ctx context.Context, r *cli.Query, c *api.Client, q api.QueryOptions, failed []api.AllocListItem,
 ) (*alloc.Crash, error) {
@@ -20,8 +20,8 @@ func findCrash(
 	})
 }
 
-// findFailure reads the last failure among the allocations. It returns nil if there is none, or if it is that of an
-// allocation in failed, which is shown anyway.
+// findFailure returns the most recent task failure among allocs. It returns nil if no task has failed, or if the
+// failure belongs to an allocation in failed, which the caller already prints.
 func findFailure(
 	ctx context.Context, r *cli.Query, c *api.Client, q api.QueryOptions, allocs, failed []api.AllocListItem,
 ) (*alloc.Failure, error) {
@@ -33,7 +33,7 @@ func findFailure(
 		return c.Allocation(ctx, last.AllocID, q)
 	})
 	if cli.IsNotFound(err) {
-		return nil, nil // it was collected since it was listed
+		return nil, nil // the allocation was garbage collected after it was listed
 	}
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func findFailure(
 		last.CrashTail = *crash
 	}
 	if last.Time == 0 {
-		return nil, nil // its restarts were requested
+		return nil, nil // the task was only restarted on request
 	}
 	return last, nil
 }

@@ -26,25 +26,27 @@ type FileOptions struct {
 	varFiles []string
 	strict   bool
 
-	json bool        // -json: the file is JSON
-	out  *cli.Output // of the command, for -json with a file in HCL
+	json bool        // set by -json: the file is in JSON format
+	out  *cli.Output // the command's output options, which -json sets if the file is HCL
 
-	said       []string          // warnings that were printed, which the server may repeat
+	reported   []string          // warnings already printed, which the server may repeat
 	Submission *state.Submission // source of the most recently parsed file
 }
 
-// addJSONFlag adds -json, the format of the file. With a file in HCL it says what --json says.
+// addJSONFlag registers -json, which declares that the file is JSON. If the file is HCL, the flag selects JSON output
+// like --json.
 func (f *FileOptions) addJSONFlag(cmd *cobra.Command, out *cli.Output) {
 	f.out = out
-	cmd.Flags().BoolVar(&f.json, cli.JSONInputFlag, false, "the file is JSON, as -json says")
-	_ = cmd.Flags().MarkHidden(cli.JSONInputFlag) // it exists
+	cmd.Flags().BoolVar(&f.json, cli.JSONInputFlag, false, "read the job file as JSON (same as -json)")
+	_ = cmd.Flags().MarkHidden(cli.JSONInputFlag) // cannot fail: the flag is defined above
 }
 
 // AddFlags registers the flags on cmd.
 func (f *FileOptions) AddFlags(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.vars, "var", nil, "set a variable: `name=value` (repeatable)")
-	cmd.Flags().StringArrayVar(&f.varFiles, "var-file", nil, "`file` with variable values (repeatable)")
-	cmd.Flags().BoolVar(&f.strict, "hcl2-strict", true, "reject values for variables that the file does not declare")
+	cmd.Flags().StringArrayVar(&f.vars, "var", nil, "set an input variable as `name=value` (repeatable)")
+	cmd.Flags().StringArrayVar(&f.varFiles, "var-file", nil, "read input variables from a `file` (repeatable)")
+	cmd.Flags().BoolVar(&f.strict, "hcl2-strict", true,
+		"reject values for input variables that the job file does not declare")
 }
 
 // Parse reads a job file, or standard input if path is "-", and prints its warnings and errors.
@@ -74,36 +76,37 @@ func (f *FileOptions) Parse(a *cli.App, path string) (*state.Job, error) {
 		return nil, cli.ExitCode(cli.ExitFailure)
 	}
 	for _, d := range diags {
-		f.said = append(f.said, d.Message)
+		f.reported = append(f.reported, d.Message)
 	}
 	f.Submission = jobspecs.Submission(src, in)
-	return job, settle(job, a.CurrentNamespace())
+	return job, applyNamespace(job, a.CurrentNamespace())
 }
 
 // UnreportedWarnings returns the server's warnings that Parse has not already printed with their positions.
 func (f *FileOptions) UnreportedWarnings(warnings []string) []string {
 	return slices.DeleteFunc(slices.Clone(warnings), func(w string) bool {
-		return slices.ContainsFunc(f.said, func(said string) bool { return strings.HasSuffix(w, said) })
+		return slices.ContainsFunc(f.reported, func(reported string) bool { return strings.HasSuffix(w, reported) })
 	})
 }
 
-// settle applies the namespace of the command line.
-func settle(job *state.Job, namespace string) error {
+// applyNamespace moves job into the namespace selected on the command line. It returns an error if the job file
+// specifies a different namespace other than the default.
+func applyNamespace(job *state.Job, namespace string) error {
 	switch {
 	case namespace == "" || namespace == job.Namespace:
 	case namespace == api.AllNamespaces:
-		return errors.New("a job needs one namespace; '*' is only for lists")
-	case job.Namespace == api.DefaultNamespace: // what the file says, or does not say
+		return errors.New("a job must be in a single namespace; '*' is only valid for listing")
+	case job.Namespace == api.DefaultNamespace: // set explicitly or omitted in the file
 		job.Namespace = namespace
 	default:
-		return fmt.Errorf("job %q has namespace %q in its file, but the command is for %q "+
-			"(from --namespace, the environment or the context)",
+		return fmt.Errorf("the file of job %q specifies namespace %q, but namespace %q is selected by --namespace, "+
+			"the environment or the context",
 			job.ID, job.Namespace, namespace)
 	}
 	return nil
 }
 
-// arguments are the flags to repeat for reading the same job.
+// arguments returns the flags that another command needs to parse the job file in the same way.
 func (f *FileOptions) arguments() []string {
 	var out []string
 	for _, name := range f.varFiles {
@@ -123,14 +126,15 @@ func (f *FileOptions) arguments() []string {
 
 func readSource(a *cli.App, path string) (src jobspecs.Source, dir string, err error) {
 	if strings.HasPrefix(path, "http://") || strings.HasPrefix(path, "https://") {
-		return src, "", fmt.Errorf("cannot read URLs; pipe the file instead: curl %s | drover job run -", path)
+		return src, "", fmt.Errorf("cannot read a job file from a URL; pipe it instead: curl %s | drover job run -",
+			path)
 	}
 	data, err := a.ReadInput(path, jobspecs.MaxSource)
 	switch {
 	case os.IsNotExist(err):
-		return src, "", fmt.Errorf("%w\n  `drover job init` writes an example", err)
+		return src, "", fmt.Errorf("%w\n  Run `drover job init` to create an example job file", err)
 	case errors.Is(err, syscall.EISDIR):
-		return src, "", fmt.Errorf("%s is a directory\n  `drover apply -f %s` runs the job files in it",
+		return src, "", fmt.Errorf("%s is a directory\n  Use `drover apply -f %s` to run all job files in it",
 			path, humanize.ShellQuote(path))
 	}
 	if path == "-" {

@@ -7,16 +7,16 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestWarningsComeOnce: the server repeats what the command has said with its place in the file.
-func TestWarningsComeOnce(t *testing.T) {
-	f := FileOptions{said: []string{"config.logging: ignored"}}
+// TestUnreportedWarnings checks that a server warning is dropped if Parse already printed it with its position.
+func TestUnreportedWarnings(t *testing.T) {
+	f := FileOptions{reported: []string{"config.logging: ignored"}}
 	got := f.UnreportedWarnings([]string{`group "g" task "t": config.logging: ignored`, "memory_max has no effect"})
 	if len(got) != 1 || got[0] != "memory_max has no effect" {
 		t.Errorf("got %q", got)
 	}
 }
 
-// TestFinishedJobs: `job why` has nothing to explain of them.
+// TestFinishedJobs checks which jobs `job why` reports as finished.
 func TestFinishedJobs(t *testing.T) {
 	for _, c := range []struct {
 		status string
@@ -25,12 +25,12 @@ func TestFinishedJobs(t *testing.T) {
 	}{
 		{state.JobStatusDead, api.GroupSummary{Complete: 2, Wanted: 2}, true},
 		{state.JobStatusDead, api.GroupSummary{Complete: 1, Failed: 1, Wanted: 2}, false},
-		{state.JobStatusDead, api.GroupSummary{}, false}, // scaled to none
+		{state.JobStatusDead, api.GroupSummary{}, false}, // scaled to zero
 		{state.JobStatusRunning, api.GroupSummary{Complete: 2, Wanted: 2}, false},
 	} {
 		j := api.JobListItem{Status: c.status}
 		j.JobSummary.Summary = map[string]api.GroupSummary{"g": c.groups}
-		if got := finished(j); got != c.want {
+		if got := isFinished(j); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

@@ -16,168 +16,170 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// errTimeout ends monitoring when the deadline has passed.
+// errTimeout is returned when the monitoring deadline has passed.
 var errTimeout = errors.New("timeout")
 
-// follower watches the allocations of a job and prints what changes.
-type follower struct {
-	app       *cli.App
-	c         *api.Client
-	namespace string
-	id        string
-	since     uint64 // index of the change that is monitored; older allocations existed before
-	started   time.Time
-	deadline  time.Time // zero for never
-	verbose   bool      // show full IDs
+// jobWatcher watches the allocations of a job and prints their changes.
+type jobWatcher struct {
+	app         *cli.App
+	client      *api.Client
+	namespace   string
+	id          string
+	changeIndex uint64 // Raft index of the monitored change; allocations created earlier predate it
+	started     time.Time
+	deadline    time.Time // zero means no deadline
+	verbose     bool      // show full IDs
 
-	job     *state.Job // of the last look, with allocs, at index seen
-	allocs  []api.AllocListItem
-	every   *state.Explanation // on which nodes it is to run, if that is every node
-	seen    uint64
-	many    bool
-	known   map[string]string          // allocation → its last status
-	told    map[string]state.TaskEvent // allocation and task → the last event seen
-	said    alloc.MessageDeduper       // long messages that were printed
-	running map[string]time.Time       // runKey → since when it has been running
-	unready map[string]time.Time       // allocation → since when it has not been ready
-	trouble time.Time                  // since when the cluster is unreachable
-	line    string                     // the last progress shown
-	shown   time.Time
+	job             *state.Job // result of the last poll, together with allocs, as of lastIndex
+	allocs          []api.AllocListItem
+	systemPlan      *state.Explanation // target nodes of a system or sysbatch job; nil for other types
+	lastIndex       uint64
+	summaryOnly     bool
+	statuses        map[string]string          // last status by allocation ID
+	lastEvents      map[string]state.TaskEvent // last event seen, by allocation ID and task
+	deduper         alloc.MessageDeduper       // long messages already printed
+	runningSince    map[string]time.Time       // time first seen running, by runKey
+	notReadySince   map[string]time.Time       // time first seen not ready, by allocation ID
+	failingSince    time.Time                  // when the cluster became unreachable; zero while it is reachable
+	progressText    string                     // most recent progress text
+	progressShownAt time.Time
 }
 
-func newFollower(a *cli.App, c *api.Client, namespace, id string) *follower {
-	return &follower{app: a, c: c, namespace: namespace, id: id, started: time.Now(),
-		known: map[string]string{}, told: map[string]state.TaskEvent{}, said: alloc.MessageDeduper{},
-		running: map[string]time.Time{}, unready: map[string]time.Time{}}
+func newJobWatcher(a *cli.App, c *api.Client, namespace, id string) *jobWatcher {
+	return &jobWatcher{app: a, client: c, namespace: namespace, id: id, started: time.Now(),
+		statuses: map[string]string{}, lastEvents: map[string]state.TaskEvent{}, deduper: alloc.MessageDeduper{},
+		runningSince: map[string]time.Time{}, notReadySince: map[string]time.Time{}}
 }
 
-func (f *follower) took() float64 { return time.Since(f.started).Seconds() }
+func (w *jobWatcher) elapsed() float64 { return time.Since(w.started).Seconds() }
 
-// look waits for a change of the job, at most for wait unless that is 0, and returns its allocations. It retries when
-// the cluster is unreachable.
-func (f *follower) look(ctx context.Context, wait time.Duration) ([]api.AllocListItem, error) {
+// poll blocks until the job changes or wait elapses, and returns the job's allocations. A wait of 0 means no limit. It
+// retries while the cluster is unreachable.
+func (w *jobWatcher) poll(ctx context.Context, wait time.Duration) ([]api.AllocListItem, error) {
 	for {
 		limit := time.Hour
 		if wait > 0 {
 			limit = wait
 		}
-		if !f.deadline.IsZero() {
-			if limit = min(limit, time.Until(f.deadline)); limit <= 0 {
+		if !w.deadline.IsZero() {
+			if limit = min(limit, time.Until(w.deadline)); limit <= 0 {
 				return nil, errTimeout
 			}
 		}
-		once, cancel := context.WithTimeout(ctx, limit)
-		err := f.read(once)
-		over := once.Err() != nil
+		readCtx, cancel := context.WithTimeout(ctx, limit)
+		err := w.read(readCtx)
+		expired := readCtx.Err() != nil
 		cancel()
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case err == nil:
-			f.recovered()
-			return f.allocs, nil
-		case over && f.job == nil:
-			continue // nothing was read yet
-		case over:
-			return f.allocs, nil // nothing has changed
+			w.markReconnected()
+			return w.allocs, nil
+		case expired && w.job == nil:
+			continue // the first read has not completed yet
+		case expired:
+			return w.allocs, nil // the wait elapsed without a change
 		case cli.IsNotFound(err), errors.Is(err, api.ErrForbidden), errors.Is(err, api.ErrInvalid):
 			return nil, err
 		}
-		if err := f.retry(ctx, err); err != nil {
+		if err := w.retry(ctx, err); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// read reads the allocations and then the job, so that what the job says of unplaced allocations is never older.
-func (f *follower) read(ctx context.Context) error {
-	q := api.QueryOptions{Namespace: f.namespace, Index: f.seen, Wait: api.MinWait}
+// read fetches the allocations and then the job, so that the job's information about unplaced allocations is never
+// older than the allocation list.
+func (w *jobWatcher) read(ctx context.Context) error {
+	q := api.QueryOptions{Namespace: w.namespace, Index: w.lastIndex, Wait: api.MinWait}
 	var allocs []api.AllocListItem
-	var first uint64 // a change that comes between two pages must wake the next look
+	var firstIndex uint64 // index of the first page, so that a change between pages wakes the next poll
 	for {
-		page, meta, err := f.c.JobAllocations(ctx, f.id, q)
+		page, meta, err := w.client.JobAllocations(ctx, w.id, q)
 		if err != nil {
 			return err
 		}
 		allocs = append(allocs, page...)
-		if first == 0 {
-			first = meta.Index
+		if firstIndex == 0 {
+			firstIndex = meta.Index
 		}
 		if meta.NextToken == "" {
 			break
 		}
 		q.NextToken, q.Index = meta.NextToken, 0
 	}
-	job, _, err := f.c.Job(ctx, f.id, api.QueryOptions{Namespace: f.namespace})
+	job, _, err := w.client.Job(ctx, w.id, api.QueryOptions{Namespace: w.namespace})
 	if err != nil {
 		return err
 	}
-	if f.every, err = f.readEvery(ctx, job.Job); err != nil {
+	if w.systemPlan, err = w.readSystemPlan(ctx, job.Job); err != nil {
 		return err
 	}
-	f.job = job.Job
-	f.allocs = allocs
-	f.seen = first
+	w.job = job.Job
+	w.allocs = allocs
+	w.lastIndex = firstIndex
 	return nil
 }
 
-// retry pauses after an error, or returns it when errors have lasted too long. The next look reads everything again,
-// because another server may be behind.
-func (f *follower) retry(ctx context.Context, err error) error {
-	f.seen = 0
-	if f.trouble.IsZero() {
-		f.trouble = time.Now()
-		_ = f.say("  %5.1fs  %s; retrying\n", f.took(), humanize.BriefError(err))
+// retry pauses after an error, or returns the error once failures have lasted for cli.RetryTimeout. It resets the query
+// index because the next server to respond may be behind.
+func (w *jobWatcher) retry(ctx context.Context, err error) error {
+	w.lastIndex = 0
+	if w.failingSince.IsZero() {
+		w.failingSince = time.Now()
+		_ = w.printf("  %5.1fs  %s; retrying\n", w.elapsed(), humanize.BriefError(err))
 	}
-	if time.Since(f.trouble) > cli.RetryTimeout {
+	if time.Since(w.failingSince) > cli.RetryTimeout {
 		return err
 	}
 	_ = pause.For(ctx, cli.RetryInterval)
 	return ctx.Err()
 }
 
-func (f *follower) recovered() {
-	if !f.trouble.IsZero() {
-		f.trouble = time.Time{}
-		_ = f.say("  %5.1fs  reconnected\n", f.took())
+func (w *jobWatcher) markReconnected() {
+	if !w.failingSince.IsZero() {
+		w.failingSince = time.Time{}
+		_ = w.printf("  %5.1fs  reconnected\n", w.elapsed())
 	}
 }
 
-// leave ends monitoring early: the user interrupted it, the time is up, or the cluster cannot be reached.
-func (f *follower) leave(ctx context.Context, err error, meanwhile string) error {
-	next := fmt.Sprintf("%s See: %s", meanwhile, f.command("status"))
+// abort stops monitoring early because of an interrupt, a timeout or an unreachable cluster. jobState is a sentence
+// that describes what the job continues to do.
+func (w *jobWatcher) abort(ctx context.Context, err error, jobState string) error {
+	hint := fmt.Sprintf("%s See: %s", jobState, w.command("status"))
 	switch {
 	case ctx.Err() != nil:
-		return f.say("Detached. %s\n", next)
+		return w.printf("Detached. %s\n", hint)
 	case errors.Is(err, errTimeout):
-		err := f.say("Timed out after %.1f s%s. %s\n", f.took(), f.last(), next)
-		f.explainWait()
+		err := w.printf("Timed out after %.1f s%s. %s\n", w.elapsed(), w.progressSuffix(), hint)
+		w.writeNotReady()
 		return errors.Join(err, cli.ExitCode(cli.ExitFailure))
 	}
-	f.clear()
+	w.clearProgress()
 	return err
 }
 
-// explainWait lists why running allocations are not ready.
-func (f *follower) explainWait() {
+// writeNotReady prints why running allocations are not ready.
+func (w *jobWatcher) writeNotReady() {
 	pending := func(x api.AllocListItem) bool { return x.ClientStatus == state.ClientPending }
-	alloc.WriteNotReady(f.app.Out, slices.DeleteFunc(slices.Clone(f.allocs), pending))
+	alloc.WriteNotReady(w.app.Out, slices.DeleteFunc(slices.Clone(w.allocs), pending))
 }
 
-// command is a command line about the job.
-func (f *follower) command(verb string) string { return CommandLine(f.app, verb, f.namespace, f.id) }
+// command returns the `drover job` command line that applies verb to the watched job.
+func (w *jobWatcher) command(verb string) string { return CommandLine(w.app, verb, w.namespace, w.id) }
 
-// last is the last progress shown, in parentheses.
-func (f *follower) last() string {
-	if f.line == "" {
+// progressSuffix returns the most recent progress text in parentheses, or "" if there is none.
+func (w *jobWatcher) progressSuffix() string {
+	if w.progressText == "" {
 		return ""
 	}
-	return " (" + f.line + ")"
+	return " (" + w.progressText + ")"
 }
 
-// printAllocs prints what changed about allocations. Those that existed before the change are only remembered at
-// first.
-func (f *follower) printAllocs(allocs []api.AllocListItem) {
+// printAllocs prints the changes to allocs since the previous call. Allocations that predate the monitored change are
+// recorded without output when they are first seen.
+func (w *jobWatcher) printAllocs(allocs []api.AllocListItem) {
 	allocs = slices.Clone(allocs)
 	slices.SortStableFunc(allocs, func(a, b api.AllocListItem) int {
 		if a.CreateIndex != b.CreateIndex {
@@ -187,28 +189,28 @@ func (f *follower) printAllocs(allocs []api.AllocListItem) {
 	})
 	for _, x := range allocs {
 		status := x.DesiredStatus + " " + x.ClientStatus
-		old, known := f.known[x.ID]
-		f.known[x.ID] = status
-		leaving := x.DesiredStatus != state.DesiredRun && stoppable(x)
-		silent := !known && x.CreateIndex < f.since && !leaving
-		f.printEvents(x, silent)
-		bad := x.ClientStatus == state.ClientFailed || x.ClientStatus == state.ClientLost ||
+		old, known := w.statuses[x.ID]
+		w.statuses[x.ID] = status
+		stopping := x.DesiredStatus != state.DesiredRun && isActive(x)
+		quiet := !known && x.CreateIndex < w.changeIndex && !stopping
+		w.printEvents(x, quiet)
+		abnormal := x.ClientStatus == state.ClientFailed || x.ClientStatus == state.ClientLost ||
 			x.ClientStatus == state.ClientUnknown
-		// A task event has told about a restart.
-		again := known && x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientPending
-		if old == status || silent || again || f.many && !bad {
+		// A restart has already been reported by its task event.
+		restarting := known && x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientPending
+		if old == status || quiet || restarting || w.summaryOnly && !abnormal {
 			continue
 		}
-		f.allocLine(x, allocWords(x))
+		w.printAllocLine(x, describeAlloc(x))
 	}
 }
 
-func (f *follower) allocLine(x api.AllocListItem, text string) {
-	_ = f.say("  %5.1fs  %s  %s  %s\n", f.took(), humanize.ShortID(x.ID, f.verbose), x.Name, text)
+func (w *jobWatcher) printAllocLine(x api.AllocListItem, text string) {
+	_ = w.printf("  %5.1fs  %s  %s  %s\n", w.elapsed(), humanize.ShortID(x.ID, w.verbose), x.Name, text)
 }
 
-// allocWords describes the status of an allocation.
-func allocWords(x api.AllocListItem) string {
+// describeAlloc returns a short description of an allocation's status.
+func describeAlloc(x api.AllocListItem) string {
 	if x.DesiredStatus != state.DesiredRun {
 		switch {
 		case IsUnconfirmed(x.ClientStatus):
@@ -216,44 +218,45 @@ func allocWords(x api.AllocListItem) string {
 		case alloc.IsTerminal(x):
 			return "stopped on " + x.NodeName
 		case x.DesiredDescription != "":
-			return "stopping on " + x.NodeName + ": " + x.DesiredDescription
+			return "stopping on " + x.NodeName + ": " + alloc.SimplifyCheckNames(x.DesiredDescription)
 		}
 		return "stopping on " + x.NodeName
 	}
 	switch x.ClientStatus {
 	case state.ClientPending:
 		if n := len(x.PreemptedAllocations); n > 0 {
-			return fmt.Sprintf("placed on %s, where %s of lower priority ends for it: %s", x.NodeName,
+			return fmt.Sprintf("placed on %s, preempting %s of lower priority: %s", x.NodeName,
 				humanize.Plural(n, "allocation"), alloc.FormatIDs(x.PreemptedAllocations, false))
 		}
 		return "placed on " + x.NodeName
 	case state.ClientLost:
-		return "lost with " + x.NodeName
+		return "lost on " + x.NodeName
 	case state.ClientUnknown:
-		return "unknown: " + x.NodeName + " does not respond"
+		return "unknown: " + x.NodeName + " is unreachable"
 	}
 	return x.ClientStatus + " on " + x.NodeName
 }
 
-// printEvents prints task events that matter while waiting. A failure matters even if the allocation was replaced
-// meanwhile.
-func (f *follower) printEvents(x api.AllocListItem, silent bool) {
-	wanted := x.DesiredStatus == state.DesiredRun || x.ClientStatus == state.ClientFailed
+// printEvents prints an allocation's new notable task events, or only records them if quiet is set. The events of a
+// failed allocation are printed even if it has since been replaced.
+func (w *jobWatcher) printEvents(x api.AllocListItem, quiet bool) {
+	relevant := x.DesiredStatus == state.DesiredRun || x.ClientStatus == state.ClientFailed
 	for _, task := range cli.SortedKeys(x.TaskStates) {
 		key, events := x.ID+" "+task, x.TaskStates[task].Events
-		for _, e := range eventsAfter(events, f.told[key]) {
-			if !silent && wanted && notable(e) {
-				f.allocLine(x, fmt.Sprintf("task %q: %s: %s", task, e.Type, f.said.Dedupe(e.Message)))
+		for _, e := range eventsAfter(events, w.lastEvents[key]) {
+			if !quiet && relevant && isNotable(e) {
+				w.printAllocLine(x, fmt.Sprintf("task %q: %s: %s", task, e.Type,
+					w.deduper.Dedupe(alloc.SimplifyCheckNames(e.Message))))
 			}
 		}
 		if len(events) > 0 {
-			f.told[key] = events[len(events)-1]
+			w.lastEvents[key] = events[len(events)-1]
 		}
 	}
 }
 
-// eventsAfter are the events after one that was seen, or all if it is gone. Order counts, not time: clocks may be set
-// back.
+// eventsAfter returns the events that follow seen, or all events if seen is no longer in the list. It uses list order
+// rather than timestamps because a node's clock can move backward.
 func eventsAfter(events []state.TaskEvent, seen state.TaskEvent) []state.TaskEvent {
 	for i := len(events) - 1; i >= 0; i-- {
 		if events[i] == seen {
@@ -263,8 +266,8 @@ func eventsAfter(events []state.TaskEvent, seen state.TaskEvent) []state.TaskEve
 	return events
 }
 
-// notable reports whether an event matters to a user who waits for a start.
-func notable(e state.TaskEvent) bool {
+// isNotable reports whether an event is relevant to a user who is waiting for a task to start.
+func isNotable(e state.TaskEvent) bool {
 	switch e.Type {
 	case "Terminated":
 		return e.ExitCode != 0 || e.Signal != 0 || e.OOM || e.Unknown
@@ -274,32 +277,33 @@ func notable(e state.TaskEvent) bool {
 	return false
 }
 
-// plainEvery is how often progress is printed without a terminal.
-const plainEvery = time.Second
+// plainProgressInterval is the minimum time between progress lines when the output is not a terminal.
+const plainProgressInterval = time.Second
 
-// progress shows the progress: in one line on a terminal, else now and then if allocations get no lines of their own.
-func (f *follower) progress(text string) {
-	same := f.line == text
-	f.line = text
+// progress displays the progress text. On a terminal it rewrites a single line. Otherwise it prints a line
+// periodically, but only if the job has too many allocations to report individually.
+func (w *jobWatcher) progress(text string) {
+	unchanged := w.progressText == text
+	w.progressText = text
 	switch {
-	case f.app.IsTerminal() && same && !f.shown.IsZero(): // it stands there
-	case f.app.IsTerminal():
-		f.clear()
-		if width := f.app.TerminalWidth() - 1; len(text)+2 > width {
+	case w.app.IsTerminal() && unchanged && !w.progressShownAt.IsZero(): // already displayed
+	case w.app.IsTerminal():
+		w.clearProgress()
+		if width := w.app.TerminalWidth() - 1; len(text)+2 > width {
 			text = text[:max(0, width-2)]
 		}
-		fmt.Fprint(f.app.Out, "  "+text)
-		f.shown = time.Now()
-	case f.many && !same && time.Since(f.shown) >= plainEvery:
-		f.shown = time.Now()
-		fmt.Fprintf(f.app.Out, "  %5.1fs  %s\n", f.took(), strings.TrimLeft(text[strings.Index(text, "]")+1:], " "))
+		fmt.Fprint(w.app.Out, "  "+text)
+		w.progressShownAt = time.Now()
+	case w.summaryOnly && !unchanged && time.Since(w.progressShownAt) >= plainProgressInterval:
+		w.progressShownAt = time.Now()
+		fmt.Fprintf(w.app.Out, "  %5.1fs  %s\n", w.elapsed(), strings.TrimLeft(text[strings.Index(text, "]")+1:], " "))
 	}
 }
 
-// clear removes the progress line from a terminal.
-func (f *follower) clear() {
-	if f.app.IsTerminal() && !f.shown.IsZero() {
-		fmt.Fprint(f.app.Out, cli.ClearLine())
-		f.shown = time.Time{}
+// clearProgress removes the progress line from a terminal.
+func (w *jobWatcher) clearProgress() {
+	if w.app.IsTerminal() && !w.progressShownAt.IsZero() {
+		fmt.Fprint(w.app.Out, cli.ClearLine())
+		w.progressShownAt = time.Time{}
 	}
 }

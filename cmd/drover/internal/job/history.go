@@ -17,22 +17,22 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// jobVersion is one version of a job as `job history` shows it.
+// jobVersion is a job version as printed by `job history`.
 type jobVersion struct {
 	*state.Job
-	Diff []state.DiffLine `json:",omitempty"` // from the previous stored version
+	Diff []state.DiffLine `json:",omitempty"` // changes since the previous stored version
 }
 
 func newJobHistory(a *cli.App) *cobra.Command {
 	var s cli.Output
 	var diffs, full bool
-	var version, against versionName
+	var version, diffVersion versionName
 	cmd := &cobra.Command{
 		Use:   "history <job>",
 		Short: "List the versions of a job",
-		Example: "  drover job history hello\n  drover job history -p hello              # with the changes of each\n" +
-			"  drover job history --version 4 --diff-version 2 hello\n" +
-			"  drover job history --diff-version stable hello",
+		Example: "  drover job history hello\n  drover job history -p hello              # include the changes in " +
+			"each version\n  drover job history --version 4 --diff-version 2 hello\n  drover job history " +
+			"--diff-version stable hello",
 		SuggestFor: []string{"versions", "log"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -44,16 +44,16 @@ func newJobHistory(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if against != "" {
-				return showDifference(a, s, resp.Versions, found.ID, against, version.or(found.Version))
+			if diffVersion != "" {
+				return showDifference(a, s, resp.Versions, found.ID, diffVersion, version.or(found.Version))
 			}
 			history := historyOf(resp, diffs)
 			if version != "" {
-				one, err := versionOf(resp.Versions, found.ID, version)
+				selected, err := versionOf(resp.Versions, found.ID, version)
 				if err != nil {
 					return err
 				}
-				history = onlyVersion(history, one.Version)
+				history = onlyVersion(history, selected.Version)
 			}
 			return s.Print(a.Out, history, func(w io.Writer) error { return writeHistory(w, history, diffs, full) })
 		}),
@@ -61,11 +61,11 @@ func newJobHistory(a *cli.App) *cobra.Command {
 	}
 	s.AddFlags(cmd)
 	fs := cmd.Flags()
-	fs.BoolVarP(&diffs, "diff", "p", false, "show what changed in each version")
+	fs.BoolVarP(&diffs, "diff", "p", false, "show the changes in each version")
 	fs.BoolVar(&full, "full", false, "show the full specification of each version as JSON")
-	fs.Var(&version, "version", "only this `version`, by number or tag")
-	fs.Var(&against, "diff-version", "compare --version, or the current one, with this `version`")
-	fs.Var(&against, "diff-tag", "the same as --diff-version, for a `tag`")
+	fs.Var(&version, "version", "show only this `version` (number or tag)")
+	fs.Var(&diffVersion, "diff-version", "compare this `version` with --version or the current version")
+	fs.Var(&diffVersion, "diff-tag", "same as --diff-version, for a `tag`")
 	completeVersionFlags(a, cmd, "version", "diff-version", "diff-tag")
 	return cmd
 }
@@ -73,11 +73,11 @@ func newJobHistory(a *cli.App) *cobra.Command {
 func historyOf(resp *api.JobVersionsResponse, diffs bool) []jobVersion {
 	var out []jobVersion
 	for i, v := range resp.Versions {
-		one := jobVersion{Job: v}
+		entry := jobVersion{Job: v}
 		if diffs && i < len(resp.Diffs) {
-			one.Diff = resp.Diffs[i]
+			entry.Diff = resp.Diffs[i]
 		}
-		out = append(out, one)
+		out = append(out, entry)
 	}
 	return out
 }
@@ -93,21 +93,21 @@ func onlyVersion(history []jobVersion, version uint64) []jobVersion {
 
 func writeHistory(w io.Writer, history []jobVersion, diffs, full bool) error {
 	if !diffs && !full {
-		heads := "Version|Newest|Submit Date|Groups|Deployment|Reason|Tag"
-		known := slices.ContainsFunc(history, func(v jobVersion) bool { return submitterFacts(v.Job) != nil })
-		if known {
-			heads += "|Submitted By"
+		header := "Version|Newest|Submit Date|Groups|Deployment|Reason|Tag"
+		hasSubmitter := slices.ContainsFunc(history, func(v jobVersion) bool { return submitterFields(v.Job) != nil })
+		if hasSubmitter {
+			header += "|Submitted By"
 		}
 		var rows [][]string
 		for i, v := range history {
 			rows = append(rows, []string{strconv.FormatUint(v.Version, 10), strconv.FormatBool(i == 0 && !v.Stop),
-				humanize.Time(v.SubmitTime), groupCounts(v.Job), rolloutWords(v.Job), versionReason(v.Job),
-				tagWords(v.Job)})
-			if known {
+				humanize.Time(v.SubmitTime), groupCounts(v.Job), deploymentStatus(v.Job), versionReason(v.Job),
+				formatTag(v.Job)})
+			if hasSubmitter {
 				rows[i] = append(rows[i], humanize.OrDash(v.SubmittedBy))
 			}
 		}
-		return cli.WriteTable(w, heads, rows)
+		return cli.WriteTable(w, header, rows)
 	}
 	for i, v := range history {
 		if i > 0 {
@@ -115,9 +115,9 @@ func writeHistory(w io.Writer, history []jobVersion, diffs, full bool) error {
 		}
 		if err := cli.WriteKeyValues(w, append([]string{
 			"Version", strconv.FormatUint(v.Version, 10), "Submit Date", humanize.Time(v.SubmitTime),
-			"Groups", groupCounts(v.Job), "Deployment", rolloutWords(v.Job), "Reason", versionReason(v.Job),
-			"Tag", tagWords(v.Job),
-		}, submitterFacts(v.Job)...)...); err != nil {
+			"Groups", groupCounts(v.Job), "Deployment", deploymentStatus(v.Job), "Reason", versionReason(v.Job),
+			"Tag", formatTag(v.Job),
+		}, submitterFields(v.Job)...)...); err != nil {
 			return err
 		}
 		if diffs && len(v.Diff) > 0 {
@@ -133,27 +133,27 @@ func writeHistory(w io.Writer, history []jobVersion, diffs, full bool) error {
 	return nil
 }
 
-// rolloutWords is how the roll-out of a version stands or ended.
-func rolloutWords(j *state.Job) string {
+// deploymentStatus returns the status of a version's deployment, or "-" if it has none.
+func deploymentStatus(j *state.Job) string {
 	if j.Rollout == nil {
 		return "-"
 	}
 	return j.Rollout.Status
 }
 
-// versionReason says why a version came to be.
+// versionReason returns the reason why a version was created.
 func versionReason(j *state.Job) string { return cmp.Or(j.Reason, "registered") }
 
-// submitterFacts say who registered a version, where that is known.
-func submitterFacts(j *state.Job) []string {
+// submitterFields returns the key/value pair for who submitted a version, or nil if that is unknown.
+func submitterFields(j *state.Job) []string {
 	if j.SubmittedBy == "" {
 		return nil
 	}
 	return []string{"Submitted By", j.SubmittedBy}
 }
 
-// tagWords is a version's tag with its description.
-func tagWords(j *state.Job) string {
+// formatTag returns a version's tag and its description, or "-" if it has no tag.
+func formatTag(j *state.Job) string {
 	switch tag := j.VersionTag; {
 	case tag == nil:
 		return "-"
@@ -164,7 +164,7 @@ func tagWords(j *state.Job) string {
 	}
 }
 
-// groupCounts lists the groups of a job with their counts: "web=3 db=1".
+// groupCounts returns the task groups of a job with their counts, such as "web=3 db=1".
 func groupCounts(j *state.Job) string {
 	var out []string
 	for _, g := range j.TaskGroups {
@@ -173,25 +173,25 @@ func groupCounts(j *state.Job) string {
 	return strings.Join(out, " ")
 }
 
-// versionDifference is how two versions of a job differ.
+// versionDifference holds the differences between two versions of a job.
 type versionDifference struct {
 	From, To uint64
 	Diff     []state.DiffLine
 }
 
 func showDifference(a *cli.App, s cli.Output, versions []*state.Job, id string, from, to versionName) error {
-	old, err := versionOf(versions, id, from)
+	fromJob, err := versionOf(versions, id, from)
 	if err != nil {
 		return err
 	}
-	now, err := versionOf(versions, id, to)
+	toJob, err := versionOf(versions, id, to)
 	if err != nil {
 		return err
 	}
-	d := versionDifference{From: old.Version, To: now.Version, Diff: state.DiffJobs(old, now)}
+	d := versionDifference{From: fromJob.Version, To: toJob.Version, Diff: state.DiffJobs(fromJob, toJob)}
 	return s.Print(a.Out, d, func(w io.Writer) error {
 		if len(d.Diff) == 0 {
-			_, err := fmt.Fprintf(w, "Versions %d and %d of job %q are the same.\n", d.From, d.To, id)
+			_, err := fmt.Fprintf(w, "Versions %d and %d of job %q are identical.\n", d.From, d.To, id)
 			return err
 		}
 		fmt.Fprintf(w, "Changes from version %d to %d of job %q:\n", d.From, d.To, id)

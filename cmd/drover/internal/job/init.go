@@ -14,7 +14,7 @@ import (
 func NewInitCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:         "init [file]",
-		Short:       "Write an example job file",
+		Short:       "Create an example job file",
 		Example:     "  drover job init\n  drover job init web.nomad.hcl",
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(0, 1),

@@ -55,15 +55,16 @@ func NewInspectCommand(a *cli.App) *cobra.Command {
 		ValidArgsFunction: a.CompleteJobs,
 	}
 	s.AddFlags(cmd)
-	cmd.Flags().BoolVar(&hcl, "hcl", false, "print the job file, as it was submitted")
+	cmd.Flags().BoolVar(&hcl, "hcl", false, "print the job file as it was submitted")
 	cmd.MarkFlagsMutuallyExclusive("hcl", "json")
 	cmd.MarkFlagsMutuallyExclusive("hcl", "output")
-	cmd.Flags().Var(&version, "version", "print this `version`, by number or tag, instead of the current one")
+	cmd.Flags().Var(&version, "version", "print this `version` (number or tag) instead of the current version")
 	completeVersionFlags(a, cmd, "version")
 	return cmd
 }
 
-// writeSubmission prints the job file that a version was made from, and says what its variables were.
+// writeSubmission prints the job file from which a version was submitted. It prints the input variables to standard
+// error.
 func writeSubmission(ctx context.Context, a *cli.App, c *api.Client, job *state.Job) error {
 	text, _, err := c.JobSubmission(ctx, job.ID, job.Version, api.QueryOptions{Namespace: job.Namespace})
 	if err != nil {
@@ -74,13 +75,14 @@ func writeSubmission(ctx context.Context, a *cli.App, c *api.Client, job *state.
 		return err
 	}
 	if strings.ContainsFunc(strings.ReplaceAll(source, "\r\n", ""), termtext.Unsafe) {
-		fmt.Fprintln(a.Err, `Warning: the file has control characters, which are shown as \uXXXX.`)
+		fmt.Fprintln(a.Err, `Warning: the file contains control characters, which are shown as \uXXXX.`)
 	}
 	if text.Variables != "" {
-		fmt.Fprintf(a.Err, "It was submitted with a -var-file of:\n%s", text.Variables)
+		fmt.Fprintf(a.Err, "The job was submitted with this -var-file:\n%s", text.Variables)
 	}
 	for _, name := range slices.Sorted(maps.Keys(text.VariableFlags)) {
-		fmt.Fprintf(a.Err, "It was submitted with -var %s\n", humanize.ShellQuote(name+"="+text.VariableFlags[name]))
+		fmt.Fprintf(a.Err, "The job was submitted with -var %s\n",
+			humanize.ShellQuote(name+"="+text.VariableFlags[name]))
 	}
 	return nil
 }

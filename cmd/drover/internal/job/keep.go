@@ -10,55 +10,55 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// keeping are the flags for keeping what is stored of a job, whatever its file says.
-type keeping struct{ counts, resources bool }
+// preserveOptions holds the flags that keep values of the registered job instead of those in the job file.
+type preserveOptions struct{ counts, resources bool }
 
-func (k *keeping) addFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&k.counts, "preserve-counts", false, "keep the current counts of existing groups")
-	cmd.Flags().BoolVar(&k.resources, "preserve-resources", false, "keep the current resources of existing tasks")
+func (p *preserveOptions) addFlags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&p.counts, "preserve-counts", false, "keep the current counts of existing groups")
+	cmd.Flags().BoolVar(&p.resources, "preserve-resources", false, "keep the current resources of existing tasks")
 }
 
-// arguments are the flags to repeat for keeping the same.
-func (k *keeping) arguments() []string {
+// arguments returns the flags that another command needs to preserve the same values.
+func (p *preserveOptions) arguments() []string {
 	var out []string
-	if k.counts {
+	if p.counts {
 		out = append(out, "-preserve-counts")
 	}
-	if k.resources {
+	if p.resources {
 		out = append(out, "-preserve-resources")
 	}
 	return out
 }
 
-// apply takes over what is to be kept.
-func (k *keeping) apply(ctx context.Context, c *api.Client, job *state.Job) error {
-	if !k.counts && !k.resources {
+// apply fetches the registered version of job, if any, and copies the preserved values into job.
+func (p *preserveOptions) apply(ctx context.Context, c *api.Client, job *state.Job) error {
+	if !p.counts && !p.resources {
 		return nil
 	}
 	old, _, err := c.Job(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
 	if cli.IsNotFound(err) {
-		return nil // it is new
+		return nil // a new job has nothing to preserve
 	}
 	if err != nil {
 		return err
 	}
-	k.from(old.Job, job)
+	p.copyFrom(old.Job, job)
 	return nil
 }
 
-func (k *keeping) from(old, job *state.Job) {
+func (p *preserveOptions) copyFrom(old, job *state.Job) {
 	for i := range job.TaskGroups {
 		g := &job.TaskGroups[i]
-		was := old.Group(g.Name)
-		if was == nil {
+		oldGroup := old.Group(g.Name)
+		if oldGroup == nil {
 			continue
 		}
-		if k.counts {
-			g.Count = was.Count
+		if p.counts {
+			g.Count = oldGroup.Count
 		}
 		for j := range g.Tasks {
-			for _, t := range was.Tasks {
-				if k.resources && t.Name == g.Tasks[j].Name {
+			for _, t := range oldGroup.Tasks {
+				if p.resources && t.Name == g.Tasks[j].Name {
 					g.Tasks[j].Resources = t.Resources
 				}
 			}

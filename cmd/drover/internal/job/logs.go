@@ -22,14 +22,16 @@ import (
 func newJobLogs(a *cli.App) *cobra.Command {
 	var o alloc.LogOptions
 	var group string
-	var ended bool
+	var all bool
 	var match []string
 	cmd := &cobra.Command{
 		Use:   "logs <job>",
 		Short: "Print the logs of all allocations of a job",
 		Long: `Print the logs of all running allocations of a job, in the order in which the
-lines were written. Each begins with the allocation that wrote it. With -f, new
-allocations are included as they start; the command ends with the job.`,
+lines were written. Each line is prefixed with its allocation.
+
+With -f, new allocations are included as they start, and the command exits when
+the job stops.`,
 		Example: `  drover job logs hello
   drover job logs -f --tail 10 hello
   drover job logs --since 10m --group web hello
@@ -47,47 +49,50 @@ allocations are included as they start; the command ends with the job.`,
 			if kinds := o.Streams(); len(kinds) == 1 {
 				req.Type = kinds[0]
 			}
-			l := &jobLogs{m: alloc.NewLogMerger(a), c: c, prefixes: map[string]string{}, seen: map[[3]string]int64{}}
+			l := &jobLogs{merger: alloc.NewLogMerger(a), client: c, prefixes: map[string]string{},
+				offsets: map[[3]string]int64{}}
 			l.req = api.JobLogsRequest{LogsRequest: req, Namespace: job.Namespace, JobID: job.ID, Group: group,
-				All: ended, Match: match}
+				All: all, Match: match}
 			return l.run(ctx)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}
 	o.AddFlags(cmd.Flags())
-	cmd.Flags().StringVar(&group, "group", "", "only allocations of this `group`")
-	cmd.Flags().BoolVar(&ended, "all", false, "include allocations that ended or were replaced")
-	cmd.Flags().StringArrayVar(&match, "match", nil, "only lines with this `text` or /expression/, in any case")
+	cmd.Flags().StringVar(&group, "group", "", "show only allocations of this task `group`")
+	cmd.Flags().BoolVar(&all, "all", false, "include stopped and replaced allocations")
+	cmd.Flags().StringArrayVar(&match, "match", nil,
+		"show only lines that contain this `text` or match /regexp/, ignoring case")
 	cmd.MarkFlagsMutuallyExclusive("tail", "lines", "bytes")
 	return cmd
 }
 
-// clocksDiffer is about how much the clocks of nodes may.
-const clocksDiffer = 10 * time.Second
+// maxClockSkew is the assumed maximum difference between the clocks of two nodes.
+const maxClockSkew = 10 * time.Second
 
 // jobLogs prints the logs of a job's allocations.
 type jobLogs struct {
-	m   *alloc.LogMerger
-	c   *api.Client
-	req api.JobLogsRequest
+	merger *alloc.LogMerger
+	client *api.Client
+	req    api.JobLogsRequest
 
-	prefixes map[string]string   // by allocation and task
-	seen     map[[3]string]int64 // by allocation, task and stream: how much of it is printed
-	opened   bool                // a stream was open at some time
-	again    bool                // lines come that may have been printed before
-	newest   int64               // time of a line
-	note     string              // the last one: what is missing
+	prefixes  map[string]string   // line prefix by allocation and task
+	offsets   map[[3]string]int64 // offset printed so far, by allocation, task and stream
+	opened    bool                // a stream has been opened at least once
+	replaying bool                // incoming lines may already have been printed
+	newest    int64               // timestamp of the newest line printed
+	warning   string              // most recent warning about missing logs
 }
 
-// run prints until the logs end. When it follows them and loses its agent, it goes on where it was.
+// run prints the logs until they end. In follow mode it reconnects after a lost connection and resumes where it
+// stopped.
 func (l *jobLogs) run(ctx context.Context) error {
-	for began := time.Now(); ; {
-		err := l.c.JobLogs(ctx, &l.req, l.print)
+	for start := time.Now(); ; {
+		err := l.client.JobLogs(ctx, &l.req, l.print)
 		switch {
 		case l.req.Follow && ctx.Err() != nil:
-			return nil // interrupted: that is how following ends
+			return nil // an interrupt is the normal way to stop following
 		case err == nil:
-			return l.nothing(ctx)
+			return l.explainEmpty(ctx)
 		case !l.req.Follow || !l.opened || !cli.IsTemporary(err):
 			return err
 		}
@@ -95,8 +100,8 @@ func (l *jobLogs) run(ctx context.Context) error {
 		l.req.Offset = 0
 		l.req.Origin = api.LogFromStart
 		l.req.Ago = 0
-		l.req.Since = time.Unix(0, cmp.Or(l.newest, began.UnixNano())).Add(-clocksDiffer)
-		l.again = true
+		l.req.Since = time.Unix(0, cmp.Or(l.newest, start.UnixNano())).Add(-maxClockSkew)
+		l.replaying = true
 		if pause.For(ctx, cli.RetryInterval) != nil {
 			return nil
 		}
@@ -106,48 +111,50 @@ func (l *jobLogs) run(ctx context.Context) error {
 func (l *jobLogs) print(line api.LogLine) error {
 	l.opened = true
 	if line.Note != "" {
-		l.note = line.Note
-		fmt.Fprintf(l.m.App.Err, "Warning: %s\n", line.Note)
+		l.warning = line.Note
+		fmt.Fprintf(l.merger.App.Err, "Warning: %s\n", line.Note)
 		return nil
 	}
 	if line.Alloc == "" {
-		l.again = false
+		l.replaying = false
 		return nil
 	}
 	stream := [3]string{line.Alloc, line.Task, line.Stream}
-	if l.again && line.Offset <= l.seen[stream] {
+	if l.replaying && line.Offset <= l.offsets[stream] {
 		return nil
 	}
-	l.seen[stream] = line.Offset
+	l.offsets[stream] = line.Offset
 	l.newest = max(l.newest, line.Time)
 	key := line.Alloc + line.Task
 	if l.prefixes[key] == "" {
 		name, task, _ := strings.Cut(line.Name, " ")
-		l.prefixes[key] = l.m.Prefix(strings.TrimSpace(name + " " + humanize.ShortID(line.Alloc, false) + " " + task))
+		l.prefixes[key] = l.merger.Prefix(strings.TrimSpace(name + " " + humanize.ShortID(line.Alloc, false) + " " +
+			task))
 	}
-	to := l.m.Out
+	to := l.merger.Out
 	if line.Stream == api.LogStderr {
-		to = l.m.App.ByteStream(l.m.App.Err)
+		to = l.merger.App.ByteStream(l.merger.App.Err)
 	}
 	_, err := fmt.Fprintf(to, "%s%s\n", l.prefixes[key], line.Line)
 	return err
 }
 
-// nothing explains why there was nothing to print.
-func (l *jobLogs) nothing(ctx context.Context) error {
-	if len(l.seen) > 0 || l.req.Follow || l.req.All {
+// explainEmpty returns an error that explains why no lines were printed. It returns nil if lines were printed or empty
+// output is expected.
+func (l *jobLogs) explainEmpty(ctx context.Context) error {
+	if len(l.offsets) > 0 || l.req.Follow || l.req.All {
 		return nil
 	}
-	if l.note != "" {
-		return errors.New(l.note)
+	if l.warning != "" {
+		return errors.New(l.warning)
 	}
-	allocs, _, err := api.All(ctx, cli.JobAllocs(l.c, l.req.JobID), api.QueryOptions{Namespace: l.req.Namespace})
+	allocs, _, err := api.All(ctx, cli.JobAllocs(l.client, l.req.JobID), api.QueryOptions{Namespace: l.req.Namespace})
 	if err != nil || slices.ContainsFunc(allocs, func(x api.AllocListItem) bool {
 		return x.DesiredStatus == state.DesiredRun && !alloc.IsTerminal(x)
 	}) {
 		return err
 	}
-	return fmt.Errorf("job %q has no running allocations\n"+
-		"  --all includes those that ended; `drover job why %s` explains what cannot be placed",
+	return fmt.Errorf("job %q has no running allocations\n  Use --all to include stopped allocations, or `drover job "+
+		"why %s` to see why none can be placed",
 		l.req.JobID, l.req.JobID)
 }

@@ -27,13 +27,13 @@ type MonitorOptions struct {
 func (f *MonitorOptions) AddFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.detach, "detach", false, "exit without monitoring the allocations")
 	cmd.Flags().DurationVar(&f.Timeout, "timeout", 5*time.Minute,
-		"how long to monitor the allocations; by default, a roll-out until it ends")
+		"maximum time to monitor the allocations; unless set, a deployment is monitored until it finishes")
 	cmd.Flags().BoolVarP(&f.verbose, "verbose", "v", false, "show full IDs")
 	f.flags = cmd.Flags()
 }
 
-// followVersion is follow for a version that was not registered just now.
-func (f *MonitorOptions) followVersion(ctx context.Context, a *cli.App, c *api.Client,
+// monitorVersion calls Monitor for an existing job version, measuring time from now.
+func (f *MonitorOptions) monitorVersion(ctx context.Context, a *cli.App, c *api.Client,
 	v *api.JobRegisterResponse) error {
 	return f.Monitor(ctx, a, c, v, time.Now())
 }
@@ -43,28 +43,31 @@ func (f *MonitorOptions) Monitor(
 	ctx context.Context, a *cli.App, c *api.Client, resp *api.JobRegisterResponse, started time.Time,
 ) error {
 	if resp.Periodic || resp.ParameterizedJob {
-		return sayRuns(a, resp)
+		return printNextRun(a, resp)
 	}
 	if resp.FinishedAt != 0 {
-		sayFinished(a, resp)
+		printAlreadyFinished(a, resp)
 	}
 	if f.detach {
-		_, err := fmt.Fprintf(a.Out, "Check it with: %s\n", CommandLine(a, "status", resp.Namespace, resp.ID))
+		_, err := fmt.Fprintf(a.Out, "Check its status with: %s\n", CommandLine(a, "status", resp.Namespace, resp.ID))
 		return err
 	}
-	l := &rollout{
-		follower: newFollower(a, c, resp.Namespace, resp.ID), version: resp.Version, work: map[uint64]*state.Job{},
+	m := &versionMonitor{
+		jobWatcher: newJobWatcher(a, c, resp.Namespace, resp.ID), version: resp.Version,
+		versions: map[uint64]*state.Job{},
 		finished: resp.FinishedAt != 0,
 	}
-	l.verbose = f.verbose
-	l.since, l.started, l.deadline = resp.Index, started, started.Add(f.Timeout)
-	l.patient = f.flags != nil && !f.flags.Changed("timeout") // without flags the timeout holds
-	return l.follow(ctx)
+	m.verbose = f.verbose
+	m.changeIndex = resp.Index
+	m.started = started
+	m.deadline = started.Add(f.Timeout)
+	m.defaultTimeout = f.flags != nil && !f.flags.Changed("timeout") // without flags, the timeout always applies
+	return m.run(ctx)
 }
 
-// sayFinished says that a job had finished before and does not run again.
-func sayFinished(a *cli.App, resp *api.JobRegisterResponse) {
-	fmt.Fprintf(a.Out, "The job finished already at %s. Run it again with: %s\n", humanize.Time(resp.FinishedAt),
+// printAlreadyFinished reports that a job finished earlier and is not being run again.
+func printAlreadyFinished(a *cli.App, resp *api.JobRegisterResponse) {
+	fmt.Fprintf(a.Out, "The job already finished at %s. Run it again with: %s\n", humanize.Time(resp.FinishedAt),
 		CommandLine(a, "start --force", resp.Namespace, resp.ID))
 }
 

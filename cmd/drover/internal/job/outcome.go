@@ -12,7 +12,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// readOutcome reads the job's deployment and failures.
+// readOutcome fetches the job's latest deployment and, unless short is set, its most recent failures.
 func (st *jobStatus) readOutcome(ctx context.Context, r *cli.Query, c *api.Client, q api.QueryOptions,
 	short bool) error {
 	var err error
@@ -27,7 +27,7 @@ func (st *jobStatus) readOutcome(ctx context.Context, r *cli.Query, c *api.Clien
 	if short {
 		return nil
 	}
-	failed := failedNow(st.Job, st.Allocations)
+	failed := unreplacedFailures(st.Job, st.Allocations)
 	if st.LastCrash, err = findCrash(ctx, r, c, q, failed); err != nil {
 		return err
 	}
@@ -35,8 +35,8 @@ func (st *jobStatus) readOutcome(ctx context.Context, r *cli.Query, c *api.Clien
 	return err
 }
 
-// outcomeFacts are the ready count and the status of the current deployment.
-func (st jobStatus) outcomeFacts() (pairs []string) {
+// outcomeFields returns the key/value pairs for the ready count and the status of the current deployment.
+func (st jobStatus) outcomeFields() (pairs []string) {
 	if st.Stop || st.StartsRuns() || state.RunsToEnd(st.Type) {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (st jobStatus) outcomeFacts() (pairs []string) {
 			ready[x.Name] = true // an allocation and its replacement count once
 		}
 	}
-	wanted := summed(st.JobSummary, func(g api.GroupSummary) int { return g.Wanted })
+	wanted := sumGroups(st.JobSummary, func(g api.GroupSummary) int { return g.Wanted })
 	count := fmt.Sprintf("%d of %d", len(ready), wanted)
 	switch {
 	case canaries == 1:
@@ -58,34 +58,34 @@ func (st jobStatus) outcomeFacts() (pairs []string) {
 	}
 	pairs = []string{"Ready", count}
 	if d := st.Deployment; d != nil {
-		words := fmt.Sprintf("version %d, %s", d.JobVersion, d.Status)
-		if more := deploymentWords(d); more != "" {
-			words += ": " + more
+		status := fmt.Sprintf("version %d, %s", d.JobVersion, d.Status)
+		if description := describeDeployment(d); description != "" {
+			status += ": " + description
 		}
-		pairs = append(pairs, "Deployment", words)
+		pairs = append(pairs, "Deployment", status)
 	}
 	return pairs
 }
 
-// writeDeployment shows the progress of a deployment that replaces an older version and has not succeeded.
+// writeDeployment prints the progress of a deployment that replaces an older version and has not succeeded.
 func (st jobStatus) writeDeployment(w io.Writer, a *cli.App) error {
 	d := st.Deployment
 	if d == nil || st.Rollout.Fresh || d.Status == state.RolloutSuccessful || d.Recovered {
 		return nil
 	}
 	fmt.Fprintln(w, "\nLatest Deployment")
-	if err := deploymentTable(w, d); err != nil {
+	if err := writeDeploymentGroups(w, d); err != nil {
 		return err
 	}
-	if d.Status == state.RolloutRunning && awaitsUser(st.Rollout) {
+	if d.Status == state.RolloutRunning && needsPromotion(st.Rollout) {
 		fmt.Fprintf(w, "  Promote the canaries: %s\n", CommandLine(a, "promote", st.Namespace, st.ID))
 	}
 	return nil
 }
 
-// writeProblems shows what keeps the job's allocations from being ready and up to date.
+// writeProblems prints the reasons why the job's allocations are not ready or not up to date.
 func (st jobStatus) writeProblems(w io.Writer) {
-	writeFailed(w, failedNow(st.Job, st.Allocations), st.LastCrash)
+	writeFailed(w, unreplacedFailures(st.Job, st.Allocations), st.LastCrash)
 	st.LastFailure.Print(w)
 	alloc.WriteFailingChecks(w, st.Allocations)
 	alloc.WriteNotReady(w, slices.DeleteFunc(slices.Clone(st.Allocations), alloc.HasCriticalCheck))

@@ -27,7 +27,7 @@ func (p *PinOptions) AddFlags(cmd *cobra.Command) {
 	cli.CompleteFlag(cmd, "pin", []string{api.PinAuto, api.PinRequired, api.PinOff})
 }
 
-// arguments are the flags to repeat for pinning the same way.
+// arguments returns the flags that another command needs to pin images in the same way.
 func (p *PinOptions) arguments() []string {
 	switch {
 	case p.off:
@@ -47,33 +47,34 @@ func (p *PinOptions) Apply(
 	if p.off {
 		mode = api.PinOff
 	}
-	questions := api.ImageQuestions(job)
-	if len(questions) == 0 {
+	queries := api.ImageQuestions(job)
+	if len(queries) == 0 {
 		return mode, nil, nil
 	}
 	if mode == api.PinOff {
-		for _, q := range questions {
+		for _, q := range queries {
 			fmt.Fprintf(a.Err, "Image %s is not pinned: each node resolves the tag when a task starts.\n", q.Image)
 		}
 		return mode, nil, nil
 	}
-	answers, err := c.ResolveImagesIn(ctx, job.Namespace, questions)
+	results, err := c.ResolveImagesIn(ctx, job.Namespace, queries)
 	if err != nil {
 		return mode, nil, err
 	}
-	for _, x := range answers {
+	for _, x := range results {
 		if x.Digest == "" && mode != api.PinRequired {
-			fmt.Fprintf(a.Err, "Warning: image %s is not pinned, cannot resolve its digest: %s\n"+
-				"  If no registry has it: docker save %[1]s | drover image import -\n", x.Image, x.Error)
+			fmt.Fprintf(a.Err, "Warning: image %s is not pinned because its digest cannot be resolved: %s\n  If the "+
+				"image is not in a registry, import it: docker save %[1]s | drover image import -\n", x.Image, x.Error)
 		}
 		if x.Digest == "" && mode == api.PinRequired {
 			return mode, nil, fmt.Errorf("cannot resolve the digest of image %s: %s", x.Image, x.Error)
 		}
 	}
-	return mode, api.PinAnswers(job, answers), nil
+	return mode, api.PinAnswers(job, results), nil
 }
 
-// register pins and registers a job.
+// register pins the job's images and registers the job. If the server rejects the job's source text, register retries
+// without it.
 func (p *PinOptions) register(
 	ctx context.Context, a *cli.App, c *api.Client, req *api.JobRegisterRequest,
 ) (*api.JobRegisterResponse, error) {
@@ -93,40 +94,40 @@ func (p *PinOptions) register(
 	return resp, err
 }
 
-// writePins lists the pinned images, each once.
+// writePins prints each pinned image once.
 func writePins(w io.Writer, pins []api.ImagePin) {
-	said := map[string]bool{}
+	printed := map[string]bool{}
 	for _, p := range pins {
-		if said[p.Image] {
+		if printed[p.Image] {
 			continue
 		}
-		said[p.Image] = true
-		from := "from its registry"
+		printed[p.Image] = true
+		source := "from its registry"
 		if p.Imported {
-			from = "imported"
+			source = "imported"
 		}
-		fmt.Fprintf(w, "Pinned image %s to %s (%s).\n", p.Image, state.ShortDigest(p.Digest), from)
+		fmt.Fprintf(w, "Pinned image %s to %s (%s).\n", p.Image, state.ShortDigest(p.Digest), source)
 	}
 }
 
-// imageDiff formats a change of an image with short digests, "" for any other change.
+// imageDiff formats an image change with short digests. It returns "" if d does not change a pinned image.
 func imageDiff(d state.DiffLine) string {
 	if !strings.HasSuffix(d.Path, ".config.image") {
 		return ""
 	}
-	oldName, oldDigest, was := strings.Cut(d.Old, "@")
-	newName, newDigest, is := strings.Cut(d.New, "@")
+	oldName, oldDigest, oldPinned := strings.Cut(d.Old, "@")
+	newName, newDigest, newPinned := strings.Cut(d.New, "@")
 	switch {
-	case !was && !is:
+	case !oldPinned && !newPinned:
 		return ""
-	case oldName == newName && was && is:
+	case oldName == newName && oldPinned && newPinned:
 		return fmt.Sprintf("%s (%s => %s)", newName, state.ShortDigest(oldDigest), state.ShortDigest(newDigest))
 	}
-	shown := func(name, digest string) string {
+	format := func(name, digest string) string {
 		if digest == "" {
 			return name
 		}
 		return fmt.Sprintf("%s (%s)", name, state.ShortDigest(digest))
 	}
-	return shown(oldName, oldDigest) + " => " + shown(newName, newDigest)
+	return format(oldName, oldDigest) + " => " + format(newName, newDigest)
 }

@@ -21,16 +21,16 @@ import (
 // Exit codes of `job plan` that scripts rely on.
 const (
 	exitPlanChanges = cli.ExitCode(1)
-	exitPlanError   = 255 // because 1 means that something would change
+	exitPlanError   = 255 // exit code 1 already means that the plan has changes
 )
 
-// planOptions are the flags of `job plan`.
+// planOptions holds the flags of `job plan`.
 type planOptions struct {
-	file    FileOptions
-	pin     PinOptions
-	keep    keeping
-	out     cli.Output
-	verbose bool
+	file     FileOptions
+	pin      PinOptions
+	preserve preserveOptions
+	out      cli.Output
+	verbose  bool
 }
 
 // NewPlanCommand returns the `job plan` command.
@@ -39,14 +39,15 @@ func NewPlanCommand(a *cli.App) *cobra.Command {
 	var detach, diff bool
 	cmd := &cobra.Command{
 		Use:   "plan <file>",
-		Short: "Preview what running a job would change",
-		Long: `Show which allocations running a job would place and stop, on which nodes, and
-why any cannot be placed. Nothing is changed.
+		Short: "Preview the changes that running a job would make",
+		Long: `Perform a dry run of a job file. The plan shows which allocations would be placed
+or stopped, on which nodes, and why any allocation cannot be placed. The cluster
+is not changed.
 
 Exit codes:
-  0    no allocation would be placed or stopped
-  1    allocations would be placed or stopped, or fit on no node
-  255  an error`,
+  0    no allocations would be placed or stopped
+  1    allocations would be placed or stopped, or cannot be placed
+  255  an error occurred`,
 		Example:    "  drover job plan hello.nomad.hcl\n  drover job plan -var count=3 hello.nomad.hcl",
 		SuggestFor: []string{"diff", "dry-run"},
 		Args:       planArguments,
@@ -70,15 +71,15 @@ Exit codes:
 	o.file.AddFlags(cmd)
 	o.file.addJSONFlag(cmd, &o.out)
 	o.pin.AddFlags(cmd)
-	o.keep.addFlags(cmd)
+	o.preserve.addFlags(cmd)
 	o.out.ExampleField = "JobModifyIndex"
 	o.out.AddFlags(cmd)
 	cmd.Flags().BoolVarP(&o.verbose, "verbose", "v", false, "show full IDs")
 	cmd.Flags().BoolVar(&diff, "diff", true, "accepted for compatibility; changes to the job are always shown")
-	cmd.Flags().BoolVar(&detach, "detach", false, "accepted for compatibility")
-	cmd.Flags().BoolVar(&o.out.JSON, "json-output", false, "the same as --json")
+	cmd.Flags().BoolVar(&detach, "detach", false, "accepted for compatibility; has no effect")
+	cmd.Flags().BoolVar(&o.out.JSON, "json-output", false, "same as --json")
 	_ = cmd.Flags().MarkHidden("detach")
-	_ = cmd.Flags().MarkHidden("json-output") // they exist
+	_ = cmd.Flags().MarkHidden("json-output") // cannot fail: both flags are defined above
 	cli.AddIgnoredFlags(cmd.Flags(), "policy-override", "ui", "consul-token", "consul-namespace", "vault-token",
 		"vault-namespace")
 	return cmd
@@ -91,7 +92,8 @@ func planArguments(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// plan prints a plan and reports whether it changes anything, now or later in the rollout, or would if it could.
+// plan prints the plan for a job file and reports whether it has changes. Later steps of the rollout and allocations
+// that cannot be placed count as changes.
 func (o *planOptions) plan(ctx context.Context, a *cli.App, path string) (changes bool, err error) {
 	job, err := o.file.Parse(a, path)
 	if err != nil {
@@ -101,7 +103,7 @@ func (o *planOptions) plan(ctx context.Context, a *cli.App, path string) (change
 	if err != nil {
 		return false, err
 	}
-	if err := o.keep.apply(ctx, c, job); err != nil {
+	if err := o.preserve.apply(ctx, c, job); err != nil {
 		return false, err
 	}
 	mode, pins, err := o.pin.Apply(ctx, a, c, job)
@@ -119,23 +121,23 @@ func (o *planOptions) plan(ctx context.Context, a *cli.App, path string) (change
 			return err
 		}
 		writeRunsPlan(w, job, view)
-		_, err := fmt.Fprintf(w, "\nJob Modify Index: %d\nNothing was changed. To run this plan:\n  %s\n",
-			view.JobModifyIndex, o.again(a, view.JobModifyIndex, path))
+		_, err := fmt.Fprintf(w, "\nJob Modify Index: %d\nNo changes were made. To apply this plan, run:\n  %s\n",
+			view.JobModifyIndex, o.runCommandLine(a, view.JobModifyIndex, path))
 		return err
 	})
 }
 
-// again is the command line that runs what was planned.
-func (o *planOptions) again(a *cli.App, index uint64, path string) string {
-	words := []string{"drover", "job", "run", "-check-index", strconv.FormatUint(index, 10)}
+// runCommandLine returns the `job run` command line that applies the plan.
+func (o *planOptions) runCommandLine(a *cli.App, index uint64, path string) string {
+	args := []string{"drover", "job", "run", "-check-index", strconv.FormatUint(index, 10)}
 	if a.Address != "" {
-		words = append(words, "-address", humanize.ShellQuote(a.Address))
+		args = append(args, "-address", humanize.ShellQuote(a.Address))
 	}
 	if a.Namespace != "" {
-		words = append(words, "-namespace", humanize.ShellQuote(a.Namespace))
+		args = append(args, "-namespace", humanize.ShellQuote(a.Namespace))
 	}
-	words = slices.Concat(words, o.file.arguments(), o.pin.arguments(), o.keep.arguments())
-	return strings.Join(append(words, humanize.ShellQuote(path)), " ")
+	args = slices.Concat(args, o.file.arguments(), o.pin.arguments(), o.preserve.arguments())
+	return strings.Join(append(args, humanize.ShellQuote(path)), " ")
 }
 
 func writePlan(w io.Writer, v *api.JobPlanResponse, verbose bool) error {
@@ -147,11 +149,11 @@ func writePlan(w io.Writer, v *api.JobPlanResponse, verbose bool) error {
 	writePins(w, v.Pins)
 	for _, g := range v.Groups {
 		fmt.Fprintf(w, "Group %q: %s\n", g.TaskGroup, FormatGroupPlan(g))
-		for _, what := range g.Waits {
-			fmt.Fprintf(w, "  %s\n", what)
+		for _, reason := range g.Waits {
+			fmt.Fprintf(w, "  %s\n", reason)
 		}
 		if g.Rollout != "" {
-			fmt.Fprintf(w, "  roll-out: %s\n", g.Rollout)
+			fmt.Fprintf(w, "  rollout: %s\n", g.Rollout)
 		}
 	}
 	for _, p := range v.Stops {
@@ -167,14 +169,14 @@ func writePlan(w io.Writer, v *api.JobPlanResponse, verbose bool) error {
 			p.NodeName, p.For, p.Priority, alloc.FormatResources(&p.Resources))
 	}
 	for _, p := range v.Later {
-		fmt.Fprintf(w, "  ~ later  %s (%s) on %s: %s, once those before it run\n",
+		fmt.Fprintf(w, "  ~ later  %s (%s) on %s: %s, after the previous allocations are running\n",
 			p.Name, humanize.ShortID(p.AllocID, verbose), p.NodeName, p.Reason)
 	}
 	if err := writeNextRuns(w, v.NextRuns); err != nil {
 		return err
 	}
 	if v.FinishedAt != 0 {
-		fmt.Fprintf(w, "The job finished already at %s and would not run again without --force.\n",
+		fmt.Fprintf(w, "The job already finished at %s and would not run again without --force.\n",
 			humanize.Time(v.FinishedAt))
 	}
 	for _, warning := range v.Warnings {
@@ -187,7 +189,7 @@ func writePlan(w io.Writer, v *api.JobPlanResponse, verbose bool) error {
 	return alloc.WriteExplanation(w, v.Explanation)
 }
 
-// writeDiff lists the changes of a job, and an empty line.
+// writeDiff prints the changes to a job, followed by a blank line if there are any.
 func writeDiff(w io.Writer, diff []state.DiffLine) {
 	writeDiffLines(w, diff)
 	if len(diff) > 0 {
@@ -196,7 +198,7 @@ func writeDiff(w io.Writer, diff []state.DiffLine) {
 }
 
 func writeDiffLines(w io.Writer, diff []state.DiffLine) {
-	oneLine := strings.NewReplacer("\n", `\n`, "\r", `\r`) // templates and scripts have many
+	oneLine := strings.NewReplacer("\n", `\n`, "\r", `\r`) // templates and scripts span several lines
 	for _, d := range diff {
 		d.Old, d.New = oneLine.Replace(d.Old), oneLine.Replace(d.New)
 		image := imageDiff(d)
@@ -204,49 +206,49 @@ func writeDiffLines(w io.Writer, diff []state.DiffLine) {
 		case image != "" && d.Old != "" && d.New != "":
 			fmt.Fprintf(w, "~ %s: %s\n", d.Path, image)
 		case d.Old == "":
-			fmt.Fprintf(w, "+ %s: %s\n", d.Path, clip(d.New))
+			fmt.Fprintf(w, "+ %s: %s\n", d.Path, truncateValue(d.New))
 		case d.New == "":
-			fmt.Fprintf(w, "- %s: %s\n", d.Path, clip(d.Old))
+			fmt.Fprintf(w, "- %s: %s\n", d.Path, truncateValue(d.Old))
 		default:
-			old, now := difference(d.Old, d.New)
-			fmt.Fprintf(w, "~ %s: %s => %s\n", d.Path, old, now)
+			old, updated := trimToDifference(d.Old, d.New)
+			fmt.Fprintf(w, "~ %s: %s => %s\n", d.Path, old, updated)
 		}
 	}
 }
 
 const (
-	longValue = 80 // characters of a value that are shown whole
-	nearby    = 16 // characters around a difference
+	maxValueLen = 80 // longest value that is shown in full, in characters
+	diffContext = 16 // characters shown on each side of a difference
 )
 
-// clip shortens a long value.
-func clip(s string) string {
-	if r := []rune(s); len(r) > longValue {
-		return string(r[:longValue]) + "…"
+// truncateValue shortens s to maxValueLen characters and appends an ellipsis if it is longer.
+func truncateValue(s string) string {
+	if r := []rune(s); len(r) > maxValueLen {
+		return string(r[:maxValueLen]) + "…"
 	}
 	return s
 }
 
-// difference shortens two long values to the part that differs.
-func difference(old, now string) (string, string) {
-	a, b := []rune(old), []rune(now)
-	if len(a) <= longValue && len(b) <= longValue {
-		return old, now
+// trimToDifference shortens two values to the part in which they differ, if either value is long.
+func trimToDifference(old, updated string) (string, string) {
+	a, b := []rune(old), []rune(updated)
+	if len(a) <= maxValueLen && len(b) <= maxValueLen {
+		return old, updated
 	}
-	from := 0
-	for from < min(len(a), len(b)) && a[from] == b[from] {
-		from++
+	prefixLen := 0
+	for prefixLen < min(len(a), len(b)) && a[prefixLen] == b[prefixLen] {
+		prefixLen++
 	}
-	to := 0
-	for to < min(len(a), len(b))-from && a[len(a)-1-to] == b[len(b)-1-to] {
-		to++
+	suffixLen := 0
+	for suffixLen < min(len(a), len(b))-prefixLen && a[len(a)-1-suffixLen] == b[len(b)-1-suffixLen] {
+		suffixLen++
 	}
 	part := func(r []rune) string {
-		start := max(0, from-nearby)
-		end := min(len(r), len(r)-to+nearby)
+		start := max(0, prefixLen-diffContext)
+		end := min(len(r), len(r)-suffixLen+diffContext)
 		text := string(r[start:end])
-		if end-start > 2*longValue {
-			text = clip(text)
+		if end-start > 2*maxValueLen {
+			text = truncateValue(text)
 		}
 		if start > 0 {
 			text = "…" + text
@@ -263,15 +265,15 @@ func difference(old, now string) (string, string) {
 func FormatGroupPlan(g state.GroupPlan) string {
 	var parts []string
 	for _, p := range []struct {
-		n    int
-		what string
+		n     int
+		label string
 	}{
-		{g.Place, "to place"}, {g.Replace, "to replace"}, {g.Stop, "to stop"}, {g.InPlace, "in place"},
+		{g.Place, "to place"}, {g.Replace, "to replace"}, {g.Stop, "to stop"}, {g.InPlace, "to update in place"},
 		{g.Held, "to place later"}, {g.Preempt, "to preempt"},
 		{g.Ignore, "unchanged"}, {g.Unplaced, "cannot be placed"},
 	} {
 		if p.n > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", p.n, p.what))
+			parts = append(parts, fmt.Sprintf("%d %s", p.n, p.label))
 		}
 	}
 	if parts == nil {

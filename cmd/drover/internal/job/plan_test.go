@@ -7,8 +7,8 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestDiffOfTexts: a text of several lines, such as a template, changes on one.
-func TestDiffOfTexts(t *testing.T) {
+// TestDiffEscapesNewlines checks that a change to a multi-line value, such as a template, is printed on one line.
+func TestDiffEscapesNewlines(t *testing.T) {
 	var b strings.Builder
 	writeDiffLines(&b, []state.DiffLine{{Path: "data", Old: "a\nb\n", New: "a\r\nc\n"}, {Path: "x", New: "1\n2"}})
 	if want := "~ data: a\\nb\\n => a\\r\\nc\\n\n+ x: 1\\n2\n"; b.String() != want {

@@ -8,9 +8,9 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// FormatPreemption lists the job types that may preempt.
+// FormatPreemption returns the list of job types that may preempt other allocations.
 func FormatPreemption(c *state.PreemptionConfig) string {
-	if c == nil { // an older server
+	if c == nil { // older servers do not report the setting
 		return "-"
 	}
 	var types []string
@@ -26,9 +26,9 @@ func FormatPreemption(c *state.PreemptionConfig) string {
 }
 
 // PreemptionFlags holds the flags that select which job types may preempt.
-type PreemptionFlags struct{ wanted state.PreemptionConfig }
+type PreemptionFlags struct{ values state.PreemptionConfig }
 
-// preemptionSettings are the settings by their flags.
+// preemptionSettings returns pointers to the fields of c, keyed by flag name.
 func preemptionSettings(c *state.PreemptionConfig) map[string]*bool {
 	return map[string]*bool{
 		"preempt-system-scheduler":   &c.SystemSchedulerEnabled,
@@ -40,15 +40,15 @@ func preemptionSettings(c *state.PreemptionConfig) map[string]*bool {
 
 // AddFlags registers the flags on fs.
 func (p *PreemptionFlags) AddFlags(fs *pflag.FlagSet) {
-	for name, value := range preemptionSettings(&p.wanted) {
+	for name, value := range preemptionSettings(&p.values) {
 		kind := strings.TrimSuffix(strings.TrimPrefix(name, "preempt-"), "-scheduler")
-		fs.BoolVar(value, name, false, "let "+kind+" jobs preempt allocations of lower priority")
+		fs.BoolVar(value, name, false, "allow "+kind+" jobs to preempt lower-priority allocations")
 	}
 }
 
 // Changed reports whether any of the flags was set.
 func (p *PreemptionFlags) Changed(changed func(flag string) bool) bool {
-	for name := range preemptionSettings(&p.wanted) {
+	for name := range preemptionSettings(&p.values) {
 		if changed(name) {
 			return true
 		}
@@ -57,17 +57,18 @@ func (p *PreemptionFlags) Changed(changed func(flag string) bool) bool {
 }
 
 // Apply returns the current configuration overridden by the flags that were set, or nil if none was.
-func (p *PreemptionFlags) Apply(now *state.PreemptionConfig, changed func(flag string) bool) *state.PreemptionConfig {
+func (p *PreemptionFlags) Apply(current *state.PreemptionConfig,
+	changed func(flag string) bool) *state.PreemptionConfig {
 	if !p.Changed(changed) {
 		return nil
 	}
 	next := state.PreemptionConfig{}
-	if now != nil {
-		next = *now
+	if current != nil {
+		next = *current
 	}
 	for name, value := range preemptionSettings(&next) {
 		if changed(name) {
-			*value = *preemptionSettings(&p.wanted)[name]
+			*value = *preemptionSettings(&p.values)[name]
 		}
 	}
 	return &next

@@ -11,239 +11,248 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// observation is the state of a job at one time.
+// observation is a snapshot of a job and its allocations.
 type observation struct {
-	job    *state.Job // as stored
+	job    *state.Job // the registered job
 	allocs []api.AllocListItem
-	// same reports whether a group of an older version asks for the same work as the current one.
-	same func(version uint64, group string) bool
-	// proven reports whether an allocation has been running long enough to count.
-	proven func(x api.AllocListItem) bool
-	// every says on which nodes a job is to run that runs on every node; nil for others.
-	every *state.Explanation
-	// overdue reports whether an allocation has missed its deadline for becoming ready; nil if there is none.
+	// upToDate reports whether a group in an older version needs no replacement under the current version.
+	upToDate func(version uint64, group string) bool
+	// stable reports whether an allocation has been running long enough to count as running.
+	stable func(x api.AllocListItem) bool
+	// systemPlan lists the target nodes of a system or sysbatch job. It is nil for other job types.
+	systemPlan *state.Explanation
+	// overdue reports whether an allocation has missed its deadline for becoming ready. It is nil if no deadline
+	// applies.
 	overdue func(x api.AllocListItem) bool
-	// untilHealthy has allocations count only once they are healthy, also where no older version is replaced.
+	// untilHealthy counts allocations only once they are healthy, even if no older version is being replaced.
 	untilHealthy bool
 }
 
-// counts counts the allocations of a group by state. Each wanted allocation is in exactly one of Running to Unknown;
-// Leaving, Unplaced and Kept overlap with them.
-type counts struct {
-	Group    string
-	Wanted   int
-	Running  int // for long enough
-	Proving  int // not for long enough yet
-	Starting int
-	Complete int // successfully, of a batch job
-	Failed   int
-	Overdue  int // not ready within their healthy_deadline
-	Old      int // of a version that is being replaced
-	Missing  int // not placed yet
-	Unknown  int // on a node that does not respond
+// groupProgress counts the allocations of a task group by state. Each desired allocation is counted in exactly one of
+// the fields from Running to Unknown. Stopping, Unplaced, Retained and Queued overlap with those fields.
+type groupProgress struct {
+	Group       string
+	Wanted      int
+	Running     int // running, stable and past any required checks
+	Stabilizing int // running, but not yet counted in Running
+	Starting    int
+	Complete    int // batch allocations that completed successfully
+	Failed      int
+	Overdue     int // not ready within their healthy_deadline
+	Old         int // from a version that is being replaced
+	Missing     int // not placed yet
+	Unknown     int // on an unreachable node
 
-	Leaving  int // surplus ones that have not ended
-	Unplaced int // those of Old, Missing, Failed and Kept that fit on no node
-	Kept     int // placed by an older version that asks for the same
-	Queued   int // those of Missing that wait for others to end: only so many run at once
-	parallel int // max_parallel; 0 means all at once
-	batch    bool
-	failed   []api.AllocListItem
+	Stopping    int // no longer wanted, but not yet stopped
+	Unplaced    int // the part of Old, Missing, Failed and Retained that cannot be placed
+	Retained    int // from an older version, but up to date
+	Queued      int // the part of Missing held back by the group's concurrency limit
+	maxParallel int // update.max_parallel; 0 means no limit
+	batch       bool
+	failed      []api.AllocListItem
 }
 
 // outcome is the result of monitoring a job.
 type outcome int
 
-// Outcomes of a group; the largest one is that of the job.
+// Outcomes of a task group. The outcome of a job is the highest outcome of its groups.
 const (
-	ready    outcome = iota // all allocations are as wanted
-	awaiting                // the canaries are healthy, and a user is to promote them
-	failing                 // some failed, the rest is done
-	blocked                 // some cannot be placed, the rest is done
-	going                   // something will still change
+	outcomeReady          outcome = iota // all allocations are in the desired state
+	outcomeNeedsPromotion                // the canaries are healthy and need manual promotion
+	outcomeFailed                        // some allocations failed and the rest are done
+	outcomeBlocked                       // some allocations cannot be placed and the rest are done
+	outcomeInProgress                    // further changes are expected
 )
 
-// slotView is one wanted allocation: its group and index, and the best candidate.
-type slotView struct{ best api.AllocListItem }
+// slot represents one desired allocation, identified by name, and holds the allocation that currently fills it.
+type slot struct{ alloc api.AllocListItem }
 
-// slotsOf picks the allocation that counts for each wanted one: a live one, or else the newest. They are sorted by
-// name.
-func slotsOf(allocs []api.AllocListItem) []slotView {
+// slotsOf returns one slot per allocation name, sorted by name. A non-terminal allocation takes precedence over a
+// terminal one; otherwise the newest allocation fills the slot. Canaries are ignored.
+func slotsOf(allocs []api.AllocListItem) []slot {
 	best := map[string]api.AllocListItem{}
 	for _, x := range allocs {
 		if x.DesiredStatus != state.DesiredRun || x.Canary {
 			continue
 		}
 		old, known := best[x.Name]
-		if !known || alloc.IsTerminal(old) && !alloc.IsTerminal(x) || alloc.IsTerminal(old) == alloc.IsTerminal(x) &&
-			x.CreateIndex > old.CreateIndex {
+		if !known || takesPrecedence(x, old) {
 			best[x.Name] = x
 		}
 	}
-	var out []slotView
+	var out []slot
 	for _, name := range cli.SortedKeys(best) {
-		out = append(out, slotView{best[name]})
+		out = append(out, slot{best[name]})
 	}
 	return out
 }
 
-// count counts the allocations of every group, including removed groups that still run.
-func (p observation) count() []counts {
-	byGroup := map[string]*counts{}
-	for i := range p.job.TaskGroups {
-		g := &p.job.TaskGroups[i]
-		t := &counts{Group: g.Name, parallel: g.Update.MaxParallel, batch: state.RunsToEnd(p.job.Type)}
-		if !p.job.Stop {
-			t.Wanted = p.wanted(g)
+// takesPrecedence reports whether x rather than other fills the slot that they share.
+func takesPrecedence(x, other api.AllocListItem) bool {
+	if alloc.IsTerminal(x) != alloc.IsTerminal(other) {
+		return !alloc.IsTerminal(x)
+	}
+	return x.CreateIndex > other.CreateIndex
+}
+
+// count returns the progress of every task group, including removed groups that still have running allocations.
+func (o observation) count() []groupProgress {
+	byGroup := map[string]*groupProgress{}
+	for i := range o.job.TaskGroups {
+		g := &o.job.TaskGroups[i]
+		t := &groupProgress{Group: g.Name, maxParallel: g.Update.MaxParallel, batch: state.RunsToEnd(o.job.Type)}
+		if !o.job.Stop {
+			t.Wanted = o.desiredCount(g)
 			t.Missing = t.Wanted
 		}
-		if p.job.Blocked != nil {
-			t.Unplaced = p.job.Blocked.Groups[g.Name]
+		if o.job.Blocked != nil {
+			t.Unplaced = o.job.Blocked.Groups[g.Name]
 		}
 		byGroup[g.Name] = t
 	}
-	of := func(group string) *counts {
+	groupFor := func(group string) *groupProgress {
 		if byGroup[group] == nil {
-			byGroup[group] = &counts{Group: group}
+			byGroup[group] = &groupProgress{Group: group}
 		}
 		return byGroup[group]
 	}
-	for _, s := range slotsOf(p.allocs) {
-		switch t := of(s.best.TaskGroup); {
-		case p.left(s.best): // it stays, and counts nowhere
-		case s.best.Index < t.Wanted, p.every != nil && t.Wanted > 0:
-			p.add(t, s.best)
-		case stoppable(s.best):
-			t.Leaving++
+	for _, s := range slotsOf(o.allocs) {
+		switch t := groupFor(s.alloc.TaskGroup); {
+		case o.onUntargetedNode(s.alloc): // keeps running, but is not counted
+		case s.alloc.Index < t.Wanted, o.systemPlan != nil && t.Wanted > 0:
+			o.add(t, s.alloc)
+		case isActive(s.alloc):
+			t.Stopping++
 		}
 	}
-	for _, x := range p.allocs {
-		if x.DesiredStatus != state.DesiredRun && stoppable(x) {
-			of(x.TaskGroup).Leaving++
+	for _, x := range o.allocs {
+		if x.DesiredStatus != state.DesiredRun && isActive(x) {
+			groupFor(x.TaskGroup).Stopping++
 		}
 	}
-	var out []counts
+	var out []groupProgress
 	for _, name := range cli.SortedKeys(byGroup) {
 		t := *byGroup[name]
-		t.Queued = t.queued(p.job.Group(name))
+		t.Queued = t.queued(o.job.Group(name))
 		out = append(out, t)
 	}
 	return out
 }
 
-// queued is how many allocations wait for others to end.
-func (t counts) queued(g *state.TaskGroup) int {
-	if g == nil || g.MaxParallel == 0 || t.Starting+t.Running+t.Unplaced == 0 {
+// queued returns how many allocations are waiting for others to finish because of the group's max_parallel.
+func (c groupProgress) queued(g *state.TaskGroup) int {
+	if g == nil || g.MaxParallel == 0 || c.Starting+c.Running+c.Unplaced == 0 {
 		return 0
 	}
-	return max(0, t.Missing-t.Unplaced)
+	return max(0, c.Missing-c.Unplaced)
 }
 
-// arrived reports whether a running allocation is as far as monitoring waits for: healthy if it replaces an older
-// version, and otherwise ready if it has checks.
-func (p observation) arrived(x api.AllocListItem) bool {
-	switch r := p.job.Rollout; {
-	case state.RunsToEnd(p.job.Type):
+// meetsHealthGoal reports whether a running allocation has reached the state that monitoring waits for: healthy if it
+// replaces an older version, and otherwise ready if it has health checks.
+func (o observation) meetsHealthGoal(x api.AllocListItem) bool {
+	switch r := o.job.Rollout; {
+	case state.RunsToEnd(o.job.Type):
 		return true
-	case p.untilHealthy, r != nil && !r.Fresh:
+	case o.untilHealthy, r != nil && !r.Fresh:
 		return alloc.IsHealthy(x)
 	}
-	return passesChecks(p.job, x)
+	return passesChecks(o.job, x)
 }
 
-// stoppable reports whether an allocation has not ended and its node responds.
-func stoppable(x api.AllocListItem) bool {
+// isActive reports whether an allocation is pending or running on a reachable node.
+func isActive(x api.AllocListItem) bool {
 	return x.ClientStatus == state.ClientPending || x.ClientStatus == state.ClientRunning
 }
 
-// ending reports whether an allocation is about to end although its status does not say so: its node still cleans up.
-func ending(x api.AllocListItem) bool {
-	lives := len(x.TaskStates) == 0
+// isExiting reports whether a task has failed or all tasks have exited. The allocation's status can still be running
+// while its node cleans up.
+func isExiting(x api.AllocListItem) bool {
+	alive := len(x.TaskStates) == 0
 	for _, t := range x.TaskStates {
 		if t.State == state.TaskDead && t.Failed {
 			return true
 		}
-		lives = lives || t.State != state.TaskDead
+		alive = alive || t.State != state.TaskDead
 	}
-	return !lives
+	return !alive
 }
 
-// add counts one wanted allocation.
-func (p observation) add(t *counts, x api.AllocListItem) {
-	same := x.JobVersion == p.job.Version || p.same(x.JobVersion, x.TaskGroup)
-	if x.ClientStatus == state.ClientLost || alloc.IsTerminal(x) && !same {
-		return // it will be replaced
+// add counts the allocation that fills a desired slot.
+func (o observation) add(t *groupProgress, x api.AllocListItem) {
+	current := x.JobVersion == o.job.Version || o.upToDate(x.JobVersion, x.TaskGroup)
+	if x.ClientStatus == state.ClientLost || alloc.IsTerminal(x) && !current {
+		return // the allocation will be replaced
 	}
 	t.Missing--
-	*p.countOf(t, x, same)++
-	if same && x.JobVersion != p.job.Version {
-		t.Kept++
+	*o.counterFor(t, x, current)++
+	if current && x.JobVersion != o.job.Version {
+		t.Retained++
 	}
 }
 
-// countOf is the counter for an allocation.
-func (p observation) countOf(t *counts, x api.AllocListItem, same bool) *int {
+// counterFor returns the field of t in which an allocation is counted.
+func (o observation) counterFor(t *groupProgress, x api.AllocListItem, current bool) *int {
 	switch {
 	case x.ClientStatus == state.ClientUnknown:
 		return &t.Unknown
-	case !same:
+	case !current:
 		return &t.Old
-	case stoppable(x):
-		return p.countOfLive(t, x)
+	case isActive(x):
+		return o.counterForActive(t, x)
 	case x.ClientStatus == state.ClientComplete && t.batch:
 		return &t.Complete
 	}
-	t.failed = append(t.failed, x) // a service that ended counts, too
+	t.failed = append(t.failed, x) // includes service allocations that exited successfully
 	return &t.Failed
 }
 
-// countOfLive is the counter for a pending or running allocation of the wanted version.
-func (p observation) countOfLive(t *counts, x api.AllocListItem) *int {
+// counterForActive returns the field of t that counts a pending or running allocation of the current version.
+func (o observation) counterForActive(t *groupProgress, x api.AllocListItem) *int {
 	switch {
-	case p.overdue != nil && p.overdue(x) && !ending(x):
+	case o.overdue != nil && o.overdue(x) && !isExiting(x):
 		return &t.Overdue
 	case x.ClientStatus == state.ClientPending:
 		return &t.Starting
-	case (t.batch || p.proven(x) && !ending(x)) && p.arrived(x):
+	case (t.batch || o.stable(x) && !isExiting(x)) && o.meetsHealthGoal(x):
 		return &t.Running
 	}
-	return &t.Proving
+	return &t.Stabilizing
 }
 
-// outcome is what following one group has come to.
-func (t counts) outcome() outcome {
-	waiting := t.Missing - t.Queued + t.Old
+// outcome returns the monitoring outcome for one task group.
+func (c groupProgress) outcome() outcome {
+	waiting := c.Missing - c.Queued + c.Old
 	switch {
-	case t.Starting+t.Proving > 0, t.batch && t.Running > 0:
-		return going
-	case t.Unplaced > 0 && waiting <= t.Unplaced && waiting+t.Failed+t.Kept > 0:
-		return blocked // Kept: its node no longer fits, and no other does
-	case waiting+t.Failed+t.Overdue+t.Unknown+t.Leaving == 0:
-		return ready
-	case t.Failed+t.Overdue > 0 && waiting == 0:
-		return failing
-	case t.Failed > 0 && t.Missing == 0 && t.parallel > 0 && t.Failed >= t.parallel:
-		return failing // the rollout waits for the failed ones
+	case c.Starting+c.Stabilizing > 0, c.batch && c.Running > 0:
+		return outcomeInProgress
+	case c.Unplaced > 0 && waiting <= c.Unplaced && waiting+c.Failed+c.Retained > 0:
+		return outcomeBlocked // a retained allocation counts if neither its node nor any other is feasible
+	case waiting+c.Failed+c.Overdue+c.Unknown+c.Stopping == 0:
+		return outcomeReady
+	case c.Failed+c.Overdue > 0 && waiting == 0:
+		return outcomeFailed
+	case c.Failed > 0 && c.Missing == 0 && c.maxParallel > 0 && c.Failed >= c.maxParallel:
+		return outcomeFailed // the failed allocations block the rollout
 	}
-	return going
+	return outcomeInProgress
 }
 
-// outcomeOf is the result for all groups.
-func outcomeOf(groups []counts) outcome {
-	worst := ready
+// outcomeOf returns the combined outcome of all task groups.
+func outcomeOf(groups []groupProgress) outcome {
+	worst := outcomeReady
 	for _, t := range groups {
 		worst = max(worst, t.outcome())
 	}
 	return worst
 }
 
-// sum adds the groups up.
-func sum(groups []counts) counts {
-	var s counts
+// sum returns the total of all task groups, with the failed allocations sorted newest first.
+func sum(groups []groupProgress) groupProgress {
+	var s groupProgress
 	for _, t := range groups {
 		s.Wanted += t.Wanted
 		s.Running += t.Running
-		s.Proving += t.Proving
+		s.Stabilizing += t.Stabilizing
 		s.Starting += t.Starting
 		s.Complete += t.Complete
 		s.Failed += t.Failed
@@ -252,9 +261,9 @@ func sum(groups []counts) counts {
 		s.Missing += t.Missing
 		s.Queued += t.Queued
 		s.Unknown += t.Unknown
-		s.Leaving += t.Leaving
+		s.Stopping += t.Stopping
 		s.Unplaced += t.Unplaced
-		s.Kept += t.Kept
+		s.Retained += t.Retained
 		s.batch = s.batch || t.batch
 		s.failed = append(s.failed, t.failed...)
 	}
@@ -262,41 +271,41 @@ func sum(groups []counts) counts {
 	return s
 }
 
-// words lists the counts that are not 0: "2 of 3 running, 1 starting".
-func (t counts) words() string {
-	done, what := t.Running+t.Proving, "running"
-	if t.batch {
-		done, what = t.Complete, "complete"
+// summary returns the nonzero counts as text, such as "2 of 3 running, 1 starting".
+func (c groupProgress) summary() string {
+	done, label := c.Running+c.Stabilizing, "running"
+	if c.batch {
+		done, label = c.Complete, "complete"
 	}
-	parts := []string{fmt.Sprintf("%d of %d %s", done, t.Wanted, what)}
-	add := func(n int, what string) {
+	parts := []string{fmt.Sprintf("%d of %d %s", done, c.Wanted, label)}
+	add := func(n int, label string) {
 		if n > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", n, what))
+			parts = append(parts, fmt.Sprintf("%d %s", n, label))
 		}
 	}
-	if t.batch {
-		add(t.Running, "running")
+	if c.batch {
+		add(c.Running, "running")
 	}
-	add(t.Starting, "starting")
-	add(max(0, t.Missing-t.Unplaced-t.Queued), "to place")
-	add(t.Queued, "waiting")
-	add(t.Unplaced, "cannot be placed")
-	add(t.Old, "of an older version")
-	add(t.Failed, "failed")
-	add(t.Overdue, "not ready")
-	add(t.Unknown, "unknown")
-	add(t.Leaving, "stopping")
+	add(c.Starting, "starting")
+	add(max(0, c.Missing-c.Unplaced-c.Queued), "to place")
+	add(c.Queued, "waiting")
+	add(c.Unplaced, "cannot be placed")
+	add(c.Old, "outdated")
+	add(c.Failed, "failed")
+	add(c.Overdue, "not ready")
+	add(c.Unknown, "unknown")
+	add(c.Stopping, "stopping")
 	return strings.Join(parts, ", ")
 }
 
-// bar draws the share of allocations that are running.
-func (t counts) bar(width int) string {
-	full, done := width, t.Running+t.Proving
-	if t.batch {
-		done = t.Complete
+// bar returns a progress bar for the fraction of allocations that are running, or complete for a batch job.
+func (c groupProgress) bar(width int) string {
+	full, done := width, c.Running+c.Stabilizing
+	if c.batch {
+		done = c.Complete
 	}
-	if t.Wanted > 0 {
-		full = min(width, width*done/t.Wanted)
+	if c.Wanted > 0 {
+		full = min(width, width*done/c.Wanted)
 	}
 	return "[" + strings.Repeat("=", full) + strings.Repeat(" ", width-full) + "]"
 }

@@ -22,7 +22,6 @@ func NewPsCommand(a *cli.App) *cobra.Command {
 		Example: "  drover ps\n  drover ps --all hello\n  drover ps -w -o wide",
 		Args:    cli.RangeArgs(0, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			ctx = ctx
 			q := api.QueryOptions{}
 			list := c.Allocations
 			if len(args) == 1 {
@@ -41,14 +40,14 @@ func NewPsCommand(a *cli.App) *cobra.Command {
 				allocs = slices.DeleteFunc(allocs, alloc.IsTerminal)
 			}
 			l := alloc.NewList(allocs, verbose, len(args) == 0)
-			l.Empty = "No running allocations. `drover ps --all` includes those that ended."
+			l.Empty = "No running allocations. Use `drover ps --all` to include stopped allocations."
 			return cli.PrintList(a.Out, s, l)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}
 	s.AddFlags(cmd)
 	r.AddFlags(cmd)
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "include allocations that have ended")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "include stopped allocations")
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show full IDs")
 	return cmd
 }

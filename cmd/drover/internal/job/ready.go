@@ -11,11 +11,12 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// reportSlack is how long the default timeout outlasts a healthy_deadline, so that the deadline decides the outcome.
-const reportSlack = 30 * time.Second
+// deadlineMargin is how far the default timeout extends past a healthy_deadline, so that the deadline rather than the
+// timeout decides the outcome.
+const deadlineMargin = 30 * time.Second
 
-// passesChecks reports whether an allocation has no checks to wait for. One that is healthy by its checks without being
-// ready fails only those with on_update = "ignore".
+// passesChecks reports whether an allocation has no health checks left to wait for. An allocation that is healthy by
+// its checks but not ready is failing only checks with on_update = "ignore".
 func passesChecks(job *state.Job, x api.AllocListItem) bool {
 	g := job.Group(x.TaskGroup)
 	return alloc.IsReady(x) || !waitsForChecks(job, g) || alloc.IsHealthy(x) &&
@@ -28,58 +29,60 @@ func waitsForChecks(job *state.Job, g *state.TaskGroup) bool {
 }
 
 // overdue reports whether an allocation with checks has not become ready within its group's healthy_deadline.
-func (l *rollout) overdue(x api.AllocListItem, now time.Time) bool {
-	if passesChecks(l.job, x) {
-		delete(l.unready, x.ID)
+func (m *versionMonitor) overdue(x api.AllocListItem, now time.Time) bool {
+	if passesChecks(m.job, x) {
+		delete(m.notReadySince, x.ID)
 		return false
 	}
-	if l.unready[x.ID].IsZero() {
-		l.unready[x.ID] = now
+	if m.notReadySince[x.ID].IsZero() {
+		m.notReadySince[x.ID] = now
 	}
-	deadline := l.job.Group(x.TaskGroup).Update.HealthyDeadline
-	return x.Health == state.HealthUnhealthy || deadline > 0 && now.Sub(l.unready[x.ID]) >= deadline
+	deadline := m.job.Group(x.TaskGroup).Update.HealthyDeadline
+	return x.Health == state.HealthUnhealthy || deadline > 0 && now.Sub(m.notReadySince[x.ID]) >= deadline
 }
 
-// outlastDeadlines extends the default timeout for a job whose checks may take longer to pass.
-func (l *rollout) outlastDeadlines() {
-	if !l.patient || l.deadline.IsZero() {
+// extendTimeout extends the default timeout past the healthy_deadline of every group with health checks.
+func (m *versionMonitor) extendTimeout() {
+	if !m.defaultTimeout || m.deadline.IsZero() {
 		return
 	}
-	for i := range l.job.TaskGroups {
-		g := &l.job.TaskGroups[i]
-		if until := l.started.Add(g.Update.HealthyDeadline + reportSlack); until.After(l.deadline) &&
-			waitsForChecks(l.job, g) {
-			l.deadline = until
+	for i := range m.job.TaskGroups {
+		g := &m.job.TaskGroups[i]
+		if until := m.started.Add(g.Update.HealthyDeadline + deadlineMargin); until.After(m.deadline) &&
+			waitsForChecks(m.job, g) {
+			m.deadline = until
 		}
 	}
 }
 
-// finishNotReady reports allocations that did not become ready.
-func (l *rollout) finishNotReady(ctx context.Context, t counts) error {
-	if err := l.say("%s did not become ready after %.1f s.\n", someOf(t.Overdue, t.Wanted), l.took()); err != nil {
+// finishNotReady reports the allocations that did not become ready and returns a failure exit code.
+func (m *versionMonitor) finishNotReady(ctx context.Context, t groupProgress) error {
+	if err := m.printf("%s did not become ready after %.1f s.\n", allocSubject(t.Overdue, t.Wanted),
+		m.elapsed()); err != nil {
 		return err
 	}
-	alloc.WriteNotReady(l.app.Out, l.allocs)
-	l.writeLastWords(ctx)
-	fmt.Fprintf(l.app.Out, "The job keeps running. See: %s\n", l.command("status"))
+	alloc.WriteNotReady(m.app.Out, m.allocs)
+	m.writeCrashOutput(ctx)
+	fmt.Fprintf(m.app.Out, "The job is still running. See: %s\n", m.command("status"))
 	return cli.ExitCode(cli.ExitFailure)
 }
 
-// finishReady reports that all allocations are as wanted.
-func (l *rollout) finishReady(t counts) error {
+// finishReady reports that all allocations are in the desired state.
+func (m *versionMonitor) finishReady(t groupProgress) error {
 	switch {
-	case l.finished: // that was said already
+	case m.finished: // already reported by printAlreadyFinished
 		return nil
-	case t.Wanted == 0 && l.every != nil:
-		return l.say("No node suits the job now; it will run on those that do. See: %s\n", l.command("why"))
+	case t.Wanted == 0 && m.systemPlan != nil:
+		return m.printf("No node currently matches the job. It will run on nodes as they become eligible. See: %s\n",
+			m.command("why"))
 	case t.Wanted == 0:
-		return l.say("The job has a count of 0; no allocations are running.\n")
+		return m.printf("The job has a count of 0; no allocations are running.\n")
 	case t.batch && t.Wanted == 1:
-		return l.say("The allocation completed after %.1f s%s.\n", l.took(), l.cutShort(t))
+		return m.printf("The allocation completed after %.1f s%s.\n", m.elapsed(), m.runDurationSuffix(t))
 	case t.batch:
-		return l.say("All %d allocations completed after %.1f s%s.\n", t.Wanted, l.took(), l.cutShort(t))
+		return m.printf("All %d allocations completed after %.1f s%s.\n", t.Wanted, m.elapsed(), m.runDurationSuffix(t))
 	case t.Wanted == 1:
-		return l.say("The allocation is running after %.1f s.\n", l.took())
+		return m.printf("The allocation is running after %.1f s.\n", m.elapsed())
 	}
-	return l.say("All %d allocations are running after %.1f s.\n", t.Wanted, l.took())
+	return m.printf("All %d allocations are running after %.1f s.\n", t.Wanted, m.elapsed())
 }

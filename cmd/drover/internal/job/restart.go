@@ -23,16 +23,16 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// restartOptions are the flags of `job restart`.
+// restartOptions holds the flags of `job restart`.
 type restartOptions struct {
-	groups, tasks []string
-	batchSize     string
-	batchWait     string
-	onError       string
-	reschedule    bool
-	rush          bool
-	yes, verbose  bool
-	timeout       time.Duration
+	groups, tasks   []string
+	batchSize       string
+	batchWait       string
+	onError         string
+	reschedule      bool
+	noShutdownDelay bool
+	yes, verbose    bool
+	timeout         time.Duration
 }
 
 func newJobRestart(a *cli.App) *cobra.Command {
@@ -41,45 +41,49 @@ func newJobRestart(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restart <job>",
 		Short: "Restart the allocations of a job in batches",
-		Long: `Restart the tasks of a job in place, a few allocations at a time. Each batch
-starts once the one before is ready again. Restarts stay within the group's
-disruption budget (update.max_parallel), whatever the batch size. With
---reschedule, allocations are replaced instead. The job itself does not change.`,
+		Long: `Restart the tasks of a job in place, in batches of allocations. Each batch starts
+after the previous batch is ready again. Restarts never exceed the group's
+disruption budget (update.max_parallel), regardless of the batch size.
+
+With --reschedule, the allocations are replaced instead of restarted. The job
+specification does not change.`,
 		Example: `  drover job restart hello
   drover job restart --batch-size 25% --batch-wait 30s hello
   drover job restart --group web --task server hello`,
 		Args: cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			if err := o.check(); err != nil {
+			if err := o.validate(); err != nil {
 				return err
 			}
 			job, err := a.ResolveJobForWrite(ctx, c, args[0])
 			if err != nil {
 				return err
 			}
-			r := &Restarter{restartOptions: o, a: a, Client: c, Job: job, started: time.Now()}
+			r := &Restarter{restartOptions: o, app: a, Client: c, Job: job, started: time.Now()}
 			return r.run(ctx)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}
 	fs := cmd.Flags()
-	fs.StringArrayVar(&o.groups, "group", nil, "only allocations of this `group` (repeatable)")
-	fs.StringArrayVar(&o.tasks, "task", nil, "only this `task` of each allocation (repeatable)")
+	fs.StringArrayVar(&o.groups, "group", nil, "restart only allocations of this task `group` (repeatable)")
+	fs.StringArrayVar(&o.tasks, "task", nil, "restart only this `task` in each allocation (repeatable)")
 	fs.BoolVar(&all, "all-tasks", false, "accepted for compatibility; the default unless --task is given")
 	fs.StringVar(&o.batchSize, "batch-size", "1", "allocations per batch: a `number`, or a percentage such as 25%")
-	fs.StringVar(&o.batchWait, "batch-wait", "0s", "`time` to wait between batches, or \"ask\"")
-	fs.StringVar(&o.onError, "on-error", "ask", "what to do if an allocation fails to restart: \"ask\" or \"fail\"")
-	fs.BoolVar(&o.reschedule, "reschedule", false, "replace the allocations instead, possibly on other nodes")
+	fs.StringVar(&o.batchWait, "batch-wait", "0s", "`time` to wait between batches, or \"ask\" to prompt")
+	fs.StringVar(&o.onError, "on-error", "ask", "action if an allocation fails to restart: \"ask\" or \"fail\"")
+	fs.BoolVar(&o.reschedule, "reschedule", false,
+		"replace the allocations, possibly on other nodes, instead of restarting them")
 	fs.BoolVarP(&o.verbose, "verbose", "v", false, "show full IDs")
-	fs.BoolVar(&o.rush, "no-shutdown-delay", false, "send the kill signals immediately")
-	fs.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
-	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "how long to wait for each batch")
+	fs.BoolVar(&o.noShutdownDelay, "no-shutdown-delay", false,
+		"ignore shutdown_delay and send the kill signals immediately")
+	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt for confirmation")
+	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each batch")
 	cmd.MarkFlagsMutuallyExclusive("reschedule", "task")
 	cli.CompleteFlag(cmd, "on-error", []string{"ask", "fail"})
 	return cmd
 }
 
-func (o *restartOptions) check() error {
+func (o *restartOptions) validate() error {
 	if _, err := o.size(100); err != nil {
 		return err
 	}
@@ -87,7 +91,7 @@ func (o *restartOptions) check() error {
 		return fmt.Errorf("--on-error must be ask or fail, not %q", o.onError)
 	}
 	if o.timeout <= 0 {
-		return fmt.Errorf("--timeout must be a duration above 0 such as 5m, not %s", o.timeout)
+		return fmt.Errorf("--timeout must be a positive duration such as 5m, not %s", o.timeout)
 	}
 	if o.batchWait == "ask" {
 		return nil
@@ -98,12 +102,12 @@ func (o *restartOptions) check() error {
 	return nil
 }
 
-// size is the number of allocations in a batch, out of n.
+// size returns the number of allocations per batch when n allocations are restarted.
 func (o *restartOptions) size(n int) (int, error) {
 	text, percent := strings.CutSuffix(o.batchSize, "%")
 	size, err := strconv.Atoi(text)
 	if err != nil || size < 1 || percent && size > 100 {
-		return 0, fmt.Errorf("--batch-size must be a number above 0 or a percentage such as 25%%, not %q", o.batchSize)
+		return 0, fmt.Errorf("--batch-size must be a positive number or a percentage such as 25%%, not %q", o.batchSize)
 	}
 	if percent {
 		size = max(1, n*size/100)
@@ -114,74 +118,75 @@ func (o *restartOptions) size(n int) (int, error) {
 // Restarter restarts the allocations of one job.
 type Restarter struct {
 	restartOptions
-	a       *cli.App
+	app     *cli.App
 	Client  *api.Client
 	Job     api.JobListItem
 	started time.Time
 }
 
-func (r *Restarter) say(format string, args ...any) {
-	fmt.Fprintf(r.a.Out, "  %5.1fs  %s\n", time.Since(r.started).Seconds(), fmt.Sprintf(format, args...))
+func (r *Restarter) logf(format string, args ...any) {
+	fmt.Fprintf(r.app.Out, "  %5.1fs  %s\n", time.Since(r.started).Seconds(), fmt.Sprintf(format, args...))
 }
 
 func (r *Restarter) run(ctx context.Context) error {
-	allocs, err := r.chosen(ctx)
+	allocs, err := r.selectAllocs(ctx)
 	if err != nil {
 		return err
 	}
 	if len(allocs) == 0 {
-		return fmt.Errorf("no running allocation of job %q matches; `drover job allocs %s` lists them",
+		return fmt.Errorf("job %q has no matching running allocations; list them with `drover job allocs %s`",
 			r.Job.ID, r.Job.ID)
 	}
 	size, err := r.size(len(allocs))
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(r.a.Out, "Restarting %s of job %q, %d at a time.\n", humanize.Plural(len(allocs), "allocation"),
+	fmt.Fprintf(r.app.Out, "Restarting %s of job %q, %d at a time.\n", humanize.Plural(len(allocs), "allocation"),
 		r.Job.ID,
 		min(size, len(allocs)))
 	failed, done := 0, 0
 	for batch := range slices.Chunk(allocs, size) {
 		if done > 0 {
-			if err := r.between(ctx); err != nil {
+			if err := r.waitBetweenBatches(ctx); err != nil {
 				return err
 			}
 		}
-		if err := r.batch(ctx, batch); err != nil {
+		if err := r.restartBatch(ctx, batch); err != nil {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 			failed++
-			if err := r.goOn(err); err != nil {
+			if err := r.handleBatchError(err); err != nil {
 				return err
 			}
 		}
 		done += len(batch)
 	}
 	if failed > 0 {
-		fmt.Fprintf(r.a.Out, "Finished after %.1f s; %s failed.\n",
+		fmt.Fprintf(r.app.Out, "Finished after %.1f s; %s failed.\n",
 			time.Since(r.started).Seconds(), humanize.Plural(failed, "batch"))
 		return cli.ExitCode(cli.ExitFailure)
 	}
 	if len(allocs) == 1 {
-		_, err = fmt.Fprintf(r.a.Out, "The allocation restarted after %.1f s.\n", time.Since(r.started).Seconds())
+		_, err = fmt.Fprintf(r.app.Out, "The allocation restarted after %.1f s.\n", time.Since(r.started).Seconds())
 		return err
 	}
-	_, err = fmt.Fprintf(r.a.Out, "All %s restarted after %.1f s.\n", humanize.Plural(len(allocs), "allocation"),
+	_, err = fmt.Fprintf(r.app.Out, "All %s restarted after %.1f s.\n", humanize.Plural(len(allocs), "allocation"),
 		time.Since(r.started).Seconds())
 	return err
 }
 
-// chosen are the running allocations to restart, sorted by name.
-func (r *Restarter) chosen(ctx context.Context) ([]api.AllocListItem, error) {
+// selectAllocs returns the running allocations to restart, sorted by task group and index.
+func (r *Restarter) selectAllocs(ctx context.Context) ([]api.AllocListItem, error) {
 	all, err := r.allocs(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var out []api.AllocListItem
 	for _, x := range all {
-		if x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientRunning && (len(r.groups) == 0 ||
-			slices.Contains(r.groups, x.TaskGroup)) {
+		running := x.DesiredStatus == state.DesiredRun && x.ClientStatus == state.ClientRunning
+		selected := len(r.groups) == 0 || slices.Contains(r.groups, x.TaskGroup)
+		if running && selected {
 			out = append(out, x)
 		}
 	}
@@ -200,8 +205,8 @@ func (r *Restarter) allocs(ctx context.Context) ([]api.AllocListItem, error) {
 	return all, err
 }
 
-// batch restarts some allocations at once and waits until they are ready again.
-func (r *Restarter) batch(ctx context.Context, allocs []api.AllocListItem) error {
+// restartBatch restarts allocs concurrently and waits until they are ready again.
+func (r *Restarter) restartBatch(ctx context.Context, allocs []api.AllocListItem) error {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	errs := make([]error, len(allocs))
@@ -209,55 +214,57 @@ func (r *Restarter) batch(ctx context.Context, allocs []api.AllocListItem) error
 	g.SetLimit(16)
 	for i, x := range allocs {
 		g.Go(func() error {
-			errs[i] = r.one(ctx, x)
+			errs[i] = r.restartAlloc(ctx, x)
 			return nil
 		})
 	}
-	_ = g.Wait() // each has its own error
+	_ = g.Wait() // errors are collected in errs
 	for i, x := range allocs {
 		if errs[i] != nil {
-			r.say("%s  %s  %s", humanize.ShortID(x.ID, r.verbose), x.Name, humanize.BriefError(errs[i]))
+			r.logf("%s  %s  %s", humanize.ShortID(x.ID, r.verbose), x.Name, humanize.BriefError(errs[i]))
 			errs[i] = fmt.Errorf("restart %s (%s): %w", x.Name, humanize.ShortID(x.ID, false), errs[i])
 		} else {
-			r.say("%s  %s  restarted", humanize.ShortID(x.ID, r.verbose), x.Name)
+			r.logf("%s  %s  restarted", humanize.ShortID(x.ID, r.verbose), x.Name)
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// one restarts an allocation and waits until it, or its replacement, is ready.
-func (r *Restarter) one(ctx context.Context, x api.AllocListItem) error {
+// restartAlloc restarts an allocation and waits until it or its replacement is ready.
+func (r *Restarter) restartAlloc(ctx context.Context, x api.AllocListItem) error {
 	q := api.QueryOptions{Namespace: x.Namespace}
 	before, _, err := r.Client.Allocation(ctx, x.ID, q)
 	if err != nil {
 		return err
 	}
-	if before.DesiredStatus == state.DesiredRun { // else a deployment or a drain has replaced it meanwhile
+	if before.DesiredStatus == state.DesiredRun { // otherwise a deployment or drain has already replaced it
 		if err := r.request(ctx, x); err != nil {
 			return err
 		}
 	}
-	return r.until(ctx, func() (string, error) {
+	return r.waitUntilDone(ctx, func() (string, error) {
 		if r.reschedule {
 			return r.PendingReplacement(ctx, x)
 		}
-		now, _, err := r.Client.Allocation(ctx, x.ID, q)
+		after, _, err := r.Client.Allocation(ctx, x.ID, q)
 		switch {
 		case err != nil:
 			return "", err
-		case alloc.IsTerminal(api.AllocListItem{ClientStatus: now.ClientStatus}) &&
-			(now.DesiredStatus == state.DesiredRun || now.ClientStatus == state.ClientFailed):
-			return "", fmt.Errorf("it is %s: %s", now.ClientStatus, cmp.Or(now.ClientDescription, "no reason reported"))
-		case now.DesiredStatus != state.DesiredRun:
+		case alloc.IsTerminal(api.AllocListItem{ClientStatus: after.ClientStatus}) &&
+			(after.DesiredStatus == state.DesiredRun || after.ClientStatus == state.ClientFailed):
+			return "", fmt.Errorf("the allocation is %s: %s", after.ClientStatus,
+				cmp.Or(alloc.SimplifyCheckNames(after.ClientDescription),
+					"no reason reported"))
+		case after.DesiredStatus != state.DesiredRun:
 			return r.PendingReplacement(ctx, x)
 		}
-		return cmp.Or(r.awaitsTasks(before.TaskStates, now.TaskStates), now.NotReady), nil
+		return cmp.Or(r.pendingTasks(before.TaskStates, after.TaskStates), after.NotReady), nil
 	})
 }
 
-// request asks for the restart or the replacement of an allocation.
+// request sends the request to restart or replace an allocation.
 func (r *Restarter) request(ctx context.Context, x api.AllocListItem) error {
-	w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: r.rush}
+	w := api.WriteOptions{Namespace: x.Namespace, NoShutdownDelay: r.noShutdownDelay}
 	if r.reschedule {
 		_, err := r.Client.StopAllocation(ctx, x.ID, w)
 		return err
@@ -270,7 +277,7 @@ func (r *Restarter) request(ctx context.Context, x api.AllocListItem) error {
 		_, err := r.Client.QueueRestart(ctx, x.ID, task, min(r.timeout, api.MaxRestartQueue), w)
 		if errors.Is(err, api.ErrInvalid) && (strings.Contains(err.Error(), "Queue") ||
 			strings.Contains(err.Error(), "no_shutdown_delay")) {
-			r.say("%s  %s  its agent is an older version; restarting without the disruption budget",
+			r.logf("%s  %s  the agent runs an older version; restarting without the disruption budget",
 				humanize.ShortID(x.ID, r.verbose), x.Name)
 			_, err = r.Client.RestartAllocation(ctx, x.ID, task, api.WriteOptions{Namespace: x.Namespace})
 		}
@@ -286,28 +293,29 @@ func (r *Restarter) request(ctx context.Context, x api.AllocListItem) error {
 // removes the slot.
 func (r *Restarter) PendingReplacement(ctx context.Context, x api.AllocListItem) (string, error) {
 	all, err := r.allocs(ctx)
-	why := ""
-	for _, y := range all {
-		if y.Name != x.Name || y.ID == x.ID || y.DesiredStatus != state.DesiredRun ||
-			r.reschedule && y.CreateIndex <= x.CreateIndex {
+	reason := ""
+	for _, candidate := range all {
+		if candidate.Name != x.Name || candidate.ID == x.ID || candidate.DesiredStatus != state.DesiredRun ||
+			r.reschedule && candidate.CreateIndex <= x.CreateIndex {
 			continue
 		}
-		if y.Canary && !x.Canary { // it has the same name, but replaces nothing before it is promoted
+		if candidate.Canary && !x.Canary { // a canary has the same name, but is not a replacement until promoted
 			continue
 		}
-		if y.ClientStatus == state.ClientRunning && y.NotReady == "" {
+		if candidate.ClientStatus == state.ClientRunning && candidate.NotReady == "" {
 			return "", nil
 		}
-		why = "its replacement is not ready: " + cmp.Or(y.NotReady, y.ClientStatus)
+		reason = "the replacement allocation is not ready: " + cmp.Or(candidate.NotReady, candidate.ClientStatus)
 	}
-	if why != "" || err != nil {
-		return why, err
+	if reason != "" || err != nil {
+		return reason, err
 	}
-	return r.awaitsPlacement(ctx, x)
+	return r.pendingPlacement(ctx, x)
 }
 
-// awaitsPlacement returns "" if the job no longer wants an allocation in the place of x.
-func (r *Restarter) awaitsPlacement(ctx context.Context, x api.AllocListItem) (string, error) {
+// pendingPlacement returns the reason to keep waiting for a replacement of x to be placed, or "" if the job no longer
+// needs one.
+func (r *Restarter) pendingPlacement(ctx context.Context, x api.AllocListItem) (string, error) {
 	j, _, err := r.Client.Job(ctx, x.JobID, api.QueryOptions{Namespace: x.Namespace})
 	if err != nil {
 		return "", err
@@ -318,48 +326,49 @@ func (r *Restarter) awaitsPlacement(ctx context.Context, x api.AllocListItem) (s
 	if g := j.Group(x.TaskGroup); g == nil || !state.OnEveryNode(j.Type) && x.Index >= g.Count {
 		return "", nil
 	}
-	return "it has no replacement yet", nil
+	return "no replacement allocation has been placed yet", nil
 }
 
-// awaitsTasks returns why the selected tasks have not restarted yet, or "" if they have.
-func (r *Restarter) awaitsTasks(before, now map[string]state.TaskState) string {
+// pendingTasks returns why the selected tasks have not restarted yet, or "" if they have.
+func (r *Restarter) pendingTasks(before, after map[string]state.TaskState) string {
 	for _, name := range slices.Sorted(maps.Keys(before)) {
-		was, is := before[name], now[name]
+		prev, cur := before[name], after[name]
 		switch {
 		case len(r.tasks) > 0 && !slices.Contains(r.tasks, name):
-		case is.RestartPending == state.RestartByUser:
-			return "it is waiting for the disruption budget, because other allocations of its group are not ready"
-		case was.State != state.TaskRunning, is.State == state.TaskDead && !is.Failed:
-		case is.State != state.TaskRunning || is.StartedAt <= was.StartedAt:
-			return fmt.Sprintf("its task %q has not started again", name)
+		case cur.RestartPending == state.RestartByUser:
+			return "the restart is waiting for the disruption budget because other allocations in the group are not " +
+				"ready"
+		case prev.State != state.TaskRunning, cur.State == state.TaskDead && !cur.Failed:
+		case cur.State != state.TaskRunning || cur.StartedAt <= prev.StartedAt:
+			return fmt.Sprintf("task %q has not restarted yet", name)
 		}
 	}
 	return ""
 }
 
-// until polls until there is no reason left to wait. It keeps trying while the cluster is unavailable.
-func (r *Restarter) until(ctx context.Context, waits func() (string, error)) error {
+// waitUntilDone polls pending until it returns no reason to keep waiting. It retries while the cluster is unavailable.
+func (r *Restarter) waitUntilDone(ctx context.Context, pending func() (string, error)) error {
 	last := "no response from the cluster"
 	for {
-		why, err := waits()
+		reason, err := pending()
 		switch {
 		case ctx.Err() != nil:
 			return fmt.Errorf("not ready after %s: %s", r.timeout, last)
 		case errors.Is(err, api.ErrNoLeader), errors.Is(err, api.ErrUnreachable), errors.Is(err, api.ErrUnavailable):
 			last = humanize.BriefError(err)
-		case err != nil || why == "":
+		case err != nil || reason == "":
 			return err
 		default:
-			last = why
+			last = alloc.SimplifyCheckNames(reason)
 		}
 		_ = pause.For(ctx, cli.RetryInterval)
 	}
 }
 
-// between waits between two batches.
-func (r *Restarter) between(ctx context.Context) error {
+// waitBetweenBatches sleeps or prompts the user, according to --batch-wait.
+func (r *Restarter) waitBetweenBatches(ctx context.Context) error {
 	if r.batchWait == "ask" {
-		return r.ask("Restart the next batch?")
+		return r.confirm("Restart the next batch?")
 	}
 	d, err := time.ParseDuration(r.batchWait)
 	if err != nil {
@@ -371,17 +380,17 @@ func (r *Restarter) between(ctx context.Context) error {
 	return nil
 }
 
-// goOn decides whether to continue after an error.
-func (r *Restarter) goOn(err error) error {
-	if r.onError == "fail" || !r.yes && !cli.IsTerminal(r.a.In) {
+// handleBatchError returns nil if the restart should continue after a batch failed with err.
+func (r *Restarter) handleBatchError(err error) error {
+	if r.onError == "fail" || !r.yes && !cli.IsTerminal(r.app.In) {
 		return err
 	}
-	return r.ask("Continue anyway?")
+	return r.confirm("Continue anyway?")
 }
 
-func (r *Restarter) ask(question string) error {
+func (r *Restarter) confirm(question string) error {
 	if r.yes {
 		return nil
 	}
-	return r.a.Confirm(question)
+	return r.app.Confirm(question)
 }

@@ -6,7 +6,7 @@ func TestBatchSizes(t *testing.T) {
 	for _, c := range []struct {
 		text string
 		n    int
-		want int // 0: refused
+		want int // 0 if the size is invalid
 	}{{"1", 10, 1}, {"25%", 10, 2}, {"1%", 10, 1}, {"100%", 10, 10}, {"0", 10, 0}, {"-1", 10, 0}, {"101%", 10, 0},
 		{"x", 10, 0}} {
 		o := restartOptions{batchSize: c.text}

@@ -17,9 +17,10 @@ func newJobRevert(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "revert <job> <version>",
 		Short: "Revert a job to an earlier version",
-		Long: `Revert a job to an earlier version, named by its number or its tag. This creates a new
-version with the old specification. "drover job history" lists the versions.`,
-		Example:    "  drover job revert hello 3\n  drover job revert hello stable    # a tag",
+		Long: `Revert a job to an earlier version, specified by number or tag. Reverting creates
+a new version with the old specification. Use "drover job history" to list the
+versions.`,
+		Example:    "  drover job revert hello 3\n  drover job revert hello stable    # by tag",
 		SuggestFor: []string{"rollback", "undo"},
 		Args:       cli.RangeArgs(2, 2),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -36,13 +37,14 @@ version with the old specification. "drover job history" lists the versions.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "Reverted job %q to version %d, as version %d.\n", job.ID, to.Version, resp.Version)
+			fmt.Fprintf(a.Out, "Reverted job %q to version %d; the new version is %d.\n", job.ID, to.Version,
+				resp.Version)
 			return f.Monitor(ctx, a, c, resp, started)
 		}),
 		ValidArgsFunction: completeVersions(a),
 	}
 	f.AddFlags(cmd)
 	cli.AddIgnoredFlags(cmd.Flags(), "consul-token", "vault-token")
-	cmd.Flags().Var(&prior, "prior-version", "revert only if this is the current `version`")
+	cmd.Flags().Var(&prior, "prior-version", "revert only if the job's current version is this `version`")
 	return cmd
 }

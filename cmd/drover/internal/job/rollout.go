@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/drover-io/drover/api"
@@ -14,105 +15,111 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// restoreWithin is how long the leader is given to restore an older version; there may be none that differs.
-const restoreWithin = 5 * time.Second
+// autoRevertWait is how long to wait for the leader to revert a failed version. The revert may never come, because
+// there may be no older version that differs.
+const autoRevertWait = 5 * time.Second
 
-// rollsOut reports whether a roll-out replaces an older version.
-func (l *rollout) rollsOut() bool { return l.job.Rollout != nil && !l.job.Rollout.Fresh }
+// replacesOlderVersion reports whether the job has a deployment that replaces an older version.
+func (m *versionMonitor) replacesOlderVersion() bool {
+	return m.job.Rollout != nil && !m.job.Rollout.Fresh
+}
 
-// steered is the outcome when a roll-out decides it: it goes on although allocations fail, and is over only when it
-// says so.
-func (l *rollout) steered(seen outcome) outcome {
-	if !l.rollsOut() {
-		return seen
+// deploymentOutcome adjusts the observed outcome for the job's deployment. A deployment continues while individual
+// allocations fail, so only its own status finishes monitoring.
+func (m *versionMonitor) deploymentOutcome(observed outcome) outcome {
+	if !m.replacesOlderVersion() {
+		return observed
 	}
-	if l.patient {
-		l.deadline = time.Time{}
+	if m.defaultTimeout {
+		m.deadline = time.Time{}
 	}
-	r := l.job.Rollout
+	r := m.job.Rollout
 	switch {
 	case r.Failed():
-		return failing
-	case r.Ended() || seen == blocked:
-		return seen
-	case r.Status == state.RolloutRunning && awaitsUser(r):
-		return awaiting
+		return outcomeFailed
+	case r.Ended() || observed == outcomeBlocked:
+		return observed
+	case r.Status == state.RolloutRunning && needsPromotion(r):
+		return outcomeNeedsPromotion
 	}
-	return going
+	return outcomeInProgress
 }
 
-// meanwhile is what goes on when nobody follows any more.
-func (l *rollout) meanwhile() string {
-	if l.job != nil && l.rollsOut() && l.job.Rollout.Status == state.RolloutRunning {
-		return "The roll-out goes on."
+// detachMessage returns a sentence that describes what continues after monitoring stops.
+func (m *versionMonitor) detachMessage() string {
+	if m.job != nil && m.replacesOlderVersion() && m.job.Rollout.Status == state.RolloutRunning {
+		return "The deployment is still in progress."
 	}
-	return "The job keeps running."
+	return "The job is still running."
 }
 
-// tellPause says once that nothing moves until a user resumes the roll-out.
-func (l *rollout) tellPause() {
-	was := l.paused
-	l.paused = l.rollsOut() && l.job.Rollout.Status == state.RolloutPaused
-	if l.paused && !was {
-		_ = l.say("The roll-out is paused. Resume it: drover deployment resume %s\n", l.id)
+// printPaused reports a paused deployment, once per pause.
+func (m *versionMonitor) printPaused() {
+	wasPaused := m.paused
+	m.paused = m.replacesOlderVersion() && m.job.Rollout.Status == state.RolloutPaused
+	if m.paused && !wasPaused {
+		_ = m.printf("The deployment is paused. Resume it with: drover deployment resume %s\n", m.id)
 	}
 }
 
-func awaitsUser(r *state.Rollout) bool {
-	waits := false
+// needsPromotion reports whether a deployment has canaries and all of them are ready for promotion.
+func needsPromotion(r *state.Rollout) bool {
+	anyReady := false
 	for _, g := range r.Groups {
 		if g.Canarying() && !g.Ready {
 			return false
 		}
-		waits = waits || g.Ready
+		anyReady = anyReady || g.Ready
 	}
-	return waits
+	return anyReady
 }
 
-// mayBeRestored reports whether the leader is about to register an older version for a failed one.
-func (l *rollout) mayBeRestored() bool {
+// awaitingAutoRevert reports whether the leader may still revert the failed version automatically.
+func (m *versionMonitor) awaitingAutoRevert() bool {
 	reverts := func(g state.TaskGroup) bool { return g.Update.AutoRevert }
-	if !l.rollsOut() || !l.job.Rollout.Failed() || l.failed != "" || !slices.ContainsFunc(l.job.TaskGroups, reverts) {
+	if !m.replacesOlderVersion() || !m.job.Rollout.Failed() || m.revertReason != "" ||
+		!slices.ContainsFunc(m.job.TaskGroups, reverts) {
 		return false
 	}
-	if l.restoreBy.IsZero() {
-		l.restoreBy = time.Now().Add(restoreWithin)
+	if m.revertDeadline.IsZero() {
+		m.revertDeadline = time.Now().Add(autoRevertWait)
 	}
-	return time.Now().Before(l.restoreBy)
+	return time.Now().Before(m.revertDeadline)
 }
 
-// restored reports whether the version failed and the leader has registered an older one again, which is followed from
-// then on.
-func (l *rollout) restored(ctx context.Context) bool {
-	if l.job.Stop || l.failed != "" {
+// detectAutoRevert reports whether the monitored version failed and the leader reverted it. If so, it prints the
+// failure and switches to monitoring the new version.
+func (m *versionMonitor) detectAutoRevert(ctx context.Context) bool {
+	if m.job.Stop || m.revertReason != "" {
 		return false
 	}
-	all, _, err := l.c.JobDeployments(ctx, l.id, api.QueryOptions{Namespace: l.namespace})
+	all, _, err := m.client.JobDeployments(ctx, m.id, api.QueryOptions{Namespace: m.namespace})
 	if err != nil {
 		return false
 	}
 	for _, d := range all {
-		if d.JobVersion == l.version && d.Status == state.RolloutFailed {
-			l.failed = d.StatusDescription
-			_ = l.say("Version %d failed: %s\n", l.version, l.failed)
-			l.writeLastWords(ctx)
-			_ = l.say("Registered version %d: %s.\n", l.job.Version, l.job.Reason)
-			l.version = l.job.Version
+		if d.JobVersion == m.version && d.Status == state.RolloutFailed {
+			m.revertReason = d.StatusDescription
+			_ = m.printf("Version %d failed: %s\n", m.version, alloc.SimplifyCheckNames(m.revertReason))
+			m.writeCrashOutput(ctx)
+			_ = m.printf("Registered version %d: %s.\n", m.job.Version, m.job.Reason)
+			m.version = m.job.Version
 			return true
 		}
 	}
 	return false
 }
 
-// writeLastWords shows the last output of the newest allocation of the version that crashed, where one did.
-func (l *rollout) writeLastWords(ctx context.Context) {
-	for _, x := range l.allocs {
-		if x.JobVersion != l.version || !slices.ContainsFunc(slices.Collect(maps.Values(x.TaskStates)), crashed) {
+// writeCrashOutput prints the last output of the first listed allocation of the monitored version that has a crashed
+// task, if any.
+func (m *versionMonitor) writeCrashOutput(ctx context.Context) {
+	for _, x := range m.allocs {
+		if x.JobVersion != m.version || !slices.ContainsFunc(slices.Collect(maps.Values(x.TaskStates)), hasCrashed) {
 			continue
 		}
-		row, _, err := l.c.Allocation(ctx, x.ID, api.QueryOptions{Namespace: l.namespace})
+		row, _, err := m.client.Allocation(ctx, x.ID, api.QueryOptions{Namespace: m.namespace})
 		if err != nil {
-			return // the reason is shown without it
+			return // the failure is reported without the output
 		}
 		last := &alloc.Crash{Name: x.Name, Tasks: map[string]*state.CrashTail{}}
 		for name, ts := range row.TaskStates {
@@ -120,68 +127,66 @@ func (l *rollout) writeLastWords(ctx context.Context) {
 				last.Tasks[name] = ts.Crash
 			}
 		}
-		last.Print(l.app.Out)
+		last.Print(m.app.Out)
 		return
 	}
 }
 
-// crashed reports whether a task has failed, also if it was started again.
-func crashed(t state.TaskState) bool { return t.Failed || t.Restarts > 0 }
+// hasCrashed reports whether a task has failed or has been restarted.
+func hasCrashed(t state.TaskState) bool { return t.Failed || t.Restarts > 0 }
 
-// finishRollout says why a roll-out failed and what serves now.
-func (l *rollout) finishRollout(ctx context.Context, t counts) error {
-	if l.failed == "" {
-		why := l.job.Rollout.Description
-		if err := l.say("Version %d failed after %.1f s: %s\n", l.version, l.took(), why); err != nil {
+// finishFailedDeployment reports why the deployment failed and which versions have healthy allocations.
+func (m *versionMonitor) finishFailedDeployment(ctx context.Context, t groupProgress) error {
+	if m.revertReason == "" {
+		reason := alloc.SimplifyCheckNames(m.job.Rollout.Description)
+		if err := m.printf("Version %d failed after %.1f s: %s\n", m.version, m.elapsed(), reason); err != nil {
 			return err
 		}
-		l.writeFailed(ctx, t.failed)
+		m.writeFailed(ctx, t.failed)
 		if len(t.failed) == 0 {
-			l.writeLastWords(ctx) // of one that is started again
+			m.writeCrashOutput(ctx) // a crashed task may still be restarting
 		}
 	}
-	serving, total := l.healthyNow()
-	words := ""
-	for _, v := range slices.Sorted(maps.Keys(serving)) {
-		if words != "" {
-			words += ", "
-		}
-		words += fmt.Sprintf("%d of version %d", serving[v], v)
+	healthy, total := m.healthyByVersion()
+	var counts []string
+	for _, v := range slices.Sorted(maps.Keys(healthy)) {
+		counts = append(counts, fmt.Sprintf("%d of version %d", healthy[v], v))
 	}
-	if words == "" {
-		words = "none"
+	summary := humanize.Plural(total, "healthy allocation")
+	if len(counts) > 0 {
+		summary += " (" + strings.Join(counts, ", ") + ")"
 	}
-	if err := l.say("%s now: %s. See: drover deployment status %s\n", humanize.Plural(total, "healthy allocation"),
-		words,
-		l.id); err != nil {
+	if err := m.printf("The job has %s. See: drover deployment status %s\n",
+		summary, m.id); err != nil {
 		return err
 	}
 	return cli.ExitCode(cli.ExitFailure)
 }
 
-// healthyNow counts the allocations that serve, by the version whose work they do.
-func (l *rollout) healthyNow() (serving map[uint64]int, total int) {
-	serving = map[uint64]int{}
-	for _, x := range l.allocs {
+// healthyByVersion returns the number of healthy non-canary allocations per job version, and their total.
+func (m *versionMonitor) healthyByVersion() (healthy map[uint64]int, total int) {
+	healthy = map[uint64]int{}
+	for _, x := range m.allocs {
 		if alloc.IsHealthy(x) && !x.Canary {
 			v := x.JobVersion
-			if then := l.work[v]; then != nil && upToDate(then, l.job, x.TaskGroup) {
-				v = l.job.Version // which does not replace it
+			if older := m.versions[v]; older != nil && upToDate(older, m.job, x.TaskGroup) {
+				v = m.job.Version // the current version retains this allocation
 			}
-			serving[v]++
+			healthy[v]++
 			total++
 		}
 	}
-	return serving, total
+	return healthy, total
 }
 
-// finishCanaries says how to go on.
-func (l *rollout) finishCanaries() error {
-	return l.say("The canaries of version %d are healthy after %.1f s. The older version serves until they are "+
-		"promoted:\n  drover job promote %s\n", l.version, l.took(), l.id)
+// finishCanaries reports that the canaries are healthy and prints the command that promotes them.
+func (m *versionMonitor) finishCanaries() error {
+	return m.printf("The canaries of version %d are healthy after %.1f s. The previous version keeps running until "+
+		"you "+
+		"promote them:\n  drover job promote %s\n", m.version, m.elapsed(), m.id)
 }
 
-// upToDate reports whether a deployment of the job leaves the group's allocations of an older version as they are.
+// upToDate reports whether a deployment of job retains the group's allocations from the older version.
 func upToDate(older, job *state.Job, group string) bool {
 	return state.SameWork(older, job, group) && state.SameChecks(older, job, group)
 }

@@ -8,22 +8,22 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestRestoreIsAwaited: other changes of the job may come between the failure of a version and the one that restores
-// an older one. Following goes on through them, but not for ever.
-func TestRestoreIsAwaited(t *testing.T) {
+// TestAwaitAutoRevert checks that monitoring continues for a limited time after a version fails, because other changes
+// to the job can arrive before the automatic revert.
+func TestAwaitAutoRevert(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		l := &rollout{follower: &follower{job: &state.Job{
+		m := &versionMonitor{jobWatcher: &jobWatcher{job: &state.Job{
 			Rollout:    &state.Rollout{Status: state.RolloutFailed},
 			TaskGroups: []state.TaskGroup{{Update: state.UpdateStrategy{AutoRevert: true}}},
 		}}}
-		for look := range 3 {
-			if !l.mayBeRestored() {
-				t.Errorf("look %d gives up", look)
+		for poll := range 3 {
+			if !m.awaitingAutoRevert() {
+				t.Errorf("stopped waiting at poll %d", poll)
 			}
 		}
-		time.Sleep(restoreWithin)
-		if l.mayBeRestored() {
-			t.Errorf("it still waits after %s", restoreWithin)
+		time.Sleep(autoRevertWait)
+		if m.awaitingAutoRevert() {
+			t.Errorf("still waiting after %s", autoRevertWait)
 		}
 	})
 }

@@ -21,10 +21,11 @@ import (
 // exitUnplaced is the exit code of `job run` if an allocation cannot be placed.
 const exitUnplaced = cli.ExitCode(2)
 
-// stableAfter is how long an allocation must be running to count: most mistakes in a job file end a task at once.
+// stableAfter is how long an allocation must run before it counts as running. Most mistakes in a job file make a task
+// exit immediately.
 const stableAfter = time.Second
 
-// runOptions are the flags of `job run`.
+// runOptions holds the flags of `job run`.
 type runOptions struct {
 	file       FileOptions
 	pin        PinOptions
@@ -32,7 +33,7 @@ type runOptions struct {
 	checkIndex cli.OptionalUint
 	monitor    MonitorOptions
 
-	keep      keeping
+	preserve  preserveOptions
 	printOnly bool // --output
 	force     bool
 }
@@ -43,21 +44,23 @@ func NewRunCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run <file>",
 		Short: "Run or update a job",
-		Long: `Run a job from a file, or update it, and monitor its allocations: those of a
-service until they are running and their checks pass or, if an older version is
-replaced, until they are healthy; those of a batch job until they have completed.
+		Long: `Register a new job from a job file, or update an existing job, and monitor its
+allocations. For a service job, the command waits until the allocations are
+running and their health checks pass, or until they are healthy if they replace
+an older version. For a batch job, it waits until the allocations complete.
 Interrupting the command does not stop the job.
 
-A job that has finished is not run again as long as it is unchanged: the command
-says when it finished, and exits as it did then. --force runs it again. One whose
-roll-out has failed is tried again.
+An unchanged job that has already finished is not run again: the command prints
+when the job finished and returns the exit code of that run. Use --force to run
+it again. If the job's last deployment failed, the deployment is retried.
 
 Exit codes:
-  0  all allocations are running (of a batch job: completed); the new version of
-     an older job is rolled out, or its canaries wait to be promoted; or --detach
-  1  an error, a failed allocation or roll-out, also if an older version was
-     restored; checks that do not pass within healthy_deadline; or the timeout
-  2  an allocation could not be placed; the reasons are printed`,
+  0  all allocations are running (or complete, for a batch job), the deployment
+     was successful, the canaries are waiting for promotion, or --detach was set
+  1  an error occurred, an allocation or the deployment failed (even if the job
+     was rolled back), health checks did not pass within healthy_deadline, or
+     the timeout expired
+  2  an allocation cannot be placed; the reasons are printed`,
 		Example: `  drover job run hello.nomad.hcl
   drover job run -var count=3 hello.nomad.hcl
   drover job run --detach - < hello.nomad.hcl`,
@@ -70,17 +73,16 @@ Exit codes:
 	o.file.AddFlags(cmd)
 	o.file.addJSONFlag(cmd, &o.out)
 	o.pin.AddFlags(cmd)
-	o.keep.addFlags(cmd)
+	o.preserve.addFlags(cmd)
 	o.out.AddJSONFlags(cmd)
 	cmd.Flags().Lookup("json").Usage = "register the job, print the response as JSON and exit"
-	cmd.Flags().Lookup("template").Usage += "; exits like --json"
+	cmd.Flags().Lookup("template").Usage += "; implies the behavior of --json"
 	cmd.Flags().Var(&o.checkIndex, "check-index",
 		"run only if the job has this modify `index`; 0 means the job must not exist")
 	cmd.Flags().BoolVar(&o.printOnly, "output", false, "print the job as JSON without running it")
-	cmd.Flags().BoolVar(&o.force, "force", false, "run the job again if it has finished")
+	cmd.Flags().BoolVar(&o.force, "force", false, "run the job again even if it has already finished")
 	cli.AddIgnoredFlags(cmd.Flags(), "eval-priority", "policy-override", "ui", "consul-token", "consul-namespace",
-		"vault-token",
-		"vault-namespace")
+		"vault-token", "vault-namespace")
 	o.monitor.AddFlags(cmd)
 	return cmd
 }
@@ -97,13 +99,13 @@ func runJob(ctx context.Context, a *cli.App, o *runOptions, path string) error {
 	if err != nil {
 		return err
 	}
-	if err := o.keep.apply(ctx, c, job); err != nil {
+	if err := o.preserve.apply(ctx, c, job); err != nil {
 		return err
 	}
 	started := time.Now()
 	req := &api.JobRegisterRequest{
 		Job: job, EnforceIndex: o.checkIndex.Value != nil, JobModifyIndex: o.checkIndex.Or(0),
-		PreserveCounts: o.keep.counts, Submission: o.file.Submission,
+		PreserveCounts: o.preserve.counts, Submission: o.file.Submission,
 	}
 	resp, err := o.register(ctx, a, c, req)
 	if err != nil {
@@ -119,7 +121,7 @@ func runJob(ctx context.Context, a *cli.App, o *runOptions, path string) error {
 	return o.monitor.Monitor(ctx, a, c, resp, started)
 }
 
-// register registers a job, and with --force runs it again if it has finished.
+// register registers a job. With --force, it also reruns the job if it has already finished.
 func (o *runOptions) register(
 	ctx context.Context, a *cli.App, c *api.Client, req *api.JobRegisterRequest,
 ) (*api.JobRegisterResponse, error) {
@@ -127,14 +129,14 @@ func (o *runOptions) register(
 	if err != nil || resp.FinishedAt == 0 || !o.force {
 		return resp, err
 	}
-	again, err := c.RunJobAgain(ctx, resp.ID, api.WriteOptions{Namespace: resp.Namespace})
+	rerun, err := c.RunJobAgain(ctx, resp.ID, api.WriteOptions{Namespace: resp.Namespace})
 	if err != nil {
 		return nil, err
 	}
-	again.Changed = resp.Changed
-	again.Warnings = resp.Warnings
-	again.Pins = resp.Pins
-	return again, nil
+	rerun.Changed = resp.Changed
+	rerun.Warnings = resp.Warnings
+	rerun.Pins = resp.Pins
+	return rerun, nil
 }
 
 // WriteRegistration prints the result of registering a job.
@@ -142,7 +144,7 @@ func WriteRegistration(w io.Writer, resp *api.JobRegisterResponse) {
 	writePins(w, resp.Pins)
 	switch {
 	case !resp.Changed:
-		fmt.Fprintf(w, "Job %q is unchanged, version %d.\n", resp.ID, resp.Version)
+		fmt.Fprintf(w, "Job %q is unchanged at version %d.\n", resp.ID, resp.Version)
 	case resp.Version == 0:
 		fmt.Fprintf(w, "Registered job %q.\n", resp.ID)
 	case resp.Reason != "":
@@ -152,55 +154,56 @@ func WriteRegistration(w io.Writer, resp *api.JobRegisterResponse) {
 	}
 }
 
-// rollout monitors the allocations of one version of a job until they are running.
-type rollout struct {
-	*follower
-	version   uint64
-	work      map[uint64]*state.Job // older versions that allocations belong to
-	finished  bool                  // before this change, and it does not run again
-	patient   bool                  // the roll-out's own deadline is enough
-	restoreBy time.Time             // until then the leader may restore an older version
-	paused    bool                  // and the user was told
-	failed    string                // why an earlier version failed that this one was registered for
-	awaited   string                // what was said of others that have to be there before
+// versionMonitor monitors the allocations of one job version until they reach an outcome.
+type versionMonitor struct {
+	*jobWatcher
+	version        uint64
+	versions       map[uint64]*state.Job // older versions that still have allocations; nil if no longer stored
+	finished       bool                  // the job finished before this change and is not being rerun
+	defaultTimeout bool                  // --timeout is unset, so the job's own deadlines take precedence
+	revertDeadline time.Time             // when to stop waiting for an automatic revert
+	paused         bool                  // the pause has been reported
+	revertReason   string                // why the original version failed, if it was reverted
+	waitReason     string                // the dependency wait that was last reported
 }
 
-// follow prints what happens until the rollout has an outcome.
-func (l *rollout) follow(ctx context.Context) error {
+// run prints progress until the version reaches an outcome.
+func (m *versionMonitor) run(ctx context.Context) error {
 	var wait time.Duration
 	for {
-		allocs, err := l.look(ctx, wait)
+		allocs, err := m.poll(ctx, wait)
 		if err != nil {
-			return l.leave(ctx, err, l.meanwhile())
+			return m.abort(ctx, err, m.detachMessage())
 		}
-		if (l.job.Stop || l.job.Version != l.version) && !l.restored(ctx) {
-			return l.superseded()
+		if (m.job.Stop || m.job.Version != m.version) && !m.detectAutoRevert(ctx) {
+			return m.finishSuperseded()
 		}
-		if err := l.learn(ctx, allocs); err != nil {
-			return l.leave(ctx, err, l.meanwhile())
+		if err := m.loadVersions(ctx, allocs); err != nil {
+			return m.abort(ctx, err, m.detachMessage())
 		}
-		l.many = totalCount(l.job) > cli.ManyAllocs || l.every != nil && len(allocs) > cli.ManyAllocs
-		l.printAllocs(allocs)
-		l.sayAwaited()
-		l.tellPause()
-		l.outlastDeadlines()
+		m.summaryOnly = totalCount(m.job) > cli.ManyAllocs || m.systemPlan != nil && len(allocs) > cli.ManyAllocs
+		m.printAllocs(allocs)
+		m.printDependencyWait()
+		m.printPaused()
+		m.extendTimeout()
 		now := time.Now()
-		seen := l.observation(now)
-		seen.overdue = func(x api.AllocListItem) bool { return l.overdue(x, now) }
-		groups := seen.count()
+		obs := m.observation(now)
+		obs.overdue = func(x api.AllocListItem) bool { return m.overdue(x, now) }
+		groups := obs.count()
 		total := sum(groups)
-		l.progress(total.bar(20) + " " + total.words())
+		m.progress(total.bar(20) + " " + total.summary())
 		var result outcome
-		if result, wait = l.judge(ctx, groups, total); result != going {
-			return l.finish(ctx, result, total)
+		if result, wait = m.evaluate(ctx, groups, total); result != outcomeInProgress {
+			return m.finish(ctx, result, total)
 		}
 	}
 }
 
-// sayAwaited says once which other work the job waits for. Nothing is wrong with that, so following goes on.
-func (l *rollout) sayAwaited() {
-	b := l.job.Blocked
-	if b == nil || b.Reason == l.awaited {
+// printDependencyWait reports, once per reason, that the job is waiting for a dependency. This is not an error, so
+// monitoring continues.
+func (m *versionMonitor) printDependencyWait() {
+	b := m.job.Blocked
+	if b == nil || b.Reason == m.waitReason {
 		return
 	}
 	for _, unplaced := range b.Groups {
@@ -208,49 +211,56 @@ func (l *rollout) sayAwaited() {
 			return
 		}
 	}
-	l.awaited = b.Reason
-	l.clear()
-	fmt.Fprintf(l.app.Out, "Not started yet: %s. See: %s\n", b.Reason, l.command("why"))
+	m.waitReason = b.Reason
+	m.clearProgress()
+	fmt.Fprintf(m.app.Out, "Not started yet: %s. See: %s\n", b.Reason, m.command("why"))
 }
 
-// judge is what following has come to, and after which time to look again although nothing changes.
-func (l *rollout) judge(ctx context.Context, groups []counts, total counts) (result outcome, wait time.Duration) {
+// evaluate returns the current outcome, and how soon to poll again even if nothing changes.
+func (m *versionMonitor) evaluate(ctx context.Context, groups []groupProgress,
+	total groupProgress) (result outcome, wait time.Duration) {
 	if total.batch && total.Starting+total.Missing-total.Queued+total.Old == 0 {
-		l.deadline = time.Time{} // all that may run have started, and may take as long as they need
+		m.deadline = time.Time{} // every batch allocation that can run has started; do not limit its run time
 	}
-	if total.Proving > 0 {
+	if total.Stabilizing > 0 {
 		wait = stableAfter / 4
-	} else if l.every != nil {
-		wait = stableAfter // nodes come and go
+	} else if m.systemPlan != nil {
+		wait = stableAfter // the set of nodes can change without a change to the job
 	}
-	result = l.steered(outcomeOf(groups))
-	if result == failing && (total.batch && l.triedAgain(ctx, total.failed) || l.mayBeRestored()) ||
-		result == ready && !l.confirmed(ctx, total) {
-		return going, stableAfter
+	result = m.deploymentOutcome(outcomeOf(groups))
+	switch result {
+	case outcomeFailed:
+		if total.batch && m.willReschedule(ctx, total.failed) || m.awaitingAutoRevert() {
+			return outcomeInProgress, stableAfter
+		}
+	case outcomeReady:
+		if !m.confirmRetained(ctx, total) {
+			return outcomeInProgress, stableAfter
+		}
 	}
 	return result, wait
 }
 
-// observation is what the last look saw.
-func (l *rollout) observation(now time.Time) observation {
-	for _, x := range l.allocs {
-		if key := runKey(x); x.ClientStatus == state.ClientRunning && l.running[key].IsZero() {
-			l.running[key] = now
+// observation returns a snapshot based on the last poll.
+func (m *versionMonitor) observation(now time.Time) observation {
+	for _, x := range m.allocs {
+		if key := runKey(x); x.ClientStatus == state.ClientRunning && m.runningSince[key].IsZero() {
+			m.runningSince[key] = now
 		}
 	}
 	return observation{
-		job: l.job, allocs: l.allocs, every: l.every,
-		same: func(version uint64, group string) bool {
-			then := l.work[version]
-			return then != nil && upToDate(then, l.job, group)
+		job: m.job, allocs: m.allocs, systemPlan: m.systemPlan,
+		upToDate: func(version uint64, group string) bool {
+			older := m.versions[version]
+			return older != nil && upToDate(older, m.job, group)
 		},
-		proven: func(x api.AllocListItem) bool {
-			return x.CreateIndex < l.since || now.Sub(l.running[runKey(x)]) >= stableAfter
+		stable: func(x api.AllocListItem) bool {
+			return x.CreateIndex < m.changeIndex || now.Sub(m.runningSince[runKey(x)]) >= stableAfter
 		},
 	}
 }
 
-// runKey identifies an allocation between two restarts.
+// runKey returns a key that identifies an allocation and changes with each task restart.
 func runKey(x api.AllocListItem) string {
 	restarts := 0
 	for _, t := range x.TaskStates {
@@ -259,52 +269,52 @@ func runKey(x api.AllocListItem) string {
 	return fmt.Sprintf("%s %d", x.ID, restarts)
 }
 
-// learn reads the older versions of the job that allocations belong to.
-func (l *rollout) learn(ctx context.Context, allocs []api.AllocListItem) error {
+// loadVersions fetches the older job versions to which allocs belong, unless they are cached.
+func (m *versionMonitor) loadVersions(ctx context.Context, allocs []api.AllocListItem) error {
 	missing := false
 	for _, x := range allocs {
-		_, known := l.work[x.JobVersion]
-		missing = missing || x.JobVersion != l.version && !known
+		_, known := m.versions[x.JobVersion]
+		missing = missing || x.JobVersion != m.version && !known
 	}
 	if !missing {
 		return nil
 	}
-	resp, _, err := l.c.JobVersions(ctx, l.id, api.QueryOptions{Namespace: l.namespace})
+	resp, _, err := m.client.JobVersions(ctx, m.id, api.QueryOptions{Namespace: m.namespace})
 	if err != nil && ctx.Err() != nil {
 		return err
 	}
-	if err == nil { // else the next look tries again
+	if err == nil { // on error, the next poll retries
 		for _, j := range resp.Versions {
-			l.work[j.Version] = j
+			m.versions[j.Version] = j
 		}
 	}
 	for _, x := range allocs {
-		if _, known := l.work[x.JobVersion]; err == nil && !known {
-			l.work[x.JobVersion] = nil // no longer stored: its allocations are replaced
+		if _, known := m.versions[x.JobVersion]; err == nil && !known {
+			m.versions[x.JobVersion] = nil // no longer stored, so its allocations will be replaced
 		}
 	}
 	return nil
 }
 
-// confirmed asks the scheduler whether allocations of older versions may stay: only it knows whether their nodes
-// still fit.
-func (l *rollout) confirmed(ctx context.Context, t counts) bool {
-	if t.Kept == 0 {
+// confirmRetained reports whether allocations of older versions can stay in place. It runs a plan because only the
+// scheduler can determine whether their nodes are still feasible.
+func (m *versionMonitor) confirmRetained(ctx context.Context, t groupProgress) bool {
+	if t.Retained == 0 {
 		return true
 	}
-	view, err := l.c.PlanJobAs(ctx, &api.JobPlanRequest{Job: l.job, Pin: api.PinOff},
-		api.QueryOptions{Namespace: l.namespace})
+	view, err := m.client.PlanJobAs(ctx, &api.JobPlanRequest{Job: m.job, Pin: api.PinOff},
+		api.QueryOptions{Namespace: m.namespace})
 	return err == nil && !view.Changes()
 }
 
-// triedAgain reports whether a failed allocation of a batch job will soon be rescheduled.
-func (l *rollout) triedAgain(ctx context.Context, failed []api.AllocListItem) bool {
+// willReschedule reports whether a failed allocation of a batch job will be rescheduled under a limited policy.
+func (m *versionMonitor) willReschedule(ctx context.Context, failed []api.AllocListItem) bool {
 	for _, x := range failed {
-		g := l.job.Group(x.TaskGroup)
+		g := m.job.Group(x.TaskGroup)
 		if g == nil || g.ReschedulePolicy.Unlimited {
-			continue // it never ends, so nobody should wait for it
+			continue // attempts are unlimited, so waiting might never finish
 		}
-		row, _, err := l.c.Allocation(ctx, x.ID, api.QueryOptions{Namespace: l.namespace})
+		row, _, err := m.client.Allocation(ctx, x.ID, api.QueryOptions{Namespace: m.namespace})
 		if err != nil || !g.ReschedulePolicy.Exhausted(row.Alloc) {
 			return true
 		}
@@ -312,48 +322,52 @@ func (l *rollout) triedAgain(ctx context.Context, failed []api.AllocListItem) bo
 	return false
 }
 
-// forEver reports whether failed allocations are rescheduled without an end.
-func (l *rollout) forEver(failed []api.AllocListItem) bool {
+// reschedulesForever reports whether any failed allocation has an unlimited reschedule policy.
+func (m *versionMonitor) reschedulesForever(failed []api.AllocListItem) bool {
 	return slices.ContainsFunc(failed, func(x api.AllocListItem) bool {
-		g := l.job.Group(x.TaskGroup)
+		g := m.job.Group(x.TaskGroup)
 		return g != nil && g.ReschedulePolicy.Unlimited
 	})
 }
 
-func (l *rollout) superseded() error {
-	what := fmt.Sprintf("replaced by version %d", l.job.Version)
-	if l.job.Stop {
-		what = "stopped"
+func (m *versionMonitor) finishSuperseded() error {
+	change := fmt.Sprintf("replaced by version %d", m.job.Version)
+	if m.job.Stop {
+		change = "stopped"
 	}
-	if err := l.say("Meanwhile, the job was %s. See: %s\n", what, l.command("status")); err != nil {
+	if err := m.printf("The job was %s while it was being monitored. See: %s\n", change,
+		m.command("status")); err != nil {
 		return err
 	}
 	return cli.ExitCode(cli.ExitFailure)
 }
 
-// finish reports the outcome.
-func (l *rollout) finish(ctx context.Context, result outcome, t counts) error {
-	l.clear()
+// finish prints the final result and returns the corresponding exit code as an error.
+func (m *versionMonitor) finish(ctx context.Context, result outcome, t groupProgress) error {
+	m.clearProgress()
+	deploymentFailed := m.replacesOlderVersion() && result == outcomeFailed &&
+		(t.Overdue == 0 || m.job.Rollout.Failed())
 	switch {
-	case l.failed != "" || l.rollsOut() && result == failing && (t.Overdue == 0 || l.job.Rollout.Failed()):
-		return l.finishRollout(ctx, t)
-	case result == blocked:
-		return l.finishBlocked(ctx, t)
-	case result == failing && t.Failed == 0:
-		return l.finishNotReady(ctx, t)
-	case result == failing:
-		return l.finishFailed(ctx, t)
-	case result == awaiting:
-		return l.finishCanaries()
+	case m.revertReason != "" || deploymentFailed:
+		return m.finishFailedDeployment(ctx, t)
+	case result == outcomeBlocked:
+		return m.finishBlocked(ctx, t)
+	case result == outcomeFailed && t.Failed == 0:
+		return m.finishNotReady(ctx, t)
+	case result == outcomeFailed:
+		return m.finishFailed(ctx, t)
+	case result == outcomeNeedsPromotion:
+		return m.finishCanaries()
 	}
-	return l.finishReady(t)
+	return m.finishReady(t)
 }
 
-// cutShort adds how many of the complete allocations were stopped because their time was over.
-func (l *rollout) cutShort(t counts) string {
+// runDurationSuffix returns a clause that reports how many complete allocations were stopped for exceeding
+// max_run_duration, or "" if none were.
+func (m *versionMonitor) runDurationSuffix(t groupProgress) string {
 	n := 0
-	for _, s := range slotsOf(l.allocs) {
-		if strings.HasPrefix(s.best.ClientDescription, state.ExceededRunDuration) {
+	for _, s := range slotsOf(m.allocs) {
+		if strings.HasPrefix(s.alloc.ClientDescription, state.ExceededRunDuration) {
 			n++
 		}
 	}
@@ -361,81 +375,83 @@ func (l *rollout) cutShort(t counts) string {
 	case n == 0:
 		return ""
 	case t.Wanted == 1:
-		return "; it was stopped, because its max_run_duration was over"
+		return "; it was stopped because it exceeded max_run_duration"
 	}
-	return fmt.Sprintf("; %d of them were stopped, because their max_run_duration was over", n)
+	return fmt.Sprintf("; %d of them were stopped because they exceeded max_run_duration", n)
 }
 
-// someOf is how many of the allocations.
-func someOf(n, all int) string {
-	if all == 1 {
+// allocSubject returns the subject of a sentence about n of total allocations.
+func allocSubject(n, total int) string {
+	if total == 1 {
 		return "The allocation"
 	}
-	return fmt.Sprintf("%d of %d allocations", n, all)
+	return fmt.Sprintf("%d of %d allocations", n, total)
 }
 
-func (l *rollout) finishBlocked(ctx context.Context, t counts) error {
-	if err := l.say("%s cannot be placed:\n", someOf(t.Unplaced, t.Wanted)); err != nil {
+func (m *versionMonitor) finishBlocked(ctx context.Context, t groupProgress) error {
+	if err := m.printf("%s cannot be placed:\n", allocSubject(t.Unplaced, t.Wanted)); err != nil {
 		return err
 	}
-	e, _, err := l.c.ExplainJob(ctx, l.id, api.QueryOptions{Namespace: l.namespace})
+	e, _, err := m.client.ExplainJob(ctx, m.id, api.QueryOptions{Namespace: m.namespace})
 	if err != nil {
 		return cli.ExitError{Err: err, Code: int(exitUnplaced)}
 	}
-	if err := alloc.WriteExplanation(l.app.Out, e); err != nil {
+	if err := alloc.WriteExplanation(m.app.Out, e); err != nil {
 		return err
 	}
-	l.writeFailed(ctx, t.failed)
-	var more []string
-	if n := t.Old + min(t.Kept, t.Unplaced); n > 0 {
-		more = append(more, fmt.Sprintf("Until then, %s of an older version may keep running.",
+	m.writeFailed(ctx, t.failed)
+	var sentences []string
+	if n := t.Old + min(t.Retained, t.Unplaced); n > 0 {
+		sentences = append(sentences, fmt.Sprintf("%s of an older version may keep running for now.",
 			humanize.Plural(n, "allocation")))
 	}
-	more = append(more, "They will be placed as soon as they fit. See: "+l.command("why"))
-	if err := l.say("%s\n", strings.Join(more, " ")); err != nil {
+	sentences = append(sentences, "The remaining allocations will be placed as soon as they fit. See: "+
+		m.command("why"))
+	if err := m.printf("%s\n", strings.Join(sentences, " ")); err != nil {
 		return err
 	}
 	return exitUnplaced
 }
 
-// writeFailed lists why allocations failed, and the last output of the newest if available.
-func (l *rollout) writeFailed(ctx context.Context, failed []api.AllocListItem) {
+// writeFailed prints why allocations failed, and the last output of the newest one if it is available.
+func (m *versionMonitor) writeFailed(ctx context.Context, failed []api.AllocListItem) {
 	last, err := alloc.ReadCrash(failed, func(id string) (*api.AllocView, error) {
-		row, _, err := l.c.Allocation(ctx, id, api.QueryOptions{Namespace: l.namespace})
+		row, _, err := m.client.Allocation(ctx, id, api.QueryOptions{Namespace: m.namespace})
 		return row, err
 	})
 	if err != nil {
-		last = nil // the reason is shown without it
+		last = nil // the failure is reported without the output
 	}
 	failed = slices.Clone(failed)
 	for i := range failed {
-		failed[i].ClientDescription = l.said.Abbreviate(failed[i].ClientDescription)
+		failed[i].ClientDescription = m.deduper.Abbreviate(alloc.SimplifyCheckNames(failed[i].ClientDescription))
 	}
-	writeFailed(l.app.Out, failed, last)
+	writeFailed(m.app.Out, failed, last)
 }
 
-func (l *rollout) finishFailed(ctx context.Context, t counts) error {
-	if l.finished {
-		err := l.say("%s had failed.\n", someOf(t.Failed, t.Wanted))
-		l.writeFailed(ctx, t.failed)
+func (m *versionMonitor) finishFailed(ctx context.Context, t groupProgress) error {
+	if m.finished {
+		err := m.printf("%s failed in the previous run.\n", allocSubject(t.Failed, t.Wanted))
+		m.writeFailed(ctx, t.failed)
 		return errors.Join(cli.ExitCode(cli.ExitFailure), err)
 	}
-	what := someOf(t.Failed, t.Wanted) + " failed"
+	summary := allocSubject(t.Failed, t.Wanted) + " failed"
 	if t.batch && t.Wanted > 1 {
-		what = fmt.Sprintf("%s completed, %d failed", someOf(t.Complete, t.Wanted), t.Failed)
+		summary = fmt.Sprintf("%s completed, %d failed", allocSubject(t.Complete, t.Wanted), t.Failed)
 	}
-	if err := l.say("%s after %.1f s.\n", what, l.took()); err != nil {
+	if err := m.printf("%s after %.1f s.\n", summary, m.elapsed()); err != nil {
 		return err
 	}
-	l.writeFailed(ctx, t.failed)
+	m.writeFailed(ctx, t.failed)
 	if t.Old > 0 {
-		fmt.Fprintf(l.app.Out, "%s of an older version still running; the update continues once the failed ones run.\n",
+		fmt.Fprintf(m.app.Out, "The job is still running %s of an older version. The update continues once the "+
+			"failed allocations recover.\n",
 			humanize.Plural(t.Old, "allocation"))
 	}
-	next := "Failed allocations are rescheduled as the job allows."
-	if t.batch && !l.forEver(t.failed) {
-		next = "They are not tried again: the reschedule policy allows no more attempts."
+	hint := "Failed allocations are rescheduled according to the job's reschedule policy."
+	if t.batch && !m.reschedulesForever(t.failed) {
+		hint = "Failed allocations will not be rescheduled: the reschedule policy allows no more attempts."
 	}
-	fmt.Fprintf(l.app.Out, "%s See: %s\n", next, l.command("status"))
+	fmt.Fprintf(m.app.Out, "%s See: %s\n", hint, m.command("status"))
 	return cli.ExitCode(cli.ExitFailure)
 }

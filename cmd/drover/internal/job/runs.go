@@ -15,13 +15,14 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// shownRuns bounds the runs that `job status` lists without --all-allocs.
-const shownRuns = 10
+// maxListedRuns limits the number of runs that `job status` lists without --all-allocs.
+const maxListedRuns = 10
 
-// startsRuns reports whether a job has no allocations of its own but starts runs.
+// startsRuns reports whether a job is periodic or parameterized. Such a job starts child jobs, called runs, instead of
+// allocations.
 func startsRuns(j *api.JobListItem) bool { return j.Periodic || j.ParameterizedJob }
 
-// jobType is the type of a job and how its runs are started: "batch/periodic".
+// jobType returns the type of a job and how its runs are started, such as "batch/periodic".
 func jobType(j api.JobListItem) string {
 	switch {
 	case j.Periodic:
@@ -32,14 +33,14 @@ func jobType(j api.JobListItem) string {
 	return j.Type
 }
 
-// sayRuns says when or how the next run of a job is started.
-func sayRuns(a *cli.App, resp *api.JobRegisterResponse) error {
+// printNextRun prints when the next run of a job is scheduled, or how to start one.
+func printNextRun(a *cli.App, resp *api.JobRegisterResponse) error {
 	switch {
 	case resp.ParameterizedJob:
 		_, err := fmt.Fprintf(a.Out, "Start a run with: %s\n", CommandLine(a, "dispatch", resp.Namespace, resp.ID))
 		return err
 	case len(resp.NextRuns) == 0:
-		_, err := fmt.Fprintf(a.Out, "No run is due. Start one with: %s\n",
+		_, err := fmt.Fprintf(a.Out, "No run is scheduled. Start one with: %s\n",
 			CommandLine(a, "periodic force", resp.Namespace, resp.ID))
 		return err
 	}
@@ -50,11 +51,11 @@ func writeNextRuns(w io.Writer, runs []int64) error {
 	if len(runs) == 0 {
 		return nil
 	}
-	_, err := fmt.Fprintln(w, "Next runs:", nextWords(runs))
+	_, err := fmt.Fprintln(w, "Next runs:", formatRunTimes(runs))
 	return err
 }
 
-func nextWords(runs []int64) string {
+func formatRunTimes(runs []int64) string {
 	var all []string
 	for _, at := range runs {
 		all = append(all, humanize.Time(at))
@@ -62,44 +63,45 @@ func nextWords(runs []int64) string {
 	return strings.Join(all, ", ")
 }
 
-// sayStopped says what goes on after a job that starts runs was stopped.
-func sayStopped(a *cli.App, runs []api.JobListItem) error {
+// printActiveRuns lists the runs that are still active after their parent job was stopped.
+func printActiveRuns(a *cli.App, runs []api.JobListItem) error {
 	active := slices.DeleteFunc(runs, func(j api.JobListItem) bool { return j.Status == state.JobStatusDead })
-	fmt.Fprintf(a.Out, "It starts no more runs.\n")
+	fmt.Fprintf(a.Out, "No new runs will be started.\n")
 	if len(active) == 0 {
 		return nil
 	}
-	fmt.Fprintf(a.Out, "%s still active and left to end. To stop them, too:\n", humanize.Plural(len(active), "run"))
-	for _, j := range active[:min(len(active), shownRuns)] {
+	fmt.Fprintf(a.Out, "%s still active and will be allowed to finish. To stop active runs:\n",
+		humanize.Plural(len(active), "run"))
+	for _, j := range active[:min(len(active), maxListedRuns)] {
 		fmt.Fprintln(a.Out, " ", CommandLine(a, "stop", j.Namespace, j.ID))
 	}
 	return nil
 }
 
-// writeRunsPlan says what a plan means for a job that starts runs.
+// writeRunsPlan explains the effect of a plan on a periodic or parameterized job.
 func writeRunsPlan(w io.Writer, job *state.Job, v *api.JobPlanResponse) {
 	if !job.StartsRuns() {
 		return
 	}
-	how := "is due"
+	trigger := "is due"
 	if job.ParameterizedJob != nil {
-		how = "is dispatched"
+		trigger = "is dispatched"
 	}
-	fmt.Fprintf(w, "Nothing is placed until a run %s.", how)
+	fmt.Fprintf(w, "No allocations are placed until a run %s.", trigger)
 	if v.JobModifyIndex > 0 && len(v.Diff) > 0 {
-		fmt.Fprint(w, " Runs that have started stay as they are.")
+		fmt.Fprint(w, " Runs that have already started are not affected.")
 	}
 	fmt.Fprintln(w)
 }
 
-// whyRuns says whether a run of a job could be placed now, and which runs wait for room.
-func whyRuns(ctx context.Context, r *cli.Query, c *api.Client, w io.Writer, job api.JobListItem,
+// explainRuns prints whether a new run of a job could be placed, and which existing runs cannot be placed.
+func explainRuns(ctx context.Context, r *cli.Query, c *api.Client, w io.Writer, job api.JobListItem,
 	e *state.Explanation) error {
 	runs, err := cli.FetchAll(ctx, r, api.QueryOptions{Namespace: job.Namespace}, cli.JobRuns(c, job.ID))
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "Job %q has no allocations of its own: it starts runs. If one started now:\n", job.ID)
+	fmt.Fprintf(w, "Job %q starts runs and has no allocations itself. If a run started now:\n", job.ID)
 	for _, g := range e.Groups {
 		fmt.Fprintf(w, "Group %q: %d of %s could run an allocation\n", g.TaskGroup, g.NodesFeasible,
 			humanize.Plural(g.NodesEvaluated, "node"))
@@ -108,18 +110,18 @@ func whyRuns(ctx context.Context, r *cli.Query, c *api.Client, w io.Writer, job 
 			alloc.WriteSuggestions(w, g.Suggestions)
 		}
 	}
-	waiting := slices.DeleteFunc(runs, func(j api.JobListItem) bool { return queued(j.JobSummary) == 0 })
+	waiting := slices.DeleteFunc(runs, func(j api.JobListItem) bool { return queuedCount(j.JobSummary) == 0 })
 	if len(waiting) == 0 {
 		return nil
 	}
 	fmt.Fprintf(w, "%s cannot be placed. To see why:\n", humanize.Plural(len(waiting), "run"))
-	for _, j := range waiting[:min(len(waiting), shownRuns)] {
+	for _, j := range waiting[:min(len(waiting), maxListedRuns)] {
 		fmt.Fprintln(w, " ", CommandLine(r.App, "why", j.Namespace, j.ID))
 	}
 	return nil
 }
 
-// listRuns are the runs of a job, if it starts some.
+// listRuns returns the runs of a periodic or parameterized job, or nil for other jobs.
 func listRuns(ctx context.Context, r *cli.Query, c *api.Client, q api.QueryOptions,
 	job *api.JobView) ([]api.JobListItem,
 	error) {
@@ -129,8 +131,8 @@ func listRuns(ctx context.Context, r *cli.Query, c *api.Client, q api.QueryOptio
 	return cli.FetchAll(ctx, r, q, cli.JobRuns(c, job.ID))
 }
 
-// scheduleFacts are what `job status` says of a job that starts runs.
-func (st jobStatus) scheduleFacts() []string {
+// scheduleFields returns the `job status` key/value pairs that are specific to periodic and parameterized jobs.
+func (st jobStatus) scheduleFields() []string {
 	if p := st.ParameterizedJob; p != nil {
 		return []string{"Payload", p.Payload, "Meta Required", humanize.OrDash(strings.Join(p.MetaRequired, ", ")),
 			"Meta Optional", humanize.OrDash(strings.Join(p.MetaOptional, ", "))}
@@ -145,20 +147,22 @@ func (st jobStatus) scheduleFacts() []string {
 	}
 	schedule := strings.Join(specs, "; ") + " (" + cmp.Or(p.TimeZone, "UTC") + ")"
 	if !p.Enabled {
-		schedule += ", not enabled"
+		schedule += ", disabled"
 	}
-	out := []string{"Schedule", schedule, "Next Runs", humanize.OrDash(nextWords(st.NextRuns))}
+	out := []string{"Schedule", schedule, "Next Runs", humanize.OrDash(formatRunTimes(st.NextRuns))}
 	if r := st.Runs; r != nil && r.Skipped {
-		why := "an earlier run was active"
+		reason := "an earlier run was still active"
 		if !p.ProhibitOverlap {
-			why = fmt.Sprintf("%d earlier runs wait for room, see: drover job why %s", state.MaxWaitingRuns, st.ID)
+			reason = fmt.Sprintf("%d earlier runs are waiting for capacity; see: drover job why %s",
+				state.MaxWaitingRuns,
+				st.ID)
 		}
-		out = append(out, "Left Out", humanize.Time(r.Until*1e9)+", because "+why)
+		out = append(out, "Left Out", humanize.Time(r.Until*1e9)+", because "+reason)
 	}
 	return out
 }
 
-// writeRuns lists the runs of a job, newest first.
+// writeRuns prints the runs of a job, newest first.
 func (st jobStatus) writeRuns(w io.Writer, all bool) error {
 	runs := slices.Clone(st.Children)
 	if len(runs) == 0 {
@@ -166,59 +170,60 @@ func (st jobStatus) writeRuns(w io.Writer, all bool) error {
 		return err
 	}
 	slices.SortStableFunc(runs, func(a, b api.JobListItem) int { return cmp.Compare(b.CreateIndex, a.CreateIndex) })
-	left := 0
-	if !all && len(runs) > shownRuns {
-		left, runs = len(runs)-shownRuns, runs[:shownRuns]
+	omitted := 0
+	if !all && len(runs) > maxListedRuns {
+		omitted, runs = len(runs)-maxListedRuns, runs[:maxListedRuns]
 	}
 	var rows [][]string
 	for _, j := range runs {
-		rows = append(rows, []string{j.ID, jobStatusWords(j.Status, j.Stop, queued(j.JobSummary)),
+		rows = append(rows, []string{j.ID, formatJobStatus(j.Status, j.Stop, queuedCount(j.JobSummary)),
 			humanize.Time(j.SubmitTime),
-			runWords(j.JobSummary)})
+			formatRunSummary(j.JobSummary)})
 	}
 	fmt.Fprintln(w, "\nRuns")
 	if err := cli.WriteTable(w, "ID|Status|Submit Date|Allocations", rows); err != nil {
 		return err
 	}
-	if left > 0 {
-		_, err := fmt.Fprintf(w, "%s not shown, see --all-allocs\n", humanize.Plural(left, "older run"))
+	if omitted > 0 {
+		_, err := fmt.Fprintf(w, "%s not shown; use --all-allocs to list all\n", humanize.Plural(omitted, "older run"))
 		return err
 	}
 	return nil
 }
 
-// progressFacts say how far a batch job is.
-func progressFacts(s api.JobSummary) (out []string) {
+// progressFields returns the key/value pairs for the progress of a batch job.
+func progressFields(s api.JobSummary) (out []string) {
 	label := "Progress"
 	for _, name := range cli.SortedKeys(s.Summary) {
 		if p := s.Summary[name].Progress; p != nil {
-			words := progressWords(*p)
+			text := formatProgress(*p)
 			if len(s.Summary) > 1 {
-				words = name + ": " + words
+				text = name + ": " + text
 			}
-			out = append(out, label, words)
+			out = append(out, label, text)
 			label = ""
 		}
 	}
 	return out
 }
 
-// progressWords is how far a group is: "12 of 100 complete, 10 running, 78 waiting".
-func progressWords(p state.Progress) string {
+// formatProgress returns the progress of a task group, such as "12 of 100 complete, 10 running, 78 waiting".
+func formatProgress(p state.Progress) string {
 	out := fmt.Sprintf("%d of %d complete", p.Complete, p.Complete+p.Running+p.Failed+p.Waiting)
 	for _, c := range []struct {
-		n    int
-		word string
+		n     int
+		label string
 	}{{p.Failed, "failed"}, {p.Running, "running"}, {p.Waiting, "waiting"}} {
 		if c.n > 0 {
-			out += fmt.Sprintf(", %d %s", c.n, c.word)
+			out += fmt.Sprintf(", %d %s", c.n, c.label)
 		}
 	}
 	return out
 }
 
-// runWords says how far a run is or, of a stopped one, counts its allocations by their status: "2 running, 1 failed".
-func runWords(s api.JobSummary) string {
+// formatRunSummary returns the progress of a run. For a stopped run, it returns the allocation counts by status, such
+// as "2 running, 1 failed".
+func formatRunSummary(s api.JobSummary) string {
 	var sum state.Progress
 	for _, g := range s.Summary {
 		if p := g.Progress; p != nil {
@@ -227,12 +232,12 @@ func runWords(s api.JobSummary) string {
 		}
 	}
 	if sum != (state.Progress{}) {
-		return progressWords(sum)
+		return formatProgress(sum)
 	}
 	var out []string
 	for _, c := range []struct {
-		word string
-		of   func(api.GroupSummary) int
+		label string
+		count func(api.GroupSummary) int
 	}{
 		{"starting", func(g api.GroupSummary) int { return g.Starting }},
 		{"running", func(g api.GroupSummary) int { return g.Running }},
@@ -241,8 +246,8 @@ func runWords(s api.JobSummary) string {
 		{"lost", func(g api.GroupSummary) int { return g.Lost }},
 		{"unknown", func(g api.GroupSummary) int { return g.Unknown }},
 	} {
-		if n := summed(s, c.of); n > 0 {
-			out = append(out, fmt.Sprintf("%d %s", n, c.word))
+		if n := sumGroups(s, c.count); n > 0 {
+			out = append(out, fmt.Sprintf("%d %s", n, c.label))
 		}
 	}
 	return humanize.OrDash(strings.Join(out, ", "))

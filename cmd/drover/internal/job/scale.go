@@ -18,9 +18,11 @@ func NewScaleCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "scale <job> [group] <count>",
 		Short: "Change the count of a task group",
-		Long: `Change the count of a task group; leave out the group if the job has only one.
-This creates a new version of the job. The next "drover job run" resets the count
-to that of the file, unless you pass --preserve-counts.`,
+		Long: `Change the count of a task group. The group can be omitted if the job has only
+one. Scaling creates a new version of the job.
+
+The next "drover job run" resets the count to the value in the job file, unless
+you pass --preserve-counts.`,
 		Example: "  drover job scale hello 5\n  drover job scale shop web 3",
 		Args:    cli.RangeArgs(2, 3),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -42,12 +44,12 @@ to that of the file, unless you pass --preserve-counts.`,
 				return err
 			}
 			if !resp.Changed {
-				fmt.Fprintf(a.Out, "Job %q already has a count of %d, version %d.\n", job.ID, count, resp.Version)
+				fmt.Fprintf(a.Out, "Job %q already has a count of %d (version %d).\n", job.ID, count, resp.Version)
 			} else {
-				fmt.Fprintf(a.Out, "Scaled job %q to %d, version %d.\n", job.ID, count, resp.Version)
+				fmt.Fprintf(a.Out, "Scaled job %q to %d (version %d).\n", job.ID, count, resp.Version)
 			}
 			if resp.Periodic || resp.ParameterizedJob {
-				fmt.Fprintln(a.Out, "That counts for runs that start from now on.")
+				fmt.Fprintln(a.Out, "The new count applies to future runs only.")
 			}
 			return f.Monitor(ctx, a, c, resp, started)
 		}),

@@ -17,9 +17,10 @@ func NewStartCommand(a *cli.App) *cobra.Command {
 	var f MonitorOptions
 	var force bool
 	cmd := &cobra.Command{
-		Use:        "start <job>",
-		Short:      "Start a stopped job",
-		Long:       "Start a stopped job as it was registered, or with --force one that has finished.",
+		Use:   "start <job>",
+		Short: "Start a stopped job",
+		Long: "Start a stopped job with its registered specification. Use --force to rerun a job\nthat has " +
+			"already finished.",
 		Example:    "  drover job start hello\n  drover job start --force backup   # run a batch job again",
 		SuggestFor: []string{"resume"},
 		Args:       cli.RangeArgs(1, 1),
@@ -42,7 +43,7 @@ func NewStartCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			if resp.FinishedAt != 0 {
-				sayFinished(a, resp)
+				printAlreadyFinished(a, resp)
 				return nil
 			}
 			fmt.Fprintf(a.Out, "Starting job %q, version %d.\n", job.ID, resp.Version)
@@ -51,7 +52,7 @@ func NewStartCommand(a *cli.App) *cobra.Command {
 		ValidArgsFunction: a.CompleteJobs,
 	}
 	f.AddFlags(cmd)
-	cmd.Flags().BoolVar(&force, "force", false, "run the job again if it has finished")
+	cmd.Flags().BoolVar(&force, "force", false, "run the job again even if it has already finished")
 	cli.AddIgnoredFlags(cmd.Flags(), "consul-token", "vault-token")
 	return cmd
 }

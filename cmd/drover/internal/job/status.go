@@ -25,7 +25,7 @@ func newJobStatus(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:   "status [job]",
-		Short: "List jobs, or show one with its allocations",
+		Short: "List jobs, or show the status of a job",
 		Example: `  drover job status
   drover job status hello
   drover job status -t '{{range .}}{{.ID}} {{end}}'
@@ -45,7 +45,7 @@ func newJobStatus(a *cli.App) *cobra.Command {
 	r.AddFilterFlags(cmd)
 	cmd.Flags().BoolVarP(&o.verbose, "verbose", "v", false, "show full IDs")
 	cmd.Flags().BoolVar(&o.all, "all-allocs", false, "include replaced allocations")
-	cmd.Flags().BoolVar(&o.short, "short", false, "leave out the allocations")
+	cmd.Flags().BoolVar(&o.short, "short", false, "omit the allocations")
 	cli.AddIgnoredFlags(cmd.Flags(), "evals", "ui")
 	return cmd
 }
@@ -60,30 +60,30 @@ func List(ctx context.Context, r *cli.Query, c *api.Client, s cli.Output) error 
 		return err
 	}
 	l := jobList(r.App.CurrentNamespace() == api.AllNamespaces)
-	l.Items, l.Empty = jobs, noJobs(r.App.CurrentNamespace())
+	l.Items, l.Empty = jobs, noJobsMessage(r.App.CurrentNamespace())
 	return cli.PrintList(r.App.Out, s, l)
 }
 
-// jobList lists jobs; everywhere says whether they may belong to several namespaces.
-func jobList(everywhere bool) cli.List[api.JobListItem] {
+// jobList returns the table definition for jobs. Set allNamespaces if the jobs may belong to several namespaces.
+func jobList(allNamespaces bool) cli.List[api.JobListItem] {
 	return cli.List[api.JobListItem]{
 		Name: func(j api.JobListItem) string { return j.ID },
 		Columns: []cli.Column[api.JobListItem]{
 			{Header: "ID", Cell: func(j api.JobListItem) string { return j.ID }},
-			{Header: "Namespace", Wide: !everywhere, Cell: func(j api.JobListItem) string { return j.Namespace }},
+			{Header: "Namespace", Wide: !allNamespaces, Cell: func(j api.JobListItem) string { return j.Namespace }},
 			{Header: "Type", DropOrder: 1, Cell: jobType},
 			{Header: "Priority", DropOrder: 2, Cell: func(j api.JobListItem) string {
 				return strconv.Itoa(j.Priority)
 			}},
 			{Header: "Status", Cell: func(j api.JobListItem) string {
-				return jobStatusWords(j.Status, j.Stop, queued(j.JobSummary))
+				return formatJobStatus(j.Status, j.Stop, queuedCount(j.JobSummary))
 			}},
 			{Header: "Submit Date", Cell: func(j api.JobListItem) string { return humanize.Time(j.SubmitTime) }},
 			{Header: "Version", Wide: true, Cell: func(j api.JobListItem) string {
 				return strconv.FormatUint(j.Version, 10)
 			}},
 			{Header: "Running", Wide: true, Cell: func(j api.JobListItem) string {
-				return strconv.Itoa(running(j.JobSummary))
+				return strconv.Itoa(runningCount(j.JobSummary))
 			}},
 			{Header: "Node Pool", Wide: true, Cell: func(j api.JobListItem) string { return j.NodePool }},
 			{Header: "Datacenters", Wide: true, Cell: func(j api.JobListItem) string {
@@ -93,26 +93,28 @@ func jobList(everywhere bool) cli.List[api.JobListItem] {
 				if j.Status == state.JobStatusDead || startsRuns(&j) {
 					return "-"
 				}
-				return fmt.Sprintf("%d/%d", running(j.JobSummary), summed(j.JobSummary, func(g api.GroupSummary) int {
-					return g.Wanted
-				}))
+				return fmt.Sprintf("%d/%d", runningCount(j.JobSummary),
+					sumGroups(j.JobSummary, func(g api.GroupSummary) int {
+						return g.Wanted
+					}))
 			}},
 			{Header: "Restarts", Cell: func(j api.JobListItem) string {
-				return strconv.Itoa(summed(j.JobSummary, func(g api.GroupSummary) int { return g.Restarts }))
+				return strconv.Itoa(sumGroups(j.JobSummary, func(g api.GroupSummary) int { return g.Restarts }))
 			}},
 		},
 	}
 }
 
-func noJobs(namespace string) string {
+func noJobsMessage(namespace string) string {
 	if namespace != "" && namespace != api.AllNamespaces {
-		return fmt.Sprintf("No jobs in namespace %q. `drover job status --namespace '*'` lists all.", namespace)
+		return fmt.Sprintf("No jobs found in namespace %q. Use `drover job status --namespace '*'` to list all "+
+			"namespaces.", namespace)
 	}
-	return "No jobs. `drover job init` writes an example, `drover job run` runs it."
+	return "No jobs found. Create an example with `drover job init` and run it with `drover job run`."
 }
 
-// jobStatusWords adds details to the status of a job.
-func jobStatusWords(status string, stopped bool, unplaced int) string {
+// formatJobStatus returns the status of a job, noting whether it is stopped or has unplaced allocations.
+func formatJobStatus(status string, stopped bool, unplaced int) string {
 	switch {
 	case stopped:
 		return status + " (stopped)"
@@ -122,34 +124,36 @@ func jobStatusWords(status string, stopped bool, unplaced int) string {
 	return status
 }
 
-// summed adds a figure of all groups up.
-func summed(s api.JobSummary, of func(api.GroupSummary) int) int {
+// sumGroups returns the sum of one count over all task groups.
+func sumGroups(s api.JobSummary, count func(api.GroupSummary) int) int {
 	n := 0
 	for _, g := range s.Summary {
-		n += of(g)
+		n += count(g)
 	}
 	return n
 }
 
-func running(s api.JobSummary) int {
-	return summed(s, func(g api.GroupSummary) int { return g.Running })
+func runningCount(s api.JobSummary) int {
+	return sumGroups(s, func(g api.GroupSummary) int { return g.Running })
 }
 
-func queued(s api.JobSummary) int { return summed(s, func(g api.GroupSummary) int { return g.Queued }) }
+func queuedCount(s api.JobSummary) int {
+	return sumGroups(s, func(g api.GroupSummary) int { return g.Queued })
+}
 
-// maxSuggested bounds the changes that `job status` suggests for a group; `job why` lists them all.
+// maxSuggested limits the number of suggestions that `job status` prints per group. `job why` prints all of them.
 const maxSuggested = 3
 
-// jobStatus is what `job status` shows of one job.
+// jobStatus holds the data that `job status` prints for one job.
 type jobStatus struct {
 	*api.JobView
 	Allocations []api.AllocListItem
-	Explanation *state.Explanation `json:",omitempty"` // if allocations cannot be placed
-	LastCrash   *alloc.Crash       `json:",omitempty"` // if allocations failed and are not replaced yet
-	Children    []api.JobListItem  `json:",omitempty"` // the runs of a job that starts some
+	Explanation *state.Explanation `json:",omitempty"` // set if allocations cannot be placed
+	LastCrash   *alloc.Crash       `json:",omitempty"` // set if failed allocations have no replacement yet
+	Children    []api.JobListItem  `json:",omitempty"` // runs of a periodic or parameterized job
 
-	Deployment  *api.DeploymentView `json:",omitempty"` // of the current version
-	LastFailure *alloc.Failure      `json:",omitempty"` // of a task that is or was restarted, or has been replaced
+	Deployment  *api.DeploymentView `json:",omitempty"` // deployment of the current version
+	LastFailure *alloc.Failure      `json:",omitempty"` // latest failure of a task that was restarted or replaced
 }
 
 // ShowStatus prints the status of the job that matches prefix.
@@ -197,7 +201,7 @@ func ShowStatus(ctx context.Context, r *cli.Query, c *api.Client, prefix string,
 	})
 }
 
-func (st jobStatus) stackFacts() []string {
+func (st jobStatus) stackFields() []string {
 	if st.Stack == "" {
 		return nil
 	}
@@ -208,11 +212,11 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 	if err := cli.WriteKeyValues(w, append([]string{
 		"ID", st.ID, "Name", st.Name, "Namespace", st.Namespace, "Submit Date", humanize.Time(st.SubmitTime),
 		"Type", st.Type, "Priority", strconv.Itoa(st.Priority), "Node Pool", st.NodePool,
-		"Status", jobStatusWords(st.Status, st.Stop, queued(st.JobSummary)),
+		"Status", formatJobStatus(st.Status, st.Stop, queuedCount(st.JobSummary)),
 		"Version", strconv.FormatUint(st.Version, 10),
 		"Modify Index", strconv.FormatUint(st.JobModifyIndex, 10),
-	}, slices.Concat(st.outcomeFacts(), progressFacts(st.JobSummary), st.stackFacts(), st.scheduleFacts(),
-		submitterFacts(st.Job))...)...); err != nil {
+	}, slices.Concat(st.outcomeFields(), progressFields(st.JobSummary), st.stackFields(), st.scheduleFields(),
+		submitterFields(st.Job))...)...); err != nil {
 		return err
 	}
 	if o.short || st.StartsRuns() {
@@ -236,8 +240,8 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 		fmt.Fprintf(w, "\nNot placed since %s: %s\n", humanize.Time(b.Since), b.Reason)
 		if st.Explanation != nil {
 			for _, g := range st.Explanation.Groups {
-				for _, what := range g.Waits {
-					fmt.Fprintf(w, "  group %q %s\n", g.TaskGroup, what)
+				for _, reason := range g.Waits {
+					fmt.Fprintf(w, "  group %q %s\n", g.TaskGroup, reason)
 				}
 				alloc.WritePreempted(w, g)
 				alloc.WriteSuggestions(w, g.Suggestions[:min(len(g.Suggestions), maxSuggested)])
@@ -253,9 +257,9 @@ func (st jobStatus) write(w io.Writer, a *cli.App, o StatusOptions) error {
 }
 
 func (st jobStatus) writeAllocs(w io.Writer, o StatusOptions) error {
-	allocs, left := st.Allocations, 0
+	allocs, omitted := st.Allocations, 0
 	if !o.all {
-		allocs, left = current(allocs)
+		allocs, omitted = withoutReplaced(allocs)
 	}
 	if len(allocs) == 0 {
 		_, err := fmt.Fprintln(w, "\nNo allocations.")
@@ -265,18 +269,19 @@ func (st jobStatus) writeAllocs(w io.Writer, o StatusOptions) error {
 	if err := alloc.WriteTable(w, allocs, o.verbose, false); err != nil {
 		return err
 	}
-	if left > 0 {
-		_, err := fmt.Fprintf(w, "%s not shown, see --all-allocs\n", humanize.Plural(left, "replaced allocation"))
+	if omitted > 0 {
+		_, err := fmt.Fprintf(w, "%s not shown; use --all-allocs to list all\n",
+			humanize.Plural(omitted, "replaced allocation"))
 		return err
 	}
 	return nil
 }
 
-// failedNow are the failed allocations without a replacement.
-func failedNow(job *state.Job, allocs []api.AllocListItem) []api.AllocListItem {
+// unreplacedFailures returns the failed allocations that have no replacement, newest first.
+func unreplacedFailures(job *state.Job, allocs []api.AllocListItem) []api.AllocListItem {
 	var out []api.AllocListItem
 	for _, s := range slotsOf(allocs) {
-		x := s.best
+		x := s.alloc
 		g := job.Group(x.TaskGroup)
 		wanted := g != nil && (x.Index < g.Count || state.OnEveryNode(job.Type))
 		if wanted && x.ClientStatus == state.ClientFailed {
@@ -287,32 +292,33 @@ func failedNow(job *state.Job, allocs []api.AllocListItem) []api.AllocListItem {
 	return out
 }
 
-// writeFailed lists why allocations failed, each reason once, and the last output of the newest.
+// writeFailed prints why allocations failed, grouped by reason, and the last output of the newest one.
 func writeFailed(w io.Writer, failed []api.AllocListItem, last *alloc.Crash) {
 	if len(failed) == 0 {
 		return
 	}
 	fmt.Fprintln(w, "\nFailed")
-	alike := map[string][]string{}
+	byReason := map[string][]string{}
 	for _, x := range failed {
-		alike[x.ClientDescription] = append(alike[x.ClientDescription], x.Name)
+		byReason[x.ClientDescription] = append(byReason[x.ClientDescription], x.Name)
 	}
 	shown := 0
 	for _, x := range failed {
-		names := alike[x.ClientDescription]
-		if len(names) == 0 { // said before
+		names := byReason[x.ClientDescription]
+		if len(names) == 0 { // this reason was already printed
 			continue
 		}
 		shown++
 		if shown > alloc.MaxReasons {
-			fmt.Fprintf(w, "  and others for %s\n", humanize.Plural(len(alike), "other reason"))
+			fmt.Fprintf(w, "  and more allocations that failed for %s\n", humanize.Plural(len(byReason),
+				"other reason"))
 			break
 		}
-		delete(alike, x.ClientDescription)
-		fmt.Fprintf(w, "  %s (%s) on %s: %s\n",
-			x.Name, humanize.ShortID(x.ID, false), x.NodeName, cmp.Or(x.ClientDescription, "no reason reported"))
+		delete(byReason, x.ClientDescription)
+		reason := cmp.Or(alloc.SimplifyCheckNames(x.ClientDescription), "no reason reported")
+		fmt.Fprintf(w, "  %s (%s) on %s: %s\n", x.Name, humanize.ShortID(x.ID, false), x.NodeName, reason)
 		if others := names[1:]; len(others) > 0 {
-			fmt.Fprintf(w, "    and so did %s\n", humanize.Names(others))
+			fmt.Fprintf(w, "    same failure: %s\n", humanize.Names(others))
 		}
 	}
 	last.Print(w)
@@ -320,8 +326,8 @@ func writeFailed(w io.Writer, failed []api.AllocListItem, last *alloc.Crash) {
 	fmt.Fprintf(w, "  See: drover alloc status %s\n  Logs: drover alloc logs --stderr %s\n", id, id)
 }
 
-// current leaves out ended allocations that were replaced, and counts them.
-func current(allocs []api.AllocListItem) (out []api.AllocListItem, left int) {
+// withoutReplaced returns allocs without the terminal allocations that were replaced, and the number omitted.
+func withoutReplaced(allocs []api.AllocListItem) (out []api.AllocListItem, omitted int) {
 	last := map[string]uint64{}
 	for _, x := range allocs {
 		last[x.Name] = max(last[x.Name], x.CreateIndex)
@@ -330,8 +336,8 @@ func current(allocs []api.AllocListItem) (out []api.AllocListItem, left int) {
 		if !alloc.IsTerminal(x) || x.CreateIndex == last[x.Name] {
 			out = append(out, x)
 		} else {
-			left++
+			omitted++
 		}
 	}
-	return out, left
+	return out, omitted
 }

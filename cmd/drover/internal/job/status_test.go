@@ -12,8 +12,8 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// TestListsFitTheTerminal: `ps` and the list of jobs have 80 columns, whatever names are like. Columns that say least
-// are left out first, and all are there where nobody looks.
+// TestListsFitTheTerminal checks that `ps` and the job list fit in 80 columns even with long names. The least important
+// columns are dropped first, and all columns are printed if the output is not a terminal.
 func TestListsFitTheTerminal(t *testing.T) {
 	const name = "a-service-with-a-name-that-tells-everything-about-it"
 	x := api.AllocListItem{
@@ -54,7 +54,7 @@ func TestListsFitTheTerminal(t *testing.T) {
 		}
 		for line := range strings.Lines(got) {
 			if n := utf8.RuneCountInString(strings.TrimSpace(line)); n > c.width {
-				t.Errorf("%d columns instead of %d: %s", n, c.width, line)
+				t.Errorf("line has %d columns, want at most %d: %s", n, c.width, line)
 			}
 		}
 	}

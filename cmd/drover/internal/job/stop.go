@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -19,20 +18,21 @@ import (
 
 // NewStopCommand returns the `job stop` command.
 func NewStopCommand(a *cli.App) *cobra.Command {
-	var purge, detach, yes, verbose, rush bool
+	var purge, detach, yes, verbose, noShutdownDelay bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "stop <job>",
 		Short: "Stop a job",
-		Long: `Stop all allocations of a job and wait until they have ended. If you interrupt the
-command, the job keeps stopping. A periodic or parameterized job starts no more runs;
-those that are active go on. "drover job delete" is "drover job stop --purge".
+		Long: `Stop all allocations of a job and wait until they have stopped. Interrupting the
+command does not cancel the stop. A stopped periodic or parameterized job starts
+no new runs, but its active runs continue. "drover job delete" is an alias for
+"drover job stop --purge".
 
 An allocation on an unreachable node may still be running. The command lists such
-nodes and does not wait for them. The allocation keeps its volumes, also after --purge,
-until its node confirms the stop or you run "drover node lost".`,
+nodes and does not wait for them. The allocation keeps its volume claims, even
+after --purge, until its node confirms the stop or you run "drover node lost".`,
 		Example: `  drover job stop hello
-  drover job stop --purge hello   # and delete it`,
+  drover job stop --purge hello   # also delete the job`,
 		SuggestFor: []string{"kill"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
@@ -41,13 +41,13 @@ until its node confirms the stop or you run "drover node lost".`,
 			if err != nil {
 				return err
 			}
-			f := newFollower(a, c, job.Namespace, job.ID)
-			if purge && !detach { // afterwards the allocations may be gone
-				if err := f.read(ctx); err != nil && !errors.Is(err, api.ErrForbidden) {
+			watcher := newJobWatcher(a, c, job.Namespace, job.ID)
+			if purge && !detach { // read the allocations now, because the purge may delete them
+				if err := watcher.read(ctx); err != nil && !errors.Is(err, api.ErrForbidden) {
 					return err
 				}
 			}
-			w := api.WriteOptions{Namespace: job.Namespace, NoShutdownDelay: rush}
+			w := api.WriteOptions{Namespace: job.Namespace, NoShutdownDelay: noShutdownDelay}
 			resp, err := c.StopJob(ctx, job.ID, purge, w)
 			if err != nil {
 				return err
@@ -58,54 +58,57 @@ until its node confirms the stop or you run "drover node lost".`,
 				if err != nil {
 					return err
 				}
-				return sayStopped(a, runs)
+				return printActiveRuns(a, runs)
 			}
 			if detach {
 				return nil
 			}
-			f.started, f.seen = time.Now(), 0
-			f.since, f.deadline, f.verbose = resp.Index, f.started.Add(timeout), verbose
-			return f.followStop(ctx)
+			watcher.started, watcher.lastIndex = time.Now(), 0
+			watcher.changeIndex = resp.Index
+			watcher.deadline = watcher.started.Add(timeout)
+			watcher.verbose = verbose
+			return watcher.waitForStop(ctx)
 		}),
 		ValidArgsFunction: a.CompleteJobs,
 	}
-	cmd.Flags().BoolVar(&purge, "purge", false, "delete the job once its allocations have ended")
-	cmd.Flags().BoolVar(&detach, "detach", false, "exit without waiting")
+	cmd.Flags().BoolVar(&purge, "purge", false, "delete the job after its allocations have stopped")
+	cmd.Flags().BoolVar(&detach, "detach", false, "exit without waiting for the allocations to stop")
 	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "show full IDs")
-	cmd.Flags().BoolVar(&rush, "no-shutdown-delay", false, "send the kill signals at once, without the shutdown_delay")
+	cmd.Flags().BoolVar(&noShutdownDelay, "no-shutdown-delay", false,
+		"ignore shutdown_delay and send the kill signals immediately")
 	cli.AddIgnoredFlags(cmd.Flags(), "eval-priority", "global")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "accepted for compatibility; the name must be whole all the same")
-	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "how long to wait")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "accepted for compatibility; the full job name is still required")
+	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "maximum time to wait for the allocations to stop")
 	return cmd
 }
 
-// followStop waits until all allocations of a job on reachable nodes have stopped.
-func (f *follower) followStop(ctx context.Context) error {
+// waitForStop waits until all allocations of the job on reachable nodes have stopped.
+func (w *jobWatcher) waitForStop(ctx context.Context) error {
 	for {
-		allocs, err := f.look(ctx, 0)
+		allocs, err := w.poll(ctx, 0)
 		if cli.IsNotFound(err) {
-			return f.sayPurged(ctx)
+			return w.printPurged(ctx)
 		}
 		if err != nil {
-			return f.leave(ctx, err, "The job keeps stopping.")
+			return w.abort(ctx, err, "The job is still stopping.")
 		}
-		left := 0
+		active := 0
 		var unreachable []api.AllocListItem
 		for _, x := range allocs {
-			if stoppable(x) {
-				left++
+			if isActive(x) {
+				active++
 			} else if IsUnconfirmed(x.ClientStatus) {
 				unreachable = append(unreachable, x)
 			}
 		}
-		f.printAllocs(allocs)
+		w.printAllocs(allocs)
 		switch {
-		case left > 0 || f.seen < f.since:
-			f.progress(fmt.Sprintf("%s still running", humanize.Plural(left, "allocation")))
+		case active > 0 || w.lastIndex < w.changeIndex:
+			w.progress(fmt.Sprintf("%s still running", humanize.Plural(active, "allocation")))
 		case len(unreachable) > 0:
-			return f.sayUnconfirmed(unreachable)
+			return w.printUnconfirmed(unreachable)
 		default:
-			return f.say("All allocations stopped after %.1f s.\n", f.took())
+			return w.printf("All allocations stopped after %.1f s.\n", w.elapsed())
 		}
 	}
 }
@@ -115,57 +118,59 @@ func IsUnconfirmed(status string) bool {
 	return status == state.ClientLost || status == state.ClientUnknown
 }
 
-// sayPurged reports a job that was deleted. That happens when its allocations have stopped or their nodes are down,
-// so the nodes of those that were last seen active tell which it was.
-func (f *follower) sayPurged(ctx context.Context) error {
+// printPurged reports that the job was deleted. A job is deleted once its allocations have stopped or their nodes are
+// down, so printPurged checks the nodes of the allocations last seen active to distinguish the two cases.
+func (w *jobWatcher) printPurged(ctx context.Context) error {
 	var unreachable []api.AllocListItem
-	ready := map[string]bool{}
-	for _, x := range f.allocs {
-		if !stoppable(x) && !IsUnconfirmed(x.ClientStatus) {
+	nodeUp := map[string]bool{}
+	for _, x := range w.allocs {
+		if !isActive(x) && !IsUnconfirmed(x.ClientStatus) {
 			continue
 		}
-		if _, known := ready[x.NodeID]; !known && stoppable(x) {
-			n, _, err := f.c.Node(ctx, x.NodeID, api.QueryOptions{})
+		if _, known := nodeUp[x.NodeID]; !known && isActive(x) {
+			n, _, err := w.client.Node(ctx, x.NodeID, api.QueryOptions{})
 			if err != nil && !cli.IsNotFound(err) {
-				return f.say("The job was deleted after %.1f s. Cannot check whether node %s confirmed the stop: %s\n",
-					f.took(), x.NodeName, humanize.BriefError(err))
+				return w.printf("The job was deleted after %.1f s. Cannot check whether node %s confirmed the stop: "+
+					"%s\n",
+					w.elapsed(), x.NodeName, humanize.BriefError(err))
 			}
-			ready[x.NodeID] = err == nil && n.Status != state.NodeStatusDown
+			nodeUp[x.NodeID] = err == nil && n.Status != state.NodeStatusDown
 		}
-		if !ready[x.NodeID] {
+		if !nodeUp[x.NodeID] {
 			unreachable = append(unreachable, x)
 		}
 	}
 	if len(unreachable) == 0 {
-		return f.say("The job stopped after %.1f s and was deleted.\n", f.took())
+		return w.printf("The job stopped after %.1f s and was deleted.\n", w.elapsed())
 	}
-	return errors.Join(f.say("The job was deleted after %.1f s.\n", f.took()), f.sayUnconfirmed(unreachable))
+	return errors.Join(w.printf("The job was deleted after %.1f s.\n", w.elapsed()), w.printUnconfirmed(unreachable))
 }
 
-// sayUnconfirmed reports allocations whose nodes have not confirmed the stop.
-func (f *follower) sayUnconfirmed(allocs []api.AllocListItem) error {
+// printUnconfirmed reports allocations whose nodes have not confirmed the stop.
+func (w *jobWatcher) printUnconfirmed(allocs []api.AllocListItem) error {
 	var nodes []string
 	for _, x := range allocs {
 		nodes = append(nodes, x.NodeName)
 	}
 	slices.Sort(nodes)
 	nodes = slices.Compact(nodes)
-	which, name := "node", nodes[0]
+	noun, name := "node", nodes[0]
 	if len(nodes) > 1 {
-		which, name = "nodes", "NODE"
+		noun, name = "nodes", "NODE"
 	}
 	text := fmt.Sprintf("%s may still be running on unreachable %s %s, and will stop on reconnection.\n",
-		humanize.Plural(len(allocs), "allocation"), which, strings.Join(nodes, ", "))
-	if slices.ContainsFunc(f.job.TaskGroups, func(g state.TaskGroup) bool { return g.MountsVolumes() }) {
-		text += "  Volumes stay claimed until then. If the node is powered off, release them: drover node lost " +
+		humanize.Plural(len(allocs), "allocation"), noun, strings.Join(nodes, ", "))
+	if slices.ContainsFunc(w.job.TaskGroups, func(g state.TaskGroup) bool { return g.MountsVolumes() }) {
+		text += "  Volumes remain claimed until then. If the node is powered off, release them with: drover node " +
+			"lost " +
 			name + "\n"
 	}
-	return f.say("%s", text)
+	return w.printf("%s", text)
 }
 
-// say prints a line in place of the progress.
-func (f *follower) say(format string, args ...any) error {
-	f.clear()
-	_, err := fmt.Fprintf(io.Writer(f.app.Out), format, args...)
+// printf clears the progress line and prints a formatted message.
+func (w *jobWatcher) printf(format string, args ...any) error {
+	w.clearProgress()
+	_, err := fmt.Fprintf(w.app.Out, format, args...)
 	return err
 }

@@ -21,8 +21,9 @@ func NewValidateCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "validate <file>",
 		Short: "Validate a job file",
-		Long: `Validate a job file. No cluster is needed. If one responds, the command also warns
-about containers that its default network mode would put on the node's network.`,
+		Long: `Validate a job file. This command does not require a cluster. If a cluster is
+reachable, the command also warns about containers that would use the host
+network because of the cluster's default network mode.`,
 		Example: `  drover job validate hello.nomad.hcl
   cat hello.nomad.hcl | drover job validate -
   drover job validate --json hello.nomad.hcl   # print the parsed job`,
@@ -41,7 +42,7 @@ about containers that its default network mode would put on the node's network.`
 				groups := humanize.Plural(len(job.TaskGroups), "group")
 				size := humanize.Plural(totalCount(job), "allocation")
 				if state.OnEveryNode(job.Type) {
-					size = "on every node that suits it"
+					size = "on every eligible node"
 				}
 				_, err := fmt.Fprintf(w, "Job %q is valid: %s, %s.\n", job.ID, groups, size)
 				return err
@@ -55,10 +56,11 @@ about containers that its default network mode would put on the node's network.`
 	return cmd
 }
 
-// defaultsTimeout bounds how long validation waits for a cluster, which it does not need.
+// defaultsTimeout limits how long validation waits for the cluster, which is optional.
 const defaultsTimeout = 2 * time.Second
 
-// hostNetworkWarnings returns the job's HostNetworkWarnings if the cluster in use responds and defaults to that mode.
+// hostNetworkWarnings returns the job's HostNetworkWarnings if the current cluster is reachable and defaults to host
+// networking.
 func hostNetworkWarnings(ctx context.Context, a *cli.App, job *state.Job) []string {
 	warnings := job.HostNetworkWarnings()
 	if len(warnings) == 0 {
@@ -76,7 +78,7 @@ func hostNetworkWarnings(ctx context.Context, a *cli.App, job *state.Job) []stri
 	ctx, cancel := context.WithTimeout(ctx, defaultsTimeout)
 	defer cancel()
 	q := api.QueryOptions{Stale: true}
-	if job.Namespace != api.DefaultNamespace { // else that of the context
+	if job.Namespace != api.DefaultNamespace { // otherwise use the context's namespace
 		q.Namespace = job.Namespace
 	}
 	if got, _, err := c.JobDefaults(ctx, q); err != nil || got.NetworkMode != state.NetworkHost {

@@ -14,25 +14,25 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// versionName names a version of a job by its number or its tag; "" is not given.
+// versionName is a flag value that identifies a job version by number or tag. It is empty if unset.
 type versionName string
 
-// Set reads the flag's value.
+// Set implements pflag.Value.
 func (v *versionName) Set(text string) error {
 	if text == "" {
-		return errors.New("give a number or a tag")
+		return errors.New("must be a version number or a tag")
 	}
 	*v = versionName(text)
 	return nil
 }
 
-// String is the flag's value.
+// String implements pflag.Value.
 func (v *versionName) String() string { return string(*v) }
 
-// Type is the flag's type for error messages.
+// Type implements pflag.Value.
 func (v *versionName) Type() string { return "version" }
 
-// or is the flag's value, or a number when it is not given.
+// or returns v, or version number n if v is unset.
 func (v versionName) or(n uint64) versionName {
 	if v == "" {
 		return versionName(strconv.FormatUint(n, 10))
@@ -40,31 +40,31 @@ func (v versionName) or(n uint64) versionName {
 	return v
 }
 
-// names reports whether a version is meant.
-func (v versionName) names(j *state.Job) bool {
+// matches reports whether v is the version number or tag of j.
+func (v versionName) matches(j *state.Job) bool {
 	return string(v) == strconv.FormatUint(j.Version, 10) || j.VersionTag != nil && j.VersionTag.Name == string(v)
 }
 
-// versionOf finds a stored version of a job.
+// versionOf returns the version that matches want, or an error that lists the stored versions.
 func versionOf(versions []*state.Job, id string, want versionName) (*state.Job, error) {
-	var kept []string
+	var stored []string
 	for _, v := range versions {
-		if want.names(v) {
+		if want.matches(v) {
 			return v, nil
 		}
 		name := strconv.FormatUint(v.Version, 10)
 		if v.VersionTag != nil {
 			name += " (" + v.VersionTag.Name + ")"
 		}
-		kept = append(kept, name)
+		stored = append(stored, name)
 	}
-	if len(kept) == 0 {
+	if len(stored) == 0 {
 		return nil, errors.New("the job has no stored versions")
 	}
-	return nil, fmt.Errorf("job %[2]q has no version %[1]s; stored versions: %[3]s", want, id, humanize.Join(kept))
+	return nil, fmt.Errorf("job %[2]q has no version %[1]s; stored versions: %[3]s", want, id, humanize.Join(stored))
 }
 
-// findVersion asks the agent for a version of a job.
+// findVersion fetches the versions of a job and returns the one that matches want.
 func findVersion(ctx context.Context, c *api.Client, job api.JobListItem, want versionName) (*state.Job, error) {
 	resp, _, err := c.JobVersions(ctx, job.ID, api.QueryOptions{Namespace: job.Namespace})
 	if err != nil {
@@ -73,7 +73,7 @@ func findVersion(ctx context.Context, c *api.Client, job api.JobListItem, want v
 	return versionOf(resp.Versions, job.ID, want)
 }
 
-// completeVersions offers jobs, and then the versions of one.
+// completeVersions returns a function that completes a job ID and then one of that job's versions.
 func completeVersions(a *cli.App) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 		if len(args) != 1 {
@@ -96,10 +96,10 @@ func completeVersions(a *cli.App) cobra.CompletionFunc {
 	}
 }
 
-// completeVersionFlags has flags offer the versions of the job that the command names.
+// completeVersionFlags makes the given flags complete the versions of the job in the command's first argument.
 func completeVersionFlags(a *cli.App, cmd *cobra.Command, flags ...string) {
 	for _, name := range flags {
-		// it exists
+		// Registration cannot fail because the flag is defined.
 		_ = cmd.RegisterFlagCompletionFunc(name,
 			func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
 				if len(args) == 0 {

@@ -18,10 +18,11 @@ func newJobWhy(a *cli.App) *cobra.Command {
 	r := &cli.Query{App: a}
 	cmd := &cobra.Command{
 		Use:   "why <job>",
-		Short: "Explain why allocations cannot be placed",
-		Long: `Show, for every task group of a job, how many allocations are placed, why nodes
-are excluded, which node comes closest, and what change to the job would help.
-For placed allocations, show the last failure and why they are not ready.`,
+		Short: "Explain why a job's allocations are not placed or not ready",
+		Long: `For each task group of a job, show how many allocations are placed, why nodes
+were excluded, which node is the closest fit, and which changes to the job would
+allow placement. For placed allocations, show the last failure and why they are
+not ready.`,
 		Example:    "  drover job why hello\n  drover job why --json hello",
 		SuggestFor: []string{"explain"},
 		Args:       cli.RangeArgs(1, 1),
@@ -57,9 +58,9 @@ func showWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) err
 			return err
 		}
 		if startsRuns(&found) {
-			return whyRuns(ctx, r, c, w, found, e)
+			return explainRuns(ctx, r, c, w, found, e)
 		}
-		if finished(found) {
+		if isFinished(found) {
 			fmt.Fprintf(w, "Job %q has finished. Run it again with: drover job start --force %s\n", found.ID, found.ID)
 		} else if err := alloc.WriteExplanation(w, e); err != nil {
 			return err
@@ -67,12 +68,12 @@ func showWhy(ctx context.Context, r *cli.Query, prefix string, s cli.Output) err
 		for _, text := range e.Warnings {
 			fmt.Fprintln(w, "Warning:", text)
 		}
-		return whyFailed(ctx, r, c, w, q, found.ID)
+		return explainFailures(ctx, r, c, w, q, found.ID)
 	})
 }
 
-// finished reports whether all that a job wanted has ended well.
-func finished(j api.JobListItem) bool {
+// isFinished reports whether all desired allocations of a job have completed successfully.
+func isFinished(j api.JobListItem) bool {
 	for _, g := range j.JobSummary.Summary {
 		if g.Wanted == 0 || g.Complete < g.Wanted || g.Failed+g.Lost > 0 {
 			return false
@@ -81,8 +82,9 @@ func finished(j api.JobListItem) bool {
 	return j.Status == state.JobStatusDead && !j.Stop
 }
 
-// whyFailed adds why placed allocations failed or are not ready.
-func whyFailed(ctx context.Context, r *cli.Query, c *api.Client, w io.Writer, q api.QueryOptions, id string) error {
+// explainFailures prints why placed allocations failed or are not ready.
+func explainFailures(ctx context.Context, r *cli.Query, c *api.Client, w io.Writer, q api.QueryOptions,
+	id string) error {
 	job, err := cli.Fetch(r, q, func(q api.QueryOptions) (*api.JobView, api.QueryMeta, error) {
 		return c.Job(ctx, id, q)
 	})
@@ -93,7 +95,7 @@ func whyFailed(ctx context.Context, r *cli.Query, c *api.Client, w io.Writer, q 
 	if err != nil {
 		return err
 	}
-	failed := failedNow(job.Job, allocs)
+	failed := unreplacedFailures(job.Job, allocs)
 	last, err := findCrash(ctx, r, c, q, failed)
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// applyOptions are the flags of `apply`.
+// applyOptions holds the flags of `apply`.
 type applyOptions struct {
 	file      job.FileOptions
 	pin       job.PinOptions
@@ -32,7 +32,7 @@ type applyOptions struct {
 	timeout   time.Duration
 	stack     string
 
-	texts map[*state.Job]*state.Submission // of the files
+	submissions map[*state.Job]*state.Submission // source text of each job
 }
 
 // NewApplyCommand returns the `apply` command.
@@ -40,18 +40,21 @@ func NewApplyCommand(a *cli.App) *cobra.Command {
 	var o applyOptions
 	cmd := &cobra.Command{
 		Use:   "apply -f <path>",
-		Short: "Run all job files of a directory",
-		Long: `Run all job files (*.hcl, *.nomad, *.json) of a directory, or single files: either all
-jobs are registered, or none. With --prune, jobs without a file are stopped in the
-same step, after showing the whole plan and asking: those in the namespaces of the
-files and in --namespace that belong to no stack.
+		Short: "Run or update all jobs in a set of files or directories",
+		Long: `Register the jobs in the given files, or in all job files (*.hcl, *.nomad, *.json)
+of a directory. The change is atomic: either all jobs are registered or none are.
 
-With --stack, the jobs become a named set. --prune then stops only jobs of this stack,
-and "drover stack revert" brings all of them back to an earlier version together.
+With --prune, jobs that have no file are stopped in the same step, after the
+command shows the full plan and prompts for confirmation. Pruning affects jobs
+that belong to no stack, in the namespaces of the files and in --namespace.
+
+With --stack, the jobs form a named set. --prune then stops only jobs of that
+stack, and "drover stack revert" reverts all its jobs together.
 
 Exit codes:
-  0  all jobs are registered
-  1  an error, or with --wait an allocation that does not run`,
+  0  all jobs were registered
+  1  an error occurred, or with --wait, an allocation failed to run
+  2  with --wait, an allocation cannot be placed`,
 		Example: `  drover apply -f jobs/
   drover apply -f jobs/ --prune --dry-run
   drover apply -f web.hcl -f db.hcl --wait
@@ -69,19 +72,19 @@ Exit codes:
 	o.pin.AddFlags(cmd)
 	fs := cmd.Flags()
 	fs.StringArrayVarP(&o.paths, "filename", "f", nil,
-		"`file` or directory to apply, - for standard input (repeatable)")
+		"`file` or directory to apply, or - for standard input (repeatable)")
 	fs.BoolVarP(&o.recursive, "recursive", "R", false, "include subdirectories")
 	fs.BoolVar(&o.prune, "prune", false, "stop jobs that have no file")
-	fs.StringVar(&o.stack, "stack", "", "make the jobs a `stack`: a named set of jobs")
-	fs.BoolVar(&o.dryRun, "dry-run", false, "show what would happen and exit")
+	fs.StringVar(&o.stack, "stack", "", "apply the jobs as this `stack`, a named set of jobs")
+	fs.BoolVar(&o.dryRun, "dry-run", false, "show the plan without applying it")
 	fs.BoolVar(&o.wait, "wait", false, "wait until the allocations of each job are running")
-	fs.BoolVarP(&o.yes, "yes", "y", false, "do not ask before stopping jobs")
-	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "how long --wait waits for each job")
+	fs.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before stopping jobs")
+	fs.DurationVar(&o.timeout, "timeout", 5*time.Minute, "maximum time to wait for each job with --wait")
 	return cmd
 }
 
 func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
-	jobs, err := o.read(a)
+	jobs, err := o.parseJobs(a)
 	if err != nil {
 		return err
 	}
@@ -89,12 +92,12 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return err
 	}
-	s, err := o.set(ctx, a, c, jobs)
+	s, err := o.buildSet(ctx, a, c, jobs)
 	if err != nil {
 		return err
 	}
 	if o.dryRun || len(s.Stops) > 0 && !o.yes {
-		if err := s.show(ctx, a, c); err != nil || o.dryRun {
+		if err := s.printPlan(ctx, a, c); err != nil || o.dryRun {
 			return err
 		}
 		if err := a.Confirm(fmt.Sprintf("Stop %s?", humanize.Plural(len(s.Stops), "job"))); err != nil {
@@ -104,40 +107,42 @@ func (o *applyOptions) apply(ctx context.Context, a *cli.App) error {
 	return o.commit(ctx, a, c, s)
 }
 
-// read parses every file, even after errors, to report them all at once.
-func (o *applyOptions) read(a *cli.App) ([]*state.Job, error) {
+// parseJobs parses every job file. It continues after an invalid file so that all errors are reported together.
+func (o *applyOptions) parseJobs(a *cli.App) ([]*state.Job, error) {
 	files, err := o.files()
 	if err != nil {
 		return nil, err
 	}
 	var jobs []*state.Job
-	from := map[string]string{}
-	o.texts = map[*state.Job]*state.Submission{}
-	var wrong []string
+	pathByJob := map[string]string{}
+	o.submissions = map[*state.Job]*state.Submission{}
+	var invalid []string
 	for _, path := range files {
 		job, err := o.file.Parse(a, path)
-		var said cli.ExitCode
-		if errors.As(err, &said) {
-			wrong = append(wrong, path)
+		var exitCode cli.ExitCode
+		if errors.As(err, &exitCode) {
+			invalid = append(invalid, path)
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
 		key := job.Namespace + "/" + job.ID
-		if first := from[key]; first != "" {
+		if first := pathByJob[key]; first != "" {
 			return nil, fmt.Errorf("job %q is defined in both %s and %s; nothing was applied", job.ID, first, path)
 		}
-		from[key] = path
-		jobs, o.texts[job] = append(jobs, job), o.file.Submission
+		pathByJob[key] = path
+		jobs = append(jobs, job)
+		o.submissions[job] = o.file.Submission
 	}
-	if len(wrong) > 0 {
-		return nil, fmt.Errorf("invalid job files, nothing was applied: %s", strings.Join(wrong, ", "))
+	if len(invalid) > 0 {
+		return nil, fmt.Errorf("nothing was applied because these job files are invalid: %s",
+			strings.Join(invalid, ", "))
 	}
 	return jobs, nil
 }
 
-// files are the job files that the paths stand for.
+// files returns the job files to apply, with directories expanded.
 func (o *applyOptions) files() ([]string, error) {
 	var out []string
 	for _, path := range o.paths {
@@ -161,7 +166,7 @@ func (o *applyOptions) files() ([]string, error) {
 	return out, nil
 }
 
-// jobFilesIn are the job files of a directory, except hidden ones.
+// jobFilesIn returns the sorted paths of the job files in dir, skipping hidden files and directories.
 func jobFilesIn(dir string, recursive bool) ([]string, error) {
 	var out []string
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {

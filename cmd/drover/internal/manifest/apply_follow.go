@@ -14,66 +14,67 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/job"
 )
 
-// followAll monitors jobs that were registered together, all at once, and prints one after the other. The error is the
-// first job's that has one.
-func followAll(
+// monitorAll concurrently monitors jobs that were registered together, and prints their output one job at a time. It
+// returns the first error in job order.
+func monitorAll(
 	ctx context.Context, a *cli.App, c *api.Client, f *job.MonitorOptions, jobs []api.JobRegisterResponse,
 	started time.Time,
 ) error {
-	type follow struct {
-		out  *turn
+	type monitor struct {
+		out  *deferredWriter
 		done chan error
 	}
-	var all []follow
+	var all []monitor
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for i := range jobs {
-		one := follow{&turn{}, make(chan error, 1)}
-		all = append(all, one)
-		own := *a
-		own.Out = one.out
+		m := monitor{&deferredWriter{}, make(chan error, 1)}
+		all = append(all, m)
+		jobApp := *a
+		jobApp.Out = m.out
 		if s, ok := a.Out.(*cli.Screen); ok {
-			like := *s
-			like.Writer, own.Out = one.out, &like
+			screen := *s
+			screen.Writer = m.out
+			jobApp.Out = &screen
 		}
-		wg.Go(func() { one.done <- f.Monitor(ctx, &own, c, &jobs[i], started) })
+		wg.Go(func() { m.done <- f.Monitor(ctx, &jobApp, c, &jobs[i], started) })
 	}
-	var first error
-	for i, one := range all {
+	var firstErr error
+	for i, m := range all {
 		job.WriteRegistration(a.Out, &jobs[i])
-		one.out.begin(a.Out)
-		err := <-one.done
-		var said cli.ExitCode
-		if err != nil && !errors.As(err, &said) {
+		m.out.release(a.Out)
+		err := <-m.done
+		var exitCode cli.ExitCode
+		if err != nil && !errors.As(err, &exitCode) {
 			err = fmt.Errorf("job %q: %w", jobs[i].ID, err)
 		}
-		if first == nil {
-			first = err
+		if firstErr == nil {
+			firstErr = err
 		}
 	}
-	return first
+	return firstErr
 }
 
-// turn keeps what is written until its turn has come.
-type turn struct {
-	mu   sync.Mutex
-	kept bytes.Buffer
-	to   io.Writer
+// deferredWriter buffers writes until release sets its destination.
+type deferredWriter struct {
+	mu  sync.Mutex
+	buf bytes.Buffer
+	dst io.Writer
 }
 
-func (t *turn) Write(p []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.to == nil {
-		return t.kept.Write(p)
+func (w *deferredWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.dst == nil {
+		return w.buf.Write(p)
 	}
-	return t.to.Write(p)
+	return w.dst.Write(p)
 }
 
-// begin writes what was kept, and from now on everything at once.
-func (t *turn) begin(w io.Writer) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.to = w
-	_, _ = t.kept.WriteTo(w) // as all progress: who does not read it misses it
+// release flushes the buffered output to dst and passes all later writes through.
+func (w *deferredWriter) release(dst io.Writer) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.dst = dst
+	_, _ = w.buf.WriteTo(dst) // progress output is best effort
 }

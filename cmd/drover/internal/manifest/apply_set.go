@@ -16,15 +16,16 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// jobSet are jobs to apply together, as the cluster had them when it was asked.
+// jobSet is a set of jobs to apply together, with the modify indexes that they had when the set was built.
 type jobSet struct {
 	api.ApplyRequest
-	pins  [][]api.ImagePin // of each job
+	pins  [][]api.ImagePin // image pins of each job
 	prune bool
 }
 
-// set asks the cluster how it has the jobs, and which others are to be stopped.
-func (o *applyOptions) set(ctx context.Context, a *cli.App, c *api.Client, jobs []*state.Job) (*jobSet, error) {
+// buildSet builds the apply request for jobs. It fetches their current modify indexes, pins their images and, with
+// --prune, determines which other jobs to stop.
+func (o *applyOptions) buildSet(ctx context.Context, a *cli.App, c *api.Client, jobs []*state.Job) (*jobSet, error) {
 	s := &jobSet{prune: o.prune, ApplyRequest: api.ApplyRequest{Stack: o.stack}}
 	namespaces := map[string]bool{}
 	for _, j := range jobs {
@@ -32,14 +33,14 @@ func (o *applyOptions) set(ctx context.Context, a *cli.App, c *api.Client, jobs 
 	}
 	if o.stack != "" {
 		if len(namespaces) > 1 {
-			return nil, fmt.Errorf("a stack has one namespace, these files have several: %s",
+			return nil, fmt.Errorf("all jobs of a stack must be in one namespace, but the files use several: %s",
 				strings.Join(cli.SortedKeys(namespaces), ", "))
 		}
 		s.Namespace = jobs[0].Namespace
-		k, _, err := c.Stack(ctx, o.stack, api.QueryOptions{Namespace: s.Namespace})
+		stack, _, err := c.Stack(ctx, o.stack, api.QueryOptions{Namespace: s.Namespace})
 		switch {
 		case err == nil:
-			s.StackModifyIndex = k.ModifyIndex
+			s.StackModifyIndex = stack.ModifyIndex
 		case !cli.IsNotFound(err):
 			return nil, err
 		}
@@ -56,7 +57,7 @@ func (o *applyOptions) set(ctx context.Context, a *cli.App, c *api.Client, jobs 
 			stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = j
 		}
 		if o.prune {
-			s.stopOthers(list, jobs)
+			s.addPruned(list, jobs)
 		}
 	}
 	for _, j := range jobs {
@@ -64,32 +65,34 @@ func (o *applyOptions) set(ctx context.Context, a *cli.App, c *api.Client, jobs 
 		if err != nil {
 			return nil, fmt.Errorf("apply job %q: %w", j.ID, err)
 		}
-		s.Pin, s.pins = mode, append(s.pins, pins)
-		at := stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}].JobModifyIndex
-		s.Jobs = append(s.Jobs, api.ApplyJob{Job: j, JobModifyIndex: at, Submission: o.texts[j]})
+		s.Pin = mode
+		s.pins = append(s.pins, pins)
+		modifyIndex := stored[state.JobKey{Namespace: j.Namespace, ID: j.ID}].JobModifyIndex
+		s.Jobs = append(s.Jobs, api.ApplyJob{Job: j, JobModifyIndex: modifyIndex, Submission: o.submissions[j]})
 	}
 	return s, nil
 }
 
-// stopOthers notes the jobs of a list that have no file. Runs go with the jobs that started them.
-func (s *jobSet) stopOthers(list []api.JobListItem, jobs []*state.Job) {
-	described := map[state.JobKey]bool{}
+// addPruned adds the jobs in list that have no file to s.Stops. Child jobs are skipped because they belong to their
+// parent job.
+func (s *jobSet) addPruned(list []api.JobListItem, jobs []*state.Job) {
+	skip := map[state.JobKey]bool{}
 	for _, j := range jobs {
-		described[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = true
+		skip[state.JobKey{Namespace: j.Namespace, ID: j.ID}] = true
 	}
-	for _, at := range s.Stops { // of --namespace '*', which has all others
-		described[state.JobKey{Namespace: at.Namespace, ID: at.ID}] = true
+	for _, stop := range s.Stops { // already added by --namespace '*', which overlaps all other namespaces
+		skip[state.JobKey{Namespace: stop.Namespace, ID: stop.ID}] = true
 	}
 	for _, j := range list {
 		if !j.Stop && j.Stack == s.Stack && j.ParentID == "" &&
-			!described[state.JobKey{Namespace: j.Namespace, ID: j.ID}] {
+			!skip[state.JobKey{Namespace: j.Namespace, ID: j.ID}] {
 			s.Stops = append(s.Stops, state.JobAt{Namespace: j.Namespace, ID: j.ID, JobModifyIndex: j.JobModifyIndex})
 		}
 	}
 }
 
-// show says what applying the set would do.
-func (s *jobSet) show(ctx context.Context, a *cli.App, c *api.Client) error {
+// printPlan prints the changes that applying the set would make.
+func (s *jobSet) printPlan(ctx context.Context, a *cli.App, c *api.Client) error {
 	plan, err := c.PlanApply(ctx, &s.ApplyRequest)
 	if err != nil {
 		return err
@@ -118,21 +121,21 @@ func (s *jobSet) show(ctx context.Context, a *cli.App, c *api.Client) error {
 			}
 		}
 	}
-	s.sayOthers(a.Out)
+	s.printPruned(a.Out)
 	if len(s.Stops) > 0 {
 		fmt.Fprintf(a.Out, "%s would be stopped.\n", humanize.Plural(len(s.Stops), "job"))
 	}
-	fits := "Everything fits"
+	placement := "All allocations can be placed"
 	if unplaced > 0 {
-		fits = humanize.Plural(unplaced, "allocation") + " cannot be placed now"
+		placement = humanize.Plural(unplaced, "allocation") + " cannot be placed now"
 	}
-	_, err = fmt.Fprintf(a.Out, "Together: %d new, %d changed, %d unchanged, %d to stop. %s.\n", added, changed,
-		unchanged, len(s.Stops), fits)
+	_, err = fmt.Fprintf(a.Out, "Plan: %d new, %d changed, %d unchanged, %d to stop. %s.\n", added, changed,
+		unchanged, len(s.Stops), placement)
 	return err
 }
 
-// sayOthers names the jobs without a file.
-func (s *jobSet) sayOthers(w io.Writer) {
+// printPruned lists the jobs that have no file.
+func (s *jobSet) printPruned(w io.Writer) {
 	if s.prune && len(s.Stops) == 0 {
 		fmt.Fprintln(w, "No jobs to prune.")
 	}
@@ -141,7 +144,7 @@ func (s *jobSet) sayOthers(w io.Writer) {
 	}
 }
 
-// commit applies the set, and with --wait monitors its jobs.
+// commit applies the set and, with --wait, monitors its jobs.
 func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s *jobSet) error {
 	started := time.Now()
 	resp, err := c.ApplyJobs(ctx, &s.ApplyRequest, api.WriteOptions{})
@@ -159,36 +162,36 @@ func (o *applyOptions) commit(ctx context.Context, a *cli.App, c *api.Client, s 
 		}
 	}
 	if o.wait {
-		err = followAll(ctx, a, c, &job.MonitorOptions{Timeout: o.timeout}, resp.Jobs, started)
+		err = monitorAll(ctx, a, c, &job.MonitorOptions{Timeout: o.timeout}, resp.Jobs, started)
 	} else {
 		for i := range resp.Jobs {
 			job.WriteRegistration(a.Out, &resp.Jobs[i])
 		}
 	}
-	if o.yes || len(s.Stops) == 0 { // otherwise the plan has said it
-		s.sayOthers(a.Out)
+	if o.yes || len(s.Stops) == 0 { // otherwise the plan already listed them
+		s.printPruned(a.Out)
 	}
-	return errors.Join(sayStopped(a.Out, resp.Stopped), err)
+	return errors.Join(printStopped(a.Out, resp.Stopped), err)
 }
 
-func sayStopped(w io.Writer, jobs []state.JobKey) (err error) {
+func printStopped(w io.Writer, jobs []state.JobKey) (err error) {
 	for _, j := range jobs {
 		_, err = fmt.Fprintf(w, "Stopping job %q.\n", j.ID)
 	}
 	return err
 }
 
-// applyEach applies a set one job after the other.
+// applyEach applies a set one job at a time, for clusters whose feature level does not support an atomic apply.
 func applyEach(ctx context.Context, c *api.Client, req *api.ApplyRequest) (*api.ApplyResponse, error) {
 	out := &api.ApplyResponse{}
 	for _, a := range req.Jobs {
-		one, err := c.RegisterJob(ctx, &api.JobRegisterRequest{
+		resp, err := c.RegisterJob(ctx, &api.JobRegisterRequest{
 			Job: a.Job, Pin: req.Pin, EnforceIndex: true, JobModifyIndex: a.JobModifyIndex,
 		}, api.WriteOptions{})
 		if err != nil {
 			return out, err
 		}
-		out.Jobs = append(out.Jobs, *one)
+		out.Jobs = append(out.Jobs, *resp)
 	}
 	for _, j := range req.Stops {
 		if _, err := c.StopJob(ctx, j.ID, false, api.WriteOptions{Namespace: j.Namespace}); err != nil {

@@ -13,19 +13,20 @@ import (
 	"github.com/drover-io/drover/state"
 )
 
-// TestApplyDuringAnUpgrade: servers of the released version know no apply; jobs are registered one by one.
+// TestApplyDuringAnUpgrade checks that jobs are registered individually while older servers do not support an atomic
+// apply.
 func TestApplyDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
-	var asked []string
+	var requests []string
 	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		asked = append(asked, r.Method+" "+r.URL.Path)
-		var answer any = api.JobRegisterResponse{Namespace: "default", ID: "web", Changed: true}
+		requests = append(requests, r.Method+" "+r.URL.Path)
+		var resp any = api.JobRegisterResponse{Namespace: "default", ID: "web", Changed: true}
 		if r.URL.Path == "/v1/jobs/apply" {
 			w.WriteHeader(http.StatusConflict)
-			answer = api.NewError(api.CodeConflict, "", "write: needs level 3, the cluster is at 2")
+			resp = api.NewError(api.CodeConflict, "", "write: needs level 3, the cluster is at 2")
 		}
-		if err := json.NewEncoder(w).Encode(answer); err != nil {
+		if err := json.NewEncoder(w).Encode(resp); err != nil {
 			t.Error(err)
 		}
 	}))
@@ -42,11 +43,11 @@ func TestApplyDuringAnUpgrade(t *testing.T) {
 	if err := o.commit(t.Context(), cli.NewApp(nil, io.Discard, io.Discard), c, set); err != nil {
 		t.Fatal(err)
 	}
-	if want := []string{"PUT /v1/jobs/apply", "PUT /v1/jobs", "DELETE /v1/job/gone"}; !slices.Equal(asked, want) {
-		t.Errorf("asked for %q, want %q", asked, want)
+	if want := []string{"PUT /v1/jobs/apply", "PUT /v1/jobs", "DELETE /v1/job/gone"}; !slices.Equal(requests, want) {
+		t.Errorf("got requests %q, want %q", requests, want)
 	}
 	set.Stack = "shop"
 	if err := o.commit(t.Context(), cli.NewApp(nil, io.Discard, io.Discard), c, set); !cli.IsUpgradePending(err) {
-		t.Errorf("a stack needs all servers: %v", err)
+		t.Errorf("applying a stack: got %v, want an upgrade-pending error", err)
 	}
 }

@@ -19,11 +19,11 @@ import (
 	"github.com/drover-io/drover/runtime/containerd"
 )
 
-// convertOptions are the flags of `convert`.
+// convertOptions holds the flags of `convert`.
 type convertOptions struct {
 	files, envFiles, profiles []string
 
-	to       string
+	output   string
 	oneGroup bool
 }
 
@@ -32,10 +32,12 @@ func NewConvertCommand(a *cli.App) *cobra.Command {
 	var o convertOptions
 	cmd := &cobra.Command{
 		Use:   "convert [file]...",
-		Short: "Write a job file from Compose files",
-		Long: `Write a job file that does what Compose files do, and say on standard error what is
-different and what to do about it. Without a file it reads those that Docker Compose
-would: compose.yml and compose.override.yml, by any of their names.`,
+		Short: "Convert Docker Compose files to a job file",
+		Long: `Convert Docker Compose files to an equivalent job file. Differences in behavior,
+and the steps needed to resolve them, are printed to standard error.
+
+If no file is given, the command reads the same files as Docker Compose:
+compose.yml and compose.override.yml, or their alternative names.`,
 		Example: `  drover convert compose.yml -o shop.nomad.hcl
   drover convert compose.yml compose.prod.yml --profile mail > shop.nomad.hcl`,
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
@@ -49,11 +51,14 @@ would: compose.yml and compose.override.yml, by any of their names.`,
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVarP(&o.to, "output", "o", "", "`file` to write, which must not exist (default standard output)")
-	fs.StringArrayVarP(&o.files, "file", "f", nil, "Compose `file`; later ones override earlier ones (repeatable)")
-	fs.StringArrayVar(&o.envFiles, "env-file", nil, "`file` with values of variables, instead of .env (repeatable)")
+	fs.StringVarP(&o.output, "output", "o", "", "`file` to write, which must not exist (default standard output)")
+	fs.StringArrayVarP(&o.files, "file", "f", nil,
+		"Compose `file` to read; later files override earlier ones (repeatable)")
+	fs.StringArrayVar(&o.envFiles, "env-file", nil,
+		"read environment variables from this `file` instead of .env (repeatable)")
 	fs.StringArrayVar(&o.profiles, "profile", nil, "include the services of a `profile` (repeatable)")
-	fs.BoolVar(&o.oneGroup, "one-group", false, "put all services into one group: on one node, as with Compose")
+	fs.BoolVar(&o.oneGroup, "one-group", false,
+		"put all services in one task group, so that they run on one node as with Compose")
 	return cmd
 }
 
@@ -70,13 +75,14 @@ func (o *convertOptions) run(ctx context.Context, a *cli.App) error {
 		return err
 	}
 	explainConversion(a, r)
-	return o.check(a, in.JobDir, r)
+	return o.validate(a, in.JobDir, r)
 }
 
 func (o *convertOptions) input(a *cli.App) (in compose.Input, err error) {
 	if len(o.files) == 0 {
-		if o.files = usualComposeFiles(); len(o.files) == 0 {
-			return in, errors.New("there is no compose.yml here; name the file: drover convert path/compose.yml")
+		if o.files = defaultComposeFiles(); len(o.files) == 0 {
+			return in, errors.New("no compose.yml found in the current directory; specify the file: drover convert " +
+				"path/compose.yml")
 		}
 	}
 	for _, path := range o.files {
@@ -89,7 +95,7 @@ func (o *convertOptions) input(a *cli.App) (in compose.Input, err error) {
 		}
 		in.Files = append(in.Files, compose.Source{Name: path, Text: text})
 	}
-	in.Dir, in.JobDir = ".", filepath.Dir(o.to)
+	in.Dir, in.JobDir = ".", filepath.Dir(o.output)
 	if o.files[0] != "-" {
 		in.Dir = filepath.Dir(o.files[0])
 	}
@@ -101,8 +107,8 @@ func (o *convertOptions) input(a *cli.App) (in compose.Input, err error) {
 	return in, nil
 }
 
-// usualComposeFiles are those that Docker Compose reads when none is named.
-func usualComposeFiles() []string {
+// defaultComposeFiles returns the files that Docker Compose reads when none is specified.
+func defaultComposeFiles() []string {
 	var found []string
 	for _, names := range [][]string{
 		{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"},
@@ -124,13 +130,13 @@ func isFile(path string) bool {
 }
 
 func (o *convertOptions) write(a *cli.App, r *compose.Result) error {
-	if o.to == "" || o.to == "-" {
+	if o.output == "" || o.output == "-" {
 		_, err := a.Out.Write(r.Job)
 		return err
 	}
-	f, err := os.OpenFile(o.to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := os.OpenFile(o.output, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if os.IsExist(err) {
-		return fmt.Errorf("%s already exists; choose another name with -o, or remove it", o.to)
+		return fmt.Errorf("%s already exists; remove it or choose another name with -o", o.output)
 	}
 	if err != nil {
 		return err
@@ -139,10 +145,10 @@ func (o *convertOptions) write(a *cli.App, r *compose.Result) error {
 	return errors.Join(err, f.Close())
 }
 
-// explainConversion says what is different from Compose.
+// explainConversion prints how the job differs from the Compose project, and the agent configuration that it requires.
 func explainConversion(a *cli.App, r *compose.Result) {
 	if len(r.Notes) > 0 {
-		fmt.Fprintf(a.Err, "What is different in job %q:\n", r.Name)
+		fmt.Fprintf(a.Err, "Differences from Compose in job %q:\n", r.Name)
 	}
 	for _, n := range r.Notes {
 		fmt.Fprintf(a.Err, "\n  %s\n    %s\n", n.At, n.Text)
@@ -151,14 +157,14 @@ func explainConversion(a *cli.App, r *compose.Result) {
 		}
 	}
 	if len(r.Agent) > 0 {
-		fmt.Fprintf(a.Err, "\n  The configuration of nodes that run it needs:\n\n    %s\n",
+		fmt.Fprintf(a.Err, "\n  Nodes that run this job require the following agent configuration:\n\n    %s\n",
 			strings.ReplaceAll(strings.TrimSpace(string(r.Agent)), "\n", "\n    "))
 	}
 }
 
-// check reads the job file as `job run` will, and says what is next.
-func (o *convertOptions) check(a *cli.App, dir string, r *compose.Result) error {
-	name := o.to
+// validate parses the generated job file as `job run` would, and prints its errors or the next command to run.
+func (o *convertOptions) validate(a *cli.App, dir string, r *compose.Result) error {
+	name := o.output
 	if name == "" || name == "-" {
 		name = r.Name + ".nomad.hcl"
 	}
@@ -168,14 +174,14 @@ func (o *convertOptions) check(a *cli.App, dir string, r *compose.Result) error 
 	}
 	_, diags := jobspecs.Parse(jobspecs.Source{Name: name, Data: r.Job}, in)
 	if diags.HasErrors() {
-		fmt.Fprintln(a.Err, "\nThe job file needs your hand before it can run:")
+		fmt.Fprintln(a.Err, "\nFix these errors in the job file before you run it:")
 		if err := a.PrintDiagnostics(diags); err != nil {
 			return err
 		}
 		return cli.ExitCode(cli.ExitFailure)
 	}
-	if o.to != "" && o.to != "-" {
-		fmt.Fprintf(a.Err, "\nWrote %s. See what it would do with:\n  drover job plan %s\n", name,
+	if o.output != "" && o.output != "-" {
+		fmt.Fprintf(a.Err, "\nWrote %s. Preview the job with:\n  drover job plan %s\n", name,
 			humanize.ShellQuote(name))
 	}
 	return nil

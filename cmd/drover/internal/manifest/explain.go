@@ -14,20 +14,20 @@ import (
 	"github.com/drover-io/drover/jobspecs"
 )
 
-// fieldView is a field of the job file as `explain` shows it.
+// fieldView describes a job file field as printed by `explain`.
 type fieldView struct {
 	Path     string
-	In       []string // blocks that it may stand in
+	In       []string // blocks in which the field is allowed
 	Type     string
 	Required bool
 	Default  string   `json:",omitempty"`
-	Batch    string   `json:",omitempty"` // Default in batch jobs where it differs
+	Batch    string   `json:",omitempty"` // default for batch jobs, if different
 	Words    []string `json:",omitempty"`
 	JSON     []string `json:",omitempty"`
 	Status   string
 	Note     string `json:",omitempty"`
 	Meaning  string
-	Fields   []fieldView `json:",omitempty"` // of a block
+	Fields   []fieldView `json:",omitempty"` // nested fields of a block
 }
 
 // NewExplainCommand returns the `explain` command.
@@ -35,10 +35,10 @@ func NewExplainCommand(a *cli.App) *cobra.Command {
 	s := cli.Output{ExampleField: "Path"}
 	cmd := &cobra.Command{
 		Use:   "explain <name>",
-		Short: "Explain a field of the job file",
-		Long: `Explain a block or attribute of the job file: its meaning, type and default, where
-it is allowed, and what it contains. Name it by its path, such as
-job.group.update.max_parallel, or by the end of one.`,
+		Short: "Show the documentation for a job file field",
+		Long: `Show the documentation for a block or attribute of the job file: its meaning, type
+and default, where it is allowed, and its nested fields. Specify the field by its
+full path, such as job.group.update.max_parallel, or by a suffix of the path.`,
 		Example:     "  drover explain job\n  drover explain job.group.update\n  drover explain kill_timeout",
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
 		Args:        cli.RangeArgs(1, 1),
@@ -75,7 +75,7 @@ func completeFields(_ *cobra.Command, args []string, word string) ([]string, cob
 	return out, cobra.ShellCompDirectiveNoFileComp
 }
 
-// scopeNames are the blocks behind the letters of a field's scope.
+// scopeNames returns the block names for the letters in a field's scope.
 func scopeNames(scope string) []string {
 	names := map[rune]string{'F': "the file", 'J': "job", 'G': "group", 'T': "task"}
 	var out []string
@@ -87,24 +87,24 @@ func scopeNames(scope string) []string {
 	return out
 }
 
-// fieldsNamed finds fields by name: the one with this path, with or without the blocks around it, or else all whose
-// path ends like this.
-func fieldsNamed(word string) ([]fieldView, error) {
+// fieldsNamed returns the field whose path is query, with or without its enclosing blocks. If no path matches exactly,
+// it returns all fields whose path ends in query.
+func fieldsNamed(query string) ([]fieldView, error) {
 	all := jobspecs.Fields()
-	parts := strings.Split(strings.Trim(strings.ToLower(word), "."), ".")
+	parts := strings.Split(strings.Trim(strings.ToLower(query), "."), ".")
 	for i := range parts {
 		path := strings.Join(parts[i:], ".")
 		at := slices.IndexFunc(all, func(f jobspecs.Field) bool {
-			return f.Path == path && !f.JSONOnly() && stands(f, parts[:i], all)
+			return f.Path == path && !f.JSONOnly() && allowedIn(f, parts[:i], all)
 		})
 		if at >= 0 {
-			return []fieldView{viewField(all, all[at])}, nil
+			return []fieldView{newFieldTree(all, all[at])}, nil
 		}
 	}
 	var out []fieldView
 	for _, f := range all {
 		if !f.JSONOnly() && strings.HasSuffix("."+f.Path, "."+strings.Join(parts, ".")) {
-			out = append(out, viewField(all, f))
+			out = append(out, newFieldTree(all, f))
 		}
 	}
 	if len(out) > 0 {
@@ -116,31 +116,32 @@ func fieldsNamed(word string) ([]fieldView, error) {
 			known = append(known, f.Path, f.Name())
 		}
 	}
-	text := fmt.Sprintf("the job file has no field %q", word)
-	near := nearest.Name(strings.Join(parts, "."), known)
-	if near == "" {
-		near = nearest.Name(parts[len(parts)-1], known)
+	text := fmt.Sprintf("unknown job file field %q", query)
+	suggestion := nearest.Name(strings.Join(parts, "."), known)
+	if suggestion == "" {
+		suggestion = nearest.Name(parts[len(parts)-1], known)
 	}
-	if near != "" {
-		text += fmt.Sprintf("; did you mean %s?", near)
+	if suggestion != "" {
+		text += fmt.Sprintf("; did you mean %s?", suggestion)
 	}
-	return nil, fmt.Errorf("%s\n  Start with `drover explain job`", text)
+	return nil, fmt.Errorf("%s\n  List the top-level fields with `drover explain job`", text)
 }
 
-// stands reports whether the blocks may surround a field: job.group.update, but not job.task.update.
-func stands(f jobspecs.Field, around []string, all []jobspecs.Field) bool {
-	if len(around) == 0 {
+// allowedIn reports whether a field may be nested in the given blocks. For example, job.group.update is valid but
+// job.task.update is not.
+func allowedIn(f jobspecs.Field, blocks []string, all []jobspecs.Field) bool {
+	if len(blocks) == 0 {
 		return true
 	}
 	first, _, _ := strings.Cut(f.Path, ".")
 	for _, top := range all {
-		if top.Path == first && !slices.Contains(scopeNames(top.Scope), around[len(around)-1]) {
+		if top.Path == first && !slices.Contains(scopeNames(top.Scope), blocks[len(blocks)-1]) {
 			return false
 		}
 	}
 	order := []string{"job", "group", "task"}
 	at := -1
-	for _, name := range around {
+	for _, name := range blocks {
 		i := slices.Index(order, name)
 		if i <= at {
 			return false
@@ -150,8 +151,8 @@ func stands(f jobspecs.Field, around []string, all []jobspecs.Field) bool {
 	return true
 }
 
-func viewField(all []jobspecs.Field, f jobspecs.Field) fieldView {
-	v := viewOne(f)
+func newFieldTree(all []jobspecs.Field, f jobspecs.Field) fieldView {
+	v := newFieldView(f)
 	first, rest, nested := strings.Cut(f.Path, ".")
 	if nested {
 		v.In = []string{first}
@@ -162,20 +163,20 @@ func viewField(all []jobspecs.Field, f jobspecs.Field) fieldView {
 	for _, inner := range all {
 		if name, ok := strings.CutPrefix(inner.Path, f.Path+"."); ok && !strings.Contains(name, ".") &&
 			!inner.JSONOnly() {
-			v.Fields = append(v.Fields, viewOne(inner))
+			v.Fields = append(v.Fields, newFieldView(inner))
 		}
 	}
 	letter := map[string]string{"job": "J", "group": "G", "task": "T"}[f.Path]
 	for _, inner := range all {
 		if letter != "" && !strings.Contains(inner.Path, ".") && strings.Contains(inner.Scope, letter) &&
 			!inner.JSONOnly() {
-			v.Fields = append(v.Fields, viewOne(inner))
+			v.Fields = append(v.Fields, newFieldView(inner))
 		}
 	}
 	return v
 }
 
-func viewOne(f jobspecs.Field) fieldView {
+func newFieldView(f jobspecs.Field) fieldView {
 	kind := string(f.Type)
 	switch {
 	case f.Type == jobspecs.TypeBlocks, f.Type == jobspecs.TypeLabelled:
@@ -193,8 +194,8 @@ func viewOne(f jobspecs.Field) fieldView {
 	}
 }
 
-// words describes a field beside its meaning.
-func (f fieldView) words() string {
+// details returns the field's type, default, allowed values and support status on one line.
+func (f fieldView) details() string {
 	parts := []string{f.Type}
 	if f.Required {
 		parts = append(parts, "required")
@@ -211,20 +212,20 @@ func (f fieldView) words() string {
 	return strings.Join(append(parts, f.support()...), "; ")
 }
 
-// brief is words where a row has to do.
-func (f fieldView) brief() string {
+// briefDetails is like details, but abbreviates a long list of allowed values to fit in a table row.
+func (f fieldView) briefDetails() string {
 	if len(f.Words) > 20 {
 		f.Words = append(slices.Clone(f.Words[:1]), "…")
 	}
-	return f.words()
+	return f.details()
 }
 
-// support says that a field does not work, and why.
+// support returns whether the field is ignored or unsupported, followed by its note, if any.
 func (f fieldView) support() []string {
 	var parts []string
 	switch jobspecs.Status(f.Status) {
 	case jobspecs.Warns, jobspecs.Quiet:
-		parts = append(parts, "accepted without effect")
+		parts = append(parts, "accepted but ignored")
 	case jobspecs.Refused:
 		parts = append(parts, "not supported")
 	}
@@ -237,7 +238,7 @@ func (f fieldView) support() []string {
 func (f fieldView) write(w io.Writer) error {
 	fmt.Fprintln(w, cli.Colorize(w, cli.ColorBold, f.Path))
 	fmt.Fprintf(w, "  %s\n", f.Meaning)
-	fmt.Fprintf(w, "  %s\n", f.words())
+	fmt.Fprintf(w, "  %s\n", f.details())
 	if len(f.In) > 0 {
 		fmt.Fprintf(w, "  allowed in %s\n", humanize.Join(f.In))
 	}
@@ -248,7 +249,7 @@ func (f fieldView) write(w io.Writer) error {
 	var rows [][]string
 	for _, inner := range f.Fields {
 		rows = append(rows, []string{
-			"  " + inner.Path[strings.LastIndex(inner.Path, ".")+1:], inner.brief(), inner.Meaning,
+			"  " + inner.Path[strings.LastIndex(inner.Path, ".")+1:], inner.briefDetails(), inner.Meaning,
 		})
 	}
 	return cli.WriteTable(w, "  Name|What it holds|Meaning", rows)

@@ -8,7 +8,8 @@ import (
 	"github.com/drover-io/drover/jobspecs"
 )
 
-// TestExplainAgreesWithTheReference: `drover explain` says of every name what the reference says, and both have all.
+// TestExplainAgreesWithTheReference checks that `drover explain` and the reference page describe the same fields in the
+// same way.
 func TestExplainAgreesWithTheReference(t *testing.T) {
 	page, err := os.ReadFile("../../../../docs/reference/job-file.md")
 	if err != nil {
@@ -31,24 +32,24 @@ func TestExplainAgreesWithTheReference(t *testing.T) {
 		documented[name] = true
 		found, err := fieldsNamed(name)
 		if err != nil || len(found) != 1 || found[0].Path != name {
-			t.Errorf("explain %s finds %v, %v", name, found, err)
+			t.Errorf("explain %s: got %v, %v", name, found, err)
 			continue
 		}
 		var b strings.Builder
 		if err := found[0].write(&b); err != nil {
 			t.Fatal(err)
 		}
-		told := b.String()
+		output := b.String()
 		want := map[string]string{
-			"Accepted and ignored": "accepted without effect", "Refused": "not supported",
+			"Accepted and ignored": "accepted but ignored", "Refused": "not supported",
 		}[section]
-		if !strings.Contains(told, cells[len(cells)-1]) || !strings.Contains(found[0].words(), want) ||
+		if !strings.Contains(output, cells[len(cells)-1]) || !strings.Contains(found[0].details(), want) ||
 			want == "" && len(found[0].support()) > 0 && found[0].Note == "" {
-			t.Errorf("%s: the reference has %q among %q, explain says\n%s", name, cells, section, told)
+			t.Errorf("%s: the reference has %q in section %q, but explain prints\n%s", name, cells, section, output)
 		}
 		if section == "Supported" && cells[3] != "" &&
-			!strings.Contains(told, "default "+strings.Split(cells[3], ";")[0]) {
-			t.Errorf("%s has the default %s, explain says\n%s", name, cells[3], told)
+			!strings.Contains(output, "default "+strings.Split(cells[3], ";")[0]) {
+			t.Errorf("%s: the reference has default %s, but explain prints\n%s", name, cells[3], output)
 		}
 	}
 	for _, f := range jobspecs.Fields() {
@@ -73,17 +74,17 @@ func TestExplainFindsNames(t *testing.T) {
 	}
 	if got, err := fieldsNamed("max_parallel"); err != nil || len(got) < 1 || !strings.HasSuffix(got[0].Path,
 		".max_parallel") {
-		t.Errorf("the end of a path: %+v, %v", got, err)
+		t.Errorf("lookup by path suffix: %+v, %v", got, err)
 	}
 	if _, err := fieldsNamed("job.group.updat"); err == nil || !strings.Contains(err.Error(), "did you mean update?") {
 		t.Error(err)
 	}
 	if got, err := fieldsNamed("job.task.update"); err == nil && got[0].Path == "update" && len(got) == 1 &&
 		len(got[0].In) == 0 {
-		t.Errorf("update stands in no task: %+v", got)
+		t.Errorf("update is not allowed in a task, but got %+v", got)
 	}
 	job, err := fieldsNamed("job")
 	if err != nil || len(job[0].Fields) < 10 {
-		t.Errorf("what stands in job: %+v, %v", job, err)
+		t.Errorf("fields of job: %+v, %v", job, err)
 	}
 }

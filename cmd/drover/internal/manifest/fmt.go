@@ -18,7 +18,7 @@ import (
 	"github.com/drover-io/drover/jobspecs"
 )
 
-// fmtOptions are the flags of `fmt`.
+// fmtOptions holds the flags of `fmt`.
 type fmtOptions struct {
 	check, list, write, recursive bool
 }
@@ -29,12 +29,13 @@ func NewFmtCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "fmt [path]...",
 		Short: "Format job and configuration files",
-		Long: `Format HCL files (*.hcl, *.nomad) in place. A directory stands for the files in it
-(default: the current one), and - for standard input, which is printed formatted.
+		Long: `Format HCL files (*.hcl, *.nomad) in place. For a directory, the files in it are
+formatted; the default is the current directory. If the path is "-", standard
+input is formatted and written to standard output.
 
 Exit codes:
-  0  the files are formatted
-  1  an error, or with --check a file that is not formatted`,
+  0  all files are formatted
+  1  an error occurred, or --check found a file that is not formatted`,
 		Example:     "  drover fmt\n  drover fmt --check --recursive jobs/\n  drover fmt - < hello.nomad.hcl",
 		SuggestFor:  []string{"format"},
 		Annotations: map[string]string{cli.AnnotationOffline: "true"},
@@ -47,9 +48,9 @@ Exit codes:
 		},
 	}
 	fs := cmd.Flags()
-	fs.BoolVar(&o.check, "check", false, "change nothing; exit with 1 if a file is not formatted")
+	fs.BoolVar(&o.check, "check", false, "do not modify files; exit with code 1 if a file is not formatted")
 	fs.BoolVar(&o.list, "list", true, "print the names of changed files")
-	fs.BoolVar(&o.write, "write", true, "write to the files; =false prints the result instead")
+	fs.BoolVar(&o.write, "write", true, "overwrite the files; use --write=false to print the result instead")
 	fs.BoolVarP(&o.recursive, "recursive", "R", false, "include subdirectories")
 	return cmd
 }
@@ -63,7 +64,7 @@ func (o fmtOptions) run(a *cli.App, paths []string) error {
 			return err
 		}
 		for _, file := range files {
-			differs, err := o.one(a, file)
+			differs, err := o.formatFile(a, file)
 			if err != nil {
 				failed = append(failed, err)
 			}
@@ -81,7 +82,7 @@ func (o fmtOptions) run(a *cli.App, paths []string) error {
 	return nil
 }
 
-// files are the files that a path stands for.
+// files returns the files to format for path, expanding a directory.
 func (o fmtOptions) files(path string) ([]string, error) {
 	if path == "-" {
 		return []string{path}, nil
@@ -108,12 +109,13 @@ func (o fmtOptions) files(path string) ([]string, error) {
 	return out, err
 }
 
-// format returns a file, or the standard input, and what it is formatted: in UTF-8, with the line ends that it had.
+// format returns the original and the formatted content of a file, or of standard input if path is "-". The formatted
+// content is UTF-8 and keeps the original line endings.
 func (o fmtOptions) format(a *cli.App, path string) (data, out []byte, err error) {
 	if data, err = a.ReadInput(path, jobspecs.MaxSource); err != nil {
 		return nil, nil, err
 	}
-	f := hcltext.File{Name: path, What: "a file in HCL"}
+	f := hcltext.File{Name: path, What: "an HCL file"}
 	if path == "-" {
 		f.Name = "<stdin>"
 	}
@@ -133,8 +135,8 @@ func (o fmtOptions) format(a *cli.App, path string) (data, out []byte, err error
 	return data, out, nil
 }
 
-// one formats a file and reports whether it changed.
-func (o fmtOptions) one(a *cli.App, path string) (bool, error) {
+// formatFile formats a file and reports whether the result differs from the original.
+func (o fmtOptions) formatFile(a *cli.App, path string) (bool, error) {
 	data, out, err := o.format(a, path)
 	if err != nil {
 		return false, err
@@ -152,7 +154,7 @@ func (o fmtOptions) one(a *cli.App, path string) (bool, error) {
 	return differs, err
 }
 
-// overwrite replaces the content of a file. It keeps the mode and follows links.
+// overwrite replaces the content of a file. It preserves the file mode and follows symbolic links.
 func overwrite(path string, data []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_TRUNC, 0)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/drover-io/drover/cmd/drover/internal/cli"
 )
 
-// TestFmtKeepsLineEnds: formatting makes UTF-8 of any encoding, and keeps the line ends of a file.
-func TestFmtKeepsLineEnds(t *testing.T) {
+// TestFmtKeepsLineEndings checks that formatting converts a file to UTF-8 and preserves its line endings.
+func TestFmtKeepsLineEndings(t *testing.T) {
 	const want = "job \"x\" {\n  priority = 5\n}\n"
 	for data, want := range map[string]string{
 		"job \"x\" {\npriority=5\n}\n": want, "\ufeffjob \"x\" {\npriority=5\n}\n": want,

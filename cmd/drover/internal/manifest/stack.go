@@ -17,7 +17,7 @@ import (
 
 // NewStackCommand returns the `stack` command.
 func NewStackCommand(a *cli.App) *cobra.Command {
-	return cli.SuggestFor(cli.NewGroupCommand("stack", "Manage stacks: named sets of jobs that are applied together",
+	return cli.SuggestFor(cli.NewGroupCommand("stack", "Manage stacks, which are named sets of jobs applied together",
 		"  drover apply -f shop/ --stack shop\n  drover stack status shop",
 		newStackList(a),
 		newStackStatus(a),
@@ -40,15 +40,21 @@ func newStackList(a *cli.App) *cobra.Command {
 				return err
 			}
 			return cli.PrintList(a.Out, s, cli.List[api.StackListItem]{
-				Items: stacks, Empty: "There are no stacks. Make one: drover apply -f <directory> --stack <name>",
-				Name: func(k api.StackListItem) string { return k.Name },
+				Items: stacks, Empty: "No stacks found. Create one with: drover apply -f <directory> --stack <name>",
+				Name: func(stack api.StackListItem) string { return stack.Name },
 				Columns: []cli.Column[api.StackListItem]{
-					{Header: "Name", Cell: func(k api.StackListItem) string { return k.Name }},
-					{Header: "Namespace", Cell: func(k api.StackListItem) string { return k.Namespace }},
-					{Header: "Version", Cell: func(k api.StackListItem) string { return fmt.Sprint(k.Version) }},
-					{Header: "Jobs", Cell: func(k api.StackListItem) string { return strconv.Itoa(k.Jobs) }},
-					{Header: "Running", Cell: func(k api.StackListItem) string { return strconv.Itoa(k.Running) }},
-					{Header: "Applied", Cell: func(k api.StackListItem) string { return humanize.Time(k.SubmitTime) }},
+					{Header: "Name", Cell: func(stack api.StackListItem) string { return stack.Name }},
+					{Header: "Namespace", Cell: func(stack api.StackListItem) string { return stack.Namespace }},
+					{Header: "Version", Cell: func(stack api.StackListItem) string {
+						return fmt.Sprint(stack.Version)
+					}},
+					{Header: "Jobs", Cell: func(stack api.StackListItem) string { return strconv.Itoa(stack.Jobs) }},
+					{Header: "Running", Cell: func(stack api.StackListItem) string {
+						return strconv.Itoa(stack.Running)
+					}},
+					{Header: "Applied", Cell: func(stack api.StackListItem) string {
+						return humanize.Time(stack.SubmitTime)
+					}},
 				},
 			})
 		}),
@@ -69,13 +75,14 @@ func newStackStatus(a *cli.App) *cobra.Command {
 		SuggestFor: []string{"info", "describe", "inspect", "show", "history"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			k, err := cli.Fetch(r, api.QueryOptions{}, func(q api.QueryOptions) (*api.StackView, api.QueryMeta, error) {
-				return c.Stack(ctx, args[0], q)
-			})
+			stack, err := cli.Fetch(r, api.QueryOptions{},
+				func(q api.QueryOptions) (*api.StackView, api.QueryMeta, error) {
+					return c.Stack(ctx, args[0], q)
+				})
 			if err != nil {
 				return err
 			}
-			return s.PrintNamed(a.Out, k, k.Name, func(w io.Writer) error { return writeStack(w, k) })
+			return s.PrintNamed(a.Out, stack, stack.Name, func(w io.Writer) error { return writeStack(w, stack) })
 		}),
 		ValidArgsFunction: completeStacks(a),
 	}
@@ -84,29 +91,31 @@ func newStackStatus(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func writeStack(w io.Writer, k *api.StackView) error {
-	now := k.Versions[0]
-	if err := cli.WriteKeyValues(w, "Name", k.Name, "Namespace", k.Namespace, "Version", strconv.FormatUint(now.Version,
-		10),
-		"Applied", humanize.Time(now.Time)); err != nil {
+func writeStack(w io.Writer, stack *api.StackView) error {
+	latest := stack.Versions[0]
+	if err := cli.WriteKeyValues(w, "Name", stack.Name, "Namespace", stack.Namespace, "Version",
+		strconv.FormatUint(latest.Version,
+			10),
+		"Applied", humanize.Time(latest.Time)); err != nil {
 		return err
 	}
 	applied := map[string]uint64{}
-	for _, j := range now.Jobs {
+	for _, j := range latest.Jobs {
 		applied[j.ID] = j.Version
 	}
 	fmt.Fprintln(w, "\nJobs")
 	var rows [][]string
-	for _, j := range k.Jobs {
-		at, was := applied[j.ID]
-		rows = append(rows, []string{j.ID, j.Type, j.Status, strconv.FormatUint(j.Version, 10), changeOf(&j, at, was)})
+	for _, j := range stack.Jobs {
+		version, inStack := applied[j.ID]
+		rows = append(rows, []string{j.ID, j.Type, j.Status, strconv.FormatUint(j.Version, 10),
+			describeDrift(&j, version, inStack)})
 	}
 	if err := cli.WriteTable(w, "ID|Type|Status|Version|Since Applied", rows); err != nil {
 		return err
 	}
 	fmt.Fprintln(w, "\nVersions")
 	rows = nil
-	for _, v := range k.Versions {
+	for _, v := range stack.Versions {
 		rows = append(rows, []string{strconv.FormatUint(v.Version, 10), humanize.Time(v.Time),
 			strconv.Itoa(len(v.Jobs)),
 			humanize.OrDash(v.Reason)})
@@ -114,17 +123,18 @@ func writeStack(w io.Writer, k *api.StackView) error {
 	return cli.WriteTable(w, "Version|Applied|Jobs|Reason", rows)
 }
 
-// changeOf says what somebody did to a job after its stack was applied with it at a version, if it was.
-func changeOf(j *api.JobListItem, at uint64, was bool) string {
+// describeDrift returns how a job has changed since its stack was last applied. inStack reports whether that apply
+// included the job, and appliedVersion is the job version that it registered.
+func describeDrift(j *api.JobListItem, appliedVersion uint64, inStack bool) string {
 	switch {
-	case j.Stop && !was:
-		return "no part of it"
+	case j.Stop && !inStack:
+		return "not in the stack"
 	case j.Stop:
 		return "stopped"
-	case !was:
+	case !inStack:
 		return "started"
-	case at != j.Version:
-		return fmt.Sprintf("changed, was version %d", at)
+	case appliedVersion != j.Version:
+		return fmt.Sprintf("changed, was version %d", appliedVersion)
 	}
 	return "unchanged"
 }
@@ -135,37 +145,39 @@ func newStackRevert(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "revert <stack>",
 		Short: "Revert all jobs of a stack to an earlier version",
-		Long: `Bring every job of a stack to the version that it had after an earlier apply, by
-default the last but one, and stop jobs that did not belong to the stack then: all
-of them, or none. "drover stack status" lists the versions. The jobs are monitored
-until they run; interrupting the command does not stop them.
+		Long: `Revert every job of a stack to its state after an earlier apply, by default the
+previous one, and stop the jobs that were not part of the stack at that time. The
+change is atomic. Use "drover stack status" to list the versions.
 
-Exit codes: as of "drover job run".`,
+The command monitors the jobs until they are running. Interrupting it does not
+stop the jobs.
+
+Exit codes are the same as for "drover job run".`,
 		Example:    "  drover stack revert shop\n  drover stack revert shop --to 3",
 		SuggestFor: []string{"rollback", "undo"},
 		Args:       cli.RangeArgs(1, 1),
 		RunE: a.WithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			k, _, err := c.Stack(ctx, args[0], api.QueryOptions{})
+			stack, _, err := c.Stack(ctx, args[0], api.QueryOptions{})
 			if err != nil {
 				return err
 			}
-			if to.Value == nil && len(k.Versions) < 2 {
-				return fmt.Errorf("stack %q has only version %d; there is nothing to revert to", k.Name,
-					k.Versions[0].Version)
+			if to.Value == nil && len(stack.Versions) < 2 {
+				return fmt.Errorf("cannot revert stack %q: version %d is its only version", stack.Name,
+					stack.Versions[0].Version)
 			}
 			if to.Value == nil {
-				to.Value = &k.Versions[1].Version
+				to.Value = &stack.Versions[1].Version
 			}
 			started := time.Now()
-			resp, err := c.RevertStack(ctx, k.Name, *to.Value, api.WriteOptions{Namespace: k.Namespace})
+			resp, err := c.RevertStack(ctx, stack.Name, *to.Value, api.WriteOptions{Namespace: stack.Namespace})
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(a.Out, "Reverted stack %q to version %d.\n", k.Name, *to.Value)
-			if err := sayStopped(a.Out, resp.Stopped); err != nil {
+			fmt.Fprintf(a.Out, "Reverted stack %q to version %d.\n", stack.Name, *to.Value)
+			if err := printStopped(a.Out, resp.Stopped); err != nil {
 				return err
 			}
-			return followAll(ctx, a, c, &f, resp.Jobs, started)
+			return monitorAll(ctx, a, c, &f, resp.Jobs, started)
 		}),
 		ValidArgsFunction: completeStacks(a),
 	}
@@ -179,8 +191,8 @@ func completeStacks(a *cli.App) cobra.CompletionFunc {
 		return a.Complete(cmd, args, func(ctx context.Context, c *api.Client) ([]string, error) {
 			stacks, _, err := c.Stacks(ctx, api.QueryOptions{Prefix: word, Stale: true, PerPage: 50})
 			var out []string
-			for _, k := range stacks {
-				out = append(out, fmt.Sprintf("%s\t%s", k.Name, humanize.Plural(k.Jobs, "job")))
+			for _, stack := range stacks {
+				out = append(out, fmt.Sprintf("%s\t%s", stack.Name, humanize.Plural(stack.Jobs, "job")))
 			}
 			return out, err
 		})
