@@ -167,10 +167,3 @@ func (w *jobWatcher) printUnconfirmed(allocs []api.AllocListItem) error {
 	}
 	return w.printf("%s", text)
 }
-
-// printf clears the progress line and prints a formatted message.
-func (w *jobWatcher) printf(format string, args ...any) error {
-	w.clearProgress()
-	_, err := fmt.Fprintf(w.app.Out, format, args...)
-	return err
-}

@@ -307,3 +307,10 @@ func (w *jobWatcher) clearProgress() {
 		w.progressShownAt = time.Time{}
 	}
 }
+
+// printf clears the progress line and prints a formatted message.
+func (w *jobWatcher) printf(format string, args ...any) error {
+	w.clearProgress()
+	_, err := fmt.Fprintf(w.app.Out, format, args...)
+	return err
+}

@@ -1,0 +1,322 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drover-io/drover/api"
+	"github.com/drover-io/drover/cmd/drover/internal/alloc"
+	"github.com/drover-io/drover/cmd/drover/internal/cli"
+	"github.com/drover-io/drover/cmd/drover/internal/humanize"
+	"github.com/drover-io/drover/state"
+)
+
+// stableAfter is how long an allocation must run before it counts as running. Most mistakes in a job file make a task
+// exit immediately.
+const stableAfter = time.Second
+
+// versionMonitor monitors the allocations of one job version until they reach an outcome.
+type versionMonitor struct {
+	*jobWatcher
+	version        uint64
+	versions       map[uint64]*state.Job // older versions that still have allocations; nil if no longer stored
+	finished       bool                  // the job finished before this change and is not being rerun
+	defaultTimeout bool                  // --timeout is unset, so the job's own deadlines take precedence
+	revertDeadline time.Time             // when to stop waiting for an automatic revert
+	paused         bool                  // the pause has been reported
+	revertReason   string                // why the original version failed, if it was reverted
+	waitReason     string                // the dependency wait that was last reported
+}
+
+// run prints progress until the version reaches an outcome.
+func (m *versionMonitor) run(ctx context.Context) error {
+	var wait time.Duration
+	for {
+		allocs, err := m.poll(ctx, wait)
+		if err != nil {
+			return m.abort(ctx, err, m.detachMessage())
+		}
+		if (m.job.Stop || m.job.Version != m.version) && !m.detectAutoRevert(ctx) {
+			return m.finishSuperseded()
+		}
+		if err := m.loadVersions(ctx, allocs); err != nil {
+			return m.abort(ctx, err, m.detachMessage())
+		}
+		m.summaryOnly = totalCount(m.job) > cli.ManyAllocs || m.systemPlan != nil && len(allocs) > cli.ManyAllocs
+		m.printAllocs(allocs)
+		m.printDependencyWait()
+		m.printPaused()
+		m.extendTimeout()
+		now := time.Now()
+		obs := m.observation(now)
+		obs.overdue = func(x api.AllocListItem) bool { return m.overdue(x, now) }
+		groups := obs.count()
+		total := sum(groups)
+		m.progress(total.bar(20) + " " + total.summary())
+		var result outcome
+		if result, wait = m.evaluate(ctx, groups, total); result != outcomeInProgress {
+			return m.finish(ctx, result, total)
+		}
+	}
+}
+
+// printDependencyWait reports, once per reason, that the job is waiting for a dependency. This is not an error, so
+// monitoring continues.
+func (m *versionMonitor) printDependencyWait() {
+	b := m.job.Blocked
+	if b == nil || b.Reason == m.waitReason {
+		return
+	}
+	for _, unplaced := range b.Groups {
+		if unplaced > 0 {
+			return
+		}
+	}
+	m.waitReason = b.Reason
+	m.clearProgress()
+	fmt.Fprintf(m.app.Out, "Not started yet: %s. See: %s\n", b.Reason, m.command("why"))
+}
+
+// evaluate returns the current outcome, and how soon to poll again even if nothing changes.
+func (m *versionMonitor) evaluate(ctx context.Context, groups []groupProgress,
+	total groupProgress) (result outcome, wait time.Duration) {
+	if total.batch && total.Starting+total.Missing-total.Queued+total.Old == 0 {
+		m.deadline = time.Time{} // every batch allocation that can run has started; do not limit its run time
+	}
+	if total.Stabilizing > 0 {
+		wait = stableAfter / 4
+	} else if m.systemPlan != nil {
+		wait = stableAfter // the set of nodes can change without a change to the job
+	}
+	result = m.deploymentOutcome(outcomeOf(groups))
+	switch result {
+	case outcomeFailed:
+		if total.batch && m.willReschedule(ctx, total.failed) || m.awaitingAutoRevert() {
+			return outcomeInProgress, stableAfter
+		}
+	case outcomeReady:
+		if !m.confirmRetained(ctx, total) {
+			return outcomeInProgress, stableAfter
+		}
+	}
+	return result, wait
+}
+
+// observation returns a snapshot based on the last poll.
+func (m *versionMonitor) observation(now time.Time) observation {
+	for _, x := range m.allocs {
+		if key := runKey(x); x.ClientStatus == state.ClientRunning && m.runningSince[key].IsZero() {
+			m.runningSince[key] = now
+		}
+	}
+	return observation{
+		job: m.job, allocs: m.allocs, systemPlan: m.systemPlan,
+		upToDate: func(version uint64, group string) bool {
+			older := m.versions[version]
+			return older != nil && upToDate(older, m.job, group)
+		},
+		stable: func(x api.AllocListItem) bool {
+			return x.CreateIndex < m.changeIndex || now.Sub(m.runningSince[runKey(x)]) >= stableAfter
+		},
+	}
+}
+
+// runKey returns a key that identifies an allocation and changes with each task restart.
+func runKey(x api.AllocListItem) string {
+	restarts := 0
+	for _, t := range x.TaskStates {
+		restarts += t.Restarts
+	}
+	return fmt.Sprintf("%s %d", x.ID, restarts)
+}
+
+// loadVersions fetches the older job versions to which allocs belong, unless they are cached.
+func (m *versionMonitor) loadVersions(ctx context.Context, allocs []api.AllocListItem) error {
+	missing := false
+	for _, x := range allocs {
+		_, known := m.versions[x.JobVersion]
+		missing = missing || x.JobVersion != m.version && !known
+	}
+	if !missing {
+		return nil
+	}
+	resp, _, err := m.client.JobVersions(ctx, m.id, api.QueryOptions{Namespace: m.namespace})
+	if err != nil && ctx.Err() != nil {
+		return err
+	}
+	if err == nil { // on error, the next poll retries
+		for _, j := range resp.Versions {
+			m.versions[j.Version] = j
+		}
+	}
+	for _, x := range allocs {
+		if _, known := m.versions[x.JobVersion]; err == nil && !known {
+			m.versions[x.JobVersion] = nil // no longer stored, so its allocations will be replaced
+		}
+	}
+	return nil
+}
+
+// confirmRetained reports whether allocations of older versions can stay in place. It runs a plan because only the
+// scheduler can determine whether their nodes are still feasible.
+func (m *versionMonitor) confirmRetained(ctx context.Context, t groupProgress) bool {
+	if t.Retained == 0 {
+		return true
+	}
+	view, err := m.client.PlanJobAs(ctx, &api.JobPlanRequest{Job: m.job, Pin: api.PinOff},
+		api.QueryOptions{Namespace: m.namespace})
+	return err == nil && !view.Changes()
+}
+
+// willReschedule reports whether a failed allocation of a batch job will be rescheduled under a limited policy.
+func (m *versionMonitor) willReschedule(ctx context.Context, failed []api.AllocListItem) bool {
+	for _, x := range failed {
+		g := m.job.Group(x.TaskGroup)
+		if g == nil || g.ReschedulePolicy.Unlimited {
+			continue // attempts are unlimited, so waiting might never finish
+		}
+		row, _, err := m.client.Allocation(ctx, x.ID, api.QueryOptions{Namespace: m.namespace})
+		if err != nil || !g.ReschedulePolicy.Exhausted(row.Alloc) {
+			return true
+		}
+	}
+	return false
+}
+
+// reschedulesForever reports whether any failed allocation has an unlimited reschedule policy.
+func (m *versionMonitor) reschedulesForever(failed []api.AllocListItem) bool {
+	return slices.ContainsFunc(failed, func(x api.AllocListItem) bool {
+		g := m.job.Group(x.TaskGroup)
+		return g != nil && g.ReschedulePolicy.Unlimited
+	})
+}
+
+func (m *versionMonitor) finishSuperseded() error {
+	change := fmt.Sprintf("replaced by version %d", m.job.Version)
+	if m.job.Stop {
+		change = "stopped"
+	}
+	if err := m.printf("The job was %s while it was being monitored. See: %s\n", change,
+		m.command("status")); err != nil {
+		return err
+	}
+	return cli.ExitCode(cli.ExitFailure)
+}
+
+// finish prints the final result and returns the corresponding exit code as an error.
+func (m *versionMonitor) finish(ctx context.Context, result outcome, t groupProgress) error {
+	m.clearProgress()
+	deploymentFailed := m.replacesOlderVersion() && result == outcomeFailed &&
+		(t.Overdue == 0 || m.job.Rollout.Failed())
+	switch {
+	case m.revertReason != "" || deploymentFailed:
+		return m.finishFailedDeployment(ctx, t)
+	case result == outcomeBlocked:
+		return m.finishBlocked(ctx, t)
+	case result == outcomeFailed && t.Failed == 0:
+		return m.finishNotReady(ctx, t)
+	case result == outcomeFailed:
+		return m.finishFailed(ctx, t)
+	case result == outcomeNeedsPromotion:
+		return m.finishCanaries()
+	}
+	return m.finishReady(t)
+}
+
+// runDurationSuffix returns a clause that reports how many complete allocations were stopped for exceeding
+// max_run_duration, or "" if none were.
+func (m *versionMonitor) runDurationSuffix(t groupProgress) string {
+	n := 0
+	for _, s := range slotsOf(m.allocs) {
+		if strings.HasPrefix(s.alloc.ClientDescription, state.ExceededRunDuration) {
+			n++
+		}
+	}
+	switch {
+	case n == 0:
+		return ""
+	case t.Wanted == 1:
+		return "; it was stopped because it exceeded max_run_duration"
+	}
+	return fmt.Sprintf("; %d of them were stopped because they exceeded max_run_duration", n)
+}
+
+// allocSubject returns the subject of a sentence about n of total allocations.
+func allocSubject(n, total int) string {
+	if total == 1 {
+		return "The allocation"
+	}
+	return fmt.Sprintf("%d of %d allocations", n, total)
+}
+
+func (m *versionMonitor) finishBlocked(ctx context.Context, t groupProgress) error {
+	if err := m.printf("%s cannot be placed:\n", allocSubject(t.Unplaced, t.Wanted)); err != nil {
+		return err
+	}
+	e, _, err := m.client.ExplainJob(ctx, m.id, api.QueryOptions{Namespace: m.namespace})
+	if err != nil {
+		return cli.ExitError{Err: err, Code: int(exitUnplaced)}
+	}
+	if err := alloc.WriteExplanation(m.app.Out, e); err != nil {
+		return err
+	}
+	m.writeFailed(ctx, t.failed)
+	var sentences []string
+	if n := t.Old + min(t.Retained, t.Unplaced); n > 0 {
+		sentences = append(sentences, fmt.Sprintf("%s of an older version may keep running for now.",
+			humanize.Plural(n, "allocation")))
+	}
+	sentences = append(sentences, "The remaining allocations will be placed as soon as they fit. See: "+
+		m.command("why"))
+	if err := m.printf("%s\n", strings.Join(sentences, " ")); err != nil {
+		return err
+	}
+	return exitUnplaced
+}
+
+// writeFailed prints why allocations failed, and the last output of the newest one if it is available.
+func (m *versionMonitor) writeFailed(ctx context.Context, failed []api.AllocListItem) {
+	last, err := alloc.ReadCrash(failed, func(id string) (*api.AllocView, error) {
+		row, _, err := m.client.Allocation(ctx, id, api.QueryOptions{Namespace: m.namespace})
+		return row, err
+	})
+	if err != nil {
+		last = nil // the failure is reported without the output
+	}
+	failed = slices.Clone(failed)
+	for i := range failed {
+		failed[i].ClientDescription = m.deduper.Abbreviate(alloc.SimplifyCheckNames(failed[i].ClientDescription))
+	}
+	writeFailed(m.app.Out, failed, last)
+}
+
+func (m *versionMonitor) finishFailed(ctx context.Context, t groupProgress) error {
+	if m.finished {
+		err := m.printf("%s failed in the previous run.\n", allocSubject(t.Failed, t.Wanted))
+		m.writeFailed(ctx, t.failed)
+		return errors.Join(cli.ExitCode(cli.ExitFailure), err)
+	}
+	summary := allocSubject(t.Failed, t.Wanted) + " failed"
+	if t.batch && t.Wanted > 1 {
+		summary = fmt.Sprintf("%s completed, %d failed", allocSubject(t.Complete, t.Wanted), t.Failed)
+	}
+	if err := m.printf("%s after %.1f s.\n", summary, m.elapsed()); err != nil {
+		return err
+	}
+	m.writeFailed(ctx, t.failed)
+	if t.Old > 0 {
+		fmt.Fprintf(m.app.Out, "The job is still running %s of an older version. The update continues once the "+
+			"failed allocations recover.\n",
+			humanize.Plural(t.Old, "allocation"))
+	}
+	hint := "Failed allocations are rescheduled according to the job's reschedule policy."
+	if t.batch && !m.reschedulesForever(t.failed) {
+		hint = "Failed allocations will not be rescheduled: the reschedule policy allows no more attempts."
+	}
+	fmt.Fprintf(m.app.Out, "%s See: %s\n", hint, m.command("status"))
+	return cli.ExitCode(cli.ExitFailure)
+}
