@@ -16,7 +16,7 @@ const (
 
 var tokenSecret = regexp.MustCompile(`(?m)^Secret ID *= *(\S+)`)
 
-// access uses a cluster from a laptop and a CI runner, which have no agent.
+// access tests access to a cluster from a laptop and a CI runner, which run no agent.
 func access(l *lab, _ section) {
 	server := l.form(inForeground, 3)[0]
 	laptop, runner := l.bootAs("laptop"), l.bootAs("runner")
@@ -50,7 +50,7 @@ func access(l *lab, _ section) {
 	runner.shows("drover job list", "^web ")
 
 	for _, c := range readSection(l.t, tokensSection) {
-		if strings.Contains(c.code(), "pipeline") { // another's token
+		if strings.Contains(c.code(), "pipeline") { // only an administrator can manage this token
 			server.follow(c)
 		} else {
 			laptop.follow(c)

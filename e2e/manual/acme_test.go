@@ -63,16 +63,16 @@ func publicCertificates(l *lab, s section) {
 	l.healthy(m...)
 }
 
-// startPebble runs Let's Encrypt's ACME server for tests as acme.test. Its own certificate is acme.pem in the home
-// directory, and the root of those that it signs is root.pem.
+// startPebble runs Pebble, Let's Encrypt's ACME test server, as acme.test. It writes two files to the home directory:
+// acme.pem is Pebble's HTTPS certificate, and root.pem is the root of the certificates that it issues.
 func startPebble(m *machine) {
 	public, key, err := ed25519.GenerateKey(nil)
 	m.lab.check(err)
-	own := &x509.Certificate{
+	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "acme.test"}, DNSNames: []string{"acme.test"},
 		NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour),
 	}
-	cert, certErr := x509.CreateCertificate(rand.Reader, own, own, public, key)
+	cert, certErr := x509.CreateCertificate(rand.Reader, template, template, public, key)
 	der, keyErr := x509.MarshalPKCS8PrivateKey(key)
 	m.lab.check(errors.Join(certErr, keyErr))
 	for name, data := range map[string][]byte{

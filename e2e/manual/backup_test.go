@@ -7,9 +7,9 @@ import (
 	"github.com/drover-io/drover/e2e/testbed"
 )
 
-const allLost = "backup.md: Every server lost its data"
+const allServersLostSection = "backup.md: Every server lost its data"
 
-// workload is what a cluster runs and stores before a disaster.
+// workload records what a cluster runs and stores before a disaster.
 type workload struct {
 	worker *machine
 	task   testbed.Process // on the worker
@@ -22,7 +22,7 @@ func startWorkload(server, worker *machine) workload {
 	return workload{worker, worker.task(), token}
 }
 
-// task waits until the machine runs the one process of the job web.
+// task waits until the machine runs exactly one process of the job web, and returns it.
 func (m *machine) task() testbed.Process {
 	m.lab.t.Helper()
 	var found []testbed.Process
@@ -35,8 +35,8 @@ func (m *machine) task() testbed.Process {
 	return found[0]
 }
 
-// survived checks that the members are a healthy cluster with the old variable and token, that the worker's task was
-// never restarted, and that every member runs the job with the variable's value.
+// survived checks that the members form a healthy cluster that still has the variable and the token, that the worker's
+// task was never restarted, and that every member runs the job with the variable's value.
 func (w workload) survived(members ...*machine) {
 	l, server := members[0].lab, members[0]
 	l.t.Helper()
@@ -50,7 +50,7 @@ func (w workload) survived(members ...*machine) {
 		fmt.Sprintf(`\A(before ?){%d}$`, len(members)))
 }
 
-// stopAgent ends an agent that runs in the foreground, as Ctrl-C does.
+// stopAgent stops a foreground agent, as Ctrl-C does.
 func (m *machine) stopAgent() {
 	m.lab.t.Helper()
 	m.lab.check(m.Signal(m.agent, syscall.SIGINT))
@@ -58,7 +58,7 @@ func (m *machine) stopAgent() {
 	m.lab.check(err)
 }
 
-// replace removes a dead server and joins a new machine of the same name, as a section of backup.md says.
+// replace removes a dead server and joins a new machine with the same name, using the commands of s.
 func replace(s section, server, dead *machine) *machine {
 	l := server.lab
 	l.t.Helper()
@@ -83,7 +83,7 @@ func quorumLost(l *lab, s section) {
 	l.values["10.0.0.1"] = survivor.IP.String()
 	survivor.shows("drover operator recover --dry-run", `^Leader +=? *none`)
 
-	// Root needs no token for the address of its own machine, and only for that.
+	// Root needs no token to connect to an address of the local machine, but needs one for any other address.
 	survivor.sh("drover operator recover --address http://10.0.0.1:4646 --dry-run")
 	survivor.sh("drover operator recover --address https://10.0.0.1:4646 --dry-run")
 	worker.refuses("drover operator recover --address http://10.0.0.1:4646 --dry-run", "as root on")
@@ -97,13 +97,13 @@ func quorumLost(l *lab, s section) {
 	survivor.follow(s.blockOf(l.t, "drover operator raft list-peers")...)
 }
 
-// backUp saves a snapshot and reads the recovery code as the manual says.
+// backUp saves a snapshot and prints the recovery code, using the manual's commands.
 func (m *machine) backUp() {
 	s := readSection(m.lab.t, "backup.md: Save and restore")
 	m.follow(s.find(m.lab.t, "drover operator snapshot save"), s.find(m.lab.t, "drover operator recovery-code"))
 }
 
-// joinLate adds a worker that the snapshot does not know.
+// joinLate adds a worker that is not in the snapshot.
 func joinLate(server *machine) *machine {
 	l := server.lab
 	server.sh("drover invite --worker")
@@ -113,14 +113,15 @@ func joinLate(server *machine) *machine {
 	return late
 }
 
-// rejoin brings that worker back. Its block is the last that stops an agent.
+// rejoin joins the worker from joinLate again. Its commands are the last block of s that stops an agent.
 func rejoin(s section, server, late *machine) {
 	l := server.lab
 	server.sh("drover invite --worker")
 	late.follow(s.lastBlockOf(l.t, "systemctl stop")...)
 }
 
-// restoreOnFormerServers: one server's log is damaged, another's is gone, and the third machine is destroyed.
+// restoreOnFormerServers restores a cluster in which one server's Raft log is corrupt, another's is deleted, and the
+// third server is destroyed.
 func restoreOnFormerServers(l *lab, s section) {
 	m := l.form(asService, 4)
 	other := m[0]
@@ -146,10 +147,10 @@ func restoreOnFormerServers(l *lab, s section) {
 	first.follow(s.blockOf(l.t, "drover operator raft list-peers")...)
 }
 
-// restoreOnNewMachines: two servers are destroyed, and the third loses its whole data directory. The cluster is
-// restored at an address that no worker knows, on a machine with the name of a dead server.
+// restoreOnNewMachines restores a cluster in which two servers are destroyed and the third has lost its data directory.
+// The new server has the name of a dead server and an address that no worker knows.
 func restoreOnNewMachines(l *lab, _ section) {
-	s := readSection(l.t, allLost)
+	s := readSection(l.t, allServersLostSection)
 	m := l.form(asService, 4)
 	wiped, worker := m[2], m[3]
 	w := startWorkload(m[0], worker)
@@ -175,7 +176,7 @@ func restoreOnNewMachines(l *lab, _ section) {
 	first.follow(s.blockOf(l.t, "drover operator raft list-peers")...)
 }
 
-// restoreInForeground restores a single server whose service has its own data directory, without --service.
+// restoreInForeground restores a single server without --service. The server has a custom data directory.
 func restoreInForeground(l *lab, _ section) {
 	m := l.boot()
 	m.sh("drover up --service --data-dir /var/lib/other --node-class ssd")

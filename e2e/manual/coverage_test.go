@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// notRun lists the commands that cannot run on the machines of this package, by how they start, with the reason.
+// notRun maps the prefix of each command that cannot run on the test machines to the reason.
 var notRun = map[string]string{
 	"make":                       "works on the repository; TestDocsTargets of cmd/drover checks the target",
 	"apt ":                       "needs apt and systemd; make test-vm installs and removes the package",
@@ -26,10 +26,10 @@ var (
 		`server (join|leave|force-leave)|operator (recover|raft remove-peer))( |$)`)
 )
 
-func whyNotRun(c command) string {
-	for prefix, why := range notRun {
+func skipReason(c command) string {
+	for prefix, reason := range notRun {
 		if strings.HasPrefix(c.code(), prefix) {
-			return why
+			return reason
 		}
 	}
 	return ""
@@ -39,10 +39,10 @@ func inProcedure(c command) bool {
 	return slices.ContainsFunc(procedures(), func(p procedure) bool { return slices.Contains(p.sections, c.section()) })
 }
 
-// uncovered says what a command lacks to be tested, or "" if nothing.
+// uncovered returns advice on how to get a command tested, or "" if it is already covered.
 func uncovered(c command) string {
 	switch {
-	case whyNotRun(c) != "" || inProcedure(c):
+	case skipReason(c) != "" || inProcedure(c):
 		return ""
 	case disruptive.MatchString(c.code()):
 		return fmt.Sprintf("it changes the cluster's machines: add a procedure for the section %q to "+
@@ -55,7 +55,7 @@ func uncovered(c command) string {
 }
 
 // byTestPages reports whether TestPages runs a command.
-func byTestPages(c command) bool { return whyNotRun(c) == "" && !inProcedure(c) && uncovered(c) == "" }
+func byTestPages(c command) bool { return skipReason(c) == "" && !inProcedure(c) && uncovered(c) == "" }
 
 // TestEveryCommandIsCovered needs neither root nor a cluster.
 func TestEveryCommandIsCovered(t *testing.T) {

@@ -10,8 +10,8 @@ const (
 	plaintextSection = "network-transport.md: Stop encrypting"
 )
 
-// encryption requires encryption and then turns it off, while every node forwards requests to one allocation. Without
-// the kernel module, the nodes get wireguard-go as the page says.
+// encryption requires encryption and then turns it off, while every node forwards requests to one allocation. If the
+// kernel lacks WireGuard, the nodes use wireguard-go as the page describes.
 func encryption(l *lab, s section) {
 	m := l.form(inForeground, 3)
 	for _, node := range m {

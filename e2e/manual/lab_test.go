@@ -17,25 +17,25 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// patience bounds every command and every wait, on a busy machine.
-const patience = 2 * time.Minute
+// waitTimeout limits every command and every wait. It allows for a busy machine.
+const waitTimeout = 2 * time.Minute
 
-// lab is the machines of one test, and what their operator has read so far.
+// lab holds the machines of one test and the values that earlier commands have printed.
 type lab struct {
 	t        *testing.T
 	dir      string
 	wire     *testbed.Wire
 	machines []*machine
-	values   map[string]string // of placeholders
-	typed    map[command]bool
+	values   map[string]string // placeholder values
+	executed map[command]bool
 }
 
-// machine has its own host name, /etc, /var/lib, /usr/local/bin and home directory, so that commands need no flags.
-// Its /var/lib is Dir.
+// machine is a testbed machine with a private host name, /etc, /var/lib, /usr/local/bin and home directory, so that
+// commands need no flags. Dir is mounted as its /var/lib.
 type machine struct {
 	*testbed.Machine
 	lab   *lab
-	agent int // PID of an agent that runs in the foreground
+	agent int // PID of the foreground agent
 }
 
 // setUp runs in the machine's mount namespace, with its disk and its name as arguments.
@@ -64,7 +64,7 @@ func newLab(t *testing.T) *lab {
 	if err != nil {
 		t.Fatal(errors.Join(err, os.Remove(dir)))
 	}
-	l := &lab{t: t, dir: dir, wire: wire, values: map[string]string{}, typed: map[command]bool{}}
+	l := &lab{t: t, dir: dir, wire: wire, values: map[string]string{}, executed: map[command]bool{}}
 	t.Cleanup(func() {
 		if err := errors.Join(wire.Close(), testbed.RemoveTraces(dir)); err != nil {
 			t.Error(err)
@@ -87,7 +87,7 @@ func (l *lab) boot() *machine {
 	return l.bootAs(fmt.Sprintf("n%d", len(l.machines)+1))
 }
 
-// bootAs starts a new machine with a host name that another may have had.
+// bootAs starts a new machine with the given host name, which may be that of an earlier machine.
 func (l *lab) bootAs(name string) *machine {
 	l.t.Helper()
 	number := len(l.machines) + 1
@@ -102,16 +102,16 @@ func (l *lab) bootAs(name string) *machine {
 	return l.machines[number-1]
 }
 
-// The sections that say how to form a cluster.
+// The sections that describe how to create a cluster.
 const (
 	inForeground = "first-cluster.md: Three nodes"
 	asService    = "install.md: Begin or join a cluster"
 )
 
-// form makes a cluster of n machines as a section says. The first three are its servers.
-func (l *lab) form(how string, n int) []*machine {
+// form creates a cluster of n machines with the commands of the named section. The first three are servers.
+func (l *lab) form(sectionName string, n int) []*machine {
 	l.t.Helper()
-	s := readSection(l.t, how)
+	s := readSection(l.t, sectionName)
 	l.boot().follow(s.find(l.t, "drover up"))
 	for range n - 1 {
 		l.boot().follow(s.find(l.t, "drover join"))
@@ -141,7 +141,7 @@ func (m *machine) voters(n int) {
 		fmt.Sprintf(`\A(Voter: true ?){%d}$`, n))
 }
 
-// shows repeats a script until it succeeds with output that matches a pattern, and returns the output.
+// shows retries a script until it succeeds with output that matches pattern, and returns the output.
 func (m *machine) shows(script, pattern string) string {
 	m.lab.t.Helper()
 	var out string
@@ -154,14 +154,14 @@ func (m *machine) shows(script, pattern string) string {
 	return strings.TrimSpace(out)
 }
 
-func (l *lab) eventually(what string, check func() error) {
+func (l *lab) eventually(description string, check func() error) {
 	l.t.Helper()
 	var last error
-	if _, err := waitfor.True(l.t.Context(), patience, 250*time.Millisecond, func(context.Context) error {
+	if _, err := waitfor.True(l.t.Context(), waitTimeout, 250*time.Millisecond, func(context.Context) error {
 		last = check()
 		return last
 	}); err != nil {
-		l.t.Fatalf("%s: not within %s: %v", what, patience, last)
+		l.t.Fatalf("%s: not within %s: %v", description, waitTimeout, last)
 	}
 }
 
@@ -180,7 +180,7 @@ func (m *machine) copyTo(to *machine, name string) {
 	m.lab.check(os.WriteFile(filepath.Join(to.Dir, "home", name), data, 0o600))
 }
 
-// resolve makes a host name lead to another machine.
+// resolve adds an /etc/hosts entry that resolves name to another machine.
 func (m *machine) resolve(name string, to *machine) {
 	m.lab.t.Helper()
 	m.sh(fmt.Sprintf("echo %s %s >>/etc/hosts", to.IP, name))
@@ -188,7 +188,7 @@ func (m *machine) resolve(name string, to *machine) {
 
 func (l *lab) showLogs(t *testing.T) {
 	for _, m := range l.machines {
-		text, _ := os.ReadFile(filepath.Join(m.Dir, filepath.Base(agentLog))) // none if it never had an agent
+		text, _ := os.ReadFile(filepath.Join(m.Dir, filepath.Base(agentLog))) // missing if no agent ever ran
 		lines := regexp.MustCompile(`(?m)^.*(\[WARN\]|\[ERROR\]|^Error).*$`).FindAllString(string(text), -1)
 		t.Logf("last warnings of %s (%s):\n%s", m.Name, m.IP, strings.Join(lines[max(0, len(lines)-8):], "\n"))
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// restartInForeground: `drover up` starts the agent of any member again.
+// restartInForeground checks that `drover up` restarts the agent of a server and of a worker.
 func restartInForeground(l *lab, s section) {
 	m := l.form(inForeground, 4)
 	w := startWorkload(m[0], m[3])
@@ -17,7 +17,7 @@ func restartInForeground(l *lab, s section) {
 	w.survived(m...)
 }
 
-// install also follows the sentences on settings and on upgrades, and then uninstalls the worker.
+// install checks what install.md states about configuration and upgrades, and then uninstalls the worker.
 func install(l *lab, s section) {
 	m := l.form(asService, 4)
 	worker := m[3]
@@ -53,7 +53,7 @@ func install(l *lab, s section) {
 	l.healthy(m[:3]...)
 }
 
-// joinAs joins a new machine by the last invitation that was printed.
+// joinAs joins a new machine with the most recently printed invitation.
 func (l *lab) joinAs(name string) *machine {
 	l.t.Helper()
 	m := l.bootAs(name)
@@ -71,7 +71,7 @@ func replaceServer(l *lab, s section) {
 	l.healthy(m[0], m[1], l.joinAs("m3"))
 }
 
-// removeMachine removes a live worker in each way that the section shows. A new one joins for each.
+// removeMachine removes a live worker with each command of the section. A new worker joins before each removal.
 func removeMachine(l *lab, s section) {
 	m := l.form(inForeground, 3)
 	var worker *machine
@@ -113,7 +113,7 @@ func manageNodes(l *lab, s section) {
 	m[0].shows(`drover ps hello -t '{{if eq .ClientStatus "running"}}{{.NodeName}}{{end}}' | xargs`, `\A(n[123] ?){4}$`)
 }
 
-// releaseVolumes: an allocation on a dead node holds its volume until the node is declared lost.
+// releaseVolumes checks that an allocation on a dead node claims its volume until the node is declared lost.
 func releaseVolumes(l *lab, s section) {
 	m := l.form(inForeground, 4)
 	m[0].sh("drover volume create pg --node n4 && drover job run pg.nomad.hcl")
@@ -127,12 +127,12 @@ func releaseVolumes(l *lab, s section) {
 	m[0].sh("drover volume delete --force pg")
 }
 
-// secureNodes revokes a worker and replaces the cluster's keys. The other members continue undisturbed.
+// secureNodes revokes a worker and rotates the cluster's keys, and checks that the other members are not affected.
 func secureNodes(l *lab, s section) {
-	const authority = "drover operator ca status --json"
+	const caStatus = "drover operator ca status --json"
 	m := l.form(inForeground, 5)
 	w := startWorkload(m[0], m[3])
-	before := m[0].sh(authority)
+	before := m[0].sh(caStatus)
 	l.values["<node>"] = m[4].Name
 	for _, c := range s {
 		m[0].follow(c)
@@ -142,13 +142,13 @@ func secureNodes(l *lab, s section) {
 			m[0].sh("drover node remove " + gpu.Name)
 		}
 	}
-	if m[0].sh(authority) == before {
+	if m[0].sh(caStatus) == before {
 		l.t.Error("the certificate authority is the same as before")
 	}
 	w.survived(m[:4]...)
 }
 
-// importImages also runs the image, in which `drover exec` finds no shell.
+// importImages imports and runs an image, and checks that `drover exec` reports its missing shell.
 func importImages(l *lab, s section) {
 	m := l.form(inForeground, 3)
 	saveImage(m[0])

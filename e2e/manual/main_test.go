@@ -16,7 +16,7 @@ var drill = flag.Bool("drill", false, "also run the slow procedures")
 // env is set once by TestMain.
 var env struct {
 	bin     string // directory with drover, hello and systemctl
-	refusal error  // why there are no namespaces
+	refusal error  // why namespaces are unavailable
 }
 
 func TestMain(m *testing.M) {
@@ -45,7 +45,7 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// installPrograms fills env.bin, with the binaries that the Makefile names or else with new ones.
+// installPrograms populates env.bin. It links the binaries that the Makefile provides, and builds the others.
 func installPrograms() error {
 	self, err := os.Executable()
 	if err != nil {

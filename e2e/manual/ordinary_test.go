@@ -8,7 +8,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/image"
 )
 
-// prepare creates what the reader of a page already has, beside the files of testdata/home.
+// prepare creates the state that a page assumes, in addition to the files in testdata/home.
 var prepare = map[string]func(*machine){
 	"api.md": func(m *machine) {
 		m.sh("DROVER_TOKEN=$(drover acl token create --name api --type management -t '{{.SecretID}}')")
@@ -35,7 +35,7 @@ func saveImage(m *machine) {
 	m.lab.check(image.WriteTar(img, filepath.Join(m.Dir, "home", "app.tar"), "app:1"))
 }
 
-// TestPages types the ordinary commands of each page, in a new session as root of a server.
+// TestPages runs the ordinary commands of each page in a new root session on a server.
 func TestPages(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)

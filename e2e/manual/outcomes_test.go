@@ -2,13 +2,13 @@ package manual
 
 import "strings"
 
-// outcome is what a command of the manual must do, beside succeeding.
+// outcome describes the expected result of a command in the manual.
 type outcome struct {
-	command string // how the command starts; the longest match counts
-	code    int    // its exit code
-	prints  string // a pattern in its output
-	then    string // a script that is repeated afterwards until it succeeds
-	shows   string // and its output has this pattern
+	command string // command prefix; the longest match applies
+	code    int    // exit code
+	prints  string // pattern that the output must match
+	then    string // script that is retried afterwards until it succeeds
+	shows   string // pattern that the script's output must match
 }
 
 const (
@@ -69,7 +69,7 @@ var outcomes = []outcome{
 
 	// Operations.
 	{command: "drover operator snapshot inspect --jobs", prints: "hello",
-		then: "drover job delete hello"}, // for the restore to bring back
+		then: "drover job delete hello"}, // so that the restore has a visible effect
 	{command: "drover operator snapshot restore", then: helloRunning, shows: "^1$"},
 	{command: "drover operator recovery-code", prints: "^dr1-"},
 	{command: "drover operator network set-config --default-mode bridge", then: "drover operator network get-config",

@@ -23,10 +23,10 @@ var (
 	comment     = regexp.MustCompile(`(?m)\s+# .*$`)
 )
 
-// section names the part of a page that the command is in, such as "backup.md: Save and restore".
+// section returns the page and heading of the command, such as "backup.md: Save and restore".
 func (c command) section() string { return c.page + ": " + c.heading }
 
-// code is the command on one line and without its comment.
+// code returns the command on one line, without its comment.
 func (c command) code() string {
 	return strings.Join(strings.Fields(strings.ReplaceAll(comment.ReplaceAllString(c.text, ""), "\\\n", " ")), " ")
 }
@@ -34,7 +34,7 @@ func (c command) code() string {
 // parsePage returns the commands of a page's shell blocks.
 func parsePage(page, text string) []command {
 	var all []command
-	at := command{page: page}
+	current := command{page: page}
 	language := ""
 	indent := ""
 	for i, line := range strings.Split(text, "\n") {
@@ -44,22 +44,22 @@ func parsePage(page, text string) []command {
 			language, indent = "```"+info, before
 		case fence:
 			if isShell(language) {
-				at.block++
+				current.block++
 			}
 			language = ""
 		case language == "" && headingLine.MatchString(line):
-			at.heading = headingLine.FindStringSubmatch(line)[1]
-			at.block = 0
+			current.heading = headingLine.FindStringSubmatch(line)[1]
+			current.block = 0
 		case isShell(language):
-			at.line, at.text = i+1, strings.TrimPrefix(line, indent)
-			all = addLine(all, at)
+			current.line, current.text = i+1, strings.TrimPrefix(line, indent)
+			all = addLine(all, current)
 		}
 	}
 	return all
 }
 
 func isShell(fence string) bool {
-	return slices.Contains([]string{"```sh", "```bash", "```shell", "```console"}, fence)
+	return slices.Contains([]string{"```sh", "```bash", "```shell"}, fence)
 }
 
 // addLine appends a line to the last command if that is incomplete, and otherwise as a new command.
@@ -81,7 +81,7 @@ func incomplete(text string) bool {
 	return strings.HasSuffix(text, `\`) || strings.HasSuffix(text, "|") || strings.HasSuffix(text, "&&")
 }
 
-// allCommands returns the commands of the README and of the pages that people write.
+// allCommands returns the commands of the README and of all pages that are not generated.
 func allCommands(t *testing.T) []command {
 	t.Helper()
 	paths, err := filepath.Glob("../../docs/*.md")
@@ -99,7 +99,7 @@ func allCommands(t *testing.T) []command {
 	return all
 }
 
-// section is the commands under one heading.
+// section holds the commands under one heading.
 type section []command
 
 // readSection returns the commands of the named sections, one after the other.
@@ -125,9 +125,9 @@ func (s section) find(t *testing.T, prefix string) command {
 	return s[i]
 }
 
-// runnable leaves out the commands of notRun.
+// runnable returns the commands that are not in notRun.
 func (s section) runnable() []command {
-	return slices.DeleteFunc(slices.Clone(s), func(c command) bool { return whyNotRun(c) != "" })
+	return slices.DeleteFunc(slices.Clone(s), func(c command) bool { return skipReason(c) != "" })
 }
 
 // blockOf returns the whole block of the first command that starts with prefix.
@@ -139,7 +139,7 @@ func (s section) blockOf(t *testing.T, prefix string) []command {
 	})
 }
 
-// lastBlockOf is blockOf for the last such command.
+// lastBlockOf is like blockOf, but uses the last command that starts with prefix.
 func (s section) lastBlockOf(t *testing.T, prefix string) []command {
 	t.Helper()
 	reversed := slices.Clone(s)

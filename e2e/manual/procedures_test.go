@@ -5,22 +5,22 @@ import (
 	"testing"
 )
 
-// procedure follows sections of the manual on machines of its own.
+// procedure runs sections of the manual on a separate set of machines.
 type procedure struct {
 	name string
 	run  func(*lab, section)
-	// sections are those whose commands it must all type. TestPages leaves them out. A procedure without any tries
-	// another's sections under other circumstances.
+	// sections lists the sections whose commands the procedure must run in full. TestPages skips them. A procedure
+	// without sections runs those of another procedure under different conditions.
 	sections []string
 }
 
-// quick is the procedure that also runs without -drill.
+// quick names the procedure that also runs without -drill.
 const quick = "quorum-lost"
 
 func procedures() []procedure {
 	return []procedure{
 		{quick, quorumLost, []string{"backup.md: The majority of the servers is gone for good"}},
-		{"restore-on-former-servers", restoreOnFormerServers, []string{allLost}},
+		{"restore-on-former-servers", restoreOnFormerServers, []string{allServersLostSection}},
 		{"restore-on-new-machines", restoreOnNewMachines, nil},
 		{"restore-in-foreground", restoreInForeground, nil},
 		{"up-and-join", restartInForeground, []string{inForeground}},
@@ -49,7 +49,7 @@ func TestProcedures(t *testing.T) {
 			t.Parallel()
 			l, s := newLab(t), readSection(t, p.sections...)
 			p.run(l, s)
-			for _, c := range slices.DeleteFunc(s.runnable(), func(c command) bool { return l.typed[c] }) {
+			for _, c := range slices.DeleteFunc(s.runnable(), func(c command) bool { return l.executed[c] }) {
 				t.Errorf("%s:%d: the procedure does not run `%s`", c.page, c.line, c.code())
 			}
 		})

@@ -14,9 +14,9 @@ import (
 )
 
 var (
-	// placeholder is what the reader of a page replaces: an address, an ID, a <name> or an abbreviated secret.
+	// placeholder matches what the reader of a page replaces: an address, an ID, a <name> or an abbreviated secret.
 	placeholder = regexp.MustCompile(`\b10\.0\.0\.\d+\b|\b8f3c\b|<[a-z][a-z -]*>|[\w-]*…`)
-	// secret is an invitation or a recovery code. The last one printed replaces its abbreviation, such as dj1-….
+	// secret matches an invitation or a recovery code. The last one printed replaces its abbreviation, such as dj1-….
 	secret = regexp.MustCompile(`\b(d[a-z]1-)[\w-]{16,}`)
 
 	runsAgent = regexp.MustCompile(`^drover (up|join)\b`)
@@ -26,7 +26,8 @@ var (
 // session runs $1 in a shell that keeps its variables from one command to the next.
 const session = `cd; set -a -o pipefail; . ./.session; eval "$1"; code=$?; export -p >~/.session; exit $code`
 
-// newSession logs in anew: no variables, no contexts, and a home directory with the files of testdata/home.
+// newSession starts a fresh login session: it has no variables and no contexts, and its home directory contains only
+// the files in testdata/home.
 func (m *machine) newSession() {
 	m.lab.t.Helper()
 	home := filepath.Join(m.Dir, "home")
@@ -36,7 +37,7 @@ func (m *machine) newSession() {
 	m.lab.check(os.WriteFile(filepath.Join(home, ".curlrc"), []byte("fail-with-body\nsilent\nshow-error\n"), 0o600))
 }
 
-// start runs a script in the background. Every question that it asks is answered with y.
+// start runs a script in the background and returns its PID. Standard input answers a prompt with y.
 func (m *machine) start(log, script string) int {
 	m.lab.t.Helper()
 	pid, err := m.Start(log, nil, "/usr/bin/env", "-i", "HOME=/var/lib/home", "LANG=C.UTF-8",
@@ -46,15 +47,15 @@ func (m *machine) start(log, script string) int {
 	return pid
 }
 
-// output returns what a log of the machine has after an offset.
+// output returns the contents of one of the machine's logs, starting at offset.
 func (m *machine) output(log string, offset int) string {
 	text, _ := os.ReadFile(filepath.Join(m.Dir, log)) // empty until something is started
 	return string(text[offset:])
 }
 
-// wait returns the exit code of a process.
+// wait waits for a process to exit and returns its exit code.
 func (m *machine) wait(pid int) (code int, err error) {
-	_, err = waitfor.True(m.lab.t.Context(), patience, 10*time.Millisecond, func(context.Context) error {
+	_, err = waitfor.True(m.lab.t.Context(), waitTimeout, 10*time.Millisecond, func(context.Context) error {
 		alive, c, err := m.Status(pid)
 		code = c
 		if err == nil && alive {
@@ -65,7 +66,7 @@ func (m *machine) wait(pid int) (code int, err error) {
 	return code, err
 }
 
-// exit runs a script to its end.
+// exit runs a script to completion and returns its output and exit code.
 func (m *machine) exit(script string) (out string, code int) {
 	m.lab.t.Helper()
 	offset := len(m.output("shell.log", 0))
@@ -74,7 +75,7 @@ func (m *machine) exit(script string) (out string, code int) {
 	if err != nil {
 		m.lab.t.Fatalf("%s: %s: %v\n%s", m.Name, script, err, out)
 	}
-	m.lab.remember(out)
+	m.lab.recordSecrets(out)
 	return out, code
 }
 
@@ -87,7 +88,7 @@ func (m *machine) try(script string) (string, error) {
 	return out, nil
 }
 
-// sh runs a script of the test, which must succeed.
+// sh runs a script, fails the test if the script fails, and returns its output.
 func (m *machine) sh(script string) string {
 	m.lab.t.Helper()
 	out, err := m.try(m.lab.fill(script))
@@ -97,7 +98,7 @@ func (m *machine) sh(script string) string {
 	return strings.TrimSpace(out)
 }
 
-// refuses runs a script of the test, which must fail with a message.
+// refuses runs a script that must fail with output that contains message.
 func (m *machine) refuses(script, message string) {
 	m.lab.t.Helper()
 	if out, code := m.exit(m.lab.fill(script)); code == 0 || !strings.Contains(out, message) {
@@ -105,7 +106,7 @@ func (m *machine) refuses(script, message string) {
 	}
 }
 
-func (l *lab) remember(out string) {
+func (l *lab) recordSecrets(out string) {
 	for _, m := range secret.FindAllStringSubmatch(out, -1) {
 		l.values[m[1]+"…"] = m[0]
 	}
@@ -123,7 +124,7 @@ func (l *lab) fill(text string) string {
 	})
 }
 
-// follow types commands of the manual, checks the outcome of each, and returns the output of the last.
+// follow runs commands from the manual, checks the outcome of each, and returns the output of the last.
 func (m *machine) follow(commands ...command) (out string) {
 	l := m.lab
 	l.t.Helper()
@@ -147,29 +148,29 @@ func (m *machine) follow(commands ...command) (out string) {
 		if want.then != "" {
 			m.shows(l.fill(want.then), l.fill(want.shows))
 		}
-		l.typed[c] = true
+		l.executed[c] = true
 	}
 	return out
 }
 
-// runAgent leaves an agent running in the foreground of another terminal, and waits until it serves.
+// runAgent starts a foreground agent, as if in another terminal, and waits until it accepts requests.
 func (m *machine) runAgent(script string) (out string) {
 	m.lab.t.Helper()
 	log := filepath.Base(agentLog)
 	offset := len(m.output(log, 0))
-	founds := script == "drover up" && !m.isMember()
+	bootstraps := script == "drover up" && !m.isMember()
 	m.agent = m.start(log, "exec "+script)
 	m.lab.eventually(script, func() error {
 		out = m.output(log, offset)
 		if alive, code, err := m.Status(m.agent); err != nil || !alive {
 			m.lab.t.Fatalf("%s: %s: exit code %d (%v):\n%s", m.Name, script, code, err, out)
 		}
-		if _, err := os.Lstat(m.Path("/run") + "/drover.sock"); err != nil || founds && !secret.MatchString(out) {
+		if _, err := os.Lstat(m.Path("/run") + "/drover.sock"); err != nil || bootstraps && !secret.MatchString(out) {
 			return fmt.Errorf("the agent has not started:\n%s", out)
 		}
 		return nil
 	})
-	m.lab.remember(out)
+	m.lab.recordSecrets(out)
 	return out
 }
 
@@ -178,15 +179,15 @@ func (m *machine) isMember() bool {
 	return err == nil
 }
 
-// interrupt runs a command that follows something for a second and until it has printed a pattern, and types Ctrl-C.
+// interrupt runs a streaming command for at least a second and until its output matches pattern, then sends SIGINT.
 func (m *machine) interrupt(script, pattern string) (out string, code int) {
 	m.lab.t.Helper()
-	offset, began := len(m.output("shell.log", 0)), time.Now()
+	offset, started := len(m.output("shell.log", 0)), time.Now()
 	pid := m.start("shell.log", "exec "+script)
 	m.lab.eventually(script, func() error {
 		out = m.output("shell.log", offset)
 		alive, _, err := m.Status(pid)
-		if alive && (time.Since(began) < time.Second || !regexp.MustCompile("(?m)"+pattern).MatchString(out)) {
+		if alive && (time.Since(started) < time.Second || !regexp.MustCompile("(?m)"+pattern).MatchString(out)) {
 			return fmt.Errorf("the output does not match %q:\n%s", pattern, out)
 		}
 		return err

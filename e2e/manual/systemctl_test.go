@@ -17,7 +17,7 @@ import (
 	"github.com/drover-io/drover/internal/testing/waitfor"
 )
 
-// Files of the stand-in for systemd, on a machine.
+// Files that the fake systemctl uses on a machine.
 const (
 	unitFile     = "/etc/systemd/system/drover.service"
 	pidFile      = "/run/drover.service.pid"
@@ -51,7 +51,7 @@ func systemctl(args []string) error {
 	case "status", "is-active":
 		return signalService(0)
 	}
-	return fmt.Errorf("the stand-in in e2e/manual does not implement %q", verb)
+	return fmt.Errorf("the fake systemctl in e2e/manual does not implement %q", verb)
 }
 
 func signalService(sig syscall.Signal) error {
@@ -70,7 +70,7 @@ func stopService() error {
 	if signalService(syscall.SIGTERM) != nil {
 		return nil // it is not running
 	}
-	_, err := waitfor.True(context.Background(), patience, 20*time.Millisecond, func(context.Context) error {
+	_, err := waitfor.True(context.Background(), waitTimeout, 20*time.Millisecond, func(context.Context) error {
 		if signalService(0) == nil {
 			return errors.New("the agent is still running")
 		}
@@ -93,7 +93,7 @@ func startService() error {
 	if err != nil {
 		return err
 	}
-	_ = os.Remove(notifySocket) // of the last start
+	_ = os.Remove(notifySocket) // left by the previous start
 	notify, err := net.ListenPacket("unixgram", notifySocket)
 	if err != nil {
 		return err
