@@ -310,3 +310,18 @@ func withDefaultTag(image string) string {
 	}
 	return image + ":latest"
 }
+
+// ImageHoldersOf returns the nodes that have an image, with their addresses.
+func ImageHoldersOf(snap *state.Snapshot, img *state.Image) []ImageHolder {
+	var holders []ImageHolder
+	for _, id := range img.Holders {
+		holder := ImageHolder{NodeID: id}
+		if n := snap.Node(id); n != nil {
+			holder.Name = n.Name
+			holder.PeerAddr = n.PeerAddr
+			holder.Status = n.Status
+		}
+		holders = append(holders, holder)
+	}
+	return holders
+}

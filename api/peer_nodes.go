@@ -115,6 +115,9 @@ type RunOrder struct {
 
 	Volumes *state.VolumeScope `json:",omitempty"` // resolves their volume names; since feature level 4
 	Images  *state.ImageScope  `json:",omitempty"` // the cached images that they may use; since feature level 4
+
+	// Deprecated: Plain was never transmitted and is no longer set.
+	Plain bool `json:"-"`
 }
 
 // Rows expands the order into one allocation for each ID.

@@ -206,13 +206,7 @@ type Fingerprint struct {
 // CanonicalDriver maps the names that job files use to the driver that runs them: docker, podman → containerd;
 // raw_exec → exec. Unknown names map to themselves.
 func CanonicalDriver(name string) string {
-	switch name {
-	case "docker", "podman":
-		return "containerd"
-	case "raw_exec":
-		return "exec"
-	}
-	return name
+	return state.CanonicalDriver(name)
 }
 
 // ConfigProblem is a driver's error or warning about a task's config block.

@@ -14,37 +14,37 @@ import (
 
 // Types of task events, as they are shown to users.
 const (
-	EventReceived         = "Received"
-	EventSetup            = "Task Setup"
-	EventSetupFailure     = "Setup Failure"
-	EventTemplate         = "Template"
-	EventArtifacts        = "Downloading Artifacts"
-	EventArtifactFailure  = "Failed Artifact Download"
-	EventDownloading      = "Downloading Image"
-	EventDriverFailure    = "Driver Failure"
-	EventStarted          = "Started"
-	EventReattached       = "Re-attached"
-	EventRebooted         = "Rebooted"
-	EventNodeShutdown     = "Node Shutdown"
-	EventTerminated       = "Terminated"
-	EventRestarting       = "Restarting"
-	EventNotRestarting    = "Not Restarting"
-	EventRestartSignaled  = "Restart Signaled"
-	EventSignaling        = "Signaling"
-	EventKilling          = "Killing"
-	EventKilled           = "Killed"
-	EventLeaderDead       = "Leader Task Dead"
-	EventMainDead         = "Main Tasks Dead"
-	EventTimedOut         = "Timed Out"
-	EventSiblingFailed    = "Sibling Task Failed"
-	EventWaiting          = "Waiting"
-	EventWaitingForLeader = "Waiting for Leader"
-	EventUnhealthy        = "Alloc Unhealthy"
-	EventCheckFailing     = "Check Failing"
-	EventCheckPassing     = "Check Passing"
-	EventDisk             = "Ephemeral Disk"
-	EventDiskExceeded     = "Disk Resources Exceeded"
-	EventCutOff           = "Disconnected"
+	EventReceived         = state.TaskEventReceived
+	EventSetup            = state.TaskEventSetup
+	EventSetupFailure     = state.TaskEventSetupFailure
+	EventTemplate         = state.TaskEventTemplate
+	EventArtifacts        = state.TaskEventArtifacts
+	EventArtifactFailure  = state.TaskEventArtifactFailure
+	EventDownloading      = state.TaskEventDownloading
+	EventDriverFailure    = state.TaskEventDriverFailure
+	EventStarted          = state.TaskEventStarted
+	EventReattached       = state.TaskEventReattached
+	EventRebooted         = state.TaskEventRebooted
+	EventNodeShutdown     = state.TaskEventNodeShutdown
+	EventTerminated       = state.TaskEventTerminated
+	EventRestarting       = state.TaskEventRestarting
+	EventNotRestarting    = state.TaskEventNotRestarting
+	EventRestartSignaled  = state.TaskEventRestartSignaled
+	EventSignaling        = state.TaskEventSignaling
+	EventKilling          = state.TaskEventKilling
+	EventKilled           = state.TaskEventKilled
+	EventLeaderDead       = state.TaskEventLeaderDead
+	EventMainDead         = state.TaskEventMainDead
+	EventTimedOut         = state.TaskEventTimedOut
+	EventSiblingFailed    = state.TaskEventSiblingFailed
+	EventWaiting          = state.TaskEventWaiting
+	EventWaitingForLeader = state.TaskEventWaitingForLeader
+	EventUnhealthy        = state.TaskEventUnhealthy
+	EventCheckFailing     = state.TaskEventCheckFailing
+	EventCheckPassing     = state.TaskEventCheckPassing
+	EventDisk             = state.TaskEventDisk
+	EventDiskExceeded     = state.TaskEventDiskExceeded
+	EventCutOff           = state.TaskEventCutOff
 )
 
 // newEvent returns a task event with the current time.

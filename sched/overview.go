@@ -327,3 +327,74 @@ func nodesFit(n int) string {
 	}
 	return fmt.Sprintf("%d nodes would fit", n)
 }
+
+// Standings returns a function that computes the summary status of a job in snap. The result agrees with Overview. The
+// function reads a job's allocations only if the job may have a problem.
+func Standings(snap *state.Snapshot, now int64) func(j *state.Job) state.Standing {
+	o := newOverview(snap, now)
+	runs := sync.OnceFunc(o.findNewestRuns) // needed only for child jobs
+	return func(j *state.Job) state.Standing {
+		if j.ParentID != "" {
+			runs()
+		}
+		return o.jobStatus(j)
+	}
+}
+
+func (o *overview) jobStatus(j *state.Job) state.Standing {
+	switch {
+	case j.Stop:
+		return state.StandingStopped
+	case j.StartsRuns():
+		return state.StandingScheduled
+	}
+	byRollout := o.rolloutStatus(j)
+	if _, settled := o.allReady(j); settled || byRollout == state.StandingFailing {
+		return byRollout
+	}
+	counts := o.countAllocs(j)
+	return counts.jobStatus(j, byRollout, o.isLatestRun(j))
+}
+
+// jobStatus derives a job's status from its allocations. byRollout is the status derived from its deployment.
+func (counts *jobCounts) jobStatus(j *state.Job, byRollout state.Standing, latestRun bool) state.Standing {
+	unhealthy := counts.unhealthy()+counts.canaries > 0
+	switch {
+	case j.Blocked != nil && len(j.Blocked.Groups) > 0:
+		return state.StandingUnplaced
+	case unhealthy && latestRun, len(counts.stuck) > 0:
+		return state.StandingFailing
+	case counts.slots[condUnreachable] > 0:
+		return state.StandingMissing
+	case byRollout != state.StandingRunning:
+		return byRollout
+	case counts.wanted > counts.ready && !unhealthy:
+		return state.StandingStarting
+	case counts.ready > 0:
+		return state.StandingRunning
+	}
+	return state.StandingComplete
+}
+
+// rolloutStatus derives a job's status from its deployment alone.
+func (o *overview) rolloutStatus(j *state.Job) state.Standing {
+	switch r := j.Rollout; {
+	case o.rolloutFailed(j):
+		return state.StandingFailing
+	case r == nil || r.Ended():
+		return state.StandingRunning
+	case needsPromotion(r):
+		return state.StandingPromote
+	}
+	return state.StandingRollout
+}
+
+// findNewestRuns records the newest run of each parent job. Problems of older runs are not reported.
+func (o *overview) findNewestRuns() {
+	for j := range o.snap.Jobs() {
+		if j.ParentID != "" {
+			parent := state.JobKey{Namespace: j.Namespace, ID: j.ParentID}
+			o.newestRun[parent] = max(o.newestRun[parent], j.CreateIndex)
+		}
+	}
+}

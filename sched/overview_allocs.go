@@ -24,16 +24,6 @@ const (
 	crashMargin = 10 * time.Second
 )
 
-// Types of the task events that nodes report.
-const (
-	eventStarted       = "Started"
-	eventTerminated    = "Terminated"
-	eventRestarting    = "Restarting"
-	eventNotRestarting = "Not Restarting"
-	eventSignaled      = "Restart Signaled"
-	eventRebooted      = "Rebooted"
-)
-
 // condition classifies a desired allocation. condNotReady and the following values are problems, in order of severity.
 type condition int
 
@@ -208,18 +198,18 @@ func historyOf(t *state.TaskState) (h taskHistory) {
 	var started int64
 	for _, e := range t.Events {
 		switch e.Type {
-		case eventStarted:
+		case state.TaskEventStarted:
 			started, h.signaled = e.Time, false
-		case eventSignaled:
+		case state.TaskEventRestartSignaled:
 			h.signaled, h.failed, h.rebooted = true, e.CheckRestart(), false
-		case eventTerminated:
+		case state.TaskEventTerminated:
 			if started != 0 {
 				h.lastRun = time.Duration(max(0, e.Time-started))
 			}
-		case eventRestarting:
+		case state.TaskEventRestarting:
 			h.failed = (h.failed || !h.signaled) && !e.VoluntaryRestart()
 			h.rebooted, h.signaled = false, false
-		case eventRebooted:
+		case state.TaskEventRebooted:
 			h = taskHistory{rebooted: true}
 		}
 	}

@@ -188,14 +188,14 @@ func TestHealthReportsACrashLoopSteadily(t *testing.T) {
 	event := func(kind string) {
 		task.Events = append(task.Events, state.TaskEvent{Type: kind, Time: w.now})
 	}
-	event(eventStarted)
+	event(state.TaskEventStarted)
 	for round := range 4 {
 		w.wait(20 * time.Second)
 		if round > 1 {
 			w.expect("healthy, just before the next crash", crashing)
 		}
-		event(eventTerminated)
-		event(eventRestarting)
+		event(state.TaskEventTerminated)
+		event(state.TaskEventRestarting)
 		task.State, task.Restarts = state.TaskPending, round+1
 		task.Crash = &state.CrashTail{Time: w.now, Reason: "exit code 3"}
 		w.task(a, state.HealthStarting, task)
@@ -205,7 +205,7 @@ func TestHealthReportsACrashLoopSteadily(t *testing.T) {
 			w.expect("waiting for the restart", crashing)
 		}
 		w.wait(time.Second)
-		event(eventStarted)
+		event(state.TaskEventStarted)
 		task.State = state.TaskRunning
 		w.task(a, state.HealthHealthy, task)
 	}
@@ -220,7 +220,8 @@ func TestHealthDuringAVoluntaryRestart(t *testing.T) {
 		w.wait(time.Hour)
 		task := checked(state.CheckCritical)
 		task.Restarts = 1
-		for _, kind := range []string{eventStarted, eventSignaled, eventTerminated, eventRestarting, eventStarted} {
+		for _, kind := range []string{state.TaskEventStarted, state.TaskEventRestartSignaled, state.TaskEventTerminated,
+			state.TaskEventRestarting, state.TaskEventStarted} {
 			task.Events = append(task.Events, state.TaskEvent{Type: kind, Time: w.now})
 		}
 		w.task(w.latest("web.web[0]"), state.HealthStarting, task)

@@ -105,7 +105,7 @@ func stalledTask(a *state.Alloc, tasks map[string]state.TaskState) (reason strin
 		if n == 0 || t.State == state.TaskRunning || t.State == state.TaskDead && !t.Failed && !a.TerminalClient() {
 			continue
 		}
-		if n > 1 && t.Events[n-1].Type == eventNotRestarting {
+		if n > 1 && t.Events[n-1].Type == state.TaskEventNotRestarting {
 			n-- // the previous event has the cause
 		}
 		e := t.Events[n-1]

@@ -157,9 +157,9 @@ func taskStateOf(t state.TaskState) taskState {
 	for _, e := range t.Events {
 		details := map[string]string{}
 		switch e.Type {
-		case "Restarting":
+		case state.TaskEventRestarting:
 			out.LastRestart = timeOf(e.Time)
-		case "Terminated":
+		case state.TaskEventTerminated:
 			details["exit_code"] = strconv.Itoa(e.ExitCode)
 			details["signal"] = strconv.Itoa(e.Signal)
 			details["oom_killed"] = strconv.FormatBool(e.OOM)

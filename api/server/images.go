@@ -86,17 +86,7 @@ func readImage(c *call, snap *state.Snapshot) (*api.ImageView, error) {
 
 // ImageHoldersOf returns the nodes that store an image.
 func ImageHoldersOf(snap *state.Snapshot, img *state.Image) []api.ImageHolder {
-	var out []api.ImageHolder
-	for _, id := range img.Holders {
-		h := api.ImageHolder{NodeID: id}
-		if n := snap.Node(id); n != nil {
-			h.Name = n.Name
-			h.PeerAddr = n.PeerAddr
-			h.Status = n.Status
-		}
-		out = append(out, h)
-	}
-	return out
+	return api.ImageHoldersOf(snap, img)
 }
 
 func removeImage(c *call) (*api.WriteResponse, error) {

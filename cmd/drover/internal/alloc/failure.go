@@ -26,12 +26,12 @@ func failureEvent(t state.TaskState) (failure state.TaskEvent, found bool) {
 	requested := false
 	for i, e := range t.Events {
 		switch e.Type {
-		case "Started", "Restart Signaled":
-			requested = e.Type == "Restart Signaled"
+		case state.TaskEventStarted, state.TaskEventRestartSignaled:
+			requested = e.Type == state.TaskEventRestartSignaled
 			if e.CheckRestart() {
 				failure, found = e, true
 			}
-		case "Restarting", "Not Restarting":
+		case state.TaskEventRestarting, state.TaskEventNotRestarting:
 			if i > 0 && !requested && !e.VoluntaryRestart() {
 				failure, found = t.Events[i-1], true
 			}

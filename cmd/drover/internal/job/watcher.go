@@ -269,9 +269,10 @@ func eventsAfter(events []state.TaskEvent, seen state.TaskEvent) []state.TaskEve
 // isNotable reports whether an event is relevant to a user who is waiting for a task to start.
 func isNotable(e state.TaskEvent) bool {
 	switch e.Type {
-	case "Terminated":
+	case state.TaskEventTerminated:
 		return e.ExitCode != 0 || e.Signal != 0 || e.OOM || e.Unknown
-	case "Downloading Image", "Setup Failure", "Driver Failure", "Restarting", "Rebooted", state.TaskEventMissing:
+	case state.TaskEventDownloading, state.TaskEventSetupFailure, state.TaskEventDriverFailure,
+		state.TaskEventRestarting, state.TaskEventRebooted, state.TaskEventMissing:
 		return true
 	}
 	return false
