@@ -3,18 +3,18 @@ import "./app.css";
 import { render } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { home } from "./api";
-import { dress, switchTheme } from "./choices";
+import { dress, switchTheme } from "./preferences";
 import { contact, follow, now, useView } from "./live";
 import { chooseNamespace, namespace, problemsHere, useOverview } from "./overview";
-import { Icon, Mark } from "./parts/marks";
-import { KeyHelp } from "./parts/keyhelp";
-import { openPalette, Palette } from "./parts/palette";
-import { keys } from "./keys";
-import { downloadFailure, enter, logIn, logOut, shareToken, useSelf } from "./rights";
+import { Icon, Mark } from "./components/icons";
+import { KeyHelp } from "./components/shortcuthelp";
+import { openPalette, Palette } from "./components/palette";
+import { keys } from "./shortcuts";
+import { downloadFailure, enter, logIn, logOut, shareToken, useSelf } from "./auth";
 import { listen, place } from "./router";
 import { routeOf, routes } from "./routes";
 import type { Overview, UIConfig } from "./types";
-import { count, counted, short, span } from "./words";
+import { count, counted, short, span } from "./format";
 
 /** Data that is older is said to be, in milliseconds. */
 const old = 5_000;

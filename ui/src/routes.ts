@@ -10,12 +10,12 @@ import { NodePage } from "./pages/node";
 import { NodesPage } from "./pages/nodes";
 import { OverviewPage } from "./pages/overview";
 import { ServersPage } from "./pages/servers";
-import { later } from "./parts/later";
+import { later } from "./components/lazy";
 import { ServicePage } from "./pages/service";
 import { ServicesPage } from "./pages/services";
 import { SettingsPage } from "./pages/settings";
 import { VariablesPage } from "./pages/variables";
-import type { IconName } from "./parts/marks";
+import type { IconName } from "./components/icons";
 
 export interface Route {
   path: string; // the first part below /ui/, or all of it

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { before, describe, test } from "node:test";
-import { look } from "./every.mjs";
-import { browser, herd } from "./frame.mjs";
-import { sizes } from "./look.mjs";
-import { call } from "./herd.mjs";
+import { look } from "./allpages.mjs";
+import { browser, herd } from "./fixtures.mjs";
+import { sizes } from "./screenshots.mjs";
+import { call } from "./cluster.mjs";
 
 let reader;
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
-import { herd, open, page, see } from "./frame.mjs";
-import { call } from "./herd.mjs";
+import { herd, open, page, see } from "./fixtures.mjs";
+import { call } from "./cluster.mjs";
 
 const allocOf = async (job) =>
   (await call(herd.url, "GET", `/v1/job/${job}/allocations`)).find((a) => a.Index === 0 && a.DesiredStatus === "run");

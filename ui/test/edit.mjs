@@ -1,8 +1,8 @@
 // Writing a job: what is wrong with it, what it would do, and running it.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { herd, open, page, see } from "./frame.mjs";
-import { call, run } from "./herd.mjs";
+import { herd, open, page, see } from "./fixtures.mjs";
+import { call, run } from "./cluster.mjs";
 
 const source = (count) => `job "shop" {
   group "web" {

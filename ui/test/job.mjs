@@ -1,8 +1,8 @@
 // One job: its versions, its size, and how a new version takes over.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { herd, open, page, see } from "./frame.mjs";
-import { call, run, submit, until } from "./herd.mjs";
+import { herd, open, page, see } from "./fixtures.mjs";
+import { call, run, submit, until } from "./cluster.mjs";
 
 const dialog = () => page.locator("dialog[open]");
 const press = (name) => dialog().getByRole("button", { name, exact: true }).click();

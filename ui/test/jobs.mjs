@@ -1,8 +1,8 @@
 // The list of jobs.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { browser, herd, open, page, see } from "./frame.mjs";
-import { call, logIn, run, until } from "./herd.mjs";
+import { browser, herd, open, page, see } from "./fixtures.mjs";
+import { call, logIn, run, until } from "./cluster.mjs";
 
 const rows = () => page.locator("tbody tr:not(.gap)");
 

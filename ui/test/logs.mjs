@@ -1,8 +1,8 @@
 // Logs: one stream, which can be searched, paused and read from a time on.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { herd, open, page, see } from "./frame.mjs";
-import { call, until } from "./herd.mjs";
+import { herd, open, page, see } from "./fixtures.mjs";
+import { call, until } from "./cluster.mjs";
 
 const lines = () => page.locator(".logs li").count();
 const restart = (a) => call(herd.url, "PUT", `/v1/client/allocation/${a.ID}/restart`, {});

@@ -1,8 +1,8 @@
 // Nodes and servers.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { herd, newPage, open, page, see } from "./frame.mjs";
-import { call, run, until } from "./herd.mjs";
+import { herd, newPage, open, page, see } from "./fixtures.mjs";
+import { call, run, until } from "./cluster.mjs";
 import { large } from "./nodes-data.mjs";
 
 test("room for an ask is what a job that asks for it is told", async () => {

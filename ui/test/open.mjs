@@ -1,8 +1,8 @@
 // An open cluster, which asks nobody for a token.
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { newPage } from "./frame.mjs";
-import { call, run, startHerd, until } from "./herd.mjs";
+import { newPage } from "./fixtures.mjs";
+import { call, run, startHerd, until } from "./cluster.mjs";
 
 describe("an open cluster", () => {
   let herd, page, alloc;

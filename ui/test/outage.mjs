@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { test } from "node:test";
-import { browser, herd, open, page, see } from "./frame.mjs";
-import { call, logIn, run, until } from "./herd.mjs";
+import { browser, herd, open, page, see } from "./fixtures.mjs";
+import { call, logIn, run, until } from "./cluster.mjs";
 
 test("it works below any prefix of a proxy", async () => {
   const pass = async (req, res) => {

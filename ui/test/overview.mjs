@@ -1,8 +1,8 @@
 // The overview, and finding things from everywhere.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { herd, open, page, see } from "./frame.mjs";
-import { call, run, until } from "./herd.mjs";
+import { herd, open, page, see } from "./fixtures.mjs";
+import { call, run, until } from "./cluster.mjs";
 
 test("the overview says what is wrong, and why", async () => {
   await open("");

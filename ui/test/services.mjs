@@ -1,8 +1,8 @@
 // Services, variables and events.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { herd, open, page, see } from "./frame.mjs";
-import { run } from "./herd.mjs";
+import { herd, open, page, see } from "./fixtures.mjs";
+import { run } from "./cluster.mjs";
 
 test("services say how many allocations are healthy, where they are, and what a failing check says", async () => {
   await open("services");

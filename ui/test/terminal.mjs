@@ -1,9 +1,9 @@
 // The terminal of a secure cluster, in an allocation on another node than the agent that serves the page.
 import assert from "node:assert/strict";
 import { before, describe, test } from "node:test";
-import { look } from "./every.mjs";
-import { faults, herd, page } from "./frame.mjs";
-import { call, until } from "./herd.mjs";
+import { look } from "./allpages.mjs";
+import { faults, herd, page } from "./fixtures.mjs";
+import { call, until } from "./cluster.mjs";
 
 describe("the terminal", () => {
   let alloc;

@@ -1,5 +1,5 @@
 // The UI in a browser, with real agents behind it. The files share one cluster (open.mjs has its own) and run in this order.
-import "./every.mjs";
+import "./allpages.mjs";
 import "./overview.mjs";
 import "./services.mjs";
 import "./edit.mjs";

@@ -1,8 +1,8 @@
 // What can be done to a node, each with its consequence and its command.
 import { useEffect, useState } from "preact/hooks";
 import { Failure, write } from "../api";
-import { Action } from "../parts/dialog";
-import { counted } from "../words";
+import { Action } from "../components/dialog";
+import { counted } from "../format";
 import type { DrainAnswer, DrainPlan, DrainStep } from "../types";
 
 interface Named {

@@ -1,7 +1,7 @@
 // The log of an agent as it is written.
 import { useEffect, useRef, useState } from "preact/hooks";
 import { query, request } from "../api";
-import { Panel } from "../parts/basics";
+import { Panel } from "../components/common";
 
 const most = 500; // lines on screen
 const levels = ["error", "warn", "info", "debug"];

@@ -1,8 +1,8 @@
 // How a drain goes on.
 import { now } from "../live";
-import { Panel } from "../parts/basics";
+import { Panel } from "../components/common";
 import type { AllocListItem, Drain, NodeView } from "../types";
-import { counted, date, span } from "../words";
+import { counted, date, span } from "../format";
 import { Stuck, usePlan } from "./actions";
 
 const ended = (a: AllocListItem) => ["complete", "failed", "lost"].includes(a.ClientStatus);

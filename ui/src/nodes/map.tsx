@@ -1,12 +1,12 @@
 // The nodes as a map: cards that show allocations by size, or where there are many, one tile each.
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { Mark } from "../parts/marks";
+import { Mark } from "../components/icons";
 import { go, toNode } from "../router";
 import type { Room } from "../types";
-import { counted, size } from "../words";
-import { type Group, type Grouping, type Herd, groupsOf, presence, type Spot } from "./herd";
-import { Side } from "./side";
-import { standing } from "./standing";
+import { counted, size } from "../format";
+import { type Group, type Grouping, type Herd, groupsOf, presence, type Spot } from "./topology";
+import { Side } from "./details";
+import { standing } from "./status";
 import { draw, type Grid, gridFor } from "./tiles";
 
 const mostCards = 200;

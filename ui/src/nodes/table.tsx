@@ -1,11 +1,11 @@
 // The nodes as a table, which the server sorts, filters and pages; or those with the room that was looked for.
 import { query } from "../api";
-import { Status } from "../parts/marks";
-import { type Column, LongTable, Table } from "../parts/table";
+import { Status } from "../components/icons";
+import { type Column, LongTable, Table } from "../components/table";
 import { asked, keep, toNode } from "../router";
 import type { NodeListItem, Room, RoomOn } from "../types";
-import { count, size, speed } from "../words";
-import { nodeState } from "./standing";
+import { count, size, speed } from "../format";
+import { nodeState } from "./status";
 
 const mostRoomy = 100;
 

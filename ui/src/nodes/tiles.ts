@@ -1,5 +1,5 @@
 // Thousands of nodes on canvases: one tile each, filled from below by the memory that is taken. Trouble has a shape.
-import type { Spot } from "./herd";
+import type { Spot } from "./topology";
 
 /** How tiles are laid out: the same for all groups, so that sizes can be compared. */
 export interface Grid {

@@ -1,13 +1,13 @@
 import { useEffect, useState } from "preact/hooks";
 import { Failure, query, write } from "../api";
 import { refresh, useView } from "../live";
-import { useLack } from "../rights";
+import { useLack } from "../auth";
 import { asked, go, jobOf, toJob } from "../router";
-import { Panel, Trouble } from "../parts/basics";
-import { Diff } from "../parts/diff";
-import { Editor } from "../parts/editor";
-import { Plan, planOf } from "../parts/plan";
-import { type Draft, keepDraft, keptDraft, readDraft, specOf } from "../parts/submission";
+import { Panel, Trouble } from "../components/common";
+import { Diff } from "../components/diff";
+import { Editor } from "../components/editor";
+import { Plan, planOf } from "../components/plan";
+import { type Draft, keepDraft, keptDraft, readDraft, specOf } from "../components/submission";
 import type { Job, JobParseAnswer, JobPlanAnswer, JobRegisterAnswer, JobVersionsAnswer, TextNote } from "../types";
 import { examples } from "./examples";
 

@@ -1,13 +1,13 @@
 import { useState } from "preact/hooks";
 import { query } from "../api";
 import { namespace } from "../overview";
-import { ActivityChart } from "../parts/activity";
-import { Panel } from "../parts/basics";
-import { Status } from "../parts/marks";
-import { type Column, LongTable } from "../parts/table";
+import { ActivityChart } from "../components/activity";
+import { Panel } from "../components/common";
+import { Status } from "../components/icons";
+import { type Column, LongTable } from "../components/table";
 import { asked, keep, toAlloc, toEvents, toJob, toNode } from "../router";
 import type { EventItem } from "../types";
-import { clock, counted, date } from "../words";
+import { clock, counted, date } from "../format";
 
 const topics = ["Job", "Allocation", "Node", "Service", "Image", "Volume", "NodePool", "Cluster"];
 

@@ -1,12 +1,12 @@
 import { useState } from "preact/hooks";
 import { Failure, query, request, write } from "../api";
 import { namespace, useOverview } from "../overview";
-import { Action } from "../parts/dialog";
-import { jobColumns, jobID } from "../parts/jobtable";
-import { type Column, LongTable } from "../parts/table";
+import { Action } from "../components/dialog";
+import { jobColumns, jobID } from "../components/jobtable";
+import { type Column, LongTable } from "../components/table";
 import { asked, keep } from "../router";
 import type { AllocListItem, JobListItem } from "../types";
-import { count, counted } from "../words";
+import { count, counted } from "../format";
 import "./jobs.css";
 
 /** What a filter keeps, by how jobs stand. */

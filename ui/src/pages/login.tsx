@@ -1,7 +1,7 @@
 // Where a cluster lets nobody in without a token.
 import { useEffect, useState } from "preact/hooks";
 import { Failure, keepToken, read, token } from "../api";
-import { askTabs, become } from "../rights";
+import { askTabs, become } from "../auth";
 
 export function Login({ why }: { why: string }) {
   const [secret, setSecret] = useState("");

@@ -4,13 +4,13 @@ import { useView } from "../live";
 import { CancelDrain, Drain, Eligibility, Lost } from "../nodes/actions";
 import { AgentLog } from "../nodes/agentlog";
 import { Draining } from "../nodes/draining";
-import { nodeState } from "../nodes/standing";
-import { AllocTable, byTrouble, standingOf } from "../parts/alloctable";
-import { Ago, Bar, Panel, Trouble } from "../parts/basics";
-import { Status } from "../parts/marks";
-import { Usage } from "../parts/usage";
+import { nodeState } from "../nodes/status";
+import { AllocTable, byTrouble, standingOf } from "../components/alloctable";
+import { Ago, Bar, Panel, Trouble } from "../components/common";
+import { Status } from "../components/icons";
+import { Usage } from "../components/usage";
 import type { AllocListItem, NodeExplanation, NodeView } from "../types";
-import { count, counted, short, size, speed } from "../words";
+import { count, counted, short, size, speed } from "../format";
 
 const mostRows = 200;
 

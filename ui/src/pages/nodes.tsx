@@ -1,13 +1,13 @@
 import "../nodes/nodes.css";
 import { useView } from "../live";
-import { type Grouping, groupings, type Herd, jobAt } from "../nodes/herd";
-import { type Ask, askHere, roomCommand, roomWords, useRoom } from "../nodes/room";
+import { type Grouping, groupings, type Herd, jobAt } from "../nodes/topology";
+import { type Ask, askHere, roomCommand, roomWords, useRoom } from "../nodes/capacity";
 import { NodeTable } from "../nodes/table";
-import { Trouble } from "../parts/basics";
-import { later } from "../parts/later";
+import { Trouble } from "../components/common";
+import { later } from "../components/lazy";
 import { asked, keep } from "../router";
 import type { Room } from "../types";
-import { count, counted, size } from "../words";
+import { count, counted, size } from "../format";
 
 const NodeMap = later(async () => (await import("../nodes/map")).NodeMap);
 

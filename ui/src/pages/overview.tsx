@@ -1,13 +1,13 @@
-import { pins } from "../choices";
+import { pins } from "../preferences";
 import { namespace, problemsHere, useOverview } from "../overview";
-import { ActivityChart } from "../parts/activity";
-import { Bar, Panel, Say, Trouble } from "../parts/basics";
-import { jobID, JobTable, useJobs } from "../parts/jobtable";
-import { Mark } from "../parts/marks";
-import { ProblemItem } from "../parts/problem";
+import { ActivityChart } from "../components/activity";
+import { Bar, Panel, Say, Trouble } from "../components/common";
+import { jobID, JobTable, useJobs } from "../components/jobtable";
+import { Mark } from "../components/icons";
+import { ProblemItem } from "../components/problem";
 import { toEvents } from "../router";
 import type { Overview, Problem } from "../types";
-import { count, counted, size, speed } from "../words";
+import { count, counted, size, speed } from "../format";
 
 export function OverviewPage() {
   const { data, error } = useOverview();

@@ -2,11 +2,11 @@ import "./servers.css";
 import { query, request, write } from "../api";
 import { now, useView } from "../live";
 import { useOverview } from "../overview";
-import { Ago, Panel, Say, Trouble } from "../parts/basics";
-import { Action } from "../parts/dialog";
-import { Mark, Status } from "../parts/marks";
+import { Ago, Panel, Say, Trouble } from "../components/common";
+import { Action } from "../components/dialog";
+import { Mark, Status } from "../components/icons";
 import type { AgentSelf, ClusterHealth, RecoveryView, ServerHealth } from "../types";
-import { count, counted, span } from "../words";
+import { count, counted, span } from "../format";
 
 const every = 3_000; // how old the figures of a server may be
 

@@ -1,11 +1,11 @@
 import { query } from "../api";
 import { useView } from "../live";
-import { Panel, Trouble } from "../parts/basics";
-import { Status } from "../parts/marks";
-import { type Column, LongTable, Table } from "../parts/table";
+import { Panel, Trouble } from "../components/common";
+import { Status } from "../components/icons";
+import { type Column, LongTable, Table } from "../components/table";
 import { jobOf, toAlloc, toJob, toNode } from "../router";
 import type { IngressRoute, NameMeaning, ServiceRegistration, ServicesOfNamespace } from "../types";
-import { count } from "../words";
+import { count } from "../format";
 import { placeOf, ruleOf, Serving } from "./services";
 import "./service.css";
 

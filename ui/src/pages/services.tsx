@@ -2,11 +2,11 @@ import { useState } from "preact/hooks";
 import { query } from "../api";
 import { useView } from "../live";
 import { namespace, useOverview } from "../overview";
-import { Status } from "../parts/marks";
-import { type Column, LongTable } from "../parts/table";
+import { Status } from "../components/icons";
+import { type Column, LongTable } from "../components/table";
 import { asked, keep, toJob, toService } from "../router";
 import type { IngressRoute, ServiceListItem, ServicesOfNamespace } from "../types";
-import { count, counted } from "../words";
+import { count, counted } from "../format";
 
 /** How many allocations of a service serve. */
 export function Serving({ of: s }: { of: { Serving: number; Allocations: number } }) {

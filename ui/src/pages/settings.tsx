@@ -1,9 +1,9 @@
 import type { Signal } from "@preact/signals";
-import { density, singleKeys, theme } from "../choices";
+import { density, singleKeys, theme } from "../preferences";
 import { useView } from "../live";
-import { Access } from "../parts/access";
-import { Panel } from "../parts/basics";
-import { openKeys } from "../parts/keyhelp";
+import { Access } from "../components/access";
+import { Panel } from "../components/common";
+import { openKeys } from "../components/shortcuthelp";
 import type { AgentSelf, UIConfig } from "../types";
 import "./settings.css";
 

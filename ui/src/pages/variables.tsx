@@ -2,10 +2,10 @@
 import { useState } from "preact/hooks";
 import { query } from "../api";
 import { namespace } from "../overview";
-import { type Column, LongTable } from "../parts/table";
+import { type Column, LongTable } from "../components/table";
 import { asked, keep } from "../router";
 import type { VariableMetadata } from "../types";
-import { ago, counted, date } from "../words";
+import { ago, counted, date } from "../format";
 
 const columns: Column<VariableMetadata>[] = [
   { title: "Path", by: "Path", class: "mono", hint: (v) => v.Path, cell: (v) => v.Path },

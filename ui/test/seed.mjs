@@ -1,0 +1,78 @@
+// A cluster as people have them: much that runs, and some trouble.
+import { call, run, submit, until } from "./cluster.mjs";
+
+const lines = [
+  "listening on 0.0.0.0:8080", "GET /healthz 200 1ms", "GET /cart/81723 200 12ms", "POST /cart/81723/items 201 31ms",
+  "cache: 1204 of 1310 found",
+].join("\n");
+
+/** Its tasks are scripted, so its driver is. */
+const web = `# The shop's front: what customers see first.
+job "web" {
+  update {
+    max_parallel     = 2
+    min_healthy_time = "1s"
+  }
+
+  group "web" {
+    count = 6
+
+    network {
+      port "http" {}
+    }
+
+    service {
+      name = "web"
+      port = "http"
+
+      ingress {
+        hosts = ["shop.example.com"]
+      }
+    }
+
+    task "server" {
+      driver = "fake"
+
+      config {
+        stdout = trimspace(<<-EOT
+          ${lines.replaceAll("\n", "\n          ")}
+        EOT
+        )
+      }
+
+      env {
+        VERSION = "2.4.1" # of the shop
+      }
+
+      resources {
+        cpu    = 20
+        memory = 256
+      }
+    }
+  }
+}
+`;
+
+export async function setScene(url) {
+  await submit(url, web);
+  for (const path of ["shop/db", "nomad/jobs/search"]) {
+    await call(url, "PUT", `/v1/var/${path}`, { Items: { password: "not-for-pages" } });
+  }
+  await run(url, "search", { count: 4, memory: 512, script: { stdout: "index loaded in 4.1 s" }, service: { Name: "search" } });
+  await run(url, "cache", { count: 2, memory: 1024 });
+  await run(url, "mail", { count: 2, namespace: "office" });
+  await run(url, "checkout", { count: 3, memory: 400_000 });
+  // Nobody listens at the port of a scripted task.
+  await run(url, "invoices", {
+    service: { Name: "invoices", Checks: [{ Name: "alive", Type: "tcp", Interval: 2e9, Timeout: 1e9 }] },
+  });
+  await run(url, "nightly-report", { type: "batch", script: { run_for: "100ms", stdout: "212 reports sent" } });
+  await run(url, "payments-worker", {
+    count: 4, memory: 128,
+    script: { run_for: "700ms", exit_code: 1, stderr: "panic: dial tcp 10.0.4.7:5432: connect: connection refused" },
+    restart: { Attempts: 100, Interval: 3600e9, Delay: 2e9, Mode: "delay" },
+  });
+  await until("web runs", async () => (await call(url, "GET", "/v1/job/web/summary")).Summary.web.Running === 6);
+  await until("there is trouble", async () => (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Tail));
+  await until("invoices is down", async () => (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Kind === "service"));
+}
