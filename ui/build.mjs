@@ -1,5 +1,5 @@
-// Builds the UI into dist: index.html and compressed files whose names change with their contents. --watch builds again
-// at every change; the herd of the tests serves dist from the disk.
+// Builds the UI into dist: index.html and compressed assets with content hashes in their names. With --watch it
+// rebuilds on every change; the test cluster serves dist from disk.
 import { context } from "esbuild";
 import { gzipSync } from "node:zlib";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 const here = dirname(fileURLToPath(import.meta.url));
 const dist = join(here, "dist");
 
-/** Writes what esbuild made. Nothing is left of an earlier build. */
+/** An esbuild plugin that replaces the previous build with the new output. */
 const write = {
   name: "write",
   setup(build) {

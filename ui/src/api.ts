@@ -1,81 +1,81 @@
-// Requests to the agent that served the page, behind whatever prefix a proxy has.
+// HTTP client for the API of the agent that served the page. It works behind any reverse proxy prefix.
 import type { TextNote } from "./types";
 
-/** Where the UI is, and the agent's API. The server wrote the base for the page's address. */
-export const home = new URL(document.baseURI);
-export const root = new URL("../", home);
+/** The base URLs of the UI and of the API. The server sets the document's base for each page URL. */
+export const uiBase = new URL(document.baseURI);
+export const apiBase = new URL("../", uiBase);
 
-const key = `drover.token ${root.pathname}`;
-let held: string | undefined; // where the browser stores nothing
+const tokenKey = `drover.token ${apiBase.pathname}`;
+let memoryToken: string | undefined; // used if sessionStorage is unavailable
 
-/** The token that the reader logged in with, "" for none. It lasts as long as the browser session; no address has it. */
+/** Returns the user's token, or "" if there is none. The token is kept in sessionStorage and never appears in a URL. */
 export function token(): string {
   try {
-    return held ?? sessionStorage.getItem(key) ?? "";
+    return memoryToken ?? sessionStorage.getItem(tokenKey) ?? "";
   } catch {
     return "";
   }
 }
 
-/** Logs in with a token, or with "" out. Pages loaded from now on read what it allows. */
-export function keepToken(secret: string) {
+/** Stores the token for later requests. An empty secret removes it. */
+export function setToken(secret: string) {
   try {
-    if (secret) sessionStorage.setItem(key, secret);
-    else sessionStorage.removeItem(key);
-    held = undefined;
+    if (secret) sessionStorage.setItem(tokenKey, secret);
+    else sessionStorage.removeItem(tokenKey);
+    memoryToken = undefined;
   } catch {
-    held = secret;
+    memoryToken = secret;
   }
 }
 
-/** An error of the API, or of the way to it. */
-export class Failure extends Error {
+/** An error response from the API, or a network error. */
+export class ApiError extends Error {
   constructor(
     readonly code: string,
     message: string,
     readonly next = "",
-    /** What is wrong with a text that was sent, and where. */
+    /** Diagnostics for submitted text, such as a job file, with their positions. */
     readonly notes: TextNote[] = [],
   ) {
     super(message);
   }
 }
 
-/** The code of a Failure when the agent could not be reached at all. */
+/** The ApiError code for an agent that cannot be reached. */
 export const unreachable = "no_answer";
 
-/** What an answer says beside its body. */
-export interface Meta {
+/** Metadata from the response headers. */
+export interface ResponseMeta {
   tag: string;
   nextToken: string;
-  /** Items of the whole list, where the server counted them. */
+  /** The number of items in the whole list, if the server counted them. */
   total?: number;
   knownLeader: boolean;
-  /** Milliseconds since the answering server heard of the leader. */
+  /** Milliseconds since the responding server last had contact with the leader. */
   lastContact: number;
 }
 
-const patience = 20_000;
+const requestTimeout = 20_000;
 
-/** Sends a request. It throws a Failure unless the answer is a success, or "not modified". */
+/** Sends a request. It throws an ApiError unless the status is 2xx or 304. */
 export async function request(path: string, init: RequestInit = {}): Promise<Response> {
-  const signal = init.signal ?? AbortSignal.timeout(patience);
+  const signal = init.signal ?? AbortSignal.timeout(requestTimeout);
   const headers = new Headers(init.headers);
   if (token()) headers.set("X-Drover-Token", token());
   let res: Response;
   try {
-    res = await fetch(new URL(path, root), { cache: "no-store", ...init, headers, signal });
+    res = await fetch(new URL(path, apiBase), { cache: "no-store", ...init, headers, signal });
   } catch (e) {
     if (init.signal?.aborted) throw e;
-    throw new Failure(unreachable, "this agent does not answer");
+    throw new ApiError(unreachable, "this agent is unreachable");
   }
   if (res.ok || res.status === 304) return res;
   const body = await res.json().catch(() => ({}));
-  throw new Failure(body.Code ?? "unknown", body.Message ?? `the agent answers ${res.status}`, body.Next, body.Notes);
+  throw new ApiError(body.Code ?? "unknown", body.Message ?? `the agent responded with status ${res.status}`, body.Next, body.Notes);
 }
 
-/** Reads JSON. The data is undefined when it has not changed since the answer with the tag. */
-export async function read<T>(path: string, tag = ""): Promise<{ data?: T; meta: Meta }> {
+/** Sends a GET request and decodes the JSON response. The data is undefined if the given ETag still matches. */
+export async function read<T>(path: string, tag = ""): Promise<{ data?: T; meta: ResponseMeta }> {
   const res = await request(path, tag ? { headers: { "If-None-Match": tag } } : {});
   const h = res.headers;
   const meta = {
@@ -88,7 +88,7 @@ export async function read<T>(path: string, tag = ""): Promise<{ data?: T; meta:
   return res.status === 304 ? { meta } : { data: (await res.json()) as T, meta };
 }
 
-/** Writes JSON and reads the answer. */
+/** Sends a PUT request with a JSON body and decodes the response. */
 export async function write<T>(path: string, body?: unknown): Promise<T> {
   const res = await request(path, {
     method: "PUT",
@@ -98,7 +98,7 @@ export async function write<T>(path: string, body?: unknown): Promise<T> {
   return (await res.json()) as T;
 }
 
-/** Makes a path with a query; empty values are left out. */
+/** Returns the path with a query string. Empty values are omitted. */
 export function query(path: string, values: Record<string, string | number | boolean | undefined>): string {
   const q = new URLSearchParams();
   for (const [name, value] of Object.entries(values)) {

@@ -2,26 +2,26 @@ import "./style.css";
 import "./app.css";
 import { render } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { home } from "./api";
-import { dress, switchTheme } from "./preferences";
-import { contact, follow, now, useView } from "./live";
-import { chooseNamespace, namespace, problemsHere, useOverview } from "./overview";
-import { Icon, Mark } from "./components/icons";
-import { KeyHelp } from "./components/shortcuthelp";
+import { uiBase } from "./api";
+import { applyPreferences, toggleTheme } from "./preferences";
+import { connection, watchCluster, now, useQuery } from "./live";
+import { selectNamespace, namespace, visibleProblems, useOverview } from "./overview";
+import { Icon, StatusIcon } from "./components/icons";
+import { ShortcutHelp } from "./components/shortcuthelp";
 import { openPalette, Palette } from "./components/palette";
-import { keys } from "./shortcuts";
-import { downloadFailure, enter, logIn, logOut, shareToken, useSelf } from "./auth";
-import { listen, place } from "./router";
-import { routeOf, routes } from "./routes";
+import { installShortcuts } from "./shortcuts";
+import { downloadFailure, authenticate, logIn, logOut, shareToken, useSelf } from "./auth";
+import { installRouter, currentLocation } from "./router";
+import { matchRoute, routes } from "./routes";
 import type { Overview, UIConfig } from "./types";
-import { count, counted, short, span } from "./format";
+import { formatCount, pluralize, shortID, formatDuration } from "./format";
 
-/** Data that is older is said to be, in milliseconds. */
-const old = 5_000;
+/** The age in milliseconds after which data is marked as stale. */
+const staleAfter = 5_000;
 
-function Top({ data }: { data?: Overview }) {
+function Header({ data }: { data?: Overview }) {
   const names = data?.Namespaces ?? [];
-  const { data: config } = useView<UIConfig>("v1/ui/config", 60_000);
+  const { data: config } = useQuery<UIConfig>("v1/ui/config", 60_000);
   return (
     <header class="top">
       <a class="brand" href="./" aria-label="Drover, overview">
@@ -35,21 +35,21 @@ function Top({ data }: { data?: Overview }) {
           class="field"
           aria-label="Namespace"
           value={namespace.value}
-          onChange={(e) => chooseNamespace(e.currentTarget.value)}
+          onChange={(e) => selectNamespace(e.currentTarget.value)}
         >
-          <option value="*">all namespaces</option>
+          <option value="*">All namespaces</option>
           {names.map((n) => (
             <option key={n}>{n}</option>
           ))}
         </select>
       )}
       <span class="grow" />
-      <button class="find" aria-label="Search or jump to Ctrl K" onClick={openPalette}>
+      <button class="search" aria-label="Search or jump to Ctrl K" onClick={openPalette}>
         <Icon name="find" />
         <span>Search or jump to</span> <kbd>Ctrl K</kbd>
       </button>
-      <Live />
-      <button class="icon" aria-label="Switch between light and dark" onClick={switchTheme}>
+      <LiveIndicator />
+      <button class="icon" aria-label="Toggle dark mode" onClick={toggleTheme}>
         <Icon name="theme" />
       </button>
     </header>
@@ -67,40 +67,39 @@ const Logo = () => (
   </svg>
 );
 
-const age = () => now.value - contact.value.at;
+const age = () => now.value - connection.value.at;
 
-/** Whether what is on screen is the present. */
-function Live() {
-  const stale = age() > old;
+/** Shows whether the data on screen is current. */
+function LiveIndicator() {
+  const stale = age() > staleAfter;
   return (
     <div class="live" role="status">
-      {stale ? <Mark state="unknown" /> : <i />}
-      <span class={stale ? "" : "fine"}>{stale ? `${span(age())} old` : "Live"}</span>
+      {stale ? <StatusIcon state="unknown" /> : <i />}
+      <span class={stale ? "" : "fresh"}>{stale ? `${formatDuration(age())} old` : "Live"}</span>
     </div>
   );
 }
 
-/** Why the data is old, and where to go. */
-function Stale({ data }: { data?: Overview }) {
-  const { data: config } = useView<UIConfig>("v1/ui/config", 60_000);
-  if (age() <= old) return null;
+/** Explains why the data is stale, and links to the other servers if this agent is unreachable. */
+function StaleBanner({ data }: { data?: Overview }) {
+  const { data: config } = useQuery<UIConfig>("v1/ui/config", 60_000);
+  if (age() <= staleAfter) return null;
   const scheme = config?.HTTPS ? "https:" : "http:";
-  const here = location.pathname.slice(home.pathname.length) + location.search;
-  // Which of them live now is unknown: one that was silent in the last answer may be back since.
+  const pagePath = location.pathname.slice(uiBase.pathname.length) + location.search;
+  // List all other servers: one that was unreachable in the last response may have recovered since.
   const others = (data?.Cluster.Servers ?? []).filter((s) => s.HTTPAddr !== location.host);
   others.sort((a, b) => Number(b.Alive) - Number(a.Alive));
-  const answers = contact.value.answers;
+  const reachable = connection.value.reachable;
   return (
     <div class="banner" role="alert">
-      <Mark state="unknown" />
+      <StatusIcon state="unknown" />
       <p>
-        <b>{answers ? "The servers have no leader." : "This agent does not answer."}</b> What runs goes on running. What
-        you see is {span(age())} old{answers ? ", and changes fail until enough servers are back." : "."}
+        <b>{reachable ? "The cluster has no leader." : "This agent is unreachable."}</b> Running workloads are not affected. The data shown is {formatDuration(age())} old{reachable ? ", and changes will fail until quorum is restored." : "."}
       </p>
-      {!answers &&
+      {!reachable &&
         others.map((s) => (
-          <a key={s.ID} class="btn" href={`${scheme}//${s.HTTPAddr}/ui/${here}`}
-            title={s.Alive ? "" : "It was silent, too"}>
+          <a key={s.ID} class="btn" href={`${scheme}//${s.HTTPAddr}/ui/${pagePath}`}
+            title={s.Alive ? "" : "This server was also unreachable"}>
             Go to {s.Name}
           </a>
         ))}
@@ -112,7 +111,7 @@ function DownloadFailure() {
   if (!downloadFailure.value) return null;
   return (
     <div class="banner" role="alert">
-      <Mark state="unknown" />
+      <StatusIcon state="unknown" />
       <p>{downloadFailure.value}</p>
       <button class="btn" onClick={() => (downloadFailure.value = "")}>Dismiss</button>
     </div>
@@ -120,16 +119,16 @@ function DownloadFailure() {
 }
 
 function Nav({ data }: { data?: Overview }) {
-  const problems = problemsHere(data).length;
+  const problems = visibleProblems(data).length;
   const counts: Record<string, number | undefined> = { jobs: data?.Jobs, clients: data?.Nodes.Total };
-  const at = place.value.path[0] ?? "";
+  const section = currentLocation.value.path[0] ?? "";
   return (
     <nav class="nav" aria-label="Main">
       {routes
         .filter((r) => r.icon)
         .map((r) => (
-          <a key={r.path} href={r.path || "./"} aria-current={at === r.path ? "page" : undefined}
-            class={`${r.wide ? "wide" : ""} ${r.foot ? "foot" : ""}`}>
+          <a key={r.path} href={r.path || "./"} aria-current={section === r.path ? "page" : undefined}
+            class={`${r.wide ? "wide" : ""} ${r.footer ? "footer" : ""}`}>
             <Icon name={r.icon!} />
             {r.title}
             {r.path === "" && problems > 0 && (
@@ -138,75 +137,75 @@ function Nav({ data }: { data?: Overview }) {
                 <span class="sr"> {problems === 1 ? "problem" : "problems"}</span>
               </b>
             )}
-            {counts[r.path] !== undefined && <b>{count(counts[r.path]!)}</b>}
+            {counts[r.path] !== undefined && <b>{formatCount(counts[r.path]!)}</b>}
           </a>
         ))}
-      <Who />
+      <CurrentUser />
     </nav>
   );
 }
 
-function Who() {
+function CurrentUser() {
   const { data: self, error } = useSelf();
   if (error?.code === "forbidden") location.reload(); // the token was revoked, or has expired
   if (!self) return <p />;
-  if (self.Open) return <p>This cluster is open: whoever reaches this page may change everything.</p>;
+  if (self.Open) return <p>This cluster has no access control. Anyone who can open this page has full access.</p>;
   return (
     <p>
-      You are {self.Name || (self.AccessorID ? `token ${short(self.AccessorID)}` : "anonymous")}.{" "}
+      Logged in as {self.Name || (self.AccessorID ? `token ${shortID(self.AccessorID)}` : "anonymous")}.{" "}
       <button class="link" onClick={self.AccessorID ? logOut : logIn}>{self.AccessorID ? "Log out" : "Log in"}</button>
     </p>
   );
 }
 
-function Missing() {
+function NotFound() {
   return (
     <div class="panel empty">
-      <b>There is no page {place.value.path.join("/")}</b>
-      The address may be of another version. The <a href="./"><u>overview</u></a> leads everywhere.
+      <b>Page not found: {currentLocation.value.path.join("/")}</b>
+      The link may be from another version of Drover. Go to the <a href="./"><u>overview</u></a>.
     </div>
   );
 }
 
 function App() {
   const { data } = useOverview();
-  const { path } = place.value;
-  const route = routeOf(path);
-  const Page = route?.page ?? Missing;
-  const problems = problemsHere(data).length;
+  const { path } = currentLocation.value;
+  const route = matchRoute(path);
+  const Page = route?.page ?? NotFound;
+  const problems = visibleProblems(data).length;
   const main = useRef<HTMLElement>(null);
   useEffect(() => {
-    const what = route?.of ? path[1]!.split("@")[0]!.slice(0, 60) : route?.path ? route.title : "";
-    const state = data ? (problems ? counted(problems, "problem") : "All is well") : "";
-    document.title = [what || state, data?.Cluster.Name, "Drover"].filter(Boolean).join(" · ");
+    const subject = route?.hasID ? path[1]!.split("@")[0]!.slice(0, 60) : route?.path ? route.title : "";
+    const state = data ? (problems ? pluralize(problems, "problem") : "Healthy") : "";
+    document.title = [subject || state, data?.Cluster.Name, "Drover"].filter(Boolean).join(" · ");
   }, [path.join("/"), problems, data?.Cluster.Name]);
   return (
     <div class="app">
-      <a class="skip" href="#main" onClick={(e) => (e.preventDefault(), main.current?.focus())}>
-        To the content
+      <a class="skip" href="#main" onClick={(e) => { e.preventDefault(); main.current?.focus(); }}>
+        Skip to content
       </a>
-      <Top data={data} />
+      <Header data={data} />
       <main class="main" id="main" tabIndex={-1} ref={main}>
-        <Stale data={data} />
+        <StaleBanner data={data} />
         <DownloadFailure />
         <Page key={path.slice(0, 2).join("/")} id={path[1] ?? ""} />
       </main>
       <Nav data={data} />
       <Palette />
-      <KeyHelp />
+      <ShortcutHelp />
     </div>
   );
 }
 
-dress();
-listen();
-keys();
+applyPreferences();
+installRouter();
+installShortcuts();
 shareToken();
-void enter().then(async (why) => {
-  if (why !== undefined) {
+void authenticate().then(async (loginMessage) => {
+  if (loginMessage !== undefined) {
     const { Login } = await import("./pages/login");
-    return render(<Login why={why} />, document.body);
+    return render(<Login message={loginMessage} />, document.body);
   }
-  follow();
+  watchCluster();
   render(<App />, document.body);
 });

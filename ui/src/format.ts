@@ -1,31 +1,31 @@
-// Numbers, times and sizes as people read them.
+// Formatting of numbers, sizes, times and names for display.
 import { now } from "./live";
 
 const number = new Intl.NumberFormat("en");
 
-/** "1,203" */
-export const count = (n: number) => number.format(n);
+/** Formats a number: "1,203". */
+export const formatCount = (n: number) => number.format(n);
 
-/** "1 node", "3 nodes" */
-export const counted = (n: number, one: string, more = `${one}s`) => `${count(n)} ${n === 1 ? one : more}`;
+/** Formats a count with a noun: "1 node", "3 nodes". */
+export const pluralize = (n: number, singular: string, plural = `${singular}s`) => `${formatCount(n)} ${n === 1 ? singular : plural}`;
 
-/** "3.5 GiB" of MiB */
-export function size(mib: number): string {
+/** Formats MiB: "3.5 GiB". */
+export function formatMiB(mib: number): string {
   const units = ["MiB", "GiB", "TiB"];
   let i = 0;
   for (; mib >= 1024 && i < units.length - 1; i++) mib /= 1024;
-  return `${mib >= 100 || i === 0 ? count(Math.round(mib)) : mib.toFixed(1)} ${units[i]}`;
+  return `${mib >= 100 || i === 0 ? formatCount(Math.round(mib)) : mib.toFixed(1)} ${units[i]}`;
 }
 
-/** "12 KiB" of bytes */
-export const bytes = (n: number) =>
-  n < 1024 ? `${n} B` : n < 2 ** 20 ? `${count(Math.round(n / 1024))} KiB` : size(n / 2 ** 20);
+/** Formats bytes: "12 KiB". */
+export const formatBytes = (n: number) =>
+  n < 1024 ? `${n} B` : n < 2 ** 20 ? `${formatCount(Math.round(n / 1024))} KiB` : formatMiB(n / 2 ** 20);
 
-/** "2.4 GHz" of MHz */
-export const speed = (mhz: number) => (mhz < 1000 ? `${count(mhz)} MHz` : `${(mhz / 1000).toFixed(1)} GHz`);
+/** Formats MHz: "2.4 GHz". */
+export const formatMHz = (mhz: number) => (mhz < 1000 ? `${formatCount(mhz)} MHz` : `${(mhz / 1000).toFixed(1)} GHz`);
 
-/** "6 min" of milliseconds */
-export function span(ms: number): string {
+/** Formats milliseconds: "6 min". */
+export function formatDuration(ms: number): string {
   const s = Math.max(0, ms / 1000);
   if (s < 100) return `${Math.round(s)} s`;
   if (s < 100 * 60) return `${Math.round(s / 60)} min`;
@@ -33,14 +33,30 @@ export function span(ms: number): string {
   return `${Math.round(s / 86400)} d`;
 }
 
-/** How long ago a time of the API was, nanoseconds since the epoch; it goes on by itself. */
-export const ago = (ns: number) => span(now.value - ns / 1e6);
+/**
+ * Formats the time since an API timestamp (nanoseconds since the epoch). Components that call it update every second.
+ */
+export const formatAge = (ns: number) => formatDuration(now.value - ns / 1e6);
 
-/** A time of the API in the reader's own words, for titles. */
-export const date = (ns: number) => new Date(ns / 1e6).toLocaleString();
+/** Formats an API timestamp in the user's locale. */
+export const formatDate = (ns: number) => new Date(ns / 1e6).toLocaleString();
 
-/** The hour and minute of a time of the API. */
-export const clock = (ns: number) => new Date(ns / 1e6).toLocaleTimeString([], { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+/** Formats an API timestamp as hours and minutes. */
+export const formatTime = (ns: number) => new Date(ns / 1e6).toLocaleTimeString([], { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
 
-/** The first eight characters of an ID, which commands take. */
-export const short = (id: string) => id.slice(0, 8);
+/** Returns the first eight characters of an ID, which the CLI accepts as a prefix. */
+export const shortID = (id: string) => id.slice(0, 8);
+
+/**
+ * Returns the name of a health check for display. The stored default name, `service: "api" check`, becomes
+ * "HTTP check of service api", or "check of service api" if the type is not known.
+ */
+export function checkDisplayName(name: string, type = ""): string {
+const match = /^service: "(.*)" check( \d+)?$/.exec(name);
+if (!match) return name;
+const kind = { http: "HTTP ", tcp: "TCP ", grpc: "gRPC ", script: "Script " }[type] ?? "";
+return `${kind}check${match[2] ?? ""} of service ${match[1]}`;
+}
+
+/** Replaces the quoted default names of health checks in a message from the server. */
+export const withCheckDisplayNames = (message: string) => message.replace(/\b(check) "service: \\"(.*?)\\" check( \d+)?"/gi, "$1$3 of service $2");

@@ -1,186 +1,189 @@
-// What is on screen, read again when the cluster says that something changed. Events are only a doorbell: a missed one
-// costs nothing, as everything is also read again after a while.
+// Live queries: data on screen is refetched when the event stream reports a change. Events only trigger the refetch,
+// and every query is also polled, so a missed event is harmless.
 import { signal, type Signal } from "@preact/signals";
 import { useEffect, useMemo } from "preact/hooks";
-import { Failure, read, request, root, unreachable } from "./api";
+import { ApiError, read, request, apiBase, unreachable } from "./api";
 
-/** Something read from the API. Data stays when a later read fails. */
-export interface View<T> {
+/** The result of a live query. The last data is retained if a later request fails. */
+export interface QueryResult<T> {
   data?: T;
-  error?: Failure;
+  error?: ApiError;
   nextToken?: string;
-  total?: number; // items of the whole list
+  total?: number; // number of items in the whole list
 }
 
-const minPause = 1_000; // between two reads of a view
-const maxPause = 15_000; // after which it is read even if nobody rang
-const retry = 2_000;
+const minInterval = 1_000; // between two fetches of a query
+const defaultInterval = 15_000; // default polling interval, used when no event arrives
+const retryDelay = 2_000;
 
-/** One path that is on screen, however often. */
-class Source {
-  readonly view: Signal<View<unknown>> = signal({});
-  users = 0;
-  private tag = "";
-  private last = 0;
+/** Polls one API path on behalf of all components that use it. */
+class Poller {
+  readonly result: Signal<QueryResult<unknown>> = signal({});
+  subscribers = 0;
+  private etag = "";
+  private lastFetch = 0;
   private timer = 0;
-  private reading = false;
-  private again = false;
+  private fetching = false;
+  private dirty = false;
 
   constructor(
     readonly path: string,
-    private readonly pause: number,
+    private readonly interval: number,
   ) {}
 
-  /** Has it read soon: at once, if it was not just read. */
-  ring() {
-    if (this.reading) this.again = true;
-    else this.plan(Math.max(0, this.last + minPause - Date.now()));
+  /** Schedules a fetch: immediately, or minInterval after the previous one. */
+  invalidate() {
+    if (this.fetching) this.dirty = true;
+    else this.schedule(Math.max(0, this.lastFetch + minInterval - Date.now()));
   }
 
   stop() {
     clearTimeout(this.timer);
   }
 
-  private plan(wait: number) {
+  private schedule(wait: number) {
     clearTimeout(this.timer);
-    if (this.users > 0 && !document.hidden) this.timer = window.setTimeout(() => void this.load(), wait);
+    if (this.subscribers > 0 && !document.hidden) this.timer = window.setTimeout(() => void this.load(), wait);
   }
 
   private async load() {
-    this.reading = true;
-    this.again = false;
-    this.last = Date.now();
-    let wait = this.pause;
+    this.fetching = true;
+    this.dirty = false;
+    this.lastFetch = Date.now();
+    let wait = this.interval;
     try {
-      const { data, meta } = await read(this.path, this.tag);
-      this.tag = meta.tag;
-      if (data !== undefined) this.view.value = { data, nextToken: meta.nextToken, total: meta.total };
-      else if (this.view.value.error) this.view.value = { ...this.view.value, error: undefined };
-      heard(meta.lastContact, meta.knownLeader);
+      const { data, meta } = await read(this.path, this.etag);
+      this.etag = meta.tag;
+      if (data !== undefined) this.result.value = { data, nextToken: meta.nextToken, total: meta.total };
+      else if (this.result.value.error) this.result.value = { ...this.result.value, error: undefined };
+      recordContact(meta.lastContact, meta.knownLeader);
     } catch (e) {
-      const error = e instanceof Failure ? e : new Failure("bug", String(e));
-      if (error.code === unreachable) contact.value = { ...contact.value, answers: false };
-      // What is gone is gone; anything else may be back soon, and the last data is better than none.
-      this.view.value = error.code === "not_found" ? { error } : { ...this.view.value, error };
-      wait = retry;
+      const error = e instanceof ApiError ? e : new ApiError("bug", String(e));
+      if (error.code === unreachable) connection.value = { ...connection.value, reachable: false };
+      // Drop the data of a deleted object. Other errors may be temporary, so keep the last data.
+      this.result.value = error.code === "not_found" ? { error } : { ...this.result.value, error };
+      wait = retryDelay;
     }
-    this.reading = false;
-    this.plan(this.again ? minPause : wait);
+    this.fetching = false;
+    this.schedule(this.dirty ? minInterval : wait);
   }
 }
 
-const sources = new Map<string, Source>();
-
-/** Reads a path for as long as the component is there; null reads nothing. */
-export function useView<T>(path: string | null, pause = maxPause): View<T> {
-  const source = useMemo(() => {
-    if (path === null) return null;
-    const known = sources.get(path) ?? new Source(path, pause);
-    sources.set(path, known);
-    return known;
-  }, [path]);
-  useEffect(() => {
-    if (!source) return;
-    sources.set(source.path, source);
-    source.users++;
-    source.ring();
-    return () => {
-      if (--source.users > 0) return;
-      source.stop();
-      sources.delete(source.path);
-    };
-  }, [source]);
-  return (source?.view.value ?? {}) as View<T>;
-}
-
-/** Has everything on screen read again, for example after a change that this page made. */
-export function refresh() {
-  for (const s of sources.values()) s.ring();
-}
-
-/** How old the data is, and why. */
-export const contact = signal({ at: Date.now(), answers: true, leader: true });
-
-function heard(lastContact: number, leader: boolean) {
-  contact.value = { at: Date.now() - (leader ? 0 : lastContact), answers: true, leader };
-}
-
-/** The time, for ages on screen. */
-export const now = signal(Date.now());
-
-/** What tabs tell each other: who listens to the cluster, and that something changed. */
-interface Word {
-  from: number;
-  says: "listening" | "changed" | "leaving";
-}
-
-const silence = 2_500; // after which nobody else listens
+const pollers = new Map<string, Poller>();
 
 /**
- * Follows the cluster for as long as the page is visible. One visible tab listens for all, as browsers open six connections
- * to a host only; a hidden one holds none.
+ * Returns the current data of an API path and keeps it updated while the component is mounted. A null path fetches
+ * nothing.
  */
-export function follow() {
-  const me = Math.random();
-  const tabs = new BroadcastChannel(`drover ${root.pathname}`);
-  const say = (says: Word["says"]) => tabs.postMessage({ from: me, says } satisfies Word);
-  let bell: AbortController | undefined;
-  let other = Date.now() - silence / 2; // when another tab last listened; there is time to hear of one
-  const leave = () => {
-    bell?.abort();
-    bell = undefined;
+export function useQuery<T>(path: string | null, interval = defaultInterval): QueryResult<T> {
+  const poller = useMemo(() => {
+    if (path === null) return null;
+    const existing = pollers.get(path) ?? new Poller(path, interval);
+    pollers.set(path, existing);
+    return existing;
+  }, [path]);
+  useEffect(() => {
+    if (!poller) return;
+    pollers.set(poller.path, poller);
+    poller.subscribers++;
+    poller.invalidate();
+    return () => {
+      if (--poller.subscribers > 0) return;
+      poller.stop();
+      pollers.delete(poller.path);
+    };
+  }, [poller]);
+  return (poller?.result.value ?? {}) as QueryResult<T>;
+}
+
+/** Refetches all active queries, for example after this page has made a change. */
+export function refresh() {
+  for (const s of pollers.values()) s.invalidate();
+}
+
+/** The time at which the data was last known to be current, and the state of the agent and the leader. */
+export const connection = signal({ at: Date.now(), reachable: true, leader: true });
+
+function recordContact(lastContact: number, leader: boolean) {
+  connection.value = { at: Date.now() - (leader ? 0 : lastContact), reachable: true, leader };
+}
+
+/** The current time, updated every second so that displayed ages advance. */
+export const now = signal(Date.now());
+
+/** A message between tabs. It announces which tab holds the event stream, or that the cluster has changed. */
+interface TabMessage {
+  from: number;
+  says: "listening" | "changed" | "leaving"; // the field name is shared with tabs that run other versions;
+}
+
+const ownerTimeout = 2_500; // after this time without a message, no other tab holds the stream
+
+/**
+ * Subscribes to cluster events while the page is visible. Browsers open only six connections per host, so one visible
+ * tab holds the event stream for all tabs, and hidden tabs hold no connection.
+ */
+export function watchCluster() {
+  const tabID = Math.random();
+  const tabs = new BroadcastChannel(`drover ${apiBase.pathname}`);
+  const broadcast = (says: TabMessage["says"]) => tabs.postMessage({ from: tabID, says } satisfies TabMessage);
+  let stream: AbortController | undefined;
+  let lastOwnerMessage = Date.now() - ownerTimeout / 2; // last message from another tab; the initial value leaves time for one to arrive
+  const closeStream = () => {
+    stream?.abort();
+    stream = undefined;
   };
-  tabs.onmessage = ({ data }: MessageEvent<Word>) => {
-    other = data.says === "leaving" ? 0 : Date.now();
+  tabs.onmessage = ({ data }: MessageEvent<TabMessage>) => {
+    lastOwnerMessage = data.says === "leaving" ? 0 : Date.now();
     if (data.says === "changed" && !document.hidden) refresh();
-    if (data.says === "listening" && data.from < me) leave();
+    if (data.says === "listening" && data.from < tabID) closeStream();
   };
   const tick = () => {
     if (document.hidden) return;
     now.value = Date.now();
-    if (!bell && now.value - other > silence) {
-      bell = new AbortController();
-      void listen(bell.signal, () => (refresh(), say("changed")));
+    if (!stream && now.value - lastOwnerMessage > ownerTimeout) {
+      stream = new AbortController();
+      void listen(stream.signal, () => { refresh(); broadcast("changed"); });
     }
-    if (bell) say("listening");
+    if (stream) broadcast("listening");
   };
-  const watch = () => {
+  const onVisibilityChange = () => {
     if (!document.hidden) {
       tick();
       refresh();
       return;
     }
-    if (bell) say("leaving");
-    leave();
-    for (const s of sources.values()) s.stop();
+    if (stream) broadcast("leaving");
+    closeStream();
+    for (const s of pollers.values()) s.stop();
   };
-  document.addEventListener("visibilitychange", watch);
+  document.addEventListener("visibilitychange", onVisibilityChange);
   setInterval(tick, 1_000);
-  watch();
+  onVisibilityChange();
 }
 
-async function listen(signal: AbortSignal, ring: () => void) {
+async function listen(signal: AbortSignal, onChange: () => void) {
   while (!signal.aborted) {
     try {
-      await ringing(signal, ring);
+      await readEvents(signal, onChange);
     } catch (e) {
-      // The agent, or the way to it, is gone for a moment, or the session has ended. Views say so themselves.
-      if (e instanceof Failure && e.code === "forbidden") ring();
+      // The agent is unreachable or the session has ended. The queries report both errors themselves.
+      if (e instanceof ApiError && e.code === "forbidden") onChange();
     }
-    await new Promise((done) => setTimeout(done, retry));
+    await new Promise((done) => setTimeout(done, retryDelay));
   }
 }
 
-/** Reads the stream of events until it ends, and rings at every line that has some. */
-async function ringing(signal: AbortSignal, ring: () => void) {
+/** Reads the event stream until it closes, and calls onChange whenever events arrive. */
+async function readEvents(signal: AbortSignal, onChange: () => void) {
   const res = await request("v1/event/stream?namespace=*&payload=none&every=1s", { signal });
   const reader = res.body!.pipeThrough(new TextDecoderStream()).getReader();
-  ring();
+  onChange();
   for (let rest = ""; ; ) {
     const { value, done } = await reader.read();
     if (done) return;
     const lines = (rest + value).split("\n");
     rest = lines.pop()!;
-    if (lines.some((line) => line.length > 2)) ring();
+    if (lines.some((line) => line.length > 2)) onChange();
   }
 }

@@ -1,17 +1,17 @@
-// The overview is what the frame counts and every page colours trouble by: one answer for all of them.
+// The cluster overview. The navigation and all pages share one query for their counts and problems.
 import { signal } from "@preact/signals";
-import { useView } from "./live";
+import { useQuery } from "./live";
 import type { Overview, Problem } from "./types";
 
-/** Often enough for the age of the data to stay below what is worth mentioning. */
-const pause = 3_000;
+/** The polling interval. It is short enough that data is not marked as stale between polls. */
+const pollInterval = 3_000;
 
-export const useOverview = () => useView<Overview>("v1/overview?stale", pause);
+export const useOverview = () => useQuery<Overview>("v1/overview?stale", pollInterval);
 
-/** The namespace that lists show; "*" is all. It lasts as long as the tab. */
-export const namespace = signal(remembered());
+/** The namespace that lists are filtered by; "*" selects all. It is stored per tab. */
+export const namespace = signal(initialNamespace());
 
-function remembered(): string {
+function initialNamespace(): string {
   try {
     return new URLSearchParams(location.search).get("namespace") || sessionStorage.getItem("drover.namespace") || "*";
   } catch {
@@ -19,25 +19,25 @@ function remembered(): string {
   }
 }
 
-export function chooseNamespace(name: string) {
+export function selectNamespace(name: string) {
   namespace.value = name;
   try {
     sessionStorage.setItem("drover.namespace", name);
   } catch {
-    // the choice lasts until the page is loaded again
+    // Storage is unavailable, so the selection lasts until the page is reloaded.
   }
 }
 
-/** The problems of the namespace that is shown, and those that have none. */
-export function problemsHere(o: Overview | undefined): Problem[] {
+/** Returns the problems of the selected namespace and the cluster-wide problems. */
+export function visibleProblems(o: Overview | undefined): Problem[] {
   const ns = namespace.value;
   return (o?.Problems ?? []).filter((p) => ns === "*" || !p.Subject.Namespace || p.Subject.Namespace === ns);
 }
 
-/** The problems of a job, the worst first. */
-export function problemsOf(o: Overview | undefined, id: string, ns: string): Problem[] {
+/** Returns the problems of a job, most severe first. */
+export function jobProblems(o: Overview | undefined, id: string, ns: string): Problem[] {
   return (o?.Problems ?? []).filter((p) => p.Subject.Type === "job" && p.Subject.ID === id && p.Subject.Namespace === ns);
 }
 
-/** The worst problem of a job. */
-export const problemOf = (o: Overview | undefined, id: string, ns: string): Problem | undefined => problemsOf(o, id, ns)[0];
+/** Returns the most severe problem of a job. */
+export const worstJobProblem = (o: Overview | undefined, id: string, ns: string): Problem | undefined => jobProblems(o, id, ns)[0];

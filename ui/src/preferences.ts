@@ -1,8 +1,11 @@
-// What a reader chose for this browser: it lasts, and counts in all tabs.
+// User preferences. They are kept in localStorage and shared by all tabs of the browser.
 import { effect, type Signal, signal } from "@preact/signals";
 
-/** A choice by its name; "" means the usual. Where the browser stores nothing it lasts until the page is loaded again. */
-function choice(name: string): Signal<string> {
+/**
+ * Returns a signal for the named preference; "" selects the default. Without localStorage, the value lasts until the
+ * page is reloaded.
+ */
+function preference(name: string): Signal<string> {
   const key = `drover.${name}`;
   const stored = () => {
     try {
@@ -13,33 +16,35 @@ function choice(name: string): Signal<string> {
   };
   const value = signal(stored());
   effect(() => {
-    const chosen = value.value;
+    const current = value.value;
     try {
-      if (chosen) localStorage.setItem(key, chosen);
+      if (current) localStorage.setItem(key, current);
       else localStorage.removeItem(key);
     } catch {
-      // it lasts until the page is loaded again
+      // Storage is unavailable, so the value lasts until the page is reloaded.
     }
   });
   addEventListener("storage", (e) => e.key === key && (value.value = stored()));
   return value;
 }
 
-export const theme = choice("theme"); // "light", "dark" or that of the system
-export const density = choice("density"); // "dense", or rows of the usual height
-export const singleKeys = choice("keys"); // "off", or keys without Ctrl do something
+export const theme = preference("theme"); // "light", "dark", or "" to follow the system
+export const density = preference("density"); // "dense", or "" for the default row height
+export const singleKeys = preference("keys"); // "off" disables shortcuts that have no modifier key
 
-const pinned = choice("pinned"); // jobs, a line each: "default/web"
+const favouriteJobs = preference("pinned"); // one job per line, such as "default/web"; the key is stored in browsers and must not change
 
-/** Jobs that stand on the overview, as "namespace/ID". */
-export const pins = () => pinned.value.split("\n").filter(Boolean);
+/** Returns the user's favourite jobs as "namespace/ID". */
+export const favourites = () => favouriteJobs.value.split("\n").filter(Boolean);
 
-export function pin(job: string, on: boolean) {
-  pinned.value = [...pins().filter((j) => j !== job), ...(on ? [job] : [])].join("\n");
+export function setFavourite(job: string, on: boolean) {
+  favouriteJobs.value = [...favourites().filter((j) => j !== job), ...(on ? [job] : [])].join("\n");
 }
 
-/** Has the page look as chosen. theme.ts did that before it was painted. */
-export function dress() {
+/**
+ * Keeps the theme and density of the document in sync with the preferences. theme.ts sets them before the first paint.
+ */
+export function applyPreferences() {
   const root = document.documentElement;
   effect(() => {
     root.dataset["theme"] = theme.value;
@@ -47,7 +52,7 @@ export function dress() {
   });
 }
 
-export function switchTheme() {
+export function toggleTheme() {
   const dark = theme.value ? theme.value === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
   theme.value = dark ? "light" : "dark";
 }

@@ -1,75 +1,79 @@
-// Addresses of pages. They are Nomad's, so that bookmarks survive, and always relative to where the UI is.
+// Client-side routing. URLs match those of the Nomad UI so that bookmarks keep working, and are relative to the UI's
+// base URL.
 import { signal } from "@preact/signals";
-import { home } from "./api";
+import { uiBase } from "./api";
 
-/** Where the reader is: the parts of the path below /ui/, decoded, and the query. */
-export interface Place {
+/** The current location: the decoded path segments below /ui/, and the query. */
+export interface PageLocation {
   path: string[];
   query: URLSearchParams;
 }
 
-function here(): Place {
-  const below = location.pathname.slice(home.pathname.length);
-  const path = below.split("/").filter(Boolean).map(decoded);
+function readLocation(): PageLocation {
+  const relativePath = location.pathname.slice(uiBase.pathname.length);
+  const path = relativePath.split("/").filter(Boolean).map(decodeSegment);
   return { path, query: new URLSearchParams(location.search) };
 }
 
-function decoded(part: string): string {
+function decodeSegment(segment: string): string {
   try {
-    return decodeURIComponent(part);
+    return decodeURIComponent(segment);
   } catch {
-    return part;
+    return segment;
   }
 }
 
-export const place = signal(here());
+export const currentLocation = signal(readLocation());
 
-/** Goes to an address below /ui/. */
-export function go(to: string) {
-  history.pushState(null, "", new URL(to, home));
-  place.value = here();
+/** Navigates to a URL relative to /ui/. */
+export function navigate(url: string) {
+  history.pushState(null, "", new URL(url, uiBase));
+  currentLocation.value = readLocation();
   scrollTo(0, 0);
 }
 
-/** Changes a value of the query in place: filters survive a reload, and "back" does not go through each letter. */
-export function keep(name: string, value: string) {
+/**
+ * Sets a query parameter without adding a history entry, so that filters survive a reload and "back" does not undo each
+ * keystroke.
+ */
+export function setParam(name: string, value: string) {
   const url = new URL(location.href);
   if (value) url.searchParams.set(name, value);
   else url.searchParams.delete(name);
   history.replaceState(null, "", url);
-  place.value = here();
+  currentLocation.value = readLocation();
 }
 
-export const asked = (name: string) => place.value.query.get(name) ?? "";
+export const getParam = (name: string) => currentLocation.value.query.get(name) ?? "";
 
-/** Follows links and the browser's buttons without loading the page again. */
-export function listen() {
-  addEventListener("popstate", () => (place.value = here()));
+/** Handles link clicks and history navigation without reloading the page. */
+export function installRouter() {
+  addEventListener("popstate", () => (currentLocation.value = readLocation()));
   document.addEventListener("click", (e) => {
     const a = (e.target as Element).closest?.("a");
     if (!a || e.defaultPrevented || e.button || e.metaKey || e.ctrlKey || e.shiftKey || e.altKey || a.target) return;
-    const to = new URL(a.href);
-    if (to.origin !== home.origin || !to.pathname.startsWith(home.pathname) || a.getAttribute("href")?.startsWith("#")) {
+    const url = new URL(a.href);
+    if (url.origin !== uiBase.origin || !url.pathname.startsWith(uiBase.pathname) || a.getAttribute("href")?.startsWith("#")) {
       return;
     }
     e.preventDefault();
-    go(to.href);
+    navigate(url.href);
     document.querySelector("main")?.focus();
   });
 }
 
-const part = encodeURIComponent;
+const encode = encodeURIComponent;
 
-/** "web@default", as Nomad has it. */
-export function jobOf(id: string): { name: string; namespace: string } {
+/** Parses a Nomad-style ID such as "web@default". */
+export function parseNamespacedID(id: string): { name: string; namespace: string } {
   const at = id.lastIndexOf("@");
   return at < 0 ? { name: id, namespace: "default" } : { name: id.slice(0, at), namespace: id.slice(at + 1) };
 }
 
-export const toJob = (id: string, namespace: string) => `jobs/${part(id)}@${part(namespace)}`;
-export const toEdit = (id: string, namespace: string) => `jobs/run?job=${part(`${id}@${namespace}`)}`;
-export const toAlloc = (id: string) => `allocations/${part(id)}`;
-/** Events between two times of the API. */
-export const toEvents = (from: number, until: number) => `events?from=${Math.floor(from / 1e6)}&until=${Math.ceil(until / 1e6)}`;
-export const toService = (name: string, namespace: string) => `services/${part(name)}@${part(namespace)}`;
-export const toNode = (id: string) => `clients/${part(id)}`;
+export const jobURL = (id: string, namespace: string) => `jobs/${encode(id)}@${encode(namespace)}`;
+export const editJobURL = (id: string, namespace: string) => `jobs/run?job=${encode(`${id}@${namespace}`)}`;
+export const allocURL = (id: string) => `allocations/${encode(id)}`;
+/** Returns the URL of the events between two API timestamps. */
+export const eventsURL = (from: number, until: number) => `events?from=${Math.floor(from / 1e6)}&until=${Math.ceil(until / 1e6)}`;
+export const serviceURL = (name: string, namespace: string) => `services/${encode(name)}@${encode(namespace)}`;
+export const nodeURL = (id: string) => `clients/${encode(id)}`;

@@ -1,18 +1,19 @@
-// A terminal in a task. It is a document of its own: xterm.js makes styles, which the policy of the pages forbids. The page
-// around it, pages/terminal.tsx, says in the address what to run, and is told how it goes.
+// An interactive terminal in a task. It runs in an iframe because xterm.js injects inline styles, which the main page's
+// Content Security Policy forbids. The parent (components/terminal.tsx) passes the command in the URL and receives
+// status messages.
 import "@xterm/xterm/css/xterm.css";
 import "./terminal.css";
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal } from "@xterm/xterm";
-import { query, root, token } from "./api";
+import { query, apiBase, token } from "./api";
 
-/** What the page around is told. */
-export interface Told {
-  command?: string; // runs now
-  ended?: string; // how it ended, in words
+/** A status message for the parent page. */
+export interface TerminalStatus {
+  command?: string; // the running command
+  ended?: string; // a description of how the command exited
 }
 
-/** A message of the agent, see package api. */
+/** An exec message from the agent; see package api. */
 interface Output {
   stdout?: { data?: string };
   stderr?: { data?: string };
@@ -21,14 +22,14 @@ interface Output {
   error?: { Message: string; Next?: string };
 }
 
-const asked = new URLSearchParams(location.search);
-/** Of these the first that the image has. */
+const params = new URLSearchParams(location.search);
+/** The shells to try, in order. */
 const shells = [["bash"], ["sh"], ["ash"], ["/busybox/sh"]];
 const notFound = 127;
-const heartbeat = 20_000; // the agent gives up on who is silent for 2 minutes
-const piece = 16_384; // characters of a message
+const heartbeatInterval = 20_000; // the agent closes connections that are idle for 2 minutes
+const chunkSize = 16_384; // maximum bytes of input per message
 
-/** The colours of the page's theme, which the reader may change meanwhile. */
+/** Returns the terminal colors for the page's current theme. */
 function theme() {
   const { color, backgroundColor } = getComputedStyle(document.body);
   return { background: backgroundColor, foreground: color, cursor: color, cursorAccent: backgroundColor, selectionBackground: "#7f9fbf66" };
@@ -43,74 +44,77 @@ const term = new Terminal({
 });
 const fit = new FitAddon();
 
-const tell = (told: Told) => parent.postMessage(told, location.origin);
-const bytes = (data: string) => Uint8Array.from(atob(data), (c) => c.charCodeAt(0));
-const base64 = (data: Uint8Array) => btoa(String.fromCharCode(...data));
+const postStatus = (status: TerminalStatus) => parent.postMessage(status, location.origin);
+const fromBase64 = (data: string) => Uint8Array.from(atob(data), (c) => c.charCodeAt(0));
+const toBase64 = (data: Uint8Array) => btoa(String.fromCharCode(...data));
 
-/** Runs a command until it ends. It returns how, or undefined when the task has no such program. */
+/**
+ * Runs a command until it exits. It returns a description of the exit, or undefined if the command is not found in the
+ * task.
+ */
 function run(command: string[]): Promise<string | undefined> {
-  const url = new URL(query(`v1/client/allocation/${asked.get("alloc")}/exec`, {
-    task: asked.get("task") ?? "", tty: true, ws_handshake: true, command: JSON.stringify(command),
-  }), root);
+  const url = new URL(query(`v1/client/allocation/${params.get("alloc")}/exec`, {
+    task: params.get("task") ?? "", tty: true, ws_handshake: true, command: JSON.stringify(command),
+  }), apiBase);
   url.protocol = url.protocol.replace("http", "ws");
   const socket = new WebSocket(url);
   const send = (message: object) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(message));
-  const type = (data: Uint8Array) => {
-    for (let i = 0; i < data.length; i += piece) send({ stdin: { data: base64(data.subarray(i, i + piece)) } });
+  const sendInput = (data: Uint8Array) => {
+    for (let i = 0; i < data.length; i += chunkSize) send({ stdin: { data: toBase64(data.subarray(i, i + chunkSize)) } });
   };
-  const size = () => send({ tty_size: { height: term.rows, width: term.cols } });
-  const beat = setInterval(() => send({}), heartbeat);
-  const heard = [
-    term.onData((text) => type(new TextEncoder().encode(text))),
-    term.onBinary((text) => type(Uint8Array.from(text, (c) => c.charCodeAt(0)))),
-    term.onResize(size),
+  const sendSize = () => send({ tty_size: { height: term.rows, width: term.cols } });
+  const heartbeatTimer = setInterval(() => send({}), heartbeatInterval);
+  const listeners = [
+    term.onData((text) => sendInput(new TextEncoder().encode(text))),
+    term.onBinary((text) => sendInput(Uint8Array.from(text, (c) => c.charCodeAt(0)))),
+    term.onResize(sendSize),
   ];
-  let end: string | undefined = "The connection was lost, and the command with it.";
+  let outcome: string | undefined = "The connection was lost, and the command was terminated.";
   let opened = false;
-  let runs = false;
+  let started = false;
   socket.onopen = () => {
     opened = true;
     send({ version: 1, auth_token: token() });
-    size();
+    sendSize();
   };
   socket.onmessage = (e) => {
     const out = JSON.parse(e.data as string) as Output;
     const data = out.stdout?.data ?? out.stderr?.data;
     if (data) {
-      term.write(bytes(data));
-      if (!runs) tell({ command: command.join(" ") });
-      runs = true;
+      term.write(fromBase64(data));
+      if (!started) postStatus({ command: command.join(" ") });
+      started = true;
     }
-    if (out.error) end = out.result?.exit_code === notFound ? undefined : `${out.error.Message}. ${out.error.Next ?? ""}`;
-    else if (out.exited) end = `Ended with exit code ${out.result?.exit_code ?? 0}.`;
+    if (out.error) outcome = out.result?.exit_code === notFound ? undefined : `${out.error.Message}. ${out.error.Next ?? ""}`;
+    else if (out.exited) outcome = `Exited with code ${out.result?.exit_code ?? 0}.`;
   };
   return new Promise((done) => {
     socket.onclose = () => {
-      clearInterval(beat);
-      for (const h of heard) h.dispose();
-      done(opened ? end : "The agent did not open a terminal: the task may have ended.");
+      clearInterval(heartbeatTimer);
+      for (const listener of listeners) listener.dispose();
+      done(opened ? outcome : "Failed to open a terminal. The task may have stopped.");
     };
   });
 }
 
 async function session() {
-  const given = asked.get("command");
-  const commands = given ? [JSON.parse(given) as string[]] : shells;
+  const requested = params.get("command");
+  const commands = requested ? [JSON.parse(requested) as string[]] : shells;
   for (const command of commands) {
     const ended = await run(command);
     if (ended === undefined) continue;
-    tell({ ended });
+    postStatus({ ended });
     return;
   }
-  tell({ ended: given ? `The task has no program ${commands[0]![0]}.` : "The image has no shell: name a program that it has." });
+  postStatus({ ended: requested ? `Command not found in the task: ${commands[0]![0]}` : "No shell was found in the image. Enter a command to run." });
 }
 
-const dress = () => (term.options.theme = theme());
-matchMedia("(prefers-color-scheme: dark)").addEventListener("change", dress);
+const applyTheme = () => (term.options.theme = theme());
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", applyTheme);
 addEventListener("storage", (e) => {
   if (e.key !== "drover.theme" || !e.newValue) return;
   document.documentElement.dataset["theme"] = e.newValue;
-  dress();
+  applyTheme();
 });
 term.loadAddon(fit);
 term.open(document.body);

@@ -1,8 +1,8 @@
-// Runs before anything is painted, so that a page does not flash in the other theme. See choices.ts.
+// Applies the theme before the first paint, so that the page does not flash in the wrong colors. See preferences.ts.
 try {
   for (const name of ["theme", "density"]) {
     document.documentElement.dataset[name] = localStorage.getItem(`drover.${name}`) ?? "";
   }
 } catch {
-  // storage is switched off: the system's theme it is
+  // Storage is unavailable: use the system theme.
 }

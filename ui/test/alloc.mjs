@@ -1,14 +1,14 @@
-// An allocation: its files and usage.
+// The allocation page: files and resource usage.
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
-import { herd, open, page, see } from "./fixtures.mjs";
+import { cluster, open, page, expectText } from "./fixtures.mjs";
 import { call } from "./cluster.mjs";
 
 const allocOf = async (job) =>
-  (await call(herd.url, "GET", `/v1/job/${job}/allocations`)).find((a) => a.Index === 0 && a.DesiredStatus === "run");
+  (await call(cluster.url, "GET", `/v1/job/${job}/allocations`)).find((a) => a.Index === 0 && a.DesiredStatus === "run");
 
-test("files can be looked at and downloaded", async () => {
+test("files can be viewed and downloaded", async () => {
   const alloc = await allocOf("search");
   await open(`allocations/${alloc.ID}`);
   await page.getByRole("link", { name: "Files" }).click();
@@ -23,10 +23,10 @@ test("files can be looked at and downloaded", async () => {
   assert.equal(name, "logs.tar");
   assert.match(archive, /server\.stdout[^]*index loaded/);
   await page.getByRole("link", { name: "server.stdout", exact: true }).click();
-  await see("index loaded in 4.1 s");
+  await expectText("index loaded in 4.1 s");
 });
 
-test("what an allocation used is charted, also after a reload", async () => {
+test("an allocation's resource usage is charted, also after a reload", async () => {
   const alloc = await allocOf("search");
   await open(`allocations/${alloc.ID}`);
   const chart = page.getByRole("img", { name: /^Memory: 256 MiB now, .*of 512 MiB/ });

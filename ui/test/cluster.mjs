@@ -1,4 +1,4 @@
-// A cluster of real agents with scripted tasks, for tests and for looking at pages.
+// Starts and controls a cluster of real agents with scripted tasks, for tests and screenshots.
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
@@ -6,11 +6,11 @@ import { fileURLToPath } from "node:url";
 const program = fileURLToPath(new URL("../../bin/ui-cluster", import.meta.url));
 const dist = fileURLToPath(new URL("../dist", import.meta.url));
 
-/** Management tokens, by the URL of an agent. */
+/** Management tokens by agent URL. */
 export const tokens = new Map();
 
-/** Starts agents of a secure cluster, or of an open one. The UI is served from dist, as it was built last. */
-export async function startHerd({ names = ["ams-01", "ams-02", "fra-01"], open = false } = {}) {
+/** Starts a secure or an open cluster. Its agents serve the latest build of the UI from dist. */
+export async function startCluster({ names = ["ams-01", "ams-02", "fra-01"], open = false } = {}) {
   const args = ["--files", dist, "--agents", names.join(","), `--open=${open}`];
   const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
@@ -28,20 +28,20 @@ export async function startHerd({ names = ["ams-01", "ams-02", "fra-01"], open =
   return {
     urls,
     url: urls[names[0]],
-    /** "stop ams-02" or "start ams-02" */
-    async tell(order) {
-      child.stdin.write(order + "\n");
+    /** Sends a command such as "stop ams-02" or "start ams-02", and waits for it to finish. */
+    async send(command) {
+      child.stdin.write(command + "\n");
       await lines.next();
     },
     async close() {
-      const ended = new Promise((done) => child.once("exit", done));
+      const exited = new Promise((done) => child.once("exit", done));
       child.stdin.end();
-      await ended;
+      await exited;
     },
   };
 }
 
-/** Logs every tab of a browser context in with the management token of an agent's cluster. */
+/** Logs in every tab of a browser context with the cluster's management token. */
 export async function logIn(context, url) {
   const token = tokens.get(url);
   if (!token) return;
@@ -51,17 +51,17 @@ export async function logIn(context, url) {
   }, token);
 }
 
-/** Sends a request to an agent with its management token, and returns the answer's JSON. */
+/** Sends a request to an agent with its management token, and returns the decoded response. */
 export async function call(url, method, path, body) {
   const headers = tokens.get(url) ? { "X-Drover-Token": tokens.get(url) } : {};
   const res = await fetch(url + path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
-  const answer = await res.json();
-  if (!res.ok) throw new Error(`${method} ${path}: ${answer.Message}`);
-  return answer;
+  const result = await res.json();
+  if (!res.ok) throw new Error(`${method} ${path}: ${result.Message}`);
+  return result;
 }
 
-/** Registers a job of one group. script is what its task does, see package runtime/fake. */
-export function run(url, id, { count = 1, memory = 64, type = "service", script = {}, update, namespace = "default", restart, service } = {}) {
+/** Registers a job with one group. The script configures its task; see package runtime/fake. */
+export function runJob(url, id, { count = 1, memory = 64, type = "service", script = {}, update, namespace = "default", restart, service } = {}) {
   const port = service ? { Networks: [{ DynamicPorts: [{ Label: "http" }] }], Services: [{ PortLabel: "http", ...service }] } : {};
   const group = {
     ...port,
@@ -73,19 +73,19 @@ export function run(url, id, { count = 1, memory = 64, type = "service", script 
   return call(url, "PUT", "/v1/jobs", { Job: { ID: id, Namespace: namespace, Type: type, TaskGroups: [group] } });
 }
 
-/** Registers a job by its file, as `drover job run` does. */
+/** Registers a job from its source, as `drover job run` does. */
 export async function submit(url, source) {
   const job = await call(url, "PUT", "/v1/jobs/parse", { JobHCL: source });
   return call(url, "PUT", "/v1/jobs", { Job: job, Submission: { Source: source, Format: "hcl2" } });
 }
 
-/** Calls check until it returns something, for a time that suits a busy machine. */
-export async function until(what, check, patience = 20_000) {
-  const end = Date.now() + patience;
+/** Polls check until it returns a truthy value. The default timeout allows for a busy machine. */
+export async function waitUntil(description, check, timeout = 20_000) {
+  const end = Date.now() + timeout;
   for (;;) {
-    const got = await check();
-    if (got) return got;
-    if (Date.now() > end) throw new Error(`not within ${patience / 1000} s: ${what}`);
+    const result = await check();
+    if (result) return result;
+    if (Date.now() > end) throw new Error(`timed out after ${timeout / 1000} s waiting until ${description}`);
     await new Promise((done) => setTimeout(done, 100));
   }
 }

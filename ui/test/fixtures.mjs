@@ -1,45 +1,45 @@
-// One secure cluster of real agents and one browser for all tests, which go by the order of ui.test.mjs. Faults are what
-// the browser complained about: errors, breaches of the policy, foreign requests.
+// Shared fixtures: one secure cluster of real agents and one browser. The tests run in the order of ui.test.mjs.
+// browserErrors collects console errors, Content Security Policy violations and requests to other origins.
 import { mkdirSync } from "node:fs";
 import { after, before } from "node:test";
-import { logIn, startHerd } from "./cluster.mjs";
-import { launch, pictures, sizes } from "./screenshots.mjs";
-import { setScene } from "./seed.mjs";
+import { logIn, startCluster } from "./cluster.mjs";
+import { launch, screenshotDir, viewports } from "./screenshots.mjs";
+import { seedCluster } from "./seed.mjs";
 
-const patience = 30_000;
-export let herd, browser, page;
-export const faults = [];
+const timeout = 30_000;
+export let cluster, browser, page;
+export const browserErrors = [];
 
 before(async () => {
-  mkdirSync(pictures, { recursive: true });
-  [herd, browser] = await Promise.all([startHerd(), launch()]);
-  await setScene(herd.url);
+  mkdirSync(screenshotDir, { recursive: true });
+  [cluster, browser] = await Promise.all([startCluster(), launch()]);
+  await seedCluster(cluster.url);
   page = await newPage();
 });
 
 after(async () => {
   await browser?.close();
-  await herd?.close();
+  await cluster?.close();
 });
 
-/** Opens one more tab, in a separate browser profile that is logged in. */
-export async function newPage(url = herd.url) {
-  const context = await browser.newContext({ viewport: sizes[1440] });
-  context.setDefaultTimeout(patience);
+/** Opens a tab in a separate browser context that is logged in. */
+export async function newPage(url = cluster.url) {
+  const context = await browser.newContext({ viewport: viewports[1440] });
+  context.setDefaultTimeout(timeout);
   await logIn(context, url);
   const page = await context.newPage();
-  // An agent that cannot reach another one for a moment says so by 5xx, and the page asks again: what a page must show is
-  // waited for. Everything else that the browser complains about is a fault of the page.
-  page.on("console", (m) => m.type() === "error" && !/status of 50\d/.test(m.text()) && faults.push(m.text()));
-  page.on("pageerror", (e) => faults.push(String(e)));
-  page.on("request", (r) => r.url().startsWith(url) || /^(data|blob):/.test(r.url()) || faults.push(`asks ${r.url()}`));
+  // An agent responds with 5xx while it cannot reach another agent, and the page retries. Every other console error is
+  // a bug in the page.
+  page.on("console", (m) => m.type() === "error" && !/status of 50\d/.test(m.text()) && browserErrors.push(m.text()));
+  page.on("pageerror", (e) => browserErrors.push(String(e)));
+  page.on("request", (r) => r.url().startsWith(url) || /^(data|blob):/.test(r.url()) || browserErrors.push(`unexpected request to ${r.url()}`));
   return page;
 }
 
 export async function open(path) {
-  await page.goto(`${herd.url}/ui/${path}`);
+  await page.goto(`${cluster.url}/ui/${path}`);
   await page.locator("h1").waitFor();
 }
 
-/** Waits until a text is on the page. */
-export const see = (text, where = "main") => page.locator(where).getByText(text).first().waitFor();
+/** Waits until the text appears on the page. */
+export const expectText = (text, selector = "main") => page.locator(selector).getByText(text).first().waitFor();

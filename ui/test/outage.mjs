@@ -1,28 +1,28 @@
-// A proxy before the agents, and agents that go. What breaks the cluster comes last.
+// Reverse proxies and agent failures. These tests break the cluster, so they run last.
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { test } from "node:test";
-import { browser, herd, open, page, see } from "./fixtures.mjs";
-import { call, logIn, run, until } from "./cluster.mjs";
+import { browser, cluster, open, page, expectText } from "./fixtures.mjs";
+import { call, logIn, runJob, waitUntil } from "./cluster.mjs";
 
-test("it works below any prefix of a proxy", async () => {
-  const pass = async (req, res) => {
-    const gone = new AbortController(); // or streams would outlive their readers
-    res.on("close", () => gone.abort());
-    const answer = await fetch(herd.url + req.url.replace("/tools/drover", ""), {
+test("the UI works behind a reverse proxy with a path prefix", async () => {
+  const forward = async (req, res) => {
+    const controller = new AbortController(); // otherwise streams would outlive their clients
+    res.on("close", () => controller.abort());
+    const upstream = await fetch(cluster.url + req.url.replace("/tools/drover", ""), {
       headers: { accept: req.headers.accept ?? "*/*", "x-drover-token": req.headers["x-drover-token"] ?? "" },
-      signal: gone.signal,
+      signal: controller.signal,
     });
-    const headers = Object.fromEntries([...answer.headers].filter(([name]) => !/encoding|length/.test(name)));
-    res.writeHead(answer.status, headers);
-    for await (const part of answer.body) res.write(part);
+    const headers = Object.fromEntries([...upstream.headers].filter(([name]) => !/encoding|length/.test(name)));
+    res.writeHead(upstream.status, headers);
+    for await (const part of upstream.body) res.write(part);
     res.end();
   };
-  const proxy = createServer((req, res) => pass(req, res).catch(() => res.destroy()));
+  const proxy = createServer((req, res) => forward(req, res).catch(() => res.destroy()));
   await new Promise((done) => proxy.listen(0, "127.0.0.1", done));
   const other = await browser.newPage();
   try {
-    await logIn(other.context(), herd.url);
+    await logIn(other.context(), cluster.url);
     await other.goto(`http://127.0.0.1:${proxy.address().port}/tools/drover/ui/jobs/web@default`);
     await other.getByRole("heading", { name: "web" }).waitFor();
   } finally {
@@ -32,43 +32,43 @@ test("it works below any prefix of a proxy", async () => {
   }
 });
 
-test("when the leader is killed, the page goes on without an error", async () => {
-  const [first, second] = Object.keys(herd.urls);
-  const leader = async () => (await call(herd.url, "GET", "/v1/overview?stale")).Cluster.Leader;
-  if ((await leader()) === first) { // the page's own agent is to live
-    const members = await call(herd.url, "GET", "/v1/agent/members");
+test("when the leader is killed, the page keeps working without an error", async () => {
+  const [first, second] = Object.keys(cluster.urls);
+  const leader = async () => (await call(cluster.url, "GET", "/v1/overview?stale")).Cluster.Leader;
+  if ((await leader()) === first) { // the agent that serves the page must survive
+    const members = await call(cluster.url, "GET", "/v1/agent/members");
     const id = members.Members.find((m) => m.Name === second).ID;
-    await call(herd.url, "PUT", `/v1/operator/raft/transfer-leadership?id=${id}`);
-    await until("another leader", async () => (await leader()) !== first);
+    await call(cluster.url, "PUT", `/v1/operator/raft/transfer-leadership?id=${id}`);
+    await waitUntil("another leader", async () => (await leader()) !== first);
   }
   await open("");
   const killed = await leader();
-  await herd.tell(`stop ${killed}`);
-  await see(killed, ".problem"); // a server is lost: a problem, and no error
+  await cluster.send(`stop ${killed}`);
+  await expectText(killed, ".problem"); // a lost server is reported as a problem, not as an error
   assert.equal(await page.locator(".banner").count(), 0);
-  await run(herd.url, "after-the-leader", {});
+  await runJob(cluster.url, "after-the-leader", {});
   await page.keyboard.press("g");
   await page.keyboard.press("j");
   await page.getByLabel("Search jobs by name").fill("after-the");
-  await see("after-the-leader");
-  await herd.tell(`start ${killed}`);
-  await until("it is back", async () =>
-    (await call(herd.url, "GET", "/v1/overview?stale")).Cluster.Servers.every((s) => s.Alive));
+  await expectText("after-the-leader");
+  await cluster.send(`start ${killed}`);
+  await waitUntil("it is back", async () =>
+    (await call(cluster.url, "GET", "/v1/overview?stale")).Cluster.Servers.every((s) => s.Alive));
 });
 
-test("without a majority the page keeps its data and says how old it is; so it does without its agent", async () => {
+test("without quorum or without its agent, the page keeps its data and shows its age", async () => {
   await open("");
-  const [, second, third] = Object.keys(herd.urls);
-  await herd.tell(`stop ${third}`);
-  await see(third, ".problem"); // a server is lost: a problem, and no error
-  await herd.tell(`stop ${second}`);
-  await see("The servers have no leader.", ".banner");
-  await see(/ old$/, ".live");
-  await see("payments-worker"); // the last data stays
-  await herd.tell(`start ${second}`);
+  const [, second, third] = Object.keys(cluster.urls);
+  await cluster.send(`stop ${third}`);
+  await expectText(third, ".problem"); // a lost server is reported as a problem, not as an error
+  await cluster.send(`stop ${second}`);
+  await expectText("The cluster has no leader.", ".banner");
+  await expectText(/ old$/, ".live");
+  await expectText("payments-worker"); // the last data stays on screen
+  await cluster.send(`start ${second}`);
   await page.locator(".banner").waitFor({ state: "detached" });
-  await herd.tell(`stop ${Object.keys(herd.urls)[0]}`);
-  await see("This agent does not answer.", ".banner");
-  // Also to those that were silent when this was last read: they may be back.
+  await cluster.send(`stop ${Object.keys(cluster.urls)[0]}`);
+  await expectText("This agent is unreachable.", ".banner");
+  // The links include servers that were unreachable in the last response, because they may have recovered.
   for (const name of [second, third]) await page.getByRole("link", { name: `Go to ${name}` }).waitFor();
 });

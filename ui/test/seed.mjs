@@ -1,13 +1,13 @@
-// A cluster as people have them: much that runs, and some trouble.
-import { call, run, submit, until } from "./cluster.mjs";
+// Seeds a cluster with a realistic mix of healthy and failing jobs.
+import { call, runJob, submit, waitUntil } from "./cluster.mjs";
 
 const lines = [
   "listening on 0.0.0.0:8080", "GET /healthz 200 1ms", "GET /cart/81723 200 12ms", "POST /cart/81723/items 201 31ms",
   "cache: 1204 of 1310 found",
 ].join("\n");
 
-/** Its tasks are scripted, so its driver is. */
-const web = `# The shop's front: what customers see first.
+/** A typical web job, which uses the fake driver. */
+const web = `# The storefront of the shop.
 job "web" {
   update {
     max_parallel     = 2
@@ -53,26 +53,26 @@ job "web" {
 }
 `;
 
-export async function setScene(url) {
+export async function seedCluster(url) {
   await submit(url, web);
   for (const path of ["shop/db", "nomad/jobs/search"]) {
     await call(url, "PUT", `/v1/var/${path}`, { Items: { password: "not-for-pages" } });
   }
-  await run(url, "search", { count: 4, memory: 512, script: { stdout: "index loaded in 4.1 s" }, service: { Name: "search" } });
-  await run(url, "cache", { count: 2, memory: 1024 });
-  await run(url, "mail", { count: 2, namespace: "office" });
-  await run(url, "checkout", { count: 3, memory: 400_000 });
-  // Nobody listens at the port of a scripted task.
-  await run(url, "invoices", {
+  await runJob(url, "search", { count: 4, memory: 512, script: { stdout: "index loaded in 4.1 s" }, service: { Name: "search" } });
+  await runJob(url, "cache", { count: 2, memory: 1024 });
+  await runJob(url, "mail", { count: 2, namespace: "office" });
+  await runJob(url, "checkout", { count: 3, memory: 400_000 });
+  // Nothing listens on the port of a scripted task, so this check fails.
+  await runJob(url, "invoices", {
     service: { Name: "invoices", Checks: [{ Name: "alive", Type: "tcp", Interval: 2e9, Timeout: 1e9 }] },
   });
-  await run(url, "nightly-report", { type: "batch", script: { run_for: "100ms", stdout: "212 reports sent" } });
-  await run(url, "payments-worker", {
+  await runJob(url, "nightly-report", { type: "batch", script: { run_for: "100ms", stdout: "212 reports sent" } });
+  await runJob(url, "payments-worker", {
     count: 4, memory: 128,
     script: { run_for: "700ms", exit_code: 1, stderr: "panic: dial tcp 10.0.4.7:5432: connect: connection refused" },
     restart: { Attempts: 100, Interval: 3600e9, Delay: 2e9, Mode: "delay" },
   });
-  await until("web runs", async () => (await call(url, "GET", "/v1/job/web/summary")).Summary.web.Running === 6);
-  await until("there is trouble", async () => (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Tail));
-  await until("invoices is down", async () => (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Kind === "service"));
+  await waitUntil("web runs", async () => (await call(url, "GET", "/v1/job/web/summary")).Summary.web.Running === 6);
+  await waitUntil("a crash is reported", async () => (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Tail));
+  await waitUntil("invoices is down", async () => (await call(url, "GET", "/v1/overview")).Problems.some((p) => p.Kind === "service"));
 }

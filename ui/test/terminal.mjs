@@ -1,25 +1,25 @@
-// The terminal of a secure cluster, in an allocation on another node than the agent that serves the page.
+// The terminal in a secure cluster. The allocation runs on a different node than the agent that serves the page.
 import assert from "node:assert/strict";
 import { before, describe, test } from "node:test";
-import { look } from "./allpages.mjs";
-import { faults, herd, page } from "./fixtures.mjs";
-import { call, until } from "./cluster.mjs";
+import { auditPage } from "./allpages.mjs";
+import { browserErrors, cluster, page } from "./fixtures.mjs";
+import { call, waitUntil } from "./cluster.mjs";
 
 describe("the terminal", () => {
   let alloc;
 
   before(async () => {
-    const { NodeID: here } = await call(herd.url, "GET", "/v1/agent/self");
-    alloc = await until("search runs on another node", async () =>
-      (await call(herd.url, "GET", "/v1/job/search/allocations"))
-        .find((a) => a.NodeID !== here && a.DesiredStatus === "run" && a.ClientStatus === "running"));
+    const { NodeID: localNode } = await call(cluster.url, "GET", "/v1/agent/self");
+    alloc = await waitUntil("search runs on another node", async () =>
+      (await call(cluster.url, "GET", "/v1/job/search/allocations"))
+        .find((a) => a.NodeID !== localNode && a.DesiredStatus === "run" && a.ClientStatus === "running"));
   });
 
-  test("a terminal opens in the chosen allocation, echoes, follows its window's size and says the exit code", async () => {
-    await page.goto(`${herd.url}/ui/allocations/${alloc.ID}`);
+  test("a terminal opens in the selected allocation, echoes, follows its window's size and shows the exit code", async () => {
+    await page.goto(`${cluster.url}/ui/allocations/${alloc.ID}`);
     await page.getByRole("link", { name: "Terminal" }).click();
     const screen = page.frameLocator("iframe").locator(".xterm-rows");
-    const shows = (text) => until(`the terminal shows ${text}`, async () => text.test(await screen.innerText()));
+    const shows = (text) => waitUntil(`the terminal shows ${text}`, async () => text.test(await screen.innerText()));
     await shows(/\$/);
     const type = (text) => page.keyboard.type(text + "\n");
     await type("echo hello there");
@@ -28,20 +28,20 @@ describe("the terminal", () => {
     await shows(new RegExp(`search\\.search\\[${alloc.Index}\\]`));
     const size = async () => {
       await type("stty size");
-      await until("a size", async () => /stty size\s+\d+ \d+\s+\$\s*$/.test(await screen.innerText()));
+      await waitUntil("a size", async () => /stty size\s+\d+ \d+\s+\$\s*$/.test(await screen.innerText()));
       return (await screen.innerText()).match(/\d+ \d+(?=\s+\$\s*$)/)[0];
     };
     const before = await size();
     await page.setViewportSize({ width: 1000, height: 700 });
-    await until("another size", async () => (await size()) !== before);
+    await waitUntil("another size", async () => (await size()) !== before);
     await type("exit 3");
-    await page.locator("main").getByText("Ended with exit code 3.").first().waitFor();
-    await page.getByRole("button", { name: "Connect again" }).click();
+    await page.locator("main").getByText("Exited with code 3.").first().waitFor();
+    await page.getByRole("button", { name: "Reconnect" }).click();
     await shows(/^\s*\$/);
   });
 
-  test("the terminal can be used by everybody, on every screen", async () => {
-    const known = faults.length;
-    assert.deepEqual([...await look(page, "terminal", `allocations/${alloc.ID}/exec`, herd.url), ...faults.slice(known)], []);
+  test("the terminal is accessible at every screen size", async () => {
+    const known = browserErrors.length;
+    assert.deepEqual([...await auditPage(page, "terminal", `allocations/${alloc.ID}/exec`, cluster.url), ...browserErrors.slice(known)], []);
   });
 });

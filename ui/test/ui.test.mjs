@@ -1,4 +1,5 @@
-// The UI in a browser, with real agents behind it. The files share one cluster (open.mjs has its own) and run in this order.
+// Browser tests of the UI against real agents. The files share one cluster (open.mjs has its own) and run in this
+// order.
 import "./allpages.mjs";
 import "./overview.mjs";
 import "./services.mjs";

@@ -1,63 +1,63 @@
-// How much happened lately: changes above a line, failures below, and what explains them.
+// A bar chart of recent events: changes above the axis, failures below it, and labels for notable events.
 import { query } from "../api";
-import { useView } from "../live";
-import { go } from "../router";
+import { useQuery } from "../live";
+import { navigate } from "../router";
 import type { Activity } from "../types";
-import { clock, count } from "../format";
+import { formatTime, formatCount } from "../format";
 import "./activity.css";
 
-const height = 44; // of the part above the line; below it is half of that
-const apart = 14; // percent of the width between two marks
+const height = 44; // of the area above the axis; the area below is half as high
+const minLabelGap = 14; // minimum distance between two labels, in percent of the width
 
-/** to: where a step leads, by its beginning and end in nanoseconds. */
-export function ActivityChart({ of, to }: { of: Record<string, string>; to?: (from: number, until: number) => string }) {
-  const { data } = useView<Activity>(query("v1/events/activity", { stale: true, ...of }), 30_000);
+/** Renders the chart. The optional to returns the URL for a bar from its start and end in nanoseconds. */
+export function ActivityChart({ params, barURL }: { params: Record<string, string>; barURL?: (from: number, until: number) => string }) {
+  const { data } = useQuery<Activity>(query("v1/events/activity", { stale: true, ...params }), 30_000);
   if (!data) return <div class="activity" />;
-  const steps = data.Changes ?? [];
-  const most = Math.max(8, ...steps);
-  const begin = data.Now - data.Step * steps.length;
-  const sum = (of: number[] | null | undefined) => (of ?? []).reduce((a, b) => a + b, 0);
-  // Few very high steps must not flatten the others.
-  const tall = (n: number, room: number) => (n === 0 ? 0 : Math.max(2, room * Math.sqrt(n / most)));
+  const buckets = data.Changes ?? [];
+  const peak = Math.max(8, ...buckets);
+  const start = data.Now - data.Step * buckets.length;
+  const sum = (values: number[] | null | undefined) => (values ?? []).reduce((a, b) => a + b, 0);
+  // Use a square-root scale so that a few very high bars do not flatten the others.
+  const barHeight = (n: number, maxHeight: number) => (n === 0 ? 0 : Math.max(2, maxHeight * Math.sqrt(n / peak)));
   return (
     <div class="activity">
-      <span class="sr">{count(sum(data.Changes))} changes, {count(sum(data.Failures))} of them failures</span>
+      <span class="sr">{formatCount(sum(data.Changes))} changes, including {formatCount(sum(data.Failures))} failures</span>
       <ul aria-hidden="true">
-        {marksOf(data, begin).map((m) => <li key={m.text} class={m.bad ? "bad" : ""} style={{ left: `${m.at}%` }}>{m.text}</li>)}
+        {visibleLabels(data, start).map((m) => <li key={m.text} class={m.bad ? "bad" : ""} style={{ left: `${m.at}%` }}>{m.text}</li>)}
       </ul>
-      <svg viewBox={`0 0 ${steps.length * 10} ${height * 1.5 + 2}`} preserveAspectRatio="none" aria-hidden="true">
-        {steps.map((n, i) => {
-          const up = tall(n, height);
-          const down = tall(data.Failures?.[i] ?? 0, height / 2);
+      <svg viewBox={`0 0 ${buckets.length * 10} ${height * 1.5 + 2}`} preserveAspectRatio="none" aria-hidden="true">
+        {buckets.map((n, i) => {
+          const up = barHeight(n, height);
+          const down = barHeight(data.Failures?.[i] ?? 0, height / 2);
           const bars = (
             <>
-              <title>{`${clock(begin + i * data.Step)}: ${count(n)} changes, ${count(data.Failures?.[i] ?? 0)} failures`}</title>
+              <title>{`${formatTime(start + i * data.Step)}: ${formatCount(n)} changes, ${formatCount(data.Failures?.[i] ?? 0)} failures`}</title>
               <rect class="all" x={i * 10} width="10" y="0" height={height * 1.5 + 2} />
               <rect class="up" x={i * 10 + 1} width="8" y={height - up} height={up} />
               <rect class="down" x={i * 10 + 1} width="8" y={height + 2} height={down} />
             </>
           );
-          const at = begin + i * data.Step;
-          return <g key={i} class={to && n > 0 ? "to" : ""} onClick={() => to && n > 0 && go(to(at, at + data.Step))}>{bars}</g>;
+          const at = start + i * data.Step;
+          return <g key={i} class={barURL && n > 0 ? "clickable" : ""} onClick={() => barURL && n > 0 && navigate(barURL(at, at + data.Step))}>{bars}</g>;
         })}
       </svg>
       <p>
-        <span>{clock(begin)}</span>
-        <span>{data.Since ? `events are stored since ${clock(data.Since)}` : clock((begin + data.Now) / 2)}</span>
-        <span>{clock(data.Now)}</span>
+        <span>{formatTime(start)}</span>
+        <span>{data.Since ? `history starts at ${formatTime(data.Since)}` : formatTime((start + data.Now) / 2)}</span>
+        <span>{formatTime(data.Now)}</span>
       </p>
     </div>
   );
 }
 
-/** The marks that have room, bad ones first. */
-function marksOf(a: Activity, begin: number) {
+/** Returns the labels that fit without overlapping, preferring failures. */
+function visibleLabels(a: Activity, start: number) {
   const out: { at: number; text: string; bad: boolean }[] = [];
-  const span = a.Now - begin;
+  const span = a.Now - start;
   const sorted = [...(a.Marks ?? [])].reverse().sort((x, y) => Number(y.Bad ?? false) - Number(x.Bad ?? false));
   for (const m of sorted) {
-    const at = Math.min(100 - apart, (100 * (m.Time - begin)) / span);
-    if (at >= 0 && out.every((o) => Math.abs(o.at - at) >= apart)) out.push({ at, text: m.Text, bad: m.Bad ?? false });
+    const at = Math.min(100 - minLabelGap, (100 * (m.Time - start)) / span);
+    if (at >= 0 && out.every((o) => Math.abs(o.at - at) >= minLabelGap)) out.push({ at, text: m.Text, bad: m.Bad ?? false });
   }
   return out;
 }

@@ -1,64 +1,73 @@
-// A table of allocations, and how one stands in words.
-import { toAlloc, toJob, toNode } from "../router";
+// The allocation table, and the display status of an allocation.
+import { allocURL, jobURL, nodeURL } from "../router";
 import type { AllocListItem, TaskState } from "../types";
-import { counted, short, size } from "../format";
+import { pluralize, shortID, formatMiB, withCheckDisplayNames } from "../format";
 import { Ago } from "./common";
 import { Status, type State } from "./icons";
 
-/** What an allocation is known by: its status, the server's verdict on its readiness, and its tasks. */
-export interface Standing {
+/** The fields that determine an allocation's display status. */
+export interface AllocStatusFields {
   ClientStatus: string;
   DesiredStatus: string;
   JobType: string;
   Health?: string;
   Ready: boolean;
   Healthy: boolean;
+NextAllocation?: string;
   TaskStates?: Record<string, TaskState>;
 }
 
-const known = ["running", "pending", "failed", "lost", "unknown", "complete"];
+const knownStatuses = ["running", "pending", "failed", "lost", "unknown", "complete"];
 
-type Words = { state: State; words: string; rank: number };
+/** The rank of allocations that are no longer desired. They sort last. */
+export const previousRank = 9;
 
-export function standingOf(a: Standing): Words {
-  const state = (known.includes(a.ClientStatus) ? a.ClientStatus : "unknown") as State;
+type DisplayStatus = { state: State; label: string; rank: number };
+
+export function allocStatus(a: AllocStatusFields): DisplayStatus {
+  const state = (knownStatuses.includes(a.ClientStatus) ? a.ClientStatus : "unknown") as State;
   const live = state === "running" || state === "pending";
   if (a.DesiredStatus !== "run") {
-    return { state: live ? "pending" : "complete", words: live ? "stopping" : `was ${state}`, rank: live ? 3 : 9 };
+    if (live) return { state: "pending", label: "stopping", rank: 3 };
+if (state === "complete") return { state, label: "stopped", rank: previousRank };
+return { state, label: `${state} (${a.NextAllocation ? "replaced" : "stopped"})`, rank: previousRank };
   }
-  if (state === "failed") return { state, words: "failed", rank: 0 };
-  if (state === "lost" || state === "unknown") return { state, words: state === "lost" ? "lost" : "out of reach", rank: 1 };
-  return live ? readiness(a) : { state, words: state, rank: 5 };
+  if (state === "failed") return { state, label: "failed", rank: 0 };
+  if (state === "lost" || state === "unknown") return { state, label: state === "lost" ? "lost" : "unreachable", rank: 1 };
+  return live ? liveStatus(a) : { state, label: state, rank: 5 };
 }
 
-/** The server decides whether an allocation is ready or healthy. Its tasks only choose the words for one that is not. */
-function readiness(a: Standing): Words {
+/**
+ * Returns the status of a live allocation. The server decides readiness and health; the task states only refine the
+ * label.
+ */
+function liveStatus(a: AllocStatusFields): DisplayStatus {
   const tasks = Object.values(a.TaskStates ?? {});
   const restarts = tasks.reduce((n, t) => n + t.Restarts, 0);
   const batch = a.JobType === "batch" || a.JobType === "sysbatch";
   if (batch ? a.ClientStatus === "running" : a.Ready) {
     const recent = restarts > 0 && !a.Healthy && !batch;
-    return recent ? { state: "pending", words: `ready, ${counted(restarts, "restart")}`, rank: 2 } : { state: "running", words: "running", rank: 4 };
+    return recent ? { state: "pending", label: `ready, ${pluralize(restarts, "restart")}`, rank: 2 } : { state: "running", label: "running", rank: 4 };
   }
-  if (tasks.some((t) => t.Restarting)) return { state: "pending", words: "restarting", rank: 2 };
+  if (tasks.some((t) => t.Restarting)) return { state: "pending", label: "restarting", rank: 2 };
   if (tasks.some((t) => t.Restarts > 0 && t.State === "pending")) {
-    return { state: "failed", words: `crashing, ${counted(restarts, "restart")}`, rank: 0 };
+    return { state: "failed", label: `crashing, ${pluralize(restarts, "restart")}`, rank: 0 };
   }
   if (a.Health === "unhealthy" || tasks.some((t) => t.Checks?.some((c) => c.Status === "critical"))) {
-    return { state: "failed", words: "not ready", rank: 0 };
+    return { state: "failed", label: "not ready", rank: 0 };
   }
-  return { state: "pending", words: "starting", rank: 2 };
+  return { state: "pending", label: "starting", rank: 2 };
 }
 
-/** Those that matter first: trouble, then what runs, then the past. */
-export function byTrouble(allocs: AllocListItem[]): AllocListItem[] {
-  const ranked = allocs.map((a) => ({ a, rank: standingOf(a).rank }));
+/** Sorts allocations by severity: failing ones first, then running ones, then previous ones. */
+export function sortBySeverity(allocs: AllocListItem[]): AllocListItem[] {
+  const ranked = allocs.map((a) => ({ a, rank: allocStatus(a).rank }));
   ranked.sort((x, y) => x.rank - y.rank || x.a.TaskGroup.localeCompare(y.a.TaskGroup) || x.a.Index - y.a.Index ||
     y.a.CreateIndex - x.a.CreateIndex);
   return ranked.map((x) => x.a);
 }
 
-/** on: whose allocations they are; that column is left out. */
+/** Renders allocations. The on prop names the page that shows them, whose column is omitted. */
 export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" | "node" }) {
   return (
     <table>
@@ -73,7 +82,7 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
       <thead>
         <tr>
           <th scope="col">Allocation</th>
-          <th scope="col">State</th>
+          <th scope="col">Status</th>
           {on === "job" && <th scope="col">Node</th>}
           <th scope="col" class="wide num">Memory</th>
           <th scope="col" class="wide num">Version</th>
@@ -82,16 +91,16 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
       </thead>
       <tbody>
         {allocs.map((a) => {
-          const { state, words } = standingOf(a);
+          const { state, label } = allocStatus(a);
           return (
             <tr key={a.ID}>
               <td title={a.Name}>
-                <a class="name" href={toAlloc(a.ID)}>{on === "job" ? `${a.TaskGroup}[${a.Index}]` : a.Name}</a>
-                <small class="wide"> {short(a.ID)}</small>
+                <a class="name" href={allocURL(a.ID)}>{on === "job" ? `${a.TaskGroup}[${a.Index}]` : a.Name}</a>
+                <small class="wide"> {shortID(a.ID)}</small>
               </td>
-              <td title={a.ClientDescription || a.NotReady || words}><Status state={state}>{words}</Status></td>
-              {on === "job" && <td><a href={toNode(a.NodeID)}>{a.NodeName}</a></td>}
-              <td class="wide num dim">{size(a.Resources.MemoryMB)}</td>
+              <td title={withCheckDisplayNames(a.ClientDescription || a.NotReady || label)}><Status state={state}>{label}</Status></td>
+              {on === "job" && <td><a href={nodeURL(a.NodeID)}>{a.NodeName}</a></td>}
+              <td class="wide num dim">{formatMiB(a.Resources.MemoryMB)}</td>
               <td class="wide num dim">{a.JobVersion}</td>
               <td class="wide num dim"><Ago at={a.CreateTime} /></td>
             </tr>
@@ -102,7 +111,7 @@ export function AllocTable({ allocs, on }: { allocs: AllocListItem[]; on: "job" 
   );
 }
 
-/** The way to a job from something of it. */
-export const JobLink = ({ of }: { of: { JobID: string; Namespace: string } }) => (
-  <a href={toJob(of.JobID, of.Namespace)}>{of.JobID}</a>
+/** Links to the job that an object belongs to. */
+export const JobLink = ({ object }: { object: { JobID: string; Namespace: string } }) => (
+  <a href={jobURL(object.JobID, object.Namespace)}>{object.JobID}</a>
 );

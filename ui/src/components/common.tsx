@@ -1,8 +1,8 @@
-// Small parts that many pages have.
+// Small components shared by many pages.
 import type { ComponentChildren } from "preact";
-import type { Failure } from "../api";
-import { ago, count, date } from "../format";
-import { Mark, type State } from "./icons";
+import type { ApiError } from "../api";
+import { formatAge, formatCount, formatDate } from "../format";
+import { StatusIcon, type State } from "./icons";
 
 /** A panel with a heading. */
 export function Panel(p: { title: string; note?: ComponentChildren; end?: ComponentChildren; children: ComponentChildren }) {
@@ -18,19 +18,19 @@ export function Panel(p: { title: string; note?: ComponentChildren; end?: Compon
   );
 }
 
-/** How long ago something was; the date is its title. */
-export function Ago({ at, before = "" }: { at: number; before?: string }) {
+/** Shows the time since a timestamp, with the full date as a tooltip. */
+export function Ago({ at, prefix = "" }: { at: number; prefix?: string }) {
   if (!at) return null;
   return (
-    <time dateTime={new Date(at / 1e6).toISOString()} title={date(at)}>
-      {before}
-      {ago(at)}
+    <time dateTime={new Date(at / 1e6).toISOString()} title={formatDate(at)}>
+      {prefix}
+      {formatAge(at)}
     </time>
   );
 }
 
-/** What takes the place of something that cannot be shown, with the next step. */
-export function Trouble({ error }: { error: Failure }) {
+/** Shows an error and the suggested next step in place of content that failed to load. */
+export function ErrorPanel({ error }: { error: ApiError }) {
   return (
     <div class="panel empty" role="alert">
       <b>{error.message[0]?.toUpperCase() + error.message.slice(1)}</b>
@@ -39,41 +39,41 @@ export function Trouble({ error }: { error: Failure }) {
   );
 }
 
-/** The allocations of a group or job, troubled ones last. Very many are shown by their share. */
-export function Strip({ states }: { states: [State, number][] }) {
-  const some = states.filter(([, n]) => n > 0);
-  const all = some.reduce((sum, [, n]) => sum + n, 0);
-  const most = 60;
-  const each = all > most ? all / most : 1;
-  const label = some.map(([state, n]) => `${count(n)} ${state === "blocked" ? "without a place" : state}`).join(", ");
+/** Shows the allocations of a group or job as one segment each. Large counts are scaled down. */
+export function AllocStrip({ states }: { states: [State, number][] }) {
+  const present = states.filter(([, n]) => n > 0);
+  const total = present.reduce((sum, [, n]) => sum + n, 0);
+  const maxSegments = 60;
+  const perSegment = total > maxSegments ? total / maxSegments : 1;
+  const label = present.map(([state, n]) => `${formatCount(n)} ${state === "blocked" ? "unplaced" : state}`).join(", ");
   return (
     <div class="strip" role="img" aria-label={label || "none"}>
-      {some.flatMap(([state, n]) =>
-        Array.from({ length: Math.max(1, Math.round(n / each)) }, (_, i) => <i key={state + i} class={state} />),
+      {present.flatMap(([state, n]) =>
+        Array.from({ length: Math.max(1, Math.round(n / perSegment)) }, (_, i) => <i key={state + i} class={state} />),
       )}
     </div>
   );
 }
 
-/** How much of something is taken. */
-export function Bar({ name, text, used, total }: { name: string; text: string; used: number; total: number }) {
+/** A usage bar for one resource. */
+export function UsageBar({ name, text, used, total }: { name: string; text: string; used: number; total: number }) {
   const share = total > 0 ? Math.min(100, (100 * used) / total) : 0;
   return (
     <div>
       <span>{name}</span>
       <span class="dim">{text}</span>
-      <span class="bar" role="img" aria-label={`${Math.round(share)} percent taken`}>
+      <span class="bar" role="img" aria-label={`${Math.round(share)} percent allocated`}>
         <i style={{ width: `${share}%` }} />
       </span>
     </div>
   );
 }
 
-/** A sentence at the end of a panel. */
-export function Say({ state, children }: { state: State; children: ComponentChildren }) {
+/** A summary line at the bottom of a panel. */
+export function Summary({ state, children }: { state: State; children: ComponentChildren }) {
   return (
-    <p class="say">
-      <Mark state={state} colour={state === "complete" ? "running" : state} />
+    <p class="summary">
+      <StatusIcon state={state} color={state === "complete" ? "running" : state} />
       <span>{children}</span>
     </p>
   );

@@ -1,25 +1,25 @@
-// How the newest version of a job takes the place of the older ones, and how to steer that.
+// The progress of a job's deployment, and the actions that manage it.
 import { query, write } from "../api";
 import { now } from "../live";
 import type { AllocListItem, DeploymentView } from "../types";
-import { count, span } from "../format";
-import { Panel, Strip } from "./common";
+import { formatCount, formatDuration, pluralize } from "../format";
+import { Panel, AllocStrip } from "./common";
 import { Action } from "./dialog";
-import { current, inNamespace } from "./jobactions";
-import { Mark } from "./icons";
+import { isLive, namespaceFlag } from "./jobactions";
+import { StatusIcon } from "./icons";
 
-const steer = (d: DeploymentView, verb: string, body?: object) =>
+const updateDeployment = (d: DeploymentView, verb: string, body?: object) =>
   write(query(`v1/deployment/${verb}/${d.ID}`, { namespace: d.Namespace }), body);
 
-/** What an ended one says is shown while its version is the job's: of a failure, what to do next. */
-export function Rollout({ deployment: d, allocs }: { deployment: DeploymentView; allocs: AllocListItem[] }) {
-  const going = d.Status === "running" || d.Status === "paused";
-  if (!going && (d.Status !== "failed" || d.Recovered)) return null;
+/** Renders an active deployment, or a failed one that has not recovered. */
+export function DeploymentPanel({ deployment: d, allocs }: { deployment: DeploymentView; allocs: AllocListItem[] }) {
+  const active = d.Status === "running" || d.Status === "paused";
+  if (!active && (d.Status !== "failed" || d.Recovered)) return null;
   const groups = Object.entries(d.TaskGroups ?? {});
-  const older = (group: string) => allocs.filter((a) => current(a) && a.TaskGroup === group && a.JobVersion !== d.JobVersion).length;
+  const previousCount = (group: string) => allocs.filter((a) => isLive(a) && a.TaskGroup === group && a.JobVersion !== d.JobVersion).length;
   const canaries = groups.filter(([, g]) => g.DesiredCanaries > 0 && !g.Promoted);
   return (
-    <Panel title="Roll-out" note={`of version ${d.JobVersion}${d.Status === "paused" ? ", paused" : ""}`}>
+    <Panel title="Deployment" note={`version ${d.JobVersion}${d.Status === "paused" ? ", paused" : ""}`}>
       <table>
         <colgroup><col style={{ width: "22%" }} /><col /><col style={{ width: "84px" }} /><col style={{ width: "64px" }} /><col class="wide" style={{ width: "110px" }} /></colgroup>
         <thead>
@@ -27,8 +27,8 @@ export function Rollout({ deployment: d, allocs }: { deployment: DeploymentView;
             <th scope="col">Group</th>
             <th scope="col">Progress</th>
             <th scope="col" class="num">Healthy</th>
-            <th scope="col" class="num">Old</th>
-            <th scope="col" class="wide num" title="It fails without progress until then">Deadline</th>
+            <th scope="col" class="num">Previous</th>
+            <th scope="col" class="wide num" title="The deployment fails if it makes no progress by this time">Deadline</th>
           </tr>
         </thead>
         <tbody>
@@ -36,46 +36,57 @@ export function Rollout({ deployment: d, allocs }: { deployment: DeploymentView;
             <tr key={name}>
               <td title={name}>{name}</td>
               <td>
-                <Strip states={[["running", g.HealthyAllocs], ["failed", g.UnhealthyAllocs],
-                  ["pending", Math.max(0, g.PlacedAllocs - g.HealthyAllocs - g.UnhealthyAllocs)], ["complete", older(name)]]} />
+                <AllocStrip states={[["running", g.HealthyAllocs], ["failed", g.UnhealthyAllocs],
+                  ["pending", Math.max(0, g.PlacedAllocs - g.HealthyAllocs - g.UnhealthyAllocs)], ["complete", previousCount(name)]]} />
               </td>
-              <td class="num">{count(g.HealthyAllocs)} of {count(g.DesiredTotal)}</td>
-              <td class="num">{count(older(name))}</td>
-              <td class="wide num dim">{g.RequireProgressBy ? `in ${span(g.RequireProgressBy / 1e6 - now.value)}` : ""}</td>
+              <td class="num">{formatCount(g.HealthyAllocs)} of {formatCount(g.DesiredTotal)}</td>
+              <td class="num">{formatCount(previousCount(name))}</td>
+              <td class="wide num dim">{g.RequireProgressBy ? `in ${formatDuration(g.RequireProgressBy / 1e6 - now.value)}` : ""}</td>
             </tr>
           ))}
         </tbody>
       </table>
-      <p class="say">
-        <Mark state={going ? "pending" : "failed"} />
-        <span>{canaries.some(([, g]) => g.Ready) ? "The canaries are healthy and wait for you." : d.StatusDescription || "It goes on by itself."}</span>
+      <p class="summary">
+        <StatusIcon state={active ? "pending" : "failed"} />
+        <span>{statusText(d)}</span>
       </p>
-      {going && <Steering d={d} canaries={canaries.length > 0} />}
+      {active && <DeploymentActions d={d} canaries={canaries.length > 0} />}
     </Panel>
   );
 }
 
-function Steering({ d, canaries }: { d: DeploymentView; canaries: boolean }) {
-  const command = (verb: string) => `drover deployment ${verb}${inNamespace(d.Namespace)} ${d.JobID}`;
+/** Describes what a deployment is waiting for, or why it has stopped. */
+function statusText(d: DeploymentView): string {
+const groups = Object.values(d.TaskGroups ?? {});
+if (groups.some((g) => g.DesiredCanaries > 0 && !g.Promoted && g.Ready)) {
+return "The canaries are healthy and are waiting for promotion.";
+}
+if (d.StatusDescription) return d.StatusDescription;
+const remaining = groups.reduce((n, g) => n + Math.max(0, g.DesiredTotal - g.HealthyAllocs), 0);
+return remaining > 0 ? `Waiting for ${pluralize(remaining, "allocation")} to become healthy.` : "The deployment is finishing.";
+}
+
+function DeploymentActions({ d, canaries }: { d: DeploymentView; canaries: boolean }) {
+  const command = (verb: string) => `drover deployment ${verb}${namespaceFlag(d.Namespace)} ${d.JobID}`;
   return (
-    <div class="do foot">
+    <div class="buttons footer">
       {canaries && (
-        <Action label="Promote" needs="submit-job" of={d.Namespace} title={`Promote the canaries of version ${d.JobVersion}?`} command={command("promote")}
-          run={() => steer(d, "promote", { All: true })}>
-          They become ordinary allocations, and the older ones are replaced step by step.
+        <Action label="Promote" capability="submit-job" namespace={d.Namespace} title={`Promote the canaries of version ${d.JobVersion}?`} command={command("promote")}
+          run={() => updateDeployment(d, "promote", { All: true })}>
+          The canaries become regular allocations, and a rolling update replaces the remaining old allocations.
         </Action>
       )}
       {d.Status === "paused" ? (
-        <Action label="Resume" needs="submit-job" of={d.Namespace} title="Go on with the roll-out?" command={command("resume")} run={() => steer(d, "pause", { Pause: false })}>
-          The next allocations are replaced.
+        <Action label="Resume" capability="submit-job" namespace={d.Namespace} title="Resume the deployment?" command={command("resume")} run={() => updateDeployment(d, "pause", { Pause: false })}>
+          The deployment continues to replace allocations.
         </Action>
       ) : (
-        <Action label="Pause" needs="submit-job" of={d.Namespace} title="Pause the roll-out?" command={command("pause")} run={() => steer(d, "pause", { Pause: true })}>
-          What runs goes on running, old and new; no further allocation is replaced until you resume.
+        <Action label="Pause" capability="submit-job" namespace={d.Namespace} title="Pause the deployment?" command={command("pause")} run={() => updateDeployment(d, "pause", { Pause: true })}>
+          Old and new allocations keep running. No more allocations are replaced until you resume the deployment.
         </Action>
       )}
-      <Action label="Fail" needs="submit-job" of={d.Namespace} title={`Give up version ${d.JobVersion}?`} command={command("fail")} run={() => steer(d, "fail")}>
-        Its allocations end, and those of the last version that worked return.
+      <Action label="Fail" capability="submit-job" namespace={d.Namespace} title={`Fail the deployment of version ${d.JobVersion}?`} command={command("fail")} run={() => updateDeployment(d, "fail")}>
+        This stops the allocations of this version and restores those of the last working version.
       </Action>
     </div>
   );

@@ -1,31 +1,31 @@
-// An action that changes something: it says what will happen, and the command that does the same.
+// A button with a confirmation dialog, which describes the effect of the action and shows the equivalent CLI command.
 import "./dialog.css";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { Failure } from "../api";
+import { ApiError } from "../api";
 import { refresh } from "../live";
-import { useLack } from "../auth";
+import { useMissingPermission } from "../auth";
 
 export function Action(p: {
-  label: string; // of the button
-  title: string; // "Restart web[0]?"
+  label: string; // button label
+  title: string; // dialog title, such as "Restart web[0]?"
   command: string;
-  children: ComponentChildren; // the consequence, in a sentence, and what there is to choose; only there while it is asked
+  children: ComponentChildren; // description and inputs; mounted only while the dialog is open
   run: () => Promise<unknown>;
-  ready?: boolean; // false while something is still to be said
-  needs: string; // the capability that it takes
-  of?: string; // the namespace in which it does
+  ready?: boolean; // false while required input is missing
+  capability: string; // the required capability
+  namespace?: string; // the namespace in which the capability is required
 }) {
-  const lack = useLack(p.needs, p.of);
+  const denied = useMissingPermission(p.capability, p.namespace);
   const dialog = useRef<HTMLDialogElement>(null);
   const [open, setOpen] = useState(false);
   const [busy, setBusy] = useState(false);
-  const [error, setError] = useState<Failure>();
-  // What is asked for has the focus, or the answer "yes": the keyboard is enough.
+  const [error, setError] = useState<ApiError>();
+  // Move the focus into the dialog, so that it can be confirmed with the keyboard.
   useEffect(() => {
-    if (open) dialog.current?.querySelector<HTMLElement>(".ask :is(input, textarea, select), .do button")?.focus();
+    if (open) dialog.current?.querySelector<HTMLElement>(".control :is(input, textarea, select), .buttons button")?.focus();
   }, [open]);
-  const ask = () => {
+  const openDialog = () => {
     setError(undefined);
     setOpen(true);
     dialog.current?.showModal();
@@ -38,25 +38,25 @@ export function Action(p: {
       dialog.current?.close();
       refresh();
     } catch (e) {
-      setError(e instanceof Failure ? e : new Failure("bug", String(e)));
+      setError(e instanceof ApiError ? e : new ApiError("bug", String(e)));
     }
     setBusy(false);
   };
   return (
     <>
-      <button class="btn" onClick={ask} disabled={lack !== ""} title={lack}>
-        {p.label}…{lack && <span class="sr"> {lack}</span>}
+      <button class="btn" onClick={openDialog} disabled={denied !== ""} title={denied}>
+        {p.label}…{denied && <span class="sr"> {denied}</span>}
       </button>
       <dialog ref={dialog} aria-label={p.title} onClose={() => setOpen(false)}>
         {open && (
           <div class="empty">
             <b>{p.title}</b>
-            <div class="matter">{p.children}</div>
+            <div class="dialog-body">{p.children}</div>
             <code class="mono">{p.command}</code>
             {error && <p role="alert" class="failed">{error.message}. {error.next}</p>}
-            <div class="do">
-              <button class="btn ink" disabled={busy || p.ready === false} onClick={run}>{p.label}</button>
-              <button class="btn" onClick={() => dialog.current?.close()}>Leave it</button>
+            <div class="buttons">
+              <button class="btn primary" disabled={busy || p.ready === false} onClick={run}>{p.label}</button>
+              <button class="btn" onClick={() => dialog.current?.close()}>Cancel</button>
             </div>
           </div>
         )}

@@ -1,28 +1,28 @@
-// What differs between two versions of a job, by paths in its file.
+// The differences between two job versions, by job file path.
 import type { DiffLine } from "../types";
 
-const most = 160; // characters of a value
+const maxLength = 160; // maximum characters shown of a value
 
-/** The part of two long values that differs. */
-function different(old: string, now: string): [string, string] {
-  if (old.length <= most && now.length <= most) return [old, now];
+/** Truncates two long values to the region where they start to differ. */
+function truncatePair(before: string, after: string): [string, string] {
+  if (before.length <= maxLength && after.length <= maxLength) return [before, after];
   let from = 0;
-  while (from < Math.min(old.length, now.length) && old[from] === now[from]) from++;
+  while (from < Math.min(before.length, after.length) && before[from] === after[from]) from++;
   const start = Math.max(0, from - 16);
-  const part = (s: string) => (start > 0 && s ? "…" : "") + s.slice(start, start + most) + (s.length > start + most ? "…" : "");
-  return [part(old), part(now)];
+  const excerpt = (s: string) => (start > 0 && s ? "…" : "") + s.slice(start, start + maxLength) + (s.length > start + maxLength ? "…" : "");
+  return [excerpt(before), excerpt(after)];
 }
 
 export function Diff({ lines }: { lines: DiffLine[] }) {
   return (
     <ul class="diff">
       {lines.map((d) => {
-        const [old, now] = different(d.Old, d.New);
+        const [before, after] = truncatePair(d.Old, d.New);
         return (
           <li key={d.Path}>
             <code>{d.Path.split(".").flatMap((part, i) => (i > 0 ? [".", <wbr key={i} />, part] : [part]))}</code>
-            {old && <del><span class="sr">was </span>{old}</del>}
-            {now && <ins><span class="sr">becomes </span>{now}</ins>}
+            {before && <del><span class="sr">old value: </span>{before}</del>}
+            {after && <ins><span class="sr">new value: </span>{after}</ins>}
           </li>
         );
       })}

@@ -1,12 +1,12 @@
-// Puts a job on the overview of this browser, or takes it away.
-import { pin, pins } from "../preferences";
+// Adds a job to the favourites that the overview shows in this browser, or removes it.
+import { setFavourite, favourites } from "../preferences";
 import { jobID } from "./jobtable";
 
-export function Pin({ job }: { job: { Namespace: string; ID: string } }) {
-  const on = pins().includes(jobID(job));
+export function FavouriteButton({ job }: { job: { Namespace: string; ID: string } }) {
+  const isFavourite = favourites().includes(jobID(job));
   return (
-    <button class="btn" aria-pressed={on} title="Show it on the overview" onClick={() => pin(jobID(job), !on)}>
-      {on ? "Pinned" : "Pin"}
+    <button class="btn" aria-pressed={isFavourite} title="Show this job on the overview" onClick={() => setFavourite(jobID(job), !isFavourite)}>
+      <span aria-hidden="true">{isFavourite ? "★" : "☆"}</span> Favourite
     </button>
   );
 }

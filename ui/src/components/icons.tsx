@@ -1,51 +1,51 @@
-// States and icons. Each state has a shape of its own, so that colour is never needed to tell two apart.
+// Status icons and navigation icons. Each state has a distinct shape, so states never differ by color alone.
 import type { ComponentChildren } from "preact";
 
 export type State = "running" | "pending" | "failed" | "lost" | "unknown" | "complete" | "blocked";
 
-const line = { fill: "none", stroke: "currentColor", "stroke-linecap": "round", "stroke-linejoin": "round" } as const;
+const strokeStyle = { fill: "none", stroke: "currentColor", "stroke-linecap": "round", "stroke-linejoin": "round" } as const;
 
 const shapes: Record<State, ComponentChildren> = {
   running: <circle cx="8" cy="8" r="5.2" fill="currentColor" />,
   pending: (
     <>
-      <circle cx="8" cy="8" r="5" {...line} stroke-width="1.8" />
+      <circle cx="8" cy="8" r="5" {...strokeStyle} stroke-width="1.8" />
       <path d="M8 3a5 5 0 0 1 0 10z" fill="currentColor" />
     </>
   ),
-  failed: <path d="M3.6 3.6l8.8 8.8M12.4 3.6l-8.8 8.8" {...line} stroke-width="2.6" />,
-  lost: <path d="M8 2l6 6-6 6-6-6z" {...line} stroke-width="1.8" />,
+  failed: <path d="M3.6 3.6l8.8 8.8M12.4 3.6l-8.8 8.8" {...strokeStyle} stroke-width="2.6" />,
+  lost: <path d="M8 2l6 6-6 6-6-6z" {...strokeStyle} stroke-width="1.8" />,
   unknown: (
     <>
-      <circle cx="8" cy="8" r="5.6" {...line} stroke-width="1.6" stroke-dasharray="2.4 2" />
-      <path d="M6.4 6.7a1.7 1.7 0 1 1 2.3 1.5c-.5.2-.7.5-.7 1" {...line} stroke-width="1.4" />
+      <circle cx="8" cy="8" r="5.6" {...strokeStyle} stroke-width="1.6" stroke-dasharray="2.4 2" />
+      <path d="M6.4 6.7a1.7 1.7 0 1 1 2.3 1.5c-.5.2-.7.5-.7 1" {...strokeStyle} stroke-width="1.4" />
       <circle cx="8" cy="10.9" r=".8" fill="currentColor" />
     </>
   ),
-  complete: <path d="M3.4 8.6l3 3 6.2-7" {...line} stroke-width="2" />,
+  complete: <path d="M3.4 8.6l3 3 6.2-7" {...strokeStyle} stroke-width="2" />,
   blocked: (
     <>
-      <path d="M8 2.4l6.2 11H1.8z" {...line} stroke-width="1.7" />
-      <path d="M8 6.4v3.2" {...line} stroke-width="1.7" />
+      <path d="M8 2.4l6.2 11H1.8z" {...strokeStyle} stroke-width="1.7" />
+      <path d="M8 6.4v3.2" {...strokeStyle} stroke-width="1.7" />
       <circle cx="8" cy="11.4" r=".9" fill="currentColor" />
     </>
   ),
 };
 
-/** The shape of a state; colour may say another one, as a tick in the colour of what runs. */
-export function Mark({ state, colour = state }: { state: State; colour?: State }) {
+/** The icon of a state. The color can be that of another state, for example for a green check mark. */
+export function StatusIcon({ state, color = state }: { state: State; color?: State }) {
   return (
-    <svg class={`mark ${colour}`} viewBox="0 0 16 16" aria-hidden="true">
+    <svg class={`mark ${color}`} viewBox="0 0 16 16" aria-hidden="true">
       {shapes[state]}
     </svg>
   );
 }
 
-/** A state in words, with its shape. */
+/** A status icon with its label. */
 export function Status({ state, children }: { state: State; children?: ComponentChildren }) {
   return (
-    <span class="st">
-      <Mark state={state} />
+    <span class="status">
+      <StatusIcon state={state} />
       <span>{children ?? state}</span>
     </span>
   );
@@ -68,7 +68,7 @@ export type IconName = keyof typeof icons;
 
 export function Icon({ name }: { name: IconName }) {
   return (
-    <svg viewBox="0 0 20 20" {...line} stroke-width="1.6" aria-hidden="true">
+    <svg viewBox="0 0 20 20" {...strokeStyle} stroke-width="1.6" aria-hidden="true">
       <path d={icons[name]} />
     </svg>
   );

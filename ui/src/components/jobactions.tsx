@@ -1,53 +1,53 @@
-// What can be done to a job as a whole, and to one of its groups.
+// Actions on a job and on its task groups.
 import { useState } from "preact/hooks";
 import { query, request, write } from "../api";
-import { useLack } from "../auth";
-import { go, toEdit, toJob } from "../router";
+import { useMissingPermission } from "../auth";
+import { navigate, editJobURL, jobURL } from "../router";
 import type { AllocListItem, DispatchAnswer, JobView, TaskGroup } from "../types";
-import { counted } from "../format";
+import { pluralize } from "../format";
 import { Action } from "./dialog";
-import { Pin } from "./favourite";
-import { Preview } from "./plan";
-import { specOf } from "./submission";
+import { FavouriteButton } from "./favourite";
+import { PlanPreview } from "./plan";
+import { jobSpec } from "./submission";
 
-/** The flag that names a job's namespace on the command line. */
-export const inNamespace = (namespace: string) => (namespace === "default" ? "" : ` --namespace ${namespace}`);
+/** Returns the CLI flag that selects a namespace, or "" for the default namespace. */
+export const namespaceFlag = (namespace: string) => (namespace === "default" ? "" : ` --namespace ${namespace}`);
 
-const to = (job: JobView, tail = "") => query(`v1/job/${encodeURIComponent(job.ID)}${tail}`, { namespace: job.Namespace });
+const jobPath = (job: JobView, tail = "") => query(`v1/job/${encodeURIComponent(job.ID)}${tail}`, { namespace: job.Namespace });
 
-export const current = (a: AllocListItem) =>
+export const isLive = (a: AllocListItem) =>
   a.DesiredStatus === "run" && !["complete", "failed", "lost"].includes(a.ClientStatus);
 
 export function JobActions({ job, allocs }: { job: JobView; allocs: AllocListItem[] }) {
-  const flag = inNamespace(job.Namespace);
-  const running = allocs.filter(current);
-  const lack = useLack("submit-job", job.Namespace);
+  const flag = namespaceFlag(job.Namespace);
+  const running = allocs.filter(isLive);
+  const denied = useMissingPermission("submit-job", job.Namespace);
   return (
-    <div class="do actions">
-      <Pin job={job} />
-      {!lack && <a class="btn" href={toEdit(job.ID, job.Namespace)}>Edit</a>}
+    <div class="buttons actions">
+      <FavouriteButton job={job} />
+      {!denied && <a class="btn" href={editJobURL(job.ID, job.Namespace)}>Edit</a>}
       {!job.Stop && job.ParameterizedJob && <Dispatch job={job} />}
       {!job.Stop && job.Periodic && (
-        <Action label="Run now" needs="dispatch-job" of={job.Namespace} title={`Start a run of ${job.Name} now?`} command={`drover job periodic force${flag} ${job.ID}`}
-          run={() => write(to(job, "/periodic/force"))}>
-          It is a run beside those of the schedule, which goes on.
+        <Action label="Run now" capability="dispatch-job" namespace={job.Namespace} title={`Run ${job.Name} now?`} command={`drover job periodic force${flag} ${job.ID}`}
+          run={() => write(jobPath(job, "/periodic/force"))}>
+          This starts an additional run. The schedule is not affected.
         </Action>
       )}
       {running.length > 0 && (
-        <Action label="Restart" needs="alloc-lifecycle" of={job.Namespace} title={`Restart ${job.Name}?`} command={`drover job restart${flag} ${job.ID}`}
+        <Action label="Restart" capability="alloc-lifecycle" namespace={job.Namespace} title={`Restart ${job.Name}?`} command={`drover job restart${flag} ${job.ID}`}
           run={() => restart(running)}>
-          This restarts the tasks of {counted(running.length, "allocation")} in place, within each group's disruption budget.
+          This restarts the tasks of {pluralize(running.length, "allocation")} in place, within each group's disruption budget.
         </Action>
       )}
       {job.Stop ? (
-        <Action label="Start" needs="submit-job" of={job.Namespace} title={`Start ${job.Name}?`} command={`drover job start${flag} ${job.ID}`}
-          run={() => write(to(job, "/start"))}>
-          It runs again as it was registered last, in version {job.Version}.
+        <Action label="Start" capability="submit-job" namespace={job.Namespace} title={`Start ${job.Name}?`} command={`drover job start${flag} ${job.ID}`}
+          run={() => write(jobPath(job, "/start"))}>
+          This starts the job with its latest specification, version {job.Version}.
         </Action>
       ) : (
-        <Action label="Stop" needs="submit-job" of={job.Namespace} title={`Stop ${job.Name}?`} command={`drover job stop${flag} ${job.ID}`}
-          run={() => request(to(job), { method: "DELETE" })}>
-          This stops {counted(running.length, "allocation")}. The job can be started again.
+        <Action label="Stop" capability="submit-job" namespace={job.Namespace} title={`Stop ${job.Name}?`} command={`drover job stop${flag} ${job.ID}`}
+          run={() => request(jobPath(job), { method: "DELETE" })}>
+          This stops {pluralize(running.length, "allocation")}. The job can be started again.
         </Action>
       )}
     </div>
@@ -64,37 +64,37 @@ async function restart(allocs: AllocListItem[]) {
   }
 }
 
-/** Starts a run of a parameterized job with what it takes. */
+/** Dispatches a parameterized job with metadata and a payload. */
 function Dispatch({ job }: { job: JobView }) {
-  const takes = job.ParameterizedJob!;
-  const required = takes.MetaRequired ?? [];
-  const names = [...required, ...(takes.MetaOptional ?? [])];
+  const config = job.ParameterizedJob!;
+  const required = config.MetaRequired ?? [];
+  const names = [...required, ...(config.MetaOptional ?? [])];
   const [meta, setMeta] = useState<Record<string, string>>({});
   const [payload, setPayload] = useState("");
-  const given = Object.entries(meta).filter(([, value]) => value);
-  const flags = given.map(([name, value]) => ` --meta ${/^[\w.-]+$/.test(value) ? `${name}=${value}` : `'${name}=${value}'`}`);
-  const ready = required.every((name) => meta[name]) && (takes.Payload !== "required" || payload !== "");
+  const entries = Object.entries(meta).filter(([, value]) => value);
+  const flags = entries.map(([name, value]) => ` --meta ${/^[\w.-]+$/.test(value) ? `${name}=${value}` : `'${name}=${value}'`}`);
+  const ready = required.every((name) => meta[name]) && (config.Payload !== "required" || payload !== "");
   return (
-    <Action label="Dispatch" needs="dispatch-job" of={job.Namespace} title={`Start a run of ${job.Name}?`} ready={ready}
-      command={`drover job dispatch${inNamespace(job.Namespace)}${flags.join("")} ${job.ID}${payload ? " input.txt" : ""}`}
+    <Action label="Dispatch" capability="dispatch-job" namespace={job.Namespace} title={`Dispatch ${job.Name}?`} ready={ready}
+      command={`drover job dispatch${namespaceFlag(job.Namespace)}${flags.join("")} ${job.ID}${payload ? " input.txt" : ""}`}
       run={async () => {
         const bytes = new TextEncoder().encode(payload);
-        const run = await write<DispatchAnswer>(to(job, "/dispatch"), {
-          Meta: Object.fromEntries(given), Payload: btoa(String.fromCharCode(...bytes)),
+        const run = await write<DispatchAnswer>(jobPath(job, "/dispatch"), {
+          Meta: Object.fromEntries(entries), Payload: btoa(String.fromCharCode(...bytes)),
         });
-        go(toJob(run.DispatchedJobID, run.Namespace));
+        navigate(jobURL(run.DispatchedJobID, run.Namespace));
       }}>
-      <p>The run is a job of its own, with what you give it here.</p>
+      <p>This creates a child job with the input below.</p>
       {names.map((name) => (
-        <label class="given" key={name}>
+        <label class="form-row" key={name}>
           <span>{name}{!required.includes(name) && <small> optional</small>}</span>
           <input class="field" type="text" value={meta[name] ?? ""} placeholder={job.Meta?.[name]}
             onInput={(e) => setMeta({ ...meta, [name]: e.currentTarget.value })} />
         </label>
       ))}
-      {takes.Payload !== "forbidden" && (
-        <label class="given">
-          <span>Payload{takes.Payload !== "required" && <small> optional</small>}</span>
+      {config.Payload !== "forbidden" && (
+        <label class="form-row">
+          <span>Payload{config.Payload !== "required" && <small> optional</small>}</span>
           <textarea class="field" rows={4} value={payload} onInput={(e) => setPayload(e.currentTarget.value)} />
         </label>
       )}
@@ -106,17 +106,17 @@ function Dispatch({ job }: { job: JobView }) {
 export function Scale({ job, group }: { job: JobView; group: TaskGroup }) {
   const [count, setCount] = useState(group.Count);
   const valid = Number.isInteger(count) && count >= 0;
-  const spec = specOf(job);
+  const spec = jobSpec(job);
   const groups = (spec.TaskGroups ?? []).map((g) => (g.Name === group.Name ? { ...g, Count: count } : g));
   return (
-    <Action label="Scale" needs="scale-job" of={job.Namespace} title={`How many allocations of ${group.Name}?`} ready={valid && count !== group.Count}
-      command={`drover job scale${inNamespace(job.Namespace)} ${job.ID} ${group.Name} ${valid ? count : "…"}`}
-      run={() => write(to(job, "/scale"), { Count: count, Target: { Group: group.Name } })}>
-      <label class="given">
-        <span>Count, now {group.Count}</span>
+    <Action label="Scale" capability="scale-job" namespace={job.Namespace} title={`Scale group ${group.Name}`} ready={valid && count !== group.Count}
+      command={`drover job scale${namespaceFlag(job.Namespace)} ${job.ID} ${group.Name} ${valid ? count : "…"}`}
+      run={() => write(jobPath(job, "/scale"), { Count: count, Target: { Group: group.Name } })}>
+      <label class="form-row">
+        <span>Count (currently {group.Count})</span>
         <input class="field" type="number" min={0} value={count} onInput={(e) => setCount(e.currentTarget.valueAsNumber)} />
       </label>
-      {valid && count !== group.Count && <Preview job={{ ...spec, TaskGroups: groups }} diff={false} />}
+      {valid && count !== group.Count && <PlanPreview job={{ ...spec, TaskGroups: groups }} diff={false} />}
     </Action>
   );
 }

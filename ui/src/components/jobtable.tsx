@@ -1,128 +1,130 @@
-// A table of jobs, and how a job stands in words.
+// The job table, and the display status of a job.
 import { query } from "../api";
-import { useView } from "../live";
-import { problemOf } from "../overview";
-import { toJob } from "../router";
+import { useQuery } from "../live";
+import { worstJobProblem } from "../overview";
+import { jobURL } from "../router";
 import type { GroupSummary, JobListItem, JobRef, Overview, Problem } from "../types";
-import { counted } from "../format";
-import { Ago, Strip } from "./common";
+import { pluralize } from "../format";
+import { Ago, AllocStrip } from "./common";
 import { Status, type State } from "./icons";
 import { type Column, Table } from "./table";
 
-const longest = 1_000; // characters that a filter may have
+const maxFilterLength = 1_000; // maximum length of a filter expression
 
-/** Some jobs by name: as many as one filter can name. */
+/** Returns the referenced jobs, or as many of them as fit in one filter expression. */
 export function useJobs(refs: JobRef[]): JobListItem[] {
   let filter = "";
   for (const r of refs) {
-    const one = `(ID == ${JSON.stringify(r.ID)} and Namespace == ${JSON.stringify(r.Namespace)})`;
-    if (filter.length + one.length < longest) filter += filter ? ` or ${one}` : one;
+    const term = `(ID == ${JSON.stringify(r.ID)} and Namespace == ${JSON.stringify(r.Namespace)})`;
+    if (filter.length + term.length < maxFilterLength) filter += filter ? ` or ${term}` : term;
   }
   const path = filter ? query("v1/jobs", { stale: true, namespace: "*", sort: "Standing", filter }) : null;
-  return useView<JobListItem[]>(path).data ?? [];
+  return useQuery<JobListItem[]>(path).data ?? [];
 }
 
-/** The allocations that a group wants, by how they are now. What failed in the past and was replaced is none of them. */
-export function standing(type: string, g: GroupSummary): [State, number][] {
+/**
+ * Counts a group's desired allocations by current state. Failed allocations that have been replaced are not counted.
+ */
+export function countByState(type: string, g: GroupSummary): [State, number][] {
   if (g.Progress) {
     const p = g.Progress;
     return [["complete", p.Complete], ["running", p.Running], ["pending", p.Waiting], ["failed", p.Failed]];
   }
   const ready = type.endsWith("batch") ? g.Running : Math.min(g.Ready, g.Running);
   const running = Math.min(ready, g.Wanted);
-  let left = g.Wanted - running;
+  let remaining = g.Wanted - running;
   const take = (n: number) => {
-    const taken = Math.min(n, left);
-    left -= taken;
+    const taken = Math.min(n, remaining);
+    remaining -= taken;
     return taken;
   };
   const parts: [State, number][] = [
     ["running", running], ["pending", take(g.Starting + g.Running - ready)], ["unknown", take(g.Unknown)], ["blocked", take(g.Queued)],
   ];
-  return [...parts, [type === "service" ? "failed" : "complete", left]];
+  return [...parts, [type === "service" ? "failed" : "complete", remaining]];
 }
 
-/** The allocations of a job; those that keep failing are failed, whatever they are at the moment. */
-function strip(job: JobListItem, problem?: Problem): [State, number][] {
+/** Counts a job's allocations by state. Allocations in a crash loop count as failed, whatever their momentary state. */
+function jobAllocStates(job: JobListItem, problem?: Problem): [State, number][] {
   const sum = new Map<State, number>();
   for (const g of Object.values(job.JobSummary.Summary ?? {})) {
-    for (const [state, n] of standing(job.Type, g)) sum.set(state, (sum.get(state) ?? 0) + n);
+    for (const [state, n] of countByState(job.Type, g)) sum.set(state, (sum.get(state) ?? 0) + n);
   }
   if (problem?.Kind === "failing") {
-    let left = (problem.Count ?? 0) - (sum.get("failed") ?? 0);
+    let remaining = (problem.Count ?? 0) - (sum.get("failed") ?? 0);
     for (const state of ["pending", "running"] as const) {
-      const moved = Math.max(0, Math.min(left, sum.get(state) ?? 0));
+      const moved = Math.max(0, Math.min(remaining, sum.get(state) ?? 0));
       sum.set(state, (sum.get(state) ?? 0) - moved);
       sum.set("failed", (sum.get("failed") ?? 0) + moved);
-      left -= moved;
+      remaining -= moved;
     }
   }
   return [...sum];
 }
 
-/** The shape of each standing that the server knows. */
-const shapes: Record<string, State> = {
+/** Maps the API's Standing values to status icons. */
+const standingIcons: Record<string, State> = {
   unplaced: "blocked", failing: "failed", missing: "unknown", promote: "pending", rollout: "pending", starting: "pending",
   complete: "complete", stopped: "complete",
 };
 
-/** How a job stands, in words. */
-export function stateOf(job: JobListItem, overview?: Overview): { state: State; words: string } {
-  const problem = problemOf(overview, job.ID, job.Namespace);
+/** Returns the display status of a job. */
+export function jobStatus(job: JobListItem, overview?: Overview): { state: State; label: string } {
+  const problem = worstJobProblem(overview, job.ID, job.Namespace);
   if (problem) {
-    const words = problem.What.replace(/ allocations?\b/, "").replace(/^its (has|is)?/, "");
+    const label = problem.What.replace(/ allocations?\b/, "").replace(/^its (has|is)?/, "");
     const state = problem.Kind === "unplaced" ? "blocked" : problem.Kind === "promote" ? "pending" : "failed";
-    return { state, words };
+    return { state, label };
   }
-  if (job.Stop) return { state: "complete", words: "stopped" };
+  if (job.Stop) return { state: "complete", label: "stopped" };
   if (job.Periodic || job.ParameterizedJob) {
     const runs = job.JobSummary.Children?.Running ?? 0;
-    return { state: "running", words: runs ? counted(runs, "run") : "waits for its time" };
+    return { state: "running", label: runs ? pluralize(runs, "run") : job.Periodic ? "scheduled" : "waiting for dispatch" };
   }
-  const of = new Map(strip(job));
-  if (of.get("blocked")) return { state: "blocked", words: `${of.get("blocked")} without a place` };
-  if (of.get("failed")) return { state: "failed", words: `${of.get("failed")} failed` };
-  if (of.get("unknown")) return { state: "unknown", words: `${of.get("unknown")} out of reach` };
-  if (job.Standing === "failing") return { state: "failed", words: "failing" };
+  const counts = new Map(jobAllocStates(job));
+  if (counts.get("blocked")) return { state: "blocked", label: `${counts.get("blocked")} unplaced` };
+  if (counts.get("failed")) return { state: "failed", label: `${counts.get("failed")} failed` };
+  if (counts.get("unknown")) return { state: "unknown", label: `${counts.get("unknown")} unreachable` };
+  if (job.Standing === "failing") return { state: "failed", label: "failing" };
   if (overview?.Rollouts?.some((r) => r.ID === job.ID && r.Namespace === job.Namespace)) {
-    return { state: "pending", words: `version ${job.Version} rolls out` };
+    return { state: "pending", label: `deploying version ${job.Version}` };
   }
-  if (of.get("pending")) return { state: "pending", words: `${of.get("pending")} starting` };
-  if (job.Status === "dead") return { state: "complete", words: "complete" };
-  return { state: shapes[job.Standing] ?? "running", words: "running" };
+  if (counts.get("pending")) return { state: "pending", label: `${counts.get("pending")} starting` };
+  if (job.Status === "dead") return { state: "complete", label: "complete" };
+  return { state: standingIcons[job.Standing] ?? "running", label: "running" };
 }
 
-/** The columns of a list of jobs. several: they are of more than one namespace. */
-export function jobColumns(overview: Overview | undefined, several: boolean): Column<JobListItem>[] {
+/** Returns the columns of a job table. Set showNamespace if the jobs belong to more than one namespace. */
+export function jobColumns(overview: Overview | undefined, showNamespace: boolean): Column<JobListItem>[] {
   return [
     {
-      title: "Job", by: "Name", width: "34%", hint: (job) => job.ID,
+      title: "Job", sortBy: "Name", width: "34%", tooltip: (job) => job.ID,
       cell: (job) => (
         <>
-          <a class="name" href={toJob(job.ID, job.Namespace)}>{job.Name}</a>
-          {several && <small class="wide"> {job.Namespace}</small>}
+          <a class="name" href={jobURL(job.ID, job.Namespace)}>{job.Name}</a>
+          {showNamespace && <small class="wide"> {job.Namespace}</small>}
         </>
       ),
     },
     {
       title: "Allocations", class: "wide", width: "22%",
-      cell: (job) => <Strip states={job.Stop ? [] : strip(job, problemOf(overview, job.ID, job.Namespace))} />,
+      cell: (job) => <AllocStrip states={job.Stop ? [] : jobAllocStates(job, worstJobProblem(overview, job.ID, job.Namespace))} />,
     },
     {
-      title: "State", by: "Standing", hint: (job) => stateOf(job, overview).words,
+      title: "Status", sortBy: "Standing", tooltip: (job) => jobStatus(job, overview).label,
       cell: (job) => {
-        const { state, words } = stateOf(job, overview);
-        return <Status state={state}>{words}</Status>;
+        const { state, label } = jobStatus(job, overview);
+        return <Status state={state}>{label}</Status>;
       },
     },
-    { title: "Version", by: "-Version", class: "wide num dim", width: "80px", cell: (job) => job.Version },
-    { title: "Changed", by: "-SubmitTime", class: "wide num dim", width: "88px", cell: (job) => <Ago at={job.SubmitTime} /> },
+    { title: "Version", sortBy: "-Version", class: "wide num dim", width: "80px", cell: (job) => job.Version },
+    { title: "Updated", sortBy: "-SubmitTime", class: "wide num dim", width: "88px", cell: (job) => <Ago at={job.SubmitTime} /> },
   ];
 }
 
 export const jobID = (job: { Namespace: string; ID: string }) => `${job.Namespace}/${job.ID}`;
 
-/** A table of some jobs that are all here. */
+/** A table of jobs that are already loaded. */
 export function JobTable({ jobs, overview }: { jobs: JobListItem[]; overview?: Overview }) {
   return <Table columns={jobColumns(overview, new Set(jobs.map((j) => j.Namespace)).size > 1)} rows={jobs} id={jobID} />;
 }

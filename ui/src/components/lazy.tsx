@@ -1,18 +1,18 @@
-// Pages that few visits need are loaded when they are first shown.
+// Lazy loading for components that most visits do not need.
 import type { ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { Failure } from "../api";
-import { Trouble } from "./common";
+import { ApiError } from "../api";
+import { ErrorPanel } from "./common";
 
-export function later<P extends object>(load: () => Promise<ComponentType<P>>): ComponentType<P> {
+export function lazy<P extends object>(load: () => Promise<ComponentType<P>>): ComponentType<P> {
   let Loaded: ComponentType<P> | undefined;
-  return function Later(props: P) {
-    const [state, setState] = useState<"" | "here" | "failed">("");
+  return function Lazy(props: P) {
+    const [state, setState] = useState<"" | "loaded" | "failed">("");
     useEffect(() => {
-      if (!Loaded) load().then((c) => ((Loaded = c), setState("here")), () => setState("failed"));
+      if (!Loaded) load().then((c) => { Loaded = c; setState("loaded"); }, () => setState("failed"));
     }, []);
     if (Loaded) return <Loaded {...props} />;
     if (state !== "failed") return null;
-    return <Trouble error={new Failure("gone", "This part of the page cannot be loaded", "Load the page again: the agent may have another version now.")} />;
+    return <ErrorPanel error={new ApiError("gone", "Failed to load this part of the page", "Reload the page. The agent may have been upgraded.")} />;
   };
 }

@@ -1,8 +1,8 @@
-// Why allocations have no place: every reason, and the node that comes nearest.
+// Lists why allocations cannot be placed, and which changes would make them fit.
 import type { GroupExplanation } from "../types";
-import { count } from "../format";
+import { formatCount } from "../format";
 
-export function Reasons({ groups }: { groups: GroupExplanation[] }) {
+export function PlacementFailures({ groups }: { groups: GroupExplanation[] }) {
   return (
     <>
       {groups.filter((g) => g.Unplaced > 0).map((g) => (
@@ -10,7 +10,7 @@ export function Reasons({ groups }: { groups: GroupExplanation[] }) {
           <colgroup><col /><col style={{ width: "96px" }} /></colgroup>
           <thead>
             <tr>
-              <th scope="col">Group {g.TaskGroup}: {g.Unplaced} of {g.Wanted} wait</th>
+              <th scope="col">Group {g.TaskGroup}: {g.Unplaced} of {g.Wanted} unplaced</th>
               <th scope="col" class="num">Nodes</th>
             </tr>
           </thead>
@@ -18,7 +18,7 @@ export function Reasons({ groups }: { groups: GroupExplanation[] }) {
             {(g.Reasons ?? []).map((r) => (
               <tr key={r.Detail}>
                 <td title={r.Detail}>{r.Detail}</td>
-                <td class="num">{count(r.Nodes)} of {count(g.NodesEvaluated)}</td>
+                <td class="num">{formatCount(r.Nodes)} of {formatCount(g.NodesEvaluated)}</td>
               </tr>
             ))}
             {[...(g.Waits ?? []), ...(g.Suggestions ?? []).map((s) => `${s.Change}: ${s.Nodes} would fit`)].map((w) => (

@@ -1,51 +1,52 @@
-// A problem with its reason, what its task wrote last, and what would help.
-import { toAlloc, toEdit, toJob, toNode, toService } from "../router";
+// A problem with its cause, the last output of its task, and suggested fixes.
+import { allocURL, editJobURL, jobURL, nodeURL, serviceURL } from "../router";
 import type { Problem } from "../types";
 import { Ago } from "./common";
-import { Mark, type State } from "./icons";
+import { StatusIcon, type State } from "./icons";
+import { withCheckDisplayNames } from "../format";
 
-const marks: Record<string, State> = {
+const problemIcons: Record<string, State> = {
   unplaced: "blocked", node: "lost", server: "lost", promote: "pending", held: "unknown",
 };
 
-function pageOf(s: Problem["Subject"]): string | undefined {
-  if (s.Type === "job") return toJob(s.ID, s.Namespace ?? "");
-  if (s.Type === "service") return toService(s.ID, s.Namespace ?? "");
-  return s.Type === "node" ? toNode(s.ID) : undefined;
+function subjectURL(s: Problem["Subject"]): string | undefined {
+  if (s.Type === "job") return jobURL(s.ID, s.Namespace ?? "");
+  if (s.Type === "service") return serviceURL(s.ID, s.Namespace ?? "");
+  return s.Type === "node" ? nodeURL(s.ID) : undefined;
 }
 
-const openLabels: Record<string, string> = { node: "What ran there", unplaced: "All reasons" };
+const openLabels: Record<string, string> = { node: "View allocations", unplaced: "View placement failures" };
 
-/** here: it stands on the page of what it is about. warning: nothing has failed. */
-export function ProblemItem({ problem: p, here, warning }: { problem: Problem; here?: boolean; warning?: boolean }) {
+/** Renders a problem. Set onSubjectPage on the page of the problem's subject, and warning if nothing has failed. */
+export function ProblemItem({ problem: p, onSubjectPage, warning }: { problem: Problem; onSubjectPage?: boolean; warning?: boolean }) {
   const s = p.Subject;
-  const to = pageOf(s);
+  const url = subjectURL(s);
   const name = s.Name || s.ID;
   return (
     <li class="problem">
-      <Mark state={warning ? "blocked" : marks[p.Kind] ?? "failed"} />
+      <StatusIcon state={warning ? "blocked" : problemIcons[p.Kind] ?? "failed"} />
       <h2>
-        {here ? p.What[0]!.toUpperCase() + p.What.slice(1) : <>{to ? <a href={to}>{name}</a> : name} <span>{p.What}</span></>}
+        {onSubjectPage ? p.What[0]!.toUpperCase() + p.What.slice(1) : <>{url ? <a href={url}>{name}</a> : name} <span>{p.What}</span></>}
       </h2>
-      {p.Since ? <Ago at={p.Since} before="for " /> : <span />}
-      <p class="why">{p.Why}</p>
-      {p.Tail && <pre class="out" tabIndex={0} aria-label="Last output">{p.Tail.join("\n")}</pre>}
+      {p.Since ? <Ago at={p.Since} prefix="for " /> : <span />}
+      <p class="cause">{withCheckDisplayNames(p.Why ?? "")}</p>
+      {p.Tail && <pre class="output" tabIndex={0} aria-label="Last output">{p.Tail.join("\n")}</pre>}
       {p.Suggestions?.map((x) => (
-        <p class="why" key={x.Text}>
+        <p class="cause" key={x.Text}>
           {x.Text}: <code class="mono">{x.Command}</code>
         </p>
       ))}
-      {to && (p.AllocID || p.Kind === "unplaced" || !here) && (
-        <div class="do">
+      {url && (p.AllocID || p.Kind === "unplaced" || !onSubjectPage) && (
+        <div class="buttons">
           {p.AllocID && (
-            <a class="btn ink" href={toAlloc(p.AllocID)}>
-              Logs of this allocation
+            <a class="btn primary" href={allocURL(p.AllocID)}>
+              View logs
             </a>
           )}
-          {p.Kind === "unplaced" && <a class="btn ink" href={toEdit(s.ID, s.Namespace ?? "")}>Edit and plan</a>}
-          {!here && (
-            <a class={p.AllocID || p.Kind === "unplaced" ? "btn" : "btn ink"} href={to}>
-              {openLabels[p.Kind] ?? `Open the ${s.Type}`}
+          {p.Kind === "unplaced" && <a class="btn primary" href={editJobURL(s.ID, s.Namespace ?? "")}>Edit and plan</a>}
+          {!onSubjectPage && (
+            <a class={p.AllocID || p.Kind === "unplaced" ? "btn" : "btn primary"} href={url}>
+              {openLabels[p.Kind] ?? `View ${s.Type}`}
             </a>
           )}
         </div>

@@ -1,21 +1,21 @@
-// The keys, listed by "?".
+// The list of keyboard shortcuts that "?" opens.
 import { routes } from "../routes";
 import "./shortcuthelp.css";
 
-export const openKeys = () => document.querySelector<HTMLDialogElement>("dialog.keys")?.showModal();
+export const openShortcutHelp = () => document.querySelector<HTMLDialogElement>("dialog.keys")?.showModal();
 
-export function KeyHelp() {
-  const keys: [string, string][] = [
+export function ShortcutHelp() {
+  const shortcuts: [string, string][] = [
     ["Ctrl K", "Jump to any job, allocation, node or page"], ["/", "Search on this page"],
-    ["j", "Next row"], ["k", "Row before"], ["Enter", "Open the row"], ["?", "This list"],
+    ["j", "Next row"], ["k", "Previous row"], ["Enter", "Open the selected row"], ["?", "Show keyboard shortcuts"],
     ...routes.filter((r) => r.key).map((r): [string, string] => [`g ${r.key}`, r.title]),
   ];
   return (
-    <dialog class="keys" aria-label="Keys" onClick={(e) => e.target === e.currentTarget && e.currentTarget.close()}>
-      <form method="dialog" class="head"><h2>Keys</h2><button class="btn end">Close</button></form>
+    <dialog class="keys" aria-label="Keyboard shortcuts" onClick={(e) => e.target === e.currentTarget && e.currentTarget.close()}>
+      <form method="dialog" class="head"><h2>Keyboard shortcuts</h2><button class="btn end">Close</button></form>
       <dl>
-        {keys.map(([key, does]) => (
-          <div key={key}><dt>{key.split(" ").map((k) => <kbd key={k}>{k}</kbd>)}</dt><dd>{does}</dd></div>
+        {shortcuts.map(([key, description]) => (
+          <div key={key}><dt>{key.split(" ").map((k) => <kbd key={k}>{k}</kbd>)}</dt><dd>{description}</dd></div>
         ))}
       </dl>
     </dialog>

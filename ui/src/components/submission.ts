@@ -1,59 +1,61 @@
-// The text of a job as a person edits it: as it was submitted, or its JSON where no text is stored.
+// Loads and stores the editable text of a job: the submitted source, or the job as JSON if no source is stored.
 import { query, read } from "../api";
 import type { Job, JobSubmission, JobView } from "../types";
 
-/** What an editor starts from. */
+/** The contents of the editor. Drafts are stored in sessionStorage. */
 export interface Draft {
   source: string;
   variables: string;
-  /** The job that was read; undefined for a new one. */
+  /** The job version being edited, or undefined for a new job. */
   base?: { id: string; namespace: string; index: number; version: number; stored: boolean };
 }
 
-/** What a job has beside its specification. */
-const derived = new Set([
+/** The fields of a job that are not part of its specification. */
+const nonSpecFields = new Set([
   "Status", "StatusDescription", "JobSummary", "NextRuns", "HasSubmission", "Stop", "Purge", "Version", "SubmitTime",
   "CreateIndex", "ModifyIndex", "JobModifyIndex", "Blocked", "Rollout", "Reason", "VersionTag", "Runs", "StartIndex", "Stack",
   "SubmittedBy",
   "Warnings",
 ]);
 
-/** The specification in what the API says of a job. */
-export const specOf = (job: object) =>
-  Object.fromEntries(Object.entries(job).filter(([name]) => !derived.has(name))) as unknown as Job;
+/** Returns the specification part of a job from the API. */
+export const jobSpec = (job: object) =>
+  Object.fromEntries(Object.entries(job).filter(([name]) => !nonSpecFields.has(name))) as unknown as Job;
 
-/** A value of -var as a line of a file of variables: lists and maps are expressions, anything else is text. */
-const line = ([name, value]: [string, string]) =>
+/** Formats a -var value as a line of a variable file. Lists and maps are expressions; anything else is a string. */
+const variableLine = ([name, value]: [string, string]) =>
   `${name} = ${/^\s*[[{]/.test(value) ? value : JSON.stringify(value).replaceAll("${", "$${")}\n`;
 
-const place = (of: string) => `drover.draft.${of}`;
+const storageKey = (jobID: string) => `drover.draft.${jobID}`;
 
-/** What was typed and not run, for as long as the tab is open: a reload loses nothing. of is "" for a new job. */
-export function keptDraft(of: string): Draft | undefined {
+/**
+ * Returns the draft of a job that was saved in this tab, so that edits survive a reload. The ID is "" for a new job.
+ */
+export function loadSavedDraft(jobID: string): Draft | undefined {
   try {
-    return JSON.parse(sessionStorage.getItem(place(of)) ?? "null") ?? undefined;
+    return JSON.parse(sessionStorage.getItem(storageKey(jobID)) ?? "null") ?? undefined;
   } catch {
     return undefined;
   }
 }
 
-export function keepDraft(of: string, draft: Draft | null) {
+export function saveDraft(jobID: string, draft: Draft | null) {
   try {
-    if (draft) sessionStorage.setItem(place(of), JSON.stringify(draft));
-    else sessionStorage.removeItem(place(of));
+    if (draft) sessionStorage.setItem(storageKey(jobID), JSON.stringify(draft));
+    else sessionStorage.removeItem(storageKey(jobID));
   } catch {
-    // it lasts until the page is left
+    // Storage is unavailable, so the draft lasts until the user leaves the page.
   }
 }
 
-export async function readDraft(id: string, namespace: string): Promise<Draft> {
-  const path = (tail: string, more = {}) => query(`v1/job/${encodeURIComponent(id)}${tail}`, { namespace, ...more });
+export async function fetchDraft(id: string, namespace: string): Promise<Draft> {
+  const path = (tail: string, extra = {}) => query(`v1/job/${encodeURIComponent(id)}${tail}`, { namespace, ...extra });
   const job = (await read<JobView>(path(""))).data!;
   const base = { id: job.ID, namespace: job.Namespace, index: job.JobModifyIndex, version: job.Version };
   if (!job.HasSubmission) {
-    return { source: JSON.stringify(specOf(job), null, 2), variables: "", base: { ...base, stored: false } };
+    return { source: JSON.stringify(jobSpec(job), null, 2), variables: "", base: { ...base, stored: false } };
   }
   const text = (await read<JobSubmission>(path("/submission", { version: job.Version }))).data!;
-  const flags = Object.entries(text.VariableFlags ?? {}).map(line).join("");
+  const flags = Object.entries(text.VariableFlags ?? {}).map(variableLine).join("");
   return { source: text.Source, variables: (text.Variables ?? "") + flags, base: { ...base, stored: true } };
 }

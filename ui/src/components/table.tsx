@@ -1,35 +1,34 @@
-// Tables of lists that the server sorts, filters and cuts: however long one is, only the rows on screen and some around
-// them are here.
+// Tables. For long lists the server sorts, filters and paginates, and only the rows near the viewport are rendered.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { useView } from "../live";
-import { asked, keep } from "../router";
-import { Trouble } from "./common";
+import { useQuery } from "../live";
+import { getParam, setParam } from "../router";
+import { ErrorPanel } from "./common";
 import "./table.css";
 
 export interface Column<T> {
   title: string;
-  quiet?: true; // the title is for screen readers only
+  hideTitle?: true; // show the title to screen readers only
   cell: (row: T) => ComponentChildren;
-  by?: string; // field that the server sorts by; with a minus the greatest is first at the first click
+  sortBy?: string; // server-side sort field; a leading minus makes the first click sort in descending order
   width?: string;
-  class?: string; // "wide" is left out on phones, "num" stands at the right
-  hint?: (row: T) => string;
+  class?: string; // "wide" hides the column on phones, "num" aligns it to the right
+  tooltip?: (row: T) => string;
 }
 
 function Head<T>({ columns, sort }: { columns: Column<T>[]; sort?: string }) {
-  const opposite = (by: string) => (by.startsWith("-") ? by.slice(1) : `-${by}`);
+  const opposite = (sortBy: string) => (sortBy.startsWith("-") ? sortBy.slice(1) : `-${sortBy}`);
   return (
     <thead>
       <tr>
         {columns.map((c) => {
-          const now = c.by && (sort === c.by || sort === opposite(c.by));
+          const sorted = c.sortBy && (sort === c.sortBy || sort === opposite(c.sortBy));
           return (
             <th key={c.title} scope="col" class={c.class}
-              aria-sort={now ? (sort!.startsWith("-") ? "descending" : "ascending") : undefined}>
-              {c.by && sort !== undefined ? (
-                <button onClick={() => keep("sort", sort === c.by ? opposite(c.by!) : c.by!)}>{c.title}</button>
-              ) : c.quiet ? <span class="sr">{c.title}</span> : c.title}
+              aria-sort={sorted ? (sort!.startsWith("-") ? "descending" : "ascending") : undefined}>
+              {c.sortBy && sort !== undefined ? (
+                <button onClick={() => setParam("sort", sort === c.sortBy ? opposite(c.sortBy!) : c.sortBy!)}>{c.title}</button>
+              ) : c.hideTitle ? <span class="sr">{c.title}</span> : c.title}
             </th>
           );
         })}
@@ -45,10 +44,10 @@ const Widths = <T,>({ columns }: { columns: Column<T>[] }) => (
 );
 
 const Row = <T,>({ row, columns }: { row: T; columns: Column<T>[] }) => (
-  <tr>{columns.map((c) => <td key={c.title} class={c.class} title={c.hint?.(row)}>{c.cell(row)}</td>)}</tr>
+  <tr>{columns.map((c) => <td key={c.title} class={c.class} title={c.tooltip?.(row)}>{c.cell(row)}</td>)}</tr>
 );
 
-/** A table of rows that are all here. */
+/** A table of rows that are already loaded. */
 export function Table<T>({ columns, rows, id }: { columns: Column<T>[]; rows: T[]; id: (row: T) => string }) {
   return (
     <table>
@@ -59,56 +58,56 @@ export function Table<T>({ columns, rows, id }: { columns: Column<T>[]; rows: T[
   );
 }
 
-const size = 100; // rows of a page
+const pageSize = 100; // rows per page
 
 /**
- * A table of a list on the server. path has the filters; the order is kept in the page's address. found hears how
- * many there are, and empty takes the place of the table when nothing matches.
+ * A virtualized table of a server-side list. The path holds the filters, and the sort order is kept in the page URL.
+ * onTotal receives the number of rows, and empty replaces the table if no row matches.
  */
-export function LongTable<T>(p: {
+export function PagedTable<T>(p: {
   label: string;
-  path: string; // with a query
-  start: string; // what it is sorted by at first
+  path: string; // must include a query string
+  defaultSort: string; // initial sort field
   columns: Column<T>[];
   id: (row: T) => string;
-  found?: (total: number) => void;
-  rowsOf?: (answer: unknown) => T[]; // where the answer is no plain list
+  onTotal?: (total: number) => void;
+  rowsOf?: (response: unknown) => T[]; // extracts the rows if the response is not a plain array
   empty: ComponentChildren;
 }) {
-  const sort = asked("sort") || p.start;
-  const [top, setTop] = useState(0); // the first page of the two that are here
+  const sort = getParam("sort") || p.defaultSort;
+  const [top, setTop] = useState(0); // index of the first of the two loaded pages
   const page = (n: number) =>
-    `${p.path}&${new URLSearchParams({ sort, per_page: String(size), next_token: String(n * size) })}`;
+    `${p.path}&${new URLSearchParams({ sort, per_page: String(pageSize), next_token: String(n * pageSize) })}`;
   const rowsOf = p.rowsOf ?? ((x) => x as T[]);
-  const one = useView<unknown>(page(top));
-  const last = useRef(one);
-  // While another order or filter is read, what was there before stays.
-  if (one.data || one.error) last.current = one;
-  const first = one.data ? one : top === 0 ? last.current : one;
+  const firstPage = useQuery<unknown>(page(top));
+  const last = useRef(firstPage);
+  // Keep showing the previous rows while a new sort order or filter loads.
+  if (firstPage.data || firstPage.error) last.current = firstPage;
+  const first = !firstPage.data && top === 0 ? last.current : firstPage;
   const total = first.total ?? last.current.total ?? 0;
-  const two = useView<unknown>(total > (top + 1) * size ? page(top + 1) : null);
+  const secondPage = useQuery<unknown>(total > (top + 1) * pageSize ? page(top + 1) : null);
   const body = useRef<HTMLTableSectionElement>(null);
-  const pages = Math.ceil(total / size);
+  const pages = Math.ceil(total / pageSize);
   useEffect(() => {
-    const look = () => {
+    const onScroll = () => {
       const b = body.current;
       if (!b) return;
       const above = -b.getBoundingClientRect().top / rowHeight(b);
-      setTop(Math.max(0, Math.min(pages - 2, Math.floor((above - size / 4) / size))));
+      setTop(Math.max(0, Math.min(pages - 2, Math.floor((above - pageSize / 4) / pageSize))));
     };
-    look();
-    document.addEventListener("scroll", look, { capture: true, passive: true }); // of the page, or on phones of <main>
-    return () => document.removeEventListener("scroll", look, { capture: true });
+    onScroll();
+    document.addEventListener("scroll", onScroll, { capture: true, passive: true }); // the page scrolls, or <main> on phones
+    return () => document.removeEventListener("scroll", onScroll, { capture: true });
   }, [pages]);
   useEffect(() => {
-    if (first.data) p.found?.(total);
+    if (first.data) p.onTotal?.(total);
   }, [first.data, total]);
-  if (!first.data && last.current.error) return <Trouble error={last.current.error} />;
+  if (!first.data && last.current.error) return <ErrorPanel error={last.current.error} />;
   if (!first.data && !last.current.data) return null;
   if (total === 0) return <section class="panel" aria-label={p.label}>{p.empty}</section>;
-  const here = [first, two].flatMap((v, i) => {
-    const want = Math.max(0, Math.min(size, total - (top + i) * size));
-    return v.data ? rowsOf(v.data).map((r) => <Row key={p.id(r)} row={r} columns={p.columns} />) : <Gap key={i} rows={want} of={body} />;
+  const rendered = [first, secondPage].flatMap((v, i) => {
+    const rowCount = Math.max(0, Math.min(pageSize, total - (top + i) * pageSize));
+    return v.data ? rowsOf(v.data).map((r) => <Row key={p.id(r)} row={r} columns={p.columns} />) : <Spacer key={i} rows={rowCount} body={body} />;
   });
   return (
     <section class="panel" aria-label={p.label}>
@@ -116,9 +115,9 @@ export function LongTable<T>(p: {
         <Widths columns={p.columns} />
         <Head columns={p.columns} sort={sort} />
         <tbody ref={body}>
-          <Gap key="before" rows={top * size} of={body} />
-          {here}
-          <Gap key="after" rows={Math.max(0, total - (top + 2) * size)} of={body} />
+          <Spacer key="before" rows={top * pageSize} body={body} />
+          {rendered}
+          <Spacer key="after" rows={Math.max(0, total - (top + 2) * pageSize)} body={body} />
         </tbody>
       </table>
     </section>
@@ -127,8 +126,8 @@ export function LongTable<T>(p: {
 
 const rowHeight = (body: HTMLElement | null) => body?.querySelector<HTMLElement>("tr:not(.gap)")?.offsetHeight || 40;
 
-/** The room of rows that are not here. */
-function Gap({ rows, of }: { rows: number; of: { current: HTMLElement | null } }) {
+/** A spacer with the height of the rows that are not rendered. */
+function Spacer({ rows, body }: { rows: number; body: { current: HTMLElement | null } }) {
   if (rows === 0) return null;
-  return <tr class="gap" aria-hidden="true"><td style={{ height: `${rows * rowHeight(of.current)}px` }} /></tr>;
+  return <tr class="gap" aria-hidden="true"><td style={{ height: `${rows * rowHeight(body.current)}px` }} /></tr>;
 }

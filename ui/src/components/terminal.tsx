@@ -1,60 +1,60 @@
-// A terminal in a task of an allocation. What draws it is a document of its own, see terminal.ts.
+// The Terminal tab of an allocation. The terminal itself runs in an iframe; see ../terminal.ts.
 import "./terminal.css";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { home, query } from "../api";
-import { useLack } from "../auth";
-import type { Told } from "../terminal";
+import { uiBase, query } from "../api";
+import { useMissingPermission } from "../auth";
+import type { TerminalStatus } from "../terminal";
 import type { AllocView } from "../types";
-import { short } from "../format";
+import { shortID } from "../format";
 
-/** The words of a command line, of which quotes hold some together. */
-const wordsOf = (text: string) => [...text.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)].map((m) => m[1] ?? m[2] ?? m[3]!);
+/** Splits a command line into arguments, honoring quotes. */
+const splitArgs = (text: string) => [...text.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)].map((m) => m[1] ?? m[2] ?? m[3]!);
 
-export function TerminalPart({ alloc }: { alloc: AllocView }) {
+export function TerminalPanel({ alloc }: { alloc: AllocView }) {
   const states = alloc.TaskStates ?? {};
   const tasks = Object.keys(states).sort();
   const [task, setTask] = useState(tasks.find((t) => states[t]!.State === "running") ?? tasks[0] ?? "");
   const [command, setCommand] = useState("");
   const [run, setRun] = useState({ n: 0, command: "" });
-  const [told, setTold] = useState<Told>({});
+  const [status, setStatus] = useState<TerminalStatus>({});
   const frame = useRef<HTMLIFrameElement>(null);
   useEffect(() => {
-    const hear = (e: MessageEvent) => e.source === frame.current?.contentWindow && setTold(e.data as Told);
-    addEventListener("message", hear);
-    return () => removeEventListener("message", hear);
+    const onMessage = (e: MessageEvent) => e.source === frame.current?.contentWindow && setStatus(e.data as TerminalStatus);
+    addEventListener("message", onMessage);
+    return () => removeEventListener("message", onMessage);
   }, []);
   const start = (e?: Event) => {
     e?.preventDefault();
-    setTold({});
+    setStatus({});
     setRun({ n: run.n + 1, command });
   };
-  const lack = useLack("alloc-exec", alloc.Namespace);
-  const runs = states[task]?.State === "running" && !lack;
-  const words = wordsOf(run.command);
-  const line = `drover alloc exec -it${tasks.length > 1 ? ` --task ${task}` : ""} ${short(alloc.ID)} ${run.command || told.command || "sh"}`;
+  const denied = useMissingPermission("alloc-exec", alloc.Namespace);
+  const canConnect = states[task]?.State === "running" && !denied;
+  const args = splitArgs(run.command);
+  const cliCommand = `drover alloc exec -it${tasks.length > 1 ? ` --task ${task}` : ""} ${shortID(alloc.ID)} ${run.command || status.command || "sh"}`;
   return (
     <section class="panel terminal" aria-label="Terminal">
-      <form class="tools" onSubmit={start}>
+      <form class="toolbar" onSubmit={start}>
         {tasks.length > 1 && (
-          <select class="field" aria-label="Task" value={task} onChange={(e) => (setTold({}), setTask(e.currentTarget.value))}>
+          <select class="field" aria-label="Task" value={task} onChange={(e) => { setStatus({}); setTask(e.currentTarget.value); }}>
             {tasks.map((t) => <option key={t}>{t}</option>)}
           </select>
         )}
-        <input class="field mono" aria-label="Command" placeholder="a shell of the image" value={command} autocomplete="off"
+        <input class="field mono" aria-label="Command" placeholder="Default shell" value={command} autocomplete="off"
           spellcheck={false} onInput={(e) => setCommand(e.currentTarget.value)} />
-        <button class={told.ended ? "btn ink" : "btn"} disabled={!runs}>{told.ended ? "Connect again" : "Run"}</button>
+        <button class={status.ended ? "btn primary" : "btn"} disabled={!canConnect}>{status.ended ? "Reconnect" : "Run"}</button>
         <span role="status" class="grow">
-          {told.ended ?? (!runs ? "" : told.command ? `${told.command} runs in ${task}.` : "Connecting…")}
+          {status.ended ?? (!canConnect ? "" : status.command ? `Running ${status.command} in ${task}.` : "Connecting…")}
         </span>
-        <code class="mono dim wide">{line}</code>
+        <code class="mono dim wide">{cliCommand}</code>
       </form>
-      {runs || told.command || told.ended ? (
+      {canConnect || status.command || status.ended ? (
         <iframe ref={frame} key={`${task} ${run.n}`} title={`Terminal in ${task}`}
-          src={new URL(query("terminal", { alloc: alloc.ID, task, command: words.length > 0 ? JSON.stringify(words) : "" }), home).href} />
+          src={new URL(query("terminal", { alloc: alloc.ID, task, command: args.length > 0 ? JSON.stringify(args) : "" }), uiBase).href} />
       ) : (
         <p class="empty">
-          {lack ? <><b>You may not run commands here.</b>A terminal {lack}.</> : (
-            <><b>Task {task} does not run.</b>A terminal needs a running task. Its files and logs are still there.</>
+          {denied ? <><b>Permission denied</b>A terminal {denied}.</> : (
+            <><b>Task {task} is not running</b>A terminal requires a running task. The task's files and logs are still available.</>
           )}
         </p>
       )}

@@ -1,58 +1,63 @@
-// The versions of a job with what changed in each, and the way back to one.
+// The version history of a job, with diffs, tags and revert.
 import { useState } from "preact/hooks";
 import { query, request, write } from "../api";
-import { useView } from "../live";
+import { useQuery } from "../live";
 import type { DiffLine, Job, JobVersionsAnswer, JobView } from "../types";
-import { counted } from "../format";
+import { pluralize } from "../format";
 import { Ago, Panel } from "./common";
 import { Diff } from "./diff";
 import { Action } from "./dialog";
-import { inNamespace } from "./jobactions";
-import { Preview } from "./plan";
-import { specOf } from "./submission";
+import { namespaceFlag } from "./jobactions";
+import { PlanPreview } from "./plan";
+import { jobSpec } from "./submission";
 
-const most = 10;
+const maxVersions = 10;
 
 export function Versions({ job }: { job: JobView }) {
-  const { data } = useView<JobVersionsAnswer>(
+  const { data } = useQuery<JobVersionsAnswer>(
     query(`v1/job/${encodeURIComponent(job.ID)}/versions`, { namespace: job.Namespace, stale: true }));
   const versions = data?.Versions ?? [];
   if (versions.length === 0) return null;
   return (
-    <Panel title="Versions" end={versions.length > most ? `${most} of ${versions.length}` : undefined}>
+    <Panel title="Versions" end={versions.length > maxVersions ? `${maxVersions} of ${versions.length}` : undefined}>
       <ol class="versions">
-        {versions.slice(0, most).map((v, i) => <Version key={v.Version} of={job} v={v} diff={data?.Diffs?.[i]} />)}
+        {versions.slice(0, maxVersions).map((v, i) => <Version key={v.Version} job={job} v={v} diff={data?.Diffs?.[i]} />)}
       </ol>
     </Panel>
   );
 }
 
-function Version({ of: job, v, diff }: { of: JobView; v: Job; diff?: DiffLine[] }) {
-  const is = v.Version === job.Version;
+function describeChanges(v: Job, diff?: DiffLine[]): string {
+if (diff) return diff.length > 0 ? pluralize(diff.length, "change") : "no changes";
+return v.Version === 0 ? "initial version" : "oldest retained version";
+}
+
+function Version({ job, v, diff }: { job: JobView; v: Job; diff?: DiffLine[] }) {
+  const isCurrent = v.Version === job.Version;
   const tag = v.VersionTag?.Name;
-  const path = (tail: string, more = {}) => query(`v1/job/${encodeURIComponent(job.ID)}${tail}`, { namespace: job.Namespace, ...more });
-  const flag = inNamespace(job.Namespace);
+  const path = (tail: string, extra = {}) => query(`v1/job/${encodeURIComponent(job.ID)}${tail}`, { namespace: job.Namespace, ...extra });
+  const flag = namespaceFlag(job.Namespace);
   return (
     <li>
       <details>
         <summary>
           <b>{v.Version}</b>
           {tag && <span class="tag">{tag}</span>}
-          <span class="grow">{v.Reason || (diff ? (diff.length ? counted(diff.length, "change") : "as before") : v.Version === 0 ? "the first one" : "the oldest one kept")}</span>
-          <small>{is ? "current" : <><Ago at={v.SubmitTime} /> ago</>}{v.SubmittedBy && ` by ${v.SubmittedBy}`}</small>
+          <span class="grow">{v.Reason || describeChanges(v, diff)}</span>
+          <small>{isCurrent ? "current" : <><Ago at={v.SubmitTime} /> ago</>}{v.SubmittedBy && ` by ${v.SubmittedBy}`}</small>
         </summary>
         {diff && diff.length > 0 && <Diff lines={diff} />}
-        <div class="do">
-          {!is && (
-            <Action label="Revert" needs="submit-job" of={job.Namespace} title={`Revert ${job.Name} to version ${v.Version}?`} command={`drover job revert${flag} ${job.ID} ${v.Version}`}
+        <div class="buttons">
+          {!isCurrent && (
+            <Action label="Revert" capability="submit-job" namespace={job.Namespace} title={`Revert ${job.Name} to version ${v.Version}?`} command={`drover job revert${flag} ${job.ID} ${v.Version}`}
               run={() => write(path("/revert"), { JobVersion: v.Version, EnforcePriorVersion: job.Version })}>
-              <Preview job={specOf(v)} />
+              <PlanPreview job={jobSpec(v)} />
             </Action>
           )}
           {tag ? (
-            <Action label="Remove the tag" needs="submit-job" of={job.Namespace} title={`Remove the tag ${tag}?`} command={`drover job tag unset${flag} --name ${tag} ${job.ID}`}
+            <Action label="Remove tag" capability="submit-job" namespace={job.Namespace} title={`Remove tag ${tag}?`} command={`drover job tag unset${flag} --name ${tag} ${job.ID}`}
               run={() => request(path("/tag", { tag }), { method: "DELETE" })}>
-              Version {v.Version} is then kept only as long as any other.
+              Version {v.Version} will be garbage collected like any untagged version.
             </Action>
           ) : <Tag job={job} version={v.Version} path={path} />}
         </div>
@@ -61,14 +66,14 @@ function Version({ of: job, v, diff }: { of: JobView; v: Job; diff?: DiffLine[] 
   );
 }
 
-function Tag(p: { job: JobView; version: number; path: (tail: string, more: object) => string }) {
+function Tag(p: { job: JobView; version: number; path: (tail: string, extra: object) => string }) {
   const [name, setName] = useState("");
   return (
-    <Action label="Tag" needs="submit-job" of={p.job.Namespace} title={`Name version ${p.version}`} ready={name !== ""}
-      command={`drover job tag apply${inNamespace(p.job.Namespace)} --name ${name || "…"} --version ${p.version} ${p.job.ID}`}
+    <Action label="Tag" capability="submit-job" namespace={p.job.Namespace} title={`Tag version ${p.version}`} ready={name !== ""}
+      command={`drover job tag apply${namespaceFlag(p.job.Namespace)} --name ${name || "…"} --version ${p.version} ${p.job.ID}`}
       run={() => write(p.path("/tag", { tag: name }), { Version: p.version })}>
-      <p>A version with a name is kept for as long as the job.</p>
-      <label class="given">
+      <p>A tagged version is retained for as long as the job exists.</p>
+      <label class="form-row">
         <span>Name</span>
         <input class="field" type="text" value={name} placeholder="stable" onInput={(e) => setName(e.currentTarget.value.trim())} />
       </label>

@@ -1,120 +1,120 @@
-// What can be done to a node, each with its consequence and its command.
+// Actions on a node.
 import { useEffect, useState } from "preact/hooks";
-import { Failure, write } from "../api";
+import { ApiError, write } from "../api";
 import { Action } from "../components/dialog";
-import { counted } from "../format";
+import { pluralize } from "../format";
 import type { DrainAnswer, DrainPlan, DrainStep } from "../types";
 
-interface Named {
+interface NodeRef {
   ID: string;
   Name: string;
 }
 
-export function Eligibility({ node: n, open }: { node: Named; open: boolean }) {
+export function Eligibility({ node: n, eligible }: { node: NodeRef; eligible: boolean }) {
   const set = (Eligibility: string) => () => write(`v1/node/${n.ID}/eligibility`, { Eligibility });
-  return open ? (
-    <Action label="Pause" needs="node:write" title={`Give ${n.Name} no new work?`} command={`drover node eligibility --disable ${n.Name}`}
+  return eligible ? (
+    <Action label="Mark ineligible" capability="node:write" title={`Mark ${n.Name} ineligible for scheduling?`} command={`drover node eligibility --disable ${n.Name}`}
       run={set("ineligible")}>
-      What runs there goes on running. New allocations go to other nodes.
+      Existing allocations keep running. New allocations are placed on other nodes.
     </Action>
   ) : (
-    <Action label="Resume" needs="node:write" title={`Give ${n.Name} work again?`} command={`drover node eligibility --enable ${n.Name}`}
+    <Action label="Mark eligible" capability="node:write" title={`Mark ${n.Name} eligible for scheduling?`} command={`drover node eligibility --enable ${n.Name}`}
       run={set("eligible")}>
-      It gets new allocations from now on.
+      New allocations can be placed on this node again.
     </Action>
   );
 }
 
 const minute = 60e9;
 
-/** When what is left on a drained node is stopped. */
+/** The drain deadlines to choose from. Allocations that remain at the deadline are stopped. */
 const deadlines = [
-  { words: "after 10 minutes", flag: "--deadline 10m", span: 10 * minute },
-  { words: "after an hour", flag: "--deadline 1h", span: 60 * minute },
-  { words: "after 6 hours", flag: "--deadline 6h", span: 360 * minute },
-  { words: "never: wait for it", flag: "--no-deadline", span: 0 },
-  { words: "at once: services are down until they run elsewhere", flag: "--force", span: -1 },
+  { label: "after 10 minutes", flag: "--deadline 10m", duration: 10 * minute },
+  { label: "after 1 hour", flag: "--deadline 1h", duration: 60 * minute },
+  { label: "after 6 hours", flag: "--deadline 6h", duration: 360 * minute },
+  { label: "never (no deadline)", flag: "--no-deadline", duration: 0 },
+  { label: "immediately (services are down until rescheduled)", flag: "--force", duration: -1 },
 ];
 
-export function Drain({ node: n }: { node: Named }) {
-  const [chosen, choose] = useState(1);
-  const { flag, span } = deadlines[chosen]!;
+export function Drain({ node: n }: { node: NodeRef }) {
+  const [selected, setSelected] = useState(1);
+  const { flag, duration } = deadlines[selected]!;
   return (
-    <Action label="Drain" needs="node:write" title={`Move everything away from ${n.Name}?`} command={`drover node drain ${flag} ${n.Name}`}
-      run={() => write(`v1/node/${n.ID}/drain`, { DrainSpec: { Deadline: span } })}>
-      <Preview node={n} />
+    <Action label="Drain" capability="node:write" title={`Drain ${n.Name}?`} command={`drover node drain ${flag} ${n.Name}`}
+      run={() => write(`v1/node/${n.ID}/drain`, { DrainSpec: { Deadline: duration } })}>
+      <DrainPreview node={n} />
       <label class="deadline">
-        What is left is stopped
-        <select class="field" value={chosen} onChange={(e) => choose(Number(e.currentTarget.value))}>
-          {deadlines.map((d, i) => <option key={d.flag} value={i}>{d.words}</option>)}
+        Stop remaining allocations
+        <select class="field" value={selected} onChange={(e) => setSelected(Number(e.currentTarget.value))}>
+          {deadlines.map((d, i) => <option key={d.flag} value={i}>{d.label}</option>)}
         </select>
       </label>
     </Action>
   );
 }
 
-export function CancelDrain({ node: n }: { node: Named }) {
+export function CancelDrain({ node: n }: { node: NodeRef }) {
   return (
-    <Action label="Cancel the drain" needs="node:write" title={`Let ${n.Name} keep what is left?`} command={`drover node drain --disable ${n.Name}`}
+    <Action label="Stop drain" capability="node:write" title={`Stop draining ${n.Name}?`} command={`drover node drain --disable ${n.Name}`}
       run={() => write(`v1/node/${n.ID}/drain`, { MarkEligible: true })}>
-      What has moved stays where it is. The node takes new allocations again.
+      Migrated allocations stay on their new nodes. This node becomes eligible for scheduling again.
     </Action>
   );
 }
 
-export function Lost({ node: n, answers, allocs }: { node: Named; answers: boolean; allocs: number }) {
+export function DeclareLost({ node: n, reachable, allocs }: { node: NodeRef; reachable: boolean; allocs: number }) {
   return (
-    <Action label="Declare lost" needs="node:write" title={`Is ${n.Name} gone for good?`} command={`drover node lost ${n.Name}`}
+    <Action label="Declare lost" capability="node:write" title={`Declare ${n.Name} lost?`} command={`drover node lost ${n.Name}`}
       run={() => write(`v1/node/${n.ID}/lost`)}>
-      {answers && <b>It still answers: draining it loses nothing.</b>}
-      {counted(allocs, "allocation is", "allocations are")} replaced on other nodes at once, even if they still run here.
-      Should the node return, it stops them.
+      {reachable && <b>This node is still reachable. Draining it is safer.</b>}
+      This immediately replaces {pluralize(allocs, "allocation")} on other nodes, even if the originals are still running. If the node reconnects, it stops the originals.
     </Action>
   );
 }
 
-/** What a drain would do now, asked again every few seconds while it is on screen. */
-export function usePlan(node: Named): { plan?: DrainPlan; error?: Failure } {
-  const [answer, set] = useState<{ plan?: DrainPlan; error?: Failure }>({});
+/** Returns a dry run of draining the node, refreshed every few seconds while the component is mounted. */
+export function useDrainPlan(node: NodeRef): { plan?: DrainPlan; error?: ApiError } {
+  const [result, setResult] = useState<{ plan?: DrainPlan; error?: ApiError }>({});
   useEffect(() => {
     let timer = 0;
-    let mine = true;
-    const ask = async () => {
+    let active = true;
+    const poll = async () => {
       try {
         const { Plan } = await write<DrainAnswer>(`v1/node/${node.ID}/drain`, { DrainSpec: {}, DryRun: true });
-        if (mine) set({ plan: Plan });
+        if (active) setResult({ plan: Plan });
       } catch (e) {
-        if (mine) set({ error: e instanceof Failure ? e : new Failure("bug", String(e)) });
+        if (active) setResult({ error: e instanceof ApiError ? e : new ApiError("bug", String(e)) });
       }
-      if (mine) timer = window.setTimeout(ask, 5_000);
+      if (active) timer = window.setTimeout(poll, 5_000);
     };
-    void ask();
-    return () => ((mine = false), clearTimeout(timer));
+    void poll();
+    return () => { active = false; clearTimeout(timer); };
   }, [node.ID]);
-  return answer;
+  return result;
 }
 
-/** What moves where, and what cannot. */
-function Preview({ node }: { node: Named }) {
-  const { plan, error } = usePlan(node);
+/** Shows which allocations a drain would migrate, and which cannot be placed elsewhere. */
+function DrainPreview({ node }: { node: NodeRef }) {
+  const { plan, error } = useDrainPlan(node);
   if (error) return <p class="failed">{error.message}. {error.next}</p>;
-  if (!plan) return <p>Looking for other places…</p>;
+  if (!plan) return <p>Planning the drain…</p>;
   const steps = plan.Allocs ?? [];
-  const of = (does: string) => steps.filter((s) => s.Does === does);
-  const moves = of("moves");
+  // "moves", "ends", "stops" and "no room" are enum values of the API.
+const stepsWith = (action: string) => steps.filter((s) => s.Does === action);
+  const moves = stepsWith("moves");
   const nodes = new Set(moves.map((s) => s.ToID)).size;
   return (
     <>
       <p>
-        {steps.length === 0 ? "Nothing runs there. It takes no new allocations." :
-          moves.length > 0 ? `${counted(moves.length, "allocation moves", "allocations move")} to ${counted(nodes, "other node")}.` :
-          "No allocation moves."}
-        {of("ends").length > 0 && ` ${counted(of("ends").length, "batch allocation runs", "batch allocations run")} to the end.`}
-        {of("stops").length > 0 && ` ${counted(of("stops").length, "system allocation stops", "system allocations stop")} last.`}
+        {steps.length === 0 ? "The node has no allocations. It will be marked ineligible." :
+          moves.length > 0 ? `${pluralize(moves.length, "allocation")} will migrate to ${pluralize(nodes, "other node")}.` :
+          "No allocations will migrate."}
+        {stepsWith("ends").length > 0 && ` ${pluralize(stepsWith("ends").length, "batch allocation")} will run to completion.`}
+        {stepsWith("stops").length > 0 && ` ${pluralize(stepsWith("stops").length, "system allocation")} will stop last.`}
       </p>
-      <Stuck steps={of("no room")} />
+      <Unplaceable steps={stepsWith("no room")} />
       {moves.length > 0 && (
-        <ul class="moves" tabIndex={0} aria-label="What moves where">
+        <ul class="moves" tabIndex={0} aria-label="Planned migrations">
           {moves.map((s) => <li key={s.AllocID}><span>{s.Name}</span><span>→ {s.ToName}</span></li>)}
         </ul>
       )}
@@ -122,13 +122,13 @@ function Preview({ node }: { node: Named }) {
   );
 }
 
-/** Allocations that no other node can take. */
-export function Stuck({ steps }: { steps: DrainStep[] }) {
+/** Lists the allocations that cannot be placed on another node. */
+export function Unplaceable({ steps }: { steps: DrainStep[] }) {
   if (steps.length === 0) return null;
   const names = steps.slice(0, 3).map((s) => s.Name).join(", ") + (steps.length > 3 ? `, ${steps.length - 3} more` : "");
   return (
-    <p class="stuck">
-      <b>{counted(steps.length, "allocation has", "allocations have")} no place elsewhere:</b> {names}. {steps[0]!.Why}
+    <p class="unplaceable">
+      <b>{pluralize(steps.length, "allocation")} cannot be placed on another node:</b> {names}. {steps[0]!.Why}
     </p>
   );
 }

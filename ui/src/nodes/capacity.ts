@@ -1,56 +1,56 @@
-// Room for what somebody wants to run, as the scheduler finds it.
+// The capacity search: asks the scheduler where allocations of a given size would fit.
 import { useEffect, useState } from "preact/hooks";
-import { Failure, write } from "../api";
-import { asked } from "../router";
+import { ApiError, write } from "../api";
+import { getParam } from "../router";
 import type { Room } from "../types";
-import { count, counted } from "../format";
+import { formatCount, pluralize } from "../format";
 
-/** What the address of the page asks for. */
-export interface Ask {
+/** The resources to search for, taken from the page URL. */
+export interface CapacityRequest {
   MemoryMB: number;
   CPU: number;
   Count: number;
 }
 
-export function askHere(): Ask | null {
-  const number = (name: string) => Math.max(0, Math.floor(Number(asked(name))) || 0);
-  const ask = { MemoryMB: number("need"), CPU: number("cpu"), Count: Math.max(1, number("count")) };
-  return ask.MemoryMB + ask.CPU > 0 ? ask : null;
+export function requestFromURL(): CapacityRequest | null {
+  const number = (name: string) => Math.max(0, Math.floor(Number(getParam(name))) || 0);
+  const request = { MemoryMB: number("need"), CPU: number("cpu"), Count: Math.max(1, number("count")) };
+  return request.MemoryMB + request.CPU > 0 ? request : null;
 }
 
-const pause = 250; // after the last letter
+const searchDelay = 250; // milliseconds after the last keystroke
 
-/** Asks again when the cluster has changed, which the index says. */
-export function useRoom(ask: Ask | null, index: number): { room?: Room; error?: Failure } {
-  const [answer, set] = useState<{ of?: string; room?: Room; error?: Failure }>({});
-  const body = ask && JSON.stringify(ask);
+/** Runs the capacity search, and repeats it whenever the topology index changes. */
+export function useCapacity(request: CapacityRequest | null, index: number): { capacity?: Room; error?: ApiError } {
+  const [result, setResult] = useState<{ key?: string; capacity?: Room; error?: ApiError }>({});
+  const body = request && JSON.stringify(request);
   useEffect(() => {
-    if (!ask) return;
-    let mine = true;
+    if (!request) return;
+    let active = true;
     const timer = setTimeout(async () => {
-      const next = await write<Room>("v1/room?stale", { ...ask, MaxNodes: 10_000 }).then((room) => ({ room }))
-        .catch((e) => ({ error: e instanceof Failure ? e : new Failure("bug", String(e)) }));
-      if (mine) set({ of: body!, ...next });
-    }, answer.of ? pause : 0);
-    return () => ((mine = false), clearTimeout(timer));
+      const next = await write<Room>("v1/room?stale", { ...request, MaxNodes: 10_000 }).then((capacity) => ({ capacity }))
+        .catch((e) => ({ error: e instanceof ApiError ? e : new ApiError("bug", String(e)) }));
+      if (active) setResult({ key: body!, ...next });
+    }, result.key ? searchDelay : 0);
+    return () => { active = false; clearTimeout(timer); };
   }, [body, index]);
-  return answer.of === body ? answer : {};
+  return result.key === body ? result : {};
 }
 
-/** "512 MiB and 500 MHz" */
-export const askWords = (a: Ask) =>
-  [a.MemoryMB > 0 && `${count(a.MemoryMB)} MiB`, a.CPU > 0 && `${count(a.CPU)} MHz`].filter(Boolean).join(" and ");
+/** Formats a request: "512 MiB and 500 MHz". */
+export const formatRequest = (a: CapacityRequest) =>
+  [a.MemoryMB > 0 && `${formatCount(a.MemoryMB)} MiB`, a.CPU > 0 && `${formatCount(a.CPU)} MHz`].filter(Boolean).join(" and ");
 
-/** The answer in a sentence. */
-export function roomWords(ask: Ask, r: Room): string {
-  const near = r.NearestMiss;
-  const nearest = near ? ` ${near.NodeName} comes nearest: ${near.Failed?.join("; ")}.` : "";
-  if (r.Fit === 0) return `No node has ${askWords(ask)} free.${nearest}`;
-  const all = `${counted(r.Fit, "allocation")} of ${askWords(ask)} would fit, on ${count(r.NodesFeasible)} of ${counted(r.NodesEvaluated, "node")}.`;
-  return r.Fit < r.Count ? `Only ${all}${nearest}` : all;
+/** Summarizes the result of a capacity search. */
+export function capacitySummary(request: CapacityRequest, r: Room): string {
+  const miss = r.NearestMiss;
+  const nearest = miss ? ` Closest fit is ${miss.NodeName}: ${miss.Failed?.join("; ")}.` : "";
+  if (r.Fit === 0) return `No node has ${formatRequest(request)} free.${nearest}`;
+  const summary = `${pluralize(r.Fit, "allocation")} of ${formatRequest(request)} would fit on ${formatCount(r.NodesFeasible)} of ${pluralize(r.NodesEvaluated, "node")}.`;
+  return r.Fit < r.Count ? `Only ${summary}${nearest}` : summary;
 }
 
-/** The command that asks the same. */
-export const roomCommand = (a: Ask) =>
+/** Returns the equivalent CLI command. */
+export const capacityCommand = (a: CapacityRequest) =>
   ["drover node room", a.MemoryMB > 0 && `--memory ${a.MemoryMB}`, a.CPU > 0 && `--cpu ${a.CPU}`,
     a.Count > 1 && `--count ${a.Count}`].filter(Boolean).join(" ");

@@ -1,52 +1,53 @@
-// What is known of the node that is chosen on the map.
-import { Mark, type State } from "../components/icons";
-import { toJob, toNode } from "../router";
-import { counted, size, speed } from "../format";
+// The details panel for the node that is selected on the map.
+import { StatusIcon, type State } from "../components/icons";
+import { jobURL, nodeURL } from "../router";
+import { pluralize, formatMiB, formatMHz } from "../format";
 import { Drain, Eligibility } from "./actions";
-import { contents, type Herd, type Spot } from "./topology";
-import { standing } from "./status";
+import { summarizeAllocs, type ClusterTopology, type MapNode } from "./topology";
+import { nodeStatus } from "./status";
 
-const mostRows = 9;
+const maxRows = 9;
 
-const marks: Record<string, State> = {
+/** Status icons by allocation state. The keys are enum values of the API. */
+const allocIcons: Record<string, State> = {
   running: "running", starting: "pending", failing: "failed", silent: "unknown", stopping: "pending",
 };
 
-export function Side({ t, spot: s, job }: { t: Herd; spot: Spot; job: number }) {
-  const { state, words } = standing(s.stands);
-  const rows = contents(t, s, job);
-  const word = (column: number[]) => t.Words[column[s.at]!];
-  const node = { ID: s.id, Name: s.name };
+export function NodeDetails({ topology, node: s, job }: { topology: ClusterTopology; node: MapNode; job: number }) {
+  const { state, label } = nodeStatus(s.state);
+  const rows = summarizeAllocs(topology, s, job);
+  const lookUp = (column: number[]) => topology.Words[column[s.index]!];
+  const nodeRef = { ID: s.id, Name: s.name };
   return (
-    <aside class="panel side" aria-live="polite" aria-label="The chosen node">
+    <aside class="panel details" aria-live="polite" aria-label="Selected node">
       <div class="head">
-        <h2><Mark state={state} /> {s.name}</h2>
-        <span class="end">{word(t.Nodes.Datacenter)}, pool {word(t.Nodes.Pool)}</span>
+        <h2><StatusIcon state={state} /> {s.name}</h2>
+        <span class="end">{lookUp(topology.Nodes.Datacenter)}, pool {lookUp(topology.Nodes.Pool)}</span>
       </div>
-      <dl class="facts">
-        {s.stands !== "ready" && <><dt>State</dt><dd>{words}</dd></>}
-        <dt>Memory free</dt><dd>{size(s.free)} of {size(s.memory)}</dd>
-        <dt>CPU free</dt><dd>{speed(s.freeCPU)} of {speed(s.cpu)}</dd>
+      <dl class="properties">
+        {s.state !== "ready" && <><dt>Status</dt><dd>{label}</dd></>}
+        <dt>Free memory</dt><dd>{formatMiB(s.free)} of {formatMiB(s.memory)}</dd>
+        <dt>Free CPU</dt><dd>{formatMHz(s.freeCPU)} of {formatMHz(s.cpu)}</dd>
       </dl>
-      <div class="do acts">
-        <a class="btn" href={toNode(s.id)}>Open</a>
-        {s.stands !== "draining" && s.stands !== "down" && <Drain node={node} />}
-        {(s.stands === "ready" || s.stands === "ineligible") && <Eligibility node={node} open={s.stands === "ready"} />}
+      <div class="buttons node-actions">
+        <a class="btn" href={nodeURL(s.id)}>View node</a>
+        {s.state !== "draining" && s.state !== "down" && <Drain node={nodeRef} />}
+        {(s.state === "ready" || s.state === "ineligible") && <Eligibility node={nodeRef} eligible={s.state === "ready"} />}
       </div>
-      <h3>{counted(s.to - s.from, "allocation")}</h3>
+      <h3>{pluralize(s.to - s.from, "allocation")}</h3>
       <ul class="contents">
-        {rows.slice(0, mostRows).map((r) => {
-          const { ID, Namespace } = t.Jobs[r.job]!;
+        {rows.slice(0, maxRows).map((r) => {
+          const { ID, Namespace } = topology.Jobs[r.job]!;
           return (
-            <li key={r.job + r.state} class={r.job === job ? "hit" : ""} title={`${ID}, ${r.state}`}>
-              <Mark state={marks[r.state] ?? "unknown"} />
-              <a href={toJob(ID, Namespace)}>{ID}{r.count > 1 && ` × ${r.count}`}</a>
-              <small>{size(r.memory)}</small>
+            <li key={r.job + r.state} class={r.job === job ? "highlight" : ""} title={`${ID}, ${r.state === "silent" ? "unreachable" : r.state}`}>
+              <StatusIcon state={allocIcons[r.state] ?? "unknown"} />
+              <a href={jobURL(ID, Namespace)}>{ID}{r.count > 1 && ` × ${r.count}`}</a>
+              <small>{formatMiB(r.memory)}</small>
             </li>
           );
         })}
       </ul>
-      {rows.length > mostRows && <p class="more">{counted(rows.length - mostRows, "more job")}</p>}
+      {rows.length > maxRows && <p class="more">{pluralize(rows.length - maxRows, "more job")}</p>}
     </aside>
   );
 }

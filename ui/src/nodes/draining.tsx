@@ -1,32 +1,32 @@
-// How a drain goes on.
+// The progress of a node drain.
 import { now } from "../live";
 import { Panel } from "../components/common";
 import type { AllocListItem, Drain, NodeView } from "../types";
-import { counted, date, span } from "../format";
-import { Stuck, usePlan } from "./actions";
+import { pluralize, formatDate, formatDuration } from "../format";
+import { Unplaceable, useDrainPlan } from "./actions";
 
-const ended = (a: AllocListItem) => ["complete", "failed", "lost"].includes(a.ClientStatus);
+const isTerminal = (a: AllocListItem) => ["complete", "failed", "lost"].includes(a.ClientStatus);
 
-export function Draining({ node, how, allocs }: { node: NodeView; how: Drain; allocs: AllocListItem[] }) {
-  const { plan } = usePlan(node);
-  const left = allocs.filter((a) => !ended(a) && !(how.IgnoreSystemJobs && a.JobType === "system")).length;
-  const gone = allocs.filter((a) => ended(a) && a.DesiredStatus !== "run" && a.ModifyTime >= how.StartedAt).length;
-  const until = how.ForceDeadline / 1e6 - now.value;
+export function Draining({ node, strategy, allocs }: { node: NodeView; strategy: Drain; allocs: AllocListItem[] }) {
+  const { plan } = useDrainPlan(node);
+  const remaining = allocs.filter((a) => !isTerminal(a) && !(strategy.IgnoreSystemJobs && a.JobType === "system")).length;
+  const drained = allocs.filter((a) => isTerminal(a) && a.DesiredStatus !== "run" && a.ModifyTime >= strategy.StartedAt).length;
+  const timeLeft = strategy.ForceDeadline / 1e6 - now.value;
   return (
-    <Panel title="It is being emptied" note={how.Meta?.["message"]}>
-      <div class="room">
+    <Panel title="Draining" note={strategy.Meta?.["message"]}>
+      <div class="meters">
         <div>
-          <span>{left > 0 ? `${counted(left, "allocation is", "allocations are")} left` : "Nothing is left"}</span>
-          <span class="dim">{gone} of {gone + left} gone</span>
-          <span class="bar" role="progressbar" aria-label="Gone" aria-valuemin={0} aria-valuemax={gone + left} aria-valuenow={gone}>
-            <i style={{ width: `${(100 * gone) / Math.max(1, gone + left)}%` }} />
+          <span>{remaining > 0 ? `${pluralize(remaining, "allocation")} remaining` : "No allocations remaining"}</span>
+          <span class="dim">{drained} of {drained + remaining} drained</span>
+          <span class="bar" role="progressbar" aria-label="Drain progress" aria-valuemin={0} aria-valuemax={drained + remaining} aria-valuenow={drained}>
+            <i style={{ width: `${(100 * drained) / Math.max(1, drained + remaining)}%` }} />
           </span>
         </div>
-        <p class="dim" title={how.ForceDeadline ? date(how.ForceDeadline) : undefined}>
-          {!how.ForceDeadline ? "There is no deadline." :
-            until > 0 ? `What is left in ${span(until)} is stopped.` : "The deadline has passed: what is left stops now."}
+        <p class="dim" title={strategy.ForceDeadline ? formatDate(strategy.ForceDeadline) : undefined}>
+          {!strategy.ForceDeadline ? "No deadline." :
+            timeLeft > 0 ? `Remaining allocations will be stopped in ${formatDuration(timeLeft)}.` : "The deadline has passed. Remaining allocations are being stopped."}
         </p>
-        <Stuck steps={(plan?.Allocs ?? []).filter((s) => s.Does === "no room")} />
+        <Unplaceable steps={(plan?.Allocs ?? []).filter((s) => s.Does === "no room")} />
       </div>
     </Panel>
   );

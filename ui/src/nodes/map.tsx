@@ -1,89 +1,89 @@
-// The nodes as a map: cards that show allocations by size, or where there are many, one tile each.
+// The node map: a card per node that shows its allocations by size, or a small tile per node in large clusters.
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { Mark } from "../components/icons";
-import { go, toNode } from "../router";
+import { StatusIcon } from "../components/icons";
+import { navigate, nodeURL } from "../router";
 import type { Room } from "../types";
-import { counted, size } from "../format";
-import { type Group, type Grouping, type Herd, groupsOf, presence, type Spot } from "./topology";
-import { Side } from "./details";
-import { standing } from "./status";
+import { pluralize, formatMiB } from "../format";
+import { type NodeGroup, type Grouping, type ClusterTopology, groupNodes, allocCountsByNode, type MapNode } from "./topology";
+import { NodeDetails } from "./details";
+import { nodeStatus } from "./status";
 import { draw, type Grid, gridFor } from "./tiles";
 
-const mostCards = 200;
-const mostPieces = 60; // of a card's bar
+const maxCards = 200;
+const maxSegments = 60; // in a card's bar
 
 interface Props {
-  topology: Herd;
-  by: Grouping;
-  job: number; // whose allocations stand out, -1 for none
-  room: Room | null; // that was looked for
+  topology: ClusterTopology;
+  grouping: Grouping;
+  job: number; // index of the highlighted job, or -1
+  capacity: Room | null; // result of the capacity search
 }
 
-export function NodeMap({ topology: t, by, job, room }: Props) {
-  const groups = useMemo(() => groupsOf(t, by), [t, by]);
-  const on = useMemo(() => presence(t, job), [t, job]);
-  const fits = useMemo(() => room && new Set(room.Nodes?.map((n) => n.NodeID)), [room]);
-  const [chosen, choose] = useState("");
-  const all = groups.flatMap((g) => g.spots);
-  const spot = all.find((s) => s.id === chosen) ?? all.find((s) => on[s.at]! > 0 || s.failing) ?? all[0];
-  // Where there is no place for details beside the map, a node opens at once.
-  const pick = (s: Spot) => (matchMedia("(max-width: 900px)").matches ? go(toNode(s.id)) : choose(s.id));
-  const parts = { t, groups, on, job, fits, chosen: spot?.id ?? "", pick };
+export function NodeMap({ topology, grouping, job, capacity }: Props) {
+  const groups = useMemo(() => groupNodes(topology, grouping), [topology, grouping]);
+  const jobAllocs = useMemo(() => allocCountsByNode(topology, job), [topology, job]);
+  const fits = useMemo(() => capacity && new Set(capacity.Nodes?.map((n) => n.NodeID)), [capacity]);
+  const [selected, setSelected] = useState("");
+  const all = groups.flatMap((g) => g.nodes);
+  const node = all.find((s) => s.id === selected) ?? all.find((s) => jobAllocs[s.index]! > 0 || s.failing) ?? all[0];
+  // Narrow screens have no details panel, so a click opens the node's page.
+  const onSelect = (s: MapNode) => (matchMedia("(max-width: 900px)").matches ? navigate(nodeURL(s.id)) : setSelected(s.id));
+  const layoutProps = { topology, groups, jobAllocs, job, fits, selected: node?.id ?? "", onSelect };
   return (
     <div class="map">
       <div>
-        {all.length > mostCards ? <Tiles {...parts} /> : <Cards {...parts} />}
-        <Legend job={job < 0 ? "" : t.Jobs[job]!.ID} seeks={Boolean(fits)} />
+        {all.length > maxCards ? <Tiles {...layoutProps} /> : <Cards {...layoutProps} />}
+        <Legend job={job < 0 ? "" : topology.Jobs[job]!.ID} searching={Boolean(fits)} />
       </div>
-      {spot && <Side t={t} spot={spot} job={job} />}
+      {node && <NodeDetails topology={topology} node={node} job={job} />}
     </div>
   );
 }
 
-interface Parts {
-  t: Herd;
-  groups: Group[];
-  on: Uint16Array;
+interface LayoutProps {
+  topology: ClusterTopology;
+  groups: NodeGroup[];
+  jobAllocs: Uint16Array;
   job: number;
   fits: Set<string> | null;
-  chosen: string;
-  pick: (s: Spot) => void;
+  selected: string;
+  onSelect: (s: MapNode) => void;
 }
 
-const freeOf = (g: Group) => g.spots.reduce((sum, s) => sum + (s.stands === "ready" ? s.free : 0), 0);
+const freeMemory = (g: NodeGroup) => g.nodes.reduce((sum, s) => sum + (s.state === "ready" ? s.free : 0), 0);
 
-const Heading = ({ group: g }: { group: Group }) => (
+const Heading = ({ group: g }: { group: NodeGroup }) => (
   <div class="group">
     <h2>{g.name}</h2>
-    <span class="dim">{counted(g.spots.length, "node")}, {size(freeOf(g))} free</span>
+    <span class="dim">{pluralize(g.nodes.length, "node")}, {formatMiB(freeMemory(g))} free</span>
   </div>
 );
 
-/** The step that an arrow key makes in a grid of so many columns. */
-const stepOf = (key: string, columns: number) =>
+/** Returns the index offset for an arrow key in a grid with the given number of columns. */
+const arrowOffset = (key: string, columns: number) =>
   ({ ArrowRight: 1, ArrowLeft: -1, ArrowDown: columns, ArrowUp: -columns })[key] ?? 0;
 
-function Cards({ t, groups, on, job, fits, chosen, pick }: Parts) {
+function Cards({ topology, groups, jobAllocs, job, fits, selected, onSelect }: LayoutProps) {
   const list = useRef<HTMLDivElement>(null);
-  const move = (e: KeyboardEvent) => {
+  const onKeyDown = (e: KeyboardEvent) => {
     const cards = [...list.current!.querySelectorAll<HTMLElement>(".card")];
-    const at = cards.indexOf(document.activeElement as HTMLElement);
-    const columns = getComputedStyle(cards[at]?.closest(".cards") ?? list.current!).gridTemplateColumns.split(" ").length;
-    const step = stepOf(e.key, columns);
-    if (at < 0 || !step) return;
+    const index = cards.indexOf(document.activeElement as HTMLElement);
+    const columns = getComputedStyle(cards[index]?.closest(".cards") ?? list.current!).gridTemplateColumns.split(" ").length;
+    const step = arrowOffset(e.key, columns);
+    if (index < 0 || !step) return;
     e.preventDefault();
-    cards[at + step]?.focus();
+    cards[index + step]?.focus();
   };
   return (
-    <div class="stack" ref={list} onKeyDown={move}>
+    <div class="stack" ref={list} onKeyDown={onKeyDown}>
       {groups.map((g) => (
         <section key={g.name} aria-label={g.name}>
           <Heading group={g} />
           <ul class="cards">
-            {g.spots.map((s) => (
+            {g.nodes.map((s) => (
               <li key={s.id}>
-                <Card t={t} spot={s} job={job} hit={on[s.at]! > 0} fits={fits && fits.has(s.id)} chosen={s.id === chosen}
-                  pick={() => pick(s)} />
+                <Card topology={topology} node={s} job={job} highlighted={jobAllocs[s.index]! > 0} fits={fits && fits.has(s.id)} selected={s.id === selected}
+                  onSelect={() => onSelect(s)} />
               </li>
             ))}
           </ul>
@@ -93,114 +93,114 @@ function Cards({ t, groups, on, job, fits, chosen, pick }: Parts) {
   );
 }
 
-interface CardParts {
-  t: Herd;
-  spot: Spot;
+interface CardProps {
+  topology: ClusterTopology;
+  node: MapNode;
   job: number;
-  hit: boolean;
+  highlighted: boolean;
   fits: boolean | null;
-  chosen: boolean;
-  pick: () => void;
+  selected: boolean;
+  onSelect: () => void;
 }
 
-function Card({ t, spot: s, job, fits, chosen, pick }: CardParts) {
-  const { state, words } = standing(s.stands);
-  const well = s.stands === "ready";
-  const classes = ["panel card", s.stands, fits === true && "fits", fits === false && "other"].filter(Boolean).join(" ");
+function Card({ topology, node: s, job, fits, selected, onSelect }: CardProps) {
+  const { state, label } = nodeStatus(s.state);
+  const ready = s.state === "ready";
+  const classes = ["panel card", s.state, fits === true && "fits", fits === false && "other"].filter(Boolean).join(" ");
   return (
-    <button class={classes} aria-pressed={chosen} onClick={pick} onDblClick={() => go(toNode(s.id))}>
-      {s.failing ? <Mark state="failed" /> : !well && <Mark state={state} />}
+    <button class={classes} aria-pressed={selected} onClick={onSelect} onDblClick={() => navigate(nodeURL(s.id))}>
+      {s.failing ? <StatusIcon state="failed" /> : !ready && <StatusIcon state={state} />}
       <b>{s.name}</b>
-      <small>{well ? size(s.free) : words}</small>
-      {s.failing && <span class="sr">an allocation fails</span>}
-      <span class="bar" aria-hidden="true">{pieces(t, s, job).map((p, i) => <i key={i} class={p.look} style={{ width: `${p.share}%` }} />)}</span>
+      <small>{ready ? formatMiB(s.free) : label}</small>
+      {s.failing && <span class="sr">failing allocation</span>}
+      <span class="bar" aria-hidden="true">{barSegments(topology, s, job).map((p, i) => <i key={i} class={p.className} style={{ width: `${p.share}%` }} />)}</span>
     </button>
   );
 }
 
-/** The allocations of a node by their size, as parts of its memory; very many small ones are one piece. */
-function pieces(t: Herd, s: Spot, job: number) {
-  if (s.stands === "down") return [];
-  const failing = t.Words.indexOf("failing");
+/** Returns a node's allocations as shares of its memory. The smallest are merged if there are too many. */
+function barSegments(topology: ClusterTopology, s: MapNode, job: number) {
+  if (s.state === "down") return [];
+  const failing = topology.Words.indexOf("failing");
   const all = Array.from({ length: s.to - s.from }, (_, k) => {
     const i = s.from + k;
-    const look = t.Allocs.State[i] === failing ? "failed" : t.Allocs.Job[i] === job ? "hit" : "";
-    return { look, share: (100 * t.Allocs.MemoryMB[i]!) / Math.max(1, s.memory) };
+    const className = topology.Allocs.State[i] === failing ? "failed" : topology.Allocs.Job[i] === job ? "highlight" : "";
+    return { className, share: (100 * topology.Allocs.MemoryMB[i]!) / Math.max(1, s.memory) };
   });
-  const rank = { failed: 2, hit: 1, "": 0 };
-  all.sort((a, b) => rank[b.look as ""] - rank[a.look as ""] || b.share - a.share);
-  if (all.length <= mostPieces) return all;
-  const rest = all.slice(mostPieces).reduce((sum, p) => sum + p.share, 0);
-  return [...all.slice(0, mostPieces), { look: "", share: rest }];
+  const rank = { failed: 2, highlight: 1, "": 0 };
+  all.sort((a, b) => rank[b.className as ""] - rank[a.className as ""] || b.share - a.share);
+  if (all.length <= maxSegments) return all;
+  const rest = all.slice(maxSegments).reduce((sum, p) => sum + p.share, 0);
+  return [...all.slice(0, maxSegments), { className: "", share: rest }];
 }
 
-function Tiles({ groups, on, fits, chosen, pick }: Parts) {
+function Tiles({ groups, jobAllocs, fits, selected, onSelect }: LayoutProps) {
   const box = useRef<HTMLDivElement>(null);
   const [grid, setGrid] = useState<Grid>();
-  const sizes = groups.map((g) => g.spots.length);
+  const sizes = groups.map((g) => g.nodes.length);
   useEffect(() => {
     const measure = () => {
-      const place = box.current!.getBoundingClientRect();
-      const next = gridFor(sizes, place.width, innerHeight - place.top - scrollY - 60);
+      const bounds = box.current!.getBoundingClientRect();
+      const next = gridFor(sizes, bounds.width, innerHeight - bounds.top - scrollY - 60);
       setGrid((old) => (old?.pitch === next.pitch && old.columns === next.columns ? old : next));
     };
-    const watch = new ResizeObserver(measure);
-    watch.observe(box.current!);
-    return () => watch.disconnect();
+    const observer = new ResizeObserver(measure);
+    observer.observe(box.current!);
+    return () => observer.disconnect();
   }, [sizes.join()]);
   return (
     <div class="stack" ref={box}>
       {groups.map((g) => (
         <section key={g.name} aria-label={g.name}>
           <Heading group={g} />
-          {grid && <Field group={g} grid={grid} on={on} fits={fits} chosen={chosen} pick={pick} />}
+          {grid && <TileGrid group={g} grid={grid} jobAllocs={jobAllocs} fits={fits} selected={selected} onSelect={onSelect} />}
         </section>
       ))}
     </div>
   );
 }
 
-interface FieldParts extends Pick<Parts, "on" | "fits" | "chosen" | "pick"> {
-  group: Group;
+interface TileGridProps extends Pick<LayoutProps, "jobAllocs" | "fits" | "selected" | "onSelect"> {
+  group: NodeGroup;
   grid: Grid;
 }
 
-/** The tiles of one group. Arrow keys choose one, Enter opens it. */
-function Field({ group: { name, spots }, grid, on, fits, chosen, pick }: FieldParts) {
+/** The tiles of one group. The arrow keys select a node, and Enter opens it. */
+function TileGrid({ group: { name, nodes }, grid, jobAllocs, fits, selected, onSelect }: TileGridProps) {
   const canvas = useRef<HTMLCanvasElement>(null);
   const theme = useTheme();
   useEffect(() => {
-    const look = { chosen, hit: (s: Spot) => on[s.at]! > 0, fits: fits && ((s: Spot) => fits.has(s.id)) };
-    draw(canvas.current!, spots, grid, look);
+    const options = { selected, highlighted: (s: MapNode) => jobAllocs[s.index]! > 0, fits: fits && ((s: MapNode) => fits.has(s.id)) };
+    draw(canvas.current!, nodes, grid, options);
     performance.mark("nodes drawn");
-  }, [spots, grid, on, fits, chosen, theme]);
-  const below = (e: MouseEvent) =>
-    spots[Math.floor(e.offsetY / grid.pitch) * grid.columns + Math.floor(e.offsetX / grid.pitch)];
+  }, [nodes, grid, jobAllocs, fits, selected, theme]);
+  const nodeAt = (e: MouseEvent) =>
+    nodes[Math.floor(e.offsetY / grid.pitch) * grid.columns + Math.floor(e.offsetX / grid.pitch)];
   const click = (e: MouseEvent) => {
-    const s = below(e);
-    if (s) pick(s);
+    const s = nodeAt(e);
+    if (s) onSelect(s);
   };
-  const tell = (e: MouseEvent) => {
-    const s = below(e);
-    canvas.current!.title = s ? `${s.name}: ${s.stands === "ready" ? `${size(s.free)} free` : standing(s.stands).words}` : "";
+  const showTooltip = (e: MouseEvent) => {
+    const s = nodeAt(e);
+    canvas.current!.title = s ? `${s.name}: ${s.state === "ready" ? `${formatMiB(s.free)} free` : nodeStatus(s.state).label}` : "";
   };
-  const key = (e: KeyboardEvent) => {
-    const at = spots.findIndex((s) => s.id === chosen);
-    const step = stepOf(e.key, grid.columns);
-    if (e.key === "Enter" && at >= 0) go(toNode(chosen));
+  const onKeyDown = (e: KeyboardEvent) => {
+    const index = nodes.findIndex((s) => s.id === selected);
+    const step = arrowOffset(e.key, grid.columns);
+    if (e.key === "Enter" && index >= 0) navigate(nodeURL(selected));
     else if (step) {
       e.preventDefault();
-      const next = spots[at < 0 ? 0 : at + step];
-      if (next) pick(next);
+      const next = nodes[index < 0 ? 0 : index + step];
+      if (next) onSelect(next);
     }
   };
   return (
-    <canvas ref={canvas} class="tiles" tabIndex={0} role="application" onClick={click} onMouseMove={tell} onKeyDown={key}
-      aria-label={`${counted(spots.length, "node")} of ${name}: arrow keys choose one, Enter opens it`} />
+    <canvas ref={canvas} class="tiles" tabIndex={0} role="application" onClick={click} onMouseMove={showTooltip} onKeyDown={onKeyDown}
+      aria-label={`${pluralize(nodes.length, "node")} in ${name}. Use the arrow keys to select a node and Enter to open it.`} />
   );
 }
 
-/** Changes whenever the colours of the page do. */
+/** Returns a number that changes whenever the theme does. */
 function useTheme(): number {
   const [n, set] = useState(0);
   useEffect(() => {
@@ -209,19 +209,19 @@ function useTheme(): number {
     root.observe(document.documentElement, { attributeFilter: ["data-theme"] });
     const system = matchMedia("(prefers-color-scheme: dark)");
     system.addEventListener("change", change);
-    return () => (root.disconnect(), system.removeEventListener("change", change));
+    return () => { root.disconnect(); system.removeEventListener("change", change); };
   }, []);
   return n;
 }
 
-const Legend = ({ job, seeks }: { job: string; seeks: boolean }) => (
+const Legend = ({ job, searching }: { job: string; searching: boolean }) => (
   <ul class="legend">
-    <li><i />memory taken</li>
+    <li><i />allocated memory</li>
     <li><i class="free" />free</li>
-    {seeks && <li><i class="fits" />has the room</li>}
-    {job && <li><i class="hit" />{job}</li>}
-    <li><Mark state="failed" />an allocation fails</li>
-    <li><Mark state="lost" />node down</li>
-    <li><Mark state="pending" />no new work</li>
+    {searching && <li><i class="fits" />has capacity</li>}
+    {job && <li><i class="highlight" />{job}</li>}
+    <li><StatusIcon state="failed" />failing allocation</li>
+    <li><StatusIcon state="lost" />node down</li>
+    <li><StatusIcon state="pending" />ineligible or draining</li>
   </ul>
 );

@@ -1,18 +1,18 @@
-// How a node stands, by the word that the topology has for it.
+// The display status of a node, by the state name that the API uses.
 import type { State } from "../components/icons";
 
-const standings: Record<string, { state: State; words: string }> = {
-  ready: { state: "running", words: "ready" },
-  draining: { state: "pending", words: "draining" },
-  ineligible: { state: "pending", words: "takes no new work" },
-  disconnected: { state: "unknown", words: "does not answer" },
-  down: { state: "lost", words: "down" },
+const statuses: Record<string, { state: State; label: string }> = {
+  ready: { state: "running", label: "ready" },
+  draining: { state: "pending", label: "draining" },
+  ineligible: { state: "pending", label: "ineligible" },
+  disconnected: { state: "unknown", label: "unreachable" },
+  down: { state: "lost", label: "down" },
 };
 
-export const standing = (word: string) => standings[word] ?? { state: "pending" as const, words: word };
+export const nodeStatus = (name: string) => statuses[name] ?? { state: "pending" as const, label: name };
 
-/** The same of a node as lists have it. */
-export function nodeState(n: { Status: string; Drain: boolean; SchedulingEligibility: string }) {
-  if (n.Status !== "ready") return standing(n.Status);
-  return standing(n.Drain ? "draining" : n.SchedulingEligibility === "eligible" ? "ready" : "ineligible");
+/** Returns the display status of a node from the node API. */
+export function statusOfNode(n: { Status: string; Drain: boolean; SchedulingEligibility: string }) {
+  if (n.Status !== "ready") return nodeStatus(n.Status);
+  return nodeStatus(n.Drain ? "draining" : n.SchedulingEligibility === "eligible" ? "ready" : "ineligible");
 }

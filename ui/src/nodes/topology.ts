@@ -1,28 +1,28 @@
-// The topology of the API, node by node.
+// Converts the API's column-oriented topology into one record per node.
 import type { Topology } from "../types";
 
-/** What the agent answers: no column is missing. */
-type Whole<T> = T extends object ? { [K in keyof T]: Whole<NonNullable<T[K]>> } : T;
-export type Herd = Whole<Topology>;
+/** Removes null and undefined from all fields: the agent always sends every column. */
+type DeepNonNullable<T> = T extends object ? { [K in keyof T]: DeepNonNullable<NonNullable<T[K]>> } : T;
+export type ClusterTopology = DeepNonNullable<Topology>;
 
-/** One node. */
-export interface Spot {
-  at: number; // its place in the columns
+/** One node of the topology. */
+export interface MapNode {
+  index: number; // index into the node columns
   id: string;
   name: string;
-  stands: string; // a word that standing() knows
+  state: string; // a key for nodeStatus()
   memory: number;
   free: number;
   cpu: number;
   freeCPU: number;
-  from: number; // its allocations are items from … to of their columns
+  from: number; // the node's allocations are the range [from, to) of the allocation columns
   to: number;
-  failing: boolean; // an allocation is
+  failing: boolean; // at least one allocation is failing
 }
 
-export interface Group {
+export interface NodeGroup {
   name: string;
-  spots: Spot[];
+  nodes: MapNode[];
 }
 
 export const groupings = ["datacenter", "pool", "class"] as const;
@@ -30,57 +30,60 @@ export type Grouping = (typeof groupings)[number];
 
 const byName = new Intl.Collator("en", { numeric: true });
 
-/** All nodes in groups, both in the order of their names. */
-export function groupsOf(t: Herd, by: Grouping): Group[] {
-  const n = t.Nodes;
-  const failing = t.Words.indexOf("failing");
+/** Groups the nodes. Groups and nodes are sorted by name. */
+export function groupNodes(topology: ClusterTopology, by: Grouping): NodeGroup[] {
+  const n = topology.Nodes;
+  const failing = topology.Words.indexOf("failing");
   const column = { datacenter: n.Datacenter, pool: n.Pool, class: n.Class }[by];
-  const groups = new Map<number, Spot[]>();
+  const groups = new Map<number, MapNode[]>();
   let from = 0;
-  n.ID.forEach((id, at) => {
-    const to = from + n.Allocs[at]!;
-    let bad = false;
-    for (let i = from; i < to; i++) bad ||= t.Allocs.State[i] === failing;
-    const spot = {
-      at, id, name: n.Name[at]!, stands: t.Words[n.State[at]!]!, memory: n.MemoryMB[at]!, free: n.FreeMB[at]!,
-      cpu: n.CPU[at]!, freeCPU: n.FreeCPU[at]!, from, to, failing: bad,
+  n.ID.forEach((id, index) => {
+    const to = from + n.Allocs[index]!;
+    let hasFailing = false;
+    for (let i = from; i < to; i++) hasFailing ||= topology.Allocs.State[i] === failing;
+    const node = {
+      index, id, name: n.Name[index]!, state: topology.Words[n.State[index]!]!, memory: n.MemoryMB[index]!, free: n.FreeMB[index]!,
+      cpu: n.CPU[index]!, freeCPU: n.FreeCPU[index]!, from, to, failing: hasFailing,
     };
-    const group = groups.get(column[at]!);
-    if (group) group.push(spot);
-    else groups.set(column[at]!, [spot]);
+    const group = groups.get(column[index]!);
+    if (group) group.push(node);
+    else groups.set(column[index]!, [node]);
     from = to;
   });
   return [...groups]
-    .map(([word, spots]) => ({ name: t.Words[word] || `no ${by}`, spots: spots.sort((a, b) => byName.compare(a.name, b.name)) }))
+    .map(([word, nodes]) => ({ name: topology.Words[word] || `no ${by}`, nodes: nodes.sort((a, b) => byName.compare(a.name, b.name)) }))
     .sort((a, b) => byName.compare(a.name, b.name));
 }
 
-/** The place of a job in the topology, by its name, or by name@namespace; -1 for none. */
-export const jobAt = (t: Herd, name: string) =>
-  name ? t.Jobs.findIndex((j) => j.ID === name || `${j.ID}@${j.Namespace}` === name) : -1;
+/** Returns the index of a job in the topology by its name or name@namespace, or -1 if it is not found. */
+export const findJobIndex = (topology: ClusterTopology, name: string) =>
+  name ? topology.Jobs.findIndex((j) => j.ID === name || `${j.ID}@${j.Namespace}` === name) : -1;
 
-/** How many allocations of a job are on each node, by the node's place in the columns. */
-export function presence(t: Herd, job: number): Uint16Array {
-  const on = new Uint16Array(t.Nodes.ID.length);
-  if (job < 0) return on;
+/** Returns the number of a job's allocations on each node, by node index. */
+export function allocCountsByNode(topology: ClusterTopology, job: number): Uint16Array {
+  const counts = new Uint16Array(topology.Nodes.ID.length);
+  if (job < 0) return counts;
   let i = 0;
-  t.Nodes.Allocs.forEach((n, at) => {
-    for (const end = i + n; i < end; i++) if (t.Allocs.Job[i] === job) on[at]!++;
+  topology.Nodes.Allocs.forEach((n, index) => {
+    for (const end = i + n; i < end; i++) if (topology.Allocs.Job[i] === job) counts[index]!++;
   });
-  return on;
+  return counts;
 }
 
-/** The allocations of a node, one item for each job and state, trouble first, then the chosen job, then by size. */
-export function contents(t: Herd, spot: Spot, chosen: number) {
-  const by = new Map<string, { job: number; state: string; count: number; memory: number }>();
-  for (let i = spot.from; i < spot.to; i++) {
-    const job = t.Allocs.Job[i]!;
-    const state = t.Words[t.Allocs.State[i]!]!;
-    const one = by.get(job + state) ?? { job, state, count: 0, memory: 0 };
-    one.count++;
-    one.memory += t.Allocs.MemoryMB[i]!;
-    by.set(job + state, one);
+/**
+ * Groups a node's allocations by job and state. Failing ones come first, then the highlighted job, then the rest by
+ * memory.
+ */
+export function summarizeAllocs(topology: ClusterTopology, node: MapNode, highlightedJob: number) {
+  const entries = new Map<string, { job: number; state: string; count: number; memory: number }>();
+  for (let i = node.from; i < node.to; i++) {
+    const job = topology.Allocs.Job[i]!;
+    const state = topology.Words[topology.Allocs.State[i]!]!;
+    const entry = entries.get(job + state) ?? { job, state, count: 0, memory: 0 };
+    entry.count++;
+    entry.memory += topology.Allocs.MemoryMB[i]!;
+    entries.set(job + state, entry);
   }
-  const rank = (x: { job: number; state: string }) => (x.state === "failing" ? 2 : 0) + (x.job === chosen ? 1 : 0);
-  return [...by.values()].sort((a, b) => rank(b) - rank(a) || b.memory - a.memory);
+  const rank = (x: { job: number; state: string }) => (x.state === "failing" ? 2 : 0) + (x.job === highlightedJob ? 1 : 0);
+  return [...entries.values()].sort((a, b) => rank(b) - rank(a) || b.memory - a.memory);
 }

@@ -1,179 +1,179 @@
 import { useEffect, useState } from "preact/hooks";
-import { Failure, query, write } from "../api";
-import { refresh, useView } from "../live";
-import { useLack } from "../auth";
-import { asked, go, jobOf, toJob } from "../router";
-import { Panel, Trouble } from "../components/common";
+import { ApiError, query, write } from "../api";
+import { refresh, useQuery } from "../live";
+import { useMissingPermission } from "../auth";
+import { getParam, navigate, parseNamespacedID, jobURL } from "../router";
+import { Panel, ErrorPanel } from "../components/common";
 import { Diff } from "../components/diff";
 import { Editor } from "../components/editor";
-import { Plan, planOf } from "../components/plan";
-import { type Draft, keepDraft, keptDraft, readDraft, specOf } from "../components/submission";
+import { Plan, fetchPlan } from "../components/plan";
+import { type Draft, saveDraft, loadSavedDraft, fetchDraft, jobSpec } from "../components/submission";
 import type { Job, JobParseAnswer, JobPlanAnswer, JobRegisterAnswer, JobVersionsAnswer, TextNote } from "../types";
 import { examples } from "./examples";
 
-/** How long nobody types before the text is looked at. */
-const pause = 800;
+/** Milliseconds after the last keystroke until the text is validated. */
+const validateDelay = 800;
 
-/** What the scheduler said to a text. */
-interface Planned {
-  of: string; // the text
+/** A plan, with the draft that it was computed for. */
+interface PlanResult {
+  draftKey: string; // the contentKey of the draft
   job: Job;
   view: JobPlanAnswer;
   warnings: string[];
 }
 
-const failure = (e: unknown) => (e instanceof Failure ? e : new Failure("bug", String(e)));
+const toApiError = (e: unknown) => (e instanceof ApiError ? e : new ApiError("bug", String(e)));
 
-/** The text with its variables: a plan belongs to both. */
-const whole = (d: Draft) => d.source + "\0" + d.variables;
+/** Returns a key for the source and the input variables, because a plan depends on both. */
+const contentKey = (d: Draft) => d.source + "\0" + d.variables;
 
 const parse = (d: Draft, pin: string) =>
   write<JobParseAnswer>(query("v1/jobs/parse", { namespace: d.base?.namespace }),
     { JobHCL: d.source, Variables: d.variables, Pin: pin });
 
-/** Keeps the counts that the cluster has, where a plan would change them. */
-function keepCounts(job: Job, plan: JobPlanAnswer): Job {
-  const now = new Map((plan.Diff ?? []).filter((d) => d.Old).map((d) => [d.Path, Number(d.Old)]));
-  const groups = (job.TaskGroups ?? []).map((g) => ({ ...g, Count: now.get(`group.${g.Name}.count`) ?? g.Count }));
+/** Returns the job with the group counts that are currently registered. */
+function withCurrentCounts(job: Job, plan: JobPlanAnswer): Job {
+  const counts = new Map((plan.Diff ?? []).filter((d) => d.Old).map((d) => [d.Path, Number(d.Old)]));
+  const groups = (job.TaskGroups ?? []).map((g) => ({ ...g, Count: counts.get(`group.${g.Name}.count`) ?? g.Count }));
   return { ...job, TaskGroups: groups };
 }
 
-async function makePlan(d: Draft, keep: boolean): Promise<Planned> {
+async function makePlan(d: Draft, preserveCounts: boolean): Promise<PlanResult> {
   const parsed = await parse(d, "auto");
-  let job = specOf(parsed);
-  let view = await planOf(job);
-  if (keep && view.JobModifyIndex > 0) {
-    job = keepCounts(job, view);
-    view = await planOf(job);
+  let job = jobSpec(parsed);
+  let view = await fetchPlan(job);
+  if (preserveCounts && view.JobModifyIndex > 0) {
+    job = withCurrentCounts(job, view);
+    view = await fetchPlan(job);
   }
   const warnings = (parsed.Warnings ?? []).map((w) => `Line ${w.Line}: ${w.Message}`);
-  return { of: whole(d), job, view, warnings };
+  return { draftKey: contentKey(d), job, view, warnings };
 }
 
-/** ?job=web@default says which job is edited; without it a new one is written. */
+/** Edits the job that ?job=web@default names, or a new job if the parameter is absent. */
 export function EditPage() {
-  const of = asked("job");
+  const jobID = getParam("job");
   const [draft, setDraft] = useState<Draft>();
-  const [error, setError] = useState<Failure>();
-  const [round, setRound] = useState(0); // how often it was begun anew
+  const [error, setError] = useState<ApiError>();
+  const [generation, setGeneration] = useState(0); // incremented when the draft is discarded
   useEffect(() => {
-    const kept = keptDraft(of);
-    if (kept || !of) return setDraft(kept ?? { source: "", variables: "" });
-    const { name, namespace } = jobOf(of);
-    readDraft(name, namespace).then(setDraft, (e) => setError(failure(e)));
-  }, [of, round]);
-  if (!draft) return error ? <Trouble error={error} /> : null;
-  const again = () => {
-    keepDraft(of, null);
+    const saved = loadSavedDraft(jobID);
+    if (saved || !jobID) return setDraft(saved ?? { source: "", variables: "" });
+    const { name, namespace } = parseNamespacedID(jobID);
+    fetchDraft(name, namespace).then(setDraft, (e) => setError(toApiError(e)));
+  }, [jobID, generation]);
+  if (!draft) return error ? <ErrorPanel error={error} /> : null;
+  const discard = () => {
+    saveDraft(jobID, null);
     setDraft(undefined);
-    setRound(round + 1);
+    setGeneration(generation + 1);
   };
-  return <Desk key={of + round} of={of} start={draft} again={again} />;
+  return <JobEditor key={jobID + generation} jobID={jobID} initial={draft} discard={discard} />;
 }
 
-function Desk({ of, start, again }: { of: string; start: Draft; again: () => void }) {
-  const [draft, setDraft] = useState(start);
+function JobEditor({ jobID, initial, discard }: { jobID: string; initial: Draft; discard: () => void }) {
+  const [draft, setDraft] = useState(initial);
   const [notes, setNotes] = useState<TextNote[]>([]);
-  const [error, setError] = useState<Failure>();
-  const [planned, setPlanned] = useState<Planned>();
-  const [keep, setKeep] = useState(false);
+  const [error, setError] = useState<ApiError>();
+  const [planned, setPlanned] = useState<PlanResult>();
+  const [preserveCounts, setPreserveCounts] = useState(false);
   const [busy, setBusy] = useState(false);
-  const text = whole(draft);
+  const text = contentKey(draft);
   const empty = !draft.source.trim();
   const fail = (e: unknown) => {
-    const f = failure(e);
+    const f = toApiError(e);
     setNotes(f.notes);
     setError(f.notes.length > 0 ? undefined : f);
   };
-  const work = async (what: () => Promise<void>) => {
+  const withBusy = async (task: () => Promise<void>) => {
     setBusy(true);
     setError(undefined);
-    await what().catch(fail);
+    await task().catch(fail);
     setBusy(false);
   };
-  // A mistake is marked while the text is written, without a word about what else is missing.
+  // Validate while the user types. Only errors with a position are shown.
   useEffect(() => {
-    if (!draft.source.trim() || text === whole(start)) return;
-    let mine = true;
+    if (!draft.source.trim() || text === contentKey(initial)) return;
+    let active = true;
     const timer = setTimeout(() => {
-      parse(draft, "").then(() => mine && setNotes([]), (e) => mine && setNotes(failure(e).notes));
-    }, pause);
-    return () => ((mine = false), clearTimeout(timer));
+      parse(draft, "").then(() => active && setNotes([]), (e) => active && setNotes(toApiError(e).notes));
+    }, validateDelay);
+    return () => { active = false; clearTimeout(timer); };
   }, [text]);
-  const plan = (counts = keep, of = draft) => work(async () => {
-    setPlanned(await makePlan(of, counts));
+  const plan = (counts = preserveCounts, target = draft) => withBusy(async () => {
+    setPlanned(await makePlan(target, counts));
     setNotes([]);
   });
-  const run = (p: Planned) => work(async () => {
+  const run = (p: PlanResult) => withBusy(async () => {
     const format = /^\s*\{/.test(draft.source) ? "json" : "hcl2";
     const res = await write<JobRegisterAnswer>(query("v1/jobs", { namespace: p.job.Namespace }), {
       Job: p.job, EnforceIndex: true, JobModifyIndex: p.view.JobModifyIndex,
       Submission: { Source: draft.source, Format: format, Variables: draft.variables },
     }).catch(async (e) => {
-      if (failure(e).code === "conflict") setPlanned(await makePlan(draft, keep)); // with what is there now
+      if (toApiError(e).code === "conflict") setPlanned(await makePlan(draft, preserveCounts)); // plan again against the current job
       throw e;
     });
-    keepDraft(of, null);
-    go(toJob(res.ID, res.Namespace));
+    saveDraft(jobID, null);
+    navigate(jobURL(res.ID, res.Namespace));
     refresh();
   });
   const base = draft.base;
-  const lack = useLack("submit-job", base?.namespace);
-  const title = base ? `Edit ${base.id}` : "Run a job";
-  const changed = planned && base && planned.job.ID === base.id && planned.view.JobModifyIndex !== base.index;
-  const set = (some: Partial<Draft>) => {
-    setDraft({ ...draft, ...some });
-    keepDraft(of, { ...draft, ...some });
+  const denied = useMissingPermission("submit-job", base?.namespace);
+  const title = base ? `Edit ${base.id}` : "Run job";
+  const conflict = planned && base && planned.job.ID === base.id && planned.view.JobModifyIndex !== base.index;
+  const set = (update: Partial<Draft>) => {
+    setDraft({ ...draft, ...update });
+    saveDraft(jobID, { ...draft, ...update });
   };
-  const keys = (e: KeyboardEvent) => {
-    if (e.key !== "Enter" || !(e.ctrlKey || e.metaKey) || empty || busy || lack) return;
+  const onKeyDown = (e: KeyboardEvent) => {
+    if (e.key !== "Enter" || !(e.ctrlKey || e.metaKey) || empty || busy || denied) return;
     e.preventDefault();
     void plan();
   };
-  const about = (of: string) => notes.filter((n) => n.Text === of);
+  const notesFor = (file: string) => notes.filter((n) => n.Text === file);
   return (
     <>
       <ul class="crumbs">
         <li><a href="jobs">Jobs</a></li>
-        {base && <li><a href={toJob(base.id, base.namespace)}>{base.id}</a></li>}
+        {base && <li><a href={jobURL(base.id, base.namespace)}>{base.id}</a></li>}
       </ul>
       <div class="title">
         <h1>{title}</h1>
-        <p>{base ? `version ${base.version}` : "Nothing runs before you have seen what it would do."}</p>
+        <p>{base ? `version ${base.version}` : "Write a job file, review its plan, then run it."}</p>
       </div>
-      <div class="desk" onKeyDown={keys}>
+      <div class="editor-layout" onKeyDown={onKeyDown}>
         <div class="stack">
-          <Panel title="Job file" note={base && !base.stored ? "as JSON: its text is not stored" : undefined}
-            end={keptDraft(of) && <button class="link" onClick={again}>Start over</button>}>
-            <Editor label="Job file" value={draft.source} notes={about("job file")} onInput={(source) => set({ source })} />
+          <Panel title="Job file" note={base && !base.stored ? "shown as JSON because the source is not stored" : undefined}
+            end={loadSavedDraft(jobID) && <button class="link" onClick={discard}>Discard changes</button>}>
+            <Editor label="Job file" value={draft.source} notes={notesFor("job file")} onInput={(source) => set({ source })} />
           </Panel>
           <details class="panel" open={draft.variables !== "" || notes.some((n) => /^variable .* has no value/.test(n.Message))}>
-            <summary class="head">Variables <span class="dim">name = value, each on a line</span></summary>
-            <Editor label="Variables" value={draft.variables} notes={about("variables")} onInput={(variables) => set({ variables })} />
+            <summary class="head">Input variables <span class="dim">one name = value per line</span></summary>
+            <Editor label="Input variables" value={draft.variables} notes={notesFor("variables")} onInput={(variables) => set({ variables })} />
           </details>
         </div>
         <div class="stack">
-          {empty && <Examples take={(source) => set({ source })} />}
-          {error && <Trouble error={error} />}
-          {changed && (
-            <Changed base={base} again={again} rebase={(index, version) => {
+          {empty && <Examples onSelect={(source) => set({ source })} />}
+          {error && <ErrorPanel error={error} />}
+          {conflict && (
+            <EditConflict base={base} discard={discard} rebase={(index, version) => {
               const next = { ...draft, base: { ...base, index, version } };
               setDraft(next);
-              void plan(keep, next);
+              void plan(preserveCounts, next);
             }} />
           )}
-          <Panel title="What it would do">
-            {!planned && <p class="note">Which allocations would start and end, on which nodes, and what has no place.</p>}
-            {planned && <Outcome planned={planned} old={planned.of !== text} keep={keep}
-              setKeep={(on) => (setKeep(on), void plan(on))} />}
-            {lack && <p class="note">This {lack}.</p>}
-            <div class="do foot">
-              <button class={planned?.of === text || empty ? "btn" : "btn ink"} disabled={busy || empty || lack !== ""} onClick={() => plan()}>
+          <Panel title="Plan">
+            {!planned && <p class="note">The plan shows which allocations will start and stop on each node, and which cannot be placed.</p>}
+            {planned && <PlanOutput planned={planned} outdated={planned.draftKey !== text} preserveCounts={preserveCounts}
+              setPreserveCounts={(on) => { setPreserveCounts(on); void plan(on); }} />}
+            {denied && <p class="note">Running a job {denied}.</p>}
+            <div class="buttons footer">
+              <button class={planned?.draftKey === text || empty ? "btn" : "btn primary"} disabled={busy || empty || denied !== ""} onClick={() => plan()}>
                 {planned ? "Plan again" : "Plan"}
               </button>
-              {planned && planned.of === text && !changed && (
+              {planned && planned.draftKey === text && !conflict && (
                 <>
-                  <button class="btn ink" disabled={busy} onClick={() => run(planned)}>Run</button>
+                  <button class="btn primary" disabled={busy} onClick={() => run(planned)}>Run</button>
                   <code class="mono">drover job run -check-index {planned.view.JobModifyIndex} {planned.job.ID}.nomad.hcl</code>
                 </>
               )}
@@ -185,51 +185,51 @@ function Desk({ of, start, again }: { of: string; start: Draft; again: () => voi
   );
 }
 
-function Outcome(p: { planned: Planned; old: boolean; keep: boolean; setKeep: (on: boolean) => void }) {
+function PlanOutput(p: { planned: PlanResult; outdated: boolean; preserveCounts: boolean; setPreserveCounts: (on: boolean) => void }) {
   const { view, warnings } = p.planned;
   const counts = (view.Diff ?? []).some((d) => /^group\..*\.count$/.test(d.Path) && d.Old && d.New);
   return (
-    <div class={p.old ? "old" : undefined}>
-      {p.old && <p class="note">The text has changed since.</p>}
+    <div class={p.outdated ? "outdated" : undefined}>
+      {p.outdated && <p class="note">The job file has changed since this plan.</p>}
       <Plan plan={{ ...view, Warnings: [...warnings, ...(view.Warnings ?? [])] }} />
-      {(counts || p.keep) && (
+      {(counts || p.preserveCounts) && (
         <label class="note">
-          <input type="checkbox" checked={p.keep} onChange={(e) => p.setKeep(e.currentTarget.checked)} /> Keep the counts as they are now
+          <input type="checkbox" checked={p.preserveCounts} onChange={(e) => p.setPreserveCounts(e.currentTarget.checked)} /> Preserve current group counts
         </label>
       )}
     </div>
   );
 }
 
-/** Somebody else was faster: what they changed, and the two ways on. */
-function Changed(p: { base: NonNullable<Draft["base"]>; again: () => void; rebase: (index: number, version: number) => void }) {
+/** Shows the changes that another user made during the edit, and offers to keep or discard the draft. */
+function EditConflict(p: { base: NonNullable<Draft["base"]>; discard: () => void; rebase: (index: number, version: number) => void }) {
   const { id, namespace, version } = p.base;
-  const { data } = useView<JobVersionsAnswer>(
+  const { data } = useQuery<JobVersionsAnswer>(
     query(`v1/job/${encodeURIComponent(id)}/versions`, { namespace, diff_version: String(version) }));
-  const now = data?.Versions?.[0];
-  if (!now) return null;
+  const latest = data?.Versions?.[0];
+  if (!latest) return null;
   return (
-    <section class="panel" role="alert" aria-label="Changed since you read it">
-      <div class="head"><h2>{id} was changed since you read it</h2></div>
+    <section class="panel" role="alert" aria-label="Edit conflict">
+      <div class="head"><h2>{id} was modified while you were editing</h2></div>
       <div class="plan">
-        <p>Version {version} became version {now.Version}{now.Reason ? `: ${now.Reason}` : ""}. Your text does not have that yet.</p>
+        <p>The job was updated from version {version} to {latest.Version}{latest.Reason ? `: ${latest.Reason}` : ""}. Your draft does not include these changes.</p>
         <Diff lines={data.Diffs?.[0] ?? []} />
-        <div class="do">
-          <button class="btn" onClick={() => p.rebase(now.JobModifyIndex, now.Version)}>Go on with my text</button>
-          <button class="btn" onClick={p.again}>Drop it and read version {now.Version}</button>
+        <div class="buttons">
+          <button class="btn" onClick={() => p.rebase(latest.JobModifyIndex, latest.Version)}>Keep my draft</button>
+          <button class="btn" onClick={p.discard}>Discard draft and load version {latest.Version}</button>
         </div>
       </div>
     </section>
   );
 }
 
-function Examples({ take }: { take: (source: string) => void }) {
+function Examples({ onSelect }: { onSelect: (source: string) => void }) {
   return (
     <Panel title="Start from an example">
       <ul class="examples">
         {examples.map((e) => (
           <li key={e.name}>
-            <button onClick={() => take(e.source)}><b>{e.name}</b> {e.about}</button>
+            <button onClick={() => onSelect(e.source)}><b>{e.name}</b> {e.about}</button>
           </li>
         ))}
       </ul>

@@ -4,90 +4,92 @@ import { namespace } from "../overview";
 import { ActivityChart } from "../components/activity";
 import { Panel } from "../components/common";
 import { Status } from "../components/icons";
-import { type Column, LongTable } from "../components/table";
-import { asked, keep, toAlloc, toEvents, toJob, toNode } from "../router";
+import { type Column, PagedTable } from "../components/table";
+import { getParam, setParam, allocURL, eventsURL, jobURL, nodeURL } from "../router";
 import type { EventItem } from "../types";
-import { clock, counted, date } from "../format";
+import { formatTime, pluralize, formatDate, withCheckDisplayNames } from "../format";
 
 const topics = ["Job", "Allocation", "Node", "Service", "Image", "Volume", "NodePool", "Cluster"];
 
-/** Where what changed is shown. */
-function subject(e: EventItem): string | undefined {
+/** Returns the URL of the event's subject, if it has a page. */
+function subjectURL(e: EventItem): string | undefined {
   if (e.Type.endsWith("Removed")) return undefined;
-  if (e.Topic === "Job") return toJob(e.Key, e.Namespace ?? "");
-  return e.Topic === "Allocation" ? toAlloc(e.Key) : e.Topic === "Node" ? toNode(e.Key) : undefined;
+  if (e.Topic === "Job") return jobURL(e.Key, e.Namespace ?? "");
+  return e.Topic === "Allocation" ? allocURL(e.Key) : e.Topic === "Node" ? nodeURL(e.Key) : undefined;
 }
 
-/** "AllocationUpdateDesiredStatus" as people say it. */
-const words = (type: string) => {
+/** Turns "AllocationUpdateDesiredStatus" into "Allocation update desired status". */
+const humanize = (type: string) => {
   const text = type.replace(/([a-z])([A-Z])/g, "$1 $2").toLowerCase();
   return text[0]!.toUpperCase() + text.slice(1);
 };
 
 const columns: Column<EventItem>[] = [
   {
-    title: "Time", by: "-Index", width: "92px", class: "dim", hint: (e) => date(e.Time),
+    title: "Time", sortBy: "-Index", width: "92px", class: "dim", tooltip: (e) => formatDate(e.Time),
     cell: (e) => new Date(e.Time / 1e6).toLocaleTimeString([], { timeStyle: "medium", hourCycle: "h23" }),
   },
   {
-    title: "What", hint: (e) => e.Text,
+    title: "Message", tooltip: (e) => e.Text,
     cell: (e) => {
-      const to = subject(e);
-      const what = e.Text.replace(/^[0-9a-f]{8} /, ""); // its ID is behind the link
-      const text = to ? <a href={to}>{what}</a> : what;
+      const url = subjectURL(e);
+      const message = withCheckDisplayNames(e.Text).replace(/^[0-9a-f]{8} /, ""); // drop the ID prefix, which the link contains
+      const text = url ? <a href={url}>{message}</a> : message;
       return e.Bad ? <Status state="failed">{text}</Status> : text;
     },
   },
-  { title: "Event", by: "Type", class: "wide dim", width: "220px", cell: (e) => words(e.Type) },
+  { title: "Type", sortBy: "Type", class: "wide dim", width: "220px", cell: (e) => humanize(e.Type) },
   {
-    title: "Entry", class: "wide num", width: "88px", hint: () => "Everything that changed at once; the link stays",
+    title: "Index", class: "wide num", width: "88px", tooltip: () => "Permalink to all events at this Raft index",
     cell: (e) => <a href={`events?index=${e.Index}`}>#{e.Index}</a>,
   },
 ];
 
-const time = (name: string) => (Number(asked(name)) ? new Date(Number(asked(name))).toISOString() : "");
+const timeParam = (name: string) => (Number(getParam(name)) ? new Date(Number(getParam(name))).toISOString() : "");
 
 export function EventsPage() {
-  const [total, found] = useState<number>();
-  const topic = topics.includes(asked("topic")) ? asked("topic") : "";
-  const [search, bad, index] = [asked("search"), asked("bad") !== "", Number(asked("index")) || 0];
+  const [total, setTotal] = useState<number>();
+  const topic = topics.includes(getParam("topic")) ? getParam("topic") : "";
+  const search = getParam("search");
+const failuresOnly = getParam("bad") !== "";
+const index = Number(getParam("index")) || 0;
   const filter = [
-    search && `Text contains ${JSON.stringify(search)}`, bad && "Bad == true", index && `Index == ${index}`,
+    search && `Text contains ${JSON.stringify(search)}`, failuresOnly && "Bad == true", index && `Index == ${index}`,
   ].filter(Boolean).join(" and ");
-  const narrowed = time("from") || index;
-  const all = () => ["search", "bad", "index", "topic", "from", "until"].forEach((name) => keep(name, ""));
+  const narrowed = timeParam("from") || index;
+  const clearFilters = () => ["search", "bad", "index", "topic", "from", "until"].forEach((name) => setParam(name, ""));
   return (
     <>
       <div class="title">
         <h1>Events</h1>
-        {total !== undefined && <p>{counted(total, "event")}, newest first</p>}
+        {total !== undefined && <p>{pluralize(total, "event")}, newest first</p>}
       </div>
       <div class="stack">
         <Panel title="Last hour" note="changes above the line, failures below">
-          <ActivityChart of={{ namespace: namespace.value, topic }} to={toEvents} />
+          <ActivityChart params={{ namespace: namespace.value, topic }} barURL={eventsURL} />
         </Panel>
         <div>
-          <div class="tools">
+          <div class="toolbar">
             <input class="field" type="search" placeholder="Name, ID or reason" aria-label="Search events" value={search}
-              onInput={(e) => keep("search", e.currentTarget.value)} />
-            <select class="field" aria-label="About" value={topic} onChange={(e) => keep("topic", e.currentTarget.value)}>
-              <option value="">about everything</option>
-              {topics.map((t) => <option key={t} value={t}>{words(t)}s</option>)}
+              onInput={(e) => setParam("search", e.currentTarget.value)} />
+            <select class="field" aria-label="Topic" value={topic} onChange={(e) => setParam("topic", e.currentTarget.value)}>
+              <option value="">All topics</option>
+              {topics.map((t) => <option key={t} value={t}>{humanize(t)}s</option>)}
             </select>
-            <button class="btn" aria-pressed={bad} onClick={() => keep("bad", bad ? "" : "1")}>Failures only</button>
+            <button class="btn" aria-pressed={failuresOnly} onClick={() => setParam("bad", failuresOnly ? "" : "1")}>Failures only</button>
             {narrowed !== 0 && narrowed !== "" && (
-              <button class="btn" onClick={() => ["index", "from", "until"].forEach((name) => keep(name, ""))}>
-                {index ? `Only entry #${index}` : `Only ${clock(Number(asked("from")) * 1e6)} to ${clock(Number(asked("until")) * 1e6)}`} ✕
+              <button class="btn" onClick={() => ["index", "from", "until"].forEach((name) => setParam(name, ""))}>
+                {index ? `Index #${index}` : `From ${formatTime(Number(getParam("from")) * 1e6)} to ${formatTime(Number(getParam("until")) * 1e6)}`} ✕
               </button>
             )}
           </div>
-          <LongTable label="Events" start="-Index" columns={columns} found={found} id={(e) => `${e.Index}/${e.Topic}/${e.Key}`}
-            path={query("v1/events", { stale: true, namespace: namespace.value, topic, filter, since: time("from"), until: time("until") })}
+          <PagedTable label="Events" defaultSort="-Index" columns={columns} onTotal={setTotal} id={(e) => `${e.Index}/${e.Topic}/${e.Key}`}
+            path={query("v1/events", { stale: true, namespace: namespace.value, topic, filter, since: timeParam("from"), until: timeParam("until") })}
             empty={
               <div class="empty">
-                <b>No event is like that</b>
-                Each server keeps the last 10,000, since it started.
-                <div class="do"><button class="btn" onClick={all}>Show all</button></div>
+                <b>No matching events</b>
+                Each server retains up to 10,000 events since it last started.
+                <div class="buttons"><button class="btn" onClick={clearFilters}>Clear filters</button></div>
               </div>
             } />
         </div>

@@ -1,4 +1,4 @@
-// What a first job may begin with. Most are those of the repository, without the lines about the command line.
+// Example jobs for the editor. Most come from examples/, without their leading comments about the CLI.
 import batch from "../../../examples/batch.nomad.hcl";
 import dispatch from "../../../examples/dispatch.nomad.hcl";
 import periodic from "../../../examples/periodic.nomad.hcl";
@@ -9,7 +9,7 @@ const web = `job "web" {
 
     network {
       port "http" {
-        to = 80 # where it listens; the node's port is picked
+        to = 80 # the container's port; the node's port is dynamic
       }
     }
 
@@ -41,11 +41,11 @@ const web = `job "web" {
 }
 `;
 
-const bare = (text: string) => text.replace(/^(#.*\n)+\n?/, "");
+const stripHeader = (text: string) => text.replace(/^(#.*\n)+\n?/, "");
 
 export const examples = [
-  { name: "A web server", about: "two allocations of an image, with a health check", source: web },
-  { name: "A batch job", about: "runs to its end, and is tried again when it fails", source: bare(batch) },
-  { name: "A schedule", about: "starts a run whenever it is due", source: bare(periodic) },
-  { name: "A job with input", about: "each dispatch starts a run with its payload", source: bare(dispatch) },
+  { name: "Web server", about: "Two replicas of a container, with a health check", source: web },
+  { name: "Batch job", about: "Runs to completion and is retried on failure", source: stripHeader(batch) },
+  { name: "Periodic job", about: "Runs on a cron schedule", source: stripHeader(periodic) },
+  { name: "Parameterized job", about: "Runs with a payload each time it is dispatched", source: stripHeader(dispatch) },
 ];

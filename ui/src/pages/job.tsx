@@ -1,58 +1,58 @@
 import "./job.css";
 import { query } from "../api";
-import { useView } from "../live";
-import { problemsOf, useOverview } from "../overview";
-import { AllocTable, byTrouble, standingOf } from "../components/alloctable";
-import { Ago, Panel, Strip, Trouble } from "../components/common";
-import { current, JobActions, Scale } from "../components/jobactions";
-import { JobTable, standing, stateOf } from "../components/jobtable";
+import { useQuery } from "../live";
+import { jobProblems, useOverview } from "../overview";
+import { AllocTable, sortBySeverity, allocStatus, previousRank } from "../components/alloctable";
+import { Ago, Panel, AllocStrip, ErrorPanel } from "../components/common";
+import { isLive, JobActions, Scale } from "../components/jobactions";
+import { JobTable, countByState, jobStatus } from "../components/jobtable";
 import { Logs } from "../components/logs";
 import { Status } from "../components/icons";
 import { ProblemItem } from "../components/problem";
-import { Reasons } from "../components/placementfailures";
-import { Rollout } from "../components/deployment";
+import { PlacementFailures } from "../components/placementfailures";
+import { DeploymentPanel } from "../components/deployment";
 import { StaleVariables } from "../components/stalevariables";
 import { Versions } from "../components/versions";
-import { jobOf, toJob } from "../router";
+import { parseNamespacedID, jobURL } from "../router";
 import type { AllocListItem, DeploymentView, Explanation, JobListItem, JobView, Overview } from "../types";
-import { count, counted, size } from "../format";
+import { formatCount, pluralize, formatMiB } from "../format";
 
-const mostRows = 200;
-const mostRuns = 20;
+const maxRows = 200;
+const maxRuns = 20;
 
-/** id is "web@default", as Nomad has it. */
+/** The job page. The id has Nomad's form, "web@default". */
 export function JobPage({ id }: { id: string }) {
-  const { name, namespace } = jobOf(id);
+  const { name, namespace } = parseNamespacedID(id);
   const path = (tail = "") => query(`v1/job/${encodeURIComponent(name)}${tail}`, { namespace, stale: true });
   const { data: overview } = useOverview();
-  const { data: job, error } = useView<JobView>(path());
-  const { data: allocs } = useView<AllocListItem[]>(path("/allocations"));
-  const { data: deployments } = useView<DeploymentView[]>(path("/deployments"));
-  if (!job) return error ? <Trouble error={error} /> : null;
-  const problems = problemsOf(overview, name, namespace).filter((p) => p.Kind !== "promote"); // the deployment shows that
-  const { state, words } = stateOf(job as never, overview);
-  const rollout = deployments?.find((d) => d.JobVersion === job.Version);
+  const { data: job, error } = useQuery<JobView>(path());
+  const { data: allocs } = useQuery<AllocListItem[]>(path("/allocations"));
+  const { data: deployments } = useQuery<DeploymentView[]>(path("/deployments"));
+  if (!job) return error ? <ErrorPanel error={error} /> : null;
+  const problems = jobProblems(overview, name, namespace).filter((p) => p.Kind !== "promote"); // shown in the deployment panel
+  const { state, label } = jobStatus(job as never, overview);
+  const deployment = deployments?.find((d) => d.JobVersion === job.Version);
   return (
     <>
       <ul class="crumbs">
         <li><a href="jobs">Jobs</a></li>
-        {job.ParentID && <li><a href={toJob(job.ParentID, namespace)}>{job.ParentID}</a></li>}
+        {job.ParentID && <li><a href={jobURL(job.ParentID, namespace)}>{job.ParentID}</a></li>}
         <li>{namespace}</li>
       </ul>
       <div class="title">
         <h1>{job.Name}</h1>
-        <p><Status state={state}>{words}</Status></p>
+        <p><Status state={state}>{label}</Status></p>
         <JobActions job={job} allocs={allocs ?? []} />
       </div>
       <div class="cols">
         <div class="stack">
           {problems.length > 0 && (
             <section class="panel" aria-label="Problem">
-              <ul>{problems.map((p) => <ProblemItem key={p.Kind} problem={p} here />)}</ul>
+              <ul>{problems.map((p) => <ProblemItem key={p.Kind} problem={p} onSubjectPage />)}</ul>
             </section>
           )}
           {job.Blocked && <Unplaced path={path("/why")} />}
-          {rollout && !job.Stop && <Rollout deployment={rollout} allocs={allocs ?? []} />}
+          {deployment && !job.Stop && <DeploymentPanel deployment={deployment} allocs={allocs ?? []} />}
           <Groups job={job} />
           <StaleVariables allocs={allocs ?? []} />
           {(job.Periodic || job.ParameterizedJob) && <Runs job={job} overview={overview} />}
@@ -60,7 +60,7 @@ export function JobPage({ id }: { id: string }) {
           {allocs && allocs.length > 0 && <JobLogs job={job} allocs={allocs} />}
         </div>
         <div class="stack">
-          <Facts job={job} />
+          <JobDetails job={job} />
           <Versions job={job} />
         </div>
       </div>
@@ -68,32 +68,32 @@ export function JobPage({ id }: { id: string }) {
   );
 }
 
-/** Every reason why allocations have no place. */
+/** Lists the reasons why allocations cannot be placed. */
 function Unplaced({ path }: { path: string }) {
-  const { data } = useView<Explanation>(path);
+  const { data } = useQuery<Explanation>(path);
   const groups = (data?.Groups ?? []).filter((g) => g.Unplaced > 0);
-  return groups.length > 0 ? <Panel title="Why allocations have no place"><Reasons groups={groups} /></Panel> : null;
+  return groups.length > 0 ? <Panel title="Placement failures"><PlacementFailures groups={groups} /></Panel> : null;
 }
 
-/** What the job has started on its schedule, or when it was dispatched. */
+/** Lists the child jobs of a periodic or parameterized job. */
 function Runs({ job, overview }: { job: JobView; overview?: Overview }) {
-  const { data } = useView<JobListItem[]>(
-    query("v1/jobs", { namespace: job.Namespace, prefix: `${job.ID}/`, reverse: true, per_page: mostRuns, stale: true }));
+  const { data } = useQuery<JobListItem[]>(
+    query("v1/jobs", { namespace: job.Namespace, prefix: `${job.ID}/`, reverse: true, per_page: maxRuns, stale: true }));
   const runs = (data ?? []).filter((j) => j.ParentID === job.ID);
   return (
     <Panel title="Runs" note={job.NextRuns?.length ? <>next at {new Date(job.NextRuns[0]! / 1e6).toLocaleString()}</> : undefined}>
-      {runs.length > 0 ? <JobTable jobs={runs} overview={overview} /> : <p class="empty">None has started yet.</p>}
+      {runs.length > 0 ? <JobTable jobs={runs} overview={overview} /> : <p class="empty">No runs yet.</p>}
     </Panel>
   );
 }
 
 function Groups({ job }: { job: JobView }) {
   const summary = job.JobSummary.Summary ?? {};
-  const starts = job.Periodic || job.ParameterizedJob; // runs, which have the allocations
+  const isParent = job.Periodic || job.ParameterizedJob; // the allocations belong to its child jobs
   const batch = job.Type === "batch" || job.Type === "sysbatch";
-  const everywhere = job.Type === "system" || job.Type === "sysbatch";
+  const system = job.Type === "system" || job.Type === "sysbatch";
   return (
-    <Panel title="Groups">
+    <Panel title="Task groups">
       <table>
         <colgroup><col style={{ width: "22%" }} /><col /><col style={{ width: "76px" }} /><col class="wide" style={{ width: "110px" }} /><col style={{ width: "112px" }} /></colgroup>
         <thead>
@@ -101,8 +101,8 @@ function Groups({ job }: { job: JobView }) {
             <th scope="col">Group</th>
             <th scope="col">Allocations</th>
             <th scope="col" class="num">{batch ? "Running" : "Ready"}</th>
-            <th scope="col" class="wide num">Memory each</th>
-            <th scope="col"><span class="sr">Change</span></th>
+            <th scope="col" class="wide num">Memory</th>
+            <th scope="col"><span class="sr">Actions</span></th>
           </tr>
         </thead>
         <tbody>
@@ -112,10 +112,10 @@ function Groups({ job }: { job: JobView }) {
             return (
               <tr key={g.Name}>
                 <td>{g.Name}</td>
-                <td>{s && !job.Stop && <Strip states={standing(job.Type, s)} />}</td>
-                <td class="num">{s && !starts ? `${count(batch ? s.Running : s.Ready)} of ${count(s.Wanted)}` : ""}</td>
-                <td class="wide num dim">{size(memory)}</td>
-                <td class="num">{!everywhere && !job.Stop && <Scale job={job} group={g} />}</td>
+                <td>{s && !job.Stop && <AllocStrip states={countByState(job.Type, s)} />}</td>
+                <td class="num">{s && !isParent ? `${formatCount(batch ? s.Running : s.Ready)} of ${formatCount(s.Wanted)}` : ""}</td>
+                <td class="wide num dim">{formatMiB(memory)}</td>
+                <td class="num">{!system && !job.Stop && <Scale job={job} group={g} />}</td>
               </tr>
             );
           })}
@@ -126,37 +126,37 @@ function Groups({ job }: { job: JobView }) {
 }
 
 function Allocs({ allocs }: { allocs: AllocListItem[] }) {
-  const sorted = byTrouble(allocs);
-  const past = sorted.filter((a) => standingOf(a).rank === 9).length;
+  const sorted = sortBySeverity(allocs);
+  const previous = sorted.filter((a) => allocStatus(a).rank === previousRank).length;
   return (
-    <Panel title="Allocations" note={past > 0 ? `${counted(past, "of the past", "of the past")} at the end` : undefined}
-      end={sorted.length > mostRows ? `the first ${mostRows} of ${count(sorted.length)}` : undefined}>
-      <AllocTable allocs={sorted.slice(0, mostRows)} on="job" />
+    <Panel title="Allocations" note={previous > 0 ? `includes ${formatCount(previous)} previous` : undefined}
+      end={sorted.length > maxRows ? `first ${maxRows} of ${formatCount(sorted.length)}` : undefined}>
+      <AllocTable allocs={sorted.slice(0, maxRows)} on="job" />
     </Panel>
   );
 }
 
-/** The logs of what runs, in one stream; of a job that has ended, those of its last allocation. */
+/** Shows the logs of the live allocations, or of the last allocation if none is live. */
 function JobLogs({ job, allocs }: { job: JobView; allocs: AllocListItem[] }) {
-  const live = allocs.filter(current);
+  const live = allocs.filter(isLive);
   const last = allocs.reduce((a, b) => (a.CreateIndex > b.CreateIndex ? a : b));
-  const of = live.length > 0 ? live : [last];
-  const streams = of.reduce((n, a) => n + 2 * Object.keys(a.TaskStates ?? {}).length, 0);
-  // A job that grows a little is still read by the same stream.
-  const about = 2 ** Math.ceil(Math.log2(Math.max(1, streams)));
+  const sources = live.length > 0 ? live : [last];
+  const streams = sources.reduce((n, a) => n + 2 * Object.keys(a.TaskStates ?? {}).length, 0);
+  // Round up to a power of two, so that a small change in the count does not restart the stream.
+  const rounded = 2 ** Math.ceil(Math.log2(Math.max(1, streams)));
   return (
-    <Logs of={{ job: job.ID, namespace: job.Namespace, streams: about, ...(live.length > 0 ? {} : { allocs: [last.ID] }) }}
-      note={live.length > 0 ? `of ${counted(live.length, "allocation")}` : "of the last allocation"} />
+    <Logs source={{ job: job.ID, namespace: job.Namespace, streams: rounded, ...(live.length > 0 ? {} : { allocs: [last.ID] }) }}
+      note={live.length > 0 ? pluralize(live.length, "allocation") : "last allocation"} />
   );
 }
 
-function Facts({ job }: { job: JobView }) {
+function JobDetails({ job }: { job: JobView }) {
   return (
     <Panel title="Job">
-      <dl class="facts">
+      <dl class="properties">
         <dt>Type</dt><dd>{job.Type}</dd>
         <dt>Version</dt><dd>{job.Version}</dd>
-        <dt>Changed</dt><dd><Ago at={job.SubmitTime} /> ago</dd>
+        <dt>Updated</dt><dd><Ago at={job.SubmitTime} /> ago</dd>
         <dt>Priority</dt><dd>{job.Priority}</dd>
         <dt>Node pool</dt><dd>{job.NodePool}</dd>
         <dt>Datacenters</dt><dd>{(job.Datacenters ?? []).join(", ")}</dd>

@@ -1,15 +1,15 @@
 import { useState } from "preact/hooks";
-import { Failure, query, request, write } from "../api";
+import { ApiError, query, request, write } from "../api";
 import { namespace, useOverview } from "../overview";
 import { Action } from "../components/dialog";
 import { jobColumns, jobID } from "../components/jobtable";
-import { type Column, LongTable } from "../components/table";
-import { asked, keep } from "../router";
+import { type Column, PagedTable } from "../components/table";
+import { getParam, setParam } from "../router";
 import type { AllocListItem, JobListItem } from "../types";
-import { count, counted } from "../format";
+import { pluralize } from "../format";
 import "./jobs.css";
 
-/** What a filter keeps, by how jobs stand. */
+/** Maps each value of the URL's state parameter to the API's Standing values that it selects. */
 const states: Record<string, string[]> = {
   trouble: ["unplaced", "failing", "missing", "promote"],
   changing: ["rollout", "starting"],
@@ -17,34 +17,36 @@ const states: Record<string, string[]> = {
   ended: ["complete", "stopped"],
 };
 
+const stateLabels: Record<string, string> = { "": "All", trouble: "Unhealthy", changing: "Deploying", running: "Running", ended: "Stopped" };
+
 const types = ["service", "batch", "system", "sysbatch"];
 
-/** The filter of the address, as the server reads it. */
+/** Builds the server-side filter expression from the URL. */
 function filter(): string {
-  const search = JSON.stringify(asked("search"));
-  const standing = states[asked("state")]?.map((s) => `Standing == ${s}`).join(" or ");
+  const search = JSON.stringify(getParam("search"));
+  const byStatus = states[getParam("state")]?.map((s) => `Standing == ${s}`).join(" or ");
   return [
-    asked("search") && `(ID contains ${search} or Name contains ${search})`,
-    standing && `(${standing})`,
-    types.includes(asked("type")) && `Type == ${asked("type")}`,
+    getParam("search") && `(ID contains ${search} or Name contains ${search})`,
+    byStatus && `(${byStatus})`,
+    types.includes(getParam("type")) && `Type == ${getParam("type")}`,
   ].filter(Boolean).join(" and ");
 }
 
 export function JobsPage() {
   const { data: overview } = useOverview();
-  const [total, found] = useState<number>();
-  const [chosen, choose] = useState(new Map<string, JobListItem>());
-  const all = asked("search") + asked("state") + asked("type") === "";
-  const several = namespace.value === "*" && (overview?.Namespaces?.length ?? 0) > 1;
-  const box: Column<JobListItem> = {
-    title: "Choose", quiet: true, width: "40px", class: "pick wide",
+  const [total, setTotal] = useState<number>();
+  const [selected, setSelected] = useState(new Map<string, JobListItem>());
+  const unfiltered = getParam("search") + getParam("state") + getParam("type") === "";
+  const showNamespace = namespace.value === "*" && (overview?.Namespaces?.length ?? 0) > 1;
+  const selectColumn: Column<JobListItem> = {
+    title: "Select", hideTitle: true, width: "40px", class: "select wide",
     cell: (job) => (
-      <input type="checkbox" aria-label={`Choose ${job.Name}`} checked={chosen.has(jobID(job))}
+      <input type="checkbox" aria-label={`Select ${job.Name}`} checked={selected.has(jobID(job))}
         onChange={(e) => {
-          const next = new Map(chosen);
+          const next = new Map(selected);
           if (e.currentTarget.checked) next.set(jobID(job), job);
           else next.delete(jobID(job));
-          choose(next);
+          setSelected(next);
         }} />
     ),
   };
@@ -52,77 +54,77 @@ export function JobsPage() {
     <>
       <div class="title">
         <h1>Jobs</h1>
-        {total !== undefined && <p>{count(total)}{asked("sort") ? "" : ", troubled ones first"}</p>}
-        <div class="do actions"><a class="btn" href="jobs/run">Run a job</a></div>
+        {total !== undefined && <p>{pluralize(total, "job")}{getParam("sort") ? "" : ", unhealthy first"}</p>}
+        <div class="buttons actions"><a class="btn" href="jobs/run">Run job</a></div>
       </div>
-      <div class="tools">
-        <input class="field" type="search" placeholder="Name" aria-label="Search jobs by name" value={asked("search")}
-          onInput={(e) => keep("search", e.currentTarget.value)} />
-        <div class="do" role="group" aria-label="State">
+      <div class="toolbar">
+        <input class="field" type="search" placeholder="Name" aria-label="Search jobs by name" value={getParam("search")}
+          onInput={(e) => setParam("search", e.currentTarget.value)} />
+        <div class="buttons" role="group" aria-label="Status">
           {["", ...Object.keys(states)].map((k) => (
-            <button key={k} class="btn" aria-pressed={asked("state") === k} onClick={() => keep("state", k)}>
-              {k === "" ? "All" : k[0]!.toUpperCase() + k.slice(1)}
+            <button key={k} class="btn" aria-pressed={getParam("state") === k} onClick={() => setParam("state", k)}>
+              {stateLabels[k]}
             </button>
           ))}
         </div>
-        <select class="field" aria-label="Type" value={asked("type")} onChange={(e) => keep("type", e.currentTarget.value)}>
-          <option value="">all types</option>
+        <select class="field" aria-label="Type" value={getParam("type")} onChange={(e) => setParam("type", e.currentTarget.value)}>
+          <option value="">All types</option>
           {types.map((t) => <option key={t}>{t}</option>)}
         </select>
       </div>
-      {chosen.size > 0 && <Chosen jobs={[...chosen.values()]} done={() => choose(new Map())} />}
-      <LongTable label="Jobs" start="Standing" columns={[box, ...jobColumns(overview, several)]} id={jobID} found={found}
+      {selected.size > 0 && <BulkActions jobs={[...selected.values()]} onDone={() => setSelected(new Map())} />}
+      <PagedTable label="Jobs" defaultSort="Standing" columns={[selectColumn, ...jobColumns(overview, showNamespace)]} id={jobID} onTotal={setTotal}
         path={query("v1/jobs", { stale: true, namespace: namespace.value, filter: filter() })}
-        empty={<Empty all={all} />} />
+        empty={<Empty unfiltered={unfiltered} />} />
     </>
   );
 }
 
-function Empty({ all }: { all: boolean }) {
+function Empty({ unfiltered }: { unfiltered: boolean }) {
   return (
     <div class="empty">
-      <b>{all ? "There are no jobs yet" : "No job is like that"}</b>
-      {all ? (
+      <b>{unfiltered ? "No jobs yet" : "No matching jobs"}</b>
+      {unfiltered ? (
         <code class="mono">drover job init && drover job run hello.nomad.hcl</code>
       ) : (
-        <div class="do">
-          <button class="btn" onClick={() => ["search", "state", "type"].forEach((name) => keep(name, ""))}>Show all</button>
+        <div class="buttons">
+          <button class="btn" onClick={() => ["search", "state", "type"].forEach((name) => setParam(name, ""))}>Clear filters</button>
         </div>
       )}
     </div>
   );
 }
 
-const running = (jobs: JobListItem[]) =>
+const countRunning = (jobs: JobListItem[]) =>
   jobs.reduce((sum, j) => Object.values(j.JobSummary.Summary ?? {}).reduce((n, g) => n + g.Running + g.Starting, sum), 0);
 
 const path = (job: JobListItem, tail = "") =>
   query(`v1/job/${encodeURIComponent(job.ID)}${tail}`, { namespace: job.Namespace });
 
-/** Commands that do the same, a line each. */
+/** Returns the equivalent CLI commands, one per line. */
 function commands(verb: string, jobs: JobListItem[]): string {
-  const shown = 4;
-  const lines = jobs.slice(0, shown).map((j) =>
+  const maxShown = 4;
+  const lines = jobs.slice(0, maxShown).map((j) =>
     `drover job ${verb} ${j.ID}${j.Namespace === "default" ? "" : ` --namespace ${j.Namespace}`}`);
-  return [...lines, ...(jobs.length > shown ? [`# and ${jobs.length - shown} more`] : [])].join("\n");
+  return [...lines, ...(jobs.length > maxShown ? [`# and ${jobs.length - maxShown} more`] : [])].join("\n");
 }
 
-/** What can be done with the chosen jobs together. */
-function Chosen({ jobs, done }: { jobs: JobListItem[]; done: () => void }) {
-  const some = counted(jobs.length, "job");
-  const allocs = counted(running(jobs), "allocation");
-  const finish = (act: (job: JobListItem) => Promise<unknown>) => () => each(jobs, act).then(done);
+/** The actions on the selected jobs. */
+function BulkActions({ jobs, onDone }: { jobs: JobListItem[]; onDone: () => void }) {
+  const jobCount = pluralize(jobs.length, "job");
+  const allocs = pluralize(countRunning(jobs), "allocation");
+  const finish = (action: (job: JobListItem) => Promise<unknown>) => () => forEachJob(jobs, action).then(onDone);
   return (
-    <div class="chosen" role="region" aria-label="Chosen jobs">
-      <b>{some} chosen</b>
-      <Action label="Stop" needs="submit-job" of={jobs[0]?.Namespace} title={`Stop ${some}?`} command={commands("stop", jobs)}
+    <div class="selection" role="region" aria-label="Selected jobs">
+      <b>{jobCount} selected</b>
+      <Action label="Stop" capability="submit-job" namespace={jobs[0]?.Namespace} title={`Stop ${jobCount}?`} command={commands("stop", jobs)}
         run={finish((job) => request(path(job), { method: "DELETE" }))}>
         This stops {allocs}. The jobs can be started again.
       </Action>
-      <Action label="Restart" needs="alloc-lifecycle" of={jobs[0]?.Namespace} title={`Restart ${some}?`} command={commands("restart", jobs)} run={finish(restart)}>
-        This restarts {allocs}, of each job one after the other. The jobs do not change.
+      <Action label="Restart" capability="alloc-lifecycle" namespace={jobs[0]?.Namespace} title={`Restart ${jobCount}?`} command={commands("restart", jobs)} run={finish(restart)}>
+        This restarts {allocs}, one at a time within each job. The job specifications do not change.
       </Action>
-      <button class="btn" onClick={done}>Choose none</button>
+      <button class="btn" onClick={onDone}>Clear selection</button>
     </div>
   );
 }
@@ -134,12 +136,12 @@ async function restart(job: JobListItem) {
   }
 }
 
-/** Does something with every job, also when it fails with some, and then says so. */
-async function each(jobs: JobListItem[], act: (job: JobListItem) => Promise<unknown>) {
-  const results = await Promise.allSettled(jobs.map(act));
-  const failed = results.flatMap((r, i) => (r.status === "rejected" ? [{ job: jobs[i]!, why: r.reason as Error }] : []));
+/** Applies an action to every job, continuing after errors, and throws if any of them failed. */
+async function forEachJob(jobs: JobListItem[], action: (job: JobListItem) => Promise<unknown>) {
+  const results = await Promise.allSettled(jobs.map(action));
+  const failed = results.flatMap((r, i) => (r.status === "rejected" ? [{ job: jobs[i]!, error: r.reason as Error }] : []));
   if (failed.length === 0) return;
-  const { job, why } = failed[0]!;
-  throw new Failure("partly", `It failed for ${failed.length} of ${counted(jobs.length, "job")}, for ${job.ID}: ${why.message}`,
-    why instanceof Failure ? why.next : "");
+  const { job, error } = failed[0]!;
+  throw new ApiError("partly", `The action failed for ${failed.length} of ${pluralize(jobs.length, "job")}. First error, for ${job.ID}: ${error.message}`,
+    error instanceof ApiError ? error.next : "");
 }

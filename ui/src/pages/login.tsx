@@ -1,24 +1,24 @@
-// Where a cluster lets nobody in without a token.
+// The login page, shown if the cluster requires a token.
 import { useEffect, useState } from "preact/hooks";
-import { Failure, keepToken, read, token } from "../api";
-import { askTabs, become } from "../auth";
+import { ApiError, setToken, read, token } from "../api";
+import { requestTokenFromTabs, switchToken } from "../auth";
 
-export function Login({ why }: { why: string }) {
+export function Login({ message }: { message: string }) {
   const [secret, setSecret] = useState("");
-  const [error, setError] = useState(why);
+  const [error, setError] = useState(message);
   const [busy, setBusy] = useState(false);
-  useEffect(() => void askTabs(), []);
-  const enter = async (e: Event) => {
+  useEffect(() => void requestTokenFromTabs(), []);
+  const onSubmit = async (e: Event) => {
     e.preventDefault();
     setBusy(true);
-    const before = token();
-    keepToken(secret);
+    const previous = token();
+    setToken(secret);
     try {
       await read("v1/acl/token/self");
-      become(secret);
+      switchToken(secret);
     } catch (e) {
-      keepToken(before);
-      setError(e instanceof Failure && e.code === "forbidden" ? "this token is unknown, revoked or expired" : String((e as Error).message));
+      setToken(previous);
+      setError(e instanceof ApiError && e.code === "forbidden" ? "this token is unknown, revoked or expired" : String((e as Error).message));
       setBusy(false);
     }
   };
@@ -26,17 +26,16 @@ export function Login({ why }: { why: string }) {
     <main class="login">
       <div class="title"><h1>Log in to Drover</h1></div>
       <section class="panel" aria-label="Log in">
-        <form onSubmit={enter}>
-          <p>Run <code class="mono">drover ui</code> for a link that logs you in: after <code class="mono">drover login</code>,
-            with <code class="mono">DROVER_TOKEN</code>, or with sudo on a server. Or paste a token.</p>
+        <form onSubmit={onSubmit}>
+          <p>Run <code class="mono">drover ui</code> to get a login link, or paste a token below. The command works after drover login, with DROVER_TOKEN set, or with sudo on a server.</p>
           <label>
             <span>Token</span>
             <input class="field mono" type="password" autocomplete="off" spellcheck={false} value={secret}
               onInput={(e) => setSecret(e.currentTarget.value.trim())} />
           </label>
           {error && <p role="alert" class="failed">{error[0]!.toUpperCase() + error.slice(1)}</p>}
-          <button class="btn ink" disabled={busy || !secret}>Log in</button>
-          <p class="dim">No access yet? An administrator invites you with <code class="mono">drover invite --user</code>.</p>
+          <button class="btn primary" disabled={busy || !secret}>Log in</button>
+          <p class="dim">No access yet? Ask an administrator to invite you with <code class="mono">drover invite --user</code></p>
         </form>
       </section>
     </main>

@@ -1,29 +1,29 @@
 import "../nodes/nodes.css";
 import { query } from "../api";
-import { useView } from "../live";
-import { CancelDrain, Drain, Eligibility, Lost } from "../nodes/actions";
+import { useQuery } from "../live";
+import { CancelDrain, Drain, Eligibility, DeclareLost } from "../nodes/actions";
 import { AgentLog } from "../nodes/agentlog";
 import { Draining } from "../nodes/draining";
-import { nodeState } from "../nodes/status";
-import { AllocTable, byTrouble, standingOf } from "../components/alloctable";
-import { Ago, Bar, Panel, Trouble } from "../components/common";
+import { statusOfNode } from "../nodes/status";
+import { AllocTable, sortBySeverity, allocStatus, previousRank } from "../components/alloctable";
+import { Ago, UsageBar, Panel, ErrorPanel } from "../components/common";
 import { Status } from "../components/icons";
 import { Usage } from "../components/usage";
 import type { AllocListItem, NodeExplanation, NodeView } from "../types";
-import { count, counted, short, size, speed } from "../format";
+import { formatCount, shortID, formatMiB, formatMHz } from "../format";
 
-const mostRows = 200;
+const maxRows = 200;
 
 export function NodePage({ id }: { id: string }) {
   const path = `v1/node/${encodeURIComponent(id)}`;
-  const { data: n, error } = useView<NodeView>(query(path, { stale: true }));
-  const { data: allocs } = useView<AllocListItem[]>(query(`${path}/allocations`, { stale: true }));
-  const { data: why } = useView<NodeExplanation>(query(`${path}/why`, { stale: true }));
-  if (!n) return error ? <Trouble error={error} /> : null;
-  const { state, words } = nodeState(n);
-  const blocked = (why?.Blocked ?? []).filter((f) => (f.Failed ?? []).length > 0);
-  const sorted = byTrouble(allocs ?? []);
-  const live = sorted.filter((a) => standingOf(a).rank < 9).length;
+  const { data: n, error } = useQuery<NodeView>(query(path, { stale: true }));
+  const { data: allocs } = useQuery<AllocListItem[]>(query(`${path}/allocations`, { stale: true }));
+  const { data: explanation } = useQuery<NodeExplanation>(query(`${path}/why`, { stale: true }));
+  if (!n) return error ? <ErrorPanel error={error} /> : null;
+  const { state, label } = statusOfNode(n);
+  const blocked = (explanation?.Blocked ?? []).filter((f) => (f.Failed ?? []).length > 0);
+  const sorted = sortBySeverity(allocs ?? []);
+  const live = sorted.filter((a) => allocStatus(a).rank < previousRank).length;
   return (
     <>
       <ul class="crumbs">
@@ -32,30 +32,30 @@ export function NodePage({ id }: { id: string }) {
       </ul>
       <div class="title">
         <h1>{n.Name}</h1>
-        <p><Status state={state}>{words}</Status></p>
-        <div class="do actions">
+        <p><Status state={state}>{label}</Status></p>
+        <div class="buttons actions">
           {n.Drain ? <CancelDrain node={n} /> : n.Status !== "down" && <Drain node={n} />}
-          {n.Status === "ready" && !n.Drain && <Eligibility node={n} open={n.SchedulingEligibility === "eligible"} />}
-          {n.Status !== "down" && <Lost node={n} answers={n.Status === "ready"} allocs={live} />}
+          {n.Status === "ready" && !n.Drain && <Eligibility node={n} eligible={n.SchedulingEligibility === "eligible"} />}
+          {n.Status !== "down" && <DeclareLost node={n} reachable={n.Status === "ready"} allocs={live} />}
         </div>
       </div>
       <div class="cols">
         <div class="stack">
-          {n.DrainStrategy && <Draining node={n} how={n.DrainStrategy} allocs={allocs ?? []} />}
-          {!n.Drain && (why?.Problems ?? []).length > 0 && (
-            <Panel title="Why it takes no new work">
-              <ul class="reasons">{why!.Problems!.map((p) => <li key={p}>{p}</li>)}</ul>
+          {n.DrainStrategy && <Draining node={n} strategy={n.DrainStrategy} allocs={allocs ?? []} />}
+          {!n.Drain && (explanation?.Problems ?? []).length > 0 && (
+            <Panel title="Scheduling problems">
+              <ul class="reasons">{explanation!.Problems!.map((p) => <li key={p}>{p}</li>)}</ul>
             </Panel>
           )}
-          <Panel title="Allocations" note={counted(live, "is here", "are here")}
-            end={sorted.length > mostRows ? `the first ${mostRows} of ${count(sorted.length)}` : undefined}>
-            {sorted.length > 0 ? <AllocTable allocs={sorted.slice(0, mostRows)} on="node" /> : <p class="empty">Nothing runs here.</p>}
+          <Panel title="Allocations" note={`${formatCount(live)} current`}
+            end={sorted.length > maxRows ? `first ${maxRows} of ${formatCount(sorted.length)}` : undefined}>
+            {sorted.length > 0 ? <AllocTable allocs={sorted.slice(0, maxRows)} on="node" /> : <p class="empty">No allocations on this node.</p>}
           </Panel>
           {blocked.length > 0 && (
-            <Panel title="Waiting jobs that do not fit here">
+            <Panel title="Blocked jobs that do not fit on this node">
               <table>
                 <colgroup><col style={{ width: "30%" }} /><col /></colgroup>
-                <thead><tr><th scope="col">Job</th><th scope="col">Why not</th></tr></thead>
+                <thead><tr><th scope="col">Job</th><th scope="col">Reason</th></tr></thead>
                 <tbody>
                   {blocked.map((f) => (
                     <tr key={f.Namespace + f.JobID + f.TaskGroup}>
@@ -73,27 +73,27 @@ export function NodePage({ id }: { id: string }) {
           {n.Status === "ready" && <AgentLog id={n.ID} name={n.Name} />}
         </div>
         <div class="stack">
-          <Panel title="Room">
-            <div class="room">
-              <Bar name="Memory" used={n.Allocated.MemoryMB} total={n.Resources.MemoryMB}
-                text={`${size(n.Resources.MemoryMB - n.Allocated.MemoryMB)} free of ${size(n.Resources.MemoryMB)}`} />
-              <Bar name="CPU" used={n.Allocated.CPU} total={n.Resources.CPU}
-                text={`${speed(n.Resources.CPU - n.Allocated.CPU)} free of ${speed(n.Resources.CPU)}`} />
-              <Bar name="Disk" used={n.Allocated.DiskMB} total={n.Resources.DiskMB}
-                text={`${size(n.Resources.DiskMB - n.Allocated.DiskMB)} free of ${size(n.Resources.DiskMB)}`} />
+          <Panel title="Capacity">
+            <div class="meters">
+              <UsageBar name="Memory" used={n.Allocated.MemoryMB} total={n.Resources.MemoryMB}
+                text={`${formatMiB(n.Resources.MemoryMB - n.Allocated.MemoryMB)} free of ${formatMiB(n.Resources.MemoryMB)}`} />
+              <UsageBar name="CPU" used={n.Allocated.CPU} total={n.Resources.CPU}
+                text={`${formatMHz(n.Resources.CPU - n.Allocated.CPU)} free of ${formatMHz(n.Resources.CPU)}`} />
+              <UsageBar name="Disk" used={n.Allocated.DiskMB} total={n.Resources.DiskMB}
+                text={`${formatMiB(n.Resources.DiskMB - n.Allocated.DiskMB)} free of ${formatMiB(n.Resources.DiskMB)}`} />
             </div>
           </Panel>
           <Panel title="Node">
-            <dl class="facts">
-              <dt>ID</dt><dd class="mono">{short(n.ID)}</dd>
+            <dl class="properties">
+              <dt>ID</dt><dd class="mono">{shortID(n.ID)}</dd>
               <dt>Address</dt><dd class="mono">{n.HostIP}</dd>
-              <dt>Pool</dt><dd>{n.NodePool}</dd>
+              <dt>Node pool</dt><dd>{n.NodePool}</dd>
               {n.NodeClass && (<><dt>Class</dt><dd>{n.NodeClass}</dd></>)}
               <dt>Drivers</dt>
               <dd>{Object.entries(n.Drivers ?? {}).filter(([, d]) => d.Healthy).map(([name]) => name).join(", ") || "none"}</dd>
-              <dt>System</dt><dd>{n.Attributes?.["os.name"]} {n.Attributes?.["os.version"]}</dd>
-              <dt>Drover</dt><dd>{n.Attributes?.["drover.version"]}</dd>
-              {n.StatusUpdatedAt > 0 && (<><dt>{n.Status}</dt><dd>for <Ago at={n.StatusUpdatedAt} /></dd></>)}
+              <dt>OS</dt><dd>{n.Attributes?.["os.name"]} {n.Attributes?.["os.version"]}</dd>
+              <dt>Drover version</dt><dd>{n.Attributes?.["drover.version"]}</dd>
+              {n.StatusUpdatedAt > 0 && (<><dt>Status</dt><dd>{n.Status} for <Ago at={n.StatusUpdatedAt} /></dd></>)}
             </dl>
           </Panel>
         </div>

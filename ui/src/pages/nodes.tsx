@@ -1,119 +1,119 @@
 import "../nodes/nodes.css";
-import { useView } from "../live";
-import { type Grouping, groupings, type Herd, jobAt } from "../nodes/topology";
-import { type Ask, askHere, roomCommand, roomWords, useRoom } from "../nodes/capacity";
+import { useQuery } from "../live";
+import { type Grouping, groupings, type ClusterTopology, findJobIndex } from "../nodes/topology";
+import { type CapacityRequest, requestFromURL, capacityCommand, capacitySummary, useCapacity } from "../nodes/capacity";
 import { NodeTable } from "../nodes/table";
-import { Trouble } from "../components/common";
-import { later } from "../components/lazy";
-import { asked, keep } from "../router";
+import { ErrorPanel } from "../components/common";
+import { lazy } from "../components/lazy";
+import { getParam, setParam } from "../router";
 import type { Room } from "../types";
-import { count, counted, size } from "../format";
+import { formatCount, pluralize, formatMiB } from "../format";
 
-const NodeMap = later(async () => (await import("../nodes/map")).NodeMap);
+const NodeMap = lazy(async () => (await import("../nodes/map")).NodeMap);
 
 export function NodesPage() {
-  const { data: t, error } = useView<Herd>("v1/topology?stale");
-  const ask = askHere();
-  const found = useRoom(ask, t?.Index ?? 0);
-  if (!t) return error ? <Trouble error={error} /> : null;
-  const by = groupings.find((g) => g === asked("by")) ?? "datacenter";
-  const job = jobAt(t, asked("job"));
-  const table = asked("view") === "table";
+  const { data: topology, error } = useQuery<ClusterTopology>("v1/topology?stale");
+  const request = requestFromURL();
+  const search = useCapacity(request, topology?.Index ?? 0);
+  if (!topology) return error ? <ErrorPanel error={error} /> : null;
+  const grouping = groupings.find((g) => g === getParam("by")) ?? "datacenter";
+  const job = findJobIndex(topology, getParam("job"));
+  const table = getParam("view") === "table";
   return (
     <>
       <div class="title">
         <h1>Nodes</h1>
         <p role="status">
-          {found.error ? `${found.error.message}. ${found.error.next}` : ask ? found.room && roomWords(ask, found.room) :
-            job >= 0 ? jobWords(t, job) : herdWords(t)}
+          {search.error ? `${search.error.message}. ${search.error.next}` : request ? search.capacity && capacitySummary(request, search.capacity) :
+            job >= 0 ? jobSummary(topology, job) : clusterSummary(topology)}
         </p>
       </div>
-      <Tools t={t} by={by} table={table} />
-      {ask && found.room && <Advice ask={ask} room={found.room} />}
-      {t.Nodes.ID.length === 0 ? (
-        <div class="panel empty"><b>There are no nodes</b>drover invite prints the line that joins one.</div>
-      ) : table ? <NodeTable room={found.room ?? null} /> : <NodeMap topology={t} by={by} job={job} room={found.room ?? null} />}
+      <Toolbar topology={topology} grouping={grouping} table={table} />
+      {request && search.capacity && <Suggestions request={request} capacity={search.capacity} />}
+      {topology.Nodes.ID.length === 0 ? (
+        <div class="panel empty"><b>No nodes yet</b>Run <code class="mono">drover invite</code> on a server to get the command that joins a node.</div>
+      ) : table ? <NodeTable capacity={search.capacity ?? null} /> : <NodeMap topology={topology} grouping={grouping} job={job} capacity={search.capacity ?? null} />}
     </>
   );
 }
 
-/** How the nodes stand, and the largest free piece. */
-function herdWords(t: Herd): string {
-  const stands = t.Nodes.State.map((s) => t.Words[s]!);
-  const many = (word: string, words: string) => {
-    const n = stands.filter((s) => s === word).length;
-    return n > 0 ? `, ${count(n)} ${words}` : "";
+/** Summarizes the node states and the most free memory on one node. */
+function clusterSummary(topology: ClusterTopology): string {
+  const states = topology.Nodes.State.map((s) => topology.Words[s]!);
+  const countIn = (state: string, label: string) => {
+    const n = states.filter((s) => s === state).length;
+    return n > 0 ? `, ${formatCount(n)} ${label}` : "";
   };
-  const ready = stands.filter((s) => s === "ready").length;
-  const largest = t.Nodes.FreeMB.reduce((most, free, i) => (stands[i] === "ready" ? Math.max(most, free) : most), 0);
-  return `${count(ready)} ready${many("down", "down")}${many("disconnected", "silent")}${many("draining", "draining")}` +
-    `${many("ineligible", "paused")}; ${counted(t.Allocs.Job.length, "allocation")}. The largest free piece is ${size(largest)}.`;
+  const ready = states.filter((s) => s === "ready").length;
+  const largest = topology.Nodes.FreeMB.reduce((most, free, i) => (states[i] === "ready" ? Math.max(most, free) : most), 0);
+  return `${formatCount(ready)} ready${countIn("down", "down")}${countIn("disconnected", "unreachable")}${countIn("draining", "draining")}` +
+    `${countIn("ineligible", "ineligible")}; ${pluralize(topology.Allocs.Job.length, "allocation")}. Most free memory on one node: ${formatMiB(largest)}.`;
 }
 
-function jobWords(t: Herd, job: number): string {
+function jobSummary(topology: ClusterTopology, job: number): string {
   let i = 0;
   let allocs = 0;
   let nodes = 0;
-  const places = new Set<number>();
-  t.Nodes.Allocs.forEach((n, at) => {
+  const datacenters = new Set<number>();
+  topology.Nodes.Allocs.forEach((n, at) => {
     const before = allocs;
-    for (const end = i + n; i < end; i++) allocs += Number(t.Allocs.Job[i] === job);
+    for (const end = i + n; i < end; i++) allocs += Number(topology.Allocs.Job[i] === job);
     if (allocs === before) return;
     nodes++;
-    places.add(t.Nodes.Datacenter[at]!);
+    datacenters.add(topology.Nodes.Datacenter[at]!);
   });
-  return `${t.Jobs[job]!.ID} has ${counted(allocs, "allocation")} on ${count(nodes)} of ${counted(t.Nodes.ID.length, "node")}, ` +
-    `in ${counted(places.size, "datacenter")}.`;
+  return `${topology.Jobs[job]!.ID} has ${pluralize(allocs, "allocation")} on ${formatCount(nodes)} of ${pluralize(topology.Nodes.ID.length, "node")}, ` +
+    `in ${pluralize(datacenters.size, "datacenter")}.`;
 }
 
-const mostNames = 200;
+const maxSuggestions = 200;
 
-function Tools({ t, by, table }: { t: Herd; by: Grouping; table: boolean }) {
-  const typed = asked("job");
-  const names = t.Jobs.map((j) => (j.Namespace === "default" ? j.ID : `${j.ID}@${j.Namespace}`))
-    .filter((name) => t.Jobs.length <= mostNames || name.startsWith(typed)).slice(0, mostNames).sort();
-  const number = (name: string, label: string, step: number, none = "any") => (
-    <input class="field" type="number" min="0" step={step} placeholder={none} aria-label={label} value={asked(name)}
-      onInput={(e) => keep(name, e.currentTarget.value)} />
+function Toolbar({ topology, grouping, table }: { topology: ClusterTopology; grouping: Grouping; table: boolean }) {
+  const typed = getParam("job");
+  const names = topology.Jobs.map((j) => (j.Namespace === "default" ? j.ID : `${j.ID}@${j.Namespace}`))
+    .filter((name) => topology.Jobs.length <= maxSuggestions || name.startsWith(typed)).slice(0, maxSuggestions).sort();
+  const number = (name: string, label: string, step: number, placeholder = "any") => (
+    <input class="field" type="number" min="0" step={step} placeholder={placeholder} aria-label={label} value={getParam(name)}
+      onInput={(e) => setParam(name, e.currentTarget.value)} />
   );
   return (
-    <div class="tools">
+    <div class="toolbar">
       {!table && (
-        <label class="ask">
-          Show job
-          <input class="field job" list="jobs-here" placeholder="all" value={typed} onInput={(e) => keep("job", e.currentTarget.value)} />
+        <label class="control">
+          Highlight job
+          <input class="field job" list="jobs-here" placeholder="all" value={typed} onInput={(e) => setParam("job", e.currentTarget.value)} />
           <datalist id="jobs-here">{names.map((name) => <option key={name} value={name} />)}</datalist>
         </label>
       )}
-      <div class="ask" role="group" aria-label="Find room for">
-        Find room for {number("need", "Memory in MiB", 256)} MiB
-        <span class="ask wide">{number("cpu", "CPU in MHz", 100)} MHz × {number("count", "Allocations", 1, "1")}</span>
+      <div class="control" role="group" aria-label="Find capacity for">
+        Find capacity for {number("need", "Memory in MiB", 256)} MiB
+        <span class="control wide">{number("cpu", "CPU in MHz", 100)} MHz × {number("count", "Allocations", 1, "1")}</span>
       </div>
       {!table && (
-        <label class="ask">
+        <label class="control">
           Group by
-          <select class="field" value={by} onChange={(e) => keep("by", e.currentTarget.value)}>
+          <select class="field" value={grouping} onChange={(e) => setParam("by", e.currentTarget.value)}>
             {groupings.map((g) => <option key={g}>{g}</option>)}
           </select>
         </label>
       )}
-      <div class="seg" role="group" aria-label="View">
-        <button aria-pressed={!table} onClick={() => keep("view", "")}>Map</button>
-        <button aria-pressed={table} onClick={() => keep("view", "table")}>Table</button>
+      <div class="segmented" role="group" aria-label="View">
+        <button aria-pressed={!table} onClick={() => setParam("view", "")}>Map</button>
+        <button aria-pressed={table} onClick={() => setParam("view", "table")}>Table</button>
       </div>
     </div>
   );
 }
 
-/** What would make room, where there is too little. */
-function Advice({ ask, room }: { ask: Ask; room: Room }) {
-  if (room.Fit >= room.Count || !room.Suggestions?.length) return null;
+/** Suggests changes if the requested resources do not fit. */
+function Suggestions({ request, capacity }: { request: CapacityRequest; capacity: Room }) {
+  if (capacity.Fit >= capacity.Count || !capacity.Suggestions?.length) return null;
   return (
-    <ul class="advice">
-      {room.Suggestions.slice(0, 3).map((s) => (
-        <li key={s.Change}>{s.Change[0]!.toUpperCase() + s.Change.slice(1)}: {counted(s.Nodes, "node")} would have room for one more.</li>
+    <ul class="suggestions">
+      {capacity.Suggestions.slice(0, 3).map((s) => (
+        <li key={s.Change}>{s.Change[0]!.toUpperCase() + s.Change.slice(1)}: {pluralize(s.Nodes, "node")} could fit one more allocation.</li>
       ))}
-      <li>On the command line: <code class="mono">{roomCommand(ask)}</code></li>
+      <li>CLI equivalent: <code class="mono">{capacityCommand(request)}</code></li>
     </ul>
   );
 }

@@ -1,21 +1,21 @@
-import { pins } from "../preferences";
-import { namespace, problemsHere, useOverview } from "../overview";
+import { favourites } from "../preferences";
+import { namespace, visibleProblems, useOverview } from "../overview";
 import { ActivityChart } from "../components/activity";
-import { Bar, Panel, Say, Trouble } from "../components/common";
+import { UsageBar, Panel, Summary, ErrorPanel } from "../components/common";
 import { jobID, JobTable, useJobs } from "../components/jobtable";
-import { Mark } from "../components/icons";
+import { StatusIcon } from "../components/icons";
 import { ProblemItem } from "../components/problem";
-import { toEvents } from "../router";
+import { eventsURL } from "../router";
 import type { Overview, Problem } from "../types";
-import { count, counted, size, speed } from "../format";
+import { formatCount, pluralize, formatMiB, formatMHz } from "../format";
 
 export function OverviewPage() {
   const { data, error } = useOverview();
-  if (!data) return error ? <Trouble error={error} /> : null;
-  const problems = problemsHere(data);
+  if (!data) return error ? <ErrorPanel error={error} /> : null;
+  const problems = visibleProblems(data);
   return (
     <>
-      <Verdict data={data} problems={problems} />
+      <Headline data={data} problems={problems} />
       <div class="cols">
         <div class="stack">
           <section class="panel" aria-label="Problems">
@@ -24,14 +24,14 @@ export function OverviewPage() {
                 {problems.map((p) => (
                   <ProblemItem key={p.Kind + p.Subject.Namespace + p.Subject.ID} problem={p} />
                 ))}
-                {data.More ? <li class="say">{counted(data.More, "more problem")}: mend these first.</li> : null}
+                {data.More ? <li class="summary">{pluralize(data.More, "more problem")} not shown. Resolve these first.</li> : null}
               </ul>
             ) : (
-              <div class="calm">
-                <Mark state="complete" colour="running" />
+              <div class="no-problems">
+                <StatusIcon state="complete" color="running" />
                 <p class="dim">
-                  <b>Nothing needs you</b>
-                  {data.Jobs > 0 ? "No job has a problem." : "Start with drover job init, then drover job run."}
+                  <b>No problems</b>
+                  {data.Jobs > 0 ? "No job needs attention." : "To get started, run drover job init, then drover job run."}
                 </p>
               </div>
             )}
@@ -46,12 +46,12 @@ export function OverviewPage() {
             </Panel>
           )}
           <Panel title="Last hour" note="changes above the line, failures below" end={<a href="events">Events</a>}>
-            <ActivityChart of={{ namespace: namespace.value }} to={toEvents} />
+            <ActivityChart params={{ namespace: namespace.value }} barURL={eventsURL} />
           </Panel>
-          <Watched data={data} />
+          <WatchedJobs data={data} />
         </div>
         <div class="stack">
-          <Room data={data} />
+          <Capacity data={data} />
           <Servers data={data} />
         </div>
       </div>
@@ -59,63 +59,63 @@ export function OverviewPage() {
   );
 }
 
-function Verdict({ data, problems }: { data: Overview; problems: Problem[] }) {
+function Headline({ data, problems }: { data: Overview; problems: Problem[] }) {
   const a = data.Allocs;
   const jobs = new Set(problems.filter((p) => p.Subject.Type === "job").map((p) => p.Subject.Namespace + "/" + p.Subject.ID));
-  const affected = jobs.size > 0 ? `, ${counted(jobs.size, "job")} affected` : "";
-  const starting = namespace.value === "*" && a.Running < a.Wanted; // the counts are those of all namespaces
+  const affected = jobs.size > 0 ? `, ${pluralize(jobs.size, "job")} affected` : "";
+  const starting = namespace.value === "*" && a.Running < a.Wanted; // the counts cover all namespaces
   return (
-    <div class="title verdict">
-      <h1>{problems.length > 0 ? counted(problems.length, "problem") + affected : starting ? "Starting" : "All is well"}</h1>
+    <div class="title headline">
+      <h1>{problems.length > 0 ? pluralize(problems.length, "problem") + affected : starting ? "Starting" : "Cluster is healthy"}</h1>
       <p>
         {a.Wanted === a.Running
-          ? `${counted(a.Running, "allocation")} on ${counted(data.Nodes.Ready, "node")}.`
-          : `${count(a.Running)} of ${counted(a.Wanted, "allocation")} ready.`}
-        {a.Pending > 0 && ` ${count(a.Pending)} ${a.Pending === 1 ? "is" : "are"} starting.`}
+          ? `${pluralize(a.Running, "allocation")} on ${pluralize(data.Nodes.Ready, "node")}.`
+          : `${formatCount(a.Running)} of ${pluralize(a.Wanted, "allocation")} ready.`}
+        {a.Pending > 0 && ` ${formatCount(a.Pending)} ${a.Pending === 1 ? "is" : "are"} starting.`}
       </p>
     </div>
   );
 }
 
-/** Jobs that change, and those that the reader pinned. */
-function Watched({ data }: { data: Overview }) {
-  const pinned = pins().map((p) => ({ Namespace: p.slice(0, p.indexOf("/")), ID: p.slice(p.indexOf("/") + 1) }));
-  const rolling = data.Rollouts ?? [];
-  const jobs = useJobs([...rolling, ...pinned.filter((p) => !rolling.some((r) => jobID(r) === jobID(p)))]);
+/** Lists the jobs that are being deployed and the user's favourites. */
+function WatchedJobs({ data }: { data: Overview }) {
+  const favouriteRefs = favourites().map((p) => ({ Namespace: p.slice(0, p.indexOf("/")), ID: p.slice(p.indexOf("/") + 1) }));
+  const deploying = data.Rollouts ?? [];
+  const jobs = useJobs([...deploying, ...favouriteRefs.filter((p) => !deploying.some((r) => jobID(r) === jobID(p)))]);
   if (jobs.length === 0) return null;
-  const title = [rolling.length > 0 && "Rolling out", pinned.length > 0 && "Pinned"].filter(Boolean).join(" and ");
+  const title = [deploying.length > 0 && "Active deployments", favouriteRefs.length > 0 && "Favourites"].filter(Boolean).join(" · ");
   return (
-    <Panel title={title} end={<a href="jobs">All {counted(data.Jobs, "job")}</a>}>
+    <Panel title={title} end={<a href="jobs">All {pluralize(data.Jobs, "job")}</a>}>
       <JobTable jobs={jobs} overview={data} />
     </Panel>
   );
 }
 
-function Room({ data }: { data: Overview }) {
+function Capacity({ data }: { data: Overview }) {
   const r = data.Room;
   const n = r.MayFail;
   return (
-    <Panel title="Room" end={<a href="clients">{counted(data.Nodes.Ready, "node")}</a>}>
-      <div class="room">
-        <Bar name="Memory" used={r.MemoryMB.Used} total={r.MemoryMB.Total}
-          text={`${size(r.MemoryMB.Total - r.MemoryMB.Used)} free of ${size(r.MemoryMB.Total)}`} />
-        <Bar name="CPU" used={r.CPU.Used} total={r.CPU.Total}
-          text={`${speed(r.CPU.Total - r.CPU.Used)} free of ${speed(r.CPU.Total)}`} />
-        <Bar name="Disk" used={r.DiskMB.Used} total={r.DiskMB.Total}
-          text={`${size(r.DiskMB.Total - r.DiskMB.Used)} free of ${size(r.DiskMB.Total)}`} />
+    <Panel title="Capacity" end={<a href="clients">{pluralize(data.Nodes.Ready, "node")}</a>}>
+      <div class="meters">
+        <UsageBar name="Memory" used={r.MemoryMB.Used} total={r.MemoryMB.Total}
+          text={`${formatMiB(r.MemoryMB.Total - r.MemoryMB.Used)} free of ${formatMiB(r.MemoryMB.Total)}`} />
+        <UsageBar name="CPU" used={r.CPU.Used} total={r.CPU.Total}
+          text={`${formatMHz(r.CPU.Total - r.CPU.Used)} free of ${formatMHz(r.CPU.Total)}`} />
+        <UsageBar name="Disk" used={r.DiskMB.Used} total={r.DiskMB.Total}
+          text={`${formatMiB(r.DiskMB.Total - r.DiskMB.Used)} free of ${formatMiB(r.DiskMB.Total)}`} />
       </div>
       {data.Nodes.Total > 1 && (
-        <Say state={n > 0 ? "complete" : "blocked"}>
+        <Summary state={n > 0 ? "complete" : "blocked"}>
           {n > 0 ? (
             <>
-              <b>{counted(n, "more node")}</b> may fail: the others have the memory for what runs.
+              <b>Tolerates {pluralize(n, "node failure")}.</b> The remaining nodes have enough memory for all allocations.
             </>
           ) : (
             <>
-              <b>No node may fail:</b> the others lack the memory for what runs.
+              <b>No spare capacity.</b> If a node fails, the others do not have enough memory for its allocations.
             </>
           )}
-        </Say>
+        </Summary>
       )}
     </Panel>
   );
@@ -124,31 +124,31 @@ function Room({ data }: { data: Overview }) {
 function Servers({ data }: { data: Overview }) {
   const c = data.Cluster;
   return (
-    <Panel title="Servers" end={counted(c.Voters, "vote")}>
+    <Panel title="Servers" end={pluralize(c.Voters, "voter")}>
       <ul class="servers">
         {c.Servers?.map((s) => (
-          <li key={s.ID} class={s.Leader ? "lead" : ""} title={s.Name}>
-            <Mark state={s.Alive ? "running" : "lost"} />
+          <li key={s.ID} class={s.Leader ? "leader" : ""} title={s.Name}>
+            <StatusIcon state={s.Alive ? "running" : "lost"} />
             {s.Name}
-            <small>{!s.Alive ? "silent" : s.Leader ? "leads" : "follows"}</small>
+            <small>{!s.Alive ? "unreachable" : s.Leader ? "leader" : "follower"}</small>
           </li>
         ))}
       </ul>
-      <Say state={!c.Leader ? "failed" : c.MayFail > 0 || c.Voters === 1 ? "complete" : "blocked"}>
+      <Summary state={!c.Leader ? "failed" : c.MayFail > 0 || c.Voters === 1 ? "complete" : "blocked"}>
         {!c.Leader ? (
-          <b>They have no leader.</b>
+          <b>The cluster has no leader.</b>
         ) : c.Voters === 1 ? (
-          "A cluster of one server: nothing replaces it."
+          "A single server has no failure tolerance."
         ) : c.MayFail > 0 ? (
           <>
-            <b>{c.MayFail} may fail</b> before nothing can be changed any more.
+            <b>Failure tolerance: {pluralize(c.MayFail, "server")}</b>
           </>
         ) : (
           <>
-            <b>None may fail:</b> the next loss stops all changes.
+            <b>Failure tolerance: 0.</b> One more server failure loses quorum.
           </>
         )}
-      </Say>
+      </Summary>
     </Panel>
   );
 }
