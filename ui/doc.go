@@ -1,18 +1,19 @@
-// Package ui is the web UI: one page, built from the TypeScript in src, that every agent serves from its own binary.
-// It reads the cluster through the agent's API only, as any client does.
+// Package ui serves the web UI, a single-page application that is built from the TypeScript in src and embedded in
+// every agent. The UI reads the cluster only through the agent's API, like any other client.
 //
-// It owns: the files and how browsers may use them (policies, caching, compression), and the page that takes their
-// place in builds without them. `make build` makes them where Node is installed; they are never committed.
+// It owns: the bundled files and their HTTP headers (security policy, caching, compression), and the fallback page of
+// builds without a UI. `make build` creates the bundle if Node is installed; the bundle is never committed.
 //
-// It refuses: data of the cluster, and every import of ours.
+// It refuses: access to cluster data, and imports of other Drover packages.
 //
 // The sources:
 //
-//	src/api.ts        requests and errors; types.ts has the types, made by the tests
-//	src/live.ts       what is on screen and read again when the cluster changes
-//	src/logreader.ts  the logs of a job, as one stream
-//	src/terminal.ts   a document of its own: what draws terminals needs a policy that pages must not have
-//	src/routes.ts     the pages: to add one, write a file in src/pages, list it here and give it a test
-//	src/parts         what pages are made of
+//	src/api.ts        the HTTP client; the tests generate the API's types into types.ts
+//	src/live.ts       queries that are refetched when the cluster changes
+//	src/logreader.ts  reads the logs of a job as one stream
+//	src/terminal.ts   the terminal, a separate document because it needs a looser security policy
+//	src/routes.ts     the route table: to add a page, create a file in src/pages, list it here and add a test
+//	src/components    components that the pages share
+//	src/nodes         the node map, the capacity search and node actions
 //	test              tests in Chromium against real agents: make test-ui
 package ui

@@ -1,7 +1,9 @@
-// Command ui is the cluster that the tests of the web UI look at, and whoever develops it: agents with scripted tasks
-// (package runtime/fake) on loopback ports. The cluster is secure unless --open is given. The command prints an agent a
-// line, "n1 http://127.0.0.1:13001", then "ready" and a management token, and obeys lines on its standard input: "stop
-// n2" ends an agent as a lost process would, "start n2" starts it again, and the end of the input ends everything.
+// Command ui runs a cluster for testing and developing the web UI: agents with scripted tasks (package runtime/fake) on
+// loopback ports. The cluster is secure unless --open is given.
+//
+// The command prints one line per agent, such as "n1 http://127.0.0.1:13001", and then "ready" and a management token.
+// It reads commands from standard input: "stop n2" stops an agent as if its process had died, and "start n2" restarts
+// it. At the end of the input it stops all agents.
 //
 //	make build && (cd ui && node build.mjs --watch) & go run ./e2e/ui --files ui/dist
 package main

@@ -25,12 +25,12 @@ import (
 )
 
 func main() {
-	if len(os.Args) > 1 && os.Args[1] == apart.Command { // an agent parses a job file
+	if len(os.Args) > 1 && os.Args[1] == apart.Command { // an agent runs this binary to parse a job file
 		os.Exit(apart.Main(agent.CheckJob))
 	}
-	files := flag.String("files", "", "directory to serve the UI from; without it the UI is that of this build")
-	names := flag.String("agents", "n1,n2,n3", "names of the agents, all of them servers")
-	open := flag.Bool("open", false, "make an open cluster instead of a secure one")
+	files := flag.String("files", "", "directory to serve the UI from (default: the embedded UI)")
+	names := flag.String("agents", "n1,n2,n3", "comma-separated agent names; every agent is a server")
+	open := flag.Bool("open", false, "create an open cluster instead of a secure one")
 	flag.Parse()
 	if err := run(*files, *open, strings.Split(*names, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "ui:", err)
@@ -46,27 +46,27 @@ func run(files string, open bool, names []string) error {
 	c := &cluster{files: files, dir: dir, open: open}
 	err = c.create(names)
 	if err == nil {
-		err = c.obey()
+		err = c.runCommands()
 	}
 	return errors.Join(err, c.close(), os.RemoveAll(dir))
 }
 
-// cluster is some agents in this process.
+// cluster is a set of agents that run in this process.
 type cluster struct {
 	files  string
 	dir    string
 	open   bool
-	token  string // of management; "" in an open cluster
-	agents []*one
+	token  string // management token; empty in an open cluster
+	agents []*member
 }
 
-// one is one agent, and the machine that outlives it.
-type one struct {
-	name    string
-	cfg     config.Config
-	machine *fake.Machine
-	how     *agent.Membership // nil in an open cluster
-	stop    func() error      // nil while it does not run
+// member is an agent and its fake machine, which survives restarts of the agent.
+type member struct {
+	name       string
+	cfg        config.Config
+	machine    *fake.Machine
+	membership *agent.Membership // nil in an open cluster
+	stop       func() error      // nil while the agent is stopped
 }
 
 func (c *cluster) create(names []string) error {
@@ -74,9 +74,9 @@ func (c *cluster) create(names []string) error {
 	if err != nil {
 		return err
 	}
-	var how *agent.Membership
+	var membership *agent.Membership
 	if !c.open {
-		how = &agent.Membership{} // as `drover up`
+		membership = &agent.Membership{} // bootstrap, like `drover up`
 	}
 	for i, name := range names {
 		cfg := config.Default()
@@ -87,33 +87,34 @@ func (c *cluster) create(names []string) error {
 		cfg.Ports = config.Ports{HTTP: ports[3*i], RPC: ports[3*i+1], Serf: ports[3*i+2]}
 		cfg.Client.Enabled = true
 		cfg.Server.RetryInterval = time.Second
-		cfg.Server.RaftTimeout = time.Second // browsers and tests share the processors
+		cfg.Server.RaftTimeout = time.Second // the agents share the CPUs with browsers and tests
 		if c.open {
 			cfg.Server.Enabled = true
 			cfg.Server.BootstrapExpect = len(names)
 			cfg.Server.RetryJoin = []string{fmt.Sprintf("127.0.0.1:%d", ports[2])}
 		}
-		a := &one{name: name, cfg: cfg, machine: fake.NewMachine(), how: how}
+		a := &member{name: name, cfg: cfg, machine: fake.NewMachine(), membership: membership}
 		c.agents = append(c.agents, a)
 		if err := a.start(c.files); err != nil {
 			return err
 		}
 		fmt.Printf("%s http://127.0.0.1:%d\n", a.name, a.cfg.Ports.HTTP)
 		if i == 0 && !c.open {
-			if how, err = c.createCredentials(a); err != nil {
+			if membership, err = c.createCredentials(a); err != nil {
 				return err
 			}
 		}
 	}
-	if err := c.ready(); err != nil {
+	if err := c.waitReady(); err != nil {
 		return err
 	}
 	fmt.Println(strings.TrimSpace("ready " + c.token))
 	return nil
 }
 
-// createCredentials creates the management token as root of the first server, and returns how the others join.
-func (c *cluster) createCredentials(first *one) (how *agent.Membership, err error) {
+// createCredentials creates the management token as root on the first server, and returns the membership with which the
+// other servers join.
+func (c *cluster) createCredentials(first *member) (membership *agent.Membership, err error) {
 	root, err := api.New(api.Config{Addr: "unix://" + filepath.Join(first.cfg.DataDir, "api.sock")})
 	if err != nil {
 		return nil, err
@@ -129,14 +130,14 @@ func (c *cluster) createCredentials(first *one) (how *agent.Membership, err erro
 			return err
 		}
 		c.token = t.SecretID
-		how = &agent.Membership{Token: i.Token, Servers: []string{i.Server}}
+		membership = &agent.Membership{Token: i.Token, Servers: []string{i.Server}}
 		return nil
 	})
-	return how, err
+	return membership, err
 }
 
-// ready waits until every node takes work and every server votes.
-func (c *cluster) ready() error {
+// waitReady waits until every node is ready and every server is a voter.
+func (c *cluster) waitReady() error {
 	cl, err := api.New(api.Config{Addr: fmt.Sprintf("http://127.0.0.1:%d", c.agents[0].cfg.Ports.HTTP), Token: c.token})
 	if err != nil {
 		return err
@@ -149,7 +150,7 @@ func (c *cluster) ready() error {
 		}
 		ready := 0
 		for _, n := range nodes {
-			if n.Status == "ready" && n.Resources.MHzPerCore > 0 { // it says so again once the cluster's level is up
+			if n.Status == "ready" && n.Resources.MHzPerCore > 0 { // reported once the feature level has been raised
 				ready++
 			}
 		}
@@ -167,54 +168,54 @@ func (c *cluster) ready() error {
 			}
 		}
 		if voters < len(c.agents) {
-			return fmt.Errorf("%d of %d servers vote", voters, len(c.agents))
+			return fmt.Errorf("%d of %d servers are voters", voters, len(c.agents))
 		}
 		return nil
 	})
 	return err
 }
 
-func (a *one) start(files string) error {
-	driver := fake.New(a.machine)
-	opts := agent.Options{Version: "test", Membership: a.how, Drivers: map[string]runtime.Driver{"fake": driver}}
+func (m *member) start(files string) error {
+	driver := fake.New(m.machine)
+	opts := agent.Options{Version: "test", Membership: m.membership, Drivers: map[string]runtime.Driver{"fake": driver}}
 	if files != "" {
 		opts.UI = os.DirFS(files)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	ag, err := agent.Open(ctx, a.cfg, opts)
+	ag, err := agent.Open(ctx, m.cfg, opts)
 	if err != nil {
 		cancel()
-		return fmt.Errorf("start agent %s: %w", a.name, err)
+		return fmt.Errorf("start agent %s: %w", m.name, err)
 	}
-	if a.how != nil {
-		a.how = &agent.Membership{} // a member restarts with `drover up`
+	if m.membership != nil {
+		m.membership = &agent.Membership{} // a member restarts with `drover up`
 	}
 	var g errgroup.Group
 	g.Go(func() error { return ag.Run(ctx) })
-	a.stop = func() error {
+	m.stop = func() error {
 		cancel()
 		err := errors.Join(g.Wait(), ag.Close())
 		driver.Close()
-		a.stop = nil
+		m.stop = nil
 		return err
 	}
 	return nil
 }
 
-// obey carries out the lines of the standard input until it ends.
-func (c *cluster) obey() error {
+// runCommands executes the commands on standard input until EOF.
+func (c *cluster) runCommands() error {
 	in := bufio.NewScanner(os.Stdin)
 	for in.Scan() {
-		what, name, _ := strings.Cut(in.Text(), " ")
+		verb, name, _ := strings.Cut(in.Text(), " ")
 		for _, a := range c.agents {
 			if a.name != name {
 				continue
 			}
 			var err error
 			switch {
-			case what == "stop" && a.stop != nil:
+			case verb == "stop" && a.stop != nil:
 				err = a.stop()
-			case what == "start" && a.stop == nil:
+			case verb == "start" && a.stop == nil:
 				err = a.start(c.files)
 			}
 			if err != nil {
@@ -236,7 +237,7 @@ func (c *cluster) close() error {
 	return g.Wait()
 }
 
-// freePorts are ports that nobody uses, below those that outgoing connections get.
+// freePorts returns n unused ports below the ephemeral port range.
 func freePorts(n int) ([]int, error) {
 	var out []int
 	for port := 13000 + os.Getpid()*31%5000; port < 20000 && len(out) < n; port++ {
